@@ -112,6 +112,9 @@ type Call struct {
 	Out []byte // the operation appends its reply here, in RESP
 	Buf []byte // scratch memory for building a value; reused
 
+	Notifies EventClass // the classes of events that Notify keeps
+	Events   []string   // the keyspace events that Notify has kept
+
 	effect      effect
 	newValue    []byte
 	newDeadline int64

@@ -11,7 +11,7 @@ import (
 func runDel(c *coordinator.Call) {
 	replyBool(c, c.Exists)
 	if c.Exists {
-		c.Remove()
+		deleteKey(c)
 	}
 }
 
@@ -49,7 +49,7 @@ func replyDeadline(c *coordinator.Call, since int64, seconds bool) {
 func runPersist(c *coordinator.Call) {
 	had := c.Exists && c.Deadline != 0
 	if had {
-		c.Expire(0)
+		setDeadline(c, 0)
 	}
 	replyBool(c, had)
 }
@@ -129,9 +129,25 @@ func expire(c *coordinator.Call, command string, relative, seconds bool) {
 		return
 	}
 	if at <= c.Now {
-		c.Remove()
+		deleteKey(c)
 	} else {
-		c.Expire(at)
+		setDeadline(c, at)
 	}
 	replyBool(c, true)
+}
+
+// deleteKey removes the key.
+func deleteKey(c *coordinator.Call) {
+	c.Remove()
+	c.Notify(coordinator.EventGeneric, "del")
+}
+
+// setDeadline changes the deadline of the key; 0 removes it.
+func setDeadline(c *coordinator.Call, deadline int64) {
+	c.Expire(deadline)
+	if deadline == 0 {
+		c.Notify(coordinator.EventGeneric, "persist")
+	} else {
+		c.Notify(coordinator.EventGeneric, "expire")
+	}
 }

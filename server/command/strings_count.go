@@ -56,6 +56,7 @@ func count(c *coordinator.Call, delta int64) {
 		c.Buf = strconv.AppendInt(c.Buf[:0], value+delta, 10)
 		c.Put(c.Buf, currentDeadline(c))
 	}
+	c.Notify(coordinator.EventString, "incrby")
 	replyInt(c, value+delta)
 }
 
@@ -88,5 +89,6 @@ func runIncrByFloat(c *coordinator.Call) {
 	}
 	c.Buf = sum
 	c.Put(sum, currentDeadline(c))
+	c.Notify(coordinator.EventString, "incrbyfloat")
 	c.Out = redcon.AppendBulk(c.Out, sum)
 }

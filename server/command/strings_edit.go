@@ -18,6 +18,7 @@ func runAppend(c *coordinator.Call) {
 	c.Buf = append(c.Buf, c.Args[2]...)
 	replyInt(c, int64(len(c.Buf)))
 	c.Put(c.Buf, currentDeadline(c))
+	c.Notify(coordinator.EventString, "append")
 }
 
 func runSetRange(c *coordinator.Call) {
@@ -46,6 +47,7 @@ func runSetRange(c *coordinator.Call) {
 	c.Buf = overwrite(c.Buf[:0], value, int(offset), part)
 	replyInt(c, int64(len(c.Buf)))
 	c.Put(c.Buf, currentDeadline(c))
+	c.Notify(coordinator.EventString, "setrange")
 }
 
 // overwrite appends value to dst, with part at offset. It fills a gap with zero bytes.

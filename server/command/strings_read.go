@@ -35,7 +35,7 @@ func runStrlen(c *coordinator.Call) { replyInt(c, int64(len(c.Value))) }
 func runGetDel(c *coordinator.Call) {
 	replyValue(c)
 	if c.Exists {
-		c.Remove()
+		deleteKey(c)
 	}
 }
 
@@ -92,12 +92,12 @@ func runGetEx(c *coordinator.Call) {
 	switch {
 	case o.has(optPersist):
 		if c.Deadline != 0 {
-			c.Expire(0)
+			setDeadline(c, 0)
 		}
 	case !o.has(optsExpiry):
 	case deadline <= c.Now:
-		c.Remove()
+		deleteKey(c)
 	default:
-		c.Expire(deadline)
+		setDeadline(c, deadline)
 	}
 }

@@ -166,7 +166,7 @@ func replyBadDeadline(c *coordinator.Call, number []byte, command string) {
 
 func runSet(c *coordinator.Call) {
 	if len(c.Args) == 3 {
-		c.Put(c.Args[2], 0)
+		setValue(c, c.Args[2], 0)
 		c.Out = redcon.AppendOK(c.Out)
 		return
 	}
@@ -180,9 +180,6 @@ func runSet(c *coordinator.Call) {
 		replyBadDeadline(c, o.expiry, "set")
 		return
 	}
-	if o.has(optKeepTTL) && c.Exists {
-		deadline = c.Deadline
-	}
 	set := !(o.has(optNX) && c.Exists || o.has(optXX) && !c.Exists)
 	switch {
 	case o.has(optGet):
@@ -192,8 +189,21 @@ func runSet(c *coordinator.Call) {
 	default:
 		c.Out = resp.AppendNull(c.Out, c.Proto)
 	}
-	if set {
-		c.Put(c.Args[2], deadline)
+	switch {
+	case set && o.has(optKeepTTL):
+		c.Put(c.Args[2], currentDeadline(c))
+		c.Notify(coordinator.EventString, "set")
+	case set:
+		setValue(c, c.Args[2], deadline)
+	}
+}
+
+// setValue replaces the key by a string with a new deadline, 0 for none.
+func setValue(c *coordinator.Call, value []byte, deadline int64) {
+	c.Put(value, deadline)
+	c.Notify(coordinator.EventString, "set")
+	if deadline != 0 {
+		c.Notify(coordinator.EventGeneric, "expire")
 	}
 }
 
@@ -223,7 +233,7 @@ func always([][]byte) bool { return true }
 func runSetNX(c *coordinator.Call) {
 	replyBool(c, !c.Exists)
 	if !c.Exists {
-		c.Put(c.Args[2], 0)
+		setValue(c, c.Args[2], 0)
 	}
 }
 
@@ -238,17 +248,17 @@ func setFor(c *coordinator.Call, unit options, command string) {
 		replyBadDeadline(c, o.expiry, command)
 		return
 	}
-	c.Put(c.Args[3], deadline)
+	setValue(c, c.Args[3], deadline)
 	c.Out = redcon.AppendOK(c.Out)
 }
 
 func runGetSet(c *coordinator.Call) {
 	replyValue(c)
-	c.Put(c.Args[2], 0)
+	setValue(c, c.Args[2], 0)
 }
 
 // runMSetPart sets one of several keys. Its arguments are the key and the value.
 func runMSetPart(c *coordinator.Call) {
-	c.Put(c.Args[1], 0)
+	setValue(c, c.Args[1], 0)
 	c.Out = redcon.AppendOK(c.Out)
 }

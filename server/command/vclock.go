@@ -157,7 +157,7 @@ func runVClockSet(c *coordinator.Call) {
 	if !ok {
 		return
 	}
-	c.Put(c.Args[4], deadline)
+	setValue(c, c.Args[4], deadline)
 	c.WithContext(ctx)
 }
 
@@ -166,7 +166,7 @@ func runVClockDel(c *coordinator.Call) {
 	if !ok {
 		return
 	}
-	c.Remove()
+	deleteKey(c)
 	c.WithContext(ctx)
 }
 
