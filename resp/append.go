@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"math"
 	"strconv"
 
 	"kvstore/storage/pieces"
@@ -63,20 +62,10 @@ func AppendBool(out []byte, proto uint8, b bool) []byte {
 	return append(out, ":0\r\n"...)
 }
 
-// AppendDouble appends f in the shortest form that parses back to f. In RESP2 it is a bulk string.
+// AppendDouble appends f in the format of FormatDouble. In RESP2 it is a bulk string.
 func AppendDouble(out []byte, proto uint8, f float64) []byte {
 	var room [32]byte
-	text := room[:0]
-	switch {
-	case math.IsInf(f, 1):
-		text = append(text, "inf"...)
-	case math.IsInf(f, -1):
-		text = append(text, "-inf"...)
-	case math.IsNaN(f):
-		text = append(text, "nan"...)
-	default:
-		text = strconv.AppendFloat(text, f, 'g', -1, 64)
-	}
+	text := FormatDouble(room[:0], f)
 	if proto >= 3 {
 		out = append(out, ',')
 	} else {
