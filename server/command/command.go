@@ -41,12 +41,18 @@ type Command struct {
 	Op      *coordinator.Op
 	Scatter *Scatter
 	Wait    func(ctx context.Context, c *Ctx)
+	Atomic  func(c *Ctx) // uses keys through c.Tx
+
+	// OpenKeys says that an Atomic command may use keys that its arguments do not declare.
+	OpenKeys bool
+	// InTx replaces the implementation inside a transaction or script. It follows the rules of Atomic.
+	InTx func(c *Ctx)
 
 	// ReturnsValue reports whether a call that may write also returns the old value of the key. The
 	// call then counts as a read too. nil means never.
 	ReturnsValue func(args [][]byte) bool
 
-	// WaitOps lists the operations that a Wait command uses, so that other nodes know them by name.
+	// WaitOps lists the operations that a Wait or Atomic command uses, so that other nodes know them.
 	WaitOps []*coordinator.Op
 
 	// Rewrite replaces the implementation of a command that wraps another one (QUORUM CALL). The
@@ -148,6 +154,12 @@ type KeySpec struct {
 	Step  int
 	Use   KeyUse
 	Note  string
+
+	// Counted says that the argument at First is the number of keys, which follow it.
+	Counted bool
+	// Find replaces the positions if only the command's parser knows them. It returns the position of
+	// one key, or 0.
+	Find func(args [][]byte) int
 }
 
 // Arg describes an argument for COMMAND DOCS and the documentation.

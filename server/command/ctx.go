@@ -19,6 +19,7 @@ type Ctx struct {
 	Levels  coordinator.Levels // of this run; zero fields mean the session's levels
 	Out     []byte
 	Err     error
+	Tx      *Tx // nil outside of transactions
 }
 
 // levels returns the consistency levels of this run.
@@ -74,6 +75,9 @@ func (c *Ctx) Lines(lines ...string) {
 // Do runs op on one key in database db, with the session's levels and protocol, and waits for it.
 // args are the arguments of the whole command that op expects.
 func (c *Ctx) Do(ctx context.Context, op *coordinator.Op, db uint8, key []byte, args ...[]byte) (reply []byte, err error) {
+	if c.Tx != nil {
+		return c.Tx.Do(nil, op, db, key, args...)
+	}
 	r := &coordinator.Request{Op: op, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels()}
 	err = c.Env.Cluster.Do(ctx, r)
 	return r.Out, err

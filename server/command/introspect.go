@@ -183,28 +183,13 @@ func (c *Ctx) eachKey(reply func(key []byte, use KeyUse)) {
 		return
 	}
 	n := 0
-	for _, spec := range cmd.KeySpecs {
-		spec.each(call, func([]byte) { n++ })
-	}
-	if n == 0 {
+	cmd.EachKey(call, func([]byte, KeyUse) { n++ })
+	if n == 0 && cmd.Flags&NoMandatoryKeys == 0 {
 		c.Error("ERR Invalid arguments specified for command")
 		return
 	}
 	c.Array(n)
-	for _, spec := range cmd.KeySpecs {
-		spec.each(call, func(key []byte) { reply(key, spec.Use.forCall(call)) })
-	}
-}
-
-// each calls fn for each key of a call that the spec covers.
-func (s KeySpec) each(call [][]byte, fn func(key []byte)) {
-	last := s.Last + s.First
-	if s.Last < 0 {
-		last = s.Last + len(call)
-	}
-	for i := s.First; i <= min(last, len(call)-1); i += s.Step {
-		fn(call[i])
-	}
+	cmd.EachKey(call, reply)
 }
 
 // forCall returns how one call uses its keys. For SET that depends on the arguments: it always

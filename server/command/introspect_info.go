@@ -55,21 +55,31 @@ func appendKeySpec(out []byte, proto uint8, s KeySpec) []byte {
 	out = redcon.AppendBulkString(out, "flags")
 	out = appendStatusSet(out, proto, bitNames(uint32(s.Use), keyUseNames[:]))
 
-	out = redcon.AppendBulkString(out, "begin_search")
-	out = resp.AppendMapHeader(out, proto, 2)
-	out = appendPair(out, "type", "index")
-	out = redcon.AppendBulkString(out, "spec")
-	out = resp.AppendMapHeader(out, proto, 1)
+	if s.Find != nil {
+		out = appendSearch(out, proto, "begin_search", "unknown", 0)
+		return appendSearch(out, proto, "find_keys", "unknown", 0)
+	}
+	out = appendSearch(out, proto, "begin_search", "index", 1)
 	out = appendNumber(out, "index", s.First)
-
-	out = redcon.AppendBulkString(out, "find_keys")
-	out = resp.AppendMapHeader(out, proto, 2)
-	out = appendPair(out, "type", "range")
-	out = redcon.AppendBulkString(out, "spec")
-	out = resp.AppendMapHeader(out, proto, 3)
+	if s.Counted {
+		out = appendSearch(out, proto, "find_keys", "keynum", 3)
+		out = appendNumber(out, "keynumidx", 0)
+		out = appendNumber(out, "firstkey", 1)
+		return appendNumber(out, "keystep", s.Step)
+	}
+	out = appendSearch(out, proto, "find_keys", "range", 3)
 	out = appendNumber(out, "lastkey", s.Last)
 	out = appendNumber(out, "keystep", s.Step)
 	return appendNumber(out, "limit", 0)
+}
+
+// appendSearch begins one half of a key spec. The caller appends its fields.
+func appendSearch(out []byte, proto uint8, half, kind string, fields int) []byte {
+	out = redcon.AppendBulkString(out, half)
+	out = resp.AppendMapHeader(out, proto, 2)
+	out = appendPair(out, "type", kind)
+	out = redcon.AppendBulkString(out, "spec")
+	return resp.AppendMapHeader(out, proto, fields)
 }
 
 func appendPair(out []byte, name, value string) []byte {

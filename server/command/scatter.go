@@ -60,21 +60,25 @@ func (g *Gathering) Add(parts []*coordinator.Request) bool {
 		if g.failure == nil {
 			g.failure = p.Err
 		}
-		if g.failure != nil {
-			continue
-		}
-		switch g.kind {
-		case GatherArray:
-			g.Out = append(g.Out, p.Out...)
-		case GatherSum:
-			if n, ok := replyNumber(p.Out); ok {
-				g.sum += n
-			} else if g.odd == nil {
-				g.odd = append(g.odd, p.Out...)
-			}
+		if g.failure == nil {
+			g.addReply(p.Out)
 		}
 	}
 	return g.failure == nil
+}
+
+// addReply processes the reply of the next part.
+func (g *Gathering) addReply(reply []byte) {
+	switch g.kind {
+	case GatherArray:
+		g.Out = append(g.Out, reply...)
+	case GatherSum:
+		if n, ok := replyNumber(reply); ok {
+			g.sum += n
+		} else if g.odd == nil {
+			g.odd = append(g.odd, reply...)
+		}
+	}
 }
 
 // End completes the reply and returns Out. If a part has failed but others may have written, the

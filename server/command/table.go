@@ -120,7 +120,7 @@ func (t *Table) addOp(op *coordinator.Op) {
 // validate returns what is wrong with a declaration, or "".
 func (c *Command) validate() string {
 	halves := 0
-	for _, set := range []bool{c.Local != nil, c.Op != nil, c.Scatter != nil, c.Wait != nil, c.Rewrite != nil} {
+	for _, set := range []bool{c.Local != nil, c.Op != nil, c.Scatter != nil, c.Wait != nil, c.Atomic != nil, c.Rewrite != nil} {
 		if set {
 			halves++
 		}
@@ -131,7 +131,7 @@ func (c *Command) validate() string {
 	case c.Arity == 0:
 		return "no arity"
 	case halves > 1 || halves == 0 && len(c.Sub) == 0:
-		return "not exactly one of Local, Op, Scatter, Wait and Rewrite"
+		return "not exactly one of Local, Op, Scatter, Wait, Atomic and Rewrite"
 	case c.FirstKey > 0 && (c.Step <= 0 || c.LastKey == 0):
 		return "a first key without the others"
 	case (c.Op != nil || c.Scatter != nil) && c.FirstKey == 0:
@@ -185,7 +185,7 @@ const maxOptions = 1024
 
 // hasImplementation reports whether the command has an implementation.
 func (c *Command) hasImplementation() bool {
-	return c.Op != nil || c.Local != nil || c.Scatter != nil || c.Wait != nil || c.Rewrite != nil
+	return c.Op != nil || c.Local != nil || c.Scatter != nil || c.Wait != nil || c.Atomic != nil || c.Rewrite != nil
 }
 
 // All returns the commands by name. Callers must not modify the slice.
