@@ -40,6 +40,7 @@ func commands() []subcommand {
 		{"server", "[--config FILE] [--section.key=value ...]", "run a node", runServer},
 		{"demo", "[--nodes 3] [--port 7001] [--dir DIR] [--section.key=value ...]", "run a whole cluster on this machine", runDemo},
 		{"status", "[--level | --hot [--top N]] [--json]", "show the nodes, or the busiest keys", runStatus},
+		{"health", "[--config FILE]", "check that a node serves requests", runHealth},
 		{"ring", "[--partitions] [--json]", "show the partitions of each node", runRing},
 		{"repair", "[--partition P] [--forget-lost] [--json]", "compare and repair replicas now", runRepair},
 		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | move-pause | move-resume | recover --force [flags]", "manage the members and the placement of data", runCluster},

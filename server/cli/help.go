@@ -36,6 +36,10 @@ Settings (--section.key=value) apply to all nodes.
   --top N   number of keys and partitions (default 10)
   --json    prints JSON
 `
+	case "health":
+		return `Asks the node with the configured admin.listen, or --admin.listen=HOST:PORT. If it
+does not serve requests, the command prints the reason, and the exit code is 1.
+`
 	case "repair":
 		return `Works through any node: the one with the configured admin.listen, or
 --admin.listen=HOST:PORT.

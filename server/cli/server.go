@@ -54,17 +54,22 @@ func runServer(s *shell, args []string) (err error) {
 	}()
 	go reloadAt(hangups, live, log) // runs until the process ends
 	live.Subscribe("log.level", func(c *config.Config) { log.SetLevel(c.Log.Level) })
+	service := systemd{s.getenv("NOTIFY_SOCKET"), log.Logger}
 	for {
 		n, end, err := startUntil(signals, c.Server.DrainTimeout, log, func() (*node, error) { return startNode(live, read, creds, log) })
 		if err != nil {
 			return explain(c, err)
 		}
 		if end == nil {
-			why, refused := n.await(signals)
+			service.started()
+			why, refused := n.await(signals, service)
 			end = startShutdown(why, refused, c.Server.DrainTimeout, signals, log)
 		}
 		if n == nil {
 			return nil
+		}
+		if end.rejected == nil { // a rejected node may start again in this process
+			service.stopping(c.Server.DrainTimeout)
 		}
 		stopped := end.stop(n)
 		end.finish()
@@ -82,7 +87,7 @@ func runServer(s *shell, args []string) (err error) {
 }
 
 // await blocks until the node must stop, and returns the reason.
-func (n *node) await(signals <-chan os.Signal) (why string, refused error) {
+func (n *node) await(signals <-chan os.Signal, service systemd) (why string, refused error) {
 	joined := n.cluster.Joined()
 	for {
 		select {
@@ -94,6 +99,7 @@ func (n *node) await(signals <-chan os.Signal) (why string, refused error) {
 			return "refused", err
 		case <-joined:
 			joined = nil
+			service.joined()
 			n.log.Info().Uint64("epoch", uint64(n.cluster.Ring().Epoch)).Int("members", len(n.cluster.Ring().Members)).Msg("serving")
 			for _, what := range n.openings() {
 				n.log.Warn().Msg(what)

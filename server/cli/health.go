@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"kvstore/server/admin"
+)
+
+// runHealth is the health check of the container image, which has no HTTP client besides kvstore.
+func runHealth(s *shell, args []string) error {
+	v := newInvocation("health")
+	file := v.String("config", "", "")
+	if err := v.parse(s, args); err != nil {
+		return err
+	}
+	addr, err := s.adminListen(*file, v.settings)
+	if err != nil {
+		return err
+	}
+	if err := admin.NewClient(addr).Ready(context.Background()); err != nil {
+		return requestError(addr, err)
+	}
+	_, err = fmt.Fprintln(s.stdout, "ready")
+	return err
+}
