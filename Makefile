@@ -8,16 +8,24 @@ SEEDS    ?= 300# of the simulated cluster
 FROM     ?= 1# the first of them
 FUZZTIME ?= 10s# for each fuzz target
 FOR      ?= 10m# of faults in a real cluster
+ARCHS    ?= amd64 arm64# of the packages
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build test race sim chaos fuzz lint bench profile cover check help
+.PHONY: build package test test-packages race sim chaos fuzz lint bench profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
 
+package: ## build a .deb, a .tar.gz and a container image in dist/, for ARCHS="amd64 arm64"
+	deploy/package dist $(ARCHS)
+
 test: ## run all tests, real clients too; installs what they need and is missing
 	tests/install
 	go test ./...
+
+test-packages: ## install and use the packages of this machine's architecture; needs Debian, and root or sudo
+	tests/install
+	tests/packages/run
 
 # Long tests that the race detector leaves out: each runs one goroutine, or code that other tests run with more of
 # them. `make test` runs them.
@@ -26,7 +34,7 @@ NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIs
 	NoObjectPerEntry|PickKeepsLevelsWhole
 
 race: ## run the tests of the packages under the race detector
-	go test -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list ./... | grep -v '/tests')
+	CGO_ENABLED=1 go test -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list ./... | grep -v '/tests')
 
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
@@ -66,4 +74,4 @@ cover: ## write coverage.out and print the total
 check: lint test race sim ## everything that must hold before a change is merged
 
 help: ## print this
-	@grep -E '^[a-z]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "make %-7s %s\n", $$1, $$2 }'
+	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "make %-13s %s\n", $$1, $$2 }'

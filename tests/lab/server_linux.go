@@ -19,6 +19,8 @@ type Server struct {
 	Host    *Host
 	Dir     string // working directory; its output is in a file beside it
 	Command []string
+	// Namespaces are the CLONE_NEW flags of further namespaces that the process gets.
+	Namespaces uintptr
 
 	mu     sync.Mutex
 	cmd    *exec.Cmd
@@ -46,7 +48,7 @@ func (s *Server) Start() error {
 			cmd.Env = append(cmd.Env, e)
 		}
 	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Cloneflags: s.Namespaces}
 	s.Host.run(func() { err = cmd.Start() })
 	if err != nil {
 		return fmt.Errorf("start %s: %w", s.Name, err)

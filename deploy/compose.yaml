@@ -1,0 +1,37 @@
+# Three nodes on one host, at the ports 7001 to 7003. docs/installing.md has the commands.
+name: kvstore
+
+x-node: &node
+  image: kvstore:0.1.0
+  pull_policy: never
+  restart: unless-stopped
+  read_only: true
+  cap_drop: [ALL]
+  stop_grace_period: 15s # more than server.drain_timeout
+  environment:
+    KVSTORE_SERVER_REQUIREPASS: ${KVSTORE_PASSWORD:?choose a password for clients}
+    KVSTORE_CLUSTER_SECRET: ${KVSTORE_SECRET:?create one with head -c 32 /dev/urandom | base64}
+    KVSTORE_CLUSTER_JOIN: n1:7946,n2:7946,n3:7946
+
+# The host name is the name of the node.
+services:
+  n1:
+    <<: *node
+    hostname: n1
+    ports: ["127.0.0.1:7001:6379", "127.0.0.1:9121:9121"]
+    volumes: ["n1:/data"]
+  n2:
+    <<: *node
+    hostname: n2
+    ports: ["127.0.0.1:7002:6379"]
+    volumes: ["n2:/data"]
+  n3:
+    <<: *node
+    hostname: n3
+    ports: ["127.0.0.1:7003:6379"]
+    volumes: ["n3:/data"]
+
+volumes:
+  n1:
+  n2:
+  n3:

@@ -1,0 +1,140 @@
+# Three nodes. Clients connect to kvstore:6379. Create the password and the secret first:
+#
+#   kubectl create secret generic kvstore --from-literal=password=PASSWORD \
+#     --from-literal=secret="$(head -c 32 /dev/urandom | base64)"
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: kvstore
+data:
+  kvstore.toml: |
+    [server]
+    listen = "0.0.0.0:6379"
+    drain_timeout = "100s"
+
+    [cluster]
+    gossip = "0.0.0.0:7946"
+    rpc = "0.0.0.0:7947"
+    # Only these three pods can create the cluster. Further pods join it.
+    join = ["kvstore-0.kvstore-nodes:7946", "kvstore-1.kvstore-nodes:7946", "kvstore-2.kvstore-nodes:7946"]
+
+    [storage]
+    dir = "/data"
+
+    [admin]
+    listen = "0.0.0.0:9121"
+
+    [log]
+    format = "json"
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: kvstore
+spec:
+  selector: {app: kvstore}
+  ports:
+    - {name: redis, port: 6379}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: kvstore-nodes
+spec:
+  clusterIP: None
+  # No pod is ready before it has found the others by these names.
+  publishNotReadyAddresses: true
+  selector: {app: kvstore}
+  ports:
+    - {name: admin, port: 9121}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kvstore
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: kvstore}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: kvstore
+spec:
+  replicas: 3
+  serviceName: kvstore-nodes
+  # The first pod is not ready before the others run.
+  podManagementPolicy: Parallel
+  # In an upgrade, a pod gets the writes that it missed before the next one stops.
+  minReadySeconds: 30
+  selector:
+    matchLabels: {app: kvstore}
+  template:
+    metadata:
+      labels: {app: kvstore}
+    spec:
+      terminationGracePeriodSeconds: 120 # more than server.drain_timeout
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: kvstore}
+      containers:
+        - name: kvstore
+          image: kvstore:0.1.0
+          env:
+            - name: KVSTORE_CLUSTER_ANNOUNCE_RPC
+              valueFrom:
+                fieldRef: {fieldPath: status.podIP}
+            - name: KVSTORE_SERVER_REQUIREPASS
+              valueFrom:
+                secretKeyRef: {name: kvstore, key: password}
+            - name: KVSTORE_CLUSTER_SECRET
+              valueFrom:
+                secretKeyRef: {name: kvstore, key: secret}
+          ports:
+            - {name: redis, containerPort: 6379}
+            - {name: gossip, containerPort: 7946}
+            - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+            - {name: rpc, containerPort: 7947}
+            - {name: admin, containerPort: 9121}
+          startupProbe:
+            httpGet: {path: /healthz, port: 9121}
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: {path: /healthz, port: 9121}
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: {path: /readyz, port: 9121}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources:
+            requests: {cpu: 500m, memory: 1Gi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: config, mountPath: /etc/kvstore}
+            - {name: data, mountPath: /data}
+      volumes:
+        - name: config
+          configMap: {name: kvstore}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}
