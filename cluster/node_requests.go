@@ -71,3 +71,6 @@ func (n *Node) AllSpeak(version uint16) bool {
 	}
 	return true
 }
+
+// SetPrograms sets the interpreter of transactions; see coordinator.Transaction.
+func (n *Node) SetPrograms(p coordinator.Programs) { n.coord.SetPrograms(p) }

@@ -70,6 +70,11 @@ type foreground func() Transport
 
 // Send uses the bulk connection for large messages, so that small ones do not wait behind them.
 func (f foreground) Send(to ring.NodeID, m *wire.Message) error {
+	if m.Kind == wire.ReplicateMany || m.Kind == wire.Branch || string(m.Op) == coordinator.Transaction.Name {
+		if v := f().Speaks(to); v < coordinator.TxnProtocol {
+			return rpc.ErrUnreachable // the node has connected since the transaction began
+		}
+	}
 	if isLarge(m) {
 		if err := f().Send(to, rpc.Bulk, m); !errors.Is(err, rpc.ErrUnreachable) {
 			return err

@@ -18,6 +18,9 @@ const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
 // parked one.
 func (s *session) dispatch(args [][]byte) bool {
 	cmd, text := s.server.table.Resolve(nil, args)
+	if cmd == nil && s.InMulti {
+		cmd = s.server.table.Unpaired(args)
+	}
 	if cmd == nil {
 		s.countStarted(nil)
 		if isHTTP(args[0]) {
@@ -38,6 +41,9 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
 		s.reject([]byte(overloadedReply))
 		return true
+	}
+	if s.InMulti && cmd.IsQueued() {
+		return s.queue(cmd, args)
 	}
 	db, began := s.DB, false // once the command has started, a worker may own the session
 	if cmd.Rewrite != nil {
@@ -64,6 +70,8 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 		return false
 	}
 	switch {
+	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args, levels):
+		return s.runTransaction(cmd, args, levels)
 	case s.size > coordinator.Large && (cmd.Op != nil || cmd.Scatter != nil):
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
@@ -101,7 +109,13 @@ func (s *session) countStarted(cmd *command.Command) {
 
 // reject replies with an error to a command that does not run.
 func (s *session) reject(text []byte) {
+	text = s.doomMulti(text)
 	s.server.stats.CountError(text)
+	s.reply(text)
+}
+
+// reply replies to the current command.
+func (s *session) reply(text []byte) {
 	if s.skipsReply() {
 		return
 	}
@@ -157,6 +171,11 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels coordinat
 	if parked {
 		s.pipeline.push(slot{done: true, reply: dst})
 	}
+	s.applySession()
+}
+
+// applySession acts on what a Local command has changed in the session.
+func (s *session) applySession() {
 	if s.Authenticated {
 		s.guard.SetAuthenticated()
 	}
@@ -398,6 +417,8 @@ func (s *session) appendSlotReply(done *slot) {
 		s.appendCallReply(done.call, done.noReply)
 	case done.gather != nil:
 		s.appendScatterReply(done.gather, done.noReply)
+	case done.txn != nil:
+		s.appendTransactionReply(done.txn, done.noReply)
 	case done.job != nil:
 		s.appendJobReply(done.job, done.noReply)
 	case done.reply != nil:

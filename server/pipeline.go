@@ -9,6 +9,8 @@ type slot struct {
 	gather     *gather // of a Scatter
 	job        *job    // of a Wait
 	reply      *buffer // the reply of a Local command, or an error
+
+	txn *transaction
 }
 
 // replySize returns the size of the reply. It is valid once the slot is done.
@@ -20,6 +22,8 @@ func (s *slot) replySize() (n int) {
 		for _, part := range s.gather.parts {
 			n += len(part.Out)
 		}
+	case s.txn != nil:
+		return len(s.txn.out)
 	case s.job != nil:
 		return len(s.job.ctx.Out)
 	case s.reply != nil:
@@ -69,6 +73,10 @@ func (p *pipeline) push(s slot) (at uint64) {
 func (s *slot) eachCall(fn func(*call)) {
 	if s.call != nil {
 		fn(s.call)
+	} else if s.txn != nil {
+		for _, c := range s.txn.calls {
+			fn(c)
+		}
 	} else if s.gather != nil {
 		for _, c := range s.gather.calls {
 			fn(c)

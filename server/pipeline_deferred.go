@@ -65,7 +65,7 @@ func (c *call) maySubmit(before *call) bool {
 	switch {
 	case before == nil:
 		return true
-	case before.isDeferred || before.Op.Write != c.Op.Write:
+	case before.isDeferred || before.Op.Write != c.Op.Write || before.Op == coordinator.Transaction:
 		return false
 	case c.Op.Write:
 		if c.gather != nil {

@@ -13,6 +13,8 @@ type buffer struct{ b []byte }
 type pools struct {
 	buffers sync.Pool // *buffer
 	calls   sync.Pool // *call
+
+	transactions sync.Pool // *transaction
 }
 
 func (p *pools) init() {

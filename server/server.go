@@ -93,6 +93,7 @@ type Server struct {
 	table       *command.Table
 	stats       *command.Stats
 	cluster     command.Keyspace
+	transactor  transactor   // the cluster; nil if it runs no transactions
 	busy        func() bool  // the cluster's Busy
 	seed        maphash.Seed // for hashes of keys
 
@@ -140,6 +141,9 @@ func New(o Options) (*Server, error) {
 	}
 	s.env.Clients, s.env.Redirects = s, o.Redirect != nil
 	s.table, s.stats = s.env.Table, s.env.Stats
+	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
+		s.transactor.SetPrograms(&command.Programs{Env: s.env})
+	}
 	s.pools.init()
 	s.limits.init(&o)
 	return s, nil

@@ -42,6 +42,7 @@ type session struct {
 	paused      bool // the session has stopped reading
 	blocked     bool // a worker runs a command
 	needsIdle   bool // the next command needs a worker, so it waits for all earlier ones
+	exclusive   bool // a transaction runs alone
 	inputClosed bool // the client has closed its half of the connection
 	closing     bool // run no more commands, and close after the last reply
 	closed      bool
@@ -222,7 +223,7 @@ func (s *session) dropArgs(n int) {
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	return s.blocked || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
+	return s.blocked || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -380,7 +381,7 @@ func (s *session) Closed(err error) {
 func (s *session) publish() {
 	s.publishCounters()
 	s.Commands, s.TotalIn, s.TotalOut = s.commandsRun, s.received, s.sent
-	s.QueryBytes = s.pendingInput() + s.deferred
+	s.QueryBytes = s.pendingInput() + s.deferred + s.Multi.Size()
 	s.OutputBytes = s.unreadOutput()
 	s.countBuffered(s.QueryBytes + s.OutputBytes)
 	s.mu.Lock()

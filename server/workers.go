@@ -54,6 +54,7 @@ type job struct {
 	ctx     command.Ctx
 	slot    uint64
 	began   time.Time
+	txn     *transaction // takes the reply instead of a slot, unless it is nil
 }
 
 // do runs the command on a worker and posts the result to the session's loop.
@@ -74,6 +75,10 @@ func (j *job) do() {
 
 // Run processes the result on the session's loop.
 func (j *job) Run() {
+	if j.txn != nil {
+		j.txn.workerDone(j)
+		return
+	}
 	s := j.session
 	s.server.blocked.Add(-1)
 	s.blocked = false

@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"kvstore/storage/wal"
 )
@@ -43,6 +44,9 @@ func (b *Batch) DeleteRange(lo, hi []byte) {
 	b.add(wal.OpDeleteRange, lo, hi, 0)
 	b.ranges++
 }
+
+// Grow makes room for n more bytes of operations.
+func (b *Batch) Grow(n int) { b.ops = slices.Grow(b.ops, n) }
 
 // Len returns the number of operations.
 func (b *Batch) Len() int { return b.count }

@@ -27,6 +27,7 @@ type mergeTask struct {
 	kept     bool
 	mem      []byte
 	stale    bool
+	differs  bool         // see wire.Differs
 	repaired bool         // the local copy was damaged, and the other replicas were asked
 	msg      wire.Message // the answer; here, because it would escape to the heap
 	enc      []byte       // the object after the merge, when stale
@@ -47,13 +48,15 @@ func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.object, t.origin, t.epoch, t.body = m.Object, m.Origin, m.Epoch, m.Body
 	t.kept, t.stale, t.repaired, t.finished, t.target = m.Lasting, false, false, nil, m.Target
-	if m.Flags&wire.Relay == 0 {
-		c.o.Replica.Do(t)
-		return
-	}
 	k := t.key
-	t.target = 0
-	c.o.Replica.Do(t)
+	if m.Flags&wire.Relay != 0 {
+		t.target = 0
+	}
+	if m.Kind == wire.ReplicateMany {
+		c.mergeGroup(t)
+	} else {
+		c.o.Replica.Do(t)
+	}
 	if len(m.Relay) > 0 {
 		c.passOn(from, k, m)
 	}
@@ -211,12 +214,14 @@ func (t *mergeTask) Done(err error) {
 			m.Status, m.Body = statusOf(err), []byte(err.Error())
 		case t.stale:
 			m.Status, m.Object = wire.Stale, t.enc
+		case t.differs:
+			m.Status = wire.Differs
 		default:
 			m.Flags = t.flags & wire.Later
 		}
 		_ = c.send(t.from, t.v, m)
 	}
-	if t.origin != 0 && err == nil && !t.stale {
+	if t.origin != 0 && err == nil && !t.stale && !t.differs {
 		if f, ok := c.pending.find(t.origin).(*forwardOp); ok && f.take(t.origin) {
 			f.peer.noteRing(t.epoch)
 			f.complete(t.body, nil)
@@ -230,6 +235,6 @@ func (c *Coordinator) putMerge(t *mergeTask) {
 		return
 	}
 	t.v, t.object, t.body, t.key.Name, t.finished = nil, nil, nil, nil, nil
-	t.msg = wire.Message{}
+	t.msg, t.differs = wire.Message{}, false
 	c.merges.Put(t)
 }

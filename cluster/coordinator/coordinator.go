@@ -39,6 +39,7 @@ type Coordinator struct {
 	starting     atomic.Bool  // see SetStarting
 	beat         atomic.Int64 // time of the last Heartbeat, in Unix nanoseconds; 0 before the first
 	leads        leads
+	txns         txns
 	created      time.Time
 
 	writes, reads, forwards, merges, answers sync.Pool
@@ -56,6 +57,7 @@ func New(o Options) *Coordinator {
 	c.forwards.New = func() any { return &forwardOp{c: c} }
 	c.merges.New = func() any { return &mergeTask{c: c} }
 	c.answers.New = func() any { return &answerTask{c: c} }
+	c.txns.init(c)
 	if o.Replica != nil {
 		o.Replica.OnLost(c.lostRecord)
 	}
@@ -65,6 +67,7 @@ func New(o Options) *Coordinator {
 // Close ends all waiting requests with ErrTimeout. A later request that would have to wait is
 // refused.
 func (c *Coordinator) Close() {
+	defer c.txns.close()
 	c.timers.close()
 	c.pending.close()
 	ids, ws := c.pending.all()

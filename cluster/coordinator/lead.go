@@ -183,6 +183,10 @@ type LeadRequest struct {
 // are not acknowledged yet. Together with what a quorum holds, they contain everything that the
 // other node has to see.
 func (c *Coordinator) GiveLead(ctx context.Context, to LeadRequest, ps []ring.Partition) (ran []bool, begun []UnfinishedWrite, err error) {
+	if v := c.view.Load(); v != nil {
+		v.noteHandover(ps, 1)
+		defer v.noteHandover(ps, -1)
+	}
 	ran = make([]bool, len(ps))
 	led := make(map[ring.Partition]bool)
 	for i, p := range ps {
@@ -380,6 +384,7 @@ func (c *Coordinator) unfinished(ctx context.Context, led map[ring.Partition]boo
 	if len(led) == 0 {
 		return nil, nil
 	}
+	c.view.Load().awaitClaims(ctx, led)
 	// Drain waits for every lock once, so a write that is stored from now on sees that the lead is
 	// gone.
 	if err := c.o.Replica.Drain(ctx, 0, 0); err != nil {
@@ -412,7 +417,11 @@ func (c *Coordinator) unfinishedIn(led map[ring.Partition]bool) (begun []Unfinis
 		}
 		w.mu.Lock()
 		if w.id != 0 && led[w.part] && w.lostLead() { // the id may be a new one
-			begun = append(begun, UnfinishedWrite{w.key.DB, bytes.Clone(w.key.Name), bytes.Clone(w.enc)})
+			if w.group != nil {
+				begun = w.group.appendUnfinished(begun)
+			} else {
+				begun = append(begun, UnfinishedWrite{w.key.DB, bytes.Clone(w.key.Name), bytes.Clone(w.enc)})
+			}
 			size += 1 + len(w.key.Name) + len(w.enc)
 		}
 		w.mu.Unlock()

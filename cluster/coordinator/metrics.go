@@ -32,6 +32,11 @@ type Metrics struct {
 	AbandonedForwards atomic.Uint64 // forwarded writes given up because their soft primary was silent
 	FallbackReads     atomic.Uint64 // reads sent to a fallback in place of a replica
 	SpreadReads       atomic.Uint64 // reads of hot keys that were spread over the replicas
+
+	Transactions         atomic.Uint64 // transactions and scripts that this node has run
+	TransactionWaits     atomic.Uint64 // those of them that have claimed their keys
+	TransactionConflicts atomic.Uint64 // runs that were repeated because a key was in use or had changed
+	ClaimsExpired        atomic.Uint64 // claims that have ended before their transaction
 }
 
 // count counts the outcome of a request.

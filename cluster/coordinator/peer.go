@@ -120,6 +120,7 @@ func (c *Coordinator) Lost(id ring.NodeID) {
 	if c.ReachOf(id) != Unknown {
 		c.SetReach(id, Down)
 	}
+	c.dropBranches(id)
 	ids, ws := c.pending.all()
 	for i, w := range ws {
 		w.lost(ids[i], id)

@@ -25,7 +25,7 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		}
 		return
 	}
-	if m.Flags&wire.Relay != 0 && m.Target != 0 && m.Kind == wire.Replicate {
+	if m.Flags&wire.Relay != 0 && m.Target != 0 && m.Kind.Replicates() {
 		from = m.Target // the soft primary, which gets the acknowledgement; the message came from a relay
 	}
 	v := c.view.Load()
@@ -41,7 +41,9 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 	switch m.Kind {
 	case wire.Write:
 		c.acceptWrite(v, from, m)
-	case wire.Replicate:
+	case wire.Branch:
+		c.acceptBranch(v, from, m)
+	case wire.Replicate, wire.ReplicateMany:
 		c.acceptReplicate(v, from, m)
 	case wire.Read:
 		c.acceptRead(v, from, m)
@@ -58,7 +60,7 @@ func (c *Coordinator) wrongEpoch(v *view, from ring.NodeID, m *wire.Message) boo
 		return false
 	}
 	p := v.ring.PartitionOf(m.Token)
-	return v.since[p] > m.Epoch && (m.Kind != wire.Replicate || m.Flags&wire.NoAck == 0 || !v.stores(p))
+	return m.Kind.HasKey() && v.since[p] > m.Epoch && (!m.Kind.Replicates() || m.Flags&wire.NoAck == 0 || !v.stores(p))
 }
 
 // misplacedStatus returns the status that refuses a request for a partition that this node does not
@@ -79,7 +81,7 @@ func (c *Coordinator) clockAhead(from ring.NodeID, m *wire.Message, err error) {
 		c.o.Logger.Warn().Stringer("node", from).Err(err).Msg("a node's clock is too far ahead, its messages are refused")
 	}
 	switch m.Kind {
-	case wire.Write, wire.Replicate, wire.Read:
+	case wire.Write, wire.Replicate, wire.Read, wire.ReplicateMany, wire.Branch:
 		c.reject(from, m, wire.Refused, err.Error())
 	default:
 		if w := c.pending.find(m.ID); w != nil {
@@ -92,7 +94,7 @@ func (c *Coordinator) clockAhead(from ring.NodeID, m *wire.Message, err error) {
 func (c *Coordinator) reject(from ring.NodeID, m *wire.Message, s wire.Status, text string) {
 	kind := wire.WriteReply
 	switch m.Kind {
-	case wire.Replicate:
+	case wire.Replicate, wire.ReplicateMany:
 		if m.Flags&wire.NoAck != 0 {
 			return
 		}

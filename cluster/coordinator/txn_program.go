@@ -3,7 +3,11 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 )
+
+// TxnProtocol is the first version of the protocol between nodes that has transactions.
+const TxnProtocol = 8
 
 // ErrOldMember refuses a request that needs a newer protocol than some member speaks.
 var ErrOldMember = errors.New("this command is not available until every node of the cluster is upgraded")
@@ -37,3 +41,43 @@ type Tx interface {
 	// Context ends when the node stops.
 	Context() context.Context
 }
+
+// Programs interprets the arguments of transactions.
+type Programs interface {
+	// Keys calls fn for each key that the program declares. open says that the program may use other
+	// keys, and may run for long.
+	Keys(args [][]byte, fn func(db uint8, key []byte)) (open bool)
+	// Run runs the program once, and appends its reply to out.
+	Run(tx Tx, levels Levels, args [][]byte, out []byte) []byte
+}
+
+// SetPrograms sets the interpreter of transactions. Until then this node runs none.
+func (c *Coordinator) SetPrograms(p Programs) { c.txns.programs.Store(&p) }
+
+// Transaction is the Op of a request whose arguments are a program. The program runs at the soft
+// primary of the request's key, or at this node if the key is nil. The request neither follows another
+// one (Request.After), nor may it be followed.
+var Transaction = &Op{Name: "transaction", Write: true}
+
+// Limits of a transaction at each node. The node stores all effects in one batch under the locks of
+// their keys, and sends those of a partition in one message.
+const (
+	MaxTxnKeys   = 250_000
+	MaxTxnBytes  = DefaultMaxValue + 512<<10 // of effects
+	maxTxnLoaded = 2 * MaxTxnBytes           // of the records that it has read
+)
+
+// ErrTxnTooLarge refuses a transaction that exceeds a limit. Nothing was written.
+var ErrTxnTooLarge = fmt.Errorf("a transaction or script may use %d keys, write %d MiB and read %d MiB; nothing was written",
+	MaxTxnKeys, DefaultMaxValue>>20, 2*DefaultMaxValue>>20)
+
+// ErrContended ends a transaction whose keys other clients have held or changed each time. Nothing was
+// written.
+var ErrContended = errors.New("other clients kept using the keys of the transaction or script")
+
+// Errors that void a run of a transaction. Nothing was stored, and it runs again.
+var (
+	errDetach   = errors.New("the transaction has to wait, which an event loop cannot")
+	errConflict = errors.New("a key of the transaction is in use or has changed")
+	errPeerLost = fmt.Errorf("%w: the soft primary of a key does not answer", ErrNoQuorum)
+)

@@ -37,6 +37,8 @@ type copyState struct {
 	needs       atomic.Uint32
 	unsettlings atomic.Uint32 // how often the partition became unsettled
 	leadChanged atomic.Int64  // when the lead last came or went; see Coordinator.sinceCreated
+	claims      atomic.Int32  // claims of transactions that rely on the lead
+	handovers   atomic.Int32  // requests of other nodes for the lead that are being served
 	// lacks is not 0 if the copy lacks something, and must not answer reads.
 	lacks atomic.Uint32
 	// retired says that this node must not write to the partition under its own incarnation; see

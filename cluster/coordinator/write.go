@@ -90,6 +90,10 @@ type writeSource struct {
 	// originPos is the position of origin if its own acknowledgement completes the client's request
 	// there, else -1.
 	originPos int
+
+	// owner takes the outcome instead if the write is part of a transaction. origin is the client's node.
+	owner writeOwner
+	group *partWrite // has the keys if the write replicates the effects of a transaction
 }
 
 // writeRun is the last run of the operation under the key's lock.
@@ -181,6 +185,10 @@ func (w *writeOp) begin() {
 		return
 	}
 	w.c.noticePause(w.began)
+	if w.op == Transaction {
+		w.transact(true)
+		return
+	}
 	w.enter(writeApplying)
 }
 
@@ -244,6 +252,8 @@ func (w *writeOp) finish() {
 		err = ErrTimeout
 	}
 	switch {
+	case w.owner != nil:
+		w.owner.written(w, err)
 	case r == nil:
 		w.answerOrigin(err)
 	case err == errMoved:
@@ -299,6 +309,7 @@ func (c *Coordinator) putWrite(w *writeOp) {
 	}
 	w.mu.Lock()
 	w.id, w.state, w.err, w.req = 0, writeIdle, nil, nil
+	w.owner, w.group = nil, nil
 	w.writeAcks.reset()
 	w.writeCommand = writeCommand{args: w.args[:0], mem: w.mem}
 	w.writeRun.reset()

@@ -20,6 +20,9 @@ func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
 		levels: Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}.Or(c.Defaults()),
 		part:   part, began: now, deadline: now.Add(m.Timeout), mem: w.mem, kept: m.Lasting,
 	}
+	if w.op == nil && string(m.Op) == Transaction.Name {
+		w.op = Transaction
+	}
 	w.writeSource = writeSource{origin: from, originID: m.ID, originPos: -1}
 	if status, text := c.admitWrite(w, m); status != wire.OK {
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}

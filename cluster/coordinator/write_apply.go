@@ -78,7 +78,7 @@ func (w *writeOp) Repairs(err error) bool {
 // holds its key from then on. The caller holds the key's lock.
 func (w *writeOp) admit() error {
 	// A second run has its place in the order of writes already.
-	if q := &w.c.queues; q.open.Load() != 0 && !w.holds && !w.wrote {
+	if q := &w.c.queues; q.open.Load() != 0 && !w.holds && !w.wrote && w.owner == nil {
 		if err := q.join(w); err != nil {
 			return err
 		}

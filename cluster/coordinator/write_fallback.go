@@ -124,7 +124,7 @@ func (w *writeOp) undoHints() {
 func (w *writeOp) addHint(pos int) {
 	if bit := uint64(1) << uint(pos); w.hinted&bit == 0 {
 		w.hinted |= bit
-		w.c.hintLater(w.v.idAt(w.part, pos), w.key, len(w.enc))
+		w.c.hintObject(w.v.idAt(w.part, pos), w.key, w.enc, w.group != nil)
 	}
 }
 

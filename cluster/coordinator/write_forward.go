@@ -31,7 +31,8 @@ type forwardOp struct {
 
 	state forwardState
 	way   route
-	key   []byte // nil if the write cannot be routed again; else a copy, like args
+	pulse time.Time // when a transaction was last known to run; see pulse
+	key   []byte    // nil if the write cannot be routed again; else a copy, like args
 	args  [][]byte
 	mem   []byte // has the bytes of key and args
 }
@@ -142,6 +143,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 // putForward returns a write for its next use. It must not be registered any more.
 func (c *Coordinator) putForward(f *forwardOp) {
 	f.req, f.peer, f.msg, f.way, f.key, f.state = nil, nil, wire.Message{}, route{}, nil, forwardSent
+	f.pulse = time.Time{}
 	if cap(f.mem) <= maxKept {
 		c.forwards.Put(f)
 	}
@@ -149,6 +151,10 @@ func (c *Coordinator) putForward(f *forwardOp) {
 
 // receive implements waiter: the soft primary has answered.
 func (f *forwardOp) receive(id uint64, _ ring.NodeID, m *wire.Message) {
+	if m.Status == wire.Running {
+		f.notePulse(id)
+		return
+	}
 	if m.Kind == wire.WriteReply && (m.Status == wire.WrongEpoch && f.awaitRing(id) || f.awaitReach(id, m)) {
 		return
 	}
@@ -225,6 +231,9 @@ func (f *forwardOp) resume(id uint64) {
 
 // wake implements waiter.
 func (f *forwardOp) wake(id uint64, why timer) {
+	if why != timerRing && f.postpone(id, why) {
+		return
+	}
 	switch why {
 	case timerRing:
 		f.resume(id)

@@ -25,7 +25,7 @@ func (w *writeOp) lostLead() bool {
 // overstays reports whether the write was stored so long before it could be found among those under
 // way that the lead may have been given up without it. The write has its id already.
 func (w *writeOp) overstays() bool {
-	return !w.recounts && w.lostLead() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
+	return !w.recounts && w.lostLead() && !w.isAwaited() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
 }
 
 // leadWait is a write that waits for the lead. It holds its key; see queues.
@@ -121,13 +121,14 @@ func (a *leadWait) lost(uint64, ring.NodeID) {}
 // node had better get the lead. The first replica of a partition takes the lead back. Other replicas
 // take it only from a node that cannot be reached: each node judges for itself which nodes answer
 // promptly, and the lead would go to and fro. A write is not sent back to the node that it came from:
-// both hold its key, and would wait for each other. The caller holds the leads' mu.
+// both hold its key, and would wait for each other. A transaction needs the lead here.
+// The caller holds the leads' mu.
 func (c *Coordinator) leaderFor(w *writeOp, l *lead) (pos int) {
 	v, now := w.v, c.view.Load()
 	if l.state != leadNone || l.holder == 0 || w.levels.W.local() && v.placements[w.part].ndcs > 1 {
 		return -1
 	}
-	if w.isForwarded() && l.holder == w.origin {
+	if w.owner != nil || w.isForwarded() && l.holder == w.origin {
 		return -1
 	}
 	pos = v.replicaPosition(w.part, l.holder)

@@ -48,14 +48,31 @@ type queueStripe struct {
 
 // keyQueue is the queue of a key. Keys with the same token share one.
 type keyQueue struct {
-	held       bool       // a write holds the key
-	running    bool       // a call of release runs the waiting writes
-	waiting    []*writeOp // in order of arrival
-	beforeRead int        // how many of waiting came before the holder began to read a quorum
-	covered    int        // how many of waiting need no read of their own
-	levels     Levels     // of the write that has read the quorum
-	term       uint32     // of the lead, when the quorum was read
+	held       bool     // a write holds the key
+	running    bool     // a call of release runs the waiting writes
+	waiting    []queued // in order of arrival
+	beforeRead int      // how many of waiting came before the holder began to read a quorum
+	covered    int      // how many of waiting need no read of their own
+	levels     Levels   // of the write that has read the quorum
+	term       uint32   // of the lead, when the quorum was read
 	agreed     *version.Object
+}
+
+// queued is a write, or the claim of a transaction.
+type queued struct {
+	write *writeOp
+	claim *claim
+}
+
+// isHeld reports whether a write or a claim holds a key. The caller holds the key's lock.
+func (q *queues) isHeld(t ring.Token) bool {
+	if q.open.Load() == 0 {
+		return false
+	}
+	st := q.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.keys[t] != nil
 }
 
 func (q *queues) stripe(t ring.Token) *queueStripe { return &q.stripes[uint64(t)%queueStripes] }
@@ -75,13 +92,13 @@ func (q *queues) join(w *writeOp) error {
 		return ErrOverloaded
 	}
 	w.Keep()
-	k.waiting = append(k.waiting, w)
+	k.waiting = append(k.waiting, queued{write: w})
 	return errQueued
 }
 
 // hold makes later writes of the key wait until w releases it. The caller holds the key's lock.
 func (q *queues) hold(w *writeOp) {
-	if w.holds {
+	if w.holds || w.owner != nil {
 		return
 	}
 	st := q.stripe(w.key.Token)
@@ -90,11 +107,16 @@ func (q *queues) hold(w *writeOp) {
 	if st.keys[w.key.Token] != nil {
 		return // a second run, which already has its place in the order
 	}
+	w.holds = true
+	q.openLocked(st, w.key.Token)
+}
+
+// openLocked opens the queue of a key that has none. The caller holds the stripe's mu.
+func (q *queues) openLocked(st *queueStripe, t ring.Token) {
 	if st.keys == nil {
 		st.keys = make(map[ring.Token]*keyQueue)
 	}
-	w.holds = true
-	st.keys[w.key.Token] = &keyQueue{held: true}
+	st.keys[t] = &keyQueue{held: true}
 	q.open.Add(1)
 }
 
@@ -137,6 +159,11 @@ func (c *Coordinator) release(t ring.Token) {
 			q.open.Add(-1)
 			return
 		}
+		if l := k.waiting[0].claim; l != nil {
+			k.pop()
+			k.held = l.grant(t)
+			continue
+		}
 		w := k.next()
 		q.waiting.Add(-1)
 		st.mu.Unlock()
@@ -148,14 +175,18 @@ func (c *Coordinator) release(t ring.Token) {
 
 // next makes the first waiting write the holder of the key. The caller holds the stripe's mu.
 func (k *keyQueue) next() *writeOp {
-	w := k.waiting[0]
-	k.waiting[0] = nil
-	k.waiting = k.waiting[1:]
+	w := k.waiting[0].write
 	k.held, w.holds, w.began = true, true, time.Now()
 	if k.agreed != nil && w.levels.W == k.levels.W {
 		w.agreed, w.term = k.agreed, k.term
 		w.read = k.covered > 0
 	}
-	k.beforeRead, k.covered = max(k.beforeRead-1, 0), max(k.covered-1, 0)
+	k.pop()
 	return w
+}
+
+func (k *keyQueue) pop() {
+	k.waiting[0] = queued{}
+	k.waiting = k.waiting[1:]
+	k.beforeRead, k.covered = max(k.beforeRead-1, 0), max(k.covered-1, 0)
 }

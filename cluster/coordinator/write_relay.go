@@ -78,7 +78,7 @@ func (c *Coordinator) passOn(home ring.NodeID, k replica.Key, m *wire.Message) {
 	for ; len(ids) >= 8; ids = ids[8:] {
 		id := ring.NodeID(binary.LittleEndian.Uint64(ids))
 		if c.ReachOf(id) < Slow || c.o.Transport.Send(id, m) != nil {
-			c.hintLater(id, k, len(m.Object))
+			c.hintObject(id, k, m.Object, m.Kind == wire.ReplicateMany)
 			continue
 		}
 		c.Metrics.Relayed.Add(1)

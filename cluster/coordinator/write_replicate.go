@@ -150,7 +150,9 @@ func (w *writeOp) sendAll(noAck bool) (hopeless bool) {
 		Kind: wire.Replicate, ID: w.id, Timeout: w.left(),
 		Token: w.key.Token, DB: w.key.DB, Key: w.key.Name, Object: w.enc,
 	}
-	if w.call.context == nil && w.call.effect != effectAdd {
+	if w.group != nil {
+		m.Kind = wire.ReplicateMany
+	} else if w.call.context == nil && w.call.effect != effectAdd {
 		m.Flags |= wire.Covering
 	}
 	switch {
@@ -206,6 +208,14 @@ func (w *writeOp) acknowledged(from ring.NodeID, m *wire.Message) writeState {
 	switch m.Status {
 	case wire.OK:
 		w.tally.ok |= bit
+	case wire.Differs:
+		if w.group != nil {
+			w.tally.ok |= bit
+			w.group.differs |= bit
+		}
+		if pos == w.originPos {
+			w.originPos = -1
+		}
 	case wire.WrongEpoch:
 		w.unrelay(pos)
 		return w.otherRing(pos)
@@ -214,7 +224,11 @@ func (w *writeOp) acknowledged(from ring.NodeID, m *wire.Message) writeState {
 		if pos == w.originPos {
 			w.originPos = -1
 		}
-		w.noteStale(m.Object)
+		if w.group != nil {
+			w.group.noteStale(bit, m.Object)
+		} else {
+			w.noteStale(m.Object)
+		}
 	default:
 		w.unrelay(pos)
 		w.refusedBy(pos, from)
@@ -253,7 +267,7 @@ func (w *writeOp) decide() writeState {
 	switch {
 	case met:
 		return w.end(nil)
-	case !w.tally.hopeless():
+	case !w.tally.hopeless(), w.group != nil && w.group.awaitsAnswers(w):
 		return writeReplicating
 	case !w.stale.Empty() && w.originPos < 0 && !w.final && time.Until(w.deadline) > 0:
 		return w.runAgain()

@@ -12,6 +12,10 @@ import (
 // submitWrite brings a client's write to the key's soft primary: the first replica of the preference
 // list that can be reached.
 func (c *Coordinator) submitWrite(v *view, r *Request) {
+	if r.Key == nil && r.Op == Transaction {
+		c.submitKeyless(v, r)
+		return
+	}
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
 	levels, timeout := c.levels(r.Levels, true)

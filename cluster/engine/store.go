@@ -70,9 +70,37 @@ func (s Store) WriteDelay() time.Duration { return s.DB.WriteDelay() }
 // NoteDelay implements replica.Throttler.
 func (s Store) NoteDelay(took time.Duration) { s.DB.NoteDelay(took) }
 
-// Apply stores a change of the replica.
+// WriteError implements replica.Refuser.
+func (s Store) WriteError() error { return Error(s.DB.WriteError()) }
+
+// Apply stores changes of the replica in one batch.
 func (s Store) Apply(c *replica.Change) error {
 	var b storage.Batch
+	size := 0
+	for c := c; c != nil; c = c.Next {
+		size += len(c.Key) + len(c.Value) + 16
+	}
+	b.Grow(size)
+	for c := c; c != nil; c = c.Next {
+		addChange(&b, c)
+	}
+	_, err := s.DB.Apply(&b)
+	if errors.Is(err, storage.ErrFull) && makesRoom(c) {
+		b.Urgent = true
+		_, err = s.DB.Apply(&b)
+	}
+	return Error(err)
+}
+
+// makesRoom reports whether all changes delete their keys.
+func makesRoom(c *replica.Change) bool {
+	for c != nil && (c.Remove || deletes(c.Value)) {
+		c = c.Next
+	}
+	return c == nil
+}
+
+func addChange(b *storage.Batch, c *replica.Change) {
 	switch {
 	case c.Remove:
 		b.DeleteSum(c.Key, c.Delta)
@@ -86,12 +114,6 @@ func (s Store) Apply(c *replica.Change) error {
 			b.Set(r.Key, r.Value)
 		}
 	}
-	_, err := s.DB.Apply(&b)
-	if errors.Is(err, storage.ErrFull) && (c.Remove || deletes(c.Value)) {
-		b.Urgent = true
-		_, err = s.DB.Apply(&b)
-	}
-	return Error(err)
 }
 
 // Scan calls fn with a consistent view of the records from lower up to, and without, upper, until

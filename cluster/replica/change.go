@@ -8,6 +8,7 @@ type Change struct {
 	Remove     bool   // remove the record
 	Delta      uint64 // change of the sum of the key's leaf
 	Beside     []Record
+	Next       *Change // a further change of the same batch, or nil
 }
 
 // Record is a record of the engine. In Change.Beside it is a record of a system key, which is

@@ -92,7 +92,7 @@ func (l *link) send(m *wire.Message) error {
 	}
 	l.pending.AddBound(m, size)
 	// An unconditional store would wait for the cache line.
-	if (m.Flags&wire.Later == 0 || m.Kind == wire.Replicate || l.pending.Count() >= maxLater) && !l.dirty.Load() {
+	if (m.Flags&wire.Later == 0 || m.Kind.Replicates() || l.pending.Count() >= maxLater) && !l.dirty.Load() {
 		l.dirty.Store(true)
 	}
 	l.mu.Unlock()

@@ -56,7 +56,9 @@ func layout(k Kind) field {
 		return fEpoch | fTimeout | fKey | fLevels | fCommand
 	case WriteReply:
 		return fStatus | fEpoch | fBody
-	case Replicate:
+	case Branch:
+		return fMethod | fEpoch | fTimeout | fDigest | fLevels | fOrigin | fBody
+	case Replicate, ReplicateMany:
 		return fEpoch | fTimeout | fKey | fObject | fOrigin | fBody
 	case ReplicateAck:
 		return fStatus | fEpoch | fObject | fBody
@@ -131,7 +133,7 @@ func Append(dst []byte, m *Message) []byte {
 	if f&fBody != 0 {
 		dst = appendBytes(dst, m.Body)
 	}
-	if m.Kind == Replicate && m.Flags&(Fallback|Relay) != 0 {
+	if m.Kind.Replicates() && m.Flags&(Fallback|Relay) != 0 {
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(m.Target))
 		if m.Flags&Relay != 0 {
 			dst = appendBytes(dst, m.Relay)

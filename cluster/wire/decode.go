@@ -60,7 +60,7 @@ func (m *Message) Decode(b []byte) (n int, err error) {
 	if f&fBody != 0 {
 		m.Body = d.bytes()
 	}
-	if m.Kind == Replicate && m.Flags&(Fallback|Relay) != 0 {
+	if m.Kind.Replicates() && m.Flags&(Fallback|Relay) != 0 {
 		m.Target = ring.NodeID(d.word())
 		if m.Flags&Relay != 0 {
 			m.Relay = d.bytes()

@@ -41,7 +41,17 @@ const (
 	Ping Kind = 11
 	// Pong answers a Ping with the same id: epoch.
 	Pong Kind = 12
+	// ReplicateMany is a Replicate whose object lists keys of the token's partition, which the replica
+	// stores together. Since protocol 8.
+	ReplicateMany Kind = 13
+	// Branch is a request to the part of a transaction at a soft primary, answered by a WriteReply:
+	// method ‖ epoch ‖ timeout ‖ digest (names the part) ‖ r ‖ w ‖ mode ‖ proto ‖ origin (the client's
+	// node) ‖ body (see package coordinator). Since protocol 8.
+	Branch Kind = 14
 )
+
+// Replicates reports whether the kind is Replicate or ReplicateMany.
+func (k Kind) Replicates() bool { return k == Replicate || k == ReplicateMany }
 
 // String returns the kind's name for logs and errors.
 func (k Kind) String() string {
@@ -70,6 +80,10 @@ func (k Kind) String() string {
 		return "ping"
 	case Pong:
 		return "pong"
+	case ReplicateMany:
+		return "replicate many"
+	case Branch:
+		return "branch"
 	}
 	return "unknown"
 }
@@ -107,6 +121,10 @@ const (
 	Timeout Status = 11
 	// NoQuorum: too few replicas were reachable; nothing was done.
 	NoQuorum Status = 12
+	// Differs: a ReplicateMany was stored, but a key that it names with a digest has another one.
+	Differs Status = 13
+	// Running: the forwarded transaction still runs; another answer follows.
+	Running Status = 14
 )
 
 // String returns the status's name for logs and errors.
@@ -138,6 +156,10 @@ func (s Status) String() string {
 		return "timeout"
 	case NoQuorum:
 		return "no quorum"
+	case Differs:
+		return "differs"
+	case Running:
+		return "running"
 	}
 	return "unknown"
 }

@@ -17,7 +17,7 @@ import (
 // kinds returns all existing kinds.
 func kinds() []wire.Kind {
 	return []wire.Kind{wire.Hello, wire.HelloAck, wire.Write, wire.WriteReply, wire.Replicate, wire.ReplicateAck,
-		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong}
+		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch}
 }
 
 // randomMessage sets every field, regardless of the kind.
@@ -61,7 +61,10 @@ func carried(m wire.Message) wire.Message {
 	case wire.Write:
 		place()
 		out.R, out.W, out.Mode, out.Proto, out.Op, out.Args = m.R, m.W, m.Mode, m.Proto, m.Op, m.Args
-	case wire.Replicate:
+	case wire.Branch:
+		out.Method, out.Timeout, out.Digest, out.Origin, out.Body = m.Method, m.Timeout, m.Digest, m.Origin, m.Body
+		out.R, out.W, out.Mode, out.Proto = m.R, m.W, m.Mode, m.Proto
+	case wire.Replicate, wire.ReplicateMany:
 		place()
 		out.Object, out.Origin, out.Body = m.Object, m.Origin, m.Body
 		if m.Flags&(wire.Fallback|wire.Relay) != 0 {
@@ -114,7 +117,7 @@ func TestEveryKindRoundTrips(t *testing.T) {
 
 func TestHasKey(t *testing.T) {
 	for kind := range wire.Kind(64) {
-		want := kind == wire.Write || kind == wire.Replicate || kind == wire.Read
+		want := kind == wire.Write || kind == wire.Replicate || kind == wire.ReplicateMany || kind == wire.Read
 		if kind.HasKey() != want {
 			t.Errorf("%v has a key: %v", kind, !want)
 		}

@@ -184,7 +184,12 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	number(" idle=", secondsSince(s.LastActive, now))
 	text(" flags=", clientFlags(client))
 	number(" db=", int64(s.DB))
-	text(" sub=0 psub=0 ssub=0 multi=-1", "")
+	text(" sub=0 psub=0 ssub=0", "")
+	if s.InMulti {
+		number(" multi=", int64(s.Queued))
+	} else {
+		number(" multi=", -1)
+	}
 	number(" qbuf=", int64(s.QueryBytes))
 	text(" qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0", "")
 	number(" omem=", int64(s.OutputBytes))
@@ -216,7 +221,7 @@ func clientFlags(client *ClientInfo) string {
 	for _, f := range [...]struct {
 		set  bool
 		flag byte
-	}{{client.Blocked, 'b'}, {client.Close, 'c'}, {client.ReadOnly, 'r'}, {client.NoEvict, 'e'}, {client.NoTouch, 'T'}, {client.Monitors, 'O'}} {
+	}{{client.InMulti, 'x'}, {client.Blocked, 'b'}, {client.Close, 'c'}, {client.ReadOnly, 'r'}, {client.NoEvict, 'e'}, {client.NoTouch, 'T'}, {client.Monitors, 'O'}} {
 		if f.set {
 			flags = append(flags, f.flag)
 		}

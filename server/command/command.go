@@ -45,6 +45,9 @@ type Command struct {
 
 	// OpenKeys says that an Atomic command may use keys that its arguments do not declare.
 	OpenKeys bool
+	// Isolated says that a Wait or Scatter command runs as a transaction once all nodes have them; a Scatter
+	// only if its keys have one slot. Such a Wait waits for nothing but Ctx.Do.
+	Isolated bool
 	// InTx replaces the implementation inside a transaction or script. It follows the rules of Atomic.
 	InTx func(c *Ctx)
 

@@ -118,6 +118,7 @@ func runReset(c *Ctx) {
 	s.Name, s.DB, s.Proto, s.Reply = "", 0, 2, ReplyOn
 	s.NoEvict, s.NoTouch, s.ReadOnly, s.Monitors = false, false, false, false
 	s.Levels = coordinator.Levels{}
+	s.TakeMulti().Free()
 	s.Authenticated = len(c.Env.Passwords()) == 0
 	c.Simple("RESET")
 }

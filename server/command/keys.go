@@ -132,7 +132,7 @@ func moveCommands() []*Command {
 			FirstKey: 1, LastKey: 2, Step: 1,
 			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: KeyRW | KeyAccess | KeyDelete}, {First: 2, Step: 1, Use: KeyOW | KeyUpdate}},
 			Args:     []Arg{keyArg("key"), keyArgAt("newkey", 1)},
-			Wait:     m.rename, WaitOps: m.ops(),
+			Wait:     m.rename, Isolated: true, WaitOps: m.ops(),
 		},
 		{
 			Name: "renamenx", Arity: 3, Flags: Write | Fast, Since: "1.0.0", Complexity: "O(N) where N is the length of the value",
@@ -141,7 +141,7 @@ func moveCommands() []*Command {
 			FirstKey: 1, LastKey: 2, Step: 1,
 			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: KeyRW | KeyAccess | KeyDelete}, {First: 2, Step: 1, Use: KeyOW | KeyInsert}},
 			Args:     []Arg{keyArg("key"), keyArgAt("newkey", 1)},
-			Wait:     m.renameNX, WaitOps: m.ops(),
+			Wait:     m.renameNX, Isolated: true, WaitOps: m.ops(),
 		},
 		{
 			Name: "copy", Arity: -3, Flags: Write | DenyOOM, Since: "6.2.0", Complexity: "O(N) where N is the length of the value",
@@ -150,7 +150,7 @@ func moveCommands() []*Command {
 			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: KeyRO | KeyAccess}, {First: 2, Step: 1, Use: KeyOW | KeyUpdate}},
 			Args: []Arg{keyArg("source"), keyArgAt("destination", 1),
 				integerArg("destination-db").after("DB").optional(), tokenArg("replace", "REPLACE").optional()},
-			Wait: m.copy, WaitOps: m.ops(),
+			Wait: m.copy, Isolated: true, WaitOps: m.ops(),
 		},
 	}
 }

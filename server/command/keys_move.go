@@ -156,7 +156,7 @@ func (m *mover) copy(ctx context.Context, c *Ctx) {
 		return
 	}
 	_, _, exists := parseFetched(fetched)
-	if c.Env.Stats.CountLookup(exists); !exists {
+	if c.countLookup(exists); !exists {
 		c.Bool(false)
 		return
 	}

@@ -67,6 +67,7 @@ func (t *Table) Manual() string {
 		title string
 	}{
 		{GroupString, "Strings"}, {GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
+		{GroupTransactions, "Transactions"},
 		{GroupCluster, "Cluster"}, {GroupKvstore, "Consistency and versions"},
 	} {
 		t.writeGroup(&b, g.group, g.title)

@@ -25,7 +25,7 @@ func quorumCommand() *Command {
 		Local:   runQuorum,
 		Sub: []*Command{
 			{
-				Name: "set", Arity: -3, Flags: flags, Since: ourVersion, Complexity: "O(1)",
+				Name: "set", Arity: -3, Flags: flags | NoMulti, Since: ourVersion, Complexity: "O(1)",
 				Summary: "Changes the connection's consistency levels, mode and timeout. Omitted ones do not change.",
 				Args: []Arg{level("read-level").after("R").optional(), level("write-level").after("W").optional(),
 					oneOf("mode", tokenArg("sloppy", "SLOPPY"), tokenArg("strict", "STRICT")).optional(),
@@ -33,12 +33,12 @@ func quorumCommand() *Command {
 				Local: runQuorumSet,
 			},
 			{
-				Name: "reset", Arity: 2, Flags: flags, Since: ourVersion, Complexity: "O(1)",
+				Name: "reset", Arity: 2, Flags: flags | NoMulti, Since: ourVersion, Complexity: "O(1)",
 				Summary: "Resets the connection to the configured settings.",
 				Local:   func(c *Ctx) { c.Session.Levels = coordinator.Levels{}; c.OK() },
 			},
 			{
-				Name: "call", Arity: -5, Flags: flags | MovableKeys, Since: ourVersion,
+				Name: "call", Arity: -5, Flags: flags | NoMulti | MovableKeys, Since: ourVersion,
 				Complexity: "Depends on the command.",
 				Summary:    "Runs one command on keys with the given consistency levels. `-` keeps the connection's level.",
 				// Most commands have their key here. Clients route by it.

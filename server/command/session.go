@@ -48,6 +48,10 @@ type Session struct {
 	TotalIn       uint64
 	TotalOut      uint64
 	Close         bool // close the connection after the reply
+
+	Multi   *Multi // nil unless keys are watched or InMulti is set
+	InMulti bool   // commands are queued
+	Queued  int    // number of queued commands
 }
 
 // ClientInfo is a copy of a Session for CLIENT LIST.

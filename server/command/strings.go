@@ -199,6 +199,7 @@ func batchCommands() []*Command {
 			Summary:    "Returns the values of several keys, and nil for keys that do not exist.",
 			Args:       []Arg{keyArg("key").multiple()},
 			Scatter:    &Scatter{Op: &coordinator.Op{Name: "mget", Run: runGet}, Reply: GatherArray},
+			Isolated:   true,
 		}),
 		manyKeys(KeyOW|KeyUpdate, 2, &Command{
 			Name: "mset", Arity: -3, Flags: Write | DenyOOM, Since: "1.0.1",
@@ -207,13 +208,14 @@ func batchCommands() []*Command {
 			Summary:    "Sets several keys. Each write is atomic, but other clients may see only some of them.",
 			Args:       []Arg{pairs},
 			Scatter:    &Scatter{Op: &coordinator.Op{Name: "mset", Write: true, Run: runMSetPart, Depends: coordinator.Never}, Reply: GatherOK},
+			Isolated:   true,
 		}),
 		manyKeys(KeyOW|KeyInsert, 2, &Command{
 			Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, Since: "1.0.1",
 			Complexity: "O(N) where N is the number of keys",
 			Summary:    "Sets several keys if none of them exists. The check and the writes are not atomic.",
 			Args:       []Arg{pairs},
-			Wait:       nx.run, WaitOps: nx.ops(),
+			Wait:       nx.run, Isolated: true, WaitOps: nx.ops(),
 		}),
 	}
 }

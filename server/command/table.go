@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/tidwall/redcon"
 
@@ -18,6 +19,8 @@ type Table struct {
 	ops     []*coordinator.Op
 	buckets []*Command // hash table with open addressing over hashName; its length is a power of two
 	mask    uint32
+	exec    *Command
+	multis  sync.Pool // *Multi
 }
 
 // families returns all commands. Each family is a function in its own file.
@@ -25,6 +28,7 @@ func families() []*Command {
 	return slices.Concat(
 		stringCommands(),
 		keyCommands(),
+		transactionCommands(),
 		introspectionCommands(),
 		connectionCommands(),
 		serverCommands(),
@@ -59,6 +63,7 @@ func newTable(commands []*Command) *Table {
 		}
 		t.buckets[i] = c
 	}
+	t.exec = t.Lookup(execName)
 	return t
 }
 

@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"slices"
 
 	"github.com/tidwall/redcon"
 
@@ -21,7 +22,76 @@ type Tx struct {
 	env     *Env
 	session Session
 	levels  coordinator.Levels
-	step    [1]coordinator.Step
+	txMemory
+
+	counted      []countedCommand
+	hits, misses uint32
+}
+
+// txMemory is what the runs of a pooled Tx reuse.
+type txMemory struct {
+	step   [1]coordinator.Step
+	steps  []coordinator.Step // that wait for runSteps
+	batch  []batched
+	args   [][]byte // of the commands in batch
+	frames [3]Ctx   // of nested commands: EXEC, a script, its command
+	depth  int      // of the present command
+}
+
+type countedCommand struct {
+	cmd           *Command
+	calls, failed int64
+}
+
+// reset ends a run. It reports whether the Tx is small enough for another one.
+func (t *Tx) reset() (small bool) {
+	size := 24 * cap(t.args)
+	for i := range t.steps[:cap(t.steps)] {
+		s := &t.steps[:i+1][i]
+		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
+	}
+	clear(t.args[:cap(t.args)])
+	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, coordinator.Step{}, 0, 0
+	t.steps, t.batch, t.args, t.counted = t.steps[:0], t.batch[:0], t.args[:0], t.counted[:0]
+	return size <= maxPooledTx
+}
+
+// count notes an inner command for the statistics.
+func (t *Tx) count(cmd *Command, reply []byte) {
+	i := slices.IndexFunc(t.counted, func(c countedCommand) bool { return c.cmd == cmd })
+	if i < 0 {
+		i, t.counted = len(t.counted), append(t.counted, countedCommand{cmd: cmd})
+	}
+	if t.counted[i].calls++; len(reply) > 0 && reply[0] == '-' {
+		t.counted[i].failed++
+	}
+}
+
+// publishCounts adds a complete run to the statistics of this node.
+func (t *Tx) publishCounts() {
+	stats := t.env.Stats
+	for _, c := range t.counted {
+		if stats.Commands[c.cmd.index].Calls.Add(c.calls); c.failed > 0 {
+			stats.Commands[c.cmd.index].Failed.Add(c.failed)
+		}
+	}
+}
+
+// countLookup counts a key as a hit or a miss.
+func (c *Ctx) countLookup(found bool) {
+	if c.Tx != nil {
+		c.Tx.countLookup(found)
+	} else {
+		c.Env.Stats.CountLookup(found)
+	}
+}
+
+func (t *Tx) countLookup(found bool) {
+	if found {
+		t.hits++
+	} else {
+		t.misses++
+	}
 }
 
 // Detached reports whether the run has a goroutine of its own. Otherwise it holds locks on an event
@@ -49,30 +119,44 @@ func (t *Tx) Do(out []byte, op *coordinator.Op, db uint8, key []byte, args ...[]
 	return t.step[0].Out, err
 }
 
-// Call is Run for the command that args name.
+// Call is Run for the command that args name. Statistics do not count it as a command.
 func (t *Tx) Call(out []byte, args ...[]byte) ([]byte, error) {
 	cmd, out := t.env.Table.Resolve(out, args)
 	if cmd == nil {
 		return out, nil
 	}
-	return t.Run(out, cmd, args)
+	return t.dispatch(out, cmd, args)
 }
 
 // Run runs a command that Table.Resolve has returned for args, and appends its reply to out. It uses
 // the database and the protocol of Ctx.Session. The caller checks the flag NoScript.
 func (t *Tx) Run(out []byte, cmd *Command, args [][]byte) ([]byte, error) {
+	from := len(out)
+	out, err := t.dispatch(out, cmd, args)
+	if err == nil {
+		t.count(cmd, out[from:])
+	}
+	return out, err
+}
+
+// dispatch runs a command by its kind.
+func (t *Tx) dispatch(out []byte, cmd *Command, args [][]byte) ([]byte, error) {
 	switch {
 	case cmd.InTx != nil:
 		return t.nest(out, cmd.InTx, args)
 	case cmd.Atomic != nil:
 		return t.nest(out, cmd.Atomic, args)
-	case cmd.Op != nil:
-		return t.Do(out, cmd.Op, t.session.DB, args[cmd.FirstKey], args...)
-	case cmd.Scatter != nil:
-		return t.scatter(out, cmd, args)
-	case cmd.Rewrite != nil, cmd.Writes() && cmd.FirstKey == 0:
+	case cmd.Op != nil || cmd.Scatter != nil:
+		t.addSteps(cmd, args)
+		steps, err := t.runSteps()
+		if err != nil {
+			return out, err
+		}
+		return t.appendReply(out, cmd, steps), nil
+	case cmd.Isolated:
+	case cmd.Flags&NoMulti != 0, cmd.Writes():
 		return redcon.AppendError(out, "ERR '"+cmd.FullName()+"' is not allowed inside a script"), nil
-	case cmd.FirstKey == 0 && (cmd.Wait != nil || cmd.Flags&Fast == 0):
+	case cmd.Wait != nil, cmd.Flags&Fast == 0:
 		if err := t.Detach(); err != nil {
 			return out, err
 		}
@@ -93,27 +177,61 @@ func (t *Tx) nest(out []byte, fn func(*Ctx), args [][]byte) ([]byte, error) {
 
 // call runs the implementation of a command.
 func (t *Tx) call(out []byte, fn func(*Ctx), args [][]byte) ([]byte, error) {
-	c := &Ctx{Session: &t.session, Env: t.env, Args: args, Levels: t.levels, Out: out, Tx: t}
+	var c *Ctx
+	if t.depth < len(t.frames) {
+		c = &t.frames[t.depth]
+	} else {
+		c = new(Ctx)
+	}
+	*c = Ctx{Session: &t.session, Env: t.env, Args: args, Levels: t.levels, Out: out, Tx: t}
+	t.depth++
 	if fn(c); c.Err != nil {
 		c.Out = AppendError(out, c.Err)
 	}
-	return c.Out, t.run.Do(nil)
+	t.depth--
+	out, *c = c.Out, Ctx{}
+	return out, t.run.Do(nil)
 }
 
-// scatter runs the operation of a Scatter command for each of its keys.
-func (t *Tx) scatter(out []byte, cmd *Command, args [][]byte) ([]byte, error) {
+// addStep adds an operation in the selected database to those that runSteps runs.
+func (t *Tx) addStep(op *coordinator.Op, key []byte, args [][]byte) {
+	t.steps = slices.Grow(t.steps, 1)[:len(t.steps)+1]
+	s := &t.steps[len(t.steps)-1]
+	s.Op, s.DB, s.Proto, s.Key, s.Args, s.Out = op, t.session.DB, t.session.Proto, key, args, s.Out[:0]
+}
+
+// addSteps adds the operations of an Op or Scatter command, and returns their number.
+func (t *Tx) addSteps(cmd *Command, args [][]byte) int {
+	if cmd.Op != nil {
+		t.addStep(cmd.Op, args[cmd.FirstKey], args)
+		return 1
+	}
 	n, _, _ := cmd.Keys(args)
-	steps := make([]coordinator.Step, n)
-	for i := range steps {
+	for i := range n {
 		key, part := cmd.Scatter.Part(cmd, args, i)
-		steps[i] = coordinator.Step{Op: cmd.Scatter.Op, DB: t.session.DB, Proto: t.session.Proto, Key: key, Args: part}
+		t.addStep(cmd.Scatter.Op, key, part)
 	}
-	if err := t.run.Do(steps); err != nil {
-		return out, err
+	return n
+}
+
+// runSteps runs the added operations together. The result is valid until the next one is added.
+func (t *Tx) runSteps() ([]coordinator.Step, error) {
+	steps := t.steps
+	t.steps = steps[:0]
+	return steps, t.run.Do(steps)
+}
+
+// appendReply appends the reply of a command whose steps have run.
+func (t *Tx) appendReply(out []byte, cmd *Command, steps []coordinator.Step) []byte {
+	for i := 0; i < len(steps) && !cmd.Writes(); i++ {
+		t.countLookup(steps[i].Found)
 	}
-	g := cmd.Scatter.Begin(out, n)
+	if cmd.Op != nil {
+		return append(out, steps[0].Out...)
+	}
+	g := cmd.Scatter.Begin(out, len(steps))
 	for i := range steps {
 		g.addReply(steps[i].Out)
 	}
-	return g.End(), nil
+	return g.End()
 }

@@ -396,7 +396,7 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 		case draw < tr.Drop:
 			continue
 		case draw < tr.Drop+tr.Duplicate:
-			if m.kind != wire.Write {
+			if m.kind != wire.Write && m.kind != wire.Branch {
 				copies = 2
 			}
 		case draw < tr.Drop+tr.Duplicate+tr.Reorder:

@@ -1,0 +1,241 @@
+package coordinator
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// txns is what the transactions of a node share.
+type txns struct {
+	programs atomic.Pointer[Programs]
+	ctx      context.Context // ends with the coordinator
+	stop     context.CancelFunc
+	wg       sync.WaitGroup
+	pool     sync.Pool  // *txn
+	merges   sync.Pool  // *groupMerge
+	claiming sync.Mutex // held while a claim joins the queues of its keys
+
+	mu      sync.Mutex
+	running int                  // guarded by mu: goroutines
+	bytes   int                  // guarded by mu: of their arguments
+	served  map[branchID]*served // guarded by mu
+}
+
+const (
+	// maxTxnGoroutines bounds the transactions, branches and merges that wait at a node.
+	maxTxnGoroutines = 16384
+	// maxInlineSteps bounds the work of a transaction on an event loop to about a millisecond.
+	maxInlineSteps = 1024
+)
+
+func (s *txns) init(c *Coordinator) {
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	s.served = make(map[branchID]*served)
+	s.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
+	s.merges.New = func() any { return &groupMerge{c: c, group: c.o.Replica.NewGroup()} }
+}
+
+// close ends all goroutines, and waits for them.
+func (s *txns) close() {
+	s.mu.Lock()
+	s.stop()
+	s.mu.Unlock()
+	s.wg.Wait()
+}
+
+// spawn runs fn, which holds size bytes, on a new goroutine and ends its turn. It returns false if too
+// many run, and after Close.
+func (c *Coordinator) spawn(size int, fn func()) bool {
+	s := &c.txns
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running >= maxTxnGoroutines || s.bytes >= maxTxnLoaded || s.ctx.Err() != nil {
+		return false
+	}
+	s.running, s.bytes = s.running+1, s.bytes+size
+	s.wg.Go(func() {
+		fn()
+		c.o.EndTurn()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.running, s.bytes = s.running-1, s.bytes-size
+	})
+	return true
+}
+
+// txn is a transaction at the node that runs its program. It implements Tx.
+type txn struct {
+	c        *Coordinator
+	w        *writeOp // the request: has the program, and takes the reply to the client
+	routed   bool     // this node was chosen as the soft primary of w.part
+	programs Programs
+	local    *branch
+	slow     *detached // nil while the transaction runs on the goroutine that has submitted it
+
+	// Of the present run:
+	err       error // why it is void
+	steps     int
+	discarded bool
+	after     []func()
+}
+
+// submitKeyless begins a transaction that declares no key.
+func (c *Coordinator) submitKeyless(v *view, r *Request) {
+	levels, timeout := c.levels(r.Levels, true)
+	w, now := c.writes.Get().(*writeOp), time.Now()
+	w.writeCommand = writeCommand{
+		v: v, op: r.Op, args: append(w.args[:0], r.Args...), levels: levels, began: now, deadline: now.Add(timeout), mem: w.mem, kept: r.Lasting,
+	}
+	w.writeSource = writeSource{req: r, originPos: -1}
+	r.track.take(noPath | followed) // so that it is not routed again
+	c.noticePause(now)
+	w.transact(false)
+}
+
+// transact runs the program in the write's arguments. It first tries to do so at once, under the locks
+// of the keys.
+func (w *writeOp) transact(routed bool) {
+	c := w.c
+	programs := c.txns.programs.Load()
+	if programs == nil {
+		w.enter(w.end(ErrNotReady))
+		return
+	}
+	c.Metrics.Transactions.Add(1)
+	t := c.txns.pool.Get().(*txn)
+	t.w, t.routed, t.programs = w, routed, *programs
+	if w.Size() > Large || c.o.Replica.Pressed() {
+		t.detach()
+		return
+	}
+	t.reset(w.v, w.began, 0)
+	if t.run(); t.err == nil && !t.discarded {
+		t.err = t.local.store(w.deadline, false)
+	}
+	if t.err != nil || t.discarded {
+		t.local.end()
+		t.committed(t.err)
+		return
+	}
+	if !t.local.wrote && len(w.v.peers) > 1 {
+		w.Keep() // it runs again if what it has read is not confirmed
+	}
+	t.local.replicate(t.shortcut(), t)
+}
+
+// reset prepares a run. Its claims last for lease; with 0 it takes locks instead.
+func (t *txn) reset(v *view, now time.Time, lease time.Duration) {
+	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
+	t.local.begin(v, t.w.levels, t.client(), now, lease)
+	t.local.txn = t
+}
+
+// client returns the node to which the client is connected.
+func (t *txn) client() ring.NodeID {
+	if t.w.req != nil {
+		return t.c.o.Self
+	}
+	return t.w.origin
+}
+
+// run runs the program once.
+func (t *txn) run() { t.w.call.Out = t.programs.Run(t, t.w.levels, t.w.args, t.w.call.Out[:0]) }
+
+// shortcut returns the request if the node that has forwarded it may answer its client as soon as it
+// has stored the effects, else nil. That is so if they all belong to the request's partition.
+func (t *txn) shortcut() *writeOp {
+	w, parts := t.w, t.local.parts
+	if w.originPos < 0 || len(t.after) > 0 || len(parts) != 1 || parts[0].part != w.part || parts[0].w.v != w.v || len(w.call.Out) > Large {
+		return nil
+	}
+	return w
+}
+
+// committed implements committer for a transaction that is not detached.
+func (t *txn) committed(err error) {
+	if err == errDetach || err == errConflict || err == errMoved || err == errUndecided || !t.routed && mayGoOn(err) {
+		t.detach()
+		return
+	}
+	t.finish(err)
+}
+
+// finish answers the request.
+func (t *txn) finish(err error) {
+	if err == nil && !t.discarded {
+		for _, fn := range t.after {
+			fn()
+		}
+	}
+	w := t.w
+	if t.w, t.slow, t.after = nil, nil, nil; t.local.isSmall() {
+		t.c.txns.pool.Put(t)
+	}
+	w.enter(w.end(err))
+}
+
+// isHome reports whether the request came to this node as the soft primary of a partition.
+func (t *txn) isHome(part ring.Partition) bool { return t.routed && part == t.w.part }
+
+// primaryOf returns the soft primary of a partition.
+func (t *txn) primaryOf(part ring.Partition) (ring.NodeID, error) {
+	v := t.local.v
+	if t.isHome(part) {
+		return v.self, nil
+	}
+	usable, prompt, unknown := v.survey(part)
+	if t.slow != nil {
+		for _, id := range t.slow.refusing {
+			if pos := v.replicaPosition(part, id); pos >= 0 {
+				usable &^= 1 << uint(pos)
+			}
+		}
+	}
+	member, _ := t.c.primary(v, &route{part: part, levels: t.w.levels}, usable, prompt&usable&v.placements[part].all(), unknown, 0)
+	switch {
+	case member >= 0:
+		return v.ring.Members[v.memberAt(part, member)].ID, nil
+	case unknown != 0:
+		return 0, errUndecided
+	}
+	return 0, ErrNoQuorum
+}
+
+// Do implements Tx.
+func (t *txn) Do(steps []Step) error {
+	t.steps += len(steps)
+	switch {
+	case t.err != nil || len(steps) == 0:
+	case t.slow != nil:
+		t.err = t.slow.do(steps)
+	case t.steps > maxInlineSteps:
+		t.err = errDetach
+	default:
+		t.err = t.local.runLocked(steps)
+	}
+	return t.err
+}
+
+// Detached implements Tx.
+func (t *txn) Detached() bool { return t.slow != nil }
+
+// Detach implements Tx.
+func (t *txn) Detach() error {
+	if t.err == nil && t.slow == nil {
+		t.err = errDetach
+	}
+	return t.err
+}
+
+// Discard implements Tx.
+func (t *txn) Discard() { t.discarded = true }
+
+// AfterCommit implements Tx.
+func (t *txn) AfterCommit(fn func()) { t.after = append(t.after, fn) }
+
+// Context implements Tx.
+func (t *txn) Context() context.Context { return t.c.txns.ctx }

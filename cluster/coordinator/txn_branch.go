@@ -1,0 +1,257 @@
+package coordinator
+
+import (
+	"sync"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// branch is the part of one run of a transaction at one soft primary: the working copies of its keys
+// there. It keeps other writes away either by the locks of the keys, and then never waits, or by a claim.
+// One goroutine uses it until it replicates.
+type branch struct {
+	c     *Coordinator
+	group *replica.Group
+	branchState
+
+	// The elements behind the lengths are reused.
+	keys  []*workingCopy
+	parts []*partWrite
+
+	mu      sync.Mutex
+	waiting int   // guarded by mu: writes that the commit waits for
+	failure error // guarded by mu: of the first one that has failed
+}
+
+// branchState is the state of a branch that is not reused.
+type branchState struct {
+	v       *view
+	levels  Levels
+	client  ring.NodeID // its data centre is the local one
+	now     time.Time   // the time that all steps see
+	txn     *txn        // nil if the program runs at another node
+	claim   *claim      // nil if the branch holds locks
+	index   map[keyName]*workingCopy
+	byPart  map[ring.Partition]*partWrite
+	loaded  int // bytes of records
+	written int // bytes of effects
+	replied int // bytes of replies: to the present steps under a claim, else to all
+	wrote   bool
+	shared  bool // other branches commit at the same time
+	unsure  bool // the effects are stored, but another node may have written in between
+	then    committer
+}
+
+type keyName struct {
+	db   uint8
+	name string
+}
+
+// fewKeys is the number of keys up to which a search is faster than a map.
+const fewKeys = 32
+
+func newBranch(c *Coordinator) *branch { return &branch{c: c, group: c.o.Replica.NewGroup()} }
+
+// begin starts a run. Its claim lasts for lease; with 0 it takes locks instead.
+func (b *branch) begin(v *view, l Levels, client ring.NodeID, now time.Time, lease time.Duration) {
+	if !b.isSmall() {
+		b.keys, b.parts = nil, nil
+	}
+	b.branchState = branchState{v: v, levels: l, client: client, now: now}
+	b.keys, b.parts = b.keys[:0], b.parts[:0]
+	if lease > 0 {
+		b.claim = b.newClaim(lease)
+	}
+}
+
+// end releases the keys. Effects that are not stored are dropped.
+func (b *branch) end() {
+	b.group.Unlock()
+	for _, p := range b.parts {
+		p.end()
+	}
+	if b.claim != nil {
+		b.claim.end()
+	}
+}
+
+// isSmall reports whether the memory of the branch is worth keeping.
+func (b *branch) isSmall() bool { return len(b.keys) <= 4*fewKeys && b.loaded+b.written <= maxKept }
+
+// timeout returns how long the branch may wait for one thing.
+func (b *branch) timeout() time.Duration {
+	return b.levels.Timeout + time.Duration(len(b.keys))*timePerKey + transferTime(b.loaded+b.written)
+}
+
+// runLocked runs steps under the locks of their keys. It returns errDetach where it would have to wait.
+func (b *branch) runLocked(steps []Step) error {
+	for i := range steps {
+		k, err := b.copyOf(&steps[i])
+		if err == nil {
+			err = k.run(&steps[i])
+		}
+		if err == errUnprepared || b.loaded+b.written+b.replied > 4*Large {
+			return errDetach
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runClaimed runs steps under the claim. Keys that need the lead or a quorum get them at the same time.
+func (b *branch) runClaimed(steps []*Step) error {
+	if len(steps) == 0 {
+		return nil
+	}
+	now := time.Now()
+	if b.c.noticePause(now); len(b.keys) == 0 {
+		b.now = now
+	}
+	b.replied = 0
+	var unprepared []*workingCopy
+	for _, s := range steps {
+		k, err := b.copyOf(s)
+		if err != nil {
+			return err
+		}
+		if !k.probed && k.dependsOnBase(s) && !k.isPrepared() {
+			k.probed, unprepared = true, append(unprepared, k)
+		}
+	}
+	if err := b.prepare(unprepared); err != nil {
+		return err
+	}
+	for _, s := range steps {
+		k, _ := b.copyOf(s)
+		err := k.run(s)
+		if err == errUnprepared {
+			if err = b.prepare([]*workingCopy{k}); err == nil {
+				err = k.run(s)
+			}
+		}
+		if err == errUnprepared {
+			return errConflict
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// copyOf returns the working copy of a step's key. It locks or claims a new key.
+func (b *branch) copyOf(s *Step) (*workingCopy, error) {
+	if k := b.find(s.DB, s.Key); k != nil {
+		return k, nil
+	}
+	token := ring.TokenOf(s.DB, s.Key)
+	p, err := b.partOf(token)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(b.keys) == MaxTxnKeys:
+		return nil, ErrTxnTooLarge
+	case b.claim != nil:
+		if !b.claim.add(token) {
+			return nil, errConflict
+		}
+	case !b.group.TryLock(token) || b.c.queues.isHeld(token):
+		return nil, errDetach
+	}
+	k := appendReused(&b.keys)
+	k.begin(p, replica.Key{Token: token, DB: s.DB, Name: s.Key})
+	p.keys = append(p.keys, k)
+	if len(b.keys) > fewKeys {
+		if b.index == nil {
+			b.index = make(map[keyName]*workingCopy)
+		}
+		for _, k := range b.keys[len(b.index):] {
+			b.index[keyName{k.key.DB, string(k.key.Name)}] = k
+		}
+	}
+	return k, nil
+}
+
+func (b *branch) find(db uint8, name []byte) *workingCopy {
+	if b.index != nil {
+		return b.index[keyName{db, string(name)}]
+	}
+	for _, k := range b.keys {
+		if k.key.DB == db && string(k.key.Name) == string(name) {
+			return k
+		}
+	}
+	return nil
+}
+
+// partOf returns the write of a token's partition. It fails if this node cannot run that write.
+func (b *branch) partOf(token ring.Token) (*partWrite, error) {
+	part := b.v.ring.PartitionOf(token)
+	for _, p := range b.parts[:min(len(b.parts), fewKeys)] {
+		if p.part == part {
+			return p, nil
+		}
+	}
+	if p := b.byPart[part]; p != nil {
+		return p, nil
+	}
+	if b.claim == nil {
+		if node, _ := b.txn.primaryOf(part); node != b.v.self {
+			return nil, errDetach
+		}
+	}
+	w, err := b.newWrite(b.v, replica.Key{Token: token}, opReplace)
+	if err != nil {
+		return nil, err
+	}
+	p := appendReused(&b.parts)
+	*p = partWrite{b: b, part: part, w: w, keys: p.keys[:0]}
+	if w.group, w.owner = p, p; len(b.parts) > fewKeys {
+		if b.byPart == nil {
+			b.byPart = make(map[ring.Partition]*partWrite)
+		}
+		b.byPart[part] = p
+	}
+	return p, nil
+}
+
+// newWrite returns a write on behalf of the branch, if enough nodes can acknowledge it. The key must
+// stay valid. The caller sets the owner and the deadline.
+func (b *branch) newWrite(v *view, key replica.Key, op *Op) (*writeOp, error) {
+	c, part := b.c, v.ring.PartitionOf(key.Token)
+	if v.local[part] < 0 && (b.txn == nil || !b.txn.isHome(part)) {
+		if usable, _ := v.reachable(part); usable != 0 || b.levels.Mode != Sloppy {
+			return nil, errMoved
+		}
+	}
+	w := c.writes.Get().(*writeOp)
+	w.writeCommand = writeCommand{v: v, op: op, key: key, args: w.args[:0], levels: b.levels, part: part, mem: w.mem, kept: true}
+	w.writeSource = writeSource{origin: b.client, originPos: -1}
+	w.msg.Timeout, w.msg.Flags = 0, wire.Fallback
+	status, text := c.admitWrite(w, &w.msg)
+	if status == wire.OK {
+		return w, nil
+	}
+	c.putWrite(w)
+	switch {
+	case status != wire.NoQuorum:
+		return nil, errMoved
+	case text != "":
+		return nil, errUndecided
+	}
+	return nil, ErrNoQuorum
+}
+
+// appendReused extends a list by an element, which may be left from an earlier use of its array.
+func appendReused[T any](list *[]*T) *T {
+	n := len(*list)
+	if n < cap(*list) && (*list)[:n+1][n] != nil {
+		*list = (*list)[:n+1]
+	} else {
+		*list = append(*list, new(T))
+	}
+	return (*list)[n]
+}

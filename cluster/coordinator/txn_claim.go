@@ -1,0 +1,177 @@
+package coordinator
+
+import (
+	"sync"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// scriptLease is how long a program that may never end holds its keys. It leaves time to answer the
+	// writes behind it within a fifth of a second.
+	scriptLease = 150 * time.Millisecond
+	// minLease is the lease of a script that has waited for its keys for most of that time.
+	minLease = 10 * time.Millisecond
+	// commitLease is the lease of other programs, and of one that has ended. Only a node that stands
+	// still uses it up.
+	commitLease = PauseAfter
+	// timePerKey is added to commitLease and to timeouts, for transactions with very many keys.
+	timePerKey = 50 * time.Microsecond
+	// commitMargin is the least time that each claim must have left when a commit on several nodes begins.
+	commitMargin = 80 * time.Millisecond
+)
+
+// claim holds keys for a transaction in the way in which a write holds one: later writes and claims wait
+// in the queues of the keys. It ends by itself when its lease is over.
+type claim struct {
+	c       *Coordinator
+	locks   *replica.Group
+	lease   time.Duration
+	granted chan struct{} // gets a token when the last missing key is granted
+
+	mu      sync.Mutex
+	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
+	missing int                     // guarded by mu: keys in whose queues it waits
+	until   time.Time               // guarded by mu; zero while no lease runs
+	timer   *time.Timer             // guarded by mu
+}
+
+func (b *branch) newClaim(lease time.Duration) *claim {
+	return &claim{c: b.c, locks: b.group, lease: lease, granted: make(chan struct{}, 1), held: make(map[ring.Token]struct{})}
+}
+
+// await claims distinct keys, and starts the lease when it has all of them. Claims join their queues
+// one after the other. So any two have the same order in all queues, and never wait for each other.
+func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
+	l.missing = len(tokens)
+	l.c.txns.claiming.Lock()
+	for _, t := range tokens {
+		l.join(t, true)
+	}
+	l.c.txns.claiming.Unlock()
+	if len(tokens) > 0 && len(l.granted) == 0 {
+		l.c.o.EndTurn() // an earlier run may have left messages
+		select {
+		case <-l.granted:
+		case <-time.After(timeout):
+			return ErrContended
+		case <-l.c.txns.ctx.Done():
+			return ErrNotReady
+		}
+	}
+	if l.lease == commitLease {
+		l.lease += time.Duration(len(tokens)) * timePerKey
+	}
+	l.extend(l.lease)
+	return nil
+}
+
+// add claims one more key without waiting. It returns false if the key is in use. After the end of the
+// claim it takes nothing, and returns true.
+func (l *claim) add(t ring.Token) bool {
+	l.mu.Lock()
+	_, has := l.held[t]
+	ended, first := l.held == nil, l.timer == nil
+	l.mu.Unlock()
+	if first {
+		l.extend(l.lease)
+	}
+	return has || ended || l.join(t, false)
+}
+
+// join takes a key if it is free, and reports whether it is. Otherwise the claim joins the key's queue
+// if it waits.
+func (l *claim) join(t ring.Token, waits bool) (free bool) {
+	l.locks.Lock(1, func(int) ring.Token { return t })
+	defer l.locks.Unlock()
+	q := &l.c.queues
+	st := q.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	k := st.keys[t]
+	switch {
+	case k == nil && l.grant(t):
+		q.openLocked(st, t)
+	case k != nil && waits:
+		k.waiting = append(k.waiting, queued{claim: l})
+	}
+	return k == nil
+}
+
+// grant gives the claim a key. It returns false if the claim has ended.
+func (l *claim) grant(t ring.Token) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held == nil {
+		return false
+	}
+	l.held[t] = struct{}{}
+	if l.missing--; l.missing == 0 {
+		l.granted <- struct{}{}
+	}
+	return true
+}
+
+// extend lets the claim last for d from now. It returns false if the claim has ended.
+func (l *claim) extend(d time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held == nil {
+		return false
+	}
+	if l.until = time.Now().Add(d); l.timer == nil {
+		l.timer = time.AfterFunc(d, l.expire)
+	} else {
+		l.timer.Reset(d)
+	}
+	return true
+}
+
+// pin lets the claim last until end is called. It returns false if the claim has ended.
+func (l *claim) pin() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.until = time.Time{}
+	return l.held != nil
+}
+
+// left returns the rest of the lease.
+func (l *claim) left() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(time.Until(l.until), 0)
+}
+
+// expire ends the claim if its lease is over.
+func (l *claim) expire() {
+	l.mu.Lock()
+	if l.held == nil || l.until.IsZero() || time.Now().Before(l.until) {
+		l.mu.Unlock()
+		return
+	}
+	l.c.txns.wg.Add(1) // the goroutine of the claim still counts
+	defer l.c.txns.wg.Done()
+	l.c.Metrics.ClaimsExpired.Add(1)
+	l.endLocked()
+	l.c.o.EndTurn()
+}
+
+// end releases the keys, and runs the writes that have waited for them.
+func (l *claim) end() {
+	l.mu.Lock()
+	l.endLocked()
+}
+
+// endLocked is end for a caller that holds mu. It unlocks mu.
+func (l *claim) endLocked() {
+	held := l.held
+	if l.held = nil; l.timer != nil {
+		l.timer.Stop()
+	}
+	l.mu.Unlock()
+	for t := range held {
+		l.c.release(t)
+	}
+}

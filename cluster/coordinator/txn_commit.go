@@ -1,0 +1,170 @@
+package coordinator
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// committer takes the outcome of a branch, on any goroutine. If the branch has effects, the only error
+// is ErrTimeout.
+type committer interface {
+	committed(err error)
+}
+
+type commitWait chan error
+
+func (c commitWait) committed(err error) { c <- err }
+
+// refusal returns why the store will refuse the effects, as far as that is known in advance.
+func (b *branch) refusal() error {
+	if !b.wrote {
+		return nil
+	}
+	return b.c.o.Replica.WriteError()
+}
+
+// renew gives the claim time for a commit, after the last step. If the claim has ended, it takes the keys
+// again, provided that they are free. They must be unchanged in any case.
+func (b *branch) renew() error {
+	lease := commitLease + time.Duration(len(b.keys))*timePerKey
+	if !b.claim.extend(lease) {
+		b.claim = b.newClaim(lease)
+		b.claim.extend(lease)
+		for _, k := range b.keys {
+			if !b.claim.add(k.key.Token) {
+				return errConflict
+			}
+		}
+	}
+	return b.validate(false)
+}
+
+// commit stores the effects of a branch with a claim, and waits for their acknowledgements. shared says
+// that other branches commit at the same time. After any error but ErrTimeout nothing is stored.
+func (b *branch) commit(shortcut *writeOp, shared bool) error {
+	done := make(commitWait, 1)
+	b.shared = shared
+	if err := b.storeClaimed(); err != nil {
+		b.end()
+		done <- err
+	} else {
+		b.replicate(shortcut, done)
+	}
+	b.c.o.EndTurn()
+	return <-done
+}
+
+// storeClaimed locks the keys and stores the effects. It claims the keys again if the lease is over.
+func (b *branch) storeClaimed() error {
+	force := b.shared && b.wrote
+	if !b.claim.pin() {
+		tokens := make([]ring.Token, len(b.keys))
+		for i, k := range b.keys {
+			tokens[i] = k.key.Token
+		}
+		slices.Sort(tokens)
+		// A write of this node in between would cover the effects, so they cannot be forced.
+		b.claim, force = b.newClaim(commitLease), false
+		if err := b.claim.await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.pin() {
+			return cmp.Or(err, errConflict)
+		}
+	}
+	if b.wrote {
+		b.c.o.Replica.AwaitStore()
+	}
+	b.now = time.Now()
+	b.group.Lock(len(b.keys), func(i int) ring.Token { return b.keys[i].key.Token })
+	return b.store(b.now.Add(b.timeout()), force)
+}
+
+// validate checks that nothing has happened since the steps that would have changed their outcome. With
+// force it accepts whatever still lets the effects be stored, because other branches store theirs.
+func (b *branch) validate(force bool) error {
+	for _, p := range b.parts {
+		if err := p.validate(force); err != nil {
+			return err
+		}
+	}
+	if b.claim == nil {
+		return nil
+	}
+	for _, k := range b.keys {
+		same, err := k.reload()
+		switch {
+		case err != nil:
+			return err
+		case !same && !force, k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
+			return errConflict
+		case !same:
+			b.unsure = true
+		}
+	}
+	return nil
+}
+
+// store stores all effects in one batch, and unlocks the keys. They are to be acknowledged by deadline.
+func (b *branch) store(deadline time.Time, force bool) error {
+	defer b.group.Unlock()
+	err := b.validate(force)
+	if err != nil {
+		return err
+	}
+	for _, p := range b.parts {
+		p.w.began, p.w.deadline = b.now, deadline
+	}
+	for _, k := range b.keys {
+		if err == nil && k.wrote() {
+			err = k.stage()
+		}
+	}
+	if err == nil {
+		err = b.group.Store()
+	}
+	if err != nil {
+		for _, p := range b.parts {
+			p.w.undoHints()
+		}
+		err = storeError(err)
+		b.c.noteRefusal(err)
+	}
+	return err
+}
+
+// replicate sends the stored effects to the other replicas, and releases the keys. then gets the outcome.
+// shortcut is nil, or the request whose reply travels with the effects.
+func (b *branch) replicate(shortcut *writeOp, then committer) {
+	b.then, b.waiting, b.failure = then, 1, nil
+	for _, p := range b.parts {
+		p.replicate(shortcut)
+	}
+	b.end()
+	b.arrive(nil)
+}
+
+// expect lets the commit wait for one more call of arrive.
+func (b *branch) expect() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.waiting++
+}
+
+// arrive takes the outcome of a write that the commit waits for. The branch may be reused afterwards.
+func (b *branch) arrive(err error) {
+	b.mu.Lock()
+	if b.failure == nil {
+		b.failure = err
+	}
+	b.waiting--
+	last, err := b.waiting == 0, b.failure
+	b.mu.Unlock()
+	if !last {
+		return
+	}
+	if b.unsure || err != nil && b.wrote {
+		err = ErrTimeout
+	}
+	b.then.committed(err)
+}

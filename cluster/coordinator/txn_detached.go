@@ -1,0 +1,266 @@
+package coordinator
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// minRuns is how often a transaction runs before conflicts end it, even if one run takes all its time.
+const minRuns = 3
+
+// detached is a transaction on a goroutine of its own. It claims its keys, and may wait for the disk and
+// for other nodes.
+type detached struct {
+	*txn
+	tokens   []ring.Token  // of the keys that are claimed before a run
+	lease    time.Duration // of these claims
+	refusing []ring.NodeID // nodes whose disks refuse writes
+	refusal  error         // the reason of the last of them
+	remotes  []*remote     // the branches of this run at other nodes
+	pulse    *pulse        // nil for a client of this node
+
+	primaries map[ring.Partition]ring.NodeID // of this run
+}
+
+// detach continues the transaction on a goroutine of its own.
+func (t *txn) detach() {
+	t.w.Keep()
+	t.c.Metrics.TransactionWaits.Add(1)
+	d := &detached{txn: t, lease: commitLease}
+	if t.slow = d; !t.c.spawn(t.w.Size(), func() { t.finish(d.runAll()) }) {
+		t.finish(ErrOverloaded)
+	}
+}
+
+// runAll runs the program until a run is committed, or no further one can be.
+func (d *detached) runAll() error {
+	if d.w.req == nil {
+		d.pulse = d.w.startPulse()
+		defer d.pulse.stop()
+	}
+	if d.programs.Keys(d.w.args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) }) {
+		d.lease = scriptLease
+	}
+	for runs := 1; ; runs++ {
+		v, refusing := d.c.view.Load(), len(d.refusing)
+		if d.routed && (v.changed(d.w.part, d.w.v) || v.leaving && d.w.req == nil) {
+			return errMoved
+		}
+		err := d.attempt(v)
+		if !d.routed && mayGoOn(err) && len(d.refusing) == refusing {
+			d.refusedBy(v.self, err)
+		}
+		late := time.Now().After(d.w.deadline) || d.Context().Err() != nil
+		switch {
+		case err == errConflict:
+			if d.c.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
+				return ErrContended
+			}
+		case mayGoOn(err) && len(d.refusing) > refusing:
+		case d.refusal != nil && (err == errMoved || err == ErrNoQuorum):
+			return d.refusal
+		case err != errMoved && err != errUndecided && err != errPeerLost:
+			return err
+		case !late:
+			d.c.o.EndTurn()
+			time.Sleep(ringWait)
+		case err == errMoved:
+			return ErrNotReady
+		default:
+			return ErrNoQuorum
+		}
+	}
+}
+
+// refusedBy notes a node whose disk refuses writes. Later runs take the next replica.
+func (d *detached) refusedBy(node ring.NodeID, err error) {
+	if !slices.Contains(d.refusing, node) {
+		d.refusing, d.refusal = append(d.refusing, node), err
+	}
+}
+
+// attempt claims the keys, runs the program once and commits it.
+func (d *detached) attempt(v *view) error {
+	began := time.Now()
+	d.reset(v, began, d.lease)
+	d.primaries = make(map[ring.Partition]ring.NodeID)
+	defer d.endBranches()
+	if err := d.claim(); err != nil {
+		return err
+	}
+	if waited := time.Since(began); d.lease == scriptLease && waited > minLease && len(d.remotes) == 0 {
+		// Writes behind this script may have waited as long as it has.
+		d.local.claim.extend(max(scriptLease-waited, minLease))
+	}
+	if d.run(); d.err != nil || d.discarded {
+		return d.err
+	}
+	if d.pulse.missed() {
+		return ErrTimeout
+	}
+	if len(d.remotes) == 0 {
+		return d.local.commit(d.shortcut(), false)
+	}
+	if err := d.prepare(); err != nil {
+		return err
+	}
+	return d.commitAll()
+}
+
+func (d *detached) endBranches() {
+	d.local.end()
+	for _, r := range d.remotes {
+		r.release()
+	}
+	d.remotes = nil
+}
+
+// claim claims the keys node after node, in the order of their ids. A run waits for no other claims, so
+// there is no deadlock, even if nodes disagree about soft primaries.
+func (d *detached) claim() error {
+	slices.Sort(d.tokens)
+	if d.tokens = slices.Compact(d.tokens); len(d.tokens) > MaxTxnKeys {
+		return ErrTxnTooLarge
+	}
+	byNode := make(map[ring.NodeID][]ring.Token)
+	for _, token := range d.tokens {
+		node, err := d.primaryOf(d.local.v.ring.PartitionOf(token))
+		if err != nil {
+			return err
+		}
+		byNode[node] = append(byNode[node], token)
+	}
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		var err error
+		if node == d.c.o.Self {
+			err = d.local.claim.await(byNode[node], d.local.timeout())
+		} else {
+			err = d.remoteAt(node).claim(byNode[node])
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// remoteAt returns the branch at another node.
+func (d *detached) remoteAt(node ring.NodeID) *remote {
+	for _, r := range d.remotes {
+		if r.node == node {
+			return r
+		}
+	}
+	r := newRemote(d, node)
+	d.remotes = append(d.remotes, r)
+	return r
+}
+
+// do runs steps at the soft primaries of their keys, at all of them at the same time.
+func (d *detached) do(steps []Step) error {
+	var here []*Step
+	for i := range steps {
+		s := &steps[i]
+		node, err := d.primaryOf(d.local.v.ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
+		if err != nil {
+			return err
+		}
+		if node == d.c.o.Self {
+			here = append(here, s)
+		} else {
+			r := d.remoteAt(node)
+			r.steps = append(r.steps, s)
+		}
+	}
+	for _, r := range d.remotes {
+		r.sendSteps()
+	}
+	if len(here) < len(steps) {
+		d.c.o.EndTurn()
+	}
+	err := d.local.runClaimed(here)
+	for _, r := range d.remotes {
+		err = cmp.Or(err, r.awaitSteps())
+	}
+	if err == errConflict { // the next run waits for these keys
+		for i := range steps {
+			d.tokens = append(d.tokens, ring.TokenOf(steps[i].DB, steps[i].Key))
+		}
+	}
+	return err
+}
+
+// primaryOf returns the same node for a partition throughout a run, because that node has the working
+// copies.
+func (d *detached) primaryOf(part ring.Partition) (node ring.NodeID, err error) {
+	if d.isHome(part) {
+		return d.c.o.Self, nil
+	}
+	if node = d.primaries[part]; node == 0 {
+		node, err = d.txn.primaryOf(part)
+		d.primaries[part] = node
+	}
+	return node, err
+}
+
+// prepare makes sure that all branches can commit, as far as this node can know. Unless a claim is about
+// to end, that takes no message.
+func (d *detached) prepare() error {
+	if err := d.local.refusal(); err != nil {
+		return err
+	}
+	if err := d.local.renew(); err != nil {
+		return err
+	}
+	var renewing []*remote
+	for _, r := range d.remotes {
+		if time.Until(r.until) < d.lease*2/3 {
+			r.send(branchRenew, nil)
+			renewing = append(renewing, r)
+		}
+	}
+	if len(renewing) > 0 {
+		d.c.o.EndTurn()
+	}
+	for _, r := range renewing {
+		if _, err := r.await(); err != nil {
+			return err
+		}
+	}
+	for _, r := range d.remotes {
+		if r.broken.Load() {
+			return errPeerLost
+		}
+		if time.Until(r.until) < commitMargin {
+			return errConflict
+		}
+	}
+	if d.local.claim.left() < commitMargin {
+		return errConflict
+	}
+	return nil
+}
+
+// commitAll commits all branches at the same time. If one of them fails, the error is ErrTimeout, unless
+// none has stored anything.
+func (d *detached) commitAll() error {
+	for _, r := range d.remotes {
+		r.send(branchCommit, nil)
+	}
+	failure := d.local.commit(nil, true)
+	stored := d.local.wrote && (failure == nil || errors.Is(failure, ErrTimeout))
+	for _, r := range d.remotes {
+		_, err := r.await()
+		stored = stored || r.wrote && (err == nil || err == errPeerLost || errors.Is(err, ErrTimeout))
+		failure = cmp.Or(failure, err)
+	}
+	if failure != nil && stored {
+		return ErrTimeout
+	}
+	return failure
+}

@@ -1,0 +1,123 @@
+package coordinator
+
+import (
+	"bytes"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// groupMerge merges the entries of a wire.ReplicateMany in one batch: all of them or none.
+type groupMerge struct {
+	c       *Coordinator
+	group   *replica.Group
+	whole   *mergeTask    // has the list of entries as its object, and answers the message
+	entries []*entryMerge // the elements behind the length are reused
+	loaded  int           // bytes
+}
+
+type entryMerge struct {
+	mergeTask
+	s replica.Scratch
+}
+
+// mergeGroup runs a task whose object is a list of entries: at once if memory has the keys, else on a
+// goroutine.
+func (c *Coordinator) mergeGroup(t *mergeTask) {
+	g := c.txns.merges.Get().(*groupMerge)
+	g.whole = t
+	t.repaired = true // a damaged record fails the merge; done has it replaced
+	err := errDetach
+	if !c.o.Replica.Pressed() {
+		err = g.merge(false)
+	}
+	if err != errDetach {
+		g.done(err)
+		return
+	}
+	t.Keep()
+	if !c.spawn(t.Size(), func() { c.o.Replica.AwaitStore(); g.done(g.merge(true)) }) {
+		g.done(replica.ErrBusy)
+	}
+}
+
+// merge stores the entries. It returns errDetach if that needs the disk and block is false.
+func (g *groupMerge) merge(block bool) error {
+	if err := g.decode(); err != nil {
+		return err
+	}
+	if block { // fills the cache without the locks; errors come again
+		for _, e := range g.entries {
+			_, _ = g.group.Load(&e.s, e.key, true)
+		}
+	}
+	g.group.Lock(len(g.entries), func(i int) ring.Token { return g.entries[i].key.Token })
+	defer g.group.Unlock()
+	for _, e := range g.entries {
+		ready, err := g.group.Load(&e.s, e.key, block)
+		if g.loaded += len(e.s.Stored()); !ready {
+			return errDetach
+		} else if err != nil {
+			g.whole.key = replica.Key{Token: e.key.Token, DB: e.key.DB, Name: bytes.Clone(e.key.Name)}
+			return err
+		}
+	}
+	for _, e := range g.entries {
+		if err := g.apply(e); err != nil {
+			return err
+		}
+	}
+	return g.group.Store()
+}
+
+func (g *groupMerge) decode() error {
+	t := g.whole
+	g.entries, g.loaded, t.enc, t.stale = g.entries[:0], len(t.object), t.enc[:0], false
+	part := t.v.ring.PartitionOf(t.key.Token)
+	for r := (fields{rest: t.object}); r.more(); {
+		e := appendReused(&g.entries)
+		e.flags, e.key, e.object = r.entry()
+		e.c, e.v, e.from, e.target, e.stale = g.c, t.v, t.from, t.target, false
+		e.flags |= t.flags &^ wire.Covering
+		if r.bad || t.v.ring.PartitionOf(e.key.Token) != part {
+			return wire.ErrMalformed
+		}
+	}
+	return nil
+}
+
+// apply stages an effect, or compares a digest.
+func (g *groupMerge) apply(e *entryMerge) error {
+	t := g.whole
+	if e.flags&wire.DigestOnly != 0 {
+		digest := fields{rest: e.object}
+		t.differs = t.differs || digest.word() != recordDigest(&e.s)
+		return nil
+	}
+	write, err := e.Apply(&e.s)
+	if err != nil {
+		return err
+	}
+	if e.stale {
+		t.stale, t.enc = true, appendEntry(t.enc, 0, e.key, e.enc)
+	}
+	g.group.Stage(&e.s, e.key, write)
+	return nil
+}
+
+func (g *groupMerge) done(err error) {
+	c, t := g.c, g.whole
+	for _, e := range g.entries {
+		e.v, e.key.Name, e.object = nil, nil, nil
+	}
+	if g.whole = nil; len(g.entries) <= 4*fewKeys && g.loaded <= maxKept {
+		c.txns.merges.Put(g)
+	}
+	if isDamage(err) {
+		c.Metrics.CorruptReads.Add(1)
+		c.repairRecord(t.v, t.key, 0, nil)
+		c.o.Missed(t.v.ring.PartitionOf(t.key.Token))
+	}
+	t.Done(err)
+}

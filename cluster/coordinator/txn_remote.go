@@ -1,0 +1,203 @@
+package coordinator
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+	"kvstore/storage/pieces"
+)
+
+// The methods of wire.Branch. The body of a request begins with its number, from 1, and the lease of the
+// claim in microseconds. The first request opens the branch. The body of a successful answer begins with
+// the request's number, the microseconds from its arrival to the end of the claim, and 1 if the branch has
+// effects. An error ends the branch.
+const (
+	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
+	branchRun     = 2 // steps; the answer has their results
+	branchRenew   = 3 // see branch.renew
+	branchCommit  = 4 // stores and replicates the effects, and ends the branch
+	branchRelease = 5 // ends the branch; has no answer
+)
+
+// remote is a branch at another node, as the node that runs the program sees it. It has at most one
+// request under way.
+type remote struct {
+	d       *detached
+	node    ring.NodeID
+	id      uint64 // among the pending requests, for as long as the branch lives
+	name    uint64 // of the branch at the other node
+	answers chan remoteAnswer
+	broken  atomic.Bool   // the connection was lost, which ends the branch
+	awaited atomic.Uint64 // the number of the request under way; 0 for none
+
+	requests int
+	sent     time.Time     // when the last request left
+	extra    time.Duration // that the size of the branch adds to timeouts
+	until    time.Time     // the claim lasts at least so long
+	wrote    bool
+	ended    bool
+	steps    []*Step // that wait to be sent, or for their results
+}
+
+type remoteAnswer struct {
+	body []byte
+	err  error
+}
+
+func newRemote(d *detached, node ring.NodeID) *remote {
+	r := &remote{d: d, node: node, name: rand.Uint64(), answers: make(chan remoteAnswer, 1)}
+	var ok bool
+	if r.id, ok = d.c.pending.addBegun(r, 0); !ok {
+		r.broken.Store(true)
+	}
+	return r
+}
+
+// send queues a request. await returns the error if that fails.
+func (r *remote) send(method uint8, payload []byte) {
+	d, l := r.d, r.d.w.levels
+	r.requests++
+	r.sent, r.ended = time.Now(), method >= branchCommit
+	r.extra += transferTime(len(payload))
+	r.awaited.Store(uint64(r.requests))
+	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
+	m := &wire.Message{
+		Kind: wire.Branch, Method: method, ID: r.id, Now: int64(d.c.o.Clock.Present(r.sent)), Timeout: l.Timeout, Digest: r.name,
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(body, payload),
+	}
+	switch {
+	case len(payload) > MaxTxnBytes:
+		r.answer(nil, ErrTxnTooLarge)
+	case r.broken.Load() && method != branchRelease, d.c.send(r.node, d.local.v, m) != nil:
+		r.answer(nil, errPeerLost)
+	}
+}
+
+// await returns the rest of the answer to the last request. The caller has ended the turn.
+func (r *remote) await() (fields, error) {
+	timeout := r.d.w.levels.Timeout + r.extra
+	timer := time.NewTimer(time.Until(r.sent.Add(timeout + timeout/8)))
+	defer timer.Stop()
+	for {
+		select {
+		case a := <-r.answers:
+			if mayGoOn(a.err) {
+				r.d.refusedBy(r.node, a.err)
+			}
+			body := fields{rest: a.body}
+			if a.err == nil {
+				r.until, r.wrote = r.sent.Add(time.Duration(body.number())*time.Microsecond), body.number() != 0
+				r.extra += transferTime(len(a.body))
+			}
+			return body, a.err
+		case <-timer.C:
+			if r.d.c.arrives(r.node) {
+				timer.Reset(arrivingWait)
+				continue
+			}
+			r.d.c.timedOut(r.node)
+			r.lost(r.id, r.node)
+		}
+	}
+}
+
+// answer ends the request under way, if there is one.
+func (r *remote) answer(body []byte, err error) {
+	if r.awaited.Swap(0) != 0 {
+		select {
+		case r.answers <- remoteAnswer{body, err}:
+		default: // the run has ended without taking the answer before
+		}
+	}
+}
+
+// receive implements waiter.
+func (r *remote) receive(_ uint64, _ ring.NodeID, m *wire.Message) {
+	body := fields{rest: m.Body}
+	if m.Status != wire.OK {
+		r.answer(nil, branchError(m))
+	} else if body.number() == r.awaited.Load() {
+		r.answer(bytes.Clone(body.rest), nil)
+	}
+}
+
+// branchError is errorOf with the errors after which a transaction runs again.
+func branchError(m *wire.Message) error {
+	for _, err := range [...]error{errConflict, errMoved, errUndecided, errPeerLost} {
+		if string(m.Body) == err.Error() {
+			return err
+		}
+	}
+	return errorOf(m)
+}
+
+// lost implements waiter.
+func (r *remote) lost(_ uint64, node ring.NodeID) {
+	if node == r.node {
+		r.broken.Store(true)
+		r.answer(nil, errPeerLost)
+	}
+}
+
+// wake implements waiter. The only deadline is the end of the coordinator.
+func (r *remote) wake(id uint64, why timer) {
+	if why == timerDeadline {
+		r.lost(id, r.node)
+	}
+}
+
+// claim waits for keys.
+func (r *remote) claim(tokens []ring.Token) error {
+	payload := make([]byte, 0, 8*len(tokens))
+	for _, t := range tokens {
+		payload = binary.LittleEndian.AppendUint64(payload, uint64(t))
+	}
+	r.extra += time.Duration(len(tokens)) * timePerKey
+	r.send(branchClaim, payload)
+	r.d.c.o.EndTurn()
+	_, err := r.await()
+	return err
+}
+
+// sendSteps sends the waiting steps, if there are any.
+func (r *remote) sendSteps() {
+	if len(r.steps) == 0 {
+		return
+	}
+	var payload []byte
+	for _, s := range r.steps {
+		payload = appendStep(payload, s)
+	}
+	r.extra += time.Duration(len(r.steps)) * timePerKey
+	r.send(branchRun, payload)
+}
+
+// awaitSteps gives the steps that were sent their results.
+func (r *remote) awaitSteps() error {
+	steps := r.steps
+	if r.steps = steps[:0]; len(steps) == 0 {
+		return nil
+	}
+	body, err := r.await()
+	for _, s := range steps {
+		s.Found = body.number() != 0
+		s.Out = pieces.Append(s.Out, body.string())
+	}
+	if err == nil && body.bad {
+		return wire.ErrMalformed
+	}
+	return err
+}
+
+// release ends the branch, unless a commit has.
+func (r *remote) release() {
+	if !r.ended && r.requests > 0 {
+		r.send(branchRelease, nil)
+	}
+	r.d.c.pending.remove(r.id)
+}

@@ -1,0 +1,185 @@
+package coordinator
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// branchIdle is how long a branch keeps its working copies without a request. Its claim ends much
+// earlier, so it holds only memory.
+const branchIdle = time.Minute
+
+// branchID names a branch of a transaction that runs at another node.
+type branchID struct {
+	from ring.NodeID
+	name uint64
+}
+
+// served is such a branch. A goroutine of its own takes its requests.
+type served struct {
+	*branch
+	id       branchID
+	replyTo  uint64
+	requests chan branchRequest // the other node sends one at a time
+	stop     context.CancelFunc
+}
+
+type branchRequest struct {
+	method  uint8
+	number  uint64
+	sent    hlc.Timestamp
+	arrived time.Time
+	payload fields
+}
+
+// acceptBranch passes a request to its branch.
+func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
+	body, id := fields{rest: m.Body}, branchID{from, m.Digest}
+	number, lease := body.number(), min(time.Duration(body.number())*time.Microsecond, commitLease)
+	if !m.Lasting {
+		body.rest = bytes.Clone(body.rest)
+	}
+	c.txns.mu.Lock()
+	s := c.txns.served[id]
+	c.txns.mu.Unlock()
+	switch {
+	case m.Method == branchRelease:
+		if s != nil {
+			s.stop()
+		}
+		return
+	case s != nil:
+	case number != 1 || lease <= 0:
+		c.reject(from, m, wire.Failed, errConflict.Error())
+		return
+	default:
+		if s = c.openBranch(v, id, m, lease); s == nil {
+			c.reject(from, m, wire.Overloaded, "")
+			return
+		}
+	}
+	select {
+	case s.requests <- branchRequest{m.Method, number, hlc.Timestamp(m.Now), time.Now(), body}:
+	default:
+		s.stop()
+	}
+}
+
+// openBranch starts a branch. It returns nil if this node is overloaded.
+func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration) *served {
+	ctx, stop := context.WithCancel(c.txns.ctx)
+	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
+	levels, _ := c.levels(Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}, true)
+	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
+	c.txns.mu.Lock()
+	c.txns.served[id] = s
+	c.txns.mu.Unlock()
+	if c.crowded() || !c.spawn(0, func() { s.serve(ctx) }) {
+		s.close()
+		return nil
+	}
+	return s
+}
+
+// dropBranches ends the branches of a node whose connection broke.
+func (c *Coordinator) dropBranches(node ring.NodeID) {
+	c.txns.mu.Lock()
+	defer c.txns.mu.Unlock()
+	for id, s := range c.txns.served {
+		if id.from == node {
+			s.stop()
+		}
+	}
+}
+
+func (s *served) close() {
+	s.stop()
+	s.end()
+	s.c.txns.mu.Lock()
+	defer s.c.txns.mu.Unlock()
+	delete(s.c.txns.served, s.id)
+}
+
+// serve answers requests until the branch ends.
+func (s *served) serve(ctx context.Context) {
+	defer s.close()
+	idle := time.NewTimer(branchIdle)
+	defer idle.Stop()
+	for {
+		select {
+		case r := <-s.requests:
+			results, err := s.handle(&r)
+			if s.reply(&r, results, err); err != nil || r.method == branchCommit {
+				return
+			}
+			s.c.o.EndTurn()
+			idle.Reset(branchIdle)
+		case <-idle.C:
+			return
+		case <-ctx.Done():
+			if len(s.requests) == 0 { // a commit that has arrived counts, as it does at other nodes
+				return
+			}
+		}
+	}
+}
+
+func (s *served) handle(r *branchRequest) (results []byte, err error) {
+	switch r.method {
+	case branchClaim:
+		var tokens []ring.Token
+		for r.payload.more() {
+			tokens = append(tokens, ring.Token(r.payload.word()))
+		}
+		if r.number == 1 && !r.payload.bad {
+			return nil, s.claim.await(tokens, s.timeout())
+		}
+	case branchRun:
+		return s.runSteps(&r.payload)
+	case branchRenew:
+		return nil, s.renew()
+	case branchCommit:
+		if s.c.o.Clock.Age(r.sent, time.Now()) > s.timeout()+hlc.DefaultMaxAhead {
+			return nil, errExpired // as in admitWrite
+		}
+		return nil, s.commit(nil, true)
+	}
+	return nil, wire.ErrMalformed
+}
+
+func (s *served) runSteps(payload *fields) (results []byte, err error) {
+	var steps []*Step
+	for payload.more() {
+		steps = append(steps, payload.step(s.c.o.Ops))
+	}
+	if payload.bad {
+		return nil, wire.ErrMalformed
+	}
+	if err := s.runClaimed(steps); err != nil {
+		return nil, err
+	}
+	for _, step := range steps {
+		if results = appendString(appendBool(results, step.Found), step.Out); len(results) > MaxTxnBytes {
+			return nil, ErrTxnTooLarge
+		}
+	}
+	return results, s.refusal()
+}
+
+func (s *served) reply(r *branchRequest, results []byte, err error) {
+	m := &wire.Message{Kind: wire.WriteReply, ID: s.replyTo, Status: statusOf(err)}
+	if err != nil {
+		m.Body = []byte(err.Error())
+	} else {
+		lasts := time.Since(r.arrived) + s.claim.left()
+		m.Body = appendNumber(appendNumber(nil, int(r.number)), int(lasts/time.Microsecond))
+		m.Body = append(appendBool(m.Body, s.wrote), results...)
+	}
+	// When it cannot be sent the connection is gone, and the other node knows.
+	_ = s.c.send(s.id.from, s.c.view.Load(), m)
+}

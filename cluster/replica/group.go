@@ -1,0 +1,143 @@
+package replica
+
+import (
+	"math/bits"
+
+	"kvstore/cluster/ring"
+)
+
+// Group stores the records of several keys in one batch, which a crash keeps whole or not at all.
+// Its user locks the keys, loads them, stages their successors, stores, and unlocks. A Group belongs
+// to one goroutine at a time, and can be used again after Unlock.
+type Group struct {
+	r       *Replica
+	locked  stripeSet
+	staged  []staged
+	changes []Change // one for each of staged
+}
+
+// stripeSet has a bit for each stripe.
+type stripeSet [stripes / 64]uint64
+
+func (s *stripeSet) place(t ring.Token) (word *uint64, bit uint64) {
+	i := t.Slot() % stripes
+	return &s[i/64], 1 << (i % 64)
+}
+
+// all yields the stripes in ascending order.
+func (s *stripeSet) all(yield func(int) bool) {
+	for i, word := range s {
+		for ; word != 0; word &= word - 1 {
+			if !yield(64*i + bits.TrailingZeros64(word)) {
+				return
+			}
+		}
+	}
+}
+
+type staged struct {
+	s   *Scratch
+	key Key
+}
+
+// NewGroup returns a group without locks.
+func (r *Replica) NewGroup() *Group { return &Group{r: r} }
+
+// Lock takes the locks of n keys, in an order that excludes deadlocks. The group must have none.
+func (g *Group) Lock(n int, token func(i int) ring.Token) {
+	for i := range n {
+		word, bit := g.locked.place(token(i))
+		*word |= bit
+	}
+	for i := range g.locked.all {
+		g.r.stripes[i].mu.Lock()
+	}
+}
+
+// TryLock adds the lock of a key. It returns false if tasks are parked on the key, or if it would have
+// to wait while it holds another lock.
+func (g *Group) TryLock(t ring.Token) bool {
+	st := g.r.stripeOf(t)
+	if word, bit := g.locked.place(t); *word&bit == 0 {
+		if g.locked == (stripeSet{}) {
+			st.mu.Lock()
+		} else if !st.mu.TryLock() {
+			return false
+		}
+		*word |= bit
+	}
+	return len(st.parked) == 0 || st.parked[t] == nil
+}
+
+// Unlock releases all locks, and forgets what was staged.
+func (g *Group) Unlock() {
+	for i := range g.locked.all {
+		g.r.stripes[i].mu.Unlock()
+	}
+	clear(g.staged)
+	clear(g.changes)
+	g.locked, g.staged, g.changes = stripeSet{}, g.staged[:0], g.changes[:0]
+}
+
+// Load reads a key into s. ready is false if that needs the disk and block is false. The key must be
+// locked if s is to be staged.
+func (g *Group) Load(s *Scratch, k Key, block bool) (ready bool, err error) {
+	return g.r.load(s, k, block)
+}
+
+// Stage adds the successor of a loaded record to the batch. s and write have the meaning that they have
+// after Task.Apply, and must stay valid until Unlock. A key must not be staged twice.
+func (g *Group) Stage(s *Scratch, k Key, write []byte) {
+	if write == nil && len(s.Beside) == 0 {
+		return
+	}
+	c := Change{Key: s.key, Value: write, Beside: s.Beside}
+	if write != nil {
+		c.Delta = s.delta(write)
+	}
+	g.staged, g.changes = append(g.staged, staged{s, k}), append(g.changes, c)
+}
+
+// Store stores what was staged. After an error nothing is stored.
+func (g *Group) Store() error {
+	r := g.r
+	if len(g.changes) == 0 {
+		return nil
+	}
+	if r.frozen {
+		return ErrFrozen
+	}
+	for i := range g.changes[1:] {
+		g.changes[i].Next = &g.changes[i+1]
+	}
+	if err := r.store.Apply(&g.changes[0]); err != nil {
+		return err
+	}
+	if !r.wrote.Load() {
+		r.wrote.Store(true)
+	}
+	for i, e := range g.staged {
+		if write := g.changes[i].Value; write != nil {
+			r.account(e.s, e.key, write, false)
+		}
+	}
+	return nil
+}
+
+// AwaitStore blocks while the store has fallen behind. The caller must hold no lock.
+func (r *Replica) AwaitStore() {
+	if r.mustWait() {
+		r.awaitStore(false)
+	}
+}
+
+// Refuser is a Store that knows in advance that it refuses writes.
+type Refuser interface{ WriteError() error }
+
+// WriteError returns why the store refuses writes at present, nil if it takes them.
+func (r *Replica) WriteError() error {
+	if s, ok := r.store.(Refuser); ok {
+		return s.WriteError()
+	}
+	return nil
+}

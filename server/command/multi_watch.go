@@ -1,0 +1,85 @@
+package command
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"kvstore/cluster/coordinator"
+)
+
+// WATCH gets a mark of each key, and EXEC compares it with the present one. So no node keeps a table of
+// watchers, and another soft primary can run EXEC. A mark is the key's digest, followed by 1 if the key
+// exists and 0 otherwise: it also changes when the key expires.
+const markSize = 9
+
+var opMark = &coordinator.Op{Name: "watch", Run: func(c *coordinator.Call) {
+	c.Out = append(binary.LittleEndian.AppendUint64(c.Out, c.Digest()), 0)
+	if c.Exists {
+		c.Out[len(c.Out)-1] = 1
+	}
+}}
+
+// sameMark reports whether a key is unchanged. The removal of its tombstone is no change.
+func sameMark(before, now []byte) bool {
+	var nothing [markSize]byte
+	return bytes.Equal(before, now) || bytes.HasSuffix(before, nothing[:1]) && bytes.Equal(now, nothing[:])
+}
+
+// runWatch replies with a callList of keys and their marks, for Multi.Watch.
+func runWatch(c *Ctx) {
+	t := c.Tx
+	for _, key := range c.Args[1:] {
+		t.addStep(opMark, key, nil)
+	}
+	steps, _ := t.runSteps()
+	for i := range steps {
+		c.Out = callList(c.Out).add(steps[i].DB, steps[i].Key, steps[i].Out)
+	}
+}
+
+// Watch takes the outcome of the Atomic command WATCH, and returns the client's error. After an error EXEC
+// fails, because a client that pipelines has not seen it.
+func (m *Multi) Watch(reply []byte, err error) error {
+	if m.watched == nil {
+		m.watched = make(map[string]struct{})
+	}
+	for list := callList(reply); err == nil && len(list) > 0; {
+		db, args := list.take(nil)
+		name := string(rune(db)) + string(args[0])
+		switch _, known := m.watched[name]; {
+		case known:
+		case len(m.watched) == coordinator.MaxTxnKeys:
+			err = coordinator.ErrTxnTooLarge
+		default:
+			m.watched[name], m.watches = struct{}{}, m.watches.add(db, args...)
+		}
+	}
+	m.unwatched = m.unwatched || err != nil
+	return err
+}
+
+// eachWatched calls fn for each key of a list of watches.
+func (l callList) eachWatched(fn func(db uint8, key []byte)) {
+	var room [2][]byte
+	for len(l) > 0 {
+		if db, args := l.take(room[:0]); len(args) > 0 {
+			fn(db, args[0])
+		}
+	}
+}
+
+// unchanged reports whether all watched keys still have their marks.
+func (t *Tx) unchanged(watches callList) bool {
+	watches.eachWatched(func(db uint8, key []byte) {
+		t.session.DB = db
+		t.addStep(opMark, key, nil)
+	})
+	steps, err := t.runSteps()
+	var room [2][]byte
+	for i := range steps {
+		if _, args := watches.take(room[:0]); len(args) != 2 || !sameMark(args[1], steps[i].Out) {
+			return false
+		}
+	}
+	return err == nil
+}

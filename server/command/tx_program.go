@@ -1,0 +1,139 @@
+package command
+
+import (
+	"encoding/binary"
+	"errors"
+	"sync"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/ring"
+)
+
+// Programs runs commands as transactions of the cluster. It implements coordinator.Programs. The first
+// argument of a program is a header; the command follows. SplitOutput reads its output.
+type Programs struct {
+	Env  *Env
+	pool sync.Pool // *Tx
+}
+
+// headerSize is the size of a header without the user.
+const headerSize = 10
+
+// AppendHeader appends what a program needs to know of its client:
+//
+//	database ‖ protocol ‖ client id, 8 bytes ‖ Tx.User
+func AppendHeader(dst []byte, s *Session) []byte {
+	return binary.LittleEndian.AppendUint64(append(dst, s.DB, s.Proto), s.ID)
+}
+
+var errUnknownProgram = errors.New("the node that runs the transaction does not know one of its commands")
+
+// resolveSent is Resolve for arguments that another node may have sent. It returns nil for EXEC.
+func (t *Table) resolveSent(args [][]byte) (cmd *Command) {
+	if len(args) > 0 {
+		cmd, _ = t.Resolve(nil, args)
+	}
+	if cmd == t.exec {
+		return nil
+	}
+	return cmd
+}
+
+// resolve returns the command of a program, nil if the program is malformed.
+func (p *Programs) resolve(args [][]byte) *Command {
+	switch {
+	case len(args) < 2 || len(args[0]) < headerSize || args[0][0] >= Databases:
+		return nil
+	case len(args) == 4 && string(args[1]) == "exec":
+		return p.Env.Table.exec
+	}
+	return p.Env.Table.resolveSent(args[1:])
+}
+
+// Keys implements coordinator.Programs.
+func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open bool) {
+	cmd := p.resolve(args)
+	if cmd == nil {
+		return false
+	}
+	if cmd != p.Env.Table.exec {
+		cmd.EachStoredKey(args[0][0], args[1:], fn)
+		return cmd.OpenKeys
+	}
+	var call [][]byte
+	for list, db := callList(args[3]), uint8(0); len(list) > 0; {
+		db, call = list.take(call[:0])
+		if cmd := p.Env.Table.resolveSent(call); cmd != nil {
+			cmd.EachStoredKey(db, call, fn)
+			open = open || cmd.OpenKeys
+		}
+	}
+	callList(args[2]).eachWatched(fn)
+	return open
+}
+
+// Run implements coordinator.Programs.
+func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]byte, out []byte) []byte {
+	cmd := p.resolve(args)
+	if cmd == nil {
+		return appendLookups(AppendError(out, errUnknownProgram), 0, 0)
+	}
+	t, _ := p.pool.Get().(*Tx)
+	if t == nil {
+		t = &Tx{env: p.Env}
+	}
+	header := args[0]
+	t.run, t.levels, t.User = run, levels, header[headerSize:]
+	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
+	var err error
+	if cmd.Atomic != nil {
+		out, err = t.call(out, cmd.Atomic, args[1:])
+	} else {
+		out, err = t.dispatch(out, cmd, args[1:])
+	}
+	if err == nil {
+		t.publishCounts()
+	}
+	if out = appendLookups(out, t.hits, t.misses); t.reset() {
+		p.pool.Put(t)
+	}
+	return out
+}
+
+func appendLookups(out []byte, hits, misses uint32) []byte {
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(out, hits), misses)
+}
+
+// SplitOutput splits the output of a program into its reply and its lookups, which the client's node counts.
+func SplitOutput(out []byte) (reply []byte, hits, misses int64) {
+	n := len(out) - 8
+	if n < 0 {
+		return out, 0, 0
+	}
+	return out[:n], int64(binary.LittleEndian.Uint32(out[n:])), int64(binary.LittleEndian.Uint32(out[n+4:]))
+}
+
+// EachStoredKey calls fn for each key that a call in a database declares, except channels.
+func (c *Command) EachStoredKey(db uint8, args [][]byte, fn func(db uint8, key []byte)) {
+	for i := range c.KeySpecs {
+		spec := &c.KeySpecs[i]
+		for at, last, step := spec.positions(args); at <= last && spec.Use&KeyNotKey == 0; at += step {
+			fn(db, args[at])
+		}
+	}
+}
+
+// CanIsolate reports whether a call of an Isolated command runs as a transaction.
+func (c *Command) CanIsolate(args [][]byte) bool {
+	n, first, step := c.Keys(args)
+	if c.Scatter == nil || n > coordinator.MaxTxnKeys {
+		return n <= coordinator.MaxTxnKeys
+	}
+	slot := ring.SlotOf(args[first])
+	for i := 1; i < n; i++ {
+		if ring.SlotOf(args[first+i*step]) != slot {
+			return false
+		}
+	}
+	return n > 1
+}

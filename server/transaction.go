@@ -1,0 +1,292 @@
+package server
+
+import (
+	"context"
+	"hash/maphash"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/server/command"
+)
+
+// transactor is an optional interface of the cluster. Without it there are no transactions.
+type transactor interface {
+	SetPrograms(coordinator.Programs)
+	AllSpeak(version uint16) bool
+	Replication() (n int, l coordinator.Levels)
+}
+
+// canTransact reports whether all nodes run transactions.
+func (s *Server) canTransact() bool {
+	return s.transactor != nil && s.transactor.AllSpeak(coordinator.TxnProtocol)
+}
+
+// transaction is a running Atomic or Isolated command.
+//
+// It begins when no earlier command uses its keys, and later commands on them wait for it. If its keys
+// are not known, or it affects the session, it is exclusive: it runs alone.
+type transaction struct {
+	request   coordinator.Request
+	session   *session
+	cmd       *command.Command
+	multi     *command.Multi // of EXEC
+	exclusive bool
+	key       []byte   // the first key; the command runs at its soft primary
+	hashes    []uint64 // of the keys, unless it is exclusive
+	calls     []*call  // stand for these keys among the parked calls
+	header    []byte
+	args      [][]byte // storage of request.Args
+	kept      [][]byte // the arguments of a parked read that can also run key by key
+	out       []byte   // the reply
+	slot      uint64
+	began     time.Time
+	slowInfo  slowInfo
+	refs      atomic.Int32 // as in call
+
+	hits, misses int64
+}
+
+// maxOrderedKeys is the number of keys above which a transaction is exclusive.
+const maxOrderedKeys = 64
+
+// isolates reports whether a call of an Isolated command runs as a transaction. A read that has asked for
+// any one replica does not, because it must not depend on the soft primary.
+func (s *session) isolates(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+	if !cmd.CanIsolate(args) || s.size > coordinator.MaxTxnBytes/2 || !s.server.canTransact() {
+		return false
+	}
+	n, configured := s.server.transactor.Replication()
+	r := levels.Or(configured).R
+	return cmd.Writes() || n == 1 || r != coordinator.One && r != coordinator.LocalOne
+}
+
+// confirmLevel returns how many replicas must hold what a transaction has read that cannot write.
+func confirmLevel(r coordinator.Level) coordinator.Level {
+	switch r {
+	case coordinator.One:
+		return coordinator.Quorum
+	case coordinator.LocalOne:
+		return coordinator.LocalQuorum
+	}
+	return r
+}
+
+// runTransaction starts a transaction. It returns false while earlier commands are in its way.
+func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+	var multi *command.Multi
+	if cmd.Name == "exec" {
+		multi = s.Multi
+	}
+	if s.refusesTransaction(cmd, multi, args) {
+		return true
+	}
+	if multi != nil && multi.Writes && s.server.paused.state.Load() != 0 {
+		return false
+	}
+	t := s.server.pools.transaction()
+	t.session, t.cmd, t.multi = s, cmd, multi
+	if !t.findKeys(args) {
+		t.multi = nil
+		t.free()
+		return false
+	}
+	s.countStarted(cmd)
+	if cmd.Flags&command.ReadOnly != 0 {
+		_, configured := s.server.transactor.Replication()
+		levels.W = confirmLevel(levels.Or(configured).R)
+	}
+	t.began, t.request.Levels, s.Asking = time.Now(), levels, false
+	mute := s.Reply != command.ReplyOn && s.skipsReply()
+	var done bool
+	if multi != nil {
+		done = t.beginExec()
+	} else if done = t.submit(args); done {
+		done = t.ran(args)
+	} else if cmd.Scatter != nil && !cmd.Writes() {
+		t.kept = copyArgs(args)
+	}
+	switch {
+	case !done:
+		t.park(len(args), mute)
+	case s.pipeline.len() > 0:
+		s.pipeline.push(slot{done: true, noReply: mute, txn: t})
+	default:
+		s.logSlow(cmd, args, s.appendTransactionReply(t, mute))
+	}
+	return true
+}
+
+// eachKey calls fn for the keys of a call, or for those of multi unless that is nil.
+func (s *session) eachKey(cmd *command.Command, multi *command.Multi, args [][]byte, fn func(db uint8, key []byte)) {
+	if multi != nil {
+		multi.EachKey(fn)
+	} else {
+		cmd.EachStoredKey(s.DB, args, fn)
+	}
+}
+
+// findKeys notes the keys, and reports whether the transaction may begin.
+func (t *transaction) findKeys(args [][]byte) bool {
+	s := t.session
+	s.eachKey(t.cmd, t.multi, args, func(db uint8, key []byte) {
+		if t.key == nil {
+			t.key, t.request.DB = key, db
+		}
+		if len(t.hashes) <= maxOrderedKeys {
+			t.hashes = append(t.hashes, maphash.Bytes(s.server.seed, key)<<8|uint64(db))
+		}
+	})
+	t.exclusive = len(t.hashes) > maxOrderedKeys || !t.cmd.IsClosed() || t.multi != nil && !t.multi.IsClosed()
+	if s.needsIdle = t.exclusive && s.pipeline.pending > 0; t.exclusive {
+		t.hashes = t.hashes[:0]
+	}
+	for _, hash := range t.hashes {
+		if s.pipeline.parked.latest(hash) != nil {
+			return false
+		}
+	}
+	return !s.needsIdle
+}
+
+// submit passes a program to the cluster, and reports whether it is complete.
+func (t *transaction) submit(args [][]byte) (done bool) {
+	s, r := t.session, &t.request
+	t.header = command.AppendHeader(t.header[:0], &s.Session)
+	t.args = append(append(t.args[:0], t.header), args...)
+	r.Op, r.Owner, r.Key, r.Args, r.Err = coordinator.Transaction, t, t.key, t.args, nil
+	r.Lasting = t.multi.Size() > coordinator.Large // then its memory is not reused
+	t.refs.Store(2)
+	s.server.cluster.Submit(r)
+	return t.refs.Add(-1) == 0
+}
+
+// park gives the transaction a slot, and makes later commands wait where they have to.
+func (t *transaction) park(args int, mute bool) {
+	s := t.session
+	for _, hash := range t.hashes {
+		c := s.server.pools.call()
+		c.Op, c.hash = coordinator.Transaction, hash
+		t.calls = append(t.calls, c)
+	}
+	s.exclusive = t.exclusive
+	t.slowInfo.set(s.now(), t.key, args)
+	t.slot = s.pipeline.push(slot{noReply: mute, txn: t})
+}
+
+// Complete implements coordinator.Completer.
+func (t *transaction) Complete(*coordinator.Request) {
+	if r := &t.request; r.Err == nil {
+		reply, hits, misses := command.SplitOutput(r.Out)
+		r.Out, t.hits, t.misses = reply, t.hits+hits, t.misses+misses
+	}
+	if t.refs.Add(-1) == 0 {
+		t.session.post(t)
+	}
+}
+
+// Run takes the outcome of a program on the session's loop.
+func (t *transaction) Run() { t.endIf(t.ran(t.kept)) }
+
+// endIf completes the slot of a parked transaction if it is done.
+func (t *transaction) endIf(done bool) {
+	if s := t.session; done && !s.closed {
+		s.exclusive = s.exclusive && !t.exclusive
+		s.replyReady(t.slot)
+	}
+}
+
+// ran takes the outcome of a program, and reports whether the reply is complete.
+func (t *transaction) ran(args [][]byte) (done bool) {
+	s, r := t.session, &t.request
+	switch {
+	case t.multi != nil:
+		t.out = t.multi.Ran(t.out, r.Out, r.Err, t.header[1])
+		return t.continueExec()
+	case t.cmd.Name == "watch":
+		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
+		r.Out = redcon.AppendOK(r.Out[:0])
+	case r.Err != nil && t.cmd.Scatter != nil && !t.cmd.Writes():
+		// Other replicas can answer where the soft primary has failed.
+		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1]}) {
+			return false
+		}
+	}
+	if t.out, r.Out = r.Out, t.out; r.Err != nil {
+		t.out = command.AppendError(t.out[:0], r.Err)
+	}
+	return true
+}
+
+// onWorker has a worker run a command, with a copy of the session. It returns false if too many wait.
+func (t *transaction) onWorker(cmd *command.Command, args [][]byte, session command.Session) bool {
+	s := t.session
+	j := &job{session: s, cmd: cmd, began: time.Now(), txn: t}
+	j.context, j.cancel = context.WithCancel(s.server.workers.ctx)
+	j.ctx = command.Ctx{Session: &session, Env: s.server.env, Args: args, Levels: t.request.Levels}
+	select {
+	case s.server.workers.jobs <- j:
+		return true
+	default:
+		j.cancel()
+		return false
+	}
+}
+
+// workerDone takes the outcome of onWorker on the session's loop.
+func (t *transaction) workerDone(j *job) {
+	if t.out = append(t.out, replyOf(&j.ctx)...); t.multi != nil {
+		t.session.countCommand(j.cmd, j.ctx.Out, time.Since(j.began))
+	}
+	t.endIf(t.multi == nil || t.continueExec())
+}
+
+func replyOf(c *command.Ctx) []byte {
+	if c.Err != nil {
+		return command.AppendError(nil, c.Err)
+	}
+	return c.Out
+}
+
+// appendTransactionReply appends the reply of a complete transaction, and returns how long that has taken.
+func (s *session) appendTransactionReply(t *transaction, mute bool) time.Duration {
+	took, ranLocals := time.Since(t.began), t.multi != nil && t.exclusive
+	s.countCommand(t.cmd, t.out, took)
+	s.hits, s.misses, t.hits, t.misses = s.hits+t.hits, s.misses+t.misses, 0, 0
+	s.logSlowParked(t.cmd, &t.slowInfo)
+	switch out := s.output(); {
+	case mute:
+	case len(out.b) == 0 && len(t.out) > maxPooledBuffer:
+		out.b, t.out = t.out, nil
+	default:
+		out.b = append(out.b, t.out...)
+	}
+	if t.free(); ranLocals {
+		s.applySession()
+	}
+	return took
+}
+
+func (p *pools) transaction() *transaction {
+	if t, ok := p.transactions.Get().(*transaction); ok {
+		return t
+	}
+	return new(transaction)
+}
+
+func (t *transaction) free() {
+	p := &t.session.server.pools
+	for _, c := range t.calls {
+		p.freeCall(c)
+	}
+	t.multi.Free()
+	if cap(t.out)+cap(t.request.Out)+argumentCost*cap(t.args) > maxPooledBuffer {
+		return
+	}
+	clear(t.args)
+	t.session, t.multi, t.key, t.request.Key, t.kept = nil, nil, nil, nil, nil
+	t.hashes, t.calls, t.out, t.slowInfo.since = t.hashes[:0], t.calls[:0], t.out[:0], time.Time{}
+	p.transactions.Put(t)
+}

@@ -1,0 +1,140 @@
+package server
+
+import (
+	"bytes"
+	"strconv"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/server/command"
+)
+
+// queue adds a command to the transaction that MULTI has begun.
+func (s *session) queue(cmd *command.Command, args [][]byte) bool {
+	if s.server.paused.state.Load() != 0 && s.server.paused.blocks(cmd) {
+		return false
+	}
+	s.countStarted(cmd)
+	refusal := s.misrouted(cmd, nil, args)
+	if refusal == nil && s.server.full() {
+		refusal = []byte(overloadedReply)
+	}
+	if refusal == nil {
+		text := s.Multi.Queue(cmd, args)
+		if text == "" {
+			s.Queued++
+			s.reply([]byte("+QUEUED\r\n"))
+			return true
+		}
+		refusal = redcon.AppendError(nil, text)
+	}
+	s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
+	s.reject(refusal)
+	return true
+}
+
+// doomMulti notes that the current command is refused, and returns its error. After MULTI that makes EXEC
+// fail. If the command is EXEC, the transaction ends.
+func (s *session) doomMulti(text []byte) []byte {
+	if len(s.args) == 0 || !bytes.EqualFold(s.args[0], []byte("exec")) {
+		if s.InMulti {
+			s.Multi.Refused = true
+		}
+		return text
+	}
+	s.TakeMulti().Free()
+	return append([]byte("-EXECABORT Transaction discarded because of: "), bytes.TrimPrefix(text[1:], []byte("ERR "))...)
+}
+
+// refusesTransaction replies with an error, and returns true, if a transaction cannot run.
+func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi, args [][]byte) bool {
+	var text []byte
+	switch exec := cmd.Name == "exec"; {
+	case exec && !s.InMulti:
+		text, multi = []byte("-ERR EXEC without MULTI\r\n"), nil
+	case !exec && s.InMulti:
+		text = []byte("-ERR WATCH inside MULTI is not allowed\r\n")
+	case exec && multi.Refused:
+		text = []byte("-EXECABORT Transaction discarded because of previous errors.\r\n")
+	case !cmd.Isolated && !s.server.canTransact():
+		text = command.AppendError(nil, coordinator.ErrOldMember)
+	default:
+		if text = s.misrouted(cmd, multi, args); text == nil {
+			return false
+		}
+	}
+	if multi != nil {
+		s.TakeMulti().Free()
+	}
+	s.Asking = false
+	s.countStarted(cmd)
+	s.countCommand(cmd, text, 0)
+	s.reply(text)
+	return true
+}
+
+// misrouted returns the error for keys that a redirecting node does not serve in a transaction, or nil.
+// As in Redis Cluster, they must have one slot. Isolated commands follow the rules of redirected.
+func (s *session) misrouted(cmd *command.Command, multi *command.Multi, args [][]byte) []byte {
+	if s.server.options.Redirect == nil {
+		return nil
+	}
+	slot, addr, several := -1, "", false
+	s.eachKey(cmd, multi, args, func(_ uint8, key []byte) {
+		at, to := s.server.options.Redirect(key)
+		several = several || slot >= 0 && at != slot
+		if slot = at; addr == "" && !s.Asking {
+			addr = to
+		}
+	})
+	switch {
+	case several && (addr != "" || !cmd.Isolated || s.InMulti):
+		return []byte(crossSlot)
+	case addr != "":
+		return []byte("-MOVED " + strconv.Itoa(slot) + " " + addr + "\r\n")
+	}
+	return nil
+}
+
+// beginExec starts the queued commands, and reports whether the reply is complete.
+func (t *transaction) beginExec() (done bool) {
+	s := t.session
+	s.TakeMulti()
+	if s.server.monitors.list.Load() != nil {
+		t.multi.EachCommand(func(cmd *command.Command, db uint8, args [][]byte) {
+			s.server.monitors.broadcast(cmd, db, s.Addr, args)
+		})
+	}
+	t.out = t.multi.Begin(t.out, s.Proto)
+	return t.continueExec()
+}
+
+// continueExec runs segments and outer commands until one has to wait, and reports whether the reply is
+// complete. A transaction that has begun goes on even if its client has gone.
+func (t *transaction) continueExec() (done bool) {
+	s := t.session
+	for {
+		out, cmd, args := t.multi.Next(t.out)
+		switch t.out = out; {
+		case cmd == nil:
+			return true
+		case cmd.Atomic != nil:
+			if !t.submit(args) {
+				return false
+			}
+			t.out = t.multi.Ran(t.out, t.request.Out, t.request.Err, s.Proto)
+		case cmd.Local == nil:
+			if t.onWorker(cmd, args, s.Session) {
+				return false
+			}
+			t.out = append(t.out, overloadedReply...)
+		case !s.closed:
+			c := s.ctx
+			c.Args, c.Levels, c.Out, c.Err = args, s.Levels, nil, nil
+			cmd.Local(&c)
+			t.out = append(t.out, replyOf(&c)...)
+			s.countCommand(cmd, t.out[len(out):], 0)
+		}
+	}
+}

@@ -1,0 +1,221 @@
+package compat
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"kvstore/tests/commands"
+	"kvstore/tests/lab"
+	"kvstore/tests/process"
+)
+
+func dialNode(t *testing.T, n *process.Node) *lab.Conn {
+	t.Helper()
+	conn, err := lab.Dial(n.Client, lab.Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(conn.Close)
+	return conn
+}
+
+// lastReply sends commands that semicolons separate in one write, and returns the last reply.
+func lastReply(conn *lab.Conn, format string, args ...any) lab.Reply {
+	var pipeline [][]string
+	for command := range strings.SplitSeq(fmt.Sprintf(format, args...), ";") {
+		pipeline = append(pipeline, strings.Fields(command))
+	}
+	replies, err := conn.Pipeline(lab.Patience, pipeline...)
+	if err != nil {
+		return lab.Reply{Kind: '-', Error: true, Text: err.Error()}
+	}
+	return replies[len(replies)-1]
+}
+
+func expectLast(t *testing.T, conn *lab.Conn, pipeline, prefix string) {
+	t.Helper()
+	if got := lastReply(conn, "%s", pipeline).String(); !strings.HasPrefix(got, prefix) {
+		t.Errorf("%.200s: %.200s, want %s", pipeline, got, prefix)
+	}
+}
+
+func TestTransactions(t *testing.T) {
+	for _, size := range []int{1, 4} {
+		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
+			nodes := process.Cluster(t, size, append(tolerantTimeouts(), "server.loops=4")...)
+			t.Run("like Redis", func(t *testing.T) { compareTransactions(t, nodes) })
+			t.Run("opposite order", func(t *testing.T) { claimInOppositeOrder(t, nodes) })
+			t.Run("watch", func(t *testing.T) { countWithWatch(t, nodes) })
+			t.Run("one slot", func(t *testing.T) { writeOneSlot(t, nodes) })
+			t.Run("own commands", func(t *testing.T) {
+				conn := dialNode(t, nodes[0])
+				expectLast(t, conn, "MULTI; QUORUM SET W one", "-ERR Command not allowed inside a transaction")
+				expectLast(t, conn, "EXEC", "-EXECABORT")
+				expectLast(t, conn, "MULTI; SET v 1; VCLOCK GET v; EXEC", "[+OK [")
+			})
+			if size > 1 {
+				t.Run("dead soft primary", func(t *testing.T) { watchThroughDeath(t, nodes) })
+			}
+		})
+	}
+}
+
+// drawTransaction returns a transaction with commands before and after it.
+func drawTransaction(g *commands.Generator) (pipeline [][]string) {
+	usual := slices.Concat(commands.Writes(), commands.Reads(), commands.WritesOfSeveral())
+	rare := []string{
+		"SELECT 0", "SELECT 1", "SELECT 99", "PING", "ECHO value", "UNWATCH", "WATCH key", "MULTI", "NONSENSE", "GET", "EXEC now",
+		"SET key value EX 0", "COPY key key DB 1", "CLIENT SETNAME a", "KEYS key", "DISCARD", "RESET", "MSET key value key",
+	}
+	add := func(most int) {
+		for range g.Random.IntN(most + 1) {
+			forms := usual
+			if g.Random.IntN(8) == 0 {
+				forms = rare
+			}
+			if form := g.Any(forms); !strings.Contains(form, "TTL key") {
+				pipeline = append(pipeline, g.Fill(form))
+			}
+		}
+	}
+	if add(2); g.Random.IntN(3) == 0 {
+		pipeline = append(pipeline, g.Fill("WATCH key key"))
+		add(1)
+	}
+	pipeline = append(pipeline, []string{"MULTI"})
+	add(8)
+	return append(pipeline, []string{"EXEC"}, g.Fill("GET key"), g.Fill("PTTL key"))
+}
+
+// compareTransactions sends random transactions over one slot or several to redis-server and the cluster.
+func compareTransactions(t *testing.T, nodes []*process.Node) {
+	redis, stop, err := lab.StartRedis()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	var conns []*lab.Conn
+	for _, n := range nodes {
+		conns = append(conns, dialNode(t, n))
+	}
+	for at := *seed; at < *seed+uint64(*stories); at++ {
+		g := &commands.Generator{Random: rand.New(rand.NewPCG(at, 1))}
+		for i := range 4 {
+			g.Keys = append(g.Keys, fmt.Sprintf([]string{"{%d}%d", "%d:%d"}[at%2], at, i))
+		}
+		for range 3 {
+			pipeline := slices.Concat([][]string{{"RESET"}}, drawTransaction(g), drawTransaction(g))
+			want, err := redis.Pipeline(lab.Patience, pipeline...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got, err := conns[g.Random.IntN(len(conns))].Pipeline(lab.Patience, pipeline...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i, args := range pipeline {
+				if !commands.Equal(args, got[i], want[i]) {
+					t.Fatalf("-seed=%d: the last of %q\n got %v\nwant %v", at, pipeline[:i+1], got[i], want[i])
+				}
+			}
+		}
+	}
+}
+
+// inParallel runs a client for each of n connections to different nodes.
+func inParallel(t *testing.T, nodes []*process.Node, n int, client func(i int, conn *lab.Conn)) {
+	var wg sync.WaitGroup
+	for i := range n {
+		conn := dialNode(t, nodes[i%len(nodes)])
+		wg.Go(func() { client(i, conn) })
+	}
+	wg.Wait()
+}
+
+func claimInOppositeOrder(t *testing.T, nodes []*process.Node) {
+	const rounds = 1000
+	inParallel(t, nodes, 2, func(i int, conn *lab.Conn) {
+		for range rounds {
+			r := lastReply(conn, "MULTI; %s; EXEC", []string{"INCR a; INCR b; INCR c; INCR d", "INCR d; INCR c; INCR b; INCR a"}[i])
+			if len(r.Items) != 4 || slices.ContainsFunc(r.Items, func(n lab.Reply) bool { return n.Text != r.Items[0].Text }) {
+				t.Errorf("the counters are %v", r)
+				return
+			}
+		}
+	})
+	expectLast(t, dialNode(t, nodes[0]), "MGET a b c d", `["2000" "2000" "2000" "2000"]`)
+}
+
+func countWithWatch(t *testing.T, nodes []*process.Node) {
+	inParallel(t, nodes, 4, func(_ int, conn *lab.Conn) {
+		for done := 0; done < 50; {
+			n, _ := strconv.Atoi(lastReply(conn, "WATCH counted; GET counted").Text)
+			r := lastReply(conn, "MULTI; SET counted %d; INCR commits; EXEC", n+1)
+			if r.Error {
+				t.Error(r)
+				return
+			} else if !r.Nil {
+				done++
+			}
+		}
+	})
+	expectLast(t, dialNode(t, nodes[0]), "MGET counted commits", `["200" "200"]`)
+}
+
+// writeOneSlot checks that MGET sees no half of an MSET or a RENAME.
+func writeOneSlot(t *testing.T, nodes []*process.Node) {
+	expectLast(t, dialNode(t, nodes[0]), "SET {s}x 1", "+OK")
+	inParallel(t, nodes, 4, func(i int, conn *lab.Conn) {
+		for round := range 100 {
+			r := lastReply(conn, "MSET {s}a %[1]d {s}b %[1]d; RENAME %s; MGET {s}a {s}b {s}x {s}y", 4*round+i, []string{"{s}x {s}y", "{s}y {s}x"}[i%2])
+			if len(r.Items) != 4 || r.Items[0].Text != r.Items[1].Text || r.Items[2].Nil == r.Items[3].Nil {
+				t.Errorf("MGET: %v", r)
+				return
+			}
+		}
+	})
+}
+
+// watchThroughDeath watches so many keys that the killed node is the soft primary of some.
+func watchThroughDeath(t *testing.T, nodes []*process.Node) {
+	other := dialNode(t, nodes[1])
+	var conns []*lab.Conn
+	for i := range 60 {
+		conns = append(conns, dialNode(t, nodes[0]))
+		expectLast(t, conns[i], fmt.Sprintf("SET w%[1]d 1; WATCH w%[1]d", i), "+OK")
+		if i%2 == 1 {
+			expectLast(t, other, fmt.Sprintf("SET w%d 1", i), "+OK")
+		}
+	}
+	nodes[len(nodes)-1].Kill()
+	for _, n := range nodes[:len(nodes)-1] {
+		process.Await(t, func() bool { return strings.Contains(n.Output(), "connection lost") }, n.Output)
+	}
+	for i, conn := range conns {
+		expectLast(t, conn, fmt.Sprintf("MULTI; INCR w%d; EXEC", i), []string{"[:2]", "nil"}[i%2])
+	}
+}
+
+func TestTransactionsWithRedirects(t *testing.T) {
+	moved := 0
+	for _, n := range process.Cluster(t, 2, append(tolerantTimeouts(), "server.routing=redirect", "replication.n=1")...) {
+		conn := dialNode(t, n)
+		expectLast(t, conn, "WATCH a b", "-CROSSSLOT")
+		expectLast(t, conn, "ASKING; MULTI; SET a 1; SET b 1; EXEC", "-CROSSSLOT")
+		expectLast(t, conn, "EXEC", "-ERR EXEC without MULTI")
+		if lastReply(conn, "MULTI; INCR {a}1; INCR {a}2").Is("MOVED") {
+			moved++
+			expectLast(t, conn, "EXEC", "-EXECABORT")
+		} else {
+			expectLast(t, conn, "EXEC", "[:1 :1]")
+		}
+	}
+	if moved != 1 {
+		t.Errorf("%d of two nodes replied MOVED", moved)
+	}
+}
