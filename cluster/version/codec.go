@@ -28,7 +28,8 @@ import (
 //	11 | 00000000000000a1 | 018bcfe568000007 | 76
 //	form 1, String; node a1; 1700000000000.7; "v"
 //
-// Every object has exactly one encoding: equal objects have equal bytes.
+// Every object has exactly one encoding: equal objects have equal bytes. The form of collections is
+// in collection_codec.go.
 const (
 	formMask    = 0xf0
 	formPlain   = 0x10
@@ -75,6 +76,14 @@ func (o *Object) plain() bool {
 
 // Append appends o's encoding to dst.
 func (o *Object) Append(dst []byte) []byte {
+	if o.Collection.Used {
+		return o.appendCollection(dst)
+	}
+	return o.appendSiblings(dst)
+}
+
+// appendSiblings appends o without its collection.
+func (o *Object) appendSiblings(dst []byte) []byte {
 	if o.plain() {
 		s := &o.Siblings[0]
 		dst = s.appendHead(append(dst, formPlain|s.tag()))
@@ -89,7 +98,7 @@ func (o *Object) Append(dst []byte) []byte {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
 		dst = s.appendHead(append(dst, s.tag()))
-		if s.Kind == String {
+		if s.Kind.hasValue() {
 			dst = binary.AppendUvarint(dst, uint64(len(s.Value)))
 			dst = pieces.Append(dst, s.Value)
 		}
@@ -163,6 +172,8 @@ func (o *Object) decode(b []byte) error {
 			return corrupt("tag")
 		}
 		return o.decodeFull(b[1:], b[0] == formDotted)
+	case formCollection:
+		return o.decodeCollection(b)
 	}
 	return unknownForm(b[0])
 }
@@ -173,7 +184,7 @@ func (o *Object) decodePlain(b []byte) error {
 	if err != nil {
 		return err
 	}
-	if s.Kind == String {
+	if s.Kind.hasValue() {
 		s.Value = rest
 	} else if len(rest) > 0 {
 		return corrupt("bytes after the sibling")
@@ -220,7 +231,7 @@ func (s *Sibling) decode(b []byte) (rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, corrupt("sibling cut short")
 	}
-	if b, err = s.decodeHead(b[0], b[1:]); err != nil || s.Kind != String {
+	if b, err = s.decodeHead(b[0], b[1:]); err != nil || !s.Kind.hasValue() {
 		return b, err
 	}
 	size, b, err := decodeUvarint(b)
@@ -240,7 +251,7 @@ func (s *Sibling) decodeHead(tag byte, b []byte) (rest []byte, err error) {
 	if tag&^(kindMask|deadlineBit) != 0 || s.Kind < String {
 		return nil, corrupt("kind")
 	}
-	if s.Kind > Tombstone {
+	if s.Kind > Edit {
 		return nil, ErrNewer
 	}
 	if len(b) < dotSize {

@@ -31,7 +31,7 @@
 //
 // # Invariants
 //
-//   - An object is always sent whole. A context never claims an event whose value the object's
+//   - Siblings are always sent whole. A context never claims an event whose value the object's
 //     history has not held. So a node issues a dot only under the key's lock, after reading the
 //     stored object.
 //   - A node that may have lost stored objects which it had sent to others takes a new incarnation
@@ -54,6 +54,16 @@
 // A node may go on incrementing without having seen such a SET. Then its whole sum comes back with
 // its new dot: a SET concurrent with an increment adds to that node's total, not only to the
 // increments that the SET missed.
+//
+// # Collections
+//
+// Each element of a hash, set, sorted set or list is an object of its own (Elements). Every write to
+// a collection also leaves a sibling of kind Edit, so the key's context covers all its elements. That
+// context removes no element, which is why any selection of elements can be sent and merged: a part.
+// An element is removed by its own tombstone, or by Collection.Cleared.
+//
+// Replicas that have merged the same parts show the same elements. They may differ in tombstones
+// and contexts that Cleared has made redundant, until they exchange those elements.
 //
 // # Bounded contexts
 //

@@ -46,13 +46,33 @@ func (o *Object) Forget(d Dot) {
 
 // ForgetOld forgets all values from at or before upTo, except those for which keep returns true. A
 // nil keep keeps none. A value beside another one of the same node stays, because the context would
-// still claim that it was replaced. ForgetOld reports whether it forgot any value.
+// still claim that it was replaced. ForgetOld reports whether it forgot any value. It treats the
+// deadline of a collection like a value.
 func (o *Object) ForgetOld(upTo hlc.Timestamp, keep func(Dot) bool) (some bool) {
+	if e := &o.Collection.Expiry; e.Time != 0 && e.Time <= upTo && (keep == nil || !keep(e.Dot)) {
+		*e, some = Expiry{}, true
+	}
 	for i := len(o.Siblings) - 1; i >= 0; i-- {
 		d := o.Siblings[i].Dot
 		beside := func(s Sibling) bool { return s.Node == d.Node && s.Dot != d }
 		if d.Time <= upTo && (keep == nil || !keep(d)) && !slices.ContainsFunc(o.Siblings, beside) {
 			o.Forget(d)
+			some = true
+		}
+	}
+	return some
+}
+
+// Yield forgets the siblings from at or before upTo that a trusted object does not have, and such a
+// deadline of a collection. Newer siblings do not protect older ones. Yield reports whether there
+// were any.
+func (o *Object) Yield(trusted *Object, upTo hlc.Timestamp) (some bool) {
+	if e := &o.Collection.Expiry; e.Time != 0 && e.Time <= upTo && *e != trusted.Collection.Expiry {
+		*e, some = Expiry{}, true
+	}
+	for i := len(o.Siblings) - 1; i >= 0; i-- {
+		if s := &o.Siblings[i]; s.Time <= upTo && !trusted.Has(s.Dot) {
+			o.Forget(s.Dot)
 			some = true
 		}
 	}

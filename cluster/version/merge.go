@@ -6,7 +6,21 @@ package version
 //
 // Merge is commutative, associative and idempotent. So replicas that have received the same
 // objects, in any order and any number of times, are equal.
+//
+// Collections merge element by element. The result has the tree of a, which must be the local object
+// if it is paged. The elements in the pages of b are not merged.
 func Merge(dst, a, b *Object) {
+	if a.Collection.Used || b.Collection.Used {
+		mergeCollections(dst, a, b)
+		return
+	}
+	if dst.Collection.Used {
+		dst.Collection.reset()
+	}
+	mergeSiblings(dst, a, b)
+}
+
+func mergeSiblings(dst, a, b *Object) {
 	if dst == a || dst == b {
 		panic("version: Merge into one of its sources")
 	}

@@ -15,7 +15,10 @@ const (
 	String    Kind = iota + 1 // Value
 	Counter                   // Delta: the sum of one node's increments
 	Tombstone                 // nothing: the key was deleted
+	Edit                      // Value: one byte, the Type of the collection that the event changed
 )
+
+func (k Kind) hasValue() bool { return k == String || k == Edit }
 
 // String returns the kind's name.
 func (k Kind) String() string {
@@ -26,6 +29,8 @@ func (k Kind) String() string {
 		return "counter"
 	case Tombstone:
 		return "tombstone"
+	case Edit:
+		return "edit"
 	}
 	return "unknown"
 }
@@ -58,6 +63,8 @@ type Object struct {
 	Context Context
 	// Siblings are sorted by dot, so the last is the newest.
 	Siblings []Sibling
+	// Collection has the elements. Context covers their dots too.
+	Collection Collection
 }
 
 // Reset empties o and keeps its memory.
@@ -65,12 +72,18 @@ func (o *Object) Reset() {
 	o.Context.Reset()
 	clear(o.Siblings) // releases the values
 	o.Siblings = o.Siblings[:0]
+	if o.Collection.Used {
+		o.Collection.reset()
+	}
 }
 
 // Set makes o a copy of p that shares the values of p.
 func (o *Object) Set(p *Object) {
 	o.Context.Set(&p.Context)
 	o.Siblings = append(o.Siblings[:0], p.Siblings...)
+	if o.Collection.Used || p.Collection.Used {
+		o.Collection.set(&p.Collection)
+	}
 }
 
 // Clone returns a copy of o that shares no memory with it.
@@ -80,6 +93,7 @@ func (o *Object) Clone() *Object {
 	for i := range c.Siblings {
 		c.Siblings[i].Value = pieces.Clone(c.Siblings[i].Value)
 	}
+	c.Collection.Tree, c.Collection.Elements = bytes.Clone(c.Collection.Tree), bytes.Clone(c.Collection.Elements)
 	return c
 }
 
@@ -102,6 +116,11 @@ func (o *Object) Has(d Dot) bool {
 
 // Covers reports whether merging p into o would leave o unchanged.
 func (o *Object) Covers(p *Object) bool {
+	return o.CoversSiblings(p) && (!p.Collection.Used || o.coversCollection(p))
+}
+
+// CoversSiblings is Covers without regard to collections.
+func (o *Object) CoversSiblings(p *Object) bool {
 	if !o.Context.CoversAll(&p.Context) {
 		return false
 	}

@@ -7,7 +7,8 @@ import (
 )
 
 // PeekNewest returns dot, kind and deadline of the newest sibling of an encoded object, without
-// decoding the rest. It checks only the bytes that it reads.
+// decoding the rest. It checks only the bytes that it reads. With a collection, kind and
+// deadline are those of Object.Shown: Edit if elements show, and Tombstone if nothing does.
 func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 	var s Sibling
 	if len(b) == 0 {
@@ -18,6 +19,8 @@ func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 		_, err = s.decodeHead(b[0]&^formMask, b[1:])
 	case formFull, formDotted:
 		err = s.decodeLast(b[1:], b[0]&formMask == formDotted)
+	case formCollection:
+		return peekCollection(b)
 	default:
 		err = unknownForm(b[0])
 	}
@@ -29,21 +32,7 @@ func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 
 // decodeLast reads the last sibling of the full or the dotted form.
 func (s *Sibling) decodeLast(b []byte, dotted bool) error {
-	if len(b) < 8 {
-		return corrupt("context cut short")
-	}
-	count, b, err := decodeCount(b[8:], MaxDecodeEntries, dotSize)
-	if err != nil {
-		return err
-	}
-	b = b[count*dotSize:]
-	if dotted {
-		if count, b, err = decodeCount(b, MaxDecodeEntries, dotSize); err != nil {
-			return err
-		}
-		b = b[count*dotSize:]
-	}
-	count, b, err = decodeCount(b, MaxDecodeSiblings, plainSize)
+	count, b, err := skipContext(b, dotted)
 	if err != nil {
 		return err
 	}
@@ -59,10 +48,32 @@ func (s *Sibling) decodeLast(b []byte, dotted bool) error {
 	return nil
 }
 
+// skipContext returns the number of siblings of the full or the dotted form, and their bytes.
+func skipContext(b []byte, dotted bool) (count int, siblings []byte, err error) {
+	if len(b) < 8 {
+		return 0, nil, corrupt("context cut short")
+	}
+	count, b, err = decodeCount(b[8:], MaxDecodeEntries, dotSize)
+	if err != nil {
+		return 0, nil, err
+	}
+	b = b[count*dotSize:]
+	if dotted {
+		if count, b, err = decodeCount(b, MaxDecodeEntries, dotSize); err != nil {
+			return 0, nil, err
+		}
+		b = b[count*dotSize:]
+	}
+	return decodeCount(b, MaxDecodeSiblings, plainSize)
+}
+
 // Digest returns the xxhash64 of the encoding, so equal objects have equal digests. DigestOf
 // computes the same from an existing encoding.
 func (o *Object) Digest() uint64 {
 	var stack [512]byte
+	if o.Collection.Used {
+		return DigestOf(o.appendHead(stack[:0]))
+	}
 	if !o.plain() {
 		return pieces.Hash(o.Append(stack[:0]))
 	}
@@ -76,4 +87,4 @@ func (o *Object) Digest() uint64 {
 }
 
 // DigestOf returns the Digest of an encoded object.
-func DigestOf(encoded []byte) uint64 { return pieces.Hash(encoded) }
+func DigestOf(encoded []byte) uint64 { return pieces.Hash(Visible(encoded)) }

@@ -30,7 +30,8 @@ var (
 
 // Update applies the write event dot to o: s replaces the siblings that ctx covers. A nil ctx
 // covers everything in o; the zero Context is concurrent with everything. Update sets the dot of s,
-// whose value may be shared with the caller. After an error o and ctx are unchanged.
+// whose value may be shared with the caller. After an error o and ctx are unchanged. A sibling that is
+// no Edit also replaces the elements that ctx covers.
 //
 // Update also updates ctx, which must not be o's own context, for the client's next write. It then
 // covers what it covered before and this event, but none of the siblings that remain beside it.
@@ -48,12 +49,18 @@ func (o *Object) Update(dot Dot, ctx *Context, s Sibling) (dropped int, err erro
 	}
 	s.Dot = dot
 	if ctx == nil {
+		if o.Collection.Used && s.Kind != Edit {
+			o.Clear(dot, &o.Context)
+		}
 		clear(o.Siblings)
 		o.Siblings = append(o.Siblings[:0], s)
 		return o.addEvent(dot), nil
 	}
 	if o.countUnseen(ctx) >= MaxClientSiblings {
 		return 0, ErrTooManySiblings
+	}
+	if o.Collection.Used {
+		o.Clear(dot, ctx)
 	}
 	all, before := ctx.CoversAll(&o.Context), o.Context.lastOf(dot.Node)
 	kept := o.Siblings[:0]
@@ -146,7 +153,7 @@ func (s *Sibling) normalize() error {
 		return fmt.Errorf("%w: deadline %d", ErrBadSibling, s.Deadline)
 	}
 	switch s.Kind {
-	case String:
+	case String, Edit:
 		s.Delta = 0
 	case Counter:
 		s.Value = nil

@@ -24,7 +24,7 @@ type Value struct {
 // is clamped to the range; only increments on both sides of a network partition can make one.
 func (o *Object) Value(nowMillis int64, buf []byte) Value {
 	newest := o.Newest()
-	if newest == nil || Expired(newest.Deadline, nowMillis) {
+	if newest == nil || newest.Kind == Edit || Expired(newest.Deadline, nowMillis) {
 		return Value{}
 	}
 	if len(o.Siblings) == 1 && newest.Kind != Counter {
@@ -37,7 +37,7 @@ func (o *Object) Value(nowMillis int64, buf []byte) Value {
 		if s := &o.Siblings[i]; s.Kind == Counter {
 			sum.add(s.Delta)
 			counters++
-		} else {
+		} else if s.Kind != Edit {
 			base = s
 		}
 	}

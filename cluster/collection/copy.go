@@ -1,0 +1,273 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"slices"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+// Writer issues the dots of a node's events on one key.
+type Writer interface {
+	// NextDot returns a new dot that is later than seen. The local copy must hold all earlier events
+	// of the key by the dot's incarnation, or what has replaced them.
+	NextDot(seen hlc.Timestamp) (version.Dot, error)
+}
+
+// Env is what a working copy needs beside its object.
+type Env struct {
+	Pages     Pages         // may be nil if the object is not paged
+	Writer    Writer        // may be nil if no command edits the copy
+	Flushed   hlc.Timestamp // elements from at or before this time do not exist
+	Collected hlc.Timestamp // the horizon: removals from at or before it are forgotten
+}
+
+const (
+	// MaxEdit bounds the bytes of the elements that one command or transaction adds to, changes in or
+	// removes from a collection, beside its largest one. They are stored in one batch.
+	MaxEdit = 128 << 20
+	// MaxLen is the greatest number of elements in a collection.
+	MaxLen = 1<<31 - 1
+	// maxKept bounds each buffer that a copy keeps for its next use.
+	maxKept = 64 << 10
+)
+
+// ErrTooLarge refuses an edit beyond MaxEdit or MaxLen.
+var ErrTooLarge = errors.New("a command may change 128 MiB of a collection, and a collection may have 2147483647 elements")
+
+// Copy is a working copy of a key's collection. The zero Copy is ready for Open, and can be opened
+// again.
+type Copy struct {
+	pager
+	env      Env
+	object   *version.Object
+	loaded   bool // the roots are those of the object
+	elements page // root of the elements
+	scores   page // root of the score index
+	indexed  bool // scores is up to date; a small collection builds it on demand
+
+	kind   version.Type // the type that commands see
+	fresh  bool         // the key does not exist for clients, so the first edit clears what is left
+	edited bool         // since the last Seal
+
+	log     version.Elements // the edited elements, in the order of the edits
+	edits   []int            // their offsets in log
+	largest int              // the size of the largest
+
+	one, other, merged       version.Object // memory for elements
+	key, scoreKey, enc, head []byte
+	arena                    []byte // results that must outlive the next change
+}
+
+// Open makes c a working copy of o, which it changes in place. All slices that c has returned or
+// put into an object before become invalid.
+func (c *Copy) Open(o *version.Object, env Env) {
+	c.object, c.env, c.source = o, env, env.Pages
+	c.used, c.arena, c.elements.lent, c.scores.lent = 0, c.arena[:0], false, false
+	c.Reload()
+}
+
+// Reload drops all edits, after the object was cleared by other means than c.
+func (c *Copy) Reload() {
+	c.loaded, c.edited, c.fresh = false, false, false
+	c.dirty, c.log, c.edits, c.largest = c.dirty[:0], c.log[:0], c.edits[:0], 0
+}
+
+// Oversized reports whether the copy holds too much memory to be kept for another use.
+func (c *Copy) Oversized() bool {
+	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), cap(c.elements.items)) > maxKept
+}
+
+// failure carries an error from abort to Try.
+type failure struct{ err error }
+
+func abort(err error) { panic(failure{err}) }
+
+// Try runs fn, which uses working copies, and returns the error that has aborted it, if any.
+func Try(fn func()) (err error) {
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case failure:
+			err = r.err
+		default:
+			panic(r)
+		}
+	}()
+	fn()
+	return nil
+}
+
+// The field Tree of a paged object is
+//
+//	tree id 8 | last page number 8 | hash of the cleared context that the pages obey 8 |
+//	level of each root 1, 1 | length of the first root 4 | items of the elements' root, of the scores'
+const treeHeader = 8 + 8 + 8 + 2 + 4
+
+// TreeOf returns the id in the keys of the pages of an encoded object, or 0 if it has none.
+func TreeOf(object []byte) uint64 {
+	if tree := version.PeekTree(object); len(tree) >= treeHeader {
+		return binary.BigEndian.Uint64(tree)
+	}
+	return 0
+}
+
+// Fits reports whether an encoded object can be stored as it is, without pages.
+func Fits(object []byte) bool {
+	return !version.IsPaged(object) && len(object)-len(version.Head(object)) <= 1+pageSize
+}
+
+// load takes the roots from the object. It then applies what the object has beside them: elements
+// that are not in the pages yet, and a cleared context that has grown.
+func (c *Copy) load() {
+	if c.loaded {
+		return
+	}
+	pending, obeyed := c.loadRoots()
+	if oldest := c.elements.oldest; oldest != 0 && oldest <= c.env.Flushed {
+		c.object.Collection.Cleared.Join(&version.Context{Floor: c.env.Flushed})
+	}
+	if obeyed != c.clearedHash() {
+		c.prune()
+	}
+	c.Merge(pending, 0)
+}
+
+func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
+	h, be := &c.object.Collection, binary.BigEndian
+	c.reset()
+	c.loaded, c.indexed = true, c.object.Paged()
+	c.scores.setRoot(0, nil)
+	switch t := h.Tree; {
+	case len(t) > 0:
+		if len(t) < treeHeader || int(be.Uint32(t[26:])) > len(t)-treeHeader {
+			abort(ErrPage)
+		}
+		c.tree, c.stored, c.last, obeyed = be.Uint64(t), be.Uint64(t[8:]), be.Uint64(t[8:]), be.Uint64(t[16:])
+		mid := treeHeader + be.Uint32(t[26:])
+		c.elements.setRoot(t[24], t[treeHeader:mid])
+		c.scores.setRoot(t[25], t[mid:])
+		c.scores.reweigh()
+		pending = h.Elements
+	case len(h.Elements) > pageSize:
+		c.elements.setRoot(0, nil)
+		pending, h.Summary = h.Elements, version.Summary{}
+	default:
+		c.elements.setRoot(0, h.Elements)
+	}
+	s := &h.Summary
+	c.elements.weight = weight{c.countBefore(version.TypeList + 1), s.Digest, s.Oldest, s.Removed}
+	return pending, obeyed
+}
+
+// countBefore returns the number of living elements of lower types than t. There are some only
+// after concurrent writes of different types.
+func (c *Copy) countBefore(t version.Type) (n int) {
+	for _, count := range c.object.Collection.Summary.Counts[:t] {
+		n += count
+	}
+	return n
+}
+
+func (c *Copy) clearedHash() uint64 {
+	const odd = 0x9e3779b97f4a7c15
+	cleared := &c.object.Collection.Cleared
+	h := uint64(cleared.Floor)
+	for _, e := range cleared.Entries {
+		h = ((h^h>>32)*odd+uint64(e.Node))*odd + uint64(e.Time)
+	}
+	return h
+}
+
+// store replaces an element, or deletes it if object is nil. Neither argument may be part of a page.
+func (c *Copy) store(key, object []byte) {
+	if c.indexed && version.Type(key[0]) == version.TypeSortedSet {
+		c.index(key, c.find(&c.elements, key), nil)
+		c.index(key, object, []byte{})
+	}
+	ch := change{key: key, value: object}
+	c.apply(&c.elements, &ch)
+	s := &c.object.Collection.Summary
+	s.Counts[key[0]] += ch.after.living - ch.before.living
+	s.Bytes += ch.after.living*(len(key)+len(object)) - ch.before.living*ch.size
+	s.Living ^= uint64(ch.after.living)*ch.after.digest ^ uint64(ch.before.living)*ch.before.digest
+}
+
+// Flush brings the object's summary, elements and tree up to date. They are valid until the next
+// change of the copy.
+func (c *Copy) Flush() {
+	c.load()
+	h, root, be := &c.object.Collection, &c.elements, binary.BigEndian
+	h.Used, h.Summary.Digest, h.Summary.Oldest, h.Summary.Removed = true, root.digest, root.oldest, root.removed
+	if root.level == 0 {
+		c.freeBelow(&c.scores)
+		c.scores.setRoot(0, nil)
+		c.indexed, h.Tree, h.Elements = false, nil, root.items
+		return
+	}
+	c.buildIndex()
+	for c.tree == 0 {
+		c.tree = rand.Uint64()
+	}
+	t := be.AppendUint64(be.AppendUint64(be.AppendUint64(c.head[:0], c.tree), c.last), c.clearedHash())
+	t = be.AppendUint32(append(t, root.level, c.scores.level), uint32(len(root.items)))
+	c.head = append(append(t, root.items...), c.scores.items...)
+	h.Tree, h.Elements = c.head, nil
+}
+
+// Tree returns the id of the tree that Changes belong to, or 0 if there is none.
+func (c *Copy) Tree() uint64 { return c.tree }
+
+// AppendPart appends what other replicas have to merge after Seal: a small collection whole, and of
+// a large one the head and the elements edited since Open.
+func (c *Copy) AppendPart(dst []byte) []byte {
+	if !c.object.Paged() {
+		return c.object.Append(dst)
+	}
+	keyAt := func(offset int) []byte {
+		key, _, _ := c.log[offset:].Cut()
+		return key
+	}
+	slices.SortFunc(c.edits, func(a, b int) int {
+		if order := bytes.Compare(keyAt(a), keyAt(b)); order != 0 {
+			return order
+		}
+		return b - a // the last edit of an element first
+	})
+	part := version.Elements(c.object.AppendPart(dst, nil))
+	var last []byte
+	for _, offset := range c.edits {
+		if key, object, _ := c.log[offset:].Cut(); !bytes.Equal(key, last) {
+			part, last = part.Append(key, object), key
+		}
+	}
+	return part
+}
+
+// keep returns a copy of b that is valid until the next Open.
+func (c *Copy) keep(b []byte) []byte {
+	if c.arena == nil || len(b) > cap(c.arena)-len(c.arena) {
+		c.arena = make([]byte, 0, max(len(b), 4*pageSize))
+	}
+	c.arena = append(c.arena, b...)
+	return slices.Clip(c.arena[len(c.arena)-len(b):])
+}
+
+// decode decodes an element into o. No element, and a removal that the horizon has passed, give the
+// empty object.
+func (c *Copy) decode(o *version.Object, object []byte) {
+	if len(object) == 0 || c.collectable(object) {
+		o.Reset()
+	} else if err := o.Decode(object); err != nil {
+		abort(err)
+	}
+}
+
+func (c *Copy) collectable(object []byte) bool {
+	oldest, removed := version.Ages(object)
+	return oldest == 0 && removed <= c.env.Collected
+}

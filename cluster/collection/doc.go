@@ -1,0 +1,32 @@
+// Package collection reads and edits one replica's copy of a hash, set, sorted set or list. Package
+// version says how elements merge; this package keeps them in order, and finds them.
+//
+// # Layout
+//
+// A small collection is one record, the head: a version.Object with all elements. A large one is a
+// B+tree whose root is in the head and whose other pages are records of their own. The reference to
+// a page carries the weight of everything below it:
+//
+//	number of living elements   finds an index or a rank, and skips removed elements
+//	digest                      compares ranges with another replica, and verifies the page
+//	time of the oldest value    finds the elements that a cleared context may cover
+//	time of the oldest removal  finds the tombstones that the horizon has passed
+//
+// A sorted set has a second tree, ordered by score. The shape of the trees is local to a replica.
+// Every access is a read of single records, so nothing walks over deletions in the engine.
+//
+// # The life of a write
+//
+//	Open        a working copy over the key's object; nothing is read yet
+//	Try         runs the command: Select, then Put, Remove, Push and the like, on pages in memory
+//	Seal        adds the event to the object, and brings its summary and root up to date
+//	Changes     the pages to store in one batch with the object
+//	AppendPart  what the other replicas merge: the head and the edited elements
+//
+// Methods that read pages return no error. They abort the function given to Try, which returns the
+// error. The working copy and its object are unusable then, and nothing was stored.
+//
+// Send brings the elements of one replica to another, and skips the ranges in which they are equal.
+//
+// A Copy must not be used concurrently.
+package collection

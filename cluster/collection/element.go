@@ -1,0 +1,132 @@
+package collection
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+// Element is an element as commands see it. Its slices are valid until the command ends.
+type Element struct {
+	Name    []byte        // a field or member
+	Value   []byte        // of a field or a list's item
+	Score   float64       // in a sorted set
+	Written hlc.Timestamp // of its last write; 0 in a sorted set
+}
+
+// Len returns the number of elements.
+func (c *Copy) Len() int {
+	if c.fresh {
+		return 0
+	}
+	return c.object.Collection.Summary.Counts[c.kind]
+}
+
+// Bytes returns the size of the elements with their versions.
+func (c *Copy) Bytes() int {
+	if c.fresh {
+		return 0
+	}
+	return c.object.Collection.Summary.Bytes
+}
+
+// Large reports whether the collection takes more than one record.
+func (c *Copy) Large() bool { return !c.fresh && c.elements.level > 0 }
+
+// At returns the element with an index, which must exist. A list is in its own order, and a sorted
+// set in that of scores and names. A small hash is in the order in which its fields were last
+// written. Other collections are in the order of the hashes of their names.
+func (c *Copy) At(i int) (found Element) {
+	c.each(i, walk{left: 1}, func(e Element) bool {
+		found = Element{c.keep(e.Name), c.keep(e.Value), e.Score, e.Written}
+		return false
+	})
+	return found
+}
+
+// Range iterates over n elements from an index on, as far as they exist. With reverse it begins
+// with the last of them. The loop must not edit the collection.
+func (c *Copy) Range(from, n int, reverse bool) iter.Seq[Element] {
+	return func(yield func(Element) bool) { c.each(from, walk{left: n, reverse: reverse, lend: true}, yield) }
+}
+
+func (c *Copy) each(from int, w walk, yield func(Element) bool) {
+	switch w.left = min(w.left, c.Len()-from); {
+	case w.left <= 0:
+	case c.kind == version.TypeSortedSet:
+		c.buildIndex()
+		c.walkFrom(&c.scores, from, w, func(key, _ []byte) bool { return yield(scored(key)) })
+	case c.kind == version.TypeHash && !c.Large():
+		c.eachAsWritten(from, w, yield)
+	default:
+		c.walkFrom(&c.elements, c.countBefore(c.kind)+from, w, func(key, object []byte) bool { return yield(c.element(key, object)) })
+	}
+}
+
+func (c *Copy) walkFrom(root *page, from int, w walk, visit func(key, value []byte) bool) {
+	if w.skip = from; w.reverse {
+		w.skip = root.living - from - w.left
+	}
+	c.walk(root, &w, visit)
+}
+
+// eachAsWritten is each for a small hash. Programs expect the fields of an object in the order in
+// which they set them.
+func (c *Copy) eachAsWritten(from int, w walk, yield func(Element) bool) {
+	all := make([]Element, 0, 16)
+	c.walk(&c.elements, &walk{left: c.Len(), lend: w.lend}, func(key, object []byte) bool {
+		all = append(all, c.element(key, object))
+		return true
+	})
+	slices.SortStableFunc(all, func(a, b Element) int { return cmp.Compare(a.Written, b.Written) })
+	if all = all[from : from+w.left]; w.reverse {
+		slices.Reverse(all)
+	}
+	for _, e := range all {
+		if !yield(e) {
+			return
+		}
+	}
+}
+
+// RemoveRange removes n elements from an index on, as far as they exist.
+func (c *Copy) RemoveRange(from, n int) {
+	n = min(n, c.Len()-from)
+	if c.kind == version.TypeList {
+		c.removeItems(from, n)
+		return
+	}
+	for range n {
+		c.Remove(c.At(from).Name)
+	}
+}
+
+// element returns a living element as commands see it.
+func (c *Copy) element(key, object []byte) (e Element) {
+	switch version.Type(key[0]) {
+	case version.TypeSortedSet:
+		return Element{Name: nameOf(key), Score: c.scoreOf(object)}
+	case version.TypeHash, version.TypeSet:
+		e.Name = nameOf(key)
+	}
+	if dot, value, plain := version.PeekString(object); plain {
+		e.Value, e.Written = value, dot.Time
+		return e
+	}
+	o := c.values(object)
+	var digits [len("-9223372036854775808")]byte
+	v := o.Value(0, c.keep(digits[:]))
+	e.Value, e.Written = v.Data, o.Newest().Time
+	return e
+}
+
+// values decodes a living element without its tombstones. The result is valid until the next call.
+func (c *Copy) values(object []byte) *version.Object {
+	o := &c.other
+	c.decode(o, object)
+	o.Siblings = slices.DeleteFunc(o.Siblings, func(s version.Sibling) bool { return s.Kind == version.Tombstone })
+	return o
+}

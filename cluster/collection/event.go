@@ -1,0 +1,134 @@
+package collection
+
+import "kvstore/cluster/version"
+
+// Select makes the methods for commands work on the elements of type t. Exists says whether clients
+// see the key. If not, the collection is empty, whatever an expired one has left.
+func (c *Copy) Select(t version.Type, exists bool) {
+	if c.kind, c.fresh = t, !exists; c.fresh {
+		return
+	}
+	c.load()
+	if h := &c.object.Collection; c.object.Outlives() {
+		h.Cleared.Join(&version.Context{Floor: h.Expiry.Floor()})
+		c.prune()
+	}
+}
+
+// Clear removes whatever the key holds, and its deadline, in constant time.
+func (c *Copy) Clear() {
+	o := c.object
+	seen := &c.other.Context
+	seen.Set(&o.Context)
+	if c.edited {
+		seen.Add(c.nextDot()) // the edits since Seal are not in the object's context yet
+	}
+	o.Clear(c.nextDot(), seen)
+	c.Reload()
+	c.load()
+	c.edited = true
+}
+
+// beginEdit comes before each edit.
+func (c *Copy) beginEdit() {
+	if c.edited {
+		return
+	}
+	switch h := &c.object.Collection; {
+	case c.fresh && h.Summary.Oldest != 0:
+		c.Clear()
+	case h.Expiry.At != 0 && (c.fresh || c.object.Outlives()):
+		h.Expiry = version.Expiry{Dot: c.nextDot()}
+	}
+	c.load()
+	c.object.Collection.Used, c.fresh, c.edited = true, false, true
+}
+
+// Expire sets the deadline in Unix milliseconds; 0 removes it.
+func (c *Copy) Expire(deadline int64) {
+	c.beginEdit()
+	c.object.Collection.Expiry = version.Expiry{Dot: c.nextDot(), At: deadline}
+}
+
+// Edited reports whether there are edits that Seal has to conclude.
+func (c *Copy) Edited() bool { return c.edited }
+
+// Seal concludes the edits of a command with an event of the key, whose dot it returns. It includes
+// Flush. Further commands may follow.
+func (c *Copy) Seal() version.Dot {
+	h, dot := &c.object.Collection, c.nextDot()
+	if c.elements.living == 0 && h.Expiry.At != 0 {
+		h.Expiry = version.Expiry{Dot: dot}
+	}
+	edit := version.Sibling{Kind: version.Edit, Value: c.keep([]byte{byte(c.kind)}), Deadline: h.Expiry.At}
+	if _, err := c.object.Update(dot, nil, edit); err != nil {
+		abort(err)
+	}
+	c.edited = false
+	c.Flush()
+	return dot
+}
+
+func (c *Copy) nextDot() version.Dot {
+	dot, err := c.env.Writer.NextDot(max(c.object.Context.Newest(), c.env.Flushed))
+	if err != nil {
+		abort(err)
+	}
+	return dot
+}
+
+// write gives an element a new sibling in place of those that it has: held, which may be nil. A
+// counter is added to a living element instead. write returns false if the counter overflows.
+func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool {
+	var err error
+	c.decode(&c.one, held)
+	if s.Kind == version.Counter && lives(held) {
+		_, err = c.one.Increment(dot, s.Delta, 0)
+	} else {
+		_, err = c.one.Update(dot, nil, s)
+	}
+	switch {
+	case err == version.ErrOverflow:
+		return false
+	case err != nil:
+		abort(err)
+	case s.Kind != version.Tombstone && lives(held):
+		c.object.Collection.Replaced = dot.Time
+	}
+	c.enc = c.one.Append(c.enc[:0])
+	c.edits, c.log = append(c.edits, len(c.log)), c.log.Append(key, c.enc)
+	c.largest = max(c.largest, len(key)+len(c.enc))
+	if len(c.log)-c.largest > MaxEdit || c.elements.living == MaxLen && !lives(held) {
+		abort(ErrTooLarge)
+	}
+	c.store(key, c.enc)
+	return true
+}
+
+// remove removes a living element.
+func (c *Copy) remove(key, held []byte) {
+	c.beginEdit()
+	now := c.nextDot()
+	if dot, _, plain := version.PeekString(held); plain && dot.Node == now.Node && c.mayClear(dot) {
+		c.object.Collection.Cleared.Add(dot)
+		c.store(key, nil)
+		return
+	}
+	c.write(key, held, now, version.Sibling{Kind: version.Tombstone})
+}
+
+// maxCleared bounds the incarnations that removals add to the cleared context, which only shrinks
+// when the key is deleted. Further incarnations leave tombstones.
+const maxCleared = 2 * version.MaxEntries
+
+// mayClear reports whether the cleared context can remove a value of this incarnation, so that no
+// tombstone is needed. That is how a queue leaves nothing behind.
+//
+// The context also covers all earlier values of the incarnation. This node has held them, so they
+// are gone if the value is the oldest. But none of them may have a successor that lives: a replica
+// that has missed the successor would show neither.
+func (c *Copy) mayClear(dot version.Dot) bool {
+	h := &c.object.Collection
+	known := h.Cleared.Covers(version.Dot{Node: dot.Node, Time: h.Cleared.Floor + 1})
+	return dot.Time == c.elements.oldest && dot.Time >= h.Replaced && (known || len(h.Cleared.Entries) < maxCleared)
+}

@@ -1,0 +1,94 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+
+	"kvstore/cluster/version"
+)
+
+// The key of an item is its position, which never changes and is never used again:
+//
+//	key   type 1 | step...
+//	step  2^63 plus or minus the time of the event 8 | lower half of its incarnation 4
+//
+// An event is later than all that the list has seen. So a step with plus sorts after all others, and
+// a step with minus before them. A push has one step. An insertion follows some steps of a neighbour.
+const (
+	stepSize = 8 + 4
+	// maxPosition bounds a key. Only insertions between the two latest insertions make keys longer.
+	maxPosition = 1 + 1024*stepSize
+)
+
+// position returns prefix and a step. The result is valid until the next call.
+func (c *Copy) position(prefix []byte, dot version.Dot, left bool) []byte {
+	at := signBit + uint64(dot.Time)
+	if left {
+		at = signBit - uint64(dot.Time)
+	}
+	c.key = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(append(c.key[:0], prefix...), at), uint32(dot.Node))
+	return c.key
+}
+
+// item returns the key of an item that exists, and its object, which is valid until the next change.
+func (c *Copy) item(i int) (key, object []byte) {
+	c.walkFrom(&c.elements, c.countBefore(version.TypeList)+i, walk{left: 1}, func(k, o []byte) bool {
+		key, object = c.keep(k), o
+		return false
+	})
+	return key, object
+}
+
+// Push adds an item at an end of a list.
+func (c *Copy) Push(left bool, value []byte) {
+	c.beginEdit()
+	dot := c.nextDot()
+	c.write(c.position([]byte{byte(version.TypeList)}, dot, left), nil, dot, version.Sibling{Kind: version.String, Value: value})
+}
+
+// Set replaces the value of an item that exists.
+func (c *Copy) Set(i int, value []byte) {
+	c.beginEdit()
+	key, held := c.item(i)
+	c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: value})
+}
+
+// Insert adds an item that gets the index i. It returns false if there is no position left between
+// its neighbours.
+func (c *Copy) Insert(i int, value []byte) bool {
+	if i == 0 || i == c.Len() {
+		c.Push(i == 0, value)
+		return true
+	}
+	before, _ := c.item(i - 1)
+	after, _ := c.item(i)
+	dot := c.nextDot()
+	key := c.between(before, after, dot)
+	if len(key) > maxPosition {
+		return false
+	}
+	c.beginEdit()
+	return c.write(key, nil, dot, version.Sibling{Kind: version.String, Value: value})
+}
+
+// between returns the shortest new position between two others.
+func (c *Copy) between(before, after []byte, dot version.Dot) []byte {
+	for n := 1 + stepSize; n <= len(before); n += stepSize {
+		if !bytes.HasPrefix(after, before[:n]) {
+			return c.position(before[:n], dot, false)
+		}
+	}
+	return c.position(before, dot, true)
+}
+
+// removeItems removes items from the older end of a range, where they may need no tombstones.
+func (c *Copy) removeItems(from, n int) {
+	backward := n > 1 && c.At(from).Written > c.At(from+n-1).Written
+	for ; n > 0; n-- {
+		if backward {
+			c.remove(c.item(from + n - 1))
+		} else {
+			c.remove(c.item(from))
+		}
+	}
+}

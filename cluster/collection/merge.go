@@ -1,0 +1,136 @@
+package collection
+
+import (
+	"bytes"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+// Merge merges elements of another replica, whose head the object must cover. Values from at or
+// before outdated are ignored unless this copy knows them: all replicas have held such a value, so
+// it was removed since, and its tombstone may be collected.
+func (c *Copy) Merge(theirs version.Elements, outdated hlc.Timestamp) {
+	c.load()
+	var mine version.Elements // a small collection arrives whole, and most of it is known
+	if c.elements.level == 0 && len(theirs) > 0 && len(c.elements.items) <= pageSize {
+		mine = c.keep(c.elements.items)
+	}
+	for len(theirs) > 0 {
+		var key, object, known []byte
+		key, object, theirs = theirs.Cut()
+		if known, mine = mine.Seek(key); bytes.Equal(known, object) {
+			continue
+		}
+		held := c.find(&c.elements, key)
+		c.decode(&c.one, held)
+		if err := c.other.Decode(object); err != nil {
+			abort(err)
+		}
+		if c.other.ForgetOld(outdated, c.one.Context.Covers); len(c.other.Siblings) > 0 {
+			version.Merge(&c.merged, &c.one, &c.other)
+			c.replace(key, held, &c.merged)
+		}
+	}
+}
+
+// replace stores what is left of an element after pruning, if that differs from held.
+func (c *Copy) replace(key, held []byte, o *version.Object) {
+	o.Prune(&c.object.Collection.Cleared)
+	o.Prune(&version.Context{Floor: c.env.Flushed})
+	c.enc = o.Append(c.enc[:0])
+	object := c.enc
+	if len(o.Siblings) == 0 || c.collectable(object) {
+		object = nil
+	}
+	if !bytes.Equal(object, held) {
+		c.store(key, object)
+	}
+}
+
+// reviseBatch is the number of elements that one call of revise visits: about a millisecond of work.
+const reviseBatch = 512
+
+// revise lets edit change the elements of a range whose weight matches, and prunes them. It returns
+// the key from which to continue, or nil at the end.
+func (c *Copy) revise(r Range, matches func(weight) bool, edit func(key []byte, o *version.Object)) (next []byte) {
+	if !matches(c.elements.weight) {
+		return nil
+	}
+	keys := make([][]byte, 0, 4)
+	c.search(&c.elements, r.From, matches, func(key, _ []byte) bool {
+		if !r.reaches(key) {
+			return false
+		}
+		if keys = append(keys, c.keep(key)); len(keys) == reviseBatch {
+			next = successor(key)
+		}
+		return next == nil
+	})
+	for _, key := range keys {
+		held := c.find(&c.elements, key)
+		if c.decode(&c.merged, held); edit != nil {
+			edit(key, &c.merged)
+		}
+		c.replace(key, held, &c.merged)
+	}
+	return next
+}
+
+// prune removes the values that the cleared context covers.
+func (c *Copy) prune() {
+	newest := c.object.Collection.Cleared.Newest()
+	matches := func(w weight) bool { return w.oldest != 0 && w.oldest <= newest }
+	for next := []byte{}; next != nil; {
+		next = c.revise(Range{From: next}, matches, nil)
+	}
+}
+
+// Collect deletes some of the tombstones that the horizon has passed, from a key on. It returns the
+// key from which to continue, or nil at the end.
+func (c *Copy) Collect(from []byte) (next []byte) {
+	c.load()
+	second := version.Second(c.env.Collected)
+	return c.revise(Range{From: from}, func(w weight) bool { return w.removed != 0 && w.removed <= second }, nil)
+}
+
+// Yield forgets some of the values in a range that are from at or before upTo and that theirs, all
+// elements of a trusted replica in that range, does not have. It returns the key from which to
+// continue, or nil at the end.
+func (c *Copy) Yield(r Range, theirs version.Elements, upTo hlc.Timestamp) (next []byte) {
+	c.load()
+	matches := func(w weight) bool {
+		return w.oldest != 0 && w.oldest <= upTo || w.removed != 0 && w.removed <= version.Second(upTo)
+	}
+	return c.revise(r, matches, func(key []byte, o *version.Object) {
+		var object []byte
+		object, theirs = theirs.Seek(key)
+		c.decode(&c.other, object)
+		o.Yield(&c.other, upTo)
+	})
+}
+
+// Salvage calls fn with the elements of each leaf that can be read, in order. It passes over pages
+// whose error is damage, and reports whether there were none. It is the only use of an opened copy.
+func (c *Copy) Salvage(damage func(error) bool, fn func(version.Elements)) (whole bool) {
+	c.loadRoots()
+	whole = c.salvage(&c.scores, damage, func(version.Elements) {})
+	return c.salvage(&c.elements, damage, fn) && whole
+}
+
+func (c *Copy) salvage(p *page, damage func(error) bool, fn func(version.Elements)) (whole bool) {
+	if p.level == 0 {
+		fn(p.items)
+		return true
+	}
+	whole = true
+	for it := range p.all {
+		var child *page
+		err := Try(func() { child = c.child(p, it.value) })
+		if err != nil && !damage(err) {
+			abort(err)
+		}
+		whole = err == nil && c.salvage(child, damage, fn) && whole
+	}
+	return whole
+}

@@ -1,0 +1,100 @@
+package collection
+
+import (
+	"encoding/binary"
+	"math"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kvstore/cluster/version"
+)
+
+// The key of a field or member is
+//
+//	type 1 | upper half of the xxhash64 of the name 4 | name
+//
+// The hash keeps the keys in upper pages short, and is a cursor that is valid on every node.
+const nameStart = 1 + 4
+
+func nameOf(key []byte) []byte { return key[min(nameStart, len(key)):] }
+
+// lookUp returns the key of a name and its element, which is nil if there is none. Both are valid
+// until the next call or change.
+func (c *Copy) lookUp(name []byte) (key, object []byte) {
+	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(c.kind)), uint32(xxhash.Sum64(name)>>32))
+	if c.key = append(c.key, name...); c.fresh {
+		return c.key, nil
+	}
+	return c.key, c.find(&c.elements, c.key)
+}
+
+// Get returns the value of a field, and whether the field or member exists.
+func (c *Copy) Get(name []byte) (value []byte, ok bool) {
+	key, object := c.lookUp(name)
+	if !lives(object) {
+		return nil, false
+	}
+	return c.keep(c.element(key, object).Value), true
+}
+
+// Put sets a field, or adds a member with a nil value. It reports whether the name is new. A member
+// that exists is written again, so that it survives a concurrent removal.
+func (c *Copy) Put(name, value []byte) (added bool) {
+	c.beginEdit()
+	key, held := c.lookUp(name)
+	added = !lives(held)
+	c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: value})
+	return added
+}
+
+// Add increments a field as a counter, so that concurrent increments all count. The field must be
+// absent or an integer, and the sum must fit 64 bits.
+func (c *Copy) Add(name []byte, delta int64) {
+	if !c.increment(name, delta) {
+		value, _ := c.Get(name)
+		n, _ := version.ParseInt(value)
+		c.Put(name, strconv.AppendInt(nil, n+delta, 10))
+	}
+}
+
+// increment returns false if the sum of this node's increments would overflow.
+func (c *Copy) increment(name []byte, delta int64) bool {
+	c.beginEdit()
+	key, held := c.lookUp(name)
+	return c.write(key, held, c.nextDot(), version.Sibling{Kind: version.Counter, Delta: delta})
+}
+
+// Remove removes a field or member, and reports whether it existed.
+func (c *Copy) Remove(name []byte) bool {
+	key, held := c.lookUp(name)
+	if !lives(held) {
+		return false
+	}
+	c.remove(key, held)
+	return true
+}
+
+// Scan calls fn with about count fields or members from a cursor on, and returns the next cursor.
+// The first and the last cursor are 0. A scan returns each element once that exists all the time.
+func (c *Copy) Scan(cursor uint64, count int, fn func(Element)) (next uint64) {
+	if c.Len() == 0 || cursor > math.MaxUint32 {
+		return 0
+	}
+	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(c.kind)), uint32(cursor))
+	w := walk{skip: c.before(&c.elements, c.key).living, lend: true}
+	if w.left = c.countBefore(c.kind+1) - w.skip; w.left == 0 {
+		return 0
+	}
+	c.walk(&c.elements, &w, func(key, object []byte) bool {
+		hash := uint64(binary.BigEndian.Uint32(key[1:]))
+		if count <= 0 && hash != cursor {
+			next = hash
+			return false
+		}
+		count, cursor = count-1, hash
+		fn(c.element(key, object))
+		return true
+	})
+	return next
+}

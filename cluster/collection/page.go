@@ -1,0 +1,291 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+// A page is stored as
+//
+//	page       items | level 1 | digest 8
+//	reference  page number 5 | living 4 | digest 8 | oldest 8 | removed 4
+//
+// Integers are big endian. Items have the layout of version.Elements. Those of a leaf, at level 0,
+// are elements. Those of other pages are the lowest key of a child and the reference to it; the first
+// child also takes all lower keys.
+const (
+	trailerSize   = 1 + 8
+	referenceSize = 5 + 4 + 8 + 8 + 4
+
+	// pageSize is the size above which a page is split, and so the size of the largest collection
+	// in one record. A write stores one page of each level, so larger pages cost more than the
+	// levels that they save.
+	pageSize = 1024
+	// keptPages bounds the pages that a copy keeps for a walk, and for its next use.
+	keptPages = 128
+)
+
+// Pages reads the stored pages of one key.
+type Pages interface {
+	// AppendPage appends a page to dst, or nothing if there is no such page.
+	AppendPage(dst []byte, tree, number uint64) ([]byte, error)
+}
+
+// ErrPage means that a page is not the one that its parent refers to. The copy is damaged, unless a
+// write has changed it during the read.
+var ErrPage = fmt.Errorf("%w: a page of a collection is missing or outdated", version.ErrCorrupt)
+
+// weight sums up the elements below a page; see the package comment.
+type weight struct {
+	living  int
+	digest  uint64
+	oldest  hlc.Timestamp
+	removed uint32
+}
+
+// weigh returns the weight of an item of a leaf. Items of the score index have no object.
+func weigh(key, object []byte) weight {
+	w := weight{living: 1, digest: version.ElementDigest(key, object)}
+	if len(object) > 0 {
+		oldest, removed := version.Ages(object)
+		if w.oldest, w.removed = oldest, version.Second(removed); oldest == 0 {
+			w.living = 0
+		}
+	}
+	return w
+}
+
+func (w *weight) add(v weight) {
+	w.living += v.living
+	w.digest ^= v.digest
+	w.oldest, w.removed = version.Earlier(w.oldest, v.oldest), version.Earlier(w.removed, v.removed)
+}
+
+// reference is the value of an item that is not in a leaf.
+type reference []byte
+
+func (r reference) number() uint64 { return binary.BigEndian.Uint64(r) >> 24 }
+
+func (r reference) living() int { return int(binary.BigEndian.Uint32(r[5:])) }
+
+func (r reference) weight() weight {
+	be := binary.BigEndian
+	return weight{r.living(), be.Uint64(r[9:]), hlc.Timestamp(be.Uint64(r[17:])), be.Uint32(r[25:])}
+}
+
+func (r reference) set(p *page) reference {
+	be := binary.BigEndian
+	be.PutUint64(r, p.number<<24)
+	be.PutUint32(r[5:], uint32(p.living))
+	be.PutUint64(r[9:], p.digest)
+	be.PutUint64(r[17:], uint64(p.oldest))
+	be.PutUint32(r[25:], p.removed)
+	return r
+}
+
+// page is a page in memory.
+type page struct {
+	weight
+	number uint64 // 0 for a root
+	level  byte
+	items  version.Elements
+	lent   bool // a caller may hold slices of items, so an edit copies them first
+	dirty  bool // it differs from its record; without items it is deleted
+}
+
+// item is an item of a page, which takes the bytes from start to end.
+type item struct {
+	key, value []byte
+	start, end int
+}
+
+func (p *page) itemAt(start int) item {
+	key, value, rest := p.items[start:].Cut()
+	return item{key, value, start, len(p.items) - len(rest)}
+}
+
+// all iterates over the items.
+func (p *page) all(yield func(item) bool) {
+	for start := 0; start < len(p.items); {
+		it := p.itemAt(start)
+		if start = it.end; !yield(it) {
+			return
+		}
+	}
+}
+
+// childFor returns the item of the child that key belongs to.
+func (p *page) childFor(key []byte) item {
+	found := p.items
+	for _, _, rest := found.Cut(); len(rest) > 0; {
+		low, _, after := rest.Cut()
+		if bytes.Compare(low, key) > 0 {
+			break
+		}
+		found, rest = rest, after
+	}
+	return p.itemAt(len(p.items) - len(found))
+}
+
+func (p *page) weightOf(it item) weight {
+	if p.level > 0 {
+		return reference(it.value).weight()
+	}
+	return weigh(it.key, it.value)
+}
+
+// livingIn returns the number of living elements that the value of an item stands for.
+func (p *page) livingIn(value []byte) int {
+	if p.level > 0 {
+		return reference(value).living()
+	}
+	if len(value) == 0 || lives(value) {
+		return 1
+	}
+	return 0
+}
+
+// lives reports whether an encoded element exists for clients.
+func lives(object []byte) bool {
+	if len(object) == 0 {
+		return false
+	}
+	oldest, _ := version.Ages(object)
+	return oldest != 0
+}
+
+func (p *page) reweigh() {
+	p.weight = weight{}
+	for it := range p.all {
+		p.add(p.weightOf(it))
+	}
+}
+
+// exchange updates the weight after one element below the page has changed.
+func (p *page) exchange(before, after weight) {
+	if before.oldest != 0 && before.oldest == p.oldest || before.removed != 0 && before.removed == p.removed {
+		p.reweigh()
+		return
+	}
+	p.add(weight{living: -before.living, digest: before.digest})
+	p.add(after)
+}
+
+// splice replaces the bytes from start to end.
+func (p *page) splice(start, end int, with []byte) {
+	if p.lent {
+		p.items, p.lent = slices.Concat(p.items[:start], with, p.items[end:]), false
+		return
+	}
+	p.items = slices.Replace(p.items, start, end, with...)
+}
+
+// setRoot makes p a root with a copy of items.
+func (p *page) setRoot(level byte, items []byte) {
+	p.splice(0, len(p.items), items)
+	p.level, p.weight = level, weight{}
+}
+
+// pager holds the pages that a working copy has read or changed.
+type pager struct {
+	source Pages
+	tree   uint64 // the id in the keys of the pages; 0 before the first is stored
+	stored uint64 // the highest page number when the copy was opened
+	last   uint64 // the highest page number; numbers are never used again
+	held   map[uint64]*page
+	dirty  []*page
+	pool   []*page // the first used of them are in use
+	used   int
+	buf    version.Elements
+}
+
+// reset forgets all pages. Slices of them stay valid until the pool is used again from its start.
+func (g *pager) reset() {
+	if g.held == nil || len(g.held) > keptPages {
+		g.held, g.dirty = make(map[uint64]*page), nil
+	}
+	clear(g.held)
+	g.tree, g.stored, g.last, g.dirty = 0, 0, 0, g.dirty[:0]
+}
+
+func (g *pager) allocate() *page {
+	if g.used == keptPages {
+		return new(page)
+	}
+	if g.used == len(g.pool) {
+		g.pool = append(g.pool, &page{items: make([]byte, 0, pageSize+pageSize/4)})
+	}
+	p := g.pool[g.used]
+	g.used++
+	*p = page{items: p.items[:0]}
+	return p
+}
+
+// create returns a new page with a copy of items.
+func (g *pager) create(level byte, items []byte) *page {
+	p := g.allocate()
+	g.last++
+	p.number, p.level, p.items = g.last, level, append(p.items, items...)
+	p.reweigh()
+	g.touch(p)
+	return p
+}
+
+// touch notes that a page has to be stored.
+func (g *pager) touch(p *page) {
+	if !p.dirty && p.number != 0 {
+		p.dirty, g.held[p.number], g.dirty = true, p, append(g.dirty, p)
+	}
+}
+
+func (g *pager) free(p *page) {
+	g.touch(p)
+	if p.items = p.items[:0]; g.used == keptPages {
+		p.items = nil // a long removal must not hold all that it has removed
+	}
+}
+
+// child returns the page that an item of parent refers to. Of a long walk only the upper levels stay
+// in memory.
+func (g *pager) child(parent *page, r reference) *page {
+	if len(r) != referenceSize {
+		abort(ErrPage)
+	}
+	if p := g.held[r.number()]; p != nil {
+		return p
+	}
+	p := g.allocate()
+	p.number, p.level, p.weight = r.number(), parent.level-1, r.weight()
+	b, err := g.source.AppendPage(p.items, g.tree, p.number)
+	if err != nil {
+		abort(err)
+	}
+	end := len(b) - trailerSize
+	if end <= 0 || b[end] != p.level || binary.BigEndian.Uint64(b[end+1:]) != p.digest {
+		abort(ErrPage)
+	}
+	if p.items = b[:end]; g.used < keptPages || p.level > 1 {
+		g.held[p.number] = p
+	}
+	if len(b) > maxKept {
+		g.pool, g.used = nil, keptPages // pages with long values are not kept
+	}
+	return p
+}
+
+// Changes calls fn with each page that has to be stored with the object, and with nil for each that
+// has to be deleted. The pages are valid until the copy is used again.
+func (c *Copy) Changes(fn func(tree, number uint64, page []byte)) {
+	for _, p := range c.dirty {
+		if len(p.items) > 0 {
+			fn(c.tree, p.number, binary.BigEndian.AppendUint64(append(p.items, p.level), p.digest))
+		} else if p.number <= c.stored {
+			fn(c.tree, p.number, nil)
+		}
+	}
+}

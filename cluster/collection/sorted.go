@@ -1,0 +1,138 @@
+package collection
+
+import (
+	"encoding/binary"
+	"math"
+
+	"kvstore/cluster/version"
+)
+
+// The value of a member of a sorted set is its score: 8 bytes that sort like the number. Counters
+// beside the value are added to it. The score index has the keys score | name, without values.
+const (
+	scoreSize = 8
+	signBit   = 1 << 63
+	// maxWhole bounds the scores that are counted. Sums of two such numbers are exact.
+	maxWhole = 1 << 52
+)
+
+// sortable returns bits that sort like a score. Both zeros have the same.
+func sortable(score float64) uint64 {
+	if score < 0 {
+		return ^math.Float64bits(score)
+	}
+	return math.Float64bits(score) | signBit
+}
+
+func decodeScore(b []byte) float64 {
+	if len(b) < scoreSize {
+		abort(ErrPage)
+	}
+	bits := binary.BigEndian.Uint64(b)
+	if bits&signBit == 0 {
+		return math.Float64frombits(^bits)
+	}
+	return math.Float64frombits(bits &^ signBit)
+}
+
+// scored returns the element that a key of the index stands for.
+func scored(key []byte) Element { return Element{Score: decodeScore(key), Name: key[scoreSize:]} }
+
+// scoreOf returns the score of a living member.
+func (c *Copy) scoreOf(object []byte) float64 {
+	if _, value, plain := version.PeekString(object); plain {
+		return decodeScore(value)
+	}
+	var base, sum float64
+	for _, s := range c.values(object).Siblings {
+		if sum += float64(s.Delta); s.Kind == version.String {
+			base = decodeScore(s.Value)
+		}
+	}
+	return base + sum
+}
+
+// indexKey returns a key of the index, which is valid until the next call.
+func (c *Copy) indexKey(score uint64, name []byte) []byte {
+	c.scoreKey = append(binary.BigEndian.AppendUint64(c.scoreKey[:0], score), name...)
+	return c.scoreKey
+}
+
+// index enters a member into the index with an empty value, or deletes it there with nil.
+func (c *Copy) index(key, object, value []byte) {
+	if lives(object) {
+		c.apply(&c.scores, &change{key: c.indexKey(sortable(c.scoreOf(object)), nameOf(key)), value: value})
+	}
+}
+
+// buildIndex builds the index of a collection that was small when it was opened.
+func (c *Copy) buildIndex() {
+	const t = version.TypeSortedSet
+	if n := c.object.Collection.Summary.Counts[t]; n > 0 && !c.indexed {
+		c.walkFrom(&c.elements, c.countBefore(t), walk{left: n}, func(key, object []byte) bool {
+			c.index(key, object, []byte{})
+			return true
+		})
+	}
+	c.indexed = true
+}
+
+// Score returns the score of a member, and whether it exists.
+func (c *Copy) Score(name []byte) (score float64, ok bool) {
+	if _, object := c.lookUp(name); lives(object) {
+		return c.scoreOf(object), true
+	}
+	return 0, false
+}
+
+// SetScore sets the score of a member, and reports whether the member is new.
+func (c *Copy) SetScore(name []byte, score float64) (added bool) {
+	var b [scoreSize]byte
+	return c.Put(name, c.keep(binary.BigEndian.AppendUint64(b[:0], sortable(score))))
+}
+
+// AddScore adds to the score of a member and returns the sum, which must be a number. Whole numbers
+// are added as a counter, so that concurrent increments all count. Fractions are not, because the
+// order of additions changes their digits.
+func (c *Copy) AddScore(name []byte, delta float64) float64 {
+	whole := func(f float64) bool { return f == math.Trunc(f) && math.Abs(f) <= maxWhole }
+	score, _ := c.Score(name)
+	if !whole(score) || !whole(delta) || !whole(score+delta) || !c.increment(name, int64(delta)) {
+		c.SetScore(name, score+delta)
+	}
+	return score + delta
+}
+
+// Rank returns the index of a member, and whether it exists.
+func (c *Copy) Rank(name []byte) (rank int, ok bool) {
+	score, ok := c.Score(name)
+	if !ok {
+		return 0, false
+	}
+	return c.rankOf(sortable(score), name), true
+}
+
+// RankOfScore returns the number of members with a lower score; with after, also with that score.
+func (c *Copy) RankOfScore(score float64, after bool) int {
+	if after {
+		return c.rankOf(sortable(score)+1, nil)
+	}
+	return c.rankOf(sortable(score), nil)
+}
+
+// RankOfName returns the number of members with a lower name; with after, also with that name. It
+// is meant for sets whose members all have the same score.
+func (c *Copy) RankOfName(name []byte, after bool) int {
+	if after {
+		name = successor(name)
+	}
+	return c.rankOf(sortable(c.At(0).Score), name)
+}
+
+func (c *Copy) rankOf(score uint64, name []byte) int {
+	if c.Len() == 0 {
+		return 0
+	}
+	c.buildIndex()
+	return c.before(&c.scores, c.indexKey(score, name)).living
+}

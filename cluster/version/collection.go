@@ -1,0 +1,182 @@
+package version
+
+import (
+	"bytes"
+
+	"kvstore/cluster/hlc"
+)
+
+// Type is the type of the value that a key holds, as clients see it. The numbers are stored.
+type Type uint8
+
+// The types. Those from TypeHash on are collections.
+const (
+	TypeNone   Type = iota // the key does not exist
+	TypeString             // counters too
+	TypeHash
+	TypeSet
+	TypeSortedSet
+	TypeList
+	types
+)
+
+// IsCollection reports whether a value of the type consists of elements.
+func (t Type) IsCollection() bool { return t >= TypeHash && t < types }
+
+// Collection is what an object has beside its siblings once its key has held a hash, set, sorted set
+// or list. Its byte slices are shared like the values of siblings, and never changed in place.
+type Collection struct {
+	// Used is false for a key that has only held strings. All other fields are zero then.
+	Used bool
+	// Cleared removes every value of an element whose dot it covers. It has no exact dots.
+	Cleared Context
+	// Expiry is the deadline of all elements.
+	Expiry Expiry
+	// Replaced is the time of the last event that gave an existing element another value.
+	Replaced hlc.Timestamp
+	// Summary describes the elements of Tree if there is one, else Elements.
+	Summary Summary
+	// Tree is the root of the pages in which one replica keeps a large collection. It means nothing
+	// to other nodes. Package collection defines it.
+	Tree []byte
+	// Elements are all elements, or with a Tree, some that are still to be merged into it.
+	Elements Elements
+}
+
+// Expiry is a deadline and the event that set it. The later event wins.
+type Expiry struct {
+	Dot
+	At int64 // Unix milliseconds, 0 for none
+}
+
+// Floor returns the time up to which elements expire with the deadline.
+func (e Expiry) Floor() hlc.Timestamp { return max(hlc.FromMillis(e.At)-1, e.Time) }
+
+func (c *Collection) reset() {
+	c.Cleared.Reset()
+	*c = Collection{Cleared: c.Cleared}
+}
+
+func (c *Collection) set(d *Collection) {
+	cleared := c.Cleared
+	cleared.Set(&d.Cleared)
+	*c = *d
+	c.Cleared = cleared
+}
+
+// SetElements makes e all elements of the collection.
+func (c *Collection) SetElements(e Elements) { c.Tree, c.Elements, c.Summary = nil, e, e.Summary() }
+
+// Clears reports whether the collection has cleared all events of a context.
+func (c *Collection) Clears(seen *Context) bool {
+	return c.Cleared.CoversAll(&Context{Floor: seen.Floor, Entries: seen.Entries})
+}
+
+// Paged reports whether the object is the head of a large collection, and so lacks elements.
+func (o *Object) Paged() bool { return len(o.Collection.Tree) > 0 }
+
+// Shown returns the type that clients see, and the deadline after which they see none. A string
+// shows if it is the newest sibling. Otherwise elements show, those of the last edited type first.
+func (o *Object) Shown() (t Type, deadline int64) {
+	if s := o.Newest(); s != nil && (s.Kind == String || s.Kind == Counter) {
+		return TypeString, s.Deadline
+	}
+	counts := &o.Collection.Summary.Counts
+	for u := TypeHash; u < types; u++ {
+		if counts[u] > 0 {
+			t = u
+		}
+	}
+	for i := range o.Siblings {
+		if u := o.Siblings[i].Edited(); counts[u] > 0 {
+			t = u
+		}
+	}
+	if t == TypeNone || o.Outlives() {
+		return t, 0
+	}
+	return t, o.Collection.Expiry.At
+}
+
+// Outlives reports whether a node that did not know the collection's deadline has edited it after
+// that deadline. The elements from after Expiry.Floor then form a new collection.
+func (o *Object) Outlives() bool {
+	e := o.Collection.Expiry
+	for i := range o.Siblings {
+		if s := &o.Siblings[i]; e.At != 0 && s.Kind == Edit && s.Deadline != e.At && s.Time > e.Floor() {
+			return true
+		}
+	}
+	return false
+}
+
+// Edited returns the type that a sibling of kind Edit has changed, and TypeNone for other siblings.
+func (s *Sibling) Edited() Type {
+	if s.Kind != Edit || len(s.Value) != 1 || !Type(s.Value[0]).IsCollection() {
+		return TypeNone
+	}
+	return Type(s.Value[0])
+}
+
+// Clear removes the deadline of the collection with the event dot, and the elements that seen
+// covers. It takes constant time if seen covers the whole object.
+func (o *Object) Clear(dot Dot, seen *Context) {
+	c := &o.Collection
+	c.Used = true
+	c.Cleared.Join(&Context{Floor: seen.Floor, Entries: seen.Entries})
+	if dot.Compare(c.Expiry.Dot) > 0 {
+		c.Expiry = Expiry{Dot: dot}
+	}
+	switch {
+	case c.Clears(&o.Context):
+		c.SetElements(nil)
+	case !o.Paged():
+		c.SetElements(mergeElements(c.Elements, nil, &c.Cleared))
+	}
+}
+
+// MergeHeads is Merge without the elements of b. Those of a stay as they are, even if b has cleared
+// some, unless b has cleared all of them.
+func MergeHeads(dst, a, b *Object) {
+	mergeSiblings(dst, a, b)
+	c, other := &dst.Collection, &b.Collection
+	c.set(&a.Collection)
+	c.Used = c.Used || other.Used
+	c.Cleared.Join(&other.Cleared)
+	c.Replaced = max(c.Replaced, other.Replaced)
+	if other.Expiry.Compare(c.Expiry.Dot) > 0 {
+		c.Expiry = other.Expiry
+	}
+	if c.Clears(&a.Context) {
+		c.SetElements(nil)
+	}
+}
+
+// mergeCollections is Merge for objects of which at least one has a collection.
+func mergeCollections(dst, a, b *Object) {
+	MergeHeads(dst, a, b)
+	c, more := &dst.Collection, b.Collection.Elements
+	if c.Clears(&b.Context) {
+		more = nil
+	}
+	if c.Elements = mergeElements(c.Elements, more, &c.Cleared); !dst.Paged() {
+		c.Summary = c.Elements.Summary()
+	}
+}
+
+// coversCollection reports whether merging p would leave the living elements of o and its deadline
+// unchanged. It returns false where only pages could tell.
+func (o *Object) coversCollection(p *Object) bool {
+	c, d := &o.Collection, &p.Collection
+	switch {
+	case !c.Used || !c.Cleared.CoversAll(&d.Cleared) || c.Expiry.Compare(d.Expiry.Dot) < 0:
+		return false
+	case c.Clears(&p.Context):
+		return true
+	case p.Paged() && len(d.Elements) > 0:
+		return false
+	case o.Paged() || p.Paged():
+		return c.Summary.Living == d.Summary.Living || d.Summary.Digest == 0
+	}
+	return bytes.Equal(c.Elements, d.Elements) || mergeElements(c.Elements, d.Elements, &c.Cleared).Summary().Living == c.Summary.Living
+}
