@@ -65,7 +65,11 @@ func rebuildSums(ctx context.Context, s engine.Store, lo, hi uint32, sum func(ke
 }
 
 func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
-	for _, r := range s.DB.Lost() {
+	lost := s.DB.Lost()
+	for _, t := range s.Broken() {
+		lost = append(lost, storage.Range{Lo: key.AppendToken(nil, uint64(t)), Hi: key.AppendPage(nil, uint64(t), 0, 0)})
+	}
+	for _, r := range lost {
 		lo, hi := r.Lo, r.Hi
 		if slices.Compare(lo, lower) < 0 {
 			lo = lower

@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/engine"
 	"kvstore/cluster/handoff"
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"
@@ -44,6 +45,7 @@ type recordedData struct {
 	handoff    *handoff.Handoff
 	requests   *coordinator.Coordinator
 	lostWrites *lostWrites
+	replica    *replica.Replica
 }
 
 // save writes again what the node has in memory, too.
@@ -158,7 +160,7 @@ func (d *damage) keepSystem(lost []storage.Range) error {
 // replicates nor takes over or gives away. No node fills them here, so the replicas are compared.
 func (d *damage) giveUpForeign() error {
 	r := d.ring.Load()
-	if r == nil || len(d.store.DB.Lost()) == 0 {
+	if r == nil || len(d.store.DB.Lost())+len(d.data.replica.Broken()) == 0 {
 		return nil
 	}
 	var errs []error

@@ -65,6 +65,8 @@ type Node struct {
 	backups  *backups
 
 	shutdown sync.Once
+
+	collections collections
 }
 
 // Open opens the directory and starts the node. It returns before the node is in a ring, if it has

@@ -32,6 +32,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.reach.Run)
 	n.work.Go(n.watch)
 	n.work.Go(n.handoff.Run)
+	n.work.Go(n.collections.sweep)
 	n.work.Go(n.leads.Run)
 	n.work.Go(n.leads.Watch)
 	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.coord, keeper: n.keeper, work: n.work}
@@ -48,6 +49,7 @@ func (n *Node) listen() error {
 	o := n.member.transportOptions()
 	o.Admit, o.DialFailed, o.RTT = n.admit, n.reach.Away, n.reach.Answered
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
+	o.Oldest = n.collections.oldest
 	var err error
 	if n.o.Transport != nil {
 		n.rpc, err = n.o.Transport(events{n}, o)

@@ -28,6 +28,7 @@ import (
 
 // open opens the directory and builds the parts. Nothing is sent or received before connect.
 func (n *Node) open() error {
+	n.dir = n.dir.Shared()
 	n.damage = &damage{ring: n.ring, work: n.work, log: n.log, found: make(chan struct{}, 1)}
 	n.o.Storage.OnDamage = n.damage.notify
 	n.o.Storage.SelfPaced = true // the replica rests
@@ -58,7 +59,12 @@ func (n *Node) open() error {
 			n.rpc.Flush()
 		}
 	})
-	n.replica = replica.New(store, replica.Options{EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage})
+	n.collections.n = n
+	n.collections.adopted.Store(n.id.Format >= datadir.FormatCollections)
+	n.replica = replica.New(store, replica.Options{
+		Format: &n.collections, OnBroken: func() { n.damage.notify(storage.Damage{}) },
+		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage,
+	})
 	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.name, EndTurn: n.commits.endTurn, Work: n.work})
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
@@ -151,6 +157,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.coord = coordinator.New(coordinator.Options{
 		Self: n.id.Node, Incarnation: version.Incarnation(n.id.Incarnation),
 		NewIncarnation: func() version.Incarnation { return version.Incarnation(datadir.Random64()) },
+		Collections:    &n.collections,
 		Retired:        partitions, OnRetired: lost.note,
 		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
@@ -160,6 +167,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
 	})
+	n.calls.Handle(call.Elements, n.coord.ServeElements)
+	n.calls.Handle(call.Query, n.coord.ServeQuery)
 	n.handoff.SetRequests(n.coord)
 	n.reach.SetRequests(n.coord)
 	n.leads = lead.New(lead.Options{
@@ -203,7 +212,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		},
 	})
 	n.damage.self = self
-	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost}
+	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost, replica: n.replica}
 	n.reporter = &reporter{
 		self: self, ring: n.ring, driver: n.driver, planned: n.member.plannedTransfers, keeper: n.keeper, keyspace: n.keyspace, load: n.load, calls: n.calls,
 	}

@@ -111,6 +111,9 @@ func (k *Keeper) GiveUp(n ring.Partition) (lost bool, err error) {
 	})
 	for _, s := range spans {
 		if err == nil {
+			err = k.o.Store.SalvageCollections(s.lo, s.hi)
+		}
+		if err == nil {
 			err = k.o.Store.ClearLost(s.bounds())
 		}
 	}

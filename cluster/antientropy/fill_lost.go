@@ -69,6 +69,11 @@ func (k *Keeper) lostRecoverable(r *ring.Ring, n ring.Partition) bool {
 // the losses. So everything is copied again, which also removes outdated values that came from
 // unclean copies or were uncovered below lost records.
 func (k *Keeper) restoreLost(ctx context.Context, r *ring.Ring, n ring.Partition, spans []span, o *sources) error {
+	for _, s := range spans {
+		if err := k.o.Store.SalvageCollections(s.lo, s.hi); err != nil {
+			return fmt.Errorf("salvage damaged collections: %w", err)
+		}
+	}
 	if len(spans) > 0 {
 		if err := k.pullLost(ctx, n, spans, o); err != nil {
 			return fmt.Errorf("restore damaged records: %w", err)

@@ -67,6 +67,8 @@ const (
 	// opKnown exchanges collected horizons: for each partition its number (2), and the highest one
 	// that the sender knows (8). The answer: the highest one that this node knows (8) each.
 	opKnown byte = 17
+	// opElements carries a request of replica.Replica.ServeElements, after the edition.
+	opElements byte = 18
 )
 
 // Flags of a state.

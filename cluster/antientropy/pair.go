@@ -366,6 +366,9 @@ func (c *pair) fetch(ctx context.Context, wanted []entry) error {
 		if err := c.k.o.Store.Repair(records, c.replaceUpTo); err != nil {
 			return fmt.Errorf("merge records: %w", err)
 		}
+		if err := c.pullElements(ctx, records); err != nil {
+			return err
+		}
 		wanted = wanted[done:]
 	}
 	return nil

@@ -31,7 +31,10 @@ func (c *pair) pull(ctx context.Context, s span) error {
 			return page.err
 		}
 		if len(page.next) == 0 {
-			return c.merge(ctx, s, page)
+			if err := c.merge(ctx, s, page); err != nil {
+				return err
+			}
+			return c.pullElements(ctx, page.records)
 		}
 		var (
 			wg    sync.WaitGroup
@@ -45,6 +48,9 @@ func (c *pair) pull(ctx context.Context, s span) error {
 		}
 		wg.Wait()
 		stop()
+		if err == nil {
+			err = c.pullElements(ctx, page.records)
+		}
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 )
@@ -31,7 +32,13 @@ func (c *pair) send(ctx context.Context, entries []entry, has map[entry]bool) er
 			if has[entry{e.token, r.sum}] || dead(&o, r.value, c.deathHorizon) || !c.isLater(r.value) {
 				continue
 			}
-			r.value = c.dropOld(&o, r.value)
+			if version.IsPaged(r.value) {
+				if err := c.pushElements(ctx, r.key); err != nil {
+					return err
+				}
+				continue
+			}
+			r.value = replica.Since(r.value, c.sendAfter)
 			if len(p.out) > len(head) && !p.add(r.key, r.value) {
 				if err := c.push(ctx, p.out); err != nil {
 					return err
@@ -65,15 +72,6 @@ func (c *pair) isLater(value []byte) bool {
 	}
 	dot, _, _, err := version.PeekNewest(value)
 	return err == nil && dot.Time > c.sendAfter
-}
-
-// dropOld returns a record without the siblings that are too old to be sent. o is reusable
-// memory.
-func (c *pair) dropOld(o *version.Object, value []byte) []byte {
-	if c.sendAfter == 0 || o.Decode(value) != nil || !o.ForgetOld(c.sendAfter, nil) {
-		return value
-	}
-	return o.Append(nil)
 }
 
 // ownRecords returns the records of a token. If the other replica has none, the data that is not

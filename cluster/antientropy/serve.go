@@ -47,6 +47,8 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 		return answer, nil
 	case opPush:
 		return nil, k.servePush(r, m)
+	case opElements:
+		return k.serveElements(ctx, r, m)
 	case opAgree:
 		return nil, k.serveAgree(m)
 	case opCollect:

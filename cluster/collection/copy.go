@@ -16,6 +16,9 @@ type Writer interface {
 	// NextDot returns a new dot that is later than seen. The local copy must hold all earlier events
 	// of the key by the dot's incarnation, or what has replaced them.
 	NextDot(seen hlc.Timestamp) (version.Dot, error)
+	// Alone reports whether no other node can hold elements of the key, so that a removal needs no
+	// tombstone.
+	Alone() bool
 }
 
 // Env is what a working copy needs beside its object.

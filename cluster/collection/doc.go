@@ -26,7 +26,7 @@
 // Methods that read pages return no error. They abort the function given to Try, which returns the
 // error. The working copy and its object are unusable then, and nothing was stored.
 //
-// Send brings the elements of one replica to another, and skips the ranges in which they are equal.
+// Split, Digest and Read let two replicas find and exchange the ranges in which they differ.
 //
 // A Copy must not be used concurrently.
 package collection

@@ -20,10 +20,11 @@ func (c *Copy) Clear() {
 	o := c.object
 	seen := &c.other.Context
 	seen.Set(&o.Context)
-	if c.edited {
-		seen.Add(c.nextDot()) // the edits since Seal are not in the object's context yet
+	dot := c.nextDot()
+	if e := o.Collection.Expiry; e.At != 0 && e.Floor() < dot.Time {
+		seen.Join(&version.Context{Floor: e.Floor()}) // unseen elements have expired too
 	}
-	o.Clear(c.nextDot(), seen)
+	o.Clear(dot, seen)
 	c.Reload()
 	c.load()
 	c.edited = true
@@ -108,6 +109,10 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 // remove removes a living element.
 func (c *Copy) remove(key, held []byte) {
 	c.beginEdit()
+	if c.env.Writer.Alone() {
+		c.store(key, nil)
+		return
+	}
 	now := c.nextDot()
 	if dot, _, plain := version.PeekString(held); plain && dot.Node == now.Node && c.mayClear(dot) {
 		c.object.Collection.Cleared.Add(dot)

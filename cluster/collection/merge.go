@@ -109,28 +109,3 @@ func (c *Copy) Yield(r Range, theirs version.Elements, upTo hlc.Timestamp) (next
 		o.Yield(&c.other, upTo)
 	})
 }
-
-// Salvage calls fn with the elements of each leaf that can be read, in order. It passes over pages
-// whose error is damage, and reports whether there were none. It is the only use of an opened copy.
-func (c *Copy) Salvage(damage func(error) bool, fn func(version.Elements)) (whole bool) {
-	c.loadRoots()
-	whole = c.salvage(&c.scores, damage, func(version.Elements) {})
-	return c.salvage(&c.elements, damage, fn) && whole
-}
-
-func (c *Copy) salvage(p *page, damage func(error) bool, fn func(version.Elements)) (whole bool) {
-	if p.level == 0 {
-		fn(p.items)
-		return true
-	}
-	whole = true
-	for it := range p.all {
-		var child *page
-		err := Try(func() { child = c.child(p, it.value) })
-		if err != nil && !damage(err) {
-			abort(err)
-		}
-		whole = err == nil && c.salvage(child, damage, fn) && whole
-	}
-	return whole
-}

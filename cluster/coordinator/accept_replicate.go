@@ -133,6 +133,8 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 		return nil, nil
 	}
 	switch {
+	case s.Object.Collection.Used || s.Other.Collection.Used:
+		return t.mergeCollection(s)
 	case s.Object.Empty(), s.Other.Covers(&s.Object):
 		if bytes.Equal(s.Stored(), t.object) {
 			return nil, nil

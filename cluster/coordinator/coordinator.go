@@ -40,6 +40,7 @@ type Coordinator struct {
 	beat         atomic.Int64 // time of the last Heartbeat, in Unix nanoseconds; 0 before the first
 	leads        leads
 	txns         txns
+	queries      queries
 	created      time.Time
 
 	writes, reads, forwards, merges, answers sync.Pool
@@ -49,6 +50,7 @@ type Coordinator struct {
 func New(o Options) *Coordinator {
 	o.setDefaults()
 	c := &Coordinator{o: o, created: time.Now(), peers: make(map[ring.NodeID]*peer), unfilled: make(map[ring.Partition]bool), hot: hot.New(uint64(o.Self), o.HotReads)}
+	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
 	c.defaults.Store(&o.Defaults)
 	c.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
 	c.timers = newTimers(c.wake, func(id uint64) bool { return c.pending.find(id) != nil }, o.EndTurn, o.Stopped)

@@ -90,7 +90,7 @@ func (o *readOp) repairLocal() {
 		o.c.repairRecord(o.v, o.key, 0, nil)
 		return
 	}
-	if o.merged.Empty() {
+	if o.merged.Empty() || o.merged.Paged() {
 		return
 	}
 	key := o.key
@@ -129,8 +129,7 @@ func (t *replaceTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if s.Merged.Empty() {
 		return nil, nil // there is nothing to store that would make the record whole
 	}
-	s.Buf = s.Merged.Append(s.Buf[:0])
-	return s.Buf, nil
+	return t.c.o.Replica.Encode(s, t.key, &s.Merged)
 }
 
 // Done implements replica.Task.

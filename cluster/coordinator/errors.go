@@ -93,7 +93,7 @@ func errorOf(m *wire.Message) error {
 	if m.Status == wire.Refused {
 		return &RemoteError{"another node refuses this one's messages: " + text}
 	}
-	for _, known := range [...]error{ErrReadOnly, ErrSlow, ErrShortage, ErrTooManySiblings, ErrLevel, ErrCorrupt, ErrContended, ErrTxnTooLarge} {
+	for _, known := range [...]error{ErrReadOnly, ErrSlow, ErrShortage, ErrTooManySiblings, ErrLevel, ErrCorrupt, ErrContended, ErrTxnTooLarge, ErrTooLarge, ErrOldMember} {
 		if len(text) >= len(known.Error()) && text[:len(known.Error())] == known.Error() {
 			return known
 		}

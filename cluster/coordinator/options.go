@@ -37,6 +37,8 @@ type Options struct {
 	Transport Transport
 	// Hints keeps the keys that replicas have missed. Nil: no hints are kept.
 	Hints Hints
+	// Collections may be nil if no operation uses collections.
+	Collections Collections
 	// Ops are the operations that other nodes may request, by name.
 	Ops map[string]*Op
 	// Defaults are the configured levels. They apply where a request sets none.

@@ -64,10 +64,12 @@ type readOp struct {
 	readCommand
 	readAnswers
 	readRepair
+	readPages
 
-	call   Call
-	msg    wire.Message    // the message being sent; here, because it would escape to the heap
-	result *version.Object // for next
+	call    Call
+	msg     wire.Message     // the message being sent; here, because it would escape to the heap
+	result  *version.Object  // for next
+	scratch *replica.Scratch // while the operation reads a collection
 }
 
 // readCommand is what is to be read, and for whom.
@@ -132,6 +134,7 @@ type answer struct {
 
 // submitRead begins a client's read.
 func (c *Coordinator) submitRead(v *view, r *Request) {
+	r.More = nil
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
 	levels, timeout := c.levels(r.Levels, false)
@@ -168,6 +171,7 @@ func (o *readOp) choose(v *view, t tally, l Levels) readState {
 	o.v, o.levels = v, l
 	o.tally, o.fresh, o.asked, o.late, o.spent = t, t, 0, 0, 0
 	o.failure, o.damaged, o.loading, o.outdated = nil, false, false, false
+	o.unequal = nil
 	o.count = o.c.reachWaiters.changes.Load()
 	place := &v.placements[o.part]
 	o.blocking = place.overlap(l.R, l.W)

@@ -17,8 +17,10 @@ func (o *readOp) run(object *version.Object, buf []byte) {
 	c.Args, c.Key, c.DB, c.Proto, c.ClusterID = o.args, o.key.Name, o.key.DB, o.req.Proto, o.v.ring.ClusterID
 	c.load(object, o.clock().UnixMilli(), buf)
 	o.req.Out = o.req.Out[:0]
-	c.Out = o.req.Out
-	o.req.Op.run(c)
+	c.Out, c.opener = o.req.Out, o
+	if err := o.req.Op.run(c); o.scratch != nil {
+		o.ran(object, err)
+	}
 	o.req.Out, o.req.Found = c.Out, c.Exists
 	c.Out = nil
 }
@@ -28,6 +30,10 @@ func (o *readOp) finish() {
 	c, err := o.c, o.err
 	if err == nil && o.damaged {
 		o.repairLocal()
+	}
+	if o.handOver() {
+		c.putRead(o)
+		return
 	}
 	if o.next != nil {
 		o.next.readDone(o.result, err)
@@ -53,6 +59,7 @@ func (c *Coordinator) putRead(o *readOp) {
 	}
 	o.state, o.now, o.err, o.req, o.next, o.v, o.result, o.saw = readIdle, time.Time{}, nil, nil, nil, nil, nil, nil
 	o.others, o.damaged, o.loading = false, false, false
+	o.readPages = readPages{}
 	o.merged.Reset()
 	o.call.Reset()
 	o.mu.Unlock()

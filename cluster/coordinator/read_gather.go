@@ -212,6 +212,9 @@ func (o *readOp) join(pos int, m *wire.Message) {
 
 // conclude merges the answers, and brings the replicas that are behind up to date. The caller holds mu.
 func (o *readOp) conclude() readState {
+	if o.comparesHeads() {
+		return o.compareHeads()
+	}
 	behind, err := o.merge()
 	if err != nil {
 		return o.end(err)

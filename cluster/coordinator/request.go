@@ -3,6 +3,7 @@ package coordinator
 import (
 	"unsafe"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/version"
 )
 
@@ -24,20 +25,29 @@ type Op struct {
 }
 
 // Type is the type of the value that a key holds, as clients see it.
-type Type uint8
+type Type = version.Type
 
+// The types.
 const (
-	None   Type = iota // the key does not exist
-	String             // counters too
+	None      = version.TypeNone   // the key does not exist
+	String    = version.TypeString // counters too
+	Hash      = version.TypeHash
+	Set       = version.TypeSet
+	SortedSet = version.TypeSortedSet
+	List      = version.TypeList
 )
 
-// run runs the operation, if the key holds a value of the type that it needs.
-func (o *Op) run(c *Call) {
+// run runs the operation, if the key holds a value of the type that it needs. Only an access to a
+// collection can fail.
+func (o *Op) run(c *Call) error {
 	if t := c.Type(); o.Type != None && t != None && t != o.Type {
 		o.WrongType(c)
-		return
+		return nil
 	}
-	o.Run(c)
+	return collection.Try(func() {
+		o.Run(c)
+		c.noteEdits()
+	})
 }
 
 // Never is the Depends of an operation that replaces whatever is there.
@@ -70,6 +80,8 @@ type Request struct {
 	// Lasting says that the memory of Key and Args is never reused, so that they need not be
 	// copied.
 	Lasting bool
+	// Paged says that the owner reads More.
+	Paged bool
 
 	track    track
 	afterUse uint64 // of After's track, when this request was submitted
@@ -77,6 +89,7 @@ type Request struct {
 	Out   []byte // the reply in RESP; its memory is reused
 	Err   error  // why there is no reply
 	Found bool   // for reads: the key exists
+	More  Pages  // for reads: the rest of a long reply, nil if Out is all
 }
 
 // effect is what a Call has decided to do to its key.
@@ -88,6 +101,7 @@ const (
 	effectRemove
 	effectAdd
 	effectExpire
+	effectEdit // of the elements or the deadline of a collection
 )
 
 // Call is one run of an Op.
@@ -120,12 +134,22 @@ type Call struct {
 	newDeadline int64
 	delta       int64
 	context     *version.Context
+
+	shown  Type // of a key that holds a collection, else None
+	opener opener
+	copy   *collection.Copy // nil until the operation asks for it
+	rest   *emission        // takes what Emit leaves; nil if the reply has to be whole
 }
 
 // load sets what the call sees of the key: the object as a plain GET sees it at a Unix time in
 // milliseconds. buf is scratch memory.
 func (c *Call) load(o *version.Object, now int64, buf []byte) {
 	v := o.Value(now, buf)
+	if o.Collection.Used {
+		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) {
+			v, c.shown = version.Value{Exists: true, Deadline: deadline}, t
+		}
+	}
 	c.Object, c.Now = o, now
 	c.Exists, c.Value, c.Deadline, c.Counter = v.Exists, v.Data, v.Deadline, v.Counter
 }
@@ -133,7 +157,7 @@ func (c *Call) load(o *version.Object, now int64, buf []byte) {
 // Type returns the type of the value that the key holds.
 func (c *Call) Type() Type {
 	if c.Exists {
-		return String
+		return max(String, c.shown)
 	}
 	return None
 }

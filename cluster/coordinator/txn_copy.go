@@ -119,8 +119,13 @@ func (k *workingCopy) run(s *Step) error {
 	}
 	args, o := w.args, &k.s.Object
 	w.op, w.key, w.args, w.proto, w.began, w.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
-	w.run(o, k.s.Buf[:0])
-	w.args, s.Found = args, w.call.Exists
+	err := w.run(&k.s, o)
+	if w.args, s.Found = args, w.call.Exists; err != nil {
+		return storeError(err)
+	}
+	if o.Collection.Used {
+		return errors.New("transactions do not support collections")
+	}
 	if w.call.effect != effectNone {
 		if err := k.takeEffect(w); err != nil {
 			return storeError(err)

@@ -94,11 +94,14 @@ type writeSource struct {
 	// owner takes the outcome instead if the write is part of a transaction. origin is the client's node.
 	owner writeOwner
 	group *partWrite // has the keys if the write replicates the effects of a transaction
+	// query takes the outcome of a write that only confirms the view of a query; else it is nil.
+	query chan<- error
 }
 
 // writeRun is the last run of the operation under the key's lock.
 type writeRun struct {
 	call    Call
+	scratch *replica.Scratch // valid during the run
 	outcome runOutcome
 	enc     []byte      // the object as it was stored
 	dot     version.Dot // of the event that the run made
@@ -141,6 +144,7 @@ type writeReads struct {
 
 func (r *writeRun) reset() {
 	r.call.Reset()
+	r.scratch = nil
 	r.outcome, r.enc, r.wrote, r.term, r.leadLost, r.record = runNoEffect, r.enc[:0], false, 0, false, recordWhole
 }
 
@@ -254,6 +258,8 @@ func (w *writeOp) finish() {
 	switch {
 	case w.owner != nil:
 		w.owner.written(w, err)
+	case w.query != nil:
+		w.query <- err
 	case r == nil:
 		w.answerOrigin(err)
 	case err == errMoved:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
@@ -91,6 +92,8 @@ func (w *writeOp) admit() error {
 	switch {
 	case w.record == recordDamaged:
 		err = errDamaged
+	case w.query != nil:
+		return nil
 	case needs&needsLead != 0 && !w.wrote && w.mustLead():
 		err = errNeedsLead
 	case !w.read && !w.wrote && w.mustRead():
@@ -123,6 +126,9 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		return nil, errMoved
 	}
 	if err := w.admit(); err != nil {
+		if err == errReadFirst && s.Object.Collection.Used && !w.v.ignoreForeign(w.part, s) {
+			w.enc = append(w.enc[:0], record(s)...) // the answers are compared with it
+		}
 		return nil, err
 	}
 	if w.v.ignoreForeign(w.part, s) {
@@ -143,13 +149,11 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 			return w.store(s, o)
 		}
 	}
-	w.run(o, s.Buf[:0])
+	if err := w.run(s, o); err != nil {
+		return nil, err
+	}
 	if w.call.effect == effectNone && !w.wrote {
-		w.noteNoEffect(o)
-		if merged {
-			return w.store(s, o)
-		}
-		return nil, nil
+		return w.keepMerged(s, o, merged)
 	}
 	w.keepBefore(o)
 	if err := w.makeEvent(o); err != nil {
@@ -165,21 +169,35 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.
 func (w *writeOp) store(s *replica.Scratch, o *version.Object) ([]byte, error) {
-	w.enc = o.Append(w.enc[:0])
-	if w.hinted == 0 {
-		return w.enc, nil
+	write, err := w.encode(s, o)
+	if err != nil || w.hinted == 0 {
+		return write, err
 	}
-	return w.enc, w.addHints(s)
+	return write, w.addHints(s)
 }
 
-// run runs the operation on an object.
-func (w *writeOp) run(o *version.Object, buf []byte) {
+// keepMerged ends a run without effect. It stores the object if other replicas have added to it.
+func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool) (write []byte, err error) {
+	if merged {
+		write, err = w.store(s, o)
+	} else if open := s.Opened(); open != nil && o.Collection.Used && !w.isAlone() {
+		err = collection.Try(open.Flush) // a read may have pruned it
+	}
+	if err == nil {
+		w.noteNoEffect(o)
+	}
+	return write, err
+}
+
+// run runs the operation on the object of s, or on a merge into it.
+func (w *writeOp) run(s *replica.Scratch, o *version.Object) error {
 	c := &w.call
 	c.Reset()
 	c.Args, c.Key, c.DB, c.Proto = w.args, w.key.Name, w.key.DB, w.proto
 	c.ClusterID, c.MaxValue = w.v.ring.ClusterID, w.c.o.MaxValue
-	c.load(o, w.began.UnixMilli(), buf)
-	w.op.run(c)
+	w.scratch, c.opener = s, w
+	c.load(o, w.began.UnixMilli(), s.Buf[:0])
+	return w.op.run(c)
 }
 
 // noteNoEffect notes what a run saw that changed nothing. Unless a quorum is known to hold that, the
@@ -189,7 +207,7 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 	if !o.Empty() {
 		w.enc = o.Append(w.enc)
 	}
-	if w.read && w.seen.Covers(o) || w.agreed != nil && w.agreed.Covers(o) {
+	if w.read && w.seen.Covers(o) || w.agreed != nil && w.agreed.Covers(o) && (w.read || w.query == nil) {
 		w.outcome = runConfirmed
 		return
 	}

@@ -137,7 +137,7 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.local() {
+	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.local() && w.readsLikeWrite() {
 		k.covered, k.levels, k.term, k.agreed = k.beforeRead, w.levels, w.term, agreed.Clone()
 	}
 }
@@ -177,7 +177,7 @@ func (c *Coordinator) release(t ring.Token) {
 func (k *keyQueue) next() *writeOp {
 	w := k.waiting[0].write
 	k.held, w.holds, w.began = true, true, time.Now()
-	if k.agreed != nil && w.levels.W == k.levels.W {
+	if k.agreed != nil && w.levels.W == k.levels.W && w.readsLikeWrite() {
 		w.agreed, w.term = k.agreed, k.term
 		w.read = k.covered > 0
 	}

@@ -31,6 +31,10 @@ func (w *writeOp) readQuorum() {
 // data centre by its own replicas is met at those, wherever the soft primary is.
 func (w *writeOp) need(v *view) (Level, tally) {
 	place := v.placements[w.part]
+	if w.query != nil {
+		t, _ := newTally(w.levels.R, &place)
+		return w.levels.R, t
+	}
 	level := readLevel(place.n, place.n)
 	switch l := w.levels.W; {
 	case l == LocalOne || l == LocalQuorum:
@@ -47,6 +51,12 @@ func (w *writeOp) need(v *view) (Level, tally) {
 	}
 	t, _ := newTally(level, &place)
 	return level, t
+}
+
+// readsLikeWrite reports whether the write reads the same replicas as others with its W.
+func (w *writeOp) readsLikeWrite() bool {
+	n := w.v.placements[w.part].n
+	return w.query == nil || w.levels.R == Quorum || w.levels.R == readLevel(n, int(w.levels.R))
 }
 
 // readLevel returns how many of n replicas a write reads to meet every write that has reached w of them.

@@ -33,6 +33,10 @@ func (w *writeOp) runAgain() writeState {
 // runs again.
 func (w *writeOp) amend(o *version.Object) (stands bool, err error) {
 	depends := w.depends()
+	if w.call.effect == effectEdit || depends && o.Collection.Used { // no edit of a collection is undone: a pop could lose its item
+		w.outcome = runBeaten
+		return true, nil
+	}
 	replaced := !o.Has(w.dot) || depends && w.builtUpon(o) // a later write has replaced the first run's effect
 	if replaced && depends {
 		w.outcome = runBeaten
@@ -55,6 +59,9 @@ func (w *writeOp) cover(o *version.Object, replaced bool) {
 	}
 	if w.outcome == runBeaten || replaced {
 		return
+	}
+	if w.seen.Collection.Used {
+		o.Clear(w.dot, &w.seen.Context)
 	}
 	o.Siblings = slices.DeleteFunc(o.Siblings, func(s version.Sibling) bool {
 		unseen := s.Dot != w.dot && w.seen.Has(s.Dot)

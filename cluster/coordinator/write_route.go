@@ -27,6 +27,12 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		c.refuse(r, ErrLevel)
 		return
 	}
+	if r.Op.Type.IsCollection() && c.o.Collections != nil {
+		if err := c.o.Collections.Allowed(); err != nil {
+			c.refuse(r, err)
+			return
+		}
+	}
 	if n := c.Metrics.Writes.Add(1); c.hot.Writes.Due(n) {
 		c.hot.Writes.Sample(n, token, part, r.DB, r.Key)
 	}

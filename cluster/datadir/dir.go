@@ -47,6 +47,8 @@ const (
 type Dir struct {
 	FS   vfs.FS
 	Path string
+
+	format chan int // holds the adopted format while node.json is not being written; see Shared
 }
 
 // write replaces a file. After a crash it has either the old or the new content.

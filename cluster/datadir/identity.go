@@ -20,8 +20,9 @@ import (
 // have seen: after a loss of power without an orderly shutdown, and in a directory that is a copy
 // of another one.
 type Identity struct {
+	Format      int         `json:"format,omitempty"` // 0, or FormatCollections
 	Node        ring.NodeID `json:"node"`
-	Incarnation uint64      `json:"incarnation"`
+	Incarnation uint64      `json:"incarnation,omitempty"`
 	// Since is when the incarnation began. Of two directories that claim one place in the ring, the
 	// one with the later incarnation has it.
 	Since hlc.Timestamp `json:"since,omitempty"`
@@ -89,7 +90,12 @@ func (d Dir) Identity() (id Identity, found bool, err error) {
 	if err != nil || !found {
 		return id, false, err
 	}
-	if err := json.Unmarshal(b, &id); err != nil || id.Node == 0 || id.Incarnation == 0 {
+	var file identityFile
+	err = json.Unmarshal(b, &file)
+	if id = file.Identity; id.Format >= FormatCollections {
+		id.Incarnation = file.History
+	}
+	if err != nil || id.Node == 0 || id.Incarnation == 0 {
 		return id, false, &corrupt.Error{File: filepath.Join(d.Path, IdentityName), Reason: "not an identity"}
 	}
 	return id, true, nil
@@ -97,7 +103,20 @@ func (d Dir) Identity() (id Identity, found bool, err error) {
 
 // SaveIdentity stores the identity.
 func (d Dir) SaveIdentity(id Identity) error {
-	b, err := json.MarshalIndent(id, "", "  ")
+	if d.format != nil {
+		format := <-d.format
+		defer func() { d.format <- format }()
+		id.Format = max(id.Format, format)
+	}
+	return d.writeIdentity(id)
+}
+
+func (d Dir) writeIdentity(id Identity) error {
+	file := identityFile{Identity: id}
+	if id.Format >= FormatCollections {
+		file.History, file.Incarnation = id.Incarnation, 0
+	}
+	b, err := json.MarshalIndent(file, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode identity: %w", err)
 	}

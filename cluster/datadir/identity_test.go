@@ -24,14 +24,14 @@ func TestIdentityAfterCrashes(t *testing.T) {
 	crashes := 0
 	look := func(what string, ruin *vfs.Mem) {
 		crashes++
-		id, fresh, _, err := Dir{ruin, "/node"}.Start(boot, Location{}, 1)
+		id, fresh, _, err := Dir{FS: ruin, Path: "/node"}.Start(boot, Location{}, 1)
 		if err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		if saved.node != 0 && (fresh || id.Node != saved.node) {
 			t.Fatalf("%s: node %d is node %d now", what, saved.node, id.Node)
 		}
-		if bound, err := (Dir{ruin, "/node"}).Clock(); err != nil || bound < saved.bound {
+		if bound, err := (Dir{FS: ruin, Path: "/node"}).Clock(); err != nil || bound < saved.bound {
 			t.Fatalf("%s: the clock is at %d, %d was saved: %v", what, bound, saved.bound, err)
 		}
 	}
@@ -48,7 +48,7 @@ func TestIdentityAfterCrashes(t *testing.T) {
 	if err := disk.MkdirAll("/node"); err != nil {
 		t.Fatal(err)
 	}
-	dir := Dir{faulty, "/node"}
+	dir := Dir{FS: faulty, Path: "/node"}
 	for round := range 5 {
 		id, fresh, reborn, err := dir.Start(boot, Location{}, 1)
 		if err != nil || fresh != (round == 0) || reborn {

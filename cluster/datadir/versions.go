@@ -39,13 +39,9 @@ func (d Dir) CheckVersions() error {
 	return nil
 }
 
-// identityFormat is the format of node.json that this release writes. The file does not name it. A
-// release that writes another format has to name it in the field "format", with a number above 1.
-const identityFormat = 1
-
 func newerIdentity(content []byte) string {
 	var id struct{ Format int }
-	if json.Unmarshal(content, &id) == nil && id.Format > identityFormat {
+	if json.Unmarshal(content, &id) == nil && id.Format > FormatCollections {
 		return fmt.Sprintf("format %d", id.Format)
 	}
 	return ""

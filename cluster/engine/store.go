@@ -117,22 +117,47 @@ func addChange(b *storage.Batch, c *replica.Change) {
 }
 
 // Scan calls fn with a consistent view of the records from lower up to, and without, upper, until
-// fn returns false.
+// fn returns false. It skips the pages of collections.
 func (s Store) Scan(lower, upper []byte, fn func(key, value []byte) bool) error {
-	return s.scan(storage.IterOptions{Lower: lower, Upper: upper}, fn)
+	return s.scan(storage.IterOptions{Lower: lower, Upper: upper}, false, fn)
 }
 
 // ScanLeft is Scan that goes on where records are lost, with what is left there.
 func (s Store) ScanLeft(lower, upper []byte, fn func(key, value []byte) bool) error {
-	return s.scan(storage.IterOptions{Lower: lower, Upper: upper, Left: true}, fn)
+	return s.scan(storage.IterOptions{Lower: lower, Upper: upper, Left: true}, false, fn)
 }
 
-func (s Store) scan(o storage.IterOptions, fn func(key, value []byte) bool) error {
+// ScanAll implements replica.PageStore.
+func (s Store) ScanAll(lower, upper []byte, fn func(key, value []byte) bool) error {
+	return s.scan(storage.IterOptions{Lower: lower, Upper: upper, Left: true}, true, fn)
+}
+
+// SkipPages moves an iterator on to the next record that is no page of a collection. ok is the result
+// of its last move.
+func SkipPages(it *storage.Iter, ok bool) bool {
+	for ok && key.IsPage(it.Key()) {
+		token, _ := key.ParsePage(it.Key())
+		ok = it.SeekGE(key.AppendToken(nil, token+1))
+	}
+	return ok
+}
+
+// Snapshot implements replica.PageStore.
+func (s Store) Snapshot() replica.Snapshot { return snapshot{s.DB.NewSnapshot()} }
+
+type snapshot struct{ *storage.Snapshot }
+
+func (s snapshot) Get(dst, key []byte) ([]byte, bool, error) {
+	value, found, err := s.Snapshot.Get(dst, key)
+	return value, found, Error(err)
+}
+
+func (s Store) scan(o storage.IterOptions, pages bool, fn func(key, value []byte) bool) error {
 	it, err := s.DB.NewIter(o)
 	if err != nil {
 		return Error(err)
 	}
-	for ok := it.First(); ok && fn(it.Key(), it.Value()); ok = it.Next() {
+	for ok := it.First(); ok && (pages || SkipPages(it, ok)) && fn(it.Key(), it.Value()); ok = it.Next() {
 	}
 	return Error(errors.Join(it.Err(), it.Close()))
 }

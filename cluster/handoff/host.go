@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"kvstore/cluster/call"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
@@ -59,7 +61,22 @@ func heirs(replicas []ring.NodeID, gone ring.NodeID, prompt func(ring.NodeID) bo
 	return to
 }
 
-// Send implements hint.Host.
+// Send implements hint.Host. Of a large collection a batch has the head, so the elements that the
+// node lacks go first.
 func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, error) {
+	items, _ := hint.DecodeBatch(batch) // the receiver reports a malformed batch
+	var err error
+	for i := 0; i < len(items) && err == nil; i++ {
+		if version.IsPaged(items[i].Object) {
+			err = h.o.Replica.Push(items[i].Key, func(request []byte) ([]byte, error) {
+				ctx, cancel := context.WithTimeout(ctx, batchWithin+time.Duration(len(request)>>20)*time.Second)
+				defer cancel()
+				return h.o.Calls.Ask(ctx, to, call.Elements, request)
+			}, 0)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
 	return h.send(ctx, to, batch)
 }

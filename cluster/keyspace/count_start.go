@@ -3,6 +3,7 @@ package keyspace
 import (
 	"errors"
 
+	"kvstore/cluster/engine"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/key"
@@ -39,7 +40,7 @@ func (k *Keyspace) countFrom(snapshot *storage.Snapshot, from []byte, record fun
 		return from, err
 	}
 	next = append(next, from...)
-	for ok := it.First(); ok && k.o.Work.Err() == nil; ok = it.Next() {
+	for ok := it.First(); engine.SkipPages(it, ok) && k.o.Work.Err() == nil; ok = it.Next() {
 		record(it.Key(), it.Value())
 		next = append(append(next[:0], it.Key()...), 0)
 	}

@@ -16,6 +16,7 @@ type Query struct {
 	Count  int              // about how many keys to return
 	Slots  []ring.SlotRange // only these, in order
 	Levels coordinator.Levels
+	Type   coordinator.Type // only keys of this type; None for all
 }
 
 // Page is some keys, and where to go on. A zero Cursor is the end. A page may be empty without
@@ -64,6 +65,9 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 			return Page{}, err
 		}
 		from, _, ok = q.rest(from)
+	}
+	if q.Type != coordinator.None {
+		page = slices.DeleteFunc(page, func(f found) bool { return f.shown != q.Type })
 	}
 	if !ok {
 		return Page{Keys: names(page)}, nil
@@ -154,7 +158,7 @@ func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 		all = append(all, l.items...)
 	}
 	slices.SortFunc(all, func(a, b found) int {
-		return cmp.Or(cmp.Compare(a.token, b.token), slices.Compare(a.name, b.name), -a.dot.Compare(b.dot))
+		return cmp.Or(cmp.Compare(a.token, b.token), slices.Compare(a.name, b.name), -a.dot.Compare(b.dot), -cmp.Compare(a.shown, b.shown))
 	})
 	for i := range all {
 		f := &all[i]
@@ -164,7 +168,7 @@ func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 		if i > 0 && all[i-1].token == f.token && slices.Equal(all[i-1].name, f.name) {
 			continue // an older version of the same key
 		}
-		if f.live {
+		if f.shown != coordinator.None {
 			live = append(live, *f)
 		}
 	}

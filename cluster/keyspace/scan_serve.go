@@ -49,26 +49,22 @@ type found struct {
 	token ring.Token
 	name  []byte
 	dot   version.Dot
-	live  bool
+	shown version.Type // TypeNone for a key that is deleted or has expired
 }
 
 // foundList answers a scan:
 //
-//	more (1) ‖ for each key: token (8) ‖ node (8) and time (8) of its dot ‖ live (1) ‖ size (uvarint) ‖ name
+//	more (1) ‖ for each key: token (8) ‖ node (8) and time (8) of its dot ‖ type (1) ‖ size (uvarint) ‖ name
 type foundList struct {
 	more  bool // the range has more keys than the limit
 	items []found
 }
 
-func appendFound(out []byte, t ring.Token, d version.Dot, live bool, name []byte) []byte {
+func appendFound(out []byte, t ring.Token, d version.Dot, shown version.Type, name []byte) []byte {
 	out = binary.BigEndian.AppendUint64(out, uint64(t))
 	out = binary.BigEndian.AppendUint64(out, uint64(d.Node))
 	out = binary.BigEndian.AppendUint64(out, uint64(d.Time))
-	l := byte(0)
-	if live {
-		l = 1
-	}
-	out = append(out, l)
+	out = append(out, byte(shown))
 	out = binary.AppendUvarint(out, uint64(len(name)))
 	return append(out, name...)
 }
@@ -90,7 +86,7 @@ func decodeFound(b []byte) (l foundList, err error) {
 		l.items = append(l.items, found{
 			token: ring.Token(binary.BigEndian.Uint64(b)),
 			dot:   version.Dot{Node: version.Incarnation(binary.BigEndian.Uint64(b[8:])), Time: hlc.Timestamp(binary.BigEndian.Uint64(b[16:]))},
-			live:  b[24] == 1,
+			shown: version.Type(b[24]),
 			name:  name,
 		})
 		b = b[25+used+int(size):]
@@ -154,10 +150,13 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 		if dot.Time <= k.o.Replica.Horizon(db) {
 			return true
 		}
-		live := kind != version.Tombstone && !version.Expired(deadline, now)
+		shown := version.TypeNone
+		if kind != version.Tombstone && !version.Expired(deadline, now) {
+			shown = version.PeekType(value)
+		}
 		last = ring.Token(token)
 		count++
-		out = appendFound(out, last, dot, live, name)
+		out = appendFound(out, last, dot, shown, name)
 		return true
 	})
 	return out, errors.Join(err, bad)

@@ -29,8 +29,8 @@ func TestScanRequest(t *testing.T) {
 
 // A list of keys that is decoded is encoded as it was, and no bytes make the decoder panic.
 func FuzzDecodeFound(f *testing.F) {
-	keys := appendFound([]byte{1}, 5, version.Dot{Node: 1, Time: 2}, true, []byte("name"))
-	f.Add(appendFound(keys, 6, version.Dot{Node: 3, Time: 4}, false, nil))
+	keys := appendFound([]byte{1}, 5, version.Dot{Node: 1, Time: 2}, version.TypeString, []byte("name"))
+	f.Add(appendFound(keys, 6, version.Dot{Node: 3, Time: 4}, version.TypeNone, nil))
 	f.Add([]byte{0})
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -43,7 +43,7 @@ func FuzzDecodeFound(f *testing.F) {
 			out[0] = 1
 		}
 		for _, k := range l.items {
-			out = appendFound(out, k.token, k.dot, k.live, k.name)
+			out = appendFound(out, k.token, k.dot, k.shown, k.name)
 		}
 		again, err := decodeFound(out)
 		if err != nil || !reflect.DeepEqual(again, l) || len(out) > len(b) && !bytes.HasPrefix(b, out) {

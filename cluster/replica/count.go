@@ -142,6 +142,7 @@ func (r *Replica) StartCount() (record func(key, value []byte)) {
 		slot := ring.Token(token).Slot()
 		r.counts.change(db, slot, notKey, expiryOf(kind, deadline))
 		r.deaths.note(slot, dot, kind, deadline)
+		r.deaths.noteRemovals(slot, value)
 	}
 }
 

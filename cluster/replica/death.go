@@ -28,11 +28,14 @@ type deaths struct {
 }
 
 // Dead reports whether an object is dead at a horizon: each sibling is a tombstone, or a value past
-// its deadline, from at or before the horizon.
+// its deadline, from at or before the horizon. A collection must be empty or past its deadline.
 func Dead(o *version.Object, horizon hlc.Timestamp) bool {
+	if c := &o.Collection; c.Summary.Oldest != 0 && (!version.Expired(c.Expiry.At, horizon.Millis()) || o.Outlives()) {
+		return false
+	}
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if s.Time > horizon || s.Kind != version.Tombstone && !version.Expired(s.Deadline, horizon.Millis()) {
+		if s.Time > horizon || s.Kind != version.Tombstone && s.Kind != version.Edit && !version.Expired(s.Deadline, horizon.Millis()) {
 			return false
 		}
 	}
@@ -76,7 +79,7 @@ func raise(horizon *atomic.Uint64, h hlc.Timestamp) {
 // deadHere reports whether an object counts as absent under the horizon of its slot.
 func (r *Replica) deadHere(t ring.Token, o *version.Object) bool {
 	for i := range o.Siblings {
-		if s := &o.Siblings[i]; s.Kind != version.Tombstone && s.Deadline == 0 {
+		if s := &o.Siblings[i]; s.Kind != version.Tombstone && s.Kind != version.Edit && s.Deadline == 0 {
 			return false // the common case, which needs no look at the horizon
 		}
 	}
@@ -97,8 +100,7 @@ func (r *Replica) Gone(k Key, o *version.Object) bool { return r.deadHere(k.Toke
 // tombstone may be removed already. Stored again, the value would be restored for good, beside
 // later writes. If this copy lacks the value for another reason, other replicas have it.
 func (r *Replica) DropOutdated(k Key, o, held *version.Object) (some bool) {
-	slot := k.Token.Slot()
-	h := hlc.Timestamp(max(r.deaths.horizon[slot].Load(), r.deaths.taken[slot].Load()))
+	h := r.outdated(k.Token)
 	if len(o.Siblings) == 0 || o.Siblings[0].Time > h {
 		return false
 	}
@@ -134,6 +136,7 @@ func (r *Replica) SumAnew(k, value []byte) uint64 {
 	if err == nil {
 		if dot, kind, deadline, err := version.PeekNewest(value); err == nil {
 			r.deaths.note(ring.Token(token).Slot(), dot, kind, deadline)
+			r.deaths.noteRemovals(ring.Token(token).Slot(), value)
 		}
 	}
 	return Sum(k, value)
@@ -155,7 +158,7 @@ func (r *Replica) Collect(first, last ring.Slot, pace func(bytes int) bool) (rem
 		}
 		// Later writes note themselves; collectSlot notes the records that stay.
 		r.deaths.soonest[slot].CompareAndSwap(soonest, 0)
-		n, bytes, err := r.collectSlot(slot, h)
+		n, bytes, err := r.collectSlot(slot, h, pace)
 		removed += n
 		if err != nil {
 			r.deaths.note(slot, version.Dot{Time: hlc.FromMillis(soonest)}, version.Tombstone, 0)
@@ -171,8 +174,8 @@ func (r *Replica) Collect(first, last ring.Slot, pace func(bytes int) bool) (rem
 // slotShift is the position of the slot within a token.
 const slotShift = key.TokenBits - 14
 
-// collectSlot removes a slot's dead records in batches.
-func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp) (removed, read int, err error) {
+// collectSlot removes a slot's dead records in batches, and the dead elements of its collections.
+func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes int) bool) (removed, read int, err error) {
 	next := key.AppendToken(nil, uint64(slot)<<slotShift)
 	end := key.AppendToken(nil, (uint64(slot)+1)<<slotShift)
 	for {
@@ -180,12 +183,14 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp) (removed, read in
 		err := r.store.Scan(next, end, func(k, value []byte) bool {
 			read += len(k) + len(value)
 			dot, kind, deadline, err := version.PeekNewest(value)
-			if err != nil || kind != version.Tombstone && deadline == 0 {
+			if err != nil {
 				return true
 			}
 			if dot.Time > h || kind != version.Tombstone && !version.Expired(deadline, h.Millis()) {
 				r.deaths.note(slot, dot, kind, deadline)
-				return true
+				if r.deaths.noteRemovals(slot, value); !hasCollectable(value, h) {
+					return true
+				}
 			}
 			batch = append(batch, append([]byte(nil), k...))
 			return len(batch) < purgeBatch
@@ -195,6 +200,9 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp) (removed, read in
 		}
 		for _, k := range batch {
 			gone, err := r.removeIf(k, false, func(o *version.Object) bool { return Dead(o, h) })
+			if err == nil && !gone {
+				err = r.collectElements(k, pace)
+			}
 			if err != nil {
 				return removed, read, err
 			}
@@ -233,7 +241,7 @@ func (r *Replica) removeIf(k []byte, salvage bool, which func(o *version.Object)
 	if err := o.Decode(value); err != nil || !which(&o) {
 		return false, nil // the next reader reports a damaged record
 	}
-	if err := r.store.Delete(k, Sum(k, value)); err != nil {
+	if err := r.deleteRecord(ring.Token(token), k, value); err != nil {
 		return false, err
 	}
 	if newest := o.Newest(); !lost && newest != nil && newest.Time > r.flushed.of(db) {

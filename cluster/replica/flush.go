@@ -74,6 +74,9 @@ func keepAfter(o *version.Object, horizon hlc.Timestamp) (dropped bool) {
 	}
 	dropped = len(kept) != len(o.Siblings)
 	o.Siblings = kept
+	if e := &o.Collection.Expiry; e.Time != 0 && e.Time <= horizon {
+		*e, dropped = version.Expiry{}, true
+	}
 	return dropped
 }
 

@@ -26,6 +26,14 @@ func (s *stripe) park(t ring.Token, task Task) {
 	q.tasks = append(q.tasks, task)
 }
 
+// first returns the first task parked on a token, or nil if there is none. The caller holds mu.
+func (s *stripe) first(t ring.Token) Task {
+	if q := s.parked[t]; q != nil {
+		return q.tasks[q.next]
+	}
+	return nil
+}
+
 // take removes and returns the first task parked on a token, or nil if there is none. The caller
 // holds mu.
 func (s *stripe) take(t ring.Token) Task {
@@ -39,4 +47,94 @@ func (s *stripe) take(t ring.Token) Task {
 		delete(s.parked, t)
 	}
 	return task
+}
+
+// enqueue passes a job to the workers. It returns false when too many wait.
+func (r *Replica) enqueue(j *job) bool {
+	r.closeMu.RLock()
+	defer r.closeMu.RUnlock()
+	if r.closed {
+		return false
+	}
+	jobs := r.jobs
+	if !j.since.IsZero() {
+		jobs = r.throttle.jobs
+		r.throttle.count.Add(1)
+	}
+	select {
+	case jobs <- j:
+		return true
+	default:
+		if !j.since.IsZero() {
+			r.throttle.count.Add(-1)
+		}
+		return false
+	}
+}
+
+// refuse ends the tasks parked on a token when no worker takes their job.
+func (r *Replica) refuse(st *stripe, t ring.Token) {
+	for {
+		st.mu.Lock()
+		task := st.take(t)
+		st.mu.Unlock()
+		if task == nil {
+			return
+		}
+		r.leave(sizeOf(task))
+		task.Done(ErrBusy)
+	}
+}
+
+// work is the loop of a worker: it runs reads and parked tasks.
+func (r *Replica) work() {
+	for j := range r.jobs {
+		if j.reader != nil {
+			r.leave(0)
+			s := r.borrow()
+			err := ErrLate
+			if !j.reader.Late() {
+				_, err = r.load(s, j.reader.Key(), true)
+			}
+			j.reader.Loaded(s, err)
+			r.giveBack(s)
+		} else {
+			r.runParked(j)
+		}
+		r.endTurn()
+	}
+}
+
+// runParked loads a key's block into the cache without the lock. Then it runs the tasks parked on
+// the key in order, each under the lock.
+func (r *Replica) runParked(j *job) {
+	s := r.borrow()
+	// The task gets the same error again and reports it.
+	_, _ = r.load(s, Key{j.token, j.db, j.name}, true)
+	r.giveBack(s)
+	for block, prepared := blockForObject, 0; ; {
+		j.stripe.mu.Lock()
+		t := j.stripe.first(j.token)
+		if t == nil {
+			j.stripe.mu.Unlock()
+			return
+		}
+		size := sizeOf(t)
+		ready, err := r.attempt(t, t.Key(), block)
+		if !ready {
+			j.stripe.mu.Unlock()
+			if prepared++; !err.(*Wait).Prepare() || prepared == maxPrepared {
+				block = blockForPages
+			}
+			continue
+		}
+		j.stripe.take(j.token)
+		j.stripe.mu.Unlock()
+		r.leave(size)
+		block, prepared = blockForObject, 0
+		t.Done(err)
+		if !j.since.IsZero() {
+			r.awaitStore(true)
+		}
+	}
 }

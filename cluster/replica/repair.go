@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -16,6 +17,7 @@ type repairTask struct {
 	*repairBatch
 	key    Key
 	object []byte
+	left   []collection.Range // in which local elements still have to yield
 }
 
 // repairBatch is the shared state of the tasks of one Mend.
@@ -31,7 +33,7 @@ type repairBatch struct {
 // Repair merges records of another replica into this one, and returns when all are stored. This
 // replica's values from at or before replaceUpTo are replaced by the other's record, not merged
 // with it: package antientropy uses this for a copy that it does not trust. A record that cannot be
-// read is replaced.
+// read is replaced. The elements of a paged record have to follow with Pull.
 func (r *Replica) Repair(records []Record, replaceUpTo hlc.Timestamp) error {
 	if r.Crowded() {
 		return ErrBusy
@@ -43,7 +45,7 @@ func (r *Replica) Repair(records []Record, replaceUpTo hlc.Timestamp) error {
 		if err != nil {
 			return err
 		}
-		tasks[i] = repairTask{m, Key{ring.Token(token), db, name}, rec.Value}
+		tasks[i] = repairTask{m, Key{ring.Token(token), db, name}, rec.Value, nil}
 	}
 	m.wg.Add(len(tasks))
 	for i := range tasks {
@@ -51,6 +53,11 @@ func (r *Replica) Repair(records []Record, replaceUpTo hlc.Timestamp) error {
 	}
 	m.wg.Wait()
 	r.endTurn()
+	for _, t := range tasks {
+		if len(t.left) > 0 && m.first == nil {
+			m.first = r.storePart(t.key, t.object, Trust{true, replaceUpTo}, t.left)
+		}
+	}
 	return m.first
 }
 
@@ -76,16 +83,20 @@ func (t *repairTask) Done(err error) {
 }
 
 // Apply implements Task.
-func (t *repairTask) Apply(s *Scratch) ([]byte, error) {
+func (t *repairTask) Apply(s *Scratch) (write []byte, err error) {
 	if err := s.Other.Decode(t.object); err != nil {
 		return nil, err
 	}
 	t.r.Forget(t.key.DB, &s.Other)
+	if s.Object.Collection.Used || s.Other.Collection.Used {
+		write, t.left, err = t.r.mergePart(s, t.key, Trust{true, t.replaceUpTo}, nil)
+		return write, err
+	}
 	o, newest := &s.Other, hlc.Timestamp(0) // 0 if nothing is stored
 	if held := s.Object.Newest(); held != nil {
 		newest = held.Time
 	}
-	changed := newest > t.replaceUpTo && dropSuperseded(&s.Object, o, t.replaceUpTo)
+	changed := newest > t.replaceUpTo && s.Object.Yield(o, t.replaceUpTo)
 	switch {
 	case o.Empty() && !changed:
 		return nil, nil
@@ -110,24 +121,12 @@ func (t *repairTask) Apply(s *Scratch) ([]byte, error) {
 	return s.Buf, nil
 }
 
-// dropSuperseded deletes the siblings of o from at or before a horizon that the other object does
-// not have. Newer siblings do not protect older ones. It reports whether there were any.
-func dropSuperseded(o, other *version.Object, upTo hlc.Timestamp) (yielded bool) {
-	for i := len(o.Siblings) - 1; i >= 0; i-- {
-		if s := &o.Siblings[i]; s.Time <= upTo && !other.Has(s.Dot) {
-			o.Forget(s.Dot)
-			yielded = true
-		}
-	}
-	return yielded
-}
-
 // DropOld deletes the values of a record from at or before a horizon. If the record is damaged, it
 // does so with the salvaged part. It reports whether there were any.
 func (r *Replica) DropOld(k []byte, upTo hlc.Timestamp) (yielded bool, err error) {
 	some := false
 	all, err := r.removeIf(k, true, func(o *version.Object) bool {
-		some = slices.ContainsFunc(o.Siblings, func(s version.Sibling) bool { return s.Time <= upTo })
+		some = o.Collection.Used || slices.ContainsFunc(o.Siblings, func(s version.Sibling) bool { return s.Time <= upTo })
 		return some && o.Newest().Time <= upTo
 	})
 	if all || err != nil || !some {
@@ -173,7 +172,7 @@ func (r *Replica) CleanUp(k []byte) error {
 	seen, ok := r.Seen(k, value)
 	switch {
 	case !ok:
-		return r.store.Delete(k, Sum(k, value))
+		return r.deleteRecord(ring.Token(token), k, value)
 	case bytes.Equal(seen, value):
 		return nil
 	}

@@ -100,6 +100,10 @@ type Options struct {
 	EndTurn func()
 	// Corrupt reports whether an error of the store means a damaged record; may be nil.
 	Corrupt func(error) bool
+	// Format is asked before a collection is stored; may be nil.
+	Format Format
+	// OnBroken is called when Broken has a new result; may be nil. It must not block.
+	OnBroken func()
 }
 
 // Replica is a node's local copy of the data.
@@ -118,6 +122,9 @@ type Replica struct {
 	counts     counts
 	corrupt    func(error) bool
 	onLost     func(ring.Token) // may be nil
+	format     Format           // may be nil
+	broken     broken
+	swept      atomic.Bool // no tree is obsolete
 
 	wrote atomic.Bool // something is stored, or was
 	// frozen changes under the locks of all stripes and is read under one.
@@ -163,6 +170,7 @@ func New(store Store, o Options) *Replica {
 	r := new(Replica) // a composite literal of this size would be copied, which is slow under the race detector
 	r.store, r.endTurn, r.corrupt, r.jobs = store, o.EndTurn, o.Corrupt, make(chan *job, maxWaiting)
 	r.counts.began = uint32(time.Now().Unix())
+	r.format, r.broken.notify, r.broken.tokens = o.Format, o.OnBroken, make(map[ring.Token]bool)
 	r.startThrottle()
 	r.prefetcher, _ = store.(Prefetcher)
 	r.scratch.New = func() any { return new(Scratch) }
@@ -197,7 +205,7 @@ func (r *Replica) Do(t Task) {
 	delayed := !queued && r.mustWait()
 	ready, err := false, error(nil)
 	if !queued && !delayed {
-		ready, err = r.attempt(t, k, false)
+		ready, err = r.attempt(t, k, blockNever)
 	}
 	if !ready && !r.enter(sizeOf(t)) {
 		ready, err = true, ErrBusy
@@ -224,12 +232,25 @@ func (r *Replica) Do(t Task) {
 	}
 }
 
-// attempt runs a task under its stripe's lock. Ready is false when the disk is needed and block is
-// false.
-func (r *Replica) attempt(t Task, k Key, block bool) (ready bool, err error) {
+// blocking says for what an attempt may wait under the key's lock.
+type blocking uint8
+
+const (
+	blockNever blocking = iota
+	blockForObject
+	blockForPages // and for the object
+)
+
+// maxPrepared is how often a worker reads one missing page without the lock and repeats the task. It
+// suffices for a few elements. A task that needs more reads them under the lock.
+const maxPrepared = 24
+
+// attempt runs a task under its stripe's lock. Ready is false when it would have to block for more
+// than it may. If that is for pages, the error is a *Wait.
+func (r *Replica) attempt(t Task, k Key, block blocking) (ready bool, err error) {
 	s := r.borrow()
 	defer r.giveBack(s)
-	ready, err = r.load(s, k, block)
+	ready, err = r.load(s, k, block != blockNever)
 	if !ready {
 		return false, err
 	}
@@ -241,16 +262,24 @@ func (r *Replica) attempt(t Task, k Key, block bool) (ready bool, err error) {
 		r.loadSalvaged(s, k)
 		repairs = true
 	}
+	s.MayBlock = block == blockForPages
 	write, err := t.Apply(s)
-	more := s.Remove || len(s.Beside) > 0
-	if err != nil || write == nil && !more {
-		return true, err
-	}
-	if r.frozen {
-		return true, ErrFrozen
+	if err != nil {
+		_, waits := err.(*Wait)
+		return !waits, r.noteBroken(k.Token, err)
 	}
 	if s.Remove {
 		write = nil
+	}
+	if write != nil || s.Remove {
+		r.retireTree(s, k, write)
+	}
+	more := s.Remove || len(s.Beside) > 0
+	if write == nil && !more {
+		return true, nil
+	}
+	if r.frozen {
+		return true, ErrFrozen
 	}
 	delta, touched := uint64(0), write != nil || s.Remove
 	if touched {
@@ -283,6 +312,7 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 			return // no task writes such a record; the next reader reports it
 		}
 		after = expiryOf(kind, deadline)
+		r.deaths.noteRemovals(k.Token.Slot(), write)
 		if after != forever {
 			r.deaths.note(k.Token.Slot(), dot, kind, deadline)
 		}
@@ -338,9 +368,12 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 		clear(s.Beside)
 		s.Beside, s.Remove = s.Beside[:0], false
 	}
-	s.raw, s.expiry = nil, notKey
-	value, found, ready, err := r.store.TryGet(s.stored[:0], s.key)
-	if err == nil && !ready && block {
+	s.raw, s.expiry, s.collectionUse = nil, notKey, collectionUse{}
+	var value []byte
+	var found bool
+	if ready = s.snapshot != nil; ready {
+		value, found, err = s.snapshot.Get(s.stored[:0], s.key)
+	} else if value, found, ready, err = r.store.TryGet(s.stored[:0], s.key); err == nil && !ready && block {
 		value, found, err = r.store.Get(s.stored[:0], s.key)
 		ready = true
 	}
@@ -370,124 +403,10 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 	return true, nil
 }
 
-// enqueue passes a job to the workers. It returns false when too many wait.
-func (r *Replica) enqueue(j *job) bool {
-	r.closeMu.RLock()
-	defer r.closeMu.RUnlock()
-	if r.closed {
-		return false
-	}
-	jobs := r.jobs
-	if !j.since.IsZero() {
-		jobs = r.throttle.jobs
-		r.throttle.count.Add(1)
-	}
-	select {
-	case jobs <- j:
-		return true
-	default:
-		if !j.since.IsZero() {
-			r.throttle.count.Add(-1)
-		}
-		return false
-	}
-}
-
-// refuse ends the tasks parked on a token when no worker takes their job.
-func (r *Replica) refuse(st *stripe, t ring.Token) {
-	for {
-		st.mu.Lock()
-		task := st.take(t)
-		st.mu.Unlock()
-		if task == nil {
-			return
-		}
-		r.leave(sizeOf(task))
-		task.Done(ErrBusy)
-	}
-}
-
-// work is the loop of a worker: it runs reads and parked tasks.
-func (r *Replica) work() {
-	for j := range r.jobs {
-		if j.reader != nil {
-			r.leave(0)
-			s := r.borrow()
-			err := ErrLate
-			if !j.reader.Late() {
-				_, err = r.load(s, j.reader.Key(), true)
-			}
-			j.reader.Loaded(s, err)
-			r.giveBack(s)
-		} else {
-			r.runParked(j)
-		}
-		r.endTurn()
-	}
-}
-
-// runParked loads a key's block into the cache without the lock. Then it runs the tasks parked on
-// the key in order, each under the lock.
-func (r *Replica) runParked(j *job) {
-	s := r.borrow()
-	// The task gets the same error again and reports it.
-	_, _ = r.load(s, Key{j.token, j.db, j.name}, true)
-	r.giveBack(s)
-	for {
-		j.stripe.mu.Lock()
-		t := j.stripe.take(j.token)
-		if t == nil {
-			j.stripe.mu.Unlock()
-			return
-		}
-		r.leave(sizeOf(t))
-		_, err := r.attempt(t, t.Key(), true)
-		j.stripe.mu.Unlock()
-		t.Done(err)
-		if !j.since.IsZero() {
-			r.awaitStore(true)
-		}
-	}
-}
-
-// Scratch is the working memory of one operation. It is reused, so no part of it may be retained.
-type Scratch struct {
-	Object version.Object // the key's object, empty when nothing is stored
-	Found  bool           // a record is stored, even if only that of a deleted key
-	Other  version.Object // memory for an object to merge
-	Merged version.Object // memory for the result
-	Buf    []byte         // memory for an encoding
-
-	// Apply sets these to do more than replace the record.
-	Beside []Record // stored in the same batch
-	Remove bool     // remove the record, whatever Apply returns
-
-	key    []byte
-	stored []byte
-	raw    []byte // the record as stored, even if it counts as absent
-	expiry expiry // expiry of the record as it is counted
-}
-
-// Stored returns the record as it was read. It is empty when nothing is stored, or when a flush
-// covers a part of it.
-func (s *Scratch) Stored() []byte { return s.stored }
-
-// maxKept bounds the buffers that a scratch keeps between uses.
-const maxKept = 64 << 10
-
 // Exclusively runs fn while no task is between reading and storing. Fn must be short, and must not
 // use the replica.
 func (r *Replica) Exclusively(fn func()) {
 	r.lockAll()
 	defer r.unlockAll()
 	fn()
-}
-
-func (r *Replica) borrow() *Scratch { return r.scratch.Get().(*Scratch) }
-
-func (r *Replica) giveBack(s *Scratch) {
-	if cap(s.stored) > maxKept || cap(s.Buf) > maxKept {
-		*s = Scratch{}
-	}
-	r.scratch.Put(s)
 }

@@ -167,7 +167,7 @@ func receiveOne(r *wire.Reader, k wire.Kind) (m wire.Message, err error) {
 // dialHandshake makes the dialer's half of the handshake, and returns the common version. The
 // connection's deadline bounds it.
 func (t *Transport) dialHandshake(conn net.Conn, r *wire.Reader, h hello) (version uint16, err error) {
-	h.versions, h.cluster, h.node, h.life = t.o.Versions, t.o.ClusterID(), t.o.Self, t.o.Life
+	h.versions, h.cluster, h.node, h.life = t.versions(), t.o.ClusterID(), t.o.Self, t.o.Life
 	if _, err := io.ReadFull(rand.Reader, h.nonce[:]); err != nil {
 		return 0, fmt.Errorf("draw a nonce: %w", err)
 	}
@@ -247,7 +247,7 @@ func (t *Transport) acceptHandshake(conn net.Conn, r *wire.Reader) (h hello, err
 	if err != nil {
 		return h, fmt.Errorf("read hello: %w", err)
 	}
-	if err := h.parse(m.Body, t.o.Versions); err != nil {
+	if err := h.parse(m.Body, t.versions()); err != nil {
 		return h, err
 	}
 	h.role = m.Method
@@ -255,7 +255,7 @@ func (t *Transport) acceptHandshake(conn net.Conn, r *wire.Reader) (h hello, err
 	if reason := cmp.Or(t.o.Barred(conn.RemoteAddr()), t.reasonToRefuse(&h)); reason != "" {
 		return h, t.refuse(conn, reason)
 	}
-	version, _ := t.o.Versions.Common(h.versions) // objection has checked that there is one
+	version, _ := t.versions().Common(h.versions) // objection has checked that there is one
 	a := ack{version: version, cluster: t.o.ClusterID(), node: t.o.Self, life: t.o.Life}
 	if _, err := io.ReadFull(rand.Reader, a.nonce[:]); err != nil {
 		return h, fmt.Errorf("draw a nonce: %w", err)
@@ -284,10 +284,10 @@ func (t *Transport) acceptHandshake(conn net.Conn, r *wire.Reader) (h hello, err
 // reasonToRefuse returns why a dialer is refused before its proof, or "" if it is not.
 func (t *Transport) reasonToRefuse(h *hello) string {
 	own := t.o.ClusterID()
-	_, spoken := t.o.Versions.Common(h.versions)
+	_, spoken := t.versions().Common(h.versions)
 	switch {
 	case !spoken:
-		return fmt.Sprintf("%v %v, this node speaks %v; run releases that have one in common", ErrVersion, h.versions, t.o.Versions)
+		return fmt.Sprintf("%v %v, this node speaks %v; run releases that have one in common", ErrVersion, h.versions, t.versions())
 	case h.expected != 0 && h.expected != t.o.Self:
 		return fmt.Sprintf("this is node %v, not %v", t.o.Self, h.expected)
 	case h.class >= classes:

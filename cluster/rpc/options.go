@@ -129,6 +129,8 @@ type Options struct {
 	Secrets func() [][]byte
 	// Versions is the range of protocol versions of this side. Default: Oldest to Newest.
 	Versions Versions
+	// Oldest, unless nil, raises the lower end of Versions for new connections.
+	Oldest func() uint16
 	// TLS enables encryption: its server settings for accepted connections, its client settings for
 	// dialed ones. It is called for each connection, so certificates may change at any time. nil:
 	// no encryption.

@@ -32,3 +32,12 @@ func (v Versions) String() string {
 	}
 	return fmt.Sprintf("%d to %d", v.Oldest, v.Newest)
 }
+
+// versions returns the range that this side offers now.
+func (t *Transport) versions() Versions {
+	v := t.o.Versions
+	if t.o.Oldest != nil {
+		v.Oldest = max(v.Oldest, min(t.o.Oldest(), v.Newest))
+	}
+	return v
+}

@@ -15,6 +15,10 @@
 //
 //	00 00 00 00 00 00 12 34 | 02 | 6b | 00
 //
+// The pages of large collections follow the objects of their token:
+//
+//	token 8 | 10 | tree 8 | page number 5 | 01
+//
 // System keys begin with a space, a byte of 0x40 or more. The layout of the name that follows is
 // defined by the package that owns the space.
 package key
@@ -31,6 +35,12 @@ const (
 	FirstSpace byte = 0x40
 	// KindObject marks the record that holds a whole object.
 	KindObject byte = 0x00
+	// KindPage marks a page of a collection.
+	KindPage byte = 0x01
+
+	// pageMark stands in the place of the database, and is above all of them.
+	pageMark = 0x10
+	pageSize = tokenSize + 1 + 8 + 5 + 1
 
 	tokenSize = 8
 	// userOverhead is the number of bytes that the layout adds to a user key: token, database,
@@ -81,4 +91,23 @@ func AppendSystem(dst []byte, space byte, name []byte) []byte {
 	}
 	dst = append(dst, space)
 	return append(dst, name...)
+}
+
+// AppendPage appends the engine key of a page to dst. Page number 0 is the lower bound of a tree.
+func AppendPage(dst []byte, token, tree, number uint64) []byte {
+	dst = binary.BigEndian.AppendUint64(append(AppendToken(dst, token), pageMark), tree)
+	return append(binary.BigEndian.AppendUint32(append(dst, byte(number>>32)), uint32(number)), KindPage)
+}
+
+// PageEnd is the page number that is the upper bound of a tree.
+const PageEnd = 1<<40 - 1
+
+// IsPage reports whether k is the key of a page.
+func IsPage(k []byte) bool {
+	return len(k) == pageSize && k[pageSize-1] == KindPage && k[tokenSize] == pageMark && k[0] < FirstSpace
+}
+
+// ParsePage returns the token and the tree of a key for which IsPage is true.
+func ParsePage(k []byte) (token, tree uint64) {
+	return binary.BigEndian.Uint64(k), binary.BigEndian.Uint64(k[tokenSize+1:])
 }

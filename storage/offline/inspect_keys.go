@@ -17,6 +17,9 @@ func Key(k []byte) string {
 	switch {
 	case err == nil:
 		return fmt.Sprintf("slot %d token %016x db %d %s", token>>tokenBits, token, db, quote(name))
+	case key.IsPage(k):
+		token, tree := key.ParsePage(k)
+		return fmt.Sprintf("slot %d token %016x page of collection %016x", token>>tokenBits, token, tree)
 	case len(k) == 0:
 		return "the first key"
 	case allOnes(k):

@@ -138,6 +138,7 @@ const firstSystemKey, spaceHints = 0x40, 0x43
 
 func (c *contents) add(k, value []byte) error {
 	switch {
+	case key.IsPage(k): // its head has the digest of the elements
 	case k[0] < firstSystemKey:
 		_, _, name, err := key.ParseUser(k)
 		c.objects[string(name)] = slices.Clone(value)

@@ -1,0 +1,83 @@
+package collection
+
+import (
+	"bytes"
+
+	"kvstore/cluster/version"
+)
+
+// Verify reads all pages, so that a missing one aborts.
+func (c *Copy) Verify() { c.Salvage(func(error) bool { return false }) }
+
+// Salvage gives up the pages whose error is damage, with all elements below them. It must be the
+// first use of an opened copy.
+func (c *Copy) Salvage(damage func(error) bool) {
+	c.loadRoots()
+	var found version.Summary
+	whole := c.salvage(&c.elements, damage, func(leaf version.Elements) {
+		s := leaf.Summary()
+		for t, n := range s.Counts {
+			found.Counts[t] += n
+		}
+		found.Bytes, found.Living = found.Bytes+s.Bytes, found.Living^s.Living
+	})
+	if c.salvage(&c.scores, damage, func(version.Elements) {}) && whole {
+		return
+	}
+	c.object.Collection.Summary = found
+	c.shrink(&c.elements)
+	c.shrink(&c.scores)
+	c.matchIndex()
+}
+
+// salvage removes the references to damaged pages below p, and reports whether there were none.
+func (c *Copy) salvage(p *page, damage func(error) bool, leaf func(version.Elements)) (whole bool) {
+	if p.level == 0 {
+		leaf(p.items)
+		return true
+	}
+	whole = true
+	for start := 0; start < len(p.items); {
+		var child *page
+		it := p.itemAt(start)
+		err := Try(func() { child = c.child(p, it.value) })
+		if err != nil && !damage(err) {
+			abort(err)
+		}
+		if whole = err == nil && c.salvage(child, damage, leaf) && whole; err != nil || len(child.items) == 0 {
+			p.splice(it.start, it.end, nil)
+			continue
+		}
+		reference(it.value).set(child)
+		start = it.end
+	}
+	if !whole {
+		p.reweigh()
+		c.touch(p)
+	}
+	return whole
+}
+
+// matchIndex makes the score index agree with the elements after either has lost pages.
+func (c *Copy) matchIndex() {
+	c.kind = version.TypeSortedSet
+	var stray [][]byte
+	c.search(&c.scores, nil, nil, func(key, _ []byte) bool {
+		if _, ok := c.Score(scored(key).Name); !ok {
+			stray = append(stray, bytes.Clone(key))
+		}
+		return true
+	})
+	for _, key := range stray {
+		c.apply(&c.scores, &change{key: key})
+	}
+	if c.scores.living == c.Len() {
+		return
+	}
+	c.walkFrom(&c.elements, c.countBefore(c.kind), walk{left: c.Len()}, func(key, object []byte) bool {
+		if c.find(&c.scores, c.indexKey(sortable(c.scoreOf(object)), nameOf(key))) == nil {
+			c.index(key, object, []byte{})
+		}
+		return true
+	})
+}

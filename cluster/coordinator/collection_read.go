@@ -1,0 +1,136 @@
+package coordinator
+
+import (
+	"bytes"
+	"errors"
+	"math/bits"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// errUnequal ends a read whose answers are heads of a collection that differ. Only the elements can
+// tell what the merged collection is. A client's read goes on as a query, a write reconciles.
+var errUnequal = errors.New("the replicas of a large collection differ")
+
+// readPages is what a read knows about a large collection.
+type readPages struct {
+	unequal []holder // whose heads differ from the one that the read is about
+	aborted bool     // the operation needs pages that are not in this node's memory
+	agreed  uint64   // then, the digest of the head that the answers have
+}
+
+// holder is a node that has answered a read.
+type holder struct {
+	id       ring.NodeID
+	fallback bool
+}
+
+// Collection implements opener. The pages are those of the local copy. If the object is another
+// node's, or has been written since, the operation aborts at the first page that does not match.
+func (o *readOp) Collection(object *version.Object) *collection.Copy {
+	o.scratch = o.c.o.Replica.Borrow()
+	return o.c.o.Replica.Collection(o.scratch, o.key, object, nil)
+}
+
+// ran ends a run of the operation that has opened a collection.
+func (o *readOp) ran(object *version.Object, err error) {
+	if o.aborted = err != nil; o.aborted {
+		o.agreed = object.Digest()
+	}
+	o.c.o.Replica.Release(o.scratch)
+	o.scratch = nil
+}
+
+// comparesHeads reports whether the answers cannot simply be merged: one is only the head of a
+// collection. Or the read serves a write on a copy that is being filled, whose elements may have
+// been removed long ago. The caller holds mu.
+func (o *readOp) comparesHeads() bool {
+	if version.IsPaged(o.saw) || len(o.unequal) > 0 || version.HasCollection(o.saw) && o.v.states[o.part].lacks.Load()&lacksPast != 0 {
+		return true
+	}
+	for set := o.tally.ok | o.spent; set != 0; set &= set - 1 {
+		if version.IsPaged(o.answered[bits.TrailingZeros64(set)].object) {
+			return true
+		}
+	}
+	return false
+}
+
+// ownHead returns the object that the other answers have to equal: that of the local copy if there
+// is one, else that of a replica. The caller holds mu.
+func (o *readOp) ownHead() []byte {
+	replicas := o.tally.ok &^ o.assigned.byFallbacks()
+	local := o.local >= 0 && replicas>>uint(o.local)&1 != 0
+	switch {
+	case o.next != nil && (len(o.saw) > 0 || !local):
+		return o.saw
+	case local:
+		return o.answered[o.local].object
+	}
+	return o.answered[first(o.tally.ok, replicas)].object
+}
+
+// compareHeads is conclude for heads. A fallback has only the parts since its replica went down, so
+// it counts as equal unless it knows of an unseen write. The caller holds mu.
+func (o *readOp) compareHeads() readState {
+	own := o.ownHead()
+	if o.merged.Reset(); len(own) > 0 {
+		if err := o.merged.Decode(own); err != nil {
+			return o.end(storeError(err))
+		}
+	}
+	differ := uint64(0)
+	for set := o.tally.ok; set != 0; set &= set - 1 {
+		pos := bits.TrailingZeros64(set)
+		theirs := o.answered[pos].object
+		if !bytes.Equal(version.Visible(theirs), version.Visible(own)) && (o.assigned.fallback[pos] == 0 || o.unseen(theirs)) {
+			differ |= 1 << uint(pos)
+		}
+	}
+	switch {
+	case differ == 0:
+		return o.reply()
+	case len(o.unequal) > 0:
+		return o.end(errUnequal)
+	}
+	for set := differ; set != 0; set &= set - 1 {
+		pos := bits.TrailingZeros64(set)
+		o.unequal = append(o.unequal, holder{o.v.nodeAt(o.part, pos, &o.assigned).id, o.assigned.fallback[pos] != 0})
+	}
+	return o.askOthers(differ)
+}
+
+// askOthers asks further replicas in place of those that differ, if enough of them answer promptly.
+// So a write does not wait until a replica that is far behind has caught up. The caller holds mu.
+func (o *readOp) askOthers(differ uint64) readState {
+	_, prompt := o.v.reachable(o.part)
+	if o.next == nil || differ>>uint(o.local)&1 != 0 || !o.fresh.metBy(prompt&^differ&^o.tally.bad&^o.assigned.byFallbacks()) {
+		return o.end(errUnequal)
+	}
+	o.levels.Mode = Strict // a fallback cannot outvote a replica
+	o.tally.ok &^= differ
+	o.tally.bad |= differ
+	if o.met() {
+		return o.reply()
+	}
+	return o.ask()
+}
+
+// handOver passes a read that heads could not answer to a query or to its write, and reports
+// whether it has. No lock is held.
+func (o *readOp) handOver() bool {
+	if !o.aborted && (o.err == nil || len(o.unequal) == 0) {
+		return false
+	}
+	switch next := o.next.(type) {
+	case nil:
+		o.c.startQuery(o.req, o.key, o.args, o.agreed)
+	case *writeOp:
+		next.reconcile(o.unequal)
+	default:
+		next.readDone(nil, ErrCorrupt) // only a fill replaces a damaged head
+	}
+	return true
+}

@@ -1,0 +1,88 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// reconcile ends the read of a quorum in which some nodes had another head than the local copy. The
+// write goes on when the local copy has their elements, and the replicas among them have its own. If
+// time runs out, nothing was written, and the next write finds less to do.
+func (w *writeOp) reconcile(with []holder) {
+	c := w.c
+	c.Metrics.Repairs.Add(uint64(len(with)))
+	c.o.Collections.Go(w.deadline, func(ctx context.Context) {
+		defer c.o.EndTurn()
+		if err := w.exchange(ctx, with); err != nil {
+			c.o.Missed(w.part)
+			w.enter(w.end(fmt.Errorf("%w: %w: %s", ErrNoQuorum, errUnequal, err.Error())))
+			return
+		}
+		w.enc = w.enc[:0] // the quorum holds what the last run saw
+		w.enter(w.quorumRead(new(version.Object), nil))
+	})
+}
+
+func (w *writeOp) exchange(ctx context.Context, with []holder) error {
+	c := w.c
+	peer := func(h holder) replica.Peer {
+		return func(request []byte) ([]byte, error) { return c.o.Collections.AskElements(ctx, h.id, request) }
+	}
+	for _, h := range with {
+		if h.id == c.o.Self {
+			continue
+		}
+		trust, err := w.trustIn(h, peer(h))
+		if err == nil {
+			err = c.o.Replica.Pull(w.key, peer(h), trust)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, h := range with {
+		if h.id == c.o.Self || h.fallback {
+			continue
+		}
+		if err := c.o.Replica.Push(w.key, peer(h), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// trustIn says how the elements of a node are merged. A copy that is being filled treats the key as
+// the fill will: its old values yield to those of a replica that answers reads.
+func (w *writeOp) trustIn(h holder, peer replica.Peer) (replica.Trust, error) {
+	switch {
+	case h.fallback:
+	case w.v.local[w.part] < 0:
+		return replica.Trust{}, errors.New("a fallback does not copy a replica's collection")
+	case w.v.states[w.part].lacks.Load()&lacksPast != 0:
+		horizon, err := replica.HorizonAt(w.key, peer)
+		return replica.Trust{Whole: true, ReplaceUpTo: horizon}, err
+	}
+	return replica.Trust{}, nil
+}
+
+// ServeElements serves another node that reconciles a collection with this one, or replays its hint.
+func (c *Coordinator) ServeElements(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+	k, use, err := replica.ParseRequest(request)
+	if err != nil {
+		return nil, err
+	}
+	v := c.view.Load()
+	if v == nil || use == replica.AsTarget && !v.stores(v.ring.PartitionOf(k.Token)) {
+		return nil, ErrNotReady
+	}
+	answer, err := c.o.Replica.ServeElements(request, replica.Trust{})
+	if use == replica.AsSource && !c.Filled(k.Token) {
+		return nil, ErrNotReady
+	}
+	return answer, err
+}

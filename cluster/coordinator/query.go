@@ -1,0 +1,146 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// A query is a read of a large collection that the client's node cannot answer at once: it has no
+// copy, the pages are on its disk, the reply is long, or the replicas differ. The operation runs on a
+// snapshot at one replica, on a goroutine.
+//
+// A query travels as a wire.Write whose ID is the digest of the head that R replicas have reported,
+// or 0. The answer is a wire.WriteReply with a page of the reply. Its ID names the rest, or is 0. A
+// wire.Ping with that ID asks for the next page.
+const (
+	// queryPaged on a query: the reply may come in pages.
+	queryPaged wire.Flags = 1 << iota
+	// queryIfAgreed on a query: run only if the copy has the digest.
+	queryIfAgreed
+	// queryFound on an answer: the key exists.
+	queryFound
+	// queryClose on the request for a page: the rest is not needed.
+	queryClose
+)
+
+const (
+	// runningQueries bounds the queries of this node's clients that run at the same time, and so the
+	// memory of their first pages. maxQueries bounds those that wait, too.
+	runningQueries = 64
+	maxQueries     = 16384
+	// queryWithin bounds the run of an operation once its quorum has answered, and each further page.
+	// It suffices to search a list of many millions.
+	queryWithin = 30 * time.Second
+)
+
+// Pages is the rest of a long reply. It must be closed, unless Next has returned the last page.
+type Pages interface {
+	// Next returns the next page. It blocks. After an error the reply cannot be completed.
+	Next(ctx context.Context) (page []byte, last bool, err error)
+	// Close drops the rest. It does not block.
+	Close()
+}
+
+// startQuery continues a client's read as a query. It copies key and arguments.
+func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64) {
+	if c.queries.count.Add(1) > maxQueries {
+		c.queries.count.Add(-1)
+		c.refuse(r, ErrOverloaded)
+		return
+	}
+	levels, timeout := c.levels(r.Levels, false)
+	q := &wire.Message{
+		Kind: wire.Write, ID: agreed, Token: key.Token, DB: key.DB, Op: r.Op.name(), Proto: r.Proto,
+		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
+	}
+	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(args)); r.Paged {
+		q.Flags = queryPaged
+	}
+	c.o.Collections.Go(time.Now().Add(timeout+queryWithin), func(ctx context.Context) {
+		c.queries.running <- struct{}{}
+		r.Out = r.Out[:0]
+		r.Err = c.query(ctx, r, q)
+		<-c.queries.running
+		c.queries.count.Add(-1)
+		c.Metrics.count(r.Err)
+		r.Owner.Complete(r)
+		c.o.EndTurn()
+	})
+}
+
+// query asks one replica after another. The local copy comes first if it has the agreed head.
+// Otherwise the soft primary does, because it can make the writes of the key wait for a moment.
+func (c *Coordinator) query(ctx context.Context, r *Request, q *wire.Message) (err error) {
+	v := c.view.Load()
+	part := v.ring.PartitionOf(q.Token)
+	if local := *q; q.ID != 0 && v.local[part] >= 0 {
+		if local.Flags |= queryIfAgreed; c.queryAt(ctx, v.self, r, &local) == nil {
+			return nil
+		}
+	}
+	usable, prompt := v.reachable(part)
+	for usable &= v.placements[part].all(); usable != 0; {
+		pos := first(usable, prompt&usable)
+		usable &^= 1 << uint(pos)
+		if err = c.queryAt(ctx, v.idAt(part, pos), r, q); err == nil || errors.Is(err, ErrTimeout) {
+			return err
+		}
+	}
+	return cmp.Or(err, ErrNoQuorum)
+}
+
+// queryAt lets one node answer a request.
+func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *Request, q *wire.Message) error {
+	a, err := c.askQuery(ctx, id, r.Op, q)
+	if err != nil {
+		return err
+	}
+	if r.Out, r.Found = a.Body, a.Flags&queryFound != 0; a.ID != 0 {
+		r.More = &replyRest{c, id, a.ID}
+	}
+	return nil
+}
+
+func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, op *Op, q *wire.Message) (a wire.Message, err error) {
+	if id == c.o.Self {
+		return c.answerQuery(op, q)
+	}
+	answer, err := c.o.Collections.AskQuery(ctx, id, wire.Append(nil, q))
+	if err == nil {
+		_, err = a.Decode(answer)
+	}
+	switch {
+	case err == nil:
+		return a, errorOf(&a)
+	case ctx.Err() != nil:
+		return a, ErrTimeout
+	}
+	return a, ErrNoQuorum
+}
+
+// replyRest implements Pages.
+type replyRest struct {
+	c    *Coordinator
+	node ring.NodeID
+	id   uint64
+}
+
+func (p *replyRest) Next(ctx context.Context) (page []byte, last bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryWithin)
+	defer cancel()
+	a, err := p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id})
+	return a.Body, a.ID == 0, err
+}
+
+func (p *replyRest) Close() {
+	p.c.o.Collections.Go(time.Now().Add(queryWithin), func(ctx context.Context) {
+		_, _ = p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id, Flags: queryClose}) // else it expires
+	})
+}

@@ -1,0 +1,163 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+	"kvstore/cluster/wire"
+)
+
+const (
+	// replyIdle is how long the rest of a reply waits for the request of its next page. Its snapshot
+	// keeps the engine from freeing space.
+	replyIdle = time.Minute
+	// maxReplies bounds the unfinished replies. Each holds some hundred KiB.
+	maxReplies = 1024
+)
+
+var errReplyGone = errors.New("the rest of a long reply was not read in time")
+
+// queries are the queries of this node's clients, and the replies that this node has begun.
+type queries struct {
+	count   atomic.Int64  // that wait or run
+	running chan struct{} // holds a token for each that runs
+
+	mu      sync.Mutex
+	replies map[uint64]*reply // guarded by mu; those that wait for a request
+}
+
+// reply is the reply to a query, which is written from a view of the key.
+type reply struct {
+	view   *replica.View
+	object *version.Object
+	copy   *collection.Copy
+	rest   emission
+	expiry *time.Timer
+}
+
+func (r *reply) close() {
+	if r != nil && r.view != nil {
+		r.view.Close()
+	}
+}
+
+// park keeps a reply until take, and returns its id, or 0 if there is no room for a new one.
+func (q *queries) park(id uint64, r *reply) uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if id == 0 && len(q.replies) < maxReplies {
+		id = rand.Uint64() | 1
+	}
+	if id != 0 {
+		q.replies[id], r.expiry = r, time.AfterFunc(replyIdle, func() { q.take(id).close() })
+	}
+	return id
+}
+
+// take returns a parked reply, or nil.
+func (q *queries) take(id uint64) *reply {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	r := q.replies[id]
+	if r != nil {
+		r.expiry.Stop()
+		delete(q.replies, id)
+	}
+	return r
+}
+
+// ServeQuery serves a query of another node.
+func (c *Coordinator) ServeQuery(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+	var q wire.Message
+	if _, err := q.Decode(request); err != nil {
+		return nil, err
+	}
+	a, err := c.answerQuery(c.o.Ops[string(q.Op)], &q)
+	if a.Kind = wire.WriteReply; err != nil {
+		a.Status, a.Body = statusOf(err), []byte(err.Error())
+	}
+	return wire.Append(nil, &a), nil
+}
+
+// answerQuery returns the first or the next page of a reply. It blocks.
+func (c *Coordinator) answerQuery(op *Op, q *wire.Message) (a wire.Message, err error) {
+	r, id := new(reply), uint64(0)
+	if q.Kind == wire.Write {
+		a, err = c.beginReply(r, op, q)
+	} else if r, id = c.queries.take(q.ID), q.ID; r == nil || q.Flags&queryClose != 0 {
+		err = errReplyGone
+	} else {
+		err = r.view.Check(collection.Try(func() { a.Body = r.rest.write(make([]byte, 0, replyPage+replyPage/8), r.copy, true) }))
+	}
+	if err == nil && r.rest.n > 0 {
+		if a.ID = c.queries.park(id, r); a.ID != 0 {
+			return a, nil
+		}
+		err = ErrOverloaded
+	}
+	r.close()
+	return a, storeError(err)
+}
+
+// beginReply runs the operation of a query.
+func (c *Coordinator) beginReply(r *reply, op *Op, q *wire.Message) (a wire.Message, err error) {
+	v, key := c.view.Load(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
+	if op == nil || op.Write || v == nil || v.local[v.ring.PartitionOf(q.Token)] < 0 || !c.Filled(q.Token) {
+		return a, ErrNoQuorum
+	}
+	r.view = c.o.Replica.NewView(key)
+	if r.object, err = r.view.Load(); err != nil {
+		return a, err
+	}
+	if r.object.Digest() != q.ID && len(v.ring.Members) > 1 {
+		if q.Flags&queryIfAgreed != 0 {
+			return a, errUnequal
+		}
+		if err := c.confirmView(v, r, key, Levels{R: Level(q.R), W: Level(q.R), Mode: Mode(q.Mode), Timeout: q.Timeout}); err != nil {
+			return a, err
+		}
+	}
+	call := Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.ring.ClusterID, opener: r.view}
+	if q.Flags&queryPaged != 0 {
+		call.rest = &r.rest
+	}
+	if call.load(r.object, time.Now().UnixMilli(), nil); call.Exists {
+		a.Flags = queryFound
+	}
+	err = r.view.Check(op.run(&call))
+	r.copy, a.Body = call.copy, call.Out
+	return a, err
+}
+
+// confirmView gives a reply a view that R replicas hold, and that has all they had. It runs as a
+// write without effect, which holds the key while it reads the quorum. Without that, the heads of a
+// key that is written all the time would never be equal.
+func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l Levels) error {
+	op := &Op{Write: true, Run: func(call *Call) {
+		r.close()
+		r.view, r.object = c.o.Replica.NewView(key), call.Object.Clone()
+	}}
+	done, now := make(chan error, 1), time.Now()
+	w := c.writes.Get().(*writeOp)
+	w.writeCommand = writeCommand{
+		v: v, op: op, key: key, args: w.args[:0], mem: w.mem, kept: true, levels: l,
+		part: v.ring.PartitionOf(key.Token), began: now, deadline: now.Add(l.Timeout),
+	}
+	w.writeSource = writeSource{originPos: -1, query: done}
+	w.local, w.hinted = int(v.local[w.part]), 0
+	w.enter(writeApplying)
+	c.o.EndTurn()
+	err := <-done
+	if err == errMoved {
+		return ErrNotReady
+	}
+	return err
+}

@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/version"
+	"kvstore/storage/key"
+)
+
+// A request for the elements of a key is
+//
+//	request  pair of the operation (1 byte) and the engine key | ranges | part, for opMerge
+//	ranges   count 2 | pair of the bounds, for each
+//
+// A pair has the layout of one of version.Elements. Integers are big endian.
+const (
+	// opSplit asks for the pieces of one range. The answer: ranges, a digest (8) for each, and 1 if
+	// they cannot be divided further, else 0.
+	opSplit = 1
+	// opDigests asks for the digest (8) of each range.
+	opDigests = 2
+	// opRead asks for the elements of the ranges. The answer is a pair: the key from which to
+	// continue, empty at the end, and a part.
+	opRead = 3
+	// opMerge brings a part. The answer is empty.
+	opMerge = 4
+	// opHorizon asks for the horizon (8) of the key's partition.
+	opHorizon = 5
+)
+
+var errMalformed = errors.New("malformed message about the elements of a collection")
+
+func appendRequest(op byte, k Key, ranges []collection.Range) []byte {
+	return appendRanges(version.Elements(nil).Append([]byte{op}, key.AppendUser(nil, uint64(k.Token), k.DB, k.Name)), ranges)
+}
+
+func appendRanges(dst version.Elements, ranges []collection.Range) []byte {
+	dst = binary.BigEndian.AppendUint16(dst, uint16(len(ranges)))
+	for _, r := range ranges {
+		dst = dst.Append(r.From, r.To)
+	}
+	return dst
+}
+
+func cutRanges(b []byte) (ranges []collection.Range, rest version.Elements, ok bool) {
+	if len(b) < 2 {
+		return nil, nil, false
+	}
+	rest = b[2:]
+	for range binary.BigEndian.Uint16(b) {
+		var r collection.Range
+		if r.From, r.To, rest = rest.Cut(); r.From == nil {
+			return nil, nil, false
+		}
+		ranges = append(ranges, r)
+	}
+	return ranges, rest, true
+}
+
+// Use is the role that a request gives to the copy that serves it.
+type Use uint8
+
+// The elements go from the source to the target.
+const (
+	AsSource Use = iota
+	AsTarget
+)
+
+// ParseRequest returns the key of a request for ServeElements, and what it does with it.
+func ParseRequest(request []byte) (k Key, use Use, err error) {
+	op, at, _ := version.Elements(request).Cut()
+	if k, err = KeyOf(at); err != nil || len(op) != 1 || k.DB >= Databases {
+		return k, use, errMalformed
+	}
+	if op[0] == opMerge || op[0] == opDigests {
+		use = AsTarget
+	}
+	return k, use, nil
+}
+
+// ServeElements answers a request of another replica's Pull or Push. It may block.
+func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err error) {
+	k, _, err := ParseRequest(request)
+	op, _, rest := version.Elements(request).Cut()
+	ranges, part, ok := cutRanges(rest)
+	switch {
+	case err != nil || !ok || op[0] < opSplit || op[0] > opHorizon || op[0] == opSplit && len(ranges) != 1:
+		return nil, errMalformed
+	case op[0] == opMerge:
+		return nil, r.storePart(k, part, trust, nil)
+	case op[0] == opHorizon:
+		return binary.BigEndian.AppendUint64(nil, uint64(r.collected(k.Token))), nil
+	}
+	v := r.NewView(k)
+	defer v.Close()
+	o, err := v.Load()
+	if err != nil {
+		return nil, err
+	}
+	err = collection.Try(func() { answer = describe(v.Collection(o), op[0], ranges) })
+	return answer, v.Check(err)
+}
+
+// describe answers a request that reads.
+func describe(c *collection.Copy, op byte, ranges []collection.Range) (answer []byte) {
+	var end []byte
+	switch op {
+	case opRead:
+		part, next := c.Read(ranges)
+		return version.Elements(nil).Append(next, part)
+	case opSplit:
+		pieces, leaves := c.Split(ranges[0])
+		if ranges, answer, end = pieces, appendRanges(nil, pieces), []byte{0}; leaves {
+			end[0] = 1
+		}
+	}
+	for _, r := range ranges {
+		answer = binary.BigEndian.AppendUint64(answer, c.Digest(r))
+	}
+	return append(answer, end...)
+}

@@ -1,0 +1,41 @@
+package replica
+
+import "kvstore/cluster/version"
+
+// Scratch is the working memory of one operation. It is reused, so no part of it may be retained.
+type Scratch struct {
+	Object version.Object // the key's object, empty when nothing is stored
+	Found  bool           // a record is stored, even if only that of a deleted key
+	Other  version.Object // memory for an object to merge
+	Merged version.Object // memory for the result
+	Buf    []byte         // memory for an encoding
+
+	// Apply sets these to do more than replace the record.
+	Beside []Record // stored in the same batch
+	Remove bool     // remove the record, whatever Apply returns
+
+	key    []byte
+	stored []byte
+	raw    []byte // the record as stored, even if it counts as absent
+	expiry expiry // expiry of the record as it is counted
+
+	collectionUse
+	work     *workspace // nil before the first collection
+	snapshot Snapshot   // of a View; else nil
+}
+
+// Stored returns the record as it was read. It is empty when nothing is stored, or when a flush
+// covers a part of it.
+func (s *Scratch) Stored() []byte { return s.stored }
+
+// maxKept bounds the buffers that a scratch keeps between uses.
+const maxKept = 64 << 10
+
+func (r *Replica) borrow() *Scratch { return r.scratch.Get().(*Scratch) }
+
+func (r *Replica) giveBack(s *Scratch) {
+	if s.Oversized() {
+		*s = Scratch{}
+	}
+	r.scratch.Put(s)
+}
