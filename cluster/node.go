@@ -87,6 +87,6 @@ func newNode(o Options) *Node {
 	o.Storage.EnsureDefaults()
 	return &Node{
 		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir},
-		work: work.NewGroup(o.Storage.Nice), wired: newGate(), ring: &ringState{joined: make(chan struct{})},
+		work: work.NewGroup(o.Storage.Nice), wired: newGate(), ring: newRingState(),
 	}
 }

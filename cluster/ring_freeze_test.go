@@ -121,7 +121,7 @@ func TestALateFreezeIsRefused(t *testing.T) {
 	if _, err := n.member.freeze.serveFreeze(t.Context(), 1, body); !errors.Is(err, errThawed) {
 		t.Fatal(err)
 	}
-	if _, err := (&freeze{ring: &ringState{}}).serveFreeze(t.Context(), 1, body); !errors.Is(err, errThawed) {
+	if _, err := (&freeze{ring: newRingState()}).serveFreeze(t.Context(), 1, body); !errors.Is(err, errThawed) {
 		t.Errorf("a node without a ring: %v", err)
 	}
 }

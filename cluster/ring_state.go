@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"kvstore/cluster/datadir"
@@ -15,10 +14,15 @@ import (
 type ringState struct {
 	atomic.Pointer[ring.Ring]
 	self ring.NodeID
-	// changing is held while a ring is adopted, which writes files, and by hold.
-	changing sync.Mutex
+	// changing has a token during hold, which may wait for the disk. It is no mutex, because
+	// simulated time stands still while a goroutine waits for one.
+	changing chan struct{}
 	joined   chan struct{} // closed when the node first has a ring
 	lost     bool          // the directory lacks the ring that it once had
+}
+
+func newRingState() *ringState {
+	return &ringState{changing: make(chan struct{}, 1), joined: make(chan struct{})}
 }
 
 // open reads the ring that a node had. It returns nil if the node had none or has lost it. The node
@@ -45,8 +49,8 @@ func (s *ringState) open(dir datadir.Dir, self ring.NodeID, cluster string) (*ri
 
 // hold runs fn while no other ring is adopted.
 func (s *ringState) hold(fn func() error) error {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+	s.changing <- struct{}{}
+	defer func() { <-s.changing }()
 	return fn()
 }
 

@@ -59,6 +59,8 @@
 //   - Most copies are damaged at once after tombstones were collected, while the undamaged machines
 //     are separated. The damaged copies can only be filled from each other (Ruin, faults_ruin.go).
 //   - Clocks are wrong by minutes.
+//   - Single connections stand still for a moment, and disks take long to store a ring
+//     (Pipelines.Stall, Pipelines.RingSync). Nodes then serve by different rings.
 //
 // The simulator also plays the operator or the service manager. It reacts when a node reports that
 // it has to end, or does not start and names a repair (faults_disks.go, faults_bitrot.go).

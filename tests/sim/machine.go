@@ -55,6 +55,8 @@ type process struct {
 	trap     atomic.Pointer[trap]
 	gone     chan struct{} // closed when the process ends, by a stop or a kill
 	refusal  error         // the reason that the node gave for having to end
+
+	ringsSynced atomic.Uint64
 }
 
 func (m *machine) name() string            { return fmt.Sprintf("n%d", m.index) }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage"
@@ -28,7 +29,10 @@ type trap struct {
 }
 
 // inject is called before each disk operation of a process.
-func (p *process) inject(op vfs.Op, _ string) error {
+func (p *process) inject(op vfs.Op, name string) error {
+	if op == vfs.OpSync && strings.HasPrefix(filepath.Base(name), datadir.RingName) {
+		p.syncRing()
+	}
 	switch op {
 	case vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpCreate, vfs.OpRename, vfs.OpRemove, vfs.OpLink, vfs.OpTruncate:
 	default:
@@ -56,6 +60,19 @@ func (p *process) inject(op vfs.Op, _ string) error {
 		}
 	})
 	return vfs.ErrDead
+}
+
+// syncRing takes the time that the disk needs for a new ring. Meanwhile the node serves by its
+// old ring, and other nodes may have the new one.
+func (p *process) syncRing() {
+	c := &p.machine.w.c
+	if c.RingSync == 0 {
+		return
+	}
+	r := rand.New(rand.NewPCG(c.Seed, uint64(p.machine.index)<<32|p.ringsSynced.Add(1)))
+	if r.IntN(2) == 0 {
+		time.Sleep(time.Duration(r.Int64N(int64(c.RingSync))))
+	}
 }
 
 // mayFail reports whether a machine may fail to start or to stop in order: its disk is full, or its

@@ -44,6 +44,11 @@ func addReplicationChanges(c *Config, r *rand.Rand) {
 // replicate changes the replication factor.
 func (w *World) replicate(s Strike, at *machine) {
 	change := ring.Replication{N: w.c.MinReplicas + int(s.Draw>>8%uint64(maxReplicas-w.c.MinReplicas+1))}
+	if w.c.Seesaw {
+		if change.N = w.c.MinReplicas; w.newest.N == change.N {
+			change.N++
+		}
+	}
 	if len(w.newest.PerDC) > 0 {
 		change.N = 0
 		for c := range w.c.Centres {

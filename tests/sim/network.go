@@ -26,6 +26,8 @@ const (
 	silenceTimeout = 2 * time.Second
 	// maxLateness is the maximum extra delay of a late message.
 	maxLateness = 3 * time.Second
+	// stallEvery is the mean number of batches between two stalls of a connection.
+	stallEvery = 40
 )
 
 // Network connects transports. Two transports that know each other have a session unless a fault
@@ -43,6 +45,7 @@ type Network struct {
 	blocked         map[[2]int]bool            // guarded by mu: by machine, from and to
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
+	stall           time.Duration              // guarded by mu: see Stall
 	killDuringBatch map[int]func()             // guarded by mu: called in the middle of a machine's next batch
 	paused          map[int]*pause             // guarded by mu: by machine
 	incarnations    map[peerKey]rpc.Life       // guarded by mu: see checkIncarnation
@@ -99,7 +102,7 @@ func (n *Network) EndFaults(machines int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.messageFaults = MessageFaults{}
-	n.busy = 0
+	n.busy, n.stall = 0, 0
 	clear(n.slow)
 	clear(n.killDuringBatch)
 }
@@ -123,6 +126,14 @@ func (n *Network) Busy(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.busy = d
+}
+
+// Stall makes single foreground connections stand still for up to d, as TCP does after a lost
+// packet. Their messages stay in order, and those of other connections overtake them.
+func (n *Network) Stall(d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.stall = d
 }
 
 // KillDuringBatch calls kill after the machine has handled its next messages and before it commits
@@ -383,6 +394,9 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 		busy *= 20 // goroutines handle bulk messages, and wait longer than event loops
 	}
 	delay := 50*time.Microsecond + time.Duration(l.rand.ExpFloat64()*float64(300*time.Microsecond+busy)) + n.slow[t.machine] + n.slow[to.machine]
+	if n.stall > 0 && class == rpc.Foreground && l.rand.IntN(stallEvery) == 0 {
+		delay += time.Duration(l.rand.Int64N(int64(n.stall)))
+	}
 	var batch [][]byte
 	for _, m := range messages {
 		if n.messageFaults == (MessageFaults{}) || class == rpc.Bulk {

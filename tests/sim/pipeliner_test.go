@@ -154,11 +154,7 @@ var pipelinePlans = []struct {
 	{"counters while nodes join and leave", "contention and planned changes", func(c *Config) {
 		c.Shared, c.Pipeliners, c.OnChange = c.Shared[:2], 12, 400
 	}},
-	{"counters while the number of replicas changes", "contention and planned changes", func(c *Config) {
-		c.Shared, c.Pipeliners, c.OnChange, c.Busy = c.Shared[:2], 12, 400, 3*time.Millisecond
-		c.Mode = coordinator.Sloppy
-		addReplicationChanges(c, rand.New(rand.NewPCG(c.Seed, 3)))
-	}},
+	{"counters while the number of replicas changes", "contention and late rings", func(*Config) {}},
 	{"counters on several loops", "contention, several loops", func(c *Config) {
 		c.Shared, c.Longest, c.Loops, c.Pipeliners = c.Shared[2:], 1, 3, 6
 		c.Plan.PerRound *= 3

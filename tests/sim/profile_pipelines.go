@@ -22,6 +22,9 @@ type Pipelines struct {
 	Roam       bool             // pipeliners change to another machine after each pipeline
 	Patient    bool             // pipeliners wait for replies until a pause ends
 	Busy       time.Duration    // mean extra delay of messages that are sent together, drawn for each batch
+	RingSync   time.Duration    // longest time that a disk takes to store a ring
+	Stall      time.Duration    // longest time that a single connection stands still
+	Seesaw     bool             // the replication factor alternates between MinReplicas and one more
 }
 
 // pipelines returns the profiles with clients that pipeline.
@@ -52,12 +55,27 @@ func pipelines() []profile {
 			pipelined(c, r)
 			planned(c, r)
 			c.Sharing = 0
+			sometimesLate(c, r)
 		}},
 		{"contention and planned changes", func(c *Config, r *rand.Rand) {
 			pipelined(c, r)
 			planned(c, r)
 			contended(c)
 			c.Longest = 1
+			sometimesLate(c, r)
+		}},
+		{"contention and late rings", func(c *Config, r *rand.Rand) {
+			pipelined(c, r)
+			planned(c, r)
+			contended(c)
+			c.Machines, c.Members, c.Partitions, c.MinReplicas, c.Mode = 3, 3, 8, 2, coordinator.Sloppy
+			c.Faults, c.Once, c.Seesaw = nil, []Fault{ChangeReplication, ChangeReplication}, true
+			late(c)
+			c.Pipeliners, c.Loops, c.Longest, c.ThinkTime, c.Ops, c.OnChange = 12, 1, 1, 3*time.Millisecond, 100, 100
+			c.Shared = nil
+			for _, name := range []string{"a", "b", "c", "d"} {
+				c.Shared = append(c.Shared, SharedKey{Name: name, Patterns: []string{"incr K"}, Promise: UniqueNumbers})
+			}
 		}},
 	}
 }
@@ -89,4 +107,14 @@ func planned(c *Config, r *rand.Rand) {
 	c.Present, c.Machines, c.Members, c.Partitions = true, 6, 3+r.IntN(2), 1<<r.IntN(3)
 	c.Faults, c.FaultEvery = []Fault{Join, Join, Decommission, ChangeWeight, ChangeWeight}, 2*time.Second
 	c.Ops, c.OnChange = 500, 64
+}
+
+// late makes nodes adopt rings and receive objects late, but not so late that they count as down.
+func late(c *Config) { c.RingSync, c.Stall = 150*time.Millisecond, 90*time.Millisecond }
+
+// sometimesLate applies late to half of the seeds.
+func sometimesLate(c *Config, r *rand.Rand) {
+	if r.IntN(2) == 0 {
+		late(c)
+	}
 }

@@ -285,6 +285,7 @@ func (w *World) runPlan() bool {
 	p := &w.c.Plan
 	w.net.SetMessageFaults(w.c.MessageFaults)
 	w.net.Busy(w.c.Busy)
+	w.net.Stall(w.c.Stall)
 	for _, at := range p.Rounds {
 		w.loop.after(at, w.round)
 	}
