@@ -41,6 +41,7 @@ type Node struct {
 	replica *replica.Replica
 	coord   *coordinator.Coordinator
 	leads   *lead.Keeper
+	notices *notices
 
 	// Other nodes.
 	rpc   Transport // set by connect

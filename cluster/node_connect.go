@@ -25,6 +25,7 @@ func (n *Node) connect() error {
 	if err := n.member.startGossip(); err != nil {
 		return err
 	}
+	n.notices.start()
 	n.keeper.Start()
 	n.driver.Start()
 	n.member.start()

@@ -65,6 +65,7 @@ func (n *Node) open() error {
 		Format: &n.collections, OnBroken: func() { n.damage.notify(storage.Damage{}) },
 		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage,
 	})
+	n.notices = newNotices(n)
 	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.name, EndTurn: n.commits.endTurn, Work: n.work})
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
@@ -159,7 +160,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		NewIncarnation: func() version.Incarnation { return version.Incarnation(datadir.Random64()) },
 		Collections:    &n.collections,
 		Retired:        partitions, OnRetired: lost.note,
-		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
+		Changed: n.notices.Written,
+		Clock:   n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
 		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent,
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
@@ -177,7 +179,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	})
 	n.keyspace = keyspace.New(keyspace.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.coord, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
-		AwaitRing: n.member.await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == membership.Dead },
+		Flushed: n.notices.Flushed, AwaitRing: n.member.await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == membership.Dead },
 		Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return n.keyspace.LoadHorizons()

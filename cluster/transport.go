@@ -21,6 +21,8 @@ func (e events) Receive(from ring.NodeID, m *wire.Message) {
 		return
 	}
 	switch m.Kind {
+	case wire.Notice:
+		n.notices.Receive(from, m)
 	case wire.Control:
 		n.calls.Receive(from, m)
 	case wire.ControlReply:
@@ -44,6 +46,7 @@ func (e events) EndBatch() { e.n.EndTurn() }
 func (e events) PeerUp(id ring.NodeID) {
 	n := e.n
 	n.reach.Observe(id, membership.Connected)
+	n.notices.peerUp(id)
 	n.member.connected(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
@@ -58,6 +61,7 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.reach.Disconnected(id)
 	n.coord.Lost(id)
 	n.calls.Lost(id)
+	n.notices.PeerDown(id)
 	n.handoff.MarkShared(id)
 	n.member.disconnected(id)
 	n.EndTurn()

@@ -32,10 +32,15 @@ type Config struct {
 		DrainTimeout time.Duration
 		MaxValue     ByteSize
 		OutputLimit  ByteSize
-		SlowCommand  time.Duration
-		Loops        int
-		TLSCert      string
-		TLSKey       string
+
+		SubscriberLimit      ByteSize
+		NotifyKeyspaceEvents string
+		TrackingMaxKeys      int
+
+		SlowCommand time.Duration
+		Loops       int
+		TLSCert     string
+		TLSKey      string
 
 		RequirepassSecond, RequirepassFile string
 		ProtectedMode                      string

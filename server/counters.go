@@ -40,8 +40,8 @@ func (s *session) countLookup(c *call, reply []byte) {
 	}
 	if found {
 		s.hits++
-	} else {
-		s.misses++
+	} else if s.misses++; c.lookedUp != nil {
+		s.server.hub.Missed(c.DB, c.lookedUp)
 	}
 }
 

@@ -36,6 +36,9 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.reject([]byte("-" + resp.ErrTextNoAuth + "\r\n"))
 		return true
 	}
+	if s.inbox.Active() && !s.admitListener(cmd) {
+		return true
+	}
 	if cmd.Local == nil && s.server.full() {
 		s.countStarted(cmd)
 		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
@@ -69,6 +72,9 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 	if s.server.paused.state.Load() != 0 && s.server.paused.blocks(cmd) {
 		return false
 	}
+	if s.inbox.Active() && !s.trackReads(cmd, args, &levels) {
+		return false
+	}
 	switch {
 	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args, levels):
 		return s.runTransaction(cmd, args, levels)
@@ -76,6 +82,8 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
 		return s.runOp(cmd, args, levels)
+	case cmd.Messaging != 0:
+		return s.runMessaging(cmd, args, levels)
 	case cmd.Local != nil:
 		s.runLocal(cmd, args, levels)
 		return true
@@ -165,7 +173,7 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels coordinat
 	took := time.Since(began)
 	s.countCommand(cmd, dst.b[from:], took)
 	s.logSlow(cmd, args, took)
-	if s.skipsLocalReply(skipping) {
+	if s.skipsLocalReply(skipping) && cmd.Messaging != command.Subscribes {
 		dst.b = dst.b[:from]
 	}
 	if parked {
@@ -215,7 +223,8 @@ type call struct {
 	hash         uint64    // of database and key; set when the call is parked
 	began        time.Time // zero unless the call is timed
 	slowInfo     slowInfo
-	returnsValue bool // the command returns the key's value, even if it writes
+	returnsValue bool   // the command returns the key's value, even if it writes
+	lookedUp     []byte // a copy of the key, if a miss is to be published
 	refs         atomic.Int32
 
 	deferral
@@ -270,7 +279,10 @@ func (s *session) prepareCall(cmd *command.Command, op *coordinator.Op, key []by
 	c := s.server.pools.call()
 	c.session, c.cmd = s, cmd
 	c.Op, c.Key, c.Args = op, key, args
-	c.DB, c.Proto, c.Levels = s.DB, s.Proto, levels
+	c.DB, c.Proto, c.Levels, c.Client = s.DB, s.Proto, levels, s.ID
+	if s.server.hub.ReportsMisses() {
+		c.lookedUp = append([]byte{}, key...)
+	}
 	c.Out = c.Out[:0]
 	c.returnsValue = cmd.ReturnsValue != nil && cmd.ReturnsValue(args)
 	c.slowInfo.since = time.Time{}

@@ -27,6 +27,7 @@ func (s *Server) housekeep(ctx context.Context) {
 		case now := <-every.C:
 			s.stats.Rate.Store(rate.next(now, s.stats.Processed.Load()))
 			relief.check(now)
+			s.env.Broker.Tidy(now)
 		}
 	}
 }

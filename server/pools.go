@@ -38,6 +38,6 @@ func (p *pools) freeCall(c *call) {
 		c.Out = nil
 	}
 	c.Key, c.Args, c.Err, c.After = nil, nil, nil, nil
-	c.session, c.gather = nil, nil
+	c.session, c.gather, c.lookedUp = nil, nil, nil
 	p.calls.Put(c)
 }

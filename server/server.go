@@ -13,8 +13,10 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
+	"kvstore/server/push"
 )
 
 // Defaults of Options.
@@ -38,8 +40,8 @@ type Options struct {
 	Loops      int         // number of event loops; default: one per two processors
 	EventLoops *resp.Loops // use these event loops and do not close them; nil: start new ones
 
-	// Env is the environment of the commands. New sets its fields Table, Stats, Slow, Clients and
-	// Redirects.
+	// Env is the environment of the commands. New sets its fields Table, Stats, Slow, Clients,
+	// Broker and Redirects.
 	Env *command.Env
 
 	// RefuseAddr returns why a client at an address is refused, or "" to accept it. nil accepts
@@ -93,6 +95,7 @@ type Server struct {
 	table       *command.Table
 	stats       *command.Stats
 	cluster     command.Keyspace
+	hub         *pubsub.Hub
 	transactor  transactor   // the cluster; nil if it runs no transactions
 	busy        func() bool  // the cluster's Busy
 	seed        maphash.Seed // for hashes of keys
@@ -141,12 +144,22 @@ func New(o Options) (*Server, error) {
 	}
 	s.env.Clients, s.env.Redirects = s, o.Redirect != nil
 	s.table, s.stats = s.env.Table, s.env.Stats
+	s.hub = hubOf(s.cluster)
+	s.env.Broker = push.NewBroker(s.hub)
 	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
 		s.transactor.SetPrograms(&command.Programs{Env: s.env})
 	}
 	s.pools.init()
 	s.limits.init(&o)
 	return s, nil
+}
+
+// hubOf returns the hub of the cluster. Without one, messages reach only the clients of this server.
+func hubOf(cluster command.Keyspace) *pubsub.Hub {
+	if c, ok := cluster.(interface{ Hub() *pubsub.Hub }); ok {
+		return c.Hub()
+	}
+	return pubsub.New(pubsub.Options{})
 }
 
 // batchReporter is an optional interface of the cluster. AfterTurn registers a function that the

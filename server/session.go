@@ -47,6 +47,8 @@ type session struct {
 	closing     bool // run no more commands, and close after the last reply
 	closed      bool
 
+	pushing
+
 	turnTime   time.Time // the time of this turn, or zero; see now
 	monitoring bool      // the session is in Server.monitors
 
@@ -67,6 +69,8 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 		ID: id, Addr: c.RemoteAddr().String(), LAddr: c.LocalAddr().String(), Proto: 2,
 		Authenticated: len(server.env.Passwords()) == 0, Created: now, LastActive: now,
 	}
+	s.inbox = server.env.Broker.Open(id, func() { c.Post((*pushWork)(s)) })
+	s.Push = s.inbox
 	s.guard = resp.NewGuard(server.options.Limits, !s.Authenticated)
 	s.ctx = command.Ctx{Session: &s.Session, Env: server.env}
 	s.publish()
@@ -256,6 +260,9 @@ func (s *session) resume() {
 		s.runBuffered()
 		s.updateReading()
 	}
+	if s.backlog {
+		s.pushItems()
+	}
 	s.closeIfInputEnded()
 	s.conn.Touch()
 }
@@ -343,7 +350,7 @@ func (s *session) Flush() {
 	} else if rest > s.heldBytes {
 		s.conn.Touch()
 	}
-	if s.stalled && !s.mustWait() {
+	if s.backlog || s.stalled && !s.mustWait() {
 		s.conn.Post((*resumeWork)(s))
 	}
 }
@@ -355,7 +362,7 @@ func (w *resumeWork) Run() { (*session)(w).resume() }
 
 // Drained continues with the input once the client has read its replies.
 func (s *session) Drained() {
-	if s.stalled {
+	if s.stalled || s.backlog {
 		s.resume()
 	}
 }
@@ -374,6 +381,7 @@ func (s *session) Closed(err error) {
 	if s.monitoring {
 		s.server.monitors.set(s, false)
 	}
+	s.leave()
 	s.server.removeSession(s)
 }
 

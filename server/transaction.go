@@ -158,6 +158,7 @@ func (t *transaction) submit(args [][]byte) (done bool) {
 	t.args = append(append(t.args[:0], t.header), args...)
 	r.Op, r.Owner, r.Key, r.Args, r.Err = coordinator.Transaction, t, t.key, t.args, nil
 	r.Lasting = t.multi.Size() > coordinator.Large // then its memory is not reused
+	r.Client = s.ID
 	t.refs.Store(2)
 	s.server.cluster.Submit(r)
 	return t.refs.Add(-1) == 0

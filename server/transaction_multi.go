@@ -135,6 +135,10 @@ func (t *transaction) continueExec() (done bool) {
 			cmd.Local(&c)
 			t.out = append(t.out, replyOf(&c)...)
 			s.countCommand(cmd, t.out[len(out):], 0)
+			if cmd.Messaging != 0 {
+				s.server.hub.Sync(func() { s.conn.Post((*announceWork)(t)) })
+				return false
+			}
 		}
 	}
 }

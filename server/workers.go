@@ -83,6 +83,7 @@ func (j *job) Run() {
 	s.server.blocked.Add(-1)
 	s.blocked = false
 	if s.closed {
+		s.leave()
 		return
 	}
 	s.replyReady(j.slot)
@@ -162,7 +163,7 @@ func (s *session) keepArgs(args [][]byte) [][]byte {
 func (s *Server) runLarge(cmd *command.Command, c *command.Ctx) {
 	r := &coordinator.Request{
 		Op: cmd.Op, DB: c.Session.DB, Proto: c.Session.Proto, Key: c.Args[cmd.FirstKey], Args: c.Args, Levels: c.Levels, Out: c.Out,
-		Lasting: true,
+		Lasting: true, Client: c.Session.ID,
 	}
 	c.Err = s.cluster.Do(s.workers.ctx, r)
 	c.Out = r.Out

@@ -103,6 +103,7 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if p := t.v.ring.PartitionOf(t.key.Token); t.target != 0 && t.v.ignoreForeign(p, s) {
 		t.c.NoteLostRecords(p)
 	}
+	s.Reported = t.reported()
 	write, err := t.merge(s)
 	if err == nil && t.target != 0 && !s.Other.Empty() {
 		var ok bool

@@ -36,6 +36,7 @@ type Coordinator struct {
 
 	incarnations incarnations
 	reachWaiters reachWaiters
+	changes      changes
 	starting     atomic.Bool  // see SetStarting
 	beat         atomic.Int64 // time of the last Heartbeat, in Unix nanoseconds; 0 before the first
 	leads        leads

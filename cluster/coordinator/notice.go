@@ -13,6 +13,7 @@ const (
 	EventSortedSet
 	EventExpired // the deadline of a key has passed
 	EventNew     // a key was created
+	EventChange  // no event: all changes are wanted, for caches in clients
 )
 
 // Notify names the keyspace event of the call's effect, such as "set" or "lpush". A call may name
@@ -22,4 +23,12 @@ func (c *Call) Notify(class EventClass, event string) {
 	if c.Notifies&class != 0 {
 		c.Events = append(c.Events, event)
 	}
+}
+
+// allEvents returns the events of a call that has an effect.
+func (c *Call) allEvents() []string {
+	if c.Notifies&EventNew != 0 && !c.Exists && c.effect != effectRemove && c.effect != effectNone {
+		return append([]string{"new"}, c.Events...)
+	}
+	return c.Events
 }

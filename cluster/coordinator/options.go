@@ -81,6 +81,8 @@ type Options struct {
 	// Missed is called with the partition of an object that this node has not stored because too
 	// many requests waited, or that it could keep no hint for.
 	Missed func(p ring.Partition)
+	// Changed is called with the writes that SetNotifies asks for. It must not block.
+	Changed func(*Change)
 	// HotReads is the number of reads per second that makes a key hot. Simulations set it. 0:
 	// hot.EnterRate.
 	HotReads float64

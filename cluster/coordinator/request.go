@@ -73,6 +73,7 @@ type Request struct {
 	Args   [][]byte // the whole command; Args[0] is its name
 	Levels Levels
 	Owner  Completer
+	Client uint64 // the connection that has sent it, or 0; see Writer
 	// After is the latest unanswered write of the same client to the same key, nil if there is
 	// none. With After set, the request may end with ErrBehind.
 	After *Request

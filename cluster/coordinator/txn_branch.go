@@ -43,6 +43,7 @@ type branchState struct {
 	shared  bool // other branches commit at the same time
 	unsure  bool // the effects are stored, but another node may have written in between
 	then    committer
+	branchChanges
 }
 
 type keyName struct {

@@ -129,6 +129,8 @@ func (b *branch) store(deadline time.Time, force bool) error {
 		}
 		err = storeError(err)
 		b.c.noteRefusal(err)
+	} else {
+		b.beginChanges()
 	}
 	return err
 }
@@ -137,6 +139,9 @@ func (b *branch) store(deadline time.Time, force bool) error {
 // shortcut is nil, or the request whose reply travels with the effects.
 func (b *branch) replicate(shortcut *writeOp, then committer) {
 	b.then, b.waiting, b.failure = then, 1, nil
+	if b.reports() {
+		shortcut = nil
+	}
 	for _, p := range b.parts {
 		p.replicate(shortcut)
 	}
@@ -166,5 +171,6 @@ func (b *branch) arrive(err error) {
 	if b.unsure || err != nil && b.wrote {
 		err = ErrTimeout
 	}
+	b.reportChanges()
 	b.then.committed(err)
 }

@@ -33,6 +33,8 @@ type copyUse struct {
 	covering bool        // see wire.Covering
 	dot      version.Dot // of the last effect
 
+	hasEvents bool // in branchChanges
+
 	probed bool   // a quorum was asked, and held
 	agreed uint64 // the record with this digest
 	term   uint32 // in this term of the lead
@@ -150,6 +152,7 @@ func (k *workingCopy) takeEffect(w *writeOp) error {
 	if !k.wrote() {
 		b.written += len(k.key.Name) + entryOverhead
 	}
+	b.noteEvents(k, c)
 	k.effect, k.spare = o.Append(k.spare[:0]), k.effect
 	k.dot, b.wrote, b.written = w.dot, true, b.written+len(k.effect)-len(k.spare)
 	if c.context == nil && c.effect != effectAdd {
@@ -181,6 +184,7 @@ func (k *workingCopy) stage() (err error) {
 		err = w.addHints(&k.s)
 		w.enc = enc
 	}
+	k.s.Reported = true
 	b.group.Stage(&k.s, k.key, write)
 	return err
 }

@@ -20,7 +20,7 @@ const (
 	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
 	branchRun     = 2 // steps; the answer has their results
 	branchRenew   = 3 // see branch.renew
-	branchCommit  = 4 // stores and replicates the effects, and ends the branch
+	branchCommit  = 4 // client ‖ request, see Writer: stores and replicates the effects, and ends the branch
 	branchRelease = 5 // ends the branch; has no answer
 )
 
@@ -61,6 +61,9 @@ func newRemote(d *detached, node ring.NodeID) *remote {
 // send queues a request. await returns the error if that fails.
 func (r *remote) send(method uint8, payload []byte) {
 	d, l := r.d, r.d.w.levels
+	if by := d.w.writer(); method == branchCommit {
+		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
+	}
 	r.requests++
 	r.sent, r.ended = time.Now(), method >= branchCommit
 	r.extra += transferTime(len(payload))

@@ -147,6 +147,7 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		if s.c.o.Clock.Age(r.sent, time.Now()) > s.timeout()+hlc.DefaultMaxAhead {
 			return nil, errExpired // as in admitWrite
 		}
+		s.writer = Writer{Node: s.client, Client: r.payload.number(), Request: r.payload.number()}
 		return nil, s.commit(nil, true)
 	}
 	return nil, wire.ErrMalformed

@@ -103,6 +103,7 @@ type writeRun struct {
 	call    Call
 	scratch *replica.Scratch // valid during the run
 	outcome runOutcome
+	change  *Change     // to be reported when the write ends; may be nil
 	enc     []byte      // the object as it was stored
 	dot     version.Dot // of the event that the run made
 	wrote   bool        // a run before this one is stored, here and maybe elsewhere
@@ -251,6 +252,7 @@ func (w *writeOp) applied(err error) writeState {
 // finish answers the client or the node that has forwarded the write, or brings the write to
 // another node, and gives it back.
 func (w *writeOp) finish() {
+	w.reportChange()
 	c, r, err := w.c, w.req, w.err
 	if err == nil && w.leadLost {
 		err = ErrTimeout

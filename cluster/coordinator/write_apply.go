@@ -163,7 +163,10 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		w.call.Object = o
 		w.op.After(&w.call)
 	}
-	w.outcome = runStored
+	if w.call.Notifies != 0 {
+		w.noteChange()
+	}
+	w.outcome, s.Reported = runStored, true
 	return w.store(s, o)
 }
 
@@ -194,7 +197,7 @@ func (w *writeOp) run(s *replica.Scratch, o *version.Object) error {
 	c := &w.call
 	c.Reset()
 	c.Args, c.Key, c.DB, c.Proto = w.args, w.key.Name, w.key.DB, w.proto
-	c.ClusterID, c.MaxValue = w.v.ring.ClusterID, w.c.o.MaxValue
+	c.ClusterID, c.MaxValue, c.Notifies = w.v.ring.ClusterID, w.c.o.MaxValue, w.c.notifies()
 	w.scratch, c.opener = s, w
 	c.load(o, w.began.UnixMilli(), s.Buf[:0])
 	return w.op.run(c)

@@ -133,8 +133,12 @@ func (k *Keyspace) flushHere(body []byte) error {
 	if err := k.o.Commit(); err != nil {
 		return err
 	}
+	emptied := false
 	for db := body[0]; db <= body[1]; db++ {
-		k.o.Replica.Flush(db, at)
+		emptied = k.o.Replica.Flush(db, at) || emptied
+	}
+	if emptied {
+		k.o.Flushed()
 	}
 	k.startPurge()
 	return nil

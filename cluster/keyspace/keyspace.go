@@ -50,10 +50,12 @@ type Options struct {
 	// another node has.
 	AwaitRing func(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error)
 	// Dead reports whether a node is known to be dead.
-	Dead   func(ring.NodeID) bool
-	Calls  *call.Calls
-	Work   *work.Group
-	Logger zerolog.Logger
+	Dead func(ring.NodeID) bool
+	// Flushed is called after databases were emptied.
+	Flushed func()
+	Calls   *call.Calls
+	Work    *work.Group
+	Logger  zerolog.Logger
 }
 
 // Keyspace is all keys of the cluster, as one node serves them.

@@ -120,6 +120,7 @@ type Replica struct {
 	throttle   throttle
 	wg         sync.WaitGroup
 	counts     counts
+	observed   observation
 	corrupt    func(error) bool
 	onLost     func(ring.Token) // may be nil
 	format     Format           // may be nil
@@ -320,6 +321,7 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 	if !repaired { // a damaged record counts as before
 		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
 	}
+	r.observe(s, k, after)
 }
 
 // Read reads one key: immediately if memory has it, otherwise later.
@@ -368,7 +370,7 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 		clear(s.Beside)
 		s.Beside, s.Remove = s.Beside[:0], false
 	}
-	s.raw, s.expiry, s.collectionUse = nil, notKey, collectionUse{}
+	s.raw, s.expiry, s.Reported, s.collectionUse = nil, notKey, false, collectionUse{}
 	var value []byte
 	var found bool
 	if ready = s.snapshot != nil; ready {

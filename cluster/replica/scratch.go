@@ -11,8 +11,9 @@ type Scratch struct {
 	Buf    []byte         // memory for an encoding
 
 	// Apply sets these to do more than replace the record.
-	Beside []Record // stored in the same batch
-	Remove bool     // remove the record, whatever Apply returns
+	Beside   []Record // stored in the same batch
+	Remove   bool     // remove the record, whatever Apply returns
+	Reported bool     // the soft primary reports the write to caches; see Observer
 
 	key    []byte
 	stored []byte

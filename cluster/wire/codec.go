@@ -48,7 +48,7 @@ func (k Kind) HasKey() bool { return layout(k)&fKey != 0 }
 // layout returns the fields of a kind, or 0 for an unknown kind.
 func layout(k Kind) field {
 	switch k {
-	case Hello:
+	case Hello, Notice:
 		return fMethod | fEpoch | fBody
 	case HelloAck:
 		return fStatus | fEpoch | fBody

@@ -48,6 +48,8 @@ const (
 	// method ‖ epoch ‖ timeout ‖ digest (names the part) ‖ r ‖ w ‖ mode ‖ proto ‖ origin (the client's
 	// node) ‖ body (see package coordinator). Since protocol 8.
 	Branch Kind = 14
+	// Notice belongs to package pubsub, since protocol 8: method ‖ epoch ‖ body.
+	Notice Kind = 15
 )
 
 // Replicates reports whether the kind is Replicate or ReplicateMany.
@@ -76,6 +78,8 @@ func (k Kind) String() string {
 		return "control"
 	case ControlReply:
 		return "control reply"
+	case Notice:
+		return "notice"
 	case Ping:
 		return "ping"
 	case Pong:

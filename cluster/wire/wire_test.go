@@ -17,7 +17,7 @@ import (
 // kinds returns all existing kinds.
 func kinds() []wire.Kind {
 	return []wire.Kind{wire.Hello, wire.HelloAck, wire.Write, wire.WriteReply, wire.Replicate, wire.ReplicateAck,
-		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch}
+		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch, wire.Notice}
 }
 
 // randomMessage sets every field, regardless of the kind.

@@ -99,6 +99,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 			}
 		})
 	}
+	configureBroker(live, env.Broker)
 	live.Subscribe("transfer.rate", func(c *config.Config) { n.cluster.SetTransferRate(int64(c.Transfer.Rate)) })
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
 	live.Subscribe("server.timeout", func(c *config.Config) { n.server.SetIdleTimeout(c.Server.Timeout) })
@@ -157,6 +158,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Hot:      func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
 		Samplers: []admin.Sampler{
 			serverSampler(env.Table, env.Stats, n.server, n.server.SlowReaders),
+			brokerSampler(env.Broker),
 			storageSampler(n.cluster.Storage),
 			clusterSampler(n.cluster),
 			repairSampler(n.cluster),

@@ -11,7 +11,7 @@ func clientCommand() *Command {
 	return &Command{
 		Name: "client", Arity: -2, Since: "2.4.0", Complexity: "Depends on subcommand.",
 		Summary: "A container for client connection commands.",
-		Sub:     slices.Concat(ownClientCommands(), allClientsCommands(), pauseCommands()),
+		Sub:     slices.Concat(ownClientCommands(), allClientsCommands(), pauseCommands(), trackingCommands()),
 	}
 }
 
@@ -152,6 +152,8 @@ func (c *Ctx) toggle(flag *bool) {
 
 func runClientHelp(c *Ctx) {
 	c.help("CLIENT",
+		"CACHING (YES|NO)", "    Say whether the keys of the next command are tracked.",
+		"GETREDIR", "    Return the ID of the connection that gets the invalidations.",
 		"GETNAME", "    Return the name of the current connection.",
 		"ID", "    Return the ID of the current connection.",
 		"INFO", "    Return information about the current client connection.",
@@ -159,7 +161,7 @@ func runClientHelp(c *Ctx) {
 		"KILL <option> <value> [<option> <value> [...]]", "    Kill connections. Options are:",
 		"    * ADDR (<ip:port>)", "      Kill connections made from the specified address.",
 		"    * LADDR (<ip:port>)", "      Kill connections made to the specified local address.",
-		"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Kill connections by type; all are NORMAL.",
+		"    * TYPE (NORMAL|MASTER|REPLICA|PUBSUB)", "      Kill connections by type.",
 		"    * USER <username>", "      Kill connections authenticated by <username>.",
 		"    * SKIPME (YES|NO)", "      Skip killing current connection (default: yes).",
 		"    * ID <client-id>", "      Kill connections by client id.",
@@ -174,6 +176,9 @@ func runClientHelp(c *Ctx) {
 		"SETINFO <option> <value>", "    Set client meta attr. Options are:",
 		"    * LIB-NAME: the client lib name.", "    * LIB-VER: the client lib version.",
 		"SETNAME <name>", "    Assign the name <name> to the current connection.",
+		"TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
+		"    Have changes of cached keys reported.",
+		"TRACKINGINFO", "    Return the options of TRACKING.",
 		"UNPAUSE", "    Stop the current client pause, resuming traffic.",
 	)
 }

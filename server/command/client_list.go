@@ -3,8 +3,10 @@ package command
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 )
 
@@ -93,13 +95,13 @@ const maxPause = 10 * 365 * 24 * 60 * 60 * 1000
 type clientFilter struct {
 	ids         []uint64
 	addr, laddr string
-	other       bool // the requested type does not exist here, so no client matches
+	clientType  string
 	maxAge      time.Duration
 	keepSelf    bool
 }
 
 func (f *clientFilter) takes(s *Session, self uint64, now time.Time) bool {
-	return !f.other &&
+	return (f.clientType == "" || f.clientType == clientType(s)) &&
 		(f.ids == nil || containsID(f.ids, s.ID)) &&
 		(f.addr == "" || f.addr == s.Addr) &&
 		(f.laddr == "" || f.laddr == s.LAddr) &&
@@ -111,16 +113,17 @@ func containsID(ids []uint64, id uint64) bool {
 	return slices.Contains(ids, id)
 }
 
-// parseType parses a client type. Only normal clients exist.
+// parseType parses a client type. No client is a master or a replica.
 func (f *clientFilter) parseType(word []byte) bool {
-	switch {
-	case equalFold(word, "normal"):
-	case equalFold(word, "master"), equalFold(word, "replica"), equalFold(word, "slave"), equalFold(word, "pubsub"):
-		f.other = true
-	default:
-		return false
+	f.clientType = strings.ToLower(string(word))
+	return slices.Contains([]string{"normal", "pubsub", "master", "replica", "slave"}, f.clientType)
+}
+
+func clientType(s *Session) string {
+	if s.Push.Info().Subscribed() {
+		return "pubsub"
 	}
-	return true
+	return "normal"
 }
 
 func (c *Ctx) unknownClientType(word []byte) {
@@ -170,7 +173,7 @@ func runClientList(c *Ctx) {
 // appendClient appends a line of CLIENT LIST. Fields without a meaning here have the value of an
 // idle client in Redis.
 func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
-	s := &client.Session
+	s, pushed := &client.Session, client.Push.Info()
 	number := func(name string, n int64) {
 		dst = append(dst, name...)
 		dst = strconv.AppendInt(dst, n, 10)
@@ -184,7 +187,9 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	number(" idle=", secondsSince(s.LastActive, now))
 	text(" flags=", clientFlags(client))
 	number(" db=", int64(s.DB))
-	text(" sub=0 psub=0 ssub=0", "")
+	number(" sub=", int64(pushed.Subscriptions[pubsub.Channel]))
+	number(" psub=", int64(pushed.Subscriptions[pubsub.Pattern]))
+	number(" ssub=", int64(pushed.Subscriptions[pubsub.Shard]))
 	if s.InMulti {
 		number(" multi=", int64(s.Queued))
 	} else {
@@ -192,11 +197,12 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	}
 	number(" qbuf=", int64(s.QueryBytes))
 	text(" qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0", "")
-	number(" omem=", int64(s.OutputBytes))
-	number(" tot-mem=", int64(s.QueryBytes+s.OutputBytes))
+	number(" omem=", int64(s.OutputBytes+pushed.Queued))
+	number(" tot-mem=", int64(s.QueryBytes+s.OutputBytes+pushed.Queued))
 	text(" events=r cmd=", lastCommand(s))
 	text(" user=", defaultUser)
-	number(" redir=-1 resp=", int64(s.Proto))
+	number(" redir=", redirectOf(pushed))
+	number(" resp=", int64(s.Proto))
 	text(" lib-name=", s.LibName)
 	text(" lib-ver=", s.LibVer)
 	return append(dst, '\n')
@@ -218,10 +224,12 @@ func lastCommand(s *Session) string {
 
 func clientFlags(client *ClientInfo) string {
 	var flags []byte
+	pushed := client.Push.Info()
 	for _, f := range [...]struct {
 		set  bool
 		flag byte
-	}{{client.InMulti, 'x'}, {client.Blocked, 'b'}, {client.Close, 'c'}, {client.ReadOnly, 'r'}, {client.NoEvict, 'e'}, {client.NoTouch, 'T'}, {client.Monitors, 'O'}} {
+	}{{pushed.Subscribed(), 'P'}, {client.InMulti, 'x'}, {client.Blocked, 'b'}, {pushed.Tracks, 't'}, {pushed.BrokenRedirect, 'R'}, {pushed.Broadcast(), 'B'},
+		{client.Close, 'c'}, {client.ReadOnly, 'r'}, {client.NoEvict, 'e'}, {client.NoTouch, 'T'}, {client.Monitors, 'O'}} {
 		if f.set {
 			flags = append(flags, f.flag)
 		}

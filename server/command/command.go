@@ -51,6 +51,9 @@ type Command struct {
 	// InTx replaces the implementation inside a transaction or script. It follows the rules of Atomic.
 	InTx func(c *Ctx)
 
+	// Messaging is set for Local commands that concern the subscribers of all nodes.
+	Messaging Messaging
+
 	// ReturnsValue reports whether a call that may write also returns the old value of the key. The
 	// call then counts as a read too. nil means never.
 	ReturnsValue func(args [][]byte) bool
@@ -123,6 +126,7 @@ type Group string
 const (
 	GroupString     Group = "string"
 	GroupGeneric    Group = "generic"
+	GroupPubSub     Group = "pubsub"
 	GroupConnection Group = "connection"
 	GroupServer     Group = "server"
 	GroupCluster    Group = "cluster"

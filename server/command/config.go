@@ -78,7 +78,7 @@ func runConfigGet(c *Ctx) {
 // change is a new value for a setting. asked is the name that the client used, key our name for it.
 type change struct{ asked, key, value string }
 
-func runConfigSet(_ context.Context, c *Ctx) {
+func runConfigSet(ctx context.Context, c *Ctx) {
 	if len(c.Args)%2 != 0 {
 		c.Error(resp.ErrTextSyntax)
 		return
@@ -108,6 +108,7 @@ func runConfigSet(_ context.Context, c *Ctx) {
 		c.configRefused(names[at], err.Error())
 		return
 	}
+	c.awaitAnnounced(ctx) // other nodes publish the keyspace events that this one names
 	c.OK()
 }
 

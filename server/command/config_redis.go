@@ -38,15 +38,16 @@ func redisSettings() []redisOption {
 		constant("daemonize", "no"),
 		constant("maxmemory", "0"),
 		constant("maxmemory-policy", "noeviction"),
-		constant("notify-keyspace-events", ""),
 		constant("proto-inline-max-size", "65536"),
 		constant("replica-read-only", "no"),
 		constant("tcp-keepalive", "300"),
 		constant("latency-monitor-threshold", "0"),
 		constant("slowlog-max-len", strconv.Itoa(maxSlowEntries)),
 		constant("unixsocket", ""),
+		{name: "notify-keyspace-events", key: "server.notify_keyspace_events", get: func(c *Ctx) string { return c.ownSetting("server.notify_keyspace_events") }},
+		{name: "tracking-table-max-keys", key: "server.tracking_max_keys", get: func(c *Ctx) string { return c.ownSetting("server.tracking_max_keys") }},
 		{name: "client-output-buffer-limit", get: func(c *Ctx) string {
-			return "normal " + bytesOf(c.ownSetting("server.output_limit")) + " 0 0 slave 0 0 0 pubsub 0 0 0"
+			return "normal " + bytesOf(c.ownSetting("server.output_limit")) + " 0 0 slave 0 0 0 pubsub " + bytesOf(c.ownSetting("server.subscriber_limit")) + " 0 0"
 		}},
 		{name: "slowlog-log-slower-than", key: "server.slow_command", get: func(c *Ctx) string { return microsOf(c.ownSetting("server.slow_command")) },
 			from: fromMicros},

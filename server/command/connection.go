@@ -90,10 +90,12 @@ func inFamily(c *Command, group Group, categories Categories) {
 }
 
 func runPing(c *Ctx) {
-	switch len(c.Args) {
-	case 1:
+	switch n := len(c.Args); {
+	case n <= 2 && c.Session.onlySubscribes():
+		c.Out = resp.AppendBulkArray(c.Out, "pong", string(bytes.Join(c.Args[1:], nil)))
+	case n == 1:
 		c.Simple("PONG")
-	case 2:
+	case n == 2:
 		c.Bulk(c.Args[1])
 	default:
 		c.Out = AppendArityError(c.Out, c.Env.Table.Lookup(c.Args[0]))
@@ -119,6 +121,7 @@ func runReset(c *Ctx) {
 	s.NoEvict, s.NoTouch, s.ReadOnly, s.Monitors = false, false, false, false
 	s.Levels = coordinator.Levels{}
 	s.TakeMulti().Free()
+	s.Push.Reset()
 	s.Authenticated = len(c.Env.Passwords()) == 0
 	c.Simple("RESET")
 }

@@ -37,7 +37,7 @@ func TestConnection(t *testing.T) {
 		client no-evict on => +OK
 		client no-evict maybe => -ERR syntax error
 		client no-touch off => +OK
-		client tracking on => -ERR unknown subcommand 'tracking'. Try CLIENT HELP.
+		client nosuch on => -ERR unknown subcommand 'nosuch'. Try CLIENT HELP.
 		client => -ERR wrong number of arguments for 'client' command
 		client id x => -ERR wrong number of arguments for 'client|id' command
 		client reply on => +OK

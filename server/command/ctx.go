@@ -78,7 +78,7 @@ func (c *Ctx) Do(ctx context.Context, op *coordinator.Op, db uint8, key []byte, 
 	if c.Tx != nil {
 		return c.Tx.Do(nil, op, db, key, args...)
 	}
-	r := &coordinator.Request{Op: op, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels()}
+	r := &coordinator.Request{Op: op, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels(), Client: c.Session.ID}
 	err = c.Env.Cluster.Do(ctx, r)
 	return r.Out, err
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/server/push"
 )
 
 // Env is the environment that all commands of a node share.
@@ -13,6 +14,7 @@ type Env struct {
 	Cluster  Cluster
 	Config   Config
 	Clients  Clients
+	Broker   *push.Broker
 	Stats    *Stats
 	Slow     *SlowLog
 	Shutdown func(save bool) // starts a graceful shutdown and returns immediately

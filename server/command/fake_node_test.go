@@ -8,8 +8,10 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/pubsub"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
+	"kvstore/server/push"
 )
 
 // fakeNode is a cluster of one node in memory. It runs operations like the coordinator, at a time
@@ -150,8 +152,9 @@ type fakeClient struct {
 
 func newFakeClient(t testing.TB) *fakeClient {
 	node, table := newFakeNode(), NewTable()
-	return &fakeClient{t: t, node: node, session: &Session{ID: 1, Proto: 2},
-		env: &Env{Table: table, Cluster: node, Stats: NewStats(table), Slow: new(SlowLog)}}
+	broker := push.NewBroker(pubsub.New(pubsub.Options{}))
+	return &fakeClient{t: t, node: node, session: &Session{ID: 1, Proto: 2, Push: broker.Open(1, func() {})},
+		env: &Env{Table: table, Cluster: node, Broker: broker, Stats: NewStats(table), Slow: new(SlowLog)}}
 }
 
 // do runs a command and returns its reply in RESP.

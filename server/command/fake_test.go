@@ -192,3 +192,5 @@ func both(t *testing.T, resp2, resp3 string) {
 		f.script(script)
 	}
 }
+
+func (*fakeCluster) EndTurn() bool { return true }

@@ -10,7 +10,7 @@ const (
 	DenyOOM                           // rejected if the node has no space for data
 	Module                            // never set, because there are no modules
 	Admin                             // an administrative command
-	PubSub                            // never set, because there is no publish/subscribe
+	PubSub                            // belongs to publish/subscribe
 	NoScript                          // not allowed in scripts
 	Blocking                          // may block the client
 	Loading                           // allowed while the node starts

@@ -151,7 +151,7 @@ func infoClients(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("cluster_connections", int64(connectedPeers(c.Env.Cluster)))
 	w.line("maxclients", c.ownSetting("server.maxclients"))
 	w.number("blocked_clients", int64(max(0, blocked-1))) // do not count this INFO
-	w.number("tracking_clients", 0)
+	w.number("tracking_clients", int64(c.Env.Broker.TableStats().Clients))
 }
 
 func connectedPeers(cluster Cluster) int {
@@ -193,8 +193,7 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("evicted_keys", 0)
 	w.number("keyspace_hits", s.Hits.Load())
 	w.number("keyspace_misses", s.Misses.Load())
-	w.number("pubsub_channels", 0)
-	w.number("pubsub_patterns", 0)
+	infoPubSub(c, w)
 	w.number("total_error_replies", s.Errors.Load())
 }
 

@@ -68,6 +68,7 @@ func (t *Table) Manual() string {
 	}{
 		{GroupString, "Strings"}, {GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"},
+		{GroupPubSub, "Publish/subscribe"},
 		{GroupCluster, "Cluster"}, {GroupKvstore, "Consistency and versions"},
 	} {
 		t.writeGroup(&b, g.group, g.title)

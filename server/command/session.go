@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/server/push"
 )
 
 // Databases is the number of databases. SELECT accepts 0 to 15.
@@ -36,9 +37,11 @@ type Session struct {
 	Levels        coordinator.Levels // set by QUORUM SET; zero fields mean the configured levels
 	NoEvict       bool
 	NoTouch       bool
-	ReadOnly      bool // set by READONLY, which has no effect
-	Asking        bool // set by ASKING: the next command with keys is not redirected
-	Monitors      bool // set by MONITOR: the client receives all commands
+	ReadOnly      bool         // set by READONLY, which has no effect
+	Asking        bool         // set by ASKING: the next command with keys is not redirected
+	Monitors      bool         // set by MONITOR: the client receives all commands
+	Push          *push.Client // subscriptions and tracking; nil inside a script
+	Caching       bool         // set by CLIENT CACHING, for the next command
 	Created       time.Time
 	LastActive    time.Time
 	LastCommand   *Command

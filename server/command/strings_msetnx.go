@@ -27,7 +27,7 @@ func (m *mSetNX) ops() []*coordinator.Op { return []*coordinator.Op{m.exists, m.
 func runMSetNXPart(c *coordinator.Call) {
 	replyBool(c, !c.Exists)
 	if !c.Exists {
-		c.Put(c.Args[1], 0)
+		setValue(c, c.Args[1], 0)
 	}
 }
 

@@ -31,6 +31,7 @@ func families() []*Command {
 		transactionCommands(),
 		introspectionCommands(),
 		connectionCommands(),
+		pubSubCommands(),
 		serverCommands(),
 		clusterCommands(),
 		kvstoreCommands(),

@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/ring"
 )
 
 // Tx is one run of an Atomic command. Its effects are stored together when the command returns, and
@@ -24,6 +25,7 @@ type Tx struct {
 	levels  coordinator.Levels
 	txMemory
 
+	trackedAt    ring.NodeID // the node of the client, if that tracks what it reads
 	counted      []countedCommand
 	hits, misses uint32
 }
@@ -131,6 +133,9 @@ func (t *Tx) Call(out []byte, args ...[]byte) ([]byte, error) {
 // Run runs a command that Table.Resolve has returned for args, and appends its reply to out. It uses
 // the database and the protocol of Ctx.Session. The caller checks the flag NoScript.
 func (t *Tx) Run(out []byte, cmd *Command, args [][]byte) ([]byte, error) {
+	if t.trackedAt != 0 {
+		cmd.EachCachedKey(args, func(key []byte) { t.env.Broker.Hub.Read(t.trackedAt, t.session.ID, key) })
+	}
 	from := len(out)
 	out, err := t.dispatch(out, cmd, args)
 	if err == nil {
@@ -224,7 +229,9 @@ func (t *Tx) runSteps() ([]coordinator.Step, error) {
 // appendReply appends the reply of a command whose steps have run.
 func (t *Tx) appendReply(out []byte, cmd *Command, steps []coordinator.Step) []byte {
 	for i := 0; i < len(steps) && !cmd.Writes(); i++ {
-		t.countLookup(steps[i].Found)
+		if t.countLookup(steps[i].Found); !steps[i].Found {
+			t.noteMiss(&steps[i])
+		}
 	}
 	if cmd.Op != nil {
 		return append(out, steps[0].Out...)

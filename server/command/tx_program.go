@@ -17,13 +17,14 @@ type Programs struct {
 }
 
 // headerSize is the size of a header without the user.
-const headerSize = 10
+const headerSize = 18
 
 // AppendHeader appends what a program needs to know of its client:
 //
-//	database ‖ protocol ‖ client id, 8 bytes ‖ Tx.User
+//	database ‖ protocol ‖ client id, 8 bytes ‖ its node if it tracks reads, else 0, 8 bytes ‖ Tx.User
 func AppendHeader(dst []byte, s *Session) []byte {
-	return binary.LittleEndian.AppendUint64(append(dst, s.DB, s.Proto), s.ID)
+	dst = binary.LittleEndian.AppendUint64(append(dst, s.DB, s.Proto), s.ID)
+	return binary.LittleEndian.AppendUint64(dst, uint64(s.trackedAt()))
 }
 
 var errUnknownProgram = errors.New("the node that runs the transaction does not know one of its commands")
@@ -85,6 +86,7 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 	header := args[0]
 	t.run, t.levels, t.User = run, levels, header[headerSize:]
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
+	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
 	var err error
 	if cmd.Atomic != nil {
 		out, err = t.call(out, cmd.Atomic, args[1:])

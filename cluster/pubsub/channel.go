@@ -1,0 +1,132 @@
+package pubsub
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"kvstore/resp"
+)
+
+// MaxMessage is the largest size of a channel's name and a payload together.
+const MaxMessage = 32 << 20
+
+// Subscriber takes the messages of one subscription.
+type Subscriber interface {
+	// Encode returns a message in the form that Deliver takes. All subscribers of a topic share the
+	// result of one of them.
+	Encode(channel, payload []byte) []byte
+	Deliver(encoded []byte)
+}
+
+// Subscription is a subscriber's interest in a channel or a pattern.
+type Subscription struct {
+	to    Subscriber
+	topic *topic
+	index int // in topic.subscriptions
+}
+
+// Subscribe adds a subscriber to a Channel, a Pattern or a Shard channel. The error is ErrTooMany.
+func (h *Hub) Subscribe(kind Kind, name string, to Subscriber) (*Subscription, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := h.open(kind, name)
+	if t.local.clients == 0 && h.size+len(name)+topicSize > maxInterest {
+		h.closeIfUnused(t)
+		return nil, ErrTooMany
+	}
+	s := &Subscription{to, t, len(t.subscriptions)}
+	t.subscriptions = append(t.subscriptions, s)
+	h.setLocal(t, interest{clients: len(t.subscriptions)})
+	return s, nil
+}
+
+// Unsubscribe ends a subscription.
+func (h *Hub) Unsubscribe(s *Subscription) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := s.topic
+	n := len(t.subscriptions) - 1
+	last := t.subscriptions[n]
+	t.subscriptions[s.index], last.index = last, s.index
+	t.subscriptions = slices.Delete(t.subscriptions, n, n+1)
+	h.setLocal(t, interest{clients: n})
+}
+
+// Publish sends a message to the subscribers of a Channel or a Shard channel on all nodes, and
+// returns their number.
+func (h *Hub) Publish(kind Kind, channel, payload []byte) int {
+	return h.publish(kind, channel, payload, true)
+}
+
+func (h *Hub) publish(kind Kind, channel, payload []byte, everywhere bool) (receivers int) {
+	peers := make([]*peer, 0, 16)
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for t := range h.matching(kind, channel) {
+		receivers += t.clients(everywhere)
+		if len(t.subscriptions) > 0 {
+			encoded := t.subscriptions[0].to.Encode(channel, payload)
+			for _, s := range t.subscriptions {
+				s.to.Deliver(encoded)
+			}
+			h.Metrics.Delivered.Add(uint64(len(t.subscriptions)))
+		}
+		for _, r := range t.remote {
+			if everywhere && !slices.Contains(peers, r.peer) {
+				peers = append(peers, r.peer)
+			}
+		}
+	}
+	for _, p := range peers {
+		head := append(make([]byte, 0, 16), byte(kind))
+		p.out.send(noticeMessage, binary.AppendUvarint(head, uint64(len(channel))), channel, payload)
+	}
+	return receivers
+}
+
+// matching yields the topics that get the messages of a channel. The caller holds mu.
+func (h *Hub) matching(kind Kind, channel []byte) iter.Seq[*topic] {
+	return func(yield func(*topic) bool) {
+		if t := h.topics[kind][string(channel)]; t != nil && !yield(t) || kind != Channel {
+			return
+		}
+		for _, t := range h.topics[Pattern] {
+			if resp.Match(t.glob, channel) && !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// Receivers returns what Publish would return.
+func (h *Hub) Receivers(kind Kind, channel []byte) (n int) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for t := range h.matching(kind, channel) {
+		n += t.clients(true)
+	}
+	return n
+}
+
+// Subscribers returns the number of subscribers of a topic, on this node or on all.
+func (h *Hub) Subscribers(kind Kind, name []byte, everywhere bool) int {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if t := h.topics[kind][string(name)]; t != nil {
+		return t.clients(everywhere)
+	}
+	return 0
+}
+
+// Names returns the topics that have subscribers, on this node or on any.
+func (h *Hub) Names(kind Kind, everywhere bool) (names []string) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for name, t := range h.topics[kind] {
+		if t.clients(everywhere) > 0 {
+			names = append(names, name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,33 @@
+// Package pubsub brings notices to the nodes whose clients wait for them: published messages,
+// keyspace events, changes of cached keys, and writes to keys on which clients block.
+//
+// # Interest
+//
+// Each node has a Hub. It tells all other nodes the topics in which its clients are interested, and
+// how many clients. So every node knows the interest of the whole cluster. A notice goes only to
+// nodes that want it, and Publish counts its receivers without a round trip. Sync waits until the
+// other nodes know this node's interest.
+//
+// # The life of a message
+//
+//	A    Subscribe "news", then Sync
+//	A→B  interest: one subscriber of "news"; probe
+//	B→A  ack. A confirms the subscription to its client
+//	B    Publish "news": delivers to its own subscribers, and counts those of A
+//	B→A  message. A delivers to its subscribers
+//
+// # Streams
+//
+// The notices from one node to another form a stream on the foreground connection. They arrive in
+// order and at most once. Nothing is stored or sent again. After a loss the stream begins anew with
+// the sender's whole interest, and Cache.Reset reports that changes may have been missed.
+//
+// A node that falls behind makes the hub Congested, so that publishers wait. A node that does not
+// answer for silentAfter delays nobody; notices for it are dropped at maxBehind.
+//
+// # Concurrency
+//
+// All methods may be called concurrently, and none blocks. Notices leave at the end of the caller's
+// turn. Subscribers, the Cache and callbacks may be called under the hub's locks and under the lock
+// of a key. They must not block, and must not call the hub.
+package pubsub

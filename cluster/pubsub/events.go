@@ -1,0 +1,83 @@
+package pubsub
+
+import (
+	"strconv"
+	"strings"
+
+	"kvstore/cluster/coordinator"
+)
+
+// Events is a set of keyspace events: a coordinator.EventClass, and the flags below.
+type Events uint32
+
+const (
+	byKey   Events = 1 << (16 + iota) // publish the event on the channel of the key
+	byEvent                           // publish the key on the channel of the event
+	misses                            // reads of missing keys
+)
+
+// eventLetters has the letters of Redis's notify-keyspace-events.
+var eventLetters = map[rune]Events{
+	'K': byKey, 'E': byEvent, 'm': misses,
+	'g': Events(coordinator.EventGeneric), '$': Events(coordinator.EventString), 'l': Events(coordinator.EventList),
+	's': Events(coordinator.EventSet), 'h': Events(coordinator.EventHash), 'z': Events(coordinator.EventSortedSet),
+	'x': Events(coordinator.EventExpired), 'n': Events(coordinator.EventNew),
+	'A': Events(coordinator.EventNew - 1),
+}
+
+// ParseEvents returns the events that a setting names. It ignores the letters of events that never
+// happen.
+func ParseEvents(setting string) (e Events) {
+	for _, letter := range setting {
+		e |= eventLetters[letter]
+	}
+	return e
+}
+
+func (e Events) has(class coordinator.EventClass) bool { return e&Events(class) != 0 }
+
+// eventPrefix begins the names of the channels of keyspace events.
+const eventPrefix = "__key"
+
+// mayMatchEvents reports whether a pattern may match a channel of keyspace events.
+func mayMatchEvents(pattern string) bool {
+	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
+		pattern = pattern[:i]
+	}
+	return strings.HasPrefix(pattern, eventPrefix) || strings.HasPrefix(eventPrefix, pattern)
+}
+
+// SetEvents changes this node's setting. Every node publishes the events that any node's setting
+// names, because clients configure only the node that they are connected to.
+func (h *Hub) SetEvents(setting string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if setting != "" {
+		h.setLocal(h.open(settings, setting), interest{clients: 1})
+	}
+	for name, t := range h.topics[settings] {
+		if name != setting && t.local.clients > 0 {
+			h.setLocal(t, interest{})
+		}
+	}
+}
+
+// ReportsMisses reports whether Missed publishes anything.
+func (h *Hub) ReportsMisses() bool { return Events(h.events.Load())&misses != 0 }
+
+// Missed publishes that a client has read a key that does not exist.
+func (h *Hub) Missed(db uint8, key []byte) { h.publishEvent(db, key, "keymiss") }
+
+func (h *Hub) publishEvent(db uint8, key []byte, event string) {
+	channel := func(space string, name []byte) []byte {
+		b := append(make([]byte, 0, 16+len(name)), space...)
+		return append(append(strconv.AppendInt(b, int64(db), 10), "__:"...), name...)
+	}
+	e := Events(h.events.Load())
+	if e&byKey != 0 {
+		h.Publish(Channel, channel("__keyspace@", key), []byte(event))
+	}
+	if e&byEvent != 0 {
+		h.Publish(Channel, channel("__keyevent@", []byte(event)), key)
+	}
+}

@@ -1,0 +1,148 @@
+package pubsub
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// Options configure a Hub. The zero value is a hub without keys and without other nodes.
+type Options struct {
+	Self ring.NodeID
+	// Send queues a message on the foreground connection.
+	Send func(to ring.NodeID, m *wire.Message) error
+	// EndTurn sends what is queued.
+	EndTurn func()
+	// Demand is called when the hub needs to hear more, or less, about the keys of this node.
+	Demand func(Demand)
+	// ClientOf returns the client of a request that this node has forwarded, or 0.
+	ClientOf func(request uint64) uint64
+}
+
+// Hub is one node's part of publish/subscribe.
+type Hub struct {
+	o       Options
+	Metrics Metrics
+
+	events    atomic.Uint32 // the Events that are published at present
+	congested atomic.Int32  // number of streams that are congested
+	oldPeers  atomic.Int32  // number of connected nodes that know no notices
+	// awaited counts the keys on which clients of any node wait, by a hash of the key. It spares
+	// writes of other keys the lock.
+	awaited [4096]atomic.Int32
+
+	mu        sync.RWMutex // guards the rest
+	topics    [kinds]map[string]*topic
+	peers     map[ring.NodeID]*peer
+	size      int // of this node's interest; at most maxInterest
+	listeners int // number of topics that may match keyspace events
+	demand    Demand
+	cache     Cache
+	lastSince uint64 // the latest time at which a known client began to wait
+}
+
+// Metrics counts what a hub does.
+type Metrics struct {
+	Delivered atomic.Uint64 // messages given to subscribers of this node
+	Dropped   atomic.Uint64 // notices that a connected node did not get
+}
+
+// New returns a hub without interest.
+func New(o Options) *Hub {
+	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer)}
+	for k := range h.topics {
+		h.topics[k] = make(map[string]*topic)
+	}
+	return h
+}
+
+// Self returns the ID of this node.
+func (h *Hub) Self() ring.NodeID { return h.o.Self }
+
+// Demand says what the clients of all nodes want to hear about keys. The zero Demand costs requests
+// nothing.
+type Demand struct {
+	Writes    coordinator.EventClass // for Written
+	Stores    bool                   // Stored is needed
+	Deadlines bool                   // Expired is needed
+}
+
+// updateDemand derives the demand from the topics. The caller holds mu.
+func (h *Hub) updateDemand() {
+	var events Events
+	for name := range h.topics[settings] {
+		events |= ParseEvents(name)
+	}
+	cached := len(h.topics[changes]) > 0
+	d := Demand{Stores: cached || len(h.topics[waiters]) > 0, Deadlines: cached || events.has(coordinator.EventExpired)}
+	if h.listeners == 0 || events&(byKey|byEvent) == 0 {
+		events = 0
+	}
+	h.events.Store(uint32(events))
+	if d.Writes = coordinator.EventClass(events) &^ coordinator.EventExpired; cached {
+		d.Writes |= coordinator.EventChange
+	}
+	if d != h.demand && h.o.Demand != nil {
+		h.o.Demand(d)
+	}
+	h.demand = d
+}
+
+// Congested reports whether publishers should wait for a node that has fallen behind.
+func (h *Hub) Congested() bool { return h.congested.Load() > 0 }
+
+// HasOldPeers reports whether a connected node is of a release that sends no notices.
+func (h *Hub) HasOldPeers() bool { return h.oldPeers.Load() > 0 }
+
+// Sync calls done once the other nodes know the present interest of this node. It does not wait for
+// silent nodes, so done is called within about silentAfter, maybe before Sync returns.
+func (h *Hub) Sync(done func()) {
+	var left atomic.Int32
+	arrive := func() {
+		if left.Add(-1) == 0 {
+			done()
+		}
+	}
+	h.mu.RLock()
+	left.Store(int32(len(h.peers)) + 1)
+	for _, p := range h.peers {
+		p.out.sync(arrive)
+	}
+	h.mu.RUnlock()
+	arrive()
+}
+
+// checkEvery is the interval at which Run looks for silent nodes and broken streams.
+const checkEvery = 250 * time.Millisecond
+
+// Run maintains the streams until ctx ends.
+func (h *Hub) Run(ctx context.Context) {
+	tick := time.NewTicker(checkEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			if h.check() {
+				h.o.EndTurn()
+			}
+		}
+	}
+}
+
+// check maintains the streams, and reports whether it has sent anything. While clients wait for
+// keys it probes all nodes, because the clients of a silent node lose their turn.
+func (h *Hub) check() (sent bool) {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for _, p := range h.peers {
+		sent = p.out.check(len(h.topics[waiters]) > 0) || sent
+	}
+	return sent
+}

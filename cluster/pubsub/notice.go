@@ -1,0 +1,55 @@
+package pubsub
+
+import "encoding/binary"
+
+// notice is the method of a wire.Notice. The ID of the message is its offset in the stream; each
+// message takes up its body and messageSize. Below, numbers are uvarints, and names have their
+// length in front unless they come last.
+type notice uint8
+
+const (
+	noticeBegin    notice = 1  // the stream begins anew at this offset
+	noticeSnapshot notice = 2  // the sender's whole interest; see topic.appendInterest
+	noticeInterest notice = 3  // its interest in one topic
+	noticeProbe    notice = 4  // asks for noticeAck
+	noticeMessage  notice = 5  // kind ‖ channel ‖ payload
+	noticeChanged  notice = 6  // the receiver's client that wrote ‖ its forwarded request ‖ key
+	noticeRead     notice = 7  // the receiver's client that read in a transaction ‖ key
+	noticeStored   notice = 8  // a Queue whose key was written
+	noticePart     notice = 9  // bytes that precede the body of the next notice
+	noticeAck      notice = 10 // outside of the stream: the receiver's stream has arrived up to ID
+	noticeRestart  notice = 11 // outside of the stream: the receiver's stream has to begin anew
+)
+
+// Protocol is the first protocol version with notices.
+const Protocol = 8
+
+func appendField(dst, b []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+}
+
+// reader decodes the body of a notice. After malformed input, bad is set and nothing is left.
+type reader struct {
+	rest []byte
+	bad  bool
+}
+
+func (r *reader) number() uint64 {
+	v, n := binary.Uvarint(r.rest)
+	if n <= 0 {
+		*r = reader{bad: true}
+		return 0
+	}
+	r.rest = r.rest[n:]
+	return v
+}
+
+func (r *reader) field() (b []byte) {
+	n := r.number()
+	if n > uint64(len(r.rest)) {
+		*r = reader{bad: true}
+		return nil
+	}
+	b, r.rest = r.rest[:n], r.rest[n:]
+	return b
+}

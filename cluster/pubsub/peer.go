@@ -1,0 +1,152 @@
+package pubsub
+
+import (
+	"sync"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// peer is another node.
+type peer struct {
+	out stream
+	old bool // it is connected, and knows no notices; guarded by Hub.mu
+
+	mu        sync.Mutex // held while a notice of the node is processed; guards the rest
+	expected  uint64     // the offset of its next message; 0 until its stream begins
+	partial   []byte     // the parts of a long notice
+	restarted time.Time  // when it was last asked to begin anew
+}
+
+// peer returns a node, and adds it if necessary.
+func (h *Hub) peer(id ring.NodeID) *peer {
+	h.mu.RLock()
+	p := h.peers[id]
+	h.mu.RUnlock()
+	if p != nil {
+		return p
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.peers[id] == nil {
+		h.peers[id] = &peer{out: stream{hub: h, to: id}}
+	}
+	return h.peers[id]
+}
+
+// PeerUp begins the streams with a node that speaks a protocol version.
+func (h *Hub) PeerUp(id ring.NodeID, speaks uint16) {
+	p := h.peer(id)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if p.old = speaks < Protocol; p.old {
+		h.oldPeers.Add(1)
+		h.resetCache()
+		return
+	}
+	p.out.begin(true)
+	// The node's stream may have begun before this node noticed the end of the last connection.
+	if p.expected == 0 {
+		h.answer(p, noticeRestart, 0)
+	}
+}
+
+// PeerDown forgets the interest of a node whose connection is lost.
+func (h *Hub) PeerDown(id ring.NodeID) {
+	p := h.peer(id)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if p.old {
+		h.oldPeers.Add(-1)
+	}
+	p.old, p.expected, p.partial = false, 0, nil
+	p.out.close()
+	h.learn(p, nil, true)
+	h.resetCache()
+}
+
+// answer sends a notice outside of the stream. If it is lost, the other node probes again.
+func (h *Hub) answer(p *peer, what notice, offset uint64) {
+	_ = h.o.Send(p.out.to, &wire.Message{Kind: wire.Notice, Method: uint8(what), ID: offset})
+}
+
+// Receive processes a wire.Notice.
+func (h *Hub) Receive(from ring.NodeID, m *wire.Message) {
+	p, what := h.peer(from), notice(m.Method)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch what {
+	case noticeAck:
+		if p.out.acknowledged(m.ID) {
+			h.Flushed() // until now the node may not have reported its writes
+		}
+		return
+	case noticeRestart:
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		p.out.begin(false)
+		return
+	case noticeBegin:
+		p.expected, p.partial = m.ID, nil
+	}
+	if m.ID != p.expected || len(p.partial) > maxBehind {
+		p.expected, p.partial = 0, nil
+		if time.Since(p.restarted) >= checkEvery {
+			p.restarted = time.Now()
+			h.answer(p, noticeRestart, 0)
+		}
+		return
+	}
+	p.expected += uint64(len(m.Body)) + messageSize
+	switch {
+	case what == noticePart:
+		p.partial = append(p.partial, m.Body...)
+	case p.partial != nil:
+		h.process(p, what, append(p.partial, m.Body...))
+		p.partial = nil
+	default:
+		h.process(p, what, m.Body)
+	}
+}
+
+// process acts on the next notice of a node's stream. It ignores a malformed one.
+func (h *Hub) process(p *peer, what notice, body []byte) {
+	r := reader{rest: body}
+	switch what {
+	case noticeProbe:
+		h.answer(p, noticeAck, p.expected)
+	case noticeSnapshot, noticeInterest:
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		if h.learn(p, body, what == noticeSnapshot); what == noticeSnapshot {
+			h.resetCache()
+		}
+	case noticeMessage:
+		if kind, channel := Kind(r.number()), r.field(); !r.bad && (kind == Channel || kind == Shard) {
+			h.publish(kind, channel, r.rest, false)
+		}
+	case noticeChanged:
+		client, request := r.number(), r.number()
+		if request != 0 {
+			client = h.o.ClientOf(request)
+		}
+		if c := h.currentCache(); c != nil && !r.bad {
+			c.Changed(r.rest, client)
+		}
+	case noticeRead:
+		if client := r.number(); !r.bad {
+			h.Read(h.o.Self, client, r.rest)
+		}
+	case noticeStored:
+		h.mu.RLock()
+		defer h.mu.RUnlock()
+		if t := h.topics[waiters][string(body)]; t != nil {
+			h.wakeFirst(t)
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package pubsub
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+const (
+	// partSize bounds the body of a message. Larger messages would lose their order in package rpc.
+	partSize = 64 << 10
+	// messageSize is what a message counts for besides its body.
+	messageSize = 64
+	// window is how far a node may fall behind before publishers wait. Requests on keys queue behind
+	// notices, so it is small.
+	window = 1 << 20
+	// maxBehind is how far a node may fall behind before notices are dropped. It leaves requests room
+	// in the queue of the connection.
+	maxBehind = MaxMessage + 8*window
+	// silentAfter is how long a node may leave a probe unanswered before nobody waits for it.
+	silentAfter = time.Second
+)
+
+type streamState uint8
+
+const (
+	streamClosed streamState = iota // no connection
+	streamOpen
+	streamBroken // a notice was dropped; the stream begins anew once the node answers
+)
+
+// stream is the notices that this node sends to another one.
+type stream struct {
+	hub    *Hub
+	to     ring.NodeID
+	silent atomic.Bool // changes under mu
+
+	mu    sync.Mutex // guards the rest
+	state streamState
+	// Offsets: the end of the last message, of the last probe, and of the last answered probe.
+	sent, probed, acked uint64
+	begun               uint64    // the end of the last snapshot
+	asked               time.Time // since when an answer is due
+	syncs               []pendingSync
+	congested           bool
+	body                []byte       // reused
+	msg                 wire.Message // here, because it would escape to the heap
+}
+
+// pendingSync is a call of Hub.Sync that waits for the answer to a probe.
+type pendingSync struct {
+	offset uint64
+	done   func()
+}
+
+// begin starts the stream anew, on a new connection or at the other node's request. The caller
+// holds the hub's lock.
+func (s *stream) begin(connected bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if connected {
+		// Late answers from an earlier connection have lower offsets.
+		s.sent = max(s.sent, uint64(time.Now().UnixNano()))
+		s.probed, s.acked = s.sent, s.sent
+	} else if s.state == streamClosed {
+		return
+	}
+	s.restart()
+}
+
+// restart sends the whole interest. The caller holds mu and the hub's lock.
+func (s *stream) restart() {
+	s.state = streamOpen
+	s.put(noticeBegin, nil)
+	s.putParts(noticeSnapshot, s.hub.snapshot())
+	s.begun = s.sent
+	s.probe()
+}
+
+// close ends the stream with its connection.
+func (s *stream) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.state = streamClosed
+	s.settle()
+}
+
+// send sends a notice whose body is the concatenation of fields.
+func (s *stream) send(what notice, fields ...[]byte) {
+	size := 0
+	for _, f := range fields {
+		size += len(f)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.state == streamClosed {
+		return
+	}
+	if s.state == streamBroken || s.sent-s.acked+uint64(size) > maxBehind {
+		s.state = streamBroken
+		s.hub.Metrics.Dropped.Add(1)
+		return
+	}
+	s.putParts(what, fields...)
+	if s.sent-s.probed >= window/4 {
+		s.probe()
+		s.settle()
+	}
+}
+
+// putParts sends a notice in as many messages as it needs. The caller holds mu.
+func (s *stream) putParts(what notice, fields ...[]byte) {
+	s.body = s.body[:0]
+	for _, f := range fields {
+		for len(s.body)+len(f) > partSize {
+			n := partSize - len(s.body)
+			s.body, f = append(s.body, f[:n]...), f[n:]
+			s.put(noticePart, s.body)
+			s.body = s.body[:0]
+		}
+		s.body = append(s.body, f...)
+	}
+	s.put(what, s.body)
+}
+
+// put sends one message. A failure leaves a gap in the offsets, so the other node ignores what
+// follows. The caller holds mu.
+func (s *stream) put(what notice, body []byte) {
+	s.msg.Kind, s.msg.Method, s.msg.ID, s.msg.Body = wire.Notice, uint8(what), s.sent, body
+	s.sent += uint64(len(body)) + messageSize
+	if s.hub.o.Send(s.to, &s.msg) != nil && s.state == streamOpen {
+		s.state = streamBroken
+		s.hub.Metrics.Dropped.Add(1)
+	}
+}
+
+// probe asks for an acknowledgement of everything so far. The caller holds mu.
+func (s *stream) probe() {
+	if s.acked == s.probed {
+		s.asked = time.Now()
+	}
+	s.put(noticeProbe, nil)
+	s.probed = s.sent
+}
+
+// sync calls done once the other node has everything so far, or is not waited for.
+func (s *stream) sync(done func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.state == streamOpen && s.probed < s.sent {
+		s.probe()
+	}
+	s.syncs = append(s.syncs, pendingSync{s.sent, done})
+	s.settle()
+}
+
+// acknowledged notes the answer to a probe. It reports whether the other node has just caught up
+// with interest for which Sync did not wait.
+func (s *stream) acknowledged(offset uint64) (caughtUp bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if offset <= s.acked || offset > s.probed {
+		return false
+	}
+	if s.silent.Swap(false) {
+		s.begun = s.probed
+	}
+	caughtUp = s.acked < s.begun && s.begun <= offset
+	s.acked, s.asked = offset, time.Now()
+	s.settle()
+	return caughtUp
+}
+
+// settle releases the callers of Sync and the publishers that need not wait any more. The caller
+// holds mu.
+func (s *stream) settle() {
+	awaited := s.state == streamOpen && !s.silent.Load()
+	for len(s.syncs) > 0 && (!awaited || s.syncs[0].offset <= s.acked) {
+		s.syncs[0].done()
+		s.syncs[0] = pendingSync{}
+		s.syncs = s.syncs[1:]
+	}
+	congested := awaited && s.sent-s.acked > window
+	switch {
+	case congested && !s.congested:
+		s.hub.congested.Add(1)
+	case !congested && s.congested:
+		s.hub.congested.Add(-1)
+	}
+	s.congested = congested
+}
+
+// check notices silence, repeats a probe that may be lost, and restarts a broken stream. It reports
+// whether it has sent anything. The caller holds the hub's lock.
+func (s *stream) check(probe bool) (sent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.sent
+	switch {
+	case s.state == streamClosed:
+	case s.state == streamBroken && s.acked == s.sent:
+		s.restart()
+	case s.state == streamBroken, s.acked < s.probed, probe:
+		s.probe()
+		s.silent.Store(time.Since(s.asked) >= silentAfter)
+		s.settle()
+	}
+	return s.sent != before
+}

@@ -1,0 +1,175 @@
+package pubsub
+
+import (
+	"container/list"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"strings"
+)
+
+// Kind is a namespace of topics. Its values travel between nodes.
+type Kind uint8
+
+const (
+	Channel  Kind = iota // a channel of PUBLISH
+	Pattern              // a glob pattern for such channels
+	Shard                // a channel of SPUBLISH
+	changes              // all changes of keys; the name is empty
+	settings             // keyspace events; the name is a setting, see ParseEvents
+	waiters              // writes to a key; see Queue
+	kinds
+)
+
+// topic is something in which the clients of at least one node are interested.
+type topic struct {
+	kind Kind
+	name string
+	glob []byte // the name of a Pattern
+
+	local  interest
+	remote []remoteInterest
+
+	subscriptions []*Subscription // of this node
+	queue         list.List       // of this node's *Waiter, the oldest first
+}
+
+// interest is what one node says about a topic.
+type interest struct {
+	clients int
+	since   uint64 // of the oldest Waiter
+}
+
+type remoteInterest struct {
+	interest
+	peer *peer
+}
+
+const (
+	// maxInterest bounds the interest of one node, which must fit into one notice. Each topic counts
+	// as its name and topicSize.
+	maxInterest = MaxMessage
+	topicSize   = 24
+)
+
+// ErrTooMany refuses interest above the limit.
+var ErrTooMany = errors.New("the names of the channels, patterns and awaited keys of this node exceed 32 MiB")
+
+// open returns a topic, and creates it if necessary. The caller holds mu.
+func (h *Hub) open(kind Kind, name string) *topic {
+	t := h.topics[kind][name]
+	if t == nil {
+		t = &topic{kind: kind, name: name}
+		if kind == Pattern {
+			t.glob = []byte(name)
+		}
+		h.topics[kind][name] = t
+		h.count(t, 1)
+	}
+	return t
+}
+
+// closeIfUnused removes a topic without interest. The caller holds mu.
+func (h *Hub) closeIfUnused(t *topic) {
+	if t.local.clients == 0 && len(t.remote) == 0 {
+		delete(h.topics[t.kind], t.name)
+		h.count(t, -1)
+	}
+}
+
+// count notes that a topic was added or removed. The caller holds mu.
+func (h *Hub) count(t *topic, n int) {
+	switch {
+	case t.kind == waiters:
+		h.awaitedCount([]byte(t.name)).Add(int32(n))
+	case t.kind == Channel && strings.HasPrefix(t.name, eventPrefix), t.kind == Pattern && mayMatchEvents(t.name):
+		h.listeners += n
+	}
+	h.updateDemand()
+}
+
+// setLocal changes this node's interest in a topic, and tells the other nodes. The caller holds mu.
+func (h *Hub) setLocal(t *topic, i interest) {
+	h.size += (min(i.clients, 1) - min(t.local.clients, 1)) * (len(t.name) + topicSize)
+	t.local = i
+	if len(h.peers) > 0 {
+		body := t.appendInterest(nil)
+		for _, p := range h.peers {
+			p.out.send(noticeInterest, body)
+		}
+	}
+	h.closeIfUnused(t)
+}
+
+// setRemote changes another node's interest in a topic. The caller holds mu.
+func (h *Hub) setRemote(t *topic, p *peer, i interest) {
+	t.remote = slices.DeleteFunc(t.remote, func(r remoteInterest) bool { return r.peer == p })
+	if i.clients > 0 {
+		t.remote = append(t.remote, remoteInterest{i, p})
+	}
+	h.lastSince = max(h.lastSince, i.since)
+	h.wakeFirst(t)
+	h.closeIfUnused(t)
+}
+
+// appendInterest appends: kind ‖ name ‖ clients ‖ since.
+func (t *topic) appendInterest(dst []byte) []byte {
+	dst = appendField(append(dst, byte(t.kind)), []byte(t.name))
+	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(t.local.clients)), t.local.since)
+}
+
+// snapshot returns the whole interest of this node. The caller holds mu.
+func (h *Hub) snapshot() []byte {
+	b := make([]byte, 0, h.size)
+	for _, topics := range h.topics {
+		for _, t := range topics {
+			if t.local.clients > 0 {
+				b = t.appendInterest(b)
+			}
+		}
+	}
+	return b
+}
+
+// learn applies a list of another node's interests. If the list is whole, the node's other
+// interests end. The caller holds mu.
+func (h *Hub) learn(p *peer, b []byte, whole bool) {
+	named := make(map[*topic]bool)
+	for r := (reader{rest: b}); len(r.rest) > 0; {
+		kind, name := r.number(), r.field()
+		i := interest{clients: int(r.number()), since: r.number()}
+		if !r.bad && kind < uint64(kinds) && (Kind(kind) != waiters || len(name) == len(Queue{})) {
+			t := h.open(Kind(kind), string(name))
+			named[t] = true
+			h.setRemote(t, p, i)
+		}
+	}
+	if !whole {
+		return
+	}
+	for _, topics := range h.topics {
+		for _, t := range topics {
+			if !named[t] {
+				h.setRemote(t, p, interest{})
+			}
+		}
+	}
+}
+
+// clients returns the number of interested clients, of this node or of all.
+func (t *topic) clients(everywhere bool) int {
+	n := t.local.clients
+	if everywhere {
+		for _, r := range t.remote {
+			n += r.clients
+		}
+	}
+	return n
+}
+
+// sendRemote sends a notice to the other nodes that are interested.
+func (t *topic) sendRemote(what notice, body []byte) {
+	for _, r := range t.remote {
+		r.peer.out.send(what, body)
+	}
+}

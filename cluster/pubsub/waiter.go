@@ -1,0 +1,140 @@
+package pubsub
+
+import (
+	"container/list"
+	"encoding/binary"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// Queue names the clients of all nodes that wait for elements of one type in one key: the key's
+// token, little endian, and 0 for a list or 1 for a sorted set.
+//
+// Each node announces how many of its clients wait, and since when the oldest does. So all nodes
+// agree on the first client without a node that keeps the queue. The order decides only who tries
+// first. Elements are taken by ordinary writes, so a wrong order loses none.
+type Queue [9]byte
+
+// QueueOf returns the queue for a list or a sorted set.
+func QueueOf(db uint8, key []byte, sorted bool) Queue {
+	return queueOf(ring.TokenOf(db, key), sorted)
+}
+
+func queueOf(token ring.Token, sorted bool) (q Queue) {
+	binary.LittleEndian.PutUint64(q[:], uint64(token))
+	if sorted {
+		q[8] = 1
+	}
+	return q
+}
+
+// awaitedCount returns the counter in Hub.awaited for the name of a queue.
+func (h *Hub) awaitedCount(name []byte) *atomic.Int32 {
+	return &h.awaited[int(binary.LittleEndian.Uint16(name))%len(h.awaited)]
+}
+
+// Waiter is a client in one or more queues.
+type Waiter struct {
+	since  uint64 // Unix nanoseconds
+	wake   func()
+	places map[*topic]*list.Element
+}
+
+// Wait puts a client at the end of queues. wake is called when the client becomes the first of one,
+// and for each write of the key while it is. A lost notice loses a call, so the client must also
+// look from time to time. The error is ErrTooMany.
+func (h *Hub) Wait(queues []Queue, wake func()) (*Waiter, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.size+len(queues)*(len(Queue{})+topicSize) > maxInterest {
+		return nil, ErrTooMany
+	}
+	h.lastSince = max(h.lastSince+1, uint64(time.Now().UnixNano()))
+	w := &Waiter{since: h.lastSince, wake: wake, places: make(map[*topic]*list.Element, len(queues))}
+	for _, q := range queues {
+		if t := h.open(waiters, string(q[:])); w.places[t] == nil {
+			w.places[t] = t.queue.PushBack(w)
+			h.announceQueue(t)
+		}
+	}
+	return w, nil
+}
+
+// Leave takes a client out of its queues.
+func (h *Hub) Leave(w *Waiter) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for t, place := range w.places {
+		t.queue.Remove(place)
+		h.announceQueue(t)
+	}
+	w.places = nil
+}
+
+// announceQueue tells all nodes of a change of this node's waiters. The caller holds mu.
+func (h *Hub) announceQueue(t *topic) {
+	i, before := interest{clients: t.queue.Len()}, t.local.since
+	if i.clients > 0 {
+		i.since = t.queue.Front().Value.(*Waiter).since
+	}
+	if h.setLocal(t, i); i.since != before {
+		h.wakeFirst(t)
+	}
+}
+
+// Ahead returns how many clients of a queue may have waited longer than w; nil stands for a new
+// client. The number is 0 for the first client, and may be too high for others. behind reports that
+// w waits behind another client of this node.
+func (h *Hub) Ahead(q Queue, w *Waiter) (clients int, behind bool) {
+	if h.awaitedCount(q[:]).Load() == 0 {
+		return 0, false
+	}
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	t := h.topics[waiters][string(q[:])]
+	switch {
+	case t == nil:
+		return 0, false
+	case w == nil:
+		return t.local.clients + h.aheadElsewhere(t, h.lastSince+1), false
+	case w.since != t.local.since:
+		return t.local.clients - 1 + h.aheadElsewhere(t, w.since), true
+	}
+	return h.aheadElsewhere(t, w.since), false
+}
+
+// aheadElsewhere counts the waiters of the nodes whose oldest waiter came before since. It skips
+// silent nodes. The caller holds mu.
+func (h *Hub) aheadElsewhere(t *topic, since uint64) (clients int) {
+	for _, r := range t.remote {
+		if (r.since < since || r.since == since && r.peer.out.to < h.o.Self) && !r.peer.out.silent.Load() {
+			clients += r.clients
+		}
+	}
+	return clients
+}
+
+// wakeFirst wakes the first client of a queue, if it is one of this node. The caller holds mu.
+func (h *Hub) wakeFirst(t *topic) {
+	if first := t.queue.Front(); first != nil && h.aheadElsewhere(t, t.local.since) == 0 {
+		first.Value.(*Waiter).wake()
+	}
+}
+
+// wakeQueues tells the queues of a key that it was written.
+func (h *Hub) wakeQueues(token ring.Token) {
+	queues := [...]Queue{queueOf(token, false), queueOf(token, true)}
+	if h.awaitedCount(queues[0][:]).Load() == 0 {
+		return
+	}
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	for _, q := range queues {
+		if t := h.topics[waiters][string(q[:])]; t != nil {
+			h.wakeFirst(t)
+			t.sendRemote(noticeStored, q[:])
+		}
+	}
+}

@@ -1,0 +1,259 @@
+package replica
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+	"kvstore/storage/key"
+)
+
+// deadlines finds the keys that expire, without an index on disk and without memory for each key.
+// A slot keeps only the keys that expire next. When these are used up, a scan of the slot finds
+// the following ones.
+type deadlines struct {
+	// next is, by slot, a Unix millisecond before which nothing is to be done there.
+	next  [ring.Slots]atomic.Int64
+	slots [ring.Slots]dueList
+}
+
+const (
+	// minDue is how many keys a slot may always keep. A scan keeps more if they expire within
+	// scanAhead, but at most maxDue. So a slot is rarely scanned more often than every scanAhead.
+	minDue    = 32
+	maxDue    = 16384
+	scanAhead = 10 * time.Second
+)
+
+// moment is the place of a key in the order of expiry.
+type moment struct {
+	at    expiry
+	token ring.Token
+}
+
+func (m moment) compare(o moment) int {
+	return cmp.Or(cmp.Compare(m.at, o.at), cmp.Compare(m.token, o.token))
+}
+
+// dueKey is a key that had a deadline when it was last seen.
+type dueKey struct {
+	moment
+	db   uint8
+	name string
+}
+
+// dueList has all keys of a slot that expire after reported and before bound.
+type dueList struct {
+	mu              sync.Mutex // taken after the lock of a key; guards the rest
+	keys            []dueKey   // sorted
+	reported, bound moment
+}
+
+func (l *dueList) find(m moment) (int, bool) {
+	return slices.BinarySearchFunc(l.keys, m, func(k dueKey, m moment) int { return k.compare(m) })
+}
+
+// cut keeps the first n keys.
+func (l *dueList) cut(n int) {
+	if n < len(l.keys) {
+		if l.keys[n].compare(l.bound) < 0 {
+			l.bound = l.keys[n].moment
+		}
+		l.keys = slices.Delete(l.keys, n, len(l.keys))
+	}
+}
+
+// trim sorts the keys and keeps those that a scan may keep.
+func (l *dueList) trim(now expiry) {
+	slices.SortFunc(l.keys, func(a, b dueKey) int { return a.compare(b.moment) })
+	l.keys = slices.Compact(l.keys)
+	soon, _ := l.find(moment{at: now + expiry(scanAhead.Milliseconds())})
+	known, _ := l.find(l.bound)
+	l.cut(min(max(soon, minDue), maxDue, known))
+}
+
+// edit runs fn on the list of a slot.
+func (d *deadlines) edit(slot ring.Slot, fn func(l *dueList)) {
+	l := &d.slots[slot]
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	fn(l)
+	next := l.bound.at
+	if len(l.keys) > 0 {
+		next = l.keys[0].at
+	} else {
+		l.keys = nil
+	}
+	d.next[slot].Store(int64(next))
+}
+
+// replace notes a new deadline of a key. It reports whether the old value had expired, and that is
+// not reported yet. The caller holds the lock of the key.
+func (d *deadlines) replace(k Key, before, after expiry) (expired bool) {
+	ends := func(e expiry) bool { return e != notKey && e != forever }
+	if !ends(before) && !ends(after) {
+		return false
+	}
+	now := time.Now().UnixMilli()
+	d.edit(k.Token.Slot(), func(l *dueList) {
+		old := moment{before, k.Token}
+		i, listed := l.find(old)
+		if listed {
+			l.keys = slices.Delete(l.keys, i, i+1)
+		}
+		expired = ends(before) && version.Expired(int64(before), now) && (listed || old.compare(l.reported) > 0)
+		if m := (moment{after, k.Token}); ends(after) && m.compare(l.bound) < 0 {
+			i, _ := l.find(m)
+			l.keys = slices.Insert(l.keys, i, dueKey{m, k.DB, string(k.Name)})
+			l.cut(max(len(l.keys)-1, minDue))
+		}
+	})
+	return expired
+}
+
+// ObserveDeadlines turns the calls of Observer.Expired on or off. While they are on, ReportExpired
+// must be called several times a second. Only one goroutine may call ObserveDeadlines at a time.
+func (r *Replica) ObserveDeadlines(on bool) {
+	if !on {
+		r.observed.deadlines.Store(nil)
+		return
+	}
+	if r.observed.deadlines.Load() != nil {
+		return
+	}
+	d, now := new(deadlines), moment{at: expiry(time.Now().UnixMilli())}
+	for i := range d.slots {
+		d.slots[i].reported, d.slots[i].bound = now, now
+		d.next[i].Store(math.MaxInt64)
+	}
+	r.observed.deadlines.Store(d)
+	for slot := range ring.Slot(ring.Slots) {
+		d.edit(slot, func(l *dueList) {
+			if l.bound == now {
+				l.bound.at = max(now.at, r.counts.firstDeadline(slot))
+			}
+		})
+	}
+}
+
+// firstDeadline returns a time before which no living key of a slot expires.
+func (c *counts) firstDeadline(slot ring.Slot) expiry {
+	if done := c.complete.Load(); done != nil {
+		select {
+		case <-*done:
+		default:
+			return 0
+		}
+	}
+	first := forever
+	for db := range c.dbs {
+		if t := c.dbs[db].Load(); t != nil && t.expiring.Load() != nil {
+			e := &t.expiring.Load()[slot]
+			e.mu.Lock()
+			if len(e.rows) > 0 {
+				first = min(first, expiry(e.rows[0].first-1)*1000)
+			}
+			e.mu.Unlock()
+		}
+	}
+	return first
+}
+
+// ReportExpired calls Observer.Expired for the keys whose deadlines have passed. It reads the disk.
+// After each slot in which it had work it calls pace, and stops if that returns false. Keys that
+// cannot be read are not reported. Only one goroutine may call it at a time.
+func (r *Replica) ReportExpired(pace func() bool) (err error) {
+	d, now := r.observed.deadlines.Load(), time.Now().UnixMilli()
+	if d == nil {
+		return nil
+	}
+	for slot := range ring.Slot(ring.Slots) {
+		if d.next[slot].Load() >= now {
+			continue
+		}
+		// One scan at most, so that a slot with many keys does not hold up the others.
+		if r.reportDue(d, slot, expiry(now)); d.next[slot].Load() < now {
+			err = cmp.Or(r.scanDue(d, slot, expiry(now)), err)
+			r.reportDue(d, slot, expiry(now))
+		}
+		if !pace() {
+			break
+		}
+	}
+	return err
+}
+
+// reportDue reports the listed keys of a slot that have expired.
+func (r *Replica) reportDue(d *deadlines, slot ring.Slot, now expiry) {
+	s := r.borrow()
+	defer r.giveBack(s)
+	for {
+		first := dueKey{moment: moment{at: forever}}
+		d.edit(slot, func(l *dueList) {
+			if len(l.keys) > 0 {
+				first = l.keys[0]
+			}
+		})
+		if first.at >= now {
+			return
+		}
+		// The record decides: it may have been flushed, or replaced during a scan. A write after
+		// this load takes the key off the list, and reports it.
+		k := Key{Token: first.token, DB: first.db, Name: []byte(first.name)}
+		_, err := r.load(s, k, true)
+		st, listed := r.stripeOf(k.Token), false
+		st.mu.Lock()
+		d.edit(slot, func(l *dueList) {
+			if listed = len(l.keys) > 0 && l.keys[0] == first; listed {
+				l.keys[0], l.keys = dueKey{}, l.keys[1:]
+				if first.compare(l.reported) > 0 {
+					l.reported = first.moment
+				}
+			}
+		})
+		if listed && err == nil && s.expiry == first.at {
+			r.observed.observer.Expired(k)
+		}
+		st.mu.Unlock()
+	}
+}
+
+// scanDue lists the keys of a slot that expire next.
+func (r *Replica) scanDue(d *deadlines, slot ring.Slot, now expiry) error {
+	found := dueList{bound: moment{at: forever}}
+	// Writes during the scan add their keys themselves.
+	d.edit(slot, func(l *dueList) { found.reported, l.bound = l.reported, found.bound })
+	lower, upper := key.AppendToken(nil, uint64(slot)<<slotShift), key.AppendToken(nil, (uint64(slot)+1)<<slotShift)
+	err := r.store.Scan(lower, upper, func(k, value []byte) bool {
+		token, db, name, err := key.ParseUser(k)
+		if err != nil {
+			return true
+		}
+		_, kind, deadline, err := version.PeekNewest(value)
+		m := moment{expiryOf(kind, deadline), ring.Token(token)}
+		if err == nil && m.compare(found.reported) > 0 && m.compare(found.bound) < 0 {
+			if found.keys = append(found.keys, dueKey{m, db, string(name)}); len(found.keys) == 2*maxDue {
+				found.trim(now)
+			}
+		}
+		return true
+	})
+	found.trim(now)
+	d.edit(slot, func(l *dueList) {
+		if found.bound.compare(l.bound) < 0 {
+			l.bound = found.bound
+		}
+		l.keys = slices.Concat(found.keys, l.keys)
+		l.trim(now)
+	})
+	if err != nil {
+		return fmt.Errorf("scan for expired keys: %w", err)
+	}
+	return nil
+}

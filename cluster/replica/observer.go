@@ -1,0 +1,37 @@
+package replica
+
+import "sync/atomic"
+
+// Observer hears of changes of the local copy. Its methods are called under the lock of the key.
+// They must not block or use the replica.
+type Observer interface {
+	// Stored is called after a record was replaced, while ObserveStores is on. reported is
+	// Scratch.Reported.
+	Stored(k Key, reported bool)
+	// Expired is called once for a key whose deadline passes while ObserveDeadlines is on.
+	Expired(k Key)
+}
+
+// observation is what the Observer wants to hear.
+type observation struct {
+	observer  Observer
+	stores    atomic.Bool
+	deadlines atomic.Pointer[deadlines] // nil while they are not observed
+}
+
+// SetObserver must be called before the first write, or not at all.
+func (r *Replica) SetObserver(o Observer) { r.observed.observer = o }
+
+// ObserveStores turns the calls of Observer.Stored on or off.
+func (r *Replica) ObserveStores(on bool) { r.observed.stores.Store(on) }
+
+// observe tells the Observer of a write. The caller holds the lock of the key.
+func (r *Replica) observe(s *Scratch, k Key, after expiry) {
+	o := &r.observed
+	if d := o.deadlines.Load(); d != nil && s.expiry != after && d.replace(k, s.expiry, after) {
+		o.observer.Expired(k)
+	}
+	if o.stores.Load() {
+		o.observer.Stored(k, s.Reported)
+	}
+}
