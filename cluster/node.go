@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -64,6 +65,7 @@ type Node struct {
 	reporter *reporter
 	weight   *autoWeight
 	backups  *backups
+	vitals   atomic.Pointer[func() ([]byte, error)] // see ReportVitals
 
 	shutdown sync.Once
 

@@ -30,15 +30,17 @@ import (
 var imports = map[string][]string{
 	".":           {"server/cli"},
 	"config":      {"resp/listen"},
+	"docs":        {},
 	"resp/listen": {},
 	"resp":        {"resp/listen", "storage/pieces"},
 
-	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs"},
+	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console"},
 	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces"},
-	"server/admin":   {"resp/listen"},
+	"server/admin":   {"resp/listen", "server/console"},
 	"server/command": {"cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces"},
 	"server/logging": {},
 	"server/push":    {"cluster/pubsub", "resp"},
+	"server/console": {"docs"},
 
 	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
 		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
@@ -102,7 +104,10 @@ const (
 var longFiles = map[string]int{}
 
 // packageVariables lists package variables that change after their declaration, with the reason.
-var packageVariables = map[string]string{}
+var packageVariables = map[string]string{
+	"docs.Guides":         "the compiler embeds its files",
+	"server/console.page": "the compiler embeds its files",
+}
 
 // source is a Go file of the module.
 type source struct {

@@ -63,4 +63,6 @@ const (
 	Elements Method = 42
 	// Query runs a read of a large collection; see package coordinator.
 	Query Method = 43
+	// Vitals asks for the figures that the console shows; the answer is that of package console.
+	Vitals Method = 55
 )

@@ -1,6 +1,9 @@
 // Package admin is the HTTP server of a node for operators, monitoring and the management commands.
 // It listens on admin.listen, apart from the port for clients.
 //
+//	GET  /               the console; its files are under /console/
+//	GET  /v1/overview    console.Overview: the whole cluster; ?epoch=3 omits the table of that ring
+//	GET  /v1/overview/plan?change={...}   Trial: the Plan of a Change, with the command that makes it
 //	GET  /healthz        200 while the process runs
 //	GET  /readyz         200 if the node is in a ring and serves, else 503 with the reason
 //	GET  /metrics        metrics of the node, Go and the process in Prometheus format

@@ -10,7 +10,7 @@ import (
 
 // Guard rejects requests from untrusted sources. It allows metrics and health checks for everyone.
 type Guard struct {
-	// On reports whether the guard is active.
+	// On reports whether the guard is active. Names apply to the data of the console in any case.
 	On func() bool
 	// Trusts reports whether a client at this address may make changes and read profiles.
 	Trusts func(from netip.Addr) bool
@@ -33,7 +33,10 @@ func (g *Guard) wrap(next http.Handler) http.Handler {
 
 // rejection returns why a request is rejected, or "".
 func (g *Guard) rejection(r *http.Request) string {
-	if slices.Contains([]string{"/metrics", "/healthz", "/readyz"}, r.URL.Path) || !g.On() {
+	if slices.Contains([]string{"/metrics", "/healthz", "/readyz"}, r.URL.Path) {
+		return ""
+	}
+	if !g.On() && !strings.HasPrefix(r.URL.Path, overviewPath) {
 		return ""
 	}
 	if host := hostOf(r.Host); !g.isNamed(host) {

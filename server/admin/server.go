@@ -46,6 +46,7 @@ type Options struct {
 	Operator Operator // nil: no /v1/cluster
 	// Hot returns the top busiest keys and partitions; nil: no /v1/hot.
 	Hot      func(ctx context.Context, top int) Hot
+	Console  Console   // nil: no page, and no /v1/overview
 	Backer   Backer    // nil: no /v1/backup
 	Guard    *Guard    // nil: all requests are accepted
 	Samplers []Sampler // metrics besides those of Go and the process
@@ -71,7 +72,7 @@ func New(o Options) (*Server, error) {
 		handler = o.Guard.wrap(handler)
 	}
 	s.http = http.Server{
-		Handler:           handler,
+		Handler:           private(handler),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
@@ -131,6 +132,9 @@ func routes(o Options) http.Handler {
 	}
 	if o.Hot != nil {
 		hotRoute(mux, o.Hot)
+	}
+	if o.Console != nil {
+		consoleRoutes(mux, o.Console)
 	}
 	if o.Backer != nil {
 		backupRoutes(mux, o.Backer)

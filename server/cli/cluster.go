@@ -207,8 +207,13 @@ func (c *clusterCall) plan() error {
 	if err := writePlan(c.stdout, plan); err != nil || !plan.Changes {
 		return err
 	}
-	_, err = fmt.Fprintf(c.stdout, "\nNothing has moved. To do it: kvstore cluster commit%s --epoch=%d%s\n", c.where, plan.Epoch, flagsOf(c.change))
+	_, err = fmt.Fprintf(c.stdout, "\nNothing has moved. To do it: %s\n", commitCommand(c.where, plan, c.change))
 	return err
+}
+
+// commitCommand returns the command line that makes a planned change.
+func commitCommand(where string, plan admin.Plan, c admin.Change) string {
+	return fmt.Sprintf("kvstore cluster commit%s --epoch=%d%s", where, plan.Epoch, flagsOf(c))
 }
 
 // nodeFlags returns the flags with which another command finds the same node.
@@ -229,19 +234,19 @@ func nodeFlags(file string, settings []config.Setting) string {
 func flagsOf(c admin.Change) string {
 	var b strings.Builder
 	for _, name := range c.Decommission {
-		b.WriteString(" --decommission=" + name)
+		b.WriteString(" --decommission=" + shellWord(name))
 	}
 	for _, name := range c.Remove {
-		b.WriteString(" --remove=" + name)
+		b.WriteString(" --remove=" + shellWord(name))
 	}
 	if c.Lose {
 		b.WriteString(" --lose")
 	}
 	for _, r := range c.Replace {
-		b.WriteString(" --replace=" + r.Old + "=" + r.New)
+		b.WriteString(" --replace=" + shellWord(r.Old+"="+r.New))
 	}
 	for _, w := range c.Weight {
-		fmt.Fprintf(&b, " --weight=%s=%v", w.Node, w.Weight)
+		fmt.Fprintf(&b, " --weight=%s=%v", shellWord(w.Node), w.Weight)
 	}
 	if c.Replication != nil {
 		b.WriteString(" --replication=" + shellWord(replicationText(c.Replication)))

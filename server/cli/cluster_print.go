@@ -15,7 +15,7 @@ import (
 // writePlan prints the effect of a change.
 func writePlan(out io.Writer, p admin.Plan) error {
 	if !p.Changes {
-		_, err := fmt.Fprintf(out, "nothing to change: the ring of epoch %d already matches, and no node is joining\n", p.Epoch)
+		_, err := fmt.Fprint(out, planSummary(p))
 		return err
 	}
 	slices.SortFunc(p.Nodes, func(a, b admin.PlanShare) int { return strings.Compare(a.Name, b.Name) })
@@ -28,7 +28,16 @@ func writePlan(out io.Writer, p admin.Plan) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintln(out)
+	_, err := fmt.Fprint(out, "\n", planSummary(p))
+	return err
+}
+
+// planSummary describes the effect of a change in lines of text.
+func planSummary(p admin.Plan) string {
+	if !p.Changes {
+		return fmt.Sprintf("nothing to change: the ring of epoch %d already matches, and no node is joining\n", p.Epoch)
+	}
+	out := new(strings.Builder)
 	if p.Before != p.After {
 		fmt.Fprintf(out, "replicas of each partition: %s -> %s\n", p.Before, p.After)
 	}
@@ -38,8 +47,7 @@ func writePlan(out io.Writer, p admin.Plan) error {
 	if p.Paused {
 		fmt.Fprintln(out, "transfers are paused until kvstore cluster move-resume")
 	}
-	_, err := fmt.Fprint(out, notes(p))
-	return err
+	return out.String() + notes(p)
 }
 
 // writeMoves prints the amount of data that a plan moves, and an estimate of the time.
@@ -175,12 +183,21 @@ func writeMoving(out io.Writer, members []admin.ClusterMember) (err error) {
 	return err
 }
 
-// movingLine returns a member's progress bar, the partitions that it has to drop, and the reason
-// for a delay.
+// movingLine returns movingText, behind a progress bar if transfers are unfinished.
 func movingLine(m *admin.NodeMoving) string {
+	if m.Planned <= m.Done {
+		return movingText(m)
+	}
+	filled := int(barWidth * movedPart(m))
+	return fmt.Sprintf("[%s%s] %s", strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled), movingText(m))
+}
+
+// movingText returns a member's progress, the partitions that it has to drop, and the reason for a
+// delay.
+func movingText(m *admin.NodeMoving) string {
 	var parts []string
 	if m.Planned > m.Done {
-		parts = append(parts, movingBar(m))
+		parts = append(parts, movingProgress(m))
 	}
 	if m.Dropping > 0 {
 		parts = append(parts, plural(m.Dropping, "partition")+" to drop")
@@ -191,13 +208,20 @@ func movingLine(m *admin.NodeMoving) string {
 	return strings.Join(parts, "; ")
 }
 
-func movingBar(m *admin.NodeMoving) string {
+// movedPart returns the progress of a member's transfers, from 0 to 1.
+func movedPart(m *admin.NodeMoving) float64 {
+	if m.Planned <= m.Done {
+		return 1
+	}
 	part := float64(m.Done + m.Copied)
 	if m.AllBytes > 0 {
 		part += float64(m.Moving-m.Copied) * min(float64(m.Bytes)/float64(m.AllBytes), 1)
 	}
-	filled := int(barWidth * min(part/float64(m.Planned), 1))
-	line := fmt.Sprintf("[%s%s] %d of %s", strings.Repeat("#", filled), strings.Repeat("-", barWidth-filled), m.Done, plural(m.Planned, "partition"))
+	return min(part/float64(m.Planned), 1)
+}
+
+func movingProgress(m *admin.NodeMoving) string {
+	line := fmt.Sprintf("%d of %s", m.Done, plural(m.Planned, "partition"))
 	if m.Moving > 0 {
 		line += fmt.Sprintf(", %d moving", m.Moving)
 	}

@@ -182,6 +182,7 @@ func (d *demo) welcome(took time.Duration) {
 	if d.temporary {
 		kept = "deleted at the end; use --dir to keep it"
 	}
+	fmt.Fprintf(d.out, "Console: http://%s/\n\n", d.nodes[0].config.Admin.Listen)
 	fmt.Fprintf(d.out, "%d nodes are ready after %.1fs. Data in %s (%s).\n\n", len(d.nodes), took.Seconds(), d.dir, kept)
 	table := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tREDIS\tADMIN\tPID\tDIRECTORY")

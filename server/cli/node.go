@@ -22,6 +22,7 @@ import (
 	"kvstore/server"
 	"kvstore/server/admin"
 	"kvstore/server/command"
+	"kvstore/server/console"
 	"kvstore/server/logging"
 	"kvstore/storage"
 )
@@ -31,7 +32,8 @@ type node struct {
 	log               *logging.Log
 	cluster           *cluster.Node
 	server            *server.Server
-	loops             *resp.Loops     // event loops for clients and peers; nil if the system has none
+	loops             *resp.Loops // event loops for clients and peers; nil if the system has none
+	monitor           *console.Monitor
 	admin             *admin.Server   // nil if admin.listen is empty
 	shutdownRequested chan struct{}   // receives a token from SHUTDOWN
 	openings          func() []string // what other machines may do without authentication
@@ -73,7 +75,10 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
+	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name})
+	n.cluster.ReportVitals(n.monitor.Report)
 	if err := n.administer(live, env, protect); err != nil {
+		n.monitor.Stop()
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()
 		return nil, errors.Join(err, n.server.Shutdown(ctx), n.cluster.Shutdown(ctx))
@@ -146,6 +151,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 	if c.Admin.Listen == "" {
 		return nil
 	}
+	changes := operator{n.cluster, func() int64 { return int64(live.Config().Transfer.Rate) }}
 	n.admin, err = admin.New(admin.Options{
 		Listen: c.Admin.Listen, Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
@@ -154,7 +160,8 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Guard:    protect.guard(c, n.cluster.Protected),
 		Repairer: repairer{n.cluster},
 		Backer:   backer{n.cluster},
-		Operator: operator{n.cluster, func() int64 { return int64(live.Config().Transfer.Rate) }},
+		Operator: changes,
+		Console:  consoleData{n.monitor, changes, " --admin.listen=" + shellWord(listen.Split(c.Admin.Listen)[0])},
 		Hot:      func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
 		Samplers: []admin.Sampler{
 			serverSampler(env.Table, env.Stats, n.server, n.server.SlowReaders),

@@ -16,6 +16,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/server/admin"
+	"kvstore/server/console"
 )
 
 func runStatus(s *shell, args []string) error {
@@ -35,7 +36,8 @@ func runStatus(s *shell, args []string) error {
 	if *hot {
 		return showHot(s, addr, *top, *asJSON)
 	}
-	list, err := admin.NewClient(addr).Nodes(context.Background())
+	client := admin.NewClient(addr)
+	list, err := client.Nodes(context.Background())
 	if err != nil {
 		return requestError(addr, err)
 	}
@@ -49,8 +51,25 @@ func runStatus(s *shell, args []string) error {
 		err = writeJSON(s.stdout, list)
 	default:
 		err = writeStatus(s.stdout, list, time.Now())
+		// A node of the previous release has no overview.
+		if o, missing := client.Overview(context.Background(), list.Epoch); missing == nil && list.Epoch > 0 {
+			writeProblems(s.stdout, &o)
+		}
 	}
 	return err
+}
+
+// writeProblems prints the problems and the background work of all nodes, as the console shows them.
+func writeProblems(out io.Writer, o *console.Overview) {
+	for _, p := range o.Problems {
+		fmt.Fprintf(out, "\n%s: %s (docs/%s)\n  %s\n", p.Severity, p.Title, p.Guide, strings.Join(p.Cases, "\n  "))
+	}
+	if len(o.Work) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, w := range o.Work {
+		fmt.Fprintf(out, "%s: %s\n", w.Title, w.Detail)
+	}
 }
 
 // restartObstacle returns why the operator should not stop the next node yet, or "". All nodes must

@@ -124,6 +124,7 @@ func (n *node) stop(e *shutdown) error {
 		n.log.Warn().Err(err).Msg("closed connections of clients that did not read their replies or whose commands did not finish in time")
 		err = nil
 	}
+	n.monitor.Stop()
 	closing, cancelClosing := context.WithDeadline(context.Background(), e.deadline)
 	defer cancelClosing()
 	err = errors.Join(err, n.cluster.Shutdown(closing))

@@ -24,6 +24,8 @@ type slowCommand struct {
 	id         int64
 	at         time.Time
 	took       time.Duration
+	command    *Command
+	key        string // the first one, or ""
 	args       []string
 	addr, name string // of the client
 }
@@ -52,7 +54,10 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took time
 	if c.Flags&SkipSlowlog != 0 {
 		return
 	}
-	e := slowCommand{at: time.Now(), took: took, addr: s.Addr, name: s.Name}
+	e := slowCommand{at: time.Now(), took: took, addr: s.Addr, name: s.Name, command: c}
+	if c.FirstKey > 0 && c.FirstKey < len(args) {
+		e.key = cutArgument(args[c.FirstKey], len(args[c.FirstKey]))
+	}
 	args = Redact(c, args)
 	if len(args)+more > maxSlowArgs {
 		more += len(args) - min(len(args), maxSlowArgs-1)
@@ -72,6 +77,24 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took time
 		l.entries = append(l.entries[:0], l.entries[1:]...)
 	}
 	l.entries = append(l.entries, e)
+}
+
+// SlowEntry is an entry of the log without the values of its command.
+type SlowEntry struct {
+	At           time.Time
+	Took         time.Duration
+	Command, Key string
+	Addr, Name   string // of the client
+}
+
+// Last returns the last n entries, oldest first.
+func (l *SlowLog) Last(n int) (list []SlowEntry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.entries[max(0, len(l.entries)-n):] {
+		list = append(list, SlowEntry{e.at, e.took, e.command.title(), e.key, e.addr, cutArgument([]byte(e.name), len(e.name))})
+	}
+	return list
 }
 
 // cutArgument returns the beginning of an argument of the given size. b may be only a part of it.

@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"kvstore/cluster"
+	"kvstore/cluster/ring"
+	"kvstore/server/admin"
+	"kvstore/server/command"
+	"kvstore/server/console"
+)
+
+// watched implements console.Source for a node.
+type watched struct {
+	node        *cluster.Node
+	env         *command.Env
+	clusterName string
+}
+
+// View implements console.Source.
+func (w watched) View(table bool) console.View {
+	self, r := w.node.Self(), w.node.Ring()
+	v := console.View{Cluster: w.clusterName, Self: self.Name, Summary: "not in a ring yet", Members: []console.Member{}, Moves: []console.Move{}}
+	if r == nil {
+		return v
+	}
+	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
+	states := map[string]int{}
+	for _, m := range r.Members {
+		state := w.node.State(m.ID)
+		states[state]++
+		v.Members = append(v.Members, console.Member{ID: m.ID.String(), Name: m.Name, Address: m.Client, DC: m.DC, Rack: m.Rack,
+			Self: m.ID == self.ID, State: state, Role: m.State.String()})
+	}
+	v.Summary, v.Moves = inStates(states, len(r.Members)), movesBetween(r)
+	if table {
+		v.Table = make([][]int, r.Q)
+	}
+	for p := range r.Q {
+		for _, i := range r.ReplicaIndexes(ring.Partition(p)) {
+			v.Members[i].Share += 1 / float64(r.Q)
+			if table {
+				v.Table[p] = append(v.Table[p], int(i))
+			}
+		}
+	}
+	return v
+}
+
+// movesBetween counts the transfers of a ring by pair of members.
+func movesBetween(r *ring.Ring) []console.Move {
+	index := func(id ring.NodeID) int {
+		if i, found := r.Index(id); found {
+			return i
+		}
+		return -1
+	}
+	moves, at := []console.Move{}, map[console.Move]int{}
+	for _, t := range r.Transfers {
+		pair := console.Move{From: index(t.From), To: index(t.To)}
+		if _, known := at[pair]; !known {
+			at[pair], moves = len(moves), append(moves, pair)
+		}
+		moves[at[pair]].Count++
+	}
+	return moves
+}
+
+// Sample implements console.Source.
+func (w watched) Sample() console.Sample {
+	n, m := w.node, w.node.Requests()
+	s := console.Sample{
+		Figures: console.Figures{Version: Version, Hints: map[string]int64{}, Compared: n.Entropy().Keys.Load(), Repaired: n.Entropy().Differing.Load()},
+		Total: console.Counters{Reads: m.Reads.Load(), Writes: m.Writes.Load(), NoQuorum: m.NoQuorum.Load(), Timeouts: m.Timeouts.Load(),
+			Overloaded: m.Overloaded.Load(), Damage: uint64(n.Storage().DamageFound)},
+		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
+	}
+	s.Clients, _ = w.env.Clients.Count()
+	s.Unsettled = n.Unsettled()
+	s.DiskFree, s.DiskStored = n.DiskRoom()
+	if err := n.Ready(); err != nil {
+		s.NotReady = err.Error()
+	}
+	for _, h := range n.Hints() {
+		if h.Count > 0 {
+			s.Hints[h.Target.String()] = h.Count
+		}
+		s.Delivered[h.Target.String()] = h.Sent
+		s.Total.HintsDropped += h.Dropped
+	}
+	return s
+}
+
+// Activity implements console.Source.
+func (w watched) Activity() (work []console.Work, hot []console.HotKey, slow []console.SlowCommand) {
+	name, keys := w.node.Self().Name, w.node.HotHere().Keys
+	for _, k := range keys[:min(len(keys), console.MaxHotKeys)] {
+		text := escaped(k.Name)
+		if k.Size > len(k.Name) {
+			text += "..."
+		}
+		hot = append(hot, console.HotKey{Token: uint64(k.Token), Key: text, Database: int(k.DB), Reads: k.Reads, Writes: k.Writes})
+	}
+	for _, e := range w.env.Slow.Last(console.MaxSlow) {
+		slow = append(slow, console.SlowCommand{At: e.At, Node: name, Seconds: e.Took.Seconds(), Command: e.Command,
+			Key: escaped([]byte(e.Key)), Client: cmp.Or(e.Name, e.Addr)})
+	}
+	return w.work(name), hot, slow
+}
+
+// work returns the background jobs of the node.
+func (w watched) work(name string) (list []console.Work) {
+	add := func(title, guide, detail string, done float64) {
+		list = append(list, console.Work{Title: name + " " + title, Guide: guide, Detail: detail, Done: done})
+	}
+	if m := movingOf(w.node.Report()); m != nil {
+		add("moves partitions", console.GuideMoving, movingText(m), movedPart(m))
+	}
+	repair := repairer{w.node}.LastRepair()
+	if f := repair.Refill; f != nil {
+		add("is being filled by the others", console.GuideFilling, fillProgressText(f), float64(f.Percent)/100)
+	}
+	if repair.Running {
+		add("repairs replicas", console.GuideRepair, fmt.Sprintf("%d of %s, %s differed", repair.Done, plural(repair.Partitions, "partition"),
+			plural(int(repair.Differing), "key")), float64(repair.Done)/float64(max(repair.Partitions, 1)))
+	}
+	return list
+}
+
+// Ask implements console.Source.
+func (w watched) Ask(ctx context.Context, id string) ([]byte, error) {
+	member, err := ring.ParseNodeID(id)
+	if err != nil {
+		return nil, err
+	}
+	return w.node.AskVitals(ctx, member)
+}
+
+// consoleData implements admin.Console.
+type consoleData struct {
+	*console.Monitor
+	operator operator
+	where    string // flags with which a command on this machine finds the node
+}
+
+// Try implements admin.Console.
+func (c consoleData) Try(ctx context.Context, change admin.Change) (admin.Trial, error) {
+	plan, err := c.operator.Plan(ctx, change)
+	if err != nil {
+		return admin.Trial{}, err
+	}
+	trial := admin.Trial{Plan: plan, Summary: strings.Split(strings.TrimSpace(planSummary(plan)), "\n")}
+	if plan.Changes {
+		trial.Command = commitCommand(c.where, plan, change)
+	}
+	return trial, nil
+}

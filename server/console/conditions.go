@@ -1,0 +1,143 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Severity says how urgent a condition or an event is.
+type Severity string
+
+// The severities. Only events are Good.
+const (
+	Critical Severity = "critical" // clients get errors, or will soon
+	Warning  Severity = "warning"
+	Info     Severity = "info"
+	Good     Severity = "good"
+)
+
+// Condition is a kind of problem.
+type Condition struct {
+	Name     string   `json:"name"` // its alert is "Kvstore" + Name
+	Severity Severity `json:"severity"`
+	Title    string   `json:"title"`
+	Guide    string   `json:"guide"` // a file of docs/ and a heading
+}
+
+var (
+	majorityLost = Condition{"MajorityLost", Critical, "Half of the nodes or more are unreachable", "failures.md#the-cluster-is-split"}
+	notReady     = Condition{"NotReady", Critical, "A node is not ready", "failures.md#a-node-is-not-ready"}
+	noQuorum     = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
+	clockWrong   = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
+	nodeDead     = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
+	nodeSuspect  = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
+	nodeSilent   = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
+	linkCut      = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
+	timeouts     = Condition{"Timeouts", Warning, "Requests time out", "failures.md#a-node-or-its-network-is-slow"}
+	overloaded   = Condition{"Overloaded", Warning, "A node is overloaded", "failures.md#overload"}
+	strained     = Condition{"Strained", Warning, "A node lacks processor time", "failures.md#a-node-or-its-network-is-slow"}
+	diskLow      = Condition{"DiskLow", Warning, "A disk is short of space", "failures.md#a-disk-is-full"}
+	diskSlow     = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
+	damage       = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
+	hintsDropped = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
+	hintsWaiting = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
+)
+
+// Conditions returns all conditions, the most severe first.
+func Conditions() []Condition {
+	return []Condition{majorityLost, notReady, noQuorum, clockWrong, nodeDead, nodeSuspect, nodeSilent, linkCut,
+		timeouts, overloaded, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
+}
+
+// Finding is one case of a condition.
+type Finding struct {
+	Condition
+	Text string `json:"text"`
+}
+
+// Problem is a condition with its current cases.
+type Problem struct {
+	Condition
+	Cases []string `json:"cases"`
+}
+
+// findings collects the conditions that hold.
+type findings []Finding
+
+func (f *findings) addIf(holds bool, c Condition, format string, args ...any) {
+	if holds {
+		*f = append(*f, Finding{c, fmt.Sprintf(format, args...)})
+	}
+}
+
+func (f findings) has(c Condition) bool {
+	return slices.ContainsFunc(f, func(x Finding) bool { return x.Name == c.Name })
+}
+
+// maxCases limits the cases of a problem, so that the loss of a data centre fits on a screen.
+const maxCases = 5
+
+// problems groups the findings by condition.
+func (f findings) problems() []Problem {
+	list := []Problem{}
+	for _, c := range Conditions() {
+		var cases []string
+		for _, x := range f {
+			if x.Name == c.Name {
+				cases = append(cases, x.Text)
+			}
+		}
+		slices.Sort(cases)
+		if more := len(cases) - maxCases; more > 1 {
+			cases = append(cases[:maxCases], fmt.Sprintf("and %d more", more))
+		}
+		if len(cases) > 0 {
+			list = append(list, Problem{c, cases})
+		}
+	}
+	return list
+}
+
+// nodeFindings returns the problems of one node. before has its counters of a minute ago.
+func nodeFindings(name string, s *Sample, before Counters) (f findings) {
+	f.addIf(s.NotReady != "", notReady, "%s is not ready: %s", name, s.NotReady)
+	f.addIf(s.ClockSkew != "", clockWrong, "%s: %s", name, s.ClockSkew)
+	f.addIf(s.Strained, strained, "%s runs late, so other nodes use it last", name)
+	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
+	f.addIf(s.DiskFree < s.DiskStored, diskLow, "%s has less free space than data", name)
+	rose := func(now, then uint64, c Condition, format, thing string) {
+		f.addIf(now > then, c, format+" in the last minute", name, plural(now-then, thing))
+	}
+	rose(s.Total.NoQuorum, before.NoQuorum, noQuorum, "%s answered %s with NOQUORUM", "request")
+	rose(s.Total.Timeouts, before.Timeouts, timeouts, "%s answered %s with TIMEOUT", "request")
+	rose(s.Total.Overloaded, before.Overloaded, overloaded, "%s answered %s with OVERLOADED", "request")
+	rose(s.Total.Damage, before.Damage, damage, "%s found %s", "damaged file")
+	rose(s.Total.HintsDropped, before.HintsDropped, hintsDropped, "%s dropped %s", "hint")
+	return f
+}
+
+// memberFindings returns the problems that follow from the states of the members.
+func memberFindings(v *View) (f findings) {
+	lost, all := 0, 0
+	for _, m := range v.Members {
+		if m.Role == "removed" {
+			continue
+		}
+		all++
+		if m.State == dead {
+			lost++
+		}
+		f.addIf(m.State == dead, nodeDead, "%s is dead", m.Name)
+		f.addIf(m.State == suspect, nodeSuspect, "%s is suspect", m.Name)
+		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural(m.Owed, "hint"), m.Name)
+	}
+	f.addIf(lost > 0 && 2*lost >= all, majorityLost, "%s cannot reach %d of %d nodes: they are down, or the cluster is split", v.Self, lost, all)
+	return f
+}
+
+func plural[N int | int64 | uint64](n N, thing string) string {
+	if n == 1 {
+		return "1 " + thing
+	}
+	return fmt.Sprintf("%d %ss", n, thing)
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Event is a change of the cluster in plain words.
+type Event struct {
+	At       time.Time `json:"at"`
+	Severity Severity  `json:"severity"`
+	Text     string    `json:"text"`
+	Guide    string    `json:"guide"`
+}
+
+// The guides of events and of Work.
+const (
+	GuideMoving   = "operating.md#moving-data"
+	GuideRepair   = "operating.md#repair"
+	GuideFilling  = "failures.md#a-disk-is-lost"
+	guideAdding   = "operating.md#adding-a-node"
+	guideRemoving = "operating.md#removing-a-node"
+	guideReturn   = "operating.md#when-a-node-dies"
+)
+
+// journal keeps the last events, oldest first.
+type journal struct {
+	limit  int
+	events []Event
+}
+
+func (j *journal) add(severity Severity, guide, format string, args ...any) {
+	if len(j.events) == j.limit {
+		j.events = slices.Delete(j.events, 0, 1)
+	}
+	j.events = append(j.events, Event{time.Now(), severity, fmt.Sprintf(format, args...), guide})
+}
+
+// compareViews records how the members and the transfers have changed.
+func (j *journal) compareViews(before, now *View) {
+	if before.Epoch == 0 {
+		return
+	}
+	gone := make(map[string]Member, len(before.Members))
+	for _, m := range before.Members {
+		gone[m.ID] = m
+	}
+	for _, m := range now.Members {
+		if old, known := gone[m.ID]; known {
+			j.compareMember(old, m)
+		} else {
+			j.add(Good, guideAdding, "%s joined the cluster", m.Name)
+		}
+		delete(gone, m.ID)
+	}
+	for _, m := range gone {
+		j.add(Info, guideRemoving, "%s left the cluster", m.Name)
+	}
+	switch {
+	case len(before.Moves) == 0 && len(now.Moves) > 0:
+		j.add(Info, GuideMoving, "Partitions began to move")
+	case len(before.Moves) > 0 && len(now.Moves) == 0:
+		j.add(Good, GuideMoving, "No partition is left to move")
+	}
+	switch {
+	case now.Paused && !before.Paused:
+		j.add(Info, GuideMoving, "Transfers were paused")
+	case before.Paused && !now.Paused:
+		j.add(Info, GuideMoving, "Transfers were resumed")
+	}
+}
+
+func (j *journal) compareMember(old, m Member) {
+	switch m.State {
+	case old.State:
+	case alive:
+		j.add(Good, guideReturn, "%s is alive", m.Name)
+	case suspect:
+		j.add(Warning, nodeSuspect.Guide, "%s is suspect", m.Name)
+	case dead:
+		j.add(Critical, nodeDead.Guide, "%s is dead", m.Name)
+	}
+	switch m.Role {
+	case old.Role:
+	case "leaving":
+		j.add(Info, guideRemoving, "%s hands over its partitions and will leave", m.Name)
+	case "removed":
+		j.add(Warning, guideRemoving, "%s was removed; other nodes take over its replicas", m.Name)
+	}
+}
+
+// compareFindings records the problems of a node that have begun or ended.
+func (j *journal) compareFindings(name string, before, now findings) {
+	for _, f := range now {
+		if !before.has(f.Condition) {
+			j.add(f.Severity, f.Guide, "%s", f.Text)
+		}
+	}
+	for _, f := range before {
+		if !now.has(f.Condition) {
+			j.add(Good, f.Guide, "Resolved on %s: %s", name, f.Title)
+		}
+	}
+}
+
+// burst follows a counter, so that one event can report a whole period of growth.
+type burst struct{ reported, last uint64 }
+
+// ended returns the growth of the counter once it stands still, and 0 at other times.
+func (b *burst) ended(count uint64) (growth uint64) {
+	if count <= b.last {
+		growth, b.reported = b.last-b.reported, count
+	}
+	b.last = count
+	return growth
+}

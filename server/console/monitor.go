@@ -1,0 +1,209 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	sampleEvery = 500 * time.Millisecond
+	// keptSamples is how long an error remains a finding.
+	keptSamples = int(time.Minute / sampleEvery)
+	// rateSamples is the period over which rates are averaged.
+	rateSamples = int(time.Second / sampleEvery)
+	// agreeWithin is how long other members may take to find a node that has returned.
+	agreeWithin = 6 * time.Second
+)
+
+// Source is the node that a Monitor watches.
+type Source interface {
+	// View returns the members as the node sees them. It has a Table only if table is true.
+	View(table bool) View
+	// Sample measures the node.
+	Sample() Sample
+	// Activity returns the node's jobs, its busiest keys and its last slow commands.
+	Activity() ([]Work, []HotKey, []SlowCommand)
+	// Ask returns Monitor.Report of another member. The error is errors.ErrUnsupported if the member
+	// runs a release without it.
+	Ask(ctx context.Context, id string) ([]byte, error)
+}
+
+// Sample is the state of a node at one time.
+type Sample struct {
+	Figures             // without the rates
+	Total               Counters
+	Delivered           map[string]uint64 // hints sent since the start, by the ID of their member
+	NotReady, ClockSkew string            // the reason, or ""
+	Strained, SlowDisk  bool
+}
+
+// Counters count from the start of a node.
+type Counters struct {
+	Reads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
+}
+
+// reading is the counters at one time.
+type reading struct {
+	Counters
+	at time.Time
+}
+
+// Monitor watches a node, and asks the other members while somebody wants an Overview.
+type Monitor struct {
+	source Source
+	peers  *peers
+	stop   context.CancelFunc
+	work   sync.WaitGroup
+
+	mu            sync.Mutex // guards the fields below
+	view          View
+	aliveFrom     map[string]time.Time // by ID; only members that are alive
+	history       []reading            // oldest first
+	reads, writes float64              // per second
+	findings      findings
+	seen, own     journal // events of the view, and of this node
+	repaired      burst
+	delivered     map[string]burst
+}
+
+// Start returns a running Monitor.
+func Start(source Source) *Monitor {
+	ctx, stop := context.WithCancel(context.Background())
+	m := &Monitor{source: source, stop: stop, peers: newPeers(ctx, source.Ask), seen: journal{limit: maxEvents}, own: journal{limit: maxOwnEvents}}
+	m.view = source.View(false)
+	m.history = []reading{{at: time.Now()}}
+	m.own.add(Info, guideReturn, "%s started", m.view.Self)
+	m.work.Go(func() {
+		for tick := time.Tick(sampleEvery); ; {
+			select {
+			case <-tick:
+				m.look(false)
+				m.sample()
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return m
+}
+
+// Stop ends the goroutines of the monitor.
+func (m *Monitor) Stop() {
+	m.stop()
+	m.work.Wait()
+	m.peers.wait()
+}
+
+// look returns the current view, and records its changes.
+func (m *Monitor) look(table bool) View {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	v := m.source.View(table)
+	m.seen.compareViews(&m.view, &v)
+	aliveFrom := make(map[string]time.Time, len(v.Members))
+	for _, member := range v.Members {
+		if member.State != alive {
+			continue
+		}
+		from, was := m.aliveFrom[member.ID]
+		if !was {
+			from = time.Now()
+		}
+		aliveFrom[member.ID] = from
+	}
+	m.view, m.aliveFrom = v, aliveFrom
+	v.Members = slices.Clone(v.Members)
+	return v
+}
+
+// sample measures the node, and records its changes.
+func (m *Monitor) sample() {
+	s, now := m.source.Sample(), time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	name, recent := m.view.Self, m.history[max(0, len(m.history)-rateSamples)]
+	seconds := max(now.Sub(recent.at), sampleEvery).Seconds()
+	m.reads, m.writes = float64(s.Total.Reads-recent.Reads)/seconds, float64(s.Total.Writes-recent.Writes)/seconds
+	found := nodeFindings(name, &s, m.history[0].Counters)
+	m.own.compareFindings(name, m.findings, found)
+	m.findings = found
+	m.history = append(m.history[max(0, len(m.history)+1-keptSamples):], reading{s.Total, now})
+
+	if n := m.repaired.ended(s.Repaired); n > 0 {
+		m.own.add(Good, GuideRepair, "%s compared replicas and repaired %s", name, plural(n, "key"))
+	}
+	delivered := make(map[string]burst, len(m.view.Members))
+	for _, member := range m.view.Members {
+		b := m.delivered[member.ID]
+		if n := b.ended(s.Delivered[member.ID]); n > 0 {
+			m.own.add(Good, guideReturn, "%s delivered %s to %s", name, plural(n, "missed write"), member.Name)
+		}
+		delivered[member.ID] = b
+	}
+	m.delivered = delivered
+}
+
+func (m *Monitor) vitals() *Vitals {
+	v := &Vitals{Figures: m.source.Sample().Figures}
+	v.Work, v.Hot, v.Slow = m.source.Activity()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	v.Reads, v.Writes = m.reads, m.writes
+	v.Findings, v.Events = m.findings, slices.Clone(m.own.events)
+	for _, member := range m.view.Members {
+		if member.State == dead {
+			v.Dead = append(v.Dead, member.ID)
+		}
+	}
+	return v
+}
+
+// Report returns the encoded Vitals of this node.
+func (m *Monitor) Report() ([]byte, error) { return json.Marshal(m.vitals()) }
+
+// Overview describes the cluster. It omits the Table if the ring still has the epoch known.
+func (m *Monitor) Overview(ctx context.Context, known uint64) Overview {
+	answers := m.peers.collect(ctx, m.look(false).Members)
+	o := Overview{View: m.look(false), Now: time.Now()}
+	if o.Epoch != known {
+		o.View = m.look(true)
+	}
+	own := m.vitals()
+	o.add(own)
+	found := findings(slices.Clone(own.Findings))
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	settled := map[string]string{} // names of the members that all others should have found, by ID
+	for _, member := range o.Members {
+		if from, ok := m.aliveFrom[member.ID]; ok && time.Since(from) > agreeWithin {
+			settled[member.ID] = member.Name
+		}
+	}
+	for i := range o.Members {
+		member := &o.Members[i]
+		a, isSettled := answers[member.ID], settled[member.ID] != ""
+		switch {
+		case member.Self:
+			member.Figures = &own.Figures
+		case a.vitals == nil:
+			member.Older = a.older
+			found.addIf(isSettled && !a.older, nodeSilent, "%s does not report its figures", member.Name)
+		default:
+			member.Figures = &a.vitals.Figures
+			o.add(a.vitals)
+			found = append(found, a.vitals.Findings...)
+			for _, id := range a.vitals.Dead {
+				found.addIf(isSettled && settled[id] != "", linkCut, "%s is dead for %s, but alive for %s", settled[id], member.Name, o.Self)
+			}
+		}
+	}
+	o.Events = append(o.Events, m.seen.events...)
+	o.Problems = append(found, memberFindings(&o.View)...).problems()
+	o.addComparison()
+	o.rank()
+	return o
+}

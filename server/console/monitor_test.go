@@ -1,0 +1,164 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/docs"
+)
+
+// fake is node a of a cluster. A member without vitals hangs, and the member "old" has none.
+type fake struct {
+	mu     sync.Mutex
+	view   View
+	sample Sample
+	vitals map[string]Vitals
+	asked  int
+}
+
+func watch(t *testing.T, vitals map[string]Vitals, names ...string) (*fake, *Monitor) {
+	f := &fake{view: View{Self: "a", Epoch: 1}, vitals: vitals}
+	for _, name := range names {
+		f.view.Members = append(f.view.Members, Member{ID: name, Name: name, Self: name == "a", State: alive})
+	}
+	m := Start(f)
+	t.Cleanup(m.Stop)
+	return f, m
+}
+
+// change changes the node, and lets the monitor notice it.
+func (f *fake) change(do func()) {
+	f.mu.Lock()
+	do()
+	f.mu.Unlock()
+	time.Sleep(sampleEvery)
+	synctest.Wait()
+}
+
+func (f *fake) View(bool) View {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	v := f.view
+	v.Members = slices.Clone(v.Members)
+	return v
+}
+
+func (f *fake) Sample() Sample {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.sample
+}
+
+func (f *fake) Activity() ([]Work, []HotKey, []SlowCommand) {
+	return nil, []HotKey{{Token: 1, Key: "here", Reads: 30}, {Token: 2, Key: "both", Reads: 20}}, nil
+}
+
+func (f *fake) Ask(ctx context.Context, id string) ([]byte, error) {
+	f.mu.Lock()
+	f.asked++
+	f.mu.Unlock()
+	if v, ok := f.vitals[id]; ok {
+		return json.Marshal(v)
+	}
+	if id == "old" {
+		return nil, errors.ErrUnsupported
+	}
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func equal(t *testing.T, got []string, want ...string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
+func TestEventsAreRecordedWhileNobodyWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, m := watch(t, nil, "a", "b", "c")
+		f.change(func() { f.view.Members[1].State = dead })
+		f.change(func() { f.sample.Total.Timeouts = 2 })
+		f.change(func() { f.view.Members[1].State = alive })
+		f.change(func() { f.sample.Delivered = map[string]uint64{"b": 10} })
+		f.change(func() { f.sample.Delivered = map[string]uint64{"b": 25} })
+		time.Sleep(2 * time.Minute)
+		f.change(func() { f.view.Members = f.view.Members[:2] })
+		if f.asked != 0 {
+			t.Errorf("%d requests without a page", f.asked)
+		}
+		var got []string
+		for _, e := range slices.Backward(m.Overview(t.Context(), 0).Events) {
+			got = append(got, e.Text)
+		}
+		equal(t, got, "a started", "b is dead", "a answered 2 requests with TIMEOUT in the last minute", "b is alive",
+			"a delivered 25 missed writes to b", "Resolved on a: Requests time out", "c left the cluster")
+	})
+}
+
+func TestOverviewCombinesMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, m := watch(t, map[string]Vitals{"b": {
+			Figures: Figures{Hints: map[string]int64{"c": 4}}, Dead: []string{"c", "old"},
+			Findings: []Finding{{notReady, "b is not ready"}}, Hot: []HotKey{{Token: 2, Key: "both", Reads: 20}},
+		}}, "a", "b", "c", "hangs", "old")
+		time.Sleep(2 * agreeWithin)
+		f.change(func() { f.view.Members[2].State, f.sample.Hints = dead, map[string]int64{"c": 3} })
+		o := m.Overview(t.Context(), 0)
+		var got []string
+		for _, p := range o.Problems {
+			got = append(got, p.Cases...)
+		}
+		equal(t, got, "b is not ready", "c is dead", "hangs does not report its figures", "old is dead for b, but alive for a", "other nodes store 7 hints for c")
+		if got := fmt.Sprint(o.Hot); got != "[{2 both 0 40 0} {1 here 0 30 0}]" || !o.Members[4].Older {
+			t.Errorf("hot keys %s, member %+v", got, o.Members[4])
+		}
+	})
+}
+
+func TestManyPagesShareRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, m := watch(t, map[string]Vitals{"b": {}}, "a", "b", "hangs")
+		var pages sync.WaitGroup
+		began := time.Now()
+		for range 50 {
+			pages.Go(func() { m.Overview(t.Context(), 0) })
+		}
+		pages.Wait()
+		if took := time.Since(began); f.asked != 2 || took >= time.Second {
+			t.Errorf("%d requests in %v", f.asked, took)
+		}
+		began = time.Now()
+		if m.Overview(t.Context(), 0); time.Since(began) > refreshWait {
+			t.Errorf("a hanging member delays the next overview by %v", time.Since(began))
+		}
+	})
+}
+
+func TestGuidesExist(t *testing.T) {
+	index, err := page.ReadFile("page/index.html")
+	if err != nil {
+		t.Fatal(err)
+	}
+	guides := regexp.MustCompile(`\w+\.md#[\w-]+`).FindAllString(string(index), -1)
+	guides = append(guides, GuideMoving, GuideRepair, GuideFilling, guideAdding, guideRemoving, guideReturn)
+	for _, c := range Conditions() {
+		guides = append(guides, c.Guide)
+	}
+	for _, guide := range guides {
+		file, anchor, _ := strings.Cut(guide, "#")
+		text, err := docs.Guides.ReadFile(file)
+		if err != nil || !strings.Contains(strings.ToLower(string(text)), "# "+strings.ReplaceAll(anchor, "-", " ")+"\n") {
+			t.Errorf("there is no guide %s (%v)", guide, err)
+		}
+	}
+}

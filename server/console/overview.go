@@ -1,0 +1,181 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// The lengths of the lists in Vitals and in an Overview.
+const (
+	MaxHotKeys = 10
+	MaxSlow    = 10
+	maxEvents  = 100
+	// maxOwnEvents is lower than maxEvents, because these events travel in each Vitals.
+	maxOwnEvents = 12
+)
+
+// The states of a member.
+const (
+	alive   = "alive"
+	suspect = "suspect"
+	dead    = "dead"
+)
+
+// Overview is the state of the cluster, and the response of GET /v1/overview.
+type Overview struct {
+	View
+	Now      time.Time     `json:"now"`
+	Problems []Problem     `json:"problems"` // the most severe first
+	Work     []Work        `json:"work"`
+	Hot      []HotKey      `json:"hot"`    // busiest first
+	Slow     []SlowCommand `json:"slow"`   // newest first
+	Events   []Event       `json:"events"` // newest first
+	// Withheld says that Hot and Slow are empty because the user may not see the names of keys.
+	Withheld bool `json:"withheld,omitempty"`
+}
+
+// View is what one node knows of the cluster without asking.
+type View struct {
+	Cluster    string   `json:"cluster"`
+	Self       string   `json:"self"`    // name of the node
+	Summary    string   `json:"summary"` // such as "3 nodes, all alive"
+	Epoch      uint64   `json:"epoch"`   // 0 while the node is in no ring
+	Partitions int      `json:"partitions"`
+	Replicas   string   `json:"replicas"` // "3" or "east=3,west=3"
+	Paused     bool     `json:"paused"`   // no transfer starts
+	Members    []Member `json:"members"`
+	Moves      []Move   `json:"moves"`
+	// Table has the preference list of each partition, as indexes of Members.
+	Table [][]int `json:"table,omitempty"`
+}
+
+// Member is a node of the ring.
+type Member struct {
+	ID      string  `json:"id"`
+	Name    string  `json:"name"`
+	Address string  `json:"address"`
+	DC      string  `json:"dc"`
+	Rack    string  `json:"rack"`
+	Self    bool    `json:"self"`
+	State   string  `json:"state"` // alive, suspect or dead
+	Role    string  `json:"role"`  // active, joining, leaving or removed
+	Share   float64 `json:"share"` // fraction of the partitions that it replicates
+
+	// Only an Overview has the following fields.
+	Owed    int64    `json:"owed"`              // hints that other members store for it
+	Figures *Figures `json:"figures,omitempty"` // absent if the member did not report them
+	Older   bool     `json:"older,omitempty"`   // it runs a release without figures
+}
+
+// Move counts the unfinished transfers between two members, given as indexes of View.Members. An
+// index is -1 if the number of replicas changes.
+type Move struct {
+	From  int `json:"from"`
+	To    int `json:"to"`
+	Count int `json:"count"`
+}
+
+// Figures are the measurements of one node.
+type Figures struct {
+	Version    string           `json:"version"`
+	Reads      float64          `json:"reads_a_second"`
+	Writes     float64          `json:"writes_a_second"`
+	Clients    int              `json:"clients"`
+	DiskStored int64            `json:"disk_stored"`
+	DiskFree   int64            `json:"disk_free"`
+	Hints      map[string]int64 `json:"hints,omitempty"` // stored for other members, by their IDs
+	Compared   uint64           `json:"compared"`        // keys since the start, as Repaired
+	Repaired   uint64           `json:"repaired"`
+	Unsettled  int              `json:"unsettled"` // partitions that other nodes may have written without this one
+}
+
+// Vitals is the report of a node to other nodes. It travels as JSON, so releases may add fields.
+type Vitals struct {
+	Figures
+	Dead     []string      `json:"dead,omitempty"` // IDs of the members that are dead for the node
+	Findings []Finding     `json:"findings,omitempty"`
+	Work     []Work        `json:"work,omitempty"`
+	Hot      []HotKey      `json:"hot,omitempty"`
+	Slow     []SlowCommand `json:"slow,omitempty"`
+	Events   []Event       `json:"events,omitempty"`
+}
+
+// Work is a background job of a node: a move, a fill or a repair.
+type Work struct {
+	Title  string  `json:"title"` // such as "n4 moves partitions"
+	Detail string  `json:"detail"`
+	Done   float64 `json:"done"` // from 0 to 1
+	Guide  string  `json:"guide"`
+}
+
+// HotKey is a busy key.
+type HotKey struct {
+	Token    uint64  `json:"token,string"`
+	Key      string  `json:"key"` // may be truncated; bytes that are not text are escaped
+	Database int     `json:"database"`
+	Reads    float64 `json:"reads_a_second"`
+	Writes   float64 `json:"writes_a_second"`
+}
+
+// SlowCommand is an entry of a node's slow log. It has no values, because the admin port may be open
+// to people who must not read them.
+type SlowCommand struct {
+	At      time.Time `json:"at"`
+	Node    string    `json:"node"`
+	Seconds float64   `json:"seconds"`
+	Command string    `json:"command"`
+	Key     string    `json:"key"`
+	Client  string    `json:"client"` // its name, or its address
+}
+
+// add adds the vitals of one node.
+func (o *Overview) add(v *Vitals) {
+	o.Work = append(o.Work, v.Work...)
+	o.Hot = append(o.Hot, v.Hot...)
+	o.Slow = append(o.Slow, v.Slow...)
+	o.Events = append(o.Events, v.Events...)
+	for i := range o.Members {
+		o.Members[i].Owed += v.Hints[o.Members[i].ID]
+	}
+}
+
+// addComparison adds the comparison of replicas that follows each change of the members. It is one
+// job, because all members take part.
+func (o *Overview) addComparison() {
+	left, all := 0, 0.0
+	for _, m := range o.Members {
+		if m.Figures != nil {
+			left += m.Figures.Unsettled
+			all += max(m.Share*float64(o.Partitions), float64(m.Figures.Unsettled))
+		}
+	}
+	if left > 0 {
+		o.Work = append(o.Work, Work{Title: "Comparison of replicas", Guide: GuideRepair, Done: 1 - float64(left)/all,
+			Detail: plural(left, "replica") + " not compared since a node came or went"})
+	}
+}
+
+// rank sorts the lists and keeps their heads. The rates of a key add up over the nodes.
+func (o *Overview) rank() {
+	keys := map[uint64]HotKey{}
+	for _, k := range o.Hot {
+		k.Reads += keys[k.Token].Reads
+		k.Writes += keys[k.Token].Writes
+		keys[k.Token] = k
+	}
+	o.Hot = top(slices.Collect(maps.Values(keys)), MaxHotKeys, func(a, b HotKey) int {
+		return cmp.Or(cmp.Compare(b.Reads+b.Writes, a.Reads+a.Writes), cmp.Compare(a.Token, b.Token))
+	})
+	o.Slow = top(o.Slow, MaxSlow, func(a, b SlowCommand) int { return b.At.Compare(a.At) })
+	slices.Reverse(o.Events) // events of one sample have the same time
+	o.Events = top(o.Events, maxEvents, func(a, b Event) int { return b.At.Compare(a.At) })
+	o.Work = top(o.Work, len(o.Work), func(a, b Work) int { return cmp.Compare(a.Title, b.Title) })
+}
+
+// top sorts list and returns its first n elements. The result is never nil, so it is a JSON array.
+func top[T any](list []T, n int, order func(a, b T) int) []T {
+	slices.SortStableFunc(list, order)
+	return append([]T{}, list[:min(n, len(list))]...)
+}

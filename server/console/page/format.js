@@ -1,0 +1,28 @@
+// Formats figures.
+
+const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+const time = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' });
+
+export const count = (n) => whole.format(n);
+export const plural = (n, thing) => `${count(n)} ${thing}${n === 1 ? '' : 's'}`;
+export const percent = (part) => `${(100 * part).toFixed(part > 0 && part < 0.1 ? 1 : 0)}%`;
+export const duration = (seconds) => (seconds < 1 ? `${(1000 * seconds).toFixed(1)} ms` : `${seconds.toFixed(2)} s`);
+export const sum = (list, of) => list.reduce((total, item) => total + (of(item) ?? 0), 0);
+export const requests = (figures) => (figures ? figures.reads_a_second + figures.writes_a_second : 0);
+
+// Orders names so that n2 comes before n10.
+export const byText = new Intl.Collator('en', { numeric: true }).compare;
+
+export function size(bytes) {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
+  let unit = 0;
+  for (; bytes >= 1024 && unit < units.length - 1; unit++) bytes /= 1024;
+  return `${bytes.toFixed(unit === 0 || bytes >= 100 ? 0 : 1)} ${units[unit]}`;
+}
+
+// The time of day, with the date unless it is today.
+export function clock(text) {
+  const at = new Date(text);
+  return day.format(at) === day.format() ? time.format(at) : `${day.format(at)} ${time.format(at)}`;
+}

@@ -1,0 +1,59 @@
+// Shows one section of a guide in a dialog. It knows only the Markdown that the guides use.
+
+import { get } from './api.js';
+import { $, html, render, table } from './dom.js';
+
+const embedded = /^(failures|operating|consistency)\.md(#|$)/;
+const dialog = $('#guide');
+
+// A link to a section, such as "failures.md#overload".
+export const guideLink = (guide, text) => html('a', { href: '#', 'data-guide': guide }, text);
+
+const anchor = (heading) => heading.replace(/^#+ /, '').toLowerCase().replace(/[^\w -]/g, '').replaceAll(' ', '-');
+const depth = (block) => block.match(/^(#+) /)?.[1].length ?? Infinity;
+
+// The blocks from a heading to the next one of its rank. The title of a page ends at any heading.
+function section(text, name) {
+  const blocks = text.match(/^ *```[^]*?``` *$|(?:^.+\n?)+/gm).map((block) => block.trim());
+  const start = Math.max(0, blocks.findIndex((block) => depth(block) < Infinity && anchor(block) === name));
+  const end = blocks.findIndex((block, i) => i > start && depth(block) <= Math.max(2, depth(blocks[start])));
+  return blocks.slice(start, end < 0 ? undefined : end);
+}
+
+function inline(text, file) {
+  return text.split(/(!?\[[^\]]+\]\([^)]+\)|`[^`]+`|\*\*[^*]+\*\*|\*[^*]+\*)/).map((part, i) => {
+    if (i % 2 === 0) return part;
+    if (part.startsWith('!')) return null;
+    if (part.startsWith('`')) return html('code', {}, part.slice(1, -1));
+    if (part.startsWith('**')) return html('strong', {}, part.slice(2, -2));
+    if (part.startsWith('*')) return html('em', {}, part.slice(1, -1));
+    const [, words, target] = part.match(/\[(.+)\]\((.+)\)/s);
+    const guide = target.startsWith('#') ? file + target : target;
+    return embedded.test(guide) ? guideLink(guide, inline(words, file)) : inline(words, file);
+  });
+}
+
+function block(text, file) {
+  const lines = text.split('\n');
+  const items = () => text.split(/^(?:-|\d+\.) /m).slice(1).map((item) => html('li', {}, inline(item, file)));
+  if (text.startsWith('```')) return html('pre', {}, lines.slice(1, -1).join('\n'));
+  if (text.startsWith('#')) return html('h3', {}, text.replace(/^#+ /, ''));
+  if (text.startsWith('- ')) return html('ul', {}, items());
+  if (/^\d+\. /.test(text)) return html('ol', { start: parseInt(text) }, items());
+  if (!text.startsWith('|')) return html('p', {}, inline(text, file));
+  const [head, , ...rows] = lines.map((line) => line.split(/(?<!\\)\|/).slice(1, -1));
+  return table(head, rows.map((row) => ({ cells: row.map((cell) => inline(cell, file)) })));
+}
+
+document.addEventListener('click', async (event) => {
+  if (event.target.matches('#guide, #guide > button')) dialog.close();
+  const guide = event.target.closest('[data-guide]')?.dataset.guide;
+  if (!guide) return;
+  event.preventDefault();
+  const [file, name] = guide.split('#');
+  const content = await get(`console/guides/${file}`, 3000).then((response) => response.text())
+    .then((text) => section(text, name).map((part) => block(part, file)), (error) => html('p', {}, error.message));
+  render($('#guide article'), html('small', {}, `docs/${guide}`), content);
+  if (!dialog.open) dialog.showModal();
+  $('#guide > button').focus();
+});

@@ -1,0 +1,69 @@
+// The lists of the page. Each is a function of the overview.
+
+import { bar, html, table } from './dom.js';
+import { clock, count, duration, percent, plural, requests, size, sum } from './format.js';
+import { guideLink } from './guide.js';
+
+const note = (text) => html('li', { class: 'muted' }, text);
+const withheld = 'Only users who may run SLOWLOG GET see the names of keys.';
+
+const problem = (severity, title, cases, guide) =>
+  html('li', { class: `problem ${severity}` },
+    html('strong', {}, title), guide && guideLink(guide, 'What to do'), cases.map((text) => html('p', {}, text)));
+
+export function problems(o) {
+  if (o.problems.length === 0) return problem('good', 'No problems', ['All nodes are alive, and none reports an error.']);
+  return o.problems.map((p) => problem(p.severity, p.title, p.cases, p.guide));
+}
+
+export function work(o) {
+  const left = sum(o.moves, (move) => move.count);
+  const moves = left ? `${plural(left, 'transfer')} left${o.paused ? ', paused' : ''}.` : 'No partition moves.';
+  const total = (field) => sum(o.members, (m) => m.figures?.[field]);
+  return [
+    note(`${moves} Repair has compared ${plural(total('compared'), 'key')}; ${count(total('repaired'))} differed.`),
+    o.work.map((w) => html('li', { class: 'job info' },
+      guideLink(w.guide, w.title), html('b', {}, percent(w.done)), bar(w.done), html('small', {}, w.detail))),
+  ];
+}
+
+export const events = (o) =>
+  o.events.map((e) => html('li', { class: e.severity }, guideLink(e.guide, e.text), html('time', { datetime: e.at }, clock(e.at))));
+
+// The members that match the filter. Those that are not alive come first.
+export function nodes(o, filter, selected) {
+  const words = filter.toLowerCase().split(/\s+/);
+  const matches = (m) => words.every((word) => [m.name, m.address, m.dc, m.rack, m.state, m.role].join(' ').toLowerCase().includes(word));
+  const shown = o.placed.filter(matches).sort((a, b) => (a.state === 'alive') - (b.state === 'alive'));
+  if (shown.length === 0) return html('p', { class: 'muted' }, 'No node matches.');
+  const busiest = Math.max(1, ...o.members.map((m) => requests(m.figures)));
+  const largest = Math.max(...o.members.map((m) => m.share));
+  const cells = (m, f) => [
+    [html('strong', { class: 'dotted' }, m.name), html('small', {}, m.address, f && ` · ${f.version}`)],
+    [html('span', { class: `badge ${m.state}` }, m.state), m.role !== 'active' && html('span', { class: 'badge info' }, m.role)],
+    [m.dc, html('small', {}, m.rack)],
+    [percent(m.share), bar(m.share / largest)],
+    f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, m.older ? 'older release' : 'no answer'),
+    f ? count(f.clients) : '–',
+    f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`)] : '–',
+    m.owed ? html('span', { class: 'badge warning' }, count(m.owed)) : '0',
+  ];
+  return table(['Node', 'State', 'Place', 'Share', 'Requests/s', 'Clients', 'Disk', 'Hints for it'], shown.map((m) => ({
+    attributes: { class: m.state === 'alive' ? m.colour : m.state, 'data-member': m.id, 'aria-current': m.id === selected },
+    cells: cells(m, m.figures),
+  })));
+}
+
+export function hotKeys(o) {
+  if (o.hot.length === 0) return note(o.withheld ? withheld : 'No key is much busier than others.');
+  return o.hot.map((k) => html('li', { class: 'c0' },
+    html('code', {}, k.key), html('b', {}, `${count(requests(k))}/s`), bar(requests(k) / requests(o.hot[0])),
+    html('small', {}, `${count(k.reads_a_second)} reads · ${count(k.writes_a_second)} writes · database ${k.database}`)));
+}
+
+export function slowCommands(o) {
+  if (o.slow.length === 0) return note(o.withheld ? withheld : 'No command took longer than server.slow_command.');
+  return o.slow.map((s) => html('li', {},
+    html('code', {}, `${s.command} ${s.key}`), html('b', {}, duration(s.seconds)),
+    html('small', {}, `${clock(s.at)} · on ${s.node} · from ${s.client}`)));
+}
