@@ -1,0 +1,163 @@
+# Prometheus alert rules for kvstore: add this file to rule_files.
+# Scrape admin.listen of all nodes, with one job for each cluster and "kvstore" in its name.
+# Each summary is the title that the console and kvstore status show for the same problem.
+groups:
+  - name: kvstore
+    rules:
+      - alert: KvstoreMajorityLost
+        expr: sum without (state) (kvstore_nodes{state="dead"}) / sum without (state) (kvstore_nodes) >= 0.5
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: Half of the nodes or more are unreachable
+          description: "{{ $labels.instance }} cannot reach {{ $value | humanizePercentage }} of the nodes: they are down, or the cluster is split"
+          guide: docs/failures.md#the-cluster-is-split
+
+      - alert: KvstoreNotReady
+        expr: kvstore_ready == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node is not ready
+          description: "{{ $labels.instance }} is not ready; /readyz has the reason"
+          guide: docs/failures.md#a-node-is-not-ready
+
+      - alert: KvstoreNoQuorum
+        expr: rate(kvstore_requests_noquorum_total[2m]) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: Requests find too few replicas
+          description: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second with NOQUORUM"
+          guide: docs/failures.md#too-few-replicas-answer
+
+      - alert: KvstoreClockWrong
+        expr: rate(kvstore_clocks_ahead_total[2m]) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A clock is wrong
+          description: "{{ $labels.instance }} rejects messages of a node whose clock is ahead"
+          guide: docs/failures.md#a-clock-is-wrong
+
+      - alert: KvstoreNodeDead
+        expr: max by (job) (kvstore_nodes{state="dead"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node is dead
+          description: "dead nodes: {{ $value | humanize }}; kvstore status names them"
+          guide: docs/failures.md#a-node-is-killed
+
+      - alert: KvstoreNodeSuspect
+        expr: max by (job) (avg_over_time(kvstore_nodes{state="suspect"}[5m])) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node is suspect
+          description: "a node is often suspect; kvstore status names it"
+          guide: docs/failures.md#a-node-hangs
+
+      - alert: KvstoreNodeSilent
+        expr: up{job=~".*kvstore.*"} == 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node does not answer
+          description: "{{ $labels.instance }} does not report its figures"
+          guide: docs/failures.md#a-node-cannot-be-reached
+
+      - alert: KvstoreLinkCut
+        expr: max by (job) (kvstore_nodes{state="alive"}) != min by (job) (kvstore_nodes{state="alive"})
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: Nodes disagree about which nodes are alive
+          description: "a node is alive for only some of the others; kvstore status names them"
+          guide: docs/failures.md#a-link-is-cut-one-way
+
+      - alert: KvstoreTimeouts
+        expr: rate(kvstore_requests_timeout_total[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Requests time out
+          description: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second with TIMEOUT"
+          guide: docs/failures.md#a-node-or-its-network-is-slow
+
+      - alert: KvstoreOverloaded
+        expr: rate(kvstore_requests_overloaded_total[2m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node is overloaded
+          description: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second with OVERLOADED"
+          guide: docs/failures.md#overload
+
+      - alert: KvstoreStrained
+        expr: avg_over_time(kvstore_strained[5m]) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node lacks processor time
+          description: "{{ $labels.instance }} runs late, so other nodes use it last"
+          guide: docs/failures.md#a-node-or-its-network-is-slow
+
+      - alert: KvstoreDiskLow
+        expr: kvstore_disk_free_bytes < kvstore_disk_stored_bytes
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A disk is short of space
+          description: "{{ $labels.instance }} has less free space than data"
+          guide: docs/failures.md#a-disk-is-full
+
+      - alert: KvstoreDiskSlow
+        expr: avg_over_time(kvstore_disk_slow[5m]) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A disk is slow
+          description: "{{ $labels.instance }} waits for its disk, so other nodes use it last"
+          guide: docs/failures.md#a-disk-is-slow
+
+      - alert: KvstoreDamage
+        expr: increase(kvstore_storage_damage_found_total[1h]) > 0 or kvstore_storage_lost_ranges > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Data is damaged
+          description: "{{ $labels.instance }} found damaged files"
+          guide: docs/failures.md#a-bit-flips
+
+      - alert: KvstoreHintsDropped
+        expr: increase(kvstore_hints_dropped_total[10m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Hints are dropped
+          description: "{{ $labels.instance }} dropped hints for {{ $labels.node }}"
+          guide: docs/failures.md#hints-pile-up
+
+      - alert: KvstoreHintsWaiting
+        expr: sum by (job, node) (kvstore_hints) > 0
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: A node has missed writes
+          description: "other nodes store {{ $value | humanize }} hints for {{ $labels.node }}"
+          guide: docs/failures.md#hints-pile-up
