@@ -23,8 +23,8 @@ const (
 	settleSeldom = time.Minute
 )
 
-// settler has the replicas of unsettled partitions compared soon. Until then operations that depend
-// on the value read a quorum first.
+// settler has the replicas of unsettled and unsynced partitions compared soon. Until then operations
+// that depend on the value read a quorum first, and reads ask about their keys.
 type settler struct {
 	self     ring.NodeID
 	ring     *ringState

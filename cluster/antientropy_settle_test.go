@@ -13,7 +13,7 @@ func TestPartitionsAreSettledSoon(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	settled := func() bool { return n.Unsettled() == 0 && m.Unsettled() == 0 }
+	settled := func() bool { return n.Unsettled() == 0 && m.Unsettled() == 0 && n.Unsynced()+m.Unsynced() == 0 }
 	soon(t, "partitions to be settled", settled)
 	began := time.Now()
 	n.coord.SetReach(m.id.Node, coordinator.Down)
@@ -59,6 +59,7 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 	}
 	for p := range ring.Partition(r.Q) {
 		n.coord.SettlePartition(p, n.coord.UnsettledCount(p))
+		n.coord.SyncPartition(p, n.coord.UnsettledCount(p))
 	}
 	if known = s.settle(now, known); len(known) > 0 {
 		t.Errorf("%d partitions are remembered", len(known))

@@ -13,11 +13,12 @@ import (
 // With fsync=always the log reaches the disk later, by a goroutine of its own. The messages follow
 // then, sent by the committer's goroutine.
 type committer struct {
-	db    *storage.DB
-	flush func()        // sends what is queued for other nodes
-	later chan struct{} // holds a token when run has to flush
-	quit  chan struct{} // closed by stop
-	wg    sync.WaitGroup
+	db     *storage.DB
+	flush  func()        // sends what is queued for other nodes
+	before func()        // queues the last messages of a turn; set before the first turn, or nil
+	later  chan struct{} // holds a token when run has to flush
+	quit   chan struct{} // closed by stop
+	wg     sync.WaitGroup
 	// committed tells run that the log is where messages may leave. It is made once, because every
 	// request ends a turn.
 	committed func(error)
@@ -80,6 +81,9 @@ func (c *committer) judge(err error) error {
 
 // EndTurn ends a turn. It returns false when replies have to wait for OnCommitted.
 func (c *committer) EndTurn() bool {
+	if c.before != nil {
+		c.before()
+	}
 	committed := c.commitTurn()
 	if fn := c.after.Load(); fn != nil {
 		(*fn)()

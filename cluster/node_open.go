@@ -167,10 +167,12 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.newerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
+		Syncs:  n.syncs(),
 		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
+	n.commits.before = n.coord.SendSyncs
 	n.handoff.SetRequests(n.coord)
 	n.reach.SetRequests(n.coord)
 	n.leads = lead.New(lead.Options{

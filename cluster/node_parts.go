@@ -141,6 +141,10 @@ func (n *Node) Entropy() *antientropy.Metrics { return &n.keeper.Metrics }
 // Unsettled returns how many partitions may have been written without this node.
 func (n *Node) Unsettled() int { return n.coord.Unsettled() }
 
+// Unsynced returns how many partitions are read key by key until this node has compared their
+// replicas.
+func (n *Node) Unsynced() int { return n.coord.Unsynced() }
+
 // SetRepair changes how replicas are compared.
 func (n *Node) SetRepair(period, delay time.Duration, rate int64) {
 	n.keeper.SetTimes(period, delay)

@@ -107,6 +107,9 @@ type Options struct {
 	// Stopped, when set, reports whether a signal has stopped the process. A simulation cannot stop
 	// the node's timers, so the parts that look at the clock do nothing meanwhile.
 	Stopped func() bool
+	// LossyTransport says that Transport may lose a message and deliver later ones. Reads do not use
+	// Sync then. Only simulations set it.
+	LossyTransport bool
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.
 	HotReads float64
 }

@@ -68,6 +68,17 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.log.Warn().Str("node", n.ring.name(id)).Err(reason).Msg("connection lost")
 }
 
+// syncVersion is the first protocol version with wire.Sync.
+const syncVersion = 8
+
+// syncs returns coordinator.Options.Syncs.
+func (n *Node) syncs() func(ring.NodeID) bool {
+	if n.o.LossyTransport {
+		return nil
+	}
+	return func(id ring.NodeID) bool { return n.calls.Speaks(id) >= syncVersion }
+}
+
 // foreground is the transport as the coordinator uses it. It is a function because the transport is
 // made last.
 type foreground func() Transport

@@ -383,7 +383,11 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 	}, opAgree)
 	var collect []*attempt
 	for _, t := range tries {
-		if !t.failed() && horizons[t] != 0 {
+		if t.failed() {
+			continue
+		}
+		k.o.Requests.SyncPartition(t.p, t.doubts[k.o.Self])
+		if horizons[t] != 0 {
 			collect = append(collect, t)
 		}
 	}

@@ -163,6 +163,8 @@ func (n *node) Settle(p ring.Partition, doubt uint32) {
 	}
 }
 
+func (n *node) SyncPartition(ring.Partition, uint32) {}
+
 func (n *node) SetFilled(p ring.Partition, filled bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 // a replica or as a fallback. A merge has no deadline, because the object may belong to a write
 // that was acknowledged without this node.
 type mergeTask struct {
+	arrival
 	c        *Coordinator
 	v        *view
 	from     ring.NodeID
@@ -48,6 +49,7 @@ func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.object, t.origin, t.epoch, t.body = m.Object, m.Origin, m.Epoch, m.Body
 	t.kept, t.stale, t.repaired, t.finished, t.target = m.Lasting, false, false, nil, m.Target
+	t.holder = holderOf(v, from, m)
 	k := t.key
 	if m.Flags&wire.Relay != 0 {
 		t.target = 0
@@ -85,6 +87,9 @@ func (t *mergeTask) Size() int { return len(t.key.Name) + len(t.object) + len(t.
 
 // Keep implements replica.Task.
 func (t *mergeTask) Keep() {
+	if t.v != nil {
+		t.wait(t.v, t.key.Token)
+	}
 	if t.kept {
 		return
 	}
@@ -97,9 +102,11 @@ func (t *mergeTask) Keep() {
 // Apply implements replica.Task. A fallback stores the object together with a hint for its replica,
 // or not at all.
 func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
-	if v := t.c.view.Load(); v != t.v && t.moved(v) {
+	v := t.c.view.Load()
+	if v != t.v && t.moved(v) {
 		return nil, errMoved
 	}
+	s.InOrder = t.inOrder(v, v.ring.PartitionOf(t.key.Token))
 	if p := t.v.ring.PartitionOf(t.key.Token); t.target != 0 && t.v.ignoreForeign(p, s) {
 		t.c.NoteLostRecords(p)
 	}
@@ -192,6 +199,7 @@ func (t *mergeTask) Done(err error) {
 		t.repairRecord(err)
 		return
 	}
+	t.end(c, t.key.Token, err)
 	c.noteRefusal(err)
 	// The sender may not wait for the answer, so comparing replicas has to find what is missing.
 	if t.finished == nil && (errors.Is(err, replica.ErrBusy) || err != nil && t.target != 0) {

@@ -41,6 +41,9 @@ func (t *mergeTask) mergeCollection(s *replica.Scratch) ([]byte, error) {
 	held, sent := &s.Object, &s.Other
 	t.stale = t.flags&wire.Covering != 0 && !sent.CoversSiblings(held) && (!held.CoversSiblings(sent) || hasUnseenSibling(held, sent))
 	write, err := t.c.o.Replica.MergeCollection(s, t.key)
+	if write != nil && t.holder != 0 && sent.Paged() && s.Merged.Collection.Summary.Living != sent.Collection.Summary.Living {
+		t.v.overtook(t.key.Token)
+	}
 	if t.stale && err == nil {
 		t.enc = s.Merged.Append(t.enc[:0])
 	}

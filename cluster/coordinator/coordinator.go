@@ -42,6 +42,7 @@ type Coordinator struct {
 	leads        leads
 	txns         txns
 	queries      queries
+	syncer       syncer
 	created      time.Time
 
 	writes, reads, forwards, merges, answers sync.Pool
@@ -61,7 +62,10 @@ func New(o Options) *Coordinator {
 	c.merges.New = func() any { return &mergeTask{c: c} }
 	c.answers.New = func() any { return &answerTask{c: c} }
 	c.txns.init(c)
+	c.syncer.batches.New = func() any { return &syncBatch{c: c, mem: []byte{}} } // an empty argument is not nil
+	c.syncer.gate.send, c.syncer.bypasses.count = c.sendSync, uint64(c.created.UnixNano())
 	if o.Replica != nil {
+		o.Replica.OnBypass(c.storeBypass)
 		o.Replica.OnLost(c.lostRecord)
 	}
 	return c
@@ -73,6 +77,7 @@ func (c *Coordinator) Close() {
 	defer c.txns.close()
 	c.timers.close()
 	c.pending.close()
+	c.SendSyncs()
 	ids, ws := c.pending.all()
 	for i, w := range ws {
 		w.wake(ids[i], timerDeadline)
@@ -115,10 +120,13 @@ func (c *Coordinator) Defaults() Levels { return *c.defaults.Load() }
 func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	c.mu.Lock()
 	v := newView(r, c.o.Self, &c.starting, c.peerLocked)
-	if before := c.view.Load(); before != nil {
+	before := c.view.Load()
+	if before != nil {
 		v.serial, v.leaving = before.serial+1, before.leaving
 	}
-	v.compareWith(c.view.Load())
+	v.compareWith(before)
+	c.prepareBypasses(v)
+	c.bypassChanged(before, v)
 	c.leads.allocate(v, c.o.Lead != nil)
 	c.leads.noteFormer(c.view.Load(), v)
 	for _, p := range c.o.Retired {
@@ -137,12 +145,13 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	c.view.Store(v)
 	c.mu.Unlock()
 	c.dropForeignLeads(v)
+	c.o.Replica.Exclusively(func() {})
+	c.bypassChanged(before, v) // again, for what was stored by the old view meanwhile
 	if settled {
 		for i := range v.states {
 			c.SettlePartition(ring.Partition(i), c.UnsettledCount(ring.Partition(i)))
 		}
 	}
-	c.o.Replica.Exclusively(func() {})
 	ids, ws := c.pending.all()
 	for i, w := range ws {
 		w.wake(ids[i], timerRing)
@@ -245,11 +254,16 @@ func first(usable, prompt uint64) int {
 	return -1
 }
 
-// send sets the epoch of a message, and its timestamp unless it has one, and sends it.
+// send sets the epoch of a message, and its timestamp unless it has one, and sends it. An object that
+// is not sent, or is so large that later messages overtake it, is a bypass.
 func (c *Coordinator) send(to ring.NodeID, v *view, m *wire.Message) error {
 	if m.Now == 0 {
 		m.Now = int64(c.o.Clock.Last())
 	}
 	m.Epoch = v.epoch
-	return c.o.Transport.Send(to, m)
+	err := c.o.Transport.Send(to, m)
+	if (err != nil || wire.Bound(m) > Large) && carriesObjects(m) {
+		c.bypassedToken(m.Token)
+	}
+	return err
 }

@@ -84,6 +84,7 @@ func (c *Coordinator) Retired() (ps []ring.Partition) {
 func (c *Coordinator) NoteLostRecords(p ring.Partition) {
 	if v := c.view.Load(); v != nil && int(p) < len(v.states) {
 		c.retire(&v.states[p], p)
+		c.bypassed(v, p)
 	}
 	c.incarnations.mu.Lock()
 	defer c.incarnations.mu.Unlock()

@@ -18,6 +18,8 @@ type Metrics struct {
 	LeadWaits         atomic.Uint64 // operations that had to wait for the lead
 	QuorumFirst       atomic.Uint64 // writes that read a quorum first
 	Repairs           atomic.Uint64 // replicas brought up to date by reads
+	ReadsSynced       atomic.Uint64 // reads of the local copy that a Sync validated
+	ReadsFellBack     atomic.Uint64 // reads whose level allows Sync, and that asked about their key
 	Hedges            atomic.Uint64 // reads that asked one replica more than needed
 	ContextsBounded   atomic.Uint64 // context entries dropped
 	ClocksAhead       atomic.Uint64 // messages refused because of their timestamp

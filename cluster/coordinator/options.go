@@ -70,6 +70,8 @@ type Options struct {
 	Stopped func() bool
 	// Silent returns how long a peer has been silent, counting every message and sign of life.
 	Silent func(id ring.NodeID) time.Duration
+	// Syncs reports whether a peer knows Sync. Nil: every quorum read asks about its key.
+	Syncs func(id ring.NodeID) bool
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
 	// Lead is called when an operation waits for the lead of a partition. The callee has to get the

@@ -12,6 +12,9 @@ const PauseAfter = 500 * time.Millisecond
 func (c *Coordinator) Heartbeat(now time.Time) {
 	c.noticePause(now)
 	c.beat.Store(now.UnixNano())
+	if c.tellBypasses() || c.syncer.due.Load() {
+		c.o.EndTurn()
+	}
 }
 
 // noticePause unsettles all partitions if this process was stopped until now. Writes call it too,

@@ -33,6 +33,10 @@ type peer struct {
 	epoch atomic.Uint64
 	// diskRefuses says that the peer's disk has refused the last write that was sent there.
 	diskRefuses atomic.Bool
+	// syncs says that the peer knew Sync when its reach was last set.
+	syncs atomic.Bool
+	heard atomic.Uint64 // the peer's bypass count, as it last told this node
+	told  uint64        // guarded by bypasses.mu: this node's bypass count, as it last told the peer
 }
 
 // noteRing notes that a peer has run a write, and the epoch of its ring.
@@ -94,6 +98,7 @@ func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
 	c.mu.Lock()
 	p := c.peerLocked(id)
 	c.mu.Unlock()
+	p.syncs.Store(reach == Up && c.knowsSync(id))
 	before := Reach(p.reach.Swap(uint32(reach)))
 	if before == reach {
 		return
@@ -117,6 +122,7 @@ func (c *Coordinator) ReachOf(id ring.NodeID) Reach {
 // Lost tells all waiting requests that the connection to a node broke. The node becomes Down,
 // unless its reach is Unknown.
 func (c *Coordinator) Lost(id ring.NodeID) {
+	c.bypassShared(id)
 	if c.ReachOf(id) != Unknown {
 		c.SetReach(id, Down)
 	}

@@ -84,10 +84,11 @@ type readCommand struct {
 	began    time.Time
 	since    time.Time // when it began to wait for answers
 	deadline time.Time
-	kept     bool     // key and args are copies, in mem
-	mem      []byte   // reused
-	saw      []byte   // an object that is merged with the answers; empty for none
-	others   bool     // the local copy is known to be damaged and is not asked
+	kept     bool   // key and args are copies, in mem
+	mem      []byte // reused
+	saw      []byte // an object that is merged with the answers; empty for none
+	others   bool   // the local copy is known to be damaged and is not asked
+	legacy   syncLegacy
 	rotation rotation // of a hot key: which replica is asked
 }
 
@@ -147,8 +148,14 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 		c.hot.Reads.Sample(n, token, part, r.DB, r.Key)
 	}
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
-	if here := v.local[part]; here >= 0 && v.states[part].lacks.Load() == 0 && t.metBy(1<<uint(here)) && c.readHere(v, part, r, key) {
-		return
+	if here := v.local[part]; here >= 0 && v.states[part].lacks.Load() == 0 {
+		alone := t.metBy(1 << uint(here))
+		if alone && c.readHere(v, part, r, key) {
+			return
+		}
+		if !alone && levels.R != All && levels.R != EachQuorum && c.readBySync(v, part, r, key, &t, timeout) {
+			return
+		}
 	}
 	op := c.reads.Get().(*readOp)
 	op.req, op.next = r, nil

@@ -74,7 +74,7 @@ func (o *readOp) asFallback() (positions uint64) {
 // know only what was written while replicas were down: as long as one replica is left, it is asked.
 func (o *readOp) pick(from uint64) int {
 	usable, prompt := o.v.reachableAs(o.part, &o.assigned)
-	usable, prompt = usable&from, prompt&from
+	usable, prompt = usable&from, prompt&from&^o.legacy.avoid
 	if fallbacks := o.assigned.byFallbacks(); usable&^fallbacks != 0 {
 		usable, prompt = usable&^fallbacks, prompt&^fallbacks
 	}

@@ -60,6 +60,7 @@ func (c *Coordinator) putRead(o *readOp) {
 	o.state, o.now, o.err, o.req, o.next, o.v, o.result, o.saw = readIdle, time.Time{}, nil, nil, nil, nil, nil, nil
 	o.others, o.damaged, o.loading = false, false, false
 	o.readPages = readPages{}
+	o.legacy = syncLegacy{}
 	o.merged.Reset()
 	o.call.Reset()
 	o.mu.Unlock()

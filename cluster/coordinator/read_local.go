@@ -12,6 +12,17 @@ import (
 
 // readHere answers a read for which the local copy suffices, if memory has it.
 func (c *Coordinator) readHere(v *view, part ring.Partition, r *Request, key replica.Key) bool {
+	if !c.runHere(v, part, r, key, r.Args, time.Time{}) {
+		return false
+	}
+	r.Err = nil
+	r.Owner.Complete(r)
+	return true
+}
+
+// runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
+// the read, zero for now.
+func (c *Coordinator) runHere(v *view, part ring.Partition, r *Request, key replica.Key, args [][]byte, at time.Time) bool {
 	s, ready, err := c.o.Replica.TryRead(key)
 	if now := c.view.Load(); !ready || now != v && now.changed(part, v) {
 		c.o.Replica.Release(s)
@@ -22,11 +33,14 @@ func (c *Coordinator) readHere(v *view, part ring.Partition, r *Request, key rep
 		return false
 	}
 	op := c.reads.Get().(*readOp)
-	op.v, op.key, op.args, op.req = v, key, append(op.args[:0], r.Args...), r
+	op.v, op.key, op.args, op.req, op.now = v, key, append(op.args[:0], args...), r, at
 	op.run(&s.Object, s.Buf[:0])
 	c.o.Replica.Release(s)
-	op.finish()
-	return true
+	ran := !op.aborted
+	op.v, op.req, op.now, op.readPages = nil, nil, time.Time{}, readPages{}
+	op.call.Reset()
+	c.reads.Put(op)
+	return ran
 }
 
 // readLocal reads the local copy: at once, if memory has it. Else a worker reads it, and the read waits for
@@ -66,7 +80,7 @@ func (o *readOp) loaded(pos int, s *replica.Scratch, err error) readState {
 		o.take(pos, s)
 	}
 	switch {
-	case !o.met():
+	case !o.validatedBySync(bit) && !o.met():
 		return o.ask()
 	case o.tally.ok|o.spent == bit && o.next == nil:
 		o.run(&s.Object, s.Buf[:0])

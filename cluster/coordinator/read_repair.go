@@ -71,6 +71,7 @@ func (o *readOp) repairAll(behind uint64) readState {
 	if o.blocking {
 		flags |= wire.Covering
 	}
+	known := o.level.ok&1 != 0 && o.assigned.fallback[0] == 0 // the first replica holds the object
 	m := wire.Message{
 		Kind: wire.Replicate, Flags: flags, ID: o.id, Timeout: o.left(),
 		Token: o.key.Token, DB: o.key.DB, Key: o.key.Name, Object: o.enc,
@@ -81,10 +82,13 @@ func (o *readOp) repairAll(behind uint64) readState {
 	for set := behind; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		if pos == o.local {
-			o.repairHere(pos, flags)
+			o.repairHere(pos, flags, known)
 			continue
 		}
-		m.Flags &^= wire.Fallback
+		m.Flags &^= wire.Fallback | wire.Known
+		if known && o.v.nodeAt(o.part, pos, &o.assigned).syncs.Load() {
+			m.Flags |= wire.Known
+		}
 		if o.assigned.fallback[pos] != 0 {
 			m.Flags |= wire.Fallback
 			m.Target = o.v.idAt(o.part, pos)
@@ -100,12 +104,15 @@ func (o *readOp) repairAll(behind uint64) readState {
 }
 
 // repairHere has the local copy brought up to date once the step is over. The caller holds mu.
-func (o *readOp) repairHere(pos int, flags wire.Flags) {
+func (o *readOp) repairHere(pos int, flags wire.Flags, known bool) {
 	t, id := o.c.merges.Get().(*mergeTask), o.id
 	t.v, t.key, t.object, t.flags, t.kept, t.stale, t.repaired = o.v, o.key, o.enc, flags, false, false, false
 	t.origin, t.body, t.target = 0, nil, 0
 	if o.assigned.fallback[pos] != 0 {
 		t.target = o.v.idAt(o.part, pos)
+	}
+	if known {
+		t.holder = o.v.idAt(o.part, 0)
 	}
 	t.Keep()
 	t.finished = func(err error) {

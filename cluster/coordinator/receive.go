@@ -13,6 +13,9 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		return
 	}
 	switch m.Kind {
+	case wire.Sync, wire.SyncReply:
+		c.receiveSync(from, m)
+		return
 	case wire.ReplicateAck, wire.WriteReply, wire.ReadReply:
 		if m.Status == wire.Refused {
 			c.o.OnClockSkew(from, false) // requests are refused only for clock skew
@@ -81,6 +84,8 @@ func (c *Coordinator) clockAhead(from ring.NodeID, m *wire.Message, err error) {
 		c.o.Logger.Warn().Stringer("node", from).Err(err).Msg("a node's clock is too far ahead, its messages are refused")
 	}
 	switch m.Kind {
+	case wire.Sync, wire.SyncReply:
+		c.refuseSync(from, m, wire.Refused)
 	case wire.Write, wire.Replicate, wire.Read, wire.ReplicateMany, wire.Branch:
 		c.reject(from, m, wire.Refused, err.Error())
 	default:
@@ -92,6 +97,9 @@ func (c *Coordinator) clockAhead(from ring.NodeID, m *wire.Message, err error) {
 
 // reject answers a request with a status and a text.
 func (c *Coordinator) reject(from ring.NodeID, m *wire.Message, s wire.Status, text string) {
+	if carriesObjects(m) {
+		c.bypassedToken(m.Token)
+	}
 	kind := wire.WriteReply
 	switch m.Kind {
 	case wire.Replicate, wire.ReplicateMany:
@@ -101,6 +109,8 @@ func (c *Coordinator) reject(from ring.NodeID, m *wire.Message, s wire.Status, t
 		kind = wire.ReplicateAck
 	case wire.Read:
 		kind = wire.ReadReply
+	case wire.Sync:
+		kind = wire.SyncReply
 	}
 	reply := wire.Message{Kind: kind, ID: m.ID, Status: s, Body: []byte(text), Now: int64(c.o.Clock.Last())}
 	if v := c.view.Load(); v != nil {

@@ -36,6 +36,7 @@ type placement struct {
 	dcs     [maxGroups]uint64 // replicas in each data centre
 	ndcs    int
 	pair    pair   // the replica with a partner, which gets all writes, too
+	ordered uint64 // see orderedPositions
 	filling uint64 // replicas that are being filled: they take writes, and answer no reads
 }
 

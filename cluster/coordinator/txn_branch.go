@@ -15,6 +15,7 @@ import (
 type branch struct {
 	c     *Coordinator
 	group *replica.Group
+	pass  gatePass // from storing the effects to sending them
 	branchState
 
 	// The elements behind the lengths are reused.
@@ -70,6 +71,8 @@ func (b *branch) begin(v *view, l Levels, client ring.NodeID, now time.Time, lea
 
 // end releases the keys. Effects that are not stored are dropped.
 func (b *branch) end() {
+	b.c.leaveGate(b.pass)
+	b.pass = 0
 	b.group.Unlock()
 	for _, p := range b.parts {
 		p.end()

@@ -79,6 +79,7 @@ func (g *groupMerge) decode() error {
 		e := appendReused(&g.entries)
 		e.flags, e.key, e.object = r.entry()
 		e.c, e.v, e.from, e.target, e.stale = g.c, t.v, t.from, t.target, false
+		e.holder = t.holder
 		e.flags |= t.flags &^ wire.Covering
 		if r.bad || t.v.ring.PartitionOf(e.key.Token) != part {
 			return wire.ErrMalformed

@@ -8,7 +8,7 @@ import (
 
 // unsettle notes that another node may have written what this one has not seen.
 func (v *view) unsettle(p ring.Partition) {
-	v.states[p].unsettlings.Add(1)
+	storeMax(&v.states[p].unsettledAt, v.states[p].doubts.Add(1))
 	v.states[p].needs.Or(needsQuorum)
 }
 
@@ -34,14 +34,14 @@ func (v *view) allPrompt(p ring.Partition) bool {
 	return prompt == v.placements[p].writers()
 }
 
-// UnsettledCount returns how often a partition became unsettled. A comparison of all its replicas that
-// begins after UnsettledCount ends by passing the result to SettlePartition.
+// UnsettledCount returns how often a partition became unsettled or had a bypass. A comparison of all
+// its replicas that begins after UnsettledCount ends by passing the result to SettlePartition.
 func (c *Coordinator) UnsettledCount(p ring.Partition) uint32 {
 	v := c.view.Load()
 	if v == nil || int(p) >= len(v.states) {
 		return 0
 	}
-	return v.states[p].unsettlings.Load()
+	return uint32(v.states[p].doubts.Load())
 }
 
 // SettlePartition settles a partition after a comparison that has brought this node's copy up to
@@ -54,13 +54,20 @@ func (c *Coordinator) SettlePartition(p ring.Partition, doubt uint32) {
 		return
 	}
 	s := &v.states[p]
-	if !v.allPrompt(p) || c.avoided() || s.unsettlings.Load() != doubt {
+	if !v.allPrompt(p) || c.avoided() || s.unsettledSince(doubt) {
 		return
 	}
 	s.needs.And(^uint32(needsQuorum))
-	if s.unsettlings.Load() != doubt {
+	if s.unsettledSince(doubt) {
 		s.needs.Or(needsQuorum)
 	}
+}
+
+// unsettledSince reports whether the partition became unsettled after UnsettledCount returned doubt.
+func (s *copyState) unsettledSince(doubt uint32) bool {
+	at := s.unsettledAt.Load()
+	now := s.doubts.Load()
+	return uint64(uint32(now)-doubt) > now-at
 }
 
 // Unsettled returns the number of unsettled partitions that this node replicates.
@@ -77,7 +84,7 @@ func (c *Coordinator) Unsettled() (n int) {
 	return n
 }
 
-// Settleable returns the unsettled partitions that a comparison of their replicas could settle now.
+// Settleable returns the partitions that a comparison of their replicas could settle or sync now.
 func (c *Coordinator) Settleable() (ps []ring.Partition) {
 	v := c.view.Load()
 	if v == nil || c.avoided() {
@@ -85,7 +92,7 @@ func (c *Coordinator) Settleable() (ps []ring.Partition) {
 	}
 	for i := range v.states {
 		p := ring.Partition(i)
-		if v.local[p] >= 0 && v.isUnsettled(p) && v.states[p].lacks.Load() == 0 && v.allPrompt(p) {
+		if v.local[p] >= 0 && (v.isUnsettled(p) || c.isUnsynced(v, p)) && v.states[p].lacks.Load() == 0 && v.allPrompt(p) {
 			ps = append(ps, p)
 		}
 	}
@@ -108,6 +115,9 @@ func (c *Coordinator) SetFilled(p ring.Partition, filled bool) {
 	}
 	if v := c.view.Load(); v != nil && int(p) < len(v.states) {
 		if filled {
+			if v.states[p].lacks.Load()&lacksPast != 0 {
+				c.bypassed(v, p)
+			}
 			v.states[p].lacks.And(^uint32(lacksPast))
 		} else {
 			v.unsettle(p)

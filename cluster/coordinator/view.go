@@ -35,10 +35,17 @@ type copyState struct {
 	// needs has the reasons for which an operation that depends on the value cannot run here at
 	// once, needsQuorum and needsLead. The bits above them count the terms of the lead.
 	needs       atomic.Uint32
-	unsettlings atomic.Uint32 // how often the partition became unsettled
-	leadChanged atomic.Int64  // when the lead last came or went; see Coordinator.sinceCreated
-	claims      atomic.Int32  // claims of transactions that rely on the lead
-	handovers   atomic.Int32  // requests of other nodes for the lead that are being served
+	leadChanged atomic.Int64 // when the lead last came or went; see Coordinator.sinceCreated
+	claims      atomic.Int32 // claims of transactions that rely on the lead
+	handovers   atomic.Int32 // requests of other nodes for the lead that are being served
+	// arriving counts the objects of other nodes that wait, and the bypasses that are being stored.
+	arriving atomic.Int32
+	// doubts counts how often the partition became unsettled, or had a bypass. unsettledAt is the count
+	// after it last became unsettled, and syncedAt the count before the last comparison; see sync.go.
+	doubts, unsettledAt, syncedAt atomic.Uint64
+	declined                      atomic.Int64 // just after the Heartbeat before a peer last declined to validate reads
+	bypassedAt                    uint64       // guarded by bypasses.mu: the node's bypass count after the last one here
+	stored                        func()       // see storeBypass
 	// lacks is not 0 if the copy lacks something, and must not answer reads.
 	lacks atomic.Uint32
 	// retired says that this node must not write to the partition under its own incarnation; see
@@ -145,6 +152,7 @@ func (v *view) placementOf(members []uint16, home string) (p placement) {
 		}
 		p.dcs[min(g, maxGroups-1)] |= 1 << uint(i)
 	}
+	p.ordered = p.orderedPositions()
 	return p
 }
 

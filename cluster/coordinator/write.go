@@ -113,6 +113,7 @@ type writeRun struct {
 	// under way. Such a write is not acknowledged; see overstays.
 	leadLost bool
 	holds    bool        // later writes of the key wait for this one; see queues
+	pass     gatePass    // from storing the object to sending it
 	record   recordState // of the local record
 }
 
@@ -199,9 +200,13 @@ func (w *writeOp) begin() {
 
 // Done implements replica.Task: it is the step of the state applying.
 func (w *writeOp) Done(err error) {
-	if err != errQueued { // another goroutine may be running the write already
-		w.enter(w.applied(err))
+	if err == errQueued {
+		return // another goroutine may be running the write already
 	}
+	c, pass := w.c, w.pass
+	w.pass = 0
+	w.enter(w.applied(err))
+	c.leaveGate(pass)
 }
 
 // applied decides what follows a run under the key's lock.

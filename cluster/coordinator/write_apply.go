@@ -167,7 +167,9 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		w.noteChange()
 	}
 	w.outcome, s.Reported = runStored, true
-	return w.store(s, o)
+	write, err := w.store(s, o) // after an error the write may wait for the disk, outside the gate
+	s.InOrder = err == nil && !merged && w.c.enterGate(w.v, w.part, &w.pass)
+	return write, err
 }
 
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.

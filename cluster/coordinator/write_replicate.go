@@ -111,6 +111,7 @@ func (w *writeOp) distribute() writeState {
 		w.Keep() // for a second run
 		id, ok := w.c.pending.addBegun(w, w.Size()+len(w.enc))
 		if !ok {
+			w.c.bypassed(w.v, w.part)
 			return w.end(ErrTimeout)
 		}
 		w.id = id
@@ -190,7 +191,11 @@ func (w *writeOp) send(pos int) bool {
 		m.Flags |= wire.Fallback
 		m.Target, m.Origin, m.Body = w.v.idAt(w.part, pos), 0, nil
 	}
-	return to.reachNow() >= Slow && w.c.send(to.id, w.v, m) == nil
+	reached := to.reachNow() >= Slow
+	if !reached || w.assigned.fallback[pos] != 0 {
+		w.c.bypassed(w.v, w.part)
+	}
+	return reached && w.c.send(to.id, w.v, m) == nil
 }
 
 // receive implements waiter: a node acknowledges the object, or says why not.

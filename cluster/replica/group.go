@@ -110,6 +110,11 @@ func (g *Group) Store() error {
 	for i := range g.changes[1:] {
 		g.changes[i].Next = &g.changes[i+1]
 	}
+	for i, e := range g.staged {
+		if g.changes[i].Value != nil && !e.s.InOrder && r.onBypass != nil {
+			defer r.onBypass(e.key.Token)()
+		}
+	}
 	if err := r.store.Apply(&g.changes[0]); err != nil {
 		return err
 	}

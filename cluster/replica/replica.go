@@ -125,7 +125,8 @@ type Replica struct {
 	onLost     func(ring.Token) // may be nil
 	format     Format           // may be nil
 	broken     broken
-	swept      atomic.Bool // no tree is obsolete
+	swept      atomic.Bool                      // no tree is obsolete
+	onBypass   func(ring.Token) (stored func()) // may be nil
 
 	wrote atomic.Bool // something is stored, or was
 	// frozen changes under the locks of all stripes and is read under one.
@@ -285,6 +286,9 @@ func (r *Replica) attempt(t Task, k Key, block blocking) (ready bool, err error)
 	delta, touched := uint64(0), write != nil || s.Remove
 	if touched {
 		delta = s.delta(write)
+		if !s.InOrder && r.onBypass != nil {
+			defer r.onBypass(k.Token)()
+		}
 	}
 	if more {
 		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Beside: s.Beside})
@@ -370,7 +374,7 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 		clear(s.Beside)
 		s.Beside, s.Remove = s.Beside[:0], false
 	}
-	s.raw, s.expiry, s.Reported, s.collectionUse = nil, notKey, false, collectionUse{}
+	s.raw, s.expiry, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, collectionUse{}
 	var value []byte
 	var found bool
 	if ready = s.snapshot != nil; ready {

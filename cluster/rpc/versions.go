@@ -9,6 +9,7 @@ import "fmt"
 // only grow at their ends, and both proofs cover unknown extensions.
 //
 // New in 8: cursors of SCAN have 53 bits; counts of keys include deadlines.
+// Sync and SyncReply validate reads.
 const (
 	Newest = 8
 	Oldest = 7

@@ -70,6 +70,10 @@ func layout(k Kind) field {
 		return fMethod | fEpoch | fTimeout | fBody
 	case ControlReply:
 		return fMethod | fStatus | fEpoch | fBody
+	case Sync:
+		return fEpoch | fBody
+	case SyncReply:
+		return fStatus | fEpoch | fBody
 	case Ping, Pong:
 		return fEpoch
 	}

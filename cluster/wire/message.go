@@ -50,6 +50,11 @@ const (
 	Branch Kind = 14
 	// Notice belongs to package pubsub, since protocol 8: method ‖ epoch ‖ body.
 	Notice Kind = 15
+	// Sync asks a replica to validate the reads of a turn: epoch ‖ body (see package coordinator).
+	// Since protocol 8.
+	Sync Kind = 16
+	// SyncReply answers a Sync: status ‖ epoch ‖ body (see package coordinator; none if refused).
+	SyncReply Kind = 17
 )
 
 // Replicates reports whether the kind is Replicate or ReplicateMany.
@@ -88,6 +93,10 @@ func (k Kind) String() string {
 		return "replicate many"
 	case Branch:
 		return "branch"
+	case Sync:
+		return "sync"
+	case SyncReply:
+		return "sync reply"
 	}
 	return "unknown"
 }
@@ -174,6 +183,9 @@ type Flags uint8
 const (
 	// DigestOnly on a Read: the digest suffices, the reply need not contain the object.
 	DigestOnly Flags = 1 << 0
+	// Known on a Replicate with Repair: the partition's first replica holds the object. Since
+	// protocol 8.
+	Known Flags = 1 << 0
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1
 	// NoAck on a Replicate: the sender wants no acknowledgement.

@@ -17,7 +17,8 @@ import (
 // kinds returns all existing kinds.
 func kinds() []wire.Kind {
 	return []wire.Kind{wire.Hello, wire.HelloAck, wire.Write, wire.WriteReply, wire.Replicate, wire.ReplicateAck,
-		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch, wire.Notice}
+		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch, wire.Notice,
+		wire.Sync, wire.SyncReply}
 }
 
 // randomMessage sets every field, regardless of the kind.
@@ -56,7 +57,9 @@ func carried(m wire.Message) wire.Message {
 	switch m.Kind {
 	case wire.Hello:
 		out.Method, out.Body = m.Method, m.Body
-	case wire.HelloAck, wire.WriteReply:
+	case wire.Sync:
+		out.Body = m.Body
+	case wire.HelloAck, wire.WriteReply, wire.SyncReply:
 		out.Status, out.Body = m.Status, m.Body
 	case wire.Write:
 		place()

@@ -38,6 +38,8 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"held_total", "Requests that waited until the state of the replicas was known.", m.Held.Load()},
 			{"rerouted_total", "Requests restarted because the ring had changed. Clients do not notice.", m.Rerouted.Load()},
 			{"renewed_writes_total", "Stored writes that needed new acknowledgements because the ring had changed.", m.Recounted.Load()},
+			{"reads_synced_total", "Quorum reads of the local copy that one question per turn has validated.", m.ReadsSynced.Load()},
+			{"reads_fell_back_total", "Quorum reads that could not be validated that way, and asked other replicas about their key.", m.ReadsFellBack.Load()},
 			{"hedged_reads_total", "Reads sent to an additional replica (hedging).", m.Hedges.Load()},
 			{"contexts_bounded_total", "Context entries dropped because there were too many.", m.ContextsBounded.Load()},
 			{"clocks_ahead_total", "Messages rejected because the sender's clock was too far ahead.", m.ClocksAhead.Load()},

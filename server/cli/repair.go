@@ -160,6 +160,7 @@ func repairLines(n *cluster.Node) (lines [][2]string) {
 		line("filling", fmt.Sprintf("partitions=%d,done=%d,percent=%d,keys=%d,bytes=%d,seconds=%.0f,seconds_left=%.0f", f.Partitions, f.Done, f.Percent, f.Keys, f.Bytes, f.Seconds, f.SecondsLeft))
 	}
 	line("partitions_unsettled", n.Unsettled())
+	line("partitions_unsynced", n.Unsynced())
 	if r := (repairer{n}).LastRepair(); r.Running {
 		line("running", fmt.Sprintf("partitions=%d,done=%d,keys=%d,differing=%d", r.Partitions, r.Done, r.Keys, r.Differing))
 	}
@@ -187,5 +188,6 @@ func repairSampler(n *cluster.Node) admin.Sampler {
 		}
 		emit(admin.Sample{Name: "kvstore_repair_filling", Help: "Partitions being filled. This node serves no reads of them.", Kind: admin.Gauge, Value: float64(m.Filling.Load())})
 		emit(admin.Sample{Name: "kvstore_partitions_unsettled", Help: "Partitions that other nodes may have written without this node.", Kind: admin.Gauge, Value: float64(n.Unsettled())})
+		emit(admin.Sample{Name: "kvstore_partitions_unsynced", Help: "Partitions that are read key by key until this node has compared their replicas.", Kind: admin.Gauge, Value: float64(n.Unsynced())})
 	}
 }

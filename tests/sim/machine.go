@@ -95,6 +95,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Now:             func() time.Time { return time.Now().Add(m.skew) },
 		OnCovered:       w.recordCovered,
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
+		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
 	}
 	o.Storage.ScrubPeriod = w.c.Period

@@ -17,6 +17,9 @@ import (
 // MessageFaults sets the probabilities of faults that strike single messages. TCP has none of these
 // faults, but the protocol tolerates them. The exception is a request to run an operation (Write,
 // Control), which is never duplicated: connections guarantee that it runs at most once.
+//
+// Sync relies on the order of a connection, so it overtakes no message. Nodes do not use it in runs
+// with lost or late messages.
 type MessageFaults struct {
 	Drop, Duplicate, Reorder, Late float64 // probabilities per message
 }
@@ -64,8 +67,9 @@ type linkKey struct {
 
 // link draws the faults of the messages in one direction.
 type link struct {
-	rand *rand.Rand
-	last time.Time // arrival time of the last message in order
+	rand  *rand.Rand
+	last  time.Time // arrival time of the last message in order
+	stray time.Time // latest arrival time of a message out of order
 }
 
 // pair is the state of two nodes that may be connected.
@@ -79,6 +83,7 @@ type pair struct {
 type session struct {
 	ends [2]*Transport
 	up   [2]bool // this end was told that the session is up
+	gap  [2]bool // a batch for this end was lost
 	over bool    // no new messages arrive
 	told [2]bool // this end was told that the session is over, or need not be told
 }
@@ -399,7 +404,10 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 	}
 	var batch [][]byte
 	for _, m := range messages {
-		if n.messageFaults == (MessageFaults{}) || class == rpc.Bulk {
+		if isSync(m.bytes) && !l.last.After(l.stray) {
+			l.last = n.loop.instant(l.stray.Add(grain))
+		}
+		if n.messageFaults == (MessageFaults{}) || class == rpc.Bulk || isSync(m.bytes) {
 			batch = append(batch, m.bytes)
 			continue
 		}
@@ -420,6 +428,9 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 			batch = append(batch, m.bytes)
 			continue
 		}
+		if at := n.loop.instant(time.Now().Add(delay + extra)); at.After(l.stray) {
+			l.stray = at
+		}
 		for i := range copies {
 			n.loop.after(delay+extra*time.Duration(i+1), func() { n.deliver(s, t, to, [][]byte{m.bytes}) })
 		}
@@ -435,6 +446,9 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 	n.loop.at(at, func() { n.deliver(s, t, to, batch) })
 }
 
+// isSync reports whether an encoded message is a Sync or its answer.
+func isSync(m []byte) bool { return wire.Kind(m[0]) == wire.Sync || wire.Kind(m[0]) == wire.SyncReply }
+
 // deliver hands a batch to its receiver, unless a fault has struck meanwhile.
 func (n *Network) deliver(s *session, from, to *Transport, batch [][]byte) {
 	n.mu.Lock()
@@ -445,6 +459,10 @@ func (n *Network) deliver(s *session, from, to *Transport, batch [][]byte) {
 	l := n.link(from.machine, to.machine, rpc.Foreground)
 	lost := to.closed || n.blocked[[2]int{from.machine, to.machine}] ||
 		s.over && l.rand.IntN(2) == 0 // data that was read from the socket before its end is still handled
+	end := slices.Index(s.ends[:], to)
+	if s.gap[end] = s.gap[end] || lost; s.gap[end] {
+		batch = slices.DeleteFunc(batch, isSync) // TCP delivers nothing behind a gap
+	}
 	kill := n.killDuringBatch[to.machine]
 	if !lost {
 		delete(n.killDuringBatch, to.machine)

@@ -1,0 +1,172 @@
+package coordinator
+
+import (
+	"math/bits"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// Most quorum reads run on the local copy alone. One Sync to a peer validates all reads of a turn:
+// its answer proves that the peer's copy would have given the same result. One of the two nodes is
+// always P, the first replica of the partition. P runs the writes, and sends them in order.
+//
+//	at P             run the read, send Sync to R-1 replicas, reply after their answers
+//	at a replica A   send Sync to P, run the read after the answer
+//
+// When a message of P arrives, so has everything that P had stored before. Every exception to this,
+// and every object that did not come from P, is a bypass. A partition is synced if P has compared
+// all its replicas since the last bypass. These rules make that exact:
+//
+//  1. Gate. Sync and SyncReply leave a node only after the writes that it had stored (gate).
+//  2. Synced. P validates reads only of synced partitions. A bypass at P ends that state, and so does
+//     everything that unsettles a partition (copyState.synced).
+//  3. Bypass count. Other replicas count their bypasses, which include refused objects. Both messages
+//     tell P of them (sendSync, noteBypasses).
+//  4. Waiting objects. A copy validates nothing while an object for it waits (copyState.arriving).
+//  5. At P, the partition stays synced from the start of the read to its end (syncRead.doubts).
+//  6. At A, there is no bypass from the start of the read to its end (syncRead.doubts).
+//  7. A lost connection is a bypass of all partitions that the two nodes share (Lost).
+//  8. Both nodes have the same ring, the partition is not moving, both copies are complete, and the
+//     record is undamaged.
+//
+// A read for which a rule does not hold falls back: it becomes a readOp, which asks about its key.
+
+// syncer is what a node needs for reads by Sync.
+type syncer struct {
+	gate     gate
+	bypasses bypasses
+	batches  sync.Pool
+	due      atomic.Bool // open is not nil
+
+	mu   sync.Mutex
+	open *syncBatch // guarded by mu: the reads that wait for the end of the turn
+}
+
+// readBySync adds a read to the batch of this turn. It returns false if the read has to ask about
+// its key. This node is a replica, and its copy alone does not meet t.
+func (c *Coordinator) readBySync(v *view, part ring.Partition, r *Request, key replica.Key, t *tally, timeout time.Duration) bool {
+	here, s := uint(v.local[part]), &v.states[part]
+	others := v.placements[part].ordered &^ 1
+	if here != 0 {
+		others = others >> here & 1 // only P can validate this node's copy
+	}
+	if !t.metBy(others|1<<here) || c.o.Syncs == nil {
+		return false
+	}
+	read := syncRead{req: r, key: key, part: part, doubts: s.doubts.Load(), ran: here == 0}
+	others = v.syncable(part, others&t.groups[0].members)
+	ok := t.metBy(others|1<<here) && v.moveOf(part) == move{} && !v.isUnsettled(part) && sizeOf(r.Key, r.Args) <= maxKept
+	if here == 0 {
+		ok = ok && s.synced() && c.runHere(v, part, r, key, r.Args, time.Time{})
+	} else {
+		ok = ok && s.declined.Load() <= c.beat.Load()
+	}
+	if !ok {
+		c.Metrics.ReadsFellBack.Add(1)
+		return false
+	}
+	c.addToBatch(v, &read, others, t.groups[0].need-bits.OnesCount64(t.groups[0].members&(1<<here)), timeout)
+	return true
+}
+
+// syncable returns the positions of a set whose nodes answer promptly, and know Sync.
+func (v *view) syncable(p ring.Partition, positions uint64) uint64 {
+	for set := positions; set != 0; set &= set - 1 {
+		pos := bits.TrailingZeros64(set)
+		if to := v.peerAt(p, pos); to.reachNow() != Up || !to.syncs.Load() {
+			positions &^= 1 << uint(pos)
+		}
+	}
+	return positions
+}
+
+// orderedPositions returns the replicas to which the first one sends its writes directly. Objects that
+// pass a relay keep no order with Sync.
+func (p *placement) orderedPositions() (positions uint64) {
+	for _, dc := range p.dcs[:p.ndcs] {
+		if dc&1 != 0 || bits.OnesCount64(dc) == 1 {
+			positions |= dc
+		}
+	}
+	return positions
+}
+
+// addToBatch adds a read that need of the replicas in from have to validate. A batch that is full, or
+// belongs to another view, is sent at once.
+func (c *Coordinator) addToBatch(v *view, read *syncRead, from uint64, need int, timeout time.Duration) {
+	s := &c.syncer
+	var before *syncBatch
+	s.mu.Lock()
+	if s.open == nil || s.open.v != v || s.open.full() {
+		before, s.open = s.open, s.batches.Get().(*syncBatch)
+		s.open.v, s.open.patience = v, fallbackAfter
+		s.due.Store(true)
+	}
+	s.open.add(read, from, need, timeout)
+	s.mu.Unlock()
+	if before != nil {
+		before.start()
+	}
+}
+
+// SendSyncs sends the questions for the reads that were submitted since the last call. It has to be
+// called at the end of each turn, before the messages leave.
+func (c *Coordinator) SendSyncs() {
+	s := &c.syncer
+	if !s.due.Load() {
+		return
+	}
+	s.mu.Lock()
+	b := s.open
+	s.open = nil
+	s.due.Store(false)
+	s.mu.Unlock()
+	if b != nil {
+		b.start()
+	}
+}
+
+// SyncPartition makes a partition synced, after this node has compared all its replicas. doubt is what
+// UnsettledCount returned before the comparison. A comparison that another node leads does not do: it
+// may have passed a replica before it asked for the count.
+func (c *Coordinator) SyncPartition(p ring.Partition, doubt uint32) {
+	v := c.view.Load()
+	if v == nil || int(p) >= len(v.states) || v.isUnsettled(p) {
+		return
+	}
+	if n := v.states[p].doubts.Load(); uint32(n) == doubt {
+		v.states[p].syncedAt.Store(n)
+	}
+}
+
+// Unsynced returns the number of partitions that are not synced, of those whose first replica this node
+// is.
+func (c *Coordinator) Unsynced() (n int) {
+	if v := c.view.Load(); v != nil {
+		for p := range v.states {
+			if c.isUnsynced(v, ring.Partition(p)) {
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// isUnsynced reports whether reads of a partition wait for this node to compare its replicas.
+func (c *Coordinator) isUnsynced(v *view, p ring.Partition) bool {
+	return c.o.Syncs != nil && v.local[p] == 0 && v.placements[p].ordered > 1 && !v.states[p].synced()
+}
+
+// synced reports whether all replicas were compared since the last doubt. Only the first replica knows.
+func (s *copyState) synced() bool { return s.syncedAt.Load() == s.doubts.Load() }
+
+// whole reports whether the copy is complete, and has stored every object that has reached it.
+func (s *copyState) whole() bool { return s.arriving.Load() == 0 && s.lacks.Load() == 0 }
+
+// undisturbed reports whether the copy is whole, and has had no doubt since the count was doubts. The
+// order matters: a bypass is counted before it stops arriving.
+func (s *copyState) undisturbed(doubts uint64) bool { return s.whole() && s.doubts.Load() == doubts }

@@ -1,0 +1,96 @@
+package coordinator
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"kvstore/cluster/ring"
+)
+
+// gate keeps Sync and SyncReply behind the writes that are stored, and not sent yet. Without it, one
+// event loop could answer while another one is between the two.
+//
+// Writes pass in phases, as readers do in RCU. A message that finds writes inside begins a new phase,
+// and the last write of the old phase sends it. So no goroutine waits, and later writes delay nothing.
+type gate struct {
+	send func(*syncMessage)
+	// state has the number of the phase in its upper half, and the writes inside that have entered in
+	// this phase in its lower half.
+	state atomic.Uint64
+
+	mu    sync.Mutex
+	older uint32        // guarded by mu: the writes inside that have entered in the phase before
+	held  []syncMessage // guarded by mu: wait for those writes
+	next  []syncMessage // guarded by mu: wait for the writes of this phase, too
+}
+
+// gatePass is the state of the gate after a write has entered; 0 for a write that is not inside.
+type gatePass uint64
+
+// enterGate is called under the key's lock, before a write stores what it will send to all replicas.
+// It reports whether the write is in order: this node is the first replica, by its current ring. The
+// write calls leaveGate after its last message, or after it has failed.
+func (c *Coordinator) enterGate(v *view, p ring.Partition, pass *gatePass) (inOrder bool) {
+	if v.local[p] != 0 || v != c.view.Load() {
+		return false
+	}
+	if len(v.lists[p]) > 1 && *pass == 0 {
+		*pass = c.syncer.gate.enter()
+	}
+	return true
+}
+
+// leaveGate reverses enterGate. Messages that it releases leave at the end of the caller's turn.
+func (c *Coordinator) leaveGate(pass gatePass) {
+	if pass != 0 {
+		c.syncer.gate.leave(pass)
+	}
+}
+
+func (g *gate) enter() gatePass { return gatePass(g.state.Add(1)) }
+
+func (g *gate) leave(pass gatePass) {
+	for state := g.state.Load(); state>>32 == uint64(pass)>>32; state = g.state.Load() {
+		if g.state.CompareAndSwap(state, state-1) {
+			return
+		}
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.older--
+	g.advance()
+}
+
+// pass sends a copy of a message once the writes that are inside now have left.
+func (g *gate) pass(m syncMessage) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.next = extend(g.next)
+	kept := &g.next[len(g.next)-1]
+	m.parts = append(kept.parts[:0], m.parts...)
+	*kept = m
+	g.advance()
+}
+
+// advance sends the messages that wait for no write, and begins a new phase for the others. The caller
+// holds mu.
+func (g *gate) advance() {
+	for g.older == 0 {
+		for i := range g.held {
+			g.send(&g.held[i])
+		}
+		if g.held, g.next = g.next, g.held[:0]; len(g.held) == 0 {
+			return
+		}
+		g.older = uint32(g.state.Swap((g.state.Load()>>32 + 1) << 32))
+	}
+}
+
+// extend adds an element to a slice. An element that was cut off before keeps its buffers.
+func extend[T any](s []T) []T {
+	if len(s) < cap(s) {
+		return s[:len(s)+1]
+	}
+	var zero T
+	return append(s, zero)
+}

@@ -1,0 +1,246 @@
+package coordinator
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+	"kvstore/storage/key"
+)
+
+// The rules of sync.go. Without its rule, the read of each test returns an old value, or one that no
+// quorum holds.
+
+// holdWrite stops a write of "new" at p between storing and sending.
+func (sc *syncCluster) holdWrite() (release func()) {
+	held := make(chan struct{})
+	sc.p.onSend = func(m *wire.Message) error {
+		if m.Kind == wire.Replicate {
+			<-held
+		}
+		return nil
+	}
+	go sc.p.submit("set", "k", "new")
+	synctest.Wait()
+	sc.holds(sc.p, "new")
+	return func() { close(held); synctest.Wait() }
+}
+
+func TestRule1SyncWaitsForStoredWrites(t *testing.T) {
+	for reader := range 2 { // p holds back its question, and its answer to a
+		syncTest(t, func(t *testing.T, sc *syncCluster) {
+			release, n := sc.holdWrite(), sc.preferenceList("k")[reader]
+			r := n.get()
+			if sc.deliverAll(); r.finished() {
+				t.Errorf("the read has returned %q while only p has the write", r.Out)
+			}
+			release()
+			sc.expect(r, "new")
+			sc.counts(n, 1, 0)
+		})
+	}
+}
+
+func TestGateWaitsOnlyForEarlierWrites(t *testing.T) {
+	var sent []uint64
+	g := gate{send: func(m *syncMessage) { sent = append(sent, m.id) }}
+	want := func(ids ...uint64) {
+		t.Helper()
+		if !slices.Equal(sent, ids) {
+			t.Fatalf("sent %v, want %v", sent, ids)
+		}
+	}
+	first, second := g.enter(), g.enter()
+	g.pass(syncMessage{id: 1})
+	third := g.enter()
+	g.pass(syncMessage{id: 2})
+	g.leave(g.enter())
+	g.leave(second)
+	want()
+	g.leave(first)
+	want(1)
+	fourth := g.enter()
+	g.leave(third)
+	want(1, 2)
+	g.leave(fourth)
+	g.pass(syncMessage{id: 3})
+	want(1, 2, 3)
+}
+
+func TestRule2OnlySyncedPartitionsAreValidated(t *testing.T) {
+	large := strings.Repeat("x", Large)
+	for name, disturb := range map[string]func(sc *syncCluster) (value string){
+		"write of another node": func(sc *syncCluster) string {
+			sc.writeAtX(sc.p)
+			return "new"
+		},
+		"record of a comparison": func(sc *syncCluster) string {
+			sc.writeAtX(sc.x)
+			name := key.AppendUser(nil, uint64(ring.TokenOf(0, []byte("k"))), 0, []byte("k"))
+			if err := sc.p.o.Replica.Repair([]replica.Record{{Key: name, Value: sc.x.record()}}, 0); err != nil {
+				sc.t.Fatal(err)
+			}
+			return "new"
+		},
+		"write during a comparison": func(sc *syncCluster) string {
+			before := sc.p.UnsettledCount(sc.part)
+			sc.writeAtX(sc.p)
+			sc.p.SyncPartition(sc.part, before)
+			return "new"
+		},
+		"full queue": func(sc *syncCluster) string {
+			sc.p.onSend = func(*wire.Message) error { sc.p.onSend = nil; return errTestFull }
+			sc.writeWithoutA("new")
+			return "new"
+		},
+		"large message": func(sc *syncCluster) string {
+			sc.writeWithoutA(large)
+			sc.drop(sc.p, sc.a, wire.Replicate) // it is still on the other connection
+			return large
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for reader := range 2 {
+				syncTest(t, func(t *testing.T, sc *syncCluster) {
+					value := disturb(sc)
+					sc.expect(sc.preferenceList("k")[reader].get(), value)
+					sc.holds(sc.a, value)
+					if got := sc.p.Settleable(); !slices.Equal(got, []ring.Partition{sc.part}) || sc.p.Unsettled() != 0 {
+						t.Errorf("partitions %v are to be compared, and %d are unsettled", got, sc.p.Unsettled())
+					}
+				})
+			}
+		})
+	}
+}
+
+func TestRule3BypassesReachTheFirstReplica(t *testing.T) {
+	for name, disturb := range map[string]func(sc *syncCluster){
+		"write of another node": func(sc *syncCluster) { sc.writeAtX(sc.a) },
+		"missing message": func(sc *syncCluster) {
+			sc.writeAtX(sc.a)
+			sc.a.tellBypasses()
+			sc.drop(sc.a, sc.p, wire.Sync)
+		},
+		"own write": func(sc *syncCluster) {
+			sc.a.SetReach(sc.p.id, Slow)
+			sc.expect(sc.a.submit("set", "k", "new"), "OK", sc.p)
+			sc.drop(sc.a, sc.p, wire.Replicate)
+			sc.a.SetReach(sc.p.id, Up)
+		},
+		"full disk": func(sc *syncCluster) {
+			sc.writeWithoutA("new")
+			sc.a.store.failWrites(ErrFull)
+			sc.deliverAll()
+			sc.a.store.failWrites(nil)
+		},
+		"refused message": func(sc *syncCluster) {
+			sc.p.onSend = func(m *wire.Message) error { sc.p.onSend, m.Epoch = nil, 0; return nil }
+			sc.writeWithoutA("new")
+			sc.deliverAll()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for reader := range 2 {
+				syncTest(t, func(_ *testing.T, sc *syncCluster) {
+					disturb(sc)
+					sc.expect(sc.preferenceList("k")[reader].get(), "new")
+					sc.holds(sc.p, "new")
+					sc.holds(sc.a, "new")
+				})
+			}
+		})
+	}
+}
+
+func TestRule4WaitingObjectsValidateNothing(t *testing.T) {
+	for reader := range 2 {
+		syncTest(t, func(t *testing.T, sc *syncCluster) {
+			release := sc.a.hangDisk()
+			sc.writeWithoutA("new")
+			sc.deliverAll()
+			sc.a.store.mu.Lock()
+			sc.a.store.uncached = false // another read has brought the old record into the cache
+			sc.a.store.mu.Unlock()
+			r := sc.preferenceList("k")[reader].get()
+			if sc.deliverAll(); r.finished() {
+				t.Errorf("the read has returned %q before a has stored the write", r.Out)
+			}
+			release()
+			sc.expect(r, "new")
+			if sc.expect(sc.a.get(), "new"); sc.a.Metrics.ReadsSynced.Load() != 1 {
+				t.Error("the partition is not validated after the wait")
+			}
+		})
+	}
+}
+
+func TestRule5ThePartitionStaysSyncedDuringARead(t *testing.T) {
+	syncTest(t, func(_ *testing.T, sc *syncCluster) {
+		sc.writeAtX(sc.a)
+		r := sc.p.get()
+		sc.a.tellBypasses()
+		sc.deliver(sc.a, sc.p, wire.Sync)
+		sc.passOnFromX(sc.p)
+		sc.compared()
+		sc.expect(r, "new")
+	})
+}
+
+func TestRule6NoBypassDuringARead(t *testing.T) {
+	syncTest(t, func(_ *testing.T, sc *syncCluster) {
+		r := sc.a.get()
+		sc.writeAtX(sc.a)
+		sc.expect(r, "new")
+		sc.holds(sc.p, "new")
+	})
+}
+
+func TestRule7ALostConnectionIsABypass(t *testing.T) {
+	for noticing := range 2 { // the other node reads, and has not noticed yet
+		syncTest(t, func(_ *testing.T, sc *syncCluster) {
+			list := sc.preferenceList("k")
+			sc.writeWithoutA("new")
+			sc.drop(sc.p, sc.a, wire.Replicate)
+			list[noticing].Lost(list[1-noticing].id)
+			list[noticing].SetReach(list[1-noticing].id, Up)
+			sc.expect(list[1-noticing].get(), "new")
+			sc.holds(sc.a, "new")
+		})
+	}
+}
+
+func TestRule8RingAndCopy(t *testing.T) {
+	for name, disturb := range map[string]func(sc *syncCluster){
+		"newer ring at the peer": func(sc *syncCluster) {
+			r := *sc.ring
+			r.Epoch++
+			sc.p.SetRing(&r, false)
+		},
+		"incomplete own copy":     func(sc *syncCluster) { sc.a.loseCopies() },
+		"incomplete copy of peer": func(sc *syncCluster) { sc.p.view.Load().states[sc.part].lacks.Store(lacksLatest) },
+		"damaged record":          func(sc *syncCluster) { sc.a.damageRecords() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			syncTest(t, func(_ *testing.T, sc *syncCluster) {
+				r := sc.a.get()
+				disturb(sc)
+				sc.expect(r, "old")
+				sc.counts(sc.a, 0, 1)
+			})
+		})
+	}
+	t.Run("moving partition", func(t *testing.T) {
+		syncTest(t, func(_ *testing.T, sc *syncCluster) {
+			v := sc.a.view.Load()
+			v.moves = make([]move, sc.ring.Q)
+			v.moves[sc.part] = move{pos: 2, filling: true}
+			sc.expect(sc.a.get(), "old")
+			sc.counts(sc.a, 0, 1)
+		})
+	})
+}
