@@ -12,6 +12,10 @@ func (r *Result) verifyPipelines(note func(invariant string, err error)) {
 		return
 	}
 	m := &model{command.NewTable()}
+	if r.Config.Transacting {
+		verifyTransactions(m, r.Commands, r.Config.Present, note)
+		return
+	}
 	own, shared := make([][]*Command, r.Config.Pipeliners), make(map[string][]*Command)
 	for _, c := range r.Commands {
 		if key := m.keys(c)[0]; r.Config.shares(key) {

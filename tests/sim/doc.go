@@ -144,6 +144,12 @@
 //   - shared: while all machines are up, there is an order of all commands on a key in which the
 //     model gives their replies; it preserves the order of each connection
 //
+// For pipeliners that send transactions over one slot and several (check_transactions.go):
+//
+//   - serializable: there is an order of whole transactions in which the model gives their replies;
+//     after a fault, one with an unknown outcome may take effect key by key
+//   - watched: EXEC never runs over a write that its client has not seen
+//
 // # Reproducing a failure
 //
 // A seed decides the faults, the operations, the values, and the delay or loss of the n-th message

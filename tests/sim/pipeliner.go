@@ -119,6 +119,9 @@ func (m *machine) serves() bool { return m.up() != nil && !m.out && m.process.fr
 
 // draw creates the next pipeline.
 func (c *pipeliner) draw() (pipeline [][]string) {
+	if c.w.c.Transacting {
+		return c.drawTransactions()
+	}
 	if c.uncertain && c.readBack {
 		c.keys, c.uncertain, c.readBack = c.keys+1, false, false
 	}
@@ -218,18 +221,10 @@ func (c *pipeliner) disconnected(l *clientConn) {
 func (c *pipeliner) readAll() bool {
 	w := c.w
 	var pipeline [][]string
-	seen := make(map[string]bool)
-	for _, sent := range w.commands {
-		for _, key := range (&model{w.table}).keys(sent) {
-			mine := sent.Client == c.id
-			if w.c.shares(key) {
-				mine = c.id == 0
-			}
-			if mine && !seen[key] {
-				seen[key] = true
-				pipeline = append(pipeline, []string{"get", key}, []string{"ttl", key})
-			}
-		}
+	if !w.c.Transacting {
+		pipeline = c.readUsed()
+	} else if c.id == 0 {
+		pipeline = w.readFamilies()
 	}
 	if len(pipeline) == 0 {
 		return true
@@ -246,6 +241,25 @@ func (c *pipeliner) readAll() bool {
 		w.fail("available", "the keys of a client cannot be read: %v", last)
 	}
 	return !w.failed()
+}
+
+// readUsed returns the commands of readAll.
+func (c *pipeliner) readUsed() (pipeline [][]string) {
+	w := c.w
+	seen := make(map[string]bool)
+	for _, sent := range w.commands {
+		for _, key := range (&model{w.table}).keys(sent) {
+			mine := sent.Client == c.id
+			if w.c.shares(key) {
+				mine = c.id == 0
+			}
+			if mine && !seen[key] {
+				seen[key] = true
+				pipeline = append(pipeline, []string{"get", key}, []string{"ttl", key})
+			}
+		}
+	}
+	return pipeline
 }
 
 // shares reports whether a key is shared by all pipeliners.

@@ -25,11 +25,13 @@ type Pipelines struct {
 	RingSync   time.Duration    // longest time that a disk takes to store a ring
 	Stall      time.Duration    // longest time that a single connection stands still
 	Seesaw     bool             // the replication factor alternates between MinReplicas and one more
+
+	Transacting bool // pipeliners send transactions instead; see familySize
 }
 
 // pipelines returns the profiles with clients that pipeline.
 func pipelines() []profile {
-	return []profile{
+	return append([]profile{
 		{"pipelines", func(c *Config, r *rand.Rand) {
 			pipelined(c, r)
 			c.Present = true
@@ -77,7 +79,7 @@ func pipelines() []profile {
 				c.Shared = append(c.Shared, SharedKey{Name: name, Patterns: []string{"incr K"}, Promise: UniqueNumbers})
 			}
 		}},
-	}
+	}, transactionProfiles()...)
 }
 
 // pipelined replaces all clients by pipeliners.

@@ -1,0 +1,161 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/anishathalye/porcupine"
+	"github.com/tidwall/redcon"
+)
+
+// transaction is what a pipeliner has asked to happen atomically: the commands between MULTI and EXEC,
+// or a single command.
+type transaction struct {
+	end      *Command   // EXEC, or the single command
+	commands []*Command // without MULTI and EXEC
+	replies  []string   // one for each command; nil unless it has committed
+	watched  *Command   // the GET between WATCH and MULTI, or nil
+}
+
+// mayHaveRun reports whether the client knows nothing of the outcome.
+func (t *transaction) mayHaveRun() bool { return t.end.Outcome == Unknown }
+
+// transactionsOf groups the commands of pipeliners by transaction, and these by family.
+func transactionsOf(commands []*Command) map[string][]*transaction {
+	families := make(map[string][]*transaction)
+	t, queueing := new(transaction), false
+	for _, c := range commands { // the commands of a pipeline follow each other
+		switch name := c.name(); {
+		case name == "watch" || name == "multi":
+			queueing = name == "multi"
+			continue
+		case name == "get" && !queueing:
+			t.watched = c
+			continue
+		case name == "exec":
+			if _, reply := redcon.ReadNextRESP([]byte(c.Reply)); reply.Type == redcon.Array {
+				reply.ForEach(func(r redcon.RESP) bool { t.replies = append(t.replies, string(r.Raw)); return true })
+			}
+		case queueing:
+			t.commands = append(t.commands, c)
+			continue
+		default:
+			if t.commands = []*Command{c}; c.Outcome == Acknowledged {
+				t.replies = []string{c.Reply}
+			}
+		}
+		t.end = c
+		family, _ := placeInFamily(t.commands[0].Words[1])
+		families[family] = append(families[family], t)
+		t, queueing = new(transaction), false
+	}
+	return families
+}
+
+// verifyTransactions checks the replies to pipeliners that send transactions. present says that all
+// machines were up during the run.
+func verifyTransactions(m *model, commands []*Command, present bool, note func(invariant string, err error)) {
+	families := transactionsOf(commands)
+	for _, family := range slices.Sorted(maps.Keys(families)) {
+		note("watched", checkWatched(families[family]))
+		note("serializable", checkSerializable(m, families[family], present))
+	}
+}
+
+// checkWatched checks that no transaction has committed over a write that its client had not seen. Its
+// first command reads the watched key again.
+func checkWatched(all []*transaction) error {
+	for _, t := range all {
+		if t.watched != nil && t.watched.Outcome == Acknowledged && t.replies != nil && t.replies[0] != t.watched.Reply {
+			return fmt.Errorf("EXEC ran although the watched key had changed:\n%s", listCommands([]*Command{t.watched, t.end}))
+		}
+	}
+	return nil
+}
+
+// familyState is the state of checkSerializable.
+type familyState struct {
+	keys [familySize]entry
+	last [maxClients][familySize]int // the last committed transaction of each client on each key
+}
+
+// serialStep is a transaction, or its effect on one key.
+type serialStep struct {
+	*transaction
+	only int // the place of that key; -1 for all
+}
+
+// apply runs the step, and reports whether the model gives its replies.
+func (s serialStep) apply(m *model, state familyState) (bool, familyState) {
+	for i, c := range s.commands {
+		parts, gather := m.parts(c.Words)
+		replies := make([][]byte, len(parts))
+		for j := range parts {
+			_, at := placeInFamily(parts[j].key)
+			if s.only >= 0 && s.only != at {
+				continue
+			}
+			replies[j], state.keys[at] = state.keys[at].run(&parts[j])
+			if last := &state.last[c.Client][at]; s.replies != nil {
+				if *last > s.end.ID {
+					return false, state
+				}
+				*last = s.end.ID
+			}
+		}
+		if s.replies != nil && s.replies[i] != string(gather(replies)) {
+			return false, state
+		}
+	}
+	return true, state
+}
+
+// checkSerializable checks that there is an order of whole transactions in which the model gives their
+// replies. Each takes effect between its call and its return, and those of a client on a key keep their
+// order. A refused or aborted one has no effect. Unless all machines were present, one with an unknown
+// outcome may take effect key by key.
+func checkSerializable(m *model, all []*transaction, present bool) error {
+	var history []porcupine.Operation
+	var commands []*Command
+	for _, t := range all {
+		add := func(only int) {
+			history = append(history, porcupine.Operation{ClientId: t.end.Client, Input: serialStep{t, only}, Call: t.end.Call, Return: t.end.Return})
+		}
+		if commands = append(commands, t.commands...); t.end.name() == "exec" {
+			commands = append(commands, t.end)
+		}
+		switch {
+		case t.replies != nil, t.mayHaveRun() && present:
+			add(-1)
+		case t.mayHaveRun():
+			for _, at := range t.writes(m) {
+				add(at)
+			}
+		}
+	}
+	model := porcupine.Model{
+		Init: func() any { return familyState{} },
+		Step: func(state, step, _ any) (bool, any) { return step.(serialStep).apply(m, state.(familyState)) },
+	}
+	switch porcupine.CheckOperationsTimeout(model, history, checkTimeout) {
+	case porcupine.Ok:
+		return nil
+	case porcupine.Unknown:
+		return fmt.Errorf("not decided in %v", checkTimeout)
+	}
+	return fmt.Errorf("no order of whole transactions explains the replies:\n%s", listCommands(commands))
+}
+
+// writes returns the places of the keys that the transaction writes.
+func (t *transaction) writes(m *model) (places []int) {
+	for _, c := range t.commands {
+		parts, _ := m.parts(c.Words)
+		for _, p := range parts {
+			if _, at := placeInFamily(p.key); p.op.Write && !slices.Contains(places, at) {
+				places = append(places, at)
+			}
+		}
+	}
+	return places
+}
