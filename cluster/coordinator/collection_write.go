@@ -19,9 +19,8 @@ func (w *writeOp) NextDot(seen hlc.Timestamp) (version.Dot, error) {
 	return version.Dot{Node: w.c.incarnation(w.v, w.part), Time: at}, err
 }
 
-// Alone implements collection.Writer. Any other member could be a fallback, or hold an old copy. A
-// transaction needs tombstones, because it may merge its effect into the stored record.
-func (w *writeOp) Alone() bool { return len(w.v.ring.Members) == 1 && w.group == nil }
+// Alone implements collection.Writer. Any other member could be a fallback, or hold an old copy.
+func (w *writeOp) Alone() bool { return len(w.v.ring.Members) == 1 }
 
 // encode returns the record that stores o, and sets what the other replicas get.
 func (w *writeOp) encode(s *replica.Scratch, o *version.Object) (record []byte, err error) {

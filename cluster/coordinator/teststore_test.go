@@ -60,12 +60,14 @@ func (m *memStore) Apply(c *replica.Change) error {
 	if m.writeErr != nil {
 		return m.writeErr
 	}
-	for _, r := range append(c.Beside, replica.Record{Key: c.Key, Value: c.Value}) {
-		switch {
-		case r.Value != nil:
-			m.records[string(r.Key)] = slices.Clone(r.Value)
-		case c.Remove || string(r.Key) != string(c.Key):
-			delete(m.records, string(r.Key))
+	for ; c != nil; c = c.Next {
+		for _, r := range append(c.Beside, replica.Record{Key: c.Key, Value: c.Value}) {
+			switch {
+			case r.Value != nil:
+				m.records[string(r.Key)] = slices.Clone(r.Value)
+			case c.Remove || string(r.Key) != string(c.Key):
+				delete(m.records, string(r.Key))
+			}
 		}
 	}
 	return nil
@@ -79,6 +81,12 @@ func (m *memStore) Delete(key []byte, _ uint64) error {
 }
 
 func (m *memStore) Scan([]byte, []byte, func(key, value []byte) bool) error { return nil }
+
+func (m *memStore) WriteError() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.writeErr
+}
 
 func (m *memStore) failWrites(err error) {
 	m.mu.Lock()

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -13,9 +14,10 @@ import (
 // there. It keeps other writes away either by the locks of the keys, and then never waits, or by a claim.
 // One goroutine uses it until it replicates.
 type branch struct {
-	c     *Coordinator
-	group *replica.Group
-	pass  gatePass // from storing the effects to sending them
+	c      *Coordinator
+	group  *replica.Group
+	pass   gatePass        // from storing the effects to sending them
+	stored replica.Scratch // memory for workingCopy.check
 	branchState
 
 	// The elements behind the lengths are reused.
@@ -83,7 +85,11 @@ func (b *branch) end() {
 }
 
 // isSmall reports whether the memory of the branch is worth keeping.
-func (b *branch) isSmall() bool { return len(b.keys) <= 4*fewKeys && b.loaded+b.written <= maxKept }
+func (b *branch) isSmall() bool {
+	return len(b.keys) <= 4*fewKeys && b.loaded+b.written <= maxKept && !slices.ContainsFunc(b.keys, func(k *workingCopy) bool {
+		return k.s.Oversized() || cap(k.values[0])+cap(k.values[1]) > maxKept
+	})
+}
 
 // timeout returns how long the branch may wait for one thing.
 func (b *branch) timeout() time.Duration {

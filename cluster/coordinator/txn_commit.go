@@ -92,11 +92,11 @@ func (b *branch) validate(force bool) error {
 		return nil
 	}
 	for _, k := range b.keys {
-		same, err := k.reload()
+		same, err := k.check()
 		switch {
 		case err != nil:
 			return err
-		case !same && !force, k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
+		case (!same || k.changed && k.wrote()) && !force, k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
 			return errConflict
 		case !same:
 			b.unsure = true

@@ -1,8 +1,10 @@
 package coordinator
 
 import (
+	"bytes"
 	"errors"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
@@ -18,8 +20,8 @@ type workingCopy struct {
 	copyUse
 	key    replica.Key
 	s      replica.Scratch
-	effect []byte // what replicas merge; empty if no step has had an effect
-	spare  []byte // the effect before, to which s may refer
+	values [2][]byte // the last string that a step has put, and memory for the next
+	effect []byte    // what replicas merge; set by stage
 }
 
 // copyUse is what a run has done with a key.
@@ -27,6 +29,9 @@ type copyUse struct {
 	p        *partWrite
 	loaded   bool
 	base     uint64      // the digest of the base; 0 for none
+	stamp    uint64      // of the base; see replica.Group.Stamp
+	changed  bool        // the stored record is not the base any more
+	size     int         // about the bytes of the effect
 	newest   version.Dot // of the base
 	read     bool        // a step has depended on the base
 	replaced bool        // a step has replaced the base
@@ -47,7 +52,7 @@ func (k *workingCopy) begin(p *partWrite, key replica.Key) {
 	k.copyUse, k.key, k.effect = copyUse{p: p}, key, k.effect[:0]
 }
 
-func (k *workingCopy) wrote() bool { return len(k.effect) > 0 }
+func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 
 // dependsOnBase reports whether a step is the first whose outcome depends on the stored record.
 func (k *workingCopy) dependsOnBase(s *Step) bool {
@@ -71,35 +76,32 @@ func (k *workingCopy) isUnconfirmed() bool {
 	return k.read && !k.wrote() && (!k.probed || k.agreed != k.base)
 }
 
-// load reads the stored record into s.
-func (k *workingCopy) load() error {
+// load reads the stored record.
+func (k *workingCopy) load(s *replica.Scratch) error {
 	b := k.p.b
-	ready, err := b.group.Load(&k.s, k.key, b.claim != nil)
+	ready, err := b.group.Load(s, k.key, b.claim != nil)
 	switch {
 	case !ready, isDamage(err) && !k.probed && !k.loaded:
 		return errUnprepared
 	case err != nil:
 		return storeError(err)
 	}
-	if b.v.ignoreForeign(k.p.part, &k.s) && !k.loaded {
+	if b.v.ignoreForeign(k.p.part, s) && !k.loaded {
 		b.c.NoteLostRecords(k.p.part)
 	}
 	return nil
 }
 
-// open makes s the base with all effects so far.
+// open loads the base.
 func (k *workingCopy) open() error {
-	if k.wrote() {
-		return k.s.Object.Decode(k.effect) // the last value may refer to borrowed memory
-	}
-	if k.loaded {
-		return nil
-	}
-	if err := k.load(); err != nil {
+	if err := k.load(&k.s); err != nil {
 		return err
 	}
 	b := k.p.b
 	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
+	if b.claim != nil {
+		k.stamp = b.group.Stamp(&k.s, k.key)
+	}
 	if b.claim != nil || k.read && !k.p.w.isAlone() {
 		k.base, k.newest = recordDigest(&k.s), newestDot(&k.s.Object)
 	}
@@ -116,22 +118,19 @@ func (k *workingCopy) run(s *Step) error {
 		k.read, k.loaded = true, k.wrote()
 		k.p.noteRead()
 	}
-	if err := k.open(); err != nil {
-		return err
+	if !k.loaded {
+		if err := k.open(); err != nil {
+			return err
+		}
 	}
 	args, o := w.args, &k.s.Object
 	w.op, w.key, w.args, w.proto, w.began, w.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
 	err := w.run(&k.s, o)
-	if w.args, s.Found = args, w.call.Exists; err != nil {
-		return storeError(err)
+	if w.args, s.Found = args, w.call.Exists; err == nil && w.call.effect != effectNone {
+		err = k.takeEffect(w)
 	}
-	if o.Collection.Used {
-		return errors.New("transactions do not support collections")
-	}
-	if w.call.effect != effectNone {
-		if err := k.takeEffect(w); err != nil {
-			return storeError(err)
-		}
+	if err != nil {
+		return k.failure(err)
 	}
 	s.Out = pieces.Append(s.Out, w.call.Out)
 	if b.replied += len(w.call.Out); max(b.written, b.replied) > MaxTxnBytes || b.loaded > maxTxnLoaded {
@@ -140,43 +139,92 @@ func (k *workingCopy) run(s *Step) error {
 	return nil
 }
 
+// failure returns the error of a run in which the key could not be read or edited.
+func (k *workingCopy) failure(err error) error {
+	b := k.p.b
+	if _, waits := err.(*replica.Wait); waits {
+		return errDetach
+	}
+	if b.claim != nil && errors.Is(err, collection.ErrPage) { // pages are read without the lock
+		b.group.TryLock(k.key.Token)
+		defer b.group.Unlock()
+		if _, err := k.check(); err == nil && k.changed {
+			return errConflict
+		}
+	}
+	return storeError(b.group.Check(k.key, err))
+}
+
 // takeEffect adds the effect of the step that w has run.
 func (k *workingCopy) takeEffect(w *writeOp) error {
-	b, c, o := k.p.b, &w.call, &k.s.Object
-	if err := w.makeEvent(o); err != nil {
+	b, c, size := k.p.b, &w.call, k.size
+	switch {
+	case c.effect == effectEdit:
+		if err := b.c.o.Replica.CheckFormat(b.claim != nil); err != nil {
+			return err
+		}
+		size += sizeOf(nil, c.Args)
+	case c.effect != effectPut:
+		size = max(size, len(c.Value))
+	case c.context != nil: // earlier values may remain
+		c.newValue, size = bytes.Clone(c.newValue), size+len(c.newValue)
+	default:
+		k.values[0], k.values[1] = pieces.Append(k.values[1][:0], c.newValue), k.values[0]
+		c.newValue, size = k.values[0], len(c.newValue)
+	}
+	if err := w.makeEvent(&k.s.Object); err != nil {
 		return err
 	}
 	if w.op.After != nil {
 		w.op.After(c)
 	}
-	if !k.wrote() {
-		b.written += len(k.key.Name) + entryOverhead
-	}
 	b.noteEvents(k, c)
-	k.effect, k.spare = o.Append(k.spare[:0]), k.effect
-	k.dot, b.wrote, b.written = w.dot, true, b.written+len(k.effect)-len(k.spare)
+	k.dot, k.size, b.wrote, b.written = w.dot, size, true, b.written+size-k.size
 	if c.context == nil && c.effect != effectAdd {
-		k.covering, k.replaced = true, true
+		k.covering, k.replaced = true, k.replaced || c.effect != effectEdit
 	}
 	return nil
 }
 
-// reload reads the stored record again, and reports whether it is still the base. The steps are over.
-func (k *workingCopy) reload() (same bool, err error) {
-	if err := k.load(); err != nil {
+// check reads the stored record again. It sets changed, and reports whether clients would see no change.
+func (k *workingCopy) check() (same bool, err error) {
+	b := k.p.b
+	if err := k.load(&b.stored); err != nil {
 		return false, err
 	}
-	return recordDigest(&k.s) == k.base, nil
+	k.changed = b.group.Stamp(&b.stored, k.key) != k.stamp
+	return !k.changed || recordDigest(&b.stored) == k.base, nil
 }
 
-// stage adds the effect to the branch's batch. Under a claim, s is the record as reload has found it.
-func (k *workingCopy) stage() (err error) {
-	b, w, write := k.p.b, k.p.w, k.effect
-	if b.claim != nil {
-		merge := mergeTask{c: b.c, key: k.key, object: k.effect}
-		if write, err = merge.merge(&k.s); err != nil {
-			return err
+// encode sets effect, and returns the record that replaces the base.
+func (k *workingCopy) encode() (write []byte, err error) {
+	if !k.s.Object.Collection.Used {
+		k.effect = k.s.Object.Append(k.effect)
+		return k.effect, nil
+	}
+	if write, err = k.p.b.c.o.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && (k.changed || !k.p.w.isAlone()) {
+		k.effect = k.s.Opened().AppendPart(k.effect)
+	}
+	return write, err
+}
+
+// stage adds the key to the branch's batch. If the base is gone, it merges the effect as replicas do.
+func (k *workingCopy) stage() error {
+	b, w := k.p.b, k.p.w
+	write, err := k.encode()
+	if err == nil && k.changed {
+		if err = k.load(&k.s); err == nil {
+			merge := mergeTask{c: b.c, key: k.key, object: k.effect}
+			write, err = merge.merge(&k.s)
 		}
+	}
+	if _, waits := err.(*replica.Wait); waits {
+		return errDetach
+	} else if err != nil {
+		return b.group.Check(k.key, err)
+	}
+	if b.written += len(k.key.Name) + len(k.effect) + entryOverhead - k.size; b.written > MaxTxnBytes {
+		return ErrTxnTooLarge
 	}
 	if w.hinted != 0 {
 		enc := w.enc
@@ -195,7 +243,7 @@ func recordDigest(s *replica.Scratch) uint64 {
 	if s.Object.Empty() {
 		return 0
 	}
-	return pieces.Hash(record(s))
+	return version.DigestOf(record(s))
 }
 
 // Digest returns a hash of all versions of the key, which every write changes. It is equal on equal
@@ -205,7 +253,7 @@ func (c *Call) Digest() uint64 {
 		return 0
 	}
 	c.Buf = c.Object.Append(c.Buf[:0])
-	return pieces.Hash(c.Buf)
+	return version.DigestOf(c.Buf)
 }
 
 func newestDot(o *version.Object) version.Dot {

@@ -47,10 +47,8 @@ func (g *groupMerge) merge(block bool) error {
 	if err := g.decode(); err != nil {
 		return err
 	}
-	if block { // fills the cache without the locks; errors come again
-		for _, e := range g.entries {
-			_, _ = g.group.Load(&e.s, e.key, true)
-		}
+	if block {
+		g.warm()
 	}
 	g.group.Lock(len(g.entries), func(i int) ring.Token { return g.entries[i].key.Token })
 	defer g.group.Unlock()
@@ -64,11 +62,27 @@ func (g *groupMerge) merge(block bool) error {
 		}
 	}
 	for _, e := range g.entries {
-		if err := g.apply(e); err != nil {
-			return err
+		err := g.apply(e)
+		if _, waits := err.(*replica.Wait); waits {
+			if e.target != 0 {
+				g.c.o.Hints.Undo(e.target)
+			}
+			return errDetach
+		} else if err != nil {
+			return g.group.Check(e.key, err)
 		}
 	}
 	return g.group.Store()
+}
+
+// warm does the slow part of the merge without the locks: a merge that is not stored fills the cache.
+func (g *groupMerge) warm() {
+	for _, e := range g.entries {
+		if _, err := g.group.Load(&e.s, e.key, true); err == nil && e.flags&wire.DigestOnly == 0 {
+			_, _ = e.merge(&e.s) // a lasting error comes again
+			e.stale = false
+		}
+	}
 }
 
 func (g *groupMerge) decode() error {
@@ -110,7 +124,9 @@ func (g *groupMerge) apply(e *entryMerge) error {
 func (g *groupMerge) done(err error) {
 	c, t := g.c, g.whole
 	for _, e := range g.entries {
-		e.v, e.key.Name, e.object = nil, nil, nil
+		if e.v, e.key.Name, e.object = nil, nil, nil; e.s.Oversized() {
+			e.s = replica.Scratch{}
+		}
 	}
 	if g.whole = nil; len(g.entries) <= 4*fewKeys && g.loaded <= maxKept {
 		c.txns.merges.Put(g)

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"kvstore/cluster/ring"
+	"kvstore/storage/pieces"
 )
 
 // Group stores the records of several keys in one batch, which a crash keeps whole or not at all.
@@ -79,11 +80,22 @@ func (g *Group) Unlock() {
 	g.locked, g.staged, g.changes = stripeSet{}, g.staged[:0], g.changes[:0]
 }
 
-// Load reads a key into s. ready is false if that needs the disk and block is false. The key must be
-// locked if s is to be staged.
+// Load reads a key into s. ready is false if that needs the disk and block is false. block also applies
+// to the pages of a collection. Unless the key is locked, s may be staged only if its Stamp still holds.
 func (g *Group) Load(s *Scratch, k Key, block bool) (ready bool, err error) {
-	return g.r.load(s, k, block)
+	ready, err = g.r.load(s, k, block)
+	s.MayBlock = block
+	return ready, err
 }
+
+// Stamp returns a hash of a record that was just loaded. Any change of its bytes or pages changes it, and
+// so does a flush of its database.
+func (g *Group) Stamp(s *Scratch, k Key) uint64 {
+	return pieces.Hash(s.raw) + uint64(len(s.stored)) ^ uint64(g.r.flushed.of(k.DB))
+}
+
+// Check returns the error of work on a key. It notes damaged pages, so that they are repaired.
+func (g *Group) Check(k Key, err error) error { return g.r.noteBroken(k.Token, err) }
 
 // Stage adds the successor of a loaded record to the batch. s and write have the meaning that they have
 // after Task.Apply, and must stay valid until Unlock. A key must not be staged twice.
@@ -93,7 +105,8 @@ func (g *Group) Stage(s *Scratch, k Key, write []byte) {
 	}
 	c := Change{Key: s.key, Value: write, Beside: s.Beside}
 	if write != nil {
-		c.Delta = s.delta(write)
+		g.r.retireTree(s, k, write)
+		c.Delta, c.Beside = s.delta(write), s.Beside
 	}
 	g.staged, g.changes = append(g.staged, staged{s, k}), append(g.changes, c)
 }

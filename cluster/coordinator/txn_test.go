@@ -1,0 +1,353 @@
+package coordinator
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/wire"
+)
+
+// testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
+// undeclared key, or "sleep duration". The reply has the replies of the operations, each with a comma.
+type testPrograms map[string]*Op
+
+func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open bool) {
+	for _, line := range lines {
+		if words := bytes.Fields(line); line[0] == '?' || string(words[0]) == "sleep" {
+			open = true
+		} else {
+			fn(0, words[1])
+		}
+	}
+	return open
+}
+
+func (p testPrograms) Run(tx Tx, _ Levels, lines [][]byte, out []byte) []byte {
+	for _, line := range lines {
+		words := bytes.Fields(bytes.TrimPrefix(line, []byte("?")))
+		if string(words[0]) == "sleep" {
+			if d, _ := time.ParseDuration(string(words[1])); tx.Detach() == nil {
+				time.Sleep(d)
+			}
+			continue
+		}
+		steps := []Step{{Op: p[string(words[0])], Key: words[1], Args: words, Out: out}}
+		if tx.Do(steps) != nil {
+			return out
+		}
+		out = append(steps[0].Out, ',')
+	}
+	return out
+}
+
+// txnScene is three nodes in sloppy mode. Programs and commands write A, B and C for hash tags whose soft
+// primaries are a, b and c.
+type txnScene struct {
+	*testCluster
+	a, b, c *testNode
+	tags    *strings.Replacer
+}
+
+func inTxnScene(t *testing.T, test func(s *txnScene)) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 3, func(o *Options) {
+			o.Defaults.Mode = Sloppy
+			o.Ops["del"] = &Op{Name: "del", Write: true, Run: (*Call).Remove}
+			o.Ops["push"] = &Op{Name: "push", Write: true, Run: func(c *Call) {
+				n, _ := strconv.Atoi(string(c.Args[2]))
+				for i := range n {
+					c.Collection(List).Push(false, fmt.Append(nil, i))
+				}
+				c.Out = fmt.Append(c.Out, c.Collection(List).Len())
+			}}
+			o.Ops["pop"] = &Op{Name: "pop", Write: true, Run: func(c *Call) {
+				c.Out = append(c.Out, c.Collection(List).At(0).Value...)
+				c.Collection(List).RemoveRange(0, 1)
+			}}
+		})
+		s := &txnScene{testCluster: tc, a: tc.nodes[1], b: tc.nodes[2], c: tc.nodes[3]}
+		var tags []string
+		for i, n := range []*testNode{s.a, s.b, s.c} {
+			n.SetPrograms(testPrograms(n.o.Ops))
+			tag := 0
+			for tc.preferenceList(strconv.Itoa(tag))[0] != n {
+				tag++
+			}
+			tags = append(tags, "ABC"[i:i+1], fmt.Sprintf("{%d}", tag))
+		}
+		s.tags = strings.NewReplacer(tags...)
+		test(s)
+	})
+}
+
+// run submits a program, whose lines semicolons separate.
+func (s *txnScene) run(n *testNode, program string) *clientRequest {
+	r := &clientRequest{done: make(chan struct{})}
+	r.Op, r.Owner, r.Args = Transaction, r, bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
+	r.Key = bytes.Fields(r.Args[0])[1]
+	n.Submit(&r.Request)
+	synctest.Wait()
+	return r
+}
+
+func (s *txnScene) plain(n *testNode, command string) *clientRequest {
+	words := strings.Fields(s.tags.Replace(command))
+	return n.submit(words[0], words[1:]...)
+}
+
+// flow delivers messages until all nodes wait for time to pass, and returns their kinds.
+func (s *txnScene) flow() (kinds []wire.Kind) {
+	for {
+		synctest.Wait()
+		e, ok := s.take(nil, nil, 0)
+		if !ok {
+			return kinds
+		}
+		kinds = append(kinds, e.kind)
+		s.handle(e)
+	}
+}
+
+// exchange delivers some requests of a to its branch at b, and their answers.
+func (s *txnScene) exchange(requests int) {
+	for range requests {
+		s.deliver(s.a, s.b, wire.Branch)
+		synctest.Wait()
+		s.deliver(s.b, s.a, wire.WriteReply)
+		synctest.Wait()
+	}
+}
+
+// expect waits for a request, compares its reply or error, and returns how long it has waited.
+func (s *txnScene) expect(r *clientRequest, want any) time.Duration {
+	s.t.Helper()
+	began := time.Now()
+	s.flow()
+	s.deliverUntil(r)
+	s.flow()
+	if err, _ := want.(error); !errors.Is(r.Err, err) || err == nil && string(r.Out) != want {
+		s.t.Fatalf("%q, %v; want %v", r.Out, r.Err, want)
+	}
+	return time.Since(began)
+}
+
+func (s *txnScene) holds(n *testNode, key string, want ...string) {
+	s.t.Helper()
+	if got := n.values(s.tags.Replace(key)); !slices.Equal(got, want) {
+		s.t.Fatalf("node %v holds %q of %s, want %q", n.id, got, key, want)
+	}
+}
+
+func TestOneSlotTakesOneRoundTrip(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		r := s.run(s.b, "set A1 x; incr A2; incr A2; get A1; get A3")
+		s.deliver(s.b, s.a, wire.Write)
+		if s.deliver(s.a, s.b, wire.ReplicateMany); !r.finished() {
+			s.t.Fatal("the client waits for more")
+		}
+		if rest := s.flow(); !slices.Equal(rest, []wire.Kind{wire.ReplicateMany, wire.ReplicateAck, wire.ReplicateAck}) {
+			s.t.Errorf("further messages: %v", rest)
+		}
+		s.expect(r, "OK,1,2,x,,")
+	})
+}
+
+func TestReplicaStoresAllKeysOrNone(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.plain(s.a, "set A2 old"), "OK")
+		s.c.damageRecords()
+		release := s.b.hangDisk()
+		r := s.run(s.a, "set A1 x; set A2 y")
+		s.flow()
+		s.holds(s.b, "A1")
+		s.holds(s.c, "A1")
+		release()
+		s.expect(r, "OK,OK,")
+		s.holds(s.b, "A1", "x")
+		s.holds(s.b, "A2", "y")
+		for _, key := range []string{"A1", "A2"} {
+			if !slices.Contains(s.a.hintTargets(s.tags.Replace(key)), s.c.id) {
+				s.t.Errorf("no hint of %s", key)
+			}
+		}
+	})
+}
+
+func TestTransactionTellsOnlyWhatAQuorumHolds(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.storeAtOne(s.a, s.tags.Replace("A1"), "x")
+		s.expect(s.run(s.b, "get A1; set A2 y"), "x,OK,")
+		if key := s.tags.Replace("A1"); !s.b.hasRecord(key) && !s.c.hasRecord(key) {
+			s.t.Error("one replica holds the value")
+		}
+	})
+}
+
+func TestTransactionMeetsAnUnseenWrite(t *testing.T) {
+	for program, want := range map[string]any{
+		"set A1 new; set A2 new": "OK,OK,",
+		"get A1; get A2":         "unseen,,",
+		"append A1 new":          ErrTimeout,
+		"get A1; set A2 new":     ErrTimeout,
+	} {
+		inTxnScene(t, func(s *txnScene) {
+			s.b.SetReach(s.a.id, Down)
+			s.c.SetReach(s.a.id, Down)
+			s.expect(s.plain(s.b, "set A1 unseen"), "OK")
+			s.bringUp(s.a)
+			time.Sleep(tick)
+			if s.expect(s.run(s.a, program), want); want == "OK,OK," {
+				s.holds(s.b, "A1", "new")
+			}
+		})
+	}
+}
+
+func TestLongScriptsDelayOnlyTheirKeysAndBriefly(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		long := s.run(s.b, "incr A1; sleep 3s")
+		s.flow()
+		readers := []*clientRequest{s.run(s.a, "setxx A3 x; get A1; sleep 1s"), s.run(s.a, "get A1; sleep 1s")}
+		if waited := s.expect(s.plain(s.c, "incr A2"), "1") + s.expect(s.plain(s.c, "get A1"), ""); waited > 0 {
+			s.t.Errorf("another key and a read have waited %v", waited)
+		}
+		if waited := s.expect(s.plain(s.c, "incr A1"), "1"); waited == 0 || waited > 200*time.Millisecond {
+			s.t.Errorf("a write has waited %v", waited)
+		}
+		s.expect(readers[0], "0,1,")
+		s.expect(readers[1], "1,")
+		s.expect(long, "2,")
+	})
+}
+
+func TestLongScriptOverSeveralNodes(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		r := s.run(s.a, "incr A1; incr B1; sleep 1s; ?incr C1")
+		s.flow()
+		s.expect(s.plain(s.c, "incr B1"), "1")
+		s.expect(r, "1,2,1,")
+	})
+}
+
+func TestScriptThatAlwaysLosesIsRefused(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		r := s.run(s.a, "get A1; set A2 x; sleep 1s")
+		for ; !r.finished(); time.Sleep(300 * time.Millisecond) {
+			s.expect(s.plain(s.a, "set A1 y"), "OK")
+		}
+		s.expect(r, ErrContended)
+		s.holds(s.a, "A2")
+	})
+}
+
+func TestUndeclaredKeysInOppositeOrder(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		one, other := s.run(s.a, "incr A1; ?incr B1"), s.run(s.b, "incr B1; ?incr A1")
+		s.flow()
+		if got := string(one.Out) + string(other.Out); got != "1,1,2,2," && got != "2,2,1,1," {
+			s.t.Errorf("%q: %v, %v", got, one.Err, other.Err)
+		}
+	})
+}
+
+func TestClaimsEndWithoutTheirNode(t *testing.T) {
+	for lost, most := range map[bool]time.Duration{true: 0, false: commitLease + tick} {
+		inTxnScene(t, func(s *txnScene) {
+			r := s.run(s.a, "incr A1; incr B1")
+			s.exchange(2)
+			if s.drop(s.a, s.b, wire.Branch); lost {
+				s.b.Lost(s.a.id)
+			}
+			if waited := s.expect(s.plain(s.b, "incr B1"), "1"); waited > most {
+				s.t.Errorf("a write has waited %v", waited)
+			}
+			s.expect(r, ErrTimeout)
+		})
+	}
+}
+
+func TestSoftPrimaryDiesBeforeTheCommit(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		r := s.run(s.a, "incr A1; incr B1")
+		s.exchange(1)
+		s.takeDown(s.b)
+		s.expect(r, "1,1,")
+	})
+}
+
+func TestWriteOfAnotherNodeDuringTheCommit(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		r := s.run(s.a, "append A1 x; append B1 x")
+		s.exchange(2)
+		commit, _ := s.take(s.a, s.b, wire.Branch)
+		s.flow()
+		time.Sleep(tick)
+		key := s.tags.Replace("B1")
+		s.whileIsolated(s.c, func() { s.storeAtOne(s.c, key, "other") })
+		s.getFromAll(s.c, key)
+		s.handle(commit)
+		s.expect(r, ErrTimeout)
+		s.holds(s.b, "B1", "x", "other")
+	})
+}
+
+func TestFullDiskLeavesNoHalfTransaction(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.b.store.failWrites(ErrFull)
+		s.expect(s.run(s.a, "set A1 x; set B1 x"), "OK,OK,")
+		s.expect(s.run(s.a, "set B2 x; set A2 x"), "OK,OK,")
+		s.a.store.failWrites(ErrFull)
+		s.c.store.failWrites(ErrFull)
+		s.expect(s.run(s.a, "set A3 x; set B3 x"), ErrFull)
+	})
+}
+
+func TestLargeCollectionsInTransactions(t *testing.T) {
+	for _, cached := range []bool{true, false} {
+		inTxnScene(t, func(s *txnScene) {
+			for _, n := range s.nodes {
+				n.store.uncached = !cached
+			}
+			s.expect(s.run(s.c, "push A1 2000; pop A1; push A2 2"), "2000,0,2,")
+			s.expect(s.run(s.c, "push B1 2000; pop A1; pop B1; push A1 1; pop A1"), "2000,1,0,1999,2,")
+			s.expect(s.run(s.c, "pop A1; set B1 x; get B1; del B1; push B1 500; pop B1"), "3,OK,x,,500,0,")
+			r := s.run(s.a, "push A1 0; sleep 1s; pop A1") // its pages change while it sleeps
+			s.expect(s.plain(s.a, "pop A1"), "4")
+			if s.expect(r, "1996,5,"); len(s.a.o.Replica.Broken()) > 0 {
+				s.t.Error("a changed page counts as damaged")
+			}
+			s.takeDown(s.a)
+			s.expect(s.run(s.c, "pop A1; push A1 0; pop B1; push B1 0"), "6,1994,1,498,")
+		})
+	}
+}
+
+func FuzzTransactionBodies(f *testing.F) {
+	ops := testOps()
+	f.Add(appendEntry(nil, wire.Covering, replica.Key{DB: 1, Name: []byte("k")}, []byte("object")))
+	f.Add(appendStep(nil, &Step{Op: ops["get"], Key: []byte("k"), Args: [][]byte{{}, {1}}}))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		r := fields{rest: body}
+		if flags, key, object := r.entry(); !r.bad {
+			again := fields{rest: appendEntry(nil, flags, key, object)}
+			if f, k, o := again.entry(); f != flags || k.Token != key.Token || !bytes.Equal(o, object) || again.more() {
+				t.Errorf("entry %v %v %q comes back as %v %v %q", flags, key, object, f, k, o)
+			}
+		}
+		r = fields{rest: body}
+		if s := r.step(ops); !r.bad {
+			again := fields{rest: appendStep(nil, s)}
+			if got := again.step(ops); got.Op != s.Op || !slices.EqualFunc(got.Args, s.Args, bytes.Equal) {
+				t.Errorf("step %v comes back as %v", s, got)
+			}
+		}
+	})
+}
