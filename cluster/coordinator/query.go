@@ -33,7 +33,7 @@ const (
 const (
 	// runningQueries bounds the queries of this node's clients that run at the same time, and so the
 	// memory of their first pages. maxQueries bounds those that wait, too.
-	runningQueries = 64
+	runningQueries = 32
 	maxQueries     = 16384
 	// queryWithin bounds the run of an operation once its quorum has answered, and each further page.
 	// It suffices to search a list of many millions.

@@ -202,7 +202,7 @@ func (o *readOp) join(pos int, m *wire.Message) {
 	var of, with, both version.Object
 	switch {
 	case len(m.Object) == 0 || m.Status == wire.Absent:
-	case len(held) == 0 || of.Decode(held) != nil:
+	case len(held) == 0 || version.IsPaged(m.Object) || of.Decode(held) != nil:
 		o.answered[pos].object = pieces.Append(held[:0], m.Object)
 	case with.Decode(m.Object) == nil:
 		version.Merge(&both, &of, &with)

@@ -49,8 +49,14 @@ func expiryOf(kind version.Kind, deadline int64) expiry {
 	return expiry(deadline)
 }
 
-// expiryOfObject returns the expiry of an object's newest sibling.
+// expiryOfObject returns the expiry of an object's newest sibling, or of what its collection shows.
 func expiryOfObject(o *version.Object) expiry {
+	if o.Collection.Used {
+		if t, deadline := o.Shown(); t != version.TypeNone {
+			return expiryOf(version.Edit, deadline)
+		}
+		return notKey
+	}
 	if newest := o.Newest(); newest != nil {
 		return expiryOf(newest.Kind, newest.Deadline)
 	}

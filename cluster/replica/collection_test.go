@@ -1,0 +1,315 @@
+package replica_test
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+	"kvstore/storage"
+	"kvstore/storage/key"
+	"kvstore/storage/vfs"
+)
+
+var theKey = replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")}
+
+// node is a replica of one sorted set on a real engine.
+type node struct {
+	testing.TB
+	*replica.Replica
+	store engine.Store
+	dot   version.Dot // of its last event
+	moved int         // bytes that it has served as a peer
+	stop  func()
+}
+
+func openNode(t testing.TB, fs vfs.FS, id version.Incarnation) *node {
+	db, err := storage.Open("data", storage.Options{FS: fs, Logger: zerolog.Nop(), MemtableSize: 256 << 10, CacheSize: 1 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &node{TB: t, store: engine.Store{DB: db}, dot: version.Dot{Node: id, Time: hlc.FromTime(time.Now())}}
+	n.Replica = replica.New(n.store, replica.Options{Workers: 1, Corrupt: engine.IsDamage})
+	n.stop = sync.OnceFunc(func() { n.Close(); n.must(db.Close()) })
+	t.Cleanup(n.stop)
+	return n
+}
+
+func (n *node) must(err error) {
+	if n.Helper(); err != nil {
+		n.Fatal(err)
+	}
+}
+
+func (n *node) NextDot(seen hlc.Timestamp) (version.Dot, error) {
+	n.dot.Time = max(n.dot.Time, seen) + 1
+	return n.dot, nil
+}
+
+func (n *node) Alone() bool { return false }
+
+func (n *node) peer(request []byte) ([]byte, error) {
+	answer, err := n.ServeElements(request, replica.Trust{})
+	n.moved += len(request) + len(answer)
+	return answer, err
+}
+
+type step struct {
+	apply func(*replica.Scratch) ([]byte, error)
+	done  chan error
+}
+
+func (step) Key() replica.Key                           { return theKey }
+func (step) Keep()                                      {}
+func (t step) Apply(s *replica.Scratch) ([]byte, error) { return t.apply(s) }
+func (t step) Done(err error)                           { t.done <- err }
+
+func (n *node) do(apply func(*replica.Scratch) ([]byte, error)) {
+	t := step{apply, make(chan error, 1)}
+	n.Do(t)
+	n.must(<-t.done)
+}
+
+// edit runs a command, and returns its part.
+func (n *node) edit(command func(c *collection.Copy)) (part []byte) {
+	n.do(func(s *replica.Scratch) ([]byte, error) {
+		c := n.Collection(s, theKey, &s.Object, n)
+		if err := collection.Try(func() { c.Select(version.TypeSortedSet, true); command(c); c.Seal() }); err != nil {
+			return nil, err
+		}
+		part = c.AppendPart(nil)
+		return n.Encode(s, theKey, &s.Object)
+	})
+	return part
+}
+
+func (n *node) merge(part []byte) {
+	n.do(func(s *replica.Scratch) ([]byte, error) {
+		if err := s.Other.Decode(part); err != nil {
+			return nil, err
+		}
+		return n.MergeCollection(s, theKey)
+	})
+}
+
+func member(i int) []byte { return fmt.Appendf(nil, "member %06d", i) }
+
+func adds(from, to int) func(*collection.Copy) {
+	return func(c *collection.Copy) {
+		for i := from; i < to; i++ {
+			c.SetScore(member(i), float64(to-i))
+		}
+	}
+}
+
+func removes(from, to int) func(*collection.Copy) {
+	return func(c *collection.Copy) {
+		for i := from; i < to; i++ {
+			c.Remove(member(i))
+		}
+	}
+}
+
+func listed(c *collection.Copy) (members []string) {
+	c.Select(version.TypeSortedSet, true)
+	for e := range c.Range(0, c.Len(), false) {
+		score, _ := c.Score(e.Name)
+		members = append(members, fmt.Sprintf("%s %v %v", e.Name, e.Score, score))
+	}
+	return members
+}
+
+func (n *node) members() (members []string) {
+	v := n.NewView(theKey)
+	defer v.Close()
+	o, err := v.Load()
+	n.must(err)
+	n.must(collection.Try(func() { members = listed(v.Collection(o)) }))
+	return members
+}
+
+func (n *node) head() []byte {
+	object, err := n.Load(theKey)
+	n.must(err)
+	return object
+}
+
+// swept checks that only the key's own records are left after a sweep, and that the sums are right.
+// It returns the number of records.
+func (n *node) swept() (records int) {
+	n.must(n.Sweep(func() bool { return true }))
+	sum, own := uint64(0), collection.TreeOf(n.head())
+	n.must(n.store.ScanAll(nil, nil, func(k, value []byte) bool {
+		if key.IsPage(k) {
+			if _, tree := key.ParsePage(k); tree != own {
+				n.Errorf("page %x has no head", k)
+			}
+		}
+		records, sum = records+1, sum^replica.Sum(k, value)
+		return !n.Failed()
+	}))
+	if got := n.store.DB.Sum(0, storage.SumLeaves); got != sum {
+		n.Errorf("the sum is %x, that of the records %x", got, sum)
+	}
+	return records
+}
+
+// The twin merges all parts into one object in memory. Before each change of the disk, a copy of the
+// disk is taken, as a kill would leave it. It must hold what the twin held before or after that step.
+func TestCollectionAgainstTwin(t *testing.T) {
+	var mu sync.Mutex
+	var kills []*vfs.Mem
+	disk, r := vfs.NewMem(), rand.New(rand.NewPCG(1, 2))
+	n, other := openNode(t, &vfs.Faulty{FS: disk, Inject: func(op vfs.Op, _ string) error {
+		if op == vfs.OpWrite || op == vfs.OpCreate || op == vfs.OpRename || op == vfs.OpRemove {
+			mu.Lock()
+			defer mu.Unlock()
+			kills = append(kills, disk.Clone())
+		}
+		return nil
+	}}, 1), openNode(t, vfs.NewMem(), 2)
+	twin, after := new(version.Object), []string(nil)
+	for i := range 48 {
+		from := r.IntN(200)
+		command := []func(*collection.Copy){adds(from, from+r.IntN(120)), removes(from, from+r.IntN(120))}[r.IntN(3)/2]
+		if i%10 == 9 {
+			command = (*collection.Copy).Clear
+		}
+		writer := []*node{n, other}[r.IntN(2)]
+		part := writer.edit(command)
+		if n.merge(part); r.IntN(2) == 0 {
+			other.merge(part)
+		}
+		if n.must(n.store.DB.Sync()); i%12 == 0 {
+			n.swept()
+			n.must(n.store.DB.Flush())
+		}
+		var sent, sum version.Object
+		var c collection.Copy
+		n.must(sent.Decode(part))
+		version.Merge(&sum, twin, &sent)
+		c.Open(sum.Clone(), collection.Env{})
+		before := after
+		if twin, after = &sum, listed(&c); !slices.Equal(n.members(), after) {
+			t.Fatalf("step %d:\n got %q\nwant %q", i, n.members(), after)
+		}
+		mu.Lock()
+		disks := kills
+		kills = nil
+		mu.Unlock()
+		for _, disk := range disks {
+			killed := openNode(t, disk, 1)
+			if got := killed.members(); !slices.Equal(got, before) && !slices.Equal(got, after) {
+				t.Fatalf("step %d: a kill leaves %q", i, got)
+			}
+			killed.swept()
+			killed.stop()
+		}
+	}
+}
+
+// pair returns two replicas with the same members.
+func pair(t *testing.T, members int) (a, b *node) {
+	a, b = openNode(t, vfs.NewMem(), 1), openNode(t, vfs.NewMem(), 2)
+	a.edit(adds(0, members))
+	a.must(a.Push(theKey, b.peer, 0))
+	return a, b
+}
+
+func wantEqual(a, b *node, members int) {
+	a.Helper()
+	if x, y := a.members(), b.members(); len(x) != members || !slices.Equal(x, y) || !bytes.Equal(version.Head(a.head()), version.Head(b.head())) {
+		a.Errorf("the replicas have %d and %d members, want %d and equal heads", len(x), len(y), members)
+	}
+}
+
+func TestExchangeMovesOnlyDifferences(t *testing.T) {
+	a, b := pair(t, 8000)
+	wantEqual(a, b, 8000)
+	all := b.moved
+	a.edit(removes(10, 11))
+	b.edit(adds(8000, 8002))
+	a.must(a.Pull(theKey, b.peer, replica.Trust{}))
+	a.must(a.Push(theKey, b.peer, 0))
+	if wantEqual(a, b, 8001); b.moved-all > all/10 {
+		t.Errorf("three differences took %d bytes, the whole collection %d", b.moved-all, all)
+	}
+}
+
+func (n *node) collect() hlc.Timestamp {
+	slot := theKey.Token.Slot()
+	n.SetDeathHorizon(slot, slot, n.dot.Time)
+	_, err := n.Collect(slot, slot, func(int) bool { return true })
+	n.must(err)
+	return n.dot.Time
+}
+
+// An old copy has members whose tombstones are collected. It does not spread them, and gives them up
+// when it is filled. What it has got since stays.
+func TestCollectedMembersDoNotReturn(t *testing.T) {
+	for _, left := range []int{1, 700} {
+		for later := range 2 {
+			a, old := pair(t, 2000)
+			a.edit(removes(left, 2000))
+			horizon := a.collect()
+			if version.PeekRemoved(a.head()) != 0 || a.swept() > 1+left/4 {
+				t.Errorf("tombstones are left; %d members take %d records", left, a.swept())
+			}
+			if old.dot.Time = horizon; later > 0 {
+				old.edit(adds(5000, 5001))
+			}
+			a.must(old.Push(theKey, a.peer, 0))
+			at := key.AppendUser(nil, uint64(theKey.Token), 0, theKey.Name)
+			if a.must(old.Repair([]replica.Record{{Key: at, Value: a.head()}}, horizon)); version.IsPaged(a.head()) {
+				a.must(old.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: horizon}))
+			}
+			wantEqual(a, old, left+later)
+			old.swept()
+		}
+	}
+}
+
+func TestPagesGoWithTheirKey(t *testing.T) {
+	for name, end := range map[string]func(n *node){
+		"cleared": func(n *node) { n.edit((*collection.Copy).Clear); n.collect() },
+		"emptied": func(n *node) { n.edit(removes(1, 500)); n.edit(removes(0, 1)); n.collect() },
+		"expired": func(n *node) { n.edit(func(c *collection.Copy) { c.Expire(n.dot.Time.Millis() - 5000) }); n.collect() },
+		"flushed": func(n *node) {
+			n.Flush(0, n.dot.Time)
+			_, err := n.Purge(func() bool { return false })
+			n.must(err)
+		},
+	} {
+		n := openNode(t, vfs.NewMem(), 1)
+		n.edit(adds(0, 500))
+		before, _ := n.Count(t.Context(), 0, 0, ring.Slots-1)
+		end(n)
+		after, _ := n.Count(t.Context(), 0, 0, ring.Slots-1)
+		if records := n.swept(); records != 0 || before.Living != 1 || after.Living != 0 {
+			t.Errorf("%s: %d records are left; %d keys before, %d after", name, records, before.Living, after.Living)
+		}
+	}
+}
+
+// A write can overtake a flush. Its members stay, and the older ones go with their deadline.
+func TestFlushWithinCollection(t *testing.T) {
+	n := openNode(t, vfs.NewMem(), 1)
+	n.edit(func(c *collection.Copy) { adds(0, 500)(c); c.Expire(4e12) })
+	flush := n.dot.Time
+	n.edit(adds(500, 502))
+	n.Flush(0, flush)
+	if _, _, deadline, _ := version.PeekNewest(n.head()); len(n.members()) != 2 || deadline != 0 {
+		t.Errorf("%d members and the deadline %d are left", len(n.members()), deadline)
+	}
+}
