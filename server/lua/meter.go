@@ -1,0 +1,144 @@
+package lua
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/server/lua/vm"
+)
+
+// The reasons for which the engine stops a run.
+const (
+	ErrKilled Failure = "ERR Script killed by user with SCRIPT KILL..."
+	ErrTime   Failure = "ERR Script ran longer than script.time_limit; none of its writes were stored"
+	ErrMemory Failure = "OOM Script needs more memory than script.memory_limit allows; none of its writes were stored"
+)
+
+const (
+	// killAge is how long a script runs before SCRIPT KILL takes effect. The command is meant for a
+	// script that hangs, and must spare the short ones of other clients.
+	killAge = 100 * time.Millisecond
+	// yieldEvery is how long a run keeps its processor. With Go's 10 ms, a few dozen endless scripts
+	// would delay the event loops noticeably.
+	yieldEvery = 200 * time.Microsecond
+)
+
+// meter applies the limits to one run. It implements vm.Meter.
+type meter struct {
+	engine  *Engine
+	host    Host
+	steps   int           // reported to the host
+	bytes   int           // counted in Engine.memory
+	began   time.Time     // zero unless the run is detached
+	yielded time.Duration // the age at which it last gave up its processor
+	doomed  atomic.Bool
+}
+
+func (m *meter) begin(e *Engine, host Host) {
+	if *m = (meter{engine: e, host: host}); host.Detached() {
+		m.began = time.Now()
+		e.detached.add(m)
+	}
+}
+
+// end releases what the run holds. err is its outcome.
+func (m *meter) end(err error) {
+	if m.host = nil; m.bytes > 0 {
+		m.engine.memory.Add(int64(-m.bytes))
+	}
+	if _, stopped := err.(Failure); stopped {
+		m.engine.stopped.Add(1)
+	}
+	if !m.began.IsZero() {
+		m.engine.detached.remove(m, err == ErrKilled)
+	}
+}
+
+// Continue implements vm.Meter.
+func (m *meter) Continue(steps int) error {
+	if err := m.host.Work(steps - m.steps); err != nil {
+		return err
+	}
+	m.steps = steps
+	return m.checkTime()
+}
+
+func (m *meter) checkTime() error {
+	if m.began.IsZero() {
+		return nil
+	}
+	switch age := time.Since(m.began); {
+	case age >= killAge && m.doomed.Load():
+		return ErrKilled
+	case age > m.engine.limits.Load().Time:
+		return ErrTime
+	case age > m.yielded+yieldEvery:
+		runtime.Gosched()
+		m.yielded = time.Since(m.began)
+	}
+	return nil
+}
+
+// Resize implements vm.Meter. A small run never fails because of large ones.
+func (m *meter) Resize(bytes int) error {
+	limit, more := m.engine.limits.Load().Memory, bytes-m.bytes
+	if bytes > limit {
+		return ErrMemory
+	}
+	m.bytes = bytes
+	if total := m.engine.memory.Add(int64(more)); total > int64(limit) && more > 0 && bytes > vm.FreeMemory {
+		return ErrMemory
+	}
+	return nil
+}
+
+// detachedRuns are the runs that SCRIPT KILL can reach.
+type detachedRuns struct {
+	mu   sync.Mutex
+	runs map[*meter][]chan<- bool // guarded by mu; each channel gets whether the run was killed
+}
+
+func (d *detachedRuns) add(m *meter) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.runs[m] = nil
+}
+
+func (d *detachedRuns) remove(m *meter, killed bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, ended := range d.runs[m] {
+		ended <- killed
+	}
+	delete(d.runs, m)
+}
+
+func (d *detachedRuns) count() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.runs)
+}
+
+// kill waits until all present runs have ended, by themselves or at killAge. It reports whether any
+// was killed.
+func (d *detachedRuns) kill(ctx context.Context) (killed bool) {
+	d.mu.Lock()
+	ended := make(chan bool, len(d.runs))
+	for m := range d.runs {
+		m.doomed.Store(true)
+		d.runs[m] = append(d.runs[m], ended)
+	}
+	d.mu.Unlock()
+	for range cap(ended) {
+		select {
+		case k := <-ended:
+			killed = killed || k
+		case <-ctx.Done():
+			return true
+		}
+	}
+	return killed
+}
