@@ -51,6 +51,8 @@ type Node struct {
 	reach *reach.Monitor
 	skew  clockSkew
 
+	scripts scriptRelay
+
 	// The ring.
 	ring   *ringState
 	member *ringMember

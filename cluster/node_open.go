@@ -230,6 +230,8 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.calls.HandleBackground(call.AntiEntropy, n.keeper.Serve)
 	n.calls.Handle(call.Barrier, barriers.serve)
 	n.calls.Handle(call.Hot, n.serveHot)
+	n.scripts.set = make(chan struct{})
+	n.calls.Handle(call.Scripts, n.scripts.serve)
 	n.calls.Handle(call.Vitals, n.serveVitals)
 	n.calls.Handle(call.Parting, func(_ context.Context, from ring.NodeID, _ []byte) ([]byte, error) {
 		n.reach.Observe(from, membership.Parting)

@@ -50,6 +50,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.member.connected(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
+	n.greetScripts(id)
 	n.handoff.Wake()
 	n.log.Info().Str("node", n.ring.name(id)).Msg("connected")
 }

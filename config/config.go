@@ -82,6 +82,10 @@ type Config struct {
 		Rate  ByteSize
 		Moves int
 	}
+	Script struct {
+		TimeLimit              time.Duration
+		MemoryLimit, CacheSize ByteSize
+	}
 	Storage struct {
 		Dir, Fsync, Compression string
 		MemtableSize, CacheSize ByteSize

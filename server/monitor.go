@@ -45,7 +45,7 @@ func (m *monitors) set(s *session, on bool) {
 //	+1339518083.107412 [0 127.0.0.1:60866] "set" "k" "a\r\n"
 func (m *monitors) broadcast(cmd *command.Command, db uint8, addr string, args [][]byte) {
 	list := m.list.Load()
-	if list == nil || cmd.Flags&(command.SkipMonitor|command.Admin) != 0 {
+	if list == nil || cmd.Flags&(command.SkipMonitor|command.Admin) != 0 && !cmd.RunsScript() {
 		return
 	}
 	now := time.Now()

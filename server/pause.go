@@ -63,7 +63,7 @@ func (p *pause) blocks(cmd *command.Command) bool {
 	case 0:
 		return false
 	case pausedWrites:
-		return cmd.Writes() || cmd.Messaging == command.Publishes
+		return cmd.MayWrite() || cmd.Messaging == command.Publishes
 	}
 	return cmd.FullName() != "client|unpause"
 }

@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
+	"kvstore/server/lua"
 	"kvstore/server/push"
 )
 
@@ -135,6 +136,9 @@ func New(o Options) (*Server, error) {
 	}
 	if s.env.Stats == nil {
 		s.env.Stats = command.NewStats(s.env.Table)
+	}
+	if s.env.Scripts == nil {
+		s.env.Scripts = lua.NewEngine(lua.Options{Version: command.RedisVersion, Logger: o.Logger})
 	}
 	if s.env.Slow == nil {
 		s.env.Slow = new(command.SlowLog)

@@ -34,11 +34,14 @@ var imports = map[string][]string{
 	"resp/listen": {},
 	"resp":        {"resp/listen", "storage/pieces"},
 
-	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console"},
-	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces"},
+	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua"},
+	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "server/lua"},
 	"server/admin":   {"resp/listen", "server/console"},
-	"server/command": {"cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces"},
+	"server/command": {"cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua"},
 	"server/logging": {},
+	"server/lua":     {"resp", "server/lua/lib", "server/lua/vm"},
+	"server/lua/lib": {"server/lua/vm"},
+	"server/lua/vm":  {},
 	"server/push":    {"cluster/pubsub", "resp"},
 	"server/console": {"docs"},
 

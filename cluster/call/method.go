@@ -59,6 +59,8 @@ const (
 	Form Method = 26
 	// Count counts keys, with those that expire; see package keyspace.
 	Count Method = 27
+	// Scripts carries a request of package server/lua.
+	Scripts Method = 34
 	// Elements compares or brings elements of a large collection; see package replica.
 	Elements Method = 42
 	// Query runs a read of a large collection; see package coordinator.

@@ -66,6 +66,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown,
 		Passwords: creds.Passwords, Info: info(c, file),
+		Scripts:  newScripts(live, n.cluster, log.Logger),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
@@ -170,6 +171,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			clusterSampler(n.cluster),
 			repairSampler(n.cluster),
 			transferSampler(n.cluster),
+			scriptSampler(env.Scripts.Stats),
 			logSampler(n.log.Lost),
 		},
 	})

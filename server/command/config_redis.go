@@ -51,6 +51,8 @@ func redisSettings() []redisOption {
 		}},
 		{name: "slowlog-log-slower-than", key: "server.slow_command", get: func(c *Ctx) string { return microsOf(c.ownSetting("server.slow_command")) },
 			from: fromMicros},
+		{name: "lua-time-limit", key: "script.time_limit", get: scriptTimeLimit, from: fromMillis},
+		{name: "busy-reply-threshold", key: "script.time_limit", get: scriptTimeLimit, from: fromMillis},
 		{name: "appendfsync", get: func(c *Ctx) string { return fsyncName(c.ownSetting("storage.fsync")) }},
 		{name: "bind", get: func(c *Ctx) string { return hostsOf(c.ownSetting("server.listen")) }},
 		{name: "dir", get: func(c *Ctx) string { return c.Env.Info.Dir }},
@@ -163,6 +165,19 @@ func fromMicros(value string) (ours, why string) {
 		return "1ns", ""
 	}
 	return value + "us", ""
+}
+
+// scriptTimeLimit returns milliseconds.
+func scriptTimeLimit(c *Ctx) string {
+	d, _ := time.ParseDuration(c.ownSetting("script.time_limit"))
+	return strconv.FormatInt(d.Milliseconds(), 10)
+}
+
+func fromMillis(value string) (ours, why string) {
+	if _, isNumber := resp.ParseInt64([]byte(value)); !isNumber {
+		return "", "argument couldn't be parsed into an integer"
+	}
+	return value + "ms", ""
 }
 
 func secondsOf(duration string) string {

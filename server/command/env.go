@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/server/lua"
 	"kvstore/server/push"
 )
 
@@ -17,6 +18,7 @@ type Env struct {
 	Broker   *push.Broker
 	Stats    *Stats
 	Slow     *SlowLog
+	Scripts  *lua.Engine
 	Shutdown func(save bool) // starts a graceful shutdown and returns immediately
 	Info     Info
 	// Passwords returns the passwords that AUTH accepts. Without any, clients need no password.

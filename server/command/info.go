@@ -191,6 +191,7 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("rejected_connections", s.Rejected.Load())
 	w.number("expired_keys", c.Env.Cluster.Expired()-s.ExpiredAtReset.Load())
 	w.number("evicted_keys", 0)
+	infoScriptStats(c.Env.Scripts.Stats(), w)
 	w.number("keyspace_hits", s.Hits.Load())
 	w.number("keyspace_misses", s.Misses.Load())
 	infoPubSub(c, w)

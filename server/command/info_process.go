@@ -12,12 +12,13 @@ import (
 	"time"
 )
 
-func infoMemory(_ context.Context, _ *Ctx, w *infoWriter) {
+func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
 	usage := resources()
 	w.size("used_memory", usedMemory())
 	w.size("used_memory_rss", residentMemory())
 	w.size("used_memory_peak", peakMemory(usage))
 	w.number("used_memory_heap", memoryClass("/memory/classes/heap/objects:bytes"))
+	infoScriptMemory(c.Env.Scripts.Stats(), w)
 	w.size("maxmemory", 0)
 	w.line("maxmemory_policy", "noeviction")
 	w.line("mem_allocator", "go")

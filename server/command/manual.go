@@ -67,7 +67,7 @@ func (t *Table) Manual() string {
 		title string
 	}{
 		{GroupString, "Strings"}, {GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
-		{GroupTransactions, "Transactions"},
+		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},
 		{GroupCluster, "Cluster"}, {GroupKvstore, "Consistency and versions"},
 	} {

@@ -190,7 +190,7 @@ func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
 		m.outer = m.outer.add(m.db, args...)
 	}
 	m.queued = append(m.queued, queuedCommand{cmd, len(m.inner) - before})
-	m.Writes, m.open = m.Writes || cmd.Writes() || cmd.Messaging == Publishes, m.open || !cmd.IsClosed()
+	m.Writes, m.open = m.Writes || cmd.MayWrite() || cmd.Messaging == Publishes, m.open || !cmd.IsClosed()
 	if cmd.fullName == "select" {
 		if db, text := parseDB(args[1]); text == "" {
 			m.db = db

@@ -33,6 +33,7 @@ func families() []*Command {
 		connectionCommands(),
 		pubSubCommands(),
 		serverCommands(),
+		scriptCommands(),
 		clusterCommands(),
 		kvstoreCommands(),
 	)
@@ -74,6 +75,9 @@ func (t *Table) finalize(c *Command, container string) {
 	c.index = len(t.all)
 	t.all = append(t.all, c)
 	c.Categories |= c.Flags.implied()
+	if c.RunsScript() {
+		c.Categories &^= CatRead // the right to read keys does not include scripts
+	}
 	for _, op := range c.operations() {
 		t.addOp(op)
 	}

@@ -23,6 +23,7 @@ type Tx struct {
 	env     *Env
 	session Session
 	levels  coordinator.Levels
+	script  scriptHost
 	txMemory
 
 	trackedAt    ring.NodeID // the node of the client, if that tracks what it reads

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/tidwall/redcon"
+
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/ring"
 )
@@ -87,11 +89,16 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 	t.run, t.levels, t.User = run, levels, header[headerSize:]
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
 	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
+	t.script = scriptHost{Tx: t}
+	from := len(out)
 	var err error
 	if cmd.Atomic != nil {
 		out, err = t.call(out, cmd.Atomic, args[1:])
 	} else {
 		out, err = t.dispatch(out, cmd, args[1:])
+	}
+	if err == nil && t.script.stopped != "" {
+		out = redcon.AppendError(out[:from], string(t.script.stopped))
 	}
 	if err == nil {
 		t.publishCounts()

@@ -1,0 +1,154 @@
+package command
+
+import (
+	"github.com/tidwall/redcon"
+
+	"kvstore/resp"
+	"kvstore/server/lua"
+)
+
+const (
+	// maxInlineWork is the number of steps that the scripts of one transaction may compute on an
+	// event loop. They take under a millisecond.
+	maxInlineWork = 100_000
+	// scriptWork counts for each script, because a run does not report its last steps.
+	scriptWork = 2000
+	// compileWork is the cost of compiling a byte.
+	compileWork = maxInlineWork/lua.LongText + 1
+)
+
+// runEval runs the script that find returns. find replies itself if there is none.
+func runEval(c *Ctx, find func(*Ctx) *lua.Script, readOnly bool) {
+	switch keys, ok := resp.ParseInt64(c.Args[2]); {
+	case !ok:
+		c.Error(resp.ErrTextNotInteger)
+	case keys > int64(len(c.Args)-3):
+		c.Error("ERR Number of keys can't be greater than number of args")
+	case keys < 0:
+		c.Error("ERR Number of keys can't be negative")
+	default:
+		if err := c.Tx.script.Work(scriptWork); err != nil {
+			c.Tx.script.stop(err)
+		} else {
+			runScript(c, find(c), lua.Input{Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Proto: c.Session.Proto}, readOnly)
+		}
+	}
+}
+
+func scriptByText(c *Ctx) *lua.Script {
+	text := c.Args[1]
+	script := c.Env.Scripts.Cached(lua.DigestOf(text))
+	if script != nil {
+		return script
+	}
+	if err := c.Tx.script.Work(compileWork * len(text)); err != nil {
+		c.Tx.script.stop(err)
+		return nil
+	}
+	script, err := c.Env.Scripts.Compile(text)
+	if err != nil {
+		c.Error(err.Error())
+	}
+	return script
+}
+
+func scriptByDigest(c *Ctx) (script *lua.Script) {
+	if d, ok := lua.ParseDigest(c.Args[1]); ok {
+		if script = c.Env.Scripts.Cached(d); script == nil && c.Tx.Detach() == nil {
+			script = c.Env.Scripts.Fetch(c.Tx.Context(), d)
+		}
+	}
+	if script == nil {
+		c.Error("NOSCRIPT No matching script. Please use EVAL.")
+	}
+	return script
+}
+
+func runScript(c *Ctx, script *lua.Script, in lua.Input, readOnly bool) {
+	switch {
+	case script == nil:
+	case script.NoCluster && c.Env.Redirects:
+		c.Error("ERR Can not run script on cluster, 'no-cluster' flag is set.")
+	case readOnly && script.Shebang && !script.NoWrites:
+		c.Error("ERR Can not execute a script with write flag using *_ro command.")
+	default:
+		var err error
+		c.Tx.script.readOnly = readOnly || script.NoWrites
+		if c.Out, err = c.Env.Scripts.Run(c.Out, script, in, &c.Tx.script); err != nil {
+			c.Tx.script.stop(err)
+		}
+	}
+}
+
+// scriptHost is a Tx as its scripts see it. It implements lua.Host.
+type scriptHost struct {
+	*Tx
+	readOnly bool
+	work     int
+	// stopped is why a script did not reach its end. It replaces the reply of the whole
+	// transaction, because the commands of an EXEC around the script are discarded too.
+	stopped lua.Failure
+}
+
+// stop discards the transaction.
+func (h *scriptHost) stop(err error) {
+	h.Discard()
+	if h.stopped, _ = err.(lua.Failure); h.stopped == "" {
+		// After any other error of the host, the run is void and has no reply.
+		h.stopped = "ERR Script stopped because the node shuts down; none of its writes were stored"
+	}
+}
+
+// Work implements lua.Host.
+func (h *scriptHost) Work(steps int) error {
+	if h.stopped != "" {
+		return h.stopped
+	}
+	if h.work += min(steps, maxInlineWork); h.work < maxInlineWork {
+		return nil
+	}
+	if err := h.Detach(); err != nil {
+		return err
+	}
+	return h.Context().Err()
+}
+
+// Call implements lua.Host.
+func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte) ([]byte, error) {
+	cmd, refusal := h.resolve(args)
+	if refusal != "" {
+		if cmd != nil {
+			h.env.Stats.Commands[cmd.index].Rejected.Add(1)
+		}
+		return redcon.AppendError(out, refusal), nil
+	}
+	if cmd, out = h.env.Table.Resolve(out, args); cmd == nil {
+		return out, nil
+	}
+	h.session.Proto = proto
+	return h.Run(out, cmd, args)
+}
+
+// resolve returns the command that args name, or nil, and the error if the script may not run it.
+func (h *scriptHost) resolve(args [][]byte) (cmd *Command, refusal string) {
+	if cmd = h.env.Table.Lookup(args[0]); cmd != nil && len(cmd.Sub) > 0 && len(args) > 1 {
+		cmd = cmd.Subcommand(args[1])
+	}
+	switch {
+	case cmd == nil:
+		refusal = "ERR Unknown Redis command called from script"
+	case !cmd.CheckArity(len(args)):
+		refusal = "ERR Wrong number of args calling Redis command from script"
+	case cmd.Flags&NoScript != 0:
+		refusal = "ERR This Redis command is not allowed from script"
+	case h.readOnly && (cmd.Writes() || cmd.Name == "publish" || cmd.Name == "spublish"):
+		refusal = "ERR Write commands are not allowed from read-only scripts."
+	}
+	return cmd, refusal
+}
+
+// Permits implements lua.Host.
+func (h *scriptHost) Permits(args [][]byte) (known, permitted bool) {
+	cmd, _ := h.resolve(args)
+	return cmd != nil, cmd != nil
+}
