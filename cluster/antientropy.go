@@ -208,7 +208,10 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 		began, compared := time.Now(), false
 		for n.rpc.Connected(id) && n.work.Err() == nil {
 			ctx, cancel := context.WithTimeout(n.work.Context(), introduceWithin)
-			err := n.member.recall(ctx, id)
+			err := n.remover.Greet(ctx, id)
+			if err == nil {
+				err = n.member.recall(ctx, id)
+			}
 			if err == nil || call.IsClockRefusal(err) {
 				err = errors.Join(err, n.keeper.Introduce(ctx, id))
 			}

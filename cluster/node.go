@@ -19,6 +19,7 @@ import (
 	"kvstore/cluster/lead"
 	"kvstore/cluster/load"
 	"kvstore/cluster/reach"
+	"kvstore/cluster/removal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"
@@ -54,8 +55,9 @@ type Node struct {
 	scripts scriptRelay
 
 	// The ring.
-	ring   *ringState
-	member *ringMember
+	ring    *ringState
+	member  *ringMember
+	remover *removal.Remover
 
 	// The data.
 	keyspace *keyspace.Keyspace

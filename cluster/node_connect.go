@@ -29,6 +29,7 @@ func (n *Node) connect() error {
 	n.keeper.Start()
 	n.driver.Start()
 	n.member.start()
+	n.remover.Start()
 	n.coord.SetStarting(true)
 	n.work.Go(n.reach.Run)
 	n.work.Go(n.watch)

@@ -38,6 +38,9 @@ func (n *Node) open() error {
 	if err := n.dir.CheckVersions(); err != nil {
 		return err
 	}
+	if err := n.discardRemoved(); err != nil {
+		return err
+	}
 	db, err := storage.Open(n.o.Dir, n.o.Storage)
 	if err != nil {
 		return err
@@ -90,6 +93,9 @@ func (n *Node) open() error {
 	if err := m.resume(found.known); err != nil {
 		return err
 	}
+	if err := n.openRemover(); err != nil {
+		return err
+	}
 	if found.known != nil || !owner.emptied {
 		if err := owner.own(); err != nil {
 			return err
@@ -137,7 +143,7 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	}
 	found.filled = fresh || owner.emptied
 	found.known, err = n.ring.open(n.dir, n.id.Node, n.o.ClusterName)
-	if n.ring.lost {
+	if n.ring.lost && n.ring.former == nil {
 		n.log.Error().Msg("the directory lacks its ring: the node has to hear it from the other members, and founds no cluster; " +
 			"if it was the only one, put the file `ring` back from a backup, or start with an empty directory")
 	}
@@ -167,7 +173,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.newerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
-		Syncs:  n.syncs(),
+		Syncs: n.syncs(), MayBeRemoved: n.mayBeRemoved(),
 		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
@@ -227,7 +233,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.backups = &backups{
 		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
 	}
-	n.calls.HandleBackground(call.AntiEntropy, n.keeper.Serve)
+	n.calls.HandleBackground(call.AntiEntropy, n.serveAntiEntropy)
 	n.calls.Handle(call.Barrier, barriers.serve)
 	n.calls.Handle(call.Hot, n.serveHot)
 	n.scripts.set = make(chan struct{})

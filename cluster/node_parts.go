@@ -76,13 +76,16 @@ func (n *Node) Joined() <-chan struct{} { return n.ring.joined }
 
 // Refused delivers at most one error, after which the node is to be shut down. It wraps ErrRefused,
 // when the cluster does not take the node in and asking again would not help, or ErrOldPlace,
-// ErrPlaceTaken or ErrNoPart.
+// ErrRejoin, ErrPlaceTaken or ErrNoPart.
 func (n *Node) Refused() <-chan error { return n.member.ending.reasons }
 
 // Ready returns nil when the node is in a ring and takes requests.
 func (n *Node) Ready() error {
 	if err := n.member.ready(); err != nil {
 		return err
+	}
+	if err := n.remover.Confirmed(); err != nil {
+		return fmt.Errorf("%w: %w", coordinator.ErrNoQuorum, err)
 	}
 	if err := n.db.WriteError(); err != nil {
 		return engine.Error(err)

@@ -49,6 +49,9 @@ type Options struct {
 	// KeptOut is how long a node that has yet to join may be refused because of its name, its
 	// cluster's name or its secret. After that it ends with ErrRefused. 0 means for ever.
 	KeptOut time.Duration
+	// RemoveAfter is how long a member may be dead before it is removed; see package removal. 0 means
+	// for ever.
+	RemoveAfter time.Duration
 	// AutoWeight has the node take a smaller part of its share while its disk is low.
 	AutoWeight bool
 	Partitions int // of a cluster that is founded; of the one that is joined, or 0
@@ -154,6 +157,9 @@ var (
 	// emptied or is an old state of itself. The directory is now that member's. A node that is
 	// started with it runs in a new incarnation, and the other replicas fill it.
 	ErrOldPlace = errors.New("the node takes its old place in the ring")
+	// ErrRejoin is no refusal either. The node was removed automatically. A node that is started with
+	// its directory deletes the data there, and joins as a new one.
+	ErrRejoin = errors.New("the node " + ring.AutoRemoved)
 	// ErrPlaceTaken: the node's place in the ring is that of another directory; the text says what
 	// to do.
 	ErrPlaceTaken = errors.New("this directory has no place in the ring")

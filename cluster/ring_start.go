@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -55,12 +56,14 @@ func (m *ringMember) startGossip() (err error) {
 		}
 	}
 	seeds := slices.Clone(m.o.Join)
-	if r := m.ring.Load(); r != nil {
+	if r := cmp.Or(m.ring.Load(), m.ring.former); r != nil {
 		for i := range r.Members {
 			if other := &r.Members[i]; other.ID != m.id.Node && !slices.Contains(seeds, other.Gossip) {
 				seeds = append(seeds, other.Gossip)
 			}
 		}
+	}
+	if r := m.ring.Load(); r != nil {
 		m.rpc.SetPeers(m.addresses.peers(r))
 	}
 	m.gossip, err = membership.Start(membership.Options{

@@ -19,6 +19,7 @@ type ringState struct {
 	changing chan struct{}
 	joined   chan struct{} // closed when the node first has a ring
 	lost     bool          // the directory lacks the ring that it once had
+	former   *ring.Ring    // the ring from which the directory's last node was removed, or nil
 }
 
 func newRingState() *ringState {
@@ -39,7 +40,12 @@ func (s *ringState) open(dir datadir.Dir, self ring.NodeID, cluster string) (*ri
 	}
 	s.lost = was && known == nil
 	if known != nil && known.Member(self) == nil {
-		return nil, nil // the process ended while the node took its old place; see reclaimer
+		// Either the node joins again after its removal, and must found no cluster. Or the process
+		// ended while the node took its old place; see reclaimer.
+		if was {
+			s.lost, s.former = true, known
+		}
+		return nil, nil
 	}
 	if known != nil && known.ClusterName != cluster {
 		return nil, fmt.Errorf("%w: it is of cluster %q, not of %q", ErrOtherCluster, known.ClusterName, cluster)

@@ -71,6 +71,7 @@ func (n *Node) stop(ctx context.Context) error {
 	var errs []error
 	n.stopLeading(ctx)
 	n.part(ctx)
+	n.handOver(ctx)
 	n.work.Cancel()
 	n.member.leave(ctx)
 	n.EndTurn()
@@ -91,6 +92,9 @@ func (n *Node) stop(ctx context.Context) error {
 		errs = append(errs, n.db.Commit())
 	}
 	errs = append(errs, n.db.Close())
+	if n.member.ending.rejoins.Load() { // the state of the engine does not matter any more
+		errs, healthy = nil, true
+	}
 	if err := errors.Join(errs...); err != nil || !healthy {
 		return err
 	}

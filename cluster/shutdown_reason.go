@@ -1,15 +1,19 @@
 package cluster
 
 import (
+	"strings"
 	"sync/atomic"
 
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/ring"
 )
 
 // ending is the reason for which the process has to end, and the identity of the directory
 // afterwards.
 type ending struct {
 	reasons   chan error  // takes the first reason; see Node.Refused
+	rejected  atomic.Bool // there is a reason
+	rejoins   atomic.Bool // the node was removed automatically
 	left      atomic.Bool // the node was decommissioned, and has left
 	successor atomic.Pointer[datadir.Identity]
 }
@@ -18,6 +22,12 @@ func newEnding() *ending { return &ending{reasons: make(chan error, 1)} }
 
 // giveUp has the process end. Only the first reason counts.
 func (e *ending) giveUp(why error) {
+	// Other nodes give their reasons as text, by handshake or in the answer to a join.
+	if strings.HasSuffix(why.Error(), ring.AutoRemoved) {
+		e.rejoins.Store(true)
+		why = ErrRejoin
+	}
+	e.rejected.Store(true)
 	select {
 	case e.reasons <- why:
 	default:
@@ -41,6 +51,6 @@ func (e *ending) last(id datadir.Identity) datadir.Identity {
 	if next := e.successor.Load(); next != nil {
 		id = *next
 	}
-	id.Clean, id.Left = true, e.left.Load()
+	id.Clean, id.Left, id.AutoRemoved = true, e.left.Load(), e.rejoins.Load()
 	return id
 }

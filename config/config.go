@@ -56,6 +56,7 @@ type Config struct {
 		Join              []string
 		InitialSize       int
 		AutoJoin          bool
+		RemoveAfter       time.Duration
 		AutoWeight        bool
 		Partitions        int
 		Secret            string

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"time"
 
 	"kvstore/resp/listen"
 )
@@ -95,6 +96,9 @@ func (c *Config) validate() Errors {
 	}
 	if size, named := c.Cluster.InitialSize, len(c.Cluster.Join); size == 1 || size > 0 && (named == 0 || size < named) {
 		refuse("cluster.initial_size", fmt.Sprintf("cluster.join has %d addresses", named), "0, or the number of nodes that create the cluster together; a single node creates one without cluster.join")
+	}
+	if after := c.Cluster.RemoveAfter; after > 0 && after < time.Second {
+		refuse("cluster.remove_after", "shorter than a restart", "0, or at least 1s")
 	}
 	listeners := []string{"server.listen", "cluster.gossip", "cluster.rpc", "admin.listen"}
 	for i, key := range listeners {

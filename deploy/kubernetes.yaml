@@ -17,6 +17,8 @@ data:
     rpc = "0.0.0.0:7947"
     # Only these three pods can create the cluster. Further pods join it.
     join = ["kvstore-0.kvstore-nodes:7946", "kvstore-1.kvstore-nodes:7946", "kvstore-2.kvstore-nodes:7946"]
+    # Lets the StatefulSet shrink again, but never below three nodes.
+    remove_after = "5m"
 
     [storage]
     dir = "/data"

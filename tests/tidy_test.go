@@ -46,7 +46,7 @@ var imports = map[string][]string{
 	"server/console": {"docs"},
 
 	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
-		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
+		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
 	"cluster/backup":      {"storage/corrupt", "storage/vfs"},
@@ -67,6 +67,7 @@ var imports = map[string][]string{
 	"cluster/membership":  {"cluster/ring", "resp/listen"},
 	"cluster/pubsub":      {"cluster/coordinator", "cluster/replica", "cluster/ring", "cluster/wire", "resp"},
 	"cluster/reach":       {"cluster/coordinator", "cluster/membership", "cluster/ring", "cluster/work"},
+	"cluster/removal":     {"cluster/antientropy", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/membership", "cluster/reach", "cluster/ring", "cluster/work"},
 	"cluster/replica":     {"cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "storage/key", "storage/pieces", "storage/prefetch"},
 	"cluster/ring":        {},
 	"cluster/rpc":         {"cluster/ring", "cluster/wire", "resp/listen", "storage/pieces"},

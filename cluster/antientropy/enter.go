@@ -125,7 +125,11 @@ func (k *Keeper) ready(ctx context.Context, r *ring.Ring, n ring.Partition) erro
 	if _, err := k.GiveUp(n); err != nil {
 		return err
 	}
-	l := leavesOf(r.Q, n)
+	return k.makeExact(ctx, leavesOf(r.Q, n))
+}
+
+// makeExact sums the records of a range again, if its sums are not exact.
+func (k *Keeper) makeExact(ctx context.Context, l leafRange) error {
 	if k.o.Store.Exact(l.lo, l.hi) {
 		return nil
 	}
@@ -239,6 +243,11 @@ func (k *Keeper) Give(ctx context.Context, n ring.Partition, to ring.NodeID, mov
 	if err := k.ready(ctx, r, n); err != nil {
 		return err
 	}
+	return k.give(ctx, r, n, to, moved)
+}
+
+// give is Give for a copy whose sums are exact.
+func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ring.NodeID, moved func(keys int, bytes int64)) error {
 	s, err := k.stateAt(ctx, to, n)
 	switch {
 	case err != nil:

@@ -67,4 +67,11 @@ const (
 	Query Method = 43
 	// Vitals asks for the figures that the console shows; the answer is that of package console.
 	Vitals Method = 55
+
+	// Receipt says what the caller has handed over to the callee; see package removal.
+	Receipt Method = 52
+	// Survey asks what speaks against the removal of dead members; see package removal.
+	Survey Method = 53
+	// Spread makes the callee send other replicas what they lack; see package removal.
+	Spread Method = 54
 )

@@ -201,6 +201,10 @@ func (c *Coordinator) Submit(r *Request) {
 		c.refuse(r, ErrNotReady)
 		return
 	}
+	if c.o.MayBeRemoved != nil && c.needsMembership(v, r) && c.o.MayBeRemoved() {
+		c.refuse(r, errMayBeRemoved)
+		return
+	}
 	if c.pending.late.Load() {
 		c.refuse(r, ErrOverloaded)
 		return

@@ -65,6 +65,9 @@ type Options struct {
 	// OnInvalidTransition is called when a request makes a transition that its state machine does not have.
 	// Simulations set it. Nil: the transition is logged.
 	OnInvalidTransition func(what string)
+	// MayBeRemoved reports whether the others may have removed this node. It must not block. Nil:
+	// only an operator removes nodes.
+	MayBeRemoved func() bool
 	// Stopped reports whether the process counts as stopped by a signal. Timers do not fire while
 	// it does. Simulations set it, because they cannot stop the timers otherwise.
 	Stopped func() bool

@@ -8,6 +8,7 @@
 //	promise     which cluster the node has promised to found with others; gone once it has a ring
 //	frozen      the ring for which the node has promised to hold no data
 //	planned     how many transfers the last plan gave the node
+//	receipts    what other nodes have handed over to this one; see package removal
 //	restoring   there while Restore fills the directory
 //
 // A crash at any time leaves the old or the new content of a file. Numbers in the binary files are
@@ -40,6 +41,7 @@ const (
 	PromiseName   = "promise"
 	frozenName    = "frozen"
 	PlannedName   = "planned"
+	receiptsName  = "receipts"
 	restoringName = "restoring"
 )
 
@@ -87,12 +89,18 @@ func (d Dir) writeSummed(name string, data []byte) error {
 	return d.write(name, binary.BigEndian.AppendUint64(data, xxhash.Sum64(data)))
 }
 
+// anySize makes readSummed accept data of any size.
+const anySize = -1
+
 // readSummed reads what writeSummed wrote. Another size or another hash is a *corrupt.Error, which
 // says that the file is not what it should be.
 func (d Dir) readSummed(name string, size int, what string) (data []byte, found bool, err error) {
 	b, found, err := d.read(name)
 	if err != nil || !found {
 		return nil, false, err
+	}
+	if size == anySize {
+		size = max(len(b)-8, 0)
 	}
 	if len(b) != size+8 || binary.BigEndian.Uint64(b[size:]) != xxhash.Sum64(b[:size]) {
 		return nil, false, &corrupt.Error{File: filepath.Join(d.Path, name), Reason: "not " + what}
@@ -193,6 +201,29 @@ func (d Dir) Planned(plan ring.Epoch) (transfers int64, found bool) {
 func (d Dir) SavePlanned(plan ring.Epoch, transfers int64) error {
 	b := binary.BigEndian.AppendUint64(nil, uint64(plan))
 	return d.writeSummed(PlannedName, binary.BigEndian.AppendUint64(b, uint64(transfers)))
+}
+
+// Receipts returns what SaveReceipts has stored, or nil.
+func (d Dir) Receipts() ([]byte, error) {
+	b, _, err := d.readSummed(receiptsName, anySize, "a list of receipts")
+	return b, err
+}
+
+// SaveReceipts keeps what other nodes have handed over.
+func (d Dir) SaveReceipts(b []byte) error { return d.writeSummed(receiptsName, b) }
+
+// ForgetNode makes the directory that of a new node. The clock stays, and so does the ring, which
+// tells the new node where its cluster is.
+func (d Dir) ForgetNode() error {
+	for _, name := range []string{RegisterName, PromiseName, frozenName, PlannedName, receiptsName, IdentityName} {
+		if err := d.remove(name); err != nil {
+			return err
+		}
+		if err := d.FS.SyncDir(d.Path); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // BeginRestore marks the directory as incomplete.

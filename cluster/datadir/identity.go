@@ -32,6 +32,9 @@ type Identity struct {
 	Clean bool   `json:"clean"`
 	// Left says that the node was decommissioned and has left. No node uses the directory any more.
 	Left bool `json:"left,omitempty"`
+	// AutoRemoved says that the cluster has removed the node by itself. The next start deletes the
+	// data, and joins as a new node.
+	AutoRemoved bool `json:"auto_removed,omitempty"`
 	Location
 	// Unproven is the time up to which the directory was complete when the node was last started.
 	// It is 0 once the other members have confirmed that nothing was written later.

@@ -18,11 +18,19 @@ func (r *Replica) Freeze() bool {
 	return true
 }
 
-// Thaw accepts writes again.
+// Seal makes the replica refuse writes with ErrFrozen for good. No write is in progress when it
+// returns.
+func (r *Replica) Seal() {
+	r.lockAll()
+	defer r.unlockAll()
+	r.frozen, r.sealed = true, true
+}
+
+// Thaw accepts writes again, unless the replica is sealed.
 func (r *Replica) Thaw() {
 	r.lockAll()
 	defer r.unlockAll()
-	r.frozen = false
+	r.frozen = r.sealed
 }
 
 func (r *Replica) lockAll() {

@@ -131,6 +131,7 @@ type Replica struct {
 	wrote atomic.Bool // something is stored, or was
 	// frozen changes under the locks of all stripes and is read under one.
 	frozen bool
+	sealed bool // frozen for good
 
 	closeMu sync.RWMutex
 	closed  bool // guarded by closeMu, which also keeps jobs open during a send

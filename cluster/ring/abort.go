@@ -82,7 +82,7 @@ func (d *draft) dropPlanned() (targets map[NodeID]bool) {
 func (d *draft) restoreReplication() {
 	former := &Ring{N: d.FormerN, PerDC: d.FormerPerDC}
 	if d.FormerN == 0 || !slices.ContainsFunc(d.Members, func(m Member) bool {
-		return (m.State == Leaving || m.State == Active) && m.Weight > 0 && former.replicasIn(m.DC) > 0
+		return (m.State == Leaving || m.State == Active) && m.Weight > 0 && former.ReplicasIn(m.DC) > 0
 	}) {
 		return
 	}

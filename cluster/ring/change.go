@@ -28,6 +28,9 @@ type Decommission struct{ ID NodeID }
 type Remove struct {
 	ID   NodeID
 	Lose bool // also if no other node has some of its partitions, which then begin empty
+	// Auto says that the living members are known to have all its acknowledged writes. So the node
+	// may delete its data when it returns.
+	Auto bool
 }
 
 // Replace gives the positions of Old, which leaves or was removed, to New, as far as the balance
@@ -125,7 +128,7 @@ func (d *draft) checkRemaining(less bool, dc, what string) {
 	d.checks = append(d.checks, func() error {
 		n, where := d.N, ""
 		if len(d.PerDC) > 0 {
-			n, where = d.replicasIn(dc), " in data centre "+dc
+			n, where = d.ReplicasIn(dc), " in data centre "+dc
 		} else {
 			dc = ""
 		}
@@ -187,8 +190,8 @@ func ReplicationText(n int, perDC []DCReplicas) string {
 	return strings.Join(parts, ",")
 }
 
-// replicasIn returns the greatest number of replicas of a partition that a data centre may have.
-func (r *Ring) replicasIn(dc string) int {
+// ReplicasIn returns the greatest number of replicas of a partition that a data centre may have.
+func (r *Ring) ReplicasIn(dc string) int {
 	if len(r.PerDC) == 0 {
 		return r.N
 	}
@@ -214,14 +217,14 @@ func (c Remove) apply(d *draft) error {
 	case m.State == Removed:
 		return nil
 	case m.State == Joining:
-		m.State = Removed
+		m.State, m.Auto = Removed, c.Auto
 		d.retire(c.ID)
 		return nil
 	}
 	if only := d.onlyWith(c.ID); len(only) > 0 && !c.Lose {
 		return fmt.Errorf("remove %s: nobody else has %s; bring it back, decommission it so that they move, or lose them with --lose", m.title(), partitions(only))
 	}
-	m.State = Removed
+	m.State, m.Auto = Removed, c.Auto
 	d.Transfers = slices.DeleteFunc(d.Transfers, func(t Transfer) bool { return t.Step != Waiting && d.applyDeath(t, c.ID) })
 	return nil
 }
@@ -346,7 +349,7 @@ func (d *draft) checkReplication(before *Ring) error {
 	for _, c := range d.PerDC {
 		have, had := d.holders(c.DC), 0
 		if len(before.PerDC) > 0 {
-			had = before.replicasIn(c.DC)
+			had = before.ReplicasIn(c.DC)
 		}
 		switch {
 		case c.N <= have || c.N <= had:

@@ -66,7 +66,7 @@ func TestRefusals(t *testing.T) {
 		{"more than there are", change(three, Replication{N: 4}), "replication 4: 3 members could hold a replica; add nodes first, or ask for 3 at most"},
 		{"more than there will be", change(four, Replication{N: 4}, Weight{ID: 4, W: 0}), "replication 4: 3 members could hold a replica"},
 		{"stale", change(planned, AsOf{four.Epoch}, Commit{}), "the ring has changed meanwhile: the plan is of epoch 1, and at epoch 2 something else was planned; look at the new plan and commit that"},
-		{"all removed", change(two, Remove{1, true}, Remove{2, true}, Remove{3, true}), "no member could hold partitions"},
+		{"all removed", change(two, Remove{ID: 1, Lose: true}, Remove{ID: 2, Lose: true}, Remove{ID: 3, Lose: true}), "no member could hold partitions"},
 	}
 	for _, test := range tests {
 		if test.err == nil || !strings.Contains(test.err.Error(), test.want) || strings.Contains(test.err.Error(), "\n") {

@@ -50,7 +50,7 @@ func (n *claimNode) missing() int { return n.target - n.held }
 func newClaim(r, prev *Ring, replacements []Replace) *claim {
 	c := &claim{q: r.Q, members: r.Members, perDC: len(r.PerDC) > 0}
 	for i := range r.Members {
-		if m := &r.Members[i]; m.holds() && r.replicasIn(m.DC) > 0 {
+		if m := &r.Members[i]; m.holds() && r.ReplicasIn(m.DC) > 0 {
 			c.nodes = append(c.nodes, claimNode{member: i, weight: m.Weight})
 		}
 	}
@@ -106,7 +106,7 @@ func (c *claim) limitGroups(r *Ring) {
 		c.n = 0
 		for dc := range c.dcs {
 			first := &c.members[c.nodes[c.dcs[dc].nodes[0]].member]
-			c.dcs[dc].limit = min(r.replicasIn(first.DC), len(c.dcs[dc].nodes))
+			c.dcs[dc].limit = min(r.ReplicasIn(first.DC), len(c.dcs[dc].nodes))
 			c.n += c.dcs[dc].limit
 		}
 	} else {

@@ -4,16 +4,18 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
 
 // A ring is encoded with big-endian integers. A text is a length byte and its bytes.
 //
-//	"kvring" | version 2 to 5, 1 byte | cluster id 8 | cluster name |
+//	"kvring" | version 2 to 6, 1 byte | cluster id 8 | cluster name |
 //	generation 8 | epoch 8 | planned 8 | paused 1 | Q 2 | N 1 |
 //	DC count 1 | DCs | member count 2 | members | voter count 2 | former voters |
-//	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | xxhash64 8
+//	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | flags |
+//	xxhash64 8
 //	DC        name, replicas 1
 //	member    id 8 | incarnation 8 | weight 8 (IEEE 754) | state 1 |
 //	          name, DC, rack, RPC, gossip, client
@@ -24,6 +26,7 @@ import (
 //	relieved  absent in version 2; from version 3: count 2, then for each member with a
 //	          full weight: member index 2 | full weight 8
 //	former    absent before version 4; then FormerN 1 | DC count 1 | DCs
+//	flags     absent before version 6; then Protected 1 | Auto 1 of each member, then of each gone
 //
 // Append writes the lowest version that can hold the ring:
 //
@@ -31,17 +34,18 @@ import (
 //	3  if a member has a full weight
 //	4  if a change of the replica count is not done
 //	5  if the cluster is protected; the layout is that of version 4, and FormerN may be 0
+//	6  if a member or a former one was removed automatically
 //
 // Members are sorted by id, so equal rings have equal encodings.
 const (
 	codecMagic   = "kvring"
-	codecVersion = 5
+	codecVersion = 6
 	noMember     = 0xffff
 
 	// MaxEncoded is the size of the largest possible encoding.
 	MaxEncoded = 128 + MaxText + MaxReplicas*(2+MaxText) + MaxMembers*(25+6*(1+MaxText)) + MaxMembers*8 + MaxGone*(10+MaxText) +
 		MaxPartitions*(1+MaxReplicas*2) + MaxPartitions*(1+MaxReplicas)*transferSize + 2 + MaxMembers*relievedSize +
-		2 + MaxReplicas*(2+MaxText)
+		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone
 	transferSize = 7
 	relievedSize = 10
 )
@@ -59,6 +63,8 @@ func (r *Ring) Append(dst []byte) []byte {
 	relieved := r.relieved()
 	version := byte(2)
 	switch {
+	case r.hasAuto():
+		version = 6
 	case r.Protected:
 		version = 5
 	case r.FormerN != 0:
@@ -99,7 +105,29 @@ func (r *Ring) Append(dst []byte) []byte {
 	if version > 3 {
 		dst = appendReplication(dst, r.FormerN, r.FormerPerDC)
 	}
+	if version > 5 {
+		for _, flag := range r.flags() {
+			dst = appendBool(dst, *flag)
+		}
+	}
 	return binary.BigEndian.AppendUint64(dst, xxhash.Sum64(dst[start:]))
+}
+
+// hasAuto reports whether a member or a former one was removed automatically.
+func (r *Ring) hasAuto() bool {
+	return slices.ContainsFunc(r.Members, func(m Member) bool { return m.Auto }) || slices.ContainsFunc(r.Gone, func(g Gone) bool { return g.Auto })
+}
+
+// flags returns the flags of version 6 in the order of their encoding.
+func (r *Ring) flags() []*bool {
+	flags := []*bool{&r.Protected}
+	for i := range r.Members {
+		flags = append(flags, &r.Members[i].Auto)
+	}
+	for i := range r.Gone {
+		flags = append(flags, &r.Gone[i].Auto)
+	}
+	return flags
 }
 
 // appendReplication appends a configured replica count.

@@ -36,6 +36,12 @@ func Decode(b []byte) (*Ring, error) {
 		d.bad = d.bad || version == 4 && r.FormerN == 0
 	}
 	r.Protected = version == 5
+	if version > 5 {
+		for _, flag := range r.flags() {
+			*flag = d.bool()
+		}
+		d.bad = d.bad || !r.hasAuto()
+	}
 	if d.bad || len(d.rest) > 0 {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
 	}

@@ -10,6 +10,9 @@ import (
 // otherwise it is Joining and waits for Commit. If m is a member already, Join returns r.
 func Join(r *Ring, m Member, auto bool) (*Ring, error) {
 	if known := r.Member(m.ID); known != nil {
+		if known.Auto {
+			return nil, r.Refusal(m.ID, m.Name)
+		}
 		if known.State == Removed {
 			return nil, fmt.Errorf("%s was removed from the cluster as dead, and its places are being refilled; start it with an empty data directory", known.title())
 		}
@@ -53,13 +56,20 @@ func (r *Ring) GoneAs(id NodeID) (g Gone, found bool) {
 // HasLeft is the phrase by which Refusal says that a member has handed over its data and left.
 const HasLeft = "has left the cluster"
 
+// AutoRemoved is the end of the text by which Refusal says that a member was removed automatically.
+const AutoRemoved = "was dead for cluster.remove_after, and was removed automatically"
+
 // refusal returns why a former member is refused.
 func (g Gone) refusal() error {
+	name := cmp.Or(g.Name, "node "+g.ID.String())
+	if g.Auto {
+		return fmt.Errorf("%s %s", name, AutoRemoved)
+	}
 	how := HasLeft
 	if g.Removed {
 		how = "was removed from the cluster as dead"
 	}
-	return fmt.Errorf("%s %s; start it with an empty data directory to join as a new node", cmp.Or(g.Name, "node "+g.ID.String()), how)
+	return fmt.Errorf("%s %s; start it with an empty data directory to join as a new node", name, how)
 }
 
 // Refusal returns why a node may not take part in the cluster, in one line. It returns nil for a
@@ -70,7 +80,7 @@ func (r *Ring) Refusal(id NodeID, name string) error {
 		return nil
 	}
 	if m != nil {
-		return Gone{ID: id, Name: m.Name, Removed: true}.refusal()
+		return Gone{ID: id, Name: m.Name, Removed: true, Auto: m.Auto}.refusal()
 	}
 	if g, gone := r.GoneAs(id); gone {
 		return g.refusal()

@@ -56,6 +56,8 @@ type Member struct {
 	// Full is the regular weight of a member whose Weight was lowered because its disk is low
 	// (Relieve). Otherwise it is zero.
 	Full float64
+	// Auto says that a Removed member was removed automatically; see Remove.
+	Auto bool
 }
 
 // holds reports whether the member may hold partitions.

@@ -94,7 +94,7 @@ func (c *claim) noteMissing(r *Ring, plan *Plan) {
 		}
 	}
 	for i := range r.Members {
-		if m := &r.Members[i]; m.holds() && r.replicasIn(m.DC) == 0 {
+		if m := &r.Members[i]; m.holds() && r.ReplicasIn(m.DC) == 0 {
 			note("%s holds nothing: data centre %s gets no replicas", m.title(), m.DC)
 		}
 	}

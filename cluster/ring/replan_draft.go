@@ -105,7 +105,7 @@ func (d *draft) drop(p Partition, id NodeID) {
 func (d *draft) retire(id NodeID) {
 	at, _ := d.Index(id)
 	m := &d.Members[at]
-	d.Gone = append(d.Gone, Gone{ID: id, Name: m.Name, Removed: m.State == Removed})
+	d.Gone = append(d.Gone, Gone{ID: id, Name: m.Name, Removed: m.State == Removed, Auto: m.Auto})
 	if over := len(d.Gone) - MaxGone; over > 0 {
 		d.Gone = d.Gone[over:]
 	}

@@ -75,6 +75,7 @@ type Gone struct {
 	ID      NodeID
 	Name    string
 	Removed bool // it was declared dead; otherwise it handed over its data
+	Auto    bool // it was removed automatically; see Remove
 }
 
 // MaxGone is the number of former members that a ring remembers. Older ones are refused as unknown

@@ -199,9 +199,10 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		Join: c.Cluster.Join, InitialSize: c.Cluster.InitialSize, AwaitCommit: !c.Cluster.AutoJoin, AutoWeight: c.Cluster.AutoWeight, KeptOut: rejectedRetryTime, Partitions: c.Cluster.Partitions, Secrets: creds.Secrets, TLS: creds.Peers(),
 		Replication: cluster.Replication{N: c.Replication.N, PerDC: perDC(c), Levels: levels(c),
 			ReadTimeout: c.Replication.ReadTimeout, WriteTimeout: c.Replication.WriteTimeout},
-		Repair:    cluster.Repair{Period: c.Repair.Period, Delay: c.Repair.TombstoneAge, Rate: int64(c.Repair.Rate)},
-		Transfer:  cluster.Transfer{Rate: int64(c.Transfer.Rate), Moves: c.Transfer.Moves},
-		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
+		Repair:      cluster.Repair{Period: c.Repair.Period, Delay: c.Repair.TombstoneAge, Rate: int64(c.Repair.Rate)},
+		Transfer:    cluster.Transfer{Rate: int64(c.Transfer.Rate), Moves: c.Transfer.Moves},
+		RemoveAfter: c.Cluster.RemoveAfter,
+		HintBytes:   int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
 		MaxValue: int(c.Server.MaxValue), Ops: ops, Logger: log,
 	}
 }

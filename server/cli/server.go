@@ -77,6 +77,10 @@ func runServer(s *shell, args []string) (err error) {
 			log.Warn().Err(end.rejected).Msg("the node starts again in its old place and is filled by the others")
 			continue
 		}
+		if stopped == nil && errors.Is(end.rejected, cluster.ErrRejoin) {
+			log.Warn().Err(end.rejected).Msg("the node starts again without its data")
+			continue
+		}
 		if errors.Is(end.rejected, cluster.ErrLeft) && stopped == nil {
 			log.Close(logTimeout) // so that the next line is the last one
 			fmt.Fprintf(s.stderr, "kvstore: %s was decommissioned and has left the cluster; all its data has moved, and its directory %s can be deleted\n", c.Node.Name, c.Storage.Dir)

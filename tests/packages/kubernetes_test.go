@@ -110,7 +110,12 @@ func testKubernetes(t *testing.T, network *lab.Net) {
 	headless, labels := m["Service/"+set.text("serviceName")].at("spec"), set.text("template.metadata.labels")
 	spec := set.list("template.spec.containers")[0]
 	grace := time.Duration(set.number("template.spec.terminationGracePeriodSeconds")) * time.Second
+	scaler, removeAfter := readManifest(t, "kubernetes-autoscaler.yaml")["HorizontalPodAutoscaler/kvstore"].at("spec"), m.config(t).Cluster.RemoveAfter
+	step := time.Duration(scaler.list("behavior.scaleDown.policies")[0].number("periodSeconds")) * time.Second
 	for what, holds := range map[string]bool{
+		"the autoscaler has a target":          m[scaler.text("scaleTargetRef.kind")+"/"+scaler.text("scaleTargetRef.name")].value != nil,
+		"the autoscaler keeps all replicas":    scaler.number("minReplicas") >= m.config(t).Replication.N,
+		"the autoscaler waits for a removal":   removeAfter > 0 && step > grace+removeAfter,
 		"pods use the image that was built":    spec.text("image") == im.name,
 		"pods start in parallel":               set.text("podManagementPolicy") == "Parallel",
 		"pods have names":                      headless.text("clusterIP") == "None" && headless.text("selector") == labels,

@@ -131,6 +131,7 @@
 //     while there are N members, and each data centre has its share; at most one transfer of a
 //     partition is in progress; nodes that a forced recovery excluded are not members
 //   - quiescent: within minutes of the last fault all transfers have ended
+//   - removal: the nodes remove one dead member at a time, and leave a member for each replica
 //   - departed: a node that has left the ring holds no data
 //   - available: every machine restarts, and every operation ends
 //

@@ -94,6 +94,8 @@ func (m *machine) handleRefusal(p *process, err error) {
 		m.stop(func() { m.retire(end, err) })
 	case errors.Is(err, cluster.ErrRefused) && m.w.clocksWrong():
 		m.stop(func() { m.w.loop.after(5*time.Second, m.restart) })
+	case errors.Is(err, cluster.ErrRejoin):
+		m.rejoin()
 	case errors.Is(err, cluster.ErrOldPlace):
 		m.stop(m.restart)
 	case errors.Is(err, cluster.ErrPlaceTaken) && m.previousDisk.disk != nil:

@@ -88,6 +88,7 @@ func (m *machine) options(p *process) cluster.Options {
 			return p.rpc, nil
 		},
 		Repair:          cluster.Repair{Period: w.c.Period, Delay: w.c.Delay},
+		RemoveAfter:     w.c.RemoveAfter,
 		HintBytes:       w.c.HintBytes,
 		GossipTransport: p.gossip,
 		GossipStretch:   w.c.GossipStretch,
@@ -181,7 +182,7 @@ func (m *machine) opened(p *process, node *cluster.Node, err error) {
 		m.w.fail("available", "machine %s does not start: %v", m.name(), err)
 		return
 	}
-	if p.node = node; m.nodeID == 0 || m.w.wasNeverMember(m.nodeID) {
+	if p.node = node; m.nodeID == 0 || m.w.wasNeverMember(m.nodeID) || m.w.autoRemoved(m.nodeID) {
 		m.nodeID = node.Self().ID // a replacement node keeps the ID of the place that it takes
 	}
 	m.watchRefusal(p)

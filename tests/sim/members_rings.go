@@ -46,6 +46,7 @@ func (w *World) checkRings() {
 			w.fail("ring", "epoch %d at %s: %v", r.Epoch, m.name(), err)
 		}
 		if newer {
+			w.checkRemovals(w.newest, r)
 			w.newest = r
 			w.updateNodeIDs()
 			w.checkStepTraps()

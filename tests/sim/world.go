@@ -49,6 +49,7 @@ type Config struct {
 	Delay         time.Duration // minimum age of a tombstone before it is collected
 	HintBytes     int64         // limit on the hints for each machine that is down; 0: the server's default
 	GossipStretch int           // factor by which gossip is slower than a server's; 0: the server's speed
+	RemoveAfter   time.Duration // after which the nodes remove a dead member; 0: never
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 }
