@@ -76,7 +76,8 @@ func (l *layout) padding(offset int) int {
 	if l.size == 0 || l.kind == 'c' {
 		return 0
 	}
-	return -offset & (min(l.size, l.align) - 1)
+	unit := min(l.size, l.align)
+	return (unit - offset&(unit-1)) & (unit - 1)
 }
 
 func packStruct(s *vm.State) int {
@@ -111,6 +112,7 @@ func packStruct(s *vm.State) int {
 func unpackStruct(s *vm.State) int {
 	l, data, at, args := layoutArg(s), s.StringArg(2), s.IntArgOr(3, 1)-1, s.Top()
 	s.Check(at != -1, 3, "offset must be 1 or greater")
+	s.Check(l.rest == "" || at >= 0 && at <= len(data), 2, "data string too short")
 	for ; l.next(); at += l.size {
 		checkStack(s, 2, "too many results")
 		if at += l.padding(at); l.kind == 'c' && l.size == 0 {
@@ -120,7 +122,7 @@ func unpackStruct(s *vm.State) int {
 			}
 			l.size = int(vm.Truncate(size))
 		}
-		s.Check(at >= 0 && l.size >= 0 && l.size <= len(data)-at, 2, "data string too short")
+		s.Check(l.size >= 0 && l.size <= len(data)-at, 2, "data string too short")
 		switch field := data[at : at+l.size]; l.kind {
 		case 'x':
 		case 'f', 'd':
