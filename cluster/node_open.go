@@ -174,7 +174,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.newerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: n.syncs(), MayBeRemoved: n.mayBeRemoved(),
-		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
+		AllSpeak: n.AllSpeak,
+		Missed:   n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)

@@ -39,7 +39,7 @@ type transaction struct {
 	calls     []*call  // stand for these keys among the parked calls
 	header    []byte
 	args      [][]byte // storage of request.Args
-	kept      [][]byte // the arguments of a parked read that can also run key by key
+	kept      [][]byte // the arguments of a parked Isolated command
 	out       []byte   // the reply
 	slot      uint64
 	began     time.Time
@@ -63,17 +63,6 @@ func (s *session) isolates(cmd *command.Command, args [][]byte, levels coordinat
 	return cmd.Writes() || n == 1 || r != coordinator.One && r != coordinator.LocalOne
 }
 
-// confirmLevel returns how many replicas must hold what a transaction has read that cannot write.
-func confirmLevel(r coordinator.Level) coordinator.Level {
-	switch r {
-	case coordinator.One:
-		return coordinator.Quorum
-	case coordinator.LocalOne:
-		return coordinator.LocalQuorum
-	}
-	return r
-}
-
 // runTransaction starts a transaction. It returns false while earlier commands are in its way.
 func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
 	var multi *command.Multi
@@ -94,9 +83,9 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coo
 		return false
 	}
 	s.countStarted(cmd)
-	if cmd.Flags&command.ReadOnly != 0 {
+	if cmd.Flags&command.ReadOnly != 0 || multi != nil && multi.OnlyReads() {
 		_, configured := s.server.transactor.Replication()
-		levels.W = confirmLevel(levels.Or(configured).R)
+		levels.W = levels.Or(configured).R // so many replicas must hold what it has read
 	}
 	t.began, t.request.Levels, s.Asking = time.Now(), levels, false
 	mute := s.Reply != command.ReplyOn && s.skipsReply()
@@ -105,8 +94,8 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coo
 		done = t.beginExec()
 	} else if done = t.submit(args); done {
 		done = t.ran(args)
-	} else if cmd.Scatter != nil && !cmd.Writes() {
-		t.kept = copyArgs(args)
+	} else if cmd.Isolated {
+		t.kept = s.keepArgs(args)
 	}
 	switch {
 	case !done:
@@ -209,8 +198,8 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case t.cmd.Name == "watch":
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
-	case r.Err != nil && t.cmd.Scatter != nil && !t.cmd.Writes():
-		// Other replicas can answer where the soft primary has failed.
+	case t.cmd.Isolated && (r.Err == coordinator.ErrOldMember || r.Err != nil && !t.cmd.Writes()):
+		// It runs key by key. Other replicas can answer a read where the soft primary has failed.
 		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1]}) {
 			return false
 		}

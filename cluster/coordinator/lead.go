@@ -352,6 +352,7 @@ func (c *Coordinator) StopLeading(ctx context.Context) error {
 	for i := range c.leads.parts {
 		l := &c.leads.parts[i]
 		if led[ring.Partition(i)] = l.ran; l.state == leadHeld {
+			c.view.Load().states[i].handovers.Add(1) // see awaitClaims
 			c.dropLeadLocked(ring.Partition(i))
 		}
 		waiting = append(waiting, l.waiting...)

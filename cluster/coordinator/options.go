@@ -81,6 +81,8 @@ type Options struct {
 	// lead, and to call TakeLead. Lead must not block. Nil: there are no leads, and each replica
 	// runs the operations that it gets.
 	Lead func(p ring.Partition)
+	// AllSpeak reports whether all members speak a version of the protocol. Nil: they do.
+	AllSpeak func(version uint16) bool
 	// EndTurn is called after timers have fired, so that the messages they have sent leave.
 	EndTurn func()
 	// Missed is called with the partition of an object that this node has not stored because too

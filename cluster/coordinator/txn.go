@@ -102,7 +102,7 @@ func (w *writeOp) transact(routed bool) {
 	c := w.c
 	programs := c.txns.programs.Load()
 	if programs == nil {
-		w.enter(w.end(ErrNotReady))
+		w.enter(w.turnedAway())
 		return
 	}
 	c.Metrics.Transactions.Add(1)

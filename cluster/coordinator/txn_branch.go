@@ -35,6 +35,7 @@ type branchState struct {
 	levels  Levels
 	client  ring.NodeID // its data centre is the local one
 	now     time.Time   // the time that all steps see
+	anyCopy bool        // the program only reads, at a level for which one replica suffices
 	txn     *txn        // nil if the program runs at another node
 	claim   *claim      // nil if the branch holds locks
 	index   map[keyName]*workingCopy

@@ -54,8 +54,11 @@ func (k *workingCopy) begin(p *partWrite, key replica.Key) {
 
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 
-// dependsOnBase reports whether a step is the first whose outcome depends on the stored record.
+// dependsOnBase reports whether a step is the first that needs the latest version of the key.
 func (k *workingCopy) dependsOnBase(s *Step) bool {
+	if b := k.p.b; b.anyCopy && b.v.local[k.p.part] >= 0 && b.v.states[k.p.part].lacks.Load() == 0 {
+		return false
+	}
 	return !k.read && !k.replaced && (s.Op.Depends == nil || s.Op.Depends(s.Args))
 }
 

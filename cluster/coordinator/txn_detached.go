@@ -19,6 +19,7 @@ type detached struct {
 	*txn
 	tokens   []ring.Token  // of the keys that are claimed before a run
 	lease    time.Duration // of these claims
+	anyCopy  bool          // see branchState
 	refusing []ring.NodeID // nodes whose disks refuse writes
 	refusal  error         // the reason of the last of them
 	remotes  []*remote     // the branches of this run at other nodes
@@ -40,10 +41,11 @@ func (t *txn) detach() {
 // runAll runs the program until a run is committed, or no further one can be.
 func (d *detached) runAll() error {
 	if d.w.req == nil {
-		d.pulse = d.w.startPulse()
+		d.pulse = d.c.startPulse(d.w.origin, d.w.originID, d.w.deadline)
 		defer d.pulse.stop()
 	}
-	if d.programs.Keys(d.w.args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) }) {
+	open, readOnly := d.programs.Keys(d.w.args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
+	if d.anyCopy = readOnly && (d.w.levels.W == One || d.w.levels.W == LocalOne); open {
 		d.lease = scriptLease
 	}
 	for runs := 1; ; runs++ {
@@ -88,7 +90,7 @@ func (d *detached) refusedBy(node ring.NodeID, err error) {
 func (d *detached) attempt(v *view) error {
 	began := time.Now()
 	d.reset(v, began, d.lease)
-	d.primaries = make(map[ring.Partition]ring.NodeID)
+	d.primaries, d.local.anyCopy = make(map[ring.Partition]ring.NodeID), d.anyCopy
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
@@ -217,19 +219,15 @@ func (d *detached) prepare() error {
 	if err := d.local.renew(); err != nil {
 		return err
 	}
-	var renewing []*remote
-	for _, r := range d.remotes {
-		if time.Until(r.until) < d.lease*2/3 {
+	if slices.ContainsFunc(d.remotes, func(r *remote) bool { return time.Until(r.until) < d.lease*2/3 }) {
+		for _, r := range d.remotes {
 			r.send(branchRenew, nil)
-			renewing = append(renewing, r)
 		}
-	}
-	if len(renewing) > 0 {
 		d.c.o.EndTurn()
-	}
-	for _, r := range renewing {
-		if _, err := r.await(); err != nil {
-			return err
+		for _, r := range d.remotes {
+			if _, err := r.await(); err != nil {
+				return err
+			}
 		}
 	}
 	for _, r := range d.remotes {

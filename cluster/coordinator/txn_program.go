@@ -45,8 +45,8 @@ type Tx interface {
 // Programs interprets the arguments of transactions.
 type Programs interface {
 	// Keys calls fn for each key that the program declares. open says that the program may use other
-	// keys, and may run for long.
-	Keys(args [][]byte, fn func(db uint8, key []byte)) (open bool)
+	// keys, and may run for long. If it is read-only, the request's W is the level of its reads.
+	Keys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool)
 	// Run runs the program once, and appends its reply to out.
 	Run(tx Tx, levels Levels, args [][]byte, out []byte) []byte
 }

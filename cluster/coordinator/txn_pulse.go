@@ -11,8 +11,8 @@ import (
 // pulseEvery is well below silentAfter, so that a node with a long script does not count as silent.
 const pulseEvery = 100 * time.Millisecond
 
-// pulse tells the node that has forwarded a transaction that it still runs. That node then waits
-// beyond the request's timeout.
+// pulse tells the node that has sent a transaction, or a request to a branch, that it still runs. That
+// node then waits beyond the request's timeout.
 type pulse struct {
 	c  *Coordinator
 	to ring.NodeID
@@ -23,11 +23,11 @@ type pulse struct {
 	until time.Time   // guarded by mu: how long the other node waits
 }
 
-func (w *writeOp) startPulse() *pulse {
-	p := &pulse{c: w.c, to: w.origin, id: w.originID, until: w.deadline}
+func (c *Coordinator) startPulse(to ring.NodeID, id uint64, deadline time.Time) *pulse {
+	p := &pulse{c: c, to: to, id: id, until: deadline}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.timer = time.AfterFunc(min(pulseEvery, time.Until(w.deadline)/2), p.beat)
+	p.timer = time.AfterFunc(min(pulseEvery, time.Until(deadline)/2), p.beat)
 	return p
 }
 

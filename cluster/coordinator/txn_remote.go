@@ -12,8 +12,9 @@ import (
 	"kvstore/storage/pieces"
 )
 
-// The methods of wire.Branch. The body of a request begins with its number, from 1, and the lease of the
-// claim in microseconds. The first request opens the branch. The body of a successful answer begins with
+// The methods of wire.Branch. The body of a request begins with its number, from 1, the lease of the
+// claim in microseconds, and anyCopy. The first request opens the branch.
+// The body of a successful answer begins with
 // the request's number, the microseconds from its arrival to the end of the claim, and 1 if the branch has
 // effects. An error ends the branch.
 const (
@@ -33,11 +34,12 @@ type remote struct {
 	name    uint64 // of the branch at the other node
 	answers chan remoteAnswer
 	broken  atomic.Bool   // the connection was lost, which ends the branch
+	pulsed  atomic.Bool   // a pulse has come since await last looked
 	awaited atomic.Uint64 // the number of the request under way; 0 for none
 
 	requests int
 	sent     time.Time     // when the last request left
-	extra    time.Duration // that the size of the branch adds to timeouts
+	timeout  time.Duration // of that request, without a pulse
 	until    time.Time     // the claim lasts at least so long
 	wrote    bool
 	ended    bool
@@ -66,12 +68,13 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 	r.requests++
 	r.sent, r.ended = time.Now(), method >= branchCommit
-	r.extra += transferTime(len(payload))
+	r.timeout = l.Timeout + l.Timeout/8 + transferTime(len(payload))
+	r.pulsed.Store(false)
 	r.awaited.Store(uint64(r.requests))
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
 		Kind: wire.Branch, Method: method, ID: r.id, Now: int64(d.c.o.Clock.Present(r.sent)), Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(body, payload),
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendBool(body, d.anyCopy), payload),
 	}
 	switch {
 	case len(payload) > MaxTxnBytes:
@@ -83,8 +86,7 @@ func (r *remote) send(method uint8, payload []byte) {
 
 // await returns the rest of the answer to the last request. The caller has ended the turn.
 func (r *remote) await() (fields, error) {
-	timeout := r.d.w.levels.Timeout + r.extra
-	timer := time.NewTimer(time.Until(r.sent.Add(timeout + timeout/8)))
+	timer := time.NewTimer(time.Until(r.sent.Add(r.timeout)))
 	defer timer.Stop()
 	for {
 		select {
@@ -95,12 +97,11 @@ func (r *remote) await() (fields, error) {
 			body := fields{rest: a.body}
 			if a.err == nil {
 				r.until, r.wrote = r.sent.Add(time.Duration(body.number())*time.Microsecond), body.number() != 0
-				r.extra += transferTime(len(a.body))
 			}
 			return body, a.err
 		case <-timer.C:
-			if r.d.c.arrives(r.node) {
-				timer.Reset(arrivingWait)
+			if r.pulsed.Swap(false) || r.d.c.arrives(r.node) {
+				timer.Reset(abandonAfter)
 				continue
 			}
 			r.d.c.timedOut(r.node)
@@ -122,9 +123,12 @@ func (r *remote) answer(body []byte, err error) {
 // receive implements waiter.
 func (r *remote) receive(_ uint64, _ ring.NodeID, m *wire.Message) {
 	body := fields{rest: m.Body}
-	if m.Status != wire.OK {
+	switch {
+	case m.Status == wire.Running:
+		r.pulsed.Store(true)
+	case m.Status != wire.OK:
 		r.answer(nil, branchError(m))
-	} else if body.number() == r.awaited.Load() {
+	case body.number() == r.awaited.Load():
 		r.answer(bytes.Clone(body.rest), nil)
 	}
 }
@@ -160,7 +164,6 @@ func (r *remote) claim(tokens []ring.Token) error {
 	for _, t := range tokens {
 		payload = binary.LittleEndian.AppendUint64(payload, uint64(t))
 	}
-	r.extra += time.Duration(len(tokens)) * timePerKey
 	r.send(branchClaim, payload)
 	r.d.c.o.EndTurn()
 	_, err := r.await()
@@ -176,7 +179,6 @@ func (r *remote) sendSteps() {
 	for _, s := range r.steps {
 		payload = appendStep(payload, s)
 	}
-	r.extra += time.Duration(len(r.steps)) * timePerKey
 	r.send(branchRun, payload)
 }
 

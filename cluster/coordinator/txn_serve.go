@@ -41,6 +41,7 @@ type branchRequest struct {
 func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 	body, id := fields{rest: m.Body}, branchID{from, m.Digest}
 	number, lease := body.number(), min(time.Duration(body.number())*time.Microsecond, commitLease)
+	anyCopy := body.number() != 0
 	if !m.Lasting {
 		body.rest = bytes.Clone(body.rest)
 	}
@@ -58,7 +59,7 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 		c.reject(from, m, wire.Failed, errConflict.Error())
 		return
 	default:
-		if s = c.openBranch(v, id, m, lease); s == nil {
+		if s = c.openBranch(v, id, m, lease, anyCopy); s == nil {
 			c.reject(from, m, wire.Overloaded, "")
 			return
 		}
@@ -71,11 +72,12 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 }
 
 // openBranch starts a branch. It returns nil if this node is overloaded.
-func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration) *served {
+func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
 	ctx, stop := context.WithCancel(c.txns.ctx)
 	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
 	levels, _ := c.levels(Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}, true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
+	s.anyCopy = anyCopy
 	c.txns.mu.Lock()
 	c.txns.served[id] = s
 	c.txns.mu.Unlock()
@@ -113,7 +115,9 @@ func (s *served) serve(ctx context.Context) {
 	for {
 		select {
 		case r := <-s.requests:
+			pulse := s.c.startPulse(s.id.from, s.replyTo, r.arrived.Add(s.levels.Timeout))
 			results, err := s.handle(&r)
+			pulse.stop()
 			if s.reply(&r, results, err); err != nil || r.method == branchCommit {
 				return
 			}

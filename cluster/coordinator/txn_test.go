@@ -19,7 +19,7 @@ import (
 // undeclared key, or "sleep duration". The reply has the replies of the operations, each with a comma.
 type testPrograms map[string]*Op
 
-func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open bool) {
+func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open, readOnly bool) {
 	for _, line := range lines {
 		if words := bytes.Fields(line); line[0] == '?' || string(words[0]) == "sleep" {
 			open = true
@@ -27,7 +27,7 @@ func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open bool) {
 			fn(0, words[1])
 		}
 	}
-	return open
+	return open, !slices.ContainsFunc(lines, func(line []byte) bool { return !bytes.HasPrefix(line, []byte("get")) })
 }
 
 func (p testPrograms) Run(tx Tx, _ Levels, lines [][]byte, out []byte) []byte {
@@ -60,6 +60,7 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3, func(o *Options) {
 			o.Defaults.Mode = Sloppy
+			o.Ops["slow"] = &Op{Name: "slow", Run: func(*Call) { time.Sleep(3 * time.Second) }}
 			o.Ops["del"] = &Op{Name: "del", Write: true, Run: (*Call).Remove}
 			o.Ops["push"] = &Op{Name: "push", Write: true, Run: func(c *Call) {
 				n, _ := strconv.Atoi(string(c.Args[2]))
@@ -328,6 +329,36 @@ func TestLargeCollectionsInTransactions(t *testing.T) {
 			s.expect(s.run(s.c, "pop A1; push A1 0; pop B1; push B1 0"), "6,1994,1,498,")
 		})
 	}
+}
+
+func TestSlowStepAtAnotherNode(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) { s.expect(s.run(s.c, "incr A1; slow B1; incr B1"), "1,,1,") })
+}
+
+func TestTransactionsKeepToTheirLevels(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,")
+		s.takeDown(s.c)
+		s.a.SetDefaults(Levels{R: All, W: All, Mode: Strict})
+		s.expect(s.run(s.a, "set A1 z; set B1 z"), ErrNoQuorum)
+		s.a.SetDefaults(Levels{R: One, W: One, Mode: Strict})
+		s.expect(s.run(s.a, "get A1; get B1"), "x,y,")
+		s.takeDown(s.b)
+		s.expect(s.run(s.a, "get A1; get B1"), "x,y,")
+		s.expect(s.run(s.a, "set A1 z; set B1 z"), "OK,OK,")
+	})
+}
+
+func TestOldMemberConnectsWhileATransactionWaits(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.a.o.AllSpeak = func(uint16) bool { return s.a.ReachOf(s.b.id) == Unknown }
+		s.a.SetReach(s.b.id, Unknown)
+		s.a.SetReach(s.c.id, Unknown)
+		r := s.run(s.a, "set A1 x")
+		s.a.SetReach(s.b.id, Up)
+		s.expect(r, ErrOldMember)
+		s.holds(s.a, "A1")
+	})
 }
 
 func FuzzTransactionBodies(f *testing.F) {

@@ -71,6 +71,10 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 		var prompt uint64
 		count := c.reachWaiters.changes.Load()
 		usable, prompt, unknown = v.survey(part)
+		if r.Op == Transaction && c.o.AllSpeak != nil && !c.o.AllSpeak(TxnProtocol) {
+			c.refuse(r, ErrOldMember) // the member may have connected while the request waited
+			return
+		}
 		usable, prompt = usable&^(gone&all), prompt&^gone&all
 		if primary, t.bad = c.primary(v, &way, usable, prompt, unknown, gone); primary < 0 || t.hopeless() {
 			if !c.holdRoute(r, key, args, way, gone, unknown, count, err) {

@@ -2,6 +2,7 @@ package command
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/tidwall/redcon"
 
@@ -205,6 +206,11 @@ func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
 
 // IsClosed reports whether the transaction affects nothing but the keys that it names.
 func (m *Multi) IsClosed() bool { return !m.open && len(m.outer) == 0 }
+
+// OnlyReads reports whether the transaction watches no key, and its inner commands are read-only.
+func (m *Multi) OnlyReads() bool {
+	return len(m.watches) == 0 && !slices.ContainsFunc(m.queued, func(q queuedCommand) bool { return q.size > 0 && q.cmd.Flags&ReadOnly == 0 })
+}
 
 // EachCommand calls fn for each queued command, with its database.
 func (m *Multi) EachCommand(fn func(cmd *Command, db uint8, args [][]byte)) {

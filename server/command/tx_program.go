@@ -54,25 +54,26 @@ func (p *Programs) resolve(args [][]byte) *Command {
 }
 
 // Keys implements coordinator.Programs.
-func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open bool) {
+func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
 	cmd := p.resolve(args)
 	if cmd == nil {
-		return false
+		return false, false
 	}
 	if cmd != p.Env.Table.exec {
 		cmd.EachStoredKey(args[0][0], args[1:], fn)
-		return cmd.OpenKeys
+		return cmd.OpenKeys, cmd.Flags&ReadOnly != 0
 	}
 	var call [][]byte
+	readOnly = len(args[2]) == 0
 	for list, db := callList(args[3]), uint8(0); len(list) > 0; {
 		db, call = list.take(call[:0])
 		if cmd := p.Env.Table.resolveSent(call); cmd != nil {
 			cmd.EachStoredKey(db, call, fn)
-			open = open || cmd.OpenKeys
+			open, readOnly = open || cmd.OpenKeys, readOnly && cmd.Flags&ReadOnly != 0
 		}
 	}
 	callList(args[2]).eachWatched(fn)
-	return open
+	return open, readOnly
 }
 
 // Run implements coordinator.Programs.

@@ -67,10 +67,15 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 		w.awaitWrites(100)
 		n.Program = ""
 		n.Start()
+		useSeveralKeys(t, n)
 		awaitLevel(t, nodes)
 		w.awaitWrites(100)
 		for _, at := range nodes {
 			process.Dial(t, at.Client).Expect("GET before", "x")
+			useSeveralKeys(t, at)
+		}
+		if n != nodes[2] && program != process.Binary() {
+			process.Dial(t, n.Client).ExpectPrefix("WATCH before", "-ERR this command is not available until every node")
 		}
 		process.Dial(t, n.Client).ExpectPrefix("INCR counter", "")
 	}
@@ -78,5 +83,18 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 	for _, n := range nodes {
 		checkKeys(t, n, "ALL", w.count())
 		process.Dial(t, n.Client).Expect("GET counter", "8")
+		process.Dial(t, n.Client).Expect("WATCH before", "OK")
 	}
+}
+
+// useSeveralKeys sends the commands that are transactions once all nodes are upgraded.
+func useSeveralKeys(t *testing.T, n *process.Node) {
+	t.Helper()
+	c := process.Dial(t, n.Client)
+	c.Expect("MSET {m}a 1 {m}b 2", "OK")
+	c.Expect("RENAME {m}a {m}c", "OK")
+	c.Expect("COPY {m}b {m}d", "1")
+	c.Expect("MSETNX {m}a 3 {m}e 4", "1")
+	c.Expect("MGET {m}a {m}b {m}c {m}d {m}e", "[3 2 1 2 4]")
+	c.Expect("DEL {m}a {m}b {m}c {m}d {m}e", "5")
 }
