@@ -41,6 +41,11 @@ type comparison struct {
 
 // part measures every workload on one topology and prints the table.
 func (b *bench) part(ctx context.Context, name string, start topology) error {
+	return b.partOf(ctx, name, start, stages[:])
+}
+
+// partOf is part for the given stages.
+func (b *bench) partOf(ctx context.Context, name string, start topology, stages []stage) error {
 	before := len(b.comparisons)
 	for i, s := range stages {
 		dir := filepath.Join(b.dir, fmt.Sprintf("%s %d", name, i+1))

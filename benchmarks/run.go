@@ -24,7 +24,7 @@ const clients = 50
 
 // workload is one test of redis-benchmark with one length of pipelines.
 type workload struct {
-	test     string // SET or GET
+	test     string // SET, GET, or a key of programs
 	pipeline int
 }
 
@@ -92,8 +92,12 @@ func settle(ctx context.Context, servers []*lab.Server) error {
 	return err
 }
 
-// redisBenchmark runs count operations and returns the rate and the latencies.
+// redisBenchmark runs count operations and returns the rate and the latencies. A program has its own
+// clients.
 func redisBenchmark(ctx context.Context, t target, w workload, count, keys int) (m measurement, err error) {
+	if p, ok := programs[w.test]; ok {
+		return p.run(ctx, t, w, count, keys)
+	}
 	host, port, err := net.SplitHostPort(t.address)
 	if err != nil {
 		return m, err

@@ -50,6 +50,19 @@ func (b *bench) startPair(ctx context.Context, dir string) ([]target, error) {
 	return append(targets, kvstoreTarget("kvstore", kvstore, false)), nil
 }
 
+// startSizes starts one redis-server, one node, and three nodes with all clients at one.
+func (b *bench) startSizes(ctx context.Context, dir string) ([]target, error) {
+	targets, err := b.startPair(ctx, dir)
+	if err != nil {
+		return targets, err
+	}
+	three, err := startNodes(ctx, b.program, filepath.Join(dir, "three"), 3)
+	if err != nil {
+		return targets, err
+	}
+	return append(targets, kvstoreTarget("kvstore, three nodes", three, false)), nil
+}
+
 // startClusters starts a Redis Cluster and three nodes. Each node takes every command, so kvstore
 // is also measured with all clients at one node.
 func (b *bench) startClusters(ctx context.Context, dir string) ([]target, error) {

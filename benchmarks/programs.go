@@ -1,0 +1,186 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"crypto/sha1"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"kvstore/resp"
+)
+
+// program is a workload whose operation may be several commands. redis-benchmark cannot send those,
+// so this file has clients of its own.
+type program struct {
+	script      string // loaded before a run
+	request     string // one operation, with keyDigits where its number belongs
+	lines       int    // of the replies to it
+	subscribers int    // of channel
+}
+
+const (
+	keyDigits = "########"
+	channel   = "news"
+
+	unlockScript  = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return 0`
+	limiterScript = `local n = redis.call("incr", KEYS[1]) if n == 1 then redis.call("pexpire", KEYS[1], ARGV[1]) end return n`
+)
+
+var (
+	payload  = strings.Repeat("x", valueSize)
+	programs = map[string]program{
+		"lock, unlock": {script: unlockScript, lines: 2,
+			request: request("SET", "lock:"+keyDigits, "token", "NX", "PX", "30000") + evalsha(unlockScript, "lock:"+keyDigits, "token")},
+		"rate limiter":   {script: limiterScript, lines: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
+		"MULTI 10 SETs":  multi(10),
+		"SET of 10x":     {lines: 1, request: request("SET", "one:"+keyDigits, strings.Repeat(payload, 10))},
+		"PUBLISH to 1":   publish(1),
+		"PUBLISH to 10":  publish(10),
+		"PUBLISH to 100": publish(100),
+	}
+)
+
+// programStages has a stage for each program. "SET of 10x" has the data of the transaction in one key.
+func programStages() (list []stage) {
+	for _, name := range []string{"lock, unlock", "rate limiter", "MULTI 10 SETs", "SET of 10x"} {
+		list = append(list, stage{workloads: []workload{{name, 1}, {name, 16}}})
+	}
+	return append(list, stage{workloads: []workload{{"PUBLISH to 1", 1}, {"PUBLISH to 10", 1}, {"PUBLISH to 100", 1}}})
+}
+
+func request(args ...string) string { return string(resp.AppendBulkArray(nil, args...)) }
+
+func evalsha(script, key, arg string) string {
+	return request("EVALSHA", fmt.Sprintf("%x", sha1.Sum([]byte(script))), "1", key, arg)
+}
+
+func multi(sets int) program {
+	p := program{request: request("MULTI"), lines: 2 + 2*sets}
+	for i := range sets {
+		p.request += request("SET", fmt.Sprintf("{%s}:%d", keyDigits, i), payload)
+	}
+	p.request += request("EXEC")
+	return p
+}
+
+func publish(subscribers int) program {
+	return program{request: request("PUBLISH", channel, payload), lines: 1, subscribers: subscribers}
+}
+
+// connection is a client that counts the lines of replies instead of parsing them.
+type connection struct {
+	net.Conn
+	in *bufio.Reader
+}
+
+// connect returns a connection that has sent its first request. It is closed when ctx ends.
+func connect(ctx context.Context, address, first string, lines int) (c connection, err error) {
+	if c.Conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err != nil {
+		return c, err
+	}
+	context.AfterFunc(ctx, func() { _ = c.Close() })
+	c.in = bufio.NewReaderSize(c.Conn, 64<<10)
+	return c, c.exchange([]byte(first), lines)
+}
+
+func (c connection) exchange(request []byte, lines int) error {
+	_, err := c.Write(request)
+	for ; err == nil && lines > 0; lines-- {
+		var line []byte
+		if line, err = c.in.ReadSlice('\n'); err == nil && line[0] == '-' {
+			err = errors.New(string(bytes.TrimSpace(line)))
+		}
+	}
+	return err
+}
+
+// send makes a round trip for each element of took, and stores its time there.
+func (p program) send(c connection, pipeline, keys int, took []time.Duration) error {
+	parts := strings.Split(p.request, keyDigits)
+	var batch, number []byte
+	for i := range took {
+		batch = batch[:0]
+		for range pipeline {
+			batch, number = append(batch, parts[0]...), fmt.Appendf(number[:0], "%0*d", len(keyDigits), rand.IntN(keys))
+			for _, part := range parts[1:] {
+				batch = append(append(batch, number...), part...)
+			}
+		}
+		began := time.Now()
+		if err := c.exchange(batch, pipeline*p.lines); err != nil {
+			return err
+		}
+		took[i] = time.Since(began)
+	}
+	return nil
+}
+
+// connectAll returns the work of all clients and subscribers. Clients use the target's first server,
+// and subscribers all its nodes in turn.
+func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, took []time.Duration) (work []func() error, err error) {
+	for i := range p.subscribers {
+		const confirmationLines = 6
+		address := t.address
+		if len(t.nodes) > 0 {
+			address = t.nodes[(i+1)%len(t.nodes)].Client
+		}
+		c, err := connect(ctx, address, request("SUBSCRIBE", channel), confirmationLines)
+		if err != nil {
+			return nil, err
+		}
+		work = append(work, func() error {
+			_, err := c.in.Discard(len(took) * pipeline * len(request("message", channel, payload)))
+			return err
+		})
+	}
+	for own := range slices.Chunk(took, (len(took)+clients-1)/clients) {
+		c, err := connect(ctx, t.address, request("SCRIPT", "LOAD", p.script), 2)
+		if err != nil {
+			return nil, err
+		}
+		work = append(work, func() error { return p.send(c, pipeline, keys, own) })
+	}
+	return work, nil
+}
+
+// run runs count operations. It ends when every subscriber has every message.
+func (p program) run(ctx context.Context, t target, w workload, count, keys int) (m measurement, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, io.ErrNoProgress)
+	defer cancel()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	took := make([]time.Duration, max(count/w.pipeline, 1))
+	work, err := p.connectAll(ctx, t, w.pipeline, keys, took)
+	if err != nil {
+		fail(err)
+	}
+	var wg sync.WaitGroup
+	began := time.Now()
+	for _, do := range work {
+		wg.Go(func() {
+			if err := do(); err != nil {
+				fail(err)
+			}
+		})
+	}
+	if wg.Wait(); ctx.Err() != nil {
+		return m, fmt.Errorf("%s, %s: %w", t.name, w, context.Cause(ctx))
+	}
+	m[opsPerSecond] = float64(len(took)*w.pipeline) / time.Since(began).Seconds()
+	slices.Sort(took)
+	for figure, percent := range map[int]int{p50: 50, p99: 99, longest: 100} {
+		m[figure] = took[(len(took)-1)*percent/100].Seconds() * 1000
+	}
+	return m, nil
+}
