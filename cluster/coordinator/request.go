@@ -18,6 +18,9 @@ type Op struct {
 	// Depends reports whether the reply or the effect depends on the value of the key; nil means
 	// always. Such a write reads a quorum first if another node may have written to the key.
 	Depends func(args [][]byte) bool
+	// Recent reports whether nodes of protocol 7 do not know this write; nil means that they do. It is
+	// refused with ErrOldMember while such a node is a member.
+	Recent func(args [][]byte) bool
 	// Type is the type that the operation needs. It runs only for a key that does not exist or holds a
 	// value of this type; None means any. WrongType replies for other keys.
 	Type      Type

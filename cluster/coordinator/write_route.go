@@ -27,7 +27,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		c.refuse(r, ErrLevel)
 		return
 	}
-	if r.Op.Type.IsCollection() && c.o.Collections != nil {
+	if (r.Op.Type.IsCollection() || r.Op.Recent != nil && r.Op.Recent(r.Args)) && c.o.Collections != nil {
 		if err := c.o.Collections.Allowed(); err != nil {
 			c.refuse(r, err)
 			return

@@ -200,7 +200,7 @@ func (u KeyUse) forCall(call [][]byte) KeyUse {
 		return u
 	}
 	const options = 3 // the options of SET follow its name, key and value
-	if slices.ContainsFunc(call[options:], func(word []byte) bool { return equalFold(word, "get") }) {
+	if slices.ContainsFunc(call[options:], func(word []byte) bool { return parseOption(word)&(optGet|optIfEq) != 0 }) {
 		return u &^ KeyVariable
 	}
 	return KeyOW | KeyUpdate

@@ -351,10 +351,16 @@ func TestInfoAgainstRedis(t *testing.T) {
 	}
 }
 
+// newerRedis is the version of the commands and arguments that the installed Redis may not have.
+const newerRedis = "8.4.0"
+
 // comparedCommands returns the commands whose COMMAND INFO must match Redis: strings, keys and
 // those that tools use.
 func comparedCommands(t *Table) (names []string) {
 	for _, c := range t.all {
+		if c.Since == newerRedis {
+			continue
+		}
 		container, _, _ := strings.Cut(c.fullName, "|")
 		if c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
 			slices.Contains([]string{"memory", "module", "latency", "lastsave", "slowlog", "monitor"}, container) || c.fullName == "client|pause" || c.fullName == "client|unpause" {
@@ -375,6 +381,9 @@ func TestDocsAgainstRedis(t *testing.T) {
 		c.session.Proto = 2 + proto
 		redis.do("HELLO", strconv.Itoa(int(c.session.Proto)))
 		for _, cmd := range slices.Concat(stringCommands(), keyCommands()) {
+			if cmd.Since == newerRedis {
+				continue
+			}
 			got := c.docs(parseReply(t, c.do("COMMAND", "DOCS", cmd.Name)))
 			want := c.docs(redis.do("COMMAND", "DOCS", cmd.Name))
 			// Redis 7.0 has another name for the pairs of MSET.
@@ -394,9 +403,17 @@ func (*fakeClient) docs(r *reply) map[string]string {
 	for i := 0; i < len(r.list[1].list); i += 2 {
 		value := r.list[1].list[i+1]
 		value.dropDisplayText()
+		value.dropNewerArguments()
 		fields[r.list[1].list[i].text] = value.String()
 	}
 	return fields
+}
+
+func (r *reply) dropNewerArguments() {
+	r.list = slices.DeleteFunc(r.list, func(arg *reply) bool {
+		arg.dropNewerArguments()
+		return slices.ContainsFunc(arg.list, func(field *reply) bool { return field.text == newerRedis })
+	})
 }
 
 // dropDisplayText removes a field that Redis has only since 7.2.

@@ -72,13 +72,7 @@ func scriptSubcommands() []*Command {
 		{
 			Name: "help", Arity: 2, Flags: Loading | Stale, Categories: CatScripting, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Returns a description of the subcommands.",
-			Local: func(c *Ctx) {
-				c.help("SCRIPT",
-					"EXISTS <sha1> [<sha1> ...]", "    Report for each SHA-1 whether EVALSHA would find the script.",
-					"FLUSH [ASYNC|SYNC]", "    Remove the cached scripts of all nodes.",
-					"KILL", "    Stop the long-running scripts of all nodes, and discard their writes.",
-					"LOAD <script>", "    Cache a script on all nodes.")
-			},
+			Local:   func(c *Ctx) { c.Help("SCRIPT") },
 		},
 	}
 }

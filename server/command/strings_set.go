@@ -22,6 +22,7 @@ const (
 	optPX   // milliseconds from now
 	optEXAT // Unix time in seconds
 	optPXAT // Unix time in milliseconds
+	optIfEq // the key has a given value
 )
 
 const (
@@ -30,7 +31,10 @@ const (
 	// optsDeadline are the options that affect the deadline. They exclude each other.
 	optsDeadline = optsExpiry | optKeepTTL | optPersist
 
-	optionsOfSet   = optNX | optXX | optGet | optKeepTTL | optsExpiry
+	// optsCondition are the conditions. They exclude each other.
+	optsCondition = optNX | optXX | optIfEq
+
+	optionsOfSet   = optsCondition | optGet | optKeepTTL | optsExpiry
 	optionsOfGetEx = optPersist | optsExpiry
 )
 
@@ -38,6 +42,7 @@ const (
 type setOptions struct {
 	given  options
 	expiry []byte // the number after EX, PX, EXAT or PXAT
+	equal  []byte // the value after IFEQ
 }
 
 func (o *setOptions) has(opt options) bool { return o.given&opt != 0 }
@@ -51,11 +56,15 @@ func (o *setOptions) parse(args [][]byte, allowed options) bool {
 			return false
 		}
 		o.given |= opt
-		if opt&optsExpiry != 0 {
+		if opt&(optsExpiry|optIfEq) != 0 {
 			if i++; i == len(args) {
 				return false
 			}
-			o.expiry = args[i]
+			if opt == optIfEq {
+				o.equal = args[i]
+			} else {
+				o.expiry = args[i]
+			}
 		}
 	}
 	return true
@@ -75,6 +84,9 @@ func parseOption(word []byte) options {
 		}
 		if equalFold(word, "pxat") {
 			return optPXAT
+		}
+		if equalFold(word, "ifeq") {
+			return optIfEq
 		}
 	case 7:
 		if equalFold(word, "keepttl") {
@@ -109,10 +121,8 @@ func parseShortOption(first, second byte) options {
 // conflicts returns the options that exclude opt.
 func conflicts(opt options) options {
 	switch {
-	case opt == optNX:
-		return optXX
-	case opt == optXX:
-		return optNX
+	case opt&optsCondition != 0:
+		return optsCondition &^ opt
 	case opt&optsDeadline != 0:
 		return optsDeadline &^ opt
 	}
@@ -180,7 +190,11 @@ func runSet(c *coordinator.Call) {
 		replyBadDeadline(c, o.expiry, "set")
 		return
 	}
-	set := !(o.has(optNX) && c.Exists || o.has(optXX) && !c.Exists)
+	if o.has(optIfEq) && c.Exists && c.Type() != coordinator.String {
+		replyWrongType(c)
+		return
+	}
+	set := !(o.has(optNX) && c.Exists || o.has(optXX) && !c.Exists || o.has(optIfEq) && !holdsValue(c, o.equal))
 	switch {
 	case o.has(optGet):
 		replyValue(c)
@@ -211,7 +225,7 @@ func setValue(c *coordinator.Call, value []byte, deadline int64) {
 // after an option for another option, but such a command is a syntax error anyway.
 func setDepends(args [][]byte) bool {
 	for _, word := range args[min(3, len(args)):] {
-		if parseOption(word)&(optNX|optXX|optGet|optKeepTTL) != 0 {
+		if parseOption(word)&(optsCondition|optGet|optKeepTTL) != 0 {
 			return true
 		}
 	}
@@ -220,12 +234,13 @@ func setDepends(args [][]byte) bool {
 
 // setReturns reports whether a SET returns the old value.
 func setReturns(args [][]byte) bool {
-	for _, word := range args[min(3, len(args)):] {
-		if parseOption(word) == optGet {
-			return true
-		}
-	}
-	return false
+	return setHas(args, optGet)
+}
+
+// setHas reports whether a valid SET has an option.
+func setHas(args [][]byte, opt options) bool {
+	var o setOptions
+	return len(args) > 3 && o.parse(args[3:], optionsOfSet) && o.has(opt)
 }
 
 func always([][]byte) bool { return true }

@@ -30,6 +30,24 @@ func TestStrings(t *testing.T) {
 			SET k c XX NX => -ERR syntax error
 			SET k c NX NX => $-1
 			+ 2`},
+		{"compare with a value", `
+			SET k a IFEQ "" => $-1
+			DELEX k IFEQ "" => :0
+			SET k get => +OK
+			SET k b IFEQ other GET => $3 get
+			SET k 1 ifeq get PX 5000 => +OK
+			PTTL k => :5000
+			SET k c IFEQ 1 NX => -ERR syntax error
+			SET k c XX IFEQ 1 => -ERR syntax error
+			SET k c IFEQ => -ERR syntax error
+			INCR k => :2
+			DELEX k IFEQ 1 => :0
+			DELEX k IFEQ => -ERR wrong number of arguments for 'delex' command
+			DELEX k WHEN 2 => -ERR Invalid condition. Use IFEQ
+			DELEX k IFEQ 2 => :1
+			SET k a NX => +OK
+			DELEX k => :1
+			EXISTS k => :0`},
 		{"set and get the old value", `
 			SET k a GET => $-1
 			SET k b GET => $1 a
