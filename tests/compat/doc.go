@@ -50,6 +50,12 @@
 //
 //	go test ./tests/compat -run RepliesMatchRedis -stories=10000 -seed=1000
 //
+// # Scripts and programs
+//
+// Scripts of random commands are compared with redis-server too. Other scripts are killed, reach
+// their limits, or are loaded while a node is down (scripts_test.go). testdata/programs.txt has the
+// calls of libraries for locks, rate limits, caches and messages.
+//
 // # The tour
 //
 // A test runs the commands of the README's tour against the demo, with other ports.
