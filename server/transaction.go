@@ -169,7 +169,8 @@ func (t *transaction) park(args int, mute bool) {
 // Complete implements coordinator.Completer.
 func (t *transaction) Complete(*coordinator.Request) {
 	if r := &t.request; r.Err == nil {
-		reply, hits, misses := command.SplitOutput(r.Out)
+		reply, messages, hits, misses := command.SplitOutput(r.Out)
+		messages.Publish(t.session.server.hub)
 		r.Out, t.hits, t.misses = reply, t.hits+hits, t.misses+misses
 	}
 	if t.refs.Add(-1) == 0 {

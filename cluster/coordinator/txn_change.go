@@ -12,10 +12,14 @@ type stepEvents struct {
 	events []string
 }
 
+// changeSize is what a Change counts for among the effects of a transaction, besides its key.
+const changeSize = 256
+
 // noteEvents keeps the events of a step that has had an effect.
 func (b *branch) noteEvents(k *workingCopy, c *Call) {
 	if events := c.allEvents(); len(events) > 0 {
 		k.hasEvents, b.events = true, append(b.events, stepEvents{k, events})
+		b.written += changeSize + len(k.key.Name)
 	}
 }
 

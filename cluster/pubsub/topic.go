@@ -38,6 +38,7 @@ type topic struct {
 type interest struct {
 	clients int
 	since   uint64 // of the oldest Waiter
+	latest  uint64 // of the newest Waiter; later ones come after it, whatever the clocks say
 }
 
 type remoteInterest struct {
@@ -49,7 +50,7 @@ const (
 	// maxInterest bounds the interest of one node, which must fit into one notice. Each topic counts
 	// as its name and topicSize.
 	maxInterest = MaxMessage
-	topicSize   = 24
+	topicSize   = 32
 )
 
 // ErrTooMany refuses interest above the limit.
@@ -107,15 +108,16 @@ func (h *Hub) setRemote(t *topic, p *peer, i interest) {
 	if i.clients > 0 {
 		t.remote = append(t.remote, remoteInterest{i, p})
 	}
-	h.lastSince = max(h.lastSince, i.since)
+	h.lastSince = max(h.lastSince, i.latest)
 	h.wakeFirst(t)
 	h.closeIfUnused(t)
 }
 
-// appendInterest appends: kind ‖ name ‖ clients ‖ since.
+// appendInterest appends: kind ‖ name ‖ clients ‖ since ‖ latest.
 func (t *topic) appendInterest(dst []byte) []byte {
 	dst = appendField(append(dst, byte(t.kind)), []byte(t.name))
-	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(t.local.clients)), t.local.since)
+	dst = binary.AppendUvarint(dst, uint64(t.local.clients))
+	return binary.AppendUvarint(binary.AppendUvarint(dst, t.local.since), t.local.latest)
 }
 
 // snapshot returns the whole interest of this node. The caller holds mu.
@@ -137,7 +139,7 @@ func (h *Hub) learn(p *peer, b []byte, whole bool) {
 	named := make(map[*topic]bool)
 	for r := (reader{rest: b}); len(r.rest) > 0; {
 		kind, name := r.number(), r.field()
-		i := interest{clients: int(r.number()), since: r.number()}
+		i := interest{clients: int(r.number()), since: r.number(), latest: r.number()}
 		if !r.bad && kind < uint64(kinds) && (Kind(kind) != waiters || len(name) == len(Queue{})) {
 			t := h.open(Kind(kind), string(name))
 			named[t] = true

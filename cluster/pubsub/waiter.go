@@ -77,7 +77,7 @@ func (h *Hub) Leave(w *Waiter) {
 func (h *Hub) announceQueue(t *topic) {
 	i, before := interest{clients: t.queue.Len()}, t.local.since
 	if i.clients > 0 {
-		i.since = t.queue.Front().Value.(*Waiter).since
+		i.since, i.latest = t.queue.Front().Value.(*Waiter).since, t.queue.Back().Value.(*Waiter).since
 	}
 	if h.setLocal(t, i); i.since != before {
 		h.wakeFirst(t)

@@ -11,7 +11,19 @@ import (
 	"kvstore/resp"
 )
 
-// publish sends a message. A transaction may run several times, so it sends after its commit.
+// Messages is what a transaction has published: a callList with a pubsub.Kind in place of the database.
+// The client's node sends them after the commit, so they keep their order among the client's others.
+type Messages []byte
+
+// Publish sends the messages.
+func (m Messages) Publish(hub *pubsub.Hub) {
+	for list := callList(m); len(list) > 0; {
+		if kind, args := list.take(nil); len(args) == 2 && pubsub.Kind(kind) <= pubsub.Shard {
+			hub.Publish(pubsub.Kind(kind), args[0], args[1])
+		}
+	}
+}
+
 func publish(c *Ctx, kind pubsub.Kind) {
 	hub, channel, payload := c.Env.Broker.Hub, c.Args[1], c.Args[2]
 	switch {
@@ -19,16 +31,20 @@ func publish(c *Ctx, kind pubsub.Kind) {
 		c.Error("ERR the message exceeds 32 MiB")
 	case c.Tx == nil:
 		c.Int(int64(hub.Publish(kind, channel, payload)))
+	case len(c.Tx.messages)+len(channel)+len(payload) > pubsub.MaxMessage:
+		c.Error("ERR the messages of a transaction or script exceed 32 MiB")
 	default:
-		channel, payload := slices.Clone(channel), slices.Clone(payload)
-		c.Tx.AfterCommit(func() { hub.Publish(kind, channel, payload) })
+		c.Tx.messages = c.Tx.messages.add(uint8(kind), channel, payload)
 		c.Int(int64(hub.Receivers(kind, channel)))
 	}
 }
 
-// noteMiss publishes the event keymiss for a step, if that is wanted.
+// noteMiss publishes the event keymiss for a step, if that is wanted. The events of a run are bounded
+// like its messages; further ones are dropped.
 func (t *Tx) noteMiss(s *coordinator.Step) {
-	if hub := t.env.Broker.Hub; hub.ReportsMisses() {
+	if hub := t.env.Broker.Hub; hub.ReportsMisses() && t.missBytes < pubsub.MaxMessage {
+		const callbackSize = 64
+		t.missBytes += len(s.Key) + callbackSize
 		db, key := s.DB, slices.Clone(s.Key)
 		t.AfterCommit(func() { hub.Missed(db, key) })
 	}

@@ -26,6 +26,8 @@ type Tx struct {
 	script  scriptHost
 	txMemory
 
+	messages     callList    // see Messages
+	missBytes    int         // see noteMiss
 	trackedAt    ring.NodeID // the node of the client, if that tracks what it reads
 	counted      []countedCommand
 	hits, misses uint32
@@ -53,6 +55,7 @@ func (t *Tx) reset() (small bool) {
 		s := &t.steps[:i+1][i]
 		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
 	}
+	t.messages, t.missBytes = nil, 0
 	clear(t.args[:cap(t.args)])
 	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, coordinator.Step{}, 0, 0
 	t.steps, t.batch, t.args, t.counted = t.steps[:0], t.batch[:0], t.args[:0], t.counted[:0]
@@ -105,7 +108,10 @@ func (t *Tx) Detached() bool { return t.run.Detached() }
 func (t *Tx) Detach() error { return t.run.Detach() }
 
 // Discard drops all effects of the run. The client gets its reply.
-func (t *Tx) Discard() { t.run.Discard() }
+func (t *Tx) Discard() {
+	t.messages = nil
+	t.run.Discard()
+}
 
 // AfterCommit has fn called on this node once the effects of this run are acknowledged. fn must not
 // block, and must not use the command's arguments.

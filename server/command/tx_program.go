@@ -80,7 +80,7 @@ func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, rea
 func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]byte, out []byte) []byte {
 	cmd := p.resolve(args)
 	if cmd == nil {
-		return appendLookups(AppendError(out, errUnknownProgram), 0, 0)
+		return new(Tx).appendTrailer(AppendError(out, errUnknownProgram))
 	}
 	t, _ := p.pool.Get().(*Tx)
 	if t == nil {
@@ -104,23 +104,29 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 	if err == nil {
 		t.publishCounts()
 	}
-	if out = appendLookups(out, t.hits, t.misses); t.reset() {
+	if out = t.appendTrailer(out); t.reset() {
 		p.pool.Put(t)
 	}
 	return out
 }
 
-func appendLookups(out []byte, hits, misses uint32) []byte {
-	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(out, hits), misses)
+// appendTrailer appends what follows the reply in the output of a program:
+//
+//	messages ‖ their size ‖ hits ‖ misses, numbers in 4 bytes
+func (t *Tx) appendTrailer(out []byte) []byte {
+	out = binary.LittleEndian.AppendUint32(append(out, t.messages...), uint32(len(t.messages)))
+	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(out, t.hits), t.misses)
 }
 
-// SplitOutput splits the output of a program into its reply and its lookups, which the client's node counts.
-func SplitOutput(out []byte) (reply []byte, hits, misses int64) {
-	n := len(out) - 8
+// SplitOutput splits the output of a program into its reply, and what the client's node has to publish and
+// to count.
+func SplitOutput(out []byte) (reply []byte, messages Messages, hits, misses int64) {
+	n := len(out) - 12
 	if n < 0 {
-		return out, 0, 0
+		return out, nil, 0, 0
 	}
-	return out[:n], int64(binary.LittleEndian.Uint32(out[n:])), int64(binary.LittleEndian.Uint32(out[n+4:]))
+	end := max(n-int(binary.LittleEndian.Uint32(out[n:])), 0)
+	return out[:end], out[end:n], int64(binary.LittleEndian.Uint32(out[n+4:])), int64(binary.LittleEndian.Uint32(out[n+8:]))
 }
 
 // EachStoredKey calls fn for each key that a call in a database declares, except channels.

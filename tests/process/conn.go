@@ -76,6 +76,39 @@ func (c *Conn) ExpectPrefix(command, want string) {
 	}
 }
 
+// Send sends commands, each given as words separated by spaces, and reads no reply.
+func (c *Conn) Send(commands ...string) {
+	c.t.Helper()
+	var all strings.Builder
+	for _, command := range commands {
+		all.WriteString(Encode(strings.Fields(command)...))
+	}
+	if err := c.Raw(all.String()); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// Next returns the next reply or pushed message. It fails the test if none comes.
+func (c *Conn) Next() string {
+	c.t.Helper()
+	_ = c.SetDeadline(time.Now().Add(patience)) // Reply reports a closed connection
+	got, err := c.Reply()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return got
+}
+
+// ExpectNext compares the next replies or pushed messages.
+func (c *Conn) ExpectNext(want ...string) {
+	c.t.Helper()
+	for _, w := range want {
+		if got := c.Next(); got != w {
+			c.t.Fatalf("got %.100q, want %.100q", got, w)
+		}
+	}
+}
+
 // Raw sends bytes unchanged.
 func (c *Conn) Raw(bytes string) error {
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
@@ -94,6 +127,8 @@ func (c *Conn) Reply() (string, error) {
 	}
 	kind, rest := line[0], strings.TrimSuffix(line[1:], "\r\n")
 	switch kind {
+	case '_':
+		return "(nil)", nil
 	case '+', ':':
 		return rest, nil
 	case '-':
@@ -109,7 +144,9 @@ func (c *Conn) Reply() (string, error) {
 		b := make([]byte, size+2)
 		_, err := io.ReadFull(c.in, b)
 		return string(b[:size]), err
-	case kind != '*':
+	case kind == '%':
+		size *= 2
+	case kind != '*' && kind != '>':
 		return "", fmt.Errorf("a reply of %q", line)
 	}
 	parts := make([]string, size)
