@@ -21,6 +21,9 @@
 //	A → B  list of the two leaves; B → A (token, sum) of 76 records
 //	A → B  fetch 1 record, push 2 records
 //
+// A large collection counts as one record, its head. Where heads differ, the elements follow by
+// replica.Pull and replica.Push, under the same rules as records (pair_elements.go).
+//
 // Two equal replicas of any size exchange 35 KB in a round of 256 partitions, and read no block.
 //
 // # A round

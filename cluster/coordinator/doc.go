@@ -62,6 +62,20 @@
 // primary a write may follow another one only on the same path (write_order.go). At the soft primary a
 // write that needs more than one run holds its key, and later writes wait in a queue (write_queue.go).
 //
+// # Collections
+//
+// A small collection is an object like any other. A write to a large one sends the head and the edited
+// elements, and a read gets heads as answers (collection_read.go):
+//
+//   - If the heads are equal, the operation runs on the local pages, as far as memory has them.
+//   - Otherwise a client's read goes on as a query (query.go), on a snapshot at one replica. That replica
+//     confirms the snapshot like a write without effect. Long replies continue from the snapshot.
+//   - A write whose quorum has other heads asks further replicas. If those differ too, it exchanges the
+//     elements that differ (collection_reconcile.go), within the state reading or confirming.
+//
+// An edit never runs again after it was stored. If stale replicas leave it too few acknowledgements, it
+// ends with ErrTimeout.
+//
 // # Fallbacks
 //
 // In sloppy mode, fallbacks take the positions of replicas that are down (assignment). Fallbacks are the

@@ -23,6 +23,15 @@
 // A Reader is a read of one key, which needs no lock. A caller that knows the tokens of several
 // tasks and reads in advance passes them to Prefetch.
 //
+// # Collections
+//
+// The record of a large collection is its head. A task edits the pages through a working copy
+// (Collection), and Encode adds them to the task's batch. If a page is not in memory, Apply returns a
+// Wait: the task is parked, and runs again after a worker has read the page. So Apply must have no
+// other effect before its last access to a page. A task that drops a tree stores a small record
+// instead of deleting the pages, which Sweep does later. Pull and Push exchange elements with another
+// replica, and a View serves long reads.
+//
 // # Invariants
 //
 //   - The key's lock is held from reading an object until its successor is stored, so no task works
