@@ -35,15 +35,25 @@ type opener interface {
 func (c *Call) Collection(t Type) *collection.Copy {
 	if c.copy == nil {
 		c.copy = c.opener.Collection(c.Object)
+	}
+	if !c.copy.Edited() {
 		c.copy.Select(t, c.Exists)
 	}
 	return c.copy
 }
 
+// checkShown makes sure that the collection that shows is not empty. Its head may count elements that
+// a flush or a deadline has removed while another node wrote.
+func (c *Call) checkShown() {
+	if c.Collection(c.shown).Len() == 0 {
+		c.shown = None
+		c.load(c.Object, c.Now, nil)
+	}
+}
+
 // Replace drops whatever the key holds, with its deadline, and returns an empty collection.
 func (c *Call) Replace(t Type) *collection.Copy {
-	c.copy = c.opener.Collection(c.Object)
-	c.copy.Select(t, false)
+	c.Collection(t).Select(t, false)
 	c.copy.Clear()
 	return c.copy
 }

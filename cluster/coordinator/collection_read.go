@@ -121,6 +121,9 @@ func (o *readOp) askOthers(differ uint64) readState {
 // handOver passes a read that heads could not answer to a query or to its write, and reports
 // whether it has. No lock is held.
 func (o *readOp) handOver() bool {
+	if len(o.unequal) > 0 && o.err == nil {
+		o.c.o.Missed(o.part) // other replicas have answered in their place
+	}
 	if !o.aborted && (o.err == nil || len(o.unequal) == 0) {
 		return false
 	}

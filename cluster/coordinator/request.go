@@ -43,11 +43,14 @@ const (
 // run runs the operation, if the key holds a value of the type that it needs. Only an access to a
 // collection can fail.
 func (o *Op) run(c *Call) error {
-	if t := c.Type(); o.Type != None && t != None && t != o.Type {
-		o.WrongType(c)
-		return nil
-	}
 	return collection.Try(func() {
+		if c.shown != None {
+			c.checkShown()
+		}
+		if t := c.Type(); o.Type != None && t != None && t != o.Type {
+			o.WrongType(c)
+			return
+		}
 		o.Run(c)
 		c.noteEdits()
 	})

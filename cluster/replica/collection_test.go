@@ -312,4 +312,7 @@ func TestFlushWithinCollection(t *testing.T) {
 	if _, _, deadline, _ := version.PeekNewest(n.head()); len(n.members()) != 2 || deadline != 0 {
 		t.Errorf("%d members and the deadline %d are left", len(n.members()), deadline)
 	}
+	if _, err := n.Purge(func() bool { return false }); err != nil || n.swept() != 1 {
+		t.Errorf("%d records are left after the purge, %v", n.swept(), err)
+	}
 }

@@ -94,7 +94,7 @@ func (r *Replica) Purge(stop func() bool) (removed int, err error) {
 			if err != nil {
 				return true
 			}
-			if dot, _, _, err := version.PeekNewest(value); err == nil && dot.Time <= r.flushed.of(db) {
+			if dot, _, _, err := version.PeekNewest(value); err == nil && (dot.Time <= r.flushed.of(db) || hasElementsUpTo(value, r.flushed.of(db))) {
 				batch = append(batch, append([]byte(nil), k...))
 			}
 			return len(batch) < purgeBatch
@@ -117,15 +117,29 @@ func (r *Replica) Purge(stop func() bool) (removed int, err error) {
 	return removed, nil
 }
 
-// purge removes one record if a flush still covers it.
+// purge removes one record if a flush still covers it, and otherwise its flushed elements.
 func (r *Replica) purge(k []byte) error {
 	_, db, _, err := key.ParseUser(k)
 	if err != nil {
 		return nil
 	}
-	_, err = r.removeIf(k, false, func(o *version.Object) bool {
+	some := false
+	all, err := r.removeIf(k, false, func(o *version.Object) bool {
+		some = o.Collection.Used
 		newest := o.Newest()
 		return newest != nil && newest.Time <= r.flushed.of(db)
 	})
-	return err
+	if err != nil || all || !some {
+		return err
+	}
+	return r.collectElements(k, func(int) bool { return false }) // any edit prunes the collection
+}
+
+// hasElementsUpTo reports whether a record has a living element from at or before a time.
+func hasElementsUpTo(value []byte, h hlc.Timestamp) bool {
+	if h == 0 || !version.HasCollection(value) {
+		return false
+	}
+	var o version.Object
+	return o.Decode(value) == nil && o.Collection.Summary.Oldest != 0 && o.Collection.Summary.Oldest <= h
 }
