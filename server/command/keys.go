@@ -10,6 +10,7 @@ func keyCommands() []*Command {
 	all = append(all, expireCommands()...)
 	all = append(all, moveCommands()...)
 	all = append(all, iterationCommands()...)
+	all = append(all, dumpCommands()...)
 	all = append(all, objectCommand())
 	for _, c := range all {
 		inFamily(c, GroupGeneric, CatKeyspace)

@@ -75,7 +75,9 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			useSeveralKeys(t, at)
 		}
 		if n != nodes[2] && program != process.Binary() {
-			process.Dial(t, n.Client).ExpectPrefix("WATCH before", "-ERR this command is not available until every node")
+			for _, command := range []string{"WATCH before", "EVAL return 0", "SET before y IFEQ x", "DELEX before", "RESTORE k 0 v"} {
+				process.Dial(t, n.Client).ExpectPrefix(command, "-ERR this command is not available until every node")
+			}
 		}
 		process.Dial(t, n.Client).ExpectPrefix("INCR counter", "")
 	}

@@ -1,0 +1,151 @@
+package command
+
+import (
+	"kvstore/cluster/collection"
+	"kvstore/cluster/coordinator"
+	"kvstore/resp"
+	"kvstore/server/rdb"
+)
+
+// dumpCommands returns the commands with which tools move keys between Redis and kvstore.
+func dumpCommands() []*Command {
+	return []*Command{
+		oneKey(KeyRO|KeyAccess, &Command{
+			Name: "dump", Arity: 2, Flags: ReadOnly, Since: "2.6.0", Complexity: "O(N) in the size of the value",
+			Tips:    []string{"nondeterministic_output"},
+			Summary: "Returns a value in the format that `RESTORE` reads, here or in Redis.",
+			Args:    []Arg{keyArg("key")},
+			Op:      &coordinator.Op{Name: "dump", Run: ifExists(runDump)},
+		}),
+		oneKey(KeyOW|KeyUpdate, &Command{
+			Name: "restore", Arity: -4, Flags: Write | DenyOOM, Categories: CatDangerous, Since: "2.6.0", Complexity: "O(N) in the size of the value",
+			Summary: "Creates a key from a `DUMP` of kvstore or of Redis 7. `IDLETIME` and `FREQ` have no effect.",
+			Args: []Arg{keyArg("key"), integerArg("ttl"), stringArg("serialized-value"),
+				tokenArg("replace", "REPLACE").since("3.0.0").optional(), tokenArg("absttl", "ABSTTL").since("5.0.0").optional(),
+				integerArg("seconds").after("IDLETIME").since("5.0.0").optional(), integerArg("frequency").after("FREQ").since("5.0.0").optional()},
+			Op: &coordinator.Op{Name: "restore", Write: true, Run: runRestore, Recent: always},
+		}),
+	}
+}
+
+var dumpTypes = map[coordinator.Type]rdb.Type{
+	coordinator.String: rdb.String, coordinator.List: rdb.List, coordinator.Set: rdb.Set, coordinator.Hash: rdb.Hash, coordinator.SortedSet: rdb.SortedSet,
+}
+
+var dumpErrors = map[error]string{
+	rdb.ErrChecksum: "ERR DUMP payload version or checksum are wrong",
+	rdb.ErrFormat:   "ERR Bad data format",
+	rdb.ErrTooLarge: "ERR the value is larger than server.max_value",
+}
+
+func runDump(c *coordinator.Call) {
+	t := dumpTypes[c.Type()]
+	if t == rdb.String {
+		c.Out = resp.AppendBulk(c.Out, rdb.Seal(rdb.AppendString([]byte{byte(t)}, c.Value)))
+		return
+	}
+	col := c.Collection(c.Type())
+	b := rdb.AppendLength([]byte{byte(t)}, col.Len())
+	for e := range col.Range(0, col.Len(), false) {
+		if b = appendDumped(b, t, e); len(b) > coordinator.DefaultMaxValue {
+			replyError(c, "ERR the value is too large for DUMP")
+			return
+		}
+	}
+	c.Out = resp.AppendBulk(c.Out, rdb.Seal(b))
+}
+
+func appendDumped(b []byte, t rdb.Type, e collection.Element) []byte {
+	switch t {
+	case rdb.List:
+		return rdb.AppendString(b, e.Value)
+	case rdb.Hash:
+		return rdb.AppendString(rdb.AppendString(b, e.Name), e.Value)
+	case rdb.SortedSet:
+		return rdb.AppendScore(rdb.AppendString(b, e.Name), e.Score)
+	}
+	return rdb.AppendString(b, e.Name)
+}
+
+// restoreDeadline checks the arguments of RESTORE. text is the error, or "".
+func restoreDeadline(c *coordinator.Call) (deadline int64, text string) {
+	replace, relative, hinted := false, true, false
+	for args := c.Args[4:]; len(args) > 0; args = args[1:] {
+		switch frequency := equalFold(args[0], "freq"); {
+		case equalFold(args[0], "replace"):
+			replace = true
+		case equalFold(args[0], "absttl"):
+			relative = false
+		case (frequency || equalFold(args[0], "idletime")) && len(args) > 1 && !hinted:
+			args, hinted = args[1:], true
+			switch n, ok := resp.ParseInt64(args[0]); {
+			case !ok:
+				return 0, resp.ErrTextNotInteger
+			case frequency && uint64(n) > 255:
+				return 0, "ERR Invalid FREQ value, must be >= 0 and <= 255"
+			case n < 0:
+				return 0, "ERR Invalid IDLETIME value, must be >= 0"
+			}
+		default:
+			return 0, resp.ErrTextSyntax
+		}
+	}
+	ttl, isNumber := resp.ParseInt64(c.Args[2])
+	deadline, inRange := absolute(ttl, c.Now, relative && ttl != 0, false)
+	switch {
+	case c.Exists && !replace:
+		text = "BUSYKEY Target key name already exists."
+	case !isNumber:
+		text = resp.ErrTextNotInteger
+	case ttl < 0 || !inRange:
+		text = "ERR Invalid TTL value, must be >= 0"
+	}
+	return deadline, text
+}
+
+func runRestore(c *coordinator.Call) {
+	deadline, text := restoreDeadline(c)
+	if text != "" {
+		replyError(c, text)
+		return
+	}
+	var last []byte // the first pass checks the whole payload, because edits cannot be undone
+	switch t, err := rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) { last = e.Text }); {
+	case err != nil:
+		replyError(c, dumpErrors[err])
+		return
+	case deadline != 0 && deadline <= c.Now:
+		if c.Exists {
+			deleteKey(c)
+		}
+	case t == rdb.String:
+		c.Put(last, deadline)
+		c.Notify(coordinator.EventGeneric, "restore")
+	default:
+		if restoreCollection(c, t); deadline != 0 {
+			c.Expire(deadline)
+		}
+		c.Notify(coordinator.EventGeneric, "restore")
+	}
+	c.Out = append(c.Out, "+OK\r\n"...)
+}
+
+// restoreCollection replaces the key by a valid payload of the given type.
+func restoreCollection(c *coordinator.Call, t rdb.Type) {
+	var col *collection.Copy
+	for ours, theirs := range dumpTypes {
+		if theirs == t {
+			col = c.Replace(ours)
+		}
+	}
+	_, _ = rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) {
+		switch t {
+		case rdb.List:
+			col.Push(false, e.Text)
+		case rdb.SortedSet:
+			col.SetScore(e.Text, e.Score)
+		default:
+			col.Put(e.Text, e.Value)
+		}
+	})
+}
