@@ -19,6 +19,7 @@ import (
 	"kvstore/cluster/lead"
 	"kvstore/cluster/load"
 	"kvstore/cluster/reach"
+	"kvstore/cluster/registry"
 	"kvstore/cluster/removal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/transfer"
@@ -58,6 +59,7 @@ type Node struct {
 	ring    *ringState
 	member  *ringMember
 	remover *removal.Remover
+	users   *registry.Registry
 
 	// The data.
 	keyspace *keyspace.Keyspace

@@ -33,6 +33,7 @@ func (n *Node) connect() error {
 	n.coord.SetStarting(true)
 	n.work.Go(n.reach.Run)
 	n.work.Go(n.watch)
+	n.work.Go(n.users.Run)
 	n.work.Go(n.handoff.Run)
 	n.work.Go(n.collections.sweep)
 	n.work.Go(n.leads.Run)
@@ -51,7 +52,7 @@ func (n *Node) listen() error {
 	o := n.member.transportOptions()
 	o.Admit, o.DialFailed, o.RTT = n.admit, n.reach.Away, n.reach.Answered
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
-	o.Oldest = n.collections.oldest
+	o.Oldest = func() uint16 { return max(n.collections.oldest(), n.oldestForUsers()) }
 	var err error
 	if n.o.Transport != nil {
 		n.rpc, err = n.o.Transport(events{n}, o)

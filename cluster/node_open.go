@@ -76,6 +76,9 @@ func (n *Node) open() error {
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
+	if err := n.openUsers(); err != nil {
+		return err
+	}
 	m := &ringMember{
 		o: &n.o, log: n.log, began: n.began, dir: n.dir, id: &n.id, ring: n.ring, clock: n.clock, store: store, replica: n.replica,
 		calls: n.calls, reach: n.reach, work: n.work, ending: newEnding(),
@@ -84,6 +87,7 @@ func (n *Node) open() error {
 	if err := m.open(found); err != nil { // the node may begin a new incarnation
 		return err
 	}
+	m.joiner.prepare = n.copyUsers
 	lost := &lostWrites{incarnation: n.id.Incarnation, store: store, log: n.log}
 	if err := n.openRequests(store, lost); err != nil {
 		return err

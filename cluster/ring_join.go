@@ -44,6 +44,7 @@ type joiner struct {
 	calls      *call.Calls
 	founder    *founder
 	reclaimer  *reclaimer
+	prepare    func(context.Context, membership.Meta) error // gets from a member what the node needs before it serves
 	adopt      func(*ring.Ring) error
 	ending     *ending
 	work       *work.Group
@@ -145,6 +146,9 @@ func (j *joiner) askMember(ctx context.Context, m membership.Meta, method call.M
 	}
 	if err := r.CheckPartitions(j.partitions); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
+	}
+	if err := j.prepare(ctx, m); err != nil {
+		return nil, err
 	}
 	now, err := j.clock.Now() // the physical time, so that the member notices a wrong clock
 	if err != nil {

@@ -48,6 +48,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.reach.Observe(id, membership.Connected)
 	n.notices.peerUp(id)
 	n.member.connected(id)
+	n.users.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
 	n.greetScripts(id)

@@ -37,6 +37,7 @@ type Config struct {
 		NotifyKeyspaceEvents string
 		TrackingMaxKeys      int
 
+		ACLLog      int
 		SlowCommand time.Duration
 		Loops       int
 		TLSCert     string
@@ -96,6 +97,9 @@ type Config struct {
 		Listen string
 		Allow  []netip.Prefix
 		Names  []string
+
+		ProtectMetrics         bool
+		TLSCert, TLSKey, TLSCA string
 	}
 	Log struct{ Level, Format, File string }
 

@@ -87,6 +87,9 @@ func (c *Config) validate() Errors {
 	if (c.Server.TLSCert == "") != (c.Server.TLSKey == "") {
 		refuse("server.tls_cert", "server.tls_cert and server.tls_key go together", "both or neither")
 	}
+	if (c.Admin.TLSCert == "") != (c.Admin.TLSKey == "") {
+		refuse("admin.tls_cert", "admin.tls_cert and admin.tls_key go together", "both or neither")
+	}
 	if cert, key, ca := c.Cluster.TLSCert, c.Cluster.TLSKey, c.Cluster.TLSCA; (cert == "") != (key == "") || (cert == "") != (ca == "") {
 		refuse("cluster.tls_cert", "cluster.tls_cert, cluster.tls_key and cluster.tls_ca go together", "all or none")
 	}

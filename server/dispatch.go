@@ -30,10 +30,7 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.reject(text)
 		return true
 	}
-	if cmd.Flags&command.NoAuth == 0 && !s.Authenticated && len(s.server.env.Passwords()) > 0 {
-		s.countStarted(cmd)
-		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-		s.reject([]byte("-" + resp.ErrTextNoAuth + "\r\n"))
+	if !s.mayDoAll() && !s.permits(cmd, args) {
 		return true
 	}
 	if s.inbox.Active() && !s.admitListener(cmd) {

@@ -15,6 +15,7 @@ import (
 
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
+	"kvstore/server/acl"
 	"kvstore/server/command"
 	"kvstore/server/lua"
 	"kvstore/server/push"
@@ -146,6 +147,10 @@ func New(o Options) (*Server, error) {
 	if s.env.Passwords == nil {
 		s.env.Passwords = func() []string { return nil }
 	}
+	if s.env.Users == nil {
+		s.env.Users = acl.NewUsers(s.env.Table.Catalog(), nil, s.env.Passwords)
+	}
+	s.env.Users.OnChange(s.usersChanged)
 	s.env.Clients, s.env.Redirects = s, o.Redirect != nil
 	s.table, s.stats = s.env.Table, s.env.Stats
 	s.hub = hubOf(s.cluster)

@@ -67,10 +67,11 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s := &session{server: server, conn: c}
 	s.Session = command.Session{
 		ID: id, Addr: c.RemoteAddr().String(), LAddr: c.LocalAddr().String(), Proto: 2,
-		Authenticated: len(server.env.Passwords()) == 0, Created: now, LastActive: now,
+		Created: now, LastActive: now,
 	}
 	s.inbox = server.env.Broker.Open(id, func() { c.Post((*pushWork)(s)) })
 	s.Push = s.inbox
+	s.Account, s.Authenticated = server.env.Users.Initial()
 	s.guard = resp.NewGuard(server.options.Limits, !s.Authenticated)
 	s.ctx = command.Ctx{Session: &s.Session, Env: server.env}
 	s.publish()

@@ -67,6 +67,8 @@ const (
 	Query Method = 43
 	// Vitals asks for the figures that the console shows; the answer is that of package console.
 	Vitals Method = 55
+	// Users carries a message of package registry.
+	Users Method = 56
 
 	// Receipt says what the caller has handed over to the callee; see package removal.
 	Receipt Method = 52

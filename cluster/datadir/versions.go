@@ -23,7 +23,7 @@ func (d Dir) CheckVersions() error {
 		// newer says what this release does not know of the content, "" when it knows everything.
 		newer func(content []byte) string
 	}{
-		{IdentityName, newerIdentity}, {ClockName, newerClock}, {RingName, newerRing}, {RegisterName, newerRegister},
+		{IdentityName, newerIdentity}, {ClockName, newerClock}, {RingName, newerRing}, {RegisterName, newerRegister}, {usersName, newerUsers},
 	} {
 		content, found, err := d.read(f.name)
 		if err != nil {

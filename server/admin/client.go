@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,8 +22,10 @@ const (
 
 // Client sends requests to the admin server of a node.
 type Client struct {
-	addr string // admin.listen of the node
-	http http.Client
+	addr           string // admin.listen of the node
+	scheme         string
+	user, password string
+	http           http.Client
 }
 
 // NewClient returns a client for the node whose admin.listen is addr. If the host means all
@@ -33,7 +36,15 @@ func NewClient(addr string) *Client {
 			addr = net.JoinHostPort("localhost", port)
 		}
 	}
-	return &Client{addr: addr, http: http.Client{Timeout: clientTimeout, Transport: &http.Transport{DisableKeepAlives: true}}}
+	return &Client{addr: addr, scheme: "http", http: http.Client{Timeout: clientTimeout, Transport: &http.Transport{DisableKeepAlives: true}}}
+}
+
+// SetUser sets the credentials for a node that asks for a user.
+func (c *Client) SetUser(name, password string) { c.user, c.password = name, password }
+
+// SetTLS makes the client use TLS.
+func (c *Client) SetTLS(config *tls.Config) {
+	c.scheme, c.http.Transport = "https", &http.Transport{DisableKeepAlives: true, TLSClientConfig: config}
 }
 
 // Nodes sends GET /v1/nodes.
@@ -57,15 +68,29 @@ func (c *Client) post(ctx context.Context, path string, body, into any) error {
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, http.MethodPost, path, bytes.NewReader(text), into)
+	return c.do(ctx, http.MethodPost, path, text, into)
 }
 
-func (c *Client) do(ctx context.Context, method, path string, text io.Reader, into any) error {
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+c.addr+path, text)
-	if err != nil {
-		return err
+// send sends a request. It reveals the password only to a server that asks for it.
+func (c *Client) send(ctx context.Context, method, path string, body []byte) (*http.Response, error) {
+	for asked := false; ; asked = true {
+		request, err := http.NewRequestWithContext(ctx, method, c.scheme+"://"+c.addr+path, bytes.NewReader(body))
+		if err != nil {
+			return nil, err
+		}
+		if asked {
+			request.SetBasicAuth(c.user, c.password)
+		}
+		response, err := c.http.Do(request)
+		if err != nil || asked || c.user == "" || response.StatusCode != http.StatusUnauthorized {
+			return response, err
+		}
+		response.Body.Close()
 	}
-	response, err := c.http.Do(request)
+}
+
+func (c *Client) do(ctx context.Context, method, path string, text []byte, into any) error {
+	response, err := c.send(ctx, method, path, text)
 	if err != nil {
 		return err
 	}
@@ -77,11 +102,19 @@ func (c *Client) do(ctx context.Context, method, path string, text io.Reader, in
 		}
 		return nil
 	}
+	return c.failure(response)
+}
+
+// failure returns the error in a response.
+func (c *Client) failure(response *http.Response) error {
 	var p problem
-	if err := body.Decode(&p); err != nil || p.Error == "" {
-		return fmt.Errorf("%s returned status %s", c.addr, response.Status)
+	switch err := json.NewDecoder(io.LimitReader(response.Body, maxReplyBytes)).Decode(&p); {
+	case err == nil && p.Error != "":
+		return nodeError(p.Error)
+	case response.StatusCode == http.StatusBadRequest && response.TLS == nil:
+		return fmt.Errorf("%s returned status %s; if it uses TLS, add --admin.tls_ca=FILE", c.addr, response.Status)
 	}
-	return nodeError(p.Error)
+	return fmt.Errorf("%s returned status %s", c.addr, response.Status)
 }
 
 // nodeError is the error that a node returned.

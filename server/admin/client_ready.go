@@ -3,7 +3,6 @@ package admin
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 )
@@ -13,11 +12,7 @@ const maxReasonBytes = 4 << 10
 
 // Ready sends GET /readyz. It returns nil if the node serves requests.
 func (c *Client) Ready(ctx context.Context) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.addr+"/readyz", nil)
-	if err != nil {
-		return err
-	}
-	response, err := c.http.Do(request)
+	response, err := c.send(ctx, http.MethodGet, "/readyz", nil)
 	if err != nil {
 		return err
 	}
@@ -29,5 +24,5 @@ func (c *Client) Ready(ctx context.Context) error {
 		reason, _ := io.ReadAll(io.LimitReader(response.Body, maxReasonBytes)) // the status suffices
 		return nodeError("not ready: " + string(bytes.TrimSpace(reason)))
 	}
-	return fmt.Errorf("%s returned status %s", c.addr, response.Status)
+	return c.failure(response)
 }

@@ -32,6 +32,9 @@ func consoleRoutes(mux *http.ServeMux, c Console) {
 	mux.HandleFunc("GET "+overviewPath, func(w http.ResponseWriter, r *http.Request) {
 		known, _ := strconv.ParseUint(r.URL.Query().Get("epoch"), 10, 64) // 0 asks for everything
 		o := c.Overview(r.Context(), known)
+		if r.Context().Value(keysWithheld{}) != nil {
+			o.Hot, o.Slow, o.Withheld = o.Hot[:0], o.Slow[:0], true
+		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(o) // not indented, because pages poll it; an error means that the client is gone
 	})

@@ -23,8 +23,9 @@
 //	POST /v1/cluster/recover  {"force": true}: returns Changed
 //	GET  /debug/pprof/   profiles
 //
-// The server has no password, and it can write a backup to any new directory that the node may
-// create. So its address should be private. A Guard prevents other machines from changing anything.
+// Once the cluster has users, a request needs one with the right for it; see Users. Until then the
+// address should be private, because the server can write a backup to any new directory that the node
+// may create. A Guard prevents other machines from changing anything.
 // A check of the Origin header prevents web pages from posting through a browser on the same
 // machine.
 //

@@ -33,7 +33,7 @@ func (g *Guard) wrap(next http.Handler) http.Handler {
 
 // rejection returns why a request is rejected, or "".
 func (g *Guard) rejection(r *http.Request) string {
-	if slices.Contains([]string{"/metrics", "/healthz", "/readyz"}, r.URL.Path) {
+	if isProbe(r.URL.Path) {
 		return ""
 	}
 	if !g.On() && !strings.HasPrefix(r.URL.Path, overviewPath) {

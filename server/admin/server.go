@@ -2,12 +2,15 @@ package admin
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log"
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,10 +49,12 @@ type Options struct {
 	Operator Operator // nil: no /v1/cluster
 	// Hot returns the top busiest keys and partitions; nil: no /v1/hot.
 	Hot      func(ctx context.Context, top int) Hot
-	Console  Console   // nil: no page, and no /v1/overview
-	Backer   Backer    // nil: no /v1/backup
-	Guard    *Guard    // nil: all requests are accepted
-	Samplers []Sampler // metrics besides those of Go and the process
+	Console  Console     // nil: no page, and no /v1/overview
+	Backer   Backer      // nil: no /v1/backup
+	Guard    *Guard      // nil: all requests are accepted
+	Users    Users       // nil: no request needs a user
+	TLS      *tls.Config // nil: plain HTTP
+	Samplers []Sampler   // metrics besides those of Go and the process
 	Logger   zerolog.Logger
 }
 
@@ -66,13 +71,20 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.TLS != nil {
+		listener = tls.NewListener(listener, o.TLS)
+	}
 	s := &Server{listener: listener}
 	handler := http.NewCrossOriginProtection().Handler(routes(o))
+	if o.Users != nil {
+		handler = authenticate(o.Users, handler)
+	}
 	if o.Guard != nil {
 		handler = o.Guard.wrap(handler)
 	}
 	s.http = http.Server{
 		Handler:           private(handler),
+		ErrorLog:          log.New(httpLog{o.Logger}, "", 0),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
@@ -85,6 +97,14 @@ func New(o Options) (*Server, error) {
 		}
 	})
 	return s, nil
+}
+
+// httpLog passes the messages of package http, such as failed handshakes, to the node's log.
+type httpLog struct{ log zerolog.Logger }
+
+func (l httpLog) Write(line []byte) (int, error) {
+	l.log.Warn().Msg(strings.TrimSpace(string(line)))
+	return len(line), nil
 }
 
 // Addr returns the listener's address.

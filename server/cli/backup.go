@@ -33,11 +33,11 @@ func runBackup(s *shell, args []string) error {
 		}
 		return fmt.Errorf("%s is on the node's machine: give the whole path, such as %s", dir, whole)
 	}
-	addr, err := s.adminListen(*file, v.settings)
+	client, addr, err := s.adminClient(*file, v.settings)
 	if err != nil {
 		return err
 	}
-	client, ctx := admin.NewClient(addr), context.Background()
+	ctx := context.Background()
 	shown := false
 	b, err := client.StartBackup(ctx, dir)
 	for err == nil && b.Running {

@@ -103,10 +103,10 @@ func runCluster(s *shell, args []string) error {
 	if err := c.checkFlags(v, verb); err != nil {
 		return err
 	}
-	if c.addr, err = s.adminListen(*file, v.settings); err != nil {
+	if c.client, c.addr, err = s.adminClient(*file, v.settings); err != nil {
 		return err
 	}
-	c.client, c.where = admin.NewClient(c.addr), nodeFlags(*file, v.settings)
+	c.where = nodeFlags(*file, v.settings)
 	return verb.run(c)
 }
 
@@ -223,8 +223,8 @@ func nodeFlags(file string, settings []config.Setting) string {
 		where = " --config=" + shellWord(file)
 	}
 	for _, s := range settings {
-		if s.Key == "admin.listen" {
-			where += " --admin.listen=" + shellWord(s.Value)
+		if s.Key == "admin.listen" || s.Key == "admin.tls_ca" {
+			where += " --" + s.Key + "=" + shellWord(s.Value)
 		}
 	}
 	return where

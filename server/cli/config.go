@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"kvstore/config"
-	"kvstore/resp/listen"
 )
 
 // defaultFile is the configuration file in the working directory, used if no other is given.
@@ -69,16 +68,4 @@ func (s *shell) getenv(name string) string {
 		}
 	}
 	return ""
-}
-
-// adminListen returns the address of the admin server to send requests to.
-func (s *shell) adminListen(file string, flags []config.Setting) (string, error) {
-	c, _, err := s.load(file, flags)
-	if err != nil {
-		return "", err
-	}
-	if c.Admin.Listen == "" {
-		return "", errors.New(`admin.listen = "" (` + c.Origin("admin.listen") + `): the node's HTTP server is disabled; use --admin.listen=HOST:PORT`)
-	}
-	return listen.Split(c.Admin.Listen)[0], nil
 }

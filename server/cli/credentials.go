@@ -19,6 +19,7 @@ import (
 type credentials struct {
 	passwords atomic.Pointer[[]string]
 	clients   atomic.Pointer[tls.Config] // for server.listen; nil without TLS
+	admin     atomic.Pointer[tls.Config] // for admin.listen; nil without TLS
 	peers     atomic.Pointer[tls.Config] // between nodes; nil without TLS
 	secrets   atomic.Pointer[[][]byte]   // of the cluster; at least one, which is empty if there is no secret
 }
@@ -33,6 +34,7 @@ func followCredentials(live *config.Live) (*credentials, error) {
 		}),
 		live.Prepare([]string{"cluster.secret", "cluster.secret_second"}, s.prepareSecrets),
 		live.Prepare([]string{"server.tls_cert", "server.tls_key"}, prepareTLS(&s.clients, "server", loadTLS)),
+		live.Prepare([]string{"admin.tls_cert", "admin.tls_key"}, prepareTLS(&s.admin, "admin", loadAdminTLS)),
 		live.Prepare([]string{"cluster.tls_cert", "cluster.tls_key", "cluster.tls_ca"}, prepareTLS(&s.peers, "cluster", loadPeerTLS)),
 	)
 }
@@ -72,16 +74,21 @@ func prepareTLS(current *atomic.Pointer[tls.Config], section string, load func(*
 	}
 }
 
-// Passwords returns the valid passwords of clients. If there are none, clients need no password.
+// Passwords returns the configured passwords of the default user.
 func (s *credentials) Passwords() []string { return *s.passwords.Load() }
 
-// Clients returns the TLS configuration of server.listen, or nil without TLS. Each new connection
-// uses the current certificate.
-func (s *credentials) Clients() *tls.Config {
-	if s.clients.Load() == nil {
+// Clients returns the TLS configuration of server.listen, or nil without TLS.
+func (s *credentials) Clients() *tls.Config { return following(&s.clients) }
+
+// Admin returns the TLS configuration of admin.listen, or nil without TLS.
+func (s *credentials) Admin() *tls.Config { return following(&s.admin) }
+
+// following returns a configuration with which each new connection uses the current one, or nil.
+func following(current *atomic.Pointer[tls.Config]) *tls.Config {
+	if current.Load() == nil {
 		return nil
 	}
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return s.clients.Load(), nil }}
+	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return current.Load(), nil }}
 }
 
 // Peers returns the TLS configuration of connections between nodes, or nil without TLS.

@@ -147,7 +147,11 @@ func (d *demo) awaitReady(signals <-chan os.Signal) (interrupted bool, err error
 			if !c.running() {
 				return false, fmt.Errorf("%s did not start (%s): %s", c.node.name, c.state, c.node.lastLogLine())
 			}
-			ready = ready && d.formed(c.node)
+			list, err := c.node.ask()
+			if admin.IsNodeError(err) { // the directory has users
+				return false, fmt.Errorf("ask %s: %w", c.node.name, err)
+			}
+			ready = ready && err == nil && d.formed(list)
 		}
 		if ready {
 			return false, nil
@@ -155,10 +159,9 @@ func (d *demo) awaitReady(signals <-chan os.Signal) (interrupted bool, err error
 	}
 }
 
-// formed reports whether n serves in a ring with all nodes of the demo.
-func (d *demo) formed(n *demoNode) bool {
-	list, err := n.ask()
-	if err != nil || !list.Ready {
+// formed reports whether the answering node serves in a ring with all nodes of the demo.
+func (d *demo) formed(list admin.NodeList) bool {
+	if !list.Ready {
 		return false
 	}
 	members := 0
@@ -173,7 +176,11 @@ func (d *demo) formed(n *demoNode) bool {
 func (n *demoNode) ask() (admin.NodeList, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	return admin.NewClient(n.config.Admin.Listen).Nodes(ctx)
+	client, err := newAdminClient(n.config, os.Getenv("KVSTORE_USER"), os.Getenv("KVSTORE_PASSWORD"))
+	if err != nil {
+		return admin.NodeList{}, err
+	}
+	return client.Nodes(ctx)
 }
 
 // welcome prints the nodes and some commands to try.
@@ -182,12 +189,12 @@ func (d *demo) welcome(took time.Duration) {
 	if d.temporary {
 		kept = "deleted at the end; use --dir to keep it"
 	}
-	fmt.Fprintf(d.out, "Console: http://%s/\n\n", d.nodes[0].config.Admin.Listen)
+	fmt.Fprintf(d.out, "Console: %s/\n\n", adminURL(d.nodes[0].config))
 	fmt.Fprintf(d.out, "%d nodes are ready after %.1fs. Data in %s (%s).\n\n", len(d.nodes), took.Seconds(), d.dir, kept)
 	table := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tREDIS\tADMIN\tPID\tDIRECTORY")
 	for _, c := range d.children {
-		fmt.Fprintf(table, "%s\t%s\thttp://%s\t%d\t%s\n", c.node.name, c.node.config.Server.Listen, c.node.config.Admin.Listen, c.pid(), c.node.dir)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\n", c.node.name, c.node.config.Server.Listen, adminURL(c.node.config), c.pid(), c.node.dir)
 	}
 	_ = table.Flush() // errors do not matter, because the terminal is gone
 	first, last := d.nodes[0], d.children[len(d.children)-1]

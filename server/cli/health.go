@@ -3,8 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-
-	"kvstore/server/admin"
 )
 
 // runHealth is the health check of the container image, which has no HTTP client besides kvstore.
@@ -14,11 +12,11 @@ func runHealth(s *shell, args []string) error {
 	if err := v.parse(s, args); err != nil {
 		return err
 	}
-	addr, err := s.adminListen(*file, v.settings)
+	client, addr, err := s.adminClient(*file, v.settings)
 	if err != nil {
 		return err
 	}
-	if err := admin.NewClient(addr).Ready(context.Background()); err != nil {
+	if err := client.Ready(context.Background()); err != nil {
 		return requestError(addr, err)
 	}
 	_, err = fmt.Fprintln(s.stdout, "ready")

@@ -140,7 +140,8 @@ func runHelp(s *shell, args []string) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprint(s.stdout, "\nkvstore help COMMAND describes a command; kvstore help config lists all settings.\n")
+	_, err := fmt.Fprint(s.stdout, "\nkvstore help COMMAND describes a command; kvstore help config lists all settings.\n"+
+		"If the cluster has users, set KVSTORE_USER and KVSTORE_PASSWORD for commands that ask a node.\n")
 	return err
 }
 

@@ -51,8 +51,8 @@ func escaped(key []byte) string {
 	return quoted[1 : len(quoted)-1]
 }
 
-func showHot(s *shell, addr string, top int, asJSON bool) error {
-	h, err := admin.NewClient(addr).Hot(context.Background(), top)
+func showHot(s *shell, client *admin.Client, addr string, top int, asJSON bool) error {
+	h, err := client.Hot(context.Background(), top)
 	if err != nil {
 		return requestError(addr, err)
 	}

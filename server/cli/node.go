@@ -20,6 +20,7 @@ import (
 	"kvstore/resp"
 	"kvstore/resp/listen"
 	"kvstore/server"
+	"kvstore/server/acl"
 	"kvstore/server/admin"
 	"kvstore/server/command"
 	"kvstore/server/console"
@@ -63,10 +64,11 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if n.cluster, err = cluster.Open(options); err != nil {
 		return nil, err
 	}
+	protect.users = acl.NewUsers(table.Catalog(), n.cluster.Users(), creds.Passwords)
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown,
-		Passwords: creds.Passwords, Info: info(c, file),
-		Scripts:  newScripts(live, n.cluster, log.Logger),
+		Scripts: newScripts(live, n.cluster, log.Logger),
+		Users:   protect.users, Passwords: creds.Passwords, Info: info(c, file),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
@@ -108,6 +110,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	configureBroker(live, env.Broker)
 	live.Subscribe("transfer.rate", func(c *config.Config) { n.cluster.SetTransferRate(int64(c.Transfer.Rate)) })
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
+	live.Subscribe("server.acl_log", func(c *config.Config) { env.Users.Log.SetLimit(c.Server.ACLLog) })
 	live.Subscribe("server.timeout", func(c *config.Config) { n.server.SetIdleTimeout(c.Server.Timeout) })
 	live.Subscribe("server.slow_command", func(c *config.Config) { env.Slow.SetLimit(c.Server.SlowCommand) })
 	live.Subscribe("server.output_limit", func(c *config.Config) { n.server.SetOutputLimit(int(c.Server.OutputLimit)) })
@@ -154,7 +157,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 	}
 	changes := operator{n.cluster, func() int64 { return int64(live.Config().Transfer.Rate) }}
 	n.admin, err = admin.New(admin.Options{
-		Listen: c.Admin.Listen, Logger: n.log.Logger,
+		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled,
 			moves: func() *admin.Moves { return movesOf(n.cluster) }},
@@ -162,7 +165,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Repairer: repairer{n.cluster},
 		Backer:   backer{n.cluster},
 		Operator: changes,
-		Console:  consoleData{n.monitor, changes, " --admin.listen=" + shellWord(listen.Split(c.Admin.Listen)[0])},
+		Console:  consoleData{n.monitor, changes, ownFlags(c, env.Info.ConfigFile)},
 		Hot:      func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
 		Samplers: []admin.Sampler{
 			serverSampler(env.Table, env.Stats, n.server, n.server.SlowReaders),
@@ -172,6 +175,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			repairSampler(n.cluster),
 			transferSampler(n.cluster),
 			scriptSampler(env.Scripts.Stats),
+			usersSampler(env.Users),
 			logSampler(n.log.Lost),
 		},
 	})

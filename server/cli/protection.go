@@ -10,6 +10,7 @@ import (
 
 	"kvstore/config"
 	"kvstore/resp/listen"
+	"kvstore/server/acl"
 	"kvstore/server/admin"
 )
 
@@ -17,6 +18,7 @@ import (
 // machines while nothing authenticates them.
 type protection struct {
 	creds *credentials
+	users *acl.Users // set before the first client connects
 	mode  atomic.Pointer[string]
 	own   atomic.Pointer[ownAddresses]
 }
@@ -56,7 +58,7 @@ func (p *protection) rejectsNode(from net.Addr, asked bool) bool {
 
 // refuseClient returns the error for clients at an address, or "" to accept them.
 func (p *protection) refuseClient(from net.Addr, asked bool) string {
-	if len(p.creds.Passwords()) > 0 || !p.isOn(asked) || p.isLocal(from) {
+	if !p.users.Open() || !p.isOn(asked) || p.isLocal(from) {
 		return ""
 	}
 	return "DENIED kvstore is in protected mode: it has no password, so it serves clients of its own machine only. " +
@@ -89,7 +91,7 @@ func (p *protection) openings(c *config.Config, asked bool) (list []string) {
 	if *p.mode.Load() != "auto" || asked {
 		return nil
 	}
-	if len(p.creds.Passwords()) == 0 && isOpen(c.Server.Listen) {
+	if p.users.Open() && isOpen(c.Server.Listen) {
 		list = append(list, "clients on other machines need no password: set server.requirepass")
 	}
 	if len(p.creds.Secrets()[0]) == 0 && (isOpen(c.Cluster.RPC) || isOpen(c.Cluster.Gossip)) {

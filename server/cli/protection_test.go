@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"kvstore/config"
+	"kvstore/server/acl"
 )
 
 // newProtection returns the protection of a node with the given settings, each key=value.
@@ -17,6 +18,7 @@ func newProtection(t *testing.T, settings ...[2]string) *protection {
 		t.Fatal(err)
 	}
 	p := followProtection(live, creds)
+	p.users = acl.NewUsers(acl.NewCatalog(nil), nil, creds.Passwords)
 	if len(settings) > 0 {
 		if _, err := live.Set(settings); err != nil {
 			t.Fatal(err)

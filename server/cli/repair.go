@@ -27,11 +27,10 @@ func runRepair(s *shell, args []string) error {
 	if *partition < -1 {
 		return usageError(fmt.Sprintf("partition %d: must be 0 or more", *partition))
 	}
-	addr, err := s.adminListen(*file, v.settings)
+	client, addr, err := s.adminClient(*file, v.settings)
 	if err != nil {
 		return err
 	}
-	client := admin.NewClient(addr)
 	ctx := context.Background()
 	r, err := client.StartRepair(ctx, *partition, *forget)
 	for err == nil && r.Running {

@@ -17,11 +17,11 @@ func runRing(s *shell, args []string) error {
 	if err := v.parse(s, args); err != nil {
 		return err
 	}
-	addr, err := s.adminListen(*file, v.settings)
+	client, addr, err := s.adminClient(*file, v.settings)
 	if err != nil {
 		return err
 	}
-	ring, err := admin.NewClient(addr).Ring(context.Background())
+	ring, err := client.Ring(context.Background())
 	if err != nil {
 		return requestError(addr, err)
 	}

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,14 +30,13 @@ func runStatus(s *shell, args []string) error {
 	if *top < 1 || *top > admin.MaxTop {
 		return usageError(fmt.Sprintf("status: --top=%d is out of range; allowed: 1 to %d", *top, admin.MaxTop))
 	}
-	addr, err := s.adminListen(*file, v.settings)
+	client, addr, err := s.adminClient(*file, v.settings)
 	if err != nil {
 		return err
 	}
 	if *hot {
-		return showHot(s, addr, *top, *asJSON)
+		return showHot(s, client, addr, *top, *asJSON)
 	}
-	client := admin.NewClient(addr)
 	list, err := client.Nodes(context.Background())
 	if err != nil {
 		return requestError(addr, err)
@@ -103,6 +103,9 @@ func requestError(addr string, err error) error {
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return fmt.Errorf("admin.listen = %q: no node is running there; start one, or use --admin.listen=HOST:PORT", addr)
+	}
+	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return fmt.Errorf("admin.listen = %q: %w; check the host name and --admin.tls_ca", addr, untrusted)
 	}
 	if broken, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("admin.listen = %q: not the HTTP server of a node (%w); use --admin.listen=HOST:PORT", addr, broken.Err)

@@ -11,10 +11,19 @@ import (
 
 // loadTLS returns the TLS configuration of the port for clients, or nil without TLS.
 func loadTLS(c *config.Config) (*tls.Config, error) {
-	if c.Server.TLSCert == "" {
+	return loadServerTLS("server", c.Server.TLSCert, c.Server.TLSKey)
+}
+
+// loadAdminTLS returns the TLS configuration of the admin port, or nil without TLS.
+func loadAdminTLS(c *config.Config) (*tls.Config, error) {
+	return loadServerTLS("admin", c.Admin.TLSCert, c.Admin.TLSKey)
+}
+
+func loadServerTLS(section, cert, key string) (*tls.Config, error) {
+	if cert == "" {
 		return nil, nil
 	}
-	certificate, err := loadPair("server", c.Server.TLSCert, c.Server.TLSKey)
+	certificate, err := loadPair(section, cert, key)
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
+	"kvstore/server/acl"
 )
 
 // allClientsCommands returns the subcommands for all connections of the node.
@@ -97,12 +98,14 @@ type clientFilter struct {
 	addr, laddr string
 	clientType  string
 	maxAge      time.Duration
+	user        *acl.User
 	keepSelf    bool
 }
 
 func (f *clientFilter) takes(s *Session, self uint64, now time.Time) bool {
 	return (f.clientType == "" || f.clientType == clientType(s)) &&
 		(f.ids == nil || containsID(f.ids, s.ID)) &&
+		(f.user == nil || f.user.Name == s.userName()) &&
 		(f.addr == "" || f.addr == s.Addr) &&
 		(f.laddr == "" || f.laddr == s.LAddr) &&
 		(f.maxAge == 0 || now.Sub(s.Created) >= f.maxAge) &&
@@ -200,7 +203,7 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	number(" omem=", int64(s.OutputBytes+pushed.Queued))
 	number(" tot-mem=", int64(s.QueryBytes+s.OutputBytes+pushed.Queued))
 	text(" events=r cmd=", lastCommand(s))
-	text(" user=", defaultUser)
+	text(" user=", s.userName())
 	number(" redir=", redirectOf(pushed))
 	number(" resp=", int64(s.Proto))
 	text(" lib-name=", s.LibName)
@@ -304,7 +307,7 @@ func (f *clientFilter) parseKill(c *Ctx) bool {
 		case equalFold(args[0], "laddr"):
 			f.laddr = string(value)
 		case equalFold(args[0], "user"):
-			if string(value) != defaultUser {
+			if f.user = c.Env.Users.Get(string(value)); f.user == nil {
 				c.errorAbout("ERR No such user '", value, "'")
 				return false
 			}

@@ -108,6 +108,12 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 		c.configRefused(names[at], err.Error())
 		return
 	}
+	if slices.ContainsFunc(changes, func(ch change) bool { return ch.key == "server.requirepass" }) {
+		if err := c.Env.Users.AdoptConfigured(ctx); err != nil {
+			c.Error("ERR the setting has changed, but the default user may still have the passwords of ACL SETUSER: " + err.Error())
+			return
+		}
+	}
 	c.awaitAnnounced(ctx) // other nodes publish the keyspace events that this one names
 	c.OK()
 }

@@ -44,6 +44,9 @@ func redisSettings() []redisOption {
 		constant("latency-monitor-threshold", "0"),
 		constant("slowlog-max-len", strconv.Itoa(maxSlowEntries)),
 		constant("unixsocket", ""),
+		constant("aclfile", ""),
+		constant("acl-pubsub-default", "resetchannels"),
+		{name: "acllog-max-len", key: "server.acl_log", get: func(c *Ctx) string { return c.ownSetting("server.acl_log") }},
 		{name: "notify-keyspace-events", key: "server.notify_keyspace_events", get: func(c *Ctx) string { return c.ownSetting("server.notify_keyspace_events") }},
 		{name: "tracking-table-max-keys", key: "server.tracking_max_keys", get: func(c *Ctx) string { return c.ownSetting("server.tracking_max_keys") }},
 		{name: "client-output-buffer-limit", get: func(c *Ctx) string {

@@ -2,18 +2,15 @@ package command
 
 import (
 	"bytes"
-	"crypto/subtle"
 
 	"kvstore/cluster/coordinator"
 	"kvstore/resp"
+	"kvstore/server/acl"
 )
 
 // RedisVersion is the version of Redis whose behaviour kvstore has. Clients choose the commands
 // that they use by it.
 const RedisVersion = "7.2.4"
-
-// defaultUser is the only user.
-const defaultUser = "default"
 
 const (
 	textHelloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
@@ -122,18 +119,18 @@ func runReset(c *Ctx) {
 	s.Levels = coordinator.Levels{}
 	s.TakeMulti().Free()
 	s.Push.Reset()
-	s.Authenticated = len(c.Env.Passwords()) == 0
+	s.Account, s.Authenticated = c.Env.Users.Initial()
 	c.Simple("RESET")
 }
 
 func runAuth(c *Ctx) {
 	switch len(c.Args) {
 	case 2:
-		if len(c.Env.Passwords()) == 0 {
+		if c.Env.Users.Open() {
 			c.Error(resp.ErrTextNoPassword)
 			return
 		}
-		if !c.authenticate([]byte(defaultUser), c.Args[1]) {
+		if !c.authenticate([]byte(acl.Default), c.Args[1]) {
 			return
 		}
 	case 3:
@@ -147,19 +144,16 @@ func runAuth(c *Ctx) {
 	c.OK()
 }
 
-// authenticate checks a password in constant time. If it is wrong, authenticate replies with an
+// authenticate logs a user in. If the password is wrong, authenticate replies with an
 // error and leaves the session unchanged.
 func (c *Ctx) authenticate(user, password []byte) bool {
-	valid := c.Env.Passwords()
-	matches := 0
-	for _, want := range valid {
-		matches |= subtle.ConstantTimeCompare(password, []byte(want))
-	}
-	if string(user) != defaultUser || len(valid) > 0 && matches == 0 {
+	account := c.Env.Users.Login(string(user), string(password))
+	if account == nil {
+		c.Env.logDenial(c.Session, acl.Incident{Reason: acl.DeniedAuth, Context: c.Session.aclContext(), Object: string(c.Args[0]), User: string(user)})
 		c.Error(resp.ErrTextWrongPass)
 		return false
 	}
-	c.Session.Authenticated = true
+	c.Session.Account, c.Session.Authenticated = account, true
 	return true
 }
 
@@ -212,7 +206,7 @@ func runHello(c *Ctx) {
 		return
 	}
 	s := c.Session
-	if !s.Authenticated && len(c.Env.Passwords()) > 0 {
+	if !s.Authenticated && !c.Env.Users.Open() {
 		c.Error(textHelloNoAuth)
 		return
 	}

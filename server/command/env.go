@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
 )
@@ -21,7 +22,8 @@ type Env struct {
 	Scripts  *lua.Engine
 	Shutdown func(save bool) // starts a graceful shutdown and returns immediately
 	Info     Info
-	// Passwords returns the passwords that AUTH accepts. Without any, clients need no password.
+	Users    *acl.Users
+	// Passwords returns the configured passwords of the default user.
 	// Callers must not modify the slice.
 	Passwords func() []string
 

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
+	"kvstore/server/acl"
 )
 
 const testClusterID = 0x0123456789abcdef
@@ -156,6 +157,7 @@ func newFamily(t testing.TB, members int) *family {
 	}}
 	f.env.Cluster, f.env.Config, f.env.Clients = f.cluster, f.config, f.clients
 	f.env.Passwords = func() []string { return f.passwords }
+	f.env.Users = acl.NewUsers(f.env.Table.Catalog(), nil, f.env.Passwords)
 	f.env.Shutdown = func(save bool) { f.shutdown = append(f.shutdown, save) }
 	f.env.Info = Info{Version: "0.1.0", RunID: strings.Repeat("ab", 20), Started: now.Add(-100 * time.Second), Port: 7001, Dir: "/data"}
 	return f

@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/version"
 	"kvstore/resp"
+	"kvstore/server/acl"
 )
 
 // infoCommand returns INFO. It is a Wait command, because counting keys involves other nodes.
@@ -196,6 +197,11 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("keyspace_misses", s.Misses.Load())
 	infoPubSub(c, w)
 	w.number("total_error_replies", s.Errors.Load())
+	denied := &c.Env.Users.Log
+	w.number("acl_access_denied_auth", denied.Total(acl.DeniedAuth))
+	w.number("acl_access_denied_cmd", denied.Total(acl.DeniedCommand))
+	w.number("acl_access_denied_key", denied.Total(acl.DeniedKey))
+	w.number("acl_access_denied_channel", denied.Total(acl.DeniedChannel))
 }
 
 // infoReplication reports a master without replicas, because no node follows another. The section

@@ -149,6 +149,9 @@ func (c *Ctx) parseLevel(word []byte) (coordinator.Level, bool) {
 	return l, true
 }
 
+// wrappedAt is the position of the command inside QUORUM CALL.
+const wrappedAt = 4
+
 // rewriteQuorumCall returns the command and the levels of QUORUM CALL r w command [arg ...].
 func rewriteQuorumCall(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool) {
 	for i, level := range []*coordinator.Level{&levels.R, &levels.W} {
@@ -158,7 +161,7 @@ func rewriteQuorumCall(c *Ctx) (args [][]byte, levels coordinator.Levels, ok boo
 			}
 		}
 	}
-	args = c.Args[4:]
+	args = c.Args[wrappedAt:]
 	inner, out := c.Env.Table.Resolve(c.Out, args)
 	c.Out = out
 	switch {

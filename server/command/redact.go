@@ -8,6 +8,8 @@ func Redact(c *Command, args [][]byte) [][]byte {
 	switch c.fullName {
 	case "auth":
 		hide = func(i int) bool { return i > 0 }
+	case "acl|setuser", "acl|getuser", "acl|deluser":
+		hide = func(i int) bool { return i > 1 }
 	case "hello":
 		hide = func(i int) bool {
 			return i > 1 && equalFold(args[i-1], "auth") || i > 2 && equalFold(args[i-2], "auth")

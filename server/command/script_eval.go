@@ -4,6 +4,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/resp"
+	"kvstore/server/acl"
 	"kvstore/server/lua"
 )
 
@@ -116,6 +117,9 @@ func (h *scriptHost) Work(steps int) error {
 // Call implements lua.Host.
 func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte) ([]byte, error) {
 	cmd, refusal := h.resolve(args)
+	if refusal == "" {
+		refusal = h.permit(cmd, args)
+	}
 	if refusal != "" {
 		if cmd != nil {
 			h.env.Stats.Commands[cmd.index].Rejected.Add(1)
@@ -150,5 +154,5 @@ func (h *scriptHost) resolve(args [][]byte) (cmd *Command, refusal string) {
 // Permits implements lua.Host.
 func (h *scriptHost) Permits(args [][]byte) (known, permitted bool) {
 	cmd, _ := h.resolve(args)
-	return cmd != nil, cmd != nil
+	return cmd != nil, cmd != nil && h.check(cmd, args).reason == acl.Allowed
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/server/acl"
 	"kvstore/server/push"
 )
 
@@ -33,6 +34,7 @@ type Session struct {
 	DB            uint8
 	Proto         uint8 // 2 or 3
 	Authenticated bool
+	Account       *acl.Account // the user; nil inside a script
 	Reply         ReplyMode
 	Levels        coordinator.Levels // set by QUORUM SET; zero fields mean the configured levels
 	NoEvict       bool

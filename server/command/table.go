@@ -34,6 +34,7 @@ func families() []*Command {
 		pubSubCommands(),
 		serverCommands(),
 		scriptCommands(),
+		aclCommands(),
 		clusterCommands(),
 		kvstoreCommands(),
 	)

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/ring"
+	"kvstore/server/acl"
 )
 
 // Tx is one run of an Atomic command. Its effects are stored together when the command returns, and
@@ -19,6 +20,8 @@ type Tx struct {
 	// User describes the rights of the client. It is empty for a client that may do everything.
 	User []byte
 
+	user    *acl.User // decoded from User when it is first needed
+	program *Command  // that the client has sent
 	run     coordinator.Tx
 	env     *Env
 	session Session

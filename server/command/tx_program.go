@@ -26,7 +26,8 @@ const headerSize = 18
 //	database ‖ protocol ‖ client id, 8 bytes ‖ its node if it tracks reads, else 0, 8 bytes ‖ Tx.User
 func AppendHeader(dst []byte, s *Session) []byte {
 	dst = binary.LittleEndian.AppendUint64(append(dst, s.DB, s.Proto), s.ID)
-	return binary.LittleEndian.AppendUint64(dst, uint64(s.trackedAt()))
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(s.trackedAt()))
+	return append(dst, s.Account.User().Rights...)
 }
 
 var errUnknownProgram = errors.New("the node that runs the transaction does not know one of its commands")
@@ -88,6 +89,7 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 	}
 	header := args[0]
 	t.run, t.levels, t.User = run, levels, header[headerSize:]
+	t.user, t.program = nil, cmd
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
 	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
 	t.script = scriptHost{Tx: t}

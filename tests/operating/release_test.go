@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"kvstore/tests/process"
@@ -80,12 +81,23 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			}
 		}
 		process.Dial(t, n.Client).ExpectPrefix("INCR counter", "")
+		if n != nodes[2] && program != process.Binary() {
+			process.Dial(t, n.Client).ExpectPrefix("ACL SETUSER app", "-ERR users are refused until every node enforces them")
+		}
 	}
 	w.stopWithoutErrors()
 	for _, n := range nodes {
 		checkKeys(t, n, "ALL", w.count())
 		process.Dial(t, n.Client).Expect("GET counter", "8")
 		process.Dial(t, n.Client).Expect("WATCH before", "OK")
+	}
+	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER app on >p", "OK")
+	for _, n := range nodes {
+		login(t, n, "app p")
+	}
+	old := process.New(t, "old", nodes[2].Settings...)
+	if old.Program = program; program != process.Binary() && (old.TryStart() == nil || !strings.Contains(old.Output(), "this node speaks 8")) {
+		t.Error("a cluster with users does not refuse the released version")
 	}
 }
 

@@ -5,6 +5,7 @@
 //	goredis scenario single|cluster PREFIX ADDRESS...
 //	goredis workload FILE ADDRESS...       writes until standard input ends
 //	goredis verify FILE ADDRESS...         reads the keys of the workload
+//	goredis users - ADDRESS                makes all ACL calls
 //	goredis count - ADDRESS...             prints the number of keys of all masters
 //	goredis moving PREFIX ADDRESS...       writes until standard input ends, and reads all keys
 package main
@@ -32,6 +33,8 @@ func main() {
 		s.client.Close()
 	case "workload":
 		workload(ctx, os.Args[2], connect(true, os.Args[3:]))
+	case "users":
+		users(ctx, os.Args[3])
 	case "verify":
 		verify(ctx, os.Args[2], connect(true, os.Args[3:]))
 	case "count":

@@ -1,0 +1,55 @@
+package datadir
+
+import (
+	"encoding/binary"
+	"fmt"
+	"path/filepath"
+
+	"github.com/cespare/xxhash/v2"
+
+	"kvstore/storage/corrupt"
+)
+
+// The file of the users is: format (1) ‖ entries of package registry ‖ xxhash64 (8).
+const (
+	usersName   = "users"
+	usersFormat = 1
+)
+
+// Users returns what SaveUsers has stored, nil if there never were users.
+func (d Dir) Users() ([]byte, error) {
+	b, found, err := d.read(usersName)
+	if err != nil || !found {
+		return nil, err
+	}
+	if !endsWithSum(b) {
+		return nil, &corrupt.Error{File: filepath.Join(d.Path, usersName), Reason: "not a list of users; copy the file from another node or a backup"}
+	}
+	return b[1 : len(b)-8], nil
+}
+
+// SaveUsers keeps the users of the cluster.
+func (d Dir) SaveUsers(entries []byte) error {
+	return d.writeSummed(usersName, append([]byte{usersFormat}, entries...))
+}
+
+// CopyUsers copies the users, if there are any, to another directory.
+func (d Dir) CopyUsers(to Dir) error {
+	entries, err := d.Users()
+	if len(entries) == 0 {
+		return err
+	}
+	return to.SaveUsers(entries)
+}
+
+func newerUsers(content []byte) string {
+	if endsWithSum(content) && content[0] > usersFormat {
+		return fmt.Sprintf("format %d", content[0])
+	}
+	return ""
+}
+
+func endsWithSum(b []byte) bool {
+	sum := len(b) - 8
+	return sum > 0 && xxhash.Sum64(b[:sum]) == binary.BigEndian.Uint64(b[sum:])
+}

@@ -1,0 +1,144 @@
+package registry
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// MaxBytes limits all names and values together, because each change rewrites one file with them.
+	MaxBytes = 4 << 20
+	// stragglerWait is how long a change waits for the other members once a majority has answered.
+	stragglerWait = 400 * time.Millisecond
+	// changeWithin limits the wait for other changes, and the repetitions after conflicts.
+	changeWithin = 2 * askWithin
+)
+
+// Edit computes new values by name from the current ones; "" means none. It may run several times.
+type Edit = func(current func(name string) string) (map[string]string, error)
+
+// Change changes values on all members. After coordinator.ErrTimeout the change may still take effect.
+// After any other error nothing has changed.
+func (r *Registry) Change(ctx context.Context, edit Edit) error {
+	ctx, cancel := context.WithTimeout(ctx, changeWithin)
+	defer cancel()
+	select {
+	case r.changing <- struct{}{}:
+		defer func() { <-r.changing }()
+	case <-ctx.Done():
+	}
+	for ctx.Err() == nil {
+		if again, err := r.attempt(edit); !again {
+			return err
+		}
+	}
+	return fmt.Errorf("%w: too many changes of users at a time", coordinator.ErrOverloaded)
+}
+
+// attempt tries a change once. again reports a conflict with another change.
+func (r *Registry) attempt(edit Edit) (again bool, err error) {
+	known := r.o.Ring()
+	if known == nil {
+		return false, coordinator.ErrNotReady
+	}
+	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
+	if err := r.checkReleases(members); err != nil {
+		return false, err
+	}
+	answered := r.sendAll(members, nil)
+	if 2*len(answered) <= len(members) {
+		return false, fmt.Errorf("%w: a change of users needs a majority, and %d of %d nodes can store it", coordinator.ErrNoQuorum, len(answered), len(members))
+	}
+	changed, err := r.propose(edit)
+	if err != nil || len(changed) == 0 {
+		return false, err
+	}
+	answer, err := r.send(slices.Min(answered), conditional, changed)
+	if err != nil {
+		return false, fmt.Errorf("%w: %v", coordinator.ErrTimeout, err)
+	}
+	if answer.flags&conflict != 0 {
+		return true, nil
+	}
+	if stored := len(r.sendAll(members, changed)); 2*stored <= len(members) {
+		return false, fmt.Errorf("%w: only %d of %d nodes have the change on disk", coordinator.ErrTimeout, stored, len(members))
+	}
+	return false, nil
+}
+
+// checkReleases returns an error if a member might not enforce users. Once there are users, nodes
+// refuse connections of older releases, so a member that is away needs no check.
+func (r *Registry) checkReleases(members []ring.Member) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, m := range members {
+		speaks := r.o.Speaks(m.ID)
+		if p := r.peers[m.ID]; speaks == 0 && p != nil {
+			speaks = p.speaks
+		}
+		switch {
+		case m.ID == r.o.Self || speaks >= Since || r.InUse():
+		case speaks == 0:
+			return fmt.Errorf("users are refused until every node enforces them: the release of %s is unknown; start it or remove it", m.Name)
+		default:
+			return fmt.Errorf("users are refused until every node enforces them: %s runs an older release; upgrade it", m.Name)
+		}
+	}
+	return nil
+}
+
+// propose returns the entries that edit makes of this node's. An unchanged value gets a new version
+// too, so that the repetition of a change that timed out reaches a majority.
+func (r *Registry) propose(edit Edit) (entries, error) {
+	own := r.state.Load().entries
+	values, err := edit(func(name string) string { return own[name].value })
+	if err != nil {
+		return nil, err
+	}
+	changed, replaced := entries{}, entries{}
+	for name, value := range values {
+		if old, known := own[name]; known || value != "" {
+			changed[name], replaced[name] = entry{version{max(time.Now().UnixNano(), old.time+1), r.o.Self}, old.version, value}, old
+		}
+	}
+	if growth := changed.size() - replaced.size(); growth > 0 && own.size()+growth > MaxBytes {
+		return nil, fmt.Errorf("the rules of all users together would exceed %d bytes", MaxBytes)
+	}
+	return changed, nil
+}
+
+// sendAll sends entries to the members, and returns those that have their copy on disk.
+func (r *Registry) sendAll(members []ring.Member, list entries) (saved []ring.NodeID) {
+	results := make(chan ring.NodeID, len(members)) // 0 for a failure
+	for _, m := range members {
+		started := r.o.Work.TryGo(func() {
+			if answer, err := r.send(m.ID, 0, list); err != nil || answer.flags&unsaved != 0 {
+				m.ID = 0
+			}
+			results <- m.ID
+		})
+		if !started {
+			results <- 0
+		}
+	}
+	var enough <-chan time.Time
+	for range members {
+		select {
+		case id := <-results:
+			if id != 0 {
+				saved = append(saved, id)
+			}
+		case <-enough:
+			return saved
+		}
+		if enough == nil && 2*len(saved) > len(members) {
+			enough = time.After(stragglerWait)
+		}
+	}
+	return saved
+}

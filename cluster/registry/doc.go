@@ -1,0 +1,24 @@
+// Package registry keeps the users of a cluster on every node: a small map from names to values that
+// it does not interpret. Nodes read their own copy, so a login needs no other node.
+//
+// # The life of a change
+//
+//  1. Registry.Change exchanges entries with all members. Without a majority it changes nothing.
+//  2. The caller's function computes the new values.
+//  3. The arbiter, the answering member with the lowest ID, stores them unless it has a newer version
+//     of one of them. In that case the change begins again.
+//  4. All other members get the new entries. The change succeeds if a majority has them on disk.
+//
+// # Invariants
+//
+// Of two entries with one name, the later version wins, so copies converge in any order. A deletion is
+// an entry too, and stays for ever: not even an old backup brings a user back.
+//
+// Majorities meet, so a change builds on every change that succeeded before it began. Concurrent
+// changes of one name build on each other if they have the same arbiter. Otherwise the later one wins.
+//
+// A node repeats the exchange with each member until both have the same digest. An empty registry
+// starts no exchange. A joining node copies the registry before it gets a ring.
+//
+// Any number of goroutines may use a Registry.
+package registry

@@ -1,0 +1,185 @@
+package registry
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/work"
+)
+
+// Since is the first protocol version whose nodes enforce users.
+const Since = 8
+
+// Options configure a Registry. All fields are required.
+type Options struct {
+	Self ring.NodeID
+	// Ring returns the node's ring, nil while it has none.
+	Ring func() *ring.Ring
+	// Speaks returns the protocol version of the connection to a member, 0 if there is none.
+	Speaks func(ring.NodeID) uint16
+	// Ask calls Serve of a member, which may be this node.
+	Ask func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error)
+	// Save stores the argument of the next Open durably.
+	Save   func([]byte) error
+	Work   *work.Group
+	Logger zerolog.Logger
+}
+
+// Update is the new value of a name; "" if the name was deleted.
+type Update struct {
+	Name, Value string
+	// Late says that this node was away at the time of the change, and has used the old value since.
+	Late bool
+}
+
+// Registry is one node's copy.
+type Registry struct {
+	o        Options
+	opened   time.Time
+	state    atomic.Pointer[state]
+	wake     chan struct{} // holds a token when Run has work
+	changing chan struct{} // holds a token during a Change
+
+	storing sync.Mutex     // held while state is replaced and saved
+	watch   func([]Update) // guarded by storing
+	unsaved bool           // guarded by storing
+
+	mu    sync.Mutex
+	peers map[ring.NodeID]*peer // guarded by mu, with the fields of its values
+}
+
+// state is the immutable content of a registry.
+type state struct {
+	entries
+	encoded []byte
+	digest  uint64
+	inUse   bool
+}
+
+func newState(all entries) *state {
+	encoded := all.append(nil)
+	return &state{all, encoded, xxhash.Sum64(encoded), all.size() > 0}
+}
+
+// Open returns a registry with what Options.Save has stored last, which is empty at first.
+func Open(o Options, saved []byte) (*Registry, error) {
+	all, err := decodeEntries(saved)
+	if err != nil {
+		return nil, err
+	}
+	r := &Registry{o: o, opened: time.Now(), wake: make(chan struct{}, 1), changing: make(chan struct{}, 1),
+		watch: func([]Update) {}, peers: map[ring.NodeID]*peer{}}
+	r.state.Store(newState(all))
+	return r, nil
+}
+
+// InUse reports whether a name has a value.
+func (r *Registry) InUse() bool { return r.state.Load().inUse }
+
+// Watch calls fn with all values now, and then with each change, one call at a time.
+func (r *Registry) Watch(fn func([]Update)) {
+	r.storing.Lock()
+	defer r.storing.Unlock()
+	var all []Update
+	for name, e := range r.state.Load().entries {
+		all = append(all, Update{Name: name, Value: e.value})
+	}
+	r.watch = fn
+	fn(all)
+}
+
+// Serve answers the request of a node.
+func (r *Registry) Serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+	request, err := decodeMessage(body)
+	if err != nil {
+		return nil, err
+	}
+	answer := message{flags: r.merge(request)}
+	s := r.state.Load()
+	if answer.digest = s.digest; s.digest != request.digest {
+		answer.entries = s.entries
+	}
+	return answer.encode(), nil
+}
+
+// merge stores the entries of m that are newer than this node's. It returns the flags of the answer.
+func (r *Registry) merge(m message) (flags byte) {
+	r.storing.Lock()
+	defer r.storing.Unlock()
+	own, newer := r.state.Load().entries, entries{}
+	for name, e := range m.entries {
+		if m.flags&conditional != 0 && own[name].after(e.base) {
+			return conflict
+		}
+		if e.after(own[name].version) {
+			newer[name] = e
+		}
+	}
+	if len(newer) > 0 {
+		next := maps.Clone(own)
+		maps.Copy(next, newer)
+		r.replace(next)
+	} else if r.unsaved {
+		r.save()
+	}
+	if r.unsaved {
+		return unsaved
+	}
+	return 0
+}
+
+// replace puts other entries in force, and then saves them: a full disk must not keep a password
+// valid. The caller holds storing.
+func (r *Registry) replace(next entries) {
+	old := r.state.Swap(newState(next)).entries
+	var updates []Update
+	for name, e := range next {
+		if at := time.Unix(0, e.time); e != old[name] {
+			updates = append(updates, Update{name, e.value, at.Before(r.opened) || time.Since(at) > askWithin})
+		}
+	}
+	for name := range old {
+		if _, kept := next[name]; !kept {
+			updates = append(updates, Update{Name: name})
+		}
+	}
+	if len(updates) > 0 {
+		r.watch(updates)
+		r.save()
+	}
+}
+
+func (r *Registry) save() {
+	err := r.o.Save(r.state.Load().encoded)
+	if err != nil && !r.unsaved {
+		r.o.Logger.Error().Err(err).Msg("cannot save the users; they are in force, and the node tries again")
+	}
+	r.unsaved = err != nil
+}
+
+// CopyFrom replaces all entries by those of the node that ask reaches. A node calls it before it
+// joins, so it also forgets the users of a cluster that it failed to join earlier.
+func (r *Registry) CopyFrom(ask func(body []byte) ([]byte, error)) error {
+	own := r.state.Load().digest
+	body, err := ask(message{digest: own}.encode())
+	if err != nil {
+		return err
+	}
+	answer, err := decodeMessage(body)
+	if err != nil || answer.digest == own {
+		return err
+	}
+	r.storing.Lock()
+	defer r.storing.Unlock()
+	if r.o.Ring() == nil { // a member may have acknowledged newer entries meanwhile
+		r.replace(answer.entries)
+	}
+	return nil
+}

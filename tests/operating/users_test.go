@@ -1,0 +1,160 @@
+package operating
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvstore/tests/process"
+)
+
+// login waits until a node accepts "user password", and returns the connection.
+func login(t *testing.T, n *process.Node, credentials string) *process.Conn {
+	t.Helper()
+	var c *process.Conn
+	process.Await(t, func() bool {
+		c = process.Dial(t, n.Client)
+		reply, _ := c.Try(strings.Fields("AUTH " + credentials)...)
+		if reply != "OK" {
+			c.Close()
+		}
+		return reply == "OK"
+	}, func() string { return n.Name + " rejects " + credentials })
+	return c
+}
+
+func TestUsersReachEveryNode(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, tolerantTimeouts...)
+	root := process.Dial(t, nodes[0].Client)
+	root.Expect("ACL SETUSER old on >p +ping", "OK")
+	root.Expect("ACL SETUSER app on >first +ping", "OK")
+	old := login(t, nodes[1], "old p")
+	login(t, nodes[2], "app first")
+
+	nodes[2].Kill()
+	root.Expect("ACL DELUSER old old nobody", "1")
+	root.Expect("ACL SETUSER default >root", "OK")
+	root.Expect("ACL SETUSER app >second <first", "OK")
+	if !old.Closed() {
+		t.Error("the connection of a deleted user stays open")
+	}
+	nodes[1].Kill()
+	root.ExpectPrefix("ACL SETUSER app off", "-NOQUORUM")
+	want := root.Do("ACL", "LIST")
+
+	nodes[0].Kill()
+	nodes[1].Launch() // only its disk has the changes
+	nodes[2].Start()
+	login(t, nodes[2], "app second").ExpectPrefix("AUTH old p", "-WRONGPASS")
+	nodes[0].Start()
+	added := process.New(t, "n4", nodes[2].Settings...).Start()
+	process.Dial(t, added.Client).ExpectPrefix("GET k", "-NOAUTH")
+	for _, n := range append(nodes, added) {
+		login(t, n, "default root").Expect("ACL LIST", want)
+	}
+}
+
+func TestBackupHasUsers(t *testing.T) {
+	t.Parallel()
+	n := process.Single(t)
+	process.Dial(t, n.Client).Expect("ACL SETUSER app on >p", "OK")
+	backup := backUp(t, n)
+	n.Kill()
+	if err := os.WriteFile(filepath.Join(n.Data(), "users"), []byte("damaged content"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.TryStart(); err == nil || !strings.Contains(n.Output(), "not a list of users") {
+		t.Errorf("start with a damaged file: %v", err)
+	}
+	destroy(t, n)
+	mustRun(t, "restore", backup, "--storage.dir="+n.Data())
+	process.Dial(t, n.Start().Client).Expect("AUTH app p", "OK")
+}
+
+func TestAdminPortAsksForUsers(t *testing.T) {
+	t.Parallel()
+	ca, pool := newAuthority(t), x509.NewCertPool()
+	pool.AddCert(ca.cert)
+	cert, key := ca.issue()
+	n := process.New(t, "n1", "admin.tls_cert="+cert, "admin.tls_key="+key, "server.requirepass=p", "server.slow_command=1ns", "server.protected_mode=no")
+	n.Launch()
+	tool := func(user, args string) string {
+		cmd := exec.Command(process.Binary(), strings.Fields(args+" --admin.listen="+n.Admin)...)
+		if cmd.Env = []string{}; user != "" {
+			cmd.Env = []string{"KVSTORE_USER=" + user, "KVSTORE_PASSWORD=p"}
+		}
+		out, _ := cmd.CombinedOutput()
+		return string(out)
+	}
+	trust := " --admin.tls_ca=" + ca.file
+	process.Await(t, func() bool { return tool("", "health"+trust) == "ready\n" }, func() string { return tool("", "health"+trust) })
+	web := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, DisableKeepAlives: true}}
+	host := n.Admin
+	expect := func(user, call string, status int) string {
+		t.Helper()
+		method, path, _ := strings.Cut(call, " ")
+		request, _ := http.NewRequest(method, "https://"+n.Admin+path, strings.NewReader("{}"))
+		if request.Host = host; user != "" {
+			request.SetBasicAuth(user, "p")
+		}
+		response, err := web.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		body, _ := io.ReadAll(response.Body)
+		if response.StatusCode != status {
+			t.Errorf("%s as %q: %s, want %d: %.200s", call, user, response.Status, status, body)
+		}
+		return string(body)
+	}
+	expect("", "GET /", 200)
+
+	root := login(t, n, "p")
+	root.Expect("ACL SETUSER viewer on >p >hidden +info", "OK")
+	root.Expect("ACL SETUSER app on >p ~* +@read", "OK")
+	root.Expect("SET some-key hidden", "OK")
+	for call, statuses := range map[string][5]int{
+		"GET /metrics": {200, 200, 200, 200, 200}, "GET /healthz": {200, 200, 200, 200, 200}, "GET /readyz": {200, 200, 200, 200, 200},
+		"GET /": {401, 401, 403, 200, 200}, "GET /v1/nodes": {401, 401, 403, 200, 200}, "POST /v1/cluster/plan": {401, 401, 403, 200, 200},
+		"GET /v1/hot": {401, 401, 403, 403, 200}, "GET /debug/pprof/cmdline": {401, 401, 403, 403, 200}, "POST /v1/cluster/resume": {401, 401, 403, 403, 200},
+	} {
+		for i, user := range []string{"", "nobody", "app", "viewer", "default"} {
+			expect(user, call, statuses[i])
+		}
+	}
+	for user, seesKeys := range map[string]bool{"viewer": false, "default": true} {
+		if got := expect(user, "GET /v1/overview", 200); strings.Contains(got, "some-key") != seesKeys || strings.Contains(got, "hidden") {
+			t.Errorf("%s sees %s", user, got)
+		}
+	}
+	if got := root.Do("SLOWLOG", "GET"); strings.Contains(got, ">hidden") || !strings.Contains(got, "SETUSER (redacted)") {
+		t.Errorf("the slow log has %s", got)
+	}
+	root.Expect("CONFIG SET admin.protect_metrics true", "OK")
+	expect("", "GET /metrics", 401)
+	expect("viewer", "GET /metrics", 200)
+	host = "other-site.example"
+	expect("viewer", "GET /v1/overview", 403)
+
+	for _, c := range [][3]string{
+		{"viewer", "status" + trust, "all alive"},
+		{"viewer", "health" + trust, "ready"},
+		{"viewer", "repair" + trust, "needs the rule +config|set"},
+		{"viewer", "status", "--admin.tls_ca"},
+		{"viewer", "status --admin.tls_ca=" + newAuthority(t).file, "unknown authority"},
+		{"", "status" + trust, "KVSTORE_USER"},
+		{"", "status --server.requirepass=p --admin.tls_cert=" + cert + " --admin.tls_key=" + key, "all alive"},
+	} {
+		if got := tool(c[0], c[1]); !strings.Contains(got, c[2]) {
+			t.Errorf("%q: %s", c, got)
+		}
+	}
+}
