@@ -19,6 +19,8 @@ type txns struct {
 	merges   sync.Pool  // *groupMerge
 	claiming sync.Mutex // held while a claim joins the queues of its keys
 
+	copies atomic.Int64 // working copies under claims
+
 	mu      sync.Mutex
 	running int                  // guarded by mu: goroutines
 	bytes   int                  // guarded by mu: of their arguments
@@ -28,6 +30,8 @@ type txns struct {
 const (
 	// maxTxnGoroutines bounds the transactions, branches and merges that wait at a node.
 	maxTxnGoroutines = 16384
+	// maxCopies bounds the working copies of all transactions at a node. Each takes about a kilobyte.
+	maxCopies = MaxTxnKeys + 4*maxTxnGoroutines
 	// maxInlineSteps bounds the work of a transaction on an event loop to about a millisecond.
 	maxInlineSteps = 1024
 )

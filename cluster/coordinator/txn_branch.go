@@ -40,9 +40,10 @@ type branchState struct {
 	claim   *claim      // nil if the branch holds locks
 	index   map[keyName]*workingCopy
 	byPart  map[ring.Partition]*partWrite
-	loaded  int // bytes of records
-	written int // bytes of effects
-	replied int // bytes of replies: to the present steps under a claim, else to all
+	counted int64 // in txns.copies
+	loaded  int   // bytes of records
+	written int   // bytes of effects
+	replied int   // bytes of replies: to the present steps under a claim, else to all
 	wrote   bool
 	shared  bool // other branches commit at the same time
 	unsure  bool // the effects are stored, but another node may have written in between
@@ -82,6 +83,8 @@ func (b *branch) end() {
 	}
 	if b.claim != nil {
 		b.claim.end()
+		b.c.txns.copies.Add(-b.counted)
+		b.counted = 0
 	}
 }
 
@@ -166,6 +169,9 @@ func (b *branch) copyOf(s *Step) (*workingCopy, error) {
 	case len(b.keys) == MaxTxnKeys:
 		return nil, ErrTxnTooLarge
 	case b.claim != nil:
+		if b.counted++; b.c.txns.copies.Add(1) > maxCopies && len(b.keys) >= fewKeys {
+			return nil, ErrOverloaded
+		}
 		if !b.claim.add(token) {
 			return nil, errConflict
 		}

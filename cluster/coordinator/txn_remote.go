@@ -12,11 +12,10 @@ import (
 	"kvstore/storage/pieces"
 )
 
-// The methods of wire.Branch. The body of a request begins with its number, from 1, the lease of the
-// claim in microseconds, and anyCopy. The first request opens the branch.
-// The body of a successful answer begins with
-// the request's number, the microseconds from its arrival to the end of the claim, and 1 if the branch has
-// effects. An error ends the branch.
+// The methods of wire.Branch. The first request opens the branch, and an error ends it. The bodies are
+//
+//	request  its number, from 1 ‖ the lease in microseconds ‖ anyCopy ‖ payload
+//	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ wrote ‖ payload
 const (
 	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
 	branchRun     = 2 // steps; the answer has their results

@@ -361,6 +361,21 @@ func TestOldMemberConnectsWhileATransactionWaits(t *testing.T) {
 	})
 }
 
+func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		var program strings.Builder
+		for i := range 2 * fewKeys {
+			fmt.Fprintf(&program, "set A%d x; ", i)
+		}
+		s.a.txns.copies.Store(maxCopies)
+		s.expect(s.run(s.a, program.String()+"sleep 0s"), ErrOverloaded)
+		s.expect(s.run(s.a, "get A1; sleep 0s"), ",")
+		if left := s.a.txns.copies.Load() - maxCopies; left != 0 {
+			s.t.Errorf("%d copies still count", left)
+		}
+	})
+}
+
 func FuzzTransactionBodies(f *testing.F) {
 	ops := testOps()
 	f.Add(appendEntry(nil, wire.Covering, replica.Key{DB: 1, Name: []byte("k")}, []byte("object")))
