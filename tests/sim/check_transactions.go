@@ -33,7 +33,12 @@ func transactionsOf(commands []*Command) map[string][]*transaction {
 		case name == "get" && !queueing:
 			t.watched = c
 			continue
-		case name == "exec":
+		case name == "exec" || name == "eval":
+			for i := 4; i < len(c.Words); i += 2 { // see appendScript
+				inner := *c
+				inner.Words = []string{"append", c.Words[i], c.Words[i+1]}
+				t.commands = append(t.commands, &inner)
+			}
 			if _, reply := redcon.ReadNextRESP([]byte(c.Reply)); reply.Type == redcon.Array {
 				reply.ForEach(func(r redcon.RESP) bool { t.replies = append(t.replies, string(r.Raw)); return true })
 			}

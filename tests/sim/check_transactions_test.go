@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -50,7 +51,7 @@ func TestTransactions(t *testing.T) {
 	limitGC(t)
 	for _, p := range transactionProfiles() {
 		for seed := *fromSeed; seed < *fromSeed+uint64(*seeds/10) && (*only == "" || *only == p.name); seed++ {
-			t.Run(p.name, func(t *testing.T) { report(t, simulate(t, p.config(seed))) })
+			t.Run(fmt.Sprint(seed, " ", p.name), func(t *testing.T) { report(t, simulate(t, p.config(seed))) })
 		}
 	}
 }

@@ -18,6 +18,9 @@ const (
 	familyCommands = 300
 )
 
+// appendScript appends to undeclared keys. Its arguments are pairs of key and value.
+const appendScript = "local r = {} for i = 1, #ARGV, 2 do r[#r+1] = redis.call('append', ARGV[i], ARGV[i+1]) end return r"
+
 func familyKey(family, i int) string {
 	return fmt.Sprintf([]string{"{%d}.%d", "(%d).%d"}[min(i/2, 1)], family, i)
 }
@@ -61,6 +64,13 @@ func (c *pipeliner) drawTransactions() (pipeline [][]string) {
 			continue
 		case 1:
 			add(familyKey(family, 0), "mset K V L V", "mget K L")
+			continue
+		case 4:
+			script := []string{"eval", appendScript, "1", key()}
+			for range 1 + c.rand.IntN(3) {
+				script = append(script, c.command([]string{"K V"}, key(), "")...)
+			}
+			pipeline = append(pipeline, script)
 			continue
 		case 2, 3:
 			watched = key()
