@@ -12,6 +12,7 @@
 //     keeps a slot in the session's pipeline, and the session continues with the next command. On
 //     completion, which may happen on any goroutine, the call is posted back to the loop.
 //   - Scatter is several requests that share one slot.
+//   - Atomic is a transaction: one request for all its keys. After MULTI, commands are only queued.
 //   - Wait runs on a worker goroutine and has a slot. The session dispatches no other command until
 //     it is done.
 //

@@ -3,7 +3,7 @@
 //
 // A request is a small state machine. Submit, messages, lost connections and timers move it, on
 // whichever goroutine they come. The package has one goroutine of its own, which turns the wheel of the
-// timers. All methods of Coordinator may be called concurrently.
+// timers, and one for each transaction that waits. All methods of Coordinator may be called concurrently.
 //
 // # The life of a write
 //
@@ -197,6 +197,23 @@
 //
 // Where a node has the lead of a settled partition, a write only loads copyState.needs. Without Options.Lead
 // there are no leads.
+//
+// # Transactions
+//
+// A request with the operation Transaction runs a program (Programs) at the soft primary of its key. The
+// program's steps change working copies; those at one soft primary are a branch. The first run holds the
+// locks of its keys. If it would have to wait, a goroutine runs the program again, under claims:
+//
+//   - Declared keys are claimed before the run, node after node in the order of their ids. An undeclared key
+//     is taken only if it is free. Otherwise the run is dropped, and the next one claims that key, too.
+//   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them.
+//   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
+//   - Several branches commit at the same time, and only while all claims have time left. Each then stores
+//     its effects even if another node has written meanwhile; the client gets ErrTimeout.
+//   - The effects of a partition replicate as one write, with the digests of keys that were only read. If
+//     too few replicas have the same digests, probes confirm these keys before the reply.
+//   - A stored transaction never runs again. After Stale, keys that it has replaced unread get the second
+//     run of a single write. For other keys the client gets ErrTimeout.
 //
 // # Other rings
 //

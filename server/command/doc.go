@@ -3,7 +3,7 @@
 //
 // A Command has a declaration and an implementation. The declaration provides arity errors, COMMAND
 // INFO, DOCS, LIST and GETKEYS, ACL categories, the slot that a client routes by, metrics per
-// command and docs/commands.md. The implementation is exactly one of four kinds:
+// command and docs/commands.md. The implementation is exactly one of five kinds:
 //
 //   - Op: one operation on one key. The server turns it into a coordinator.Request for the key
 //     Args[FirstKey], and the reply is the request's Out. The operation is a pure function of its
@@ -13,7 +13,9 @@
 //     each key is atomic; the command as a whole is not.
 //   - Local: a command that needs no other node and never blocks (PING, COMMAND). It runs on the
 //     connection's event loop.
-//   - Wait: any other command (RENAME, KEYS). It may block, so the server runs it on a bounded pool
+//   - Atomic: a function that uses any keys through a Tx (EXEC, EVAL). It runs as a transaction of
+//     the cluster: maybe on another node, and maybe several times. So do Isolated commands.
+//   - Wait: any other command (INFO, KEYS). It may block, so the server runs it on a bounded pool
 //     of workers and reserves its place in the order of replies.
 //
 // To run a command, the server passes its arguments to Table.Resolve. Resolve returns the command,

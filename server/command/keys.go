@@ -129,7 +129,7 @@ func moveCommands() []*Command {
 	return []*Command{
 		{
 			Name: "rename", Arity: 3, Flags: Write, Since: "1.0.0", Complexity: "O(N) where N is the length of the value",
-			Summary:  "Renames a key and overwrites the destination. Both keys may exist for a moment.",
+			Summary:  "Renames a key and overwrites the destination.",
 			FirstKey: 1, LastKey: 2, Step: 1,
 			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: KeyRW | KeyAccess | KeyDelete}, {First: 2, Step: 1, Use: KeyOW | KeyUpdate}},
 			Args:     []Arg{keyArg("key"), keyArgAt("newkey", 1)},
@@ -138,7 +138,7 @@ func moveCommands() []*Command {
 		{
 			Name: "renamenx", Arity: 3, Flags: Write | Fast, Since: "1.0.0", Complexity: "O(N) where N is the length of the value",
 			History:  []Change{{"3.2.0", "Source and destination may be the same."}},
-			Summary:  "Renames a key if the new name does not exist. Both keys may exist for a moment.",
+			Summary:  "Renames a key if the new name does not exist.",
 			FirstKey: 1, LastKey: 2, Step: 1,
 			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: KeyRW | KeyAccess | KeyDelete}, {First: 2, Step: 1, Use: KeyOW | KeyInsert}},
 			Args:     []Arg{keyArg("key"), keyArgAt("newkey", 1)},

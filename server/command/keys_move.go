@@ -13,8 +13,8 @@ import (
 	"kvstore/storage/pieces"
 )
 
-// mover implements the commands that read one key and write another. Each step is atomic on its
-// key, and other clients may read and write between the steps.
+// mover implements the commands that read one key and write another. They run as transactions.
+// While the cluster has an old node, other clients may read and write between the steps.
 //
 // RENAME reads the old key and writes the new one. It then deletes the old key, but only if its
 // value has not changed. A value that another client wrote meanwhile remains, as if written after

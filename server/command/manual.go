@@ -82,7 +82,7 @@ const manualIntro = `# Commands
 This page is generated from the command table of the server: ` + "`go test ./server/command -run TestDocs -update`" + `.
 
 Replies and errors are those of Redis 7.2, except where a description says otherwise. *Write* marks commands that
-change keys. Commands on several keys work across slots on any node. The operation on each key is atomic, the whole command is not.
+change keys. Commands on several keys work across slots on any node. [consistency.md](consistency.md#several-keys) says which of them are atomic.
 Commands on a whole database cover all nodes. With [redirects](clients.md#counting-and-listing-keys) they cover only one node.
 `
 

@@ -207,7 +207,7 @@ func batchCommands() []*Command {
 			Name: "mset", Arity: -3, Flags: Write | DenyOOM, Since: "1.0.1",
 			Complexity: "O(N) where N is the number of keys",
 			Tips:       []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
-			Summary:    "Sets several keys. Each write is atomic, but other clients may see only some of them.",
+			Summary:    "Sets several keys. It is atomic if they have one slot.",
 			Args:       []Arg{pairs},
 			Scatter:    &Scatter{Op: &coordinator.Op{Name: "mset", Write: true, Run: runMSetPart, Depends: coordinator.Never}, Reply: GatherOK},
 			Isolated:   true,
@@ -215,7 +215,7 @@ func batchCommands() []*Command {
 		manyKeys(KeyOW|KeyInsert, 2, &Command{
 			Name: "msetnx", Arity: -3, Flags: Write | DenyOOM, Since: "1.0.1",
 			Complexity: "O(N) where N is the number of keys",
-			Summary:    "Sets several keys if none of them exists. The check and the writes are not atomic.",
+			Summary:    "Sets several keys if none of them exists.",
 			Args:       []Arg{pairs},
 			Wait:       nx.run, Isolated: true, WaitOps: nx.ops(),
 		}),

@@ -7,9 +7,8 @@ import (
 )
 
 // mSetNX implements MSETNX in two passes. The first checks that no key exists. The second sets each
-// key, unless it exists by now. Redis does both in one atomic step. Here another client may create
-// a key between the passes. Then the reply is 0, that key keeps the other client's value, and the
-// keys before it are set.
+// key, unless it exists by now. Both are one transaction, unless the cluster has an old node. Then
+// another client may create a key between the passes: the reply is 0, and the keys before it are set.
 type mSetNX struct {
 	exists *coordinator.Op // declared as a write, so that it runs on the key's soft primary
 	set    *coordinator.Op
