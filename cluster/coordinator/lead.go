@@ -137,6 +137,10 @@ func (c *Coordinator) CancelLead(p ring.Partition) {
 	c.wakeAll(waiting)
 }
 
+// MissedLead notes that a request for a lead has to be repeated. Replicas that have answered it do not
+// say again that operations have run there.
+func (c *Coordinator) MissedLead(p ring.Partition) { c.view.Load().unsettle(p) }
+
 // wakeAll has writes decide again which node runs them.
 func (c *Coordinator) wakeAll(waiting []uint64) {
 	for _, id := range waiting {
@@ -235,6 +239,13 @@ func (l *leads) giveUp(ctx context.Context, c *Coordinator, p ring.Partition, to
 		case <-time.After(leadPoll):
 		}
 	}
+}
+
+// Contests reports whether this node asks for a lead that another node asks for, too, and comes first.
+func (c *Coordinator) Contests(p ring.Partition, other LeadRequest) bool {
+	c.leads.mu.Lock()
+	defer c.leads.mu.Unlock()
+	return int(p) < len(c.leads.parts) && !c.leads.leaving && c.leads.parts[p].state == leadWanted && !c.yieldsTo(p, &other)
 }
 
 // yieldsTo reports whether another node's request for a lead that this node wants, too, comes

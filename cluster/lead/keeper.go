@@ -45,6 +45,9 @@ const (
 	within = 5 * time.Second
 	// again is the time after which a request that failed is sent again.
 	again = 10 * time.Millisecond
+	// contestWait is how long a request waits for leads that the asked node is getting itself. That node's
+	// own request may wait for other leads of this one, so both could wait for ever.
+	contestWait = 50 * time.Millisecond
 	// silence is how long a node may show no sign of life before others stop waiting for it.
 	silence = 500 * time.Millisecond
 	// beat is how often a node checks that it runs.
@@ -234,6 +237,7 @@ func (k *Keeper) ask(ps []ring.Partition) (failed []ring.Partition) {
 	for i, p := range ps {
 		if others[i] == elsewhere || now != r && !slices.Equal(k.othersOf(now, p), k.othersOf(r, p)) {
 			failed = append(failed, p)
+			k.o.Requests.MissedLead(p)
 			continue
 		}
 		k.done(p)
@@ -374,14 +378,18 @@ func (k *Keeper) serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 	binary.BigEndian.PutUint64(out, uint64(epoch))
 	var at []int // indexes of q.of
 	var give []ring.Partition
+	other, until := coordinator.LeadRequest{From: from, Stamp: q.stamp, Epoch: q.epoch}, time.Now().Add(contestWait)
 	for i, p := range q.of {
-		if k.o.Requests.ChangedSince(p, q.epoch) {
+		for k.o.Requests.Contests(p, other) && time.Now().Before(until) {
+			time.Sleep(time.Millisecond)
+		}
+		if k.o.Requests.ChangedSince(p, q.epoch) || k.o.Requests.Contests(p, other) {
 			out[8+i] = elsewhere
 			continue
 		}
 		at, give = append(at, i), append(give, p)
 	}
-	hadRun, unfinished, err := k.o.Requests.GiveLead(ctx, coordinator.LeadRequest{From: from, Stamp: q.stamp, Epoch: q.epoch}, give)
+	hadRun, unfinished, err := k.o.Requests.GiveLead(ctx, other, give)
 	if err != nil {
 		return nil, err
 	}

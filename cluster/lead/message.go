@@ -33,7 +33,7 @@ type answer = byte
 const (
 	_         answer = iota // no operation has run
 	ran                     // operations have run, and are finished
-	elsewhere               // the partition has changed since the epoch of the request
+	elsewhere               // not given up: the partition has changed since, or the node is getting the lead itself
 )
 
 func (q request) append(b []byte) []byte {
