@@ -74,7 +74,10 @@ func (e *Engine) Run(out []byte, script *Script, in Input, host Host) ([]byte, e
 		r.argv.Fill(s, in.Args)
 		s.Push(s.Load(script.program))
 		if raised := s.Protect(1); raised != nil {
-			out = redcon.AppendError(out, script.errorText(errorMessage(s, raised.Value), raised))
+			s.Push(raised.Value)
+			message := errorMessage(s, raised.Value)
+			s.Alloc(2 * len(message)) // with its position, and in the reply
+			out = redcon.AppendError(out, script.errorText(message, raised))
 			return
 		}
 		w := replyWriter{Buffer: s.Buffer(out), s: s, proto: in.Proto, booleans: r.proto == 3}

@@ -41,6 +41,7 @@ func TestScripts(t *testing.T) {
 			t.Run("isolated", func(t *testing.T) { transferByScript(t, nodes) })
 			t.Run("kill", func(t *testing.T) { killEndlessScript(t, nodes) })
 			t.Run("programs", func(t *testing.T) { runPrograms(t, nodes) })
+			t.Run("every command", func(t *testing.T) { callEveryCommand(t, nodes[0]) })
 			t.Run("limits", func(t *testing.T) { exceedScriptLimits(t, nodes) })
 			if size > 1 {
 				t.Run("load", func(t *testing.T) { loadWhileNodeIsDown(t, nodes) })
@@ -105,6 +106,16 @@ func compareScripts(t *testing.T, nodes []*process.Node) {
 		readAll := append([]string{"MGET"}, g.Keys...)
 		compare(story, g.Fill("SET key value"), randomScript(g), randomScript(g), readAll)
 		compare(story, []string{"MULTI"}, randomScript(g), g.Fill("APPEND key value"), randomScript(g), []string{"EXEC"}, readAll)
+	}
+}
+
+// callEveryCommand checks that a script gets a reply that it can read, whatever it calls.
+func callEveryCommand(t *testing.T, n *process.Node) {
+	const script = `for proto = 2, 3 do redis.setresp(proto) local call = {unpack(ARGV)}
+		for _ = 0, 5 do redis.pcall(unpack(call)) table.insert(call, 2) end end redis.call("del", 2) return "done"`
+	c := process.Dial(t, n.Client)
+	for name := range strings.FieldsSeq(strings.Trim(c.Do("COMMAND", "LIST"), "[]")) {
+		expectCall(t, c, "done", append([]string{"EVAL", script, "1", "2"}, strings.Split(name, "|")...)...)
 	}
 }
 
