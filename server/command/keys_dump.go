@@ -39,20 +39,28 @@ var dumpErrors = map[error]string{
 }
 
 func runDump(c *coordinator.Call) {
+	const limit = coordinator.DefaultMaxValue
+	if b := appendDumpedValue([]byte{byte(dumpTypes[c.Type()])}, c, limit); len(b) > limit {
+		replyError(c, "ERR the value is too large for DUMP")
+	} else {
+		c.Out = resp.AppendBulk(c.Out, rdb.Seal(b))
+	}
+}
+
+// appendDumpedValue appends the value of the key. It gives up when b is longer than limit.
+func appendDumpedValue(b []byte, c *coordinator.Call, limit int) []byte {
 	t := dumpTypes[c.Type()]
 	if t == rdb.String {
-		c.Out = resp.AppendBulk(c.Out, rdb.Seal(rdb.AppendString([]byte{byte(t)}, c.Value)))
-		return
+		return rdb.AppendString(b, c.Value)
 	}
 	col := c.Collection(c.Type())
-	b := rdb.AppendLength([]byte{byte(t)}, col.Len())
+	b = rdb.AppendLength(b, col.Len())
 	for e := range col.Range(0, col.Len(), false) {
-		if b = appendDumped(b, t, e); len(b) > coordinator.DefaultMaxValue {
-			replyError(c, "ERR the value is too large for DUMP")
-			return
+		if b = appendDumped(b, t, e); len(b) > limit {
+			break
 		}
 	}
-	c.Out = resp.AppendBulk(c.Out, rdb.Seal(b))
+	return b
 }
 
 func appendDumped(b []byte, t rdb.Type, e collection.Element) []byte {

@@ -41,6 +41,7 @@ type Session struct {
 	NoTouch       bool
 	ReadOnly      bool         // set by READONLY, which has no effect
 	Asking        bool         // set by ASKING: the next command with keys is not redirected
+	Exports       bool         // set by REPLCONF rdb-only: SYNC returns a file
 	Monitors      bool         // set by MONITOR: the client receives all commands
 	Push          *push.Client // subscriptions and tracking; nil inside a script
 	Caching       bool         // set by CLIENT CACHING, for the next command

@@ -35,6 +35,7 @@ func families() []*Command {
 		serverCommands(),
 		scriptCommands(),
 		aclCommands(),
+		exportCommands(),
 		clusterCommands(),
 		kvstoreCommands(),
 	)

@@ -25,7 +25,7 @@ type Element struct {
 // limit bounds the bytes that it decompresses. It may fail after calls of fn.
 func Decode(payload []byte, limit int, fn func(Element)) (Type, error) {
 	end := len(payload) - trailerSize
-	if end < 1 || checksum(0, payload[:end+2]) != binary.LittleEndian.Uint64(payload[end+2:]) {
+	if end < 1 || checksum(payload[:end+2]) != binary.LittleEndian.Uint64(payload[end+2:]) {
 		return 0, ErrChecksum
 	}
 	d := decoder{reader: reader{rest: payload[1:end]}, limit: limit, fn: fn}

@@ -6,6 +6,8 @@
 // encodings of Redis 7: listpacks, sets of integers, and compressed strings. The ziplists of older
 // versions, streams, and hashes with expiring fields are ErrFormat.
 //
+// It also writes files with many keys, which Redis loads at its start.
+//
 // All functions are pure, and accept any input.
 package rdb
 
@@ -48,8 +50,8 @@ const (
 
 var jones = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
-// checksum continues a checksum. Unlike package crc64, Redis inverts neither its start nor its end.
-func checksum(sum uint64, b []byte) uint64 { return ^crc64.Update(^sum, jones, b) }
+// checksum is the CRC of Redis. Unlike that of package crc64, it inverts neither its start nor its end.
+func checksum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, jones, b) }
 
 // AppendLength appends the number of elements of a collection.
 func AppendLength(b []byte, n int) []byte {
@@ -73,7 +75,6 @@ func AppendScore(b []byte, score float64) []byte {
 }
 
 // Seal completes a payload that has its type and its value.
-func Seal(b []byte) []byte {
-	b = binary.LittleEndian.AppendUint16(b, version)
-	return binary.LittleEndian.AppendUint64(b, checksum(0, b))
-}
+func Seal(b []byte) []byte { return appendChecksum(binary.LittleEndian.AppendUint16(b, version)) }
+
+func appendChecksum(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, checksum(b)) }

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -53,6 +54,7 @@ func TestDumpAndRestore(t *testing.T) {
 			}
 		}
 	}
+	exportFile(t, nodes[2])
 	payload := out.Do("DUMP", "k")
 	expectCall(t, in, "-BUSYKEY", "RESTORE", "k", "0", payload)
 	expectCall(t, in, "-ERR DUMP payload", "RESTORE", "k", "0", payload[1:], "REPLACE")
@@ -61,4 +63,21 @@ func TestDumpAndRestore(t *testing.T) {
 	expectCall(t, in, "-ERR Key should be of string type", "DELEX", "k", "IFEQ", "")
 	expectCall(t, in, "OK", "RESTORE", "k", "1", payload, "REPLACE", "ABSTTL", "IDLETIME", "5")
 	out.Expect("DUMP k", "(nil)")
+}
+
+// exportFile adds keys without deadlines to the one that exists, and has Redis check a file of all.
+func exportFile(t *testing.T, n *process.Node) {
+	c, file := process.Dial(t, n.Client), filepath.Join(t.TempDir(), "dump.rdb")
+	c.ExpectPrefix("SYNC", "-ERR Redis cannot replicate kvstore")
+	c.Expect("SELECT 3", "OK")
+	for i := range 40 {
+		expectCall(t, c, "OK", "SET", fmt.Sprint(i), "v")
+	}
+	run(t, "", program(t, "redis-cli", "redis-tools"), "-u", "redis://"+n.Client, "--rdb", file)
+	report := run(t, "", program(t, "redis-check-rdb", "redis-tools"), file)
+	for _, want := range []string{"Checksum OK", " 41 keys read", " 1 expires"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("%q is missing in\n%s", want, report)
+		}
+	}
 }
