@@ -54,6 +54,16 @@ groups:
           description: "dead nodes: {{ $value | humanize }}; kvstore status names them"
           guide: docs/failures.md#a-node-is-killed
 
+      - alert: KvstoreNotRemoved
+        expr: max by (job) (kvstore_removal_overdue_nodes) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A dead node is not removed
+          description: "cluster.remove_after has passed; the log of one node has the reason"
+          guide: docs/failures.md#a-dead-node-is-not-removed
+
       - alert: KvstoreNodeSuspect
         expr: max by (job) (avg_over_time(kvstore_nodes{state="suspect"}[5m])) > 0.25
         for: 5m

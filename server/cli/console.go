@@ -28,6 +28,7 @@ func (w watched) View(table bool) console.View {
 		return v
 	}
 	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
+	v.Overdue, _ = w.node.Removals()
 	states := map[string]int{}
 	for _, m := range r.Members {
 		state := w.node.State(m.ID)

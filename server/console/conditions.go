@@ -30,6 +30,7 @@ var (
 	noQuorum     = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
 	clockWrong   = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
 	nodeDead     = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
+	notRemoved   = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
 	nodeSuspect  = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
 	nodeSilent   = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
 	linkCut      = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
@@ -45,7 +46,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{majorityLost, notReady, noQuorum, clockWrong, nodeDead, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{majorityLost, notReady, noQuorum, clockWrong, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
 		timeouts, overloaded, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
 }
 
@@ -131,6 +132,7 @@ func memberFindings(v *View) (f findings) {
 		f.addIf(m.State == suspect, nodeSuspect, "%s is suspect", m.Name)
 		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural(m.Owed, "hint"), m.Name)
 	}
+	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural(v.Overdue, "node"))
 	f.addIf(lost > 0 && 2*lost >= all, majorityLost, "%s cannot reach %d of %d nodes: they are down, or the cluster is split", v.Self, lost, all)
 	return f
 }

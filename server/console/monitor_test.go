@@ -113,12 +113,14 @@ func TestOverviewCombinesMembers(t *testing.T) {
 		}}, "a", "b", "c", "hangs", "old")
 		time.Sleep(2 * agreeWithin)
 		f.change(func() { f.view.Members[2].State, f.sample.Hints = dead, map[string]int64{"c": 3} })
+		f.change(func() { f.view.Overdue = 1 })
 		o := m.Overview(t.Context(), 0)
 		var got []string
 		for _, p := range o.Problems {
 			got = append(got, p.Cases...)
 		}
-		equal(t, got, "b is not ready", "c is dead", "hangs does not report its figures", "old is dead for b, but alive for a", "other nodes store 7 hints for c")
+		equal(t, got, "b is not ready", "c is dead", "cluster.remove_after has passed for 1 node",
+			"hangs does not report its figures", "old is dead for b, but alive for a", "other nodes store 7 hints for c")
 		if got := fmt.Sprint(o.Hot); got != "[{2 both 0 40 0} {1 here 0 30 0}]" || !o.Members[4].Older {
 			t.Errorf("hot keys %s, member %+v", got, o.Members[4])
 		}

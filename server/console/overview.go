@@ -45,6 +45,7 @@ type View struct {
 	Partitions int      `json:"partitions"`
 	Replicas   string   `json:"replicas"` // "3" or "east=3,west=3"
 	Paused     bool     `json:"paused"`   // no transfer starts
+	Overdue    int      `json:"overdue"`  // members that wait for their automatic removal
 	Members    []Member `json:"members"`
 	Moves      []Move   `json:"moves"`
 	// Table has the preference list of each partition, as indexes of Members.

@@ -128,15 +128,28 @@ func (withoutPlans) Try(context.Context, admin.Change) (admin.Trial, error) {
 	return admin.Trial{}, fmt.Errorf("there is no member %s", markup)
 }
 
+// viewer admits one user, who may not see keys.
+type viewer struct{}
+
+func (viewer) Required(probe bool) bool { return !probe }
+
+func (viewer) Admit(name, password, _ string, _ admin.Right) (seesKeys bool, err error) {
+	if name != "viewer" || password != "p" {
+		return false, admin.ErrLogin
+	}
+	return false, nil
+}
+
 func TestHundredNodes(t *testing.T) {
 	_, p := start(t)
 	monitor := console.Start(hundred{})
 	defer monitor.Stop()
-	server, err := admin.New(admin.Options{Listen: "127.0.0.1:0", Console: withoutPlans{monitor}, Logger: zerolog.Nop()})
+	server, err := admin.New(admin.Options{Listen: "127.0.0.1:0", Console: withoutPlans{monitor}, Users: viewer{}, Logger: zerolog.Nop()})
 	must(t, err)
 	defer server.Shutdown(context.Background())
 	address := "http://" + server.Addr().String() + "/"
-	p.Open(address)
+	p.Open("http://viewer:p@" + server.Addr().String())
+	p.Await("#hot", "Only users who may run SLOWLOG GET")
 	p.Await("#total-hints", "12,000")
 	p.Await("#nodes [data-member='42']", "no answer")
 	p.Await("#nodes tbody tr:first-child", "kv-17")
@@ -158,7 +171,7 @@ func TestHundredNodes(t *testing.T) {
 	p.Await("body", "another site")
 	for target, want := range map[string]string{other.URL: "loaded", address: "refused", address + "v1/overview": "refused"} {
 		for _, mode := range []string{"cors", "no-cors"} {
-			if got := p.Eval(fmt.Sprintf("fetch(%q, {mode: %q}).then(() => 'loaded', () => 'refused')", target, mode)); got != want {
+			if got := p.Eval(fmt.Sprintf("fetch(%q, {mode: %q, credentials: 'include'}).then(() => 'loaded', () => 'refused')", target, mode)); got != want {
 				t.Errorf("%s with %s from another site: %s", target, mode, got)
 			}
 		}
