@@ -23,6 +23,25 @@ type Batch struct {
 	Urgent bool
 }
 
+// NewBatch returns an empty batch, which may have the memory of one given to ReleaseBatch.
+func (d *DB) NewBatch() *Batch {
+	if b, ok := d.batches.Get().(*Batch); ok {
+		return b
+	}
+	return new(Batch)
+}
+
+// maxKeptBatch bounds the memory of a batch that is kept for its next use.
+const maxKeptBatch = 256 << 10
+
+// ReleaseBatch takes a batch that its caller does not use any more.
+func (d *DB) ReleaseBatch(b *Batch) {
+	if cap(b.ops) <= maxKeptBatch {
+		b.Reset()
+		d.batches.Put(b)
+	}
+}
+
 // Set adds an operation that sets key to value. Both are copied.
 func (b *Batch) Set(key, value []byte) { b.add(wal.OpSet, key, value, 0) }
 

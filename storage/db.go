@@ -75,6 +75,7 @@ type DB struct {
 	syncer      syncer
 	waiters     waiterPool
 	iterBuffers iterBufferPool
+	batches     sync.Pool
 	tree        tree
 	cleaner     cleaner
 	flusher     signal

@@ -75,19 +75,20 @@ func (s Store) WriteError() error { return Error(s.DB.WriteError()) }
 
 // Apply stores changes of the replica in one batch.
 func (s Store) Apply(c *replica.Change) error {
-	var b storage.Batch
+	b := s.DB.NewBatch()
+	defer s.DB.ReleaseBatch(b)
 	size := 0
 	for c := c; c != nil; c = c.Next {
 		size += len(c.Key) + len(c.Value) + 16
 	}
 	b.Grow(size)
 	for c := c; c != nil; c = c.Next {
-		addChange(&b, c)
+		addChange(b, c)
 	}
-	_, err := s.DB.Apply(&b)
+	_, err := s.DB.Apply(b)
 	if errors.Is(err, storage.ErrFull) && makesRoom(c) {
 		b.Urgent = true
-		_, err = s.DB.Apply(&b)
+		_, err = s.DB.Apply(b)
 	}
 	return Error(err)
 }
