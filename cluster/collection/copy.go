@@ -48,10 +48,11 @@ type Copy struct {
 	pager
 	env      Env
 	object   *version.Object
-	loaded   bool // the roots are those of the object
-	elements page // root of the elements
-	scores   page // root of the score index
-	indexed  bool // scores is up to date; a small collection builds it on demand
+	loaded   bool            // the roots are those of the object
+	summary  version.Summary // of the pages in memory; the object has that of its own root until Flush
+	elements page            // root of the elements
+	scores   page            // root of the score index
+	indexed  bool            // scores is up to date; a small collection builds it on demand
 
 	kind   version.Type // the type that commands see
 	fresh  bool         // the key does not exist for clients, so the first edit clears what is left
@@ -143,7 +144,7 @@ func (c *Copy) load() {
 func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 	h, be := &c.object.Collection, binary.BigEndian
 	c.reset()
-	c.loaded, c.indexed = true, c.object.Paged()
+	c.loaded, c.indexed, c.summary = true, c.object.Paged(), h.Summary
 	c.scores.setRoot(0, nil)
 	switch t := h.Tree; {
 	case len(t) > 0:
@@ -158,11 +159,11 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 		pending = h.Elements
 	case len(h.Elements) > pageSize:
 		c.elements.setRoot(0, nil)
-		pending, h.Summary = h.Elements, version.Summary{}
+		pending, c.summary = h.Elements, version.Summary{}
 	default:
 		c.elements.setRoot(0, h.Elements)
 	}
-	s := &h.Summary
+	s := &c.summary
 	c.elements.weight = weight{c.countBefore(version.TypeList + 1), s.Digest, s.Oldest, s.Removed}
 	return pending, obeyed
 }
@@ -170,7 +171,7 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 // countBefore returns the number of living elements of lower types than t. There are some only
 // after concurrent writes of different types.
 func (c *Copy) countBefore(t version.Type) (n int) {
-	for _, count := range c.object.Collection.Summary.Counts[:t] {
+	for _, count := range c.summary.Counts[:t] {
 		n += count
 	}
 	return n
@@ -194,7 +195,7 @@ func (c *Copy) store(key, object []byte) {
 	}
 	ch := change{key: key, value: object}
 	c.apply(&c.elements, &ch)
-	s := &c.object.Collection.Summary
+	s := &c.summary
 	s.Counts[key[0]] += ch.after.living - ch.before.living
 	s.Bytes += ch.after.living*(len(key)+len(object)) - ch.before.living*ch.size
 	s.Living ^= uint64(ch.after.living)*ch.after.digest ^ uint64(ch.before.living)*ch.before.digest
@@ -205,7 +206,8 @@ func (c *Copy) store(key, object []byte) {
 func (c *Copy) Flush() {
 	c.load()
 	h, root, be := &c.object.Collection, &c.elements, binary.BigEndian
-	h.Used, h.Summary.Digest, h.Summary.Oldest, h.Summary.Removed = true, root.digest, root.oldest, root.removed
+	h.Used, h.Summary = true, c.summary
+	h.Summary.Digest, h.Summary.Oldest, h.Summary.Removed = root.digest, root.oldest, root.removed
 	if root.level == 0 {
 		c.freeBelow(&c.scores)
 		c.scores.setRoot(0, nil)

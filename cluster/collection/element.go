@@ -22,7 +22,7 @@ func (c *Copy) Len() int {
 	if c.fresh {
 		return 0
 	}
-	return c.object.Collection.Summary.Counts[c.kind]
+	return c.summary.Counts[c.kind]
 }
 
 // Bytes returns the size of the elements with their versions.
@@ -30,7 +30,7 @@ func (c *Copy) Bytes() int {
 	if c.fresh {
 		return 0
 	}
-	return c.object.Collection.Summary.Bytes
+	return c.summary.Bytes
 }
 
 // Large reports whether the collection takes more than one record.

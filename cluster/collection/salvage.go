@@ -24,7 +24,7 @@ func (c *Copy) Salvage(damage func(error) bool) {
 	if c.salvage(&c.scores, damage, func(version.Elements) {}) && whole {
 		return
 	}
-	c.object.Collection.Summary = found
+	c.summary = found
 	c.shrink(&c.elements)
 	c.shrink(&c.scores)
 	c.matchIndex()

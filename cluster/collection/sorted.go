@@ -68,7 +68,7 @@ func (c *Copy) index(key, object, value []byte) {
 // buildIndex builds the index of a collection that was small when it was opened.
 func (c *Copy) buildIndex() {
 	const t = version.TypeSortedSet
-	if n := c.object.Collection.Summary.Counts[t]; n > 0 && !c.indexed {
+	if n := c.summary.Counts[t]; n > 0 && !c.indexed {
 		c.walkFrom(&c.elements, c.countBefore(t), walk{left: n}, func(key, object []byte) bool {
 			c.index(key, object, []byte{})
 			return true

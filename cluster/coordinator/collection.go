@@ -46,8 +46,7 @@ func (c *Call) Collection(t Type) *collection.Copy {
 // a flush or a deadline has removed while another node wrote.
 func (c *Call) checkShown() {
 	if c.Collection(c.shown).Len() == 0 {
-		c.shown = None
-		c.load(c.Object, c.Now, nil)
+		c.shown, c.Exists, c.Deadline = None, false, 0
 	}
 }
 

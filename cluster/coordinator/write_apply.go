@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
@@ -185,8 +184,8 @@ func (w *writeOp) store(s *replica.Scratch, o *version.Object) ([]byte, error) {
 func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool) (write []byte, err error) {
 	if merged {
 		write, err = w.store(s, o)
-	} else if open := s.Opened(); open != nil && o.Collection.Used && !w.isAlone() {
-		err = collection.Try(open.Flush) // a read may have pruned it
+	} else if o.Collection.Used && o.Outlives() && len(s.Stored()) > 0 {
+		err = o.Decode(s.Stored()) // the run has cleared expired elements, which only an edit may spread
 	}
 	if err == nil {
 		w.noteNoEffect(o)
