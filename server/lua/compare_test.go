@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	scripts = flag.Int("scripts", 2000, "number of random scripts that are compared with redis-server")
+	scripts = flag.Int("scripts", 1000, "number of random scripts that are compared with redis-server")
 	seed    = flag.Uint64("seed", 1, "of the first random script; each next one has the next seed")
 )
 

@@ -182,3 +182,25 @@ func FuzzScript(f *testing.F) {
 		expect(t, e, `return cjson.encode{KEYS, 1 / 8}`, "$10\r\n[{},0.125]\r\n")
 	})
 }
+
+// TestLibrariesTakeAnyArguments calls random functions with extreme arguments. None may panic.
+func TestLibrariesTakeAnyArguments(t *testing.T) {
+	const text = `math.randomseed(ARGV[1]) math.random()
+		local values = {0, 1, -1, 3, 0.5, 2^31, -2^31, 2^63, 1 / 0, 0 / 0, "", "abc", "%", "%5.3s%c", "[^", "()%1", "i0c0", "\221", '"\\u',
+			{}, {3, 1, 2}, {[2^31] = 1}, _G, false, cjson.null, function(...) return ... end, coroutine.create(function() end)}
+		local functions = {}
+		for _, library in ipairs{_G, string, table, math, coroutine, bit, cjson, cmsgpack, struct, redis} do
+			for _, f in pairs(library) do functions[#functions + 1] = type(f) == "function" and f or nil end
+		end
+		local function any(list) return list[math.random(#list + 1)] end
+		local f = any(functions)
+		for i = 1, 50 do pcall(f, unpack({any(values), any(values), any(values), any(values)}, 1, i % 5)) end`
+	e := limitedEngine()
+	for i := range *scripts {
+		host := budget(100_000)
+		host.err = errEnough
+		if got, err := eval(e, host, text, Input{Args: [][]byte{fmt.Append(nil, i)}}); err != errEnough && got != "$-1\r\n" {
+			t.Fatalf("%q, %v", got, err)
+		}
+	}
+}

@@ -58,8 +58,8 @@ func pcall(s *vm.State) int {
 		return s.Top()
 	}
 	n := s.Return(vm.Bool(false), err.Value)
-	if err.Value.Kind() == vm.KindTable {
-		if text := s.Index(err.Value, vm.String("err")); text.IsText() {
+	if t := err.Value.Table(); t != nil {
+		if text := t.Field(s, "err"); text.IsText() {
 			return s.Return(vm.Bool(false), text)
 		}
 	}
