@@ -31,7 +31,7 @@ groups:
           severity: critical
         annotations:
           summary: Requests find too few replicas
-          description: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second with NOQUORUM"
+          description: '{{ $labels.instance }} answers {{ $value | printf "%.2f" }} requests a second with NOQUORUM'
           guide: docs/failures.md#too-few-replicas-answer
 
       - alert: KvstoreClockWrong
@@ -101,7 +101,7 @@ groups:
           severity: warning
         annotations:
           summary: Requests time out
-          description: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second with TIMEOUT"
+          description: '{{ $labels.instance }} answers {{ $value | printf "%.2f" }} requests a second with TIMEOUT'
           guide: docs/failures.md#a-node-or-its-network-is-slow
 
       - alert: KvstoreOverloaded
@@ -111,7 +111,7 @@ groups:
           severity: warning
         annotations:
           summary: A node is overloaded
-          description: "{{ $labels.instance }} answers {{ $value | humanize }} requests a second with OVERLOADED"
+          description: '{{ $labels.instance }} answers {{ $value | printf "%.2f" }} requests a second with OVERLOADED'
           guide: docs/failures.md#overload
 
       - alert: KvstoreStrained

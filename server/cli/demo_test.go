@@ -93,6 +93,9 @@ func alive(pid int) bool { return syscall.Kill(pid, 0) == nil }
 
 func TestDemoRunsUntilSignal(t *testing.T) {
 	r := startDemo(t, "")
+	if first := r.await("."); !strings.HasPrefix(first, "Console: http://127.0.0.1:") {
+		t.Errorf("the first line is %q", first)
+	}
 	r.await("3 nodes are ready")
 	r.await("Ctrl-C")
 	if _, err := os.Stat(filepath.Join(r.demo.dir, "n3", "log")); err != nil {
