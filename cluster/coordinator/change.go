@@ -102,7 +102,8 @@ func (w *writeOp) reportChange() {
 	case w.change != nil:
 		w.c.endChange(w.change, w.wrote || w.err == nil)
 		w.change = nil
-	case w.wrote && w.owner == nil && w.c.notifies()&EventChange != 0: // changes became wanted while it was replicated
+	case w.c.notifies()&EventChange == 0, w.owner != nil, w.op == Transaction: // branches report by themselves
+	case w.wrote, w.outcome == runStored && w.err == nil: // changes became wanted after the run
 		w.c.o.Changed(&Change{Key: w.key, Writer: w.writer()})
 	}
 }

@@ -108,7 +108,9 @@ func (d *deadlines) replace(k Key, before, after expiry) (expired bool) {
 			l.keys = slices.Delete(l.keys, i, i+1)
 		}
 		expired = ends(before) && version.Expired(int64(before), now) && (listed || old.compare(l.reported) > 0)
-		if m := (moment{after, k.Token}); ends(after) && m.compare(l.bound) < 0 {
+		// Another replica has reported a value that arrives long after its deadline.
+		recent := int64(after) > now-time.Second.Milliseconds()
+		if m := (moment{after, k.Token}); ends(after) && recent && m.compare(l.bound) < 0 {
 			i, _ := l.find(m)
 			l.keys = slices.Insert(l.keys, i, dueKey{m, k.DB, string(k.Name)})
 			l.cut(max(len(l.keys)-1, minDue))

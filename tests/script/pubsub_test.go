@@ -23,6 +23,7 @@ func TestMessagesOverAllNodes(t *testing.T) {
 	t.Run("slow subscriber", func(t *testing.T) { testSlowSubscriber(t, nodes) })
 	t.Run("keyspace events", func(t *testing.T) { testKeyspaceEvents(t, nodes) })
 	t.Run("tracking", func(t *testing.T) { testCacheEndsFresh(t, nodes) })
+	t.Run("tracked programs", func(t *testing.T) { testTrackedPrograms(t, nodes) })
 	t.Run("restart", func(t *testing.T) { testSubscriptionOutlivesPeer(t, nodes) })
 }
 
@@ -128,6 +129,23 @@ func testCacheEndsFresh(t *testing.T, nodes []*process.Node) {
 			cache.Send("GET " + key)
 		}
 		writers.Wait()
+	}
+}
+
+// testTrackedPrograms reads like rueidis, in a transaction, and in a script that does not declare the key.
+func testTrackedPrograms(t *testing.T, nodes []*process.Node) {
+	writer := process.Dial(t, nodes[0].Client)
+	for _, n := range nodes {
+		cache, key := process.Dial(t, n.Client), "{p}"+n.Name
+		cache.Do("HELLO", "3")
+		cache.Send("CLIENT TRACKING ON OPTIN", "CLIENT CACHING YES", "MULTI", "PTTL "+key, "GET "+key, "EXEC", "GET "+key+"-plain",
+			"CLIENT CACHING YES", "EVAL return(redis.call('get',KEYS[1]..'-script')) 1 "+key)
+		cache.ExpectNext("OK", "OK", "OK", "QUEUED", "QUEUED", "[-2 (nil)]", "(nil)", "OK", "(nil)")
+		writer.Expect("SET "+key+"-plain v", "OK")
+		for _, cached := range []string{key, key + "-script"} {
+			writer.Expect("EVAL return(redis.call('set',KEYS[1],'v')) 1 "+cached, "OK")
+			cache.ExpectNext("[invalidate [" + cached + "]]")
+		}
 	}
 }
 
