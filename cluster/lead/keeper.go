@@ -51,7 +51,9 @@ const (
 	// silence is how long a node may show no sign of life before others stop waiting for it.
 	silence = 500 * time.Millisecond
 	// beat is how often a node checks that it runs.
-	beat = 40 * time.Millisecond
+	beat = 50 * time.Millisecond
+	// beatAlone applies to the only member of a ring, whose leads no other node can take.
+	beatAlone = silence / 2
 	// notRun is the pause after which a node gives up its leads. It is shorter than silence, after
 	// which other nodes take them.
 	notRun = silence * 4 / 5
@@ -152,16 +154,21 @@ func (k *Keeper) done(p ring.Partition) {
 // Watch gives up the node's leads when the node did not run for a while. It returns when the node
 // ends.
 func (k *Keeper) Watch() {
-	ticks := time.NewTicker(beat)
+	ticks := time.NewTimer(beat)
 	defer ticks.Stop()
 	for last := time.Now(); ; {
+		wait := beat
+		if r := k.o.Ring(); r != nil && len(r.Members) == 1 {
+			wait = beatAlone
+		}
+		ticks.Reset(k.o.Work.UntilTick(wait))
 		select {
 		case <-k.o.Work.Done():
 			return
 		case <-ticks.C:
 		}
 		now := time.Now()
-		if now.Sub(last) >= notRun {
+		if now.Sub(last)-(wait-beat) >= notRun {
 			k.o.Requests.LoseLeads()
 		}
 		last = now

@@ -39,6 +39,8 @@ const (
 	startUnknown = 5 * time.Second
 	// interval is the time between checks of both, and of coordinator.PauseAfter.
 	interval = 50 * time.Millisecond
+	// intervalAlone applies to the only member of a ring, for which both checks decide nothing.
+	intervalAlone = coordinator.PauseAfter / 2
 )
 
 // Requests is what has to know how nodes can be used; see coordinator.Coordinator.
@@ -229,9 +231,14 @@ func (m *Monitor) noticePause(now time.Time) {
 // Run notices pauses of this process, and ends the time for which nodes may be Unknown. It returns
 // when the node ends.
 func (m *Monitor) Run() {
-	every := time.NewTicker(interval)
+	every := time.NewTimer(interval)
 	defer every.Stop()
 	for {
+		wait := interval
+		if r := m.o.Ring(); r != nil && len(r.Members) == 1 {
+			wait = intervalAlone
+		}
+		every.Reset(m.o.Work.UntilTick(wait))
 		select {
 		case <-m.o.Work.Done():
 			return

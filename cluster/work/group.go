@@ -29,6 +29,8 @@ type Group struct {
 	lower  func()      // lowers the priority of the calling goroutine
 	idle   chan func() // hands a function to a background goroutine that is idle
 
+	firstTick func() time.Time // see UntilTick
+
 	mu     sync.Mutex
 	closed bool // guarded by mu
 }
@@ -37,7 +39,7 @@ type Group struct {
 // storage.Options.Nice.
 func NewGroup(lower func()) *Group {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Group{ctx: ctx, cancel: cancel, lower: lower, idle: make(chan func())}
+	return &Group{ctx: ctx, cancel: cancel, lower: lower, idle: make(chan func()), firstTick: sync.OnceValue(time.Now)}
 }
 
 // Context returns the context that ends with Cancel.
