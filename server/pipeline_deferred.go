@@ -82,7 +82,7 @@ func (s *session) completeSlot(at uint64) {
 		s.pipeline.markDone(at)
 		return
 	}
-	var next []*call
+	next := make([]*call, 0, 1) // on the stack
 	s.pipeline.at(at).eachCall(func(c *call) {
 		if later := c.nextOnKey(); later != nil {
 			next = append(next, later)

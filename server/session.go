@@ -49,8 +49,9 @@ type session struct {
 
 	pushing
 
-	turnTime   time.Time // the time of this turn, or zero; see now
-	monitoring bool      // the session is in Server.monitors
+	lastSlow   time.Duration // of the last parked command in the slow log
+	turnTime   time.Time     // the time of this turn, or zero; see now
+	monitoring bool          // the session is in Server.monitors
 
 	commandsRun    uint64 // commands started
 	received, sent uint64 // bytes

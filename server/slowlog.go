@@ -30,16 +30,19 @@ func (s *session) now() time.Time {
 	return s.turnTime
 }
 
-// logSlowParked adds a parked command to the slow log if it was slow.
+// logSlowParked adds a parked command to the slow log if it was slow. Commands of a connection that
+// waited from the same turn to the same turn get one entry, unless every command is timed. An entry costs
+// as much as a command, and a busy node would otherwise make one for each.
 func (s *session) logSlowParked(cmd *command.Command, b *slowInfo) {
 	log := s.server.env.Slow
 	if b.since.IsZero() {
 		return
 	}
 	took := s.now().Sub(b.since)
-	if !log.Slow(took) {
+	if !log.Slow(took) || took == s.lastSlow && !s.timesLocal() {
 		return
 	}
+	s.lastSlow = took
 	args := bytes.Split([]byte(cmd.FullName()), []byte("|"))
 	more := b.args - len(args) - 1
 	log.Add(cmd, &s.Session, append(args, b.key[:min(b.size, len(b.key))]), more, took)

@@ -1,0 +1,28 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/server/command"
+)
+
+func TestCommandsThatWaitTogetherShareASlowLogEntry(t *testing.T) {
+	both(t, func(t *testing.T, o Options) {
+		const limit = 200 * time.Millisecond
+		o.Env = &command.Env{Slow: new(command.SlowLog)}
+		o.Env.Slow.SetLimit(limit)
+		f := newFake()
+		f.hold, f.came = func(r *coordinator.Request) bool { return r.Op.Write }, make(chan struct{}, 2)
+		c := dial(t, serve(t, f, o))
+		c.send(cmd("SET", "a", "v") + cmd("SET", "b", "v"))
+		<-f.came
+		<-f.came
+		time.Sleep(limit)
+		f.release(1)
+		f.release(0)
+		c.ask("", "+OK\r\n+OK\r\n")
+		c.ask(cmd("SLOWLOG", "LEN"), ":1\r\n")
+	})
+}
