@@ -104,14 +104,14 @@ func holderOf(v *view, from ring.NodeID, m *wire.Message) ring.NodeID {
 	case m.Flags&wire.Repair == 0:
 		return from
 	case m.Flags&wire.Known != 0 && m.Epoch == v.epoch:
-		return v.idAt(v.ring.PartitionOf(m.Token), 0)
+		return v.firsts[v.ring.PartitionOf(m.Token)]
 	}
 	return 0
 }
 
 // inOrder reports whether storing the object is no bypass: the first replica is another node, and has it.
 func (a *arrival) inOrder(v *view, p ring.Partition) bool {
-	return a.holder != v.self && len(v.lists[p]) > 0 && a.holder == v.idAt(p, 0)
+	return a.holder != v.self && a.holder == v.firsts[p]
 }
 
 // overtook is called before a part of a large collection is stored ahead of an earlier one, which

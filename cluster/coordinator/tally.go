@@ -106,6 +106,14 @@ func newTally(l Level, p *placement) (t tally, possible bool) {
 	return t, true
 }
 
+// allows reports whether there are enough replicas for a level.
+func (p *placement) allows(l Level) bool {
+	if l == LocalOne || l == LocalQuorum {
+		return p.local != 0
+	}
+	return l.Count(p.n, 0) <= p.n
+}
+
 // newWriteTally returns the tally of a write at a level. The position of a pair counts once both of
 // its nodes have acknowledged.
 func newWriteTally(l Level, p *placement) (t tally, possible bool) {

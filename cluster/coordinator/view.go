@@ -16,12 +16,13 @@ type view struct {
 	ring       *ring.Ring
 	epoch      ring.Epoch // see EpochOf
 	self       ring.NodeID
-	peers      []*peer      // by member index
-	placements []placement  // by partition
-	local      []int8       // by partition: this node's position in the preference list, -1 if none
-	since      []ring.Epoch // by partition: the first epoch known to have this list and this move
-	moves      []move       // by partition; nil if no partition moves
-	states     []copyState  // by partition; shared by successive views
+	peers      []*peer       // by member index
+	placements []placement   // by partition
+	local      []int8        // by partition: this node's position in the preference list, -1 if none
+	firsts     []ring.NodeID // by partition: the first replica
+	since      []ring.Epoch  // by partition: the first epoch known to have this list and this move
+	moves      []move        // by partition; nil if no partition moves
+	states     []copyState   // by partition; shared by successive views
 	// lists has, by partition, the members that get writes: its preference list, followed by the
 	// partner of a replica that moves.
 	lists    [][]uint16
@@ -69,6 +70,7 @@ func newView(r *ring.Ring, self ring.NodeID, starting *atomic.Bool, get func(rin
 		peers:      make([]*peer, len(r.Members)),
 		placements: make([]placement, r.Q),
 		local:      make([]int8, r.Q),
+		firsts:     make([]ring.NodeID, r.Q),
 		since:      make([]ring.Epoch, r.Q),
 		lists:      make([][]uint16, r.Q),
 		fallbacks:  make([]atomic.Pointer[[]uint16], r.Q),
@@ -85,6 +87,9 @@ func newView(r *ring.Ring, self ring.NodeID, starting *atomic.Bool, get func(rin
 		v.lists[p] = r.ReplicaIndexes(ring.Partition(p))
 		v.placements[p] = v.placementOf(v.lists[p], home)
 		for i, id := range r.Replicas(ring.Partition(p)) {
+			if i == 0 {
+				v.firsts[p] = id
+			}
 			if id == self {
 				v.local[p] = int8(i)
 			}

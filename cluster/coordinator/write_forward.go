@@ -85,10 +85,11 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	switch {
 	case err == nil:
 		c.Metrics.Forwards.Add(1)
-		// The deadline of the soft primary comes first. The rest is for its answer to arrive.
-		c.timers.set(id, timerDeadline, timeout+timeout/8)
 		if wait := silentAfter + transferTime(size); timeout > wait {
-			c.timers.set(id, timerSilent, wait)
+			c.timers.set(id, timerSilent, wait) // which sets the other one
+		} else {
+			// The deadline of the soft primary comes first. The rest is for its answer to arrive.
+			c.timers.set(id, timerDeadline, timeout+timeout/8)
 		}
 		return true
 	case c.sendError(err) == ErrOverloaded:
@@ -107,11 +108,13 @@ func (f *forwardOp) keep(key []byte, args [][]byte) {
 	if f.key, f.args = nil, f.args[:0]; f.way.once {
 		return
 	}
-	place := &f.way.v.placements[f.way.part]
-	t, _ := newTally(f.way.levels.W, place)
 	moving := f.way.v.moving()
-	if t.bad = f.way.refused & place.all(); t.hopeless() && f.way.levels.Mode != Sloppy && !moving {
-		return
+	if f.way.levels.Mode != Sloppy && !moving {
+		place := &f.way.v.placements[f.way.part]
+		t, _ := newTally(f.way.levels.W, place)
+		if t.bad = f.way.refused & place.all(); t.hopeless() {
+			return
+		}
 	}
 	if moving || sizeOf(key, args) <= maxKept {
 		f.mem, f.key, f.args = keep(f.mem, key, append(f.args, args...))
@@ -248,12 +251,16 @@ func (f *forwardOp) wake(id uint64, why timer) {
 // no sign of life.
 func (f *forwardOp) silent(id uint64) {
 	f.mu.Lock()
-	if f.id != id || f.state == forwardDelayed {
+	if f.id != id {
 		f.mu.Unlock()
 		return
 	}
-	to, deadline := f.to, f.way.deadline
+	to, deadline, delayed := f.to, f.way.deadline, f.state == forwardDelayed
 	f.mu.Unlock()
+	if delayed {
+		f.c.timers.set(id, timerDeadline, time.Until(deadline))
+		return
+	}
 	if f.c.timedOut(to) < abandonAfter {
 		// The node is reported again as long as it is silent. Where few clients make few requests,
 		// all of them may be waiting for it.

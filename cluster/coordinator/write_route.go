@@ -23,7 +23,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 	if r.Levels.Timeout == 0 {
 		timeout += transferTime(size)
 	}
-	if _, possible := newTally(levels.W, &v.placements[part]); !possible {
+	if !v.placements[part].allows(levels.W) {
 		c.refuse(r, ErrLevel)
 		return
 	}

@@ -49,8 +49,11 @@ func SlotOf(key []byte) Slot {
 		}
 	}
 	var crc uint16
+	for ; len(key) >= 4; key = key[4:] { // the four lookups do not wait for each other
+		crc = crcTable[3][byte(crc>>8)^key[0]] ^ crcTable[2][byte(crc)^key[1]] ^ crcTable[1][key[2]] ^ crcTable[0][key[3]]
+	}
 	for _, b := range key {
-		crc = crc<<8 ^ crcTable[byte(crc>>8)^b]
+		crc = crc<<8 ^ crcTable[0][byte(crc>>8)^b]
 	}
 	return Slot(crc % Slots)
 }
@@ -82,20 +85,20 @@ func hashPair(a, b uint64) uint64 {
 	return xxhash.Sum64(buf[:])
 }
 
-// crcTable is the CRC of each byte under the XMODEM polynomial x^16+x^12+x^5+1.
+// crcTable[n] is the CRC of each byte, followed by n zeros, under the XMODEM polynomial x^16+x^12+x^5+1.
 var crcTable = makeCRCTable()
 
-func makeCRCTable() (table [256]uint16) {
-	for i := range table {
+func makeCRCTable() (table [4][256]uint16) {
+	for i := range 256 {
 		crc := uint16(i) << 8
-		for range 8 {
+		for bit := range 8 * len(table) {
 			carry := crc & 0x8000
 			crc <<= 1
 			if carry != 0 {
 				crc ^= 0x1021
 			}
+			table[bit/8][i] = crc
 		}
-		table[i] = crc
 	}
 	return table
 }
