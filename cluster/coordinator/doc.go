@@ -37,6 +37,9 @@
 //
 // # The life of a read
 //
+// At a replica, most reads run on the local copy, and one Sync for each peer and turn validates them
+// (sync.go). All other reads ask about their key.
+//
 // The coordinator reads the local copy if it has one, asks as many more replicas as R needs, and merges
 // the answers. A replica that holds what the coordinator holds answers Same, and sends no object. When
 // R+W>N, replicas that are behind are repaired before the client gets its answer, so that a later quorum

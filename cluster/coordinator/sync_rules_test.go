@@ -16,15 +16,15 @@ import (
 // quorum holds.
 
 // holdWrite stops a write of "new" at p between storing and sending.
-func (sc *syncCluster) holdWrite() (release func()) {
+func (sc *syncCluster) holdWrite(write func()) (release func()) {
 	held := make(chan struct{})
 	sc.p.onSend = func(m *wire.Message) error {
-		if m.Kind == wire.Replicate {
+		if m.Kind.Replicates() {
 			<-held
 		}
 		return nil
 	}
-	go sc.p.submit("set", "k", "new")
+	go write()
 	synctest.Wait()
 	sc.holds(sc.p, "new")
 	return func() { close(held); synctest.Wait() }
@@ -33,7 +33,7 @@ func (sc *syncCluster) holdWrite() (release func()) {
 func TestRule1SyncWaitsForStoredWrites(t *testing.T) {
 	for reader := range 2 { // p holds back its question, and its answer to a
 		syncTest(t, func(t *testing.T, sc *syncCluster) {
-			release, n := sc.holdWrite(), sc.preferenceList("k")[reader]
+			release, n := sc.holdWrite(func() { sc.p.submit("set", "k", "new") }), sc.preferenceList("k")[reader]
 			r := n.get()
 			if sc.deliverAll(); r.finished() {
 				t.Errorf("the read has returned %q while only p has the write", r.Out)
@@ -163,6 +163,7 @@ func TestRule4WaitingObjectsValidateNothing(t *testing.T) {
 			release := sc.a.hangDisk()
 			sc.writeWithoutA("new")
 			sc.deliverAll()
+			synctest.Wait() // until a worker waits for the disk
 			sc.a.store.mu.Lock()
 			sc.a.store.uncached = false // another read has brought the old record into the cache
 			sc.a.store.mu.Unlock()

@@ -121,6 +121,9 @@ func (b *branch) store(deadline time.Time, force bool) error {
 		}
 	}
 	if err == nil {
+		for _, k := range b.keys { // only now, because staging may wait for the disk
+			k.s.InOrder = k.wrote() && b.c.enterGate(k.p.w.v, k.p.part, &b.pass)
+		}
 		err = b.group.Store()
 	}
 	if err != nil {

@@ -236,7 +236,6 @@ func (k *workingCopy) stage() error {
 		w.enc = enc
 	}
 	k.s.Reported = true
-	k.s.InOrder = b.c.enterGate(k.p.w.v, k.p.part, &b.pass)
 	b.group.Stage(&k.s, k.key, write)
 	return err
 }
