@@ -348,6 +348,14 @@ func (d *DB) Prefetch(tokens []uint64) {
 	s.release()
 }
 
+// PrefetchOne is Prefetch for a single key. It only begins the search, because each further step would
+// wait for the one before.
+func (d *DB) PrefetchOne(token uint64) {
+	if s := d.state.Load(); s != nil {
+		s.active.table.PrefetchRoot(token)
+	}
+}
+
 // WriteError returns nil, or the error with which writes are refused. It wraps ErrFull,
 // ErrShortage, ErrReadOnly or ErrClosed.
 func (d *DB) WriteError() error {

@@ -5,10 +5,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"kvstore/cluster/hot"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
+	"kvstore/storage/prefetch"
 )
 
 // Coordinator runs requests. All methods may be called concurrently.
@@ -215,6 +217,13 @@ func (c *Coordinator) Submit(r *Request) {
 	} else {
 		c.submitRead(v, r)
 	}
+}
+
+// prefetch has the processor load the scattered memory of a request, so that the waits overlap.
+func (c *Coordinator) prefetch(v *view, p ring.Partition, t ring.Token) {
+	prefetch.Line(unsafe.Pointer(&v.placements[p]))
+	prefetch.Line(unsafe.Pointer(&v.states[p]))
+	c.o.Replica.PrefetchOne(t)
 }
 
 // crowded reports whether new writes must be refused here, because too many requests wait for other

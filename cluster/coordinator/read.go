@@ -138,6 +138,7 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 	r.More = nil
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
+	c.prefetch(v, part, token)
 	levels, timeout := c.levels(r.Levels, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {

@@ -36,6 +36,9 @@ func (s Store) TryGet(dst, key []byte) (value []byte, found, ready bool, err err
 // Prefetch implements replica.Prefetcher.
 func (s Store) Prefetch(tokens []uint64) { s.DB.Prefetch(tokens) }
 
+// PrefetchOne implements replica.Prefetcher.
+func (s Store) PrefetchOne(token uint64) { s.DB.PrefetchOne(token) }
+
 // GetRemaining implements replica.Salvager.
 func (s Store) GetRemaining(dst, key []byte) ([]byte, bool, error) {
 	value, found, err := s.DB.GetRemaining(dst, key)

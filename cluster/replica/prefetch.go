@@ -11,6 +11,16 @@ import (
 type Prefetcher interface {
 	// Prefetch announces accesses to keys with these tokens. It does not block.
 	Prefetch(tokens []uint64)
+	// PrefetchOne announces a single access, which follows at once.
+	PrefetchOne(token uint64)
+}
+
+// PrefetchOne is Prefetch for a single task or read, which the caller is about to prepare.
+func (r *Replica) PrefetchOne(t ring.Token) {
+	prefetch.Line(unsafe.Pointer(r.stripeOf(t)))
+	if r.prefetcher != nil {
+		r.prefetcher.PrefetchOne(uint64(t))
+	}
 }
 
 // Prefetch announces tasks and reads of keys with these tokens. The processor loads the memory that they

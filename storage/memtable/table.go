@@ -75,6 +75,13 @@ func (t *Table) rootSlot(prefix uint64) (slot, pos int) {
 // parallel.
 const MaxPrefetch = 8
 
+// PrefetchRoot prefetches the first step of the search for a key with this prefix. It reads no memory of
+// the table, which may have been freed.
+func (t *Table) PrefetchRoot(prefix uint64) {
+	i, _ := t.rootSlot(prefix)
+	prefetch.LineAt(unsafe.Pointer(unsafe.SliceData(t.root)), 4*int(i))
+}
+
 // Prefetch prefetches the records of the keys with these prefixes, at most MaxPrefetch. The loads
 // for each step of the searches overlap. The result has a bit set for each key that the table may
 // hold. The table must not be freed.
