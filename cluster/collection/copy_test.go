@@ -333,3 +333,27 @@ func TestSalvage(t *testing.T) {
 		})
 	}
 }
+
+func TestRankOfName(t *testing.T) {
+	for step := range 2 {
+		newStored(t).run(version.TypeSortedSet, func(c *Copy) {
+			for i := range 100 {
+				c.SetScore(number(i), float64(step*i))
+			}
+			if before, after := c.RankOfName(number(40), false), c.RankOfName(number(40), true); before != 40 || after != 41 {
+				t.Errorf("scores that rise by %d: ranks %d and %d", step, before, after)
+			}
+		})
+	}
+}
+
+func TestFewFieldsKeepTheirOrder(t *testing.T) {
+	newStored(t).run(version.TypeHash, func(c *Copy) {
+		for i := range orderedFields {
+			c.Put(number(i), nil)
+		}
+		if got := texts(c, 0, c.Len(), false); !slices.IsSorted(got) || len(got) != orderedFields {
+			t.Errorf("the fields are %q", got)
+		}
+	})
+}

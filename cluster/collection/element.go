@@ -37,8 +37,7 @@ func (c *Copy) Bytes() int {
 func (c *Copy) Large() bool { return !c.fresh && c.elements.level > 0 }
 
 // At returns the element with an index, which must exist. A list is in its own order, and a sorted
-// set in that of scores and names. A small hash is in the order in which its fields were last
-// written. Other collections are in the order of the hashes of their names.
+// set in that of scores and names. Other collections are in the order of the hashes of their names.
 func (c *Copy) At(i int) (found Element) {
 	c.each(i, walk{left: 1}, func(e Element) bool {
 		found = Element{c.keep(e.Name), c.keep(e.Value), e.Score, e.Written}
@@ -48,10 +47,24 @@ func (c *Copy) At(i int) (found Element) {
 }
 
 // Range iterates over n elements from an index on, as far as they exist. With reverse it begins
-// with the last of them. The loop must not edit the collection.
+// with the last of them. The loop must not edit the collection. The order is that of At, except for a
+// hash of a few fields: programs expect those in the order in which they set them.
 func (c *Copy) Range(from, n int, reverse bool) iter.Seq[Element] {
-	return func(yield func(Element) bool) { c.each(from, walk{left: n, reverse: reverse, lend: true}, yield) }
+	return func(yield func(Element) bool) {
+		w := walk{left: min(n, c.Len()-from), reverse: reverse, lend: true}
+		if c.kind == version.TypeHash && w.left > 0 && c.Len() <= orderedFields && c.Bytes() <= orderedBytes {
+			c.eachAsWritten(from, w, yield)
+		} else {
+			c.each(from, w, yield)
+		}
+	}
 }
+
+// A hash up to these sizes is sorted for each walk.
+const (
+	orderedFields = 128
+	orderedBytes  = 128 << 10
+)
 
 func (c *Copy) each(from int, w walk, yield func(Element) bool) {
 	switch w.left = min(w.left, c.Len()-from); {
@@ -59,8 +72,6 @@ func (c *Copy) each(from int, w walk, yield func(Element) bool) {
 	case c.kind == version.TypeSortedSet:
 		c.buildIndex()
 		c.walkFrom(&c.scores, from, w, func(key, _ []byte) bool { return yield(scored(key)) })
-	case c.kind == version.TypeHash && !c.Large():
-		c.eachAsWritten(from, w, yield)
 	default:
 		c.walkFrom(&c.elements, c.countBefore(c.kind)+from, w, func(key, object []byte) bool { return yield(c.element(key, object)) })
 	}
@@ -73,8 +84,7 @@ func (c *Copy) walkFrom(root *page, from int, w walk, visit func(key, value []by
 	c.walk(root, &w, visit)
 }
 
-// eachAsWritten is each for a small hash. Programs expect the fields of an object in the order in
-// which they set them.
+// eachAsWritten is each in the order in which the fields were last written.
 func (c *Copy) eachAsWritten(from int, w walk, yield func(Element) bool) {
 	all := make([]Element, 0, 16)
 	c.walk(&c.elements, &walk{left: c.Len(), lend: w.lend}, func(key, object []byte) bool {

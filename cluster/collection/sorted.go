@@ -1,8 +1,10 @@
 package collection
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math"
+	"sort"
 
 	"kvstore/cluster/version"
 )
@@ -120,11 +122,14 @@ func (c *Copy) RankOfScore(score float64, after bool) int {
 	return c.rankOf(sortable(score), nil)
 }
 
-// RankOfName returns the number of members with a lower name; with after, also with that name. It
-// is meant for sets whose members all have the same score.
+// RankOfName returns the number of members with a lower name; with after, also with that name. The
+// names must ascend with the ranks, as they do if all scores are equal.
 func (c *Copy) RankOfName(name []byte, after bool) int {
 	if after {
 		name = successor(name)
+	}
+	if n := c.Len(); n > 0 && c.At(0).Score != c.At(n-1).Score {
+		return sort.Search(n, func(i int) bool { return bytes.Compare(c.At(i).Name, name) >= 0 })
 	}
 	return c.rankOf(sortable(c.At(0).Score), name)
 }
