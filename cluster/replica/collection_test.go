@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -315,4 +316,30 @@ func TestFlushWithinCollection(t *testing.T) {
 	if _, err := n.Purge(func() bool { return false }); err != nil || n.swept() != 1 {
 		t.Errorf("%d records are left after the purge, %v", n.swept(), err)
 	}
+}
+
+// Damage has cost a copy a whole collection that was last written before the horizon. Its head alone
+// counts as dead, so the key stays unreadable until the first elements arrive.
+func TestLostCollectionIsPulled(t *testing.T) {
+	disk := vfs.NewMem()
+	a, b := openNode(t, vfs.NewMem(), 1), openNode(t, disk, 2)
+	b.merge(a.edit(adds(0, 100)))
+	b.must(b.store.DB.Flush())
+	names, _ := disk.List("data")
+	for _, name := range names {
+		if strings.HasSuffix(name, ".sst") {
+			b.must(disk.Flip("data/"+name, 40, 0))
+		}
+	}
+	b.stop()
+	b = openNode(t, disk, 2)
+	b.must(b.store.DB.Scrub(t.Context()))
+	b.must(b.store.DB.AwaitSalvaged(t.Context()))
+	if _, err := b.Load(theKey); !engine.IsDamage(err) {
+		t.Fatalf("the damaged head reads with %v", err)
+	}
+	b.SetDeathHorizon(0, ring.Slots-1, a.dot.Time)
+	b.must(b.SalvageCollections(0, ring.TokenEnd))
+	b.must(b.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: a.dot.Time}))
+	wantEqual(a, b, 100)
 }

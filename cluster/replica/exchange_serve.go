@@ -96,6 +96,9 @@ func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err
 	v := r.NewView(k)
 	defer v.Close()
 	o, err := v.Load()
+	if op[0] == opDigests && err != nil && r.corrupt(err) {
+		return make([]byte, 8*len(ranges)), nil // a target without its head needs all elements
+	}
 	if err != nil {
 		return nil, err
 	}
