@@ -75,6 +75,15 @@ func (c *Cache) Get(file, offset uint64) (Handle, bool) {
 	return c.shard(h).get(c, h, file, offset)
 }
 
+// Admits reports whether a block that is cheap to read again should be cached: always while there is
+// room, and otherwise one in every so many.
+func (c *Cache) Admits(file, offset, every uint64) bool {
+	s := c.shard(hash(file, offset))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bytes < int64(len(s.ring))*7/8 || hash(s.misses, offset)%every == 0
+}
+
 // Alloc returns memory for a block of n bytes with unspecified contents. The caller holds the
 // block, and Get does not find it until Publish.
 func (c *Cache) Alloc(file, offset uint64, n int) Handle {

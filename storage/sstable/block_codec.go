@@ -167,6 +167,8 @@ type Decoder struct {
 	once sync.Once
 	zstd *zstd.Decoder
 	err  error
+
+	transients sync.Pool // of *transient
 }
 
 // Close frees the decoder's memory. No reader may use the decoder afterwards.

@@ -54,15 +54,16 @@ func (r *Reader) get(dst, key []byte, seq uint64, cachedOnly bool) ([]byte, entr
 	if err != nil || data.length == 0 {
 		return dst, 0, 0, false, err
 	}
-	held, err := r.block(data, cachedOnly)
+	held, err := r.dataBlock(data, cachedOnly)
 	if err != nil {
+		r.releaseData(&held)
 		return dst, 0, 0, false, err
 	}
-	v, where, err := r.searchData(held.Data(), data, key, seq)
+	v, where, err := r.searchData(held.data, data, key, seq)
 	if where == inBlock {
 		dst = pieces.Append(dst, v.value)
 	}
-	held.Release()
+	r.releaseData(&held)
 	if where == afterBlock && more {
 		return r.getAcrossBlocks(dst, key, seq, cachedOnly)
 	}

@@ -109,3 +109,42 @@ func TestTryGetDecodesNoHugeBlock(t *testing.T) {
 		}
 	}
 }
+
+// A full cache takes only some of the blocks that TryGet reads. All of them are verified.
+func TestTryGetSparesAFullCache(t *testing.T) {
+	var records []record
+	for i := range 4000 {
+		records = append(records, record{fmt.Sprintf("\x01key %04d", i), uint64(i + 1), entry.KindSet, fmt.Sprintf("%1000d", i)})
+	}
+	for _, compression := range []string{"none", "s2"} {
+		fs, info := build(t, records, nil, WriterOptions{Compression: compression})
+		c := cache.New(256 << 10)
+		defer c.Close()
+		f, err := fs.Open("table")
+		if err != nil {
+			t.Fatal(err)
+		}
+		file := &pageCache{File: f, has: true}
+		table, err := Open(file, info.Size, ReaderOptions{Cache: c, FileNum: 7, Name: "table"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		for i := range records {
+			r := records[i*997%len(records)]
+			if value, _, _, _, _, err := table.TryGet(nil, []byte(r.key), entry.MaxSeq); err != nil || string(value) != r.value {
+				t.Fatalf("%s: %q: wrong value, error %v", compression, r.key, err)
+			}
+		}
+		if m := c.Metrics(); m.Evictions == 0 || m.Evictions > m.Misses/3 {
+			t.Errorf("%s: %d evictions for %d misses", compression, m.Evictions, m.Misses)
+		}
+		file.damage = true
+		for _, r := range records {
+			asked := file.asked
+			if _, _, _, _, _, err := table.TryGet(nil, []byte(r.key), entry.MaxSeq); file.asked > asked && err == nil {
+				t.Fatalf("%s: %q was read from a damaged block", compression, r.key)
+			}
+		}
+	}
+}
