@@ -159,6 +159,9 @@ func (c *Coordinator) TakeLead(p ring.Partition, round uint32, others bool) bool
 	l := &c.leads.parts[p]
 	if c.leads.leaving || l.state != leadWanted || l.round != round {
 		done := c.leads.leaving || l.state == leadHeld || len(l.waiting) == 0
+		if done && l.state == leadWanted {
+			l.state = leadNone // no request follows, so other nodes must not wait for one
+		}
 		c.leads.mu.Unlock()
 		return done
 	}
