@@ -55,7 +55,7 @@ func carried(m wire.Message) wire.Message {
 	out := wire.Message{Kind: m.Kind, Flags: m.Flags, ID: m.ID, Now: m.Now, Epoch: m.Epoch}
 	place := func() { out.Timeout, out.Token, out.DB, out.Key = m.Timeout, m.Token, m.DB, m.Key }
 	switch m.Kind {
-	case wire.Hello:
+	case wire.Hello, wire.Notice:
 		out.Method, out.Body = m.Method, m.Body
 	case wire.Sync:
 		out.Body = m.Body
