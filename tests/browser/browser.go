@@ -121,6 +121,8 @@ func (p *Page) receive() (m message) {
 	switch m.Method {
 	case "Runtime.exceptionThrown", "Page.javascriptDialogOpening":
 		p.t.Fatalf("%s: %s", m.Method, m.Params)
+	case "Network.loadingFailed":
+		p.t.Logf("%s: %s", m.Method, m.Params)
 	case "Network.requestWillBeSent":
 		var sent struct{ Request struct{ Method, URL string } }
 		p.check(json.Unmarshal(m.Params, &sent))

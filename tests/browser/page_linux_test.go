@@ -32,6 +32,9 @@ func TestMain(m *testing.M) {
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "the tests of the console DID NOT RUN on this machine:", err)
 	case inside:
+		// An interface gets its IPv6 address a second or two after its start, and Chromium aborts requests
+		// when addresses change. The setting belongs to this namespace; a kernel without IPv6 lacks it.
+		_ = os.WriteFile("/proc/sys/net/ipv6/conf/default/disable_ipv6", []byte("1"), 0)
 		process.Main(m)
 	}
 	os.Exit(code)
