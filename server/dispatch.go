@@ -304,7 +304,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels coordinator.
 		start = time.Now()
 	}
 	c := s.prepareCall(cmd, cmd.Op, key, args, levels)
-	c.began = time.Time{}
+	c.began, c.Paged = time.Time{}, true
 	if s.commandsRun%timingSample == 0 {
 		c.began = time.Now()
 	}
@@ -330,8 +330,9 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels coordinator.
 	if !start.IsZero() {
 		s.logSlow(cmd, args, time.Since(start))
 	}
-	if s.pipeline.len() > 0 {
+	if s.pipeline.len() > 0 || c.More != nil {
 		s.pipeline.push(slot{done: true, noReply: mute, call: c})
+		s.continueReply()
 		return true
 	}
 	s.appendCallReply(c, mute)
@@ -402,6 +403,10 @@ func (s *session) hash(key []byte) uint64 {
 // replyReady marks a slot as done. It appends the replies that no longer wait for an earlier one.
 func (s *session) replyReady(at uint64) {
 	s.completeSlot(at)
+	s.appendReplies()
+}
+
+func (s *session) appendReplies() {
 	for {
 		done, ok := s.pipeline.pop()
 		if !ok {

@@ -82,6 +82,12 @@ func (w *monitorLine) Run() {
 		s.conn.Abort()
 		return
 	}
+	if s.pipeline.pagedSlot() != nil {
+		b := s.server.pools.buffer()
+		b.b = append(b.b, w.line...)
+		s.pipeline.push(slot{done: true, reply: b})
+		return
+	}
 	out := s.output()
 	out.b = append(out.b, w.line...)
 	s.conn.Touch()

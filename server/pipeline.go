@@ -105,7 +105,7 @@ func (p *pipeline) markDone(at uint64) {
 
 // pop removes the oldest slot if it is done.
 func (p *pipeline) pop() (s slot, ok bool) {
-	if p.head == p.tail || !p.at(p.head).done {
+	if p.head == p.tail || !p.at(p.head).done || p.at(p.head).isPaged() {
 		return slot{}, false
 	}
 	oldest := p.at(p.head)
@@ -118,11 +118,13 @@ func (p *pipeline) pop() (s slot, ok bool) {
 	return s, true
 }
 
-// cancel cancels the commands that run on workers.
+// cancel cancels the commands that run on workers, and the rest of long replies.
 func (p *pipeline) cancel() {
 	for i := p.head; i != p.tail; i++ {
 		if j := p.at(i).job; j != nil {
 			j.cancel()
+		} else if p.at(i).isPaged() {
+			p.at(i).call.More.Close()
 		}
 	}
 }

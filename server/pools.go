@@ -37,6 +37,10 @@ func (p *pools) freeCall(c *call) {
 	if cap(c.Out) > maxPooledBuffer {
 		c.Out = nil
 	}
+	if c.More != nil {
+		c.More.Close()
+	}
+	c.More, c.Paged = nil, false
 	c.Key, c.Args, c.Err, c.After = nil, nil, nil, nil
 	c.session, c.gather, c.lookedUp = nil, nil, nil
 	p.calls.Put(c)

@@ -42,6 +42,7 @@ type session struct {
 	paused      bool // the session has stopped reading
 	blocked     bool // a worker runs a command
 	needsIdle   bool // the next command needs a worker, so it waits for all earlier ones
+	fetching    bool // the next page of a long reply is on its way
 	exclusive   bool // a transaction runs alone
 	inputClosed bool // the client has closed its half of the connection
 	closing     bool // run no more commands, and close after the last reply
@@ -256,6 +257,7 @@ func (s *session) resume() {
 	if s.closed {
 		return
 	}
+	s.continueReply()
 	// A full pipeline resumes when it is half empty. Resuming after each reply would move the rest
 	// of the input each time.
 	if s.stalled && !s.mustWait() && (s.fullLen == 0 || 2*s.pipeline.len() <= s.fullLen) {
@@ -352,7 +354,7 @@ func (s *session) Flush() {
 	} else if rest > s.heldBytes {
 		s.conn.Touch()
 	}
-	if s.backlog || s.stalled && !s.mustWait() {
+	if s.backlog || s.stalled && !s.mustWait() || s.pipeline.pagedSlot() != nil {
 		s.conn.Post((*resumeWork)(s))
 	}
 }
@@ -364,7 +366,7 @@ func (w *resumeWork) Run() { (*session)(w).resume() }
 
 // Drained continues with the input once the client has read its replies.
 func (s *session) Drained() {
-	if s.stalled || s.backlog {
+	if s.stalled || s.backlog || s.pipeline.pagedSlot() != nil {
 		s.resume()
 	}
 }

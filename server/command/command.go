@@ -125,6 +125,10 @@ type Group string
 // The groups of Redis, and one for the commands that only kvstore has.
 const (
 	GroupString     Group = "string"
+	GroupHash       Group = "hash"
+	GroupSet        Group = "set"
+	GroupSortedSet  Group = "sorted-set"
+	GroupList       Group = "list"
 	GroupGeneric    Group = "generic"
 	GroupPubSub     Group = "pubsub"
 	GroupConnection Group = "connection"

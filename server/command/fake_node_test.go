@@ -55,13 +55,13 @@ func (n *fakeNode) run(r *coordinator.Request) []byte {
 	if o == nil {
 		o = new(version.Object)
 	}
-	v := o.Value(n.now, nil)
 	key, args := sent(r)
-	c := coordinator.Call{Args: args, Key: key, DB: r.DB, Proto: r.Proto, Now: n.now, MaxValue: coordinator.DefaultMaxValue, Object: o,
-		Exists: v.Exists, Value: v.Data, Deadline: v.Deadline, Counter: v.Counter}
-	r.Op.Run(&c)
-	put, removed, added, expired, value, deadline, delta := c.Effect()
-	if !put && !removed && !added && !expired {
+	c := coordinator.Call{Args: args, Key: key, DB: r.DB, Proto: r.Proto, MaxValue: coordinator.DefaultMaxValue}
+	before := n.clock
+	if err := coordinator.RunOn(r.Op, &c, o, n.now, n.nextDot); err != nil {
+		panic(err)
+	}
+	if n.clock == before {
 		return c.Out
 	}
 	if !r.Op.Write {
@@ -69,7 +69,6 @@ func (n *fakeNode) run(r *coordinator.Request) []byte {
 	}
 	n.objects[k] = o
 	n.writes++
-	n.apply(o, v, effectOf{put, removed, added, expired, slices.Clone(value), deadline, delta})
 	return c.Out
 }
 
@@ -82,33 +81,9 @@ func sent(r *coordinator.Request) (key []byte, args [][]byte) {
 	return m.Key, m.Args
 }
 
-type effectOf struct {
-	put, removed, added, expired bool
-	value                        []byte
-	deadline, delta              int64
-}
-
-func (n *fakeNode) apply(o *version.Object, v version.Value, e effectOf) {
+func (n *fakeNode) nextDot() version.Dot {
 	n.clock = max(n.clock+1, hlc.FromMillis(n.now))
-	dot := version.Dot{Node: 1, Time: n.clock}
-	var err error
-	switch {
-	case e.put:
-		_, err = o.Update(dot, nil, version.Sibling{Kind: version.String, Value: e.value, Deadline: e.deadline})
-	case e.removed:
-		_, err = o.Update(dot, nil, version.Sibling{Kind: version.Tombstone})
-	case e.added && v.Exists:
-		_, err = o.Increment(dot, e.delta, v.Deadline)
-	case e.added:
-		_, err = o.Update(dot, nil, version.Sibling{Kind: version.Counter, Delta: e.delta})
-	case v.Counter:
-		_, err = o.Increment(dot, 0, e.deadline)
-	default:
-		_, err = o.Update(dot, nil, version.Sibling{Kind: version.String, Value: slices.Clone(v.Data), Deadline: e.deadline})
-	}
-	if err != nil {
-		panic(err)
-	}
+	return version.Dot{Node: 1, Time: n.clock}
 }
 
 // Scan returns a page of keys in alphabetical order. The cursor is a position in that order.
@@ -118,7 +93,8 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 	}
 	var keys []string
 	for k, o := range n.objects {
-		if k.db == q.DB && o.Value(n.now, nil).Exists {
+		t, deadline := o.Shown()
+		if k.db == q.DB && t != coordinator.None && !version.Expired(deadline, n.now) && (q.Type == coordinator.None || q.Type == t) {
 			keys = append(keys, k.key)
 		}
 	}

@@ -153,6 +153,12 @@ func moveCommands() []*Command {
 				integerArg("destination-db").after("DB").optional(), tokenArg("replace", "REPLACE").optional()},
 			Wait: m.copy, Isolated: true, WaitOps: m.ops(),
 		},
+		oneKey(keyUpdated|KeyAccess, &Command{
+			Name: "move", Arity: 3, Flags: Write | Fast, Since: "1.0.0", Complexity: "O(N) in the size of the value",
+			Summary: "Puts a key into another database, unless it exists there.",
+			Args:    []Arg{keyArg("key"), integerArg("db")},
+			Wait:    m.changeDB, Isolated: true, WaitOps: m.ops(),
+		}),
 	}
 }
 

@@ -23,74 +23,121 @@ type mover struct {
 	// fetch returns the value and deadline of a key. It is declared as a write, though it writes
 	// nothing, so that it runs on the key's soft primary.
 	fetch *coordinator.Op
-	// store writes a value with a deadline: store value deadline [nx].
+	// store writes a value with a deadline: event value deadline [nx].
 	store *coordinator.Op
-	// drop deletes the key if it still equals the fetched data: drop fetched.
+	// storeElements is store for the packed elements of a collection.
+	storeElements *coordinator.Op
+	// drop deletes the key if it still equals the fetched data: event fetched.
 	drop *coordinator.Op
 }
 
 func newMover() *mover {
 	return &mover{
 		fetch: &coordinator.Op{Name: "move-fetch", Write: true, Run: runFetch},
-		store: &coordinator.Op{Name: "move-store", Write: true, Run: runStore,
+		store: &coordinator.Op{Name: "move-store", Write: true, Run: storeWith((*coordinator.Call).Put),
 			Depends: func(args [][]byte) bool { return len(args) > 3 }},
-		drop: &coordinator.Op{Name: "move-drop", Write: true, Run: runDrop},
+		storeElements: &coordinator.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements)},
+		drop:          &coordinator.Op{Name: "move-drop", Write: true, Run: runDrop},
 	}
 }
 
-func (m *mover) ops() []*coordinator.Op { return []*coordinator.Op{m.fetch, m.store, m.drop} }
+func (m *mover) ops() []*coordinator.Op {
+	return []*coordinator.Op{m.fetch, m.store, m.storeElements, m.drop}
+}
 
 // appendFetched appends the data of a key. It appends nothing if the key does not exist, otherwise
 //
 //	deadline, 8 bytes big endian ‖ value
+//
+// For a collection the deadline has the bit fetchedElements. Its value is the key's digest, 8 bytes,
+// and the packed elements or an error reply.
 func appendFetched(dst []byte, c *coordinator.Call) []byte {
 	if !c.Exists {
 		return dst
 	}
+	if t := c.Type(); t.IsCollection() {
+		head := binary.BigEndian.AppendUint64(nil, uint64(c.Deadline)|fetchedElements)
+		packRange(c, t, 0, c.Collection(t).Len())
+		return pieces.Append(binary.BigEndian.AppendUint64(head, c.Object.Digest()), c.Out)
+	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Deadline))
 	return pieces.Append(dst, c.Value)
+}
+
+const (
+	fetchedElements = 1 << 63
+	fetchedHead     = 8 + 8 // before the elements
+)
+
+func hasElements(fetched []byte) bool {
+	return len(fetched) >= fetchedHead && binary.BigEndian.Uint64(fetched)&fetchedElements != 0
 }
 
 func parseFetched(b []byte) (value []byte, deadline int64, exists bool) {
 	if len(b) < 8 {
 		return nil, 0, false
 	}
-	return b[8:], int64(binary.BigEndian.Uint64(b)), true
+	return b[8:], int64(binary.BigEndian.Uint64(b) &^ fetchedElements), true
 }
 
 func runFetch(c *coordinator.Call) { c.Out = appendFetched(c.Out, c) }
 
-func runStore(c *coordinator.Call) {
-	deadline, ok := resp.ParseInt64(c.Args[2])
-	if !ok {
-		replyError(c, resp.ErrTextNotInteger)
-		return
+func putElements(c *coordinator.Call, elements []byte, deadline int64) {
+	packed(elements).replace(c)
+	c.Expire(deadline)
+}
+
+// notifyMove names the event in Args[0]. Older nodes send the name of the operation there.
+func notifyMove(c *coordinator.Call) {
+	if !bytes.HasPrefix(c.Args[0], []byte("move-")) {
+		c.Notify(coordinator.EventGeneric, string(c.Args[0]))
 	}
-	if len(c.Args) > 3 && c.Exists {
-		replyBool(c, false)
-		return
+}
+
+func storeWith(put func(c *coordinator.Call, value []byte, deadline int64)) func(*coordinator.Call) {
+	return func(c *coordinator.Call) {
+		deadline, ok := resp.ParseInt64(c.Args[2])
+		if !ok {
+			replyError(c, resp.ErrTextNotInteger)
+			return
+		}
+		if len(c.Args) > 3 && c.Exists {
+			replyBool(c, false)
+			return
+		}
+		put(c, c.Args[1], deadline)
+		notifyMove(c)
+		replyBool(c, true)
 	}
-	c.Put(c.Args[1], deadline)
-	replyBool(c, true)
 }
 
 func runDrop(c *coordinator.Call) {
 	value, deadline, exists := parseFetched(c.Args[1])
-	same := exists && c.Exists && c.Deadline == deadline && bytes.Equal(c.Value, value)
+	same := exists && c.Type() == coordinator.String && c.Deadline == deadline && bytes.Equal(c.Value, value)
+	if hasElements(c.Args[1]) {
+		same = c.Object.Digest() == binary.BigEndian.Uint64(value)
+	}
 	if same {
 		c.Remove()
+		notifyMove(c)
 	}
 	replyBool(c, same)
 }
 
 // put stores fetched data under another key. It returns false if nx is set and the key exists.
-func (m *mover) put(ctx context.Context, c *Ctx, db uint8, key, fetched []byte, nx bool) (bool, error) {
+func (m *mover) put(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
 	value, deadline, _ := parseFetched(fetched)
-	args := [][]byte{[]byte(m.store.Name), value, strconv.AppendInt(nil, deadline, 10)}
+	op := m.store
+	if hasElements(fetched) {
+		if op, value = m.storeElements, fetched[fetchedHead:]; !packed(value).kind().IsCollection() {
+			return false, coordinator.ErrTooLarge
+		}
+	}
+	args := [][]byte{[]byte(event), value, strconv.AppendInt(nil, deadline, 10)}
 	if nx {
 		args = append(args, []byte("nx"))
 	}
-	reply, err := c.Do(ctx, m.store, db, key, args...)
+	reply, err := c.Do(ctx, op, db, key, args...)
 	if err != nil {
 		return false, err
 	}
@@ -129,15 +176,41 @@ func (m *mover) move(ctx context.Context, c *Ctx, nx bool) (moved, ok bool) {
 	if bytes.Equal(from, to) {
 		return !nx, true
 	}
-	if moved, err = m.put(ctx, c, db, to, fetched, nx); err != nil || !moved {
+	return m.transfer(ctx, c, "rename", db, to, fetched, nx)
+}
+
+// transfer stores the fetched data of Args[1] under another key, and drops Args[1]; see move.
+func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to, fetched []byte, nx bool) (moved, ok bool) {
+	if moved, err := m.put(ctx, c, event+"_to", db, to, fetched, nx); err != nil || !moved {
 		c.Err = err
 		return false, err == nil
 	}
-	if _, err := c.Do(ctx, m.drop, db, from, []byte(m.drop.Name), fetched); err != nil {
+	if hasElements(fetched) {
+		fetched = fetched[:fetchedHead]
+	}
+	if _, err := c.Do(ctx, m.drop, c.Session.DB, c.Args[1], []byte(event+"_from"), fetched); err != nil {
 		c.Out = appendPartial(c.Out, err)
 		return false, false
 	}
 	return true, true
+}
+
+// changeDB is MOVE.
+func (m *mover) changeDB(ctx context.Context, c *Ctx) {
+	db, text := parseDB(c.Args[2])
+	if text == "" && db == c.Session.DB {
+		text = resp.ErrTextSameObject
+	}
+	if text != "" {
+		c.Error(text)
+		return
+	}
+	fetched, err := c.Do(ctx, m.fetch, c.Session.DB, c.Args[1], []byte(m.fetch.Name))
+	if c.Err = err; err != nil || len(fetched) == 0 {
+		c.Bool(false)
+	} else if moved, ok := m.transfer(ctx, c, "move", db, c.Args[1], fetched, true); ok {
+		c.Bool(moved)
+	}
 }
 
 func (m *mover) copy(ctx context.Context, c *Ctx) {
@@ -160,7 +233,7 @@ func (m *mover) copy(ctx context.Context, c *Ctx) {
 		c.Bool(false)
 		return
 	}
-	copied, err := m.put(ctx, c, db, c.Args[2], fetched, !replace)
+	copied, err := m.put(ctx, c, "copy_to", db, c.Args[2], fetched, !replace)
 	if err != nil {
 		c.Err = err
 		return

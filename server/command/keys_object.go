@@ -24,7 +24,7 @@ func objectCommand() *Command {
 		Name: "object", Arity: -2, Since: "2.2.3", Complexity: "Depends on subcommand.",
 		Summary: "A container for object introspection commands.",
 		Sub: []*Command{
-			sub("encoding", "2.2.3", "Returns the encoding that Redis would use for the value: int, embstr or raw.", runObjectEncoding),
+			sub("encoding", "2.2.3", "Returns the encoding that Redis would use for the value.", runObjectEncoding),
 			sub("freq", "4.0.0", "Returns an error, because access frequency is not tracked. Use `kvstore status --hot`.", func(c *coordinator.Call) { replyError(c, textNoFrequency) }),
 			sub("idletime", "2.2.3", "Returns the seconds since the last write of the key. Reads are not tracked.", runObjectIdleTime),
 			sub("refcount", "2.2.3", "Returns 1.", func(c *coordinator.Call) { replyInt(c, 1) }),
@@ -61,7 +61,9 @@ const maxEmbstr = 44
 
 func runObjectEncoding(c *coordinator.Call) {
 	encoding := "raw"
-	if _, isNumber := resp.ParseInt64(c.Value); isNumber {
+	if c.Type().IsCollection() {
+		encoding = collectionEncoding(c)
+	} else if _, isNumber := resp.ParseInt64(c.Value); isNumber {
 		encoding = "int"
 	} else if len(c.Value) <= maxEmbstr {
 		encoding = "embstr"

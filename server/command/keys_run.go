@@ -20,7 +20,9 @@ func runExists(c *coordinator.Call) { replyBool(c, c.Exists) }
 func runType(c *coordinator.Call) { c.Out = redcon.AppendString(c.Out, typeName(c.Type())) }
 
 // typeName returns the name of a type in replies.
-func typeName(t coordinator.Type) string { return [...]string{"none", "string"}[t] }
+func typeName(t coordinator.Type) string {
+	return [...]string{"none", "string", "hash", "set", "zset", "list"}[t]
+}
 
 func runTTL(c *coordinator.Call)         { replyDeadline(c, c.Now, true) }
 func runPTTL(c *coordinator.Call)        { replyDeadline(c, c.Now, false) }

@@ -23,8 +23,9 @@ const (
 type scanOptions struct {
 	cursor  uint64
 	count   int
-	pattern []byte // nil matches all keys
-	other   bool   // the requested type does not exist, so no key matches
+	pattern []byte           // nil matches all keys
+	typed   bool             // a type is requested
+	kind    coordinator.Type // None if that type does not exist, so that no key matches
 }
 
 // parse parses the arguments of SCAN. text is the error, or "".
@@ -51,7 +52,9 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 			}
 			o.count = int(min(n, maxScanCount))
 		case equalFold(args[i], "type"):
-			o.other = !equalFold(value, typeName(coordinator.String))
+			for o.typed, o.kind = true, coordinator.List; o.kind != coordinator.None && !equalFold(value, typeName(o.kind)); {
+				o.kind--
+			}
 		default:
 			return resp.ErrTextSyntax
 		}
@@ -66,9 +69,9 @@ func runScan(ctx context.Context, c *Ctx) {
 		return
 	}
 	var page ScanPage
-	if !o.other { // all keys are strings
+	if !o.typed || o.kind != coordinator.None {
 		var err error
-		page, err = c.scan(ctx, o.cursor, o.count)
+		page, err = c.scan(ctx, o.cursor, o.count, o.kind)
 		if err != nil {
 			c.Err = err
 			return
@@ -81,8 +84,8 @@ func runScan(ctx context.Context, c *Ctx) {
 	c.Out = append(c.Out, body...)
 }
 
-func (c *Ctx) scan(ctx context.Context, cursor uint64, count int) (ScanPage, error) {
-	return c.Env.Cluster.Scan(ctx, ScanQuery{DB: c.Session.DB, Cursor: cursor, Count: count, Slots: c.slots(), Levels: c.levels()})
+func (c *Ctx) scan(ctx context.Context, cursor uint64, count int, kind coordinator.Type) (ScanPage, error) {
+	return c.Env.Cluster.Scan(ctx, ScanQuery{DB: c.Session.DB, Cursor: cursor, Count: count, Type: kind, Slots: c.slots(), Levels: c.levels()})
 }
 
 // appendMatching appends the keys that match pattern, and returns their number n.
@@ -100,7 +103,7 @@ func runKeys(ctx context.Context, c *Ctx) {
 	var body []byte
 	total := 0
 	for cursor := uint64(0); ; {
-		page, err := c.scan(ctx, cursor, keysPage)
+		page, err := c.scan(ctx, cursor, keysPage, coordinator.None)
 		if err != nil {
 			c.Err = err
 			return

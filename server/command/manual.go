@@ -66,7 +66,8 @@ func (t *Table) Manual() string {
 		group Group
 		title string
 	}{
-		{GroupString, "Strings"}, {GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
+		{GroupString, "Strings"}, {GroupHash, "Hashes"}, {GroupSet, "Sets"}, {GroupSortedSet, "Sorted sets"}, {GroupList, "Lists"},
+		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},
 		{GroupCluster, "Cluster"}, {GroupKvstore, "Consistency and versions"},

@@ -68,7 +68,11 @@ func runMemoryUsage(c *coordinator.Call) {
 		return
 	}
 	c.Buf = c.Object.Append(c.Buf[:0])
-	replyInt(c, int64(len(c.Key)+len(c.Buf)))
+	size := len(c.Key) + len(c.Buf)
+	if c.Object.Paged() {
+		size += c.Object.Collection.Summary.Bytes
+	}
+	replyInt(c, int64(size))
 }
 
 func runMemoryStats(ctx context.Context, c *Ctx) {

@@ -344,6 +344,11 @@ func TestInfoAgainstRedis(t *testing.T) {
 		want := redis.do("COMMAND", "INFO", name).list[0]
 		for _, r := range []*reply{got, want} {
 			r.list[7], r.list[9] = nil, nil // ignore tips, and subcommands, which are compared separately
+			if strings.HasPrefix(name, "sort") {
+				for _, spec := range r.list[8].list[1:] {
+					spec.list[1] = nil // the note is in our own words
+				}
+			}
 		}
 		if got.String() != want.String() {
 			t.Errorf("%s\n got %s\nwant %s", name, got, want)
@@ -354,15 +359,16 @@ func TestInfoAgainstRedis(t *testing.T) {
 // newerRedis is the version of the commands and arguments that the installed Redis may not have.
 const newerRedis = "8.4.0"
 
-// comparedCommands returns the commands whose COMMAND INFO must match Redis: strings, keys and
-// those that tools use.
+// comparedCommands returns the commands whose COMMAND INFO must match Redis: strings, keys,
+// collections and those that tools use.
 func comparedCommands(t *Table) (names []string) {
 	for _, c := range t.all {
 		if c.Since == newerRedis {
 			continue
 		}
 		container, _, _ := strings.Cut(c.fullName, "|")
-		if c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
+		elements := c.Categories&(CatHash|CatSet|CatSortedSet|CatList) != 0 && c.Flags&Blocking == 0 && c.Name != "zrank" && c.Name != "zrevrank" // these changed in 7.2
+		if elements || c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
 			slices.Contains([]string{"memory", "module", "latency", "lastsave", "slowlog", "monitor"}, container) || c.fullName == "client|pause" || c.fullName == "client|unpause" {
 			names = append(names, c.fullName)
 		}

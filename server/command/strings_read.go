@@ -9,7 +9,7 @@ import (
 
 // replyValue replies with the value of the key, or nil.
 func replyValue(c *coordinator.Call) {
-	if c.Exists {
+	if c.Type() == coordinator.String {
 		c.Out = resp.AppendBulk(c.Out, c.Value)
 	} else {
 		c.Out = resp.AppendNull(c.Out, c.Proto)

@@ -190,7 +190,7 @@ func runSet(c *coordinator.Call) {
 		replyBadDeadline(c, o.expiry, "set")
 		return
 	}
-	if o.has(optIfEq) && c.Exists && c.Type() != coordinator.String {
+	if (o.has(optIfEq) || o.has(optGet)) && c.Exists && c.Type() != coordinator.String {
 		replyWrongType(c)
 		return
 	}

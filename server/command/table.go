@@ -27,6 +27,11 @@ type Table struct {
 func families() []*Command {
 	return slices.Concat(
 		stringCommands(),
+		hashCommands(),
+		setFamily(),
+		sortedSetCommands(),
+		listCommands(),
+		sortCommands(),
 		keyCommands(),
 		transactionCommands(),
 		introspectionCommands(),
@@ -185,15 +190,21 @@ func (t *Table) Resolve(out []byte, args [][]byte) (*Command, []byte) {
 	if !c.CheckArity(len(args)) || c.Scatter != nil && !c.Scatter.whole(c, len(args)) || !c.hasImplementation() {
 		return nil, AppendArityError(out, c)
 	}
-	if c.Op != nil && len(args) > maxOptions {
+	if c.Op != nil && len(args) > maxElements {
+		return nil, redcon.AppendError(out, "ERR a command on one key can have 1048576 arguments")
+	}
+	if c.Op != nil && len(args) > maxOptions && c.Categories&(CatHash|CatSet|CatSortedSet|CatList) == 0 {
 		return nil, redcon.AppendError(out, resp.ErrTextSyntax)
 	}
 	return c, out
 }
 
-// maxOptions limits the arguments of a command on one key, which may travel to another node in one
-// message. No command accepts more than a dozen.
-const maxOptions = 1024
+// maxElements limits the arguments of a command on one key, which may travel to another node in one
+// message. maxOptions limits those of a command without elements, which accepts a dozen at most.
+const (
+	maxElements = 1 << 20
+	maxOptions  = 1024
+)
 
 // hasImplementation reports whether the command has an implementation.
 func (c *Command) hasImplementation() bool {

@@ -79,11 +79,11 @@ func runVClockHelp(c *Ctx) {
 		"COMPARE <context> <context>", "    Return equal, before, after or concurrent.")
 }
 
-// runVClockGet replies with [context, [value ...]].
+// runVClockGet replies with [context, [value ...]]. A collection has a context and no values.
 func runVClockGet(c *coordinator.Call) {
 	values := siblingValues(nil, c)
 	c.Out = redcon.AppendArray(c.Out, 2)
-	if len(values) == 0 {
+	if len(values) == 0 && !c.Type().IsCollection() {
 		c.Out = resp.AppendNull(c.Out, c.Proto)
 	} else {
 		replyContext(c, &c.Object.Context)
@@ -177,6 +177,10 @@ func runVClockInfo(c *coordinator.Call) {
 	c.Out = redcon.AppendArray(c.Out, len(siblings))
 	for i := len(siblings) - 1; i >= 0; i-- {
 		s := &siblings[i]
+		kind, size := s.Kind.String(), len(s.Value)
+		if t := s.Edited(); t != coordinator.None {
+			kind, size = typeName(t), c.Object.Collection.Summary.Counts[t]
+		}
 		c.Out = resp.AppendMapHeader(c.Out, c.Proto, 5)
 		c.Out = redcon.AppendBulkString(c.Out, "node")
 		c.Out = redcon.AppendBulkString(c.Out, incarnationText(s.Node))
@@ -185,9 +189,9 @@ func runVClockInfo(c *coordinator.Call) {
 		c.Out = redcon.AppendBulkString(c.Out, "clock")
 		appendClock(c, s)
 		c.Out = redcon.AppendBulkString(c.Out, "size")
-		c.Out = redcon.AppendInt(c.Out, int64(len(s.Value)))
+		c.Out = redcon.AppendInt(c.Out, int64(size))
 		c.Out = redcon.AppendBulkString(c.Out, "kind")
-		c.Out = redcon.AppendBulkString(c.Out, s.Kind.String())
+		c.Out = redcon.AppendBulkString(c.Out, kind)
 	}
 }
 

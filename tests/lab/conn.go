@@ -26,7 +26,7 @@ type Conn struct {
 
 // Reply is a reply of a server.
 type Reply struct {
-	Kind  byte // the first byte of the reply: one of "+-:$*"
+	Kind  byte // the first byte of the reply: one of "+-:$*", or in RESP3 of ",_%~"
 	Nil   bool
 	Error bool   // Text is the whole error
 	Text  string // a string, a status, an error, or the digits of an integer
@@ -48,6 +48,8 @@ func (r Reply) String() string {
 		return strconv.Quote(r.Text)
 	case r.Kind == '*':
 		return fmt.Sprint(r.Items)
+	case r.Items != nil:
+		return string(r.Kind) + fmt.Sprint(r.Items)
 	}
 	return string(r.Kind) + r.Text
 }
@@ -112,14 +114,16 @@ func (c *Conn) reply() (Reply, error) {
 	}
 	text := strings.TrimSuffix(line[1:], "\r\n")
 	switch line[0] {
-	case '+', ':':
+	case '_':
+		return Reply{Kind: '_', Nil: true}, nil
+	case '+', ':', ',':
 		return Reply{Kind: line[0], Text: text}, nil
 	case '-':
 		return Reply{Kind: '-', Error: true, Text: text}, nil
 	}
 	size, err := strconv.Atoi(text)
 	switch {
-	case err != nil || line[0] != '$' && line[0] != '*':
+	case err != nil || !strings.Contains("$*%~", line[:1]):
 		return Reply{}, fmt.Errorf("a reply of %q", line)
 	case size < 0:
 		return Reply{Kind: line[0], Nil: true}, nil
@@ -127,8 +131,10 @@ func (c *Conn) reply() (Reply, error) {
 		b := make([]byte, size+2)
 		_, err := io.ReadFull(c.in, b)
 		return Reply{Kind: '$', Text: string(b[:size])}, err
+	case line[0] == '%':
+		size *= 2
 	}
-	r := Reply{Kind: '*', Items: make([]Reply, size)}
+	r := Reply{Kind: line[0], Items: make([]Reply, size)}
 	for i := range r.Items {
 		if r.Items[i], err = c.reply(); err != nil {
 			return Reply{}, err

@@ -232,7 +232,7 @@ func (w *World) equalAtReplicas(name string, m int) bool {
 		return false
 	}
 	for _, other := range replicas {
-		if a, b := w.inspected.encoded[m][name], w.inspected.encoded[other][name]; !bytes.Equal(a, b) {
+		if a, b := w.inspected.encoded[m][name], w.inspected.encoded[other][name]; !bytes.Equal(version.Head(a), version.Head(b)) {
 			w.difference = fmt.Sprintf("of %s %s holds %s and %s %s", name, w.machines[m].name(), describe(a), w.machines[other].name(), describe(b))
 			return false
 		}

@@ -112,6 +112,9 @@ func (w *World) lostSince(m int, at time.Time) bool {
 // isDeleted reports whether an object contains only tombstones and expired values. Such an object
 // may be collected.
 func isDeleted(o *version.Object, now time.Time) bool {
+	if t, deadline := o.Shown(); o.Collection.Used {
+		return t == version.TypeNone || version.Expired(deadline, now.UnixMilli())
+	}
 	return !slices.ContainsFunc(o.Siblings, func(s version.Sibling) bool {
 		return s.Kind != version.Tombstone && !version.Expired(s.Deadline, now.UnixMilli())
 	})

@@ -1,0 +1,160 @@
+package command
+
+import (
+	"strings"
+
+	"kvstore/cluster/coordinator"
+)
+
+// elementFamily declares the commands of one type of collection.
+type elementFamily struct {
+	kind     coordinator.Type
+	group    Group
+	category Categories
+}
+
+// The usual flags, and uses of keys.
+const (
+	fastRead  = ReadOnly | Fast
+	fastWrite = Write | Fast
+	grows     = Write | DenyOOM
+	fastGrows = grows | Fast
+
+	keyRead     = KeyRO | KeyAccess
+	keyInserted = KeyRW | KeyInsert
+	keyUpdated  = KeyRW | KeyUpdate
+	keyReduced  = KeyRW | KeyDelete
+	keyTaken    = keyReduced | KeyAccess
+	keyReplaced = KeyOW | KeyUpdate
+)
+
+// declare returns a command with the name, arguments and arity of a synopsis; see parseSynopsis.
+func (f elementFamily) declare(synopsis, since string, flags Flags, summary string) *Command {
+	words := strings.Fields(strings.NewReplacer("[", "[ ", "]", " ]", "(", "( ", ")", " )").Replace(synopsis))
+	c := &Command{Name: words[0], Since: since, Flags: flags, Summary: summary, Group: f.group, Categories: f.category}
+	c.Args, _ = parseSynopsis(words[1:])
+	if c.Arity = 1 + requiredArgs(c.Args); strings.ContainsAny(synopsis, "[.") {
+		c.Arity = -c.Arity
+	}
+	if c.Complexity = "O(log N) for each element that it reads or changes"; strings.HasSuffix(synopsis, "len key") || strings.HasSuffix(synopsis, "card key") {
+		c.Complexity = "O(1)"
+	}
+	return c
+}
+
+// op returns a command on one key.
+func (f elementFamily) op(synopsis, since string, flags Flags, use KeyUse, run func(elementCall), summary string) *Command {
+	c := oneKey(use, f.declare(synopsis, since, flags, summary))
+	c.Op = elementOp(c.Name, f.kind, c.Writes(), run)
+	return c
+}
+
+func elementOp(name string, kind coordinator.Type, write bool, run func(elementCall)) *coordinator.Op {
+	return &coordinator.Op{Name: name, Write: write, Recent: always, Run: func(c *coordinator.Call) { run(elementCall{c, kind}) }}
+}
+
+// atomic returns a command on several keys.
+func (f elementFamily) atomic(synopsis, since string, flags Flags, keys []KeySpec, run func(*keysCall), summary string) *Command {
+	c := f.declare(synopsis, since, flags, summary)
+	c.KeySpecs = keys
+	for _, k := range keys {
+		if k.Counted || k.Find != nil {
+			c.Flags |= MovableKeys
+		} else if c.FirstKey, c.LastKey, c.Step = 1, k.First, 1; k.Last < 0 {
+			c.LastKey = -1
+		}
+	}
+	for i, spec := 0, 0; i < len(c.Args); i++ {
+		if c.Args[i].Type == ArgKey {
+			c.Args[i].KeySpec, spec = spec, len(keys)-1
+		}
+	}
+	c.Atomic = func(ctx *Ctx) {
+		k := &keysCall{elementCall{&coordinator.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c.Name}
+		run(k)
+		ctx.Out = append(ctx.Out, k.Out...)
+	}
+	return c
+}
+
+func keyAt(at int, use KeyUse) KeySpec    { return KeySpec{First: at, Step: 1, Use: use} }
+func keysFrom(at int, use KeyUse) KeySpec { return KeySpec{First: at, Last: -1, Step: 1, Use: use} }
+func countedKeys(at int, use KeyUse) KeySpec {
+	return KeySpec{First: at, Counted: true, Step: 1, Use: use}
+}
+
+func (c *Command) replacedBy(since, other string) *Command {
+	c.Deprecated, c.ReplacedBy = since, "`"+other+"`"
+	return c
+}
+
+func (c *Command) unordered() *Command { c.Tips = []string{"nondeterministic_output_order"}; return c }
+func (c *Command) random() *Command    { c.Tips = []string{"nondeterministic_output"}; return c }
+
+// parseSynopsis parses arguments up to a closing bracket. [a b] is optional, (a b) is a group, and
+// "..." repeats what stands before it. Keywords are in upper case, and A|B is a choice of them.
+func parseSynopsis(words []string) (args []Arg, rest []string) {
+	for len(words) > 0 {
+		word := words[0]
+		switch words = words[1:]; word {
+		case "]", ")":
+			return args, words
+		case "...":
+			last := &args[len(args)-1]
+			if last.Flags |= Multiple; last.Token != "" {
+				last.Flags |= MultipleToken
+			}
+		case "[", "(":
+			var inner []Arg
+			inner, words = parseSynopsis(words)
+			if args = append(args, groupArg(inner)); word == "[" {
+				args[len(args)-1].Flags |= Optional
+			}
+		default:
+			args = append(args, wordArg(word))
+		}
+	}
+	return args, nil
+}
+
+func groupArg(inner []Arg) Arg {
+	switch {
+	case len(inner) == 1:
+		return inner[0]
+	case inner[0].Type == ArgPureToken:
+		return groupArg(inner[1:]).after(inner[0].Token)
+	}
+	return block(inner[0].Name+"-"+inner[1].Name, inner...)
+}
+
+func wordArg(word string) Arg {
+	switch name := strings.ToLower(word); {
+	case strings.Contains(word, "|"):
+		choices, _ := parseSynopsis(strings.Split(word, "|"))
+		return oneOf(strings.ReplaceAll(name, "|", "-"), choices...)
+	case name != word:
+		return tokenArg(name, word)
+	}
+	switch word {
+	case "key", "source", "destination":
+		return keyArg(word)
+	case "count", "cursor", "index", "increment", "len", "limit", "numkeys", "offset", "rank", "start", "stop":
+		return integerArg(word)
+	case "score", "weight", "amount":
+		return doubleArg(word)
+	case "pattern":
+		return patternArg(word)
+	}
+	return stringArg(word)
+}
+
+func requiredArgs(args []Arg) (n int) {
+	for _, a := range args {
+		if a.Flags&Optional == 0 && a.Type == ArgBlock {
+			n += requiredArgs(a.Args)
+		} else if a.Flags&Optional == 0 {
+			n++
+		}
+	}
+	return n
+}

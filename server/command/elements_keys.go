@@ -1,0 +1,203 @@
+package command
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/version"
+)
+
+// keysCall is a call of a command on several collections. The keys may have different soft
+// primaries, so each step is an operation of a transaction. After an error, steps do nothing.
+type keysCall struct {
+	elementCall // without a key: it parses, and takes the reply
+	ctx         *Ctx
+	name        string
+}
+
+// command runs a command, and returns its reply.
+func (c *keysCall) command(name string, args ...[]byte) []byte {
+	if c.failed() {
+		return nil
+	}
+	return c.check(c.ctx.Tx.Call(nil, append([][]byte{[]byte(name)}, args...)...))
+}
+
+// do runs one of elementOps, and returns its result.
+func (c *keysCall) do(op *coordinator.Op, key []byte, args ...[]byte) []byte {
+	if c.failed() {
+		return nil
+	}
+	return c.check(c.ctx.Tx.Do(nil, op, c.ctx.Session.DB, key, args...))
+}
+
+func (c *keysCall) check(reply []byte, err error) []byte {
+	if err != nil {
+		c.ctx.Err, reply = err, AppendError(nil, err)
+	}
+	if len(reply) > 0 && reply[0] == '-' {
+		c.Out = reply
+		return nil
+	}
+	return reply
+}
+
+func (c *keysCall) reply(reply []byte) {
+	if !c.failed() {
+		c.Out = reply
+	}
+}
+
+// length returns the size of a key of the command's type. A set may stand for a sorted set.
+func (c *keysCall) length(key []byte) int {
+	b := c.do(opLength, key)
+	if len(b) == 0 {
+		return 0
+	}
+	if t := coordinator.Type(b[0]); t != c.kind && t != coordinator.Set {
+		replyWrongType(c.Call)
+		return 0
+	}
+	n, _ := binary.Uvarint(b[1:])
+	return int(n)
+}
+
+// store replaces a key by elements of the command's type, and replies with their number.
+func (c *keysCall) store(key []byte, event string, elements []collection.Element) {
+	c.storePacked(key, event, pack(c.kind, elements))
+}
+
+func (c *keysCall) storePacked(key []byte, event string, p packed) {
+	c.reply(c.do(opStorePacked, key, []byte(event), p))
+}
+
+// packed is elements on their way between the steps of a command: their type (1 byte), and a name and
+// a value for each, in the layout of version.Elements. The value of a score is its 8 bytes.
+type packed []byte
+
+func pack(kind coordinator.Type, elements []collection.Element) packed {
+	p := packed{byte(kind)}
+	for _, e := range elements {
+		p = p.add(e)
+	}
+	return p
+}
+
+func (p packed) kind() coordinator.Type {
+	if len(p) == 0 {
+		return coordinator.None
+	}
+	return coordinator.Type(p[0])
+}
+
+func (p packed) add(e collection.Element) packed {
+	if p.kind() == coordinator.SortedSet {
+		e.Value = binary.BigEndian.AppendUint64(make([]byte, 0, 8), math.Float64bits(e.Score))
+	}
+	return packed(version.Elements(p).Append(e.Name, e.Value))
+}
+
+// all yields the elements. Those without a score have the score 1.
+func (p packed) all() iter.Seq[collection.Element] {
+	return func(yield func(collection.Element) bool) {
+		for rest := version.Elements(p[min(len(p), 1):]); len(rest) > 0; {
+			e := collection.Element{Score: 1}
+			if e.Name, e.Value, rest = rest.Cut(); p.kind() == coordinator.SortedSet && len(e.Value) == 8 {
+				e.Value, e.Score = nil, math.Float64frombits(binary.BigEndian.Uint64(e.Value))
+			}
+			if !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// replace makes the elements the value of the key, and returns their number.
+func (p packed) replace(c *coordinator.Call) int {
+	col := c.Replace(p.kind())
+	for e := range p.all() {
+		switch p.kind() {
+		case coordinator.List:
+			col.Push(false, e.Value)
+		case coordinator.SortedSet:
+			col.SetScore(e.Name, e.Score)
+		default:
+			col.Put(e.Name, e.Value)
+		}
+	}
+	return col.Len()
+}
+
+const textTooManyElements = "ERR a command on several keys can read 128 MiB of a collection"
+
+// packRange replies with packed elements of the key, or with an error if they are too large.
+func packRange(c *coordinator.Call, kind coordinator.Type, from, n int) {
+	col, p := c.Collection(kind), packed{byte(kind)}
+	if n > 1 && n*(col.Bytes()/col.Len()) > collection.MaxEdit {
+		replyError(c, textTooManyElements)
+		return
+	}
+	for e := range col.Range(from, n, false) {
+		p = p.add(e)
+	}
+	c.Out = p
+}
+
+// elementOps returns the steps of the commands on several collections.
+func elementOps() []*coordinator.Op {
+	return []*coordinator.Op{opLength, opPackAll, opPackFound, opPackRange, opStorePacked, opLookUp}
+}
+
+// opLength replies with the type and the number of elements (uvarint), or nothing for an absent key.
+var opLength = &coordinator.Op{Name: "elements-length", Run: func(c *coordinator.Call) {
+	if c.Exists {
+		c.Out = append(c.Out, byte(c.Type()))
+	}
+	if c.Type().IsCollection() {
+		c.Out = binary.AppendUvarint(c.Out, uint64(c.Collection(c.Type()).Len()))
+	}
+}}
+
+// opPackAll replies with all elements of a list, set or sorted set.
+var opPackAll = &coordinator.Op{Name: "elements-all", Run: func(c *coordinator.Call) {
+	if t := c.Type(); t == coordinator.String || t == coordinator.Hash {
+		replyWrongType(c)
+	} else if c.Exists {
+		packRange(c, t, 0, c.Collection(t).Len())
+	}
+}}
+
+// opPackFound replies with those of the packed members in Args[0] that a set or sorted set has.
+var opPackFound = &coordinator.Op{Name: "elements-found", Run: func(c *coordinator.Call) {
+	if c.Type() != coordinator.Set && c.Type() != coordinator.SortedSet {
+		return
+	}
+	col, found := c.Collection(c.Type()), packed{byte(c.Type())}
+	for e := range packed(c.Args[0]).all() {
+		var ok bool
+		if c.Type() == coordinator.Set {
+			_, ok = col.Get(e.Name)
+		} else {
+			e.Score, ok = col.Score(e.Name)
+		}
+		if ok {
+			found = found.add(e)
+		}
+	}
+	c.Out = found
+}}
+
+// opStorePacked replaces the key by the elements in Args[1]. Args[0] is the keyspace event.
+var opStorePacked = &coordinator.Op{Name: "elements-store", Write: true, Run: func(c *coordinator.Call) {
+	n := 0
+	if p := packed(c.Args[1]); len(p) > 1 && p.kind().IsCollection() {
+		n = p.replace(c)
+		c.Notify(eventClasses[p.kind()], string(c.Args[0]))
+	} else if c.Exists {
+		deleteKey(c)
+	}
+	replyInt(c, int64(n))
+}}

@@ -1,0 +1,122 @@
+package command
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/coordinator"
+	"kvstore/resp"
+)
+
+// runElementScan is HSCAN, SSCAN and ZSCAN.
+func runElementScan(c elementCall) {
+	var o scanOptions
+	c.require(o.parse(c.Args[1:3]) == "", resp.ErrTextInvalidCursor)
+	col := c.open()
+	if col == nil {
+		return
+	}
+	args, pairs := slices.Clone(c.Args[1:]), c.kind != coordinator.Set
+	for i := 2; i < len(args); i += 2 {
+		for i < len(args) && c.kind == coordinator.Hash && equalFold(args[i], "novalues") {
+			args, pairs = slices.Delete(args, i, i+1), false
+		}
+	}
+	if text := o.parse(args); c.Exists && !(c.require(text == "", text) && c.syntax(!o.typed)) {
+		return
+	}
+	var found []collection.Element
+	if o.cursor == 0 && col.Len() <= compactLength {
+		found = slices.Collect(col.Range(0, col.Len(), false))
+	} else {
+		o.cursor = col.Scan(o.cursor, o.count, func(e collection.Element) { found = append(found, e) })
+	}
+	found = slices.DeleteFunc(found, func(e collection.Element) bool { return o.pattern != nil && !resp.Match(o.pattern, e.Name) })
+	c.array(2)
+	c.bulk(strconv.AppendUint(nil, o.cursor, 10))
+	c.Proto = 2 // the pairs are flat, and scores are strings
+	as := c.beginNames(len(found), pairs)
+	for _, e := range found {
+		c.Out = as(c.Out, e)
+	}
+}
+
+// maxRepeatedPicks bounds a negative count of random elements, which the collection does not bound.
+const maxRepeatedPicks = 1 << 20
+
+// pickRandom returns HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. option asks for pairs.
+func pickRandom(option string) func(elementCall) {
+	return func(c elementCall) {
+		count, pairs := 0, len(c.Args) > 3
+		if c.syntax(!pairs || option != "") && len(c.Args) > 2 {
+			count = c.integer(c.Args[2])
+			c.require(count != math.MinInt, textNotNegated)
+			c.syntax(!pairs || len(c.Args) == 4 && equalFold(c.Args[3], option))
+			c.require(count >= -maxRepeatedPicks && (!pairs || count <= math.MaxInt/2), "ERR value is out of range")
+		}
+		switch col := c.open(); {
+		case col == nil:
+		case len(c.Args) == 2 && !c.Exists:
+			c.null()
+		case len(c.Args) == 2:
+			c.bulk(col.At(rand.IntN(col.Len())).Name)
+		case count >= col.Len() || !c.Exists:
+			c.Emit(0, col.Len(), false, c.beginNames(col.Len(), pairs))
+		default:
+			replyPicks(c, col, count, pairs)
+		}
+	}
+}
+
+// replyPicks replies with distinct elements, or for a negative count, with any. It shuffles the first
+// indexes, and remembers only those that have moved.
+func replyPicks(c elementCall, col *collection.Copy, count int, pairs bool) {
+	as, moved := c.beginNames(max(count, -count), pairs), make(map[int]int)
+	for i := range max(count, -count) {
+		pick := rand.IntN(col.Len())
+		if count > 0 {
+			j := i + rand.IntN(col.Len()-i)
+			pick, moved[j] = j+moved[j], i+moved[i]-j
+		}
+		if c.Out = as(c.Out, col.At(pick)); len(c.Out) > coordinator.DefaultMaxValue {
+			c.Out = nil
+			replyError(c.Call, "ERR the reply is larger than 512 MiB")
+			return
+		}
+	}
+}
+
+// Redis keeps collections up to these sizes in compact encodings, and scans them in one call.
+const (
+	compactLength  = 128
+	compactElement = 64
+	compactList    = 8 << 10
+	compactNumbers = 512
+)
+
+// collectionEncoding returns the encoding that Redis would choose for the elements of the key.
+func collectionEncoding(c *coordinator.Call) string {
+	kind := c.Type()
+	col := c.Collection(kind)
+	numbers, longest, size := true, 0, 0
+	for e := range col.Range(0, compactList/2, false) {
+		_, isNumber := resp.ParseInt64(e.Name)
+		if numbers, longest, size = numbers && isNumber, max(longest, len(e.Name), len(e.Value)), size+len(e.Value)+2; size >= compactList {
+			break
+		}
+	}
+	switch {
+	case kind == coordinator.List && size >= compactList:
+		return "quicklist"
+	case kind == coordinator.Set && numbers && col.Len() <= compactNumbers:
+		return "intset"
+	case kind == coordinator.List, col.Len() <= compactLength && longest <= compactElement:
+		return "listpack"
+	case kind == coordinator.SortedSet:
+		return "skiplist"
+	}
+	return "hashtable"
+}
