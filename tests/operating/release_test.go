@@ -76,7 +76,7 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			useSeveralKeys(t, at)
 		}
 		if n != nodes[2] && program != process.Binary() {
-			for _, command := range []string{"WATCH before", "EVAL return 0", "SET before y IFEQ x", "DELEX before", "RESTORE k 0 v"} {
+			for _, command := range []string{"WATCH before", "EVAL return 0", "SET before y IFEQ x", "DELEX before", "RESTORE k 0 v", "HSET hash field x"} {
 				process.Dial(t, n.Client).ExpectPrefix(command, "-ERR this command is not available until every node")
 			}
 		}
@@ -90,6 +90,7 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 		checkKeys(t, n, "ALL", w.count())
 		process.Dial(t, n.Client).Expect("GET counter", "8")
 		process.Dial(t, n.Client).Expect("WATCH before", "OK")
+		process.Dial(t, n.Client).Expect("SADD set "+n.Name, "1")
 	}
 	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER app on >p", "OK")
 	for _, n := range nodes {

@@ -31,17 +31,20 @@ func (s *scene) say(m int, levels coordinator.Levels, key, commands string) stri
 				args = append(args, fmt.Sprint(prefix, i))
 			}
 		}
-		reply := s.request(m, levels, words[0], key, args...)
-		if reply.Type != redcon.Array {
-			replies = append(replies, reply.String())
-			continue
-		}
-		reply.ForEach(func(r redcon.RESP) bool {
-			replies = append(replies, r.String())
-			return true
-		})
+		replies = append(replies, wordsOf(s.request(m, levels, words[0], key, args...))...)
 	}
 	return strings.Join(replies, " ")
+}
+
+func wordsOf(reply redcon.RESP) (words []string) {
+	if reply.Type != redcon.Array {
+		return []string{reply.String()}
+	}
+	reply.ForEach(func(r redcon.RESP) bool {
+		words = append(words, r.String())
+		return true
+	})
+	return words
 }
 
 func (s *scene) hear(m int, levels coordinator.Levels, key, commands, want string) {

@@ -14,6 +14,7 @@ import (
 
 // Written is a version as its node made it. A dot identifies it.
 type Written struct {
+	Empties  bool // it leaves a collection without elements, which is collected like a tombstone
 	Key      string
 	Kind     version.Kind
 	Payload  string
@@ -86,6 +87,7 @@ func (w *World) recordFound(c *coordinator.Call) {
 func (w *World) recordVersion(c *coordinator.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
+	what.Empties = s.Kind == version.Edit && c.Object.Collection.Summary.Oldest == 0
 	w.mu.Lock()
 	for _, d := range w.found[c] {
 		if !c.Object.Has(d) {
@@ -187,7 +189,7 @@ func (p versions) kept(d version.Dot, held *version.Object, by map[version.Dot][
 		}
 		seen[d] = true
 		w := p[d]
-		return held.Has(d) || w.Kind == version.Tombstone || version.Expired(w.Deadline, now) || slices.ContainsFunc(by[d], search)
+		return held.Has(d) || w.Kind == version.Tombstone || w.Empties || version.Expired(w.Deadline, now) || slices.ContainsFunc(by[d], search)
 	}
 	return search(d)
 }

@@ -1,0 +1,210 @@
+package sim
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/coordinator"
+)
+
+var (
+	elementsFrom  = flag.Uint64("elements.from", 23, "first seed of TestElements")
+	elementsSeeds = flag.Int("elements.seeds", 1, "number of its seeds")
+	elementsOnly  = flag.String("elements.profile", "", "it skips the seeds of profiles without this in their name")
+)
+
+// elementKey is a collection to which each element is added once. In its commands, % is the element.
+type elementKey struct {
+	name              string
+	add, remove, read string
+	mode              coordinator.Mode
+	padding           int // makes the collection large early
+
+	present   map[string]bool // acknowledged, and no removal has begun
+	removed   map[string]bool // acknowledged
+	unsurePop int             // pops whose outcome is unknown
+}
+
+// elementLoad works on collections beside the clients of a seed, at their pace.
+type elementLoad struct {
+	*World
+	draw *rand.Rand
+	keys []*elementKey
+	done int // commands so far
+}
+
+func newElementLoad(w *World) *elementLoad {
+	l := &elementLoad{World: w, draw: rand.New(rand.NewPCG(w.c.Seed, 9))}
+	for _, mode := range []coordinator.Mode{coordinator.Strict, coordinator.Sloppy} {
+		for _, k := range []elementKey{
+			{add: "sadd %", remove: "srem %", read: "smembers"},
+			{add: "hset % 1", remove: "hdel %", read: "hkeys"},
+			{add: "zadd 1 %", remove: "zrem %", read: "zrange 0 -1"},
+			{add: "rpush %", remove: "lpop 1", read: "lrange 0 -1"},
+		} {
+			k.name, k.mode, k.padding = fmt.Sprint(k.add[:4], mode), mode, 200*l.draw.IntN(3)
+			k.present, k.removed = make(map[string]bool), make(map[string]bool)
+			l.keys = append(l.keys, &k)
+		}
+	}
+	return l
+}
+
+type completion func(*coordinator.Request)
+
+func (f completion) Complete(r *coordinator.Request) { f(r) }
+
+// send runs a command at any machine. The reply of a process that has died meanwhile is unknown.
+func (l *elementLoad) send(k *elementKey, command, element string, then func(reply []string, err error)) {
+	m := l.machines[l.draw.IntN(len(l.machines))]
+	node, words := m.up(), slices.Insert(strings.Fields(strings.Replace(command, "%", element, 1)), 1, k.name)
+	if node == nil {
+		then(nil, coordinator.ErrNoQuorum)
+		return
+	}
+	r := &coordinator.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: coordinator.Levels{Mode: k.mode}.Or(quorums)}
+	for _, word := range words {
+		r.Args = append(r.Args, []byte(word))
+	}
+	r.Owner = completion(func(*coordinator.Request) {
+		l.loop.after(0, func() {
+			if _, reply := redcon.ReadNextRESP(r.Out); m.up() != node {
+				then(nil, coordinator.ErrTimeout)
+			} else if r.Err != nil {
+				then(nil, r.Err)
+			} else {
+				then(wordsOf(reply), nil)
+			}
+		})
+	})
+	node.Submit(r)
+	node.EndTurn()
+}
+
+func (l *elementLoad) tick() {
+	if l.ending {
+		return
+	}
+	pause := 300 * time.Millisecond
+	if l.issued < l.allowed {
+		pause = 20 * time.Millisecond
+	}
+	l.loop.after(pause, l.tick)
+	for range min(l.issued-l.done, 3) {
+		l.done++
+		switch k, n := l.keys[l.draw.IntN(len(l.keys))], l.draw.IntN(10); {
+		case n < 5:
+			l.addTo(k)
+		case n >= 8:
+			l.readFrom(k)
+		case !strings.Contains(k.remove, "%"):
+			l.popFrom(k)
+		case len(k.present) > 0:
+			l.removeFrom(k)
+		}
+	}
+}
+
+func (l *elementLoad) addTo(k *elementKey) {
+	e := fmt.Sprintf("%05d%s", l.done, strings.Repeat("x", k.padding))
+	l.send(k, k.add, e, func(_ []string, err error) {
+		if err == nil && !k.removed[e] {
+			k.present[e] = true
+		}
+	})
+}
+
+// removeFrom often takes the oldest element, which needs no tombstone.
+func (l *elementLoad) removeFrom(k *elementKey) {
+	e := slices.Sorted(maps.Keys(k.present))[l.draw.IntN(len(k.present))*l.draw.IntN(2)]
+	delete(k.present, e)
+	l.send(k, k.remove, e, func(reply []string, _ error) { k.removed[e] = slices.Contains(reply, "1") })
+}
+
+func (l *elementLoad) popFrom(k *elementKey) {
+	k.unsurePop++
+	l.send(k, k.remove, "", func(reply []string, err error) {
+		if !errors.Is(err, coordinator.ErrTimeout) {
+			k.unsurePop--
+		}
+		for _, e := range reply {
+			if k.removed[e] && k.mode == coordinator.Strict {
+				l.fail("elements", "%s gives %.5s out twice", k.name, e)
+			}
+			k.removed[e] = true
+			delete(k.present, e)
+		}
+	})
+}
+
+// readFrom checks that a strict read meets all earlier writes, unless a disk has lost data.
+func (l *elementLoad) readFrom(k *elementKey) {
+	before := elementKey{present: maps.Clone(k.present), removed: maps.Clone(k.removed)}
+	l.send(k, k.read, "", func(reply []string, err error) {
+		if err == nil && k.mode == coordinator.Strict && !slices.ContainsFunc(l.machines, func(m *machine) bool { return m.lostData }) {
+			l.compare(k, &before, reply)
+		}
+	})
+}
+
+// compare checks the reply of a read that began when the key was as in before.
+func (l *elementLoad) compare(k, before *elementKey, reply []string) {
+	var missing []string
+	for e := range before.present {
+		if k.present[e] && !slices.Contains(reply, e) {
+			missing = append(missing, e)
+		}
+	}
+	if len(missing) > k.unsurePop {
+		l.fail("elements", "%s lacks %.5s; %d pops are unknown", k.name, missing, k.unsurePop)
+	}
+	if i := slices.IndexFunc(reply, func(e string) bool { return before.removed[e] }); i >= 0 {
+		l.fail("elements", "%s has %.5s back", k.name, reply[i])
+	}
+}
+
+// Under the faults of a seed, acknowledged elements stay and removed ones do not return. In the end
+// each replica must show that by itself, and all must have equal heads.
+func TestElements(t *testing.T) {
+	limitGC(t)
+	for seed, left := *elementsFrom, *elementsSeeds; left > 0; seed++ {
+		c := FromSeed(seed)
+		if c.Clients == 0 || !strings.Contains(c.Profile, *elementsOnly) {
+			continue
+		}
+		left--
+		t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
+			cryptotest.SetGlobalRandom(t, seed)
+			synctest.Test(t, func(t *testing.T) {
+				s := &scene{newWorld(c), t}
+				s.runElements()
+				if s.close(); s.failed() {
+					t.Errorf("%v\n%s", s.failures, strings.Join(s.story, "\n"))
+				}
+			})
+		})
+	}
+}
+
+func (s *scene) runElements() {
+	l := newElementLoad(s.World)
+	if l.tick(); !s.awaitFormed() || !s.runPlan() || !s.endFaults() || !s.converge() {
+		return
+	}
+	for _, k := range l.keys {
+		for _, m := range s.replicasOf(k.name) {
+			l.compare(k, k, strings.Fields(s.say(m, ones, k.name, k.read)))
+		}
+	}
+}
