@@ -150,3 +150,23 @@ func sortGroups(items []lab.Reply, n int) {
 	groups := slices.SortedFunc(slices.Chunk(items, n), func(a, b []lab.Reply) int { return strings.Compare(a[0].String(), b[0].String()) })
 	copy(items, slices.Concat(groups...))
 }
+
+// Replies that come in pages keep their place among the others, from a replica and from another node.
+func TestLongRepliesInAPipeline(t *testing.T) {
+	push := []string{"RPUSH", "list"}
+	for i := range 3000 {
+		push = append(push, fmt.Sprintf("%0300d", i))
+	}
+	all := []string{"LRANGE", "list", "0", "-1"}
+	for _, n := range process.Cluster(t, 2, append(tolerantTimeouts(), "replication.n=1")...) {
+		replies := exchange(t, connect(t, n.Client), push, all, []string{"PING"}, all, []string{"DEL", "list"}, all)
+		for _, long := range []lab.Reply{replies[1], replies[3]} {
+			if !slices.EqualFunc(long.Items, push[2:], func(r lab.Reply, item string) bool { return r.Text == item }) {
+				t.Errorf("%s returns %d items: %.100s", n.Name, len(long.Items), long)
+			}
+		}
+		if got := fmt.Sprint(replies[2], replies[4], replies[5]); got != "+PONG :1 []" {
+			t.Errorf("%s: the other replies are %.100s", n.Name, got)
+		}
+	}
+}
