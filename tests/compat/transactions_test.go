@@ -65,9 +65,21 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
+// collectionsInTransactions returns forms of commands whose replies have a defined order. The long ones
+// make a collection of several records.
+func collectionsInTransactions() []string {
+	return []string{
+		"RPUSH key value value", "LPUSH key" + strings.Repeat(" value", 200), "LPOP key", "RPOP key 90", "LRANGE key 0 -1",
+		"LMOVE key key LEFT RIGHT", "LTRIM key offset -2", "LSET key index value", "SORT key ALPHA LIMIT 0 0 STORE key",
+		"HSET key" + strings.Repeat(" integer value", 80), "HDEL key integer integer", "HINCRBY key integer 1", "HLEN key", "HGET key integer",
+		"SADD key" + strings.Repeat(" integer", 90), "SMOVE key key integer", "SUNIONSTORE key key key", "SCARD key",
+		"ZADD key" + strings.Repeat(" float value", 80), "ZPOPMIN key 30", "ZINCRBY key 1 integer", "ZRANGE key 0 -1 WITHSCORES",
+		"DEL key", "DEL key", "DEL key", "SET key value", "RENAME key key", "COPY key key REPLACE", "EXPIRE key seconds", "TYPE key",
+	}
+}
+
 // drawTransaction returns a transaction with commands before and after it.
-func drawTransaction(g *commands.Generator) (pipeline [][]string) {
-	usual := slices.Concat(commands.Writes(), commands.Reads(), commands.WritesOfSeveral())
+func drawTransaction(g *commands.Generator, usual []string) (pipeline [][]string) {
 	rare := []string{
 		"SELECT 0", "SELECT 1", "SELECT 99", "PING", "ECHO value", "UNWATCH", "WATCH key", "MULTI", "NONSENSE", "GET", "EXEC now",
 		"SET key value EX 0", "COPY key key DB 1", "CLIENT SETNAME a", "KEYS key", "DISCARD", "RESET", "MSET key value key",
@@ -103,13 +115,17 @@ func compareTransactions(t *testing.T, nodes []*process.Node) {
 	for _, n := range nodes {
 		conns = append(conns, dialNode(t, n))
 	}
-	for at := *seed; at < *seed+uint64(*stories); at++ {
+	for at := *seed; at < *seed+uint64(*stories/2); at++ {
 		g := &commands.Generator{Random: rand.New(rand.NewPCG(at, 1))}
 		for i := range 4 {
 			g.Keys = append(g.Keys, fmt.Sprintf([]string{"{%d}%d", "%d:%d"}[at%2], at, i))
 		}
+		usual := slices.Concat(commands.Writes(), commands.Reads(), commands.WritesOfSeveral())
+		if at%4 >= 2 {
+			usual = collectionsInTransactions()
+		}
 		for range 3 {
-			pipeline := slices.Concat([][]string{{"RESET"}}, drawTransaction(g), drawTransaction(g))
+			pipeline := slices.Concat([][]string{{"RESET"}}, drawTransaction(g, usual), drawTransaction(g, usual))
 			want, err := redis.Pipeline(lab.Patience, pipeline...)
 			if err != nil {
 				t.Fatal(err)
