@@ -24,10 +24,15 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
 )
+
+// allParts are the values of -only.
+const allParts = "one, three, programs, suite, steady, memory, overload"
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -62,7 +67,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
-	f.StringVar(&o.only, "only", "", "measure one `part`: one, three, programs, memory or overload")
+	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
@@ -85,9 +90,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case o.rounds < 1:
 		return o, fmt.Errorf("-rounds = %d: allowed are 1 and more", o.rounds)
-	case o.only != "" && o.only != "one" && o.only != "three" && o.only != "programs" && o.only != "memory" && o.only != "overload":
-		return o, fmt.Errorf("-only = %q: allowed are one, three, programs, memory and overload", o.only)
-	case o.against != "" && (o.memory || o.only == "memory" || o.only == "programs" || o.only == "overload"):
+	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
+		return o, fmt.Errorf("-only = %q: allowed are %s", o.only, allParts)
+	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	}
 	return o, nil
@@ -99,11 +104,11 @@ func (o options) parts() []string {
 	case o.only != "":
 		return []string{o.only}
 	case o.memory:
-		return []string{"one", "three", "programs", "memory"}
+		return []string{"one", "three", "programs", "suite", "memory"}
 	case o.against != "":
 		return []string{"one", "three"}
 	}
-	return []string{"one", "three", "programs"}
+	return []string{"one", "three", "programs", "suite"}
 }
 
 func run(ctx context.Context, args []string, out, progress io.Writer) error {
@@ -137,6 +142,10 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.memory(ctx)
 		case part == "programs":
 			err = b.partOf(ctx, "programs", b.startSizes, programStages())
+		case part == "suite":
+			err = b.suite(ctx)
+		case part == "steady":
+			err = b.steady(ctx)
 		case part == "overload":
 			err = b.overload(ctx)
 		case part == "one" && b.against == "":

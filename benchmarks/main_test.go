@@ -16,13 +16,13 @@ func TestParse(t *testing.T) {
 		parts  string
 		err    string
 	}{
-		{"", 5, "one three programs", ""},
-		{"-short", 2, "one three programs", ""},
-		{"-short -rounds 4", 4, "one three programs", ""},
-		{"-memory", 5, "one three programs memory", ""},
+		{"", 5, "one three programs suite", ""},
+		{"-short", 2, "one three programs suite", ""},
+		{"-short -rounds 4", 4, "one three programs suite", ""},
+		{"-memory", 5, "one three programs suite memory", ""},
 		{"-only memory", 5, "memory", ""},
 		{"-only three -memory", 5, "three", ""},
-		{"-only two", 0, "", `-only = "two": allowed are one, three, programs, memory and overload`},
+		{"-only two", 0, "", `-only = "two": allowed are one, three, programs, suite, steady, memory, overload`},
 		{"-against kvstore-old -only one", 5, "one", ""},
 		{"-against kvstore-old -memory", 0, "", "-against compares the parts one and three only"},
 		{"-rounds -1", 0, "", "-rounds = -1"},

@@ -24,7 +24,7 @@ const clients = 50
 
 // workload is one test of redis-benchmark with one length of pipelines.
 type workload struct {
-	test     string // SET, GET, or a key of programs
+	test     string // a test of redis-benchmark, or a key of programs
 	pipeline int
 }
 
@@ -103,7 +103,13 @@ func redisBenchmark(ctx context.Context, t target, w workload, count, keys int) 
 		return m, err
 	}
 	args := []string{"-h", host, "-p", port, "-t", strings.ToLower(w.test), "-n", strconv.Itoa(count), "-c", strconv.Itoa(clients),
-		"-d", strconv.Itoa(valueSize), "-r", strconv.Itoa(keys), "-P", strconv.Itoa(w.pipeline), "--csv", "--precision", "3"}
+		"-P", strconv.Itoa(w.pipeline), "--csv", "--precision", "3"}
+	if !t.defaultValues {
+		args = append(args, "-d", strconv.Itoa(valueSize))
+	}
+	if keys > 0 {
+		args = append(args, "-r", strconv.Itoa(keys))
+	}
 	if t.routed {
 		args = append(args, "--cluster")
 	}
@@ -149,7 +155,7 @@ func parseBenchmark(output, test string) (m measurement, err error) {
 	if err != nil {
 		return m, fmt.Errorf("read the table: %w", err)
 	}
-	at := slices.IndexFunc(rows, func(row []string) bool { return row[0] == test })
+	at := slices.IndexFunc(rows, func(row []string) bool { return row[0] == test || strings.HasPrefix(row[0], test+" (") })
 	if at < 0 {
 		return m, fmt.Errorf("no row %s", test)
 	}

@@ -17,6 +17,8 @@ type target struct {
 	routed  bool   // clients send each key to the node that has it, with redis-benchmark --cluster
 	servers []*lab.Server
 	nodes   []*lab.Node // none for Redis
+
+	defaultValues bool // values have the 3 bytes of redis-benchmark instead of valueSize
 }
 
 // topology starts servers below dir. The first target is the reference. With an error it returns

@@ -42,6 +42,12 @@ func Read(ctx context.Context, numbers []int, route func(n int) string, check fu
 	return e.run(ctx, numbers)
 }
 
+// Send sends a command for every number to one server. It accepts every reply that is no error.
+func Send(ctx context.Context, address string, numbers []int, command func(n int) []string) error {
+	e := exchange{route: func(int) string { return address }, command: command, check: func(int, lab.Reply) error { return nil }}
+	return e.run(ctx, numbers)
+}
+
 // exchange is a command for each of many numbers.
 type exchange struct {
 	route   func(n int) string // address of the server

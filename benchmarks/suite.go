@@ -1,0 +1,85 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"kvstore/benchmarks/harness"
+)
+
+// suiteTests are the tests of redis-benchmark without arguments, in its order. So each pop finds
+// the elements of an earlier test.
+const suiteTests = `PING_INLINE PING_MBULK SET GET INCR LPUSH RPUSH LPOP RPOP SADD HSET SPOP ZADD ZPOPMIN
+	LRANGE_100 LRANGE_300 LRANGE_500 LRANGE_600 MSET`
+
+// suiteRounds limits the rounds, because the suite has many tests.
+const suiteRounds = 3
+
+// suite runs all tests of redis-benchmark: without arguments, with random keys, and in pipelines.
+func (b *bench) suite(ctx context.Context) error {
+	for i, v := range []struct{ keys, pipeline int }{{0, 1}, {b.keys, 1}, {b.keys, 16}} {
+		targets, err := b.startSizes(ctx, filepath.Join(b.dir, fmt.Sprint("suite ", i)))
+		if err == nil {
+			err = b.runSuite(ctx, targets, v.keys, v.pipeline)
+		}
+		for _, t := range targets {
+			harness.Kill(t.servers)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// runSuite measures every test on all targets and prints the table. keys is the argument of -r.
+func (b *bench) runSuite(ctx context.Context, targets []target, keys, pipeline int) error {
+	part := "redis-benchmark"
+	if keys > 0 {
+		part += fmt.Sprint(" -r ", keys)
+	}
+	for i := range targets {
+		targets[i].defaultValues = true
+	}
+	var all []*comparison
+	for test := range strings.FieldsSeq(suiteTests) {
+		c := &comparison{part: part, workload: workload{test, pipeline}, runs: make([][]measurement, len(targets))}
+		c.operations = b.suiteOperations(c.workload)
+		for _, t := range targets {
+			c.targets = append(c.targets, t.name)
+		}
+		all = append(all, c)
+	}
+	b.comparisons = append(b.comparisons, all...)
+	rounds := min(b.rounds, suiteRounds)
+	for round := range rounds {
+		b.say("%s -P %d: round %d of %d", part, pipeline, round+1, rounds)
+		for _, c := range all {
+			for i, t := range targets {
+				m, err := measure(ctx, t, c.workload, c.operations, keys)
+				if err != nil {
+					return err
+				}
+				c.runs[i] = append(c.runs[i], m)
+			}
+		}
+	}
+	fmt.Fprintf(b.out, "\n%s: %d clients, %d rounds\n\n", part, clients, rounds)
+	return writeTable(b.out, all)
+}
+
+// suiteOperations returns the length of a run. Pushes and pops have the same.
+func (b *bench) suiteOperations(w workload) int {
+	n := 32_000
+	if b.short {
+		n /= 4
+	}
+	if strings.HasPrefix(w.test, "LRANGE") || w.test == "MSET" {
+		return n / 4
+	}
+	return n * min(w.pipeline, 3)
+}
