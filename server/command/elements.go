@@ -97,6 +97,18 @@ func (c elementCall) score(f float64) { c.Out = resp.AppendDouble(c.Out, c.Proto
 func (c elementCall) null()           { c.Out = resp.AppendNull(c.Out, c.Proto) }
 func (c elementCall) nullArray()      { c.Out = resp.AppendNullArray(c.Out, c.Proto) }
 
+// replyTooLong replaces a reply that has outgrown the limit by an error, and reports whether it did.
+// Commands that can repeat an element need it, because the collection does not bound their reply.
+func (c elementCall) replyTooLong() bool {
+	const framing = 1 << 10 // so that the longest value fits
+	if len(c.Out) <= coordinator.DefaultMaxValue+framing {
+		return false
+	}
+	c.Out = nil
+	replyError(c.Call, "ERR the reply is larger than 512 MiB")
+	return true
+}
+
 // format appends an element to a reply.
 type format = func(out []byte, e collection.Element) []byte
 
@@ -172,7 +184,9 @@ func lookUpEach(reply func(elementCall, *collection.Copy, []byte)) func(elementC
 		if col := c.open(); col != nil {
 			c.array(len(c.Args) - 2)
 			for _, name := range c.Args[2:] {
-				reply(c, col, name)
+				if reply(c, col, name); c.replyTooLong() {
+					return
+				}
 			}
 		}
 	}

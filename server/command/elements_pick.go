@@ -19,10 +19,12 @@ func runElementScan(c elementCall) {
 	if col == nil {
 		return
 	}
-	args, pairs := slices.Clone(c.Args[1:]), c.kind != coordinator.Set
-	for i := 2; i < len(args); i += 2 {
-		for i < len(args) && c.kind == coordinator.Hash && equalFold(args[i], "novalues") {
-			args, pairs = slices.Delete(args, i, i+1), false
+	args, pairs := slices.Clone(c.Args[1:3]), c.kind != coordinator.Set
+	for _, word := range c.Args[3:] {
+		if isOption := len(args)%2 == 0; isOption && c.kind == coordinator.Hash && equalFold(word, "novalues") {
+			pairs = false
+		} else {
+			args = append(args, word)
 		}
 	}
 	if text := o.parse(args); c.Exists && !(c.require(text == "", text) && c.syntax(!o.typed)) {
@@ -81,9 +83,7 @@ func replyPicks(c elementCall, col *collection.Copy, count int, pairs bool) {
 			j := i + rand.IntN(col.Len()-i)
 			pick, moved[j] = j+moved[j], i+moved[i]-j
 		}
-		if c.Out = as(c.Out, col.At(pick)); len(c.Out) > coordinator.DefaultMaxValue {
-			c.Out = nil
-			replyError(c.Call, "ERR the reply is larger than 512 MiB")
+		if c.Out = as(c.Out, col.At(pick)); c.replyTooLong() {
 			return
 		}
 	}

@@ -116,6 +116,8 @@ func (o *zaddOptions) increment(c elementCall, col *collection.Copy, member []by
 	switch old, exists := col.Score(member); {
 	case !o.allow(exists, old, old+delta):
 		c.null()
+	case exists && old+delta == old:
+		c.score(old)
 	case c.require(!math.IsNaN(old+delta), "ERR resulting score is not a number (NaN)"):
 		c.score(col.AddScore(member, delta))
 		c.notify("zincr")

@@ -107,6 +107,14 @@ func (c *Conn) Pipeline(within time.Duration, commands ...[]string) (replies []R
 	return replies, nil
 }
 
+// Receive returns the next reply or pushed message within the given time.
+func (c *Conn) Receive(within time.Duration) (Reply, error) {
+	if err := c.socket.SetDeadline(time.Now().Add(within)); err != nil {
+		return Reply{}, err
+	}
+	return c.reply()
+}
+
 func (c *Conn) reply() (Reply, error) {
 	line, err := c.in.ReadString('\n')
 	if err != nil {
