@@ -21,7 +21,7 @@ func (s *Server) List() []command.ClientInfo {
 	return infos
 }
 
-// Count returns the number of clients, and how many of them wait for a worker.
+// Count returns the number of clients, and how many of them wait for a worker or for elements.
 func (s *Server) Count() (connected, blocked int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,9 +34,7 @@ const killTime = 5 * time.Second
 // Kill closes a client's connection after the replies to its commands in flight, but at the latest
 // after killTime.
 func (s *Server) Kill(id uint64) bool {
-	s.mu.Lock()
-	n := s.sessions[id]
-	s.mu.Unlock()
+	n := s.session(id)
 	if n == nil {
 		return false
 	}
@@ -52,6 +50,13 @@ func (w *closeSession) Run() {
 	if s := (*session)(w); !s.closed && !s.closing {
 		s.closeAfterReplies()
 	}
+}
+
+// session returns the session of a client, or nil.
+func (s *Server) session(id uint64) *session {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.sessions[id]
 }
 
 func (s *Server) allSessions() []*session {

@@ -73,6 +73,8 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 		return false
 	}
 	switch {
+	case cmd.Blocks != nil:
+		return s.runBlocking(cmd, args, levels)
 	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args, levels):
 		return s.runTransaction(cmd, args, levels)
 	case s.size > coordinator.Large && (cmd.Op != nil || cmd.Scatter != nil):

@@ -15,6 +15,10 @@
 //   - Atomic is a transaction: one request for all its keys. After MULTI, commands are only queued.
 //   - Wait runs on a worker goroutine and has a slot. The session dispatches no other command until
 //     it is done.
+//   - A blocking command becomes a waiter, which runs alone until it has elements or gives up.
+//
+// Messages and invalidations wait in the inbox of package push. The session puts them behind the
+// replies to the commands under way (session_push.go).
 //
 // At the end of the turn the cluster commits its log and sends its messages. Then each session
 // sends its output with one call.

@@ -108,6 +108,7 @@ type Server struct {
 	limits       runtimeLimits
 	paused       pause
 	monitors     monitors
+	popGroups    popGroups
 	stop         context.CancelFunc // stops the housekeeping
 	housekeeping sync.WaitGroup     // waits for the housekeeping
 
@@ -115,7 +116,7 @@ type Server struct {
 	shutdownErr error // the result of the first Shutdown
 
 	lastID      atomic.Uint64
-	blocked     atomic.Int64 // clients whose command runs on a worker
+	blocked     atomic.Int64 // clients whose command runs on a worker, or waits for elements
 	buffered    atomic.Int64 // bytes that connections buffer, except the first bufferAllowance bytes of each
 	slowReaders atomic.Int64 // connections closed because the client did not read its replies
 

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvstore/resp"
@@ -49,6 +50,8 @@ type session struct {
 	closed      bool
 
 	pushing
+	waiter  *waiter      // the running blocking command, or nil
+	waiting atomic.Int32 // see notWaiting
 
 	lastSlow   time.Duration // of the last parked command in the slow log
 	turnTime   time.Time     // the time of this turn, or zero; see now
@@ -101,7 +104,7 @@ func (s *session) Receive(in []byte) {
 		s.bufferInput(in)
 		s.runBuffered()
 	}
-	if !s.stalled && s.pendingInput() > bufferAllowance && s.server.full() {
+	if (!s.stalled || s.waiting.Load() != notWaiting) && s.pendingInput() > bufferAllowance && s.server.full() {
 		// The rest of this command will not be read, so no command can follow it.
 		s.reject([]byte(overloadedReply))
 		s.closeAfterReplies()
@@ -159,13 +162,15 @@ func (s *session) pendingInput() int {
 	return len(s.in.b) - s.inPos
 }
 
-// updateReading stops reading while too much input waits behind a stalled command.
+// updateReading stops reading while too much input waits behind a stalled command. Behind a client
+// that waits for elements it reads on, to notice the end of the connection.
 func (s *session) updateReading() {
-	full := s.stalled && s.pendingInput() > maxStalledInput
+	stalled := s.stalled && s.waiting.Load() == notWaiting
+	full := stalled && s.pendingInput() > maxStalledInput
 	if full && !s.paused {
 		s.paused = true
 		s.conn.Pause()
-	} else if s.paused && !s.stalled {
+	} else if s.paused && !stalled {
 		s.paused = false
 		s.conn.Resume()
 	}
@@ -230,7 +235,7 @@ func (s *session) dropArgs(n int) {
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	return s.blocked || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
+	return s.blocked || s.waiter != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -278,9 +283,9 @@ func (s *session) Ended() {
 }
 
 // closeIfInputEnded calls closeAfterReplies if the client has closed its half and all its commands
-// are dispatched. Remaining input is a partial command.
+// are dispatched. Remaining input is a partial command, or follows a command that waits for elements.
 func (s *session) closeIfInputEnded() {
-	if s.inputClosed && !s.stalled && !s.closing {
+	if s.inputClosed && !s.closing && (!s.stalled && s.waiter == nil || s.waiting.Load() != notWaiting) {
 		s.closeAfterReplies()
 	}
 }
@@ -288,7 +293,7 @@ func (s *session) closeIfInputEnded() {
 // closeAfterReplies stops dispatching. The connection closes after the last reply.
 func (s *session) closeAfterReplies() {
 	s.closing = true
-	if s.pipeline.len() == 0 {
+	if s.abandonWait(); s.pipeline.len() == 0 && s.waiter == nil {
 		s.conn.Close()
 	}
 }
@@ -385,6 +390,7 @@ func (s *session) Closed(err error) {
 	if s.monitoring {
 		s.server.monitors.set(s, false)
 	}
+	s.abandonWait()
 	s.leave()
 	s.server.removeSession(s)
 }
@@ -398,7 +404,7 @@ func (s *session) publish() {
 	s.countBuffered(s.QueryBytes + s.OutputBytes)
 	s.mu.Lock()
 	s.info.Session = s.Session
-	s.info.Blocked = s.blocked
+	s.info.Blocked = s.blocked || s.waiting.Load() != notWaiting
 	s.mu.Unlock()
 }
 

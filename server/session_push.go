@@ -32,6 +32,7 @@ func (s *session) pushItems() {
 		s.closing = true
 		s.conn.Abort()
 		return
+	case s.waiter != nil && s.waiter.state == waiterTaking: // its reply comes first
 	case s.blocked, s.conn.Pending() > 0, s.pipeline.heldBytes > o.OutputPause:
 	case s.out != nil && len(s.out.b) > o.OutputPause:
 		s.backlog = true

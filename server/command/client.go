@@ -11,7 +11,7 @@ func clientCommand() *Command {
 	return &Command{
 		Name: "client", Arity: -2, Since: "2.4.0", Complexity: "Depends on subcommand.",
 		Summary: "A container for client connection commands.",
-		Sub:     slices.Concat(ownClientCommands(), allClientsCommands(), pauseCommands(), trackingCommands()),
+		Sub:     slices.Concat(ownClientCommands(), allClientsCommands(), pauseCommands(), trackingCommands(), []*Command{unblockCommand()}),
 	}
 }
 
@@ -179,6 +179,7 @@ func runClientHelp(c *Ctx) {
 		"TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN] [OPTOUT] [NOLOOP]",
 		"    Have changes of cached keys reported.",
 		"TRACKINGINFO", "    Return the options of TRACKING.",
+		"UNBLOCK <id> [TIMEOUT|ERROR]", "    End the wait of a connection for a list or sorted set.",
 		"UNPAUSE", "    Stop the current client pause, resuming traffic.",
 	)
 }

@@ -51,6 +51,9 @@ type Command struct {
 	// InTx replaces the implementation inside a transaction or script. It follows the rules of Atomic.
 	InTx func(c *Ctx)
 
+	// Blocks parses a call of an Atomic command that waits for elements. text is the error, or "".
+	Blocks func(args [][]byte) (p *Pop, text string)
+
 	// Messaging is set for Local commands that concern the subscribers of all nodes.
 	Messaging Messaging
 

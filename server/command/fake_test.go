@@ -196,3 +196,6 @@ func both(t *testing.T, resp2, resp3 string) {
 }
 
 func (*fakeCluster) EndTurn() bool { return true }
+
+func (*fakeClients) Unblock(uint64, bool) bool { return false }
+func (*fakeClients) Waits(uint64) bool         { return true }

@@ -63,7 +63,7 @@ type Session struct {
 // ClientInfo is a copy of a Session for CLIENT LIST.
 type ClientInfo struct {
 	Session
-	Blocked bool // a command waits on a worker
+	Blocked bool // a command waits for a worker or for elements
 }
 
 // Clients gives access to all connections of this node. Its methods never wait for other
@@ -76,6 +76,10 @@ type Clients interface {
 	Kill(id uint64) bool
 	// Count returns the number of clients, and how many of them wait for a command.
 	Count() (connected, blocked int)
+	// Unblock ends the wait of a blocking command, and reports whether the client was waiting.
+	Unblock(id uint64, withError bool) bool
+	// Waits reports whether the client of a running blocking command still wants elements.
+	Waits(id uint64) bool
 	// Pause suspends the writes of all clients for the duration d, or all their commands.
 	Pause(d time.Duration, all bool)
 	// Unpause ends a pause.

@@ -37,6 +37,7 @@ func families() []*Command {
 		introspectionCommands(),
 		connectionCommands(),
 		pubSubCommands(),
+		blockingCommands(),
 		serverCommands(),
 		scriptCommands(),
 		aclCommands(),

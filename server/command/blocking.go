@@ -1,0 +1,84 @@
+package command
+
+// blockingCommands returns the commands that wait for elements of lists and sorted sets.
+func blockingCommands() []*Command {
+	const taken = KeyRW | KeyAccess | KeyDelete
+	timeout, keys := doubleArg("timeout"), keyArg("key").multiple()
+	side := func(name string) Arg { return oneOf(name, tokenArg("left", "LEFT"), tokenArg("right", "RIGHT")) }
+	one := func(name, since, what string, flags Flags) *Command {
+		return &Command{
+			Name: name, Arity: -3, Flags: flags, Since: since, Complexity: "O(N) for N keys", Args: []Arg{keys, timeout},
+			Summary:  "Removes and returns " + what + " that has one, or waits for it.",
+			FirstKey: 1, LastKey: -2, Step: 1, KeyUse: taken,
+		}
+	}
+	many := func(name, what string, where Arg) *Command {
+		return &Command{
+			Name: name, Arity: -5, Flags: MovableKeys, Since: "7.0.0", Complexity: "O(N+M) for N keys and M removed elements",
+			Summary:  "Removes and returns " + what + " that has any, or waits for them.",
+			Args:     []Arg{timeout, integerArg("numkeys"), keys, where, integerArg("count").after("COUNT").optional()},
+			KeySpecs: []KeySpec{{First: 2, Counted: true, Step: 1, Use: taken}},
+		}
+	}
+	move := func(name, since, what string, rest ...Arg) *Command {
+		return &Command{
+			Name: name, Arity: 3 + len(rest), Flags: DenyOOM, Since: since, Complexity: "O(1)",
+			Summary:  "Moves " + what + " of another list and returns it, or waits for it.",
+			Args:     append([]Arg{keyArg("source"), keyArgAt("destination", 1)}, rest...),
+			FirstKey: 1, LastKey: 2, Step: 1,
+			KeySpecs: []KeySpec{{First: 1, Step: 1, Use: taken}, {First: 2, Step: 1, Use: KeyRW | KeyInsert}},
+		}
+	}
+	rotate := move("brpoplpush", "2.2.0", "the last item of a list to the head", timeout)
+	rotate.Deprecated, rotate.ReplacedBy = "6.2.0", "`BLMOVE` with `RIGHT LEFT`"
+	return []*Command{
+		blocking(popsOne, CatList, one("blpop", "2.0.0", "the first item of the first list", 0)),
+		blocking(popsOne, CatList, one("brpop", "2.0.0", "the last item of the first list", 0)),
+		blocking(popsMany, CatList, many("blmpop", "items of the first list", side("where"))),
+		blocking(popMoves, CatList, move("blmove", "6.2.0", "an item from an end of a list to an end", side("wherefrom"), side("whereto"), timeout)),
+		blocking(popMoves, CatList, rotate),
+		blocking(popsOne, CatSortedSet, one("bzpopmin", "5.0.0", "the lowest member of the first sorted set", Fast)),
+		blocking(popsOne, CatSortedSet, one("bzpopmax", "5.0.0", "the highest member of the first sorted set", Fast)),
+		blocking(popsMany, CatSortedSet, many("bzmpop", "members of the first sorted set", oneOf("where", tokenArg("min", "MIN"), tokenArg("max", "MAX")))),
+	}
+}
+
+// blocking completes the declaration of a blocking command. Inside a transaction or script it does
+// not wait. Atomic is one attempt of a waiting client, at the client's node.
+func blocking(form popForm, category Categories, c *Command) *Command {
+	sorted := category == CatSortedSet
+	c.Flags |= Write | Blocking
+	if c.Categories, c.Group = category, GroupList; sorted {
+		c.Group = GroupSortedSet
+	}
+	c.Blocks = func(args [][]byte) (*Pop, string) {
+		p := &Pop{Sorted: sorted, form: form, args: args}
+		return p, p.parse()
+	}
+	c.InTx = func(ctx *Ctx) {
+		if p, text := c.Blocks(ctx.Args); text != "" {
+			ctx.Error(text)
+		} else {
+			p.take(ctx)
+		}
+	}
+	c.Atomic = func(ctx *Ctx) {
+		before := len(ctx.Out)
+		if c.InTx(ctx); !ctx.Env.Clients.Waits(ctx.Session.ID) {
+			ctx.Tx.Discard()
+			ctx.Out = ctx.Out[:before]
+			ctx.Null()
+		}
+	}
+	return c
+}
+
+// unblockCommand returns CLIENT UNBLOCK.
+func unblockCommand() *Command {
+	return &Command{
+		Name: "unblock", Arity: -3, Flags: clientCommandFlags | Admin, Since: "5.0.0", Complexity: "O(1)",
+		Summary: "Ends the wait of a connection of this node for a list or sorted set.",
+		Args:    []Arg{integerArg("client-id"), oneOf("unblock-type", tokenArg("timeout", "TIMEOUT"), tokenArg("error", "ERROR")).optional()},
+		Local:   runClientUnblock,
+	}
+}

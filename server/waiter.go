@@ -1,0 +1,342 @@
+package server
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/pubsub"
+	"kvstore/resp"
+	"kvstore/server/command"
+)
+
+// waiter is a running blocking command, such as BLPOP. It runs alone on its connection, and takes
+// neither a slot nor a worker.
+//
+// A pass reads the length of one key after another. If a key has more elements than clients that
+// have waited longer, the waiter takes from it. After a first pass in vain it joins the queues of
+// its keys (pubsub.Queue). It makes another pass whenever it is woken, and every pollEvery.
+//
+// Taking is a transaction whose program runs on this node. So this node knows the element before
+// the soft primary removes it, and the element outlives that node; see taken.
+type waiter struct {
+	*command.Pop
+	session *session
+	cmd     *command.Command
+	mute    bool
+	began   time.Time
+
+	state   waiterState
+	request coordinator.Request
+	refs    atomic.Int32 // as in call
+	key     int          // index of the key of the request
+	ahead   int          // the clients before this one at that key
+
+	grouping
+
+	place *pubsub.Waiter // nil during the first pass
+	timer *time.Timer
+	woken atomic.Bool // another pass is due
+}
+
+type waiterState uint8
+
+const (
+	waiterIdle waiterState = iota
+	waiterLooking
+	waiterTaking
+	waiterDone
+)
+
+// The values of session.waiting, which other goroutines may read and change.
+const (
+	notWaiting  = iota // no waiter, or its first pass
+	waitGoesOn         // the waiter is in the queues
+	waitExpired        // it shall reply like after its timeout
+	waitAborted        // it shall reply UNBLOCKED
+	waitGone           // its connection ends
+)
+
+// pollEvery bounds the delay that a lost notice or a silent node causes.
+const pollEvery = time.Second
+
+// runBlocking starts a blocking command. It returns false until all earlier commands are complete.
+func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+	if s.needsIdle = s.pipeline.pending > 0; s.pipeline.len() > 0 {
+		return false
+	}
+	if s.refusesTransaction(cmd, nil, args) {
+		return true
+	}
+	s.countStarted(cmd)
+	s.Asking = false
+	pop, text := cmd.Blocks(s.keepArgs(args))
+	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
+	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
+	if s.waiter = w; text != "" {
+		w.finish([]byte("-" + text + "\r\n"))
+	} else {
+		w.proceed(w.look())
+	}
+	return true
+}
+
+// proceed goes on while requests complete at once. Like the steps below, it takes or returns
+// whether the outcome of a request is there.
+func (w *waiter) proceed(complete bool) {
+	for complete {
+		if w.state == waiterLooking {
+			complete = w.looked()
+		} else {
+			complete = w.shareOut()
+		}
+	}
+}
+
+func (w *waiter) submit(state waiterState, op *coordinator.Op, key []byte, args [][]byte) bool {
+	r := &w.request
+	w.state, r.Op, r.Key, r.Args, r.Out, r.Err = state, op, key, args, r.Out[:0], nil
+	w.refs.Store(2)
+	w.session.server.cluster.Submit(r)
+	return w.refs.Add(-1) == 0
+}
+
+// Complete implements coordinator.Completer.
+func (w *waiter) Complete(*coordinator.Request) {
+	if w.refs.Add(-1) == 0 {
+		w.session.post(w)
+	}
+}
+
+// Run takes the outcome of a request on the session's loop.
+func (w *waiter) Run() {
+	w.proceed(w.state != waiterDone)
+	w.session.resume()
+}
+
+// look reads the length of the next key for which no other client of this node waits longer.
+func (w *waiter) look() bool {
+	for s := w.session; w.key < len(w.Keys) && s.waiting.Load() <= waitGoesOn; w.key++ {
+		key, behind := w.Keys[w.key], false
+		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.DB, key, w.Sorted), w.place); !behind {
+			op := w.Length(s.server.table)
+			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
+		}
+	}
+	w.endPass()
+	return false
+}
+
+// looked takes the length of a key. Once a client waits, errors and other types only make it go on.
+func (w *waiter) looked() bool {
+	s, r := w.session, &w.request
+	if r.Err != nil {
+		r.Out = command.AppendError(r.Out[:0], r.Err)
+	}
+	switch length, isNumber := resp.ParseInt64(r.Out[1 : len(r.Out)-2]); {
+	case !isNumber && w.place == nil:
+		w.finish(r.Out)
+		return false
+	case isNumber && length > int64(w.ahead) && !s.server.paused.blocks(w.cmd):
+		return w.isPermitted() && w.take()
+	}
+	w.key++
+	return w.look()
+}
+
+// isPermitted ends the command if its user has lost the right to it during the wait.
+func (w *waiter) isPermitted() bool {
+	s, refusal := w.session, ""
+	if w.place != nil && !s.mayDoAll() {
+		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Only(w.key, 1))
+	}
+	if refusal != "" {
+		w.finish(redcon.AppendError(nil, refusal))
+	}
+	return refusal == ""
+}
+
+// taken takes the outcome of the transaction.
+//
+// After a timeout the elements may have been removed. In sloppy mode the client gets them, at the
+// risk that another one does too. Strict mode gives nothing twice, and a moved element is in one of
+// its lists anyway, so these clients get the error.
+func (w *waiter) taken(reply []byte, err error) bool {
+	_, configured := w.session.server.transactor.Replication()
+	switch {
+	case err == nil && !command.IsNull(reply):
+	case err == nil, w.place != nil && isPassing(err):
+		w.key++
+		return w.look()
+	case errors.Is(err, coordinator.ErrTimeout) && w.HasRemoved(reply) && w.request.Levels.Or(configured).Mode == coordinator.Sloppy:
+	default:
+		reply = command.AppendError(nil, err)
+	}
+	w.finish(reply)
+	return false
+}
+
+// isPassing reports whether an error says that nothing was written, and may be gone soon.
+func isPassing(err error) bool {
+	return errors.Is(err, coordinator.ErrNoQuorum) || errors.Is(err, coordinator.ErrNotReady) ||
+		errors.Is(err, coordinator.ErrOverloaded) || errors.Is(err, coordinator.ErrContended)
+}
+
+// endPass ends a pass in vain.
+func (w *waiter) endPass() {
+	s := w.session
+	w.state = waiterIdle
+	if s.inputClosed {
+		s.closing = true
+		s.waiting.Store(waitGone)
+	}
+	switch {
+	case w.finishIfOver():
+	case w.place == nil:
+		w.join()
+	case w.woken.Load():
+		s.conn.Post((*wakeWork)(w))
+	}
+}
+
+// join puts the waiter into the queues of its keys.
+func (w *waiter) join() {
+	s := w.session
+	queues := make([]pubsub.Queue, len(w.Keys))
+	for i, key := range w.Keys {
+		queues[i] = pubsub.QueueOf(s.DB, key, w.Sorted)
+	}
+	var err error
+	w.place, err = s.server.hub.Wait(queues, func() {
+		if !w.woken.Swap(true) {
+			s.conn.Post((*wakeWork)(w))
+		}
+	})
+	if err != nil {
+		w.finish([]byte("-ERR " + err.Error() + "\r\n"))
+		return
+	}
+	s.waiting.Store(waitGoesOn)
+	s.updateReading()
+	s.publish()
+	s.server.blocked.Add(1)
+	w.timer = time.AfterFunc(w.untilPoll(), func() { s.conn.Post((*pollWork)(w)) })
+}
+
+// untilPoll returns the time until the next poll or the timeout.
+func (w *waiter) untilPoll() time.Duration {
+	if w.Timeout == 0 {
+		return pollEvery
+	}
+	return min(pollEvery, w.Timeout-time.Since(w.began))
+}
+
+// pollWork is the Work of a waiter's timer.
+type pollWork waiter
+
+func (p *pollWork) Run() {
+	w := (*waiter)(p)
+	if w.state == waiterDone {
+		return
+	}
+	if left := w.untilPoll(); left > 0 {
+		w.timer.Reset(left)
+	} else {
+		w.session.waiting.CompareAndSwap(waitGoesOn, waitExpired)
+	}
+	w.woken.Store(true)
+	(*wakeWork)(w).Run()
+}
+
+// wakeWork is the Work that ends a wait that is over, or begins another pass.
+type wakeWork waiter
+
+func (p *wakeWork) Run() {
+	w := (*waiter)(p)
+	if !w.finishIfOver() && w.state == waiterIdle && w.woken.Swap(false) {
+		w.key = 0
+		w.proceed(w.look())
+	}
+	w.session.resume()
+}
+
+// finishIfOver ends a wait that is over, unless elements may be on their way. It reports whether the
+// waiter is done.
+func (w *waiter) finishIfOver() bool {
+	switch waiting := w.session.waiting.Load(); {
+	case w.state == waiterDone, w.state == waiterTaking:
+	case waiting == waitExpired:
+		w.finish(resp.AppendNullArray(nil, w.session.Proto))
+	case waiting == waitAborted:
+		w.finish([]byte("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"))
+	case waiting == waitGone:
+		w.finish(nil)
+	}
+	return w.state == waiterDone
+}
+
+// finish leaves the queues and replies.
+func (w *waiter) finish(reply []byte) {
+	s := w.session
+	w.state, s.waiter, s.LastActive = waiterDone, nil, s.now()
+	s.waiting.Store(notWaiting)
+	var took time.Duration // as in Redis, waiting does not count
+	if w.place == nil {
+		took = time.Since(w.began)
+	}
+	if s.countCommand(w.cmd, reply, took); w.place != nil {
+		w.timer.Stop()
+		s.server.hub.Leave(w.place)
+		s.server.blocked.Add(-1)
+	}
+	if s.closed {
+		return
+	}
+	if !w.mute {
+		out := s.output()
+		out.b = append(out.b, reply...)
+	}
+	if s.endPacket(); s.closing {
+		s.conn.Close()
+	}
+}
+
+// abandonWait ends the wait of a session whose connection ends.
+func (s *session) abandonWait() {
+	if s.waiter != nil {
+		s.waiting.Store(waitGone)
+		s.conn.Post((*wakeWork)(s.waiter))
+	}
+}
+
+// unblockWork is the Work of CLIENT UNBLOCK.
+type unblockWork session
+
+func (s *unblockWork) Run() {
+	if s.waiter != nil {
+		(*wakeWork)(s.waiter).Run()
+	}
+}
+
+// Unblock implements command.Clients.
+func (s *Server) Unblock(id uint64, withError bool) bool {
+	how := int32(waitExpired)
+	if withError {
+		how = waitAborted
+	}
+	n := s.session(id)
+	if n == nil || !n.waiting.CompareAndSwap(waitGoesOn, how) {
+		return false
+	}
+	n.conn.Post((*unblockWork)(n))
+	return true
+}
+
+// Waits implements command.Clients.
+func (s *Server) Waits(id uint64) bool {
+	n := s.session(id)
+	return n != nil && n.waiting.Load() <= waitGoesOn
+}

@@ -1,0 +1,137 @@
+package server
+
+import (
+	"slices"
+	"sync"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/server/command"
+)
+
+// popGroups lets waiters that take from the same end of a list share transactions. A transaction
+// holds the list for several round trips, so a busy queue would be slow otherwise. While one is under
+// way, further waiters gather. The first of them leads the next one, and shares out its items.
+type popGroups struct {
+	mu       sync.Mutex
+	gathered map[popKind][]*waiter // guarded by mu; has an entry while a transaction is under way
+}
+
+// popKind is what the waiters of a group have in common.
+type popKind struct {
+	cmd    *command.Command
+	db     uint8
+	key    string
+	levels coordinator.Levels
+}
+
+// maxGroup bounds the items that may be given twice after one timeout.
+const maxGroup = 64
+
+// grouping is a waiter's part in a group.
+type grouping struct {
+	kind      popKind   // zero unless the waiter leads a group or has gathered
+	followers []*waiter // of a leader, which owns their requests
+	alone     bool      // a group has brought it nothing, so it joins no other
+}
+
+// gather adds a waiter to the next group. It returns false if the waiter may go ahead at once.
+func (g *popGroups) gather(w *waiter) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.gathered == nil {
+		g.gathered = make(map[popKind][]*waiter)
+	}
+	list, busy := g.gathered[w.kind]
+	if busy {
+		list = append(list, w)
+	}
+	g.gathered[w.kind] = list
+	return busy
+}
+
+// next returns the next group after the end of a transaction. It may be empty.
+func (g *popGroups) next(kind popKind) []*waiter {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	list := g.gathered[kind]
+	n := min(len(list), maxGroup)
+	if g.gathered[kind] = list[n:]; n == 0 {
+		delete(g.gathered, kind)
+	}
+	return slices.Clone(list[:n])
+}
+
+// take takes from the present key, alone or in a group.
+func (w *waiter) take() bool {
+	if w.state = waiterTaking; w.CanShare() && !w.alone {
+		w.kind = popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.request.Levels}
+		if w.session.server.popGroups.gather(w) {
+			return false
+		}
+	}
+	return w.lead()
+}
+
+// lead begins the transaction for the waiter and those followers that still wait.
+func (w *waiter) lead() bool {
+	w.followers = slices.DeleteFunc(w.followers, func(f *waiter) bool {
+		over := f.session.waiting.Load() > waitGoesOn
+		if over {
+			f.session.conn.Post(&share{to: f})
+		}
+		return over
+	})
+	args := append([][]byte{command.AppendHeader(nil, &w.session.Session)}, w.Only(w.key, 1+len(w.followers))...)
+	return w.submit(waiterTaking, coordinator.Transaction, nil, args)
+}
+
+// leadWork is the Work that begins the transaction of a group on its leader's loop.
+type leadWork waiter
+
+func (p *leadWork) Run() {
+	w := (*waiter)(p)
+	w.proceed(w.lead())
+	w.session.resume()
+}
+
+// shareOut takes the outcome of a transaction, and starts the next group.
+func (w *waiter) shareOut() bool {
+	reply, _, _, _ := command.SplitOutput(w.request.Out)
+	err, followers := w.request.Err, w.followers
+	if w.kind.cmd != nil {
+		if group := w.session.server.popGroups.next(w.kind); len(group) > 0 {
+			group[0].followers = group[1:]
+			group[0].session.conn.Post((*leadWork)(group[0]))
+		}
+	}
+	if w.kind, w.followers = (popKind{}), nil; len(followers) == 0 {
+		return w.taken(reply, err)
+	}
+	replies := w.Shares(reply, 1+len(followers))
+	for i, f := range followers {
+		f.session.conn.Post(&share{f, replies[i+1], err})
+	}
+	return (&share{w, replies[0], err}).accept()
+}
+
+// share is the outcome of a group for one of its waiters.
+type share struct {
+	to    *waiter
+	reply []byte // nil if there was no item for it
+	err   error
+}
+
+// Run implements resp.Work.
+func (s *share) Run() {
+	s.to.proceed(s.accept())
+	s.to.session.resume()
+}
+
+func (s *share) accept() bool {
+	w := s.to
+	if w.kind = (popKind{}); s.reply == nil {
+		w.alone = true
+		return w.look()
+	}
+	return w.taken(s.reply, s.err)
+}
