@@ -111,6 +111,9 @@ func describe(encoded []byte) string {
 		s := &o.Siblings[i]
 		text += fmt.Sprintf(" %v %v %q", s.Dot, s.Kind, brief(payload(s)))
 	}
+	if o.Collection.Used {
+		text += fmt.Sprint(" elements ", o.Collection.Summary.Counts)
+	}
 	return text + "}"
 }
 

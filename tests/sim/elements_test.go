@@ -34,6 +34,8 @@ type elementKey struct {
 	present   map[string]bool // acknowledged, and no removal has begun
 	removed   map[string]bool // acknowledged
 	unsurePop int             // pops whose outcome is unknown
+
+	deletes, deletesEnded int // DELs that have begun, and those with a known outcome
 }
 
 // elementLoad works on collections beside the clients of a seed, at their pace.
@@ -42,10 +44,12 @@ type elementLoad struct {
 	draw *rand.Rand
 	keys []*elementKey
 	done int // commands so far
+
+	counters []*elementCounter
 }
 
 func newElementLoad(w *World) *elementLoad {
-	l := &elementLoad{World: w, draw: rand.New(rand.NewPCG(w.c.Seed, 9))}
+	l := &elementLoad{World: w, draw: rand.New(rand.NewPCG(w.c.Seed, 9)), counters: newElementCounters()}
 	for _, mode := range []coordinator.Mode{coordinator.Strict, coordinator.Sloppy} {
 		for _, k := range []elementKey{
 			{add: "sadd %", remove: "srem %", read: "smembers"},
@@ -103,7 +107,11 @@ func (l *elementLoad) tick() {
 	l.loop.after(pause, l.tick)
 	for range min(l.issued-l.done, 3) {
 		l.done++
-		switch k, n := l.keys[l.draw.IntN(len(l.keys))], l.draw.IntN(10); {
+		switch k, n := l.keys[l.draw.IntN(len(l.keys))], l.draw.IntN(12); {
+		case n >= 10:
+			l.count(l.counters[l.draw.IntN(len(l.counters))])
+		case n == 9 && l.draw.IntN(6) == 0:
+			l.delete(k)
 		case n < 5:
 			l.addTo(k)
 		case n >= 8:
@@ -118,8 +126,9 @@ func (l *elementLoad) tick() {
 
 func (l *elementLoad) addTo(k *elementKey) {
 	e := fmt.Sprintf("%05d%s", l.done, strings.Repeat("x", k.padding))
+	ended := k.deletesEnded
 	l.send(k, k.add, e, func(_ []string, err error) {
-		if err == nil && !k.removed[e] {
+		if err == nil && k.deletes == ended && !k.removed[e] {
 			k.present[e] = true
 		}
 	})
@@ -130,6 +139,25 @@ func (l *elementLoad) removeFrom(k *elementKey) {
 	e := slices.Sorted(maps.Keys(k.present))[l.draw.IntN(len(k.present))*l.draw.IntN(2)]
 	delete(k.present, e)
 	l.send(k, k.remove, e, func(reply []string, _ error) { k.removed[e] = slices.Contains(reply, "1") })
+}
+
+// delete deletes the key. A strict DEL removes all acknowledged elements, unless a disk has lost data.
+func (l *elementLoad) delete(k *elementKey) {
+	held, exact := k.present, l.meetsAllWrites(k)
+	k.present = make(map[string]bool)
+	k.deletes++
+	l.send(k, "del", "", func(_ []string, err error) {
+		if outcomeOf(err) != Unknown {
+			k.deletesEnded++
+		}
+		if err == nil && exact && l.meetsAllWrites(k) && k.unsurePop == 0 {
+			maps.Copy(k.removed, held)
+		}
+	})
+}
+
+func (l *elementLoad) meetsAllWrites(k *elementKey) bool {
+	return k.mode == coordinator.Strict && !slices.ContainsFunc(l.machines, func(m *machine) bool { return m.lostData })
 }
 
 func (l *elementLoad) popFrom(k *elementKey) {
@@ -152,7 +180,7 @@ func (l *elementLoad) popFrom(k *elementKey) {
 func (l *elementLoad) readFrom(k *elementKey) {
 	before := elementKey{present: maps.Clone(k.present), removed: maps.Clone(k.removed)}
 	l.send(k, k.read, "", func(reply []string, err error) {
-		if err == nil && k.mode == coordinator.Strict && !slices.ContainsFunc(l.machines, func(m *machine) bool { return m.lostData }) {
+		if err == nil && l.meetsAllWrites(k) {
 			l.compare(k, &before, reply)
 		}
 	})
@@ -165,6 +193,9 @@ func (l *elementLoad) compare(k, before *elementKey, reply []string) {
 		if k.present[e] && !slices.Contains(reply, e) {
 			missing = append(missing, e)
 		}
+	}
+	if len(slices.Compact(slices.Sorted(slices.Values(reply)))) < len(reply) {
+		l.fail("elements", "%s has an element twice: %.5s", k.name, reply)
 	}
 	if len(missing) > k.unsurePop {
 		l.fail("elements", "%s lacks %.5s; %d pops are unknown", k.name, missing, k.unsurePop)
@@ -201,6 +232,9 @@ func (s *scene) runElements() {
 	l := newElementLoad(s.World)
 	if l.tick(); !s.awaitFormed() || !s.runPlan() || !s.endFaults() || !s.converge() {
 		return
+	}
+	for _, c := range l.counters {
+		s.checkCounter(c)
 	}
 	for _, k := range l.keys {
 		for _, m := range s.replicasOf(k.name) {

@@ -87,12 +87,24 @@ func (w *World) checkDelivered(before, now *inspection) {
 			if has == nil {
 				has = new(version.Object)
 			}
-			if !w.containsAll(h.name, has, owes, now.at) {
+			if !w.containsAll(h.name, has, owes, now.at) && !now.collectedEverywhere(h.name, owes) {
 				w.fail("hints", "key %s: %s no longer keeps a hint for %s, which holds %s of %s", h.name,
 					w.machines[m].name(), w.machines[target].name(), describe(now.encoded[target][h.name]), describe(before.encoded[m][h.name]))
 			}
 		}
 	}
+}
+
+// collectedEverywhere reports whether no machine knows the last edit of a collection any more.
+// Concurrent removals can empty a collection although no single one does, and then it is collected.
+// The checks of elements tell that from a loss.
+func (s *inspection) collectedEverywhere(name string, o *version.Object) bool {
+	if len(o.Siblings) == 0 || o.Newest().Kind != version.Edit {
+		return false
+	}
+	return !slices.ContainsFunc(s.objects, func(objects map[string]*version.Object) bool {
+		return objects[name] != nil && objects[name].Context.Covers(o.Newest().Dot)
+	})
 }
 
 // containsAll reports whether an object contains the versions of another object, or their
