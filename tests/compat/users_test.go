@@ -28,7 +28,6 @@ func TestRightsMatchRedis(t *testing.T) {
 		"(+@all %R~c* &c*),(+@write ~b* ~c*),(+get,~a1),<absent,#short,+nosuch,+config|get|x,%X~a,(on)", ",")
 	calls := strings.Split("get K,set K v,set K v get,mget K K,mset K v K v,copy K K,rename K K,exists K,strlen K,del K,incr K,expire K 1,ttl K,watch K,"+
 		"lpush K v,lpop K,lmove K K left left,lmpop 2 K K left,hset K f v,hexists K f,sintercard 2 K K,zunionstore K 2 K K,sort K store K,"+
-		"lpush K v,lpop K,lmove K K left left,lmpop 2 K K left,hset K f v,hexists K f,sintercard 2 K K,zunionstore K 2 K K,sort K store K,"+
 		"select 1,select 2,config get x,config set x y,flushall,auth x,publish K m,spublish K m,subscribe K K,psubscribe K,unsubscribe K", ",")
 	names, rng := []string{"a1", "b1", "c1", "a*", "d"}, rand.New(rand.NewPCG(1, 2))
 	for range 150 {
@@ -110,13 +109,6 @@ func TestRightsHoldOnEveryPath(t *testing.T) {
 			}
 		}
 	}
-
-	c.Expect("RPUSH app:list secret", "1")
-	c.Expect("SORT app:list BY nosort", "[secret]")
-	c.Expect("SORT app:list ALPHA STORE app:copy STORE secret", "-"+noKey)
-	c.ExpectPrefix("SORT app:list BY store GET *", "-ERR GET option of SORT denied")
-	c.ExpectPrefix("QUORUM CALL - - SORT_RO app:list BY *", "-ERR BY option of SORT denied")
-	c.ExpectPrefix("EVAL return(redis.call(unpack(ARGV))) 0 SORT app:list ALPHA GET *", "-ERR GET option of SORT denied")
 
 	c.Expect("RPUSH app:list secret", "1")
 	c.Expect("SORT app:list BY nosort", "[secret]")
