@@ -343,3 +343,18 @@ func TestLostCollectionIsPulled(t *testing.T) {
 	b.must(b.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: a.dot.Time}))
 	wantEqual(a, b, 100)
 }
+
+// Replicas learn of a horizon at different times. One has collected an expired collection and begins
+// a new one, whose deadline must not revive the members that the other still holds.
+func TestNewDeadlineRevivesNoCollectedMembers(t *testing.T) {
+	for _, members := range []int{3, 200} {
+		for _, begin := range []func(*collection.Copy){func(*collection.Copy) {}, (*collection.Copy).Clear} {
+			a, late := pair(t, members)
+			late.merge(a.edit(func(c *collection.Copy) { c.Expire(a.dot.Time.Millis() - 5000) }))
+			a.collect()
+			late.merge(a.edit(func(c *collection.Copy) { begin(c); adds(1000, 1001)(c) }))
+			late.merge(a.edit(func(c *collection.Copy) { c.Expire(4e12) }))
+			wantEqual(a, late, 1)
+		}
+	}
+}
