@@ -29,13 +29,19 @@ func (c *Copy) Digest(r Range) uint64 {
 // leastPieces is the number of pieces below which Split goes one level deeper.
 const leastPieces = 16
 
-// Split divides a range along the pages of one level. Leaves says that no finer division exists.
+// Split divides a range along the pages of one level. Leaves says that no finer division exists. The
+// room behind a list is a piece of its own, so that pushes do not prolong the reading of the others.
 func (c *Copy) Split(r Range) (pieces []Range, leaves bool) {
 	c.load()
 	pieces = []Range{r}
 	level := c.elements.level
 	for ; level > 0 && len(pieces) < leastPieces; level-- {
 		pieces = c.cut(append(pieces[:0], r), &c.elements, level)
+	}
+	if len(r.From)+len(r.To) == 0 && c.summary.Counts[version.TypeList] > 0 {
+		end := successor(c.lastKey(&c.elements))
+		pieces[len(pieces)-1].To = end
+		pieces = append(pieces, Range{From: end})
 	}
 	return pieces, level == 0
 }

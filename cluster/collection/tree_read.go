@@ -14,6 +14,18 @@ func (g *pager) find(p *page, key []byte) []byte {
 	return value
 }
 
+// lastKey returns the highest key below p. It is valid until the next change.
+func (g *pager) lastKey(p *page) []byte {
+	var last item
+	for it := range p.all {
+		last = it
+	}
+	if p.level == 0 {
+		return last.key
+	}
+	return g.lastKey(g.child(p, last.value))
+}
+
 // before returns the weight of the elements with lower keys than key.
 func (g *pager) before(p *page, key []byte) (w weight) {
 	for p.level > 0 {

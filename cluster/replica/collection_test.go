@@ -358,3 +358,44 @@ func TestNewDeadlineRevivesNoCollectedMembers(t *testing.T) {
 		}
 	}
 }
+
+// A list grows faster than it is copied. The exchange ends with the items that it had at the start.
+func TestPullDoesNotChaseAGrowingList(t *testing.T) {
+	a, b := openNode(t, vfs.NewMem(), 1), openNode(t, vfs.NewMem(), 2)
+	items := 0
+	grow := func(c *collection.Copy) {
+		c.Select(version.TypeList, true)
+		for range 8 {
+			c.Push(false, make([]byte, collection.PartSize/4))
+		}
+		items = c.Len()
+	}
+	a.edit(grow)
+	b.must(b.Pull(theKey, func(request []byte) ([]byte, error) {
+		if items > 200 {
+			t.Fatal("the exchange does not end")
+		}
+		answer, err := a.peer(request)
+		b.merge(a.edit(grow))
+		return answer, err
+	}, replica.Trust{}))
+	if !bytes.Equal(version.Head(a.head()), version.Head(b.head())) {
+		t.Error("the replicas differ")
+	}
+}
+
+// An old copy gives up the items behind the end of the trusted list.
+func TestCollectedItemsDoNotReturn(t *testing.T) {
+	a, old := openNode(t, vfs.NewMem(), 1), openNode(t, vfs.NewMem(), 2)
+	old.merge(a.edit(func(c *collection.Copy) {
+		c.Select(version.TypeList, true)
+		for i := range 1000 {
+			c.Push(false, member(i))
+		}
+	}))
+	a.edit(func(c *collection.Copy) { c.Select(version.TypeList, true); c.RemoveRange(200, 800) })
+	old.must(old.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: a.collect()}))
+	if !bytes.Equal(version.Head(a.head()), version.Head(old.head())) {
+		t.Error("the replicas differ")
+	}
+}

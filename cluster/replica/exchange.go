@@ -67,6 +67,7 @@ type exchange struct {
 	// deliver merges a part at the target. It has all elements of the source in the ranges.
 	deliver func(part []byte, ranges []collection.Range) error
 	wanted  []collection.Range // that differ and are not delivered yet, in order
+	empty   []collection.Range // likewise, but not read, because the source had nothing in them
 }
 
 // maxWanted is the number of ranges that are read together. So many leaves about fill a part.
@@ -95,9 +96,11 @@ func (x *exchange) compare(r collection.Range) error {
 	}
 	leaves := has[len(has)-1] == 1
 	for i := 0; i < len(pieces) && err == nil; i++ {
-		switch digest := binary.BigEndian.Uint64(held[8*i:]); {
-		case digest == binary.BigEndian.Uint64(has[8*i:]):
-		case leaves || digest == 0:
+		switch source, target := binary.BigEndian.Uint64(has[8*i:]), binary.BigEndian.Uint64(held[8*i:]); {
+		case source == target:
+		case source == 0:
+			x.empty = append(x.empty, pieces[i])
+		case leaves || target == 0:
 			err = x.want(pieces[i])
 		default:
 			err = x.compare(pieces[i])
@@ -121,7 +124,8 @@ func (x *exchange) flush() error {
 			return err
 		}
 		next, part, _ := version.Elements(answer).Cut()
-		if err := x.deliver(part, x.take(next)); err != nil || len(x.wanted) == 0 {
+		err = x.deliver(part, append(x.take(next), x.empty...))
+		if x.empty = nil; err != nil || len(x.wanted) == 0 {
 			return err
 		}
 	}
