@@ -85,7 +85,11 @@ func runScan(ctx context.Context, c *Ctx) {
 }
 
 func (c *Ctx) scan(ctx context.Context, cursor uint64, count int, kind coordinator.Type) (ScanPage, error) {
-	return c.Env.Cluster.Scan(ctx, ScanQuery{DB: c.Session.DB, Cursor: cursor, Count: count, Type: kind, Slots: c.slots(), Levels: c.levels()})
+	page, err := c.Env.Cluster.Scan(ctx, ScanQuery{DB: c.Session.DB, Cursor: cursor, Count: count, Type: kind, Slots: c.slots(), Levels: c.levels()})
+	if err != nil {
+		return page, err
+	}
+	return c.correctPage(page, kind)
 }
 
 // appendMatching appends the keys that match pattern, and returns their number n.
@@ -121,6 +125,9 @@ func runKeys(ctx context.Context, c *Ctx) {
 
 func runRandomKey(ctx context.Context, c *Ctx) {
 	key, err := c.Env.Cluster.RandomKey(ctx, ScanQuery{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
+	if err == nil {
+		key, err = c.correctKey(ctx, key)
+	}
 	switch {
 	case err != nil:
 		c.Err = err

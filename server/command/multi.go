@@ -72,8 +72,8 @@ func runDiscard(c *Ctx) {
 // Multi is the transaction of a connection, from its first WATCH or MULTI to the reply of EXEC.
 //
 // Commands on keys are inner commands. They run together as one program, a segment. Outer commands, such
-// as PING or CLIENT SETNAME, run at the client's node once the segment around them has committed. An outer
-// command that sees all keys, such as DBSIZE, ends a segment.
+// as PING or CLIENT SETNAME, run at the client's node once the segment around them has committed. A flush
+// is an outer command that ends a segment.
 type Multi struct {
 	Refused bool // a command could not be queued
 	Writes  bool // a queued command may write
@@ -155,12 +155,13 @@ func (c *Command) IsClosed() bool {
 
 // isInner reports whether the command is part of a segment.
 func (c *Command) isInner() bool {
-	return c.Op != nil || c.Scatter != nil || c.Atomic != nil || c.InTx != nil || c.Isolated
+	return c.Op != nil || c.Scatter != nil || c.Atomic != nil || c.InTx != nil || c.Isolated ||
+		c.Wait != nil && c.Categories&CatKeyspace != 0 && !c.Writes()
 }
 
 // endsSegment reports whether an outer command must run between the inner commands around it.
 func (c *Command) endsSegment() bool {
-	return c.Categories&CatKeyspace != 0 || c.fullName == "hello"
+	return c.Categories&CatKeyspace != 0 && c.Writes()
 }
 
 // Unpaired returns the command of a call that lacks the value of its last key, else nil. Redis queues such

@@ -94,6 +94,7 @@ func runDBSize(ctx context.Context, c *Ctx) {
 		c.Err = err
 		return
 	}
+	n.Living, c.Err = c.correctCount(n.Living)
 	c.Int(n.Living)
 }
 

@@ -27,6 +27,7 @@ type Tx struct {
 	session Session
 	levels  coordinator.Levels
 	script  scriptHost
+	own     ownWrites
 	txMemory
 
 	messages     callList    // see Messages
@@ -58,7 +59,7 @@ func (t *Tx) reset() (small bool) {
 		s := &t.steps[:i+1][i]
 		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
 	}
-	t.messages, t.missBytes = nil, 0
+	t.messages, t.missBytes, t.own = nil, 0, ownWrites{}
 	clear(t.args[:cap(t.args)])
 	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, coordinator.Step{}, 0, 0
 	t.steps, t.batch, t.args, t.counted = t.steps[:0], t.batch[:0], t.args[:0], t.counted[:0]
@@ -127,8 +128,19 @@ func (t *Tx) Context() context.Context { return t.run.Context() }
 // soft primary than this node, that takes a round trip.
 func (t *Tx) Do(out []byte, op *coordinator.Op, db uint8, key []byte, args ...[]byte) ([]byte, error) {
 	t.step[0] = coordinator.Step{Op: op, DB: db, Proto: t.session.Proto, Key: key, Args: args, Out: out}
-	err := t.run.Do(t.step[:])
+	err := t.do(t.step[:])
 	return t.step[0].Out, err
+}
+
+// do runs steps, and notes their writes.
+func (t *Tx) do(steps []coordinator.Step) error {
+	err := t.run.Do(steps)
+	for i := 0; err == nil && i < len(steps) && t.Detached(); i++ {
+		if steps[i].Op.Write {
+			t.own.note(&steps[i])
+		}
+	}
+	return err
 }
 
 // Call is Run for the command that args name. Statistics do not count it as a command.
@@ -233,7 +245,7 @@ func (t *Tx) addSteps(cmd *Command, args [][]byte) int {
 func (t *Tx) runSteps() ([]coordinator.Step, error) {
 	steps := t.steps
 	t.steps = steps[:0]
-	return steps, t.run.Do(steps)
+	return steps, t.do(steps)
 }
 
 // appendReply appends the reply of a command whose steps have run.

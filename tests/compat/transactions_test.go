@@ -52,6 +52,7 @@ func TestTransactions(t *testing.T) {
 			t.Run("opposite order", func(t *testing.T) { claimInOppositeOrder(t, nodes) })
 			t.Run("watch", func(t *testing.T) { countWithWatch(t, nodes) })
 			t.Run("one slot", func(t *testing.T) { writeOneSlot(t, nodes) })
+			t.Run("all keys", func(t *testing.T) { listKeysInside(t, nodes) })
 			t.Run("own commands", func(t *testing.T) {
 				conn := dialNode(t, nodes[0])
 				expectLast(t, conn, "MULTI; QUORUM SET W one", "-ERR Command not allowed inside a transaction")
@@ -191,6 +192,23 @@ func writeOneSlot(t *testing.T, nodes []*process.Node) {
 			r := lastReply(conn, "MSET {s}a %[1]d {s}b %[1]d; RENAME %s; MGET {s}a {s}b {s}x {s}y", 4*round+i, []string{"{s}x {s}y", "{s}y {s}x"}[i%2])
 			if len(r.Items) != 4 || r.Items[0].Text != r.Items[1].Text || r.Items[2].Nil == r.Items[3].Nil {
 				t.Errorf("MGET: %v", r)
+				return
+			}
+		}
+	})
+}
+
+// listKeysInside checks that commands on all keys see the writes of their transaction, and leave it whole.
+func listKeysInside(t *testing.T, nodes []*process.Node) {
+	conn := dialNode(t, nodes[0])
+	expectLast(t, conn, "SELECT 7; QUORUM SET W all; SET old 1", "+OK")
+	expectLast(t, conn, "MULTI; RPUSH new x; DBSIZE; DEL old; KEYS *; RANDOMKEY; MOVE new 8; DBSIZE; RANDOMKEY; EXEC", `[:1 :2 :1 ["new"] "new" :1 :0 nil]`)
+	expectLast(t, conn, "EVAL redis.call('set','a',1)return(redis.call('keys','*')) 0", `["a"]`)
+	inParallel(t, nodes, 4, func(i int, conn *lab.Conn) {
+		for round := range 15 {
+			between := []string{"DBSIZE", "KEYS x", "SCAN 0", "RANDOMKEY", "HELLO 2"}[(i+round)%5]
+			if r := lastReply(conn, "SELECT 7; MULTI; INCR x; %s; DECR x; EXEC", between); len(r.Items) != 3 || r.Items[0].Text != "1" {
+				t.Errorf("around %s: %v", between, r)
 				return
 			}
 		}

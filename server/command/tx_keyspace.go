@@ -1,0 +1,117 @@
+package command
+
+import (
+	"context"
+	"slices"
+
+	"kvstore/cluster/coordinator"
+)
+
+// ownWrites is the keys that a run may have written. Nothing is stored before the run ends, so DBSIZE,
+// KEYS, SCAN and RANDOMKEY correct what they find by them. These commands detach the run, so other runs
+// need not keep any.
+type ownWrites struct {
+	keys    map[storedKey]ownWrite
+	changed []storedKey // whose kind is not known
+}
+
+type storedKey struct {
+	db   uint8
+	name string
+}
+
+type ownWrite struct {
+	existed bool   // before the run
+	kind    string // as TYPE names it now; "" if that is not known
+}
+
+// is reports whether the key exists now, and has a type unless that is None.
+func (w ownWrite) is(kind coordinator.Type) bool {
+	return w.kind != "none" && (kind == coordinator.None || w.kind == typeName(kind))
+}
+
+// note takes a step that has run and may have written.
+func (o *ownWrites) note(s *coordinator.Step) {
+	key := storedKey{s.DB, string(s.Key)}
+	w, known := o.keys[key]
+	if known && w.kind == "" {
+		return
+	}
+	if o.keys == nil {
+		o.keys = make(map[storedKey]ownWrite)
+	}
+	o.keys[key], o.changed = ownWrite{existed: w.existed || !known && s.Found}, append(o.changed, key)
+}
+
+// written returns the keys that the run may have written, with their kinds. t may be nil.
+func (t *Tx) written() (map[storedKey]ownWrite, error) {
+	if t == nil {
+		return nil, nil
+	}
+	o, op := &t.own, t.env.Table.Lookup([]byte("type")).Op
+	steps := make([]coordinator.Step, len(o.changed))
+	for i, key := range o.changed {
+		steps[i] = coordinator.Step{Op: op, DB: key.db, Key: []byte(key.name)}
+	}
+	if err := t.run.Do(steps); err != nil {
+		return nil, err
+	}
+	for i, key := range o.changed {
+		reply := steps[i].Out
+		o.keys[key] = ownWrite{o.keys[key].existed, string(reply[1 : len(reply)-2])}
+	}
+	o.changed = nil
+	return o.keys, nil
+}
+
+// correctCount corrects the number of stored keys by the writes of the command's transaction, if any.
+func (c *Ctx) correctCount(n int64) (int64, error) {
+	written, err := c.Tx.written()
+	for key, w := range written {
+		switch {
+		case key.db != c.Session.DB || w.existed == w.is(coordinator.None):
+		case w.existed:
+			n--
+		default:
+			n++
+		}
+	}
+	return max(n, 0), err
+}
+
+// correctPage is correctCount for a page of a scan. New keys belong to the last page.
+func (c *Ctx) correctPage(page ScanPage, kind coordinator.Type) (ScanPage, error) {
+	written, err := c.Tx.written()
+	if len(written) == 0 {
+		return page, err
+	}
+	page.Keys = slices.DeleteFunc(page.Keys, func(name []byte) bool {
+		w, found := written[storedKey{c.Session.DB, string(name)}]
+		return found && (!w.existed || !w.is(kind))
+	})
+	if page.Cursor == 0 {
+		for key, w := range written {
+			if key.db == c.Session.DB && !w.existed && w.is(kind) {
+				page.Keys = append(page.Keys, []byte(key.name))
+			}
+		}
+	}
+	return page, nil
+}
+
+// correctKey is correctCount for a random key, or nil. It replaces a deleted key by the first one.
+func (c *Ctx) correctKey(ctx context.Context, key []byte) ([]byte, error) {
+	written, err := c.Tx.written()
+	w, found := written[storedKey{c.Session.DB, string(key)}]
+	if len(written) == 0 || key != nil && (!found || w.is(coordinator.None)) {
+		return key, err
+	}
+	for page := (ScanPage{}); ; {
+		switch page, err = c.scan(ctx, page.Cursor, keysPage, coordinator.None); {
+		case len(page.Keys) > 0:
+			return page.Keys[0], err
+		case err != nil, page.Cursor == 0:
+			return nil, err
+		}
+	}
+}
