@@ -154,24 +154,45 @@ func (l *claim) expire() {
 	l.c.txns.wg.Add(1) // the goroutine of the claim still counts
 	defer l.c.txns.wg.Done()
 	l.c.Metrics.ClaimsExpired.Add(1)
-	l.endLocked()
+	for t := range l.endLocked() {
+		l.c.queues.writesFirst(t)
+		l.c.release(t)
+	}
 	l.c.o.EndTurn()
 }
 
 // end releases the keys, and runs the writes that have waited for them.
 func (l *claim) end() {
 	l.mu.Lock()
-	l.endLocked()
+	for t := range l.endLocked() {
+		l.c.release(t)
+	}
 }
 
-// endLocked is end for a caller that holds mu. It unlocks mu.
-func (l *claim) endLocked() {
+// endLocked ends the claim, and returns the keys to release. The caller holds mu; endLocked unlocks it.
+func (l *claim) endLocked() map[ring.Token]struct{} {
 	held := l.held
 	if l.held = nil; l.timer != nil {
 		l.timer.Stop()
 	}
 	l.mu.Unlock()
-	for t := range held {
-		l.c.release(t)
+	return held
+}
+
+// writesFirst lets the writes that wait for a held key pass the claims, each of which could use up a
+// lease. Writes keep their order, and so do claims.
+func (q *queues) writesFirst(t ring.Token) {
+	st := q.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	k := st.keys[t]
+	var writes, claims []queued
+	for _, e := range k.waiting {
+		if e.claim == nil {
+			writes = append(writes, e)
+		} else {
+			claims = append(claims, e)
+		}
 	}
+	k.waiting, k.beforeRead, k.covered = append(writes, claims...), 0, 0
 }

@@ -229,6 +229,22 @@ func TestLongScriptsDelayOnlyTheirKeysAndBriefly(t *testing.T) {
 	})
 }
 
+func TestWritesPassQueuedScripts(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		var scripts []*clientRequest
+		for range 20 {
+			scripts = append(scripts, s.run(s.a, "get A1; sleep 1s"))
+		}
+		first, second := s.plain(s.a, "incr A1"), s.plain(s.a, "incr A1")
+		if waited := s.expect(first, "1") + s.expect(second, "2"); waited > 200*time.Millisecond {
+			s.t.Errorf("the writes have waited %v", waited)
+		}
+		for _, r := range scripts {
+			s.expect(r, "2,")
+		}
+	})
+}
+
 func TestLongScriptOverSeveralNodes(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		r := s.run(s.a, "incr A1; incr B1; sleep 1s; ?incr C1")
