@@ -212,7 +212,8 @@
 //   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them.
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //   - Several branches commit at the same time, and only while all claims have time left. Each then stores
-//     its effects even if another node has written meanwhile; the client gets ErrTimeout.
+//     its effects even if another node has written meanwhile; the client gets ErrTimeout. A program that
+//     moves data has its source commit last.
 //   - The effects of a partition replicate as one write, with the digests of keys that were only read. If
 //     too few replicas have the same digests, probes confirm these keys before the reply.
 //   - A stored transaction never runs again. After Stale, keys that it has replaced unread get the second

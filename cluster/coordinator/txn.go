@@ -238,6 +238,13 @@ func (t *txn) Detach() error {
 // Discard implements Tx.
 func (t *txn) Discard() { t.discarded = true }
 
+// CommitLast implements Tx.
+func (t *txn) CommitLast(db uint8, key []byte) {
+	if d := t.slow; d != nil && t.err == nil {
+		d.last, t.err = d.primaryOf(t.local.v.ring.PartitionOf(ring.TokenOf(db, key)))
+	}
+}
+
 // AfterCommit implements Tx.
 func (t *txn) AfterCommit(fn func()) { t.after = append(t.after, fn) }
 

@@ -45,6 +45,7 @@ type branchState struct {
 	written int   // bytes of effects
 	replied int   // bytes of replies: to the present steps under a claim, else to all
 	wrote   bool
+	longKey bool // a written key exceeds maxSharedKey
 	shared  bool // other branches commit at the same time
 	unsure  bool // the effects are stored, but another node may have written in between
 	then    committer

@@ -20,8 +20,11 @@ func (c commitWait) committed(err error) { c <- err }
 
 // refusal returns why the store will refuse the effects, as far as that is known in advance.
 func (b *branch) refusal() error {
-	if !b.wrote {
+	switch {
+	case !b.wrote:
 		return nil
+	case b.longKey:
+		return errLongKey
 	}
 	return b.c.o.Replica.WriteError()
 }

@@ -182,6 +182,7 @@ func (k *workingCopy) takeEffect(w *writeOp) error {
 		w.op.After(c)
 	}
 	b.noteEvents(k, c)
+	b.longKey = b.longKey || len(k.key.Name) > maxSharedKey
 	k.dot, k.size, b.wrote, b.written = w.dot, size, true, b.written+size-k.size
 	if c.context == nil && c.effect != effectAdd {
 		k.covering, k.replaced = true, k.replaced || c.effect != effectEdit

@@ -23,6 +23,7 @@ type detached struct {
 	refusing []ring.NodeID // nodes whose disks refuse writes
 	refusal  error         // the reason of the last of them
 	remotes  []*remote     // the branches of this run at other nodes
+	last     ring.NodeID   // the node that commits last in this run, or 0
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
@@ -90,7 +91,7 @@ func (d *detached) refusedBy(node ring.NodeID, err error) {
 func (d *detached) attempt(v *view) error {
 	began := time.Now()
 	d.reset(v, began, d.lease)
-	d.primaries, d.local.anyCopy = make(map[ring.Partition]ring.NodeID), d.anyCopy
+	d.primaries, d.local.anyCopy, d.last = make(map[ring.Partition]ring.NodeID), d.anyCopy, 0
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
@@ -244,21 +245,45 @@ func (d *detached) prepare() error {
 	return nil
 }
 
-// commitAll commits all branches at the same time. If one of them fails, the error is ErrTimeout, unless
-// none has stored anything.
+// commitAll commits all branches. If one of them fails, the error is ErrTimeout, unless none has stored
+// anything.
 func (d *detached) commitAll() error {
-	for _, r := range d.remotes {
-		r.send(branchCommit, nil)
+	if d.last == d.c.o.Self && !d.local.claim.pin() {
+		return errConflict
 	}
-	failure := d.local.commit(nil, true)
-	stored := d.local.wrote && (failure == nil || errors.Is(failure, ErrTimeout))
-	for _, r := range d.remotes {
-		_, err := r.await()
-		stored = stored || r.wrote && (err == nil || err == errPeerLost || errors.Is(err, ErrTimeout))
-		failure = cmp.Or(failure, err)
+	stored, err := d.commitRound(false)
+	if err == nil && d.last != 0 {
+		var also bool
+		also, err = d.commitRound(true)
+		stored = stored || also
 	}
-	if failure != nil && stored {
+	if err != nil && stored {
 		return ErrTimeout
 	}
-	return failure
+	return err
+}
+
+// commitRound commits the branch at d.last, or all others at the same time. stored says that one of them
+// may have stored effects.
+func (d *detached) commitRound(last bool) (stored bool, failure error) {
+	isDue := func(node ring.NodeID) bool { return (node == d.last) == last }
+	for _, r := range d.remotes {
+		if isDue(r.node) {
+			r.send(branchCommit, nil)
+		}
+	}
+	if isDue(d.c.o.Self) {
+		failure = d.local.commit(nil, true)
+		stored = d.local.wrote && (failure == nil || errors.Is(failure, ErrTimeout))
+	} else {
+		d.c.o.EndTurn()
+	}
+	for _, r := range d.remotes {
+		if isDue(r.node) {
+			_, err := r.await()
+			stored = stored || r.wrote && (err == nil || err == errPeerLost || errors.Is(err, ErrTimeout))
+			failure = cmp.Or(failure, err)
+		}
+	}
+	return stored, failure
 }

@@ -36,6 +36,9 @@ type Tx interface {
 	Detach() error
 	// Discard drops all effects of the run. Its reply counts.
 	Discard()
+	// CommitLast has the soft primary of a key commit only after all other nodes have. A failure then
+	// cannot lose what the run moves out of that key.
+	CommitLast(db uint8, key []byte)
 	// AfterCommit has fn called once the effects of this run are acknowledged. fn must not block.
 	AfterCommit(fn func())
 	// Context ends when the node stops.
@@ -66,6 +69,12 @@ const (
 	MaxTxnBytes  = DefaultMaxValue + 512<<10 // of effects
 	maxTxnLoaded = 2 * MaxTxnBytes           // of the records that it has read
 )
+
+// maxSharedKey is the length of a key that every store takes. A store refuses a longer one only during
+// the commit, when other nodes store their effects.
+const maxSharedKey = 64 << 10
+
+var errLongKey = errors.New("a key exceeds 64 KiB; nothing was written")
 
 // ErrTxnTooLarge refuses a transaction that exceeds a limit. Nothing was written.
 var ErrTxnTooLarge = fmt.Errorf("a transaction or script may use %d keys, write %d MiB and read %d MiB; nothing was written",

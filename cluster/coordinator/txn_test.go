@@ -16,7 +16,8 @@ import (
 )
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
-// undeclared key, or "sleep duration". The reply has the replies of the operations, each with a comma.
+// undeclared key, "last key" for CommitLast, or "sleep duration". The reply has the replies of the
+// operations, each with a comma.
 type testPrograms map[string]*Op
 
 func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open, readOnly bool) {
@@ -37,6 +38,10 @@ func (p testPrograms) Run(tx Tx, _ Levels, lines [][]byte, out []byte) []byte {
 			if d, _ := time.ParseDuration(string(words[1])); tx.Detach() == nil {
 				time.Sleep(d)
 			}
+			continue
+		}
+		if string(words[0]) == "last" {
+			tx.CommitLast(0, words[1])
 			continue
 		}
 		steps := []Step{{Op: p[string(words[0])], Key: words[1], Args: words, Out: out}}
@@ -297,6 +302,19 @@ func TestSoftPrimaryDiesBeforeTheCommit(t *testing.T) {
 		s.exchange(1)
 		s.takeDown(s.b)
 		s.expect(r, "1,1,")
+	})
+}
+
+func TestMovedValueOutlivesItsDestination(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "set A1 x; last C1; del C1"), "OK,,")
+		r := s.run(s.a, "last A1; set B1 x; del A1")
+		s.exchange(2)
+		s.drop(s.a, s.b, wire.Branch)
+		s.takeDown(s.b)
+		s.expect(r, ErrTimeout)
+		s.holds(s.a, "A1", "x")
+		s.expect(s.plain(s.a, "set A1 y"), "OK")
 	})
 }
 

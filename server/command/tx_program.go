@@ -93,6 +93,9 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
 	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
 	t.script = scriptHost{Tx: t}
+	if cmd.moves() {
+		run.CommitLast(t.session.DB, args[1+cmd.KeySpecs[0].First])
+	}
 	from := len(out)
 	var err error
 	if cmd.Atomic != nil {
@@ -111,6 +114,9 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 	}
 	return out
 }
+
+// moves reports whether the command takes data out of its first key and puts it into the second.
+func (c *Command) moves() bool { return len(c.KeySpecs) == 2 && c.KeySpecs[0].Use&KeyDelete != 0 }
 
 // appendTrailer appends what follows the reply in the output of a program:
 //

@@ -53,6 +53,7 @@ func TestTransactions(t *testing.T) {
 			t.Run("watch", func(t *testing.T) { countWithWatch(t, nodes) })
 			t.Run("one slot", func(t *testing.T) { writeOneSlot(t, nodes) })
 			t.Run("all keys", func(t *testing.T) { listKeysInside(t, nodes) })
+			t.Run("long key", func(t *testing.T) { refuseLongKey(t, dialNode(t, nodes[0])) })
 			t.Run("own commands", func(t *testing.T) {
 				conn := dialNode(t, nodes[0])
 				expectLast(t, conn, "MULTI; QUORUM SET W one", "-ERR Command not allowed inside a transaction")
@@ -213,6 +214,16 @@ func listKeysInside(t *testing.T, nodes []*process.Node) {
 			}
 		}
 	})
+}
+
+// refuseLongKey checks that a key which no store takes leaves the keys of other nodes unchanged.
+func refuseLongKey(t *testing.T, conn *lab.Conn) {
+	long := strings.Repeat("k", 70_000)
+	for _, key := range strings.Fields("l1 l2 l3 l4 l5 l6") {
+		expectLast(t, conn, fmt.Sprintf("SET %s 1; RENAME %[1]s %s", key, long), "-ERR")
+		expectLast(t, conn, fmt.Sprintf("MULTI; SET %s 1; DEL %s; EXEC", long, key), "-ERR")
+		expectLast(t, conn, "GET "+key, `"1"`)
+	}
 }
 
 // watchThroughDeath watches so many keys that the killed node is the soft primary of some.
