@@ -7,5 +7,5 @@ import "unsafe"
 // Line does nothing on this processor.
 func Line(unsafe.Pointer) {}
 
-// Behind does nothing on this processor.
-func Behind(unsafe.Pointer, int) {}
+// LineAt does nothing on this processor.
+func LineAt(unsafe.Pointer, int) {}
