@@ -219,7 +219,7 @@ func listKeysInside(t *testing.T, nodes []*process.Node) {
 // refuseLongKey checks that a key which no store takes leaves the keys of other nodes unchanged.
 func refuseLongKey(t *testing.T, conn *lab.Conn) {
 	long := strings.Repeat("k", 70_000)
-	for _, key := range strings.Fields("l1 l2 l3 l4 l5 l6") {
+	for key := range strings.FieldsSeq("l1 l2 l3 l4 l5 l6") {
 		expectLast(t, conn, fmt.Sprintf("SET %s 1; RENAME %[1]s %s", key, long), "-ERR")
 		expectLast(t, conn, fmt.Sprintf("MULTI; SET %s 1; DEL %s; EXEC", long, key), "-ERR")
 		expectLast(t, conn, "GET "+key, `"1"`)

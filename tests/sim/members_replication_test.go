@@ -97,9 +97,9 @@ func TestSomePlansChangeReplication(t *testing.T) {
 				asked++
 			}
 		}
-		if named := strings.HasSuffix(c.Profile, ", replication"); (asked > 0) != named || named && (c.Members == 0 || c.MinReplicas == 0) {
+		if named := c.Seesaw || strings.HasSuffix(c.Profile, ", replication"); (asked > 0) != named || named && (c.Members == 0 || c.MinReplicas == 0) {
 			t.Errorf("seed %d, %s: the number of replicas changes %d times", seed, c.Profile, asked)
-		} else if named {
+		} else if named && !c.Seesaw {
 			found++
 		}
 	}
