@@ -35,7 +35,7 @@ func (e events) Receive(from ring.NodeID, m *wire.Message) {
 // Prefetch implements rpc.Prefetcher.
 func (e events) Prefetch(tokens []uint64) {
 	if e.n.wired.isOpen.Load() {
-		e.n.replica.Prefetch(tokens)
+		e.n.coord.Prefetch(tokens)
 	}
 }
 

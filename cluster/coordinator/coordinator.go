@@ -221,9 +221,24 @@ func (c *Coordinator) Submit(r *Request) {
 
 // prefetch has the processor load the scattered memory of a request, so that the waits overlap.
 func (c *Coordinator) prefetch(v *view, p ring.Partition, t ring.Token) {
+	v.prefetch(p)
+	c.o.Replica.PrefetchOne(t)
+}
+
+// Prefetch announces messages of other nodes about keys with these tokens; see replica.Prefetch.
+func (c *Coordinator) Prefetch(tokens []uint64) {
+	if v := c.view.Load(); v != nil {
+		for _, t := range tokens {
+			v.prefetch(v.ring.PartitionOf(ring.Token(t)))
+		}
+	}
+	c.o.Replica.Prefetch(tokens)
+}
+
+func (v *view) prefetch(p ring.Partition) {
 	prefetch.Line(unsafe.Pointer(&v.placements[p]))
 	prefetch.Line(unsafe.Pointer(&v.states[p]))
-	c.o.Replica.PrefetchOne(t)
+	prefetch.Line(unsafe.Pointer(&v.lists[p]))
 }
 
 // crowded reports whether new writes must be refused here, because too many requests wait for other

@@ -8,11 +8,11 @@ const maxGroups = 8
 // tally counts the answers of a replica set. Replicas are named by their position in the preference
 // list, and sets of them are bits.
 type tally struct {
-	groups [maxGroups]group
 	n      int    // groups in use
 	ok     uint64 // have acknowledged
 	bad    uint64 // will not acknowledge: unreachable, refused or failed
 	pair   pair   // for writes: the position that two nodes have to acknowledge
+	groups [maxGroups]group
 }
 
 // pair is the position of a replica whose copy is moving to or from another node, its partner. The
@@ -31,13 +31,14 @@ type group struct {
 
 // placement is what a tally needs to know of a replica set.
 type placement struct {
-	n       int               // number of replicas
-	local   uint64            // replicas in the coordinator's data centre
-	dcs     [maxGroups]uint64 // replicas in each data centre
+	n       int    // number of replicas
+	local   uint64 // replicas in the coordinator's data centre
 	ndcs    int
 	pair    pair   // the replica with a partner, which gets all writes, too
 	ordered uint64 // see orderedPositions
 	filling uint64 // replicas that are being filled: they take writes, and answer no reads
+	// dcs has the replicas in each data centre. It is last, so that the rest fits a cache line.
+	dcs [maxGroups]uint64
 }
 
 // all returns the set of all replicas.

@@ -34,3 +34,10 @@ func (r *Replica) Prefetch(tokens []uint64) {
 		r.prefetcher.Prefetch(tokens)
 	}
 }
+
+// prefetch announces a write, which changes the count if it creates or removes the key.
+func (c *counts) prefetch(k Key) {
+	if t := c.dbs[k.DB%Databases].Load(); t != nil {
+		prefetch.Line(unsafe.Pointer(&t.living[k.Token.Slot()]))
+	}
+}

@@ -251,6 +251,7 @@ const maxPrepared = 24
 // attempt runs a task under its stripe's lock. Ready is false when it would have to block for more
 // than it may. If that is for pages, the error is a *Wait.
 func (r *Replica) attempt(t Task, k Key, block blocking) (ready bool, err error) {
+	r.counts.prefetch(k)
 	s := r.borrow()
 	defer r.giveBack(s)
 	ready, err = r.load(s, k, block != blockNever)

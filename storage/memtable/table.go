@@ -92,6 +92,8 @@ func (t *Table) Prefetch(prefixes []uint64) (here uint64) {
 		if r := atomic.LoadUint32(&t.root[i]); r != 0 {
 			at[n] = t.arena.at(r)
 			prefetch.Line(at[n])
+		} else {
+			prefetch.Line(unsafe.Pointer(&t.occupied.slots[i/64]))
 		}
 	}
 	for n, prefix := range prefixes {
