@@ -118,6 +118,9 @@ func (t *transaction) continueExec() (done bool) {
 		out, cmd, args := t.multi.Next(t.out)
 		switch t.out = out; {
 		case cmd == nil:
+			if s.Reply == command.ReplySkipNext { // CLIENT REPLY SKIP applies to the command after EXEC
+				s.Reply = command.ReplySkip
+			}
 			return true
 		case cmd.Atomic != nil:
 			if !t.submit(args) {
