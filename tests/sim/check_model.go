@@ -2,11 +2,13 @@ package sim
 
 import (
 	"bytes"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/hlc"
 	"kvstore/cluster/version"
 	"kvstore/server/command"
 )
@@ -16,18 +18,20 @@ import (
 // redis-server, so these tests check only the order.
 type model struct{ table *command.Table }
 
-// entry is the state of a key as a plain GET sees it.
+// entry is the state of a key as a client sees it. Equal contents make equal entries.
 type entry struct {
 	exists   bool
 	value    string
+	dumped   bool  // the key holds a collection, and value is its DUMP
 	deadline int64 // Unix time in milliseconds; 0: none
 }
 
 // part is the effect of a command on one of its keys.
 type part struct {
-	op   *coordinator.Op
-	key  string
-	args [][]byte
+	model *model
+	op    *coordinator.Op
+	key   string
+	args  [][]byte
 }
 
 // modelNow is the current time in the model, and the start time of every run. Deadlines are more
@@ -36,15 +40,19 @@ var modelNow = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // run applies a part and returns its reply and the next state.
 func (e entry) run(p *part) (reply []byte, next entry) {
-	c := coordinator.Call{
-		Args: p.args, Key: []byte(p.key), Proto: 2, Now: modelNow.UnixMilli(), MaxValue: coordinator.DefaultMaxValue,
-		Exists: e.exists, Value: []byte(e.value), Deadline: e.deadline, Object: new(version.Object),
+	var o modelObject
+	if e.dumped {
+		o.run(p.model.part("restore", p.key, strconv.FormatInt(e.deadline, 10), e.value, "absttl"))
+	} else if e.exists {
+		// An empty object accepts any version.
+		_, _ = o.Update(o.nextDot(), nil, version.Sibling{Kind: version.String, Value: []byte(e.value), Deadline: e.deadline})
 	}
-	p.op.Run(&c)
+	before := o.dots
+	c := o.run(p)
 	put, removed, added, expired, value, deadline, delta := c.Effect()
 	switch {
 	case put:
-		e = entry{true, string(value), deadline}
+		e = entry{exists: true, value: string(value), deadline: deadline}
 	case removed:
 		e = entry{}
 	case added:
@@ -52,8 +60,37 @@ func (e entry) run(p *part) (reply []byte, next entry) {
 		e.exists, e.value = true, strconv.FormatInt(n+delta, 10)
 	case expired:
 		e.deadline = deadline
+	case o.dots != before: // a collection has changed
+		dump := o.run(p.model.part("dump", p.key))
+		e.value, e.exists = parseBulk(string(dump.Out))
+		e.dumped, e.deadline = e.exists, dump.Deadline
 	}
 	return c.Out, e
+}
+
+// modelObject holds an entry while an operation runs on it.
+type modelObject struct {
+	version.Object
+	dots hlc.Timestamp // number of dots made so far
+}
+
+func (o *modelObject) nextDot() version.Dot {
+	o.dots++
+	return version.Dot{Node: 1, Time: hlc.FromTime(modelNow) + o.dots}
+}
+
+func (o *modelObject) run(p *part) *coordinator.Call {
+	c := &coordinator.Call{Args: p.args, Key: []byte(p.key), Proto: 2, MaxValue: coordinator.DefaultMaxValue}
+	if err := coordinator.RunOn(p.op, c, &o.Object, modelNow.UnixMilli(), o.nextDot); err != nil {
+		panic(err) // no pattern reaches a limit
+	}
+	return c
+}
+
+// part returns the effect of a command on one key.
+func (m *model) part(words ...string) *part {
+	parts, _ := m.parts(words)
+	return &parts[0]
 }
 
 // parts splits a command into its effects on single keys. gather combines their replies.
@@ -67,12 +104,12 @@ func (m *model) parts(words []string) (parts []part, gather func(replies [][]byt
 		panic("no command of keys: " + strings.Join(words, " "))
 	}
 	if c.Op != nil {
-		return []part{{c.Op, words[c.FirstKey], args}}, func(replies [][]byte) []byte { return replies[0] }
+		return []part{{m, c.Op, words[c.FirstKey], args}}, func(replies [][]byte) []byte { return replies[0] }
 	}
 	n, _, _ := c.Keys(args)
 	for i := range n {
 		key, of := c.Scatter.Part(c, args, i)
-		parts = append(parts, part{c.Scatter.Op, string(key), of})
+		parts = append(parts, part{m, c.Scatter.Op, string(key), of})
 	}
 	return parts, func(replies [][]byte) []byte {
 		requests := make([]*coordinator.Request, len(replies))
@@ -94,12 +131,16 @@ func sameReply(command string, got string, want []byte) bool {
 	case "pttl", "pexpiretime":
 		slack = int64(clockSlack / time.Millisecond)
 	case "ttl", "expiretime":
+	case "spop", "smembers": // a set promises no order
+		return slices.Equal(sortedLines(got), sortedLines(string(want)))
 	default:
 		return false
 	}
 	a, b := parseIntReply([]byte(got)), parseIntReply(want)
 	return a > 0 && b > 0 && max(a-b, b-a) < slack
 }
+
+func sortedLines(reply string) []string { return slices.Sorted(strings.Lines(reply)) }
 
 // clockSlack is longer than any run, and shorter than the difference between any two durations in
 // commands.

@@ -27,6 +27,9 @@ func TestCheckOwn(t *testing.T) {
 		{"in order", []*Command{newCommand(0, "set k a", 1, 5, "+OK"), newCommand(0, "append k b", 2, 6, ":2"), newCommand(0, "get k", 3, 7, "$2\r\nab")}, true},
 		{"overtaken", []*Command{newCommand(0, "set k a", 1, 5, "+OK"), newCommand(0, "getset k b", 2, 6, "$1\r\na"), newCommand(0, "set k c", 3, 7, "+OK"), newCommand(0, "get k", 8, 9, "$1\r\nb")}, false},
 		{"a reply of the past", []*Command{newCommand(0, "incr k", 1, 5, ":1"), newCommand(0, "incr k", 2, 6, ":1")}, false},
+		{"a list in order", []*Command{newCommand(0, "rpush k a", 1, 4, ":1"), newCommand(0, "rpush k b", 2, 5, ":2"), newCommand(0, "lpop k", 3, 6, "$1\r\na")}, true},
+		{"a list out of order", []*Command{newCommand(0, "rpush k a", 1, 4, ":1"), newCommand(0, "rpush k b", 2, 5, ":2"), newCommand(0, "lpop k", 3, 6, "$1\r\nb")}, false},
+		{"an empty set that exists", []*Command{newCommand(0, "sadd k a", 1, 4, ":1"), newCommand(0, "srem k a", 2, 5, ":1"), newCommand(0, "exists k", 3, 6, ":1")}, false},
 		{"several keys", []*Command{newCommand(0, "mset a 1 b 2 a 3", 1, 2, "+OK"), newCommand(0, "mget a b c", 3, 4, "*3\r\n$1\r\n3\r\n$1\r\n2\r\n$-1"), newCommand(0, "del a a b", 5, 6, ":2")}, true},
 		{"a key counted twice", []*Command{newCommand(0, "set a 1", 1, 2, "+OK"), newCommand(0, "del a a", 3, 4, ":2")}, false},
 		{"a deadline that is about right", []*Command{newCommand(0, "set k a ex 100000", 1, 2, "+OK"), newCommand(0, "ttl k", 3, 4, ":99100")}, true},
@@ -85,7 +88,7 @@ func TestCheckShared(t *testing.T) {
 // operation on keys.
 func TestPatternsIncludeAllCommands(t *testing.T) {
 	drawn := make(map[string]bool)
-	for _, pattern := range slices.Concat(writePatterns, readPatterns) {
+	for _, pattern := range slices.Concat(writePatterns, readPatterns, anyTypePatterns, slices.Concat(typePatterns...)) {
 		name, _, _ := strings.Cut(pattern, " ")
 		drawn[name] = true
 	}

@@ -97,7 +97,8 @@ func (w *World) reconnectTo(m *machine) {
 }
 
 // connect connects to the client's home and reports whether the client is connected. While that
-// machine is down, every other client waits for it, and the rest use another machine.
+// machine is down, every other client waits for it, and the rest use another machine. At the end
+// of a run no client waits, because its home may have left for good.
 func (c *pipeliner) connect() bool {
 	w := c.w
 	if c.home == nil || !c.home.serves() && c.rand.IntN(200) == 0 {
@@ -106,6 +107,9 @@ func (c *pipeliner) connect() bool {
 	m := c.home
 	if !m.serves() && c.id%2 == 0 {
 		m = w.machines[c.rand.IntN(len(w.machines))]
+	}
+	if i := slices.IndexFunc(w.machines, (*machine).serves); w.ending && !m.serves() && i >= 0 {
+		m = w.machines[i]
 	}
 	if !m.serves() {
 		return false
@@ -128,7 +132,7 @@ func (c *pipeliner) draw() (pipeline [][]string) {
 	if c.uncertain {
 		c.readBack = true
 		for i := range ownKeys {
-			pipeline = append(pipeline, []string{"get", c.key(i)}, []string{"ttl", c.key(i)})
+			pipeline = append(pipeline, c.read(c.key(i))...)
 		}
 	}
 	shared := c.w.c.Shared
@@ -136,6 +140,10 @@ func (c *pipeliner) draw() (pipeline [][]string) {
 		if c.rand.IntN(100) < c.w.c.Sharing {
 			k := &shared[c.rand.IntN(len(shared))]
 			pipeline = append(pipeline, c.command(k.Patterns, k.name(c.w), ""))
+			continue
+		}
+		if c.w.c.AllTypes {
+			pipeline = append(pipeline, c.drawTyped()...)
 			continue
 		}
 		patterns := c.w.c.Writing
@@ -149,6 +157,27 @@ func (c *pipeliner) draw() (pipeline [][]string) {
 		pipeline = append(pipeline, c.command(patterns, c.key(i), c.key((i+1)%ownKeys)))
 	}
 	return pipeline
+}
+
+// drawTyped creates commands on one of the client's own keys, each of which has a usual type.
+func (c *pipeliner) drawTyped() [][]string {
+	i := c.rand.IntN(ownKeys)
+	key, patterns := c.key(i), typePatterns[(c.id+c.keys+i)%len(typePatterns)]
+	switch c.rand.IntN(10) {
+	case 0: // begin again, or the key would stay a string after SET
+		return [][]string{{"del", key}, c.command(patterns[:2], key, "")}
+	case 1:
+		patterns = anyTypePatterns
+	}
+	return [][]string{c.command(patterns, key, "")}
+}
+
+// read returns the commands that read the whole state of a key.
+func (c *pipeliner) read(key string) [][]string {
+	if c.w.c.AllTypes && !c.w.c.shares(key) {
+		return [][]string{{"dump", key}, {"ttl", key}}
+	}
+	return [][]string{{"get", key}, {"ttl", key}}
 }
 
 func (c *pipeliner) key(i int) string { return fmt.Sprintf("p%d.%d.%d", c.id, c.keys, i) }
@@ -255,7 +284,7 @@ func (c *pipeliner) readUsed() (pipeline [][]string) {
 			}
 			if mine && !seen[key] {
 				seen[key] = true
-				pipeline = append(pipeline, []string{"get", key}, []string{"ttl", key})
+				pipeline = append(pipeline, c.read(key)...)
 			}
 		}
 	}

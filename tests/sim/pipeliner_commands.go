@@ -5,11 +5,14 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"kvstore/server/rdb"
 )
 
 // Commands are drawn from patterns. K is the key, L another key of the client, V a new value and N
 // a number. S and M are durations in seconds and milliseconds; T and U are points in time in the
-// same units.
+// same units. E is one of a few elements, and D the DUMP of a new value. B is a new value so long
+// that its collection is stored in pages.
 var (
 	writePatterns = []string{
 		"set K V", "set K V", "set K V", "set K N", "set K V nx", "set K V xx", "set K V get", "set K N xx get", "set K V nx get",
@@ -26,6 +29,33 @@ var (
 	}
 )
 
+// typePatterns has the patterns of each type. The first creates a key, and the second a large one.
+// Commands that pick at random ask for all elements, so that their replies are certain.
+var typePatterns = [][]string{
+	{"restore K 0 D", "set K B", "restore K M D replace", "set K E", "set K V ifeq E", "delex K", "delex K ifeq E", "get K"},
+	{
+		"hset K a N b N", "hset K a N z B", "hmset K E V", "hsetnx K E N", "hdel K E E", "hincrby K E N", "hincrbyfloat K E 1.5",
+		"hget K E", "hmget K E E", "hexists K E", "hstrlen K E", "hlen K", "hkeys K", "hvals K", "hgetall K", "hscan K 0", "hrandfield K 1000",
+	},
+	{
+		"sadd K E E", "sadd K E B", "srem K E E", "spop K 1000",
+		"scard K", "sismember K E", "smismember K E E", "smembers K", "sscan K 0", "srandmember K 1000",
+	},
+	{
+		"zadd K N a N b N c", "zadd K N E N B", "zadd K gt ch N E", "zincrby K N E", "zrem K E", "zpopmin K", "zpopmax K",
+		"zremrangebyrank K 1 1", "zremrangebyscore K 30 N", "zremrangebylex K - +",
+		"zcard K", "zscore K E", "zmscore K E E", "zrank K E", "zrevrank K E", "zcount K 0 N", "zlexcount K - +", "zscan K 0", "zrandmember K 1000",
+		"zrange K 0 -1 withscores", "zrevrange K 0 1", "zrangebyscore K 0 N", "zrevrangebyscore K N 0", "zrangebylex K - +", "zrevrangebylex K + -",
+	},
+	{
+		"rpush K E E V", "rpush K E B", "lpush K E", "lpushx K V", "rpushx K V", "lpop K", "rpop K 2", "linsert K before E V", "lset K 0 V",
+		"lrem K 1 E", "ltrim K 1 4", "llen K", "lindex K -1", "lpos K E", "lrange K 0 -1",
+	},
+}
+
+// anyTypePatterns apply to keys of every type.
+var anyTypePatterns = []string{"del K", "expire K S", "set K V", "dump K"}
+
 // fillPattern creates a command from a pattern. value must be new.
 func fillPattern(pattern, key, other, value string, r *rand.Rand) []string {
 	seconds := 100_000 * (1 + r.Int64N(9))
@@ -39,6 +69,12 @@ func fillPattern(pattern, key, other, value string, r *rand.Rand) []string {
 			list[i] = other
 		case "V":
 			list[i] = value
+		case "B":
+			list[i] = value + strings.Repeat(".", 1100)
+		case "D":
+			list[i] = string(rdb.Seal(rdb.AppendString([]byte{byte(rdb.String)}, []byte(value))))
+		case "E":
+			list[i] = string('a' + r.Int32N(3))
 		case "N":
 			list[i] = fmt.Sprint(r.IntN(100))
 		case "S":

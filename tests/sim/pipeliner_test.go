@@ -15,16 +15,22 @@ import (
 // scene verify them.
 func (s *scene) pipe(m int, pipeline ...string) {
 	s.t.Helper()
+	var commands [][]string
+	for _, text := range pipeline {
+		commands = append(commands, strings.Fields(text))
+	}
+	s.pipeWords(m, commands)
+}
+
+// pipeWords is like pipe, for arguments that may contain any bytes.
+func (s *scene) pipeWords(m int, commands [][]string) {
+	s.t.Helper()
 	c, p := s.pipeliners[0], s.machines[m].process
 	if c.conn != nil && c.conn.process != p {
 		c.conn.leave()
 	}
 	if c.conn == nil {
 		c.conn = p.frontend.connect(c, p)
-	}
-	var commands [][]string
-	for _, text := range pipeline {
-		commands = append(commands, strings.Fields(text))
 	}
 	c.send(commands)
 	s.await(time.Minute, "the replies", func() bool { return c.conn == nil || len(c.conn.sent) == 0 })
@@ -137,6 +143,32 @@ func TestPipelineKeepsOrderOfEveryPair(t *testing.T) {
 	})
 }
 
+// TestPipelineKeepsOrderOfEveryPairOfType does the same within each type, on small, large and
+// missing keys.
+func TestPipelineKeepsOrderOfEveryPairOfType(t *testing.T) {
+	limitGC(t)
+	runScene(t, func(c *Config) {
+		onePipeliner(c)
+		c.AllTypes = true
+	}, func(s *scene) {
+		r := rand.New(rand.NewPCG(1, 1))
+		s.awaitSettled()
+		for _, patterns := range typePatterns {
+			all := slices.Concat(patterns, anyTypePatterns)
+			for _, a := range all {
+				for _, b := range all {
+					key, first := fmt.Sprintf("a%d", len(s.commands)), []string{all[0], all[1], "type K"}[r.IntN(3)]
+					var pipeline [][]string
+					for i, pattern := range []string{first, a, b, "dump K", "ttl K"} {
+						pipeline = append(pipeline, fillPattern(pattern, key, "", fmt.Sprintf("x%d", i), r))
+					}
+					s.pipeWords(r.IntN(3), pipeline)
+				}
+			}
+		}
+	})
+}
+
 // awaitSettled waits until every partition is settled.
 func (s *scene) awaitSettled() {
 	s.await(10*time.Minute, "every partition to be settled", func() bool { return s.unsettled() == 0 })
@@ -155,11 +187,21 @@ var pipelinePlans = []struct {
 		c.Shared, c.Pipeliners, c.OnChange = c.Shared[:2], 12, 400
 	}},
 	{"counters while the number of replicas changes", "contention and late rings", func(*Config) {}},
+	{"all types while nodes restart", "pipelines and restarts", allTypes},
+	{"all types while nodes join and leave", "pipelines and planned changes", allTypes},
 	{"counters on several loops", "contention, several loops", func(c *Config) {
 		c.Shared, c.Longest, c.Loops, c.Pipeliners = c.Shared[2:], 1, 3, 6
 		c.Plan.PerRound *= 3
 		c.Ops *= 3
 	}},
+}
+
+// allTypes makes pipeliners use keys of all types. It keeps two rounds of the plan, to save time.
+func allTypes(c *Config) {
+	c.AllTypes, c.Sharing, c.Longest = true, 0, longestPipeline
+	p := &c.Plan
+	p.Rounds, p.Length, p.PerRound = p.Rounds[:2], p.Rounds[1]+20*time.Second, c.Ops/2
+	p.Strikes = slices.DeleteFunc(p.Strikes, func(s Strike) bool { return s.At >= p.Length })
 }
 
 func TestPipelineRaces(t *testing.T) {
@@ -245,6 +287,19 @@ func readAfterReturn(t *testing.T, away func(s *scene, m *machine, write func())
 				s.pipe(m, pipeline...)
 			}
 			s.awaitWhole("to be whole again")
+		}
+	})
+}
+
+// TestLastReadAvoidsAbsentHome checks that a client which waits for its home gives that up at once
+// when the run ends.
+func TestLastReadAvoidsAbsentHome(t *testing.T) {
+	runScene(t, func(c *Config) { c.Pipeliners, c.Loops = 2, 1 }, func(s *scene) {
+		c := s.pipeliners[1]
+		c.home, s.ending = s.machines[0], true
+		c.home.kill()
+		if !c.connect() {
+			s.t.Error("the client waits for a machine that is down")
 		}
 	})
 }

@@ -20,7 +20,8 @@ import (
 
 // Config decides everything about a run.
 type Config struct {
-	Pipelines     // clients that pipeline
+	Pipelines          // clients that pipeline
+	AllTypes      bool // pipeliners draw the commands on their own keys from typePatterns
 	Seed          uint64
 	Profile       string // shown in reports
 	Machines      int
