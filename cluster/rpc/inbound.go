@@ -188,9 +188,12 @@ func (t *Transport) handshake(in *inbound) (hello, error) {
 // waits for its end, because its messages come first.
 func (t *Transport) replaceInbound(key acceptedKey, in *inbound) {
 	t.mu.Lock()
-	old := t.accepted[key]
+	old, closed := t.accepted[key], t.closed
 	t.accepted[key] = in
 	t.mu.Unlock()
+	if closed {
+		in.close() // Close has not seen it
+	}
 	if old != nil {
 		old.close()
 		<-old.done
