@@ -9,6 +9,7 @@ FROM     ?= 1# the first of them
 FUZZTIME ?= 10s# for each fuzz target
 FOR      ?= 10m# of faults in a real cluster
 ARCHS    ?= amd64 arm64# of the packages
+PACKAGES ?= ./...# for the race detector
 TOOL     := go tool -modfile=tests/tools.mod
 
 .PHONY: build package test test-packages race sim chaos fuzz lint bench profile cover check help
@@ -33,8 +34,8 @@ NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIs
 	BlocksKeepTheirBytes|EveryFlippedBitIsFound|ReclaimOnFullDisk|DeletionsFreeSpace|SpaceAmplification|$\
 	NoObjectPerEntry|PickKeepsLevelsWhole
 
-race: ## run the tests of the packages under the race detector
-	CGO_ENABLED=1 go test -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list ./... | grep -v '/tests')
+race: ## run the tests of PACKAGES=./... under the race detector
+	CGO_ENABLED=1 go test -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
 
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
