@@ -290,7 +290,7 @@ func (c *Coordinator) send(to ring.NodeID, v *view, m *wire.Message) error {
 	}
 	m.Epoch = v.epoch
 	err := c.o.Transport.Send(to, m)
-	if (err != nil || wire.Bound(m) > Large) && carriesObjects(m) {
+	if carriesObjects(m) && (err != nil || wire.Bound(m) > Large) {
 		c.bypassedToken(m.Token)
 	}
 	return err

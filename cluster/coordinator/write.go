@@ -296,7 +296,11 @@ func (w *writeOp) routeBy(v *view) route {
 // answerOrigin sends the outcome to the node that has forwarded the write, unless that node's own
 // acknowledgement has completed the request there.
 func (w *writeOp) answerOrigin(err error) {
-	m := wire.Message{Kind: wire.WriteReply, ID: w.originID, Body: w.call.Out}
+	if err == nil && w.originPos >= 0 && w.outcome >= runStored {
+		return
+	}
+	m := &w.msg
+	*m = wire.Message{Kind: wire.WriteReply, ID: w.originID, Body: w.call.Out}
 	if err == errMoved {
 		w.v = w.c.view.Load() // its epoch tells the other node of the newer ring
 	} else {
@@ -304,11 +308,9 @@ func (w *writeOp) answerOrigin(err error) {
 	}
 	if err != nil {
 		m.Status, m.Body = statusOf(err), []byte(err.Error())
-	} else if w.originPos >= 0 && w.outcome >= runStored {
-		return
 	}
 	// When it cannot be sent the connection is gone, and the other node knows.
-	_ = w.c.send(w.origin, w.v, &m)
+	_ = w.c.send(w.origin, w.v, m)
 }
 
 // putWrite gives a write back for its next use, and lets go of its key.
