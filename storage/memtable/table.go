@@ -96,6 +96,8 @@ func (t *Table) Prefetch(prefixes []uint64) (here uint64) {
 			prefetch.Line(unsafe.Pointer(&t.occupied.slots[i/64]))
 		}
 	}
+	for t.prefetchChildren(prefixes, &at) {
+	}
 	for n, prefix := range prefixes {
 		p := at[n]
 		if p == nil {
@@ -116,7 +118,7 @@ func (t *Table) Prefetch(prefixes []uint64) (here uint64) {
 					break
 				}
 			}
-		default: // rare in a table within its intended size
+		default: // keys that differ only behind the prefix
 			at[n] = nil
 			here |= 1 << n
 		}
@@ -129,6 +131,26 @@ func (t *Table) Prefetch(prefixes []uint64) (here uint64) {
 		}
 	}
 	return here
+}
+
+// prefetchChildren takes each search that is at a node one step down, as far as its prefix leads.
+// Keys that share a hash tag are below nodes. It reports whether any search has moved.
+func (t *Table) prefetchChildren(prefixes []uint64, at *[MaxPrefetch]unsafe.Pointer) (moved bool) {
+	for n, prefix := range prefixes {
+		p := at[n]
+		if p == nil {
+			continue
+		}
+		if w := word(p); w&typeMask == typeNode && nodePos(w)+nodeBits <= 64 {
+			k := searchKey{prefix: prefix}
+			at[n] = nil
+			if r := atomic.LoadUint32(child(p, k.nibble(nodePos(w)))); r != 0 {
+				at[n], moved = t.arena.at(r), true
+				prefetch.Line(at[n])
+			}
+		}
+	}
+	return moved
 }
 
 // Get returns the newest record of key whose sequence number is at most seq. The value is in the
