@@ -161,7 +161,7 @@ func TestFallbacksKeepParts(t *testing.T) {
 	})
 }
 
-// Whatever happens to the disk of the soft primary after tombstones were collected, no member is lost
+// The disk of the soft primary fails in several ways after tombstones were collected. No member is lost
 // and none returns.
 func TestCollectionsAreFilled(t *testing.T) {
 	for name, harm := range map[string]func(m *machine, old image){

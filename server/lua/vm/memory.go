@@ -137,7 +137,7 @@ func (c *census) thread(s *State) {
 	for _, v := range s.stack {
 		c.add(v)
 	}
-	// What lies above the tops does not count, so it must not keep anything alive.
+	// Values above the tops do not count, so they must not keep anything alive.
 	clear(s.stack[len(s.stack):cap(s.stack)])
 	clear(s.frames[len(s.frames):cap(s.frames)])
 }
