@@ -182,6 +182,7 @@ func Start(o Options) (*Members, error) {
 		return nil, errors.Join(fmt.Errorf("start gossip on %s: %w", o.Bind, err), c.Transport.Shutdown())
 	}
 	m.keyring = c.Keyring // made by Create
+	m.transport.open()
 	m.wg.Go(m.reportEvents)
 	m.wg.Go(m.search)
 	return m, nil
@@ -233,11 +234,21 @@ func (m *Members) UpdateMeta(self Meta) error {
 	if err := m.delegate.setSelf(self); err != nil {
 		return err
 	}
+	if !m.listed() {
+		return nil
+	}
 	if err := m.list.UpdateNode(updateTimeout); err != nil {
 		// The change is stored here, and is sent with the next exchange.
 		m.log.Warn().Err(err).Msg("the new description of this node was not sent to its peers in time")
 	}
 	return nil
+}
+
+// listed reports whether the node is alive in its own list, as memberlist assumes without a check.
+// It is not after Leave.
+func (m *Members) listed() bool {
+	self := m.Self().NodeID.String()
+	return slices.ContainsFunc(m.list.Members(), func(n *memberlist.Node) bool { return n.Name == self })
 }
 
 // Self returns the description of this node.
@@ -260,12 +271,7 @@ func (m *Members) Leave(timeout time.Duration) error {
 	skip := m.closed || m.left
 	m.left = true
 	m.mu.Unlock()
-	if skip {
-		return nil
-	}
-	// The library assumes that the node is in its own list.
-	self := m.Self().NodeID.String()
-	if !slices.ContainsFunc(m.list.Members(), func(n *memberlist.Node) bool { return n.Name == self }) {
+	if skip || !m.listed() {
 		return nil
 	}
 	if err := m.list.Leave(timeout); err != nil {

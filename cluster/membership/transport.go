@@ -17,6 +17,9 @@ import (
 //     closes it. Memberlist only closes such a stream, as a proxy does whose server is not up yet.
 //   - It records the answers of seeds, so that reply.obstacle can tell why a join failed.
 //     Memberlist returns errors as text.
+//   - It delivers nothing before open. Memberlist listens before it adds the node to its own list.
+//     Gossip about a restarted node that arrives just then leaves the node dead in that list, and
+//     memberlist panics at a later update.
 type transport struct {
 	memberlist.Transport
 	label   string
@@ -27,6 +30,7 @@ type transport struct {
 	ctx     context.Context         // ends with Shutdown
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
+	opened  sync.Once
 
 	mu      sync.Mutex
 	replies map[string]*reply // guarded by mu: answers of the seeds that are being asked, by address
@@ -47,9 +51,15 @@ func newTransport(inner memberlist.Transport, o *Options, lines *logWriter) *tra
 	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, lines: lines,
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), replies: make(map[string]*reply)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	t.wg.Go(t.accept)
-	t.wg.Go(t.readPackets)
 	return t
+}
+
+// open begins to deliver packets and streams.
+func (t *transport) open() {
+	t.opened.Do(func() {
+		t.wg.Go(t.accept)
+		t.wg.Go(t.readPackets)
+	})
 }
 
 // PacketCh implements memberlist.Transport.
@@ -61,6 +71,7 @@ func (t *transport) StreamCh() <-chan net.Conn { return t.streams }
 // Shutdown implements memberlist.Transport. The inner transport may wait until its last stream is
 // accepted.
 func (t *transport) Shutdown() error {
+	t.open()
 	err := t.Transport.Shutdown()
 	t.cancel()
 	t.wg.Wait()
