@@ -167,7 +167,7 @@ func (c *pair) findDifferences(ctx context.Context, ranges []leafRange) (leaves 
 		}
 		for _, r := range batch {
 			count, each := r.parts()
-			own := fold(c.k.o.Store.AppendSums(nil, r.lo, r.hi), int(count))
+			own := c.k.partSums(r, count)
 			for i := range count {
 				sub := leafRange{r.lo + i*each, r.lo + (i+1)*each}
 				switch theirs := m.u64(); {

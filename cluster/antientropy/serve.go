@@ -121,29 +121,28 @@ func (k *Keeper) serveRecords(ctx context.Context, op byte, m *reader) ([]byte, 
 }
 
 func (k *Keeper) serveSums(m *reader) (out []byte, err error) {
-	var leaves []uint64
 	for m.more() {
 		l := m.leaves()
 		parts := uint32(m.u16())
 		if m.bad || parts == 0 || (l.hi-l.lo)%parts != 0 || len(out)/8+int(parts) > maxAsked {
 			return nil, errMalformed
 		}
-		leaves = k.o.Store.AppendSums(leaves[:0], l.lo, l.hi)
-		for _, sum := range fold(leaves, int(parts)) {
+		for _, sum := range k.partSums(l, parts) {
 			out = binary.BigEndian.AppendUint64(out, sum)
 		}
 	}
 	return out, m.err()
 }
 
-// fold divides sums into the given number of equal parts, and returns the XOR of each.
-func fold(sums []uint64, parts int) []uint64 {
+// partSums divides a range into equal parts, and returns the sum of each.
+func (k *Keeper) partSums(l leafRange, parts uint32) []uint64 {
+	each := (l.hi - l.lo) / parts
+	if each == 1 {
+		return k.o.Store.AppendSums(nil, l.lo, l.hi)
+	}
 	out := make([]uint64, parts)
-	each := len(sums) / parts
-	for i := range out {
-		for _, s := range sums[i*each : (i+1)*each] {
-			out[i] ^= s
-		}
+	for i := range parts {
+		out[i] = k.o.Store.Sum(l.lo+i*each, l.lo+(i+1)*each)
 	}
 	return out
 }

@@ -336,7 +336,6 @@ func (s *Store) Page(id ring.NodeID, after []byte, limit int) (page []Hint, last
 	if after != nil {
 		lower = append(slices.Clone(after), 0)
 	}
-	page = make([]Hint, 0, limit)
 	var bad error
 	err = s.engine.Scan(lower, upper, func(k, value []byte) bool {
 		h, err := Parse(slices.Clone(k), value)

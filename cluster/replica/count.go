@@ -27,8 +27,12 @@ type counts struct {
 // tables contains the counts of one database.
 type tables struct {
 	living   [ring.Slots]atomic.Int64 // keys that have not expired
-	expiring atomic.Pointer[[ring.Slots]expiring]
+	expiring [ring.Slots / groupSlots]atomic.Pointer[[groupSlots]expiring]
 }
+
+// groupSlots is the number of slots whose deadlines are allocated together. Expire skips the groups
+// that never had a deadline.
+const groupSlots = 128
 
 // expiry is the end of a key: Unix milliseconds, forever, or notKey for a tombstone or an absent
 // record.
@@ -76,7 +80,7 @@ func (c *counts) change(db uint8, slot ring.Slot, before, after expiry) {
 
 // note records the expiry of n keys, and returns n if they have not expired.
 func (t *tables) note(c *counts, slot ring.Slot, l expiry, n int32) int64 {
-	if l == notKey || l != forever && !t.deadlines(c)[slot].change(int64(l), n, c.expired.Load()) {
+	if l == notKey || l != forever && !t.deadlines(c, slot).change(int64(l), n, c.expired.Load()) {
 		return 0
 	}
 	return int64(n)
@@ -92,17 +96,25 @@ func (c *counts) of(db uint8) *tables {
 	return p.Load()
 }
 
-// deadlines returns the expiry times. They take 640 KiB, allocated at first use.
-func (t *tables) deadlines(c *counts) *[ring.Slots]expiring {
-	if e := t.expiring.Load(); e != nil {
+// deadlines returns the expiry times of a slot, allocated at first use. All slots take 640 KiB.
+func (t *tables) deadlines(c *counts, slot ring.Slot) *expiring {
+	if e := t.existing(slot); e != nil {
 		return e
 	}
-	e := new([ring.Slots]expiring)
+	e := new([groupSlots]expiring)
 	for i := range e {
 		e[i].passed = c.began
 	}
-	t.expiring.CompareAndSwap(nil, e)
-	return t.expiring.Load()
+	t.expiring[slot/groupSlots].CompareAndSwap(nil, e)
+	return t.existing(slot)
+}
+
+// existing returns the expiry times of a slot, or nil if they are not allocated.
+func (t *tables) existing(slot ring.Slot) *expiring {
+	if e := t.expiring[slot/groupSlots].Load(); e != nil {
+		return &e[slot%groupSlots]
+	}
+	return nil
 }
 
 // clear resets the counts of a database.
@@ -116,8 +128,8 @@ func (c *counts) clearSlot(s ring.Slot) {
 			continue
 		}
 		t.living[s].Store(0)
-		if e := t.expiring.Load(); e != nil {
-			e[s].clear()
+		if e := t.existing(s); e != nil {
+			e.clear()
 		}
 	}
 }
@@ -173,11 +185,11 @@ func (r *Replica) Count(ctx context.Context, db uint8, first, last ring.Slot) (k
 	if t == nil {
 		return k, nil
 	}
-	e, now := t.expiring.Load(), time.Now().UnixMilli()
+	now := time.Now().UnixMilli()
 	for i := int(first); i <= int(last); i++ {
 		k.Living += t.living[i].Load()
-		if e != nil {
-			keys, left := e[i].count(now)
+		if e := t.existing(ring.Slot(i)); e != nil {
+			keys, left := e.count(now)
 			k.Expiring += keys
 			k.Left += left
 		}
@@ -193,18 +205,24 @@ func (r *Replica) Expire(now time.Time, expired func(slot ring.Slot, keys int64)
 		return
 	}
 	for db := range r.counts.dbs {
-		t := r.counts.dbs[db].Load()
-		if t == nil {
-			continue
+		if t := r.counts.dbs[db].Load(); t != nil {
+			t.expire(at, expired)
 		}
-		e := t.expiring.Load()
+	}
+}
+
+// expire removes the keys that have expired at a second.
+func (t *tables) expire(at uint32, expired func(slot ring.Slot, keys int64)) {
+	for group := range t.expiring {
+		e := t.expiring[group].Load()
 		if e == nil {
 			continue
 		}
 		for i := range e {
 			if keys := e[i].expire(at); keys != 0 {
-				t.living[i].Add(-keys)
-				expired(ring.Slot(i), max(keys, 0))
+				slot := ring.Slot(group*groupSlots + i)
+				t.living[slot].Add(-keys)
+				expired(slot, max(keys, 0))
 			}
 		}
 	}

@@ -155,8 +155,8 @@ func (c *counts) firstDeadline(slot ring.Slot) expiry {
 	}
 	first := forever
 	for db := range c.dbs {
-		if t := c.dbs[db].Load(); t != nil && t.expiring.Load() != nil {
-			e := &t.expiring.Load()[slot]
+		if t := c.dbs[db].Load(); t != nil && t.existing(slot) != nil {
+			e := t.existing(slot)
 			e.mu.Lock()
 			if len(e.rows) > 0 {
 				first = min(first, expiry(e.rows[0].first-1)*1000)

@@ -30,7 +30,7 @@ const (
 
 // declare returns a command with the name, arguments and arity of a synopsis; see parseSynopsis.
 func (f elementFamily) declare(synopsis, since string, flags Flags, summary string) *Command {
-	words := strings.Fields(strings.NewReplacer("[", "[ ", "]", " ]", "(", "( ", ")", " )").Replace(synopsis))
+	words := strings.Fields(spaceBrackets.Replace(synopsis))
 	c := &Command{Name: words[0], Since: since, Flags: flags, Summary: summary, Group: f.group, Categories: f.category}
 	c.Args, _ = parseSynopsis(words[1:])
 	if c.Arity = 1 + requiredArgs(c.Args); strings.ContainsAny(synopsis, "[.") {
@@ -158,3 +158,6 @@ func requiredArgs(args []Arg) (n int) {
 	}
 	return n
 }
+
+// spaceBrackets makes the brackets of a synopsis words of their own.
+var spaceBrackets = strings.NewReplacer("[", "[ ", "]", " ]", "(", "( ", ")", " )")
