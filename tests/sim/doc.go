@@ -38,9 +38,10 @@
 // # A run
 //
 // A seed decides a Plan, the schedule of more than ten minutes. Clients work in a few rounds. Short
-// faults strike around each round, and some faults last for minutes. Time without work is cheap:
-// ten idle minutes take a tenth of a second. Most of that is gossip, so seven of eight seeds gossip
-// several times more slowly than a server. Connections still show which nodes are reachable.
+// faults strike around each round, and some faults last for minutes. Idle time is most of the cost
+// of such a run, so seven of eight seeds gossip several times more slowly than a server.
+// Connections still show which nodes are reachable. Seeds from FirstShort on leave the idle time
+// out, and last half a minute (plan_short.go).
 //
 // Then all faults end, and no client reads or writes. All hints must be delivered, all replicas
 // must become equal, and comparing them must settle every partition. At last the machines stop.
@@ -88,6 +89,9 @@
 //
 // Strict mode, with R+W>N and 2W>N: the operations on a key are linearizable, unless a disk has
 // lost data.
+//
+// Three of four seeds check the same for the protocol of the default mode, where no fallback counts
+// (profile_default.go).
 //
 // Sloppy mode: no acknowledged write is lost. A read may miss writes while the machines that hold
 // them are unreachable. Once the faults have ended and the replicas are equal, each acknowledged

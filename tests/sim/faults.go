@@ -181,7 +181,7 @@ func (w *World) readyForFault(s Strike) bool {
 
 // setClockWrong sets the clock of a machine wrong, and corrects it after the fault.
 func (w *World) setClockWrong(s Strike, m *machine) {
-	by := time.Minute + time.Duration(s.Draw%uint64(5*time.Minute))
+	by := w.c.scaled(time.Minute + time.Duration(s.Draw%uint64(5*time.Minute)))
 	if s.Fault == Behind {
 		by = -by
 	}

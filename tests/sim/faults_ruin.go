@@ -39,7 +39,7 @@ const (
 
 // ruin starts a ruin, which first waits for its moment.
 func (w *World) ruin(s Strike) {
-	r := &ruin{w: w, rand: rand.New(rand.NewPCG(s.Draw, 2)), until: time.Now().Add(ruinWaits)}
+	r := &ruin{w: w, rand: rand.New(rand.NewPCG(s.Draw, 2)), until: time.Now().Add(w.c.scaled(ruinWaits))}
 	r.separated = max(time.Second, s.Length>>r.rand.IntN(6)) // sometimes short, so that some machines have begun to fill from others
 	r.wait()
 }
@@ -60,13 +60,13 @@ func (r *ruin) wait() {
 		r.strike()
 		return
 	}
-	w.loop.after(ruinInterval, r.wait)
+	w.loop.after(max(w.c.scaled(ruinInterval), time.Second), r.wait)
 }
 
 // takeImages takes images of all disks.
 func (r *ruin) takeImages() {
 	r.w.note("fault: images are taken of all disks")
-	r.images, r.issued, r.until = make(map[*machine]nodeImage), r.w.issued, time.Now().Add(ruinWaits)
+	r.images, r.issued, r.until = make(map[*machine]nodeImage), r.w.issued, time.Now().Add(r.w.c.scaled(ruinWaits))
 	for _, m := range r.w.machines {
 		if !m.out && m.nodeID != 0 {
 			r.images[m] = nodeImage{m.diskImage(), m.nodeID}

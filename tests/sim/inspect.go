@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/version"
 )
 
-// inspectEvery is the time between inspections of all disks during the plan.
+// inspectEvery is the longest time between inspections of all disks during the plan.
 const inspectEvery = time.Minute
 
 // inspection is the content of all disks at one time.
@@ -33,7 +33,7 @@ func (s *inspection) holds(name string, m int) bool {
 
 // inspectPeriodically inspects all disks periodically during the plan.
 func (w *World) inspectPeriodically() {
-	w.loop.after(inspectEvery, func() {
+	w.loop.after(min(inspectEvery, w.c.Plan.Length/3), func() {
 		if w.ending || w.failed() {
 			return
 		}

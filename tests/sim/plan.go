@@ -34,7 +34,7 @@ func (s Strike) String() string {
 }
 
 const (
-	// minLength is the minimum length of a run.
+	// minLength is the minimum length of a long run.
 	minLength = 10 * time.Minute
 	// faultLead is how long before a round its faults may begin.
 	faultLead = 2 * time.Second
@@ -44,7 +44,10 @@ const (
 // round, and some faults last for minutes.
 func drawPlan(c *Config, r *rand.Rand) Plan {
 	rounds := 4 + r.IntN(5)
-	p := Plan{Length: minLength + time.Duration(r.Int64N(int64(5*time.Minute))), PerRound: (c.Ops + rounds - 1) / rounds}
+	if c.short() {
+		rounds = 2 + rounds%2
+	}
+	p := Plan{Length: c.scaled(minLength + time.Duration(r.Int64N(int64(5*time.Minute)))), PerRound: (c.Ops + rounds - 1) / rounds}
 	each := p.Length / time.Duration(rounds)
 	busy := time.Duration(p.PerRound)*c.ThinkTime/time.Duration(max(c.Clients+c.Pipeliners*longestPipeline/2, 1)) + 2*faultLead
 	for i := range rounds {
@@ -54,11 +57,11 @@ func drawPlan(c *Config, r *rand.Rand) Plan {
 		p.drawStrikes(c, r, at-faultLead, busy)
 		if i > 0 && len(c.Faults) > 0 && r.IntN(3) == 0 {
 			// This is long enough for a machine to miss more than a whole round.
-			p.add(c, r, at-faultLead-time.Duration(r.Int64N(int64(each/2))), 20*time.Second+time.Duration(r.Int64N(int64(each))))
+			p.add(c, r, at-faultLead-time.Duration(r.Int64N(int64(each/2))), c.scaled(20*time.Second)+time.Duration(r.Int64N(int64(each))))
 		}
 	}
 	for _, f := range c.Once {
-		s := p.add(c, r, time.Duration(r.Int64N(int64(p.Length*3/4))), 10*time.Second+time.Duration(r.Int64N(int64(2*time.Minute))))
+		s := p.add(c, r, time.Duration(r.Int64N(int64(p.Length*3/4))), c.scaled(10*time.Second+time.Duration(r.Int64N(int64(2*time.Minute)))))
 		s.Fault = f
 	}
 	p.number()

@@ -325,6 +325,9 @@ func FromSeed(seed uint64) Config {
 	if c.Members > 0 && seed/uint64(len(all))%3 == 2 {
 		addReplicationChanges(&c, rand.New(rand.NewPCG(seed, 3)))
 	}
+	if rand.New(rand.NewPCG(seed, 6)).IntN(4) > 0 {
+		useDefaultProtocol(&c)
+	}
 	return c
 }
 
@@ -344,6 +347,9 @@ func (p profile) config(seed uint64) Config {
 		},
 	}
 	p.change(&c, r)
+	if c.short() {
+		c.shorten()
+	}
 	c.Plan = drawPlan(&c, r)
 	if r.IntN(8) > 0 {
 		c.GossipStretch = 4 + r.IntN(20)

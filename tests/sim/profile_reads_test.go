@@ -32,6 +32,7 @@ func readsConfig(seed uint64) Config {
 			c.Faults = []Fault{Cut, Cut, Cut, Cut, Between, OneWay, Slow, Pause, Full, Full, Kill, KillMidTurn, Restart}
 		}
 	}}.config(seed)
+	useDefaultProtocol(&c)
 	r := rand.New(rand.NewPCG(seed, 4))
 	c.GossipStretch, c.Plan = 20, Plan{PerRound: c.Ops / rounds}
 	for i := range rounds {

@@ -124,7 +124,7 @@ func shrinkFailure(t *testing.T, r *Result) *Result {
 
 // The garbage collector runs between seeds once the heap exceeds gcThreshold, and during a seed
 // only if it exceeds heapLimit.
-const gcThreshold, heapLimit = 192 << 20, 640 << 20
+const gcThreshold, heapLimit = 48 << 20, 640 << 20
 
 // collectGarbage collects the garbage of earlier seeds.
 func collectGarbage() {
