@@ -155,6 +155,12 @@
 //     after a fault, one with an unknown outcome may take effect key by key
 //   - watched: EXEC never runs over a write that its client has not seen
 //
+// For hashes, sets, sorted sets and lists (TestElements):
+//
+//   - elements: acknowledged elements are there, removed ones are not, and increments count once; a
+//     queue loses nothing, and in strict mode gives nothing out twice
+//   - heads: the head of each collection agrees with the elements on its disk
+//
 // # Reproducing a failure
 //
 // A seed decides the faults, the operations, the values, and the delay or loss of the n-th message

@@ -1,27 +1,18 @@
 package sim
 
 import (
+	"bytes"
 	"errors"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
-)
-
-var (
-	elementsFrom  = flag.Uint64("elements.from", 23, "first seed of TestElements")
-	elementsSeeds = flag.Int("elements.seeds", 1, "number of its seeds")
-	elementsOnly  = flag.String("elements.profile", "", "it skips the seeds of profiles without this in their name")
 )
 
 // elementKey is a collection to which each element is added once. In its commands, % is the element.
@@ -62,6 +53,10 @@ func newElementLoad(w *World) *elementLoad {
 			l.keys = append(l.keys, &k)
 		}
 	}
+	if w.c.short() { // its few commands must still meet on a key, and make it large
+		l.draw.Shuffle(len(l.keys), func(i, j int) { l.keys[i], l.keys[j] = l.keys[j], l.keys[i] })
+		l.keys, l.counters = l.keys[:3], l.counters[l.draw.IntN(len(l.counters)):][:1]
+	}
 	return l
 }
 
@@ -81,13 +76,16 @@ func (l *elementLoad) send(k *elementKey, command, element string, then func(rep
 	for _, word := range words {
 		r.Args = append(r.Args, []byte(word))
 	}
+	sent := time.Since(l.began)
 	r.Owner = completion(func(*coordinator.Request) {
 		l.loop.after(0, func() {
+			l.note("%.12s at %s, sent at %.4f: %.60q %v", words, m.name(), sent.Seconds(), bytes.ReplaceAll(r.Out, []byte("x"), nil), r.Err)
 			if _, reply := redcon.ReadNextRESP(r.Out); m.up() != node {
 				then(nil, coordinator.ErrTimeout)
 			} else if r.Err != nil {
 				then(nil, r.Err)
 			} else {
+				l.metrics["acknowledged"]++
 				then(wordsOf(reply), nil)
 			}
 		})
@@ -101,7 +99,7 @@ func (l *elementLoad) tick() {
 		return
 	}
 	pause := 300 * time.Millisecond
-	if l.issued < l.allowed {
+	if l.issued < l.allowed || l.c.short() {
 		pause = 20 * time.Millisecond
 	}
 	l.loop.after(pause, l.tick)
@@ -143,7 +141,7 @@ func (l *elementLoad) removeFrom(k *elementKey) {
 
 // delete deletes the key. A strict DEL removes all acknowledged elements, unless a disk has lost data.
 func (l *elementLoad) delete(k *elementKey) {
-	held, exact := k.present, l.meetsAllWrites(k)
+	held, exact := k.present, k.mode == coordinator.Strict && l.meetsAllWrites(k)
 	k.present = make(map[string]bool)
 	k.deletes++
 	l.send(k, "del", "", func(_ []string, err error) {
@@ -156,8 +154,10 @@ func (l *elementLoad) delete(k *elementKey) {
 	})
 }
 
+// meetsAllWrites reports whether quorums overlap: no fallback counts, and no disk has lost data.
 func (l *elementLoad) meetsAllWrites(k *elementKey) bool {
-	return k.mode == coordinator.Strict && !slices.ContainsFunc(l.machines, func(m *machine) bool { return m.lostData })
+	return (k.mode == coordinator.Strict || l.c.Machines <= l.c.N) &&
+		!slices.ContainsFunc(l.machines, func(m *machine) bool { return m.lostData })
 }
 
 func (l *elementLoad) popFrom(k *elementKey) {
@@ -176,7 +176,7 @@ func (l *elementLoad) popFrom(k *elementKey) {
 	})
 }
 
-// readFrom checks that a strict read meets all earlier writes, unless a disk has lost data.
+// readFrom checks that a read meets all earlier writes, if quorums overlap.
 func (l *elementLoad) readFrom(k *elementKey) {
 	before := elementKey{present: maps.Clone(k.present), removed: maps.Clone(k.removed)}
 	l.send(k, k.read, "", func(reply []string, err error) {
@@ -202,43 +202,5 @@ func (l *elementLoad) compare(k, before *elementKey, reply []string) {
 	}
 	if i := slices.IndexFunc(reply, func(e string) bool { return before.removed[e] }); i >= 0 {
 		l.fail("elements", "%s has %.5s back", k.name, reply[i])
-	}
-}
-
-// Under the faults of a seed, acknowledged elements stay and removed ones do not return. In the end
-// each replica must show that by itself, and all must have equal heads.
-func TestElements(t *testing.T) {
-	limitGC(t)
-	for seed, left := *elementsFrom, *elementsSeeds; left > 0; seed++ {
-		c := FromSeed(seed)
-		if c.Clients == 0 || !strings.Contains(c.Profile, *elementsOnly) {
-			continue
-		}
-		left--
-		t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
-			cryptotest.SetGlobalRandom(t, seed)
-			synctest.Test(t, func(t *testing.T) {
-				s := &scene{newWorld(c), t}
-				s.runElements()
-				if s.close(); s.failed() {
-					t.Errorf("%v\n%s", s.failures, strings.Join(s.story, "\n"))
-				}
-			})
-		})
-	}
-}
-
-func (s *scene) runElements() {
-	l := newElementLoad(s.World)
-	if l.tick(); !s.awaitFormed() || !s.runPlan() || !s.endFaults() || !s.converge() {
-		return
-	}
-	for _, c := range l.counters {
-		s.checkCounter(c)
-	}
-	for _, k := range l.keys {
-		for _, m := range s.replicasOf(k.name) {
-			l.compare(k, k, strings.Fields(s.say(m, ones, k.name, k.read)))
-		}
 	}
 }

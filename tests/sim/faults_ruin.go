@@ -95,6 +95,7 @@ func (r *ruin) strike() {
 		return // some partitions have only one copy
 	}
 	w.note("fault: %d machines have damaged tables, %d lose their disks, %d are undamaged", len(rotten), len(lost), len(whole))
+	w.metrics["ruins"]++
 	r.separate(whole, damaged)
 	for _, m := range damaged {
 		m.lostData = true

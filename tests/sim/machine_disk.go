@@ -121,6 +121,7 @@ func (m *machine) deleteData() {
 // contents is what a disk holds.
 type contents struct {
 	objects map[string][]byte // encoded, by key
+	pages   map[string][]byte // of large collections, by engine key
 	hints   []hintKey
 }
 
@@ -138,7 +139,7 @@ func (m *machine) contents() (*contents, error) {
 	if err != nil {
 		return nil, fmt.Errorf("disk of %s: %w", m.name(), err)
 	}
-	c := &contents{objects: make(map[string][]byte)}
+	c := &contents{objects: make(map[string][]byte), pages: make(map[string][]byte)}
 	it, err := db.NewIter(storage.IterOptions{})
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
@@ -155,7 +156,8 @@ const firstSystemKey, spaceHints = 0x40, 0x43
 
 func (c *contents) add(k, value []byte) error {
 	switch {
-	case key.IsPage(k): // its head has the digest of the elements
+	case key.IsPage(k):
+		c.pages[string(k)] = slices.Clone(value)
 	case k[0] < firstSystemKey:
 		_, _, name, err := key.ParseUser(k)
 		c.objects[string(name)] = slices.Clone(value)

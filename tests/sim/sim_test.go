@@ -63,7 +63,13 @@ func configured(t *testing.T, seed uint64) Config {
 }
 
 // simulate runs a configuration in a synctest bubble.
-func simulate(t *testing.T, c Config) (r *Result) {
+func simulate(t *testing.T, c Config) *Result {
+	t.Helper()
+	return simulateBy(t, c, Run)
+}
+
+// simulateBy is simulate with another function in the place of Run.
+func simulateBy(t *testing.T, c Config, run func(Config) *Result) (r *Result) {
 	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	cryptotest.SetGlobalRandom(t, c.Seed)
@@ -76,7 +82,7 @@ func simulate(t *testing.T, c Config) (r *Result) {
 		c.Log = f
 	}
 	collectGarbage()
-	synctest.Test(t, func(*testing.T) { r = Run(c) })
+	synctest.Test(t, func(*testing.T) { r = run(c) })
 	return r
 }
 
