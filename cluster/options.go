@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
@@ -113,6 +114,8 @@ type Options struct {
 	// LossyTransport says that Transport may lose a message and deliver later ones. Reads do not use
 	// Sync then. Only simulations set it.
 	LossyTransport bool
+	// Without is a rule of strict keys that the node leaves out.
+	Without term.Rule
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.
 	HotReads float64
 }

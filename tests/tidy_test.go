@@ -48,7 +48,7 @@ var imports = map[string][]string{
 	"server/console": {"docs"},
 
 	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
-		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
+		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
 	"cluster/backup":      {"storage/corrupt", "storage/vfs"},
@@ -74,6 +74,7 @@ var imports = map[string][]string{
 	"cluster/registry":    {"cluster/coordinator", "cluster/ring", "cluster/work"},
 	"cluster/ring":        {},
 	"cluster/rpc":         {"cluster/ring", "cluster/wire", "resp/listen", "storage/pieces"},
+	"cluster/term":        {},
 	"cluster/transfer":    {"cluster/ring"},
 	"cluster/version":     {"cluster/hlc", "storage/pieces"},
 	"cluster/wire":        {"cluster/ring", "storage/pieces", "storage/prefetch"},

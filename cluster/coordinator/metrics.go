@@ -35,6 +35,12 @@ type Metrics struct {
 	FallbackReads     atomic.Uint64 // reads sent to a fallback in place of a replica
 	SpreadReads       atomic.Uint64 // reads of hot keys that were spread over the replicas
 
+	StrictWrites      atomic.Uint64 // versions of strict keys that this node has made as their leader
+	StrictCollects    atomic.Uint64 // strict operations that read a majority first
+	StrictCarries     atomic.Uint64 // strict records that were written again without a change
+	StrictLeaderReads atomic.Uint64 // strict reads that the replicas could not answer without the leader
+	StrictOverruled   atomic.Uint64 // writes of the default mode that lost against a strict record
+
 	Transactions         atomic.Uint64 // transactions and scripts that this node has run
 	TransactionWaits     atomic.Uint64 // those of them that have claimed their keys
 	TransactionConflicts atomic.Uint64 // runs that were repeated because a key was in use or had changed

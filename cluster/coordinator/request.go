@@ -136,6 +136,8 @@ type Call struct {
 	Notifies EventClass // the classes of events that Notify keeps
 	Events   []string   // the keyspace events that Notify has kept
 
+	strict, settles bool // see Strict and Settle
+
 	effect      effect
 	newValue    []byte
 	newDeadline int64

@@ -29,7 +29,7 @@ import (
 //	form 1, String; node a1; 1700000000000.7; "v"
 //
 // Every object has exactly one encoding: equal objects have equal bytes. The form of collections is
-// in collection_codec.go.
+// in collection_codec.go, and that of strict keys in strict.go.
 const (
 	formMask    = 0xf0
 	formPlain   = 0x10
@@ -84,6 +84,9 @@ func (o *Object) Append(dst []byte) []byte {
 
 // appendSiblings appends o without its collection.
 func (o *Object) appendSiblings(dst []byte) []byte {
+	if o.Term != 0 {
+		dst = o.appendPrefix(dst)
+	}
 	if o.plain() {
 		s := &o.Siblings[0]
 		dst = s.appendHead(append(dst, formPlain|s.tag()))
@@ -174,6 +177,13 @@ func (o *Object) decode(b []byte) error {
 		return o.decodeFull(b[1:], b[0] == formDotted)
 	case formCollection:
 		return o.decodeCollection(b)
+	case formStrict:
+		strict, rest, err := cutStrict(b)
+		if err != nil {
+			return err
+		}
+		o.Strict = strict
+		return o.decode(rest)
 	}
 	return unknownForm(b[0])
 }

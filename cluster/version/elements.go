@@ -65,7 +65,7 @@ func (e Elements) check() error {
 	for ; len(e) > 0; last = key {
 		key, object, e = e.Cut()
 		switch {
-		case len(object) == 0 || bytes.Compare(last, key) >= 0 || object[0]&formMask == formCollection:
+		case len(object) == 0 || bytes.Compare(last, key) >= 0 || object[0]&formMask == formCollection || object[0]&formMask == formStrict:
 			return corrupt("element")
 		case Type(key[0]) >= types:
 			return ErrNewer

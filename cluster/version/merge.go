@@ -9,7 +9,16 @@ package version
 //
 // Collections merge element by element. The result has the tree of a, which must be the local object
 // if it is paged. The elements in the pages of b are not merged.
+//
+// If either object is strict, the result is the later one.
 func Merge(dst, a, b *Object) {
+	if a.Term|b.Term != 0 {
+		if b.Follows(a) {
+			a = b
+		}
+		dst.Set(a)
+		return
+	}
 	if a.Collection.Used || b.Collection.Used {
 		mergeCollections(dst, a, b)
 		return
@@ -24,6 +33,7 @@ func mergeSiblings(dst, a, b *Object) {
 	if dst == a || dst == b {
 		panic("version: Merge into one of its sources")
 	}
+	dst.Strict = Strict{}
 	dst.Context.Set(&a.Context)
 	dst.Context.Join(&b.Context)
 	dst.Siblings = dst.Siblings[:0]

@@ -65,11 +65,14 @@ type Object struct {
 	Siblings []Sibling
 	// Collection has the elements. Context covers their dots too.
 	Collection Collection
+	// Strict is zero in the default mode.
+	Strict
 }
 
 // Reset empties o and keeps its memory.
 func (o *Object) Reset() {
 	o.Context.Reset()
+	o.Strict = Strict{}
 	clear(o.Siblings) // releases the values
 	o.Siblings = o.Siblings[:0]
 	if o.Collection.Used {
@@ -80,6 +83,7 @@ func (o *Object) Reset() {
 // Set makes o a copy of p that shares the values of p.
 func (o *Object) Set(p *Object) {
 	o.Context.Set(&p.Context)
+	o.Strict = p.Strict
 	o.Siblings = append(o.Siblings[:0], p.Siblings...)
 	if o.Collection.Used || p.Collection.Used {
 		o.Collection.set(&p.Collection)
@@ -116,6 +120,9 @@ func (o *Object) Has(d Dot) bool {
 
 // Covers reports whether merging p into o would leave o unchanged.
 func (o *Object) Covers(p *Object) bool {
+	if o.Term|p.Term != 0 {
+		return !p.Follows(o)
+	}
 	return o.CoversSiblings(p) && (!p.Collection.Used || o.coversCollection(p))
 }
 

@@ -21,6 +21,10 @@ func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 		err = s.decodeLast(b[1:], b[0]&formMask == formDotted)
 	case formCollection:
 		return peekCollection(b)
+	case formStrict:
+		if _, b, err = cutStrict(b); err == nil {
+			return PeekNewest(b)
+		}
 	default:
 		err = unknownForm(b[0])
 	}
@@ -74,7 +78,7 @@ func (o *Object) Digest() uint64 {
 	if o.Collection.Used {
 		return DigestOf(o.appendHead(stack[:0]))
 	}
-	if !o.plain() {
+	if !o.plain() || o.Term != 0 {
 		return pieces.Hash(o.Append(stack[:0]))
 	}
 	s := &o.Siblings[0]
