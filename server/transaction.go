@@ -52,15 +52,9 @@ type transaction struct {
 // maxOrderedKeys is the number of keys above which a transaction is exclusive.
 const maxOrderedKeys = 64
 
-// isolates reports whether a call of an Isolated command runs as a transaction. A read that has asked for
-// any one replica does not, because it must not depend on the soft primary.
-func (s *session) isolates(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
-	if !cmd.CanIsolate(args) || s.size > coordinator.MaxTxnBytes/2 || !s.server.canTransact() {
-		return false
-	}
-	n, configured := s.server.transactor.Replication()
-	r := levels.Or(configured).R
-	return cmd.Writes() || n == 1 || r != coordinator.One && r != coordinator.LocalOne
+// isolates reports whether a call of an Isolated command runs as a transaction.
+func (s *session) isolates(cmd *command.Command, args [][]byte, _ coordinator.Levels) bool {
+	return cmd.CanIsolate(args) && s.size <= coordinator.MaxTxnBytes/2 && s.server.canTransact()
 }
 
 // runTransaction starts a transaction. It returns false while earlier commands are in its way.
@@ -92,9 +86,7 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coo
 	var done bool
 	if multi != nil {
 		done = t.beginExec()
-	} else if done = t.submit(args); done {
-		done = t.ran(args)
-	} else if cmd.Isolated {
+	} else if done = t.submit(args) && t.ran(args); !done && cmd.Isolated {
 		t.kept = s.keepArgs(args)
 	}
 	switch {
@@ -142,10 +134,17 @@ func (t *transaction) findKeys(args [][]byte) bool {
 
 // submit passes a program to the cluster, and reports whether it is complete.
 func (t *transaction) submit(args [][]byte) (done bool) {
+	t.header = command.AppendHeader(t.header[:0], &t.session.Session)
+	if t.cmd.Scatter != nil && !t.cmd.Writes() {
+		return t.submitAs(coordinator.Snapshot, args)
+	}
+	return t.submitAs(coordinator.Transaction, args)
+}
+
+func (t *transaction) submitAs(op *coordinator.Op, args [][]byte) (done bool) {
 	s, r := t.session, &t.request
-	t.header = command.AppendHeader(t.header[:0], &s.Session)
 	t.args = append(append(t.args[:0], t.header), args...)
-	r.Op, r.Owner, r.Key, r.Args, r.Err = coordinator.Transaction, t, t.key, t.args, nil
+	r.Op, r.Owner, r.Key, r.Args, r.Err = op, t, t.key, t.args, nil
 	r.Lasting = t.multi.Size() > coordinator.Large // then its memory is not reused
 	r.Client = s.ID
 	t.refs.Store(2)
@@ -196,6 +195,9 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case t.multi != nil:
 		t.out = t.multi.Ran(t.out, r.Out, r.Err, t.header[1])
 		return t.continueExec()
+	case r.Err == coordinator.ErrNoSnapshot:
+		t.key = args[t.cmd.FirstKey]
+		return t.submitAs(coordinator.Transaction, args) && t.ran(args)
 	case t.cmd.Name == "watch":
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])

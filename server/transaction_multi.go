@@ -110,7 +110,7 @@ func (t *transaction) beginExec() (done bool) {
 	return t.continueExec()
 }
 
-// continueExec runs segments and outer commands until one has to wait, and reports whether the reply is
+// continueExec runs the segment and outer commands until one has to wait, and reports whether the reply is
 // complete. A transaction that has begun goes on even if its client has gone.
 func (t *transaction) continueExec() (done bool) {
 	s := t.session

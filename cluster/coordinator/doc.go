@@ -211,6 +211,8 @@
 //     is taken only if it is free. Otherwise the run is dropped, and the next one claims that key, too.
 //   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them.
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
+//     Scripts that wait behind an expired claim run without a claim, too.
+//   - A flush takes effect during the run, under its claims (txn_flush.go).
 //   - Several branches commit at the same time, and only while all claims have time left. Each then stores
 //     its effects even if another node has written meanwhile; the client gets ErrTimeout. A program that
 //     moves data has its source commit last.
@@ -218,6 +220,8 @@
 //     too few replicas have the same digests, probes confirm these keys before the reply.
 //   - A stored transaction never runs again. After Stale, keys that it has replaced unread get the second
 //     run of a single write. For other keys the client gets ErrTimeout.
+//
+// A program that only reads one slot can run at R replicas instead; see Snapshot.
 //
 // # Other rings
 //

@@ -148,6 +148,10 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 	if n := c.Metrics.Reads.Add(1); c.hot.Reads.Due(n) {
 		c.hot.Reads.Sample(n, token, part, r.DB, r.Key)
 	}
+	if r.Op == Snapshot {
+		c.submitSnapshot(v, token, r, t, levels)
+		return
+	}
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
 	if here := v.local[part]; here >= 0 && v.states[part].lacks.Load() == 0 {
 		alone := t.metBy(1 << uint(here))

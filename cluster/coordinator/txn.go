@@ -11,13 +11,14 @@ import (
 
 // txns is what the transactions of a node share.
 type txns struct {
-	programs atomic.Pointer[Programs]
-	ctx      context.Context // ends with the coordinator
-	stop     context.CancelFunc
-	wg       sync.WaitGroup
-	pool     sync.Pool  // *txn
-	merges   sync.Pool  // *groupMerge
-	claiming sync.Mutex // held while a claim joins the queues of its keys
+	programs  atomic.Pointer[Programs]
+	ctx       context.Context // ends with the coordinator
+	stop      context.CancelFunc
+	wg        sync.WaitGroup
+	pool      sync.Pool  // *txn
+	merges    sync.Pool  // *groupMerge
+	snapshots sync.Pool  // *snapshotRun
+	claiming  sync.Mutex // held while a claim joins the queues of its keys
 
 	copies atomic.Int64 // working copies under claims
 
@@ -40,6 +41,7 @@ func (s *txns) init(c *Coordinator) {
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.served = make(map[branchID]*served)
 	s.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
+	s.snapshots.New = func() any { return &snapshotRun{c: c, group: c.o.Replica.NewGroup()} }
 	s.merges.New = func() any { return &groupMerge{c: c, group: c.o.Replica.NewGroup()} }
 }
 

@@ -1,6 +1,8 @@
 package coordinator
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +16,9 @@ const (
 	scriptLease = 150 * time.Millisecond
 	// minLease is the lease of a script that has waited for its keys for most of that time.
 	minLease = 10 * time.Millisecond
+	// rerunLease is the lease of a script whose last run has ended in time, but could not commit. No other
+	// script ends or shortens it.
+	rerunLease = scriptLease + minLease
 	// commitLease is the lease of other programs, and of one that has ended. Only a node that stands
 	// still uses it up.
 	commitLease = PauseAfter
@@ -29,7 +34,7 @@ type claim struct {
 	c       *Coordinator
 	locks   *replica.Group
 	lease   time.Duration
-	granted chan struct{} // gets a token when the last missing key is granted
+	granted chan struct{} // gets a token when the last missing key is granted, or from evict
 
 	mu      sync.Mutex
 	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
@@ -144,7 +149,8 @@ func (l *claim) left() time.Duration {
 	return max(time.Until(l.until), 0)
 }
 
-// expire ends the claim if its lease is over.
+// expire ends the claim if its lease is over. The scripts that wait for its keys lose their claims too,
+// because each could use up another lease.
 func (l *claim) expire() {
 	l.mu.Lock()
 	if l.held == nil || l.until.IsZero() || time.Now().Before(l.until) {
@@ -154,11 +160,24 @@ func (l *claim) expire() {
 	l.c.txns.wg.Add(1) // the goroutine of the claim still counts
 	defer l.c.txns.wg.Done()
 	l.c.Metrics.ClaimsExpired.Add(1)
-	for t := range l.endLocked() {
-		l.c.queues.writesFirst(t)
-		l.c.release(t)
+	for keys := slices.Collect(maps.Keys(l.endLocked())); len(keys) > 0; keys = keys[1:] {
+		for _, waiting := range l.c.queues.writesFirst(keys[0]) {
+			keys = slices.AppendSeq(keys, maps.Keys(waiting.claim.evict()))
+		}
+		l.c.release(keys[0])
 	}
 	l.c.o.EndTurn()
+}
+
+// evict ends a waiting claim if it belongs to a script, and returns the keys to release. The script runs at
+// once, as it would after its lease.
+func (l *claim) evict() map[ring.Token]struct{} {
+	if l.mu.Lock(); l.held == nil || l.lease > scriptLease {
+		l.mu.Unlock()
+		return nil
+	}
+	l.granted <- struct{}{}
+	return l.endLocked()
 }
 
 // end releases the keys, and runs the writes that have waited for them.
@@ -180,13 +199,13 @@ func (l *claim) endLocked() map[ring.Token]struct{} {
 }
 
 // writesFirst lets the writes that wait for a held key pass the claims, each of which could use up a
-// lease. Writes keep their order, and so do claims.
-func (q *queues) writesFirst(t ring.Token) {
+// lease. Writes keep their order, and so do claims, which it returns.
+func (q *queues) writesFirst(t ring.Token) (claims []queued) {
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	k := st.keys[t]
-	var writes, claims []queued
+	var writes []queued
 	for _, e := range k.waiting {
 		if e.claim == nil {
 			writes = append(writes, e)
@@ -195,4 +214,5 @@ func (q *queues) writesFirst(t ring.Token) {
 		}
 	}
 	k.waiting, k.beforeRead, k.covered = append(writes, claims...), 0, 0
+	return claims
 }

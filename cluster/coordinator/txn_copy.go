@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kvstore/cluster/collection"
+	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
@@ -28,15 +29,16 @@ type workingCopy struct {
 type copyUse struct {
 	p        *partWrite
 	loaded   bool
-	base     uint64      // the digest of the base; 0 for none
-	stamp    uint64      // of the base; see replica.Group.Stamp
-	changed  bool        // the stored record is not the base any more
-	size     int         // about the bytes of the effect
-	newest   version.Dot // of the base
-	read     bool        // a step has depended on the base
-	replaced bool        // a step has replaced the base
-	covering bool        // see wire.Covering
-	dot      version.Dot // of the last effect
+	base     uint64        // the digest of the base; 0 for none
+	stamp    uint64        // of the base; see replica.Group.Stamp
+	horizon  hlc.Timestamp // of the database, before the base was read
+	changed  bool          // the stored record is not the base any more
+	size     int           // about the bytes of the effect
+	newest   version.Dot   // of the base
+	read     bool          // a step has depended on the base
+	replaced bool          // a step has replaced the base
+	covering bool          // see wire.Covering
+	dot      version.Dot   // of the last effect
 
 	hasEvents bool // in branchChanges
 
@@ -97,10 +99,11 @@ func (k *workingCopy) load(s *replica.Scratch) error {
 
 // open loads the base.
 func (k *workingCopy) open() error {
+	b := k.p.b
+	k.horizon = b.c.o.Replica.Horizon(k.key.DB)
 	if err := k.load(&k.s); err != nil {
 		return err
 	}
-	b := k.p.b
 	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
 	if b.claim != nil {
 		k.stamp = b.group.Stamp(&k.s, k.key)

@@ -24,6 +24,8 @@ type detached struct {
 	refusal  error         // the reason of the last of them
 	remotes  []*remote     // the branches of this run at other nodes
 	last     ring.NodeID   // the node that commits last in this run, or 0
+	flushed  bool          // a run has flushed a database
+	lastRun  bool          // and has read it before, so that another run would reply differently
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
@@ -40,7 +42,12 @@ func (t *txn) detach() {
 }
 
 // runAll runs the program until a run is committed, or no further one can be.
-func (d *detached) runAll() error {
+func (d *detached) runAll() (err error) {
+	defer func() {
+		if d.flushed && (err != nil || d.discarded) {
+			err = ErrTimeout // other errors say that nothing has changed
+		}
+	}()
 	if d.w.req == nil {
 		d.pulse = d.c.startPulse(d.w.origin, d.w.originID, d.w.deadline)
 		defer d.pulse.stop()
@@ -60,6 +67,8 @@ func (d *detached) runAll() error {
 		}
 		late := time.Now().After(d.w.deadline) || d.Context().Err() != nil
 		switch {
+		case d.lastRun:
+			return err
 		case err == errConflict:
 			if d.c.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
 				return ErrContended
@@ -100,7 +109,13 @@ func (d *detached) attempt(v *view) error {
 		// Writes behind this script may have waited as long as it has.
 		d.local.claim.extend(max(scriptLease-waited, minLease))
 	}
-	if d.run(); d.err != nil || d.discarded {
+	began = time.Now()
+	if d.run(); d.lease != commitLease {
+		if d.lease = scriptLease; d.err == nil && time.Since(began) < scriptLease {
+			d.lease = rerunLease
+		}
+	}
+	if d.err != nil || d.discarded {
 		return d.err
 	}
 	if d.pulse.missed() {
@@ -139,17 +154,28 @@ func (d *detached) claim() error {
 		byNode[node] = append(byNode[node], token)
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
-		var err error
-		if node == d.c.o.Self {
-			err = d.local.claim.await(byNode[node], d.local.timeout())
-		} else {
-			err = d.remoteAt(node).claim(byNode[node])
-		}
+		left, err := d.claimAt(node, byNode[node])
 		if err != nil {
 			return err
 		}
+		if left <= 0 && d.lease == scriptLease { // evicted; other commands have waited long enough
+			d.lease = minLease
+		}
 	}
 	return nil
+}
+
+// claimAt claims the keys of one node, and returns how long the claim lasts.
+func (d *detached) claimAt(node ring.NodeID, tokens []ring.Token) (time.Duration, error) {
+	if node != d.c.o.Self {
+		r := d.remoteAt(node)
+		err := r.claim(tokens)
+		return time.Until(r.until), err
+	}
+	l := d.local.claim
+	l.lease = d.lease
+	err := l.await(tokens, d.local.timeout())
+	return l.left(), err
 }
 
 // remoteAt returns the branch at another node.
@@ -220,7 +246,7 @@ func (d *detached) prepare() error {
 	if err := d.local.renew(); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(d.remotes, func(r *remote) bool { return time.Until(r.until) < d.lease*2/3 }) {
+	if slices.ContainsFunc(d.remotes, func(r *remote) bool { return time.Until(r.until) < max(d.lease, scriptLease)*2/3 }) {
 		for _, r := range d.remotes {
 			r.send(branchRenew, nil)
 		}

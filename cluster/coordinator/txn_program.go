@@ -34,6 +34,10 @@ type Tx interface {
 	Detached() bool
 	// Detach returns an error unless the run is detached. The next run is detached then.
 	Detach() error
+	// Flush calls flush, which empties a database at all nodes, or all databases if db is negative. The run
+	// keeps its keys, and loses its effects there. From then on the only error of the transaction is
+	// ErrTimeout. repeatable says that the program has read nothing so far, except by Do.
+	Flush(db int, repeatable bool, flush func() error) error
 	// Discard drops all effects of the run. Its reply counts.
 	Discard()
 	// CommitLast has the soft primary of a key commit only after all other nodes have. A failure then

@@ -22,6 +22,9 @@ const (
 	branchRenew   = 3 // see branch.renew
 	branchCommit  = 4 // client ‖ request, see Writer: stores and replicates the effects, and ends the branch
 	branchRelease = 5 // ends the branch; has no answer
+	branchForget  = 6 // 1 + the database that was flushed, 0 for all
+
+	branchSnapshot = 7 // opens no branch, and has other bodies; see snapshotQuery
 )
 
 // remote is a branch at another node, as the node that runs the program sees it. It has at most one
@@ -66,7 +69,7 @@ func (r *remote) send(method uint8, payload []byte) {
 		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
 	}
 	r.requests++
-	r.sent, r.ended = time.Now(), method >= branchCommit
+	r.sent, r.ended = time.Now(), method == branchCommit || method == branchRelease
 	r.timeout = l.Timeout + l.Timeout/8 + transferTime(len(payload))
 	r.pulsed.Store(false)
 	r.awaited.Store(uint64(r.requests))

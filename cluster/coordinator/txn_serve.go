@@ -39,6 +39,10 @@ type branchRequest struct {
 
 // acceptBranch passes a request to its branch.
 func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
+	if m.Method == branchSnapshot {
+		c.acceptSnapshot(v, from, m)
+		return
+	}
 	body, id := fields{rest: m.Body}, branchID{from, m.Digest}
 	number, lease := body.number(), min(time.Duration(body.number())*time.Microsecond, commitLease)
 	anyCopy := body.number() != 0
@@ -145,6 +149,8 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		}
 	case branchRun:
 		return s.runSteps(&r.payload)
+	case branchForget:
+		return nil, s.forget(int(r.payload.number()) - 1)
 	case branchRenew:
 		return nil, s.renew()
 	case branchCommit:

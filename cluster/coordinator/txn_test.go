@@ -16,15 +16,18 @@ import (
 )
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
-// undeclared key, "last key" for CommitLast, or "sleep duration". The reply has the replies of the
-// operations, each with a comma.
-type testPrograms map[string]*Op
+// undeclared key, "last key" for CommitLast, "flush first|later", or "sleep duration". The reply has the
+// replies of the operations, each with a comma.
+type testPrograms struct {
+	ops   map[string]*Op
+	flush func() error
+}
 
 func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open, readOnly bool) {
 	for _, line := range lines {
 		if words := bytes.Fields(line); line[0] == '?' || string(words[0]) == "sleep" {
 			open = true
-		} else {
+		} else if string(words[0]) != "flush" {
 			fn(0, words[1])
 		}
 	}
@@ -40,11 +43,15 @@ func (p testPrograms) Run(tx Tx, _ Levels, lines [][]byte, out []byte) []byte {
 			}
 			continue
 		}
+		if string(words[0]) == "flush" {
+			_ = tx.Flush(0, string(words[1]) == "first", p.flush) // the next step has the error
+			continue
+		}
 		if string(words[0]) == "last" {
 			tx.CommitLast(0, words[1])
 			continue
 		}
-		steps := []Step{{Op: p[string(words[0])], Key: words[1], Args: words, Out: out}}
+		steps := []Step{{Op: p.ops[string(words[0])], Key: words[1], Args: words, Out: out}}
 		if tx.Do(steps) != nil {
 			return out
 		}
@@ -82,7 +89,7 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 		s := &txnScene{testCluster: tc, a: tc.nodes[1], b: tc.nodes[2], c: tc.nodes[3]}
 		var tags []string
 		for i, n := range []*testNode{s.a, s.b, s.c} {
-			n.SetPrograms(testPrograms(n.o.Ops))
+			n.SetPrograms(testPrograms{n.o.Ops, s.flush})
 			tag := 0
 			for tc.preferenceList(strconv.Itoa(tag))[0] != n {
 				tag++
@@ -96,8 +103,12 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 
 // run submits a program, whose lines semicolons separate.
 func (s *txnScene) run(n *testNode, program string) *clientRequest {
+	return s.submit(n, Transaction, Levels{}, program)
+}
+
+func (s *txnScene) submit(n *testNode, op *Op, l Levels, program string) *clientRequest {
 	r := &clientRequest{done: make(chan struct{})}
-	r.Op, r.Owner, r.Args = Transaction, r, bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
+	r.Op, r.Levels, r.Owner, r.Args = op, l, r, bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
 	r.Key = bytes.Fields(r.Args[0])[1]
 	n.Submit(&r.Request)
 	synctest.Wait()
@@ -248,6 +259,28 @@ func TestWritesPassQueuedScripts(t *testing.T) {
 			s.expect(r, "2,")
 		}
 	})
+}
+
+func TestQueuedScriptsDelayTransactionsOnce(t *testing.T) {
+	for _, keys := range []string{"get A1", "get A1; get A2", "get A1; get B1; get C1", "get C1; get A1"} {
+		inTxnScene(t, func(s *txnScene) {
+			var scripts []*clientRequest
+			for range 30 {
+				scripts = append(scripts, s.run(s.b, keys+"; sleep 1s"))
+				s.flow()
+			}
+			want := strings.Repeat(",", strings.Count(keys, "get"))
+			txn, short := s.run(s.b, keys), s.run(s.b, keys+"; sleep 0s")
+			if waited := s.expect(txn, want) + s.expect(short, want); waited > 200*time.Millisecond {
+				s.t.Errorf("%s: a transaction and a short script have waited %v", keys, waited)
+			}
+			for _, r := range scripts {
+				for s.flow(); !r.finished(); s.flow() {
+					time.Sleep(tick)
+				}
+			}
+		})
+	}
 }
 
 func TestLongScriptOverSeveralNodes(t *testing.T) {

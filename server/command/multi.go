@@ -71,9 +71,8 @@ func runDiscard(c *Ctx) {
 
 // Multi is the transaction of a connection, from its first WATCH or MULTI to the reply of EXEC.
 //
-// Commands on keys are inner commands. They run together as one program, a segment. Outer commands, such
-// as PING or CLIENT SETNAME, run at the client's node once the segment around them has committed. A flush
-// is an outer command that ends a segment.
+// Commands on keys are inner commands. They run together as one program, the segment. Outer commands, such
+// as PING or CLIENT SETNAME, run at the client's node, before the segment or once it has committed.
 type Multi struct {
 	Refused bool // a command could not be queued
 	Writes  bool // a queued command may write
@@ -88,14 +87,11 @@ type Multi struct {
 	unwatched    bool                // a WATCH has failed
 
 	// During EXEC:
-	next     int      // the first command without a reply
-	covered  int      // the end of the last segment
-	sent     int      // bytes of inner that segments have taken
-	ran      int      // bytes of outer that have run
-	replies  []byte   // of that segment, not yet taken
-	failure  error    // of that segment
-	segments int      // begun so far
-	args     [][]byte // reused
+	next    int      // the first command without a reply
+	ran     int      // bytes of outer that have run
+	began   bool     // Next has returned the segment
+	replies []byte   // of the segment, not yet taken
+	args    [][]byte // reused
 }
 
 type queuedCommand struct {
@@ -153,15 +149,10 @@ func (c *Command) IsClosed() bool {
 	return !c.OpenKeys && c.Wait == nil && c.InTx == nil && c.fullName != "watch"
 }
 
-// isInner reports whether the command is part of a segment.
+// isInner reports whether the command is part of the segment.
 func (c *Command) isInner() bool {
 	return c.Op != nil || c.Scatter != nil || c.Atomic != nil || c.InTx != nil || c.Isolated ||
-		c.Wait != nil && c.Categories&CatKeyspace != 0 && !c.Writes()
-}
-
-// endsSegment reports whether an outer command must run between the inner commands around it.
-func (c *Command) endsSegment() bool {
-	return c.Categories&CatKeyspace != 0 && c.Writes()
+		c.Wait != nil && c.Categories&CatKeyspace != 0
 }
 
 // Unpaired returns the command of a call that lacks the value of its last key, else nil. Redis queues such
@@ -242,15 +233,15 @@ func (m *Multi) Begin(out []byte, proto uint8) []byte {
 }
 
 func (m *Multi) abort(reply []byte) []byte {
-	m.next, m.segments = len(m.queued), 1
+	m.next, m.began = len(m.queued), true
 	return reply
 }
 
 // Next appends the replies that are known, and returns what has to run next: an outer command, or the
-// Atomic command EXEC with the arguments of a segment. The caller appends the reply of an outer command.
+// Atomic command EXEC with the arguments of the segment. The caller appends the reply of an outer command.
 // cmd is nil when the reply is complete.
 func (m *Multi) Next(out []byte) (_ []byte, cmd *Command, args [][]byte) {
-	for m.segments > 0 || len(m.watches) == 0 {
+	for m.began || len(m.watches) == 0 {
 		if m.next == len(m.queued) {
 			return out, nil, nil
 		}
@@ -260,48 +251,28 @@ func (m *Multi) Next(out []byte) (_ []byte, cmd *Command, args [][]byte) {
 			m.ran, m.next = len(m.outer)-len(rest), m.next+1
 			return out, q.cmd, m.args
 		}
-		if m.next >= m.covered {
+		if !m.began {
 			break
 		}
 		out, m.next = m.appendInnerReply(out), m.next+1
 	}
-	return out, m.table.exec, m.nextSegment()
-}
-
-// nextSegment returns the arguments of the segment that begins with the next command.
-func (m *Multi) nextSegment() [][]byte {
-	from, watches := m.sent, m.watches
-	for m.covered = m.next; m.covered < len(m.queued); m.covered++ {
-		q := m.queued[m.covered]
-		if m.sent += q.size; q.size == 0 && q.cmd.endsSegment() {
-			break
-		}
-	}
-	if m.segments++; m.segments > 1 {
-		watches = nil
-	}
-	m.args = append(m.args[:0], execName, watches, m.inner[from:m.sent])
-	return m.args
+	m.began, m.args = true, append(m.args[:0], execName, m.watches, m.inner)
+	return out, m.table.exec, m.args
 }
 
 var execName = []byte("exec")
 
 func (m *Multi) appendInnerReply(out []byte) []byte {
-	if m.failure != nil {
-		return AppendError(out, m.failure)
-	}
 	n := frameSize + int(binary.LittleEndian.Uint32(m.replies))
 	out, m.replies = append(out, m.replies[frameSize:n]...), m.replies[n:]
 	return out
 }
 
-// Ran takes the outcome of a segment. Its reply must stay valid until the next segment.
+// Ran takes the outcome of the segment. Its reply must stay valid until that of EXEC is complete.
 func (m *Multi) Ran(out, reply []byte, err error, proto uint8) []byte {
-	m.failure = err
 	switch {
-	case err != nil && m.segments == 1:
-		return m.abort(AppendError(out[:0], err))
 	case err != nil:
+		return m.abort(AppendError(out[:0], err))
 	case len(reply) == 0:
 		return m.abort(resp.AppendNullArray(out[:0], proto))
 	case reply[0] != segmentRan:

@@ -74,16 +74,18 @@ func runScript(c *Ctx, script *lua.Script, in lua.Input, readOnly bool) {
 		c.Error("ERR Can not execute a script with write flag using *_ro command.")
 	default:
 		var err error
-		c.Tx.script.readOnly = readOnly || script.NoWrites
+		c.Tx.script.running, c.Tx.script.readOnly = true, readOnly || script.NoWrites
 		if c.Out, err = c.Env.Scripts.Run(c.Out, script, in, &c.Tx.script); err != nil {
 			c.Tx.script.stop(err)
 		}
+		c.Tx.script.running = false
 	}
 }
 
 // scriptHost is a Tx as its scripts see it. It implements lua.Host.
 type scriptHost struct {
 	*Tx
+	running  bool
 	readOnly bool
 	work     int
 	// stopped is why a script did not reach its end. It replaces the reply of the whole

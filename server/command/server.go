@@ -105,7 +105,11 @@ func (c *Ctx) flush(ctx context.Context, db int) {
 		c.Error(resp.ErrTextSyntax)
 		return
 	}
-	if err := c.Env.Cluster.FlushDB(ctx, db); err != nil {
+	flush := c.Env.Cluster.FlushDB
+	if c.Tx != nil {
+		flush = c.Tx.flush
+	}
+	if err := flush(ctx, db); err != nil {
 		c.Err = err
 		return
 	}

@@ -181,7 +181,7 @@ func (t *Tx) dispatch(out []byte, cmd *Command, args [][]byte) ([]byte, error) {
 		}
 		return t.appendReply(out, cmd, steps), nil
 	case cmd.Isolated:
-	case cmd.Flags&NoMulti != 0, cmd.Writes():
+	case cmd.Flags&NoMulti != 0, cmd.Writes() && t.script.running: // SCRIPT KILL could not undo a flush
 		return redcon.AppendError(out, "ERR '"+cmd.FullName()+"' is not allowed inside a script"), nil
 	case cmd.Wait != nil, cmd.Flags&Fast == 0:
 		if err := t.Detach(); err != nil {

@@ -53,6 +53,7 @@ func TestTransactions(t *testing.T) {
 			t.Run("watch", func(t *testing.T) { countWithWatch(t, nodes) })
 			t.Run("one slot", func(t *testing.T) { writeOneSlot(t, nodes) })
 			t.Run("all keys", func(t *testing.T) { listKeysInside(t, nodes) })
+			t.Run("flush", func(t *testing.T) { flushInside(t, nodes) })
 			t.Run("long key", func(t *testing.T) { refuseLongKey(t, dialNode(t, nodes[0])) })
 			t.Run("own commands", func(t *testing.T) {
 				conn := dialNode(t, nodes[0])
@@ -85,6 +86,7 @@ func drawTransaction(g *commands.Generator, usual []string) (pipeline [][]string
 	rare := []string{
 		"SELECT 0", "SELECT 1", "SELECT 99", "PING", "ECHO value", "UNWATCH", "WATCH key", "MULTI", "NONSENSE", "GET", "EXEC now",
 		"SET key value EX 0", "COPY key key DB 1", "CLIENT SETNAME a", "KEYS key", "DISCARD", "RESET", "MSET key value key",
+		"FLUSHDB", "FLUSHALL", "FLUSHDB SOON",
 	}
 	add := func(most int) {
 		for range g.Random.IntN(most + 1) {
@@ -187,8 +189,9 @@ func countWithWatch(t *testing.T, nodes []*process.Node) {
 
 // writeOneSlot checks that MGET sees no half of an MSET or a RENAME.
 func writeOneSlot(t *testing.T, nodes []*process.Node) {
-	expectLast(t, dialNode(t, nodes[0]), "SET {s}x 1", "+OK")
+	expectLast(t, dialNode(t, nodes[0]), "QUORUM SET W all; SET {s}x 1", "+OK")
 	inParallel(t, nodes, 4, func(i int, conn *lab.Conn) {
+		expectLast(t, conn, "QUORUM SET R "+[]string{"quorum", "one", "local_one", "all"}[i], "+OK")
 		for round := range 100 {
 			r := lastReply(conn, "MSET {s}a %[1]d {s}b %[1]d; RENAME %s; MGET {s}a {s}b {s}x {s}y", 4*round+i, []string{"{s}x {s}y", "{s}y {s}x"}[i%2])
 			if len(r.Items) != 4 || r.Items[0].Text != r.Items[1].Text || r.Items[2].Nil == r.Items[3].Nil {
@@ -212,6 +215,21 @@ func listKeysInside(t *testing.T, nodes []*process.Node) {
 				t.Errorf("around %s: %v", between, r)
 				return
 			}
+		}
+	})
+}
+
+// flushInside checks that no transaction sees the keys of another one as they are just before or after its
+// flush.
+func flushInside(t *testing.T, nodes []*process.Node) {
+	conn := dialNode(t, nodes[0])
+	expectLast(t, conn, "SELECT 9; QUORUM SET W all; WATCH old; SET old 1; MULTI; FLUSHDB; EXEC; GET old", `"1"`)
+	expectLast(t, conn, "MULTI; EVAL redis.call('flushdb') 0; EVAL string.rep('x',2e9) 0; FLUSHDB; EXEC; GET old", `"1"`)
+	expectLast(t, conn, "MULTI; SET a 5; DBSIZE; FLUSHDB; DBSIZE; INCR a; INCR b; DBSIZE; EXEC", "[+OK :2 +OK :0 :1 :1 :2]")
+	expectLast(t, conn, "DBSIZE", ":2")
+	inParallel(t, nodes, 3, func(_ int, conn *lab.Conn) {
+		for range 10 {
+			expectLast(t, conn, "SELECT 9; MULTI; INCR a; INCR b; FLUSHDB; INCR a; INCR b; EXEC", "[:2 :2 +OK :1 :1]")
 		}
 	})
 }
@@ -241,6 +259,7 @@ func watchThroughDeath(t *testing.T, nodes []*process.Node) {
 	for _, n := range nodes[:len(nodes)-1] {
 		process.Await(t, func() bool { return strings.Contains(n.Output(), "connection lost") }, n.Output)
 	}
+	expectLast(t, other, "MULTI; DEL w0; FLUSHALL; DEL w2; EXEC", "-NOQUORUM")
 	for i, conn := range conns {
 		expectLast(t, conn, fmt.Sprintf("MULTI; INCR w%d; EXEC", i), []string{"[:2]", "nil"}[i%2])
 	}

@@ -1,0 +1,180 @@
+package coordinator
+
+import (
+	"errors"
+	"math/bits"
+	"sync"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// Snapshot is the Op of a request whose arguments are a program that only reads strings of its key's slot.
+//
+// R replicas run the program under the slot's lock, and the reply counts if all have read the same records.
+// A replica stores a transaction whole, so the program sees no part of one. Unlike a transaction, a snapshot
+// needs no lead, and goes on without a silent soft primary.
+var Snapshot = &Op{Name: "snapshot"}
+
+// ErrNoSnapshot ends a Snapshot whose replicas differ or cannot run it. A Transaction can take its place.
+var ErrNoSnapshot = errors.New("the replicas have no common snapshot of the keys")
+
+// snapshotHedge is the least time before further replicas are asked. The answer of the soft primary is worth
+// a wait: only that node knows whether a transaction holds the keys.
+const snapshotHedge = 20 * time.Millisecond
+
+// snapshotRead is a Snapshot that waits for replicas.
+type snapshotRead struct {
+	c *Coordinator
+
+	mu     sync.Mutex // guards all below
+	id     uint64     // 0 once the request is complete
+	req    *Request   // has the reply of the first answer
+	v      *view
+	part   ring.Partition
+	tally  tally
+	asked  uint64
+	digest uint64       // of the first answer
+	msg    wire.Message // the question
+}
+
+// submitSnapshot begins a Snapshot that the replicas of t have to answer.
+func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t tally, l Levels) {
+	part, size := v.ring.PartitionOf(token), sizeOf(nil, r.Args)
+	usable, prompt, _ := v.survey(part)
+	t.bad = ^usable
+	if t.hopeless() || size > maxKept || len(r.Args) > maxInlineSteps || c.o.AllSpeak != nil && !c.o.AllSpeak(TxnProtocol) {
+		endSnapshot(r, ErrNoSnapshot)
+		return
+	}
+	q := snapshotQuery{v: v, token: token, level: l.R, args: r.Args}
+	var digest, local uint64
+	if _, from := t.missing(0); v.local[part] >= 0 {
+		local = from & (1 << uint(v.local[part]))
+	}
+	if local != 0 {
+		var err error
+		if r.Out, digest, err = c.readSnapshot(&q, r.Out[:0], false); err == nil {
+			t.ok = local
+		}
+		if t.met() || err == ErrNoSnapshot {
+			endSnapshot(r, err)
+			return
+		}
+	}
+	s := &snapshotRead{c: c, req: r, v: v, part: part, tally: t, asked: local, digest: digest}
+	s.msg = wire.Message{Kind: wire.Branch, Method: branchSnapshot, R: int16(l.R), Digest: uint64(token), Body: make([]byte, 0, size+3*len(r.Args))}
+	for _, a := range r.Args {
+		s.msg.Body = appendString(s.msg.Body, a)
+	}
+	s.start(prompt, l.Timeout)
+}
+
+func endSnapshot(r *Request, err error) {
+	r.Err = err
+	r.Owner.Complete(r)
+}
+
+// start asks as many replicas as the level needs, in the order of the preference list.
+func (s *snapshotRead) start(prompt uint64, timeout time.Duration) {
+	c := s.c
+	id, ok := c.pending.add(s, len(s.msg.Body)+len(s.req.Out))
+	if !ok {
+		c.refuse(s.req, ErrOverloaded)
+		return
+	}
+	s.mu.Lock()
+	s.id, s.msg.ID = id, id
+	if s.asked != s.tally.ok { // the local copy needs the disk
+		ok = c.serveSnapshotLater(s.v, &s.msg, func(m *wire.Message) { s.receive(id, s.v.self, m) })
+	}
+	wait := snapshotHedge
+	for _, from := s.tally.missing(s.asked); from != 0; _, from = s.tally.missing(s.asked) {
+		pos := first(from, prompt&from)
+		s.ask(pos)
+		wait = max(wait, s.v.peerAt(s.part, pos).hedgeDelay())
+	}
+	ok = ok && c.timers.set(id, timerHedge, min(wait, timeout))
+	s.unlock(!ok)
+}
+
+// ask sends the question to a replica. The caller holds mu.
+func (s *snapshotRead) ask(pos int) {
+	if s.tally.ok != 0 {
+		s.msg.Flags = wire.DigestOnly
+	}
+	s.asked |= 1 << uint(pos)
+	if s.c.send(s.v.peerAt(s.part, pos).id, s.v, &s.msg) != nil {
+		s.tally.bad |= 1 << uint(pos)
+	}
+}
+
+// askRest asks the other replicas that count for the level. The caller holds mu.
+func (s *snapshotRead) askRest() {
+	_, from := s.tally.missing(s.tally.ok)
+	for set := from &^ s.asked; set != 0; set &= set - 1 {
+		s.ask(bits.TrailingZeros64(set))
+	}
+}
+
+// lock locks the read if it still waits.
+func (s *snapshotRead) lock() bool {
+	if s.mu.Lock(); s.id == 0 {
+		s.mu.Unlock()
+		return false
+	}
+	return true
+}
+
+// unlock unlocks the read, and completes its request if the outcome is known.
+func (s *snapshotRead) unlock(failed bool) {
+	var err error
+	if failed || s.tally.hopeless() {
+		err = ErrNoSnapshot
+	}
+	done := err != nil || s.tally.met()
+	if done {
+		s.c.pending.remove(s.id)
+		s.id = 0
+	}
+	if s.mu.Unlock(); done {
+		endSnapshot(s.req, err)
+	}
+}
+
+// receive implements waiter.
+func (s *snapshotRead) receive(_ uint64, from ring.NodeID, m *wire.Message) {
+	pos := s.v.replicaPosition(s.part, from)
+	if pos < 0 || !s.lock() {
+		return
+	}
+	body := fields{rest: m.Body}
+	digest := body.word()
+	if s.tally.ok == 0 {
+		s.digest, s.req.Out = digest, append(s.req.Out[:0], body.rest...)
+	}
+	s.tally.ok |= 1 << uint(pos)
+	s.unlock(m.Status != wire.OK || body.bad || m.Epoch != s.v.epoch || digest != s.digest)
+}
+
+// lost implements waiter.
+func (s *snapshotRead) lost(_ uint64, node ring.NodeID) {
+	if pos := s.v.replicaPosition(s.part, node); pos >= 0 && s.lock() {
+		if s.tally.bad |= 1 << uint(pos) &^ s.tally.ok; s.tally.bad&s.asked != 0 {
+			s.askRest()
+		}
+		s.unlock(false)
+	}
+}
+
+// wake implements waiter. Besides its deadline, a new ring and Close end the read.
+func (s *snapshotRead) wake(id uint64, why timer) {
+	if !s.lock() {
+		return
+	}
+	if why == timerHedge && !s.c.overloaded() {
+		s.askRest()
+	}
+	s.unlock(why != timerHedge || !s.c.timers.set(id, timerDeadline, silentAfter))
+}

@@ -1,0 +1,167 @@
+package coordinator
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"math/bits"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// snapshotQuery is a Snapshot as a replica sees it. Between nodes it is a wire.Branch:
+//
+//	request  digest: the token of the first key; body: the arguments, as strings
+//	answer   the digest of the records, 8 bytes ‖ the reply, unless the request has the flag DigestOnly
+type snapshotQuery struct {
+	v     *view
+	token ring.Token
+	level Level
+	args  [][]byte
+}
+
+// acceptSnapshot answers the Snapshot of another node.
+func (c *Coordinator) acceptSnapshot(v *view, from ring.NodeID, m *wire.Message) {
+	reply := func(answer *wire.Message) { _ = c.send(from, v, answer) } // the other node notices a lost connection
+	if answer := c.serveSnapshot(v, m, false); answer != nil {
+		reply(answer)
+	} else if !c.serveSnapshotLater(v, m, reply) {
+		c.reject(from, m, wire.Overloaded, "")
+	}
+}
+
+// serveSnapshotLater answers a question on a goroutine. It returns false if too many run.
+func (c *Coordinator) serveSnapshotLater(v *view, m *wire.Message, reply func(*wire.Message)) bool {
+	kept := *m
+	kept.Body = bytes.Clone(m.Body)
+	return c.spawn(len(m.Body), func() { reply(c.serveSnapshot(v, &kept, true)) })
+}
+
+// serveSnapshot returns the answer to a question; nil if that needs the disk and block is false.
+func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.Message {
+	const digestSize = 8
+	answer := &wire.Message{Kind: wire.WriteReply, ID: m.ID, Epoch: v.epoch, Status: wire.Failed}
+	q, body := snapshotQuery{v: v, token: ring.Token(m.Digest), level: Level(m.R), args: make([][]byte, 0, 16)}, fields{rest: m.Body}
+	for body.more() && len(q.args) < maxInlineSteps {
+		q.args = append(q.args, body.string())
+	}
+	if body.bad || body.more() || q.token >= ring.TokenEnd {
+		return answer
+	}
+	out, digest, err := c.readSnapshot(&q, make([]byte, digestSize, 1024), block)
+	switch {
+	case err == errDetach:
+		return nil
+	case err != nil:
+		return answer
+	case m.Flags&wire.DigestOnly != 0:
+		out = out[:digestSize]
+	}
+	binary.LittleEndian.PutUint64(out, digest)
+	answer.Status, answer.Body = wire.OK, out
+	return answer
+}
+
+// readSnapshot runs a query on the local copy. It appends the reply to out, and returns a digest of the
+// records. The error is ErrNoSnapshot, or errDetach if the disk is needed and block is false.
+func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
+	programs, part := c.txns.programs.Load(), q.v.ring.PartitionOf(q.token)
+	if programs == nil || q.v.local[part] < 0 || q.v.states[part].lacks.Load() != 0 {
+		return out, 0, ErrNoSnapshot
+	}
+	r := c.txns.snapshots.Get().(*snapshotRun)
+	if r.query, r.block = *q, block; block {
+		r.run(*programs, out) // fills the cache, without the lock
+	}
+	r.group.Lock(1, func(int) ring.Token { return q.token })
+	out = r.run(*programs, out)
+	r.group.Unlock()
+	if digest, err = r.digest, r.err; c.view.Load() != q.v {
+		err = ErrNoSnapshot
+	}
+	if r.query, r.call = (snapshotQuery{}), (Call{}); !r.s.Oversized() {
+		c.txns.snapshots.Put(r)
+	}
+	return out, digest, err
+}
+
+// snapshotRun is a run of a program on the stored records. It implements Tx. Whatever else than reading
+// strings the program asks for ends it with ErrNoSnapshot.
+type snapshotRun struct {
+	c     *Coordinator
+	group *replica.Group
+	s     replica.Scratch
+	call  Call
+	query snapshotQuery
+	block bool
+
+	now    int64 // Unix time in milliseconds
+	loaded int   // bytes
+	digest uint64
+	err    error
+}
+
+func (r *snapshotRun) run(p Programs, out []byte) []byte {
+	r.now, r.loaded, r.digest, r.err = time.Now().UnixMilli(), 0, 0, nil
+	return p.Run(r, Levels{R: r.query.level}, r.query.args, out)
+}
+
+// Do implements Tx.
+func (r *snapshotRun) Do(steps []Step) error {
+	for i := 0; i < len(steps) && r.err == nil; i++ {
+		r.err = r.read(&steps[i])
+	}
+	return r.err
+}
+
+func (r *snapshotRun) read(s *Step) error {
+	q, key := &r.query, replica.Key{Token: ring.TokenOf(s.DB, s.Key), DB: s.DB, Name: s.Key}
+	// A transaction that holds the key may have stored its effects on other slots already.
+	held := q.level != One && q.level != LocalOne && r.c.queues.isHeld(key.Token)
+	if held || s.Op.Write || key.Token.Slot() != q.token.Slot() {
+		return ErrNoSnapshot
+	}
+	ready, err := r.group.Load(&r.s, key, r.block)
+	if !ready {
+		return errDetach
+	}
+	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*Large {
+		return ErrNoSnapshot
+	}
+	const odd = 0x9e3779b97f4a7c15 // spreads the bits, so that the order of the records counts
+	r.digest = bits.RotateLeft64(r.digest*odd, 31) + recordDigest(&r.s)
+	c := &r.call
+	*c = Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: q.v.ring.ClusterID, Out: s.Out}
+	if c.load(&r.s.Object, r.now, r.s.Buf[:0]); s.Op.run(c) != nil {
+		return ErrNoSnapshot
+	}
+	s.Out, s.Found = c.Out, c.Exists
+	return nil
+}
+
+// Detached implements Tx.
+func (r *snapshotRun) Detached() bool { return false }
+
+// Detach implements Tx.
+func (r *snapshotRun) Detach() error {
+	r.err = ErrNoSnapshot
+	return r.err
+}
+
+// Flush implements Tx.
+func (r *snapshotRun) Flush(int, bool, func() error) error { return r.Detach() }
+
+// Discard implements Tx.
+func (r *snapshotRun) Discard() { r.err = ErrNoSnapshot }
+
+// CommitLast implements Tx.
+func (r *snapshotRun) CommitLast(uint8, []byte) { r.err = ErrNoSnapshot }
+
+// AfterCommit implements Tx.
+func (r *snapshotRun) AfterCommit(func()) { r.err = ErrNoSnapshot }
+
+// Context implements Tx.
+func (r *snapshotRun) Context() context.Context { return r.c.txns.ctx }

@@ -1,0 +1,57 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+)
+
+// flush empties the database at all nodes.
+func (s *txnScene) flush() error {
+	time.Sleep(time.Millisecond)
+	at, err := s.a.o.Clock.Now()
+	for _, n := range s.nodes {
+		n.o.Replica.Flush(0, at)
+	}
+	time.Sleep(time.Millisecond)
+	return err
+}
+
+func TestFlushKeepsTheKeysOfItsTransaction(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "incr A1; incr B1; incr C1"), "1,1,1,")
+		r := s.run(s.a, "incr A1; incr B1; set B2 x; flush first; incr A1; incr B1")
+		s.flow()
+		later := s.plain(s.c, "incr B1")
+		s.expect(r, "2,2,OK,1,1,")
+		s.expect(later, "2")
+		s.expect(s.run(s.c, "get A1; get B2; get C1"), "1,,,")
+	})
+}
+
+func TestPurgeAfterAFlushIsNoConflict(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.plain(s.a, "incr A1"), "1")
+		r := s.run(s.a, "get A1; flush first; incr A1; sleep 50ms")
+		time.Sleep(20 * time.Millisecond)
+		s.a.store.mu.Lock()
+		clear(s.a.store.records) // as the purge does
+		s.a.store.mu.Unlock()
+		s.expect(r, "1,1,")
+		s.expect(s.plain(s.b, "get A1"), "1")
+	})
+}
+
+func TestRunRepeatsOnlyIfItBeganWithItsFlush(t *testing.T) {
+	for program, want := range map[string]any{
+		"flush first; incr A1; sleep 1s":         "1,",
+		"flush later; incr A1; sleep 1s":         ErrTimeout,
+		"get A2; flush first; incr A1; sleep 1s": ErrTimeout,
+	} {
+		inTxnScene(t, func(s *txnScene) {
+			r := s.run(s.a, program)
+			s.flow()
+			s.expect(s.plain(s.a, "set A1 5"), "OK")
+			s.expect(r, want)
+		})
+	}
+}
