@@ -228,11 +228,13 @@ type call struct {
 
 	deferral
 	prev, next *call // neighbours in parkedCalls
+
+	room [16]byte // for a short reply
 }
 
 func newCall() *call {
 	c := &call{}
-	c.Owner = c
+	c.Owner, c.Out = c, c.room[:0]
 	return c
 }
 

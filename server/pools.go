@@ -1,6 +1,10 @@
 package server
 
-import "sync"
+import (
+	"sync"
+
+	"kvstore/storage/prefetch"
+)
 
 // maxPooledBuffer is the capacity of the largest buffer that returns to a pool. Larger ones held a
 // large value and are left to the garbage collector.
@@ -31,7 +35,11 @@ func (p *pools) freeBuffer(b *buffer) {
 	}
 }
 
-func (p *pools) call() *call { return p.calls.Get().(*call) }
+func (p *pools) call() *call {
+	c := p.calls.Get().(*call)
+	prefetch.Value(c)
+	return c
+}
 
 func (p *pools) freeCall(c *call) {
 	if cap(c.Out) > maxPooledBuffer {

@@ -35,7 +35,7 @@ var imports = map[string][]string{
 	"resp":        {"resp/listen", "storage/pieces"},
 
 	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl"},
-	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "server/lua", "server/acl"},
+	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl"},
 	"server/admin":   {"resp/listen", "server/console"},
 	"server/command": {"cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl"},
 	"server/rdb":     {},

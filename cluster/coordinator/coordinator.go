@@ -47,7 +47,7 @@ type Coordinator struct {
 	syncer       syncer
 	created      time.Time
 
-	writes, reads, forwards, merges, answers sync.Pool
+	writes, reads, forwards, merges, answers, messages sync.Pool
 }
 
 // New returns a coordinator without a ring. It refuses every request until SetRing.
@@ -57,12 +57,13 @@ func New(o Options) *Coordinator {
 	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
 	c.defaults.Store(&o.Defaults)
 	c.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
-	c.timers = newTimers(c.wake, func(id uint64) bool { return c.pending.find(id) != nil }, o.EndTurn, o.Stopped)
-	c.writes.New = func() any { return &writeOp{c: c} }
+	c.timers = newTimers(c.wake, c.pending.dropEnded, o.EndTurn, o.Stopped)
+	c.writes.New = func() any { return newWriteOp(c) }
 	c.reads.New = func() any { return &readOp{c: c} }
-	c.forwards.New = func() any { return &forwardOp{c: c} }
+	c.forwards.New = func() any { return newForwardOp(c) }
 	c.merges.New = func() any { return &mergeTask{c: c} }
 	c.answers.New = func() any { return &answerTask{c: c} }
+	c.messages.New = func() any { return new(wire.Message) }
 	c.txns.init(c)
 	c.syncer.batches.New = func() any { return &syncBatch{c: c, mem: []byte{}} } // an empty argument is not nil
 	c.syncer.gate.send, c.syncer.bypasses.count = c.sendSync, uint64(c.created.UnixNano())
@@ -225,8 +226,15 @@ func (c *Coordinator) prefetch(v *view, p ring.Partition, t ring.Token) {
 	c.o.Replica.PrefetchOne(t)
 }
 
-// Prefetch announces messages of other nodes about keys with these tokens; see replica.Prefetch.
-func (c *Coordinator) Prefetch(tokens []uint64) {
+// Prefetch announces messages of other nodes about keys with these tokens, and their answers to the
+// writes with these ids; see replica.Prefetch.
+func (c *Coordinator) Prefetch(tokens, ids []uint64) {
+	if len(ids) > 0 {
+		c.pending.prefetch(ids)
+	}
+	if len(tokens) == 0 {
+		return
+	}
 	if v := c.view.Load(); v != nil {
 		for _, t := range tokens {
 			v.prefetch(v.ring.PartitionOf(ring.Token(t)))
@@ -280,6 +288,15 @@ func first(usable, prompt uint64) int {
 		return bits.TrailingZeros64(usable)
 	}
 	return -1
+}
+
+// getMessage returns an empty message. One on the stack would escape to the heap, and one in each
+// request would not be in the cache of the processor.
+func (c *Coordinator) getMessage() *wire.Message { return c.messages.Get().(*wire.Message) }
+
+func (c *Coordinator) putMessage(m *wire.Message) {
+	*m = wire.Message{}
+	c.messages.Put(m)
 }
 
 // send sets the epoch of a message, and its timestamp unless it has one, and sends it. An object that

@@ -1,12 +1,14 @@
 package coordinator
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
+	"kvstore/storage/prefetch"
 )
 
 // waiter is a request that waits for other nodes. Its methods are called from any goroutine, even
@@ -124,23 +126,54 @@ func (p *pending) addLocked(w waiter, size int) (id uint64, ok bool) {
 func (p *pending) find(id uint64) waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := uint32(id); int(i) < len(p.slots) && p.slots[i].uses == uint32(id>>32) {
-		return p.slots[i].w
+	if s := p.slotOf(id); s != nil {
+		return s.w
 	}
 	return nil
+}
+
+// dropEnded removes the timers of requests that have ended, which nearly all have, and returns the rest.
+func (p *pending) dropEnded(timers []timerEntry) []timerEntry {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.DeleteFunc(timers, func(e timerEntry) bool { return p.slotOf(e.id) == nil })
+}
+
+// slotOf returns the slot of a request, nil if it does not wait any more. The caller holds mu.
+func (p *pending) slotOf(id uint64) *slot {
+	if i := uint32(id); int(i) < len(p.slots) && p.slots[i].uses == uint32(id>>32) && p.slots[i].w != nil {
+		return &p.slots[i]
+	}
+	return nil
+}
+
+// prefetch has the processor load the waiters with these ids, so that the waits overlap.
+func (p *pending) prefetch(ids []uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range ids {
+		if s := p.slotOf(id); s != nil {
+			switch w := s.w.(type) {
+			case *writeOp:
+				prefetch.Value(w)
+			case *forwardOp:
+				prefetch.Value(w)
+			}
+		}
+	}
 }
 
 // remove frees an id.
 func (p *pending) remove(id uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := uint32(id); int(i) < len(p.slots) && p.slots[i].uses == uint32(id>>32) && p.slots[i].w != nil {
-		p.slots[i].w = nil
+	if i, s := uint32(id), p.slotOf(id); s != nil {
+		s.w = nil
 		p.free = append(p.free, i)
 		if i%lateSample == lateSample-1 {
-			p.latency += (time.Since(p.slots[i].since) - p.latency) / 4
+			p.latency += (time.Since(s.since) - p.latency) / 4
 		}
-		p.resized(p.slots[i].size, 0)
+		p.resized(s.size, 0)
 	}
 }
 
@@ -148,10 +181,9 @@ func (p *pending) remove(id uint64) {
 func (p *pending) grow(id uint64, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i := uint32(id); int(i) < len(p.slots) && p.slots[i].uses == uint32(id>>32) && p.slots[i].w != nil {
-		before := p.slots[i].size
-		p.slots[i].size += size
-		p.resized(before, before+size)
+	if s := p.slotOf(id); s != nil {
+		p.resized(s.size, s.size+size)
+		s.size += size
 	}
 }
 

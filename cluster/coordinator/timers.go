@@ -30,11 +30,11 @@ const (
 // round, about two seconds, and those of waiting requests.
 type timers struct {
 	fire    func(id uint64, why timer)
-	live    func(id uint64) bool // reports whether the request still waits
-	endTurn func()               // called after all timers that were due together have fired
-	stopped func() bool          // reports whether the process counts as stopped; see Options.Stopped
-	idle    chan struct{}        // gets one token when the first timer is set; never closed
-	quit    chan struct{}        // closed by close
+	live    func([]timerEntry) []timerEntry // keeps the timers whose requests still wait
+	endTurn func()                          // called after all timers that were due together have fired
+	stopped func() bool                     // reports whether the process counts as stopped; see Options.Stopped
+	idle    chan struct{}                   // gets one token when the first timer is set; never closed
+	quit    chan struct{}                   // closed by close
 	wg      sync.WaitGroup
 	// delay is how late the last timers fired, in nanoseconds. More than a few ticks mean that this
 	// process was not running.
@@ -55,7 +55,7 @@ type timerEntry struct {
 }
 
 // newTimers starts the wheel's goroutine, which close ends.
-func newTimers(fire func(id uint64, why timer), live func(id uint64) bool, endTurn func(), stopped func() bool) *timers {
+func newTimers(fire func(id uint64, why timer), live func([]timerEntry) []timerEntry, endTurn func(), stopped func() bool) *timers {
 	t := &timers{fire: fire, live: live, endTurn: endTurn, stopped: stopped, idle: make(chan struct{}, 1), quit: make(chan struct{})}
 	t.wg.Go(t.run)
 	return t
@@ -152,12 +152,9 @@ func (t *timers) due(due []timerEntry) []timerEntry {
 	for ; !t.fireAt.After(now) && t.waiting > 0; t.fireAt = t.fireAt.Add(tick) {
 		list := t.wheel[t.current]
 		later := list[:0]
-		for _, e := range list {
+		for _, e := range t.live(list) {
 			if e.rounds == 0 {
 				due = append(due, e)
-				continue
-			}
-			if !t.live(e.id) {
 				continue
 			}
 			e.rounds--

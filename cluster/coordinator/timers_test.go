@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,7 +10,7 @@ import (
 func TestTimerInThePastFires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fired := make(chan uint64, 2)
-		a := newTimers(func(id uint64, _ timer) { fired <- id }, func(uint64) bool { return true }, func() {}, func() bool { return false })
+		a := newTimers(func(id uint64, _ timer) { fired <- id }, slices.Clone, func() {}, func() bool { return false })
 		defer a.close()
 		a.set(1, timerDeadline, -time.Minute)
 		select {
@@ -24,7 +25,10 @@ func TestTimerInThePastFires(t *testing.T) {
 func TestTimersOfEndedRequestsAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fired := 0
-		a := newTimers(func(uint64, timer) { fired++ }, func(id uint64) bool { return id == 1 }, func() {}, func() bool { return false })
+		live := func(all []timerEntry) []timerEntry {
+			return slices.DeleteFunc(all, func(e timerEntry) bool { return e.id != 1 })
+		}
+		a := newTimers(func(uint64, timer) { fired++ }, live, func() {}, func() bool { return false })
 		defer a.close()
 		for id := range uint64(1000) {
 			a.set(id, timerDeadline, time.Hour)

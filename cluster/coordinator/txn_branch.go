@@ -248,8 +248,7 @@ func (b *branch) newWrite(v *view, key replica.Key, op *Op) (*writeOp, error) {
 	w := c.writes.Get().(*writeOp)
 	w.writeCommand = writeCommand{v: v, op: op, key: key, args: w.args[:0], levels: b.levels, part: part, mem: w.mem, kept: true}
 	w.writeSource = writeSource{origin: b.client, originPos: -1}
-	w.msg.Timeout, w.msg.Flags = 0, wire.Fallback
-	status, text := c.admitWrite(w, &w.msg)
+	status, text := c.admitWrite(w, &wire.Message{Flags: wire.Fallback})
 	if status == wire.OK {
 		return w, nil
 	}

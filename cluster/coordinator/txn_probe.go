@@ -110,7 +110,7 @@ func (k *workingCopy) cover() {
 	w.owner = writtenFunc(func(_ *writeOp, err error) { b.arrive(err) })
 	w.began, w.kept = time.Now(), false
 	w.deadline = w.began.Add(b.timeout())
-	w.wrote, w.outcome, w.dot, w.stale = true, runStored, k.dot, k.stale
+	w.wrote, w.outcome, w.dot, w.stale = true, runStored, k.dot, k.stale.Clone()
 	w.Keep()
 	w.enter(w.runAgain())
 }

@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
+	"kvstore/storage/prefetch"
 )
 
 // writeState says what a write at its soft primary waits for. The table in the package comment has
@@ -49,6 +50,9 @@ func (s writeState) String() string {
 // One goroutine at a time has a write and enters its states; it needs no lock. Only while a write
 // replicates do answers, lost connections and timers reach it from any goroutine. Each of them is
 // one step under mu, and the step that leaves the state gets the write alone again.
+//
+// A write leaves the cache of the processor while it waits, so its size costs time. Fields that few
+// writes need are pointers.
 type writeOp struct {
 	c     *Coordinator
 	mu    sync.Mutex
@@ -62,7 +66,24 @@ type writeOp struct {
 	writeRun
 	writeReads
 
-	msg wire.Message // the message being sent; here, because it would escape to the heap
+	// room has the first buffers. A small write then lies in one piece of memory, which is prefetched.
+	room struct {
+		commandRoom
+		enc [128]byte
+		out [16]byte
+	}
+}
+
+// commandRoom has space for a copy of a small command.
+type commandRoom struct {
+	args [3][]byte
+	mem  [128]byte
+}
+
+func newWriteOp(c *Coordinator) *writeOp {
+	w := &writeOp{c: c}
+	w.args, w.mem, w.enc, w.call.Out = w.room.args[:0], w.room.mem[:0], w.room.enc[:0], w.room.out[:0]
+	return w
 }
 
 // writeCommand is what the client has asked for.
@@ -138,7 +159,7 @@ const (
 
 // writeReads is what a write knows of the copies of other replicas.
 type writeReads struct {
-	seen   version.Object  // merged into the local copy before the operation runs
+	seen   *version.Object // merged into the local copy before the operation runs; nil if there is none
 	read   bool            // a quorum held seen
 	shares bool            // the writes that wait for this one have not got seen yet
 	agreed *version.Object // what a quorum held for an earlier write of the key; nil if unknown
@@ -148,11 +169,6 @@ func (r *writeRun) reset() {
 	r.call.Reset()
 	r.scratch = nil
 	r.outcome, r.enc, r.wrote, r.term, r.leadLost, r.record = runNoEffect, r.enc[:0], false, 0, false, recordWhole
-}
-
-func (r *writeReads) reset() {
-	r.seen.Reset()
-	r.read, r.shares, r.agreed = false, false, nil
 }
 
 // enter begins a state. No lock is held. When enter returns, the write may have ended, and may be in
@@ -235,7 +251,7 @@ func (w *writeOp) applied(err error) writeState {
 	}
 	if w.shares {
 		w.shares = false
-		c.queues.share(w, &w.seen)
+		c.queues.share(w, w.seen)
 	}
 	switch {
 	case w.isAlone(), w.outcome == runConfirmed:
@@ -299,7 +315,8 @@ func (w *writeOp) answerOrigin(err error) {
 	if err == nil && w.originPos >= 0 && w.outcome >= runStored {
 		return
 	}
-	m := &w.msg
+	m := w.c.getMessage()
+	defer w.c.putMessage(m)
 	*m = wire.Message{Kind: wire.WriteReply, ID: w.originID, Body: w.call.Out}
 	if err == errMoved {
 		w.v = w.c.view.Load() // its epoch tells the other node of the newer ring
@@ -311,6 +328,13 @@ func (w *writeOp) answerOrigin(err error) {
 	}
 	// When it cannot be sent the connection is gone, and the other node knows.
 	_ = w.c.send(w.origin, w.v, m)
+}
+
+// getWrite returns an idle write.
+func (c *Coordinator) getWrite() *writeOp {
+	w := c.writes.Get().(*writeOp)
+	prefetch.Value(w)
+	return w
 }
 
 // putWrite gives a write back for its next use, and lets go of its key.
@@ -328,7 +352,7 @@ func (c *Coordinator) putWrite(w *writeOp) {
 	w.writeAcks.reset()
 	w.writeCommand = writeCommand{args: w.args[:0], mem: w.mem}
 	w.writeRun.reset()
-	w.writeReads.reset()
+	w.writeReads = writeReads{}
 	w.mu.Unlock()
 	c.writes.Put(w)
 }

@@ -13,8 +13,8 @@ import (
 // acceptWrite runs a write that another node has forwarded: that node takes this one for the soft
 // primary. A fallback runs it only if the message says that it is one.
 func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
+	w := c.getWrite()
 	part, now := v.ring.PartitionOf(m.Token), time.Now()
-	w := c.writes.Get().(*writeOp)
 	w.writeCommand = writeCommand{
 		v: v, op: c.o.Ops[string(m.Op)], key: replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, args: append(w.args[:0], m.Args...), proto: m.Proto,
 		levels: Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}.Or(c.Defaults()),

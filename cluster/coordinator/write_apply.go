@@ -134,10 +134,10 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		w.c.NoteLostRecords(w.part)
 	}
 	o, merged := &s.Object, false
-	if !w.seen.Empty() {
-		w.c.o.Replica.Forget(w.key.DB, &w.seen)
-		if merged = !o.Covers(&w.seen); merged {
-			version.Merge(&s.Merged, o, &w.seen)
+	if w.seen != nil && !w.seen.Empty() {
+		w.c.o.Replica.Forget(w.key.DB, w.seen)
+		if merged = !o.Covers(w.seen); merged {
+			version.Merge(&s.Merged, o, w.seen)
 			o = &s.Merged
 		}
 	}
@@ -211,7 +211,7 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 	if !o.Empty() {
 		w.enc = o.Append(w.enc)
 	}
-	if w.read && w.seen.Covers(o) || w.agreed != nil && w.agreed.Covers(o) && (w.read || w.query == nil) {
+	if w.read && w.seen != nil && w.seen.Covers(o) || w.agreed != nil && w.agreed.Covers(o) && (w.read || w.query == nil) {
 		w.outcome = runConfirmed
 		return
 	}

@@ -66,8 +66,6 @@ func (w *writeOp) replace(pos int) {
 // askFallback sends the object to the next fallback that can be reached; false when there is none. The
 // caller holds mu.
 func (w *writeOp) askFallback(pos int) bool {
-	m := &w.msg
-	m.Timeout, m.Now = w.left(), 0
 	for w.levels.Mode == Sloppy {
 		w.assigned.undecided = false
 		if !w.v.assignFallback(w.part, pos, &w.assigned, w.levels.W.local()) {
@@ -76,7 +74,7 @@ func (w *writeOp) askFallback(pos int) bool {
 			}
 			return false
 		}
-		if w.send(pos) {
+		if w.resend(pos) {
 			w.c.Metrics.FallbackWrites.Add(1)
 			return true
 		}

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
+	"kvstore/storage/prefetch"
 )
 
 // forwardState says what a forwardOp waits for.
@@ -27,7 +28,6 @@ type forwardOp struct {
 	to   ring.NodeID
 	peer *peer // of to
 	req  *Request
-	msg  wire.Message // what it sends; here, because it would escape to the heap
 
 	state forwardState
 	way   route
@@ -35,16 +35,24 @@ type forwardOp struct {
 	key   []byte    // nil if the write cannot be routed again; else a copy, like args
 	args  [][]byte
 	mem   []byte // has the bytes of key and args
+	room  commandRoom
+}
+
+func newForwardOp(c *Coordinator) *forwardOp {
+	f := &forwardOp{c: c}
+	f.args, f.mem = f.room.args[:0], f.room.mem[:0]
+	return f
 }
 
 // forward sends a write to a member; see memberAt. The write is never sent twice, so its outcome is
 // unknown if no answer comes. forward returns false if the member cannot be reached; then nothing
 // was sent, and the caller keeps the request.
 func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, member int) bool {
+	f := c.forwards.Get().(*forwardOp)
+	prefetch.Value(f)
 	v := way.v
 	index := v.memberAt(way.part, member)
 	to := v.ring.Members[index].ID
-	f := c.forwards.Get().(*forwardOp)
 	f.mu.Lock()
 	f.to, f.peer, f.req, f.way = to, v.peers[index], r, way
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
@@ -61,11 +69,10 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 		c.refuse(r, ErrOverloaded)
 		return true
 	}
-	m, timeout, l := &f.msg, way.deadline.Sub(way.now), way.levels
-	*m = wire.Message{
-		Kind: wire.Write, ID: id, Now: int64(c.o.Clock.Present(way.now)), Timeout: timeout, Token: way.token, DB: r.DB, Key: key, Proto: r.Proto,
-		R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Args: args, Op: r.Op.name(),
-	}
+	m, timeout, l := c.getMessage(), way.deadline.Sub(way.now), way.levels
+	m.Kind, m.ID, m.Now, m.Timeout = wire.Write, id, int64(c.o.Clock.Present(way.now)), timeout
+	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.name(), args
+	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), uint8(l.Mode)
 	if v.local[way.part] >= 0 && c.refuses(way.now) {
 		m.Flags |= wire.Refuses
 	}
@@ -75,6 +82,7 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	// The lock keeps a broken connection from completing the request while it is encoded. The
 	// caller could reuse key and args then.
 	err := c.send(to, v, m)
+	c.putMessage(m)
 	if err != nil {
 		c.pending.remove(id)
 		f.id = 0
@@ -145,7 +153,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 
 // putForward returns a write for its next use. It must not be registered any more.
 func (c *Coordinator) putForward(f *forwardOp) {
-	f.req, f.peer, f.msg, f.way, f.key, f.state = nil, nil, wire.Message{}, route{}, nil, forwardSent
+	f.req, f.peer, f.way, f.key, f.state = nil, nil, route{}, nil, forwardSent
 	f.pulse = time.Time{}
 	if cap(f.mem) <= maxKept {
 		c.forwards.Put(f)

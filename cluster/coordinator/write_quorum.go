@@ -75,7 +75,7 @@ func (w *writeOp) quorumRead(o *version.Object, err error) writeState {
 	if err != nil || w.state == writeConfirming && w.read && w.covers(o) {
 		return w.end(err)
 	}
-	w.seen, w.read, w.shares = *o.Clone(), true, w.holds
+	w.seen, w.read, w.shares = o.Clone(), true, w.holds
 	return writeApplying
 }
 

@@ -16,8 +16,8 @@ import (
 // A relay that refuses or is lost has passed nothing on, as far as this node knows, and one that is
 // late may not have. The other replicas get the object directly then (unrelay). A relay that cannot
 // reach one of them keeps a hint for it.
-func (w *writeOp) relay(noAck bool) (served uint64) {
-	m, place := &w.msg, &w.v.placements[w.part]
+func (w *writeOp) relay(m *wire.Message) (served uint64) {
+	place := &w.v.placements[w.part]
 	_, prompt := w.v.reachable(w.part)
 	prompt &^= w.assigned.byFallbacks() | w.tally.ok
 	for _, group := range place.dcs[:min(place.ndcs, maxGroups-1)] { // the last may be several
@@ -25,7 +25,7 @@ func (w *writeOp) relay(noAck bool) (served uint64) {
 			continue
 		}
 		first := bits.TrailingZeros64(group)
-		if w.originPos >= 0 && group>>uint(w.originPos)&1 != 0 && !noAck {
+		if w.originPos >= 0 && group>>uint(w.originPos)&1 != 0 {
 			first = w.originPos
 			m.Origin, m.Body = w.originID, w.call.Out
 		}
@@ -35,7 +35,7 @@ func (w *writeOp) relay(noAck bool) (served uint64) {
 		}
 		m.Flags |= wire.Relay
 		m.Target, m.Relay = 0, w.others
-		if w.send(first) {
+		if w.send(m, first) {
 			served |= group
 			w.relays |= 1 << uint(first)
 		}
@@ -52,15 +52,14 @@ func (w *writeOp) unrelay(relay int) (sent uint64) {
 		return 0
 	}
 	w.relays &^= 1 << uint(relay)
-	m, place := &w.msg, &w.v.placements[w.part]
-	m.Timeout, m.Now, m.Origin, m.Body = w.left(), 0, 0, nil
+	place := &w.v.placements[w.part]
 	for _, group := range place.dcs[:place.ndcs] {
 		if group>>uint(relay)&1 == 0 {
 			continue
 		}
 		for set := group &^ (1 << uint(relay)) & w.unanswered(); set != 0; set &= set - 1 {
 			next := bits.TrailingZeros64(set)
-			if sent |= 1 << uint(next); !w.send(next) {
+			if sent |= 1 << uint(next); !w.resend(next) {
 				w.replace(next)
 			}
 		}

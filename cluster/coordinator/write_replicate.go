@@ -19,22 +19,21 @@ const fallbackAfter = 100 * time.Millisecond
 // write replicates, mu guards all of it.
 type writeAcks struct {
 	tally    tally
-	local    int            // the position that this node's copy counts for, its own or a replica's; -1 for none
-	assigned assignment     // which fallback serves which position
-	hinted   uint64         // positions for which this node keeps hints
-	relays   uint64         // positions whose nodes pass the object on within their data centre
-	others   []byte         // the nodes that a relay passes the object on to; reused
-	behind   uint64         // positions whose nodes work by another ring
-	patience patience       // how long acknowledgements have been missing
-	stale    version.Object // what stale replicas hold, merged; empty if there were none
-	recounts bool           // the write is counted by a later ring than it began with
-	final    bool           // the client may have its reply already, so the operation does not run again
+	local    int             // the position that this node's copy counts for, its own or a replica's; -1 for none
+	assigned assignment      // which fallback serves which position
+	hinted   uint64          // positions for which this node keeps hints
+	relays   uint64          // positions whose nodes pass the object on within their data centre
+	others   []byte          // the nodes that a relay passes the object on to; reused
+	behind   uint64          // positions whose nodes work by another ring
+	patience patience        // how long acknowledgements have been missing
+	stale    *version.Object // what stale replicas hold, merged; nil if there were none
+	recounts bool            // the write is counted by a later ring than it began with
+	final    bool            // the client may have its reply already, so the operation does not run again
 }
 
 func (a *writeAcks) reset() {
 	a.hinted, a.relays, a.behind, a.patience = 0, 0, 0, 0
-	a.recounts, a.final = false, false
-	a.stale.Reset()
+	a.stale, a.recounts, a.final = nil, false, false
 }
 
 // patience says how long a write has missed acknowledgements, and what it does about that.
@@ -81,8 +80,7 @@ func (w *writeOp) countAnew() {
 			w.deadline = least
 		}
 	}
-	w.patience = untilFallbacks
-	w.stale.Reset()
+	w.patience, w.stale = untilFallbacks, nil
 	w.tally.ok = 0
 	if w.local >= 0 {
 		w.tally.ok = 1 << uint(w.local)
@@ -119,11 +117,11 @@ func (w *writeOp) distribute() writeState {
 			w.originPos = -1 // the origin must not tell its client
 		}
 	}
-	hopeless := w.sendAll(done)
+	w.sendAll()
 	switch {
 	case done:
 		return w.end(nil)
-	case hopeless:
+	case w.tally.hopeless():
 		return w.end(ErrTimeout)
 	}
 	if left, wait := w.left(), fallbackAfter+transferTime(len(w.enc)); left > wait {
@@ -137,65 +135,10 @@ func (w *writeOp) distribute() writeState {
 // left is the time left for the write. In the first run that is all of it, which spares a look at the
 // clock.
 func (w *writeOp) left() time.Duration {
-	if w.seen.Empty() && !w.read && !w.recounts {
+	if w.seen == nil && !w.read && !w.recounts {
 		return w.deadline.Sub(w.began)
 	}
 	return time.Until(w.deadline)
-}
-
-// sendAll sends the object to the other replicas that can be reached, and to the fallbacks of the rest.
-// It reports whether too few nodes are left. The caller holds mu.
-func (w *writeOp) sendAll(noAck bool) (hopeless bool) {
-	m := &w.msg
-	*m = wire.Message{
-		Kind: wire.Replicate, ID: w.id, Timeout: w.left(),
-		Token: w.key.Token, DB: w.key.DB, Key: w.key.Name, Object: w.enc,
-	}
-	if w.group != nil {
-		m.Kind = wire.ReplicateMany
-	} else if w.call.context == nil && w.call.effect != effectAdd {
-		m.Flags |= wire.Covering
-	}
-	switch {
-	case noAck:
-		m.Flags |= wire.NoAck
-	case w.originPos >= 0:
-		m.Flags |= wire.Later // the client is answered elsewhere
-	}
-	w.tally.bad, w.relays = 0, 0
-	served := w.tally.ok // this node, and the nodes that have the object already
-	if w.v.placements[w.part].ndcs > 1 {
-		served |= w.relay(noAck)
-	}
-	for i := range w.v.lists[w.part] {
-		if served>>uint(i)&1 != 0 {
-			continue
-		}
-		m.Origin, m.Body = 0, nil
-		if i == w.originPos && !noAck {
-			m.Origin, m.Body = w.originID, w.call.Out
-		}
-		if !w.send(i) {
-			w.replace(i)
-		}
-	}
-	return w.tally.hopeless() && !noAck
-}
-
-// send sends the object to the node that serves a position; false when it cannot be reached. The
-// caller holds mu.
-func (w *writeOp) send(pos int) bool {
-	m, to := &w.msg, w.v.nodeAt(w.part, pos, &w.assigned)
-	m.Flags &^= wire.Fallback
-	if w.assigned.fallback[pos] != 0 {
-		m.Flags |= wire.Fallback
-		m.Target, m.Origin, m.Body = w.v.idAt(w.part, pos), 0, nil
-	}
-	reached := to.reachNow() >= Slow
-	if !reached || w.assigned.fallback[pos] != 0 {
-		w.c.bypassed(w.v, w.part)
-	}
-	return reached && w.c.send(to.id, w.v, m) == nil
 }
 
 // receive implements waiter: a node acknowledges the object, or says why not.
@@ -274,7 +217,7 @@ func (w *writeOp) decide() writeState {
 		return w.end(nil)
 	case !w.tally.hopeless(), w.group != nil && w.group.awaitsAnswers(w):
 		return writeReplicating
-	case !w.stale.Empty() && w.originPos < 0 && !w.final && time.Until(w.deadline) > 0:
+	case w.stale != nil && w.originPos < 0 && !w.final && time.Until(w.deadline) > 0:
 		return w.runAgain()
 	}
 	return w.end(ErrTimeout)

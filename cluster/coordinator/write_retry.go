@@ -12,17 +12,25 @@ func (w *writeOp) noteStale(held []byte) {
 	if err := o.Decode(held); err != nil {
 		return
 	}
-	before := w.stale
-	w.stale = version.Object{}
-	version.Merge(&w.stale, &before, o.Clone())
+	if !o.Empty() {
+		w.stale = mergedCopy(w.stale, &o)
+	}
+}
+
+// mergedCopy returns the merge of two objects in memory of its own. a may be nil.
+func mergedCopy(a, b *version.Object) *version.Object {
+	if a == nil {
+		return b.Clone()
+	}
+	var merged version.Object
+	version.Merge(&merged, a, b)
+	return merged.Clone()
 }
 
 // runAgain prepares a second run, on the local copy merged with what stale replicas hold. The caller
 // holds mu.
 func (w *writeOp) runAgain() writeState {
-	var seen version.Object
-	version.Merge(&seen, &w.seen, &w.stale)
-	w.seen = *seen.Clone()
+	w.seen = mergedCopy(w.seen, w.stale)
 	w.c.Metrics.StaleWrites.Add(1)
 	w.v.unsettle(w.part)
 	return writeApplying

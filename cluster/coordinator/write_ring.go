@@ -3,7 +3,6 @@ package coordinator
 import (
 	"errors"
 	"math/bits"
-	"time"
 )
 
 // errMoved says that a partition has other replicas, or another move under way, than when a request
@@ -65,10 +64,8 @@ func (w *writeOp) ringChanged() writeState {
 	if again == 0 {
 		return writeReplicating
 	}
-	m := &w.msg
-	m.Timeout, m.Now, m.Origin, m.Body = time.Until(w.deadline), 0, 0, nil
 	for ; again != 0; again &= again - 1 {
-		if pos := bits.TrailingZeros64(again); !w.send(pos) {
+		if pos := bits.TrailingZeros64(again); !w.resend(pos) {
 			w.replace(pos)
 		}
 	}

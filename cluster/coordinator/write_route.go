@@ -97,7 +97,7 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 		// Its connection has just gone, and nothing was sent: the next one is asked.
 		gone |= 1 << uint(primary)
 	}
-	w := c.writes.Get().(*writeOp)
+	w := c.getWrite()
 	w.writeCommand = writeCommand{
 		v: v, op: r.Op, key: replica.Key{Token: way.token, DB: r.DB, Name: key}, args: append(w.args[:0], args...), proto: r.Proto,
 		levels: way.levels, part: part, began: way.now, deadline: way.deadline, mem: w.mem, refused: way.refused,

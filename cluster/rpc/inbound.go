@@ -221,6 +221,7 @@ const lookahead = 8
 type batch struct {
 	messages [lookahead]wire.Message
 	tokens   [lookahead]uint64
+	ids      [lookahead]uint64
 }
 
 // decode decodes messages from the front of the received bytes. It returns their number and the
@@ -312,14 +313,20 @@ func (t *Transport) prefetch(b *batch, count int) {
 	if t.prefetcher == nil {
 		return
 	}
-	tokens := b.tokens[:0]
+	tokens, ids := b.tokens[:0], b.ids[:0]
 	for i := range count {
-		if m := &b.messages[i]; m.Kind.HasKey() {
+		m := &b.messages[i]
+		if m.Kind.HasKey() {
 			tokens = append(tokens, uint64(m.Token))
 		}
+		if m.Kind == wire.ReplicateAck {
+			ids = append(ids, m.ID)
+		} else if m.Origin != 0 {
+			ids = append(ids, m.Origin)
+		}
 	}
-	if len(tokens) > 0 {
-		t.prefetcher.Prefetch(tokens)
+	if len(tokens)+len(ids) > 0 {
+		t.prefetcher.Prefetch(tokens, ids)
 	}
 }
 

@@ -70,9 +70,9 @@ type Handler interface {
 
 // Prefetcher is a Handler that can prefetch the state for several messages.
 type Prefetcher interface {
-	// Prefetch announces calls of Receive with requests for keys with these tokens. The slice is valid
-	// only during the call.
-	Prefetch(tokens []uint64)
+	// Prefetch announces calls of Receive with requests for keys with these tokens, and with answers
+	// to this node's writes with these ids. The slices are valid only during the call.
+	Prefetch(tokens, ids []uint64)
 }
 
 // Peer is a node to which the transport keeps connections.

@@ -14,3 +14,11 @@ func Line(p unsafe.Pointer)
 //
 //go:noescape
 func LineAt(p unsafe.Pointer, n int)
+
+// lines prefetches the n bytes at p.
+//
+//go:noescape
+func lines(p unsafe.Pointer, n int)
+
+// Value prefetches all of a value.
+func Value[T any](v *T) { lines(unsafe.Pointer(v), int(unsafe.Sizeof(*v))) }

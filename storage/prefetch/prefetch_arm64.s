@@ -13,3 +13,16 @@ TEXT ·LineAt(SB), NOSPLIT, $0-16
 	ADD R1, R0
 	PRFM (R0), PLDL1KEEP
 	RET
+
+// func lines(p unsafe.Pointer, n int)
+TEXT ·lines(SB), NOSPLIT, $0-16
+	MOVD p+0(FP), R0
+	MOVD n+8(FP), R1
+	ADD R0, R1
+	AND $-64, R0
+next:
+	PRFM (R0), PLDL1KEEP
+	ADD $64, R0
+	CMP R1, R0
+	BLO next
+	RET

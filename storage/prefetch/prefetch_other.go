@@ -9,3 +9,6 @@ func Line(unsafe.Pointer) {}
 
 // LineAt does nothing on this processor.
 func LineAt(unsafe.Pointer, int) {}
+
+// Value does nothing on this processor.
+func Value[T any](*T) {}

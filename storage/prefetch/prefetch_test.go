@@ -15,6 +15,7 @@ func TestLineLeavesMemoryAsItIs(t *testing.T) {
 		LineAt(unsafe.Pointer(&b[0]), 64*i)
 	}
 	LineAt(unsafe.Pointer(&b[0]), -1<<40)
+	Value((*[4000]byte)(b[3:]))
 	for i := range b {
 		if b[i] != byte(i) {
 			t.Fatalf("byte %d became %d", i, b[i])
