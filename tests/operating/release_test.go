@@ -58,7 +58,7 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 		nodes = append(nodes, n)
 	}
 	process.AwaitAll(t, nodes)
-	w := startWriter(t, nodes)
+	w, hot := startWriter(t, nodes), startHotKeys(t, nodes)
 	c := process.Dial(t, nodes[2].Client)
 	c.Expect("SET before x EX 100000", "OK")
 	c.Expect("INCRBY counter 5", "5")
@@ -85,6 +85,7 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			process.Dial(t, n.Client).ExpectPrefix("ACL SETUSER app", "-ERR users are refused until every node enforces them")
 		}
 	}
+	hot.stopOnceSynced()
 	w.stopWithoutErrors()
 	for _, n := range nodes {
 		checkKeys(t, n, "ALL", w.count())

@@ -33,7 +33,7 @@ func awaitLevel(t *testing.T, nodes []*process.Node) {
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
 	nodes := process.Cluster(t, 3, tolerantTimeouts...)
-	w := startWriter(t, nodes)
+	w, hot := startWriter(t, nodes), startHotKeys(t, nodes)
 	w.awaitWrites(100)
 	for i, n := range nodes {
 		n.Stop()
@@ -47,6 +47,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		t.Logf("%s was level %v after its start", n.Name, time.Since(began).Round(10*time.Millisecond))
 		w.awaitWrites(100)
 	}
+	hot.stopOnceSynced()
 	w.stopWithoutErrors()
 	for _, n := range nodes {
 		checkKeys(t, n, "ALL", w.count())
