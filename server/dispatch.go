@@ -69,6 +69,9 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 	if s.server.paused.state.Load() != 0 && s.server.paused.blocks(cmd) {
 		return false
 	}
+	if s.server.hub.HasWaiters() && !s.hasYielded(cmd, args, levels) {
+		return false
+	}
 	if s.inbox.Active() && !s.trackReads(cmd, args, &levels) {
 		return false
 	}

@@ -109,6 +109,7 @@ type Server struct {
 	paused       pause
 	monitors     monitors
 	popGroups    popGroups
+	returns      returns
 	stop         context.CancelFunc // stops the housekeeping
 	housekeeping sync.WaitGroup     // waits for the housekeeping
 
@@ -159,6 +160,7 @@ func New(o Options) (*Server, error) {
 	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
 		s.transactor.SetPrograms(&command.Programs{Env: s.env})
 	}
+	s.returns.added = make(chan struct{}, 1)
 	s.pools.init()
 	s.limits.init(&o)
 	return s, nil
@@ -209,6 +211,7 @@ func (s *Server) startWorkers() resp.Events {
 	s.workers = newWorkers(ctx, s.options.Workers, s.options.WorkerQueue)
 	s.housekeeping.Go(func() { s.closeIdle(ctx) })
 	s.housekeeping.Go(func() { s.housekeep(ctx) })
+	s.housekeeping.Go(func() { s.returnElements(ctx) })
 	return s
 }
 

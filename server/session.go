@@ -50,6 +50,8 @@ type session struct {
 	closed      bool
 
 	pushing
+	yielding
+	delivering
 	waiter  *waiter      // the running blocking command, or nil
 	waiting atomic.Int32 // see notWaiting
 
@@ -89,6 +91,9 @@ func (s *session) Receive(in []byte) {
 	s.server.stats.InputBytes.Add(int64(len(in)))
 	if s.closing {
 		return
+	}
+	if len(s.deliveries) > 0 {
+		s.confirmDeliveries(0)
 	}
 	if !s.blocked {
 		s.LastActive = s.now()
@@ -235,7 +240,7 @@ func (s *session) dropArgs(n int) {
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	return s.blocked || s.waiter != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
+	return s.blocked || s.waiter != nil || s.yield != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -278,7 +283,9 @@ func (s *session) resume() {
 
 // Ended runs the commands received so far and then closes the connection.
 func (s *session) Ended() {
-	s.inputClosed = true
+	if s.inputClosed = true; s.waiter != nil && time.Since(s.waiter.began) > halfCloseWithin {
+		s.abandonWait()
+	}
 	s.closeIfInputEnded()
 }
 
@@ -391,6 +398,7 @@ func (s *session) Closed(err error) {
 		s.server.monitors.set(s, false)
 	}
 	s.abandonWait()
+	s.endDeliveries()
 	s.leave()
 	s.server.removeSession(s)
 }

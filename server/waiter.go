@@ -21,7 +21,7 @@ import (
 // its keys (pubsub.Queue). It makes another pass whenever it is woken, and every pollEvery.
 //
 // Taking is a transaction whose program runs on this node. So this node knows the element before
-// the soft primary removes it, and the element outlives that node; see taken.
+// the soft primary removes it, and the element outlives that node; see taken and delivery.
 type waiter struct {
 	*command.Pop
 	session *session
@@ -36,6 +36,7 @@ type waiter struct {
 	ahead   int          // the clients before this one at that key
 
 	grouping
+	delivery delivery
 
 	place *pubsub.Waiter // nil during the first pass
 	timer *time.Timer
@@ -63,6 +64,10 @@ const (
 // pollEvery bounds the delay that a lost notice or a silent node causes.
 const pollEvery = time.Second
 
+// halfCloseWithin is how soon after a command a client closes its half of the connection if it still
+// reads the reply. A client that closes later has given up.
+const halfCloseWithin = 500 * time.Millisecond
+
 // runBlocking starts a blocking command. It returns false until all earlier commands are complete.
 func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
 	if s.needsIdle = s.pipeline.pending > 0; s.pipeline.len() > 0 {
@@ -76,6 +81,8 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels coordi
 	pop, text := cmd.Blocks(s.keepArgs(args))
 	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
 	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
+	_, configured := s.server.transactor.Replication()
+	w.delivery.sloppy = levels.Or(configured).Mode == coordinator.Sloppy
 	if s.waiter = w; text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
 	} else {
@@ -122,7 +129,7 @@ func (w *waiter) look() bool {
 	for s := w.session; w.key < len(w.Keys) && s.waiting.Load() <= waitGoesOn; w.key++ {
 		key, behind := w.Keys[w.key], false
 		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.DB, key, w.Sorted), w.place); !behind {
-			op := w.Length(s.server.table)
+			op := s.server.table.Length(w.Sorted)
 			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
 		}
 	}
@@ -136,7 +143,7 @@ func (w *waiter) looked() bool {
 	if r.Err != nil {
 		r.Out = command.AppendError(r.Out[:0], r.Err)
 	}
-	switch length, isNumber := resp.ParseInt64(r.Out[1 : len(r.Out)-2]); {
+	switch length, isNumber := lengthIn(r); {
 	case !isNumber && w.place == nil:
 		w.finish(r.Out)
 		return false
@@ -165,13 +172,15 @@ func (w *waiter) isPermitted() bool {
 // risk that another one does too. Strict mode gives nothing twice, and a moved element is in one of
 // its lists anyway, so these clients get the error.
 func (w *waiter) taken(reply []byte, err error) bool {
-	_, configured := w.session.server.transactor.Replication()
-	switch {
+	if w.HasRemoved(reply) && (err == nil || errors.Is(err, coordinator.ErrTimeout) && w.delivery.sloppy) {
+		w.deliver(reply)
+		return false
+	}
+	switch w.delivery.receipt.Withdraw(); {
 	case err == nil && !command.IsNull(reply):
 	case err == nil, w.place != nil && isPassing(err):
 		w.key++
 		return w.look()
-	case errors.Is(err, coordinator.ErrTimeout) && w.HasRemoved(reply) && w.request.Levels.Or(configured).Mode == coordinator.Sloppy:
 	default:
 		reply = command.AppendError(nil, err)
 	}
@@ -218,6 +227,9 @@ func (w *waiter) join() {
 	if err != nil {
 		w.finish([]byte("-ERR " + err.Error() + "\r\n"))
 		return
+	}
+	if to, moves := w.Destination(); moves {
+		s.server.hub.AnnounceMove(w.place, w.Keys[0], pubsub.QueueOf(s.DB, to, false))
 	}
 	s.waiting.Store(waitGoesOn)
 	s.updateReading()
@@ -333,10 +345,4 @@ func (s *Server) Unblock(id uint64, withError bool) bool {
 	}
 	n.conn.Post((*unblockWork)(n))
 	return true
-}
-
-// Waits implements command.Clients.
-func (s *Server) Waits(id uint64) bool {
-	n := s.session(id)
-	return n != nil && n.waiting.Load() <= waitGoesOn
 }

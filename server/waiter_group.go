@@ -131,6 +131,7 @@ func (s *share) accept() bool {
 	w := s.to
 	if w.kind = (popKind{}); s.reply == nil {
 		w.alone = true
+		w.delivery.receipt.Withdraw()
 		return w.look()
 	}
 	return w.taken(s.reply, s.err)

@@ -1,5 +1,6 @@
 // Package pubsub brings notices to the nodes whose clients wait for them: published messages,
-// keyspace events, changes of cached keys, and writes to keys on which clients block.
+// keyspace events, changes of cached keys, and writes to keys on which clients block. Nodes also
+// hold deposits for each other: the elements that are on their way to such clients.
 //
 // # Interest
 //
@@ -27,7 +28,7 @@
 //
 // # Concurrency
 //
-// All methods may be called concurrently, and none blocks. Notices leave at the end of the caller's
-// turn. Subscribers, the Cache and callbacks may be called under the hub's locks and under the lock
-// of a key. They must not block, and must not call the hub.
+// All methods may be called concurrently, and only Deposit and Redeem block. Notices leave at the end
+// of the caller's turn. Subscribers, the Cache and callbacks may be called under the hub's locks and
+// under the lock of a key. They must not block, and must not call the hub.
 package pubsub

@@ -35,9 +35,14 @@ type Hub struct {
 	// awaited counts the keys on which clients of any node wait, by a hash of the key. It spares
 	// writes of other keys the lock.
 	awaited [4096]atomic.Int32
+	queues  atomic.Int32 // the sum of awaited
+
+	started     uint64        // when the hub was made, in Unix nanoseconds
+	lastDeposit atomic.Uint64 // the numbers of deposits follow started
 
 	mu        sync.RWMutex // guards the rest
 	topics    [kinds]map[string]*topic
+	sources   map[Queue][]string // the topics of the kind moves, by destination
 	peers     map[ring.NodeID]*peer
 	size      int // of this node's interest; at most maxInterest
 	listeners int // number of topics that may match keyspace events
@@ -54,7 +59,8 @@ type Metrics struct {
 
 // New returns a hub without interest.
 func New(o Options) *Hub {
-	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer)}
+	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
+	h.lastDeposit.Store(h.started)
 	for k := range h.topics {
 		h.topics[k] = make(map[string]*topic)
 	}

@@ -8,7 +8,7 @@ import "encoding/binary"
 type notice uint8
 
 const (
-	noticeBegin    notice = 1  // the stream begins anew at this offset
+	noticeBegin    notice = 1  // the stream begins anew at this offset: Hub.started
 	noticeSnapshot notice = 2  // the sender's whole interest; see topic.appendInterest
 	noticeInterest notice = 3  // its interest in one topic
 	noticeProbe    notice = 4  // asks for noticeAck
@@ -19,6 +19,7 @@ const (
 	noticePart     notice = 9  // bytes that precede the body of the next notice
 	noticeAck      notice = 10 // outside of the stream: the receiver's stream has arrived up to ID
 	noticeRestart  notice = 11 // outside of the stream: the receiver's stream has to begin anew
+	noticeDeposit  notice = 12 // its number ‖ its data, or nothing to withdraw it
 )
 
 // Protocol is the first protocol version with notices.

@@ -17,6 +17,7 @@ type peer struct {
 	expected  uint64     // the offset of its next message; 0 until its stream begins
 	partial   []byte     // the parts of a long notice
 	restarted time.Time  // when it was last asked to begin anew
+	escrow    escrow
 }
 
 // peer returns a node, and adds it if necessary.
@@ -30,7 +31,7 @@ func (h *Hub) peer(id ring.NodeID) *peer {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.peers[id] == nil {
-		h.peers[id] = &peer{out: stream{hub: h, to: id}}
+		h.peers[id] = &peer{out: stream{hub: h, to: id}, escrow: escrow{held: make(map[uint64][]byte)}}
 	}
 	return h.peers[id]
 }
@@ -65,6 +66,7 @@ func (h *Hub) PeerDown(id ring.NodeID) {
 		h.oldPeers.Add(-1)
 	}
 	p.old, p.expected, p.partial = false, 0, nil
+	p.escrow.lost = time.Now()
 	p.out.close()
 	h.learn(p, nil, true)
 	h.resetCache()
@@ -118,6 +120,11 @@ func (h *Hub) Receive(from ring.NodeID, m *wire.Message) {
 func (h *Hub) process(p *peer, what notice, body []byte) {
 	r := reader{rest: body}
 	switch what {
+	case noticeBegin:
+		p.escrow.begin(r.number())
+	case noticeDeposit:
+		number := r.number()
+		p.escrow.set(number, r.rest)
 	case noticeProbe:
 		h.answer(p, noticeAck, p.expected)
 	case noticeSnapshot, noticeInterest:

@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"encoding/binary"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,6 +45,8 @@ type stream struct {
 	sent, probed, acked uint64
 	begun               uint64    // the end of the last snapshot
 	asked               time.Time // since when an answer is due
+	lastProbe           time.Time
+	roundTrip           time.Duration // the shortest on this connection
 	syncs               []pendingSync
 	congested           bool
 	body                []byte       // reused
@@ -64,7 +67,7 @@ func (s *stream) begin(connected bool) {
 	if connected {
 		// Late answers from an earlier connection have lower offsets.
 		s.sent = max(s.sent, uint64(time.Now().UnixNano()))
-		s.probed, s.acked = s.sent, s.sent
+		s.probed, s.acked, s.roundTrip = s.sent, s.sent, silentAfter
 	} else if s.state == streamClosed {
 		return
 	}
@@ -74,7 +77,7 @@ func (s *stream) begin(connected bool) {
 // restart sends the whole interest. The caller holds mu and the hub's lock.
 func (s *stream) restart() {
 	s.state = streamOpen
-	s.put(noticeBegin, nil)
+	s.put(noticeBegin, binary.AppendUvarint(nil, s.hub.started))
 	s.putParts(noticeSnapshot, s.hub.snapshot())
 	s.begun = s.sent
 	s.probe()
@@ -86,6 +89,16 @@ func (s *stream) close() {
 	defer s.mu.Unlock()
 	s.state = streamClosed
 	s.settle()
+}
+
+// delay estimates how long the answer to a probe would take. ok is false if none is to be expected.
+func (s *stream) delay() (d time.Duration, ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d = s.roundTrip; s.acked < s.probed && time.Since(s.asked) >= depositWait {
+		d += silentAfter
+	}
+	return d, s.state == streamOpen && !s.silent.Load() && s.sent-s.acked <= maxBehind/2
 }
 
 // send sends a notice whose body is the concatenation of fields.
@@ -139,8 +152,8 @@ func (s *stream) put(what notice, body []byte) {
 
 // probe asks for an acknowledgement of everything so far. The caller holds mu.
 func (s *stream) probe() {
-	if s.acked == s.probed {
-		s.asked = time.Now()
+	if s.lastProbe = time.Now(); s.acked == s.probed {
+		s.asked = s.lastProbe
 	}
 	s.put(noticeProbe, nil)
 	s.probed = s.sent
@@ -169,7 +182,9 @@ func (s *stream) acknowledged(offset uint64) (caughtUp bool) {
 		s.begun = s.probed
 	}
 	caughtUp = s.acked < s.begun && s.begun <= offset
-	s.acked, s.asked = offset, time.Now()
+	if s.acked, s.asked = offset, time.Now(); offset == s.probed {
+		s.roundTrip = min(s.roundTrip, s.asked.Sub(s.lastProbe))
+	}
 	s.settle()
 	return caughtUp
 }

@@ -18,6 +18,7 @@ const (
 	changes              // all changes of keys; the name is empty
 	settings             // keyspace events; the name is a setting, see ParseEvents
 	waiters              // writes to a key; see Queue
+	moves                // of waiting clients; the name is the Queue of the destination ‖ the source key
 	kinds
 )
 
@@ -32,6 +33,7 @@ type topic struct {
 
 	subscriptions []*Subscription // of this node
 	queue         list.List       // of this node's *Waiter, the oldest first
+	barriers      []*Barrier
 }
 
 // interest is what one node says about a topic.
@@ -81,8 +83,11 @@ func (h *Hub) closeIfUnused(t *topic) {
 // count notes that a topic was added or removed. The caller holds mu.
 func (h *Hub) count(t *topic, n int) {
 	switch {
-	case t.kind == waiters:
+	case t.kind == waiters, t.kind == moves:
 		h.awaitedCount([]byte(t.name)).Add(int32(n))
+		if h.queues.Add(int32(n)); t.kind == moves {
+			h.indexMove(t, n > 0)
+		}
 	case t.kind == Channel && strings.HasPrefix(t.name, eventPrefix), t.kind == Pattern && mayMatchEvents(t.name):
 		h.listeners += n
 	}
@@ -140,7 +145,7 @@ func (h *Hub) learn(p *peer, b []byte, whole bool) {
 	for r := (reader{rest: b}); len(r.rest) > 0; {
 		kind, name := r.number(), r.field()
 		i := interest{clients: int(r.number()), since: r.number(), latest: r.number()}
-		if !r.bad && kind < uint64(kinds) && (Kind(kind) != waiters || len(name) == len(Queue{})) {
+		if !r.bad && kind < uint64(kinds) && (Kind(kind) < waiters || len(name) >= len(Queue{})) {
 			t := h.open(Kind(kind), string(name))
 			named[t] = true
 			h.setRemote(t, p, i)

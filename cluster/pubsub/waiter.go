@@ -40,6 +40,7 @@ type Waiter struct {
 	since  uint64 // Unix nanoseconds
 	wake   func()
 	places map[*topic]*list.Element
+	move   *topic // see AnnounceMove; may be nil
 }
 
 // Wait puts a client at the end of queues. wake is called when the client becomes the first of one,
@@ -70,7 +71,10 @@ func (h *Hub) Leave(w *Waiter) {
 		t.queue.Remove(place)
 		h.announceQueue(t)
 	}
-	w.places = nil
+	if w.move != nil {
+		h.setLocal(w.move, interest{clients: w.move.local.clients - 1})
+	}
+	w.places, w.move = nil, nil
 }
 
 // announceQueue tells all nodes of a change of this node's waiters. The caller holds mu.
@@ -116,10 +120,14 @@ func (h *Hub) aheadElsewhere(t *topic, since uint64) (clients int) {
 	return clients
 }
 
-// wakeFirst wakes the first client of a queue, if it is one of this node. The caller holds mu.
+// wakeFirst wakes the barriers of a queue, and its first client if that is one of this node. The
+// caller holds mu.
 func (h *Hub) wakeFirst(t *topic) {
 	if first := t.queue.Front(); first != nil && h.aheadElsewhere(t, t.local.since) == 0 {
 		first.Value.(*Waiter).wake()
+	}
+	for _, b := range t.barriers {
+		b.wake()
 	}
 }
 

@@ -64,7 +64,7 @@ func blocking(form popForm, category Categories, c *Command) *Command {
 	}
 	c.Atomic = func(ctx *Ctx) {
 		before := len(ctx.Out)
-		if c.InTx(ctx); !ctx.Env.Clients.Waits(ctx.Session.ID) {
+		if c.InTx(ctx); ctx.Err == nil && !ctx.Env.Clients.Takes(ctx.Session.ID, ctx.Tx, ctx.Out[before:]) {
 			ctx.Tx.Discard()
 			ctx.Out = ctx.Out[:before]
 			ctx.Null()

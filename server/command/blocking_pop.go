@@ -96,19 +96,25 @@ func (p *Pop) parseTimeout(arg []byte) string {
 	return ""
 }
 
-// Length returns the operation that replies with the number of elements of a key.
-func (p *Pop) Length(t *Table) *coordinator.Op {
-	if p.Sorted {
+// Length returns the operation that replies with the number of elements of a list or sorted set.
+func (t *Table) Length(sorted bool) *coordinator.Op {
+	if sorted {
 		return t.Lookup([]byte("zcard")).Op
 	}
 	return t.Lookup([]byte("llen")).Op
 }
+
+// Destination returns the list to which the call moves its item, if it does.
+func (p *Pop) Destination() (key []byte, moves bool) { return p.args[2], p.form == popMoves }
 
 // CanShare reports whether one call can take for several clients.
 func (p *Pop) CanShare() bool { return p.form == popsOne && !p.Sorted }
 
 // Shares splits the reply of a call for several clients into theirs; nil where there is no item.
 func (p *Pop) Shares(reply []byte, clients int) [][]byte {
+	if clients == 1 {
+		return [][]byte{reply}
+	}
 	replies := make([][]byte, 0, clients)
 	if rest, found := bytes.CutPrefix(reply, []byte("*2\r\n")); found {
 		n, key := redcon.ReadNextRESP(rest)

@@ -68,6 +68,9 @@ func (l callList) eachWatched(fn func(db uint8, key []byte)) {
 	}
 }
 
+// EachWatched calls fn for each watched key.
+func (m *Multi) EachWatched(fn func(db uint8, key []byte)) { m.watches.eachWatched(fn) }
+
 // unchanged reports whether all watched keys still have their marks.
 func (t *Tx) unchanged(watches callList) bool {
 	watches.eachWatched(func(db uint8, key []byte) {

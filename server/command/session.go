@@ -78,8 +78,9 @@ type Clients interface {
 	Count() (connected, blocked int)
 	// Unblock ends the wait of a blocking command, and reports whether the client was waiting.
 	Unblock(id uint64, withError bool) bool
-	// Waits reports whether the client of a running blocking command still wants elements.
-	Waits(id uint64) bool
+	// Takes is called before a run of a blocking command commits. It reports whether the client still
+	// wants the elements in the reply.
+	Takes(id uint64, tx *Tx, reply []byte) bool
 	// Pause suspends the writes of all clients for the duration d, or all their commands.
 	Pause(d time.Duration, all bool)
 	// Unpause ends a pause.

@@ -1,0 +1,85 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/server/command"
+)
+
+// returns is the failed deliveries of this node. It grows only while pops succeed, and then pushes
+// do too.
+type returns struct {
+	added chan struct{} // holds a token after add
+
+	mu     sync.Mutex
+	failed []delivery // guarded by mu; the oldest first
+}
+
+// returnEvery is the interval of further attempts, and of the search for deposits of dead nodes.
+const returnEvery = 500 * time.Millisecond
+
+func (r *returns) add(failed ...delivery) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failed = append(r.failed, failed...)
+	select {
+	case r.added <- struct{}{}:
+	default:
+	}
+}
+
+func (r *returns) take() (failed []delivery) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	failed, r.failed = r.failed, nil
+	return failed
+}
+
+// returnElements returns the elements of failed deliveries to their keys, until ctx ends and once more.
+func (s *Server) returnElements(ctx context.Context) {
+	every := time.NewTicker(returnEvery)
+	defer every.Stop()
+	var failed []delivery
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-s.returns.added:
+		case <-every.C:
+			s.hub.Redeem(func(undo []byte) bool { return ctx.Err() == nil && s.undo(ctx, undo, true) })
+		}
+		if failed = append(failed, s.returns.take()...); len(failed) > 0 {
+			failed = s.returnAll(failed)
+		}
+	}
+}
+
+// returnAll undoes deliveries, the newest first, so that a list gets its order back. It returns those
+// that need another attempt. It begins none after returnEvery, because a stopping node waits for it.
+func (s *Server) returnAll(failed []delivery) []delivery {
+	defer s.cluster.EndTurn()
+	for i, began := len(failed)-1, time.Now(); i >= 0 && time.Since(began) < returnEvery; i-- {
+		if d := &failed[i]; s.undo(context.Background(), d.undo, d.sloppy) {
+			d.receipt.Withdraw()
+			d.undo = nil
+		}
+	}
+	return slices.DeleteFunc(failed, func(d delivery) bool { return d.undo == nil })
+}
+
+// undo returns false if it has to be repeated. Strict mode repeats nothing that may have had an effect.
+func (s *Server) undo(ctx context.Context, u command.Undo, sloppy bool) bool {
+	r := u.Request(s.table)
+	if r == nil {
+		return true
+	}
+	if r.Levels.Mode = coordinator.Strict; sloppy {
+		r.Levels.Mode = coordinator.Sloppy
+	}
+	err := s.cluster.Do(ctx, r)
+	return err == nil || errors.Is(err, coordinator.ErrTooLarge) || !sloppy && errors.Is(err, coordinator.ErrTimeout)
+}

@@ -1,0 +1,178 @@
+package server
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/pubsub"
+	"kvstore/resp"
+	"kvstore/server/command"
+)
+
+// yield delays a command until the clients that wait on its keys have taken what is there. Redis
+// serves them in one step with the push, so no later command may see or take their elements.
+//
+// It passes one key after another, once the key is empty or its earlier clients have left.
+type yield struct {
+	session *session
+	keys    []pubsub.Awaited // the present one is the last
+	barrier *pubsub.Barrier  // at the present key
+	until   time.Time
+	timer   *time.Timer
+	woken   atomic.Bool
+
+	request coordinator.Request
+	reading bool
+	refs    atomic.Int32 // as in call
+}
+
+// yielding is a session's part of yields.
+type yielding struct {
+	yield   *yield // the running one, or nil
+	yielded uint64 // the number of the last command that has yielded
+	wrote   bool   // the last command on an awaited key may have added elements
+}
+
+const (
+	// maxYield bounds the delay by clients that cannot take, such as those of a paused node.
+	maxYield = pollEvery
+	// yieldPoll bounds the delay after a write of which this node hears nothing.
+	yieldPoll = 20 * time.Millisecond
+)
+
+// yieldsTo returns the awaited keys for which a command has to yield.
+//
+// Commands on strings and blocking commands yield only after the connection's own write: the first
+// must stay fast, and the others have a place in the queue. On a cluster a push does not yield, or a
+// producer would wait several round trips for each element.
+func (s *session) yieldsTo(cmd *command.Command, args [][]byte) (keys []pubsub.Awaited) {
+	if !s.wrote && (cmd.Categories&command.CatString != 0 || cmd.Blocks != nil) {
+		return nil
+	}
+	hub := s.server.hub
+	add := func(db uint8, key []byte) { keys = hub.AppendAwaited(keys, db, key) }
+	visit := func(cmd *command.Command, db uint8, args [][]byte) {
+		before := len(keys)
+		if cmd.EachStoredKey(db, args, add); len(keys) > before && cmd.Pushes() && hub.HasPeers() {
+			keys, s.wrote = keys[:before], true
+		}
+	}
+	if cmd.Name == "exec" && s.InMulti {
+		s.Multi.EachCommand(visit)
+		s.Multi.EachWatched(add)
+	} else {
+		visit(cmd, s.DB, args)
+	}
+	return keys
+}
+
+// hasYielded reports whether a command may start. Otherwise the session resumes when it may.
+func (s *session) hasYielded(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+	if s.yielded == s.commandsRun+1 || s.server.paused.state.Load() != 0 {
+		return true
+	}
+	keys := s.yieldsTo(cmd, args)
+	if len(keys) == 0 {
+		return true
+	}
+	if s.needsIdle = s.pipeline.pending > 0; s.needsIdle {
+		return false
+	}
+	if len(keys) > 1 {
+		keys = slices.Repeat(keys, 2) // a move can refill a key that was passed
+	}
+	y := &yield{session: s, keys: keys, until: time.Now().Add(maxYield)}
+	y.request = coordinator.Request{Proto: 2, Levels: levels, Owner: y}
+	s.yielding = yielding{y, s.commandsRun + 1, cmd.Flags&(command.ReadOnly|command.Blocking) == 0}
+	y.proceed()
+	return s.yield == nil
+}
+
+// proceed passes keys until it has to wait.
+func (y *yield) proceed() {
+	for len(y.keys) > 0 {
+		key := y.keys[len(y.keys)-1]
+		if y.barrier == nil {
+			y.barrier = y.session.server.hub.NewBarrier(key, y.wake)
+		}
+		if y.woken.Store(false); y.barrier.Reached() || y.session.closing || time.Now().After(y.until) {
+			y.pass()
+		} else if !y.read(key) || !y.hasRead() {
+			return
+		}
+	}
+	if y.session.yield = nil; y.timer != nil {
+		y.timer.Stop()
+	}
+}
+
+func (y *yield) pass() {
+	y.barrier.Close()
+	y.barrier, y.keys = nil, y.keys[:len(y.keys)-1]
+}
+
+// read asks for the length of a key, and reports whether the answer is there.
+func (y *yield) read(key pubsub.Awaited) bool {
+	r := &y.request
+	r.Op, r.DB, r.Key = y.session.server.table.Length(key.Sorted), key.DB, []byte(key.Key)
+	r.Args, r.Out, r.Err, y.reading = [][]byte{[]byte(r.Op.Name), r.Key}, r.Out[:0], nil, true
+	y.refs.Store(2)
+	y.session.server.cluster.Submit(r)
+	return y.refs.Add(-1) == 0
+}
+
+// hasRead takes the length of the present key, and reports whether the yield can proceed at once.
+func (y *yield) hasRead() bool {
+	y.reading = false
+	if length, _ := lengthIn(&y.request); length == 0 {
+		y.pass()
+		return true
+	}
+	if y.timer == nil {
+		y.timer = time.AfterFunc(yieldPoll, y.wake)
+	} else {
+		y.timer.Reset(yieldPoll)
+	}
+	return y.woken.Load()
+}
+
+// lengthIn returns the reply to a request for a length. ok is false for errors.
+func lengthIn(r *coordinator.Request) (length int64, ok bool) {
+	if r.Err != nil || r.Out[0] != ':' {
+		return 0, false
+	}
+	return resp.ParseInt64(r.Out[1 : len(r.Out)-2])
+}
+
+// Complete implements coordinator.Completer.
+func (y *yield) Complete(*coordinator.Request) {
+	if y.refs.Add(-1) == 0 {
+		y.session.post(y)
+	}
+}
+
+// Run takes the answer of read on the session's loop.
+func (y *yield) Run() {
+	if y.hasRead() {
+		y.proceed()
+	}
+	y.session.resume()
+}
+
+func (y *yield) wake() {
+	if !y.woken.Swap(true) {
+		y.session.conn.Post((*yieldWork)(y))
+	}
+}
+
+// yieldWork is the Work that looks at the present key again.
+type yieldWork yield
+
+func (w *yieldWork) Run() {
+	if y := (*yield)(w); len(y.keys) > 0 && !y.reading {
+		y.proceed()
+		y.session.resume()
+	}
+}
