@@ -17,7 +17,7 @@ func (c *Copy) Select(t version.Type, exists bool) {
 
 // Clear removes whatever the key holds, and its deadline, in constant time.
 func (c *Copy) Clear() {
-	c.clearCollected()
+	c.noteHorizon()
 	o := c.object
 	seen := &c.other.Context
 	seen.Set(&o.Context)
@@ -36,7 +36,7 @@ func (c *Copy) beginEdit() {
 	if c.edited {
 		return
 	}
-	c.clearCollected()
+	c.noteHorizon()
 	switch h := &c.object.Collection; {
 	case c.fresh && h.Summary.Oldest != 0:
 		c.Clear()
@@ -47,12 +47,10 @@ func (c *Copy) beginEdit() {
 	c.object.Collection.Used, c.fresh, c.edited = true, false, true
 }
 
-// clearCollected makes a new collection clear this incarnation's values up to the horizon. They may
-// belong to an expired collection that is collected here, and not yet at another replica, where a new
-// deadline would revive them. Of other incarnations, this copy need not have held all values.
-func (c *Copy) clearCollected() {
-	if h := &c.object.Collection; !h.Used && c.env.Collected != 0 {
-		h.Cleared.Add(version.Dot{Node: c.nextDot().Node, Time: c.env.Collected})
+// noteHorizon tells other replicas what this one may have collected before a new collection.
+func (c *Copy) noteHorizon() {
+	if h := &c.object.Collection; !h.Used {
+		h.Begin(c.env.Collected)
 	}
 }
 

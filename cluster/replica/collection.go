@@ -177,9 +177,9 @@ func (r *Replica) MergeCollection(s *Scratch, k Key) (write []byte, err error) {
 	return r.edit(s, k, &s.Merged, func(c *collection.Copy) { c.Merge(s.arrived(), r.outdated(k.Token)) })
 }
 
-// arrived returns the elements of s.Other, unless s.Merged has cleared them all.
+// arrived returns the elements of s.Other, unless s.Merged supersedes them.
 func (s *Scratch) arrived() version.Elements {
-	if s.Merged.Collection.Clears(&s.Other.Context) {
+	if s.Merged.Collection.Supersedes(&s.Other) {
 		return nil
 	}
 	return s.Other.Collection.Elements

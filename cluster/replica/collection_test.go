@@ -350,11 +350,16 @@ func TestNewDeadlineRevivesNoCollectedMembers(t *testing.T) {
 	for _, members := range []int{3, 200} {
 		for _, begin := range []func(*collection.Copy){func(*collection.Copy) {}, (*collection.Copy).Clear} {
 			a, late := pair(t, members)
+			a.merge(late.edit(adds(members, 2*members)))
 			late.merge(a.edit(func(c *collection.Copy) { c.Expire(a.dot.Time.Millis() - 5000) }))
+			expired := late.head()
 			a.collect()
 			late.merge(a.edit(func(c *collection.Copy) { begin(c); adds(1000, 1001)(c) }))
 			late.merge(a.edit(func(c *collection.Copy) { c.Expire(4e12) }))
+			late.merge(expired)
+			a.must(a.Pull(theKey, late.peer, replica.Trust{Whole: true}))
 			wantEqual(a, late, 1)
+			late.swept()
 		}
 	}
 }

@@ -2,6 +2,7 @@ package version
 
 import (
 	"bytes"
+	"slices"
 
 	"kvstore/cluster/hlc"
 )
@@ -72,6 +73,33 @@ func (c *Collection) Clears(seen *Context) bool {
 	return c.Cleared.CoversAll(&Context{Floor: seen.Floor, Entries: seen.Entries})
 }
 
+// horizonEntry is the entry of Collection.Cleared that belongs to no incarnation; see Begin.
+const horizonEntry = ^Incarnation(0)
+
+// Begin notes the horizon of the replica at which a collection begins. That replica may have collected
+// an expired collection of the key, which others hold until they learn of the horizon.
+func (c *Collection) Begin(horizon hlc.Timestamp) {
+	if horizon != 0 {
+		c.Cleared.Add(Dot{Node: horizonEntry, Time: horizon})
+	}
+}
+
+// Supersedes reports whether no element of o belongs to the collection: it has cleared them, or they
+// had expired at the horizon of Begin. Otherwise a new deadline would revive those.
+func (c *Collection) Supersedes(o *Object) bool {
+	if c.Clears(&o.Context) {
+		return true
+	}
+	e := o.Collection.Expiry
+	i, found := c.Cleared.find(horizonEntry)
+	if !found || e.At == 0 {
+		return false
+	}
+	horizon := c.Cleared.Entries[i].Time
+	return Expired(e.At, horizon.Millis()) && !o.Outlives() &&
+		!slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Kind == Edit && s.Time > horizon })
+}
+
 // Paged reports whether the object is the head of a large collection, and so lacks elements.
 func (o *Object) Paged() bool { return len(o.Collection.Tree) > 0 }
 
@@ -136,7 +164,7 @@ func (o *Object) Clear(dot Dot, seen *Context) {
 }
 
 // MergeHeads is Merge without the elements of b. Those of a stay as they are, even if b has cleared
-// some, unless b has cleared all of them.
+// some, unless b supersedes all of them.
 func MergeHeads(dst, a, b *Object) {
 	mergeSiblings(dst, a, b)
 	c, other := &dst.Collection, &b.Collection
@@ -147,7 +175,7 @@ func MergeHeads(dst, a, b *Object) {
 	if other.Expiry.Compare(c.Expiry.Dot) > 0 {
 		c.Expiry = other.Expiry
 	}
-	if c.Clears(&a.Context) {
+	if c.Supersedes(a) {
 		c.SetElements(nil)
 	}
 }
@@ -156,7 +184,7 @@ func MergeHeads(dst, a, b *Object) {
 func mergeCollections(dst, a, b *Object) {
 	MergeHeads(dst, a, b)
 	c, more := &dst.Collection, b.Collection.Elements
-	if c.Clears(&b.Context) {
+	if c.Supersedes(b) {
 		more = nil
 	}
 	if c.Elements = mergeElements(c.Elements, more, &c.Cleared); !dst.Paged() {
@@ -171,7 +199,7 @@ func (o *Object) coversCollection(p *Object) bool {
 	switch {
 	case !c.Used || !c.Cleared.CoversAll(&d.Cleared) || c.Expiry.Compare(d.Expiry.Dot) < 0:
 		return false
-	case c.Clears(&p.Context):
+	case c.Supersedes(p):
 		return true
 	case p.Paged() && len(d.Elements) > 0:
 		return false
