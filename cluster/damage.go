@@ -110,6 +110,18 @@ func (d *damage) salvageSystem() error {
 	})
 }
 
+// salvageForgotten makes collections go on without the pages whose loss an offline repair has
+// accepted. The engine no longer knows where those were, so all collections are read.
+func (d *damage) salvageForgotten() {
+	if !d.store.DB.Repaired() || len(d.store.DB.Lost()) > 0 {
+		return
+	}
+	d.log.Info().Msg("checking all collections after an offline repair")
+	if err := d.data.replica.SalvageCollections(0, ring.TokenEnd); err != nil {
+		d.log.Error().Err(err).Msg("some collections may still lack pages; run kvstore repair --forget-lost if reads answer CORRUPT")
+	}
+}
+
 // giveUpSystem takes the system records that are left for all there are. An older record, or none,
 // serves the node better than an error without end. The node first writes again what it must not
 // forget. Anti-entropy makes up for the rest, above all for lost hints.

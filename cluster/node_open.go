@@ -97,6 +97,9 @@ func (n *Node) open() error {
 	if err := m.resume(found.known); err != nil {
 		return err
 	}
+	if n.collections.Adopted() {
+		n.damage.salvageForgotten()
+	}
 	if err := n.openRemover(); err != nil {
 		return err
 	}

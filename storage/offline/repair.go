@@ -203,13 +203,13 @@ func (r *repair) tables(ctx context.Context) error {
 			r.report("  it may have lost records of the keys from %s to %s", Key(l.Lo), Key(l.Hi))
 		}
 	}
+	if n := len(db.Lost()); r.options.Forget && n > 0 && err == nil {
+		r.report("removed the marks of %s with lost records; reads there return the remaining records", plural(n, "range"))
+	}
 	if r.result.Damaged && err == nil {
 		err = db.NoteRepair()
 	}
 	if r.options.Forget && err == nil {
-		if n := len(db.Lost()); n > 0 {
-			r.report("removed the marks of %s with lost records; reads there return the remaining records", plural(n, "range"))
-		}
 		err = db.ClearLost(nil, everything().Hi)
 	}
 	r.result.Lost = db.Lost()
