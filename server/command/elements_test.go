@@ -1,8 +1,13 @@
 package command
 
 import (
+	"bytes"
 	"strings"
 	"testing"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/version"
 )
 
 // TestElementsBeyondTheOracle covers what Redis 7.0 lacks or answers differently.
@@ -27,4 +32,25 @@ func TestElementsBeyondTheOracle(t *testing.T) {
 		OBJECT ENCODING s                          => $8 listpack
 		ZADD z 1 ` + strings.Repeat("x", compactElement+1) + ` => :1
 		OBJECT ENCODING z                          => $8 skiplist`)
+}
+
+// Each lookup of HMGET and its like stands for a value of 256 MiB, in memory that nothing touches.
+func TestRepeatedLookupsCannotOutgrowAReply(t *testing.T) {
+	const value = coordinator.DefaultMaxValue / 2
+	room := make([]byte, 0, 3*value+16)
+	op := &coordinator.Op{Run: func(c *coordinator.Call) {
+		lookUpEach(func(c elementCall, _ *collection.Copy, _ []byte) { c.Out = c.Out[:len(c.Out)+value] })(elementCall{c, coordinator.Hash})
+	}}
+	for command, fits := range map[string]bool{"hmget h f f": true, "hmget h f f f": false, "hmget h f f f f": false} {
+		c := coordinator.Call{Args: bytes.Fields([]byte(command)), Out: room}
+		err := coordinator.RunOn(op, &c, new(version.Object), testNow, nil)
+		if refused := string(c.Out) == "-ERR the reply is larger than 512 MiB\r\n"; err != nil || refused == fits {
+			t.Errorf("%s replies with %d bytes, %v", command, len(c.Out), err)
+		}
+	}
+}
+
+// With quadratic time this would move terabytes.
+func TestHScanTakesAMillionOptions(t *testing.T) {
+	newFakeClient(t).script("HSET h f v => :1\nHSCAN h 0" + strings.Repeat(" NOVALUES", 1_000_000) + " => *2 $1 0 *1 $1 f")
 }
