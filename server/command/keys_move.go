@@ -124,16 +124,32 @@ func runDrop(c *coordinator.Call) {
 	replyBool(c, same)
 }
 
-// put stores fetched data under another key. It returns false if nx is set and the key exists.
-func (m *mover) put(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
+// storing returns the operation that stores fetched data, and its arguments.
+func (m *mover) storing(event string, fetched []byte) (*coordinator.Op, [][]byte, error) {
 	value, deadline, _ := parseFetched(fetched)
 	op := m.store
 	if hasElements(fetched) {
 		if op, value = m.storeElements, fetched[fetchedHead:]; !packed(value).kind().IsCollection() {
-			return false, coordinator.ErrTooLarge
+			return nil, nil, coordinator.ErrTooLarge
 		}
 	}
-	args := [][]byte{[]byte(event), value, strconv.AppendInt(nil, deadline, 10)}
+	return op, [][]byte{[]byte(event), value, strconv.AppendInt(nil, deadline, 10)}, nil
+}
+
+// dropArgs returns the arguments of mover.drop.
+func dropArgs(event string, fetched []byte) [][]byte {
+	if hasElements(fetched) {
+		fetched = fetched[:fetchedHead]
+	}
+	return [][]byte{[]byte(event), fetched}
+}
+
+// put stores fetched data under another key. It returns false if nx is set and the key exists.
+func (m *mover) put(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
+	op, args, err := m.storing(event, fetched)
+	if err != nil {
+		return false, err
+	}
 	if nx {
 		args = append(args, []byte("nx"))
 	}
@@ -185,10 +201,7 @@ func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to
 		c.Err = err
 		return false, err == nil
 	}
-	if hasElements(fetched) {
-		fetched = fetched[:fetchedHead]
-	}
-	if _, err := c.Do(ctx, m.drop, c.Session.DB, c.Args[1], []byte(event+"_from"), fetched); err != nil {
+	if _, err := c.Do(ctx, m.drop, c.Session.DB, c.Args[1], dropArgs(event+"_from", fetched)...); err != nil {
 		c.Out = appendPartial(c.Out, err)
 		return false, false
 	}

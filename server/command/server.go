@@ -44,6 +44,7 @@ func serverCommands() []*Command {
 			Summary:    "Returns the role of the node, which is always master.",
 			Local:      runRole,
 		},
+		newMover().swapCommand(),
 		{
 			Name: "flushdb", Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
 			Complexity: "O(N) where N is the number of partitions",

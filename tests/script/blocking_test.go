@@ -14,6 +14,7 @@ func TestBlockingOverAllNodes(t *testing.T) {
 	t.Run("replies", func(t *testing.T) { testBlockingReplies(t, nodes) })
 	t.Run("ends", func(t *testing.T) { testEndsOfWaiting(t, nodes) })
 	t.Run("busy queue", func(t *testing.T) { testBusyQueue(t, nodes) })
+	t.Run("swapped databases", func(t *testing.T) { testSwappedDatabases(t, nodes) })
 	t.Run("order", func(t *testing.T) { testOrderOfWaiting(t, nodes) })
 }
 
@@ -83,6 +84,31 @@ func testEndsOfWaiting(t *testing.T, nodes []*process.Node) {
 	other.Expect("RPUSH e item", "1")
 	barred.ExpectNext("OK", "-NOPERM No permissions to access a key")
 	other.Expect("BLPOP e 0", "[e item]")
+}
+
+func testSwappedDatabases(t *testing.T, nodes []*process.Node) {
+	waiting, _ := block(t, nodes[0], "SELECT 2", "SET both two PXAT 4000000000000", "BLPOP list 0")
+	c := process.Dial(t, nodes[1].Client)
+	c.Send("SELECT 1", "RPUSH list a b", "HSET both f one", "SWAPDB 1 2", "KEYS *", "GET both", "PEXPIRETIME both")
+	c.ExpectNext("OK", "2", "1", "OK", "[both]", "two", "4000000000000")
+	waiting.ExpectNext("OK", "OK", "[list a]")
+	c.Send("MULTI", "SET new v", "SWAPDB 2 1", "EXISTS new", "LPOP list", "HGET both f", "TTL both", "EXEC")
+	c.ExpectNext("OK", "QUEUED", "QUEUED", "QUEUED", "QUEUED", "QUEUED", "QUEUED", "[OK OK 0 b one -1]")
+	waiting.Expect("MGET new both", "[v two]")
+	c.Expect("SWAPDB 1 16", "-ERR DB index is out of range")
+	c.Expect("SWAPDB 16 x", "-ERR invalid second DB index")
+}
+
+// On one node even a push lets the waiting clients take first.
+func TestEachPushServesABlockedClient(t *testing.T) {
+	n := process.Single(t)
+	first, _ := block(t, n, "BLPOP k 0")
+	second, _ := block(t, n, "BLMPOP 0 1 k LEFT COUNT 5")
+	c := process.Dial(t, n.Client)
+	c.Send("LPUSH k a", "LPUSH k b", "LPUSH k c", "LRANGE k 0 -1")
+	c.ExpectNext("1", "1", "1", "[c]")
+	first.ExpectNext("[k a]")
+	second.ExpectNext("[k [b]]")
 }
 
 // testBusyQueue lets many clients of each node take at the same time, so that they share transactions.

@@ -1,0 +1,91 @@
+package command
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/resp"
+)
+
+// swapCommand returns SWAPDB. The database is part of where a key is stored, so the keys are copied.
+// A name has the same slot in both databases, so a failed commit swaps each name whole or not at all.
+func (m *mover) swapCommand() *Command {
+	return &Command{
+		Name: "swapdb", Arity: 3, Flags: Write | Fast, Since: "4.0.0", Categories: CatKeyspace | CatDangerous,
+		Complexity: "O(N) in the size of both databases",
+		Summary:    "Exchanges the keys of two small databases by copying them in one transaction.",
+		Args:       []Arg{integerArg("index1"), integerArg("index2")},
+		Atomic:     m.swap, OpenKeys: true,
+	}
+}
+
+func (m *mover) swap(c *Ctx) {
+	var dbs [2]int64
+	for i, which := range []string{"first", "second"} {
+		n, ok := resp.ParseInt64(c.Args[1+i])
+		if dbs[i] = n; !ok || n < math.MinInt32 || n > math.MaxInt32 {
+			c.Error("ERR invalid " + which + " DB index")
+			return
+		}
+	}
+	switch {
+	case c.Env.Redirects:
+		c.Error("ERR SWAPDB is not allowed in cluster mode")
+	case min(dbs[0], dbs[1]) < 0 || max(dbs[0], dbs[1]) >= Databases:
+		c.Error(resp.ErrTextDBIndex)
+	case dbs[0] == dbs[1]:
+		c.OK()
+	case c.Tx.Detach() == nil:
+		c.Err = m.swapKeys(c, uint8(dbs[0]), uint8(dbs[1]))
+		c.OK()
+	}
+}
+
+// swapKeys reads each name in both databases, and writes it to the other one.
+func (m *mover) swapKeys(c *Ctx, a, b uint8) error {
+	names, err := namesIn(c, a, b)
+	if err != nil {
+		return err
+	}
+	var reads, writes []coordinator.Step
+	for _, name := range names {
+		key := []byte(name)
+		reads = append(reads, coordinator.Step{Op: m.fetch, DB: a, Key: key}, coordinator.Step{Op: m.fetch, DB: b, Key: key})
+	}
+	if err := c.Tx.do(reads); err != nil {
+		return err
+	}
+	const noEvent = "move-swap" // see notifyMove
+	for i, read := range reads {
+		write := coordinator.Step{Op: m.drop, DB: read.DB, Key: read.Key, Args: dropArgs(noEvent, read.Out)}
+		if other := reads[i^1].Out; len(other) > 0 {
+			if write.Op, write.Args, err = m.storing(noEvent, other); err != nil {
+				return err
+			}
+		}
+		writes = append(writes, write)
+	}
+	return c.Tx.do(writes)
+}
+
+// namesIn returns the distinct names in some databases, if a transaction can use them in each.
+func namesIn(c *Ctx, dbs ...uint8) ([]string, error) {
+	names, size := make(map[string]bool), 0
+	for _, c.Session.DB = range dbs {
+		for cursor, more := uint64(0), true; more; more = cursor != 0 {
+			page, err := c.scan(c.Tx.Context(), cursor, keysPage, coordinator.None)
+			if err != nil {
+				return nil, err
+			}
+			for _, key := range page.Keys {
+				names[string(key)], size = true, size+len(key)
+			}
+			if cursor = page.Cursor; len(names)*len(dbs) > coordinator.MaxTxnKeys || size > coordinator.MaxTxnBytes {
+				return nil, coordinator.ErrTxnTooLarge
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names)), nil
+}
