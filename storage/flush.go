@@ -63,6 +63,7 @@ func (d *DB) flush(m *memoryTable) error {
 	it := m.table.NewIter()
 	b := builder{db: d, cacheBlocks: d.cachesFlush(m.table.Len()), pacer: newPacer(d, d.flushHeadroom(m))}
 	filter := d.newRecordFilter(s, m.last, false)
+	it.SkipHidden(filter.OldestReader())
 	if d.lowOnSpace(s) {
 		filter.overlay = d.overlayOfOldest(s)
 		b.splitLevel0, b.cutter = true, d.smallTableCutter()

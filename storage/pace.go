@@ -53,7 +53,7 @@ func (d *DB) compactionHeadroom(int) float64 {
 // the writers that fill the next memtable. The flush therefore ends before that memtable is a
 // quarter full, or runs without pauses.
 func (d *DB) flushHeadroom(m *memoryTable) func(records int) float64 {
-	all := float64(m.table.Len())
+	all := float64(m.table.Keys())
 	return func(records int) float64 {
 		s := d.state.Load()
 		if s == nil || len(s.immutable) > 1 || d.flushWaiters.Load() > 0 {

@@ -58,6 +58,14 @@ func (f *Filter) Keep(key []byte, seq uint64, kind entry.Kind) bool {
 	return !(kind == entry.KindDelete && f.bottom && stripe == 0)
 }
 
+// OldestReader returns the sequence number of the oldest snapshot, or the highest possible one.
+func (f *Filter) OldestReader() uint64 {
+	if len(f.snapshots) == 0 {
+		return entry.MaxSeq
+	}
+	return f.snapshots[0]
+}
+
 // KeepRange reports whether a range deletion must be written.
 func (f *Filter) KeepRange(d *sstable.RangeDel) bool {
 	return !(f.bottom && f.stripeOf(d.Seq) == 0)

@@ -111,3 +111,6 @@ func IsPage(k []byte) bool {
 func ParsePage(k []byte) (token, tree uint64) {
 	return binary.BigEndian.Uint64(k), binary.BigEndian.Uint64(k[tokenSize+1:])
 }
+
+// PageNumber returns the page number of a key for which IsPage is true.
+func PageNumber(k []byte) uint64 { return binary.BigEndian.Uint64(k[pageSize-9:]) & PageEnd }

@@ -151,6 +151,7 @@ func (t *Table) newLeaf(pairs []uint64) ref {
 // newEntry allocates an entry with its first version directly after the key, so that both are close
 // in memory.
 func (t *Table) newEntry(key []byte, seq uint64, kind entry.Kind, value []byte) (ref, unsafe.Pointer) {
+	t.keys++
 	head := (headerSize + len(key) + unit - 1) &^ (unit - 1)
 	r, p := t.arena.alloc(head + versionHead + len(value))
 	*field(p, 0) = uint32(len(key))<<2 | typeEntry

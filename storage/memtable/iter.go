@@ -29,6 +29,8 @@ type Iter struct {
 	// which is version. chain is -1 until backward iteration needs the chain.
 	versions []ref
 	chain    int
+	// oldestReader is the argument of SkipHidden, or 0.
+	oldestReader uint64
 
 	// walked counts the root slots that a forward iteration has passed. A long one loads the slots
 	// before ahead in advance. touched depends on the loaded values, so that the compiler keeps the
@@ -57,6 +59,10 @@ func (i *Iter) Reset(t *Table) {
 	i.t = t
 	i.stack, i.leaf = i.stackBuffer[:0], i.leafBuffer[:0]
 }
+
+// SkipHidden lets Next skip the versions that no reader at seq or later sees. A hot key has thousands,
+// and each would cost a wait for memory.
+func (i *Iter) SkipHidden(seq uint64) { i.oldestReader = seq }
 
 // First implements entry.Iterator.
 func (i *Iter) First() bool {
@@ -112,7 +118,7 @@ func (i *Iter) Next() bool {
 		return true
 	}
 	i.chain = -1
-	if r := olderVersion(i.version); r != 0 {
+	if r := olderVersion(i.version); r != 0 && versionSeq(i.version) > i.oldestReader {
 		i.version = i.t.arena.at(r)
 		return true
 	}

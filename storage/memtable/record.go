@@ -7,6 +7,7 @@ import (
 	"unsafe"
 
 	"kvstore/storage/entry"
+	layout "kvstore/storage/key"
 )
 
 // Every record except a version begins with a word whose low two bits are its type.
@@ -80,7 +81,9 @@ type searchKey struct {
 func newSearchKey(key []byte) searchKey {
 	k := searchKey{bytes: key, prefix: keyPrefix(key)}
 	if len(key) >= 8 && k.prefix>>62 == 0 {
-		k.tag = uint32(k.prefix)
+		if k.tag = uint32(k.prefix); layout.IsPage(key) {
+			k.tag ^= uint32(layout.PageNumber(key)) // the pages of a collection share its token
+		}
 		return k
 	}
 	// System keys share their first bytes, so their tag is a hash (FNV-1a) of the whole key.
@@ -126,7 +129,11 @@ func commonBits(a, b []byte) int {
 	if len(a) > len(b) {
 		a, b = b, a
 	}
-	for i := range b {
+	i := 0
+	for i+8 <= len(a) && [8]byte(a[i:]) == [8]byte(b[i:]) {
+		i += 8
+	}
+	for ; i < len(b); i++ {
 		diff := b[i]
 		if i < len(a) {
 			diff ^= a[i]

@@ -30,6 +30,7 @@ type Table struct {
 	rootBits int
 	occupied bitmap
 	count    atomic.Int64
+	keys     int
 }
 
 // New returns an empty table sized for about size bytes. It may grow beyond that, but becomes
@@ -58,6 +59,9 @@ func (t *Table) Free() { t.arena.free() }
 
 // Len returns the number of records, counting every version of every key.
 func (t *Table) Len() int { return int(t.count.Load()) }
+
+// Keys returns the number of distinct keys. It must not be called while the table is written.
+func (t *Table) Keys() int { return t.keys }
 
 // Bytes returns the memory used by the records, overhead included.
 func (t *Table) Bytes() int64 { return t.arena.used.Load() }

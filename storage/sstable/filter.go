@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	layout "kvstore/storage/key"
 )
 
 const (
@@ -18,9 +20,10 @@ const (
 )
 
 // keyHash returns the hash of a key for the filter. The token of a user key is already a hash. But
-// its upper bits are the slot, which many keys may share, so tokenHash mixes them.
+// its upper bits are the slot, which many keys may share, so tokenHash mixes them. The pages of a
+// collection share its token, so their whole keys count.
 func keyHash(key []byte) uint64 {
-	if len(key) >= 8 && key[0] < 0x40 {
+	if len(key) >= 8 && key[0] < 0x40 && !layout.IsPage(key) {
 		return tokenHash(binary.BigEndian.Uint64(key))
 	}
 	return xxhash.Sum64(key)
