@@ -72,6 +72,7 @@ type Copy struct {
 func (c *Copy) Open(o *version.Object, env Env) {
 	c.object, c.env, c.source = o, env, env.Pages
 	c.used, c.arena, c.elements.lent, c.scores.lent = 0, c.arena[:0], false, false
+	c.ends[0].lent, c.ends[1].lent = false, false
 	c.Reload()
 }
 
@@ -83,7 +84,7 @@ func (c *Copy) Reload() {
 
 // Oversized reports whether the copy holds too much memory to be kept for another use.
 func (c *Copy) Oversized() bool {
-	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), cap(c.elements.items)) > maxKept
+	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), cap(c.elements.items), cap(c.ends[0].items), cap(c.ends[1].items)) > maxKept
 }
 
 // failure carries an error from abort to Try.
@@ -109,8 +110,11 @@ func Try(fn func()) (err error) {
 // The field Tree of a paged object is
 //
 //	tree id 8 | last page number 8 | hash of the cleared context that the pages obey 8 |
-//	level of each root 1, 1 | length of the first root 4 | items of the elements' root, of the scores'
-const treeHeader = 8 + 8 + 8 + 2 + 4
+//	level of each root 1, 1 | roots | ends
+//
+// The last two are pairs of items in the layout of one element: of the elements' and the scores' root,
+// and of the front and the back.
+const treeHeader = 8 + 8 + 8 + 2
 
 // TreeOf returns the id in the keys of the pages of an encoded object, or 0 if it has none.
 func TreeOf(object []byte) uint64 {
@@ -146,15 +150,18 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 	c.reset()
 	c.loaded, c.indexed, c.summary = true, c.object.Paged(), h.Summary
 	c.scores.setRoot(0, nil)
+	c.setEnds(nil, nil)
 	switch t := h.Tree; {
 	case len(t) > 0:
-		if len(t) < treeHeader || int(be.Uint32(t[26:])) > len(t)-treeHeader {
+		elements, scores, ends := version.Elements(t[min(len(t), treeHeader):]).Cut()
+		front, back, _ := ends.Cut()
+		if front == nil {
 			abort(ErrPage)
 		}
 		c.tree, c.stored, c.last, obeyed = be.Uint64(t), be.Uint64(t[8:]), be.Uint64(t[8:]), be.Uint64(t[16:])
-		mid := treeHeader + be.Uint32(t[26:])
-		c.elements.setRoot(t[24], t[treeHeader:mid])
-		c.scores.setRoot(t[25], t[mid:])
+		c.elements.setRoot(t[24], elements)
+		c.scores.setRoot(t[25], scores)
+		c.setEnds(front, back)
 		c.scores.reweigh()
 		pending = h.Elements
 	case len(h.Elements) > pageSize:
@@ -194,7 +201,15 @@ func (c *Copy) store(key, object []byte) {
 		c.index(key, object, []byte{})
 	}
 	ch := change{key: key, value: object}
-	c.apply(&c.elements, &ch)
+	switch root := &c.elements; {
+	case root.hasEnds():
+		c.applyWithEnds(root, &ch)
+	case root.level > 0 && version.Type(key[0]) == version.TypeList:
+		c.attachEnds(root)
+		c.applyWithEnds(root, &ch)
+	default:
+		c.apply(root, &ch)
+	}
 	s := &c.summary
 	s.Counts[key[0]] += ch.after.living - ch.before.living
 	s.Bytes += ch.after.living*(len(key)+len(object)) - ch.before.living*ch.size
@@ -219,8 +234,8 @@ func (c *Copy) Flush() {
 		c.tree = rand.Uint64()
 	}
 	t := be.AppendUint64(be.AppendUint64(be.AppendUint64(c.head[:0], c.tree), c.last), c.clearedHash())
-	t = be.AppendUint32(append(t, root.level, c.scores.level), uint32(len(root.items)))
-	c.head = append(append(t, root.items...), c.scores.items...)
+	t = append(t, root.level, c.scores.level)
+	c.head = version.Elements(t).Append(root.items, c.scores.items).Append(c.ends[0].items, c.ends[1].items)
 	h.Tree, h.Elements = c.head, nil
 }
 

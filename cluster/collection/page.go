@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 
 	"kvstore/cluster/hlc"
@@ -50,7 +51,14 @@ type weight struct {
 
 // weigh returns the weight of an item of a leaf. Items of the score index have no object.
 func weigh(key, object []byte) weight {
-	w := weight{living: 1, digest: version.ElementDigest(key, object)}
+	w := weighAges(object)
+	w.digest = version.ElementDigest(key, object)
+	return w
+}
+
+// weighAges is weigh without the digest.
+func weighAges(object []byte) weight {
+	w := weight{living: 1}
 	if len(object) > 0 {
 		oldest, removed := version.Ages(object)
 		if w.oldest, w.removed = oldest, version.Second(removed); oldest == 0 {
@@ -94,6 +102,7 @@ type page struct {
 	number uint64 // 0 for a root
 	level  byte
 	items  version.Elements
+	finger int  // the start of the item that the last search has found
 	lent   bool // a caller may hold slices of items, so an edit copies them first
 	dirty  bool // it differs from its record; without items it is deleted
 }
@@ -119,17 +128,55 @@ func (p *page) all(yield func(item) bool) {
 	}
 }
 
-// childFor returns the item of the child that key belongs to.
+// childFor returns the last item whose key is not above key, or else the first. That is the child that
+// key belongs to. A write searches the same key several times, so the search begins at the finger.
 func (p *page) childFor(key []byte) item {
-	found := p.items
-	for _, _, rest := found.Cut(); len(rest) > 0; {
-		low, _, after := rest.Cut()
-		if bytes.Compare(low, key) > 0 {
+	from := p.itemAt(p.finger)
+	if p.finger > 0 && bytes.Compare(from.key, key) > 0 {
+		p.finger, from = 0, p.itemAt(0)
+	}
+	var padded [8]byte
+	copy(padded[:], key)
+	prefix := binary.BigEndian.Uint64(padded[:])
+	for at := from.end; at < len(p.items); {
+		// The first eight bytes decide nearly all comparisons, and most lengths have one byte.
+		if b := p.items[at:]; len(b) >= 2+8 && b[0]|b[1] < 0x80 {
+			low := binary.BigEndian.Uint64(b[2:]) &^ (math.MaxUint64 >> (8 * uint(b[0])))
+			if low > prefix {
+				break
+			}
+			if low < prefix {
+				p.finger, at = at, at+2+int(b[0])+int(b[1])
+				continue
+			}
+		}
+		it := p.itemAt(at)
+		if bytes.Compare(it.key, key) > 0 {
 			break
 		}
-		found, rest = rest, after
+		p.finger, at = at, it.end
 	}
-	return p.itemAt(len(p.items) - len(found))
+	return p.itemAt(p.finger)
+}
+
+// seek returns the item of a key in a leaf. If there is none, it returns an empty item at its place.
+func (p *page) seek(key []byte) item {
+	switch it := p.childFor(key); bytes.Compare(it.key, key) {
+	case 0:
+		return it
+	case -1:
+		return item{start: it.end, end: it.end}
+	}
+	return item{}
+}
+
+func (p *page) lastItem() item {
+	it := p.itemAt(p.finger)
+	for it.end < len(p.items) {
+		it = p.itemAt(it.end)
+	}
+	p.finger = it.start
+	return it
 }
 
 func (p *page) weightOf(it item) weight {
@@ -166,11 +213,19 @@ func (p *page) reweigh() {
 	}
 }
 
-// exchange updates the weight after one element below the page has changed.
+// exchange updates the weight after elements below the page have changed.
 func (p *page) exchange(before, after weight) {
 	if before.oldest != 0 && before.oldest == p.oldest || before.removed != 0 && before.removed == p.removed {
-		p.reweigh()
-		return
+		var all weight
+		for rest := p.items; len(rest) > 0; {
+			var value []byte
+			if _, value, rest = rest.Cut(); p.level > 0 {
+				all.add(reference(value).weight())
+			} else {
+				all.add(weighAges(value))
+			}
+		}
+		p.oldest, p.removed = all.oldest, all.removed
 	}
 	p.add(weight{living: -before.living, digest: before.digest})
 	p.add(after)
@@ -178,6 +233,9 @@ func (p *page) exchange(before, after weight) {
 
 // splice replaces the bytes from start to end.
 func (p *page) splice(start, end int, with []byte) {
+	if start <= p.finger {
+		p.finger = 0
+	}
 	if p.lent {
 		p.items, p.lent = slices.Concat(p.items[:start], with, p.items[end:]), false
 		return
@@ -201,7 +259,10 @@ type pager struct {
 	dirty  []*page
 	pool   []*page // the first used of them are in use
 	used   int
+	recent [2]*page // by level, the last page that was read and is not held
+	ends   [2]page  // front and back, if the root has ends
 	buf    version.Elements
+	bound  []byte // memory for a key
 }
 
 // reset forgets all pages. Slices of them stay valid until the pool is used again from its start.
@@ -210,6 +271,7 @@ func (g *pager) reset() {
 		g.held, g.dirty = make(map[uint64]*page), nil
 	}
 	clear(g.held)
+	clear(g.recent[:])
 	g.tree, g.stored, g.last, g.dirty = 0, 0, 0, g.dirty[:0]
 }
 
@@ -245,7 +307,7 @@ func (g *pager) touch(p *page) {
 
 func (g *pager) free(p *page) {
 	g.touch(p)
-	if p.items = p.items[:0]; g.used == keptPages {
+	if p.items, p.finger = p.items[:0], 0; g.used == keptPages {
 		p.items = nil // a long removal must not hold all that it has removed
 	}
 }
@@ -256,8 +318,18 @@ func (g *pager) child(parent *page, r reference) *page {
 	if len(r) != referenceSize {
 		abort(ErrPage)
 	}
+	if r.isEnd() {
+		p := &g.ends[r.number()-frontPage]
+		p.weight = r.weight()
+		return p
+	}
 	if p := g.held[r.number()]; p != nil {
 		return p
+	}
+	for _, p := range g.recent {
+		if p != nil && p.number == r.number() {
+			return p
+		}
 	}
 	p := g.allocate()
 	p.number, p.level, p.weight = r.number(), parent.level-1, r.weight()
@@ -271,6 +343,8 @@ func (g *pager) child(parent *page, r reference) *page {
 	}
 	if p.items = b[:end]; g.used < keptPages || p.level > 1 {
 		g.held[p.number] = p
+	} else {
+		g.recent[p.level] = p
 	}
 	if len(b) > maxKept {
 		g.pool, g.used = nil, keptPages // pages with long values are not kept

@@ -58,7 +58,7 @@ func (c *Copy) cut(pieces []Range, p *page, level byte) []Range {
 			last.To = next.From
 			pieces = append(pieces, next)
 		}
-		if it.start >= first && p.level > level {
+		if it.start >= first && p.level > level && !reference(it.value).isEnd() {
 			pieces = c.cut(pieces, c.child(p, it.value), level)
 		}
 	}

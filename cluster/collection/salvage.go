@@ -25,6 +25,9 @@ func (c *Copy) Salvage(damage func(error) bool) {
 		return
 	}
 	c.summary = found
+	if c.elements.hasEnds() {
+		c.detachEnds(&c.elements)
+	}
 	c.shrink(&c.elements)
 	c.shrink(&c.scores)
 	c.matchIndex()
@@ -44,7 +47,7 @@ func (c *Copy) salvage(p *page, damage func(error) bool, leaf func(version.Eleme
 		if err != nil && !damage(err) {
 			abort(err)
 		}
-		if whole = err == nil && c.salvage(child, damage, leaf) && whole; err != nil || len(child.items) == 0 {
+		if whole = err == nil && c.salvage(child, damage, leaf) && whole; err != nil || len(child.items) == 0 && !reference(it.value).isEnd() {
 			p.splice(it.start, it.end, nil)
 			continue
 		}

@@ -6,15 +6,17 @@ import (
 	"kvstore/cluster/version"
 )
 
-// change is the change of one item of a leaf.
+// change is the change of one item of a leaf, or of a run of items that begins with key. The caller
+// sets the weights of a run, and the edge of a new one.
 type change struct {
 	key, value    []byte // a nil value deletes the item
+	run           int    // the size of the run, or 0; value holds its items
 	before, after weight
 	size          int  // of the item that was replaced
-	edge          edge // where the last changed page has got a new item
+	edge          edge // where the last changed page has got or lost an item
 }
 
-// edge says whether a list has grown at an end of a page. Such a page is split at that end, so that
+// edge says whether a list has changed at an end of a page. Such a page is split at that end, so that
 // pushes leave full pages behind.
 type edge uint8
 
@@ -53,16 +55,20 @@ func (g *pager) descend(p *page, ch *change) {
 }
 
 func (g *pager) changeLeaf(p *page, ch *change) {
-	old, from := p.items.Seek(ch.key)
-	start := len(p.items) - len(from)
-	end := start
+	old := p.seek(ch.key)
+	start, end := old.start, old.end
+	if ch.run > 0 {
+		p.splice(start, start+ch.run-len(ch.value), ch.value)
+		return
+	}
+	if end > start {
+		ch.before, ch.size = weigh(ch.key, old.value), len(ch.key)+len(old.value)
+	}
 	switch {
-	case old != nil:
-		end, ch.before, ch.size = p.itemAt(start).end, weigh(ch.key, old), len(ch.key)+len(old)
-	case len(ch.value) == 0 || version.Type(ch.key[0]) != version.TypeList:
+	case version.Type(ch.key[0]) != version.TypeList || (len(old.value) > 0) == (len(ch.value) > 0):
 	case start == 0:
 		ch.edge = atStart
-	case len(from) == 0:
+	case end == len(p.items):
 		ch.edge = atEnd
 	}
 	if g.buf = g.buf[:0]; ch.value != nil {
@@ -106,7 +112,8 @@ func (g *pager) split(p *page, e edge) (low []byte, right *page) {
 		return nil, nil
 	}
 	i := least
-	for e != atStart && i < len(starts)-least && (e == atEnd || starts[i] < len(p.items)/2) {
+	for i < len(starts)-least && (e == inside && starts[i] < len(p.items)/2 ||
+		e == atStart && len(p.items)-starts[i] > pageSize || e == atEnd && starts[i+1] <= pageSize) {
 		i++
 	}
 	right = g.create(p.level, p.items[starts[i]:])
@@ -162,10 +169,15 @@ func (g *pager) shrink(root *page) {
 		if child.level == 0 && len(child.items) > pageSize/2 {
 			return
 		}
-		root.setRoot(child.level, child.items)
-		root.weight = child.weight
-		g.free(child)
+		g.promote(root, child)
 	}
+}
+
+// promote replaces a root by one of its children.
+func (g *pager) promote(root, child *page) {
+	root.setRoot(child.level, child.items)
+	root.weight = child.weight
+	g.free(child)
 }
 
 // freeBelow deletes all pages below p.

@@ -10,20 +10,27 @@ func (g *pager) find(p *page, key []byte) []byte {
 	for p.level > 0 {
 		p = g.child(p, p.childFor(key).value)
 	}
-	value, _ := p.items.Seek(key)
-	return value
+	return p.seek(key).value
 }
 
 // lastKey returns the highest key below p. It is valid until the next change.
 func (g *pager) lastKey(p *page) []byte {
-	var last item
-	for it := range p.all {
-		last = it
+	if p.hasEnds() && len(g.ends[1].items) == 0 {
+		p = g.child(p, p.itemAt(p.itemAt(0).end).value)
 	}
-	if p.level == 0 {
-		return last.key
+	return g.outermost(p, atEnd).lastItem().key
+}
+
+// outermost returns the first or the last leaf below p.
+func (g *pager) outermost(p *page, side edge) *page {
+	for p.level > 0 {
+		if side == atStart {
+			p = g.child(p, p.itemAt(0).value)
+		} else {
+			p = g.child(p, p.lastItem().value)
+		}
 	}
-	return g.lastKey(g.child(p, last.value))
+	return p
 }
 
 // before returns the weight of the elements with lower keys than key.
