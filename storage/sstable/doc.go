@@ -57,7 +57,7 @@
 // A partition is the number of filter cells (u32), the number of bits set per key (u32), the cells
 // of 64 bytes each, and an index. The hash of a key selects one cell, and all bits of the key are
 // in that cell, so a test reads one cache line. The filter hashes only the token of a user key, and
-// the whole key otherwise.
+// the whole key otherwise, also that of a page of a collection.
 //
 // The properties are uvarints: entries, deletions, ranges, smallest and largest sequence number.
 // The smallest and the largest key follow, each after its length. The footer has 52 bytes:
