@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"sort"
@@ -36,7 +37,7 @@ const (
 
 // Check checks a history, in which the operations of each client are in the order of their sending.
 // It reports the first key that breaks the specification.
-func Check(history []*Op, b Bounds) error {
+func Check(history []*Op, b Bounds) (undecided error) {
 	keys := make(map[string][]*Op)
 	for _, o := range history {
 		keys[o.key()] = append(keys[o.key()], o)
@@ -46,10 +47,10 @@ func Check(history []*Op, b Bounds) error {
 		case porcupine.Illegal:
 			return b.explain(keys[key])
 		case porcupine.Unknown:
-			return fmt.Errorf("key %s: %w after %v", key, ErrUndecided, patience)
+			undecided = fmt.Errorf("key %s: %w after %v", key, ErrUndecided, patience)
 		}
 	}
-	return nil
+	return undecided
 }
 
 // explain names the first reply that no order explains, and lists the operations before it.
@@ -108,8 +109,10 @@ func (b Bounds) search(ops []*Op, until time.Duration) porcupine.CheckResult {
 		}
 		history = append(history, porcupine.Operation{Input: s, Call: int64(o.Call), Return: int64(end)})
 	}
+	seed := maphash.MakeSeed()
 	model := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{state{}} },
+		Hash: func(s any) uint64 { return maphash.String(seed, s.(state).value) },
 		Step: func(s, in, _ any) []any { return b.next(s.(state), in.(*step)) },
 	}
 	return porcupine.CheckOperationsTimeout(model.ToModel(), history, patience)

@@ -44,6 +44,9 @@ func OutcomeOf(reply string) Outcome {
 	case "TIMEOUT", "CORRUPT":
 		return TimedOut
 	}
+	if strings.HasPrefix(reply, "ERR another node refuses") { // because of the clocks
+		return TimedOut
+	}
 	return Acknowledged
 }
 

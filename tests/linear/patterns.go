@@ -34,8 +34,8 @@ var patterns = map[Kind][]string{
 // padding makes elements so long that a collection of two is stored in pages.
 var padding = strings.Repeat("_", 600)
 
-// command returns the command that a client sends for the operation.
-func (o *Op) command() []string {
+// Command returns the command that a client sends for the operation.
+func (o *Op) Command() []string {
 	if o.Words[0] == "fence" {
 		return []string{"vclock", "fence", o.key()}
 	}
@@ -48,7 +48,7 @@ func (o *Op) script() []string {
 	text := "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))"
 	switch name := o.Words[0]; {
 	case name == "fence":
-		return o.command() // Lua would round the number
+		return o.Command() // Lua would round the number
 	case name == "incr":
 		text = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
 	case name == "delex":

@@ -19,8 +19,9 @@ type Options struct {
 	Transactions int           // percentage of requests that try to use two keys in MULTI
 }
 
-// Each write without a reply doubles the search. So a key gets no more than maxOpen of them. It is
-// replaced after maxUnknown unknown outcomes, or after maxOps operations.
+// Each write without a reply doubles the search. So a key gets no more than maxOpen of them, and a
+// list, whose state shows their order, no more than maxUnknown. A key is replaced after maxUnknown
+// unknown outcomes, or after maxOps operations.
 const maxOpen, maxUnknown, maxOps = 8, 5, 500
 
 // Workload draws the requests of all clients and records their history.
@@ -73,14 +74,14 @@ func (w *Workload) Draw(r *rand.Rand, from Op) *Request {
 	case n < w.o.Scripts:
 		q.Commands = [][]string{first.script()}
 	case n < w.o.Scripts+w.o.Transactions:
-		q.Commands = [][]string{{"multi"}, first.command(), {"exec"}}
+		q.Commands = [][]string{{"multi"}, first.Command(), {"exec"}}
 	default:
-		q.Commands = [][]string{first.command()}
+		q.Commands = [][]string{first.Command()}
 	}
 	w.add(q, first)
 	if k := w.drawKey(r); len(q.Commands) > 1 && first.scalar() && k != first.of {
 		second := w.drawOp(r, k, from)
-		q.Commands = slices.Insert(q.Commands, 2, second.command())
+		q.Commands = slices.Insert(q.Commands, 2, second.Command())
 		w.add(q, second)
 	}
 	return q
@@ -92,7 +93,7 @@ func (w *Workload) ReadAll(from Op) (all []*Request) {
 	defer w.mu.Unlock()
 	for _, k := range w.all {
 		o := w.fill(nil, k, patterns[k.kind][0], from)
-		q := &Request{Commands: [][]string{o.command()}}
+		q := &Request{Commands: [][]string{o.Command()}}
 		w.add(q, o)
 		all = append(all, q)
 	}
@@ -114,7 +115,7 @@ func (w *Workload) drawKey(r *rand.Rand) *key {
 
 func (w *Workload) drawOp(r *rand.Rand, k *key, from Op) *Op {
 	choice := patterns[k.kind]
-	if k.running+k.unknown >= maxOpen {
+	if open := k.running + k.unknown; open >= maxOpen || open >= maxUnknown && k.kind == List {
 		choice = choice[:1]
 	}
 	return w.fill(r, k, choice[r.IntN(len(choice))], from)
