@@ -65,7 +65,7 @@ func (r *Result) CheckResurrected(key string) error {
 			continue // the write of a version that was never stored ran again elsewhere
 		}
 		for i := range final.Siblings {
-			if s := &final.Siblings[i]; r.Dots.replaces(d, s.Dot) {
+			if s := &final.Siblings[i]; r.Dots.replaces(d, s.Dot) && !r.Dots.mayBeOverruled(d) {
 				return fmt.Errorf("key %s: %v %q has returned after operation %d (%v) replaced it", key, s.Dot, brief(payload(s)), w.Op, w.Kind)
 			}
 		}
@@ -138,9 +138,12 @@ func (r *Result) CheckForgotten(key string) error {
 
 // CheckExpired checks that no read returns a value whose deadline passed before the read began.
 func (r *Result) CheckExpired(key string) error {
-	deadlines := make(map[string]int64)
+	deadlines, slack := make(map[string]int64), 2*r.Config.Skew
 	for _, w := range r.Dots {
 		if w.Key == key && w.Kind == version.String {
+			if w.Strict {
+				slack = 2*r.Config.Skew + time.Second // after a change of the leader
+			}
 			before, known := deadlines[w.Payload]
 			if w.Deadline == 0 {
 				deadlines[w.Payload] = 0
@@ -153,7 +156,7 @@ func (r *Result) CheckExpired(key string) error {
 		if read.Command != "get" || read.Outcome != Acknowledged || read.Reply.Nil {
 			continue
 		}
-		began := r.Began.Add(read.At - 2*r.Config.Skew)
+		began := r.Began.Add(read.At - slack)
 		if version.Expired(deadlines[read.Reply.Text], began.UnixMilli()) {
 			return fmt.Errorf("operation %d read %q %v after its deadline", read.ID, brief(read.Reply.Text),
 				began.Sub(time.UnixMilli(deadlines[read.Reply.Text])))

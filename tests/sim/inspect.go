@@ -127,6 +127,9 @@ func (p versions) check(name string, o *version.Object) *Violation {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
 		made, known := p[s.Dot]
+		if !known && o.Term != 0 && s.Kind == version.Tombstone {
+			continue // a leader has expired or settled the key
+		}
 		if held := (Written{Key: name, Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline}); !known || !held.same(made) {
 			return &Violation{"dots", fmt.Sprintf("%+v is held under %v, which was made for %+v", held, s.Dot, made)}
 		}
@@ -153,7 +156,8 @@ func (w *World) checkCollected(before, now *inspection) {
 			for i := range o.Siblings {
 				s := &o.Siblings[i]
 				holds := now.objects[m][name]
-				if gone := holds == nil || !holds.Context.Covers(s.Dot); gone {
+				// A strict record also replaces versions that it has never seen.
+				if gone := holds == nil || !holds.Context.Covers(s.Dot) && holds.Term == 0; gone {
 					w.checkNoneHeld(now, m, name, s)
 				}
 			}

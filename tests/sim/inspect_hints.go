@@ -97,9 +97,10 @@ func (w *World) checkDelivered(before, now *inspection) {
 
 // collectedEverywhere reports whether no machine knows the last edit of a collection any more.
 // Concurrent removals can empty a collection although no single one does, and then it is collected.
-// The checks of elements tell that from a loss.
+// The checks of elements tell that from a loss. A strict record, too, can yield to a tombstone that
+// has never seen it.
 func (s *inspection) collectedEverywhere(name string, o *version.Object) bool {
-	if len(o.Siblings) == 0 || o.Newest().Kind != version.Edit {
+	if len(o.Siblings) == 0 || o.Newest().Kind != version.Edit && o.Term == 0 {
 		return false
 	}
 	return !slices.ContainsFunc(s.objects, func(objects map[string]*version.Object) bool {
@@ -110,6 +111,12 @@ func (s *inspection) collectedEverywhere(name string, o *version.Object) bool {
 // containsAll reports whether an object contains the versions of another object, or their
 // replacements.
 func (w *World) containsAll(name string, o, other *version.Object, now time.Time) bool {
+	if other.Term != 0 && isDeleted(other, now) && o.Term == 0 {
+		return true // collected
+	}
+	if o.Term != 0 {
+		return o.Covers(other)
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	by := w.dots.successors(name)

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
@@ -168,6 +169,11 @@ func (m *machine) opened(p *process, node *cluster.Node, err error) {
 	case err == nil:
 	case m.isDamaged(err):
 		m.repairStorage(p, err)
+		return
+	case errors.Is(err, cluster.ErrNoPart) && m.w.dynamicMembership(): // it was killed as it left
+		m.terminate(time.Millisecond)
+		m.leaving = true
+		m.retire(time.Now().Add(ringKnownWithin), err)
 		return
 	case m.mayFail(err):
 		m.w.note("%s does not start: %v", m.name(), err)

@@ -14,6 +14,8 @@ func useDefaultProtocol(c *Config) {
 	c.Keys = slices.Clone(c.Keys)
 	for i := range c.Keys {
 		switch k := &c.Keys[i]; {
+		case k.Mode == Mixed && c.Centres == 0:
+			k.R, k.W = localQuorum, localQuorum
 		case k.Mode != Strictly || k.Check == Atomic && len(c.Faults) > 0:
 		case !fallbacks:
 			k.Mode = Sloppily

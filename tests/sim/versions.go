@@ -15,6 +15,7 @@ import (
 // Written is a version as its node made it. A dot identifies it.
 type Written struct {
 	Empties  bool // it leaves a collection without elements, which is collected like a tombstone
+	Strict   bool // the leader of a strict key has made it
 	Key      string
 	Kind     version.Kind
 	Payload  string
@@ -87,6 +88,7 @@ func (w *World) recordFound(c *coordinator.Call) {
 func (w *World) recordVersion(c *coordinator.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
+	what.Strict = c.Strict()
 	what.Empties = s.Kind == version.Edit && c.Object.Collection.Summary.Oldest == 0
 	w.mu.Lock()
 	for _, d := range w.found[c] {
@@ -178,6 +180,19 @@ func (p versions) successors(key string) map[version.Dot][]version.Dot {
 	return by
 }
 
+// mayBeOverruled reports whether a version of the default mode belongs to a key that was also strict.
+// It loses if its node did not know of the strict record.
+func (p versions) mayBeOverruled(d version.Dot) bool {
+	if own := p[d]; !own.Strict {
+		for _, w := range p {
+			if w.Strict && w.Key == own.Key {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // kept reports whether a version is held, or was replaced by a version that is itself kept.
 // Tombstones and expired versions may be gone.
 func (p versions) kept(d version.Dot, held *version.Object, by map[version.Dot][]version.Dot, now int64) bool {
@@ -191,7 +206,7 @@ func (p versions) kept(d version.Dot, held *version.Object, by map[version.Dot][
 		w := p[d]
 		return held.Has(d) || w.Kind == version.Tombstone || w.Empties || version.Expired(w.Deadline, now) || slices.ContainsFunc(by[d], search)
 	}
-	return search(d)
+	return search(d) || p.mayBeOverruled(d)
 }
 
 // replaces reports whether a version replaced another, directly or indirectly.
