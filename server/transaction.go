@@ -120,7 +120,9 @@ func (t *transaction) findKeys(args [][]byte) bool {
 			t.hashes = append(t.hashes, maphash.Bytes(s.server.seed, key)<<8|uint64(db))
 		}
 	})
-	t.exclusive = len(t.hashes) > maxOrderedKeys || !t.cmd.IsClosed() || t.multi != nil && !t.multi.IsClosed()
+	// The reads of a script are tracked where it runs, in no order with other commands.
+	closed := t.cmd.IsClosed() || !s.inbox.Active() && s.server.env.KeepsToItsKeys(t.cmd, args)
+	t.exclusive = len(t.hashes) > maxOrderedKeys || !closed || t.multi != nil && !t.multi.IsClosed()
 	if s.needsIdle = t.exclusive && s.pipeline.pending > 0; t.exclusive {
 		t.hashes = t.hashes[:0]
 	}

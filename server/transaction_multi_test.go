@@ -23,3 +23,19 @@ func TestReplySkipInsideMulti(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestPipelinedScriptsOnDifferentKeysRunTogether(t *testing.T) {
+	for script, want := range map[string]int{`redis.call("incr", KEYS[1])`: 3, `redis.call("incr", ARGV[1])`: 1} {
+		f := newFake()
+		f.hold = func(*coordinator.Request) bool { return true }
+		s, p := open(t, f, Options{})
+		s.transactor = allowMulti{}
+		if _, err := s.env.Scripts.Compile([]byte(script)); err != nil {
+			t.Fatal(err)
+		}
+		p.send(cmd("EVAL", script, "1", "a") + cmd("GET", "a") + cmd("GET", "c") + cmd("EVAL", script, "1", "b") + cmd("EVAL", script, "1", "b"))
+		if len(f.held) != want {
+			t.Errorf("%s: %d requests are under way, want %d", script, len(f.held), want)
+		}
+	}
+}

@@ -32,6 +32,9 @@ type Script struct {
 	Digest Digest
 	// Shebang reports that the first line is "#!lua", which may have the other two as flags.
 	Shebang, NoWrites, NoCluster bool
+	// Plain reports that no run can make other calls than Calls.
+	Plain bool
+	Calls []Call
 
 	text    string
 	program *vm.Program
@@ -60,6 +63,7 @@ func compile(text []byte, limit int) (*Script, error) {
 	if err != nil {
 		return nil, Failure("ERR Error compiling script (new function): " + err.Error())
 	}
+	s.Calls, s.Plain = findCalls(body)
 	return s, nil
 }
 

@@ -28,6 +28,15 @@ type scanner struct {
 	lastLine int // of the previous token
 }
 
+// Tokens returns the tokens of a text that compiles, as they are written.
+func Tokens(text string) (all []string) {
+	sc := scanner{rest: text}
+	for sc.scan(); sc.kind != tokenEnd; sc.scan() {
+		all = append(all, sc.text)
+	}
+	return all
+}
+
 // syntaxError is the panic that ends a compilation.
 type syntaxError struct{ error }
 

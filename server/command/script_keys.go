@@ -1,0 +1,31 @@
+package command
+
+import (
+	"slices"
+	"strings"
+
+	"kvstore/server/lua"
+)
+
+// KeepsToItsKeys reports whether a call runs a script that affects nothing but its declared keys. It is
+// false for a script that this node has not cached.
+func (e *Env) KeepsToItsKeys(cmd *Command, args [][]byte) bool {
+	if !cmd.RunsScript() || len(args[1]) > lua.MaxPlainText {
+		return false
+	}
+	digest, ok := lua.ParseDigest(args[1])
+	if !strings.HasPrefix(cmd.Name, "evalsha") {
+		digest, ok = lua.DigestOf(args[1]), true
+	}
+	script := e.Scripts.Cached(digest)
+	return ok && script != nil && script.Plain && !slices.ContainsFunc(script.Calls, e.Table.reachesFurther)
+}
+
+// reachesFurther reports whether a call may affect more than the key in its first argument.
+func (t *Table) reachesFurther(call lua.Call) bool {
+	cmd := t.Lookup(call.Command)
+	if cmd == nil || !call.Key {
+		return cmd == nil || cmd.Name != "time"
+	}
+	return !cmd.IsClosed() || cmd.FirstKey != 1 || cmd.Op == nil && (cmd.Scatter == nil || call.More)
+}
