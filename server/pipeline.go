@@ -69,6 +69,19 @@ func (p *pipeline) push(s slot) (at uint64) {
 	return at
 }
 
+// extendLast appends a reply to the newest slot, if that holds only finished text of the same packet.
+func (p *pipeline) extendLast(reply []byte) bool {
+	if p.len() == 0 {
+		return false
+	}
+	last := p.at(p.tail - 1)
+	if last.reply == nil || !last.done || last.endsPacket {
+		return false
+	}
+	last.reply.b, p.heldBytes = append(last.reply.b, reply...), p.heldBytes+len(reply)
+	return true
+}
+
 // eachCall calls fn for each call of a slot.
 func (s *slot) eachCall(fn func(*call)) {
 	if s.call != nil {

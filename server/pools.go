@@ -17,12 +17,14 @@ type buffer struct{ b []byte }
 type pools struct {
 	buffers sync.Pool // *buffer
 	calls   sync.Pool // *call
+	gathers sync.Pool // *gather
 
 	transactions sync.Pool // *transaction
 }
 
 func (p *pools) init() {
 	p.buffers.New = func() any { return &buffer{b: make([]byte, 0, 1024)} }
+	p.gathers.New = func() any { return new(gather) }
 	p.calls.New = func() any { return newCall() }
 }
 

@@ -60,9 +60,9 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels coordin
 	if write {
 		again = repeatsLater(hashes, func(i int) []byte { return args[first+i*step] })
 	}
-	g := &gather{session: s, cmd: cmd, began: time.Now()}
-	g.parts = make([]*coordinator.Request, 0, n)
-	g.calls = make([]*call, 0, n)
+	g := s.server.pools.gathers.Get().(*gather)
+	g.session, g.cmd, g.began, g.slowInfo.since = s, cmd, time.Now(), time.Time{}
+	g.parts, g.calls = slices.Grow(g.parts, n), slices.Grow(g.calls, n)
 	g.refs.Store(int64(n) + 1)
 	for i := range n {
 		if again != nil && again[i] {
@@ -146,8 +146,12 @@ func (s *session) appendScatterReply(g *gather, mute bool) {
 }
 
 func (g *gather) free() {
+	p := &g.session.server.pools
 	for _, c := range g.calls {
-		g.session.server.pools.freeCall(c)
+		p.freeCall(c)
 	}
-	g.calls, g.parts = nil, nil
+	clear(g.calls)
+	clear(g.parts)
+	g.session, g.calls, g.parts = nil, g.calls[:0], g.parts[:0]
+	p.gathers.Put(g)
 }

@@ -24,7 +24,9 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 		text := s.Multi.Queue(cmd, args)
 		if text == "" {
 			s.Queued++
-			s.reply([]byte("+QUEUED\r\n"))
+			if queued := []byte("+QUEUED\r\n"); s.Reply != command.ReplyOn || !s.pipeline.extendLast(queued) {
+				s.reply(queued)
+			}
 			return true
 		}
 		refusal = redcon.AppendError(nil, text)

@@ -178,7 +178,7 @@ func (t *txn) finish(err error) {
 		}
 	}
 	w := t.w
-	if t.w, t.slow, t.after = nil, nil, nil; t.local.isSmall() {
+	if t.w, t.slow, t.after = nil, nil, nil; !t.local.large {
 		t.c.txns.pool.Put(t)
 	}
 	w.enter(w.end(err))

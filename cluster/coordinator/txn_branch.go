@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
+	"kvstore/storage/prefetch"
 )
 
 // branch is the part of one run of a transaction at one soft primary: the working copies of its keys
@@ -23,6 +24,8 @@ type branch struct {
 	// The elements behind the lengths are reused.
 	keys  []*workingCopy
 	parts []*partWrite
+
+	ofSteps []*workingCopy // memory for runLocked
 
 	mu      sync.Mutex
 	waiting int   // guarded by mu: writes that the commit waits for
@@ -45,6 +48,7 @@ type branchState struct {
 	written int   // bytes of effects
 	replied int   // bytes of replies: to the present steps under a claim, else to all
 	wrote   bool
+	large   bool // set by end; see isSmall
 	longKey bool // a written key exceeds maxSharedKey
 	shared  bool // other branches commit at the same time
 	unsure  bool // the effects are stored, but another node may have written in between
@@ -64,8 +68,8 @@ func newBranch(c *Coordinator) *branch { return &branch{c: c, group: c.o.Replica
 
 // begin starts a run. Its claim lasts for lease; with 0 it takes locks instead.
 func (b *branch) begin(v *view, l Levels, client ring.NodeID, now time.Time, lease time.Duration) {
-	if !b.isSmall() {
-		b.keys, b.parts = nil, nil
+	if b.large {
+		b.keys, b.parts, b.ofSteps = nil, nil, nil
 	}
 	b.branchState = branchState{v: v, levels: l, client: client, now: now}
 	b.keys, b.parts = b.keys[:0], b.parts[:0]
@@ -87,6 +91,7 @@ func (b *branch) end() {
 		b.c.txns.copies.Add(-b.counted)
 		b.counted = 0
 	}
+	b.large = !b.isSmall() // now, while the processor has the copies in its cache
 }
 
 // isSmall reports whether the memory of the branch is worth keeping.
@@ -103,11 +108,19 @@ func (b *branch) timeout() time.Duration {
 
 // runLocked runs steps under the locks of their keys. It returns errDetach where it would have to wait.
 func (b *branch) runLocked(steps []Step) error {
+	known := len(b.keys)
+	prefetchReused(b.keys, len(steps))
+	b.ofSteps = b.ofSteps[:0]
 	for i := range steps {
 		k, err := b.copyOf(&steps[i])
-		if err == nil {
-			err = k.run(&steps[i])
+		if err != nil {
+			return err
 		}
+		b.ofSteps = append(b.ofSteps, k)
+	}
+	b.group.Prefetch(len(b.keys)-known, func(i int) ring.Token { return b.keys[known+i].key.Token })
+	for i, k := range b.ofSteps {
+		err := k.run(&steps[i])
 		if err == errUnprepared || b.loaded+b.written+b.replied > 4*Large {
 			return errDetach
 		} else if err != nil {
@@ -260,6 +273,15 @@ func (b *branch) newWrite(v *view, key replica.Key, op *Op) (*writeOp, error) {
 		return nil, errUndecided
 	}
 	return nil, ErrNoQuorum
+}
+
+// prefetchReused announces n calls of appendReused.
+func prefetchReused[T any](list []*T, n int) {
+	for _, e := range list[len(list):min(len(list)+n, len(list)+fewKeys, cap(list))] {
+		if e != nil {
+			prefetch.Value(e)
+		}
+	}
 }
 
 // appendReused extends a list by an element, which may be left from an earlier use of its array.

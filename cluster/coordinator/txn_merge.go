@@ -50,7 +50,9 @@ func (g *groupMerge) merge(block bool) error {
 	if block {
 		g.warm()
 	}
-	g.group.Lock(len(g.entries), func(i int) ring.Token { return g.entries[i].key.Token })
+	token := func(i int) ring.Token { return g.entries[i].key.Token }
+	g.group.Prefetch(len(g.entries), token)
+	g.group.Lock(len(g.entries), token)
 	defer g.group.Unlock()
 	for _, e := range g.entries {
 		ready, err := g.group.Load(&e.s, e.key, block)

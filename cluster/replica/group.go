@@ -14,7 +14,8 @@ type Group struct {
 	r       *Replica
 	locked  stripeSet
 	staged  []staged
-	changes []Change // one for each of staged
+	changes []Change   // one for each of staged
+	tokens  [32]uint64 // memory for Prefetch
 }
 
 // stripeSet has a bit for each stripe.
@@ -53,6 +54,18 @@ func (g *Group) Lock(n int, token func(i int) ring.Token) {
 	for i := range g.locked.all {
 		g.r.stripes[i].mu.Lock()
 	}
+}
+
+// Prefetch announces loads of n keys; see Replica.Prefetch. A single key has nothing to overlap with.
+func (g *Group) Prefetch(n int, token func(i int) ring.Token) {
+	if n < 2 {
+		return
+	}
+	tokens := g.tokens[:min(n, len(g.tokens))]
+	for i := range tokens {
+		tokens[i] = uint64(token(i))
+	}
+	g.r.Prefetch(tokens)
 }
 
 // TryLock adds the lock of a key. It returns false if tasks are parked on the key, or if it would have

@@ -153,11 +153,13 @@ func (c *Command) CanIsolate(args [][]byte) bool {
 	if c.Scatter == nil || n > coordinator.MaxTxnKeys {
 		return n <= coordinator.MaxTxnKeys
 	}
-	slot := ring.SlotOf(args[first])
+	slot, several := ring.SlotOf(args[first]), false
 	for i := 1; i < n; i++ {
-		if ring.SlotOf(args[first+i*step]) != slot {
-			return false
+		if key := args[first+i*step]; string(key) != string(args[first]) {
+			if several = true; ring.SlotOf(key) != slot {
+				return false
+			}
 		}
 	}
-	return n > 1
+	return several || n > 1 && !c.Writes() // of several writes to one key only the last one runs
 }
