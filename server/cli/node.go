@@ -67,8 +67,8 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	protect.users = acl.NewUsers(table.Catalog(), n.cluster.Users(), creds.Passwords)
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown,
-		Scripts: newScripts(live, n.cluster, log.Logger),
-		Users:   protect.users, Passwords: creds.Passwords, Info: info(c, file),
+		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster},
+		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),

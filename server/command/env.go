@@ -18,6 +18,7 @@ type Env struct {
 	Clients  Clients
 	Broker   *push.Broker
 	Stats    *Stats
+	Rates    *KeyRates // may be nil
 	Slow     *SlowLog
 	Scripts  *lua.Engine
 	Shutdown func(save bool) // starts a graceful shutdown and returns immediately

@@ -20,12 +20,14 @@ func objectCommand() *Command {
 			Op:   &coordinator.Op{Name: "object|" + name, Run: ifExists(run)},
 		}
 	}
+	freq := sub("freq", "4.0.0", "Returns the estimated requests per second for one of the busiest keys, and 0 for others.", nil)
+	freq.Op, freq.Wait, freq.WaitOps = nil, runObjectFrequency, []*coordinator.Op{opFrequency}
 	return &Command{
 		Name: "object", Arity: -2, Since: "2.2.3", Complexity: "Depends on subcommand.",
 		Summary: "A container for object introspection commands.",
 		Sub: []*Command{
 			sub("encoding", "2.2.3", "Returns the encoding that Redis would use for the value.", runObjectEncoding),
-			sub("freq", "4.0.0", "Returns an error, because access frequency is not tracked. Use `kvstore status --hot`.", func(c *coordinator.Call) { replyError(c, textNoFrequency) }),
+			freq,
 			sub("idletime", "2.2.3", "Returns the seconds since the last write of the key. Reads are not tracked.", runObjectIdleTime),
 			sub("refcount", "2.2.3", "Returns 1.", func(c *coordinator.Call) { replyInt(c, 1) }),
 			{
@@ -34,7 +36,7 @@ func objectCommand() *Command {
 				Local: func(c *Ctx) {
 					c.help("OBJECT",
 						"ENCODING <key>", "    Return how Redis would encode the value of <key>.",
-						"FREQ <key>", "    Replies an error: access frequency is not tracked.",
+						"FREQ <key>", "    Return the requests per second if <key> is among the busiest, else 0.",
 						"IDLETIME <key>", "    Return the seconds since <key> was last written.",
 						"REFCOUNT <key>", "    Return the number of references of the value, which is 1.")
 				},
@@ -42,8 +44,6 @@ func objectCommand() *Command {
 		},
 	}
 }
-
-const textNoFrequency = "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that when switching between policies at runtime LRU and LFU data will take some time to adjust."
 
 // ifExists makes run reply nil if the key does not exist.
 func ifExists(run func(c *coordinator.Call)) func(c *coordinator.Call) {

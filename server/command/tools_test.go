@@ -23,7 +23,7 @@ func TestToolCommands(t *testing.T) {
 		OBJECT IDLETIME none => $-1
 		OBJECT REFCOUNT text => :1
 		OBJECT FREQ none => $-1
-		OBJECT FREQ text => ` + "-" + textNoFrequency + `
+		OBJECT FREQ text => :0
 		MEMORY USAGE none => $-1
 		MEMORY USAGE text SAMPLES x => -ERR value is not an integer or out of range
 		MEMORY USAGE text SAMPLES => -ERR syntax error

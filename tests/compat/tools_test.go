@@ -73,6 +73,16 @@ func TestRedisCLI(t *testing.T) {
 					t.Errorf("QUORUM is not a map: %s", got)
 				}
 			})
+			t.Run("hot keys", func(t *testing.T) {
+				var got string
+				process.Await(t, func() bool {
+					cli(t, nodes[size-1], strings.Repeat(process.Encode("INCR", "busy"), 500), "--pipe")
+					_, got, _ = strings.Cut(cli(t, nodes[0], "", "--hotkeys"), "hot key found")
+					hottest, _, _ := strings.Cut(got, "\n")
+					return strings.Contains(hottest, "busy")
+				}, func() string { return got })
+				expectLast(t, dialNode(t, nodes[0]), "MULTI; SET idle 1; OBJECT FREQ idle; DEL idle; OBJECT FREQ idle; EXEC", "[+OK :0 :1 nil]")
+			})
 			t.Run("pipe", func(t *testing.T) {
 				const count = 20000
 				var in strings.Builder
