@@ -16,6 +16,7 @@ type memStore struct {
 	mu       sync.Mutex
 	records  map[string][]byte // guarded by mu
 	writeErr error             // guarded by mu: returned by Set and Apply
+	batches  int               // guarded by mu: calls of Apply
 	noHints  bool              // guarded by mu: there is no room for hints
 	uncached bool              // guarded by mu: TryGet would need the disk
 	gate     chan struct{}     // guarded by mu: if not nil, Get waits until it is closed
@@ -60,7 +61,7 @@ func (m *memStore) Apply(c *replica.Change) error {
 	if m.writeErr != nil {
 		return m.writeErr
 	}
-	for ; c != nil; c = c.Next {
+	for m.batches++; c != nil; c = c.Next {
 		for _, r := range append(c.Beside, replica.Record{Key: c.Key, Value: c.Value}) {
 			switch {
 			case r.Value != nil:

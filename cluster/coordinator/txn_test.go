@@ -174,6 +174,11 @@ func TestOneSlotTakesOneRoundTrip(t *testing.T) {
 			s.t.Errorf("further messages: %v", rest)
 		}
 		s.expect(r, "OK,1,2,x,,")
+		for _, n := range s.nodes {
+			if s.holds(n, "A1", "x"); n.store.batches != 1 {
+				s.t.Errorf("node %v has stored %d batches", n.id, n.store.batches)
+			}
+		}
 	})
 }
 

@@ -39,6 +39,7 @@ func TestScripts(t *testing.T) {
 			nodes := process.Cluster(t, size, append(tolerantTimeouts(), "server.loops=4", "script.time_limit=1h")...)
 			t.Run("like Redis", func(t *testing.T) { compareScripts(t, nodes) })
 			t.Run("isolated", func(t *testing.T) { transferByScript(t, nodes) })
+			t.Run("effects", func(t *testing.T) { replicateRandomValue(t, nodes) })
 			t.Run("kill", func(t *testing.T) { killEndlessScript(t, nodes) })
 			t.Run("programs", func(t *testing.T) { runPrograms(t, nodes) })
 			t.Run("every command", func(t *testing.T) { callEveryCommand(t, nodes[0]) })
@@ -138,6 +139,14 @@ func transferByScript(t *testing.T, nodes []*process.Node) {
 	}
 	wg.Wait()
 	process.Dial(t, nodes[0].Client).Expect("GET to", strconv.Itoa(clients*each))
+}
+
+// replicateRandomValue checks that replicas get the effect of a script instead of running it.
+func replicateRandomValue(t *testing.T, nodes []*process.Node) {
+	want := lastReply(dialNode(t, nodes[0]), "QUORUM SET W all; EVAL return(redis.call('incrby','drawn',math.random(1e9))) 0").Text
+	for _, n := range nodes {
+		expectLast(t, dialNode(t, n), "QUORUM SET R one; GET drawn", strconv.Quote(want))
+	}
 }
 
 // killEndlessScript kills a script through each node. Until then its key remains usable.

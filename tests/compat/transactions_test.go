@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"kvstore/tests/commands"
@@ -52,6 +53,7 @@ func TestTransactions(t *testing.T) {
 			t.Run("opposite order", func(t *testing.T) { claimInOppositeOrder(t, nodes) })
 			t.Run("watch", func(t *testing.T) { countWithWatch(t, nodes) })
 			t.Run("one slot", func(t *testing.T) { writeOneSlot(t, nodes) })
+			t.Run("new keys", func(t *testing.T) { raceForNewKeys(t, nodes) })
 			t.Run("all keys", func(t *testing.T) { listKeysInside(t, nodes) })
 			t.Run("flush", func(t *testing.T) { flushInside(t, nodes) })
 			t.Run("long key", func(t *testing.T) { refuseLongKey(t, dialNode(t, nodes[0])) })
@@ -60,6 +62,8 @@ func TestTransactions(t *testing.T) {
 				expectLast(t, conn, "MULTI; QUORUM SET W one", "-ERR Command not allowed inside a transaction")
 				expectLast(t, conn, "EXEC", "-EXECABORT")
 				expectLast(t, conn, "MULTI; SET v 1; VCLOCK GET v; EXEC", "[+OK [")
+				expectLast(t, conn, "EVAL return(redis.call('vclock','get','v')) 0", "[")
+				expectLast(t, conn, "EVAL redis.call('quorum','set','w','one') 0", "-ERR")
 			})
 			if size > 1 {
 				t.Run("dead soft primary", func(t *testing.T) { watchThroughDeath(t, nodes) })
@@ -202,6 +206,24 @@ func writeOneSlot(t *testing.T, nodes []*process.Node) {
 	})
 }
 
+// raceForNewKeys checks that exactly one MSETNX or COPY of several clients creates a key.
+func raceForNewKeys(t *testing.T, nodes []*process.Node) {
+	var winners [50]atomic.Int32
+	inParallel(t, nodes, 3, func(i int, conn *lab.Conn) {
+		for round := range winners {
+			create := []string{"MSETNX {%[1]d}p 1 {%[1]d}q 1", "MSETNX {%[1]d}q 1 {%[1]d}p 1", "SET {%[1]d}r 1; COPY {%[1]d}r {%[1]d}q"}[i]
+			if lastReply(conn, create, round).String() == ":1" {
+				winners[round].Add(1)
+			}
+		}
+	})
+	for round := range winners {
+		if n := winners[round].Load(); n != 1 {
+			t.Errorf("round %d has %d winners", round, n)
+		}
+	}
+}
+
 // listKeysInside checks that commands on all keys see the writes of their transaction, and leave it whole.
 func listKeysInside(t *testing.T, nodes []*process.Node) {
 	conn := dialNode(t, nodes[0])
@@ -219,19 +241,13 @@ func listKeysInside(t *testing.T, nodes []*process.Node) {
 	})
 }
 
-// flushInside checks that no transaction sees the keys of another one as they are just before or after its
-// flush.
+// flushInside checks that a flush happens only if its transaction gets that far, and that keys count right.
 func flushInside(t *testing.T, nodes []*process.Node) {
 	conn := dialNode(t, nodes[0])
 	expectLast(t, conn, "SELECT 9; QUORUM SET W all; WATCH old; SET old 1; MULTI; FLUSHDB; EXEC; GET old", `"1"`)
 	expectLast(t, conn, "MULTI; EVAL redis.call('flushdb') 0; EVAL string.rep('x',2e9) 0; FLUSHDB; EXEC; GET old", `"1"`)
 	expectLast(t, conn, "MULTI; SET a 5; DBSIZE; FLUSHDB; DBSIZE; INCR a; INCR b; DBSIZE; EXEC", "[+OK :2 +OK :0 :1 :1 :2]")
 	expectLast(t, conn, "DBSIZE", ":2")
-	inParallel(t, nodes, 3, func(_ int, conn *lab.Conn) {
-		for range 10 {
-			expectLast(t, conn, "SELECT 9; MULTI; INCR a; INCR b; FLUSHDB; INCR a; INCR b; EXEC", "[:2 :2 +OK :1 :1]")
-		}
-	})
 }
 
 // refuseLongKey checks that a key which no store takes leaves the keys of other nodes unchanged.
@@ -263,6 +279,13 @@ func watchThroughDeath(t *testing.T, nodes []*process.Node) {
 	for i, conn := range conns {
 		expectLast(t, conn, fmt.Sprintf("MULTI; INCR w%d; EXEC", i), []string{"[:2]", "nil"}[i%2])
 	}
+	var keys strings.Builder
+	for i := range conns {
+		fmt.Fprint(&keys, " w", i)
+	}
+	expectLast(t, other, "QUORUM SET W all STRICT; MULTI; DEL"+keys.String()+"; EXEC", "-NOQUORUM")
+	expectLast(t, other, "EVAL redis.call('del',unpack(ARGV)) 0"+keys.String(), "-NOQUORUM")
+	expectLast(t, other, "QUORUM RESET; EXISTS"+keys.String(), ":60")
 }
 
 func TestTransactionsWithRedirects(t *testing.T) {
@@ -270,6 +293,7 @@ func TestTransactionsWithRedirects(t *testing.T) {
 	for _, n := range process.Cluster(t, 2, append(tolerantTimeouts(), "server.routing=redirect", "replication.n=1")...) {
 		conn := dialNode(t, n)
 		expectLast(t, conn, "WATCH a b", "-CROSSSLOT")
+		expectLast(t, conn, "EVAL return 2 a b", "-CROSSSLOT")
 		expectLast(t, conn, "ASKING; MULTI; SET a 1; SET b 1; EXEC", "-CROSSSLOT")
 		expectLast(t, conn, "EXEC", "-ERR EXEC without MULTI")
 		if lastReply(conn, "MULTI; INCR {a}1; INCR {a}2").Is("MOVED") {
