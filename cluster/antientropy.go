@@ -167,7 +167,7 @@ func keysOf(ctx context.Context, k *keyspace.Keyspace, r *ring.Ring, p ring.Part
 func (q comparedRequests) Unsteady(p ring.Partition) bool {
 	outstanding, err := q.handoff.Outstanding(p)
 	r := q.ring.Load()
-	return outstanding || err != nil || isMoving(r, p) || holdsForeign(q.store, r, p, q.self)
+	return outstanding || err != nil || isMoving(r, p) || q.HasLate(p) || holdsForeign(q.store, r, p, q.self)
 }
 
 func (q comparedRequests) WriteQuorum(replicas int) int {
@@ -224,6 +224,7 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 			}
 			if enough && !compared {
 				n.keeper.PeerUp(id)
+				n.strict.Wake()
 				compared = true
 			}
 			if err == nil {

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"
 	"kvstore/storage"
@@ -45,6 +46,7 @@ type recordedData struct {
 	handoff    *handoff.Handoff
 	requests   *coordinator.Coordinator
 	lostWrites *lostWrites
+	terms      *term.Table
 	replica    *replica.Replica
 }
 
@@ -53,7 +55,7 @@ func (r *recordedData) save() error {
 	for _, p := range r.requests.Retired() {
 		r.lostWrites.note(p)
 	}
-	return errors.Join(r.keyspace.SaveHorizons(), r.keeper.KeepMarks())
+	return errors.Join(r.keyspace.SaveHorizons(), r.keeper.KeepMarks(), r.terms.SaveAll())
 }
 
 const (
@@ -161,7 +163,7 @@ func (d *damage) keepSystem(lost []storage.Range) error {
 	if d.data != nil {
 		return d.data.save()
 	}
-	first, end := key.AppendSystem(nil, spaceMarks, nil), key.AppendSystem(nil, spaceLostWrites+1, nil)
+	first, end := key.AppendSystem(nil, spaceMarks, nil), key.AppendSystem(nil, spaceTerms+1, nil)
 	if slices.ContainsFunc(lost, func(r storage.Range) bool { return bytes.Compare(r.Lo, end) < 0 && bytes.Compare(first, r.Hi) < 0 }) {
 		return d.owner.disown()
 	}

@@ -44,6 +44,7 @@ type Node struct {
 	replica *replica.Replica
 	coord   *coordinator.Coordinator
 	leads   *lead.Keeper
+	strict  strictKeys
 	notices *notices
 
 	// Other nodes.

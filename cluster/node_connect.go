@@ -28,6 +28,7 @@ func (n *Node) connect() error {
 	n.notices.start()
 	n.keeper.Start()
 	n.driver.Start()
+	n.strict.Start()
 	n.member.start()
 	n.remover.Start()
 	n.coord.SetStarting(true)

@@ -21,6 +21,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/term"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/version"
 	"kvstore/storage"
@@ -64,9 +65,12 @@ func (n *Node) open() error {
 	})
 	n.collections.n = n
 	n.collections.adopted.Store(n.id.Format >= datadir.FormatCollections)
+	if err := n.strict.open(n, found); err != nil {
+		return err
+	}
 	n.replica = replica.New(store, replica.Options{
 		Format: &n.collections, OnBroken: func() { n.damage.notify(storage.Damage{}) },
-		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage,
+		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage, Terms: n.strict.table,
 	})
 	n.notices = newNotices(n)
 	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.name, EndTurn: n.commits.endTurn, Work: n.work})
@@ -148,7 +152,7 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	if owner.emptied, err = owner.check(fresh, hlc.FromTime(n.o.Now())); err != nil {
 		return found, err
 	}
-	found.filled = fresh || owner.emptied
+	found.fresh, found.reborn, found.filled = fresh, reborn, fresh || owner.emptied
 	found.known, err = n.ring.open(n.dir, n.id.Node, n.o.ClusterName)
 	if n.ring.lost && n.ring.former == nil {
 		n.log.Error().Msg("the directory lacks its ring: the node has to hear it from the other members, and founds no cluster; " +
@@ -181,9 +185,11 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.newerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: n.syncs(), MayBeRemoved: n.mayBeRemoved(),
-		AllSpeak: n.AllSpeak,
-		Missed:   n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
+		AllSpeak: n.AllSpeak, Terms: n.strict.table, Elections: &n.strict,
+		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
 	})
+	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)
+	n.calls.Handle(call.Terms, n.strict.Serve)
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
 	n.commits.before = n.coord.SendSyncs
@@ -226,11 +232,11 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		Self: self, Ring: n.ring.Load, Change: n.Change, Peers: barriers, Moves: n.o.Transfer.Moves, Clients: n.load.Clients, Logger: n.log,
 		Copies: copies{
 			Keeper: n.keeper, self: self, ring: n.ring, store: store, replica: n.replica, requests: n.coord, keyspace: n.keyspace, handoff: n.handoff,
-			commit: n.commits.Commit, log: n.log,
+			terms: n.strict.Keeper, commit: n.commits.Commit, log: n.log,
 		},
 	})
 	n.damage.self = self
-	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost, replica: n.replica}
+	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost, terms: n.strict.table, replica: n.replica}
 	n.reporter = &reporter{
 		self: self, ring: n.ring, driver: n.driver, planned: n.member.plannedTransfers, keeper: n.keeper, keyspace: n.keyspace, load: n.load, calls: n.calls,
 	}

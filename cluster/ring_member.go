@@ -66,6 +66,8 @@ type opened struct {
 	known    *ring.Ring    // nil if the directory has none
 	reserved hlc.Timestamp // up to which the clock may have issued timestamps
 	how      datadir.Move  // how the directory came to its location
+	reborn   bool          // the directory may have lost its last writes
+	fresh    bool          // the directory is new
 	filled   bool          // the directory is new, or the other replicas fill it
 }
 

@@ -18,6 +18,7 @@ import (
 	"kvstore/cluster/load"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/transfer"
 	"kvstore/storage"
 	"kvstore/storage/key"
@@ -42,6 +43,7 @@ type copies struct {
 	requests *coordinator.Coordinator
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
+	terms    *term.Keeper
 	commit   func() error
 	log      zerolog.Logger
 }
@@ -58,7 +60,18 @@ func (c copies) Enter(ctx context.Context, p ring.Partition, from []ring.NodeID,
 }
 
 // Serve implements transfer.Copies.
-func (c copies) Serve(p ring.Partition) { c.requests.CaughtUp(p) }
+func (c copies) Serve(p ring.Partition) {
+	c.terms.HandOver(p)
+	c.requests.CaughtUp(p)
+}
+
+// Give implements transfer.Copies.
+func (c copies) Give(ctx context.Context, p ring.Partition, to ring.NodeID, moved func(keys int, bytes int64)) error {
+	if c.ring.Load().Holds(p, c.self) {
+		c.terms.HandOver(p)
+	}
+	return c.Keeper.Give(ctx, p, to, moved)
+}
 
 // Left implements transfer.Copies. Foreign records that a hint needs go with that hint.
 func (c copies) Left(r *ring.Ring) (ps []ring.Partition) {

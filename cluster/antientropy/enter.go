@@ -263,6 +263,30 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 	return c.repair(ctx, leavesOf(r.Q, n))
 }
 
+// Compare gives this node's copy of a partition and that of another replica what either had at the
+// call. Both must be whole.
+func (k *Keeper) Compare(ctx context.Context, n ring.Partition, with ring.NodeID) error {
+	r := k.o.Ring()
+	l := leavesOf(r.Q, n)
+	if err := k.makeExact(ctx, l); err != nil {
+		return err
+	}
+	states, err := k.states(ctx, with, []ring.Partition{n}, new(Tally))
+	if err != nil {
+		return err
+	}
+	own, other := k.stateOf(r, n), states[0]
+	c := k.newPair(n, with, other)
+	c.own, c.deathHorizon, c.skipRecheck = own.edition, max(own.collected, other.collected), true
+	if min(own.clean, other.clean) < c.deathHorizon {
+		return errBehind
+	}
+	if err := errors.Join(unfit(own), unfit(other)); err != nil || own.sum == other.sum {
+		return err
+	}
+	return c.repair(ctx, l)
+}
+
 // Appoint starts to fill the partitions in which a ring makes this node the replacement of a dead
 // member. It must be called before the node serves requests by that ring.
 func (k *Keeper) Appoint(ps []ring.Partition) error {

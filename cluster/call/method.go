@@ -76,4 +76,6 @@ const (
 	Survey Method = 53
 	// Spread makes the callee send other replicas what they lack; see package removal.
 	Spread Method = 54
+	// Terms asks for promises; see package term.
+	Terms Method = 60
 )

@@ -111,6 +111,10 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 	if len(c.log)-c.largest > MaxEdit || c.elements.living == MaxLen && !lives(held) {
 		abort(ErrTooLarge)
 	}
+	if s.Kind == version.Tombstone && c.object.Term != 0 {
+		c.store(key, nil) // see Replay
+		return true
+	}
 	c.store(key, c.enc)
 	return true
 }

@@ -20,6 +20,7 @@ type answerTask struct {
 	flags  wire.Flags
 	key    replica.Key
 	kept   bool
+	votes  bool // before the record was read
 	mem    []byte
 	msg    wire.Message // the answer; here, because it would escape to the heap
 
@@ -46,6 +47,7 @@ func (c *Coordinator) acceptRead(v *view, from ring.NodeID, m *wire.Message) {
 	t.v, t.from, t.id, t.digest, t.flags, t.kept = v, from, m.ID, m.Digest, m.Flags, false
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.timeout, t.deadline = m.Timeout, time.Time{}
+	t.votes = c.votes(part)
 	c.o.Replica.Read(t)
 }
 
@@ -96,6 +98,11 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 		} else if t.flags&wire.DigestOnly == 0 {
 			m.Object = object
 		}
+	}
+	if !t.votes {
+		m.Flags = wire.Abstains
+	} else if err == nil && !c.vouches(t.key.Token, &s.Object) {
+		m.Flags = wire.Unvouched
 	}
 	_ = c.send(t.from, t.v, m)
 	t.msg = wire.Message{}

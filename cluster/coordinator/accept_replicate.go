@@ -15,25 +15,28 @@ import (
 // that was acknowledged without this node.
 type mergeTask struct {
 	arrival
-	c        *Coordinator
-	v        *view
-	from     ring.NodeID
-	id       uint64
-	flags    wire.Flags
-	key      replica.Key
-	object   []byte
-	origin   uint64
-	epoch    ring.Epoch // of the sender's ring
-	body     []byte
-	kept     bool
-	mem      []byte
-	stale    bool
-	differs  bool         // see wire.Differs
-	repaired bool         // the local copy was damaged, and the other replicas were asked
-	msg      wire.Message // the answer; here, because it would escape to the heap
-	enc      []byte       // the object after the merge, when stale
-	target   ring.NodeID  // the replica that this node is a fallback for; 0 if it is a replica
-	finished func(error)  // takes the outcome of a merge that this node has begun; else nil
+	c         *Coordinator
+	v         *view
+	from      ring.NodeID
+	id        uint64
+	flags     wire.Flags
+	key       replica.Key
+	object    []byte
+	origin    uint64
+	epoch     ring.Epoch // of the sender's ring
+	body      []byte
+	kept      bool
+	mem       []byte
+	stale     bool
+	differs   bool         // see wire.Differs
+	uncounted bool         // the answer to a strict object does not count toward a majority
+	many      bool         // the object is a list of entries
+	pulls     uint8        // how often it has waited; see awaitGap
+	repaired  bool         // the local copy was damaged, and the other replicas were asked
+	msg       wire.Message // the answer; here, because it would escape to the heap
+	enc       []byte       // the object after the merge, when stale
+	target    ring.NodeID  // the replica that this node is a fallback for; 0 if it is a replica
+	finished  func(error)  // takes the outcome of a merge that this node has begun; else nil
 }
 
 // acceptReplicate merges an object of another node.
@@ -54,7 +57,7 @@ func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message
 	if m.Flags&wire.Relay != 0 {
 		t.target = 0
 	}
-	if m.Kind == wire.ReplicateMany {
+	if t.many = m.Kind == wire.ReplicateMany; t.many {
 		c.mergeGroup(t)
 	} else {
 		c.o.Replica.Do(t)
@@ -134,6 +137,9 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	part := t.c.o.Replica.Forget(t.key.DB, &s.Other)
+	if s.Object.Term|s.Other.Term != 0 {
+		return t.mergeStrict(s, part)
+	}
 	if t.flags&wire.Repair != 0 && t.c.o.Replica.DropOutdated(t.key, &s.Other, &s.Object) {
 		part = true
 	}
@@ -199,10 +205,13 @@ func (t *mergeTask) Done(err error) {
 		t.repairRecord(err)
 		return
 	}
+	if err == replica.ErrGap && t.awaitGap() {
+		return
+	}
 	t.end(c, t.key.Token, err)
 	c.noteRefusal(err)
 	// The sender may not wait for the answer, so comparing replicas has to find what is missing.
-	if t.finished == nil && (errors.Is(err, replica.ErrBusy) || err != nil && t.target != 0) {
+	if t.finished == nil && (errors.Is(err, replica.ErrBusy) || err != nil && (t.target != 0 || err == replica.ErrGap)) {
 		c.Metrics.Missed.Add(1)
 		c.o.Missed(t.v.ring.PartitionOf(t.key.Token))
 	}
@@ -222,7 +231,11 @@ func (t *mergeTask) Done(err error) {
 		switch {
 		case err != nil:
 			err = storeError(err)
-			m.Status, m.Body = statusOf(err), []byte(err.Error())
+			m.Status, m.Body, m.Object = statusOf(err), []byte(err.Error()), c.promiseFor(err, t.key.Token)
+		case t.uncounted && t.flags&wire.Repair != 0:
+			m.Flags = wire.Unvouched
+		case t.uncounted:
+			m.Status = wire.WrongEpoch // the leader asks again soon
 		case t.stale:
 			m.Status, m.Object = wire.Stale, t.enc
 		case t.differs:
@@ -232,7 +245,7 @@ func (t *mergeTask) Done(err error) {
 		}
 		_ = c.send(t.from, t.v, m)
 	}
-	if t.origin != 0 && err == nil && !t.stale && !t.differs {
+	if t.origin != 0 && err == nil && !t.stale && !t.differs && !t.uncounted {
 		if f, ok := c.pending.find(t.origin).(*forwardOp); ok && f.take(t.origin) {
 			f.peer.noteRing(t.epoch)
 			f.complete(t.body, nil)
@@ -247,5 +260,6 @@ func (c *Coordinator) putMerge(t *mergeTask) {
 	}
 	t.v, t.object, t.body, t.key.Name, t.finished = nil, nil, nil, nil, nil
 	t.msg, t.differs = wire.Message{}, false
+	t.uncounted, t.pulls = false, 0
 	c.merges.Put(t)
 }

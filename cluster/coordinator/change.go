@@ -102,7 +102,7 @@ func (w *writeOp) reportChange() {
 	case w.change != nil:
 		w.c.endChange(w.change, w.wrote || w.err == nil)
 		w.change = nil
-	case w.c.notifies()&EventChange == 0, w.owner != nil, w.op == Transaction: // branches report by themselves
+	case w.c.notifies()&EventChange == 0, w.idle, w.owner != nil, w.op == Transaction: // branches report by themselves
 	case w.wrote, w.outcome == runStored && w.err == nil: // changes became wanted after the run
 		w.c.o.Changed(&Change{Key: w.key, Writer: w.writer()})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 
@@ -124,12 +125,12 @@ func (o *readOp) handOver() bool {
 	if len(o.unequal) > 0 && o.err == nil {
 		o.c.o.Missed(o.part) // other replicas have answered in their place
 	}
-	if !o.aborted && (o.err == nil || len(o.unequal) == 0) {
+	if !o.aborted && (o.err == nil || o.err == term.ErrSuperseded || len(o.unequal) == 0) {
 		return false
 	}
 	switch next := o.next.(type) {
 	case nil:
-		o.c.startQuery(o.req, o.key, o.args, o.agreed)
+		o.c.startQuery(o.req, o.key, o.args, o.agreed, o.linearizable && o.merged.Term != 0)
 	case *writeOp:
 		next.reconcile(o.unequal)
 	default:

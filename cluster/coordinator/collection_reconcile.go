@@ -23,6 +23,7 @@ func (w *writeOp) reconcile(with []holder) {
 			w.enter(w.end(fmt.Errorf("%w: %w: %s", ErrNoQuorum, errUnequal, err.Error())))
 			return
 		}
+		w.reconciled = true
 		w.enc = w.enc[:0] // the quorum holds what the last run saw
 		w.enter(w.quorumRead(new(version.Object), nil))
 	})

@@ -44,6 +44,7 @@ type Coordinator struct {
 	leads        leads
 	txns         txns
 	queries      queries
+	gaps         gaps
 	syncer       syncer
 	created      time.Time
 
@@ -65,6 +66,7 @@ func New(o Options) *Coordinator {
 	c.answers.New = func() any { return &answerTask{c: c} }
 	c.messages.New = func() any { return new(wire.Message) }
 	c.txns.init(c)
+	c.gaps.waiting = make(map[keyName][]*mergeTask)
 	c.syncer.batches.New = func() any { return &syncBatch{c: c, mem: []byte{}} } // an empty argument is not nil
 	c.syncer.gate.send, c.syncer.bypasses.count = c.sendSync, uint64(c.created.UnixNano())
 	if o.Replica != nil {
@@ -121,6 +123,9 @@ func (c *Coordinator) Defaults() Levels { return *c.defaults.Load() }
 // a snapshot taken now contains it. Later writes are counted by r or refused. Only one goroutine
 // may call SetRing at a time.
 func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
+	if c.o.Terms != nil {
+		c.o.Terms.SetRing(r, !c.o.Replica.HoldsData())
+	}
 	c.mu.Lock()
 	v := newView(r, c.o.Self, &c.starting, c.peerLocked)
 	before := c.view.Load()

@@ -129,6 +129,11 @@ func (t *replaceTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if s.Merged.Empty() {
 		return nil, nil // there is nothing to store that would make the record whole
 	}
+	if s.Merged.Term != 0 {
+		if err := t.c.o.Replica.Learn(s, t.key, &s.Merged); err != nil {
+			return nil, err
+		}
+	}
 	return t.c.o.Replica.Encode(s, t.key, &s.Merged)
 }
 

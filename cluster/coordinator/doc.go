@@ -25,9 +25,10 @@
 // At the soft primary a write is in one of these states:
 //
 //	state        it waits for                                        next
-//	applying     the key's lock, an earlier write, the disk          applying repairing leading reading confirming replicating done
+//	applying     the key's lock, an earlier write, the disk          applying repairing leading electing reading confirming replicating done
 //	repairing    other replicas, to replace a damaged local record   applying done
 //	leading      the partition's lead, or the node that has it       applying leading done
+//	electing     a term of the partition, for a strict key           applying done
 //	reading      a quorum, before the operation runs                 applying done
 //	confirming   a quorum that holds the value which the reply tells applying done
 //	replicating  acknowledgements of the stored object               applying done

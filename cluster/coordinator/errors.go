@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -60,6 +61,8 @@ func statusOf(err error) wire.Status {
 		return wire.Overloaded
 	case errors.Is(err, ErrFull):
 		return wire.Full
+	case errors.Is(err, term.ErrSuperseded):
+		return wire.Superseded
 	case errors.Is(err, errMoved):
 		return wire.WrongEpoch
 	case errors.Is(err, ErrNotReady):

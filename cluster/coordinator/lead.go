@@ -432,7 +432,11 @@ func (c *Coordinator) unfinishedIn(led map[ring.Partition]bool) (begun []Unfinis
 		}
 		w.mu.Lock()
 		if w.id != 0 && led[w.part] && w.lostLead() { // the id may be a new one
-			if w.group != nil {
+			if w.strict { // the next term would refuse it
+				if c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() < int64(silentAfter) {
+					size += maxBegun
+				}
+			} else if w.group != nil {
 				begun = w.group.appendUnfinished(begun)
 			} else {
 				begun = append(begun, UnfinishedWrite{w.key.DB, bytes.Clone(w.key.Name), bytes.Clone(w.enc)})

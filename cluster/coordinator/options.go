@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -81,6 +82,9 @@ type Options struct {
 	// lead, and to call TakeLead. Lead must not block. Nil: there are no leads, and each replica
 	// runs the operations that it gets.
 	Lead func(p ring.Partition)
+	// Terms and Elections serve strict keys. Nil: the mode strict only does without fallbacks.
+	Terms     *term.Table
+	Elections Elections
 	// AllSpeak reports whether all members speak a version of the protocol. Nil: they do.
 	AllSpeak func(version uint16) bool
 	// EndTurn is called after timers have fired, so that the messages they have sent leave.

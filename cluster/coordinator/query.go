@@ -49,7 +49,7 @@ type Pages interface {
 }
 
 // startQuery continues a client's read as a query. It copies key and arguments.
-func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64) {
+func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict bool) {
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
 		c.refuse(r, ErrOverloaded)
@@ -66,7 +66,11 @@ func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agr
 	c.o.Collections.Go(time.Now().Add(timeout+queryWithin), func(ctx context.Context) {
 		c.queries.running <- struct{}{}
 		r.Out = r.Out[:0]
-		r.Err = c.query(ctx, r, q)
+		if strict {
+			r.Err = c.queryLeader(ctx, r, q)
+		} else {
+			r.Err = c.query(ctx, r, q)
+		}
 		<-c.queries.running
 		c.queries.count.Add(-1)
 		c.Metrics.count(r.Err)

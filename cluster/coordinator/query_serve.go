@@ -41,6 +41,8 @@ type reply struct {
 	copy   *collection.Copy
 	rest   emission
 	expiry *time.Timer
+	// now is the time of a strict leader that has confirmed the view, else 0. The value lives until end.
+	now, end int64
 }
 
 func (r *reply) close() {
@@ -117,7 +119,11 @@ func (c *Coordinator) beginReply(r *reply, op *Op, q *wire.Message) (a wire.Mess
 	if r.object, err = r.view.Load(); err != nil {
 		return a, err
 	}
-	if r.object.Digest() != q.ID && len(v.ring.Members) > 1 {
+	now := time.Now().UnixMilli()
+	if r.object.Term != 0 {
+		now = c.millis(time.Now())
+	}
+	if r.object.Digest() != q.ID && len(v.ring.Members) > 1 || Mode(q.Mode) == Strict && c.mayHaveExpired(r.object, now) {
 		if q.Flags&queryIfAgreed != 0 {
 			return a, errUnequal
 		}
@@ -129,7 +135,12 @@ func (c *Coordinator) beginReply(r *reply, op *Op, q *wire.Message) (a wire.Mess
 	if q.Flags&queryPaged != 0 {
 		call.rest = &r.rest
 	}
-	if call.load(r.object, time.Now().UnixMilli(), nil); call.Exists {
+	if r.now != 0 {
+		call.loadUntil(r.object, r.now, r.end, nil)
+	} else {
+		call.load(r.object, now, nil)
+	}
+	if call.Exists {
 		a.Flags = queryFound
 	}
 	err = r.view.Check(op.run(&call))
@@ -144,6 +155,11 @@ func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l Levels) 
 	op := &Op{Write: true, Run: func(call *Call) {
 		r.close()
 		r.view, r.object = c.o.Replica.NewView(key), call.Object.Clone()
+		if call.strict {
+			if r.now, r.end = call.Now, call.Deadline; !call.Exists {
+				r.end = r.now - 1
+			}
+		}
 	}}
 	done, now := make(chan error, 1), time.Now()
 	w := c.writes.Get().(*writeOp)

@@ -65,6 +65,7 @@ type readOp struct {
 	readAnswers
 	readRepair
 	readPages
+	readStrict
 
 	call    Call
 	msg     wire.Message     // the message being sent; here, because it would escape to the heap
@@ -187,6 +188,7 @@ func (o *readOp) choose(v *view, t tally, l Levels) readState {
 	o.count = o.c.reachWaiters.changes.Load()
 	place := &v.placements[o.part]
 	o.blocking = place.overlap(l.R, l.W)
+	o.chooseStrict()
 	o.assign(place)
 	o.rotate(place)
 	if o.tally.hopeless() {

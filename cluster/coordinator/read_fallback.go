@@ -12,6 +12,9 @@ func (o *readOp) assign(place *placement) {
 	lacking := place.filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
 		lacks := v.states[o.part].lacks.Load()
+		if o.linearizable && !o.c.votes(o.part) {
+			lacks |= lacksLatest
+		}
 		if o.outdated = lacks == lacksLatest && lacking == 0; lacks != 0 {
 			lacking |= 1 << uint(o.local)
 		}

@@ -12,10 +12,17 @@ func (o *readOp) run(object *version.Object, buf []byte) {
 		o.result = object
 		return
 	}
+	now := o.clock().UnixMilli()
+	if object.Term != 0 {
+		now = o.c.millis(o.now)
+		if o.aborted = o.needsLeader(object, now); o.aborted {
+			return
+		}
+	}
 	c := &o.call
 	c.Reset()
 	c.Args, c.Key, c.DB, c.Proto, c.ClusterID = o.args, o.key.Name, o.key.DB, o.req.Proto, o.v.ring.ClusterID
-	c.load(object, o.clock().UnixMilli(), buf)
+	c.load(object, now, buf)
 	o.req.Out = o.req.Out[:0]
 	c.Out, c.opener = o.req.Out, o
 	if err := o.req.Op.run(c); o.scratch != nil {
@@ -59,7 +66,7 @@ func (c *Coordinator) putRead(o *readOp) {
 	}
 	o.state, o.now, o.err, o.req, o.next, o.v, o.result, o.saw = readIdle, time.Time{}, nil, nil, nil, nil, nil, nil
 	o.others, o.damaged, o.loading = false, false, false
-	o.readPages = readPages{}
+	o.readPages, o.readStrict = readPages{}, readStrict{}
 	o.legacy = syncLegacy{}
 	o.merged.Reset()
 	o.call.Reset()

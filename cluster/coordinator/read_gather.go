@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
@@ -61,6 +62,9 @@ func (o *readOp) send(pos int) {
 	if here := o.local; here >= 0 && o.tally.ok>>uint(here)&1 != 0 && len(o.answered[here].object) > 0 {
 		m.Digest = version.DigestOf(o.answered[here].object)
 	}
+	if o.collects != 0 {
+		m.Kind, m.Origin = wire.Collect, uint64(o.collects)
+	}
 	if o.assigned.fallback[pos] != 0 {
 		m.Flags |= wire.Fallback
 		o.c.Metrics.FallbackReads.Add(1)
@@ -113,8 +117,15 @@ func (o *readOp) received(from ring.NodeID, m *wire.Message) (next readState, an
 
 // answer takes a replica's answer. The caller holds mu.
 func (o *readOp) answer(pos int, m *wire.Message) readState {
+	if o.linearizable && m.Flags&wire.Abstains != 0 {
+		o.wrongRing(pos) // it is about to vote
+		return o.ask()
+	}
+	o.unvouched = o.unvouched || m.Flags&wire.Unvouched != 0
 	a := &o.answered[pos]
 	switch m.Status {
+	case wire.Superseded:
+		return o.end(term.ErrSuperseded)
 	case wire.Same:
 		a.object = pieces.Append(a.object[:0], o.answered[o.local].object)
 	case wire.Absent:
@@ -218,6 +229,9 @@ func (o *readOp) conclude() readState {
 	behind, err := o.merge()
 	if err != nil {
 		return o.end(err)
+	}
+	if o.linearizable && o.merged.Term != 0 {
+		return o.concludeStrict(behind)
 	}
 	if o.next == nil {
 		behind &^= o.assigned.byFallbacks() // whose replicas may have it

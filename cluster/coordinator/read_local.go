@@ -95,6 +95,7 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 	a.object = a.object[:0]
 	if !s.Object.Empty() {
 		a.object = pieces.Append(a.object, record(s))
+		o.unvouched = o.unvouched || !o.c.vouches(o.key.Token, &s.Object)
 	}
 	// The other replicas have as much to read before they can say that theirs is the same.
 	if more := transferTime(len(a.object)); more > 0 {

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 
@@ -17,8 +18,11 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		c.receiveSync(from, m)
 		return
 	case wire.ReplicateAck, wire.WriteReply, wire.ReadReply:
-		if m.Status == wire.Refused {
+		switch m.Status {
+		case wire.Refused:
 			c.o.OnClockSkew(from, false) // requests are refused only for clock skew
+		case wire.Superseded:
+			c.superseded(m)
 		}
 		if v := c.view.Load(); m.Status == wire.WrongEpoch && v != nil && m.Epoch > v.epoch {
 			c.o.NewerRing(from, m.Epoch)
@@ -50,6 +54,8 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		c.acceptReplicate(v, from, m)
 	case wire.Read:
 		c.acceptRead(v, from, m)
+	case wire.Collect:
+		c.acceptCollect(v, from, m)
 	}
 }
 
@@ -63,7 +69,7 @@ func (c *Coordinator) wrongEpoch(v *view, from ring.NodeID, m *wire.Message) boo
 		return false
 	}
 	p := v.ring.PartitionOf(m.Token)
-	return m.Kind.HasKey() && v.since[p] > m.Epoch && (!m.Kind.Replicates() || m.Flags&wire.NoAck == 0 || !v.stores(p))
+	return c.keeps(term.List) && m.Kind.HasKey() && v.since[p] > m.Epoch && (!m.Kind.Replicates() || m.Flags&wire.NoAck == 0 || !v.stores(p))
 }
 
 // misplacedStatus returns the status that refuses a request for a partition that this node does not
@@ -86,7 +92,7 @@ func (c *Coordinator) clockAhead(from ring.NodeID, m *wire.Message, err error) {
 	switch m.Kind {
 	case wire.Sync, wire.SyncReply:
 		c.refuseSync(from, m, wire.Refused)
-	case wire.Write, wire.Replicate, wire.Read, wire.ReplicateMany, wire.Branch:
+	case wire.Write, wire.Replicate, wire.Read, wire.Collect, wire.ReplicateMany, wire.Branch:
 		c.reject(from, m, wire.Refused, err.Error())
 	default:
 		if w := c.pending.find(m.ID); w != nil {
@@ -107,7 +113,7 @@ func (c *Coordinator) reject(from ring.NodeID, m *wire.Message, s wire.Status, t
 			return
 		}
 		kind = wire.ReplicateAck
-	case wire.Read:
+	case wire.Read, wire.Collect:
 		kind = wire.ReadReply
 	case wire.Sync:
 		kind = wire.SyncReply

@@ -137,6 +137,7 @@ type Call struct {
 	Events   []string   // the keyspace events that Notify has kept
 
 	strict, settles bool // see Strict and Settle
+	implied         bool // the effect is not the operation's; see writeOp.runStrict
 
 	effect      effect
 	newValue    []byte

@@ -131,6 +131,10 @@ func (r *snapshotRun) read(s *Step) error {
 	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*Large {
 		return ErrNoSnapshot
 	}
+	if o, part := &r.s.Object, q.v.ring.PartitionOf(key.Token); q.level.IsMajority(q.v.placements[part].n) &&
+		(!r.c.votes(part) || o.Term != 0 && (!r.c.vouches(key.Token, o) || r.c.mayHaveExpired(o, r.now))) {
+		return ErrNoSnapshot
+	}
 	const odd = 0x9e3779b97f4a7c15 // spreads the bits, so that the order of the records counts
 	r.digest = bits.RotateLeft64(r.digest*odd, 31) + recordDigest(&r.s)
 	c := &r.call

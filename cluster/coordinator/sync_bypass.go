@@ -87,7 +87,7 @@ func (c *Coordinator) prepareBypasses(v *view) {
 // carriesObjects reports whether the receiver of a message is to store something. That is assumed of
 // every kind with a key, except those that are known to store nothing.
 func carriesObjects(m *wire.Message) bool {
-	return m.Kind != wire.Read && m.Kind != wire.Write && m.Kind.HasKey()
+	return m.Kind != wire.Read && m.Kind != wire.Write && m.Kind != wire.Collect && m.Kind.HasKey()
 }
 
 // arrival is an object of another node, from its message to the end of its merge.

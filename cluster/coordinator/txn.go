@@ -121,6 +121,8 @@ func (w *writeOp) transact(routed bool) {
 	t.reset(w.v, w.began, 0)
 	if t.run(); t.err == nil && !t.discarded {
 		t.err = t.local.store(w.deadline, false)
+	} else if t.err == nil && t.local.hasStrict() {
+		t.err = errDetach // no commit confirms what the run has read
 	}
 	if t.err != nil || t.discarded {
 		t.local.end()

@@ -146,7 +146,7 @@ func (b *branch) runClaimed(steps []*Step) error {
 		if err != nil {
 			return err
 		}
-		if !k.probed && k.dependsOnBase(s) && !k.isPrepared() {
+		if !k.probed && (k.strict && !k.isLed(s) || k.dependsOnBase(s) && !k.isPrepared()) {
 			k.probed, unprepared = true, append(unprepared, k)
 		}
 	}
@@ -239,7 +239,8 @@ func (b *branch) partOf(token ring.Token) (*partWrite, error) {
 		return nil, err
 	}
 	p := appendReused(&b.parts)
-	*p = partWrite{b: b, part: part, w: w, keys: p.keys[:0]}
+	*p = partWrite{b: b, part: part, w: w, keys: p.keys[:0], strict: !b.anyCopy && b.c.makesStrict(b.v, part, b.levels)}
+	w.strict = p.strict
 	if w.group, w.owner = p, p; len(b.parts) > fewKeys {
 		if b.byPart == nil {
 			b.byPart = make(map[ring.Partition]*partWrite)

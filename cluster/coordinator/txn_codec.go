@@ -11,7 +11,7 @@ import (
 
 // The bodies of the messages of transactions. A number is a uvarint, and a string has its length in front.
 //
-//	entry   flags ‖ db ‖ key ‖ object, or 8 bytes of a digest with the flag DigestOnly
+//	entry   flags ‖ db ‖ key ‖ object, or 8 bytes of a digest with the flag DigestOnly, and the term if the key is strict
 //	step    op ‖ db ‖ proto ‖ key ‖ number of arguments ‖ arguments
 //	result  1 if the key was found, else 0 ‖ reply
 

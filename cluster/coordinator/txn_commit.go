@@ -99,7 +99,7 @@ func (b *branch) validate(force bool) error {
 		switch {
 		case err != nil:
 			return err
-		case (!same || k.changed && k.wrote() && !k.isPurged()) && !force, k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
+		case (!same || k.changed && k.wrote() && !k.isPurged()) && (!force || k.strict), k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
 			return errConflict
 		case !same:
 			b.unsure = true

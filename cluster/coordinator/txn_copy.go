@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
 )
@@ -46,12 +47,15 @@ type copyUse struct {
 	agreed uint64 // the record with this digest
 	term   uint32 // in this term of the lead
 
+	strict bool
+	tenure *term.Tenure // of the probe, if that was strict
+
 	stale version.Object // what stale replicas hold
 }
 
 func (k *workingCopy) begin(p *partWrite, key replica.Key) {
 	key.Name = append(k.key.Name[:0], key.Name...)
-	k.copyUse, k.key, k.effect = copyUse{p: p}, key, k.effect[:0]
+	k.copyUse, k.key, k.effect = copyUse{p: p, strict: p.strict}, key, k.effect[:0]
 }
 
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
@@ -72,7 +76,7 @@ func (k *workingCopy) isPrepared() bool {
 	if !k.p.reads {
 		w.term = needs &^ needsMask
 	}
-	return (needs&needsLead == 0 || !w.mustLead()) && (k.probed && k.term == w.term || !w.mustRead())
+	return (needs&needsLead == 0 || !w.mustLead()) && (k.strict || k.probed && k.term == w.term || !w.mustRead())
 }
 
 // isUnconfirmed reports whether the reply may tell of a value that too few replicas hold, and that no
@@ -117,6 +121,9 @@ func (k *workingCopy) open() error {
 // run runs a step.
 func (k *workingCopy) run(s *Step) error {
 	b, w := k.p.b, k.p.w
+	if k.strict && !k.isLed(s) {
+		return errUnprepared
+	}
 	if k.dependsOnBase(s) {
 		if !k.isPrepared() {
 			return errUnprepared
@@ -125,15 +132,29 @@ func (k *workingCopy) run(s *Step) error {
 		k.p.noteRead()
 	}
 	if !k.loaded {
-		if err := k.open(); err != nil {
+		err := k.open()
+		switch {
+		case err != nil:
+		case k.strict:
+			err = k.admitStrict()
+		case k.s.Object.Term != 0 && !b.anyCopy:
+			return k.becomeStrict(s)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	args, o := w.args, &k.s.Object
 	w.op, w.key, w.args, w.proto, w.began, w.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
-	err := w.run(&k.s, o)
+	var err error
+	var inherited int64
+	if k.strict {
+		inherited, err = w.runStrict(&k.s, o, false)
+	} else {
+		err = w.run(&k.s, o)
+	}
 	if w.args, s.Found = args, w.call.Exists; err == nil && w.call.effect != effectNone {
-		err = k.takeEffect(w)
+		err = k.takeEffect(w, inherited)
 	}
 	if err != nil {
 		return k.failure(err)
@@ -162,7 +183,7 @@ func (k *workingCopy) failure(err error) error {
 }
 
 // takeEffect adds the effect of the step that w has run.
-func (k *workingCopy) takeEffect(w *writeOp) error {
+func (k *workingCopy) takeEffect(w *writeOp, inherited int64) (err error) {
 	b, c, size := k.p.b, &w.call, k.size
 	switch {
 	case c.effect == effectEdit:
@@ -178,13 +199,17 @@ func (k *workingCopy) takeEffect(w *writeOp) error {
 		k.values[0], k.values[1] = pieces.Append(k.values[1][:0], c.newValue), k.values[0]
 		c.newValue, size = k.values[0], len(c.newValue)
 	}
-	if err := w.makeEvent(&k.s.Object); err != nil {
-		return err
-	}
-	if w.op.After != nil {
+	if k.strict {
+		err = w.makeVersion(&k.s.Object, inherited)
+	} else if err = w.makeEvent(&k.s.Object); err == nil && w.op.After != nil {
 		w.op.After(c)
 	}
-	b.noteEvents(k, c)
+	if err != nil {
+		return err
+	}
+	if !c.implied {
+		b.noteEvents(k, c)
+	}
 	b.longKey = b.longKey || len(k.key.Name) > maxSharedKey
 	k.dot, k.size, b.wrote, b.written = w.dot, size, true, b.written+size-k.size
 	if c.context == nil && c.effect != effectAdd {
@@ -258,7 +283,9 @@ func (c *Call) Digest() uint64 {
 	if c.Object.Empty() {
 		return 0
 	}
-	c.Buf = c.Object.Append(c.Buf[:0])
+	o := *c.Object
+	o.Strict = version.Strict{} // a new leader is no write
+	c.Buf = o.Append(c.Buf[:0])
 	return version.DigestOf(c.Buf)
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
 
@@ -95,7 +96,7 @@ func (g *groupMerge) decode() error {
 		e := appendReused(&g.entries)
 		e.flags, e.key, e.object = r.entry()
 		e.c, e.v, e.from, e.target, e.stale = g.c, t.v, t.from, t.target, false
-		e.holder = t.holder
+		e.holder, e.epoch, e.uncounted = t.holder, t.epoch, false
 		e.flags |= t.flags &^ wire.Covering
 		if r.bad || t.v.ring.PartitionOf(e.key.Token) != part {
 			return wire.ErrMalformed
@@ -109,10 +110,16 @@ func (g *groupMerge) apply(e *entryMerge) error {
 	t := g.whole
 	if e.flags&wire.DigestOnly != 0 {
 		digest := fields{rest: e.object}
-		t.differs = t.differs || digest.word() != recordDigest(&e.s)
+		t.differs = digest.word() != recordDigest(&e.s) || t.differs
+		if digest.more() {
+			return t.obey(version.Term(digest.number()))
+		}
 		return nil
 	}
 	write, err := e.Apply(&e.s)
+	if t.uncounted = t.uncounted || e.uncounted; err == replica.ErrGap && (t.key.Token != e.key.Token || t.pulls == 0) {
+		t.key, t.pulls = replica.Key{Token: e.key.Token, DB: e.key.DB, Name: bytes.Clone(e.key.Name)}, 0
+	}
 	if err != nil {
 		return err
 	}

@@ -15,8 +15,11 @@ import (
 // a damaged record, reads a quorum, and ends when a quorum holds what it saw. It bypasses the queue of its
 // key, which its own transaction may hold.
 var opProbe = &Op{Name: "probe", Write: true, Run: func(c *Call) {
-	newest := newestDot(c.Object)
-	for _, word := range [...]uint64{c.Digest(), uint64(newest.Node), uint64(newest.Time)} {
+	newest, digest := newestDot(c.Object), uint64(0)
+	if !c.Object.Empty() {
+		digest = c.Object.Digest()
+	}
+	for _, word := range [...]uint64{digest, uint64(newest.Node), uint64(newest.Time)} {
 		c.Out = binary.LittleEndian.AppendUint64(c.Out, word)
 	}
 }}
@@ -51,6 +54,7 @@ func (k *workingCopy) probe(then func(newest version.Dot, err error)) {
 		}
 		r := fields{rest: w.call.Out}
 		k.probed, k.agreed, k.term = true, r.word(), w.term
+		k.tenure = w.tenure
 		then(version.Dot{Node: version.Incarnation(r.word()), Time: hlc.Timestamp(r.word())}, nil)
 	})
 	w.began, w.kept = time.Now(), false
@@ -87,6 +91,9 @@ func (k *workingCopy) confirm() {
 	k.probe(func(newest version.Dot, err error) {
 		if err == nil && newest != k.newest && newest.Time != 0 && newest.Node != b.c.incarnation(b.v, k.p.part) {
 			b.v.unsettle(k.p.part)
+			err = errConflict
+		}
+		if err == nil && k.strict && k.tenure != k.p.tenure {
 			err = errConflict
 		}
 		b.arrive(err)

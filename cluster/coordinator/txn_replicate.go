@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -19,9 +20,11 @@ type partWrite struct {
 	part     ring.Partition
 	w        *writeOp // runs the steps, and then replicates; nil from then on
 	keys     []*workingCopy
-	reads    bool     // a step has depended on a stored record, in the term w.term of the lead
-	counted  bool     // in copyState.claims
-	shortcut *writeOp // the request whose reply travels with the effects
+	reads    bool         // a step has depended on a stored record, in the term w.term of the lead
+	counted  bool         // in copyState.claims
+	strict   bool         // the client asks for that; else each record decides
+	tenure   *term.Tenure // under which steps on strict keys have run; nil if none has
+	shortcut *writeOp     // the request whose reply travels with the effects
 
 	// Positions that have stored the effects with a reservation; guarded by the write's mu.
 	differs uint64 // they hold another version of a key that was only read
@@ -62,6 +65,8 @@ func (p *partWrite) validate(force bool) error {
 		w.reassign()
 	}
 	switch {
+	case p.tenure != nil && !w.c.o.Terms.At(p.part).Holds(p.tenure):
+		return errConflict
 	case !w.lostLead(), w.isAwaited():
 	case force:
 		p.b.unsure = true
@@ -110,15 +115,17 @@ func (p *partWrite) replicate(shortcut *writeOp) {
 		case k.wrote():
 			w.enc = appendEntry(w.enc, 0, k.key, k.effect)
 		case k.isUnconfirmed():
-			var digest [8]byte
-			binary.LittleEndian.PutUint64(digest[:], k.base)
-			w.enc = appendEntry(w.enc, wire.DigestOnly, k.key, digest[:])
+			digest := binary.LittleEndian.AppendUint64(make([]byte, 0, 16), k.base)
+			if k.strict {
+				digest = binary.AppendUvarint(digest, uint64(p.tenure.Term))
+			}
+			w.enc = appendEntry(w.enc, wire.DigestOnly, k.key, digest)
 		}
 	}
 	if len(w.enc) == 0 {
 		return
 	}
-	if p.shortcut = shortcut; shortcut != nil {
+	if p.shortcut = shortcut; shortcut != nil && w.levels.W == shortcut.levels.W { // a strict key may have raised it
 		w.originID, w.originPos = shortcut.originID, shortcut.originPos
 		w.call.Out = append(w.call.Out[:0], shortcut.call.Out...)
 	}

@@ -53,6 +53,9 @@ func (c *Coordinator) SettlePartition(p ring.Partition, doubt uint32) {
 	if v == nil || int(p) >= len(v.states) || v.local[p] < 0 || v.states[p].lacks.Load() != 0 {
 		return
 	}
+	if c.HasLate(p) {
+		c.o.Terms.At(p).Compared()
+	}
 	s := &v.states[p]
 	if !v.allPrompt(p) || c.avoided() || s.unsettledSince(doubt) {
 		return
@@ -92,7 +95,7 @@ func (c *Coordinator) Settleable() (ps []ring.Partition) {
 	}
 	for i := range v.states {
 		p := ring.Partition(i)
-		if v.local[p] >= 0 && (v.isUnsettled(p) || c.isUnsynced(v, p)) && v.states[p].lacks.Load() == 0 && v.allPrompt(p) {
+		if v.local[p] >= 0 && (v.isUnsettled(p) || c.isUnsynced(v, p) || c.HasLate(p)) && v.states[p].lacks.Load() == 0 && v.allPrompt(p) {
 			ps = append(ps, p)
 		}
 	}
@@ -122,6 +125,9 @@ func (c *Coordinator) SetFilled(p ring.Partition, filled bool) {
 		} else {
 			v.unsettle(p)
 			v.states[p].lacks.Or(lacksPast)
+			if c.o.Terms != nil {
+				c.o.Terms.At(p).Lose()
+			}
 		}
 	}
 }

@@ -21,6 +21,7 @@ const (
 	writeApplying                      // waits for the key's lock, an earlier write or the disk, then runs
 	writeRepairing                     // replaces a damaged local record by what other replicas hold
 	writeLeading                       // waits for the partition's lead, or for the node that has it
+	writeElecting                      // waits for a term of the partition
 	writeReading                       // reads a quorum before the operation runs
 	writeConfirming                    // reads a quorum because its reply tells of a value
 	writeReplicating                   // is stored here and counts the acknowledgements of other replicas
@@ -31,9 +32,10 @@ const (
 // writeNext has the states that can follow each state, as a set.
 var writeNext = [writeStates]uint16{
 	writeIdle:        1<<writeApplying | 1<<writeDone,
-	writeApplying:    1<<writeApplying | 1<<writeRepairing | 1<<writeLeading | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
+	writeApplying:    1<<writeApplying | 1<<writeRepairing | 1<<writeLeading | 1<<writeElecting | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
 	writeRepairing:   1<<writeApplying | 1<<writeDone,
 	writeLeading:     1<<writeApplying | 1<<writeLeading | 1<<writeDone,
+	writeElecting:    1<<writeApplying | 1<<writeDone,
 	writeReading:     1<<writeApplying | 1<<writeDone,
 	writeConfirming:  1<<writeApplying | 1<<writeDone,
 	writeReplicating: 1<<writeApplying | 1<<writeDone,
@@ -41,7 +43,7 @@ var writeNext = [writeStates]uint16{
 }
 
 func (s writeState) String() string {
-	return [...]string{"idle", "applying", "repairing", "leading", "reading", "confirming", "replicating", "done"}[s]
+	return [...]string{"idle", "applying", "repairing", "leading", "electing", "reading", "confirming", "replicating", "done"}[s]
 }
 
 // writeOp is a write at the key's soft primary: it runs the operation under the key's lock, sends
@@ -65,6 +67,7 @@ type writeOp struct {
 	writeSource
 	writeRun
 	writeReads
+	writeStrict
 
 	// room has the first buffers. A small write then lies in one piece of memory, which is prefetched.
 	room struct {
@@ -185,6 +188,8 @@ func (w *writeOp) enter(next writeState) {
 		w.repairRecord()
 	case writeLeading:
 		w.awaitLead()
+	case writeElecting:
+		w.awaitTerm()
 	case writeReading, writeConfirming:
 		w.readQuorum()
 	case writeReplicating:
@@ -196,6 +201,9 @@ func (w *writeOp) enter(next writeState) {
 
 // end is what a step returns that ends the write.
 func (w *writeOp) end(err error) writeState {
+	if err != nil && w.strict {
+		err = w.strictError(err)
+	}
 	w.err = err
 	return writeDone
 }
@@ -236,6 +244,8 @@ func (w *writeOp) applied(err error) writeState {
 		return writeReading
 	case errNeedsLead:
 		return writeLeading
+	case errNeedsTerm:
+		return writeElecting
 	case errMoved:
 		return w.moved()
 	default:
@@ -352,6 +362,7 @@ func (c *Coordinator) putWrite(w *writeOp) {
 	w.writeAcks.reset()
 	w.writeCommand = writeCommand{args: w.args[:0], mem: w.mem}
 	w.writeRun.reset()
+	w.writeStrict = writeStrict{}
 	w.writeReads = writeReads{}
 	w.mu.Unlock()
 	c.writes.Put(w)

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 
@@ -45,9 +46,11 @@ func (c *Coordinator) admitWrite(w *writeOp, m *wire.Message) (s wire.Status, te
 	v, part := w.v, w.part
 	here := int(v.local[part])
 	switch {
+	case w.levels.Mode == Strict && m.Timeout > 0 && !w.countFromSending(hlc.Timestamp(m.Now)):
+		return wire.NoQuorum, ""
 	// Its client has given up, and may have written something else since. Clocks may differ by MaxAhead
 	// without being noticed.
-	case m.Timeout > 0 && c.o.Clock.Age(hlc.Timestamp(m.Now), w.began) > m.Timeout+hlc.DefaultMaxAhead:
+	case m.Timeout > 0 && c.o.Clock.Age(hlc.Timestamp(m.Now), w.began) > m.Timeout+hlc.DefaultMaxAhead && c.keeps(term.Deadline):
 		return wire.Expired, ""
 	case v.leaving:
 		return wire.WrongEpoch, ""

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/replica"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
 )
@@ -91,11 +92,11 @@ func (w *writeOp) admit() error {
 	switch {
 	case w.record == recordDamaged:
 		err = errDamaged
-	case w.query != nil:
+	case w.query != nil && !w.strict:
 		return nil
 	case needs&needsLead != 0 && !w.wrote && w.mustLead():
 		err = errNeedsLead
-	case !w.read && !w.wrote && w.mustRead():
+	case !w.read && !w.wrote && !w.strict && w.mustRead():
 		err = errReadFirst
 	default:
 		return nil
@@ -118,11 +119,14 @@ func (w *writeOp) mustRead() bool {
 // Apply implements replica.Task: it runs the operation under the key's lock and returns the object to
 // store.
 func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
-	if w.kept && time.Now().After(w.deadline) { // it may have waited for the disk
+	if w.kept && time.Now().After(w.deadline) && w.c.keeps(term.Deadline) { // it may have waited for the disk
 		return nil, errExpired
 	}
 	if v := w.c.view.Load(); v != w.v && (v.changed(w.part, w.v) || v.leaving && w.isForwarded()) {
 		return nil, errMoved
+	}
+	if (w.levels.Mode == Strict || s.Object.Term != 0 || w.seen != nil) && w.isStrict(&s.Object) {
+		return w.applyStrict(s)
 	}
 	if err := w.admit(); err != nil {
 		if err == errReadFirst && s.Object.Collection.Used && !w.v.ignoreForeign(w.part, s) {
@@ -182,6 +186,11 @@ func (w *writeOp) store(s *replica.Scratch, o *version.Object) ([]byte, error) {
 
 // keepMerged ends a run without effect. It stores the object if other replicas have added to it.
 func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool) (write []byte, err error) {
+	if merged && o.Term != 0 {
+		if err := w.c.o.Replica.Learn(s, w.key, o); err != nil {
+			return nil, err
+		}
+	}
 	if merged {
 		write, err = w.store(s, o)
 	} else if o.Collection.Used && o.Outlives() && len(s.Stored()) > 0 {
@@ -195,13 +204,19 @@ func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool)
 
 // run runs the operation on the object of s, or on a merge into it.
 func (w *writeOp) run(s *replica.Scratch, o *version.Object) error {
+	c := w.newCall(s)
+	c.load(o, w.began.UnixMilli(), s.Buf[:0])
+	return w.op.run(c)
+}
+
+// newCall prepares a run, except for the value of the key.
+func (w *writeOp) newCall(s *replica.Scratch) *Call {
 	c := &w.call
 	c.Reset()
 	c.Args, c.Key, c.DB, c.Proto = w.args, w.key.Name, w.key.DB, w.proto
 	c.ClusterID, c.MaxValue, c.Notifies = w.v.ring.ClusterID, w.c.o.MaxValue, w.c.notifies()
 	w.scratch, c.opener = s, w
-	c.load(o, w.began.UnixMilli(), s.Buf[:0])
-	return w.op.run(c)
+	return c
 }
 
 // noteNoEffect notes what a run saw that changed nothing. Unless a quorum is known to hold that, the

@@ -9,11 +9,11 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// mustLead reports whether the write needs the partition's lead: it depends on the value and runs at
+// mustLead reports whether the write needs the partition's lead: it is strict or depends on the value, and runs at
 // one of several replicas. A fallback needs none, because it runs a write only when no replica can be
 // reached.
 func (w *writeOp) mustLead() bool {
-	return w.v.local[w.part] >= 0 && len(w.v.lists[w.part]) > 1 && w.depends()
+	return w.v.local[w.part] >= 0 && len(w.v.lists[w.part]) > 1 && (w.strict || w.depends())
 }
 
 // lostLead reports whether the lead has come or gone since the write ran, if the write needed it:
@@ -25,7 +25,7 @@ func (w *writeOp) lostLead() bool {
 // overstays reports whether the write was stored so long before it could be found among those under
 // way that the lead may have been given up without it. The write has its id already.
 func (w *writeOp) overstays() bool {
-	return !w.recounts && w.lostLead() && !w.isAwaited() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
+	return !w.recounts && (!w.strict || w.group != nil) && w.lostLead() && !w.isAwaited() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
 }
 
 // leadWait is a write that waits for the lead. It holds its key; see queues.
@@ -89,6 +89,8 @@ func (a *leadWait) wake(id uint64, why timer) {
 	}
 	w := a.w
 	switch {
+	case why == timerDeadline && w.state == writeElecting:
+		w.enter(w.end(ErrNoQuorum))
 	case why == timerDeadline:
 		w.enter(w.end(ErrNotReady)) // nothing was done
 	case a.c.view.Load().changed(w.part, w.v):
@@ -144,6 +146,10 @@ func (c *Coordinator) leaderFor(w *writeOp, l *lead) (pos int) {
 // delegate has the node that leads the partition run the write. The write goes on to hold its key here,
 // so that later writes stay behind it.
 func (w *writeOp) delegate(pos int) {
+	if w.query != nil {
+		w.enter(w.end(ErrNotReady)) // the client's node asks the next replica
+		return
+	}
 	r := &Request{Op: w.op, DB: w.key.DB, Proto: w.proto, Levels: w.levels, Owner: &delegated{w, 1 << uint(pos)}}
 	way := w.routeBy(w.v)
 	way.once = true

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 
@@ -48,13 +49,14 @@ type queueStripe struct {
 
 // keyQueue is the queue of a key. Keys with the same token share one.
 type keyQueue struct {
-	held       bool     // a write holds the key
-	running    bool     // a call of release runs the waiting writes
-	waiting    []queued // in order of arrival
-	beforeRead int      // how many of waiting came before the holder began to read a quorum
-	covered    int      // how many of waiting need no read of their own
-	levels     Levels   // of the write that has read the quorum
-	term       uint32   // of the lead, when the quorum was read
+	held       bool         // a write holds the key
+	running    bool         // a call of release runs the waiting writes
+	waiting    []queued     // in order of arrival
+	beforeRead int          // how many of waiting came before the holder began to read a quorum
+	covered    int          // how many of waiting need no read of their own
+	levels     Levels       // of the write that has read the quorum
+	term       uint32       // of the lead, when the quorum was read
+	tenure     *term.Tenure // of that write, if it is strict
 	agreed     *version.Object
 }
 
@@ -139,6 +141,9 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	defer st.mu.Unlock()
 	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.local() && w.readsLikeWrite() {
 		k.covered, k.levels, k.term, k.agreed = k.beforeRead, w.levels, w.term, agreed.Clone()
+		if k.tenure = nil; w.strict {
+			k.tenure = w.tenure
+		}
 	}
 }
 
@@ -178,7 +183,7 @@ func (k *keyQueue) next() *writeOp {
 	w := k.waiting[0].write
 	k.held, w.holds, w.began = true, true, time.Now()
 	if k.agreed != nil && w.levels.W == k.levels.W && w.readsLikeWrite() {
-		w.agreed, w.term = k.agreed, k.term
+		w.agreed, w.term, w.tenure = k.agreed, k.term, k.tenure
 		w.read = k.covered > 0
 	}
 	k.pop()

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 
@@ -15,6 +16,7 @@ func (w *writeOp) readQuorum() {
 	c := w.c
 	w.Keep()
 	c.Metrics.QuorumFirst.Add(1)
+	w.reconciled = false
 	if w.holds {
 		c.queues.noteRead(w.key.Token)
 	}
@@ -72,6 +74,10 @@ func (w *writeOp) readDone(o *version.Object, err error) { w.enter(w.quorumRead(
 // run saw, whatever was written meanwhile. Another write may have been missed otherwise, and the
 // operation runs again.
 func (w *writeOp) quorumRead(o *version.Object, err error) writeState {
+	if err == term.ErrSuperseded {
+		w.read = false
+		return writeApplying
+	}
 	if err != nil || w.state == writeConfirming && w.read && w.covers(o) {
 		return w.end(err)
 	}

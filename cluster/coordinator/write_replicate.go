@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -102,7 +103,7 @@ func (w *writeOp) replicate() {
 // themselves, under mu: sending only encodes them, and an answer must not end the write before the
 // last one has left. The caller holds mu.
 func (w *writeOp) distribute() writeState {
-	done := w.met()
+	done := w.met() || w.strict && !w.c.keeps(term.Majority)
 	if done {
 		w.originPos = -1 // nobody acknowledges, so the origin waits for this node's answer
 	} else {

@@ -3,6 +3,8 @@ package coordinator
 import (
 	"errors"
 	"math/bits"
+
+	"kvstore/cluster/term"
 )
 
 // errMoved says that a partition has other replicas, or another move under way, than when a request
@@ -76,6 +78,10 @@ func (w *writeOp) ringChanged() writeState {
 // nodes that are still replicas count; the other replicas get the object. Its messages have a new id,
 // because positions mean other nodes now. The caller holds mu.
 func (w *writeOp) recount(v *view) writeState {
+	if w.strict && !w.c.keeps(term.Resume) {
+		w.originPos = -1
+		return w.end(nil)
+	}
 	var holds nodeList
 	for set := w.tally.ok; set != 0; set &= set - 1 {
 		if pos := bits.TrailingZeros64(set); w.assigned.fallback[pos] == 0 {
@@ -93,7 +99,8 @@ func (w *writeOp) recount(v *view) writeState {
 	w.tally, _ = w.tallyBy(v)
 	w.reassign()
 	for _, id := range holds.all() {
-		if pos := v.replicaPosition(w.part, id); pos >= 0 {
+		// A partner has acknowledged a strict write without knowing the promises of its position.
+		if pos := v.replicaPosition(w.part, id); pos >= 0 && (!w.strict || id == v.self) {
 			w.tally.ok |= 1 << uint(pos)
 		}
 	}

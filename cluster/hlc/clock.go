@@ -167,12 +167,12 @@ func (c *Clock) AfterAt(seen Timestamp, now time.Time) (Timestamp, error) {
 	if err := c.Observe(seen); err != nil {
 		return 0, err
 	}
-	return c.issue(uint64(FromTime(c.physical(now))))
+	return c.issue(uint64(FromTime(c.Physical(now))))
 }
 
-// physical returns the physical clock. The caller passes a fresh reading of the system clock, which
+// Physical returns the physical clock. The caller passes a fresh reading of the system clock, which
 // avoids a second one.
-func (c *Clock) physical(now time.Time) time.Time {
+func (c *Clock) Physical(now time.Time) time.Time {
 	if c.system {
 		return now
 	}
@@ -210,12 +210,12 @@ func (c *Clock) Kept() Timestamp { return Timestamp(min(c.last.Load(), c.bound.L
 
 // Present returns the later of the physical clock and Last, as the time at which a message is sent.
 // It issues no timestamp. Now is a fresh reading of time.Now.
-func (c *Clock) Present(now time.Time) Timestamp { return max(FromTime(c.physical(now)), c.Last()) }
+func (c *Clock) Present(now time.Time) Timestamp { return max(FromTime(c.Physical(now)), c.Last()) }
 
 // Age returns the time since another node's Present, by this node's physical clock. It includes the
 // clock skew. Now is a fresh reading of time.Now.
 func (c *Clock) Age(sent Timestamp, now time.Time) time.Duration {
-	return time.Duration(c.physical(now).UnixMilli()-sent.Millis()) * time.Millisecond
+	return time.Duration(c.Physical(now).UnixMilli()-sent.Millis()) * time.Millisecond
 }
 
 // Lead returns how far the clock is ahead of the physical clock, at least zero. Peers refuse a node

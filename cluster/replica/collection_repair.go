@@ -26,6 +26,14 @@ type Trust struct {
 // elements there yield in steps. It returns the ranges that need a further call.
 func (r *Replica) mergePart(s *Scratch, k Key, trust Trust, ranges []collection.Range) (write []byte, left []collection.Range, err error) {
 	held, other, upTo, outdated := &s.Object, &s.Other, trust.ReplaceUpTo, hlc.Timestamp(0)
+	if held.Term != 0 && other.Term == 0 && held.Time() <= upTo {
+		held.Reset()
+		s.Remove = other.Empty()
+	}
+	if held.Term|other.Term != 0 {
+		write, err = r.MergeStrict(s, k, trust, nil)
+		return write, nil, err
+	}
 	if !trust.Whole {
 		outdated = r.outdated(k.Token)
 		r.DropOutdated(k, other, held)
@@ -184,6 +192,7 @@ func (r *Replica) salvageCollection(k Key) error {
 			r.onLost(k.Token)
 		}
 		s.MayBlock = true
+		s.Object.Strict = version.Strict{} // what is left is no version of a leader, and yields to any
 		write, err := r.edit(s, k, &s.Object, func(c *collection.Copy) { c.Salvage(r.corrupt) })
 		s.kept = 0 // pages below a lost one remain, so a tree that ends here needs a sweep
 		return write, err

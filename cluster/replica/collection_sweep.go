@@ -14,7 +14,7 @@ import (
 // spaceObsolete is the space of the system keys that name trees without a head. The name is the key
 // of the tree's page 0. Such a record is stored in one batch with the change of the head, so that
 // deleting a collection takes constant time and no crash leaves pages behind.
-const spaceObsolete = 0x49
+const spaceObsolete = 0x4b
 
 // obsolete returns the record that makes Sweep delete a tree.
 func (r *Replica) obsolete(t ring.Token, tree uint64) Record {
@@ -53,6 +53,9 @@ func (r *Replica) Sweep(pace func() bool) error {
 			return true, nil
 		}
 		token, tree := key.ParsePage(k[1:])
+		if obsolete, err := r.isObsolete(k, tree); !obsolete {
+			return false, err
+		}
 		return r.deleteAll(k[1:], key.AppendPage(nil, token, tree, key.PageEnd), pace, func([]byte) (bool, error) { return true, nil })
 	})
 	if !done {

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )
@@ -30,12 +31,19 @@ type deaths struct {
 // Dead reports whether an object is dead at a horizon: each sibling is a tombstone, or a value past
 // its deadline, from at or before the horizon. A collection must be empty or past its deadline.
 func Dead(o *version.Object, horizon hlc.Timestamp) bool {
-	if c := &o.Collection; c.Summary.Oldest != 0 && (!version.Expired(c.Expiry.At, horizon.Millis()) || o.Outlives()) {
+	now := horizon.Millis()
+	if o.Term != 0 {
+		if o.Carried > horizon {
+			return false
+		}
+		now -= 2 * term.ExpiryMargin.Milliseconds() // by then it has expired for every leader
+	}
+	if c := &o.Collection; c.Summary.Oldest != 0 && (!version.Expired(c.Expiry.At, now) || o.Outlives()) {
 		return false
 	}
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if s.Time > horizon || s.Kind != version.Tombstone && s.Kind != version.Edit && !version.Expired(s.Deadline, horizon.Millis()) {
+		if s.Time > horizon || s.Kind != version.Tombstone && s.Kind != version.Edit && !version.Expired(s.Deadline, now) {
 			return false
 		}
 	}
@@ -199,7 +207,13 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 			return removed, read, fmt.Errorf("scan for dead records: %w", err)
 		}
 		for _, k := range batch {
-			gone, err := r.removeIf(k, false, func(o *version.Object) bool { return Dead(o, h) })
+			gone, err := r.removeIf(k, false, func(o *version.Object) bool {
+				dead := Dead(o, h)
+				if !dead && o.Term != 0 { // it dies later than its newest sibling says
+					r.deaths.note(slot, version.Dot{Time: h}, version.Tombstone, 0)
+				}
+				return dead
+			})
 			if err == nil && !gone {
 				err = r.collectElements(k, pace)
 			}

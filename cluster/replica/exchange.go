@@ -17,9 +17,12 @@ type Peer func(request []byte) (answer []byte, err error)
 // the two compare digests of ever smaller ranges, and only ranges that differ travel, in parts. Both
 // copies may be written meanwhile. After an error, the next call skips what has arrived.
 func (r *Replica) Pull(k Key, from Peer, trust Trust) error {
-	x := exchange{key: k, source: from, target: r.local}
+	x := exchange{key: k, source: from, target: func(request []byte) ([]byte, error) { return r.ServeElements(request, trust) }}
 	x.deliver = func(part []byte, ranges []collection.Range) error { return r.storePart(k, part, trust, ranges) }
-	return x.run()
+	if err := x.run(); err != errStrict {
+		return err
+	}
+	return x.runStrict(0)
 }
 
 // Push is Pull in the other direction. Values from at or before after are not sent.
@@ -29,7 +32,10 @@ func (r *Replica) Push(k Key, to Peer, after hlc.Timestamp) error {
 		_, err := to(append(appendRequest(opMerge, k, nil), Since(part, after)...))
 		return err
 	}
-	return x.run()
+	if err := x.run(); err != errStrict {
+		return err
+	}
+	return x.runStrict(after)
 }
 
 // HorizonAt returns the horizon of a key at another replica.
@@ -85,6 +91,9 @@ func (x *exchange) compare(r collection.Range) error {
 	answer, err := x.source(appendRequest(opSplit, x.key, []collection.Range{r}))
 	if err != nil {
 		return err
+	}
+	if len(answer) == 0 {
+		return errStrict
 	}
 	pieces, has, ok := cutRanges(answer)
 	if !ok || len(has) != 8*len(pieces)+1 {

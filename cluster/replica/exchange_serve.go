@@ -28,6 +28,19 @@ const (
 	opMerge = 4
 	// opHorizon asks for the horizon (8) of the key's partition.
 	opHorizon = 5
+
+	// The rest is for strict objects, of which opSplit answers nothing outside of a session. In a session,
+	// its id (8) follows the operation.
+
+	// opPin begins a session whose opSplit and opRead see one snapshot. The answer is the head.
+	opPin = 6
+	// opStage brings the part that replaces the ranges, and opBuild the next part of all elements.
+	opStage = 7
+	opBuild = 8
+	// opInstall brings the head, and ends the session. The answer is empty, or 1 for ErrGap.
+	opInstall = 9
+	// opEnd ends a session.
+	opEnd = 10
 )
 
 var errMalformed = errors.New("malformed message about the elements of a collection")
@@ -71,10 +84,10 @@ const (
 // ParseRequest returns the key of a request for ServeElements, and what it does with it.
 func ParseRequest(request []byte) (k Key, use Use, err error) {
 	op, at, _ := version.Elements(request).Cut()
-	if k, err = KeyOf(at); err != nil || len(op) != 1 || k.DB >= Databases {
+	if k, err = KeyOf(at); err != nil || len(op) != 1 && len(op) != 1+8 || k.DB >= Databases {
 		return k, use, errMalformed
 	}
-	if op[0] == opMerge || op[0] == opDigests {
+	if op[0] == opMerge || op[0] == opDigests || op[0] >= opStage && op[0] <= opInstall {
 		use = AsTarget
 	}
 	return k, use, nil
@@ -86,8 +99,10 @@ func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err
 	op, _, rest := version.Elements(request).Cut()
 	ranges, part, ok := cutRanges(rest)
 	switch {
-	case err != nil || !ok || op[0] < opSplit || op[0] > opHorizon || op[0] == opSplit && len(ranges) != 1:
+	case err != nil || !ok || op[0] < opSplit || op[0] > opEnd || op[0] > opHorizon && len(op) == 1 || op[0] == opSplit && len(ranges) != 1:
 		return nil, errMalformed
+	case len(op) > 1:
+		return r.serveSession(binary.BigEndian.Uint64(op[1:]), op[0], k, ranges, part, trust)
 	case op[0] == opMerge:
 		return nil, r.storePart(k, part, trust, nil)
 	case op[0] == opHorizon:
@@ -99,7 +114,7 @@ func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err
 	if op[0] == opDigests && err != nil && r.corrupt(err) {
 		return make([]byte, 8*len(ranges)), nil // a target without its head needs all elements
 	}
-	if err != nil {
+	if err != nil || op[0] == opSplit && o.Term != 0 {
 		return nil, err
 	}
 	err = collection.Try(func() { answer = describe(v.Collection(o), op[0], ranges) })

@@ -88,8 +88,11 @@ func (t *repairTask) Apply(s *Scratch) (write []byte, err error) {
 		return nil, err
 	}
 	t.r.Forget(t.key.DB, &s.Other)
-	if s.Object.Collection.Used || s.Other.Collection.Used {
+	if s.Object.Collection.Used || s.Other.Collection.Used || s.Object.Term|s.Other.Term != 0 {
 		write, t.left, err = t.r.mergePart(s, t.key, Trust{true, t.replaceUpTo}, nil)
+		if err == ErrGap {
+			return nil, nil // the head comes again with the elements
+		}
 		return write, err
 	}
 	o, newest := &s.Other, hlc.Timestamp(0) // 0 if nothing is stored
@@ -127,7 +130,7 @@ func (r *Replica) DropOld(k []byte, upTo hlc.Timestamp) (yielded bool, err error
 	some := false
 	all, err := r.removeIf(k, true, func(o *version.Object) bool {
 		some = o.Collection.Used || slices.ContainsFunc(o.Siblings, func(s version.Sibling) bool { return s.Time <= upTo })
-		return some && o.Newest().Time <= upTo
+		return some && max(o.Newest().Time, o.Carried) <= upTo
 	})
 	if all || err != nil || !some {
 		return all, err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )
@@ -100,7 +101,9 @@ type Options struct {
 	EndTurn func()
 	// Corrupt reports whether an error of the store means a damaged record; may be nil.
 	Corrupt func(error) bool
-	// Format is asked before a collection is stored; may be nil.
+	// Terms hears of the strict records of other nodes; may be nil.
+	Terms *term.Table
+	// Format is asked before a collection or a strict record is stored; may be nil.
 	Format Format
 	// OnBroken is called when Broken has a new result; may be nil. It must not block.
 	OnBroken func()
@@ -124,6 +127,8 @@ type Replica struct {
 	corrupt    func(error) bool
 	onLost     func(ring.Token) // may be nil
 	format     Format           // may be nil
+	terms      *term.Table      // may be nil
+	sessions   sessions
 	broken     broken
 	swept      atomic.Bool                      // no tree is obsolete
 	onBypass   func(ring.Token) (stored func()) // may be nil
@@ -174,6 +179,7 @@ func New(store Store, o Options) *Replica {
 	r.store, r.endTurn, r.corrupt, r.jobs = store, o.EndTurn, o.Corrupt, make(chan *job, maxWaiting)
 	r.counts.began = uint32(time.Now().Unix())
 	r.format, r.broken.notify, r.broken.tokens = o.Format, o.OnBroken, make(map[ring.Token]bool)
+	r.terms, r.sessions.byID = o.Terms, make(map[uint64]*session)
 	r.startThrottle()
 	r.prefetcher, _ = store.(Prefetcher)
 	r.scratch.New = func() any { return new(Scratch) }
@@ -192,6 +198,7 @@ func (r *Replica) Close() {
 	if closing {
 		close(r.jobs)
 		r.throttle.end()
+		r.closeSessions()
 	}
 	r.wg.Wait()
 }

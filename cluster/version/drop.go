@@ -49,6 +49,12 @@ func (o *Object) Forget(d Dot) {
 // still claim that it was replaced. ForgetOld reports whether it forgot any value. It treats the
 // deadline of a collection like a value.
 func (o *Object) ForgetOld(upTo hlc.Timestamp, keep func(Dot) bool) (some bool) {
+	if o.Term != 0 { // a strict object is one value
+		if some = o.Time() <= upTo; some {
+			o.Reset()
+		}
+		return some
+	}
 	if e := &o.Collection.Expiry; e.Time != 0 && e.Time <= upTo && (keep == nil || !keep(e.Dot)) {
 		*e, some = Expiry{}, true
 	}

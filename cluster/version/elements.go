@@ -194,6 +194,9 @@ func mergeElements(a, b Elements, cleared *Context) Elements {
 // ForgetOldElements forgets the values of Elements from at or before upTo, as ForgetOld does with
 // siblings.
 func (o *Object) ForgetOldElements(upTo hlc.Timestamp) {
+	if o.Term != 0 {
+		return
+	}
 	var element Object
 	var kept Elements
 	c := &o.Collection

@@ -64,6 +64,8 @@ func layout(k Kind) field {
 		return fStatus | fEpoch | fObject | fBody
 	case Read:
 		return fEpoch | fTimeout | fKey | fDigest
+	case Collect:
+		return fEpoch | fTimeout | fKey | fDigest | fOrigin
 	case ReadReply:
 		return fStatus | fEpoch | fDigest | fObject | fBody
 	case Control:

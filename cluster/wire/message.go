@@ -55,6 +55,9 @@ const (
 	Sync Kind = 16
 	// SyncReply answers a Sync: status ‖ epoch ‖ body (see package coordinator; none if refused).
 	SyncReply Kind = 17
+	// Collect is the Read of a partition's leader, whose term the replica promises first:
+	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ digest ‖ origin (the term). Since protocol 8.
+	Collect Kind = 18
 )
 
 // Replicates reports whether the kind is Replicate or ReplicateMany.
@@ -97,6 +100,8 @@ func (k Kind) String() string {
 		return "sync"
 	case SyncReply:
 		return "sync reply"
+	case Collect:
+		return "collect"
 	}
 	return "unknown"
 }
@@ -138,6 +143,8 @@ const (
 	Differs Status = 13
 	// Running: the forwarded transaction still runs; another answer follows.
 	Running Status = 14
+	// Superseded: the replica has promised a later term, which the object names; nothing was done.
+	Superseded Status = 15
 )
 
 // String returns the status's name for logs and errors.
@@ -173,6 +180,8 @@ func (s Status) String() string {
 		return "differs"
 	case Running:
 		return "running"
+	case Superseded:
+		return "superseded"
 	}
 	return "unknown"
 }
@@ -186,6 +195,11 @@ const (
 	// Known on a Replicate with Repair: the partition's first replica holds the object. Since
 	// protocol 8.
 	Known Flags = 1 << 0
+	// Unvouched on a ReadReply or a ReplicateAck: the replica has not accepted the strict object under
+	// its promise. Since protocol 8.
+	Unvouched Flags = 1 << 0
+	// Abstains on a ReadReply: the replica may have lost strict records. Protocol 7 ignores it.
+	Abstains Flags = 1 << 1
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1
 	// NoAck on a Replicate: the sender wants no acknowledgement.

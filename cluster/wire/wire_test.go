@@ -120,7 +120,7 @@ func TestEveryKindRoundTrips(t *testing.T) {
 
 func TestHasKey(t *testing.T) {
 	for kind := range wire.Kind(64) {
-		want := kind == wire.Write || kind == wire.Replicate || kind == wire.ReplicateMany || kind == wire.Read
+		want := kind == wire.Write || kind == wire.Replicate || kind == wire.ReplicateMany || kind == wire.Read || kind == wire.Collect
 		if kind.HasKey() != want {
 			t.Errorf("%v has a key: %v", kind, !want)
 		}

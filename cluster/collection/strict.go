@@ -1,0 +1,36 @@
+package collection
+
+import "kvstore/cluster/version"
+
+// The elements of a strict collection do not merge. A replica takes them as its leader has them, and a
+// removal leaves no tombstone.
+
+// Replay applies the edits that a leader's part has.
+func (c *Copy) Replay(edits version.Elements) {
+	c.load()
+	for len(edits) > 0 {
+		var key, object []byte
+		if key, object, edits = edits.Cut(); lives(object) {
+			c.store(key, object)
+		} else if c.find(&c.elements, key) != nil {
+			c.store(key, nil)
+		}
+	}
+}
+
+// Overwrite replaces all elements in some ranges by those that another replica has there.
+func (c *Copy) Overwrite(ranges []Range, theirs version.Elements) {
+	c.load()
+	for _, r := range ranges {
+		for next := r.From; ; {
+			if next = c.revise(Range{next, r.To}, func(weight) bool { return true }, func(_ []byte, o *version.Object) { o.Reset() }); next == nil {
+				break
+			}
+		}
+	}
+	for len(theirs) > 0 {
+		var key, object []byte
+		key, object, theirs = theirs.Cut()
+		c.store(key, object)
+	}
+}

@@ -1,0 +1,70 @@
+package coordinator
+
+import (
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+	"kvstore/cluster/version"
+	"kvstore/cluster/wire"
+)
+
+// mergeStrict is merge where either side is strict. A leader's object obeys the promise. That of a repair
+// or a hint is stored in any case, but may not count. flushed says that s.Other has lost siblings.
+func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error) {
+	r, held, sent := t.c.o.Replica, &s.Object, &s.Other
+	if sent.Term == 0 {
+		t.overrule(s)
+		return nil, nil
+	}
+	err := t.obey(sent.Term)
+	if err == nil && r.Forgotten(t.key, sent) && sent.Follows(held) && !r.Gone(t.key, sent) {
+		err = errExpired
+	}
+	if err != nil && t.flags&wire.Repair == 0 {
+		return nil, err
+	}
+	if err != nil || t.uncounted {
+		t.uncounted, s.InOrder = true, false
+	}
+	if flushed {
+		return r.MergeStrict(s, t.key, replica.Trust{}, nil)
+	}
+	return r.MergeStrict(s, t.key, replica.Trust{}, t.object)
+}
+
+// obey checks a leader's term against the promise, and notes whether this node's answer counts. The
+// partner of a replica counts only together with that one, and so needs no standing.
+func (t *mergeTask) obey(of version.Term) error {
+	v := t.c.view.Load()
+	p := v.ring.PartitionOf(t.key.Token)
+	state := t.c.o.Terms.At(p)
+	if v.local[p] >= 0 && state.Standing() < term.Accepts || v.local[p] < 0 && t.epoch > v.epoch {
+		t.uncounted = true
+	}
+	return state.Obey(of)
+}
+
+// overrule drops an object of the default mode, because the key is strict. Its writer gets the record.
+func (t *mergeTask) overrule(s *replica.Scratch) {
+	if s.Other.Empty() {
+		return
+	}
+	if t.stale = t.flags&(wire.Repair|wire.Covering) != wire.Repair; t.stale {
+		t.enc = append(t.enc[:0], record(s)...)
+	}
+	if !s.Object.Context.CoversAll(&s.Other.Context) && t.c.Metrics.StrictOverruled.Add(1)%1024 == 1 {
+		t.c.o.Logger.Warn().Bytes("key", t.key.Name).Msg("a write of the default mode is dropped, because its node did not know that the key is strict")
+	}
+}
+
+// acceptCollect answers the read of a leader. The record comes after all writes of earlier terms.
+func (c *Coordinator) acceptCollect(v *view, from ring.NodeID, m *wire.Message) {
+	if err := c.o.Terms.Of(m.Token).Obey(version.Term(m.Origin)); err != nil {
+		_ = c.send(from, v, &wire.Message{
+			Kind: wire.ReadReply, ID: m.ID, Status: statusOf(err), Object: c.promiseFor(err, m.Token), Body: []byte(err.Error()),
+		}) // the other node notices a lost connection
+		return
+	}
+	c.o.Replica.AwaitKey(m.Token)
+	c.acceptRead(v, from, m)
+}

@@ -1,0 +1,85 @@
+package coordinator
+
+import (
+	"math"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/term"
+	"kvstore/cluster/version"
+)
+
+// runStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
+// operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
+func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, settles bool) (inherited int64, err error) {
+	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed
+		if err := w.c.o.Clock.Observe(max(o.Carried, w.c.o.Replica.Collected(w.key.Token))); err != nil {
+			return 0, err
+		}
+	}
+	now, was := w.tenure.Millis(w.began), o.Term
+	_, end := o.Shown()
+	if end != 0 && (o.Inherited || was != w.tenure.Term) {
+		if inherited = end; was != 0 && now > end && w.c.keeps(term.Margin) {
+			end += term.ExpiryMargin.Milliseconds()
+		}
+	}
+	expired := end != 0 && now > end
+	c := w.newCall(s)
+	c.loadUntil(o, now, end, s.Buf[:0])
+	c.strict, c.settles = true, settles
+	o.Term = w.tenure.Term // a collection has to know
+	err = w.op.run(c)
+	o.Term = was
+	// A strict record is settled once a majority holds it in this term, which every reply waits for.
+	if err != nil || c.effect != effectNone || was == 0 && !c.settles || was != 0 && !expired {
+		return inherited, err
+	}
+	if c.implied, c.context = true, nil; !c.Exists {
+		c.Remove()
+		return 0, nil
+	}
+	c.Expire(c.Deadline)
+	return inherited, collection.Try(c.noteEdits)
+}
+
+// loadUntil is load for a value that lives up to and including the time end, or for ever if that is 0.
+func (c *Call) loadUntil(o *version.Object, now, end int64, buf []byte) {
+	if end != 0 && now > end {
+		c.load(o, math.MaxInt64, buf)
+	} else if c.load(o, 0, buf); c.Exists {
+		c.Deadline = end
+	}
+	c.Now = now
+}
+
+// makeVersion is makeEvent for a strict key.
+func (w *writeOp) makeVersion(o *version.Object, inherited int64) error {
+	if err := w.makeEvent(o); err != nil {
+		return err
+	}
+	if o.Strict = (version.Strict{Term: w.tenure.Term}); inherited != 0 {
+		_, deadline := o.Shown()
+		o.Inherited = deadline == inherited
+	}
+	if !w.c.keeps(term.Later) && len(o.Siblings) == 1 && !o.Collection.Used {
+		o.Siblings[0].Time = hlc.FromMillis(w.call.Now) + hlc.Timestamp(w.c.Metrics.StrictWrites.Load()&math.MaxUint16)
+		o.Context.Reset()
+		o.Context.Add(o.Siblings[0].Dot)
+	}
+	if w.op.After != nil && !w.call.implied {
+		w.call.Object = o
+		w.op.After(&w.call)
+	}
+	w.c.Metrics.StrictWrites.Add(1)
+	return nil
+}
+
+// carry makes an object a version of the present term. It stays the same event for clients.
+func (w *writeOp) carry(o *version.Object, inherited int64) error {
+	at, err := w.timestamp(o.Time())
+	o.Strict = version.Strict{Term: w.tenure.Term, Inherited: inherited != 0, Carried: at}
+	w.c.Metrics.StrictCarries.Add(1)
+	return err
+}

@@ -1,0 +1,234 @@
+package coordinator
+
+import (
+	"errors"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/term"
+	"kvstore/cluster/version"
+)
+
+// errNeedsTerm says that a strict write cannot run yet: this node has the lead, but no tenure.
+var errNeedsTerm = errors.New("the partition needs a new term")
+
+// writeStrict is what a write of a strict key has beside the rest.
+type writeStrict struct {
+	tenure *term.Tenure // under which it has run or read
+	strict bool
+	// idle says that the operation had no effect. The object only goes to the replicas to be confirmed.
+	idle       bool
+	reconciled bool // the local copy has got the elements of the majority that was read
+}
+
+// isStrict reports whether the write has to run as strict: its client asks for that, or the key is
+// strict. A query needs both.
+func (w *writeOp) isStrict(held *version.Object) bool {
+	found := held.Term != 0 || w.seen != nil && w.seen.Term != 0
+	if w.query != nil {
+		return w.strict || found && w.c.isLinearizable(w.v, w.part, w.levels.Mode, w.levels.R)
+	}
+	return w.strict || found || !w.wrote && w.c.makesStrict(w.v, w.part, w.levels)
+}
+
+// countFromSending makes the time of a linearizable write count from when another node has sent it, so
+// that its client knows when it cannot begin any more. It returns false if that time is over.
+func (w *writeOp) countFromSending(sent hlc.Timestamp) bool {
+	if age := w.c.o.Clock.Age(sent, w.began); age > time.Millisecond && w.c.makesStrict(w.v, w.part, w.levels) && w.c.keeps(term.Deadline) {
+		w.deadline = w.deadline.Add(-age)
+		return w.deadline.After(w.began)
+	}
+	return true
+}
+
+// becomeStrict raises the write to a majority of the replicas themselves.
+func (w *writeOp) becomeStrict() error {
+	w.strict = true
+	if !w.levels.W.IsMajority(w.v.placements[w.part].n) {
+		w.levels.W, w.originPos = Quorum, -1
+	} else if w.levels.Mode == Strict && w.query == nil {
+		return nil
+	}
+	w.levels.Mode = Strict
+	return w.findMajority()
+}
+
+// findMajority decides anew which replicas can acknowledge the write.
+func (w *writeOp) findMajority() error {
+	if w.v.local[w.part] < 0 {
+		return ErrNoQuorum
+	}
+	usable, _, unknown := w.v.survey(w.part)
+	w.tally, _ = w.tallyBy(w.v)
+	if w.tally.bad = w.v.placements[w.part].writers() &^ w.assign(usable, unknown) &^ unknown; w.tally.hopeless() {
+		return ErrNoQuorum
+	}
+	return nil
+}
+
+// admitStrict is admit for a strict write.
+func (w *writeOp) admitStrict(s *replica.Scratch) error {
+	if !w.strict {
+		if err := w.becomeStrict(); err != nil {
+			return err
+		}
+	}
+	if err := w.admit(); err != nil {
+		return err
+	}
+	state := w.c.o.Terms.At(w.part)
+	if err := state.Raise(s.Object.Term); err != nil {
+		return err
+	}
+	if t := state.Tenure(w.term); t != w.tenure {
+		w.tenure, w.reconciled, w.writeReads = t, false, writeReads{}
+	}
+	switch {
+	case w.tenure == nil:
+		w.c.queues.hold(w)
+		return errNeedsTerm
+	case w.read, w.knows(&s.Object, w.tenure), w.tenure.Swept() && !w.depends():
+		return nil
+	}
+	w.c.Metrics.StrictCollects.Add(1)
+	if w.enc = w.enc[:0]; s.Object.Collection.Used {
+		w.enc = append(w.enc, record(s)...) // the answers are compared with it
+	}
+	w.c.queues.hold(w)
+	return errReadFirst
+}
+
+// knows reports whether a local record has all that was acknowledged. No promise keeps other nodes from
+// writing a key of the default mode.
+func (w *writeOp) knows(held *version.Object, t *term.Tenure) bool {
+	return held.Term == t.Term || w.isAlone() || !w.c.keeps(term.Collect) ||
+		t.Swept() && (held.Term != 0 || held.Empty() && !w.v.isUnsettled(w.part))
+}
+
+// awaitTerm enters the state electing.
+func (w *writeOp) awaitTerm() {
+	w.Keep()
+	c, part, left := w.c, w.part, time.Until(w.deadline)
+	err := w.findMajority()
+	if err == nil && !c.o.Elections.Allowed() {
+		err = ErrOldMember
+	}
+	if err == nil {
+		if id, ok := w.register(); ok {
+			c.timers.set(id, timerDeadline, left-left/8) // the refusal has to reach the client's node in time
+			c.o.Elections.Want(part, id)
+			return
+		}
+		err = ErrNotReady
+	}
+	w.enter(w.end(err))
+}
+
+// applyStrict is Apply for a strict write.
+func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
+	if w.wrote {
+		return w.overruled(s)
+	}
+	if err := w.admitStrict(s); err != nil {
+		return nil, err
+	}
+	o, replaces := w.base(s)
+	inherited, err := w.runStrict(s, o, replaces)
+	if err != nil {
+		return nil, err
+	}
+	w.idle = w.call.effect == effectNone || w.call.implied
+	switch {
+	case w.call.effect != effectNone:
+		err = w.makeVersion(o, inherited)
+	case w.skipsConfirmation(o):
+		w.outcome = runConfirmed
+		return nil, nil
+	case o.Term == 0:
+		if !w.read {
+			w.agreed = nil // it was confirmed before this write began
+		}
+		return w.keepMerged(s, o, o != &s.Object)
+	case o.Term == w.tenure.Term && o == &s.Object:
+		w.repeat(s)
+		return nil, nil
+	default:
+		err = w.carry(o, inherited)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !w.idle && w.call.Notifies != 0 {
+		w.noteChange()
+	}
+	w.outcome, s.Reported = runStored, true
+	write, err := w.store(s, o)
+	if err == nil && o.Paged() && !w.isAlone() {
+		w.c.queues.hold(w) // until it is sent: replicas need the parts in order
+	}
+	s.InOrder = err == nil && w.c.enterGate(w.v, w.part, &w.pass)
+	return write, err
+}
+
+// base returns the newest of the local record and those of the majority that was read. replaces says
+// that the write has to replace the local record, even if the operation has no effect.
+func (w *writeOp) base(s *replica.Scratch) (o *version.Object, replaces bool) {
+	r, held, seen := w.c.o.Replica, &s.Object, w.seen
+	if seen == nil || w.reconciled || held.Term == w.tenure.Term {
+		return held, false
+	}
+	r.Forget(w.key.DB, seen)
+	filling := w.v.states[w.part].lacks.Load()&lacksPast != 0
+	switch {
+	case held.Term|seen.Term == 0:
+		if held.Covers(seen) {
+			return held, false
+		}
+		version.Merge(&s.Merged, held, seen)
+		return &s.Merged, false
+	case seen.Term == 0 && filling: // the local record may be a deleted one of an old disk
+		replaces = true
+	case seen.Paged() || !r.Follows(seen, held) || r.Forgotten(w.key, seen) && !filling:
+		return held, false
+	}
+	s.Merged.Set(seen)
+	return &s.Merged, replaces
+}
+
+// repeat has the replicas acknowledge a record of the present term once more. That confirms both the
+// record and the term.
+func (w *writeOp) repeat(s *replica.Scratch) {
+	switch w.outcome = runStored; {
+	case w.isAlone():
+	case s.Object.Paged():
+		w.enc = s.Object.AppendPart(w.enc[:0], nil)
+	default:
+		w.enc = append(w.enc[:0], record(s)...)
+	}
+}
+
+// skipsConfirmation is true only where a simulation leaves out a rule.
+func (w *writeOp) skipsConfirmation(o *version.Object) bool {
+	if o.Term != 0 && o.Term != w.tenure.Term {
+		return !w.c.keeps(term.Carry) && w.owner == nil
+	}
+	return !w.c.keeps(term.Confirm) || !w.c.keeps(term.Fresh) && w.c.pending.count() == 0
+}
+
+// overruled is the second run of a default write that has met a strict record. A leader may have read
+// the first run, so the outcome is unknown. The local copy takes the record, and the next write is strict.
+func (w *writeOp) overruled(s *replica.Scratch) ([]byte, error) {
+	w.outcome = runBeaten
+	s.Other.Set(w.seen)
+	return w.c.o.Replica.MergeStrict(s, w.key, replica.Trust{}, nil)
+}
+
+// strictError returns what a client is told of a strict write that has failed. Unless an effect was
+// stored, the outcome is known.
+func (w *writeOp) strictError(err error) error {
+	if errors.Is(err, ErrTimeout) && w.owner == nil && w.state != writeLeading && (!w.wrote || w.idle || !w.c.keeps(term.Unknown)) {
+		return ErrNoQuorum
+	}
+	return err
+}

@@ -1,0 +1,199 @@
+package term
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// Nodes have one call for terms. The request is a header and a question for each partition. The reply
+// is a header and an answer to each question. All fields are big endian.
+type (
+	header struct {
+		Epoch ring.Epoch    // see Host.Epoch
+		Clock hlc.Timestamp // the sender's present time
+	}
+	// question asks a replica to promise a term. With the term 0 it only asks for the state.
+	question struct {
+		Partition ring.Partition
+		Term      version.Term
+		Candidate bool // the sender wants to lead in the term
+	}
+	answer struct {
+		Valid    bool // both nodes have the same list
+		Granted  bool // to the candidate
+		Standing Standing
+		Promised version.Term
+		Edition  uint32
+	}
+)
+
+var errMalformed = errors.New("malformed message about terms")
+
+// ErrOldRelease is how Host.Ask reports a node that knows no terms, and so has promised none.
+var ErrOldRelease = errors.New("the node's release has no strict keys")
+
+func decode[T any](b []byte) (h header, items []T, err error) {
+	n, err := binary.Decode(b, binary.BigEndian, &h)
+	size := binary.Size(new(T))
+	if err != nil || (len(b)-n)%size != 0 {
+		return h, nil, errMalformed
+	}
+	items = make([]T, (len(b)-n)/size)
+	_, err = binary.Decode(b[n:], binary.BigEndian, items)
+	return h, items, err
+}
+
+// Serve answers the call of another node.
+func (k *Keeper) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	h, questions, err := decode[question](body)
+	r := k.host.Ring()
+	if err != nil || r == nil || slices.ContainsFunc(questions, func(q question) bool { return int(q.Partition) >= r.Q }) {
+		return nil, errMalformed
+	}
+	if err := k.hear(r, from, h); err != nil {
+		return nil, err
+	}
+	return encode(encode(nil, k.header(r)), k.answer(h.Epoch, questions)), nil
+}
+
+func (k *Keeper) header(r *ring.Ring) header {
+	return header{k.host.Epoch(r), k.clock.Present(time.Now())}
+}
+
+// hear takes the header of another node. It fails if that node's clock is too far ahead.
+func (k *Keeper) hear(r *ring.Ring, from ring.NodeID, h header) error {
+	if h.Epoch > k.host.Epoch(r) {
+		k.host.NewerRing(from, h.Epoch)
+	}
+	return k.clock.Observe(h.Clock)
+}
+
+// answer makes the promises. When it returns, all writes of lower terms are stored or refused.
+func (k *Keeper) answer(epoch ring.Epoch, questions []question) []answer {
+	defer k.host.AwaitWrites()
+	answers := make([]answer, len(questions))
+	for i, q := range questions {
+		s, a := k.table.At(q.Partition), &answers[i]
+		if k.changed(q.Partition, epoch) {
+			continue
+		}
+		if q.Candidate {
+			a.Granted = s.grant(q.Term)
+		} else if s.Raise(q.Term) != nil {
+			continue
+		}
+		s.mu.Lock()
+		a.Standing, a.Promised, a.Edition = s.Standing(), s.Promised(), s.edition
+		s.mu.Unlock()
+		if !k.host.Complete(q.Partition) {
+			a.Standing = min(a.Standing, Accepts)
+		}
+		a.Valid = !k.changed(q.Partition, epoch) // again, or a successor could miss the promise
+	}
+	return answers
+}
+
+func (k *Keeper) changed(p ring.Partition, since ring.Epoch) bool {
+	return k.host.ChangedSince(p, since) && k.table.Keeps(List)
+}
+
+// poll is a question about one partition, and the answers of the nodes that get its writes.
+type poll struct {
+	question
+	list
+	answers map[ring.NodeID]answer
+	own     answer
+}
+
+func newPoll(r *ring.Ring, q question) *poll { return &poll{question: q, list: listOf(r, q.Partition)} }
+
+// highest returns the latest term that any node has promised.
+func (p *poll) highest() (t version.Term) {
+	for _, a := range p.answers {
+		t = max(t, a.Promised)
+	}
+	return t
+}
+
+// carried reports whether a majority with this node has answered, and has granted a candidate its term.
+func (p *poll) carried() bool {
+	agrees := func(a answer) bool { return a.Standing >= Accepts && a.Granted == p.Candidate }
+	return agrees(p.own) && p.count(func(id ring.NodeID) bool { return agrees(p.answers[id]) }) >= p.majority()
+}
+
+// pollWithin bounds the wait for nodes that are connected and do not answer.
+const pollWithin = time.Second
+
+// ask puts questions to this node, and then to the others in one call each. It returns when every poll
+// has enough answers, or no more will come.
+func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
+	if len(polls) == 0 {
+		return
+	}
+	byNode := make(map[ring.NodeID][]*poll)
+	for i, own := range k.answer(k.host.Epoch(r), questionsOf(polls)) {
+		p := polls[i]
+		if p.own, p.answers = (answer{}), make(map[ring.NodeID]answer); !own.Valid {
+			continue
+		}
+		p.own, p.answers[k.self] = own, own
+		for _, id := range p.writers() {
+			if id != k.self {
+				byNode[id] = append(byNode[id], p)
+			}
+		}
+	}
+	type reply struct {
+		from    ring.NodeID
+		answers []answer
+	}
+	replies := make(chan reply, len(byNode))
+	for id, asked := range byNode {
+		questions := questionsOf(asked)
+		if !k.work.TryGo(func() { replies <- reply{id, k.askNode(r, id, questions)} }) {
+			return
+		}
+	}
+	for left := len(byNode); left > 0 && slices.ContainsFunc(polls, func(p *poll) bool { return !enough(p) }); left-- {
+		got := <-replies
+		for i, a := range got.answers {
+			if a.Valid {
+				byNode[got.from][i].answers[got.from] = a
+			}
+		}
+	}
+}
+
+func questionsOf(polls []*poll) (questions []question) {
+	for _, p := range polls {
+		questions = append(questions, p.question)
+	}
+	return questions
+}
+
+// askNode returns the answers of one node, or nil.
+func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) []answer {
+	ctx, cancel := context.WithTimeout(k.work.Context(), pollWithin)
+	defer cancel()
+	body, err := k.host.Ask(ctx, id, encode(encode(nil, k.header(r)), questions))
+	if errors.Is(err, ErrOldRelease) {
+		return slices.Repeat([]answer{{Valid: true, Standing: Votes}}, len(questions))
+	} else if err != nil {
+		return nil
+	}
+	h, answers, err := decode[answer](body)
+	if err != nil || len(answers) != len(questions) || k.hear(r, id, h) != nil {
+		return nil
+	}
+	for i, q := range questions {
+		answers[i].Valid = answers[i].Valid && !k.changed(q.Partition, h.Epoch)
+	}
+	return answers
+}

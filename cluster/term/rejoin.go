@@ -1,0 +1,159 @@
+package term
+
+import (
+	"slices"
+
+	"kvstore/cluster/ring"
+)
+
+// others returns the other replicas that have answered a poll with at least a standing.
+func (k *Keeper) others(p *poll, least Standing) []ring.NodeID {
+	return slices.DeleteFunc(slices.Clone(p.replicas), func(id ring.NodeID) bool {
+		a := p.answers[id]
+		return id == k.self || !a.Valid || a.Standing < least && k.table.Keeps(One)
+	})
+}
+
+// unanimous reports whether all nodes have answered that may have led, and are not removed. They have
+// all that is left, because a leader stores promises and records before it sends them.
+func unanimous(r *ring.Ring, p *poll) bool {
+	return !slices.ContainsFunc(p.writers(), func(id ring.NodeID) bool {
+		m := r.Member(id)
+		return !p.answers[id].Valid && m != nil && m.State != ring.Removed && (id != p.partner || p.switched)
+	})
+}
+
+func (k *Keeper) recallAll(r *ring.Ring) (idle bool) {
+	ps := k.table.replicated(func(s *State) bool { return s.Standing() < Accepts })
+	k.recall(r, ps)
+	return len(ps) == 0
+}
+
+// recall finds out what this node, or the one before it at its position, may have promised.
+func (k *Keeper) recall(r *ring.Ring, ps []ring.Partition) {
+	ps = slices.DeleteFunc(slices.Clone(ps), func(p ring.Partition) bool {
+		return k.table.At(p).Standing() >= Accepts || !r.Holds(p, k.self)
+	})
+	// The records of a predecessor come with the transfer.
+	inherits := func(p *poll) bool {
+		a := p.answers[p.predecessor()]
+		return p.paired == k.self && a.Valid && (a.Standing == Replaced || !k.table.Keeps(One))
+	}
+	for _, p := range k.survey(r, ps, inherits) {
+		to := Accepts
+		switch {
+		case inherits(p):
+			to = Votes
+		case !unanimous(r, p) && len(k.others(p, Accepts)) < p.witnesses():
+			continue
+		case p.highest() == 0:
+			to = Votes // the partition has no strict keys
+		}
+		k.table.At(p.Partition).promote(p.own.Edition, to, p.highest())
+		signal(k.table.due[1])
+	}
+}
+
+// HandOver passes promises on before a transfer ends. A node that has entered the list takes its
+// predecessor's, and every node tells the others its own. If that fails, an entrant abstains for longer.
+func (k *Keeper) HandOver(p ring.Partition) {
+	r := k.host.Ring()
+	k.recall(r, []ring.Partition{p})
+	if promised := k.table.At(p).Promised(); promised != 0 {
+		k.ask(r, []*poll{newPoll(r, question{Partition: p, Term: promised})}, never)
+	}
+}
+
+// never makes Keeper.ask wait for all nodes.
+func never(*poll) bool { return false }
+
+// compareAll gets the records that copies need for their votes, and then those that tenures need.
+func (k *Keeper) compareAll(r *ring.Ring) (idle bool) {
+	lacking := k.table.replicated(func(s *State) bool { return s.Standing() == Accepts })
+	k.rejoin(r, lacking)
+	unswept := k.table.replicated(func(s *State) bool {
+		t := s.tenure.Load()
+		return t != nil && !t.Swept() && s.Holds(t)
+	})
+	k.sweep(r, unswept)
+	return len(lacking)+len(unswept) == 0
+}
+
+// rejoin gives copies the records that they may have acknowledged and lost. A leader that does not
+// answer could still count such an acknowledgement. So the others first promise a later term, the fence.
+func (k *Keeper) rejoin(r *ring.Ring, ps []ring.Partition) {
+	var polls []*poll
+	for _, p := range ps {
+		if s := k.table.At(p); k.host.Complete(p) {
+			s.mu.Lock()
+			polls = append(polls, newPoll(r, question{Partition: p, Term: s.fence}))
+			s.mu.Unlock()
+		}
+	}
+	k.ask(r, polls, never)
+	unsure := 0
+	k.compare(r, polls, func(p *poll) ([]ring.NodeID, bool) {
+		voters := k.others(p, Votes)
+		switch s := k.table.At(p.Partition); {
+		case unanimous(r, p):
+			return k.others(p, Abstains), true
+		case len(voters) < p.witnesses():
+			return nil, false
+		case p.Term == 0:
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.fence = p.highest() + 1
+		}
+		return voters, p.Term != 0
+	}, func(p *poll) {
+		if len(k.others(p, Votes)) < p.witnesses() {
+			unsure++
+		}
+		k.table.At(p.Partition).promote(p.own.Edition, Votes, p.highest())
+	})
+	if unsure > 0 {
+		k.log.Warn().Int("partitions", unsure).Msg("most replicas may have lost writes; strict keys continue with the newest records that are left")
+	}
+}
+
+// sweep gives the copies of a leader all that earlier terms have decided.
+func (k *Keeper) sweep(r *ring.Ring, ps []ring.Partition) {
+	var polls []*poll
+	for _, p := range ps {
+		if s := k.table.At(p); s.Standing() == Votes && k.host.Complete(p) {
+			polls = append(polls, newPoll(r, question{Partition: p, Term: s.Promised()}))
+		}
+	}
+	sources := func(p *poll) ([]ring.NodeID, bool) {
+		voters, need := k.others(p, Votes), p.majority()-1
+		return voters[:min(need, len(voters))], len(voters) >= need && p.own.Standing == Votes
+	}
+	k.ask(r, polls, func(p *poll) bool {
+		_, enough := sources(p)
+		return enough
+	})
+	k.compare(r, polls, sources, func(p *poll) {
+		if t := k.table.At(p.Partition).tenure.Load(); t != nil && t.Term == p.Term {
+			t.swept.Store(true)
+		}
+	})
+}
+
+// compare compares the local copies with their sources, where those are enough. It calls done for each
+// partition in which no copy has lost anything since the poll.
+func (k *Keeper) compare(r *ring.Ring, polls []*poll, sources func(*poll) ([]ring.NodeID, bool), done func(*poll)) {
+	for _, p := range polls {
+		ids, enough := sources(p)
+		if !enough || slices.ContainsFunc(ids, func(id ring.NodeID) bool { return k.host.Compare(k.work.Context(), p.Partition, id) != nil }) {
+			continue
+		}
+		unchanged := func(now *poll) bool {
+			return !slices.ContainsFunc(append(ids, k.self), func(id ring.NodeID) bool {
+				return !now.answers[id].Valid || now.answers[id].Edition != p.answers[id].Edition
+			})
+		}
+		if unchanged(k.survey(r, []ring.Partition{p.Partition}, unchanged)[0]) {
+			done(p)
+		}
+	}
+}

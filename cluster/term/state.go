@@ -1,0 +1,179 @@
+package term
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// ErrSuperseded refuses a leader: a later term is promised. Nothing was stored.
+var ErrSuperseded = errors.New("the partition has a later leader")
+
+// Standing says for what a replica counts. The numbers are stored and sent.
+type Standing uint8
+
+// The standings. A replica goes from Abstains over Accepts to Votes.
+const (
+	Abstains Standing = iota // it may have forgotten promises, and counts for nothing
+	Replaced                 // it voted until another node took its position, which inherits its promise
+	Accepts                  // its promises and acknowledgements count, but it may lack earlier records
+	Votes                    // its records count too
+)
+
+// State is a node's part in the terms of one partition.
+type State struct {
+	// These change under mu, after the store has them.
+	promised atomic.Uint32
+	standing atomic.Uint32
+	lateFrom atomic.Uint64 // time of the earliest late record; 0 if there is none
+
+	tenure atomic.Pointer[Tenure] // changes under mu; nil if this node does not lead
+
+	table *Table
+	part  ring.Partition
+
+	mu        sync.Mutex
+	edition   uint32       // guarded by mu: changes with each start, loss and change of the list
+	rounds    int          // guarded by mu: comparisons since the last late record
+	fence     version.Term // guarded by mu: see Keeper.rejoin
+	notBefore time.Time    // guarded by mu: see deposedPause
+}
+
+// durable is what the store has of a State.
+type durable struct {
+	Promised version.Term
+	Standing Standing
+	LateFrom hlc.Timestamp
+}
+
+// allLate is the lateFrom of a copy whose records were all copied from others.
+const allLate = 1
+
+// Promised returns the term below which the replica refuses leaders.
+func (s *State) Promised() version.Term { return version.Term(s.promised.Load()) }
+
+// Standing returns for what the replica counts.
+func (s *State) Standing() Standing { return Standing(s.standing.Load()) }
+
+func (s *State) load() durable {
+	return durable{s.Promised(), s.Standing(), hlc.Timestamp(s.lateFrom.Load())}
+}
+
+func (s *State) publish(d durable) {
+	s.lateFrom.Store(uint64(d.LateFrom))
+	s.promised.Store(uint32(d.Promised))
+	s.standing.Store(uint32(d.Standing))
+}
+
+// change runs fn under mu, and stores its result. If that fails, only a lower standing takes effect.
+func (s *State) change(fn func(d *durable)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.load()
+	d := before
+	if fn(&d); d == before {
+		return nil
+	}
+	if err := s.table.save(s.part, d); err != nil {
+		s.standing.Store(uint32(min(d.Standing, before.Standing)))
+		return err
+	}
+	s.publish(d)
+	return nil
+}
+
+// Raise promises a term that some replica has promised, unless a later one is.
+func (s *State) Raise(t version.Term) error {
+	if t <= s.Promised() {
+		return nil
+	}
+	return s.change(func(d *durable) { d.Promised = max(d.Promised, t) })
+}
+
+// Obey promises the term of a leader's request, or returns ErrSuperseded. A caller that stores a record
+// holds the key's lock from before this call.
+func (s *State) Obey(t version.Term) error {
+	if t < s.Promised() && s.table.Keeps(Promise) {
+		return ErrSuperseded
+	}
+	return s.Raise(t)
+}
+
+// grant promises a new term to a candidate. It does so once for each term.
+func (s *State) grant(t version.Term) (granted bool) {
+	err := s.change(func(d *durable) {
+		if granted = t > d.Promised || t == d.Promised && !s.table.Keeps(Holder); granted {
+			d.Promised = t
+		}
+	})
+	return granted && err == nil
+}
+
+// Learn comes before a strict object of another node is stored, under the key's lock.
+func (s *State) Learn(o *version.Object) error {
+	if o.Term >= s.Promised() || !s.table.Keeps(Merge) {
+		return s.Raise(o.Term)
+	}
+	return s.change(func(d *durable) { s.noteLate(d, o.Time()) })
+}
+
+// noteLate notes that records from a time on may be late. The caller holds mu.
+func (s *State) noteLate(d *durable, from hlc.Timestamp) {
+	if d.Promised != 0 {
+		s.rounds, d.LateFrom = 0, version.Earlier(d.LateFrom, from)
+	}
+}
+
+// Vouches reports whether the replica has accepted a stored object without breaking a promise. An
+// object is decided if a majority vouches for it.
+func (s *State) Vouches(o *version.Object) bool {
+	late := s.lateFrom.Load()
+	return late == 0 || o.Term == 0 || o.Term >= s.Promised() || uint64(o.Time()) < late
+}
+
+// HasLate reports whether the copy may hold late records.
+func (s *State) HasLate() bool { return s.lateFrom.Load() != 0 }
+
+// lateRounds is the number of comparisons after which a late record is decided or replaced. The first
+// may have begun before the record came. After the second, every leader builds on the record. The third
+// brings here what a leader has written without it.
+const lateRounds = 3
+
+// Compared notes that a comparison of all replicas has ended.
+func (s *State) Compared() {
+	_ = s.change(func(d *durable) { // after an error the next comparison tries again
+		if s.rounds++; s.rounds >= lateRounds {
+			d.LateFrom = 0
+		}
+	})
+}
+
+// Lose notes that the replica may have lost promises and records.
+func (s *State) Lose() {
+	if s.table.Keeps(Rejoin) {
+		_ = s.change(func(d *durable) { s.demote(d, Abstains) }) // the next start finds the loss again
+		s.table.notify()
+	}
+}
+
+// demote ends the replica's vote, and its tenure. The caller holds mu.
+func (s *State) demote(d *durable, to Standing) {
+	d.Standing, s.fence = to, 0
+	s.edition++
+	s.tenure.Store(nil)
+}
+
+// promote raises standing and promise, unless the copy has changed its edition.
+func (s *State) promote(edition uint32, to Standing, promised version.Term) {
+	_ = s.change(func(d *durable) { // after an error the keeper tries again
+		if s.edition == edition && to > d.Standing {
+			d.Standing, d.Promised = to, max(d.Promised, promised)
+			s.noteLate(d, allLate)
+		}
+	})
+}

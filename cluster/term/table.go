@@ -1,0 +1,233 @@
+package term
+
+import (
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// Store keeps one record for each partition. A record is in the log before any later message leaves.
+type Store interface {
+	// Load returns nil if there is no record.
+	Load(p ring.Partition) ([]byte, error)
+	Save(p ring.Partition, record []byte) error
+	// Sync makes the saved records survive a loss of power.
+	Sync() error
+}
+
+// TableOptions configure a Table.
+type TableOptions struct {
+	Self        ring.NodeID
+	Incarnation func() uint64 // does not change from the first ring on
+	Store       Store
+	// Synced says that this process flushes the log before each message.
+	Synced bool
+	// Original says that the directory is no copy and was not emptied. It may have lost the end of its log.
+	Original bool
+	// Unused says that the node has never stored a strict record or lost anything, so that a partition
+	// without a record has no promise.
+	Unused  bool
+	Without Rule
+}
+
+// record is a stored State. Its fields are big endian, 22 bytes in all. The standing holds for the
+// incarnation that has stored it, and for later ones if nothing can have been lost.
+type record struct {
+	State       durable
+	Incarnation uint64
+	Synced      bool
+}
+
+// Table has the states of all partitions.
+type Table struct {
+	// Begun counts the terms that this node has begun.
+	Begun atomic.Uint64
+
+	o      TableOptions
+	now    atomic.Pointer[layout]
+	used   atomic.Bool
+	due    [2]chan struct{} // each holds a token when a loop of the keeper may have work
+	opened time.Time
+	offset time.Duration // of the node's clock; see CheckClock
+}
+
+type layout struct {
+	ring   *ring.Ring
+	states []State // shared by successive layouts
+}
+
+// NewTable returns a table without partitions.
+func NewTable(o TableOptions) *Table {
+	t := &Table{o: o, opened: time.Now(), due: [...]chan struct{}{make(chan struct{}, 1), make(chan struct{}, 1)}}
+	t.now.Store(new(layout))
+	return t
+}
+
+// Keeps reports whether a rule is in force. Outside of simulations, all are. The table may be nil.
+func (t *Table) Keeps(r Rule) bool { return t == nil || t.o.Without != r }
+
+// Used reports whether any term was ever promised here.
+func (t *Table) Used() bool { return t.used.Load() }
+
+// At returns the state of a partition of the ring.
+func (t *Table) At(p ring.Partition) *State { return &t.now.Load().states[p] }
+
+// Of returns the state of a token's partition.
+func (t *Table) Of(token ring.Token) *State {
+	l := t.now.Load()
+	return &l.states[l.ring.PartitionOf(token)]
+}
+
+func (t *Table) all(yield func(ring.Partition, *State) bool) {
+	states := t.now.Load().states
+	for p := range states {
+		if !yield(ring.Partition(p), &states[p]) {
+			return
+		}
+	}
+}
+
+// replicated returns the partitions that this node replicates, and whose state matches.
+func (t *Table) replicated(matches func(*State) bool) (ps []ring.Partition) {
+	for p, s := range t.all {
+		if t.now.Load().ring.Holds(p, t.o.Self) && matches(s) {
+			ps = append(ps, p)
+		}
+	}
+	return ps
+}
+
+// Abstaining returns the number of partitions that this node replicates without a full vote.
+func (t *Table) Abstaining() int {
+	return len(t.replicated(func(s *State) bool { return s.Standing() != Votes }))
+}
+
+func (t *Table) notify() {
+	for _, c := range t.due {
+		signal(c)
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+func (t *Table) save(p ring.Partition, d durable) error {
+	if d.Promised != 0 {
+		t.used.Store(true)
+	}
+	return t.o.Store.Save(p, encode(nil, record{d, t.o.Incarnation(), t.o.Synced}))
+}
+
+// encode appends a value of a fixed size.
+func encode(dst []byte, value any) []byte {
+	dst, err := binary.Append(dst, binary.BigEndian, value)
+	if err != nil {
+		panic(err)
+	}
+	return dst
+}
+
+// SaveAll stores all states again, because damage may have cost some records.
+func (t *Table) SaveAll() (err error) {
+	for p, s := range t.all {
+		s.mu.Lock()
+		err = errors.Join(err, t.save(p, s.load()))
+		s.mu.Unlock()
+	}
+	return err
+}
+
+// SetRing follows a ring, before requests go by it. empty says that the node has never held data. The
+// first call reads the store. Only one goroutine may call SetRing at a time.
+func (t *Table) SetRing(r *ring.Ring, empty bool) {
+	defer t.notify()
+	before := t.now.Load()
+	if len(before.states) != r.Q {
+		t.now.Store(&layout{r, t.open(r)})
+		return
+	}
+	for p, s := range t.all {
+		if !listOf(before.ring, p).equal(listOf(r, p)) {
+			// After an error the node abstains, or the next start demotes it.
+			_ = s.change(func(d *durable) { s.follow(d, before.ring, r, empty) })
+		}
+	}
+	t.now.Store(&layout{r, before.states})
+}
+
+// open reads the states. A replica abstains if its record cannot be read or renewed.
+func (t *Table) open(r *ring.Ring) []State {
+	states, sync := make([]State, r.Q), false
+	for i := range states {
+		s, p := &states[i], ring.Partition(i)
+		s.table, s.part, s.edition = t, p, rand.Uint32()
+		var was record
+		stored, err := t.o.Store.Load(p)
+		if err == nil && stored != nil {
+			_, err = binary.Decode(stored, binary.BigEndian, &was)
+		}
+		d := was.State
+		switch whole := was.Incarnation == t.o.Incarnation() || was.Synced && t.o.Original; {
+		case err == nil && stored == nil && t.o.Unused, !whole && !t.Keeps(Rejoin):
+			d.Standing = Votes
+		case err != nil || !whole:
+			d.Standing = Abstains
+		}
+		if !r.Holds(p, t.o.Self) {
+			d.Standing = outside(d.Standing, listOf(r, p), t.o.Self)
+		}
+		if was != (record{d, t.o.Incarnation(), t.o.Synced}) && t.save(p, d) != nil && was.Synced {
+			d.Standing = Abstains
+		}
+		if s.publish(d); d.Promised != 0 {
+			t.used.Store(true)
+		}
+		sync = sync || was.Synced && !t.o.Synced
+	}
+	if sync {
+		_ = t.o.Store.Sync() // an engine that fails to flush acknowledges nothing any more
+	}
+	return states
+}
+
+// outside returns the standing of a node that is not in a list.
+func outside(was Standing, l list, self ring.NodeID) Standing {
+	if l.predecessor() == self && (was == Votes || was == Replaced) {
+		return Replaced
+	}
+	return Abstains
+}
+
+// follow applies a change of the partition's list. The caller holds mu.
+func (s *State) follow(d *durable, before, r *ring.Ring, empty bool) {
+	self, was, is := s.table.o.Self, listOf(before, s.part), listOf(r, s.part)
+	_, moved := before.TransferOf(s.part)
+	_, moves := r.TransferOf(s.part)
+	s.edition++
+	switch {
+	case !slices.Contains(is.replicas, self):
+		s.demote(d, outside(d.Standing, is, self))
+	case slices.Contains(was.replicas, self):
+		if t := s.tenure.Load(); t != nil && (moved || moves) {
+			t.surveyed.Store(0)
+		} else {
+			s.tenure.Store(nil) // the new replicas have not inherited its term
+		}
+		if len(is.replicas) < len(was.replicas) {
+			s.noteLate(d, allLate) // a minority may have become a majority
+		}
+	case empty && !moved && !moves, !s.table.Keeps(Enter):
+		d.Standing = Votes // only a cluster without data changes lists without a transfer
+	default:
+		s.demote(d, Abstains)
+	}
+}

@@ -1,0 +1,92 @@
+package term
+
+import (
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+const (
+	// ExpiryMargin is how far the clocks of two leaders can differ. Each agreed with a majority to
+	// within the clock skew that nodes accept.
+	ExpiryMargin = 2 * hlc.DefaultMaxAhead
+	// maxStep is the step of the machine's clock that ends a tenure. The next one takes the new time, if
+	// a majority agrees with it.
+	maxStep = 100 * time.Millisecond
+	// deposedPause is how long a node leaves a term to a rival that has the lead too. Two nodes that
+	// only a third can reach would depose each other with every command.
+	deposedPause = 100 * time.Millisecond
+)
+
+// Tenure is a term at the node to which a majority has promised it. It ends with the process.
+type Tenure struct {
+	Term version.Term
+
+	swept atomic.Bool
+	// surveyed is 1 more than the count of the lead under which a majority last had this term. It is 0
+	// after a change of the list.
+	surveyed atomic.Uint64
+	began    time.Time // by the monotonic clock
+	wall     int64     // the node's clock at that moment, in Unix nanoseconds
+}
+
+// Swept reports whether the local copy has all that earlier terms have decided.
+func (t *Tenure) Swept() bool { return t.swept.Load() }
+
+// Millis returns the Unix time in milliseconds by a clock that never steps. now is from time.Now.
+func (t *Tenure) Millis(now time.Time) int64 { return (t.wall + int64(now.Sub(t.began))) / 1e6 }
+
+// Tenure returns the tenure under which this node may begin operations, or nil if it needs
+// Keeper.Want. lead counts how often the node got or lost the lead.
+func (s *State) Tenure(lead uint32) *Tenure {
+	if t := s.tenure.Load(); t != nil && t.surveyed.Load() == uint64(lead)+1 && t.Term == s.Promised() {
+		return t
+	}
+	return nil
+}
+
+// Holds reports whether this replica still accepts the writes of its tenure.
+func (s *State) Holds(t *Tenure) bool { return s.tenure.Load() == t && t.Term == s.Promised() }
+
+// CheckClock ends all tenures if the node's clock has stepped since the last call. Only one
+// goroutine may call it at a time.
+func (t *Table) CheckClock(clock *hlc.Clock) {
+	now := time.Now()
+	wall := clock.Physical(now)
+	offset := time.Duration(wall.UnixNano()) - now.Sub(t.opened)
+	if (offset - t.offset).Abs() < maxStep {
+		return
+	}
+	t.offset = offset
+	for _, s := range t.all {
+		s.mu.Lock()
+		if own := s.tenure.Load(); own != nil && time.UnixMilli(own.Millis(now)).Sub(wall).Abs() >= maxStep/2 {
+			s.tenure.Store(nil)
+		}
+		s.mu.Unlock()
+	}
+}
+
+// yields reports whether the node must not ask for a term yet; see deposedPause.
+func (s *State) yields(lead uint32) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if t := s.tenure.Load(); t != nil && t.Term < s.Promised() {
+		if s.tenure.Store(nil); t.surveyed.Load() == uint64(lead)+1 {
+			s.notBefore = time.Now().Add(deposedPause)
+		}
+	}
+	return time.Now().Before(s.notBefore)
+}
+
+// install makes a tenure usable, unless the copy has changed its edition since the survey.
+func (s *State) install(t *Tenure, edition, lead uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.edition == edition && t.Term == s.Promised() {
+		t.surveyed.Store(uint64(lead) + 1)
+		s.tenure.Store(t)
+	}
+}
