@@ -3,6 +3,7 @@ package resp
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/tidwall/redcon"
 )
@@ -144,12 +145,18 @@ func (g *Guard) readBulks(in []byte, args [][]byte, collect bool) (_ [][]byte, o
 			return args, false, &ProtocolError{"invalid bulk length"}
 		}
 		if collect {
+			if len(args) == cap(args) {
+				args = slices.Grow(args, min(g.remaining, trustedCount))
+			}
 			args = append(args, in[g.pos:end:end])
 		}
 		g.pos, g.scanned = end+2, end+2
 	}
 	return args, true, nil
 }
+
+// trustedCount is how many announced arguments get memory before they have arrived.
+const trustedCount = 64
 
 // readLength parses the line at g.pos, a type byte and a number, and moves g.pos past it.
 func (g *Guard) readLength(in []byte, invalid, tooLong string) (n int64, ok bool, err error) {
