@@ -18,7 +18,7 @@ import (
 func kinds() []wire.Kind {
 	return []wire.Kind{wire.Hello, wire.HelloAck, wire.Write, wire.WriteReply, wire.Replicate, wire.ReplicateAck,
 		wire.Read, wire.ReadReply, wire.Control, wire.ControlReply, wire.Ping, wire.Pong, wire.ReplicateMany, wire.Branch, wire.Notice,
-		wire.Sync, wire.SyncReply}
+		wire.Sync, wire.SyncReply, wire.Collect}
 }
 
 // randomMessage sets every field, regardless of the kind.
@@ -81,6 +81,9 @@ func carried(m wire.Message) wire.Message {
 	case wire.Read:
 		place()
 		out.Digest = m.Digest
+	case wire.Collect:
+		place()
+		out.Digest, out.Origin = m.Digest, m.Origin
 	case wire.ReadReply:
 		out.Status, out.Digest, out.Object, out.Body = m.Status, m.Digest, m.Object, m.Body
 	case wire.Control:

@@ -22,7 +22,7 @@ func TestDataCentreOutage(t *testing.T) {
 			c.Machines, c.Centres, c.PerCentre, c.N = 6, 2, 3, 6
 			checkKept(c)
 		}, func(s *scene) {
-			s.set(0, eachOne, Acknowledged)
+			s.set(0, coordinator.Levels{Mode: coordinator.Sloppy}.Or(eachOne), Acknowledged)
 			strike := Strike{Fault: IsolateCentre, Draw: 1, Length: time.Minute}
 			if killed {
 				strike.Fault = KillCentre

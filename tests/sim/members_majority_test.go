@@ -28,7 +28,7 @@ func (s *scene) recoverAt(m int) {
 // wins. The other nodes must end, and their writes since the separation must not survive.
 func TestOldMajorityIsFenced(t *testing.T) {
 	runScene(t, func(c *Config) { c.Machines, c.Members, c.N, c.MaxDown = 5, 5, 4, 3 }, func(s *scene) {
-		s.set(0, quorums, Acknowledged)
+		s.set(0, sloppily, Acknowledged)
 		s.await(5*time.Minute, "all to be level", func() bool { return s.inspect() && s.replicasEqual() })
 		s.split(1<<0|1<<1, time.Hour)
 		s.runFor(4 * time.Second)

@@ -51,14 +51,14 @@ func TestContextOfWriteCoversOnlyOwnValues(t *testing.T) {
 func TestContextCrossesPartition(t *testing.T) {
 	runScene(t, func(c *Config) { c.Keys[0].Check = Kept }, func(s *scene) {
 		order := s.preferenceList("k")
-		old := s.vset(order[0], quorums, "", "old")
+		old := s.vset(order[0], sloppily, "", "old")
 		s.await(10*time.Minute, "to be settled", func() bool { return s.machines[order[0]].up().Unsettled() == 0 })
 		s.split(1<<uint(order[0]), time.Hour) // no node has noticed the partition yet
 		s.vset(order[0], ones, old, "unseen")
 		mine := s.vset(order[0], ones, old, "first")
 		s.runFor(4 * time.Second)
-		mine = s.vset(order[1], quorums, mine, "second")
-		s.vset(order[1], quorums, mine, "third")
+		mine = s.vset(order[1], sloppily, mine, "second")
+		s.vset(order[1], sloppily, mine, "third")
 		s.heal()
 		s.expectSiblings("after the partition", "unseen", "third")
 		s.set(order[2], quorums, Acknowledged)

@@ -36,7 +36,7 @@ func TestFormerReplicaCountsAsFallback(t *testing.T) {
 	runScene(t, func(c *Config) { c.Machines, c.Members, c.N = 7, 3, 3; useCounter(c) }, func(s *scene) {
 		for range 3 {
 			for m := range 3 {
-				s.do(m, quorums, "incr", "n")
+				s.do(m, sloppily, "incr", "n")
 			}
 		}
 		for _, m := range s.machines[3:] {

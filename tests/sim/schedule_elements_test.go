@@ -102,7 +102,7 @@ func TestConflictsOfElements(t *testing.T) {
 			}
 		}
 		order := s.preferenceList("k")
-		each(func(i int, key string, sized func(string) string) { s.say(0, quorums, key, sized(conflicts[i].begin)) })
+		each(func(i int, key string, sized func(string) string) { s.say(0, sloppily, key, sized(conflicts[i].begin)) })
 		s.runFor(time.Second)
 		s.split(1<<uint(order[0])|1<<uint(s.nonReplicas("k")[0]), time.Hour)
 		s.runFor(10 * time.Second)

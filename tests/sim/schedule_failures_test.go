@@ -148,8 +148,8 @@ func TestKV679ReapedTombstone(t *testing.T) {
 func TestKV679NonReplicas(t *testing.T) {
 	runScene(t, func(c *Config) { useFiveNodes(c); useCounter(c) }, func(s *scene) {
 		others, order := s.nonReplicas("n"), s.preferenceList("n")
-		s.incr(others[0], "1")
-		s.incr(others[1], "2")
+		s.do(others[0], sloppily, "incr", "n")
+		s.do(others[1], sloppily, "incr", "n")
 		for _, m := range order[:2] {
 			s.machines[m].kill()
 		}
@@ -348,7 +348,7 @@ func TestReplicasConvergeAfterPartition(t *testing.T) {
 		c.Keys = []KeySpec{{Name: "k", R: majority, W: majority, Check: Kept}, {Name: "n", R: majority, W: majority, Check: Kept}}
 	}, func(s *scene) {
 		order := s.preferenceList("k")
-		s.set(order[0], quorums, Acknowledged)
+		s.set(order[0], sloppily, Acknowledged)
 		s.isolate(order[0])
 		for range 5 {
 			for _, m := range order[:2] {
@@ -358,7 +358,7 @@ func TestReplicasConvergeAfterPartition(t *testing.T) {
 				t.Errorf("%v", o)
 			}
 		}
-		s.del(order[1], quorums)
+		s.del(order[1], sloppily)
 		s.set(order[2], ones, Acknowledged)
 		s.heal()
 		s.runFor(2 * s.c.Period)
