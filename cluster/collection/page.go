@@ -23,10 +23,13 @@ const (
 	trailerSize   = 1 + 8
 	referenceSize = 5 + 4 + 8 + 8 + 4
 
-	// pageSize is the size above which a page is split, and so the size of the largest collection
-	// in one record. A write stores one page of each level, so larger pages cost more than the
-	// levels that they save.
+	// pageSize is the size of the largest collection in one record, and of the leaves of a list.
 	pageSize = 1024
+	// smallPage is the size of all other pages. A write stores one of each level, and compactions
+	// copy it several times, so larger pages cost more than the levels that they save.
+	smallPage = 640
+	// sparsePage is the size below which a page may join a neighbour.
+	sparsePage = 256
 	// keptPages bounds the pages that a copy keeps for a walk, and for its next use.
 	keptPages = 128
 )
@@ -177,6 +180,14 @@ func (p *page) lastItem() item {
 	}
 	p.finger = it.start
 	return it
+}
+
+// limit returns the size above which the page is split.
+func (p *page) limit() int {
+	if key, value, _ := p.items.Cut(); p.level == 0 && (p.number == 0 || len(value) > 0 && version.Type(key[0]) == version.TypeList) {
+		return pageSize
+	}
+	return smallPage
 }
 
 func (p *page) weightOf(it item) weight {

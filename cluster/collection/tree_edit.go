@@ -92,7 +92,14 @@ func (g *pager) adopt(p *page, it item, child *page, ch *change) {
 	case len(child.items) == 0:
 		g.free(child)
 		p.splice(it.start, it.end, nil)
-	case ch.value == nil && len(child.items) < pageSize/4 && it.end < len(p.items):
+	case ch.value != nil || len(child.items) >= sparsePage:
+	case it.start > 0: // a sweep ascends, so the child before has shrunk already
+		before := p.itemAt(0)
+		for before.end < it.start {
+			before = p.itemAt(before.end)
+		}
+		g.join(p, before, g.child(p, before.value))
+	case it.end < len(p.items):
 		g.join(p, it, child)
 	}
 }
@@ -100,7 +107,7 @@ func (g *pager) adopt(p *page, it item, child *page, ch *change) {
 // split moves the upper items of a page that is too large to a new page, which it returns with its
 // lowest key. It returns nil if the page stays whole.
 func (g *pager) split(p *page, e edge) (low []byte, right *page) {
-	if len(p.items) <= pageSize {
+	if len(p.items) <= smallPage || len(p.items) <= p.limit() {
 		return nil, nil
 	}
 	starts := make([]int, 0, 128)
@@ -111,9 +118,9 @@ func (g *pager) split(p *page, e edge) (low []byte, right *page) {
 	if len(starts) < 2*least {
 		return nil, nil
 	}
-	i := least
+	i, limit := least, p.limit()
 	for i < len(starts)-least && (e == inside && starts[i] < len(p.items)/2 ||
-		e == atStart && len(p.items)-starts[i] > pageSize || e == atEnd && starts[i+1] <= pageSize) {
+		e == atStart && len(p.items)-starts[i] > limit || e == atEnd && starts[i+1] <= limit) {
 		i++
 	}
 	right = g.create(p.level, p.items[starts[i]:])
@@ -138,7 +145,7 @@ func separator(a, b []byte) []byte {
 func (g *pager) join(p *page, it item, left *page) {
 	next := p.itemAt(it.end)
 	right := g.child(p, next.value)
-	if len(left.items)+len(right.items) > pageSize*3/4 {
+	if len(left.items)+len(right.items) > left.limit()*3/4 {
 		return
 	}
 	key, value, rest := right.items.Cut()
@@ -146,6 +153,7 @@ func (g *pager) join(p *page, it item, left *page) {
 		key = next.key // the first child has also taken lower keys than its own
 	}
 	g.buf = append(g.buf[:0].Append(key, value), rest...)
+	g.touch(left)
 	left.splice(len(left.items), len(left.items), g.buf)
 	left.add(right.weight)
 	reference(it.value).set(left)
