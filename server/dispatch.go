@@ -228,6 +228,7 @@ type call struct {
 	returnsValue bool   // the command returns the key's value, even if it writes
 	lookedUp     []byte // a copy of the key, if a miss is to be published
 	refs         atomic.Int32
+	elements     int32 // while it is parked; see maxParkedElements
 
 	deferral
 	prev, next *call // neighbours in parkedCalls
@@ -268,6 +269,7 @@ func (s *session) post(w resp.Work) {
 func (c *call) Run() {
 	s := c.session
 	if s.closed {
+		c.elements = 0
 		s.server.pools.freeCall(c)
 		return
 	}
@@ -331,6 +333,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels coordinator.
 			c.hash = s.hash(key)
 		}
 		c.slowInfo.set(s.now(), key, len(args))
+		c.elements = int32(max(len(args)-fewArgs, 0))
 		c.slot = s.pipeline.push(slot{noReply: mute, call: c})
 		return true
 	}

@@ -39,9 +39,9 @@
 // and then close connections or refuse commands:
 //
 //   - A session stops dispatching while MaxParked commands are parked (busyParked while the
-//     cluster is busy), while the client has not read OutputPause bytes of replies, or while
-//     deferred commands hold MaxDeferred bytes. It stops reading when input accumulates behind
-//     that.
+//     cluster is busy) or these have maxParkedElements, while the client has not read OutputPause
+//     bytes of replies, or while deferred commands hold MaxDeferred bytes. It stops reading when
+//     input accumulates behind that.
 //   - A client with more than OutputLimit bytes of unread replies is disconnected.
 //   - If all connections together buffer more than MaxBuffered bytes, new commands are refused with
 //     OVERLOADED, and a connection in the middle of a large command is closed. If that lasts too

@@ -240,7 +240,8 @@ func (s *session) dropArgs(n int) {
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	return s.blocked || s.waiter != nil || s.yield != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() || s.unreadOutput() > s.server.options.OutputPause
+	return s.blocked || s.waiter != nil || s.yield != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() ||
+		s.pipeline.parked.elements >= maxParkedElements || s.unreadOutput() > s.server.options.OutputPause
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
