@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 
@@ -23,8 +24,8 @@ const (
 
 // operand is one of the keys that are combined.
 type operand struct {
+	extent
 	key    []byte
-	length int
 	weight float64
 }
 
@@ -32,7 +33,7 @@ type operand struct {
 func (c *keysCall) operands(keys [][]byte) []operand {
 	all := make([]operand, len(keys))
 	for i, key := range keys {
-		all[i] = operand{key, c.length(key), 1}
+		all[i] = c.operand(key)
 	}
 	return all
 }
@@ -55,44 +56,98 @@ func minScore(a, b float64) float64 {
 	return a
 }
 
-// combine returns the resulting members in any order. An intersection reads its smallest key and a
-// difference its first; in the others they only look up the members that are left.
+// combine returns the resulting members in any order.
 func (how algebra) combine(c *keysCall, keys []operand, aggregate func(a, b float64) float64) (members []collection.Element) {
-	if c.failed() {
+	if c.failed() || !c.fits(how.least(keys)) {
 		return nil
 	}
 	if how != difference {
-		slices.SortStableFunc(keys, func(a, b operand) int { return cmp.Compare(a.length, b.length) })
+		slices.SortStableFunc(keys, byLength)
 	}
 	if how == union {
 		return c.unite(keys, aggregate)
 	}
-	members = c.unite(keys[:1], aggregate)
-	for i := 1; i < len(keys) && len(members) > 0; i++ {
-		found, kept := slices.Collect(packed(c.do(opPackFound, keys[i].key, pack(coordinator.Set, members))).all()), members[:0]
-		for _, e := range members {
-			has := len(found) > 0 && bytes.Equal(found[0].Name, e.Name)
-			if has {
-				e.Score, found = aggregate(e.Score, found[0].Score*keys[i].weight), found[1:]
-			}
-			if has == (how == intersection) {
-				kept = append(kept, e)
-			}
+	size := 0
+	for batch := range how.filter(c, keys, aggregate) {
+		for _, e := range batch {
+			e.Name, e.Value = bytes.Clone(e.Name), nil // so that the rest of the batch is freed
+			members, size = append(members, e), size+len(e.Name)+memberOverhead
 		}
-		members = kept
+		if !c.fits(len(members), size) {
+			return nil
+		}
 	}
 	return members
 }
 
+// memberOverhead is the least that a stored member takes beside its name.
+const memberOverhead = 22
+
+func byLength(a, b operand) int { return cmp.Compare(a.length, b.length) }
+
+// least returns the members and bytes that the result has at least, for a refusal before any is read.
+func (how algebra) least(keys []operand) (members, size int) {
+	for i, k := range keys {
+		switch {
+		case how == union, how == difference && i == 0:
+			members, size = max(members, k.length), max(size, k.bytes)
+		case how == difference:
+			members, size = members-k.length, size-k.bytes
+		}
+	}
+	return members, size
+}
+
+// filter yields an intersection or a difference in batches. It reads the first key, and in the others
+// only looks up the members that are left.
+func (how algebra) filter(c *keysCall, keys []operand, aggregate func(a, b float64) float64) iter.Seq[[]collection.Element] {
+	return func(yield func([]collection.Element) bool) {
+		for members := range c.batches(keys[0].key, 0, keys[0].length) {
+			for i := range members {
+				members[i].Score = orZero(members[i].Score * keys[0].weight)
+			}
+			for i := 1; i < len(keys) && len(members) > 0; i++ {
+				members = how.keep(c, members, keys[i], aggregate)
+			}
+			if !yield(members) {
+				return
+			}
+		}
+	}
+}
+
+// keep returns the members that a key has, or for a difference, those that it lacks.
+func (how algebra) keep(c *keysCall, members []collection.Element, k operand, aggregate func(a, b float64) float64) []collection.Element {
+	found, kept := slices.Collect(packed(c.do(opPackFound, k.key, pack(coordinator.Set, members))).all()), members[:0]
+	for _, e := range members {
+		has := len(found) > 0 && bytes.Equal(found[0].Name, e.Name)
+		if has {
+			e.Score, found = aggregate(e.Score, found[0].Score*k.weight), found[1:]
+		}
+		if has == (how == intersection) {
+			kept = append(kept, e)
+		}
+	}
+	return kept
+}
+
 func (c *keysCall) unite(keys []operand, aggregate func(a, b float64) float64) (members []collection.Element) {
-	index := make(map[string]int)
+	index, size := make(map[string]int), 0
 	for n, k := range keys {
-		for e := range packed(c.do(opPackAll, k.key)).all() {
-			e.Score = orZero(e.Score * k.weight)
-			if i, known := index[string(e.Name)]; known {
-				members[i].Score = aggregate(members[i].Score, e.Score)
-			} else if members = append(members, e); n < len(keys)-1 {
-				index[string(e.Name)] = len(members) - 1
+		for batch := range c.batches(k.key, 0, k.length) {
+			for _, e := range batch {
+				e.Score = orZero(e.Score * k.weight)
+				if i, known := index[string(e.Name)]; known {
+					members[i].Score = aggregate(members[i].Score, e.Score)
+					continue
+				}
+				if e.Name, e.Value = bytes.Clone(e.Name), nil; n < len(keys)-1 {
+					index[string(e.Name)] = len(members)
+				}
+				members, size = append(members, e), size+len(e.Name)+memberOverhead
+			}
+			if !c.fits(len(members), size) {
+				return nil
 			}
 		}
 	}
@@ -164,7 +219,17 @@ func (c *keysCall) parseLimit(options [][]byte) (limit int) {
 }
 
 func (c *keysCall) countCommon(keys []operand, limit int) {
-	if n := len(intersection.combine(c, keys, sumScores)); !c.failed() {
-		c.number(min(n, cmp.Or(limit, n)))
+	if c.failed() {
+		return
+	}
+	slices.SortFunc(keys, byLength)
+	n, limit := 0, cmp.Or(limit, math.MaxInt)
+	for batch := range intersection.filter(c, keys, sumScores) {
+		if n += len(batch); n >= limit {
+			break
+		}
+	}
+	if !c.failed() {
+		c.number(min(n, limit))
 	}
 }

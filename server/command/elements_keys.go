@@ -51,18 +51,13 @@ func (c *keysCall) reply(reply []byte) {
 	}
 }
 
-// length returns the size of a key of the command's type. A set may stand for a sorted set.
-func (c *keysCall) length(key []byte) int {
-	b := c.do(opLength, key)
-	if len(b) == 0 {
-		return 0
-	}
-	if t := coordinator.Type(b[0]); t != c.kind && t != coordinator.Set {
+// operand checks that a key has the command's type. A set may stand for a sorted set.
+func (c *keysCall) operand(key []byte) operand {
+	e := c.extent(key)
+	if e.kind != coordinator.None && e.kind != c.kind && e.kind != coordinator.Set {
 		replyWrongType(c.Call)
-		return 0
 	}
-	n, _ := binary.Uvarint(b[1:])
-	return int(n)
+	return operand{e, key, 1}
 }
 
 // store replaces a key by elements of the command's type, and replies with their number.
@@ -117,7 +112,11 @@ func (p packed) all() iter.Seq[collection.Element] {
 
 // replace makes the elements the value of the key, and returns their number.
 func (p packed) replace(c *coordinator.Call) int {
-	col := c.Replace(p.kind())
+	return p.addTo(c.Replace(p.kind()))
+}
+
+// addTo adds the elements to a collection of their type, and returns its length.
+func (p packed) addTo(col *collection.Copy) int {
 	for e := range p.all() {
 		switch p.kind() {
 		case coordinator.List:
@@ -131,13 +130,11 @@ func (p packed) replace(c *coordinator.Call) int {
 	return col.Len()
 }
 
-const textTooManyElements = "ERR a command on several keys can read 128 MiB of a collection"
-
 // packRange replies with packed elements of the key, or with an error if they are too large.
 func packRange(c *coordinator.Call, kind coordinator.Type, from, n int) {
 	col, p := c.Collection(kind), packed{byte(kind)}
-	if n > 1 && n*(col.Bytes()/col.Len()) > collection.MaxEdit {
-		replyError(c, textTooManyElements)
+	if n > 1 && n*(col.Bytes()/col.Len()) > maxResult {
+		replyError(c, textResultTooLarge)
 		return
 	}
 	for e := range col.Range(from, n, false) {
@@ -148,27 +145,8 @@ func packRange(c *coordinator.Call, kind coordinator.Type, from, n int) {
 
 // elementOps returns the steps of the commands on several collections.
 func elementOps() []*coordinator.Op {
-	return []*coordinator.Op{opLength, opPackAll, opPackFound, opPackRange, opStorePacked, opLookUp}
+	return []*coordinator.Op{opExtent, opPackBatch, opPackFound, opPackRange, opStorePacked, opLookUp}
 }
-
-// opLength replies with the type and the number of elements (uvarint), or nothing for an absent key.
-var opLength = &coordinator.Op{Name: "elements-length", Run: func(c *coordinator.Call) {
-	if c.Exists {
-		c.Out = append(c.Out, byte(c.Type()))
-	}
-	if c.Type().IsCollection() {
-		c.Out = binary.AppendUvarint(c.Out, uint64(c.Collection(c.Type()).Len()))
-	}
-}}
-
-// opPackAll replies with all elements of a list, set or sorted set.
-var opPackAll = &coordinator.Op{Name: "elements-all", Run: func(c *coordinator.Call) {
-	if t := c.Type(); t == coordinator.String || t == coordinator.Hash {
-		replyWrongType(c)
-	} else if c.Exists {
-		packRange(c, t, 0, c.Collection(t).Len())
-	}
-}}
 
 // opPackFound replies with those of the packed members in Args[0] that a set or sorted set has.
 var opPackFound = &coordinator.Op{Name: "elements-found", Run: func(c *coordinator.Call) {

@@ -66,10 +66,7 @@ func parseSort(c elementCall, mayStore bool) sortOptions {
 
 func runSort(c *keysCall) {
 	o := parseSort(c.elementCall, c.name == "sort")
-	items := o.order(c, c.do(opPackAll, c.Args[1]))
-	if items = items[min(o.offset, len(items)):]; o.limit >= 0 {
-		items = items[:min(o.limit, len(items))]
-	}
+	items := o.selected(c)
 	if o.get == nil {
 		o.get = [][]byte{[]byte("#")}
 	}
@@ -100,40 +97,89 @@ func runSort(c *keysCall) {
 	}
 }
 
-// order returns the elements in the requested order. Name is the element, Value or Score its weight.
-func (o sortOptions) order(c *keysCall, p packed) (items []collection.Element) {
-	for e := range p.all() {
-		if p.kind() == coordinator.List {
-			e.Name = e.Value
-		}
-		items = append(items, collection.Element{Name: e.Name})
+// selected returns the elements within LIMIT in the requested order. Name is the element, Value or Score
+// its weight.
+func (o sortOptions) selected(c *keysCall) []collection.Element {
+	key := c.extent(c.Args[1])
+	if key.kind == coordinator.String || key.kind == coordinator.Hash {
+		replyWrongType(c.Call)
 	}
-	if o.unsorted && p.kind() == coordinator.Set {
-		if o.store == 0 && !c.ctx.Tx.program.RunsScript() {
-			orderMembers(items)
-			return items
-		}
+	from, to := min(o.offset, key.length), key.length
+	if o.limit >= 0 {
+		to = from + min(o.limit, to-from)
+	}
+	if o.unsorted && key.kind == coordinator.Set && (o.store != 0 || c.ctx.Tx.program.RunsScript()) {
 		o.unsorted, o.alpha, o.by = false, true, nil // like Redis, which needs a defined order there
 	}
+	var items []collection.Element
+	switch {
+	case !o.unsorted:
+		items = o.first(c, key, to)
+	case key.kind == coordinator.Set && key.length <= compactNumbers:
+		items = readItems(c, key, 0, key.length)
+		orderMembers(items)
+	case o.descending:
+		items = readItems(c, key, key.length-to, to-from)
+		slices.Reverse(items)
+		return items
+	default:
+		return readItems(c, key, from, to-from)
+	}
+	return items[min(from, len(items)):min(to, len(items))]
+}
+
+// readItems returns n elements in the key's own order.
+func readItems(c *keysCall, key extent, from, n int) (items []collection.Element) {
+	c.fits(n, key.bytesOf(n))
+	for batch := range c.batches(c.Args[1], from, n) {
+		items = appendItems(items, key.kind, batch)
+	}
+	return items
+}
+
+func appendItems(items []collection.Element, kind coordinator.Type, batch []collection.Element) []collection.Element {
+	for _, e := range batch {
+		if kind == coordinator.List {
+			e.Name = e.Value
+		}
+		items = append(items, collection.Element{Name: bytes.Clone(e.Name)})
+	}
+	return items
+}
+
+// first returns at least the first n elements by their weights. It holds twice as many and a batch.
+func (o sortOptions) first(c *keysCall, key extent, n int) (items []collection.Element) {
+	c.fits(n, key.bytesOf(n))
+	for batch := range c.batches(c.Args[1], 0, key.length) {
+		if len(items) > 2*n {
+			slices.SortFunc(items, o.compare)
+			items = items[:n]
+		}
+		items = appendItems(items, key.kind, batch)
+		o.weigh(c, items[len(items)-len(batch):])
+	}
+	slices.SortFunc(items, o.compare)
+	return items
+}
+
+func (o sortOptions) weigh(c *keysCall, items []collection.Element) {
 	if o.by == nil {
 		o.by = []byte("#")
 	}
-	if !o.unsorted {
-		for i, weight := range c.lookUp(o.by, items) {
-			if o.alpha {
-				items[i].Value = weight
-			} else if score, inRange, ok := resp.ParseLooseDouble(weight); c.require(ok && inRange, "ERR One or more scores can't be converted into double") {
-				items[i].Score = score
-			}
+	for i, weight := range c.lookUp(o.by, items) {
+		if o.alpha {
+			items[i].Value = weight
+		} else if score, inRange, ok := resp.ParseLooseDouble(weight); c.require(ok && inRange, "ERR One or more scores can't be converted into double") {
+			items[i].Score = score
 		}
-		slices.SortFunc(items, func(a, b collection.Element) int {
-			return cmp.Or(cmp.Compare(a.Score, b.Score), bytes.Compare(a.Value, b.Value), bytes.Compare(a.Name, b.Name))
-		})
 	}
+}
+
+func (o sortOptions) compare(a, b collection.Element) int {
 	if o.descending {
-		slices.Reverse(items)
+		a, b = b, a
 	}
-	return items
+	return cmp.Or(cmp.Compare(a.Score, b.Score), bytes.Compare(a.Value, b.Value), bytes.Compare(a.Name, b.Name))
 }
 
 // maxSortValues bounds the elements times the patterns of one SORT.

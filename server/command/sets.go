@@ -109,11 +109,11 @@ func runSMove(c *keysCall) {
 	from, to, member := c.Args[1], c.Args[2], c.Args[3]
 	moved := []byte(":0\r\n")
 	switch {
-	case c.length(from) == 0:
+	case c.operand(from).length == 0:
 	case bytes.Equal(from, to):
 		moved = c.command("sismember", from, member)
 	default:
-		c.length(to)
+		c.operand(to)
 		if moved = c.command("srem", from, member); string(moved) == ":1\r\n" {
 			c.command("sadd", to, member)
 		}

@@ -1,0 +1,93 @@
+package command
+
+import (
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/coordinator"
+)
+
+// A command on several keys reads a collection in batches, so that it holds only its result.
+const (
+	// A batch ends at either size: a few milliseconds of work, and an ordinary message.
+	batchElements = 1024
+	batchBytes    = 128 << 10
+
+	// maxResult bounds the result, in the measure of collection.Copy.Bytes.
+	maxResult          = collection.MaxEdit
+	textResultTooLarge = "ERR the result is larger than 128 MiB, the limit of a command on several keys"
+)
+
+// extent is the type and the size of a key.
+type extent struct {
+	kind          coordinator.Type
+	length, bytes int
+}
+
+// opExtent replies with the type (1 byte), and for a collection with a pair: its length and its bytes.
+var opExtent = &coordinator.Op{Name: "elements-extent", Run: func(c *coordinator.Call) {
+	if c.Out = append(c.Out, byte(c.Type())); c.Type().IsCollection() {
+		col := c.Collection(c.Type())
+		c.Out = appendIntPair(c.Out, col.Len(), col.Bytes())
+	}
+}}
+
+func (c *keysCall) extent(key []byte) (e extent) {
+	if b := c.do(opExtent, key); len(b) > 0 {
+		e.kind = coordinator.Type(b[0])
+		e.length, e.bytes = parseIntPair(b[1:])
+	}
+	return e
+}
+
+// bytesOf estimates the bytes of n of the elements.
+func (e extent) bytesOf(n int) int { return n * (e.bytes / max(e.length, 1)) }
+
+// fits fails the call if a result of more than one element has too many bytes.
+func (c *keysCall) fits(elements, bytes int) bool {
+	return c.require(elements <= 1 || bytes <= maxResult, textResultTooLarge)
+}
+
+func appendIntPair(dst []byte, a, b int) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(a)), uint64(b))
+}
+
+func parseIntPair(pair []byte) (a, b int) {
+	if len(pair) < 16 {
+		return 0, 0
+	}
+	return int(binary.BigEndian.Uint64(pair)), int(binary.BigEndian.Uint64(pair[8:]))
+}
+
+// opPackBatch replies with a packed batch. Args[0] is a pair: the first index, and the greatest number
+// of elements.
+var opPackBatch = &coordinator.Op{Name: "elements-batch", Run: packBatch}
+
+func packBatch(c *coordinator.Call) {
+	if !c.Type().IsCollection() {
+		return
+	}
+	from, n := parseIntPair(c.Args[0])
+	p := packed{byte(c.Type())}
+	for e := range c.Collection(c.Type()).Range(from, min(n, batchElements), false) {
+		if p = p.add(e); len(p) >= batchBytes {
+			break
+		}
+	}
+	c.Out = p
+}
+
+// batches yields n elements of a key from an index on. The loop may change a batch, and keep its elements.
+func (c *keysCall) batches(key []byte, from, n int) iter.Seq[[]collection.Element] {
+	return func(yield func([]collection.Element) bool) {
+		var batch []collection.Element
+		for ; n > 0; from, n = from+len(batch), n-len(batch) {
+			batch = slices.AppendSeq(batch[:0], packed(c.do(opPackBatch, key, appendIntPair(nil, from, n))).all())
+			if len(batch) == 0 || !yield(batch) {
+				return
+			}
+		}
+	}
+}
