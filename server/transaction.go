@@ -203,7 +203,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case t.cmd.Name == "watch":
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
-	case t.cmd.Isolated && (r.Err == coordinator.ErrOldMember || r.Err != nil && !t.cmd.Writes()):
+	case t.cmd.Isolated && (r.Err == coordinator.ErrOldMember || r.Err != nil && !t.cmd.Writes() || r.Err == nil && command.NeedsBatches(r.Out)):
 		// It runs key by key. Other replicas can answer a read where the soft primary has failed.
 		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1]}) {
 			return false

@@ -42,7 +42,7 @@ func newMover() *mover {
 }
 
 func (m *mover) ops() []*coordinator.Op {
-	return []*coordinator.Op{m.fetch, m.store, m.storeElements, m.drop}
+	return []*coordinator.Op{m.fetch, m.store, m.storeElements, m.drop, opFetchBatch, opStoreBatch}
 }
 
 // appendFetched appends the data of a key. It appends nothing if the key does not exist, otherwise
@@ -128,10 +128,10 @@ func runDrop(c *coordinator.Call) {
 func (m *mover) storing(event string, fetched []byte) (*coordinator.Op, [][]byte, error) {
 	value, deadline, _ := parseFetched(fetched)
 	op := m.store
-	if hasElements(fetched) {
-		if op, value = m.storeElements, fetched[fetchedHead:]; !packed(value).kind().IsCollection() {
-			return nil, nil, coordinator.ErrTooLarge
-		}
+	if isTooLarge(fetched) {
+		return nil, nil, errNeedsBatches
+	} else if hasElements(fetched) {
+		op, value = m.storeElements, fetched[fetchedHead:]
 	}
 	return op, [][]byte{[]byte(event), value, strconv.AppendInt(nil, deadline, 10)}, nil
 }
@@ -146,6 +146,9 @@ func dropArgs(event string, fetched []byte) [][]byte {
 
 // put stores fetched data under another key. It returns false if nx is set and the key exists.
 func (m *mover) put(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
+	if isTooLarge(fetched) && c.Tx == nil {
+		return putBatches(ctx, c, event, db, key, fetched, nx)
+	}
 	op, args, err := m.storing(event, fetched)
 	if err != nil {
 		return false, err
@@ -201,8 +204,13 @@ func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to
 		c.Err = err
 		return false, err == nil
 	}
-	if _, err := c.Do(ctx, m.drop, c.Session.DB, c.Args[1], dropArgs(event+"_from", fetched)...); err != nil {
+	reply, err := c.Do(ctx, m.drop, c.Session.DB, c.Args[1], dropArgs(event+"_from", fetched)...)
+	if err != nil {
 		c.Out = appendPartial(c.Out, err)
+		return false, false
+	}
+	if dropped, _ := replyNumber(reply); dropped == 0 && isTooLarge(fetched) {
+		c.Err = unfinishedCopy(nil)
 		return false, false
 	}
 	return true, true

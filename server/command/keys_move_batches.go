@@ -1,0 +1,90 @@
+package command
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvstore/cluster/coordinator"
+)
+
+// A collection that is too large for a transaction is copied in batches, each a write of its own. Other
+// clients see the destination grow. So the destination must be new, and the copy ends when another
+// client changes either key. The source goes last, so a failure loses nothing.
+
+const textNeedsBatches = "a collection above 128 MiB cannot be copied within a transaction or script"
+
+var (
+	errNeedsBatches     = errors.New(textNeedsBatches)
+	errLargeDestination = errors.New("a collection above 128 MiB cannot replace a key; delete the destination first")
+	errCopyDisturbed    = errors.New("one of the keys has changed")
+)
+
+// NeedsBatches reports whether the reply of an Isolated command asks to run it without a transaction.
+func NeedsBatches(reply []byte) bool { return string(reply) == "-ERR "+textNeedsBatches+"\r\n" }
+
+// isTooLarge reports whether fetched data has an error in place of its elements.
+func isTooLarge(fetched []byte) bool {
+	return hasElements(fetched) && !packed(fetched[fetchedHead:]).kind().IsCollection()
+}
+
+// opFetchBatch is opPackBatch for a key whose digest is still Args[1]. Otherwise it replies with nothing.
+// Like mover.fetch it runs at the soft primary.
+var opFetchBatch = &coordinator.Op{Name: "move-fetch-batch", Write: true, Run: func(c *coordinator.Call) {
+	if c.Exists && bytes.Equal(binary.BigEndian.AppendUint64(nil, c.Object.Digest()), c.Args[1]) {
+		packBatch(c)
+	}
+}}
+
+// opStoreBatch adds the packed elements in Args[1], and replies whether it has. Args[2] is a pair: the
+// length that the key must have, and its deadline. An empty batch is the last, and has the event Args[0].
+var opStoreBatch = &coordinator.Op{Name: "move-store-batch", Write: true, Run: func(c *coordinator.Call) {
+	batch := packed(c.Args[1])
+	length, deadline := parseIntPair(c.Args[2])
+	switch {
+	case length == 0 && !c.Exists:
+		batch.replace(c)
+	case c.Type() == batch.kind() && c.Collection(batch.kind()).Len() == length:
+		batch.addTo(c.Collection(batch.kind()))
+	default:
+		replyBool(c, false)
+		return
+	}
+	if c.Expire(int64(deadline)); len(batch) == 1 {
+		notifyMove(c)
+	}
+	replyBool(c, true)
+}}
+
+// putBatches is mover.put for the collection Args[1], of which only deadline and digest were fetched.
+func putBatches(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
+	digest, deadline, _ := parseFetched(fetched[:fetchedHead])
+	for copied := 0; ; {
+		batch, err := c.Do(ctx, opFetchBatch, c.Session.DB, c.Args[1], appendIntPair(nil, copied, batchElements), digest)
+		if err != nil || len(batch) == 0 {
+			return false, unfinishedCopy(err)
+		}
+		reply, err := c.Do(ctx, opStoreBatch, db, key, []byte(event), batch, appendIntPair(nil, copied, int(deadline)))
+		switch stored, _ := replyNumber(reply); {
+		case err != nil || stored == 0 && copied > 0:
+			return false, unfinishedCopy(err)
+		case stored == 0 && nx:
+			return false, nil
+		case stored == 0:
+			return false, errLargeDestination
+		case len(batch) == 1:
+			return true, nil
+		}
+		copied += len(slices.Collect(packed(batch).all()))
+	}
+}
+
+// unfinishedCopy does not wrap its cause, whose error code may promise that nothing was written.
+func unfinishedCopy(cause error) error {
+	return fmt.Errorf("the copy of a large collection has stopped; the source remains, and the destination may have some of its elements (%v)",
+		cmp.Or(cause, errCopyDisturbed))
+}

@@ -1,0 +1,37 @@
+package command
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"testing"
+
+	"kvstore/cluster/coordinator"
+)
+
+func TestCopyInBatches(t *testing.T) {
+	for _, disturbance := range []string{"", "LSET from 0 x", "DEL from", "LPOP to", "DEL to", "SET to x", "failure"} {
+		c, push, steps := newFakeClient(t), []string{"RPUSH", "from"}, 0
+		for i := range batchElements + 10 {
+			push = append(push, strconv.Itoa(i))
+		}
+		c.do(push...)
+		ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("from")}}
+		fetched, _ := ctx.Do(t.Context(), newMover().fetch, 0, ctx.Args[1], []byte("move-fetch"))
+		c.node.fail = func(*coordinator.Request) error {
+			if steps++; steps == 3 && disturbance == "failure" {
+				return coordinator.ErrNoQuorum
+			} else if steps == 3 && disturbance != "" {
+				c.do(strings.Fields(disturbance)...)
+			}
+			return nil
+		}
+		copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false)
+		if copied != (disturbance == "") || copied != (err == nil) || errors.Is(err, coordinator.ErrNoQuorum) {
+			t.Errorf("with %q: copied %v, %v", disturbance, copied, err)
+		}
+		if copied && c.do("LRANGE", "to", "0", "-1") != c.do("LRANGE", "from", "0", "-1") {
+			t.Error("the copy differs")
+		}
+	}
+}

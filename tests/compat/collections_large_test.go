@@ -1,0 +1,75 @@
+package compat
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"kvstore/tests/commands"
+	"kvstore/tests/lab"
+	"kvstore/tests/process"
+)
+
+// Commands on several keys give the replies of Redis for keys of several batches.
+func TestBatchedCommandsMatchRedis(t *testing.T) {
+	redis, stop, err := lab.StartRedis()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	pipeline := [][]string{{"SADD", "a"}, {"SADD", "b"}, {"ZADD", "z"}, {"RPUSH", "l"}}
+	for i := range 2500 {
+		for at, args := range [][]int{{2 * i}, {3 * i}, {i % 7, i}, {i * 31 % 1000}} {
+			for _, n := range args {
+				pipeline[at] = append(pipeline[at], strconv.Itoa(n))
+			}
+		}
+	}
+	for line := range strings.SplitSeq(`SINTER a b, SDIFF a b, SUNION a b, SINTERCARD 2 a b, SINTERCARD 2 a b LIMIT 500,
+		ZINTER 3 z a b WEIGHTS 2 3 4 WITHSCORES, ZDIFF 2 z a WITHSCORES, ZUNIONSTORE z 2 z b, ZRANGE z 0 -1 WITHSCORES,
+		SORT l, SORT l LIMIT 5 20 DESC, SORT a ALPHA LIMIT 700 5, SORT l LIMIT 3000 1,
+		SORT l BY nosort LIMIT 100 1500 DESC, SORT z BY nosort LIMIT 1500 -1`, ",") {
+		pipeline = append(pipeline, strings.Fields(line))
+	}
+	conn := connect(t, process.Cluster(t, 2, tolerantTimeouts()...)[0].Client)
+	want, got := exchange(t, redis, pipeline...), exchange(t, conn, pipeline...)
+	for i, args := range pipeline {
+		if !commands.Equal(args, canonical(args, got[i]), canonical(args, want[i])) {
+			t.Errorf("%.8q: got %.200s, want %.200s", args[:min(len(args), 10)], got[i], want[i])
+		}
+	}
+}
+
+func TestSetAboveTheLimitOfATransaction(t *testing.T) {
+	conn := connect(t, process.Cluster(t, 1, tolerantTimeouts()...)[0].Client)
+	padding := strings.Repeat("x", 1<<20)
+	for i := range 129 {
+		exchange(t, conn, []string{"SADD", "large", strconv.Itoa(i) + padding})
+	}
+	const tooLarge = "ERR the result is larger than 128 MiB"
+	for step := range slices.Chunk([]string{
+		"SADD large a b", "2",
+		"SADD small b c d", "3",
+		"SINTERSTORE to large small", "1",
+		"SDIFFSTORE to small large", "2",
+		"SINTERCARD 2 large large LIMIT 3", "3",
+		"SUNION small large", tooLarge,
+		"SDIFF large small", tooLarge,
+		"SORT large ALPHA", tooLarge,
+		"EXPIREAT large 4000000000", "1",
+		"EVAL return(redis.call('RENAME','large','new')) 0", "ERR a collection above 128 MiB cannot be copied within",
+		"RENAME large small", "ERR a collection above 128 MiB cannot replace a key",
+		"COPY large small", "0",
+		"RENAME large new", "OK",
+		"EXISTS large", "0",
+		"SCARD new", "131",
+		"SISMEMBER new 77" + padding, "1",
+		"EXPIRETIME new", "4000000000",
+		"SCARD small", "3",
+	}, 2) {
+		if got := exchange(t, conn, strings.Fields(step[0]))[0]; got.Text != step[1] && !(got.Error && strings.HasPrefix(got.Text, step[1])) {
+			t.Errorf("%.50s: got %.200s, want %s", step[0], got, step[1])
+		}
+	}
+}
