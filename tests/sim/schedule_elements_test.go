@@ -112,7 +112,7 @@ func TestConflictsOfElements(t *testing.T) {
 		})
 		s.runFor(2 * time.Second)
 		each(func(i int, key string, sized func(string) string) {
-			s.say(order[1], quorums, key, sized(conflicts[i].second))
+			s.say(order[1], sloppy, key, sized(conflicts[i].second))
 		})
 		s.heal()
 		each(func(i int, key string, _ func(string) string) {
