@@ -123,6 +123,7 @@ func (c *Coordinator) Defaults() Levels { return *c.defaults.Load() }
 // a snapshot taken now contains it. Later writes are counted by r or refused. Only one goroutine
 // may call SetRing at a time.
 func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
+	c.drainBranches(r)
 	if c.o.Terms != nil {
 		c.o.Terms.SetRing(r, !c.o.Replica.HoldsData())
 	}

@@ -315,6 +315,7 @@ func (l *leads) noteFormer(before, now *view) {
 		if len(was) <= len(is) {
 			continue
 		}
+		now.states[p].shrunk.Store(true)
 		for _, id := range was {
 			if !slices.Contains(is, id) && id != now.self && !slices.Contains(l.parts[i].former, id) {
 				l.parts[i].former = append(l.parts[i].former, id)
@@ -431,7 +432,7 @@ func (c *Coordinator) unfinishedIn(led map[ring.Partition]bool) (begun []Unfinis
 			continue
 		}
 		w.mu.Lock()
-		if w.id != 0 && led[w.part] && w.lostLead() { // the id may be a new one
+		if w.id != 0 && led[w.part] && w.outlivesLead() { // the id may be a new one
 			if w.strict { // the next term would refuse it
 				if c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() < int64(silentAfter) {
 					size += maxBegun

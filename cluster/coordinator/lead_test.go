@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -213,52 +212,6 @@ func TestLeadEndsWhenNodeStopsReplicating(t *testing.T) {
 			t.Error("the node has the lead of a partition that it does not replicate")
 		}
 		l.wg.Wait()
-	})
-}
-
-// A partition gets one replica fewer. The one that leaves has the lead, and does not know the last ring yet.
-func TestLeadIsTakenFromFormerReplica(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := &leadExchange{t: t}
-		l.cluster = newTestCluster(t, 3, l.options)
-		sloppy := Levels{Mode: Sloppy} // the lead alone decides then which node has seen everything
-		list, part := l.cluster.preferenceList("k"), l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
-		planned, _, err := ring.Replan(l.cluster.ring, ring.Replication{N: 2})
-		if err != nil {
-			t.Fatal(err)
-		}
-		removal, _ := planned.TransferOf(part)
-		former := l.cluster.nodes[removal.From]
-		leaving, err := ring.Begin(planned, former.id, []ring.Partition{part})
-		if err != nil {
-			t.Fatal(err)
-		}
-		last, err := ring.Finish(leaving, former.id, []ring.Partition{part})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, n := range list {
-			n.SetRing(leaving, true)
-		}
-		first := former.submitAt(sloppy, "incr", "k")
-		l.await(first)
-		staying := l.cluster.nodes[last.Replicas(part)[0]]
-		staying.SetRing(last, false)
-		second := staying.submitAt(sloppy, "incr", "k")
-		l.await(second)
-		third := former.submitAt(sloppy, "incr", "k")
-		time.Sleep(50 * time.Millisecond)
-		l.cluster.deliverAll()
-		for _, n := range list {
-			if n != staying {
-				n.SetRing(last, false)
-			}
-		}
-		l.await(third)
-		l.wg.Wait()
-		if got := []string{string(first.Out), string(second.Out), string(third.Out)}; !slices.Equal(got, []string{"1", "2", "3"}) {
-			t.Errorf("replies %q, errors %v, %v, %v", got, first.Err, second.Err, third.Err)
-		}
 	})
 }
 

@@ -247,7 +247,7 @@ func (b *branch) partOf(token ring.Token) (*partWrite, error) {
 		}
 		b.byPart[part] = p
 	}
-	return p, nil
+	return p, p.pin()
 }
 
 // newWrite returns a write on behalf of the branch, if enough nodes can acknowledge it. The key must

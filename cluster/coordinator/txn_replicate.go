@@ -26,6 +26,8 @@ type partWrite struct {
 	tenure   *term.Tenure // under which steps on strict keys have run; nil if none has
 	shortcut *writeOp     // the request whose reply travels with the effects
 
+	pinned bool // in copyState.branches
+
 	// Positions that have stored the effects with a reservation; guarded by the write's mu.
 	differs uint64 // they hold another version of a key that was only read
 	stale   uint64 // they hold a version that an effect does not cover
@@ -40,6 +42,7 @@ func (p *partWrite) noteRead() {
 }
 
 func (p *partWrite) end() {
+	p.unpin()
 	if p.counted {
 		p.counted = false
 		p.b.v.states[p.part].claims.Add(-1)
@@ -55,6 +58,9 @@ func (p *partWrite) validate(force bool) error {
 	w := p.w
 	if w.op = opReplace; p.reads {
 		w.op = opProbe
+	}
+	if p.pinned && !p.b.shared && p.isLost() {
+		return errMoved
 	}
 	if v := w.c.view.Load(); v.changed(w.part, w.v) {
 		if !p.b.shared || !v.stores(w.part) {

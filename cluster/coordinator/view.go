@@ -54,6 +54,12 @@ type copyState struct {
 	retired atomic.Bool
 	// collected is an hlc.Timestamp; see SetCollected.
 	collected atomic.Uint64
+	// shrunk says that the partition once had more replicas; see FormerReplicas.
+	shrunk atomic.Bool
+	// branches counts the branches with a claim. lostAt is the epoch of the last ring that took the
+	// partition from this node; see drainBranches.
+	branches atomic.Int32
+	lostAt   atomic.Uint64
 }
 
 // Reasons for which a copy may not answer reads.

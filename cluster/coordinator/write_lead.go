@@ -9,17 +9,23 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// mustLead reports whether the write needs the partition's lead: it is strict or depends on the value, and runs at
-// one of several replicas. A fallback needs none, because it runs a write only when no replica can be
-// reached.
+// mustLead reports whether the write needs the partition's lead: it is strict or depends on the value,
+// and runs at one of several replicas, former ones included. A fallback needs none, because it runs a
+// write only when no replica can be reached.
 func (w *writeOp) mustLead() bool {
-	return w.v.local[w.part] >= 0 && len(w.v.lists[w.part]) > 1 && (w.strict || w.depends())
+	return w.v.local[w.part] >= 0 && (len(w.v.lists[w.part]) > 1 || w.v.states[w.part].shrunk.Load()) && (w.strict || w.depends())
 }
 
 // lostLead reports whether the lead has come or gone since the write ran, if the write needed it:
 // another node may have run operations that this write has not seen.
 func (w *writeOp) lostLead() bool {
 	return w.v.states[w.part].needs.Load()&^needsMask != w.term && w.mustLead()
+}
+
+// outlivesLead is lostLead for a stored write. That may count by a newer ring than it ran by, in which
+// this node is no replica.
+func (w *writeOp) outlivesLead() bool {
+	return w.lostLead() || w.recounts && w.v.local[w.part] < 0 && !w.strict && w.depends()
 }
 
 // overstays reports whether the write was stored so long before it could be found among those under

@@ -2,8 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
+
+	"kvstore/cluster/coordinator"
 
 	"kvstore/server/command"
 )
@@ -53,5 +57,21 @@ func TestTransactions(t *testing.T) {
 		for seed := *fromSeed; seed < *fromSeed+uint64(*seeds/10) && (*only == "" || *only == p.name); seed++ {
 			t.Run(fmt.Sprint(seed, " ", p.name), func(t *testing.T) { report(t, simulate(t, p.config(seed))) })
 		}
+	}
+}
+
+// Soft primaries lose their partitions again and again while transactions over several nodes commit.
+func TestTransactionsWhileReplicasGo(t *testing.T) {
+	limitGC(t)
+	p := profile{"transactions while replicas go", func(c *Config, r *rand.Rand) {
+		pipelined(c, r)
+		planned(c, r)
+		c.Transacting, c.Shared, c.Mode, c.ThinkTime = true, nil, coordinator.Sloppy, 100*time.Microsecond
+		c.Machines, c.Members, c.Partitions, c.MinReplicas, c.Seesaw = 3, 3, 16, 1, true
+		c.Faults, c.OnChange = []Fault{ChangeReplication, ChangeReplication, ChangeWeight}, 200
+	}}
+	for i := range uint64(*seeds / 10) {
+		seed := *fromSeed + i
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { report(t, simulate(t, p.config(FirstShort+seed))) })
 	}
 }

@@ -1,0 +1,104 @@
+package coordinator
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// shrinking is a partition that gets one replica fewer. The one that leaves has the lead.
+type shrinking struct {
+	leadExchange
+	key             string
+	former, staying *testNode
+	last            *ring.Ring // no node has it yet
+}
+
+// whileShrinking checks that the two increments of act follow a first one.
+func whileShrinking(t *testing.T, act func(s *shrinking) (second, third *clientRequest)) {
+	for _, replicas := range []int{3, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShrinking(t, replicas)
+			first := s.incr(s.former)
+			s.await(first)
+			second, third := act(s)
+			s.adopt(s.last)
+			s.await(second, third)
+			s.wg.Wait()
+			if got := []string{string(first.Out), string(second.Out), string(third.Out)}; !slices.Equal(got, []string{"1", "2", "3"}) {
+				t.Errorf("%d replicas: replies %q, errors %v, %v, %v", replicas, got, first.Err, second.Err, third.Err)
+			}
+		})
+	}
+}
+
+func newShrinking(t *testing.T, replicas int) *shrinking {
+	must := func(r *ring.Ring, err error) *ring.Ring {
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	s := &shrinking{leadExchange: leadExchange{t: t}}
+	s.cluster = newTestCluster(t, replicas, s.options)
+	planned, _, err := ring.Replan(s.cluster.ring, ring.Replication{N: replicas - 1})
+	must(planned, err)
+	var removal ring.Transfer
+	for removal.From != s.cluster.preferenceList(s.key)[0].id {
+		s.key += "k"
+		removal, _ = planned.TransferOf(planned.PartitionOf(ring.TokenOf(0, []byte(s.key))))
+	}
+	parts := []ring.Partition{removal.Partition}
+	leaving := must(ring.Begin(planned, removal.From, parts))
+	s.adopt(leaving)
+	s.last = must(ring.Finish(leaving, removal.From, parts))
+	s.former, s.staying = s.cluster.nodes[removal.From], s.cluster.nodes[s.last.Replicas(parts[0])[0]]
+	return s
+}
+
+func (s *shrinking) adopt(r *ring.Ring) {
+	for _, n := range s.cluster.nodes {
+		if n.view.Load().ring != r {
+			n.SetRing(r, r != s.last)
+		}
+	}
+}
+
+// incr uses sloppy mode, in which the lead alone decides which node has seen everything.
+func (s *shrinking) incr(n *testNode) *clientRequest {
+	return n.submitAt(Levels{Mode: Sloppy}, "incr", s.key)
+}
+
+// The former replica does not know the last ring yet.
+func TestLeadIsTakenFromFormerReplica(t *testing.T) {
+	whileShrinking(t, func(s *shrinking) (second, third *clientRequest) {
+		s.staying.SetRing(s.last, false)
+		second = s.incr(s.staying)
+		s.await(second)
+		third = s.incr(s.former)
+		time.Sleep(50 * time.Millisecond)
+		s.cluster.deliverAll()
+		return second, third
+	})
+}
+
+// The former replica has the last ring, and its messages are late.
+func TestFormerReplicaPassesUnfinishedWritesOn(t *testing.T) {
+	whileShrinking(t, func(s *shrinking) (second, third *clientRequest) {
+		second = s.incr(s.former)
+		s.adopt(s.last)
+		for {
+			late, ok := s.cluster.take(s.former, nil, 0)
+			if !ok {
+				break
+			}
+			defer s.cluster.handle(late)
+		}
+		third = s.incr(s.staying)
+		s.await(third)
+		return second, third
+	})
+}
