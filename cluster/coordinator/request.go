@@ -25,6 +25,8 @@ type Op struct {
 	// value of this type; None means any. WrongType replies for other keys.
 	Type      Type
 	WrongType func(c *Call)
+	// Elements says that the operation works on the elements of a collection, which merge one by one.
+	Elements bool
 }
 
 // Type is the type of the value that a key holds, as clients see it.

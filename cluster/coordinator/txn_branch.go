@@ -194,7 +194,7 @@ func (b *branch) copyOf(s *Step) (*workingCopy, error) {
 	}
 	k := appendReused(&b.keys)
 	k.begin(p, replica.Key{Token: token, DB: s.DB, Name: s.Key})
-	p.keys = append(p.keys, k)
+	k.elements, p.keys = s.Op.Elements, append(p.keys, k)
 	if len(b.keys) > fewKeys {
 		if b.index == nil {
 			b.index = make(map[keyName]*workingCopy)

@@ -41,6 +41,7 @@ type copyUse struct {
 	covering bool          // see wire.Covering
 	dot      version.Dot   // of the last effect
 
+	elements  bool // the first step is on a collection
 	hasEvents bool // in branchChanges
 
 	probed bool   // a quorum was asked, and held

@@ -24,6 +24,9 @@ var opProbe = &Op{Name: "probe", Write: true, Run: func(c *Call) {
 	}
 }}
 
+// opProbeElements is opProbe for a key whose first step is on a collection.
+var opProbeElements = &Op{Name: "probe-elements", Write: true, Elements: true, Run: opProbe.Run}
+
 // opReplace stands for effects that do not depend on the value. It never runs.
 var opReplace = &Op{Name: "replace", Write: true, Depends: Never}
 
@@ -41,8 +44,11 @@ func (f writtenFunc) written(w *writeOp, err error) { f(w, err) }
 
 // probe probes a key, and calls then with the newest event that it saw.
 func (k *workingCopy) probe(then func(newest version.Dot, err error)) {
-	b := k.p.b
-	w, err := b.newWrite(b.c.view.Load(), k.key, opProbe)
+	b, op := k.p.b, opProbe
+	if k.elements {
+		op = opProbeElements
+	}
+	w, err := b.newWrite(b.c.view.Load(), k.key, op)
 	if err != nil {
 		then(version.Dot{}, err)
 		return

@@ -140,7 +140,7 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.local() && w.readsLikeWrite() {
-		k.covered, k.levels, k.term, k.agreed = k.beforeRead, w.levels, w.term, agreed.Clone()
+		k.covered, k.levels, k.term, k.agreed = k.beforeRead, Levels{R: w.leastRead(), W: w.levels.W}, w.term, agreed.Clone()
 		if k.tenure = nil; w.strict {
 			k.tenure = w.tenure
 		}
@@ -182,7 +182,7 @@ func (c *Coordinator) release(t ring.Token) {
 func (k *keyQueue) next() *writeOp {
 	w := k.waiting[0].write
 	k.held, w.holds, w.began = true, true, time.Now()
-	if k.agreed != nil && w.levels.W == k.levels.W && w.readsLikeWrite() {
+	if k.agreed != nil && w.levels.W == k.levels.W && w.leastRead() == k.levels.R && w.readsLikeWrite() {
 		w.agreed, w.term, w.tenure = k.agreed, k.term, k.tenure
 		w.read = k.covered > 0
 	}

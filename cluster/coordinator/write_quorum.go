@@ -49,10 +49,31 @@ func (w *writeOp) need(v *view) (Level, tally) {
 		}
 		return LocalQuorum, t
 	case l > 0:
-		level = readLevel(place.n, int(l))
+		if level = readLevel(place.n, int(l)); w.skipsDownReplicas() {
+			usable, _, unknown := v.survey(w.part)
+			up := bits.OnesCount64((usable | unknown) & place.all())
+			level = min(level, Level(max(up, w.levels.R.Count(place.n, place.n))))
+		}
 	}
 	t, _ := newTally(level, &place)
 	return level, t
+}
+
+// skipsDownReplicas reports whether R replicas suffice for the write's read while others are down. That
+// holds for collections at a W below a majority, which would otherwise be less available than a quorum.
+// Their elements merge, so a missed write is not lost.
+func (w *writeOp) skipsDownReplicas() bool {
+	return w.levels.W > 0 && !w.levels.W.IsMajority(w.v.placements[w.part].n) && w.levels.Mode == Sloppy && !w.strict &&
+		w.op.Elements
+}
+
+// leastRead returns R if the write skips replicas that are down, else All. Writes share a read only if
+// they agree in it.
+func (w *writeOp) leastRead() Level {
+	if w.query == nil && w.skipsDownReplicas() {
+		return w.levels.R
+	}
+	return All
 }
 
 // readsLikeWrite reports whether the write reads the same replicas as others with its W.
