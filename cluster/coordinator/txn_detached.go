@@ -26,6 +26,7 @@ type detached struct {
 	last     ring.NodeID   // the node that commits last in this run, or 0
 	flushed  bool          // a run has flushed a database
 	lastRun  bool          // and has read it before, so that another run would reply differently
+	ran      time.Duration // of all runs, without the wait for probes
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
@@ -115,11 +116,18 @@ func (d *detached) attempt(v *view) error {
 			d.lease = rerunLease
 		}
 	}
+	d.ran += time.Since(began)
 	if d.err != nil || d.discarded {
 		return d.err
 	}
 	if d.pulse.missed() {
 		return ErrTimeout
+	}
+	if d.isOverdue() {
+		return ErrContended
+	}
+	if len(d.remotes) == 0 && d.commitsInOrder() {
+		return d.commitInOrder()
 	}
 	if len(d.remotes) == 0 {
 		return d.local.commit(d.shortcut(), false)

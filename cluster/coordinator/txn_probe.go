@@ -71,6 +71,9 @@ func (k *workingCopy) probe(then func(newest version.Dot, err error)) {
 
 // prepare probes keys, and waits for that.
 func (b *branch) prepare(keys []*workingCopy) (err error) {
+	if b.txn != nil && len(keys) > 0 {
+		defer func(began time.Time) { b.txn.slow.ran -= time.Since(began) }(time.Now())
+	}
 	for some := range slices.Chunk(keys, maxProbes) {
 		done := make(chan error, len(some))
 		for _, k := range some {
