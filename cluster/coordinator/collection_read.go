@@ -130,7 +130,9 @@ func (o *readOp) handOver() bool {
 	}
 	switch next := o.next.(type) {
 	case nil:
-		o.c.startQuery(o.req, o.key, o.args, o.agreed, o.linearizable && o.merged.Term != 0)
+		newest := o.merged.Newest()
+		large := o.merged.Collection.Used || len(o.unequal) > 0 || newest != nil && len(newest.Value) > Large
+		o.c.startQuery(o.req, o.key, o.args, o.agreed, o.linearizable && o.merged.Term != 0, large)
 	case *writeOp:
 		next.reconcile(o.unequal)
 	default:

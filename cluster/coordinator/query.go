@@ -48,8 +48,9 @@ type Pages interface {
 	Close()
 }
 
-// startQuery continues a client's read as a query. It copies key and arguments.
-func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict bool) {
+// startQuery continues a client's read as a query. It copies key and arguments. The query of a strict
+// key is for its leader, and has more time than a read only if the key is large.
+func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict, large bool) {
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
 		c.refuse(r, ErrOverloaded)
@@ -63,7 +64,10 @@ func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agr
 	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(args)); r.Paged {
 		q.Flags = queryPaged
 	}
-	c.o.Collections.Go(time.Now().Add(timeout+queryWithin), func(ctx context.Context) {
+	if large || !strict {
+		timeout += queryWithin
+	}
+	c.o.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
 		c.queries.running <- struct{}{}
 		r.Out = r.Out[:0]
 		if strict {
