@@ -35,10 +35,12 @@ type TableOptions struct {
 	Without Rule
 }
 
-// record is a stored State. Its fields are big endian, 22 bytes in all. The standing holds for the
-// incarnation that has stored it, and for later ones if nothing can have been lost.
+// record is a stored State. Its fields are big endian, 30 bytes in all. The standing holds for the
+// incarnation that has stored it, and for later ones if nothing can have been lost. A cluster that is
+// restored from backups has a new id.
 type record struct {
 	State       durable
+	Cluster     uint64
 	Incarnation uint64
 	Synced      bool
 }
@@ -48,12 +50,13 @@ type Table struct {
 	// Begun counts the terms that this node has begun.
 	Begun atomic.Uint64
 
-	o      TableOptions
-	now    atomic.Pointer[layout]
-	used   atomic.Bool
-	due    [2]chan struct{} // each holds a token when a loop of the keeper may have work
-	opened time.Time
-	offset time.Duration // of the node's clock; see CheckClock
+	o       TableOptions
+	now     atomic.Pointer[layout]
+	used    atomic.Bool
+	due     [2]chan struct{} // each holds a token when a loop of the keeper may have work
+	cluster uint64           // set with the first ring
+	opened  time.Time
+	offset  time.Duration // of the node's clock; see CheckClock
 }
 
 type layout struct {
@@ -124,7 +127,7 @@ func (t *Table) save(p ring.Partition, d durable) error {
 	if d.Promised != 0 {
 		t.used.Store(true)
 	}
-	return t.o.Store.Save(p, encode(nil, record{d, t.o.Incarnation(), t.o.Synced}))
+	return t.o.Store.Save(p, encode(nil, record{d, t.cluster, t.o.Incarnation(), t.o.Synced}))
 }
 
 // encode appends a value of a fixed size.
@@ -166,6 +169,7 @@ func (t *Table) SetRing(r *ring.Ring, empty bool) {
 
 // open reads the states. A replica abstains if its record cannot be read or renewed.
 func (t *Table) open(r *ring.Ring) []State {
+	t.cluster = r.ClusterID
 	states, sync := make([]State, r.Q), false
 	for i := range states {
 		s, p := &states[i], ring.Partition(i)
@@ -176,7 +180,7 @@ func (t *Table) open(r *ring.Ring) []State {
 			_, err = binary.Decode(stored, binary.BigEndian, &was)
 		}
 		d := was.State
-		switch whole := was.Incarnation == t.o.Incarnation() || was.Synced && t.o.Original; {
+		switch whole := was.Incarnation == t.o.Incarnation() || was.Synced && t.o.Original && was.Cluster == t.cluster; {
 		case err == nil && stored == nil && t.o.Unused, !whole && !t.Keeps(Rejoin):
 			d.Standing = Votes
 		case err != nil || !whole:
@@ -185,7 +189,7 @@ func (t *Table) open(r *ring.Ring) []State {
 		if !r.Holds(p, t.o.Self) {
 			d.Standing = outside(d.Standing, listOf(r, p), t.o.Self)
 		}
-		if was != (record{d, t.o.Incarnation(), t.o.Synced}) && t.save(p, d) != nil && was.Synced {
+		if was != (record{d, t.cluster, t.o.Incarnation(), t.o.Synced}) && t.save(p, d) != nil && was.Synced {
 			d.Standing = Abstains
 		}
 		if s.publish(d); d.Promised != 0 {
