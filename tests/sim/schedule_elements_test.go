@@ -123,21 +123,26 @@ func TestConflictsOfElements(t *testing.T) {
 
 // A quorum meets every element before any hint or comparison has brought it, from every node.
 func TestQuorumsOfLargeCollections(t *testing.T) {
+	t.Run("default", func(t *testing.T) { meetElements(t, nearby) }) // no fallbacks, and no strict keys
+	t.Run("strict", func(t *testing.T) { meetElements(t, quorums) })
+}
+
+func meetElements(t *testing.T, levels coordinator.Levels) {
 	runScene(t, func(c *Config) { c.Machines, c.HintBytes, c.Period = 5, 1, time.Hour }, func(s *scene) {
-		order, strict := s.preferenceList("k"), coordinator.Levels{Mode: coordinator.Strict}.Or(quorums)
+		order := s.preferenceList("k")
 		keys := []string{"{k}0", "{k}1", "{k}2", "{k}3"}
 		for _, key := range keys {
-			s.say(0, strict, key, "rpush i*600")
+			s.say(0, levels, key, "rpush i*600")
 		}
 		s.isolate(order[0])
 		for _, key := range keys {
-			s.say(order[1], strict, key, "lpop 300; rpush last")
+			s.say(order[1], levels, key, "lpop 300; rpush last")
 		}
 		s.heal()
 		for i, m := range []int{order[0], order[1], s.nonReplicas("k")[0]} {
-			s.hear(m, strict, keys[i], "lindex 0; llen; lindex -1", "i300 301 last")
+			s.hear(m, levels, keys[i], "lindex 0; llen; lindex -1", "i300 301 last")
 		}
-		s.hear(order[2], strict, keys[3], "lpop; rpop", "i300 last")
+		s.hear(order[2], levels, keys[3], "lpop; rpop", "i300 last")
 	})
 }
 
@@ -164,6 +169,11 @@ func TestFallbacksKeepParts(t *testing.T) {
 // The disk of the soft primary fails in several ways after tombstones were collected. No member is lost
 // and none returns.
 func TestCollectionsAreFilled(t *testing.T) {
+	t.Run("default", func(t *testing.T) { fillCollections(t, sloppily) })
+	t.Run("strict", func(t *testing.T) { fillCollections(t, quorums) })
+}
+
+func fillCollections(t *testing.T, levels coordinator.Levels) {
 	for name, harm := range map[string]func(m *machine, old image){
 		"old disk": func(m *machine, old image) { m.insertDisk(old) },
 		"no data":  func(m *machine, _ image) { m.deleteData() },
@@ -174,15 +184,15 @@ func TestCollectionsAreFilled(t *testing.T) {
 				order := s.preferenceList("k")
 				m := s.machines[order[0]]
 				for _, key := range []string{"{k}large", "{k}shrunk", "{k}gone"} {
-					s.say(0, quorums, key, "sadd first a*1500")
+					s.say(0, levels, key, "sadd first a*1500")
 				}
-				s.say(0, quorums, "{k}small", "sadd first a*5")
+				s.say(0, levels, "{k}small", "sadd first a*5")
 				var old image
 				s.whileDown(order[0], func() { old = m.diskImage() })
-				s.say(0, quorums, "{k}large", "srem a*700; sadd b*100")
-				s.say(0, quorums, "{k}shrunk", "srem a*1500")
-				s.say(0, quorums, "{k}small", "srem a*5")
-				s.say(0, quorums, "{k}gone", "del")
+				s.say(0, levels, "{k}large", "srem a*700; sadd b*100")
+				s.say(0, levels, "{k}shrunk", "srem a*1500")
+				s.say(0, levels, "{k}small", "srem a*5")
+				s.say(0, levels, "{k}gone", "del")
 				s.awaitDisks("the tombstones to be collected", func() bool {
 					held := s.inspected.encoded[order[1]]
 					return version.PeekRemoved(held["{k}large"]) == 0 && held["{k}gone"] == nil
@@ -190,7 +200,7 @@ func TestCollectionsAreFilled(t *testing.T) {
 				s.whileDown(order[0], func() { m.lostData = true; harm(m, old) })
 				want := map[string]string{"{k}large": "901 0", "{k}shrunk": "1 0", "{k}small": "1 0", "{k}gone": "0 0"}
 				for key, want := range want {
-					s.hear(order[1], quorums, key, "scard; srem a1", want)
+					s.hear(order[1], levels, key, "scard; srem a1", want)
 				}
 				for key, want := range want {
 					s.hearEverywhere(key, "scard; sismember a2", want)
