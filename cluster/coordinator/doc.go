@@ -173,7 +173,8 @@
 // it, has said that it is too busy, or has been silent for PauseAfter, which it notices by itself
 // (writeOp.passedOver).
 //
-// In strict mode an operation that depends on the value (INCR, SETNX, APPEND) always reads a quorum first. In
+// In strict mode, until all members know strict keys, an operation that depends on the value (INCR, SETNX,
+// APPEND) always reads a quorum first. In
 // sloppy mode it runs on the soft primary's copy, which has seen everything while the ring is undisturbed,
 // because all writes pass the soft primary. After a replica could not be reached, a write was stale, or this
 // node was restarted, another node may have written: the partition is unsettled. Such operations then read a
@@ -223,6 +224,22 @@
 //     run of a single write. For other keys the client gets ErrTimeout.
 //
 // A program that only reads one slot can run at R replicas instead; see Snapshot.
+//
+// # Strict keys
+//
+// A write in strict mode at a majority makes its key strict, and every write of a strict key runs as
+// strict. It needs the lead and a term of the partition (package term), and passes the usual states:
+//
+//   - It reads a majority first (wire.Collect), unless the leader knows the key (writeOp.knows).
+//   - Its object has the term. A replica that has promised a later one answers Superseded. No write has a
+//     second run, so the client gets ErrTimeout if too few acknowledge.
+//   - A run without effect replicates too: it carries a record of an earlier term into its own, or
+//     repeats the record. Only a key that is not strict is confirmed by a read.
+//   - The leader decides by its own clock that a key has expired, and writes a tombstone.
+//   - A replica that has missed a part of a collection pulls it from the leader (gaps).
+//
+// A read needs no leader if a majority vouches for one version that has not expired. Otherwise it goes
+// on as a query, which the leader confirms like a run without effect.
 //
 // # Other rings
 //

@@ -23,7 +23,7 @@ func (r *Replica) Learn(s *Scratch, k Key, o *version.Object) error {
 	return r.terms.Of(k.Token).Learn(o)
 }
 
-// Follows is version.Object.Follows.
+// Follows is version.Object.Follows, unless a simulation leaves out its rule.
 func (r *Replica) Follows(o, held *version.Object) bool {
 	if !r.terms.Keeps(term.Order) {
 		return o.Time() > held.Time()

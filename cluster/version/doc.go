@@ -65,6 +65,11 @@
 // Replicas that have merged the same parts show the same elements. They may differ in tombstones
 // and contexts that Cleared has made redundant, until they exchange those elements.
 //
+// # Strict objects
+//
+// An object with a term (Strict) has one writer at a time. Merge keeps the later of two whole, by term
+// and then by time, so it stays commutative, associative and idempotent.
+//
 // # Bounded contexts
 //
 // A write event that leaves more than MaxEntries entries drops the oldest, and raises the context's
