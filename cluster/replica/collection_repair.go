@@ -188,10 +188,12 @@ func (r *Replica) salvageCollection(k Key) error {
 		if !s.Object.Paged() {
 			return nil, nil
 		}
+		if !s.MayBlock {
+			return nil, new(Wait)
+		}
 		if r.onLost != nil {
 			r.onLost(k.Token)
 		}
-		s.MayBlock = true
 		s.Object.Strict = version.Strict{} // what is left is no version of a leader, and yields to any
 		write, err := r.edit(s, k, &s.Object, func(c *collection.Copy) { c.Salvage(r.corrupt) })
 		s.kept = 0 // pages below a lost one remain, so a tree that ends here needs a sweep

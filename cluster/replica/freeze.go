@@ -35,6 +35,9 @@ func (r *Replica) Thaw() {
 
 func (r *Replica) lockAll() {
 	for i := range r.stripes {
+		r.stripes[i].mu.awaitLent() // not while it holds other locks, for which event loops would wait
+	}
+	for i := range r.stripes {
 		r.stripes[i].mu.Lock()
 	}
 }

@@ -74,7 +74,7 @@ func (g *Group) TryLock(t ring.Token) bool {
 	st := g.r.stripeOf(t)
 	if word, bit := g.locked.place(t); *word&bit == 0 {
 		if g.locked == (stripeSet{}) {
-			st.mu.Lock()
+			st.mu.lockUnparked()
 		} else if !st.mu.TryLock() {
 			return false
 		}

@@ -120,7 +120,11 @@ func (r *Replica) runParked(j *job) {
 			return
 		}
 		size := sizeOf(t)
-		ready, err := r.attempt(t, t.Key(), block)
+		run := t
+		if block == blockForPages {
+			run = lendingTask{t, &j.stripe.mu}
+		}
+		ready, err := r.attempt(run, t.Key(), block)
 		if !ready {
 			j.stripe.mu.Unlock()
 			if prepared++; !err.(*Wait).Prepare() || prepared == maxPrepared {

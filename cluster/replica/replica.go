@@ -149,9 +149,9 @@ type Replica struct {
 
 // stripe is the lock of the keys with certain tokens, and the tasks parked on them.
 type stripe struct {
-	mu     sync.Mutex
+	mu     stripeLock
 	parked map[ring.Token]*queue // guarded by mu; holds no empty queue
-	_      [48]byte              // pads the stripe to a cache line
+	_      [40]byte              // pads the stripe to a cache line
 }
 
 // job is work for a worker: a reader, or the parked tasks of a key.
@@ -210,7 +210,7 @@ func (r *Replica) stripeOf(t ring.Token) *stripe { return &r.stripes[t.Slot()%st
 func (r *Replica) Do(t Task) {
 	k := t.Key()
 	st := r.stripeOf(k.Token)
-	st.mu.Lock()
+	st.mu.lockUnparked()
 	queued := len(st.parked) > 0 && st.parked[k.Token] != nil
 	delayed := !queued && r.mustWait()
 	ready, err := false, error(nil)
@@ -252,7 +252,7 @@ const (
 )
 
 // maxPrepared is how often a worker reads one missing page without the lock and repeats the task. It
-// suffices for a few elements. A task that needs more reads them under the lock.
+// suffices for a few elements. A task that needs more reads them as a lendingTask.
 const maxPrepared = 24
 
 // attempt runs a task under its stripe's lock. Ready is false when it would have to block for more

@@ -207,7 +207,7 @@ func TestLoadWaitsForTask(t *testing.T) {
 	r := New(d, Options{Workers: 1})
 	defer r.Close()
 	k := named("k", 5)
-	d.lock = &r.stripeOf(k.Token).mu
+	d.lock = &r.stripeOf(k.Token).mu.Mutex
 	if err := apply(t, r, k, 1, "v"); err != nil || d.free > 0 {
 		t.Fatalf("a task worked %d times without the lock, %v", d.free, err)
 	}

@@ -1,0 +1,49 @@
+package replica_test
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"kvstore/cluster/replica"
+	"kvstore/storage/vfs"
+)
+
+// neighbour is a task on another key of the slot of theKey.
+type neighbour struct{ step }
+
+func (neighbour) Key() replica.Key { return replica.Key{Token: theKey.Token ^ 1, Name: []byte("n")} }
+
+func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, disk := openNode(t, vfs.NewMem(), 1), make(chan struct{})
+		quick := func() step {
+			return step{func(*replica.Scratch) ([]byte, error) { return nil, nil }, make(chan error, 1)}
+		}
+		long, same, other, barrier := quick(), quick(), quick(), make(chan error, 1)
+		long.apply = func(s *replica.Scratch) ([]byte, error) {
+			if !s.MayBlock {
+				return nil, new(replica.Wait)
+			}
+			<-disk
+			return nil, nil
+		}
+		n.Do(long)
+		synctest.Wait()
+		go n.Exclusively(func() { barrier <- nil })
+		synctest.Wait()
+		n.Do(same)
+		n.Do(neighbour{other})
+		group := n.NewGroup()
+		if !group.TryLock(neighbour{}.Key().Token) || group.TryLock(theKey.Token) {
+			t.Error("a transaction must get the other key, and not that of the long task")
+		}
+		group.Unlock()
+		if synctest.Wait(); len(other.done) != 1 || len(same.done)+len(barrier) != 0 {
+			t.Errorf("during the long task: %d of the other key, %d of its own, %d barriers", len(other.done), len(same.done), len(barrier))
+		}
+		close(disk)
+		for _, done := range []chan error{long.done, same.done, barrier} {
+			n.must(<-done)
+		}
+	})
+}
