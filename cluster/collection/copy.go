@@ -239,6 +239,9 @@ func (c *Copy) Flush() {
 	h.Tree, h.Elements = c.head, nil
 }
 
+// Edits returns the number of elements that were written since Open.
+func (c *Copy) Edits() int { return len(c.edits) }
+
 // Tree returns the id of the tree that Changes belong to, or 0 if there is none.
 func (c *Copy) Tree() uint64 { return c.tree }
 
@@ -258,7 +261,7 @@ func (c *Copy) AppendPart(dst []byte) []byte {
 		}
 		return b - a // the last edit of an element first
 	})
-	part := version.Elements(c.object.AppendPart(dst, nil))
+	part := version.Elements(slices.Grow(c.object.AppendPart(dst, nil), len(c.log)))
 	var last []byte
 	for _, offset := range c.edits {
 		if key, object, _ := c.log[offset:].Cut(); !bytes.Equal(key, last) {

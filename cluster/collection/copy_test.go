@@ -357,3 +357,17 @@ func TestFewFieldsKeepTheirOrder(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyInOrderFillsItsPages(t *testing.T) {
+	from, to, size := newStored(t), newStored(t), 0
+	from.fillSorted(2000)
+	from.run(version.TypeSortedSet, func(source *Copy) {
+		to.run(version.TypeSet, func(c *Copy) { source.Scan(0, 2000, func(e Element) { c.Put(e.Name, nil) }) })
+	})
+	for _, page := range to.pages {
+		size += len(page)
+	}
+	if to.check(); size < len(to.pages)*smallPage*9/10 {
+		t.Errorf("%d pages hold %d bytes", len(to.pages), size)
+	}
+}

@@ -1,10 +1,6 @@
 package collection
 
-import (
-	"bytes"
-
-	"kvstore/cluster/version"
-)
+import "bytes"
 
 // change is the change of one item of a leaf, or of a run of items that begins with key. The caller
 // sets the weights of a run, and the edge of a new one.
@@ -16,8 +12,8 @@ type change struct {
 	edge          edge // where the last changed page has got or lost an item
 }
 
-// edge says whether a list has changed at an end of a page. Such a page is split at that end, so that
-// pushes leave full pages behind.
+// edge says whether a page has changed at one of its ends. Such a page is split at that end, so that
+// pushes, rising scores and copies leave full pages behind.
 type edge uint8
 
 const (
@@ -65,7 +61,7 @@ func (g *pager) changeLeaf(p *page, ch *change) {
 		ch.before, ch.size = weigh(ch.key, old.value), len(ch.key)+len(old.value)
 	}
 	switch {
-	case version.Type(ch.key[0]) != version.TypeList || (len(old.value) > 0) == (len(ch.value) > 0):
+	case (end > start) == (ch.value != nil):
 	case start == 0:
 		ch.edge = atStart
 	case end == len(p.items):
@@ -127,7 +123,9 @@ func (g *pager) split(p *page, e edge) (low []byte, right *page) {
 	if low = right.itemAt(0).key; p.level == 0 {
 		low = separator(p.itemAt(starts[i-1]).key, low)
 	}
-	p.splice(starts[i], len(p.items), nil)
+	if p.splice(starts[i], len(p.items), nil); g.used == keptPages { // a long edit holds all its pages
+		p.items = append(make([]byte, 0, len(p.items)+trailerSize), p.items...)
+	}
 	p.reweigh()
 	return low, right
 }

@@ -83,6 +83,9 @@ func (s Store) Apply(c *replica.Change) error {
 	size := 0
 	for c := c; c != nil; c = c.Next {
 		size += len(c.Key) + len(c.Value) + 16
+		for _, r := range c.Beside {
+			size += len(r.Key) + len(r.Value) + 8
+		}
 	}
 	b.Grow(size)
 	for c := c; c != nil; c = c.Next {
