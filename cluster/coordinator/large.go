@@ -24,6 +24,13 @@ func transferTime(size int) time.Duration {
 	return time.Duration(size) * time.Second / transferRate
 }
 
+// elementTime returns the additional time for a write of n elements. Each may cost every replica a
+// page, which takes far longer than the transfer of its bytes.
+func elementTime(n int) time.Duration {
+	const few = 1024
+	return time.Duration(max(n-few, 0)) * timePerKey
+}
+
 // arrivingWait is how long a request waits after its deadline for more of an answer that is
 // arriving.
 const arrivingWait = 100 * time.Millisecond

@@ -80,7 +80,13 @@ func (b *branch) storeClaimed() error {
 	}
 	b.now = time.Now()
 	b.group.Lock(len(b.keys), func(i int) ring.Token { return b.keys[i].key.Token })
-	return b.store(b.now.Add(b.timeout()), force)
+	edits := 0
+	for _, k := range b.keys {
+		if c := k.s.Opened(); c != nil {
+			edits += c.Edits()
+		}
+	}
+	return b.store(b.now.Add(b.timeout()+elementTime(edits)), force)
 }
 
 // validate checks that nothing has happened since the steps that would have changed their outcome. With

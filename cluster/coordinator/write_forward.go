@@ -93,7 +93,7 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	switch {
 	case err == nil:
 		c.Metrics.Forwards.Add(1)
-		if wait := silentAfter + transferTime(size); timeout > wait {
+		if wait := silentAfter + transferTime(size) + elementTime(len(args)); timeout > wait {
 			c.timers.set(id, timerSilent, wait) // which sets the other one
 		} else {
 			// The deadline of the soft primary comes first. The rest is for its answer to arrive.

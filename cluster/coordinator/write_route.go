@@ -22,7 +22,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 	levels, timeout := c.levels(r.Levels, true)
 	size := sizeOf(r.Key, r.Args)
 	if r.Levels.Timeout == 0 {
-		timeout += transferTime(size)
+		timeout += transferTime(size) + elementTime(len(r.Args))
 	}
 	if !v.placements[part].allows(levels.W) {
 		c.refuse(r, ErrLevel)
