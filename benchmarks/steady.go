@@ -5,8 +5,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
@@ -74,13 +76,14 @@ func (b *bench) runSteady(ctx context.Context, l steadyLoad) error {
 		return err
 	}
 	var table harness.Table
-	table.Add("commands", "elements", "commands/s", "CPU µs", "RSS MB")
+	table.Add("commands", "elements", "commands/s", "CPU µs", "peak RSS MB", "tables MB")
 	for step := range steadySteps {
 		row, err := l.measure(ctx, k, step*l.commands/steadySteps, (step+1)*l.commands/steadySteps)
 		if err != nil {
 			return err
 		}
-		table.Add(row...)
+		table.Add(append(row, megabytes(tableBytes(filepath.Join(b.dir, l.name))))...)
+		b.say("%s", strings.Join(row, "  "))
 	}
 	fmt.Fprintf(b.out, "\n%s\n\n", l.name)
 	return table.Write(b.out)
@@ -106,7 +109,20 @@ func (l steadyLoad) measure(ctx context.Context, k *harness.Kvstore, from, to in
 	if err != nil {
 		return nil, err
 	}
-	resident, _, err := harness.Memory(&node.Server)
+	_, peak, err := harness.Memory(&node.Server)
 	cpu := float64(after.Since(before).Microseconds()) / count
-	return []string{strconv.Itoa(to), length.Text, harness.Thousands(rate), harness.Decimals(cpu, 2), megabytes(resident)}, err
+	return []string{strconv.Itoa(to), length.Text, harness.Thousands(rate), harness.Decimals(cpu, 2), megabytes(peak)}, err
+}
+
+// tableBytes returns the size of the tables below dir. It leaves out those that vanish meanwhile.
+func tableBytes(dir string) (size int64) {
+	_ = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && filepath.Ext(path) == ".sst" {
+			if info, err := d.Info(); err == nil {
+				size += info.Size()
+			}
+		}
+		return nil
+	})
+	return size
 }
