@@ -68,7 +68,7 @@ const (
 	needsQuorum = 1 << iota // another node may have written what this one has not seen: read a quorum first
 	needsLead               // another node may have the lead: get it first
 	needsMask   = needsQuorum | needsLead
-	leadTerm    = needsMask + 1 // one unit of the term, which the remaining bits count
+	leadUnit    = needsMask + 1 // one unit of the lead count, in the remaining bits
 )
 
 // allocate makes the leads of a ring with another number of partitions. If asks is false, because
@@ -88,10 +88,10 @@ func (l *leads) allocate(v *view, asks bool) {
 // sinceCreated returns a time as copyState.leadChanged stores it.
 func (c *Coordinator) sinceCreated(t time.Time) int64 { return int64(t.Sub(c.created)) }
 
-// nextTerm notes that the lead of a partition has come or gone. The caller holds the leads' mu.
-func (c *Coordinator) nextTerm(s *copyState) {
+// countLead notes that the lead of a partition has come or gone. The caller holds the leads' mu.
+func (c *Coordinator) countLead(s *copyState) {
 	s.leadChanged.Store(c.sinceCreated(time.Now()))
-	s.needs.Add(leadTerm)
+	s.needs.Add(leadUnit)
 }
 
 // MissingLeads appends the partitions whose first replica is this node, and whose lead it does not have.
@@ -169,7 +169,7 @@ func (c *Coordinator) TakeLead(p ring.Partition, round uint32, others bool) bool
 		v.unsettle(p)
 	}
 	l.state, l.since, l.ran, l.informed, l.holder, l.former = leadHeld, time.Now(), true, nil, 0, nil
-	c.nextTerm(&v.states[p])
+	c.countLead(&v.states[p])
 	v.states[p].needs.And(^uint32(needsLead))
 	waiting := l.waiting
 	l.waiting = nil
@@ -271,7 +271,7 @@ func (c *Coordinator) dropLeadLocked(p ring.Partition) {
 	if l.state == leadHeld {
 		l.state = leadNone
 		s.needs.Or(needsLead)
-		c.nextTerm(s)
+		c.countLead(s)
 	}
 }
 

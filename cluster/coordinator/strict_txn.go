@@ -19,7 +19,7 @@ func (k *workingCopy) isLed(s *Step) bool {
 	if !k.isPrepared() {
 		return false
 	}
-	t := p.b.c.o.Terms.At(p.part).Tenure(p.w.term)
+	t := p.b.c.o.Terms.At(p.part).Tenure(p.w.leadCount)
 	if t == nil || p.tenure != nil && p.tenure != t {
 		return false
 	}

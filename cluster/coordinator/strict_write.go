@@ -81,7 +81,7 @@ func (w *writeOp) admitStrict(s *replica.Scratch) error {
 	if err := state.Raise(s.Object.Term); err != nil {
 		return err
 	}
-	if t := state.Tenure(w.term); t != w.tenure {
+	if t := state.Tenure(w.leadCount); t != w.tenure {
 		w.tenure, w.reconciled, w.writeReads = t, false, writeReads{}
 	}
 	switch {

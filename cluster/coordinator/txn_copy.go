@@ -44,9 +44,9 @@ type copyUse struct {
 	elements  bool // the first step is on a collection
 	hasEvents bool // in branchChanges
 
-	probed bool   // a quorum was asked, and held
-	agreed uint64 // the record with this digest
-	term   uint32 // in this term of the lead
+	probed    bool   // a quorum was asked, and held
+	agreed    uint64 // the record with this digest
+	leadCount uint32 // at this lead count
 
 	strict bool
 	tenure *term.Tenure // of the probe, if that was strict
@@ -75,9 +75,9 @@ func (k *workingCopy) isPrepared() bool {
 	w.op = opProbe
 	needs := w.v.states[w.part].needs.Load()
 	if !k.p.reads {
-		w.term = needs &^ needsMask
+		w.leadCount = needs &^ needsMask
 	}
-	return (needs&needsLead == 0 || !w.mustLead()) && (k.strict || k.probed && k.term == w.term || !w.mustRead())
+	return (needs&needsLead == 0 || !w.mustLead()) && (k.strict || k.probed && k.leadCount == w.leadCount || !w.mustRead())
 }
 
 // isUnconfirmed reports whether the reply may tell of a value that too few replicas hold, and that no

@@ -59,7 +59,7 @@ func (k *workingCopy) probe(then func(newest version.Dot, err error)) {
 			return
 		}
 		r := fields{rest: w.call.Out}
-		k.probed, k.agreed, k.term = true, r.word(), w.term
+		k.probed, k.agreed, k.leadCount = true, r.word(), w.leadCount
 		k.tenure = w.tenure
 		then(version.Dot{Node: version.Incarnation(r.word()), Time: hlc.Timestamp(r.word())}, nil)
 	})

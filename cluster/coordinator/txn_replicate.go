@@ -20,7 +20,7 @@ type partWrite struct {
 	part     ring.Partition
 	w        *writeOp // runs the steps, and then replicates; nil from then on
 	keys     []*workingCopy
-	reads    bool         // a step has depended on a stored record, in the term w.term of the lead
+	reads    bool         // a step has depended on a stored record, at the lead count of w
 	counted  bool         // in copyState.claims
 	strict   bool         // the client asks for that; else each record decides
 	tenure   *term.Tenure // under which steps on strict keys have run; nil if none has
@@ -85,7 +85,7 @@ func (p *partWrite) validate(force bool) error {
 // isAwaited reports whether the write belongs to a claim for which the next holder of the lead waits.
 func (w *writeOp) isAwaited() bool {
 	s := &w.v.states[w.part]
-	return w.group != nil && w.group.b.claim != nil && s.handovers.Load() > 0 && s.needs.Load()&^needsMask == w.term+leadTerm
+	return w.group != nil && w.group.b.claim != nil && s.handovers.Load() > 0 && s.needs.Load()&^needsMask == w.leadCount+leadUnit
 }
 
 // noteHandover adds to the number of calls that give away the leads of partitions.

@@ -124,15 +124,15 @@ type writeSource struct {
 
 // writeRun is the last run of the operation under the key's lock.
 type writeRun struct {
-	call    Call
-	scratch *replica.Scratch // valid during the run
-	outcome runOutcome
-	change  *Change     // to be reported when the write ends; may be nil
-	enc     []byte      // the object as it was stored
-	dot     version.Dot // of the event that the run made
-	wrote   bool        // a run before this one is stored, here and maybe elsewhere
-	before  []byte      // the object before the last run, if increments may have been added to it
-	term    uint32      // of the partition's lead, when it ran or read; see copyState.needs
+	call      Call
+	scratch   *replica.Scratch // valid during the run
+	outcome   runOutcome
+	change    *Change     // to be reported when the write ends; may be nil
+	enc       []byte      // the object as it was stored
+	dot       version.Dot // of the event that the run made
+	wrote     bool        // a run before this one is stored, here and maybe elsewhere
+	before    []byte      // the object before the last run, if increments may have been added to it
+	leadCount uint32      // when it ran or read; see copyState.needs
 	// leadLost says that the lead may have been given up before the write could be found among those
 	// under way. Such a write is not acknowledged; see overstays.
 	leadLost bool
@@ -171,7 +171,7 @@ type writeReads struct {
 func (r *writeRun) reset() {
 	r.call.Reset()
 	r.scratch = nil
-	r.outcome, r.enc, r.wrote, r.term, r.leadLost, r.record = runNoEffect, r.enc[:0], false, 0, false, recordWhole
+	r.outcome, r.enc, r.wrote, r.leadCount, r.leadLost, r.record = runNoEffect, r.enc[:0], false, 0, false, recordWhole
 }
 
 // enter begins a state. No lock is held. When enter returns, the write may have ended, and may be in

@@ -85,8 +85,8 @@ func (w *writeOp) admit() error {
 		}
 	}
 	needs := w.v.states[w.part].needs.Load()
-	if term := needs &^ needsMask; term != w.term && !w.wrote {
-		w.term, w.read, w.agreed = term, false, nil // another node may have replaced what was read
+	if count := needs &^ needsMask; count != w.leadCount && !w.wrote {
+		w.leadCount, w.read, w.agreed = count, false, nil // another node may have replaced what was read
 	}
 	var err error
 	switch {

@@ -19,7 +19,7 @@ func (w *writeOp) mustLead() bool {
 // lostLead reports whether the lead has come or gone since the write ran, if the write needed it:
 // another node may have run operations that this write has not seen.
 func (w *writeOp) lostLead() bool {
-	return w.v.states[w.part].needs.Load()&^needsMask != w.term && w.mustLead()
+	return w.v.states[w.part].needs.Load()&^needsMask != w.leadCount && w.mustLead()
 }
 
 // outlivesLead is lostLead for a stored write. That may count by a newer ring than it ran by, in which

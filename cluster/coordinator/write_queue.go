@@ -55,7 +55,7 @@ type keyQueue struct {
 	beforeRead int          // how many of waiting came before the holder began to read a quorum
 	covered    int          // how many of waiting need no read of their own
 	levels     Levels       // of the write that has read the quorum
-	term       uint32       // of the lead, when the quorum was read
+	leadCount  uint32       // when the quorum was read
 	tenure     *term.Tenure // of that write, if it is strict
 	agreed     *version.Object
 }
@@ -140,7 +140,7 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.local() && w.readsLikeWrite() {
-		k.covered, k.levels, k.term, k.agreed = k.beforeRead, Levels{R: w.leastRead(), W: w.levels.W}, w.term, agreed.Clone()
+		k.covered, k.levels, k.leadCount, k.agreed = k.beforeRead, Levels{R: w.leastRead(), W: w.levels.W}, w.leadCount, agreed.Clone()
 		if k.tenure = nil; w.strict {
 			k.tenure = w.tenure
 		}
@@ -183,7 +183,7 @@ func (k *keyQueue) next() *writeOp {
 	w := k.waiting[0].write
 	k.held, w.holds, w.began = true, true, time.Now()
 	if k.agreed != nil && w.levels.W == k.levels.W && w.leastRead() == k.levels.R && w.readsLikeWrite() {
-		w.agreed, w.term, w.tenure = k.agreed, k.term, k.tenure
+		w.agreed, w.leadCount, w.tenure = k.agreed, k.leadCount, k.tenure
 		w.read = k.covered > 0
 	}
 	k.pop()
