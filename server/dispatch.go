@@ -78,7 +78,7 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 	switch {
 	case cmd.Blocks != nil:
 		return s.runBlocking(cmd, args, levels)
-	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args, levels):
+	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args):
 		return s.runTransaction(cmd, args, levels)
 	case s.size > coordinator.Large && (cmd.Op != nil || cmd.Scatter != nil):
 		return s.runWait(cmd, args, levels)

@@ -5,6 +5,7 @@ type slot struct {
 	done       bool
 	noReply    bool    // the client wants no reply (CLIENT REPLY)
 	endsPacket bool    // the last command of its packet
+	extended   int32   // further commands whose replies are in reply
 	call       *call   // of an Op; has the reply
 	gather     *gather // of a Scatter
 	job        *job    // of a Wait
@@ -40,6 +41,7 @@ type pipeline struct {
 	tail      uint64      // the next slot to be taken
 	pending   int         // number of slots that are not done
 	parked    parkedCalls // the calls of those slots, by key
+	extended  int         // sum over the slots
 	heldBytes int         // bytes of finished replies that wait for earlier ones
 }
 
@@ -79,6 +81,8 @@ func (p *pipeline) extendLast(reply []byte) bool {
 		return false
 	}
 	last.reply.b, p.heldBytes = append(last.reply.b, reply...), p.heldBytes+len(reply)
+	last.extended++
+	p.extended++
 	return true
 }
 
@@ -124,6 +128,7 @@ func (p *pipeline) pop() (s slot, ok bool) {
 	oldest := p.at(p.head)
 	s, *oldest = *oldest, slot{}
 	p.heldBytes -= s.replySize()
+	p.extended -= int(s.extended)
 	p.head++
 	if p.head == p.tail && len(p.ring) > maxIdleRing {
 		p.ring = nil

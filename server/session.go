@@ -248,7 +248,7 @@ func (s *session) mustWait() bool {
 // A command that waits in the client's socket costs nothing yet; more commands in flight would only
 // delay the others until some are refused.
 func (s *session) pipelineFull() bool {
-	n := s.pipeline.len()
+	n := s.pipeline.len() + s.pipeline.extended
 	return n >= min(busyParked, s.server.options.MaxParked) && (n >= s.server.options.MaxParked || s.server.busy())
 }
 

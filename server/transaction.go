@@ -53,7 +53,7 @@ type transaction struct {
 const maxOrderedKeys = 64
 
 // isolates reports whether a call of an Isolated command runs as a transaction.
-func (s *session) isolates(cmd *command.Command, args [][]byte, _ coordinator.Levels) bool {
+func (s *session) isolates(cmd *command.Command, args [][]byte) bool {
 	return cmd.CanIsolate(args) && s.size <= coordinator.MaxTxnBytes/2 && s.server.canTransact()
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"strings"
 	"testing"
 
 	"kvstore/cluster/coordinator"
@@ -37,5 +38,19 @@ func TestPipelinedScriptsOnDifferentKeysRunTogether(t *testing.T) {
 		if len(f.held) != want {
 			t.Errorf("%s: %d requests are under way, want %d", script, len(f.held), want)
 		}
+	}
+}
+
+func TestQueuedCommandsFillThePipeline(t *testing.T) {
+	f := newFake()
+	f.hold = func(*coordinator.Request) bool { return true }
+	_, p := open(t, f, Options{MaxParked: 8})
+	p.send("get a\nmulti\n" + strings.Repeat("get b\n", 10) + "discard\nget c\nget d\nget e\n")
+	if len(f.held) != 1 {
+		t.Fatalf("%d requests are under way", len(f.held))
+	}
+	f.release(0)
+	if expectWords(t, p.take(), "$-1 +OK "+strings.Repeat("+QUEUED ", 10)+"+OK"); len(f.held) != 3 {
+		t.Errorf("then %d requests are under way", len(f.held))
 	}
 }
