@@ -39,12 +39,19 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 			continue
 		}
 		trust, err := w.trustIn(h, peer(h))
-		if err == nil {
+		switch {
+		case err != nil:
+		case c.o.Terms != nil && c.o.Terms.Used():
+			err = c.pull(ctx, w.key, h.id, trust)
+		default:
 			err = c.o.Replica.Pull(w.key, peer(h), trust)
 		}
 		if err != nil {
 			return err
 		}
+	}
+	if w.leavesGaps() {
+		return nil
 	}
 	for _, h := range with {
 		if h.id == c.o.Self || h.fallback {

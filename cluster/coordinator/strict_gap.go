@@ -8,11 +8,14 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
 )
 
 // gaps has the strict collections of which this replica has missed a part. It pulls such a collection
 // from the leader. Later parts wait meanwhile, so that the copy catches up however busy the key is.
 type gaps struct {
+	pulls sync.Map // by keyName: a channel that is closed when the pull ends
+
 	mu      sync.Mutex
 	waiting map[keyName][]*mergeTask // guarded by mu; in order of arrival
 	bytes   int                      // guarded by mu
@@ -75,7 +78,10 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name keyNam
 	for t := c.gaps.next(name); t != nil; t = c.gaps.next(name) {
 		if t.pulls > pulls {
 			pulls = t.pulls
-			c.pull(ctx, key, t.from)
+			c.Metrics.Repairs.Add(1)
+			if err := c.pull(ctx, key, t.from, replica.Trust{}); err != nil {
+				c.o.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
+			}
 		}
 		if t.many {
 			c.mergeGroup(t)
@@ -86,14 +92,42 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name keyNam
 	}
 }
 
-func (c *Coordinator) pull(ctx context.Context, key replica.Key, from ring.NodeID) {
-	c.Metrics.Repairs.Add(1)
-	err := c.o.Replica.Pull(key, func(request []byte) ([]byte, error) {
+// pull is replica.Pull for a collection that may be strict. Such a pull stores nothing before its end, so
+// it goes on when ctx ends, and the next caller finds less to do. A key has one pull at a time.
+func (c *Coordinator) pull(ctx context.Context, key replica.Key, from ring.NodeID, trust replica.Trust) error {
+	key.Name = bytes.Clone(key.Name)
+	name, ended := keyName{key.DB, string(key.Name)}, make(chan struct{})
+	peer := func(ctx context.Context, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, pullStepWithin)
 		defer cancel()
 		return c.o.Collections.AskElements(ctx, from, request)
-	}, replica.Trust{})
-	if err != nil {
-		c.o.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
 	}
+	var err error
+	for other := true; other; {
+		var running any
+		if running, other = c.gaps.pulls.LoadOrStore(name, ended); !other {
+			c.o.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) {
+				err = c.o.Replica.Pull(key, func(request []byte) ([]byte, error) { return peer(ctx, request) }, trust)
+				c.gaps.pulls.Delete(name)
+				close(ended)
+			})
+		}
+		select {
+		case <-running.(chan struct{}):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return err
+}
+
+// leavesGaps reports whether a write that has pulled a collection need not push it. A strict leader
+// replicates the record anyway, and replicas that are behind pull it then.
+func (w *writeOp) leavesGaps() bool {
+	if !w.strict || w.state != writeReading {
+		return false
+	}
+	var o version.Object
+	held, err := w.c.o.Replica.Load(w.key)
+	return err == nil && o.Decode(held) == nil && o.Term != 0
 }

@@ -59,7 +59,10 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *Request, q *wire.Messa
 	}
 	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(ringWait) {
 		err := c.query(ctx, r, q)
-		if q.Timeout = time.Until(deadline); !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrNotReady) || q.Timeout <= 2*ringWait || ctx.Err() != nil {
+		if errors.Is(err, ErrNotReady) { // the last replica does not lead
+			err = ErrNoQuorum
+		}
+		if q.Timeout = time.Until(deadline); !errors.Is(err, ErrNoQuorum) || q.Timeout <= 2*ringWait || ctx.Err() != nil {
 			return err
 		}
 	}

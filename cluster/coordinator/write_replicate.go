@@ -248,7 +248,7 @@ func (w *writeOp) met() bool {
 // itself.
 func (w *writeOp) passedOver() (positions uint64) {
 	here := w.v.local[w.part]
-	if here <= 0 || w.patience == overdue {
+	if here <= 0 || w.patience == overdue || w.strict && (w.group == nil || w.group.strict) { // a term refuses that replica
 		return 0
 	}
 	for set := (1<<uint(here) - 1) &^ (w.tally.ok | w.tally.bad); set != 0; set &= set - 1 {
