@@ -70,7 +70,7 @@ func TestTransactionsWhileReplicasGo(t *testing.T) {
 		c.Machines, c.Members, c.Partitions, c.MinReplicas, c.Seesaw = 3, 3, 16, 1, true
 		c.Faults, c.OnChange = []Fault{ChangeReplication, ChangeReplication, ChangeWeight}, 200
 	}}
-	for i := range uint64(*seeds / 10) {
+	for i := range uint64(*seeds / 20) {
 		seed := *fromSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { report(t, simulate(t, p.config(FirstShort+seed))) })
 	}

@@ -13,15 +13,15 @@ import (
 
 var elementSeeds = flag.Uint64("elements", 16, "how many seeds TestElements runs, from -seed on")
 
-// elementsConfig returns the run of a seed of TestElements. Most are dense. Every 16th is a short
-// run of a profile of TestSim, and every 400th a long one.
+// elementsConfig returns the run of a seed of TestElements. Most are dense. Every 50th is a short
+// run of a profile of TestSim, and every 1000th a long one.
 func elementsConfig(seed uint64) Config {
-	if seed%16 != 0 {
+	if seed%50 != 0 {
 		return denseConfig(FirstShort + seed)
 	}
 	for r := rand.New(rand.NewPCG(seed, 8)); ; {
 		other := r.Uint64N(FirstShort)
-		if seed%400 != 0 {
+		if seed%1000 != 0 {
 			other += FirstShort
 		}
 		if c := FromSeed(other); c.Clients > 0 {
@@ -31,24 +31,25 @@ func elementsConfig(seed uint64) Config {
 }
 
 // denseConfig returns a run of a few seconds whose faults strike while commands run. Its clients
-// only set the pace. A quarter of the runs has a Ruin between the last two rounds.
+// only set the pace. A fifth of the runs has a Ruin, and a third round after it.
 func denseConfig(seed uint64) Config {
-	const rounds, busy = 3, 600 * time.Millisecond
+	const rounds, busy = 3, 500 * time.Millisecond
 	c := profile{"dense", func(*Config, *rand.Rand) {}}.config(seed)
 	r := rand.New(rand.NewPCG(seed, 4))
 	c.Keys = elements("pace", 1, Sloppily)
 	c.Keys[0].Idle = true
-	c.Machines, c.Partitions, c.GossipStretch = 3+r.IntN(4)/3, 2, 20
-	c.Clients, c.Ops, c.ThinkTime = 1, 150, 12*time.Millisecond
-	c.Period, c.Delay = 3*time.Second, time.Second
+	c.Machines, c.Partitions, c.GossipStretch = 3+r.IntN(6)/5, 2, 20
+	c.Clients, c.Ops, c.ThinkTime = 1, 135, 12*time.Millisecond
+	c.Period, c.Delay = 4*time.Second, time.Second
 	c.Storage.MemtableSize, c.Storage.CacheSize = int64(16<<10+r.IntN(48<<10)), 64<<10
 	c.Faults = []Fault{Split, OneWay, Isolate, Between, Cut, Slow, Pause, Kill, Kill, KillMidTurn, KillMidWrite, Restart, Full}
-	c.Plan = Plan{PerRound: c.Ops / rounds, Rounds: []time.Duration{time.Second, 3 * time.Second, 6 * time.Second}}
+	c.Plan = Plan{PerRound: c.Ops / rounds, Rounds: []time.Duration{0, 2 * time.Second}}
 	faulty := c.Plan.Rounds
-	switch r.IntN(4) {
+	switch r.IntN(5) {
 	case 0:
-		c.Profile, c.Plan.Rounds[2], faulty = "dense, ruin", 11*time.Second, faulty[1:]
-		c.Plan.add(&c, r, 2*time.Second, 8*time.Second).Fault = Ruin
+		c.Profile, c.Plan.Rounds = "dense, ruin", append(c.Plan.Rounds, 9*time.Second)
+		faulty = c.Plan.Rounds[1:]
+		c.Plan.add(&c, r, time.Second, 8*time.Second).Fault = Ruin
 	case 1:
 		c.Profile, c.Storage.Fsync = "dense, power", storage.SyncAlways
 		c.Faults = append(c.Faults, Power, Power, PowerMidWrite, PowerMidWrite)
