@@ -83,7 +83,7 @@ type Keeper struct {
 	// wanted are the partitions whose leads this node needs; true once the others are being asked.
 	// Guarded by mu.
 	wanted map[ring.Partition]bool
-	// asked is when other nodes last asked this node. Guarded by mu.
+	// asked is when other nodes last asked this node before it was connected to them. Guarded by mu.
 	asked map[ring.NodeID]time.Time
 }
 
@@ -370,8 +370,11 @@ func (k *Keeper) serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 	if err != nil {
 		return nil, err
 	}
+	connected := k.o.Calls.Connected(from)
 	k.mu.Lock()
-	k.asked[from] = time.Now()
+	if k.asked[from] = time.Now(); connected {
+		delete(k.asked, from)
+	}
 	k.mu.Unlock()
 	r := k.o.Ring()
 	if r == nil {
