@@ -45,6 +45,7 @@ type Coordinator struct {
 	txns         txns
 	queries      queries
 	gaps         gaps
+	lingering    sync.Map // has the keyName of each timer of writeOp.reportEnd
 	syncer       syncer
 	created      time.Time
 

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"math"
+	"time"
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
@@ -26,6 +27,9 @@ func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, settles bool)
 		}
 	}
 	expired := end != 0 && now > end
+	if end != 0 && !expired && w.c.notifies()&EventChange != 0 {
+		w.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
+	}
 	c := w.newCall(s)
 	c.loadUntil(o, now, end, s.Buf[:0])
 	c.strict, c.settles = true, settles
@@ -42,6 +46,23 @@ func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, settles bool)
 	}
 	c.Expire(c.Deadline)
 	return inherited, collection.Try(c.noteEdits)
+}
+
+// reportEnd reports a change when a value ends that the leader keeps beyond its deadline. Caches have
+// dropped it at the deadline, and may be reading it again.
+func (w *writeOp) reportEnd(o *version.Object, left time.Duration) {
+	if _, deadline := o.Shown(); !version.Expired(deadline, time.Now().UnixMilli()) {
+		return
+	}
+	c, key, name := w.c, w.key, keyName{w.key.DB, string(w.key.Name)}
+	if _, due := c.lingering.LoadOrStore(name, true); !due {
+		key.Name = []byte(name.name)
+		time.AfterFunc(left, func() {
+			c.lingering.Delete(name)
+			c.o.Changed(&Change{Key: key})
+			c.o.EndTurn()
+		})
+	}
 }
 
 // loadUntil is load for a value that lives up to and including the time end, or for ever if that is 0.
