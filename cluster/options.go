@@ -114,8 +114,6 @@ type Options struct {
 	// LossyTransport says that Transport may lose a message and deliver later ones. Reads do not use
 	// Sync then. Only simulations set it.
 	LossyTransport bool
-	// StrictKeys lets the mode strict make keys linearizable.
-	StrictKeys bool
 	// Without is a rule of strict keys that the node leaves out.
 	Without term.Rule
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.

@@ -55,9 +55,6 @@ func (s *strictKeys) open(n *Node, found opened) error {
 
 // Allowed implements coordinator.Elections.
 func (s *strictKeys) Allowed() bool {
-	if !s.n.o.StrictKeys {
-		return false
-	}
 	if s.n.collections.Adopted() {
 		return true
 	}

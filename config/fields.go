@@ -204,7 +204,7 @@ func Fields() []Field {
 			Doc: "Number of replicas that must store a write before it is acknowledged.",
 			at:  func(c *Config) value { return level{&c.Replication.W} }},
 		{Key: "replication.mode", Default: "sloppy", Runtime: true,
-			Doc: "sloppy lets other nodes (fallbacks) take writes for replicas that are down, and pass them on later: any N live nodes suffice. strict counts only the key's own replicas.",
+			Doc: "sloppy lets other nodes (fallbacks) take writes for replicas that are down, and pass them on later: any N live nodes suffice. strict counts only the key's own replicas, and makes commands at a majority linearizable, as locks need.",
 			at:  func(c *Config) value { return choice{&c.Replication.Mode, []string{"sloppy", "strict"}} }},
 		{Key: "replication.read_timeout", Default: "500ms", Runtime: true,
 			Doc: "Timeout of a read. It then fails with TIMEOUT.",

@@ -46,12 +46,12 @@ func (t *Table) check(u *acl.User, cmd *Command, args [][]byte) (closest denial)
 	return closest
 }
 
-// checkWrapped checks the command inside QUORUM CALL. If that is invalid or another wrapper, the
-// wrapper refuses it.
+// checkWrapped checks the command inside QUORUM CALL or STRICT. If that is invalid or another wrapper,
+// the wrapper refuses it.
 func (t *Table) checkWrapped(u *acl.User, cmd *Command, args [][]byte) denial {
 	if cmd.Rewrite != nil && cmd.CheckArity(len(args)) {
-		if inner, _ := t.Resolve(nil, args[wrappedAt:]); inner != nil && inner.Rewrite == nil {
-			return t.check(u, inner, args[wrappedAt:])
+		if inner, _ := t.Resolve(nil, wrapped(args)); inner != nil && inner.Rewrite == nil {
+			return t.check(u, inner, wrapped(args))
 		}
 	}
 	return denial{}

@@ -48,6 +48,20 @@ func quorumCommand() *Command {
 				Rewrite: rewriteQuorumCall,
 			},
 			{
+				Name: "strict", Arity: -3, Flags: flags | NoMulti | MovableKeys, Since: ourVersion,
+				Complexity: "Depends on the command.",
+				Summary:    "Runs one command or script linearizably: in strict mode, at levels of a majority or more.",
+				FirstKey:   3, LastKey: 3, Step: 1, KeyUse: KeyRW | KeyIncomplete | KeyVariable,
+				KeyNote: "The keys are those of the command.",
+				Args:    []Arg{stringArg("command"), stringArg("arg").optional().multiple()},
+				Rewrite: rewriteQuorumStrict,
+			},
+			{
+				Name: "linearizable", Arity: 2, Flags: flags, Since: ourVersion, Complexity: "O(1)",
+				Summary: "Returns 1 if the connection's mode and levels, and the releases of all nodes, make its commands linearizable.",
+				Local:   runQuorumLinearizable,
+			},
+			{
 				Name: "key", Arity: 3, Flags: ReadOnly, Since: ourVersion, Complexity: "O(1)",
 				FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRO,
 				Summary: "Returns the placement of a key: slot, partition, epoch, replicas and their fallbacks.",
@@ -74,6 +88,8 @@ func runQuorumHelp(c *Ctx) {
 		"    Levels: one two three quorum all local_one local_quorum each_quorum or a number.",
 		"RESET", "    Return to the configured settings.",
 		"CALL <r> <w> <command> [<arg> ...]", "    Run one command at these levels. - keeps the connection's level.",
+		"STRICT <command> [<arg> ...]", "    Run one command or script in strict mode, at levels of a majority or more.",
+		"LINEARIZABLE", "    Return 1 if the connection's commands are linearizable, otherwise 0.",
 		"KEY <key>", "    Return the slot, partition, epoch and replicas of a key, the fallbacks of replicas",
 		"    that are down, and the number of hints for the key on each node.")
 }
@@ -149,8 +165,13 @@ func (c *Ctx) parseLevel(word []byte) (coordinator.Level, bool) {
 	return l, true
 }
 
-// wrappedAt is the position of the command inside QUORUM CALL.
-const wrappedAt = 4
+// wrapped returns the command inside QUORUM CALL or QUORUM STRICT.
+func wrapped(args [][]byte) [][]byte {
+	if equalFold(args[1], "call") {
+		return args[4:]
+	}
+	return args[2:]
+}
 
 // rewriteQuorumCall returns the command and the levels of QUORUM CALL r w command [arg ...].
 func rewriteQuorumCall(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool) {
@@ -161,20 +182,53 @@ func rewriteQuorumCall(c *Ctx) (args [][]byte, levels coordinator.Levels, ok boo
 			}
 		}
 	}
-	args = c.Args[wrappedAt:]
-	inner, out := c.Env.Table.Resolve(c.Out, args)
+	return wrapped(c.Args), levels, c.mayWrap("QUORUM CALL")
+}
+
+// mayWrap replies with an error if the command inside a wrapper cannot run there.
+func (c *Ctx) mayWrap(wrapper string) bool {
+	inner, out := c.Env.Table.Resolve(c.Out, wrapped(c.Args))
 	c.Out = out
 	switch {
 	case inner == nil:
-		return nil, levels, false
 	case inner.Rewrite != nil:
-		c.Error("ERR QUORUM CALL cannot run another QUORUM CALL")
-		return nil, levels, false
-	case inner.FirstKey == 0:
-		c.Error("ERR QUORUM CALL runs commands that name keys, which '" + inner.FullName() + "' does not")
+		c.Error("ERR " + wrapper + " cannot run another QUORUM " + upper(inner.Name))
+	case inner.KeySpecs == nil:
+		c.Error("ERR " + wrapper + " runs commands that name keys, which '" + inner.FullName() + "' does not")
+	default:
+		return true
+	}
+	return false
+}
+
+// rewriteQuorumStrict returns the command and the levels of QUORUM STRICT command [arg ...]. It
+// refuses a command that would not be linearizable.
+func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool) {
+	n, configured := c.Env.Cluster.Replication()
+	levels = coordinator.Levels{Mode: coordinator.Strict}.Or(c.levels()).Or(configured)
+	for _, l := range []*coordinator.Level{&levels.R, &levels.W} {
+		if *l == coordinator.LocalOne || *l == coordinator.LocalQuorum {
+			c.Error("ERR QUORUM STRICT needs a majority of all replicas, not " + l.String() + ": use QUORUM SET R quorum W quorum")
+			return nil, levels, false
+		}
+		if *l > 0 && int(*l) <= n/2+1 { // quorum remains a majority while N grows
+			*l = coordinator.Quorum
+		}
+	}
+	if !c.Env.Cluster.StrictKeys() {
+		c.Out = AppendError(c.Out, coordinator.ErrOldMember)
 		return nil, levels, false
 	}
-	return args, levels, true
+	return wrapped(c.Args), levels, c.mayWrap("QUORUM STRICT")
+}
+
+func runQuorumLinearizable(c *Ctx) {
+	n, configured := c.Env.Cluster.Replication()
+	if l := c.levels().Or(configured); l.Mode == coordinator.Strict && l.R.IsMajority(n) && l.W.IsMajority(n) && c.Env.Cluster.StrictKeys() {
+		c.Int(1)
+	} else {
+		c.Int(0)
+	}
 }
 
 func runQuorumKey(ctx context.Context, c *Ctx) {

@@ -36,7 +36,13 @@ func TestQuorum(t *testing.T) {
 		quorum => *10 $1 n :3 $1 r $6 quorum $1 w $6 quorum $4 mode $6 strict $7 timeout :0
 	`, errors+`
 		quorum => %5 $1 n :3 $1 r $6 quorum $1 w $6 quorum $4 mode $6 strict $7 timeout :0
-		quorum set sloppy => +OK
+		quorum linearizable => :1
+		quorum set r one => +OK
+		quorum linearizable => :0
+		quorum set r quorum w local_quorum => +OK
+		quorum linearizable => :0
+		quorum set w quorum sloppy => +OK
+		quorum linearizable => :0
 		quorum => %5 $1 n :3 $1 r $6 quorum $1 w $6 quorum $4 mode $6 sloppy $7 timeout :0
 	`)
 }
@@ -64,11 +70,11 @@ func TestQuorumKey(t *testing.T) {
 	both(t, "quorum key foo => *8 "+want(2), "quorum key foo => %4 "+want(3))
 }
 
-// call resolves QUORUM CALL as the server does.
-func (f *family) call(words ...string) (args string, levels coordinator.Levels, failed string) {
+// wrap resolves QUORUM CALL or STRICT as the server does.
+func (f *family) wrap(sub string, words ...string) (args string, levels coordinator.Levels, failed string) {
 	f.t.Helper()
 	c := &Ctx{Session: f.session, Env: f.env}
-	for _, w := range append([]string{"QUORUM", "call"}, words...) {
+	for _, w := range append([]string{"QUORUM", sub}, words...) {
 		c.Args = append(c.Args, []byte(w))
 	}
 	cmd, out := f.env.Table.Resolve(nil, c.Args)
@@ -111,9 +117,37 @@ func TestQuorumCall(t *testing.T) {
 		{call: "4 one get k", failed: "-ERR level '4' cannot be met: a key has N=3 replicas"},
 		{call: "one some get k", failed: `-ERR level "some" is not one of one, two, three, quorum, all, local_one, local_quorum, each_quorum or a number from 1 to 64`},
 	} {
-		args, levels, failed := f.call(strings.Fields(c.call)...)
+		args, levels, failed := f.wrap("call", strings.Fields(c.call)...)
 		if args != c.args || failed != c.failed || failed == "" && levels != c.levels {
 			t.Errorf("%s: %q %+v %q", c.call, args, levels, failed)
+		}
+	}
+}
+
+func TestQuorumStrict(t *testing.T) {
+	const quorum, all, each, strict = coordinator.Quorum, coordinator.All, coordinator.EachQuorum, coordinator.Strict
+	type levels = coordinator.Levels
+	for _, c := range []struct {
+		call, failed  string
+		session, want levels
+		hasOld        bool
+	}{
+		{call: "get k", session: levels{R: 1, W: 2, Mode: coordinator.Sloppy}, want: levels{R: quorum, W: quorum, Mode: strict}},
+		{call: "incr k", session: levels{R: 3, W: all, Timeout: 5}, want: levels{R: 3, W: all, Mode: strict, Timeout: 5}},
+		{call: "eval s 1 k", session: levels{W: each}, want: levels{R: quorum, W: each, Mode: strict}},
+		{call: "get k", session: levels{R: coordinator.LocalQuorum}, failed: "not local_quorum"},
+		{call: "incr k", session: levels{W: coordinator.LocalOne}, failed: "not local_one"},
+		{call: "incr k", hasOld: true, failed: coordinator.ErrOldMember.Error()},
+		{call: "", failed: "wrong number of arguments for 'quorum|strict'"},
+		{call: "get", failed: "wrong number of arguments for 'get'"},
+		{call: "exec", failed: "QUORUM STRICT runs commands that name keys"},
+		{call: "quorum call 1 1 get k", failed: "QUORUM STRICT cannot run another QUORUM CALL"},
+	} {
+		f := newFamily(t, 3)
+		f.session.Levels, f.env.Cluster.(*fakeCluster).hasOld = c.session, c.hasOld
+		args, got, failed := f.wrap("strict", strings.Fields(c.call)...)
+		if !strings.Contains(failed, c.failed) || c.failed == "" && (args != c.call || got != c.want) {
+			t.Errorf("%s: %q %+v %q", c.call, args, got, failed)
 		}
 	}
 }

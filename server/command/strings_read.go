@@ -79,6 +79,9 @@ func runGetEx(c *coordinator.Call) {
 		replyError(c, resp.ErrTextSyntax)
 		return
 	}
+	if len(c.Args) == 2 {
+		c.Settle()
+	}
 	if !c.Exists {
 		replyValue(c)
 		return

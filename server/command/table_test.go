@@ -224,7 +224,7 @@ func TestTypesOfOperations(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	const want = "append decr decrby get getdel getex getrange getset incr incrby incrbyfloat setrange strlen"
+	const want = "append decr decrby get getdel getex getrange getset incr incrby incrbyfloat setrange strlen vclock|fence"
 	if got := strings.Join(names, " "); got != want {
 		t.Errorf("operations on strings: %s\nwant: %s", got, want)
 	}

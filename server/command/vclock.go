@@ -52,6 +52,13 @@ func vclockCommand() *Command {
 				Op:      &coordinator.Op{Name: "vclock|info", Run: runVClockInfo},
 			},
 			{
+				Name: "fence", Arity: 3, Flags: ReadOnly | Fast, Since: ourVersion, Complexity: "O(1)",
+				FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRO | KeyAccess,
+				Summary: "Returns the value of a strict key and its fencing number, which grows with each write.",
+				Args:    []Arg{keyArg("key")},
+				Op:      &coordinator.Op{Name: "vclock|fence", Type: coordinator.String, Run: runVClockFence},
+			},
+			{
 				Name: "compare", Arity: 4, Flags: Fast, Since: ourVersion, Complexity: "O(1)",
 				Summary: "Compares two contexts of one key: equal, before, after or concurrent.",
 				Args:    []Arg{context, stringArg("context")},
@@ -76,6 +83,7 @@ func runVClockHelp(c *Ctx) {
 		"    An empty context covers nothing: the value becomes a sibling of all others.",
 		"DEL <key> <context>", "    Delete the values that the context covers. Return the context extended by this deletion.",
 		"INFO <key>", "    Return node, time, clock, size and kind of every sibling.",
+		"FENCE <key>", "    Return [value, number] of a strict key, or nil. The number grows with each write.",
 		"COMPARE <context> <context>", "    Return equal, before, after or concurrent.")
 }
 
@@ -168,6 +176,20 @@ func runVClockDel(c *coordinator.Call) {
 	}
 	deleteKey(c)
 	c.WithContext(ctx)
+}
+
+// runVClockFence replies with [value, number]. In the default mode two writers can get their numbers
+// in any order, so such a key has none.
+func runVClockFence(c *coordinator.Call) {
+	switch {
+	case !c.Exists:
+		c.Out = resp.AppendNull(c.Out, c.Proto)
+	case c.Object.Term == 0 && !c.Strict():
+		replyError(c, "ERR the key has no fencing number: it was not written in strict mode at a majority")
+	default:
+		c.Out = redcon.AppendBulk(redcon.AppendArray(c.Out, 2), c.Value)
+		c.Out = redcon.AppendUint(c.Out, c.Fence())
+	}
 }
 
 // runVClockInfo replies with a map for each sibling, newest first. It includes tombstones and

@@ -73,10 +73,13 @@ func TestRightsHoldOnEveryPath(t *testing.T) {
 	c := connect()
 
 	c.Expect("QUORUM CALL - - GET shared", "1")
-	for _, call := range []string{"QUORUM CALL - - SET shared 2", "QUORUM CALL - - MGET shared secret", "QUORUM CALL - - VCLOCK GET secret", "QUORUM KEY secret"} {
+	for _, call := range []string{"QUORUM CALL - - SET shared 2", "QUORUM CALL - - MGET shared secret", "QUORUM CALL - - VCLOCK GET secret", "QUORUM KEY secret",
+		"QUORUM STRICT SET shared 2", "QUORUM STRICT VCLOCK FENCE secret", "VCLOCK FENCE secret"} {
 		c.Expect(call, "-"+noKey)
 	}
 	c.ExpectPrefix("QUORUM CALL - - DEL app:1", "-NOPERM User app has no permissions to run the 'del' command")
+	c.ExpectPrefix("QUORUM STRICT QUORUM CALL - - GET secret", "-ERR")
+	c.Expect("QUORUM STRICT GET shared", "1")
 	c.ExpectPrefix("QUORUM CALL - - QUORUM CALL - - GET secret", "-ERR")
 
 	c.Expect("MULTI", "OK")

@@ -76,7 +76,7 @@ func TestUpgradeFromTheRelease(t *testing.T) {
 			useSeveralKeys(t, at)
 		}
 		if n != nodes[2] && program != process.Binary() {
-			for _, command := range []string{"WATCH before", "EVAL return 0", "SET before y IFEQ x", "DELEX before", "RESTORE k 0 v", "HSET hash field x"} {
+			for _, command := range []string{"WATCH before", "EVAL return 0", "SET before y IFEQ x", "DELEX before", "QUORUM STRICT GET before", "RESTORE k 0 v", "HSET hash field x"} {
 				process.Dial(t, n.Client).ExpectPrefix(command, "-ERR this command is not available until every node")
 			}
 		}
