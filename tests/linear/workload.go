@@ -19,10 +19,10 @@ type Options struct {
 	Transactions int           // percentage of requests that try to use two keys in MULTI
 }
 
-// Each write without a reply doubles the search. So a key gets no more than maxOpen of them, and a
-// list, whose state shows their order, no more than maxUnknown. A key is replaced after maxUnknown
-// unknown outcomes, or after maxOps operations.
-const maxOpen, maxUnknown, maxOps = 8, 5, 500
+// Each operation without a reply doubles the search. So a key is replaced when it has maxOpen of them,
+// maxUnknown writes with an unknown outcome, or maxOps operations. The state of a list shows the order of
+// its writes, so it has at most maxUnknown open ones.
+const maxOpen, maxUnknown, maxOps = 9, 5, 500
 
 // Workload draws the requests of all clients and records their history.
 type Workload struct {
@@ -38,9 +38,11 @@ type Workload struct {
 type key struct {
 	name                  string
 	kind                  Kind
-	ops, running, unknown int    // the last two count writes
+	ops, running, unknown int    // unknown counts only writes
 	sent, seen            string // the latest value that was sent, and that a reply has shown
 }
+
+func (k *key) open() int { return k.running + k.unknown }
 
 // Request is a command, or a transaction.
 type Request struct {
@@ -103,11 +105,11 @@ func (w *Workload) ReadAll(from Op) (all []*Request) {
 // drawKey mostly returns a key in use. Replaced keys still get some commands, which settle their
 // unknown outcomes and show late effects.
 func (w *Workload) drawKey(r *rand.Rand) *key {
-	if r.IntN(8) == 0 {
-		return w.all[len(w.all)-1-r.IntN(min(len(w.all), 2*len(w.inUse)))]
+	if k := w.all[len(w.all)-1-r.IntN(min(len(w.all), len(w.inUse)+4))]; r.IntN(4) == 0 && k.open() < maxOpen {
+		return k
 	}
 	i := r.IntN(len(w.inUse))
-	if k := w.inUse[i]; k.unknown >= maxUnknown || k.ops >= maxOps {
+	if k := w.inUse[i]; k.open() >= maxOpen || k.unknown >= maxUnknown || k.ops >= maxOps {
 		w.inUse[i] = w.newKey(k.kind)
 	}
 	return w.inUse[i]
@@ -115,7 +117,7 @@ func (w *Workload) drawKey(r *rand.Rand) *key {
 
 func (w *Workload) drawOp(r *rand.Rand, k *key, from Op) *Op {
 	choice := patterns[k.kind]
-	if open := k.running + k.unknown; open >= maxOpen || open >= maxUnknown && k.kind == List {
+	if k.kind == List && k.open() >= maxUnknown {
 		choice = choice[:1]
 	}
 	return w.fill(r, k, choice[r.IntN(len(choice))], from)
@@ -152,9 +154,8 @@ func (w *Workload) fill(r *rand.Rand, k *key, pattern string, o Op) *Op {
 // add adds an operation to a request and to the history.
 func (w *Workload) add(q *Request, o *Op) {
 	q.ops, w.history = append(q.ops, o), append(w.history, o)
-	if o.of.ops++; !reads(o.Words[0]) {
-		o.of.running++
-	}
+	o.of.ops++
+	o.of.running++
 }
 
 // End records the end of a request.
@@ -172,10 +173,8 @@ func (w *Workload) End(q *Request, at time.Duration, outcome Outcome, reply stri
 
 func (k *key) learn(o *Op) {
 	name := o.Words[0]
-	if !reads(name) {
-		if k.running--; o.unknown() {
-			k.unknown++
-		}
+	if k.running--; o.unknown() && !reads(name) {
+		k.unknown++
 	}
 	switch {
 	case name == "set" && o.wrote():

@@ -23,7 +23,7 @@ const (
 	Fresh
 	// FreshNearby: no GET returns a value that was certainly overwritten in its own data centre.
 	FreshNearby
-	// Atomic: all commands are linearizable. This requires a ring without faults.
+	// Atomic: all commands are linearizable. With faults, this requires strict mode.
 	Atomic
 	// Counted: the only write is INCR, and every acknowledged increment counts.
 	Counted
@@ -110,6 +110,9 @@ func describe(encoded []byte) string {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
 		text += fmt.Sprintf(" %v %v %q", s.Dot, s.Kind, brief(payload(s)))
+	}
+	if o.Term != 0 {
+		text += fmt.Sprintf(" %+v", o.Strict)
 	}
 	if o.Collection.Used {
 		text += fmt.Sprint(" elements ", o.Collection.Summary.Counts)

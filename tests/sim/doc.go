@@ -87,11 +87,12 @@
 //
 // # Guarantees to clients
 //
-// Strict mode, with R+W>N and 2W>N: the operations on a key are linearizable, unless a disk has
-// lost data.
+// Strict mode, with R and W at a majority: all commands on a key are linearizable, with their replies.
+// TestStrict checks that with package linear, in runs of seconds in which leaders change all the time.
+// TestStrictRules leaves out each rule of the protocol, and expects a wrong reply.
 //
-// Three of four seeds check the same for the protocol of the default mode, where no fallback counts
-// (profile_default.go).
+// Three of four seeds check GET, SET and DEL for the protocol of the default mode, where no fallback
+// counts and no disk has lost data (profile_default.go).
 //
 // Sloppy mode: no acknowledged write is lost. A read may miss writes while the machines that hold
 // them are unreachable. Once the faults have ended and the replicas are equal, each acknowledged
@@ -127,6 +128,8 @@
 //     and counted; once all machines are up, all hints are delivered
 //   - refused: a refused write is stored nowhere
 //   - dots: no two versions have the same dot, and no disk holds a dot that no node issued
+//   - terms: a version of a strict key has one value; a replica that votes has promised the terms of
+//     its records, and its promise never falls
 //   - converged: without reads, the replicas of an idle key hold the same bytes within two
 //     comparison periods, and no other machine holds a foreign record
 //   - fenced: a node that has met an incarnation of a peer accepts no earlier one, whichever disk

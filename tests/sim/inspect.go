@@ -76,9 +76,11 @@ func (w *World) inspect() bool {
 			}
 			objects[name] = o
 			w.checkObject(m, name, o)
+			w.checkStrict(m, name, o, b)
 		}
 		now.objects = append(now.objects, objects)
 	}
+	w.checkPromises()
 	if w.inspected != nil {
 		w.checkCollected(w.inspected, now)
 		w.checkDelivered(w.inspected, now)

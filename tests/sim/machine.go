@@ -75,7 +75,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Gossip: m.addr("7946"), RPC: m.addr("7000"), Client: m.addr("6379"),
 		Partitions: w.c.Partitions, Ops: w.ops, Logger: zerolog.Nop(),
 		Replication: cluster.Replication{
-			N:      w.c.N,
+			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
 			Levels: coordinator.Levels{R: coordinator.Quorum, W: coordinator.Quorum, Mode: cmp.Or(w.c.Mode, coordinator.Strict)},
 		},
 		Transport: func(_ rpc.Handler, o rpc.Options) (cluster.Transport, error) {
@@ -98,6 +98,7 @@ func (m *machine) options(p *process) cluster.Options {
 		OnCovered:       w.recordCovered,
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
+		Without:         w.c.Without,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
 	}
 	o.Storage.ScrubPeriod = w.c.Period

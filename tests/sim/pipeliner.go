@@ -123,6 +123,9 @@ func (m *machine) serves() bool { return m.up() != nil && !m.out && m.process.fr
 
 // draw creates the next pipeline.
 func (c *pipeliner) draw() (pipeline [][]string) {
+	if draw := c.w.c.draw; draw != nil {
+		return draw(c)
+	}
 	if c.w.c.Transacting {
 		return c.drawTransactions()
 	}

@@ -35,6 +35,8 @@ func faultKeys() []KeySpec {
 		{Name: "n2", Commands: []string{"incr"}, R: majority, W: oneReplica, Check: Counted},
 		{Name: "v1", Commands: []string{"vget", "vget", "vset", "vset", "vdel"}, R: majority, W: majority},
 		{Name: "x1", Commands: []string{"setpx", "get", "setpx", "get", "del"}, R: majority, W: majority},
+		{Name: "r1", Commands: []string{"set", "get", "del", "setnx", "setnx", "getset"}, R: majority, W: majority, Check: Atomic},
+		{Name: "r2", Commands: []string{"incr", "incr", "get"}, R: majority, W: majority, Check: Atomic},
 	}, sloppyKeys()...)
 }
 

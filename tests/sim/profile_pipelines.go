@@ -27,6 +27,8 @@ type Pipelines struct {
 	Seesaw     bool             // the replication factor alternates between MinReplicas and one more
 
 	Transacting bool // pipeliners send transactions instead; see familySize
+
+	draw func(*pipeliner) [][]string // if set, it creates all pipelines
 }
 
 // pipelines returns the profiles with clients that pipeline.

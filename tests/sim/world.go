@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership/membertest"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/server/command"
 	"kvstore/storage"
@@ -51,6 +52,8 @@ type Config struct {
 	HintBytes     int64         // limit on the hints for each machine that is down; 0: the server's default
 	GossipStretch int           // factor by which gossip is slower than a server's; 0: the server's speed
 	RemoveAfter   time.Duration // after which the nodes remove a dead member; 0: never
+	Timeout       time.Duration // of reads and writes; 0: the server's defaults
+	Without       term.Rule     // a rule of strict keys that the nodes leave out
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 }
@@ -118,6 +121,7 @@ type World struct {
 
 	holders   map[string][]int // the replicas of each key, once known
 	inspected *inspection      // the latest inspection of all disks
+	strict    strictLedger
 	// difference describes the difference that replicasEqual found.
 	difference       string
 	forgotten        map[string][]int64 // see Result.Forgotten

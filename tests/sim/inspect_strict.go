@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"bytes"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+	"kvstore/cluster/version"
+)
+
+// strictLedger is what inspections have seen of strict keys.
+type strictLedger struct {
+	heads    map[strictVersion][]byte
+	promises map[voter]promise
+}
+
+type strictVersion struct {
+	key  string
+	term version.Term
+	time hlc.Timestamp
+}
+
+type voter struct {
+	node      ring.NodeID
+	partition ring.Partition
+}
+
+type promise struct {
+	term version.Term
+	at   time.Time
+}
+
+// checkStrict checks a strict record on a disk. Its version must stand for one value everywhere, and a
+// replica that votes must have promised its term.
+func (w *World) checkStrict(m *machine, name string, o *version.Object, encoded []byte) {
+	if o.Term == 0 {
+		return
+	}
+	if w.strict.heads == nil {
+		w.strict.heads = make(map[strictVersion][]byte)
+	}
+	v := strictVersion{name, o.Term, o.Time()}
+	if other := w.strict.heads[v]; other != nil && !bytes.Equal(version.Head(other), version.Head(encoded)) {
+		w.fail("terms", "version %v is %s on %s, and was %s", v, describe(encoded), m.name(), describe(other))
+	}
+	w.strict.heads[v] = encoded
+	if node := m.up(); node != nil {
+		if s := node.Terms().Of(ring.TokenOf(0, []byte(name))); s.Standing() == term.Votes && s.Promised() < o.Term {
+			w.fail("terms", "%s holds version %v, and has promised only term %d", m.name(), v, s.Promised())
+		}
+	}
+}
+
+// checkPromises checks that no promise of a voting replica has fallen, unless its disk has lost data.
+func (w *World) checkPromises() {
+	if w.strict.promises == nil {
+		w.strict.promises = make(map[voter]promise)
+	}
+	for _, m := range w.machines {
+		node := m.up()
+		for p := ring.Partition(0); node != nil && int(p) < node.Ring().Q; p++ {
+			s, who := node.Terms().At(p), voter{m.id(), p}
+			if s.Standing() != term.Votes {
+				delete(w.strict.promises, who)
+				continue
+			}
+			if before := w.strict.promises[who]; s.Promised() < before.term && !w.lostSince(m.index, before.at) {
+				w.fail("terms", "partition %d: the promise of %s has fallen from %d to %d", p, m.name(), before.term, s.Promised())
+			}
+			w.strict.promises[who] = promise{s.Promised(), time.Now()}
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/cryptotest"
+	"testing/synctest"
+	"time"
+
+	"kvstore/tests/linear"
+)
+
+var strictSeeds = flag.Int("strict", 18, "how many seeds TestStrict runs")
+
+// simulateStrict runs a configuration in a synctest bubble, and checks the history that run returns.
+func simulateStrict(t *testing.T, c Config, run func(*strictRun) []*linear.Op) (s *strictRun) {
+	var history []*linear.Op
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	cryptotest.SetGlobalRandom(t, c.Seed)
+	if *logFile != "" {
+		f, err := os.Create(*logFile)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		c.Log = f
+	}
+	collectGarbage()
+	synctest.Test(t, func(*testing.T) {
+		s = newStrictRun(c, strictWorkload(rand.New(rand.NewPCG(c.Seed, 5))))
+		history = run(s)
+	})
+	if err := linear.Check(history, s.bounds); err != nil {
+		s.failures = append(s.failures, Violation{"strict", err.Error()})
+	}
+	return s
+}
+
+// report fails the test for each violation, and writes the story to a file.
+func (s *strictRun) report(t *testing.T) {
+	t.Helper()
+	t.Logf("%d machines, N=%d: %s", s.c.Machines, s.c.N, s.result(nil).Summary())
+	for _, v := range s.failures {
+		t.Error(v)
+	}
+	if s.failed() {
+		name := filepath.Join(os.TempDir(), fmt.Sprintf("kvstore-strict-%d.txt", s.c.Seed))
+		if err := os.WriteFile(name, []byte(strings.Join(s.story, "\n")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("the story is in %s", name)
+	}
+}
+
+// TestStrict checks every reply on strict keys under all faults; see package linear.
+func TestStrict(t *testing.T) {
+	limitGC(t)
+	p := progress{began: time.Now(), seeds: *strictSeeds}
+	var outcomes [3]int
+	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
+		c := strictConfig(seed)
+		ok := t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
+			s := simulateStrict(t, c, (*strictRun).run)
+			s.report(t)
+			for _, sent := range s.commands {
+				outcomes[sent.Outcome]++
+			}
+		})
+		if line := p.seedDone(seed, ok, time.Now()); line != "" {
+			fmt.Fprintln(os.Stderr, line)
+		}
+	}
+	fmt.Fprintf(os.Stderr, "%s; commands: %d acknowledged, %d unknown, %d refused\n", p.end(time.Now()), outcomes[Acknowledged], outcomes[Unknown], outcomes[Refused])
+	if p.seeds >= len(strictProfiles()) && 2*outcomes[Acknowledged] < outcomes[Unknown]+outcomes[Refused] {
+		t.Error("less than a third of the commands were acknowledged, so the runs prove little")
+	}
+}
+
+// Without faults nearly all strict writes take one round trip. Otherwise TestStrict would check only
+// the slow path.
+func TestStrictWritesTakeOneRoundTrip(t *testing.T) {
+	c := strictConfig(0)
+	c.Plan.Strikes = nil
+	simulateStrict(t, c, func(s *strictRun) []*linear.Op {
+		defer s.close()
+		if !s.form() || !s.converge() {
+			return nil
+		}
+		s.allow(time.Second, 1000)
+		s.runPlan()
+		var writes, readFirst uint64
+		for _, m := range s.machines {
+			writes += m.up().Requests().StrictWrites.Load()
+			readFirst += m.up().Requests().StrictCollects.Load()
+		}
+		if writes < 100 || 20*readFirst > writes {
+			t.Errorf("%d of %d writes have read a majority first", readFirst, writes)
+		}
+		s.recordReplies()
+		return s.load.History()
+	}).report(t)
+}
