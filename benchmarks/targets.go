@@ -26,8 +26,8 @@ type target struct {
 type topology func(ctx context.Context, dir string) ([]target, error)
 
 // startNodes starts a cluster of kvstore. Its nodes sync their logs as often as Redis does.
-func startNodes(ctx context.Context, program, dir string, count int) (*harness.Kvstore, error) {
-	return harness.StartKvstore(ctx, program, dir, count, "storage.fsync=everysec")
+func startNodes(ctx context.Context, program, dir string, count int, settings ...string) (*harness.Kvstore, error) {
+	return harness.StartKvstore(ctx, program, dir, count, append(settings, "storage.fsync=everysec")...)
 }
 
 func redisTarget(name string, r *harness.Redis) target {
@@ -78,6 +78,18 @@ func (b *bench) startClusters(ctx context.Context, dir string) ([]target, error)
 		return targets, err
 	}
 	return append(targets, kvstoreTarget("kvstore, one node", kvstore, false), kvstoreTarget("kvstore, routed", kvstore, true)), nil
+}
+
+// startModes starts three nodes in the default mode and three in strict mode, with all clients at one.
+func (b *bench) startModes(ctx context.Context, dir string) (targets []target, err error) {
+	for _, mode := range []string{"sloppy", "strict"} {
+		k, err := startNodes(ctx, b.program, filepath.Join(dir, mode), 3, "replication.mode="+mode)
+		if err != nil {
+			return targets, err
+		}
+		targets = append(targets, kvstoreTarget(mode, k, false))
+	}
+	return targets, nil
 }
 
 // startBuilds returns a topology of two clusters of count nodes: the build that -against names,
