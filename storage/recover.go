@@ -251,6 +251,11 @@ func (d *DB) removeObsolete(f fileSet) {
 		}
 	}
 	for _, name := range f.others {
-		d.cleaner.remove(d.name(name))
+		if strings.HasSuffix(name, ".tmp") {
+			// The name is used again, so the cleaner could remove a new file. One that stays is overwritten.
+			_ = d.fs.Remove(d.name(name))
+		} else {
+			d.cleaner.remove(d.name(name))
+		}
 	}
 }
