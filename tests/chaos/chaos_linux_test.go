@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	duration = flag.Duration("for", 20*time.Second, "how long all of it takes, about; half is for pipelines, a quarter for faults, an eighth each for growing and for data centres")
+	duration = flag.Duration("for", 20*time.Second, "how long all of it takes, about; the package comment says how the tests share it")
 	seed     = flag.Uint64("seed", 0, "which faults; 0 chooses")
 	disturb  = flag.String("disturb", "restart,join,kill,weight,pause,leave", "what happens to nodes under pipelines, in any order; nothing for none")
 	clients  = flag.String("clients", "", "which clients pipeline, such as pairs,log; nothing for all")
@@ -38,7 +38,9 @@ func TestMain(m *testing.M) {
 func defaultRoles() []role {
 	strict := []string{"r", "quorum", "w", "quorum", "strict"}
 	return []role{
-		{name: "registers", count: 4, levels: strict, work: useRegisters("register")},
+		{name: "registers", count: 2, levels: strict, work: useRegisters("register")},
+		{name: "strict keys", count: 2, levels: strict, work: func() func(*client) { return useWorkload }},
+		{name: "locks", count: 2, levels: strict, work: func() func(*client) { return useLock }},
 		{name: "sets", count: 2, work: useSets},
 		{name: "owners", count: 2, work: func() func(*client) { return useOwned }},
 		{name: "counters", count: 2, work: func() func(*client) { return useCounters }},

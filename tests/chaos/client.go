@@ -33,6 +33,8 @@ type client struct {
 	conns     [2]*lab.Conn
 	endpoints [2]endpoint
 	history   []op
+	requests  []op          // for the statistics; strictKeys has their history
+	strict    *strictKeys   // shared by the clients of a test
 	number    int           // number of unique values and keys that it has generated
 	success   time.Duration // end of the last acknowledged operation
 	gap       time.Duration // the longest time without an acknowledged operation
@@ -68,37 +70,52 @@ func (c *client) note(now time.Duration) {
 
 // do runs one operation and records it. It returns nil if it cannot connect to a node.
 func (c *client) do(command, key, value string) *op {
-	place := c.random.IntN(len(c.conns))
-	if c.conns[place] == nil && !c.connect(place) {
-		time.Sleep(backOff)
+	place, ok := c.pick()
+	if !ok {
 		return nil
 	}
 	args := []string{command, key}
 	if value != "" {
 		args = append(args, value)
 	}
-	o := op{client: c.id, node: c.endpoints[place].node, command: command, key: key, value: value, call: time.Since(c.start)}
-	reply, err := c.conns[place].Do(replyWithin, args...)
+	o := c.send(place, args)
+	o.command, o.key, o.value = command, key, value
+	c.history = append(c.history, o)
+	return &c.history[len(c.history)-1]
+}
+
+// pick returns the place of one of the connections, and false if it cannot connect.
+func (c *client) pick() (place int, ok bool) {
+	place = c.random.IntN(len(c.conns))
+	if ok = c.conns[place] != nil || c.connect(place); !ok {
+		time.Sleep(backOff)
+	}
+	return place, ok
+}
+
+// send sends commands together, and returns the times and the result of the last.
+func (c *client) send(place int, commands ...[]string) op {
+	o := op{client: c.id, node: c.endpoints[place].node, call: time.Since(c.start)}
+	replies, err := c.conns[place].Pipeline(replyWithin, commands...)
 	o.end = time.Since(c.start)
-	switch {
+	switch last := len(commands) - 1; {
 	case err != nil:
 		o.err = err.Error()
 		c.conns[place].Close()
 		c.conns[place] = nil
-	case reply.Error:
-		o.outcome, o.err = outcomeOfError(reply.Text), reply.Text
+	case replies[last].Error:
+		o.outcome, o.err = outcomeOfError(replies[last].Text), replies[last].Text
 	default:
-		o.outcome, o.reply = acknowledged, state{reply.Text, !reply.Nil}
+		o.outcome, o.reply = acknowledged, state{textOf(replies[last]), !replies[last].Nil}
 		c.note(o.end)
 	}
 	if o.outcome == unknown {
 		o.end = never
 	}
-	c.history = append(c.history, o)
 	if o.outcome == refused {
 		time.Sleep(backOff)
 	}
-	return &c.history[len(c.history)-1]
+	return o
 }
 
 // connect opens a connection to a node that the other connection does not use.

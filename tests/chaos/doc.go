@@ -7,12 +7,14 @@
 //
 // Each node runs on its own host (package lab). Clients run on another host and speak the Redis
 // protocol. Each uses connections to two nodes, and replaces a connection that fails or gets no
-// reply by one to another node. There are four tests:
+// reply by one to another node. There are five tests:
 //
-//   - TestChaosPipelines takes half of the time. Clients pipeline through all nodes of clusters of
+//   - TestChaosPipelines takes 7/16 of the time. Clients pipeline through all nodes of clusters of
 //     three and of five nodes, while nodes join, leave and restart.
 //   - TestChaos takes a quarter. Five nodes (N=3 R=2 W=2) have faults of the network, processes and
 //     disks.
+//   - TestChaosGaps takes a sixteenth. It reports how long strict keys are unavailable after kill -9
+//     of one of three nodes, and after its network falls silent.
 //   - TestChaosGrowing takes an eighth. A cluster grows one by one from three to six nodes and
 //     shrinks again, while kill -9 strikes the nodes involved.
 //   - TestChaosCentres takes an eighth. Two data centres with three nodes and replicas each are 20
@@ -62,6 +64,11 @@
 //   - registers: several clients GET, SET and DEL the same few keys in strict mode. The history of
 //     each key must be linearizable (porcupine). New keys replace the old ones every few seconds,
 //     which keeps histories short.
+//   - strict keys: counters, compare-and-set, locks, collections, scripts and transactions. Every
+//     reply must be linearizable, so no two increments return the same number (package linear).
+//   - locks: clients take a lock, read its fencing number, write to a resource, extend the lock and
+//     release it. Some stand still until it has expired. The resource refuses lower numbers, and must
+//     never have to refuse a holder whose lock lasts. These replies must be linearizable too.
 //   - sets: each element is a separate key that is set once, and some elements are deleted later.
 //     At the end every acknowledged element exists unless it was deleted, and no element exists
 //     whose deletion was acknowledged.
@@ -71,7 +78,7 @@
 //   - counters: INCR. At the end a counter is at least the number of acknowledged increments. It is
 //     at most that number plus the increments with an unknown outcome.
 //
-// The clients of registers are strict. The others use the default, sloppy mode, in which fallbacks
+// The first three workloads are strict. The others use the default, sloppy mode, in which fallbacks
 // answer for nodes that are down. In that mode a DEL that replies 0 may have missed an existing
 // value, and counts as unknown.
 //

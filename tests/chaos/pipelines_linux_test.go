@@ -15,7 +15,7 @@ import (
 // loops. Meanwhile nodes join, leave, change their weight, restart, are killed and are paused.
 func TestChaosPipelines(t *testing.T) {
 	for _, size := range []int{3, 5} {
-		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) { usePipelines(t, size, *duration/4) })
+		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) { usePipelines(t, size, *duration*7/32) })
 	}
 }
 

@@ -33,6 +33,7 @@ type trial struct {
 	random  *rand.Rand // draws the faults
 	w       *world
 	roles   []role
+	strict  *strictKeys
 	clients []*client // in the order of roles
 	loaded  *client   // the client that wrote the initial keys; nil: none
 }
@@ -53,7 +54,7 @@ func newTrial(t *testing.T, roles []role, takes time.Duration) *trial {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tr := &trial{t: t, seed: chosen, random: rand.New(rand.NewPCG(chosen, uint64(takes))), w: w, roles: roles}
+	tr := &trial{t: t, seed: chosen, random: rand.New(rand.NewPCG(chosen, uint64(takes))), w: w, roles: roles, strict: newStrictKeys()}
 	t.Cleanup(func() {
 		if err := w.close(); err != nil {
 			t.Error(err)
@@ -93,7 +94,7 @@ func (tr *trial) runClients(happens func()) {
 		}
 		for range r.count {
 			c := newClient(len(tr.clients), tr.seed, serves, tr.w.start, r.levels...)
-			tr.clients = append(tr.clients, c)
+			c.strict, tr.clients = tr.strict, append(tr.clients, c)
 			work := r.work()
 			wg.Go(func() { c.run(ctx, work) })
 		}
@@ -138,6 +139,7 @@ func (tr *trial) check() error {
 		return err
 	}
 	v := verify(keys, end)
+	tr.strict.verify(&v)
 	for _, n := range nodes {
 		alone, err := readAll([]string{n.Client}, names, "one")
 		if err != nil {
@@ -190,6 +192,9 @@ func (tr *trial) report() {
 	t := tr.t
 	t.Helper()
 	t.Logf("after the last fault the nodes saw each other in %.1f s, and no hint was left after %.1f s", tr.w.whole.Seconds(), tr.w.level.Seconds())
+	if r := &tr.strict.resource; r.accepted > 0 {
+		t.Logf("the resource accepted %d writes of lock holders, and refused %d whose lock had expired", r.accepted, r.refused)
+	}
 	next := 0
 	for _, r := range tr.roles {
 		var count [outcomes]int
@@ -197,8 +202,7 @@ func (tr *trial) report() {
 		var gap, gapAt time.Duration
 		var took []time.Duration
 		for _, c := range tr.clients[next : next+r.count] {
-			for i := range c.history {
-				o := &c.history[i]
+			for _, o := range slices.Concat(c.history, c.requests) {
 				if count[o.outcome]++; o.outcome == acknowledged {
 					took = append(took, o.end-o.call)
 				}
