@@ -1,0 +1,154 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvstore/cluster/coordinator"
+)
+
+// try sends a request that may fail.
+func (s *scene) try(m int, levels coordinator.Levels, args ...string) error {
+	s.t.Helper()
+	a := &sceneRequest{s: s}
+	a.req = coordinator.Request{Op: s.ops[args[0]], Proto: 2, Key: []byte(args[1]), Levels: levels, Owner: a}
+	for _, arg := range args {
+		a.req.Args = append(a.req.Args, []byte(arg))
+	}
+	node := s.machines[m].up()
+	node.Submit(&a.req)
+	node.EndTurn()
+	s.await(time.Minute, args[0], func() bool { return a.done })
+	return a.req.Err
+}
+
+// An isolated leader stores a pop. The next term goes on without it, so the items must stay.
+func TestStrictQueueDropsTheEditsOfADeposedLeader(t *testing.T) {
+	for _, items := range []int{5, 600} {
+		runScene(t, nil, func(s *scene) {
+			order := s.preferenceList("k")
+			s.say(order[0], quorums, "{k}q", fmt.Sprint("rpush i*", items))
+			s.runFor(time.Second)
+			s.split(1<<uint(order[0]), time.Hour)
+			if err := s.try(order[0], quorums, "lpop", "{k}q", "3"); err != coordinator.ErrTimeout {
+				t.Errorf("at the isolated leader: %v", err)
+			}
+			s.runFor(4 * time.Second)
+			s.hear(order[1], quorums, "{k}q", "lpop", "i0")
+			s.heal()
+			s.hear(order[0], quorums, "{k}q", "lpop", "i1")
+			s.hearEverywhere("{k}q", "lindex 0; llen", fmt.Sprint("i2 ", items-2))
+		})
+	}
+}
+
+// No hint brings the missed edits, and the next write needs the replica that has missed them.
+func TestStrictReplicaClosesItsGap(t *testing.T) {
+	runScene(t, func(c *Config) { c.HintBytes, c.Period = 1, time.Hour }, func(s *scene) {
+		order := s.preferenceList("k")
+		s.say(order[0], quorums, "{k}q", "rpush i*600")
+		s.runFor(time.Second)
+		s.machines[order[2]].kill()
+		s.say(order[0], quorums, "{k}q", "lpop 100; rpush missed")
+		s.machines[order[1]].kill()
+		s.runFor(time.Second)
+		s.machines[order[2]].start()
+		s.await(time.Minute, "a majority", func() bool { return s.machines[order[0]].up().Ready() == nil })
+		s.hear(order[0], quorums, "{k}q", "rpush last", "502")
+		s.hear(order[2], ones, "{k}q", "lindex 0; lrange -2 -1", "i100 missed last")
+		if s.machines[order[2]].up().Requests().Repairs.Load() == 0 {
+			t.Error("the replica had no gap")
+		}
+	})
+}
+
+// A client that forgets the mode does not weaken a strict key.
+func TestDefaultWritesOfAStrictKeyAreStrict(t *testing.T) {
+	runScene(t, nil, func(s *scene) {
+		order := s.preferenceList("k")
+		weak := coordinator.Levels{Mode: coordinator.Sloppy}.Or(ones)
+		s.set(order[1], quorums, Acknowledged)
+		last := s.set(order[2], weak, Acknowledged)
+		s.isolate(order[0])
+		s.set(order[0], weak, Refused)
+		s.get(order[1], quorums, last)
+		s.heal()
+	})
+}
+
+// After a takeover, reads write nothing and a swept partition reads no majority first.
+func TestTakeoverRewritesNothing(t *testing.T) {
+	runScene(t, nil, func(s *scene) {
+		order := s.preferenceList("k")
+		s.say(0, quorums, "{k}read", "sadd a")
+		s.say(0, quorums, "{k}written", "sadd a")
+		s.runFor(time.Second)
+		s.machines[order[0]].kill()
+		s.runFor(time.Second)
+		s.set(order[1], quorums, Acknowledged)
+		s.runFor(time.Second)
+		m := s.machines[order[1]].up().Requests()
+		collects := m.StrictCollects.Load()
+		s.hear(order[2], quorums, "{k}read", "scard", "1")
+		s.hear(order[2], quorums, "{k}written", "sadd a b", "1")
+		if m.StrictCarries.Load() != 0 || m.StrictCollects.Load() != collects || m.StrictWrites.Load() != 2 {
+			t.Errorf("%d carries, %d collects, %d writes", m.StrictCarries.Load(), m.StrictCollects.Load()-collects, m.StrictWrites.Load())
+		}
+	})
+}
+
+// One node leads both lists, and reaches a majority of the source only. The next term of the destination
+// drops the push, so the pop must not have happened.
+func TestStrictMoveLosesNothing(t *testing.T) {
+	runScene(t, func(c *Config) { c.Machines, c.Partitions, c.Pipeliners, c.Loops = 5, 32, 1, 1 }, func(s *scene) {
+		source := s.preferenceList("from")
+		var to string
+		var target []int
+		for i := 0; target == nil || target[0] != source[0] || slices.Contains(target, source[1]); i++ {
+			if to = fmt.Sprint("to", i); i == 1000 {
+				panic("the ring has no such partition")
+			}
+			target = s.preferenceList(to)
+		}
+		client := s.listen(source[0])
+		client.do("RPUSH from a b")
+		if got := client.do("LMOVE from " + to + " LEFT LEFT").String(); got != "a" {
+			t.Errorf("LMOVE: %s", got)
+		}
+		s.runFor(10 * time.Second)
+		s.split(1<<uint(source[0])|1<<uint(source[1]), time.Hour)
+		client.do("LMOVE from " + to + " LEFT LEFT")
+		s.runFor(4 * time.Second)
+		s.hear(target[1], quorums, to, "lpop 2", "a")
+		s.heal()
+		s.hearEverywhere("from", "lrange 0 -1", "b")
+	})
+}
+
+// A leader returns, and needs longer for the edits that it has missed than any one write has time.
+func TestStrictLeaderCatchesUpAcrossTimeouts(t *testing.T) {
+	runScene(t, func(c *Config) { c.HintBytes = 1 }, func(s *scene) {
+		setRate := func(rate int64) {
+			for _, m := range s.machines {
+				m.up().SetRepair(s.c.Period, s.c.Delay, rate)
+			}
+		}
+		order := s.preferenceList("k")
+		s.say(0, quorums, "{k}q", "rpush first")
+		s.isolate(order[0])
+		s.say(order[1], quorums, "{k}q", "rpush "+strings.Repeat("x", 500)+"*2000")
+		setRate(10_000)
+		s.heal()
+		refusals, hasty := 0, coordinator.Levels{Timeout: 4 * time.Millisecond}.Or(quorums)
+		for ; refusals < 20 && s.try(order[0], hasty, "lset", "{k}q", "0", "new") != nil; refusals++ {
+			s.runFor(20 * time.Millisecond)
+		}
+		if refusals == 0 || refusals == 20 {
+			t.Errorf("%d refusals", refusals)
+		}
+		setRate(1 << 30)
+	})
+}
