@@ -110,7 +110,7 @@ func (m *machine) handleRefusal(p *process, err error) {
 
 // clocksWrong reports whether a clock is wrong. Nodes with wrong clocks are not admitted.
 func (w *World) clocksWrong() bool {
-	return time.Now().Before(w.clocksAheadUntil) || slices.ContainsFunc(w.machines, func(m *machine) bool { return m.skew != m.normalSkew })
+	return time.Now().Before(w.clocksAheadUntil) || slices.ContainsFunc(w.machines, func(m *machine) bool { return m.skew() != m.normalSkew })
 }
 
 // restart starts a machine's process again, unless the machine should be down.

@@ -24,8 +24,8 @@ type machine struct {
 	w          *World
 	index      int
 	disk       *vfs.Mem
-	boots      int // number of power losses; part of the boot ID
-	skew       time.Duration
+	boots      int           // number of power losses; part of the boot ID
+	offset     atomic.Int64  // see skew
 	normalSkew time.Duration // the skew while no fault affects the clock
 	rand       *rand.Rand    // draws the unsynced writes that a power loss destroys
 
@@ -94,7 +94,7 @@ func (m *machine) options(p *process) cluster.Options {
 		GossipTransport: p.gossip,
 		GossipStretch:   w.c.GossipStretch,
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
-		Now:             func() time.Time { return time.Now().Add(m.skew) },
+		Now:             func() time.Time { return time.Now().Add(m.skew()) },
 		OnCovered:       w.recordCovered,
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
@@ -311,3 +311,6 @@ func (w *World) end(node *cluster.Node) error {
 	defer stuck.Stop()
 	return node.Shutdown(context.Background())
 }
+
+// skew returns how far the clock is ahead. All goroutines of the node read it.
+func (m *machine) skew() time.Duration { return time.Duration(m.offset.Load()) }

@@ -81,7 +81,7 @@ func (m *machine) mayFail(err error) bool {
 	if free, _ := m.disk.Free("/"); free < 1<<40 {
 		return true
 	}
-	return (time.Now().Before(m.w.clocksAheadUntil) || m.skew < m.normalSkew) && strings.Contains(err.Error(), "set the machine's clock right")
+	return (time.Now().Before(m.w.clocksAheadUntil) || m.skew() < m.normalSkew) && strings.Contains(err.Error(), "set the machine's clock right")
 }
 
 // clearFaults ends the lasting faults of a machine.
@@ -96,10 +96,10 @@ func (m *machine) clearFaults() {
 // setClock sets the clock of a machine. After a clock was ahead, the timestamps of its node stay
 // ahead until real time has caught up.
 func (m *machine) setClock(skew time.Duration) {
-	if until := time.Now().Add(m.skew - m.normalSkew + 15*time.Second); m.skew > m.normalSkew && until.After(m.w.clocksAheadUntil) {
+	if until := time.Now().Add(m.skew() - m.normalSkew + 15*time.Second); m.skew() > m.normalSkew && until.After(m.w.clocksAheadUntil) {
 		m.w.clocksAheadUntil = until
 	}
-	m.skew = skew
+	m.offset.Store(int64(skew))
 }
 
 // deleteData deletes the data of a machine, but not the identity of its node.

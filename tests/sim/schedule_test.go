@@ -283,7 +283,7 @@ func TestClockTenMinutesAhead(t *testing.T) {
 		order := s.preferenceList("k")
 		s.set(order[0], quorums, Acknowledged)
 		ahead := order[2]
-		s.machines[ahead].skew = 10 * time.Minute
+		s.machines[ahead].offset.Store(int64(10 * time.Minute))
 		s.do(ahead, quorums, "set", "k") // the write moves its clock; the outcome is unknown
 		s.runFor(time.Second)
 		for _, m := range order[:2] {
@@ -307,7 +307,7 @@ func TestClockTenMinutesAhead(t *testing.T) {
 		// The clock does not go back: the node has reserved timestamps up to the wrong time. It can
 		// start again only after that time.
 		s.machines[ahead].kill()
-		s.machines[ahead].skew = 0
+		s.machines[ahead].offset.Store(0)
 		s.runFor(10 * time.Minute) // until then the node refuses to start
 		s.machines[ahead].start()
 		s.runFor(time.Minute)

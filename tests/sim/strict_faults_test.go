@@ -76,8 +76,8 @@ func (s *strictRun) jump(f Strike) {
 	s.note("fault: the clock of %s is wrong by %v, for %v", m.name(), by, f.Length)
 	s.struck[f.Fault]++
 	s.bounds = linear.Bounds{}
-	m.skew = m.normalSkew + by
-	s.loop.after(f.Length, func() { m.skew = m.normalSkew })
+	m.offset.Store(int64(m.normalSkew + by))
+	s.loop.after(f.Length, func() { m.offset.Store(int64(m.normalSkew)) })
 	if until := time.Now().Add(f.Length + by.Abs() + hlc.DefaultWindow); until.After(s.clocksAheadUntil) {
 		s.clocksAheadUntil = until
 	}

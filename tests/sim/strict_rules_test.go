@@ -137,18 +137,18 @@ var ruleScenes = [term.Rules + 1]func(s *strictScene, a, b, c int){
 		s.do(a, "get k")
 	},
 	term.Expiry: func(s *strictScene, a, b, _ int) { // the clock of a reader is ahead
-		s.machines[b].skew = tolerated
+		s.machines[b].offset.Store(int64(tolerated))
 		s.do(a, "set k x nx px 300")
 		s.do(b, "get k")
 	},
 	term.Margin: func(s *strictScene, a, b, _ int) { // the clock of the next leader is ahead
-		s.machines[b].skew = tolerated
+		s.machines[b].offset.Store(int64(tolerated))
 		s.do(a, "set k x nx px 400")
 		s.kill(a)
 		s.do(b, "set k y nx px 400")
 	},
 	term.Later: func(s *strictScene, a, b, _ int) { // the clock of the next leader is behind
-		s.machines[a].skew = tolerated
+		s.machines[a].offset.Store(int64(tolerated))
 		s.do(a, "set k x", "fence k")
 		s.kill(a)
 		s.do(b, "set k y", "fence k")

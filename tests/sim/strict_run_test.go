@@ -73,7 +73,7 @@ func (s *strictRun) runPlan() bool {
 	s.runFor(s.c.Plan.Length)
 	s.inspect()
 	for _, m := range s.machines {
-		m.skew = m.normalSkew
+		m.offset.Store(int64(m.normalSkew))
 	}
 	return !s.failed()
 }

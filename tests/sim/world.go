@@ -160,8 +160,8 @@ func newWorld(c Config) *World {
 		m.disk = newDisk()
 		m.out = w.dynamicMembership() && i >= c.Members
 		if c.Skew > 0 {
-			m.skew = time.Duration(w.rand.Int64N(int64(2*c.Skew))) - c.Skew
-			m.normalSkew = m.skew
+			m.offset.Store(int64(time.Duration(w.rand.Int64N(int64(2*c.Skew))) - c.Skew))
+			m.normalSkew = m.skew()
 		}
 		w.machines = append(w.machines, m)
 	}
