@@ -53,13 +53,13 @@ func TestALaterTermUndoesEdits(t *testing.T) {
 	all := b.moved
 	a.edit(removes(0, 3))
 	a.edit(removes(2000, 2001))
-	a.edit(adds(4000, 4100))
+	a.edit(adds(4000, 4003))
 	b.lead(2)
 	b.edit(removes(50, 51))
 	a.must(a.Push(theKey, b.peer, 0))
 	a.must(a.Pull(theKey, b.peer, replica.Trust{}))
 	wantEqual(a, b, 3999)
-	if a.swept(); b.moved-all > all/4 {
+	if a.swept(); b.moved-all > all/10 {
 		t.Errorf("the differences took %d bytes, and the whole collection %d", b.moved-all, all)
 	}
 }
