@@ -36,6 +36,7 @@ type waiter struct {
 	ahead   int          // the clients before this one at that key
 
 	grouping
+	settling
 	delivery delivery
 
 	place *pubsub.Waiter // nil during the first pass
@@ -169,8 +170,8 @@ func (w *waiter) isPermitted() bool {
 // taken takes the outcome of the transaction.
 //
 // After a timeout the elements may have been removed. In sloppy mode the client gets them, at the
-// risk that another one does too. Strict mode gives nothing twice, and a moved element is in one of
-// its lists anyway, so these clients get the error.
+// risk that another one does too. A strict pop that could not be settled gets the error, and so does
+// a move, whose element is in one of its lists anyway.
 func (w *waiter) taken(reply []byte, err error) bool {
 	if w.HasRemoved(reply) && (err == nil || errors.Is(err, coordinator.ErrTimeout) && w.delivery.sloppy) {
 		w.deliver(reply)
@@ -178,7 +179,7 @@ func (w *waiter) taken(reply []byte, err error) bool {
 	}
 	switch w.delivery.receipt.Withdraw(); {
 	case err == nil && !command.IsNull(reply):
-	case err == nil, w.place != nil && isPassing(err):
+	case err == nil, w.place != nil && (isPassing(err) || timedOutEmpty(reply, err)):
 		w.key++
 		return w.look()
 	default:
@@ -186,6 +187,11 @@ func (w *waiter) taken(reply []byte, err error) bool {
 	}
 	w.finish(reply)
 	return false
+}
+
+// timedOutEmpty reports whether a timeout has ended a transaction that had taken nothing.
+func timedOutEmpty(reply []byte, err error) bool {
+	return errors.Is(err, coordinator.ErrTimeout) && (len(reply) == 0 || reply[0] == '-' || command.IsNull(reply))
 }
 
 // isPassing reports whether an error says that nothing was written, and may be gone soon.

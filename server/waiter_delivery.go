@@ -31,16 +31,11 @@ type delivering struct {
 // of a node repeats the elements of this period, at most one pop for each client that waits for replies.
 const confirmAfter = 250 * time.Millisecond
 
-// Takes implements command.Clients. The waiter and its followers are taking, so their loops leave
-// their deliveries alone.
-func (s *Server) Takes(id uint64, tx *command.Tx, reply []byte) bool {
-	n := s.session(id)
-	if n == nil || n.waiting.Load() > waitGoesOn {
-		return false
-	}
-	w := n.waiter
-	if !w.HasRemoved(reply) || !w.delivery.sloppy || !s.hub.HasPeers() || tx.Detach() != nil {
-		return true
+// deposit gives another node the elements in the reply of a run that is about to commit.
+func (w *waiter) deposit(tx *command.Tx, reply []byte) {
+	hub := w.session.server.hub
+	if !w.HasRemoved(reply) || !hub.HasPeers() || tx.Detach() != nil {
+		return
 	}
 	takers := append([]*waiter{w}, w.followers...)
 	var undos [][]byte
@@ -49,10 +44,9 @@ func (s *Server) Takes(id uint64, tx *command.Tx, reply []byte) bool {
 			undos = append(undos, w.Undo(w.request.DB, share))
 		}
 	}
-	for i, receipt := range s.hub.Deposit(undos...) {
+	for i, receipt := range hub.Deposit(undos...) {
 		takers[i].delivery.receipt = receipt
 	}
-	return true
 }
 
 // deliver replies with the elements that the waiter has removed, or returns them if its client has gone.

@@ -11,7 +11,11 @@ import (
 // popGroups lets waiters that take from the same end of a list share transactions. A transaction
 // holds the list for several round trips, so a busy queue would be slow otherwise. While one is under
 // way, further waiters gather. The first of them leads the next one, and shares out its items.
+//
+// Strict pops that cannot share form groups of one; see settling.
 type popGroups struct {
+	leaders sync.Map // the *waiter of each transaction under way, by the ID of its client
+
 	mu       sync.Mutex
 	gathered map[popKind][]*waiter // guarded by mu; has an entry while a transaction is under way
 }
@@ -54,16 +58,21 @@ func (g *popGroups) next(kind popKind) []*waiter {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	list := g.gathered[kind]
-	n := min(len(list), maxGroup)
+	n := min(len(list), 1)
+	for n < min(len(list), maxGroup) && list[0].shares() && list[n].shares() {
+		n++
+	}
 	if g.gathered[kind] = list[n:]; n == 0 {
 		delete(g.gathered, kind)
 	}
 	return slices.Clone(list[:n])
 }
 
+func (w *waiter) shares() bool { return w.CanShare() && !w.alone }
+
 // take takes from the present key, alone or in a group.
 func (w *waiter) take() bool {
-	if w.state = waiterTaking; w.CanShare() && !w.alone {
+	if w.state = waiterTaking; w.shares() || w.marks() {
 		w.kind = popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.request.Levels}
 		if w.session.server.popGroups.gather(w) {
 			return false
@@ -75,14 +84,34 @@ func (w *waiter) take() bool {
 // lead begins the transaction for the waiter and those followers that still wait.
 func (w *waiter) lead() bool {
 	w.followers = slices.DeleteFunc(w.followers, func(f *waiter) bool {
-		over := f.session.waiting.Load() > waitGoesOn
+		over := w.unsettled == nil && f.session.waiting.Load() > waitGoesOn
 		if over {
 			f.session.conn.Post(&share{to: f})
 		}
 		return over
 	})
 	args := append([][]byte{command.AppendHeader(nil, &w.session.Session)}, w.Only(w.key, 1+len(w.followers))...)
+	w.session.server.popGroups.leaders.Store(w.session.ID, w)
 	return w.submit(waiterTaking, coordinator.Transaction, nil, args)
+}
+
+// Take implements command.Clients. It may run on any goroutine: while waiters take, their loops leave
+// them alone.
+func (s *Server) Take(c *command.Ctx, pop func(*command.Ctx)) {
+	leader, _ := s.popGroups.leaders.Load(c.Session.ID)
+	w, before := leader.(*waiter), len(c.Out)
+	if w.marks() && !w.markKey(c) {
+		return
+	}
+	switch pop(c); {
+	case c.Err != nil:
+	case w.unsettled == nil && w.session.waiting.Load() > waitGoesOn:
+		c.Tx.Discard()
+		c.Out = c.Out[:before]
+		c.Null()
+	case w.delivery.sloppy:
+		w.deposit(c.Tx, c.Out[before:])
+	}
 }
 
 // leadWork is the Work that begins the transaction of a group on its leader's loop.
@@ -96,8 +125,12 @@ func (p *leadWork) Run() {
 
 // shareOut takes the outcome of a transaction, and starts the next group.
 func (w *waiter) shareOut() bool {
-	reply, _, _, _ := command.SplitOutput(w.request.Out)
-	err, followers := w.request.Err, w.followers
+	w.session.server.popGroups.leaders.Delete(w.session.ID)
+	reply, final, err := w.outcome()
+	if !final {
+		return false
+	}
+	followers := w.followers
 	if w.kind.cmd != nil {
 		if group := w.session.server.popGroups.next(w.kind); len(group) > 0 {
 			group[0].followers = group[1:]

@@ -1,5 +1,7 @@
 package command
 
+import "kvstore/cluster/coordinator"
+
 // blockingCommands returns the commands that wait for elements of lists and sorted sets.
 func blockingCommands() []*Command {
 	const taken = KeyRW | KeyAccess | KeyDelete
@@ -62,14 +64,8 @@ func blocking(form popForm, category Categories, c *Command) *Command {
 			p.take(ctx)
 		}
 	}
-	c.Atomic = func(ctx *Ctx) {
-		before := len(ctx.Out)
-		if c.InTx(ctx); ctx.Err == nil && !ctx.Env.Clients.Takes(ctx.Session.ID, ctx.Tx, ctx.Out[before:]) {
-			ctx.Tx.Discard()
-			ctx.Out = ctx.Out[:before]
-			ctx.Null()
-		}
-	}
+	c.Atomic = func(ctx *Ctx) { ctx.Env.Clients.Take(ctx, c.InTx) }
+	c.WaitOps = []*coordinator.Op{opMarkPop}
 	return c
 }
 

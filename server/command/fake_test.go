@@ -200,5 +200,5 @@ func both(t *testing.T, resp2, resp3 string) {
 
 func (*fakeCluster) EndTurn() bool { return true }
 
-func (*fakeClients) Unblock(uint64, bool) bool      { return false }
-func (*fakeClients) Takes(uint64, *Tx, []byte) bool { return true }
+func (*fakeClients) Unblock(uint64, bool) bool   { return false }
+func (*fakeClients) Take(c *Ctx, pop func(*Ctx)) { pop(c) }

@@ -78,9 +78,8 @@ type Clients interface {
 	Count() (connected, blocked int)
 	// Unblock ends the wait of a blocking command, and reports whether the client was waiting.
 	Unblock(id uint64, withError bool) bool
-	// Takes is called before a run of a blocking command commits. It reports whether the client still
-	// wants the elements in the reply.
-	Takes(id uint64, tx *Tx, reply []byte) bool
+	// Take is one run of the transaction of a blocking command. pop removes the elements and replies.
+	Take(c *Ctx, pop func(*Ctx))
 	// Pause suspends the writes of all clients for the duration d, or all their commands.
 	Pause(d time.Duration, all bool)
 	// Unpause ends a pause.

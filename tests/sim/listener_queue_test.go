@@ -10,9 +10,8 @@ import (
 	"github.com/tidwall/redcon"
 )
 
-// TestBlockedClientsGetEveryItem lets soft primaries fail under clients that wait for items. In
-// sloppy mode every acknowledged item arrives. In strict mode none arrives twice, and each missing
-// one has cost a client a TIMEOUT.
+// TestBlockedClientsGetEveryItem lets soft primaries fail under clients that wait for items. Every
+// acknowledged item arrives, no client gets TIMEOUT, and in strict mode no item arrives twice.
 func TestBlockedClientsGetEveryItem(t *testing.T) {
 	for _, mode := range []string{"sloppy", "strict"} {
 		t.Run(mode, func(t *testing.T) {
@@ -52,7 +51,7 @@ func runQueues(s *scene, random *rand.Rand, mode string) {
 	}
 	producer, items := connect(0), 0
 	var pushed []string
-	for range 2 {
+	for round := range 2 {
 		s.disturb(random, func() {
 			for i := range 20 * queues {
 				items++
@@ -63,6 +62,7 @@ func runQueues(s *scene, random *rand.Rand, mode string) {
 					}
 				})
 			}
+			s.runFor(time.Duration(round) * 15 * time.Millisecond) // the second failure meets more pops than pushes
 		})
 	}
 	var missing []string
@@ -73,7 +73,7 @@ func runQueues(s *scene, random *rand.Rand, mode string) {
 			s.t.Errorf("%s was given %d times", item, taken[item])
 		}
 	}
-	if len(pushed) < items/2 || len(missing) > timeouts || len(missing) > 0 && mode == "sloppy" {
+	if len(pushed) < items/2 || timeouts > 0 || len(missing) > 0 {
 		s.t.Errorf("%d of %d items were pushed; after %d timeouts these are missing: %v", len(pushed), items, timeouts, missing)
 	}
 }
