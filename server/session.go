@@ -92,8 +92,8 @@ func (s *session) Receive(in []byte) {
 	if s.closing {
 		return
 	}
-	if len(s.deliveries) > 0 {
-		s.confirmDeliveries(0)
+	if s.isDelivering() {
+		s.confirmByInput()
 	}
 	if !s.blocked {
 		s.LastActive = s.now()
@@ -399,7 +399,7 @@ func (s *session) Closed(err error) {
 		s.server.monitors.set(s, false)
 	}
 	s.abandonWait()
-	s.endDeliveries()
+	s.endDeliveries(err != nil)
 	s.leave()
 	s.server.removeSession(s)
 }
