@@ -4,14 +4,14 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/version"
 )
 
 // Mark names one attempt to pop from a strict key. The key keeps the last mark of each lane, so a
 // later attempt can find out whether one that timed out has taken effect. 0 is no mark.
-type Mark = hlc.Timestamp
+type Mark = collection.Mark
 
 // Mark returns the one of the unsettled marks that a key has for a lane. Otherwise it gives the key a
 // new mark, or returns 0 if that is no strict collection. A lane has one transaction at a time. The
