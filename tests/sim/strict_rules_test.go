@@ -106,10 +106,9 @@ var ruleScenes = [term.Rules + 1]func(s *strictScene, a, b, c int){
 	},
 	term.One: func(s *strictScene, a, b, c int) { // a leader takes its records from a replica without a vote
 		forgottenWrite(s, b, a, c)
-		s.join(a, b)
 		s.net.Slow(b, 10*time.Millisecond)
-		s.do(a, "del other")
-		s.do(a, "incr k")
+		s.join(a, b)
+		s.do(a, "del other", "incr k")
 	},
 	term.Resume: func(s *strictScene, a, b, c int) { // the list changes while only the leader has a write
 		s.addSpare(spare)
@@ -185,15 +184,17 @@ func forgottenWrite(s *strictScene, leader, missed, lost int) {
 	s.do(leader, "incr k")
 	s.cut(leader, missed)
 	s.runFor(2 * time.Second) // the logs are synced
+	synced := s.machines[lost].diskImage()
 	s.do(leader, "incr k")
 	s.machines[lost].cutPower()
+	s.machines[lost].insertDisk(synced)
 	s.cut(leader, lost)
 	s.start(lost, missed)
 }
 
 // TestStrictRules shows that each rule is needed, and that the checks notice its absence. A scene must
-// be linearizable with all rules, and not without its own. Most scenes fail with every seed. The others
-// need a disk that loses or delays a certain write, which about every second seed has.
+// be linearizable with all rules, and not without its own. Further seeds are tried only if background
+// work has overtaken the schedule.
 func TestStrictRules(t *testing.T) {
 	const maxSeeds = 100
 	limitGC(t)

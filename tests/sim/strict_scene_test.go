@@ -14,7 +14,7 @@ import (
 )
 
 // strictScene is a strict run with a fixed schedule, on one partition with three replicas. Three more
-// machines can join. The seed decides only the delays of messages and what a power loss destroys.
+// machines can join. The seed decides only the delays of messages and disks.
 type strictScene struct {
 	*strictRun
 	ops map[*Command]*linear.Op
