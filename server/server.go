@@ -121,8 +121,6 @@ type Server struct {
 	buffered    atomic.Int64 // bytes that connections buffer, except the first bufferAllowance bytes of each
 	slowReaders atomic.Int64 // connections closed because the client did not read its replies
 
-	execTimedOut atomic.Pointer[time.Time] // the last time; see mayHaveDropped
-
 	mu       sync.Mutex
 	sessions map[uint64]*session // guarded by mu
 	draining bool                // guarded by mu

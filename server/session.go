@@ -92,8 +92,8 @@ func (s *session) Receive(in []byte) {
 	if s.closing {
 		return
 	}
-	if s.isDelivering() {
-		s.confirmByInput()
+	if len(s.deliveries) > 0 {
+		s.confirmDeliveries(0)
 	}
 	if !s.blocked {
 		s.LastActive = s.now()
@@ -399,7 +399,7 @@ func (s *session) Closed(err error) {
 		s.server.monitors.set(s, false)
 	}
 	s.abandonWait()
-	s.endDeliveries(err != nil)
+	s.endDeliveries()
 	s.leave()
 	s.server.removeSession(s)
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"hash/maphash"
 	"sync/atomic"
 	"time"
@@ -170,9 +169,6 @@ func (t *transaction) park(args int, mute bool) {
 
 // Complete implements coordinator.Completer.
 func (t *transaction) Complete(*coordinator.Request) {
-	if t.multi != nil && errors.Is(t.request.Err, coordinator.ErrTimeout) {
-		t.session.server.execTimedOut.Store(new(time.Now()))
-	}
 	if r := &t.request; r.Err == nil {
 		reply, messages, hits, misses := command.SplitOutput(r.Out)
 		messages.Publish(t.session.server.hub)

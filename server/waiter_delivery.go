@@ -25,7 +25,6 @@ type delivery struct {
 type delivering struct {
 	deliveries []delivery // whose replies are in the output or sent, the oldest first
 	confirming *time.Timer
-	unanswered delivery // the last one, until the client sends more; see mayHaveDropped
 }
 
 // confirmAfter is time enough for a reply to arrive, and for a worker to record its job. The death
@@ -72,16 +71,7 @@ func (s *session) confirmDeliveries(age time.Duration) {
 	for ; n < len(s.deliveries) && s.deliveries[n].end <= s.sent && time.Since(s.deliveries[n].replied) >= age; n++ {
 		s.deliveries[n].receipt.Withdraw()
 	}
-	if n > 0 && s.deliveries[n-1].sloppy && len(s.deliveries[n-1].undo) <= pubsub.MaxDeposit {
-		s.unanswered = s.deliveries[n-1]
-	}
 	s.deliveries = slices.Delete(s.deliveries, 0, n)
-}
-
-// confirmByInput ends the sent deliveries of a client that has sent more.
-func (s *session) confirmByInput() {
-	s.confirmDeliveries(0)
-	s.unanswered = delivery{}
 }
 
 // confirmWork is the Work of the timer session.confirming.
@@ -96,28 +86,13 @@ func (w *confirmWork) Run() {
 	}
 }
 
-// endDeliveries returns the elements that the client of a closed connection has not got, or has dropped.
-func (s *session) endDeliveries(byClient bool) {
-	if !s.isDelivering() {
+// endDeliveries returns the elements whose replies a closed connection has not sent.
+func (s *session) endDeliveries() {
+	if len(s.deliveries) == 0 {
 		return
 	}
-	if s.confirmDeliveries(0); byClient && s.mayHaveDropped() {
-		s.server.returns.add(s.unanswered)
-	}
+	s.confirmDeliveries(0)
 	s.server.returns.add(s.deliveries...)
 	s.deliveries = nil
 	s.conn.Post((*resumeWork)(s)) // another turn sends the withdrawals
-}
-
-func (s *session) isDelivering() bool { return len(s.deliveries) > 0 || s.unanswered.undo != nil }
-
-// dropWithin is how long a worker may take to exit after an error.
-const dropWithin = 30 * time.Second
-
-// mayHaveDropped reports whether the client leaves right after a pop, and after an EXEC at this node has
-// timed out. Celery records each job by an EXEC on another connection. If that fails, it drops the job
-// and exits.
-func (s *session) mayHaveDropped() bool {
-	failed := s.server.execTimedOut.Load()
-	return failed != nil && time.Since(*failed) < dropWithin && time.Since(s.unanswered.replied) < dropWithin
 }

@@ -131,37 +131,3 @@ func TestBlockedClientsComeBeforeLaterCommands(t *testing.T) {
 		}
 	})
 }
-
-// TestBlockedClientThatExitsAfterATimeoutReturnsItsItem plays a worker whose EXEC fails, beside one that
-// leaves before and one that goes on.
-func TestBlockedClientThatExitsAfterATimeoutReturnsItsItem(t *testing.T) {
-	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops = 3, 1, 1 }, func(s *scene) {
-		s.awaitSettled()
-		run := func(l *listener, commands string) (last redcon.RESP) {
-			for command := range strings.SplitSeq("quorum set sloppy;"+commands, ";") {
-				last = l.do(command)
-			}
-			return last
-		}
-		other, early, exits, goesOn := s.listen(0), s.listen(0), s.listen(0), s.listen(0)
-		run(other, "rpush q a b c d")
-		for _, l := range []*listener{early, exits, goesOn} {
-			run(l, "blpop q 0")
-		}
-		early.socket.leave()
-		run(other, "quorum set w all;multi;set record 1")
-		s.net.Pause(2)
-		if reply := other.do("exec").String(); !strings.HasPrefix(reply, "TIMEOUT") {
-			s.t.Errorf("EXEC replies %q", reply)
-		}
-		s.net.Resume(2)
-		s.runFor(2 * time.Second)
-		goesOn.do("ping")
-		goesOn.socket.leave()
-		exits.socket.leave()
-		s.runFor(time.Second)
-		if got := joined(other.do("lrange q 0 -1")); got != "bd" {
-			s.t.Errorf("the list holds %q", got)
-		}
-	})
-}
