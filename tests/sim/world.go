@@ -379,8 +379,17 @@ func (w *World) unsettled() (n int) {
 	return n
 }
 
+// votesWithin is how long a replica may abstain from strict reads after its copy was filled.
+const votesWithin = 5 * time.Second
+
+// allVote reports whether every replica answers strict reads.
+func (w *World) allVote() bool {
+	return !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.up() != nil && m.up().Terms().Abstaining() > 0 })
+}
+
 // readAll reads every key once more from all its replicas.
 func (w *World) readAll() bool {
+	w.loop.run(votesWithin, w.allVote)
 	for _, k := range (&Result{History: w.history}).keys() {
 		op := w.clients[0].submit(w.anyUp(w.rand.Uint64()), "get", k, coordinator.Levels{R: coordinator.All, Mode: coordinator.Strict})
 		if !w.await(time.Minute, "a last read", func() bool { return op.Return != 0 }) {
