@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -69,6 +70,29 @@ type clientConn struct {
 	sent    []*Command // commands without a reply, in order
 	in      []byte     // incomplete replies
 	over    bool
+
+	toClient, toServer sequence
+}
+
+// sequence keeps the order of one direction of a connection. When a pause ends, a new event can run
+// before those that were held.
+type sequence struct {
+	mu      sync.Mutex
+	actions []func() // guarded by mu
+}
+
+// add appends an action, and returns a function that runs the oldest one.
+func (s *sequence) add(do func()) (next func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.actions = append(s.actions, do)
+	return func() {
+		s.mu.Lock()
+		oldest := s.actions[0]
+		s.actions = s.actions[1:]
+		s.mu.Unlock()
+		oldest()
+	}
 }
 
 // clientLatency is the one-way delay between a client and its server.
@@ -89,7 +113,7 @@ func (f *frontend) connect(c *pipeliner, p *process) *clientConn {
 
 // answer runs do at the client after the network delay.
 func (l *clientConn) answer(do func()) {
-	w := l.client.w
+	w, do := l.client.w, l.toClient.add(do)
 	leave := func() { w.loop.at(w.loop.instant(time.Now().Add(clientLatency)), do) }
 	if !w.net.Hold(l.process.machine.index, leave) {
 		leave()
@@ -101,7 +125,7 @@ func (l *clientConn) send(b []byte) { l.arrive(func() { l.socket.receive(b) }) }
 
 // arrive runs do at the server after the network delay, in the order of the client's actions.
 func (l *clientConn) arrive(do func()) {
-	w := l.client.w
+	w, do := l.client.w, l.toServer.add(do)
 	w.loop.at(w.loop.instant(time.Now().Add(clientLatency)), func() {
 		if !l.process.killed && !w.net.Hold(l.process.machine.index, do) {
 			do()
