@@ -37,6 +37,7 @@ type machine struct {
 	leaving   bool       // its node has reported that it is not part of the cluster
 	lastRing  *ring.Ring // latest ring of the node
 	lostAt    time.Time
+	joining   bool // in the last ring that has the node
 	// lostData is true from the loss of more than unsynced writes until an inspection finds the
 	// machine level with the others.
 	lostData     bool

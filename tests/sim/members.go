@@ -116,6 +116,9 @@ func (m *machine) retire(end time.Time, why error) {
 				m.w.fail("available", "%v", err)
 			}
 		}
+		if m.joining && len(disk.hints) == 0 {
+			clear(disk.objects) // copies of an aborted transfer, which never counted for a write alone
+		}
 		for name, b := range disk.objects {
 			if o, err := decoded(b); err != nil || !m.lostData && !isDeleted(o, time.Now()) {
 				m.w.fail("departed", "%s has left the ring and holds %s: %s", m.name(), name, describe(b))

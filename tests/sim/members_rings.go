@@ -62,6 +62,9 @@ func (w *World) updateNodeIDs() {
 		if id := m.id(); id != m.nodeID && w.newest.Member(id) != nil && w.isExcluded(m) {
 			m.nodeID = id
 		}
+		if member := w.newest.Member(m.nodeID); member != nil {
+			m.joining = member.State == ring.Joining
+		}
 	}
 }
 
