@@ -5,12 +5,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"kvstore/cluster/hot"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
-	"kvstore/storage/prefetch"
 )
 
 // Coordinator runs requests. All methods may be called concurrently.
@@ -49,7 +47,7 @@ type Coordinator struct {
 	syncer       syncer
 	created      time.Time
 
-	writes, reads, forwards, merges, answers, messages sync.Pool
+	writes, aloneWrites, reads, forwards, merges, answers, messages sync.Pool
 }
 
 // New returns a coordinator without a ring. It refuses every request until SetRing.
@@ -61,6 +59,7 @@ func New(o Options) *Coordinator {
 	c.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
 	c.timers = newTimers(c.wake, c.pending.dropEnded, o.EndTurn, o.Stopped)
 	c.writes.New = func() any { return newWriteOp(c) }
+	c.aloneWrites.New = func() any { return &aloneWrite{c: c} }
 	c.reads.New = func() any { return &readOp{c: c} }
 	c.forwards.New = func() any { return newForwardOp(c) }
 	c.merges.New = func() any { return &mergeTask{c: c} }
@@ -225,35 +224,6 @@ func (c *Coordinator) Submit(r *Request) {
 	} else {
 		c.submitRead(v, r)
 	}
-}
-
-// prefetch has the processor load the scattered memory of a request, so that the waits overlap.
-func (c *Coordinator) prefetch(v *view, p ring.Partition, t ring.Token) {
-	v.prefetch(p)
-	c.o.Replica.PrefetchOne(t)
-}
-
-// Prefetch announces messages of other nodes about keys with these tokens, and their answers to the
-// writes with these ids; see replica.Prefetch.
-func (c *Coordinator) Prefetch(tokens, ids []uint64) {
-	if len(ids) > 0 {
-		c.pending.prefetch(ids)
-	}
-	if len(tokens) == 0 {
-		return
-	}
-	if v := c.view.Load(); v != nil {
-		for _, t := range tokens {
-			v.prefetch(v.ring.PartitionOf(ring.Token(t)))
-		}
-	}
-	c.o.Replica.Prefetch(tokens)
-}
-
-func (v *view) prefetch(p ring.Partition) {
-	prefetch.Line(unsafe.Pointer(&v.placements[p]))
-	prefetch.Line(unsafe.Pointer(&v.states[p]))
-	prefetch.Line(unsafe.Pointer(&v.lists[p]))
 }
 
 // crowded reports whether new writes must be refused here, because too many requests wait for other

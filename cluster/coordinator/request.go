@@ -16,7 +16,8 @@ type Op struct {
 	Run   func(c *Call) // decides the reply and the effect
 	After func(c *Call) // optional, for writes: runs once Object is the updated object
 	// Depends reports whether the reply or the effect depends on the value of the key; nil means
-	// always. Such a write reads a quorum first if another node may have written to the key.
+	// always. Such a write reads a quorum first if another node may have written to the key. Any
+	// other write must not open a collection.
 	Depends func(args [][]byte) bool
 	// Recent reports whether nodes of protocol 7 do not know this write; nil means that they do. It is
 	// refused with ErrOldMember while such a node is a member.
@@ -206,5 +207,7 @@ func (c *Call) Effect() (put, removed, added, expired bool, value []byte, deadli
 
 // Reset clears a Call for its next use, and keeps its buffers.
 func (c *Call) Reset() {
-	*c = Call{Object: c.Object, Out: c.Out[:0], Buf: c.Buf[:0]}
+	object, out, buf := c.Object, c.Out[:0], c.Buf[:0]
+	*c = Call{} // a literal with fields would be built on the stack, and copied
+	c.Object, c.Out, c.Buf = object, out, buf
 }

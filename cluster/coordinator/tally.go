@@ -86,6 +86,12 @@ func (p *placement) overlap(r, w Level) bool {
 // newTally returns the tally of a read at a level. possible is false if the level needs more
 // replicas than there are. Reads do not use pairs.
 func newTally(l Level, p *placement) (t tally, possible bool) {
+	possible = t.setGroups(l, p)
+	return t, possible
+}
+
+// setGroups sets the groups of an empty tally, and reports whether they have enough replicas.
+func (t *tally) setGroups(l Level, p *placement) (possible bool) {
 	switch l {
 	case EachQuorum:
 		t.n = p.ndcs
@@ -101,10 +107,10 @@ func newTally(l Level, p *placement) (t tally, possible bool) {
 	}
 	for i := range t.n {
 		if g := &t.groups[i]; g.need > bits.OnesCount64(g.members) {
-			return t, false
+			return false
 		}
 	}
-	return t, true
+	return true
 }
 
 // allows reports whether there are enough replicas for a level.
@@ -118,7 +124,7 @@ func (p *placement) allows(l Level) bool {
 // newWriteTally returns the tally of a write at a level. The position of a pair counts once both of
 // its nodes have acknowledged.
 func newWriteTally(l Level, p *placement) (t tally, possible bool) {
-	t, possible = newTally(l, p)
+	possible = t.setGroups(l, p)
 	t.pair = p.pair
 	return t, possible
 }

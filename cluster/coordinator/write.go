@@ -298,7 +298,7 @@ func (w *writeOp) finish() {
 	case err == errMoved:
 		c.Metrics.Rerouted.Add(1)
 		c.reroute(r, w.key.Name, w.args, w.routeBy(c.view.Load()), ErrNoQuorum)
-	case mayGoOn(err) && !r.track.leave():
+	case err != nil && mayGoOn(err) && !r.track.leave():
 		way := w.routeBy(w.v)
 		way.refused = w.refused | 1<<uint(w.v.memberHere(w.part))
 		c.reroute(r, w.key.Name, w.args, way, err)
@@ -360,7 +360,7 @@ func (c *Coordinator) putWrite(w *writeOp) {
 	w.id, w.state, w.err, w.req = 0, writeIdle, nil, nil
 	w.owner, w.group = nil, nil
 	w.writeAcks.reset()
-	w.writeCommand = writeCommand{args: w.args[:0], mem: w.mem}
+	w.v, w.op, w.key.Name = nil, nil, nil // the next use sets all of writeCommand
 	w.writeRun.reset()
 	w.writeStrict = writeStrict{}
 	w.writeReads = writeReads{}

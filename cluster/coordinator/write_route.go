@@ -5,7 +5,6 @@ import (
 	"math/bits"
 	"time"
 
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -38,6 +37,9 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		c.hot.Writes.Sample(n, token, part, r.DB, r.Key)
 	}
 	now := time.Now()
+	if len(v.peers) == 1 && levels.Mode == Sloppy && size <= maxKept && c.writeAlone(v, part, token, r, now) {
+		return
+	}
 	c.route(r, r.Key, r.Args, route{v: v, token: token, part: part, levels: levels, now: now, deadline: now.Add(timeout), large: size > Large}, ErrNoQuorum)
 }
 
@@ -63,7 +65,8 @@ type route struct {
 // nodes are left. What key and args hold is borrowed until route returns.
 func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, err error) {
 	v, part := way.v, way.part
-	t, _ := newWriteTally(way.levels.W, &v.placements[part])
+	t := tally{pair: v.placements[part].pair} // newWriteTally, without its copy
+	t.setGroups(way.levels.W, &v.placements[part])
 	gone := way.refused
 	all := v.placements[part].all()
 	var usable, unknown uint64
@@ -98,11 +101,10 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 		gone |= 1 << uint(primary)
 	}
 	w := c.getWrite()
-	w.writeCommand = writeCommand{
-		v: v, op: r.Op, key: replica.Key{Token: way.token, DB: r.DB, Name: key}, args: append(w.args[:0], args...), proto: r.Proto,
-		levels: way.levels, part: part, began: way.now, deadline: way.deadline, mem: w.mem, refused: way.refused,
-		kept: r.Lasting && len(args) > 0 && &args[0] == &r.Args[0], // else they are a copy that is used again
-	}
+	w.v, w.op, w.args, w.proto = v, r.Op, append(w.args[:0], args...), r.Proto
+	w.key.Token, w.key.DB, w.key.Name = way.token, r.DB, key
+	w.levels, w.part, w.began, w.deadline, w.refused = way.levels, part, way.now, way.deadline, way.refused
+	w.kept = r.Lasting && len(args) > 0 && &args[0] == &r.Args[0] // else they are a copy that is used again
 	w.writeSource = writeSource{req: r, originPos: -1}
 	w.tally = t
 	w.assign(usable, unknown)

@@ -25,7 +25,9 @@ func (w *writeOp) makeEvent(o *version.Object) error {
 	if open := w.scratch.Opened(); open != nil {
 		open.Reload()
 	}
-	w.c.Metrics.ContextsBounded.Add(uint64(dropped))
+	if dropped > 0 {
+		w.c.Metrics.ContextsBounded.Add(uint64(dropped))
+	}
 	return err
 }
 

@@ -41,14 +41,19 @@ type Key struct {
 // Task is a read-modify-write of one key.
 type Task interface {
 	Key() Key
-	// Apply returns the record to store, under the key's lock. Nil keeps the present record, unless
-	// Scratch.Remove is set. Apply must not block.
-	Apply(s *Scratch) (write []byte, err error)
+	Applier
 	// Keep is called before the task waits. The task must copy the memory that it borrowed.
 	Keep()
 	// Done ends the task, exactly once and outside of any lock. The error is that of Apply or of
 	// the store; nothing was stored then.
 	Done(err error)
+}
+
+// Applier decides what is stored for a key.
+type Applier interface {
+	// Apply returns the record to store, under the key's lock. Nil keeps the present record, unless
+	// Scratch.Remove is set. Apply must not block.
+	Apply(s *Scratch) (write []byte, err error)
 }
 
 // Repairer is a Task that can run on a record that cannot be read. Apply then gets the salvaged part
@@ -257,7 +262,7 @@ const maxPrepared = 24
 
 // attempt runs a task under its stripe's lock. Ready is false when it would have to block for more
 // than it may. If that is for pages, the error is a *Wait.
-func (r *Replica) attempt(t Task, k Key, block blocking) (ready bool, err error) {
+func (r *Replica) attempt(t Applier, k Key, block blocking) (ready bool, err error) {
 	r.counts.prefetch(k)
 	s := r.borrow()
 	defer r.giveBack(s)
@@ -335,6 +340,18 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
 	}
 	r.observe(s, k, after)
+}
+
+// Try is Do for a write that does not wait. If it returns false, nothing was stored.
+func (r *Replica) Try(a Applier, k Key) bool {
+	st := r.stripeOf(k.Token)
+	st.mu.lockUnparked()
+	defer st.mu.Unlock()
+	if len(st.parked) > 0 || r.mustWait() {
+		return false
+	}
+	ready, err := r.attempt(a, k, blockNever)
+	return ready && err == nil
 }
 
 // Read reads one key: immediately if memory has it, otherwise later.

@@ -1,0 +1,69 @@
+package coordinator
+
+import (
+	"errors"
+	"time"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// errNotPlain says that a write needs a writeOp. Nothing was stored.
+var errNotPlain = errors.New("the write does more than replace a string")
+
+// aloneWrite replaces a string in a cluster of one node. It has no route, counts nothing and never
+// waits, which saves most of what a writeOp costs.
+type aloneWrite struct {
+	c    *Coordinator
+	v    *view
+	part ring.Partition
+	now  time.Time
+	call Call
+	op   *Op
+	enc  []byte
+}
+
+// writeAlone is the counterpart of readHere for a plain SET. If it returns false, nothing was done.
+func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token, r *Request, now time.Time) bool {
+	if op := r.Op; r.After != nil || op.Depends == nil || op.After != nil || op.Depends(r.Args) || v.local[part] != 0 || c.diskRefuses.Load() {
+		return false
+	}
+	w := c.aloneWrites.Get().(*aloneWrite)
+	w.v, w.part, w.now, w.op = v, part, now, r.Op
+	call := &w.call
+	call.Args, call.Key, call.DB, call.Proto = r.Args, r.Key, r.DB, r.Proto
+	call.ClusterID, call.MaxValue, call.Out = v.ring.ClusterID, c.o.MaxValue, r.Out[:0]
+	stored := c.o.Replica.Try(w, replica.Key{Token: token, DB: r.DB, Name: r.Key})
+	r.Out, call.Out = call.Out, nil
+	call.Reset()
+	c.aloneWrites.Put(w)
+	if stored {
+		r.Err = nil
+		r.track.end()
+		r.Owner.Complete(r)
+	}
+	return stored
+}
+
+// Apply implements replica.Applier.
+func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
+	c, call, o := w.c, &w.call, &s.Object
+	if o.Term != 0 || o.Collection.Used || c.view.Load() != w.v || c.queues.open.Load() != 0 || c.notifies() != 0 {
+		return nil, errNotPlain
+	}
+	call.load(o, w.now.UnixMilli(), s.Buf[:0])
+	if w.op.Run(call); call.effect != effectPut || call.context != nil {
+		return nil, errNotPlain
+	}
+	at, err := c.o.Clock.AfterAt(o.Context.Newest(), w.now)
+	if err != nil {
+		return nil, err
+	}
+	if dropped, err := call.apply(o, version.Dot{Node: c.incarnation(w.v, w.part), Time: at}); err != nil || dropped > 0 {
+		return nil, errNotPlain
+	}
+	s.Reported, s.InOrder = true, true
+	w.enc = o.Append(w.enc[:0])
+	return w.enc, nil
+}
