@@ -177,11 +177,14 @@ func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition) {
 		}
 	}
 	now := time.Now()
-	wall := k.clock.Physical(now).UnixNano() // the majority checks this clock
+	wall := k.clock.Physical(now).UnixNano()
+	for _, p := range candidates {
+		p.tenure = &Tenure{Term: p.Term, began: now, wall: wall}
+	}
 	k.ask(r, candidates, (*poll).carried)
 	for _, p := range candidates {
 		if p.carried() {
-			k.table.At(p.Partition).install(&Tenure{Term: p.Term, began: now, wall: wall}, p.own.Edition, leads[p.Partition])
+			k.table.At(p.Partition).install(p.tenure, p.own.Edition, leads[p.Partition])
 			k.noteBegun(p)
 		}
 	}

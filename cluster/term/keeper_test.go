@@ -156,6 +156,17 @@ func TestATenureNeedsAClockLikeTheMajoritys(t *testing.T) {
 	}
 }
 
+// Right after a step back, the hybrid clock is still as late as those of the other nodes.
+func TestATenureNeedsMoreThanAGoodHybridClock(t *testing.T) {
+	withNodes(t, 3, func(t *testing.T, n []*node) {
+		expect(t, "error", n[0].clock.Observe(hlc.FromMillis(time.Now().UnixMilli()+100)), nil)
+		n[0].skew = -2 * time.Second
+		expect(t, "term with a slow clock", n[0].lead(), 0)
+		n[0].skew = -400 * time.Millisecond
+		expect(t, "term with a tolerable one", n[0].lead(), 2)
+	})
+}
+
 func TestRejoin(t *testing.T) {
 	withNodes(t, 5, func(t *testing.T, n []*node) {
 		before := n[4].record

@@ -18,6 +18,7 @@ type (
 	header struct {
 		Epoch ring.Epoch    // see Host.Epoch
 		Clock hlc.Timestamp // the sender's present time
+		Wall  int64         // the clock of the sender's machine, in Unix nanoseconds
 	}
 	// question asks a replica to promise a term. With the term 0 it only asks for the state.
 	question struct {
@@ -64,7 +65,8 @@ func (k *Keeper) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte
 }
 
 func (k *Keeper) header(r *ring.Ring) header {
-	return header{k.host.Epoch(r), k.clock.Present(time.Now())}
+	now := time.Now()
+	return header{k.host.Epoch(r), k.clock.Present(now), k.clock.Physical(now).UnixNano()}
 }
 
 // hear takes the header of another node. It fails if that node's clock is too far ahead.
@@ -110,6 +112,7 @@ type poll struct {
 	list
 	answers map[ring.NodeID]answer
 	own     answer
+	tenure  *Tenure // that a candidate would get; else nil
 }
 
 func newPoll(r *ring.Ring, q question) *poll { return &poll{question: q, list: listOf(r, q.Partition)} }
@@ -153,19 +156,24 @@ func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
 	type reply struct {
 		from    ring.NodeID
 		answers []answer
+		wall    int64
 	}
-	replies := make(chan reply, len(byNode))
+	replies, sent := make(chan reply, len(byNode)), time.Now()
 	for id, asked := range byNode {
 		questions := questionsOf(asked)
-		if !k.work.TryGo(func() { replies <- reply{id, k.askNode(r, id, questions)} }) {
+		if !k.work.TryGo(func() {
+			answers, wall := k.askNode(r, id, questions)
+			replies <- reply{id, answers, wall}
+		}) {
 			return
 		}
 	}
 	for left := len(byNode); left > 0 && slices.ContainsFunc(polls, func(p *poll) bool { return !enough(p) }); left-- {
 		got := <-replies
+		received := time.Now()
 		for i, a := range got.answers {
-			if a.Valid {
-				byNode[got.from][i].answers[got.from] = a
+			if p := byNode[got.from][i]; a.Valid && (p.tenure == nil || p.tenure.agrees(got.wall, sent, received)) {
+				p.answers[got.from] = a
 			}
 		}
 	}
@@ -178,22 +186,22 @@ func questionsOf(polls []*poll) (questions []question) {
 	return questions
 }
 
-// askNode returns the answers of one node, or nil.
-func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) []answer {
+// askNode returns the answers of one node, or nil, and the time at which it gave them by its clock.
+func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) (answers []answer, wall int64) {
 	ctx, cancel := context.WithTimeout(k.work.Context(), pollWithin)
 	defer cancel()
 	body, err := k.host.Ask(ctx, id, encode(encode(nil, k.header(r)), questions))
 	if errors.Is(err, ErrOldRelease) {
-		return slices.Repeat([]answer{{Valid: true, Standing: Votes}}, len(questions))
+		return slices.Repeat([]answer{{Valid: true, Standing: Votes}}, len(questions)), 0
 	} else if err != nil {
-		return nil
+		return nil, 0
 	}
 	h, answers, err := decode[answer](body)
 	if err != nil || len(answers) != len(questions) || k.hear(r, id, h) != nil {
-		return nil
+		return nil, 0
 	}
 	for i, q := range questions {
 		answers[i].Valid = answers[i].Valid && !k.changed(q.Partition, h.Epoch)
 	}
-	return answers
+	return answers, h.Wall
 }

@@ -38,6 +38,14 @@ func (t *Tenure) Swept() bool { return t.swept.Load() }
 // Millis returns the Unix time in milliseconds by a clock that never steps. now is from time.Now.
 func (t *Tenure) Millis(now time.Time) int64 { return (t.wall + int64(now.Sub(t.began))) / 1e6 }
 
+// agrees reports whether the clock of the tenure is close to that of another node, which showed wall at
+// an unknown moment between two times. The hybrid clock cannot tell: it does not go back with the
+// clock of the machine.
+func (t *Tenure) agrees(wall int64, from, to time.Time) bool {
+	shown := time.Duration(wall - t.wall)
+	return shown-from.Sub(t.began) <= hlc.DefaultMaxAhead && to.Sub(t.began)-shown <= hlc.DefaultMaxAhead
+}
+
 // Tenure returns the tenure under which this node may begin operations, or nil if it needs
 // Keeper.Want. lead counts how often the node got or lost the lead.
 func (s *State) Tenure(lead uint32) *Tenure {
