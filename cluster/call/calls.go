@@ -24,6 +24,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -139,6 +140,9 @@ func (c *Calls) Ask(ctx context.Context, to ring.NodeID, method Method, body []b
 func (c *Calls) ask(ctx context.Context, to ring.NodeID, method Method, body []byte) (reply wire.Message, err error) {
 	answer := make(chan wire.Message, 1)
 	c.mu.Lock()
+	if c.lastID == 0 {
+		c.lastID = rand.Uint64() >> 1 // a peer may still answer calls of the process before this one
+	}
 	c.lastID++
 	id := c.lastID
 	c.waiting[id] = waiting{to, answer}

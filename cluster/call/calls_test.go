@@ -146,3 +146,23 @@ func TestRefusedCalls(t *testing.T) {
 		}
 	})
 }
+
+// A node restarts while its call is being served, and gets the answer over its new connection.
+func TestAnswerToAnEarlierProcess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		before, b, _ := pair(t, 0)
+		after, _, link := pair(t, 0)
+		link.to = b
+		b.SetTransport(&wired{self: 2, to: after})
+		b.Handle(Ring, func(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+			time.Sleep(time.Second)
+			return body, nil
+		})
+		killed, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_, _ = before.Ask(killed, 2, Ring, []byte("old"))
+		if got, err := after.Ask(t.Context(), 2, Ring, []byte("new")); string(got) != "new" {
+			t.Errorf("the answer is %q, %v", got, err)
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -56,7 +57,8 @@ const (
 const maxKept = 64 << 10
 
 // pending finds waiters by the ids in their messages. It is a slab whose slots count their uses, so
-// that a late answer to an earlier user of a slot is recognised.
+// that a late answer to an earlier user of a slot is recognised. The counts begin at random, because a
+// peer can answer a request of the process before this one over its new connection.
 type pending struct {
 	mu      sync.Mutex
 	slots   []slot        // guarded by mu
@@ -107,7 +109,7 @@ func (p *pending) addLocked(w waiter, size int) (id uint64, ok bool) {
 		p.free = p.free[:n-1]
 	} else {
 		i = uint32(len(p.slots))
-		p.slots = append(p.slots, slot{})
+		p.slots = append(p.slots, slot{uses: rand.Uint32() >> 1})
 	}
 	s := &p.slots[i]
 	s.uses++
