@@ -6,11 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"kvstore/tests/linear"
@@ -21,20 +18,10 @@ var strictSeeds = flag.Int("strict", 18, "how many seeds TestStrict runs")
 // simulateStrict runs a configuration in a synctest bubble, and checks the history that run returns.
 func simulateStrict(t *testing.T, c Config, run func(*strictRun) []*linear.Op) (s *strictRun) {
 	var history []*linear.Op
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	cryptotest.SetGlobalRandom(t, c.Seed)
-	if *logFile != "" {
-		f, err := os.Create(*logFile)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		c.Log = f
-	}
-	collectGarbage()
-	synctest.Test(t, func(*testing.T) {
+	simulateBy(t, c, func(c Config) *Result {
 		s = newStrictRun(c, strictWorkload(rand.New(rand.NewPCG(c.Seed, 5))))
 		history = run(s)
+		return nil // s has the outcome
 	})
 	if err := linear.Check(history, s.bounds); err != nil {
 		s.failures = append(s.failures, Violation{"strict", err.Error()})
