@@ -24,6 +24,12 @@ func (s *Server) canTransact() bool {
 	return s.transactor != nil && s.transactor.AllSpeak(coordinator.TxnProtocol)
 }
 
+// isSloppy reports whether a request with these levels runs in sloppy mode.
+func (s *Server) isSloppy(levels coordinator.Levels) bool {
+	_, configured := s.transactor.Replication()
+	return levels.Or(configured).Mode == coordinator.Sloppy
+}
+
 // transaction is a running Atomic or Isolated command.
 //
 // It begins when no earlier command uses its keys, and later commands on them wait for it. If its keys
@@ -80,6 +86,9 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coo
 	if cmd.Flags&command.ReadOnly != 0 || multi != nil && multi.OnlyReads() {
 		_, configured := s.server.transactor.Replication()
 		levels.W = levels.Or(configured).R // so many replicas must hold what it has read
+	}
+	if multi != nil && s.server.hub.HasPeers() && multi.IsRedoable() && s.server.isSloppy(levels) {
+		t.key = nil // its program runs here, and so outlives the soft primaries
 	}
 	t.began, t.request.Levels, s.Asking = time.Now(), levels, false
 	mute := s.Reply != command.ReplyOn && s.skipsReply()

@@ -82,8 +82,7 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels coordi
 	pop, text := cmd.Blocks(s.keepArgs(args))
 	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
 	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
-	_, configured := s.server.transactor.Replication()
-	w.delivery.sloppy = levels.Or(configured).Mode == coordinator.Sloppy
+	w.delivery.sloppy = s.server.isSloppy(levels)
 	if s.waiter = w; text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
 	} else {

@@ -58,6 +58,8 @@ type Copy struct {
 	fresh  bool         // the key does not exist for clients, so the first edit clears what is left
 	edited bool         // since the last Seal
 
+	superseded version.Dot // see Supersede; zero for none
+
 	log     version.Elements // the edited elements, in the order of the edits
 	edits   []int            // their offsets in log
 	largest int              // the size of the largest
@@ -78,7 +80,7 @@ func (c *Copy) Open(o *version.Object, env Env) {
 
 // Reload drops all edits, after the object was cleared by other means than c.
 func (c *Copy) Reload() {
-	c.loaded, c.edited, c.fresh = false, false, false
+	c.loaded, c.edited, c.fresh, c.superseded = false, false, false, version.Dot{}
 	c.dirty, c.log, c.edits, c.largest = c.dirty[:0], c.log[:0], c.edits[:0], 0
 }
 

@@ -74,7 +74,7 @@ func (c *Copy) Seal() version.Dot {
 	if _, err := c.object.Update(dot, nil, edit); err != nil {
 		abort(err)
 	}
-	c.edited = false
+	c.edited, c.superseded = false, version.Dot{}
 	c.Flush()
 	return dot
 }
@@ -92,6 +92,7 @@ func (c *Copy) nextDot() version.Dot {
 func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool {
 	var err error
 	c.decode(&c.one, held)
+	c.one.Context.Add(c.superseded)
 	if s.Kind == version.Counter && lives(held) {
 		_, err = c.one.Increment(dot, s.Delta, 0)
 	} else {
@@ -102,7 +103,7 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 		return false
 	case err != nil:
 		abort(err)
-	case s.Kind != version.Tombstone && lives(held):
+	case s.Kind != version.Tombstone && (lives(held) || c.superseded.Time != 0):
 		c.object.Collection.Replaced = dot.Time
 	}
 	c.enc = c.one.Append(c.enc[:0])

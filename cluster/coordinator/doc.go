@@ -222,6 +222,8 @@
 //     too few replicas have the same digests, probes confirm these keys before the reply.
 //   - A stored transaction never runs again. After Stale, keys that it has replaced unread get the second
 //     run of a single write. For other keys the client gets ErrTimeout.
+//   - If it is unknown whether a branch has committed, the client gets ErrTimeout, unless the program has
+//     given its keys redos (txn_redo.go).
 //
 // A program that only reads one slot can run at R replicas instead; see Snapshot.
 //

@@ -164,6 +164,9 @@ func (r *snapshotRun) Discard() { r.err = ErrNoSnapshot }
 // CommitLast implements Tx.
 func (r *snapshotRun) CommitLast(uint8, []byte) { r.err = ErrNoSnapshot }
 
+// Redo implements Tx.
+func (r *snapshotRun) Redo(Step) { r.err = ErrNoSnapshot }
+
 // AfterCommit implements Tx.
 func (r *snapshotRun) AfterCommit(func()) { r.err = ErrNoSnapshot }
 

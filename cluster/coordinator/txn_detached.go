@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -30,6 +29,7 @@ type detached struct {
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
+	redoing                                  // of this run
 }
 
 // detach continues the transaction on a goroutine of its own.
@@ -70,6 +70,8 @@ func (d *detached) runAll() (err error) {
 		switch {
 		case d.lastRun:
 			return err
+		case err == ErrTimeout:
+			return d.redo()
 		case err == errConflict:
 			if d.c.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
 				return ErrContended
@@ -102,6 +104,7 @@ func (d *detached) attempt(v *view) error {
 	began := time.Now()
 	d.reset(v, began, d.lease)
 	d.primaries, d.local.anyCopy, d.last = make(map[ring.Partition]ring.NodeID), d.anyCopy, 0
+	d.redoing = redoing{}
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
@@ -308,14 +311,14 @@ func (d *detached) commitRound(last bool) (stored bool, failure error) {
 	}
 	if isDue(d.c.o.Self) {
 		failure = d.local.commit(nil, true)
-		stored = d.local.wrote && (failure == nil || errors.Is(failure, ErrTimeout))
+		stored = d.noteCommit(d.c.o.Self, failure) && d.local.wrote
 	} else {
 		d.c.o.EndTurn()
 	}
 	for _, r := range d.remotes {
 		if isDue(r.node) {
 			_, err := r.await()
-			stored = stored || r.wrote && (err == nil || err == errPeerLost || errors.Is(err, ErrTimeout))
+			stored = d.noteCommit(r.node, err) && r.wrote || stored
 			failure = cmp.Or(failure, err)
 		}
 	}

@@ -43,6 +43,10 @@ type Tx interface {
 	// CommitLast has the soft primary of a key commit only after all other nodes have. A failure then
 	// cannot lose what the run moves out of that key.
 	CommitLast(db uint8, key []byte)
+	// Redo gives a key a step that runs if the commit leaves it unknown whether the key has its effects.
+	// The step must reply only if the key has them afterwards, exactly once. A program calls Redo for
+	// all its keys or for none. Key and arguments must stay valid.
+	Redo(s Step)
 	// AfterCommit has fn called once the effects of this run are acknowledged. fn must not block.
 	AfterCommit(fn func())
 	// Context ends when the node stops.

@@ -42,6 +42,7 @@ type remote struct {
 	requests int
 	sent     time.Time     // when the last request left
 	timeout  time.Duration // of that request, without a pulse
+	patience time.Duration // after which the node is reported as silent
 	until    time.Time     // the claim lasts at least so long
 	wrote    bool
 	ended    bool
@@ -70,7 +71,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 	r.requests++
 	r.sent, r.ended = time.Now(), method == branchCommit || method == branchRelease
-	r.timeout = l.Timeout + l.Timeout/8 + transferTime(len(payload))
+	r.timeout, r.patience = l.Timeout+l.Timeout/8+transferTime(len(payload)), silentAfter+transferTime(len(payload))
 	r.pulsed.Store(false)
 	r.awaited.Store(uint64(r.requests))
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
@@ -86,9 +87,11 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 }
 
-// await returns the rest of the answer to the last request. The caller has ended the turn.
+// await returns the rest of the answer to the last request. It gives up on a silent node as early as a
+// forwarded write does, which leaves time for another run. The caller has ended the turn.
 func (r *remote) await() (fields, error) {
-	timer := time.NewTimer(time.Until(r.sent.Add(r.timeout)))
+	deadline := r.sent.Add(r.timeout)
+	timer := time.NewTimer(time.Until(r.sent.Add(min(r.timeout, r.patience))))
 	defer timer.Stop()
 	for {
 		select {
@@ -102,12 +105,15 @@ func (r *remote) await() (fields, error) {
 			}
 			return body, a.err
 		case <-timer.C:
-			if r.pulsed.Swap(false) || r.d.c.arrives(r.node) {
-				timer.Reset(abandonAfter)
-				continue
+			switch left := time.Until(deadline); {
+			case r.pulsed.Swap(false) || r.d.c.arrives(r.node):
+				deadline = time.Now().Add(max(left, abandonAfter))
+				timer.Reset(silentAfter)
+			case r.d.c.timedOut(r.node) < abandonAfter && left > 0:
+				timer.Reset(min(left, silentAgainAfter))
+			default:
+				r.lost(r.id, r.node)
 			}
-			r.d.c.timedOut(r.node)
-			r.lost(r.id, r.node)
 		}
 	}
 }

@@ -119,7 +119,7 @@ func (s *Sibling) tag() byte {
 
 // appendHead appends a sibling without its tag and value.
 func (s *Sibling) appendHead(dst []byte) []byte {
-	dst = appendDot(dst, s.Dot)
+	dst = AppendDot(dst, s.Dot)
 	if s.Deadline != 0 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(s.Deadline))
 	}
@@ -142,12 +142,13 @@ func (c *Context) append(dst []byte) []byte {
 func appendDots(dst []byte, dots []Dot) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(dots)))
 	for _, d := range dots {
-		dst = appendDot(dst, d)
+		dst = AppendDot(dst, d)
 	}
 	return dst
 }
 
-func appendDot(dst []byte, d Dot) []byte {
+// AppendDot appends a dot in 16 bytes.
+func AppendDot(dst []byte, d Dot) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(d.Node))
 	return binary.BigEndian.AppendUint64(dst, uint64(d.Time))
 }
@@ -267,7 +268,7 @@ func (s *Sibling) decodeHead(tag byte, b []byte) (rest []byte, err error) {
 	if len(b) < dotSize {
 		return nil, corrupt("dot cut short")
 	}
-	s.Dot = decodeDot(b)
+	s.Dot = DecodeDot(b)
 	if s.Time == 0 {
 		return nil, corrupt("dot without a time")
 	}
@@ -304,7 +305,7 @@ func (c *Context) decode(b []byte, dotted bool) (rest []byte, err error) {
 	}
 	c.Entries = slices.Grow(c.Entries[:0], count)
 	for i := range count {
-		e := decodeDot(b[i*dotSize:])
+		e := DecodeDot(b[i*dotSize:])
 		if i > 0 && c.Entries[i-1].Node >= e.Node {
 			return nil, corrupt("context out of order")
 		}
@@ -331,7 +332,7 @@ func (c *Context) decodeDots(b []byte) (rest []byte, err error) {
 	}
 	c.Dots = slices.Grow(c.Dots, count)
 	for i := range count {
-		d := decodeDot(b[i*dotSize:])
+		d := DecodeDot(b[i*dotSize:])
 		if i > 0 && c.Dots[i-1].Compare(d) >= 0 {
 			return nil, corrupt("dots out of order")
 		}
@@ -343,7 +344,8 @@ func (c *Context) decodeDots(b []byte) (rest []byte, err error) {
 	return b[count*dotSize:], nil
 }
 
-func decodeDot(b []byte) Dot {
+// DecodeDot decodes the first 16 bytes of b.
+func DecodeDot(b []byte) Dot {
 	return Dot{
 		Node: Incarnation(binary.BigEndian.Uint64(b)),
 		Time: hlc.Timestamp(binary.BigEndian.Uint64(b[8:])),

@@ -87,14 +87,14 @@ func PeekString(object []byte) (dot Dot, value []byte, ok bool) {
 	if len(object) < plainSize || object[0] != formPlain|byte(String) {
 		return Dot{}, nil, false
 	}
-	return decodeDot(object[1:]), object[plainSize:], true
+	return DecodeDot(object[1:]), object[plainSize:], true
 }
 
 // Ages returns the time of the oldest value of an encoded element. If the element does not live,
 // that time is 0, and removed is the time of its removal.
 func Ages(object []byte) (oldest, removed hlc.Timestamp) {
 	if len(object) >= plainSize && object[0]&formMask == formPlain {
-		at := decodeDot(object[1:]).Time
+		at := DecodeDot(object[1:]).Time
 		if Kind(object[0]&kindMask) == Tombstone {
 			return 0, at
 		}

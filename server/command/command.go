@@ -71,6 +71,7 @@ type Command struct {
 	// session. If ok is false, c.Out holds the error.
 	Rewrite func(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool)
 
+	names    naming
 	fullName string // "config|get"; equals Name for a top-level command
 	index    int    // position in Stats.Commands
 }

@@ -13,10 +13,10 @@ import (
 func hashCommands() []*Command {
 	f := elementFamily{coordinator.Hash, GroupHash, CatHash}
 	return []*Command{
-		f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new."),
-		f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET"),
+		f.naming(2, 2, f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new.")),
+		f.naming(2, 2, f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET")),
 		f.op("hsetnx key field value", "2.0.0", fastGrows, keyInserted, lookUpOne(setNewField), "Sets a field unless it exists."),
-		f.op("hdel key field ...", "2.0.0", fastWrite, keyReduced, removeNames("hdel"), "Removes fields, and returns how many existed."),
+		f.naming(2, 1, f.op("hdel key field ...", "2.0.0", fastWrite, keyReduced, removeNames("hdel"), "Removes fields, and returns how many existed.")),
 		f.op("hincrby key field increment", "2.0.0", fastGrows, keyUpdated|KeyAccess, runHIncrBy, "Adds an integer to a field. Concurrent increments all count."),
 		f.op("hincrbyfloat key field amount", "2.6.0", fastGrows, keyUpdated|KeyAccess, runHIncrByFloat, "Adds a number to a field, and stores the sum."),
 		f.op("hget key field", "2.0.0", fastRead, keyRead, lookUpOne(replyField), "Returns the value of a field, or nil."),

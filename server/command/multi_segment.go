@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator"
@@ -59,6 +60,7 @@ const maxBatch = 1024
 type batched struct {
 	cmd   *Command
 	steps int
+	state *[]byte // takes the reply in the place of a command; see addStates
 }
 
 // runSegment runs the inner commands of a transaction: exec watches commands.
@@ -68,6 +70,11 @@ func runSegment(c *Ctx) {
 		return
 	}
 	c.Out = append(c.Out, segmentRan)
+	var redoKeys []*redoKey
+	if t.Detached() && t.levels.Mode == coordinator.Sloppy {
+		redoKeys = t.env.Table.redoKeys(c.Args[1], c.Args[2])
+	}
+	t.addStates(redoKeys, false)
 	for list := callList(c.Args[2]); len(list) > 0 && c.Err == nil; {
 		from := len(t.args)
 		t.session.DB, t.args = list.take(t.args)
@@ -77,7 +84,10 @@ func runSegment(c *Ctx) {
 		case cmd == nil:
 			c.Err = errUnknownProgram
 		case cmd.InTx == nil && (cmd.Op != nil || cmd.Scatter != nil):
-			if t.batch = append(t.batch, batched{cmd, t.addSteps(cmd, args)}); len(t.batch) == maxBatch || len(list) == 0 {
+			if t.batch = append(t.batch, batched{cmd: cmd, steps: t.addSteps(cmd, args)}); len(list) == 0 {
+				t.addStates(redoKeys, true)
+			}
+			if len(t.batch) == maxBatch || len(list) == 0 {
 				c.Out, c.Err = t.runBatch(c.Out)
 			}
 		default:
@@ -93,7 +103,9 @@ func runSegment(c *Ctx) {
 	}
 	if c.Err != nil {
 		t.Discard()
+		return
 	}
+	t.addRedos(redoKeys)
 }
 
 // runBatch runs the batched commands, and appends their replies.
@@ -105,6 +117,10 @@ func (t *Tx) runBatch(out []byte) ([]byte, error) {
 		return out, err
 	}
 	for _, b := range batch {
+		if b.state != nil {
+			*b.state, steps = bytes.Clone(steps[0].Out), steps[1:]
+			continue
+		}
 		at := len(out)
 		out, steps = t.appendReply(beginFrame(out), b.cmd, steps[:b.steps]), steps[b.steps:]
 		t.count(b.cmd, out[at+frameSize:])

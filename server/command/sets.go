@@ -16,8 +16,8 @@ func setFamily() []*Command {
 	f := elementFamily{coordinator.Set, GroupSet, CatSet}
 	read, stored := []KeySpec{keysFrom(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), keysFrom(2, keyRead)}
 	return []*Command{
-		f.op("sadd key member ...", "1.0.0", fastGrows, keyInserted, runSAdd, "Adds members, and returns how many are new."),
-		f.op("srem key member ...", "1.0.0", fastWrite, keyReduced, removeNames("srem"), "Removes members, and returns how many existed."),
+		f.naming(2, 1, f.op("sadd key member ...", "1.0.0", fastGrows, keyInserted, runSAdd, "Adds members, and returns how many are new.")),
+		f.naming(2, 1, f.op("srem key member ...", "1.0.0", fastWrite, keyReduced, removeNames("srem"), "Removes members, and returns how many existed.")),
 		f.op("spop key [count]", "1.0.0", fastWrite, keyTaken, runSPop, "Takes members out at random.").random(),
 		f.op("scard key", "1.0.0", fastRead, KeyRO, runLength, "Counts the members."),
 		f.op("sismember key member", "1.0.0", fastRead, KeyRO, lookUpOne(replyHasName), "Returns 1 if a member exists."),

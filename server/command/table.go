@@ -20,7 +20,9 @@ type Table struct {
 	buckets []*Command // hash table with open addressing over hashName; its length is a power of two
 	mask    uint32
 	exec    *Command
-	multis  sync.Pool // *Multi
+
+	elementState, elementRedo *coordinator.Op // see addRedoOps
+	multis                    sync.Pool       // *Multi
 }
 
 // families returns all commands. Each family is a function in its own file.
@@ -74,6 +76,7 @@ func newTable(commands []*Command) *Table {
 		t.buckets[i] = c
 	}
 	t.exec = t.Lookup(execName)
+	t.addRedoOps()
 	return t
 }
 

@@ -20,9 +20,9 @@ func sortedSetCommands() []*Command {
 		return f.op(synopsis, since, ReadOnly, keyRead, q.reply, "Is `ZRANGE` with `"+options+"`.").replacedBy("6.2.0", "ZRANGE")
 	}
 	return []*Command{
-		f.op("zadd key [NX|XX] [GT|LT] [CH] [INCR] (score member) ...", "1.2.0", fastGrows, keyUpdated, zaddOptions{}.run, "Sets the scores of members, and returns how many are new."),
+		f.naming(3, 2, f.op("zadd key [NX|XX] [GT|LT] [CH] [INCR] (score member) ...", "1.2.0", fastGrows, keyUpdated, zaddOptions{}.run, "Sets the scores of members, and returns how many are new.")),
 		f.op("zincrby key amount member", "1.2.0", fastGrows, keyUpdated|KeyAccess, zaddOptions{incr: true}.run, "Adds to a score. Concurrent increments by whole numbers all count."),
-		f.op("zrem key member ...", "1.2.0", fastWrite, keyReduced, removeNames("zrem"), "Removes members, and returns how many existed."),
+		f.naming(2, 1, f.op("zrem key member ...", "1.2.0", fastWrite, keyReduced, removeNames("zrem"), "Removes members, and returns how many existed.")),
 		f.op("zpopmin key [count]", "5.0.0", fastWrite, keyTaken, popMembers("zpopmin"), "Takes out the members with the lowest scores."),
 		f.op("zpopmax key [count]", "5.0.0", fastWrite, keyTaken, popMembers("zpopmax"), "Takes out the members with the highest scores."),
 		f.op("zremrangebyrank key start stop", "2.0.0", Write, keyReduced, rangeQuery{by: byRank}.remove, "Removes the members between two ranks."),

@@ -42,7 +42,10 @@ type versions map[version.Dot]Written
 func (w *World) recordVersions() {
 	w.table = command.NewTable()
 	for _, op := range w.table.Ops() {
-		w.ops[op.Name] = w.recording(op)
+		w.ops[op.Name] = w.recording(new(*op))
+		if op.Name == "elements-redo" { // it belongs to this table, and to no command
+			*op = *w.ops[op.Name]
+		}
 	}
 	for i := range w.table.Len() {
 		switch c := w.table.ByIndex(i); {

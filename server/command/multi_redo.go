@@ -1,0 +1,189 @@
+package command
+
+import (
+	"bytes"
+	"encoding/binary"
+	"iter"
+	"slices"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// A small transaction that only sets and removes named elements survives the loss of a soft primary; see
+// coordinator.Tx.Redo. Celery records each job so, and drops the job after a TIMEOUT.
+//
+// The run notes the state of the named elements before and after its commands. The redo of a key then
+// finds one of these cases at the next soft primary:
+//
+//	the key has the run's event, and the state after    the effects have arrived
+//	the key lacks that event, and has the state before  the commands run again, and supersede the event
+//	anything else                                       another client came between; TIMEOUT
+
+// Each key of such a transaction costs two more steps, so bulk loads go without.
+const (
+	maxRedoCommands = 16
+	maxRedoBytes    = coordinator.Large
+)
+
+// naming says which arguments of a command name the elements that it sets or removes. The reply and the
+// effect of such a command depend on no other element. The zero naming is that of all other commands.
+type naming struct {
+	kind        coordinator.Type
+	first, step int
+}
+
+// naming declares the naming of a command on one key.
+func (f elementFamily) naming(first, step int, c *Command) *Command {
+	c.names = naming{f.kind, first, step}
+	return c
+}
+
+// isRedoable reports whether a call has a naming. The options of ZADD shift its names.
+func (c *Command) isRedoable(args [][]byte) bool {
+	return c.names.step > 0 && (c.Name != "zadd" || !new(zaddOptions).set(args[2]))
+}
+
+// redoKey is a key of a transaction that can be redone.
+type redoKey struct {
+	db            uint8
+	name          []byte
+	kind          coordinator.Type
+	calls         callList
+	before, after []byte // states; see appendState
+}
+
+// calls iterates over the calls of a list, up to one that is unknown.
+func (t *Table) calls(list callList) iter.Seq2[*Command, [][]byte] {
+	return func(yield func(*Command, [][]byte) bool) {
+		for len(list) > 0 {
+			_, args := list.take(nil)
+			if cmd := t.resolveSent(args); cmd == nil || !yield(cmd, args) {
+				return
+			}
+		}
+	}
+}
+
+// redoKeys returns the keys of a segment, or nil unless it can be redone and has several slots. A
+// transaction on one slot travels to its soft primary as one write, which is several times as fast.
+func (t *Table) redoKeys(watches, list callList) (keys []*redoKey) {
+	if len(watches) > 0 || len(list) > maxRedoBytes {
+		return nil
+	}
+	several := false
+	for n := 0; len(list) > 0; n++ {
+		db, args := list.take(nil)
+		cmd := t.resolveSent(args)
+		if n == maxRedoCommands || cmd == nil || !cmd.isRedoable(args) {
+			return nil
+		}
+		i := slices.IndexFunc(keys, func(k *redoKey) bool { return k.db == db && bytes.Equal(k.name, args[1]) })
+		if i < 0 {
+			i, keys = len(keys), append(keys, &redoKey{db: db, name: args[1], kind: cmd.names.kind})
+		}
+		if keys[i].kind != cmd.names.kind {
+			return nil
+		}
+		keys[i].calls = keys[i].calls.add(db, args...)
+		several = several || ring.SlotOf(args[1]) != ring.SlotOf(keys[0].name)
+	}
+	if !several {
+		return nil
+	}
+	return keys
+}
+
+// IsRedoable reports whether the transaction survives the loss of a soft primary, provided that it runs
+// at the client's node and in sloppy mode.
+func (m *Multi) IsRedoable() bool {
+	return !slices.ContainsFunc(m.queued, func(q queuedCommand) bool { return q.size > 0 && q.cmd.names.step == 0 }) &&
+		m.table.redoKeys(m.watches, m.inner) != nil
+}
+
+// addStates adds the steps that note the states of the keys to the batch.
+func (t *Tx) addStates(keys []*redoKey, after bool) {
+	for _, k := range keys {
+		state := &k.before
+		if after {
+			state = &k.after
+		}
+		t.session.DB = k.db
+		t.addStep(t.env.Table.elementState, k.name, [][]byte{k.calls})
+		t.batch = append(t.batch, batched{steps: 1, state: state})
+	}
+}
+
+// addRedos gives each key its redo, unless one of them has no state.
+func (t *Tx) addRedos(keys []*redoKey) {
+	if slices.ContainsFunc(keys, func(k *redoKey) bool { return len(k.before) != stateSize || len(k.after) != stateSize }) {
+		return
+	}
+	for _, k := range keys {
+		t.run.Redo(coordinator.Step{Op: t.env.Table.elementRedo, DB: k.db, Proto: 2, Key: k.name, Args: [][]byte{k.calls, k.before, k.after}})
+	}
+}
+
+// The state of a key is a digest of the named elements, and the key's last event:
+//
+//	digest 8 | incarnation 8 | time 8
+const (
+	stateDigest = 8
+	stateSize   = stateDigest + 16
+)
+
+// addRedoOps adds the two operations. Their first argument is the calls on their key.
+func (t *Table) addRedoOps() {
+	t.elementState = &coordinator.Op{Name: "elements-state", Elements: true, Run: func(c *coordinator.Call) { c.Out = t.appendState(c.Out, c) }}
+	t.elementRedo = &coordinator.Op{Name: "elements-redo", Write: true, Elements: true, Recent: always, Run: t.redo}
+	t.addOp(t.elementState)
+	t.addOp(t.elementRedo)
+}
+
+// appendState appends the state of the key, or nothing if it is strict or has another type.
+func (t *Table) appendState(dst []byte, c *coordinator.Call) []byte {
+	if len(c.Args) == 0 || c.Strict() {
+		return dst
+	}
+	var digest uint64
+	for cmd, args := range t.calls(c.Args[0]) {
+		if !cmd.isRedoable(args) || c.Exists && c.Type() != cmd.names.kind {
+			return dst
+		}
+		col := c.Collection(cmd.names.kind)
+		for i := cmd.names.first; i < len(args); i += cmd.names.step {
+			digest = digest*0x9e3779b97f4a7c15 + col.Version(args[i])
+		}
+	}
+	var last version.Dot
+	if s := c.Object.Newest(); s != nil {
+		last = s.Dot
+	}
+	return version.AppendDot(binary.BigEndian.AppendUint64(dst, digest), last)
+}
+
+// redo is the redo of a key. Its arguments are the calls, and the states before and after them.
+func (t *Table) redo(c *coordinator.Call) {
+	now := t.appendState(nil, c)
+	if len(c.Args) != 3 || len(now) != stateSize || len(c.Args[1]) != stateSize || len(c.Args[2]) != stateSize {
+		return
+	}
+	calls, before, after := c.Args[0], c.Args[1], c.Args[2]
+	switch event := version.DecodeDot(after[stateDigest:]); {
+	case bytes.Equal(before, after) || c.Object.Context.Covers(event):
+		if !bytes.Equal(now[:stateDigest], after[:stateDigest]) {
+			return
+		}
+	case bytes.Equal(now[:stateDigest], before[:stateDigest]):
+		for cmd, args := range t.calls(calls) {
+			c.Collection(cmd.names.kind).Supersede(event)
+			c.Args = args
+			cmd.Op.Run(c)
+			c.Out = c.Out[:0]
+		}
+	default:
+		return
+	}
+	replyInt(c, 1)
+}
