@@ -1,11 +1,9 @@
 package coordinator
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
-	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 )
 
@@ -64,51 +62,4 @@ func (d *detached) isOverdue() bool {
 	b := d.local
 	return d.w.req == nil && b.hasStrict() && d.c.keeps(term.Deadline) &&
 		time.Since(d.w.deadline) > d.ran+b.timeout()-b.levels.Timeout
-}
-
-// commitsInOrder reports whether the run moves data between strict keys of different partitions at this
-// node. One batch does not keep them together: the next term of one partition may drop its effects.
-func (t *txn) commitsInOrder() bool {
-	return t.moves && t.local.wrote && len(t.local.parts) > 1 && t.local.hasStrict()
-}
-
-// commitInOrder commits the partition of the source after the others.
-func (d *detached) commitInOrder() error {
-	if err := d.local.renew(); err != nil || !d.local.claim.pin() {
-		return cmp.Or(err, errConflict)
-	}
-	others := d.local.splitOff(d.source)
-	if err := others.commit(nil, false); err != nil {
-		return err
-	}
-	if d.local.commit(nil, true) != nil {
-		return ErrTimeout
-	}
-	return nil
-}
-
-// splitOff moves all partitions but one to a new branch. The claim of b goes on holding their keys.
-func (b *branch) splitOff(kept ring.Partition) *branch {
-	o := newBranch(b.c)
-	o.begin(b.v, b.levels, b.client, b.now, commitLease)
-	o.txn, o.wrote, o.loaded, o.written = b.txn, b.wrote, b.loaded, b.written
-	b.index, b.byPart = nil, nil
-	b.parts, o.parts = divide(b.parts, func(p *partWrite) bool { return p.part == kept })
-	b.keys, o.keys = divide(b.keys, func(k *workingCopy) bool { return k.p.part == kept })
-	b.events, o.events = divide(b.events, func(e stepEvents) bool { return e.key.p.part == kept })
-	for _, p := range o.parts {
-		p.b = o
-	}
-	return o
-}
-
-func divide[T any](all []T, matches func(T) bool) (matching, rest []T) {
-	for _, v := range all {
-		if matches(v) {
-			matching = append(matching, v)
-		} else {
-			rest = append(rest, v)
-		}
-	}
-	return matching, rest
 }

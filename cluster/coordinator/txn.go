@@ -86,8 +86,6 @@ type txn struct {
 	err       error // why it is void
 	steps     int
 	discarded bool
-	moves     bool           // CommitLast was called
-	source    ring.Partition // with a key of this partition
 	after     []func()
 }
 
@@ -121,7 +119,7 @@ func (w *writeOp) transact(routed bool) {
 		return
 	}
 	t.reset(w.v, w.began, 0)
-	if t.run(); t.err == nil && !t.discarded && !t.commitsInOrder() {
+	if t.run(); t.err == nil && !t.discarded && !t.local.commitsInOrder() {
 		t.err = t.local.store(w.deadline, false)
 	} else if t.err == nil && t.local.hasStrict() {
 		t.err = errDetach // to confirm what a discarded run has read, or to commit twice
@@ -139,7 +137,7 @@ func (w *writeOp) transact(routed bool) {
 
 // reset prepares a run. Its claims last for lease; with 0 it takes locks instead.
 func (t *txn) reset(v *view, now time.Time, lease time.Duration) {
-	t.err, t.steps, t.discarded, t.moves, t.after = nil, 0, false, false, nil
+	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
 	t.local.begin(v, t.w.levels, t.client(), now, lease)
 	t.local.txn = t
 }
@@ -246,9 +244,10 @@ func (t *txn) Discard() { t.discarded = true }
 
 // CommitLast implements Tx.
 func (t *txn) CommitLast(db uint8, key []byte) {
-	t.moves, t.source = true, t.local.v.ring.PartitionOf(ring.TokenOf(db, key))
+	b := t.local
+	b.moves, b.source = true, ring.TokenOf(db, key)
 	if d := t.slow; d != nil && t.err == nil {
-		d.last, t.err = d.primaryOf(t.source)
+		d.last, t.err = d.primaryOf(b.v.ring.PartitionOf(b.source))
 	}
 }
 

@@ -48,10 +48,12 @@ type branchState struct {
 	written int   // bytes of effects
 	replied int   // bytes of replies: to the present steps under a claim, else to all
 	wrote   bool
-	large   bool // set by end; see isSmall
-	longKey bool // a written key exceeds maxSharedKey
-	shared  bool // other branches commit at the same time
-	unsure  bool // the effects are stored, but another node may have written in between
+	large   bool       // set by end; see isSmall
+	longKey bool       // a written key exceeds maxSharedKey
+	shared  bool       // other branches commit at the same time
+	unsure  bool       // the effects are stored, but another node may have written in between
+	moves   bool       // the program has called CommitLast
+	source  ring.Token // with this key
 	then    committer
 	branchChanges
 }

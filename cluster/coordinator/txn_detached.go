@@ -129,8 +129,8 @@ func (d *detached) attempt(v *view) error {
 	if d.isOverdue() {
 		return ErrContended
 	}
-	if len(d.remotes) == 0 && d.commitsInOrder() {
-		return d.commitInOrder()
+	if len(d.remotes) == 0 && d.local.commitsInOrder() {
+		return d.local.commitInOrder()
 	}
 	if len(d.remotes) == 0 {
 		return d.local.commit(d.shortcut(), false)

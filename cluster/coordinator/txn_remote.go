@@ -20,7 +20,7 @@ const (
 	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
 	branchRun     = 2 // steps; the answer has their results
 	branchRenew   = 3 // see branch.renew
-	branchCommit  = 4 // client ‖ request, see Writer: stores and replicates the effects, and ends the branch
+	branchCommit  = 4 // client ‖ request, see Writer ‖ [token of a move's source]: stores and replicates the effects, and ends the branch
 	branchRelease = 5 // ends the branch; has no answer
 	branchForget  = 6 // 1 + the database that was flushed, 0 for all
 
@@ -68,6 +68,9 @@ func (r *remote) send(method uint8, payload []byte) {
 	d, l := r.d, r.d.w.levels
 	if by := d.w.writer(); method == branchCommit {
 		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
+		if d.local.moves {
+			payload = binary.LittleEndian.AppendUint64(payload, uint64(d.local.source))
+		}
 	}
 	r.requests++
 	r.sent, r.ended = time.Now(), method == branchCommit || method == branchRelease

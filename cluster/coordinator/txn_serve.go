@@ -158,6 +158,12 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 			return nil, errExpired // as in admitWrite
 		}
 		s.writer = Writer{Node: s.client, Client: r.payload.number(), Request: r.payload.number()}
+		if s.moves = r.payload.more(); s.moves {
+			s.source = ring.Token(r.payload.word())
+		}
+		if s.commitsInOrder() {
+			return nil, s.commitInOrder()
+		}
 		return nil, s.commit(nil, true)
 	}
 	return nil, wire.ErrMalformed

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tidwall/redcon"
+
 	"kvstore/cluster/coordinator"
 )
 
@@ -125,6 +127,41 @@ func TestStrictMoveLosesNothing(t *testing.T) {
 		s.hear(target[1], quorums, to, "lpop 2", "a")
 		s.heal()
 		s.hearEverywhere("from", "lrange 0 -1", "b")
+	})
+}
+
+// The leader of both lists is cut off at each moment of a move within one slot. The next term writes the
+// destination only, and learns of the source when that leader returns. The item must be in a list.
+func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
+	runScene(t, func(c *Config) { c.Pipeliners, c.Loops = 1, 1 }, func(s *scene) {
+		order, unknown := s.preferenceList("k"), 0
+		for i := range 24 {
+			from, to := fmt.Sprint("{k}from", i), fmt.Sprint("{k}to", i)
+			client, move := s.listen(order[0]), "lmove %s %s left left"
+			if i%6 > 0 {
+				client, move = s.listen(order[2]), "blmove %s %s left left 1"
+			}
+			s.awaitSettled()
+			client.do("rpush " + from + " item")
+			client.send(fmt.Sprintf(move, from, to), func(r redcon.RESP) {
+				if strings.HasPrefix(r.String(), "TIMEOUT") {
+					unknown++
+				}
+			})
+			s.runFor(time.Duration(i) * 400 * time.Microsecond)
+			s.net.Block(order[0], order[1])
+			s.net.Block(order[0], order[2])
+			s.runFor(4 * time.Second)
+			s.say(order[1], quorums, to, "rpush other")
+			s.heal()
+			s.awaitSettled()
+			if got := s.say(order[0], quorums, from, "lpop") + s.say(order[0], quorums, to, "lpop"); !strings.Contains(got, "item") {
+				t.Errorf("%s, cut off after %d steps: the lists begin with %q", move, i, got)
+			}
+		}
+		if unknown < 2 {
+			t.Errorf("%d moves have timed out", unknown)
+		}
 	})
 }
 

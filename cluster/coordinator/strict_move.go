@@ -1,0 +1,87 @@
+package coordinator
+
+import (
+	"cmp"
+	"slices"
+)
+
+// One batch does not keep the effects on two strict keys together. Each key is a register, so the next
+// term may drop the effect on one and adopt that on the other. A move therefore commits its source only
+// after the destination is acknowledged. A failure in between leaves the data in both keys.
+
+func (k *workingCopy) isSource() bool { return k.p.b.moves && k.key.Token == k.p.b.source }
+
+// commitsInOrder reports whether the branch moves data between strict keys.
+func (b *branch) commitsInOrder() bool {
+	return b.moves && b.wrote && len(b.keys) > 1 && slices.ContainsFunc(b.keys, (*workingCopy).isSource) && b.hasStrict()
+}
+
+// commitInOrder is commit for such a branch.
+func (b *branch) commitInOrder() error {
+	if err := b.renew(); err != nil || !b.claim.pin() {
+		return cmp.Or(err, errConflict)
+	}
+	others, err := b.splitOff()
+	if err != nil {
+		others.end()
+		return err
+	}
+	if err := others.commit(nil, false); err != nil {
+		return err
+	}
+	if b.commit(nil, true) != nil {
+		return ErrTimeout
+	}
+	return nil
+}
+
+// splitOff moves all keys but the source to a new branch. The claim of b goes on holding them.
+func (b *branch) splitOff() (o *branch, err error) {
+	o = newBranch(b.c)
+	o.begin(b.v, b.levels, b.client, b.now, commitLease)
+	o.txn, o.writer, o.wrote, o.loaded, o.written = b.txn, b.writer, b.wrote, b.loaded, b.written
+	b.index, b.byPart = nil, nil
+	b.keys, o.keys = divide(b.keys, (*workingCopy).isSource)
+	b.events, o.events = divide(b.events, func(e stepEvents) bool { return e.key.isSource() })
+	kept := b.keys[0].p
+	b.parts, o.parts = divide(b.parts, func(p *partWrite) bool { return p == kept })
+	var beside []*workingCopy
+	kept.keys, beside = divide(kept.keys, (*workingCopy).isSource)
+	for _, p := range o.parts {
+		p.b = o
+	}
+	if len(beside) > 0 {
+		err = o.continuePart(kept, beside)
+	}
+	return o, err
+}
+
+// continuePart gives keys a write of their own, under the lead and the term at which their steps ran.
+func (b *branch) continuePart(from *partWrite, keys []*workingCopy) error {
+	p, err := b.partOf(keys[0].key.Token)
+	if err != nil {
+		return err
+	}
+	p.keys, p.tenure, p.w.tenure, p.w.leadCount = keys, from.tenure, from.w.tenure, from.w.leadCount
+	for _, k := range keys {
+		k.p = p
+	}
+	if from.reads {
+		p.noteRead()
+	}
+	if from.w.strict {
+		return p.w.becomeStrict()
+	}
+	return nil
+}
+
+func divide[T any](all []T, matches func(T) bool) (matching, rest []T) {
+	for _, v := range all {
+		if matches(v) {
+			matching = append(matching, v)
+		} else {
+			rest = append(rest, v)
+		}
+	}
+	return matching, rest
+}
