@@ -40,7 +40,7 @@ func runServer(s *shell, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	tuneGC(s, c)
+	tuneGC(s)
 
 	log, err := logging.Open(logging.Options{File: c.Log.File, Stderr: s.stderr, Format: c.Log.Format, Level: c.Log.Level})
 	if err != nil {
