@@ -32,7 +32,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "one, three, strict, programs, suite, steady, memory, overload"
+const allParts = "one, three, strict, programs, pipeline, suite, steady, memory, overload"
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -144,6 +144,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "programs", b.startSizes, programStages())
 		case part == "strict":
 			err = b.part(ctx, "modes, three nodes", b.startModes)
+		case part == "pipeline":
+			err = b.longPipeline(ctx)
 		case part == "suite":
 			err = b.suite(ctx)
 		case part == "steady":

@@ -22,7 +22,7 @@ func TestParse(t *testing.T) {
 		{"-memory", 5, "one three programs suite memory", ""},
 		{"-only memory", 5, "memory", ""},
 		{"-only three -memory", 5, "three", ""},
-		{"-only two", 0, "", `-only = "two": allowed are one, three, strict, programs, suite, steady, memory, overload`},
+		{"-only two", 0, "", `-only = "two": allowed are one, three, strict, programs, pipeline, suite, steady, memory, overload`},
 		{"-against kvstore-old -only one", 5, "one", ""},
 		{"-against kvstore-old -memory", 0, "", "-against compares the parts one and three only"},
 		{"-rounds -1", 0, "", "-rounds = -1"},

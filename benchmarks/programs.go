@@ -95,7 +95,13 @@ func connect(ctx context.Context, address, first string, lines int) (c connectio
 }
 
 func (c connection) exchange(request []byte, lines int) error {
-	_, err := c.Write(request)
+	if _, err := c.Write(request); err != nil {
+		return err
+	}
+	return c.readLines(lines)
+}
+
+func (c connection) readLines(lines int) (err error) {
 	for ; err == nil && lines > 0; lines-- {
 		var line []byte
 		if line, err = c.in.ReadSlice('\n'); err == nil && line[0] == '-' {

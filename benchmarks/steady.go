@@ -24,6 +24,7 @@ type steadyLoad struct {
 	filled, commands int                  // the number of commands before and during the measurement
 	fill, command    func(n int) []string // return the n-th of them
 	length           string               // the command that counts the elements
+	continues        bool                 // on the node of the load before
 }
 
 // steadyKey is the key of every steadyLoad.
@@ -44,34 +45,48 @@ func steadyLoads(n int) []steadyLoad {
 	score := func(i int) []string {
 		return []string{"ZADD", steadyKey, strconv.FormatUint(harness.Mix(uint64(i))>>32, 10), harness.Key(i)}
 	}
+	rescore := func(i int) []string {
+		command := score(n + i)
+		command[3] = harness.Key(int(harness.Mix(uint64(i)) % uint64(n)))
+		return command
+	}
 	return []steadyLoad{
 		{name: "a short queue, RPUSH and LPOP", filled: 10, fill: push, commands: 2 * n, command: inTurn(push, "LPOP"), length: "LLEN"},
 		{name: "a set with churn, SADD and SPOP", filled: n / 10, fill: add, commands: n, command: inTurn(add, "SPOP"), length: "SCARD"},
 		{name: "a growing sorted set, ZADD", commands: n, command: score, length: "ZCARD"},
+		{name: "that sorted set, ZADD of new scores", continues: true, commands: n / 10, command: rescore, length: "ZCARD"},
 	}
 }
 
-// steady runs each steadyLoad on a new node. With -short they have a fiftieth of their size.
+// steady runs each steadyLoad. With -short they have a fiftieth of their size.
 func (b *bench) steady(ctx context.Context) error {
 	size := 10_000_000
 	if b.short {
 		size /= 50
 	}
+	var k *harness.Kvstore
+	var dir string
 	for _, l := range steadyLoads(size) {
 		b.say("steady: %s", l.name)
-		if err := b.runSteady(ctx, l); err != nil {
+		if !l.continues {
+			if k != nil {
+				harness.Kill(k.Servers())
+			}
+			var err error
+			dir = filepath.Join(b.dir, l.name)
+			if k, err = startNodes(ctx, b.program, dir, 1); err != nil {
+				return err
+			}
+			defer k.Close()
+		}
+		if err := b.runSteady(ctx, k, dir, l); err != nil {
 			return fmt.Errorf("%s: %w", l.name, err)
 		}
 	}
 	return nil
 }
 
-func (b *bench) runSteady(ctx context.Context, l steadyLoad) error {
-	k, err := startNodes(ctx, b.program, filepath.Join(b.dir, l.name), 1)
-	if err != nil {
-		return err
-	}
-	defer k.Close()
+func (b *bench) runSteady(ctx context.Context, k *harness.Kvstore, dir string, l steadyLoad) error {
 	if err := harness.Send(ctx, k.Nodes[0].Client, harness.Numbers(0, l.filled, 1), l.fill); err != nil {
 		return err
 	}
@@ -82,7 +97,7 @@ func (b *bench) runSteady(ctx context.Context, l steadyLoad) error {
 		if err != nil {
 			return err
 		}
-		table.Add(append(row, megabytes(tableBytes(filepath.Join(b.dir, l.name))))...)
+		table.Add(append(row, megabytes(tableBytes(dir)))...)
 		b.say("%s", strings.Join(row, "  "))
 	}
 	fmt.Fprintf(b.out, "\n%s\n\n", l.name)
