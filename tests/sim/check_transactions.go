@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/anishathalye/porcupine"
@@ -143,6 +144,11 @@ func checkSerializable(m *model, all []*transaction, present bool) error {
 		Init: func() any { return familyState{} },
 		Step: func(state, step, _ any) (bool, any) { return step.(serialStep).apply(m, state.(familyState)) },
 	}
+	// Each step with an unknown outcome doubles the search, and most of those that no reply shows have
+	// not run.
+	if likely := withoutUnseen(history); len(likely) < len(history) && porcupine.CheckOperationsTimeout(model, likely, checkTimeout) == porcupine.Ok {
+		return nil
+	}
 	switch porcupine.CheckOperationsTimeout(model, history, checkTimeout) {
 	case porcupine.Ok:
 		return nil
@@ -151,6 +157,27 @@ func checkSerializable(m *model, all []*transaction, present bool) error {
 	}
 	return fmt.Errorf("no order of whole transactions explains the replies:\n%s", listCommands(commands))
 }
+
+// withoutUnseen returns the history without the steps that may not have run, and whose values no reply has.
+func withoutUnseen(history []porcupine.Operation) []porcupine.Operation {
+	seen := make(map[string]bool)
+	for _, o := range history {
+		for _, reply := range o.Input.(serialStep).replies {
+			for _, value := range writtenValue.FindAllString(reply, -1) {
+				seen[value] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(history), func(o porcupine.Operation) bool {
+		s := o.Input.(serialStep)
+		return s.replies == nil && !slices.ContainsFunc(s.commands, func(c *Command) bool {
+			return slices.ContainsFunc(c.Words, func(word string) bool { return seen[word] })
+		})
+	})
+}
+
+// writtenValue matches the values that pipeliners write.
+var writtenValue = regexp.MustCompile(`x\d+\.\d+`)
 
 // writes returns the places of the keys that the transaction writes.
 func (t *transaction) writes(m *model) (places []int) {
