@@ -6,12 +6,12 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// A branch cannot store its effects in a partition that its node has lost, and other branches may
-// have stored theirs by then. So a node lets its branches end before it adopts such a ring, and
-// begins no new ones in those partitions.
+// A branch cannot store its effects in a partition that its node has lost, or whose strict keys it no
+// longer leads. Other branches may have stored theirs by then. So a node lets its branches end before it
+// adopts such a ring, and begins no new ones in those partitions.
 
-// drainBranches waits for the branches in the partitions that this node does not store by r. A branch
-// that lasts longer than commitLease must renew its claim, which fails before anything is stored.
+// drainBranches waits for the branches in the partitions that r takes from this node. A branch that
+// lasts longer than commitLease must renew its claim, which fails before anything is stored.
 func (c *Coordinator) drainBranches(r *ring.Ring) {
 	v := c.view.Load()
 	if v == nil || v.ring.Q != r.Q {
@@ -19,10 +19,7 @@ func (c *Coordinator) drainBranches(r *ring.Ring) {
 	}
 	var lost []*copyState
 	for p := range ring.Partition(r.Q) {
-		if !v.stores(p) || r.Holds(p, v.self) {
-			continue
-		}
-		if t, moves := r.TransferOf(p); !moves || t.From != v.self && t.To != v.self {
+		if v.stores(p) && c.loses(r, p) {
 			v.states[p].lostAt.Store(uint64(EpochOf(r)))
 			lost = append(lost, &v.states[p])
 		}
@@ -33,6 +30,14 @@ func (c *Coordinator) drainBranches(r *ring.Ring) {
 			time.Sleep(leadPoll)
 		}
 	}
+}
+
+// loses reports whether a branch in a partition that this node stores could not commit by r.
+func (c *Coordinator) loses(r *ring.Ring, p ring.Partition) bool {
+	self := c.o.Self
+	t, moves := r.TransferOf(p)
+	stores := r.Holds(p, self) || moves && (t.From == self || t.To == self)
+	return !stores || c.o.Terms != nil && c.o.Terms.EndsTenure(r, p)
 }
 
 // pin makes drainBranches wait until unpin. It returns errMoved if it comes too late for that.

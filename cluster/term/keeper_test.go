@@ -265,3 +265,26 @@ func TestMalformedCallsAreRefused(t *testing.T) {
 		}
 	})
 }
+
+// Transactions of a leader must commit before it adopts a ring that ends its tenure.
+func TestEndsTenureForetellsSetRing(t *testing.T) {
+	for leader, wantEnds := range []int{0, 0, 1} { // the third one is replaced
+		withNodes(t, 3, func(t *testing.T, n []*node) {
+			l, to, ends := n[leader], n[3], 0
+			l.lead()
+			r, _, err := ring.Replan(to.ring, ring.Decommission{ID: n[2].self})
+			expect(t, "error", err, nil)
+			for _, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch, ring.Finish} {
+				r, err = step(r, to.self, []ring.Partition{0})
+				expect(t, "error", err, nil)
+				had, foretold := l.tenure.Load() != nil, l.Keeper.table.EndsTenure(r, 0)
+				l.Keeper.table.SetRing(r, false)
+				expect(t, "foretold", foretold, had && l.tenure.Load() == nil)
+				if foretold {
+					ends++
+				}
+			}
+			expect(t, "rings that end the tenure", ends, wantEnds)
+		})
+	}
+}

@@ -211,6 +211,19 @@ func outside(was Standing, l list, self ring.NodeID) Standing {
 	return Abstains
 }
 
+// EndsTenure reports whether SetRing(r) would end a tenure of this node in a partition, if it had one. It
+// mirrors follow.
+func (t *Table) EndsTenure(r *ring.Ring, p ring.Partition) bool {
+	before := t.now.Load()
+	if !t.Used() || len(before.states) != r.Q {
+		return false
+	}
+	was, is := listOf(before.ring, p), listOf(r, p)
+	_, moved := before.ring.TransferOf(p)
+	_, moves := r.TransferOf(p)
+	return slices.Contains(was.replicas, t.o.Self) && !was.equal(is) && (!slices.Contains(is.replicas, t.o.Self) || !moved && !moves)
+}
+
 // follow applies a change of the partition's list. The caller holds mu.
 func (s *State) follow(d *durable, before, r *ring.Ring, empty bool) {
 	self, was, is := s.table.o.Self, listOf(before, s.part), listOf(r, s.part)

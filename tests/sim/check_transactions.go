@@ -59,13 +59,13 @@ func transactionsOf(commands []*Command) map[string][]*transaction {
 	return families
 }
 
-// verifyTransactions checks the replies to pipeliners that send transactions. present says that all
-// machines were up during the run.
-func verifyTransactions(m *model, commands []*Command, present bool, note func(invariant string, err error)) {
+// verifyTransactions checks the replies to pipeliners that send transactions. steady says that all
+// machines were up during the run, and that no strict key had a new leader.
+func verifyTransactions(m *model, commands []*Command, steady bool, note func(invariant string, err error)) {
 	families := transactionsOf(commands)
 	for _, family := range slices.Sorted(maps.Keys(families)) {
 		note("watched", checkWatched(families[family]))
-		note("serializable", checkSerializable(m, families[family], present))
+		note("serializable", checkSerializable(m, families[family], steady))
 	}
 }
 
@@ -119,9 +119,9 @@ func (s serialStep) apply(m *model, state familyState) (bool, familyState) {
 
 // checkSerializable checks that there is an order of whole transactions in which the model gives their
 // replies. Each takes effect between its call and its return, and those of a client on a key keep their
-// order. A refused or aborted one has no effect. Unless all machines were present, one with an unknown
+// order. A refused or aborted one has no effect. Unless the run was steady, one with an unknown
 // outcome may take effect key by key.
-func checkSerializable(m *model, all []*transaction, present bool) error {
+func checkSerializable(m *model, all []*transaction, steady bool) error {
 	var history []porcupine.Operation
 	var commands []*Command
 	for _, t := range all {
@@ -132,7 +132,7 @@ func checkSerializable(m *model, all []*transaction, present bool) error {
 			commands = append(commands, t.end)
 		}
 		switch {
-		case t.replies != nil, t.mayHaveRun() && present:
+		case t.replies != nil, t.mayHaveRun() && steady:
 			add(-1)
 		case t.mayHaveRun():
 			for _, at := range t.writes(m) {
