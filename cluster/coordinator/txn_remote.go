@@ -16,11 +16,13 @@ import (
 //
 //	request  its number, from 1 ‖ the lease in microseconds ‖ anyCopy ‖ payload
 //	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ wrote ‖ payload
+//
+// The commit of a move also has the token of its source, in 8 bytes.
 const (
 	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
 	branchRun     = 2 // steps; the answer has their results
 	branchRenew   = 3 // see branch.renew
-	branchCommit  = 4 // client ‖ request, see Writer ‖ [token of a move's source]: stores and replicates the effects, and ends the branch
+	branchCommit  = 4 // client ‖ request, see Writer: stores and replicates the effects, and ends the branch
 	branchRelease = 5 // ends the branch; has no answer
 	branchForget  = 6 // 1 + the database that was flushed, 0 for all
 
