@@ -110,6 +110,8 @@
 //   - A replica that refuses, is lost, or is silent for fallbackAfter during a write is replaced within
 //     that write. Both nodes may end up with the object. It is one event, which merges wherever the copies
 //     meet, so nothing runs twice. The command itself is never sent to a second soft primary.
+//   - A replica that refuses for its ring is not replaced, because it goes on answering reads. Nor is a late
+//     one, once a node has told of a newer ring: its refusal may be on the way (writeOp.otherRing).
 //   - Levels that count certain data centres take fallbacks of the replicas' own data centres only.
 //   - A hint is stored in one batch with its object. A fallback that has no room for the hint rejects the
 //     write, which then does not count toward W.

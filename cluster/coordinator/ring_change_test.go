@@ -283,3 +283,18 @@ func TestReadByOlderRingAsksNoFallbacks(t *testing.T) {
 		t.Fatalf("got %q, want x", got)
 	}
 }
+
+// A write that was late already when a new ring came still ends at its deadline.
+func TestRecountedWriteKeepsItsDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newTransferTest(t, 0)
+		j.adoptRing(j.rings[0], j.all()...)
+		w := j.from.submitAt(Levels{Timeout: time.Second}, "set", j.key, "v")
+		time.Sleep(fallbackAfter * 3 / 2) // no message is delivered
+		j.adoptRing(j.rings[1], j.from)
+		time.Sleep(2 * time.Second)
+		if synctest.Wait(); !w.finished() || w.Err != ErrTimeout {
+			t.Fatalf("has ended: %v, with %v", w.finished(), w.Err)
+		}
+	})
+}

@@ -82,10 +82,10 @@ func (w *writeOp) askFallback(pos int) bool {
 	return false
 }
 
-// askFallbacks sends the object to fallbacks of all replicas that are late. Replicas that a relay was
+// askFallbacks sends the object to fallbacks of the replicas that are late. Replicas that a relay was
 // to serve get it directly. The caller holds mu.
-func (w *writeOp) askFallbacks() {
-	late, sent := w.unanswered(), uint64(0)
+func (w *writeOp) askFallbacks(late uint64) {
+	var sent uint64
 	for set := w.relays; set != 0; set &= set - 1 {
 		sent |= w.unrelay(bits.TrailingZeros64(set))
 	}

@@ -25,7 +25,9 @@ type writeAcks struct {
 	hinted   uint64          // positions for which this node keeps hints
 	relays   uint64          // positions whose nodes pass the object on within their data centre
 	others   []byte          // the nodes that a relay passes the object on to; reused
-	behind   uint64          // positions whose nodes work by another ring
+	behind   uint64          // positions whose nodes work by another ring, and have not been asked again
+	refusing uint64          // positions whose nodes have lately refused the object for a ring; they are not late
+	outdated bool            // a node has a newer ring, in which the partition has changed
 	patience patience        // how long acknowledgements have been missing
 	stale    *version.Object // what stale replicas hold, merged; nil if there were none
 	recounts bool            // the write is counted by a later ring than it began with
@@ -33,8 +35,8 @@ type writeAcks struct {
 }
 
 func (a *writeAcks) reset() {
-	a.hinted, a.relays, a.behind, a.patience = 0, 0, 0, 0
-	a.stale, a.recounts, a.final = nil, false, false
+	a.hinted, a.relays, a.behind, a.refusing, a.patience = 0, 0, 0, 0, 0
+	a.stale, a.outdated, a.recounts, a.final = nil, false, false, false
 }
 
 // patience says how long a write has missed acknowledgements, and what it does about that.
@@ -167,7 +169,7 @@ func (w *writeOp) acknowledged(from ring.NodeID, m *wire.Message) writeState {
 		}
 	case wire.WrongEpoch:
 		w.unrelay(pos)
-		return w.otherRing(pos)
+		return w.otherRing(pos, from, m.Epoch)
 	case wire.Stale:
 		w.tally.bad |= bit &^ w.tally.ok
 		if pos == w.originPos {
@@ -300,11 +302,12 @@ func (w *writeOp) expired() writeState {
 // the nodes to be reported to silent. The caller holds mu.
 func (w *writeOp) late(silent *nodeList) writeState {
 	w.patience = min(w.patience+1, overdue)
-	left := time.Until(w.deadline)
+	left, late := time.Until(w.deadline), w.unanswered()&^w.refusing
+	w.refusing = 0
 	switch w.patience {
 	case untilReported:
-		if !w.tally.met() {
-			w.askFallbacks()
+		if !w.tally.met() && !w.outdated {
+			w.askFallbacks(late)
 		}
 		if left > silentAfter {
 			w.c.timers.set(w.id, timerSilent, silentAfter-fallbackAfter)
@@ -316,7 +319,7 @@ func (w *writeOp) late(silent *nodeList) writeState {
 			w.c.timers.set(w.id, timerSilent, PauseAfter-silentAfter)
 		}
 		if !w.tally.met() || passed != 0 {
-			for set := w.unanswered(); set != 0; set &= set - 1 {
+			for set := late; set != 0; set &= set - 1 {
 				silent.add(w.v.nodeAt(w.part, bits.TrailingZeros64(set), &w.assigned).id)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/bits"
 
+	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 )
 
@@ -42,12 +43,19 @@ func (w *writeOp) tallyBy(v *view) (t tally, possible bool) {
 }
 
 // otherRing is called when a node has refused the object because one of the two rings is older: that
-// node's or this node's. The caller holds mu.
-func (w *writeOp) otherRing(pos int) writeState {
+// node's or this node's. A replica that refuses is up and answers reads, so no fallback may count in
+// its place: the write waits for the ring. The caller holds mu.
+func (w *writeOp) otherRing(pos int, from ring.NodeID, epoch ring.Epoch) writeState {
 	if pos == w.originPos {
 		w.originPos = -1 // it has not answered its client
 	}
-	w.behind |= 1 << uint(pos)
+	bit := uint64(1) << uint(pos)
+	if w.assigned.fallback[pos] != 0 && from == w.v.idAt(w.part, pos) {
+		w.assigned.fallback[pos] = 0
+		w.tally.ok &^= bit
+	}
+	w.behind, w.refusing = w.behind|bit, w.refusing|bit
+	w.outdated = w.outdated || epoch > w.v.epoch
 	if v := w.c.view.Load(); v != w.v {
 		return w.recount(v)
 	}
@@ -95,7 +103,8 @@ func (w *writeOp) recount(v *view) writeState {
 	}
 	w.c.pending.remove(w.id)
 	w.id = 0
-	w.v, w.recounts, w.behind, w.relays = v, true, 0, 0
+	w.v, w.recounts, w.relays, w.patience = v, true, 0, untilFallbacks
+	w.behind, w.refusing, w.outdated = 0, 0, false
 	w.tally, _ = w.tallyBy(v)
 	w.reassign()
 	for _, id := range holds.all() {

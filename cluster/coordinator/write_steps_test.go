@@ -17,6 +17,7 @@ import (
 // A, which runs the write, B and C; D and E are fallbacks. After each event stands the node to which the
 // object is sent then, if any, and how the write ends.
 func TestWriteSteps(t *testing.T) {
+	sloppy := Levels{W: Quorum, Mode: Sloppy}
 	for _, c := range []struct {
 		name   string
 		levels Levels
@@ -35,6 +36,11 @@ func TestWriteSteps(t *testing.T) {
 		{"a late replica answers after all", Levels{W: Quorum, Mode: Sloppy}, []string{"begin → B C", "late → fallback fallback", "ok B → done"}},
 		{"time is over", Levels{W: Quorum}, []string{"begin → B C", "deadline → timeout"}},
 		{"a replica that works by an older ring is asked again", Levels{W: All}, []string{"begin → B C", "ok C", "epoch B", "ring → B", "ok B → done"}},
+		{"replicas that work by an older ring get no fallbacks", sloppy, []string{"begin → B C", "epoch B", "epoch C", "ring → B C", "late", "ok B → done"}},
+		{"a silent replica gets one beside them", sloppy, []string{"begin → B C", "epoch B", "late → fallback", "ok fallback → done"}},
+		{"none is asked by a ring that is out of date", sloppy, []string{"begin → B C", "newer B", "late", "deadline → timeout"}},
+		{"a late refusal takes the position back", sloppy, []string{"begin → B C", "late → fallback fallback", "epoch B", "ok fallback", "ring → B", "ok B → done"}},
+		{"a replica that refuses and is lost gets one", sloppy, []string{"begin → B C", "epoch B", "epoch C", "late", "lost B → fallback", "ok fallback → done"}},
 		{"the client's timer comes late", Levels{W: One}, []string{"begin → B C done"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -77,6 +83,8 @@ func playSteps(t *testing.T, levels Levels, steps []string) {
 				answer.Status, answer.Object = wire.Stale, unseen.Append(nil)
 			case "epoch":
 				answer.Status = wire.WrongEpoch
+			case "newer":
+				answer.Status, answer.Epoch = wire.WrongEpoch, EpochOf(tc.ring)+1
 			}
 			switch kind {
 			case "lost":

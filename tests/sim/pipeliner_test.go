@@ -186,6 +186,11 @@ var pipelinePlans = []struct {
 	{"counters while nodes join and leave", "contention and planned changes", func(c *Config) {
 		c.Shared, c.Pipeliners, c.OnChange = c.Shared[:2], 12, 400
 	}},
+	{"reads after writes while rings come very late", "pipelines and planned changes", func(c *Config) {
+		veryLate(c)
+		c.Mode, c.Members, c.Partitions, c.Stall = coordinator.Sloppy, 5, 8, 0
+		c.Pipeliners, c.OnChange, c.ThinkTime = 12, 120, 20*time.Millisecond
+	}},
 	{"counters while the number of replicas changes", "contention and late rings", func(*Config) {}},
 	{"all types while nodes restart", "pipelines and restarts", allTypes},
 	{"all types while nodes join and leave", "pipelines and planned changes", allTypes},

@@ -116,9 +116,15 @@ func planned(c *Config, r *rand.Rand) {
 // late makes nodes adopt rings and receive objects late, but not so late that they count as down.
 func late(c *Config) { c.RingSync, c.Stall = 150*time.Millisecond, 90*time.Millisecond }
 
-// sometimesLate applies late to half of the seeds.
+// veryLate makes a node keep its old ring for longer than a write waits for a replica.
+func veryLate(c *Config) { c.RingSync = 400 * time.Millisecond }
+
+// sometimesLate applies late or veryLate to two thirds of the seeds.
 func sometimesLate(c *Config, r *rand.Rand) {
-	if r.IntN(2) == 0 {
+	switch r.IntN(3) {
+	case 0:
 		late(c)
+	case 1:
+		veryLate(c)
 	}
 }
