@@ -72,5 +72,8 @@ func (n *Node) AllSpeak(version uint16) bool {
 	return true
 }
 
+// Rest returns the rest of a transaction's long reply.
+func (n *Node) Rest(t coordinator.Ticket) coordinator.Pages { return n.coord.Rest(t) }
+
 // SetPrograms sets the interpreter of transactions; see coordinator.Transaction.
 func (n *Node) SetPrograms(p coordinator.Programs) { n.coord.SetPrograms(p) }

@@ -142,7 +142,8 @@ func (p *pipeline) cancel() {
 		if j := p.at(i).job; j != nil {
 			j.cancel()
 		} else if p.at(i).isPaged() {
-			p.at(i).call.More.Close()
+			_, more := p.at(i).paged()
+			(*more).Close()
 		}
 	}
 }

@@ -6,8 +6,18 @@ import "kvstore/cluster/coordinator"
 // until the last page, so all other output waits behind it. The next page is fetched only when the
 // client has read the ones before.
 
+// paged returns the present page and the further ones of a slot that isPaged.
+func (s *slot) paged() (page *[]byte, more *coordinator.Pages) {
+	if s.call != nil {
+		return &s.call.Out, &s.call.More
+	}
+	return &s.txn.out, &s.txn.request.More
+}
+
 // isPaged reports whether the slot's reply has further pages.
-func (s *slot) isPaged() bool { return s.done && s.call != nil && s.call.More != nil }
+func (s *slot) isPaged() bool {
+	return s.done && (s.call != nil && s.call.More != nil || s.txn != nil && s.txn.request.More != nil)
+}
 
 // pagedSlot returns the oldest slot if its reply has further pages, or nil.
 func (p *pipeline) pagedSlot() *slot {
@@ -23,14 +33,14 @@ func (s *session) continueReply() {
 	if oldest == nil || s.fetching || s.conn.Pending() > 0 || s.out != nil && len(s.out.b) > coordinator.Large {
 		return
 	}
-	c, out := oldest.call, s.output()
-	if !oldest.noReply {
-		out.b = append(out.b, c.Out...)
+	p, out := &replyPage{session: s}, s.output()
+	if p.present, p.more = oldest.paged(); !oldest.noReply {
+		out.b = append(out.b, *p.present...)
 	}
-	s.pipeline.heldBytes -= len(c.Out)
-	s.fetching, s.packetEnd, c.Out = true, len(out.b), nil
+	s.pipeline.heldBytes -= len(*p.present)
+	s.fetching, s.packetEnd, *p.present = true, len(out.b), nil
 	s.conn.Touch()
-	p, more := &replyPage{session: s, call: c}, c.More
+	more := *p.more
 	go func() { // ends with the server's context at the latest
 		p.page, p.last, p.err = more.Next(s.server.workers.ctx)
 		s.conn.Post(p)
@@ -40,23 +50,24 @@ func (s *session) continueReply() {
 // replyPage is the Work that takes a fetched page.
 type replyPage struct {
 	session *session
-	call    *call
+	present *[]byte // and more: see slot.paged
+	more    *coordinator.Pages
 	page    []byte
 	last    bool
 	err     error
 }
 
 func (p *replyPage) Run() {
-	switch s, c := p.session, p.call; {
+	switch s := p.session; {
 	case s.closed:
-		c.More.Close()
+		(*p.more).Close()
 	case p.err != nil: // the client has a part of an array, so no error can follow
 		s.closing = true
 		s.conn.Abort()
 	default:
 		s.pipeline.heldBytes += len(p.page)
-		if s.fetching, c.Out = false, p.page; p.last {
-			c.More = nil
+		if s.fetching, *p.present = false, p.page; p.last {
+			*p.more = nil
 		}
 		s.appendReplies()
 	}

@@ -15,6 +15,7 @@ import (
 // transactor is an optional interface of the cluster. Without it there are no transactions.
 type transactor interface {
 	SetPrograms(coordinator.Programs)
+	Rest(coordinator.Ticket) coordinator.Pages
 	AllSpeak(version uint16) bool
 	Replication() (n int, l coordinator.Levels)
 }
@@ -101,8 +102,9 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coo
 	switch {
 	case !done:
 		t.park(len(args), mute)
-	case s.pipeline.len() > 0:
+	case s.pipeline.len() > 0 || t.request.More != nil:
 		s.pipeline.push(slot{done: true, noReply: mute, txn: t})
+		s.continueReply()
 	default:
 		s.logSlow(cmd, args, s.appendTransactionReply(t, mute))
 	}
@@ -179,9 +181,12 @@ func (t *transaction) park(args int, mute bool) {
 // Complete implements coordinator.Completer.
 func (t *transaction) Complete(*coordinator.Request) {
 	if r := &t.request; r.Err == nil {
-		reply, messages, hits, misses := command.SplitOutput(r.Out)
-		messages.Publish(t.session.server.hub)
-		r.Out, t.hits, t.misses = reply, t.hits+hits, t.misses+misses
+		out := command.SplitOutput(r.Out)
+		out.Messages.Publish(t.session.server.hub)
+		r.Out, t.hits, t.misses = out.Reply, t.hits+out.Hits, t.misses+out.Misses
+		if out.Rest.Number != 0 {
+			r.More = t.session.server.transactor.Rest(out.Rest)
+		}
 	}
 	if t.refs.Add(-1) == 0 {
 		t.session.post(t)
@@ -196,6 +201,8 @@ func (t *transaction) endIf(done bool) {
 	if s := t.session; done && !s.closed {
 		s.exclusive = s.exclusive && !t.exclusive
 		s.replyReady(t.slot)
+	} else if t.request.More != nil {
+		t.request.More.Close()
 	}
 }
 

@@ -49,8 +49,7 @@ func (w *waiter) markKey(c *command.Ctx) bool {
 
 // outcome returns the outcome of the transaction. Unless it is final, another attempt follows.
 func (w *waiter) outcome() (reply []byte, final bool, err error) {
-	reply, _, _, _ = command.SplitOutput(w.request.Out)
-	err = w.request.Err
+	reply, err = command.SplitOutput(w.request.Out).Reply, w.request.Err
 	if errors.Is(err, coordinator.ErrTimeout) && w.mark != 0 && w.HasRemoved(reply) && !slices.Contains(w.unsettled, w.mark) {
 		if w.unsettled == nil {
 			w.giveUp = time.Now().Add(settleWithin)

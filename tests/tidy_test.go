@@ -34,10 +34,11 @@ var imports = map[string][]string{
 	"resp/listen": {},
 	"resp":        {"resp/listen", "storage/pieces"},
 
-	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl"},
+	"server/cli":     {"cluster", "cluster/coordinator", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool"},
 	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl"},
 	"server/admin":   {"resp/listen", "server/console"},
-	"server/command": {"cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl"},
+	"server/command": {"cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool"},
+	"server/spool":   {"cluster/collection", "cluster/version", "storage/vfs"},
 	"server/rdb":     {},
 	"server/logging": {},
 	"server/lua":     {"resp", "server/lua/lib", "server/lua/vm"},

@@ -57,8 +57,8 @@ func (c *Call) Replace(t Type) *collection.Copy {
 	return c.copy
 }
 
-// replyPage is the size of the pages of a long reply. The client's node holds two or three at most.
-const replyPage = 192 << 10
+// ReplyPage is the size of the pages of a long reply. The client's node holds two or three at most.
+const ReplyPage = 192 << 10
 
 // emission is the part of a reply that is still to be written.
 type emission struct {
@@ -82,7 +82,7 @@ func (e *emission) write(out []byte, from *collection.Copy, paged bool) []byte {
 		if out, e.n = e.format(out, element), e.n-1; !e.reverse {
 			e.from++
 		}
-		if paged && len(out) >= replyPage {
+		if paged && len(out) >= ReplyPage {
 			return out
 		}
 	}

@@ -48,6 +48,15 @@ type Pages interface {
 	Close()
 }
 
+// Ticket names the rest of a reply that waits at a node. It is valid for a minute after its last use.
+type Ticket struct {
+	Node   ring.NodeID
+	Number uint64
+}
+
+// Rest returns the pages that a ticket names.
+func (c *Coordinator) Rest(t Ticket) Pages { return &replyRest{c, t.Node, t.Number} }
+
 // startQuery continues a client's read as a query. It copies key and arguments. The query of a strict
 // key is for its leader, and has more time than a read only if the key is large.
 func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict, large bool) {

@@ -34,8 +34,10 @@ type queries struct {
 	replies map[uint64]*reply // guarded by mu; those that wait for a request
 }
 
-// reply is the reply to a query, which is written from a view of the key.
+// reply is the reply to a query, which is written from a view of the key. Or it is the rest of the reply
+// of a transaction, and has only pages.
 type reply struct {
+	pages  Pages
 	view   *replica.View
 	object *version.Object
 	copy   *collection.Copy
@@ -49,6 +51,22 @@ func (r *reply) close() {
 	if r != nil && r.view != nil {
 		r.view.Close()
 	}
+	if r != nil && r.pages != nil {
+		r.pages.Close()
+	}
+}
+
+// nextPage returns the next page of a reply. It blocks.
+func (r *reply) nextPage(ctx context.Context) (page []byte, err error) {
+	if r.pages == nil {
+		err = collection.Try(func() { page = r.rest.write(make([]byte, 0, ReplyPage+ReplyPage/8), r.copy, true) })
+		return page, r.view.Check(err)
+	}
+	page, last, err := r.pages.Next(ctx)
+	if last {
+		r.pages = nil
+	}
+	return page, err
 }
 
 // park keeps a reply until take, and returns its id, or 0 if there is no room for a new one.
@@ -97,9 +115,9 @@ func (c *Coordinator) answerQuery(op *Op, q *wire.Message) (a wire.Message, err 
 	} else if r, id = c.queries.take(q.ID), q.ID; r == nil || q.Flags&queryClose != 0 {
 		err = errReplyGone
 	} else {
-		err = r.view.Check(collection.Try(func() { a.Body = r.rest.write(make([]byte, 0, replyPage+replyPage/8), r.copy, true) }))
+		a.Body, err = r.nextPage(c.txns.ctx)
 	}
-	if err == nil && r.rest.n > 0 {
+	if err == nil && (r.rest.n > 0 || r.pages != nil) {
 		if a.ID = c.queries.park(id, r); a.ID != 0 {
 			return a, nil
 		}

@@ -99,7 +99,7 @@ type Request struct {
 	Out   []byte // the reply in RESP; its memory is reused
 	Err   error  // why there is no reply
 	Found bool   // for reads: the key exists
-	More  Pages  // for reads: the rest of a long reply, nil if Out is all
+	More  Pages  // the rest of a long reply, nil if Out is all
 }
 
 // effect is what a Call has decided to do to its key.

@@ -170,5 +170,8 @@ func (r *snapshotRun) Redo(Step) { r.err = ErrNoSnapshot }
 // AfterCommit implements Tx.
 func (r *snapshotRun) AfterCommit(func()) { r.err = ErrNoSnapshot }
 
+// Continue implements Tx.
+func (r *snapshotRun) Continue(Pages) (Ticket, error) { return Ticket{}, r.Detach() }
+
 // Context implements Tx.
 func (r *snapshotRun) Context() context.Context { return r.c.txns.ctx }

@@ -87,6 +87,7 @@ type txn struct {
 	steps     int
 	discarded bool
 	after     []func()
+	rest      uint64 // the number of the ticket that Continue has returned, or 0
 }
 
 // submitKeyless begins a transaction that declares no key.
@@ -137,6 +138,7 @@ func (w *writeOp) transact(routed bool) {
 
 // reset prepares a run. Its claims last for lease; with 0 it takes locks instead.
 func (t *txn) reset(v *view, now time.Time, lease time.Duration) {
+	t.dropRest()
 	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
 	t.local.begin(v, t.w.levels, t.client(), now, lease)
 	t.local.txn = t
@@ -179,8 +181,11 @@ func (t *txn) finish(err error) {
 			fn()
 		}
 	}
+	if err != nil {
+		t.dropRest()
+	}
 	w := t.w
-	if t.w, t.slow, t.after = nil, nil, nil; !t.local.large {
+	if t.w, t.slow, t.after, t.rest = nil, nil, nil, 0; !t.local.large {
 		t.c.txns.pool.Put(t)
 	}
 	w.enter(w.end(err))
@@ -253,6 +258,22 @@ func (t *txn) CommitLast(db uint8, key []byte) {
 
 // AfterCommit implements Tx.
 func (t *txn) AfterCommit(fn func()) { t.after = append(t.after, fn) }
+
+// Continue implements Tx.
+func (t *txn) Continue(rest Pages) (Ticket, error) {
+	if t.rest = t.c.queries.park(0, &reply{pages: rest}); t.rest == 0 {
+		return Ticket{}, ErrOverloaded
+	}
+	return Ticket{t.c.o.Self, t.rest}, nil
+}
+
+// dropRest drops the rest of the reply of a run that does not count.
+func (t *txn) dropRest() {
+	if t.rest != 0 {
+		t.c.queries.take(t.rest).close()
+		t.rest = 0
+	}
+}
 
 // Context implements Tx.
 func (t *txn) Context() context.Context { return t.c.txns.ctx }

@@ -49,6 +49,9 @@ type Tx interface {
 	Redo(s Step)
 	// AfterCommit has fn called once the effects of this run are acknowledged. fn must not block.
 	AfterCommit(fn func())
+	// Continue keeps the rest of a long reply at this node, and returns the ticket with which the client's
+	// node reads it (Coordinator.Rest). Unless it fails, it takes over the pages. A run may call it once.
+	Continue(rest Pages) (Ticket, error)
 	// Context ends when the node stops.
 	Context() context.Context
 }

@@ -25,7 +25,9 @@ import (
 	"kvstore/server/command"
 	"kvstore/server/console"
 	"kvstore/server/logging"
+	"kvstore/server/spool"
 	"kvstore/storage"
+	"kvstore/storage/vfs"
 )
 
 // node holds all parts of a running server process.
@@ -68,7 +70,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster},
-		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file),
+		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),

@@ -127,7 +127,12 @@ func (c elementCall) beginNames(n int, pairs bool) format {
 	if pairs && c.Proto < 3 {
 		n *= 2
 	}
-	switch c.array(n); {
+	c.array(n)
+	return c.namesFormat(pairs)
+}
+
+func (c elementCall) namesFormat(pairs bool) format {
+	switch {
 	case !pairs:
 		return asName
 	case c.kind == coordinator.Hash && c.Proto < 3:

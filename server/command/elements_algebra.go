@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"iter"
 	"math"
 	"slices"
@@ -57,9 +58,9 @@ func minScore(a, b float64) float64 {
 }
 
 // combine returns the resulting members in any order.
-func (how algebra) combine(c *keysCall, keys []operand, aggregate func(a, b float64) float64) (members []collection.Element) {
+func (how algebra) combine(c *keysCall, keys []operand, aggregate func(a, b float64) float64) result {
 	if c.failed() || !c.fits(how.least(keys)) {
-		return nil
+		return slices.Values([]collection.Element(nil))
 	}
 	if how != difference {
 		slices.SortStableFunc(keys, byLength)
@@ -67,21 +68,8 @@ func (how algebra) combine(c *keysCall, keys []operand, aggregate func(a, b floa
 	if how == union {
 		return c.unite(keys, aggregate)
 	}
-	size := 0
-	for batch := range how.filter(c, keys, aggregate) {
-		for _, e := range batch {
-			e.Name, e.Value = bytes.Clone(e.Name), nil // so that the rest of the batch is freed
-			members, size = append(members, e), size+len(e.Name)+memberOverhead
-		}
-		if !c.fits(len(members), size) {
-			return nil
-		}
-	}
-	return members
+	return oneByOne(how.filter(c, keys, aggregate))
 }
-
-// memberOverhead is the least that a stored member takes beside its name.
-const memberOverhead = 22
 
 func byLength(a, b operand) int { return cmp.Compare(a.length, b.length) }
 
@@ -118,7 +106,7 @@ func (how algebra) filter(c *keysCall, keys []operand, aggregate func(a, b float
 
 // keep returns the members that a key has, or for a difference, those that it lacks.
 func (how algebra) keep(c *keysCall, members []collection.Element, k operand, aggregate func(a, b float64) float64) []collection.Element {
-	found, kept := slices.Collect(packed(c.do(opPackFound, k.key, pack(coordinator.Set, members))).all()), members[:0]
+	found, kept := slices.Collect(packed(c.do(opPackFound, k.key, pack(coordinator.Set, slices.Values(members)))).all()), members[:0]
 	for _, e := range members {
 		has := len(found) > 0 && bytes.Equal(found[0].Name, e.Name)
 		if has {
@@ -131,27 +119,45 @@ func (how algebra) keep(c *keysCall, members []collection.Element, k operand, ag
 	return kept
 }
 
-func (c *keysCall) unite(keys []operand, aggregate func(a, b float64) float64) (members []collection.Element) {
-	index, size := make(map[string]int), 0
-	for n, k := range keys {
-		for batch := range c.batches(k.key, 0, k.length) {
-			for _, e := range batch {
-				e.Score = orZero(e.Score * k.weight)
-				if i, known := index[string(e.Name)]; known {
-					members[i].Score = aggregate(members[i].Score, e.Score)
-					continue
-				}
-				if e.Name, e.Value = bytes.Clone(e.Name), nil; n < len(keys)-1 {
-					index[string(e.Name)] = len(members)
-				}
-				members, size = append(members, e), size+len(e.Name)+memberOverhead
+// unite sorts the members of all keys by name, and joins equal ones in the order of the keys.
+func (c *keysCall) unite(keys []operand, aggregate func(a, b float64) float64) result {
+	byName := func(a, b collection.Element) int {
+		if order := bytes.Compare(a.Name, b.Name); order != 0 {
+			return order
+		}
+		return bytes.Compare(a.Value, b.Value)
+	}
+	return func(yield func(collection.Element) bool) {
+		var member collection.Element
+		begun := false
+		for e := range c.sorted(c.weighted(keys), byName, allElements) {
+			switch {
+			case begun && bytes.Equal(e.Name, member.Name):
+				member.Score = aggregate(member.Score, e.Score)
+			case begun && !yield(member):
+				return
+			default:
+				member, begun = collection.Element{Name: e.Name, Score: e.Score}, true
 			}
-			if !c.fits(len(members), size) {
-				return nil
+		}
+		if begun && !c.failed() {
+			yield(member)
+		}
+	}
+}
+
+// weighted returns the members of all keys with weighted scores. Their value is the number of their key.
+func (c *keysCall) weighted(keys []operand) result {
+	return func(yield func(collection.Element) bool) {
+		for n, k := range keys {
+			number := binary.BigEndian.AppendUint32(nil, uint32(n))
+			for e := range oneByOne(c.batches(k.key, 0, k.length)) {
+				if e.Score, e.Value = orZero(e.Score*k.weight), number; !yield(e) {
+					return
+				}
 			}
 		}
 	}
-	return members
 }
 
 // countedOperands parses the number of keys and the keys.
@@ -164,8 +170,8 @@ func (c *keysCall) countedOperands(args [][]byte) (keys []operand, options [][]b
 	return c.operands(args[1 : 1+n]), args[1+n:]
 }
 
-// combineSorted parses the arguments from numkeys on, and returns the members by score.
-func (how algebra) combineSorted(c *keysCall, args [][]byte, stores bool) (members []collection.Element, scored bool) {
+// combineSorted parses the arguments from numkeys on, and returns the members in any order.
+func (how algebra) combineSorted(c *keysCall, args [][]byte, stores bool) (members result, scored bool) {
 	keys, args := c.countedOperands(args)
 	aggregate := sumScores
 	for ; len(args) > 0; args = args[1:] {
@@ -185,20 +191,20 @@ func (how algebra) combineSorted(c *keysCall, args [][]byte, stores bool) (membe
 			scored = c.syntax(!stores && equalFold(args[0], "withscores"))
 		}
 	}
-	members = how.combine(c, keys, aggregate)
-	slices.SortFunc(members, func(a, b collection.Element) int {
-		return cmp.Or(cmp.Compare(a.Score, b.Score), bytes.Compare(a.Name, b.Name))
-	})
-	return members, scored
+	return how.combine(c, keys, aggregate), scored
+}
+
+// compareScores is the order of a sorted set.
+func compareScores(a, b collection.Element) int {
+	if order := cmp.Compare(a.Score, b.Score); order != 0 {
+		return order
+	}
+	return bytes.Compare(a.Name, b.Name)
 }
 
 func (how algebra) replySorted(c *keysCall) {
-	if members, scored := how.combineSorted(c, c.Args[1:], false); !c.failed() {
-		as := c.beginNames(len(members), scored)
-		for _, e := range members {
-			c.Out = as(c.Out, e)
-		}
-	}
+	members, scored := how.combineSorted(c, c.Args[1:], false)
+	c.replyResult(c.sorted(members, compareScores, allElements), c.namesFormat(scored), func(n int) { c.beginNames(n, scored) })
 }
 
 func (how algebra) storeSorted(c *keysCall) {

@@ -9,15 +9,11 @@ import (
 	"kvstore/cluster/coordinator"
 )
 
-// A command on several keys reads a collection in batches, so that it holds only its result.
+// A command on several keys reads a collection in batches, so that it needs little memory.
 const (
 	// A batch ends at either size: a few milliseconds of work, and an ordinary message.
 	batchElements = 1024
 	batchBytes    = 128 << 10
-
-	// maxResult bounds the result, in the measure of collection.Copy.Bytes.
-	maxResult          = collection.MaxEdit
-	textResultTooLarge = "ERR the result is larger than 128 MiB, the limit of a command on several keys"
 )
 
 // extent is the type and the size of a key.
@@ -44,11 +40,6 @@ func (c *keysCall) extent(key []byte) (e extent) {
 
 // bytesOf estimates the bytes of n of the elements.
 func (e extent) bytesOf(n int) int { return n * (e.bytes / max(e.length, 1)) }
-
-// fits fails the call if a result of more than one element has too many bytes.
-func (c *keysCall) fits(elements, bytes int) bool {
-	return c.require(elements <= 1 || bytes <= maxResult, textResultTooLarge)
-}
 
 func appendIntPair(dst []byte, a, b int) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, uint64(a)), uint64(b))

@@ -70,7 +70,7 @@ func (f elementFamily) atomic(synopsis, since string, flags Flags, keys []KeySpe
 		}
 	}
 	c.Atomic = func(ctx *Ctx) {
-		k := &keysCall{elementCall{&coordinator.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c.Name}
+		k := &keysCall{elementCall{&coordinator.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c.Name, ctx.Tx.program.Name == c.Name && !c.Writes()}
 		run(k)
 		ctx.Out = append(ctx.Out, k.Out...)
 	}

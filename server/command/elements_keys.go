@@ -16,6 +16,7 @@ type keysCall struct {
 	elementCall // without a key: it parses, and takes the reply
 	ctx         *Ctx
 	name        string
+	streams     bool // the result is the client's whole reply, so it need not fit into memory
 }
 
 // command runs a command, and returns its reply.
@@ -45,6 +46,14 @@ func (c *keysCall) check(reply []byte, err error) []byte {
 	return reply
 }
 
+// succeeds fails the call unless err is nil, and reports whether it goes on.
+func (c *keysCall) succeeds(err error) bool {
+	if err != nil {
+		c.check(nil, err)
+	}
+	return !c.failed()
+}
+
 func (c *keysCall) reply(reply []byte) {
 	if !c.failed() {
 		c.Out = reply
@@ -60,11 +69,6 @@ func (c *keysCall) operand(key []byte) operand {
 	return operand{e, key, 1}
 }
 
-// store replaces a key by elements of the command's type, and replies with their number.
-func (c *keysCall) store(key []byte, event string, elements []collection.Element) {
-	c.storePacked(key, event, pack(c.kind, elements))
-}
-
 func (c *keysCall) storePacked(key []byte, event string, p packed) {
 	c.reply(c.do(opStorePacked, key, []byte(event), p))
 }
@@ -73,9 +77,9 @@ func (c *keysCall) storePacked(key []byte, event string, p packed) {
 // a value for each, in the layout of version.Elements. The value of a score is its 8 bytes.
 type packed []byte
 
-func pack(kind coordinator.Type, elements []collection.Element) packed {
+func pack(kind coordinator.Type, elements iter.Seq[collection.Element]) packed {
 	p := packed{byte(kind)}
-	for _, e := range elements {
+	for e := range elements {
 		p = p.add(e)
 	}
 	return p

@@ -8,6 +8,7 @@ import (
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
+	"kvstore/server/spool"
 )
 
 // Env is the environment that all commands of a node share.
@@ -21,6 +22,7 @@ type Env struct {
 	Rates    *KeyRates // may be nil
 	Slow     *SlowLog
 	Scripts  *lua.Engine
+	Spool    *spool.Dir      // for results that are too large for memory; nil refuses them
 	Shutdown func(save bool) // starts a graceful shutdown and returns immediately
 	Info     Info
 	Users    *acl.Users

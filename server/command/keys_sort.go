@@ -2,7 +2,6 @@ package command
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 
 	"kvstore/cluster/collection"
@@ -66,40 +65,28 @@ func parseSort(c elementCall, mayStore bool) sortOptions {
 
 func runSort(c *keysCall) {
 	o := parseSort(c.elementCall, c.name == "sort")
-	items := o.selected(c)
+	c.streams = o.store == 0 && c.ctx.Tx.program.Name == c.name
 	if o.get == nil {
 		o.get = [][]byte{[]byte("#")}
 	}
-	columns := make([][][]byte, len(o.get))
-	for i, pattern := range o.get {
-		columns[i] = c.lookUp(pattern, items)
-	}
-	if c.failed() {
-		return
-	}
-	var result []collection.Element
-	for i := range items {
-		for _, column := range columns {
-			result = append(result, collection.Element{Value: column[i]})
-		}
-	}
+	values := o.values(c, o.selected(c))
 	if o.store != 0 {
-		c.store(c.Args[o.store], "sortstore", result)
+		c.store(c.Args[o.store], "sortstore", values)
 		return
 	}
-	c.array(len(result))
-	for _, e := range result {
+	c.replyResult(values, func(out []byte, e collection.Element) []byte {
 		if e.Value == nil {
-			c.null()
-		} else {
-			c.bulk(e.Value)
+			return resp.AppendNull(out, c.Proto)
 		}
-	}
+		return asValue(out, e)
+	}, c.array)
 }
 
-// selected returns the elements within LIMIT in the requested order. Name is the element, Value or Score
-// its weight.
-func (o sortOptions) selected(c *keysCall) []collection.Element {
+// maxSortValues bounds the elements times the GET patterns of a SORT that has several.
+const maxSortValues = 1 << 24
+
+// selected returns the elements within LIMIT in the requested order, as names.
+func (o sortOptions) selected(c *keysCall) result {
 	key := c.extent(c.Args[1])
 	if key.kind == coordinator.String || key.kind == coordinator.Hash {
 		replyWrongType(c.Call)
@@ -108,61 +95,95 @@ func (o sortOptions) selected(c *keysCall) []collection.Element {
 	if o.limit >= 0 {
 		to = from + min(o.limit, to-from)
 	}
+	c.fits(to-from, key.bytesOf(to-from))
+	c.require(len(o.get) == 1 || (to-from)*len(o.get) <= maxSortValues, "ERR SORT has too many elements for so many options")
 	if o.unsorted && key.kind == coordinator.Set && (o.store != 0 || c.ctx.Tx.program.RunsScript()) {
 		o.unsorted, o.alpha, o.by = false, true, nil // like Redis, which needs a defined order there
 	}
-	var items []collection.Element
 	switch {
 	case !o.unsorted:
-		items = o.first(c, key, to)
+		return within(c.sorted(o.weighed(c, readItems(c, key, 0, key.length)), o.compare, to), from, to)
 	case key.kind == coordinator.Set && key.length <= compactNumbers:
-		items = readItems(c, key, 0, key.length)
-		orderMembers(items)
+		return within(orderedIfFew(readItems(c, key, 0, key.length)), from, to)
 	case o.descending:
-		items = readItems(c, key, key.length-to, to-from)
-		slices.Reverse(items)
-		return items
-	default:
-		return readItems(c, key, from, to-from)
+		return c.sorted(countedDown(readItems(c, key, key.length-to, to-from)), compareScores, allElements)
 	}
-	return items[min(from, len(items)):min(to, len(items))]
+	return readItems(c, key, from, to-from)
 }
 
-// readItems returns n elements in the key's own order.
-func readItems(c *keysCall, key extent, from, n int) (items []collection.Element) {
-	c.fits(n, key.bytesOf(n))
-	for batch := range c.batches(c.Args[1], from, n) {
-		items = appendItems(items, key.kind, batch)
-	}
-	return items
-}
-
-func appendItems(items []collection.Element, kind coordinator.Type, batch []collection.Element) []collection.Element {
-	for _, e := range batch {
-		if kind == coordinator.List {
-			e.Name = e.Value
+// readItems returns n elements in the key's own order, as names.
+func readItems(c *keysCall, key extent, from, n int) result {
+	return func(yield func(collection.Element) bool) {
+		for e := range oneByOne(c.batches(c.Args[1], from, n)) {
+			if key.kind == coordinator.List {
+				e.Name = e.Value
+			}
+			if !yield(collection.Element{Name: e.Name}) {
+				return
+			}
 		}
-		items = append(items, collection.Element{Name: bytes.Clone(e.Name)})
 	}
-	return items
 }
 
-// first returns at least the first n elements by their weights. It holds twice as many and a batch.
-func (o sortOptions) first(c *keysCall, key extent, n int) (items []collection.Element) {
-	c.fits(n, key.bytesOf(n))
-	for batch := range c.batches(c.Args[1], 0, key.length) {
-		if len(items) > 2*n {
-			slices.SortFunc(items, o.compare)
-			items = items[:n]
+// within returns the items with indexes from from up to, but not including, to.
+func within(items result, from, to int) result {
+	return func(yield func(collection.Element) bool) {
+		i := 0
+		for e := range items {
+			if i >= to || i >= from && !yield(e) {
+				return
+			}
+			i++
 		}
-		items = appendItems(items, key.kind, batch)
-		o.weigh(c, items[len(items)-len(batch):])
 	}
-	slices.SortFunc(items, o.compare)
-	return items
+}
+
+// countedDown gives each item a lower score than the one before.
+func countedDown(items result) result {
+	return func(yield func(collection.Element) bool) {
+		score := 0.0
+		for e := range items {
+			if e.Score, score = score, score-1; !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// weighed gives each item its weight: as its value with ALPHA, else as its score.
+func (o sortOptions) weighed(c *keysCall, items result) result {
+	return oneByOne(func(yield func([]collection.Element) bool) {
+		for batch := range inBatches(items) {
+			if o.weigh(c, batch); c.failed() || !yield(batch) {
+				return
+			}
+		}
+	})
+}
+
+// values returns what the GET patterns name for each item.
+func (o sortOptions) values(c *keysCall, items result) result {
+	return func(yield func(collection.Element) bool) {
+		columns := make([][][]byte, len(o.get))
+		for batch := range inBatches(items) {
+			for i, pattern := range o.get {
+				columns[i] = c.lookUp(pattern, batch)
+			}
+			for i := 0; i < len(batch) && !c.failed(); i++ {
+				for _, column := range columns {
+					if !yield(collection.Element{Value: column[i]}) {
+						return
+					}
+				}
+			}
+		}
+	}
 }
 
 func (o sortOptions) weigh(c *keysCall, items []collection.Element) {
+	if o.by == nil && o.alpha {
+		return // the names decide
+	}
 	if o.by == nil {
 		o.by = []byte("#")
 	}
@@ -179,15 +200,15 @@ func (o sortOptions) compare(a, b collection.Element) int {
 	if o.descending {
 		a, b = b, a
 	}
-	return cmp.Or(cmp.Compare(a.Score, b.Score), bytes.Compare(a.Value, b.Value), bytes.Compare(a.Name, b.Name))
+	if order := bytes.Compare(a.Value, b.Value); order != 0 {
+		return order
+	}
+	return compareScores(a, b)
 }
-
-// maxSortValues bounds the elements times the patterns of one SORT.
-const maxSortValues = 1 << 24
 
 // lookUp returns the value that a pattern names for each element, or nil where there is none.
 func (c *keysCall) lookUp(pattern []byte, items []collection.Element) [][]byte {
-	if c.require(len(items)*(len(c.Args)/2) <= maxSortValues, "ERR SORT has too many elements for so many options"); c.failed() {
+	if c.failed() {
 		return nil
 	}
 	values := make([][]byte, len(items))
@@ -200,7 +221,7 @@ func (c *keysCall) lookUp(pattern []byte, items []collection.Element) [][]byte {
 		if isKey {
 			c.ctx.Tx.addStep(opLookUp, slices.Concat(prefix, e.Name, suffix), field)
 		} else if string(pattern) == "#" {
-			values[i] = e.Name
+			values[i] = append([]byte{}, e.Name...) // not nil, even if it is empty
 		}
 	}
 	steps, err := c.ctx.Tx.runSteps()

@@ -97,6 +97,17 @@ func orderMembers(members []collection.Element) {
 	}
 }
 
+// orderedIfFew is orderMembers for a result.
+func orderedIfFew(members result) result {
+	return oneByOne(func(yield func([]collection.Element) bool) {
+		for batch := range inBatches(members) {
+			if orderMembers(batch); !yield(batch) {
+				return
+			}
+		}
+	})
+}
+
 func (c elementCall) replyMembers(members []collection.Element) {
 	orderMembers(members)
 	c.Out = resp.AppendSetHeader(c.Out, c.Proto, len(members))
@@ -122,9 +133,8 @@ func runSMove(c *keysCall) {
 }
 
 func (how algebra) replySet(c *keysCall) {
-	if members := how.combine(c, c.operands(c.Args[1:]), sumScores); !c.failed() {
-		c.replyMembers(members)
-	}
+	members := orderedIfFew(how.combine(c, c.operands(c.Args[1:]), sumScores))
+	c.replyResult(members, asName, func(n int) { c.Out = resp.AppendSetHeader(c.Out, c.Proto, n) })
 }
 
 func (how algebra) storeSet(c *keysCall) {

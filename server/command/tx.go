@@ -35,6 +35,7 @@ type Tx struct {
 	trackedAt    ring.NodeID // the node of the client, if that tracks what it reads
 	counted      []countedCommand
 	hits, misses uint32
+	rest         coordinator.Ticket // see continueIn
 }
 
 // txMemory is what the runs of a pooled Tx reuse.
@@ -59,7 +60,7 @@ func (t *Tx) reset() (small bool) {
 		s := &t.steps[:i+1][i]
 		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
 	}
-	t.messages, t.missBytes, t.own = nil, 0, ownWrites{}
+	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, coordinator.Ticket{}
 	clear(t.args[:cap(t.args)])
 	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, coordinator.Step{}, 0, 0
 	t.steps, t.batch, t.args, t.counted = t.steps[:0], t.batch[:0], t.args[:0], t.counted[:0]
@@ -120,6 +121,12 @@ func (t *Tx) Discard() {
 // AfterCommit has fn called on this node once the effects of this run are acknowledged. fn must not
 // block, and must not use the command's arguments.
 func (t *Tx) AfterCommit(fn func()) { t.run.AfterCommit(fn) }
+
+// continueIn has pages follow the reply of the program. Unless it fails, it takes them over.
+func (t *Tx) continueIn(rest coordinator.Pages) (err error) {
+	t.rest, err = t.run.Continue(rest)
+	return err
+}
 
 // Context ends when the node stops.
 func (t *Tx) Context() context.Context { return t.run.Context() }

@@ -118,23 +118,39 @@ func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]b
 // moves reports whether the command takes data out of its first key and puts it into the second.
 func (c *Command) moves() bool { return len(c.KeySpecs) == 2 && c.KeySpecs[0].Use&KeyDelete != 0 }
 
+// trailerSize is the size of a trailer without its messages.
+const trailerSize = 3*4 + 2*8
+
 // appendTrailer appends what follows the reply in the output of a program:
 //
-//	messages ‖ their size ‖ hits ‖ misses, numbers in 4 bytes
+//	messages ‖ their size 4 ‖ hits 4 ‖ misses 4 ‖ node 8 and number 8 of the ticket for the rest
 func (t *Tx) appendTrailer(out []byte) []byte {
-	out = binary.LittleEndian.AppendUint32(append(out, t.messages...), uint32(len(t.messages)))
-	return binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(out, t.hits), t.misses)
+	le := binary.LittleEndian
+	out = le.AppendUint32(append(out, t.messages...), uint32(len(t.messages)))
+	out = le.AppendUint32(le.AppendUint32(out, t.hits), t.misses)
+	return le.AppendUint64(le.AppendUint64(out, uint64(t.rest.Node)), t.rest.Number)
 }
 
-// SplitOutput splits the output of a program into its reply, and what the client's node has to publish and
+// Output is the output of a program: its reply, and what the client's node has to fetch, to publish and
 // to count.
-func SplitOutput(out []byte) (reply []byte, messages Messages, hits, misses int64) {
-	n := len(out) - 12
+type Output struct {
+	Reply        []byte
+	Rest         coordinator.Ticket // zero if Reply is all
+	Messages     Messages
+	Hits, Misses int64
+}
+
+// SplitOutput decodes the output of a program.
+func SplitOutput(out []byte) Output {
+	n, le := len(out)-trailerSize, binary.LittleEndian
 	if n < 0 {
-		return out, nil, 0, 0
+		return Output{Reply: out}
 	}
-	end := max(n-int(binary.LittleEndian.Uint32(out[n:])), 0)
-	return out[:end], out[end:n], int64(binary.LittleEndian.Uint32(out[n+4:])), int64(binary.LittleEndian.Uint32(out[n+8:]))
+	end := max(n-int(le.Uint32(out[n:])), 0)
+	return Output{
+		Reply: out[:end], Messages: out[end:n], Hits: int64(le.Uint32(out[n+4:])), Misses: int64(le.Uint32(out[n+8:])),
+		Rest: coordinator.Ticket{Node: ring.NodeID(le.Uint64(out[n+12:])), Number: le.Uint64(out[n+20:])},
+	}
 }
 
 // EachStoredKey calls fn for each key that a call in a database declares, except channels.

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,11 +42,46 @@ func TestBatchedCommandsMatchRedis(t *testing.T) {
 	}
 }
 
+// Results that are sorted on the disk and come in pages are those of Redis, through the soft primary and
+// through another node. Later replies wait behind them.
+func TestLongResultsMatchRedis(t *testing.T) {
+	redis, stop, err := lab.StartRedis()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	var fill, pipeline [][]string
+	padding := strings.Repeat("x", 5000)
+	for i := range 2000 {
+		name := func(n int) string { return strconv.Itoa(n) + padding }
+		fill = append(fill, []string{"SADD", "a", name(2 * i)}, []string{"ZADD", "z", strconv.Itoa(i % 7), name(3 * i)}, []string{"RPUSH", "l", name(i * 31 % 900)})
+	}
+	for line := range strings.SplitSeq(`SUNION a a none, PING, SINTER a a, SDIFF a none, ZUNION 2 z a WEIGHTS 2 3 WITHSCORES, ZINTER 2 z a,
+		ZDIFF 2 z a WITHSCORES, ZCARD z, SORT l ALPHA DESC, SORT l, SORT_RO l BY nosort DESC LIMIT 3 1900 GET # GET none*,
+		CLIENT REPLY ON, SORT z ALPHA LIMIT 1900 5, MULTI, ZUNION 2 a z, EXEC`, ",") {
+		pipeline = append(pipeline, strings.Fields(line))
+	}
+	nodes := process.Cluster(t, 2, tolerantTimeouts()...)
+	exchange(t, redis, fill...)
+	exchange(t, connect(t, nodes[0].Client), fill...)
+	want := exchange(t, redis, pipeline...)
+	for _, node := range nodes {
+		for i, got := range exchange(t, connect(t, node.Client), pipeline...) {
+			if args := pipeline[i]; !reflect.DeepEqual(canonical(args, got), canonical(args, want[i])) {
+				t.Errorf("%q: got %.200s, want %.200s", args, got, want[i])
+			}
+		}
+	}
+}
+
 func TestSetAboveTheLimitOfATransaction(t *testing.T) {
 	conn := connect(t, process.Cluster(t, 1, tolerantTimeouts()...)[0].Client)
 	padding := strings.Repeat("x", 1<<20)
 	for i := range 129 {
 		exchange(t, conn, []string{"SADD", "large", strconv.Itoa(i) + padding})
+	}
+	if got := exchange(t, conn, []string{"SUNION", "none", "large"})[0]; len(got.Items) != 129 {
+		t.Errorf("SUNION has %d members: %.200s", len(got.Items), got.Text)
 	}
 	const tooLarge = "ERR the result is larger than 128 MiB"
 	for step := range slices.Chunk([]string{
@@ -54,9 +90,9 @@ func TestSetAboveTheLimitOfATransaction(t *testing.T) {
 		"SINTERSTORE to large small", "1",
 		"SDIFFSTORE to small large", "2",
 		"SINTERCARD 2 large large LIMIT 3", "3",
-		"SUNION small large", tooLarge,
-		"SDIFF large small", tooLarge,
-		"SORT large ALPHA", tooLarge,
+		"SUNIONSTORE to small large", tooLarge,
+		"EVAL return(redis.call('SDIFF','large','small')) 0", tooLarge,
+		"SORT large ALPHA STORE to", tooLarge,
 		"EXPIREAT large 4000000000", "1",
 		"EVAL return(redis.call('RENAME','large','new')) 0", "ERR a collection above 128 MiB cannot be copied within",
 		"RENAME large small", "ERR a collection above 128 MiB cannot replace a key",

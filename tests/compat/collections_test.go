@@ -147,7 +147,12 @@ func canonical(args []string, r lab.Reply) lab.Reply {
 
 // sortGroups sorts groups of n replies by their first.
 func sortGroups(items []lab.Reply, n int) {
-	groups := slices.SortedFunc(slices.Chunk(items, n), func(a, b []lab.Reply) int { return strings.Compare(a[0].String(), b[0].String()) })
+	groups := slices.SortedFunc(slices.Chunk(items, n), func(a, b []lab.Reply) int {
+		if a[0].Text != b[0].Text { // quicker for long texts
+			return strings.Compare(a[0].Text, b[0].Text)
+		}
+		return strings.Compare(a[0].String(), b[0].String())
+	})
 	copy(items, slices.Concat(groups...))
 }
 
