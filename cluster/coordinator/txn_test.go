@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
 
@@ -467,5 +469,18 @@ func FuzzTransactionBodies(f *testing.F) {
 				t.Errorf("step %v comes back as %v", s, got)
 			}
 		}
+	})
+}
+
+// The report lets the next run take another soft primary while the transaction has time left.
+func TestSilentNodeOfABranchIsReportedEarly(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		var reported atomic.Uint64
+		s.a.o.TimedOut = func(id ring.NodeID) time.Duration { reported.Store(uint64(id)); return 0 }
+		r := s.run(s.a, "incr A1; incr B1")
+		if time.Sleep(silentAfter + tick); ring.NodeID(reported.Load()) != s.b.id {
+			s.t.Errorf("node %d is reported", reported.Load())
+		}
+		s.expect(r, "1,1,")
 	})
 }
