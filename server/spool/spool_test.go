@@ -130,7 +130,7 @@ func TestSorterNeedsNoDiskForFewElements(t *testing.T) {
 	var none *Dir
 	few, many := none.NewSorter(compareAll, 10), none.NewSorter(compareAll, math.MaxInt)
 	var err error
-	for i := 0; i < runSize/1000; i++ {
+	for range runSize / 1000 {
 		e := collection.Element{Name: make([]byte, 1000)}
 		if err := few.Add(e); err != nil {
 			t.Fatal(err)
