@@ -230,9 +230,12 @@ func TestDropRangeOnFullDisk(t *testing.T) {
 			if _, err = db.Set(numbered(n), noise(r, 1000)); err == nil {
 				err = db.Commit()
 			}
+			if err != nil { // background work may still free some space
+				time.Sleep(3 * retryInterval)
+				err = db.WriteError()
+			}
 		}
-		time.Sleep(3 * retryInterval)
-		if err := db.WriteError(); !errors.Is(err, ErrFull) {
+		if !errors.Is(err, ErrFull) {
 			t.Fatalf("the disk is not full: %v", err)
 		}
 		must(t, db.DropRange(key.AppendToken(nil, 0), key.AppendToken(nil, 1<<62)))

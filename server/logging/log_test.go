@@ -81,6 +81,7 @@ func TestOutputThatBlocks(t *testing.T) {
 		text := strings.Repeat("x", maxQueued/100)
 		for i := range lines {
 			log.Info().Int("n", i).Msg(text)
+			synctest.Wait() // the first line must leave the queue before that is full
 		}
 		lost := int(log.Lost())
 		if lost < lines/2 || lost == lines {
