@@ -36,9 +36,9 @@ func (d *DB) flushOldest() bool {
 	if err := d.logError(); err != nil && !(errors.Is(err, ErrFull) && d.reclaimer.flushAllowed.Swap(false)) {
 		return false
 	}
-	if len(s.version.levels[0]) >= d.options.L0Stop && !d.compactor.blocked() {
+	if len(s.version.levels[0]) >= d.options.L0Stop && !d.compactor.blocked() && !d.isFull() {
 		// The next compaction notifies the flusher. Until then writers continue until the memtables
-		// are full too.
+		// are full too. On a full disk none would come, and only flushes can free space.
 		d.compactor.notify()
 		return false
 	}

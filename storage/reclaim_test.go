@@ -217,7 +217,19 @@ func fillAndDelete(t *testing.T, capacity int64, size, every int) {
 
 // TestDropRangeOnFullDisk deletes all data at once, as a node does with a partition that has moved
 // away.
-func TestDropRangeOnFullDisk(t *testing.T) {
+func TestDropRangeOnFullDisk(t *testing.T) { dropRangeOnFullDisk(t, func(*DB) {}) }
+
+// TestDropRangeOnFullDiskWithFullLevel0 checks that the flush of the deletion does not wait for a
+// compaction, because none runs on a full disk.
+func TestDropRangeOnFullDiskWithFullLevel0(t *testing.T) {
+	dropRangeOnFullDisk(t, func(db *DB) {
+		db.options.L0Stop = len(db.state.Load().version.levels[0])
+		db.compactor.failed.Store(false) // as if the disk had become full between two compactions
+		db.compactor.backoff.Store(nil)
+	})
+}
+
+func dropRangeOnFullDisk(t *testing.T, whenFull func(*DB)) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
 		db, err := Open("/db", reclaimOptions(disk, SyncEverySecond))
@@ -238,6 +250,8 @@ func TestDropRangeOnFullDisk(t *testing.T) {
 		if !errors.Is(err, ErrFull) {
 			t.Fatalf("the disk is not full: %v", err)
 		}
+		synctest.Wait()
+		whenFull(db)
 		must(t, db.DropRange(key.AppendToken(nil, 0), key.AppendToken(nil, 1<<62)))
 		must(t, db.Commit())
 		time.Sleep(5 * retryInterval)
