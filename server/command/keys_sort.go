@@ -221,7 +221,7 @@ func (c *keysCall) lookUp(pattern []byte, items []collection.Element) [][]byte {
 		if isKey {
 			c.ctx.Tx.addStep(opLookUp, slices.Concat(prefix, e.Name, suffix), field)
 		} else if string(pattern) == "#" {
-			values[i] = append([]byte{}, e.Name...) // not nil, even if it is empty
+			values[i] = e.Name
 		}
 	}
 	steps, err := c.ctx.Tx.runSteps()

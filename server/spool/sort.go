@@ -47,7 +47,7 @@ func (d *Dir) NewSorter(compare func(a, b collection.Element) int, first int) *S
 
 // Add adds a copy of an element.
 func (s *Sorter) Add(e collection.Element) error {
-	both := slices.Concat(e.Name, e.Value)
+	both := append(append(make([]byte, 0, len(e.Name)+len(e.Value)), e.Name...), e.Value...) // not nil, even if empty
 	e.Name, e.Value = both[:len(e.Name):len(e.Name)], both[len(e.Name):]
 	if s.held, s.memory = append(s.held, e), s.memory+elementSize+len(both); s.memory < s.limit {
 		return nil

@@ -19,7 +19,7 @@ func TestBatchedCommandsMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	pipeline := [][]string{{"SADD", "a"}, {"SADD", "b"}, {"ZADD", "z"}, {"RPUSH", "l"}}
+	pipeline := [][]string{{"SADD", "a"}, {"SADD", "b"}, {"ZADD", "z"}, {"RPUSH", "l"}, {"RPUSH", "blank", "x", ""}}
 	for i := range 2500 {
 		for at, args := range [][]int{{2 * i}, {3 * i}, {i % 7, i}, {i * 31 % 1000}} {
 			for _, n := range args {
@@ -29,7 +29,7 @@ func TestBatchedCommandsMatchRedis(t *testing.T) {
 	}
 	for line := range strings.SplitSeq(`SINTER a b, SDIFF a b, SUNION a b, SINTERCARD 2 a b, SINTERCARD 2 a b LIMIT 500,
 		ZINTER 3 z a b WEIGHTS 2 3 4 WITHSCORES, ZDIFF 2 z a WITHSCORES, ZUNIONSTORE z 2 z b, ZRANGE z 0 -1 WITHSCORES,
-		SORT l, SORT l LIMIT 5 20 DESC, SORT a ALPHA LIMIT 700 5, SORT l LIMIT 3000 1,
+		SORT l, SORT l LIMIT 5 20 DESC, SORT a ALPHA LIMIT 700 5, SORT l LIMIT 3000 1, SORT blank ALPHA, SORT blank BY nosort DESC,
 		SORT l BY nosort LIMIT 100 1500 DESC, SORT z BY nosort LIMIT 1500 -1`, ",") {
 		pipeline = append(pipeline, strings.Fields(line))
 	}
