@@ -200,3 +200,16 @@ func TestFallbackCountsWhenReplicaIsLate(t *testing.T) {
 		}
 	})
 }
+
+// A replica that has just come back forwards a write before the soft primary knows that it is up. A
+// fallback gets the object in its place, so the reply cannot travel with the object.
+func TestOriginThatCountsAsDownGetsItsReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, list := newFiveNodes(t, Sloppy, "k")
+		list[0].SetReach(list[2].id, Down)
+		r := list[2].submit("set", "k", "v")
+		if tc.deliverAll(); !r.finished() || r.Err != nil || string(r.Out) != "OK" {
+			t.Errorf("finished: %v, reply %q, %v", r.finished(), r.Out, r.Err)
+		}
+	})
+}

@@ -25,6 +25,9 @@ func (w *writeOp) message() *wire.Message {
 // sendAll sends the object to the other replicas that can be reached, and to the fallbacks of the rest.
 // The caller holds mu.
 func (w *writeOp) sendAll() {
+	if w.originPos >= 0 && w.assigned.fallback[w.originPos] != 0 {
+		w.originPos = -1 // it has just come back, and does not get the object
+	}
 	m := w.message()
 	w.tally.bad, w.relays = 0, 0
 	served := w.tally.ok // this node, and the nodes that have the object already
