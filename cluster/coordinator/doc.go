@@ -188,9 +188,9 @@
 // # The lead
 //
 // Nodes may disagree for a moment about the soft primary. The ring spreads from node to node, and each node
-// judges for itself which others answer promptly. Plain writes may run at two replicas at the same time:
-// acknowledgements order them. But two INCR that run at two replicas could tell their clients the same number.
-// So a replica runs operations that depend on the value only while it has the partition's lead (leads):
+// judges for itself which others answer promptly. Two INCR that run at two replicas could tell their clients
+// the same number. So a replica runs operations that depend on the value only while it has the partition's
+// lead (leads):
 //
 //	B  gets an INCR and does not have the lead: the write waits, and holds its key
 //	B→A, B→C  give up the lead
@@ -201,6 +201,11 @@
 // Another replica sends operations to the node that has it, as long as that node can be reached. Nodes that
 // cannot be reached are not asked, so both sides of a network partition may have the lead of the same keys. A
 // node that is about to stop gives up its leads before it says so.
+//
+// A plain write at a majority needs the lead too, unless it would wait for a node in trouble (write_turn.go).
+// After a node has taken the lead from another one, it reads a quorum for such writes until the partition is
+// settled: its copy may lack increments, which would add to the new value. A write that has moved with the
+// lead does not run again if it depends on the value (write_handover.go).
 //
 // Where a node has the lead of a settled partition, a write only loads copyState.needs. Without Options.Lead
 // there are no leads.

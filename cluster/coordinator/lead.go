@@ -11,8 +11,8 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// leads has the partitions of which this node has the lead: the right to run operations that depend
-// on the value. Only one replica has the lead at a time, as long as the replicas can reach each
+// leads has the partitions of which this node has the lead: the right to run writes; see
+// writeOp.mustLead. Only one replica has the lead at a time, as long as the replicas can reach each
 // other. A node that needs it asks all other replicas. They give it up once the operations that
 // they have begun are stored.
 //
@@ -63,12 +63,13 @@ const (
 	leadPoll = time.Millisecond
 )
 
-// Reasons for which an operation that depends on the value cannot run at once; see copyState.needs.
+// Reasons for which a write cannot run at once; see copyState.needs.
 const (
-	needsQuorum = 1 << iota // another node may have written what this one has not seen: read a quorum first
-	needsLead               // another node may have the lead: get it first
-	needsMask   = needsQuorum | needsLead
-	leadUnit    = needsMask + 1 // one unit of the lead count, in the remaining bits
+	needsQuorum  = 1 << iota // another node may have written what this one has not seen: read a quorum first
+	needsLead                // another node may have the lead: get it first
+	needsCatchUp             // like needsQuorum, and that node had the lead: plain writes read a quorum too
+	needsMask    = needsQuorum | needsLead | needsCatchUp
+	leadUnit     = needsMask + 1 // one unit of the lead count, in the remaining bits
 )
 
 // allocate makes the leads of a ring with another number of partitions. If asks is false, because
@@ -139,7 +140,7 @@ func (c *Coordinator) CancelLead(p ring.Partition) {
 
 // MissedLead notes that a request for a lead has to be repeated. Replicas that have answered it do not
 // say again that operations have run there.
-func (c *Coordinator) MissedLead(p ring.Partition) { c.view.Load().unsettle(p) }
+func (c *Coordinator) MissedLead(p ring.Partition) { c.view.Load().inherit(p) }
 
 // wakeAll has writes decide again which node runs them.
 func (c *Coordinator) wakeAll(waiting []uint64) {
@@ -155,6 +156,9 @@ func (c *Coordinator) wakeAll(waiting []uint64) {
 // meanwhile.
 func (c *Coordinator) TakeLead(p ring.Partition, round uint32, others bool) bool {
 	v := c.view.Load()
+	if others { // even if they have to be asked again, because they say it only once
+		v.inherit(p)
+	}
 	c.leads.mu.Lock()
 	l := &c.leads.parts[p]
 	if c.leads.leaving || l.state != leadWanted || l.round != round {
@@ -164,9 +168,6 @@ func (c *Coordinator) TakeLead(p ring.Partition, round uint32, others bool) bool
 		}
 		c.leads.mu.Unlock()
 		return done
-	}
-	if others {
-		v.unsettle(p)
 	}
 	l.state, l.since, l.ran, l.informed, l.holder, l.former = leadHeld, time.Now(), true, nil, 0, nil
 	c.countLead(&v.states[p])
@@ -194,6 +195,7 @@ func (c *Coordinator) GiveLead(ctx context.Context, to LeadRequest, ps []ring.Pa
 		v.noteHandover(ps, 1)
 		defer v.noteHandover(ps, -1)
 	}
+	c.expectAsker(to.From)
 	ran = make([]bool, len(ps))
 	led := make(map[ring.Partition]bool)
 	for i, p := range ps {
@@ -205,7 +207,7 @@ func (c *Coordinator) GiveLead(ctx context.Context, to LeadRequest, ps []ring.Pa
 			led[p] = true
 		}
 	}
-	begun, err = c.unfinished(ctx, led, maxBegun)
+	begun, err = c.unfinished(ctx, led, maxBegun, to.Stamp)
 	return ran, begun, err
 }
 
@@ -379,7 +381,7 @@ func (c *Coordinator) StopLeading(ctx context.Context) error {
 			a.w.enter(a.w.turnedAway())
 		}
 	}
-	_, err := c.unfinished(ctx, led, 0)
+	_, err := c.unfinished(ctx, led, 0, 0)
 	return err
 }
 
@@ -393,10 +395,10 @@ type UnfinishedWrite struct {
 // until some operations are over.
 const maxBegun = 1 << 20
 
-// unfinished returns the objects of operations that are still under way and depend on the value.
-// They have begun while this node had the lead of their partition, one of led. The node must have
-// given up these leads. unfinished waits until the objects have at most so many bytes.
-func (c *Coordinator) unfinished(ctx context.Context, led map[ring.Partition]bool, most int) ([]UnfinishedWrite, error) {
+// unfinished returns the objects of writes that are still under way, and have begun while this node had
+// the lead of their partition, one of led. The node must have given up these leads. unfinished waits
+// until the objects have at most so many bytes. asked is the stamp of the request that gets them.
+func (c *Coordinator) unfinished(ctx context.Context, led map[ring.Partition]bool, most int, asked hlc.Timestamp) ([]UnfinishedWrite, error) {
 	if len(led) == 0 {
 		return nil, nil
 	}
@@ -416,7 +418,7 @@ func (c *Coordinator) unfinished(ctx context.Context, led map[ring.Partition]boo
 			return nil, ctx.Err()
 		case <-time.After(wait):
 		}
-		if begun, size := c.unfinishedIn(led); size <= most {
+		if begun, size := c.unfinishedIn(led, asked); size <= most {
 			return begun, nil
 		}
 	}
@@ -424,7 +426,7 @@ func (c *Coordinator) unfinished(ctx context.Context, led map[ring.Partition]boo
 
 // unfinishedIn returns the objects for unfinished, and their size, which is at least 1 if there are
 // any.
-func (c *Coordinator) unfinishedIn(led map[ring.Partition]bool) (begun []UnfinishedWrite, size int) {
+func (c *Coordinator) unfinishedIn(led map[ring.Partition]bool, asked hlc.Timestamp) (begun []UnfinishedWrite, size int) {
 	_, ws := c.pending.all()
 	for _, waits := range ws {
 		w, ok := waits.(*writeOp)
@@ -442,6 +444,7 @@ func (c *Coordinator) unfinishedIn(led map[ring.Partition]bool) (begun []Unfinis
 			} else {
 				begun = append(begun, UnfinishedWrite{w.key.DB, bytes.Clone(w.key.Name), bytes.Clone(w.enc)})
 			}
+			w.handOver(asked)
 			size += 1 + len(w.key.Name) + len(w.enc)
 		}
 		w.mu.Unlock()

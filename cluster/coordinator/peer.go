@@ -35,8 +35,10 @@ type peer struct {
 	diskRefuses atomic.Bool
 	// syncs says that the peer knew Sync when its reach was last set.
 	syncs atomic.Bool
-	heard atomic.Uint64 // the peer's bypass count, as it last told this node
-	told  uint64        // guarded by bypasses.mu: this node's bypass count, as it last told the peer
+	// expected is until when the peer counts as running although it cannot be used; see Coordinator.sinceCreated.
+	expected atomic.Int64
+	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
+	told     uint64        // guarded by bypasses.mu: this node's bypass count, as it last told the peer
 }
 
 // noteRing notes that a peer has run a write, and the epoch of its ring.
@@ -99,12 +101,18 @@ func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
 	p := c.peerLocked(id)
 	c.mu.Unlock()
 	p.syncs.Store(reach == Up && c.knowsSync(id))
+	if reach >= Slow && p.reachNow() < Slow && c.starting.Load() {
+		c.expectUnknown()
+	}
 	before := Reach(p.reach.Swap(uint32(reach)))
 	if before == reach {
 		return
 	}
 	if before < Slow || reach < Slow {
 		c.dropSharedLeads(id)
+	}
+	if reach < Slow && before >= Slow {
+		p.expected.Store(0)
 	}
 	if reach != Up || before < Slow {
 		c.unsettle(id)

@@ -66,7 +66,7 @@ func (k *workingCopy) dependsOnBase(s *Step) bool {
 	if b := k.p.b; b.anyCopy && b.v.local[k.p.part] >= 0 && b.v.states[k.p.part].lacks.Load() == 0 {
 		return false
 	}
-	return !k.read && !k.replaced && (s.Op.Depends == nil || s.Op.Depends(s.Args))
+	return !k.read && !k.replaced && (s.Op.Depends == nil || s.Op.Depends(s.Args) || !k.strict && !k.wrote() && k.p.awaitsTurn())
 }
 
 // isPrepared reports whether a step may depend on the local record, by the rules of writeOp.admit.
@@ -131,6 +131,8 @@ func (k *workingCopy) run(s *Step) error {
 		}
 		k.read, k.loaded = true, k.wrote()
 		k.p.noteRead()
+	} else if !k.strict && !k.loaded {
+		k.p.noteTurn()
 	}
 	if !k.loaded {
 		err := k.open()

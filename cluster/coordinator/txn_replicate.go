@@ -35,7 +35,29 @@ type partWrite struct {
 
 // noteRead notes that the branch relies on the partition's lead.
 func (p *partWrite) noteRead() {
-	if p.reads = true; !p.counted && p.b.claim != nil {
+	p.reads = true
+	p.count()
+}
+
+// noteTurn notes under which lead a step runs that does not depend on the value.
+func (p *partWrite) noteTurn() {
+	if p.reads || p.counted {
+		return
+	}
+	needs := p.b.v.states[p.part].needs.Load()
+	if p.w.leadCount = needs &^ needsMask; needs&needsLead == 0 {
+		p.count()
+	}
+}
+
+// awaitsTurn reports whether even such a step needs the lead or a quorum first.
+func (p *partWrite) awaitsTurn() bool {
+	return p.w.awaitsTurn(needsLead|needsCatchUp) && p.b.v.local[p.part] >= 0 && len(p.b.v.lists[p.part]) > 1
+}
+
+// count makes the next holder of the lead wait for the branch, if that has a claim.
+func (p *partWrite) count() {
+	if !p.counted && p.b.claim != nil {
 		p.counted = true
 		p.b.v.states[p.part].claims.Add(1)
 	}
@@ -75,7 +97,7 @@ func (p *partWrite) validate(force bool) error {
 		return errConflict
 	case !w.lostLead(), w.isAwaited():
 	case force:
-		p.b.unsure = true
+		p.b.unsure = p.b.unsure || p.reads
 	default:
 		return errConflict
 	}

@@ -12,6 +12,12 @@ func (v *view) unsettle(p ring.Partition) {
 	v.states[p].needs.Or(needsQuorum)
 }
 
+// inherit notes that another node has had the lead. This copy may lack increments of that node.
+func (v *view) inherit(p ring.Partition) {
+	v.unsettle(p)
+	v.states[p].needs.Or(needsQuorum | needsCatchUp)
+}
+
 func (v *view) isUnsettled(p ring.Partition) bool { return v.states[p].needs.Load()&needsQuorum != 0 }
 
 // setAvoided sets or clears a reason for which other replicas run this node's writes. Their writes
@@ -60,9 +66,9 @@ func (c *Coordinator) SettlePartition(p ring.Partition, doubt uint32) {
 	if !v.allPrompt(p) || c.avoided() || s.unsettledSince(doubt) {
 		return
 	}
-	s.needs.And(^uint32(needsQuorum))
+	was := s.needs.And(^uint32(needsQuorum | needsCatchUp))
 	if s.unsettledSince(doubt) {
-		s.needs.Or(needsQuorum)
+		s.needs.Or(needsQuorum | was&needsCatchUp)
 	}
 }
 

@@ -33,8 +33,8 @@ type view struct {
 
 // copyState is what this node knows of its copy of a partition, whatever the ring.
 type copyState struct {
-	// needs has the reasons for which an operation that depends on the value cannot run here at
-	// once, needsQuorum and needsLead. The bits above them are the lead count: how often it came or went.
+	// needs has the reasons for which a write cannot run here at once, such as needsLead.
+	// The bits above them are the lead count: how often it came or went.
 	needs       atomic.Uint32
 	leadChanged atomic.Int64 // when the lead last came or went; see Coordinator.sinceCreated
 	claims      atomic.Int32 // claims of transactions that rely on the lead

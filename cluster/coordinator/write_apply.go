@@ -113,7 +113,7 @@ func (w *writeOp) mustRead() bool {
 	foreign := w.v.local[w.part] < 0
 	place := &w.v.placements[w.part]
 	unsure := w.v.isUnsettled(w.part) || w.levels.Mode == Strict && place.overlap(w.levels.W, w.levels.W)
-	return (foreign || place.n > 1 && unsure) && w.depends()
+	return (foreign || place.n > 1 && unsure) && (w.depends() || !foreign && w.awaitsTurn(needsCatchUp))
 }
 
 // Apply implements replica.Task: it runs the operation under the key's lock and returns the object to

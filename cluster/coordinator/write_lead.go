@@ -9,11 +9,11 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// mustLead reports whether the write needs the partition's lead: it is strict or depends on the value,
-// and runs at one of several replicas, former ones included. A fallback needs none, because it runs a
-// write only when no replica can be reached.
+// mustLead reports whether the write needs the partition's lead: it is strict, depends on the value or
+// takes its turn, and runs at one of several replicas, former ones included. A fallback needs none,
+// because it runs a write only when no replica can be reached.
 func (w *writeOp) mustLead() bool {
-	return w.v.local[w.part] >= 0 && (len(w.v.lists[w.part]) > 1 || w.v.states[w.part].shrunk.Load()) && (w.strict || w.depends())
+	return w.v.local[w.part] >= 0 && (len(w.v.lists[w.part]) > 1 || w.v.states[w.part].shrunk.Load()) && (w.strict || w.depends() || w.takesTurn())
 }
 
 // lostLead reports whether the lead has come or gone since the write ran, if the write needed it:
@@ -25,13 +25,14 @@ func (w *writeOp) lostLead() bool {
 // outlivesLead is lostLead for a stored write. That may count by a newer ring than it ran by, in which
 // this node is no replica.
 func (w *writeOp) outlivesLead() bool {
-	return w.lostLead() || w.recounts && w.v.local[w.part] < 0 && !w.strict && w.depends()
+	return w.lostLead() || w.recounts && w.v.local[w.part] < 0 && !w.strict && (w.depends() || w.takesTurn())
 }
 
 // overstays reports whether the write was stored so long before it could be found among those under
-// way that the lead may have been given up without it. The write has its id already.
+// way that the lead may have been given up without it. The write has its id already. A plain write
+// is acknowledged all the same: its reply is right.
 func (w *writeOp) overstays() bool {
-	return !w.recounts && (!w.strict || w.group != nil) && w.lostLead() && !w.isAwaited() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
+	return !w.recounts && (!w.strict || w.group != nil) && w.lostLead() && (w.strict || w.depends()) && !w.isAwaited() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
 }
 
 // leadWait is a write that waits for the lead. It holds its key; see queues.
@@ -46,7 +47,7 @@ type leadWait struct {
 func (w *writeOp) awaitLead() {
 	w.Keep()
 	c, part, left := w.c, w.part, time.Until(w.deadline)
-	l := &c.leads
+	l, isPlain := &c.leads, !w.strict && !w.depends()
 	l.mu.Lock()
 	if l.leaving {
 		l.mu.Unlock()
@@ -73,6 +74,9 @@ func (w *writeOp) awaitLead() {
 	if held {
 		c.wake(id, timerRing)
 		return
+	}
+	if isPlain {
+		c.timers.set(id, timerRing, fallbackAfter) // a replica may be in trouble by then
 	}
 	c.timers.set(id, timerDeadline, left)
 	c.o.Lead(part)

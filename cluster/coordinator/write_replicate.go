@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -31,12 +32,13 @@ type writeAcks struct {
 	patience patience        // how long acknowledgements have been missing
 	stale    *version.Object // what stale replicas hold, merged; nil if there were none
 	recounts bool            // the write is counted by a later ring than it began with
-	final    bool            // the client may have its reply already, so the operation does not run again
+	final    bool            // a client may have seen the outcome already, so the operation does not run again
+	handedAt hlc.Timestamp   // of the request for the lead that got the object; 0 if none did
 }
 
 func (a *writeAcks) reset() {
 	a.hinted, a.relays, a.behind, a.refusing, a.patience = 0, 0, 0, 0, 0
-	a.stale, a.outdated, a.recounts, a.final = nil, false, false, false
+	a.stale, a.outdated, a.recounts, a.final, a.handedAt = nil, false, false, false, 0
 }
 
 // patience says how long a write has missed acknowledgements, and what it does about that.
@@ -156,12 +158,15 @@ func (w *writeOp) acknowledged(from ring.NodeID, m *wire.Message) writeState {
 		return writeReplicating
 	}
 	bit := uint64(1) << uint(pos)
-	switch m.Status {
+	status := m.Status
+	if status == wire.Stale && w.handedAt != 0 && w.isContinuedBy(m.Object) {
+		status = wire.Differs
+	}
+	switch status {
 	case wire.OK:
 		w.tally.ok |= bit
 	case wire.Differs:
-		if w.group != nil {
-			w.tally.ok |= bit
+		if w.tally.ok |= bit; w.group != nil {
 			w.group.differs |= bit
 		}
 		if pos == w.originPos {

@@ -101,7 +101,7 @@ func (w *writeOp) recount(v *view) writeState {
 		// any case, but the operation does not run again.
 		w.originPos, w.final = -1, true
 	}
-	w.c.pending.remove(w.id)
+	defer w.c.pending.remove(w.id) // a node that asks for the lead meanwhile must find the write
 	w.id = 0
 	w.v, w.recounts, w.relays, w.patience = v, true, 0, untilFallbacks
 	w.behind, w.refusing, w.outdated = 0, 0, false

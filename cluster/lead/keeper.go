@@ -2,8 +2,8 @@
 // that other nodes ask for.
 //
 // One replica of a partition has its lead at a time, and only that replica runs operations that
-// depend on the value. Package coordinator has the state of each lead and the reasons for leads.
-// This package has the messages.
+// depend on the value. While all replicas answer, it also runs the other writes. Package coordinator
+// has the state of each lead and the reasons for leads. This package has the messages.
 //
 // # The life of a request
 //

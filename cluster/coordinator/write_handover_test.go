@@ -1,0 +1,90 @@
+package coordinator
+
+import (
+	"testing"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+	"kvstore/cluster/wire"
+)
+
+// A write moves with the lead, and the next holder adds to its value before any replica has acknowledged
+// it. The write keeps its first reply and its one effect.
+func TestWriteThatMovedWithTheLeadStands(t *testing.T) {
+	writes := map[string]func(*testNode, string) *clientRequest{
+		"1":   func(n *testNode, value string) *clientRequest { return n.submit("getset", "k", value) },
+		"OK":  plainWrites["SET"],
+		"OK,": plainWrites["transaction"],
+	}
+	for reply, write := range writes {
+		inLeadScene(t, func(s *leadScene) {
+			first := write(s.a, "100")
+			late := s.takeAll()
+			s.b.SetReach(s.a.id, Suspect)
+			s.forgetHolder(s.b)
+			second := s.b.submit("incr", "k")
+			s.await(second)
+			for _, e := range late {
+				s.handle(e)
+			}
+			s.await(first)
+			if got := s.getFromAll(s.c, "k"); first.Err != nil || string(first.Out) != reply || string(second.Out) != "101" || got != "101" {
+				t.Errorf("the write replies %q, %v, want %q; INCR replies %q, and the value is %s", first.Out, first.Err, reply, second.Out, got)
+			}
+		})
+	}
+}
+
+// If such a write has missed another one too, it does not run again: that would undo the increment.
+func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
+	inLeadScene(t, func(s *leadScene) {
+		s.b.SetReach(s.a.id, Slow)
+		missed := s.b.submit("set", "k", "50")
+		s.drop(s.b, s.a, wire.Replicate)
+		s.await(missed)
+		first := s.a.submit("getset", "k", "100")
+		late := s.takeAll()
+		s.forgetHolder(s.b)
+		second := s.b.submit("incr", "k")
+		s.await(second)
+		for _, e := range late {
+			s.handle(e)
+		}
+		s.await(first)
+		if got := s.getFromAll(s.c, "k"); first.Err != ErrTimeout || got != string(second.Out) {
+			t.Errorf("GETSET replies %q, %v; INCR replies %q, and the value is %s", first.Out, first.Err, second.Out, got)
+		}
+	})
+}
+
+func TestContinues(t *testing.T) {
+	const sentAt, askedAt = 10, 20
+	event := func(kind version.Kind, node version.Incarnation, at hlc.Timestamp) version.Sibling {
+		return version.Sibling{Kind: kind, Dot: version.Dot{Node: node, Time: at}}
+	}
+	encode := func(siblings ...version.Sibling) []byte {
+		o := version.Object{Siblings: siblings}
+		for _, s := range siblings {
+			o.Context.Add(s.Dot)
+		}
+		return o.Append(nil)
+	}
+	own := event(version.String, 1, sentAt)
+	for _, c := range []struct {
+		name string
+		held []byte
+		want bool
+	}{
+		{"an increment", encode(own, event(version.Counter, 2, 21)), true},
+		{"increments of both holders", encode(own, event(version.Counter, 1, 11), event(version.Counter, 2, 21)), true},
+		{"an increment on a later value", encode(event(version.String, 2, 21), event(version.Counter, 2, 22)), true},
+		{"an increment from before the request", encode(own, event(version.Counter, 2, 19)), false},
+		{"a value beside it", encode(own, event(version.String, 2, 21)), false},
+		{"two later values", encode(event(version.String, 2, 21), event(version.String, 3, 22)), false},
+		{"no object", []byte{0xff}, false},
+	} {
+		if got := continues(c.held, encode(own), askedAt); got != c.want {
+			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+		}
+	}
+}

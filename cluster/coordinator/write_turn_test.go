@@ -1,0 +1,185 @@
+package coordinator
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
+)
+
+// leadScene is three nodes in sloppy mode that ask each other for leads. a, b and c are the preference
+// list of the key "k". The key is a counter of 1, and a has the lead.
+type leadScene struct {
+	*testCluster
+	*leadExchange
+	a, b, c *testNode
+	part    ring.Partition
+	silent  map[ring.NodeID]time.Duration
+}
+
+func inLeadScene(t *testing.T, test func(s *leadScene)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &leadScene{leadExchange: &leadExchange{t: t}, silent: make(map[ring.NodeID]time.Duration)}
+		s.testCluster = newTestCluster(t, 3, s.options, func(o *Options) {
+			o.Defaults.Mode = Sloppy
+			o.Silent = func(id ring.NodeID) time.Duration { return s.silent[id] }
+			o.Ops["getset"] = &Op{Name: "getset", Write: true, Run: func(c *Call) {
+				c.Out = append(c.Out, c.Value...)
+				c.Put(c.Args[2], 0)
+			}}
+		})
+		s.cluster = s.testCluster
+		list := s.preferenceList("k")
+		s.a, s.b, s.c, s.part = list[0], list[1], list[2], s.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		for _, n := range list {
+			n.SetPrograms(testPrograms{ops: n.o.Ops})
+		}
+		s.await(s.a.submit("incr", "k"))
+		s.a.SettlePartition(s.part, s.a.UnsettledCount(s.part))
+		test(s)
+		s.wg.Wait()
+	})
+}
+
+// takeAll removes all messages that are under way.
+func (tc *testCluster) takeAll() (all []envelope) {
+	synctest.Wait()
+	for e, ok := tc.take(nil, nil, 0); ok; e, ok = tc.take(nil, nil, 0) {
+		all = append(all, e)
+	}
+	return all
+}
+
+// forgetHolder makes a node take the lead instead of sending its writes to the node that has it.
+func (s *leadScene) forgetHolder(n *testNode) {
+	n.leads.mu.Lock()
+	defer n.leads.mu.Unlock()
+	n.leads.parts[s.part].holder = 0
+}
+
+// plainWrites are the ways to replace the value of "k" without reading it.
+var plainWrites = map[string]func(n *testNode, value string) *clientRequest{
+	"SET": func(n *testNode, value string) *clientRequest { return n.submit("set", "k", value) },
+	"transaction": func(n *testNode, value string) *clientRequest {
+		r := &clientRequest{done: make(chan struct{})}
+		r.Op, r.Key, r.Args, r.Owner = Transaction, []byte("k"), [][]byte{[]byte("set k " + value)}, r
+		n.Submit(&r.Request)
+		return r
+	},
+}
+
+// Node b takes a for Suspect, as after a restart, while a goes on to run INCR. The sum of a's increments
+// must not come back after b's SET.
+func TestSetLastsBesideIncrOfAnotherNode(t *testing.T) {
+	for name, set := range plainWrites {
+		inLeadScene(t, func(s *leadScene) {
+			s.b.SetReach(s.a.id, Suspect)
+			first := set(s.b, "100")
+			synctest.Wait()
+			s.deliverBetween(s.b, s.c)
+			second := s.a.submit("incr", "k")
+			s.await(first, second)
+			want := map[string]string{"2": "100", "101": "101"}[string(second.Out)]
+			if got := s.getFromAll(s.c, "k"); first.Err != nil || second.Err != nil || got != want {
+				t.Errorf("%s: %v; INCR: %q, %v; the value is %s, want %s", name, first.Err, second.Out, second.Err, got, want)
+			}
+		})
+	}
+}
+
+// The new holder of the lead has missed an increment. No replica may add that to the next SET, not even
+// for a moment.
+func TestSetOfNewHolderReplacesMissedIncrements(t *testing.T) {
+	for name, set := range plainWrites {
+		inLeadScene(t, func(s *leadScene) {
+			missed := s.a.submit("incr", "k")
+			s.drop(s.a, s.b, wire.Replicate)
+			s.await(missed)
+			s.b.SetReach(s.a.id, Suspect)
+			s.forgetHolder(s.b)
+			r := set(s.b, "100")
+			s.await(r)
+			if stale, got := s.b.Metrics.StaleWrites.Load(), s.getFromAll(s.c, "k"); r.Err != nil || stale != 0 || got != "100" {
+				t.Errorf("%s: %v, %d stale writes, the value is %s", name, r.Err, stale, got)
+			}
+			s.b.SetReach(s.a.id, Up)
+			s.b.SettlePartition(s.part, s.b.UnsettledCount(s.part))
+			s.b.SetReach(s.a.id, Suspect)
+			set(s.b, "200")
+			if slices.ContainsFunc(s.takeAll(), func(e envelope) bool { return e.kind == wire.Read }) {
+				t.Errorf("%s reads a quorum although the replicas were compared since", name)
+			}
+		})
+	}
+}
+
+func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		level   Level
+		prepare func(s *leadScene) (runs *testNode)
+		waits   bool
+	}{
+		{"at the holder", Quorum, func(s *leadScene) *testNode { return s.a }, false},
+		{"beside a suspect that answers", Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, true},
+		{"below a majority", One, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, false},
+		{"beside a silent node", Quorum, func(s *leadScene) *testNode {
+			s.silent[s.a.id] = silentAfter
+			s.b.SetReach(s.a.id, Suspect)
+			return s.b
+		}, false},
+		{"beside a slow node", Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Slow); return s.b }, false},
+		{"beside a node that is down", Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Down); return s.b }, false},
+		{"beside a node that is down and asks for the lead", Quorum, func(s *leadScene) *testNode {
+			s.b.SetReach(s.a.id, Down)
+			s.a.LoseLeads()
+			s.await(s.a.submit("incr", "k"))
+			return s.b
+		}, true},
+		{"in place of a replica that is up, while another one is down", Quorum, func(s *leadScene) *testNode {
+			s.b.SetReach(s.a.id, Suspect)
+			s.b.SetReach(s.c.id, Down)
+			return s.b
+		}, true},
+		{"just after the first connection", Quorum, func(s *leadScene) *testNode { s.start(s.a, s.b); return s.a }, true},
+		{"long after the first connection", Quorum, func(s *leadScene) *testNode {
+			s.start(s.a, s.b)
+			time.Sleep(silentAfter)
+			return s.a
+		}, false},
+	} {
+		inLeadScene(t, func(s *leadScene) {
+			n := c.prepare(s)
+			before := n.Metrics.LeadWaits.Load() + n.Metrics.Forwards.Load()
+			r := n.submitAt(Levels{W: c.level}, "set", "k", "v")
+			waits := n.Metrics.LeadWaits.Load()+n.Metrics.Forwards.Load() > before
+			if s.await(r); waits != c.waits || r.Err != nil {
+				t.Errorf("%s: waits for the lead: %v, want %v; error %v", c.name, waits, c.waits, r.Err)
+			}
+		})
+	}
+}
+
+// start makes a node know only one other, as after a start.
+func (s *leadScene) start(n, connected *testNode) {
+	n.SetStarting(true)
+	n.setUnknown(s.b, s.c)
+	n.SetReach(connected.id, Up)
+}
+
+// A SET stops waiting for the lead when a replica that has to give it up falls silent.
+func TestSetDoesNotWaitForSilentHolder(t *testing.T) {
+	inLeadScene(t, func(s *leadScene) {
+		s.a.o.Lead = func(ring.Partition) {}
+		s.a.LoseLeads()
+		r := s.a.submit("set", "k", "v")
+		s.silent[s.b.id] = silentAfter
+		s.a.SetReach(s.b.id, Suspect)
+		if s.await(r); r.Err != nil {
+			t.Error(r.Err)
+		}
+	})
+}
