@@ -176,7 +176,8 @@ type delegated struct {
 }
 
 // Complete implements Completer: it is the step of the state leading when the other node has answered.
-// Where that node has done nothing, this one gets the lead, or asks again once the rings agree.
+// Where that node has done nothing, this one gets the lead. If that node has another ring or is about
+// to stop, the write first waits for a ring that may bring it elsewhere.
 func (d *delegated) Complete(r *Request) {
 	w := d.w
 	switch {
@@ -185,6 +186,7 @@ func (d *delegated) Complete(r *Request) {
 		w.enter(writeLeading)
 		return
 	case errors.Is(r.Err, ErrNotReady):
+		w.refused |= d.node
 		left := time.Until(w.deadline)
 		if id, ok := w.register(); ok {
 			w.c.timers.set(id, timerDeadline, left)

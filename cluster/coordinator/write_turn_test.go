@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -180,6 +181,21 @@ func TestSetDoesNotWaitForSilentHolder(t *testing.T) {
 		s.a.SetReach(s.b.id, Suspect)
 		if s.await(r); r.Err != nil {
 			t.Error(r.Err)
+		}
+	})
+}
+
+// A node that is about to stop stays connected for a while. The next replica must not go on sending
+// operations to it as the holder of the lead.
+func TestLeadIsTakenFromStoppingHolder(t *testing.T) {
+	inLeadScene(t, func(s *leadScene) {
+		if err := s.a.StopLeading(context.Background()); err != nil {
+			t.Fatal(err)
+		}
+		s.b.SetReach(s.a.id, Suspect)
+		r := s.b.submit("incr", "k")
+		if s.await(r); r.Err != nil || string(r.Out) != "2" {
+			t.Errorf("INCR replies %q, %v", r.Out, r.Err)
 		}
 	})
 }
