@@ -32,8 +32,8 @@
 // A pipeliner (pipeliner.go) is connected to a session of package server. It sends up to 16
 // commands at once, and the next ones when it has all replies. It draws from all commands on keys
 // (pipeliner_commands.go). Some keys are its own, others are shared by all pipeliners. When its
-// connection ends, it reconnects at once, to the same machine or to another. When a machine comes
-// up or the ring changes, pipeliners send additional commands.
+// connection ends, it reconnects at once, to the same machine or to another. When a machine stops
+// or comes up, or the ring changes, pipeliners send additional commands.
 //
 // # A run
 //
@@ -107,7 +107,7 @@
 // changes only by plan. In both modes, the commands of a connection take effect in the order in
 // which they were sent. Only a command that got TIMEOUT, or lost its connection, may take effect
 // later. No existing key is reported missing, and each increment counts exactly once. While all
-// machines are up, the commands of all connections are linearizable.
+// machines are up or restart in order, the commands of all connections are linearizable.
 //
 // # Invariants
 //

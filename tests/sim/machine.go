@@ -279,6 +279,7 @@ func (m *machine) stop(done func()) {
 	}
 	m.w.note("%s stops", m.name())
 	m.w.disconnect(p)
+	m.w.sendMore()
 	node := p.node
 	m.w.background.Go(func() {
 		p.frontend.stop()

@@ -192,6 +192,8 @@ var pipelinePlans = []struct {
 		c.Pipeliners, c.OnChange, c.ThinkTime = 12, 120, 20*time.Millisecond
 	}},
 	{"counters while the number of replicas changes", "contention and late rings", func(*Config) {}},
+	{"INCR beside SET while nodes restart", "handovers and restarts", func(c *Config) { shareOnly(c, rivals[0]) }},
+	{"rivals while nodes join and leave", "handovers and planned changes", func(*Config) {}},
 	{"all types while nodes restart", "pipelines and restarts", allTypes},
 	{"all types while nodes join and leave", "pipelines and planned changes", allTypes},
 	{"counters on several loops", "contention, several loops", func(c *Config) {

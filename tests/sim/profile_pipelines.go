@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"kvstore/cluster/coordinator"
@@ -16,8 +17,8 @@ type Pipelines struct {
 	Writing    []string         // patterns of commands that write a client's own keys; nil: all
 	Shared     []SharedKey      // keys that all pipeliners use
 	Sharing    int              // percentage of commands on shared keys
-	OnChange   int              // additional commands when the ring changes or a machine comes up
-	Present    bool             // no machine is ever down: faults only change the ring
+	OnChange   int              // additional commands when the ring changes, or a machine stops or comes up
+	Present    bool             // no machine fails: faults only change the ring, or restart a machine in order
 	Single     bool             // a fault strikes only after all machines have recovered from the previous one
 	Roam       bool             // pipeliners change to another machine after each pipeline
 	Patient    bool             // pipeliners wait for replies until a pause ends
@@ -33,7 +34,7 @@ type Pipelines struct {
 
 // pipelines returns the profiles with clients that pipeline.
 func pipelines() []profile {
-	return append([]profile{
+	return slices.Concat([]profile{
 		{"pipelines", func(c *Config, r *rand.Rand) {
 			pipelined(c, r)
 			c.Present = true
@@ -81,7 +82,7 @@ func pipelines() []profile {
 				c.Shared = append(c.Shared, SharedKey{Name: name, Patterns: []string{"incr K"}, Promise: UniqueNumbers})
 			}
 		}},
-	}, transactionProfiles()...)
+	}, transactionProfiles(), handoverProfiles())
 }
 
 // pipelined replaces all clients by pipeliners.
