@@ -43,10 +43,11 @@
 //   - numbers: INCR. Each reply is a different number, and the numbers of one client increase.
 //   - takings: INCR beside GETSET, GETDEL and SET GET. The taken values and the final value add up
 //     to the number of increments. This contest runs alone, after all others.
+//   - resets: INCR beside SET. The increments after each SET count from its value.
 //   - winners: SETNX and SET NX. Only one client sets the key.
 //   - log: APPEND. The value contains every appended piece at the offset of its reply.
 //
-// These four guarantees hold only while no node is down and no node considers another down
+// These guarantees hold only while no node is down and no node considers another down
 // (docs/consistency.md, Read-modify-write). The logs of the nodes tell when that was
 // (pipelines_absence.go). Violations at other times are counted and do not fail the test. But no
 // increment may ever be lost; the end of the test checks that.

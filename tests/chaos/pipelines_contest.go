@@ -35,6 +35,7 @@ func contests() []contest {
 	return []contest{
 		{numbers, 12, false, 6, incrementSome, checkNumbers},
 		{"takings", 1, true, 12, incrementAndTake, checkTakings},
+		{"resets", 12, false, 4, incrementOrSet, checkResets},
 		{"winners", 12, false, 6, setFirst, checkWinner},
 		{"log", 12, false, 6, appendSome, checkLog},
 	}
@@ -58,6 +59,17 @@ func incrementAndTake(random *rand.Rand, client int, key string, _ int) [][]stri
 	}
 	const most = 16
 	return slices.Repeat([][]string{command}, 1+random.IntN(most))
+}
+
+// resetStep is the distance between the values that incrementOrSet sets. No round has so many increments.
+const resetStep = 1_000_000
+
+// incrementOrSet makes one client set a counter to ever higher values, and the others increment it.
+func incrementOrSet(random *rand.Rand, client int, key string, number int) [][]string {
+	if client == 0 {
+		return [][]string{{"SET", key, strconv.Itoa(number * resetStep)}}
+	}
+	return incrementSome(random, client, key, number)
 }
 
 func sum(text string) (n int) {
@@ -121,6 +133,38 @@ func checkTakings(answers []*answer, left lab.Reply) error {
 		}
 	}
 	return checkSum("increments", counted, taken, left)
+}
+
+// checkResets checks that the increments after each SET count from its value, and that the last SET remains.
+func checkResets(answers []*answer, left lab.Reply) error {
+	got, last := map[int]*answer{}, 0
+	for _, a := range answers {
+		if a.outcome == refused {
+			continue
+		}
+		if a.args[0] == "SET" {
+			last, _ = strconv.Atoi(a.args[2])
+			continue
+		}
+		n, err := strconv.Atoi(a.reply.Text)
+		if err != nil || got[n] != nil {
+			return fmt.Errorf("a client got no number of its own:\n  %v", a)
+		}
+		got[n] = a
+	}
+	since := 0
+	for n, a := range got {
+		if n%resetStep != 1 && got[n-1] == nil {
+			return fmt.Errorf("no client got the number before this one:\n  %v", a)
+		}
+		if n > last {
+			since++
+		}
+	}
+	if n, _ := strconv.Atoi(left.Text); n != last+since {
+		return fmt.Errorf("the last SET was to %d, and %d increments followed, but %v is left", last, since, left)
+	}
+	return nil
 }
 
 func checkSum(what string, counted, taken int, left lab.Reply) error {
