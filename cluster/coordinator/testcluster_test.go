@@ -192,6 +192,14 @@ func (tc *testCluster) take(from, to *testNode, kind wire.Kind) (envelope, bool)
 	return envelope{}, false
 }
 
+// takeAll removes all messages that are under way.
+func (tc *testCluster) takeAll() (all []envelope) {
+	tc.mu.Lock()
+	defer tc.mu.Unlock()
+	all, tc.queue = tc.queue, nil
+	return all
+}
+
 // deliver delivers the first message of a kind between two nodes. The test fails if there is none.
 func (tc *testCluster) deliver(from, to *testNode, kind wire.Kind) {
 	tc.t.Helper()
@@ -244,9 +252,7 @@ func (tc *testCluster) drop(from, to *testNode, kind wire.Kind) {
 func (tc *testCluster) storeAtOne(n *testNode, key, value string) {
 	tc.t.Helper()
 	n.submitAt(Levels{W: One}, "set", key, value)
-	for ok := true; ok; {
-		_, ok = tc.take(nil, nil, 0)
-	}
+	tc.takeAll()
 }
 
 // whileIsolated runs f while a node takes all others for down, so that it is the soft primary.

@@ -2,11 +2,27 @@ package coordinator
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
+
+// overtake holds back the messages of a's write until b has taken the lead and run an INCR. It returns the
+// INCR when both have ended.
+func (s *leadScene) overtake(write *clientRequest) *clientRequest {
+	synctest.Wait()
+	late := s.takeAll()
+	s.forgetHolder(s.b)
+	incr := s.b.submit("incr", "k")
+	s.await(incr)
+	for _, e := range late {
+		s.handle(e)
+	}
+	s.await(write)
+	return incr
+}
 
 // A write moves with the lead, and the next holder adds to its value before any replica has acknowledged
 // it. The write keeps its first reply and its one effect.
@@ -19,15 +35,8 @@ func TestWriteThatMovedWithTheLeadStands(t *testing.T) {
 	for reply, write := range writes {
 		inLeadScene(t, func(s *leadScene) {
 			first := write(s.a, "100")
-			late := s.takeAll()
 			s.b.SetReach(s.a.id, Suspect)
-			s.forgetHolder(s.b)
-			second := s.b.submit("incr", "k")
-			s.await(second)
-			for _, e := range late {
-				s.handle(e)
-			}
-			s.await(first)
+			second := s.overtake(first)
 			if got := s.getFromAll(s.c, "k"); first.Err != nil || string(first.Out) != reply || string(second.Out) != "101" || got != "101" {
 				t.Errorf("the write replies %q, %v, want %q; INCR replies %q, and the value is %s", first.Out, first.Err, reply, second.Out, got)
 			}
@@ -43,14 +52,7 @@ func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
 		s.drop(s.b, s.a, wire.Replicate)
 		s.await(missed)
 		first := s.a.submit("getset", "k", "100")
-		late := s.takeAll()
-		s.forgetHolder(s.b)
-		second := s.b.submit("incr", "k")
-		s.await(second)
-		for _, e := range late {
-			s.handle(e)
-		}
-		s.await(first)
+		second := s.overtake(first)
 		if got := s.getFromAll(s.c, "k"); first.Err != ErrTimeout || got != string(second.Out) {
 			t.Errorf("GETSET replies %q, %v; INCR replies %q, and the value is %s", first.Out, first.Err, second.Out, got)
 		}

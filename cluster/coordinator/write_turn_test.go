@@ -45,15 +45,6 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 	})
 }
 
-// takeAll removes all messages that are under way.
-func (tc *testCluster) takeAll() (all []envelope) {
-	synctest.Wait()
-	for e, ok := tc.take(nil, nil, 0); ok; e, ok = tc.take(nil, nil, 0) {
-		all = append(all, e)
-	}
-	return all
-}
-
 // forgetHolder makes a node take the lead instead of sending its writes to the node that has it.
 func (s *leadScene) forgetHolder(n *testNode) {
 	n.leads.mu.Lock()
@@ -110,6 +101,7 @@ func TestSetOfNewHolderReplacesMissedIncrements(t *testing.T) {
 			s.b.SettlePartition(s.part, s.b.UnsettledCount(s.part))
 			s.b.SetReach(s.a.id, Suspect)
 			set(s.b, "200")
+			synctest.Wait()
 			if slices.ContainsFunc(s.takeAll(), func(e envelope) bool { return e.kind == wire.Read }) {
 				t.Errorf("%s reads a quorum although the replicas were compared since", name)
 			}
