@@ -69,25 +69,30 @@ func TestStrict(t *testing.T) {
 	}
 }
 
-// Without faults nearly all strict writes take one round trip. Otherwise TestStrict would check only
-// the slow path.
+// Once a leader has swept its partition, every strict write takes one round trip. Otherwise TestStrict
+// would check only the slow path. How many writes come before that depends on the scheduler.
 func TestStrictWritesTakeOneRoundTrip(t *testing.T) {
 	c := strictConfig(0)
-	c.Plan.Strikes = nil
+	c.Partitions, c.Plan.Strikes = 1, nil // so the first write begins the only term
 	simulateStrict(t, c, func(s *strictRun) []*linear.Op {
 		defer s.close()
 		if !s.form() || !s.converge() {
 			return nil
 		}
-		s.allow(time.Second, 1000)
-		s.runPlan()
-		var writes, readFirst uint64
-		for _, m := range s.machines {
-			writes += m.up().Requests().StrictWrites.Load()
-			readFirst += m.up().Requests().StrictCollects.Load()
+		count := func() (writes, readFirst uint64) {
+			for _, m := range s.machines {
+				writes += m.up().Requests().StrictWrites.Load()
+				readFirst += m.up().Requests().StrictCollects.Load()
+			}
+			return writes, readFirst
 		}
-		if writes < 100 || 20*readFirst > writes {
-			t.Errorf("%d of %d writes have read a majority first", readFirst, writes)
+		s.allow(0, 50)
+		s.runFor(2 * time.Second)
+		early, earlyReadFirst := count()
+		s.allow(0, 1000)
+		s.runPlan()
+		if writes, readFirst := count(); writes-early < 100 || readFirst != earlyReadFirst {
+			t.Errorf("%d of %d writes have read a majority first", readFirst-earlyReadFirst, writes-early)
 		}
 		s.recordReplies()
 		return s.load.History()
