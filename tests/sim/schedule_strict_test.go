@@ -134,8 +134,10 @@ func TestStrictMoveLosesNothing(t *testing.T) {
 // destination only, and learns of the source when that leader returns. The item must be in a list.
 func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 	runScene(t, func(c *Config) { c.Pipeliners, c.Loops = 1, 1 }, func(s *scene) {
+		const steps, enough = 24, 2
 		order, unknown := s.preferenceList("k"), 0
-		for i := range 24 {
+		// Delays are random, so a round of steps may miss the moment in which the outcome is open.
+		for i := 0; i < steps || unknown < enough && i < 20*steps; i++ {
 			from, to := fmt.Sprint("{k}from", i), fmt.Sprint("{k}to", i)
 			client, move := s.listen(order[0]), "lmove %s %s left left"
 			if i%6 > 0 {
@@ -148,7 +150,7 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 					unknown++
 				}
 			})
-			s.runFor(time.Duration(i) * 400 * time.Microsecond)
+			s.runFor(time.Duration(i%steps) * 400 * time.Microsecond)
 			s.net.Block(order[0], order[1])
 			s.net.Block(order[0], order[2])
 			s.runFor(4 * time.Second)
@@ -156,10 +158,10 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 			s.heal()
 			s.awaitSettled()
 			if got := s.say(order[0], quorums, from, "lpop") + s.say(order[0], quorums, to, "lpop"); !strings.Contains(got, "item") {
-				t.Errorf("%s, cut off after %d steps: the lists begin with %q", move, i, got)
+				t.Errorf("%s, cut off after %d steps: the lists begin with %q", move, i%steps, got)
 			}
 		}
-		if unknown < 2 {
+		if unknown < enough {
 			t.Errorf("%d moves have timed out", unknown)
 		}
 	})
