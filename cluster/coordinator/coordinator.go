@@ -192,9 +192,11 @@ func (c *Coordinator) Unserved() (n int) {
 // Waiting returns the number of requests that wait for other nodes.
 func (c *Coordinator) Waiting() int { return c.pending.count() }
 
-// Busy reports whether so many requests wait for other nodes that further concurrent requests would
-// not raise the throughput.
-func (c *Coordinator) Busy() bool { return c.pending.busy.Load() }
+// Busy reports whether so many requests wait, for other nodes or for their keys, that further concurrent
+// requests would not raise the throughput.
+func (c *Coordinator) Busy() bool {
+	return c.pending.busy.Load() || c.queues.waiting.Load() > busyAbove
+}
 
 // wake passes a timer on to the request that has set it, if that still waits.
 func (c *Coordinator) wake(id uint64, why timer) {

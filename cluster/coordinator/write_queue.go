@@ -32,13 +32,15 @@ import (
 type queues struct {
 	open    atomic.Int64 // keys that have a queue
 	waiting atomic.Int64 // writes in all queues
+	bytes   atomic.Int64 // of their keys and arguments
 	stripes [queueStripes]queueStripe
 }
 
 const (
 	queueStripes = 64
-	// maxQueued bounds the writes that wait in all queues. Further writes are refused.
-	maxQueued = 16384
+	// alwaysQueued writes may wait, whatever their size. More have the bounds of requests that wait for
+	// other nodes: while a lead moves, all SETs of its keys wait here instead of there.
+	alwaysQueued = 16384
 )
 
 type queueStripe struct {
@@ -89,13 +91,19 @@ func (q *queues) join(w *writeOp) error {
 	if k == nil {
 		return nil
 	}
-	if q.waiting.Add(1) > maxQueued {
-		q.waiting.Add(-1)
+	if n, bytes := q.waiting.Add(1), q.bytes.Add(int64(w.Size())); n > maxPending || n > alwaysQueued && bytes > maxPendingBytes {
+		q.uncount(w)
 		return ErrOverloaded
 	}
 	w.Keep()
 	k.waiting = append(k.waiting, queued{write: w})
 	return errQueued
+}
+
+// uncount notes that a write does not wait any more.
+func (q *queues) uncount(w *writeOp) {
+	q.waiting.Add(-1)
+	q.bytes.Add(-int64(w.Size()))
 }
 
 // hold makes later writes of the key wait until w releases it. The caller holds the key's lock.
@@ -170,7 +178,7 @@ func (c *Coordinator) release(t ring.Token) {
 			continue
 		}
 		w := k.next()
-		q.waiting.Add(-1)
+		q.uncount(w)
 		st.mu.Unlock()
 		c.o.Replica.Do(w)
 		st.mu.Lock()

@@ -1,0 +1,71 @@
+package coordinator
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"testing"
+
+	"kvstore/cluster/ring"
+)
+
+// queueSets has a SET wait for the lead at a, and submits more SETs of its key. The lead comes with resume.
+func (s *leadScene) queueSets(n int, value func(i int) string) (sets []*clientRequest, resume func()) {
+	ask := s.a.o.Lead
+	s.a.o.Lead = func(ring.Partition) {}
+	s.a.LoseLeads()
+	for i := range 1 + n {
+		sets = append(sets, s.a.submit("set", "k", value(i)))
+	}
+	return sets, func() { ask(s.part) }
+}
+
+// Connections that pipeline have to slow down while their SETs wait for the lead. Otherwise they would
+// fill the queues.
+func TestSetsQueueUpDuringHandover(t *testing.T) {
+	inLeadScene(t, func(s *leadScene) {
+		const queued = busyAbove + 1
+		sets, resume := s.queueSets(queued, strconv.Itoa)
+		if !s.a.Busy() {
+			t.Error("the node is not busy")
+		}
+		resume()
+		s.await(sets...)
+		for i, r := range sets {
+			if r.Err != nil {
+				t.Fatalf("SET %d: %v", i, r.Err)
+			}
+		}
+		if got := s.getFromAll(s.c, "k"); got != strconv.Itoa(queued) || s.a.Busy() || s.a.queues.bytes.Load() != 0 {
+			t.Errorf("the value is %s; busy: %v; %d bytes are queued", got, s.a.Busy(), s.a.queues.bytes.Load())
+		}
+	})
+}
+
+func TestQueuedWritesAreBounded(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		writes, bytes int64 // in the queues of other keys
+		want          error // for the second write that joins
+	}{
+		{"many and small", maxPending - 2, 0, nil},
+		{"few and large", alwaysQueued - 2, maxPendingBytes, nil},
+		{"many and large", alwaysQueued - 1, maxPendingBytes, ErrOverloaded},
+		{"filling the bytes", alwaysQueued, maxPendingBytes - 1500, ErrOverloaded},
+		{"too many", maxPending - 1, 0, ErrOverloaded},
+	} {
+		inLeadScene(t, func(s *leadScene) {
+			q := &s.a.queues
+			q.waiting.Store(c.writes)
+			q.bytes.Store(c.bytes)
+			sets, resume := s.queueSets(2, func(int) string { return strings.Repeat("v", 1000) })
+			resume()
+			if s.await(sets...); sets[1].Err != nil || !errors.Is(sets[2].Err, c.want) {
+				t.Errorf("%s: %v and %v, want nil and %v", c.name, sets[1].Err, sets[2].Err, c.want)
+			}
+			if q.waiting.Load() != c.writes || q.bytes.Load() != c.bytes {
+				t.Errorf("%s: %d writes of %d bytes are left", c.name, q.waiting.Load()-c.writes, q.bytes.Load()-c.bytes)
+			}
+		})
+	}
+}
