@@ -19,7 +19,7 @@ func dumpCommands() []*Command {
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "restore", Arity: -4, Flags: Write | DenyOOM, Categories: CatDangerous, Since: "2.6.0", Complexity: "O(N) in the size of the value",
-			Summary: "Creates a key from a `DUMP` of kvstore or of Redis 7. `IDLETIME` and `FREQ` have no effect.",
+			Summary: "Creates a key from a `DUMP` of kvstore, of Redis 7 or 8, or of Valkey. `IDLETIME` and `FREQ` have no effect.",
 			Args: []Arg{keyArg("key"), integerArg("ttl"), stringArg("serialized-value"),
 				tokenArg("replace", "REPLACE").since("3.0.0").optional(), tokenArg("absttl", "ABSTTL").since("5.0.0").optional(),
 				integerArg("seconds").after("IDLETIME").since("5.0.0").optional(), integerArg("frequency").after("FREQ").since("5.0.0").optional()},

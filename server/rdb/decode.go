@@ -28,7 +28,7 @@ func Decode(payload []byte, limit int, fn func(Element)) (Type, error) {
 	if end < 1 || checksum(payload[:end+2]) != binary.LittleEndian.Uint64(payload[end+2:]) {
 		return 0, ErrChecksum
 	}
-	d := decoder{reader: reader{rest: payload[1:end]}, limit: limit, fn: fn}
+	d := decoder{reader: reader{rest: payload[1:end]}, limit: limit, fn: fn, names: map[string]bool{}}
 	t := d.value(Type(payload[0]))
 	d.require(d.elements > 0 && len(d.rest) == 0)
 	return t, d.err
@@ -88,9 +88,15 @@ type decoder struct {
 	limit    int
 	fn       func(Element)
 	elements int
+	names    map[string]bool
 }
 
-func (d *decoder) emit(e Element) {
+// emit passes on an element of a value of type t. Only a list may have an element twice.
+func (d *decoder) emit(t Type, e Element) {
+	if t != String && t != List {
+		d.require(!d.names[string(e.Text)])
+		d.names[string(e.Text)] = true
+	}
 	if d.elements++; d.require(!math.IsNaN(e.Score)) {
 		d.fn(e)
 	}
@@ -99,7 +105,7 @@ func (d *decoder) emit(e Element) {
 func (d *decoder) value(t Type) Type {
 	switch t {
 	case String:
-		d.emit(Element{Text: d.text()})
+		d.emit(t, Element{Text: d.text()})
 	case List, Set, Hash, SortedSet:
 		for n := d.length(); n > 0 && d.err == nil; n-- {
 			e := Element{Text: d.text()}
@@ -109,14 +115,14 @@ func (d *decoder) value(t Type) Type {
 			case SortedSet:
 				e.Score = math.Float64frombits(d.unsigned(8))
 			}
-			d.emit(e)
+			d.emit(t, e)
 		}
 	case packedList:
-		const plainNode = 1
+		const plainNode, packedNode = 1, 2
 		for n := d.length(); n > 0 && d.err == nil; n-- {
-			if d.length() == plainNode {
+			if node := d.length(); node == plainNode {
 				d.value(String)
-			} else {
+			} else if d.require(node == packedNode) {
 				d.listpack(List)
 			}
 		}
@@ -178,28 +184,36 @@ func (d *decoder) integers() Type {
 	width, n := in.unsigned(4), in.unsigned(4)
 	if d.require((width == 2 || width == 4 || width == 8) && width*n == uint64(len(in.rest))) {
 		for range n {
-			d.emit(Element{Text: in.integer(width)})
+			d.emit(Set, Element{Text: in.integer(width)})
 		}
 	}
 	return Set
 }
 
+// listpack reads the size in bytes, the number of entries, the entries and an end mark.
 func (d *decoder) listpack(t Type) Type {
-	const headerSize = 6
+	const uncounted = math.MaxUint16
 	in := reader{rest: d.text()}
-	for in.take(headerSize); len(in.rest) > 1; {
-		e := Element{Text: in.entry()}
+	size := uint64(len(in.rest))
+	in.require(in.unsigned(4) == size)
+	count, entries := in.unsigned(2), uint64(0)
+	next := func() []byte {
+		entries++
+		return in.entry()
+	}
+	for len(in.rest) > 1 {
+		e := Element{Text: next()}
 		switch t {
 		case Hash:
-			e.Value = in.entry()
+			e.Value = next()
 		case SortedSet:
 			var err error
-			e.Score, err = strconv.ParseFloat(string(in.entry()), 64)
+			e.Score, err = strconv.ParseFloat(string(next()), 64)
 			in.require(err == nil)
 		}
-		d.emit(e)
+		d.emit(t, e)
 	}
-	d.require(string(in.rest) == "\xff")
+	d.require(string(in.rest) == "\xff" && (count == entries || count == uncounted))
 	return t
 }
 
@@ -220,12 +234,22 @@ func (r *reader) entry() (text []byte) {
 	case r.require(first <= 0xf4):
 		text = r.integer([...]uint64{2, 3, 4, 8}[first-0xf1])
 	}
-	// The size of the entry follows, for reading backwards. It takes one more byte at each bound.
-	size := before - len(r.rest)
-	for _, bound := range [...]int{0, 1 << 7, 1<<14 - 1, 1<<21 - 1, 1<<28 - 1} {
-		if size >= bound {
-			r.take(1)
+	r.backLength(uint64(before - len(r.rest)))
+	return text
+}
+
+// backLength reads the size that ends an entry, in groups of seven bits. All groups but the first
+// have the top bit. Redis 7 puts a group of zeros before 2^14-1, 2^21-1 and 2^28-1. Redis 8.8 and
+// Valkey 9.1 do not.
+func (r *reader) backLength(size uint64) {
+	n := r.unsigned(1)
+	r.require(n < 0x80 && (n > 0 || size == 1<<14-1 || size == 1<<21-1 || size == 1<<28-1))
+	for range 4 {
+		if n < size {
+			group := r.unsigned(1)
+			r.require(group >= 0x80)
+			n = n<<7 | group&0x7f
 		}
 	}
-	return text
+	r.require(n == size)
 }

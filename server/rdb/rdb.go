@@ -3,8 +3,9 @@
 //	type ‖ value ‖ version, 2 bytes ‖ CRC-64 of all that, 8 bytes
 //
 // It writes the plain encodings, which Redis reads since version 5. It also reads the compact
-// encodings of Redis 7: listpacks, sets of integers, and compressed strings. The ziplists of older
-// versions, streams, and hashes with expiring fields are ErrFormat.
+// encodings of Redis 7 and 8 and of Valkey: listpacks, sets of integers, and compressed strings. Each
+// count and length must agree with the data. The ziplists of older versions, streams, and hashes with
+// expiring fields are ErrFormat.
 //
 // It also writes files with many keys, which Redis loads at its start.
 //
