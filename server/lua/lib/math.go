@@ -26,7 +26,7 @@ func mathLibrary(s *vm.State, g *generator) *vm.Table {
 		},
 	}
 	for name, f := range map[string]func(float64) float64{
-		"abs": math.Abs, "ceil": math.Ceil, "floor": math.Floor, "sqrt": math.Sqrt, "exp": math.Exp, "log": math.Log, "log10": log10,
+		"abs": math.Abs, "ceil": math.Ceil, "floor": math.Floor, "sqrt": math.Sqrt, "exp": vm.Exp, "log": vm.Log, "log10": vm.Log10,
 		"sin": math.Sin, "cos": math.Cos, "tan": math.Tan, "asin": math.Asin, "acos": math.Acos, "atan": math.Atan,
 		"sinh": math.Sinh, "cosh": math.Cosh, "tanh": math.Tanh,
 		"deg": func(x float64) float64 { return x / degree },
@@ -34,22 +34,13 @@ func mathLibrary(s *vm.State, g *generator) *vm.Table {
 	} {
 		fs[name] = func(s *vm.State) int { return s.Return(vm.Number(f(s.NumberArg(1)))) }
 	}
-	for name, f := range map[string]func(a, b float64) float64{"fmod": math.Mod, "mod": math.Mod, "pow": math.Pow, "atan2": math.Atan2} {
+	for name, f := range map[string]func(a, b float64) float64{"fmod": math.Mod, "mod": math.Mod, "pow": vm.Pow, "atan2": math.Atan2} {
 		fs[name] = func(s *vm.State) int { return s.Return(vm.Number(f(s.NumberArg(1), s.NumberArg(2)))) }
 	}
 	t := fs.Table(s)
 	t.SetField(s, "pi", vm.Number(math.Pi))
 	t.SetField(s, "huge", vm.Number(math.Inf(1)))
 	return t
-}
-
-// log10 is exact for powers of ten, unlike math.Log10. Scripts count digits with it.
-func log10(x float64) float64 {
-	log := math.Log10(x)
-	if n := math.Round(log); vm.IsFinite(n) && math.Pow10(int(n)) == x {
-		return n
-	}
-	return log
 }
 
 func extreme(beats func(a, b float64) bool) vm.Native {

@@ -130,6 +130,9 @@ local t = {} for i = 1, 50 do t[i] = i end table.sort(t, function(a, b) return a
 table.sort({1, 2, 3, 4, 5}, function() return true end)
 math.randomseed(42) return {math.random(100), math.random(5, 9), tostring(math.random())}
 = math.floor(math.log10(1000)), math.floor(math.log10(1e15)), math.sqrt(2), math.exp(1), math.deg(1), math.ldexp(1, 4), math.frexp(8), math.modf(-1.5)
+local t = {} for i, x in ipairs{8^(1/3), 27^(1/3), 1000^(1/3), math.pow(125, 1/3), 1.1^10, 1.05^-30, 10^308, 10^-5, 0.999^5000, (-1.5)^2001, (-2)^-1073, 2^0.5, 2^1023.5, 7^1e300, 0.5^1e308, (-1)^1e308, 0^0, 0^-1, 5e-324^0.25, (1 + 2^-52)^(2^60)} do t[i] = ("%.17g"):format(x) end return t
+local t = {} for i = 1, 40 do t[i] = ("%.17g %.17g"):format(math.exp(i - 20), math.log(i / 4)) end return {t, tostring(math.exp(710)), tostring(math.exp(-1 / 0)), tostring(math.log(0))}
+local wrong = {} for i = -300, 300 do if math.log10(tonumber("1e" .. i)) ~= i then wrong[#wrong + 1] = i end end return wrong
 = cjson.encode{id = 1, name = "a/b\1\127é", tags = {}, opts = {delay = 0.5, attempts = 3}, none = cjson.null, list = {1, nil, 3}}
 = cjson.decode('{"a": [1, -2.5e1, true, null], "b": "\\u00e9\\ud83d\\ude00\\n", "c": {}}')
 = cjson.encode{[100] = 1}

@@ -89,7 +89,7 @@ func calculate(op byte, a, b float64) float64 {
 	case '%':
 		return a - float64(math.Floor(a/b)*b) // the conversion prevents a fused multiply-add
 	case '^':
-		return math.Pow(a, b)
+		return Pow(a, b)
 	}
 	return -a
 }
