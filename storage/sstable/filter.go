@@ -3,8 +3,8 @@ package sstable
 import (
 	"encoding/binary"
 	"math/bits"
-	"slices"
 
+	"github.com/bits-and-blooms/bloom/v3"
 	"github.com/cespare/xxhash/v2"
 
 	layout "kvstore/storage/key"
@@ -41,20 +41,14 @@ func cellOf(h uint64, n uint32) int {
 	return int(hi)
 }
 
-// bloomBits derives a number from a hash. Each group of bitsPerLocation bits in it is one location.
-func bloomBits(h uint64) uint64 {
+// locate sets locs to the positions of a key's bits within its cell.
+func locate(locs []uint64, h uint64) {
 	x := h * 0xff51afd7ed558ccd
-	return x ^ x>>33
-}
-
-// locations returns the positions of a key's bits within its cell.
-func locations(h uint64) (locs [maxProbes]uint64) {
-	x := bloomBits(h)
+	x ^= x >> 33
 	for i := range locs {
-		locs[i] = x & (cellBits - 1)
+		locs[i] = x % cellBits
 		x >>= bitsPerLocation
 	}
-	return locs
 }
 
 // appendFilter appends the filter for these hashes: its header and cells.
@@ -69,15 +63,18 @@ func appendFilter(dst []byte, hashes []uint64, bitsPerKey int) []byte {
 	if cells == 0 {
 		return dst
 	}
-	start := len(dst)
-	dst = slices.Grow(dst, cells*cellSize)[:start+cells*cellSize]
-	clear(dst[start:])
+	words := make([]uint64, cells*cellWords)
+	filter := bloom.From(words, uint(probes))
+	locs := make([]uint64, probes, maxProbes)
 	for _, h := range hashes {
-		cell := (*[cellSize]byte)(dst[start+cellOf(h, uint32(cells))*cellSize:])
-		locs := locations(h)
-		for _, l := range locs[:probes] {
-			cell[l/8] |= 1 << (l % 8)
+		first := uint64(cellOf(h, uint32(cells))) * cellBits
+		locate(locs, h)
+		for _, l := range locs {
+			filter.BitSet().Set(uint(first + l)) // Add would hash the key again
 		}
+	}
+	for _, w := range words {
+		dst = binary.LittleEndian.AppendUint64(dst, w)
 	}
 	return dst
 }
@@ -104,19 +101,17 @@ func parsePartition(data []byte) (p partition, ok bool) {
 }
 
 // mayHave reports whether the partition may have a key with this hash. It is always true without a
-// filter. It tests the same bits as bloom.TestLocations, but in place, and it stops at the first
-// bit that is not set.
+// filter.
 func (p *partition) mayHave(h uint64) bool {
 	if len(p.cells) == 0 {
 		return true
 	}
 	cell := (*[cellSize]byte)(p.cells[cellOf(h, uint32(len(p.cells)/cellSize))*cellSize:])
-	x := bloomBits(h)
-	for range p.probes {
-		if cell[x&(cellBits-1)>>3]&(1<<(x&7)) == 0 {
-			return false
-		}
-		x >>= bitsPerLocation
+	var words [cellWords]uint64
+	for i := range words {
+		words[i] = binary.LittleEndian.Uint64(cell[8*i:])
 	}
-	return true
+	var locs [maxProbes]uint64
+	locate(locs[:], h)
+	return bloom.FromWithM(words[:], cellBits, uint(p.probes)).TestLocations(locs[:p.probes])
 }

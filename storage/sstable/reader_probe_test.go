@@ -7,8 +7,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/bits-and-blooms/bloom/v3"
-
 	"kvstore/storage/cache"
 )
 
@@ -77,36 +75,6 @@ func TestBoundsFind(t *testing.T) {
 			}
 			if at, sure := b.find(prefix); at != want || sure == equal {
 				t.Fatalf("prefix %x from %x in %x: %d, sure %v; want %d", prefix, smallest, largest, at, sure, want)
-			}
-		}
-	}
-}
-
-// TestFilterIsABloomFilter compares a cell with a filter of the bloom library over the same words.
-func TestFilterIsABloomFilter(t *testing.T) {
-	r := rand.New(rand.NewPCG(11, 11))
-	for bits := range 16 {
-		hashes := make([]uint64, 200)
-		for i := range hashes {
-			hashes[i] = r.Uint64()
-		}
-		var empty blockBuilder
-		p, ok := parsePartition(empty.finish(appendFilter(nil, hashes, bits)))
-		if !ok {
-			t.Fatal("the partition cannot be parsed")
-		}
-		for range 1000 {
-			h, want := r.Uint64(), true
-			if len(p.cells) > 0 {
-				words := make([]uint64, cellWords)
-				for i := range words {
-					words[i] = binary.LittleEndian.Uint64(p.cells[cellOf(h, uint32(len(p.cells)/cellSize))*cellSize+8*i:])
-				}
-				locs := locations(h)
-				want = bloom.FromWithM(words, cellBits, uint(p.probes)).TestLocations(locs[:p.probes])
-			}
-			if p.mayHave(h) != want {
-				t.Fatalf("%d bits a key: hash %x passes: %v", bits, h, !want)
 			}
 		}
 	}
