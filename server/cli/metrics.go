@@ -99,7 +99,7 @@ func serverSampler(table *command.Table, stats *command.Stats, clients command.C
 		counter("keyspace_hits_total", "Lookups of existing keys.", float64(stats.Hits.Load()))
 		counter("keyspace_misses_total", "Lookups of missing keys.", float64(stats.Misses.Load()))
 		for code, n := range stats.ErrorCounts() {
-			counter("error_replies_total", "Error replies by their first word.", float64(n), "code", code)
+			counter("error_replies_total", "Error replies by their code. OTHER counts the codes that scripts make up.", float64(n), "code", code)
 		}
 		for i := range table.Len() {
 			c, name := &stats.Commands[i], table.ByIndex(i).FullName()

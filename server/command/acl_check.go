@@ -150,7 +150,7 @@ func (d denial) errorText(prefix string, u *acl.User) string {
 	case d.option != "":
 		return "ERR " + d.option + " option of SORT denied due to insufficient ACL permissions."
 	case d.reason == acl.DeniedCommand:
-		return prefix + d.explain(u)
+		return prefix + printable([]byte(d.explain(u)))
 	}
 	return prefix + "No permissions to access a " + d.reason.String()
 }

@@ -203,7 +203,7 @@ func appendClient(dst []byte, client *ClientInfo, now time.Time) []byte {
 	number(" omem=", int64(s.OutputBytes+pushed.Queued))
 	number(" tot-mem=", int64(s.QueryBytes+s.OutputBytes+pushed.Queued))
 	text(" events=r cmd=", lastCommand(s))
-	text(" user=", s.userName())
+	text(" user=", printable([]byte(s.userName())))
 	number(" redir=", redirectOf(pushed))
 	number(" resp=", int64(s.Proto))
 	text(" lib-name=", s.LibName)

@@ -3,6 +3,9 @@ package command
 import (
 	"context"
 	"errors"
+	"fmt"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/tidwall/redcon"
 
@@ -36,10 +39,10 @@ var clusterErrors = [...]struct {
 func AppendError(out []byte, err error) []byte {
 	for _, e := range clusterErrors {
 		if errors.Is(err, e.err) {
-			return redcon.AppendError(out, e.text+err.Error())
+			return redcon.AppendError(out, printable([]byte(e.text+err.Error())))
 		}
 	}
-	return redcon.AppendError(out, "ERR "+err.Error())
+	return redcon.AppendError(out, printable([]byte("ERR "+err.Error())))
 }
 
 // replyWrongType replies to an operation on a key that holds a value of another type than it needs.
@@ -82,12 +85,26 @@ func AppendArityError(out []byte, c *Command) []byte {
 
 func echo(b []byte) []byte { return b[:min(len(b), maxEcho)] }
 
-// printable replaces line breaks, which would end the reply.
+// printable prepares text that clients print as it is, such as errors and INFO. It replaces line
+// breaks, which would end the reply, and escapes other control characters, which a terminal obeys.
 func printable(text []byte) string {
-	for i, b := range text {
-		if b == '\r' || b == '\n' {
-			text[i] = ' '
+	out := make([]byte, 0, len(text))
+	for len(text) > 0 {
+		r, size := utf8.DecodeRune(text)
+		if size == 1 {
+			r = rune(text[0]) // terminals without UTF-8 have control characters above 0x7f
 		}
+		switch {
+		case r == '\r' || r == '\n':
+			out = append(out, ' ')
+		case unicode.IsControl(r):
+			for _, b := range text[:size] {
+				out = fmt.Appendf(out, `\x%02x`, b)
+			}
+		default:
+			out = append(out, text[:size]...)
+		}
+		text = text[size:]
 	}
-	return string(text)
+	return string(out)
 }

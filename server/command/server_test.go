@@ -215,16 +215,6 @@ func TestInfoSections(t *testing.T) {
 	}
 }
 
-func TestErrorKindsAreBounded(t *testing.T) {
-	var s Stats
-	for i := range 3 * maxErrorKinds {
-		s.CountError([]byte("-" + strings.Repeat("X", i+1) + " text"))
-	}
-	if n := len(s.ErrorCounts()); n != maxErrorKinds || s.Errors.Load() != 3*maxErrorKinds {
-		t.Errorf("%d kinds of %d errors", n, s.Errors.Load())
-	}
-}
-
 func TestBindHosts(t *testing.T) {
 	for addrs, want := range map[string]string{"127.0.0.1:1": "127.0.0.1", "127.0.0.1:1,[::1]:1": "127.0.0.1 ::1", ":1": "*", "": "*"} {
 		if got := hostsOf(addrs); got != want {

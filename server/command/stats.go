@@ -2,8 +2,6 @@ package command
 
 import (
 	"bytes"
-	"maps"
-	"sync"
 	"sync/atomic"
 )
 
@@ -22,7 +20,7 @@ type Stats struct {
 	// ExpiredAtReset is the number of expired keys at the last reset of the counters.
 	ExpiredAtReset atomic.Int64
 
-	kinds errorKinds
+	byCode [len(errorCodes)]atomic.Int64 // error replies
 }
 
 // CountLookup counts a lookup of a key. Connections accumulate their lookups and do not call it.
@@ -34,15 +32,12 @@ func (s *Stats) CountLookup(found bool) {
 	}
 }
 
-// errorKinds counts error replies by their first word.
-type errorKinds struct {
-	mu     sync.Mutex
-	counts map[string]int64 // guarded by mu
+// errorCodes are the first words of the server's own errors. A script can return any word, and the
+// codes become labels of metrics and field names of INFO. So the last one counts all other words.
+var errorCodes = [...]string{
+	"ERR", "MOVED", "WRONGTYPE", "BUSYKEY", "CLUSTERDOWN", "CORRUPT", "CROSSSLOT", "DENIED", "EXECABORT", "MISCONF", "NOAUTH", "NOPERM",
+	"NOPROTO", "NOQUORUM", "NOSCRIPT", "NOTBUSY", "OOM", "OVERLOADED", "TIMEOUT", "UNBLOCKED", "WRONGPASS", "OTHER",
 }
-
-// maxErrorKinds limits the number of distinct error codes. There are a dozen; others can only come
-// from another node's errors.
-const maxErrorKinds = 64
 
 // CountError counts an error reply. reply begins with "-" and the error code.
 func (s *Stats) CountError(reply []byte) {
@@ -51,22 +46,22 @@ func (s *Stats) CountError(reply []byte) {
 	if end := bytes.IndexAny(code, " \r\n"); end >= 0 {
 		code = code[:end]
 	}
-	k := &s.kinds
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.counts == nil {
-		k.counts = make(map[string]int64)
+	i := 0
+	for i < len(errorCodes)-1 && errorCodes[i] != string(code) {
+		i++
 	}
-	if _, known := k.counts[string(code)]; known || len(k.counts) < maxErrorKinds {
-		k.counts[string(code)]++
-	}
+	s.byCode[i].Add(1)
 }
 
-// ErrorCounts returns the number of error replies by code.
+// ErrorCounts returns the number of error replies for each code that has occurred.
 func (s *Stats) ErrorCounts() map[string]int64 {
-	s.kinds.mu.Lock()
-	defer s.kinds.mu.Unlock()
-	return maps.Clone(s.kinds.counts)
+	counts := map[string]int64{}
+	for i, code := range errorCodes {
+		if n := s.byCode[i].Load(); n > 0 {
+			counts[code] = n
+		}
+	}
+	return counts
 }
 
 // CommandStats holds the counters of one command.
@@ -91,7 +86,7 @@ func (s *Stats) Reset() {
 	for _, n := range []*atomic.Int64{&s.Connections, &s.Rejected, &s.Processed, &s.Errors, &s.InputBytes, &s.OutputBytes, &s.Hits, &s.Misses} {
 		n.Store(0)
 	}
-	s.kinds.mu.Lock()
-	clear(s.kinds.counts)
-	s.kinds.mu.Unlock()
+	for i := range s.byCode {
+		s.byCode[i].Store(0)
+	}
 }

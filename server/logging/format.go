@@ -1,10 +1,14 @@
 package logging
 
 import (
+	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/rs/zerolog"
 )
@@ -28,9 +32,39 @@ func (w *levelWriter) WriteLevel(level zerolog.Level, line []byte) (int, error) 
 // out.
 func formatted(out io.Writer, format string, colour bool) io.Writer {
 	if format == "console" {
-		return zerolog.ConsoleWriter{Out: out, TimeFormat: time.DateTime + ".000", NoColor: !colour}
+		return zerolog.ConsoleWriter{Out: out, TimeFormat: time.DateTime + ".000", NoColor: !colour, FormatPrepare: escapeMessage}
 	}
-	return out
+	return jsonWriter{out}
+}
+
+// escapeMessage escapes the message of an event, which may quote a client. The console format
+// escapes only the other fields.
+func escapeMessage(event map[string]any) error {
+	if message, ok := event[zerolog.MessageFieldName].(string); ok {
+		event[zerolog.MessageFieldName] = escapeControls(message)
+	}
+	return nil
+}
+
+// jsonWriter escapes the control characters that JSON allows in strings.
+type jsonWriter struct{ out io.Writer }
+
+func (w jsonWriter) Write(line []byte) (int, error) {
+	_, err := io.WriteString(w.out, escapeControls(strings.TrimSuffix(string(line), "\n"))+"\n")
+	return len(line), err
+}
+
+// escapeControls writes control characters as JSON does, so that no terminal obeys them.
+func escapeControls(text string) string {
+	var out []byte
+	for _, r := range text {
+		if unicode.IsControl(r) {
+			out = fmt.Appendf(out, `\u%04x`, r)
+		} else {
+			out = utf8.AppendRune(out, r)
+		}
+	}
+	return string(out)
 }
 
 // stamp adds the time in milliseconds. zerolog's own timestamp has whole seconds, unless a global

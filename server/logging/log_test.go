@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode"
+	"unicode/utf8"
 )
 
 func TestFormats(t *testing.T) {
@@ -26,6 +28,19 @@ func TestFormats(t *testing.T) {
 		log.Close(time.Minute)
 		if !regexp.MustCompile(pattern).MatchString(out.text()) {
 			t.Errorf("%s: got %s, want %s", format, out.text(), pattern)
+		}
+	}
+}
+
+func TestControlCharactersAreEscaped(t *testing.T) {
+	const text = "a\x1b[2J\x7f\u009b\x9b\nb"
+	for _, format := range []string{"json", "console"} {
+		var out output
+		log := open(t, &out, format)
+		log.Warn().Str("text", text).Bytes("key", []byte(text)).Err(errors.New(text)).Msg(text)
+		log.Close(time.Minute)
+		if line := strings.TrimSuffix(out.text(), "\n"); strings.Count(line, "[2J") != 4 || strings.ContainsFunc(line, unicode.IsControl) || !utf8.ValidString(line) {
+			t.Errorf("%s: %q", format, line)
 		}
 	}
 }

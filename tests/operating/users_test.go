@@ -158,3 +158,19 @@ func TestAdminPortAsksForUsers(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesOfUsersDoNotSteerTerminals(t *testing.T) {
+	t.Parallel()
+	const name, shown = "é\x1b[2J\u009b\x9b", `é\x1b[2J\xc2\x9b\x9b`
+	n := process.Single(t)
+	root, user := process.Dial(t, n.Client), process.Dial(t, n.Client)
+	root.Do("ACL", "SETUSER", name, "on", ">p", "+client|info")
+	user.Do("AUTH", name, "p")
+	for _, got := range []string{
+		root.Do("CLIENT", "LIST"), user.Do("CLIENT", "INFO"), user.Do("GET", "k"), root.Do(name), root.Do("ACL", "SETUSER", "u", name),
+	} {
+		if !strings.Contains(got, shown) {
+			t.Errorf("%q lacks %s", got, shown)
+		}
+	}
+}
