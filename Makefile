@@ -12,7 +12,7 @@ ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for the race detector
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build package test test-packages race sim chaos fuzz lint bench profile cover check help
+.PHONY: build package test test-packages race sim replay chaos fuzz lint bench profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
@@ -40,11 +40,14 @@ race: ## run the tests of PACKAGES=./... under the race detector
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
 sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 which is the first
-	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; go test -c -o "$$dir/sim" ./tests/sim; cd tests/sim; \
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; go run ./tests/sim/replay -c -o "$$dir/sim"; cd tests/sim; \
 	run() { "$$dir/sim" -test.run '^TestSim$$' -test.timeout 0 -stride=2 "$$@"; }; \
 	run -seed=$$(($(FROM) + 1)) -seeds=$$(($(SEEDS) / 2)) & \
 	run -seed=$(FROM) -seeds=$$((($(SEEDS) + 1) / 2)) || failed=1; \
 	wait $$! || failed=1; exit $$failed
+
+replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
+	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000
 
 chaos: ## break a real cluster, its nodes in network namespaces, under real clients; FOR=10m says how long
 	tests/install
@@ -72,7 +75,7 @@ cover: ## write coverage.out and print the total
 	go test -coverpkg=./... -coverprofile=coverage.out ./...
 	go tool cover -func=coverage.out | tail -1
 
-check: lint test race sim ## everything that must hold before a change is merged
+check: lint test race sim replay ## everything that must hold before a change is merged
 
 help: ## print this
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "make %-13s %s\n", $$1, $$2 }'

@@ -167,17 +167,20 @@
 // # Reproducing a failure
 //
 // A seed decides the faults, the operations, the values, and the delay or loss of the n-th message
-// of each link. So it always repeats the schedule.
+// of each link. Built by ./replay, as in make sim, it also decides the choices of the Go runtime:
+// the order of goroutines, timers and maps, the case of a select, and math/rand. So the run repeats
+// exactly, with the same commit and Go release. make replay checks that, and prints a fingerprint of
+// each run.
 //
-// The run itself may differ in details, such as the number of acknowledged operations. The Go
-// scheduler decides the order in which goroutines run within one event. The tests set one processor
-// to keep this order stable, but the scheduler may preempt a long event. Gossip uses the random
-// source of the process.
+// Nothing preempts a goroutine in such a run. Instead the goroutines of nodes yield at locks and at
+// atomic operations, as often as the seed says. -interleaving=N gives a schedule another order of
+// goroutines. Simulated code must not range over a map of more than eight pointers, whose order
+// depends on their addresses.
 //
-// So a failure may need several runs to occur again, above all with several event loops, or with
-// pipelines while the ring changes: add -count=10. A bug that was found once deserves a test with a
-// fixed schedule.
+// Plain go test repeats only the schedule, so a failure may not occur again. Try the printed command
+// with several values of -interleaving then.
 //
 // Shrink reduces a failing seed: it removes faults, clients, operations, keys and time as long as
-// the run still fails. The test prints the result as one command.
+// the run still fails. The test prints the result as one command. -log=FILE adds the logs of the
+// nodes.
 package sim

@@ -3,30 +3,16 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"runtime"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 )
 
 // runUnformed runs a scene on machines that have not been started.
 func runUnformed(t *testing.T, c Config, act func(s *scene)) {
 	t.Helper()
-	cryptotest.SetGlobalRandom(t, c.Seed)
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	c.Ops = 0
-	if *logFile != "" {
-		f, err := os.Create(*logFile)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer f.Close()
-		c.Log = f
-	}
 	var r *Result
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &scene{newWorld(c), t}
 		act(s)
 		s.close()

@@ -53,6 +53,7 @@ type Network struct {
 	paused          map[int]*pause             // guarded by mu: by machine
 	incarnations    map[peerKey]rpc.Life       // guarded by mu: see checkIncarnation
 	lastCaller      uint64                     // guarded by mu
+	delivered       int                        // guarded by mu: see Delivered
 	rejections      map[[2]int]int             // guarded by mu: how often one machine rejected another
 	// fail records a violation.
 	fail func(invariant, format string, args ...any)
@@ -467,6 +468,9 @@ func (n *Network) deliver(s *session, from, to *Transport, batch [][]byte) {
 	if !lost {
 		delete(n.killDuringBatch, to.machine)
 	}
+	if !lost && slices.ContainsFunc(batch, isRequest) {
+		n.delivered++
+	}
 	n.mu.Unlock()
 	if lost {
 		return
@@ -481,6 +485,19 @@ func (n *Network) deliver(s *session, from, to *Transport, batch [][]byte) {
 		return
 	}
 	to.o.Handler.EndBatch()
+}
+
+// isRequest reports whether an encoded message belongs to a request on a key.
+func isRequest(m []byte) bool {
+	k := wire.Kind(m[0])
+	return k != wire.Control && k != wire.ControlReply && k != wire.Notice
+}
+
+// Delivered returns how many batches have arrived for requests on keys.
+func (n *Network) Delivered() int {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.delivered
 }
 
 // receive hands messages from a peer to the node.

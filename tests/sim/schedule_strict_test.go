@@ -134,13 +134,12 @@ func TestStrictMoveLosesNothing(t *testing.T) {
 // destination only, and learns of the source when that leader returns. The item must be in a list.
 func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 	runScene(t, func(c *Config) { c.Pipeliners, c.Loops = 1, 1 }, func(s *scene) {
-		const steps, enough = 24, 2
+		const steps, enough = 32, 2
 		order, unknown := s.preferenceList("k"), 0
-		// Delays are random, so a round of steps may miss the moment in which the outcome is open.
-		for i := 0; i < steps || unknown < enough && i < 20*steps; i++ {
+		for i := range steps {
 			from, to := fmt.Sprint("{k}from", i), fmt.Sprint("{k}to", i)
 			client, move := s.listen(order[0]), "lmove %s %s left left"
-			if i%6 > 0 {
+			if i%2 > 0 {
 				client, move = s.listen(order[2]), "blmove %s %s left left 1"
 			}
 			s.awaitSettled()
@@ -150,7 +149,8 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 					unknown++
 				}
 			})
-			s.runFor(time.Duration(i%steps) * 400 * time.Microsecond)
+			cutAfter := s.net.Delivered() + i/2 // not after a time, which random delays could make miss the commit
+			s.loop.run(50*time.Millisecond, func() bool { return s.net.Delivered() >= cutAfter })
 			s.net.Block(order[0], order[1])
 			s.net.Block(order[0], order[2])
 			s.runFor(4 * time.Second)
@@ -158,7 +158,7 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 			s.heal()
 			s.awaitSettled()
 			if got := s.say(order[0], quorums, from, "lpop") + s.say(order[0], quorums, to, "lpop"); !strings.Contains(got, "item") {
-				t.Errorf("%s, cut off after %d steps: the lists begin with %q", move, i%steps, got)
+				t.Errorf("%s, cut off after %d deliveries: the lists begin with %q", move, i/2, got)
 			}
 		}
 		if unknown < enough {

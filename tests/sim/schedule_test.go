@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/cryptotest"
-	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -29,7 +27,6 @@ type scene struct {
 // machines; change may adapt the configuration.
 func runScene(t *testing.T, change func(c *Config), act func(s *scene)) {
 	t.Helper()
-	cryptotest.SetGlobalRandom(t, 1)
 	c := FromSeed(2)
 	c.Ops, c.Plan = 0, Plan{} // only the operations of the scene
 	c.Keys, c.Clients, c.Skew = []KeySpec{{Name: "k", R: majority, W: majority, Check: Linear}}, 1, 0
@@ -37,7 +34,7 @@ func runScene(t *testing.T, change func(c *Config), act func(s *scene)) {
 		change(&c)
 	}
 	var r *Result
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, c, func(t *testing.T, c Config) {
 		s := &scene{newWorld(c), t}
 		var disks []map[string][]byte
 		if s.awaitFormed() {

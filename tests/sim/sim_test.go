@@ -71,6 +71,13 @@ func simulate(t *testing.T, c Config) *Result {
 // simulateBy is simulate with another function in the place of Run.
 func simulateBy(t *testing.T, c Config, run func(Config) *Result) (r *Result) {
 	t.Helper()
+	inBubble(t, c, func(_ *testing.T, c Config) { r = run(c) })
+	return r
+}
+
+// inBubble runs a function in a synctest bubble whose chance comes from the seed. Every run begins here.
+func inBubble(t *testing.T, c Config, run func(*testing.T, Config)) {
+	t.Helper()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	cryptotest.SetGlobalRandom(t, c.Seed)
 	if *logFile != "" {
@@ -81,9 +88,10 @@ func simulateBy(t *testing.T, c Config, run func(Config) *Result) (r *Result) {
 		defer f.Close()
 		c.Log = f
 	}
+	explainFailure(t)
 	collectGarbage()
-	synctest.Test(t, func(*testing.T) { r = run(c) })
-	return r
+	defer replay(c.Seed)()
+	synctest.Test(t, func(t *testing.T) { run(t, c) })
 }
 
 // report fails the test for each violation and writes the story to a file.
@@ -106,7 +114,7 @@ func report(t *testing.T, r *Result) {
 	t.Errorf("the story is in %s", name)
 }
 
-// shrinkFailure shrinks a failing run and logs the command that repeats it.
+// shrinkFailure shrinks a failing run.
 func shrinkFailure(t *testing.T, r *Result) *Result {
 	bad := r.Verify()
 	if len(bad) == 0 || *shrinks == 0 {
@@ -121,7 +129,8 @@ func shrinkFailure(t *testing.T, r *Result) *Result {
 		}
 		return same
 	})
-	t.Logf("the failure was shrunk in %v; reproduce it with\n\tgo test ./tests/sim -run '^TestSim$' -shrink=0 %s", time.Since(began).Round(time.Second), least.Flags())
+	t.Logf("the failure was shrunk in %v", time.Since(began).Round(time.Second))
+	repeatWith(t, least.Flags())
 	for _, s := range least.Plan.Strikes {
 		t.Log(s)
 	}
@@ -158,7 +167,10 @@ func TestSim(t *testing.T) {
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		ok := true
 		if c := configured(t, seed); *only == "" || c.Profile == *only {
-			ok = t.Run(fmt.Sprintf("%d %s", seed, c.Profile), func(t *testing.T) { report(t, shrinkFailure(t, simulate(t, c))) })
+			ok = t.Run(fmt.Sprintf("%d %s", seed, c.Profile), func(t *testing.T) {
+				repeatWith(t, c.Flags())
+				report(t, shrinkFailure(t, simulate(t, c)))
+			})
 		}
 		if line := p.seedDone(seed, ok, time.Now()); line != "" {
 			fmt.Fprintln(os.Stderr, line)

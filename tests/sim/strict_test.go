@@ -18,10 +18,9 @@ var strictSeeds = flag.Int("strict", 18, "how many seeds TestStrict runs")
 // simulateStrict runs a configuration in a synctest bubble, and checks the history that run returns.
 func simulateStrict(t *testing.T, c Config, run func(*strictRun) []*linear.Op) (s *strictRun) {
 	var history []*linear.Op
-	simulateBy(t, c, func(c Config) *Result {
+	inBubble(t, c, func(_ *testing.T, c Config) {
 		s = newStrictRun(c, strictWorkload(rand.New(rand.NewPCG(c.Seed, 5))))
 		history = run(s)
-		return nil // s has the outcome
 	})
 	if err := linear.Check(history, s.bounds); err != nil {
 		s.failures = append(s.failures, Violation{"strict", err.Error()})
@@ -53,6 +52,7 @@ func TestStrict(t *testing.T) {
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		c := strictConfig(seed)
 		ok := t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
+			repeatWith(t, fmt.Sprint("-strict=1 -seed=", seed))
 			s := simulateStrict(t, c, (*strictRun).run)
 			s.report(t)
 			for _, sent := range s.commands {
