@@ -26,12 +26,13 @@ type Subscription struct {
 	index int // in topic.subscriptions
 }
 
-// Subscribe adds a subscriber to a Channel, a Pattern or a Shard channel. The error is ErrTooMany.
-func (h *Hub) Subscribe(kind Kind, name string, to Subscriber) (*Subscription, error) {
+// Subscribe adds a subscriber to a Channel, a Pattern or a Shard channel. held is the SizeOf the
+// client's other subscriptions. The error is ErrTooMany.
+func (h *Hub) Subscribe(kind Kind, name string, to Subscriber, held int) (*Subscription, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.open(kind, name)
-	if t.local.clients == 0 && h.size+len(name)+topicSize > maxInterest {
+	if t.local.clients == 0 && !h.admits(held, SizeOf(name), maxSubscribed) {
 		h.closeIfUnused(t)
 		return nil, ErrTooMany
 	}

@@ -44,7 +44,7 @@ type Hub struct {
 	topics    [kinds]map[string]*topic
 	sources   map[Queue][]string // the topics of the kind moves, by destination
 	peers     map[ring.NodeID]*peer
-	size      int // of this node's interest; at most maxInterest
+	size      int // of this node's interest; see admits
 	listeners int // number of topics that may match keyspace events
 	demand    Demand
 	cache     Cache

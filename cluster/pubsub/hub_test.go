@@ -82,7 +82,7 @@ func TestStreamsRecover(t *testing.T) {
 				i := random.IntN(3)
 				switch h, draw := n.hubs[i], random.IntN(20); {
 				case draw < 6:
-					s, _ := h.Subscribe(Channel, "c", new(recorder))
+					s, _ := h.Subscribe(Channel, "c", new(recorder), 0)
 					held[i] = append(held[i], s)
 				case draw < 12 && len(held[i]) > 0:
 					h.Unsubscribe(held[i][0])
@@ -111,12 +111,12 @@ func TestStreamsRecover(t *testing.T) {
 
 func TestInterestIsBounded(t *testing.T) {
 	h, name := New(Options{}), strings.Repeat("x", maxInterest/2)
-	s, _ := h.Subscribe(Channel, name, new(recorder))
-	if _, err := h.Subscribe(Shard, name, new(recorder)); err != ErrTooMany {
+	s, _ := h.Subscribe(Channel, name, new(recorder), 0)
+	if _, err := h.Subscribe(Shard, name, new(recorder), 0); err != ErrTooMany {
 		t.Errorf("above the limit: %v", err)
 	}
 	h.Unsubscribe(s)
-	if _, err := h.Subscribe(Shard, name, new(recorder)); err != nil {
+	if _, err := h.Subscribe(Shard, name, new(recorder), 0); err != nil {
 		t.Errorf("after the first subscription has ended: %v", err)
 	}
 }

@@ -101,7 +101,7 @@ func (r *recorder) expect(t *testing.T, want ...string) {
 func (n *network) subscribe(t *testing.T, node int, kind Kind, name string) *recorder {
 	t.Helper()
 	r := new(recorder)
-	if _, err := n.hubs[node].Subscribe(kind, name, r); err != nil {
+	if _, err := n.hubs[node].Subscribe(kind, name, r, 0); err != nil {
 		t.Fatal(err)
 	}
 	n.settle()

@@ -3,7 +3,6 @@ package pubsub
 import (
 	"container/list"
 	"encoding/binary"
-	"errors"
 	"slices"
 	"strings"
 )
@@ -48,16 +47,6 @@ type remoteInterest struct {
 	peer *peer
 }
 
-const (
-	// maxInterest bounds the interest of one node, which must fit into one notice. Each topic counts
-	// as its name and topicSize.
-	maxInterest = MaxMessage
-	topicSize   = 32
-)
-
-// ErrTooMany refuses interest above the limit.
-var ErrTooMany = errors.New("the names of the channels, patterns and awaited keys of this node exceed 32 MiB")
-
 // open returns a topic, and creates it if necessary. The caller holds mu.
 func (h *Hub) open(kind Kind, name string) *topic {
 	t := h.topics[kind][name]
@@ -96,7 +85,7 @@ func (h *Hub) count(t *topic, n int) {
 
 // setLocal changes this node's interest in a topic, and tells the other nodes. The caller holds mu.
 func (h *Hub) setLocal(t *topic, i interest) {
-	h.size += (min(i.clients, 1) - min(t.local.clients, 1)) * (len(t.name) + topicSize)
+	h.size += (min(i.clients, 1) - min(t.local.clients, 1)) * SizeOf(t.name)
 	t.local = i
 	if len(h.peers) > 0 {
 		body := t.appendInterest(nil)

@@ -49,7 +49,7 @@ type Waiter struct {
 func (h *Hub) Wait(queues []Queue, wake func()) (*Waiter, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.size+len(queues)*(len(Queue{})+topicSize) > maxInterest {
+	if !h.admits(0, len(queues)*(len(Queue{})+topicSize), maxWaiting) {
 		return nil, ErrTooMany
 	}
 	h.lastSince = max(h.lastSince+1, uint64(time.Now().UnixNano()))

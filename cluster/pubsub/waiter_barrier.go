@@ -50,7 +50,7 @@ func (a Awaited) queue() Queue { return QueueOf(a.DB, []byte(a.Key), a.Sorted) }
 func (h *Hub) AnnounceMove(w *Waiter, source []byte, to Queue) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if name := string(to[:]) + string(source); h.size+len(name)+topicSize <= maxInterest {
+	if name := string(to[:]) + string(source); h.admits(0, SizeOf(name), maxWaiting) {
 		w.move = h.open(moves, name)
 		h.setLocal(w.move, interest{clients: w.move.local.clients + 1})
 	}

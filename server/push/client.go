@@ -13,6 +13,7 @@ type Client struct {
 	id     uint64
 	wake   func()
 	active atomic.Bool
+	held   int // the size of the subscriptions; belongs to the owner
 
 	// The owner changes these under mu, and reads them without it.
 	subscriptions [pubsub.Shard + 1]map[string]*subscription

@@ -41,9 +41,10 @@ func (c *Client) Subscribe(kind pubsub.Kind, name string) (err error) {
 	}
 	c.active.Store(true)
 	s := &subscription{client: c, kind: kind, name: name}
-	if s.inHub, err = c.broker.Hub.Subscribe(kind, name, s); err != nil {
+	if s.inHub, err = c.broker.Hub.Subscribe(kind, name, s, c.held); err != nil {
 		return err
 	}
+	c.held += pubsub.SizeOf(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.subscriptions[kind] == nil {
@@ -60,7 +61,7 @@ func (c *Client) Unsubscribe(kind pubsub.Kind, name string) {
 		return
 	}
 	c.broker.Hub.Unsubscribe(s.inHub)
-	s.inHub = nil
+	s.inHub, c.held = nil, c.held-pubsub.SizeOf(name)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.subscriptions[kind], name)
