@@ -39,6 +39,7 @@ type Config struct {
 
 		ACLLog      int
 		SlowCommand time.Duration
+		SlowLog     int
 		Loops       int
 		TLSCert     string
 		TLSKey      string

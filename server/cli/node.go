@@ -114,6 +114,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
 	live.Subscribe("server.acl_log", func(c *config.Config) { env.Users.Log.SetLimit(c.Server.ACLLog) })
 	live.Subscribe("server.timeout", func(c *config.Config) { n.server.SetIdleTimeout(c.Server.Timeout) })
+	live.Subscribe("server.slow_log", func(c *config.Config) { env.Slow.SetSize(c.Server.SlowLog) })
 	live.Subscribe("server.slow_command", func(c *config.Config) { env.Slow.SetLimit(c.Server.SlowCommand) })
 	live.Subscribe("server.output_limit", func(c *config.Config) { n.server.SetOutputLimit(int(c.Server.OutputLimit)) })
 	self, adminAddr := n.cluster.Self(), ""

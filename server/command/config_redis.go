@@ -42,7 +42,7 @@ func redisSettings() []redisOption {
 		constant("replica-read-only", "no"),
 		constant("tcp-keepalive", "300"),
 		constant("latency-monitor-threshold", "0"),
-		constant("slowlog-max-len", strconv.Itoa(maxSlowEntries)),
+		{name: "slowlog-max-len", key: "server.slow_log", get: func(c *Ctx) string { return c.ownSetting("server.slow_log") }},
 		constant("unixsocket", ""),
 		constant("aclfile", ""),
 		constant("acl-pubsub-default", "resetchannels"),

@@ -54,3 +54,25 @@ func TestRepeatedLookupsCannotOutgrowAReply(t *testing.T) {
 func TestHScanTakesAMillionOptions(t *testing.T) {
 	newFakeClient(t).script("HSET h f v => :1\nHSCAN h 0" + strings.Repeat(" NOVALUES", 1_000_000) + " => *2 $1 0 *1 $1 f")
 }
+
+func TestArgumentsAreCheckedBeforeTheType(t *testing.T) {
+	const wrongType = " => -WRONGTYPE Operation against a key holding the wrong kind of value\n"
+	newFakeClient(t).script(`
+		RPUSH l a                     => :1
+		INCRBY l x                    => -ERR value is not an integer or out of range
+		DECRBY l x                    => -ERR value is not an integer or out of range
+		DECRBY l -9223372036854775808 => -ERR decrement would overflow
+		SETRANGE l x v                => -ERR value is not an integer or out of range
+		SETRANGE l -1 v               => -ERR offset is out of range
+		GETRANGE l x 1                => -ERR value is not an integer or out of range
+		GETEX l what                  => -ERR syntax error
+		` + strings.Join([]string{"INCR l", "DECR l", "INCRBY l 1", "DECRBY l 1", "SETRANGE l 0 v", "GETRANGE l 0 1", "GETEX l EX x", "LLEN l => :1"}, wrongType))
+}
+
+func TestIncrementByNegativeZero(t *testing.T) {
+	newFakeClient(t).script(`
+		ZINCRBY z -0 m   => $2 -0
+		ZADD z INCR -0 n => $2 -0
+		ZSCORE z m       => $1 0
+		ZINCRBY z -0 m   => $1 0`)
+}

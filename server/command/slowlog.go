@@ -17,6 +17,7 @@ type SlowLog struct {
 	mu      sync.Mutex
 	next    int64         // guarded by mu; the ID of the next entry
 	entries []slowCommand // guarded by mu; oldest first
+	size    *int          // guarded by mu; nil means maxSlowEntries
 }
 
 // slowCommand is an entry of the log.
@@ -32,7 +33,7 @@ type slowCommand struct {
 
 // The limits of the log are Redis's defaults.
 const (
-	maxSlowEntries  = 128
+	maxSlowEntries  = 128 // until SetSize
 	maxSlowArgs     = 32  // arguments per entry; the last one may give the number of omitted arguments
 	maxSlowArgBytes = 128 // bytes per argument
 )
@@ -73,10 +74,27 @@ func (l *SlowLog) Add(c *Command, s *Session, args [][]byte, more int, took time
 	defer l.mu.Unlock()
 	e.id = l.next
 	l.next++
-	if len(l.entries) == maxSlowEntries {
-		l.entries = append(l.entries[:0], l.entries[1:]...)
-	}
 	l.entries = append(l.entries, e)
+	l.trim()
+}
+
+// SetSize changes how many entries the log keeps.
+func (l *SlowLog) SetSize(n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.size = &n
+	l.trim()
+}
+
+// trim drops the oldest entries that exceed the size. The caller holds mu.
+func (l *SlowLog) trim() {
+	size := maxSlowEntries
+	if l.size != nil {
+		size = *l.size
+	}
+	excess := max(len(l.entries)-size, 0)
+	clear(l.entries[:excess])
+	l.entries = l.entries[excess:]
 }
 
 // SlowEntry is an entry of the log without the values of its command.
@@ -124,7 +142,7 @@ func slowlogCommand() *Command {
 			{
 				Name: "len", Arity: 2, Flags: flags, Since: "2.2.12", Complexity: "O(1)",
 				Tips:    []string{"request_policy:all_nodes", "response_policy:agg_sum", "nondeterministic_output"},
-				Summary: "Returns the number of entries, at most 128.",
+				Summary: "Returns the number of entries, at most `server.slow_log`.",
 				Local: func(c *Ctx) {
 					l := c.Env.Slow
 					l.mu.Lock()

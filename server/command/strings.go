@@ -19,7 +19,7 @@ func stringCommands() []*Command {
 
 // readCommands returns the commands that return a value or a part of it.
 func readCommands() []*Command {
-	getRange := &coordinator.Op{Name: "getrange", Type: coordinator.String, Run: runGetRange}
+	getRange := &coordinator.Op{Name: "getrange", Run: runGetRange}
 	return []*Command{
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",
@@ -66,7 +66,7 @@ func readCommands() []*Command {
 				timeArg("unix-time-milliseconds").after("PXAT"),
 				tokenArg("persist", "PERSIST"),
 			).optional()},
-			Op:           &coordinator.Op{Name: "getex", Type: coordinator.String, Write: true, Run: runGetEx},
+			Op:           &coordinator.Op{Name: "getex", Write: true, Run: runGetEx},
 			ReturnsValue: always,
 		}),
 	}
@@ -147,7 +147,7 @@ func editCommands() []*Command {
 			Complexity: "O(N) where N is the length of the resulting value",
 			Summary:    "Overwrites a part of a value, starting at an offset. Fills a gap with zero bytes.",
 			Args:       []Arg{keyArg("key"), integerArg("offset"), stringArg("value")},
-			Op:         &coordinator.Op{Name: "setrange", Type: coordinator.String, Write: true, Run: runSetRange},
+			Op:         &coordinator.Op{Name: "setrange", Write: true, Run: runSetRange},
 		}),
 	}
 }
@@ -160,25 +160,25 @@ func counterCommands() []*Command {
 			Name: "incr", Arity: 2, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Adds one to the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "incr", Type: coordinator.String, Write: true, Run: runIncr},
+			Op:      &coordinator.Op{Name: "incr", Write: true, Run: runIncr},
 		}),
 		oneKey(use, &Command{
 			Name: "decr", Arity: 2, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Subtracts one from the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "decr", Type: coordinator.String, Write: true, Run: runDecr},
+			Op:      &coordinator.Op{Name: "decr", Write: true, Run: runDecr},
 		}),
 		oneKey(use, &Command{
 			Name: "incrby", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Adds a number to the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key"), integerArg("increment")},
-			Op:      &coordinator.Op{Name: "incrby", Type: coordinator.String, Write: true, Run: runIncrBy},
+			Op:      &coordinator.Op{Name: "incrby", Write: true, Run: runIncrBy},
 		}),
 		oneKey(use, &Command{
 			Name: "decrby", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Subtracts a number from the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key"), integerArg("decrement")},
-			Op:      &coordinator.Op{Name: "decrby", Type: coordinator.String, Write: true, Run: runDecrBy},
+			Op:      &coordinator.Op{Name: "decrby", Write: true, Run: runDecrBy},
 		}),
 		oneKey(use, &Command{
 			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",

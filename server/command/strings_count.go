@@ -38,6 +38,9 @@ func runDecrBy(c *coordinator.Call) {
 // count adds delta to the key as a counter, so that concurrent increments on other nodes are kept.
 // The reply is the sum that this replica sees.
 func count(c *coordinator.Call, delta int64) {
+	if refusesType(c) {
+		return
+	}
 	var value int64
 	if c.Exists {
 		var ok bool

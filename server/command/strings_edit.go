@@ -31,6 +31,9 @@ func runSetRange(c *coordinator.Call) {
 		replyError(c, resp.ErrTextOffset)
 		return
 	}
+	if refusesType(c) {
+		return
+	}
 	var value []byte
 	if c.Exists {
 		value = c.Value

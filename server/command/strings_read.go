@@ -16,6 +16,16 @@ func replyValue(c *coordinator.Call) {
 	}
 }
 
+// refusesType replies WRONGTYPE if the key holds no string, and reports whether it did. It takes the
+// place of Op.Type in commands whose arguments Redis checks first.
+func refusesType(c *coordinator.Call) bool {
+	wrong := c.Exists && c.Type() != coordinator.String
+	if wrong {
+		replyWrongType(c)
+	}
+	return wrong
+}
+
 func replyError(c *coordinator.Call, text string) { c.Out = redcon.AppendError(c.Out, text) }
 
 func replyInt(c *coordinator.Call, n int64) { c.Out = redcon.AppendInt(c.Out, n) }
@@ -44,6 +54,9 @@ func runGetRange(c *coordinator.Call) {
 	end, ok2 := resp.ParseInt64(c.Args[3])
 	if !ok1 || !ok2 {
 		replyError(c, resp.ErrTextNotInteger)
+		return
+	}
+	if refusesType(c) {
 		return
 	}
 	var value []byte
@@ -77,6 +90,9 @@ func runGetEx(c *coordinator.Call) {
 	var o setOptions
 	if !o.parse(c.Args[2:], optionsOfGetEx) {
 		replyError(c, resp.ErrTextSyntax)
+		return
+	}
+	if refusesType(c) {
 		return
 	}
 	if len(c.Args) == 2 {

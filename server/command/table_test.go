@@ -210,7 +210,7 @@ func TestTooManyOptions(t *testing.T) {
 	}
 }
 
-// Operations on strings declare it, and have the reply of Redis for keys of other types.
+// Operations on strings that check no argument first declare their type, and have the reply of Redis for keys of other types.
 func TestTypesOfOperations(t *testing.T) {
 	var names []string
 	for _, op := range NewTable().ops {
@@ -224,7 +224,7 @@ func TestTypesOfOperations(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	const want = "append decr decrby get getdel getex getrange getset incr incrby incrbyfloat setrange strlen vclock|fence"
+	const want = "append get getdel getset incrbyfloat strlen vclock|fence"
 	if got := strings.Join(names, " "); got != want {
 		t.Errorf("operations on strings: %s\nwant: %s", got, want)
 	}

@@ -26,7 +26,7 @@ func toolCommands() []*Command {
 				Name: "list", Arity: 2, Flags: Admin | NoScript, Since: "4.0.0", Complexity: "O(1)", Tips: []string{"nondeterministic_output_order"},
 				Summary: "Returns no modules.",
 				Local:   func(c *Ctx) { c.Array(0) },
-			}},
+			}, helpSubcommand("MODULE", "5.0.0", "LIST", "    Returns no modules.")},
 		},
 		{
 			Name: "latency", Arity: -2, Since: "2.8.13", Complexity: "Depends on subcommand.",
@@ -43,7 +43,18 @@ func toolCommands() []*Command {
 						c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt",
 							"I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this instance. SLOWLOG GET shows slow commands.\n")
 					}},
+				helpSubcommand("LATENCY", "2.8.13", "DOCTOR", "    Says that latency events are not recorded.",
+					"HISTORY <event>", "    Returns no events.", "LATEST", "    Returns no events.", "RESET [<event> ...]", "    Returns 0."),
 			},
 		},
+	}
+}
+
+// helpSubcommand returns the subcommand HELP of a container.
+func helpSubcommand(container, since string, lines ...string) *Command {
+	return &Command{
+		Name: "help", Arity: 2, Flags: Loading | Stale, Since: since, Complexity: "O(1)",
+		Summary: "Returns a description of the subcommands.",
+		Local:   func(c *Ctx) { c.help(container, lines...) },
 	}
 }

@@ -37,8 +37,7 @@ func TestToolCommands(t *testing.T) {
 		SLOWLOG GET -2 => -ERR count should be greater than or equal to -1
 		CLIENT PAUSE x => -ERR timeout is not an integer or out of range
 		CLIENT PAUSE -1 => -ERR timeout is negative
-		CLIENT PAUSE 1 what => -ERR CLIENT PAUSE mode must be WRITE or ALL
-		CONFIG GET slowlog-max-len => *2 $15 slowlog-max-len $3 128`)
+		CLIENT PAUSE 1 what => -ERR CLIENT PAUSE mode must be WRITE or ALL`)
 	small, large := parseReply(t, f.do("memory", "usage", "text")), parseReply(t, f.do("memory", "usage", "long", "samples", "0"))
 	if a, b := atoi(small.text), atoi(large.text); a < len("text"+"007") || b < a+len(long)-len("007") {
 		t.Errorf("a short value takes %d bytes, a long one %d", a, b)
@@ -115,4 +114,12 @@ func TestSlowlog(t *testing.T) {
 		SLOWLOG LEN => :128
 		SLOWLOG RESET => +OK
 		SLOWLOG GET 5 => *0`)
+}
+
+func TestEveryContainerHasHelp(t *testing.T) {
+	for _, c := range NewTable().sorted {
+		if len(c.Sub) > 0 && c.Subcommand([]byte("help")) == nil {
+			t.Errorf("%s has no HELP", c.Name)
+		}
+	}
 }

@@ -119,7 +119,11 @@ func (o *zaddOptions) increment(c elementCall, col *collection.Copy, member []by
 	case exists && old+delta == old:
 		c.score(old)
 	case c.require(!math.IsNaN(old+delta), "ERR resulting score is not a number (NaN)"):
-		c.score(col.AddScore(member, delta))
+		if sum := col.AddScore(member, delta); exists {
+			c.score(sum)
+		} else {
+			c.score(delta) // may be -0, which is stored as 0
+		}
 		c.notify("zincr")
 	}
 }
