@@ -21,7 +21,7 @@ func (s *Server) List() []command.ClientInfo {
 	return infos
 }
 
-// Count returns the number of clients, and how many of them wait for a worker or for elements.
+// Count returns the number of clients, and how many of them wait for elements or for the end of a pause.
 func (s *Server) Count() (connected, blocked int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

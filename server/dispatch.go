@@ -66,7 +66,7 @@ func isHTTP(word []byte) bool {
 
 // run runs a command by its kind.
 func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
-	if s.server.paused.state.Load() != 0 && s.server.paused.blocks(cmd) {
+	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
 	}
 	if s.server.hub.HasWaiters() && !s.hasYielded(cmd, args, levels) {

@@ -54,7 +54,7 @@ func (s *Server) closeIdle(ctx context.Context) {
 		case <-s.limits.idleChanged:
 		case now := <-due:
 			for _, c := range s.List() {
-				if !c.Blocked && !c.Push.Info().Subscribed() && now.Sub(c.LastActive) > limit {
+				if !c.Blocked && !c.Working && !c.Push.Info().Subscribed() && now.Sub(c.LastActive) > limit {
 					s.Kill(c.ID)
 				}
 			}

@@ -53,17 +53,38 @@ func (s *Server) Unpause() {
 	p.state.Store(0)
 	p.mu.Unlock()
 	for _, n := range s.allSessions() {
-		n.conn.Post((*resumeWork)(n))
+		n.conn.Post((*unpauseWork)(n))
 	}
 }
 
-// blocks reports whether a command must wait. CLIENT UNPAUSE never waits.
-func (p *pause) blocks(cmd *command.Command) bool {
-	switch p.state.Load() {
-	case 0:
-		return false
+// unpauseWork is the Work that continues with the input after a pause.
+type unpauseWork session
+
+func (w *unpauseWork) Run() {
+	s := (*session)(w)
+	s.setPostponed(false)
+	s.resume()
+}
+
+// postpones reports whether a command must wait for the end of a pause. CLIENT UNPAUSE never waits.
+func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
+	switch s.server.paused.state.Load() {
 	case pausedWrites:
-		return cmd.MayWrite() || cmd.Messaging == command.Publishes
+		waits = s.server.env.MayWrite(cmd, args) || s.InMulti && s.Multi.Writes && cmd.Name == "exec"
+	case pausedAll:
+		waits = cmd.FullName() != "client|unpause"
 	}
-	return cmd.FullName() != "client|unpause"
+	s.setPostponed(waits)
+	return waits
+}
+
+// setPostponed counts the client as blocked while its command waits for the end of a pause.
+func (s *session) setPostponed(postponed bool) {
+	switch {
+	case postponed && !s.postponed:
+		s.server.blocked.Add(1)
+	case !postponed && s.postponed:
+		s.server.blocked.Add(-1)
+	}
+	s.postponed = postponed
 }

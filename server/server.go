@@ -117,7 +117,7 @@ type Server struct {
 	shutdownErr error // the result of the first Shutdown
 
 	lastID      atomic.Uint64
-	blocked     atomic.Int64 // clients whose command runs on a worker, or waits for elements
+	blocked     atomic.Int64 // clients that wait for elements, or for the end of a pause
 	buffered    atomic.Int64 // bytes that connections buffer, except the first bufferAllowance bytes of each
 	slowReaders atomic.Int64 // connections closed because the client did not read its replies
 

@@ -423,11 +423,11 @@ func TestWorkers(t *testing.T) {
 		first.send(cmd("RENAME", "a", "b") + cmd("GET", "c"))
 		<-f.came // a worker has started the command
 		second.send(cmd("RENAME", "a", "b"))
-		for { // wait until the command is in the queue
-			if _, blocked := s.Count(); blocked == 2 {
-				break
-			}
+		for len(s.workers.jobs) == 0 {
 			runtime.Gosched()
+		}
+		if _, blocked := s.Count(); blocked != 0 {
+			t.Errorf("%d clients count as blocked while they wait for workers", blocked)
 		}
 		third.ask(cmd("RENAME", "a", "b")+"nope\r\n", "-OVERLOADED too many requests are waiting, try again later\r\n-ERR unknown command 'nope', with args beginning with: \r\n")
 		f.mu.Lock()

@@ -42,6 +42,7 @@ type session struct {
 	fullLen     int  // length of the pipeline if the session stalled because it was full, else 0
 	paused      bool // the session has stopped reading
 	blocked     bool // a worker runs a command
+	postponed   bool // the next command waits for the end of CLIENT PAUSE
 	needsIdle   bool // the next command needs a worker, so it waits for all earlier ones
 	fetching    bool // the next page of a long reply is on its way
 	exclusive   bool // a transaction runs alone
@@ -398,6 +399,7 @@ func (s *session) Closed(err error) {
 	if s.monitoring {
 		s.server.monitors.set(s, false)
 	}
+	s.setPostponed(false)
 	s.abandonWait()
 	s.endDeliveries()
 	s.leave()
@@ -413,7 +415,7 @@ func (s *session) publish() {
 	s.countBuffered(s.QueryBytes + s.OutputBytes)
 	s.mu.Lock()
 	s.info.Session = s.Session
-	s.info.Blocked = s.blocked || s.waiting.Load() != notWaiting
+	s.info.Working, s.info.Blocked = s.blocked, s.postponed || s.waiting.Load() != notWaiting
 	s.mu.Unlock()
 }
 

@@ -73,9 +73,6 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coo
 	if s.refusesTransaction(cmd, multi, args) {
 		return true
 	}
-	if multi != nil && multi.Writes && s.server.paused.state.Load() != 0 {
-		return false
-	}
 	t := s.server.pools.transaction()
 	t.session, t.cmd, t.multi = s, cmd, multi
 	if !t.findKeys(args) {

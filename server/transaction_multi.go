@@ -12,7 +12,7 @@ import (
 
 // queue adds a command to the transaction that MULTI has begun.
 func (s *session) queue(cmd *command.Command, args [][]byte) bool {
-	if s.server.paused.state.Load() != 0 && s.server.paused.blocks(cmd) {
+	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
 	}
 	s.countStarted(cmd)
@@ -24,6 +24,7 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 		text := s.Multi.Queue(cmd, args)
 		if text == "" {
 			s.Queued++
+			s.Multi.Writes = s.Multi.Writes || s.server.env.MayWrite(cmd, args)
 			if queued := []byte("+QUEUED\r\n"); s.Reply != command.ReplyOn || !s.pipeline.extendLast(queued) {
 				s.reply(queued)
 			}

@@ -147,7 +147,7 @@ func (w *waiter) looked() bool {
 	case !isNumber && w.place == nil:
 		w.finish(r.Out)
 		return false
-	case isNumber && length > int64(w.ahead) && !s.server.paused.blocks(w.cmd):
+	case isNumber && length > int64(w.ahead) && s.server.paused.state.Load() == 0:
 		return w.isPermitted() && w.take()
 	}
 	w.key++

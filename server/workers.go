@@ -80,7 +80,6 @@ func (j *job) Run() {
 		return
 	}
 	s := j.session
-	s.server.blocked.Add(-1)
 	s.blocked = false
 	if s.closed {
 		s.leave()
@@ -119,9 +118,8 @@ func (s *session) runWait(cmd *command.Command, args [][]byte, levels coordinato
 		return true
 	}
 	s.pipeline.push(slot{noReply: mute, job: j})
-	s.server.blocked.Add(1)
 	s.mu.Lock()
-	s.info.Blocked = true
+	s.info.Working = true
 	s.mu.Unlock()
 	return true
 }

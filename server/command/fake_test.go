@@ -120,7 +120,7 @@ func (f *fakeClients) Pause(d time.Duration, all bool) { f.paused = fmt.Sprint(d
 
 func (f *fakeClients) Unpause() { f.paused = "" }
 
-func (f *fakeClients) Count() (connected, blocked int) { return len(f.list), 2 }
+func (f *fakeClients) Count() (connected, blocked int) { return len(f.list), 1 }
 
 // family is a client of a node that supports all commands.
 type family struct {

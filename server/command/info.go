@@ -151,7 +151,7 @@ func infoClients(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("connected_clients", int64(connected))
 	w.number("cluster_connections", int64(connectedPeers(c.Env.Cluster)))
 	w.line("maxclients", c.ownSetting("server.maxclients"))
-	w.number("blocked_clients", int64(max(0, blocked-1))) // do not count this INFO
+	w.number("blocked_clients", int64(blocked))
 	w.number("tracking_clients", int64(c.Env.Broker.TableStats().Clients))
 }
 

@@ -75,7 +75,7 @@ func runDiscard(c *Ctx) {
 // as PING or CLIENT SETNAME, run at the client's node, before the segment or once it has committed.
 type Multi struct {
 	Refused bool // a command could not be queued
-	Writes  bool // a queued command may write
+	Writes  bool // Env.MayWrite holds for a queued command; set by the session
 
 	table        *Table
 	queued       []queuedCommand
@@ -183,7 +183,7 @@ func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
 		m.outer = m.outer.add(m.db, args...)
 	}
 	m.queued = append(m.queued, queuedCommand{cmd, len(m.inner) - before})
-	m.Writes, m.open = m.Writes || cmd.MayWrite() || cmd.Messaging == Publishes, m.open || !cmd.IsClosed()
+	m.open = m.open || !cmd.IsClosed()
 	if cmd.fullName == "select" {
 		if db, text := parseDB(args[1]); text == "" {
 			m.db = db

@@ -39,9 +39,6 @@ func evalCommand(name, source string, flags Flags, find func(*Ctx) *lua.Script, 
 // RunsScript reports whether the command is EVAL or one of its variants.
 func (c *Command) RunsScript() bool { return c.Atomic != nil && c.Categories&CatScripting != 0 }
 
-// MayWrite is Writes, and also true for a script that is not declared read-only.
-func (c *Command) MayWrite() bool { return c.Writes() || c.RunsScript() && c.Flags&ReadOnly == 0 }
-
 func scriptSubcommands() []*Command {
 	everywhere := []string{"request_policy:all_nodes", "response_policy:all_succeeded"}
 	return []*Command{

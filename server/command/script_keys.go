@@ -29,3 +29,17 @@ func (t *Table) reachesFurther(call lua.Call) bool {
 	}
 	return !cmd.IsClosed() || cmd.FirstKey != 1 || cmd.Op == nil && (cmd.Scatter == nil || call.More)
 }
+
+// MayWrite reports whether a call may write or publish. A script may, unless its command or its first
+// line forbids it. That line is unknown for the digest of a script that this node has not cached.
+func (e *Env) MayWrite(cmd *Command, args [][]byte) bool {
+	switch {
+	case !cmd.RunsScript() || cmd.Flags&ReadOnly != 0:
+		return cmd.Writes() || cmd.Messaging == Publishes
+	case cmd.Name == "eval":
+		return !lua.DeclaresNoWrites(args[1])
+	}
+	digest, ok := lua.ParseDigest(args[1])
+	script := e.Scripts.Cached(digest)
+	return !ok || script == nil || !script.NoWrites
+}

@@ -63,7 +63,8 @@ type Session struct {
 // ClientInfo is a copy of a Session for CLIENT LIST.
 type ClientInfo struct {
 	Session
-	Blocked bool // a command waits for a worker or for elements
+	Blocked bool // a command waits for elements, or for the end of a pause
+	Working bool // a worker has a command
 }
 
 // Clients gives access to all connections of this node. Its methods never wait for other
@@ -74,7 +75,7 @@ type Clients interface {
 	// Kill closes the connection of a client. If the client is the caller, it gets its reply first.
 	// Kill reports whether the client exists.
 	Kill(id uint64) bool
-	// Count returns the number of clients, and how many of them wait for a command.
+	// Count returns the number of clients, and how many of them are Blocked.
 	Count() (connected, blocked int)
 	// Unblock ends the wait of a blocking command, and reports whether the client was waiting.
 	Unblock(id uint64, withError bool) bool

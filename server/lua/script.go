@@ -1,6 +1,7 @@
 package lua
 
 import (
+	"bytes"
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
@@ -67,14 +68,26 @@ func compile(text []byte, limit int) (*Script, error) {
 	return s, nil
 }
 
+// maxShebang is as much as the cache allows for beside the program.
+const maxShebang = 512
+
+// DeclaresNoWrites returns what Script.NoWrites would be, without compiling the text.
+func DeclaresNoWrites(text []byte) bool {
+	if !bytes.HasPrefix(text, []byte("#!")) {
+		return false
+	}
+	s := Script{text: string(text[:min(len(text), maxShebang+1)])}
+	_, err := s.readShebang()
+	return err == nil && s.NoWrites
+}
+
 // readShebang sets the flags. It returns the rest of the text, whose lines keep their numbers.
 func (s *Script) readShebang() (body string, err error) {
-	const longest = 512 // as much as the cache allows for beside the program
 	if !strings.HasPrefix(s.text, "#!") {
 		return s.text, nil
 	}
 	end := strings.IndexByte(s.text, '\n')
-	if end < 0 || end > longest {
+	if end < 0 || end > maxShebang {
 		return "", Failure("ERR Invalid script shebang")
 	}
 	words := strings.Fields(s.text[:end])
