@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/rpc"
+	"kvstore/cluster/version"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
@@ -106,8 +106,8 @@ func TestFirstCollectionShutsOutOlderReleases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, want := n.collections.oldest(), []uint16{rpc.Oldest, collectionsSince}[start]; got != want {
-			t.Errorf("start %d: the node speaks protocols from %d, want %d", start, got, want)
+		if got := n.gate.Adopted(version.Protocol); got != (start == 1) {
+			t.Errorf("start %d: adopted is %v", start, got)
 		}
 		if start == 0 {
 			n.onList(t, fillList, false)

@@ -5,16 +5,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/rpc"
 )
-
-// ofTheReleaseBefore has a node speak only the oldest protocol.
-func ofTheReleaseBefore(o *Options) {
-	o.Transport = func(_ rpc.Handler, o rpc.Options) (Transport, error) {
-		o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: rpc.Oldest}
-		return rpc.New(o)
-	}
-}
 
 // Some of the 20,000 keys of one slot share a group, so pages end in all possible ways.
 func TestScanReturnsEachKeyOnceAndCursorsOf53Bits(t *testing.T) {
@@ -54,9 +45,8 @@ func TestScanReturnsEachKeyOnceAndCursorsOf53Bits(t *testing.T) {
 	}
 }
 
-// A node of an older release uses tokens as cursors. An iteration may move from it to this node
-// at any page, and back.
-func TestCursorsOfTheReleaseBefore(t *testing.T) {
+// A cursor may be the token of any key.
+func TestTokensAsCursors(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	for i := range 100 {
@@ -73,10 +63,5 @@ func TestCursorsOfTheReleaseBefore(t *testing.T) {
 		if err != nil || len(page.Keys) != 99-i || string(page.Keys[0]) != string(k) {
 			t.Errorf("behind key %d come %d, %v", i, len(page.Keys), err)
 		}
-	}
-	openBeside(t, n, ofTheReleaseBefore)
-	page, err := n.Scan(t.Context(), ScanQuery{Slots: ring.AllSlots(), Count: 10})
-	if err != nil || len(page.Keys) == 0 || page.Cursor != uint64(ring.TokenOf(0, page.Keys[len(page.Keys)-1]))+1 {
-		t.Errorf("beside it, %d keys and cursor %d: %v", len(page.Keys), page.Cursor, err)
 	}
 }

@@ -134,10 +134,6 @@ func (b *rollback) isOpen() bool {
 // error says that one of both directories is an old state of itself, or that nothing is known yet.
 func (b *rollback) recall(ctx context.Context, id ring.NodeID) error {
 	answer, err := b.calls.Ask(ctx, id, call.Recall, b.of(id).append(nil))
-	if call.IsUnknownMethod(err) {
-		b.prove(id) // an older release remembers nothing
-		return nil
-	}
 	if err != nil {
 		return err
 	}

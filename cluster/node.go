@@ -77,6 +77,7 @@ type Node struct {
 	shutdown sync.Once
 
 	collections collections
+	gate        *releaseGate
 }
 
 // Open opens the directory and starts the node. It returns before the node is in a ring, if it has

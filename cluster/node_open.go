@@ -64,12 +64,10 @@ func (n *Node) open() error {
 		}
 	})
 	n.collections.n = n
-	n.collections.adopted.Store(n.id.Format >= datadir.FormatCollections)
-	if err := n.strict.open(n, found); err != nil {
-		return err
-	}
+	n.openGate()
+	n.strict.open(n, found)
 	n.replica = replica.New(store, replica.Options{
-		Format: &n.collections, OnBroken: func() { n.damage.notify(storage.Damage{}) },
+		Format: n.gate, OnBroken: func() { n.damage.notify(storage.Damage{}) },
 		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage, Terms: n.strict.table,
 	})
 	n.notices = newNotices(n)
@@ -101,7 +99,7 @@ func (n *Node) open() error {
 	if err := m.resume(found.known); err != nil {
 		return err
 	}
-	if n.collections.Adopted() {
+	if n.gate.Adopted(version.Protocol) {
 		n.damage.salvageForgotten()
 	}
 	if err := n.openRemover(); err != nil {
@@ -184,8 +182,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.newerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
-		Syncs: n.syncs(), MayBeRemoved: n.mayBeRemoved(),
-		AllSpeak: n.AllSpeak, Terms: n.strict.table, Elections: &n.strict,
+		Syncs: !n.o.LossyTransport, MayBeRemoved: n.mayBeRemoved(),
+		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
 		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)

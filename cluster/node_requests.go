@@ -60,18 +60,6 @@ func (n *Node) Requests() *coordinator.Metrics { return &n.coord.Metrics }
 // Waiting returns how many requests wait for other nodes.
 func (n *Node) Waiting() int { return n.coord.Waiting() }
 
-// AllSpeak reports whether no member was last seen with a protocol before version. A member that has
-// not been connected since this node started does not count: a dead node must not disable commands.
-func (n *Node) AllSpeak(version uint16) bool {
-	r := n.ring.Load()
-	for i := 0; r != nil && i < len(r.Members); i++ {
-		if v := n.calls.Speaks(r.Members[i].ID); v != 0 && v < version {
-			return false
-		}
-	}
-	return true
-}
-
 // Rest returns the rest of a transaction's long reply.
 func (n *Node) Rest(t coordinator.Ticket) coordinator.Pages { return n.coord.Rest(t) }
 

@@ -61,7 +61,7 @@ func (s *notices) Expired(k replica.Key) {
 // peerUp exchanges interest with a node that has connected.
 func (s *notices) peerUp(id ring.NodeID) {
 	if n := s.n; n.wired.wait(n.work.Done()) {
-		s.PeerUp(id, n.rpc.Speaks(id))
+		s.PeerUp(id)
 		n.EndTurn()
 	}
 }

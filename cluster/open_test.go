@@ -123,7 +123,7 @@ func TestAllCallsAreServed(t *testing.T) {
 	n := openAlone(t)
 	for m := call.Join; m <= call.Count; m++ {
 		_, err := n.serve(m, nil)
-		if unknown := err != nil && strings.HasPrefix(err.Error(), "unknown service"); unknown != (m >= 2 && m <= 4) {
+		if unknown := err != nil && strings.HasPrefix(err.Error(), "unknown service"); unknown != (m >= 2 && m <= 4 || m == 7) {
 			t.Errorf("method %d: %v", m, err)
 		}
 	}

@@ -98,9 +98,6 @@ func (n *Node) askScripts(ctx context.Context, id ring.NodeID, request []byte) (
 			return nil, false
 		}
 	}
-	if n.calls.Speaks(id) < coordinator.TxnProtocol {
-		return nil, false
-	}
 	answer, err := n.calls.Ask(ctx, id, call.Scripts, request)
 	return answer, err == nil
 }

@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"encoding/binary"
-	"slices"
-	"sync/atomic"
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
@@ -12,69 +10,30 @@ import (
 	"kvstore/cluster/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
+	"kvstore/cluster/version"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
 
 // spaceTerms is the space of the system keys that hold, for each partition (2 bytes, big endian), the
-// record of package term. The key without a partition exists once the node has met all members in a
-// release with strict keys.
+// record of package term. Directories may also have a key without a partition, which means nothing.
 const spaceTerms = 0x4a
 
 // strictKeys connects package term to a node. It implements coordinator.Elections.
-//
-// Strict records have the same format as collections: a node that stores one locks older releases out.
-// The mode strict is older than the records, so no client has asked for that. Therefore a node that was
-// upgraded makes none before it has met every member in a new release.
 type strictKeys struct {
 	*term.Keeper
-	n      *Node
-	table  *term.Table
-	metAll atomic.Bool
+	table *term.Table
 }
-
-// StrictKeys reports whether the mode strict makes keys linearizable. It does not during an upgrade
-// from a release without strict keys.
-func (n *Node) StrictKeys() bool { return n.strict.Allowed() }
 
 // Terms returns the node's part in the terms of all partitions.
 func (n *Node) Terms() *term.Table { return n.strict.table }
 
-func (s *strictKeys) open(n *Node, found opened) error {
-	s.n, s.table = n, term.NewTable(term.TableOptions{
+func (s *strictKeys) open(n *Node, found opened) {
+	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.how == datadir.Stayed && !found.filled,
-		Unused: found.fresh || !found.filled && !found.reborn && !n.collections.Adopted(),
+		Unused: found.fresh || !found.filled && !found.reborn && !n.gate.Adopted(version.Protocol),
 	})
-	_, metAll, err := n.db.Get(nil, key.AppendSystem(nil, spaceTerms, nil))
-	if s.metAll.Store(metAll); found.fresh {
-		s.noteMetAll()
-	}
-	return err
-}
-
-// Allowed implements coordinator.Elections.
-func (s *strictKeys) Allowed() bool {
-	if s.n.collections.Adopted() {
-		return true
-	}
-	s.meet()
-	return s.metAll.Load() && s.n.AllSpeak(collectionsSince)
-}
-
-// meet finds out whether all members are upgraded. A term proves that another node has found so.
-func (s *strictKeys) meet() {
-	mayBeOld := func(m ring.Member) bool {
-		return m.ID != s.n.id.Node && m.State != ring.Removed && s.n.calls.Speaks(m.ID) < collectionsSince
-	}
-	if r := s.n.ring.Load(); !s.metAll.Load() && r != nil && (s.table.Used() || !slices.ContainsFunc(r.Members, mayBeOld)) {
-		s.noteMetAll()
-	}
-}
-
-func (s *strictKeys) noteMetAll() {
-	s.metAll.Store(true)
-	_ = termStore{s.n.db}.set(nil, []byte{1}) // else the next process meets them again
 }
 
 // termStore implements term.Store.
@@ -88,13 +47,9 @@ func (s termStore) Load(p ring.Partition) ([]byte, error) {
 	return record, err
 }
 
+// Save uses the reserve of a full disk, because deleting a strict key needs a term.
 func (s termStore) Save(p ring.Partition, record []byte) error {
-	return s.set(binary.BigEndian.AppendUint16(nil, uint16(p)), record)
-}
-
-// set uses the reserve of a full disk, because deleting a strict key needs a term.
-func (s termStore) set(name, record []byte) error {
-	_, err := s.db.SetUrgent(key.AppendSystem(nil, spaceTerms, name), record, 0)
+	_, err := s.db.SetUrgent(key.AppendSystem(nil, spaceTerms, binary.BigEndian.AppendUint16(nil, uint16(p))), record, 0)
 	return engine.Error(err)
 }
 
@@ -114,7 +69,7 @@ func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.newer
 
 func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
 
-func (h termHost) Adopt() error { return h.n.replica.CheckFormat(true) }
+func (h termHost) Adopt() error { return h.n.replica.CheckFormat(version.Protocol, true) }
 
 func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
 	return h.n.keeper.Compare(ctx, p, with)
@@ -124,9 +79,6 @@ func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeI
 func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 	if h.ReachOf(id) < coordinator.Slow {
 		return nil, call.ErrLost
-	}
-	if v := h.n.calls.Speaks(id); v != 0 && v < collectionsSince {
-		return nil, term.ErrOldRelease
 	}
 	return h.n.calls.Ask(ctx, id, call.Terms, body)
 }

@@ -70,28 +70,12 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.log.Warn().Str("node", n.ring.name(id)).Err(reason).Msg("connection lost")
 }
 
-// syncVersion is the first protocol version with wire.Sync.
-const syncVersion = 8
-
-// syncs returns coordinator.Options.Syncs.
-func (n *Node) syncs() func(ring.NodeID) bool {
-	if n.o.LossyTransport {
-		return nil
-	}
-	return func(id ring.NodeID) bool { return n.calls.Speaks(id) >= syncVersion }
-}
-
 // foreground is the transport as the coordinator uses it. It is a function because the transport is
 // made last.
 type foreground func() Transport
 
 // Send uses the bulk connection for large messages, so that small ones do not wait behind them.
 func (f foreground) Send(to ring.NodeID, m *wire.Message) error {
-	if m.Kind == wire.ReplicateMany || m.Kind == wire.Branch || string(m.Op) == coordinator.Transaction.Name {
-		if v := f().Speaks(to); v < coordinator.TxnProtocol {
-			return rpc.ErrUnreachable // the node has connected since the transaction began
-		}
-	}
 	if isLarge(m) {
 		if err := f().Send(to, rpc.Bulk, m); !errors.Is(err, rpc.ErrUnreachable) {
 			return err

@@ -2,13 +2,11 @@ package cluster
 
 import (
 	"context"
-	"errors"
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/registry"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/rpc"
 )
 
 // Users returns this node's copy of the users of the cluster.
@@ -22,12 +20,7 @@ func (n *Node) openUsers() error {
 	}
 	n.users, err = registry.Open(registry.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveUsers, Work: n.work, Logger: n.log,
-		Speaks: func(id ring.NodeID) uint16 {
-			if !n.calls.Connected(id) {
-				return 0
-			}
-			return n.calls.Speaks(id)
-		},
+		Connected: n.calls.Connected,
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Users, body)
 		},
@@ -38,20 +31,7 @@ func (n *Node) openUsers() error {
 
 // copyUsers copies the users from a member of the cluster that this node is about to join.
 func (n *Node) copyUsers(ctx context.Context, m membership.Meta) error {
-	err := n.users.CopyFrom(func(body []byte) ([]byte, error) {
-		return n.calls.AskAt(rpc.Requiring(ctx, registry.Since), m.Name, m.RPC, call.Users, body)
+	return n.users.CopyFrom(func(body []byte) ([]byte, error) {
+		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Users, body)
 	})
-	if errors.Is(err, errors.ErrUnsupported) {
-		return nil // a cluster with a member of an older release has no users
-	}
-	return err
-}
-
-// oldestForUsers is part of rpc.Options.Oldest. A node of an older release would give everybody
-// access to all keys, so a cluster with users does not let it connect.
-func (n *Node) oldestForUsers() uint16 {
-	if n.users.InUse() {
-		return registry.Since
-	}
-	return rpc.Oldest
 }

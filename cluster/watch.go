@@ -25,7 +25,6 @@ func (n *Node) watch() {
 			n.load.MeasureDisk()
 			refuses = n.handoff.WatchDisk(refuses)
 			n.coord.TickHot(now)
-			n.strict.meet()
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
 			for _, p := range n.handoff.TakeMarked() {

@@ -16,13 +16,7 @@ import (
 type transactor interface {
 	SetPrograms(coordinator.Programs)
 	Rest(coordinator.Ticket) coordinator.Pages
-	AllSpeak(version uint16) bool
 	Replication() (n int, l coordinator.Levels)
-}
-
-// canTransact reports whether all nodes run transactions.
-func (s *Server) canTransact() bool {
-	return s.transactor != nil && s.transactor.AllSpeak(coordinator.TxnProtocol)
 }
 
 // isSloppy reports whether a request with these levels runs in sloppy mode.
@@ -61,7 +55,7 @@ const maxOrderedKeys = 64
 
 // isolates reports whether a call of an Isolated command runs as a transaction.
 func (s *session) isolates(cmd *command.Command, args [][]byte) bool {
-	return cmd.CanIsolate(args) && s.size <= coordinator.MaxTxnBytes/2 && s.server.canTransact()
+	return cmd.CanIsolate(args) && s.size <= coordinator.MaxTxnBytes/2 && s.server.transactor != nil
 }
 
 // runTransaction starts a transaction. It returns false while earlier commands are in its way.
@@ -216,7 +210,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case t.cmd.Name == "watch":
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
-	case t.cmd.Isolated && (r.Err == coordinator.ErrOldMember || r.Err != nil && !t.cmd.Writes() || r.Err == nil && command.NeedsBatches(r.Out)):
+	case t.cmd.Isolated && (r.Err != nil && !t.cmd.Writes() || r.Err == nil && command.NeedsBatches(r.Out)):
 		// It runs key by key. Other replicas can answer a read where the soft primary has failed.
 		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1]}) {
 			return false

@@ -60,8 +60,8 @@ func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi,
 		text = []byte("-ERR WATCH inside MULTI is not allowed\r\n")
 	case exec && multi.Refused:
 		text = []byte("-EXECABORT Transaction discarded because of previous errors.\r\n")
-	case !cmd.Isolated && !s.server.canTransact():
-		text = command.AppendError(nil, coordinator.ErrOldMember)
+	case !cmd.Isolated && s.server.transactor == nil:
+		text = command.AppendError(nil, coordinator.ErrNotReady)
 	default:
 		if text = s.misrouted(cmd, multi, args); text == nil {
 			return false

@@ -10,8 +10,6 @@ import (
 // allowMulti lets a session run transactions that need no cluster.
 type allowMulti struct{ transactor }
 
-func (allowMulti) AllSpeak(uint16) bool { return true }
-
 func (allowMulti) Replication() (int, coordinator.Levels) { return 1, coordinator.Levels{} }
 
 // TestReplySkipInsideMulti checks that only the command after EXEC loses its reply. As in Redis,

@@ -93,7 +93,7 @@ func (k *Keeper) afterHints(due []ring.Partition) []ring.Partition {
 	}
 	k.askMembers(k.ctx, r, body, func(answer []byte, err error) {
 		if err != nil || len(answer) != len(due) {
-			return // an older release, or unreachable: the round finds the differences
+			return // unreachable: the round finds the differences
 		}
 		for j := range due {
 			handing[j] = handing[j] || answer[j] != 0

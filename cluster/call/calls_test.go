@@ -80,12 +80,12 @@ func TestAnswers(t *testing.T) {
 				t.Errorf("method %d of node %v answers %q, %v", c.method, c.to, got, err)
 			}
 		}
-		if _, err := a.Ask(t.Context(), 2, Join, nil); !IsAnswer(err) || IsUnknownMethod(err) {
+		if _, err := a.Ask(t.Context(), 2, Join, nil); !IsAnswer(err) || strings.Contains(err.Error(), unknownMethod) {
 			t.Errorf("a refusal: %v", err)
 		} else if text, refused := Refusal(err); !refused || text != ErrRefused.Error() {
 			t.Errorf("a refusal says %q", text)
 		}
-		if _, err := a.Ask(t.Context(), 2, Trace, nil); !IsUnknownMethod(err) || !strings.HasSuffix(err.Error(), "unknown service 25") {
+		if _, err := a.Ask(t.Context(), 2, Trace, nil); !IsAnswer(err) || !strings.HasSuffix(err.Error(), "unknown service 25") {
 			t.Errorf("a method that the callee does not have: %v", err)
 		}
 	})

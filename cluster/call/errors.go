@@ -58,12 +58,5 @@ func IsClockRefusal(err error) bool {
 	return refused && strings.HasPrefix(text, clockRefusal)
 }
 
-// unknownMethod begins the answer of a node whose release does not have a method. Other nodes match
-// it.
+// unknownMethod begins the answer of a node whose release does not have a method.
 const unknownMethod = "unknown service"
-
-// IsUnknownMethod reports whether a callee's release does not have the method.
-func IsUnknownMethod(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && strings.HasPrefix(e.Text, unknownMethod)
-}

@@ -7,15 +7,12 @@ type Method uint8
 const (
 	// Join asks to become a member; the body is a membership.Meta, the answer a ring.
 	Join Method = 1
-	// 2 to 4 belong to an old release.
+	// 2 to 4 and 7 belong to old releases.
 
 	// Ring asks for the ring.
 	Ring Method = 5
 	// Scan asks for a page of keys; see package keyspace.
 	Scan Method = 6
-	// CountLiving counts keys; releases before protocol version 8 know only this method. See
-	// package keyspace.
-	CountLiving Method = 7
 	// Flush empties databases; see package keyspace.
 	Flush Method = 8
 	// Flushed asks up to when databases were flushed; see package keyspace.

@@ -12,8 +12,6 @@ import (
 
 // Collections is what requests on collections need of the node.
 type Collections interface {
-	// Allowed returns ErrOldMember while a member cannot store collections. It must not block.
-	Allowed() error
 	// Go runs fn, which may block, on a goroutine. Its context ends at the deadline, or with the node.
 	Go(deadline time.Time, fn func(ctx context.Context))
 	// AskElements and AskQuery bring a request to ServeElements or ServeQuery of another node.

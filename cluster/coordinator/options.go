@@ -74,8 +74,9 @@ type Options struct {
 	Stopped func() bool
 	// Silent returns how long a peer has been silent, counting every message and sign of life.
 	Silent func(id ring.NodeID) time.Duration
-	// Syncs reports whether a peer knows Sync. Nil: every quorum read asks about its key.
-	Syncs func(id ring.NodeID) bool
+	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
+	// about its key.
+	Syncs bool
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
 	// Lead is called when an operation waits for the lead of a partition. The callee has to get the
@@ -85,8 +86,8 @@ type Options struct {
 	// Terms and Elections serve strict keys. Nil: the mode strict only does without fallbacks.
 	Terms     *term.Table
 	Elections Elections
-	// AllSpeak reports whether all members speak a version of the protocol. Nil: they do.
-	AllSpeak func(version uint16) bool
+	// Gate refuses operations that a member does not know. Nil: all members run this release.
+	Gate Gate
 	// EndTurn is called after timers have fired, so that the messages they have sent leave.
 	EndTurn func()
 	// Missed is called with the partition of an object that this node has not stored because too

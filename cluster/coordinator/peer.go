@@ -33,8 +33,6 @@ type peer struct {
 	epoch atomic.Uint64
 	// diskRefuses says that the peer's disk has refused the last write that was sent there.
 	diskRefuses atomic.Bool
-	// syncs says that the peer knew Sync when its reach was last set.
-	syncs atomic.Bool
 	// expected is until when the peer counts as running although it cannot be used; see Coordinator.sinceCreated.
 	expected atomic.Int64
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
@@ -100,7 +98,6 @@ func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
 	c.mu.Lock()
 	p := c.peerLocked(id)
 	c.mu.Unlock()
-	p.syncs.Store(reach == Up && c.knowsSync(id))
 	if reach >= Slow && p.reachNow() < Slow && c.starting.Load() {
 		c.expectUnknown()
 	}

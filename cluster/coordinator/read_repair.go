@@ -86,7 +86,7 @@ func (o *readOp) repairAll(behind uint64) readState {
 			continue
 		}
 		m.Flags &^= wire.Fallback | wire.Known
-		if known && o.v.nodeAt(o.part, pos, &o.assigned).syncs.Load() {
+		if known && o.c.o.Syncs {
 			m.Flags |= wire.Known
 		}
 		if o.assigned.fallback[pos] != 0 {

@@ -19,9 +19,9 @@ type Op struct {
 	// always. Such a write reads a quorum first if another node may have written to the key. Any
 	// other write must not open a collection.
 	Depends func(args [][]byte) bool
-	// Recent reports whether nodes of protocol 7 do not know this write; nil means that they do. It is
-	// refused with ErrOldMember while such a node is a member.
-	Recent func(args [][]byte) bool
+	// Protocol is the first protocol version whose nodes know this write; 0 means all. It is refused
+	// with ErrOldMember while an older node is a member.
+	Protocol uint16
 	// Type is the type that the operation needs. It runs only for a key that does not exist or holds a
 	// value of this type; None means any. WrongType replies for other keys.
 	Type      Type

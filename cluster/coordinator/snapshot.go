@@ -44,7 +44,7 @@ func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t ta
 	part, size := v.ring.PartitionOf(token), sizeOf(nil, r.Args)
 	usable, prompt, _ := v.survey(part)
 	t.bad = ^usable
-	if t.hopeless() || size > maxKept || len(r.Args) > maxInlineSteps || c.o.AllSpeak != nil && !c.o.AllSpeak(TxnProtocol) {
+	if t.hopeless() || size > maxKept || len(r.Args) > maxInlineSteps {
 		endSnapshot(r, ErrNoSnapshot)
 		return
 	}

@@ -13,8 +13,6 @@ import (
 
 // Elections gets the terms of partitions; see package term. Its methods must not block.
 type Elections interface {
-	// Allowed reports whether all members can store strict records.
-	Allowed() bool
 	// Want tries to get a tenure, and then passes the waiter to Resume.
 	Want(p ring.Partition, waiter uint64)
 }
@@ -29,7 +27,7 @@ func (c *Coordinator) isLinearizable(v *view, p ring.Partition, mode Mode, l Lev
 
 // makesStrict reports whether a write makes its key strict.
 func (c *Coordinator) makesStrict(v *view, p ring.Partition, l Levels) bool {
-	return c.isLinearizable(v, p, l.Mode, l.W) && c.o.Elections.Allowed()
+	return c.isLinearizable(v, p, l.Mode, l.W)
 }
 
 // Lead returns how often this node got or lost the lead of a partition, and whether it has it.

@@ -111,9 +111,6 @@ func (w *writeOp) awaitTerm() {
 	w.Keep()
 	c, part, left := w.c, w.part, time.Until(w.deadline)
 	err := w.findMajority()
-	if err == nil && !c.o.Elections.Allowed() {
-		err = ErrOldMember
-	}
 	if err == nil {
 		if id, ok := w.register(); ok {
 			c.timers.set(id, timerDeadline, left-left/8) // the refusal has to reach the client's node in time

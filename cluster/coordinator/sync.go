@@ -54,7 +54,7 @@ func (c *Coordinator) readBySync(v *view, part ring.Partition, r *Request, key r
 	if here != 0 {
 		others = others >> here & 1 // only P can validate this node's copy
 	}
-	if !t.metBy(others|1<<here) || c.o.Syncs == nil {
+	if !t.metBy(others|1<<here) || !c.o.Syncs {
 		return false
 	}
 	read := syncRead{req: r, key: key, part: part, doubts: s.doubts.Load(), ran: here == 0}
@@ -77,7 +77,7 @@ func (c *Coordinator) readBySync(v *view, part ring.Partition, r *Request, key r
 func (v *view) syncable(p ring.Partition, positions uint64) uint64 {
 	for set := positions; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		if to := v.peerAt(p, pos); to.reachNow() != Up || !to.syncs.Load() {
+		if to := v.peerAt(p, pos); to.reachNow() != Up {
 			positions &^= 1 << uint(pos)
 		}
 	}
@@ -158,7 +158,7 @@ func (c *Coordinator) Unsynced() (n int) {
 
 // isUnsynced reports whether reads of a partition wait for this node to compare its replicas.
 func (c *Coordinator) isUnsynced(v *view, p ring.Partition) bool {
-	return c.o.Syncs != nil && v.local[p] == 0 && v.placements[p].ordered > 1 && !v.states[p].synced()
+	return c.o.Syncs && v.local[p] == 0 && v.placements[p].ordered > 1 && !v.states[p].synced()
 }
 
 // synced reports whether all replicas were compared since the last doubt. Only the first replica knows.

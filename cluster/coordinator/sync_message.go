@@ -78,15 +78,12 @@ func (c *Coordinator) sendSync(s *syncMessage) {
 		}
 	}
 	b.msg = wire.Message{Kind: s.kind, ID: s.id, Body: body}
-	if c.knowsSync(s.to.id) && c.send(s.to.id, v, &b.msg) == nil {
+	if c.o.Syncs && c.send(s.to.id, v, &b.msg) == nil {
 		s.to.told = b.count
 	} else if s.kind == wire.Sync && s.id != 0 {
 		c.timers.set(s.id, timerReach, 0)
 	}
 }
-
-// knowsSync reports whether Sync may be sent to a node.
-func (c *Coordinator) knowsSync(id ring.NodeID) bool { return c.o.Syncs != nil && c.o.Syncs(id) }
 
 // validates reports whether this node's answer to a Sync validates reads of a partition.
 func (v *view) validates(p ring.Partition) bool {
@@ -174,7 +171,7 @@ func (c *Coordinator) tellBypasses() (told bool) {
 		return false
 	}
 	for _, to := range v.peers {
-		if to.id == v.self || to.reachNow() != Up || !to.syncs.Load() {
+		if to.id == v.self || to.reachNow() != Up || !c.o.Syncs {
 			continue
 		}
 		b.mu.Lock()

@@ -21,7 +21,7 @@ type syncCluster struct {
 	part    ring.Partition
 }
 
-func withSync(o *Options) { o.Syncs = func(ring.NodeID) bool { return true } }
+func withSync(o *Options) { o.Syncs = true }
 
 // syncTest runs a test on three nodes, in a synctest bubble.
 func syncTest(t *testing.T, test func(*testing.T, *syncCluster)) {
@@ -190,9 +190,9 @@ func TestRelayedReplicasAreNotOrdered(t *testing.T) {
 	}
 }
 
-func TestOlderPeersAreAskedKeyByKey(t *testing.T) {
+func TestWithoutSyncsPeersAreAskedKeyByKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc := newTestCluster(t, 3, func(o *Options) { o.Syncs = func(ring.NodeID) bool { return false } })
+		tc := newTestCluster(t, 3, func(o *Options) { o.Syncs = false })
 		for _, n := range tc.nodes {
 			n.onSend = func(m *wire.Message) error {
 				if m.Kind == wire.Sync || m.Flags&wire.Known != 0 {
@@ -205,7 +205,7 @@ func TestOlderPeersAreAskedKeyByKey(t *testing.T) {
 		sc.storeAtOne(sc.p, "k", "new")
 		for _, n := range []*testNode{sc.p, sc.a} {
 			sc.expect(n.get(), "new")
-			sc.counts(n, 0, 1)
+			sc.counts(n, 0, 0)
 		}
 	})
 }

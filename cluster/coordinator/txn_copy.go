@@ -122,6 +122,9 @@ func (k *workingCopy) open() error {
 // run runs a step.
 func (k *workingCopy) run(s *Step) error {
 	b, w := k.p.b, k.p.w
+	if err := b.c.passGate(s.Op); err != nil {
+		return err
+	}
 	if k.strict && !k.isLed(s) {
 		return errUnprepared
 	}
@@ -190,7 +193,7 @@ func (k *workingCopy) takeEffect(w *writeOp, inherited int64) (err error) {
 	b, c, size := k.p.b, &w.call, k.size
 	switch {
 	case c.effect == effectEdit:
-		if err := b.c.o.Replica.CheckFormat(b.claim != nil); err != nil {
+		if err := b.c.o.Replica.CheckFormat(version.Protocol, b.claim != nil); err != nil {
 			return err
 		}
 		size += sizeOf(nil, c.Args)

@@ -6,12 +6,6 @@ import (
 	"fmt"
 )
 
-// TxnProtocol is the first version of the protocol between nodes that has transactions.
-const TxnProtocol = 8
-
-// ErrOldMember refuses a request that needs a newer protocol than some member speaks.
-var ErrOldMember = errors.New("this command is not available until every node of the cluster is upgraded")
-
 // Step is one operation of a transaction.
 type Step struct {
 	Op    *Op

@@ -423,18 +423,6 @@ func TestTransactionsKeepToTheirLevels(t *testing.T) {
 	})
 }
 
-func TestOldMemberConnectsWhileATransactionWaits(t *testing.T) {
-	inTxnScene(t, func(s *txnScene) {
-		s.a.o.AllSpeak = func(uint16) bool { return s.a.ReachOf(s.b.id) == Unknown }
-		s.a.SetReach(s.b.id, Unknown)
-		s.a.SetReach(s.c.id, Unknown)
-		r := s.run(s.a, "set A1 x")
-		s.a.SetReach(s.b.id, Up)
-		s.expect(r, ErrOldMember)
-		s.holds(s.a, "A1")
-	})
-}
-
 func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		var program strings.Builder

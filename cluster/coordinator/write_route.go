@@ -27,11 +27,9 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		c.refuse(r, ErrLevel)
 		return
 	}
-	if (r.Op.Type.IsCollection() || r.Op.Recent != nil && r.Op.Recent(r.Args)) && c.o.Collections != nil {
-		if err := c.o.Collections.Allowed(); err != nil {
-			c.refuse(r, err)
-			return
-		}
+	if err := c.passGate(r.Op); err != nil {
+		c.refuse(r, err)
+		return
 	}
 	if n := c.Metrics.Writes.Add(1); c.hot.Writes.Due(n) {
 		c.hot.Writes.Sample(n, token, part, r.DB, r.Key)
@@ -75,10 +73,6 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 		var prompt uint64
 		count := c.reachWaiters.changes.Load()
 		usable, prompt, unknown = v.survey(part)
-		if r.Op == Transaction && c.o.AllSpeak != nil && !c.o.AllSpeak(TxnProtocol) {
-			c.refuse(r, ErrOldMember) // the member may have connected while the request waited
-			return
-		}
 		usable, prompt = usable&^(gone&all), prompt&^gone&all
 		if primary, t.bad = c.primary(v, &way, usable, prompt, unknown, gone); primary < 0 || t.hopeless() {
 			if !c.holdRoute(r, key, args, way, gone, unknown, count, err) {

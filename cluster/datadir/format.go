@@ -5,13 +5,16 @@ package datadir
 // incarnation, and so refuse the directory too.
 const FormatCollections = 2
 
+// newestFormat is the highest format that this release reads.
+const newestFormat = FormatCollections
+
 // identityFile is the content of node.json.
 type identityFile struct {
 	Identity
 	History uint64 `json:"history,omitempty"`
 }
 
-// Shared returns d for a running node, which may call AdoptCollections and SaveIdentity at the same
+// Shared returns d for a running node, which may call AdoptFormat and SaveIdentity at the same
 // time.
 func (d Dir) Shared() Dir {
 	d.format = make(chan int, 1)
@@ -19,18 +22,18 @@ func (d Dir) Shared() Dir {
 	return d
 }
 
-// AdoptCollections durably changes the format of a shared directory to FormatCollections.
-func (d Dir) AdoptCollections() error {
+// AdoptFormat durably raises the format of a shared directory.
+func (d Dir) AdoptFormat(wanted int) error {
 	format := <-d.format
 	defer func() { d.format <- format }()
-	if format == FormatCollections {
+	if format >= wanted {
 		return nil
 	}
 	id, _, err := d.Identity()
 	if err != nil {
 		return err
 	}
-	id.Format = FormatCollections
+	id.Format = max(id.Format, wanted)
 	if err = d.writeIdentity(id); err == nil {
 		format = id.Format
 	}

@@ -41,7 +41,7 @@ func (d Dir) CheckVersions() error {
 
 func newerIdentity(content []byte) string {
 	var id struct{ Format int }
-	if json.Unmarshal(content, &id) == nil && id.Format > FormatCollections {
+	if json.Unmarshal(content, &id) == nil && id.Format > newestFormat {
 		return fmt.Sprintf("format %d", id.Format)
 	}
 	return ""

@@ -98,20 +98,13 @@ func (k *Keyspace) addToSheets(ctx context.Context, sheets map[ring.NodeID]*coun
 	return len(usable) > 0
 }
 
-const (
-	countVersion = 8 // of the protocol, which has call.Count
-	livingSize   = 8
-	keysSize     = 24
-)
+// keysSize is the length of the count of one piece.
+const keysSize = 24
 
-// countAt asks one node. A node of an older release does not count expiring keys.
+// countAt asks one node.
 func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, s *countSheet) ([]replica.Keys, error) {
-	method, size := call.Count, keysSize
-	if v := k.o.Calls.Speaks(id); v != 0 && v < countVersion {
-		method, size = call.CountLiving, livingSize
-	}
-	answer, err := k.o.Calls.Ask(ctx, id, method, s.body)
-	if err == nil && len(answer) != size*len(s.pieces) {
+	answer, err := k.o.Calls.Ask(ctx, id, call.Count, s.body)
+	if err == nil && len(answer) != keysSize*len(s.pieces) {
 		err = call.ErrMalformed
 	}
 	if err != nil {
@@ -119,12 +112,10 @@ func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, s *countSheet) (
 	}
 	counts := make([]replica.Keys, len(s.pieces))
 	for i := range counts {
-		b := answer[size*i:]
+		b := answer[keysSize*i:]
 		counts[i].Living = int64(binary.BigEndian.Uint64(b))
-		if size == keysSize {
-			counts[i].Expiring = int64(binary.BigEndian.Uint64(b[8:]))
-			counts[i].Left = math.Float64frombits(binary.BigEndian.Uint64(b[16:]))
-		}
+		counts[i].Expiring = int64(binary.BigEndian.Uint64(b[8:]))
+		counts[i].Left = math.Float64frombits(binary.BigEndian.Uint64(b[16:]))
 	}
 	return counts, nil
 }
@@ -133,12 +124,12 @@ func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, s *countSheet) (
 //
 //	database (1) ‖ for each piece: first slot (2) ‖ last slot (2)
 //
-// The answer has for each piece, in livingSize or keysSize bytes
+// The answer has for each piece
 //
 //	keys (8) ‖ keys with a deadline (8) ‖ the milliseconds that these have left together, a float (8)
 //
 // Numbers are big endian.
-func (k *Keyspace) serveCount(ctx context.Context, body []byte, size int) ([]byte, error) {
+func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	if len(body)%4 != 1 {
 		return nil, call.ErrMalformed
 	}
@@ -153,10 +144,8 @@ func (k *Keyspace) serveCount(ctx context.Context, body []byte, size int) ([]byt
 			return nil, err
 		}
 		out = binary.BigEndian.AppendUint64(out, uint64(c.Living))
-		if size == keysSize {
-			out = binary.BigEndian.AppendUint64(out, uint64(c.Expiring))
-			out = binary.BigEndian.AppendUint64(out, math.Float64bits(c.Left))
-		}
+		out = binary.BigEndian.AppendUint64(out, uint64(c.Expiring))
+		out = binary.BigEndian.AppendUint64(out, math.Float64bits(c.Left))
 	}
 	return out, nil
 }

@@ -6,16 +6,16 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// A cursor of either form leads back to its place, and the two forms are told apart.
+// A cursor leads back to its place, and any other number is a token.
 func TestCursors(t *testing.T) {
 	for _, at := range []ring.Token{0, groupSize, 12345 * groupSize, ring.TokenEnd - groupSize} {
-		c := cursorAt(at, false)
+		c := cursorAt(at)
 		if got := tokenAt(c); got != at || c == 0 || c >= 1<<cursorBits {
 			t.Errorf("token %x has the cursor %x, which leads to %x", at, c, got)
 		}
 	}
 	for _, at := range []ring.Token{1, groupSize + 1, ring.TokenEnd - 1} {
-		if got := tokenAt(cursorAt(at, true)); got != at {
+		if got := tokenAt(uint64(at)); got != at {
 			t.Errorf("the plain cursor of token %x leads to %x", at, got)
 		}
 	}

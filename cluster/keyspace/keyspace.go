@@ -71,12 +71,7 @@ type Keyspace struct {
 func New(o Options) *Keyspace {
 	k := &Keyspace{o: o}
 	o.Calls.Handle(call.Scan, k.serveScan)
-	o.Calls.Handle(call.CountLiving, func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
-		return k.serveCount(ctx, body, livingSize)
-	})
-	o.Calls.Handle(call.Count, func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
-		return k.serveCount(ctx, body, keysSize)
-	})
+	o.Calls.Handle(call.Count, k.serveCount)
 	o.Calls.Handle(call.Flush, k.serveFlush)
 	o.Calls.Handle(call.Flushed, k.serveFlushed)
 	return k

@@ -44,11 +44,8 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		return Page{}, coordinator.ErrNotReady
 	}
 	from, end, ok := q.rest(tokenAt(q.Cursor))
-	begin, plain := from, k.plainCursors(r)
-	count := min(max(q.Count, 1), maxPage-1)
-	if !plain {
-		count++ // the last group is mostly left for the next page
-	}
+	begin := from
+	count := min(max(q.Count, 1), maxPage-1) + 1 // the last group is mostly left for the next page
 	var page []found
 	for hops := 0; ok && hops < maxHops && len(page) < count; hops++ {
 		hi := min(k.sameReplicas(r, from), end)
@@ -59,7 +56,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		page = append(page, more...)
 		from, end, ok = q.rest(next)
 	}
-	if ok && !plain {
+	if ok {
 		var err error
 		if page, from, err = k.endWithGroup(ctx, r, q, page, begin, from); err != nil {
 			return Page{}, err
@@ -72,7 +69,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	if !ok {
 		return Page{Keys: names(page)}, nil
 	}
-	return Page{Cursor: cursorAt(from, plain), Keys: names(page)}, nil
+	return Page{Cursor: cursorAt(from), Keys: names(page)}, nil
 }
 
 // rest returns the first run of tokens that the query asks for at or behind a place. ok is false

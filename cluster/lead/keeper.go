@@ -307,9 +307,6 @@ func (k *Keeper) askOnce(id ring.NodeID, q request) []answer {
 	ctx, cancel := context.WithTimeout(k.o.Work.Context(), within)
 	defer cancel()
 	b, err := k.o.Calls.Ask(ctx, id, call.Lead, q.append(nil))
-	if call.IsUnknownMethod(err) {
-		return slices.Repeat([]answer{ran}, len(q.of)) // an older release has no leads
-	}
 	if err != nil || len(b) < 8+len(q.of) {
 		return nil
 	}

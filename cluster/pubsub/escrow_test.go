@@ -30,8 +30,8 @@ func TestDepositsAreRedeemedOnlyAfterTheirProcess(t *testing.T) {
 					n.hubs[0] = New(n.hubs[0].o)
 				}
 				if c.isBack {
-					n.hubs[0].PeerUp(2, Protocol)
-					n.hubs[1].PeerUp(1, Protocol)
+					n.hubs[0].PeerUp(2)
+					n.hubs[1].PeerUp(1)
 					n.hubs[0].Deposit([]byte("of the living process"))
 					n.settle()
 				}

@@ -31,7 +31,6 @@ type Hub struct {
 
 	events    atomic.Uint32 // the Events that are published at present
 	congested atomic.Int32  // number of streams that are congested
-	oldPeers  atomic.Int32  // number of connected nodes that know no notices
 	// awaited counts the keys on which clients of any node wait, by a hash of the key. It spares
 	// writes of other keys the lock.
 	awaited [4096]atomic.Int32
@@ -101,9 +100,6 @@ func (h *Hub) updateDemand() {
 
 // Congested reports whether publishers should wait for a node that has fallen behind.
 func (h *Hub) Congested() bool { return h.congested.Load() > 0 }
-
-// HasOldPeers reports whether a connected node is of a release that sends no notices.
-func (h *Hub) HasOldPeers() bool { return h.oldPeers.Load() > 0 }
 
 // Sync calls done once the other nodes know the present interest of this node. It does not wait for
 // silent nodes, so done is called within about silentAfter, maybe before Sync returns.

@@ -28,20 +28,6 @@ func TestMessageGoesOnceToEachInterestedNode(t *testing.T) {
 	shard.expect(t, "news "+long, "news ")
 }
 
-func TestOldPeerGetsNothing(t *testing.T) {
-	n := newNetwork(t, 1)
-	h, synced := n.hubs[0], false
-	h.PeerUp(2, Protocol-1)
-	h.SetEvents("KEA")
-	h.Sync(func() { synced = true })
-	if h.check(); len(n.queue) > 0 || !synced || !h.HasOldPeers() {
-		t.Errorf("%d messages, synced %v, old peers %v", len(n.queue), synced, h.HasOldPeers())
-	}
-	if h.PeerDown(2); h.HasOldPeers() {
-		t.Error("the old peer counts after it has gone")
-	}
-}
-
 func TestSilentNodeDelaysNobodyForLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork(t, 2)
@@ -90,7 +76,7 @@ func TestStreamsRecover(t *testing.T) {
 				case draw == 12:
 					other := ring.NodeID((i+1+random.IntN(2))%3 + 1)
 					h.PeerDown(other)
-					h.PeerUp(other, Protocol)
+					h.PeerUp(other)
 				case draw < 16:
 					n.hubs[0].Publish(Channel, []byte("all"), fmt.Appendf(nil, "%03d", step))
 				default:

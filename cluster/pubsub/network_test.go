@@ -46,7 +46,7 @@ func newNetwork(t testing.TB, size int) *network {
 	for _, a := range n.hubs {
 		for _, b := range n.hubs {
 			if a != b {
-				a.PeerUp(b.Self(), Protocol)
+				a.PeerUp(b.Self())
 			}
 		}
 	}

@@ -22,9 +22,6 @@ const (
 	noticeDeposit  notice = 12 // its number ‖ its data, or nothing to withdraw it
 )
 
-// Protocol is the first protocol version with notices.
-const Protocol = 8
-
 func appendField(dst, b []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }

@@ -11,7 +11,6 @@ import (
 // peer is another node.
 type peer struct {
 	out stream
-	old bool // it is connected, and knows no notices; guarded by Hub.mu
 
 	mu        sync.Mutex // held while a notice of the node is processed; guards the rest
 	expected  uint64     // the offset of its next message; 0 until its stream begins
@@ -36,18 +35,13 @@ func (h *Hub) peer(id ring.NodeID) *peer {
 	return h.peers[id]
 }
 
-// PeerUp begins the streams with a node that speaks a protocol version.
-func (h *Hub) PeerUp(id ring.NodeID, speaks uint16) {
+// PeerUp begins the streams with a node.
+func (h *Hub) PeerUp(id ring.NodeID) {
 	p := h.peer(id)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p.old = speaks < Protocol; p.old {
-		h.oldPeers.Add(1)
-		h.resetCache()
-		return
-	}
 	p.out.begin(true)
 	// The node's stream may have begun before this node noticed the end of the last connection.
 	if p.expected == 0 {
@@ -62,10 +56,7 @@ func (h *Hub) PeerDown(id ring.NodeID) {
 	defer p.mu.Unlock()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if p.old {
-		h.oldPeers.Add(-1)
-	}
-	p.old, p.expected, p.partial = false, 0, nil
+	p.expected, p.partial = 0, nil
 	p.escrow.lost = time.Now()
 	p.out.close()
 	h.learn(p, nil, true)

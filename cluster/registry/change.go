@@ -47,9 +47,6 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 		return false, coordinator.ErrNotReady
 	}
 	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
-	if err := r.checkReleases(members); err != nil {
-		return false, err
-	}
 	answered := r.sendAll(members, nil)
 	if 2*len(answered) <= len(members) {
 		return false, fmt.Errorf("%w: a change of users needs a majority, and %d of %d nodes can store it", coordinator.ErrNoQuorum, len(answered), len(members))
@@ -69,27 +66,6 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 		return false, fmt.Errorf("%w: only %d of %d nodes have the change on disk", coordinator.ErrTimeout, stored, len(members))
 	}
 	return false, nil
-}
-
-// checkReleases returns an error if a member might not enforce users. Once there are users, nodes
-// refuse connections of older releases, so a member that is away needs no check.
-func (r *Registry) checkReleases(members []ring.Member) error {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, m := range members {
-		speaks := r.o.Speaks(m.ID)
-		if p := r.peers[m.ID]; speaks == 0 && p != nil {
-			speaks = p.speaks
-		}
-		switch {
-		case m.ID == r.o.Self || speaks >= Since || r.InUse():
-		case speaks == 0:
-			return fmt.Errorf("users are refused until every node enforces them: the release of %s is unknown; start it or remove it", m.Name)
-		default:
-			return fmt.Errorf("users are refused until every node enforces them: %s runs an older release; upgrade it", m.Name)
-		}
-	}
-	return nil
 }
 
 // propose returns the entries that edit makes of this node's. An unchanged value gets a new version

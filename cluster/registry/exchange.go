@@ -17,18 +17,16 @@ const (
 
 // peer is what this node knows of a member since their last connection began.
 type peer struct {
-	speaks uint16
 	digest uint64 // of its last answer
 	busy   bool   // Run exchanges entries with it
 }
 
-var errUnreachable = errors.New("no connection that carries users")
+var errUnreachable = errors.New("no connection")
 
 // PeerUp notes a new connection. The member may have missed changes, or lost its disk.
 func (r *Registry) PeerUp(id ring.NodeID) {
-	p := &peer{speaks: r.o.Speaks(id)}
 	r.mu.Lock()
-	r.peers[id] = p
+	r.peers[id] = new(peer)
 	r.mu.Unlock()
 	select {
 	case r.wake <- struct{}{}:
@@ -57,7 +55,7 @@ func (r *Registry) updatePeers(digest uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, p := range r.peers {
-		if p.busy || p.digest == digest || r.o.Speaks(id) < Since {
+		if p.busy || p.digest == digest || !r.o.Connected(id) {
 			continue
 		}
 		p.busy = r.o.Work.TryGo(func() {
@@ -74,7 +72,7 @@ func (r *Registry) updatePeers(digest uint64) {
 
 // send sends entries to a member, and merges those of its answer.
 func (r *Registry) send(to ring.NodeID, flags byte, list entries) (message, error) {
-	if to != r.o.Self && r.o.Speaks(to) < Since {
+	if to != r.o.Self && !r.o.Connected(to) {
 		return message{}, errUnreachable
 	}
 	ctx, cancel := context.WithTimeout(r.o.Work.Context(), askWithin)

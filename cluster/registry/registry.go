@@ -14,16 +14,13 @@ import (
 	"kvstore/cluster/work"
 )
 
-// Since is the first protocol version whose nodes enforce users.
-const Since = 8
-
 // Options configure a Registry. All fields are required.
 type Options struct {
 	Self ring.NodeID
 	// Ring returns the node's ring, nil while it has none.
 	Ring func() *ring.Ring
-	// Speaks returns the protocol version of the connection to a member, 0 if there is none.
-	Speaks func(ring.NodeID) uint16
+	// Connected reports whether there is a connection to a member.
+	Connected func(ring.NodeID) bool
 	// Ask calls Serve of a member, which may be this node.
 	Ask func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error)
 	// Save stores the argument of the next Open durably.

@@ -33,7 +33,6 @@ type world struct {
 type node struct {
 	*Registry
 	side    int // nodes reach those of the same side
-	speaks  uint16
 	disk    []byte
 	full    bool
 	watched map[string]Update
@@ -43,7 +42,7 @@ func newWorld(t *testing.T, size int, seed uint64) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0))}
 	for i := range size {
 		w.ring.Members = append(w.ring.Members, ring.Member{ID: ring.NodeID(i + 1), Name: fmt.Sprint("n", i)})
-		w.nodes = append(w.nodes, &node{speaks: Since})
+		w.nodes = append(w.nodes, new(node))
 	}
 	for i := range size {
 		w.start(i)
@@ -77,13 +76,10 @@ func (w *world) start(i int) {
 	w.locked(func() { disk = n.disk })
 	r, err := Open(Options{
 		Self: ring.NodeID(i + 1), Ring: func() *ring.Ring { return &w.ring }, Work: group, Logger: zerolog.Nop(),
-		Speaks: func(id ring.NodeID) uint16 {
+		Connected: func(id ring.NodeID) bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()
-			if w.nodes[id-1].side != n.side {
-				return 0
-			}
-			return w.nodes[id-1].speaks
+			return w.nodes[id-1].side == n.side
 		},
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			if !w.travel() {
@@ -245,14 +241,6 @@ func TestRefusals(t *testing.T) {
 				t.Errorf("%v, want %s", err, want)
 			}
 		}
-		w.move(2, 1)
-		expect("x", "the release of n2 is unknown")
-		w.locked(func() { w.nodes[2].speaks = Since - 1 })
-		w.move(2, 0)
-		w.move(2, 1)
-		expect("x", "n2 runs an older release")
-		w.locked(func() { w.nodes[2].speaks = Since })
-		w.move(2, 0)
 		w.move(2, 1)
 		expect(strings.Repeat("x", MaxBytes), "would exceed")
 		expect("x", "<nil>")

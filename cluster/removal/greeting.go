@@ -61,8 +61,7 @@ func (m *Remover) Greet(ctx context.Context, id ring.NodeID) error {
 		m.greetings.time.CompareAndSwap(0, int64(now))
 		err = m.ask(ctx, id, call.Receipt, notice{Receipt: receipt{Time: hlc.Timestamp(m.greetings.time.Load())}}, nil)
 	}
-	// No removal happens while a member of an older release lives.
-	if err != nil && !errors.Is(err, errOldRelease) {
+	if err != nil {
 		return m.Confirmed()
 	}
 	m.greetings.count(m.o.Ring(), id)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -24,8 +23,6 @@ import (
 )
 
 const (
-	// protocol is the first protocol version with the methods of this package.
-	protocol = 8
 	// tickEvery is the precision of Options.After.
 	tickEvery = 250 * time.Millisecond
 	// attemptEvery is the longest time between attempts to remove an overdue member.
@@ -236,17 +233,8 @@ func members(r *ring.Ring, keep func(ring.NodeID) bool) (ids []ring.NodeID) {
 	return ids
 }
 
-var errOldRelease = errors.New("it runs a release without cluster.remove_after")
-
 // ask calls a member, and decodes its answer unless answer is nil.
 func (m *Remover) ask(ctx context.Context, id ring.NodeID, method call.Method, request, answer any) error {
-	switch speaks := m.o.Calls.Speaks(id); {
-	case id == m.o.Self:
-	case speaks == 0:
-		return fmt.Errorf("node %s: %w", m.o.Calls.Name(id), call.ErrLost)
-	case speaks < protocol:
-		return fmt.Errorf("node %s: %w", m.o.Calls.Name(id), errOldRelease)
-	}
 	body, err := json.Marshal(request)
 	if err == nil {
 		body, err = m.o.Calls.Ask(ctx, id, method, body)

@@ -24,21 +24,21 @@ func (w *Wait) Prepare() bool { return w.prepare != nil && w.prepare() == nil }
 
 // Format is the promise that no older release reads this replica's records.
 type Format interface {
-	// Adopted reports whether the replica may store collections.
-	Adopted() bool
+	// Adopted reports whether the replica may store the records of a protocol version.
+	Adopted(protocol uint16) bool
 	// Adopt makes Adopted true, or says why not. It blocks.
-	Adopt() error
+	Adopt(protocol uint16) error
 }
 
-// CheckFormat returns nil if a collection may be stored; see Format.
-func (r *Replica) CheckFormat(mayBlock bool) error {
+// CheckFormat returns nil if a record of a protocol version may be stored; see Format.
+func (r *Replica) CheckFormat(protocol uint16, mayBlock bool) error {
 	switch {
-	case r.format == nil || r.format.Adopted():
+	case r.format == nil || r.format.Adopted(protocol):
 		return nil
 	case mayBlock:
-		return r.format.Adopt()
+		return r.format.Adopt(protocol)
 	}
-	return &Wait{r.format.Adopt}
+	return &Wait{func() error { return r.format.Adopt(protocol) }}
 }
 
 // promptBytes bounds the pages that one attempt reads unless it may block.
@@ -136,7 +136,7 @@ func (r *Replica) Borrow() *Scratch {
 // s.Beside. The same holds for o as for Collection.
 func (r *Replica) Encode(s *Scratch, k Key, o *version.Object) ([]byte, error) {
 	if o.Collection.Used {
-		if err := r.CheckFormat(s.MayBlock); err != nil {
+		if err := r.CheckFormat(version.Protocol, s.MayBlock); err != nil {
 			return nil, err
 		}
 		c := r.Collection(s, k, o, nil)

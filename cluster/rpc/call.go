@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -15,14 +14,6 @@ import (
 // IsCaller reports whether an id passed to Receive may be the temporary id of a caller.
 func IsCaller(id ring.NodeID) bool { return id&callerBit != 0 }
 
-type requiredVersion struct{}
-
-// Requiring returns a context in which Call sends nothing to a node with an older protocol version. It
-// returns errors.ErrUnsupported instead.
-func Requiring(ctx context.Context, version uint16) context.Context {
-	return context.WithValue(ctx, requiredVersion{}, version)
-}
-
 // Call sends one Control request to the node at addr over a new connection, and returns the answer,
 // which the caller owns. This node need not be in a cluster. ctx bounds the call. If the message
 // has no Timeout, the time left of ctx is used.
@@ -30,14 +21,11 @@ func (t *Transport) Call(ctx context.Context, addr string, m *wire.Message) (*wi
 	if m.Kind != wire.Control {
 		return nil, fmt.Errorf("call with a %v, only a control can be called", m.Kind)
 	}
-	conn, r, version, err := t.dial(ctx, addr, hello{role: roleCaller})
+	conn, r, _, err := t.dial(ctx, addr, hello{role: roleCaller})
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	if least, _ := ctx.Value(requiredVersion{}).(uint16); version < least {
-		return nil, fmt.Errorf("call %s in protocol version %d: %w", addr, version, errors.ErrUnsupported)
-	}
 	r.SetLimits(t.o.PacketLimit, wire.MaxMessage)
 	interrupt := func() { _ = conn.SetDeadline(time.Unix(1, 0)) }
 	defer context.AfterFunc(ctx, interrupt)()

@@ -8,11 +8,11 @@ import "fmt"
 // peer for which Transport.Speaks returns the older one. The handshake has no version: its bodies
 // only grow at their ends, and both proofs cover unknown extensions.
 //
-// New in 8: cursors of SCAN have 53 bits; counts of keys include deadlines.
-// Sync and SyncReply validate reads.
+// Records and writes of the newer version wait until all members speak it; see the gate of package
+// cluster.
 const (
 	Newest = 8
-	Oldest = 7
+	Oldest = 8
 )
 
 // Versions is a range of protocol versions, both ends included.
@@ -26,7 +26,7 @@ func (v Versions) Common(o Versions) (version uint16, ok bool) {
 	return version, version >= max(v.Oldest, o.Oldest)
 }
 
-// String returns "7", or "7 to 8".
+// String returns "8", or "8 to 9".
 func (v Versions) String() string {
 	if v.Oldest == v.Newest {
 		return fmt.Sprint(v.Newest)

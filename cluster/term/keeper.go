@@ -24,7 +24,7 @@ type Host interface {
 	ChangedSince(p ring.Partition, epoch ring.Epoch) bool
 	// NewerRing says that another node has a newer ring.
 	NewerRing(id ring.NodeID, epoch ring.Epoch)
-	// Ask brings a request to Keeper.Serve of another node; see ErrOldRelease.
+	// Ask brings a request to Keeper.Serve of another node.
 	Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error)
 
 	// Lead returns how often the node got or lost the lead of a partition, and whether it has it.

@@ -37,9 +37,6 @@ type (
 
 var errMalformed = errors.New("malformed message about terms")
 
-// ErrOldRelease is how Host.Ask reports a node that knows no terms, and so has promised none.
-var ErrOldRelease = errors.New("the node's release has no strict keys")
-
 func decode[T any](b []byte) (h header, items []T, err error) {
 	n, err := binary.Decode(b, binary.BigEndian, &h)
 	size := binary.Size(new(T))
@@ -191,9 +188,7 @@ func (k *Keeper) askNode(r *ring.Ring, id ring.NodeID, questions []question) (an
 	ctx, cancel := context.WithTimeout(k.work.Context(), pollWithin)
 	defer cancel()
 	body, err := k.host.Ask(ctx, id, encode(encode(nil, k.header(r)), questions))
-	if errors.Is(err, ErrOldRelease) {
-		return slices.Repeat([]answer{{Valid: true, Standing: Votes}}, len(questions)), 0
-	} else if err != nil {
+	if err != nil {
 		return nil, 0
 	}
 	h, answers, err := decode[answer](body)

@@ -7,6 +7,9 @@ import (
 	"kvstore/cluster/hlc"
 )
 
+// Protocol is the first protocol version whose nodes can store collections and strict records.
+const Protocol = 8
+
 // Type is the type of the value that a key holds, as clients see it. The numbers are stored.
 type Type uint8
 

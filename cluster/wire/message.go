@@ -42,21 +42,20 @@ const (
 	// Pong answers a Ping with the same id: epoch.
 	Pong Kind = 12
 	// ReplicateMany is a Replicate whose object lists keys of the token's partition, which the replica
-	// stores together. Since protocol 8.
+	// stores together.
 	ReplicateMany Kind = 13
 	// Branch is a request to the part of a transaction at a soft primary, answered by a WriteReply:
 	// method ‖ epoch ‖ timeout ‖ digest (names the part) ‖ r ‖ w ‖ mode ‖ proto ‖ origin (the client's
-	// node) ‖ body (see package coordinator). Since protocol 8.
+	// node) ‖ body (see package coordinator).
 	Branch Kind = 14
-	// Notice belongs to package pubsub, since protocol 8: method ‖ epoch ‖ body.
+	// Notice belongs to package pubsub: method ‖ epoch ‖ body.
 	Notice Kind = 15
 	// Sync asks a replica to validate the reads of a turn: epoch ‖ body (see package coordinator).
-	// Since protocol 8.
 	Sync Kind = 16
 	// SyncReply answers a Sync: status ‖ epoch ‖ body (see package coordinator; none if refused).
 	SyncReply Kind = 17
 	// Collect is the Read of a partition's leader, whose term the replica promises first:
-	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ digest ‖ origin (the term). Since protocol 8.
+	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ digest ‖ origin (the term).
 	Collect Kind = 18
 )
 
@@ -192,13 +191,12 @@ type Flags uint8
 const (
 	// DigestOnly on a Read: the digest suffices, the reply need not contain the object.
 	DigestOnly Flags = 1 << 0
-	// Known on a Replicate with Repair: the partition's first replica holds the object. Since
-	// protocol 8.
+	// Known on a Replicate with Repair: the partition's first replica holds the object.
 	Known Flags = 1 << 0
 	// Unvouched on a ReadReply or a ReplicateAck: the replica has not accepted the strict object under
-	// its promise. Since protocol 8.
+	// its promise.
 	Unvouched Flags = 1 << 0
-	// Abstains on a ReadReply: the replica may have lost strict records. Protocol 7 ignores it.
+	// Abstains on a ReadReply: the replica may have lost strict records.
 	Abstains Flags = 1 << 1
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1

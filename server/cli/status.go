@@ -51,7 +51,7 @@ func runStatus(s *shell, args []string) error {
 		err = writeJSON(s.stdout, list)
 	default:
 		err = writeStatus(s.stdout, list, time.Now())
-		// A node of the previous release has no overview.
+		// The list of nodes stands without the overview.
 		if o, missing := client.Overview(context.Background(), list.Epoch); missing == nil && list.Epoch > 0 {
 			writeProblems(s.stdout, &o)
 		}

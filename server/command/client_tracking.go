@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
 	"kvstore/server/push"
@@ -161,10 +160,6 @@ func (c *Ctx) startTracking(o *trackingOptions) {
 	present := c.Session.Push.Info()
 	if text := o.conflict(present); text != "" {
 		c.Error(text)
-		return
-	}
-	if c.Env.Broker.Hub.HasOldPeers() {
-		c.Err = coordinator.ErrOldMember
 		return
 	}
 	if o.broadcast && len(o.Prefixes) == 0 {

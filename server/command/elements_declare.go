@@ -50,7 +50,7 @@ func (f elementFamily) op(synopsis, since string, flags Flags, use KeyUse, run f
 }
 
 func elementOp(name string, kind coordinator.Type, write bool, run func(elementCall)) *coordinator.Op {
-	return &coordinator.Op{Name: name, Write: write, Elements: true, Recent: always, Run: func(c *coordinator.Call) { run(elementCall{c, kind}) }}
+	return &coordinator.Op{Name: name, Write: write, Elements: true, Run: func(c *coordinator.Call) { run(elementCall{c, kind}) }}
 }
 
 // atomic returns a command on several keys.

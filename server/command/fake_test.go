@@ -25,7 +25,6 @@ type fakeCluster struct {
 	nodes   []NodeStatus
 	levels  coordinator.Levels
 	ready   error
-	hasOld  bool // a member runs an older release
 	counts  map[uint8]Keys
 	flushed []int
 	asked   []ring.SlotRange // the slots of the last CountKeys
@@ -35,8 +34,6 @@ func (f *fakeCluster) Ring() *ring.Ring    { return f.ring }
 func (f *fakeCluster) Self() ring.Member   { return f.self }
 func (f *fakeCluster) Nodes() []NodeStatus { return f.nodes }
 func (f *fakeCluster) Ready() error        { return f.ready }
-
-func (f *fakeCluster) StrictKeys() bool { return !f.hasOld }
 
 func (f *fakeCluster) Expired() int64 { return 7 }
 

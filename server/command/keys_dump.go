@@ -23,7 +23,7 @@ func dumpCommands() []*Command {
 			Args: []Arg{keyArg("key"), integerArg("ttl"), stringArg("serialized-value"),
 				tokenArg("replace", "REPLACE").since("3.0.0").optional(), tokenArg("absttl", "ABSTTL").since("5.0.0").optional(),
 				integerArg("seconds").after("IDLETIME").since("5.0.0").optional(), integerArg("frequency").after("FREQ").since("5.0.0").optional()},
-			Op: &coordinator.Op{Name: "restore", Write: true, Run: runRestore, Recent: always},
+			Op: &coordinator.Op{Name: "restore", Write: true, Run: runRestore},
 		}),
 	}
 }

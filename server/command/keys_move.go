@@ -14,7 +14,7 @@ import (
 )
 
 // mover implements the commands that read one key and write another. They run as transactions.
-// While the cluster has an old node, other clients may read and write between the steps.
+// If they are too large for one, other clients may read and write between the steps.
 //
 // RENAME reads the old key and writes the new one. It then deletes the old key, but only if its
 // value has not changed. A value that another client wrote meanwhile remains, as if written after
@@ -87,7 +87,7 @@ func putElements(c *coordinator.Call, elements []byte, deadline int64) {
 	c.Expire(deadline)
 }
 
-// notifyMove names the event in Args[0]. Older nodes send the name of the operation there.
+// notifyMove names the event in Args[0]. The name of an operation there means no event.
 func notifyMove(c *coordinator.Call) {
 	if !bytes.HasPrefix(c.Args[0], []byte("move-")) {
 		c.Notify(coordinator.EventGeneric, string(c.Args[0]))

@@ -136,7 +136,7 @@ const (
 // addRedoOps adds the two operations. Their first argument is the calls on their key.
 func (t *Table) addRedoOps() {
 	t.elementState = &coordinator.Op{Name: "elements-state", Elements: true, Run: func(c *coordinator.Call) { c.Out = t.appendState(c.Out, c) }}
-	t.elementRedo = &coordinator.Op{Name: "elements-redo", Write: true, Elements: true, Recent: always, Run: t.redo}
+	t.elementRedo = &coordinator.Op{Name: "elements-redo", Write: true, Elements: true, Run: t.redo}
 	t.addOp(t.elementState)
 	t.addOp(t.elementRedo)
 }

@@ -58,7 +58,7 @@ func quorumCommand() *Command {
 			},
 			{
 				Name: "linearizable", Arity: 2, Flags: flags, Since: ourVersion, Complexity: "O(1)",
-				Summary: "Returns 1 if the connection's mode and levels, and the releases of all nodes, make its commands linearizable.",
+				Summary: "Returns 1 if the connection's mode and levels make its commands linearizable.",
 				Local:   runQuorumLinearizable,
 			},
 			{
@@ -215,16 +215,12 @@ func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels coordinator.Levels, ok b
 			*l = coordinator.Quorum
 		}
 	}
-	if !c.Env.Cluster.StrictKeys() {
-		c.Out = AppendError(c.Out, coordinator.ErrOldMember)
-		return nil, levels, false
-	}
 	return wrapped(c.Args), levels, c.mayWrap("QUORUM STRICT")
 }
 
 func runQuorumLinearizable(c *Ctx) {
 	n, configured := c.Env.Cluster.Replication()
-	if l := c.levels().Or(configured); l.Mode == coordinator.Strict && l.R.IsMajority(n) && l.W.IsMajority(n) && c.Env.Cluster.StrictKeys() {
+	if l := c.levels().Or(configured); l.Mode == coordinator.Strict && l.R.IsMajority(n) && l.W.IsMajority(n) {
 		c.Int(1)
 	} else {
 		c.Int(0)

@@ -130,21 +130,19 @@ func TestQuorumStrict(t *testing.T) {
 	for _, c := range []struct {
 		call, failed  string
 		session, want levels
-		hasOld        bool
 	}{
 		{call: "get k", session: levels{R: 1, W: 2, Mode: coordinator.Sloppy}, want: levels{R: quorum, W: quorum, Mode: strict}},
 		{call: "incr k", session: levels{R: 3, W: all, Timeout: 5}, want: levels{R: 3, W: all, Mode: strict, Timeout: 5}},
 		{call: "eval s 1 k", session: levels{W: each}, want: levels{R: quorum, W: each, Mode: strict}},
 		{call: "get k", session: levels{R: coordinator.LocalQuorum}, failed: "not local_quorum"},
 		{call: "incr k", session: levels{W: coordinator.LocalOne}, failed: "not local_one"},
-		{call: "incr k", hasOld: true, failed: coordinator.ErrOldMember.Error()},
 		{call: "", failed: "wrong number of arguments for 'quorum|strict'"},
 		{call: "get", failed: "wrong number of arguments for 'get'"},
 		{call: "exec", failed: "QUORUM STRICT runs commands that name keys"},
 		{call: "quorum call 1 1 get k", failed: "QUORUM STRICT cannot run another QUORUM CALL"},
 	} {
 		f := newFamily(t, 3)
-		f.session.Levels, f.env.Cluster.(*fakeCluster).hasOld = c.session, c.hasOld
+		f.session.Levels = c.session
 		args, got, failed := f.wrap("strict", strings.Fields(c.call)...)
 		if !strings.Contains(failed, c.failed) || c.failed == "" && (args != c.call || got != c.want) {
 			t.Errorf("%s: %q %+v %q", c.call, args, got, failed)

@@ -96,7 +96,7 @@ func setCommands() []*Command {
 					timeArg("unix-time-milliseconds").after("PXAT").since("6.2.0"),
 					tokenArg("keepttl", "KEEPTTL").since("6.0.0"),
 				).optional()},
-			Op:           &coordinator.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends, Recent: setCompares},
+			Op:           &coordinator.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends},
 			ReturnsValue: setReturns,
 		}),
 		delexCommand(),

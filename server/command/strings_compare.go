@@ -12,7 +12,7 @@ func delexCommand() *Command {
 		Name: "delex", Arity: -2, Flags: Write | Fast, Since: "8.4.0", Complexity: "O(1)",
 		Summary: "Deletes a key, or with `IFEQ` only if it has the given value. From Redis 8.4.",
 		Args:    []Arg{keyArg("key"), stringArg("ifeq-value").after("IFEQ").optional()},
-		Op:      &coordinator.Op{Name: "delex", Write: true, Run: runDelEx, Recent: always},
+		Op:      &coordinator.Op{Name: "delex", Write: true, Run: runDelEx},
 	})
 }
 
@@ -37,6 +37,3 @@ func runDelEx(c *coordinator.Call) {
 func holdsValue(c *coordinator.Call, value []byte) bool {
 	return c.Exists && bytes.Equal(c.Value, value)
 }
-
-// setCompares reports whether a SET has the option IFEQ.
-func setCompares(args [][]byte) bool { return setHas(args, optIfEq) }

@@ -7,7 +7,7 @@ import (
 )
 
 // mSetNX implements MSETNX in two passes. The first checks that no key exists. The second sets each
-// key, unless it exists by now. Both are one transaction, unless the cluster has an old node. Then
+// key, unless it exists by now. Both are one transaction, unless they are too large for one. Then
 // another client may create a key between the passes: the reply is 0, and the keys before it are set.
 type mSetNX struct {
 	exists *coordinator.Op // declared as a write, so that it runs on the key's soft primary

@@ -28,8 +28,6 @@ type Topology interface {
 	Ready() error // nil if the node is in a ring and serves requests
 	SetReplication(l coordinator.Levels)
 	Replication() (n int, l coordinator.Levels) // as configured
-	// StrictKeys reports whether the releases of all members make strict mode linearizable.
-	StrictKeys() bool
 }
 
 // Types of package cluster that Topology uses.

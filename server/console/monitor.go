@@ -26,8 +26,7 @@ type Source interface {
 	Sample() Sample
 	// Activity returns the node's jobs, its busiest keys and its last slow commands.
 	Activity() ([]Work, []HotKey, []SlowCommand)
-	// Ask returns Monitor.Report of another member. The error is errors.ErrUnsupported if the member
-	// runs a release without it.
+	// Ask returns Monitor.Report of another member.
 	Ask(ctx context.Context, id string) ([]byte, error)
 }
 
@@ -190,8 +189,7 @@ func (m *Monitor) Overview(ctx context.Context, known uint64) Overview {
 		case member.Self:
 			member.Figures = &own.Figures
 		case a.vitals == nil:
-			member.Older = a.older
-			found.addIf(isSettled && !a.older, nodeSilent, "%s does not report its figures", member.Name)
+			found.addIf(isSettled, nodeSilent, "%s does not report its figures", member.Name)
 		default:
 			member.Figures = &a.vitals.Figures
 			o.add(a.vitals)

@@ -16,7 +16,7 @@ import (
 	"kvstore/docs"
 )
 
-// fake is node a of a cluster. A member without vitals hangs, and the member "old" has none.
+// fake is node a of a cluster. A member without vitals hangs, and the member "refuses" has none.
 type fake struct {
 	mu     sync.Mutex
 	view   View
@@ -69,8 +69,8 @@ func (f *fake) Ask(ctx context.Context, id string) ([]byte, error) {
 	if v, ok := f.vitals[id]; ok {
 		return json.Marshal(v)
 	}
-	if id == "old" {
-		return nil, errors.ErrUnsupported
+	if id == "refuses" {
+		return nil, errors.New("refused")
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()
@@ -108,9 +108,9 @@ func TestEventsAreRecordedWhileNobodyWatches(t *testing.T) {
 func TestOverviewCombinesMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, m := watch(t, map[string]Vitals{"b": {
-			Figures: Figures{Hints: map[string]int64{"c": 4}}, Dead: []string{"c", "old"},
+			Figures: Figures{Hints: map[string]int64{"c": 4}}, Dead: []string{"c", "refuses"},
 			Findings: []Finding{{notReady, "b is not ready"}}, Hot: []HotKey{{Token: 2, Key: "both", Reads: 20}},
-		}}, "a", "b", "c", "hangs", "old")
+		}}, "a", "b", "c", "hangs", "refuses")
 		time.Sleep(2 * agreeWithin)
 		f.change(func() { f.view.Members[2].State, f.sample.Hints = dead, map[string]int64{"c": 3} })
 		f.change(func() { f.view.Overdue = 1 })
@@ -120,8 +120,9 @@ func TestOverviewCombinesMembers(t *testing.T) {
 			got = append(got, p.Cases...)
 		}
 		equal(t, got, "b is not ready", "c is dead", "cluster.remove_after has passed for 1 node",
-			"hangs does not report its figures", "old is dead for b, but alive for a", "other nodes store 7 hints for c")
-		if got := fmt.Sprint(o.Hot); got != "[{2 both 0 40 0} {1 here 0 30 0}]" || !o.Members[4].Older {
+			"hangs does not report its figures", "refuses does not report its figures", "refuses is dead for b, but alive for a",
+			"other nodes store 7 hints for c")
+		if got := fmt.Sprint(o.Hot); got != "[{2 both 0 40 0} {1 here 0 30 0}]" || o.Members[4].Figures != nil {
 			t.Errorf("hot keys %s, member %+v", got, o.Members[4])
 		}
 	})

@@ -67,7 +67,6 @@ type Member struct {
 	// Only an Overview has the following fields.
 	Owed    int64    `json:"owed"`              // hints that other members store for it
 	Figures *Figures `json:"figures,omitempty"` // absent if the member did not report them
-	Older   bool     `json:"older,omitempty"`   // it runs a release without figures
 }
 
 // Move counts the unfinished transfers between two members, given as indexes of View.Members. An

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"sync"
 	"time"
 )
@@ -32,7 +31,6 @@ type peers struct {
 // answer is the result of a request to a member.
 type answer struct {
 	vitals *Vitals // nil after an error
-	older  bool    // the member's release has no vitals
 }
 
 type peer struct {
@@ -108,7 +106,7 @@ func (p *peers) request(id string, x *peer) {
 	ctx, cancel := context.WithTimeout(p.ctx, validFor)
 	defer cancel()
 	body, err := p.ask(ctx, id)
-	a := answer{older: errors.Is(err, errors.ErrUnsupported)}
+	var a answer
 	if v := new(Vitals); err == nil && json.Unmarshal(body, v) == nil {
 		a.vitals = v
 	}

@@ -56,9 +56,6 @@ func (b *Broker) Read(key []byte, reader uint64) {
 	}
 	t, r := c.tracker, b.keys[string(key)]
 	switch _, known := r.others[t]; {
-	case b.Hub.HasOldPeers(): // they do not report their writes, so nothing may stay cached
-		b.tell(t, item{kind: itemKey, data: slices.Clone(key)}, 0)
-		return
 	case known, r.first == t:
 		return
 	case r.first == nil:

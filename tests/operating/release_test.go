@@ -2,6 +2,7 @@ package operating
 
 import (
 	"bytes"
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -11,13 +12,15 @@ import (
 	"kvstore/tests/process"
 )
 
-// released is the commit with which every later release must be compatible: its data, and its nodes
-// in a mixed cluster.
-const released = "15aa04e"
+// The released commits. Every later release opens their directories and backups.
+const (
+	first    = "15aa04e" // protocol 7: its clusters are stopped for an upgrade
+	previous = "6e3680c" // protocol 8: its clusters are upgraded node by node
+)
 
-// buildReleased builds the program of the released commit. If the history lacks that commit, as in
-// a shallow clone, it returns the current program.
-func buildReleased(t *testing.T) (program string) {
+// buildReleased builds the program of a commit. If the history lacks that commit, as in a shallow
+// clone, it returns the current program.
+func buildReleased(t *testing.T, released string) (program string) {
 	t.Helper()
 	source := t.TempDir()
 	git := exec.Command("git", "archive", released)
@@ -41,69 +44,114 @@ func buildReleased(t *testing.T) (program string) {
 	return program
 }
 
-// TestUpgradeFromTheRelease upgrades a cluster of the released version node by node under a client.
-// The client may see only closed connections. In the mixed cluster, all nodes must serve the data
-// that either version has written.
-func TestUpgradeFromTheRelease(t *testing.T) {
-	t.Parallel()
-	program := buildReleased(t)
-	var nodes []*process.Node
+// startReleased starts a cluster of three nodes with the program of a commit.
+func startReleased(t *testing.T, released string, settings ...string) (nodes []*process.Node) {
+	t.Helper()
+	program := buildReleased(t, released)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, slices.Clip(tolerantTimeouts)...)
+		n := process.New(t, name, slices.Concat(tolerantTimeouts, settings)...)
 		n.Program = program
 		if len(nodes) > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
 		}
-		n.Start()
-		nodes = append(nodes, n)
+		nodes = append(nodes, n.Start())
 	}
 	process.AwaitAll(t, nodes)
-	w, hot := startWriter(t, nodes), startHotKeys(t, nodes)
+	return nodes
+}
+
+// padding makes the collections of writeAllTypes outgrow one record within a few rounds.
+var padding = strings.Repeat("x", 200)
+
+// writeAllTypes returns rounds in which a user writes all types, strict keys, and keys of a script and
+// of a transaction.
+func writeAllTypes(script string) func(int) []exchange {
+	return func(i int) []exchange {
+		n := fmt.Sprint(i)
+		return append([]exchange{
+			{"AUTH app p", "OK"},
+			{"HSET hash " + n + " " + padding, ""},
+			{"SADD set " + n + padding, ""},
+			{"ZADD zset " + n + " " + n + padding, ""},
+			{"LREM list 0 " + n + padding, ""},
+			{"RPUSH list " + n + padding, fmt.Sprint(i + 1)},
+			{"QUORUM STRICT SET lock " + n + " EX 100000", "OK"},
+			{"QUORUM STRICT HSET strict-hash " + n + " " + padding, ""},
+			{"EVALSHA " + script + " 1 scripted " + n, "OK"},
+			{"MULTI", "OK"}, {"SET left " + n, "QUEUED"}, {"SET right " + n, "QUEUED"}, {"EXEC", "[OK OK]"},
+		}, readAllTypes(i)...)
+	}
+}
+
+// readAllTypes returns what the keys of writeAllTypes hold after a round.
+func readAllTypes(i int) []exchange {
+	n, count := fmt.Sprint(i), fmt.Sprint(i+1)
+	return []exchange{
+		{"HLEN hash", count}, {"HGET hash 0", padding}, {"SCARD set", count}, {"ZRANK zset " + n + padding, n},
+		{"LINDEX list " + n, n + padding}, {"QUORUM STRICT GET lock", n}, {"QUORUM STRICT HLEN strict-hash", count},
+		{"MGET scripted left right", "[" + n + " " + n + " " + n + "]"},
+	}
+}
+
+// TestUpgradeFromThePreviousRelease upgrades a cluster node by node under clients, which may see only
+// closed connections. In the mixed cluster, all nodes must serve what either version has written.
+func TestUpgradeFromThePreviousRelease(t *testing.T) {
+	t.Parallel()
+	nodes := startReleased(t, previous)
 	c := process.Dial(t, nodes[2].Client)
+	c.Expect("ACL SETUSER app on >p ~* &* +@all -flushall", "OK")
+	script := c.Do("SCRIPT", "LOAD", "return redis.call('SET', KEYS[1], ARGV[1])")
 	c.Expect("SET before x EX 100000", "OK")
 	c.Expect("INCRBY counter 5", "5")
-	w.awaitWrites(300)
 	for _, n := range nodes {
+		login(t, n, "app p")
+	}
+	w, hot, typed := startWriter(t, nodes), startHotKeys(t, nodes), startRounds(t, nodes, writeAllTypes(script))
+	progress := func() { w.awaitWrites(100); typed.awaitWrites(10) }
+	progress()
+	for i, n := range nodes {
 		n.Stop()
-		w.awaitWrites(100)
+		progress()
 		n.Program = ""
 		n.Start()
 		useSeveralKeys(t, n)
 		awaitLevel(t, nodes)
-		w.awaitWrites(100)
+		progress()
+		process.Dial(t, n.Client).Expect("INCR counter", fmt.Sprint(6+i))
 		for _, at := range nodes {
-			process.Dial(t, at.Client).Expect("GET before", "x")
+			user := "by-" + at.Name + "-after-" + n.Name
+			process.Dial(t, at.Client).Expect("ACL SETUSER "+user+" on >p ~* +get", "OK")
+			login(t, n, user+" p").Expect("GET before", "x")
 			useSeveralKeys(t, at)
-		}
-		if n != nodes[2] && program != process.Binary() {
-			for _, command := range []string{"WATCH before", "EVAL return 0", "SET before y IFEQ x", "DELEX before", "QUORUM STRICT GET before", "RESTORE k 0 v", "HSET hash field x"} {
-				process.Dial(t, n.Client).ExpectPrefix(command, "-ERR this command is not available until every node")
-			}
-		}
-		process.Dial(t, n.Client).ExpectPrefix("INCR counter", "")
-		if n != nodes[2] && program != process.Binary() {
-			process.Dial(t, n.Client).ExpectPrefix("ACL SETUSER app", "-ERR users are refused until every node enforces them")
+			publishes(t, at, n)
+			publishes(t, n, at)
 		}
 	}
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()
+	typed.stopWithoutErrors()
 	for _, n := range nodes {
 		checkKeys(t, n, "ALL", w.count())
-		process.Dial(t, n.Client).Expect("GET counter", "8")
-		process.Dial(t, n.Client).Expect("WATCH before", "OK")
-		process.Dial(t, n.Client).Expect("SADD set "+n.Name, "1")
-	}
-	process.Dial(t, nodes[0].Client).Expect("ACL SETUSER app on >p", "OK")
-	for _, n := range nodes {
-		login(t, n, "app p")
-	}
-	old := process.New(t, "old", nodes[2].Settings...)
-	if old.Program = program; program != process.Binary() && (old.TryStart() == nil || !strings.Contains(old.Output(), "this node speaks 8")) {
-		t.Error("a cluster with users does not refuse the released version")
+		c := login(t, n, "app p")
+		c.ExpectPrefix("FLUSHALL", "-NOPERM")
+		c.Expect("QUORUM SET R all", "OK")
+		for _, x := range append(readAllTypes(typed.count()-1), exchange{"GET counter", "8"}) {
+			c.Expect(x.command, x.reply)
+		}
 	}
 }
 
-// useSeveralKeys sends the commands that are transactions once all nodes are upgraded.
+// publishes checks that a message from a client of one node reaches a subscriber of another one.
+func publishes(t *testing.T, from, to *process.Node) {
+	t.Helper()
+	subscriber := process.Dial(t, to.Client)
+	defer subscriber.Close()
+	subscriber.Expect("SUBSCRIBE news", "[subscribe news 1]")
+	process.Dial(t, from.Client).Do("PUBLISH", "news", from.Name)
+	subscriber.ExpectNext("[message news " + from.Name + "]")
+}
+
+// useSeveralKeys sends commands that are transactions.
 func useSeveralKeys(t *testing.T, n *process.Node) {
 	t.Helper()
 	c := process.Dial(t, n.Client)
@@ -113,4 +161,83 @@ func useSeveralKeys(t *testing.T, n *process.Node) {
 	c.Expect("MSETNX {m}a 3 {m}e 4", "1")
 	c.Expect("MGET {m}a {m}b {m}c {m}d {m}e", "[3 2 1 2 4]")
 	c.Expect("DEL {m}a {m}b {m}c {m}d {m}e", "5")
+}
+
+// TestUpgradeFromTheFirstRelease stops a cluster, and starts this program on its directories and on its
+// backups. One node has missed writes, so the others hold hints.
+func TestUpgradeFromTheFirstRelease(t *testing.T) {
+	t.Parallel()
+	nodes := startReleased(t, first, "replication.mode=strict")
+	program := nodes[0].Program
+	w, c := startWriter(t, nodes[:2]), process.Dial(t, nodes[0].Client)
+	c.Expect("SET deleted x", "OK")
+	w.awaitWrites(100)
+	nodes[2].Stop()
+	c.Expect("SET expiring x EX 100000", "OK")
+	c.Expect("INCRBY counter 5", "5")
+	c.Expect("DEL deleted", "1")
+	w.awaitWrites(100)
+	w.stopWithoutErrors()
+	var backups []string
+	for _, n := range nodes[:2] {
+		backups = append(backups, filepath.Join(t.TempDir(), "backup"))
+		if out, err := exec.Command(program, "backup", backups[len(backups)-1], "--admin.listen="+n.Admin).CombinedOutput(); err != nil {
+			t.Fatalf("backup of %s: %v\n%s", n.Name, err, out)
+		}
+	}
+	nodes[0].Stop()
+	nodes[1].Kill() // its log is replayed
+	check := func(nodes []*process.Node, level string) {
+		t.Helper()
+		for i, n := range nodes {
+			checkKeys(t, n, level, w.count())
+			c := process.Dial(t, n.Client)
+			c.Expect("MGET deleted expiring", "[(nil) x]")
+			c.ExpectPrefix("TTL expiring", "99")
+			c.Expect("QUORUM LINEARIZABLE", "1")
+			c.Expect("INCR counter", fmt.Sprint(6+i))
+			c.Expect("SADD set "+n.Name, "1")
+			useSeveralKeys(t, n)
+		}
+	}
+	for _, n := range nodes[:2] {
+		n.Program = ""
+		n.Launch()
+	}
+	if nodes[2].Launch(); program != process.Binary() {
+		const refusal = "protocol version 7, this node speaks 8"
+		process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
+	}
+	nodes[2].Kill()
+	nodes[2].Program = ""
+	nodes[2].Start()
+	awaitLevel(t, nodes)
+	check(nodes, "ONE")
+
+	for _, n := range nodes {
+		destroy(t, n)
+	}
+	for i, n := range nodes[:2] {
+		mustRun(t, "restore", backups[i], "--all=again", "--ring="+backups[0], "--storage.dir="+n.Data())
+	}
+	nodes[0].Launch()
+	nodes[1].Start()
+	awaitKey(t, nodes[:2], "expiring", "x")
+	check(nodes[:2], "QUORUM")
+}
+
+// awaitKey waits until each node serves a key.
+func awaitKey(t *testing.T, nodes []*process.Node, key, want string) {
+	t.Helper()
+	for _, n := range nodes {
+		var got string
+		process.Await(t, func() bool {
+			c, err := process.TryDial(t, n.Client)
+			if err == nil {
+				got, _ = c.Try("GET", key)
+				c.Close()
+			}
+			return got == want
+		}, func() string { return n.Name + " answers " + got })
+	}
 }

@@ -19,11 +19,15 @@ var tolerantTimeouts = []string{"cluster.partitions=32", "replication.read_timeo
 // writer writes unique keys one after another, and counts the acknowledged ones.
 type writer struct {
 	t     *testing.T
+	round func(i int) []exchange
 	stop  func() // stops the writer and waits for it
 	mu    sync.Mutex
 	done  int             // guarded by mu: keys 0 to done-1 were acknowledged
 	wrong map[string]bool // guarded by mu: unexpected replies
 }
+
+// exchange is a command, as words between spaces, and its reply. An empty reply allows any but an error.
+type exchange struct{ command, reply string }
 
 func keyOf(i int) string { return fmt.Sprintf("key:%d", i) }
 
@@ -31,7 +35,15 @@ func keyOf(i int) string { return fmt.Sprintf("key:%d", i) }
 // the next. It repeats a write without a reply, as reconnecting clients do.
 func startWriter(t *testing.T, nodes []*process.Node) *writer {
 	t.Helper()
-	w := &writer{t: t, wrong: map[string]bool{}}
+	return startRounds(t, nodes, func(i int) []exchange {
+		return []exchange{{"SET " + keyOf(i) + " " + keyOf(i), "OK"}, {"GET " + keyOf(i), keyOf(i)}}
+	})
+}
+
+// startRounds is startWriter with other commands. A round must be safe to repeat.
+func startRounds(t *testing.T, nodes []*process.Node, round func(i int) []exchange) *writer {
+	t.Helper()
+	w := &writer{t: t, round: round, wrong: map[string]bool{}}
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
 	w.stop = sync.OnceFunc(func() { close(quit); wg.Wait() })
@@ -67,19 +79,18 @@ func startWriter(t *testing.T, nodes []*process.Node) *writer {
 	return w
 }
 
-// write writes the next key and reads it back. After an error reply, the next call repeats this. It
+// write sends the next round. After an error reply, the next call repeats this. It
 // returns false if the connection has ended.
 func (w *writer) write(c *process.Conn) bool {
 	i := w.count()
-	key := keyOf(i)
-	for _, command := range [][]string{{"SET", key, key}, {"GET", key}} {
-		reply, err := c.Try(command...)
+	for _, x := range w.round(i) {
+		reply, err := c.Try(strings.Fields(x.command)...)
 		if err != nil {
 			return false
 		}
-		if reply != "OK" && reply != key {
+		if reply != x.reply && (x.reply != "" || strings.HasPrefix(reply, "-")) {
 			w.mu.Lock()
-			w.wrong[command[0]+": "+reply] = true
+			w.wrong[x.command+": "+reply] = true
 			w.mu.Unlock()
 			return true // the next call repeats the write
 		}

@@ -43,7 +43,7 @@ export function nodes(o, filter, selected) {
     [html('span', { class: `badge ${m.state}` }, m.state), m.role !== 'active' && html('span', { class: 'badge info' }, m.role)],
     [m.dc, html('small', {}, m.rack)],
     [percent(m.share), bar(m.share / largest)],
-    f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, m.older ? 'older release' : 'no answer'),
+    f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, 'no answer'),
     f ? count(f.clients) : '–',
     f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`)] : '–',
     m.owed ? html('span', { class: 'badge warning' }, count(m.owed)) : '0',

@@ -1,0 +1,20 @@
+package coordinator
+
+import "errors"
+
+// ErrOldMember refuses a request that needs a newer protocol than some member speaks.
+var ErrOldMember = errors.New("this command is not available until every node of the cluster is upgraded")
+
+// Gate knows the protocol versions of the members.
+type Gate interface {
+	// Allows returns ErrOldMember while a member speaks an older version. It must not block.
+	Allows(protocol uint16) error
+}
+
+// passGate returns ErrOldMember if a member does not know an operation.
+func (c *Coordinator) passGate(op *Op) error {
+	if op.Protocol == 0 || c.o.Gate == nil {
+		return nil
+	}
+	return c.o.Gate.Allows(op.Protocol)
+}

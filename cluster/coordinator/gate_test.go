@@ -1,0 +1,30 @@
+package coordinator
+
+import "testing"
+
+// speaking is a Gate whose oldest member speaks this version.
+type speaking uint16
+
+func (s speaking) Allows(protocol uint16) error {
+	if protocol > uint16(s) {
+		return ErrOldMember
+	}
+	return nil
+}
+
+func TestGateRefusesNewWrites(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		put := *s.a.o.Ops["set"]
+		put.Name, put.Protocol = "put", 10
+		oldest := speaking(9)
+		for _, n := range s.nodes {
+			n.o.Ops["put"], n.o.Gate = &put, &oldest
+		}
+		s.expect(s.submit(s.a, &put, Levels{}, "put A1 x"), ErrOldMember)
+		s.expect(s.run(s.a, "set A1 x; put A2 x"), ErrOldMember)
+		s.expect(s.run(s.a, "set A1 x; put B1 x"), ErrOldMember)
+		s.holds(s.a, "A1")
+		oldest = 10
+		s.expect(s.run(s.a, "put A1 x; put B1 x"), "OK,OK,")
+	})
+}
