@@ -201,14 +201,17 @@ func writeQuorum(r *ring.Ring, w coordinator.Level, replicas int) int {
 // and does not answer, keeps a new connection from being used.
 const introduceWithin = 5 * time.Second
 
-// introduce lets requests use a node that has just been connected, once both nodes know up to when
-// each partition is collected; see antientropy.Keeper.Introduce.
+// introduce lets requests use a node that has just been connected, once both nodes have the same
+// users, and know up to when each partition is collected; see antientropy.Keeper.Introduce.
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
 	n.work.TryGo(func() {
 		began, compared := time.Now(), false
 		for n.rpc.Connected(id) && n.work.Err() == nil {
 			ctx, cancel := context.WithTimeout(n.work.Context(), introduceWithin)
 			err := n.remover.Greet(ctx, id)
+			if err == nil {
+				err = n.users.Exchange(id)
+			}
 			if err == nil {
 				err = n.member.recall(ctx, id)
 			}

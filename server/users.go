@@ -39,7 +39,11 @@ func (s *Server) usersChanged() {
 type checkUser session
 
 func (w *checkUser) Run() {
-	if s := (*session)(w); !s.closed && !s.closing && s.Revoked() {
+	switch s := (*session)(w); {
+	case s.closed:
+	case s.Account.User().Outdated:
+		s.conn.Abort()
+	case !s.closing && s.Revoked():
 		s.server.Kill(s.ID)
 		(*closeSession)(s).Run() // before the next message can reach it
 	}

@@ -67,6 +67,16 @@ func (c *Coordinator) reachChanged() {
 	}
 }
 
+// RefuseHeld ends the writes that wait for a change of reach, with ErrNoQuorum.
+func (c *Coordinator) RefuseHeld() {
+	d := &c.reachWaiters
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, id := range d.ids {
+		c.timers.set(id, timerDeadline, 0) // a read sees that it has time left, and waits on
+	}
+}
+
 // SetStarting says whether this node is starting, and still finding out which nodes are up. While
 // it is, partitions without a reachable replica count as Unknown. Their replicas may be starting
 // too, and the fallbacks hold nothing yet.

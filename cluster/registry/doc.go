@@ -17,8 +17,8 @@
 // Majorities meet, so a change builds on every change that succeeded before it began. Concurrent
 // changes of one name build on each other if they have the same arbiter. Otherwise the later one wins.
 //
-// A node repeats the exchange with each member until both have the same digest. An empty registry
-// starts no exchange. A joining node copies the registry before it gets a ring.
+// Two nodes make an Exchange before requests use their connection, and repeat it until both have the
+// same digest. A joining node copies the registry before it gets a ring.
 //
 // Any number of goroutines may use a Registry.
 package registry

@@ -59,15 +59,27 @@ func (r *Registry) updatePeers(digest uint64) {
 			continue
 		}
 		p.busy = r.o.Work.TryGo(func() {
-			answer, err := r.send(id, 0, nil)
-			if s := r.state.Load(); err == nil && answer.digest != s.digest {
-				answer, _ = r.send(id, 0, s.entries) // after an error the digest is 0, and Run tries again
-			}
+			theirs, _ := r.exchange(id) // after an error the digest is 0, and Run tries again
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			p.busy, p.digest = false, answer.digest
+			p.busy, p.digest = false, theirs
 		})
 	}
+}
+
+// Exchange gives this node and a connected member the newer entries of each other.
+func (r *Registry) Exchange(id ring.NodeID) error {
+	_, err := r.exchange(id)
+	return err
+}
+
+// exchange returns the digest that the member has afterwards.
+func (r *Registry) exchange(id ring.NodeID) (uint64, error) {
+	answer, err := r.send(id, 0, nil)
+	if s := r.state.Load(); err == nil && answer.digest != s.digest {
+		answer, err = r.send(id, 0, s.entries)
+	}
+	return answer.digest, err
 }
 
 // send sends entries to a member, and merges those of its answer.

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,8 @@ type Options struct {
 	Connected func(ring.NodeID) bool
 	// Ask calls Serve of a member, which may be this node.
 	Ask func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error)
+	// Outdated is called after updates of which one is Late.
+	Outdated func()
 	// Save stores the argument of the next Open durably.
 	Save   func([]byte) error
 	Work   *work.Group
@@ -149,6 +152,9 @@ func (r *Registry) replace(next entries) {
 	}
 	if len(updates) > 0 {
 		r.watch(updates)
+		if slices.ContainsFunc(updates, func(u Update) bool { return u.Late }) {
+			r.o.Outdated()
+		}
 		r.save()
 	}
 }

@@ -75,7 +75,7 @@ func (w *world) start(i int) {
 	var disk []byte
 	w.locked(func() { disk = n.disk })
 	r, err := Open(Options{
-		Self: ring.NodeID(i + 1), Ring: func() *ring.Ring { return &w.ring }, Work: group, Logger: zerolog.Nop(),
+		Self: ring.NodeID(i + 1), Ring: func() *ring.Ring { return &w.ring }, Outdated: func() {}, Work: group, Logger: zerolog.Nop(),
 		Connected: func(id ring.NodeID) bool {
 			w.mu.Lock()
 			defer w.mu.Unlock()

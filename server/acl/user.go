@@ -16,7 +16,9 @@ type User struct {
 	// Unrestricted says that the user may run every command on every key and channel.
 	Unrestricted bool
 	// Gone says that the connections of this user must close. It has no rights.
-	Gone      bool
+	Gone bool
+	// Outdated says that the user was Gone before this node knew. Replies under way must be dropped.
+	Outdated  bool
 	Name      string
 	Passwords []string   // SHA-256, in hexadecimal
 	Selectors []Selector // the first has the rules outside of parentheses
@@ -90,12 +92,7 @@ const (
 
 // encode returns the stored form of the user.
 func (u *User) encode() string {
-	return strings.Join(append(u.loginRules(), u.selectorRules(storedBoth)...), separator)
-}
-
-// loginRules returns the stored rules that decide who may log in.
-func (u *User) loginRules() []string {
-	return slices.Concat(u.Flags(), prefixed("#", u.Passwords), prefixed(revokedPrefix, u.revoked))
+	return strings.Join(slices.Concat(u.Flags(), prefixed("#", u.Passwords), prefixed(revokedPrefix, u.revoked), u.selectorRules(storedBoth)), separator)
 }
 
 func (u *User) selectorRules(both string) []string {

@@ -59,17 +59,17 @@ func NewUsers(catalog *Catalog, store Store, configured func() []string) *Users 
 // OnChange has fn called after each change of an existing user. fn must not block.
 func (u *Users) OnChange(fn func()) { u.changed.Store(&fn) }
 
-// update puts changes of the store in force. If this node learns late of other passwords, connections
-// may have logged in with the old ones meanwhile. So the account ends as with a deletion.
+// update puts changes of the store in force. If this node learns of a change late, connections may
+// have used old passwords or rights meanwhile. So the account ends as with a deletion.
 func (u *Users) update(updates []registry.Update) {
 	accounts, affectsClients := maps.Clone(*u.accounts.Load()), false
 	for _, up := range updates {
 		next, deleted := u.catalog.decode(up.Name, up.Value), up.Value == "" && up.Name != Default
 		a := accounts[up.Name]
 		affectsClients = affectsClients || a != nil
-		if a != nil && (deleted || up.Late && !slices.Equal(a.User().loginRules(), next.loginRules())) {
+		if a != nil && (deleted || up.Late && a.User().encode() != next.encode()) {
 			gone := u.catalog.decode(up.Name, "off")
-			gone.Gone = true
+			gone.Gone, gone.Outdated = true, up.Late
 			a.user.Store(gone)
 			delete(accounts, up.Name)
 		}

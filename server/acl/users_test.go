@@ -65,11 +65,11 @@ func TestPasswordsOfDefaultUser(t *testing.T) {
 	}
 }
 
-func TestLateChangeOfPasswordsEndsLogins(t *testing.T) {
+func TestLateChangeEndsLogins(t *testing.T) {
 	for _, c := range []struct {
 		rules      string
 		late, gone bool
-	}{{">p", false, false}, {">p", true, true}, {"off", true, true}, {"-get", true, false}} {
+	}{{">p", false, false}, {">p", true, true}, {"off", true, true}, {"-get", false, false}, {"-get", true, true}, {"on", true, false}} {
 		u, m := newUsers()
 		account, _ := u.Initial()
 		m.late = c.late

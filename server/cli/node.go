@@ -77,6 +77,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	}
 	n.openings = func() []string { return protect.openings(c, n.cluster.Protected()) }
 	limitClients(live, log.Logger)
+	n.cluster.AwaitUsers()
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}

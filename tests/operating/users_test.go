@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"kvstore/tests/process"
@@ -173,4 +174,42 @@ func TestNamesOfUsersDoNotSteerTerminals(t *testing.T) {
 			t.Errorf("%q lacks %s", got, shown)
 		}
 	}
+}
+
+// TestDeletedUserGetsNoKeysFromANodeThatWasDown also checks that a node serves while the others are down.
+func TestDeletedUserGetsNoKeysFromANodeThatWasDown(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, tolerantTimeouts...)
+	root, away := process.Dial(t, nodes[0].Client), nodes[2]
+	root.Expect("ACL SETUSER app on >p ~* +@all", "OK")
+	login(t, away, "app p")
+	away.Kill()
+	root.Expect("ACL DELUSER app", "1")
+	root.Expect("SET later v", "OK")
+
+	// The node starts with its old users, and holds requests until it knows which nodes are up.
+	nodes[0].Signal(syscall.SIGSTOP)
+	nodes[1].Signal(syscall.SIGSTOP)
+	away.Launch()
+	process.Await(t, func() bool { return strings.Count(away.Output(), "serving") > 1 }, away.Output)
+	replies := make(chan string, 2)
+	for _, command := range []string{"GET later", "SET mine v"} {
+		c := login(t, away, "app p")
+		go func() {
+			reply, _ := c.Try(strings.Fields(command)...)
+			replies <- reply
+		}()
+	}
+	observer := process.Dial(t, away.Client)
+	hasBoth := func(list string) bool { return strings.Contains(list, "cmd=get") && strings.Contains(list, "cmd=set") }
+	process.Await(t, func() bool { return len(replies) > 0 || hasBoth(observer.Do("CLIENT", "LIST")) }, away.Output)
+	nodes[0].Signal(syscall.SIGCONT)
+	nodes[1].Signal(syscall.SIGCONT)
+	for range 2 {
+		if reply := <-replies; reply == "v" || reply == "OK" {
+			t.Errorf("the deleted user got %q", reply)
+		}
+	}
+	process.AwaitAll(t, nodes)
+	root.Expect("QUORUM CALL all all GET mine", "(nil)")
 }
