@@ -46,7 +46,7 @@ func TestOneClientsLimitIsNotAnothers(t *testing.T) {
 	}
 	n.settle()
 	n.hubs[1].PeerDown(h.Self())
-	n.hubs[1].PeerUp(h.Self(), Protocol)
+	n.hubs[1].PeerUp(h.Self())
 	n.settle()
 	if ahead, _ := n.hubs[1].Ahead(queues[0], nil); ahead != 1 {
 		t.Error("the whole interest does not reach a node that connects")
