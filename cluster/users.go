@@ -11,8 +11,27 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Users returns this node's copy of the users of the cluster.
-func (n *Node) Users() *registry.Registry { return n.users }
+// Users is this node's copy of the users of the cluster, and what the node alone keeps about them.
+type Users struct {
+	*registry.Registry
+	n       *Node
+	revoked string
+}
+
+// Users returns the users. Calls of Revoked and SaveRevoked on the result must not overlap.
+func (n *Node) Users() *Users { return &Users{n.users, n, n.dir.Revoked()} }
+
+// Revoked returns the last argument of SaveRevoked.
+func (u *Users) Revoked() string { return u.revoked }
+
+// SaveRevoked keeps which configured passwords the node has revoked. If that fails, the next start
+// revokes them anew.
+func (u *Users) SaveRevoked(text string) {
+	u.revoked = text
+	if err := u.n.dir.SaveRevoked(text); err != nil {
+		u.n.log.Error().Err(err).Msg("cannot save which passwords are revoked")
+	}
+}
 
 // openUsers builds the registry of the users.
 func (n *Node) openUsers() error {

@@ -16,6 +16,9 @@ const (
 	usersFormat = 1
 )
 
+// The file of revoked passwords is: text of package acl ‖ xxhash64 (8).
+const revokedName = "revoked"
+
 // Users returns what SaveUsers has stored, nil if there never were users.
 func (d Dir) Users() ([]byte, error) {
 	b, found, err := d.read(usersName)
@@ -39,8 +42,24 @@ func (d Dir) CopyUsers(to Dir) error {
 	if len(entries) == 0 {
 		return err
 	}
+	if revoked := d.Revoked(); revoked != "" {
+		if err := to.SaveRevoked(revoked); err != nil {
+			return err
+		}
+	}
 	return to.SaveUsers(entries)
 }
+
+// Revoked returns what SaveRevoked has stored, or "" if the file is missing or unreadable.
+func (d Dir) Revoked() string {
+	if b, _, err := d.read(revokedName); err == nil && endsWithSum(b) {
+		return string(b[:len(b)-8])
+	}
+	return ""
+}
+
+// SaveRevoked keeps which configured passwords this node has revoked.
+func (d Dir) SaveRevoked(text string) error { return d.writeSummed(revokedName, []byte(text)) }
 
 func newerUsers(content []byte) string {
 	if endsWithSum(content) && content[0] > usersFormat {

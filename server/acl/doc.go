@@ -9,7 +9,8 @@
 // current User. So a check takes no lock, and one atomic load recognizes a user without restrictions.
 //
 // The passwords of the default user are those that rules gave it, and those of the node's
-// configuration. A rule that removes a configured password records it as revoked.
+// configuration. A rule that removes a configured password records it as revoked. A rule that removes
+// all passwords makes every node revoke its own.
 //
 // Errors have the texts of Redis. Any number of goroutines may use all types.
 package acl

@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -20,6 +21,7 @@ type draft struct {
 	User
 	check      func(rule string) error // validates rules on commands
 	configured []string                // hashes of the passwords in the configuration
+	nextReset  string                  // becomes User.reset if a rule removes all passwords
 }
 
 // newDraft decodes a stored user; "" is a new one. It accepts unknown commands, which a later release
@@ -30,7 +32,9 @@ func newDraft(name, stored string) *draft {
 	}
 	d := &draft{User: powerless(name), check: func(string) error { return nil }}
 	for rule := range strings.SplitSeq(stored, separator) {
-		if h, ok := strings.CutPrefix(rule, revokedPrefix); ok {
+		if id, ok := strings.CutPrefix(rule, resetPrefix); ok {
+			d.reset = id
+		} else if h, ok := strings.CutPrefix(rule, revokedPrefix); ok {
 			d.revoked = append(d.revoked, h)
 		} else if d.apply(rule) != nil {
 			return &draft{User: powerless(name)}
@@ -56,13 +60,13 @@ func (c *Catalog) decode(name, stored string) *User {
 }
 
 // edit applies the arguments of ACL SETUSER to a stored user, and returns the next stored form.
-func (c *Catalog) edit(name, stored string, args, configured []string) (string, error) {
+func (c *Catalog) edit(name, stored string, args, configured []string, nextReset string) (string, error) {
 	rules, err := joinSelectors(args)
 	if err != nil {
 		return "", err
 	}
 	d := newDraft(name, stored)
-	d.check, d.configured = c.checkRule, configured
+	d.check, d.configured, d.nextReset = c.checkRule, configured, nextReset
 	for _, rule := range rules {
 		if err := d.apply(rule); err != nil {
 			return "", refusal("Error in ACL SETUSER modifier '" + rule + "': " + err.Error())
@@ -99,11 +103,13 @@ func (d *draft) apply(rule string) error {
 	case lower == "sanitize-payload", lower == "skip-sanitize-payload":
 		d.skipSanitize = lower != "sanitize-payload"
 	case lower == "nopass", lower == "resetpass":
-		d.Passwords, d.noPassword, d.revoked = nil, lower == "nopass", including(d.revoked, d.configured...)
+		d.removePasswords()
+		d.noPassword = lower == "nopass"
 	case lower == "reset":
-		revoked := including(d.revoked, d.configured...)
-		d.User = powerless(d.Name)
-		d.revoked = revoked
+		d.removePasswords()
+		next := powerless(d.Name)
+		next.revoked, next.reset = d.revoked, d.reset
+		d.User = next
 	case lower == "clearselectors":
 		d.Selectors = d.Selectors[:1]
 	case rule[0] == '>', rule[0] == '<':
@@ -116,6 +122,10 @@ func (d *draft) apply(rule string) error {
 		return d.Selectors[0].apply(rule, d.check)
 	}
 	return nil
+}
+
+func (d *draft) removePasswords() {
+	d.Passwords, d.revoked, d.reset = nil, including(d.revoked, d.configured...), cmp.Or(d.nextReset, d.reset)
 }
 
 // setPassword adds or removes the password with the hash h.

@@ -29,6 +29,7 @@ type User struct {
 	enabled, noPassword bool
 	skipSanitize        bool     // has no effect; clients expect to read it back
 	revoked             []string // hashes of configured passwords that rules have removed
+	reset               string   // names the last rule that removed all passwords; see revokeConfigured
 }
 
 func hash(password string) string {
@@ -87,12 +88,17 @@ func (u *User) String() string {
 const (
 	separator     = "\x00"
 	revokedPrefix = "^"
+	resetPrefix   = revokedPrefix + "*" // earlier releases keep it as a hash that matches nothing
 	storedBoth    = "%RW~"
 )
 
 // encode returns the stored form of the user.
 func (u *User) encode() string {
-	return strings.Join(slices.Concat(u.Flags(), prefixed("#", u.Passwords), prefixed(revokedPrefix, u.revoked), u.selectorRules(storedBoth)), separator)
+	rules := slices.Concat(u.Flags(), prefixed("#", u.Passwords), prefixed(revokedPrefix, u.revoked))
+	if u.reset != "" {
+		rules = append(rules, resetPrefix+u.reset)
+	}
+	return strings.Join(append(rules, u.selectorRules(storedBoth)...), separator)
 }
 
 func (u *User) selectorRules(both string) []string {

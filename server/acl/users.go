@@ -2,6 +2,7 @@ package acl
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"maps"
 	"slices"
@@ -15,6 +16,9 @@ import (
 type Store interface {
 	Change(ctx context.Context, edit registry.Edit) error
 	Watch(fn func([]registry.Update))
+	// Revoked returns what SaveRevoked has stored last. It belongs to this node alone.
+	Revoked() string
+	SaveRevoked(string)
 }
 
 // Account is a user over time, from its creation to its deletion.
@@ -65,6 +69,7 @@ func (u *Users) update(updates []registry.Update) {
 	accounts, affectsClients := maps.Clone(*u.accounts.Load()), false
 	for _, up := range updates {
 		next, deleted := u.catalog.decode(up.Name, up.Value), up.Value == "" && up.Name != Default
+		u.revokeConfigured(next)
 		a := accounts[up.Name]
 		affectsClients = affectsClients || a != nil
 		if a != nil && (deleted || up.Late && a.User().encode() != next.encode()) {
@@ -81,11 +86,29 @@ func (u *Users) update(updates []registry.Update) {
 		}
 		accounts[up.Name].user.Store(next)
 	}
-	u.exist.Store(len(accounts) > 1 || accounts[Default].User().encode() != initialDefault)
+	initial := *accounts[Default].User()
+	initial.reset = ""
+	u.exist.Store(len(accounts) > 1 || initial.encode() != initialDefault)
 	u.accounts.Store(&accounts)
 	if fn := u.changed.Load(); fn != nil && affectsClients {
 		(*fn)()
 	}
+}
+
+// revokeConfigured applies a rule that has removed all passwords of the default user. Only this node
+// knows its configured passwords, so it revokes them itself when it first sees the rule. It stores the
+// name of the rule and the hashes, so that passwords which it is given later are valid.
+func (u *Users) revokeConfigured(user *User) {
+	if user.reset == "" {
+		return
+	}
+	reset, list, _ := strings.Cut(u.store.Revoked(), " ")
+	hashes := strings.Fields(list)
+	if reset != user.reset {
+		hashes = including(hashes, u.configuredHashes(user.Name)...)
+		u.store.SaveRevoked(user.reset + " " + strings.Join(hashes, " "))
+	}
+	user.revoked = including(user.revoked, hashes...)
 }
 
 // Exist reports whether a user was created, or the default user was changed.
@@ -161,8 +184,12 @@ func (u *Users) Set(ctx context.Context, name string, rules []string) error {
 	case hasSpace(name):
 		return errName
 	}
+	reset := ""
+	if name == Default {
+		reset = rand.Text()
+	}
 	return u.change(ctx, func(current func(string) string) (map[string]string, error) {
-		next, err := u.catalog.edit(name, current(name), rules, u.configuredHashes(name))
+		next, err := u.catalog.edit(name, current(name), rules, u.configuredHashes(name), reset)
 		return map[string]string{name: next}, err
 	})
 }
@@ -193,7 +220,7 @@ func (u *Users) AdoptConfigured(ctx context.Context) error {
 		return nil
 	}
 	return u.change(ctx, func(current func(string) string) (map[string]string, error) {
-		next, err := u.catalog.edit(Default, current(Default), append([]string{"nopass"}, prefixed("#", u.configuredHashes(Default))...), nil)
+		next, err := u.catalog.edit(Default, current(Default), append([]string{"nopass"}, prefixed("#", u.configuredHashes(Default))...), nil, "")
 		return map[string]string{Default: next}, err
 	})
 }

@@ -15,7 +15,11 @@ type memory struct {
 	watch      func([]registry.Update)
 	late       bool
 	configured []string
+	revoked    string
 }
+
+func (m *memory) Revoked() string         { return m.revoked }
+func (m *memory) SaveRevoked(text string) { m.revoked = text }
 
 func (m *memory) Watch(fn func([]registry.Update)) { m.watch = fn }
 
@@ -62,6 +66,31 @@ func TestPasswordsOfDefaultUser(t *testing.T) {
 		if err := u.AdoptConfigured(t.Context()); err != nil || valid() != c.next {
 			t.Errorf("%+v: after CONFIG SET, valid are %q; %v", c, valid(), err)
 		}
+	}
+}
+
+func TestRemovingAllPasswordsRevokesThoseOfOtherNodes(t *testing.T) {
+	for _, rules := range []string{"resetpass >new", "reset on >new", "nopass >new"} {
+		here, store := newUsers("first")
+		set(t, here, Default, rules)
+		revoked := ""
+		start := func(configured ...string) *Users {
+			other, m := newUsers(configured...)
+			m.revoked = revoked
+			m.watch([]registry.Update{{Name: Default, Value: store.values[Default]}})
+			revoked = m.revoked
+			return other
+		}
+		expect := func(when string, other *Users, want ...string) {
+			valid := slices.DeleteFunc([]string{"first", "leaked", "new", "later"}, func(p string) bool { return other.Login(Default, p) == nil })
+			if !slices.Equal(valid, want) {
+				t.Errorf("%s, %s: valid are %q, want %q", rules, when, valid, want)
+			}
+		}
+		expect("at first", start("first", "leaked"), "new")
+		expect("after a restart with a further password", start("later", "leaked"), "new", "later")
+		set(t, here, Default, rules)
+		expect("after the same rules again", start("later", "leaked"), "new")
 	}
 }
 
