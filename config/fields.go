@@ -282,7 +282,7 @@ func Fields() []Field {
 			Doc: "Additional host names of the HTTP server. localhost, node.name and the hosts of this node's addresses are always valid. In protected mode, requests for other names get only metrics and health. The console needs a valid name in any mode. This protects against web pages that use a browser to send requests.",
 			at:  func(c *Config) value { return hosts{&c.Admin.Names} }},
 		{Key: "admin.protect_metrics", Default: "false", Runtime: true,
-			Doc: "Once users exist, ask for one on /metrics, /healthz and /readyz too.",
+			Doc: "Once users exist, ask for one on /metrics too. /healthz and /readyz never ask.",
 			at:  func(c *Config) value { return boolean{&c.Admin.ProtectMetrics} }},
 		{Key: "admin.tls_cert", Default: "", Runtime: true,
 			Doc: "PEM file with the certificate chain. With admin.tls_key, admin.listen accepts only TLS. SIGHUP and CONFIG SET read both files again, for new connections.",

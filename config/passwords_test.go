@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -85,5 +86,13 @@ func TestPrepare(t *testing.T) {
 	broken = nil
 	if errs := live.Reload(); len(errs) != 0 || len(prepared) != 2 {
 		t.Errorf("a reload ended with %v and left %q", errs, prepared)
+	}
+}
+
+func TestMaskArgs(t *testing.T) {
+	given := "kvstore server --server.requirepass=a=b -cluster.secret c --node.name n1 --server.requirepass_second --node.dc=d --config=f"
+	want := "kvstore server --server.requirepass=******** -cluster.secret ******** --node.name n1 --server.requirepass_second ******** --config=f"
+	if got := strings.Join(MaskArgs(strings.Fields(given)), " "); got != want {
+		t.Errorf("got %s", got)
 	}
 }

@@ -190,6 +190,22 @@ func isSection(name string) bool {
 	return slices.ContainsFunc(sections(), func(s section) bool { return s.name == name })
 }
 
+// MaskArgs returns a command line with the values of secret settings masked.
+func MaskArgs(args []string) []string {
+	masked := slices.Clone(args)
+	for i := range masked {
+		flag, value, has := strings.Cut(masked[i], "=")
+		f, known := lookup(strings.TrimLeft(flag, "-"))
+		switch {
+		case known && has:
+			masked[i] = flag + "=" + f.mask(value)
+		case known && i+1 < len(args):
+			masked[i+1] = f.mask(args[i+1])
+		}
+	}
+	return masked
+}
+
 // FromArgs extracts all flags of the form --section.key=value or --section.key value. It returns
 // the other arguments in order, including everything after "--".
 func FromArgs(args []string) (settings []Setting, rest []string, err error) {

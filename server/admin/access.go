@@ -22,23 +22,37 @@ var ErrLogin = errors.New("wrong user or password")
 
 // Users decides who may use the server.
 type Users interface {
-	// Required reports whether a request needs a user. probe is true for metrics and health checks.
-	Required(probe bool) bool
+	// Exist reports whether the cluster has users. Each request needs one then.
+	Exist() bool
+	// HasPassword reports whether clients need a login. Then so does everything that reveals data.
+	HasPassword() bool
+	// ProtectMetrics reports whether /metrics needs a user too, once users exist.
+	ProtectMetrics() bool
 	// Admit checks the credentials of a client at an address. It returns ErrLogin, or another error if
 	// the user lacks the right. seesKeys reports whether the user has SeeKeys.
 	Admit(name, password, addr string, need Right) (seesKeys bool, err error)
 }
 
-// keysWithheld marks the context of a request whose user lacks SeeKeys.
-type keysWithheld struct{}
+const (
+	metricsPath = "/metrics"
+	// loginPath makes a browser ask for the password, and leads to the console.
+	loginPath = "/login"
 
-func isProbe(path string) bool { return path == "/metrics" || path == "/healthz" || path == "/readyz" }
+	challengeHeader = "WWW-Authenticate"
+	challenge       = `Basic realm="kvstore", charset="UTF-8"`
+)
+
+func isHealth(path string) bool { return path == "/healthz" || path == "/readyz" }
+
+func isProbe(path string) bool { return path == metricsPath || isHealth(path) }
+
+func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
 func rightFor(r *http.Request) Right {
 	switch path := r.URL.Path; {
 	case path == "/v1/cluster/plan":
 		return SeeStatus
-	case r.Method != http.MethodGet && r.Method != http.MethodHead, strings.HasPrefix(path, "/debug/"):
+	case !isRead(r), strings.HasPrefix(path, "/debug/"):
 		return Operate
 	case path == "/v1/hot":
 		return SeeKeys
@@ -46,10 +60,47 @@ func rightFor(r *http.Request) Right {
 	return SeeStatus
 }
 
-// authenticate returns a handler that asks for a user by HTTP basic authentication.
+// viewer is the sender of a request. A request's context holds it under its zero value.
+type viewer uint8
+
+const (
+	seesAll   viewer = iota
+	anonymous        // has not given the password of a cluster without users
+	lacksKeys        // a user without SeeKeys
+)
+
+func viewerOf(r *http.Request) viewer {
+	v, _ := r.Context().Value(seesAll).(viewer)
+	return v
+}
+
+// withholds reports whether a response must omit the names of keys and clients. It then tells an
+// anonymous client that a login would show them.
+func withholds(w http.ResponseWriter, r *http.Request) bool {
+	if viewerOf(r) == anonymous {
+		w.Header().Set(challengeHeader, challenge)
+	}
+	return viewerOf(r) != seesAll
+}
+
+// refusesAnonymous refuses a request that lacks the password, and reports whether it did.
+func refusesAnonymous(w http.ResponseWriter, r *http.Request) bool {
+	if viewerOf(r) == anonymous {
+		askForLogin(w, "the node has a password, and this needs it")
+	}
+	return viewerOf(r) == anonymous
+}
+
+func askForLogin(w http.ResponseWriter, why string) {
+	w.Header().Set(challengeHeader, challenge)
+	reply(w, http.StatusUnauthorized, problem{why + "; set KVSTORE_USER and KVSTORE_PASSWORD for the kvstore command, or reload the page in a browser"})
+}
+
+// authenticate returns a handler that finds the viewer by HTTP basic authentication.
 func authenticate(users Users, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !users.Required(isProbe(r.URL.Path)) {
+		required, path := users.Exist(), r.URL.Path
+		if isHealth(path) || path == metricsPath && !(required && users.ProtectMetrics()) || !required && !users.HasPassword() {
 			next.ServeHTTP(w, r)
 			return
 		}
@@ -57,17 +108,18 @@ func authenticate(users Users, next http.Handler) http.Handler {
 		if name, password, given := r.BasicAuth(); given {
 			seesKeys, err = users.Admit(name, password, r.RemoteAddr, rightFor(r))
 		}
+		serve := func(v viewer) { next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), seesAll, v))) }
 		switch {
+		case errors.Is(err, ErrLogin) && !required:
+			serve(anonymous)
 		case errors.Is(err, ErrLogin):
-			w.Header().Set("WWW-Authenticate", `Basic realm="kvstore", charset="UTF-8"`)
-			reply(w, http.StatusUnauthorized, problem{"the cluster has users, so this needs a valid name and password; " +
-				"set KVSTORE_USER and KVSTORE_PASSWORD for the kvstore command, or reload the page in a browser"})
+			askForLogin(w, "the cluster has users, so this needs a valid name and password")
 		case err != nil:
 			reply(w, http.StatusForbidden, problem{err.Error()})
 		case seesKeys:
-			next.ServeHTTP(w, r)
+			serve(seesAll)
 		default:
-			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), keysWithheld{}, true)))
+			serve(lacksKeys)
 		}
 	})
 }

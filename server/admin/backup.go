@@ -42,7 +42,7 @@ func backupRoutes(mux *http.ServeMux, b Backer) {
 	mux.HandleFunc("GET /v1/backup", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, b.LastBackup()) })
 	mux.HandleFunc("POST /v1/backup", func(w http.ResponseWriter, r *http.Request) {
 		var body BackupRequest
-		if !readBody(w, r, &body) {
+		if refusesAnonymous(w, r) || !readBody(w, r, &body) {
 			return
 		}
 		if err := b.StartBackup(body.Dir); err != nil {

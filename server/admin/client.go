@@ -82,11 +82,17 @@ func (c *Client) send(ctx context.Context, method, path string, body []byte) (*h
 			request.SetBasicAuth(c.user, c.password)
 		}
 		response, err := c.http.Do(request)
-		if err != nil || asked || c.user == "" || response.StatusCode != http.StatusUnauthorized {
+		if err != nil || asked || c.user == "" || !asksForLogin(response) {
 			return response, err
 		}
 		response.Body.Close()
 	}
+}
+
+// asksForLogin reports whether a request should be repeated with a login. A successful read may ask too,
+// if it has withheld something.
+func asksForLogin(r *http.Response) bool {
+	return r.StatusCode == http.StatusUnauthorized || isRead(r.Request) && r.Header.Get(challengeHeader) != ""
 }
 
 func (c *Client) do(ctx context.Context, method, path string, text []byte, into any) error {

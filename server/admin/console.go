@@ -29,11 +29,18 @@ const overviewPath = "/v1/overview"
 // consoleRoutes registers the page and its data.
 func consoleRoutes(mux *http.ServeMux, c Console) {
 	console.HandlePage(mux)
+	mux.HandleFunc("GET "+loginPath, func(w http.ResponseWriter, r *http.Request) {
+		if !refusesAnonymous(w, r) {
+			w.Header().Set("Location", "./") // relative, because a proxy may serve the console below a path
+			w.WriteHeader(http.StatusSeeOther)
+		}
+	})
 	mux.HandleFunc("GET "+overviewPath, func(w http.ResponseWriter, r *http.Request) {
 		known, _ := strconv.ParseUint(r.URL.Query().Get("epoch"), 10, 64) // 0 asks for everything
 		o := c.Overview(r.Context(), known)
-		if r.Context().Value(keysWithheld{}) != nil {
+		if withholds(w, r) {
 			o.Hot, o.Slow, o.Withheld = o.Hot[:0], o.Slow[:0], true
+			o.Anonymous = viewerOf(r) == anonymous
 		}
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(o) // not indented, because pages poll it; an error means that the client is gone

@@ -2,6 +2,7 @@
 // It listens on admin.listen, apart from the port for clients.
 //
 //	GET  /               the console; its files are under /console/
+//	GET  /login          asks a browser for the password, and leads to the console
 //	GET  /v1/overview    console.Overview: the whole cluster; ?epoch=3 omits the table of that ring
 //	GET  /v1/overview/plan?change={...}   Trial: the Plan of a Change, with the command that makes it
 //	GET  /healthz        200 while the process runs
@@ -23,9 +24,9 @@
 //	POST /v1/cluster/recover  {"force": true}: returns Changed
 //	GET  /debug/pprof/   profiles
 //
-// Once the cluster has users, a request needs one with the right for it; see Users. Until then the
-// address should be private, because the server can write a backup to any new directory that the node
-// may create. A Guard prevents other machines from changing anything.
+// Once the cluster has users, a request needs one with the right for it; see Users. With only a
+// password, routes answer without a login but withhold the names of keys and clients, and a backup
+// needs the login. /healthz and /readyz never do. A Guard prevents other machines from changing anything.
 // A check of the Origin header prevents web pages from posting through a browser on the same
 // machine.
 //
@@ -47,8 +48,8 @@
 //
 //   - "reason" says why "ready" is false.
 //   - "clock" says why the node's clock is probably wrong.
-//   - "open" lists what other machines may do without authentication, in a cluster that was created
-//     without protection.
+//   - "open" lists what is possible without authentication, because an earlier release created the
+//     cluster.
 //   - "filling" counts the partitions that other nodes are still filling, and "refill" is the
 //     progress.
 //   - "unsettled" counts the partitions that other nodes may have written without this node.

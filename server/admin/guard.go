@@ -42,8 +42,7 @@ func (g *Guard) rejection(r *http.Request) string {
 	if host := hostOf(r.Host); !g.isNamed(host) {
 		return "unknown host name " + host + "; use the node's address, or add the name to admin.names"
 	}
-	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
-	if reads && !strings.HasPrefix(r.URL.Path, "/debug/") {
+	if isRead(r) && !strings.HasPrefix(r.URL.Path, "/debug/") {
 		return ""
 	}
 	from, err := netip.ParseAddrPort(r.RemoteAddr)

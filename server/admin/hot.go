@@ -16,8 +16,9 @@ type Hot struct {
 	Silent     int            `json:"silent"` // members that did not answer; their clients are missing
 	Reads      float64        `json:"reads_a_second"`
 	Writes     float64        `json:"writes_a_second"`
-	Keys       []HotKey       `json:"keys"`       // busiest first
-	Partitions []HotPartition `json:"partitions"` // busiest first
+	Keys       []HotKey       `json:"keys"`               // busiest first
+	Partitions []HotPartition `json:"partitions"`         // busiest first
+	Withheld   bool           `json:"withheld,omitempty"` // Keys is empty because the request lacks the password
 }
 
 // HotKey is a busy key.
@@ -64,7 +65,11 @@ func hotRoute(mux *http.ServeMux, hot func(ctx context.Context, top int) Hot) {
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), hotTimeout)
 		defer cancel()
-		reply(w, http.StatusOK, hot(ctx, top))
+		h := hot(ctx, top)
+		if withholds(w, r) {
+			h.Keys, h.Withheld = []HotKey{}, true
+		}
+		reply(w, http.StatusOK, h)
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"regexp"
+	"slices"
 	"time"
 )
 
@@ -42,7 +44,18 @@ type RepairRequest struct {
 
 // repairRoutes registers /v1/repair.
 func repairRoutes(mux *http.ServeMux, r Repairer) {
-	mux.HandleFunc("GET /v1/repair", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, r.LastRepair()) })
+	quoted := regexp.MustCompile(`"(\\.|[^"\\])*"`) // errors quote the names of keys
+	last := func(w http.ResponseWriter, request *http.Request) {
+		repair := r.LastRepair()
+		if slices.ContainsFunc(repair.Errors, quoted.MatchString) && withholds(w, request) {
+			repair.Errors = slices.Clone(repair.Errors)
+			for i, text := range repair.Errors {
+				repair.Errors[i] = quoted.ReplaceAllString(text, "(withheld)")
+			}
+		}
+		reply(w, http.StatusOK, repair)
+	}
+	mux.HandleFunc("GET /v1/repair", last)
 	mux.HandleFunc("POST /v1/repair", func(w http.ResponseWriter, request *http.Request) {
 		var body RepairRequest
 		if err := json.NewDecoder(http.MaxBytesReader(w, request.Body, maxBodyBytes)).Decode(&body); err != nil {
@@ -60,7 +73,7 @@ func repairRoutes(mux *http.ServeMux, r Repairer) {
 		case !began:
 			reply(w, http.StatusConflict, problem{"a repair is already running; GET /v1/repair shows its progress"})
 		default:
-			reply(w, http.StatusOK, r.LastRepair())
+			last(w, request)
 		}
 	})
 }

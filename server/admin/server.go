@@ -55,7 +55,9 @@ type Options struct {
 	Users    Users       // nil: no request needs a user
 	TLS      *tls.Config // nil: plain HTTP
 	Samplers []Sampler   // metrics besides those of Go and the process
-	Logger   zerolog.Logger
+	// CommandLine has the arguments of the process, with passwords and secrets masked.
+	CommandLine []string
+	Logger      zerolog.Logger
 }
 
 // Server is an HTTP server on one address.
@@ -136,7 +138,7 @@ func routes(o Options) http.Handler {
 		}
 		fmt.Fprintln(w, "ready")
 	})
-	mux.Handle("GET /metrics", metrics(o))
+	mux.Handle("GET "+metricsPath, metrics(o))
 	mux.HandleFunc("GET /v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
 		reply(w, http.StatusOK, o.Source.Nodes())
 	})
@@ -160,7 +162,10 @@ func routes(o Options) http.Handler {
 		backupRoutes(mux, o.Backer)
 	}
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
-	mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+	mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		fmt.Fprint(w, strings.Join(o.CommandLine, "\x00"))
+	})
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
@@ -169,6 +174,10 @@ func routes(o Options) http.Handler {
 
 // merge handles POST /v1/nodes.
 func merge(source Source, w http.ResponseWriter, r *http.Request) {
+	// A node without a cluster joins the nodes that it is given, and then takes its clients' data there.
+	if source.Nodes().ClusterID == "" && refusesAnonymous(w, r) {
+		return
+	}
 	var list NodeList
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBodyBytes)).Decode(&list); err != nil {
 		status := http.StatusBadRequest

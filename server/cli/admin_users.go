@@ -18,10 +18,14 @@ type adminUsers struct {
 	live *config.Live
 }
 
-// Required implements admin.Users.
-func (a adminUsers) Required(probe bool) bool {
-	return a.env.Users.Exist() && (!probe || a.live.Config().Admin.ProtectMetrics)
-}
+// Exist implements admin.Users.
+func (a adminUsers) Exist() bool { return a.env.Users.Exist() }
+
+// HasPassword implements admin.Users.
+func (a adminUsers) HasPassword() bool { return !a.env.Users.Open() }
+
+// ProtectMetrics implements admin.Users.
+func (a adminUsers) ProtectMetrics() bool { return a.live.Config().Admin.ProtectMetrics }
 
 // Admit implements admin.Users.
 func (a adminUsers) Admit(name, password, addr string, need admin.Right) (seesKeys bool, err error) {

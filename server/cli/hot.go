@@ -69,7 +69,9 @@ func writeHot(out io.Writer, h admin.Hot) error {
 	if h.Silent > 0 {
 		fmt.Fprintf(out, "%s did not answer, so the requests of its clients are missing\n", plural(h.Silent, "node"))
 	}
-	if len(h.Keys) == 0 {
+	if h.Withheld {
+		fmt.Fprintln(out, "the names of keys need the node's password: use its configuration, or set KVSTORE_PASSWORD")
+	} else if len(h.Keys) == 0 {
 		fmt.Fprintln(out, "no key is much busier than others")
 	} else {
 		fmt.Fprintln(out)

@@ -161,7 +161,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 	}
 	changes := operator{n.cluster, func() int64 { return int64(live.Config().Transfer.Rate) }}
 	n.admin, err = admin.New(admin.Options{
-		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, Logger: n.log.Logger,
+		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, CommandLine: config.MaskArgs(os.Args), Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled,
 			moves: func() *admin.Moves { return movesOf(n.cluster) }},

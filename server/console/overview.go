@@ -34,6 +34,8 @@ type Overview struct {
 	Events   []Event       `json:"events"` // newest first
 	// Withheld says that Hot and Slow are empty because the user may not see the names of keys.
 	Withheld bool `json:"withheld,omitempty"`
+	// Anonymous says that a login would show them.
+	Anonymous bool `json:"anonymous,omitempty"`
 }
 
 // View is what one node knows of the cluster without asking.

@@ -142,6 +142,8 @@ func TestAdminPortAsksForUsers(t *testing.T) {
 	root.Expect("CONFIG SET admin.protect_metrics true", "OK")
 	expect("", "GET /metrics", 401)
 	expect("viewer", "GET /metrics", 200)
+	expect("", "GET /healthz", 200)
+	expect("", "GET /readyz", 200)
 	host = "other-site.example"
 	expect("viewer", "GET /v1/overview", 403)
 

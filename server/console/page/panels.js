@@ -5,7 +5,9 @@ import { clock, count, duration, percent, plural, requests, size, sum } from './
 import { guideLink } from './guide.js';
 
 const note = (text) => html('li', { class: 'muted' }, text);
-const withheld = 'Only users who may run SLOWLOG GET see the names of keys.';
+const withheld = (o) => o.anonymous
+  ? [html('a', { href: 'login' }, 'Log in'), ' as the user default to see the names of keys.']
+  : 'Only users who may run SLOWLOG GET see the names of keys.';
 
 const problem = (severity, title, cases, guide) =>
   html('li', { class: `problem ${severity}` },
@@ -55,14 +57,14 @@ export function nodes(o, filter, selected) {
 }
 
 export function hotKeys(o) {
-  if (o.hot.length === 0) return note(o.withheld ? withheld : 'No key is much busier than others.');
+  if (o.hot.length === 0) return note(o.withheld ? withheld(o) : 'No key is much busier than others.');
   return o.hot.map((k) => html('li', { class: 'c0' },
     html('code', {}, k.key), html('b', {}, `${count(requests(k))}/s`), bar(requests(k) / requests(o.hot[0])),
     html('small', {}, `${count(k.reads_a_second)} reads · ${count(k.writes_a_second)} writes · database ${k.database}`)));
 }
 
 export function slowCommands(o) {
-  if (o.slow.length === 0) return note(o.withheld ? withheld : 'No command took longer than server.slow_command.');
+  if (o.slow.length === 0) return note(o.withheld ? withheld(o) : 'No command took longer than server.slow_command.');
   return o.slow.map((s) => html('li', {},
     html('code', {}, `${s.command} ${s.key}`), html('b', {}, duration(s.seconds)),
     html('small', {}, `${clock(s.at)} · on ${s.node} · from ${s.client}`)));
