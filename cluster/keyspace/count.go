@@ -13,8 +13,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Count counts the keys of a database in some slots. For each partition it takes the highest count
-// of the replicas, because a replica that was away has missed some keys.
+// Count counts the keys of a database in some slots. It asks all replicas; see tally.
 func (k *Keyspace) Count(ctx context.Context, db uint8, slots []ring.SlotRange) (total replica.Keys, err error) {
 	r := k.o.Ring()
 	if r == nil {
@@ -32,8 +31,9 @@ func (k *Keyspace) Count(ctx context.Context, db uint8, slots []ring.SlotRange) 
 // countPieces counts runs of slots, each of which lies in one partition.
 func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, pieces []ring.SlotRange) ([]replica.Keys, error) {
 	sheets := make(map[ring.NodeID]*countSheet)
+	tallies := make([]tally, len(pieces))
 	for i := range pieces {
-		if !k.addToSheets(ctx, sheets, r, pieces, i, db) {
+		if !k.addToSheets(ctx, sheets, r, pieces[i], &tallies[i], db) {
 			return nil, coordinator.ErrNoQuorum
 		}
 	}
@@ -42,18 +42,19 @@ func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, piec
 		wg.Go(func() { s.counts, s.err = k.countAt(ctx, id, s) })
 	}
 	wg.Wait()
-	most := make([]replica.Keys, len(pieces))
-	for _, s := range sheets {
+	for id, s := range sheets {
 		if s.err != nil {
 			return nil, s.err
 		}
-		for i, piece := range s.pieces {
-			if s.counts[i].Living > most[piece].Living {
-				most[piece] = s.counts[i]
-			}
+		for i, t := range s.pieces {
+			t.add(id, s.counts[i])
 		}
 	}
-	return most, nil
+	counts := make([]replica.Keys, len(pieces))
+	for i := range tallies {
+		counts[i] = tallies[i].result()
+	}
+	return counts, nil
 }
 
 // piecesOf cuts ranges of slots where partitions end.
@@ -72,18 +73,20 @@ func piecesOf(r *ring.Ring, slots []ring.SlotRange) (pieces []ring.SlotRange) {
 // countSheet is what one node is asked to count, and its answer.
 type countSheet struct {
 	body   []byte
-	pieces []int // indexes of what piecesOf returned
+	pieces []*tally
 	counts []replica.Keys
 	err    error
 }
 
 // addToSheets asks all usable replicas of a piece. Where there is none it asks their fallbacks, in
 // sloppy mode. It returns false when no node can be asked.
-func (k *Keyspace) addToSheets(ctx context.Context, sheets map[ring.NodeID]*countSheet, r *ring.Ring, pieces []ring.SlotRange, i int, db uint8) bool {
-	p := r.OfSlot(pieces[i].First)
+func (k *Keyspace) addToSheets(ctx context.Context, sheets map[ring.NodeID]*countSheet, r *ring.Ring, piece ring.SlotRange, t *tally, db uint8) bool {
+	p := r.OfSlot(piece.First)
 	usable := k.holders(ctx, r, p, coordinator.Strict, 1)
-	if len(usable) == 0 {
-		usable = k.holders(ctx, r, p, k.o.Requests.Defaults().Mode, 1)
+	if levels, replicas := k.o.Requests.Defaults(), r.Replicas(p); len(usable) == 0 {
+		usable = k.holders(ctx, r, p, levels.Mode, 1)
+	} else if levels.W.IsMajority(len(replicas)) {
+		t.first, t.majority = replicas[0], len(replicas)/2+1
 	}
 	for _, id := range usable {
 		s := sheets[id]
@@ -91,9 +94,9 @@ func (k *Keyspace) addToSheets(ctx context.Context, sheets map[ring.NodeID]*coun
 			s = &countSheet{body: []byte{db}}
 			sheets[id] = s
 		}
-		s.pieces = append(s.pieces, i)
-		s.body = binary.BigEndian.AppendUint16(s.body, uint16(pieces[i].First))
-		s.body = binary.BigEndian.AppendUint16(s.body, uint16(pieces[i].Last))
+		s.pieces = append(s.pieces, t)
+		s.body = binary.BigEndian.AppendUint16(s.body, uint16(piece.First))
+		s.body = binary.BigEndian.AppendUint16(s.body, uint16(piece.Last))
 	}
 	return len(usable) > 0
 }

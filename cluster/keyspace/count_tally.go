@@ -1,0 +1,41 @@
+package keyspace
+
+import (
+	"cmp"
+	"slices"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// tally combines the counts that the holders of a partition have of one piece.
+//
+// A replica that lacks a write counts too few keys, and one that lacks a DEL too many. If a majority
+// has the acknowledged writes, the median of all replicas lies between two of their counts. So the
+// median applies, or the count of the first replica if that is higher: it also has the writes of
+// clients with lower levels. Without such a majority the highest count applies.
+type tally struct {
+	first    ring.NodeID
+	majority int // of the replicas; 0 if writes need none, or if fallbacks count
+	ofFirst  replica.Keys
+	counts   []replica.Keys
+}
+
+func (t *tally) add(from ring.NodeID, count replica.Keys) {
+	if t.counts = append(t.counts, count); from == t.first {
+		t.ofFirst = count
+	}
+}
+
+// result needs at least one count. A replica that was not asked may have the highest one.
+func (t *tally) result() replica.Keys {
+	slices.SortFunc(t.counts, func(a, b replica.Keys) int { return cmp.Compare(a.Living, b.Living) })
+	rank := len(t.counts)
+	if t.majority > 0 {
+		rank = min(rank, t.majority)
+	}
+	if count := t.counts[rank-1]; count.Living > t.ofFirst.Living {
+		return count
+	}
+	return t.ofFirst
+}
