@@ -96,3 +96,6 @@ func (g *releaseGate) awaitMembers() {
 
 // oldest implements rpc.Options.Oldest.
 func (g *releaseGate) oldest() uint16 { return max(rpc.Oldest, uint16(g.adopted.Load())) }
+
+// AllSpeak reports whether the gate allows a protocol version.
+func (n *Node) AllSpeak(protocol uint16) bool { return n.gate.Allows(protocol) == nil }

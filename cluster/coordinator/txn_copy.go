@@ -295,6 +295,21 @@ func (c *Call) Digest() uint64 {
 	return version.DigestOf(c.Buf)
 }
 
+// Vanished returns a time that no flushed or collected write of the key exceeds, in a step of a
+// transaction; see replica.Replica.Vanished.
+func (c *Call) Vanished() hlc.Timestamp {
+	if w, ok := c.opener.(*writeOp); ok {
+		return w.c.o.Replica.Vanished(w.key.Token)
+	}
+	return 0
+}
+
+// Past returns a time that the stored versions of the key do not exceed, and all later writes do. That
+// also holds for the writes of another soft primary, whose clock may be behind.
+func (c *Call) Past() hlc.Timestamp {
+	return max(newestDot(c.Object).Time, hlc.FromMillis(c.Now-hlc.DefaultMaxAhead.Milliseconds()))
+}
+
 func newestDot(o *version.Object) version.Dot {
 	if s := o.Newest(); s != nil {
 		return s.Dot

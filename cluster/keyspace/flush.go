@@ -171,7 +171,9 @@ func (k *Keyspace) LoadHorizons() error {
 			return err
 		}
 		if found && len(b) == 8 {
-			k.o.Replica.Flush(db, hlc.Timestamp(binary.BigEndian.Uint64(b)))
+			at := hlc.Timestamp(binary.BigEndian.Uint64(b))
+			k.o.Replica.Flush(db, at)
+			k.o.Replica.NoteVanished(at)
 		}
 	}
 	return nil

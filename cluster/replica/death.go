@@ -255,6 +255,9 @@ func (r *Replica) removeIf(k []byte, salvage bool, which func(o *version.Object)
 	if err := o.Decode(value); err != nil || !which(&o) {
 		return false, nil // the next reader reports a damaged record
 	}
+	if !salvage { // a repair brings the record back
+		r.vanished.note(ring.Token(token), &o)
+	}
 	if err := r.deleteRecord(ring.Token(token), k, value); err != nil {
 		return false, err
 	}

@@ -33,10 +33,11 @@ func (r *Replica) Flush(db uint8, horizon hlc.Timestamp) bool {
 }
 
 // forget drops the siblings that a flush covers.
-func (s *Scratch) forget(horizon hlc.Timestamp) {
+func (r *Replica) forget(s *Scratch, t ring.Token, horizon hlc.Timestamp) {
 	newest := s.Object.Newest()
 	switch {
 	case newest != nil && newest.Time <= horizon:
+		r.vanished.note(t, &s.Object)
 		s.Ignore()
 	case keepAfter(&s.Object, horizon):
 		s.stored = s.stored[:0]

@@ -148,8 +148,9 @@ type Replica struct {
 
 	// These large arrays are last, because the garbage collector does not scan past the last
 	// pointer.
-	flushed horizons
-	deaths  deaths
+	flushed  horizons
+	deaths   deaths
+	vanished vanished
 }
 
 // stripe is the lock of the keys with certain tokens, and the tasks parked on them.
@@ -426,10 +427,11 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 		return true, fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
 	}
 	if h := r.flushed.of(k.DB); h != 0 {
-		s.forget(h)
+		r.forget(s, k.Token, h)
 	}
 	s.expiry = expiryOfObject(&s.Object)
 	if r.deadHere(k.Token, &s.Object) {
+		r.vanished.note(k.Token, &s.Object)
 		s.Ignore()
 	}
 	return true, nil

@@ -40,6 +40,6 @@ func (r *Replica) loadSalvaged(s *Scratch, k Key) {
 	s.raw = value
 	s.Object = *s.Object.Clone() // Stored stays empty, because the record is incomplete
 	if h := r.flushed.of(k.DB); h != 0 {
-		s.forget(h)
+		r.forget(s, k.Token, h)
 	}
 }

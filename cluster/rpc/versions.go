@@ -10,8 +10,12 @@ import "fmt"
 //
 // Records and writes of the newer version wait until all members speak it; see the gate of package
 // cluster.
+//
+// New in 9:
+//   - Branches of a transaction hold their keyspace events, and report them on request.
+//   - The operation move-announce, and times in the marks of WATCH.
 const (
-	Newest = 8
+	Newest = 9
 	Oldest = 8
 )
 

@@ -35,6 +35,8 @@ func (f *fakeCluster) Self() ring.Member   { return f.self }
 func (f *fakeCluster) Nodes() []NodeStatus { return f.nodes }
 func (f *fakeCluster) Ready() error        { return f.ready }
 
+func (*fakeCluster) AllSpeak(uint16) bool { return true }
+
 func (f *fakeCluster) Expired() int64 { return 7 }
 
 func (f *fakeCluster) Replication() (int, coordinator.Levels) { return 3, f.levels }

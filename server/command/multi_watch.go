@@ -10,9 +10,25 @@ import (
 // WATCH gets a mark of each key, and EXEC compares it with the present one. So no node keeps a table of
 // watchers, and another soft primary can run EXEC. A mark is the key's digest, followed by 1 if the key
 // exists and 0 otherwise: it also changes when the key expires.
-const markSize = 9
+//
+// A key that is written and then flushed has no digest, as if it had never been written. So a time
+// precedes the mark if the step has an argument. For WATCH it is a time before all later writes. For EXEC
+// it is that of the last write that has vanished.
+const (
+	markSize           = 9
+	timedMarksProtocol = 9
+)
+
+var markOfWatch, markOfExec = [][]byte{[]byte("watch")}, [][]byte{[]byte("exec")}
 
 var opMark = &coordinator.Op{Name: "watch", Run: func(c *coordinator.Call) {
+	if len(c.Args) > 0 {
+		at := c.Vanished()
+		if bytes.Equal(c.Args[0], markOfWatch[0]) {
+			at = max(at, c.Past())
+		}
+		c.Out = binary.BigEndian.AppendUint64(c.Out, uint64(at))
+	}
 	c.Out = append(binary.LittleEndian.AppendUint64(c.Out, c.Digest()), 0)
 	if c.Exists {
 		c.Out[len(c.Out)-1] = 1
@@ -22,14 +38,29 @@ var opMark = &coordinator.Op{Name: "watch", Run: func(c *coordinator.Call) {
 // sameMark reports whether a key is unchanged. The removal of its tombstone is no change.
 func sameMark(before, now []byte) bool {
 	var nothing [markSize]byte
-	return bytes.Equal(before, now) || bytes.HasSuffix(before, nothing[:1]) && bytes.Equal(now, nothing[:])
+	watched, before := cutMark(before)
+	vanished, now := cutMark(now)
+	if !bytes.Equal(now, nothing[:]) {
+		return bytes.Equal(before, now)
+	}
+	return bytes.HasSuffix(before, nothing[:1]) && (len(watched) == 0 || bytes.Compare(vanished, watched) <= 0)
+}
+
+// cutMark separates a mark from its time, which may be empty.
+func cutMark(b []byte) (time, mark []byte) {
+	at := max(len(b)-markSize, 0)
+	return b[:at], b[at:]
 }
 
 // runWatch replies with a callList of keys and their marks, for Multi.Watch.
 func runWatch(c *Ctx) {
 	t := c.Tx
+	var args [][]byte
+	if c.Env.Cluster.AllSpeak(timedMarksProtocol) { // any node may run the EXEC
+		args = markOfWatch
+	}
 	for _, key := range c.Args[1:] {
-		t.addStep(opMark, key, nil)
+		t.addStep(opMark, key, args)
 	}
 	steps, _ := t.runSteps()
 	for i := range steps {
@@ -75,7 +106,7 @@ func (m *Multi) EachWatched(fn func(db uint8, key []byte)) { m.watches.eachWatch
 func (t *Tx) unchanged(watches callList) bool {
 	watches.eachWatched(func(db uint8, key []byte) {
 		t.session.DB = db
-		t.addStep(opMark, key, nil)
+		t.addStep(opMark, key, markOfExec)
 	})
 	steps, err := t.runSteps()
 	var room [2][]byte
