@@ -95,6 +95,8 @@ type Options struct {
 	Missed func(p ring.Partition)
 	// Changed is called with the writes that SetNotifies asks for. It must not block.
 	Changed func(*Change)
+	// SyncChanges calls done once other nodes have what Changed has sent them. It must not block.
+	SyncChanges func(done func())
 	// HotReads is the number of reads per second that makes a key hot. Simulations set it. 0:
 	// hot.EnterRate.
 	HotReads float64

@@ -26,6 +26,15 @@ func (b *branch) commitInOrder() error {
 		others.end()
 		return err
 	}
+	held := b.held
+	b.held, others.held = true, true
+	defer func() { // the events keep the order of the steps
+		b.changes = append(b.changes, others.changes...)
+		slices.SortFunc(b.changes, func(x, y stepEvents) int { return x.index - y.index })
+		if b.held = held; !held {
+			b.releaseChanges(allRounds)
+		}
+	}()
 	if err := others.commit(nil, false); err != nil {
 		return err
 	}

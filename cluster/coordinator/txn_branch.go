@@ -141,7 +141,7 @@ func (b *branch) runClaimed(steps []*Step) error {
 	if b.c.noticePause(now); len(b.keys) == 0 {
 		b.now = now
 	}
-	b.replied = 0
+	b.replied, b.rounds = 0, b.rounds+1
 	var unprepared []*workingCopy
 	for _, s := range steps {
 		k, err := b.copyOf(s)

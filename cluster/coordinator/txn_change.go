@@ -1,16 +1,26 @@
 package coordinator
 
+import "math"
+
 // branchChanges is what a branch reports of its effects; see Change.
 type branchChanges struct {
 	writer  Writer       // of a branch whose program runs at another node
 	events  []stepEvents // in the order of the steps
-	changes []*Change    // of events, once they are stored
+	changes []stepEvents // those that are stored, and not reported yet
+	rounds  int          // calls of runClaimed with steps
+	held    bool         // the events wait for releaseChanges
 }
 
 type stepEvents struct {
 	key    *workingCopy
 	events []string
+	index  int // among the events of the branch
+	round  int
+	change *Change // once the effect is stored
 }
+
+// allRounds lets releaseChanges report everything.
+const allRounds = math.MaxInt
 
 // changeSize is what a Change counts for among the effects of a transaction, besides its key.
 const changeSize = 256
@@ -18,7 +28,7 @@ const changeSize = 256
 // noteEvents keeps the events of a step that has had an effect.
 func (b *branch) noteEvents(k *workingCopy, c *Call) {
 	if events := c.allEvents(); len(events) > 0 {
-		k.hasEvents, b.events = true, append(b.events, stepEvents{k, events})
+		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, index: len(b.events), round: b.rounds})
 		b.written += changeSize + len(k.key.Name)
 	}
 }
@@ -33,8 +43,8 @@ func (b *branch) writtenBy() Writer {
 // beginChanges queues the events of the stored effects. The caller holds the locks of the keys.
 func (b *branch) beginChanges() {
 	for _, e := range b.events {
-		change := b.c.beginChange(e.key.key, b.writtenBy())
-		change.Events, b.changes = e.events, append(b.changes, change)
+		e.change = b.c.beginChange(e.key.key, b.writtenBy())
+		e.change.Events, b.changes = e.events, append(b.changes, e)
 	}
 }
 
@@ -48,12 +58,21 @@ func (b *branch) reportChanges() {
 	if !b.reports() {
 		return
 	}
-	for _, change := range b.changes {
-		b.c.endChange(change, true)
+	if !b.held {
+		b.releaseChanges(allRounds)
 	}
 	for _, k := range b.keys {
 		if k.wrote() && !k.hasEvents {
 			b.c.o.Changed(&Change{Key: k.key, Writer: b.writtenBy()})
 		}
 	}
+}
+
+// releaseChanges reports the events of the rounds up to one, and returns whether there were any.
+func (b *branch) releaseChanges(round int) (some bool) {
+	for ; len(b.changes) > 0 && b.changes[0].round <= round; b.changes = b.changes[1:] {
+		b.c.endChange(b.changes[0].change, true)
+		some = true
+	}
+	return some
 }

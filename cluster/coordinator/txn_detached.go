@@ -29,6 +29,7 @@ type detached struct {
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
+	order     eventOrder                     // of this run
 	redoing                                  // of this run
 }
 
@@ -104,7 +105,7 @@ func (d *detached) attempt(v *view) error {
 	began := time.Now()
 	d.reset(v, began, d.lease)
 	d.primaries, d.local.anyCopy, d.last = make(map[ring.Partition]ring.NodeID), d.anyCopy, 0
-	d.redoing = redoing{}
+	d.redoing, d.order = redoing{}, eventOrder{}
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
@@ -143,6 +144,7 @@ func (d *detached) attempt(v *view) error {
 
 func (d *detached) endBranches() {
 	d.local.end()
+	d.local.releaseChanges(allRounds)
 	for _, r := range d.remotes {
 		r.release()
 	}
@@ -227,6 +229,9 @@ func (d *detached) do(steps []Step) error {
 	for _, r := range d.remotes {
 		err = cmp.Or(err, r.awaitSteps())
 	}
+	if err == nil {
+		d.noteOrder(steps)
+	}
 	if err == errConflict { // the next run waits for these keys
 		for i := range steps {
 			d.tokens = append(d.tokens, ring.TokenOf(steps[i].DB, steps[i].Key))
@@ -288,6 +293,7 @@ func (d *detached) commitAll() error {
 	if d.last == d.c.o.Self && !d.local.claim.pin() {
 		return errConflict
 	}
+	d.local.held = d.holdsEvents()
 	stored, err := d.commitRound(false)
 	if err == nil && d.last != 0 {
 		var also bool
@@ -297,6 +303,9 @@ func (d *detached) commitAll() error {
 	if err != nil && stored {
 		return ErrTimeout
 	}
+	if err == nil && d.local.held {
+		d.reportInOrder()
+	}
 	return err
 }
 
@@ -304,9 +313,13 @@ func (d *detached) commitAll() error {
 // may have stored effects.
 func (d *detached) commitRound(last bool) (stored bool, failure error) {
 	isDue := func(node ring.NodeID) bool { return (node == d.last) == last }
+	method := uint8(branchCommit)
+	if d.local.held {
+		method = branchCommitHeld
+	}
 	for _, r := range d.remotes {
 		if isDue(r.node) {
-			r.send(branchCommit, nil)
+			r.send(method, nil)
 		}
 	}
 	if isDue(d.c.o.Self) {

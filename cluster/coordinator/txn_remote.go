@@ -27,6 +27,9 @@ const (
 	branchForget  = 6 // 1 + the database that was flushed, 0 for all
 
 	branchSnapshot = 7 // opens no branch, and has other bodies; see snapshotQuery
+
+	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see heldEventsProtocol
+	branchReport     = 9 // a number of branchRun requests: reports their events
 )
 
 // remote is a branch at another node, as the node that runs the program sees it. It has at most one
@@ -42,6 +45,7 @@ type remote struct {
 	awaited atomic.Uint64 // the number of the request under way; 0 for none
 
 	requests int
+	rounds   int           // requests with steps
 	sent     time.Time     // when the last request left
 	timeout  time.Duration // of that request, without a pulse
 	patience time.Duration // after which the node is reported as silent
@@ -68,7 +72,7 @@ func newRemote(d *detached, node ring.NodeID) *remote {
 // send queues a request. await returns the error if that fails.
 func (r *remote) send(method uint8, payload []byte) {
 	d, l := r.d, r.d.w.levels
-	if by := d.w.writer(); method == branchCommit {
+	if by := d.w.writer(); method == branchCommit || method == branchCommitHeld {
 		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
 		if d.local.moves {
 			payload = binary.LittleEndian.AppendUint64(payload, uint64(d.local.source))
@@ -192,6 +196,7 @@ func (r *remote) sendSteps() {
 	for _, s := range r.steps {
 		payload = appendStep(payload, s)
 	}
+	r.rounds++
 	r.send(branchRun, payload)
 }
 

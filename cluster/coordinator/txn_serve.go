@@ -106,6 +106,7 @@ func (c *Coordinator) dropBranches(node ring.NodeID) {
 func (s *served) close() {
 	s.stop()
 	s.end()
+	s.releaseChanges(allRounds)
 	s.c.txns.mu.Lock()
 	defer s.c.txns.mu.Unlock()
 	delete(s.c.txns.served, s.id)
@@ -126,7 +127,11 @@ func (s *served) serve(ctx context.Context) {
 				return
 			}
 			s.c.o.EndTurn()
-			idle.Reset(branchIdle)
+			if s.held { // later changes of the keys wait for these
+				idle.Reset(s.timeout())
+			} else {
+				idle.Reset(branchIdle)
+			}
 		case <-idle.C:
 			return
 		case <-ctx.Done():
@@ -153,7 +158,11 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		return nil, s.forget(int(r.payload.number()) - 1)
 	case branchRenew:
 		return nil, s.renew()
-	case branchCommit:
+	case branchReport:
+		s.report(int(r.payload.number()))
+		return nil, nil
+	case branchCommit, branchCommitHeld:
+		s.held = r.method == branchCommitHeld
 		if s.c.o.Clock.Age(r.sent, time.Now()) > s.timeout()+hlc.DefaultMaxAhead {
 			return nil, errExpired // as in admitWrite
 		}

@@ -62,6 +62,9 @@ func (h *Hub) SetEvents(setting string) {
 	}
 }
 
+// Publishes reports whether a client of any node may listen to a class of events.
+func (h *Hub) Publishes(class coordinator.EventClass) bool { return Events(h.events.Load()).has(class) }
+
 // ReportsMisses reports whether Missed publishes anything.
 func (h *Hub) ReportsMisses() bool { return Events(h.events.Load())&misses != 0 }
 

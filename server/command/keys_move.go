@@ -29,6 +29,8 @@ type mover struct {
 	storeElements *coordinator.Op
 	// drop deletes the key if it still equals the fetched data: event fetched.
 	drop *coordinator.Op
+	// announce has only an event, which follows that of drop: event.
+	announce *coordinator.Op
 }
 
 func newMover() *mover {
@@ -38,11 +40,12 @@ func newMover() *mover {
 			Depends: func(args [][]byte) bool { return len(args) > 3 }},
 		storeElements: &coordinator.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements)},
 		drop:          &coordinator.Op{Name: "move-drop", Write: true, Run: runDrop},
+		announce:      &coordinator.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
 	}
 }
 
 func (m *mover) ops() []*coordinator.Op {
-	return []*coordinator.Op{m.fetch, m.store, m.storeElements, m.drop, opFetchBatch, opStoreBatch}
+	return []*coordinator.Op{m.fetch, m.store, m.storeElements, m.drop, m.announce, opFetchBatch, opStoreBatch}
 }
 
 // appendFetched appends the data of a key. It appends nothing if the key does not exist, otherwise
@@ -124,6 +127,14 @@ func runDrop(c *coordinator.Call) {
 	replyBool(c, same)
 }
 
+// runAnnounce sets the deadline that the key has, because an event needs an effect.
+func runAnnounce(c *coordinator.Call) {
+	if c.Exists {
+		c.Expire(c.Deadline)
+		notifyMove(c)
+	}
+}
+
 // storing returns the operation that stores fetched data, and its arguments.
 func (m *mover) storing(event string, fetched []byte) (*coordinator.Op, [][]byte, error) {
 	value, deadline, _ := parseFetched(fetched)
@@ -198,9 +209,15 @@ func (m *mover) move(ctx context.Context, c *Ctx, nx bool) (moved, ok bool) {
 	return m.transfer(ctx, c, "rename", db, to, fetched, nx)
 }
 
-// transfer stores the fetched data of Args[1] under another key, and drops Args[1]; see move.
+// transfer stores the fetched data of Args[1] under another key, and drops Args[1]; see move. Redis has
+// the event of the old key first, so that of the new key takes a third step if clients listen.
 func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to, fetched []byte, nx bool) (moved, ok bool) {
-	if moved, err := m.put(ctx, c, event+"_to", db, to, fetched, nx); err != nil || !moved {
+	announces := c.Env.Broker.Hub.Publishes(coordinator.EventGeneric) && c.Env.Cluster.AllSpeak(m.announce.Protocol)
+	stored := event + "_to"
+	if announces {
+		stored = m.store.Name
+	}
+	if moved, err := m.put(ctx, c, stored, db, to, fetched, nx); err != nil || !moved {
 		c.Err = err
 		return false, err == nil
 	}
@@ -212,6 +229,13 @@ func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to
 	if dropped, _ := replyNumber(reply); dropped == 0 && isTooLarge(fetched) {
 		c.Err = unfinishedCopy(nil)
 		return false, false
+	}
+	if announces {
+		// An error voids a transaction. Outside of one the key has moved, and only the event is lost.
+		if _, err := c.Do(ctx, m.announce, db, to, []byte(event+"_to")); err != nil && c.Tx != nil {
+			c.Err = err
+			return false, false
+		}
 	}
 	return true, true
 }

@@ -22,6 +22,7 @@ func TestMessagesOverAllNodes(t *testing.T) {
 	t.Run("order", func(t *testing.T) { testMessageOrder(t, nodes) })
 	t.Run("slow subscriber", func(t *testing.T) { testSlowSubscriber(t, nodes) })
 	t.Run("keyspace events", func(t *testing.T) { testKeyspaceEvents(t, nodes) })
+	t.Run("paired events", func(t *testing.T) { testPairedEvents(t, nodes) })
 	t.Run("tracking", func(t *testing.T) { testCacheEndsFresh(t, nodes) })
 	t.Run("tracked programs", func(t *testing.T) { testTrackedPrograms(t, nodes) })
 	t.Run("restart", func(t *testing.T) { testSubscriptionOutlivesPeer(t, nodes) })
