@@ -10,8 +10,8 @@ import (
 
 func TestFlushesAndCountsOverAllNodes(t *testing.T) {
 	nodes := patientCluster(t)
-	c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	t.Run("WATCH", func(t *testing.T) {
+		c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 		for i, w := range []struct{ before, between, want string }{
 			{"PING", "SET # 1,FLUSHDB", "(nil)"},
 			{"PING", "HSET # f v,FLUSHALL,FLUSHALL", "(nil)"},
@@ -42,6 +42,7 @@ func TestFlushesAndCountsOverAllNodes(t *testing.T) {
 		}
 	})
 	t.Run("DBSIZE", func(t *testing.T) {
+		c := process.Dial(t, nodes[0].Client)
 		c.Expect("FLUSHDB", "OK")
 		for i := range 300 {
 			c.Send(fmt.Sprint("RPUSH k", i, " x"), "DBSIZE", fmt.Sprint("DEL k", i), "DBSIZE")
