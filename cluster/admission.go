@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/memberkey"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -22,10 +23,12 @@ import (
 //   - Of several incarnations of a member one is let in (fence).
 //   - Without a secret only nodes of the same machine are let in, if the cluster is protected
 //     (bars).
+//   - Without a secret a node needs a password, if clients do (key).
 type admission struct {
 	self   ring.NodeID
 	ring   *ringState
 	fence  *fence
+	key    *memberkey.Key // nil with a secret
 	ending *ending
 	// unsecured is Options.Strangers; nil lets everyone in.
 	unsecured func(from net.Addr, protected bool) bool
@@ -114,6 +117,9 @@ func (a *admission) bars(from net.Addr) bool {
 
 // barred is bars for package rpc, with the reason.
 func (a *admission) barred(from net.Addr) string {
+	if a.key != nil && a.key.Closed() {
+		return "it has a password, and no cluster yet"
+	}
 	if !a.bars(from) {
 		return ""
 	}

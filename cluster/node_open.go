@@ -81,15 +81,19 @@ func (n *Node) open() error {
 	if err := n.openUsers(); err != nil {
 		return err
 	}
+	key, err := n.openKey()
+	if err != nil {
+		return err
+	}
 	m := &ringMember{
 		o: &n.o, log: n.log, began: n.began, dir: n.dir, id: &n.id, ring: n.ring, clock: n.clock, store: store, replica: n.replica,
-		calls: n.calls, reach: n.reach, work: n.work, ending: newEnding(),
+		calls: n.calls, reach: n.reach, work: n.work, key: key, ending: newEnding(),
 	}
 	n.member = m
 	if err := m.open(found); err != nil { // the node may begin a new incarnation
 		return err
 	}
-	m.joiner.prepare = n.copyUsers
+	m.joiner.prepare = n.prepareToJoin
 	lost := &lostWrites{incarnation: n.id.Incarnation, store: store, log: n.log}
 	if err := n.openRequests(store, lost); err != nil {
 		return err

@@ -111,7 +111,12 @@ func (n *Node) Protected() bool { return n.member.admission.protected() }
 
 // SecretsChanged has gossip use what Options.Secrets returns now. New connections between nodes do
 // so by themselves, and those that stand go on. Encryption cannot be turned on or off.
-func (n *Node) SecretsChanged() error { return n.member.gossip.SetSecrets(n.member.secrets()) }
+func (n *Node) SecretsChanged() error {
+	if n.member.key != nil {
+		return nil // there is no secret
+	}
+	return n.member.gossip.SetSecrets(n.member.secrets())
+}
 
 // MergeNodes takes gossip addresses from another node's list: gossip with any of them merges the
 // two lists.

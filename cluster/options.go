@@ -59,6 +59,9 @@ type Options struct {
 	// Secrets returns the cluster's secrets, at least one. The node uses the first and accepts all
 	// of them. See SecretsChanged. nil means that there is no secret.
 	Secrets func() [][]byte
+	// Logins is called once with the users, before the node talks to others. Without a secret, its
+	// result decides which passwords let a node in; see memberkey.Options. nil: nodes need none.
+	Logins func(*Users) func() (hashes []string, anybody bool)
 	// RejectUnauthenticated reports whether the node refuses all nodes at an address because there is no
 	// secret. protected is what the cluster does where the node's configuration says nothing.
 	// RejectUnauthenticated must not block. nil refuses no address.

@@ -63,6 +63,11 @@ func (m *ringMember) save(before, r *ring.Ring) error {
 		if err := m.founder.allows(r); err != nil {
 			return err
 		}
+		if m.key != nil {
+			if err := m.key.Enter(); err != nil {
+				return err
+			}
+		}
 	}
 	if err := m.register.adopting(r); err != nil {
 		return err

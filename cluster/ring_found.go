@@ -93,6 +93,9 @@ func (f *founder) foundRing(cluster uint64, members []ring.Member) error {
 	if err != nil {
 		return fmt.Errorf("found a cluster: %w", err)
 	}
+	if f.admission.key != nil {
+		f.admission.key.Found()
+	}
 	f.log.Info().Str("cluster", f.o.ClusterName).Int("partitions", r.Q).Msg("founded a cluster")
 	return f.adopt(r)
 }
@@ -301,6 +304,8 @@ func (f *founder) find(gossip *membership.Members) (all []membership.Meta, missi
 		switch {
 		case err != nil:
 			absent = append(absent, fmt.Sprintf("%s (%v)", seed, err))
+		case len(named) == 0 && slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return gossip.Answers(a.String()) }):
+			continue // it is there, and gossip begins when all are
 		case len(named) == 0:
 			absent = append(absent, seed)
 		case f.o.InitialSize == 0 && len(named) > 1:

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/memberkey"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
@@ -43,6 +44,7 @@ type ringMember struct {
 	calls   *call.Calls
 	reach   *reach.Monitor
 	work    *work.Group
+	key     *memberkey.Key      // nil with a secret
 	data    *ringData           // set before the first ring is adopted
 	rpc     Transport           // set by setTransport
 	rpcAddr string              // at which other nodes reach rpc; set by setTransport
@@ -78,7 +80,7 @@ func (m *ringMember) open(found opened) error {
 	m.fence = newFence(&fence{self: self, began: m.began, store: m.store, connected: m.calls.Connected, state: m.reach.State, name: m.ring.name, log: m.log})
 	m.fetcher = newFetcher(&fetcher{self: self, ring: m.ring, meta: m.meta, calls: m.calls, adopt: m.adopt, work: m.work, log: m.log})
 	m.admission = &admission{
-		self: self, ring: m.ring, fence: m.fence, ending: m.ending, unsecured: m.o.RejectUnauthenticated, joins: len(m.o.Join) > 0, newerRing: m.fetcher.newerRing,
+		self: self, ring: m.ring, fence: m.fence, key: m.key, ending: m.ending, unsecured: m.o.RejectUnauthenticated, joins: len(m.o.Join) > 0, newerRing: m.fetcher.newerRing,
 	}
 	m.rollback = &rollback{
 		dir: m.dir, id: m.id, ring: m.ring, store: m.store, calls: m.calls, kept: m.clock.Kept, ending: m.ending, proved: func() { m.data.handoff.Wake() }, work: m.work, log: m.log,

@@ -17,7 +17,7 @@ func (m *ringMember) transportOptions() rpc.Options {
 	return rpc.Options{
 		Self: m.id.Node, Life: rpc.Life{Incarnation: m.id.Incarnation, Since: uint64(m.id.Since)},
 		Barred: m.admission.barred, Displaced: m.admission.refused, ClusterID: m.ring.cluster, Epoch: m.ring.epoch,
-		Listen: m.o.RPC, Secrets: m.o.Secrets, TLS: m.o.TLS, Logger: m.log,
+		Listen: m.o.RPC, Secrets: m.secrets, TLS: m.o.TLS, Logger: m.log,
 	}
 }
 
@@ -67,15 +67,18 @@ func (m *ringMember) startGossip() (err error) {
 		m.rpc.SetPeers(m.addresses.peers(r))
 	}
 	m.gossip, err = membership.Start(membership.Options{
-		Self: m.meta(), Label: m.o.ClusterName, Secret: m.secrets()[0], Barred: m.admission.bars, Bind: m.o.Gossip, Advertise: m.o.AnnounceGossip,
+		Self: m.meta(), Label: m.o.ClusterName, Secret: m.secrets()[0], Key: m.key, Barred: m.admission.bars, Bind: m.o.Gossip, Advertise: m.o.AnnounceGossip,
 		Transport: m.o.GossipTransport, Stretch: m.o.GossipStretch, Seeds: seeds, Lookup: m.o.Lookup, Complete: m.ring.seesAll, Events: m, Refuse: m.admission.refuseGossip,
 		Logger: m.log,
 	})
 	return err
 }
 
-// secrets returns Options.Secrets, of which there is at least one, maybe empty.
+// secrets returns Options.Secrets or the key in their place. There is at least one, maybe empty.
 func (m *ringMember) secrets() [][]byte {
+	if m.key != nil {
+		return m.key.Secrets()
+	}
 	if m.o.Secrets == nil {
 		return [][]byte{nil}
 	}

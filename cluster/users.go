@@ -4,22 +4,25 @@ import (
 	"context"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/memberkey"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/registry"
 	"kvstore/cluster/ring"
 )
 
 // Users is this node's copy of the users of the cluster, and what the node alone keeps about them.
+// Calls of Revoked and SaveRevoked must not overlap.
 type Users struct {
 	*registry.Registry
-	n       *Node
+	dir     datadir.Dir
+	log     zerolog.Logger
 	revoked string
 }
-
-// Users returns the users. Calls of Revoked and SaveRevoked on the result must not overlap.
-func (n *Node) Users() *Users { return &Users{n.users, n, n.dir.Revoked()} }
 
 // Revoked returns the last argument of SaveRevoked.
 func (u *Users) Revoked() string { return u.revoked }
@@ -28,8 +31,8 @@ func (u *Users) Revoked() string { return u.revoked }
 // revokes them anew.
 func (u *Users) SaveRevoked(text string) {
 	u.revoked = text
-	if err := u.n.dir.SaveRevoked(text); err != nil {
-		u.n.log.Error().Err(err).Msg("cannot save which passwords are revoked")
+	if err := u.dir.SaveRevoked(text); err != nil {
+		u.log.Error().Err(err).Msg("cannot save which passwords are revoked")
 	}
 }
 
@@ -50,6 +53,29 @@ func (n *Node) openUsers() error {
 	n.calls.Handle(call.Users, n.users.Serve)
 	return err
 }
+
+// openKey returns the key of the members, or nil if the node needs none.
+func (n *Node) openKey() (*memberkey.Key, error) {
+	if n.o.Logins == nil {
+		return nil, nil
+	}
+	logins := n.o.Logins(&Users{n.users, n.dir, n.log, n.dir.Revoked()})
+	if n.o.Secrets != nil && len(n.o.Secrets()[0]) > 0 {
+		return nil, nil
+	}
+	saved, err := n.dir.Key()
+	members := func() (cluster uint64, members int) {
+		if r := n.ring.Load(); r != nil {
+			return r.ClusterID, len(r.Members)
+		}
+		return 0, 0
+	}
+	return memberkey.Open(memberkey.Options{Logins: logins, Ring: members, Save: n.dir.SaveKey, Logger: n.log}, saved), err
+}
+
+// AdmitsStrangers reports whether clients need a password and nodes do not, because an earlier release
+// founded the cluster.
+func (n *Node) AdmitsStrangers() bool { return n.member.key != nil && n.member.key.Missing() }
 
 // usersWithin bounds AwaitUsers. A node that runs is introduced within milliseconds.
 const usersWithin = 2 * time.Second
@@ -79,8 +105,12 @@ func (n *Node) AwaitUsers() {
 	}
 }
 
-// copyUsers copies the users from a member of the cluster that this node is about to join.
-func (n *Node) copyUsers(ctx context.Context, m membership.Meta) error {
+// prepareToJoin copies the key of the members and the users from a member of the cluster that this
+// node is about to join.
+func (n *Node) prepareToJoin(ctx context.Context, m membership.Meta) error {
+	if err := n.member.gossip.FetchKey(m.Gossip); err != nil {
+		return err
+	}
 	return n.users.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Users, body)
 	})

@@ -179,7 +179,7 @@ func Fields() []Field {
 			Doc: "Number of partitions of the ring. It is fixed when the cluster is created. Joining nodes must have the same value.",
 			at:  func(c *Config) value { return integer{p: &c.Cluster.Partitions, min: 1, max: 16384, powerOfTwo: true} }},
 		{Key: "cluster.secret", Default: "", Runtime: true, Secret: true,
-			Doc: "Key that encrypts gossip and authenticates nodes to each other. It does not encrypt requests between nodes; use cluster.tls_cert for that. Without a secret, only nodes on this machine can connect; see server.protected_mode.",
+			Doc: "Key that encrypts gossip and authenticates nodes to each other. It does not encrypt requests between nodes; use cluster.tls_cert for that. Without a secret, only nodes on this machine can connect (see server.protected_mode), and they need the password if clients do.",
 			at:  func(c *Config) value { return secretKey{&c.Cluster.Secret} }},
 		{Key: "cluster.secret_second", Default: "", Runtime: true, Secret: true,
 			Doc: "A second valid secret. It lets nodes switch from one secret to the other, one node at a time.",

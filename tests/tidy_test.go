@@ -49,7 +49,7 @@ var imports = map[string][]string{
 	"server/console": {"docs"},
 
 	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
-		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
+		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
 	"cluster/backup":      {"storage/corrupt", "storage/vfs"},
@@ -67,7 +67,8 @@ var imports = map[string][]string{
 	"cluster/keyspace":    {"cluster/call", "cluster/coordinator", "cluster/engine", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "cluster/work", "storage", "storage/key"},
 	"cluster/lead":        {"cluster/call", "cluster/coordinator", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/transfer", "cluster/work", "storage/pieces"},
 	"cluster/load":        {"cluster/call", "cluster/hint", "cluster/ring", "cluster/work", "storage"},
-	"cluster/membership":  {"cluster/ring", "resp/listen"},
+	"cluster/memberkey":   {},
+	"cluster/membership":  {"cluster/memberkey", "cluster/ring", "resp/listen"},
 	"cluster/pubsub":      {"cluster/coordinator", "cluster/replica", "cluster/ring", "cluster/wire", "resp"},
 	"cluster/reach":       {"cluster/coordinator", "cluster/membership", "cluster/ring", "cluster/work"},
 	"cluster/removal":     {"cluster/antientropy", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/membership", "cluster/reach", "cluster/ring", "cluster/work"},

@@ -12,6 +12,8 @@
 // seed that is not up yet. A second node with the same name is refused as long as the first is
 // alive. A second node with the same id is a memberlist conflict.
 //
+// Without a secret, Options.Key may turn encryption on while the node runs; see package memberkey.
+//
 // If a member restarts at another address before any node has noticed its death, memberlist reports
 // a conflict, and Members reports Moved. Gossip uses the new address once the old one is dead.
 //

@@ -65,6 +65,15 @@ func (w *logWriter) barredStream(from net.Addr) {
 		Msg(`a node of another machine is not let in, because there is no cluster.secret; set the same on all nodes, or server.protected_mode = "no"`)
 }
 
+// deniedKey logs that a node did not get the key of the members.
+func (w *logWriter) deniedKey(from net.Addr) {
+	level := zerolog.DebugLevel
+	if w.warnDue(otherPassword) {
+		level = zerolog.WarnLevel
+	}
+	w.log.WithLevel(level).Str("from", "gossip").Stringer("addr", from).Msg("a node is not let in, because it has none of the passwords of this one")
+}
+
 // refusedNodeLine returns the obstacle that a line of memberlist is about, and an explanation for
 // the operator.
 func refusedNodeLine(line []byte) (why obstacle, mend string) {

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/memberkey"
 	"kvstore/cluster/ring"
 )
 
@@ -82,6 +83,8 @@ type Options struct {
 	// Secret is the encryption key of gossip: 16 or 24 bytes, or the first 32 bytes of a longer
 	// one. Empty: no encryption.
 	Secret []byte
+	// Key takes the place of an empty Secret. nil: there is none.
+	Key *memberkey.Key
 	// Bind is the address to listen on, UDP and TCP, as host:port. Port 0 selects a free port. It
 	// may be several addresses, separated by commas.
 	Bind string
@@ -117,21 +120,23 @@ type Member struct {
 // Members is this node's part in gossip. Its methods may be called concurrently, but not from
 // within Events.
 type Members struct {
-	o         Options
-	log       zerolog.Logger
-	list      *memberlist.Memberlist
-	transport *transport
-	delegate  *delegate
-	keyring   *memberlist.Keyring // nil without encryption
-	keysMu    sync.Mutex          // held while keyring is changed
-	stop      chan struct{}       // closed by Close
-	wg        sync.WaitGroup
+	o          Options
+	log        zerolog.Logger
+	list       *memberlist.Memberlist
+	transport  *transport
+	delegate   *delegate
+	keyring    *memberlist.Keyring // empty without encryption
+	keysMu     sync.Mutex          // held while keyring is changed
+	keyInForce chan struct{}       // holds a token when the members must hear that Options.Key is in force
+	stop       chan struct{}       // closed by Close
+	wg         sync.WaitGroup
 
 	refusal atomic.Pointer[refusal] // why no seed accepts this node; nil once one has
 
-	mu     sync.Mutex
-	closed bool
-	left   bool
+	mu        sync.Mutex
+	closed    bool
+	left      bool
+	exchanged map[string]bool // see Answers
 }
 
 // Start starts gossip. If the address is in use, the error names it.
@@ -151,11 +156,12 @@ func Start(o Options) (*Members, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Members{o: o, log: o.Logger, stop: make(chan struct{})}
+	m := &Members{o: o, log: o.Logger, stop: make(chan struct{}), keyring: new(memberlist.Keyring), keyInForce: make(chan struct{}, 1), exchanged: map[string]bool{}}
+	m.followKey()
 	lines := &logWriter{log: o.Logger, now: time.Now}
 	logger := log.New(lines, "", 0)
 	c := memberlist.DefaultLANConfig()
-	c.Name, c.Label, c.SecretKey, c.Logger = o.Self.NodeID.String(), o.Label, key, logger
+	c.Name, c.Label, c.SecretKey, c.Keyring, c.Logger = o.Self.NodeID.String(), o.Label, key, m.keyring, logger
 	stretch := time.Duration(max(o.Stretch, 1))
 	c.ProbeInterval, c.ProbeTimeout = stretch*probeInterval, stretch*probeTimeout
 	c.SuspicionMult, c.SuspicionMaxTimeoutMult = suspicionMult, unconfirmedMult
@@ -181,7 +187,10 @@ func Start(o Options) (*Members, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start gossip on %s: %w", o.Bind, err), c.Transport.Shutdown())
 	}
-	m.keyring = c.Keyring // made by Create
+	if o.Key != nil {
+		m.transport.closed, m.transport.answerKey = m.followKey, m.answerKey
+		m.wg.Go(m.announceKey)
+	}
 	m.transport.open()
 	m.wg.Go(m.reportEvents)
 	m.wg.Go(m.search)

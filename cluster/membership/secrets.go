@@ -18,7 +18,7 @@ func (m *Members) SetSecrets(secrets [][]byte) error {
 		}
 		keys = append(keys, key)
 	}
-	encrypted := m.keyring != nil
+	encrypted := len(m.keys()) > 0
 	if slices.ContainsFunc(keys, func(key []byte) bool { return (len(key) > 0) != encrypted }) {
 		return errors.New("the encryption of gossip cannot be turned on or off")
 	}
@@ -27,6 +27,11 @@ func (m *Members) SetSecrets(secrets [][]byte) error {
 	}
 	m.keysMu.Lock()
 	defer m.keysMu.Unlock()
+	return m.install(keys)
+}
+
+// install replaces the keys of the keyring. The caller holds keysMu.
+func (m *Members) install(keys [][]byte) error {
 	if err := errors.Join(m.keyring.AddKey(keys[0]), m.keyring.UseKey(keys[0])); err != nil {
 		return fmt.Errorf("change the key of gossip: %w", err)
 	}
@@ -45,9 +50,4 @@ func (m *Members) SetSecrets(secrets [][]byte) error {
 }
 
 // keys returns the keys that decrypt gossip, or none without encryption.
-func (m *Members) keys() [][]byte {
-	if m.keyring == nil {
-		return nil
-	}
-	return m.keyring.GetKeys()
-}
+func (m *Members) keys() [][]byte { return m.keyring.GetKeys() }

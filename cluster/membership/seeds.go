@@ -18,6 +18,8 @@ type obstacle uint8
 const (
 	// noObstacle: a seed has accepted this node, or none was asked.
 	noObstacle obstacle = iota
+	// waiting: the node has the same password, and admits others once all of its seeds have answered.
+	waiting
 	// absent: no node listens there yet, or only a proxy whose server is not up, or the node
 	// refuses for another reason.
 	absent
@@ -27,6 +29,8 @@ const (
 	otherCluster
 	// otherKey: only one side encrypts, or the keys differ.
 	otherKey
+	// otherPassword: a node without a secret knows none of this node's passwords.
+	otherPassword
 	// otherName: a member has this node's name.
 	otherName
 )
@@ -85,8 +89,8 @@ func (m *Members) resolve(host string) ([]netip.Addr, error) {
 	return m.o.Lookup(ctx, host)
 }
 
-// ask makes a full exchange with the node at a gossip address. Errors are of type seedError.
-func (m *Members) ask(addr string) error {
+// join makes a full exchange with the node at a gossip address. Errors are of type seedError.
+func (m *Members) join(addr string) error {
 	reply, stop := m.transport.record(addr)
 	defer stop()
 	_, err := m.list.Join([]string{addr})
@@ -118,6 +122,8 @@ func explain(why obstacle, name, label string, err error) string {
 		return fmt.Sprintf("is of a cluster of another name than cluster.name = %q; set cluster.name as it is there, or cluster.join to members of this cluster (cluster.secret must be the same, too)", label)
 	case otherKey:
 		return "encrypts in another way: cluster.secret must be the same on all nodes of a cluster"
+	case otherPassword:
+		return "has no password in common with this node: set the same server.requirepass on all nodes (with users, the password of one who may run CONFIG SET), or the same cluster.secret"
 	case otherName:
 		return fmt.Sprintf("has a member of this node's name, node.name = %q, already: give this node another, or stop that one if this node replaces it (%s)", name, oneLine(err))
 	}
@@ -138,7 +144,7 @@ func (o *refusal) next(kind obstacle, text string, seeds []string, now time.Time
 	if o != nil {
 		n.since = o.since
 	}
-	if kind == absent {
+	if kind <= absent {
 		n.since = time.Time{}
 	} else if n.since.IsZero() {
 		n.since = now

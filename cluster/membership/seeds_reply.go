@@ -57,6 +57,8 @@ func (r *reply) obstacle(keys [][]byte, label string) obstacle {
 		return absent
 	case bytes.HasPrefix(r.got, []byte(barredRefusal)):
 		return barred
+	case bytes.HasPrefix(r.got, []byte(closedRefusal)):
+		return otherPassword
 	case bytes.HasPrefix(r.got, []byte(nameRefusal)):
 		return otherCluster
 	case r.got[0] == encrypted && len(keys) == 0, r.got[0] != encrypted && len(keys) > 0, r.got[0] == encrypted && !slices.ContainsFunc(keys, func(key []byte) bool { return r.opens(key, label) }):

@@ -30,7 +30,7 @@ func (m *Members) search() {
 		}
 		every := rejoinEvery
 		if len(m.o.Seeds) > 0 && !m.isComplete() {
-			if _, errs := m.askAll(m.o.Seeds); m.isAlone() {
+			if errs := m.askSeeds(); m.isAlone() {
 				every = probeInterval
 				m.recordRefusal(errs, warnings)
 			}
@@ -41,6 +41,16 @@ func (m *Members) search() {
 		_, _ = m.askAll(m.delegate.deadAddrs()) // fails until they are back
 		wait.Reset(every)
 	}
+}
+
+// askSeeds asks all seeds. If all of them wait for each other, it agrees on their key and asks again.
+func (m *Members) askSeeds() []error {
+	_, errs := m.askAll(m.o.Seeds)
+	if obstacleOf(errs) <= waiting && m.followKey() {
+		m.o.Key.Agree()
+		_, errs = m.askAll(m.o.Seeds)
+	}
+	return errs
 }
 
 // recordRefusal records why no seed accepts this node, and logs it from time to time.

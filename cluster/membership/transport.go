@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 //   - It ignores packets and streams of barred addresses.
 //   - It answers a stream of a barred address or of another cluster.name with a refusal before it
 //     closes it. Memberlist only closes such a stream, as a proxy does whose server is not up yet.
+//   - It carries the exchanges of package memberkey, and nothing else while the node is closed.
 //   - It records the answers of seeds, so that reply.obstacle can tell why a join failed.
 //     Memberlist returns errors as text.
 //   - It delivers nothing before open. Memberlist listens before it adds the node to its own list.
@@ -22,24 +24,27 @@ import (
 //     memberlist panics at a later update.
 type transport struct {
 	memberlist.Transport
-	label   string
-	barred  func(from net.Addr) bool
-	lines   *logWriter              // logs each refused stream
-	packets chan *memberlist.Packet // packets of allowed addresses; never closed
-	streams chan net.Conn           // streams of this cluster; never closed
-	ctx     context.Context         // ends with Shutdown
-	cancel  context.CancelFunc
-	wg      sync.WaitGroup
-	opened  sync.Once
+	label     string
+	barred    func(from net.Addr) bool
+	closed    func() bool             // see Members.followKey; set before open
+	answerKey func(net.Conn)          // nil without Options.Key; set before open
+	lines     *logWriter              // logs each refused stream
+	packets   chan *memberlist.Packet // packets of allowed addresses; never closed
+	streams   chan net.Conn           // streams of this cluster; never closed
+	ctx       context.Context         // ends with Shutdown
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
+	opened    sync.Once
 
 	mu      sync.Mutex
 	replies map[string]*reply // guarded by mu: answers of the seeds that are being asked, by address
 }
 
-// nameRefusal and barredRefusal answer refused streams. They are error messages in memberlist's
+// These constants answer refused streams. They are error messages in memberlist's
 // encoding, so that nodes of older releases log their texts.
 const (
 	nameRefusal   = "\x0d\x81\xa5Error\xbbit has another cluster.name"
+	closedRefusal = "\x0d\x81\xa5Error\xb1it has a password"
 	barredRefusal = "\x0d\x81\xa5Error\xda\x00\x45it has no cluster.secret, so it lets in nodes of its own machine only"
 )
 
@@ -48,7 +53,7 @@ const (
 const drainLimit = 1 << 20
 
 func newTransport(inner memberlist.Transport, o *Options, lines *logWriter) *transport {
-	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, lines: lines,
+	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, lines: lines, closed: func() bool { return false },
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), replies: make(map[string]*reply)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
@@ -95,7 +100,7 @@ func (t *transport) readPackets() {
 	for {
 		select {
 		case p := <-t.Transport.PacketCh():
-			if t.barred(p.From) {
+			if t.barred(p.From) || t.closed() {
 				continue
 			}
 			select {
@@ -123,8 +128,13 @@ func (t *transport) check(conn net.Conn) {
 		_ = conn.Close()
 		return
 	}
-	barred := t.barred(conn.RemoteAddr())
-	if label == t.label && !barred {
+	barred, closed := t.barred(conn.RemoteAddr()), t.closed()
+	if label == keyLabel+t.label && t.answerKey != nil && !barred {
+		t.answerKey(rest)
+		_ = rest.Close()
+		return
+	}
+	if label == t.label && !barred && !closed {
 		header, _ := memberlist.AddLabelHeaderToPacket(nil, label) // the label was received, so it is not too long
 		select {
 		case t.streams <- &labelled{Conn: rest, header: header}:
@@ -134,10 +144,13 @@ func (t *transport) check(conn net.Conn) {
 		return
 	}
 	answer := nameRefusal
-	if barred {
+	switch {
+	case barred:
 		answer = barredRefusal
 		t.lines.barredStream(conn.RemoteAddr())
-	} else {
+	case label == t.label:
+		answer = closedRefusal
+	case !strings.HasPrefix(label, keyLabel): // the node's gossip follows, and is logged
 		t.lines.refusedStream(label, conn.RemoteAddr())
 	}
 	// The answer is best effort: the other side may be gone.

@@ -161,6 +161,26 @@ func (u *Users) Login(name, password string) *Account {
 	return nil
 }
 
+// Logins returns the hashes of the passwords with which users that may do something can log in, those
+// of the default user first. anybody says that one of these users needs no password.
+func (u *Users) Logins(may func(*User) bool) (hashes []string, anybody bool) {
+	add := func(name string) {
+		if user := u.Get(name); user != nil && user.enabled && may(user) {
+			hashes, anybody = append(hashes, user.Passwords...), anybody || user.noPassword
+		}
+	}
+	add(Default)
+	for name := range *u.accounts.Load() {
+		if anybody {
+			break
+		}
+		if name != Default {
+			add(name)
+		}
+	}
+	return hashes, anybody
+}
+
 // WithRights returns a user with the Rights that another node has sent.
 func (u *Users) WithRights(rights string) *User {
 	name, rules, _ := strings.Cut(rights, separator)

@@ -19,7 +19,7 @@ type source struct {
 	healthy func() error
 	// clock returns why the node's clock is probably wrong, or "".
 	clock func() string
-	// openings lists what other machines may do without authentication.
+	// openings lists what is possible without authentication.
 	openings func() []string
 	// filling returns the progress of filling the node's partitions, or nil if none are being
 	// filled.

@@ -39,7 +39,7 @@ type node struct {
 	monitor           *console.Monitor
 	admin             *admin.Server   // nil if admin.listen is empty
 	shutdownRequested chan struct{}   // receives a token from SHUTDOWN
-	openings          func() []string // what other machines may do without authentication
+	openings          func() []string // what is possible without authentication
 }
 
 // startNode starts the parts of a node in order. The cluster comes first and opens the directory.
@@ -52,6 +52,11 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	options := clusterOptions(c, table, creds, log.Logger)
 	protect := followProtection(live, creds)
 	options.RejectUnauthenticated = protect.rejectsNode
+	options.Logins = func(store *cluster.Users) func() ([]string, bool) {
+		protect.users = acl.NewUsers(table.Catalog(), store, creds.Passwords)
+		operates := func(u *acl.User) bool { return table.Allows(u, commandFor[admin.Operate]) }
+		return func() ([]string, bool) { return protect.users.Logins(operates) }
+	}
 	if n.loops, err = resp.NewLoops(c.Server.Loops); err != nil {
 		return nil, err
 	}
@@ -66,7 +71,6 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if n.cluster, err = cluster.Open(options); err != nil {
 		return nil, err
 	}
-	protect.users = acl.NewUsers(table.Catalog(), n.cluster.Users(), creds.Passwords)
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster},
@@ -75,7 +79,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
 	}
-	n.openings = func() []string { return protect.openings(c, n.cluster.Protected()) }
+	n.openings = func() []string { return protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()) }
 	limitClients(live, log.Logger)
 	n.cluster.AwaitUsers()
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {

@@ -85,11 +85,14 @@ func (p *protection) guard(c *config.Config, asked func() bool) *admin.Guard {
 	}
 }
 
-// openings lists what other machines may do only because the cluster was created without
-// protection. For asked see isOn.
-func (p *protection) openings(c *config.Config, asked bool) (list []string) {
+// openings lists what is possible only because an earlier release created the cluster. For asked see
+// isOn, and for strangers cluster.Node.AdmitsStrangers.
+func (p *protection) openings(c *config.Config, asked, strangers bool) (list []string) {
+	if strangers {
+		list = append(list, "any account of this machine can start a node that joins without the password: stop all nodes and set the same cluster.secret on each")
+	}
 	if *p.mode.Load() != "auto" || asked {
-		return nil
+		return list
 	}
 	if p.users.Open() && isOpen(c.Server.Listen) {
 		list = append(list, "clients on other machines need no password: set server.requirepass")

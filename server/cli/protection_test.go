@@ -98,7 +98,7 @@ func TestOpenings(t *testing.T) {
 		{"new", nil, open, true, 0},
 		{"protection is off", [][2]string{{"server.protected_mode", "no"}}, open, false, 0},
 	} {
-		if list := newProtection(t, c.settings...).openings(c.config, c.asked); len(list) != c.want {
+		if list := newProtection(t, c.settings...).openings(c.config, c.asked, false); len(list) != c.want {
 			t.Errorf("%s: %q", c.name, list)
 		}
 	}

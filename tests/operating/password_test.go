@@ -3,8 +3,10 @@ package operating
 import (
 	"io"
 	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,6 +72,97 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 	} {
 		if got := tool(strings.Fields(c[0])...); !strings.Contains(got, c[1]) {
 			t.Errorf("%s: %s", c[0], got)
+		}
+	}
+}
+
+// expectKeptOut checks that a node with these settings does not get into the cluster of a member.
+func expectKeptOut(t *testing.T, member *process.Node, settings ...string) {
+	t.Helper()
+	n := process.New(t, "stranger", slices.Concat(tolerantTimeouts, settings, []string{"cluster.join=" + member.Gossip})...)
+	n.Launch()
+	defer n.Kill()
+	const refusal = "has no password in common"
+	process.Await(t, func() bool { return strings.Contains(n.Output(), refusal) || strings.Contains(n.Output(), "serving") }, n.Output)
+	if !strings.Contains(n.Output(), refusal) || strings.Contains(mustRun(t, "status", "--json", "--server.requirepass=p", "--admin.listen="+member.Admin), n.Name) {
+		t.Errorf("a node with %q gets in at %s", settings, member.Name)
+	}
+}
+
+func TestNodesNeedThePassword(t *testing.T) {
+	t.Parallel()
+	var nodes []*process.Node
+	var seeds []string
+	for _, name := range []string{"n1", "n2", "n3"} {
+		n := process.New(t, name, tolerantTimeouts...)
+		nodes, seeds = append(nodes, n), append(seeds, n.Gossip)
+	}
+	for i, n := range nodes {
+		n.Settings = slices.Concat(n.Settings, []string{"cluster.join=" + strings.Join(seeds, ","), "server.requirepass=p"})
+		if n.Launch(); i == 1 {
+			process.Await(t, func() bool { return strings.Contains(n.Output(), "missing: "+seeds[2]) }, n.Output)
+			expectKeptOut(t, n)
+		}
+	}
+	process.AwaitAll(t, nodes)
+	login(t, nodes[0], "p").Expect("SET k v", "OK")
+	expectKeptOut(t, nodes[1])
+	expectKeptOut(t, nodes[2], "server.requirepass=guess")
+
+	// The password changes while a node is down, and that node returns from a backup.
+	backup := filepath.Join(t.TempDir(), "backup")
+	mustRun(t, "backup", backup, "--server.requirepass=p", "--admin.listen="+nodes[2].Admin)
+	destroy(t, nodes[2])
+	for _, n := range nodes[:2] {
+		login(t, n, "p").Expect("CONFIG SET requirepass newer server.requirepass_second new", "OK")
+	}
+	mustRun(t, "restore", backup, "--storage.dir="+nodes[2].Data())
+	nodes[2].Start()
+	added := process.New(t, "n4", append(nodes[0].Settings, "server.requirepass=new")...).Start()
+	process.AwaitAll(t, append(nodes, added))
+}
+
+func TestLaterPasswordKeepsNodesOut(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"CONFIG SET requirepass p", "ACL SETUSER default >p"} {
+		t.Run(command, func(t *testing.T) {
+			t.Parallel()
+			nodes := process.Cluster(t, 3, tolerantTimeouts...)
+			nodes[2].Kill()
+			c := process.Dial(t, nodes[0].Client)
+			c.Expect(command, "OK")
+			expectKeptOut(t, nodes[0])
+			nodes[2].Start()
+			for _, n := range nodes {
+				process.Await(t, func() bool {
+					return strings.Contains(mustRun(t, "status", "--server.requirepass=p", "--admin.listen="+n.Admin), "all alive")
+				}, n.Output)
+			}
+			c.Expect("QUORUM CALL all all SET k v", "OK")
+			process.New(t, "n4", append(nodes[1].Settings, "server.requirepass=p")...).Start()
+		})
+	}
+}
+
+// TestClusterWithoutAKeyWarns checks directories as earlier releases leave them, without the file key.
+func TestClusterWithoutAKeyWarns(t *testing.T) {
+	t.Parallel()
+	const warning = "joins without the password"
+	nodes := process.Cluster(t, 2, "server.requirepass=p")
+	for _, n := range nodes {
+		n.Kill()
+		if err := os.Remove(filepath.Join(n.Data(), "key")); err != nil || strings.Contains(n.Output(), warning) {
+			t.Fatalf("%s has no key: %v", n.Name, err)
+		}
+	}
+	nodes[0].Launch()
+	nodes[1].Start()
+	nodes = append(nodes, process.New(t, "n3", nodes[1].Settings...).Start())
+	process.AwaitAll(t, nodes)
+	for _, n := range nodes {
+		process.Await(t, func() bool { return strings.Contains(n.Output(), warning) }, n.Output)
+		if got := mustRun(t, "status", "--admin.listen="+n.Admin); !strings.Contains(got, warning) {
+			t.Errorf("status of %s: %s", n.Name, got)
 		}
 	}
 }

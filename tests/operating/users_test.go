@@ -55,7 +55,7 @@ func TestUsersReachEveryNode(t *testing.T) {
 	nodes[2].Start()
 	login(t, nodes[2], "app second").ExpectPrefix("AUTH old p", "-WRONGPASS")
 	nodes[0].Start()
-	added := process.New(t, "n4", nodes[2].Settings...).Start()
+	added := process.New(t, "n4", append(nodes[2].Settings, "server.requirepass=root")...).Start()
 	process.Dial(t, added.Client).ExpectPrefix("GET k", "-NOAUTH")
 	for _, n := range append(nodes, added) {
 		login(t, n, "default root").Expect("ACL LIST", want)
