@@ -101,6 +101,7 @@ type readAnswers struct {
 	answered [maxPositions]answer
 	asked    uint64
 	late     uint64     // positions that have a fallback only because their replicas are late
+	overdue  bool       // the replicas that have not answered were given up
 	unknown  uint64     // positions of which it was not known whether they can be used, when the nodes were chosen
 	count    uint64     // of changes of reach, at that time
 	assigned assignment // which fallback serves which position
@@ -183,7 +184,7 @@ func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l
 func (o *readOp) choose(v *view, t tally, l Levels) readState {
 	o.v, o.levels = v, l
 	o.tally, o.fresh, o.asked, o.late, o.spent = t, t, 0, 0, 0
-	o.failure, o.damaged, o.loading, o.outdated = nil, false, false, false
+	o.failure, o.damaged, o.loading, o.outdated, o.overdue = nil, false, false, false, false
 	o.unequal = nil
 	o.count = o.c.reachWaiters.changes.Load()
 	place := &v.placements[o.part]
@@ -337,8 +338,8 @@ func (o *readOp) timer(why timer, silent *nodeList) readState {
 		}
 		if why == timerHedge {
 			o.hedge()
-		} else {
-			o.giveUp(silent)
+		} else if o.giveUp(silent); o.state == readGathering && o.met() {
+			return o.conclude()
 		}
 		return o.state
 	}

@@ -77,6 +77,34 @@ func TestFallbacksAloneDoNotAnswerForLateReplicas(t *testing.T) {
 	})
 }
 
+// With two replicas down, a read waits for those that are left. It fails if the last one does.
+func TestFallbacksDoNotOutvoteTheReplicasThatAreLeft(t *testing.T) {
+	for _, last := range []wire.Status{wire.OK, wire.Overloaded} {
+		synctest.Test(t, func(t *testing.T) {
+			tc, list := newFiveNodes(t, Sloppy, "k")
+			list[0].submit("set", "k", "v")
+			tc.deliverAll()
+			tc.takeDown(list[0], list[1])
+			r := list[4].submitAt(Levels{Timeout: time.Minute}, "get", "k")
+			for range 200 {
+				time.Sleep(tick)
+				tc.deliverExcept(list[2])
+			}
+			if r.finished() {
+				t.Fatalf("answered without the last replica: %q, %v", r.Out, r.Err)
+			}
+			if last != wire.OK {
+				ids, _ := list[4].pending.all()
+				list[4].Receive(list[2].id, &wire.Message{Kind: wire.ReadReply, ID: ids[0], Status: last})
+			}
+			tc.deliverUntil(r)
+			if want := errorOf(&wire.Message{Status: last}); r.Err != want || want == nil && string(r.Out) != "v" {
+				t.Errorf("the last replica answers %v, the client gets %q, %v", last, r.Out, r.Err)
+			}
+		})
+	}
+}
+
 // A late answer of a replica is merged with the earlier one of its fallback.
 func TestLateAnswerIsMergedWithThatOfFallback(t *testing.T) {
 	var replica, fallback, both version.Object

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"math/bits"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -17,8 +18,14 @@ func (o *readOp) ask() readState {
 	}
 	for {
 		more, from := o.tally.missing(o.asked)
-		if more == 0 {
+		if more == 0 && (o.awaited() != 0 || !o.tally.met()) {
 			return readGathering
+		}
+		if more == 0 { // only fallbacks have answered, and a replica is left that has not
+			if o.c.reachWaiters.changes.Load() != o.count && !o.outdated {
+				return o.restart() // it may just have come back
+			}
+			break
 		}
 		pos := o.pick(from)
 		switch {
@@ -138,13 +145,10 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 		return o.ask()
 	default:
 		o.fail(pos, errorOf(m))
-		return o.ask()
+		return o.proceed()
 	}
 	o.tally.ok |= 1 << uint(pos)
-	if !o.met() {
-		return o.ask()
-	}
-	return o.conclude()
+	return o.proceed()
 }
 
 // fail notes that a replica will not answer. The caller holds mu.
@@ -173,16 +177,46 @@ func (o *readOp) lost(id uint64, node ring.NodeID) {
 			return o.checkRepair()
 		case o.asked&bit != 0 && o.tally.ok&bit == 0:
 			o.tally.bad |= bit
-			return o.ask()
+			return o.proceed()
 		}
 		return o.state
 	})
 }
 
-// met reports whether enough replicas have answered. That fallbacks hold nothing says nothing about what
-// was there before, so they are enough alone only where no replica is left. The caller holds mu.
+// met reports whether enough nodes have answered. A fallback knows only what was written since its replica
+// went down, so it does not count in place of a replica that may still answer. The caller holds mu.
 func (o *readOp) met() bool {
-	return o.tally.met() && (o.late == 0 || o.tally.ok&^o.assigned.byFallbacks() != 0)
+	if !o.tally.met() {
+		return false
+	}
+	fallbacks := o.assigned.byFallbacks()
+	if fallbacks == 0 {
+		return true
+	}
+	usable, _, unknown := o.v.survey(o.part)
+	for _, g := range o.tally.groups[:o.tally.n] {
+		switch replicas := bits.OnesCount64(g.members & o.tally.ok &^ fallbacks); {
+		case replicas >= g.need:
+		case g.members&o.awaited() != 0 && !o.overdue:
+			return false
+		case replicas == 0 && g.members&(usable|unknown) != 0:
+			return false
+		}
+	}
+	return true
+}
+
+// awaited returns the positions of the replicas that were asked, and may still answer. The caller holds mu.
+func (o *readOp) awaited() uint64 {
+	return o.late | o.asked&^o.tally.ok&^o.tally.bad&^o.assigned.byFallbacks()
+}
+
+// proceed concludes the read if enough nodes have answered, and asks more otherwise. The caller holds mu.
+func (o *readOp) proceed() readState {
+	if o.met() {
+		return o.conclude()
+	}
+	return o.ask()
 }
 
 // catchUp takes what comes at last from a replica in whose place a fallback was asked because it was
@@ -198,10 +232,7 @@ func (o *readOp) catchUp(pos int, m *wire.Message) readState {
 		}
 		o.join(pos, m)
 	}
-	if o.met() {
-		return o.conclude()
-	}
-	return o.state
+	return o.proceed()
 }
 
 // join merges a replica's answer into that of its fallback. The caller holds mu.
@@ -233,7 +264,7 @@ func (o *readOp) conclude() readState {
 	if o.linearizable && o.merged.Term != 0 {
 		return o.concludeStrict(behind)
 	}
-	if o.next == nil {
+	if _, writes := o.next.(*writeOp); !writes {
 		behind &^= o.assigned.byFallbacks() // whose replicas may have it
 	}
 	if behind != 0 {

@@ -19,6 +19,7 @@ func (o *readOp) hedgeAfter() time.Duration {
 // holds mu.
 func (o *readOp) giveUp(silent *nodeList) {
 	late := o.asked &^ o.tally.ok &^ o.tally.bad
+	o.overdue = true
 	for set := late; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		if id := o.v.nodeAt(o.part, pos, &o.assigned).id; pos != o.local && !o.c.arrives(id) {
@@ -48,7 +49,7 @@ func (o *readOp) giveUp(silent *nodeList) {
 
 // hedge asks one replica more than needed. The caller holds mu.
 func (o *readOp) hedge() {
-	pos := o.pick(o.tally.groups[0].members &^ o.asked &^ o.tally.bad &^ o.asFallback())
+	pos := o.pick(o.tally.groups[0].members &^ o.asked &^ o.tally.bad &^ o.assigned.byFallbacks())
 	if pos < 0 || o.arrives() || o.c.overloaded() || !mayHedge(o.c.Metrics.Reads.Load(), o.c.Metrics.Hedges.Load()) {
 		return
 	}

@@ -64,14 +64,15 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode coordinator.M
 }
 
 // scanAt scans a range at as many of its holders as needed. It asks another holder in place of one
-// that fails.
-func (k *Keyspace) scanAt(ctx context.Context, holders []ring.NodeID, need int, q scanRequest) ([]foundList, error) {
+// that fails. Fallbacks alone suffice only if no replica is among the holders.
+func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, need int, q scanRequest) ([]foundList, error) {
 	if len(holders) < need {
 		return nil, coordinator.ErrNoQuorum
 	}
 	lists, errs := make([]foundList, need), make([]error, need)
 	var spare atomic.Int64 // the next holder that is asked in place of another
 	spare.Store(int64(need))
+	var byReplica atomic.Bool
 	var wg sync.WaitGroup
 	body := q.append(nil)
 	for i := range need {
@@ -80,6 +81,9 @@ func (k *Keyspace) scanAt(ctx context.Context, holders []ring.NodeID, need int, 
 				answer, err := k.o.Calls.Ask(ctx, holders[h], call.Scan, body)
 				if err == nil {
 					lists[i], err = decodeFound(answer)
+				}
+				if err == nil && slices.Contains(replicas, holders[h]) {
+					byReplica.Store(true)
 				}
 				if errs[i] = err; err == nil || ctx.Err() != nil {
 					return
@@ -93,6 +97,9 @@ func (k *Keyspace) scanAt(ctx context.Context, holders []ring.NodeID, need int, 
 			return nil, coordinator.ErrTimeout
 		}
 		return nil, err
+	}
+	if !byReplica.Load() && slices.Contains(replicas, holders[0]) {
+		return nil, coordinator.ErrNoQuorum
 	}
 	return lists, nil
 }
