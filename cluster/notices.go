@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -52,10 +53,26 @@ func (s *notices) demand(d pubsub.Demand) {
 
 // Expired implements replica.Observer. All replicas follow the deadlines, so that each can take
 // over at once. Only the first one reports them.
-func (s *notices) Expired(k replica.Key) {
+func (s *notices) Expired(k replica.Key, confirmed bool) {
 	if s.n.coord.IsFirst(k.Token) {
-		s.Hub.Expired(k)
+		s.Hub.Expired(k, confirmed)
 	}
+}
+
+// confirm asks other replicas about the keys that this node is about to report.
+func (s *notices) confirm(due []replica.Due) {
+	var reads sync.WaitGroup
+	for i := range due {
+		if d := &due[i]; s.ReportsExpired() && s.n.coord.IsFirst(d.Key.Token) {
+			reads.Add(1)
+			s.n.coord.ConfirmExpiry(d.Key, d.Deadline, func(confirmed bool) {
+				d.Confirmed = confirmed
+				reads.Done()
+			})
+		}
+	}
+	s.n.EndTurn()
+	reads.Wait()
 }
 
 // peerUp exchanges interest with a node that has connected.
@@ -86,7 +103,7 @@ func (s *notices) reportExpired() {
 		case <-wanted:
 		case <-due:
 		}
-		err := n.replica.ReportExpired(func() bool {
+		err := n.replica.ReportExpired(s.confirm, func() bool {
 			for n.EndTurn(); s.Congested() && n.work.Err() == nil; {
 				time.Sleep(time.Millisecond)
 			}

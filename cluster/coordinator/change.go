@@ -17,6 +17,9 @@ type Change struct {
 	Key    replica.Key
 	Events []string // see Call.Notify
 	Writer Writer
+	// Expired says that the write has replaced a value whose deadline had passed, before any node
+	// reported that.
+	Expired bool
 
 	ended, stored bool
 }
@@ -85,14 +88,14 @@ func (w *writeOp) writer() Writer {
 }
 
 // noteChange prepares the report of a run that has an effect. The caller holds the key's lock.
-func (w *writeOp) noteChange() {
+func (w *writeOp) noteChange(expired bool) {
 	events := w.call.allEvents()
-	if w.change == nil && (len(events) > 0 || w.call.Notifies&EventChange != 0) {
+	if w.change == nil && (len(events) > 0 || expired || w.call.Notifies&EventChange != 0) {
 		w.change = w.c.beginChange(w.key, w.writer())
 		w.originPos = -1 // the reply follows the report
 	}
 	if w.change != nil {
-		w.change.Events = events
+		w.change.Events, w.change.Expired = events, expired
 	}
 }
 
@@ -100,6 +103,7 @@ func (w *writeOp) noteChange() {
 func (w *writeOp) reportChange() {
 	switch {
 	case w.change != nil:
+		w.change.Expired = w.change.Expired && w.err == nil
 		w.c.endChange(w.change, w.wrote || w.err == nil)
 		w.change = nil
 	case w.c.notifies()&EventChange == 0, w.idle, w.owner != nil, w.op == Transaction: // branches report by themselves

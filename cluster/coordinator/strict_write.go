@@ -156,8 +156,10 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !w.idle && w.call.Notifies != 0 {
-		w.noteChange()
+	if w.call.Notifies != 0 {
+		if expired := o == &s.Object && !w.call.Exists && w.endsExpired(s, w.key, w.call.Now); expired || !w.idle {
+			w.noteChange(expired)
+		}
 	}
 	w.outcome, s.Reported = runStored, true
 	write, err := w.store(s, o)

@@ -1,9 +1,13 @@
 package coordinator
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // branchChanges is what a branch reports of its effects; see Change.
 type branchChanges struct {
+	ranAt   int64        // Call.Now of the steps
 	writer  Writer       // of a branch whose program runs at another node
 	events  []stepEvents // in the order of the steps
 	changes []stepEvents // those that are stored, and not reported yet
@@ -12,11 +16,12 @@ type branchChanges struct {
 }
 
 type stepEvents struct {
-	key    *workingCopy
-	events []string
-	index  int // among the events of the branch
-	round  int
-	change *Change // once the effect is stored
+	key     *workingCopy
+	events  []string
+	index   int // among the events of the branch
+	round   int
+	expired bool    // see Change.Expired
+	change  *Change // once the effect is stored
 }
 
 // allRounds lets releaseChanges report everything.
@@ -27,10 +32,28 @@ const changeSize = 256
 
 // noteEvents keeps the events of a step that has had an effect.
 func (b *branch) noteEvents(k *workingCopy, c *Call) {
+	b.ranAt = c.Now
 	if events := c.allEvents(); len(events) > 0 {
 		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, index: len(b.events), round: b.rounds})
 		b.written += changeSize + len(k.key.Name)
 	}
+}
+
+// noteExpired puts the keys whose expired values the effects replace before all other events. The caller
+// holds the locks of the keys.
+func (b *branch) noteExpired() {
+	if b.c.notifies()&EventExpired == 0 {
+		return
+	}
+	var expired []stepEvents
+	for _, k := range b.keys {
+		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
+		current := k.read || !b.v.isUnsettled(k.p.part)
+		if k.wrote() && current && k.p.w.endsExpired(&k.s, k.key, b.ranAt) {
+			expired = append(expired, stepEvents{key: k, index: -1, expired: true})
+		}
+	}
+	b.events = slices.Insert(b.events, 0, expired...)
 }
 
 func (b *branch) writtenBy() Writer {
@@ -44,7 +67,7 @@ func (b *branch) writtenBy() Writer {
 func (b *branch) beginChanges() {
 	for _, e := range b.events {
 		e.change = b.c.beginChange(e.key.key, b.writtenBy())
-		e.change.Events, b.changes = e.events, append(b.changes, e)
+		e.change.Events, e.change.Expired, b.changes = e.events, e.expired, append(b.changes, e)
 	}
 }
 

@@ -133,6 +133,7 @@ func (b *branch) store(deadline time.Time, force bool) error {
 		for _, k := range b.keys { // only now, because staging may wait for the disk
 			k.s.InOrder = k.wrote() && b.c.enterGate(k.p.w.v, k.p.part, &b.pass)
 		}
+		b.noteExpired()
 		err = b.group.Store()
 	}
 	if err != nil {

@@ -167,7 +167,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		w.op.After(&w.call)
 	}
 	if w.call.Notifies != 0 {
-		w.noteChange()
+		w.noteChange(!merged && !w.wrote && w.endsExpired(s, w.key, w.call.Now))
 	}
 	w.outcome, s.Reported = runStored, true
 	write, err := w.store(s, o) // after an error the write may wait for the disk, outside the gate

@@ -31,6 +31,9 @@ func mergedCopy(a, b *version.Object) *version.Object {
 // holds mu.
 func (w *writeOp) runAgain() writeState {
 	w.seen = mergedCopy(w.seen, w.stale)
+	if w.change != nil {
+		w.change.Expired = false
+	}
 	w.c.Metrics.StaleWrites.Add(1)
 	w.v.unsettle(w.part)
 	return writeApplying

@@ -56,15 +56,22 @@ func (h *Hub) Read(node ring.NodeID, client uint64, key []byte) {
 // Written reports a write that this node has run as the soft primary.
 func (h *Hub) Written(c *coordinator.Change) {
 	h.changed(c.Key.Name, c.Writer)
+	if c.Expired && h.ReportsExpired() {
+		h.publishEvent(c.Key.DB, c.Key.Name, "expired")
+	}
 	for _, event := range c.Events {
 		h.publishEvent(c.Key.DB, c.Key.Name, event)
 	}
 }
 
-// Expired reports that the deadline of a key has passed. One of its replicas calls it.
-func (h *Hub) Expired(k replica.Key) {
+// ReportsExpired reports whether the event expired is wanted.
+func (h *Hub) ReportsExpired() bool { return Events(h.events.Load()).has(coordinator.EventExpired) }
+
+// Expired reports that the deadline of a key has passed at one of its replicas. That suffices to
+// invalidate caches. The event needs a confirmation.
+func (h *Hub) Expired(k replica.Key, confirmed bool) {
 	h.changed(k.Name, coordinator.Writer{})
-	if Events(h.events.Load()).has(coordinator.EventExpired) {
+	if confirmed && h.ReportsExpired() {
 		h.publishEvent(k.DB, k.Name, "expired")
 	}
 }

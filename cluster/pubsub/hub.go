@@ -89,7 +89,7 @@ func (h *Hub) updateDemand() {
 		events = 0
 	}
 	h.events.Store(uint32(events))
-	if d.Writes = coordinator.EventClass(events) &^ coordinator.EventExpired; cached {
+	if d.Writes = coordinator.EventClass(events); cached {
 		d.Writes |= coordinator.EventChange
 	}
 	if d != h.demand && h.o.Demand != nil {

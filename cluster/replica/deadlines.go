@@ -59,6 +59,15 @@ func (l *dueList) find(m moment) (int, bool) {
 	return slices.BinarySearchFunc(l.keys, m, func(k dueKey, m moment) int { return k.compare(m) })
 }
 
+// ends reports whether an expiry is a deadline.
+func ends(e expiry) bool { return e != notKey && e != forever }
+
+// owes reports whether a moment has passed, and is not reported yet.
+func (l *dueList) owes(m moment, now int64) bool {
+	_, listed := l.find(m)
+	return ends(m.at) && version.Expired(int64(m.at), now) && (listed || m.compare(l.reported) > 0)
+}
+
 // cut keeps the first n keys.
 func (l *dueList) cut(n int) {
 	if n < len(l.keys) {
@@ -96,18 +105,16 @@ func (d *deadlines) edit(slot ring.Slot, fn func(l *dueList)) {
 // replace notes a new deadline of a key. It reports whether the old value had expired, and that is
 // not reported yet. The caller holds the lock of the key.
 func (d *deadlines) replace(k Key, before, after expiry) (expired bool) {
-	ends := func(e expiry) bool { return e != notKey && e != forever }
 	if !ends(before) && !ends(after) {
 		return false
 	}
 	now := time.Now().UnixMilli()
 	d.edit(k.Token.Slot(), func(l *dueList) {
 		old := moment{before, k.Token}
-		i, listed := l.find(old)
-		if listed {
+		expired = l.owes(old, now)
+		if i, listed := l.find(old); listed {
 			l.keys = slices.Delete(l.keys, i, i+1)
 		}
-		expired = ends(before) && version.Expired(int64(before), now) && (listed || old.compare(l.reported) > 0)
 		// Another replica has reported a value that arrives long after its deadline.
 		recent := int64(after) > now-time.Second.Milliseconds()
 		if m := (moment{after, k.Token}); ends(after) && recent && m.compare(l.bound) < 0 {
@@ -117,6 +124,15 @@ func (d *deadlines) replace(k Key, before, after expiry) (expired bool) {
 		}
 	})
 	return expired
+}
+
+// OwesExpiry reports whether the record in s has expired at a Unix millisecond, and Observer.Expired was
+// not called for it yet. The caller holds the lock of the key.
+func (r *Replica) OwesExpiry(s *Scratch, k Key, now int64) (owes bool) {
+	if d := r.observed.deadlines.Load(); d != nil && ends(s.expiry) {
+		d.edit(k.Token.Slot(), func(l *dueList) { owes = l.owes(moment{s.expiry, k.Token}, now) })
+	}
+	return owes
 }
 
 // ObserveDeadlines turns the calls of Observer.Expired on or off. While they are on, ReportExpired
@@ -167,63 +183,92 @@ func (c *counts) firstDeadline(slot ring.Slot) expiry {
 	return first
 }
 
-// ReportExpired calls Observer.Expired for the keys whose deadlines have passed. It reads the disk.
-// After each slot in which it had work it calls pace, and stops if that returns false. Keys that
-// cannot be read are not reported. Only one goroutine may call it at a time.
-func (r *Replica) ReportExpired(pace func() bool) (err error) {
-	d, now := r.observed.deadlines.Load(), time.Now().UnixMilli()
+// Due is a key whose deadline has passed in the local copy.
+type Due struct {
+	Key       Key
+	Deadline  int64
+	Confirmed bool
+}
+
+// dueBatch is how many keys are confirmed together.
+const dueBatch = 1024
+
+// ReportExpired calls Observer.Expired for the keys whose deadlines have passed. It reads the disk. It
+// passes batches of keys to confirm first, which may block and set Confirmed. After each batch it calls
+// pace, and stops if that returns false. Keys that cannot be read are not reported. Only one goroutine
+// may call it at a time.
+func (r *Replica) ReportExpired(confirm func([]Due), pace func() bool) (err error) {
+	d, now := r.observed.deadlines.Load(), expiry(time.Now().UnixMilli())
 	if d == nil {
 		return nil
 	}
+	var slots []ring.Slot
 	for slot := range ring.Slot(ring.Slots) {
-		if d.next[slot].Load() >= now {
-			continue
+		if d.next[slot].Load() < int64(now) {
+			slots = append(slots, slot)
 		}
-		// One scan at most, so that a slot with many keys does not hold up the others.
-		if r.reportDue(d, slot, expiry(now)); d.next[slot].Load() < now {
-			err = cmp.Or(r.scanDue(d, slot, expiry(now)), err)
-			r.reportDue(d, slot, expiry(now))
-		}
-		if !pace() {
-			break
+	}
+	var due []Due
+	for _, scans := range [...]bool{false, true} { // one scan at most, so that a slot with many keys does not hold up the others
+		for i, slot := range slots {
+			if scans && d.next[slot].Load() < int64(now) {
+				err = cmp.Or(r.scanDue(d, slot, now), err)
+			}
+			if due = d.appendDue(due, slot, now); len(due) < dueBatch && i < len(slots)-1 {
+				continue
+			}
+			for batch := range slices.Chunk(due, dueBatch) {
+				confirm(batch)
+				if r.reportDue(d, batch); !pace() {
+					return err
+				}
+			}
+			due = due[:0]
 		}
 	}
 	return err
 }
 
-// reportDue reports the listed keys of a slot that have expired.
-func (r *Replica) reportDue(d *deadlines, slot ring.Slot, now expiry) {
+// appendDue appends the listed keys of a slot that have expired. They stay listed.
+func (d *deadlines) appendDue(due []Due, slot ring.Slot, now expiry) []Due {
+	d.edit(slot, func(l *dueList) {
+		n, _ := l.find(moment{at: now})
+		for _, k := range l.keys[:n] {
+			due = append(due, Due{Key: Key{Token: k.token, DB: k.db, Name: []byte(k.name)}, Deadline: int64(k.at)})
+		}
+	})
+	return due
+}
+
+// reportDue takes keys off their lists and reports them.
+func (r *Replica) reportDue(d *deadlines, due []Due) {
 	s := r.borrow()
 	defer r.giveBack(s)
-	for {
-		first := dueKey{moment: moment{at: forever}}
-		d.edit(slot, func(l *dueList) {
-			if len(l.keys) > 0 {
-				first = l.keys[0]
-			}
-		})
-		if first.at >= now {
-			return
-		}
+	for _, k := range due {
 		// The record decides: it may have been flushed, or replaced during a scan. A write after
 		// this load takes the key off the list, and reports it.
-		k := Key{Token: first.token, DB: first.db, Name: []byte(first.name)}
-		_, err := r.load(s, k, true)
-		st, listed := r.stripeOf(k.Token), false
+		_, err := r.load(s, k.Key, true)
+		st, m, listed := r.stripeOf(k.Key.Token), moment{expiry(k.Deadline), k.Key.Token}, false
 		st.mu.Lock()
-		d.edit(slot, func(l *dueList) {
-			if listed = len(l.keys) > 0 && l.keys[0] == first; listed {
-				l.keys[0], l.keys = dueKey{}, l.keys[1:]
-				if first.compare(l.reported) > 0 {
-					l.reported = first.moment
-				}
-			}
-		})
-		if listed && err == nil && s.expiry == first.at {
-			r.observed.observer.Expired(k)
+		d.edit(m.token.Slot(), func(l *dueList) { listed = l.take(m) })
+		if listed && err == nil && s.expiry == m.at {
+			r.observed.observer.Expired(k.Key, k.Confirmed)
 		}
 		st.mu.Unlock()
 	}
+}
+
+// take notes a moment as reported, and reports whether it was listed.
+func (l *dueList) take(m moment) bool {
+	i, listed := l.find(m)
+	if listed {
+		copy(l.keys[1:], l.keys[:i]) // it is near the front
+		l.keys[0], l.keys = dueKey{}, l.keys[1:]
+		if m.compare(l.reported) > 0 {
+			l.reported = m
+		}
+	}
+	return listed
 }
 
 // scanDue lists the keys of a slot that expire next.

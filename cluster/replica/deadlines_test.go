@@ -15,8 +15,8 @@ import (
 // expiries is an Observer that counts how often each key has expired.
 type expiries map[string]int
 
-func (expiries) Stored(Key, bool) {}
-func (e expiries) Expired(k Key)  { e[string(k.Name)]++ }
+func (expiries) Stored(Key, bool)        {}
+func (e expiries) Expired(k Key, _ bool) { e[string(k.Name)]++ }
 
 // setUntil is a task that writes a value with a deadline.
 type setUntil struct {
@@ -61,7 +61,7 @@ func TestEachExpiryIsReportedOnce(t *testing.T) {
 					}
 				}
 				write(minDue)
-				if err := r.ReportExpired(func() bool { return true }); err != nil || !maps.Equal(got, want) {
+				if err := r.ReportExpired(func([]Due) {}, func() bool { return true }); err != nil || !maps.Equal(got, want) {
 					t.Fatalf("seed %d: %v\n got %v\nwant %v", seed, err, got, want)
 				}
 				if listed := len(r.observed.deadlines.Load().slots[ring.SlotOf([]byte("slot"))].keys); listed > len(living)/2 {

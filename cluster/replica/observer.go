@@ -9,7 +9,8 @@ type Observer interface {
 	// Scratch.Reported.
 	Stored(k Key, reported bool)
 	// Expired is called once for a key whose deadline passes while ObserveDeadlines is on.
-	Expired(k Key)
+	// confirmed is Due.Confirmed; it is false if a write has replaced the value first.
+	Expired(k Key, confirmed bool)
 }
 
 // observation is what the Observer wants to hear.
@@ -29,7 +30,7 @@ func (r *Replica) ObserveStores(on bool) { r.observed.stores.Store(on) }
 func (r *Replica) observe(s *Scratch, k Key, after expiry) {
 	o := &r.observed
 	if d := o.deadlines.Load(); d != nil && s.expiry != after && d.replace(k, s.expiry, after) {
-		o.observer.Expired(k)
+		o.observer.Expired(k, false)
 	}
 	if o.stores.Load() {
 		o.observer.Stored(k, s.Reported)
