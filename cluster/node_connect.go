@@ -53,7 +53,7 @@ func (n *Node) listen() error {
 	o := n.member.transportOptions()
 	o.Admit, o.DialFailed, o.RTT = n.admit, n.reach.Away, n.reach.Answered
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
-	o.Oldest = n.gate.oldest
+	o.Oldest, o.Uptime, o.Pong = n.gate.oldest, n.coord.Uptime, n.coord.Pong
 	var err error
 	if n.o.Transport != nil {
 		n.rpc, err = n.o.Transport(events{n}, o)

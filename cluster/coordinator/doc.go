@@ -101,9 +101,9 @@
 //     written since its replica went down: two fallbacks that hold nothing must not outvote the one
 //     replica that is left. A read does not repair a fallback, because its replica may have what it
 //     lacks. A read that is part of a write does: a reply must not tell of a value that can still be lost.
-//   - Where replicas are only late, fallbacks are asked too, but one replica has to answer all the same
-//     (readOp.met). After a pause of this process no replica counts as late: its answer has arrived
-//     already (timers.due).
+//   - Where replicas are silent for silentAfter, fallbacks count for them too. One replica has to answer
+//     all the same, unless all are down (readOp.met). After a pause of this process no replica counts as
+//     late: its answer has arrived already (timers.due).
 //   - A fallback answers Stale like a replica, and a write covers what it holds.
 //   - When no replica can be reached, the first fallback is the soft primary. It has seen only what was
 //     written since the replicas went down, so an operation that depends on the value reads a quorum first.
@@ -175,9 +175,8 @@
 // it, has said that it is too busy, or has been silent for PauseAfter, which it notices by itself
 // (writeOp.passedOver).
 //
-// In strict mode, until all members know strict keys, an operation that depends on the value (INCR, SETNX,
-// APPEND) always reads a quorum first. In
-// sloppy mode it runs on the soft primary's copy, which has seen everything while the ring is undisturbed,
+// In sloppy mode, an operation that depends on the value (INCR, SETNX, APPEND) runs on the soft primary's
+// copy, which has seen everything while the ring is undisturbed,
 // because all writes pass the soft primary. After a replica could not be reached, a write was stale, or this
 // node was restarted, another node may have written: the partition is unsettled. Such operations then read a
 // quorum first, until a comparison of all replicas has settled the partition.
@@ -279,7 +278,7 @@
 //
 // The requests that wait, for other nodes or for the disk, are bounded in number and bytes; more are refused
 // with ErrOverloaded. Requests of this node's clients are refused earlier, while many are under way and late,
-// before they would end in timeouts (pending.go). Each request has a deadline. One that still waits for the
-// disk then does nothing any more. Objects of other nodes are merged however late they are: their writes may
+// before they would end in timeouts (pending.go). Each request has a deadline, which counts from its
+// sending. It does nothing after that, or once its sender may have given up (contact.go). Objects of other nodes are merged however late they are: their writes may
 // have been acknowledged. Buffers that have grown beyond 64 KiB are not kept.
 package coordinator

@@ -42,9 +42,9 @@ var (
 	ErrTooManySiblings = errors.New("the key has too many siblings")
 )
 
-// errExpired is the ErrTimeout of a request that has waited for the local disk until its deadline.
+// errExpired is the ErrTimeout of a request whose deadline is over, or whose sender may have given up.
 // Nothing was done.
-var errExpired = fmt.Errorf("the request waited for the disk until its time was over: %w", ErrTimeout)
+var errExpired = fmt.Errorf("the request has waited too long: %w", ErrTimeout)
 
 // statusOf returns the status that stands for an error in a message.
 func statusOf(err error) wire.Status {

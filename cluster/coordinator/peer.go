@@ -36,7 +36,8 @@ type peer struct {
 	// expected is until when the peer counts as running although it cannot be used; see Coordinator.sinceCreated.
 	expected atomic.Int64
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
-	told     uint64        // guarded by bypasses.mu: this node's bypass count, as it last told the peer
+	contact  contact
+	told     uint64 // guarded by bypasses.mu: this node's bypass count, as it last told the peer
 }
 
 // noteRing notes that a peer has run a write, and the epoch of its ring.
@@ -91,13 +92,26 @@ func (c *Coordinator) peerLocked(id ring.NodeID) *peer {
 	return p
 }
 
+// peerOf is peerLocked for a caller that does not hold mu.
+func (c *Coordinator) peerOf(id ring.NodeID) *peer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.peerLocked(id)
+}
+
+// peerIn is peerOf without a lock, if the node is a member of the view.
+func (c *Coordinator) peerIn(v *view, id ring.NodeID) *peer {
+	if i, found := v.ring.Index(id); found {
+		return v.peers[i]
+	}
+	return c.peerOf(id)
+}
+
 // SetReach changes the reach of a node. When a node goes down or comes back, the partitions that it
 // shares with this node become unsettled: other nodes may have written there without one of the
 // two. Requests that wait for a change of reach are decided again.
 func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
-	c.mu.Lock()
-	p := c.peerLocked(id)
-	c.mu.Unlock()
+	p := c.peerOf(id)
 	if reach >= Slow && p.reachNow() < Slow && c.starting.Load() {
 		c.expectUnknown()
 	}
@@ -118,15 +132,12 @@ func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
 }
 
 // ReachOf returns the reach of a node.
-func (c *Coordinator) ReachOf(id ring.NodeID) Reach {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.peerLocked(id).reachNow()
-}
+func (c *Coordinator) ReachOf(id ring.NodeID) Reach { return c.peerOf(id).reachNow() }
 
 // Lost tells all waiting requests that the connection to a node broke. The node becomes Down,
 // unless its reach is Unknown.
 func (c *Coordinator) Lost(id ring.NodeID) {
+	c.endContact(id)
 	c.bypassShared(id)
 	if c.ReachOf(id) != Unknown {
 		c.SetReach(id, Down)
@@ -140,12 +151,7 @@ func (c *Coordinator) Lost(id ring.NodeID) {
 
 // SetLate sets the 95th percentile of a node's latency, from which the delay before a hedge
 // follows.
-func (c *Coordinator) SetLate(id ring.NodeID, d time.Duration) {
-	c.mu.Lock()
-	p := c.peerLocked(id)
-	c.mu.Unlock()
-	p.p95.Store(int64(d))
-}
+func (c *Coordinator) SetLate(id ring.NodeID, d time.Duration) { c.peerOf(id).p95.Store(int64(d)) }
 
 // timedOut reports that a node has not answered in time, and returns how long it has been silent.
 // If this process was not running, every node seems silent. Then no node is reported, because

@@ -182,11 +182,11 @@ func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route
 // that has forwarded the write sends it again, which keeps the order of its client's writes.
 var errUndecided = fmt.Errorf("%w: it is not known yet which nodes live", ErrNoQuorum)
 
-// awaitReach holds a write that was refused with errUndecided until it is routed again. It returns
-// false if there is too little time, if the command was not copied, or if another write follows
-// this one.
+// awaitReach holds a write that was refused with errUndecided, or as given up, until it is routed again.
+// It returns false if there is too little time, if the command was not copied, or if another write
+// follows this one.
 func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
-	if m.Status != wire.NoQuorum || string(m.Body) != errUndecided.Error() {
+	if m.Status != wire.Expired && (m.Status != wire.NoQuorum || string(m.Body) != errUndecided.Error()) {
 		return false
 	}
 	f.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -30,16 +29,6 @@ func (w *writeOp) isStrict(held *version.Object) bool {
 		return w.strict || found && w.c.isLinearizable(w.v, w.part, w.levels.Mode, w.levels.R)
 	}
 	return w.strict || found || !w.wrote && w.c.makesStrict(w.v, w.part, w.levels)
-}
-
-// countFromSending makes the time of a linearizable write count from when another node has sent it, so
-// that its client knows when it cannot begin any more. It returns false if that time is over.
-func (w *writeOp) countFromSending(sent hlc.Timestamp) bool {
-	if age := w.c.o.Clock.Age(sent, w.began); age > time.Millisecond && w.c.makesStrict(w.v, w.part, w.levels) && w.c.keeps(term.Deadline) {
-		w.deadline = w.deadline.Add(-age)
-		return w.deadline.After(w.began)
-	}
-	return true
 }
 
 // becomeStrict raises the write to a majority of the replicas themselves.

@@ -141,7 +141,7 @@ func (t *txn) reset(v *view, now time.Time, lease time.Duration) {
 	t.dropRest()
 	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
 	t.local.begin(v, t.w.levels, t.client(), now, lease)
-	t.local.txn = t
+	t.local.txn, t.local.sending = t, t.w.sending
 }
 
 // client returns the node to which the client is connected.

@@ -40,6 +40,7 @@ type branchState struct {
 	now     time.Time   // the time that all steps see
 	anyCopy bool        // the program only reads, at a level for which one replica suffices
 	txn     *txn        // nil if the program runs at another node
+	sending sending     // of the transaction, or of the request to commit
 	claim   *claim      // nil if the branch holds locks
 	index   map[keyName]*workingCopy
 	byPart  map[ring.Partition]*partWrite

@@ -117,6 +117,9 @@ func (b *branch) validate(force bool) error {
 // store stores all effects in one batch, and unlocks the keys. They are to be acknowledged by deadline.
 func (b *branch) store(deadline time.Time, force bool) error {
 	defer b.group.Unlock()
+	if b.c.isAbandoned(b.sending) {
+		return errExpired
+	}
 	err := b.validate(force)
 	if err != nil {
 		return err
@@ -130,10 +133,10 @@ func (b *branch) store(deadline time.Time, force bool) error {
 		}
 	}
 	if err == nil {
+		b.noteExpired()
 		for _, k := range b.keys { // only now, because staging may wait for the disk
 			k.s.InOrder = k.wrote() && b.c.enterGate(k.p.w.v, k.p.part, &b.pass)
 		}
-		b.noteExpired()
 		err = b.group.Store()
 	}
 	if err != nil {

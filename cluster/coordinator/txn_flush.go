@@ -13,7 +13,7 @@ func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
 // flush empties a database while the run holds its keys. It cannot be undone, so it makes the checks of a
 // commit first.
 func (d *detached) flush(db int, repeatable bool, flush func() error) error {
-	if d.pulse.missed() {
+	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
 		return ErrTimeout
 	}
 	if err := d.prepare(); err != nil {

@@ -85,9 +85,10 @@ func (r *remote) send(method uint8, payload []byte) {
 	r.awaited.Store(uint64(r.requests))
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
-		Kind: wire.Branch, Method: method, ID: r.id, Now: int64(d.c.o.Clock.Present(r.sent)), Timeout: l.Timeout, Digest: r.name,
+		Kind: wire.Branch, Method: method, ID: r.id, Timeout: l.Timeout, Digest: r.name,
 		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendBool(body, d.anyCopy), payload),
 	}
+	d.c.stamp(m, d.c.peerIn(d.local.v, r.node), r.sent)
 	switch {
 	case len(payload) > MaxTxnBytes:
 		r.answer(nil, ErrTxnTooLarge)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -32,7 +31,7 @@ type served struct {
 type branchRequest struct {
 	method  uint8
 	number  uint64
-	sent    hlc.Timestamp
+	sending sending
 	arrived time.Time
 	payload fields
 }
@@ -68,8 +67,10 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 			return
 		}
 	}
+	now := time.Now()
+	sending, _ := c.sendingOf(c.peerIn(v, from), m, now, 0)
 	select {
-	case s.requests <- branchRequest{m.Method, number, hlc.Timestamp(m.Now), time.Now(), body}:
+	case s.requests <- branchRequest{m.Method, number, sending, now, body}:
 	default:
 		s.stop()
 	}
@@ -163,9 +164,10 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		return nil, nil
 	case branchCommit, branchCommitHeld:
 		s.held = r.method == branchCommitHeld
-		if s.c.o.Clock.Age(r.sent, time.Now()) > s.timeout()+hlc.DefaultMaxAhead {
-			return nil, errExpired // as in admitWrite
+		if s.c.Uptime()-time.Duration(r.sending.at) > s.timeout() {
+			return nil, errExpired
 		}
+		s.sending = r.sending
 		s.writer = Writer{Node: s.client, Client: r.payload.number(), Request: r.payload.number()}
 		if s.moves = r.payload.more(); s.moves {
 			s.source = ring.Token(r.payload.word())

@@ -111,6 +111,7 @@ type writeSource struct {
 	req      *Request
 	origin   ring.NodeID
 	originID uint64
+	sending  sending
 	// originPos is the position of origin if its own acknowledgement completes the client's request
 	// there, else -1.
 	originPos int

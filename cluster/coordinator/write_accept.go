@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 
@@ -16,15 +14,16 @@ import (
 func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
 	w := c.getWrite()
 	part, now := v.ring.PartitionOf(m.Token), time.Now()
+	sending, age := c.sendingOf(c.peerIn(v, from), m, now, transferTime(sizeOf(m.Key, m.Args))+elementTime(len(m.Args)))
 	w.writeCommand = writeCommand{
 		v: v, op: c.o.Ops[string(m.Op)], key: replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, args: append(w.args[:0], m.Args...), proto: m.Proto,
 		levels: Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}.Or(c.Defaults()),
-		part:   part, began: now, deadline: now.Add(m.Timeout), mem: w.mem, kept: m.Lasting,
+		part:   part, began: now, deadline: now.Add(m.Timeout - age), mem: w.mem, kept: m.Lasting,
 	}
 	if w.op == nil && string(m.Op) == Transaction.Name {
 		w.op = Transaction
 	}
-	w.writeSource = writeSource{origin: from, originID: m.ID, originPos: -1}
+	w.writeSource = writeSource{origin: from, originID: m.ID, sending: sending, originPos: -1}
 	if status, text := c.admitWrite(w, m); status != wire.OK {
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}
 		_ = c.send(from, v, &reply)
@@ -46,11 +45,7 @@ func (c *Coordinator) admitWrite(w *writeOp, m *wire.Message) (s wire.Status, te
 	v, part := w.v, w.part
 	here := int(v.local[part])
 	switch {
-	case w.levels.Mode == Strict && m.Timeout > 0 && !w.countFromSending(hlc.Timestamp(m.Now)):
-		return wire.NoQuorum, ""
-	// Its client has given up, and may have written something else since. Clocks may differ by MaxAhead
-	// without being noticed.
-	case m.Timeout > 0 && c.o.Clock.Age(hlc.Timestamp(m.Now), w.began) > m.Timeout+hlc.DefaultMaxAhead && c.keeps(term.Deadline):
+	case m.Timeout > 0 && (w.deadline.Before(w.began) || c.isAbandoned(w.sending)):
 		return wire.Expired, ""
 	case v.leaving:
 		return wire.WrongEpoch, ""

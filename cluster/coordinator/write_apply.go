@@ -2,10 +2,8 @@ package coordinator
 
 import (
 	"errors"
-	"time"
 
 	"kvstore/cluster/replica"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
 )
@@ -119,7 +117,7 @@ func (w *writeOp) mustRead() bool {
 // Apply implements replica.Task: it runs the operation under the key's lock and returns the object to
 // store.
 func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
-	if w.kept && time.Now().After(w.deadline) && w.c.keeps(term.Deadline) { // it may have waited for the disk
+	if w.kept && w.isGivenUp() { // it may have waited
 		return nil, errExpired
 	}
 	if v := w.c.view.Load(); v != w.v && (v.changed(w.part, w.v) || v.leaving && w.isForwarded()) {
@@ -161,6 +159,9 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	w.keepBefore(o)
 	if err := w.makeEvent(o); err != nil {
 		return nil, err
+	}
+	if w.c.isAbandoned(w.sending) { // the process may have stood still before the event got its time
+		return nil, errExpired
 	}
 	if w.op.After != nil {
 		w.call.Object = o

@@ -70,7 +70,8 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 		return true
 	}
 	m, timeout, l := c.getMessage(), way.deadline.Sub(way.now), way.levels
-	m.Kind, m.ID, m.Now, m.Timeout = wire.Write, id, int64(c.o.Clock.Present(way.now)), timeout
+	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
+	c.stamp(m, f.peer, way.now)
 	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.name(), args
 	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), uint8(l.Mode)
 	if v.local[way.part] >= 0 && c.refuses(way.now) {

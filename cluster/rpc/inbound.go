@@ -337,7 +337,7 @@ func (t *Transport) answerPing(in *inbound, m *wire.Message) error {
 		return errors.New("ping from a caller")
 	}
 	var b wire.Builder
-	b.Add(&wire.Message{Kind: wire.Pong, ID: m.ID, Epoch: t.o.Epoch()})
+	b.Add(&wire.Message{Kind: wire.Pong, ID: m.ID, Now: int64(t.o.Uptime()), Epoch: t.o.Epoch()})
 	return in.send(b.Seal(), t.o.Silence)
 }
 

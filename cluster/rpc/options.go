@@ -122,6 +122,11 @@ type Options struct {
 	// RTT is called with each measured round trip of a Ping on a foreground connection. It must not
 	// block. nil: no call.
 	RTT func(id ring.NodeID, d time.Duration)
+	// Uptime returns the clock that this node's Pongs have. It must not block. nil: 0.
+	Uptime func() time.Duration
+	// Pong is called with each Pong on a foreground connection: how long ago its Ping was sent, and
+	// the peer's Uptime, which is 0 below TimedSince. It must not block. nil: no call.
+	Pong func(id ring.NodeID, rtt, uptime time.Duration)
 	// Secrets returns the secrets by which nodes authenticate each other, at least one. As acceptor
 	// this node proves the first one. As dialer it accepts any of them, so nodes can change their
 	// secrets one after the other. Secrets is called for each handshake. nil, or an empty secret:
@@ -190,6 +195,12 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.BeforeFlush == nil {
 		o.BeforeFlush = func() error { return nil }
+	}
+	if o.Uptime == nil {
+		o.Uptime = func() time.Duration { return 0 }
+	}
+	if o.Pong == nil {
+		o.Pong = func(ring.NodeID, time.Duration, time.Duration) {}
 	}
 	if o.RTT == nil {
 		o.RTT = func(ring.NodeID, time.Duration) {}

@@ -178,11 +178,12 @@ func (p *peer) serve(ctx context.Context, class Class, conn net.Conn, r *wire.Re
 	}
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	for seq := uint64(1); ; seq++ {
+	for {
 		// The Ping queues behind all pending messages. If the queue is full, so is the socket, and
 		// its progress proves that the peer is alive. The next tick tries again.
-		first := pinged.CompareAndSwap(0, monotonic())
-		if err := l.send(&wire.Message{Kind: wire.Ping, ID: seq, Epoch: p.t.o.Epoch()}); err != nil && first {
+		now := monotonic() // as the id, it comes back with the Pong
+		first := pinged.CompareAndSwap(0, now)
+		if err := l.send(&wire.Message{Kind: wire.Ping, ID: uint64(now), Epoch: p.t.o.Epoch()}); err != nil && first {
 			pinged.Store(0)
 		}
 		p.t.Flush()
@@ -204,11 +205,18 @@ func (p *peer) serve(ctx context.Context, class Class, conn net.Conn, r *wire.Re
 // readPongs reads the Pongs, the only messages that come back on a dialed connection.
 func (p *peer) readPongs(class Class, r *wire.Reader, lastPong, pinged *atomic.Int64) error {
 	for {
-		if _, err := receiveOne(r, wire.Pong); err != nil {
+		m, err := receiveOne(r, wire.Pong)
+		if err != nil {
 			return fmt.Errorf("read: %w", err)
 		}
 		now := monotonic()
 		lastPong.Store(now)
+		if p.version[class].Load() < TimedSince {
+			m.Now = 0
+		}
+		if class == Foreground {
+			p.t.o.Pong(p.id, time.Duration(now-int64(m.ID)), time.Duration(m.Now))
+		}
 		// pinged is the time of the oldest unanswered Ping, to which this is the Pong.
 		if at := pinged.Swap(0); at != 0 && class == Foreground {
 			p.rtt.Store(now - at)

@@ -14,10 +14,14 @@ import "fmt"
 // New in 9:
 //   - Branches of a transaction hold their keyspace events, and report them on request.
 //   - The operation move-announce, and times in the marks of WATCH.
+//   - A Pong has the uptime of its sender, and requests may have the flag wire.Timed.
 const (
 	Newest = 9
 	Oldest = 8
 )
+
+// TimedSince is the first version with wire.Timed.
+const TimedSince = 9
 
 // Versions is a range of protocol versions, both ends included.
 type Versions struct {

@@ -13,8 +13,8 @@ const (
 	// MaxArgs bounds the arguments of one Write. It is Redis's bound for the arguments of a
 	// command, and limits the allocation of Decode for a hostile count to 24 MiB.
 	MaxArgs = 1 << 20
-	// headBound bounds the size of everything except arguments and the bytes of slices: six varints
-	// of at most 10 bytes (id, epoch, timeout, r, w, origin), four 8-byte words, seven single
+	// headBound bounds the size of everything except arguments and the bytes of slices: seven varints
+	// of at most 10 bytes (id, epoch, timeout, r, w, origin, sent), four 8-byte words, seven single
 	// bytes, and six lengths.
 	headBound = 192
 	// lengthBound is the longest encoding of a length.
@@ -144,6 +144,9 @@ func Append(dst []byte, m *Message) []byte {
 		if m.Flags&Relay != 0 {
 			dst = appendBytes(dst, m.Relay)
 		}
+	}
+	if m.isTimed() {
+		dst = binary.AppendUvarint(dst, microseconds(m.Sent))
 	}
 	return dst
 }

@@ -33,7 +33,7 @@ func (m *Message) Decode(b []byte) (n int, err error) {
 	}
 	m.Epoch = ring.Epoch(d.uvarint())
 	if f&fTimeout != 0 {
-		m.Timeout = time.Duration(min(d.uvarint(), uint64(maxMicroseconds))) * time.Microsecond
+		m.Timeout = d.duration()
 	}
 	if f&fKey != 0 {
 		m.Token = ring.Token(d.word())
@@ -65,6 +65,9 @@ func (m *Message) Decode(b []byte) (n int, err error) {
 		if m.Flags&Relay != 0 {
 			m.Relay = d.bytes()
 		}
+	}
+	if m.isTimed() {
+		m.Sent = d.duration()
 	}
 	if d.bad {
 		return 0, fmt.Errorf("%w: %v cut short or out of range", ErrMalformed, m.Kind)
@@ -164,4 +167,8 @@ func (d *decoder) args(args [][]byte) [][]byte {
 		args = append(args, a)
 	}
 	return args
+}
+
+func (d *decoder) duration() time.Duration {
+	return time.Duration(min(d.uvarint(), uint64(maxMicroseconds))) * time.Microsecond
 }

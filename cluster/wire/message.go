@@ -16,7 +16,7 @@ const (
 	// HelloAck answers a Hello: status ‖ epoch ‖ body (see package rpc; the reason if refused).
 	HelloAck Kind = 2
 	// Write asks a partition's soft primary to run an operation:
-	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ r ‖ w ‖ mode ‖ proto ‖ op ‖ args.
+	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ r ‖ w ‖ mode ‖ proto ‖ op ‖ args ‖ sent (with the flag Timed).
 	Write Kind = 3
 	// WriteReply answers a Write: status ‖ epoch ‖ body (the client's reply, or an error text).
 	WriteReply Kind = 4
@@ -39,14 +39,14 @@ const (
 	ControlReply Kind = 10
 	// Ping checks whether the connection and the peer's process are alive: epoch.
 	Ping Kind = 11
-	// Pong answers a Ping with the same id: epoch.
+	// Pong answers a Ping with the same id: epoch. Since protocol 9, its clock is the sender's uptime.
 	Pong Kind = 12
 	// ReplicateMany is a Replicate whose object lists keys of the token's partition, which the replica
 	// stores together.
 	ReplicateMany Kind = 13
 	// Branch is a request to the part of a transaction at a soft primary, answered by a WriteReply:
 	// method ‖ epoch ‖ timeout ‖ digest (names the part) ‖ r ‖ w ‖ mode ‖ proto ‖ origin (the client's
-	// node) ‖ body (see package coordinator).
+	// node) ‖ body (see package coordinator) ‖ sent (with the flag Timed).
 	Branch Kind = 14
 	// Notice belongs to package pubsub: method ‖ epoch ‖ body.
 	Notice Kind = 15
@@ -220,6 +220,8 @@ const (
 	// the original sender as target. A replica that gets a target this way acknowledges to that
 	// node.
 	Relay Flags = 1 << 7
+	// Timed on a Write or Branch: the message ends with Sent. Since protocol 9.
+	Timed Flags = 1 << 7
 )
 
 // Message is one message of any kind. Append ignores the fields that the kind does not carry, and
@@ -243,6 +245,8 @@ type Message struct {
 	// Timeout is the remaining time of the request, in whole microseconds. 0 means no deadline; a
 	// negative value is sent as the shortest one.
 	Timeout time.Duration
+	// Sent is the receiver's uptime at the sending, as far as the sender knows it, in whole microseconds.
+	Sent time.Duration
 	// Token is the key's token.
 	Token ring.Token
 	// Digest is a hash of an encoded object.
@@ -266,6 +270,9 @@ type Message struct {
 	// sets it.
 	Lasting bool
 }
+
+// isTimed reports whether the message has the field Sent.
+func (m *Message) isTimed() bool { return m.Flags&Timed != 0 && (m.Kind == Write || m.Kind == Branch) }
 
 // Reset empties the message and keeps the backing array of Args.
 func (m *Message) Reset() {

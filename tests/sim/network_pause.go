@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
 )
 
 // A paused machine models a process stopped by SIGSTOP. It receives and sends nothing. When it
@@ -99,25 +99,32 @@ func (n *Network) Ping(over func() bool) {
 	if over() {
 		return
 	}
-	type pong struct {
-		t    *Transport
-		from ring.NodeID
-		took time.Duration
-	}
-	var pongs []pong
+	var pongs []func()
 	n.mu.Lock()
 	all := n.sorted()
 	for _, t := range all {
 		for _, other := range all {
 			if s := t.sending[other.id]; s != nil && !s.over && n.connectable(t, other) {
-				took := 600*time.Microsecond + 2*(n.slow[t.machine]+n.slow[other.machine])
-				pongs = append(pongs, pong{t, other.id, took})
+				pongs = append(pongs, n.pong(t, other))
 			}
 		}
 	}
 	n.mu.Unlock()
-	for _, p := range pongs {
-		p.t.o.RTT(p.from, p.took)
+	for _, deliver := range pongs {
+		deliver()
 	}
 	n.loop.after(pingEvery, func() { n.Ping(over) })
+}
+
+// pong returns a function that gives t the answer to a ping. The caller holds mu, and calls it without.
+func (n *Network) pong(t, other *Transport) (deliver func()) {
+	took, timed := 600*time.Microsecond+2*(n.slow[t.machine]+n.slow[other.machine]), t.speaks[other.id] >= rpc.TimedSince
+	return func() {
+		var uptime time.Duration
+		if timed {
+			uptime = max(other.o.Uptime()-took/2, 1)
+		}
+		t.o.Pong(other.id, took, uptime)
+		t.o.RTT(other.id, took)
+	}
 }

@@ -26,6 +26,7 @@ type Transport struct {
 	closed  bool
 	peers   map[ring.NodeID]bool
 	sending map[ring.NodeID]*session // peers that are up
+	speaks  map[ring.NodeID]uint16   // the version of the last session with each peer
 	queue   []outgoing
 	callers map[ring.NodeID]chan *wire.Message
 }
@@ -49,7 +50,7 @@ func (n *Network) listen(machine int, o rpc.Options) *Transport {
 	o.EnsureDefaults()
 	t := &Transport{
 		net: n, machine: machine, id: o.Self, o: o, gone: make(chan struct{}), flushing: make(chan struct{}, 1),
-		peers: make(map[ring.NodeID]bool), sending: make(map[ring.NodeID]*session), callers: make(map[ring.NodeID]chan *wire.Message),
+		peers: make(map[ring.NodeID]bool), speaks: make(map[ring.NodeID]uint16), sending: make(map[ring.NodeID]*session), callers: make(map[ring.NodeID]chan *wire.Message),
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -127,6 +128,9 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	}
 	if t.closed || out.session == nil && out.caller == nil {
 		return rpc.ErrUnreachable
+	}
+	if (m.Kind == wire.Write || m.Kind == wire.Branch) && m.Flags&wire.Timed != 0 && t.speaks[to] < rpc.TimedSince {
+		n.fail("protocol", "n%d sends a field of protocol %d to a peer that speaks %d", t.machine, rpc.TimedSince, t.speaks[to])
 	}
 	out.bytes = wire.Append(nil, m)
 	t.queue = append(t.queue, out)
@@ -253,8 +257,12 @@ func (t *Transport) Connected(id ring.NodeID) bool {
 	return t.sending[id] != nil
 }
 
-// Speaks implements cluster.Transport. All machines run this release.
-func (t *Transport) Speaks(ring.NodeID) uint16 { return rpc.Newest }
+// Speaks implements cluster.Transport.
+func (t *Transport) Speaks(id ring.NodeID) uint16 {
+	t.net.mu.Lock()
+	defer t.net.mu.Unlock()
+	return t.speaks[id]
+}
 
 // Kick implements cluster.Transport.
 func (t *Transport) Kick(ring.NodeID) {

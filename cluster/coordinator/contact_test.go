@@ -1,0 +1,77 @@
+package coordinator
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/wire"
+)
+
+func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		gap, age, extra time.Duration // the request was sent age before the end of a gap between two pongs
+		lost, abandoned bool
+	}{
+		"pings are answered":        {gap: 100 * ms, age: 90 * ms},
+		"a short gap":               {gap: 550 * ms, age: 540 * ms},
+		"a gap":                     {gap: 700 * ms, age: 200 * ms, abandoned: true},
+		"a gap, a new request":      {gap: 700 * ms, age: 50 * ms},
+		"a gap, a large request":    {gap: 700 * ms, age: 690 * ms, extra: time.Second},
+		"a long gap, a new request": {gap: 1900 * ms, age: 50 * ms, extra: time.Minute, abandoned: true},
+		"the connection ends":       {gap: 100 * ms, age: 50 * ms, lost: true, abandoned: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			_, list := newFiveNodes(t, Sloppy, "k")
+			from, to := list[0], list[1]
+			time.Sleep(time.Second)
+			from.Pong(to.id, 0, to.Uptime()-1)
+			to.Pong(from.id, 0, from.Uptime())
+			time.Sleep(c.gap - c.age)
+			m := &wire.Message{Kind: wire.Write}
+			from.stamp(m, from.peerOf(to.id), time.Now())
+			time.Sleep(c.age)
+			if c.lost {
+				to.Lost(from.id)
+			}
+			s, age := to.sendingOf(to.peerOf(from.id), m, time.Now(), c.extra)
+			before := to.isAbandoned(s)
+			to.Pong(from.id, 0, from.Uptime())
+			if after := to.isAbandoned(s); before != c.abandoned || after != c.abandoned || age.Round(ms) != c.age {
+				t.Errorf("%s: age %v; abandoned before the next pong %v, after it %v", name, age, before, after)
+			}
+		})
+	}
+}
+
+// A pong that has waited must not make later requests look old.
+func TestLatePongKeepsThePeersClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, list := newFiveNodes(t, Sloppy, "k")
+		n, id := list[0], list[1].id
+		n.Pong(id, time.Millisecond, n.Uptime()+time.Hour)
+		answered := n.Uptime() + time.Hour
+		time.Sleep(time.Second)
+		n.Pong(id, time.Second, answered)
+		if ahead := time.Duration(n.peerOf(id).contact.ahead.Load()); ahead != time.Hour {
+			t.Errorf("the peer is ahead by %v", ahead)
+		}
+	})
+}
+
+// A write that was refused as given up has not run, so a sender that still waits sends it again.
+func TestWriteRefusedAsGivenUpIsSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, list := newFiveNodes(t, Sloppy, "k")
+		time.Sleep(time.Second)
+		list[4].Pong(list[0].id, 0, list[0].Uptime()-1)
+		list[0].Pong(list[4].id, 0, list[4].Uptime())
+		r := list[4].submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+		time.Sleep(lapseAfter + tick)
+		tc.deliverUntil(r)
+		if again := list[4].Metrics.Rerouted.Load(); r.Err != nil || again != 1 {
+			t.Errorf("%v after it was routed again %d times", r.Err, again)
+		}
+	})
+}
