@@ -9,7 +9,11 @@ import (
 // CheckOwn compares the replies to a client's commands with those of the model, in the order in
 // which the client sent them. Only this client writes the keys. A command with an unknown outcome
 // may take effect at any later time, or never.
-func CheckOwn(m *model, commands []*Command) error {
+func CheckOwn(m *model, commands []*Command) error { return checkOwn(m, commands, false) }
+
+// checkOwn is CheckOwn. If writesSettle is true, a command with an unknown outcome takes effect before
+// the next acknowledged write of its key, or never.
+func checkOwn(m *model, commands []*Command, writesSettle bool) error {
 	keys := make(map[string]*keyStates)
 	for i, c := range commands {
 		if c.Outcome == Refused {
@@ -39,6 +43,9 @@ func CheckOwn(m *model, commands []*Command) error {
 				if want := b.learn(c, p, gather); len(want) > 0 {
 					return fmt.Errorf("client %d got %q for %q, want %s; commands around it:\n%s", c.Client, c.Reply, strings.Join(c.Words, " "),
 						strings.Join(want, " or "), listCommands(commandsAround(commands, i, p.key)))
+				}
+				if writesSettle && p.op.Write {
+					b.settle()
 				}
 			default:
 				replies = append(replies, b.run(p))
@@ -95,6 +102,15 @@ func (b *keyStates) spread() {
 			}
 		}
 	}
+}
+
+// settle ends the time in which the open commands may take effect.
+func (b *keyStates) settle() {
+	settled := make(map[state]bool)
+	for s := range b.states {
+		settled[state{entry: s.entry}] = true
+	}
+	b.states, b.open = settled, nil
 }
 
 // run applies a command to all states and returns its reply in one of them.

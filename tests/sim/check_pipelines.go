@@ -12,6 +12,10 @@ func (r *Result) verifyPipelines(note func(invariant string, err error)) {
 	if len(r.Commands) == 0 {
 		return
 	}
+	if s := r.Config.Scenario; s != nil {
+		note(s.check(r))
+		return
+	}
 	m := &model{command.NewTable()}
 	if r.Config.Transacting {
 		// A change of the ring can give strict keys another leader in the middle of a commit.

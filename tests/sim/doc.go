@@ -82,6 +82,9 @@
 // Machines may be distributed over data centres (Config.Centres, faults_centres.go). Faults then
 // separate or kill whole data centres.
 //
+// In a quarter of the seeds, some machines speak the earlier protocol until they have restarted once or
+// twice (Config.Earlier).
+//
 // A request to run an operation is never duplicated. Connections guarantee that it runs at most
 // once.
 //
@@ -140,6 +143,7 @@
 //   - quiescent: within minutes of the last fault all transfers have ended
 //   - removal: the nodes remove one dead member at a time, and leave a member for each replica
 //   - departed: a node that has left the ring holds no data
+//   - protocol: no node gets a field that its protocol lacks
 //   - available: every machine restarts, and every operation ends
 //
 // For pipeliners (check_own.go, check_shared.go), the replies are compared with those of a model
@@ -151,6 +155,13 @@
 //   - missing: no existing key is reported missing
 //   - shared: while all machines are up, there is an order of all commands on a key in which the
 //     model gives their replies; it preserves the order of each connection
+//
+// For scenarios (scenario.go):
+//
+//   - missing: while any replica is up, keys that no command changes give the same replies
+//   - late: a command that got TIMEOUT takes effect before the client's next write, or never
+//   - events: without faults, each key has the keyspace events of its commands and its deadline; a key
+//     that was saved from its deadline never has the event expired
 //
 // For pipeliners that send transactions over one slot and several (check_transactions.go):
 //

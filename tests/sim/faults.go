@@ -91,6 +91,8 @@ const (
 	ChangeReplication
 	// Ruin damages many machines at once, and separates them from the undamaged ones.
 	Ruin
+	// LastReplica kills all replicas of unchangedSlot but one in each data centre, and makes these late.
+	LastReplica
 	faults
 )
 
@@ -99,7 +101,7 @@ func (f Fault) String() string {
 	return [...]string{
 		"split", "one way", "isolate", "between", "pause", "kill", "kill mid turn", "kill mid write", "power", "power mid write",
 		"restart", "slow", "cut", "full disk", "clock ahead", "clock behind", "bit rot", "restore image", "delete data", "replace disk", "return disk", "bit rot in log", "bit rot in manifest",
-		"join", "decommission", "remove", "take over", "change weight", "abort", "pause transfers", "concurrent plans", "kill planner", "kill during transfer", "commit", "isolate data centre", "kill data centre", "lost majority", "replication", "ruin",
+		"join", "decommission", "remove", "take over", "change weight", "abort", "pause transfers", "concurrent plans", "kill planner", "kill during transfer", "commit", "isolate data centre", "kill data centre", "lost majority", "replication", "ruin", "last replica",
 	}[f]
 }
 
@@ -117,6 +119,9 @@ func (w *World) strike(s Strike) {
 	case Pause:
 		w.note("fault: %s is paused, for %v", m.name(), s.Length)
 		w.net.Pause(s.Machine)
+		if w.c.Scenario != nil {
+			w.sendMore()
+		}
 		w.loop.after(s.Length, func() {
 			w.net.Resume(s.Machine)
 			w.reconnectTo(m)
@@ -150,6 +155,8 @@ func (w *World) strike(s Strike) {
 		w.flipUnreadBit(s, m)
 	case IsolateCentre, KillCentre:
 		w.strikeCentre(s)
+	case LastReplica:
+		w.leaveLastReplicas(s)
 	case Ruin:
 		w.ruin(s)
 	case LoseMajority:

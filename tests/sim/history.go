@@ -136,6 +136,7 @@ type Result struct {
 	History []*Op
 	// Commands are the commands of pipeliners, in the order in which they were sent.
 	Commands []*Command
+	lives    []*life
 	// Dots are all versions that nodes have made.
 	Dots versions
 	// Stored are the versions that were on a disk, or were replaced by another version.

@@ -70,6 +70,7 @@ const directory = "/data"
 // options returns the options of a machine's server.
 func (m *machine) options(p *process) cluster.Options {
 	w := m.w
+	earlier := m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
 	o := cluster.Options{
 		Dir: directory, Storage: w.c.Storage,
 		Name: m.name(), ClusterName: "sim", Rack: m.rack(), DC: m.centre(), AwaitCommit: w.c.AwaitCommit && w.formed,
@@ -82,6 +83,9 @@ func (m *machine) options(p *process) cluster.Options {
 		Transport: func(_ rpc.Handler, o rpc.Options) (cluster.Transport, error) {
 			if p.killed {
 				return nil, errDead
+			}
+			if earlier {
+				o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: rpc.Oldest}
 			}
 			p.rpc = w.net.listen(m.index, o)
 			if w.c.Loops > 0 {

@@ -28,6 +28,7 @@ type pipeliner struct {
 	uncertain bool // a command on its own keys has an unknown outcome
 	readBack  bool // it has read its keys since then
 	values    int
+	last      *Command // the command that it has sent last
 }
 
 const (
@@ -126,6 +127,9 @@ func (c *pipeliner) draw() (pipeline [][]string) {
 	if draw := c.w.c.draw; draw != nil {
 		return draw(c)
 	}
+	if s := c.w.c.Scenario; s != nil {
+		return s.draw(c)
+	}
 	if c.w.c.Transacting {
 		return c.drawTransactions()
 	}
@@ -199,7 +203,7 @@ func (c *pipeliner) send(pipeline [][]string) {
 		sent := &Command{
 			ID: len(w.commands), Client: c.id, Machine: l.process.machine.name(), Words: words, Call: w.clock, Return: Never, At: time.Since(w.began),
 		}
-		w.commands, l.sent = append(w.commands, sent), append(l.sent, sent)
+		w.commands, l.sent, c.last = append(w.commands, sent), append(l.sent, sent), sent
 		b = redcon.AppendArray(b, len(words))
 		for _, word := range words {
 			b = redcon.AppendBulkString(b, word)
@@ -231,6 +235,9 @@ func (c *pipeliner) answered(sent *Command, reply string) {
 		sent.Return = Never
 		c.uncertain = true
 	}
+	if _, repeats := w.c.Scenario.(repeatingClients); repeats && sent.Outcome == Unknown {
+		w.sendMore()
+	}
 	w.note("%v", sent)
 }
 
@@ -253,24 +260,30 @@ func (c *pipeliner) disconnected(l *clientConn) {
 func (c *pipeliner) readAll() bool {
 	w := c.w
 	var pipeline [][]string
-	if !w.c.Transacting {
+	switch {
+	case w.c.Scenario != nil:
+		pipeline = w.c.Scenario.draw(c)
+	case !w.c.Transacting:
 		pipeline = c.readUsed()
-	} else if c.id == 0 {
+	case c.id == 0:
 		pipeline = w.readFamilies()
 	}
-	if len(pipeline) == 0 {
-		return true
-	}
+	return len(pipeline) == 0 || c.do(pipeline)
+}
+
+// do sends commands together, and waits for their replies.
+func (c *pipeliner) do(pipeline [][]string) bool {
+	w := c.w
 	if c.conn == nil && !w.await(time.Minute, "a client to connect", c.connect) {
 		return false
 	}
 	c.send(pipeline)
 	last := w.commands[len(w.commands)-1]
-	if !w.await(time.Minute, "the last replies", func() bool { return last.Done != 0 }) {
+	if !w.await(time.Minute, "the replies of a pipeline", func() bool { return last.Done != 0 }) {
 		return false
 	}
 	if last.Outcome != Acknowledged {
-		w.fail("available", "the keys of a client cannot be read: %v", last)
+		w.fail("available", "a command fails without a fault: %v", last)
 	}
 	return !w.failed()
 }

@@ -32,6 +32,9 @@ func (w *World) serve(p *process) *frontend {
 	}
 	f := &frontend{w: w, server: s, events: s.Attach(), loops: p.rpc.loops}
 	f.loops.serve(f.events)
+	if w.c.Events != "" {
+		p.node.Hub().SetEvents(w.c.Events)
+	}
 	return f
 }
 

@@ -89,7 +89,10 @@ func (p *Plan) drawStrikes(c *Config, r *rand.Rand, from, during time.Duration) 
 
 // add draws one strike.
 func (p *Plan) add(c *Config, r *rand.Rand, at, length time.Duration) *Strike {
-	s := Strike{At: max(0, at), Machine: r.IntN(c.Machines), Draw: r.Uint64(), Length: length}
+	s := Strike{At: max(0, at), Machine: c.Spared + r.IntN(c.Machines-c.Spared), Draw: r.Uint64(), Length: length}
+	if least, most := c.FaultBetween[0], c.FaultBetween[1]; most > 0 {
+		s.Length = least + time.Duration(r.Int64N(int64(most-least)))
+	}
 	if len(c.Faults) > 0 {
 		s.Fault = c.Faults[r.IntN(len(c.Faults))]
 	}

@@ -330,6 +330,12 @@ func FromSeed(seed uint64) Config {
 	if rand.New(rand.NewPCG(seed, 6)).IntN(4) > 0 {
 		useDefaultProtocol(&c)
 	}
+	// The earlier protocol does not tell a paused node how old a request is.
+	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 && c.Scenario != (repeatingClients{}) {
+		for range c.Machines {
+			c.Earlier = append(c.Earlier, r.IntN(3))
+		}
+	}
 	return c
 }
 

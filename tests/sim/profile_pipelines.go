@@ -29,6 +29,9 @@ type Pipelines struct {
 
 	Transacting bool // pipeliners send transactions instead; see familySize
 
+	Scenario scenario // if set, it replaces the commands and the checks of pipeliners
+	Events   string   // the setting notify-keyspace-events
+
 	draw func(*pipeliner) [][]string // if set, it creates all pipelines
 }
 
@@ -82,7 +85,7 @@ func pipelines() []profile {
 				c.Shared = append(c.Shared, SharedKey{Name: name, Patterns: []string{"incr K"}, Promise: UniqueNumbers})
 			}
 		}},
-	}, transactionProfiles(), handoverProfiles())
+	}, transactionProfiles(), handoverProfiles(), scenarioProfiles())
 }
 
 // pipelined replaces all clients by pipeliners.

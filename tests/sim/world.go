@@ -41,19 +41,22 @@ type Config struct {
 	BurstEvery    int           // one in this many bursts of a client has three operations; 0: ten
 	ThinkTime     time.Duration // mean time between a client's operations
 	MessageFaults MessageFaults
-	Faults        []Fault       // drawn uniformly; repeat a fault to make it more likely
-	Once          []Fault       // each strikes once
-	FaultEvery    time.Duration // mean time between faults while clients work; 0: no faults
-	FaultFor      time.Duration // mean length of a fault
-	MaxDown       int           // machines that may be down at the same time
-	Skew          time.Duration // bound on the clock skew of each machine
-	Period        time.Duration // within which the replicas of every partition are compared
-	Delay         time.Duration // minimum age of a tombstone before it is collected
-	HintBytes     int64         // limit on the hints for each machine that is down; 0: the server's default
-	GossipStretch int           // factor by which gossip is slower than a server's; 0: the server's speed
-	RemoveAfter   time.Duration // after which the nodes remove a dead member; 0: never
-	Timeout       time.Duration // of reads and writes; 0: the server's defaults
-	Without       term.Rule     // a rule of strict keys that the nodes leave out
+	Faults        []Fault          // drawn uniformly; repeat a fault to make it more likely
+	Once          []Fault          // each strikes once
+	FaultEvery    time.Duration    // mean time between faults while clients work; 0: no faults
+	FaultFor      time.Duration    // mean length of a fault
+	FaultBetween  [2]time.Duration // if set, the lengths of faults are drawn uniformly between these
+	Spared        int              // the first machines, which no fault of the plan chooses
+	MaxDown       int              // machines that may be down at the same time
+	Skew          time.Duration    // bound on the clock skew of each machine
+	Period        time.Duration    // within which the replicas of every partition are compared
+	Delay         time.Duration    // minimum age of a tombstone before it is collected
+	HintBytes     int64            // limit on the hints for each machine that is down; 0: the server's default
+	GossipStretch int              // factor by which gossip is slower than a server's; 0: the server's speed
+	RemoveAfter   time.Duration    // after which the nodes remove a dead member; 0: never
+	Timeout       time.Duration    // of reads and writes; 0: the server's defaults
+	Without       term.Rule        // a rule of strict keys that the nodes leave out
+	Earlier       []int            // by machine, how many of its first processes speak only the earlier protocol
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 }
@@ -107,6 +110,7 @@ type World struct {
 	allowed  int // operations that clients may have issued by now
 	history  []*Op
 	commands []*Command // commands of pipeliners
+	lives    []*life    // see expiringKeys
 	formed   bool       // the first ring has formed
 	ending   bool       // no new operations or faults start
 	ended    bool       // the run has ended
@@ -289,6 +293,9 @@ func (w *World) connected(a, b int) bool {
 // runPlan executes the plan: clients run their operations while faults strike.
 func (w *World) runPlan() bool {
 	p := &w.c.Plan
+	if s := w.c.Scenario; s != nil && !s.begin(w) {
+		return false
+	}
 	w.net.SetMessageFaults(w.c.MessageFaults)
 	w.net.Busy(w.c.Busy)
 	w.net.Stall(w.c.Stall)
@@ -464,7 +471,7 @@ func (w *World) result(disks []map[string][]byte) *Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return &Result{
-		Config: w.c, History: w.history, Commands: w.commands, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
+		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
 		Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
 	}
 }

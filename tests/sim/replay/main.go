@@ -1,4 +1,4 @@
-// Replay runs the tests of the simulator so that each run depends on its seed only.
+// Command replay runs the tests of the simulator so that each run depends on its seed only.
 //
 //	go run ./tests/sim/replay -run '^TestSim$' -seed=1000007 -seeds=1
 //
