@@ -134,7 +134,9 @@ func (withoutPlans) Try(context.Context, admin.Change) (admin.Trial, error) {
 // viewer admits one user, who may not see keys.
 type viewer struct{}
 
-func (viewer) Required(probe bool) bool { return !probe }
+func (viewer) Exist() bool          { return true }
+func (viewer) HasPassword() bool    { return true }
+func (viewer) ProtectMetrics() bool { return true }
 
 func (viewer) Admit(name, password, _ string, _ admin.Right) (seesKeys bool, err error) {
 	if name != "viewer" || password != "p" {

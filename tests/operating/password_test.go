@@ -49,7 +49,7 @@ func TestAdminPortWithOnlyAPassword(t *testing.T) {
 
 	backup := filepath.Join(t.TempDir(), "backup")
 	for _, given := range []string{"", "wrong"} {
-		for _, path := range strings.Fields("/ /healthz /readyz /metrics /v1/nodes /v1/ring /v1/hot /v1/overview /v1/repair /v1/backup /v1/cluster /debug/pprof/cmdline") {
+		for path := range strings.FieldsSeq("/ /healthz /readyz /metrics /v1/nodes /v1/ring /v1/hot /v1/overview /v1/repair /v1/backup /v1/cluster /debug/pprof/cmdline") {
 			status, text := ask(given, "GET "+path, "")
 			for _, hidden := range []string{password, secret, key, name} {
 				if status != http.StatusOK || strings.Contains(text, hidden) {
