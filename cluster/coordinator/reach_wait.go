@@ -18,9 +18,11 @@ import (
 type reachWaiters struct {
 	// changes counts the changes of any node's reach. It changes under mu.
 	changes atomic.Uint64
-	mu      sync.Mutex
-	ids     []uint64      // guarded by mu: requests to wake
-	next    chan struct{} // guarded by mu: closed at the next change; nil if no goroutine waits for it
+	// refusals counts the calls of RefuseHeld, for transactions, which wait on their own goroutines.
+	refusals atomic.Uint64
+	mu       sync.Mutex
+	ids      []uint64      // guarded by mu: requests to wake
+	next     chan struct{} // guarded by mu: closed at the next change; nil if no goroutine waits for it
 }
 
 // ReachChanged returns a channel that is closed at the next change by SetReach or SetStarting.
@@ -67,9 +69,10 @@ func (c *Coordinator) reachChanged() {
 	}
 }
 
-// RefuseHeld ends the writes that wait for a change of reach, with ErrNoQuorum.
+// RefuseHeld ends the writes and transactions that wait for a change of reach, with ErrNoQuorum.
 func (c *Coordinator) RefuseHeld() {
 	d := &c.reachWaiters
+	d.refusals.Add(1)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range d.ids {

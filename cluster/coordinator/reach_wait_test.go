@@ -196,3 +196,21 @@ func TestStartingNodeWaitsForReplicas(t *testing.T) {
 		}
 	})
 }
+
+// A user who turns out to be deleted may have sent what waits for the first connections.
+func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.a.SetReach(s.b.id, Unknown)
+		s.a.SetReach(s.c.id, Unknown)
+		script := &clientRequest{done: make(chan struct{})}
+		script.Request = Request{Op: Transaction, Args: [][]byte{[]byte("?set k v")}, Owner: script}
+		s.a.Submit(&script.Request)
+		write := s.plain(s.a, "set k v")
+		time.Sleep(100 * time.Millisecond)
+		s.a.RefuseHeld()
+		s.a.SetReach(s.b.id, Up)
+		s.a.SetReach(s.c.id, Up)
+		s.expect(script, ErrNoQuorum)
+		s.expect(write, ErrNoQuorum)
+	})
+}

@@ -58,6 +58,7 @@ func (d *detached) runAll() (err error) {
 	if d.anyCopy = readOnly && (d.w.levels.W == One || d.w.levels.W == LocalOne); open {
 		d.lease = scriptLease
 	}
+	refusals := d.c.reachWaiters.refusals.Load()
 	for runs := 1; ; runs++ {
 		v, refusing := d.c.view.Load(), len(d.refusing)
 		if d.routed && (v.changed(d.w.part, d.w.v) || v.leaving && d.w.req == nil) {
@@ -84,7 +85,9 @@ func (d *detached) runAll() (err error) {
 			return err
 		case !late:
 			d.c.o.EndTurn()
-			time.Sleep(ringWait)
+			if time.Sleep(ringWait); d.c.reachWaiters.refusals.Load() != refusals {
+				return ErrNoQuorum
+			}
 		case err == errMoved:
 			return ErrNotReady
 		default:
