@@ -97,7 +97,7 @@ func (s comparedStore) Marks(p ring.Partition) ([]byte, error) {
 }
 
 func (s comparedStore) SaveMarks(marks map[ring.Partition][]byte) error {
-	var b storage.Batch
+	b := storage.Batch{Urgent: true} // as in SetOwn
 	for p, value := range marks {
 		b.Set(marksKey(p), value)
 	}

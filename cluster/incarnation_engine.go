@@ -97,11 +97,8 @@ func (e *engineOwner) own() error {
 		return err
 	}
 	if !found || !bytes.Equal(held, owner) {
-		if _, err := e.store.DB.Set(ownerKey(), owner); err != nil {
-			return engine.Error(err)
-		}
-		if err := e.store.DB.Sync(); err != nil {
-			return engine.Error(err)
+		if err := e.store.SetDurably(ownerKey(), owner); err != nil {
+			return err
 		}
 	}
 	if e.store.DB.Repaired() {

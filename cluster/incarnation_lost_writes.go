@@ -29,7 +29,7 @@ type lostWrites struct {
 // incarnation makes there.
 func (l *lostWrites) note(p ring.Partition) {
 	name := binary.BigEndian.AppendUint16(nil, uint16(p))
-	if _, err := l.store.DB.Set(key.AppendSystem(nil, spaceLostWrites, name), binary.BigEndian.AppendUint64(nil, l.incarnation)); err != nil {
+	if err := l.store.SetOwn(key.AppendSystem(nil, spaceLostWrites, name), binary.BigEndian.AppendUint64(nil, l.incarnation)); err != nil {
 		l.log.Warn().Uint16("partition", uint16(p)).Err(err).Msg("until the next start only, it is known that a copy was lost or dropped")
 	}
 }

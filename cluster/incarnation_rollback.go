@@ -15,7 +15,6 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
-	"kvstore/storage"
 	"kvstore/storage/key"
 )
 
@@ -258,9 +257,7 @@ func (b *rollback) save(of ring.NodeID) {
 	t, heard := b.heard[of]
 	b.mu.Unlock()
 	if r := b.ring.Load(); heard && r != nil {
-		batch := storage.Batch{}
-		batch.Set(traceKey(of), t.append(binary.BigEndian.AppendUint64(nil, r.ClusterID)))
-		if _, err := b.store.DB.Apply(&batch); err != nil {
+		if err := b.store.SetOwn(traceKey(of), t.append(binary.BigEndian.AppendUint64(nil, r.ClusterID))); err != nil {
 			b.log.Debug().Err(err).Str("node", b.ring.name(of)).Msg("how far a node was cannot be stored")
 		}
 	}

@@ -47,6 +47,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.db = db // from here on no other process uses the directory
+	n.dir.OnFull = db.NoteFull
 	store := engine.Store{DB: db}
 	owner := &engineOwner{dir: n.dir, id: &n.id, store: store, log: n.log}
 	n.damage.store, n.damage.owner = store, owner
@@ -180,7 +181,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Collections:    &n.collections,
 		Retired:        partitions, OnRetired: lost.note,
 		Changed: n.notices.Written, SyncChanges: n.notices.Sync,
-		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
+		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.ops(),
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
 		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent,
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },

@@ -47,10 +47,8 @@ func (s termStore) Load(p ring.Partition) ([]byte, error) {
 	return record, err
 }
 
-// Save uses the reserve of a full disk, because deleting a strict key needs a term.
 func (s termStore) Save(p ring.Partition, record []byte) error {
-	_, err := s.db.SetUrgent(key.AppendSystem(nil, spaceTerms, binary.BigEndian.AppendUint16(nil, uint16(p))), record, 0)
-	return engine.Error(err)
+	return engine.Store{DB: s.db}.SetOwn(key.AppendSystem(nil, spaceTerms, binary.BigEndian.AppendUint16(nil, uint16(p))), record)
 }
 
 func (s termStore) Sync() error { return s.db.Sync() }

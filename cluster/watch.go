@@ -22,6 +22,7 @@ func (n *Node) watch() {
 			}
 			n.load.Measure()
 			n.keyspace.Expire()
+			n.keyspace.ResumePurge()
 			n.load.MeasureDisk()
 			refuses = n.handoff.WatchDisk(refuses)
 			n.coord.TickHot(now)

@@ -196,6 +196,22 @@ func (d *DB) allowUrgent() {
 	}
 }
 
+// NoteFull reports that another file on the engine's disk has found no space. The engine then refuses
+// writes and releases its reserve, although its log may still have room.
+func (d *DB) NoteFull(err error) {
+	if d.options.Reserve > 0 && d.logError() == nil {
+		_ = d.refuse(err)
+	}
+}
+
+// UrgentError is WriteError for urgent operations.
+func (d *DB) UrgentError() error {
+	if err := d.WriteError(); !errors.Is(err, ErrFull) || !d.reserve.urgentAllowed.Load() {
+		return err
+	}
+	return nil
+}
+
 // SetUrgent is SetSum that is accepted on a full disk, as long as the reserve lasts. It is for
 // records that represent a deletion in the caller's data model.
 func (d *DB) SetUrgent(key, value []byte, delta uint64) (LSN, error) {

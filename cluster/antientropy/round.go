@@ -217,6 +217,25 @@ func (k *Keeper) checkSteady(ctx context.Context, r *ring.Ring, tries []*attempt
 	})
 }
 
+// OnlyAtReplicas reports whether all members can be reached, and no fallback has writes of a partition
+// that its replicas may lack.
+func (k *Keeper) OnlyAtReplicas(ctx context.Context, r *ring.Ring, p ring.Partition) bool {
+	var none Tally
+	for i := range r.Members {
+		switch id := r.Members[i].ID; {
+		case id == k.o.Self:
+		case !k.o.Peers.Connected(id):
+			return false
+		case !r.Holds(p, id):
+			answer, err := k.ask(ctx, id, binary.BigEndian.AppendUint16([]byte{opHints}, uint16(p)), &none)
+			if err != nil || len(answer) != 1 || answer[0] != 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // askMembers sends a request to every other member of the ring, and passes each answer to take.
 func (k *Keeper) askMembers(ctx context.Context, r *ring.Ring, body []byte, take func(answer []byte, err error)) {
 	var none Tally

@@ -16,10 +16,12 @@ type memStore struct {
 	mu       sync.Mutex
 	records  map[string][]byte // guarded by mu
 	writeErr error             // guarded by mu: returned by Set and Apply
-	batches  int               // guarded by mu: calls of Apply
-	noHints  bool              // guarded by mu: there is no room for hints
-	uncached bool              // guarded by mu: TryGet would need the disk
-	gate     chan struct{}     // guarded by mu: if not nil, Get waits until it is closed
+	// refusesGrowth makes WriteError and Apply answer as a full disk with a reserve does.
+	refusesGrowth bool
+	batches       int           // guarded by mu: calls of Apply
+	noHints       bool          // guarded by mu: there is no room for hints
+	uncached      bool          // guarded by mu: TryGet would need the disk
+	gate          chan struct{} // guarded by mu: if not nil, Get waits until it is closed
 }
 
 func (m *memStore) Get(dst, key []byte) ([]byte, bool, error) {
@@ -61,6 +63,11 @@ func (m *memStore) Apply(c *replica.Change) error {
 	if m.writeErr != nil {
 		return m.writeErr
 	}
+	for c := c; m.refusesGrowth && c != nil; c = c.Next {
+		if o := new(version.Object); o.Decode(c.Value) == nil && !replica.Frees(m.records[string(c.Key)], o) {
+			return ErrFull
+		}
+	}
 	for m.batches++; c != nil; c = c.Next {
 		for _, r := range append(c.Beside, replica.Record{Key: c.Key, Value: c.Value}) {
 			switch {
@@ -83,9 +90,12 @@ func (m *memStore) Delete(key []byte, _ uint64) error {
 
 func (m *memStore) Scan([]byte, []byte, func(key, value []byte) bool) error { return nil }
 
-func (m *memStore) WriteError() error {
+func (m *memStore) WriteError(frees bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.refusesGrowth && !frees {
+		return ErrFull
+	}
 	return m.writeErr
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -26,7 +27,9 @@ func (b *branch) refusal() error {
 	case b.longKey:
 		return errLongKey
 	}
-	return b.c.o.Replica.WriteError()
+	return b.c.o.Replica.WriteError(func() bool {
+		return !slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.wrote() && !replica.Frees(k.s.Stored(), &k.s.Object) })
+	})
 }
 
 // renew gives the claim time for a commit, after the last step. If the claim has ended, it takes the keys

@@ -52,6 +52,8 @@ const (
 type Dir struct {
 	FS   vfs.FS
 	Path string
+	// OnFull, unless nil, is told of a write that has found no space.
+	OnFull func(error)
 
 	format chan int // holds the adopted format while node.json is not being written; see Shared
 }
@@ -60,6 +62,9 @@ type Dir struct {
 func (d Dir) write(name string, data []byte) error {
 	path := filepath.Join(d.Path, name)
 	if err := vfs.WriteFile(d.FS, path, data); err != nil {
+		if d.OnFull != nil && vfs.IsFull(err) {
+			d.OnFull(err)
+		}
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil

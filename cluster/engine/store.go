@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"kvstore/cluster/coordinator"
@@ -48,7 +49,7 @@ func (s Store) GetRemaining(dst, key []byte) ([]byte, bool, error) {
 // Set stores an object. delta is how it changes the sum of its leaf.
 func (s Store) Set(key, value []byte, delta uint64) error {
 	_, err := s.DB.SetSum(key, value, delta)
-	if errors.Is(err, storage.ErrFull) && deletes(value) {
+	if errors.Is(err, storage.ErrFull) && s.frees(key, value) {
 		_, err = s.DB.SetUrgent(key, value, delta)
 	}
 	return Error(err)
@@ -60,11 +61,17 @@ func (s Store) Delete(key []byte, delta uint64) error {
 	return Error(err)
 }
 
-// deletes reports whether an object deletes its key. A full disk takes such objects while its
-// reserve lasts, because they make room.
-func deletes(object []byte) bool {
-	_, kind, _, err := version.PeekNewest(object)
-	return err == nil && kind == version.Tombstone
+// frees reports whether an object frees space; see replica.Frees.
+func (s Store) frees(key, object []byte) bool {
+	var o version.Object
+	if o.Decode(object) != nil {
+		return false
+	}
+	var record []byte
+	if o.Collection.Used {
+		record, _, _ = s.DB.Get(nil, key) // an unreadable record counts as empty
+	}
+	return replica.Frees(record, &o)
 }
 
 // WriteDelay implements replica.Throttler.
@@ -74,7 +81,12 @@ func (s Store) WriteDelay() time.Duration { return s.DB.WriteDelay() }
 func (s Store) NoteDelay(took time.Duration) { s.DB.NoteDelay(took) }
 
 // WriteError implements replica.Refuser.
-func (s Store) WriteError() error { return Error(s.DB.WriteError()) }
+func (s Store) WriteError(frees bool) error {
+	if frees {
+		return Error(s.DB.UrgentError())
+	}
+	return Error(s.DB.WriteError())
+}
 
 // Apply stores changes of the replica in one batch.
 func (s Store) Apply(c *replica.Change) error {
@@ -92,19 +104,28 @@ func (s Store) Apply(c *replica.Change) error {
 		addChange(b, c)
 	}
 	_, err := s.DB.Apply(b)
-	if errors.Is(err, storage.ErrFull) && makesRoom(c) {
+	if errors.Is(err, storage.ErrFull) && s.makesRoom(c) {
 		b.Urgent = true
 		_, err = s.DB.Apply(b)
 	}
 	return Error(err)
 }
 
-// makesRoom reports whether all changes delete their keys.
-func makesRoom(c *replica.Change) bool {
-	for c != nil && (c.Remove || deletes(c.Value)) {
-		c = c.Next
+// makesRoom reports whether all changes free space. A change without a record of its own does if it
+// stores no data: it removes hints, or marks pages as obsolete.
+func (s Store) makesRoom(c *replica.Change) bool {
+	for ; c != nil; c = c.Next {
+		switch {
+		case c.Remove, c.Frees:
+		case c.Value != nil:
+			if !s.frees(c.Key, c.Value) {
+				return false
+			}
+		case slices.ContainsFunc(c.Beside, func(r replica.Record) bool { return len(r.Value) > 0 }):
+			return false
+		}
 	}
-	return c == nil
+	return true
 }
 
 func addChange(b *storage.Batch, c *replica.Change) {
@@ -188,13 +209,17 @@ func (s Store) HoldsUserKeys() (bool, error) {
 	return !empty, err
 }
 
-// SetDurably stores a record of the node's own and flushes it to the disk. A full disk takes it
-// while its reserve lasts.
+// SetOwn stores a record of the node's own. A full disk takes it while its reserve lasts: such records
+// are small, and deletions depend on them.
+func (s Store) SetOwn(key, value []byte) error {
+	_, err := s.DB.SetUrgent(key, value, 0)
+	return Error(err)
+}
+
+// SetDurably is SetOwn, and flushes the record to the disk.
 func (s Store) SetDurably(key, value []byte) error {
-	b := storage.Batch{Urgent: true}
-	b.Set(key, value)
-	if _, err := s.DB.Apply(&b); err != nil {
-		return Error(err)
+	if err := s.SetOwn(key, value); err != nil {
+		return err
 	}
 	return Error(s.DB.Sync())
 }

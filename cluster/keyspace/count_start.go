@@ -9,7 +9,8 @@ import (
 	"kvstore/storage/key"
 )
 
-// StartCount counts, in the background, the keys that the node starts with.
+// StartCount counts, in the background, the keys that the node starts with. It also finds a purge that
+// the last run has not finished; see ResumePurge.
 func (k *Keyspace) StartCount() {
 	holds, err := k.o.Store.HoldsUserKeys()
 	if err == nil && !holds {
@@ -20,15 +21,19 @@ func (k *Keyspace) StartCount() {
 	record := k.o.Replica.StartCount()
 	k.o.Work.Go(func() {
 		defer snapshot.Close()
-		next := key.AppendToken(nil, 0)
+		next, flushed := key.AppendToken(nil, 0), false
 		if err := k.o.Store.RetryDamaged(k.o.Work.Context(), func() (err error) {
-			next, err = k.countFrom(snapshot, next, record)
+			next, err = k.countFrom(snapshot, next, func(stored, value []byte) {
+				flushed = flushed || k.isFlushed(stored, value)
+				record(stored, value)
+			})
 			return err
 		}); err != nil {
 			k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted")
 			return
 		}
 		record(nil, nil)
+		k.unpurged.Store(flushed)
 	})
 }
 

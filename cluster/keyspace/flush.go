@@ -10,10 +10,10 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )
 
@@ -26,6 +26,8 @@ const (
 	catchUpWithin = 5 * time.Second
 	// catchUpAgain is the time between such questions when they fail.
 	catchUpAgain = time.Second
+	// purgeAgain is the pause of a purge that a full disk has refused.
+	purgeAgain = time.Second
 )
 
 // Flush deletes all keys of a database, of all databases when db is negative. It needs every
@@ -127,7 +129,7 @@ func (k *Keyspace) flushHere(body []byte) error {
 			continue
 		}
 		if err := k.saveHorizon(db, at); err != nil {
-			return engine.Error(err)
+			return err
 		}
 	}
 	if err := k.o.Commit(); err != nil {
@@ -145,8 +147,7 @@ func (k *Keyspace) flushHere(body []byte) error {
 }
 
 func (k *Keyspace) saveHorizon(db uint8, at hlc.Timestamp) error {
-	_, err := k.o.Store.DB.Set(key.AppendSystem(nil, SpaceFlushed, []byte{db}), binary.BigEndian.AppendUint64(nil, uint64(at)))
-	return err
+	return k.o.Store.SetOwn(key.AppendSystem(nil, SpaceFlushed, []byte{db}), binary.BigEndian.AppendUint64(nil, uint64(at)))
 }
 
 // SaveHorizons stores the horizons again, after damage.
@@ -239,23 +240,48 @@ func (k *Keyspace) TakeHorizons(id ring.NodeID) error {
 	return nil
 }
 
-// startPurge removes flushed records in the background, one purge at a time. A purge that meets a
-// later flush also removes records that the later flush covers, as far as it still passes them. The
-// others only take room until the next purge.
+// startPurge removes flushed records in the background, one purge at a time. A purge that finds the
+// reserve of a full disk used up continues when its deletions have freed some space.
 func (k *Keyspace) startPurge() {
-	if !k.purging.CompareAndSwap(false, true) {
+	if k.purges.Add(1) > 1 {
 		return
 	}
 	k.o.Work.TryGo(func() {
-		defer k.purging.Store(false)
-		removed, err := k.o.Replica.Purge(func() bool { return k.o.Work.Err() != nil })
-		if err != nil {
-			k.o.Logger.Error().Err(err).Msg("flushed keys cannot be removed")
-			return
+		for wanted := k.purges.Load(); wanted > 0 && k.o.Work.Err() == nil; {
+			removed, err := k.o.Replica.Purge(func() bool { return k.o.Work.Err() != nil })
+			switch {
+			case errors.Is(err, coordinator.ErrFull):
+				select {
+				case <-k.o.Work.Done():
+				case <-time.After(purgeAgain):
+				}
+				continue
+			case err != nil:
+				k.o.Logger.Error().Err(err).Msg("flushed keys cannot be removed")
+			default:
+				k.o.Logger.Info().Int("records", removed).Msg("flushed keys are removed")
+			}
+			wanted = k.purges.Add(-wanted)
 		}
-		k.o.Logger.Info().Int("records", removed).Msg("flushed keys are removed")
 	})
 }
 
+// ResumePurge removes the flushed records that StartCount has found.
+func (k *Keyspace) ResumePurge() {
+	if k.unpurged.Swap(false) {
+		k.startPurge()
+	}
+}
+
+// isFlushed reports whether a flush covers all of a record.
+func (k *Keyspace) isFlushed(stored, value []byte) bool {
+	_, db, _, err := key.ParseUser(stored)
+	if err != nil || k.o.Replica.Horizon(db) == 0 {
+		return false
+	}
+	dot, _, _, err := version.PeekNewest(value)
+	return err == nil && dot.Time <= k.o.Replica.Horizon(db)
+}
+
 // Purging reports whether flushed records are being removed.
-func (k *Keyspace) Purging() bool { return k.purging.Load() }
+func (k *Keyspace) Purging() bool { return k.purges.Load() > 0 }

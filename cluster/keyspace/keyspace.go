@@ -63,7 +63,8 @@ type Keyspace struct {
 	o Options
 
 	flushing sync.Mutex   // held while a horizon is stored
-	purging  atomic.Bool  // flushed records are being removed
+	purges   atomic.Int32 // the flushes whose records are still to be removed
+	unpurged atomic.Bool  // the node has started with flushed records
 	expired  atomic.Int64 // see Expired
 }
 

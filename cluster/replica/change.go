@@ -7,6 +7,7 @@ type Change struct {
 	Key, Value []byte // a nil Value keeps the present record
 	Remove     bool   // remove the record
 	Delta      uint64 // change of the sum of the key's leaf
+	Frees      bool   // it frees space, although its records do not show that; see Frees
 	Beside     []Record
 	Next       *Change // a further change of the same batch, or nil
 }

@@ -117,6 +117,7 @@ func (r *Replica) collectElements(at []byte, pace func(bytes int) bool) error {
 			if !s.Object.Collection.Used {
 				return nil, nil
 			}
+			s.Frees = true
 			return r.edit(s, k, &s.Object, func(c *collection.Copy) { next = c.Collect(from) })
 		})
 		if from = next; next == nil || !pace(collection.PartSize) {

@@ -161,14 +161,3 @@ func (r *Replica) AwaitStore() {
 		r.awaitStore(false)
 	}
 }
-
-// Refuser is a Store that knows in advance that it refuses writes.
-type Refuser interface{ WriteError() error }
-
-// WriteError returns why the store refuses writes at present, nil if it takes them.
-func (r *Replica) WriteError() error {
-	if s, ok := r.store.(Refuser); ok {
-		return s.WriteError()
-	}
-	return nil
-}

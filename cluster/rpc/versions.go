@@ -12,6 +12,7 @@ import "fmt"
 // cluster.
 //
 // New in 9:
+//   - The operation drop-expired, and the mark of requests for elements that a write waits for.
 //   - Branches of a transaction hold their keyspace events, and report them on request.
 //   - The operation move-announce, and times in the marks of WATCH.
 //   - A Pong has the uptime of its sender, and requests may have the flag wire.Timed.
