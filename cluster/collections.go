@@ -2,9 +2,12 @@ package cluster
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
 	"kvstore/cluster/ring"
 )
 
@@ -23,7 +26,11 @@ func (c *collections) Go(deadline time.Time, fn func(context.Context)) {
 
 // AskElements implements coordinator.Collections.
 func (c *collections) AskElements(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
-	return c.n.calls.Ask(ctx, to, call.Elements, request)
+	answer, err := c.n.calls.Ask(ctx, to, call.Elements, request)
+	if e, ok := errors.AsType[*call.Error](err); ok && e.Text == coordinator.ErrFull.Error() {
+		err = fmt.Errorf("node %s: %w", e.Node, coordinator.ErrFull)
+	}
+	return answer, err
 }
 
 // AskQuery implements coordinator.Collections.

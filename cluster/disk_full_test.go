@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage/vfs"
 )
@@ -43,6 +45,19 @@ func withReserve(disk *vfs.Mem) func(*Options) {
 	return func(o *Options) {
 		o.Ops, o.Storage.FS, o.Storage.Reserve, o.Storage.MemtableSize = fullOps, disk, fullReserve, 1<<20
 	}
+}
+
+func threeWithReserve(t *testing.T) ([]*Node, []*vfs.Mem) {
+	t.Helper()
+	disks := []*vfs.Mem{vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}
+	nodes := []*Node{openAlone(t, withReserve(disks[0]))}
+	for i, disk := range disks[1:] {
+		nodes = append(nodes, openBeside(t, nodes[0], withReserve(disk), func(o *Options) { o.Name = fmt.Sprint("n", i) }))
+	}
+	soon(t, "one ring", func() bool {
+		return nodes[1].ring.epoch() == nodes[2].ring.epoch() && len(nodes[1].Ring().Transfers) == 0
+	})
+	return nodes, disks
 }
 
 func (n *Node) runAtAll(t *testing.T, op string, key any) (found bool, err error) {
@@ -92,11 +107,7 @@ func TestFullDisksRecover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			disks := []*vfs.Mem{vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}
-			nodes := []*Node{openAlone(t, withReserve(disks[0]))}
-			for i, disk := range disks[1:] {
-				nodes = append(nodes, openBeside(t, nodes[0], withReserve(disk), func(o *Options) { o.Name = fmt.Sprint("n", i) }))
-			}
+			nodes, disks := threeWithReserve(t)
 			for _, op := range c.fill {
 				nodes[0].eachKey(t, op)
 			}
@@ -119,6 +130,39 @@ func TestFullDisksRecover(t *testing.T) {
 	}
 }
 
+// A write of a large collection first makes its replicas equal. Full disks must not keep it from being
+// deleted, whether its first replica is a little or far behind, or far ahead.
+func TestFullDisksDeleteCollectionsThatDiffer(t *testing.T) {
+	t.Parallel()
+	k := replica.Key{Token: ring.TokenOf(0, []byte("0")), Name: []byte("0")}
+	for _, items := range [][3]int{{1, 2, 3}, {1, 20, 20}, {20, 1, 1}} {
+		t.Run(fmt.Sprint(items), func(t *testing.T) {
+			t.Parallel()
+			nodes, disks := threeWithReserve(t)
+			source := openAlone(t, withReserve(vfs.NewMem()))
+			from := func(request []byte) ([]byte, error) { return source.replica.ServeElements(request, replica.Trust{}) }
+			for _, n := range nodes {
+				soon(t, "whole copies", func() bool { _, err := n.runAtAll(t, "get", 0); return err == nil })
+			}
+			r := nodes[0].Ring()
+			for length := 1; length <= slices.Max(items[:]); length++ {
+				soon(t, "an item", func() bool { _, err := source.runAtAll(t, "push", 0); return err == nil })
+				for i, n := range nodes {
+					if items[slices.Index(r.Replicas(r.PartitionOf(k.Token)), n.id.Node)] != length {
+						continue
+					}
+					if err := n.replica.Pull(k, from, replica.Trust{Whole: true}); err != nil {
+						t.Fatal(err)
+					}
+					n.fillUp(t, disks[i])
+				}
+			}
+			del := &coordinator.Request{Op: fullOps["del"], Key: k.Name, Args: [][]byte{nil}}
+			soon(t, "the deletion", func() bool { return nodes[0].Do(t.Context(), del) == nil })
+		})
+	}
+}
+
 // A full disk takes the writes on which the freeing of space depends, and no others.
 func TestWritesThatUseTheReserve(t *testing.T) {
 	t.Parallel()
@@ -137,6 +181,8 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 		"a hint":            {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), coordinator.ErrFull},
 		"the end of a hint": {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted}}}), nil},
 		"a transaction":     {n.replica.WriteError(func() bool { return false }), coordinator.ErrFull},
+		"a small loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), nil},
+		"a large loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: noise(fullReserve / 7)}}}), coordinator.ErrFull},
 		"one that deletes":  {n.replica.WriteError(func() bool { return true }), nil},
 	} {
 		if !errors.Is(c.got, c.want) {

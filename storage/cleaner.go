@@ -146,6 +146,7 @@ func (d *DB) retryFullDisk() {
 	if errors.Is(d.refused, ErrFull) {
 		d.refused = nil
 		d.reserve.urgentAllowed.Store(false)
+		d.reserve.borrowed.Store(0)
 		d.logger.Info().Msg("the disk has room again, writes are taken")
 	}
 	d.stallCond.Broadcast()

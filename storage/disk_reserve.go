@@ -24,6 +24,8 @@ type reserve struct {
 	// urgentAllowed reports that urgent operations may be written although the disk is full. The
 	// cleaner sets it. It is cleared when the reserve is used up, or when the disk has space again.
 	urgentAllowed atomic.Bool
+	// borrowed is what Borrow has granted since the disk became full.
+	borrowed atomic.Int64
 	// lend is set while the reclaimer needs its part.
 	lend atomic.Bool
 }
@@ -202,6 +204,20 @@ func (d *DB) NoteFull(err error) {
 	if d.options.Reserve > 0 && d.logError() == nil {
 		_ = d.refuse(err)
 	}
+}
+
+// Borrow reports whether some bytes may be written as urgent although they free no space. Such writes
+// get half of the reserve for deletions.
+func (d *DB) Borrow(size int) bool {
+	r := &d.reserve
+	if d.UrgentError() != nil {
+		return false
+	}
+	if r.borrowed.Add(int64(size)) > r.deletions.size/2 {
+		r.borrowed.Add(-int64(size))
+		return false
+	}
+	return true
 }
 
 // UrgentError is WriteError for urgent operations.

@@ -20,7 +20,10 @@ func (w *writeOp) reconcile(with []holder) {
 		defer c.o.EndTurn()
 		if err := w.exchange(ctx, with); err != nil {
 			c.o.Missed(w.part)
-			w.enter(w.end(fmt.Errorf("%w: %w: %s", ErrNoQuorum, errUnequal, err.Error())))
+			if w.wrote || w.state != writeReading || !errors.Is(err, ErrFull) { // else a replica that lacks less may run the write
+				err = fmt.Errorf("%w: %w: %s", ErrNoQuorum, errUnequal, err.Error())
+			}
+			w.enter(w.end(err))
 			return
 		}
 		w.reconciled = true
@@ -39,7 +42,7 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 			continue
 		}
 		trust, err := w.trustIn(h, peer(h))
-		switch {
+		switch trust.Awaited = true; {
 		case err != nil:
 		case c.o.Terms != nil && c.o.Terms.Used():
 			err = c.pull(ctx, w.key, h.id, trust)
@@ -57,7 +60,15 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 		if h.id == c.o.Self || h.fallback {
 			continue
 		}
-		if err := c.o.Replica.Push(w.key, peer(h), 0); err != nil {
+		to := peer(h)
+		if c.o.Gate == nil || c.o.Gate.Allows(replica.AwaitedSince) == nil {
+			to = replica.Awaited(to)
+		}
+		// A replica with a full disk may keep its gaps, or nothing could free its space. It takes only
+		// effects that do. A run without an effect is confirmed afterwards.
+		if err := c.o.Replica.Push(w.key, to, 0); errors.Is(err, ErrFull) && w.state == writeReading {
+			c.o.Missed(w.part)
+		} else if err != nil {
 			return err
 		}
 	}

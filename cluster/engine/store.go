@@ -104,7 +104,7 @@ func (s Store) Apply(c *replica.Change) error {
 		addChange(b, c)
 	}
 	_, err := s.DB.Apply(b)
-	if errors.Is(err, storage.ErrFull) && s.makesRoom(c) {
+	if errors.Is(err, storage.ErrFull) && (s.makesRoom(c) || c.Borrows && s.DB.Borrow(size)) {
 		b.Urgent = true
 		_, err = s.DB.Apply(b)
 	}

@@ -8,8 +8,11 @@ type Change struct {
 	Remove     bool   // remove the record
 	Delta      uint64 // change of the sum of the key's leaf
 	Frees      bool   // it frees space, although its records do not show that; see Frees
-	Beside     []Record
-	Next       *Change // a further change of the same batch, or nil
+	// Borrows lets the change use a part of the reserve of a full disk. A large collection can only be
+	// deleted or shortened after its replicas have become equal.
+	Borrows bool
+	Beside  []Record
+	Next    *Change // a further change of the same batch, or nil
 }
 
 // Record is a record of the engine. In Change.Beside it is a record of a system key, which is

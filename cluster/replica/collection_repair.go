@@ -20,6 +20,8 @@ type Trust struct {
 	Whole bool
 	// ReplaceUpTo is the horizon up to which the local values yield to the other copy's; see Repair.
 	ReplaceUpTo hlc.Timestamp
+	// Awaited says that a client's write waits for the merge; see Change.Borrows.
+	Awaited bool
 }
 
 // mergePart merges s.Other, which has all elements of the other copy in some ranges. The local
@@ -74,6 +76,7 @@ func (r *Replica) storePart(k Key, part []byte, trust Trust, ranges []collection
 	for {
 		var left []collection.Range
 		err := r.await(k, trust.Whole, func(s *Scratch) (write []byte, err error) {
+			s.Borrows = trust.Awaited
 			if err := s.Other.Decode(part); err != nil {
 				return nil, err
 			}

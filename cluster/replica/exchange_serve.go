@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 
@@ -41,7 +42,23 @@ const (
 	opInstall = 9
 	// opEnd ends a session.
 	opEnd = 10
+
+	// awaited is a bit of the operation that stands for Trust.Awaited.
+	awaited = 0x80
 )
+
+// AwaitedSince is the first protocol version with the requests of Awaited.
+const AwaitedSince = 9
+
+// Awaited returns a Peer that merges with Trust.Awaited.
+func Awaited(peer Peer) Peer {
+	return func(request []byte) ([]byte, error) {
+		request = bytes.Clone(request)
+		op, _, _ := version.Elements(request).Cut()
+		op[0] |= awaited
+		return peer(request)
+	}
+}
 
 var errMalformed = errors.New("malformed message about the elements of a collection")
 
@@ -87,7 +104,7 @@ func ParseRequest(request []byte) (k Key, use Use, err error) {
 	if k, err = KeyOf(at); err != nil || len(op) != 1 && len(op) != 1+8 || k.DB >= Databases {
 		return k, use, errMalformed
 	}
-	if op[0] == opMerge || op[0] == opDigests || op[0] >= opStage && op[0] <= opInstall {
+	if op := op[0] &^ awaited; op == opMerge || op == opDigests || op >= opStage && op <= opInstall {
 		use = AsTarget
 	}
 	return k, use, nil
@@ -97,6 +114,9 @@ func ParseRequest(request []byte) (k Key, use Use, err error) {
 func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err error) {
 	k, _, err := ParseRequest(request)
 	op, _, rest := version.Elements(request).Cut()
+	if err == nil && op[0]&awaited != 0 {
+		op, trust.Awaited = append([]byte{op[0] &^ awaited}, op[1:]...), true
+	}
 	ranges, part, ok := cutRanges(rest)
 	switch {
 	case err != nil || !ok || op[0] < opSplit || op[0] > opEnd || op[0] > opHorizon && len(op) == 1 || op[0] == opSplit && len(ranges) != 1:

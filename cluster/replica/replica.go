@@ -305,8 +305,8 @@ func (r *Replica) attempt(t Applier, k Key, block blocking) (ready bool, err err
 			defer r.onBypass(k.Token)()
 		}
 	}
-	if more || s.Frees {
-		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Frees: s.Frees, Beside: s.Beside})
+	if more || s.Frees || s.Borrows {
+		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Frees: s.Frees, Borrows: s.Borrows, Beside: s.Beside})
 	} else {
 		err = r.store.Set(s.key, write, delta)
 	}
@@ -401,7 +401,8 @@ func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
 		clear(s.Beside)
 		s.Beside, s.Remove = s.Beside[:0], false
 	}
-	s.raw, s.expiry, s.Frees, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, false, collectionUse{}
+	s.raw, s.expiry, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, collectionUse{}
+	s.Frees, s.Borrows = false, false
 	var value []byte
 	var found bool
 	if ready = s.snapshot != nil; ready {

@@ -14,6 +14,7 @@ type Scratch struct {
 	Beside   []Record // stored in the same batch
 	Remove   bool     // remove the record, whatever Apply returns
 	Frees    bool     // see Change.Frees
+	Borrows  bool     // see Change.Borrows
 	Reported bool     // the soft primary reports the write to caches; see Observer
 	// InOrder says that the partition's first replica has the object, and sends it to all others in
 	// order. Leaving it false is always safe, but makes reads slower; see OnBypass.

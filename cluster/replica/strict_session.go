@@ -98,7 +98,7 @@ func (r *Replica) serveSession(id uint64, op byte, k Key, ranges []collection.Ra
 	case opStage:
 		err = x.stage(ranges, part)
 	case opBuild:
-		err = r.build(x, k, part)
+		err = r.build(x, k, part, trust)
 	case opInstall:
 		if err = r.install(x, k, part, trust); err == ErrGap {
 			answer, err = []byte{1}, nil
@@ -138,7 +138,7 @@ func (x *session) stage(ranges []collection.Range, part []byte) error {
 }
 
 // build adds elements to the session's own collection. That needs no lock.
-func (r *Replica) build(x *session, k Key, part []byte) error {
+func (r *Replica) build(x *session, k Key, part []byte, trust Trust) error {
 	s := &Scratch{collectionUse: collectionUse{MayBlock: true}}
 	if err := s.Other.Decode(part); err != nil {
 		return err
@@ -157,12 +157,13 @@ func (r *Replica) build(x *session, k Key, part []byte) error {
 	r.AwaitStore()
 	defer r.endTurn()
 	defer r.swept.Store(false) // again, for a sweep that has passed meanwhile
-	return r.store.Apply(&Change{Beside: append(s.Beside, r.obsolete(k.Token, x.tree))})
+	return r.store.Apply(&Change{Borrows: trust.Awaited, Beside: append(s.Beside, r.obsolete(k.Token, x.tree))})
 }
 
 // install stores a head with the elements that the session has got.
 func (r *Replica) install(x *session, k Key, head []byte, trust Trust) error {
 	return r.await(k, trust.Whole, func(s *Scratch) ([]byte, error) {
+		s.Borrows = trust.Awaited
 		if err := s.Other.Decode(head); err != nil {
 			return nil, err
 		}
