@@ -26,6 +26,9 @@ const (
 	removalsSize   = 8 + 4
 )
 
+// countedTypes are the types whose counts the summary has. A further type needs a new form.
+var countedTypes = [...]Type{TypeHash, TypeSet, TypeSortedSet, TypeList}
+
 // HasCollection reports whether an encoded object has a collection.
 func HasCollection(b []byte) bool { return len(b) > 0 && b[0] == formCollection }
 
@@ -104,8 +107,8 @@ func (o *Object) appendHead(dst []byte) []byte {
 	for _, v := range [...]uint64{uint64(c.Expiry.Time), uint64(c.Expiry.Node), uint64(c.Expiry.At), uint64(c.Replaced)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	for _, n := range s.Counts[TypeHash:] {
-		dst = binary.AppendUvarint(dst, uint64(n))
+	for _, t := range countedTypes {
+		dst = binary.AppendUvarint(dst, uint64(s.Counts[t]))
 	}
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(s.Bytes)), uint64(s.Oldest))
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, s.Living), s.Digest)
@@ -141,7 +144,7 @@ func (o *Object) decodeCollection(b []byte) (err error) {
 	}
 	c.Expiry.Time, c.Expiry.Node, c.Expiry.At = hlc.Timestamp(f.uvarint()), Incarnation(f.uvarint()), f.size()
 	c.Replaced = hlc.Timestamp(f.uvarint())
-	for t := TypeHash; t < types; t++ {
+	for _, t := range countedTypes {
 		s.Counts[t] = int(f.size())
 	}
 	s.Bytes, s.Oldest = int(f.size()), hlc.Timestamp(f.uvarint())

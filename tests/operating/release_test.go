@@ -60,6 +60,8 @@ func startReleased(t *testing.T, released string, settings ...string) (nodes []*
 	return nodes
 }
 
+const setScript = "return redis.call('SET', KEYS[1], ARGV[1])"
+
 // padding makes the collections of writeAllTypes outgrow one record within a few rounds.
 var padding = strings.Repeat("x", 200)
 
@@ -98,9 +100,9 @@ func readAllTypes(i int) []exchange {
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	nodes := startReleased(t, previous)
-	c := process.Dial(t, nodes[2].Client)
+	program, c := nodes[0].Program, process.Dial(t, nodes[2].Client)
 	c.Expect("ACL SETUSER app on >p ~* &* +@all -flushall", "OK")
-	script := c.Do("SCRIPT", "LOAD", "return redis.call('SET', KEYS[1], ARGV[1])")
+	script := c.Do("SCRIPT", "LOAD", setScript)
 	c.Expect("SET before x EX 100000", "OK")
 	c.Expect("INCRBY counter 5", "5")
 	for _, n := range nodes {
@@ -139,6 +141,44 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 			c.Expect(x.command, x.reply)
 		}
 	}
+	opensWhole(t, program)
+}
+
+// opensWhole has a released program write all types and crash. Then it opens the directory and a backup.
+func opensWhole(t *testing.T, program string) {
+	t.Helper()
+	const rounds = 30
+	n := process.New(t, "single", tolerantTimeouts...)
+	n.Program = program
+	c := process.Dial(t, n.Start().Client)
+	c.Expect("ACL SETUSER app on >p ~* +@all", "OK")
+	w := startRounds(t, []*process.Node{n}, writeAllTypes(c.Do("SCRIPT", "LOAD", setScript)))
+	w.awaitWrites(rounds)
+	w.stopWithoutErrors()
+	backup := backUpReleased(t, n)
+	c.Expect("SET after backup", "OK")
+	n.Kill()
+	n.Program = ""
+	for _, after := range []string{"backup", "(nil)"} {
+		c := login(t, n.Start(), "app p")
+		for _, x := range append(readAllTypes(w.count()-1), exchange{"GET after", after}) {
+			c.Expect(x.command, x.reply)
+		}
+		destroy(t, n)
+		mustRun(t, "restore", backup, "--storage.dir="+n.Data())
+	}
+}
+
+// backUpReleased is backUp with the node's own program.
+func backUpReleased(t *testing.T, n *process.Node) string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "backup")
+	cmd := exec.Command(n.Program, "backup", dir, "--admin.listen="+n.Admin)
+	cmd.Env = []string{"KVSTORE_USER=app", "KVSTORE_PASSWORD=p"}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("backup of %s: %v\n%s", n.Name, err, out)
+	}
+	return dir
 }
 
 // publishes checks that a message from a client of one node reaches a subscriber of another one.
@@ -178,13 +218,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	c.Expect("DEL deleted", "1")
 	w.awaitWrites(100)
 	w.stopWithoutErrors()
-	var backups []string
-	for _, n := range nodes[:2] {
-		backups = append(backups, filepath.Join(t.TempDir(), "backup"))
-		if out, err := exec.Command(program, "backup", backups[len(backups)-1], "--admin.listen="+n.Admin).CombinedOutput(); err != nil {
-			t.Fatalf("backup of %s: %v\n%s", n.Name, err, out)
-		}
-	}
+	backups := []string{backUpReleased(t, nodes[0]), backUpReleased(t, nodes[1])}
 	nodes[0].Stop()
 	nodes[1].Kill() // its log is replayed
 	check := func(nodes []*process.Node, level string) {

@@ -1,0 +1,53 @@
+package collection
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"kvstore/cluster/version"
+	"kvstore/tests/pinned"
+)
+
+// The records and pages of each type, with one leaf and with several.
+func TestPinnedPages(t *testing.T) {
+	p := pinned.Open(t)
+	for _, c := range []struct {
+		name string
+		kind version.Type
+		add  func(c *Copy, i int)
+	}{
+		{"hash", version.TypeHash, func(c *Copy, i int) { c.Put(number(i), []byte("value")); c.Add([]byte("counter"), 2) }},
+		{"set", version.TypeSet, func(c *Copy, i int) { c.Put(number(i), nil) }},
+		{"sorted set", version.TypeSortedSet, func(c *Copy, i int) { c.SetScore(number(i), 2.5-float64(i)); c.AddScore([]byte("sum"), 0.5) }},
+		{"list", version.TypeList, func(c *Copy, i int) { c.Push(i%2 == 0, number(i)) }},
+	} {
+		for _, size := range []int{4, 60} {
+			s, name := newStored(t), fmt.Sprint(c.name, " of ", size)
+			s.run(c.kind, func(copy *Copy) {
+				for i := range size {
+					c.add(copy, i)
+				}
+			})
+			s.node++
+			s.run(c.kind, func(copy *Copy) {
+				if copy.RemoveRange(1, 1); c.kind == version.TypeList {
+					copy.Insert(1, []byte("between"))
+				}
+				copy.Expire(2e12)
+			})
+			s.check()
+			tree := binary.BigEndian.AppendUint64(nil, TreeOf(s.head)) // a random number
+			if len(s.pages) > 0 {
+				s.head = bytes.Replace(s.head, tree, []byte("the tree"), 1)
+			}
+			p.Check(name, s.head)
+			for _, at := range slices.SortedFunc(maps.Keys(s.pages), func(a, b [2]uint64) int { return slices.Compare(a[:], b[:]) }) {
+				p.Check(fmt.Sprint(name, ", page ", at[1]), s.pages[at])
+			}
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package datadir
+
+import (
+	"errors"
+	"testing"
+
+	"kvstore/cluster/forming"
+	"kvstore/storage/vfs"
+	"kvstore/tests/pinned"
+)
+
+func TestPinnedFiles(t *testing.T) {
+	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
+	check := func(name, suffix string) {
+		b, err := vfs.ReadFile(d.FS, "data/"+name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Check(name+suffix, b)
+	}
+	id := Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot", Clean: true, Left: true, AutoRemoved: true, Location: Location{"4:5", "6"}, Unproven: 7, Restored: true}
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(id), d.SaveClock(8), d.NoteMember(), d.SavePromise(forming.Promise{Cluster: 9, Founder: 10}),
+		d.SaveFrozen(11), d.SavePlanned(12, 13), d.SaveReceipts([]byte("receipts")), d.SaveUsers([]byte("users")), d.BeginRestore()); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"node.json", "clock", "member", "promise", "frozen", "planned", "receipts", "users", "restoring"} {
+		check(name, "")
+	}
+	id.Format = FormatCollections
+	if err := d.SaveIdentity(id); err != nil {
+		t.Fatal(err)
+	}
+	check("node.json", " with collections")
+}

@@ -1,0 +1,49 @@
+package pubsub
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/tests/pinned"
+)
+
+func TestPinnedNotices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, n := pinned.Open(t), newNetwork(t, 2)
+		a, b := n.hubs[0], n.hubs[1]
+		a.o.EndTurn = func() {}
+		step := func(name string, do func()) {
+			do()
+			for seen := map[string]bool{}; len(n.queue) > 0; {
+				next := n.queue[0]
+				n.queue = n.queue[1:]
+				if name := fmt.Sprintf("%s, notice %d from %d", name, next.m.Method, next.from); !seen[name] {
+					seen[name] = true
+					p.Check(name, next.m.Body)
+				}
+				n.hubs[next.to-1].Receive(next.from, &next.m)
+			}
+		}
+		k := replica.Key{DB: 1, Name: []byte("key")}
+		step("interest", func() { _, _ = a.Subscribe(Pattern, "n*", new(recorder), 0) })
+		step("connection", func() { a.PeerDown(2); b.PeerDown(1); a.PeerUp(2); b.PeerUp(1) })
+		step("shard channel", func() { _, _ = a.Subscribe(Shard, "s", new(recorder), 0) })
+		step("channel", func() { _, _ = a.Subscribe(Channel, "c", new(recorder), 0) })
+		step("probe", func() { a.Sync(func() {}) })
+		step("message", func() { b.Publish(Channel, []byte("news"), []byte("text")) })
+		step("cache", func() { a.SetCache(new(recorder)) })
+		step("read", func() { b.Read(1, 5, k.Name) })
+		step("waiter", func() { _, _ = a.Wait([]Queue{QueueOf(k.DB, k.Name, true)}, func() {}) })
+		step("change", func() {
+			b.Written(&coordinator.Change{Key: k, Writer: coordinator.Writer{Node: 1, Client: 5, Request: 6}})
+		})
+		step("store", func() { k.Token = ring.TokenOf(k.DB, k.Name); b.Stored(k, false) })
+		step("deposit", func() { a.Deposit([]byte("item")) })
+		p.Check("methods", fmt.Append(nil, noticeBegin, noticeSnapshot, noticeInterest, noticeProbe, noticeMessage, noticeChanged, noticeRead,
+			noticeStored, noticePart, noticeAck, noticeRestart, noticeDeposit))
+	})
+}

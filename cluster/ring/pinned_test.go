@@ -1,0 +1,31 @@
+package ring
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"kvstore/tests/pinned"
+)
+
+// The rings are read from their bytes, so a change of placement does not change them.
+func TestPinnedRings(t *testing.T) {
+	p := pinned.Open(t)
+	r := must(t)(Decode(pinned.File(t, "moving.ring", func() []byte { return busyRing(t).Encode() })))
+	for i, change := range []func(){
+		func() {},
+		func() { r.Members[0].Full = 2 * r.Members[0].Weight },
+		func() { r.FormerN = r.N - 1 },
+		func() { r.Protected = true },
+		func() { r.Gone = append(r.Gone, Gone{ID: 99, Name: "gone", Removed: true, Auto: true}) },
+	} {
+		change()
+		b := r.Encode()
+		if again := must(t)(Decode(b)); int(b[len(codecMagic)]) != 2+i || !bytes.Equal(again.Encode(), b) {
+			t.Errorf("version %d is written as %d, or changes when it is read", 2+i, b[len(codecMagic)])
+		}
+		p.Check(fmt.Sprint("version ", 2+i), b)
+	}
+	p.Check("hash", fmt.Append(nil, r.Hash()))
+	p.Check("tokens", fmt.Append(nil, TokenOf(0, []byte("key")), TokenOf(3, []byte("a{tag}b"))))
+}

@@ -1,0 +1,32 @@
+package wire
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"kvstore/tests/pinned"
+)
+
+func TestPinnedMessages(t *testing.T) {
+	p := pinned.Open(t)
+	for kind := Hello; kind <= Collect; kind++ {
+		for _, flags := range []Flags{0, Fallback, Relay} {
+			if flags == Relay && kind != Replicate && kind != ReplicateMany && kind != ReplicateAck {
+				continue // the release does not send that
+			}
+			m := Message{
+				Kind: kind, Flags: flags, Status: Stale, DB: 2, Mode: 1, Proto: 3, Method: 4, R: -2, W: 5, ID: 300, Now: 0x018bcfe568000007,
+				Epoch: 6, Timeout: time.Second, Token: 0x1faa075bd233109c, Digest: 0x1122334455667788, Origin: 7, Target: 8,
+				Key: []byte("key"), Object: []byte("object"), Op: []byte("op"), Args: [][]byte{[]byte("a"), nil}, Body: []byte("body"), Relay: []byte("relay"),
+			}
+			var b Builder
+			b.Add(&m)
+			p.Check(fmt.Sprintf("%v with flags %d", kind, flags), b.Seal())
+		}
+	}
+	p.Check("statuses", fmt.Appendf(nil, "%d", []Status{
+		OK, Same, Absent, Stale, Expired, WrongEpoch, NotReplica, Full, Overloaded, Failed, Refused, Timeout, NoQuorum, Differs, Running, Superseded,
+	}))
+	p.Check("flags", fmt.Appendf(nil, "%d", []Flags{DigestOnly, Known, Unvouched, Abstains, Repair, NoAck, Covering, Later, Fallback, Refuses, Relay}))
+}

@@ -1,0 +1,31 @@
+package command
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"kvstore/server/acl"
+	"kvstore/tests/pinned"
+)
+
+// Nodes send operations by name, and transactions as programs.
+func TestPinnedPrograms(t *testing.T) {
+	p := pinned.Open(t)
+	var names []string
+	for _, op := range NewTable().Ops() {
+		names = append(names, op.Name)
+	}
+	slices.Sort(names)
+	for name := range strings.FieldsSeq(string(pinned.File(t, "operations.txt", func() []byte { return []byte(strings.Join(names, "\n") + "\n") }))) {
+		if !slices.Contains(names, name) {
+			t.Errorf("the operation %s is gone", name)
+		}
+	}
+	f := newFamily(t, 1)
+	f.session.DB, f.session.Proto, f.session.ID = 1, 3, 5
+	f.session.Account = acl.Fixed(&acl.User{Rights: "~* +get"})
+	p.Check("header", AppendHeader(nil, f.session))
+	p.Check("calls", callList(nil).add(1, []byte("set"), []byte("key"), nil))
+	p.Check("trailer", new(Tx).appendTrailer([]byte("+OK\r\n")))
+}

@@ -1,0 +1,18 @@
+package manifest
+
+import (
+	"testing"
+
+	"kvstore/storage/sum"
+	"kvstore/tests/pinned"
+)
+
+func TestPinnedEdit(t *testing.T) {
+	e := Edit{
+		Next: 1, Log: 2, Flushed: 300, Removed: []uint64{4}, Unranged: []uint64{5}, Unmarked: []uint64{6}, Repair: Mended,
+		Added:  []Table{{Number: 7, Level: 1, Size: 8, MinSeq: 9, MaxSeq: 10, Entries: 11, Deletes: 12, Smallest: []byte("a"), Largest: []byte("z")}},
+		Ranges: []Range{{Seq: 13, Lo: []byte("b"), Hi: []byte("c")}}, Marks: []Mark{{ID: 14, Seq: 15, Lo: []byte("d"), Hi: []byte("e")}},
+		Exact: sum.Set{{Lo: 16, Hi: 17}}, Inexact: sum.Set{{Lo: 18, Hi: 19}},
+	}
+	pinned.Open(t).Check("edit", e.Append(nil))
+}

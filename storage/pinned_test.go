@@ -1,0 +1,111 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"kvstore/storage/key"
+	"kvstore/storage/vfs"
+	"kvstore/tests/pinned"
+)
+
+// writePinned writes each kind of operation to a table and to a log, and returns the files.
+func writePinned(t *testing.T, compression string) map[string][]byte {
+	disk := vfs.NewMem()
+	d, err := Open("db", Options{FS: disk, Compression: compression})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	for round := range 2 {
+		var b Batch
+		for i := range 5 {
+			b.SetSum(pinnedKey(round, i), pinnedValue(i), uint64(i+1))
+		}
+		b.Set(key.AppendSystem(nil, 0x45, []byte{byte(round)}), []byte("system"))
+		b.Set(key.AppendPage(nil, 7, 8, uint64(round)), []byte("page"))
+		b.Delete(pinnedKey(round, 0))
+		b.DeleteSum(pinnedKey(round, 1), 2)
+		b.DeleteRange(pinnedKey(round, 2), pinnedKey(round, 3))
+		if _, err := d.Apply(&b); err != nil {
+			t.Fatal(err)
+		}
+		if err := []func() error{d.Flush, d.Commit}[round](); err != nil {
+			t.Fatal(err)
+		}
+	}
+	names, err := disk.List("db")
+	files := map[string][]byte{}
+	for _, name := range names {
+		if err == nil && name != "LOCK" {
+			if files[name], err = vfs.ReadFile(disk, "db/"+name); errors.Is(err, fs.ErrNotExist) {
+				delete(files, name) // a log that the flush has replaced
+				err = nil
+			}
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func pinnedScrub(t *testing.T) []byte {
+	d := &DB{fs: vfs.NewMem(), dir: "."}
+	d.scrub.position.Store(1)
+	d.scrub.began.Store(2)
+	d.saveScrub()
+	b, err := vfs.ReadFile(d.fs, "SCRUB")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func pinnedKey(round, i int) []byte {
+	return key.AppendUser(nil, uint64(5*round+i)<<50, 1, []byte("key"))
+}
+
+func pinnedValue(i int) []byte { return bytes.Repeat([]byte{'a' + byte(i)}, 100) }
+
+// The numbers of files depend on the order of background work, and the bytes of a compressed block on the
+// version of its library. So such files are only read.
+func TestPinnedFiles(t *testing.T) {
+	p := pinned.Open(t)
+	for name, content := range writePinned(t, "none") {
+		if strings.HasSuffix(name, ".sst") {
+			p.Check("table", content)
+		}
+	}
+	p.Check("position of the scrubber", pinnedScrub(t))
+	for _, compression := range []string{"none", "s2", "zstd"} {
+		var files map[string][]byte
+		disk := vfs.NewMem()
+		err := errors.Join(disk.MkdirAll("db"), json.Unmarshal(pinned.File(t, compression+".json", func() []byte {
+			b, _ := json.MarshalIndent(writePinned(t, compression), "", "\t")
+			return b
+		}), &files))
+		for name, content := range files {
+			err = errors.Join(err, vfs.WriteFile(disk, "db/"+name, content))
+		}
+		d, opened := Open("db", Options{FS: disk})
+		if err := errors.Join(err, opened); err != nil {
+			t.Fatal(err)
+		}
+		for i := range 10 {
+			got, found, err := d.Get(nil, pinnedKey(i/5, i%5))
+			if err != nil || found != (i%5 >= 3) || found && !bytes.Equal(got, pinnedValue(i%5)) {
+				t.Errorf("%s: key %d is %q, %v, %v", compression, i, got, found, err)
+			}
+		}
+		p.Check("sums with "+compression, fmt.Append(nil, d.Sum(0, 1), d.Sum(4<<(50-SumShift), 5<<(50-SumShift)), d.Sum(0, SumLeaves)))
+		if err := d.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+}

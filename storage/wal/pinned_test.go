@@ -1,0 +1,29 @@
+package wal
+
+import (
+	"errors"
+	"testing"
+
+	"kvstore/storage/vfs"
+	"kvstore/tests/pinned"
+)
+
+func TestPinnedLog(t *testing.T) {
+	disk := vfs.NewMem()
+	w, err := Create(disk, "log", 7, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := Begin(nil)
+	for _, op := range []OpKind{OpSet, OpDelete, OpDeleteRange} {
+		record = AppendOp(record, op, []byte("key"), []byte("value"))
+	}
+	for _, op := range []OpKind{OpSet, OpDelete} {
+		record = AppendSumOp(record, op, []byte("key"), []byte("value"), 0x1122334455667788)
+	}
+	if err := errors.Join(w.Write(record, FormatOps, 300, 200), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	b, _ := vfs.ReadFile(disk, "log")
+	pinned.Open(t).Check("log", b)
+}
