@@ -33,10 +33,10 @@ var dropExpired = &coordinator.Op{Name: "drop-expired", Write: true, Protocol: 9
 	}
 }}
 
-// ops returns the operations of clients and those of the node itself.
-func (n *Node) ops() map[string]*coordinator.Op {
+// withOwnOps returns the operations of clients and those of the node itself.
+func withOwnOps(ofClients map[string]*coordinator.Op) map[string]*coordinator.Op {
 	ops := map[string]*coordinator.Op{dropExpired.Name: dropExpired}
-	maps.Copy(ops, n.o.Ops)
+	maps.Copy(ops, ofClients)
 	return ops
 }
 

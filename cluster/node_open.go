@@ -29,7 +29,7 @@ import (
 
 // open opens the directory and builds the parts. Nothing is sent or received before connect.
 func (n *Node) open() error {
-	n.dir = n.dir.Shared()
+	n.dir, n.o.Ops = n.dir.Shared(), withOwnOps(n.o.Ops)
 	n.damage = &damage{ring: n.ring, work: n.work, log: n.log, found: make(chan struct{}, 1)}
 	n.o.Storage.OnDamage = n.damage.notify
 	n.o.Storage.SelfPaced = true // the replica rests
@@ -181,7 +181,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Collections:    &n.collections,
 		Retired:        partitions, OnRetired: lost.note,
 		Changed: n.notices.Written, SyncChanges: n.notices.Sync,
-		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.ops(),
+		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
 		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent,
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
