@@ -197,6 +197,21 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 	soon(t, "the tombstone to be collected", func() bool { return n.Entropy().Collected.Load() > 0 })
 }
 
+// The deletions of a purge take more than the reserve, so it has to wait for space.
+func TestPurgeContinuesWhenTheReserveIsUsedUp(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewMem()
+	n := openAlone(t, withReserve(disk))
+	for i := range 3000 {
+		n.put(t, 0, fmt.Sprintf("%d%x", i, noise(100)), nil)
+	}
+	n.fillUp(t, disk)
+	soon(t, "the flush", func() bool { return n.keyspace.Flush(t.Context(), -1) == nil })
+	soon(t, "the reserve to be used up", func() bool { return n.db.UrgentError() != nil || !n.keyspace.Purging() })
+	disk.SetCapacity(-1)
+	soon(t, "the purge", func() bool { holds, err := engine.Store{DB: n.db}.HoldsUserKeys(); return !holds && err == nil })
+}
+
 // The records of a flush are removed even if the process ends before that.
 func TestPurgeContinuesAfterARestart(t *testing.T) {
 	t.Parallel()
