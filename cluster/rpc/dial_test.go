@@ -18,9 +18,6 @@ func TestDialFailed(t *testing.T) {
 		t.Fatal(err)
 	}
 	nobody := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
 	type failure struct {
 		id    ring.NodeID
 		began time.Time
@@ -46,6 +43,9 @@ func TestDialFailed(t *testing.T) {
 			return rpc.ErrHeld
 		}
 	})
+	if err := l.Close(); err != nil { // only now, so that no transport has got its port
+		t.Fatal(err)
+	}
 	dialer.SetPeers([]rpc.Peer{{ID: 2, Addr: refusing.Addr().String()}, {ID: 3, Addr: refused.Addr().String()}, {ID: 4, Addr: nobody}})
 	for range 6 { // both classes, several times
 		<-displaced[0]
