@@ -9,10 +9,10 @@ FROM     ?= 1# the first of them
 FUZZTIME ?= 10s# for each fuzz target
 FOR      ?= 10m# of faults in a real cluster
 ARCHS    ?= amd64 arm64# of the packages
-PACKAGES ?= ./...# for the race detector
+PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build package test test-packages race sim replay chaos fuzz lint bench profile cover check help
+.PHONY: build package test test-packages race sim replay chaos fuzz lint bench bench-once profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
@@ -65,6 +65,9 @@ lint: ## gofmt, vet, modernizers, staticcheck, govulncheck
 bench: ## compare with redis-server, side by side, and print the table
 	tests/install
 	go run ./benchmarks
+
+bench-once: ## run each Go benchmark of PACKAGES=./... once, to see that it works
+	go test -run '^$$' -bench . -benchtime 1x $(PACKAGES)
 
 profile: ## renew default.pgo, by which the compiler knows what is called most, from short runs of the benchmarks
 	tests/install
