@@ -54,7 +54,7 @@ func (c *client) next() {
 		return
 	}
 	m := w.machines[c.rand.IntN(len(w.machines))]
-	if m.up() == nil || m.out {
+	if m.up() == nil || m.out || m.id() == m.excluded {
 		c.schedule(10 * time.Millisecond)
 		return
 	}

@@ -31,6 +31,7 @@ type machine struct {
 
 	process   *process    // nil while the machine is down
 	nodeID    ring.NodeID // ID of its node, once the node has opened
+	excluded  ring.NodeID // ID of its last node that a forced recovery has excluded
 	starts    int
 	shouldRun bool       // the machine should be up
 	out       bool       // the machine is not part of the cluster; see members.go

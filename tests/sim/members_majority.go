@@ -107,13 +107,15 @@ func (w *World) recoverCluster(s Strike, generation uint64, lost map[*machine]ri
 	})
 }
 
-// returnLost restarts the machines that the recovery excluded. The cluster must refuse them.
+// returnLost restarts the machines that the recovery excluded. The cluster must refuse them. Until it
+// has, they are a second cluster with old data, of which the guide warns. So clients leave them alone.
 func (w *World) returnLost(s Strike, lost map[*machine]ring.NodeID) {
 	for _, m := range w.machines {
 		if id := lost[m]; id != 0 && m.nodeID == id {
 			if !w.isExcluded(m) {
 				w.fail("ring", "the recovery excluded %s, but it is still a member: %+v", m.name(), w.newest.Member(id))
 			}
+			m.excluded = id
 			w.loop.after(s.Length, m.start)
 		}
 	}
