@@ -87,10 +87,12 @@ func (w *writeOp) writer() Writer {
 	return Writer{Node: w.origin, Request: w.originID}
 }
 
-// noteChange prepares the report of a run that has an effect. The caller holds the key's lock.
+// noteChange prepares the report of a run that has an effect. expired is Change.Expired. The caller holds
+// the key's lock.
 func (w *writeOp) noteChange(expired bool) {
 	events := w.call.allEvents()
-	if w.change == nil && (len(events) > 0 || expired || w.call.Notifies&EventChange != 0) {
+	wanted := len(events) > 0 || expired || w.call.Notifies&EventChange != 0
+	if w.change == nil && wanted {
 		w.change = w.c.beginChange(w.key, w.writer())
 		w.originPos = -1 // the reply follows the report
 	}

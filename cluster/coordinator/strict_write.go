@@ -146,7 +146,8 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	if w.call.Notifies != 0 {
-		if expired := o == &s.Object && !w.call.Exists && w.endsExpired(s, w.key, w.call.Now); expired || !w.idle {
+		expired := o == &s.Object && !w.call.Exists && w.endsExpired(s, w.key, w.call.Now)
+		if expired || !w.idle {
 			w.noteChange(expired)
 		}
 	}
