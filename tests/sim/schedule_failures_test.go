@@ -426,6 +426,7 @@ func TestClonedDirectoryIssuesNoDotTwice(t *testing.T) {
 		m.disk, m.lostData = clone, true
 		m.start()
 		s.awaitWhole("to be whole")
+		s.awaitWhole("to be whole again") // the node has noticed the old copy meanwhile, and restarts
 		s.incr(order[0], "4")
 		s.incr(order[1], "5")
 		s.incr(order[0], "6")
