@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/version"
 	"kvstore/server/acl"
 	"kvstore/tests/pinned"
 )
@@ -28,4 +30,21 @@ func TestPinnedPrograms(t *testing.T) {
 	p.Check("header", AppendHeader(nil, f.session))
 	p.Check("calls", callList(nil).add(1, []byte("set"), []byte("key"), nil))
 	p.Check("trailer", new(Tx).appendTrailer([]byte("+OK\r\n")))
+}
+
+// One node makes the mark of a watched key, and another one may compare it.
+func TestPinnedMarks(t *testing.T) {
+	p, o := pinned.Open(t), new(version.Object)
+	mark := func() []byte {
+		c := new(coordinator.Call)
+		if err := coordinator.RunOn(opMark, c, o, 0, nil); err != nil {
+			t.Fatal(err)
+		}
+		return c.Out
+	}
+	p.Check("missing", mark())
+	if _, err := o.Update(version.Dot{Node: 1, Time: 2}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+		t.Fatal(err)
+	}
+	p.Check("existing", mark())
 }
