@@ -337,6 +337,9 @@ func (w *World) mayLose(m *machine, much bool) bool {
 	if much && w.dynamicMembership() && (w.voters() < 3 || !w.votes()) {
 		return false // the loss of one vote would be the loss of the majority
 	}
+	if much && w.dynamicMembership() && !w.keepsReplicas([]*machine{m, nil}) {
+		return false // the other replicas of a partition are dead for good, and not replaced yet
+	}
 	if !much && w.c.Storage.Fsync == storage.SyncAlways {
 		return true
 	}
