@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/load"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -176,7 +177,7 @@ func (q comparedRequests) WriteQuorum(replicas int) int {
 
 // writeQuorum returns how many replicas have an acknowledged write at the least. Levels that count
 // in one data centre mean the smallest one.
-func writeQuorum(r *ring.Ring, w coordinator.Level, replicas int) int {
+func writeQuorum(r *ring.Ring, w op.Level, replicas int) int {
 	local := replicas
 	if r != nil {
 		dcs, holders := map[string]bool{}, map[string]int{}

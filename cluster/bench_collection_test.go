@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -41,7 +42,7 @@ func BenchmarkCollection(b *testing.B) {
 						}
 						n.Submit(r)
 						n.EndTurn()
-						if <-done; r.Err != nil && r.Err != coordinator.ErrSlow {
+						if <-done; r.Err != nil && r.Err != op.ErrSlow {
 							b.Fatal(r.Err)
 						}
 					})

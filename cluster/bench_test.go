@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -23,7 +24,7 @@ func aloneAt(t testing.TB, gossip string) *cluster.Node {
 	t.Helper()
 	o := cluster.Options{
 		Dir: t.TempDir(), Name: "alone", RPC: "127.0.0.1:0", Gossip: gossip, Client: "127.0.0.1:0",
-		Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+		Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	n, err := cluster.Open(o)
 	if err != nil {
@@ -48,7 +49,7 @@ func (f *finished) Complete(*coordinator.Request) { f.ended = true }
 
 // run runs a command again and again on a few keys that are in memory.
 func run(t testing.TB, n *cluster.Node, name string, words ...string) (again func()) {
-	op := command.NewTable().Lookup([]byte(name)).Op
+	operation := command.NewTable().Lookup([]byte(name)).Op
 	const keys = 1000
 	commands := make([][][]byte, keys)
 	for i := range commands {
@@ -57,14 +58,14 @@ func run(t testing.TB, n *cluster.Node, name string, words ...string) (again fun
 			commands[i] = append(commands[i], []byte(w))
 		}
 	}
-	f := &finished{Request: coordinator.Request{Op: op, Proto: 2}}
+	f := &finished{Request: coordinator.Request{Op: operation, Proto: 2}}
 	f.Owner = f
 	i := 0
 	return func() {
 		args := commands[i%keys]
 		i++
 		f.Key, f.Args = args[1], args
-		for slow := true; slow; slow = f.Err == coordinator.ErrSlow { // it is when the process stood still
+		for slow := true; slow; slow = f.Err == op.ErrSlow { // it is when the process stood still
 			f.ended, f.Err = false, nil
 			n.Submit(&f.Request)
 			n.EndTurn()

@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -21,16 +22,16 @@ import (
 type skewed struct {
 	*Node
 	shift atomic.Int64
-	set   *coordinator.Op
+	set   *op.Op
 }
 
 func openSkewed(t *testing.T, i int, join ...string) *skewed {
 	t.Helper()
-	s := &skewed{set: &coordinator.Op{Name: "set", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}}
+	s := &skewed{set: &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}}
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: fmt.Sprintf("n%d", i),
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i), Partitions: 16, Join: join,
-		BootID: "boot", Ops: map[string]*coordinator.Op{"set": s.set}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{"set": s.set}, Logger: zerolog.Nop(),
 		Now: func() time.Time { return time.Now().Add(time.Duration(s.shift.Load())) },
 	})
 	if err != nil {
@@ -53,7 +54,7 @@ func openSkewed(t *testing.T, i int, join ...string) *skewed {
 // write writes one key; what becomes of it is not the matter here.
 func (s *skewed) write(i int) {
 	key := fmt.Appendf(nil, "key%d", i)
-	_ = s.Do(context.Background(), &coordinator.Request{Op: s.set, Key: key, Args: [][]byte{key}, Levels: coordinator.Levels{Timeout: 200 * time.Millisecond}})
+	_ = s.Do(context.Background(), &coordinator.Request{Op: s.set, Key: key, Args: [][]byte{key}, Levels: op.Levels{Timeout: 200 * time.Millisecond}})
 }
 
 // A node whose clock is ten minutes wrong finds out that its own clock is wrong. The other nodes
@@ -112,7 +113,7 @@ func TestAWrongClockIsRefused(t *testing.T) {
 
 // isLate reports whether an error is one of a node that did not run for a while.
 func isLate(err error) bool {
-	return errors.Is(err, coordinator.ErrTimeout) || errors.Is(err, coordinator.ErrSlow)
+	return errors.Is(err, op.ErrTimeout) || errors.Is(err, op.ErrSlow)
 }
 
 // With a full disk the node cannot extend the bound of its clock. It refuses writes like any
@@ -120,11 +121,11 @@ func isLate(err error) bool {
 // room.
 func TestAFullDiskStopsTheClock(t *testing.T) {
 	disk := vfs.NewMem()
-	set := &coordinator.Op{Name: "set", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}
+	set := &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "n1",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*coordinator.Op{"set": set}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{"set": set}, Logger: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -141,15 +142,15 @@ func TestAFullDiskStopsTheClock(t *testing.T) {
 	soon(t, "a write", func() bool { return write() == nil })
 	err = nil
 	disk.SetCapacity(1) // the log has room of its own for a while
-	for end := time.Now().Add(time.Minute); !errors.Is(err, coordinator.ErrFull) && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); !errors.Is(err, op.ErrFull) && time.Now().Before(end); {
 		// A write that the log could not take any more is unknown.
-		if err = write(); err != nil && !errors.Is(err, coordinator.ErrFull) && !isLate(err) {
+		if err = write(); err != nil && !errors.Is(err, op.ErrFull) && !isLate(err) {
 			t.Fatalf("a full disk: %v", err)
 		}
 	}
 	// Until all that was reserved is used up, and the engine has found room or not.
 	for end := time.Now().Add(2 * hlc.DefaultWindow); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if err = write(); !errors.Is(err, coordinator.ErrFull) && !isLate(err) {
+		if err = write(); !errors.Is(err, op.ErrFull) && !isLate(err) {
 			t.Fatalf("a full disk: %v", err)
 		}
 	}

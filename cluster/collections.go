@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -27,8 +27,8 @@ func (c *collections) Go(deadline time.Time, fn func(context.Context)) {
 // AskElements implements coordinator.Collections.
 func (c *collections) AskElements(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
 	answer, err := c.n.calls.Ask(ctx, to, call.Elements, request)
-	if e, ok := errors.AsType[*call.Error](err); ok && e.Text == coordinator.ErrFull.Error() {
-		err = fmt.Errorf("node %s: %w", e.Node, coordinator.ErrFull)
+	if e, ok := errors.AsType[*call.Error](err); ok && e.Text == op.ErrFull.Error() {
+		err = fmt.Errorf("node %s: %w", e.Node, op.ErrFull)
 	}
 	return answer, err
 }

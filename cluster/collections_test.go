@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
@@ -23,22 +24,22 @@ import (
 const listItems = 6000
 
 var (
-	fillList = &coordinator.Op{Name: "fill", Write: true, Type: coordinator.List, Run: func(c *coordinator.Call) {
-		list := c.Replace(coordinator.List)
+	fillList = &op.Op{Name: "fill", Write: true, Type: op.List, Run: func(c *op.Call) {
+		list := c.Replace(op.List)
 		for i := range listItems {
 			list.Push(false, fmt.Appendf(nil, "%099d\n", i))
 		}
 	}}
-	readList = &coordinator.Op{Name: "items", Run: func(c *coordinator.Call) {
-		c.Emit(0, c.Collection(coordinator.List).Len(), false, func(out []byte, e collection.Element) []byte { return append(out, e.Value...) })
+	readList = &op.Op{Name: "items", Run: func(c *op.Call) {
+		c.Emit(0, c.Collection(op.List).Len(), false, func(out []byte, e collection.Element) []byte { return append(out, e.Value...) })
 	}}
 )
 
 // onList runs an operation on the key "list" until it succeeds.
-func (n *Node) onList(t *testing.T, op *coordinator.Op, paged bool) *coordinator.Request {
+func (n *Node) onList(t *testing.T, operation *op.Op, paged bool) *coordinator.Request {
 	t.Helper()
-	r := &coordinator.Request{Op: op, Key: []byte("list"), Args: [][]byte{[]byte("x")}, Paged: paged, Levels: coordinator.Levels{Timeout: time.Minute}}
-	soon(t, op.Name, func() bool { return n.Do(t.Context(), r) == nil })
+	r := &coordinator.Request{Op: operation, Key: []byte("list"), Args: [][]byte{[]byte("x")}, Paged: paged, Levels: op.Levels{Timeout: time.Minute}}
+	soon(t, operation.Name, func() bool { return n.Do(t.Context(), r) == nil })
 	return r
 }
 
@@ -88,7 +89,7 @@ func TestLifeOfALargeList(t *testing.T) {
 		soon(t, "the sweep", func() bool { return len(f.nodes[i].pages(t)) == 0 })
 		for last := false; !last; {
 			page, end, err := r.More.Next(t.Context())
-			if r.Out, last = append(r.Out, page...), end; err != nil || len(page) > coordinator.Large {
+			if r.Out, last = append(r.Out, page...), end; err != nil || len(page) > op.Large {
 				t.Fatalf("a page of %d bytes, %v", len(page), err)
 			}
 		}

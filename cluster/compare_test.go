@@ -14,7 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/antientropy"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -36,8 +36,8 @@ func openPair(t *testing.T, keys int) *equalPair {
 	p := &equalPair{}
 	join := []string{}
 	for i := range p.nodes {
-		fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op, name string) error {
-			if op == vfs.OpRead && strings.HasSuffix(name, ".sst") {
+		fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(operation vfs.Op, name string) error {
+			if operation == vfs.OpRead && strings.HasSuffix(name, ".sst") {
 				p.reads.Add(1)
 			}
 			return nil
@@ -45,7 +45,7 @@ func openPair(t *testing.T, keys int) *equalPair {
 		n, err := Open(Options{
 			Dir: "data", Storage: storage.Options{FS: fs, Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i), Join: join,
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprint("127.0.0.1:", i+1), Partitions: 256,
-			BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -27,15 +28,15 @@ const (
 
 // dropExpired replaces an expired value by a tombstone. It is an ordinary write that depends on the value,
 // so it spares a key that another node has written since.
-var dropExpired = &coordinator.Op{Name: "drop-expired", Write: true, Protocol: 9, Run: func(c *coordinator.Call) {
+var dropExpired = &op.Op{Name: "drop-expired", Write: true, Protocol: 9, Run: func(c *op.Call) {
 	if replica.Expired(c.Object, hlc.FromMillis(c.Now-expiredFor.Milliseconds())) {
 		c.Remove()
 	}
 }}
 
 // withOwnOps returns the operations of clients and those of the node itself.
-func withOwnOps(ofClients map[string]*coordinator.Op) map[string]*coordinator.Op {
-	ops := map[string]*coordinator.Op{dropExpired.Name: dropExpired}
+func withOwnOps(ofClients map[string]*op.Op) map[string]*op.Op {
+	ops := map[string]*op.Op{dropExpired.Name: dropExpired}
 	maps.Copy(ops, ofClients)
 	return ops
 }
@@ -63,14 +64,14 @@ func (n *Node) dropExpiredOf(r *ring.Ring, p ring.Partition) {
 	before := hlc.FromTime(n.clock.Physical(time.Now()).Add(-expiredFor))
 	err := n.replica.EachExpired(first, last, before, func(keys []replica.Key) error {
 		if !n.keeper.OnlyAtReplicas(n.work.Context(), r, p) {
-			return coordinator.ErrNoQuorum
+			return op.ErrNoQuorum
 		}
 		for some := range slices.Chunk(keys, concurrentDrops) {
 			var wg sync.WaitGroup
 			errs := make([]error, len(some))
 			for i, k := range some {
 				wg.Go(func() {
-					all := coordinator.Levels{R: coordinator.All, W: coordinator.All}
+					all := op.Levels{R: op.All, W: op.All}
 					errs[i] = n.Do(n.work.Context(), &coordinator.Request{Op: dropExpired, DB: k.DB, Key: k.Name, Levels: all})
 				})
 			}

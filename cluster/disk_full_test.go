@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -31,14 +32,14 @@ func noise(n int) []byte {
 	return b
 }
 
-var fullOps = map[string]*coordinator.Op{
-	"set": {Name: "set", Write: true, Run: func(c *coordinator.Call) { c.Put(noise(fullValue), 0) }},
+var fullOps = map[string]*op.Op{
+	"set": {Name: "set", Write: true, Run: func(c *op.Call) { c.Put(noise(fullValue), 0) }},
 	// setex makes a value that expired a minute ago.
-	"setex": {Name: "setex", Write: true, Run: func(c *coordinator.Call) { c.Put(noise(fullValue), c.Now-60_000) }},
-	"push":  {Name: "push", Write: true, Run: func(c *coordinator.Call) { c.Collection(coordinator.List).Push(false, noise(fullValue/2)) }},
-	"pop":   {Name: "pop", Write: true, Run: func(c *coordinator.Call) { c.Collection(coordinator.List).RemoveRange(0, 1) }},
-	"del":   {Name: "del", Write: true, Run: (*coordinator.Call).Remove},
-	"get":   {Name: "get", Run: func(*coordinator.Call) {}},
+	"setex": {Name: "setex", Write: true, Run: func(c *op.Call) { c.Put(noise(fullValue), c.Now-60_000) }},
+	"push":  {Name: "push", Write: true, Run: func(c *op.Call) { c.Collection(op.List).Push(false, noise(fullValue/2)) }},
+	"pop":   {Name: "pop", Write: true, Run: func(c *op.Call) { c.Collection(op.List).RemoveRange(0, 1) }},
+	"del":   {Name: "del", Write: true, Run: (*op.Call).Remove},
+	"get":   {Name: "get", Run: func(*op.Call) {}},
 }
 
 func withReserve(disk *vfs.Mem) func(*Options) {
@@ -60,9 +61,9 @@ func threeWithReserve(t *testing.T) ([]*Node, []*vfs.Mem) {
 	return nodes, disks
 }
 
-func (n *Node) runAtAll(t *testing.T, op string, key any) (found bool, err error) {
-	r := &coordinator.Request{Op: fullOps[op], Key: fmt.Append(nil, key), Args: [][]byte{[]byte(op)}}
-	r.Levels = coordinator.Levels{R: coordinator.All, W: coordinator.All, Timeout: 10 * time.Second}
+func (n *Node) runAtAll(t *testing.T, operation string, key any) (found bool, err error) {
+	r := &coordinator.Request{Op: fullOps[operation], Key: fmt.Append(nil, key), Args: [][]byte{[]byte(operation)}}
+	r.Levels = op.Levels{R: op.All, W: op.All, Timeout: 10 * time.Second}
 	err = n.Do(t.Context(), r)
 	return r.Found, err
 }
@@ -173,16 +174,16 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 	}
 	n.fillUp(t, disk)
 	store, hinted := engine.Store{DB: n.db}, hint.AppendKey(nil, 7, replica.Key{Name: []byte("k")})
-	run := func(op string) error { _, err := n.runAtAll(t, op, "list"); return err }
+	run := func(operation string) error { _, err := n.runAtAll(t, operation, "list"); return err }
 	for name, c := range map[string]struct{ got, want error }{
 		"a pop":             {run("pop"), nil},
-		"a push":            {run("push"), coordinator.ErrFull},
-		"a string":          {run("set"), coordinator.ErrFull},
-		"a hint":            {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), coordinator.ErrFull},
+		"a push":            {run("push"), op.ErrFull},
+		"a string":          {run("set"), op.ErrFull},
+		"a hint":            {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), op.ErrFull},
 		"the end of a hint": {store.Apply(&replica.Change{Beside: []replica.Record{{Key: hinted}}}), nil},
-		"a transaction":     {n.replica.WriteError(func() bool { return false }), coordinator.ErrFull},
+		"a transaction":     {n.replica.WriteError(func() bool { return false }), op.ErrFull},
 		"a small loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: []byte("x")}}}), nil},
-		"a large loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: noise(fullReserve / 7)}}}), coordinator.ErrFull},
+		"a large loan":      {store.Apply(&replica.Change{Borrows: true, Beside: []replica.Record{{Key: hinted, Value: noise(fullReserve / 7)}}}), op.ErrFull},
 		"one that deletes":  {n.replica.WriteError(func() bool { return true }), nil},
 	} {
 		if !errors.Is(c.got, c.want) {

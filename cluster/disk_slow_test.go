@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -55,13 +56,13 @@ func (h *hung) release() {
 // of its clients until the disk is back.
 func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 	t.Parallel()
-	put := &coordinator.Op{Name: "put", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}
-	get := &coordinator.Op{Name: "get", Run: func(c *coordinator.Call) { c.Out = append(c.Out, c.Value...) }}
+	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
+	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
 	open := func(disk *hung, name string, join ...string) *Node {
 		n, err := Open(Options{
 			Dir: "data", Storage: storage.Options{FS: &vfs.Faulty{FS: vfs.NewMem(), Inject: disk.inject}, Logger: zerolog.Nop()}, Name: name,
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: join, Partitions: 16,
-			BootID: "boot", Ops: map[string]*coordinator.Op{"put": put, "get": get}, Logger: zerolog.Nop(),
+			BootID: "boot", Ops: map[string]*op.Op{"put": put, "get": get}, Logger: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -82,7 +83,7 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 	})
 	key := []byte("key")
 	write := func(at *Node) error {
-		return at.Do(t.Context(), &coordinator.Request{Op: put, Key: key, Args: [][]byte{key}, Levels: coordinator.Levels{W: coordinator.One, Timeout: time.Minute}})
+		return at.Do(t.Context(), &coordinator.Request{Op: put, Key: key, Args: [][]byte{key}, Levels: op.Levels{W: op.One, Timeout: time.Minute}})
 	}
 	soon(t, "a write", func() bool { return write(m) == nil })
 
@@ -96,11 +97,11 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 		t.Fatal("the clock goes on without its bound")
 	}
 	for range 20 {
-		r := &coordinator.Request{Op: get, Key: key, Levels: coordinator.Levels{R: coordinator.All, Timeout: time.Minute}}
+		r := &coordinator.Request{Op: get, Key: key, Levels: op.Levels{R: op.All, Timeout: time.Minute}}
 		if err := n.Do(t.Context(), r); err != nil || string(r.Out) != "key" {
 			t.Fatalf("a read that needs it: %q, %v", r.Out, err)
 		}
-		if err := write(m); err != nil && !errors.Is(err, coordinator.ErrSlow) {
+		if err := write(m); err != nil && !errors.Is(err, op.ErrSlow) {
 			t.Fatalf("a write of its clients: %v", err)
 		}
 	}

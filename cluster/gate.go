@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -57,7 +58,7 @@ func (g *releaseGate) Allows(protocol uint16) error {
 		return v != 0 && v < protocol
 	}
 	if protocol > g.oldest() && slices.ContainsFunc(g.members(), isOlder) {
-		return coordinator.ErrOldMember
+		return op.ErrOldMember
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/version"
@@ -25,8 +25,8 @@ func TestGate(t *testing.T) {
 		waits          time.Duration
 	}{
 		"upgraded":             {speaks: next, wanted: next},
-		"older":                {speaks: old, wanted: next, want: coordinator.ErrOldMember},
-		"older, met soon":      {speaks: old, wanted: next, meets: call.UpWithin / 2, want: coordinator.ErrOldMember, waits: call.UpWithin / 2},
+		"older":                {speaks: old, wanted: next, want: op.ErrOldMember},
+		"older, met soon":      {speaks: old, wanted: next, meets: call.UpWithin / 2, want: op.ErrOldMember, waits: call.UpWithin / 2},
 		"dead":                 {speaks: old, wanted: next, meets: time.Hour, waits: call.UpWithin},
 		"a record known to it": {speaks: old, wanted: old, meets: time.Hour},
 		"a failing disk":       {speaks: next, wanted: next, disk: errDisk, want: errDisk},
@@ -51,7 +51,7 @@ func TestGate(t *testing.T) {
 				if err != c.want || time.Since(began) != c.waits || g.Adopted(c.wanted) != (err == nil) || g.Adopted(c.wanted+1) {
 					t.Fatalf("%v after %v, adopted %d", err, time.Since(began), g.adopted.Load())
 				}
-				if err == coordinator.ErrOldMember && (saved != nil || g.Allows(c.wanted) != err) || err != nil && g.oldest() != old {
+				if err == op.ErrOldMember && (saved != nil || g.Allows(c.wanted) != err) || err != nil && g.oldest() != old {
 					t.Errorf("refused with formats %v, and protocols from %d", saved, g.oldest())
 				}
 				time.Sleep(time.Hour)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // asked is a client's request.
@@ -24,12 +25,12 @@ func TestHotOfAllMembers(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	get := &coordinator.Op{Name: "get", Run: func(*coordinator.Call) {}}
+	get := &op.Op{Name: "get", Run: func(*op.Call) {}}
 	ask := func(node *Node, key string, times int) {
 		for range times {
 			a := &asked{done: make(chan struct{})}
 			a.Op, a.Key, a.Args, a.Owner = get, []byte(key), [][]byte{[]byte("get"), []byte(key)}, a
-			a.Levels.R, a.Levels.Timeout = coordinator.One, time.Minute
+			a.Levels.R, a.Levels.Timeout = op.One, time.Minute
 			node.coord.Submit(&a.Request)
 			node.EndTurn()
 			select {

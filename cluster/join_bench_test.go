@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -27,10 +28,10 @@ func BenchmarkJoin(b *testing.B) {
 	gossip := l.Addr().String() // where the other one is found
 	l.Close()
 	n := aloneAt(b, gossip)
-	op := command.NewTable().Lookup([]byte("set")).Op
+	operation := command.NewTable().Lookup([]byte("set")).Op
 	for i := range b.N {
 		name := fmt.Appendf(nil, "key:%012d", i)
-		if err := n.Do(b.Context(), &coordinator.Request{Op: op, Proto: 2, Key: name, Args: [][]byte{[]byte("set"), name, []byte(value64)}}); err != nil {
+		if err := n.Do(b.Context(), &coordinator.Request{Op: operation, Proto: 2, Key: name, Args: [][]byte{[]byte("set"), name, []byte(value64)}}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -39,7 +40,7 @@ func BenchmarkJoin(b *testing.B) {
 	b.ResetTimer()
 	m, err := cluster.Open(cluster.Options{
 		Dir: b.TempDir(), Name: "beside", RPC: "127.0.0.1:0", Gossip: "127.0.0.1:0", Client: "127.0.0.1:1", Join: []string{gossip},
-		Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+		Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
 // increment is INCR.
-var increment = &coordinator.Op{
-	Name: "incr", Write: true, Run: func(c *coordinator.Call) { c.Add(1) },
-	After: func(c *coordinator.Call) { c.Out = append(c.Out, c.Object.Value(c.Now, nil).Data...) },
+var increment = &op.Op{
+	Name: "incr", Write: true, Run: func(c *op.Call) { c.Add(1) },
+	After: func(c *op.Call) { c.Out = append(c.Out, c.Object.Value(c.Now, nil).Data...) },
 }
 
 // Clients that count up through all nodes never get a number twice, while one node joins, one

@@ -8,10 +8,10 @@ import (
 
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
@@ -85,13 +85,13 @@ func (n *Node) Ready() error {
 		return err
 	}
 	if err := n.remover.Confirmed(); err != nil {
-		return fmt.Errorf("%w: %w", coordinator.ErrNoQuorum, err)
+		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}
 	if err := n.db.WriteError(); err != nil {
 		return engine.Error(err)
 	}
 	if k := n.coord.Unserved(); k > 0 {
-		return fmt.Errorf("%w: %d partitions take no writes", coordinator.ErrNoQuorum, k)
+		return fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k)
 	}
 	return nil
 }
@@ -201,13 +201,13 @@ func (n *Node) Relieved() uint64 { return n.weight.changes.Load() }
 func (n *Node) ClockSkew() string { return n.skew.text() }
 
 // SetReplication changes the levels of requests that name none.
-func (n *Node) SetReplication(l coordinator.Levels) { n.coord.SetDefaults(l.Or(n.coord.Defaults())) }
+func (n *Node) SetReplication(l op.Levels) { n.coord.SetDefaults(l.Or(n.coord.Defaults())) }
 
 // SetTimeouts changes the time of requests that name none.
 func (n *Node) SetTimeouts(read, write time.Duration) { n.coord.SetTimeouts(read, write) }
 
 // Replication returns N, the ring's once there is one, and the levels of requests that name none.
-func (n *Node) Replication() (int, coordinator.Levels) {
+func (n *Node) Replication() (int, op.Levels) {
 	if r := n.ring.Load(); r != nil {
 		return r.N, n.coord.Defaults()
 	}

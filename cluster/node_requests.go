@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // Submit starts a request on one key; see coordinator.Request.
@@ -30,7 +31,7 @@ func (n *Node) Do(ctx context.Context, r *coordinator.Request) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		if left <= 0 {
-			r.Out, r.Err = r.Out[:0], coordinator.ErrTimeout
+			r.Out, r.Err = r.Out[:0], op.ErrTimeout
 			return r.Err
 		}
 		own := r.Levels.Timeout
@@ -43,7 +44,7 @@ func (n *Node) Do(ctx context.Context, r *coordinator.Request) error {
 	n.EndTurn()
 	<-done
 	if err := n.commits.Commit(); err != nil && r.Err == nil {
-		r.Err = coordinator.ErrTimeout
+		r.Err = op.ErrTimeout
 	}
 	return r.Err
 }
@@ -61,7 +62,7 @@ func (n *Node) Requests() *coordinator.Metrics { return &n.coord.Metrics }
 func (n *Node) Waiting() int { return n.coord.Waiting() }
 
 // Rest returns the rest of a transaction's long reply.
-func (n *Node) Rest(t coordinator.Ticket) coordinator.Pages { return n.coord.Rest(t) }
+func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
 
 // SetPrograms sets the interpreter of transactions; see coordinator.Transaction.
-func (n *Node) SetPrograms(p coordinator.Programs) { n.coord.SetPrograms(p) }
+func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
@@ -23,7 +24,7 @@ func aloneOptions(fs vfs.FS) Options {
 	return Options{
 		Dir: "data", Storage: storage.Options{FS: fs, Logger: zerolog.Nop()}, Name: "alone",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 }
 
@@ -93,11 +94,11 @@ func TestDoKeepsToItsContext(t *testing.T) {
 		var r *coordinator.Request
 		seen := time.Duration(0)
 		r = &coordinator.Request{
-			Op:  &coordinator.Op{Name: "look", Write: true, Run: func(*coordinator.Call) { seen = r.Levels.Timeout }},
-			Key: []byte("k"), Levels: coordinator.Levels{Timeout: c.own},
+			Op:  &op.Op{Name: "look", Write: true, Run: func(*op.Call) { seen = r.Levels.Timeout }},
+			Key: []byte("k"), Levels: op.Levels{Timeout: c.own},
 		}
 		var began time.Time
-		err := coordinator.ErrTimeout
+		err := op.ErrTimeout
 		for isLate(err) && time.Since(began) >= c.want { // its time was over before it was run
 			began = time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), c.ctx)
@@ -111,8 +112,8 @@ func TestDoKeepsToItsContext(t *testing.T) {
 	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
 	defer cancel()
 	ran := false
-	r := &coordinator.Request{Op: &coordinator.Op{Name: "look", Write: true, Run: func(*coordinator.Call) { ran = true }}, Key: []byte("k")}
-	if err := n.Do(ctx, r); err != coordinator.ErrTimeout || ran {
+	r := &coordinator.Request{Op: &op.Op{Name: "look", Write: true, Run: func(*op.Call) { ran = true }}, Key: []byte("k")}
+	if err := n.Do(ctx, r); err != op.ErrTimeout || ran {
 		t.Errorf("its time was over: ran %v, %v", ran, err)
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/term"
@@ -81,7 +81,7 @@ type Options struct {
 	// coordinator.DefaultMaxValue.
 	MaxValue int
 	// Ops are the operations that other nodes may forward to this one, by name.
-	Ops map[string]*coordinator.Op
+	Ops map[string]*op.Op
 
 	// Loops, when set, are the event loops of the front end, which then also read the messages of
 	// other nodes. They must last until Shutdown has returned, and call EndTurn at the end of their
@@ -137,7 +137,7 @@ type (
 type Replication struct {
 	N                         int // with PerDC their sum, or 0
 	PerDC                     []ring.DCReplicas
-	Levels                    coordinator.Levels
+	Levels                    op.Levels
 	ReadTimeout, WriteTimeout time.Duration
 }
 
@@ -210,7 +210,7 @@ func (o *Options) ensureDefaults() {
 	if r.N == 0 {
 		r.N = ring.DefaultN
 	}
-	r.Levels = r.Levels.Or(coordinator.Levels{R: coordinator.Quorum, W: coordinator.Quorum, Mode: coordinator.Sloppy})
+	r.Levels = r.Levels.Or(op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy})
 	if r.ReadTimeout == 0 {
 		r.ReadTimeout = 500 * time.Millisecond
 	}

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/hint"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -46,8 +47,8 @@ func pinnedNode(t *testing.T) *Node {
 	if err := errors.Join(disk.MkdirAll("data"), d.SaveIdentity(datadir.Identity{Node: 1, Incarnation: 2, Boot: "boot", Clean: true}), d.SaveClock(1), d.SaveRing(r)); err != nil {
 		t.Fatal(err)
 	}
-	fields := &coordinator.Op{Name: "fields", Run: func(c *coordinator.Call) { c.Out = fmt.Append(c.Out, c.Collection(coordinator.Hash).Len()) }}
-	return openAloneOn(t, disk, func(o *Options) { o.Ops = map[string]*coordinator.Op{fields.Name: fields} })
+	fields := &op.Op{Name: "fields", Run: func(c *op.Call) { c.Out = fmt.Append(c.Out, c.Collection(op.Hash).Len()) }}
+	return openAloneOn(t, disk, func(o *Options) { o.Ops = map[string]*op.Op{fields.Name: fields} })
 }
 
 // bigEndian joins numbers, with the sizes of their types, and bytes.

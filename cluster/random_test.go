@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -16,15 +17,15 @@ import (
 
 // expiringOps returns operations that write keys, with or without a deadline, and that delete
 // them.
-func expiringOps() (set, del *coordinator.Op) {
-	set = &coordinator.Op{Name: "set", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) {
+func expiringOps() (set, del *op.Op) {
+	set = &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) {
 		deadline := int64(0)
 		if len(c.Args) > 0 {
 			deadline = c.Now + 1
 		}
 		c.Put([]byte("v"), deadline)
 	}}
-	del = &coordinator.Op{Name: "del", Write: true, Run: func(c *coordinator.Call) { c.Remove() }}
+	del = &op.Op{Name: "del", Write: true, Run: func(c *op.Call) { c.Remove() }}
 	return set, del
 }
 
@@ -36,7 +37,7 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "alone",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*coordinator.Op{"set": set, "del": del}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{"set": set, "del": del}, Logger: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -46,8 +47,8 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	write := func(op *coordinator.Op, key string, args ...[]byte) {
-		if err := n.Do(t.Context(), &coordinator.Request{Op: op, Key: []byte(key), Args: args}); err != nil {
+	write := func(operation *op.Op, key string, args ...[]byte) {
+		if err := n.Do(t.Context(), &coordinator.Request{Op: operation, Key: []byte(key), Args: args}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -41,13 +42,13 @@ func (c *choosy) release() {
 func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 5, inMemory)
-	set := &coordinator.Op{Name: "set", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}
-	setnx := &coordinator.Op{Name: "setnx", Write: true, Run: func(c *coordinator.Call) {
+	set := &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
+	setnx := &op.Op{Name: "setnx", Write: true, Run: func(c *op.Call) {
 		if c.Out = append(c.Out, c.Value...); !c.Exists {
 			c.Put(c.Args[0], 0)
 		}
 	}}
-	get := &coordinator.Op{Name: "get", Run: func(c *coordinator.Call) { c.Out = append(c.Out, c.Value...) }}
+	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
 	for _, n := range f.nodes {
 		n.o.Ops["set"], n.o.Ops["setnx"] = set, setnx
 	}
@@ -57,10 +58,10 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 		key = fmt.Append(nil, "k", i)
 	}
 	p := r.PartitionOf(ring.TokenOf(0, key))
-	levels := coordinator.Levels{Timeout: time.Minute}
-	do := func(n *Node, op *coordinator.Op, value string) string {
-		q := &coordinator.Request{Op: op, Key: key, Args: [][]byte{[]byte(value)}, Levels: levels}
-		for err := coordinator.ErrNoQuorum; errors.Is(err, coordinator.ErrNoQuorum); {
+	levels := op.Levels{Timeout: time.Minute}
+	do := func(n *Node, operation *op.Op, value string) string {
+		q := &coordinator.Request{Op: operation, Key: key, Args: [][]byte{[]byte(value)}, Levels: levels}
+		for err := op.ErrNoQuorum; errors.Is(err, op.ErrNoQuorum); {
 			err = n.Do(t.Context(), q)
 		}
 		if q.Err != nil {
@@ -81,8 +82,8 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 	fallback = slices.DeleteFunc(fallback, func(id ring.NodeID) bool { return id == self })
 	soon(t, "a fallback to be reached", func() bool { return n.reach.Usable(fallback[0]) })
 	replies := make(chan string, 3)
-	for _, op := range []*coordinator.Op{get, setnx} {
-		go func() { replies <- do(n, op, "mine") }()
+	for _, operation := range []*op.Op{get, setnx} {
+		go func() { replies <- do(n, operation, "mine") }()
 	}
 	go func() {
 		page, err := n.Scan(t.Context(), ScanQuery{Count: 1000, Slots: ring.AllSlots()})

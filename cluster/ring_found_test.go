@@ -11,9 +11,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/forming"
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -37,7 +37,7 @@ func namedNodes(t *testing.T, size int) []Options {
 		all[i] = Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i+1),
 			Gossip: join[i], RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16,
-			Join: join, BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+			Join: join, BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 	}
 	return all
@@ -169,7 +169,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "stranger",
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
-			BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 		m, err := Open(o)
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/key"
@@ -30,7 +30,7 @@ func openAloneOn(t *testing.T, disk vfs.FS, change ...func(*Options)) *Node {
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "alone",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:1", Partitions: 16,
-		BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	for _, fn := range change {
 		fn(&o)

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/op"
 	"kvstore/storage/vfs"
 )
 
@@ -69,7 +69,7 @@ func TestTheOnlyMemberThatLostItsRingFoundsNone(t *testing.T) {
 	}
 	loseRing(t, disk)
 	n = openAloneOn(t, disk)
-	if err := n.Ready(); n.Ring() != nil || !errors.Is(err, coordinator.ErrNotReady) {
+	if err := n.Ready(); n.Ring() != nil || !errors.Is(err, op.ErrNotReady) {
 		t.Fatalf("ring %v: %v", n.Ring(), err)
 	}
 	if _, err := n.Change(t.Context(), heavier(n.id.Node)); !errors.Is(err, consensus.ErrNoRing) {

@@ -8,12 +8,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/memberkey"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -178,7 +178,7 @@ func (m *ringMember) ready() error {
 		why = *m.joiner.obstacle.Load()
 	}
 	if why != "" {
-		return fmt.Errorf("%w: %s", coordinator.ErrNotReady, why)
+		return fmt.Errorf("%w: %s", op.ErrNotReady, why)
 	}
-	return coordinator.ErrNotReady
+	return op.ErrNotReady
 }

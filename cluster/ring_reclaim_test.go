@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -27,12 +28,12 @@ import (
 func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
-	put := &coordinator.Op{Name: "put", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}
-	get := &coordinator.Op{Name: "get", Run: func(c *coordinator.Call) { c.Out = append(c.Out, c.Value...) }}
+	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
+	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
-		BootID: "boot", Ops: map[string]*coordinator.Op{"put": put}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node { return openAt(t, o) }
 	shut := func(m *Node) {
@@ -48,7 +49,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "key%d", i) }
 	for i := range keys {
 		soon(t, "a write", func() bool {
-			return n.Do(t.Context(), &coordinator.Request{Op: put, Key: key(i), Args: [][]byte{key(i)}, Levels: coordinator.Levels{W: coordinator.All, Timeout: time.Second}}) == nil
+			return n.Do(t.Context(), &coordinator.Request{Op: put, Key: key(i), Args: [][]byte{key(i)}, Levels: op.Levels{W: op.All, Timeout: time.Second}}) == nil
 		})
 	}
 	id, incarnation := m.id.Node, m.id.Incarnation
@@ -73,7 +74,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 		t.Errorf("the refill of %d keys was %+v", keys, f)
 	}
 	for i := range keys {
-		r := &coordinator.Request{Op: get, Key: key(i), Levels: coordinator.Levels{R: coordinator.One, Timeout: time.Minute}}
+		r := &coordinator.Request{Op: get, Key: key(i), Levels: op.Levels{R: op.One, Timeout: time.Minute}}
 		if err := m.Do(t.Context(), r); err != nil || string(r.Out) != string(key(i)) {
 			t.Fatalf("key %d is %q, %v", i, r.Out, err)
 		}
@@ -133,7 +134,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "beside",
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
-		BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node {
 		m, err := Open(o)

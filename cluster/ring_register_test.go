@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/storage"
@@ -78,7 +79,7 @@ func openFleet(t testing.TB, size int, disk func(i int) vfs.FS) *fleet {
 		f.o[i] = Options{
 			Dir: "data", Storage: storage.Options{FS: disk(i), Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i),
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16,
-			BootID: "boot", Ops: map[string]*coordinator.Op{}, Logger: zerolog.Nop(),
+			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 		if b, ok := t.(*testing.B); ok {
 			f.o[i].Dir = b.TempDir()
@@ -158,9 +159,9 @@ func TestTheMajorityIsLost(t *testing.T) {
 	if !errors.Is(err, consensus.ErrNoMajority) || !strings.Contains(err.Error(), "n1") || !strings.Contains(err.Error(), "n2") {
 		t.Fatal(err)
 	}
-	put := &coordinator.Op{Name: "put", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}
+	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
 	write := func() error {
-		return n.Do(t.Context(), &coordinator.Request{Op: put, Key: []byte("k"), Args: [][]byte{{1}}, Levels: coordinator.Levels{W: coordinator.One, Timeout: time.Second}})
+		return n.Do(t.Context(), &coordinator.Request{Op: put, Key: []byte("k"), Args: [][]byte{{1}}, Levels: op.Levels{W: op.One, Timeout: time.Second}})
 	}
 	soon(t, "a write without the others", func() bool { return write() == nil })
 	if err := n.Recover(t.Context()); err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
@@ -40,7 +40,7 @@ func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
 	m := openBeside(t, n)
 	n.put(t, 0, "k", []byte{0xff})
 	m.put(t, 0, "k", nil)
-	q := ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: coordinator.Levels{R: coordinator.One}}
+	q := ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.One}}
 	keys := map[string]bool{}
 	soon(t, "a whole scan", func() bool { // on a busy machine the two may lose each other for a moment
 		page, err := n.Scan(t.Context(), q)
@@ -53,7 +53,7 @@ func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
 	if len(keys) != 1 || !keys["k"] {
 		t.Errorf("found %v", keys)
 	}
-	q = ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: coordinator.Levels{R: coordinator.All}}
+	q = ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.All}}
 	if _, err := n.Scan(t.Context(), q); err == nil {
 		t.Error("all replicas are asked for, and one is damaged")
 	}

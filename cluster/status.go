@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -61,7 +61,7 @@ func (n *Node) NameOf(id ring.NodeID) string { return n.ring.name(id) }
 func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, error) {
 	r := n.ring.Load()
 	if r == nil {
-		return KeyInfo{}, coordinator.ErrNotReady
+		return KeyInfo{}, op.ErrNotReady
 	}
 	t := ring.TokenOf(db, key)
 	p := r.PartitionOf(t)
@@ -80,7 +80,7 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 		}
 		info.Replicas = append(info.Replicas, row)
 	}
-	if n.coord.Defaults().Mode != coordinator.Sloppy {
+	if n.coord.Defaults().Mode != op.Sloppy {
 		away = nil
 	}
 	for _, id := range r.Fallbacks(p, nil) {

@@ -15,6 +15,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 	"kvstore/storage"
@@ -24,7 +25,7 @@ import (
 // flock is a cluster whose membership changes while clients write.
 type flock struct {
 	t        *testing.T
-	set, get *coordinator.Op
+	set, get *op.Op
 
 	mu    sync.Mutex
 	nodes []*Node           // guarded by mu: those that clients use
@@ -42,8 +43,8 @@ type flock struct {
 func newFlock(t *testing.T) *flock {
 	f := &flock{
 		t: t, acked: make(map[string]string),
-		set: &coordinator.Op{Name: "set", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }},
-		get: &coordinator.Op{Name: "get", Run: func(c *coordinator.Call) {
+		set: &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }},
+		get: &op.Op{Name: "get", Run: func(c *op.Call) {
 			c.Out = append(c.Out, c.Value...)
 		}},
 	}
@@ -58,7 +59,7 @@ func (f *flock) add() *Node {
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop(), MemtableSize: 1 << 20}, Name: fmt.Sprintf("n%d", f.all),
 		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", f.all), Partitions: 16, BootID: "boot", Logger: zerolog.Nop(),
 		Replication: Replication{N: 3, WriteTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second},
-		Ops:         map[string]*coordinator.Op{"set": f.set, "get": f.get, "incr": increment, "fill": fillList, "items": readList},
+		Ops:         map[string]*op.Op{"set": f.set, "get": f.get, "incr": increment, "fill": fillList, "items": readList},
 	}
 	if len(f.dcs) > 0 {
 		o.DC = f.dcs[f.all%len(f.dcs)]
@@ -99,7 +100,7 @@ func (f *flock) at(i int) *Node {
 func (f *flock) write(client, i int) {
 	key, value := fmt.Sprintf("%d:%d", client, i%500), fmt.Sprintf("%d:%d", client, i)
 	err := f.at(i).Do(f.t.Context(), &coordinator.Request{
-		Op: f.set, Key: []byte(key), Args: [][]byte{[]byte(value)}, Levels: coordinator.Levels{Mode: coordinator.Strict},
+		Op: f.set, Key: []byte(key), Args: [][]byte{[]byte(value)}, Levels: op.Levels{Mode: op.Strict},
 	})
 	if f.writes.Add(1); err != nil {
 		f.failed.Add(1)
@@ -134,7 +135,7 @@ func (f *flock) end() {
 	f.done.Wait()
 	for key, value := range maps.Clone(f.acked) {
 		for _, n := range f.nodes {
-			r := coordinator.Request{Op: f.get, Key: []byte(key), Args: [][]byte{[]byte("get")}, Levels: coordinator.Levels{Mode: coordinator.Strict}}
+			r := coordinator.Request{Op: f.get, Key: []byte(key), Args: [][]byte{[]byte("get")}, Levels: op.Levels{Mode: op.Strict}}
 			err := n.Do(f.t.Context(), &r)
 			for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 				err = n.Do(f.t.Context(), &r) // where little is run, nodes seem away for a while

@@ -3,8 +3,8 @@ package cluster
 import (
 	"errors"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
@@ -89,5 +89,5 @@ func isLarge(m *wire.Message) bool {
 	for _, a := range m.Args {
 		size += len(a)
 	}
-	return size > coordinator.Large
+	return size > op.Large
 }

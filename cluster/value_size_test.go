@@ -3,8 +3,8 @@ package cluster
 import (
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
@@ -19,7 +19,7 @@ func TestTheLongestValueFits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if size := len(o.Append(nil)) + coordinator.DefaultMaxValue; size > storage.MaxValueSize || storage.MaxValueSize > wire.MaxMessage {
+	if size := len(o.Append(nil)) + op.DefaultMaxValue; size > storage.MaxValueSize || storage.MaxValueSize > wire.MaxMessage {
 		t.Errorf("it takes %d bytes of %d that are stored and %d that are sent", size, storage.MaxValueSize, wire.MaxMessage)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/load"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -106,12 +107,12 @@ func TestALowDiskWeighsLess(t *testing.T) {
 	low := &smallDisk{FS: vfs.NewMem()}
 	low.free.Store(1 << 30)
 	f := &fleet{t: t}
-	put := &coordinator.Op{Name: "put", Write: true, Depends: coordinator.Never, Run: func(c *coordinator.Call) { c.Put(c.Args[0], 0) }}
+	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
 	for i := range 4 {
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: fmt.Sprint("n", i),
 			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: fmt.Sprintf("127.0.0.1:%d", i+1), Partitions: 16, BootID: "boot",
-			Ops: map[string]*coordinator.Op{"put": put}, Logger: zerolog.Nop(), AutoWeight: true, weighEvery: 20 * time.Millisecond,
+			Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(), AutoWeight: true, weighEvery: 20 * time.Millisecond,
 		}
 		if i == 3 {
 			o.Storage.FS = low
@@ -127,7 +128,7 @@ func TestALowDiskWeighsLess(t *testing.T) {
 	for i := range 200 {
 		soon(t, "a write", func() bool {
 			return f.nodes[i%4].Do(context.Background(), &coordinator.Request{Op: put, Key: fmt.Append(nil, i), Args: [][]byte{make([]byte, 1000)},
-				Levels: coordinator.Levels{Timeout: 30 * time.Second}}) == nil
+				Levels: op.Levels{Timeout: 30 * time.Second}}) == nil
 		})
 	}
 	id, others := f.nodes[3].id.Node, f.nodes[:3]

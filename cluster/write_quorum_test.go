@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -16,19 +16,19 @@ func TestWriteQuorum(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		ring     *ring.Ring
-		w        coordinator.Level
+		w        op.Level
 		replicas int
 		want     int
 	}{
-		{"quorum", two, coordinator.Quorum, 6, 4},
-		{"each", two, coordinator.EachQuorum, 6, 4},
-		{"one data centre", one, coordinator.LocalQuorum, 3, 2},
-		{"no ring", nil, coordinator.LocalQuorum, 3, 2},
-		{"one of two data centres", two, coordinator.LocalQuorum, 6, 2},
-		{"anybody there", two, coordinator.LocalOne, 6, 1},
-		{"the smaller of two", uneven, coordinator.LocalQuorum, 6, 1},
-		{"one has a node only, and so one replica", few, coordinator.LocalQuorum, 5, 1},
-		{"fewer replicas than data centres", two, coordinator.LocalQuorum, 1, 1},
+		{"quorum", two, op.Quorum, 6, 4},
+		{"each", two, op.EachQuorum, 6, 4},
+		{"one data centre", one, op.LocalQuorum, 3, 2},
+		{"no ring", nil, op.LocalQuorum, 3, 2},
+		{"one of two data centres", two, op.LocalQuorum, 6, 2},
+		{"anybody there", two, op.LocalOne, 6, 1},
+		{"the smaller of two", uneven, op.LocalQuorum, 6, 1},
+		{"one has a node only, and so one replica", few, op.LocalQuorum, 5, 1},
+		{"fewer replicas than data centres", two, op.LocalQuorum, 1, 1},
 	} {
 		if got := writeQuorum(c.ring, c.w, c.replicas); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/command"
 )
@@ -65,7 +66,7 @@ func isHTTP(word []byte) bool {
 }
 
 // run runs a command by its kind.
-func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
 	}
@@ -80,7 +81,7 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels coordinator.Le
 		return s.runBlocking(cmd, args, levels)
 	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args):
 		return s.runTransaction(cmd, args, levels)
-	case s.size > coordinator.Large && (cmd.Op != nil || cmd.Scatter != nil):
+	case s.size > op.Large && (cmd.Op != nil || cmd.Scatter != nil):
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
 		return s.runOp(cmd, args, levels)
@@ -153,7 +154,7 @@ func (s *session) skipsReply() bool {
 
 // runLocal runs a Local command. Its reply goes to the output, or into a slot if earlier commands
 // are parked.
-func (s *session) runLocal(cmd *command.Command, args [][]byte, levels coordinator.Levels) {
+func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels) {
 	s.countStarted(cmd)
 	began := time.Now()
 	parked := s.pipeline.len() > 0
@@ -281,7 +282,7 @@ func (c *call) Run() {
 const timingSample = 16
 
 // prepareCall returns a call for one key.
-func (s *session) prepareCall(cmd *command.Command, op *coordinator.Op, key []byte, args [][]byte, levels coordinator.Levels) *call {
+func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args [][]byte, levels op.Levels) *call {
 	c := s.server.pools.call()
 	c.session, c.cmd = s, cmd
 	c.Op, c.Key, c.Args = op, key, args
@@ -297,7 +298,7 @@ func (s *session) prepareCall(cmd *command.Command, op *coordinator.Op, key []by
 
 // runOp submits an operation on one key. If an earlier command on the key is in flight, it may
 // defer the operation instead.
-func (s *session) runOp(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	key, asking, hash := args[cmd.FirstKey], s.Asking, uint64(0)
 	var before *call
 	if s.pipeline.pending > 0 {

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -29,8 +30,8 @@ type fakeCluster struct {
 	uncommitted bool          // EndTurn returns false
 	waiters     []func(error) // guarded by mu
 
-	call coordinator.Call // guarded by mu
-	key  []byte           // guarded by mu
+	call op.Call // guarded by mu
+	key  []byte  // guarded by mu
 }
 
 func newFake() *fakeCluster { return &fakeCluster{data: map[string]*[]byte{}} }
@@ -74,7 +75,7 @@ func (f *fakeCluster) behind(r *coordinator.Request) bool {
 func (f *fakeCluster) run(r *coordinator.Request) {
 	f.key = append(append(f.key[:0], r.DB), r.Key...)
 	c := &f.call
-	c.Reset()
+	*c = op.Call{Buf: c.Buf[:0]}
 	c.Args, c.Key, c.DB, c.Proto = r.Args, r.Key, r.DB, r.Proto
 	c.Out = r.Out[:0]
 	old := f.data[string(f.key)]
@@ -131,7 +132,7 @@ func (f *fakeCluster) OnCommitted(fn func(error)) bool {
 	return false
 }
 
-func (f *fakeCluster) Replication() (int, coordinator.Levels) { return 3, coordinator.Levels{} }
+func (f *fakeCluster) Replication() (int, op.Levels) { return 3, op.Levels{} }
 
 // commit reports the result of a commit to all waiting callbacks.
 func (f *fakeCluster) commit(err error) {

@@ -1,13 +1,13 @@
 package server
 
-import "kvstore/cluster/coordinator"
+import "kvstore/cluster/op"
 
 // A long reply comes in pages (coordinator.Request.More). Its slot stays the oldest of the pipeline
 // until the last page, so all other output waits behind it. The next page is fetched only when the
 // client has read the ones before.
 
 // paged returns the present page and the further ones of a slot that isPaged.
-func (s *slot) paged() (page *[]byte, more *coordinator.Pages) {
+func (s *slot) paged() (page *[]byte, more *op.Pages) {
 	if s.call != nil {
 		return &s.call.Out, &s.call.More
 	}
@@ -30,7 +30,7 @@ func (p *pipeline) pagedSlot() *slot {
 // continueReply moves a page to the output, and fetches the next one.
 func (s *session) continueReply() {
 	oldest := s.pipeline.pagedSlot()
-	if oldest == nil || s.fetching || s.conn.Pending() > 0 || s.out != nil && len(s.out.b) > coordinator.Large {
+	if oldest == nil || s.fetching || s.conn.Pending() > 0 || s.out != nil && len(s.out.b) > op.Large {
 		return
 	}
 	p, out := &replyPage{session: s}, s.output()
@@ -51,7 +51,7 @@ func (s *session) continueReply() {
 type replyPage struct {
 	session *session
 	present *[]byte // and more: see slot.paged
-	more    *coordinator.Pages
+	more    *op.Pages
 	page    []byte
 	last    bool
 	err     error

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -33,7 +34,7 @@ func (g *gather) Run() {
 
 // runScatter submits an operation for each key of a command. If a write names a key several times,
 // only the last one runs. It would replace the effect of the others, and DEL counts a key once.
-func (s *session) runScatter(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	n, first, step := cmd.Keys(args)
 	if n > s.server.options.MaxParked {
 		return s.runWait(cmd, args, levels)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -52,7 +53,7 @@ func (s *Server) runBatches(ctx context.Context, cmd *command.Command, c *comman
 		}
 		if more := len(reply.Out) - held; more > 0 {
 			if s.full() {
-				c.Err = coordinator.ErrOverloaded
+				c.Err = op.ErrOverloaded
 				return
 			}
 			s.buffered.Add(int64(more))
@@ -100,7 +101,7 @@ func (b *keyBatch) run(ctx context.Context, cluster command.Keyspace) {
 		b.inFlight.Wait()
 		var refused []*coordinator.Request
 		for _, r := range left {
-			if errors.Is(r.Err, coordinator.ErrOverloaded) {
+			if errors.Is(r.Err, op.ErrOverloaded) {
 				refused = append(refused, r)
 			}
 		}

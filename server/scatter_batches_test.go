@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // sendAll sends in and runs turns until the client has received want. Some of the replies come from
@@ -37,7 +37,7 @@ func TestCommandsWithManyKeys(t *testing.T) {
 	f := newFake()
 	f.fails = func() error {
 		if r.IntN(50) == 0 {
-			return coordinator.ErrOverloaded
+			return op.ErrOverloaded
 		}
 		return nil
 	}
@@ -66,13 +66,13 @@ func TestPartialFailureOfManyKeys(t *testing.T) {
 	f, submitted := newFake(), 0
 	f.fails = func() error {
 		if submitted++; submitted > 5 {
-			return coordinator.ErrNoQuorum
+			return op.ErrNoQuorum
 		}
 		return nil
 	}
 	_, p := open(t, f, Options{MaxParked: 4})
 	p.sendAll(t, cmd("DEL", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m"),
-		"-TIMEOUT some keys may have been written: "+coordinator.ErrNoQuorum.Error()+"\r\n")
+		"-TIMEOUT some keys may have been written: "+op.ErrNoQuorum.Error()+"\r\n")
 	if submitted != 8 {
 		t.Errorf("%d requests, want none after the failed batch", submitted)
 	}

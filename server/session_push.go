@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 	"kvstore/server/push"
 )
@@ -120,7 +120,7 @@ func (s *session) admitListener(cmd *command.Command) bool {
 
 // trackReads notes the keys that a command reads, and raises its read level to a quorum: a single
 // replica may lack a write that is reported already. It returns false if the command must wait.
-func (s *session) trackReads(cmd *command.Command, args [][]byte, levels *coordinator.Levels) bool {
+func (s *session) trackReads(cmd *command.Command, args [][]byte, levels *op.Levels) bool {
 	if cmd.Local != nil || cmd.Atomic == nil && cmd.Flags&command.ReadOnly == 0 || !s.inbox.TracksReads(s.Caching) {
 		return true
 	}
@@ -137,17 +137,17 @@ func (s *session) trackReads(cmd *command.Command, args [][]byte, levels *coordi
 	}
 	n, defaults := s.server.env.Cluster.Replication()
 	switch r := levels.Or(defaults).R; {
-	case r == coordinator.LocalOne:
-		levels.R = coordinator.LocalQuorum
+	case r == op.LocalOne:
+		levels.R = op.LocalQuorum
 	case r > 0 && int(r) <= n/2:
-		levels.R = coordinator.Quorum
+		levels.R = op.Quorum
 	}
 	return true
 }
 
 // runMessaging runs a Local command that concerns other nodes. It returns false if the command must
 // wait.
-func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	broker := s.server.env.Broker
 	if cmd.Messaging == command.Publishes {
 		// A subscriber must find what the publisher has written before.

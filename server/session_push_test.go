@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -97,7 +98,7 @@ func TestInvalidationFollowsTheValue(t *testing.T) {
 	s, p := open(t, f, Options{})
 	p.send("hello 3\nclient tracking on\nquorum call one - get k\n")
 	s.env.Broker.Changed([]byte("k"), 0)
-	if expectWords(t, p.take(), ""); f.held[0].Levels.R != coordinator.Quorum {
+	if expectWords(t, p.take(), ""); f.held[0].Levels.R != op.Quorum {
 		t.Errorf("the tracked read has the level %v", f.held[0].Levels.R)
 	}
 	f.release(0)

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/goleak"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/command"
 )
@@ -236,13 +237,13 @@ func TestLocalCommandsBehindParkedOnes(t *testing.T) {
 
 func TestQuorumCall(t *testing.T) {
 	f := newFake()
-	var levels []coordinator.Levels
+	var levels []op.Levels
 	f.hold = func(r *coordinator.Request) bool { levels = append(levels, r.Levels); return false }
 	_, p := open(t, f, Options{})
 	if got := p.send(cmd("QUORUM", "CALL", "all", "-", "GET", "a") + cmd("GET", "a") + cmd("QUORUM", "CALL", "-", "two", "MSET", "a", "1")); got != "$-1\r\n$-1\r\n+OK\r\n" {
 		t.Errorf("%q", got)
 	}
-	if len(levels) != 3 || levels[0].R != coordinator.All || levels[1].R != 0 || levels[2].W != coordinator.Two {
+	if len(levels) != 3 || levels[0].R != op.All || levels[1].R != 0 || levels[2].W != op.Two {
 		t.Errorf("levels %v", levels)
 	}
 	if got := p.send(cmd("QUORUM", "CALL", "many", "-", "GET", "a")); !strings.HasPrefix(got, "-ERR") || strings.Count(got, "\r\n") != 1 {

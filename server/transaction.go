@@ -9,20 +9,21 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
 // transactor is an optional interface of the cluster. Without it there are no transactions.
 type transactor interface {
-	SetPrograms(coordinator.Programs)
-	Rest(coordinator.Ticket) coordinator.Pages
-	Replication() (n int, l coordinator.Levels)
+	SetPrograms(op.Programs)
+	Rest(op.Ticket) op.Pages
+	Replication() (n int, l op.Levels)
 }
 
 // isSloppy reports whether a request with these levels runs in sloppy mode.
-func (s *Server) isSloppy(levels coordinator.Levels) bool {
+func (s *Server) isSloppy(levels op.Levels) bool {
 	_, configured := s.transactor.Replication()
-	return levels.Or(configured).Mode == coordinator.Sloppy
+	return levels.Or(configured).Mode == op.Sloppy
 }
 
 // transaction is a running Atomic or Isolated command.
@@ -55,11 +56,11 @@ const maxOrderedKeys = 64
 
 // isolates reports whether a call of an Isolated command runs as a transaction.
 func (s *session) isolates(cmd *command.Command, args [][]byte) bool {
-	return cmd.CanIsolate(args) && s.size <= coordinator.MaxTxnBytes/2 && s.server.transactor != nil
+	return cmd.CanIsolate(args) && s.size <= op.MaxTxnBytes/2 && s.server.transactor != nil
 }
 
 // runTransaction starts a transaction. It returns false while earlier commands are in its way.
-func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	var multi *command.Multi
 	if cmd.Name == "exec" {
 		multi = s.Multi
@@ -145,11 +146,11 @@ func (t *transaction) submit(args [][]byte) (done bool) {
 	return t.submitAs(coordinator.Transaction, args)
 }
 
-func (t *transaction) submitAs(op *coordinator.Op, args [][]byte) (done bool) {
+func (t *transaction) submitAs(operation *op.Op, args [][]byte) (done bool) {
 	s, r := t.session, &t.request
 	t.args = append(append(t.args[:0], t.header), args...)
-	r.Op, r.Owner, r.Key, r.Args, r.Err = op, t, t.key, t.args, nil
-	r.Lasting = t.multi.Size() > coordinator.Large // then its memory is not reused
+	r.Op, r.Owner, r.Key, r.Args, r.Err = operation, t, t.key, t.args, nil
+	r.Lasting = t.multi.Size() > op.Large // then its memory is not reused
 	r.Client = s.ID
 	t.refs.Store(2)
 	s.server.cluster.Submit(r)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -61,7 +61,7 @@ func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi,
 	case exec && multi.Refused:
 		text = []byte("-EXECABORT Transaction discarded because of previous errors.\r\n")
 	case !cmd.Isolated && s.server.transactor == nil:
-		text = command.AppendError(nil, coordinator.ErrNotReady)
+		text = command.AppendError(nil, op.ErrNotReady)
 	default:
 		if text = s.misrouted(cmd, multi, args); text == nil {
 			return false

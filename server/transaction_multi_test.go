@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // allowMulti lets a session run transactions that need no cluster.
 type allowMulti struct{ transactor }
 
-func (allowMulti) Replication() (int, coordinator.Levels) { return 1, coordinator.Levels{} }
+func (allowMulti) Replication() (int, op.Levels) { return 1, op.Levels{} }
 
 // TestReplySkipInsideMulti checks that only the command after EXEC loses its reply. As in Redis,
 // CLIENT REPLY SKIP adds nothing to the reply of EXEC.

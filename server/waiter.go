@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
@@ -70,7 +71,7 @@ const pollEvery = time.Second
 const halfCloseWithin = 500 * time.Millisecond
 
 // runBlocking starts a blocking command. It returns false until all earlier commands are complete.
-func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.needsIdle = s.pipeline.pending > 0; s.pipeline.len() > 0 {
 		return false
 	}
@@ -103,7 +104,7 @@ func (w *waiter) proceed(complete bool) {
 	}
 }
 
-func (w *waiter) submit(state waiterState, op *coordinator.Op, key []byte, args [][]byte) bool {
+func (w *waiter) submit(state waiterState, op *op.Op, key []byte, args [][]byte) bool {
 	r := &w.request
 	w.state, r.Op, r.Key, r.Args, r.Out, r.Err = state, op, key, args, r.Out[:0], nil
 	w.refs.Store(2)
@@ -172,7 +173,7 @@ func (w *waiter) isPermitted() bool {
 // risk that another one does too. A strict pop that could not be settled gets the error, and so does
 // a move, whose element is in one of its lists anyway.
 func (w *waiter) taken(reply []byte, err error) bool {
-	if w.HasRemoved(reply) && (err == nil || errors.Is(err, coordinator.ErrTimeout) && w.delivery.sloppy) {
+	if w.HasRemoved(reply) && (err == nil || errors.Is(err, op.ErrTimeout) && w.delivery.sloppy) {
 		w.deliver(reply)
 		return false
 	}
@@ -190,13 +191,13 @@ func (w *waiter) taken(reply []byte, err error) bool {
 
 // timedOutEmpty reports whether a timeout has ended a transaction that had taken nothing.
 func timedOutEmpty(reply []byte, err error) bool {
-	return errors.Is(err, coordinator.ErrTimeout) && (len(reply) == 0 || reply[0] == '-' || command.IsNull(reply))
+	return errors.Is(err, op.ErrTimeout) && (len(reply) == 0 || reply[0] == '-' || command.IsNull(reply))
 }
 
 // isPassing reports whether an error says that nothing was written, and may be gone soon.
 func isPassing(err error) bool {
-	return errors.Is(err, coordinator.ErrNoQuorum) || errors.Is(err, coordinator.ErrNotReady) ||
-		errors.Is(err, coordinator.ErrOverloaded) || errors.Is(err, coordinator.ErrContended)
+	return errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrNotReady) ||
+		errors.Is(err, op.ErrOverloaded) || errors.Is(err, op.ErrContended)
 }
 
 // endPass ends a pass in vain.

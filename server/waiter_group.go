@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -25,7 +26,7 @@ type popKind struct {
 	cmd    *command.Command
 	db     uint8
 	key    string
-	levels coordinator.Levels
+	levels op.Levels
 }
 
 // maxGroup bounds the items that may be given twice after one timeout.

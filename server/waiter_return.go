@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -77,9 +77,9 @@ func (s *Server) undo(ctx context.Context, u command.Undo, sloppy bool) bool {
 	if r == nil {
 		return true
 	}
-	if r.Levels.Mode = coordinator.Strict; sloppy {
-		r.Levels.Mode = coordinator.Sloppy
+	if r.Levels.Mode = op.Strict; sloppy {
+		r.Levels.Mode = op.Sloppy
 	}
 	err := s.cluster.Do(ctx, r)
-	return err == nil || errors.Is(err, coordinator.ErrTooLarge) || !sloppy && errors.Is(err, coordinator.ErrTimeout)
+	return err == nil || errors.Is(err, op.ErrTooLarge) || !sloppy && errors.Is(err, op.ErrTimeout)
 }

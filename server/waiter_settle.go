@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -50,7 +50,7 @@ func (w *waiter) markKey(c *command.Ctx) bool {
 // outcome returns the outcome of the transaction. Unless it is final, another attempt follows.
 func (w *waiter) outcome() (reply []byte, final bool, err error) {
 	reply, err = command.SplitOutput(w.request.Out).Reply, w.request.Err
-	if errors.Is(err, coordinator.ErrTimeout) && w.mark != 0 && w.HasRemoved(reply) && !slices.Contains(w.unsettled, w.mark) {
+	if errors.Is(err, op.ErrTimeout) && w.mark != 0 && w.HasRemoved(reply) && !slices.Contains(w.unsettled, w.mark) {
 		if w.unsettled == nil {
 			w.giveUp = time.Now().Add(settleWithin)
 		}
@@ -61,7 +61,7 @@ func (w *waiter) outcome() (reply []byte, final bool, err error) {
 			time.AfterFunc(settleEvery, func() { w.session.conn.Post((*leadWork)(w)) })
 			return nil, false, nil
 		}
-		reply, err = w.replies[0], coordinator.ErrTimeout
+		reply, err = w.replies[0], op.ErrTimeout
 	}
 	w.settling = settling{}
 	return reply, true, err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
@@ -69,7 +70,7 @@ func (s *session) yieldsTo(cmd *command.Command, args [][]byte) (keys []pubsub.A
 }
 
 // hasYielded reports whether a command may start. Otherwise the session resumes when it may.
-func (s *session) hasYielded(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) hasYielded(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.yielded == s.commandsRun+1 || s.server.paused.state.Load() != 0 {
 		return true
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -92,7 +93,7 @@ func (j *job) Run() {
 }
 
 // runWait passes a command to a worker. It returns false until all earlier commands are complete.
-func (s *session) runWait(cmd *command.Command, args [][]byte, levels coordinator.Levels) bool {
+func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.needsIdle = s.pipeline.pending > 0; s.needsIdle {
 		return false
 	}

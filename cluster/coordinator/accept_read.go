@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -84,7 +85,7 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 	case err != nil:
 		err = storeError(err)
 		m.Status, m.Body = statusOf(err), []byte(err.Error())
-		if errors.Is(err, ErrCorrupt) {
+		if errors.Is(err, op.ErrCorrupt) {
 			c.Metrics.CorruptReads.Add(1)
 			c.repairRecord(t.v, t.key, 0, nil)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -72,7 +73,7 @@ func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message
 // replica.DropOutdated. The key and the object are borrowed until done is called.
 func (c *Coordinator) Merge(k replica.Key, object []byte, done func(error)) {
 	if c.crowded() {
-		done(ErrOverloaded)
+		done(op.ErrOverloaded)
 		return
 	}
 	t := c.merges.Get().(*mergeTask)
@@ -118,7 +119,7 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if err == nil && t.target != 0 && !s.Other.Empty() {
 		var ok bool
 		if s.Beside, ok = t.c.o.Hints.Add(s.Beside, t.target, t.key, len(t.object)); !ok {
-			return nil, ErrOverloaded
+			return nil, op.ErrOverloaded
 		}
 	}
 	return write, err

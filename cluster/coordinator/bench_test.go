@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -95,7 +96,7 @@ func newBenchCluster(b *testing.B) *benchCluster {
 		rep := replica.New(&oneRecord{}, replica.Options{Workers: 1})
 		n.Coordinator = New(Options{
 			Self: m.ID, Incarnation: version.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: n,
-			Ops: testOps(), Defaults: Levels{R: Quorum, W: Quorum, Mode: Sloppy}, Logger: zerolog.Nop(),
+			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, Logger: zerolog.Nop(),
 		})
 		b.Cleanup(func() { n.Coordinator.Close(); rep.Close() })
 		for _, other := range members {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -43,9 +44,9 @@ type changes struct {
 
 // SetNotifies says which events are wanted. Writes are reported only if they have such an event, or
 // with EventChange.
-func (c *Coordinator) SetNotifies(classes EventClass) { c.changes.classes.Store(uint32(classes)) }
+func (c *Coordinator) SetNotifies(classes op.EventClass) { c.changes.classes.Store(uint32(classes)) }
 
-func (c *Coordinator) notifies() EventClass { return EventClass(c.changes.classes.Load()) }
+func (c *Coordinator) notifies() op.EventClass { return op.EventClass(c.changes.classes.Load()) }
 
 // beginChange queues a change, which endChange must end. The caller holds the key's lock.
 func (c *Coordinator) beginChange(k replica.Key, by Writer) *Change {
@@ -90,8 +91,8 @@ func (w *writeOp) writer() Writer {
 // noteChange prepares the report of a run that has an effect. expired is Change.Expired. The caller holds
 // the key's lock.
 func (w *writeOp) noteChange(expired bool) {
-	events := w.call.allEvents()
-	wanted := len(events) > 0 || expired || w.call.Notifies&EventChange != 0
+	events := w.call.AllEvents()
+	wanted := len(events) > 0 || expired || w.call.Notifies&op.EventChange != 0
 	if w.change == nil && wanted {
 		w.change = w.c.beginChange(w.key, w.writer())
 		w.originPos = -1 // the reply follows the report
@@ -108,7 +109,7 @@ func (w *writeOp) reportChange() {
 		w.change.Expired = w.change.Expired && w.err == nil
 		w.c.endChange(w.change, w.wrote || w.err == nil)
 		w.change = nil
-	case w.c.notifies()&EventChange == 0, w.idle, w.owner != nil, w.op == Transaction: // branches report by themselves
+	case w.c.notifies()&op.EventChange == 0, w.idle, w.owner != nil, w.op == Transaction: // branches report by themselves
 	case w.wrote, w.outcome == runStored && w.err == nil: // changes became wanted after the run
 		w.c.o.Changed(&Change{Key: w.key, Writer: w.writer()})
 	}

@@ -6,6 +6,7 @@ import (
 	"math/bits"
 
 	"kvstore/cluster/collection"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -28,7 +29,7 @@ type holder struct {
 	fallback bool
 }
 
-// Collection implements opener. The pages are those of the local copy. If the object is another
+// Collection implements op.Opener. The pages are those of the local copy. If the object is another
 // node's, or has been written since, the operation aborts at the first page that does not match.
 func (o *readOp) Collection(object *version.Object) *collection.Copy {
 	o.scratch = o.c.o.Replica.Borrow()
@@ -110,7 +111,7 @@ func (o *readOp) askOthers(differ uint64) readState {
 	if o.next == nil || differ>>uint(o.local)&1 != 0 || !o.fresh.metBy(prompt&^differ&^o.tally.bad&^o.assigned.byFallbacks()) {
 		return o.end(errUnequal)
 	}
-	o.levels.Mode = Strict // a fallback cannot outvote a replica
+	o.levels.Mode = op.Strict // a fallback cannot outvote a replica
 	o.tally.ok &^= differ
 	o.tally.bad |= differ
 	if o.met() {
@@ -131,12 +132,12 @@ func (o *readOp) handOver() bool {
 	switch next := o.next.(type) {
 	case nil:
 		newest := o.merged.Newest()
-		large := o.merged.Collection.Used || len(o.unequal) > 0 || newest != nil && len(newest.Value) > Large
+		large := o.merged.Collection.Used || len(o.unequal) > 0 || newest != nil && len(newest.Value) > op.Large
 		o.c.startQuery(o.req, o.key, o.args, o.agreed, o.linearizable && o.merged.Term != 0, large)
 	case *writeOp:
 		next.reconcile(o.unequal)
 	default:
-		next.readDone(nil, ErrCorrupt) // only a fill replaces a damaged head
+		next.readDone(nil, op.ErrCorrupt) // only a fill replaces a damaged head
 	}
 	return true
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -20,8 +21,8 @@ func (w *writeOp) reconcile(with []holder) {
 		defer c.o.EndTurn()
 		if err := w.exchange(ctx, with); err != nil {
 			c.o.Missed(w.part)
-			if w.wrote || w.state != writeReading || !errors.Is(err, ErrFull) { // else a replica that lacks less may run the write
-				err = fmt.Errorf("%w: %w: %s", ErrNoQuorum, errUnequal, err.Error())
+			if w.wrote || w.state != writeReading || !errors.Is(err, op.ErrFull) { // else a replica that lacks less may run the write
+				err = fmt.Errorf("%w: %w: %s", op.ErrNoQuorum, errUnequal, err.Error())
 			}
 			w.enter(w.end(err))
 			return
@@ -66,7 +67,7 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 		}
 		// A replica with a full disk may keep its gaps, or nothing could free its space. It takes only
 		// effects that do. A run without an effect is confirmed afterwards.
-		if err := c.o.Replica.Push(w.key, to, 0); errors.Is(err, ErrFull) && w.state == writeReading {
+		if err := c.o.Replica.Push(w.key, to, 0); errors.Is(err, op.ErrFull) && w.state == writeReading {
 			c.o.Missed(w.part)
 		} else if err != nil {
 			return err
@@ -97,11 +98,11 @@ func (c *Coordinator) ServeElements(_ context.Context, _ ring.NodeID, request []
 	}
 	v := c.view.Load()
 	if v == nil || use == replica.AsTarget && !v.stores(v.ring.PartitionOf(k.Token)) {
-		return nil, ErrNotReady
+		return nil, op.ErrNotReady
 	}
 	answer, err := c.o.Replica.ServeElements(request, replica.Trust{})
 	if use == replica.AsSource && !c.Filled(k.Token) {
-		return nil, ErrNotReady
+		return nil, op.ErrNotReady
 	}
 	return answer, err
 }

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// Collection implements opener.
+// Collection implements op.Opener.
 func (w *writeOp) Collection(o *version.Object) *collection.Copy {
 	return w.c.o.Replica.Collection(w.scratch, w.key, o, w)
 }
@@ -48,3 +48,6 @@ func (t *mergeTask) mergeCollection(s *replica.Scratch) ([]byte, error) {
 	}
 	return write, err
 }
+
+// Vanished serves op.Call.Vanished.
+func (w *writeOp) Vanished() hlc.Timestamp { return w.c.o.Replica.Vanished(w.key.Token) }

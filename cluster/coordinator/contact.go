@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
@@ -96,7 +97,7 @@ func (c *Coordinator) sendingOf(from *peer, m *wire.Message, now time.Time, extr
 	switch {
 	case m.Flags&wire.Timed != 0:
 		age = max(age-hlc.DefaultMaxAhead, time.Duration(uptime)-m.Sent)
-	case Mode(m.Mode) != Strict: // the wait that settles a strict key leaves no time for that
+	case op.Mode(m.Mode) != op.Strict: // the wait that settles a strict key leaves no time for that
 		age -= hlc.DefaultMaxAhead
 	}
 	if age < 0 || !c.keeps(term.Deadline) {

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
@@ -23,7 +24,7 @@ func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
 		"the connection ends":       {gap: 100 * ms, age: 50 * ms, lost: true, abandoned: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			_, list := newFiveNodes(t, Sloppy, "k")
+			_, list := newFiveNodes(t, op.Sloppy, "k")
 			from, to := list[0], list[1]
 			time.Sleep(time.Second)
 			from.Pong(to.id, 0, to.Uptime()-1)
@@ -48,7 +49,7 @@ func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
 // A pong that has waited must not make later requests look old.
 func TestLatePongKeepsThePeersClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, list := newFiveNodes(t, Sloppy, "k")
+		_, list := newFiveNodes(t, op.Sloppy, "k")
 		n, id := list[0], list[1].id
 		n.Pong(id, time.Millisecond, n.Uptime()+time.Hour)
 		answered := n.Uptime() + time.Hour
@@ -63,11 +64,11 @@ func TestLatePongKeepsThePeersClock(t *testing.T) {
 // A write that was refused as given up has not run, so a sender that still waits sends it again.
 func TestWriteRefusedAsGivenUpIsSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		time.Sleep(time.Second)
 		list[4].Pong(list[0].id, 0, list[0].Uptime()-1)
 		list[0].Pong(list[4].id, 0, list[4].Uptime())
-		r := list[4].submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+		r := list[4].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		time.Sleep(lapseAfter + tick)
 		tc.deliverUntil(r)
 		if again := list[4].Metrics.Rerouted.Load(); r.Err != nil || again != 1 {

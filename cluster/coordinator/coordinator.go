@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hot"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -15,7 +16,7 @@ import (
 type Coordinator struct {
 	o        Options
 	view     atomic.Pointer[view]
-	defaults atomic.Pointer[Levels]
+	defaults atomic.Pointer[op.Levels]
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
 	readTimeout, writeTimeout atomic.Int64
 	pending                   pending
@@ -90,7 +91,7 @@ func (c *Coordinator) Close() {
 }
 
 // SetDefaults changes the levels that apply where a request sets none.
-func (c *Coordinator) SetDefaults(l Levels) { c.defaults.Store(&l) }
+func (c *Coordinator) SetDefaults(l op.Levels) { c.defaults.Store(&l) }
 
 // SetSlowDisk says whether this node's disk is slow. While it is, other replicas are preferred as
 // soft primaries. Reads are hedged as usual.
@@ -113,7 +114,7 @@ func (c *Coordinator) SetTimeouts(read, write time.Duration) {
 }
 
 // Defaults returns the levels that apply where a request sets none.
-func (c *Coordinator) Defaults() Levels { return *c.defaults.Load() }
+func (c *Coordinator) Defaults() op.Levels { return *c.defaults.Load() }
 
 // SetRing replaces the ring. Partitions whose replicas have changed become unsettled. If settled is
 // true, this node cannot have missed a write. All partitions become settled then, except those with
@@ -179,8 +180,8 @@ func (c *Coordinator) Unserved() (n int) {
 	for p := range v.placements {
 		t, possible := newWriteTally(l.W, &v.placements[p])
 		usable, _, unknown := v.survey(ring.Partition(p))
-		if t.bad = v.placements[p].writers() &^ usable; t.bad != 0 && l.Mode == Sloppy {
-			t.bad &^= v.assignFallbacks(ring.Partition(p), t.bad, unknown, new(assignment), l.W.local())
+		if t.bad = v.placements[p].writers() &^ usable; t.bad != 0 && l.Mode == op.Sloppy {
+			t.bad &^= v.assignFallbacks(ring.Partition(p), t.bad, unknown, new(assignment), l.W.IsLocal())
 		}
 		if !possible || t.hopeless() {
 			n++
@@ -209,7 +210,7 @@ func (c *Coordinator) wake(id uint64, why timer) {
 func (c *Coordinator) Submit(r *Request) {
 	v := c.view.Load()
 	if v == nil || v.ring.EffectiveN() == 0 {
-		c.refuse(r, ErrNotReady)
+		c.refuse(r, op.ErrNotReady)
 		return
 	}
 	if c.o.MayBeRemoved != nil && c.needsMembership(v, r) && c.o.MayBeRemoved() {
@@ -217,7 +218,7 @@ func (c *Coordinator) Submit(r *Request) {
 		return
 	}
 	if c.pending.late.Load() {
-		c.refuse(r, ErrOverloaded)
+		c.refuse(r, op.ErrOverloaded)
 		return
 	}
 	if r.Op.Write {
@@ -241,7 +242,7 @@ func (c *Coordinator) refuse(r *Request, err error) {
 }
 
 // levels returns the levels and the timeout that apply to a request.
-func (c *Coordinator) levels(l Levels, write bool) (Levels, time.Duration) {
+func (c *Coordinator) levels(l op.Levels, write bool) (op.Levels, time.Duration) {
 	l = l.Or(*c.defaults.Load())
 	if l.Timeout == 0 {
 		l.Timeout = time.Duration(c.readTimeout.Load())
@@ -286,7 +287,7 @@ func (c *Coordinator) send(to ring.NodeID, v *view, m *wire.Message) error {
 	}
 	m.Epoch = v.epoch
 	err := c.o.Transport.Send(to, m)
-	if carriesObjects(m) && (err != nil || wire.Bound(m) > Large) {
+	if carriesObjects(m) && (err != nil || wire.Bound(m) > op.Large) {
 		c.bypassedToken(m.Token)
 	}
 	return err

@@ -5,24 +5,25 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
 func TestSetTimeouts(t *testing.T) {
 	c := New(Options{})
 	t.Cleanup(c.Close)
-	expect := func(l Levels, write bool, want time.Duration) {
+	expect := func(l op.Levels, write bool, want time.Duration) {
 		t.Helper()
 		if _, got := c.levels(l, write); got != want {
 			t.Errorf("%v, want %v", got, want)
 		}
 	}
-	expect(Levels{}, false, 500*time.Millisecond)
-	expect(Levels{}, true, time.Second)
+	expect(op.Levels{}, false, 500*time.Millisecond)
+	expect(op.Levels{}, true, time.Second)
 	c.SetTimeouts(2*time.Second, 3*time.Second)
-	expect(Levels{}, false, 2*time.Second)
-	expect(Levels{}, true, 3*time.Second)
-	expect(Levels{Timeout: time.Minute}, true, time.Minute)
+	expect(op.Levels{}, false, 2*time.Second)
+	expect(op.Levels{}, true, 3*time.Second)
+	expect(op.Levels{Timeout: time.Minute}, true, time.Minute)
 }
 
 func TestClosedCoordinatorRefusesRequests(t *testing.T) {
@@ -48,7 +49,7 @@ func TestCloseEndsWaitingRequests(t *testing.T) {
 			for i, n := range tc.preferenceList("k") {
 				read, write := n.submit("get", "k"), n.submit("set", "k", "v")
 				n.stop()
-				if !read.finished() || read.Err != ErrTimeout || !write.finished() || write.Err != ErrTimeout {
+				if !read.finished() || read.Err != op.ErrTimeout || !write.finished() || write.Err != op.ErrTimeout {
 					t.Errorf("node %d, answers arriving: %v: GET ended with %v, SET with %v", i, arriving, read.Err, write.Err)
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 )
@@ -31,12 +32,12 @@ func (c *Coordinator) repairRecord(v *view, key replica.Key, timeout time.Durati
 	part := v.ring.PartitionOf(key.Token)
 	place := &v.placements[part]
 	if place.n < 2 || v.local[part] < 0 {
-		then(ErrCorrupt) // no other node has it
+		then(op.ErrCorrupt) // no other node has it
 		return
 	}
 	if c.recordRepairs.Add(1) > maxRecordRepairs {
 		c.recordRepairs.Add(-1)
-		then(ErrOverloaded)
+		then(op.ErrOverloaded)
 		return
 	}
 	key.Name = slices.Clone(key.Name)
@@ -46,27 +47,27 @@ func (c *Coordinator) repairRecord(v *view, key replica.Key, timeout time.Durati
 	}}
 	need := c.repairLevel(place)
 	t, _ := newTally(need, place)
-	levels, usual := c.levels(Levels{}, true)
+	levels, usual := c.levels(op.Levels{}, true)
 	if timeout <= 0 {
 		timeout = usual
 	}
-	op := c.reads.Get().(*readOp)
-	op.req, op.next, op.others = nil, h, true
-	op.args = op.args[:0]
-	op.start(v, part, key, t, Levels{R: need, W: levels.W}, timeout)
+	read := c.reads.Get().(*readOp)
+	read.req, read.next, read.others = nil, h, true
+	read.args = read.args[:0]
+	read.start(v, part, key, t, op.Levels{R: need, W: levels.W}, timeout)
 }
 
 // repairLevel is how many of the other replicas have to be read.
-func (c *Coordinator) repairLevel(place *placement) Level {
+func (c *Coordinator) repairLevel(place *placement) op.Level {
 	w, l := place.n/2+1, c.Defaults().W
-	if l > 0 || l == LocalOne || l == LocalQuorum {
+	if l > 0 || l == op.LocalOne || l == op.LocalQuorum {
 		w = l.Count(place.n, place.smallestDC())
 	}
-	return max(1, min(readLevel(place.n, w), Level(place.n-1)))
+	return max(1, min(readLevel(place.n, w), op.Level(place.n-1)))
 }
 
 // need implements reader.
-func (h *recordRepair) need(v *view) (Level, tally) {
+func (h *recordRepair) need(v *view) (op.Level, tally) {
 	place := &v.placements[v.ring.PartitionOf(h.key.Token)]
 	level := h.c.repairLevel(place)
 	t, _ := newTally(level, place)
@@ -150,7 +151,7 @@ func (t *replaceTask) Done(err error) {
 }
 
 // isDamage reports whether an error of the store says that a record is damaged.
-func isDamage(err error) bool { return err != nil && errors.Is(storeError(err), ErrCorrupt) }
+func isDamage(err error) bool { return err != nil && errors.Is(storeError(err), op.ErrCorrupt) }
 
 // repairRecord enters the state repairing: the other replicas are asked for the record that this write
 // has found damaged. A write that replaces whatever is there, at the only replica, just runs.
@@ -171,7 +172,7 @@ func (w *writeOp) recordRepaired(err error) writeState {
 	case err == nil:
 		return writeApplying
 	case w.wrote:
-		err = ErrTimeout // the run before was stored and sent
+		err = op.ErrTimeout // the run before was stored and sent
 	}
 	return w.end(err)
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+
+	"kvstore/cluster/op"
 )
 
 // One of three copies is damaged before a request. The request ends as if it were not, and the copy
@@ -44,7 +46,7 @@ func TestDamagedRecordIsReplaced(t *testing.T) {
 					}
 				}
 				for _, n := range list {
-					r := n.submitAt(Levels{R: All}, "get", "k")
+					r := n.submitAt(op.Levels{R: op.All}, "get", "k")
 					tc.deliverAll()
 					if c.run[0] != "get" && (r.Err != nil || string(r.Out) != c.want) {
 						t.Errorf("%q, %v; want %q", r.Out, r.Err, c.want)
@@ -103,7 +105,7 @@ func TestDamageOfOnlyCopy(t *testing.T) {
 		n.damageRecords()
 		for _, c := range []string{"get", "append"} {
 			r := n.submit(c, "k", "w")
-			if !r.finished() || !errors.Is(r.Err, ErrCorrupt) {
+			if !r.finished() || !errors.Is(r.Err, op.ErrCorrupt) {
 				t.Errorf("%s: finished %v, %v", c, r.finished(), r.Err)
 			}
 		}

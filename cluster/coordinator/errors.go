@@ -5,46 +5,16 @@ import (
 	"fmt"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
 
-// Errors that a request ends with. After ErrTimeout the outcome of a write is unknown. After the
-// others nothing was written.
-var (
-	// ErrNoQuorum: too few replicas of the key can be reached for the level. The request was
-	// refused before anything was sent or written.
-	ErrNoQuorum = errors.New("too few replicas are reachable")
-	// ErrTimeout: too few replicas acknowledged the request in time. Its outcome is unknown.
-	ErrTimeout = errors.New("not enough replicas answered in time, the outcome is unknown")
-	// ErrOverloaded: a queue is full. Nothing was written.
-	ErrOverloaded = errors.New("a queue is full")
-	// ErrLevel: the level needs more replicas than the key has.
-	ErrLevel = errors.New("the level asks for more replicas than a key has")
-	// ErrFull: the disk of the soft primary is full. Nothing was written.
-	ErrFull = errors.New("the disk is full")
-	// ErrShortage: the soft primary has too few file descriptors or too little memory for writes at
-	// present. Nothing was written.
-	ErrShortage = errors.New("the node is short of file descriptors or memory")
-	// ErrReadOnly: the disk of the soft primary has failed to flush. The node refuses writes until
-	// it is restarted.
-	ErrReadOnly = errors.New("writes are refused after a failed flush to disk")
-	// ErrSlow: the disk of the soft primary has not stored the next bound of the clock in time.
-	// Nothing was written.
-	ErrSlow = errors.New("the disk is slow, writes are refused until it has caught up")
-	// ErrCorrupt: the stored record of the key is damaged.
-	ErrCorrupt = errors.New("the stored record is damaged")
-	// ErrNotReady: the node is not a member of a ring, or not yet.
-	ErrNotReady = errors.New("the node is not part of a ring yet")
-	// ErrTooManySiblings: clients have made too many concurrent values of the key.
-	ErrTooManySiblings = errors.New("the key has too many siblings")
-)
-
 // errExpired is the ErrTimeout of a request whose deadline is over, or whose sender may have given up.
 // Nothing was done.
-var errExpired = fmt.Errorf("the request has waited too long: %w", ErrTimeout)
+var errExpired = fmt.Errorf("the request has waited too long: %w", op.ErrTimeout)
 
 // statusOf returns the status that stands for an error in a message.
 func statusOf(err error) wire.Status {
@@ -53,19 +23,19 @@ func statusOf(err error) wire.Status {
 		return wire.OK
 	case errors.Is(err, errExpired):
 		return wire.Expired
-	case errors.Is(err, ErrTimeout):
+	case errors.Is(err, op.ErrTimeout):
 		return wire.Timeout
-	case errors.Is(err, ErrNoQuorum):
+	case errors.Is(err, op.ErrNoQuorum):
 		return wire.NoQuorum
-	case errors.Is(err, ErrOverloaded):
+	case errors.Is(err, op.ErrOverloaded):
 		return wire.Overloaded
-	case errors.Is(err, ErrFull):
+	case errors.Is(err, op.ErrFull):
 		return wire.Full
 	case errors.Is(err, term.ErrSuperseded):
 		return wire.Superseded
 	case errors.Is(err, errMoved):
 		return wire.WrongEpoch
-	case errors.Is(err, ErrNotReady):
+	case errors.Is(err, op.ErrNotReady):
 		return wire.NotReplica
 	}
 	return wire.Failed
@@ -82,21 +52,21 @@ func errorOf(m *wire.Message) error {
 	case wire.OK, wire.Same, wire.Absent, wire.Stale:
 		return nil
 	case wire.Timeout, wire.Expired:
-		return ErrTimeout
+		return op.ErrTimeout
 	case wire.NoQuorum:
-		return ErrNoQuorum
+		return op.ErrNoQuorum
 	case wire.Overloaded:
-		return ErrOverloaded
+		return op.ErrOverloaded
 	case wire.Full:
-		return ErrFull
+		return op.ErrFull
 	case wire.WrongEpoch, wire.NotReplica:
-		return ErrNotReady
+		return op.ErrNotReady
 	}
 	text := string(m.Body)
 	if m.Status == wire.Refused {
 		return &RemoteError{"another node refuses this one's messages: " + text}
 	}
-	for _, known := range [...]error{ErrReadOnly, ErrSlow, ErrShortage, ErrTooManySiblings, ErrLevel, ErrCorrupt, ErrContended, ErrTxnTooLarge, ErrTooLarge, ErrOldMember} {
+	for _, known := range [...]error{op.ErrReadOnly, op.ErrSlow, op.ErrShortage, op.ErrTooManySiblings, op.ErrLevel, op.ErrCorrupt, op.ErrContended, op.ErrTxnTooLarge, op.ErrTooLarge, op.ErrOldMember} {
 		if len(text) >= len(known.Error()) && text[:len(known.Error())] == known.Error() {
 			return known
 		}
@@ -107,9 +77,9 @@ func errorOf(m *wire.Message) error {
 // sendError returns the error that ends a request whose first message could not be sent.
 func (c *Coordinator) sendError(err error) error {
 	if c.o.Overloaded != nil && errors.Is(err, c.o.Overloaded) {
-		return ErrOverloaded
+		return op.ErrOverloaded
 	}
-	return ErrNoQuorum
+	return op.ErrNoQuorum
 }
 
 // storeError translates errors of the local replica into errors of this package. Others are
@@ -117,17 +87,17 @@ func (c *Coordinator) sendError(err error) error {
 func storeError(err error) error {
 	switch {
 	case errors.Is(err, replica.ErrBusy):
-		return ErrOverloaded
+		return op.ErrOverloaded
 	case errors.Is(err, hlc.ErrReserving):
-		return ErrSlow
+		return op.ErrSlow
 	case errors.Is(err, replica.ErrLate):
 		return errExpired
 	case errors.Is(err, replica.ErrFrozen):
-		return ErrNotReady
+		return op.ErrNotReady
 	case errors.Is(err, version.ErrTooManySiblings):
-		return ErrTooManySiblings
+		return op.ErrTooManySiblings
 	case errors.Is(err, version.ErrCorrupt):
-		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+		return fmt.Errorf("%w: %w", op.ErrCorrupt, err)
 	}
 	return err
 }

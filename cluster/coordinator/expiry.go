@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 )
@@ -13,27 +14,27 @@ import (
 // false too if the read fails. then must not block. The key is borrowed until it is called.
 func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(confirmed bool)) {
 	v := c.view.Load()
-	levels, timeout := c.levels(Levels{}, false)
-	e := &expiryRead{key: k, deadline: deadline, level: Quorum, then: then}
-	if levels.R == LocalOne || levels.R == LocalQuorum {
-		e.level = LocalQuorum
+	levels, timeout := c.levels(op.Levels{}, false)
+	e := &expiryRead{key: k, deadline: deadline, level: op.Quorum, then: then}
+	if levels.R == op.LocalOne || levels.R == op.LocalQuorum {
+		e.level = op.LocalQuorum
 	}
 	level, t := e.need(v)
-	op := c.reads.Get().(*readOp)
-	op.req, op.next, op.args = nil, e, op.args[:0]
-	op.start(v, v.ring.PartitionOf(k.Token), k, t, Levels{R: level, W: One, Mode: levels.Mode}, timeout)
+	read := c.reads.Get().(*readOp)
+	read.req, read.next, read.args = nil, e, read.args[:0]
+	read.start(v, v.ring.PartitionOf(k.Token), k, t, op.Levels{R: level, W: op.One, Mode: levels.Mode}, timeout)
 }
 
 // expiryRead is the read of ConfirmExpiry.
 type expiryRead struct {
 	key      replica.Key
 	deadline int64
-	level    Level
+	level    op.Level
 	then     func(confirmed bool)
 }
 
 // need implements reader.
-func (e *expiryRead) need(v *view) (Level, tally) {
+func (e *expiryRead) need(v *view) (op.Level, tally) {
 	t, _ := newTally(e.level, &v.placements[v.ring.PartitionOf(e.key.Token)])
 	return e.level, t
 }

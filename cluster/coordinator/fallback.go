@@ -188,6 +188,3 @@ func (v *view) memberAt(p ring.Partition, number int) uint16 {
 	}
 	return v.ring.ReplicaIndexes(p)[number]
 }
-
-// local reports whether the level counts only replicas of certain data centres.
-func (l Level) local() bool { return l == LocalOne || l == LocalQuorum || l == EachQuorum }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -20,7 +21,7 @@ func TestAnyTwoOfFiveNodesMayBeDown(t *testing.T) {
 					if entry == a || entry == b {
 						continue
 					}
-					tc, list := newFiveNodes(t, Sloppy, "k")
+					tc, list := newFiveNodes(t, op.Sloppy, "k")
 					list[entry].submit("set", "k", "before")
 					tc.deliverAll()
 					tc.takeDown(list[a], list[b])
@@ -56,7 +57,7 @@ func TestAnyTwoOfFiveNodesMayBeDown(t *testing.T) {
 // With all three replicas down, the two fallbacks serve requests.
 func TestFallbacksServeWhenAllReplicasAreDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		tc.takeDown(list[:3]...)
 		for _, entry := range list[3:] {
 			r := entry.submit("set", "k", entry.id.String())
@@ -87,7 +88,7 @@ func TestFallbacksServeWhenAllReplicasAreDown(t *testing.T) {
 func TestStrictModeCountsOnlyReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for entry := range 5 {
-			tc, list := newFiveNodes(t, Strict, "k")
+			tc, list := newFiveNodes(t, op.Strict, "k")
 			tc.takeDown(list[2])
 			if entry == 2 {
 				continue
@@ -109,14 +110,14 @@ func TestStrictModeCountsOnlyReplicas(t *testing.T) {
 				continue
 			}
 			tc.takeDown(list[1])
-			for _, op := range []string{"set", "get", "setnx"} {
-				r := list[entry].submit(op, "k", "w")
+			for _, operation := range []string{"set", "get", "setnx"} {
+				r := list[entry].submit(operation, "k", "w")
 				tc.deliverUntil(r)
-				if !errors.Is(r.Err, ErrNoQuorum) {
-					t.Fatalf("two down, at %d: %s: %v", entry, op, r.Err)
+				if !errors.Is(r.Err, op.ErrNoQuorum) {
+					t.Fatalf("two down, at %d: %s: %v", entry, operation, r.Err)
 				}
 			}
-			if g := list[entry].submitAt(Levels{R: One}, "get", "k"); true {
+			if g := list[entry].submitAt(op.Levels{R: op.One}, "get", "k"); true {
 				tc.deliverUntil(g)
 				if string(g.Out) != "v" {
 					t.Errorf("the key holds %q after a refused write, want v", g.Out)
@@ -130,7 +131,7 @@ func TestStrictModeCountsOnlyReplicas(t *testing.T) {
 // acknowledgement.
 func TestSoftPrimaryKeepsHintWithoutFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc := newTestCluster(t, 3, func(o *Options) { o.Defaults.Mode = Sloppy })
+		tc := newTestCluster(t, 3, func(o *Options) { o.Defaults.Mode = op.Sloppy })
 		list := tc.preferenceList("k")
 		tc.takeDown(list[2])
 		r := list[1].submit("set", "k", "v")
@@ -144,7 +145,7 @@ func TestSoftPrimaryKeepsHintWithoutFallback(t *testing.T) {
 		tc.takeDown(list[1])
 		r = list[0].submit("set", "k", "w")
 		tc.deliverUntil(r)
-		if !errors.Is(r.Err, ErrNoQuorum) {
+		if !errors.Is(r.Err, op.ErrNoQuorum) {
 			t.Errorf("one replica of three: %v, want ErrNoQuorum", r.Err)
 		}
 	})
@@ -154,7 +155,7 @@ func TestSoftPrimaryKeepsHintWithoutFallback(t *testing.T) {
 // that it has left. It would lose them when it stops.
 func TestRemovedNodeIsNoFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "key")
+		tc, list := newFiveNodes(t, op.Sloppy, "key")
 		last := list[4]
 		r, _, err := ring.Replan(tc.ring, ring.Decommission{ID: last.id})
 		for err == nil && len(r.Transfers) > 0 {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -14,8 +15,8 @@ import (
 // have collected. The fallback does not return it to reads or operations, and does not keep it
 // together with the next write.
 func TestReappearedForeignRecordCountsAsAbsent(t *testing.T) {
-	test := func(t *testing.T, op string, down, at int) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+	test := func(t *testing.T, operation string, down, at int) {
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		tc.takeDown(list[0])
 		tc.deliverUntil(list[1].submit("set", "k", "old"))
 		tc.deliverAll()
@@ -31,13 +32,13 @@ func TestReappearedForeignRecordCountsAsAbsent(t *testing.T) {
 		}
 		kept.SetCollected(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), kept.o.Clock.Last())
 		tc.takeDown(list[:down]...)
-		r := list[at].submit(op, "k", "new")
+		r := list[at].submit(operation, "k", "new")
 		tc.deliverUntil(r)
 		tc.deliverAll()
 		if r.Err != nil {
 			t.Fatal(r.Err)
 		}
-		if op == "get" {
+		if operation == "get" {
 			if len(r.Out) > 0 {
 				t.Errorf("a read returns %q", r.Out)
 			}
@@ -62,7 +63,7 @@ func TestReadRestoresNoCollectedVersion(t *testing.T) {
 	for _, since := range [][]string{nil, {"new"}} {
 		t.Run(fmt.Sprint(since), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				tc, list := newFiveNodes(t, Sloppy, "k")
+				tc, list := newFiveNodes(t, op.Sloppy, "k")
 				tc.deliverUntil(list[0].submit("set", "k", "old"))
 				tc.deliverAll()
 				for _, n := range list[1:3] {
@@ -73,7 +74,7 @@ func TestReadRestoresNoCollectedVersion(t *testing.T) {
 					time.Sleep(time.Second)
 					tc.whileIsolated(list[1], func() { tc.storeAtOne(list[1], "k", value) })
 				}
-				tc.deliverUntil(list[4].submitAt(Levels{R: All, W: All}, "get", "k"))
+				tc.deliverUntil(list[4].submitAt(op.Levels{R: op.All, W: op.All}, "get", "k"))
 				tc.deliverAll()
 				for i, n := range list[1:3] {
 					if got := n.values("k"); !slices.Equal(got, since) {

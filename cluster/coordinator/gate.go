@@ -1,9 +1,6 @@
 package coordinator
 
-import "errors"
-
-// ErrOldMember refuses a request that needs a newer protocol than some member speaks.
-var ErrOldMember = errors.New("this command is not available until every node of the cluster is upgraded")
+import "kvstore/cluster/op"
 
 // Gate knows the protocol versions of the members.
 type Gate interface {
@@ -12,7 +9,7 @@ type Gate interface {
 }
 
 // passGate returns ErrOldMember if a member does not know an operation.
-func (c *Coordinator) passGate(op *Op) error {
+func (c *Coordinator) passGate(op *op.Op) error {
 	if op.Protocol == 0 || c.o.Gate == nil {
 		return nil
 	}

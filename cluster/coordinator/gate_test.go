@@ -1,13 +1,17 @@
 package coordinator
 
-import "testing"
+import (
+	"testing"
+
+	"kvstore/cluster/op"
+)
 
 // speaking is a Gate whose oldest member speaks this version.
 type speaking uint16
 
 func (s speaking) Allows(protocol uint16) error {
 	if protocol > uint16(s) {
-		return ErrOldMember
+		return op.ErrOldMember
 	}
 	return nil
 }
@@ -20,9 +24,9 @@ func TestGateRefusesNewWrites(t *testing.T) {
 		for _, n := range s.nodes {
 			n.o.Ops["put"], n.o.Gate = &put, &oldest
 		}
-		s.expect(s.submit(s.a, &put, Levels{}, "put A1 x"), ErrOldMember)
-		s.expect(s.run(s.a, "set A1 x; put A2 x"), ErrOldMember)
-		s.expect(s.run(s.a, "set A1 x; put B1 x"), ErrOldMember)
+		s.expect(s.submit(s.a, &put, op.Levels{}, "put A1 x"), op.ErrOldMember)
+		s.expect(s.run(s.a, "set A1 x; put A2 x"), op.ErrOldMember)
+		s.expect(s.run(s.a, "set A1 x; put B1 x"), op.ErrOldMember)
 		s.holds(s.a, "A1")
 		oldest = 10
 		s.expect(s.run(s.a, "put A1 x; put B1 x"), "OK,OK,")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -15,7 +16,7 @@ import (
 // sent them to the replicas, these increments count, as do those that the node has made since.
 func TestIncrementsSurviveDataLossAtTheirNode(t *testing.T) {
 	incr := func(o *Options) {
-		o.Ops["incr"] = &Op{Name: "incr", Write: true, Run: func(c *Call) {
+		o.Ops["incr"] = &op.Op{Name: "incr", Write: true, Run: func(c *op.Call) {
 			n, _ := strconv.Atoi(string(c.Value))
 			c.Add(1)
 			c.Out = strconv.AppendInt(c.Out, int64(n+1), 10)
@@ -48,7 +49,7 @@ func TestIncrementsSurviveDataLossAtTheirNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				tc, list := newFiveNodes(t, Sloppy, "k", incr)
+				tc, list := newFiveNodes(t, op.Sloppy, "k", incr)
 				n, token := list[0], ring.TokenOf(0, []byte("k"))
 				count := func() {
 					r := n.submit("incr", "k")
@@ -75,7 +76,7 @@ func TestIncrementsSurviveDataLossAtTheirNode(t *testing.T) {
 				}
 				tc.deliverAll()
 				tc.takeDown(list[3:]...)
-				got := n.submitAt(Levels{R: All, Mode: Strict}, "get", "k")
+				got := n.submitAt(op.Levels{R: op.All, Mode: op.Strict}, "get", "k")
 				if tc.deliverAll(); string(got.Out) != "6" {
 					t.Errorf("six acknowledged increments are %q, %v", got.Out, got.Err)
 				}

@@ -4,13 +4,9 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
-
-// Large is the size in bytes above which requests, and messages between nodes, count as large.
-// Small messages do not wait for large ones, which have a connection of their own. Their bytes are
-// counted separately, too.
-const Large = 256 << 10
 
 // transferRate is the rate in bytes per second for which a large request gets time on top of its
 // timeout. A node that is slower, with three copies to make, has other problems.
@@ -18,7 +14,7 @@ const transferRate = 8 << 20
 
 // transferTime returns the additional time for a request of a size.
 func transferTime(size int) time.Duration {
-	if size <= Large {
+	if size <= op.Large {
 		return 0
 	}
 	return time.Duration(size) * time.Second / transferRate

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -69,7 +70,7 @@ func (s *shrinking) adopt(r *ring.Ring) {
 
 // incr uses sloppy mode, in which the lead alone decides which node has seen everything.
 func (s *shrinking) incr(n *testNode) *clientRequest {
-	return n.submitAt(Levels{Mode: Sloppy}, "incr", s.key)
+	return n.submitAt(op.Levels{Mode: op.Sloppy}, "incr", s.key)
 }
 
 // The former replica does not know the last ring yet.

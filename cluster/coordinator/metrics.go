@@ -3,6 +3,8 @@ package coordinator
 import (
 	"errors"
 	"sync/atomic"
+
+	"kvstore/cluster/op"
 )
 
 // Metrics counts events since the start of the process.
@@ -52,11 +54,11 @@ type Metrics struct {
 func (m *Metrics) count(err error) {
 	switch {
 	case err == nil:
-	case errors.Is(err, ErrTimeout):
+	case errors.Is(err, op.ErrTimeout):
 		m.Timeouts.Add(1)
-	case errors.Is(err, ErrNoQuorum):
+	case errors.Is(err, op.ErrNoQuorum):
 		m.NoQuorum.Add(1)
-	case errors.Is(err, ErrOverloaded):
+	case errors.Is(err, op.ErrOverloaded):
 		m.Overloaded.Add(1)
 	default:
 		m.Failed.Add(1)

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
@@ -41,9 +42,9 @@ type Options struct {
 	// Collections may be nil if no operation uses collections.
 	Collections Collections
 	// Ops are the operations that other nodes may request, by name.
-	Ops map[string]*Op
+	Ops map[string]*op.Op
 	// Defaults are the configured levels. They apply where a request sets none.
-	Defaults Levels
+	Defaults op.Levels
 	// ReadTimeout and WriteTimeout apply to requests without a timeout.
 	ReadTimeout, WriteTimeout time.Duration
 	// MaxValue is the longest value in bytes that an operation may build on this node. 0:
@@ -105,9 +106,6 @@ type Options struct {
 	Logger     zerolog.Logger
 }
 
-// DefaultMaxValue is the default of Redis's proto-max-bulk-len.
-const DefaultMaxValue = 512 << 20
-
 // setDefaults replaces options that are not set by their defaults.
 func (o *Options) setDefaults() {
 	if o.ReadTimeout == 0 {
@@ -123,7 +121,7 @@ func (o *Options) setDefaults() {
 		o.Hints = noHints{}
 	}
 	if o.MaxValue == 0 {
-		o.MaxValue = DefaultMaxValue
+		o.MaxValue = op.DefaultMaxValue
 	}
 	if o.Answered == nil {
 		o.Answered = func(ring.NodeID, time.Duration) {}

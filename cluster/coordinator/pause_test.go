@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/cluster/op"
 )
 
 // During a pause other nodes may have written in place of this one. It reads a quorum for
@@ -11,7 +13,7 @@ import (
 func TestPauseUnsettlesPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, pause := range []time.Duration{PauseAfter / 2, 2 * PauseAfter} {
-			tc, list := newFiveNodes(t, Sloppy, "k")
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].Heartbeat(time.Now())
 			time.Sleep(pause)
 			list[0].submit("setnx", "k", "v")

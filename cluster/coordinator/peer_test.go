@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -19,13 +20,13 @@ func TestSilentNodeIsReported(t *testing.T) {
 		list := tc.preferenceList("k")
 		primary, entry := list[0], list[2]
 		began := time.Now()
-		entry.submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+		entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		for times := range time.Duration(3) {
 			if id := <-reported; id != primary.id || time.Since(began) < silentAfter+times*silentAgainAfter {
 				t.Fatalf("%v was reported after %v", id, time.Since(began))
 			}
 		}
-		r := entry.submitAt(Levels{Timeout: time.Minute}, "get", "k")
+		r := entry.submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 		tc.drop(entry, primary, wire.Read)
 		if id := <-reported; id != primary.id {
 			t.Fatalf("%v was reported", id)
@@ -46,7 +47,7 @@ func TestPausedNodeReportsNoOtherNode(t *testing.T) {
 			o.TimedOut = func(ring.NodeID) time.Duration { reported <- struct{}{}; return time.Hour }
 		})
 		entry := tc.preferenceList("k")[2]
-		r := entry.submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+		r := entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		ids, _ := entry.pending.all()
 		entry.timers.delay.Store(int64(time.Second))
 		entry.wake(ids[0], timerSilent)
@@ -54,7 +55,7 @@ func TestPausedNodeReportsNoOtherNode(t *testing.T) {
 			t.Fatal("the node reported another one after its own pause")
 		}
 		<-r.done // ended by a timer that fires in time
-		if len(reported) != 1 || !errors.Is(r.Err, ErrTimeout) {
+		if len(reported) != 1 || !errors.Is(r.Err, op.ErrTimeout) {
 			t.Fatalf("reported %d times, ended with %v", len(reported), r.Err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 	"kvstore/storage/prefetch"
@@ -84,7 +85,7 @@ type slot struct {
 func (p *pending) add(w waiter, size int) (id uint64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.full.Load() || size > Large && p.large >= maxLargeBytes {
+	if p.full.Load() || size > op.Large && p.large >= maxLargeBytes {
 		return 0, false
 	}
 	return p.addLocked(w, size)
@@ -209,7 +210,7 @@ func (p *pending) resized(from, to int) {
 
 // account returns the counter for a request of a size. The caller holds mu.
 func (p *pending) account(size int) *int64 {
-	if size > Large {
+	if size > op.Large {
 		return &p.large
 	}
 	return &p.bytes

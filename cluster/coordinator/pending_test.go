@@ -5,14 +5,16 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/cluster/op"
 )
 
 // The memory of waiting requests is bounded. Requests that have begun may exceed the bound. Large
 // requests have a bound of their own, so that small ones do not wait for them.
 func TestPendingIsBoundedInBytes(t *testing.T) {
 	for _, c := range []struct{ size, most, other int }{
-		{Large, maxPendingBytes, 8 * Large},
-		{8 * Large, maxLargeBytes, Large},
+		{op.Large, maxPendingBytes, 8 * op.Large},
+		{8 * op.Large, maxLargeBytes, op.Large},
 	} {
 		var p pending
 		w := &readOp{}
@@ -23,7 +25,7 @@ func TestPendingIsBoundedInBytes(t *testing.T) {
 		if len(ids) != c.most/c.size {
 			t.Errorf("%d requests of %d bytes are admitted, want %d", len(ids), c.size, c.most/c.size)
 		}
-		if small := c.size == Large; p.full.Load() != small {
+		if small := c.size == op.Large; p.full.Load() != small {
 			t.Errorf("full is %v with %d bytes each", !small, c.size)
 		}
 		if _, ok := p.addBegun(w, c.size); !ok {
@@ -45,8 +47,8 @@ func TestPendingCountsGrowingRequests(t *testing.T) {
 	if p.bytes != 15 || p.large != 0 {
 		t.Errorf("%d and %d bytes, want 15 and none", p.bytes, p.large)
 	}
-	p.grow(id, Large)
-	if p.bytes != 0 || p.large != Large+15 {
+	p.grow(id, op.Large)
+	if p.bytes != 0 || p.large != op.Large+15 {
 		t.Errorf("%d and %d bytes, want all of them counted as large", p.bytes, p.large)
 	}
 	p.remove(id)
@@ -64,11 +66,11 @@ func TestWriteIsRefusedAtOnceWhenTooManyWait(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		n := tc.preferenceList("k")[0]
 		n.Coordinator.pending.mu.Lock()
-		n.Coordinator.pending.resized(0, Large)
+		n.Coordinator.pending.resized(0, op.Large)
 		n.Coordinator.pending.bytes += maxPendingBytes
-		n.Coordinator.pending.resized(Large, 0)
+		n.Coordinator.pending.resized(op.Large, 0)
 		n.Coordinator.pending.mu.Unlock()
-		if r := n.submit("set", "k", "v"); !r.finished() || !errors.Is(r.Err, ErrOverloaded) {
+		if r := n.submit("set", "k", "v"); !r.finished() || !errors.Is(r.Err, op.ErrOverloaded) {
 			t.Errorf("finished %v, %v", r.finished(), r.Err)
 		}
 		n.Coordinator.pending.mu.Lock()

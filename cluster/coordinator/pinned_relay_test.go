@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 	"kvstore/tests/pinned"
 )
@@ -12,7 +13,7 @@ func TestPinnedRelayList(t *testing.T) {
 	p := pinned.Open(t)
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 6)
-		tc.preferenceList("k")[0].submitAt(Levels{W: All}, "set", "k", "v")
+		tc.preferenceList("k")[0].submitAt(op.Levels{W: op.All}, "set", "k", "v")
 		for _, e := range tc.takeAll() {
 			var m wire.Message
 			if _, err := m.Decode(e.bytes); err == nil && len(m.Relay) > 0 {

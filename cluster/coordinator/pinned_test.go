@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/wire"
 	"kvstore/tests/pinned"
@@ -18,7 +19,7 @@ func TestPinnedBodies(t *testing.T) {
 	p := pinned.Open(t)
 	k := replica.Key{DB: 1, Name: []byte("key")}
 	p.Check("entry", appendEntry(nil, wire.Covering, k, []byte("object")))
-	p.Check("levels", fmt.Appendf(nil, "%d %d", []Level{One, Two, Quorum, All, LocalOne, LocalQuorum, EachQuorum}, []Mode{Sloppy, Strict}))
+	p.Check("levels", fmt.Appendf(nil, "%d %d", []op.Level{op.One, op.Two, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum}, []op.Mode{op.Sloppy, op.Strict}))
 	p.Check("operations", fmt.Appendln(nil, Transaction.Name, Snapshot.Name))
 	// record pins the first message of each kind and method. Objects have the times of events, so they are left out.
 	record := func(tc *testCluster, scene string, run func()) {
@@ -43,7 +44,7 @@ func TestPinnedBodies(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		record(s.testCluster, "two slots", func() { s.expect(s.run(s.a, "set A1 x; set B1 y; get B1"), "OK,OK,y,") })
 		record(s.testCluster, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })
-		record(s.testCluster, "snapshot", func() { s.expect(s.snapshot(s.c, All, "get A3; get A4"), ",,") })
+		record(s.testCluster, "snapshot", func() { s.expect(s.snapshot(s.c, op.All, "get A3; get A4"), ",,") })
 	})
 	syncTest(t, func(_ *testing.T, sc *syncCluster) {
 		record(sc.testCluster, "shared read", func() { sc.expect(sc.a.get(), "old") })

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -40,34 +41,20 @@ const (
 	queryWithin = 30 * time.Second
 )
 
-// Pages is the rest of a long reply. It must be closed, unless Next has returned the last page.
-type Pages interface {
-	// Next returns the next page. It blocks. After an error the reply cannot be completed.
-	Next(ctx context.Context) (page []byte, last bool, err error)
-	// Close drops the rest. It does not block.
-	Close()
-}
-
-// Ticket names the rest of a reply that waits at a node. It is valid for a minute after its last use.
-type Ticket struct {
-	Node   ring.NodeID
-	Number uint64
-}
-
 // Rest returns the pages that a ticket names.
-func (c *Coordinator) Rest(t Ticket) Pages { return &replyRest{c, t.Node, t.Number} }
+func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, t.Number} }
 
 // startQuery continues a client's read as a query. It copies key and arguments. The query of a strict
 // key is for its leader, and has more time than a read only if the key is large.
 func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict, large bool) {
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
-		c.refuse(r, ErrOverloaded)
+		c.refuse(r, op.ErrOverloaded)
 		return
 	}
 	levels, timeout := c.levels(r.Levels, false)
 	q := &wire.Message{
-		Kind: wire.Write, ID: agreed, Token: key.Token, DB: key.DB, Op: r.Op.name(), Proto: r.Proto,
+		Kind: wire.Write, ID: agreed, Token: key.Token, DB: key.DB, Op: nameOf(r.Op), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
 	}
 	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(args)); r.Paged {
@@ -106,11 +93,11 @@ func (c *Coordinator) query(ctx context.Context, r *Request, q *wire.Message) (e
 	for usable &= v.placements[part].all(); usable != 0; {
 		pos := first(usable, prompt&usable)
 		usable &^= 1 << uint(pos)
-		if err = c.queryAt(ctx, v.idAt(part, pos), r, q); err == nil || errors.Is(err, ErrTimeout) {
+		if err = c.queryAt(ctx, v.idAt(part, pos), r, q); err == nil || errors.Is(err, op.ErrTimeout) {
 			return err
 		}
 	}
-	return cmp.Or(err, ErrNoQuorum)
+	return cmp.Or(err, op.ErrNoQuorum)
 }
 
 // queryAt lets one node answer a request.
@@ -125,9 +112,9 @@ func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *Request, q
 	return nil
 }
 
-func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, op *Op, q *wire.Message) (a wire.Message, err error) {
+func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	if id == c.o.Self {
-		return c.answerQuery(op, q)
+		return c.answerQuery(operation, q)
 	}
 	answer, err := c.o.Collections.AskQuery(ctx, id, wire.Append(nil, q))
 	if err == nil {
@@ -137,9 +124,9 @@ func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, op *Op, q *w
 	case err == nil:
 		return a, errorOf(&a)
 	case ctx.Err() != nil:
-		return a, ErrTimeout
+		return a, op.ErrTimeout
 	}
-	return a, ErrNoQuorum
+	return a, op.ErrNoQuorum
 }
 
 // replyRest implements Pages.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/collection"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -37,11 +38,11 @@ type queries struct {
 // reply is the reply to a query, which is written from a view of the key. Or it is the rest of the reply
 // of a transaction, and has only pages.
 type reply struct {
-	pages  Pages
+	pages  op.Pages
 	view   *replica.View
 	object *version.Object
 	copy   *collection.Copy
-	rest   emission
+	rest   op.Emission
 	expiry *time.Timer
 	// now is the time of a strict leader that has confirmed the view, else 0. The value lives until end.
 	now, end int64
@@ -59,7 +60,7 @@ func (r *reply) close() {
 // nextPage returns the next page of a reply. It blocks.
 func (r *reply) nextPage(ctx context.Context) (page []byte, err error) {
 	if r.pages == nil {
-		err = collection.Try(func() { page = r.rest.write(make([]byte, 0, ReplyPage+ReplyPage/8), r.copy, true) })
+		err = collection.Try(func() { page = r.rest.Write(make([]byte, 0, op.ReplyPage+op.ReplyPage/8), r.copy, true) })
 		return page, r.view.Check(err)
 	}
 	page, last, err := r.pages.Next(ctx)
@@ -108,30 +109,30 @@ func (c *Coordinator) ServeQuery(_ context.Context, _ ring.NodeID, request []byt
 }
 
 // answerQuery returns the first or the next page of a reply. It blocks.
-func (c *Coordinator) answerQuery(op *Op, q *wire.Message) (a wire.Message, err error) {
+func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	r, id := new(reply), uint64(0)
 	if q.Kind == wire.Write {
-		a, err = c.beginReply(r, op, q)
+		a, err = c.beginReply(r, operation, q)
 	} else if r, id = c.queries.take(q.ID), q.ID; r == nil || q.Flags&queryClose != 0 {
 		err = errReplyGone
 	} else {
 		a.Body, err = r.nextPage(c.txns.ctx)
 	}
-	if err == nil && (r.rest.n > 0 || r.pages != nil) {
+	if err == nil && (r.rest.More() || r.pages != nil) {
 		if a.ID = c.queries.park(id, r); a.ID != 0 {
 			return a, nil
 		}
-		err = ErrOverloaded
+		err = op.ErrOverloaded
 	}
 	r.close()
 	return a, storeError(err)
 }
 
 // beginReply runs the operation of a query.
-func (c *Coordinator) beginReply(r *reply, op *Op, q *wire.Message) (a wire.Message, err error) {
+func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	v, key := c.view.Load(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
-	if op == nil || op.Write || v == nil || v.local[v.ring.PartitionOf(q.Token)] < 0 || !c.Filled(q.Token) {
-		return a, ErrNoQuorum
+	if operation == nil || operation.Write || v == nil || v.local[v.ring.PartitionOf(q.Token)] < 0 || !c.Filled(q.Token) {
+		return a, op.ErrNoQuorum
 	}
 	r.view = c.o.Replica.NewView(key)
 	if r.object, err = r.view.Load(); err != nil {
@@ -141,39 +142,39 @@ func (c *Coordinator) beginReply(r *reply, op *Op, q *wire.Message) (a wire.Mess
 	if r.object.Term != 0 {
 		now = c.millis(time.Now())
 	}
-	if r.object.Digest() != q.ID && len(v.ring.Members) > 1 || Mode(q.Mode) == Strict && c.mayHaveExpired(r.object, now) {
+	if r.object.Digest() != q.ID && len(v.ring.Members) > 1 || op.Mode(q.Mode) == op.Strict && c.mayHaveExpired(r.object, now) {
 		if q.Flags&queryIfAgreed != 0 {
 			return a, errUnequal
 		}
-		if err := c.confirmView(v, r, key, Levels{R: Level(q.R), W: Level(q.R), Mode: Mode(q.Mode), Timeout: q.Timeout}); err != nil {
+		if err := c.confirmView(v, r, key, op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}); err != nil {
 			return a, err
 		}
 	}
-	call := Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.ring.ClusterID, opener: r.view}
-	if q.Flags&queryPaged != 0 {
-		call.rest = &r.rest
+	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.ring.ClusterID}}
+	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
+		call.OpenWith(r.view, &r.rest)
 	}
 	if r.now != 0 {
-		call.loadUntil(r.object, r.now, r.end, nil)
+		call.LoadUntil(r.object, r.now, r.end, nil)
 	} else {
-		call.load(r.object, now, nil)
+		call.Load(r.object, now, nil)
 	}
 	if call.Exists {
 		a.Flags = queryFound
 	}
-	err = r.view.Check(op.run(&call))
-	r.copy, a.Body = call.copy, call.Out
+	err = r.view.Check(call.Do(operation))
+	r.copy, a.Body = call.Opened(), call.Out
 	return a, err
 }
 
 // confirmView gives a reply a view that R replicas hold, and that has all they had. It runs as a
 // write without effect, which holds the key while it reads the quorum. Without that, the heads of a
 // key that is written all the time would never be equal.
-func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l Levels) error {
-	op := &Op{Write: true, Run: func(call *Call) {
+func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l op.Levels) error {
+	operation := &op.Op{Write: true, Run: func(call *op.Call) {
 		r.close()
 		r.view, r.object = c.o.Replica.NewView(key), call.Object.Clone()
-		if call.strict {
+		if call.Strict() {
 			if r.now, r.end = call.Now, call.Deadline; !call.Exists {
 				r.end = r.now - 1
 			}
@@ -182,7 +183,7 @@ func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l Levels) 
 	done, now := make(chan error, 1), time.Now()
 	w := c.writes.Get().(*writeOp)
 	w.writeCommand = writeCommand{
-		v: v, op: op, key: key, args: w.args[:0], mem: w.mem, kept: true, levels: l,
+		v: v, op: operation, key: key, args: w.args[:0], mem: w.mem, kept: true, levels: l,
 		part: v.ring.PartitionOf(key.Token), began: now, deadline: now.Add(l.Timeout),
 	}
 	w.writeSource = writeSource{originPos: -1, query: done}
@@ -191,7 +192,7 @@ func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l Levels) 
 	c.o.EndTurn()
 	err := <-done
 	if err == errMoved {
-		return ErrNotReady
+		return op.ErrNotReady
 	}
 	return err
 }

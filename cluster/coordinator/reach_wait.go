@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -94,10 +95,10 @@ func (c *Coordinator) Starting() bool { return c.starting.Load() }
 
 // undecided reports whether a replica or the next fallback of a partition is Unknown, so that more
 // nodes may be able to serve the partition than can be used now.
-func (v *view) undecided(p ring.Partition, mode Mode, local bool) bool {
+func (v *view) undecided(p ring.Partition, mode op.Mode, local bool) bool {
 	var c assignment
 	usable, _, unknown := v.survey(p)
-	if unknown == 0 && mode == Sloppy {
+	if unknown == 0 && mode == op.Sloppy {
 		v.assignFallbacks(p, v.placements[p].writers()&^usable, 0, &c, local)
 	}
 	return unknown != 0 || c.undecided
@@ -123,7 +124,7 @@ func (c *Coordinator) holdWrite(count uint64, size int, deadline time.Time, agai
 	h.id = id
 	h.mu.Unlock()
 	if !ok {
-		end(ErrOverloaded)
+		end(op.ErrOverloaded)
 		return
 	}
 	c.Metrics.Held.Add(1)
@@ -148,7 +149,7 @@ func (h *heldWrite) wake(id uint64, why timer) {
 	h.id = 0
 	h.mu.Unlock()
 	if why == timerDeadline {
-		h.end(ErrNoQuorum)
+		h.end(op.ErrNoQuorum)
 		return
 	}
 	h.again()
@@ -158,7 +159,7 @@ func (h *heldWrite) wake(id uint64, why timer) {
 // others may be up. It copies key and args.
 func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
 	// The reach of a node whose connection has just broken is about to change.
-	if time.Until(way.deadline) <= 0 || gone == way.refused && unknown == 0 && !way.v.undecided(way.part, way.levels.Mode, way.levels.W.local()) {
+	if time.Until(way.deadline) <= 0 || gone == way.refused && unknown == 0 && !way.v.undecided(way.part, way.levels.Mode, way.levels.W.IsLocal()) {
 		return false
 	}
 	// The write is on no path, so later writes wait for it. It has to wait for the one before it,
@@ -183,7 +184,7 @@ func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route
 
 // errUndecided refuses a forwarded write because the reach of some nodes is unknown here. The node
 // that has forwarded the write sends it again, which keeps the order of its client's writes.
-var errUndecided = fmt.Errorf("%w: it is not known yet which nodes live", ErrNoQuorum)
+var errUndecided = fmt.Errorf("%w: it is not known yet which nodes live", op.ErrNoQuorum)
 
 // awaitReach holds a write that was refused with errUndecided, or as given up, until it is routed again.
 // It returns false if there is too little time, if the command was not copied, or if another write

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -34,7 +35,7 @@ func TestNoFallbackServesForUnknownReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, last := range []Reach{Up, Down} { // the reach of the last replica, once it is known
 			for at := range 5 {
-				tc, list := newFiveNodes(t, Sloppy, "k")
+				tc, list := newFiveNodes(t, op.Sloppy, "k")
 				entry := list[at]
 				list[0].submit("set", "k", "old")
 				tc.settle()
@@ -64,7 +65,7 @@ func TestNoFallbackServesForUnknownReplica(t *testing.T) {
 // refused at their deadline, and nothing was written.
 func TestHeldRequestEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, mode := range []Mode{Sloppy, Strict} {
+		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 			tc, list := newFiveNodes(t, mode, "k")
 			entry := list[4]
 			entry.setUnknown(list[:3]...)
@@ -78,16 +79,16 @@ func TestHeldRequestEnds(t *testing.T) {
 			}
 			tc.settle()
 			<-w.done
-			if mode == Sloppy && w.Err != nil || mode == Strict && !errors.Is(w.Err, ErrNoQuorum) {
+			if mode == op.Sloppy && w.Err != nil || mode == op.Strict && !errors.Is(w.Err, op.ErrNoQuorum) {
 				t.Errorf("%v: all replicas down: %v", mode, w.Err)
 			}
 			entry.setUnknown(list[0])
-			for _, op := range []string{"set", "get", "setnx"} {
+			for _, operation := range []string{"set", "get", "setnx"} {
 				began := time.Now()
-				r := entry.submitAt(Levels{Timeout: 300 * time.Millisecond}, op, "k", "w")
+				r := entry.submitAt(op.Levels{Timeout: 300 * time.Millisecond}, operation, "k", "w")
 				<-r.done
-				if passed := time.Since(began); !errors.Is(r.Err, ErrNoQuorum) || passed < 300*time.Millisecond || passed > 400*time.Millisecond {
-					t.Errorf("%v, %s: %v after %v", mode, op, r.Err, passed)
+				if passed := time.Since(began); !errors.Is(r.Err, op.ErrNoQuorum) || passed < 300*time.Millisecond || passed > 400*time.Millisecond {
+					t.Errorf("%v, %s: %v after %v", mode, operation, r.Err, passed)
 				}
 			}
 			if _, sent := tc.take(entry, nil, 0); sent {
@@ -102,9 +103,9 @@ func TestHeldRequestEnds(t *testing.T) {
 func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, reach := range []Reach{Up, Unknown} {
-			tc, list := newFiveNodes(t, Sloppy, "k")
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].setUnknown(list[1], list[2])
-			w := list[4].submitAt(Levels{Timeout: 300 * time.Millisecond}, "append", "k", "v")
+			w := list[4].submitAt(op.Levels{Timeout: 300 * time.Millisecond}, "append", "k", "v")
 			tc.settle()
 			if w.finished() {
 				t.Fatalf("ended with %v before a replica was connected", w.Err)
@@ -113,7 +114,7 @@ func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 			for !w.finished() {
 				tc.settle()
 			}
-			if reach == Up && w.Err != nil || reach == Unknown && !errors.Is(w.Err, ErrNoQuorum) {
+			if reach == Up && w.Err != nil || reach == Unknown && !errors.Is(w.Err, op.ErrNoQuorum) {
 				t.Errorf("%v", w.Err)
 			}
 			want := "v"
@@ -132,7 +133,7 @@ func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 func TestReadAsksFallbackOnlyOnceReplicaIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, reach := range []Reach{Up, Down} {
-			tc, list := newFiveNodes(t, Sloppy, "k")
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].submit("set", "k", "v")
 			tc.settle()
 			r := list[4].submit("get", "k")
@@ -162,7 +163,7 @@ func TestReadAsksFallbackOnlyOnceReplicaIsDown(t *testing.T) {
 // not ask that fallback. The soft primary keeps a hint instead.
 func TestUnknownReplicaGetsHint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		list[0].setUnknown(list[2])
 		w := list[0].submit("set", "k", "v")
 		tc.settle()
@@ -175,22 +176,22 @@ func TestUnknownReplicaGetsHint(t *testing.T) {
 // While a node starts, replicas that are down may be starting, too.
 func TestStartingNodeWaitsForReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		entry := list[3]
 		entry.SetStarting(true)
 		for _, n := range list[:3] {
 			entry.SetReach(n.id, Down)
 		}
-		for i, op := range []string{"get", "setnx"} {
-			r := entry.submit(op, "k", "v")
+		for i, operation := range []string{"get", "setnx"} {
+			r := entry.submit(operation, "k", "v")
 			tc.settle()
 			if r.finished() {
-				t.Fatalf("%s: %q, %v", op, r.Out, r.Err)
+				t.Fatalf("%s: %q, %v", operation, r.Out, r.Err)
 			}
 			entry.SetStarting(false)
 			tc.settle()
 			if !r.finished() || r.Err != nil {
-				t.Fatalf("%s: finished %v, %v", op, r.finished(), r.Err)
+				t.Fatalf("%s: finished %v, %v", operation, r.finished(), r.Err)
 			}
 			entry.SetStarting(i == 0)
 		}
@@ -210,7 +211,7 @@ func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
 		s.a.RefuseHeld()
 		s.a.SetReach(s.b.id, Up)
 		s.a.SetReach(s.c.id, Up)
-		s.expect(script, ErrNoQuorum)
-		s.expect(write, ErrNoQuorum)
+		s.expect(script, op.ErrNoQuorum)
+		s.expect(write, op.ErrNoQuorum)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -45,7 +46,7 @@ type reader interface {
 	readDone(o *version.Object, err error)
 	// need says which replicas of the partition have to be read, by a ring: a level that comes near it,
 	// and the replicas.
-	need(v *view) (Level, tally)
+	need(v *view) (op.Level, tally)
 }
 
 // readOp is a read at its coordinator.
@@ -67,7 +68,7 @@ type readOp struct {
 	readPages
 	readStrict
 
-	call    Call
+	call    op.Run
 	msg     wire.Message     // the message being sent; here, because it would escape to the heap
 	result  *version.Object  // for next
 	scratch *replica.Scratch // while the operation reads a collection
@@ -81,7 +82,7 @@ type readCommand struct {
 	part     ring.Partition
 	key      replica.Key
 	args     [][]byte
-	levels   Levels
+	levels   op.Levels
 	began    time.Time
 	since    time.Time // when it began to wait for answers
 	deadline time.Time
@@ -144,7 +145,7 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 	levels, timeout := c.levels(r.Levels, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {
-		c.refuse(r, ErrLevel)
+		c.refuse(r, op.ErrLevel)
 		return
 	}
 	if n := c.Metrics.Reads.Add(1); c.hot.Reads.Due(n) {
@@ -160,18 +161,18 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 		if alone && c.readHere(v, part, r, key) {
 			return
 		}
-		if !alone && levels.R != All && levels.R != EachQuorum && c.readBySync(v, part, r, key, &t, timeout) {
+		if !alone && levels.R != op.All && levels.R != op.EachQuorum && c.readBySync(v, part, r, key, &t, timeout) {
 			return
 		}
 	}
-	op := c.reads.Get().(*readOp)
-	op.req, op.next = r, nil
-	op.args = append(op.args[:0], r.Args...)
-	op.start(v, part, key, t, levels, timeout)
+	read := c.reads.Get().(*readOp)
+	read.req, read.next = r, nil
+	read.args = append(read.args[:0], r.Args...)
+	read.start(v, part, key, t, levels, timeout)
 }
 
 // start begins a read of so many replicas as t says.
-func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l Levels, timeout time.Duration) {
+func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l op.Levels, timeout time.Duration) {
 	o.key, o.part, o.kept = key, part, false
 	o.began = time.Now()
 	o.deadline = o.began.Add(timeout)
@@ -181,7 +182,7 @@ func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l
 }
 
 // choose decides which nodes are asked, and begins with the local copy. The caller holds mu.
-func (o *readOp) choose(v *view, t tally, l Levels) readState {
+func (o *readOp) choose(v *view, t tally, l op.Levels) readState {
 	o.v, o.levels = v, l
 	o.tally, o.fresh, o.asked, o.late, o.spent = t, t, 0, 0, 0
 	o.failure, o.damaged, o.loading, o.outdated, o.overdue = nil, false, false, false, false
@@ -196,7 +197,7 @@ func (o *readOp) choose(v *view, t tally, l Levels) readState {
 		if o.outdated && o.left() > 0 {
 			return o.awaitRing()
 		}
-		return o.awaitReach(ErrNoQuorum)
+		return o.awaitReach(op.ErrNoQuorum)
 	}
 	// A write reads the local copy in any case: the replicas get what only that has.
 	if pos := o.local; pos >= 0 && (t.groups[0].members>>uint(pos)&1 != 0 || t.n > 1 || o.next != nil) {
@@ -350,5 +351,5 @@ func (o *readOp) timer(why timer, silent *nodeList) readState {
 	if o.state == readAwaitingReach {
 		return o.end(o.refusal())
 	}
-	return o.end(ErrTimeout)
+	return o.end(op.ErrTimeout)
 }

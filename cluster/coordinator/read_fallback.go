@@ -1,6 +1,10 @@
 package coordinator
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"kvstore/cluster/op"
+)
 
 // assign decides which nodes may be asked: each replica, or in sloppy mode a fallback while the replica is
 // down. This node may be one of the fallbacks. The caller holds mu.
@@ -23,17 +27,17 @@ func (o *readOp) assign(place *placement) {
 		usable &^= 1 << uint(o.local)
 		o.local = -1
 	}
-	if o.tally.bad = place.all() &^ usable; o.tally.bad == 0 || l.Mode != Sloppy {
+	if o.tally.bad = place.all() &^ usable; o.tally.bad == 0 || l.Mode != op.Sloppy {
 		return
 	}
-	o.tally.bad &^= v.assignFallbacks(o.part, o.tally.bad&^lacking, unknown, &o.assigned, l.R.local())
+	o.tally.bad &^= v.assignFallbacks(o.part, o.tally.bad&^lacking, unknown, &o.assigned, l.R.IsLocal())
 }
 
 // assignFallback assigns a fallback to the position of a replica that will not answer, or has not yet;
 // false when there is none. self says whether this node may be the fallback, which is so only where the
 // caller can read the local copy then. The caller holds mu.
 func (o *readOp) assignFallback(pos int, self bool) bool {
-	if o.levels.Mode != Sloppy {
+	if o.levels.Mode != op.Sloppy {
 		return false
 	}
 	if i := o.v.fallbackAt(o.part, o.v.self); !self && i >= 0 {
@@ -43,7 +47,7 @@ func (o *readOp) assignFallback(pos int, self bool) bool {
 		o.unknown |= unknown
 		return false
 	}
-	if pos == o.local || !o.v.assignFallback(o.part, pos, &o.assigned, o.levels.R.local()) {
+	if pos == o.local || !o.v.assignFallback(o.part, pos, &o.assigned, o.levels.R.IsLocal()) {
 		return false
 	}
 	bit := uint64(1) << uint(pos)

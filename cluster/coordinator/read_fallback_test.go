@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -20,7 +21,7 @@ func TestReadAfterPauseWaitsForReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, during := range []bool{false, true} {
 			var stopped atomic.Bool
-			tc, list := newNodes(t, 7, Sloppy, "k", func(o *Options) { o.Stopped = stopped.Load })
+			tc, list := newNodes(t, 7, op.Sloppy, "k", func(o *Options) { o.Stopped = stopped.Load })
 			list[0].submit("set", "k", "v")
 			tc.deliverAll()
 			reader := list[6]
@@ -28,12 +29,12 @@ func TestReadAfterPauseWaitsForReplicas(t *testing.T) {
 			tc.deliverAll()
 			var r *clientRequest
 			if !during {
-				r = reader.submitAt(Levels{Timeout: time.Minute}, "get", "k")
+				r = reader.submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 			}
 			stopped.Store(true)
 			time.Sleep(700 * time.Millisecond)
 			if during {
-				r = reader.submitAt(Levels{Timeout: time.Minute}, "get", "k")
+				r = reader.submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 			}
 			stopped.Store(false)
 			for range 5 {
@@ -58,10 +59,10 @@ func TestReadAfterPauseWaitsForReplicas(t *testing.T) {
 // answer.
 func TestFallbacksAloneDoNotAnswerForLateReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newNodes(t, 7, Sloppy, "k")
+		tc, list := newNodes(t, 7, op.Sloppy, "k")
 		list[0].submit("set", "k", "v")
 		tc.deliverAll()
-		r := list[6].submitAt(Levels{Timeout: time.Minute}, "get", "k")
+		r := list[6].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 		for range 200 {
 			time.Sleep(tick)
 			tc.deliverExcept(list[:3]...)
@@ -81,11 +82,11 @@ func TestFallbacksAloneDoNotAnswerForLateReplicas(t *testing.T) {
 func TestFallbacksDoNotOutvoteTheReplicasThatAreLeft(t *testing.T) {
 	for _, last := range []wire.Status{wire.OK, wire.Overloaded} {
 		synctest.Test(t, func(t *testing.T) {
-			tc, list := newFiveNodes(t, Sloppy, "k")
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].submit("set", "k", "v")
 			tc.deliverAll()
 			tc.takeDown(list[0], list[1])
-			r := list[4].submitAt(Levels{Timeout: time.Minute}, "get", "k")
+			r := list[4].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 			for range 200 {
 				time.Sleep(tick)
 				tc.deliverExcept(list[2])
@@ -126,20 +127,20 @@ func TestLateAnswerIsMergedWithThatOfFallback(t *testing.T) {
 // A read asks a fallback when a replica fails during the read.
 func TestReadAsksFallbackWhenReplicaFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		tc.takeDown(list[1])
 		w := list[0].submit("set", "k", "v")
 		tc.deliverUntil(w)
 		tc.deliverAll()
-		r := list[4].submitAt(Levels{R: All, Timeout: time.Minute}, "get", "k")
+		r := list[4].submitAt(op.Levels{R: op.All, Timeout: time.Minute}, "get", "k")
 		list[4].Lost(list[2].id)
 		tc.deliverUntil(r)
 		if r.Err != nil || string(r.Out) != "v" {
 			t.Errorf("%q, %v", r.Out, r.Err)
 		}
-		strict := list[4].submitAt(Levels{R: All, Mode: Strict}, "get", "k")
+		strict := list[4].submitAt(op.Levels{R: op.All, Mode: op.Strict}, "get", "k")
 		tc.deliverUntil(strict)
-		if !errors.Is(strict.Err, ErrNoQuorum) {
+		if !errors.Is(strict.Err, op.ErrNoQuorum) {
 			t.Errorf("strict: %v", strict.Err)
 		}
 	})

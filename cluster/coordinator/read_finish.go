@@ -22,10 +22,11 @@ func (o *readOp) run(object *version.Object, buf []byte) {
 	c := &o.call
 	c.Reset()
 	c.Args, c.Key, c.DB, c.Proto, c.ClusterID = o.args, o.key.Name, o.key.DB, o.req.Proto, o.v.ring.ClusterID
-	c.load(object, now, buf)
+	c.Load(object, now, buf)
 	o.req.Out = o.req.Out[:0]
-	c.Out, c.opener = o.req.Out, o
-	if err := o.req.Op.run(c); o.scratch != nil {
+	c.Out = o.req.Out
+	c.OpenWith(o, nil)
+	if err := c.Do(o.req.Op); o.scratch != nil {
 		o.ran(object, err)
 	}
 	o.req.Out, o.req.Found = c.Out, c.Exists

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -14,7 +15,7 @@ import (
 // ask asks as many more replicas as the level misses. The caller holds mu.
 func (o *readOp) ask() readState {
 	if !o.register() {
-		return o.end(ErrOverloaded)
+		return o.end(op.ErrOverloaded)
 	}
 	for {
 		more, from := o.tally.missing(o.asked)
@@ -54,7 +55,7 @@ func (o *readOp) refusal() error {
 	if o.failure != nil {
 		return o.failure
 	}
-	return ErrNoQuorum
+	return op.ErrNoQuorum
 }
 
 // send asks one replica. The caller holds mu.
@@ -78,7 +79,7 @@ func (o *readOp) send(pos int) {
 	}
 	if err := o.c.send(o.v.nodeAt(o.part, pos, &o.assigned).id, o.v, m); err != nil {
 		o.tally.bad |= bit
-		if o.c.sendError(err) != ErrOverloaded {
+		if o.c.sendError(err) != op.ErrOverloaded {
 			o.unknown |= bit // its connection has just gone
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
@@ -29,7 +30,7 @@ func (tc *testCluster) makeHot(key string, nodes ...*testNode) {
 
 // countReads reads a key several times at each of some nodes, and returns how often each position
 // of its preference list was read.
-func (tc *testCluster) countReads(key string, times int, l Levels, entries ...*testNode) (work []int) {
+func (tc *testCluster) countReads(key string, times int, l op.Levels, entries ...*testNode) (work []int) {
 	tc.t.Helper()
 	list := tc.preferenceList(key)
 	work = make([]int, len(list))
@@ -73,7 +74,7 @@ func isEven(work []int) bool {
 // is read from the first replicas of its list, whichever nodes the clients use.
 func TestReadsOfHotKeyAreSpread(t *testing.T) {
 	for _, nodes := range []int{3, 5, 8} {
-		for _, l := range []Levels{{R: Quorum, W: Quorum}, {R: One, W: Quorum}, {R: One, W: One}, {R: Two, W: One}, {R: One, W: All}} {
+		for _, l := range []op.Levels{{R: op.Quorum, W: op.Quorum}, {R: op.One, W: op.Quorum}, {R: op.One, W: op.One}, {R: op.Two, W: op.One}, {R: op.One, W: op.All}} {
 			t.Run(fmt.Sprintf("%d nodes r=%v w=%v", nodes, l.R, l.W), func(t *testing.T) {
 				// In a bubble no time passes while messages are delivered, so no read is hedged.
 				synctest.Test(t, func(t *testing.T) { spreadReads(t, nodes, l) })
@@ -82,21 +83,21 @@ func TestReadsOfHotKeyAreSpread(t *testing.T) {
 	}
 }
 
-func spreadReads(t *testing.T, nodes int, l Levels) {
+func spreadReads(t *testing.T, nodes int, l op.Levels) {
 	tc := newTestClusterOf(t, nodes, 3)
 	var all []*testNode
 	for id := range nodes {
 		all = append(all, tc.nodes[tc.ring.Members[id].ID])
 	}
-	all[0].submitAt(Levels{W: All}, "set", "key", "v")
+	all[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
 	tc.deliverAll()
 	const times = 120
 	before := tc.countReads("key", times, l, all...)
 	tc.makeHot("key", all...)
 	after := tc.countReads("key", times, l, all...)
 	t.Logf("reads by position: %v before, %v when hot", before, after)
-	fixed := l.R == One || l.W == One // each node reads the same replicas, so the work is divided by nodes
-	if l.R == Quorum && isEven(before) {
+	fixed := l.R == op.One || l.W == op.One // each node reads the same replicas, so the work is divided by nodes
+	if l.R == op.Quorum && isEven(before) {
 		t.Errorf("reads by position before the key is hot: %v, want an uneven distribution", before)
 	}
 	if !isEven(after) && !(fixed && slices.Max(after)-slices.Min(after) <= times) {
@@ -109,8 +110,8 @@ func TestHotKeyIsReadFromPromptReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, reach := range []Reach{Down, Slow} {
 			for away := range 3 {
-				tc, list := newFiveNodes(t, Strict, "key")
-				list[0].submitAt(Levels{W: All}, "set", "key", "v")
+				tc, list := newFiveNodes(t, op.Strict, "key")
+				list[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
 				tc.deliverAll()
 				tc.makeHot("key", list...)
 				for _, n := range list {
@@ -119,7 +120,7 @@ func TestHotKeyIsReadFromPromptReplicas(t *testing.T) {
 					}
 				}
 				others := slices.Delete(slices.Clone(list), away, away+1)
-				work := tc.countReads("key", 200, Levels{}, others...)
+				work := tc.countReads("key", 200, op.Levels{}, others...)
 				if work[away] != 0 {
 					t.Errorf("position %d has reach %v and is read: %v", away, reach, work)
 				}
@@ -134,8 +135,8 @@ func TestHotKeyIsReadFromPromptReplicas(t *testing.T) {
 // All reads of a hot key succeed when a replica goes down while they are under way.
 func TestReadsOfHotKeySurviveLossOfReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "key")
-		list[0].submitAt(Levels{W: All}, "set", "key", "v")
+		tc, list := newFiveNodes(t, op.Sloppy, "key")
+		list[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
 		tc.deliverAll()
 		tc.makeHot("key", list...)
 		entry := list[4]
@@ -160,9 +161,9 @@ func TestReadsOfHotKeySurviveLossOfReplica(t *testing.T) {
 // key. So it never returns an older value than before.
 func TestReadsOfHotKeyAreMonotonic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, l := range []Levels{{R: One, W: One}, {R: One, W: All}, {R: One, W: Quorum}} {
-			tc, list := newFiveNodes(t, Strict, "key")
-			list[0].submitAt(Levels{W: All}, "set", "key", "v")
+		for _, l := range []op.Levels{{R: op.One, W: op.One}, {R: op.One, W: op.All}, {R: op.One, W: op.Quorum}} {
+			tc, list := newFiveNodes(t, op.Strict, "key")
+			list[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
 			tc.deliverAll()
 			tc.makeHot("key", list...)
 			for _, entry := range list[3:] {
@@ -177,8 +178,8 @@ func TestReadsOfHotKeyAreMonotonic(t *testing.T) {
 // Only one replica has a version. Once a quorum read has returned it, all later ones do.
 func TestHotKeyIsRepairedBeforeAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Strict, "key")
-		list[0].submitAt(Levels{W: All}, "set", "key", "v")
+		tc, list := newFiveNodes(t, op.Strict, "key")
+		list[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
 		tc.deliverAll()
 		tc.makeHot("key", list...)
 		for round := range 50 {
@@ -205,11 +206,11 @@ func TestHotKeyIsReadInLocalDataCentre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestClusterOf(t, 6, 6) // three in data centre east, three in west
 		list := tc.preferenceList("key")
-		list[0].submitAt(Levels{W: All}, "set", "key", "v")
+		list[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
 		tc.deliverAll()
 		tc.makeHot("key", list...)
 		for i, entry := range list {
-			for pos, n := range tc.countReads("key", 60, Levels{R: Three}, entry) {
+			for pos, n := range tc.countReads("key", 60, op.Levels{R: op.Three}, entry) {
 				if near := tc.dc(list[pos].id) == tc.dc(entry.id); near && n == 0 || !near && n > 0 {
 					t.Errorf("position %d reads position %d %d times", i, pos, n)
 				}
@@ -222,19 +223,19 @@ func TestHotKeyIsReadInLocalDataCentre(t *testing.T) {
 // preference list.
 func TestOnlyHotKeysAreSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Strict, "key")
+		tc, list := newFiveNodes(t, op.Strict, "key")
 		for _, key := range []string{"key", "other"} {
-			list[0].submitAt(Levels{W: All}, "set", key, "v")
+			list[0].submitAt(op.Levels{W: op.All}, "set", key, "v")
 			tc.deliverAll()
 		}
 		tc.makeHot("key", list...)
 		before := list[4].Metrics.SpreadReads.Load()
-		tc.countReads("other", 10, Levels{}, list[4])
+		tc.countReads("other", 10, op.Levels{}, list[4])
 		if n := list[4].Metrics.SpreadReads.Load() - before; n != 0 {
 			t.Errorf("%d reads of a key that is not hot were spread", n)
 		}
 		list[4].TickHot(time.Unix(1100, 0))
-		if work := tc.countReads("key", 10, Levels{}, list[4]); !slices.Equal(work, []int{10, 10, 0}) || list[4].HotKeys() != 0 {
+		if work := tc.countReads("key", 10, op.Levels{}, list[4]); !slices.Equal(work, []int{10, 10, 0}) || list[4].HotKeys() != 0 {
 			t.Errorf("reads of a key that is not hot any more, by position: %v", work)
 		}
 	})

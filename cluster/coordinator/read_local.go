@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/storage/pieces"
@@ -54,7 +55,7 @@ func (o *readOp) readLocal(pos int) readState {
 		return o.loaded(pos, s, err)
 	}
 	if !o.register() {
-		return o.end(ErrOverloaded)
+		return o.end(op.ErrOverloaded)
 	}
 	o.loading = true
 	o.then.load = &localRead{op: o, id: o.id, pos: pos, key: o.key, deadline: o.deadline}
@@ -70,7 +71,7 @@ func (o *readOp) loaded(pos int, s *replica.Scratch, err error) readState {
 		o.wrongRing(pos) // this node may not store the partition any more
 	} else if err != nil {
 		err = storeError(err)
-		if errors.Is(err, ErrCorrupt) {
+		if errors.Is(err, op.ErrCorrupt) {
 			o.damaged = true
 			o.c.Metrics.CorruptReads.Add(1)
 		}

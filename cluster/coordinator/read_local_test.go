@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
@@ -14,14 +15,14 @@ import (
 
 func TestReadAsksOthersWhenDiskIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for level := Level(1); level <= 2; level++ {
+		for level := op.Level(1); level <= 2; level++ {
 			tc := newTestCluster(t, 3)
 			slow := tc.preferenceList("k")[0]
 			slow.submit("set", "k", "v")
 			tc.deliverAll()
 			release := slow.hangDisk()
 			began := time.Now()
-			r := slow.submitAt(Levels{R: level, Timeout: time.Minute}, "get", "k")
+			r := slow.submitAt(op.Levels{R: level, Timeout: time.Minute}, "get", "k")
 			tc.deliverUntil(r)
 			if r.Err != nil || string(r.Out) != "v" || time.Since(began) > 5*time.Second {
 				t.Errorf("R=%d: %q, %v after %v", level, r.Out, r.Err, time.Since(began))
@@ -38,11 +39,11 @@ func TestRequestsTimeOutOnSlowDisk(t *testing.T) {
 		primary, entry := list[0], list[2]
 		primary.submit("set", "k", "before")
 		tc.deliverAll()
-		short := Levels{W: Two, R: All, Timeout: 20 * time.Millisecond}
+		short := op.Levels{W: op.Two, R: op.All, Timeout: 20 * time.Millisecond}
 		release := primary.hangDisk()
 		read := primary.submitAt(short, "get", "k")
 		read.await(t)
-		if !errors.Is(read.Err, ErrTimeout) {
+		if !errors.Is(read.Err, op.ErrTimeout) {
 			t.Errorf("the read: %v", read.Err)
 		}
 		local := primary.submitAt(short, "set", "k", "own")
@@ -53,7 +54,7 @@ func TestRequestsTimeOutOnSlowDisk(t *testing.T) {
 		time.Sleep(2 * short.Timeout) // all requests have expired when the disk answers
 		release()
 		local.await(t)
-		if !errors.Is(local.Err, ErrTimeout) {
+		if !errors.Is(local.Err, op.ErrTimeout) {
 			t.Errorf("the write: %v", local.Err)
 		}
 		for _, kind := range []wire.Kind{wire.WriteReply, wire.ReadReply} {
@@ -79,14 +80,14 @@ func TestRequestsTimeOutOnSlowDisk(t *testing.T) {
 // Other replicas answer for a damaged copy, and their object replaces it.
 func TestReadReplacesDamagedRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, level := range []Level{One, Quorum} {
+		for _, level := range []op.Level{op.One, op.Quorum} {
 			tc := newTestCluster(t, 3)
 			n := tc.preferenceList("k")[0]
 			n.submit("set", "k", "v")
 			tc.deliverAll()
 			n.damageRecords()
 			repairs := n.Metrics.Repairs.Load()
-			r := n.submitAt(Levels{R: level}, "get", "k")
+			r := n.submitAt(op.Levels{R: level}, "get", "k")
 			tc.deliverUntil(r)
 			if r.Err != nil || string(r.Out) != "v" {
 				t.Fatalf("R=%v: %q, %v", level, r.Out, r.Err)
@@ -128,7 +129,7 @@ func TestAnsweredIsCalledWithoutLock(t *testing.T) {
 				}
 			}
 		})
-		tc.preferenceList("k")[0].submitAt(Levels{R: All}, "get", "k")
+		tc.preferenceList("k")[0].submitAt(op.Levels{R: op.All}, "get", "k")
 		tc.deliverAll()
 		if !called {
 			t.Fatal("Answered was not called")

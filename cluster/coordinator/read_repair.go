@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -173,7 +174,7 @@ func (o *readOp) mergeAgain(pos int, held []byte) readState {
 	a.object = append(a.object[:0], held...)
 	o.release()
 	if !o.register() {
-		return o.end(ErrOverloaded)
+		return o.end(op.ErrOverloaded)
 	}
 	return o.conclude()
 }
@@ -211,7 +212,7 @@ func (o *readOp) askInstead() readState {
 	o.tally.ok &^= o.level.bad
 	o.tally.bad |= o.level.bad
 	if o.failure == nil {
-		o.failure = ErrTimeout
+		o.failure = op.ErrTimeout
 	}
 	o.asked = o.tally.ok | o.tally.bad
 	o.release()

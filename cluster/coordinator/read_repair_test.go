@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
@@ -18,10 +19,10 @@ func TestReadDoesNotWaitForRepairWithoutOverlap(t *testing.T) {
 		for newest := range 2 {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
-			list[0].submitAt(Levels{W: All}, "set", "k", "old")
+			list[0].submitAt(op.Levels{W: op.All}, "set", "k", "old")
 			tc.deliverAll()
 			tc.whileIsolated(list[newest], func() { tc.storeAtOne(list[newest], "k", "new") })
-			r := list[0].submitAt(Levels{R: Two, W: One}, "get", "k")
+			r := list[0].submitAt(op.Levels{R: op.Two, W: op.One}, "get", "k")
 			tc.deliver(list[0], list[1], wire.Read)
 			tc.deliver(list[1], list[0], wire.ReadReply)
 			if !r.finished() || r.Err != nil || string(r.Out) != "new" {
@@ -42,7 +43,7 @@ func TestReadAsksAnotherReplicaWhenRepairFails(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		list := tc.preferenceList("k")
 		a, c := list[0], list[2]
-		c.store.failWrites(ErrFull)
+		c.store.failWrites(op.ErrFull)
 		w := a.submit("set", "k", "v")
 		tc.deliverAll()
 		if w.Err != nil {
@@ -70,8 +71,8 @@ func TestReadSeesWritesThatReplicasGotMeanwhile(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		reader int
-		level  Level
-	}{{"the local copy", 0, Quorum}, {"copies of others", 2, All}} {
+		level  op.Level
+	}{{"the local copy", 0, op.Quorum}, {"copies of others", 2, op.All}} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var slow atomic.Uint64 // the node whose clock is slow
@@ -87,7 +88,7 @@ func TestReadSeesWritesThatReplicasGotMeanwhile(t *testing.T) {
 				list := tc.preferenceList("k")
 				first, other := list[0], list[1]
 				slow.Store(uint64(other.id))
-				read := list[c.reader].submitAt(Levels{R: c.level}, "get", "k")
+				read := list[c.reader].submitAt(op.Levels{R: c.level}, "get", "k")
 				late, _ := tc.take(list[c.reader], other, wire.Read)
 				tc.deliverAll() // the other replicas have answered that they hold nothing
 				write := first.submit("set", "k", "in force")
@@ -124,13 +125,13 @@ func TestReplicaThatAnsweredDuringRepairIsAskedAgain(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		list := tc.preferenceList("k")
 		tc.storeAtOne(list[0], "k", "v")
-		r := list[0].submitAt(Levels{Timeout: time.Minute}, "get", "k")
+		r := list[0].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 		list[0].fireReadTimers(timerHedge)
 		tc.deliver(list[0], list[1], wire.Read)
 		tc.deliver(list[1], list[0], wire.ReadReply)
 		tc.deliver(list[0], list[2], wire.Read)
 		tc.deliver(list[2], list[0], wire.ReadReply)
-		list[1].store.failWrites(ErrFull)
+		list[1].store.failWrites(op.ErrFull)
 		tc.deliverAll()
 		if !r.finished() || r.Err != nil || string(r.Out) != "v" {
 			t.Fatalf("finished %v, %q, %v", r.finished(), r.Out, r.Err)
@@ -150,7 +151,7 @@ func TestLateSameRefersToOlderLocalCopy(t *testing.T) {
 		first := list[0].submit("set", "k", "old")
 		tc.deliverAll()
 		tc.whileIsolated(list[1], func() { tc.storeAtOne(list[1], "k", "new") })
-		r := list[0].submitAt(Levels{Timeout: time.Minute}, "get", "k")
+		r := list[0].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 		list[0].fireReadTimers(timerHedge)
 		late, ok := tc.take(list[0], list[3], wire.Read)
 		if !ok || first.Err != nil {
@@ -162,7 +163,7 @@ func TestLateSameRefersToOlderLocalCopy(t *testing.T) {
 			tc.deliver(list[0], other, wire.Read)
 			tc.deliver(other, list[0], wire.ReadReply)
 		}
-		list[2].store.failWrites(ErrFull)
+		list[2].store.failWrites(op.ErrFull)
 		tc.deliver(list[0], list[2], wire.Replicate)
 		tc.deliver(list[2], list[0], wire.ReplicateAck)
 		tc.handle(late)

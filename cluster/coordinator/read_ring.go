@@ -1,5 +1,7 @@
 package coordinator
 
+import "kvstore/cluster/op"
+
 // wrongRing notes that a node does not answer because one of the two rings is older, its or this
 // node's. The caller holds mu.
 func (o *readOp) wrongRing(pos int) {
@@ -11,7 +13,7 @@ func (o *readOp) wrongRing(pos int) {
 // the one that this node has. The caller holds mu.
 func (o *readOp) awaitRing() readState {
 	if !o.register() {
-		return o.end(ErrOverloaded)
+		return o.end(op.ErrOverloaded)
 	}
 	if o.c.view.Load() != o.v {
 		return o.restart()
@@ -23,11 +25,11 @@ func (o *readOp) awaitRing() readState {
 // awaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
 // be up. The caller holds mu.
 func (o *readOp) awaitReach(err error) readState {
-	if o.left() <= 0 || o.unknown == 0 && !o.assigned.undecided && !o.v.undecided(o.part, o.levels.Mode, o.levels.R.local()) {
+	if o.left() <= 0 || o.unknown == 0 && !o.assigned.undecided && !o.v.undecided(o.part, o.levels.Mode, o.levels.R.IsLocal()) {
 		return o.end(err)
 	}
 	if !o.register() {
-		return o.end(ErrOverloaded)
+		return o.end(op.ErrOverloaded)
 	}
 	o.c.Metrics.Held.Add(1)
 	o.c.awaitReach(o.id, o.count)
@@ -50,9 +52,9 @@ func (o *readOp) restart() readState {
 	}
 	switch o.began = o.clock(); {
 	case !o.began.Before(o.deadline):
-		return o.end(ErrTimeout)
+		return o.end(op.ErrTimeout)
 	case !possible:
-		return o.end(ErrLevel)
+		return o.end(op.ErrLevel)
 	}
 	return o.choose(v, t, o.levels)
 }

@@ -1,8 +1,12 @@
 package coordinator
 
-import "fmt"
+import (
+	"fmt"
 
-var errMayBeRemoved = fmt.Errorf("%w: this node is cut off, and may have been removed after cluster.remove_after", ErrNoQuorum)
+	"kvstore/cluster/op"
+)
+
+var errMayBeRemoved = fmt.Errorf("%w: this node is cut off, and may have been removed after cluster.remove_after", op.ErrNoQuorum)
 
 // needsMembership reports whether a request is correct only if this node is still a member. A
 // majority of the replicas includes a node that would refuse a removed one; fewer may not.

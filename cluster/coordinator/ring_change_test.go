@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -166,7 +167,7 @@ func TestRequestsDuringRingChange(t *testing.T) {
 					for know := 1; know < 8; know++ {
 						for _, moment := range [][]int{{0, 2}, {1}}[pos] {
 							name := fmt.Sprintf("position %d, %s, %s at %d, ring known to %d, after %d messages", pos, step, kind, entry, know, moment)
-							for _, mode := range []Mode{Strict, Sloppy} {
+							for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
 								runDuringRingChange(t, fmt.Sprint(name, ", ", mode), pos, s, kind, entry, know, moment, mode)
 							}
 						}
@@ -177,7 +178,7 @@ func TestRequestsDuringRingChange(t *testing.T) {
 	}
 }
 
-func runDuringRingChange(t *testing.T, name string, pos, step int, kind string, entry, know, moment int, mode Mode) {
+func runDuringRingChange(t *testing.T, name string, pos, step int, kind string, entry, know, moment int, mode op.Mode) {
 	j := newTransferTest(t, pos, func(o *Options) { o.Defaults.Mode = mode })
 	defer func() {
 		for _, n := range j.all() {
@@ -189,7 +190,7 @@ func runDuringRingChange(t *testing.T, name string, pos, step int, kind string, 
 	j.adoptRing(before, j.all()...)
 	primary := j.nodes[before.Replicas(j.part)[0]]
 	value := "v"
-	w := primary.submitAt(Levels{W: All}, "set", j.key, "v")
+	w := primary.submitAt(op.Levels{W: op.All}, "set", j.key, "v")
 	j.finish(w)
 	j.copyRecords()
 	at := []*testNode{j.from, j.to, j.staying[0], j.staying[1], j.outside}[entry]
@@ -232,11 +233,11 @@ func TestUnroutableWriteEndsInNotReady(t *testing.T) {
 		j := newTransferTest(t, 0)
 		j.adoptRing(j.rings[0], j.all()...)
 		j.adoptRing(j.rings[3], j.without(j.outside)...)
-		a := j.outside.submitAt(Levels{Timeout: time.Second}, "set", j.key, "v")
+		a := j.outside.submitAt(op.Levels{Timeout: time.Second}, "set", j.key, "v")
 		for ; !a.finished(); time.Sleep(time.Millisecond / 8) {
 			j.deliverAll() // no node fetches a ring
 		}
-		if a.Err != ErrNotReady {
+		if a.Err != op.ErrNotReady {
 			t.Fatal(a.Err)
 		}
 		for _, n := range j.all() {
@@ -267,7 +268,7 @@ func TestNodeWithOlderRingIsTold(t *testing.T) {
 // All replicas refuse a node that has an old ring. The fallbacks of that ring hold nothing of the
 // key, so the read must not take their answers for a quorum.
 func TestReadByOlderRingAsksNoFallbacks(t *testing.T) {
-	j := newTransferTestOf(t, 6, 0, func(o *Options) { o.Defaults.Mode = Sloppy })
+	j := newTransferTestOf(t, 6, 0, func(o *Options) { o.Defaults.Mode = op.Sloppy })
 	j.adoptRing(j.rings[0], j.all()...)
 	w := j.from.submit("set", j.key, "x")
 	j.finish(w)
@@ -289,11 +290,11 @@ func TestRecountedWriteKeepsItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newTransferTest(t, 0)
 		j.adoptRing(j.rings[0], j.all()...)
-		w := j.from.submitAt(Levels{Timeout: time.Second}, "set", j.key, "v")
+		w := j.from.submitAt(op.Levels{Timeout: time.Second}, "set", j.key, "v")
 		time.Sleep(fallbackAfter * 3 / 2) // no message is delivered
 		j.adoptRing(j.rings[1], j.from)
 		time.Sleep(2 * time.Second)
-		if synctest.Wait(); !w.finished() || w.Err != ErrTimeout {
+		if synctest.Wait(); !w.finished() || w.Err != op.ErrTimeout {
 			t.Fatalf("has ended: %v, with %v", w.finished(), w.Err)
 		}
 	})

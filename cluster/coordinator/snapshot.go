@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -15,7 +16,7 @@ import (
 // R replicas run the program under the slot's lock, and the reply counts if all have read the same records.
 // A replica stores a transaction whole, so the program sees no part of one. Unlike a transaction, a snapshot
 // needs no lead, and goes on without a silent soft primary.
-var Snapshot = &Op{Name: "snapshot"}
+var Snapshot = &op.Op{Name: "snapshot"}
 
 // ErrNoSnapshot ends a Snapshot whose replicas differ or cannot run it. A Transaction can take its place.
 var ErrNoSnapshot = errors.New("the replicas have no common snapshot of the keys")
@@ -40,7 +41,7 @@ type snapshotRead struct {
 }
 
 // submitSnapshot begins a Snapshot that the replicas of t have to answer.
-func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t tally, l Levels) {
+func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t tally, l op.Levels) {
 	part, size := v.ring.PartitionOf(token), sizeOf(nil, r.Args)
 	usable, prompt, _ := v.survey(part)
 	t.bad = ^usable
@@ -81,7 +82,7 @@ func (s *snapshotRead) start(prompt uint64, timeout time.Duration) {
 	c := s.c
 	id, ok := c.pending.add(s, len(s.msg.Body)+len(s.req.Out))
 	if !ok {
-		c.refuse(s.req, ErrOverloaded)
+		c.refuse(s.req, op.ErrOverloaded)
 		return
 	}
 	s.mu.Lock()

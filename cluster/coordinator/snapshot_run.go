@@ -7,6 +7,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -19,7 +20,7 @@ import (
 type snapshotQuery struct {
 	v     *view
 	token ring.Token
-	level Level
+	level op.Level
 	args  [][]byte
 }
 
@@ -44,7 +45,7 @@ func (c *Coordinator) serveSnapshotLater(v *view, m *wire.Message, reply func(*w
 func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.Message {
 	const digestSize = 8
 	answer := &wire.Message{Kind: wire.WriteReply, ID: m.ID, Epoch: v.epoch, Status: wire.Failed}
-	q, body := snapshotQuery{v: v, token: ring.Token(m.Digest), level: Level(m.R), args: make([][]byte, 0, 16)}, fields{rest: m.Body}
+	q, body := snapshotQuery{v: v, token: ring.Token(m.Digest), level: op.Level(m.R), args: make([][]byte, 0, 16)}, fields{rest: m.Body}
 	for body.more() && len(q.args) < maxInlineSteps {
 		q.args = append(q.args, body.string())
 	}
@@ -82,7 +83,7 @@ func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ 
 	if digest, err = r.digest, r.err; c.view.Load() != q.v {
 		err = ErrNoSnapshot
 	}
-	if r.query, r.call = (snapshotQuery{}), (Call{}); !r.s.Oversized() {
+	if r.query, r.call = (snapshotQuery{}), (op.Run{}); !r.s.Oversized() {
 		c.txns.snapshots.Put(r)
 	}
 	return out, digest, err
@@ -94,7 +95,7 @@ type snapshotRun struct {
 	c     *Coordinator
 	group *replica.Group
 	s     replica.Scratch
-	call  Call
+	call  op.Run
 	query snapshotQuery
 	block bool
 
@@ -104,23 +105,23 @@ type snapshotRun struct {
 	err    error
 }
 
-func (r *snapshotRun) run(p Programs, out []byte) []byte {
+func (r *snapshotRun) run(p op.Programs, out []byte) []byte {
 	r.now, r.loaded, r.digest, r.err = time.Now().UnixMilli(), 0, 0, nil
-	return p.Run(r, Levels{R: r.query.level}, r.query.args, out)
+	return p.Run(r, op.Levels{R: r.query.level}, r.query.args, out)
 }
 
 // Do implements Tx.
-func (r *snapshotRun) Do(steps []Step) error {
+func (r *snapshotRun) Do(steps []op.Step) error {
 	for i := 0; i < len(steps) && r.err == nil; i++ {
 		r.err = r.read(&steps[i])
 	}
 	return r.err
 }
 
-func (r *snapshotRun) read(s *Step) error {
+func (r *snapshotRun) read(s *op.Step) error {
 	q, key := &r.query, replica.Key{Token: ring.TokenOf(s.DB, s.Key), DB: s.DB, Name: s.Key}
 	// A transaction that holds the key may have stored its effects on other slots already.
-	held := q.level != One && q.level != LocalOne && r.c.queues.isHeld(key.Token)
+	held := q.level != op.One && q.level != op.LocalOne && r.c.queues.isHeld(key.Token)
 	if held || s.Op.Write || key.Token.Slot() != q.token.Slot() {
 		return ErrNoSnapshot
 	}
@@ -128,7 +129,7 @@ func (r *snapshotRun) read(s *Step) error {
 	if !ready {
 		return errDetach
 	}
-	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*Large {
+	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*op.Large {
 		return ErrNoSnapshot
 	}
 	if o, part := &r.s.Object, q.v.ring.PartitionOf(key.Token); q.level.IsMajority(q.v.placements[part].n) &&
@@ -138,8 +139,8 @@ func (r *snapshotRun) read(s *Step) error {
 	const odd = 0x9e3779b97f4a7c15 // spreads the bits, so that the order of the records counts
 	r.digest = bits.RotateLeft64(r.digest*odd, 31) + recordDigest(&r.s)
 	c := &r.call
-	*c = Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: q.v.ring.ClusterID, Out: s.Out}
-	if c.load(&r.s.Object, r.now, r.s.Buf[:0]); s.Op.run(c) != nil {
+	c.Call = op.Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: q.v.ring.ClusterID, Out: s.Out}
+	if c.Load(&r.s.Object, r.now, r.s.Buf[:0]); c.Do(s.Op) != nil {
 		return ErrNoSnapshot
 	}
 	s.Out, s.Found = c.Out, c.Exists
@@ -165,13 +166,13 @@ func (r *snapshotRun) Discard() { r.err = ErrNoSnapshot }
 func (r *snapshotRun) CommitLast(uint8, []byte) { r.err = ErrNoSnapshot }
 
 // Redo implements Tx.
-func (r *snapshotRun) Redo(Step) { r.err = ErrNoSnapshot }
+func (r *snapshotRun) Redo(op.Step) { r.err = ErrNoSnapshot }
 
 // AfterCommit implements Tx.
 func (r *snapshotRun) AfterCommit(func()) { r.err = ErrNoSnapshot }
 
 // Continue implements Tx.
-func (r *snapshotRun) Continue(Pages) (Ticket, error) { return Ticket{}, r.Detach() }
+func (r *snapshotRun) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.Detach() }
 
 // Context implements Tx.
 func (r *snapshotRun) Context() context.Context { return r.c.txns.ctx }

@@ -5,11 +5,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
-func (s *txnScene) snapshot(n *testNode, level Level, program string) *clientRequest {
-	return s.submit(n, Snapshot, Levels{R: level}, program)
+func (s *txnScene) snapshot(n *testNode, level op.Level, program string) *clientRequest {
+	return s.submit(n, Snapshot, op.Levels{R: level}, program)
 }
 
 func TestSnapshotOfOneReplicaIsWhole(t *testing.T) {
@@ -18,7 +19,7 @@ func TestSnapshotOfOneReplicaIsWhole(t *testing.T) {
 		s.run(s.a, "set A1 new; set A2 new")
 		s.deliver(s.a, s.b, wire.ReplicateMany)
 		for n, want := range map[*testNode]string{s.b: "new,new,", s.c: "old,old,"} {
-			if r := s.snapshot(n, One, "get A1; get A2"); !r.finished() || string(r.Out) != want {
+			if r := s.snapshot(n, op.One, "get A1; get A2"); !r.finished() || string(r.Out) != want {
 				s.t.Errorf("without a message: %q, %v; want %s", r.Out, r.Err, want)
 			}
 		}
@@ -31,17 +32,17 @@ func TestSnapshotGoesOnWithoutASilentSoftPrimary(t *testing.T) {
 		inTxnScene(t, func(s *txnScene) {
 			s.expect(s.run(s.a, "set A1 x; set A2 y"), "OK,OK,")
 			s.b.store.uncached, s.c.store.uncached = !cached, !cached
-			r := s.snapshot(s.c, Quorum, "get A1; get A3; get A2")
+			r := s.snapshot(s.c, op.Quorum, "get A1; get A3; get A2")
 			s.drop(s.c, s.a, wire.Branch)
 			time.Sleep(snapshotHedge + 2*tick)
 			synctest.Wait()
 			if waited := s.expect(r, "x,,y,"); waited > 0 {
 				s.t.Errorf("the read has waited %v after its hedge", waited)
 			}
-			r = s.snapshot(s.c, All, "get A1; get A2")
+			r = s.snapshot(s.c, op.All, "get A1; get A2")
 			s.drop(s.c, s.a, wire.Branch)
 			s.expect(r, ErrNoSnapshot)
-			r = s.snapshot(s.c, Quorum, "get A1; get A2")
+			r = s.snapshot(s.c, op.Quorum, "get A1; get A2")
 			s.drop(s.c, s.a, wire.Branch)
 			if s.c.Lost(s.a.id); s.expect(r, "x,y,") > 0 {
 				s.t.Error("the read has waited for a lost node")
@@ -56,10 +57,10 @@ func TestSnapshotLeavesTheRestToTransactions(t *testing.T) {
 		s.expect(s.run(s.a, "push Alist 1; set Adamaged x"), "1,OK,")
 		script := s.run(s.a, "set Aheld x; sleep 100ms")
 		for _, step := range []string{"get Adiffers", "get Aheld", "get Alist", "get B1", "set A2 x", "sleep 0s"} {
-			s.expect(s.snapshot(s.b, Quorum, "get A1; "+step), ErrNoSnapshot)
+			s.expect(s.snapshot(s.b, op.Quorum, "get A1; "+step), ErrNoSnapshot)
 		}
 		s.expect(script, "OK,")
 		s.b.damageRecords()
-		s.expect(s.snapshot(s.b, One, "get Adamaged"), ErrNoSnapshot)
+		s.expect(s.snapshot(s.b, op.One, "get Adamaged"), ErrNoSnapshot)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -21,12 +22,12 @@ type Elections interface {
 func (c *Coordinator) keeps(r term.Rule) bool { return c.o.Terms.Keeps(r) }
 
 // isLinearizable reports whether a request in a mode and at a level asks to be linearizable.
-func (c *Coordinator) isLinearizable(v *view, p ring.Partition, mode Mode, l Level) bool {
-	return mode == Strict && c.o.Terms != nil && l.IsMajority(v.placements[p].n)
+func (c *Coordinator) isLinearizable(v *view, p ring.Partition, mode op.Mode, l op.Level) bool {
+	return mode == op.Strict && c.o.Terms != nil && l.IsMajority(v.placements[p].n)
 }
 
 // makesStrict reports whether a write makes its key strict.
-func (c *Coordinator) makesStrict(v *view, p ring.Partition, l Levels) bool {
+func (c *Coordinator) makesStrict(v *view, p ring.Partition, l op.Levels) bool {
 	return c.isLinearizable(v, p, l.Mode, l.W)
 }
 

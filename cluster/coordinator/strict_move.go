@@ -3,6 +3,8 @@ package coordinator
 import (
 	"cmp"
 	"slices"
+
+	"kvstore/cluster/op"
 )
 
 // One batch does not keep the effects on two strict keys together. Each key is a register, so the next
@@ -39,7 +41,7 @@ func (b *branch) commitInOrder() error {
 		return err
 	}
 	if b.commit(nil, true) != nil {
-		return ErrTimeout
+		return op.ErrTimeout
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
@@ -59,10 +60,10 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *Request, q *wire.Messa
 	}
 	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(ringWait) {
 		err := c.query(ctx, r, q)
-		if errors.Is(err, ErrNotReady) { // the last replica does not lead
-			err = ErrNoQuorum
+		if errors.Is(err, op.ErrNotReady) { // the last replica does not lead
+			err = op.ErrNoQuorum
 		}
-		if q.Timeout = time.Until(deadline); !errors.Is(err, ErrNoQuorum) || q.Timeout <= 2*ringWait || ctx.Err() != nil {
+		if q.Timeout = time.Until(deadline); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*ringWait || ctx.Err() != nil {
 			return err
 		}
 	}

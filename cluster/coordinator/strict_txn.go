@@ -4,12 +4,13 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/term"
 )
 
 // isLed reports whether a step may run on a strict key, as far as that is known without the record.
 // Under a claim, a probe confirms every key before it is read: other branches may commit on what it shows.
-func (k *workingCopy) isLed(s *Step) bool {
+func (k *workingCopy) isLed(s *op.Step) bool {
 	p, depends := k.p, k.dependsOnBase(s)
 	if k.loaded && !depends {
 		return true
@@ -43,7 +44,7 @@ func (k *workingCopy) admitStrict() error {
 }
 
 // becomeStrict runs a step again whose key has turned out to be strict.
-func (k *workingCopy) becomeStrict(s *Step) error {
+func (k *workingCopy) becomeStrict(s *op.Step) error {
 	k.strict, k.read, k.loaded = true, false, false
 	if err := k.p.w.becomeStrict(); err != nil {
 		return err

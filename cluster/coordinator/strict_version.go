@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -13,7 +13,7 @@ import (
 
 // runStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
 // operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
-func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, settles bool) (inherited int64, err error) {
+func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, forced bool) (inherited int64, err error) {
 	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed
 		if err := w.c.o.Clock.Observe(max(o.Carried, w.c.o.Replica.Collected(w.key.Token))); err != nil {
 			return 0, err
@@ -27,25 +27,23 @@ func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, settles bool)
 		}
 	}
 	expired := end != 0 && now > end
-	if end != 0 && !expired && w.c.notifies()&EventChange != 0 {
+	if end != 0 && !expired && w.c.notifies()&op.EventChange != 0 {
 		w.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
 	}
 	c := w.newCall(s)
-	c.loadUntil(o, now, end, s.Buf[:0])
-	c.strict, c.settles = true, settles
+	c.LoadUntil(o, now, end, s.Buf[:0])
+	c.MarkStrict(forced)
 	o.Term = w.tenure.Term // a collection has to know
-	err = w.op.run(c)
+	err = c.Do(w.op)
 	o.Term = was
-	// A strict record is settled once a majority holds it in this term, which every reply waits for.
-	if err != nil || c.effect != effectNone || was == 0 && !c.settles || was != 0 && !expired {
+	// A strict record is decided once a majority holds it in this term, which every reply waits for.
+	if err != nil || c.Does() != op.NoEffect || was == 0 && !c.IsForced() || was != 0 && !expired {
 		return inherited, err
 	}
-	if c.implied, c.context = true, nil; !c.Exists {
-		c.Remove()
-		return 0, nil
+	if !c.Exists {
+		inherited = 0
 	}
-	c.Expire(c.Deadline)
-	return inherited, collection.Try(c.noteEdits)
+	return inherited, c.Imply()
 }
 
 // reportEnd reports a change when a value ends that the leader keeps beyond its deadline. Caches have
@@ -65,16 +63,6 @@ func (w *writeOp) reportEnd(o *version.Object, left time.Duration) {
 	}
 }
 
-// loadUntil is load for a value that lives up to and including the time end, or for ever if that is 0.
-func (c *Call) loadUntil(o *version.Object, now, end int64, buf []byte) {
-	if end != 0 && now > end {
-		c.load(o, math.MaxInt64, buf)
-	} else if c.load(o, 0, buf); c.Exists {
-		c.Deadline = end
-	}
-	c.Now = now
-}
-
 // makeVersion is makeEvent for a strict key.
 func (w *writeOp) makeVersion(o *version.Object, inherited int64) error {
 	if err := w.makeEvent(o); err != nil {
@@ -89,9 +77,9 @@ func (w *writeOp) makeVersion(o *version.Object, inherited int64) error {
 		o.Context.Reset()
 		o.Context.Add(o.Siblings[0].Dot)
 	}
-	if w.op.After != nil && !w.call.implied {
+	if w.op.After != nil && !w.call.IsImplied() {
 		w.call.Object = o
-		w.op.After(&w.call)
+		w.op.After(&w.call.Call)
 	}
 	w.c.Metrics.StrictWrites.Add(1)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -35,23 +36,23 @@ func (w *writeOp) isStrict(held *version.Object) bool {
 func (w *writeOp) becomeStrict() error {
 	w.strict = true
 	if !w.levels.W.IsMajority(w.v.placements[w.part].n) {
-		w.levels.W, w.originPos = Quorum, -1
-	} else if w.levels.Mode == Strict && w.query == nil {
+		w.levels.W, w.originPos = op.Quorum, -1
+	} else if w.levels.Mode == op.Strict && w.query == nil {
 		return nil
 	}
-	w.levels.Mode = Strict
+	w.levels.Mode = op.Strict
 	return w.findMajority()
 }
 
 // findMajority decides anew which replicas can acknowledge the write.
 func (w *writeOp) findMajority() error {
 	if w.v.local[w.part] < 0 {
-		return ErrNoQuorum
+		return op.ErrNoQuorum
 	}
 	usable, _, unknown := w.v.survey(w.part)
 	w.tally, _ = w.tallyBy(w.v)
 	if w.tally.bad = w.v.placements[w.part].writers() &^ w.assign(usable, unknown) &^ unknown; w.tally.hopeless() {
-		return ErrNoQuorum
+		return op.ErrNoQuorum
 	}
 	return nil
 }
@@ -106,7 +107,7 @@ func (w *writeOp) awaitTerm() {
 			c.o.Elections.Want(part, id)
 			return
 		}
-		err = ErrNotReady
+		err = op.ErrNotReady
 	}
 	w.enter(w.end(err))
 }
@@ -124,9 +125,9 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.idle = w.call.effect == effectNone || w.call.implied
+	w.idle = w.call.Does() == op.NoEffect || w.call.IsImplied()
 	switch {
-	case w.call.effect != effectNone:
+	case w.call.Does() != op.NoEffect:
 		err = w.makeVersion(o, inherited)
 	case w.skipsConfirmation(o):
 		w.outcome = runConfirmed
@@ -216,8 +217,8 @@ func (w *writeOp) overruled(s *replica.Scratch) ([]byte, error) {
 // strictError returns what a client is told of a strict write that has failed. Unless an effect was
 // stored, the outcome is known.
 func (w *writeOp) strictError(err error) error {
-	if errors.Is(err, ErrTimeout) && w.owner == nil && w.state != writeLeading && (!w.wrote || w.idle || !w.c.keeps(term.Unknown)) {
-		return ErrNoQuorum
+	if errors.Is(err, op.ErrTimeout) && w.owner == nil && w.state != writeLeading && (!w.wrote || w.idle || !w.c.keeps(term.Unknown)) {
+		return op.ErrNoQuorum
 	}
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -280,14 +281,14 @@ func (b *syncBatch) handOver(r *syncRead, legacy syncLegacy) {
 	levels, timeout := c.levels(req.Levels, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {
-		c.refuse(req, ErrLevel)
+		c.refuse(req, op.ErrLevel)
 		return
 	}
-	op := c.reads.Get().(*readOp)
-	op.req, op.next, op.legacy = req, nil, legacy
-	op.args = append(op.args[:0], r.args...)
+	read := c.reads.Get().(*readOp)
+	read.req, read.next, read.legacy = req, nil, legacy
+	read.args = append(read.args[:0], r.args...)
 	// Beyond the batch's patience this process was not running, which timers do not count either.
-	op.start(v, part, r.key, t, levels, timeout-min(time.Since(b.began), b.patience))
+	read.start(v, part, r.key, t, levels, timeout-min(time.Since(b.began), b.patience))
 }
 
 // abandon stops waiting for some peers. The caller holds mu.

@@ -6,21 +6,22 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
 // withHash adds operations on a hash. "fill" makes it large.
 func withHash(o *Options) {
-	o.Ops["fill"] = &Op{Name: "fill", Write: true, Depends: Never, Run: func(c *Call) {
-		hash := c.Replace(Hash)
+	o.Ops["fill"] = &op.Op{Name: "fill", Write: true, Depends: op.Never, Run: func(c *op.Call) {
+		hash := c.Replace(op.Hash)
 		for i := range 100 {
 			hash.Put(fmt.Append(nil, i), []byte(strings.Repeat("v", 100)))
 		}
 	}}
-	o.Ops["hset"] = &Op{Name: "hset", Write: true, Depends: Never, Run: func(c *Call) { c.Collection(Hash).Put(c.Args[2], c.Args[2]) }}
-	o.Ops["hmget"] = &Op{Name: "hmget", Run: func(c *Call) {
+	o.Ops["hset"] = &op.Op{Name: "hset", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Collection(op.Hash).Put(c.Args[2], c.Args[2]) }}
+	o.Ops["hmget"] = &op.Op{Name: "hmget", Run: func(c *op.Call) {
 		for _, field := range c.Args[2:] {
-			value, _ := c.Collection(Hash).Get(field)
+			value, _ := c.Collection(op.Hash).Get(field)
 			c.Out = append(c.Out, value...)
 		}
 	}}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -72,7 +73,7 @@ func TestGateWaitsOnlyForEarlierWrites(t *testing.T) {
 }
 
 func TestRule2OnlySyncedPartitionsAreValidated(t *testing.T) {
-	large := strings.Repeat("x", Large)
+	large := strings.Repeat("x", op.Large)
 	for name, disturb := range map[string]func(sc *syncCluster) (value string){
 		"write of another node": func(sc *syncCluster) string {
 			sc.writeAtX(sc.p)
@@ -134,7 +135,7 @@ func TestRule3BypassesReachTheFirstReplica(t *testing.T) {
 		},
 		"full disk": func(sc *syncCluster) {
 			sc.writeWithoutA("new")
-			sc.a.store.failWrites(ErrFull)
+			sc.a.store.failWrites(op.ErrFull)
 			sc.deliverAll()
 			sc.a.store.failWrites(nil)
 		},

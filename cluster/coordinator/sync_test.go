@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -86,7 +87,7 @@ func (sc *syncCluster) holds(n *testNode, want string) {
 
 // writeAtX makes x write "new" in place of p, and delivers it to one other node only.
 func (sc *syncCluster) writeAtX(to *testNode) {
-	sc.whileIsolated(sc.x, func() { sc.x.submitAt(Levels{W: One}, "set", "k", "new") })
+	sc.whileIsolated(sc.x, func() { sc.x.submitAt(op.Levels{W: op.One}, "set", "k", "new") })
 	sc.passOnFromX(to)
 }
 
@@ -157,7 +158,7 @@ func TestRepairsOfHotKeysKeepAPartitionSynced(t *testing.T) {
 		syncTest(t, func(_ *testing.T, sc *syncCluster) {
 			sc.writeWithoutA("new")
 			write, _ := sc.take(sc.p, sc.a, wire.Replicate)
-			sc.expect(sc.preferenceList("k")[reader].submitAt(Levels{R: All}, "get", "k"), "new")
+			sc.expect(sc.preferenceList("k")[reader].submitAt(op.Levels{R: op.All}, "get", "k"), "new")
 			sc.holds(sc.a, "new")
 			sc.handle(write)
 			sc.expect(sc.a.get(), "new")
@@ -270,7 +271,7 @@ func TestReadsFallBackWhenNoAnswerCanCome(t *testing.T) {
 	syncTest(t, func(t *testing.T, sc *syncCluster) {
 		sent, open := sc.a.get(), sc.a.submit("get", "k")
 		sc.a.stop()
-		if !sent.finished() || !open.finished() || !errors.Is(open.Err, ErrOverloaded) {
+		if !sent.finished() || !open.finished() || !errors.Is(open.Err, op.ErrOverloaded) {
 			t.Error("a read has outlived its node")
 		}
 	})

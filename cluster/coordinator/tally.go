@@ -1,6 +1,10 @@
 package coordinator
 
-import "math/bits"
+import (
+	"math/bits"
+
+	"kvstore/cluster/op"
+)
 
 // maxGroups bounds the data centres that each_quorum can count separately.
 const maxGroups = 8
@@ -67,15 +71,15 @@ func (p *placement) smallestDC() int {
 // overlap reports whether a read at level r sees every write at level w, because their replica sets
 // always overlap. For a local r, it considers the acknowledgements that w guarantees in the
 // coordinator's data centre.
-func (p *placement) overlap(r, w Level) bool {
+func (p *placement) overlap(r, w op.Level) bool {
 	local := bits.OnesCount64(p.local)
-	if r != LocalOne && r != LocalQuorum {
+	if r != op.LocalOne && r != op.LocalQuorum {
 		return r.Count(p.n, local)+w.Count(p.n, local) > p.n
 	}
 	written := w.Count(p.n, local)
 	switch w {
-	case LocalOne, LocalQuorum:
-	case EachQuorum:
+	case op.LocalOne, op.LocalQuorum:
+	case op.EachQuorum:
 		written = local/2 + 1
 	default:
 		written -= p.n - local // the other data centres may have acknowledged first
@@ -85,20 +89,20 @@ func (p *placement) overlap(r, w Level) bool {
 
 // newTally returns the tally of a read at a level. possible is false if the level needs more
 // replicas than there are. Reads do not use pairs.
-func newTally(l Level, p *placement) (t tally, possible bool) {
+func newTally(l op.Level, p *placement) (t tally, possible bool) {
 	possible = t.setGroups(l, p)
 	return t, possible
 }
 
 // setGroups sets the groups of an empty tally, and reports whether they have enough replicas.
-func (t *tally) setGroups(l Level, p *placement) (possible bool) {
+func (t *tally) setGroups(l op.Level, p *placement) (possible bool) {
 	switch l {
-	case EachQuorum:
+	case op.EachQuorum:
 		t.n = p.ndcs
 		for i := range p.ndcs {
 			t.groups[i] = group{p.dcs[i], bits.OnesCount64(p.dcs[i])/2 + 1}
 		}
-	case LocalOne, LocalQuorum:
+	case op.LocalOne, op.LocalQuorum:
 		t.n = 1
 		t.groups[0] = group{p.local, l.Count(p.n, bits.OnesCount64(p.local))}
 	default:
@@ -114,8 +118,8 @@ func (t *tally) setGroups(l Level, p *placement) (possible bool) {
 }
 
 // allows reports whether there are enough replicas for a level.
-func (p *placement) allows(l Level) bool {
-	if l == LocalOne || l == LocalQuorum {
+func (p *placement) allows(l op.Level) bool {
+	if l == op.LocalOne || l == op.LocalQuorum {
 		return p.local != 0
 	}
 	return l.Count(p.n, 0) <= p.n
@@ -123,7 +127,7 @@ func (p *placement) allows(l Level) bool {
 
 // newWriteTally returns the tally of a write at a level. The position of a pair counts once both of
 // its nodes have acknowledged.
-func newWriteTally(l Level, p *placement) (t tally, possible bool) {
+func newWriteTally(l op.Level, p *placement) (t tally, possible bool) {
 	possible = t.setGroups(l, p)
 	t.pair = p.pair
 	return t, possible

@@ -3,6 +3,8 @@ package coordinator
 import (
 	"testing"
 	"testing/synctest"
+
+	"kvstore/cluster/op"
 )
 
 func TestOverlap(t *testing.T) {
@@ -10,20 +12,20 @@ func TestOverlap(t *testing.T) {
 	one := placement{n: 3, local: 0b111, ndcs: 1}
 	for _, c := range []struct {
 		p    *placement
-		r, w Level
+		r, w op.Level
 		want bool
 	}{
-		{&one, Quorum, Quorum, true},
-		{&one, One, Quorum, false},
-		{&one, One, All, true},
-		{&one, LocalQuorum, LocalQuorum, true},
-		{&two, Quorum, Quorum, true},
-		{&two, LocalQuorum, LocalQuorum, true},
-		{&two, LocalQuorum, LocalOne, false},
-		{&two, LocalQuorum, EachQuorum, true},
-		{&two, LocalQuorum, Quorum, false}, // only one of the four acknowledgements may be local
-		{&two, LocalOne, All, true},
-		{&two, LocalOne, Quorum, false},
+		{&one, op.Quorum, op.Quorum, true},
+		{&one, op.One, op.Quorum, false},
+		{&one, op.One, op.All, true},
+		{&one, op.LocalQuorum, op.LocalQuorum, true},
+		{&two, op.Quorum, op.Quorum, true},
+		{&two, op.LocalQuorum, op.LocalQuorum, true},
+		{&two, op.LocalQuorum, op.LocalOne, false},
+		{&two, op.LocalQuorum, op.EachQuorum, true},
+		{&two, op.LocalQuorum, op.Quorum, false}, // only one of the four acknowledgements may be local
+		{&two, op.LocalOne, op.All, true},
+		{&two, op.LocalOne, op.Quorum, false},
 	} {
 		if got := c.p.overlap(c.r, c.w); got != c.want {
 			t.Errorf("%v + %v of %d: %v", c.r, c.w, c.p.n, got)
@@ -46,7 +48,7 @@ func TestLocalWriteCountsDataCentreOfEntryNode(t *testing.T) {
 				break
 			}
 		}
-		w := entry.submitAt(Levels{W: LocalQuorum}, "set", "k", "v")
+		w := entry.submitAt(op.Levels{W: op.LocalQuorum}, "set", "k", "v")
 		tc.deliver(entry, primary, 0)
 		for _, n := range list[1:] { // all other replicas in the data centre of the soft primary, and no others
 			if tc.ring.Member(n.id).DC == home {

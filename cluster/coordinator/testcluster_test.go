@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -59,12 +60,12 @@ func (n *testNode) Send(to ring.NodeID, m *wire.Message) error {
 func (n *testNode) stop() { n.closed.Do(n.Coordinator.Close) }
 
 // testOps returns the operations that the test nodes know.
-func testOps() map[string]*Op {
-	set := &Op{Name: "set", Write: true, Depends: Never, Run: func(c *Call) {
+func testOps() map[string]*op.Op {
+	set := &op.Op{Name: "set", Write: true, Depends: op.Never, Run: func(c *op.Call) {
 		c.Put(c.Args[2], 0)
 		c.Out = append(c.Out, "OK"...)
 	}}
-	setnx := &Op{Name: "setnx", Write: true, Run: func(c *Call) {
+	setnx := &op.Op{Name: "setnx", Write: true, Run: func(c *op.Call) {
 		if c.Exists {
 			c.Out = append(c.Out, '0')
 			return
@@ -72,7 +73,7 @@ func testOps() map[string]*Op {
 		c.Put(c.Args[2], 0)
 		c.Out = append(c.Out, '1')
 	}}
-	setxx := &Op{Name: "setxx", Write: true, Run: func(c *Call) {
+	setxx := &op.Op{Name: "setxx", Write: true, Run: func(c *op.Call) {
 		if !c.Exists {
 			c.Out = append(c.Out, '0')
 			return
@@ -80,12 +81,12 @@ func testOps() map[string]*Op {
 		c.Put(c.Args[2], 0)
 		c.Out = append(c.Out, '1')
 	}}
-	get := &Op{Name: "get", Run: func(c *Call) { c.Out = append(c.Out, c.Value...) }}
-	add := &Op{Name: "append", Write: true, Run: func(c *Call) { c.Put(slices.Concat(c.Value, c.Args[2]), 0) }}
-	incr := &Op{Name: "incr", Write: true, Run: func(c *Call) { c.Add(1) }, After: func(c *Call) {
+	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
+	add := &op.Op{Name: "append", Write: true, Run: func(c *op.Call) { c.Put(slices.Concat(c.Value, c.Args[2]), 0) }}
+	incr := &op.Op{Name: "incr", Write: true, Run: func(c *op.Call) { c.Add(1) }, After: func(c *op.Call) {
 		c.Out = append(c.Out, c.Object.Value(c.Now, nil).Data...)
 	}}
-	return map[string]*Op{"set": set, "setnx": setnx, "setxx": setxx, "get": get, "append": add, "incr": incr}
+	return map[string]*op.Op{"set": set, "setnx": setnx, "setxx": setxx, "get": get, "append": add, "incr": incr}
 }
 
 // newTestCluster starts n nodes that are all replicas of every key. All partitions are settled. Up
@@ -116,7 +117,7 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		rep := replica.New(node.store, replica.Options{Workers: 1})
 		o := Options{
 			Self: m.ID, Incarnation: version.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: node, Hints: storedHints{node.store},
-			Ops: testOps(), Defaults: Levels{R: Quorum, W: Quorum, Mode: Strict}, Overloaded: errTestFull, Logger: zerolog.Nop(), OnInvalidTransition: func(what string) { panic(what) },
+			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}, Overloaded: errTestFull, Logger: zerolog.Nop(), OnInvalidTransition: func(what string) { panic(what) },
 		}
 		for _, f := range more {
 			f(&o)
@@ -164,11 +165,11 @@ func (a *clientRequest) finished() bool {
 	}
 }
 
-func (n *testNode) submit(op string, args ...string) *clientRequest {
-	return n.submitAt(Levels{}, op, args...)
+func (n *testNode) submit(operation string, args ...string) *clientRequest {
+	return n.submitAt(op.Levels{}, operation, args...)
 }
 
-func (n *testNode) submitAt(l Levels, op string, args ...string) *clientRequest {
+func (n *testNode) submitAt(l op.Levels, op string, args ...string) *clientRequest {
 	a := &clientRequest{done: make(chan struct{})}
 	a.Op, a.Key, a.Args, a.Owner, a.Levels = n.o.Ops[op], []byte(args[0]), [][]byte{[]byte(op)}, a, l
 	for _, s := range args {
@@ -251,7 +252,7 @@ func (tc *testCluster) drop(from, to *testNode, kind wire.Kind) {
 // storeAtOne writes a value that only one node stores.
 func (tc *testCluster) storeAtOne(n *testNode, key, value string) {
 	tc.t.Helper()
-	n.submitAt(Levels{W: One}, "set", key, value)
+	n.submitAt(op.Levels{W: op.One}, "set", key, value)
 	tc.takeAll()
 }
 
@@ -270,7 +271,7 @@ func (tc *testCluster) whileIsolated(n *testNode, f func()) {
 
 func (tc *testCluster) getFromAll(n *testNode, key string) string {
 	tc.t.Helper()
-	a := n.submitAt(Levels{R: All}, "get", key)
+	a := n.submitAt(op.Levels{R: op.All}, "get", key)
 	tc.deliverAll()
 	if !a.finished() || a.Err != nil {
 		tc.t.Fatalf("get: finished %v, error %v", a.finished(), a.Err)
@@ -280,12 +281,12 @@ func (tc *testCluster) getFromAll(n *testNode, key string) string {
 
 // newFiveNodes starts five nodes with three replicas of each key. It returns the cluster and the
 // nodes in the order of a key's preference list, followed by the fallbacks.
-func newFiveNodes(t *testing.T, mode Mode, key string, more ...func(*Options)) (*testCluster, []*testNode) {
+func newFiveNodes(t *testing.T, mode op.Mode, key string, more ...func(*Options)) (*testCluster, []*testNode) {
 	return newNodes(t, 5, mode, key, more...)
 }
 
 // newNodes is newFiveNodes with another number of nodes.
-func newNodes(t *testing.T, n int, mode Mode, key string, more ...func(*Options)) (*testCluster, []*testNode) {
+func newNodes(t *testing.T, n int, mode op.Mode, key string, more ...func(*Options)) (*testCluster, []*testNode) {
 	tc := newTestClusterOf(t, n, 3, append(more, func(o *Options) { o.Defaults.Mode = mode })...)
 	list := tc.preferenceList(key)
 	for _, id := range tc.ring.Fallbacks(tc.ring.PartitionOf(ring.TokenOf(0, []byte(key))), nil) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -65,7 +66,7 @@ func (m *memStore) Apply(c *replica.Change) error {
 	}
 	for c := c; m.refusesGrowth && c != nil; c = c.Next {
 		if o := new(version.Object); o.Decode(c.Value) == nil && !replica.Frees(m.records[string(c.Key)], o) {
-			return ErrFull
+			return op.ErrFull
 		}
 	}
 	for m.batches++; c != nil; c = c.Next {
@@ -94,7 +95,7 @@ func (m *memStore) WriteError(frees bool) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.refusesGrowth && !frees {
-		return ErrFull
+		return op.ErrFull
 	}
 	return m.writeErr
 }

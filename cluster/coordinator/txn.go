@@ -6,12 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
 // txns is what the transactions of a node share.
 type txns struct {
-	programs  atomic.Pointer[Programs]
+	programs  atomic.Pointer[op.Programs]
 	ctx       context.Context // ends with the coordinator
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
@@ -32,7 +33,7 @@ const (
 	// maxTxnGoroutines bounds the transactions, branches and merges that wait at a node.
 	maxTxnGoroutines = 16384
 	// maxCopies bounds the working copies of all transactions at a node. Each takes about a kilobyte.
-	maxCopies = MaxTxnKeys + 4*maxTxnGoroutines
+	maxCopies = op.MaxTxnKeys + 4*maxTxnGoroutines
 	// maxInlineSteps bounds the work of a transaction on an event loop to about a millisecond.
 	maxInlineSteps = 1024
 )
@@ -78,7 +79,7 @@ type txn struct {
 	c        *Coordinator
 	w        *writeOp // the request: has the program, and takes the reply to the client
 	routed   bool     // this node was chosen as the soft primary of w.part
-	programs Programs
+	programs op.Programs
 	local    *branch
 	slow     *detached // nil while the transaction runs on the goroutine that has submitted it
 
@@ -115,7 +116,7 @@ func (w *writeOp) transact(routed bool) {
 	c.Metrics.Transactions.Add(1)
 	t := c.txns.pool.Get().(*txn)
 	t.w, t.routed, t.programs = w, routed, *programs
-	if w.Size() > Large || c.o.Replica.Pressed() {
+	if w.Size() > op.Large || c.o.Replica.Pressed() {
 		t.detach()
 		return
 	}
@@ -159,7 +160,7 @@ func (t *txn) run() { t.w.call.Out = t.programs.Run(t, t.w.levels, t.w.args, t.w
 // has stored the effects, else nil. That is so if they all belong to the request's partition.
 func (t *txn) shortcut() *writeOp {
 	w, parts := t.w, t.local.parts
-	if w.originPos < 0 || len(t.after) > 0 || len(parts) != 1 || parts[0].part != w.part || parts[0].w.v != w.v || len(w.call.Out) > Large {
+	if w.originPos < 0 || len(t.after) > 0 || len(parts) != 1 || parts[0].part != w.part || parts[0].w.v != w.v || len(w.call.Out) > op.Large {
 		return nil
 	}
 	return w
@@ -215,11 +216,11 @@ func (t *txn) primaryOf(part ring.Partition) (ring.NodeID, error) {
 	case unknown != 0:
 		return 0, errUndecided
 	}
-	return 0, ErrNoQuorum
+	return 0, op.ErrNoQuorum
 }
 
 // Do implements Tx.
-func (t *txn) Do(steps []Step) error {
+func (t *txn) Do(steps []op.Step) error {
 	t.steps += len(steps)
 	switch {
 	case t.err != nil || len(steps) == 0:
@@ -260,11 +261,11 @@ func (t *txn) CommitLast(db uint8, key []byte) {
 func (t *txn) AfterCommit(fn func()) { t.after = append(t.after, fn) }
 
 // Continue implements Tx.
-func (t *txn) Continue(rest Pages) (Ticket, error) {
+func (t *txn) Continue(rest op.Pages) (op.Ticket, error) {
 	if t.rest = t.c.queries.park(0, &reply{pages: rest}); t.rest == 0 {
-		return Ticket{}, ErrOverloaded
+		return op.Ticket{}, op.ErrOverloaded
 	}
-	return Ticket{t.c.o.Self, t.rest}, nil
+	return op.Ticket{Node: t.c.o.Self, Number: t.rest}, nil
 }
 
 // dropRest drops the rest of the reply of a run that does not count.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -35,7 +36,7 @@ type branch struct {
 // branchState is the state of a branch that is not reused.
 type branchState struct {
 	v       *view
-	levels  Levels
+	levels  op.Levels
 	client  ring.NodeID // its data centre is the local one
 	now     time.Time   // the time that all steps see
 	anyCopy bool        // the program only reads, at a level for which one replica suffices
@@ -70,7 +71,7 @@ const fewKeys = 32
 func newBranch(c *Coordinator) *branch { return &branch{c: c, group: c.o.Replica.NewGroup()} }
 
 // begin starts a run. Its claim lasts for lease; with 0 it takes locks instead.
-func (b *branch) begin(v *view, l Levels, client ring.NodeID, now time.Time, lease time.Duration) {
+func (b *branch) begin(v *view, l op.Levels, client ring.NodeID, now time.Time, lease time.Duration) {
 	if b.large {
 		b.keys, b.parts, b.ofSteps = nil, nil, nil
 	}
@@ -110,7 +111,7 @@ func (b *branch) timeout() time.Duration {
 }
 
 // runLocked runs steps under the locks of their keys. It returns errDetach where it would have to wait.
-func (b *branch) runLocked(steps []Step) error {
+func (b *branch) runLocked(steps []op.Step) error {
 	known := len(b.keys)
 	prefetchReused(b.keys, len(steps))
 	b.ofSteps = b.ofSteps[:0]
@@ -124,7 +125,7 @@ func (b *branch) runLocked(steps []Step) error {
 	b.group.Prefetch(len(b.keys)-known, func(i int) ring.Token { return b.keys[known+i].key.Token })
 	for i, k := range b.ofSteps {
 		err := k.run(&steps[i])
-		if err == errUnprepared || b.loaded+b.written+b.replied > 4*Large {
+		if err == errUnprepared || b.loaded+b.written+b.replied > 4*op.Large {
 			return errDetach
 		} else if err != nil {
 			return err
@@ -134,7 +135,7 @@ func (b *branch) runLocked(steps []Step) error {
 }
 
 // runClaimed runs steps under the claim. Keys that need the lead or a quorum get them at the same time.
-func (b *branch) runClaimed(steps []*Step) error {
+func (b *branch) runClaimed(steps []*op.Step) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -174,7 +175,7 @@ func (b *branch) runClaimed(steps []*Step) error {
 }
 
 // copyOf returns the working copy of a step's key. It locks or claims a new key.
-func (b *branch) copyOf(s *Step) (*workingCopy, error) {
+func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	if k := b.find(s.DB, s.Key); k != nil {
 		return k, nil
 	}
@@ -183,11 +184,11 @@ func (b *branch) copyOf(s *Step) (*workingCopy, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case len(b.keys) == MaxTxnKeys:
-		return nil, ErrTxnTooLarge
+	case len(b.keys) == op.MaxTxnKeys:
+		return nil, op.ErrTxnTooLarge
 	case b.claim != nil:
 		if b.counted++; b.c.txns.copies.Add(1) > maxCopies && len(b.keys) >= fewKeys {
-			return nil, ErrOverloaded
+			return nil, op.ErrOverloaded
 		}
 		if !b.claim.add(token) {
 			return nil, errConflict
@@ -255,15 +256,15 @@ func (b *branch) partOf(token ring.Token) (*partWrite, error) {
 
 // newWrite returns a write on behalf of the branch, if enough nodes can acknowledge it. The key must
 // stay valid. The caller sets the owner and the deadline.
-func (b *branch) newWrite(v *view, key replica.Key, op *Op) (*writeOp, error) {
+func (b *branch) newWrite(v *view, key replica.Key, operation *op.Op) (*writeOp, error) {
 	c, part := b.c, v.ring.PartitionOf(key.Token)
 	if v.local[part] < 0 && (b.txn == nil || !b.txn.isHome(part)) {
-		if usable, _ := v.reachable(part); usable != 0 || b.levels.Mode != Sloppy {
+		if usable, _ := v.reachable(part); usable != 0 || b.levels.Mode != op.Sloppy {
 			return nil, errMoved
 		}
 	}
 	w := c.writes.Get().(*writeOp)
-	w.writeCommand = writeCommand{v: v, op: op, key: key, args: w.args[:0], levels: b.levels, part: part, mem: w.mem, kept: true}
+	w.writeCommand = writeCommand{v: v, op: operation, key: key, args: w.args[:0], levels: b.levels, part: part, mem: w.mem, kept: true}
 	w.writeSource = writeSource{origin: b.client, originPos: -1}
 	status, text := c.admitWrite(w, &wire.Message{Flags: wire.Fallback})
 	if status == wire.OK {
@@ -276,7 +277,7 @@ func (b *branch) newWrite(v *view, key replica.Key, op *Op) (*writeOp, error) {
 	case text != "":
 		return nil, errUndecided
 	}
-	return nil, ErrNoQuorum
+	return nil, op.ErrNoQuorum
 }
 
 // prefetchReused announces n calls of appendReused.

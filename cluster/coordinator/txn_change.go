@@ -3,6 +3,8 @@ package coordinator
 import (
 	"math"
 	"slices"
+
+	"kvstore/cluster/op"
 )
 
 // branchChanges is what a branch reports of its effects; see Change.
@@ -31,9 +33,9 @@ const allRounds = math.MaxInt
 const changeSize = 256
 
 // noteEvents keeps the events of a step that has had an effect.
-func (b *branch) noteEvents(k *workingCopy, c *Call) {
+func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
 	b.ranAt = c.Now
-	if events := c.allEvents(); len(events) > 0 {
+	if events := c.AllEvents(); len(events) > 0 {
 		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, index: len(b.events), round: b.rounds})
 		b.written += changeSize + len(k.key.Name)
 	}
@@ -42,7 +44,7 @@ func (b *branch) noteEvents(k *workingCopy, c *Call) {
 // noteExpired puts the keys whose expired values the effects replace before all other events. The caller
 // holds the locks of the keys.
 func (b *branch) noteExpired() {
-	if b.c.notifies()&EventExpired == 0 {
+	if b.c.notifies()&op.EventExpired == 0 {
 		return
 	}
 	var expired []stepEvents
@@ -73,7 +75,7 @@ func (b *branch) beginChanges() {
 
 // reports says whether the branch has something to report before its client gets the reply.
 func (b *branch) reports() bool {
-	return len(b.changes) > 0 || b.wrote && b.c.notifies()&EventChange != 0
+	return len(b.changes) > 0 || b.wrote && b.c.notifies()&op.EventChange != 0
 }
 
 // reportChanges reports the effects once their writes have ended.

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -31,8 +32,8 @@ type eventOrder struct {
 
 // noteOrder adds a call of Do that has succeeded. Its steps ran at the same time, so they need no order
 // among the nodes. The order therefore costs no more messages than the steps did.
-func (d *detached) noteOrder(steps []Step) {
-	if d.c.notifies()&^EventChange == 0 {
+func (d *detached) noteOrder(steps []op.Step) {
+	if d.c.notifies()&^op.EventChange == 0 {
 		return
 	}
 	o := &d.order

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -61,9 +62,9 @@ func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
 		select {
 		case <-l.granted:
 		case <-time.After(timeout):
-			return ErrContended
+			return op.ErrContended
 		case <-l.c.txns.ctx.Done():
-			return ErrNotReady
+			return op.ErrNotReady
 		}
 	}
 	if l.lease == commitLease {

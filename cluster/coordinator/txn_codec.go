@@ -3,6 +3,7 @@ package coordinator
 import (
 	"encoding/binary"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -23,8 +24,8 @@ func appendEntry(dst []byte, flags wire.Flags, key replica.Key, object []byte) [
 	return appendString(appendString(dst, key.Name), object)
 }
 
-func appendStep(dst []byte, s *Step) []byte {
-	dst = appendString(dst, s.Op.name())
+func appendStep(dst []byte, s *op.Step) []byte {
+	dst = appendString(dst, nameOf(s.Op))
 	dst = appendString(appendNumber(appendNumber(dst, int(s.DB)), int(s.Proto)), s.Key)
 	dst = appendNumber(dst, len(s.Args))
 	for _, a := range s.Args {
@@ -100,8 +101,8 @@ func (r *fields) entry() (flags wire.Flags, key replica.Key, object []byte) {
 	return flags, key, r.string()
 }
 
-func (r *fields) step(ops map[string]*Op) *Step {
-	s := &Step{Op: ops[string(r.string())], DB: r.db(), Proto: uint8(r.number()), Key: r.string()}
+func (r *fields) step(ops map[string]*op.Op) *op.Step {
+	s := &op.Step{Op: ops[string(r.string())], DB: r.db(), Proto: uint8(r.number()), Key: r.string()}
 	for n := r.number(); n > 0 && !r.bad; n-- {
 		s.Args = append(s.Args, r.string())
 	}

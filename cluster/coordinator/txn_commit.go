@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -188,7 +189,7 @@ func (b *branch) arrive(err error) {
 		return
 	}
 	if b.unsure || err != nil && b.wrote {
-		err = ErrTimeout
+		err = op.ErrTimeout
 	}
 	b.reportChanges()
 	b.then.committed(err)

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -62,7 +63,7 @@ func (k *workingCopy) begin(p *partWrite, key replica.Key) {
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 
 // dependsOnBase reports whether a step is the first that needs the latest version of the key.
-func (k *workingCopy) dependsOnBase(s *Step) bool {
+func (k *workingCopy) dependsOnBase(s *op.Step) bool {
 	if b := k.p.b; b.anyCopy && b.v.local[k.p.part] >= 0 && b.v.states[k.p.part].lacks.Load() == 0 {
 		return false
 	}
@@ -114,13 +115,13 @@ func (k *workingCopy) open() error {
 		k.stamp = b.group.Stamp(&k.s, k.key)
 	}
 	if b.claim != nil || k.read && !k.p.w.isAlone() {
-		k.base, k.newest = recordDigest(&k.s), newestDot(&k.s.Object)
+		k.base, k.newest = recordDigest(&k.s), k.s.Object.NewestDot()
 	}
 	return nil
 }
 
 // run runs a step.
-func (k *workingCopy) run(s *Step) error {
+func (k *workingCopy) run(s *op.Step) error {
 	b, w := k.p.b, k.p.w
 	if err := b.c.passGate(s.Op); err != nil {
 		return err
@@ -159,15 +160,15 @@ func (k *workingCopy) run(s *Step) error {
 	} else {
 		err = w.run(&k.s, o)
 	}
-	if w.args, s.Found = args, w.call.Exists; err == nil && w.call.effect != effectNone {
+	if w.args, s.Found = args, w.call.Exists; err == nil && w.call.Does() != op.NoEffect {
 		err = k.takeEffect(w, inherited)
 	}
 	if err != nil {
 		return k.failure(err)
 	}
 	s.Out = pieces.Append(s.Out, w.call.Out)
-	if b.replied += len(w.call.Out); max(b.written, b.replied) > MaxTxnBytes || b.loaded > maxTxnLoaded {
-		return ErrTxnTooLarge
+	if b.replied += len(w.call.Out); max(b.written, b.replied) > op.MaxTxnBytes || b.loaded > maxTxnLoaded {
+		return op.ErrTxnTooLarge
 	}
 	return nil
 }
@@ -192,34 +193,34 @@ func (k *workingCopy) failure(err error) error {
 func (k *workingCopy) takeEffect(w *writeOp, inherited int64) (err error) {
 	b, c, size := k.p.b, &w.call, k.size
 	switch {
-	case c.effect == effectEdit:
+	case c.Does() == op.Edits:
 		if err := b.c.o.Replica.CheckFormat(version.Protocol, b.claim != nil); err != nil {
 			return err
 		}
 		size += sizeOf(nil, c.Args)
-	case c.effect != effectPut:
+	case c.Does() != op.Puts:
 		size = max(size, len(c.Value))
-	case c.context != nil: // earlier values may remain
-		c.newValue, size = bytes.Clone(c.newValue), size+len(c.newValue)
+	case c.Context() != nil: // earlier values may remain
+		*c.NewValue(), size = bytes.Clone(*c.NewValue()), size+len(*c.NewValue())
 	default:
-		k.values[0], k.values[1] = pieces.Append(k.values[1][:0], c.newValue), k.values[0]
-		c.newValue, size = k.values[0], len(c.newValue)
+		k.values[0], k.values[1] = pieces.Append(k.values[1][:0], *c.NewValue()), k.values[0]
+		*c.NewValue(), size = k.values[0], len(*c.NewValue())
 	}
 	if k.strict {
 		err = w.makeVersion(&k.s.Object, inherited)
 	} else if err = w.makeEvent(&k.s.Object); err == nil && w.op.After != nil {
-		w.op.After(c)
+		w.op.After(&c.Call)
 	}
 	if err != nil {
 		return err
 	}
-	if !c.implied {
+	if !c.IsImplied() {
 		b.noteEvents(k, c)
 	}
 	b.longKey = b.longKey || len(k.key.Name) > maxSharedKey
 	k.dot, k.size, b.wrote, b.written = w.dot, size, true, b.written+size-k.size
-	if c.context == nil && c.effect != effectAdd {
-		k.covering, k.replaced = true, k.replaced || c.effect != effectEdit
+	if c.Covers() {
+		k.covering, k.replaced = true, k.replaced || c.Does() != op.Edits
 	}
 	return nil
 }
@@ -261,8 +262,8 @@ func (k *workingCopy) stage() error {
 	} else if err != nil {
 		return b.group.Check(k.key, err)
 	}
-	if b.written += len(k.key.Name) + len(k.effect) + entryOverhead - k.size; b.written > MaxTxnBytes {
-		return ErrTxnTooLarge
+	if b.written += len(k.key.Name) + len(k.effect) + entryOverhead - k.size; b.written > op.MaxTxnBytes {
+		return op.ErrTxnTooLarge
 	}
 	if w.hinted != 0 {
 		enc := w.enc
@@ -281,38 +282,4 @@ func recordDigest(s *replica.Scratch) uint64 {
 		return 0
 	}
 	return version.DigestOf(record(s))
-}
-
-// Digest returns a hash of all versions of the key, which every write changes. It is equal on equal
-// replicas, and 0 if nothing is stored. It uses Buf.
-func (c *Call) Digest() uint64 {
-	if c.Object.Empty() {
-		return 0
-	}
-	o := *c.Object
-	o.Strict = version.Strict{} // a new leader is no write
-	c.Buf = o.Append(c.Buf[:0])
-	return version.DigestOf(c.Buf)
-}
-
-// Vanished returns a time that no flushed or collected write of the key exceeds, in a step of a
-// transaction; see replica.Replica.Vanished.
-func (c *Call) Vanished() hlc.Timestamp {
-	if w, ok := c.opener.(*writeOp); ok {
-		return w.c.o.Replica.Vanished(w.key.Token)
-	}
-	return 0
-}
-
-// Past returns a time that the stored versions of the key do not exceed, and all later writes do. That
-// also holds for the writes of another soft primary, whose clock may be behind.
-func (c *Call) Past() hlc.Timestamp {
-	return max(newestDot(c.Object).Time, hlc.FromMillis(c.Now-hlc.DefaultMaxAhead.Milliseconds()))
-}
-
-func newestDot(o *version.Object) version.Dot {
-	if s := o.Newest(); s != nil {
-		return s.Dot
-	}
-	return version.Dot{}
 }

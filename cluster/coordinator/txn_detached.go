@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -39,7 +40,7 @@ func (t *txn) detach() {
 	t.c.Metrics.TransactionWaits.Add(1)
 	d := &detached{txn: t, lease: commitLease}
 	if t.slow = d; !t.c.spawn(t.w.Size(), func() { t.finish(d.runAll()) }) {
-		t.finish(ErrOverloaded)
+		t.finish(op.ErrOverloaded)
 	}
 }
 
@@ -47,7 +48,7 @@ func (t *txn) detach() {
 func (d *detached) runAll() (err error) {
 	defer func() {
 		if d.flushed && (err != nil || d.discarded) {
-			err = ErrTimeout // other errors say that nothing has changed
+			err = op.ErrTimeout // other errors say that nothing has changed
 		}
 	}()
 	if d.w.req == nil {
@@ -55,7 +56,7 @@ func (d *detached) runAll() (err error) {
 		defer d.pulse.stop()
 	}
 	open, readOnly := d.programs.Keys(d.w.args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
-	if d.anyCopy = readOnly && (d.w.levels.W == One || d.w.levels.W == LocalOne); open {
+	if d.anyCopy = readOnly && (d.w.levels.W == op.One || d.w.levels.W == op.LocalOne); open {
 		d.lease = scriptLease
 	}
 	refusals := d.c.reachWaiters.refusals.Load()
@@ -72,26 +73,26 @@ func (d *detached) runAll() (err error) {
 		switch {
 		case d.lastRun:
 			return err
-		case err == ErrTimeout:
+		case err == op.ErrTimeout:
 			return d.redo()
 		case err == errConflict:
 			if d.c.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
-				return ErrContended
+				return op.ErrContended
 			}
 		case mayGoOn(err) && len(d.refusing) > refusing:
-		case d.refusal != nil && (err == errMoved || err == ErrNoQuorum):
+		case d.refusal != nil && (err == errMoved || err == op.ErrNoQuorum):
 			return d.refusal
 		case err != errMoved && err != errUndecided && err != errPeerLost:
 			return err
 		case !late:
 			d.c.o.EndTurn()
 			if time.Sleep(ringWait); d.c.reachWaiters.refusals.Load() != refusals {
-				return ErrNoQuorum
+				return op.ErrNoQuorum
 			}
 		case err == errMoved:
-			return ErrNotReady
+			return op.ErrNotReady
 		default:
-			return ErrNoQuorum
+			return op.ErrNoQuorum
 		}
 	}
 }
@@ -128,10 +129,10 @@ func (d *detached) attempt(v *view) error {
 		return d.err
 	}
 	if d.pulse.missed() {
-		return ErrTimeout
+		return op.ErrTimeout
 	}
 	if d.isOverdue() {
-		return ErrContended
+		return op.ErrContended
 	}
 	if len(d.remotes) == 0 && d.local.commitsInOrder() {
 		return d.local.commitInOrder()
@@ -158,8 +159,8 @@ func (d *detached) endBranches() {
 // there is no deadlock, even if nodes disagree about soft primaries.
 func (d *detached) claim() error {
 	slices.Sort(d.tokens)
-	if d.tokens = slices.Compact(d.tokens); len(d.tokens) > MaxTxnKeys {
-		return ErrTxnTooLarge
+	if d.tokens = slices.Compact(d.tokens); len(d.tokens) > op.MaxTxnKeys {
+		return op.ErrTxnTooLarge
 	}
 	byNode := make(map[ring.NodeID][]ring.Token)
 	for _, token := range d.tokens {
@@ -207,8 +208,8 @@ func (d *detached) remoteAt(node ring.NodeID) *remote {
 }
 
 // do runs steps at the soft primaries of their keys, at all of them at the same time.
-func (d *detached) do(steps []Step) error {
-	var here []*Step
+func (d *detached) do(steps []op.Step) error {
+	var here []*op.Step
 	for i := range steps {
 		s := &steps[i]
 		node, err := d.primaryOf(d.local.v.ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
@@ -304,7 +305,7 @@ func (d *detached) commitAll() error {
 		stored = stored || also
 	}
 	if err != nil && stored {
-		return ErrTimeout
+		return op.ErrTimeout
 	}
 	if err == nil && d.local.held {
 		d.reportInOrder()

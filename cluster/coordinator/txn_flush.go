@@ -1,6 +1,10 @@
 package coordinator
 
-import "cmp"
+import (
+	"cmp"
+
+	"kvstore/cluster/op"
+)
 
 // Flush implements Tx.
 func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
@@ -14,7 +18,7 @@ func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
 // commit first.
 func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
-		return ErrTimeout
+		return op.ErrTimeout
 	}
 	if err := d.prepare(); err != nil {
 		return err

@@ -3,6 +3,8 @@ package coordinator
 import (
 	"testing"
 	"time"
+
+	"kvstore/cluster/op"
 )
 
 // flush empties the database at all nodes.
@@ -44,8 +46,8 @@ func TestPurgeAfterAFlushIsNoConflict(t *testing.T) {
 func TestRunRepeatsOnlyIfItBeganWithItsFlush(t *testing.T) {
 	for program, want := range map[string]any{
 		"flush first; incr A1; sleep 1s":         "1,",
-		"flush later; incr A1; sleep 1s":         ErrTimeout,
-		"get A2; flush first; incr A1; sleep 1s": ErrTimeout,
+		"flush later; incr A1; sleep 1s":         op.ErrTimeout,
+		"get A2; flush first; incr A1; sleep 1s": op.ErrTimeout,
 	} {
 		inTxnScene(t, func(s *txnScene) {
 			r := s.run(s.a, program)

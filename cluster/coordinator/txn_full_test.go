@@ -1,6 +1,10 @@
 package coordinator
 
-import "testing"
+import (
+	"testing"
+
+	"kvstore/cluster/op"
+)
 
 func TestFullDisksTakeTransactionsThatFreeSpace(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
@@ -8,8 +12,8 @@ func TestFullDisksTakeTransactionsThatFreeSpace(t *testing.T) {
 		for _, n := range s.nodes {
 			n.store.refusesGrowth = true
 		}
-		s.expect(s.run(s.a, "del A1; set B1 y"), ErrFull)
-		s.expect(s.run(s.a, "del B1; push A2 1"), ErrFull)
+		s.expect(s.run(s.a, "del A1; set B1 y"), op.ErrFull)
+		s.expect(s.run(s.a, "del B1; push A2 1"), op.ErrFull)
 		s.expect(s.run(s.a, "del A1; del B1; pop A2; pop B2"), ",,0,0,")
 	})
 }

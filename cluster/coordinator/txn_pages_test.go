@@ -6,16 +6,18 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"kvstore/cluster/op"
 )
 
 // longPrograms is testPrograms whose replies go on in two pages, which name their run.
 type longPrograms struct {
 	testPrograms
 	runs, open atomic.Int32
-	ticket     atomic.Pointer[Ticket] // of the last run
+	ticket     atomic.Pointer[op.Ticket] // of the last run
 }
 
-func (p *longPrograms) Run(tx Tx, l Levels, lines [][]byte, out []byte) []byte {
+func (p *longPrograms) Run(tx op.Tx, l op.Levels, lines [][]byte, out []byte) []byte {
 	out = p.testPrograms.Run(tx, l, lines, out)
 	p.open.Add(1)
 	ticket, _ := tx.Continue(&twoPages{of: p, run: p.runs.Add(1)}) // a refusal leaves the pages open
@@ -65,7 +67,7 @@ func TestFailedTransactionLeavesNoPages(t *testing.T) {
 		for ; !r.finished(); time.Sleep(300 * time.Millisecond) {
 			s.expect(s.plain(s.a, "set A1 y"), "OK")
 		}
-		s.expect(r, ErrContended)
+		s.expect(r, op.ErrContended)
 	})
 }
 

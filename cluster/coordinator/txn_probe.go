@@ -8,14 +8,15 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
 // A probe is a write without effect. Like any write that depends on the value, it gets the lead, replaces
 // a damaged record, reads a quorum, and ends when a quorum holds what it saw. It bypasses the queue of its
 // key, which its own transaction may hold.
-var opProbe = &Op{Name: "probe", Write: true, Run: func(c *Call) {
-	newest, digest := newestDot(c.Object), uint64(0)
+var opProbe = &op.Op{Name: "probe", Write: true, Run: func(c *op.Call) {
+	newest, digest := c.Object.NewestDot(), uint64(0)
 	if !c.Object.Empty() {
 		digest = c.Object.Digest()
 	}
@@ -25,10 +26,10 @@ var opProbe = &Op{Name: "probe", Write: true, Run: func(c *Call) {
 }}
 
 // opProbeElements is opProbe for a key whose first step is on a collection.
-var opProbeElements = &Op{Name: "probe-elements", Write: true, Elements: true, Run: opProbe.Run}
+var opProbeElements = &op.Op{Name: "probe-elements", Write: true, Elements: true, Run: opProbe.Run}
 
 // opReplace stands for effects that do not depend on the value. It never runs.
-var opReplace = &Op{Name: "replace", Write: true, Depends: Never}
+var opReplace = &op.Op{Name: "replace", Write: true, Depends: op.Never}
 
 // maxProbes bounds the probes of a branch that are under way before its steps.
 const maxProbes = 256
@@ -83,7 +84,7 @@ func (b *branch) prepare(keys []*workingCopy) (err error) {
 		for range some {
 			err = cmp.Or(err, <-done)
 		}
-		if errors.Is(err, ErrTimeout) {
+		if errors.Is(err, op.ErrTimeout) {
 			return errPeerLost // the outcome is known: nothing was written
 		} else if err != nil {
 			return err
@@ -115,7 +116,7 @@ func (k *workingCopy) cover() {
 	b.expect()
 	var o version.Object
 	if k.read || o.Decode(k.effect) != nil || len(o.Siblings) != 1 {
-		b.arrive(ErrTimeout)
+		b.arrive(op.ErrTimeout)
 		return
 	}
 	w, err := b.newWrite(b.c.view.Load(), k.key, opReplace)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -16,13 +17,13 @@ import (
 
 // redoing is what a run knows about its redos.
 type redoing struct {
-	redos   []Step
+	redos   []op.Step
 	unsure  []ring.NodeID // whose branches may have stored their effects
 	refused bool          // a branch has stored nothing
 }
 
 // Redo implements Tx. A forwarded transaction has none, because its client may have given up.
-func (t *txn) Redo(s Step) {
+func (t *txn) Redo(s op.Step) {
 	if t.slow != nil && t.w.req != nil {
 		t.slow.redos = append(t.slow.redos, s)
 	}
@@ -31,7 +32,7 @@ func (t *txn) Redo(s Step) {
 // noteCommit notes the outcome of the branch at a node, and reports whether it may have committed.
 func (r *redoing) noteCommit(node ring.NodeID, err error) bool {
 	switch {
-	case err == errPeerLost || errors.Is(err, ErrTimeout):
+	case err == errPeerLost || errors.Is(err, op.ErrTimeout):
 		r.unsure = append(r.unsure, node)
 	case err != nil:
 		r.refused = true
@@ -43,17 +44,17 @@ func (r *redoing) noteCommit(node ring.NodeID, err error) bool {
 // redo follows a run that has ended with ErrTimeout. It returns nil if all effects of that run are
 // acknowledged now.
 func (d *detached) redo() error {
-	steps := slices.DeleteFunc(d.redos, func(s Step) bool {
+	steps := slices.DeleteFunc(d.redos, func(s op.Step) bool {
 		node, _ := d.primaryOf(d.local.v.ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
 		return !slices.Contains(d.unsure, node)
 	})
 	if len(steps) == 0 || d.refused {
-		return ErrTimeout
+		return op.ErrTimeout
 	}
 	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.w.call.Out)}, nil
 	d.w.deadline = time.Now().Add(d.w.levels.Timeout)
 	if d.runAll() != nil || d.discarded {
-		return ErrTimeout
+		return op.ErrTimeout
 	}
 	d.c.Metrics.TransactionRedos.Add(1)
 	return nil
@@ -61,7 +62,7 @@ func (d *detached) redo() error {
 
 // redoProgram implements Programs. It has no redos itself.
 type redoProgram struct {
-	steps []Step
+	steps []op.Step
 	reply []byte // of the run that it completes
 }
 
@@ -72,9 +73,9 @@ func (p redoProgram) Keys(_ [][]byte, fn func(db uint8, key []byte)) (open, read
 	return false, false
 }
 
-func (p redoProgram) Run(tx Tx, _ Levels, _ [][]byte, out []byte) []byte {
+func (p redoProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byte {
 	steps := slices.Clone(p.steps)
-	if tx.Do(steps) == nil && slices.ContainsFunc(steps, func(s Step) bool { return len(s.Out) == 0 }) {
+	if tx.Do(steps) == nil && slices.ContainsFunc(steps, func(s op.Step) bool { return len(s.Out) == 0 }) {
 		tx.Discard()
 	}
 	return append(out, p.reply...)

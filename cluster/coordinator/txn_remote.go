@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
@@ -52,7 +53,7 @@ type remote struct {
 	until    time.Time     // the claim lasts at least so long
 	wrote    bool
 	ended    bool
-	steps    []*Step // that wait to be sent, or for their results
+	steps    []*op.Step // that wait to be sent, or for their results
 }
 
 type remoteAnswer struct {
@@ -90,8 +91,8 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 	d.c.stamp(m, d.c.peerIn(d.local.v, r.node), r.sent)
 	switch {
-	case len(payload) > MaxTxnBytes:
-		r.answer(nil, ErrTxnTooLarge)
+	case len(payload) > op.MaxTxnBytes:
+		r.answer(nil, op.ErrTxnTooLarge)
 	case r.broken.Load() && method != branchRelease, d.c.send(r.node, d.local.v, m) != nil:
 		r.answer(nil, errPeerLost)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -80,7 +81,7 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
 	ctx, stop := context.WithCancel(c.txns.ctx)
 	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
-	levels, _ := c.levels(Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}, true)
+	levels, _ := c.levels(op.Levels{W: op.Level(m.W), R: op.Level(m.R), Mode: op.Mode(m.Mode), Timeout: m.Timeout}, true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
 	s.anyCopy = anyCopy
 	c.txns.mu.Lock()
@@ -181,7 +182,7 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 }
 
 func (s *served) runSteps(payload *fields) (results []byte, err error) {
-	var steps []*Step
+	var steps []*op.Step
 	for payload.more() {
 		steps = append(steps, payload.step(s.c.o.Ops))
 	}
@@ -192,8 +193,8 @@ func (s *served) runSteps(payload *fields) (results []byte, err error) {
 		return nil, err
 	}
 	for _, step := range steps {
-		if results = appendString(appendBool(results, step.Found), step.Out); len(results) > MaxTxnBytes {
-			return nil, ErrTxnTooLarge
+		if results = appendString(appendBool(results, step.Found), step.Out); len(results) > op.MaxTxnBytes {
+			return nil, op.ErrTxnTooLarge
 		}
 	}
 	return results, s.refusal()

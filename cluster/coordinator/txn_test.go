@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -21,7 +22,7 @@ import (
 // undeclared key, "last key" for CommitLast, "flush first|later", or "sleep duration". The reply has the
 // replies of the operations, each with a comma.
 type testPrograms struct {
-	ops   map[string]*Op
+	ops   map[string]*op.Op
 	flush func() error
 }
 
@@ -36,7 +37,7 @@ func (testPrograms) Keys(lines [][]byte, fn func(uint8, []byte)) (open, readOnly
 	return open, !slices.ContainsFunc(lines, func(line []byte) bool { return !bytes.HasPrefix(line, []byte("get")) })
 }
 
-func (p testPrograms) Run(tx Tx, _ Levels, lines [][]byte, out []byte) []byte {
+func (p testPrograms) Run(tx op.Tx, _ op.Levels, lines [][]byte, out []byte) []byte {
 	for _, line := range lines {
 		words := bytes.Fields(bytes.TrimPrefix(line, []byte("?")))
 		if string(words[0]) == "sleep" {
@@ -53,7 +54,7 @@ func (p testPrograms) Run(tx Tx, _ Levels, lines [][]byte, out []byte) []byte {
 			tx.CommitLast(0, words[1])
 			continue
 		}
-		steps := []Step{{Op: p.ops[string(words[0])], Key: words[1], Args: words, Out: out}}
+		steps := []op.Step{{Op: p.ops[string(words[0])], Key: words[1], Args: words, Out: out}}
 		if tx.Do(steps) != nil {
 			return out
 		}
@@ -73,19 +74,19 @@ type txnScene struct {
 func inTxnScene(t *testing.T, test func(s *txnScene)) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3, func(o *Options) {
-			o.Defaults.Mode = Sloppy
-			o.Ops["slow"] = &Op{Name: "slow", Run: func(*Call) { time.Sleep(3 * time.Second) }}
-			o.Ops["del"] = &Op{Name: "del", Write: true, Run: (*Call).Remove}
-			o.Ops["push"] = &Op{Name: "push", Write: true, Run: func(c *Call) {
+			o.Defaults.Mode = op.Sloppy
+			o.Ops["slow"] = &op.Op{Name: "slow", Run: func(*op.Call) { time.Sleep(3 * time.Second) }}
+			o.Ops["del"] = &op.Op{Name: "del", Write: true, Run: (*op.Call).Remove}
+			o.Ops["push"] = &op.Op{Name: "push", Write: true, Run: func(c *op.Call) {
 				n, _ := strconv.Atoi(string(c.Args[2]))
 				for i := range n {
-					c.Collection(List).Push(false, fmt.Append(nil, i))
+					c.Collection(op.List).Push(false, fmt.Append(nil, i))
 				}
-				c.Out = fmt.Append(c.Out, c.Collection(List).Len())
+				c.Out = fmt.Append(c.Out, c.Collection(op.List).Len())
 			}}
-			o.Ops["pop"] = &Op{Name: "pop", Write: true, Run: func(c *Call) {
-				c.Out = append(c.Out, c.Collection(List).At(0).Value...)
-				c.Collection(List).RemoveRange(0, 1)
+			o.Ops["pop"] = &op.Op{Name: "pop", Write: true, Run: func(c *op.Call) {
+				c.Out = append(c.Out, c.Collection(op.List).At(0).Value...)
+				c.Collection(op.List).RemoveRange(0, 1)
 			}}
 		})
 		s := &txnScene{testCluster: tc, a: tc.nodes[1], b: tc.nodes[2], c: tc.nodes[3]}
@@ -105,10 +106,10 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 
 // run submits a program, whose lines semicolons separate.
 func (s *txnScene) run(n *testNode, program string) *clientRequest {
-	return s.submit(n, Transaction, Levels{}, program)
+	return s.submit(n, Transaction, op.Levels{}, program)
 }
 
-func (s *txnScene) submit(n *testNode, op *Op, l Levels, program string) *clientRequest {
+func (s *txnScene) submit(n *testNode, op *op.Op, l op.Levels, program string) *clientRequest {
 	r := &clientRequest{done: make(chan struct{})}
 	r.Op, r.Levels, r.Owner, r.Args = op, l, r, bytes.Split([]byte(s.tags.Replace(program)), []byte("; "))
 	r.Key = bytes.Fields(r.Args[0])[1]
@@ -219,8 +220,8 @@ func TestTransactionMeetsAnUnseenWrite(t *testing.T) {
 	for program, want := range map[string]any{
 		"set A1 new; set A2 new": "OK,OK,",
 		"get A1; get A2":         "unseen,,",
-		"append A1 new":          ErrTimeout,
-		"get A1; set A2 new":     ErrTimeout,
+		"append A1 new":          op.ErrTimeout,
+		"get A1; set A2 new":     op.ErrTimeout,
 	} {
 		inTxnScene(t, func(s *txnScene) {
 			s.b.SetReach(s.a.id, Down)
@@ -305,7 +306,7 @@ func TestScriptThatAlwaysLosesIsRefused(t *testing.T) {
 		for ; !r.finished(); time.Sleep(300 * time.Millisecond) {
 			s.expect(s.plain(s.a, "set A1 y"), "OK")
 		}
-		s.expect(r, ErrContended)
+		s.expect(r, op.ErrContended)
 		s.holds(s.a, "A2")
 	})
 }
@@ -331,7 +332,7 @@ func TestClaimsEndWithoutTheirNode(t *testing.T) {
 			if waited := s.expect(s.plain(s.b, "incr B1"), "1"); waited > most {
 				s.t.Errorf("a write has waited %v", waited)
 			}
-			s.expect(r, ErrTimeout)
+			s.expect(r, op.ErrTimeout)
 		})
 	}
 }
@@ -352,7 +353,7 @@ func TestMovedValueOutlivesItsDestination(t *testing.T) {
 		s.exchange(2)
 		s.drop(s.a, s.b, wire.Branch)
 		s.takeDown(s.b)
-		s.expect(r, ErrTimeout)
+		s.expect(r, op.ErrTimeout)
 		s.holds(s.a, "A1", "x")
 		s.expect(s.plain(s.a, "set A1 y"), "OK")
 	})
@@ -369,19 +370,19 @@ func TestWriteOfAnotherNodeDuringTheCommit(t *testing.T) {
 		s.whileIsolated(s.c, func() { s.storeAtOne(s.c, key, "other") })
 		s.getFromAll(s.c, key)
 		s.handle(commit)
-		s.expect(r, ErrTimeout)
+		s.expect(r, op.ErrTimeout)
 		s.holds(s.b, "B1", "x", "other")
 	})
 }
 
 func TestFullDiskLeavesNoHalfTransaction(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
-		s.b.store.failWrites(ErrFull)
+		s.b.store.failWrites(op.ErrFull)
 		s.expect(s.run(s.a, "set A1 x; set B1 x"), "OK,OK,")
 		s.expect(s.run(s.a, "set B2 x; set A2 x"), "OK,OK,")
-		s.a.store.failWrites(ErrFull)
-		s.c.store.failWrites(ErrFull)
-		s.expect(s.run(s.a, "set A3 x; set B3 x"), ErrFull)
+		s.a.store.failWrites(op.ErrFull)
+		s.c.store.failWrites(op.ErrFull)
+		s.expect(s.run(s.a, "set A3 x; set B3 x"), op.ErrFull)
 	})
 }
 
@@ -413,9 +414,9 @@ func TestTransactionsKeepToTheirLevels(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,")
 		s.takeDown(s.c)
-		s.a.SetDefaults(Levels{R: All, W: All, Mode: Strict})
-		s.expect(s.run(s.a, "set A1 z; set B1 z"), ErrNoQuorum)
-		s.a.SetDefaults(Levels{R: One, W: One, Mode: Strict})
+		s.a.SetDefaults(op.Levels{R: op.All, W: op.All, Mode: op.Strict})
+		s.expect(s.run(s.a, "set A1 z; set B1 z"), op.ErrNoQuorum)
+		s.a.SetDefaults(op.Levels{R: op.One, W: op.One, Mode: op.Strict})
 		s.expect(s.run(s.a, "get A1; get B1"), "x,y,")
 		s.takeDown(s.b)
 		s.expect(s.run(s.a, "get A1; get B1"), "x,y,")
@@ -430,7 +431,7 @@ func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {
 			fmt.Fprintf(&program, "set A%d x; ", i)
 		}
 		s.a.txns.copies.Store(maxCopies)
-		s.expect(s.run(s.a, program.String()+"sleep 0s"), ErrOverloaded)
+		s.expect(s.run(s.a, program.String()+"sleep 0s"), op.ErrOverloaded)
 		s.expect(s.run(s.a, "get A1; sleep 0s"), ",")
 		if left := s.a.txns.copies.Load() - maxCopies; left != 0 {
 			s.t.Errorf("%d copies still count", left)
@@ -441,7 +442,7 @@ func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {
 func FuzzTransactionBodies(f *testing.F) {
 	ops := testOps()
 	f.Add(appendEntry(nil, wire.Covering, replica.Key{DB: 1, Name: []byte("k")}, []byte("object")))
-	f.Add(appendStep(nil, &Step{Op: ops["get"], Key: []byte("k"), Args: [][]byte{{}, {1}}}))
+	f.Add(appendStep(nil, &op.Step{Op: ops["get"], Key: []byte("k"), Args: [][]byte{{}, {1}}}))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		r := fields{rest: body}
 		if flags, key, object := r.entry(); !r.bad {

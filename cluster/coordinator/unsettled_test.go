@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -39,7 +40,7 @@ func TestUnfilledCopyAnswersNoReads(t *testing.T) {
 					n.SetReach(list[(role+1)%3].id, Down)
 					a := n.submit("get", "k")
 					tc.deliverAll()
-					if !a.finished() || !errors.Is(a.Err, ErrNoQuorum) {
+					if !a.finished() || !errors.Is(a.Err, op.ErrNoQuorum) {
 						t.Errorf("copy %d lost, another replica down: %v", role, a.Err)
 					}
 				}
@@ -116,11 +117,11 @@ func TestValueOfUnfilledCopyIsConfirmed(t *testing.T) {
 // saw. It does not answer while that value is still on its way.
 func TestReplyWaitsUntilItsValueIsReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, w := range []Level{One, Two, Three, Quorum, All, LocalOne, LocalQuorum, EachQuorum} {
+		for _, w := range []op.Level{op.One, op.Two, op.Three, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum} {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
 			tc.storeAtOne(list[0], "k", "v")
-			r := list[0].submitAt(Levels{W: w}, "setnx", "k", "w")
+			r := list[0].submitAt(op.Levels{W: w}, "setnx", "k", "w")
 			var repairs []envelope
 			for {
 				e, ok := tc.take(nil, nil, 0)
@@ -154,7 +155,7 @@ func TestReplyWaitsUntilItsValueIsReplicated(t *testing.T) {
 // now.
 func TestConditionSeesWriteOfAnyQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, w := range []Level{One, Two, Three, Quorum, All, LocalOne, LocalQuorum, EachQuorum} {
+		for _, w := range []op.Level{op.One, op.Two, op.Three, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum} {
 			for _, filling := range []bool{false, true} {
 				tc := newTestCluster(t, 3)
 				list := tc.preferenceList("k")
@@ -175,9 +176,9 @@ func TestConditionSeesWriteOfAnyQuorum(t *testing.T) {
 					list[0].SetReach(writer.id, Down)
 					list[0].SetReach(writer.id, Up)
 				}
-				r := list[0].submitAt(Levels{W: w}, "setxx", "k", "w")
+				r := list[0].submitAt(op.Levels{W: w}, "setxx", "k", "w")
 				tc.deliverAll()
-				few := filling && errors.Is(r.Err, ErrNoQuorum) // a level below a quorum has to read all replicas
+				few := filling && errors.Is(r.Err, op.ErrNoQuorum) // a level below a quorum has to read all replicas
 				if !r.finished() || !few && (r.Err != nil || string(r.Out) != "1") {
 					t.Errorf("W=%v, filling %v: finished %v, %q, %v", w, filling, r.finished(), r.Out, r.Err)
 				}
@@ -250,7 +251,7 @@ func TestAvoidedNodeIsUnsettled(t *testing.T) {
 				t.Fatal(name, w.Err)
 			}
 			stepBack(avoided.Coordinator, false)
-			r := avoided.submitAt(Levels{W: One}, "setnx", "k", "w")
+			r := avoided.submitAt(op.Levels{W: op.One}, "setnx", "k", "w")
 			tc.deliverAll()
 			if !r.finished() || r.Err != nil || string(r.Out) != "0" {
 				t.Errorf("%s: SETNX of a key that exists: %q, %v", name, r.Out, r.Err)
@@ -263,17 +264,17 @@ func TestAvoidedNodeIsUnsettled(t *testing.T) {
 // level. It may lack acknowledged writes.
 func TestUnfilledCopyAnswersNoLocalReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, mode := range []Mode{Sloppy, Strict} {
-			for _, level := range []Level{One, Quorum} {
+		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+			for _, level := range []op.Level{op.One, op.Quorum} {
 				tc := newTestCluster(t, 3)
 				list := tc.preferenceList("k")
 				strand := func(n *testNode) { tc.whileIsolated(n, func() { tc.storeAtOne(n, "k", "v") }) }
 				strand(list[2])
 				list[0].SetFilled(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), false)
-				if level == One {
+				if level == op.One {
 					strand(list[1])
 				}
-				r := list[0].submitAt(Levels{R: level, Mode: mode}, "get", "k")
+				r := list[0].submitAt(op.Levels{R: level, Mode: mode}, "get", "k")
 				if tc.deliverAll(); !r.finished() || r.Err != nil || string(r.Out) != "v" {
 					t.Errorf("mode %v, R=%v: %q, %v", mode, level, r.Out, r.Err)
 				}

@@ -5,28 +5,29 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
 func TestPairCountsAsOnePosition(t *testing.T) {
 	p := placement{n: 3, ndcs: 1, pair: pair{replica: 0b010, partner: 0b1000}}
 	for _, c := range []struct {
-		level         Level
+		level         op.Level
 		ok, bad       uint64
 		met, hopeless bool
 	}{
-		{Quorum, 0b0101, 0, true, false},
-		{Quorum, 0b0011, 0, false, false},
-		{Quorum, 0b1001, 0, false, false},
-		{Quorum, 0b1011, 0, true, false},
-		{Quorum, 0b1010, 0, false, false},
-		{One, 0b1010, 0, true, false},
-		{One, 0b1000, 0, false, false},
-		{All, 0b0111, 0, false, false},
-		{All, 0b1111, 0, true, false},
-		{All, 0b0001, 0b1000, false, true},
-		{Quorum, 0b0001, 0b1000, false, false},
-		{Quorum, 0b0001, 0b1100, false, true},
+		{op.Quorum, 0b0101, 0, true, false},
+		{op.Quorum, 0b0011, 0, false, false},
+		{op.Quorum, 0b1001, 0, false, false},
+		{op.Quorum, 0b1011, 0, true, false},
+		{op.Quorum, 0b1010, 0, false, false},
+		{op.One, 0b1010, 0, true, false},
+		{op.One, 0b1000, 0, false, false},
+		{op.All, 0b0111, 0, false, false},
+		{op.All, 0b1111, 0, true, false},
+		{op.All, 0b0001, 0b1000, false, true},
+		{op.Quorum, 0b0001, 0b1000, false, false},
+		{op.Quorum, 0b0001, 0b1100, false, true},
 	} {
 		w, _ := newWriteTally(c.level, &p)
 		w.ok, w.bad = c.ok, c.bad
@@ -44,7 +45,7 @@ func TestPairCountsAsOnePosition(t *testing.T) {
 // it.
 func TestWritesGoToPartner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, mode := range []Mode{Strict, Sloppy} {
+		for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
 			for step := 1; step <= 2; step++ {
 				j := newTransferTest(t, 1)
 				j.adoptRing(j.rings[step], j.all()...)
@@ -53,7 +54,7 @@ func TestWritesGoToPartner(t *testing.T) {
 					moves, partner = j.to, j.from
 				}
 				primary, third := j.staying[0], j.staying[1]
-				a := primary.submitAt(Levels{W: Two, Mode: mode}, "set", j.key, "v")
+				a := primary.submitAt(op.Levels{W: op.Two, Mode: mode}, "set", j.key, "v")
 				j.deliverBetween(primary, moves)
 				if j.deliverBetween(moves, primary); a.finished() {
 					t.Fatalf("step %d: acknowledged with one node of the pair", step)
@@ -66,20 +67,20 @@ func TestWritesGoToPartner(t *testing.T) {
 				for _, n := range j.all() {
 					n.SetReach(partner.id, Down)
 				}
-				a = primary.submitAt(Levels{W: All, Mode: mode}, "set", j.key, "w")
+				a = primary.submitAt(op.Levels{W: op.All, Mode: mode}, "set", j.key, "w")
 				j.deliverAll()
 				switch {
-				case mode == Strict && !errors.Is(a.Err, ErrNoQuorum):
+				case mode == op.Strict && !errors.Is(a.Err, op.ErrNoQuorum):
 					t.Errorf("strict, W=all, partner down: %v", a.Err)
-				case mode == Sloppy && (a.Err != nil || len(j.outside.hintTargets(j.key)) != 1):
+				case mode == op.Sloppy && (a.Err != nil || len(j.outside.hintTargets(j.key)) != 1):
 					t.Errorf("sloppy: %v, hints for %v", a.Err, j.outside.hintTargets(j.key))
 				}
-				a = primary.submitAt(Levels{W: Two, Mode: mode}, "set", j.key, "x")
+				a = primary.submitAt(op.Levels{W: op.Two, Mode: mode}, "set", j.key, "x")
 				j.deliverAll()
 				if a.Err != nil || !third.hasRecord(j.key) {
 					t.Errorf("two of three: %v", a.Err)
 				}
-				if owed := primary.hintTargets(j.key); mode == Strict && (len(owed) != 1 || owed[0] != partner.id) {
+				if owed := primary.hintTargets(j.key); mode == op.Strict && (len(owed) != 1 || owed[0] != partner.id) {
 					t.Errorf("hints for %v", owed)
 				}
 			}
@@ -95,7 +96,7 @@ func TestReadsDuringTransfer(t *testing.T) {
 		j.adoptRing(j.rings[1], j.all()...)
 		a := j.from.submit("set", j.key, "v")
 		j.finish(a)
-		r := j.outside.submitAt(Levels{R: All}, "get", j.key)
+		r := j.outside.submitAt(op.Levels{R: op.All}, "get", j.key)
 		if _, ok := j.take(j.outside, j.to, 0); ok {
 			t.Error("a read asks the partner")
 		}
@@ -103,12 +104,12 @@ func TestReadsDuringTransfer(t *testing.T) {
 			t.Error(string(r.Out), r.Err)
 		}
 		j.adoptRing(j.rings[2], j.all()...)
-		r = j.outside.submitAt(Levels{R: All}, "get", j.key)
+		r = j.outside.submitAt(op.Levels{R: op.All}, "get", j.key)
 		j.deliver(j.outside, j.to, wire.Read)
 		if j.deliverAll(); r.finished() {
 			t.Fatal("the new node answers before it has caught up")
 		}
-		local := j.to.submitAt(Levels{R: One}, "get", j.key)
+		local := j.to.submitAt(op.Levels{R: op.One}, "get", j.key)
 		if local.finished() {
 			t.Error("the local copy answers before it has caught up")
 		}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -92,11 +93,11 @@ func newWriteOp(c *Coordinator) *writeOp {
 // writeCommand is what the client has asked for.
 type writeCommand struct {
 	v        *view
-	op       *Op
+	op       *op.Op
 	key      replica.Key
 	args     [][]byte
 	proto    uint8
-	levels   Levels
+	levels   op.Levels
 	part     ring.Partition
 	began    time.Time
 	deadline time.Time
@@ -125,7 +126,7 @@ type writeSource struct {
 
 // writeRun is the last run of the operation under the key's lock.
 type writeRun struct {
-	call      Call
+	call      op.Run
 	scratch   *replica.Scratch // valid during the run
 	outcome   runOutcome
 	change    *Change     // to be reported when the write ends; may be nil
@@ -212,7 +213,7 @@ func (w *writeOp) end(err error) writeState {
 // begin starts a write at this node. It copies what it has borrowed once it has to wait.
 func (w *writeOp) begin() {
 	if w.c.crowded() {
-		w.enter(w.end(ErrOverloaded))
+		w.enter(w.end(op.ErrOverloaded))
 		return
 	}
 	w.c.noticePause(w.began)
@@ -253,7 +254,7 @@ func (w *writeOp) applied(err error) writeState {
 		w.undoHints()
 		err = storeError(err)
 		if c.noteRefusal(err); w.wrote {
-			err = ErrTimeout // the run before was stored and sent
+			err = op.ErrTimeout // the run before was stored and sent
 		}
 		return w.end(err)
 	}
@@ -269,13 +270,13 @@ func (w *writeOp) applied(err error) writeState {
 		return w.end(nil)
 	case w.outcome == runNoEffect:
 		if time.Now().After(w.deadline) {
-			return w.end(ErrTimeout)
+			return w.end(op.ErrTimeout)
 		}
 		return writeConfirming
 	}
 	w.wrote = true
 	if w.outcome == runBeaten {
-		return w.end(ErrTimeout)
+		return w.end(op.ErrTimeout)
 	}
 	w.countAnew()
 	return writeReplicating
@@ -287,7 +288,7 @@ func (w *writeOp) finish() {
 	w.reportChange()
 	c, r, err := w.c, w.req, w.err
 	if err == nil && w.leadLost {
-		err = ErrTimeout
+		err = op.ErrTimeout
 	}
 	switch {
 	case w.owner != nil:
@@ -298,7 +299,7 @@ func (w *writeOp) finish() {
 		w.answerOrigin(err)
 	case err == errMoved:
 		c.Metrics.Rerouted.Add(1)
-		c.reroute(r, w.key.Name, w.args, w.routeBy(c.view.Load()), ErrNoQuorum)
+		c.reroute(r, w.key.Name, w.args, w.routeBy(c.view.Load()), op.ErrNoQuorum)
 	case err != nil && mayGoOn(err) && !r.track.leave():
 		way := w.routeBy(w.v)
 		way.refused = w.refused | 1<<uint(w.v.memberHere(w.part))

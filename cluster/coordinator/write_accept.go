@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -17,7 +18,7 @@ func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
 	sending, age := c.sendingOf(c.peerIn(v, from), m, now, transferTime(sizeOf(m.Key, m.Args))+elementTime(len(m.Args)))
 	w.writeCommand = writeCommand{
 		v: v, op: c.o.Ops[string(m.Op)], key: replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, args: append(w.args[:0], m.Args...), proto: m.Proto,
-		levels: Levels{W: Level(m.W), R: Level(m.R), Mode: Mode(m.Mode), Timeout: m.Timeout}.Or(c.Defaults()),
+		levels: op.Levels{W: op.Level(m.W), R: op.Level(m.R), Mode: op.Mode(m.Mode), Timeout: m.Timeout}.Or(c.Defaults()),
 		part:   part, began: now, deadline: now.Add(m.Timeout - age), mem: w.mem, kept: m.Lasting,
 	}
 	if w.op == nil && string(m.Op) == Transaction.Name {
@@ -58,7 +59,7 @@ func (c *Coordinator) admitWrite(w *writeOp, m *wire.Message) (s wire.Status, te
 	usable, _, unknown := v.survey(part)
 	t.bad = v.placements[part].writers() &^ w.assign(usable, unknown)
 	if !possible || t.hopeless() || here < 0 && unknown != 0 {
-		if possible && (unknown != 0 || v.undecided(part, w.levels.Mode, w.levels.W.local())) {
+		if possible && (unknown != 0 || v.undecided(part, w.levels.Mode, w.levels.W.IsLocal())) {
 			text = errUndecided.Error()
 		}
 		return wire.NoQuorum, text

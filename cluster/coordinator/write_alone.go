@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -19,8 +20,8 @@ type aloneWrite struct {
 	v    *view
 	part ring.Partition
 	now  time.Time
-	call Call
-	op   *Op
+	call op.Run
+	op   *op.Op
 	enc  []byte
 }
 
@@ -52,15 +53,15 @@ func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	if o.Term != 0 || o.Collection.Used || c.view.Load() != w.v || c.queues.open.Load() != 0 || c.notifies() != 0 {
 		return nil, errNotPlain
 	}
-	call.load(o, w.now.UnixMilli(), s.Buf[:0])
-	if w.op.Run(call); call.effect != effectPut || call.context != nil {
+	call.Load(o, w.now.UnixMilli(), s.Buf[:0])
+	if w.op.Run(&call.Call); call.Does() != op.Puts || call.Context() != nil {
 		return nil, errNotPlain
 	}
 	at, err := c.o.Clock.AfterAt(o.Context.Newest(), w.now)
 	if err != nil {
 		return nil, err
 	}
-	if dropped, err := call.apply(o, version.Dot{Node: c.incarnation(w.v, w.part), Time: at}); err != nil || dropped > 0 {
+	if dropped, err := call.Apply(o, version.Dot{Node: c.incarnation(w.v, w.part), Time: at}); err != nil || dropped > 0 {
 		return nil, errNotPlain
 	}
 	s.Reported, s.InOrder = true, true

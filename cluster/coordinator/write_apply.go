@@ -3,6 +3,7 @@ package coordinator
 import (
 	"errors"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
@@ -110,7 +111,7 @@ func (w *writeOp) admit() error {
 func (w *writeOp) mustRead() bool {
 	foreign := w.v.local[w.part] < 0
 	place := &w.v.placements[w.part]
-	unsure := w.v.isUnsettled(w.part) || w.levels.Mode == Strict && place.overlap(w.levels.W, w.levels.W)
+	unsure := w.v.isUnsettled(w.part) || w.levels.Mode == op.Strict && place.overlap(w.levels.W, w.levels.W)
 	return (foreign || place.n > 1 && unsure) && (w.depends() || !foreign && w.awaitsTurn(needsCatchUp))
 }
 
@@ -123,7 +124,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if v := w.c.view.Load(); v != w.v && (v.changed(w.part, w.v) || v.leaving && w.isForwarded()) {
 		return nil, errMoved
 	}
-	if (w.levels.Mode == Strict || s.Object.Term != 0 || w.seen != nil) && w.isStrict(&s.Object) {
+	if (w.levels.Mode == op.Strict || s.Object.Term != 0 || w.seen != nil) && w.isStrict(&s.Object) {
 		return w.applyStrict(s)
 	}
 	if err := w.admit(); err != nil {
@@ -153,7 +154,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if err := w.run(s, o); err != nil {
 		return nil, err
 	}
-	if w.call.effect == effectNone && !w.wrote {
+	if w.call.Does() == op.NoEffect && !w.wrote {
 		return w.keepMerged(s, o, merged)
 	}
 	w.keepBefore(o)
@@ -165,7 +166,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	}
 	if w.op.After != nil {
 		w.call.Object = o
-		w.op.After(&w.call)
+		w.op.After(&w.call.Call)
 	}
 	if w.call.Notifies != 0 {
 		w.noteChange(!merged && !w.wrote && w.endsExpired(s, w.key, w.call.Now))
@@ -206,17 +207,18 @@ func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool)
 // run runs the operation on the object of s, or on a merge into it.
 func (w *writeOp) run(s *replica.Scratch, o *version.Object) error {
 	c := w.newCall(s)
-	c.load(o, w.began.UnixMilli(), s.Buf[:0])
-	return w.op.run(c)
+	c.Load(o, w.began.UnixMilli(), s.Buf[:0])
+	return c.Do(w.op)
 }
 
 // newCall prepares a run, except for the value of the key.
-func (w *writeOp) newCall(s *replica.Scratch) *Call {
+func (w *writeOp) newCall(s *replica.Scratch) *op.Run {
 	c := &w.call
 	c.Reset()
 	c.Args, c.Key, c.DB, c.Proto = w.args, w.key.Name, w.key.DB, w.proto
 	c.ClusterID, c.MaxValue, c.Notifies = w.v.ring.ClusterID, w.c.o.MaxValue, w.c.notifies()
-	w.scratch, c.opener = s, w
+	w.scratch = s
+	c.OpenWith(w, nil)
 	return c
 }
 
@@ -241,7 +243,7 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 // operation on a number cannot be taken out of a counter otherwise.
 func (w *writeOp) keepBefore(o *version.Object) {
 	w.before = w.before[:0]
-	if w.call.effect != effectAdd && w.depends() && !w.isAlone() {
+	if w.call.Does() != op.Adds && w.depends() && !w.isAlone() {
 		if _, isNumber := version.ParseInt(w.call.Value); isNumber {
 			w.before = o.Append(w.before)
 		}

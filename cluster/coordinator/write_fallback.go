@@ -3,6 +3,7 @@ package coordinator
 import (
 	"math/bits"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -17,7 +18,7 @@ import (
 func (w *writeOp) assign(usable, unknown uint64) (can uint64) {
 	v, away := w.v, w.v.placements[w.part].writers()&^usable
 	w.local, w.hinted, w.assigned = int(v.local[w.part]), away, assignment{}
-	if w.local >= 0 && (away == 0 || w.levels.Mode != Sloppy) {
+	if w.local >= 0 && (away == 0 || w.levels.Mode != op.Sloppy) {
 		return usable
 	}
 	if w.local < 0 {
@@ -30,7 +31,7 @@ func (w *writeOp) assign(usable, unknown uint64) (can uint64) {
 			w.hinted |= 1 // a foreign record is dropped together with its last hint
 		}
 	}
-	filled := v.assignFallbacks(w.part, away, unknown, &w.assigned, w.levels.W.local())
+	filled := v.assignFallbacks(w.part, away, unknown, &w.assigned, w.levels.W.IsLocal())
 	w.c.Metrics.FallbackWrites.Add(uint64(bits.OnesCount64(filled)))
 	w.hinted &^= filled
 	return usable | filled
@@ -41,8 +42,8 @@ func (w *writeOp) reassign() {
 	usable, _, unknown := w.v.survey(w.part)
 	w.local, w.hinted, w.assigned = w.v.replicaPosition(w.part, w.c.o.Self), 0, assignment{}
 	w.tally.bad = 0
-	if away := w.v.placements[w.part].writers() &^ usable; away != 0 && w.levels.Mode == Sloppy {
-		w.v.assignFallbacks(w.part, away, unknown, &w.assigned, w.levels.W.local())
+	if away := w.v.placements[w.part].writers() &^ usable; away != 0 && w.levels.Mode == op.Sloppy {
+		w.v.assignFallbacks(w.part, away, unknown, &w.assigned, w.levels.W.IsLocal())
 	}
 }
 
@@ -66,9 +67,9 @@ func (w *writeOp) replace(pos int) {
 // askFallback sends the object to the next fallback that can be reached; false when there is none. The
 // caller holds mu.
 func (w *writeOp) askFallback(pos int) bool {
-	for w.levels.Mode == Sloppy {
+	for w.levels.Mode == op.Sloppy {
 		w.assigned.undecided = false
-		if !w.v.assignFallback(w.part, pos, &w.assigned, w.levels.W.local()) {
+		if !w.v.assignFallback(w.part, pos, &w.assigned, w.levels.W.IsLocal()) {
 			if w.assigned.undecided {
 				continue
 			}
@@ -105,7 +106,7 @@ func (w *writeOp) addHints(s *replica.Scratch) error {
 		kept = kept || ok
 	}
 	if !kept && w.v.local[w.part] < 0 {
-		return ErrOverloaded
+		return op.ErrOverloaded
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -27,17 +28,17 @@ func TestMissingHintIsReported(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name    string
-		mode    Mode
+		mode    op.Mode
 		prepare func(tc *testCluster, list []*testNode)
 	}{
-		{"the fallback's disk is full", Sloppy, func(tc *testCluster, list []*testNode) {
+		{"the fallback's disk is full", op.Sloppy, func(tc *testCluster, list []*testNode) {
 			tc.takeDown(list[2])
-			list[3].store.failWrites(ErrFull)
+			list[3].store.failWrites(op.ErrFull)
 		}},
-		{"the soft primary's disk is full by then", Strict, func(_ *testCluster, list []*testNode) {
-			unsent(list[0], func() { list[0].store.failWrites(ErrFull) })
+		{"the soft primary's disk is full by then", op.Strict, func(_ *testCluster, list []*testNode) {
+			unsent(list[0], func() { list[0].store.failWrites(op.ErrFull) })
 		}},
-		{"the record is gone by then", Strict, func(_ *testCluster, list []*testNode) {
+		{"the record is gone by then", op.Strict, func(_ *testCluster, list []*testNode) {
 			unsent(list[0], func() {
 				list[0].store.mu.Lock()
 				defer list[0].store.mu.Unlock()
@@ -50,7 +51,7 @@ func TestMissingHintIsReported(t *testing.T) {
 				missed := make(map[ring.Partition]bool)
 				tc, list := newFiveNodes(t, c.mode, "k", func(o *Options) { o.Missed = func(p ring.Partition) { missed[p] = true } })
 				c.prepare(tc, list)
-				list[0].submitAt(Levels{W: One}, "set", "k", "v")
+				list[0].submitAt(op.Levels{W: op.One}, "set", "k", "v")
 				tc.deliverAll()
 				if got, want := slices.Collect(maps.Keys(missed)), tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))); len(got) != 1 || got[0] != want {
 					t.Errorf("Missed was called for %v, want %v", got, want)
@@ -65,17 +66,17 @@ func TestWriteGoesToFallbackWhenReplicaFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, fail := range map[string]func(tc *testCluster, list []*testNode){
 			"refuses": func(tc *testCluster, list []*testNode) {
-				list[2].store.failWrites(ErrFull)
+				list[2].store.failWrites(op.ErrFull)
 				tc.deliver(list[0], list[2], wire.Replicate)
 				tc.deliver(list[2], list[0], wire.ReplicateAck)
 			},
 			"is lost":   func(tc *testCluster, list []*testNode) { list[0].Lost(list[2].id) },
 			"is silent": func(*testCluster, []*testNode) {},
 		} {
-			tc, list := newFiveNodes(t, Sloppy, "k")
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			tc.takeDown(list[1])
 			began := time.Now()
-			w := list[0].submitAt(Levels{W: All, Timeout: time.Minute}, "set", "k", "v")
+			w := list[0].submitAt(op.Levels{W: op.All, Timeout: time.Minute}, "set", "k", "v")
 			tc.deliver(list[0], list[3], wire.Replicate)
 			tc.deliver(list[3], list[0], wire.ReplicateAck)
 			fail(tc, list)
@@ -106,7 +107,7 @@ func TestWriteGoesToFallbackWhenReplicaFails(t *testing.T) {
 // that needs a fallback does not.
 func TestWriteWithoutRoomForHints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		for _, n := range list {
 			n.store.noHints = true
 		}
@@ -119,7 +120,7 @@ func TestWriteWithoutRoomForHints(t *testing.T) {
 		tc.takeDown(list[1])
 		r = list[0].submit("set", "k", "w")
 		tc.deliverUntil(r)
-		if !errors.Is(r.Err, ErrTimeout) {
+		if !errors.Is(r.Err, op.ErrTimeout) {
 			t.Fatalf("one replica up, no room for hints: %v, want ErrTimeout", r.Err)
 		}
 		tc.takeDown(list[0])
@@ -134,7 +135,7 @@ func TestWriteWithoutRoomForHints(t *testing.T) {
 // A fallback that holds a version which a write has not seen answers Stale, like a replica.
 func TestFallbackAnswersStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		tc.takeDown(list[0], list[1], list[2])
 		r := list[3].submit("set", "k", "unseen")
 		tc.deliverUntil(r)
@@ -145,7 +146,7 @@ func TestFallbackAnswersStale(t *testing.T) {
 		if w.Err != nil || list[0].Metrics.StaleWrites.Load() != 1 {
 			t.Fatalf("%v, %d second runs", w.Err, list[0].Metrics.StaleWrites.Load())
 		}
-		g := list[0].submitAt(Levels{R: All}, "get", "k")
+		g := list[0].submitAt(op.Levels{R: op.All}, "get", "k")
 		tc.deliverUntil(g)
 		if string(g.Out) != "v" {
 			t.Errorf("%q", g.Out)
@@ -159,12 +160,12 @@ func TestFallbackAnswersStale(t *testing.T) {
 func TestFallbackDoesNotCountWhileReplicasSuffice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for away := range 3 {
-			tc, list := newFiveNodes(t, Sloppy, "k")
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].submit("set", "k", "before")
 			tc.deliverAll()
 			tc.takeDown(list[away])
 			there := slices.Delete(slices.Clone(list[:3]), away, away+1)
-			w := there[0].submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+			w := there[0].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 			tc.deliver(there[0], list[3], wire.Replicate)
 			tc.deliver(list[3], there[0], wire.ReplicateAck)
 			if w.finished() {
@@ -188,10 +189,10 @@ func TestFallbackDoesNotCountWhileReplicasSuffice(t *testing.T) {
 // The acknowledgement of a fallback counts once the replicas that are up are late.
 func TestFallbackCountsWhenReplicaIsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		tc.takeDown(list[2])
 		began := time.Now()
-		w := list[0].submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+		w := list[0].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		tc.deliver(list[0], list[3], wire.Replicate)
 		tc.deliver(list[3], list[0], wire.ReplicateAck)
 		<-w.done
@@ -205,7 +206,7 @@ func TestFallbackCountsWhenReplicaIsLate(t *testing.T) {
 // fallback gets the object in its place, so the reply cannot travel with the object.
 func TestOriginThatCountsAsDownGetsItsReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc, list := newFiveNodes(t, Sloppy, "k")
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		list[0].SetReach(list[2].id, Down)
 		r := list[2].submit("set", "k", "v")
 		if tc.deliverAll(); !r.finished() || r.Err != nil || string(r.Out) != "OK" {

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
@@ -66,13 +67,13 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	if !ok {
 		f.mu.Unlock()
 		c.putForward(f)
-		c.refuse(r, ErrOverloaded)
+		c.refuse(r, op.ErrOverloaded)
 		return true
 	}
 	m, timeout, l := c.getMessage(), way.deadline.Sub(way.now), way.levels
 	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
 	c.stamp(m, f.peer, way.now)
-	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.name(), args
+	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, nameOf(r.Op), args
 	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), uint8(l.Mode)
 	if v.local[way.part] >= 0 && c.refuses(way.now) {
 		m.Flags |= wire.Refuses
@@ -101,9 +102,9 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 			c.timers.set(id, timerDeadline, timeout+timeout/8)
 		}
 		return true
-	case c.sendError(err) == ErrOverloaded:
+	case c.sendError(err) == op.ErrOverloaded:
 		c.putForward(f)
-		c.refuse(r, ErrOverloaded)
+		c.refuse(r, op.ErrOverloaded)
 		return true
 	}
 	c.putForward(f)
@@ -118,7 +119,7 @@ func (f *forwardOp) keep(key []byte, args [][]byte) {
 		return
 	}
 	moving := f.way.v.moving()
-	if f.way.levels.Mode != Sloppy && !moving {
+	if f.way.levels.Mode != op.Sloppy && !moving {
 		place := &f.way.v.placements[f.way.part]
 		t, _ := newTally(f.way.levels.W, place)
 		if t.bad = f.way.refused & place.all(); t.hopeless() {
@@ -197,7 +198,7 @@ func (f *forwardOp) lost(id uint64, node ring.NodeID) {
 	ours := f.id == id && f.to == node && f.state == forwardSent
 	f.mu.Unlock()
 	if ours && f.take(id) {
-		f.complete(nil, ErrTimeout)
+		f.complete(nil, op.ErrTimeout)
 	}
 }
 
@@ -237,7 +238,7 @@ func (f *forwardOp) resume(id uint64) {
 	}
 	f.way.now = time.Now()
 	f.c.Metrics.Rerouted.Add(1)
-	f.c.reroute(f.req, f.key, f.args, f.way, ErrNoQuorum)
+	f.c.reroute(f.req, f.key, f.args, f.way, op.ErrNoQuorum)
 	f.c.putForward(f)
 }
 
@@ -280,7 +281,7 @@ func (f *forwardOp) silent(id uint64) {
 	}
 	if f.take(id) {
 		f.c.Metrics.AbandonedForwards.Add(1)
-		f.complete(nil, ErrTimeout)
+		f.complete(nil, op.ErrTimeout)
 	}
 }
 
@@ -296,13 +297,13 @@ func (f *forwardOp) expired(id uint64) {
 		c, to := f.c, f.to
 		if f.state == forwardDelayed { // nothing was done
 			if f.way.unsure {
-				f.complete(nil, ErrNoQuorum)
+				f.complete(nil, op.ErrNoQuorum)
 			} else {
-				f.complete(nil, ErrNotReady)
+				f.complete(nil, op.ErrNotReady)
 			}
 			return
 		}
-		f.complete(nil, ErrTimeout)
+		f.complete(nil, op.ErrTimeout)
 		c.timedOut(to)
 	}
 }

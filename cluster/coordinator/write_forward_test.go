@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -51,13 +52,13 @@ func TestForwardIsNotTouchedAfterCompletion(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 		return errors.New("unreachable")
 	}
-	w := entry.submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+	w := entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 	<-lost
 	tc.deliverAll()
 	if !w.finished() {
 		t.Fatal("never completed")
 	}
-	if errors.Is(w.Err, ErrTimeout) {
+	if errors.Is(w.Err, op.ErrTimeout) {
 		t.Fatalf("nothing was sent, but the request ends with %v", w.Err)
 	}
 }
@@ -92,14 +93,14 @@ func TestForwardEndsWhenSoftPrimaryIsSilent(t *testing.T) {
 			o.TimedOut = func(ring.NodeID) time.Duration { asked <- struct{}{}; return time.Duration(quiet.Load()) }
 		})
 		entry := tc.preferenceList("k")[2]
-		r := entry.submitAt(Levels{Timeout: time.Minute}, "set", "k", "v")
+		r := entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		<-asked
 		if <-asked; r.finished() {
 			t.Fatal("given up although the node shows signs of life")
 		}
 		quiet.Store(int64(abandonAfter))
 		<-r.done
-		if !errors.Is(r.Err, ErrTimeout) || entry.Metrics.AbandonedForwards.Load() != 1 {
+		if !errors.Is(r.Err, op.ErrTimeout) || entry.Metrics.AbandonedForwards.Load() != 1 {
 			t.Fatalf("ended with %v", r.Err)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -53,7 +54,7 @@ func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
 		s.await(missed)
 		first := s.a.submit("getset", "k", "100")
 		second := s.overtake(first)
-		if got := s.getFromAll(s.c, "k"); first.Err != ErrTimeout || got != string(second.Out) {
+		if got := s.getFromAll(s.c, "k"); first.Err != op.ErrTimeout || got != string(second.Out) {
 			t.Errorf("GETSET replies %q, %v; INCR replies %q, and the value is %s", first.Out, first.Err, second.Out, got)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -62,7 +63,7 @@ func (w *writeOp) awaitLead() {
 	id, ok := w.register()
 	if !ok {
 		l.mu.Unlock()
-		w.enter(w.end(ErrNotReady))
+		w.enter(w.end(op.ErrNotReady))
 		return
 	}
 	held := l.parts[part].state == leadHeld
@@ -100,9 +101,9 @@ func (a *leadWait) wake(id uint64, why timer) {
 	w := a.w
 	switch {
 	case why == timerDeadline && w.state == writeElecting:
-		w.enter(w.end(ErrNoQuorum))
+		w.enter(w.end(op.ErrNoQuorum))
 	case why == timerDeadline:
-		w.enter(w.end(ErrNotReady)) // nothing was done
+		w.enter(w.end(op.ErrNotReady)) // nothing was done
 	case a.c.view.Load().changed(w.part, w.v):
 		w.enter(w.moved())
 	default:
@@ -137,7 +138,7 @@ func (a *leadWait) lost(uint64, ring.NodeID) {}
 // The caller holds the leads' mu.
 func (c *Coordinator) leaderFor(w *writeOp, l *lead) (pos int) {
 	v, now := w.v, c.view.Load()
-	if l.state != leadNone || l.holder == 0 || w.levels.W.local() && v.placements[w.part].ndcs > 1 {
+	if l.state != leadNone || l.holder == 0 || w.levels.W.IsLocal() && v.placements[w.part].ndcs > 1 {
 		return -1
 	}
 	if w.owner != nil || w.isForwarded() && l.holder == w.origin {
@@ -157,14 +158,14 @@ func (c *Coordinator) leaderFor(w *writeOp, l *lead) (pos int) {
 // so that later writes stay behind it.
 func (w *writeOp) delegate(pos int) {
 	if w.query != nil {
-		w.enter(w.end(ErrNotReady)) // the client's node asks the next replica
+		w.enter(w.end(op.ErrNotReady)) // the client's node asks the next replica
 		return
 	}
 	r := &Request{Op: w.op, DB: w.key.DB, Proto: w.proto, Levels: w.levels, Owner: &delegated{w, 1 << uint(pos)}}
 	way := w.routeBy(w.v)
 	way.once = true
 	if !w.c.forward(r, w.key.Name, w.args, way, pos) {
-		r.Err = ErrNotReady
+		r.Err = op.ErrNotReady
 		r.Owner.Complete(r)
 	}
 }
@@ -181,11 +182,11 @@ type delegated struct {
 func (d *delegated) Complete(r *Request) {
 	w := d.w
 	switch {
-	case mayGoOn(r.Err), errors.Is(r.Err, ErrNoQuorum):
+	case mayGoOn(r.Err), errors.Is(r.Err, op.ErrNoQuorum):
 		w.refused |= d.node
 		w.enter(writeLeading)
 		return
-	case errors.Is(r.Err, ErrNotReady):
+	case errors.Is(r.Err, op.ErrNotReady):
 		w.refused |= d.node
 		left := time.Until(w.deadline)
 		if id, ok := w.register(); ok {
@@ -203,7 +204,7 @@ func (d *delegated) Complete(r *Request) {
 // know.
 func (w *writeOp) turnedAway() writeState {
 	if w.req != nil {
-		return w.end(ErrNotReady)
+		return w.end(op.ErrNotReady)
 	}
 	return w.end(errMoved)
 }

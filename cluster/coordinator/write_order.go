@@ -4,6 +4,8 @@ import (
 	"errors"
 	"sync/atomic"
 	"time"
+
+	"kvstore/cluster/op"
 )
 
 // Writes of one client to one key take effect in the order in which it has sent them. At the soft
@@ -132,7 +134,7 @@ func (c *Coordinator) reroute(r *Request, key []byte, args [][]byte, way route, 
 	defer f.mu.Unlock()
 	id, ok := c.pending.addBegun(f, sizeOf(key, args))
 	if !ok {
-		c.refuse(r, ErrNotReady)
+		c.refuse(r, op.ErrNotReady)
 		return
 	}
 	f.id, f.req, f.way, f.state = id, r, way, forwardDelayed

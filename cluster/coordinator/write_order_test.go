@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -83,7 +84,7 @@ func (p *pipelinedClient) catchUp() {
 
 // wroteNothing reports whether an error says that nothing was written.
 func wroteNothing(err error) bool {
-	return err == ErrNoQuorum || err == ErrNotReady || err == ErrOverloaded || mayGoOn(err)
+	return err == op.ErrNoQuorum || err == op.ErrNotReady || err == op.ErrOverloaded || mayGoOn(err)
 }
 
 // check compares the replies and the final value with those of a single node.
@@ -92,7 +93,7 @@ func (p *pipelinedClient) check(t *testing.T, disks bool) {
 	for i, a := range p.calls {
 		s, want := p.sent[i], ""
 		if a.Err != nil {
-			if disks && a.Err == ErrTimeout {
+			if disks && a.Err == op.ErrTimeout {
 				return // a second run met a full disk, and the outcome is unknown
 			}
 			if !wroteNothing(a.Err) {
@@ -164,7 +165,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 				case n == 21:
 					some.view.Load().unsettle(p.part)
 				case n == 22 && seed%2 == 0:
-					full.store.failWrites(ErrFull)
+					full.store.failWrites(op.ErrFull)
 				case n <= 24:
 					full.store.failWrites(nil)
 				case n == 26 && flips:

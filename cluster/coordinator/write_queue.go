@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -56,7 +57,7 @@ type keyQueue struct {
 	waiting    []queued     // in order of arrival
 	beforeRead int          // how many of waiting came before the holder began to read a quorum
 	covered    int          // how many of waiting need no read of their own
-	levels     Levels       // of the write that has read the quorum
+	levels     op.Levels    // of the write that has read the quorum
 	leadCount  uint32       // when the quorum was read
 	tenure     *term.Tenure // of that write, if it is strict
 	agreed     *version.Object
@@ -93,7 +94,7 @@ func (q *queues) join(w *writeOp) error {
 	}
 	if n, bytes := q.waiting.Add(1), q.bytes.Add(int64(w.Size())); n > maxPending || n > alwaysQueued && bytes > maxPendingBytes {
 		q.uncount(w)
-		return ErrOverloaded
+		return op.ErrOverloaded
 	}
 	w.Keep()
 	k.waiting = append(k.waiting, queued{write: w})
@@ -147,8 +148,8 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.local() && w.readsLikeWrite() {
-		k.covered, k.levels, k.leadCount, k.agreed = k.beforeRead, Levels{R: w.leastRead(), W: w.levels.W}, w.leadCount, agreed.Clone()
+	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.IsLocal() && w.readsLikeWrite() {
+		k.covered, k.levels, k.leadCount, k.agreed = k.beforeRead, op.Levels{R: w.leastRead(), W: w.levels.W}, w.leadCount, agreed.Clone()
 		if k.tenure = nil; w.strict {
 			k.tenure = w.tenure
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -50,9 +51,9 @@ func TestQueuedWritesAreBounded(t *testing.T) {
 	}{
 		{"many and small", maxPending - 2, 0, nil},
 		{"few and large", alwaysQueued - 2, maxPendingBytes, nil},
-		{"many and large", alwaysQueued - 1, maxPendingBytes, ErrOverloaded},
-		{"filling the bytes", alwaysQueued, maxPendingBytes - 1500, ErrOverloaded},
-		{"too many", maxPending - 1, 0, ErrOverloaded},
+		{"many and large", alwaysQueued - 1, maxPendingBytes, op.ErrOverloaded},
+		{"filling the bytes", alwaysQueued, maxPendingBytes - 1500, op.ErrOverloaded},
+		{"too many", maxPending - 1, 0, op.ErrOverloaded},
 	} {
 		inLeadScene(t, func(s *leadScene) {
 			q := &s.a.queues

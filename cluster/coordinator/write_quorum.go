@@ -4,6 +4,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
@@ -21,17 +22,17 @@ func (w *writeOp) readQuorum() {
 		c.queues.noteRead(w.key.Token)
 	}
 	need, t := w.need(w.v)
-	op := c.reads.Get().(*readOp)
-	op.req, op.next = nil, w
-	op.args = op.args[:0]
-	op.saw = w.enc
-	op.start(w.v, w.part, w.key, t, Levels{R: need, W: All, Mode: w.levels.Mode}, time.Until(w.deadline))
+	read := c.reads.Get().(*readOp)
+	read.req, read.next = nil, w
+	read.args = read.args[:0]
+	read.saw = w.enc
+	read.start(w.v, w.part, w.key, t, op.Levels{R: need, W: op.All, Mode: w.levels.Mode}, time.Until(w.deadline))
 }
 
 // need implements reader. A W beyond a quorum still reads a quorum: others may write at a lower level,
 // and a reply must tell only of values that a quorum read meets. What was acknowledged to clients of a
 // data centre by its own replicas is met at those, wherever the soft primary is.
-func (w *writeOp) need(v *view) (Level, tally) {
+func (w *writeOp) need(v *view) (op.Level, tally) {
 	place := v.placements[w.part]
 	if w.query != nil {
 		t, _ := newTally(w.levels.R, &place)
@@ -39,20 +40,20 @@ func (w *writeOp) need(v *view) (Level, tally) {
 	}
 	level := readLevel(place.n, place.n)
 	switch l := w.levels.W; {
-	case l == LocalOne || l == LocalQuorum:
+	case l == op.LocalOne || l == op.LocalQuorum:
 		if w.req == nil {
 			place = v.placementFor(w.part, w.origin)
 		}
-		t, _ := newTally(LocalQuorum, &place)
-		if l == LocalOne {
+		t, _ := newTally(op.LocalQuorum, &place)
+		if l == op.LocalOne {
 			t.groups[0].need = bits.OnesCount64(place.local)
 		}
-		return LocalQuorum, t
+		return op.LocalQuorum, t
 	case l > 0:
 		if level = readLevel(place.n, int(l)); w.skipsDownReplicas() {
 			usable, _, unknown := v.survey(w.part)
 			up := bits.OnesCount64((usable | unknown) & place.all())
-			level = min(level, Level(max(up, w.levels.R.Count(place.n, place.n))))
+			level = min(level, op.Level(max(up, w.levels.R.Count(place.n, place.n))))
 		}
 	}
 	t, _ := newTally(level, &place)
@@ -63,29 +64,29 @@ func (w *writeOp) need(v *view) (Level, tally) {
 // holds for collections at a W below a majority, which would otherwise be less available than a quorum.
 // Their elements merge, so a missed write is not lost.
 func (w *writeOp) skipsDownReplicas() bool {
-	return w.levels.W > 0 && !w.levels.W.IsMajority(w.v.placements[w.part].n) && w.levels.Mode == Sloppy && !w.strict &&
+	return w.levels.W > 0 && !w.levels.W.IsMajority(w.v.placements[w.part].n) && w.levels.Mode == op.Sloppy && !w.strict &&
 		w.op.Elements
 }
 
 // leastRead returns R if the write skips replicas that are down, else All. Writes share a read only if
 // they agree in it.
-func (w *writeOp) leastRead() Level {
+func (w *writeOp) leastRead() op.Level {
 	if w.query == nil && w.skipsDownReplicas() {
 		return w.levels.R
 	}
-	return All
+	return op.All
 }
 
 // readsLikeWrite reports whether the write reads the same replicas as others with its W.
 func (w *writeOp) readsLikeWrite() bool {
 	n := w.v.placements[w.part].n
-	return w.query == nil || w.levels.R == Quorum || w.levels.R == readLevel(n, int(w.levels.R))
+	return w.query == nil || w.levels.R == op.Quorum || w.levels.R == readLevel(n, int(w.levels.R))
 }
 
 // readLevel returns how many of n replicas a write reads to meet every write that has reached w of them.
 // It is at least a majority, though half of an even number would do as long as the list stays as it is.
 // The other write may have counted a list with one replica more or fewer, and only majorities meet then.
-func readLevel(n, w int) Level { return Level(max(n/2+1, n-w+1)) }
+func readLevel(n, w int) op.Level { return op.Level(max(n/2+1, n-w+1)) }
 
 // readDone implements reader: it is the step of the states reading and confirming.
 func (w *writeOp) readDone(o *version.Object, err error) { w.enter(w.quorumRead(o, err)) }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -13,17 +14,17 @@ import (
 // replaces whatever is there never reads first.
 func TestStrictModeReadsQuorumFirst(t *testing.T) {
 	for _, c := range []struct {
-		mode  Mode
+		mode  op.Mode
 		op    string
 		first wire.Kind
 	}{
-		{Strict, "setnx", wire.Read}, {Strict, "append", wire.Read}, {Strict, "set", wire.Replicate},
-		{Sloppy, "setnx", wire.Replicate}, {Sloppy, "append", wire.Replicate}, {Sloppy, "set", wire.Replicate},
+		{op.Strict, "setnx", wire.Read}, {op.Strict, "append", wire.Read}, {op.Strict, "set", wire.Replicate},
+		{op.Sloppy, "setnx", wire.Replicate}, {op.Sloppy, "append", wire.Replicate}, {op.Sloppy, "set", wire.Replicate},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tc := newTestCluster(t, 3)
 			primary := tc.preferenceList("k")[0]
-			w := primary.submitAt(Levels{Mode: c.mode}, c.op, "k", "v")
+			w := primary.submitAt(op.Levels{Mode: c.mode}, c.op, "k", "v")
 			if e, ok := tc.take(primary, nil, 0); !ok || e.kind != c.first {
 				t.Errorf("%v: %s begins with %v, want %v", c.mode, c.op, e.kind, c.first)
 			} else {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -43,12 +44,12 @@ func (tc *testCluster) bytesBetweenDCs() (bytes int) {
 func TestWriteCrossesLinkOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		value := strings.Repeat("v", 1000)
-		for _, level := range []Level{One, LocalOne, LocalQuorum, Quorum, EachQuorum, All} {
+		for _, level := range []op.Level{op.One, op.LocalOne, op.LocalQuorum, op.Quorum, op.EachQuorum, op.All} {
 			for entry := range 6 {
 				tc := newTestCluster(t, 6)
 				primary := tc.preferenceList("k")[0]
 				at := tc.preferenceList("k")[entry]
-				a := at.submitAt(Levels{W: level, Timeout: time.Minute}, "set", "k", value)
+				a := at.submitAt(op.Levels{W: level, Timeout: time.Minute}, "set", "k", value)
 				objects, bytes := 0, 0
 				for e, ok := tc.take(nil, nil, 0); ok; e, ok = tc.take(nil, nil, 0) {
 					if tc.dc(e.from) != tc.dc(e.to) {
@@ -87,11 +88,11 @@ func TestWriteReachesReplicasWhenRelayFails(t *testing.T) {
 			tc = newTestCluster(t, 6)
 			primary = tc.preferenceList("k")[0]
 			far := tc.replicasInDC("k", primary, true)
-			a = primary.submitAt(Levels{W: EachQuorum, Timeout: time.Minute}, "set", "k", "v")
+			a = primary.submitAt(op.Levels{W: op.EachQuorum, Timeout: time.Minute}, "set", "k", "v")
 			return tc, primary, far[0], far[1:], a
 		}
 		tc, _, leader, _, a := setUp()
-		leader.store.failWrites(ErrFull) // the relay passes the object on all the same
+		leader.store.failWrites(op.ErrFull) // the relay passes the object on all the same
 		tc.deliverAll()
 		if !a.finished() || a.Err != nil {
 			t.Errorf("with a full disk: %v", a.Err)
@@ -126,22 +127,22 @@ func TestWriteReachesReplicasWhenRelayFails(t *testing.T) {
 func TestLevelsOfDataCentres(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
-			level               Level
+			level               op.Level
 			hereDown, farDown   int
 			wantWrite, wantRead bool
 		}{
-			{LocalOne, 0, 3, true, true},
-			{LocalQuorum, 0, 3, true, true},
-			{EachQuorum, 0, 3, false, false},
-			{Quorum, 0, 3, false, false},
-			{One, 0, 3, true, true},
-			{LocalOne, 2, 0, true, true},
-			{LocalQuorum, 1, 3, true, true},
-			{LocalQuorum, 2, 0, false, false},
-			{EachQuorum, 1, 1, true, true},
-			{EachQuorum, 0, 2, false, false},
-			{EachQuorum, 2, 0, false, false},
-			{All, 0, 1, false, false},
+			{op.LocalOne, 0, 3, true, true},
+			{op.LocalQuorum, 0, 3, true, true},
+			{op.EachQuorum, 0, 3, false, false},
+			{op.Quorum, 0, 3, false, false},
+			{op.One, 0, 3, true, true},
+			{op.LocalOne, 2, 0, true, true},
+			{op.LocalQuorum, 1, 3, true, true},
+			{op.LocalQuorum, 2, 0, false, false},
+			{op.EachQuorum, 1, 1, true, true},
+			{op.EachQuorum, 0, 2, false, false},
+			{op.EachQuorum, 2, 0, false, false},
+			{op.All, 0, 1, false, false},
 		} {
 			tc := newTestCluster(t, 6)
 			entry := tc.preferenceList("k")[0]
@@ -156,22 +157,22 @@ func TestLevelsOfDataCentres(t *testing.T) {
 			}
 			entry.submit("set", "k", "before")
 			tc.deliverAll()
-			for _, op := range []string{"set", "get"} {
+			for _, operation := range []string{"set", "get"} {
 				want := c.wantWrite
-				if op == "get" {
+				if operation == "get" {
 					want = c.wantRead
 				}
-				a := entry.submitAt(Levels{R: c.level, W: c.level, Timeout: time.Minute}, op, "k", "v")
+				a := entry.submitAt(op.Levels{R: c.level, W: c.level, Timeout: time.Minute}, operation, "k", "v")
 				tc.deliverAll()
-				if !a.finished() || want != (a.Err == nil) || !want && !errors.Is(a.Err, ErrNoQuorum) {
-					t.Errorf("%s at %v with %d down here and %d there: finished %v, %v", op, c.level, c.hereDown, c.farDown, a.finished(), a.Err)
+				if !a.finished() || want != (a.Err == nil) || !want && !errors.Is(a.Err, op.ErrNoQuorum) {
+					t.Errorf("%s at %v with %d down here and %d there: finished %v, %v", operation, c.level, c.hereDown, c.farDown, a.finished(), a.Err)
 				}
 			}
 			if !strings.HasPrefix(c.level.String(), "local") {
 				continue
 			}
 			// Local reads send nothing to the other data centre.
-			a := entry.submitAt(Levels{R: c.level, Timeout: time.Minute}, "get", "k")
+			a := entry.submitAt(op.Levels{R: c.level, Timeout: time.Minute}, "get", "k")
 			if bytes := tc.bytesBetweenDCs(); bytes != 0 {
 				t.Errorf("a read at %v sends %d bytes to the other data centre", c.level, bytes)
 			}
@@ -188,7 +189,7 @@ func TestLevelsOfDataCentres(t *testing.T) {
 // replicas lack the write.
 func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, level := range []Level{LocalOne, LocalQuorum} {
+		for _, level := range []op.Level{op.LocalOne, op.LocalQuorum} {
 			for _, how := range []struct{ op, want string }{{"setxx", "1"}, {"setnx", "0"}} {
 				tc := newTestCluster(t, 6)
 				primary := tc.preferenceList("k")[0]
@@ -201,7 +202,7 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 						}
 					}
 				}
-				levels := Levels{R: level, W: level, Timeout: time.Minute}
+				levels := op.Levels{R: level, W: level, Timeout: time.Minute}
 				reach(Down)
 				cut := here[0].submitAt(levels, "set", "k", "v")
 				tc.deliverBetween(here[0], here[1])
@@ -227,11 +228,11 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 // operation without an effect, whose reply depends on the value, sends it there before it answers.
 func TestValueOfReplyReachesDataCentreOfClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, level := range []Level{LocalOne, LocalQuorum} {
+		for _, level := range []op.Level{op.LocalOne, op.LocalQuorum} {
 			tc := newTestCluster(t, 6)
 			primary := tc.preferenceList("k")[0]
 			here, there := tc.replicasInDC("k", primary, true), tc.replicasInDC("k", primary, false)
-			a := there[0].submitAt(Levels{W: level, Timeout: time.Minute}, "set", "k", "v")
+			a := there[0].submitAt(op.Levels{W: level, Timeout: time.Minute}, "set", "k", "v")
 			for _, n := range there {
 				tc.deliverBetween(primary, n)
 				tc.deliverBetween(n, primary)
@@ -240,7 +241,7 @@ func TestValueOfReplyReachesDataCentreOfClient(t *testing.T) {
 				t.Fatalf("%v: %v", level, a.Err)
 			}
 			tc.queue = nil // the other data centre has not got the write
-			a = here[0].submitAt(Levels{R: level, W: level, Timeout: time.Minute}, "setnx", "k", "w")
+			a = here[0].submitAt(op.Levels{R: level, W: level, Timeout: time.Minute}, "setnx", "k", "w")
 			for range 1000 {
 				if e, ok := tc.take(nil, nil, 0); ok {
 					tc.handle(e)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -115,7 +116,7 @@ func (w *writeOp) distribute() writeState {
 		id, ok := w.c.pending.addBegun(w, w.Size()+len(w.enc))
 		if !ok {
 			w.c.bypassed(w.v, w.part)
-			return w.end(ErrTimeout)
+			return w.end(op.ErrTimeout)
 		}
 		w.id = id
 		if w.leadLost = w.overstays(); w.leadLost {
@@ -127,7 +128,7 @@ func (w *writeOp) distribute() writeState {
 	case done:
 		return w.end(nil)
 	case w.tally.hopeless():
-		return w.end(ErrTimeout)
+		return w.end(op.ErrTimeout)
 	}
 	if left, wait := w.left(), fallbackAfter+transferTime(len(w.enc)); left > wait {
 		w.c.timers.set(w.id, timerSilent, wait) // which sets the other one
@@ -228,7 +229,7 @@ func (w *writeOp) decide() writeState {
 	case w.stale != nil && w.originPos < 0 && !w.final && time.Until(w.deadline) > 0:
 		return w.runAgain()
 	}
-	return w.end(ErrTimeout)
+	return w.end(op.ErrTimeout)
 }
 
 // met reports whether enough nodes have acknowledged, and all replicas that the write has passed over
@@ -300,7 +301,7 @@ func (w *writeOp) expired() writeState {
 			w.addHint(pos)
 		}
 	}
-	return w.end(ErrTimeout)
+	return w.end(op.ErrTimeout)
 }
 
 // late is called each time that acknowledgements have been missing for longer; see patience. It adds

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"kvstore/cluster/op"
 )
 
 // A write that has passed over the first replica waits for its acknowledgement, unless that replica
@@ -13,13 +15,13 @@ func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, reach := range []Reach{Suspect, Slow} {
 			for entry := 1; entry < 3; entry++ {
-				tc := newTestCluster(t, 3, func(o *Options) { o.Defaults.Mode = Sloppy })
+				tc := newTestCluster(t, 3, func(o *Options) { o.Defaults.Mode = op.Sloppy })
 				list := tc.preferenceList("k")
 				first, second, third := list[0], list[1], list[2]
 				first.submit("set", "k", "a")
 				tc.deliverAll()
 				list[entry].SetReach(first.id, reach)
-				w := list[entry].submitAt(Levels{Timeout: time.Minute}, "set", "k", "b")
+				w := list[entry].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "b")
 				tc.deliverBetween(third, second)
 				tc.deliverBetween(second, third)
 				tc.deliverBetween(third, second)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"slices"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -44,7 +45,7 @@ func (w *writeOp) runAgain() writeState {
 // runs again.
 func (w *writeOp) amend(o *version.Object) (stands bool, err error) {
 	depends := w.depends()
-	if w.call.effect == effectEdit || depends && o.Collection.Used { // no edit of a collection is undone: a pop could lose its item
+	if w.call.Does() == op.Edits || depends && o.Collection.Used { // no edit of a collection is undone: a pop could lose its item
 		w.outcome = runBeaten
 		return true, nil
 	}

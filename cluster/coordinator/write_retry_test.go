@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
@@ -44,11 +45,11 @@ func TestFailedSecondRunEndsInTimeout(t *testing.T) {
 		primary, third := list[0], list[2]
 		tc.whileIsolated(third, func() { tc.storeAtOne(third, "k", "stranded") })
 		w := primary.submit("set", "k", "v1")
-		primary.store.failWrites(ErrFull)
+		primary.store.failWrites(op.ErrFull)
 		tc.deliver(primary, third, wire.Replicate)
 		tc.deliver(third, primary, wire.ReplicateAck)
 		primary.Lost(list[1].id) // so the write needs the third replica, and a second run
-		if !w.finished() || !errors.Is(w.Err, ErrTimeout) {
+		if !w.finished() || !errors.Is(w.Err, op.ErrTimeout) {
 			t.Fatalf("v1 is stored at two nodes: finished %v, %v, want ErrTimeout", w.finished(), w.Err)
 		}
 	})

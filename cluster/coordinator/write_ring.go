@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/bits"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 )
@@ -26,7 +27,7 @@ func (w *writeOp) moved() writeState {
 	}
 	w.v = w.c.view.Load()
 	if !w.v.stores(w.part) {
-		return w.end(ErrTimeout)
+		return w.end(op.ErrTimeout)
 	}
 	w.tally, _ = w.tallyBy(w.v)
 	w.reassign()
@@ -36,7 +37,7 @@ func (w *writeOp) moved() writeState {
 // tallyBy returns the tally of the write's level by a view.
 func (w *writeOp) tallyBy(v *view) (t tally, possible bool) {
 	place := v.placements[w.part]
-	if w.req == nil && (w.levels.W == LocalOne || w.levels.W == LocalQuorum) {
+	if w.req == nil && (w.levels.W == op.LocalOne || w.levels.W == op.LocalQuorum) {
 		place = v.placementFor(w.part, w.origin)
 	}
 	return newWriteTally(w.levels.W, &place)

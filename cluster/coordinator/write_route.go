@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -24,7 +25,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		timeout += transferTime(size) + elementTime(len(r.Args))
 	}
 	if !v.placements[part].allows(levels.W) {
-		c.refuse(r, ErrLevel)
+		c.refuse(r, op.ErrLevel)
 		return
 	}
 	if err := c.passGate(r.Op); err != nil {
@@ -35,10 +36,10 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		c.hot.Writes.Sample(n, token, part, r.DB, r.Key)
 	}
 	now := time.Now()
-	if len(v.peers) == 1 && levels.Mode == Sloppy && size <= maxKept && c.writeAlone(v, part, token, r, now) {
+	if len(v.peers) == 1 && levels.Mode == op.Sloppy && size <= maxKept && c.writeAlone(v, part, token, r, now) {
 		return
 	}
-	c.route(r, r.Key, r.Args, route{v: v, token: token, part: part, levels: levels, now: now, deadline: now.Add(timeout), large: size > Large}, ErrNoQuorum)
+	c.route(r, r.Key, r.Args, route{v: v, token: token, part: part, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}, op.ErrNoQuorum)
 }
 
 // route is a client's write on its way to a soft primary.
@@ -46,7 +47,7 @@ type route struct {
 	v        *view
 	token    ring.Token
 	part     ring.Partition
-	levels   Levels
+	levels   op.Levels
 	now      time.Time
 	deadline time.Time
 	// refused are the members (see memberAt) whose disks have refused the write. Nothing was written
@@ -116,11 +117,11 @@ func (c *Coordinator) primary(v *view, way *route, usable, prompt, unknown, gone
 		prompt &^= 1 << uint(here)
 	}
 	member, bad = first(usable&place.all(), prompt), place.writers()&^usable
-	if bad == 0 || way.levels.Mode != Sloppy {
+	if bad == 0 || way.levels.Mode != op.Sloppy {
 		return member, bad
 	}
 	assigned := assignment{tried: gone >> uint(place.n)}
-	filled := v.assignFallbacks(way.part, bad, unknown, &assigned, way.levels.W.local())
+	filled := v.assignFallbacks(way.part, bad, unknown, &assigned, way.levels.W.IsLocal())
 	if filled := filled & place.all(); member < 0 && filled != 0 {
 		member = place.n + int(assigned.fallback[bits.TrailingZeros64(filled)]) - 1
 	}
@@ -130,7 +131,7 @@ func (c *Coordinator) primary(v *view, way *route, usable, prompt, unknown, gone
 // mayGoOn reports whether an error says that a soft primary's disk takes no writes. Nothing was written
 // then, so another node may run the write.
 func mayGoOn(err error) bool {
-	return errors.Is(err, ErrFull) || errors.Is(err, ErrShortage) || errors.Is(err, ErrReadOnly) || errors.Is(err, ErrSlow)
+	return errors.Is(err, op.ErrFull) || errors.Is(err, op.ErrShortage) || errors.Is(err, op.ErrReadOnly) || errors.Is(err, op.ErrSlow)
 }
 
 // refusesFor is how long after a refusal this node's disk is expected to refuse the next writes.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 )
 
@@ -13,7 +14,7 @@ import (
 // replica once.
 func TestWriteGoesToNextReplicaWhenDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, reason := range []error{ErrFull, ErrShortage, ErrReadOnly} {
+		for _, reason := range []error{op.ErrFull, op.ErrShortage, op.ErrReadOnly} {
 			for entry := range 3 {
 				for full := range 4 {
 					tc := newTestCluster(t, 3)
@@ -28,7 +29,7 @@ func TestWriteGoesToNextReplicaWhenDiskIsFull(t *testing.T) {
 						t.Errorf("%v at %d, by node %d: the request has not ended", reason, full, entry)
 					case full <= 1 && w.Err != nil:
 						t.Errorf("%v at %d, by node %d: %v", reason, full, entry, w.Err)
-					case full > 1 && !errors.Is(w.Err, reason) && !errors.Is(w.Err, ErrTimeout):
+					case full > 1 && !errors.Is(w.Err, reason) && !errors.Is(w.Err, op.ErrTimeout):
 						t.Errorf("%v at %d, by node %d: %v", reason, full, entry, w.Err)
 					}
 					if full == 1 {
@@ -46,19 +47,19 @@ func TestWriteGoesToNextReplicaWhenDiskIsFull(t *testing.T) {
 func TestWriteEndsAtFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
-			levels Levels
+			levels op.Levels
 			value  string
 		}{
-			"the level needs every replica": {Levels{W: All}, "v"},
-			"the command is large":          {Levels{}, strings.Repeat("v", maxKept)},
+			"the level needs every replica": {op.Levels{W: op.All}, "v"},
+			"the command is large":          {op.Levels{}, strings.Repeat("v", maxKept)},
 		} {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
-			list[0].store.failWrites(ErrFull)
+			list[0].store.failWrites(op.ErrFull)
 			w := list[2].submitAt(c.levels, "set", "k", c.value)
 			tc.deliver(list[2], list[0], wire.Write)
 			tc.deliver(list[0], list[2], wire.WriteReply)
-			if !w.finished() || !errors.Is(w.Err, ErrFull) {
+			if !w.finished() || !errors.Is(w.Err, op.ErrFull) {
 				t.Errorf("%s: finished %v, %v", name, w.finished(), w.Err)
 			}
 			if e, ok := tc.take(nil, nil, 0); ok {
@@ -77,7 +78,7 @@ func TestWriteDoesNotWaitForReplicaWithFullDisk(t *testing.T) {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
 			entry, primary := list[entry], list[1-entry]
-			entry.store.failWrites(ErrFull)
+			entry.store.failWrites(op.ErrFull)
 			if entry == list[1] {
 				primary.submit("set", "k", "before") // the entry node finds out that its disk is full
 				tc.deliverAll()
@@ -99,7 +100,7 @@ func TestReroutedWriteIsACopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		list := tc.preferenceList("k")
-		list[0].store.failWrites(ErrFull)
+		list[0].store.failWrites(op.ErrFull)
 		w := list[2].submit("set", "k", "value")
 		for _, b := range append(w.Args, w.Key) {
 			clear(b)

@@ -10,7 +10,7 @@ func (w *writeOp) message() *wire.Message {
 	m.Token, m.DB, m.Key, m.Object = w.key.Token, w.key.DB, w.key.Name, w.enc
 	if w.group != nil {
 		m.Kind = wire.ReplicateMany
-	} else if w.call.context == nil && w.call.effect != effectAdd {
+	} else if w.call.Covers() {
 		m.Flags |= wire.Covering
 	}
 	switch {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )
@@ -17,31 +18,31 @@ import (
 // A, which runs the write, B and C; D and E are fallbacks. After each event stands the node to which the
 // object is sent then, if any, and how the write ends.
 func TestWriteSteps(t *testing.T) {
-	sloppy := Levels{W: Quorum, Mode: Sloppy}
+	sloppy := op.Levels{W: op.Quorum, Mode: op.Sloppy}
 	for _, c := range []struct {
 		name   string
-		levels Levels
+		levels op.Levels
 		steps  []string // an event, and after "→" what comes of it
 	}{
-		{"a quorum acknowledges", Levels{W: Quorum}, []string{"begin → B C", "ok C → done"}},
-		{"all acknowledge", Levels{W: All}, []string{"begin → B C", "ok C", "ok B → done"}},
-		{"one acknowledges twice", Levels{W: All}, []string{"begin → B C", "ok C", "ok C", "ok B → done"}},
-		{"one refuses, one acknowledges", Levels{W: Quorum}, []string{"begin → B C", "full B", "ok C → done"}},
-		{"too many refuse", Levels{W: Quorum}, []string{"begin → B C", "full B", "full C → timeout"}},
-		{"a connection breaks", Levels{W: All}, []string{"begin → B C", "ok B", "lost C → timeout"}},
-		{"a stale replica does not count", Levels{W: Quorum}, []string{"begin → B C", "stale B", "ok C → done"}},
-		{"a stale replica is needed: the write runs again", Levels{W: All}, []string{"begin → B C", "ok C", "stale B → B C", "ok B", "ok C → done"}},
-		{"a fallback takes the place of a replica that refuses", Levels{W: All, Mode: Sloppy}, []string{"begin → B C", "ok C", "full B → fallback", "ok fallback → done"}},
-		{"fallbacks are asked for late replicas", Levels{W: Quorum, Mode: Sloppy}, []string{"begin → B C", "late → fallback fallback", "ok fallback → done"}},
-		{"a late replica answers after all", Levels{W: Quorum, Mode: Sloppy}, []string{"begin → B C", "late → fallback fallback", "ok B → done"}},
-		{"time is over", Levels{W: Quorum}, []string{"begin → B C", "deadline → timeout"}},
-		{"a replica that works by an older ring is asked again", Levels{W: All}, []string{"begin → B C", "ok C", "epoch B", "ring → B", "ok B → done"}},
+		{"a quorum acknowledges", op.Levels{W: op.Quorum}, []string{"begin → B C", "ok C → done"}},
+		{"all acknowledge", op.Levels{W: op.All}, []string{"begin → B C", "ok C", "ok B → done"}},
+		{"one acknowledges twice", op.Levels{W: op.All}, []string{"begin → B C", "ok C", "ok C", "ok B → done"}},
+		{"one refuses, one acknowledges", op.Levels{W: op.Quorum}, []string{"begin → B C", "full B", "ok C → done"}},
+		{"too many refuse", op.Levels{W: op.Quorum}, []string{"begin → B C", "full B", "full C → timeout"}},
+		{"a connection breaks", op.Levels{W: op.All}, []string{"begin → B C", "ok B", "lost C → timeout"}},
+		{"a stale replica does not count", op.Levels{W: op.Quorum}, []string{"begin → B C", "stale B", "ok C → done"}},
+		{"a stale replica is needed: the write runs again", op.Levels{W: op.All}, []string{"begin → B C", "ok C", "stale B → B C", "ok B", "ok C → done"}},
+		{"a fallback takes the place of a replica that refuses", op.Levels{W: op.All, Mode: op.Sloppy}, []string{"begin → B C", "ok C", "full B → fallback", "ok fallback → done"}},
+		{"fallbacks are asked for late replicas", op.Levels{W: op.Quorum, Mode: op.Sloppy}, []string{"begin → B C", "late → fallback fallback", "ok fallback → done"}},
+		{"a late replica answers after all", op.Levels{W: op.Quorum, Mode: op.Sloppy}, []string{"begin → B C", "late → fallback fallback", "ok B → done"}},
+		{"time is over", op.Levels{W: op.Quorum}, []string{"begin → B C", "deadline → timeout"}},
+		{"a replica that works by an older ring is asked again", op.Levels{W: op.All}, []string{"begin → B C", "ok C", "epoch B", "ring → B", "ok B → done"}},
 		{"replicas that work by an older ring get no fallbacks", sloppy, []string{"begin → B C", "epoch B", "epoch C", "ring → B C", "late", "ok B → done"}},
 		{"a silent replica gets one beside them", sloppy, []string{"begin → B C", "epoch B", "late → fallback", "ok fallback → done"}},
 		{"none is asked by a ring that is out of date", sloppy, []string{"begin → B C", "newer B", "late", "deadline → timeout"}},
 		{"a late refusal takes the position back", sloppy, []string{"begin → B C", "late → fallback fallback", "epoch B", "ok fallback", "ring → B", "ok B → done"}},
 		{"a replica that refuses and is lost gets one", sloppy, []string{"begin → B C", "epoch B", "epoch C", "late", "lost B → fallback", "ok fallback → done"}},
-		{"the client's timer comes late", Levels{W: One}, []string{"begin → B C done"}},
+		{"the client's timer comes late", op.Levels{W: op.One}, []string{"begin → B C done"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { playSteps(t, c.levels, c.steps) })
@@ -49,7 +50,7 @@ func TestWriteSteps(t *testing.T) {
 	}
 }
 
-func playSteps(t *testing.T, levels Levels, steps []string) {
+func playSteps(t *testing.T, levels op.Levels, steps []string) {
 	tc := newTestClusterOf(t, 5, 3)
 	replicas := tc.preferenceList("k")
 	var unseen version.Object
@@ -112,7 +113,7 @@ func playSteps(t *testing.T, levels Levels, steps []string) {
 		tc.queue = nil
 		switch {
 		case !r.finished():
-		case errors.Is(r.Err, ErrTimeout):
+		case errors.Is(r.Err, op.ErrTimeout):
 			got = append(got, "timeout")
 		case r.Err == nil:
 			got = append(got, "done")
@@ -128,11 +129,11 @@ func playSteps(t *testing.T, levels Levels, steps []string) {
 // An operation that needs another type than the key holds gets the reply for that, and has no effect.
 func TestOperationNeedsItsType(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		list := Type(String + 1)
-		wrong := func(c *Call) { c.Out = append(c.Out, "wrong type"...) }
+		list := op.Type(op.String + 1)
+		wrong := func(c *op.Call) { c.Out = append(c.Out, "wrong type"...) }
 		tc := newTestCluster(t, 3, func(o *Options) {
-			o.Ops["push"] = &Op{Name: "push", Write: true, Type: list, WrongType: wrong, Run: func(c *Call) { c.Put([]byte("pushed"), 0) }}
-			o.Ops["range"] = &Op{Name: "range", Type: list, WrongType: wrong, Run: func(c *Call) { c.Out = append(c.Out, "nothing"...) }}
+			o.Ops["push"] = &op.Op{Name: "push", Write: true, Type: list, WrongType: wrong, Run: func(c *op.Call) { c.Put([]byte("pushed"), 0) }}
+			o.Ops["range"] = &op.Op{Name: "range", Type: list, WrongType: wrong, Run: func(c *op.Call) { c.Out = append(c.Out, "nothing"...) }}
 		})
 		n := tc.preferenceList("k")[0]
 		for _, step := range [][2]string{{"range", "nothing"}, {"set", "OK"}, {"push", "wrong type"}, {"range", "wrong type"}, {"get", "v"}} {

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -25,9 +26,9 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &leadScene{leadExchange: &leadExchange{t: t}, silent: make(map[ring.NodeID]time.Duration)}
 		s.testCluster = newTestCluster(t, 3, s.options, func(o *Options) {
-			o.Defaults.Mode = Sloppy
+			o.Defaults.Mode = op.Sloppy
 			o.Silent = func(id ring.NodeID) time.Duration { return s.silent[id] }
-			o.Ops["getset"] = &Op{Name: "getset", Write: true, Run: func(c *Call) {
+			o.Ops["getset"] = &op.Op{Name: "getset", Write: true, Run: func(c *op.Call) {
 				c.Out = append(c.Out, c.Value...)
 				c.Put(c.Args[2], 0)
 			}}
@@ -112,33 +113,33 @@ func TestSetOfNewHolderReplacesMissedIncrements(t *testing.T) {
 func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 	for _, c := range []struct {
 		name    string
-		level   Level
+		level   op.Level
 		prepare func(s *leadScene) (runs *testNode)
 		waits   bool
 	}{
-		{"at the holder", Quorum, func(s *leadScene) *testNode { return s.a }, false},
-		{"beside a suspect that answers", Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, true},
-		{"below a majority", One, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, false},
-		{"beside a silent node", Quorum, func(s *leadScene) *testNode {
+		{"at the holder", op.Quorum, func(s *leadScene) *testNode { return s.a }, false},
+		{"beside a suspect that answers", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, true},
+		{"below a majority", op.One, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, false},
+		{"beside a silent node", op.Quorum, func(s *leadScene) *testNode {
 			s.silent[s.a.id] = silentAfter
 			s.b.SetReach(s.a.id, Suspect)
 			return s.b
 		}, false},
-		{"beside a slow node", Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Slow); return s.b }, false},
-		{"beside a node that is down", Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Down); return s.b }, false},
-		{"beside a node that is down and asks for the lead", Quorum, func(s *leadScene) *testNode {
+		{"beside a slow node", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Slow); return s.b }, false},
+		{"beside a node that is down", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Down); return s.b }, false},
+		{"beside a node that is down and asks for the lead", op.Quorum, func(s *leadScene) *testNode {
 			s.b.SetReach(s.a.id, Down)
 			s.a.LoseLeads()
 			s.await(s.a.submit("incr", "k"))
 			return s.b
 		}, true},
-		{"in place of a replica that is up, while another one is down", Quorum, func(s *leadScene) *testNode {
+		{"in place of a replica that is up, while another one is down", op.Quorum, func(s *leadScene) *testNode {
 			s.b.SetReach(s.a.id, Suspect)
 			s.b.SetReach(s.c.id, Down)
 			return s.b
 		}, true},
-		{"just after the first connection", Quorum, func(s *leadScene) *testNode { s.start(s.a, s.b); return s.a }, true},
-		{"long after the first connection", Quorum, func(s *leadScene) *testNode {
+		{"just after the first connection", op.Quorum, func(s *leadScene) *testNode { s.start(s.a, s.b); return s.a }, true},
+		{"long after the first connection", op.Quorum, func(s *leadScene) *testNode {
 			s.start(s.a, s.b)
 			time.Sleep(silentAfter)
 			return s.a
@@ -147,7 +148,7 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 		inLeadScene(t, func(s *leadScene) {
 			n := c.prepare(s)
 			before := n.Metrics.LeadWaits.Load() + n.Metrics.Forwards.Load()
-			r := n.submitAt(Levels{W: c.level}, "set", "k", "v")
+			r := n.submitAt(op.Levels{W: c.level}, "set", "k", "v")
 			waits := n.Metrics.LeadWaits.Load()+n.Metrics.Forwards.Load() > before
 			if s.await(r); waits != c.waits || r.Err != nil {
 				t.Errorf("%s: waits for the lead: %v, want %v; error %v", c.name, waits, c.waits, r.Err)

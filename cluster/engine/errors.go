@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -22,13 +22,13 @@ func Error(err error) error {
 func named(err error) error {
 	switch {
 	case errors.Is(err, storage.ErrFull):
-		return coordinator.ErrFull
+		return op.ErrFull
 	case errors.Is(err, storage.ErrShortage):
-		return coordinator.ErrShortage
+		return op.ErrShortage
 	case errors.Is(err, storage.ErrReadOnly):
-		return coordinator.ErrReadOnly
+		return op.ErrReadOnly
 	case storage.IsCorrupt(err):
-		return fmt.Errorf("%w: %w", coordinator.ErrCorrupt, err)
+		return fmt.Errorf("%w: %w", op.ErrCorrupt, err)
 	}
 	return err
 }
@@ -40,15 +40,15 @@ func ClockError(err error) error {
 	case err == nil:
 		return nil
 	case vfs.IsFull(err):
-		return coordinator.ErrFull
+		return op.ErrFull
 	case vfs.IsShortage(err):
-		return coordinator.ErrShortage
+		return op.ErrShortage
 	}
-	return fmt.Errorf("%w: %w", coordinator.ErrReadOnly, err)
+	return fmt.Errorf("%w: %w", op.ErrReadOnly, err)
 }
 
 // IsDamage reports whether an error of the store, or of decoding what it holds, says that a record
 // is damaged or lost.
 func IsDamage(err error) bool {
-	return errors.Is(err, coordinator.ErrCorrupt) || errors.Is(err, version.ErrCorrupt)
+	return errors.Is(err, op.ErrCorrupt) || errors.Is(err, version.ErrCorrupt)
 }

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -239,5 +239,5 @@ func (s Store) RetryDamaged(ctx context.Context, read func() error) error {
 			return fmt.Errorf("wait for the salvage of a table: %w: %w", wait, err)
 		}
 	}
-	return fmt.Errorf("%w: more than %d tables are damaged", coordinator.ErrCorrupt, maxDamagedTables)
+	return fmt.Errorf("%w: more than %d tables are damaged", op.ErrCorrupt, maxDamagedTables)
 }

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -130,7 +130,7 @@ func TestHintsAreCountedOnceTheyCanBeRead(t *testing.T) {
 	read := 0
 	counted := w.countStored(w.db.NewSnapshot(), func(k, value []byte) error {
 		if read++; read == keys/2 {
-			return coordinator.ErrCorrupt
+			return op.ErrCorrupt
 		}
 		return w.hints.Count(k, value)
 	})
@@ -201,7 +201,7 @@ func (h *hinted) Done(error)       {}
 func (h *hinted) Apply(s *replica.Scratch) (write []byte, err error) {
 	var ok bool
 	if s.Beside, ok = h.hints.Add(s.Beside, 9, h.key, 1); !ok {
-		err = coordinator.ErrOverloaded
+		err = op.ErrOverloaded
 	}
 	return []byte{1}, err
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hint"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
@@ -20,7 +20,7 @@ import (
 func (h *Handoff) serveBatch(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	r := h.o.Ring()
 	if r == nil {
-		return nil, coordinator.ErrNotReady
+		return nil, op.ErrNotReady
 	}
 	items, err := hint.DecodeBatch(body)
 	if err != nil {

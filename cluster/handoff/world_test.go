@@ -10,10 +10,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -84,7 +84,7 @@ func newWorld(t *testing.T, change ...func(*Options)) *world {
 // Merge implements Requests.
 func (w *world) Merge(k replica.Key, object []byte, done func(error)) {
 	if object[0] == 0xff {
-		done(coordinator.ErrCorrupt)
+		done(op.ErrCorrupt)
 		return
 	}
 	w.store(k, object)

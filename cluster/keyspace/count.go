@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -17,7 +17,7 @@ import (
 func (k *Keyspace) Count(ctx context.Context, db uint8, slots []ring.SlotRange) (total replica.Keys, err error) {
 	r := k.o.Ring()
 	if r == nil {
-		return total, coordinator.ErrNotReady
+		return total, op.ErrNotReady
 	}
 	counts, err := k.countPieces(ctx, r, db, piecesOf(r, slots))
 	for _, c := range counts {
@@ -34,7 +34,7 @@ func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, piec
 	tallies := make([]tally, len(pieces))
 	for i := range pieces {
 		if !k.addToSheets(ctx, sheets, r, pieces[i], &tallies[i], db) {
-			return nil, coordinator.ErrNoQuorum
+			return nil, op.ErrNoQuorum
 		}
 	}
 	var wg sync.WaitGroup
@@ -82,7 +82,7 @@ type countSheet struct {
 // sloppy mode. It returns false when no node can be asked.
 func (k *Keyspace) addToSheets(ctx context.Context, sheets map[ring.NodeID]*countSheet, r *ring.Ring, piece ring.SlotRange, t *tally, db uint8) bool {
 	p := r.OfSlot(piece.First)
-	usable := k.holders(ctx, r, p, coordinator.Strict, 1)
+	usable := k.holders(ctx, r, p, op.Strict, 1)
 	if levels, replicas := k.o.Requests.Defaults(), r.Replicas(p); len(usable) == 0 {
 		usable = k.holders(ctx, r, p, levels.Mode, 1)
 	} else if levels.W.IsMajority(len(replicas)) {

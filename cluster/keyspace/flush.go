@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -45,7 +46,7 @@ func (k *Keyspace) Flush(ctx context.Context, db int) error {
 	for {
 		r := k.o.Ring()
 		if r == nil {
-			return coordinator.ErrNotReady
+			return op.ErrNotReady
 		}
 		newest, from, err := k.flushMembers(ctx, r, body)
 		if err != nil || newest <= coordinator.EpochOf(r) {
@@ -53,7 +54,7 @@ func (k *Keyspace) Flush(ctx context.Context, db int) error {
 		}
 		// A node may have joined, and copied keys from a member before that member flushed.
 		if _, err := k.o.AwaitRing(ctx, from, newest); err != nil {
-			return fmt.Errorf("%w: a newer ring is not here yet: %w", coordinator.ErrTimeout, err)
+			return fmt.Errorf("%w: a newer ring is not here yet: %w", op.ErrTimeout, err)
 		}
 	}
 }
@@ -63,7 +64,7 @@ func (k *Keyspace) Flush(ctx context.Context, db int) error {
 func (k *Keyspace) flushMembers(ctx context.Context, r *ring.Ring, body []byte) (newest ring.Epoch, from ring.NodeID, err error) {
 	for i := range r.Members {
 		if m := &r.Members[i]; m.State != ring.Removed && m.ID != k.o.Self && !k.o.Calls.Connected(m.ID) {
-			return 0, 0, fmt.Errorf("%w: a flush needs every node, and %s cannot be reached", coordinator.ErrNoQuorum, m.Name)
+			return 0, 0, fmt.Errorf("%w: a flush needs every node, and %s cannot be reached", op.ErrNoQuorum, m.Name)
 		}
 	}
 	errs, epochs := make([]error, len(r.Members)), make([]ring.Epoch, len(r.Members))
@@ -82,7 +83,7 @@ func (k *Keyspace) flushMembers(ctx context.Context, r *ring.Ring, body []byte) 
 	}
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
-		return 0, 0, fmt.Errorf("%w: %w", coordinator.ErrTimeout, err)
+		return 0, 0, fmt.Errorf("%w: %w", op.ErrTimeout, err)
 	}
 	for i, e := range epochs {
 		if e > newest {
@@ -250,7 +251,7 @@ func (k *Keyspace) startPurge() {
 		for wanted := k.purges.Load(); wanted > 0 && k.o.Work.Err() == nil; {
 			removed, err := k.o.Replica.Purge(func() bool { return k.o.Work.Err() != nil })
 			switch {
-			case errors.Is(err, coordinator.ErrFull):
+			case errors.Is(err, op.ErrFull):
 				select {
 				case <-k.o.Work.Done():
 				case <-time.After(purgeAgain):

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -17,7 +18,7 @@ import (
 // sloppy mode the next fallback follows for each replica that is away, because it has what was
 // written since. When there are fewer than need, and other nodes may be alive, holders waits until
 // that is known.
-func (k *Keyspace) holders(ctx context.Context, r *ring.Ring, p ring.Partition, mode coordinator.Mode, need int) []ring.NodeID {
+func (k *Keyspace) holders(ctx context.Context, r *ring.Ring, p ring.Partition, mode op.Mode, need int) []ring.NodeID {
 	for {
 		changed := k.o.Requests.ReachChanged()
 		usable, unknown := k.holdersNow(r, p, mode)
@@ -33,7 +34,7 @@ func (k *Keyspace) holders(ctx context.Context, r *ring.Ring, p ring.Partition, 
 }
 
 // holdersNow is holders without waiting; unknown says that there may be more.
-func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode coordinator.Mode) (usable []ring.NodeID, unknown bool) {
+func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode op.Mode) (usable []ring.NodeID, unknown bool) {
 	replicas := r.Replicas(p)
 	for _, id := range replicas {
 		switch reach := k.o.Requests.ReachOf(id); {
@@ -46,7 +47,7 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode coordinator.M
 		}
 	}
 	unknown = unknown || len(usable) == 0 && k.o.Requests.Starting()
-	if mode != coordinator.Sloppy || unknown {
+	if mode != op.Sloppy || unknown {
 		return usable, unknown
 	}
 	for _, id := range r.Fallbacks(p, nil) {
@@ -67,7 +68,7 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode coordinator.M
 // that fails. Fallbacks alone suffice only if no replica is among the holders.
 func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, need int, q scanRequest) ([]foundList, error) {
 	if len(holders) < need {
-		return nil, coordinator.ErrNoQuorum
+		return nil, op.ErrNoQuorum
 	}
 	lists, errs := make([]foundList, need), make([]error, need)
 	var spare atomic.Int64 // the next holder that is asked in place of another
@@ -94,12 +95,12 @@ func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, 
 	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
 		if ctx.Err() != nil {
-			return nil, coordinator.ErrTimeout
+			return nil, op.ErrTimeout
 		}
 		return nil, err
 	}
 	if !byReplica.Load() && slices.Contains(replicas, holders[0]) {
-		return nil, coordinator.ErrNoQuorum
+		return nil, op.ErrNoQuorum
 	}
 	return lists, nil
 }

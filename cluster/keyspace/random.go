@@ -4,7 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -23,7 +23,7 @@ const (
 func (k *Keyspace) RandomKey(ctx context.Context, q Query) ([]byte, error) {
 	r := k.o.Ring()
 	if r == nil {
-		return nil, coordinator.ErrNotReady
+		return nil, op.ErrNotReady
 	}
 	pieces := piecesOf(r, q.Slots)
 	if len(pieces) == 0 {

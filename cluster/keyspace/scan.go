@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -15,8 +16,8 @@ type Query struct {
 	Cursor uint64           // 0 begins; afterwards the Cursor of the page before
 	Count  int              // about how many keys to return
 	Slots  []ring.SlotRange // only these, in order
-	Levels coordinator.Levels
-	Type   coordinator.Type // only keys of this type; None for all
+	Levels op.Levels
+	Type   op.Type // only keys of this type; None for all
 }
 
 // Page is some keys, and where to go on. A zero Cursor is the end. A page may be empty without
@@ -41,7 +42,7 @@ const (
 func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	r := k.o.Ring()
 	if r == nil {
-		return Page{}, coordinator.ErrNotReady
+		return Page{}, op.ErrNotReady
 	}
 	from, end, ok := q.rest(tokenAt(q.Cursor))
 	begin := from
@@ -63,7 +64,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		}
 		from, _, ok = q.rest(from)
 	}
-	if q.Type != coordinator.None {
+	if q.Type != op.None {
 		page = slices.DeleteFunc(page, func(f found) bool { return f.shown != q.Type })
 	}
 	if !ok {
@@ -165,7 +166,7 @@ func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 		if i > 0 && all[i-1].token == f.token && slices.Equal(all[i-1].name, f.name) {
 			continue // an older version of the same key
 		}
-		if f.shown != coordinator.None {
+		if f.shown != op.None {
 			live = append(live, *f)
 		}
 	}

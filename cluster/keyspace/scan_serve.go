@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
@@ -143,7 +143,7 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 		if err != nil {
 			bad = fmt.Errorf("object of key %q: %w", name, err)
 			if engine.IsDamage(err) {
-				bad = fmt.Errorf("%w: %w", coordinator.ErrCorrupt, bad)
+				bad = fmt.Errorf("%w: %w", op.ErrCorrupt, bad)
 			}
 			return false
 		}

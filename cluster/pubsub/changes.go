@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -65,7 +66,7 @@ func (h *Hub) Written(c *coordinator.Change) {
 }
 
 // ReportsExpired reports whether the event expired is wanted.
-func (h *Hub) ReportsExpired() bool { return Events(h.events.Load()).has(coordinator.EventExpired) }
+func (h *Hub) ReportsExpired() bool { return Events(h.events.Load()).has(op.EventExpired) }
 
 // Expired reports that the deadline of a key has passed at one of its replicas. That suffices to
 // invalidate caches. The event needs a confirmation.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // Events is a set of keyspace events: a coordinator.EventClass, and the flags below.
@@ -19,10 +19,10 @@ const (
 // eventLetters has the letters of Redis's notify-keyspace-events.
 var eventLetters = map[rune]Events{
 	'K': byKey, 'E': byEvent, 'm': misses,
-	'g': Events(coordinator.EventGeneric), '$': Events(coordinator.EventString), 'l': Events(coordinator.EventList),
-	's': Events(coordinator.EventSet), 'h': Events(coordinator.EventHash), 'z': Events(coordinator.EventSortedSet),
-	'x': Events(coordinator.EventExpired), 'n': Events(coordinator.EventNew),
-	'A': Events(coordinator.EventNew - 1),
+	'g': Events(op.EventGeneric), '$': Events(op.EventString), 'l': Events(op.EventList),
+	's': Events(op.EventSet), 'h': Events(op.EventHash), 'z': Events(op.EventSortedSet),
+	'x': Events(op.EventExpired), 'n': Events(op.EventNew),
+	'A': Events(op.EventNew - 1),
 }
 
 // ParseEvents returns the events that a setting names. It ignores the letters of events that never
@@ -34,7 +34,7 @@ func ParseEvents(setting string) (e Events) {
 	return e
 }
 
-func (e Events) has(class coordinator.EventClass) bool { return e&Events(class) != 0 }
+func (e Events) has(class op.EventClass) bool { return e&Events(class) != 0 }
 
 // eventPrefix begins the names of the channels of keyspace events.
 const eventPrefix = "__key"
@@ -63,7 +63,7 @@ func (h *Hub) SetEvents(setting string) {
 }
 
 // Publishes reports whether a client of any node may listen to a class of events.
-func (h *Hub) Publishes(class coordinator.EventClass) bool { return Events(h.events.Load()).has(class) }
+func (h *Hub) Publishes(class op.EventClass) bool { return Events(h.events.Load()).has(class) }
 
 // ReportsMisses reports whether Missed publishes anything.
 func (h *Hub) ReportsMisses() bool { return Events(h.events.Load())&misses != 0 }

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -72,9 +72,9 @@ func (h *Hub) Self() ring.NodeID { return h.o.Self }
 // Demand says what the clients of all nodes want to hear about keys. The zero Demand costs requests
 // nothing.
 type Demand struct {
-	Writes    coordinator.EventClass // for Written
-	Stores    bool                   // Stored is needed
-	Deadlines bool                   // Expired is needed
+	Writes    op.EventClass // for Written
+	Stores    bool          // Stored is needed
+	Deadlines bool          // Expired is needed
 }
 
 // updateDemand derives the demand from the topics. The caller holds mu.
@@ -84,13 +84,13 @@ func (h *Hub) updateDemand() {
 		events |= ParseEvents(name)
 	}
 	cached := len(h.topics[changes]) > 0
-	d := Demand{Stores: cached || len(h.topics[waiters]) > 0, Deadlines: cached || events.has(coordinator.EventExpired)}
+	d := Demand{Stores: cached || len(h.topics[waiters]) > 0, Deadlines: cached || events.has(op.EventExpired)}
 	if h.listeners == 0 || events&(byKey|byEvent) == 0 {
 		events = 0
 	}
 	h.events.Store(uint32(events))
-	if d.Writes = coordinator.EventClass(events); cached {
-		d.Writes |= coordinator.EventChange
+	if d.Writes = op.EventClass(events); cached {
+		d.Writes |= op.EventChange
 	}
 	if d != h.demand && h.o.Demand != nil {
 		h.o.Demand(d)

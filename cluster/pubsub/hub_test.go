@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -113,7 +114,7 @@ func TestEventsCostNothingWithoutListeners(t *testing.T) {
 	if n.subscribe(t, 1, Pattern, "news.*"); n.demands[2] != (Demand{}) {
 		t.Errorf("without a listener: %+v", n.demands[2])
 	}
-	if n.subscribe(t, 1, Pattern, "__*"); n.demands[2] != (Demand{Writes: coordinator.EventString}) {
+	if n.subscribe(t, 1, Pattern, "__*"); n.demands[2] != (Demand{Writes: op.EventString}) {
 		t.Errorf("with a listener: %+v", n.demands[2])
 	}
 	n.hubs[0].SetEvents("")

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -37,19 +37,19 @@ func (r *Registry) Change(ctx context.Context, edit Edit) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: too many changes of users at a time", coordinator.ErrOverloaded)
+	return fmt.Errorf("%w: too many changes of users at a time", op.ErrOverloaded)
 }
 
 // attempt tries a change once. again reports a conflict with another change.
 func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	known := r.o.Ring()
 	if known == nil {
-		return false, coordinator.ErrNotReady
+		return false, op.ErrNotReady
 	}
 	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
 	answered := r.sendAll(members, nil)
 	if 2*len(answered) <= len(members) {
-		return false, fmt.Errorf("%w: a change of users needs a majority, and %d of %d nodes can store it", coordinator.ErrNoQuorum, len(answered), len(members))
+		return false, fmt.Errorf("%w: a change of users needs a majority, and %d of %d nodes can store it", op.ErrNoQuorum, len(answered), len(members))
 	}
 	changed, err := r.propose(edit)
 	if err != nil || len(changed) == 0 {
@@ -57,13 +57,13 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	}
 	answer, err := r.send(slices.Min(answered), conditional, changed)
 	if err != nil {
-		return false, fmt.Errorf("%w: %v", coordinator.ErrTimeout, err)
+		return false, fmt.Errorf("%w: %v", op.ErrTimeout, err)
 	}
 	if answer.flags&conflict != 0 {
 		return true, nil
 	}
 	if stored := len(r.sendAll(members, changed)); 2*stored <= len(members) {
-		return false, fmt.Errorf("%w: only %d of %d nodes have the change on disk", coordinator.ErrTimeout, stored, len(members))
+		return false, fmt.Errorf("%w: only %d of %d nodes have the change on disk", op.ErrTimeout, stored, len(members))
 	}
 	return false, nil
 }

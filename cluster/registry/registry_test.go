@@ -14,7 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
@@ -171,7 +171,7 @@ func TestChangesSurviveFaults(t *testing.T) {
 					w.locked(func() { w.nodes[i].full = rng.IntN(4) == 0 })
 				}
 				word := fmt.Sprintf("<%d>", step)
-				if err := w.add(rng.IntN(size), "u", word); !errors.Is(err, coordinator.ErrTimeout) {
+				if err := w.add(rng.IntN(size), "u", word); !errors.Is(err, op.ErrTimeout) {
 					want[word] = err == nil
 					outcomes[err == nil]++
 				}

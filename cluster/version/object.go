@@ -112,6 +112,14 @@ func (o *Object) Newest() *Sibling {
 	return &o.Siblings[len(o.Siblings)-1]
 }
 
+// NewestDot returns the dot of the newest sibling, or the zero dot if there is none.
+func (o *Object) NewestDot() Dot {
+	if s := o.Newest(); s != nil {
+		return s.Dot
+	}
+	return Dot{}
+}
+
 // Has reports whether d is the dot of one of o's siblings.
 func (o *Object) Has(d Dot) bool {
 	_, found := o.find(d)

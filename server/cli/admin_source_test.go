@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/admin"
@@ -88,13 +88,13 @@ func TestSourceWithoutRing(t *testing.T) {
 // TestConfigValueNames checks that package config accepts the same names of levels, modes
 // and fsync policies as the packages that use them.
 func TestConfigValueNames(t *testing.T) {
-	for word, want := range map[string]coordinator.Level{"one": 1, "two": 2, "three": 3, "quorum": coordinator.Quorum, "all": coordinator.All,
-		"local_one": coordinator.LocalOne, "local_quorum": coordinator.LocalQuorum, "each_quorum": coordinator.EachQuorum, "2": 2} {
+	for word, want := range map[string]op.Level{"one": 1, "two": 2, "three": 3, "quorum": op.Quorum, "all": op.All,
+		"local_one": op.LocalOne, "local_quorum": op.LocalQuorum, "each_quorum": op.EachQuorum, "2": 2} {
 		c, err := config.Load([]config.Setting{{Key: "replication.r", Value: word}, {Key: "replication.mode", Value: "strict"}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := levels(c); got.R != want || got.W != coordinator.Quorum || got.Mode != coordinator.Strict {
+		if got := levels(c); got.R != want || got.W != op.Quorum || got.Mode != op.Strict {
 			t.Errorf("%s became %+v", word, got)
 		}
 	}

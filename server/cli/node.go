@@ -14,7 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/resp"
@@ -194,9 +194,9 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 func clusterOptions(c *config.Config, table *command.Table, creds *credentials, log zerolog.Logger) cluster.Options {
 	told := c.Announced(machineAddress)
 	warnOfLoopbackNames(told, resolve, log)
-	ops := make(map[string]*coordinator.Op)
-	for _, op := range table.Ops() {
-		ops[op.Name] = op
+	ops := make(map[string]*op.Op)
+	for _, operation := range table.Ops() {
+		ops[operation.Name] = operation
 	}
 	return cluster.Options{
 		Dir: c.Storage.Dir,
@@ -246,14 +246,14 @@ func syncPolicy(name string) storage.SyncPolicy {
 
 // levels returns the configured consistency levels. It panics on values that package config should
 // have rejected; a test keeps both packages consistent.
-func levels(c *config.Config) coordinator.Levels {
-	r, errR := coordinator.ParseLevel(string(c.Replication.R))
-	w, errW := coordinator.ParseLevel(string(c.Replication.W))
-	mode, errMode := coordinator.ParseMode(c.Replication.Mode)
+func levels(c *config.Config) op.Levels {
+	r, errR := op.ParseLevel(string(c.Replication.R))
+	w, errW := op.ParseLevel(string(c.Replication.W))
+	mode, errMode := op.ParseMode(c.Replication.Mode)
 	if err := errors.Join(errR, errW, errMode); err != nil {
 		panic("cli: package coordinator rejects a configured level: " + err.Error())
 	}
-	return coordinator.Levels{R: r, W: w, Mode: mode}
+	return op.Levels{R: r, W: w, Mode: mode}
 }
 
 // info returns the information about the process for INFO.

@@ -15,7 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/admin"
 	"kvstore/server/console"
 )
@@ -126,7 +126,7 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 		if why == "" {
 			why = "see its log for the reason"
 		}
-		_, err := fmt.Fprintf(out, "cluster %s: the node is not in a ring yet: %s\n", list.Cluster, strings.TrimPrefix(why, coordinator.ErrNotReady.Error()+": "))
+		_, err := fmt.Fprintf(out, "cluster %s: the node is not in a ring yet: %s\n", list.Cluster, strings.TrimPrefix(why, op.ErrNotReady.Error()+": "))
 		return err
 	}
 	self := "the answering node"

@@ -1,6 +1,6 @@
 package command
 
-import "kvstore/cluster/coordinator"
+import "kvstore/cluster/op"
 
 // blockingCommands returns the commands that wait for elements of lists and sorted sets.
 func blockingCommands() []*Command {
@@ -65,7 +65,7 @@ func blocking(form popForm, category Categories, c *Command) *Command {
 		}
 	}
 	c.Atomic = func(ctx *Ctx) { ctx.Env.Clients.Take(ctx, c.InTx) }
-	c.WaitOps = []*coordinator.Op{opMarkPop}
+	c.WaitOps = []*op.Op{opMarkPop}
 	return c
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -26,20 +26,20 @@ func (t *Tx) Mark(key []byte, lane uint64, unsettled []Mark) (Mark, error) {
 	case err != nil:
 		return 0, err
 	case len(reply) != 8:
-		return 0, coordinator.ErrTimeout
+		return 0, op.ErrTimeout
 	}
 	return Mark(binary.BigEndian.Uint64(reply)), nil
 }
 
 // opMarkPop implements Tx.Mark. Args[0] is the lane and the unsettled marks, 8 bytes each.
-var opMarkPop = &coordinator.Op{Name: "elements-mark", Write: true, Run: func(c *coordinator.Call) {
+var opMarkPop = &op.Op{Name: "elements-mark", Write: true, Run: func(c *op.Call) {
 	if len(c.Args) != 1 || len(c.Args[0]) == 0 || len(c.Args[0])%8 != 0 {
 		return
 	}
 	lane, seen := version.Incarnation(binary.BigEndian.Uint64(c.Args[0])), &c.Object.Context
 	var last, mark Mark
 	for b := range slices.Chunk(c.Args[0][8:], 8) {
-		c.Settle()
+		c.ForceWrite()
 		if last = Mark(binary.BigEndian.Uint64(b)); last <= seen.Floor {
 			return
 		}

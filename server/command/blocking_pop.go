@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -97,7 +97,7 @@ func (p *Pop) parseTimeout(arg []byte) string {
 }
 
 // Length returns the operation that replies with the number of elements of a list or sorted set.
-func (t *Table) Length(sorted bool) *coordinator.Op {
+func (t *Table) Length(sorted bool) *op.Op {
 	if sorted {
 		return t.Lookup([]byte("zcard")).Op
 	}

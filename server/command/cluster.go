@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
 )
@@ -212,7 +212,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 func runClusterInfo(c *Ctx) {
 	view := c.clusterView()
 	state, served := "ok", view.served
-	if err := c.Env.Cluster.Ready(); errors.Is(err, coordinator.ErrNotReady) || errors.Is(err, coordinator.ErrNoQuorum) {
+	if err := c.Env.Cluster.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) {
 		state = "fail"
 	}
 	var w infoWriter

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -206,7 +206,7 @@ func TestClusterInfo(t *testing.T) {
 	if got := parseReply(t, f.do("cluster", "info")).text; got != want {
 		t.Errorf("got %q", got)
 	}
-	f.cluster.ready = coordinator.ErrFull
+	f.cluster.ready = op.ErrFull
 	if got := parseReply(t, f.do("cluster", "info")).text; got != want {
 		t.Errorf("with a full disk: %q", got)
 	}

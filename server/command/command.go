@@ -3,7 +3,7 @@ package command
 import (
 	"context"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // Command declares a command or subcommand.
@@ -38,7 +38,7 @@ type Command struct {
 
 	// The implementation: exactly one is set. A container may have none.
 	Local   func(c *Ctx)
-	Op      *coordinator.Op
+	Op      *op.Op
 	Scatter *Scatter
 	Wait    func(ctx context.Context, c *Ctx)
 	Atomic  func(c *Ctx) // uses keys through c.Tx
@@ -62,14 +62,14 @@ type Command struct {
 	ReturnsValue func(args [][]byte) bool
 
 	// WaitOps lists the operations that a Wait or Atomic command uses, so that other nodes know them.
-	WaitOps []*coordinator.Op
+	WaitOps []*op.Op
 
 	// Rewrite replaces the implementation of a command that wraps another one (QUORUM CALL). The
 	// server calls it on the connection's event loop. If ok is true, the server runs the command in
 	// args, a tail of c.Args, as if the client had sent it. It passes the levels in Request.Levels
 	// for an Op or a Scatter, and in Ctx.Levels otherwise. Levels that are zero come from the
 	// session. If ok is false, c.Out holds the error.
-	Rewrite func(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool)
+	Rewrite func(c *Ctx) (args [][]byte, levels op.Levels, ok bool)
 
 	names    naming
 	fullName string // "config|get"; equals Name for a top-level command

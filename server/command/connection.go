@@ -3,7 +3,7 @@ package command
 import (
 	"bytes"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/acl"
 )
@@ -116,7 +116,7 @@ func runReset(c *Ctx) {
 	s := c.Session
 	s.Name, s.DB, s.Proto, s.Reply = "", 0, 2, ReplyOn
 	s.NoEvict, s.NoTouch, s.ReadOnly, s.Monitors = false, false, false, false
-	s.Levels = coordinator.Levels{}
+	s.Levels = op.Levels{}
 	s.TakeMulti().Free()
 	s.Push.Reset()
 	s.Account, s.Authenticated = c.Env.Users.Initial()

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 func TestConnection(t *testing.T) {
@@ -79,7 +79,7 @@ func TestResetForgetsEverything(t *testing.T) {
 		reset => +RESET
 	`)
 	s := f.session
-	if s.Name != "" || s.DB != 0 || s.Proto != 2 || s.ReadOnly || s.NoEvict || s.NoTouch || s.Levels != (coordinator.Levels{}) || !s.Authenticated || s.Close {
+	if s.Name != "" || s.DB != 0 || s.Proto != 2 || s.ReadOnly || s.NoEvict || s.NoTouch || s.Levels != (op.Levels{}) || !s.Authenticated || s.Close {
 		t.Errorf("after RESET: %+v", s)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -15,15 +16,15 @@ import (
 type Ctx struct {
 	Session *Session
 	Env     *Env
-	Args    [][]byte           // the whole command, including its name
-	Levels  coordinator.Levels // of this run; zero fields mean the session's levels
+	Args    [][]byte  // the whole command, including its name
+	Levels  op.Levels // of this run; zero fields mean the session's levels
 	Out     []byte
 	Err     error
 	Tx      *Tx // nil outside of transactions
 }
 
 // levels returns the consistency levels of this run.
-func (c *Ctx) levels() coordinator.Levels { return c.Levels.Or(c.Session.Levels) }
+func (c *Ctx) levels() op.Levels { return c.Levels.Or(c.Session.Levels) }
 
 // OK replies +OK.
 func (c *Ctx) OK() { c.Out = redcon.AppendOK(c.Out) }
@@ -74,7 +75,7 @@ func (c *Ctx) Lines(lines ...string) {
 
 // Do runs op on one key in database db, with the session's levels and protocol, and waits for it.
 // args are the arguments of the whole command that op expects.
-func (c *Ctx) Do(ctx context.Context, op *coordinator.Op, db uint8, key []byte, args ...[]byte) (reply []byte, err error) {
+func (c *Ctx) Do(ctx context.Context, op *op.Op, db uint8, key []byte, args ...[]byte) (reply []byte, err error) {
 	if c.Tx != nil {
 		return c.Tx.Do(nil, op, db, key, args...)
 	}

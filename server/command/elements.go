@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -20,8 +20,8 @@ const (
 // arguments and then opens the key. The first error becomes the reply, and open returns nil after it.
 // So errors come in the order of Redis.
 type elementCall struct {
-	*coordinator.Call
-	kind coordinator.Type
+	*op.Call
+	kind op.Type
 }
 
 func (c elementCall) failed() bool { return len(c.Out) > 0 }
@@ -79,14 +79,14 @@ func (c elementCall) open() *collection.Copy {
 func (c elementCall) notify(event string) {
 	if col := c.Collection(c.kind); col.Edited() {
 		if c.Notify(eventClasses[c.kind], event); col.Len() == 0 {
-			c.Notify(coordinator.EventGeneric, "del")
+			c.Notify(op.EventGeneric, "del")
 		}
 	}
 }
 
-var eventClasses = [...]coordinator.EventClass{
-	coordinator.Hash: coordinator.EventHash, coordinator.Set: coordinator.EventSet,
-	coordinator.SortedSet: coordinator.EventSortedSet, coordinator.List: coordinator.EventList,
+var eventClasses = [...]op.EventClass{
+	op.Hash: op.EventHash, op.Set: op.EventSet,
+	op.SortedSet: op.EventSortedSet, op.List: op.EventList,
 }
 
 func (c elementCall) number(n int)    { replyInt(c.Call, int64(n)) }
@@ -101,7 +101,7 @@ func (c elementCall) nullArray()      { c.Out = resp.AppendNullArray(c.Out, c.Pr
 // Commands that can repeat an element need it, because the collection does not bound their reply.
 func (c elementCall) replyTooLong() bool {
 	const framing = 1 << 10 // so that the longest value fits
-	if len(c.Out) <= coordinator.DefaultMaxValue+framing {
+	if len(c.Out) <= op.DefaultMaxValue+framing {
 		return false
 	}
 	c.Out = nil
@@ -135,9 +135,9 @@ func (c elementCall) namesFormat(pairs bool) format {
 	switch {
 	case !pairs:
 		return asName
-	case c.kind == coordinator.Hash && c.Proto < 3:
+	case c.kind == op.Hash && c.Proto < 3:
 		return asField
-	case c.kind == coordinator.Hash:
+	case c.kind == op.Hash:
 		return func(out []byte, e collection.Element) []byte { return asField(redcon.AppendArray(out, 2), e) }
 	case c.Proto < 3:
 		return asScored

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 const textNoKeys = "ERR numkeys should be greater than 0"
@@ -106,7 +106,7 @@ func (how algebra) filter(c *keysCall, keys []operand, aggregate func(a, b float
 
 // keep returns the members that a key has, or for a difference, those that it lacks.
 func (how algebra) keep(c *keysCall, members []collection.Element, k operand, aggregate func(a, b float64) float64) []collection.Element {
-	found, kept := slices.Collect(packed(c.do(opPackFound, k.key, pack(coordinator.Set, slices.Values(members)))).all()), members[:0]
+	found, kept := slices.Collect(packed(c.do(opPackFound, k.key, pack(op.Set, slices.Values(members)))).all()), members[:0]
 	for _, e := range members {
 		has := len(found) > 0 && bytes.Equal(found[0].Name, e.Name)
 		if has {

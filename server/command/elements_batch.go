@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // A command on several keys reads a collection in batches, so that it needs little memory.
@@ -18,12 +18,12 @@ const (
 
 // extent is the type and the size of a key.
 type extent struct {
-	kind          coordinator.Type
+	kind          op.Type
 	length, bytes int
 }
 
 // opExtent replies with the type (1 byte), and for a collection with a pair: its length and its bytes.
-var opExtent = &coordinator.Op{Name: "elements-extent", Run: func(c *coordinator.Call) {
+var opExtent = &op.Op{Name: "elements-extent", Run: func(c *op.Call) {
 	if c.Out = append(c.Out, byte(c.Type())); c.Type().IsCollection() {
 		col := c.Collection(c.Type())
 		c.Out = appendIntPair(c.Out, col.Len(), col.Bytes())
@@ -32,7 +32,7 @@ var opExtent = &coordinator.Op{Name: "elements-extent", Run: func(c *coordinator
 
 func (c *keysCall) extent(key []byte) (e extent) {
 	if b := c.do(opExtent, key); len(b) > 0 {
-		e.kind = coordinator.Type(b[0])
+		e.kind = op.Type(b[0])
 		e.length, e.bytes = parseIntPair(b[1:])
 	}
 	return e
@@ -54,9 +54,9 @@ func parseIntPair(pair []byte) (a, b int) {
 
 // opPackBatch replies with a packed batch. Args[0] is a pair: the first index, and the greatest number
 // of elements.
-var opPackBatch = &coordinator.Op{Name: "elements-batch", Run: packBatch}
+var opPackBatch = &op.Op{Name: "elements-batch", Run: packBatch}
 
-func packBatch(c *coordinator.Call) {
+func packBatch(c *op.Call) {
 	if !c.Type().IsCollection() {
 		return
 	}

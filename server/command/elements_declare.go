@@ -3,12 +3,12 @@ package command
 import (
 	"strings"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // elementFamily declares the commands of one type of collection.
 type elementFamily struct {
-	kind     coordinator.Type
+	kind     op.Type
 	group    Group
 	category Categories
 }
@@ -49,8 +49,8 @@ func (f elementFamily) op(synopsis, since string, flags Flags, use KeyUse, run f
 	return c
 }
 
-func elementOp(name string, kind coordinator.Type, write bool, run func(elementCall)) *coordinator.Op {
-	return &coordinator.Op{Name: name, Write: write, Elements: true, Run: func(c *coordinator.Call) { run(elementCall{c, kind}) }}
+func elementOp(name string, kind op.Type, write bool, run func(elementCall)) *op.Op {
+	return &op.Op{Name: name, Write: write, Elements: true, Run: func(c *op.Call) { run(elementCall{c, kind}) }}
 }
 
 // atomic returns a command on several keys.
@@ -70,7 +70,7 @@ func (f elementFamily) atomic(synopsis, since string, flags Flags, keys []KeySpe
 		}
 	}
 	c.Atomic = func(ctx *Ctx) {
-		k := &keysCall{elementCall{&coordinator.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c.Name, ctx.Tx.program.Name == c.Name && !c.Writes()}
+		k := &keysCall{elementCall{&op.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c.Name, ctx.Tx.program.Name == c.Name && !c.Writes()}
 		run(k)
 		ctx.Out = append(ctx.Out, k.Out...)
 	}

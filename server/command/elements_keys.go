@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -28,7 +28,7 @@ func (c *keysCall) command(name string, args ...[]byte) []byte {
 }
 
 // do runs one of elementOps, and returns its result.
-func (c *keysCall) do(op *coordinator.Op, key []byte, args ...[]byte) []byte {
+func (c *keysCall) do(op *op.Op, key []byte, args ...[]byte) []byte {
 	if c.failed() {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (c *keysCall) reply(reply []byte) {
 // operand checks that a key has the command's type. A set may stand for a sorted set.
 func (c *keysCall) operand(key []byte) operand {
 	e := c.extent(key)
-	if e.kind != coordinator.None && e.kind != c.kind && e.kind != coordinator.Set {
+	if e.kind != op.None && e.kind != c.kind && e.kind != op.Set {
 		replyWrongType(c.Call)
 	}
 	return operand{e, key, 1}
@@ -77,7 +77,7 @@ func (c *keysCall) storePacked(key []byte, event string, p packed) {
 // a value for each, in the layout of version.Elements. The value of a score is its 8 bytes.
 type packed []byte
 
-func pack(kind coordinator.Type, elements iter.Seq[collection.Element]) packed {
+func pack(kind op.Type, elements iter.Seq[collection.Element]) packed {
 	p := packed{byte(kind)}
 	for e := range elements {
 		p = p.add(e)
@@ -85,15 +85,15 @@ func pack(kind coordinator.Type, elements iter.Seq[collection.Element]) packed {
 	return p
 }
 
-func (p packed) kind() coordinator.Type {
+func (p packed) kind() op.Type {
 	if len(p) == 0 {
-		return coordinator.None
+		return op.None
 	}
-	return coordinator.Type(p[0])
+	return op.Type(p[0])
 }
 
 func (p packed) add(e collection.Element) packed {
-	if p.kind() == coordinator.SortedSet {
+	if p.kind() == op.SortedSet {
 		e.Value = binary.BigEndian.AppendUint64(make([]byte, 0, 8), math.Float64bits(e.Score))
 	}
 	return packed(version.Elements(p).Append(e.Name, e.Value))
@@ -104,7 +104,7 @@ func (p packed) all() iter.Seq[collection.Element] {
 	return func(yield func(collection.Element) bool) {
 		for rest := version.Elements(p[min(len(p), 1):]); len(rest) > 0; {
 			e := collection.Element{Score: 1}
-			if e.Name, e.Value, rest = rest.Cut(); p.kind() == coordinator.SortedSet && len(e.Value) == 8 {
+			if e.Name, e.Value, rest = rest.Cut(); p.kind() == op.SortedSet && len(e.Value) == 8 {
 				e.Value, e.Score = nil, math.Float64frombits(binary.BigEndian.Uint64(e.Value))
 			}
 			if !yield(e) {
@@ -115,7 +115,7 @@ func (p packed) all() iter.Seq[collection.Element] {
 }
 
 // replace makes the elements the value of the key, and returns their number.
-func (p packed) replace(c *coordinator.Call) int {
+func (p packed) replace(c *op.Call) int {
 	return p.addTo(c.Replace(p.kind()))
 }
 
@@ -123,9 +123,9 @@ func (p packed) replace(c *coordinator.Call) int {
 func (p packed) addTo(col *collection.Copy) int {
 	for e := range p.all() {
 		switch p.kind() {
-		case coordinator.List:
+		case op.List:
 			col.Push(false, e.Value)
-		case coordinator.SortedSet:
+		case op.SortedSet:
 			col.SetScore(e.Name, e.Score)
 		default:
 			col.Put(e.Name, e.Value)
@@ -135,7 +135,7 @@ func (p packed) addTo(col *collection.Copy) int {
 }
 
 // packRange replies with packed elements of the key, or with an error if they are too large.
-func packRange(c *coordinator.Call, kind coordinator.Type, from, n int) {
+func packRange(c *op.Call, kind op.Type, from, n int) {
 	col, p := c.Collection(kind), packed{byte(kind)}
 	if n > 1 && n*(col.Bytes()/col.Len()) > maxResult {
 		replyError(c, textResultTooLarge)
@@ -148,19 +148,19 @@ func packRange(c *coordinator.Call, kind coordinator.Type, from, n int) {
 }
 
 // elementOps returns the steps of the commands on several collections.
-func elementOps() []*coordinator.Op {
-	return []*coordinator.Op{opExtent, opPackBatch, opPackFound, opPackRange, opStorePacked, opLookUp}
+func elementOps() []*op.Op {
+	return []*op.Op{opExtent, opPackBatch, opPackFound, opPackRange, opStorePacked, opLookUp}
 }
 
 // opPackFound replies with those of the packed members in Args[0] that a set or sorted set has.
-var opPackFound = &coordinator.Op{Name: "elements-found", Run: func(c *coordinator.Call) {
-	if c.Type() != coordinator.Set && c.Type() != coordinator.SortedSet {
+var opPackFound = &op.Op{Name: "elements-found", Run: func(c *op.Call) {
+	if c.Type() != op.Set && c.Type() != op.SortedSet {
 		return
 	}
 	col, found := c.Collection(c.Type()), packed{byte(c.Type())}
 	for e := range packed(c.Args[0]).all() {
 		var ok bool
-		if c.Type() == coordinator.Set {
+		if c.Type() == op.Set {
 			_, ok = col.Get(e.Name)
 		} else {
 			e.Score, ok = col.Score(e.Name)
@@ -173,7 +173,7 @@ var opPackFound = &coordinator.Op{Name: "elements-found", Run: func(c *coordinat
 }}
 
 // opStorePacked replaces the key by the elements in Args[1]. Args[0] is the keyspace event.
-var opStorePacked = &coordinator.Op{Name: "elements-store", Write: true, Run: func(c *coordinator.Call) {
+var opStorePacked = &op.Op{Name: "elements-store", Write: true, Run: func(c *op.Call) {
 	n := 0
 	if p := packed(c.Args[1]); len(p) > 1 && p.kind().IsCollection() {
 		n = p.replace(c)

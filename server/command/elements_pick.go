@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -19,9 +19,9 @@ func runElementScan(c elementCall) {
 	if col == nil {
 		return
 	}
-	args, pairs := slices.Clone(c.Args[1:3]), c.kind != coordinator.Set
+	args, pairs := slices.Clone(c.Args[1:3]), c.kind != op.Set
 	for _, word := range c.Args[3:] {
-		if isOption := len(args)%2 == 0; isOption && c.kind == coordinator.Hash && equalFold(word, "novalues") {
+		if isOption := len(args)%2 == 0; isOption && c.kind == op.Hash && equalFold(word, "novalues") {
 			pairs = false
 		} else {
 			args = append(args, word)
@@ -98,7 +98,7 @@ const (
 )
 
 // collectionEncoding returns the encoding that Redis would choose for the elements of the key.
-func collectionEncoding(c *coordinator.Call) string {
+func collectionEncoding(c *op.Call) string {
 	kind := c.Type()
 	col := c.Collection(kind)
 	numbers, longest, size := true, 0, 0
@@ -109,13 +109,13 @@ func collectionEncoding(c *coordinator.Call) string {
 		}
 	}
 	switch {
-	case kind == coordinator.List && size >= compactList:
+	case kind == op.List && size >= compactList:
 		return "quicklist"
-	case kind == coordinator.Set && numbers && col.Len() <= compactNumbers:
+	case kind == op.Set && numbers && col.Len() <= compactNumbers:
 		return "intset"
-	case kind == coordinator.List, col.Len() <= compactLength && longest <= compactElement:
+	case kind == op.List, col.Len() <= compactLength && longest <= compactElement:
 		return "listpack"
-	case kind == coordinator.SortedSet:
+	case kind == op.SortedSet:
 		return "skiplist"
 	}
 	return "hashtable"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/spool"
 )
 
@@ -104,7 +104,7 @@ func (c *keysCall) replyResult(r result, as format, header func(n int)) {
 	n := 0
 	for e := range c.bounded(r) {
 		switch page, n = as(page, e), n+1; {
-		case !c.streams || len(page) < coordinator.ReplyPage:
+		case !c.streams || len(page) < op.ReplyPage:
 		case first == nil:
 			first, page = page, nil
 		default:

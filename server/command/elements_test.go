@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -36,14 +36,14 @@ func TestElementsBeyondTheOracle(t *testing.T) {
 
 // Each lookup of HMGET and its like stands for a value of 256 MiB, in memory that nothing touches.
 func TestRepeatedLookupsCannotOutgrowAReply(t *testing.T) {
-	const value = coordinator.DefaultMaxValue / 2
+	const value = op.DefaultMaxValue / 2
 	room := make([]byte, 0, 3*value+16)
-	op := &coordinator.Op{Run: func(c *coordinator.Call) {
-		lookUpEach(func(c elementCall, _ *collection.Copy, _ []byte) { c.Out = c.Out[:len(c.Out)+value] })(elementCall{c, coordinator.Hash})
+	operation := &op.Op{Run: func(c *op.Call) {
+		lookUpEach(func(c elementCall, _ *collection.Copy, _ []byte) { c.Out = c.Out[:len(c.Out)+value] })(elementCall{c, op.Hash})
 	}}
 	for command, fits := range map[string]bool{"hmget h f f": true, "hmget h f f f": false, "hmget h f f f f": false} {
-		c := coordinator.Call{Args: bytes.Fields([]byte(command)), Out: room}
-		err := coordinator.RunOn(op, &c, new(version.Object), testNow, nil)
+		c := op.Call{Args: bytes.Fields([]byte(command)), Out: room}
+		err := op.RunOn(operation, &c, new(version.Object), testNow, nil)
 		if refused := string(c.Out) == "-ERR the reply is larger than 512 MiB\r\n"; err != nil || refused == fits {
 			t.Errorf("%s replies with %d bytes, %v", command, len(c.Out), err)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // clusterErrors maps errors of the cluster to error replies. The first word is the error code,
@@ -19,20 +19,20 @@ var clusterErrors = [...]struct {
 	err  error
 	text string
 }{
-	{coordinator.ErrNoQuorum, "NOQUORUM refused: "},
-	{coordinator.ErrLevel, "NOQUORUM refused: "},
-	{coordinator.ErrTimeout, "TIMEOUT "},
+	{op.ErrNoQuorum, "NOQUORUM refused: "},
+	{op.ErrLevel, "NOQUORUM refused: "},
+	{op.ErrTimeout, "TIMEOUT "},
 	{context.DeadlineExceeded, "TIMEOUT the outcome is unknown: "},
 	{context.Canceled, "TIMEOUT the outcome is unknown: "},
-	{coordinator.ErrOverloaded, "OVERLOADED refused: "},
-	{coordinator.ErrContended, "OVERLOADED refused: "},
-	{coordinator.ErrSlow, "OVERLOADED refused: "},
-	{coordinator.ErrShortage, "OVERLOADED refused: "},
-	{coordinator.ErrFull, "MISCONF refused: "},
-	{coordinator.ErrReadOnly, "MISCONF refused: "},
-	{coordinator.ErrNotReady, "CLUSTERDOWN "},
-	{coordinator.ErrCorrupt, "CORRUPT "},
-	{coordinator.ErrTooManySiblings, "ERR "},
+	{op.ErrOverloaded, "OVERLOADED refused: "},
+	{op.ErrContended, "OVERLOADED refused: "},
+	{op.ErrSlow, "OVERLOADED refused: "},
+	{op.ErrShortage, "OVERLOADED refused: "},
+	{op.ErrFull, "MISCONF refused: "},
+	{op.ErrReadOnly, "MISCONF refused: "},
+	{op.ErrNotReady, "CLUSTERDOWN "},
+	{op.ErrCorrupt, "CORRUPT "},
+	{op.ErrTooManySiblings, "ERR "},
 }
 
 // AppendError appends the error reply for a failed request. Unknown errors get the code ERR.
@@ -46,7 +46,7 @@ func AppendError(out []byte, err error) []byte {
 }
 
 // replyWrongType replies to an operation on a key that holds a value of another type than it needs.
-func replyWrongType(c *coordinator.Call) {
+func replyWrongType(c *op.Call) {
 	c.Out = redcon.AppendError(c.Out, "WRONGTYPE Operation against a key holding the wrong kind of value")
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/rdb"
 	"kvstore/storage/pieces"
 )
@@ -25,7 +25,7 @@ var errExportTooLarge = fmt.Errorf("the data exceeds the %d MiB that redis-cli -
 
 // exportCommands returns the commands of redis-cli --rdb.
 func exportCommands() []*Command {
-	e := exporter{&coordinator.Op{Name: "export", Run: runExport}}
+	e := exporter{&op.Op{Name: "export", Run: runExport}}
 	return []*Command{
 		{
 			Name: "replconf", Arity: -1, Flags: Admin | NoScript | Loading | Stale | AllowBusy, Since: "3.0.0", Group: GroupServer, Complexity: "O(1)",
@@ -34,7 +34,7 @@ func exportCommands() []*Command {
 		{
 			Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Group: GroupServer, Complexity: "O(N) in the size of the data",
 			Summary: fmt.Sprintf("Returns all keys as a file of up to %d MiB for `redis-cli --rdb`. It reads them one by one, not from a snapshot.", maxExport>>20),
-			Wait:    e.sync, WaitOps: []*coordinator.Op{e.read},
+			Wait:    e.sync, WaitOps: []*op.Op{e.read},
 		},
 	}
 }
@@ -52,13 +52,13 @@ func runReplConf(c *Ctx) {
 }
 
 // runExport returns the record of the key in Args[0], or nothing. A record over maxExport is incomplete.
-func runExport(c *coordinator.Call) {
+func runExport(c *op.Call) {
 	if c.Exists {
 		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, dumpTypes[c.Type()], c.Args[0], c.Deadline), c, maxExport)
 	}
 }
 
-type exporter struct{ read *coordinator.Op }
+type exporter struct{ read *op.Op }
 
 func (e exporter) sync(ctx context.Context, c *Ctx) {
 	if !c.Session.Exports {

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
@@ -56,9 +57,9 @@ func (n *fakeNode) run(r *coordinator.Request) []byte {
 		o = new(version.Object)
 	}
 	key, args := sent(r)
-	c := coordinator.Call{Args: args, Key: key, DB: r.DB, Proto: r.Proto, MaxValue: coordinator.DefaultMaxValue}
+	c := op.Call{Args: args, Key: key, DB: r.DB, Proto: r.Proto, MaxValue: op.DefaultMaxValue}
 	before := n.clock
-	if err := coordinator.RunOn(r.Op, &c, o, n.now, n.nextDot); err != nil {
+	if err := op.RunOn(r.Op, &c, o, n.now, n.nextDot); err != nil {
 		panic(err)
 	}
 	if n.clock == before {
@@ -94,7 +95,7 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 	var keys []string
 	for k, o := range n.objects {
 		t, deadline := o.Shown()
-		if k.db == q.DB && t != coordinator.None && !version.Expired(deadline, n.now) && (q.Type == coordinator.None || q.Type == t) {
+		if k.db == q.DB && t != op.None && !version.Expired(deadline, n.now) && (q.Type == op.None || q.Type == t) {
 			keys = append(keys, k.key)
 		}
 	}
@@ -145,8 +146,8 @@ func (c *fakeClient) do(args ...string) string {
 	if cmd == nil {
 		return string(out)
 	}
-	request := func(op *coordinator.Op, key []byte, args [][]byte) *coordinator.Request {
-		return &coordinator.Request{Op: op, DB: c.session.DB, Proto: c.session.Proto, Key: key, Args: args, Levels: c.session.Levels}
+	request := func(operation *op.Op, key []byte, args [][]byte) *coordinator.Request {
+		return &coordinator.Request{Op: operation, DB: c.session.DB, Proto: c.session.Proto, Key: key, Args: args, Levels: c.session.Levels}
 	}
 	ctx := &Ctx{Session: c.session, Env: c.env, Args: split}
 	switch {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/resp"
 	"kvstore/server/acl"
@@ -23,7 +23,7 @@ type fakeCluster struct {
 	ring    *ring.Ring
 	self    ring.Member
 	nodes   []NodeStatus
-	levels  coordinator.Levels
+	levels  op.Levels
 	ready   error
 	counts  map[uint8]Keys
 	flushed []int
@@ -39,7 +39,7 @@ func (*fakeCluster) AllSpeak(uint16) bool { return true }
 
 func (f *fakeCluster) Expired() int64 { return 7 }
 
-func (f *fakeCluster) Replication() (int, coordinator.Levels) { return 3, f.levels }
+func (f *fakeCluster) Replication() (int, op.Levels) { return 3, f.levels }
 
 func (f *fakeCluster) FlushDB(_ context.Context, db int) error {
 	f.flushed = append(f.flushed, db)
@@ -48,7 +48,7 @@ func (f *fakeCluster) FlushDB(_ context.Context, db int) error {
 
 func (f *fakeCluster) CountKeys(_ context.Context, db uint8, slots []ring.SlotRange) (Keys, error) {
 	if f.ready != nil {
-		return Keys{}, coordinator.ErrNoQuorum
+		return Keys{}, op.ErrNoQuorum
 	}
 	if f.asked = slots; len(slots) == 1 && slots[0].First == slots[0].Last {
 		return Keys{Living: int64(slots[0].First)}, nil
@@ -137,12 +137,12 @@ func newFamily(t testing.TB, members int) *family {
 	t.Helper()
 	f := &family{fakeClient: newFakeClient(t)}
 	f.cluster = &fakeCluster{fakeNode: f.node, counts: map[uint8]Keys{},
-		levels: coordinator.Levels{R: coordinator.Quorum, W: coordinator.Quorum, Mode: coordinator.Strict}}
+		levels: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}}
 	f.cluster.self = testMember(1)
 	if members > 0 {
 		f.cluster.ring, f.cluster.nodes = testRing(t, members)
 	} else {
-		f.cluster.ready = coordinator.ErrNotReady
+		f.cluster.ready = op.ErrNotReady
 	}
 	f.config = &fakeConfig{
 		values: map[string]string{"server.listen": "127.0.0.1:7001", "server.maxclients": "10000", "server.timeout": "1m30s",

@@ -5,13 +5,13 @@ import (
 	"math"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
 // hashCommands returns Redis's hash family.
 func hashCommands() []*Command {
-	f := elementFamily{coordinator.Hash, GroupHash, CatHash}
+	f := elementFamily{op.Hash, GroupHash, CatHash}
 	return []*Command{
 		f.naming(2, 2, f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new.")),
 		f.naming(2, 2, f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET")),

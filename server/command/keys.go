@@ -1,6 +1,6 @@
 package command
 
-import "kvstore/cluster/coordinator"
+import "kvstore/cluster/op"
 
 // keyCommands returns the commands of Redis's generic family that work on keys of any type.
 func keyCommands() []*Command {
@@ -20,8 +20,8 @@ func keyCommands() []*Command {
 
 // presenceCommands returns the commands that look keys up or delete them.
 func presenceCommands() []*Command {
-	del := &Scatter{Op: &coordinator.Op{Name: "del", Write: true, Run: runDel}, Reply: GatherSum}
-	exists := &Scatter{Op: &coordinator.Op{Name: "exists", Run: runExists}, Reply: GatherSum}
+	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel}, Reply: GatherSum}
+	exists := &Scatter{Op: &op.Op{Name: "exists", Run: runExists}, Reply: GatherSum}
 	tips := []string{"request_policy:multi_shard", "response_policy:agg_sum"}
 	return []*Command{
 		manyKeys(KeyRM|KeyDelete, 1, &Command{
@@ -57,7 +57,7 @@ func presenceCommands() []*Command {
 			Name: "type", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Returns the type of the value of a key: string or none.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "type", Run: runType},
+			Op:      &op.Op{Name: "type", Run: runType},
 		}),
 	}
 }
@@ -71,31 +71,31 @@ func deadlineCommands() []*Command {
 			Name: "ttl", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)", Tips: tips, History: history,
 			Summary: "Returns the time to live of a key in seconds, -1 if it does not expire, -2 if it does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "ttl", Run: runTTL},
+			Op:      &op.Op{Name: "ttl", Run: runTTL},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "pttl", Arity: 2, Flags: ReadOnly | Fast, Since: "2.6.0", Complexity: "O(1)", Tips: tips, History: history,
 			Summary: "Returns the time to live of a key in milliseconds, -1 if it does not expire, -2 if it does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "pttl", Run: runPTTL},
+			Op:      &op.Op{Name: "pttl", Run: runPTTL},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "expiretime", Arity: 2, Flags: ReadOnly | Fast, Since: "7.0.0", Complexity: "O(1)",
 			Summary: "Returns the expiration time of a key as Unix time in seconds, -1 if it has none, -2 if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "expiretime", Run: runExpireTime},
+			Op:      &op.Op{Name: "expiretime", Run: runExpireTime},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "pexpiretime", Arity: 2, Flags: ReadOnly | Fast, Since: "7.0.0", Complexity: "O(1)",
 			Summary: "Returns the expiration time of a key as Unix time in milliseconds, -1 if it has none, -2 if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "pexpiretime", Run: runPExpireTime},
+			Op:      &op.Op{Name: "pexpiretime", Run: runPExpireTime},
 		}),
 		oneKey(KeyRW|KeyUpdate, &Command{
 			Name: "persist", Arity: 2, Flags: Write | Fast, Since: "2.2.0", Complexity: "O(1)",
 			Summary: "Removes the expiration time of a key. Returns 1 if it had one.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "persist", Write: true, Run: runPersist},
+			Op:      &op.Op{Name: "persist", Write: true, Run: runPersist},
 		}),
 	}
 }
@@ -103,7 +103,7 @@ func deadlineCommands() []*Command {
 // expireCommands returns the commands that set expiration times. They differ in the format of the
 // time.
 func expireCommands() []*Command {
-	command := func(name, since, summary string, time Arg, run func(*coordinator.Call)) *Command {
+	command := func(name, since, summary string, time Arg, run func(*op.Call)) *Command {
 		return oneKey(KeyRW|KeyUpdate, &Command{
 			Name: name, Arity: -3, Flags: Write | Fast, Since: since, Complexity: "O(1)",
 			History: []Change{{"7.0.0", "Added `NX`, `XX`, `GT` and `LT`."}},
@@ -111,7 +111,7 @@ func expireCommands() []*Command {
 			Args: []Arg{keyArg("key"), time, oneOf("condition",
 				tokenArg("nx", "NX"), tokenArg("xx", "XX"), tokenArg("gt", "GT"), tokenArg("lt", "LT"),
 			).since("7.0.0").optional()},
-			Op: &coordinator.Op{Name: name, Write: true, Run: run},
+			Op: &op.Op{Name: name, Write: true, Run: run},
 		})
 	}
 	return []*Command{

@@ -2,7 +2,7 @@ package command
 
 import (
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/rdb"
 )
@@ -15,7 +15,7 @@ func dumpCommands() []*Command {
 			Tips:    []string{"nondeterministic_output"},
 			Summary: "Returns a value in the format that `RESTORE` reads, here or in Redis.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "dump", Run: ifExists(runDump)},
+			Op:      &op.Op{Name: "dump", Run: ifExists(runDump)},
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "restore", Arity: -4, Flags: Write | DenyOOM, Categories: CatDangerous, Since: "2.6.0", Complexity: "O(N) in the size of the value",
@@ -23,13 +23,13 @@ func dumpCommands() []*Command {
 			Args: []Arg{keyArg("key"), integerArg("ttl"), stringArg("serialized-value"),
 				tokenArg("replace", "REPLACE").since("3.0.0").optional(), tokenArg("absttl", "ABSTTL").since("5.0.0").optional(),
 				integerArg("seconds").after("IDLETIME").since("5.0.0").optional(), integerArg("frequency").after("FREQ").since("5.0.0").optional()},
-			Op: &coordinator.Op{Name: "restore", Write: true, Run: runRestore},
+			Op: &op.Op{Name: "restore", Write: true, Run: runRestore},
 		}),
 	}
 }
 
-var dumpTypes = map[coordinator.Type]rdb.Type{
-	coordinator.String: rdb.String, coordinator.List: rdb.List, coordinator.Set: rdb.Set, coordinator.Hash: rdb.Hash, coordinator.SortedSet: rdb.SortedSet,
+var dumpTypes = map[op.Type]rdb.Type{
+	op.String: rdb.String, op.List: rdb.List, op.Set: rdb.Set, op.Hash: rdb.Hash, op.SortedSet: rdb.SortedSet,
 }
 
 var dumpErrors = map[error]string{
@@ -38,8 +38,8 @@ var dumpErrors = map[error]string{
 	rdb.ErrTooLarge: "ERR the value is larger than server.max_value",
 }
 
-func runDump(c *coordinator.Call) {
-	const limit = coordinator.DefaultMaxValue
+func runDump(c *op.Call) {
+	const limit = op.DefaultMaxValue
 	if b := appendDumpedValue([]byte{byte(dumpTypes[c.Type()])}, c, limit); len(b) > limit {
 		replyError(c, "ERR the value is too large for DUMP")
 	} else {
@@ -48,7 +48,7 @@ func runDump(c *coordinator.Call) {
 }
 
 // appendDumpedValue appends the value of the key. It gives up when b is longer than limit.
-func appendDumpedValue(b []byte, c *coordinator.Call, limit int) []byte {
+func appendDumpedValue(b []byte, c *op.Call, limit int) []byte {
 	t := dumpTypes[c.Type()]
 	if t == rdb.String {
 		return rdb.AppendString(b, c.Value)
@@ -76,7 +76,7 @@ func appendDumped(b []byte, t rdb.Type, e collection.Element) []byte {
 }
 
 // restoreDeadline checks the arguments of RESTORE. text is the error, or "".
-func restoreDeadline(c *coordinator.Call) (deadline int64, text string) {
+func restoreDeadline(c *op.Call) (deadline int64, text string) {
 	replace, relative, hinted := false, true, false
 	for args := c.Args[4:]; len(args) > 0; args = args[1:] {
 		switch frequency := equalFold(args[0], "freq"); {
@@ -111,7 +111,7 @@ func restoreDeadline(c *coordinator.Call) (deadline int64, text string) {
 	return deadline, text
 }
 
-func runRestore(c *coordinator.Call) {
+func runRestore(c *op.Call) {
 	deadline, text := restoreDeadline(c)
 	if text != "" {
 		replyError(c, text)
@@ -128,18 +128,18 @@ func runRestore(c *coordinator.Call) {
 		}
 	case t == rdb.String:
 		c.Put(last, deadline)
-		c.Notify(coordinator.EventGeneric, "restore")
+		c.Notify(op.EventGeneric, "restore")
 	default:
 		if restoreCollection(c, t); deadline != 0 {
 			c.Expire(deadline)
 		}
-		c.Notify(coordinator.EventGeneric, "restore")
+		c.Notify(op.EventGeneric, "restore")
 	}
 	c.Out = append(c.Out, "+OK\r\n"...)
 }
 
 // restoreCollection replaces the key by a valid payload of the given type.
-func restoreCollection(c *coordinator.Call, t rdb.Type) {
+func restoreCollection(c *op.Call, t rdb.Type) {
 	var col *collection.Copy
 	for ours, theirs := range dumpTypes {
 		if theirs == t {

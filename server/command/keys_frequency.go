@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -42,7 +42,7 @@ func (k *KeyRates) of(ctx context.Context, token ring.Token) float64 {
 }
 
 // opFrequency replies nil for a missing key, and nothing for others.
-var opFrequency = &coordinator.Op{Name: "object|freq", Run: ifExists(func(*coordinator.Call) {})}
+var opFrequency = &op.Op{Name: "object|freq", Run: ifExists(func(*op.Call) {})}
 
 func runObjectFrequency(ctx context.Context, c *Ctx) {
 	db, key := c.Session.DB, c.Args[2]

@@ -8,7 +8,7 @@ import (
 	"math"
 	"strconv"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/storage/pieces"
 )
@@ -22,30 +22,30 @@ import (
 type mover struct {
 	// fetch returns the value and deadline of a key. It is declared as a write, though it writes
 	// nothing, so that it runs on the key's soft primary.
-	fetch *coordinator.Op
+	fetch *op.Op
 	// store writes a value with a deadline: event value deadline [nx].
-	store *coordinator.Op
+	store *op.Op
 	// storeElements is store for the packed elements of a collection.
-	storeElements *coordinator.Op
+	storeElements *op.Op
 	// drop deletes the key if it still equals the fetched data: event fetched.
-	drop *coordinator.Op
+	drop *op.Op
 	// announce has only an event, which follows that of drop: event.
-	announce *coordinator.Op
+	announce *op.Op
 }
 
 func newMover() *mover {
 	return &mover{
-		fetch: &coordinator.Op{Name: "move-fetch", Write: true, Run: runFetch},
-		store: &coordinator.Op{Name: "move-store", Write: true, Run: storeWith((*coordinator.Call).Put),
+		fetch: &op.Op{Name: "move-fetch", Write: true, Run: runFetch},
+		store: &op.Op{Name: "move-store", Write: true, Run: storeWith((*op.Call).Put),
 			Depends: func(args [][]byte) bool { return len(args) > 3 }},
-		storeElements: &coordinator.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements)},
-		drop:          &coordinator.Op{Name: "move-drop", Write: true, Run: runDrop},
-		announce:      &coordinator.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
+		storeElements: &op.Op{Name: "move-store-elements", Write: true, Run: storeWith(putElements)},
+		drop:          &op.Op{Name: "move-drop", Write: true, Run: runDrop},
+		announce:      &op.Op{Name: "move-announce", Write: true, Run: runAnnounce, Protocol: 9},
 	}
 }
 
-func (m *mover) ops() []*coordinator.Op {
-	return []*coordinator.Op{m.fetch, m.store, m.storeElements, m.drop, m.announce, opFetchBatch, opStoreBatch}
+func (m *mover) ops() []*op.Op {
+	return []*op.Op{m.fetch, m.store, m.storeElements, m.drop, m.announce, opFetchBatch, opStoreBatch}
 }
 
 // appendFetched appends the data of a key. It appends nothing if the key does not exist, otherwise
@@ -54,7 +54,7 @@ func (m *mover) ops() []*coordinator.Op {
 //
 // For a collection the deadline has the bit fetchedElements. Its value is the key's digest, 8 bytes,
 // and the packed elements or an error reply.
-func appendFetched(dst []byte, c *coordinator.Call) []byte {
+func appendFetched(dst []byte, c *op.Call) []byte {
 	if !c.Exists {
 		return dst
 	}
@@ -83,22 +83,22 @@ func parseFetched(b []byte) (value []byte, deadline int64, exists bool) {
 	return b[8:], int64(binary.BigEndian.Uint64(b) &^ fetchedElements), true
 }
 
-func runFetch(c *coordinator.Call) { c.Out = appendFetched(c.Out, c) }
+func runFetch(c *op.Call) { c.Out = appendFetched(c.Out, c) }
 
-func putElements(c *coordinator.Call, elements []byte, deadline int64) {
+func putElements(c *op.Call, elements []byte, deadline int64) {
 	packed(elements).replace(c)
 	c.Expire(deadline)
 }
 
 // notifyMove names the event in Args[0]. The name of an operation there means no event.
-func notifyMove(c *coordinator.Call) {
+func notifyMove(c *op.Call) {
 	if !bytes.HasPrefix(c.Args[0], []byte("move-")) {
-		c.Notify(coordinator.EventGeneric, string(c.Args[0]))
+		c.Notify(op.EventGeneric, string(c.Args[0]))
 	}
 }
 
-func storeWith(put func(c *coordinator.Call, value []byte, deadline int64)) func(*coordinator.Call) {
-	return func(c *coordinator.Call) {
+func storeWith(put func(c *op.Call, value []byte, deadline int64)) func(*op.Call) {
+	return func(c *op.Call) {
 		deadline, ok := resp.ParseInt64(c.Args[2])
 		if !ok {
 			replyError(c, resp.ErrTextNotInteger)
@@ -114,9 +114,9 @@ func storeWith(put func(c *coordinator.Call, value []byte, deadline int64)) func
 	}
 }
 
-func runDrop(c *coordinator.Call) {
+func runDrop(c *op.Call) {
 	value, deadline, exists := parseFetched(c.Args[1])
-	same := exists && c.Type() == coordinator.String && c.Deadline == deadline && bytes.Equal(c.Value, value)
+	same := exists && c.Type() == op.String && c.Deadline == deadline && bytes.Equal(c.Value, value)
 	if hasElements(c.Args[1]) {
 		same = c.Object.Digest() == binary.BigEndian.Uint64(value)
 	}
@@ -128,7 +128,7 @@ func runDrop(c *coordinator.Call) {
 }
 
 // runAnnounce sets the deadline that the key has, because an event needs an effect.
-func runAnnounce(c *coordinator.Call) {
+func runAnnounce(c *op.Call) {
 	if c.Exists {
 		c.Expire(c.Deadline)
 		notifyMove(c)
@@ -136,7 +136,7 @@ func runAnnounce(c *coordinator.Call) {
 }
 
 // storing returns the operation that stores fetched data, and its arguments.
-func (m *mover) storing(event string, fetched []byte) (*coordinator.Op, [][]byte, error) {
+func (m *mover) storing(event string, fetched []byte) (*op.Op, [][]byte, error) {
 	value, deadline, _ := parseFetched(fetched)
 	op := m.store
 	if isTooLarge(fetched) {
@@ -212,7 +212,7 @@ func (m *mover) move(ctx context.Context, c *Ctx, nx bool) (moved, ok bool) {
 // transfer stores the fetched data of Args[1] under another key, and drops Args[1]; see move. Redis has
 // the event of the old key first, so that of the new key takes a third step if clients listen.
 func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to, fetched []byte, nx bool) (moved, ok bool) {
-	announces := c.Env.Broker.Hub.Publishes(coordinator.EventGeneric) && c.Env.Cluster.AllSpeak(m.announce.Protocol)
+	announces := c.Env.Broker.Hub.Publishes(op.EventGeneric) && c.Env.Cluster.AllSpeak(m.announce.Protocol)
 	stored := event + "_to"
 	if announces {
 		stored = m.store.Name

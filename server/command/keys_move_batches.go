@@ -9,7 +9,7 @@ import (
 	"fmt"
 	"slices"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // A collection that is too large for a transaction is copied in batches, each a write of its own. Other
@@ -34,7 +34,7 @@ func isTooLarge(fetched []byte) bool {
 
 // opFetchBatch is opPackBatch for a key whose digest is still Args[1]. Otherwise it replies with nothing.
 // Like mover.fetch it runs at the soft primary.
-var opFetchBatch = &coordinator.Op{Name: "move-fetch-batch", Write: true, Run: func(c *coordinator.Call) {
+var opFetchBatch = &op.Op{Name: "move-fetch-batch", Write: true, Run: func(c *op.Call) {
 	if c.Exists && bytes.Equal(binary.BigEndian.AppendUint64(nil, c.Object.Digest()), c.Args[1]) {
 		packBatch(c)
 	}
@@ -42,7 +42,7 @@ var opFetchBatch = &coordinator.Op{Name: "move-fetch-batch", Write: true, Run: f
 
 // opStoreBatch adds the packed elements in Args[1], and replies whether it has. Args[2] is a pair: the
 // length that the key must have, and its deadline. An empty batch is the last, and has the event Args[0].
-var opStoreBatch = &coordinator.Op{Name: "move-store-batch", Write: true, Run: func(c *coordinator.Call) {
+var opStoreBatch = &op.Op{Name: "move-store-batch", Write: true, Run: func(c *op.Call) {
 	batch := packed(c.Args[1])
 	length, deadline := parseIntPair(c.Args[2])
 	switch {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 func TestCopyInBatches(t *testing.T) {
@@ -20,14 +21,14 @@ func TestCopyInBatches(t *testing.T) {
 		fetched, _ := ctx.Do(t.Context(), newMover().fetch, 0, ctx.Args[1], []byte("move-fetch"))
 		c.node.fail = func(*coordinator.Request) error {
 			if steps++; steps == 3 && disturbance == "failure" {
-				return coordinator.ErrNoQuorum
+				return op.ErrNoQuorum
 			} else if steps == 3 && disturbance != "" {
 				c.do(strings.Fields(disturbance)...)
 			}
 			return nil
 		}
 		copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false)
-		if copied != (disturbance == "") || copied != (err == nil) || errors.Is(err, coordinator.ErrNoQuorum) {
+		if copied != (disturbance == "") || copied != (err == nil) || errors.Is(err, op.ErrNoQuorum) {
 			t.Errorf("with %q: copied %v, %v", disturbance, copied, err)
 		}
 		if copied && c.do("LRANGE", "to", "0", "-1") != c.do("LRANGE", "from", "0", "-1") {

@@ -3,34 +3,34 @@ package command
 import (
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
 // runDel uses c.Key, like all operations of Scatter commands.
-func runDel(c *coordinator.Call) {
+func runDel(c *op.Call) {
 	replyBool(c, c.Exists)
 	if c.Exists {
 		deleteKey(c)
 	}
 }
 
-func runExists(c *coordinator.Call) { replyBool(c, c.Exists) }
+func runExists(c *op.Call) { replyBool(c, c.Exists) }
 
-func runType(c *coordinator.Call) { c.Out = redcon.AppendString(c.Out, typeName(c.Type())) }
+func runType(c *op.Call) { c.Out = redcon.AppendString(c.Out, typeName(c.Type())) }
 
 // typeName returns the name of a type in replies.
-func typeName(t coordinator.Type) string {
+func typeName(t op.Type) string {
 	return [...]string{"none", "string", "hash", "set", "zset", "list"}[t]
 }
 
-func runTTL(c *coordinator.Call)         { replyDeadline(c, c.Now, true) }
-func runPTTL(c *coordinator.Call)        { replyDeadline(c, c.Now, false) }
-func runExpireTime(c *coordinator.Call)  { replyDeadline(c, 0, true) }
-func runPExpireTime(c *coordinator.Call) { replyDeadline(c, 0, false) }
+func runTTL(c *op.Call)         { replyDeadline(c, c.Now, true) }
+func runPTTL(c *op.Call)        { replyDeadline(c, c.Now, false) }
+func runExpireTime(c *op.Call)  { replyDeadline(c, 0, true) }
+func runPExpireTime(c *op.Call) { replyDeadline(c, 0, false) }
 
 // replyDeadline replies with the time from since until the key expires.
-func replyDeadline(c *coordinator.Call, since int64, seconds bool) {
+func replyDeadline(c *op.Call, since int64, seconds bool) {
 	switch {
 	case !c.Exists:
 		replyInt(c, -2)
@@ -48,7 +48,7 @@ func replyDeadline(c *coordinator.Call, since int64, seconds bool) {
 	replyInt(c, left)
 }
 
-func runPersist(c *coordinator.Call) {
+func runPersist(c *op.Call) {
 	had := c.Exists && c.Deadline != 0
 	if had {
 		setDeadline(c, 0)
@@ -56,10 +56,10 @@ func runPersist(c *coordinator.Call) {
 	replyBool(c, had)
 }
 
-func runExpire(c *coordinator.Call)    { expire(c, "expire", true, true) }
-func runPExpire(c *coordinator.Call)   { expire(c, "pexpire", true, false) }
-func runExpireAt(c *coordinator.Call)  { expire(c, "expireat", false, true) }
-func runPExpireAt(c *coordinator.Call) { expire(c, "pexpireat", false, false) }
+func runExpire(c *op.Call)    { expire(c, "expire", true, true) }
+func runPExpire(c *op.Call)   { expire(c, "pexpire", true, false) }
+func runExpireAt(c *op.Call)  { expire(c, "expireat", false, true) }
+func runPExpireAt(c *op.Call) { expire(c, "pexpireat", false, false) }
 
 // expireConditions is a set of the options that EXPIRE accepts after the time.
 type expireConditions uint8
@@ -110,7 +110,7 @@ func (e expireConditions) allow(deadline, at int64) bool {
 }
 
 // expire sets the deadline of a key. It deletes the key if the deadline has passed already.
-func expire(c *coordinator.Call, command string, relative, seconds bool) {
+func expire(c *op.Call, command string, relative, seconds bool) {
 	conditions, text := parseExpire(c.Args[3:])
 	if text != "" {
 		replyError(c, text)
@@ -139,17 +139,17 @@ func expire(c *coordinator.Call, command string, relative, seconds bool) {
 }
 
 // deleteKey removes the key.
-func deleteKey(c *coordinator.Call) {
+func deleteKey(c *op.Call) {
 	c.Remove()
-	c.Notify(coordinator.EventGeneric, "del")
+	c.Notify(op.EventGeneric, "del")
 }
 
 // setDeadline changes the deadline of the key; 0 removes it.
-func setDeadline(c *coordinator.Call, deadline int64) {
+func setDeadline(c *op.Call, deadline int64) {
 	c.Expire(deadline)
 	if deadline == 0 {
-		c.Notify(coordinator.EventGeneric, "persist")
+		c.Notify(op.EventGeneric, "persist")
 	} else {
-		c.Notify(coordinator.EventGeneric, "expire")
+		c.Notify(op.EventGeneric, "expire")
 	}
 }

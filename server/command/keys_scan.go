@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -23,9 +23,9 @@ const (
 type scanOptions struct {
 	cursor  uint64
 	count   int
-	pattern []byte           // nil matches all keys
-	typed   bool             // a type is requested
-	kind    coordinator.Type // None if that type does not exist, so that no key matches
+	pattern []byte  // nil matches all keys
+	typed   bool    // a type is requested
+	kind    op.Type // None if that type does not exist, so that no key matches
 }
 
 // parse parses the arguments of SCAN. text is the error, or "".
@@ -52,7 +52,7 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 			}
 			o.count = int(min(n, maxScanCount))
 		case equalFold(args[i], "type"):
-			for o.typed, o.kind = true, coordinator.List; o.kind != coordinator.None && !equalFold(value, typeName(o.kind)); {
+			for o.typed, o.kind = true, op.List; o.kind != op.None && !equalFold(value, typeName(o.kind)); {
 				o.kind--
 			}
 		default:
@@ -69,7 +69,7 @@ func runScan(ctx context.Context, c *Ctx) {
 		return
 	}
 	var page ScanPage
-	if !o.typed || o.kind != coordinator.None {
+	if !o.typed || o.kind != op.None {
 		var err error
 		page, err = c.scan(ctx, o.cursor, o.count, o.kind)
 		if err != nil {
@@ -84,7 +84,7 @@ func runScan(ctx context.Context, c *Ctx) {
 	c.Out = append(c.Out, body...)
 }
 
-func (c *Ctx) scan(ctx context.Context, cursor uint64, count int, kind coordinator.Type) (ScanPage, error) {
+func (c *Ctx) scan(ctx context.Context, cursor uint64, count int, kind op.Type) (ScanPage, error) {
 	page, err := c.Env.Cluster.Scan(ctx, ScanQuery{DB: c.Session.DB, Cursor: cursor, Count: count, Type: kind, Slots: c.slots(), Levels: c.levels()})
 	if err != nil {
 		return page, err
@@ -107,7 +107,7 @@ func runKeys(ctx context.Context, c *Ctx) {
 	var body []byte
 	total := 0
 	for cursor := uint64(0); ; {
-		page, err := c.scan(ctx, cursor, keysPage, coordinator.None)
+		page, err := c.scan(ctx, cursor, keysPage, op.None)
 		if err != nil {
 			c.Err = err
 			return

@@ -5,19 +5,19 @@ import (
 	"slices"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
 // sortCommands returns SORT and SORT_RO.
 func sortCommands() []*Command {
 	const options = " key [BY pattern] [LIMIT offset count] [GET pattern] ... [ASC|DESC] [ALPHA]"
-	f := elementFamily{coordinator.List, GroupGeneric, CatSet | CatSortedSet | CatList | CatDangerous}
+	f := elementFamily{op.List, GroupGeneric, CatSet | CatSortedSet | CatList | CatDangerous}
 	keys := []KeySpec{
 		keyAt(1, keyRead),
 		{Use: keyRead, Find: func([][]byte) int { return 0 }, Note: "The elements name the keys of BY and GET."},
 		{Use: keyReplaced, Note: "The last STORE names the destination.", Find: func(args [][]byte) int {
-			return parseSort(elementCall{Call: &coordinator.Call{Args: args}}, true).store
+			return parseSort(elementCall{Call: &op.Call{Args: args}}, true).store
 		}},
 	}
 	all := []*Command{
@@ -88,7 +88,7 @@ const maxSortValues = 1 << 24
 // selected returns the elements within LIMIT in the requested order, as names.
 func (o sortOptions) selected(c *keysCall) result {
 	key := c.extent(c.Args[1])
-	if key.kind == coordinator.String || key.kind == coordinator.Hash {
+	if key.kind == op.String || key.kind == op.Hash {
 		replyWrongType(c.Call)
 	}
 	from, to := min(o.offset, key.length), key.length
@@ -97,13 +97,13 @@ func (o sortOptions) selected(c *keysCall) result {
 	}
 	c.fits(to-from, key.bytesOf(to-from))
 	c.require(len(o.get) == 1 || (to-from)*len(o.get) <= maxSortValues, "ERR SORT has too many elements for so many options")
-	if o.unsorted && key.kind == coordinator.Set && (o.store != 0 || c.ctx.Tx.program.RunsScript()) {
+	if o.unsorted && key.kind == op.Set && (o.store != 0 || c.ctx.Tx.program.RunsScript()) {
 		o.unsorted, o.alpha, o.by = false, true, nil // like Redis, which needs a defined order there
 	}
 	switch {
 	case !o.unsorted:
 		return within(c.sorted(o.weighed(c, readItems(c, key, 0, key.length)), o.compare, to), from, to)
-	case key.kind == coordinator.Set && key.length <= compactNumbers:
+	case key.kind == op.Set && key.length <= compactNumbers:
 		return within(orderedIfFew(readItems(c, key, 0, key.length)), from, to)
 	case o.descending:
 		return c.sorted(countedDown(readItems(c, key, key.length-to, to-from)), compareScores, allElements)
@@ -115,7 +115,7 @@ func (o sortOptions) selected(c *keysCall) result {
 func readItems(c *keysCall, key extent, from, n int) result {
 	return func(yield func(collection.Element) bool) {
 		for e := range oneByOne(c.batches(c.Args[1], from, n)) {
-			if key.kind == coordinator.List {
+			if key.kind == op.List {
 				e.Name = e.Value
 			}
 			if !yield(collection.Element{Name: e.Name}) {
@@ -237,10 +237,10 @@ func (c *keysCall) lookUp(pattern []byte, items []collection.Element) [][]byte {
 }
 
 // opLookUp replies with a plus and a string, or the field of a hash that Args names; else with nothing.
-var opLookUp = &coordinator.Op{Name: "sort-lookup", Run: func(c *coordinator.Call) {
-	value, ok := c.Value, c.Type() == coordinator.String && len(c.Args) == 0
-	if c.Type() == coordinator.Hash && len(c.Args) > 0 {
-		value, ok = c.Collection(coordinator.Hash).Get(c.Args[0])
+var opLookUp = &op.Op{Name: "sort-lookup", Run: func(c *op.Call) {
+	value, ok := c.Value, c.Type() == op.String && len(c.Args) == 0
+	if c.Type() == op.Hash && len(c.Args) > 0 {
+		value, ok = c.Collection(op.Hash).Get(c.Args[0])
 	}
 	if ok {
 		c.Out = append(append(c.Out, '+'), value...)

@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -49,17 +49,17 @@ func (m *mover) swapKeys(c *Ctx, a, b uint8) error {
 	if err != nil {
 		return err
 	}
-	var reads, writes []coordinator.Step
+	var reads, writes []op.Step
 	for _, name := range names {
 		key := []byte(name)
-		reads = append(reads, coordinator.Step{Op: m.fetch, DB: a, Key: key}, coordinator.Step{Op: m.fetch, DB: b, Key: key})
+		reads = append(reads, op.Step{Op: m.fetch, DB: a, Key: key}, op.Step{Op: m.fetch, DB: b, Key: key})
 	}
 	if err := c.Tx.do(reads); err != nil {
 		return err
 	}
 	const noEvent = "move-swap" // see notifyMove
 	for i, read := range reads {
-		write := coordinator.Step{Op: m.drop, DB: read.DB, Key: read.Key, Args: dropArgs(noEvent, read.Out)}
+		write := op.Step{Op: m.drop, DB: read.DB, Key: read.Key, Args: dropArgs(noEvent, read.Out)}
 		if other := reads[i^1].Out; len(other) > 0 {
 			if write.Op, write.Args, err = m.storing(noEvent, other); err != nil {
 				return err
@@ -75,15 +75,15 @@ func namesIn(c *Ctx, dbs ...uint8) ([]string, error) {
 	names, size := make(map[string]bool), 0
 	for _, c.Session.DB = range dbs {
 		for cursor, more := uint64(0), true; more; more = cursor != 0 {
-			page, err := c.scan(c.Tx.Context(), cursor, keysPage, coordinator.None)
+			page, err := c.scan(c.Tx.Context(), cursor, keysPage, op.None)
 			if err != nil {
 				return nil, err
 			}
 			for _, key := range page.Keys {
 				names[string(key)], size = true, size+len(key)
 			}
-			if cursor = page.Cursor; len(names)*len(dbs) > coordinator.MaxTxnKeys || size > coordinator.MaxTxnBytes {
-				return nil, coordinator.ErrTxnTooLarge
+			if cursor = page.Cursor; len(names)*len(dbs) > op.MaxTxnKeys || size > op.MaxTxnBytes {
+				return nil, op.ErrTxnTooLarge
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 func TestKeys(t *testing.T) {
@@ -179,9 +180,9 @@ func TestRenameKeepsConcurrentWrite(t *testing.T) {
 func TestClusterErrors(t *testing.T) {
 	c := newFakeClient(t)
 	c.do("MSET", "a", "1", "b", "2")
-	failing := func(op string, nth int, err error) {
+	failing := func(operation string, nth int, err error) {
 		c.node.fail = func(r *coordinator.Request) error {
-			if r.Op.Name != op {
+			if r.Op.Name != operation {
 				return nil
 			}
 			nth--
@@ -198,30 +199,30 @@ func TestClusterErrors(t *testing.T) {
 		call string
 		want string
 	}{
-		{"get", 1, coordinator.ErrNoQuorum, "GET a", "-NOQUORUM refused: too few"},
-		{"get", 1, coordinator.ErrTimeout, "GET a", "-TIMEOUT "},
+		{"get", 1, op.ErrNoQuorum, "GET a", "-NOQUORUM refused: too few"},
+		{"get", 1, op.ErrTimeout, "GET a", "-TIMEOUT "},
 		{"get", 1, context.Canceled, "GET a", "-TIMEOUT "},
 		{"set", 1, context.DeadlineExceeded, "SET a 1", "-TIMEOUT "},
-		{"set", 1, coordinator.ErrOverloaded, "SET a 1", "-OVERLOADED refused: "},
-		{"set", 1, coordinator.ErrFull, "SET a 1", "-MISCONF refused: the disk is full\r\n"},
-		{"set", 1, coordinator.ErrShortage, "SET a 1", "-OVERLOADED refused: the node is short of file descriptors or memory\r\n"},
-		{"set", 1, coordinator.ErrReadOnly, "SET a 1", "-MISCONF refused: writes are refused after a failed flush to disk\r\n"},
-		{"set", 1, coordinator.ErrNotReady, "SET a 1", "-CLUSTERDOWN "},
-		{"set", 1, coordinator.ErrTooManySiblings, "SET a 1", "-ERR "},
-		{"set", 1, fmt.Errorf("read: %w", coordinator.ErrCorrupt), "SET a 1", "-CORRUPT read: "},
+		{"set", 1, op.ErrOverloaded, "SET a 1", "-OVERLOADED refused: "},
+		{"set", 1, op.ErrFull, "SET a 1", "-MISCONF refused: the disk is full\r\n"},
+		{"set", 1, op.ErrShortage, "SET a 1", "-OVERLOADED refused: the node is short of file descriptors or memory\r\n"},
+		{"set", 1, op.ErrReadOnly, "SET a 1", "-MISCONF refused: writes are refused after a failed flush to disk\r\n"},
+		{"set", 1, op.ErrNotReady, "SET a 1", "-CLUSTERDOWN "},
+		{"set", 1, op.ErrTooManySiblings, "SET a 1", "-ERR "},
+		{"set", 1, fmt.Errorf("read: %w", op.ErrCorrupt), "SET a 1", "-CORRUPT read: "},
 		{"set", 1, errors.New("other"), "SET a 1", "-ERR other"},
-		{"mget", 2, coordinator.ErrNoQuorum, "MGET a b", "-NOQUORUM "},
-		{"mset", 1, coordinator.ErrNoQuorum, "MSET a 1", "-NOQUORUM "},
-		{"mset", 2, coordinator.ErrNoQuorum, "MSET a 1 b 2", "-TIMEOUT some keys may have been written"},
-		{"exists", 2, coordinator.ErrNoQuorum, "EXISTS a b", "-NOQUORUM "},
-		{"del", 2, coordinator.ErrNoQuorum, "DEL x a", "-TIMEOUT some keys may have been written"},
-		{"move-fetch", 1, coordinator.ErrNoQuorum, "RENAME a c", "-NOQUORUM "},
-		{"move-store", 1, coordinator.ErrNoQuorum, "RENAME a c", "-NOQUORUM "},
-		{"move-drop", 1, coordinator.ErrNoQuorum, "RENAME a c", "-TIMEOUT some keys may have been written"},
-		{"move-store", 1, coordinator.ErrTimeout, "COPY a d", "-TIMEOUT "},
-		{"msetnx-exists", 2, coordinator.ErrNoQuorum, "MSETNX p 1 q 2", "-NOQUORUM "},
-		{"msetnx-set", 1, coordinator.ErrNoQuorum, "MSETNX p 1 q 2", "-NOQUORUM "},
-		{"msetnx-set", 2, coordinator.ErrNoQuorum, "MSETNX p 1 q 2", "-TIMEOUT some keys may have been written"},
+		{"mget", 2, op.ErrNoQuorum, "MGET a b", "-NOQUORUM "},
+		{"mset", 1, op.ErrNoQuorum, "MSET a 1", "-NOQUORUM "},
+		{"mset", 2, op.ErrNoQuorum, "MSET a 1 b 2", "-TIMEOUT some keys may have been written"},
+		{"exists", 2, op.ErrNoQuorum, "EXISTS a b", "-NOQUORUM "},
+		{"del", 2, op.ErrNoQuorum, "DEL x a", "-TIMEOUT some keys may have been written"},
+		{"move-fetch", 1, op.ErrNoQuorum, "RENAME a c", "-NOQUORUM "},
+		{"move-store", 1, op.ErrNoQuorum, "RENAME a c", "-NOQUORUM "},
+		{"move-drop", 1, op.ErrNoQuorum, "RENAME a c", "-TIMEOUT some keys may have been written"},
+		{"move-store", 1, op.ErrTimeout, "COPY a d", "-TIMEOUT "},
+		{"msetnx-exists", 2, op.ErrNoQuorum, "MSETNX p 1 q 2", "-NOQUORUM "},
+		{"msetnx-set", 1, op.ErrNoQuorum, "MSETNX p 1 q 2", "-NOQUORUM "},
+		{"msetnx-set", 2, op.ErrNoQuorum, "MSETNX p 1 q 2", "-TIMEOUT some keys may have been written"},
 	} {
 		failing(tt.op, tt.nth, tt.err)
 		if got := c.do(strings.Fields(tt.call)...); !strings.HasPrefix(got, tt.want) || !strings.HasSuffix(got, "\r\n") {
@@ -232,7 +233,7 @@ func TestClusterErrors(t *testing.T) {
 
 func TestScanErrors(t *testing.T) {
 	c := newFakeClient(t)
-	c.node.scanErr = coordinator.ErrNoQuorum
+	c.node.scanErr = op.ErrNoQuorum
 	for _, call := range []string{"SCAN 0", "KEYS *", "RANDOMKEY"} {
 		if got := c.do(strings.Fields(call)...); !strings.HasPrefix(got, "-NOQUORUM ") {
 			t.Errorf("%s: %q", call, got)

@@ -9,13 +9,13 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
 // listCommands returns Redis's list family, without the commands that wait.
 func listCommands() []*Command {
-	f := elementFamily{coordinator.List, GroupList, CatList}
+	f := elementFamily{op.List, GroupList, CatList}
 	moved := []KeySpec{keyAt(1, keyTaken), keyAt(2, keyInserted)}
 	return []*Command{
 		f.op("lpush key element ...", "1.0.0", fastGrows, keyInserted, pushItems("lpush", true), "Adds items at the head, and returns the length."),
@@ -235,7 +235,7 @@ func runMultiPop(c *keysCall) {
 	}
 	end, options, pop := c.Args[2+n], c.Args[3+n:], "rpop"
 	switch {
-	case c.kind == coordinator.SortedSet:
+	case c.kind == op.SortedSet:
 		c.either(end, "min", "max")
 		pop = "zpop" + string(end)
 	case c.either(end, "left", "right"):
@@ -259,7 +259,7 @@ func runMultiPop(c *keysCall) {
 
 // appendPopped appends the reply of a pop. ZMPOP has an array for each pair in RESP2 too.
 func (c *keysCall) appendPopped(reply []byte) {
-	if c.kind == coordinator.List || c.Proto == 3 {
+	if c.kind == op.List || c.Proto == 3 {
 		c.Out = append(c.Out, reply...)
 		return
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -22,7 +22,7 @@ func memoryCommand() *Command {
 				Summary:  "Returns the size of a key and its value on a replica in bytes, before compression.",
 				FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRO,
 				Args: []Arg{keyArg("key"), integerArg("count").after("SAMPLES").optional()},
-				Op:   &coordinator.Op{Name: "memory|usage", Run: runMemoryUsage},
+				Op:   &op.Op{Name: "memory|usage", Run: runMemoryUsage},
 			},
 			{
 				Name: "stats", Arity: 2, Since: "4.0.0", Complexity: "O(N) where N is the number of keys", Tips: tips,
@@ -48,7 +48,7 @@ func memoryCommand() *Command {
 	}
 }
 
-func runMemoryUsage(c *coordinator.Call) {
+func runMemoryUsage(c *op.Call) {
 	if options := c.Args[3:]; len(options) > 0 {
 		if len(options) != 2 || !equalFold(options[0], "samples") {
 			replyError(c, resp.ErrTextSyntax)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -36,7 +36,7 @@ func transactionCommands() []*Command {
 			Name: "watch", Arity: -2, Flags: flags, Since: "2.2.0", Complexity: "O(N) where N is the number of keys",
 			Summary: "Makes the next EXEC fail if one of the keys changes before it.",
 			Args:    []Arg{keyArg("key").multiple()},
-			Atomic:  runWatch, WaitOps: []*coordinator.Op{opMark},
+			Atomic:  runWatch, WaitOps: []*op.Op{opMark},
 		}),
 		{
 			Name: "unwatch", Arity: 1, Flags: flags, Since: "2.2.0", Complexity: "O(1)",
@@ -189,9 +189,9 @@ func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
 			m.db = db
 		}
 	}
-	if m.Size() > coordinator.MaxTxnBytes {
+	if m.Size() > op.MaxTxnBytes {
 		m.queued, m.inner, m.outer = nil, nil, nil
-		return "ERR " + coordinator.ErrTxnTooLarge.Error()
+		return "ERR " + op.ErrTxnTooLarge.Error()
 	}
 	return ""
 }

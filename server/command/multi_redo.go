@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 )
@@ -24,13 +24,13 @@ import (
 // Each key of such a transaction costs two more steps, so bulk loads go without.
 const (
 	maxRedoCommands = 16
-	maxRedoBytes    = coordinator.Large
+	maxRedoBytes    = op.Large
 )
 
 // naming says which arguments of a command name the elements that it sets or removes. The reply and the
 // effect of such a command depend on no other element. The zero naming is that of all other commands.
 type naming struct {
-	kind        coordinator.Type
+	kind        op.Type
 	first, step int
 }
 
@@ -49,7 +49,7 @@ func (c *Command) isRedoable(args [][]byte) bool {
 type redoKey struct {
 	db            uint8
 	name          []byte
-	kind          coordinator.Type
+	kind          op.Type
 	calls         callList
 	before, after []byte // states; see appendState
 }
@@ -121,7 +121,7 @@ func (t *Tx) addRedos(keys []*redoKey) {
 		return
 	}
 	for _, k := range keys {
-		t.run.Redo(coordinator.Step{Op: t.env.Table.elementRedo, DB: k.db, Proto: 2, Key: k.name, Args: [][]byte{k.calls, k.before, k.after}})
+		t.run.Redo(op.Step{Op: t.env.Table.elementRedo, DB: k.db, Proto: 2, Key: k.name, Args: [][]byte{k.calls, k.before, k.after}})
 	}
 }
 
@@ -135,14 +135,14 @@ const (
 
 // addRedoOps adds the two operations. Their first argument is the calls on their key.
 func (t *Table) addRedoOps() {
-	t.elementState = &coordinator.Op{Name: "elements-state", Elements: true, Run: func(c *coordinator.Call) { c.Out = t.appendState(c.Out, c) }}
-	t.elementRedo = &coordinator.Op{Name: "elements-redo", Write: true, Elements: true, Run: t.redo}
+	t.elementState = &op.Op{Name: "elements-state", Elements: true, Run: func(c *op.Call) { c.Out = t.appendState(c.Out, c) }}
+	t.elementRedo = &op.Op{Name: "elements-redo", Write: true, Elements: true, Run: t.redo}
 	t.addOp(t.elementState)
 	t.addOp(t.elementRedo)
 }
 
 // appendState appends the state of the key, or nothing if it is strict or has another type.
-func (t *Table) appendState(dst []byte, c *coordinator.Call) []byte {
+func (t *Table) appendState(dst []byte, c *op.Call) []byte {
 	if len(c.Args) == 0 || c.Strict() {
 		return dst
 	}
@@ -164,7 +164,7 @@ func (t *Table) appendState(dst []byte, c *coordinator.Call) []byte {
 }
 
 // redo is the redo of a key. Its arguments are the calls, and the states before and after them.
-func (t *Table) redo(c *coordinator.Call) {
+func (t *Table) redo(c *op.Call) {
 	now := t.appendState(nil, c)
 	if len(c.Args) != 3 || len(now) != stateSize || len(c.Args[1]) != stateSize || len(c.Args[2]) != stateSize {
 		return

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -43,9 +43,9 @@ type redoReplica struct {
 	version.Object
 }
 
-func (r *redoReplica) run(op *coordinator.Op, args ...[]byte) []byte {
-	c := coordinator.Call{Args: args, Proto: 2}
-	if err := coordinator.RunOn(op, &c, &r.Object, 1, func() version.Dot {
+func (r *redoReplica) run(operation *op.Op, args ...[]byte) []byte {
+	c := op.Call{Args: args, Proto: 2}
+	if err := op.RunOn(operation, &c, &r.Object, 1, func() version.Dot {
 		*r.clock++
 		return version.Dot{Node: r.node, Time: *r.clock}
 	}); err != nil {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/storage/pieces"
 )
 
@@ -71,7 +71,7 @@ func runSegment(c *Ctx) {
 	}
 	c.Out = append(c.Out, segmentRan)
 	var redoKeys []*redoKey
-	if t.Detached() && t.levels.Mode == coordinator.Sloppy {
+	if t.Detached() && t.levels.Mode == op.Sloppy {
 		redoKeys = t.env.Table.redoKeys(c.Args[1], c.Args[2])
 	}
 	t.addStates(redoKeys, false)
@@ -97,8 +97,8 @@ func runSegment(c *Ctx) {
 				endFrame(c.Out, at)
 			}
 		}
-		if len(c.Out) > coordinator.MaxTxnBytes {
-			c.Err = coordinator.ErrTxnTooLarge
+		if len(c.Out) > op.MaxTxnBytes {
+			c.Err = op.ErrTxnTooLarge
 		}
 	}
 	if c.Err != nil {

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // WATCH gets a mark of each key, and EXEC compares it with the present one. So no node keeps a table of
@@ -21,7 +21,7 @@ const (
 
 var markOfWatch, markOfExec = [][]byte{[]byte("watch")}, [][]byte{[]byte("exec")}
 
-var opMark = &coordinator.Op{Name: "watch", Run: func(c *coordinator.Call) {
+var opMark = &op.Op{Name: "watch", Run: func(c *op.Call) {
 	if len(c.Args) > 0 {
 		at := c.Vanished()
 		if bytes.Equal(c.Args[0], markOfWatch[0]) {
@@ -79,8 +79,8 @@ func (m *Multi) Watch(reply []byte, err error) error {
 		name := string(rune(db)) + string(args[0])
 		switch _, known := m.watched[name]; {
 		case known:
-		case len(m.watched) == coordinator.MaxTxnKeys:
-			err = coordinator.ErrTxnTooLarge
+		case len(m.watched) == op.MaxTxnKeys:
+			err = op.ErrTxnTooLarge
 		default:
 			m.watched[name], m.watches = struct{}{}, m.watches.add(db, args...)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/server/acl"
 	"kvstore/tests/pinned"
@@ -36,8 +36,8 @@ func TestPinnedPrograms(t *testing.T) {
 func TestPinnedMarks(t *testing.T) {
 	p, o := pinned.Open(t), new(version.Object)
 	mark := func() []byte {
-		c := new(coordinator.Call)
-		if err := coordinator.RunOn(opMark, c, o, 0, nil); err != nil {
+		c := new(op.Call)
+		if err := op.RunOn(opMark, c, o, 0, nil); err != nil {
 			t.Fatal(err)
 		}
 		return c.Out

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 )
@@ -41,7 +41,7 @@ func publish(c *Ctx, kind pubsub.Kind) {
 
 // noteMiss publishes the event keymiss for a step, if that is wanted. The events of a run are bounded
 // like its messages; further ones are dropped.
-func (t *Tx) noteMiss(s *coordinator.Step) {
+func (t *Tx) noteMiss(s *op.Step) {
 	if hub := t.env.Broker.Hub; hub.ReportsMisses() && t.missBytes < pubsub.MaxMessage {
 		const callbackSize = 64
 		t.missBytes += len(s.Key) + callbackSize

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -35,7 +35,7 @@ func quorumCommand() *Command {
 			{
 				Name: "reset", Arity: 2, Flags: flags | NoMulti, Since: ourVersion, Complexity: "O(1)",
 				Summary: "Resets the connection to the configured settings.",
-				Local:   func(c *Ctx) { c.Session.Levels = coordinator.Levels{}; c.OK() },
+				Local:   func(c *Ctx) { c.Session.Levels = op.Levels{}; c.OK() },
 			},
 			{
 				Name: "call", Arity: -5, Flags: flags | NoMulti | MovableKeys, Since: ourVersion,
@@ -116,7 +116,7 @@ const maxQuorumTimeout = time.Hour
 func runQuorumSet(c *Ctx) {
 	l := c.Session.Levels
 	for args := c.Args[2:]; len(args) > 0; {
-		if mode, err := coordinator.ParseMode(string(args[0])); err == nil {
+		if mode, err := op.ParseMode(string(args[0])); err == nil {
 			l.Mode = mode
 			args = args[1:]
 			continue
@@ -152,8 +152,8 @@ func runQuorumSet(c *Ctx) {
 
 // parseLevel parses a consistency level. It replies with an error if the level is invalid or
 // exceeds the configured N.
-func (c *Ctx) parseLevel(word []byte) (coordinator.Level, bool) {
-	l, err := coordinator.ParseLevel(string(word))
+func (c *Ctx) parseLevel(word []byte) (op.Level, bool) {
+	l, err := op.ParseLevel(string(word))
 	if err != nil {
 		c.Error(printable([]byte("ERR " + err.Error())))
 		return 0, false
@@ -174,8 +174,8 @@ func wrapped(args [][]byte) [][]byte {
 }
 
 // rewriteQuorumCall returns the command and the levels of QUORUM CALL r w command [arg ...].
-func rewriteQuorumCall(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool) {
-	for i, level := range []*coordinator.Level{&levels.R, &levels.W} {
+func rewriteQuorumCall(c *Ctx) (args [][]byte, levels op.Levels, ok bool) {
+	for i, level := range []*op.Level{&levels.R, &levels.W} {
 		if word := c.Args[2+i]; string(word) != "-" {
 			if *level, ok = c.parseLevel(word); !ok {
 				return nil, levels, false
@@ -203,16 +203,16 @@ func (c *Ctx) mayWrap(wrapper string) bool {
 
 // rewriteQuorumStrict returns the command and the levels of QUORUM STRICT command [arg ...]. It
 // refuses a command that would not be linearizable.
-func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels coordinator.Levels, ok bool) {
+func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels op.Levels, ok bool) {
 	n, configured := c.Env.Cluster.Replication()
-	levels = coordinator.Levels{Mode: coordinator.Strict}.Or(c.levels()).Or(configured)
-	for _, l := range []*coordinator.Level{&levels.R, &levels.W} {
-		if *l == coordinator.LocalOne || *l == coordinator.LocalQuorum {
+	levels = op.Levels{Mode: op.Strict}.Or(c.levels()).Or(configured)
+	for _, l := range []*op.Level{&levels.R, &levels.W} {
+		if *l == op.LocalOne || *l == op.LocalQuorum {
 			c.Error("ERR QUORUM STRICT needs a majority of all replicas, not " + l.String() + ": use QUORUM SET R quorum W quorum")
 			return nil, levels, false
 		}
 		if *l > 0 && int(*l) <= n/2+1 { // quorum remains a majority while N grows
-			*l = coordinator.Quorum
+			*l = op.Quorum
 		}
 	}
 	return wrapped(c.Args), levels, c.mayWrap("QUORUM STRICT")
@@ -220,7 +220,7 @@ func rewriteQuorumStrict(c *Ctx) (args [][]byte, levels coordinator.Levels, ok b
 
 func runQuorumLinearizable(c *Ctx) {
 	n, configured := c.Env.Cluster.Replication()
-	if l := c.levels().Or(configured); l.Mode == coordinator.Strict && l.R.IsMajority(n) && l.W.IsMajority(n) {
+	if l := c.levels().Or(configured); l.Mode == op.Strict && l.R.IsMajority(n) && l.W.IsMajority(n) {
 		c.Int(1)
 	} else {
 		c.Int(0)

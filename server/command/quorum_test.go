@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 func TestQuorum(t *testing.T) {
@@ -71,7 +72,7 @@ func TestQuorumKey(t *testing.T) {
 }
 
 // wrap resolves QUORUM CALL or STRICT as the server does.
-func (f *family) wrap(sub string, words ...string) (args string, levels coordinator.Levels, failed string) {
+func (f *family) wrap(sub string, words ...string) (args string, levels op.Levels, failed string) {
 	f.t.Helper()
 	c := &Ctx{Session: f.session, Env: f.env}
 	for _, w := range append([]string{"QUORUM", sub}, words...) {
@@ -99,14 +100,14 @@ func TestQuorumCall(t *testing.T) {
 	f := newFamily(t, 3)
 	for _, c := range []struct {
 		call, args, failed string
-		levels             coordinator.Levels
+		levels             op.Levels
 	}{
-		{call: "one all get k", args: "get k", levels: coordinator.Levels{R: coordinator.One, W: coordinator.All}},
-		{call: "- 2 SET k v EX 10", args: "SET k v EX 10", levels: coordinator.Levels{W: coordinator.Two}},
+		{call: "one all get k", args: "get k", levels: op.Levels{R: op.One, W: op.All}},
+		{call: "- 2 SET k v EX 10", args: "SET k v EX 10", levels: op.Levels{W: op.Two}},
 		{call: "- - mget a b c", args: "mget a b c"},
-		{call: "EACH_QUORUM - rename a b", args: "rename a b", levels: coordinator.Levels{R: coordinator.EachQuorum}},
-		{call: "one one vclock get k", args: "vclock get k", levels: coordinator.Levels{R: coordinator.One, W: coordinator.One}},
-		{call: "one one quorum key k", args: "quorum key k", levels: coordinator.Levels{R: coordinator.One, W: coordinator.One}},
+		{call: "EACH_QUORUM - rename a b", args: "rename a b", levels: op.Levels{R: op.EachQuorum}},
+		{call: "one one vclock get k", args: "vclock get k", levels: op.Levels{R: op.One, W: op.One}},
+		{call: "one one quorum key k", args: "quorum key k", levels: op.Levels{R: op.One, W: op.One}},
 		{call: "one one", failed: "-ERR wrong number of arguments for 'quorum|call' command"},
 		{call: "one one get", failed: "-ERR wrong number of arguments for 'get' command"},
 		{call: "one one nosuch k", failed: "-ERR unknown command 'nosuch', with args beginning with: 'k'"},
@@ -125,17 +126,17 @@ func TestQuorumCall(t *testing.T) {
 }
 
 func TestQuorumStrict(t *testing.T) {
-	const quorum, all, each, strict = coordinator.Quorum, coordinator.All, coordinator.EachQuorum, coordinator.Strict
-	type levels = coordinator.Levels
+	const quorum, all, each, strict = op.Quorum, op.All, op.EachQuorum, op.Strict
+	type levels = op.Levels
 	for _, c := range []struct {
 		call, failed  string
 		session, want levels
 	}{
-		{call: "get k", session: levels{R: 1, W: 2, Mode: coordinator.Sloppy}, want: levels{R: quorum, W: quorum, Mode: strict}},
+		{call: "get k", session: levels{R: 1, W: 2, Mode: op.Sloppy}, want: levels{R: quorum, W: quorum, Mode: strict}},
 		{call: "incr k", session: levels{R: 3, W: all, Timeout: 5}, want: levels{R: 3, W: all, Mode: strict, Timeout: 5}},
 		{call: "eval s 1 k", session: levels{W: each}, want: levels{R: quorum, W: each, Mode: strict}},
-		{call: "get k", session: levels{R: coordinator.LocalQuorum}, failed: "not local_quorum"},
-		{call: "incr k", session: levels{W: coordinator.LocalOne}, failed: "not local_one"},
+		{call: "get k", session: levels{R: op.LocalQuorum}, failed: "not local_quorum"},
+		{call: "incr k", session: levels{W: op.LocalOne}, failed: "not local_one"},
 		{call: "", failed: "wrong number of arguments for 'quorum|strict'"},
 		{call: "get", failed: "wrong number of arguments for 'get'"},
 		{call: "exec", failed: "QUORUM STRICT runs commands that name keys"},
@@ -154,18 +155,18 @@ func TestQuorumStrict(t *testing.T) {
 // the call has none.
 func TestCallLevels(t *testing.T) {
 	f := newFamily(t, 3)
-	f.session.Levels = coordinator.Levels{R: coordinator.Two, W: coordinator.Two, Timeout: time.Second}
-	var seen coordinator.Levels
+	f.session.Levels = op.Levels{R: op.Two, W: op.Two, Timeout: time.Second}
+	var seen op.Levels
 	f.node.fail = func(r *coordinator.Request) error {
 		seen = r.Levels
 		return nil
 	}
-	c := &Ctx{Session: f.session, Env: f.env, Levels: coordinator.Levels{R: coordinator.All}}
+	c := &Ctx{Session: f.session, Env: f.env, Levels: op.Levels{R: op.All}}
 	get := f.env.Table.Lookup([]byte("get"))
 	if _, err := c.Do(t.Context(), get.Op, 0, []byte("k"), []byte("get"), []byte("k")); err != nil {
 		t.Fatal(err)
 	}
-	if want := (coordinator.Levels{R: coordinator.All, W: coordinator.Two, Timeout: time.Second}); seen != want {
+	if want := (op.Levels{R: op.All, W: op.Two, Timeout: time.Second}); seen != want {
 		t.Errorf("levels %+v, want %+v", seen, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -13,7 +14,7 @@ import (
 // the key and arguments from Part. It submits them in order, all at once or in batches, and
 // combines their replies.
 type Scatter struct {
-	Op *coordinator.Op
+	Op *op.Op
 	// Reply is the way to combine the replies.
 	Reply GatherKind
 }
@@ -54,7 +55,7 @@ func (s *Scatter) Begin(out []byte, parts int) Gathering {
 // has failed.
 func (g *Gathering) Add(parts []*coordinator.Request) bool {
 	for _, p := range parts {
-		if p.Err == nil || errors.Is(p.Err, coordinator.ErrTimeout) {
+		if p.Err == nil || errors.Is(p.Err, op.ErrTimeout) {
 			g.wrote = g.wrote || p.Op.Write
 		}
 		if g.failure == nil {

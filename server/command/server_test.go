@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 func TestServer(t *testing.T) {
@@ -151,7 +151,7 @@ func TestInfoFields(t *testing.T) {
 	f := newFamily(t, 3)
 	f.cluster.counts[0], f.cluster.counts[5] = Keys{Living: 7}, Keys{Living: 8, Expiring: 2, Left: 3000}
 	f.env.Stats.Rate.Store(11)
-	f.cluster.levels.Mode = coordinator.Sloppy
+	f.cluster.levels.Mode = op.Sloppy
 	f.env.Storage = func() [][2]string { return [][2]string{{"levels", "7"}, {"odd", "a\r\nb"}} }
 	f.env.Stats.Processed.Store(9)
 	f.env.Stats.CountError([]byte("-WRONGTYPE x\r\n"))
@@ -205,7 +205,7 @@ func TestInfoSections(t *testing.T) {
 		t.Errorf("INFO cluster: %q", got)
 	}
 	full := newFamily(t, 3)
-	full.cluster.ready = coordinator.ErrFull
+	full.cluster.ready = op.ErrFull
 	if got := full.info("persistence")["persistence"]["loading"]; got != "0" {
 		t.Errorf("a node with a full disk says loading:%s", got)
 	}

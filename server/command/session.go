@@ -3,7 +3,7 @@ package command
 import (
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/acl"
 	"kvstore/server/push"
 )
@@ -36,7 +36,7 @@ type Session struct {
 	Authenticated bool
 	Account       *acl.Account // the user; nil inside a script
 	Reply         ReplyMode
-	Levels        coordinator.Levels // set by QUORUM SET; zero fields mean the configured levels
+	Levels        op.Levels // set by QUORUM SET; zero fields mean the configured levels
 	NoEvict       bool
 	NoTouch       bool
 	ReadOnly      bool         // set by READONLY, which has no effect

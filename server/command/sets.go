@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
 // setFamily returns Redis's set family.
 func setFamily() []*Command {
-	f := elementFamily{coordinator.Set, GroupSet, CatSet}
+	f := elementFamily{op.Set, GroupSet, CatSet}
 	read, stored := []KeySpec{keysFrom(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), keysFrom(2, keyRead)}
 	return []*Command{
 		f.naming(2, 1, f.op("sadd key member ...", "1.0.0", fastGrows, keyInserted, runSAdd, "Adds members, and returns how many are new.")),

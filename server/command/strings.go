@@ -1,6 +1,6 @@
 package command
 
-import "kvstore/cluster/coordinator"
+import "kvstore/cluster/op"
 
 // stringCommands returns Redis's string family, without LCS.
 func stringCommands() []*Command {
@@ -19,19 +19,19 @@ func stringCommands() []*Command {
 
 // readCommands returns the commands that return a value or a part of it.
 func readCommands() []*Command {
-	getRange := &coordinator.Op{Name: "getrange", Run: runGetRange}
+	getRange := &op.Op{Name: "getrange", Run: runGetRange}
 	return []*Command{
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Returns the value of a key, or nil.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "get", Type: coordinator.String, Run: runGet},
+			Op:      &op.Op{Name: "get", Type: op.String, Run: runGet},
 		}),
 		oneKey(KeyRO, &Command{
 			Name: "strlen", Arity: 2, Flags: ReadOnly | Fast, Since: "2.2.0", Complexity: "O(1)",
 			Summary: "Returns the length of the value of a key in bytes.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "strlen", Type: coordinator.String, Run: runStrlen},
+			Op:      &op.Op{Name: "strlen", Type: op.String, Run: runStrlen},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "getrange", Arity: 4, Flags: ReadOnly, Since: "2.4.0",
@@ -52,7 +52,7 @@ func readCommands() []*Command {
 			Name: "getdel", Arity: 2, Flags: Write | Fast, Since: "6.2.0", Complexity: "O(1)",
 			Summary:      "Returns the value of a key, then deletes the key.",
 			Args:         []Arg{keyArg("key")},
-			Op:           &coordinator.Op{Name: "getdel", Type: coordinator.String, Write: true, Run: runGetDel},
+			Op:           &op.Op{Name: "getdel", Type: op.String, Write: true, Run: runGetDel},
 			ReturnsValue: always,
 		}),
 		oneKey(KeyRW|KeyAccess|KeyUpdate, &Command{
@@ -66,7 +66,7 @@ func readCommands() []*Command {
 				timeArg("unix-time-milliseconds").after("PXAT"),
 				tokenArg("persist", "PERSIST"),
 			).optional()},
-			Op:           &coordinator.Op{Name: "getex", Write: true, Run: runGetEx},
+			Op:           &op.Op{Name: "getex", Write: true, Run: runGetEx},
 			ReturnsValue: always,
 		}),
 	}
@@ -96,7 +96,7 @@ func setCommands() []*Command {
 					timeArg("unix-time-milliseconds").after("PXAT").since("6.2.0"),
 					tokenArg("keepttl", "KEEPTTL").since("6.0.0"),
 				).optional()},
-			Op:           &coordinator.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends},
+			Op:           &op.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends},
 			ReturnsValue: setReturns,
 		}),
 		delexCommand(),
@@ -105,28 +105,28 @@ func setCommands() []*Command {
 			Deprecated: "2.6.12", ReplacedBy: "`SET` with the `NX` argument",
 			Summary: "Sets a key only if it does not exist.",
 			Args:    []Arg{keyArg("key"), stringArg("value")},
-			Op:      &coordinator.Op{Name: "setnx", Write: true, Run: runSetNX},
+			Op:      &op.Op{Name: "setnx", Write: true, Run: runSetNX},
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "setex", Arity: 4, Flags: Write | DenyOOM, Since: "2.0.0", Complexity: "O(1)",
 			Deprecated: "2.6.12", ReplacedBy: "`SET` with the `EX` argument",
 			Summary: "Sets a key with a time to live in seconds.",
 			Args:    []Arg{keyArg("key"), integerArg("seconds"), stringArg("value")},
-			Op:      &coordinator.Op{Name: "setex", Write: true, Run: runSetEx, Depends: coordinator.Never},
+			Op:      &op.Op{Name: "setex", Write: true, Run: runSetEx, Depends: op.Never},
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "psetex", Arity: 4, Flags: Write | DenyOOM, Since: "2.6.0", Complexity: "O(1)",
 			Deprecated: "2.6.12", ReplacedBy: "`SET` with the `PX` argument",
 			Summary: "Sets a key with a time to live in milliseconds.",
 			Args:    []Arg{keyArg("key"), integerArg("milliseconds"), stringArg("value")},
-			Op:      &coordinator.Op{Name: "psetex", Write: true, Run: runPSetEx, Depends: coordinator.Never},
+			Op:      &op.Op{Name: "psetex", Write: true, Run: runPSetEx, Depends: op.Never},
 		}),
 		oneKey(KeyRW|KeyAccess|KeyUpdate, &Command{
 			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Deprecated: "6.2.0", ReplacedBy: "`SET` with the `!GET` argument",
 			Summary:      "Sets a key and returns its old value.",
 			Args:         []Arg{keyArg("key"), stringArg("value")},
-			Op:           &coordinator.Op{Name: "getset", Type: coordinator.String, Write: true, Run: runGetSet},
+			Op:           &op.Op{Name: "getset", Type: op.String, Write: true, Run: runGetSet},
 			ReturnsValue: always,
 		}),
 	}
@@ -140,14 +140,14 @@ func editCommands() []*Command {
 			Complexity: "O(N) where N is the length of the resulting value",
 			Summary:    "Appends a string to a value. Creates the key if it does not exist.",
 			Args:       []Arg{keyArg("key"), stringArg("value")},
-			Op:         &coordinator.Op{Name: "append", Type: coordinator.String, Write: true, Run: runAppend},
+			Op:         &op.Op{Name: "append", Type: op.String, Write: true, Run: runAppend},
 		}),
 		oneKey(KeyRW|KeyUpdate, &Command{
 			Name: "setrange", Arity: 4, Flags: Write | DenyOOM, Since: "2.2.0",
 			Complexity: "O(N) where N is the length of the resulting value",
 			Summary:    "Overwrites a part of a value, starting at an offset. Fills a gap with zero bytes.",
 			Args:       []Arg{keyArg("key"), integerArg("offset"), stringArg("value")},
-			Op:         &coordinator.Op{Name: "setrange", Write: true, Run: runSetRange},
+			Op:         &op.Op{Name: "setrange", Write: true, Run: runSetRange},
 		}),
 	}
 }
@@ -160,31 +160,31 @@ func counterCommands() []*Command {
 			Name: "incr", Arity: 2, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Adds one to the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "incr", Write: true, Run: runIncr},
+			Op:      &op.Op{Name: "incr", Write: true, Run: runIncr},
 		}),
 		oneKey(use, &Command{
 			Name: "decr", Arity: 2, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Subtracts one from the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &coordinator.Op{Name: "decr", Write: true, Run: runDecr},
+			Op:      &op.Op{Name: "decr", Write: true, Run: runDecr},
 		}),
 		oneKey(use, &Command{
 			Name: "incrby", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Adds a number to the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key"), integerArg("increment")},
-			Op:      &coordinator.Op{Name: "incrby", Write: true, Run: runIncrBy},
+			Op:      &op.Op{Name: "incrby", Write: true, Run: runIncrBy},
 		}),
 		oneKey(use, &Command{
 			Name: "decrby", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Subtracts a number from the integer value of a key. Uses 0 as initial value if the key does not exist.",
 			Args:    []Arg{keyArg("key"), integerArg("decrement")},
-			Op:      &coordinator.Op{Name: "decrby", Write: true, Run: runDecrBy},
+			Op:      &op.Op{Name: "decrby", Write: true, Run: runDecrBy},
 		}),
 		oneKey(use, &Command{
 			Name: "incrbyfloat", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "2.6.0", Complexity: "O(1)",
 			Summary: "Adds a number to the floating point value of a key. The result is a plain value, not a counter.",
 			Args:    []Arg{keyArg("key"), doubleArg("increment")},
-			Op:      &coordinator.Op{Name: "incrbyfloat", Type: coordinator.String, Write: true, Run: runIncrByFloat},
+			Op:      &op.Op{Name: "incrbyfloat", Type: op.String, Write: true, Run: runIncrByFloat},
 		}),
 	}
 }
@@ -200,7 +200,7 @@ func batchCommands() []*Command {
 			Tips:       []string{"request_policy:multi_shard"},
 			Summary:    "Returns the values of several keys, and nil for keys that do not exist.",
 			Args:       []Arg{keyArg("key").multiple()},
-			Scatter:    &Scatter{Op: &coordinator.Op{Name: "mget", Run: runGet}, Reply: GatherArray},
+			Scatter:    &Scatter{Op: &op.Op{Name: "mget", Run: runGet}, Reply: GatherArray},
 			Isolated:   true,
 		}),
 		manyKeys(KeyOW|KeyUpdate, 2, &Command{
@@ -209,7 +209,7 @@ func batchCommands() []*Command {
 			Tips:       []string{"request_policy:multi_shard", "response_policy:all_succeeded"},
 			Summary:    "Sets several keys. It is atomic if they have one slot.",
 			Args:       []Arg{pairs},
-			Scatter:    &Scatter{Op: &coordinator.Op{Name: "mset", Write: true, Run: runMSetPart, Depends: coordinator.Never}, Reply: GatherOK},
+			Scatter:    &Scatter{Op: &op.Op{Name: "mset", Write: true, Run: runMSetPart, Depends: op.Never}, Reply: GatherOK},
 			Isolated:   true,
 		}),
 		manyKeys(KeyOW|KeyInsert, 2, &Command{

@@ -6,15 +6,15 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/resp"
 )
 
-func runIncr(c *coordinator.Call) { count(c, 1) }
-func runDecr(c *coordinator.Call) { count(c, -1) }
+func runIncr(c *op.Call) { count(c, 1) }
+func runDecr(c *op.Call) { count(c, -1) }
 
-func runIncrBy(c *coordinator.Call) {
+func runIncrBy(c *op.Call) {
 	delta, ok := resp.ParseInt64(c.Args[2])
 	if !ok {
 		replyError(c, resp.ErrTextNotInteger)
@@ -23,7 +23,7 @@ func runIncrBy(c *coordinator.Call) {
 	count(c, delta)
 }
 
-func runDecrBy(c *coordinator.Call) {
+func runDecrBy(c *op.Call) {
 	delta, ok := resp.ParseInt64(c.Args[2])
 	switch {
 	case !ok:
@@ -37,7 +37,7 @@ func runDecrBy(c *coordinator.Call) {
 
 // count adds delta to the key as a counter, so that concurrent increments on other nodes are kept.
 // The reply is the sum that this replica sees.
-func count(c *coordinator.Call, delta int64) {
+func count(c *op.Call, delta int64) {
 	if refusesType(c) {
 		return
 	}
@@ -59,7 +59,7 @@ func count(c *coordinator.Call, delta int64) {
 		c.Buf = strconv.AppendInt(c.Buf[:0], value+delta, 10)
 		c.Put(c.Buf, currentDeadline(c))
 	}
-	c.Notify(coordinator.EventString, "incrby")
+	c.Notify(op.EventString, "incrby")
 	replyInt(c, value+delta)
 }
 
@@ -80,7 +80,7 @@ func overflows(a, b int64) bool {
 	return b < 0 && a < math.MinInt64-b || b > 0 && a > math.MaxInt64-b
 }
 
-func runIncrByFloat(c *coordinator.Call) {
+func runIncrByFloat(c *op.Call) {
 	value := []byte("0")
 	if c.Exists {
 		value = c.Value
@@ -92,6 +92,6 @@ func runIncrByFloat(c *coordinator.Call) {
 	}
 	c.Buf = sum
 	c.Put(sum, currentDeadline(c))
-	c.Notify(coordinator.EventString, "incrbyfloat")
+	c.Notify(op.EventString, "incrbyfloat")
 	c.Out = redcon.AppendBulk(c.Out, sum)
 }

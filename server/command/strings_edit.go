@@ -1,12 +1,12 @@
 package command
 
 import (
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/storage/pieces"
 )
 
-func runAppend(c *coordinator.Call) {
+func runAppend(c *op.Call) {
 	if c.Exists && len(c.Value)+len(c.Args[2]) > c.MaxValue {
 		replyError(c, resp.ErrTextTooLong)
 		return
@@ -18,10 +18,10 @@ func runAppend(c *coordinator.Call) {
 	c.Buf = append(c.Buf, c.Args[2]...)
 	replyInt(c, int64(len(c.Buf)))
 	c.Put(c.Buf, currentDeadline(c))
-	c.Notify(coordinator.EventString, "append")
+	c.Notify(op.EventString, "append")
 }
 
-func runSetRange(c *coordinator.Call) {
+func runSetRange(c *op.Call) {
 	offset, ok := resp.ParseInt64(c.Args[2])
 	if !ok {
 		replyError(c, resp.ErrTextNotInteger)
@@ -50,7 +50,7 @@ func runSetRange(c *coordinator.Call) {
 	c.Buf = overwrite(c.Buf[:0], value, int(offset), part)
 	replyInt(c, int64(len(c.Buf)))
 	c.Put(c.Buf, currentDeadline(c))
-	c.Notify(coordinator.EventString, "setrange")
+	c.Notify(op.EventString, "setrange")
 }
 
 // overwrite appends value to dst, with part at offset. It fills a gap with zero bytes.
@@ -64,7 +64,7 @@ func overwrite(dst, value []byte, offset int, part []byte) []byte {
 }
 
 // currentDeadline returns the deadline of a key that is changed, not replaced.
-func currentDeadline(c *coordinator.Call) int64 {
+func currentDeadline(c *op.Call) int64 {
 	if c.Exists {
 		return c.Deadline
 	}

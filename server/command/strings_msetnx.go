@@ -3,27 +3,27 @@ package command
 import (
 	"context"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // mSetNX implements MSETNX in two passes. The first checks that no key exists. The second sets each
 // key, unless it exists by now. Both are one transaction, unless they are too large for one. Then
 // another client may create a key between the passes: the reply is 0, and the keys before it are set.
 type mSetNX struct {
-	exists *coordinator.Op // declared as a write, so that it runs on the key's soft primary
-	set    *coordinator.Op
+	exists *op.Op // declared as a write, so that it runs on the key's soft primary
+	set    *op.Op
 }
 
 func newMSetNX() *mSetNX {
 	return &mSetNX{
-		exists: &coordinator.Op{Name: "msetnx-exists", Write: true, Run: runExists},
-		set:    &coordinator.Op{Name: "msetnx-set", Write: true, Run: runMSetNXPart},
+		exists: &op.Op{Name: "msetnx-exists", Write: true, Run: runExists},
+		set:    &op.Op{Name: "msetnx-set", Write: true, Run: runMSetNXPart},
 	}
 }
 
-func (m *mSetNX) ops() []*coordinator.Op { return []*coordinator.Op{m.exists, m.set} }
+func (m *mSetNX) ops() []*op.Op { return []*op.Op{m.exists, m.set} }
 
-func runMSetNXPart(c *coordinator.Call) {
+func runMSetNXPart(c *op.Call) {
 	replyBool(c, !c.Exists)
 	if !c.Exists {
 		setValue(c, c.Args[1], 0)

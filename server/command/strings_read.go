@@ -3,13 +3,13 @@ package command
 import (
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
 // replyValue replies with the value of the key, or nil.
-func replyValue(c *coordinator.Call) {
-	if c.Type() == coordinator.String {
+func replyValue(c *op.Call) {
+	if c.Type() == op.String {
 		c.Out = resp.AppendBulk(c.Out, c.Value)
 	} else {
 		c.Out = resp.AppendNull(c.Out, c.Proto)
@@ -18,19 +18,19 @@ func replyValue(c *coordinator.Call) {
 
 // refusesType replies WRONGTYPE if the key holds no string, and reports whether it did. It takes the
 // place of Op.Type in commands whose arguments Redis checks first.
-func refusesType(c *coordinator.Call) bool {
-	wrong := c.Exists && c.Type() != coordinator.String
+func refusesType(c *op.Call) bool {
+	wrong := c.Exists && c.Type() != op.String
 	if wrong {
 		replyWrongType(c)
 	}
 	return wrong
 }
 
-func replyError(c *coordinator.Call, text string) { c.Out = redcon.AppendError(c.Out, text) }
+func replyError(c *op.Call, text string) { c.Out = redcon.AppendError(c.Out, text) }
 
-func replyInt(c *coordinator.Call, n int64) { c.Out = redcon.AppendInt(c.Out, n) }
+func replyInt(c *op.Call, n int64) { c.Out = redcon.AppendInt(c.Out, n) }
 
-func replyBool(c *coordinator.Call, yes bool) {
+func replyBool(c *op.Call, yes bool) {
 	if yes {
 		c.Out = append(c.Out, ":1\r\n"...)
 	} else {
@@ -38,18 +38,18 @@ func replyBool(c *coordinator.Call, yes bool) {
 	}
 }
 
-func runGet(c *coordinator.Call) { replyValue(c) }
+func runGet(c *op.Call) { replyValue(c) }
 
-func runStrlen(c *coordinator.Call) { replyInt(c, int64(len(c.Value))) }
+func runStrlen(c *op.Call) { replyInt(c, int64(len(c.Value))) }
 
-func runGetDel(c *coordinator.Call) {
+func runGetDel(c *op.Call) {
 	replyValue(c)
 	if c.Exists {
 		deleteKey(c)
 	}
 }
 
-func runGetRange(c *coordinator.Call) {
+func runGetRange(c *op.Call) {
 	start, ok1 := resp.ParseInt64(c.Args[2])
 	end, ok2 := resp.ParseInt64(c.Args[3])
 	if !ok1 || !ok2 {
@@ -86,7 +86,7 @@ func byteRange(value []byte, start, end int64) []byte {
 	return value[start : end+1]
 }
 
-func runGetEx(c *coordinator.Call) {
+func runGetEx(c *op.Call) {
 	var o setOptions
 	if !o.parse(c.Args[2:], optionsOfGetEx) {
 		replyError(c, resp.ErrTextSyntax)
@@ -96,7 +96,7 @@ func runGetEx(c *coordinator.Call) {
 		return
 	}
 	if len(c.Args) == 2 {
-		c.Settle()
+		c.ForceWrite()
 	}
 	if !c.Exists {
 		replyValue(c)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -161,12 +161,12 @@ func absolute(t, now int64, relative, seconds bool) (at int64, ok bool) {
 	return t, true
 }
 
-func replyBadExpire(c *coordinator.Call, command string) {
+func replyBadExpire(c *op.Call, command string) {
 	replyError(c, "ERR invalid expire time in '"+command+"' command")
 }
 
 // replyBadDeadline replies with the error for an invalid expiration time.
-func replyBadDeadline(c *coordinator.Call, number []byte, command string) {
+func replyBadDeadline(c *op.Call, number []byte, command string) {
 	if _, ok := resp.ParseInt64(number); !ok {
 		replyError(c, resp.ErrTextNotInteger)
 		return
@@ -174,7 +174,7 @@ func replyBadDeadline(c *coordinator.Call, number []byte, command string) {
 	replyBadExpire(c, command)
 }
 
-func runSet(c *coordinator.Call) {
+func runSet(c *op.Call) {
 	if len(c.Args) == 3 {
 		setValue(c, c.Args[2], 0)
 		c.Out = redcon.AppendOK(c.Out)
@@ -190,7 +190,7 @@ func runSet(c *coordinator.Call) {
 		replyBadDeadline(c, o.expiry, "set")
 		return
 	}
-	if (o.has(optIfEq) || o.has(optGet)) && c.Exists && c.Type() != coordinator.String {
+	if (o.has(optIfEq) || o.has(optGet)) && c.Exists && c.Type() != op.String {
 		replyWrongType(c)
 		return
 	}
@@ -206,18 +206,18 @@ func runSet(c *coordinator.Call) {
 	switch {
 	case set && o.has(optKeepTTL):
 		c.Put(c.Args[2], currentDeadline(c))
-		c.Notify(coordinator.EventString, "set")
+		c.Notify(op.EventString, "set")
 	case set:
 		setValue(c, c.Args[2], deadline)
 	}
 }
 
 // setValue replaces the key by a string with a new deadline, 0 for none.
-func setValue(c *coordinator.Call, value []byte, deadline int64) {
+func setValue(c *op.Call, value []byte, deadline int64) {
 	c.Put(value, deadline)
-	c.Notify(coordinator.EventString, "set")
+	c.Notify(op.EventString, "set")
 	if deadline != 0 {
-		c.Notify(coordinator.EventGeneric, "expire")
+		c.Notify(op.EventGeneric, "expire")
 	}
 }
 
@@ -245,18 +245,18 @@ func setHas(args [][]byte, opt options) bool {
 
 func always([][]byte) bool { return true }
 
-func runSetNX(c *coordinator.Call) {
+func runSetNX(c *op.Call) {
 	replyBool(c, !c.Exists)
 	if !c.Exists {
 		setValue(c, c.Args[2], 0)
 	}
 }
 
-func runSetEx(c *coordinator.Call)  { setFor(c, optEX, "setex") }
-func runPSetEx(c *coordinator.Call) { setFor(c, optPX, "psetex") }
+func runSetEx(c *op.Call)  { setFor(c, optEX, "setex") }
+func runPSetEx(c *op.Call) { setFor(c, optPX, "psetex") }
 
 // setFor implements SETEX and PSETEX, whose time to live precedes the value.
-func setFor(c *coordinator.Call, unit options, command string) {
+func setFor(c *op.Call, unit options, command string) {
 	o := setOptions{given: unit, expiry: c.Args[2]}
 	deadline, ok := o.deadline(c.Now)
 	if !ok {
@@ -267,13 +267,13 @@ func setFor(c *coordinator.Call, unit options, command string) {
 	c.Out = redcon.AppendOK(c.Out)
 }
 
-func runGetSet(c *coordinator.Call) {
+func runGetSet(c *op.Call) {
 	replyValue(c)
 	setValue(c, c.Args[2], 0)
 }
 
 // runMSetPart sets one of several keys. Its arguments are the key and the value.
-func runMSetPart(c *coordinator.Call) {
+func runMSetPart(c *op.Call) {
 	setValue(c, c.Args[1], 0)
 	c.Out = redcon.AppendOK(c.Out)
 }

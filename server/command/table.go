@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -16,13 +16,13 @@ import (
 type Table struct {
 	sorted  []*Command // by name
 	all     []*Command // commands and subcommands by Index
-	ops     []*coordinator.Op
+	ops     []*op.Op
 	buckets []*Command // hash table with open addressing over hashName; its length is a power of two
 	mask    uint32
 	exec    *Command
 
-	elementState, elementRedo *coordinator.Op // see addRedoOps
-	multis                    sync.Pool       // *Multi
+	elementState, elementRedo *op.Op    // see addRedoOps
+	multis                    sync.Pool // *Multi
 }
 
 // families returns all commands. Each family is a function in its own file.
@@ -112,7 +112,7 @@ func (t *Table) finalize(c *Command, container string) {
 }
 
 // operations returns the operations that the command may run on keys.
-func (c *Command) operations() []*coordinator.Op {
+func (c *Command) operations() []*op.Op {
 	ops := c.WaitOps
 	if c.Op != nil {
 		ops = append(ops, c.Op)
@@ -123,19 +123,19 @@ func (c *Command) operations() []*coordinator.Op {
 	return ops
 }
 
-func (t *Table) addOp(op *coordinator.Op) {
+func (t *Table) addOp(operation *op.Op) {
 	for _, o := range t.ops {
-		if o == op {
+		if o == operation {
 			return
 		}
-		if o.Name == op.Name {
-			panic("two operations are named " + op.Name)
+		if o.Name == operation.Name {
+			panic("two operations are named " + operation.Name)
 		}
 	}
-	if op.Type != coordinator.None {
-		op.WrongType = replyWrongType
+	if operation.Type != op.None {
+		operation.WrongType = replyWrongType
 	}
-	t.ops = append(t.ops, op)
+	t.ops = append(t.ops, operation)
 }
 
 // validate returns what is wrong with a declaration, or "".
@@ -220,7 +220,7 @@ func (t *Table) All() []*Command { return t.sorted }
 
 // Ops returns all operations on keys, each with a unique name. All nodes of a cluster need the same
 // ones.
-func (t *Table) Ops() []*coordinator.Op { return t.ops }
+func (t *Table) Ops() []*op.Op { return t.ops }
 
 // Len returns the number of commands and subcommands. Every Index is below it.
 func (t *Table) Len() int { return len(t.all) }

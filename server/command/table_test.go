@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -63,8 +63,8 @@ func TestResolve(t *testing.T) {
 }
 
 func TestTableRefusesMistakes(t *testing.T) {
-	op := &coordinator.Op{Name: "x", Run: runGet}
-	good := func() *Command { return oneKey(KeyRO, &Command{Name: "x", Arity: 2, Op: op}) }
+	operation := &op.Op{Name: "x", Run: runGet}
+	good := func() *Command { return oneKey(KeyRO, &Command{Name: "x", Arity: 2, Op: operation}) }
 	newTable([]*Command{good()})
 	for name, spoil := range map[string]func(c *Command){
 		"upper case":     func(c *Command) { c.Name = "X" },
@@ -75,7 +75,7 @@ func TestTableRefusesMistakes(t *testing.T) {
 		"no step":        func(c *Command) { c.Step = 0 },
 		"writes":         func(c *Command) { c.Flags |= Write },
 		"operation twice": func(c *Command) {
-			c.WaitOps = []*coordinator.Op{{Name: "x"}}
+			c.WaitOps = []*op.Op{{Name: "x"}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -168,14 +168,14 @@ func hotPaths() map[string]func() {
 		"resolve": func() { table.Resolve(nil, [][]byte{names[0], names[1]}) },
 	}
 	for _, call := range []string{"get key", "set key value", "set key value EX 100 XX GET", "incrby key 5", "append key value", "ttl key"} {
-		c := &coordinator.Call{Now: testNow, MaxValue: coordinator.DefaultMaxValue, Object: new(version.Object), Exists: true, Value: []byte("12345"), Out: make([]byte, 0, 128), Buf: make([]byte, 0, 128)}
+		c := &op.Call{Now: testNow, MaxValue: op.DefaultMaxValue, Object: new(version.Object), Exists: true, Value: []byte("12345"), Out: make([]byte, 0, 128), Buf: make([]byte, 0, 128)}
 		for word := range strings.FieldsSeq(call) {
 			c.Args = append(c.Args, []byte(word))
 		}
-		op := table.Lookup(c.Args[0]).Op
+		operation := table.Lookup(c.Args[0]).Op
 		paths[call] = func() {
 			c.Out = c.Out[:0]
-			op.Run(c)
+			operation.Run(c)
 		}
 	}
 	return paths
@@ -213,14 +213,14 @@ func TestTooManyOptions(t *testing.T) {
 // Operations on strings that check no argument first declare their type, and have the reply of Redis for keys of other types.
 func TestTypesOfOperations(t *testing.T) {
 	var names []string
-	for _, op := range NewTable().ops {
-		if op.Type == coordinator.None {
+	for _, operation := range NewTable().ops {
+		if operation.Type == op.None {
 			continue
 		}
-		names = append(names, op.Name)
-		var c coordinator.Call
-		if op.WrongType(&c); !strings.HasPrefix(string(c.Out), "-WRONGTYPE ") {
-			t.Errorf("%s: %q", op.Name, c.Out)
+		names = append(names, operation.Name)
+		var c op.Call
+		if operation.WrongType(&c); !strings.HasPrefix(string(c.Out), "-WRONGTYPE ") {
+			t.Errorf("%s: %q", operation.Name, c.Out)
 		}
 	}
 	slices.Sort(names)

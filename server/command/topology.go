@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -29,8 +29,8 @@ type Topology interface {
 	Self() ring.Member
 	Nodes() []NodeStatus
 	Ready() error // nil if the node is in a ring and serves requests
-	SetReplication(l coordinator.Levels)
-	Replication() (n int, l coordinator.Levels) // as configured
+	SetReplication(l op.Levels)
+	Replication() (n int, l op.Levels) // as configured
 }
 
 // Types of package cluster that Topology uses.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/server/acl"
 )
@@ -22,10 +22,10 @@ type Tx struct {
 
 	user    *acl.User // decoded from User when it is first needed
 	program *Command  // that the client has sent
-	run     coordinator.Tx
+	run     op.Tx
 	env     *Env
 	session Session
-	levels  coordinator.Levels
+	levels  op.Levels
 	script  scriptHost
 	own     ownWrites
 	txMemory
@@ -35,13 +35,13 @@ type Tx struct {
 	trackedAt    ring.NodeID // the node of the client, if that tracks what it reads
 	counted      []countedCommand
 	hits, misses uint32
-	rest         coordinator.Ticket // see continueIn
+	rest         op.Ticket // see continueIn
 }
 
 // txMemory is what the runs of a pooled Tx reuse.
 type txMemory struct {
-	step   [1]coordinator.Step
-	steps  []coordinator.Step // that wait for runSteps
+	step   [1]op.Step
+	steps  []op.Step // that wait for runSteps
 	batch  []batched
 	args   [][]byte // of the commands in batch
 	frames [3]Ctx   // of nested commands: EXEC, a script, its command
@@ -60,9 +60,9 @@ func (t *Tx) reset() (small bool) {
 		s := &t.steps[:i+1][i]
 		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
 	}
-	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, coordinator.Ticket{}
+	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, op.Ticket{}
 	clear(t.args[:cap(t.args)])
-	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, coordinator.Step{}, 0, 0
+	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, op.Step{}, 0, 0
 	t.steps, t.batch, t.args, t.counted = t.steps[:0], t.batch[:0], t.args[:0], t.counted[:0]
 	return size <= maxPooledTx
 }
@@ -123,7 +123,7 @@ func (t *Tx) Discard() {
 func (t *Tx) AfterCommit(fn func()) { t.run.AfterCommit(fn) }
 
 // continueIn has pages follow the reply of the program. Unless it fails, it takes them over.
-func (t *Tx) continueIn(rest coordinator.Pages) (err error) {
+func (t *Tx) continueIn(rest op.Pages) (err error) {
 	t.rest, err = t.run.Continue(rest)
 	return err
 }
@@ -133,14 +133,14 @@ func (t *Tx) Context() context.Context { return t.run.Context() }
 
 // Do runs an operation of the table on a key, and appends its reply to out. If the key has another
 // soft primary than this node, that takes a round trip.
-func (t *Tx) Do(out []byte, op *coordinator.Op, db uint8, key []byte, args ...[]byte) ([]byte, error) {
-	t.step[0] = coordinator.Step{Op: op, DB: db, Proto: t.session.Proto, Key: key, Args: args, Out: out}
+func (t *Tx) Do(out []byte, operation *op.Op, db uint8, key []byte, args ...[]byte) ([]byte, error) {
+	t.step[0] = op.Step{Op: operation, DB: db, Proto: t.session.Proto, Key: key, Args: args, Out: out}
 	err := t.do(t.step[:])
 	return t.step[0].Out, err
 }
 
 // do runs steps, and notes their writes.
-func (t *Tx) do(steps []coordinator.Step) error {
+func (t *Tx) do(steps []op.Step) error {
 	err := t.run.Do(steps)
 	for i := 0; err == nil && i < len(steps) && t.Detached(); i++ {
 		if steps[i].Op.Write {
@@ -228,7 +228,7 @@ func (t *Tx) call(out []byte, fn func(*Ctx), args [][]byte) ([]byte, error) {
 }
 
 // addStep adds an operation in the selected database to those that runSteps runs.
-func (t *Tx) addStep(op *coordinator.Op, key []byte, args [][]byte) {
+func (t *Tx) addStep(op *op.Op, key []byte, args [][]byte) {
 	t.steps = slices.Grow(t.steps, 1)[:len(t.steps)+1]
 	s := &t.steps[len(t.steps)-1]
 	s.Op, s.DB, s.Proto, s.Key, s.Args, s.Out = op, t.session.DB, t.session.Proto, key, args, s.Out[:0]
@@ -249,14 +249,14 @@ func (t *Tx) addSteps(cmd *Command, args [][]byte) int {
 }
 
 // runSteps runs the added operations together. The result is valid until the next one is added.
-func (t *Tx) runSteps() ([]coordinator.Step, error) {
+func (t *Tx) runSteps() ([]op.Step, error) {
 	steps := t.steps
 	t.steps = steps[:0]
 	return steps, t.do(steps)
 }
 
 // appendReply appends the reply of a command whose steps have run.
-func (t *Tx) appendReply(out []byte, cmd *Command, steps []coordinator.Step) []byte {
+func (t *Tx) appendReply(out []byte, cmd *Command, steps []op.Step) []byte {
 	for i := 0; i < len(steps) && !cmd.Writes(); i++ {
 		if t.countLookup(steps[i].Found); !steps[i].Found {
 			t.noteMiss(&steps[i])

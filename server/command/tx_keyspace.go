@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // ownWrites is the keys that a run may have written. Nothing is stored before the run ends, so DBSIZE,
@@ -27,12 +27,12 @@ type ownWrite struct {
 }
 
 // is reports whether the key exists now, and has a type unless that is None.
-func (w ownWrite) is(kind coordinator.Type) bool {
-	return w.kind != "none" && (kind == coordinator.None || w.kind == typeName(kind))
+func (w ownWrite) is(kind op.Type) bool {
+	return w.kind != "none" && (kind == op.None || w.kind == typeName(kind))
 }
 
 // note takes a step that has run and may have written.
-func (o *ownWrites) note(s *coordinator.Step) {
+func (o *ownWrites) note(s *op.Step) {
 	key := storedKey{s.DB, string(s.Key)}
 	w, known := o.keys[key]
 	if known && w.kind == "" {
@@ -60,10 +60,10 @@ func (t *Tx) written() (map[storedKey]ownWrite, error) {
 	if t == nil {
 		return nil, nil
 	}
-	o, op := &t.own, t.env.Table.Lookup([]byte("type")).Op
-	steps := make([]coordinator.Step, len(o.changed))
+	o, operation := &t.own, t.env.Table.Lookup([]byte("type")).Op
+	steps := make([]op.Step, len(o.changed))
 	for i, key := range o.changed {
-		steps[i] = coordinator.Step{Op: op, DB: key.db, Key: []byte(key.name)}
+		steps[i] = op.Step{Op: operation, DB: key.db, Key: []byte(key.name)}
 	}
 	if err := t.run.Do(steps); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (c *Ctx) correctCount(n int64) (int64, error) {
 	written, err := c.Tx.written()
 	for key, w := range written {
 		switch {
-		case key.db != c.Session.DB || w.existed == w.is(coordinator.None):
+		case key.db != c.Session.DB || w.existed == w.is(op.None):
 		case w.existed:
 			n--
 		default:
@@ -92,7 +92,7 @@ func (c *Ctx) correctCount(n int64) (int64, error) {
 }
 
 // correctPage is correctCount for a page of a scan. New keys belong to the last page.
-func (c *Ctx) correctPage(page ScanPage, kind coordinator.Type) (ScanPage, error) {
+func (c *Ctx) correctPage(page ScanPage, kind op.Type) (ScanPage, error) {
 	written, err := c.Tx.written()
 	if len(written) == 0 {
 		return page, err
@@ -115,11 +115,11 @@ func (c *Ctx) correctPage(page ScanPage, kind coordinator.Type) (ScanPage, error
 func (c *Ctx) correctKey(ctx context.Context, key []byte) ([]byte, error) {
 	written, err := c.Tx.written()
 	w, found := written[storedKey{c.Session.DB, string(key)}]
-	if len(written) == 0 || key != nil && (!found || w.is(coordinator.None)) {
+	if len(written) == 0 || key != nil && (!found || w.is(op.None)) {
 		return key, err
 	}
 	for page := (ScanPage{}); ; {
-		switch page, err = c.scan(ctx, page.Cursor, keysPage, coordinator.None); {
+		switch page, err = c.scan(ctx, page.Cursor, keysPage, op.None); {
 		case len(page.Keys) > 0:
 			return page.Keys[0], err
 		case err != nil, page.Cursor == 0:

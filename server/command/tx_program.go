@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -78,7 +78,7 @@ func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, rea
 }
 
 // Run implements coordinator.Programs.
-func (p *Programs) Run(run coordinator.Tx, levels coordinator.Levels, args [][]byte, out []byte) []byte {
+func (p *Programs) Run(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
 	cmd := p.resolve(args)
 	if cmd == nil {
 		return new(Tx).appendTrailer(AppendError(out, errUnknownProgram))
@@ -135,7 +135,7 @@ func (t *Tx) appendTrailer(out []byte) []byte {
 // to count.
 type Output struct {
 	Reply        []byte
-	Rest         coordinator.Ticket // zero if Reply is all
+	Rest         op.Ticket // zero if Reply is all
 	Messages     Messages
 	Hits, Misses int64
 }
@@ -149,7 +149,7 @@ func SplitOutput(out []byte) Output {
 	end := max(n-int(le.Uint32(out[n:])), 0)
 	return Output{
 		Reply: out[:end], Messages: out[end:n], Hits: int64(le.Uint32(out[n+4:])), Misses: int64(le.Uint32(out[n+8:])),
-		Rest: coordinator.Ticket{Node: ring.NodeID(le.Uint64(out[n+12:])), Number: le.Uint64(out[n+20:])},
+		Rest: op.Ticket{Node: ring.NodeID(le.Uint64(out[n+12:])), Number: le.Uint64(out[n+20:])},
 	}
 }
 
@@ -166,8 +166,8 @@ func (c *Command) EachStoredKey(db uint8, args [][]byte, fn func(db uint8, key [
 // CanIsolate reports whether a call of an Isolated command runs as a transaction.
 func (c *Command) CanIsolate(args [][]byte) bool {
 	n, first, step := c.Keys(args)
-	if c.Scatter == nil || n > coordinator.MaxTxnKeys {
-		return n <= coordinator.MaxTxnKeys
+	if c.Scatter == nil || n > op.MaxTxnKeys {
+		return n <= op.MaxTxnKeys
 	}
 	slot, several := ring.SlotOf(args[first]), false
 	for i := 1; i < n; i++ {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/resp"
@@ -24,7 +24,7 @@ func vclockCommand() *Command {
 				FirstKey:   2, LastKey: 2, Step: 1, KeyUse: KeyRO | KeyAccess,
 				Summary: "Returns the context of a key and all concurrent values, newest first.",
 				Args:    []Arg{keyArg("key")},
-				Op:      &coordinator.Op{Name: "vclock|get", Run: runVClockGet},
+				Op:      &op.Op{Name: "vclock|get", Run: runVClockGet},
 			},
 			{
 				Name: "set", Arity: -5, Flags: Write | DenyOOM, Since: ourVersion, Complexity: "O(1)",
@@ -34,14 +34,14 @@ func vclockCommand() *Command {
 					integerArg("seconds").after("EX"), integerArg("milliseconds").after("PX"),
 					timeArg("unix-time-seconds").after("EXAT"), timeArg("unix-time-milliseconds").after("PXAT"),
 					tokenArg("keepttl", "KEEPTTL")).optional()},
-				Op: &coordinator.Op{Name: "vclock|set", Write: true, Run: runVClockSet, After: replySeen},
+				Op: &op.Op{Name: "vclock|set", Write: true, Run: runVClockSet, After: replySeen},
 			},
 			{
 				Name: "del", Arity: 4, Flags: Write, Since: ourVersion, Complexity: "O(1)",
 				FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRW | KeyDelete,
 				Summary: "Deletes the values that the context covers. Returns the context extended by this deletion.",
 				Args:    []Arg{keyArg("key"), context},
-				Op:      &coordinator.Op{Name: "vclock|del", Write: true, Run: runVClockDel, After: replySeen},
+				Op:      &op.Op{Name: "vclock|del", Write: true, Run: runVClockDel, After: replySeen},
 			},
 			{
 				Name: "info", Arity: 3, Flags: ReadOnly, Since: ourVersion,
@@ -49,14 +49,14 @@ func vclockCommand() *Command {
 				FirstKey:   2, LastKey: 2, Step: 1, KeyUse: KeyRO,
 				Summary: "Describes all siblings of a key: node, time, clock, size and kind.",
 				Args:    []Arg{keyArg("key")},
-				Op:      &coordinator.Op{Name: "vclock|info", Run: runVClockInfo},
+				Op:      &op.Op{Name: "vclock|info", Run: runVClockInfo},
 			},
 			{
 				Name: "fence", Arity: 3, Flags: ReadOnly | Fast, Since: ourVersion, Complexity: "O(1)",
 				FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRO | KeyAccess,
 				Summary: "Returns the value of a strict key and its fencing number, which grows with each write.",
 				Args:    []Arg{keyArg("key")},
-				Op:      &coordinator.Op{Name: "vclock|fence", Type: coordinator.String, Run: runVClockFence},
+				Op:      &op.Op{Name: "vclock|fence", Type: op.String, Run: runVClockFence},
 			},
 			{
 				Name: "compare", Arity: 4, Flags: Fast, Since: ourVersion, Complexity: "O(1)",
@@ -88,7 +88,7 @@ func runVClockHelp(c *Ctx) {
 }
 
 // runVClockGet replies with [context, [value ...]]. A collection has a context and no values.
-func runVClockGet(c *coordinator.Call) {
+func runVClockGet(c *op.Call) {
 	values := siblingValues(nil, c)
 	c.Out = redcon.AppendArray(c.Out, 2)
 	if len(values) == 0 && !c.Type().IsCollection() {
@@ -104,7 +104,7 @@ func runVClockGet(c *coordinator.Call) {
 
 // siblingValues appends the live values of the key, newest first. All counter siblings, together
 // with the sibling that they count from, form one value. That is the value that GET returns.
-func siblingValues(dst [][]byte, c *coordinator.Call) [][]byte {
+func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 	siblings := c.Object.Siblings
 	base := -1 // index of the sibling that the counters count from
 	if c.Counter {
@@ -126,19 +126,19 @@ func siblingValues(dst [][]byte, c *coordinator.Call) [][]byte {
 // replySeen replies with the context after a write: the client's context plus the new event.
 // Siblings outside of it are unknown to the client, so a later write with this context does not
 // replace them.
-func replySeen(c *coordinator.Call) {
+func replySeen(c *op.Call) {
 	if ctx := c.Context(); ctx != nil { // nil if the command was rejected
 		replyContext(c, ctx)
 	}
 }
 
 // replyContext replies with a context of the key, as a token.
-func replyContext(c *coordinator.Call, ctx *version.Context) {
+func replyContext(c *op.Call, ctx *version.Context) {
 	c.Out = redcon.AppendBulkString(c.Out, ctx.EncodeToken(c.ClusterID, ring.KeyHash(c.DB, c.Key)))
 }
 
 // parseContext parses a context of the key. If it is invalid, parseContext replies with an error.
-func parseContext(c *coordinator.Call, token []byte) (*version.Context, bool) {
+func parseContext(c *op.Call, token []byte) (*version.Context, bool) {
 	ctx := new(version.Context)
 	if err := ctx.ParseToken(token, c.ClusterID, ring.KeyHash(c.DB, c.Key)); err != nil {
 		replyError(c, "ERR "+err.Error())
@@ -147,7 +147,7 @@ func parseContext(c *coordinator.Call, token []byte) (*version.Context, bool) {
 	return ctx, true
 }
 
-func runVClockSet(c *coordinator.Call) {
+func runVClockSet(c *op.Call) {
 	var o setOptions
 	if !o.parse(c.Args[5:], optKeepTTL|optsExpiry) {
 		replyError(c, resp.ErrTextSyntax)
@@ -169,7 +169,7 @@ func runVClockSet(c *coordinator.Call) {
 	c.WithContext(ctx)
 }
 
-func runVClockDel(c *coordinator.Call) {
+func runVClockDel(c *op.Call) {
 	ctx, ok := parseContext(c, c.Args[3])
 	if !ok {
 		return
@@ -180,7 +180,7 @@ func runVClockDel(c *coordinator.Call) {
 
 // runVClockFence replies with [value, number]. In the default mode two writers can get their numbers
 // in any order, so such a key has none.
-func runVClockFence(c *coordinator.Call) {
+func runVClockFence(c *op.Call) {
 	switch {
 	case !c.Exists:
 		c.Out = resp.AppendNull(c.Out, c.Proto)
@@ -194,13 +194,13 @@ func runVClockFence(c *coordinator.Call) {
 
 // runVClockInfo replies with a map for each sibling, newest first. It includes tombstones and
 // expired siblings, because a context has to cover them too.
-func runVClockInfo(c *coordinator.Call) {
+func runVClockInfo(c *op.Call) {
 	siblings := c.Object.Siblings
 	c.Out = redcon.AppendArray(c.Out, len(siblings))
 	for i := len(siblings) - 1; i >= 0; i-- {
 		s := &siblings[i]
 		kind, size := s.Kind.String(), len(s.Value)
-		if t := s.Edited(); t != coordinator.None {
+		if t := s.Edited(); t != op.None {
 			kind, size = typeName(t), c.Object.Collection.Summary.Counts[t]
 		}
 		c.Out = resp.AppendMapHeader(c.Out, c.Proto, 5)
@@ -220,7 +220,7 @@ func runVClockInfo(c *coordinator.Call) {
 // appendClock appends a sibling's clock as [node, counter] pairs. The first pair is the sibling's
 // own event; the others are the events that all siblings have seen. So the clocks of siblings from
 // different nodes are concurrent. The counters are hybrid logical timestamps.
-func appendClock(c *coordinator.Call, s *version.Sibling) {
+func appendClock(c *op.Call, s *version.Sibling) {
 	pairs := []version.Dot{s.Dot}
 	for _, e := range c.Object.Context.Entries {
 		if e.Node != s.Node && !c.Object.Has(e) {

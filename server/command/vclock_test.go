@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 )
@@ -39,7 +39,7 @@ func (k *vclockKey) do(words ...string) *reply {
 		return parseReply(k.t, string(out))
 	}
 	v := k.object.Value(k.now, nil)
-	c := &coordinator.Call{Args: args, Key: []byte(k.key), Proto: k.proto, Now: k.now, ClusterID: testClusterID, Object: k.object,
+	c := &op.Call{Args: args, Key: []byte(k.key), Proto: k.proto, Now: k.now, ClusterID: testClusterID, Object: k.object,
 		Exists: v.Exists, Value: v.Data, Deadline: v.Deadline, Counter: v.Counter}
 	cmd.Op.Run(c)
 	put, removed, added, _, value, deadline, delta := c.Effect()

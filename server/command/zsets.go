@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // sortedSetCommands returns Redis's family of sorted sets, without the commands that wait.
@@ -14,7 +14,7 @@ func sortedSetCommands() []*Command {
 		ranges   = " min max [BYSCORE|BYLEX] [REV]" + limit
 		operands = " numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]"
 	)
-	f := elementFamily{coordinator.SortedSet, GroupSortedSet, CatSortedSet}
+	f := elementFamily{op.SortedSet, GroupSortedSet, CatSortedSet}
 	read, stored := []KeySpec{countedKeys(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), countedKeys(2, keyRead)}
 	older := func(synopsis, since string, q rangeQuery, options string) *Command {
 		return f.op(synopsis, since, ReadOnly, keyRead, q.reply, "Is `ZRANGE` with `"+options+"`.").replacedBy("6.2.0", "ZRANGE")

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/server/command"
 )
@@ -29,7 +30,7 @@ type entry struct {
 // part is the effect of a command on one of its keys.
 type part struct {
 	model *model
-	op    *coordinator.Op
+	op    *op.Op
 	key   string
 	args  [][]byte
 }
@@ -79,9 +80,9 @@ func (o *modelObject) nextDot() version.Dot {
 	return version.Dot{Node: 1, Time: hlc.FromTime(modelNow) + o.dots}
 }
 
-func (o *modelObject) run(p *part) *coordinator.Call {
-	c := &coordinator.Call{Args: p.args, Key: []byte(p.key), Proto: 2, MaxValue: coordinator.DefaultMaxValue}
-	if err := coordinator.RunOn(p.op, c, &o.Object, modelNow.UnixMilli(), o.nextDot); err != nil {
+func (o *modelObject) run(p *part) *op.Call {
+	c := &op.Call{Args: p.args, Key: []byte(p.key), Proto: 2, MaxValue: op.DefaultMaxValue}
+	if err := op.RunOn(p.op, c, &o.Object, modelNow.UnixMilli(), o.nextDot); err != nil {
 		panic(err) // no pattern reaches a limit
 	}
 	return c

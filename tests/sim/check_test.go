@@ -9,15 +9,15 @@ import (
 	"kvstore/cluster/version"
 )
 
-// op returns an operation for a handwritten history.
-func op(command, value string, call, ret int64, reply Reply) *Op {
+// written returns an operation for a handwritten history.
+func written(command, value string, call, ret int64, reply Reply) *Op {
 	return &Op{Command: command, Key: "k", Value: value, Call: call, Return: ret, Outcome: Acknowledged, Reply: reply}
 }
 
-func set(value string, call, ret int64) *Op { return op("set", value, call, ret, Reply{Text: "OK"}) }
+func set(value string, call, ret int64) *Op { return written("set", value, call, ret, Reply{Text: "OK"}) }
 
 func get(value string, call, ret int64) *Op {
-	return op("get", "", call, ret, Reply{Nil: value == "", Text: value})
+	return written("get", "", call, ret, Reply{Nil: value == "", Text: value})
 }
 
 func withID(o *Op, id int) *Op {
@@ -52,8 +52,8 @@ func TestCheckRegister(t *testing.T) {
 		{"an unknown write, seen and gone", []*Op{unknown(set("a", 1, 0)), set("b", 2, 3), get("a", 4, 5), get("b", 6, 7)}, false, true},
 		{"a value that was never written", []*Op{set("a", 1, 2), get("z", 3, 4)}, false, false},
 		{"a refused write, seen", []*Op{set("a", 1, 2), refused(set("b", 3, 4)), get("b", 5, 6)}, false, true},
-		{"an unknown deletion", []*Op{set("a", 1, 2), unknown(op("del", "", 3, 0, Reply{})), get("a", 4, 5), get("", 6, 7)}, true, false},
-		{"a deletion undone", []*Op{set("a", 1, 2), op("del", "", 3, 4, Reply{}), get("", 5, 6), get("a", 7, 8)}, false, false},
+		{"an unknown deletion", []*Op{set("a", 1, 2), unknown(written("del", "", 3, 0, Reply{})), get("a", 4, 5), get("", 6, 7)}, true, false},
+		{"a deletion undone", []*Op{set("a", 1, 2), written("del", "", 3, 4, Reply{}), get("", 5, 6), get("a", 7, 8)}, false, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if err := CheckRegister(c.ops); (err == nil) != c.legal {
@@ -76,17 +76,17 @@ func TestCheckAtomic(t *testing.T) {
 		ops   []*Op
 		legal bool
 	}{
-		{"increments", []*Op{op("incr", "", 1, 4, text("2")), op("incr", "", 2, 3, text("1")), get("2", 5, 6)}, true},
-		{"a lost increment", []*Op{op("incr", "", 1, 2, text("1")), op("incr", "", 3, 4, text("1"))}, false},
-		{"one winner", []*Op{op("setnx", "a", 1, 4, text("1")), op("setnx", "b", 2, 3, text("0")), get("a", 5, 6)}, true},
-		{"two winners", []*Op{op("setnx", "a", 1, 4, text("1")), op("setnx", "b", 2, 3, text("1"))}, false},
-		{"no winner", []*Op{op("setnx", "a", 1, 2, text("0"))}, false},
-		{"appends", []*Op{op("append", "a;", 1, 2, text("2")), op("append", "b;", 3, 4, text("4")), get("a;b;", 5, 6)}, true},
-		{"a lost append", []*Op{op("append", "a;", 1, 2, text("2")), op("append", "b;", 3, 4, text("2"))}, false},
-		{"an exchange", []*Op{set("a", 1, 2), op("getset", "b", 3, 4, text("a")), get("b", 5, 6)}, true},
-		{"an exchange of what is gone", []*Op{set("a", 1, 2), set("c", 3, 4), op("getset", "b", 5, 6, text("a"))}, false},
-		{"a deletion counted", []*Op{op("del", "", 1, 2, text("0")), set("a", 3, 4), op("del", "", 5, 6, text("1"))}, true},
-		{"a deletion miscounted", []*Op{set("a", 1, 2), op("del", "", 3, 4, text("0"))}, false},
+		{"increments", []*Op{written("incr", "", 1, 4, text("2")), written("incr", "", 2, 3, text("1")), get("2", 5, 6)}, true},
+		{"a lost increment", []*Op{written("incr", "", 1, 2, text("1")), written("incr", "", 3, 4, text("1"))}, false},
+		{"one winner", []*Op{written("setnx", "a", 1, 4, text("1")), written("setnx", "b", 2, 3, text("0")), get("a", 5, 6)}, true},
+		{"two winners", []*Op{written("setnx", "a", 1, 4, text("1")), written("setnx", "b", 2, 3, text("1"))}, false},
+		{"no winner", []*Op{written("setnx", "a", 1, 2, text("0"))}, false},
+		{"appends", []*Op{written("append", "a;", 1, 2, text("2")), written("append", "b;", 3, 4, text("4")), get("a;b;", 5, 6)}, true},
+		{"a lost append", []*Op{written("append", "a;", 1, 2, text("2")), written("append", "b;", 3, 4, text("2"))}, false},
+		{"an exchange", []*Op{set("a", 1, 2), written("getset", "b", 3, 4, text("a")), get("b", 5, 6)}, true},
+		{"an exchange of what is gone", []*Op{set("a", 1, 2), set("c", 3, 4), written("getset", "b", 5, 6, text("a"))}, false},
+		{"a deletion counted", []*Op{written("del", "", 1, 2, text("0")), set("a", 3, 4), written("del", "", 5, 6, text("1"))}, true},
+		{"a deletion miscounted", []*Op{set("a", 1, 2), written("del", "", 3, 4, text("0"))}, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if err := CheckAtomic(c.ops); (err == nil) != c.legal {
@@ -157,7 +157,7 @@ func TestCheckCounted(t *testing.T) {
 	if _, err := o.Increment(version.Dot{Node: 7, Time: 1}, 3, 0); err != nil {
 		t.Fatal(err)
 	}
-	incr := func() *Op { return op("incr", "", 1, 2, Reply{Text: "1"}) }
+	incr := func() *Op { return written("incr", "", 1, 2, Reply{Text: "1"}) }
 	for _, c := range []struct {
 		name  string
 		ops   []*Op

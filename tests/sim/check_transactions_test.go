@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 
 	"kvstore/server/command"
 )
@@ -66,7 +66,7 @@ func TestTransactionsWhileReplicasGo(t *testing.T) {
 	p := profile{"transactions while replicas go", func(c *Config, r *rand.Rand) {
 		pipelined(c, r)
 		planned(c, r)
-		c.Transacting, c.Shared, c.Mode, c.ThinkTime = true, nil, coordinator.Sloppy, 100*time.Microsecond
+		c.Transacting, c.Shared, c.Mode, c.ThinkTime = true, nil, op.Sloppy, 100*time.Microsecond
 		c.Machines, c.Members, c.Partitions, c.MinReplicas, c.Seesaw = 3, 3, 16, 1, true
 		c.Faults, c.OnChange = []Fault{ChangeReplication, ChangeReplication, ChangeWeight}, 200
 	}}

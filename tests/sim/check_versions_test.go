@@ -41,7 +41,7 @@ func TestVerifyReportsHistoryViolations(t *testing.T) {
 			r.Dots[dotAt(9)] = Written{Key: "k", Kind: version.String, Payload: "lost", Op: -1, Over: []version.Dot{dotAt(1)}}
 		}},
 		{"an acknowledged deletion was undone", "resurrected", func(r *Result) {
-			r.History = append(r.History, withID(op("del", "", 5, 6, Reply{Text: "1"}), 2))
+			r.History = append(r.History, withID(written("del", "", 5, 6, Reply{Text: "1"}), 2))
 			r.Dots[dotAt(3)] = Written{Key: "k", Kind: version.Tombstone, Op: 2, Over: []version.Dot{dotAt(2)}}
 			r.Stored = map[version.Dot]bool{dotAt(3): true}
 		}},

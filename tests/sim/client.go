@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // client runs operations in bursts, one burst after another.
@@ -65,7 +66,7 @@ func (c *client) next() {
 	for range burst {
 		w.issued++
 		k := &w.c.Keys[c.rand.IntN(len(w.c.Keys))]
-		levels := coordinator.Levels{R: k.R[c.rand.IntN(len(k.R))], W: k.W[c.rand.IntN(len(k.W))], Mode: k.Mode.of(c.id)}
+		levels := op.Levels{R: k.R[c.rand.IntN(len(k.R))], W: k.W[c.rand.IntN(len(k.W))], Mode: k.Mode.of(c.id)}
 		command := k.Commands[c.rand.IntN(len(k.Commands))]
 		if !k.Idle {
 			c.submit(m, command, k.Name, levels)
@@ -78,7 +79,7 @@ func (c *client) next() {
 }
 
 // readConcurrently sometimes lets another client read a key while it is written.
-func (c *client) readConcurrently(k *KeySpec, command string, levels coordinator.Levels) {
+func (c *client) readConcurrently(k *KeySpec, command string, levels op.Levels) {
 	if k.Check != Linear || command == "get" || c.rand.IntN(4) > 0 {
 		return
 	}
@@ -87,7 +88,7 @@ func (c *client) readConcurrently(k *KeySpec, command string, levels coordinator
 }
 
 // readNow reads a key immediately at a random machine, and reports whether it could.
-func (c *client) readNow(key string, levels coordinator.Levels) bool {
+func (c *client) readNow(key string, levels op.Levels) bool {
 	w := c.w
 	m := w.machines[c.rand.IntN(len(w.machines))]
 	if w.ending || w.issued >= w.allowed || len(c.waiting) > 0 || m.up() == nil || m.out {
@@ -102,7 +103,7 @@ func (c *client) readNow(key string, levels coordinator.Levels) bool {
 const setpxTTL = 20 * time.Second
 
 // submit starts one operation.
-func (c *client) submit(m *machine, command, key string, levels coordinator.Levels) *Op {
+func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
 	w := c.w
 	o := &Op{ID: len(w.history), Client: c.id, Machine: m.name(), Command: command, Key: key, Levels: levels, At: time.Since(w.began)}
 	w.history = append(w.history, o)

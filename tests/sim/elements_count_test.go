@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // elementCounter is a field or score that is only incremented. Other elements make its key large.
@@ -15,7 +15,7 @@ type elementCounter struct {
 }
 
 func newElementCounters() (all []*elementCounter) {
-	for _, mode := range []coordinator.Mode{coordinator.Strict, coordinator.Sloppy} {
+	for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
 		all = append(all,
 			&elementCounter{increment: "hincrby n 1", elementKey: elementKey{name: fmt.Sprint("fields", mode), mode: mode, add: "hset % 1", read: "hget n"}},
 			&elementCounter{increment: "zincrby 1 n", elementKey: elementKey{name: fmt.Sprint("scores", mode), mode: mode, add: "zadd 5 %", read: "zscore n"}})

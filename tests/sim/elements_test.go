@@ -13,13 +13,14 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // elementKey is a collection to which each element is added once. In its commands, % is the element.
 type elementKey struct {
 	name              string
 	add, remove, read string
-	mode              coordinator.Mode
+	mode              op.Mode
 	padding           int // makes the collection large early
 
 	present   map[string]bool // acknowledged, and no removal has begun
@@ -41,7 +42,7 @@ type elementLoad struct {
 
 func newElementLoad(w *World) *elementLoad {
 	l := &elementLoad{World: w, draw: rand.New(rand.NewPCG(w.c.Seed, 9)), counters: newElementCounters()}
-	for _, mode := range []coordinator.Mode{coordinator.Strict, coordinator.Sloppy} {
+	for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
 		for _, k := range []elementKey{
 			{add: "sadd %", remove: "srem %", read: "smembers"},
 			{add: "hset % 1", remove: "hdel %", read: "hkeys"},
@@ -69,10 +70,10 @@ func (l *elementLoad) send(k *elementKey, command, element string, then func(rep
 	m := l.machines[l.draw.IntN(len(l.machines))]
 	node, words := m.up(), slices.Insert(strings.Fields(strings.Replace(command, "%", element, 1)), 1, k.name)
 	if node == nil {
-		then(nil, coordinator.ErrNoQuorum)
+		then(nil, op.ErrNoQuorum)
 		return
 	}
-	r := &coordinator.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: coordinator.Levels{Mode: k.mode}.Or(quorums)}
+	r := &coordinator.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: op.Levels{Mode: k.mode}.Or(quorums)}
 	for _, word := range words {
 		r.Args = append(r.Args, []byte(word))
 	}
@@ -81,7 +82,7 @@ func (l *elementLoad) send(k *elementKey, command, element string, then func(rep
 		l.loop.after(0, func() {
 			l.note("%.12s at %s, sent at %.4f: %.60q %v", words, m.name(), sent.Seconds(), bytes.ReplaceAll(r.Out, []byte("x"), nil), r.Err)
 			if _, reply := redcon.ReadNextRESP(r.Out); m.up() != node {
-				then(nil, coordinator.ErrTimeout)
+				then(nil, op.ErrTimeout)
 			} else if r.Err != nil {
 				then(nil, r.Err)
 			} else {
@@ -141,7 +142,7 @@ func (l *elementLoad) removeFrom(k *elementKey) {
 
 // delete deletes the key. A strict DEL removes all acknowledged elements, unless a disk has lost data.
 func (l *elementLoad) delete(k *elementKey) {
-	held, exact := k.present, k.mode == coordinator.Strict && l.meetsAllWrites(k)
+	held, exact := k.present, k.mode == op.Strict && l.meetsAllWrites(k)
 	k.present = make(map[string]bool)
 	k.deletes++
 	l.send(k, "del", "", func(_ []string, err error) {
@@ -156,18 +157,18 @@ func (l *elementLoad) delete(k *elementKey) {
 
 // meetsAllWrites reports whether quorums overlap: no fallback counts, and no disk has lost data.
 func (l *elementLoad) meetsAllWrites(k *elementKey) bool {
-	return (k.mode == coordinator.Strict || l.c.Machines <= l.c.N) &&
+	return (k.mode == op.Strict || l.c.Machines <= l.c.N) &&
 		!slices.ContainsFunc(l.machines, func(m *machine) bool { return m.lostData })
 }
 
 func (l *elementLoad) popFrom(k *elementKey) {
 	k.unsurePop++
 	l.send(k, k.remove, "", func(reply []string, err error) {
-		if !errors.Is(err, coordinator.ErrTimeout) {
+		if !errors.Is(err, op.ErrTimeout) {
 			k.unsurePop--
 		}
 		for _, e := range reply {
-			if k.removed[e] && k.mode == coordinator.Strict {
+			if k.removed[e] && k.mode == op.Strict {
 				l.fail("elements", "%s gives %.5s out twice", k.name, e)
 			}
 			k.removed[e] = true

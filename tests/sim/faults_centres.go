@@ -4,15 +4,15 @@ import (
 	"strconv"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // These are levels of clients in several data centres. Quorums of crossCentre and localQuorum
 // intersect.
 var (
-	crossCentre = []coordinator.Level{coordinator.EachQuorum, coordinator.EachQuorum, coordinator.Quorum, coordinator.All}
-	localQuorum = []coordinator.Level{coordinator.LocalQuorum}
-	localLevels = []coordinator.Level{coordinator.LocalQuorum, coordinator.LocalOne}
+	crossCentre = []op.Level{op.EachQuorum, op.EachQuorum, op.Quorum, op.All}
+	localQuorum = []op.Level{op.LocalQuorum}
+	localLevels = []op.Level{op.LocalQuorum, op.LocalOne}
 )
 
 // centreKeys returns the keys of runs in several data centres.
@@ -21,7 +21,7 @@ func centreKeys() []KeySpec {
 		{Name: "q1", Commands: register3, R: crossCentre, W: crossCentre, Check: Linear},
 		{Name: "q2", Commands: []string{"set", "set", "get"}, R: crossCentre, W: crossCentre, Check: Linear},
 		{Name: "all", Commands: []string{"set", "get", "get"}, R: localLevels, W: allReplicas, Check: Fresh},
-		{Name: "each", Commands: []string{"set", "get", "get"}, R: localQuorum, W: []coordinator.Level{coordinator.EachQuorum}, Check: Fresh},
+		{Name: "each", Commands: []string{"set", "get", "get"}, R: localQuorum, W: []op.Level{op.EachQuorum}, Check: Fresh},
 		{Name: "l1", Commands: []string{"set", "get", "get"}, R: localQuorum, W: localQuorum, Check: FreshNearby},
 		{Name: "l4", Commands: register3, R: localQuorum, W: localQuorum},
 		{Name: "l2", Commands: []string{"incr", "incr", "get"}, R: localQuorum, W: localQuorum, Check: Counted},

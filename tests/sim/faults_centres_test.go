@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
 var (
-	nearby  = coordinator.Levels{R: coordinator.LocalQuorum, W: coordinator.LocalQuorum}
-	eachOne = coordinator.Levels{R: coordinator.EachQuorum, W: coordinator.EachQuorum}
+	nearby  = op.Levels{R: op.LocalQuorum, W: op.LocalQuorum}
+	eachOne = op.Levels{R: op.EachQuorum, W: op.EachQuorum}
 )
 
 // TestDataCentreOutage checks the loss and the isolation of a data centre. Clients of the other
@@ -22,7 +22,7 @@ func TestDataCentreOutage(t *testing.T) {
 			c.Machines, c.Centres, c.PerCentre, c.N = 6, 2, 3, 6
 			checkKept(c)
 		}, func(s *scene) {
-			s.set(0, coordinator.Levels{Mode: coordinator.Sloppy}.Or(eachOne), Acknowledged)
+			s.set(0, op.Levels{Mode: op.Sloppy}.Or(eachOne), Acknowledged)
 			strike := Strike{Fault: IsolateCentre, Draw: 1, Length: time.Minute}
 			if killed {
 				strike.Fault = KillCentre

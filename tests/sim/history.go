@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
@@ -36,7 +36,7 @@ type Op struct {
 	Key        string
 	Value      string   // the value that it writes; unique to this operation
 	Saw        []string // the values that its context covers, for VCLOCK SET and DEL
-	Levels     coordinator.Levels
+	Levels     op.Levels
 	// Call and Return order the calls and returns of all clients. Return is Never while the outcome
 	// is unknown.
 	Call, Return int64
@@ -88,9 +88,9 @@ func outcomeOf(err error) Outcome {
 	switch {
 	case err == nil:
 		return Acknowledged
-	case errors.Is(err, coordinator.ErrNoQuorum), errors.Is(err, coordinator.ErrOverloaded),
-		errors.Is(err, coordinator.ErrLevel), errors.Is(err, coordinator.ErrNotReady),
-		errors.Is(err, coordinator.ErrFull), errors.Is(err, coordinator.ErrReadOnly), errors.Is(err, coordinator.ErrSlow):
+	case errors.Is(err, op.ErrNoQuorum), errors.Is(err, op.ErrOverloaded),
+		errors.Is(err, op.ErrLevel), errors.Is(err, op.ErrNotReady),
+		errors.Is(err, op.ErrFull), errors.Is(err, op.ErrReadOnly), errors.Is(err, op.ErrSlow):
 		return Refused
 	}
 	return Unknown

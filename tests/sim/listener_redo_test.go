@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // jobLedger records jobs in a sorted set and a hash, and removes half of them again, as Celery does.
@@ -109,7 +109,7 @@ func (s *scene) failUnderLedger(random *rand.Rand, round int) *jobLedger {
 		j.keys = [2]string{fmt.Sprint("index", random.Uint32()), fmt.Sprint("jobs", random.Uint32())}
 		victim = s.preferenceList(j.keys[random.IntN(2)])[0]
 	}
-	s.say(0, coordinator.Levels{Mode: coordinator.Sloppy}.Or(quorums), j.keys[0], fmt.Sprint("zadd 0 first; zadd 0 ", strings.Repeat("x", 1+2000*random.IntN(2))))
+	s.say(0, op.Levels{Mode: op.Sloppy}.Or(quorums), j.keys[0], fmt.Sprint("zadd 0 first; zadd 0 ", strings.Repeat("x", 1+2000*random.IntN(2))))
 	for range 3 {
 		l := s.listen(0)
 		l.do("quorum set r quorum w quorum sloppy")

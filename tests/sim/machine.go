@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/storage/vfs"
@@ -79,7 +79,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Partitions: w.c.Partitions, Ops: w.ops, Logger: zerolog.Nop(),
 		Replication: cluster.Replication{
 			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
-			Levels: coordinator.Levels{R: coordinator.Quorum, W: coordinator.Quorum, Mode: cmp.Or(w.c.Mode, coordinator.Strict)},
+			Levels: op.Levels{R: op.Quorum, W: op.Quorum, Mode: cmp.Or(w.c.Mode, op.Strict)},
 		},
 		Transport: func(_ rpc.Handler, o rpc.Options) (cluster.Transport, error) {
 			if p.killed {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -99,8 +99,8 @@ func TestRemovalAfterHandOver(t *testing.T) {
 		a.start()
 		b.start()
 		s.runFor(10 * time.Second)
-		for _, mode := range []coordinator.Mode{coordinator.Strict, coordinator.Sloppy} {
-			if o := s.do(a.index, coordinator.Levels{W: coordinator.Quorum, Mode: mode}, "set", "k"); o.Outcome == Acknowledged {
+		for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
+			if o := s.do(a.index, op.Levels{W: op.Quorum, Mode: mode}, "set", "k"); o.Outcome == Acknowledged {
 				t.Errorf("removed nodes acknowledge %v", o)
 			}
 		}

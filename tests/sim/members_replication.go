@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -26,8 +26,8 @@ func addReplicationChanges(c *Config, r *rand.Rand) {
 	c.Keys = slices.Clone(c.Keys)
 	for i := range c.Keys {
 		k := &c.Keys[i]
-		for _, levels := range []*[]coordinator.Level{&k.R, &k.W} {
-			*levels = slices.DeleteFunc(slices.Clone(*levels), func(l coordinator.Level) bool { return l == coordinator.Two })
+		for _, levels := range []*[]op.Level{&k.R, &k.W} {
+			*levels = slices.DeleteFunc(slices.Clone(*levels), func(l op.Level) bool { return l == op.Two })
 		}
 	}
 	const around = 4 * faultLead

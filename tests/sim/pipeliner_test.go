@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // pipe sends commands together to a machine and waits for the replies. The checks at the end of the
@@ -188,7 +188,7 @@ var pipelinePlans = []struct {
 	}},
 	{"reads after writes while rings come very late", "pipelines and planned changes", func(c *Config) {
 		veryLate(c)
-		c.Mode, c.Members, c.Partitions, c.Stall = coordinator.Sloppy, 5, 8, 0
+		c.Mode, c.Members, c.Partitions, c.Stall = op.Sloppy, 5, 8, 0
 		c.Pipeliners, c.OnChange, c.ThinkTime = 12, 120, 20*time.Millisecond
 	}},
 	{"counters while the number of replicas changes", "contention and late rings", func(*Config) {}},
@@ -250,7 +250,7 @@ func TestResumedNodeFindsAllKeys(t *testing.T) {
 func TestBypassedReplicaSeesWrites(t *testing.T) {
 	runScene(t, func(c *Config) {
 		onePipeliner(c)
-		c.Machines, c.Mode = 5, coordinator.Sloppy
+		c.Machines, c.Mode = 5, op.Sloppy
 	}, func(s *scene) {
 		s.awaitWhole("to begin")
 		for range 8 {
@@ -273,7 +273,7 @@ func TestBypassedReplicaSeesWrites(t *testing.T) {
 func readAfterReturn(t *testing.T, away func(s *scene, m *machine, write func())) {
 	runScene(t, func(c *Config) {
 		onePipeliner(c)
-		c.Machines, c.Mode = 5, coordinator.Sloppy
+		c.Machines, c.Mode = 5, op.Sloppy
 	}, func(s *scene) {
 		for m, back := range s.machines {
 			write := func() {

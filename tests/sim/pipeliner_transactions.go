@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // Pipeliners with Config.Transacting share a family of keys, of which the first two have one slot. Every
@@ -41,7 +41,7 @@ func transactionProfiles() []profile {
 		}},
 		{"transactions and faults", func(c *Config, r *rand.Rand) {
 			transacting(c, r)
-			c.Single, c.Faults, c.Mode = true, []Fault{Restart, Pause, Kill, Kill, Isolate}, coordinator.Strict
+			c.Single, c.Faults, c.Mode = true, []Fault{Restart, Pause, Kill, Kill, Isolate}, op.Strict
 			c.FaultEvery, c.FaultFor = time.Second, time.Duration(100+r.IntN(3000))*time.Millisecond
 			c.ThinkTime, c.OnChange, c.Patient = time.Duration(20+r.IntN(200))*time.Millisecond, 100, true
 		}},

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/storage"
 )
 
@@ -17,9 +17,9 @@ type profile struct {
 }
 
 var (
-	majority    = []coordinator.Level{coordinator.Quorum, coordinator.Quorum, coordinator.Two, coordinator.All}
-	allReplicas = []coordinator.Level{coordinator.All}
-	oneReplica  = []coordinator.Level{coordinator.One}
+	majority    = []op.Level{op.Quorum, op.Quorum, op.Two, op.All}
+	allReplicas = []op.Level{op.All}
+	oneReplica  = []op.Level{op.One}
 	register3   = []string{"set", "set", "get", "get", "get", "del"}
 )
 
@@ -281,7 +281,7 @@ func ruined(c *Config, r *rand.Rand) {
 		c.N = 4 + r.IntN(2)
 		c.Machines = c.N + r.IntN(2)
 	}
-	quorum := []coordinator.Level{coordinator.Quorum, coordinator.Quorum, coordinator.All} // two of five copies may both be damaged
+	quorum := []op.Level{op.Quorum, op.Quorum, op.All} // two of five copies may both be damaged
 	c.Keys = slices.Concat(elements("e", 20, Mixed), elements("f", 12, Strictly), []KeySpec{
 		{Name: "n1", Commands: []string{"incr"}, Check: Counted},
 		{Name: "v1", Commands: []string{"vget", "vget", "vset", "vset", "vdel"}},
@@ -300,7 +300,7 @@ func ruined(c *Config, r *rand.Rand) {
 
 // storm uses two keys under continuous faults.
 func storm(c *Config, r *rand.Rand) {
-	exact := []coordinator.Level{coordinator.Quorum}
+	exact := []op.Level{op.Quorum}
 	c.Keys = []KeySpec{
 		{Name: "q1", Commands: []string{"set", "get", "get"}, R: exact, W: exact, Check: Linear},
 		{Name: "q2", Commands: []string{"set", "set", "get", "del"}, R: exact, W: exact, Check: Linear},

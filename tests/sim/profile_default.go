@@ -3,7 +3,7 @@ package sim
 import (
 	"slices"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // useDefaultProtocol moves the strict keys to the protocol of the default mode, and keeps their
@@ -19,7 +19,7 @@ func useDefaultProtocol(c *Config) {
 		case k.Mode != Strictly || k.Check == Atomic && len(c.Faults) > 0:
 		case !fallbacks:
 			k.Mode = Sloppily
-		case c.Centres == 0 && slices.Contains(k.R, coordinator.Quorum) && slices.Contains(k.W, coordinator.Quorum):
+		case c.Centres == 0 && slices.Contains(k.R, op.Quorum) && slices.Contains(k.W, op.Quorum):
 			k.R, k.W = localQuorum, localQuorum
 		}
 	}

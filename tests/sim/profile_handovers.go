@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // rivals lists commands that would undo each other if two nodes ran them on one key at the same time.
@@ -37,7 +37,7 @@ func handoverProfiles() []profile {
 // handingOver makes clients send rivals through all machines, and only around changes.
 func handingOver(c *Config, r *rand.Rand) {
 	pipelined(c, r)
-	c.Present, c.Mode, c.Partitions, c.Roam = true, coordinator.Sloppy, 1+r.IntN(2), true
+	c.Present, c.Mode, c.Partitions, c.Roam = true, op.Sloppy, 1+r.IntN(2), true
 	c.Pipeliners, c.Longest, c.Ops, c.OnChange = maxClients, 1+r.IntN(2), 100, 200
 	c.ThinkTime = time.Duration(500+r.IntN(1500)) * time.Microsecond
 	shareOnly(c, rivals[r.IntN(len(rivals))])

@@ -5,27 +5,27 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // Pipelines is the part of a Config for clients that pipeline.
 type Pipelines struct {
 	Pipeliners int
-	Loops      int              // event loops of each machine; 0: the events of the run handle messages one after another
-	Mode       coordinator.Mode // default mode of the nodes; 0: coordinator.Strict
-	Longest    int              // maximum number of commands in a pipeline; 0: longestPipeline
-	Writing    []string         // patterns of commands that write a client's own keys; nil: all
-	Shared     []SharedKey      // keys that all pipeliners use
-	Sharing    int              // percentage of commands on shared keys
-	OnChange   int              // additional commands when the ring changes, or a machine stops or comes up
-	Present    bool             // no machine fails: faults only change the ring, or restart a machine in order
-	Single     bool             // a fault strikes only after all machines have recovered from the previous one
-	Roam       bool             // pipeliners change to another machine after each pipeline
-	Patient    bool             // pipeliners wait for replies until a pause ends
-	Busy       time.Duration    // mean extra delay of messages that are sent together, drawn for each batch
-	RingSync   time.Duration    // longest time that a disk takes to store a ring
-	Stall      time.Duration    // longest time that a single connection stands still
-	Seesaw     bool             // the replication factor alternates between MinReplicas and one more
+	Loops      int           // event loops of each machine; 0: the events of the run handle messages one after another
+	Mode       op.Mode       // default mode of the nodes; 0: coordinator.Strict
+	Longest    int           // maximum number of commands in a pipeline; 0: longestPipeline
+	Writing    []string      // patterns of commands that write a client's own keys; nil: all
+	Shared     []SharedKey   // keys that all pipeliners use
+	Sharing    int           // percentage of commands on shared keys
+	OnChange   int           // additional commands when the ring changes, or a machine stops or comes up
+	Present    bool          // no machine fails: faults only change the ring, or restart a machine in order
+	Single     bool          // a fault strikes only after all machines have recovered from the previous one
+	Roam       bool          // pipeliners change to another machine after each pipeline
+	Patient    bool          // pipeliners wait for replies until a pause ends
+	Busy       time.Duration // mean extra delay of messages that are sent together, drawn for each batch
+	RingSync   time.Duration // longest time that a disk takes to store a ring
+	Stall      time.Duration // longest time that a single connection stands still
+	Seesaw     bool          // the replication factor alternates between MinReplicas and one more
 
 	Transacting bool // pipeliners send transactions instead; see familySize
 
@@ -56,7 +56,7 @@ func pipelines() []profile {
 			c.Roam = r.IntN(2) == 0
 			c.Patient, c.Busy = r.IntN(2) == 0, time.Duration(r.IntN(3)*r.IntN(1500))*time.Microsecond
 			if r.IntN(3) > 0 {
-				c.Machines, c.Mode = 5+2*r.IntN(2), coordinator.Sloppy
+				c.Machines, c.Mode = 5+2*r.IntN(2), op.Sloppy
 			}
 		}},
 		{"pipelines and planned changes", func(c *Config, r *rand.Rand) {
@@ -76,7 +76,7 @@ func pipelines() []profile {
 			pipelined(c, r)
 			planned(c, r)
 			contended(c)
-			c.Machines, c.Members, c.Partitions, c.MinReplicas, c.Mode = 3, 3, 8, 2, coordinator.Sloppy
+			c.Machines, c.Members, c.Partitions, c.MinReplicas, c.Mode = 3, 3, 8, 2, op.Sloppy
 			c.Faults, c.Once, c.Seesaw = nil, []Fault{ChangeReplication, ChangeReplication}, true
 			late(c)
 			c.Pipeliners, c.Loops, c.Longest, c.ThinkTime, c.Ops, c.OnChange = 12, 1, 1, 3*time.Millisecond, 100, 100
@@ -92,7 +92,7 @@ func pipelines() []profile {
 func pipelined(c *Config, r *rand.Rand) {
 	c.Keys, c.Clients, c.Skew = nil, 0, 0
 	c.Pipeliners, c.Loops, c.Ops = 3+r.IntN(4), 1+r.IntN(2), 1500
-	c.Mode = []coordinator.Mode{coordinator.Strict, coordinator.Sloppy}[r.IntN(2)]
+	c.Mode = []op.Mode{op.Strict, op.Sloppy}[r.IntN(2)]
 	c.Machines = []int{3, 3, 5, 7}[r.IntN(4)]
 	c.ThinkTime = time.Duration(1+r.IntN(50)) * time.Millisecond
 	counted := []string{"incr K", "incr K", "getset K 0", "set K 0 get", "get K", "incrby K 5"}

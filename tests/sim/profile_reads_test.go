@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 var readSeeds = flag.Uint64("reads", 8, "how many seeds TestSyncedReads runs")
@@ -18,7 +18,7 @@ var readSeeds = flag.Uint64("reads", 8, "how many seeds TestSyncedReads runs")
 func readsConfig(seed uint64) Config {
 	const rounds, apart, busy = 3, 9 * time.Second, 150 * time.Millisecond
 	c := profile{"synced reads", func(c *Config, r *rand.Rand) {
-		quorum, mostlyReads := []coordinator.Level{coordinator.Quorum}, []string{"set", "get", "get"}
+		quorum, mostlyReads := []op.Level{op.Quorum}, []string{"set", "get", "get"}
 		c.Keys = []KeySpec{
 			{Name: "q1", Commands: mostlyReads, R: quorum, W: quorum, Check: Linear},
 			{Name: "q2", Commands: register3, R: quorum, W: quorum, Check: Linear},

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // lastReplicas kills all replicas of some keys but one in each data centre, and makes the last ones late.
@@ -16,7 +16,7 @@ func lastReplicas(c *Config, r *rand.Rand) {
 	withScenario(c, r, unchangedKeys{})
 	shape := []struct{ machines, n, centres int }{{5, 3, 0}, {5, 3, 0}, {5, 3, 0}, {4, 2, 0}, {7, 4, 0}, {8, 4, 2}}[r.IntN(6)]
 	c.Machines, c.N, c.Centres, c.PerCentre = shape.machines, shape.n, shape.centres, shape.n/2
-	c.Mode, c.Roam, c.Single, c.Partitions = coordinator.Sloppy, true, true, 4
+	c.Mode, c.Roam, c.Single, c.Partitions = op.Sloppy, true, true, 4
 	c.Once, c.FaultBetween = slices.Repeat([]Fault{LastReplica}, 4), [2]time.Duration{time.Second, 4 * time.Second}
 	c.Ops, c.OnChange, c.ThinkTime = 100, 700, 100*time.Millisecond
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -15,7 +15,7 @@ import (
 func pausesAndRepeats(c *Config, r *rand.Rand) {
 	withScenario(c, r, repeatingClients{})
 	c.Machines, c.Spared, c.Single, c.Pipeliners = 3+2*r.IntN(2), 1, true, 16
-	c.Mode = []coordinator.Mode{coordinator.Sloppy, coordinator.Sloppy, coordinator.Strict}[r.IntN(3)]
+	c.Mode = []op.Mode{op.Sloppy, op.Sloppy, op.Strict}[r.IntN(3)]
 	c.Timeout = []time.Duration{0, 0, 150 * time.Millisecond, 4 * time.Second}[r.IntN(4)]
 	c.Skew = time.Duration(r.IntN(2)) * 200 * time.Millisecond
 	c.Once, c.FaultBetween = slices.Repeat([]Fault{Pause}, 24), [2]time.Duration{100 * time.Millisecond, 3 * time.Second}

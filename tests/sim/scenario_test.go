@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // Each of these seeds finds the fault that its profile was made for.
@@ -28,7 +28,7 @@ func TestScenarios(t *testing.T) {
 
 // The last replica of a key loses its connection while it is asked. The answers of fallbacks are no result.
 func TestFallbacksDoNotAnswerForALostConnection(t *testing.T) {
-	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Mode = 5, 1, 1, coordinator.Sloppy }, func(s *scene) {
+	runScene(t, func(c *Config) { c.Machines, c.Pipeliners, c.Loops, c.Mode = 5, 1, 1, op.Sloppy }, func(s *scene) {
 		order := s.preferenceList("k")
 		outside := slices.IndexFunc(s.machines, func(m *machine) bool { return !slices.Contains(order[:3], m.index) })
 		l := s.listen(outside)
@@ -54,7 +54,7 @@ func TestPausedNodeRunsNothingThatWasGivenUp(t *testing.T) {
 	writes := []string{"set K old", "hset K f old", "rpush K old", "multi;set K old;exec", "multi;set other old;set K old;exec"}
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, 5 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {
-			runScene(t, func(c *Config) { c.Pipeliners, c.Loops, c.Mode, c.Timeout = 1, 1, coordinator.Sloppy, timeout }, func(s *scene) {
+			runScene(t, func(c *Config) { c.Pipeliners, c.Loops, c.Mode, c.Timeout = 1, 1, op.Sloppy, timeout }, func(s *scene) {
 				order, givenUp := s.preferenceList("k"), 0
 				s.machines[order[1]].setClock(300 * time.Millisecond)
 				for pause := 100 * time.Millisecond; pause <= 3*time.Second; pause += 100 * time.Millisecond {

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // vset writes with a context and returns the context of the reply.
-func (s *scene) vset(m int, levels coordinator.Levels, context, value string) string {
+func (s *scene) vset(m int, levels op.Levels, context, value string) string {
 	s.t.Helper()
 	return s.request(m, levels, "vclock|set", "k", "vclock", "set", "k", context, value).String()
 }

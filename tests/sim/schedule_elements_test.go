@@ -9,13 +9,13 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 )
 
 // say runs commands, which are separated by semicolons and lack their key. It returns their replies
 // as words. In a command, "f*3" stands for the arguments f0 f1 f2.
-func (s *scene) say(m int, levels coordinator.Levels, key, commands string) string {
+func (s *scene) say(m int, levels op.Levels, key, commands string) string {
 	s.t.Helper()
 	var replies []string
 	for command := range strings.SplitSeq(commands, ";") {
@@ -47,7 +47,7 @@ func wordsOf(reply redcon.RESP) (words []string) {
 	return words
 }
 
-func (s *scene) hear(m int, levels coordinator.Levels, key, commands, want string) {
+func (s *scene) hear(m int, levels op.Levels, key, commands, want string) {
 	s.t.Helper()
 	if got := s.say(m, levels, key, commands); got != want {
 		s.t.Errorf("%s of %q at n%d: %.200q, want %q", commands, key, m, got, want)
@@ -106,7 +106,7 @@ func TestConflictsOfElements(t *testing.T) {
 		s.runFor(time.Second)
 		s.split(1<<uint(order[0])|1<<uint(s.nonReplicas("k")[0]), time.Hour)
 		s.runFor(10 * time.Second)
-		sloppy := coordinator.Levels{Mode: coordinator.Sloppy}.Or(quorums)
+		sloppy := op.Levels{Mode: op.Sloppy}.Or(quorums)
 		each(func(i int, key string, sized func(string) string) {
 			s.say(order[0], sloppy, key, sized(conflicts[i].first))
 		})
@@ -127,7 +127,7 @@ func TestQuorumsOfLargeCollections(t *testing.T) {
 	t.Run("strict", func(t *testing.T) { meetElements(t, quorums) })
 }
 
-func meetElements(t *testing.T, levels coordinator.Levels) {
+func meetElements(t *testing.T, levels op.Levels) {
 	runScene(t, func(c *Config) { c.Machines, c.HintBytes, c.Period = 5, 1, time.Hour }, func(s *scene) {
 		order := s.preferenceList("k")
 		keys := []string{"{k}0", "{k}1", "{k}2", "{k}3"}
@@ -149,7 +149,7 @@ func meetElements(t *testing.T, levels coordinator.Levels) {
 // With two replicas down, fallbacks hold parts of a collection. Their hints deliver them.
 func TestFallbacksKeepParts(t *testing.T) {
 	runScene(t, func(c *Config) { c.Machines, c.Period = 5, time.Hour }, func(s *scene) {
-		order, sloppy := s.preferenceList("k"), coordinator.Levels{Mode: coordinator.Sloppy}.Or(quorums)
+		order, sloppy := s.preferenceList("k"), op.Levels{Mode: op.Sloppy}.Or(quorums)
 		s.say(0, sloppy, "{k}s", "sadd a*500")
 		s.runFor(time.Second)
 		s.split(1<<uint(order[0])|1<<uint(order[1]), time.Hour)
@@ -173,7 +173,7 @@ func TestCollectionsAreFilled(t *testing.T) {
 	t.Run("strict", func(t *testing.T) { fillCollections(t, quorums) })
 }
 
-func fillCollections(t *testing.T, levels coordinator.Levels) {
+func fillCollections(t *testing.T, levels op.Levels) {
 	for name, harm := range map[string]func(m *machine, old image){
 		"old disk": func(m *machine, old image) { m.insertDisk(old) },
 		"no data":  func(m *machine, _ image) { m.deleteData() },

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hint"
+	"kvstore/cluster/op"
 	"kvstore/storage/vfs"
 )
 
@@ -28,7 +28,7 @@ import (
 //	          a clock is set back                                TestRestartWithClockSetBack
 //	          two coordinators write in a network partition      TestPartitionedWritersMakeSiblings
 
-var sloppily = coordinator.Levels{R: coordinator.Quorum, W: coordinator.Quorum, Mode: coordinator.Sloppy}
+var sloppily = op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}
 
 // useCounter makes the key of a scene a counter.
 func useCounter(c *Config) {
@@ -60,7 +60,7 @@ func (s *scene) incr(m int, want string) {
 }
 
 // del deletes the key of the scene.
-func (s *scene) del(m int, levels coordinator.Levels) {
+func (s *scene) del(m int, levels op.Levels) {
 	s.t.Helper()
 	if o := s.do(m, levels, "del", "k"); o.Outcome != Acknowledged || o.Reply.Text != "1" {
 		s.t.Errorf("%v, want 1", o)
@@ -286,7 +286,7 @@ func TestReaderIgnoresIsolatedOldDisk(t *testing.T) {
 					s.net.Unblock(m, reader)
 					s.await(time.Minute, "the reader to reach a replica", func() bool { return s.connected(reader, m) })
 				}
-				everywhere := coordinator.Levels{R: coordinator.All, W: coordinator.All}
+				everywhere := op.Levels{R: op.All, W: op.All}
 				for end := time.Now().Add(introduction); time.Now().Before(end) && !t.Failed(); s.runFor(10 * time.Millisecond) {
 					if o := s.do(reader, everywhere, "get", "k"); o.Outcome == Acknowledged && o.Reply.Text != "" {
 						t.Errorf("%v: it was deleted", o)

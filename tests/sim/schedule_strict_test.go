@@ -10,10 +10,11 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 )
 
 // try sends a request that may fail.
-func (s *scene) try(m int, levels coordinator.Levels, args ...string) error {
+func (s *scene) try(m int, levels op.Levels, args ...string) error {
 	s.t.Helper()
 	a := &sceneRequest{s: s}
 	a.req = coordinator.Request{Op: s.ops[args[0]], Proto: 2, Key: []byte(args[1]), Levels: levels, Owner: a}
@@ -35,7 +36,7 @@ func TestStrictQueueDropsTheEditsOfADeposedLeader(t *testing.T) {
 			s.say(order[0], quorums, "{k}q", fmt.Sprint("rpush i*", items))
 			s.runFor(time.Second)
 			s.split(1<<uint(order[0]), time.Hour)
-			if err := s.try(order[0], quorums, "lpop", "{k}q", "3"); err != coordinator.ErrTimeout {
+			if err := s.try(order[0], quorums, "lpop", "{k}q", "3"); err != op.ErrTimeout {
 				t.Errorf("at the isolated leader: %v", err)
 			}
 			s.runFor(4 * time.Second)
@@ -71,7 +72,7 @@ func TestStrictReplicaClosesItsGap(t *testing.T) {
 func TestDefaultWritesOfAStrictKeyAreStrict(t *testing.T) {
 	runScene(t, nil, func(s *scene) {
 		order := s.preferenceList("k")
-		weak := coordinator.Levels{Mode: coordinator.Sloppy}.Or(ones)
+		weak := op.Levels{Mode: op.Sloppy}.Or(ones)
 		s.set(order[1], quorums, Acknowledged)
 		last := s.set(order[2], weak, Acknowledged)
 		s.isolate(order[0])
@@ -181,7 +182,7 @@ func TestStrictLeaderCatchesUpAcrossTimeouts(t *testing.T) {
 		s.say(order[1], quorums, "{k}q", "rpush "+strings.Repeat("x", 500)+"*2000")
 		setRate(10_000)
 		s.heal()
-		refusals, hasty := 0, coordinator.Levels{Timeout: 4 * time.Millisecond}.Or(quorums)
+		refusals, hasty := 0, op.Levels{Timeout: 4 * time.Millisecond}.Or(quorums)
 		for ; refusals < 20 && s.try(order[0], hasty, "lset", "{k}q", "0", "new") != nil; refusals++ {
 			s.runFor(20 * time.Millisecond)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 )
@@ -50,12 +51,12 @@ func runScene(t *testing.T, change func(c *Config), act func(s *scene)) {
 }
 
 var (
-	quorums = coordinator.Levels{R: coordinator.Quorum, W: coordinator.Quorum}
-	ones    = coordinator.Levels{R: coordinator.One, W: coordinator.One}
+	quorums = op.Levels{R: op.Quorum, W: op.Quorum}
+	ones    = op.Levels{R: op.One, W: op.One}
 )
 
 // do runs one operation at a machine and waits for its end.
-func (s *scene) do(m int, levels coordinator.Levels, command, key string) *Op {
+func (s *scene) do(m int, levels op.Levels, command, key string) *Op {
 	s.t.Helper()
 	o := s.clients[0].submit(s.machines[m], command, key, levels)
 	s.await(time.Minute, "an operation", func() bool { return o.Return != 0 })
@@ -63,7 +64,7 @@ func (s *scene) do(m int, levels coordinator.Levels, command, key string) *Op {
 }
 
 // set writes a new value and returns it.
-func (s *scene) set(m int, levels coordinator.Levels, want Outcome) string {
+func (s *scene) set(m int, levels op.Levels, want Outcome) string {
 	s.t.Helper()
 	o := s.do(m, levels, "set", "k")
 	if o.Outcome != want {
@@ -73,7 +74,7 @@ func (s *scene) set(m int, levels coordinator.Levels, want Outcome) string {
 }
 
 // get reads the key and expects a value, or no value if want is "".
-func (s *scene) get(m int, levels coordinator.Levels, want string) {
+func (s *scene) get(m int, levels op.Levels, want string) {
 	s.t.Helper()
 	if o := s.do(m, levels, "get", "k"); o.Outcome != Acknowledged || o.Reply.Text != want {
 		s.t.Errorf("GET at n%d: %v, want %q", m, o, brief(want))
@@ -91,7 +92,7 @@ type sceneRequest struct {
 func (a *sceneRequest) Complete(*coordinator.Request) { a.s.loop.after(0, func() { a.done = true }) }
 
 // request runs a command with several arguments and returns its reply.
-func (s *scene) request(m int, levels coordinator.Levels, name, key string, args ...string) redcon.RESP {
+func (s *scene) request(m int, levels op.Levels, name, key string, args ...string) redcon.RESP {
 	s.t.Helper()
 	a := &sceneRequest{s: s}
 	a.req = coordinator.Request{Op: s.ops[name], Proto: 2, Key: []byte(key), Levels: levels, Owner: a}
@@ -113,7 +114,7 @@ func (s *scene) request(m int, levels coordinator.Levels, name, key string, args
 func (s *scene) siblings(m int) (context string, values []string) {
 	s.t.Helper()
 	parts := []redcon.RESP{}
-	s.request(m, coordinator.Levels{R: coordinator.All}, "vclock|get", "k", "vclock", "get", "k").ForEach(func(r redcon.RESP) bool {
+	s.request(m, op.Levels{R: op.All}, "vclock|get", "k", "vclock", "get", "k").ForEach(func(r redcon.RESP) bool {
 		parts = append(parts, r)
 		return true
 	})
@@ -383,7 +384,7 @@ func TestScanReturnsAllKeys(t *testing.T) {
 		for ; pages == 0 || cursor != 0; pages++ {
 			m := s.machines[pages%3]
 			page, err := s.scan(m, cursor, 1+r.IntN(20))
-			if errors.Is(err, coordinator.ErrNoQuorum) {
+			if errors.Is(err, op.ErrNoQuorum) {
 				s.runFor(100 * time.Millisecond)
 				continue
 			}

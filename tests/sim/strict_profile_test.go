@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/storage"
 	"kvstore/tests/linear"
 )
@@ -67,7 +67,7 @@ func strictConfig(seed uint64) Config {
 		ThinkTime: time.Millisecond, Period: 8 * time.Second, Delay: 4 * time.Second, GossipStretch: 20,
 		Pipelines: Pipelines{
 			Pipeliners: 20, Loops: 1 + r.IntN(2), Longest: []int{1, 1, 4}[r.IntN(3)], Patient: true, Roam: true, OnChange: 6,
-			Mode: []coordinator.Mode{coordinator.Sloppy, coordinator.Strict}[min(r.IntN(6), 1)], Busy: time.Duration(r.IntN(3)) * 300 * time.Microsecond,
+			Mode: []op.Mode{op.Sloppy, op.Strict}[min(r.IntN(6), 1)], Busy: time.Duration(r.IntN(3)) * 300 * time.Microsecond,
 		},
 		Storage: storage.Options{
 			MemtableSize: 16 << 10 << r.IntN(4), CacheSize: 64 << 10, TableSize: 8 << 10, LevelSize: 32 << 10, L0Trigger: 2,

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/tests/linear"
 )
 
@@ -109,7 +109,7 @@ func (s *strictRun) sender(c *pipeliner) linear.Op {
 func (s *strictRun) pipeline(r *rand.Rand, requests []*linear.Request) (commands [][]string) {
 	for _, q := range requests {
 		switch {
-		case s.c.Mode == coordinator.Strict:
+		case s.c.Mode == op.Strict:
 			commands = append(commands, q.Commands...)
 		case len(q.Commands) == 1 && r.IntN(8) > 0:
 			commands = append(commands, append([]string{"quorum", "strict"}, q.Commands[0]...))

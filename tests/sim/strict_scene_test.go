@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
@@ -29,7 +29,7 @@ func sceneConfig(seed uint64) Config {
 	return Config{
 		Seed: seed, Machines: spare + 3, Members: 3, N: 3, Partitions: 1, HintBytes: 1, Timeout: 250 * time.Millisecond,
 		Period: 10 * time.Second, Delay: time.Second, GossipStretch: 20, Storage: strictConfig(0).Storage,
-		Pipelines: Pipelines{Pipeliners: 1, Loops: 1, Patient: true, Mode: coordinator.Strict},
+		Pipelines: Pipelines{Pipeliners: 1, Loops: 1, Patient: true, Mode: op.Strict},
 	}
 }
 

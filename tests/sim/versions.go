@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/server/command"
@@ -58,18 +58,18 @@ func (w *World) recordVersions() {
 }
 
 // recording returns a copy of an operation that reports every version it makes.
-func (w *World) recording(op *coordinator.Op) *coordinator.Op {
-	if !op.Write {
-		return op
+func (w *World) recording(operation *op.Op) *op.Op {
+	if !operation.Write {
+		return operation
 	}
-	watched := *op
-	watched.Run = func(c *coordinator.Call) {
+	watched := *operation
+	watched.Run = func(c *op.Call) {
 		w.recordFound(c)
-		op.Run(c)
+		operation.Run(c)
 	}
-	watched.After = func(c *coordinator.Call) {
-		if op.After != nil {
-			op.After(c)
+	watched.After = func(c *op.Call) {
+		if operation.After != nil {
+			operation.After(c)
 		}
 		w.recordVersion(c)
 	}
@@ -77,7 +77,7 @@ func (w *World) recording(op *coordinator.Op) *coordinator.Op {
 }
 
 // recordFound records the versions that an operation finds.
-func (w *World) recordFound(c *coordinator.Call) {
+func (w *World) recordFound(c *op.Call) {
 	var found []version.Dot
 	for i := range c.Object.Siblings {
 		found = append(found, c.Object.Siblings[i].Dot)
@@ -88,7 +88,7 @@ func (w *World) recordFound(c *coordinator.Call) {
 }
 
 // recordVersion records the version that an operation has made, which is the newest sibling.
-func (w *World) recordVersion(c *coordinator.Call) {
+func (w *World) recordVersion(c *op.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
 	what.Strict = c.Strict()
@@ -122,7 +122,7 @@ func (w *World) recordVersion(c *coordinator.Call) {
 
 // coveredBy returns the versions that the context of VCLOCK SET or DEL covers. The write replaces
 // them even if this node does not hold them. The caller holds mu.
-func (w *World) coveredBy(c *coordinator.Call) (dots []version.Dot) {
+func (w *World) coveredBy(c *op.Call) (dots []version.Dot) {
 	if len(c.Args) < 4 || string(c.Args[0]) != "vclock" {
 		return nil
 	}

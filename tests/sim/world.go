@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership/membertest"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -65,7 +65,7 @@ type Config struct {
 type KeySpec struct {
 	Name     string
 	Commands []string
-	R, W     []coordinator.Level
+	R, W     []op.Level
 	Check    Check
 	Mode     Modes
 	Idle     bool // no client uses this key; see Shrink
@@ -83,11 +83,11 @@ const (
 )
 
 // of returns the mode of one client.
-func (m Modes) of(client int) coordinator.Mode {
+func (m Modes) of(client int) op.Mode {
 	if m == Sloppily || m == Mixed && client%2 == 0 {
-		return coordinator.Sloppy
+		return op.Sloppy
 	}
-	return coordinator.Strict
+	return op.Strict
 }
 
 // World is one run of the simulator.
@@ -100,7 +100,7 @@ type World struct {
 	machines   []*machine
 	clients    []*client
 	pipeliners []*pipeliner
-	ops        map[string]*coordinator.Op
+	ops        map[string]*op.Op
 	table      *command.Table // its operations are those of ops
 	background sync.WaitGroup // opens and closes processes
 	began      time.Time
@@ -116,12 +116,12 @@ type World struct {
 	ended    bool       // the run has ended
 
 	mu       sync.Mutex
-	dots     versions                            // guarded by mu
-	stored   map[version.Dot]bool                // guarded by mu: versions that were on a disk, or were replaced
-	runs     map[int][]version.Dot               // guarded by mu: the versions that each operation made
-	found    map[*coordinator.Call][]version.Dot // guarded by mu: the versions that running operations found
-	failures []Violation                         // guarded by mu
-	story    []string                            // guarded by mu
+	dots     versions                   // guarded by mu
+	stored   map[version.Dot]bool       // guarded by mu: versions that were on a disk, or were replaced
+	runs     map[int][]version.Dot      // guarded by mu: the versions that each operation made
+	found    map[*op.Call][]version.Dot // guarded by mu: the versions that running operations found
+	failures []Violation                // guarded by mu
+	story    []string                   // guarded by mu
 
 	holders   map[string][]int // the replicas of each key, once known
 	inspected *inspection      // the latest inspection of all disks
@@ -145,7 +145,7 @@ type World struct {
 func newWorld(c Config) *World {
 	w := &World{
 		c: c, rand: rand.New(rand.NewPCG(c.Seed, 1)), loop: newLoop(synctest.Wait), gossip: membertest.NewNetwork(),
-		ops: make(map[string]*coordinator.Op), forgotten: make(map[string][]int64), holders: make(map[string][]int), dots: make(versions), stored: make(map[version.Dot]bool), runs: make(map[int][]version.Dot), found: make(map[*coordinator.Call][]version.Dot), began: time.Now(),
+		ops: make(map[string]*op.Op), forgotten: make(map[string][]int64), holders: make(map[string][]int), dots: make(versions), stored: make(map[version.Dot]bool), runs: make(map[int][]version.Dot), found: make(map[*op.Call][]version.Dot), began: time.Now(),
 		replicas: make(map[string][]int), metrics: make(map[string]uint64), rings: make(map[ringVersion]uint64),
 	}
 	if w.dynamicMembership() {
@@ -398,12 +398,12 @@ func (w *World) allVote() bool {
 func (w *World) readAll() bool {
 	w.loop.run(votesWithin, w.allVote)
 	for _, k := range (&Result{History: w.history}).keys() {
-		op := w.clients[0].submit(w.anyUp(w.rand.Uint64()), "get", k, coordinator.Levels{R: coordinator.All, Mode: coordinator.Strict})
-		if !w.await(time.Minute, "a last read", func() bool { return op.Return != 0 }) {
+		operation := w.clients[0].submit(w.anyUp(w.rand.Uint64()), "get", k, op.Levels{R: op.All, Mode: op.Strict})
+		if !w.await(time.Minute, "a last read", func() bool { return operation.Return != 0 }) {
 			return false
 		}
-		if op.Outcome != Acknowledged {
-			w.fail("available", "key %s cannot be read at R=all: %v", k, op.Err)
+		if operation.Outcome != Acknowledged {
+			w.fail("available", "key %s cannot be read at R=all: %v", k, operation.Err)
 		}
 	}
 	for _, c := range w.pipeliners {

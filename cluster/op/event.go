@@ -1,4 +1,4 @@
-package coordinator
+package op
 
 // EventClass is a set of the classes of keyspace events.
 type EventClass uint16
@@ -23,12 +23,4 @@ func (c *Call) Notify(class EventClass, event string) {
 	if c.Notifies&class != 0 {
 		c.Events = append(c.Events, event)
 	}
-}
-
-// allEvents returns the events of a call that has an effect.
-func (c *Call) allEvents() []string {
-	if c.Notifies&EventNew != 0 && !c.Exists && c.effect != effectRemove && c.effect != effectNone {
-		return append([]string{"new"}, c.Events...)
-	}
-	return c.Events
 }

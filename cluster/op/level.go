@@ -1,4 +1,4 @@
-package coordinator
+package op
 
 import (
 	"fmt"
@@ -135,3 +135,12 @@ func (l Levels) Or(d Levels) Levels {
 	}
 	return l
 }
+
+// IsMajority reports whether the level asks for more than half of n replicas, in all data centres.
+// Only requests at such a level are linearizable.
+func (l Level) IsMajority(n int) bool {
+	return l != LocalOne && l != LocalQuorum && 2*l.Count(n, 0) > n
+}
+
+// IsLocal reports whether the level counts only replicas of certain data centres.
+func (l Level) IsLocal() bool { return l == LocalOne || l == LocalQuorum || l == EachQuorum }

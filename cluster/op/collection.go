@@ -1,0 +1,87 @@
+package op
+
+import (
+	"kvstore/cluster/collection"
+	"kvstore/cluster/version"
+)
+
+// Opener gives a call the working copy of its object.
+type Opener interface {
+	Collection(o *version.Object) *collection.Copy
+}
+
+// Collection returns the elements of the key, which must be absent or hold type t. Edits are the
+// effect of the call. A method that needs the disk ends the run by a panic; the operation then runs
+// again, so it must not have done anything outside of the call.
+func (c *Call) Collection(t Type) *collection.Copy {
+	if c.copy == nil {
+		c.copy = c.opener.Collection(c.Object)
+	}
+	if !c.copy.Edited() {
+		c.copy.Select(t, c.Exists)
+	}
+	return c.copy
+}
+
+// checkShown makes sure that the collection that shows is not empty. Its head may count elements that
+// a flush or a deadline has removed while another node wrote.
+func (c *Call) checkShown() {
+	if c.Collection(c.shown).Len() == 0 {
+		c.shown, c.Exists, c.Deadline = None, false, 0
+	}
+}
+
+// Replace drops whatever the key holds, with its deadline, and returns an empty collection.
+func (c *Call) Replace(t Type) *collection.Copy {
+	c.Collection(t).Select(t, false)
+	c.copy.Clear()
+	return c.copy
+}
+
+// ReplyPage is the size of the pages of a long reply. The client's node holds two or three at most.
+const ReplyPage = 192 << 10
+
+// Emission is the part of a reply that is still to be written.
+type Emission struct {
+	from, n int
+	reverse bool
+	format  func(out []byte, e collection.Element) []byte
+}
+
+// Emit ends the reply with n elements of the collection, as Copy.Range yields them. A long reply of
+// a read continues in Request.More, so format must refer neither to the call nor to its arguments.
+func (c *Call) Emit(from, n int, reverse bool, format func(out []byte, e collection.Element) []byte) {
+	rest := Emission{from, min(n, c.copy.Len()-from), reverse, format}
+	if c.Out = rest.Write(c.Out, c.copy, c.rest != nil); c.rest != nil {
+		*c.rest = rest
+	}
+}
+
+// Write appends all elements to out, or one page of them.
+func (e *Emission) Write(out []byte, from *collection.Copy, paged bool) []byte {
+	for element := range from.Range(e.from, e.n, e.reverse) {
+		if out, e.n = e.format(out, element), e.n-1; !e.reverse {
+			e.from++
+		}
+		if paged && len(out) >= ReplyPage {
+			return out
+		}
+	}
+	e.n = 0
+	return out
+}
+
+// noteEdits makes the edits of the collection the effect, unless the call replaces the whole key.
+func (c *Call) noteEdits() {
+	edited := c.copy != nil && c.copy.Edited()
+	switch {
+	case c.effect == Expires && (edited || c.shown.IsCollection()):
+		c.Collection(c.shown).Expire(c.newDeadline)
+	case c.effect != NoEffect || !edited:
+		return
+	}
+	c.effect = Edits
+}
+
+// More reports whether elements are left to write.
+func (e *Emission) More() bool { return e.n > 0 }

@@ -1,0 +1,58 @@
+// Package op has what commands see of the cluster: operations on one key, transactions, consistency
+// levels, and the errors that a request ends with. It knows no nodes and no messages.
+//
+// A command declares an Op. Package coordinator brings it to the key, and calls it with a Call that shows
+// the key's value. The operation appends its reply and chooses an effect. The coordinator stores that
+// effect through Run, which commands never get.
+//
+// A command on several keys is a program that runs steps through a Tx.
+package op
+
+import "kvstore/cluster/version"
+
+// Op is what a command does to one key: a pure function of the arguments, the value of the key and
+// the time. A write runs at the soft primary under the key's lock. A read runs at the coordinator
+// on the merged answers.
+type Op struct {
+	Name  string        // unique, in lower case, and stable, because messages between nodes carry it
+	Write bool          // may change the key
+	Run   func(c *Call) // decides the reply and the effect
+	After func(c *Call) // optional, for writes: runs once Object is the updated object
+	// Depends reports whether the reply or the effect depends on the value of the key; nil means
+	// always. Such a write reads a quorum first if another node may have written to the key. Any
+	// other write must not open a collection.
+	Depends func(args [][]byte) bool
+	// Protocol is the first protocol version whose nodes know this write; 0 means all. It is refused
+	// with ErrOldMember while an older node is a member.
+	Protocol uint16
+	// Type is the type that the operation needs. It runs only for a key that does not exist or holds a
+	// value of this type; None means any. WrongType replies for other keys.
+	Type      Type
+	WrongType func(c *Call)
+	// Elements says that the operation works on the elements of a collection, which merge one by one.
+	Elements bool
+}
+
+// Type is the type of the value that a key holds, as clients see it.
+type Type = version.Type
+
+// The types.
+const (
+	None      = version.TypeNone   // the key does not exist
+	String    = version.TypeString // counters too
+	Hash      = version.TypeHash
+	Set       = version.TypeSet
+	SortedSet = version.TypeSortedSet
+	List      = version.TypeList
+)
+
+// Never is the Depends of an operation that replaces whatever is there.
+func Never([][]byte) bool { return false }
+
+// DefaultMaxValue is the default of Redis's proto-max-bulk-len.
+const DefaultMaxValue = 512 << 20
+
+// Large is the size in bytes above which requests, and messages between nodes, count as large.
+// Small messages do not wait for large ones, which have a connection of their own. Their bytes are
+// counted separately, too.
+const Large = 256 << 10

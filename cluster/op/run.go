@@ -1,0 +1,162 @@
+package op
+
+import (
+	"math"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/version"
+)
+
+// Run is a Call as the code that runs operations sees it: it loads the key, runs the operation, and applies
+// the effect.
+type Run struct{ Call }
+
+// Effect is what an operation has decided to do to its key.
+type Effect uint8
+
+// The effects.
+const (
+	NoEffect Effect = iota
+	Puts
+	Removes
+	Adds
+	Expires
+	Edits // the elements or the deadline of a collection
+)
+
+// Reset clears a run for its next use, and keeps its buffers.
+func (c *Run) Reset() {
+	object, out, buf := c.Object, c.Out[:0], c.Buf[:0]
+	c.Call = Call{} // a literal with fields would be built on the stack, and copied
+	c.Object, c.Out, c.Buf = object, out, buf
+}
+
+// Load sets what the call sees of the key: the object as a plain GET sees it at a Unix time in
+// milliseconds. buf is scratch memory.
+func (c *Run) Load(o *version.Object, now int64, buf []byte) {
+	v := o.Value(now, buf)
+	if o.Collection.Used {
+		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) {
+			v, c.shown = version.Value{Exists: true, Deadline: deadline}, t
+		}
+	}
+	c.Object, c.Now = o, now
+	c.Exists, c.Value, c.Deadline, c.Counter = v.Exists, v.Data, v.Deadline, v.Counter
+}
+
+// LoadUntil is Load for a value that lives up to and including the time end, or for ever if that is 0.
+func (c *Run) LoadUntil(o *version.Object, now, end int64, buf []byte) {
+	if end != 0 && now > end {
+		c.Load(o, math.MaxInt64, buf)
+	} else if c.Load(o, 0, buf); c.Exists {
+		c.Deadline = end
+	}
+	c.Now = now
+}
+
+// OpenWith says where the elements of a collection come from. rest takes what Emit leaves of a long
+// reply; with nil the reply is whole.
+func (c *Run) OpenWith(from Opener, rest *Emission) { c.opener, c.rest = from, rest }
+
+// MarkStrict says that the call runs at the leader of a strict key. forced is as by ForceWrite.
+func (c *Run) MarkStrict(forced bool) { c.strict, c.forced = true, forced }
+
+// IsForced reports whether the key has to be written even without an effect; see Call.ForceWrite.
+func (c *Run) IsForced() bool { return c.forced }
+
+// Do runs an operation, if the key holds a value of the type that it needs. Only an access to a
+// collection can fail.
+func (c *Run) Do(o *Op) error {
+	return collection.Try(func() {
+		if c.shown != None {
+			c.checkShown()
+		}
+		if o.refuses(c.Type()) {
+			o.WrongType(&c.Call)
+			return
+		}
+		o.Run(&c.Call)
+		c.noteEdits()
+	})
+}
+
+// refuses reports whether the operation does not run on a key of a type.
+func (o *Op) refuses(t Type) bool { return o.Type != None && t != None && t != o.Type }
+
+// Does returns the effect.
+func (c *Run) Does() Effect { return c.effect }
+
+// Covers reports whether the effect is meant to replace all versions of the key.
+func (c *Run) Covers() bool { return c.context == nil && c.effect != Adds }
+
+// NewValue returns the value of the effect Puts. The caller may replace it by a copy.
+func (c *Run) NewValue() *[]byte { return &c.newValue }
+
+// Opened returns the collection that the operation has opened, or nil.
+func (c *Run) Opened() *collection.Copy { return c.copy }
+
+// Imply gives a run without an effect one that writes the key again as the operation saw it.
+func (c *Run) Imply() error {
+	c.implied, c.context = true, nil
+	if !c.Exists {
+		c.Remove()
+		return nil
+	}
+	c.Expire(c.Deadline)
+	return collection.Try(c.noteEdits)
+}
+
+// IsImplied reports whether the effect comes from Imply.
+func (c *Run) IsImplied() bool { return c.implied }
+
+// AllEvents returns the events of a call that has an effect.
+func (c *Run) AllEvents() []string {
+	creates := !c.Exists && c.effect != Removes && c.effect != NoEffect
+	if creates && c.Notifies&EventNew != 0 {
+		return append([]string{"new"}, c.Events...)
+	}
+	return c.Events
+}
+
+// Apply adds an effect on a string to the object; see version.Object.Update.
+func (c *Run) Apply(o *version.Object, dot version.Dot) (dropped int, err error) {
+	switch c.effect {
+	case Puts:
+		dropped, err = o.Update(dot, c.context, version.Sibling{Kind: version.String, Value: c.newValue, Deadline: c.newDeadline})
+	case Removes:
+		dropped, err = o.Update(dot, c.context, version.Sibling{Kind: version.Tombstone})
+	case Adds:
+		if c.Exists {
+			dropped, err = o.Increment(dot, c.delta, c.Deadline)
+		} else {
+			dropped, err = o.Update(dot, nil, version.Sibling{Kind: version.Counter, Delta: c.delta})
+		}
+	case Expires:
+		dropped, err = c.expire(o, dot)
+	case NoEffect:
+		// A second run has found that the operation should not have had an effect. The value that
+		// was there is written again, over the effect of the first run.
+		dropped, err = c.restore(o, dot)
+	}
+	return dropped, err
+}
+
+// expire gives the key another deadline. A counter stays the sum of its siblings: an increment by
+// zero carries the deadline.
+func (c *Run) expire(o *version.Object, dot version.Dot) (int, error) {
+	if c.Counter {
+		return o.Increment(dot, 0, c.newDeadline)
+	}
+	return o.Update(dot, nil, version.Sibling{Kind: version.String, Value: c.Value, Deadline: c.newDeadline})
+}
+
+// restore writes the value that the call saw once more.
+func (c *Run) restore(o *version.Object, dot version.Dot) (int, error) {
+	switch {
+	case !c.Exists:
+		return o.Update(dot, nil, version.Sibling{Kind: version.Tombstone})
+	case c.Counter:
+		return o.Increment(dot, 0, c.Deadline)
+	}
+	return o.Update(dot, nil, version.Sibling{Kind: version.String, Value: c.Value, Deadline: c.Deadline})
+}

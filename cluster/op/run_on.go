@@ -1,0 +1,47 @@
+package op
+
+import (
+	"kvstore/cluster/collection"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+// RunOn runs an operation on an object without a node, for tests of operations, and applies its
+// effect to the object. The caller sets the arguments of the call. stamp returns rising dots.
+func RunOn(op *Op, call *Call, o *version.Object, now int64, stamp func() version.Dot) error {
+	c := &Run{*call}
+	defer func() { *call = c.Call }()
+	c.opener = stamps(stamp)
+	c.Load(o, now, nil)
+	before := o.Clone()
+	err := c.Do(op)
+	switch {
+	case err != nil || c.effect == NoEffect:
+		*o = *before
+		return err
+	case c.effect == Edits:
+		var part version.Object
+		c.copy.Seal()
+		err = part.Decode(c.copy.AppendPart(nil))
+		version.Merge(o, before, &part) // all elements stay in the object
+	default:
+		_, err = c.Apply(o, stamp())
+	}
+	if *o = *o.Clone(); err == nil && op.After != nil {
+		op.After(&c.Call)
+	}
+	return err
+}
+
+// stamps is the opener and the collection.Writer of RunOn.
+type stamps func() version.Dot
+
+func (s stamps) NextDot(hlc.Timestamp) (version.Dot, error) { return s(), nil }
+
+func (s stamps) Alone() bool { return false }
+
+func (s stamps) Collection(o *version.Object) *collection.Copy {
+	c := new(collection.Copy)
+	c.Open(o, collection.Env{Writer: s})
+	return c
+}

@@ -1,0 +1,81 @@
+package op
+
+import (
+	"context"
+
+	"kvstore/cluster/ring"
+)
+
+// Step is one operation of a transaction.
+type Step struct {
+	Op    *Op
+	DB    uint8
+	Proto uint8
+	Key   []byte
+	Args  [][]byte
+	Out   []byte // the reply is appended
+	Found bool   // the key existed before the step
+}
+
+// Tx is one run of a transaction, as its program sees it. After a method has returned an error, the
+// run is void: the program must return, and neither its reply nor its effects count.
+type Tx interface {
+	// Do runs steps on working copies of their keys. Steps on one key run in order, and each sees the
+	// effects of earlier ones. Keys and arguments are borrowed until Do returns.
+	Do(steps []Step) error
+	// Detached reports whether the run has a goroutine of its own. Otherwise it holds locks on an
+	// event loop, and must be short.
+	Detached() bool
+	// Detach returns an error unless the run is detached. The next run is detached then.
+	Detach() error
+	// Flush calls flush, which empties a database at all nodes, or all databases if db is negative. The run
+	// keeps its keys, and loses its effects there. From then on the only error of the transaction is
+	// ErrTimeout. repeatable says that the program has read nothing so far, except by Do.
+	Flush(db int, repeatable bool, flush func() error) error
+	// Discard drops all effects of the run. Its reply counts.
+	Discard()
+	// CommitLast has the soft primary of a key commit only after all other nodes have. A failure then
+	// cannot lose what the run moves out of that key.
+	CommitLast(db uint8, key []byte)
+	// Redo gives a key a step that runs if the commit leaves it unknown whether the key has its effects.
+	// The step must reply only if the key has them afterwards, exactly once. A program calls Redo for
+	// all its keys or for none. Key and arguments must stay valid.
+	Redo(s Step)
+	// AfterCommit has fn called once the effects of this run are acknowledged. fn must not block.
+	AfterCommit(fn func())
+	// Continue keeps the rest of a long reply at this node, and returns the ticket with which the client's
+	// node reads it (Coordinator.Rest). Unless it fails, it takes over the pages. A run may call it once.
+	Continue(rest Pages) (Ticket, error)
+	// Context ends when the node stops.
+	Context() context.Context
+}
+
+// Programs interprets the arguments of transactions.
+type Programs interface {
+	// Keys calls fn for each key that the program declares. open says that the program may use other
+	// keys, and may run for long. If it is read-only, the request's W is the level of its reads.
+	Keys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool)
+	// Run runs the program once, and appends its reply to out.
+	Run(tx Tx, levels Levels, args [][]byte, out []byte) []byte
+}
+
+// Limits of a transaction at each node. The node stores all effects in one batch under the locks of
+// their keys, and sends those of a partition in one message.
+const (
+	MaxTxnKeys  = 250_000
+	MaxTxnBytes = DefaultMaxValue + 512<<10 // of effects
+)
+
+// Pages is the rest of a long reply. It must be closed, unless Next has returned the last page.
+type Pages interface {
+	// Next returns the next page. It blocks. After an error the reply cannot be completed.
+	Next(ctx context.Context) (page []byte, last bool, err error)
+	// Close drops the rest. It does not block.
+	Close()
+}
+
+// Ticket names the rest of a reply that waits at a node. It is valid for a minute after its last use.
+type Ticket struct {
+	Node   ring.NodeID
+	Number uint64
+}
