@@ -43,7 +43,7 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.reject([]byte(overloadedReply))
 		return true
 	}
-	if s.InMulti && cmd.IsQueued() {
+	if s.InMulti && !cmd.Has(command.Unqueued) {
 		return s.queue(cmd, args)
 	}
 	db, began := s.DB, false // once the command has started, a worker may own the session

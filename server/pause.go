@@ -70,9 +70,9 @@ func (w *unpauseWork) Run() {
 func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
 	switch s.server.paused.state.Load() {
 	case pausedWrites:
-		waits = s.server.env.MayWrite(cmd, args) || s.InMulti && s.Multi.Writes && cmd.Name == "exec"
+		waits = s.server.env.MayWrite(cmd, args) || s.InMulti && s.Multi.Writes && cmd.Has(command.Executes)
 	case pausedAll:
-		waits = cmd.FullName() != "client|unpause"
+		waits = !cmd.Has(command.Unpauses)
 	}
 	s.setPostponed(waits)
 	return waits

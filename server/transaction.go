@@ -62,7 +62,7 @@ func (s *session) isolates(cmd *command.Command, args [][]byte) bool {
 // runTransaction starts a transaction. It returns false while earlier commands are in its way.
 func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	var multi *command.Multi
-	if cmd.Name == "exec" {
+	if cmd.Has(command.Executes) {
 		multi = s.Multi
 	}
 	if s.refusesTransaction(cmd, multi, args) {
@@ -208,7 +208,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case r.Err == coordinator.ErrNoSnapshot:
 		t.key = args[t.cmd.FirstKey]
 		return t.submitAs(coordinator.Transaction, args) && t.ran(args)
-	case t.cmd.Name == "watch":
+	case t.cmd.Has(command.Watches):
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
 	case t.cmd.Isolated && (r.Err != nil && !t.cmd.Writes() || r.Err == nil && command.NeedsBatches(r.Out)):

@@ -53,7 +53,7 @@ func (s *session) doomMulti(text []byte) []byte {
 // refusesTransaction replies with an error, and returns true, if a transaction cannot run.
 func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi, args [][]byte) bool {
 	var text []byte
-	switch exec := cmd.Name == "exec"; {
+	switch exec := cmd.Has(command.Executes); {
 	case exec && !s.InMulti:
 		text, multi = []byte("-ERR EXEC without MULTI\r\n"), nil
 	case !exec && s.InMulti:

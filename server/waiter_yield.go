@@ -56,11 +56,11 @@ func (s *session) yieldsTo(cmd *command.Command, args [][]byte) (keys []pubsub.A
 	add := func(db uint8, key []byte) { keys = hub.AppendAwaited(keys, db, key) }
 	visit := func(cmd *command.Command, db uint8, args [][]byte) {
 		before := len(keys)
-		if cmd.EachStoredKey(db, args, add); len(keys) > before && cmd.Pushes() && hub.HasPeers() {
+		if cmd.EachStoredKey(db, args, add); len(keys) > before && cmd.Has(command.Pushes) && hub.HasPeers() {
 			keys, s.wrote = keys[:before], true
 		}
 	}
-	if cmd.Name == "exec" && s.InMulti {
+	if cmd.Has(command.Executes) && s.InMulti {
 		s.Multi.EachCommand(visit)
 		s.Multi.EachWatched(add)
 	} else {

@@ -102,18 +102,18 @@ func (u KeyUse) access() (need acl.Access) {
 
 // channels returns the channels to which a call publishes or subscribes.
 func (c *Command) channels(args [][]byte) (names [][]byte, arePatterns bool) {
-	switch c.fullName {
-	case "publish", "spublish":
+	switch {
+	case c.Messaging == Publishes:
 		return args[1:2], false
-	case "subscribe", "ssubscribe", "psubscribe":
-		return args[1:], c.fullName == "psubscribe"
+	case c.Has(ChannelNames | ChannelPatterns):
+		return args[1:], c.Has(ChannelPatterns)
 	}
 	return nil, false
 }
 
 // keyPattern returns the first option by which a call of SORT reads keys that it does not name.
 func (c *Command) keyPattern(args [][]byte) (option string, pattern []byte) {
-	if c.fullName != "sort" && c.fullName != "sort_ro" {
+	if !c.Has(KeyPatterns) {
 		return "", nil
 	}
 	for i := 2; i+1 < len(args); i++ {

@@ -34,27 +34,23 @@ func blockingCommands() []*Command {
 	rotate := move("brpoplpush", "2.2.0", "the last item of a list to the head", timeout)
 	rotate.Deprecated, rotate.ReplacedBy = "6.2.0", "`BLMOVE` with `RIGHT LEFT`"
 	return []*Command{
-		blocking(popsOne, CatList, one("blpop", "2.0.0", "the first item of the first list", 0)),
-		blocking(popsOne, CatList, one("brpop", "2.0.0", "the last item of the first list", 0)),
-		blocking(popsMany, CatList, many("blmpop", "items of the first list", side("where"))),
-		blocking(popMoves, CatList, move("blmove", "6.2.0", "an item from an end of a list to an end", side("wherefrom"), side("whereto"), timeout)),
-		blocking(popMoves, CatList, rotate),
-		blocking(popsOne, CatSortedSet, one("bzpopmin", "5.0.0", "the lowest member of the first sorted set", Fast)),
-		blocking(popsOne, CatSortedSet, one("bzpopmax", "5.0.0", "the highest member of the first sorted set", Fast)),
-		blocking(popsMany, CatSortedSet, many("bzmpop", "members of the first sorted set", oneOf("where", tokenArg("min", "MIN"), tokenArg("max", "MAX")))),
+		blocking(popsOne, op.List, one("blpop", "2.0.0", "the first item of the first list", 0)),
+		blocking(popsOne, op.List, one("brpop", "2.0.0", "the last item of the first list", 0)),
+		blocking(popsMany, op.List, many("blmpop", "items of the first list", side("where"))),
+		blocking(popMoves, op.List, move("blmove", "6.2.0", "an item from an end of a list to an end", side("wherefrom"), side("whereto"), timeout)),
+		blocking(popMoves, op.List, rotate),
+		blocking(popsOne, op.SortedSet, one("bzpopmin", "5.0.0", "the lowest member of the first sorted set", Fast)),
+		blocking(popsOne, op.SortedSet, one("bzpopmax", "5.0.0", "the highest member of the first sorted set", Fast)),
+		blocking(popsMany, op.SortedSet, many("bzmpop", "members of the first sorted set", oneOf("where", tokenArg("min", "MIN"), tokenArg("max", "MAX")))),
 	}
 }
 
 // blocking completes the declaration of a blocking command. Inside a transaction or script it does
 // not wait. Atomic is one attempt of a waiting client, at the client's node.
-func blocking(form popForm, category Categories, c *Command) *Command {
-	sorted := category == CatSortedSet
-	c.Flags |= Write | Blocking
-	if c.Categories, c.Group = category, GroupList; sorted {
-		c.Group = GroupSortedSet
-	}
+func blocking(form popForm, kind op.Type, c *Command) *Command {
+	c.Flags, c.Categories, c.Group = c.Flags|Write|Blocking, typeOf(kind).category, typeOf(kind).group
 	c.Blocks = func(args [][]byte) (*Pop, string) {
-		p := &Pop{Sorted: sorted, form: form, args: args}
+		p := &Pop{Sorted: typeOf(kind).scored, form: form, args: args}
 		return p, p.parse()
 	}
 	c.InTx = func(ctx *Ctx) {

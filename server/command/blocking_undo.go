@@ -61,11 +61,8 @@ func (u Undo) Request(t *Table) *coordinator.Request {
 	}
 	args := flatten(u[1:])
 	cmd := t.resolveSent(args)
-	if cmd == nil || !cmd.Pushes() {
+	if cmd == nil || !cmd.Has(Pushes) {
 		return nil
 	}
 	return &coordinator.Request{Op: cmd.Op, DB: u[0], Proto: 2, Key: args[1], Args: args}
 }
-
-// Pushes reports whether the command is one by which producers fill a queue.
-func (c *Command) Pushes() bool { return c.Name == "lpush" || c.Name == "rpush" || c.Name == "zadd" }

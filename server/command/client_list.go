@@ -56,7 +56,7 @@ func pauseCommands() []*Command {
 			Local: runClientPause,
 		},
 		{
-			Name: "unpause", Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(N) where N is the number of client connections",
+			Name: "unpause", Traits: Unpauses, Arity: 2, Flags: flags, Since: "6.2.0", Complexity: "O(N) where N is the number of client connections",
 			Summary: "Resumes the clients after CLIENT PAUSE.",
 			Local:   func(c *Ctx) { c.Env.Clients.Unpause(); c.OK() },
 		},

@@ -23,6 +23,7 @@ type Command struct {
 	// negative arity -n means at least n.
 	Arity      int
 	Flags      Flags
+	Traits     Traits
 	Categories Categories // in addition to those implied by Flags
 
 	// The keys are the arguments FirstKey, FirstKey+Step ... LastKey. A negative LastKey counts
@@ -72,6 +73,8 @@ type Command struct {
 	Rewrite func(c *Ctx) (args [][]byte, levels op.Levels, ok bool)
 
 	names    naming
+	elements bool // its arguments may be a long list of elements
+	script   scriptSource
 	fullName string // "config|get"; equals Name for a top-level command
 	index    int    // position in Stats.Commands
 }
@@ -129,10 +132,6 @@ type Group string
 // The groups of Redis, and one for the commands that only kvstore has.
 const (
 	GroupString     Group = "string"
-	GroupHash       Group = "hash"
-	GroupSet        Group = "set"
-	GroupSortedSet  Group = "sorted-set"
-	GroupList       Group = "list"
 	GroupGeneric    Group = "generic"
 	GroupPubSub     Group = "pubsub"
 	GroupConnection Group = "connection"

@@ -22,7 +22,7 @@ func connectionCommands() []*Command {
 	const early = NoScript | Loading | Stale | Fast | NoAuth | AllowBusy
 	all := []*Command{
 		{
-			Name: "ping", Arity: -1, Flags: Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "ping", Traits: WhileSubscribed, Arity: -1, Flags: Fast, Since: "1.0.0", Complexity: "O(1)",
 			Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
 			Summary: "Returns PONG, or the given message.",
 			Args:    []Arg{stringArg("message").optional()},
@@ -51,19 +51,19 @@ func connectionCommands() []*Command {
 			Local:   runAuth,
 		},
 		{
-			Name: "select", Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "select", Traits: Selects, Arity: 2, Flags: Loading | Stale | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Changes the connection's database, from 0 to 15.",
 			Args:    []Arg{integerArg("index")},
 			Local:   runSelect,
 		},
 		{
-			Name: "quit", Arity: -1, Flags: early, Since: "1.0.0", Complexity: "O(1)",
+			Name: "quit", Traits: Unqueued | WhileSubscribed, Arity: -1, Flags: early, Since: "1.0.0", Complexity: "O(1)",
 			Deprecated: "7.2.0", ReplacedBy: "just closing the connection",
 			Summary: "Closes the connection after replying OK.",
 			Local:   func(c *Ctx) { c.OK(); c.Session.Close = true },
 		},
 		{
-			Name: "reset", Arity: 1, Flags: early, Since: "6.2.0", Complexity: "O(1)",
+			Name: "reset", Traits: Unqueued | WhileSubscribed, Arity: 1, Flags: early, Since: "6.2.0", Complexity: "O(1)",
 			Summary: "Resets the connection to its initial state, including its QUORUM settings.",
 			Local:   runReset,
 		},

@@ -78,15 +78,10 @@ func (c elementCall) open() *collection.Copy {
 // notify names the keyspace event of the call, if it has edited the collection.
 func (c elementCall) notify(event string) {
 	if col := c.Collection(c.kind); col.Edited() {
-		if c.Notify(eventClasses[c.kind], event); col.Len() == 0 {
+		if c.Notify(typeOf(c.kind).events, event); col.Len() == 0 {
 			c.Notify(op.EventGeneric, "del")
 		}
 	}
-}
-
-var eventClasses = [...]op.EventClass{
-	op.Hash: op.EventHash, op.Set: op.EventSet,
-	op.SortedSet: op.EventSortedSet, op.List: op.EventList,
 }
 
 func (c elementCall) number(n int)    { replyInt(c.Call, int64(n)) }
@@ -135,9 +130,9 @@ func (c elementCall) namesFormat(pairs bool) format {
 	switch {
 	case !pairs:
 		return asName
-	case c.kind == op.Hash && c.Proto < 3:
+	case typeOf(c.kind).valued && c.Proto < 3:
 		return asField
-	case c.kind == op.Hash:
+	case typeOf(c.kind).valued:
 		return func(out []byte, e collection.Element) []byte { return asField(redcon.AppendArray(out, 2), e) }
 	case c.Proto < 3:
 		return asScored

@@ -163,7 +163,7 @@ func (c *keysCall) weighted(keys []operand) result {
 // countedOperands parses the number of keys and the keys.
 func (c *keysCall) countedOperands(args [][]byte) (keys []operand, options [][]byte) {
 	n := c.integer(args[0])
-	c.require(n > 0, "ERR at least 1 input key is needed for '"+c.name+"' command")
+	c.require(n > 0, "ERR at least 1 input key is needed for '"+c.cmd.Name+"' command")
 	if c.syntax(n < len(args)); c.failed() {
 		return nil, nil
 	}
@@ -209,7 +209,7 @@ func (how algebra) replySorted(c *keysCall) {
 
 func (how algebra) storeSorted(c *keysCall) {
 	members, _ := how.combineSorted(c, c.Args[2:], true)
-	c.store(c.Args[1], c.name, members)
+	c.store(c.Args[1], c.cmd.Name, members)
 }
 
 func runZInterCard(c *keysCall) {

@@ -13,6 +13,10 @@ type elementFamily struct {
 	category Categories
 }
 
+func familyOf(kind op.Type) elementFamily {
+	return elementFamily{kind: kind, group: typeOf(kind).group, category: typeOf(kind).category}
+}
+
 // The usual flags, and uses of keys.
 const (
 	fastRead  = ReadOnly | Fast
@@ -45,7 +49,7 @@ func (f elementFamily) declare(synopsis, since string, flags Flags, summary stri
 // op returns a command on one key.
 func (f elementFamily) op(synopsis, since string, flags Flags, use KeyUse, run func(elementCall), summary string) *Command {
 	c := oneKey(use, f.declare(synopsis, since, flags, summary))
-	c.Op = elementOp(c.Name, f.kind, c.Writes(), run)
+	c.Op, c.elements = elementOp(c.Name, f.kind, c.Writes(), run), true
 	return c
 }
 
@@ -70,7 +74,7 @@ func (f elementFamily) atomic(synopsis, since string, flags Flags, keys []KeySpe
 		}
 	}
 	c.Atomic = func(ctx *Ctx) {
-		k := &keysCall{elementCall{&op.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c.Name, ctx.Tx.program.Name == c.Name && !c.Writes()}
+		k := &keysCall{elementCall{&op.Call{Args: ctx.Args, Proto: ctx.Session.Proto}, f.kind}, ctx, c, ctx.Tx.program == c && !c.Writes()}
 		run(k)
 		ctx.Out = append(ctx.Out, k.Out...)
 	}

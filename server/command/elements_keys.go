@@ -15,7 +15,7 @@ import (
 type keysCall struct {
 	elementCall // without a key: it parses, and takes the reply
 	ctx         *Ctx
-	name        string
+	cmd         *Command
 	streams     bool // the result is the client's whole reply, so it need not fit into memory
 }
 
@@ -93,7 +93,7 @@ func (p packed) kind() op.Type {
 }
 
 func (p packed) add(e collection.Element) packed {
-	if p.kind() == op.SortedSet {
+	if typeOf(p.kind()).scored {
 		e.Value = binary.BigEndian.AppendUint64(make([]byte, 0, 8), math.Float64bits(e.Score))
 	}
 	return packed(version.Elements(p).Append(e.Name, e.Value))
@@ -104,7 +104,7 @@ func (p packed) all() iter.Seq[collection.Element] {
 	return func(yield func(collection.Element) bool) {
 		for rest := version.Elements(p[min(len(p), 1):]); len(rest) > 0; {
 			e := collection.Element{Score: 1}
-			if e.Name, e.Value, rest = rest.Cut(); p.kind() == op.SortedSet && len(e.Value) == 8 {
+			if e.Name, e.Value, rest = rest.Cut(); typeOf(p.kind()).scored && len(e.Value) == 8 {
 				e.Value, e.Score = nil, math.Float64frombits(binary.BigEndian.Uint64(e.Value))
 			}
 			if !yield(e) {
@@ -122,14 +122,7 @@ func (p packed) replace(c *op.Call) int {
 // addTo adds the elements to a collection of their type, and returns its length.
 func (p packed) addTo(col *collection.Copy) int {
 	for e := range p.all() {
-		switch p.kind() {
-		case op.List:
-			col.Push(false, e.Value)
-		case op.SortedSet:
-			col.SetScore(e.Name, e.Score)
-		default:
-			col.Put(e.Name, e.Value)
-		}
+		typeOf(p.kind()).put(col, e)
 	}
 	return col.Len()
 }
@@ -177,7 +170,7 @@ var opStorePacked = &op.Op{Name: "elements-store", Write: true, Run: func(c *op.
 	n := 0
 	if p := packed(c.Args[1]); len(p) > 1 && p.kind().IsCollection() {
 		n = p.replace(c)
-		c.Notify(eventClasses[p.kind()], string(c.Args[0]))
+		c.Notify(typeOf(p.kind()).events, string(c.Args[0]))
 	} else if c.Exists {
 		deleteKey(c)
 	}

@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -19,9 +18,9 @@ func runElementScan(c elementCall) {
 	if col == nil {
 		return
 	}
-	args, pairs := slices.Clone(c.Args[1:3]), c.kind != op.Set
+	args, pairs := slices.Clone(c.Args[1:3]), typeOf(c.kind).valued || typeOf(c.kind).scored
 	for _, word := range c.Args[3:] {
-		if isOption := len(args)%2 == 0; isOption && c.kind == op.Hash && equalFold(word, "novalues") {
+		if isOption := len(args)%2 == 0; isOption && typeOf(c.kind).valued && equalFold(word, "novalues") {
 			pairs = false
 		} else {
 			args = append(args, word)
@@ -87,36 +86,4 @@ func replyPicks(c elementCall, col *collection.Copy, count int, pairs bool) {
 			return
 		}
 	}
-}
-
-// Redis keeps collections up to these sizes in compact encodings, and scans them in one call.
-const (
-	compactLength  = 128
-	compactElement = 64
-	compactList    = 8 << 10
-	compactNumbers = 512
-)
-
-// collectionEncoding returns the encoding that Redis would choose for the elements of the key.
-func collectionEncoding(c *op.Call) string {
-	kind := c.Type()
-	col := c.Collection(kind)
-	numbers, longest, size := true, 0, 0
-	for e := range col.Range(0, compactList/2, false) {
-		_, isNumber := resp.ParseInt64(e.Name)
-		if numbers, longest, size = numbers && isNumber, max(longest, len(e.Name), len(e.Value)), size+len(e.Value)+2; size >= compactList {
-			break
-		}
-	}
-	switch {
-	case kind == op.List && size >= compactList:
-		return "quicklist"
-	case kind == op.Set && numbers && col.Len() <= compactNumbers:
-		return "intset"
-	case kind == op.List, col.Len() <= compactLength && longest <= compactElement:
-		return "listpack"
-	case kind == op.SortedSet:
-		return "skiplist"
-	}
-	return "hashtable"
 }

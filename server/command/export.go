@@ -54,7 +54,7 @@ func runReplConf(c *Ctx) {
 // runExport returns the record of the key in Args[0], or nothing. A record over maxExport is incomplete.
 func runExport(c *op.Call) {
 	if c.Exists {
-		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, dumpTypes[c.Type()], c.Args[0], c.Deadline), c, maxExport)
+		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, typeOf(c.Type()).dump, c.Args[0], c.Deadline), c, maxExport)
 	}
 }
 

@@ -31,6 +31,29 @@ var flagNames = [...]string{"write", "readonly", "denyoom", "module", "admin", "
 	"loading", "stale", "skip_monitor", "skip_slowlog", "asking", "fast", "no_auth", "no_mandatory_keys",
 	"no_async_loading", "no_multi", "movablekeys", "allow_busy"}
 
+// Traits are properties of a command that only the server asks about. Clients never see them.
+type Traits uint16
+
+// The traits.
+const (
+	Unqueued        Traits = 1 << iota // runs at once after MULTI
+	Executes                           // EXEC
+	Watches                            // WATCH
+	Selects                            // SELECT
+	Unpauses                           // runs while all clients are paused
+	WhileSubscribed                    // runs while a client of RESP2 has subscriptions, and changes none
+	Pushes                             // producers fill a queue with it
+	ReadsClock                         // has no key, and no effect on a script's transaction
+	KeyPatterns                        // its options BY and GET name keys by patterns
+	ChannelNames                       // its arguments are channels to which it subscribes
+	ChannelPatterns                    // its arguments are patterns to which it subscribes
+)
+
+// Has reports whether the command has one of the traits.
+func (c *Command) Has(t Traits) bool { return c.Traits&t != 0 }
+
+func (c *Command) with(t Traits) *Command { c.Traits |= t; return c }
+
 // Categories are ACL categories.
 type Categories uint32
 

@@ -11,7 +11,7 @@ import (
 
 // hashCommands returns Redis's hash family.
 func hashCommands() []*Command {
-	f := elementFamily{op.Hash, GroupHash, CatHash}
+	f := familyOf(op.Hash)
 	return []*Command{
 		f.naming(2, 2, f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new.")),
 		f.naming(2, 2, f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET")),

@@ -28,10 +28,6 @@ func dumpCommands() []*Command {
 	}
 }
 
-var dumpTypes = map[op.Type]rdb.Type{
-	op.String: rdb.String, op.List: rdb.List, op.Set: rdb.Set, op.Hash: rdb.Hash, op.SortedSet: rdb.SortedSet,
-}
-
 var dumpErrors = map[error]string{
 	rdb.ErrChecksum: "ERR DUMP payload version or checksum are wrong",
 	rdb.ErrFormat:   "ERR Bad data format",
@@ -40,7 +36,7 @@ var dumpErrors = map[error]string{
 
 func runDump(c *op.Call) {
 	const limit = op.DefaultMaxValue
-	if b := appendDumpedValue([]byte{byte(dumpTypes[c.Type()])}, c, limit); len(b) > limit {
+	if b := appendDumpedValue([]byte{byte(typeOf(c.Type()).dump)}, c, limit); len(b) > limit {
 		replyError(c, "ERR the value is too large for DUMP")
 	} else {
 		c.Out = resp.AppendBulk(c.Out, rdb.Seal(b))
@@ -49,30 +45,30 @@ func runDump(c *op.Call) {
 
 // appendDumpedValue appends the value of the key. It gives up when b is longer than limit.
 func appendDumpedValue(b []byte, c *op.Call, limit int) []byte {
-	t := dumpTypes[c.Type()]
-	if t == rdb.String {
+	if !c.Type().IsCollection() {
 		return rdb.AppendString(b, c.Value)
 	}
 	col := c.Collection(c.Type())
 	b = rdb.AppendLength(b, col.Len())
 	for e := range col.Range(0, col.Len(), false) {
-		if b = appendDumped(b, t, e); len(b) > limit {
+		if b = typeOf(c.Type()).appendDumped(b, e); len(b) > limit {
 			break
 		}
 	}
 	return b
 }
 
-func appendDumped(b []byte, t rdb.Type, e collection.Element) []byte {
-	switch t {
-	case rdb.List:
-		return rdb.AppendString(b, e.Value)
-	case rdb.Hash:
-		return rdb.AppendString(rdb.AppendString(b, e.Name), e.Value)
-	case rdb.SortedSet:
-		return rdb.AppendScore(rdb.AppendString(b, e.Name), e.Score)
+func (t *valueType) appendDumped(b []byte, e collection.Element) []byte {
+	if t.named {
+		b = rdb.AppendString(b, e.Name)
 	}
-	return rdb.AppendString(b, e.Name)
+	if t.valued {
+		b = rdb.AppendString(b, e.Value)
+	}
+	if t.scored {
+		b = rdb.AppendScore(b, e.Score)
+	}
+	return b
 }
 
 // restoreDeadline checks the arguments of RESTORE. text is the error, or "".
@@ -139,21 +135,13 @@ func runRestore(c *op.Call) {
 }
 
 // restoreCollection replaces the key by a valid payload of the given type.
-func restoreCollection(c *op.Call, t rdb.Type) {
-	var col *collection.Copy
-	for ours, theirs := range dumpTypes {
-		if theirs == t {
-			col = c.Replace(ours)
-		}
-	}
+func restoreCollection(c *op.Call, dump rdb.Type) {
+	kind := findType(func(t valueType) bool { return t.dump == dump })
+	t, col := typeOf(kind), c.Replace(kind)
 	_, _ = rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) {
-		switch t {
-		case rdb.List:
-			col.Push(false, e.Text)
-		case rdb.SortedSet:
-			col.SetScore(e.Text, e.Score)
-		default:
-			col.Put(e.Text, e.Value)
+		if !t.named {
+			e.Text, e.Value = nil, e.Text
 		}
+		t.put(col, collection.Element{Name: e.Text, Value: e.Value, Score: e.Score})
 	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
@@ -56,19 +57,62 @@ func ifExists(run func(c *op.Call)) func(c *op.Call) {
 	}
 }
 
-// maxEmbstr is the largest string that Redis stores with the encoding embstr.
-const maxEmbstr = 44
+// Redis keeps values up to these sizes in compact encodings, and scans such collections in one call.
+const (
+	maxEmbstr      = 44
+	compactLength  = 128
+	compactElement = 64
+	compactList    = 8 << 10
+	compactNumbers = 512
+)
 
 func runObjectEncoding(c *op.Call) {
-	encoding := "raw"
-	if c.Type().IsCollection() {
-		encoding = collectionEncoding(c)
-	} else if _, isNumber := resp.ParseInt64(c.Value); isNumber {
-		encoding = "int"
+	c.Out = redcon.AppendBulkString(c.Out, typeOf(c.Type()).encoding(c))
+}
+
+func stringEncoding(c *op.Call) string {
+	if _, isNumber := resp.ParseInt64(c.Value); isNumber {
+		return "int"
 	} else if len(c.Value) <= maxEmbstr {
-		encoding = "embstr"
+		return "embstr"
 	}
-	c.Out = redcon.AppendBulkString(c.Out, encoding)
+	return "raw"
+}
+
+// allOf reports whether the key has at most so many elements, and ok holds for each.
+func allOf(c *op.Call, most int, ok func(e collection.Element) bool) bool {
+	col := c.Collection(c.Type())
+	for e := range col.Range(0, most, false) {
+		if !ok(e) {
+			return false
+		}
+	}
+	return col.Len() <= most
+}
+
+// compactOr returns the encoding of a type that has another one for large collections.
+func compactOr(large string) func(c *op.Call) string {
+	return func(c *op.Call) string {
+		if allOf(c, compactLength, func(e collection.Element) bool { return max(len(e.Name), len(e.Value)) <= compactElement }) {
+			return "listpack"
+		}
+		return large
+	}
+}
+
+func setEncoding(c *op.Call) string {
+	if allOf(c, compactNumbers, func(e collection.Element) bool { _, isNumber := resp.ParseInt64(e.Name); return isNumber }) {
+		return "intset"
+	}
+	return compactOr("hashtable")(c)
+}
+
+func listEncoding(c *op.Call) string {
+	size := 0
+	if allOf(c, compactList, func(e collection.Element) bool { size += len(e.Value) + 2; return size < compactList }) {
+		return "listpack"
+	}
+	return "quicklist"
 }
 
 func runObjectIdleTime(c *op.Call) {

@@ -17,12 +17,7 @@ func runDel(c *op.Call) {
 
 func runExists(c *op.Call) { replyBool(c, c.Exists) }
 
-func runType(c *op.Call) { c.Out = redcon.AppendString(c.Out, typeName(c.Type())) }
-
-// typeName returns the name of a type in replies.
-func typeName(t op.Type) string {
-	return [...]string{"none", "string", "hash", "set", "zset", "list"}[t]
-}
+func runType(c *op.Call) { c.Out = redcon.AppendString(c.Out, typeOf(c.Type()).name) }
 
 func runTTL(c *op.Call)         { replyDeadline(c, c.Now, true) }
 func runPTTL(c *op.Call)        { replyDeadline(c, c.Now, false) }

@@ -52,9 +52,7 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 			}
 			o.count = int(min(n, maxScanCount))
 		case equalFold(args[i], "type"):
-			for o.typed, o.kind = true, op.List; o.kind != op.None && !equalFold(value, typeName(o.kind)); {
-				o.kind--
-			}
+			o.typed, o.kind = true, findType(func(t valueType) bool { return equalFold(value, t.name) })
 		default:
 			return resp.ErrTextSyntax
 		}

@@ -12,7 +12,7 @@ import (
 // sortCommands returns SORT and SORT_RO.
 func sortCommands() []*Command {
 	const options = " key [BY pattern] [LIMIT offset count] [GET pattern] ... [ASC|DESC] [ALPHA]"
-	f := elementFamily{op.List, GroupGeneric, CatSet | CatSortedSet | CatList | CatDangerous}
+	f := elementFamily{kind: op.List, group: GroupGeneric, category: CatSet | CatSortedSet | CatList | CatDangerous}
 	keys := []KeySpec{
 		keyAt(1, keyRead),
 		{Use: keyRead, Find: func([][]byte) int { return 0 }, Note: "The elements name the keys of BY and GET."},
@@ -25,7 +25,7 @@ func sortCommands() []*Command {
 		f.atomic("sort_ro"+options, "7.0.0", ReadOnly, keys[:2], runSort, "Is `SORT` without `STORE`."),
 	}
 	for _, c := range all {
-		c.OpenKeys, c.WaitOps = true, elementOps()
+		c.OpenKeys, c.Traits, c.WaitOps = true, KeyPatterns, elementOps()
 	}
 	return all
 }
@@ -64,8 +64,8 @@ func parseSort(c elementCall, mayStore bool) sortOptions {
 }
 
 func runSort(c *keysCall) {
-	o := parseSort(c.elementCall, c.name == "sort")
-	c.streams = o.store == 0 && c.ctx.Tx.program.Name == c.name
+	o := parseSort(c.elementCall, c.cmd.Writes())
+	c.streams = o.store == 0 && c.ctx.Tx.program == c.cmd
 	if o.get == nil {
 		o.get = [][]byte{[]byte("#")}
 	}
@@ -88,7 +88,7 @@ const maxSortValues = 1 << 24
 // selected returns the elements within LIMIT in the requested order, as names.
 func (o sortOptions) selected(c *keysCall) result {
 	key := c.extent(c.Args[1])
-	if key.kind == op.String || key.kind == op.Hash {
+	if !typeOf(key.kind).sortable {
 		replyWrongType(c.Call)
 	}
 	from, to := min(o.offset, key.length), key.length
@@ -115,7 +115,7 @@ func (o sortOptions) selected(c *keysCall) result {
 func readItems(c *keysCall, key extent, from, n int) result {
 	return func(yield func(collection.Element) bool) {
 		for e := range oneByOne(c.batches(c.Args[1], from, n)) {
-			if key.kind == op.List {
+			if !typeOf(key.kind).named {
 				e.Name = e.Value
 			}
 			if !yield(collection.Element{Name: e.Name}) {

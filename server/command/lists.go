@@ -15,11 +15,11 @@ import (
 
 // listCommands returns Redis's list family, without the commands that wait.
 func listCommands() []*Command {
-	f := elementFamily{op.List, GroupList, CatList}
+	f := familyOf(op.List)
 	moved := []KeySpec{keyAt(1, keyTaken), keyAt(2, keyInserted)}
 	return []*Command{
-		f.op("lpush key element ...", "1.0.0", fastGrows, keyInserted, pushItems("lpush", true), "Adds items at the head, and returns the length."),
-		f.op("rpush key element ...", "1.0.0", fastGrows, keyInserted, pushItems("rpush", true), "Adds items at the tail, and returns the length."),
+		f.op("lpush key element ...", "1.0.0", fastGrows, keyInserted, pushItems("lpush", true), "Adds items at the head, and returns the length.").with(Pushes),
+		f.op("rpush key element ...", "1.0.0", fastGrows, keyInserted, pushItems("rpush", true), "Adds items at the tail, and returns the length.").with(Pushes),
 		f.op("lpushx key element ...", "2.2.0", fastGrows, keyInserted, pushItems("lpush", false), "Is `LPUSH` for a list that exists."),
 		f.op("rpushx key element ...", "2.2.0", fastGrows, keyInserted, pushItems("rpush", false), "Is `RPUSH` for a list that exists."),
 		f.op("lpop key [count]", "1.0.0", fastWrite, keyTaken, popItems("lpop"), "Takes items from the head."),

@@ -62,11 +62,13 @@ func (a Arg) withoutToken() string {
 func (t *Table) Manual() string {
 	var b strings.Builder
 	b.WriteString(manualIntro)
+	for _, kind := range valueTypes[1:] {
+		t.writeGroup(&b, kind.group, kind.title)
+	}
 	for _, g := range []struct {
 		group Group
 		title string
 	}{
-		{GroupString, "Strings"}, {GroupHash, "Hashes"}, {GroupSet, "Sets"}, {GroupSortedSet, "Sorted sets"}, {GroupList, "Lists"},
 		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},

@@ -17,23 +17,23 @@ func transactionCommands() []*Command {
 	const flags = NoScript | Loading | Stale | Fast | AllowBusy
 	commands := []*Command{
 		{
-			Name: "multi", Arity: 1, Flags: flags, Since: "1.2.0", Complexity: "O(1)",
+			Name: "multi", Traits: Unqueued, Arity: 1, Flags: flags, Since: "1.2.0", Complexity: "O(1)",
 			Summary: "Begins a transaction: the following commands are queued until EXEC.",
 			Local:   runMulti,
 		},
 		{
-			Name: "exec", Arity: 1, Flags: NoScript | Loading | Stale | SkipSlowlog, Since: "1.2.0",
+			Name: "exec", Traits: Unqueued | Executes, Arity: 1, Flags: NoScript | Loading | Stale | SkipSlowlog, Since: "1.2.0",
 			Complexity: "That of the queued commands",
 			Summary:    "Runs the queued commands atomically, unless a watched key has changed.",
 			Atomic:     runSegment,
 		},
 		{
-			Name: "discard", Arity: 1, Flags: flags, Since: "2.0.0", Complexity: "O(1)",
+			Name: "discard", Traits: Unqueued, Arity: 1, Flags: flags, Since: "2.0.0", Complexity: "O(1)",
 			Summary: "Drops the queued commands, and stops watching keys.",
 			Local:   runDiscard,
 		},
 		manyKeys(KeyRO, 1, &Command{
-			Name: "watch", Arity: -2, Flags: flags, Since: "2.2.0", Complexity: "O(N) where N is the number of keys",
+			Name: "watch", Traits: Unqueued | Watches, Arity: -2, Flags: flags, Since: "2.2.0", Complexity: "O(N) where N is the number of keys",
 			Summary: "Makes the next EXEC fail if one of the keys changes before it.",
 			Args:    []Arg{keyArg("key").multiple()},
 			Atomic:  runWatch, WaitOps: []*op.Op{opMark},
@@ -135,18 +135,9 @@ func (m *Multi) Size() int {
 	return len(m.inner) + len(m.outer) + 2*len(m.watches) + 16*len(m.queued)
 }
 
-// IsQueued reports whether the command waits for EXEC when it follows MULTI.
-func (c *Command) IsQueued() bool {
-	switch c.fullName {
-	case "exec", "discard", "multi", "watch", "quit", "reset":
-		return false
-	}
-	return true
-}
-
 // IsClosed reports whether a command on keys affects only those that it declares, in the selected database.
 func (c *Command) IsClosed() bool {
-	return !c.OpenKeys && c.Wait == nil && c.InTx == nil && c.fullName != "watch"
+	return !c.OpenKeys && c.Wait == nil && c.InTx == nil && !c.Has(Watches)
 }
 
 // isInner reports whether the command is part of the segment.
@@ -184,7 +175,7 @@ func (m *Multi) Queue(cmd *Command, args [][]byte) (refusal string) {
 	}
 	m.queued = append(m.queued, queuedCommand{cmd, len(m.inner) - before})
 	m.open = m.open || !cmd.IsClosed()
-	if cmd.fullName == "select" {
+	if cmd.Has(Selects) {
 		if db, text := parseDB(args[1]); text == "" {
 			m.db = db
 		}

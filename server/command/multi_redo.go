@@ -32,17 +32,18 @@ const (
 type naming struct {
 	kind        op.Type
 	first, step int
+	unless      func(args [][]byte) bool // options shift the names; may be nil
 }
 
 // naming declares the naming of a command on one key.
 func (f elementFamily) naming(first, step int, c *Command) *Command {
-	c.names = naming{f.kind, first, step}
+	c.names = naming{kind: f.kind, first: first, step: step}
 	return c
 }
 
-// isRedoable reports whether a call has a naming. The options of ZADD shift its names.
+// isRedoable reports whether a call has a naming.
 func (c *Command) isRedoable(args [][]byte) bool {
-	return c.names.step > 0 && (c.Name != "zadd" || !new(zaddOptions).set(args[2]))
+	return c.names.step > 0 && (c.names.unless == nil || !c.names.unless(args))
 }
 
 // redoKey is a key of a transaction that can be redone.

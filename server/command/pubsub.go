@@ -65,6 +65,9 @@ func subscribeCommands(kind pubsub.Kind, prefix, since, what string, name Arg) [
 			Local:   func(c *Ctx) { unsubscribe(c, kind, prefix+"unsubscribe") },
 		},
 	}
+	if both[0].Traits = ChannelNames; kind == pubsub.Pattern {
+		both[0].Traits = ChannelPatterns
+	}
 	for _, c := range both {
 		c.Flags, c.Since, c.Complexity, c.Messaging = pubSubFlags|NoScript, since, "O(N) for N "+what, Subscribes
 		if kind == pubsub.Shard {

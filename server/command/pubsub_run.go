@@ -93,11 +93,10 @@ func (s *Session) onlySubscribes() bool { return s.Proto == 2 && s.Push.Subscrib
 
 // RefuseSubscriber returns the error for a command that the client's subscriptions exclude, or nil.
 func (s *Session) RefuseSubscriber(cmd *Command) []byte {
-	name := cmd.FullName()
-	if !s.onlySubscribes() || cmd.Messaging == Subscribes || name == "ping" || name == "quit" || name == "reset" {
+	if !s.onlySubscribes() || cmd.Messaging == Subscribes || cmd.Has(WhileSubscribed) {
 		return nil
 	}
-	return redcon.AppendError(nil, "ERR Can't execute '"+name+"': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
+	return redcon.AppendError(nil, "ERR Can't execute '"+cmd.FullName()+"': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context")
 }
 
 // subscribed returns the names with subscribers. A node that redirects knows only its own, because

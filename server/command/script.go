@@ -11,10 +11,10 @@ const GroupScripting Group = "scripting"
 
 func scriptCommands() []*Command {
 	return []*Command{
-		evalCommand("eval", "script", 0, scriptByText, "Runs a Lua script atomically."),
-		evalCommand("evalsha", "sha1", 0, scriptByDigest, "Runs a cached Lua script atomically."),
-		evalCommand("eval_ro", "script", ReadOnly, scriptByText, "Runs a Lua script that may only read."),
-		evalCommand("evalsha_ro", "sha1", ReadOnly, scriptByDigest, "Runs a cached Lua script that may only read."),
+		evalCommand("eval", "script", 0, byText, "Runs a Lua script atomically."),
+		evalCommand("evalsha", "sha1", 0, byDigest, "Runs a cached Lua script atomically."),
+		evalCommand("eval_ro", "script", ReadOnly, byText, "Runs a Lua script that may only read."),
+		evalCommand("evalsha_ro", "sha1", ReadOnly, byDigest, "Runs a cached Lua script that may only read."),
 		{
 			Name: "script", Arity: -2, Since: "2.6.0", Group: GroupScripting, Complexity: "Depends on subcommand.",
 			Summary: "Manages the cached and the running scripts of all nodes.", Sub: scriptSubcommands(),
@@ -22,7 +22,15 @@ func scriptCommands() []*Command {
 	}
 }
 
-func evalCommand(name, source string, flags Flags, find func(*Ctx) *lua.Script, summary string) *Command {
+// scriptSource says how the first argument of a command names its script; 0 for other commands.
+type scriptSource uint8
+
+const (
+	byText scriptSource = iota + 1
+	byDigest
+)
+
+func evalCommand(name, source string, flags Flags, by scriptSource, summary string) *Command {
 	since, use := "2.6.0", KeyRW|KeyAccess|KeyUpdate
 	if flags == ReadOnly {
 		since, use = "7.0.0", KeyRO|KeyAccess
@@ -32,12 +40,12 @@ func evalCommand(name, source string, flags Flags, find func(*Ctx) *lua.Script, 
 		Flags: flags | NoScript | Stale | SkipMonitor | NoMandatoryKeys | MovableKeys, Categories: CatScripting,
 		KeySpecs: []KeySpec{{First: 2, Counted: true, Step: 1, Use: use}}, OpenKeys: true,
 		Args:   []Arg{stringArg(source), integerArg("numkeys"), keyArg("key").optional().multiple(), stringArg("arg").optional().multiple()},
-		Atomic: func(c *Ctx) { runEval(c, find, flags == ReadOnly) },
+		Atomic: func(c *Ctx) { runEval(c, by, flags == ReadOnly) }, script: by,
 	}
 }
 
 // RunsScript reports whether the command is EVAL or one of its variants.
-func (c *Command) RunsScript() bool { return c.Atomic != nil && c.Categories&CatScripting != 0 }
+func (c *Command) RunsScript() bool { return c.script != 0 }
 
 func scriptSubcommands() []*Command {
 	everywhere := []string{"request_policy:all_nodes", "response_policy:all_succeeded"}

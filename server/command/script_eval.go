@@ -18,8 +18,15 @@ const (
 	compileWork = maxInlineWork/lua.LongText + 1
 )
 
-// runEval runs the script that find returns. find replies itself if there is none.
-func runEval(c *Ctx, find func(*Ctx) *lua.Script, readOnly bool) {
+// find returns the script of a call. It replies itself if there is none.
+func (by scriptSource) find(c *Ctx) *lua.Script {
+	if by == byText {
+		return scriptByText(c)
+	}
+	return scriptByDigest(c)
+}
+
+func runEval(c *Ctx, by scriptSource, readOnly bool) {
 	switch keys, ok := resp.ParseInt64(c.Args[2]); {
 	case !ok:
 		c.Error(resp.ErrTextNotInteger)
@@ -31,7 +38,7 @@ func runEval(c *Ctx, find func(*Ctx) *lua.Script, readOnly bool) {
 		if err := c.Tx.script.Work(scriptWork); err != nil {
 			c.Tx.script.stop(err)
 		} else {
-			runScript(c, find(c), lua.Input{Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Proto: c.Session.Proto}, readOnly)
+			runScript(c, by.find(c), lua.Input{Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Proto: c.Session.Proto}, readOnly)
 		}
 	}
 }
@@ -147,7 +154,7 @@ func (h *scriptHost) resolve(args [][]byte) (cmd *Command, refusal string) {
 		refusal = "ERR Wrong number of args calling Redis command from script"
 	case cmd.Flags&NoScript != 0:
 		refusal = "ERR This Redis command is not allowed from script"
-	case h.readOnly && (cmd.Writes() || cmd.Name == "publish" || cmd.Name == "spublish"):
+	case h.readOnly && (cmd.Writes() || cmd.Messaging == Publishes):
 		refusal = "ERR Write commands are not allowed from read-only scripts."
 	}
 	return cmd, refusal

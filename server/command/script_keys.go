@@ -2,7 +2,6 @@ package command
 
 import (
 	"slices"
-	"strings"
 
 	"kvstore/server/lua"
 )
@@ -14,7 +13,7 @@ func (e *Env) KeepsToItsKeys(cmd *Command, args [][]byte) bool {
 		return false
 	}
 	digest, ok := lua.ParseDigest(args[1])
-	if !strings.HasPrefix(cmd.Name, "evalsha") {
+	if cmd.script == byText {
 		digest, ok = lua.DigestOf(args[1]), true
 	}
 	script := e.Scripts.Cached(digest)
@@ -25,7 +24,7 @@ func (e *Env) KeepsToItsKeys(cmd *Command, args [][]byte) bool {
 func (t *Table) reachesFurther(call lua.Call) bool {
 	cmd := t.Lookup(call.Command)
 	if cmd == nil || !call.Key {
-		return cmd == nil || cmd.Name != "time"
+		return cmd == nil || !cmd.Has(ReadsClock)
 	}
 	return !cmd.IsClosed() || cmd.FirstKey != 1 || cmd.Op == nil && (cmd.Scatter == nil || call.More)
 }
@@ -36,7 +35,7 @@ func (e *Env) MayWrite(cmd *Command, args [][]byte) bool {
 	switch {
 	case !cmd.RunsScript() || cmd.Flags&ReadOnly != 0:
 		return cmd.Writes() || cmd.Messaging == Publishes
-	case cmd.Name == "eval":
+	case cmd.script == byText:
 		return !lua.DeclaresNoWrites(args[1])
 	}
 	digest, ok := lua.ParseDigest(args[1])

@@ -14,7 +14,7 @@ func serverCommands() []*Command {
 	flushTips := []string{"request_policy:all_shards", "response_policy:all_succeeded"}
 	all := []*Command{
 		{
-			Name: "time", Arity: 1, Flags: Loading | Stale | Fast, Since: "2.6.0", Complexity: "O(1)",
+			Name: "time", Traits: ReadsClock, Arity: 1, Flags: Loading | Stale | Fast, Since: "2.6.0", Complexity: "O(1)",
 			Tips:    []string{"nondeterministic_output"},
 			Summary: "Returns the time of the node's clock: Unix seconds and microseconds.",
 			Local:   runTime,

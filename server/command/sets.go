@@ -13,7 +13,7 @@ import (
 
 // setFamily returns Redis's set family.
 func setFamily() []*Command {
-	f := elementFamily{op.Set, GroupSet, CatSet}
+	f := familyOf(op.Set)
 	read, stored := []KeySpec{keysFrom(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), keysFrom(2, keyRead)}
 	return []*Command{
 		f.naming(2, 1, f.op("sadd key member ...", "1.0.0", fastGrows, keyInserted, runSAdd, "Adds members, and returns how many are new.")),
@@ -138,7 +138,7 @@ func (how algebra) replySet(c *keysCall) {
 }
 
 func (how algebra) storeSet(c *keysCall) {
-	c.store(c.Args[1], c.name, how.combine(c, c.operands(c.Args[2:]), sumScores))
+	c.store(c.Args[1], c.cmd.Name, how.combine(c, c.operands(c.Args[2:]), sumScores))
 }
 
 func runSInterCard(c *keysCall) {

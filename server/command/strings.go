@@ -1,18 +1,16 @@
 package command
 
-import "kvstore/cluster/op"
+import (
+	"slices"
+
+	"kvstore/cluster/op"
+)
 
 // stringCommands returns Redis's string family, without LCS.
 func stringCommands() []*Command {
-	var all []*Command
-	all = append(all, readCommands()...)
-	all = append(all, setCommands()...)
-	all = append(all, editCommands()...)
-	all = append(all, counterCommands()...)
-	all = append(all, batchCommands()...)
+	all := slices.Concat(readCommands(), setCommands(), editCommands(), counterCommands(), batchCommands())
 	for _, c := range all {
-		c.Group = GroupString
-		c.Categories |= CatString
+		inFamily(c, GroupString, CatString)
 	}
 	return all
 }

@@ -28,11 +28,7 @@ type Table struct {
 // families returns all commands. Each family is a function in its own file.
 func families() []*Command {
 	return slices.Concat(
-		stringCommands(),
-		hashCommands(),
-		setFamily(),
-		sortedSetCommands(),
-		listCommands(),
+		typeCommands(),
 		sortCommands(),
 		keyCommands(),
 		transactionCommands(),
@@ -197,7 +193,7 @@ func (t *Table) Resolve(out []byte, args [][]byte) (*Command, []byte) {
 	if c.Op != nil && len(args) > maxElements {
 		return nil, redcon.AppendError(out, "ERR a command on one key can have 1048576 arguments")
 	}
-	if c.Op != nil && len(args) > maxOptions && c.Categories&(CatHash|CatSet|CatSortedSet|CatList) == 0 {
+	if c.Op != nil && len(args) > maxOptions && !c.elements {
 		return nil, redcon.AppendError(out, resp.ErrTextSyntax)
 	}
 	return c, out

@@ -28,7 +28,7 @@ type ownWrite struct {
 
 // is reports whether the key exists now, and has a type unless that is None.
 func (w ownWrite) is(kind op.Type) bool {
-	return w.kind != "none" && (kind == op.None || w.kind == typeName(kind))
+	return w.kind != "none" && (kind == op.None || w.kind == typeOf(kind).name)
 }
 
 // note takes a step that has run and may have written.

@@ -201,7 +201,7 @@ func runVClockInfo(c *op.Call) {
 		s := &siblings[i]
 		kind, size := s.Kind.String(), len(s.Value)
 		if t := s.Edited(); t != op.None {
-			kind, size = typeName(t), c.Object.Collection.Summary.Counts[t]
+			kind, size = typeOf(t).name, c.Object.Collection.Summary.Counts[t]
 		}
 		c.Out = resp.AppendMapHeader(c.Out, c.Proto, 5)
 		c.Out = redcon.AppendBulkString(c.Out, "node")

@@ -14,13 +14,15 @@ func sortedSetCommands() []*Command {
 		ranges   = " min max [BYSCORE|BYLEX] [REV]" + limit
 		operands = " numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]"
 	)
-	f := elementFamily{op.SortedSet, GroupSortedSet, CatSortedSet}
+	f := familyOf(op.SortedSet)
 	read, stored := []KeySpec{countedKeys(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), countedKeys(2, keyRead)}
 	older := func(synopsis, since string, q rangeQuery, options string) *Command {
 		return f.op(synopsis, since, ReadOnly, keyRead, q.reply, "Is `ZRANGE` with `"+options+"`.").replacedBy("6.2.0", "ZRANGE")
 	}
+	add := f.naming(3, 2, f.op("zadd key [NX|XX] [GT|LT] [CH] [INCR] (score member) ...", "1.2.0", fastGrows, keyUpdated, zaddOptions{}.run, "Sets the scores of members, and returns how many are new."))
+	add.Traits, add.names.unless = Pushes, func(args [][]byte) bool { return new(zaddOptions).set(args[2]) }
 	return []*Command{
-		f.naming(3, 2, f.op("zadd key [NX|XX] [GT|LT] [CH] [INCR] (score member) ...", "1.2.0", fastGrows, keyUpdated, zaddOptions{}.run, "Sets the scores of members, and returns how many are new.")),
+		add,
 		f.op("zincrby key amount member", "1.2.0", fastGrows, keyUpdated|KeyAccess, zaddOptions{incr: true}.run, "Adds to a score. Concurrent increments by whole numbers all count."),
 		f.naming(2, 1, f.op("zrem key member ...", "1.2.0", fastWrite, keyReduced, removeNames("zrem"), "Removes members, and returns how many existed.")),
 		f.op("zpopmin key [count]", "5.0.0", fastWrite, keyTaken, popMembers("zpopmin"), "Takes out the members with the lowest scores."),

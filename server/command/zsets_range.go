@@ -144,5 +144,5 @@ var opPackRange = elementOp("elements-range", op.SortedSet, false, func(c elemen
 })
 
 func runZRangeStore(c *keysCall) {
-	c.storePacked(c.Args[1], c.name, c.do(opPackRange, c.Args[2], c.Args[1:]...))
+	c.storePacked(c.Args[1], c.cmd.Name, c.do(opPackRange, c.Args[2], c.Args[1:]...))
 }

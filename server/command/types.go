@@ -1,0 +1,62 @@
+package command
+
+import (
+	"slices"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/op"
+	"kvstore/server/rdb"
+)
+
+// valueType is all that the commands on keys of any type know about one type. A new type has files of its
+// own, a row in valueTypes, and its family in typeCommands.
+type valueType struct {
+	name     string // in the reply of TYPE
+	title    string // in the manual
+	group    Group
+	category Categories
+	events   op.EventClass
+	dump     rdb.Type
+	encoding func(c *op.Call) string // for OBJECT ENCODING
+
+	// Of a collection: what its elements consist of, how to add a copy of one, and whether SORT takes it.
+	named, valued, scored bool
+	put                   func(col *collection.Copy, e collection.Element)
+	sortable              bool
+}
+
+var valueTypes = [...]valueType{
+	op.None: {name: "none", sortable: true},
+	op.String: {name: "string", title: "Strings", group: GroupString, category: CatString, events: op.EventString, dump: rdb.String,
+		encoding: stringEncoding},
+	op.Hash: {name: "hash", title: "Hashes", group: "hash", category: CatHash, events: op.EventHash, dump: rdb.Hash,
+		encoding: compactOr("hashtable"), named: true, valued: true, put: putNamed},
+	op.Set: {name: "set", title: "Sets", group: "set", category: CatSet, events: op.EventSet, dump: rdb.Set,
+		encoding: setEncoding, named: true, put: putNamed, sortable: true},
+	op.SortedSet: {name: "zset", title: "Sorted sets", group: "sorted-set", category: CatSortedSet, events: op.EventSortedSet, dump: rdb.SortedSet,
+		encoding: compactOr("skiplist"), named: true, scored: true, put: putScored, sortable: true},
+	op.List: {name: "list", title: "Lists", group: "list", category: CatList, events: op.EventList, dump: rdb.List,
+		encoding: listEncoding, valued: true, put: putLast, sortable: true},
+}
+
+// typeCommands returns the families of all types.
+func typeCommands() []*Command {
+	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands())
+}
+
+func putNamed(col *collection.Copy, e collection.Element)  { col.Put(e.Name, e.Value) }
+func putScored(col *collection.Copy, e collection.Element) { col.SetScore(e.Name, e.Score) }
+func putLast(col *collection.Copy, e collection.Element)   { col.Push(false, e.Value) }
+
+// typeOf returns the row of a type. Another node may have sent the number; an unknown one is None.
+func typeOf(t op.Type) *valueType {
+	if int(t) >= len(valueTypes) {
+		t = op.None
+	}
+	return &valueTypes[t]
+}
+
+// findType returns the type whose row matches, or None.
+func findType(matches func(valueType) bool) op.Type {
+	return op.Type(1 + slices.IndexFunc(valueTypes[1:], matches))
+}
