@@ -217,6 +217,7 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 				err = n.member.recall(ctx, id)
 			}
 			if err == nil || call.IsClockRefusal(err) {
+				n.notices.awaitMet(ctx)
 				err = errors.Join(err, n.keeper.Introduce(ctx, id))
 			}
 			cancel()

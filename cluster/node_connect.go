@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net"
+	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -19,6 +20,9 @@ func (n *Node) connect() error {
 	}
 	n.work.Go(clock.run)
 	n.work.Go(n.damage.run)
+	if r := n.ring.Load(); r != nil {
+		n.notices.Meet(r.Members)
+	}
 	if err := n.listen(); err != nil {
 		return err
 	}
@@ -52,7 +56,11 @@ func (n *Node) connect() error {
 // listen makes the transport. Messages wait until it is there.
 func (n *Node) listen() error {
 	o := n.member.transportOptions()
-	o.Admit, o.DialFailed, o.RTT = n.admit, n.reach.Away, n.reach.Answered
+	o.Admit, o.RTT = n.admit, n.reach.Answered
+	o.DialFailed = func(id ring.NodeID, began time.Time) {
+		n.reach.Away(id, began)
+		n.notices.PeerAway(id)
+	}
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
 	o.Oldest, o.Uptime, o.Pong = n.gate.oldest, n.coord.Uptime, n.coord.Pong
 	var err error

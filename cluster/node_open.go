@@ -100,7 +100,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.openData(store, lost)
-	m.data = &ringData{ring: n.ring, owner: owner, replica: n.replica, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
+	m.data = &ringData{ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
 	if err := m.resume(found.known); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,6 +81,15 @@ func (s *notices) peerUp(id ring.NodeID) {
 	if n := s.n; n.wired.wait(n.work.Done()) {
 		s.PeerUp(id)
 		n.EndTurn()
+	}
+}
+
+// awaitMet waits until the hub knows what other nodes want to hear, or until ctx ends. Both sides of
+// an introduction wait for it, so that this node runs no write whose events it would not publish.
+func (s *notices) awaitMet(ctx context.Context) {
+	select {
+	case <-s.Met():
+	case <-ctx.Done():
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -99,4 +100,29 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 			t.Errorf("it is %q", got)
 		}
 	}
+}
+
+// A restarted node reaches one of two others. Neither of them uses the other one for requests
+// before the node knows what the clients of the third want to hear.
+func TestARestartedNodeMeetsAllBeforeItServes(t *testing.T) {
+	t.Parallel()
+	f := openFleet(t, 3, inMemory)
+	near := f.nodes[1]
+	f.shut(0)
+	var transport *choosy
+	f.o[0].Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+		inner, err := rpc.New(o)
+		transport = &choosy{Transport: inner, to: func(id ring.NodeID) bool { return id == near.id.Node }}
+		return transport, err
+	}
+	soon(t, "the loss to be noticed", func() bool { return !near.reach.Usable(f.nodes[0].id.Node) })
+	f.open(0)
+	n := f.nodes[0]
+	soon(t, "a connection", func() bool { return n.rpc.Connected(near.id.Node) })
+	time.Sleep(200 * time.Millisecond) // enough for an introduction that does not wait
+	if used := n.reach.Usable(near.id.Node) || near.reach.Usable(n.id.Node); used && n.Hub().Standing() != pubsub.Met {
+		t.Error("the node serves before it has met all members")
+	}
+	transport.release()
+	soon(t, "all to be used", f.whole)
 }

@@ -40,12 +40,13 @@ func (n *Node) Removals() (overdue int, removed uint64) {
 	return n.remover.Overdue(), n.remover.Removed()
 }
 
-// serveAntiEntropy answers only once the node is a confirmed member. Until then no other node can
-// introduce it, so their requests do not use it.
+// serveAntiEntropy answers only once the node is a confirmed member and has met the others. Until
+// then no other node can introduce it, so their requests do not use it.
 func (n *Node) serveAntiEntropy(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	if err := n.remover.AwaitConfirmed(ctx); err != nil {
 		return nil, err
 	}
+	n.notices.awaitMet(ctx)
 	return n.keeper.Serve(ctx, from, body)
 }
 

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/handoff"
+	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
@@ -127,6 +128,7 @@ type ringData struct {
 	ring     *ringState
 	owner    *engineOwner
 	replica  *replica.Replica
+	hub      *pubsub.Hub
 	requests *coordinator.Coordinator
 	handoff  *handoff.Handoff
 	keeper   *antientropy.Keeper
@@ -147,6 +149,9 @@ func (d *ringData) follow(before, r *ring.Ring) error {
 	lost := before == nil && d.owner.emptied
 	if lost {
 		d.replica.MarkHoldsData()
+	}
+	if before == nil {
+		d.hub.Meet(r.Members)
 	}
 	// A node that founds a ring alone has missed no write. A node that is in a ring with others may
 	// have, although it holds nothing.

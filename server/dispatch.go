@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
 )
@@ -69,6 +70,11 @@ func isHTTP(word []byte) bool {
 func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
+	}
+	if standing := s.server.hub.Standing(); standing != pubsub.Met {
+		if decided, began := s.runUnmet(cmd, standing); decided {
+			return began
+		}
 	}
 	if s.server.hub.HasWaiters() && !s.hasYielded(cmd, args, levels) {
 		return false

@@ -9,6 +9,9 @@
 // nodes that want it, and Publish counts its receivers without a round trip. Sync waits until the
 // other nodes know this node's interest.
 //
+// A process that has just started or joined knows no interest. So it first meets the other members
+// (Meet), and runs no command and no write of another node until it has heard them.
+//
 // # The life of a message
 //
 //	A    Subscribe "news", then Sync

@@ -36,6 +36,8 @@ type Hub struct {
 	awaited [4096]atomic.Int32
 	queues  atomic.Int32 // the sum of awaited
 
+	meeting meeting
+
 	started     uint64        // when the hub was made, in Unix nanoseconds
 	lastDeposit atomic.Uint64 // the numbers of deposits follow started
 
@@ -60,6 +62,9 @@ type Metrics struct {
 func New(o Options) *Hub {
 	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
 	h.lastDeposit.Store(h.started)
+	if h.meeting.over = make(chan struct{}); o.Send != nil {
+		h.meeting.standing.Store(uint32(Outside))
+	}
 	for k := range h.topics {
 		h.topics[k] = make(map[string]*topic)
 	}
@@ -141,6 +146,7 @@ func (h *Hub) Run(ctx context.Context) {
 // check maintains the streams, and reports whether it has sent anything. While clients wait for
 // keys it probes all nodes, because the clients of a silent node lose their turn.
 func (h *Hub) check() (sent bool) {
+	h.checkMeeting()
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	for _, p := range h.peers {

@@ -10,7 +10,9 @@ import (
 
 // peer is another node.
 type peer struct {
-	out stream
+	out       stream
+	connected bool // guarded by Hub.mu
+	known     bool // its whole interest has arrived; guarded by Hub.mu
 
 	mu        sync.Mutex // held while a notice of the node is processed; guards the rest
 	expected  uint64     // the offset of its next message; 0 until its stream begins
@@ -43,6 +45,8 @@ func (h *Hub) PeerUp(id ring.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p.out.begin(true)
+	p.connected = true
+	h.meet(p)
 	// The node's stream may have begun before this node noticed the end of the last connection.
 	if p.expected == 0 {
 		h.answer(p, noticeRestart, 0)
@@ -57,6 +61,7 @@ func (h *Hub) PeerDown(id ring.NodeID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p.expected, p.partial = 0, nil
+	p.connected, p.known = false, false
 	p.escrow.lost = time.Now()
 	p.out.close()
 	h.learn(p, nil, true)
@@ -123,6 +128,8 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		defer h.mu.Unlock()
 		if h.learn(p, body, what == noticeSnapshot); what == noticeSnapshot {
 			h.resetCache()
+			p.known = true
+			h.meet(p)
 		}
 	case noticeMessage:
 		if kind, channel := Kind(r.number()), r.field(); !r.bad && (kind == Channel || kind == Shard) {

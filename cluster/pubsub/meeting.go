@@ -1,0 +1,91 @@
+package pubsub
+
+import (
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// Standing says whether a hub knows the interest of the cluster.
+type Standing uint32
+
+const (
+	Met     Standing = iota // it has heard all members that are not away
+	Meeting                 // it waits for members; see Hub.Meet
+	Outside                 // the node is in no ring yet
+)
+
+// meetWithin is how long a member may take to connect before it counts as away. After the same
+// silence package rpc closes a connection.
+const meetWithin = 2 * time.Second
+
+// meeting is the first exchange of interest of a process with the other members.
+type meeting struct {
+	standing atomic.Uint32
+	over     chan struct{}        // closed when standing becomes Met
+	missing  map[ring.NodeID]bool // guarded by Hub.mu
+	until    time.Time            // guarded by Hub.mu
+}
+
+// Standing returns whether the hub knows the interest of the cluster. Until it is Met, notices may
+// miss subscribers of other nodes, and Sync does not wait for those nodes.
+func (h *Hub) Standing() Standing { return Standing(h.meeting.standing.Load()) }
+
+// Met returns a channel that is closed when the meeting is over.
+func (h *Hub) Met() <-chan struct{} { return h.meeting.over }
+
+// Meet has the hub wait for the members of the node's first ring. It is called once, before the
+// first connection. Members that come later wait for this node in their own meeting.
+func (h *Hub) Meet(members []ring.Member) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	m := &h.meeting
+	m.missing, m.until = make(map[ring.NodeID]bool), time.Now().Add(meetWithin)
+	for i := range members {
+		if members[i].State != ring.Removed {
+			m.missing[members[i].ID] = true
+		}
+	}
+	m.standing.Store(uint32(Meeting))
+	h.excuse(h.o.Self)
+}
+
+// PeerAway notes that a node does not answer a dial.
+func (h *Hub) PeerAway(id ring.NodeID) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.excuse(id)
+}
+
+// meet stops waiting for a node once notices can flow in both directions. The caller holds mu.
+func (h *Hub) meet(p *peer) {
+	if p.connected && p.known {
+		h.excuse(p.out.to)
+	}
+}
+
+// excuse stops waiting for a node. The caller holds mu.
+func (h *Hub) excuse(id ring.NodeID) {
+	if delete(h.meeting.missing, id); len(h.meeting.missing) == 0 {
+		h.meeting.end()
+	}
+}
+
+// checkMeeting ends a meeting whose time is over.
+func (h *Hub) checkMeeting() {
+	if h.Standing() != Meeting {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !time.Now().Before(h.meeting.until) {
+		h.meeting.end()
+	}
+}
+
+func (m *meeting) end() {
+	if m.standing.CompareAndSwap(uint32(Meeting), uint32(Met)) {
+		close(m.over)
+	}
+}
