@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -128,4 +129,25 @@ func TestOthersHearOfASlowDisk(t *testing.T) {
 	soon(t, "the other to hear of it", func() bool { return is(membership.Suspect) })
 	disk.release()
 	soon(t, "it to take part again", func() bool { return !n.SlowDisk() && is(membership.Alive) })
+}
+
+// Nodes whose promises take more than a second to flush found a cluster, and add a node.
+func TestSlowDisksFoundAndChangeARing(t *testing.T) {
+	t.Parallel()
+	slow := func(op vfs.Op, name string) error {
+		file, _, _ := strings.Cut(filepath.Base(name), ".")
+		if op == vfs.OpSync && slices.Contains([]string{datadir.PromiseName, "frozen", datadir.RegisterName}, file) {
+			time.Sleep(1100 * time.Millisecond)
+		}
+		return nil
+	}
+	o := namedNodes(t, 2)
+	f := &fleet{t: t, nodes: make([]*Node, len(o)), o: o}
+	for i := range o {
+		o[i].Storage.FS = &vfs.Faulty{FS: vfs.NewMem(), Inject: slow}
+		f.open(i)
+		t.Cleanup(func() { f.shut(i) })
+	}
+	soon(t, "one cluster", f.whole)
+	openBeside(t, f.nodes[0])
 }

@@ -30,7 +30,7 @@ func (n *Node) Hub() *pubsub.Hub { return n.notices.Hub }
 func newNotices(n *Node) *notices {
 	s := &notices{n: n, wanted: make(chan struct{}, 1)}
 	s.Hub = pubsub.New(pubsub.Options{
-		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand,
+		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: func() []ring.NodeID { return n.member.living() },
 		Send: func(to ring.NodeID, m *wire.Message) error {
 			return n.rpc.Send(to, rpc.Foreground, m)
 		},

@@ -132,8 +132,11 @@ func (a *adder) addFrozen(ctx context.Context, m ring.Member) (*ring.Ring, error
 				if r.Member(m.ID) != nil {
 					return r, nil
 				}
-				if coordinator.EpochOf(r) != coordinator.EpochOf(base) || time.Since(began) > freezeUse {
+				if coordinator.EpochOf(r) != coordinator.EpochOf(base) {
 					return nil, errThawed
+				}
+				if time.Since(began) > freezeUse {
+					return nil, errTooSlow
 				}
 				next, _, err := ring.Build(r, append(slices.Clone(r.Members), m), ring.Options{})
 				if err == nil {

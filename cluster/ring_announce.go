@@ -25,13 +25,9 @@ type announcer struct {
 	log    zerolog.Logger
 }
 
-const (
-	// announceWithin bounds one change of the ring.
-	announceWithin = 5 * time.Second
-	// announceEvery is the least time between looks at the ring. The time is random up to twice as
-	// much, so that nodes which start together do not propose together.
-	announceEvery = 3 * time.Second
-)
+// announceEvery is the least time between looks at the ring. The time is random up to twice as
+// much, so that nodes which start together do not propose together.
+const announceEvery = 3 * time.Second
 
 // run returns when the node ends.
 func (a *announcer) run(gossip *membership.Members) {
@@ -58,9 +54,7 @@ func (a *announcer) announce() error {
 	if r == nil || knows(r, self) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(a.work.Context(), announceWithin)
-	defer cancel()
-	_, err := a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) { return ring.Incarnate(r, self.ID, self.Incarnation, self) })
+	_, err := a.change(a.work.Context(), func(r *ring.Ring) (*ring.Ring, error) { return ring.Incarnate(r, self.ID, self.Incarnation, self) })
 	if e, ok := errors.AsType[*consensus.NoMajority](err); ok && e.Chosen {
 		return nil
 	}

@@ -37,8 +37,12 @@ type aheadNode struct {
 	epoch ring.Epoch // see coordinator.EpochOf
 }
 
-// fetchAgain is the time between attempts to fetch a ring.
-const fetchAgain = time.Second
+const (
+	// fetchWithin bounds an attempt to fetch a ring. The answer needs no disk, and any node has it.
+	fetchWithin = 5 * time.Second
+	// fetchAgain is the time between attempts.
+	fetchAgain = time.Second
+)
 
 func newFetcher(f *fetcher) *fetcher {
 	f.wake = make(chan struct{}, 1)
@@ -138,7 +142,7 @@ func isNewer(m membership.Meta, r *ring.Ring) bool {
 
 // fetch adopts the ring of another node.
 func (f *fetcher) fetch(m membership.Meta) error {
-	ctx, cancel := context.WithTimeout(f.work.Context(), joinWithin)
+	ctx, cancel := context.WithTimeout(f.work.Context(), fetchWithin)
 	defer cancel()
 	b, err := f.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, nil)
 	if err != nil {

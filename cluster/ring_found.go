@@ -104,7 +104,7 @@ func (f *founder) foundRing(cluster uint64, members []ring.Member) error {
 // are there and the protocol leaves it to this node. Otherwise it learns which cluster the node may
 // join. Its error says what it waits for.
 func (f *founder) found(ctx context.Context, gossip *membership.Members) error {
-	ctx, cancel := context.WithTimeout(ctx, joinWithin)
+	ctx, cancel := context.WithTimeout(ctx, call.Patience)
 	defer cancel()
 	all, missing := f.find(gossip)
 	var ids []ring.NodeID
@@ -270,8 +270,6 @@ func (f *founder) ask(ctx context.Context, m membership.Meta, founders []ring.No
 	for _, id := range founders {
 		body = binary.BigEndian.AppendUint64(body, uint64(id))
 	}
-	ctx, cancel := context.WithTimeout(ctx, stepWithin)
-	defer cancel()
 	b, err := f.calls.AskAt(ctx, m.Name, m.RPC, call.Form, r.Append(body))
 	if err != nil {
 		return a, now, err

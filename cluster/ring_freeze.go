@@ -61,15 +61,18 @@ const (
 	// awayAfter is how long the ring has to stay the same before a member that counts as dead is
 	// not waited for.
 	awayAfter = 5 * time.Second
-	// stepWithin bounds a question to one member while the ring changes.
-	stepWithin = time.Second
+	// freezeWithin bounds the wait for the promises, because members refuse writes meanwhile.
+	freezeWithin = time.Second
 )
 
 // errHoldsData says that a member holds data, so that partitions have to move. Other members match
 // the text.
 var errHoldsData = errors.New("the node holds data")
 
-// errThawed says that a promise is for an older ring, or too old.
+// errTooSlow says that the promises took too long. Another attempt would too, so partitions move.
+var errTooSlow = fmt.Errorf("%w, or is too slow to deny it", errHoldsData)
+
+// errThawed says that a promise is for an older ring.
 var errThawed = errors.New("the ring has changed while its members were asked to wait")
 
 // handle registers the handlers.
@@ -80,7 +83,7 @@ func (f *freeze) handle() {
 
 // ask asks all members for the promise, or gives it back, this member first.
 func (f *freeze) ask(ctx context.Context, r *ring.Ring, method call.Method) error {
-	ctx, cancel := context.WithTimeout(ctx, stepWithin)
+	ctx, cancel := context.WithTimeout(ctx, freezeWithin)
 	defer cancel()
 	body := binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(r)))
 	if _, err := f.calls.Ask(ctx, f.self, method, body); err != nil {
@@ -106,6 +109,8 @@ func (f *freeze) ask(ctx context.Context, r *ring.Ring, method call.Method) erro
 			if errs[i] = refusal(text); strings.HasSuffix(text, errHoldsData.Error()) {
 				errs[i] = errHoldsData
 			}
+		} else if errors.Is(err, context.DeadlineExceeded) {
+			errs[i] = errTooSlow
 		}
 	}
 	return errors.Join(errs...)
@@ -248,14 +253,12 @@ func (f *freeze) run() {
 		}
 		// After this the proposed change is chosen, or another successor is. It is not enough to
 		// see that nothing was chosen yet: a voter that has accepted the change may be asked later.
-		ctx, cancel := context.WithTimeout(f.work.Context(), stepWithin)
-		_, err := f.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
+		_, err := f.change(f.work.Context(), func(r *ring.Ring) (*ring.Ring, error) {
 			if coordinator.EpochOf(r) != epoch {
 				return r, nil
 			}
 			return ring.Renew(r)
 		})
-		cancel()
 		f.log.Warn().Err(err).Uint64("epoch", uint64(f.ring.epoch())).Msg("join did not finish; writes are refused until the next ring change commits")
 		f.mu.Lock()
 		f.deadline = time.Now().Add(freezeFor) // where there is no majority

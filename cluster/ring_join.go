@@ -20,8 +20,6 @@ import (
 )
 
 const (
-	// joinWithin bounds one attempt to join.
-	joinWithin = 5 * time.Second
 	// joinAgain is the time between attempts.
 	joinAgain = 100 * time.Millisecond
 	// repeatEvery is the time after which the log repeats what the node waits for.
@@ -90,9 +88,7 @@ func (j *joiner) run(gossip *membership.Members) {
 
 // ask asks the members that gossip knows, until one answers.
 func (j *joiner) ask() error {
-	ctx, cancel := context.WithTimeout(j.work.Context(), joinWithin)
-	defer cancel()
-	self := j.meta()
+	ctx, self := j.work.Context(), j.meta()
 	body, err := self.Append(nil)
 	if err != nil {
 		return err

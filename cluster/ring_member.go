@@ -140,6 +140,16 @@ func (m *ringMember) meta() membership.Meta {
 // located returns a member with the addresses that it has now, which the ring may not have yet.
 func (m *ringMember) located(other ring.Member) ring.Member { return m.addresses.of(other) }
 
+// living returns the nodes that gossip knows as alive.
+func (m *ringMember) living() (ids []ring.NodeID) {
+	for _, other := range m.gossip.Members() {
+		if other.Alive {
+			ids = append(ids, other.NodeID)
+		}
+	}
+	return ids
+}
+
 // change replaces the ring; see Node.Change.
 func (m *ringMember) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
 	return m.register.change(ctx, f)

@@ -160,8 +160,6 @@ func (g *register) incarnation(id ring.NodeID) (incarnation uint64, known bool) 
 // answering returns the members that answer now, this node among them. A connection proves less: it
 // may stand for a while after its node has gone.
 func (g *register) answering(ctx context.Context, members []ring.NodeID) (left []ring.NodeID) {
-	ctx, cancel := context.WithTimeout(ctx, stepWithin)
-	defer cancel()
 	errs := make([]error, len(members))
 	var wg sync.WaitGroup
 	for i, id := range members {

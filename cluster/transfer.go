@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -193,9 +192,6 @@ func boundsOf(r *ring.Ring, p ring.Partition) (lower, upper []byte) {
 	return key.AppendToken(nil, uint64(lo)), key.AppendToken(nil, uint64(hi))
 }
 
-// barrierWithin bounds the wait until another node has adopted a ring.
-const barrierWithin = 5 * time.Second
-
 // barriers wait until members go by a new ring and everything is written that they had begun by
 // older ones; see transfer.Peers.
 type barriers struct {
@@ -218,8 +214,6 @@ func (b barriers) Reachable(id ring.NodeID) bool { return id == b.self || b.Conn
 // and the answer how many keys of the partition the node holds, and about how many bytes they take,
 // 8 bytes each. Numbers are big endian.
 func (b barriers) Barrier(ctx context.Context, id ring.NodeID, r *ring.Ring, p ring.Partition) (transfer.Size, error) {
-	ctx, cancel := context.WithTimeout(ctx, barrierWithin)
-	defer cancel()
 	body := binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(r)))
 	answer, err := b.Ask(ctx, id, call.Barrier, binary.BigEndian.AppendUint16(body, uint16(p)))
 	if err == nil && len(answer) != 16 {

@@ -10,6 +10,12 @@
 // handlers read the disk and call other nodes. Its wire.ControlReply wakes the caller. A call ends
 // with an error when its context ends, when the connection is lost, or when the node shuts down.
 //
+// # How long a call waits
+//
+// Package rpc closes the connection of a node that is silent, which ends its calls. So a call needs
+// no short deadline to notice a dead node, and such a deadline would fail at a slow disk or a far
+// node each time. A caller sets one only if it goes on without the answer. Otherwise Patience applies.
+//
 // # What a callee refuses
 //
 // A callee answers wire.Refused to a caller whose clock is too far ahead (see IsClockRefusal), and
@@ -64,8 +70,9 @@ type Options struct {
 const (
 	// maxServing bounds the handlers that run at the same time.
 	maxServing = 256
-	// defaultServe bounds a handler whose caller gives no time.
-	defaultServe = 10 * time.Second
+	// Patience bounds a call without a deadline. It is for a callee whose disk hangs. The longest
+	// handler, which adds a node, flushes about fifteen times.
+	Patience = 30 * time.Second
 	// UpWithin is how much later than its caller a node may learn that the connections between them
 	// stand.
 	UpWithin = 500 * time.Millisecond
@@ -124,6 +131,8 @@ func (c *Calls) Name(id ring.NodeID) string { return c.o.Name(id) }
 // Ask calls a member and waits for the answer. It calls the handler itself when the member is this
 // node.
 func (c *Calls) Ask(ctx context.Context, to ring.NodeID, method Method, body []byte) ([]byte, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
 	if to == c.o.Self {
 		return c.serve(ctx, to, method, body)
 	}
@@ -135,6 +144,14 @@ func (c *Calls) Ask(ctx context.Context, to ring.NodeID, method Method, body []b
 		return nil, &Error{c.Name(to), reply.Status, string(reply.Body)}
 	}
 	return reply.Body, nil
+}
+
+// bounded gives a context without a deadline that of Patience.
+func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, Patience)
 }
 
 func (c *Calls) ask(ctx context.Context, to ring.NodeID, method Method, body []byte) (reply wire.Message, err error) {
@@ -216,6 +233,8 @@ func (c *Calls) AskAt(ctx context.Context, name, addr string, method Method, bod
 
 // CallAt is AskAt with a time that the callee compares with its clock. It returns the whole reply.
 func (c *Calls) CallAt(ctx context.Context, addr string, method Method, body []byte, now hlc.Timestamp) (*wire.Message, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
 	return c.transport.Call(ctx, addr, &wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(now)})
 }
 
@@ -284,7 +303,7 @@ func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
 	}
 	method, body, timeout := Method(m.Method), pieces.Clone(m.Body), m.Timeout
 	if timeout <= 0 {
-		timeout = defaultServe
+		timeout = Patience
 	}
 	run := c.o.Work.TryGo
 	if c.handlers[method].background {

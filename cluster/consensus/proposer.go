@@ -22,7 +22,8 @@ type Options struct {
 	// Adopt stores a chosen ring as the node's own, as AcceptorOptions.Adopt does.
 	Adopt func(*ring.Ring) error
 	// Ask passes a Request to a member's Acceptor.Handle, and returns its Answer. The member may be
-	// this node, and may be in a ring that no node has adopted yet. Calls are concurrent.
+	// this node, and may be in a ring that no node has adopted yet. Calls are concurrent. Ask
+	// gives up by itself on a member that does not answer.
 	Ask func(ctx context.Context, m *ring.Member, body []byte) ([]byte, error)
 	// Random returns a random number for the pause after a lost attempt.
 	Random func() uint64
@@ -40,10 +41,8 @@ type Proposer struct {
 }
 
 const (
-	// askWithin bounds the wait for the voters in one phase.
-	askWithin = time.Second
 	// waitLeast and waitMost bound the pause after an attempt was outbid. An attempt takes some
-	// milliseconds on a disk that syncs fast.
+	// milliseconds on a disk that syncs fast. On a slow one, the pause grows with the lost attempt.
 	waitLeast = 10 * time.Millisecond
 	waitMost  = 640 * time.Millisecond
 )
@@ -157,6 +156,7 @@ func (p *Proposer) change(ctx context.Context, among []ring.NodeID, f func(*ring
 	defer context.AfterFunc(p.ctx, cancel)()
 	a := attempt{Proposer: p, f: f, members: among, proposed: make(map[Base]bool)}
 	for wait := waitLeast; ; wait = min(2*wait, waitMost) {
+		began := time.Now()
 		r, next, err := a.run(ctx)
 		switch {
 		case next == done:
@@ -166,7 +166,7 @@ func (p *Proposer) change(ctx context.Context, among []ring.NodeID, f func(*ring
 			continue
 		}
 		select {
-		case <-time.After(wait + time.Duration(p.o.Random()%uint64(wait))):
+		case <-time.After(wait + time.Duration(p.o.Random()%uint64(wait+4*time.Since(began)))):
 		case <-ctx.Done():
 			return nil, fmt.Errorf("others change the ring all the time: %w", ctx.Err())
 		}
@@ -307,7 +307,7 @@ type reply struct {
 // askAll sends the request of a round to its voters, and passes their answers to the round until it
 // has an outcome.
 func (a *attempt) askAll(ctx context.Context, rd *round) (outcome, error) {
-	within, cancel := context.WithTimeout(ctx, askWithin)
+	within, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members := make([]*ring.Member, 0, len(rd.voters))
 	for _, id := range rd.voters {
@@ -317,7 +317,7 @@ func (a *attempt) askAll(ctx context.Context, rd *round) (outcome, error) {
 			rd.lost(id)
 		}
 	}
-	return a.listen(ctx, rd, a.send(within, rd, members, func() {}), len(members))
+	return a.listen(ctx, rd, a.send(within, rd, members), len(members))
 }
 
 // sendChosen sends a chosen ring to all members of the old and the new ring. Sending continues in
@@ -332,29 +332,21 @@ func (a *attempt) sendChosen(ctx context.Context, rd *round) (outcome, error) {
 			}
 		}
 	}
-	within, cancel := context.WithTimeout(a.ctx, askWithin)
-	return a.listen(ctx, rd, a.send(within, rd, members, cancel), len(members))
+	return a.listen(ctx, rd, a.send(a.ctx, rd, members), len(members))
 }
 
-// send sends the request of a round to members, each on its own goroutine. Ended is called after
-// all have answered. The channel has room for all answers, and is never closed.
-func (a *attempt) send(ctx context.Context, rd *round, members []*ring.Member, ended func()) <-chan reply {
+// send sends the request of a round to members, each on its own goroutine. The channel has room
+// for all answers, and is never closed.
+func (a *attempt) send(ctx context.Context, rd *round, members []*ring.Member) <-chan reply {
 	request := rd.request()
 	body, base := request.Encode(), rd.base
 	heard := make(chan reply, len(members))
-	var left sync.WaitGroup
-	left.Add(len(members))
 	for _, m := range members {
 		a.wg.Go(func() {
-			defer left.Done()
 			answer, err := a.ask(ctx, m, base, body)
 			heard <- reply{m.ID, answer, err}
 		})
 	}
-	a.wg.Go(func() {
-		left.Wait()
-		ended()
-	})
 	return heard
 }
 
@@ -362,10 +354,16 @@ func (a *attempt) send(ctx context.Context, rd *round, members []*ring.Member, e
 // voter.
 func (a *attempt) listen(ctx context.Context, rd *round, heard <-chan reply, members int) (outcome, error) {
 	var reason error
+	var retry <-chan time.Time // an attempt that is outbid does not wait long for the other voters
 	for range members {
+		if retry == nil && rd.asking != Learn && rd.ballot.Less(rd.highest) {
+			retry = time.After(waitMost)
+		}
 		var s reply
 		select {
 		case s = <-heard:
+		case <-retry:
+			return outbid, reason
 		case <-ctx.Done():
 			return hopeless, ctx.Err()
 		}

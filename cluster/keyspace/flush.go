@@ -23,9 +23,7 @@ import (
 const SpaceFlushed = 0x42
 
 const (
-	// catchUpWithin bounds the question for the horizons of another node.
-	catchUpWithin = 5 * time.Second
-	// catchUpAgain is the time between such questions when they fail.
+	// catchUpAgain is the time between failed questions for the horizons of another node.
 	catchUpAgain = time.Second
 	// purgeAgain is the pause of a purge that a full disk has refused.
 	purgeAgain = time.Second
@@ -214,9 +212,7 @@ func (k *Keyspace) CatchUp(id ring.NodeID) {
 
 // TakeHorizons flushes what another node has flushed later than this one.
 func (k *Keyspace) TakeHorizons(id ring.NodeID) error {
-	ctx, cancel := context.WithTimeout(k.o.Work.Context(), catchUpWithin)
-	defer cancel()
-	answer, err := k.o.Calls.Ask(ctx, id, call.Flushed, nil)
+	answer, err := k.o.Calls.Ask(k.o.Work.Context(), id, call.Flushed, nil)
 	if err != nil {
 		return err
 	}

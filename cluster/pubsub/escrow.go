@@ -11,7 +11,8 @@ import (
 const (
 	// MaxDeposit bounds a deposit, because requests on keys queue behind it.
 	MaxDeposit = 256 << 10
-	// depositWait bounds the delay by a node that has just stopped answering. The caller holds a key.
+	// depositWait bounds the delay, beyond a round trip, by a node that has just stopped answering.
+	// The caller holds a key.
 	depositWait = 100 * time.Millisecond
 	// maxEscrow bounds the bytes that a node holds for another one. It drops further deposits.
 	maxEscrow = 64 << 20
@@ -43,7 +44,7 @@ func (h *Hub) nearest() (best *peer) {
 func (h *Hub) HasPeers() bool { return h.nearest() != nil }
 
 // Deposit leaves pieces of data in the memory of the nearest node, and blocks until that has them or
-// depositWait is over. If this process ends before Withdraw, Redeem yields them there. Without another
+// is late. If this process ends before Withdraw, Redeem yields them there. Without another
 // node nothing is deposited, and neither is a piece above MaxDeposit.
 func (h *Hub) Deposit(pieces ...[]byte) []Receipt {
 	receipts, holder := make([]Receipt, len(pieces)), h.nearest()
@@ -61,7 +62,7 @@ func (h *Hub) Deposit(pieces ...[]byte) []Receipt {
 	h.o.EndTurn()
 	select {
 	case <-arrived:
-	case <-time.After(depositWait):
+	case <-time.After(holder.out.patience()):
 	}
 	return receipts
 }

@@ -45,3 +45,19 @@ func TestDepositsAreRedeemedOnlyAfterTheirProcess(t *testing.T) {
 		})
 	}
 }
+
+func TestDepositWaitsForADistantNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 3 * depositWait
+		n := newNetwork(t, 2)
+		h := n.hubs[0]
+		h.PeerUp(2)
+		time.Sleep(roundTrip)
+		n.settle()
+		h.o.EndTurn = func() { time.AfterFunc(roundTrip, n.settle) }
+		began := time.Now()
+		if h.Deposit([]byte("element")); time.Since(began) != roundTrip {
+			t.Errorf("the deposit was awaited for %v", time.Since(began))
+		}
+	})
+}

@@ -20,6 +20,8 @@ type Options struct {
 	EndTurn func()
 	// Demand is called when the hub needs to hear more, or less, about the keys of this node.
 	Demand func(Demand)
+	// Living returns the nodes that gossip knows as alive.
+	Living func() []ring.NodeID
 	// ClientOf returns the client of a request that this node has forwarded, or 0.
 	ClientOf func(request uint64) uint64
 }

@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,16 +17,21 @@ const (
 	Outside                 // the node is in no ring yet
 )
 
-// meetWithin is how long a member may take to connect before it counts as away. After the same
-// silence package rpc closes a connection.
-const meetWithin = 2 * time.Second
+const (
+	// meetWithin is how long a member may take to connect before it counts as away. After the same
+	// silence package rpc closes a connection.
+	meetWithin = 2 * time.Second
+	// meetLiving applies to a member that gossip knows as alive. It may be far, or may need several
+	// flushes of a slow disk to adopt the ring with this node.
+	meetLiving = 10 * time.Second
+)
 
 // meeting is the first exchange of interest of a process with the other members.
 type meeting struct {
 	standing atomic.Uint32
 	over     chan struct{}        // closed when standing becomes Met
 	missing  map[ring.NodeID]bool // guarded by Hub.mu
-	until    time.Time            // guarded by Hub.mu
+	began    time.Time            // guarded by Hub.mu
 }
 
 // Standing returns whether the hub knows the interest of the cluster. Until it is Met, notices may
@@ -41,7 +47,7 @@ func (h *Hub) Meet(members []ring.Member) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	m := &h.meeting
-	m.missing, m.until = make(map[ring.NodeID]bool), time.Now().Add(meetWithin)
+	m.missing, m.began = make(map[ring.NodeID]bool), time.Now()
 	for i := range members {
 		if members[i].State != ring.Removed {
 			m.missing[members[i].ID] = true
@@ -77,9 +83,14 @@ func (h *Hub) checkMeeting() {
 	if h.Standing() != Meeting {
 		return
 	}
+	living := h.o.Living()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !time.Now().Before(h.meeting.until) {
+	within := meetWithin
+	if slices.ContainsFunc(living, func(id ring.NodeID) bool { return h.meeting.missing[id] }) {
+		within = meetLiving
+	}
+	if time.Since(h.meeting.began) >= within {
 		h.meeting.end()
 	}
 }

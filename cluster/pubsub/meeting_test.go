@@ -13,6 +13,13 @@ func TestMeeting(t *testing.T) {
 		"heard":  func(n *network) { n.hubs[2].PeerUp(1); n.settle() },
 		"away":   func(n *network) { n.hubs[0].PeerAway(3) },
 		"silent": func(n *network) { n.pass(checkEvery) },
+		"slow": func(n *network) {
+			n.hubs[0].o.Living = func() []ring.NodeID { return []ring.NodeID{3} }
+			if n.pass(meetLiving - meetWithin); n.hubs[0].Standing() != Meeting {
+				t.Error("a living member was not awaited")
+			}
+			n.pass(checkEvery)
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNetwork(t, 3)
@@ -20,7 +27,7 @@ func TestMeeting(t *testing.T) {
 			n.hubs[1].PeerDown(1)
 			n.hubs[2].PeerDown(1)
 			h := New(n.hubs[0].o)
-			n.hubs[0] = h
+			n.hubs[0], h.o.Living = h, func() []ring.NodeID { return []ring.NodeID{1, 2} }
 			expect := func(want Standing) {
 				t.Helper()
 				if got := h.Standing(); got != want {

@@ -95,10 +95,17 @@ func (s *stream) close() {
 func (s *stream) delay() (d time.Duration, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d = s.roundTrip; s.acked < s.probed && time.Since(s.asked) >= depositWait {
+	if d = s.roundTrip; s.acked < s.probed && time.Since(s.asked) >= s.roundTrip+depositWait {
 		d += silentAfter
 	}
 	return d, s.state == streamOpen && !s.silent.Load() && s.sent-s.acked <= maxBehind/2
+}
+
+// patience returns how long a deposit waits for the other node.
+func (s *stream) patience() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.roundTrip + depositWait
 }
 
 // send sends a notice whose body is the concatenation of fields.

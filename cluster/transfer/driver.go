@@ -78,8 +78,6 @@ type Options struct {
 }
 
 const (
-	// changeWithin bounds one change of the ring.
-	changeWithin = 15 * time.Second
 	// checkInterval is how often the driver checks the ring when nothing happens.
 	checkInterval = time.Second
 	// changeInterval is the shortest time between two changes of the ring while there are clients.
@@ -262,9 +260,7 @@ func (d *Driver) postponeChanges(t time.Duration) {
 
 // change makes one change of the ring.
 func (d *Driver) change(f func(*ring.Ring) (*ring.Ring, error)) bool {
-	ctx, cancel := context.WithTimeout(d.ctx, changeWithin)
-	defer cancel()
-	_, err := d.o.Change(ctx, f)
+	_, err := d.o.Change(d.ctx, f)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
