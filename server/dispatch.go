@@ -44,6 +44,9 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.reject([]byte(overloadedReply))
 		return true
 	}
+	if cmd.Protocol != 0 && s.awaitsUpgrade(cmd) {
+		return true
+	}
 	if s.InMulti && !cmd.Has(command.Unqueued) {
 		return s.queue(cmd, args)
 	}
@@ -57,6 +60,16 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.server.monitors.broadcast(cmd, db, s.Addr, args)
 	}
 	return began
+}
+
+// awaitsUpgrade rejects a command, and returns true, if a member does not know it.
+func (s *session) awaitsUpgrade(cmd *command.Command) bool {
+	if cmd.Protocol == 0 || s.server.env.Cluster.AllSpeak(cmd.Protocol) {
+		return false
+	}
+	s.countStarted(cmd)
+	s.reject(command.AppendError(nil, op.ErrOldMember))
+	return true
 }
 
 // isHTTP reports whether a line begins an HTTP request or is its Host header. A web page can
@@ -109,7 +122,7 @@ func (s *session) rewrite(cmd *command.Command, args [][]byte) bool {
 	text := c.Out
 	if ok {
 		if cmd, text = s.server.table.Resolve(nil, inner); cmd != nil {
-			return s.run(cmd, inner, levels.Or(s.Levels))
+			return s.awaitsUpgrade(cmd) || s.run(cmd, inner, levels.Or(s.Levels))
 		}
 	}
 	s.countStarted(cmd)

@@ -15,6 +15,7 @@ import "fmt"
 //   - The operation drop-expired, and the mark of requests for elements that a write waits for.
 //   - Branches of a transaction hold their keyspace events, and report them on request.
 //   - The operation move-announce, and times in the marks of WATCH.
+//   - The commands and operations that have this number in server/command, such as those on bits.
 //   - A Pong has the uptime of its sender, and requests may have the flag wire.Timed.
 const (
 	Newest = 9

@@ -52,6 +52,12 @@ type Command struct {
 	// InTx replaces the implementation inside a transaction or script. It follows the rules of Atomic.
 	InTx func(c *Ctx)
 
+	// Protocol is the first protocol version whose nodes know the command; 0 means all. The server refuses
+	// the command while an older node is a member. Its operations have the same number, for scripts.
+	Protocol uint16
+	// Variant is another implementation for some calls, or nil.
+	Variant *Variant
+
 	// Blocks parses a call of an Atomic command that waits for elements. text is the error, or "".
 	Blocks func(args [][]byte) (p *Pop, text string)
 
@@ -75,8 +81,19 @@ type Command struct {
 	names    naming
 	elements bool // its arguments may be a long list of elements
 	script   scriptSource
-	fullName string // "config|get"; equals Name for a top-level command
-	index    int    // position in Stats.Commands
+	keyUseOf func(args [][]byte) KeyUse // the use of a key with KeyVariable in one call
+	fullName string                     // "config|get"; equals Name for a top-level command
+	index    int                        // position in Stats.Commands
+}
+
+// Variant is an operation that runs some calls of a command: those that need no transaction, or that have
+// options which older nodes do not know. For such a call Table.Resolve returns a copy of the command, with
+// the operation as its implementation.
+type Variant struct {
+	When func(args [][]byte) bool
+	Op   *op.Op
+
+	command *Command
 }
 
 // FullName returns the name in the notation of COMMAND, such as "get" or "config|get".
@@ -132,6 +149,7 @@ type Group string
 // The groups of Redis, and one for the commands that only kvstore has.
 const (
 	GroupString     Group = "string"
+	GroupBitmap     Group = "bitmap"
 	GroupGeneric    Group = "generic"
 	GroupPubSub     Group = "pubsub"
 	GroupConnection Group = "connection"

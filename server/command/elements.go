@@ -16,7 +16,7 @@ const (
 	textNotNegated  = "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807"
 )
 
-// elementCall is a call of a command on a hash, set, sorted set or list. The command parses its
+// elementCall is a call of a command of an elementFamily. The command parses its
 // arguments and then opens the key. The first error becomes the reply, and open returns nil after it.
 // So errors come in the order of Redis.
 type elementCall struct {
@@ -73,6 +73,14 @@ func (c elementCall) open() *collection.Copy {
 		return nil
 	}
 	return c.Collection(c.kind)
+}
+
+// text is open for a string. A missing key is the empty string.
+func (c elementCall) text() (value []byte, ok bool) {
+	if c.failed() || refusesType(c.Call) {
+		return nil, false
+	}
+	return c.Value, true
 }
 
 // notify names the keyspace event of the call, if it has edited the collection.

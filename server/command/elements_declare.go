@@ -1,16 +1,21 @@
 package command
 
 import (
+	"cmp"
+	"slices"
 	"strings"
 
 	"kvstore/cluster/op"
 )
 
-// elementFamily declares the commands of one type of collection.
+// elementFamily declares the commands of one type.
 type elementFamily struct {
 	kind     op.Type
 	group    Group
 	category Categories
+
+	complexity string // "" for that of collections
+	protocol   uint16 // see Command.Protocol
 }
 
 func familyOf(kind op.Type) elementFamily {
@@ -35,12 +40,12 @@ const (
 // declare returns a command with the name, arguments and arity of a synopsis; see parseSynopsis.
 func (f elementFamily) declare(synopsis, since string, flags Flags, summary string) *Command {
 	words := strings.Fields(spaceBrackets.Replace(synopsis))
-	c := &Command{Name: words[0], Since: since, Flags: flags, Summary: summary, Group: f.group, Categories: f.category}
+	c := &Command{Name: words[0], Since: since, Flags: flags, Summary: summary, Group: f.group, Categories: f.category, Protocol: f.protocol}
 	c.Args, _ = parseSynopsis(words[1:])
 	if c.Arity = 1 + requiredArgs(c.Args); strings.ContainsAny(synopsis, "[.") {
 		c.Arity = -c.Arity
 	}
-	if c.Complexity = "O(log N) for each element that it reads or changes"; strings.HasSuffix(synopsis, "len key") || strings.HasSuffix(synopsis, "card key") {
+	if c.Complexity = cmp.Or(f.complexity, "O(log N) for each element that it reads or changes"); strings.HasSuffix(synopsis, "len key") || strings.HasSuffix(synopsis, "card key") {
 		c.Complexity = "O(1)"
 	}
 	return c
@@ -49,12 +54,12 @@ func (f elementFamily) declare(synopsis, since string, flags Flags, summary stri
 // op returns a command on one key.
 func (f elementFamily) op(synopsis, since string, flags Flags, use KeyUse, run func(elementCall), summary string) *Command {
 	c := oneKey(use, f.declare(synopsis, since, flags, summary))
-	c.Op, c.elements = elementOp(c.Name, f.kind, c.Writes(), run), true
+	c.Op, c.elements = f.operation(c.Name, c.Writes(), run), true
 	return c
 }
 
-func elementOp(name string, kind op.Type, write bool, run func(elementCall)) *op.Op {
-	return &op.Op{Name: name, Write: write, Elements: true, Run: func(c *op.Call) { run(elementCall{c, kind}) }}
+func (f elementFamily) operation(name string, write bool, run func(elementCall)) *op.Op {
+	return &op.Op{Name: name, Write: write, Protocol: f.protocol, Elements: f.kind.IsCollection(), Run: func(c *op.Call) { run(elementCall{c, f.kind}) }}
 }
 
 // atomic returns a command on several keys.
@@ -64,7 +69,7 @@ func (f elementFamily) atomic(synopsis, since string, flags Flags, keys []KeySpe
 	for _, k := range keys {
 		if k.Counted || k.Find != nil {
 			c.Flags |= MovableKeys
-		} else if c.FirstKey, c.LastKey, c.Step = 1, k.First, 1; k.Last < 0 {
+		} else if c.FirstKey, c.LastKey, c.Step = keys[0].First, k.First+k.Last, 1; k.Last < 0 {
 			c.LastKey = -1
 		}
 	}
@@ -97,12 +102,16 @@ func (c *Command) random() *Command    { c.Tips = []string{"nondeterministic_out
 
 // parseSynopsis parses arguments up to a closing bracket. [a b] is optional, (a b) is a group, and
 // "..." repeats what stands before it. Keywords are in upper case, and A|B is a choice of them.
+// Between brackets, a | that stands alone separates choices of several words.
 func parseSynopsis(words []string) (args []Arg, rest []string) {
 	for len(words) > 0 {
 		word := words[0]
 		switch words = words[1:]; word {
 		case "]", ")":
 			return args, words
+		case "|":
+			other, rest := parseSynopsis(words)
+			return []Arg{choiceArg(groupArg(args), groupArg(other))}, rest
 		case "...":
 			last := &args[len(args)-1]
 			if last.Flags |= Multiple; last.Token != "" {
@@ -131,6 +140,15 @@ func groupArg(inner []Arg) Arg {
 	return block(inner[0].Name+"-"+inner[1].Name, inner...)
 }
 
+// choiceArg returns the choice between an argument and another one, or those of a further choice.
+func choiceArg(first, other Arg) Arg {
+	choices := []Arg{first, other}
+	if other.Type == ArgOneOf && other.Token == "" {
+		choices = slices.Concat(choices[:1], other.Args)
+	}
+	return oneOf(strings.ToLower(cmp.Or(first.Token, first.Name))+"-or-other", choices...)
+}
+
 func wordArg(word string) Arg {
 	switch name := strings.ToLower(word); {
 	case strings.Contains(word, "|"):
@@ -142,7 +160,7 @@ func wordArg(word string) Arg {
 	switch word {
 	case "key", "source", "destination":
 		return keyArg(word)
-	case "count", "cursor", "index", "increment", "len", "limit", "numkeys", "offset", "rank", "start", "stop":
+	case "bit", "count", "cursor", "end", "index", "increment", "len", "limit", "numkeys", "offset", "rank", "start", "stop":
 		return integerArg(word)
 	case "score", "weight", "amount":
 		return doubleArg(word)
@@ -152,11 +170,21 @@ func wordArg(word string) Arg {
 	return stringArg(word)
 }
 
+// requiredArgs returns the least number of words for some arguments. A choice begins with its shortest.
 func requiredArgs(args []Arg) (n int) {
 	for _, a := range args {
-		if a.Flags&Optional == 0 && a.Type == ArgBlock {
+		if a.Flags&Optional != 0 {
+			continue
+		}
+		if a.Token != "" && a.Type != ArgPureToken {
+			n++
+		}
+		switch a.Type {
+		case ArgBlock:
 			n += requiredArgs(a.Args)
-		} else if a.Flags&Optional == 0 {
+		case ArgOneOf:
+			n += requiredArgs(a.Args[:1])
+		default:
 			n++
 		}
 	}

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"bytes"
 	"encoding/binary"
 	"iter"
 	"math"
@@ -25,6 +26,15 @@ func (c *keysCall) command(name string, args ...[]byte) []byte {
 		return nil
 	}
 	return c.check(c.ctx.Tx.Call(nil, append([][]byte{[]byte(name)}, args...)...))
+}
+
+// get returns a copy of the string of a key.
+func (c *keysCall) get(key []byte) (value []byte, exists bool) {
+	reply := c.command("get", key)
+	if len(reply) == 0 || IsNull(reply) {
+		return nil, false
+	}
+	return reply[bytes.IndexByte(reply, '\n')+1 : len(reply)-2], true
 }
 
 // do runs one of elementOps, and returns its result.

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
+	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
 )
@@ -72,6 +73,25 @@ func (n *fakeNode) run(r *coordinator.Request) []byte {
 	n.writes++
 	return c.Out
 }
+
+// fakeTx is a transaction that stores each step at once.
+type fakeTx struct {
+	op.Tx // nil, so other methods panic
+	node  *fakeNode
+}
+
+func (x fakeTx) Do(steps []op.Step) error {
+	for i := range steps {
+		s := &steps[i]
+		s.Out = append(s.Out, x.node.run(&coordinator.Request{Op: s.Op, DB: s.DB, Proto: s.Proto, Key: s.Key, Args: s.Args})...)
+	}
+	return nil
+}
+
+func (fakeTx) Detached() bool           { return true }
+func (fakeTx) Detach() error            { return nil }
+func (fakeTx) Discard()                 {}
+func (fakeTx) Context() context.Context { return context.Background() }
 
 // sent returns the key and arguments as another node would receive them.
 func sent(r *coordinator.Request) (key []byte, args [][]byte) {
@@ -165,6 +185,9 @@ func (c *fakeClient) do(args ...string) string {
 			parts = append(parts, r)
 		}
 		ctx.Out = cmd.Scatter.Gather(nil, parts)
+	case cmd.Atomic != nil:
+		program := append([][]byte{AppendHeader(nil, &Session{DB: c.session.DB, Proto: c.session.Proto, Account: acl.Fixed(new(acl.User))})}, split...)
+		ctx.Out = SplitOutput((&Programs{Env: c.env}).Run(fakeTx{node: c.node}, op.Levels{}, program, nil)).Reply
 	case cmd.Local != nil:
 		cmd.Local(ctx)
 	default:

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/tidwall/redcon"
@@ -190,20 +189,6 @@ func (c *Ctx) eachKey(reply func(key []byte, use KeyUse)) {
 	}
 	c.Array(n)
 	cmd.EachKey(call, reply)
-}
-
-// forCall returns how one call uses its keys. For SET that depends on the arguments: it always
-// overwrites the old value, and with the option GET it also reads it. For QUORUM CALL the use stays
-// open, like the keys.
-func (u KeyUse) forCall(call [][]byte) KeyUse {
-	if u&(KeyVariable|KeyIncomplete) != KeyVariable {
-		return u
-	}
-	const options = 3 // the options of SET follow its name, key and value
-	if slices.ContainsFunc(call[options:], func(word []byte) bool { return parseOption(word)&(optGet|optIfEq) != 0 }) {
-		return u &^ KeyVariable
-	}
-	return KeyOW | KeyUpdate
 }
 
 func runCommandHelp(c *Ctx) { c.Help("COMMAND") }

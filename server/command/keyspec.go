@@ -7,7 +7,11 @@ func (c *Command) EachKey(args [][]byte, fn func(key []byte, use KeyUse)) {
 	for i := range c.KeySpecs {
 		spec := &c.KeySpecs[i]
 		for at, last, step := spec.positions(args); at <= last; at += step {
-			fn(args[at], spec.Use.forCall(args))
+			if c.keyUseOf != nil {
+				fn(args[at], c.keyUseOf(args))
+			} else {
+				fn(args[at], spec.Use)
+			}
 		}
 	}
 }

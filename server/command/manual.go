@@ -69,6 +69,7 @@ func (t *Table) Manual() string {
 		group Group
 		title string
 	}{
+		{GroupBitmap, "Bits"},
 		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},

@@ -344,9 +344,9 @@ func TestInfoAgainstRedis(t *testing.T) {
 		want := redis.do("COMMAND", "INFO", name).list[0]
 		for _, r := range []*reply{got, want} {
 			r.list[7], r.list[9] = nil, nil // ignore tips, and subcommands, which are compared separately
-			if strings.HasPrefix(name, "sort") {
-				for _, spec := range r.list[8].list[1:] {
-					spec.list[1] = nil // the note is in our own words
+			for _, spec := range r.list[8].list {
+				if spec.list[0].text == "notes" {
+					spec.list = spec.list[2:] // they are in our own words
 				}
 			}
 		}
@@ -368,7 +368,7 @@ func comparedCommands(t *Table) (names []string) {
 		}
 		container, _, _ := strings.Cut(c.fullName, "|")
 		elements := c.Categories&(CatHash|CatSet|CatSortedSet|CatList) != 0 && c.Flags&Blocking == 0 && c.Name != "zrank" && c.Name != "zrevrank" // these changed in 7.2
-		if elements || c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
+		if elements || c.Protocol > 0 || c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
 			slices.Contains([]string{"memory", "module", "latency", "lastsave", "slowlog", "monitor"}, container) || c.fullName == "client|pause" || c.fullName == "client|unpause" {
 			names = append(names, c.fullName)
 		}

@@ -95,7 +95,7 @@ func setCommands() []*Command {
 					tokenArg("keepttl", "KEEPTTL").since("6.0.0"),
 				).optional()},
 			Op:           &op.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends},
-			ReturnsValue: setReturns,
+			ReturnsValue: setReturns, keyUseOf: setKeyUse,
 		}),
 		delexCommand(),
 		oneKey(KeyOW|KeyInsert, &Command{

@@ -2,6 +2,7 @@ package command
 
 import (
 	"math"
+	"slices"
 
 	"github.com/tidwall/redcon"
 
@@ -235,6 +236,14 @@ func setDepends(args [][]byte) bool {
 // setReturns reports whether a SET returns the old value.
 func setReturns(args [][]byte) bool {
 	return setHas(args, optGet)
+}
+
+// setKeyUse returns how a SET uses its key. It always overwrites the old value, and some options read it.
+func setKeyUse(args [][]byte) KeyUse {
+	if slices.ContainsFunc(args[3:], func(word []byte) bool { return parseOption(word)&(optGet|optIfEq) != 0 }) {
+		return KeyRW | KeyAccess | KeyUpdate
+	}
+	return KeyOW | KeyUpdate
 }
 
 // setHas reports whether a valid SET has an option.

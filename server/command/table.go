@@ -95,6 +95,9 @@ func (t *Table) finalize(c *Command, container string) {
 		}
 		c.KeySpecs = []KeySpec{{First: c.FirstKey, Last: last, Step: c.Step, Use: c.KeyUse, Note: c.KeyNote}}
 	}
+	if v := c.Variant; v != nil {
+		v.command = c.implementedBy(v.Op)
+	}
 	slices.SortFunc(c.Sub, func(a, b *Command) int { return strings.Compare(a.Name, b.Name) })
 	for _, s := range c.Sub {
 		if s.Group == "" {
@@ -107,11 +110,23 @@ func (t *Table) finalize(c *Command, container string) {
 	}
 }
 
+// implementedBy returns a copy of the command that runs an operation.
+func (c Command) implementedBy(o *op.Op) *Command {
+	c.Op, c.Atomic, c.Variant, c.Protocol = o, nil, nil, o.Protocol
+	if !o.Write {
+		c.Flags = c.Flags&^grows | ReadOnly
+	}
+	return &c
+}
+
 // operations returns the operations that the command may run on keys.
 func (c *Command) operations() []*op.Op {
 	ops := c.WaitOps
 	if c.Op != nil {
 		ops = append(ops, c.Op)
+	}
+	if c.Variant != nil {
+		ops = append(ops, c.Variant.Op)
 	}
 	if c.Scatter != nil {
 		ops = append(ops, c.Scatter.Op)
@@ -189,6 +204,9 @@ func (t *Table) Resolve(out []byte, args [][]byte) (*Command, []byte) {
 	}
 	if !c.CheckArity(len(args)) || c.Scatter != nil && !c.Scatter.whole(c, len(args)) || !c.hasImplementation() {
 		return nil, AppendArityError(out, c)
+	}
+	if c.Variant != nil && c.Variant.When(args) {
+		c = c.Variant.command
 	}
 	if c.Op != nil && len(args) > maxElements {
 		return nil, redcon.AppendError(out, "ERR a command on one key can have 1048576 arguments")

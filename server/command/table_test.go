@@ -165,7 +165,7 @@ func hotPaths() map[string]func() {
 	names := [][]byte{[]byte("GET"), []byte("set"), []byte("INCRBYFLOAT"), []byte("Del")}
 	paths := map[string]func(){
 		"lookup":  func() { table.Lookup(names[0]); table.Lookup(names[1]); table.Lookup(names[2]); table.Lookup(names[3]) },
-		"resolve": func() { table.Resolve(nil, [][]byte{names[0], names[1]}) },
+		"resolve": func() { table.Resolve(nil, names[:2]) },
 	}
 	for _, call := range []string{"get key", "set key value", "set key value EX 100 XX GET", "incrby key 5", "append key value", "ttl key"} {
 		c := &op.Call{Now: testNow, MaxValue: op.DefaultMaxValue, Object: new(version.Object), Exists: true, Value: []byte("12345"), Out: make([]byte, 0, 128), Buf: make([]byte, 0, 128)}

@@ -41,7 +41,8 @@ var valueTypes = [...]valueType{
 
 // typeCommands returns the families of all types.
 func typeCommands() []*Command {
-	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands())
+	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands(),
+		bitCommands())
 }
 
 func putNamed(col *collection.Copy, e collection.Element)  { col.Put(e.Name, e.Value) }

@@ -136,7 +136,7 @@ func (q rangeQuery) remove(c elementCall) {
 }
 
 // opPackRange is ZRANGE with a packed reply.
-var opPackRange = elementOp("elements-range", op.SortedSet, false, func(c elementCall) {
+var opPackRange = familyOf(op.SortedSet).operation("elements-range", false, func(c elementCall) {
 	var q rangeQuery
 	if col, from, n := q.locate(c, true); col != nil {
 		packRange(c.Call, c.kind, from, n)

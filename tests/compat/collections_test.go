@@ -27,7 +27,9 @@ func TestCollectionsMatchRedis(t *testing.T) {
 				s.nodes = append(s.nodes, connect(t, n.Client))
 			}
 			for i, wrong := 0, 0; i < *stories && wrong < 10; i++ {
-				if at := *seed + uint64(i); !s.runCollectionStory(t, at) {
+				at := *seed + uint64(i)
+				kind, size := []string{"hash", "set", "zset", "zset", "lex", "list", "list"}[at%7], []int{8, 40, 400}[at%3]
+				if !s.runDrawnStory(t, at, func(g *commands.Generator) []string { return collectionCommand(g, kind, size) }) {
 					t.Errorf("go test ./tests/compat -run '^%s$' -stories=1 -seed=%d", t.Name(), at)
 					wrong++
 				}
@@ -58,17 +60,15 @@ func exchange(t *testing.T, conn *lab.Conn, pipeline ...[]string) []lab.Reply {
 	return replies
 }
 
-// runCollectionStory runs a story, and reports whether all replies were equal.
-func (s *comparison) runCollectionStory(t *testing.T, seed uint64) bool {
+// runDrawnStory runs a story of the commands that draw returns, and reports whether all replies were equal.
+func (s *comparison) runDrawnStory(t *testing.T, seed uint64, draw func(*commands.Generator) []string) bool {
 	random := rand.New(rand.NewPCG(seed, 0))
 	g := commands.Generator{Random: random, Keys: []string{fmt.Sprintf("{%d}a", seed), fmt.Sprintf("{%d}b", seed), fmt.Sprint("c", seed)}}
-	kind := []string{"hash", "set", "zset", "zset", "lex", "list", "list"}[seed%7]
-	size := []int{8, 40, 400}[seed%3]
 	var story []line
 	for range 8 {
 		pipeline := [][]string{{"HELLO", fmt.Sprint(2 + random.IntN(2))}}
 		for range 1 + random.IntN(longest) {
-			pipeline = append(pipeline, collectionCommand(&g, kind, size))
+			pipeline = append(pipeline, draw(&g))
 		}
 		node, atomic := random.IntN(len(s.nodes)), random.IntN(4) == 0
 		want, got := repliesTo(t, s.redis, pipeline, atomic), repliesTo(t, s.nodes[node], pipeline, atomic)

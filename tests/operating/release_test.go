@@ -119,6 +119,7 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 		useSeveralKeys(t, n)
 		awaitLevel(t, nodes)
 		progress()
+		useNewCommands(t, n, i == len(nodes)-1 || program == process.Binary())
 		process.Dial(t, n.Client).Expect("INCR counter", fmt.Sprint(6+i))
 		for _, at := range nodes {
 			user := "by-" + at.Name + "-after-" + n.Name
@@ -142,6 +143,21 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 		}
 	}
 	opensWhole(t, program)
+}
+
+// useNewCommands sends commands that the previous release lacks. They wait for the last node.
+func useNewCommands(t *testing.T, n *process.Node, upgraded bool) {
+	t.Helper()
+	c := process.Dial(t, n.Client)
+	c.Do("DEL", "bits")
+	for _, x := range []exchange{
+		{"SETBIT bits 7 1", "0"}, {"QUORUM STRICT GETBIT no-bits 7", "0"}, {"BITOP NOT other-bits bits", "1"},
+	} {
+		if !upgraded {
+			x.reply = "-ERR this command is not available until every node of the cluster is upgraded"
+		}
+		c.Expect(x.command, x.reply)
+	}
 }
 
 // opensWhole has a released program write all types and crash. Then it opens the directory and a backup.

@@ -1,0 +1,66 @@
+package commands
+
+import (
+	"strconv"
+	"strings"
+)
+
+// Families returns the forms of the commands that give strings and sorted sets another meaning, by
+// family. Generator.Family fills them in.
+func Families() map[string][]string {
+	lines := func(s string) []string { return strings.Split(strings.TrimSpace(s), "\n") }
+	return map[string][]string{
+		"bits": lines(bitForms),
+	}
+}
+
+const bitForms = `
+SETBIT key bit 0|1
+SETBIT key bit 1
+GETBIT key bit
+SET key value|integer|ones
+GET|GET|TTL|DEL key
+EXPIRE key seconds
+BITCOUNT key index,index|index,index,BYTE|rank,rank,BIT?
+BITPOS key 0|1 index|index,index|index,index,BYTE|rank,rank,BIT?
+BITOP AND|OR|XOR key key key? key?
+BITOP NOT key key
+BITFIELD key OVERFLOW,SAT|OVERFLOW,FAIL|OVERFLOW,WRAP? SET|INCRBY field bit|#0|#1 amount GET,field,bit?
+BITFIELD key OVERFLOW SAT|FAIL INCRBY i64|u63|u8|i5 0 amount INCRBY field 0 amount
+BITFIELD|BITFIELD_RO key GET,field,bit? GET,field,#2?`
+
+// Family draws a command of a family, mostly a valid one. Beside the words of Collection it replaces:
+//
+//	bit      the position of a bit
+//	ones     a string without a 0 bit
+//	field    a type of BITFIELD
+//	amount   an integer, often at the limit of such a type
+func (g *Generator) Family(name string) []string {
+	const members = 150
+	form := g.Any(Families()[name])
+	if g.Random.IntN(60) == 0 {
+		return g.Fill("LPUSH key x") // for errors about the type
+	}
+	args := g.Collection(form, members)
+	for i, word := range args {
+		args[i] = g.familyWord(word)
+	}
+	if g.Random.IntN(12) == 0 && !strings.Contains(form, "seconds") {
+		return g.Spoil(args)
+	}
+	return args
+}
+
+func (g *Generator) familyWord(word string) string {
+	switch word {
+	case "bit":
+		return strconv.Itoa(g.Random.IntN(200))
+	case "ones":
+		return strings.Repeat("\xff", 1+g.Random.IntN(20))
+	case "field":
+		return g.Any([]string{"i", "u"}) + g.Any([]string{"1", "5", "8", "31", "63", "64"})
+	case "amount":
+		return strconv.FormatInt(int64(1)<<g.Random.IntN(62)*int64(g.Random.IntN(3)-1)+int64(g.Random.IntN(3)-1), 10)
+	}
+	return word
+}

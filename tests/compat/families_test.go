@@ -1,0 +1,60 @@
+package compat
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvstore/tests/commands"
+	"kvstore/tests/lab"
+	"kvstore/tests/process"
+)
+
+// TestFamiliesMatchRedis compares random commands of each of commands.Families with a real redis-server: their
+// replies in both modes, alone and in transactions, their replies to scripts, and their keyspace events.
+func TestFamiliesMatchRedis(t *testing.T) {
+	conn, stop, err := lab.StartRedis()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stop()
+	nodes := process.Cluster(t, 3, tolerantTimeouts()...)
+	s := comparison{redis: conn}
+	for _, n := range nodes {
+		s.nodes = append(s.nodes, connect(t, n.Client))
+	}
+	families, at := slices.Sorted(maps.Keys(commands.Families())), *seed
+	for _, mode := range []string{"sloppy", "strict"} {
+		for _, node := range s.nodes {
+			if reply := exchange(t, node, []string{"QUORUM", "SET", mode})[0]; reply.Error {
+				t.Fatal(reply)
+			}
+		}
+		for range *stories / 25 {
+			for _, family := range families {
+				at++
+				s.runDrawnStory(t, at, func(g *commands.Generator) []string { return g.Family(family) })
+			}
+		}
+	}
+	redis := newEventReader(t, exchange(t, conn, []string{"CONFIG", "GET", "unixsocket"})[0].Items[1].Text)
+	node := newEventReader(t, nodes[0].Client)
+	for _, family := range families {
+		g := commands.Generator{Random: rand.New(rand.NewPCG(*seed, 0)), Keys: []string{"{a}1" + family, "{a}2" + family}}
+		for range *stories {
+			script := append([]string{"EVAL", "return redis.pcall(unpack(ARGV))", "0"}, g.Family(family)...)
+			got, want := exchange(t, node.conn, script)[0], exchange(t, redis.conn, script)[0]
+			if !commands.Equal(script[3:], got, want) && !(got.Error && want.Error) { // 7.0 has other words for a wrong arity
+				t.Fatalf("%q: got %v, want %v", script, got, want)
+			}
+			node.eventsOf([]string{"PING"})
+			redis.eventsOf([]string{"PING"})
+			args := g.Family(family)
+			if got, want := node.eventsOf(args), redis.eventsOf(args); !maps.Equal(got, want) {
+				t.Fatalf("%s: got the events %v, want %v", strings.Join(args, " "), got, want)
+			}
+		}
+	}
+}
