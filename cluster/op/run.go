@@ -35,6 +35,9 @@ func (c *Run) Reset() {
 // milliseconds. buf is scratch memory.
 func (c *Run) Load(o *version.Object, now int64, buf []byte) {
 	v := o.Value(now, buf)
+	if len(o.Siblings) > 1 {
+		v.Data = o.Joined(v.Data)
+	}
 	if o.Collection.Used {
 		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) {
 			v, c.shown = version.Value{Exists: true, Deadline: deadline}, t

@@ -1,9 +1,12 @@
 package version
 
 import (
+	"bytes"
 	"math"
 	"math/bits"
 	"strconv"
+
+	"kvstore/cluster/hll"
 )
 
 // Value is the result of a plain GET.
@@ -54,6 +57,29 @@ func (o *Object) Value(nowMillis int64, buf []byte) Value {
 	v := Value{Exists: true, Counter: true, Int: sum.clamp(), Deadline: newest.Deadline}
 	v.Data = strconv.AppendInt(buf[:0], v.Int, 10)
 	return v
+}
+
+// Joined returns the value that clients see, given the Data of Value. That is the same string, unless it
+// is a HyperLogLog and has siblings that are too. Their union then has the additions of all of them.
+//
+// Every operation must see the union: EXPIRE, for one, replaces all siblings by the value that it sees.
+func (o *Object) Joined(newest []byte) []byte {
+	if !hll.Looks(newest) {
+		return newest
+	}
+	union, joined := new(hll.Sketch), 0
+	if union.Merge(newest) != nil {
+		return newest
+	}
+	for i := range o.Siblings {
+		if s := &o.Siblings[i]; s.Kind == String && !bytes.Equal(s.Value, newest) && union.Merge(s.Value) == nil {
+			joined++
+		}
+	}
+	if joined == 0 {
+		return newest
+	}
+	return union.Append(nil)
 }
 
 // value returns the value of a single sibling that is not a counter.

@@ -148,14 +148,15 @@ type Group string
 
 // The groups of Redis, and one for the commands that only kvstore has.
 const (
-	GroupString     Group = "string"
-	GroupBitmap     Group = "bitmap"
-	GroupGeneric    Group = "generic"
-	GroupPubSub     Group = "pubsub"
-	GroupConnection Group = "connection"
-	GroupServer     Group = "server"
-	GroupCluster    Group = "cluster"
-	GroupKvstore    Group = "kvstore"
+	GroupString      Group = "string"
+	GroupBitmap      Group = "bitmap"
+	GroupHyperLogLog Group = "hyperloglog"
+	GroupGeneric     Group = "generic"
+	GroupPubSub      Group = "pubsub"
+	GroupConnection  Group = "connection"
+	GroupServer      Group = "server"
+	GroupCluster     Group = "cluster"
+	GroupKvstore     Group = "kvstore"
 )
 
 // KeyUse describes how a command uses a key.

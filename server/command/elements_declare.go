@@ -62,6 +62,11 @@ func (f elementFamily) operation(name string, write bool, run func(elementCall))
 	return &op.Op{Name: name, Write: write, Protocol: f.protocol, Elements: f.kind.IsCollection(), Run: func(c *op.Call) { run(elementCall{c, f.kind}) }}
 }
 
+// variant returns an operation for those calls of a command for which when holds.
+func (f elementFamily) variant(name string, write bool, run func(elementCall), when func(args [][]byte) bool) *Variant {
+	return &Variant{When: when, Op: f.operation(name, write, run)}
+}
+
 // atomic returns a command on several keys.
 func (f elementFamily) atomic(synopsis, since string, flags Flags, keys []KeySpec, run func(*keysCall), summary string) *Command {
 	c := f.declare(synopsis, since, flags, summary)

@@ -22,6 +22,7 @@ import (
 type fakeNode struct {
 	Cluster // nil, so other methods panic
 
+	id      version.Incarnation
 	now     int64 // Unix milliseconds
 	clock   hlc.Timestamp
 	objects map[fakeKey]*version.Object
@@ -38,7 +39,7 @@ type fakeKey struct {
 const testNow = 1_700_000_000_000
 
 func newFakeNode() *fakeNode {
-	return &fakeNode{now: testNow, objects: map[fakeKey]*version.Object{}}
+	return &fakeNode{id: 1, now: testNow, objects: map[fakeKey]*version.Object{}}
 }
 
 func (n *fakeNode) Do(_ context.Context, r *coordinator.Request) error {
@@ -104,7 +105,7 @@ func sent(r *coordinator.Request) (key []byte, args [][]byte) {
 
 func (n *fakeNode) nextDot() version.Dot {
 	n.clock = max(n.clock+1, hlc.FromMillis(n.now))
-	return version.Dot{Node: 1, Time: n.clock}
+	return version.Dot{Node: n.id, Time: n.clock}
 }
 
 // Scan returns a page of keys in alphabetical order. The cursor is a position in that order.

@@ -69,7 +69,7 @@ func (t *Table) Manual() string {
 		group Group
 		title string
 	}{
-		{GroupBitmap, "Bits"},
+		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"},
 		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},

@@ -10,7 +10,7 @@ import (
 func Families() map[string][]string {
 	lines := func(s string) []string { return strings.Split(strings.TrimSpace(s), "\n") }
 	return map[string][]string{
-		"bits": lines(bitForms),
+		"bits": lines(bitForms), "hyperloglog": lines(hyperLogLogForms),
 	}
 }
 
@@ -28,6 +28,18 @@ BITOP NOT key key
 BITFIELD key OVERFLOW,SAT|OVERFLOW,FAIL|OVERFLOW,WRAP? SET|INCRBY field bit|#0|#1 amount GET,field,bit?
 BITFIELD key OVERFLOW SAT|FAIL INCRBY i64|u63|u8|i5 0 amount INCRBY field 0 amount
 BITFIELD|BITFIELD_RO key GET,field,bit? GET,field,#2?`
+
+// hyperLogLogForms read no bytes, because Redis changes them in PFCOUNT.
+const hyperLogLogForms = `
+PFADD key member*
+PFADD key amount*
+PFADD key member?
+PFCOUNT key
+PFCOUNT key key? key?
+PFMERGE key key? key?
+STRLEN|STRLEN|TTL|DEL key
+EXPIRE key seconds
+SET key HYLL|value NX`
 
 // Family draws a command of a family, mostly a valid one. Beside the words of Collection it replaces:
 //

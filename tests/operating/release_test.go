@@ -152,6 +152,7 @@ func useNewCommands(t *testing.T, n *process.Node, upgraded bool) {
 	c.Do("DEL", "bits")
 	for _, x := range []exchange{
 		{"SETBIT bits 7 1", "0"}, {"QUORUM STRICT GETBIT no-bits 7", "0"}, {"BITOP NOT other-bits bits", "1"},
+		{"PFMERGE visitors", "OK"}, {"PFCOUNT visitors", "0"},
 	} {
 		if !upgraded {
 			x.reply = "-ERR this command is not available until every node of the cluster is upgraded"
