@@ -151,6 +151,7 @@ const (
 	GroupString      Group = "string"
 	GroupBitmap      Group = "bitmap"
 	GroupHyperLogLog Group = "hyperloglog"
+	GroupGeo         Group = "geo"
 	GroupGeneric     Group = "generic"
 	GroupPubSub      Group = "pubsub"
 	GroupConnection  Group = "connection"

@@ -167,7 +167,7 @@ func wordArg(word string) Arg {
 		return keyArg(word)
 	case "bit", "count", "cursor", "end", "index", "increment", "len", "limit", "numkeys", "offset", "rank", "start", "stop":
 		return integerArg(word)
-	case "score", "weight", "amount":
+	case "score", "weight", "amount", "longitude", "latitude", "radius", "width", "height":
 		return doubleArg(word)
 	case "pattern":
 		return patternArg(word)

@@ -69,7 +69,7 @@ func (t *Table) Manual() string {
 		group Group
 		title string
 	}{
-		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"},
+		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"}, {GroupGeo, "Places"},
 		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},

@@ -42,7 +42,7 @@ var valueTypes = [...]valueType{
 // typeCommands returns the families of all types.
 func typeCommands() []*Command {
 	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands(),
-		bitCommands(), hyperLogLogCommands())
+		bitCommands(), hyperLogLogCommands(), geoCommands())
 }
 
 func putNamed(col *collection.Copy, e collection.Element)  { col.Put(e.Name, e.Value) }

@@ -105,13 +105,19 @@ func (o zaddOptions) run(c elementCall) {
 		return
 	}
 	for ; len(pairs) > 0; pairs = pairs[2:] {
-		score := c.float(pairs[0], textNotFloat)
-		if old, exists := col.Score(pairs[1]); o.allow(exists, old, score) && (!exists || score != old) && (col.SetScore(pairs[1], score) || o.ch) {
-			counted++
-		}
+		counted += o.put(col, pairs[1], c.float(pairs[0], textNotFloat))
 	}
 	c.notify("zadd")
 	c.number(counted)
+}
+
+// put sets a score if the options allow it. It returns 1 if the reply counts the member, else 0.
+func (o *zaddOptions) put(col *collection.Copy, member []byte, score float64) int {
+	old, exists := col.Score(member)
+	if changes := o.allow(exists, old, score) && (!exists || score != old); changes && (col.SetScore(member, score) || o.ch) {
+		return 1
+	}
+	return 0
 }
 
 func (o *zaddOptions) increment(c elementCall, col *collection.Copy, member []byte, delta float64) {

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 )
@@ -10,7 +11,7 @@ import (
 func Families() map[string][]string {
 	lines := func(s string) []string { return strings.Split(strings.TrimSpace(s), "\n") }
 	return map[string][]string{
-		"bits": lines(bitForms), "hyperloglog": lines(hyperLogLogForms),
+		"bits": lines(bitForms), "hyperloglog": lines(hyperLogLogForms), "geo": lines(geoForms),
 	}
 }
 
@@ -41,12 +42,30 @@ STRLEN|STRLEN|TTL|DEL key
 EXPIRE key seconds
 SET key HYLL|value NX`
 
+// geoForms sort their results, whose order is undefined otherwise.
+const geoForms = `
+GEOADD key east,north,member*
+GEOADD key NX|XX? CH? east,north,member*
+GEOADD key east|181|inf north|-85.05112878|86 border
+GEOPOS|GEOHASH key member* border?
+GEODIST key member member M|km|FT|mi?
+GEOSEARCH key FROMMEMBER,member|FROMLONLAT,east,north BYRADIUS,size|BYBOX,size,size km|mi ASC|DESC COUNT,offset? WITHDIST? WITHHASH? WITHCOORD?
+GEOSEARCHSTORE key key FROMMEMBER,member|FROMLONLAT,east,north BYRADIUS,size|BYBOX,size,size km COUNT,offset?
+GEOSEARCHSTORE distances key FROMLONLAT east north BYRADIUS size km STOREDIST
+GEORADIUS|GEORADIUS_RO key east north size km WITHDIST? WITHCOORD? ASC|DESC COUNT,offset? STORE,key|STOREDIST,distances?
+GEORADIUSBYMEMBER|GEORADIUSBYMEMBER_RO key member size km|m WITHHASH? ASC STORE,key?
+ZRANGE key 0 -1 WITHSCORES
+ZRANGE distances 0 -1`
+
 // Family draws a command of a family, mostly a valid one. Beside the words of Collection it replaces:
 //
 //	bit      the position of a bit
 //	ones     a string without a 0 bit
 //	field    a type of BITFIELD
 //	amount   an integer, often at the limit of such a type
+//	east     a longitude near the one where the map wraps around
+//	north    a latitude
+//	size     a distance that reaches some of these places, in kilometres
 func (g *Generator) Family(name string) []string {
 	const members = 150
 	form := g.Any(Families()[name])
@@ -67,6 +86,12 @@ func (g *Generator) familyWord(word string) string {
 	switch word {
 	case "bit":
 		return strconv.Itoa(g.Random.IntN(200))
+	case "east":
+		return fmt.Sprintf("%s%.6f", g.Any([]string{"", "-"}), 180-5*g.Random.Float64())
+	case "north":
+		return fmt.Sprintf("%.6f", 10*g.Random.Float64())
+	case "size":
+		return strconv.Itoa(1 << g.Random.IntN(12))
 	case "ones":
 		return strings.Repeat("\xff", 1+g.Random.IntN(20))
 	case "field":
