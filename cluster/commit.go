@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/engine"
 	"kvstore/storage"
 )
 
@@ -125,3 +126,6 @@ func (c *committer) OnCommitted(fn func(error)) bool {
 	}
 	return true
 }
+
+// SyncLog waits until the disk has all that the node has stored, whatever storage.fsync says.
+func (n *Node) SyncLog() error { return engine.Error(n.db.Sync()) }

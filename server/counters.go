@@ -68,7 +68,7 @@ func (s *session) countCommand(cmd *command.Command, reply []byte, took time.Dur
 	n := &s.server.stats.Commands[cmd.Index()]
 	n.Calls.Add(1)
 	if took > 0 {
-		n.Nanos.Add(int64(took))
+		n.Time(took, 1)
 	}
 	if len(reply) > 0 && reply[0] == '-' {
 		n.Failed.Add(1)

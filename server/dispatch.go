@@ -47,6 +47,9 @@ func (s *session) dispatch(args [][]byte) bool {
 	if cmd.Protocol != 0 && s.awaitsUpgrade(cmd) {
 		return true
 	}
+	if cmd.Flags&command.Asking != 0 {
+		s.Asking = true
+	}
 	if s.InMulti && !cmd.Has(command.Unqueued) {
 		return s.queue(cmd, args)
 	}
@@ -380,11 +383,10 @@ func (s *session) appendCallReply(c *call, mute bool) {
 	} else {
 		out.b = append(out.b, c.Out...)
 	}
-	var took time.Duration
 	if !c.began.IsZero() {
-		took = timingSample * time.Since(c.began)
+		s.server.stats.Commands[c.cmd.Index()].Time(time.Since(c.began), timingSample)
 	}
-	s.countCommand(c.cmd, out.b[from:], took)
+	s.countCommand(c.cmd, out.b[from:], 0)
 	s.logSlowParked(c.cmd, &c.slowInfo)
 	s.countLookup(c, out.b[from:])
 	if mute {

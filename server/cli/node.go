@@ -72,7 +72,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		return nil, err
 	}
 	env := &command.Env{
-		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown,
+		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster},
 		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },

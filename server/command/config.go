@@ -42,16 +42,30 @@ func configCommand() *Command {
 				Local:   func(c *Ctx) { c.Env.Stats.Reset(); c.Env.Stats.ExpiredAtReset.Store(c.Env.Cluster.Expired()); c.OK() },
 			},
 			{
+				Name: "rewrite", Arity: 2, Flags: flags, Since: "2.8.0", Complexity: "O(1)",
+				Summary: "Returns an error, because a node never writes its configuration file. Put changed settings there yourself.",
+				Local:   runConfigRewrite,
+			},
+			{
 				Name: "help", Arity: 2, Flags: Loading | Stale, Since: "5.0.0", Complexity: "O(1)",
 				Summary: "Returns a description of the subcommands.",
 				Local: func(c *Ctx) {
 					c.help("CONFIG",
 						"GET <pattern> [<pattern> ...]", "    Return parameters matching the glob-like <pattern> and their values.",
 						"SET <directive> <value> [<directive> <value> ...]", "    Set the configuration <directive> to <value>, all or none.",
+						"REWRITE", "    Return an error: the node never writes its configuration file.",
 						"RESETSTAT", "    Reset statistics reported by the INFO command.")
 				},
 			},
 		},
+	}
+}
+
+func runConfigRewrite(c *Ctx) {
+	if file := c.Env.Info.ConfigFile; file != "" {
+		c.Error(printable([]byte("ERR Rewriting config file: kvstore never writes it; put the changed settings into " + file)))
+	} else {
+		c.Error("ERR The server is running without a config file")
 	}
 }
 

@@ -282,7 +282,7 @@ func TestFamiliesAgainstRedis(t *testing.T) {
 		}
 	}
 	for _, name := range names {
-		if different[name] {
+		if different[name] || f.env.Table.find([]byte(name)).Since >= "7.2" {
 			continue
 		}
 		got := parseReply(t, f.do("COMMAND", "INFO", name)).list[0]

@@ -18,13 +18,14 @@ func runElementScan(c elementCall) {
 	if col == nil {
 		return
 	}
-	args, pairs := slices.Clone(c.Args[1:3]), typeOf(c.kind).valued || typeOf(c.kind).scored
-	for _, word := range c.Args[3:] {
-		if isOption := len(args)%2 == 0; isOption && typeOf(c.kind).valued && equalFold(word, "novalues") {
-			pairs = false
-		} else {
-			args = append(args, word)
+	args, pairs := c.Args[1:], false
+	if t := typeOf(c.kind); t.valued || t.scored {
+		flag, found := "novalues", false
+		if t.scored {
+			flag = "noscores"
 		}
+		args, found = cutScanFlag(c.Args, flag)
+		pairs = !found
 	}
 	if text := o.parse(args); c.Exists && !(c.require(text == "", text) && c.syntax(!o.typed)) {
 		return
@@ -43,6 +44,19 @@ func runElementScan(c elementCall) {
 	for _, e := range found {
 		c.Out = as(c.Out, e)
 	}
+}
+
+// cutScanFlag returns the arguments of a scan from its key on, without an option that has no value.
+func cutScanFlag(call [][]byte, flag string) (args [][]byte, found bool) {
+	args = slices.Clone(call[1:3])
+	for _, word := range call[3:] {
+		if isOption := len(args)%2 == 0; isOption && equalFold(word, flag) {
+			found = true
+		} else {
+			args = append(args, word)
+		}
+	}
+	return args, found
 }
 
 // maxRepeatedPicks bounds a negative count of random elements, which the collection does not bound.

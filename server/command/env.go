@@ -24,6 +24,7 @@ type Env struct {
 	Scripts  *lua.Engine
 	Spool    *spool.Dir      // for results that are too large for memory; nil refuses them
 	Shutdown func(save bool) // starts a graceful shutdown and returns immediately
+	SyncLog  func() error    // waits until the disk has all writes of this node
 	Info     Info
 	Users    *acl.Users
 	// Passwords returns the configured passwords of the default user.

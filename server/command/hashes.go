@@ -12,7 +12,10 @@ import (
 // hashCommands returns Redis's hash family.
 func hashCommands() []*Command {
 	f := familyOf(op.Hash)
+	newer := f
+	newer.protocol = 9
 	return []*Command{
+		newer.op("hgetdel key FIELDS numfields field ...", "8.0.0", fastWrite, keyTaken, runHGetDel, "Removes fields, and returns the value of each, or nil. From Redis 8."),
 		f.naming(2, 2, f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new.")),
 		f.naming(2, 2, f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET")),
 		f.op("hsetnx key field value", "2.0.0", fastGrows, keyInserted, lookUpOne(setNewField), "Sets a field unless it exists."),
@@ -55,6 +58,21 @@ func setNewField(c elementCall, col *collection.Copy, name []byte) {
 	_, exists := col.Get(name)
 	replyBool(c.Call, !exists && col.Put(name, c.Args[3]))
 	c.notify("hset")
+}
+
+func runHGetDel(c elementCall) {
+	col := c.open()
+	c.require(equalFold(c.Args[2], "fields"), "ERR Mandatory argument FIELDS is missing or not at the right position")
+	n := c.atLeast(1, c.Args[3], "ERR Number of fields must be a positive integer")
+	if c.require(n == len(c.Args)-4, "ERR The `numfields` parameter must match the number of arguments"); c.failed() {
+		return
+	}
+	c.array(n)
+	for _, name := range c.Args[4:] {
+		replyField(c, col, name)
+		col.Remove(name)
+	}
+	c.notify("hdel")
 }
 
 // fieldOrZero returns the value from which an increment starts.

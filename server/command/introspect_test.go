@@ -36,7 +36,7 @@ func TestSyntax(t *testing.T) {
 	table := NewTable()
 	for name, want := range map[string]string{
 		"get":          "key",
-		"set":          "key value [NX | XX | IFEQ ifeq-value] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
+		"set":          "key value [NX | XX | IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
 		"mset":         "key value [key value ...]",
 		"mget":         "key [key ...]",
 		"scan":         "cursor [MATCH pattern] [COUNT count] [TYPE type]",

@@ -9,7 +9,7 @@ import (
 
 // dumpCommands returns the commands with which tools move keys between Redis and kvstore.
 func dumpCommands() []*Command {
-	return []*Command{
+	all := []*Command{
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "dump", Arity: 2, Flags: ReadOnly, Since: "2.6.0", Complexity: "O(N) in the size of the value",
 			Tips:    []string{"nondeterministic_output"},
@@ -26,6 +26,10 @@ func dumpCommands() []*Command {
 			Op: &op.Op{Name: "restore", Write: true, Run: runRestore},
 		}),
 	}
+	asking := *all[1]
+	asking.Name, asking.Since, asking.Flags = "restore-asking", "3.0.0", asking.Flags|Asking
+	asking.Summary = "Is `RESTORE` that is never redirected. Nodes of Redis Cluster send it in `MIGRATE`."
+	return append(all, &asking)
 }
 
 var dumpErrors = map[error]string{

@@ -359,20 +359,20 @@ func TestInfoAgainstRedis(t *testing.T) {
 	}
 }
 
-// newerRedis is the version of the commands and arguments that the installed Redis may not have.
+// newerRedis is the version of the arguments that the installed Redis may not have.
 const newerRedis = "8.4.0"
 
 // comparedCommands returns the commands whose COMMAND INFO must match Redis: strings, keys,
 // collections and those that tools use.
 func comparedCommands(t *Table) (names []string) {
 	for _, c := range t.all {
-		if c.Since == newerRedis {
+		if c.Since >= "7.2" {
 			continue
 		}
 		container, _, _ := strings.Cut(c.fullName, "|")
 		elements := c.Categories&(CatHash|CatSet|CatSortedSet|CatList) != 0 && c.Flags&Blocking == 0 && c.Name != "zrank" && c.Name != "zrevrank" // these changed in 7.2
 		if elements || c.Protocol > 0 || c.Group == GroupString || c.Group == GroupGeneric && c.Name != "wait" ||
-			slices.Contains([]string{"memory", "module", "latency", "lastsave", "slowlog", "monitor"}, container) || c.fullName == "client|pause" || c.fullName == "client|unpause" {
+			slices.Contains([]string{"memory", "module", "latency", "lastsave", "save", "slowlog", "monitor"}, container) || c.fullName == "client|pause" || c.fullName == "client|unpause" {
 			names = append(names, c.fullName)
 		}
 	}
@@ -390,13 +390,13 @@ func TestDocsAgainstRedis(t *testing.T) {
 		c.session.Proto = 2 + proto
 		redis.do("HELLO", strconv.Itoa(int(c.session.Proto)))
 		for _, cmd := range slices.Concat(stringCommands(), keyCommands()) {
-			if cmd.Since == newerRedis {
+			if cmd.Since >= "7.2" || cmd.Flags&Asking != 0 {
 				continue
 			}
 			got := c.docs(parseReply(t, c.do("COMMAND", "DOCS", cmd.Name)))
 			want := c.docs(redis.do("COMMAND", "DOCS", cmd.Name))
-			// Redis 7.0 has another name for the pairs of MSET.
-			want["arguments"] = strings.ReplaceAll(want["arguments"], "$key_value ", "$data ")
+			// Redis 7.0 has other names for the pairs of MSET and an option of LCS.
+			want["arguments"] = strings.NewReplacer("$key_value ", "$data ", "$len $type $integer", "$min-match-len $type $integer").Replace(want["arguments"])
 			for _, field := range []string{"since", "group", "arguments"} {
 				if got[field] != want[field] {
 					t.Errorf("%s, %s\n got %s\nwant %s", cmd.Name, field, got[field], want[field])

@@ -67,7 +67,7 @@ func serverCommands() []*Command {
 	for _, c := range all {
 		inFamily(c, GroupServer, 0)
 	}
-	return append(all, waitCommand())
+	return append(all, waitCommand(), waitAOFCommand())
 }
 
 // waitCommand returns WAIT, which belongs to Redis's generic group.
@@ -80,6 +80,14 @@ func waitCommand() *Command {
 		Args:       []Arg{integerArg("numreplicas"), integerArg("timeout")},
 		Local:      runWait,
 	}
+}
+
+func waitAOFCommand() *Command {
+	c := waitCommand()
+	c.Name, c.Arity, c.Since, c.Local = "waitaof", 4, "7.2.0", runWaitAOF
+	c.Summary = "With `storage.fsync = \"always\"`, returns 1 and the reply of `WAIT`. Otherwise it is like Redis without an append-only file. It never blocks."
+	c.Args = append([]Arg{integerArg("numlocal")}, c.Args...)
+	return c
 }
 
 func runTime(c *Ctx) {
@@ -160,15 +168,45 @@ func runWait(c *Ctx) {
 		c.Error(resp.ErrTextNotInteger)
 		return
 	}
-	timeout, ok := resp.ParseInt64(c.Args[2])
-	switch {
-	case !ok:
-		c.Error("ERR timeout is not an integer or out of range")
-	case timeout < 0:
-		c.Error("ERR timeout is negative")
-	default:
+	if c.acceptsTimeout(c.Args[2]) {
 		c.Int(int64(c.writtenReplicas() - 1))
 	}
+}
+
+// runWaitAOF replies immediately too. It takes the fsync of this node for that of all.
+func runWaitAOF(c *Ctx) {
+	local, isNumber := resp.ParseInt64(c.Args[1])
+	replicas, ok := resp.ParseInt64(c.Args[2])
+	switch {
+	case !isNumber:
+		c.Error(resp.ErrTextNotInteger)
+	case local < 0 || local > 1:
+		c.Error("ERR value is out of range, value must between 0 and 1")
+	case !ok || replicas < 0:
+		c.Error(textNotPositive)
+	case !c.acceptsTimeout(c.Args[3]):
+	case c.ownSetting("storage.fsync") == "always":
+		c.Array(2)
+		c.Int(1)
+		c.Int(int64(c.writtenReplicas() - 1))
+	case local == 1:
+		c.Error("ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.")
+	default:
+		c.Array(2)
+		c.Int(0)
+		c.Int(0)
+	}
+}
+
+// acceptsTimeout replies with an error unless it returns true.
+func (c *Ctx) acceptsTimeout(arg []byte) bool {
+	timeout, ok := resp.ParseInt64(arg)
+	if !ok {
+		c.Error("ERR timeout is not an integer or out of range")
+	} else if timeout < 0 {
+		c.Error("ERR timeout is negative")
+	}
+	return ok && timeout >= 0
 }
 
 // writtenReplicas returns the minimum number of nodes that hold an acknowledged write of this

@@ -105,7 +105,7 @@ func TestConfigSet(t *testing.T) {
 		config set storage.fsync always => ` + refused + `'storage.fsync') - storage.fsync is fixed while the node runs
 		config set timeout 99 maxclients 99 replication.w bad => ` + refused + `'replication.w') - replication.w is not good
 		config get timeout maxclients => *4 $10 maxclients $2 50 $7 timeout $2 10
-		config rewrite => -ERR unknown subcommand 'rewrite'. Try CONFIG HELP.
+		config nosuch => -ERR unknown subcommand 'nosuch'. Try CONFIG HELP.
 	`)
 	f.env.Stats.Processed.Store(5)
 	f.env.Stats.CountError([]byte("-ERR x\r\n"))

@@ -70,6 +70,8 @@ type CommandStats struct {
 	Nanos    atomic.Int64 // total run time, including waiting
 	Rejected atomic.Int64 // rejected before it ran, for example because of its arguments
 	Failed   atomic.Int64 // replied with an error
+
+	latencies latencies
 }
 
 // NewStats returns the counters for the commands of a table.
@@ -81,6 +83,9 @@ func (s *Stats) Reset() {
 		c := &s.Commands[i]
 		for _, n := range []*atomic.Int64{&c.Calls, &c.Nanos, &c.Rejected, &c.Failed} {
 			n.Store(0)
+		}
+		for j := range c.latencies {
+			c.latencies[j].Store(0)
 		}
 	}
 	for _, n := range []*atomic.Int64{&s.Connections, &s.Rejected, &s.Processed, &s.Errors, &s.InputBytes, &s.OutputBytes, &s.Hits, &s.Misses} {

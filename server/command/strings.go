@@ -6,9 +6,9 @@ import (
 	"kvstore/cluster/op"
 )
 
-// stringCommands returns Redis's string family, without LCS.
+// stringCommands returns Redis's string family.
 func stringCommands() []*Command {
-	all := slices.Concat(readCommands(), setCommands(), editCommands(), counterCommands(), batchCommands())
+	all := slices.Concat(readCommands(), setCommands(), compareCommands(), editCommands(), counterCommands(), batchCommands())
 	for _, c := range all {
 		inFamily(c, GroupString, CatString)
 	}
@@ -82,10 +82,10 @@ func setCommands() []*Command {
 				{"6.0.0", "Added `KEEPTTL`."},
 				{"6.2.0", "Added `GET`, `EXAT` and `PXAT`."},
 				{"7.0.0", "`NX` and `GET` may be combined."},
-				{"8.4.0", "Added `IFEQ`."},
+				{"8.4.0", "Added `IFEQ`, `IFNE`, `IFDEQ` and `IFDNE`."},
 			},
 			Args: []Arg{keyArg("key"), stringArg("value"),
-				oneOf("condition", tokenArg("nx", "NX"), tokenArg("xx", "XX"), stringArg("ifeq-value").after("IFEQ").since("8.4.0")).since("2.6.12").optional(),
+				oneOf("condition", append([]Arg{tokenArg("nx", "NX"), tokenArg("xx", "XX")}, comparisonArgs()...)...).since("2.6.12").optional(),
 				tokenArg("get", "GET").since("6.2.0").optional(),
 				oneOf("expiration",
 					integerArg("seconds").after("EX").since("2.6.12"),
@@ -95,9 +95,9 @@ func setCommands() []*Command {
 					tokenArg("keepttl", "KEEPTTL").since("6.0.0"),
 				).optional()},
 			Op:           &op.Op{Name: "set", Write: true, Run: runSet, Depends: setDepends},
+			Variant:      &Variant{When: setIsNewer, Op: &op.Op{Name: "set-if", Write: true, Run: runSet, Protocol: 9}},
 			ReturnsValue: setReturns, keyUseOf: setKeyUse,
 		}),
-		delexCommand(),
 		oneKey(KeyOW|KeyInsert, &Command{
 			Name: "setnx", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Deprecated: "2.6.12", ReplacedBy: "`SET` with the `NX` argument",
@@ -217,5 +217,6 @@ func batchCommands() []*Command {
 			Args:       []Arg{pairs},
 			Wait:       nx.run, Isolated: true, WaitOps: nx.ops(),
 		}),
+		mSetExCommand(), lcsCommand(),
 	}
 }

@@ -24,6 +24,9 @@ const (
 	optEXAT // Unix time in seconds
 	optPXAT // Unix time in milliseconds
 	optIfEq // the key has a given value
+	optIfNe
+	optIfDigestEq
+	optIfDigestNe
 )
 
 const (
@@ -32,8 +35,11 @@ const (
 	// optsDeadline are the options that affect the deadline. They exclude each other.
 	optsDeadline = optsExpiry | optKeepTTL | optPersist
 
+	// optsCompare are the conditions with an operand. Nodes know optsNewer since protocol 9.
+	optsNewer   = optIfNe | optIfDigestEq | optIfDigestNe
+	optsCompare = optIfEq | optsNewer
 	// optsCondition are the conditions. They exclude each other.
-	optsCondition = optNX | optXX | optIfEq
+	optsCondition = optNX | optXX | optsCompare
 
 	optionsOfSet   = optsCondition | optGet | optKeepTTL | optsExpiry
 	optionsOfGetEx = optPersist | optsExpiry
@@ -41,9 +47,9 @@ const (
 
 // setOptions holds the parsed options.
 type setOptions struct {
-	given  options
-	expiry []byte // the number after EX, PX, EXAT or PXAT
-	equal  []byte // the value after IFEQ
+	given   options
+	expiry  []byte // the number after EX, PX, EXAT or PXAT
+	operand []byte // of one of optsCompare
 }
 
 func (o *setOptions) has(opt options) bool { return o.given&opt != 0 }
@@ -57,12 +63,12 @@ func (o *setOptions) parse(args [][]byte, allowed options) bool {
 			return false
 		}
 		o.given |= opt
-		if opt&(optsExpiry|optIfEq) != 0 {
+		if opt&(optsExpiry|optsCompare) != 0 {
 			if i++; i == len(args) {
 				return false
 			}
-			if opt == optIfEq {
-				o.equal = args[i]
+			if opt&optsCompare != 0 {
+				o.operand = args[i]
 			} else {
 				o.expiry = args[i]
 			}
@@ -88,6 +94,16 @@ func parseOption(word []byte) options {
 		}
 		if equalFold(word, "ifeq") {
 			return optIfEq
+		}
+		if equalFold(word, "ifne") {
+			return optIfNe
+		}
+	case 5:
+		if equalFold(word, "ifdeq") {
+			return optIfDigestEq
+		}
+		if equalFold(word, "ifdne") {
+			return optIfDigestNe
 		}
 	case 7:
 		if equalFold(word, "keepttl") {
@@ -191,11 +207,15 @@ func runSet(c *op.Call) {
 		replyBadDeadline(c, o.expiry, "set")
 		return
 	}
-	if (o.has(optIfEq) || o.has(optGet)) && c.Exists && c.Type() != op.String {
-		replyWrongType(c)
+	if o.has(optGet) && refusesType(c) {
 		return
 	}
-	set := !(o.has(optNX) && c.Exists || o.has(optXX) && !c.Exists || o.has(optIfEq) && !holdsValue(c, o.equal))
+	set := !(o.has(optNX) && c.Exists || o.has(optXX) && !c.Exists)
+	if o.has(optsCompare) {
+		if set, ok = compare(c, o.given, o.operand); !ok {
+			return
+		}
+	}
 	switch {
 	case o.has(optGet):
 		replyValue(c)
@@ -238,9 +258,19 @@ func setReturns(args [][]byte) bool {
 	return setHas(args, optGet)
 }
 
+// setIsNewer reports whether a SET has one of optsNewer. It parses only calls with a word that may be one.
+func setIsNewer(args [][]byte) bool {
+	for _, word := range args[3:] {
+		if len(word) > 0 && word[0]|0x20 == 'i' {
+			return setHas(args, optsNewer)
+		}
+	}
+	return false
+}
+
 // setKeyUse returns how a SET uses its key. It always overwrites the old value, and some options read it.
 func setKeyUse(args [][]byte) KeyUse {
-	if slices.ContainsFunc(args[3:], func(word []byte) bool { return parseOption(word)&(optGet|optIfEq) != 0 }) {
+	if slices.ContainsFunc(args[3:], func(word []byte) bool { return parseOption(word)&(optGet|optsCompare) != 0 }) {
 		return KeyRW | KeyAccess | KeyUpdate
 	}
 	return KeyOW | KeyUpdate

@@ -43,7 +43,7 @@ func TestStrings(t *testing.T) {
 			INCR k => :2
 			DELEX k IFEQ 1 => :0
 			DELEX k IFEQ => -ERR wrong number of arguments for 'delex' command
-			DELEX k WHEN 2 => -ERR Invalid condition. Use IFEQ
+			DELEX k WHEN 2 => -ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE
 			DELEX k IFEQ 2 => :1
 			SET k a NX => +OK
 			DELEX k => :1

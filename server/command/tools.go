@@ -1,6 +1,10 @@
 package command
 
-import "kvstore/resp"
+import (
+	"context"
+
+	"kvstore/resp"
+)
 
 // toolCommands returns commands that monitoring tools expect. Most reply like a Redis without
 // modules, snapshots and latency monitoring.
@@ -17,6 +21,11 @@ func toolCommands() []*Command {
 			Name: "monitor", Arity: 1, Flags: flags, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Shows all commands of this node's clients as they run, until RESET or the end of the connection.",
 			Local:   func(c *Ctx) { c.Session.Monitors = true; c.OK() },
+		},
+		{
+			Name: "save", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
+			Summary: "Waits until the disk of this node has all that the node has stored. It writes no snapshot; `kvstore backup` does.",
+			Wait:    func(_ context.Context, c *Ctx) { c.Err = c.Env.SyncLog(); c.OK() },
 		},
 		slowlogCommand(),
 		{
@@ -43,7 +52,9 @@ func toolCommands() []*Command {
 						c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt",
 							"I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this instance. SLOWLOG GET shows slow commands.\n")
 					}},
+				latencyHistogramCommand(),
 				helpSubcommand("LATENCY", "2.8.13", "DOCTOR", "    Says that latency events are not recorded.",
+					"HISTOGRAM [<command> ...]", "    Returns the times of the calls of commands.",
 					"HISTORY <event>", "    Returns no events.", "LATEST", "    Returns no events.", "RESET [<event> ...]", "    Returns 0."),
 			},
 		},

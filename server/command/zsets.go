@@ -21,6 +21,11 @@ func sortedSetCommands() []*Command {
 	}
 	add := f.naming(3, 2, f.op("zadd key [NX|XX] [GT|LT] [CH] [INCR] (score member) ...", "1.2.0", fastGrows, keyUpdated, zaddOptions{}.run, "Sets the scores of members, and returns how many are new."))
 	add.Traits, add.names.unless = Pushes, func(args [][]byte) bool { return new(zaddOptions).set(args[2]) }
+	scan := f.op("zscan key cursor [MATCH pattern] [COUNT count] [NOSCORES]", "2.8.0", ReadOnly, keyRead, runElementScan, "Returns some members and the next cursor, which is valid on every node.").random()
+	scan.Variant = elementFamily{kind: f.kind, protocol: 9}.variant("zscan-names", false, runElementScan, func(args [][]byte) bool {
+		_, found := cutScanFlag(args, "noscores")
+		return found
+	})
 	return []*Command{
 		add,
 		f.op("zincrby key amount member", "1.2.0", fastGrows, keyUpdated|KeyAccess, zaddOptions{incr: true}.run, "Adds to a score. Concurrent increments by whole numbers all count."),
@@ -44,7 +49,7 @@ func sortedSetCommands() []*Command {
 		older("zrangebylex key min max"+limit, "2.8.9", rangeQuery{by: byName}, "BYLEX"),
 		older("zrevrangebylex key max min"+limit, "2.8.9", rangeQuery{by: byName, reverse: true}, "BYLEX REV"),
 		f.op("zrandmember key [count [WITHSCORES]]", "6.2.0", ReadOnly, keyRead, pickRandom("withscores"), "Picks members at random. A negative count, down to -1048576, allows repetitions.").random(),
-		f.op("zscan key cursor [MATCH pattern] [COUNT count]", "2.8.0", ReadOnly, keyRead, runElementScan, "Returns some members and the next cursor, which is valid on every node.").random(),
+		scan,
 		f.atomic("zrangestore destination source"+ranges, "6.2.0", grows, []KeySpec{stored[0], keyAt(2, keyRead)}, runZRangeStore, "Stores the result of `ZRANGE`."),
 		f.atomic("zmpop numkeys key ... MIN|MAX [COUNT count]", "7.0.0", Write, []KeySpec{countedKeys(1, keyTaken)}, runMultiPop, "Takes members out of the first sorted set that has any."),
 		f.atomic("zunion"+operands+" [WITHSCORES]", "6.2.0", ReadOnly, read, union.replySorted, "Returns the members that any key has, with combined scores."),

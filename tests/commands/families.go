@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// Families returns the forms of the commands that give strings and sorted sets another meaning, by
-// family. Generator.Family fills them in.
+// Families returns the forms of further commands on strings and sorted sets, by family.
+// Generator.Family fills them in.
 func Families() map[string][]string {
 	lines := func(s string) []string { return strings.Split(strings.TrimSpace(s), "\n") }
 	return map[string][]string{
-		"bits": lines(bitForms), "hyperloglog": lines(hyperLogLogForms), "geo": lines(geoForms),
+		"bits": lines(bitForms), "hyperloglog": lines(hyperLogLogForms), "geo": lines(geoForms), "lcs": lines(lcsForms),
 	}
 }
 
@@ -42,6 +42,12 @@ STRLEN|STRLEN|TTL|DEL key
 EXPIRE key seconds
 SET key HYLL|value NX`
 
+const lcsForms = `
+SET key letters
+SET key letters|value
+LCS key key LEN?
+LCS key key IDX MINMATCHLEN,index|MINMATCHLEN,2? WITHMATCHLEN?`
+
 // geoForms sort their results, whose order is undefined otherwise.
 const geoForms = `
 GEOADD key east,north,member*
@@ -61,6 +67,7 @@ ZRANGE distances 0 -1`
 //
 //	bit      the position of a bit
 //	ones     a string without a 0 bit
+//	letters  a string of a few different letters
 //	field    a type of BITFIELD
 //	amount   an integer, often at the limit of such a type
 //	east     a longitude near the one where the map wraps around
@@ -92,6 +99,12 @@ func (g *Generator) familyWord(word string) string {
 		return fmt.Sprintf("%.6f", 10*g.Random.Float64())
 	case "size":
 		return strconv.Itoa(1 << g.Random.IntN(12))
+	case "letters":
+		text := make([]byte, g.Random.IntN(40))
+		for i := range text {
+			text[i] = "abc"[g.Random.IntN(3)]
+		}
+		return string(text)
 	case "ones":
 		return strings.Repeat("\xff", 1+g.Random.IntN(20))
 	case "field":
