@@ -55,6 +55,7 @@ type DB struct {
 	seq     uint64
 	active  *memoryTable
 	next    []prepared
+	staging bool // a large write fills next[0]; see applyLarge
 	pending segment
 	sealed  []segment
 	// refused is the error with which writes fail, or nil.
@@ -106,6 +107,8 @@ type DB struct {
 type prepared struct {
 	log   *wal.Writer
 	table *memtable.Table
+	// spoiled reports that a large write has left bytes in both.
+	spoiled bool
 }
 
 // tree is the state for changing the manifest.

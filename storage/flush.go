@@ -158,7 +158,7 @@ func (d *DB) Flush() error {
 		return ErrClosed
 	}
 	if d.active.last != 0 {
-		for d.refused == nil && len(d.next) == 0 {
+		for d.refused == nil && !d.mayRotate() {
 			if err := d.shortage.preparing; err != nil {
 				return err
 			}

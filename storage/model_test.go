@@ -61,6 +61,7 @@ func tinyOptions(fs vfs.FS, policy SyncPolicy) Options {
 	return Options{
 		FS: fs, Fsync: policy, MemtableSize: 8 << 10, CacheSize: 256 << 10,
 		BlockSize: 256, TableSize: 4 << 10, LevelSize: 16 << 10, LevelRatio: 3, L0Trigger: 2, L0Stop: 8, CompactionWorkers: 2,
+		stageFrom: 4200,
 	}
 }
 

@@ -108,6 +108,8 @@ type Options struct {
 	// CompactionWorkers is the number of concurrent compactions; default half the processors, at
 	// most 4.
 	CompactionWorkers int
+
+	stageFrom int // tests lower it; see defaultStageFrom
 }
 
 // EnsureDefaults replaces zero fields by their defaults.
@@ -124,6 +126,7 @@ func (o *Options) EnsureDefaults() {
 	orDefault(&o.MemtableSize, 64<<20)
 	orDefault(&o.CacheSize, 256<<20)
 	orDefault(&o.MaxQuarantine, 1<<30)
+	orDefault(&o.stageFrom, defaultStageFrom)
 	orDefault(&o.MaxImmutable, 2)
 	orDefault(&o.BlockSize, 4<<10)
 	orDefault(&o.TableSize, min(32<<20, max(4<<20, o.MemtableSize/2)))

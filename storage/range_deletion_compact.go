@@ -41,7 +41,8 @@ func (d *DB) flushForDrop() {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.refused != nil && !errors.Is(d.refused, ErrFull) || len(d.next) == 0 || len(d.state.Load().immutable) > 0 {
+	broken := d.refused != nil && !errors.Is(d.refused, ErrFull)
+	if broken || !d.mayRotate() || len(d.state.Load().immutable) > 0 {
 		return
 	}
 	d.cleaner.dropPending.Store(false)

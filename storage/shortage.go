@@ -59,7 +59,7 @@ func (d *DB) noteShortage(field *error, err error) bool {
 func (d *DB) waitForMemtable() error {
 	s := &d.shortage
 	err := s.flushing
-	if len(d.next) == 0 {
+	if !d.isPrepared() {
 		err = s.preparing
 	}
 	if err == nil {

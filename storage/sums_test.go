@@ -65,7 +65,11 @@ func summedOp(t *testing.T, db *DB, r *rand.Rand, b *Batch, pending map[string][
 		pending[string(k)] = nil
 		return
 	}
-	v := fmt.Appendf(nil, "%d%s", r.Uint64(), bytes.Repeat([]byte("v"), r.IntN(60)))
+	size := r.IntN(60)
+	if r.IntN(100) == 0 {
+		size = 5000 // a staged write
+	}
+	v := fmt.Appendf(nil, "%d%s", r.Uint64(), bytes.Repeat([]byte("v"), size))
 	b.SetSum(k, v, delta^hashOf(k, v))
 	pending[string(k)] = v
 }

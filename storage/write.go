@@ -50,8 +50,10 @@ func (d *DB) DeleteSum(key []byte, delta uint64) (LSN, error) {
 }
 
 func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint64) (LSN, error) {
-	if len(key) > MaxKeySize || len(value) > MaxValueSize {
-		return 0, checkSize(key, value)
+	if len(key) > MaxKeySize || len(value) >= d.options.stageFrom {
+		var b Batch // it checks the limits too
+		b.add(op, key, value, delta)
+		return d.Apply(&b)
 	}
 	leaf := uint32(0)
 	if delta != 0 {
@@ -80,6 +82,11 @@ func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint
 func (d *DB) Apply(b *Batch) (LSN, error) {
 	if b.err != nil {
 		return 0, fmt.Errorf("apply batch: %w", b.err)
+	}
+	if d.isLarge(b) {
+		if seq, ok := d.applyLarge(b); ok {
+			return seq, nil
+		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -182,7 +189,7 @@ func (d *DB) makeRoomForWrite(size int, urgent bool) error {
 		switch {
 		case d.refused != nil && !(urgent && d.reserve.urgentAllowed.Load()):
 			return d.refused
-		case d.active.last == 0 || d.active.table.Bytes()+int64(size) <= d.options.MemtableSize:
+		case d.hasRoom(size):
 			if len(d.pending.record) >= segmentSize {
 				d.sealPending()
 			}
@@ -190,7 +197,7 @@ func (d *DB) makeRoomForWrite(size int, urgent bool) error {
 				d.metrics.stalled(time.Since(since))
 			}
 			return nil
-		case len(d.next) > 0 && len(d.state.Load().immutable) < d.options.MaxImmutable:
+		case d.mayRotate() && len(d.state.Load().immutable) < d.options.MaxImmutable:
 			d.rotate()
 			continue
 		case d.refused != nil:
@@ -204,6 +211,16 @@ func (d *DB) makeRoomForWrite(size int, urgent bool) error {
 			return err
 		}
 	}
+}
+
+// hasRoom reports whether the active memtable takes a write. It takes twice as much while a large
+// write keeps it from being replaced. The caller holds mu.
+func (d *DB) hasRoom(size int) bool {
+	room := d.options.MemtableSize
+	if d.staging {
+		room *= 2
+	}
+	return d.active.last == 0 || d.active.table.Bytes()+int64(size) <= room
 }
 
 // rotate makes the active memtable immutable, and replaces it and its log by prepared ones. It does

@@ -33,6 +33,9 @@ func (d *DB) runPreparer() {
 
 // prepareNext creates the logs and memtables of the next rotations, as far as they are missing.
 func (d *DB) prepareNext() error {
+	if err := d.emptySpoiled(); err != nil {
+		return err
+	}
 	for {
 		d.mu.Lock()
 		needed := len(d.next) < preparedAhead && d.refused == nil || len(d.next) == 0 && d.reserve.urgentAllowed.Load()

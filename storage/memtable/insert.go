@@ -55,6 +55,16 @@ func (t *Table) Set(key []byte, seq uint64, kind entry.Kind, value []byte) {
 	}
 }
 
+// Renumber changes the sequence number of a record of a table that has no reader yet. In the end, the
+// numbers of each key must again ascend in the order of Set.
+func (t *Table) Renumber(key []byte, from, to uint64) {
+	v := t.arena.at(*field(t.find(key), 4))
+	for versionSeq(v) != from {
+		v = t.arena.at(olderVersion(v))
+	}
+	*(*uint64)(v) = to<<8 | uint64(versionKind(v))
+}
+
 func makePair(tag uint32, e ref) uint64 { return uint64(tag)<<32 | uint64(e) }
 
 // setInLeaf adds a record below a slot that holds a leaf.

@@ -51,14 +51,14 @@ func tagOf(number uint64) uint32 {
 	return uint32((number*0x9e3779b97f4a7c15)>>32) | 1
 }
 
-// seal fills in the header of record, whose payload begins at RecordHeaderSize.
-func seal(record []byte, tag uint32, format uint8, first, durable uint64) {
+// seal fills in the header of record, whose payload begins at RecordHeaderSize and ends with rest.
+func seal(record []byte, rest staged, tag uint32, format uint8, first, durable uint64) {
 	binary.LittleEndian.PutUint32(record[4:], tag)
-	binary.LittleEndian.PutUint32(record[8:], uint32(len(record)-RecordHeaderSize))
+	binary.LittleEndian.PutUint32(record[8:], uint32(len(record)-RecordHeaderSize+rest.length))
 	binary.LittleEndian.PutUint32(record[12:], uint32(format))
 	binary.LittleEndian.PutUint64(record[16:], first)
 	binary.LittleEndian.PutUint64(record[24:], durable)
-	binary.LittleEndian.PutUint32(record, pieces.Update(0, castagnoli(), record[4:]))
+	binary.LittleEndian.PutUint32(record, rest.after(pieces.Update(0, castagnoli(), record[4:])))
 }
 
 // payloadLength returns the length field of a record header.

@@ -77,7 +77,7 @@ func payloads(n, size int) [][]byte {
 
 func TestLayout(t *testing.T) {
 	record := append(Begin(nil), AppendOp(nil, OpSet, []byte("a"), []byte("b"))...)
-	seal(record, tagOf(7), FormatOps, 7, 5)
+	seal(record, staged{}, tagOf(7), FormatOps, 7, 5)
 	if got := fmt.Sprintf("%x", record[8:]); got != "0500000001000000070000000000000005000000000000000101016162" {
 		t.Errorf("the record of the package comment is %s", got)
 	}

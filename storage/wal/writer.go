@@ -19,6 +19,8 @@ type Writer struct {
 	// reserved is the offset up to which Create reserved disk space. end is the file's size after
 	// Extend has moved it past the records.
 	reserved, end int64
+	// staged is the end of the next record; see Stage.
+	staged staged
 }
 
 // Create creates a log, reserves preallocate bytes for it and syncs it, so that the first Write has
@@ -50,11 +52,12 @@ func (w *Writer) Write(record []byte, format uint8, first, durable uint64) error
 	if len(record) > RecordHeaderSize+MaxPayload {
 		panic("wal: record over the limit")
 	}
-	seal(record, w.tag, format, first, durable)
+	seal(record, w.staged, w.tag, format, first, durable)
 	if _, err := w.file.WriteAt(record, w.offset); err != nil {
 		return fmt.Errorf("write log %s: %w", w.name, err)
 	}
-	w.offset += int64(len(record))
+	w.offset += int64(len(record) + w.staged.length)
+	w.staged = staged{}
 	return nil
 }
 

@@ -1,0 +1,149 @@
+package storage
+
+import (
+	"kvstore/storage/entry"
+	"kvstore/storage/wal"
+)
+
+// An ordinary write copies its bytes twice under DB.mu, and every commit waits until the log has
+// them. For 100 MB that stops all other writers for up to a second. So a large write is staged: it
+// takes the next log and memtable for itself, and fills them without a lock. Meanwhile the others
+// go on in the active memtable, which is not replaced. At last the write rotates to its memtable,
+// and gets its sequence numbers.
+const (
+	// defaultStageFrom is the size from which a write is staged. Such a write would soon replace a
+	// memtable of the default size anyway.
+	defaultStageFrom = 32 << 20
+	// maxStagedOps bounds the work under DB.mu. A batch of more operations also holds so many of its
+	// caller's locks that it should not wait for flushes.
+	maxStagedOps = 1024
+	// provisional is the first sequence number in a staged memtable. It is above all real ones.
+	provisional = 1 << 55
+)
+
+// isLarge reports whether a batch is staged.
+func (d *DB) isLarge(b *Batch) bool {
+	return len(b.ops) >= d.options.stageFrom && b.count <= maxStagedOps && b.ranges == 0
+}
+
+// mayRotate reports whether the next log and memtable are there and free. The caller holds mu.
+func (d *DB) mayRotate() bool { return d.isPrepared() && !d.staging }
+
+// isPrepared reports whether the preparer has made the next log and memtable. The caller holds mu.
+func (d *DB) isPrepared() bool { return len(d.next) > 0 && !d.next[0].spoiled }
+
+// emptySpoiled empties the next log and memtable after a large write has given them up. Records
+// before its bytes would look damaged. Only the preparer calls it.
+func (d *DB) emptySpoiled() error {
+	var p prepared
+	d.mu.Lock()
+	if len(d.next) > 0 {
+		p = d.next[0]
+	}
+	d.mu.Unlock()
+	if !p.spoiled {
+		return nil
+	}
+	if err := p.log.Unstage(); err != nil {
+		return err
+	}
+	p.table.Free()
+	p = prepared{log: p.log, table: d.newMemtable()}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.next[0] = p
+	d.stallCond.Broadcast()
+	return nil
+}
+
+// applyLarge stages a batch. After any trouble it returns false and has done nothing, so that the
+// ordinary path finds the right error.
+func (d *DB) applyLarge(b *Batch) (_ LSN, ok bool) {
+	if d.enter() != nil {
+		return 0, false
+	}
+	defer d.background.Done()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.awaitStaging(d.mayRotate) {
+		return 0, false
+	}
+	d.staging = true
+	defer d.endStaging()
+	next := d.next[0]
+	d.mu.Unlock()
+	record, err := d.stage(next, b.ops)
+	d.mu.Lock()
+	// The write adds two immutable memtables. With more, all writers would have to wait.
+	if err != nil || !d.awaitStaging(func() bool { return len(d.state.Load().immutable) == 0 }) {
+		d.next[0].spoiled = true
+		d.preparer.notify()
+		return 0, false
+	}
+	return LSN(d.publishStaged(record, b.ops)), true
+}
+
+// awaitStaging waits until ready reports true, and returns false if writes are in trouble. The
+// caller holds mu, which is released meanwhile.
+func (d *DB) awaitStaging(ready func() bool) bool {
+	for d.refused == nil && !d.shortage.blocksWriters() {
+		if ready() {
+			return true
+		}
+		d.stallCond.Wait()
+	}
+	return false
+}
+
+// endStaging lets others rotate again. The caller holds mu.
+func (d *DB) endStaging() {
+	d.staging = false
+	d.stallCond.Broadcast()
+	d.cleaner.notify() // a range deletion may be waiting for a rotation
+}
+
+// stage puts operations into a prepared log and memtable. It returns what remains to be logged.
+func (d *DB) stage(p prepared, ops []byte) (record []byte, err error) {
+	if record, err = p.log.Stage(ops); err == nil && d.options.Fsync == SyncAlways {
+		err = p.log.Sync() // or the commits of all writers would wait for it
+	}
+	for seq := uint64(provisional); len(ops) > 0 && err == nil; seq++ {
+		var op wal.Op
+		op, ops, _ = wal.NextOp(ops) // Batch.add has encoded them
+		kind := entry.KindDelete
+		if op.Kind == wal.OpSet || op.Kind == wal.OpSetSum {
+			kind = entry.KindSet
+		}
+		p.table.Set(op.Key, seq, kind, op.Value)
+	}
+	return record, err
+}
+
+// publishStaged makes staged operations visible, and returns the last sequence number. The caller
+// holds mu.
+func (d *DB) publishStaged(record, ops []byte) uint64 {
+	table, seq := d.next[0].table, d.seq
+	var changes []sumChange
+	for was := uint64(provisional); len(ops) > 0; was++ {
+		var op wal.Op
+		op, ops, _ = wal.NextOp(ops)
+		seq++
+		if table.Renumber(op.Key, was, seq); op.Delta != 0 {
+			changes = append(changes, sumChange{op.Delta, leafOf(op.Key)})
+		}
+	}
+	if d.active.last == 0 { // no commit has used its log, so none closes it
+		d.active.last = d.seq
+		d.closeLogs([]*wal.Writer{d.pending.log})
+	}
+	d.rotate()
+	for _, c := range changes {
+		d.active.sums.add(c.leaf, c.delta)
+	}
+	d.pending.record = record
+	d.publishWrites(seq)
+	if d.sealPending(); len(d.next) > 0 {
+		d.rotate()
+	}
+	return seq
+}
