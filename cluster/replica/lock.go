@@ -2,7 +2,7 @@ package replica
 
 import "sync"
 
-// stripeLock is the lock of a stripe. A parked task that reads many pages, or waits for the disk, lends
+// stripeLock is the lock of a stripe. A parked task that reads many pages, or has a huge object, lends
 // it out meanwhile, so that event loops can go on with the stripe's other keys.
 type stripeLock struct {
 	sync.Mutex
@@ -28,27 +28,15 @@ func (l *stripeLock) awaitLent() {
 // a lock that is lent out.
 func (l *stripeLock) lockUnparked() { l.Mutex.Lock() }
 
-// lendingTask is a parked task that lends the lock out during its Apply.
-type lendingTask struct {
-	Task
-	lock *stripeLock
-}
-
-// Apply implements Task.
-func (t lendingTask) Apply(s *Scratch) ([]byte, error) {
-	l := t.lock
+// lend lets others use the lock, which the caller has got by Lock.
+func (l *stripeLock) lend() {
 	l.lent = make(chan struct{})
 	l.Unlock()
-	defer func() {
-		l.lockUnparked()
-		close(l.lent)
-		l.lent = nil
-	}()
-	return t.Task.Apply(s)
 }
 
-// Repairs implements Repairer.
-func (t lendingTask) Repairs(err error) bool {
-	r, ok := t.Task.(Repairer)
-	return ok && r.Repairs(err)
+// takeBack reverses lend.
+func (l *stripeLock) takeBack() {
+	l.lockUnparked()
+	close(l.lent)
+	l.lent = nil
 }

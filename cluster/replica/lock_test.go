@@ -3,6 +3,7 @@ package replica_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/replica"
 	"kvstore/storage/vfs"
@@ -46,4 +47,29 @@ func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
 			n.must(<-done)
 		}
 	})
+}
+
+// sized is a task that holds many bytes.
+type sized struct{ step }
+
+func (sized) Size() int { return 100 << 20 }
+
+func TestHugeTaskHoldsOnlyItsKey(t *testing.T) {
+	n, copying, copied := openNode(t, vfs.NewMem(), 1), make(chan struct{}), make(chan struct{})
+	huge := step{func(*replica.Scratch) ([]byte, error) {
+		close(copying)
+		<-copied
+		return nil, nil
+	}, make(chan error, 1)}
+	go n.Do(sized{huge})
+	<-copying
+	other := step{func(*replica.Scratch) ([]byte, error) { return nil, nil }, make(chan error, 1)}
+	go n.Do(neighbour{other})
+	select {
+	case <-other.done:
+	case <-time.After(time.Minute):
+		t.Error("a key of the same slot waits for the huge task")
+	}
+	close(copied)
+	n.must(<-huge.done)
 }

@@ -111,6 +111,7 @@ func (r *Replica) runParked(j *job) {
 	s := r.borrow()
 	// The task gets the same error again and reports it.
 	_, _ = r.load(s, Key{j.token, j.db, j.name}, true)
+	stored := len(s.raw)
 	r.giveBack(s)
 	for block, prepared := blockForObject, 0; ; {
 		j.stripe.mu.Lock()
@@ -120,11 +121,11 @@ func (r *Replica) runParked(j *job) {
 			return
 		}
 		size := sizeOf(t)
-		run := t
-		if block == blockForPages {
-			run = lendingTask{t, &j.stripe.mu}
+		var lent *stripeLock
+		if stored = max(stored, size); block == blockForPages || stored > huge {
+			lent = &j.stripe.mu
 		}
-		ready, err := r.attempt(run, t.Key(), block)
+		ready, err := r.attempt(t, t.Key(), block, lent)
 		if !ready {
 			j.stripe.mu.Unlock()
 			if prepared++; !err.(*Wait).Prepare() || prepared == maxPrepared {

@@ -95,6 +95,8 @@ const (
 	// small ones. maxLargeBytes bounds their memory.
 	large         = 256 << 10
 	maxLargeBytes = 2 << 30
+	// huge is the size from which the copies of an object take too long for the stripe's other keys.
+	huge = 8 << 20
 )
 
 // Options configure a Replica.
@@ -214,16 +216,17 @@ func (r *Replica) stripeOf(t ring.Token) *stripe { return &r.stripes[t.Slot()%st
 
 // Do runs a task: immediately if memory has the object, otherwise later.
 func (r *Replica) Do(t Task) {
-	k := t.Key()
+	k, size := t.Key(), sizeOf(t)
 	st := r.stripeOf(k.Token)
 	st.mu.lockUnparked()
 	queued := len(st.parked) > 0 && st.parked[k.Token] != nil
-	delayed := !queued && r.mustWait()
+	prompt := !queued && size <= huge // a huge task waits for the store on a worker of its own
+	delayed := prompt && r.mustWait()
 	ready, err := false, error(nil)
-	if !queued && !delayed {
-		ready, err = r.attempt(t, k, blockNever)
+	if prompt && !delayed {
+		ready, err = r.attempt(t, k, blockNever, nil)
 	}
-	if !ready && !r.enter(sizeOf(t)) {
+	if !ready && !r.enter(size) {
 		ready, err = true, ErrBusy
 	}
 	if !ready {
@@ -258,15 +261,26 @@ const (
 )
 
 // maxPrepared is how often a worker reads one missing page without the lock and repeats the task. It
-// suffices for a few elements. A task that needs more reads them as a lendingTask.
+// suffices for a few elements. A task that needs more reads them while it lends the lock out.
 const maxPrepared = 24
 
 // attempt runs a task under its stripe's lock. Ready is false when it would have to block for more
-// than it may. If that is for pages, the error is a *Wait.
-func (r *Replica) attempt(t Applier, k Key, block blocking) (ready bool, err error) {
+// than it may. If that is for pages, the error is a *Wait. If lent is that lock, others may use it
+// until the write is stored.
+func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (ready bool, err error) {
 	r.counts.prefetch(k)
 	s := r.borrow()
 	defer r.giveBack(s)
+	takeBack := func() {
+		if lent != nil {
+			lent.takeBack()
+			lent = nil
+		}
+	}
+	if lent != nil {
+		lent.lend()
+		defer takeBack()
+	}
 	ready, err = r.load(s, k, block != blockNever)
 	if !ready {
 		return false, err
@@ -310,7 +324,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking) (ready bool, err err
 	} else {
 		err = r.store.Set(s.key, write, delta)
 	}
-	if err != nil {
+	if takeBack(); err != nil {
 		return true, err
 	}
 	if !r.wrote.Load() {
@@ -351,7 +365,7 @@ func (r *Replica) Try(a Applier, k Key) bool {
 	if len(st.parked) > 0 || r.mustWait() {
 		return false
 	}
-	ready, err := r.attempt(a, k, blockNever)
+	ready, err := r.attempt(a, k, blockNever, nil)
 	return ready && err == nil
 }
 
