@@ -6,9 +6,10 @@
 // # The life of a call
 //
 // Ask registers the call under an id and sends a wire.Control on the bulk connection, so that no
-// request on a key waits behind it. The callee runs the handler on a goroutine of its own, because
-// handlers read the disk and call other nodes. Its wire.ControlReply wakes the caller. A call ends
-// with an error when its context ends, when the connection is lost, or when the node shuts down.
+// request on a key waits behind it (classOf has the exceptions). The callee runs the handler on a
+// goroutine of its own, because handlers read the disk and call other nodes. Its wire.ControlReply
+// wakes the caller. A call ends with an error when its context ends, when the connection is lost,
+// or when the node shuts down.
 //
 // # How long a call waits
 //
@@ -174,7 +175,7 @@ func (c *Calls) ask(ctx context.Context, to ring.NodeID, method Method, body []b
 	if deadline, ok := ctx.Deadline(); ok {
 		m.Timeout = max(time.Until(deadline), 1)
 	}
-	if err := c.transport.Send(to, rpc.Bulk, &m); err != nil {
+	if err := c.transport.Send(to, classOf(&m), &m); err != nil {
 		return reply, err
 	}
 	c.o.EndTurn()
@@ -249,6 +250,18 @@ func (c *Calls) TellAll(r *ring.Ring, method Method, body []byte) {
 		}
 	}
 	c.o.EndTurn()
+}
+
+// maxPrompt bounds a call on the foreground connection, where requests on keys queue behind it.
+const maxPrompt = 32 << 10
+
+// classOf returns the connection for a call or its answer. Writes wait for leads and terms, so
+// those do not queue behind large values.
+func classOf(m *wire.Message) rpc.Class {
+	if method := Method(m.Method); (method == Lead || method == Terms) && len(m.Body) <= maxPrompt {
+		return rpc.Foreground
+	}
+	return rpc.Bulk
 }
 
 func (c *Calls) message(method Method, body []byte) wire.Message {
@@ -341,7 +354,7 @@ func (c *Calls) serve(ctx context.Context, from ring.NodeID, method Method, body
 // answer sends an answer. It returns false when the caller cannot be reached.
 func (c *Calls) answer(to ring.NodeID, m *wire.Message) (sent bool) {
 	m.Now, m.Epoch = int64(c.o.Clock.Last()), c.epoch()
-	return !errors.Is(c.transport.Send(to, rpc.Bulk, m), rpc.ErrUnreachable)
+	return !errors.Is(c.transport.Send(to, classOf(m), m), rpc.ErrUnreachable)
 }
 
 // answerOnceUp sends an answer to a caller that may learn earlier than this node that the

@@ -21,9 +21,13 @@ type wired struct {
 	self ring.NodeID
 	to   *Calls
 	down atomic.Bool
+	bulk atomic.Int32 // messages of that class
 }
 
-func (w *wired) Send(_ ring.NodeID, _ rpc.Class, m *wire.Message) error {
+func (w *wired) Send(_ ring.NodeID, class rpc.Class, m *wire.Message) error {
+	if class == rpc.Bulk {
+		w.bulk.Add(1)
+	}
 	if w.down.Load() {
 		return rpc.ErrUnreachable
 	}
@@ -165,4 +169,19 @@ func TestAnswerToAnEarlierProcess(t *testing.T) {
 			t.Errorf("the answer is %q, %v", got, err)
 		}
 	})
+}
+
+func TestLeadsAndTermsDoNotQueueBehindLargeValues(t *testing.T) {
+	for _, c := range []struct {
+		method Method
+		size   int
+		bulk   int32
+	}{{Lead, 100, 0}, {Terms, 100, 0}, {Lead, maxPrompt + 1, 1}, {Handoff, 100, 1}} {
+		a, b, link := pair(t, 0)
+		b.Handle(c.method, func(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) { return body, nil })
+		_, err := a.Ask(t.Context(), 2, c.method, make([]byte, c.size))
+		if asked, answered := link.bulk.Load(), b.transport.(*wired).bulk.Load(); err != nil || asked != c.bulk || answered != c.bulk {
+			t.Errorf("%+v: %d calls and %d answers on the bulk connection, %v", c, asked, answered, err)
+		}
+	}
 }

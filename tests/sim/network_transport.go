@@ -122,6 +122,9 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	n := t.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	if m.Kind == wire.Control || m.Kind == wire.ControlReply {
+		class = rpc.Bulk // as older releases send them; it allows more orders, and repeats nothing
+	}
 	out := outgoing{to: to, class: class, kind: m.Kind, session: t.sending[to]}
 	if out.session == nil {
 		out.caller = t.callers[to]
