@@ -203,7 +203,7 @@ func writeQuorum(r *ring.Ring, w op.Level, replicas int) int {
 const introduceWithin = 5 * time.Second
 
 // introduce lets requests use a node that has just been connected, once both nodes have the same
-// users, and know up to when each partition is collected; see antientropy.Keeper.Introduce.
+// users and functions, and know up to when each partition is collected; see antientropy.Keeper.Introduce.
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
 	n.work.TryGo(func() {
 		began, compared := time.Now(), false
@@ -211,7 +211,7 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 			ctx, cancel := context.WithTimeout(n.work.Context(), introduceWithin)
 			err := n.remover.Greet(ctx, id)
 			if err == nil {
-				err = n.users.Exchange(id)
+				err = n.exchangeRegistries(id)
 			}
 			if err == nil {
 				err = n.member.recall(ctx, id)

@@ -162,7 +162,7 @@ func (b *backups) write(dir string) (*backup.Manifest, error) {
 	m.RingHash = fmt.Sprintf("%016x", r.Hash())
 	// The clock comes after the engine, so that its bound is beyond everything that the engine has.
 	to := datadir.Dir{FS: b.dir.FS, Path: dir}
-	if err := errors.Join(b.dir.CopyClock(to), b.dir.CopyUsers(to), b.dir.CopyKey(to), to.SaveRing(r), to.SaveIdentity(b.dir.WithFormat(*b.id))); err != nil {
+	if err := errors.Join(b.dir.CopyClock(to), b.dir.CopyUsers(to), b.dir.CopyFunctions(to), b.dir.CopyKey(to), to.SaveRing(r), to.SaveIdentity(b.dir.WithFormat(*b.id))); err != nil {
 		return nil, err
 	}
 	if err := b.sum(dir, m); err != nil {

@@ -57,10 +57,11 @@ type Node struct {
 	scripts scriptRelay
 
 	// The ring.
-	ring    *ringState
-	member  *ringMember
-	remover *removal.Remover
-	users   *registry.Registry
+	ring      *ringState
+	member    *ringMember
+	remover   *removal.Remover
+	users     *registry.Registry
+	functions *registry.Registry
 
 	// The data.
 	keyspace *keyspace.Keyspace

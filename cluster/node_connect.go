@@ -39,6 +39,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.reach.Run)
 	n.work.Go(n.watch)
 	n.work.Go(n.users.Run)
+	n.work.Go(n.functions.Run)
 	n.work.Go(n.handoff.Run)
 	n.work.Go(n.collections.sweep)
 	n.work.Go(n.relieveFullDisk)

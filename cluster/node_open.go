@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -79,7 +80,7 @@ func (n *Node) open() error {
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
-	if err := n.openUsers(); err != nil {
+	if err := errors.Join(n.openUsers(), n.openFunctions()); err != nil {
 		return err
 	}
 	key, err := n.openKey()

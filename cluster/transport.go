@@ -49,6 +49,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.notices.peerUp(id)
 	n.member.connected(id)
 	n.users.PeerUp(id)
+	n.functions.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
 	n.greetScripts(id)

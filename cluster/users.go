@@ -43,7 +43,7 @@ func (n *Node) openUsers() error {
 		return err
 	}
 	n.users, err = registry.Open(registry.Options{
-		Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveUsers, Work: n.work, Logger: n.log,
+		What: "users", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveUsers, Work: n.work, Logger: n.log,
 		Connected: n.calls.Connected,
 		Outdated:  func() { n.coord.RefuseHeld() }, // users who are gone may have sent these writes
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
@@ -105,10 +105,13 @@ func (n *Node) AwaitUsers() {
 	}
 }
 
-// prepareToJoin copies the key of the members and the users from a member of the cluster that this
+// prepareToJoin copies the key of the members, the functions and the users from a member of the cluster that this
 // node is about to join.
 func (n *Node) prepareToJoin(ctx context.Context, m membership.Meta) error {
 	if err := n.member.gossip.FetchKey(m.Gossip); err != nil {
+		return err
+	}
+	if err := n.copyFunctions(ctx, m); err != nil {
 		return err
 	}
 	return n.users.CopyFrom(func(body []byte) ([]byte, error) {

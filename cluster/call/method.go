@@ -66,6 +66,8 @@ const (
 	Vitals Method = 55
 	// Users carries a message of package registry.
 	Users Method = 56
+	// Functions is Users for the libraries of functions.
+	Functions Method = 59
 
 	// Receipt says what the caller has handed over to the callee; see package removal.
 	Receipt Method = 52

@@ -11,6 +11,7 @@
 //	receipts    what other nodes have handed over to this one; see package removal
 //	users       the users of the cluster, with the hashes of their passwords
 //	revoked     the hashes of passwords in this node's configuration that a rule has removed
+//	functions   the libraries of FUNCTION LOAD
 //	key         what takes the place of cluster.secret; see package memberkey
 //	restoring   there while Restore fills the directory
 //

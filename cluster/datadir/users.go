@@ -20,20 +20,24 @@ const (
 const revokedName = "revoked"
 
 // Users returns what SaveUsers has stored, nil if there never were users.
-func (d Dir) Users() ([]byte, error) {
-	b, found, err := d.read(usersName)
+func (d Dir) Users() ([]byte, error) { return d.registry(usersName) }
+
+func (d Dir) registry(name string) ([]byte, error) {
+	b, found, err := d.read(name)
 	if err != nil || !found {
 		return nil, err
 	}
 	if !endsWithSum(b) {
-		return nil, &corrupt.Error{File: filepath.Join(d.Path, usersName), Reason: "not a list of users; copy the file from another node or a backup"}
+		return nil, &corrupt.Error{File: filepath.Join(d.Path, name), Reason: "not a list of " + name + "; copy the file from another node or a backup"}
 	}
 	return b[1 : len(b)-8], nil
 }
 
 // SaveUsers keeps the users of the cluster.
-func (d Dir) SaveUsers(entries []byte) error {
-	return d.writeSummed(usersName, append([]byte{usersFormat}, entries...))
+func (d Dir) SaveUsers(entries []byte) error { return d.saveRegistry(usersName, entries) }
+
+func (d Dir) saveRegistry(name string, entries []byte) error {
+	return d.writeSummed(name, append([]byte{usersFormat}, entries...))
 }
 
 // CopyUsers copies the users, if there are any, to another directory.

@@ -37,7 +37,7 @@ func (r *Registry) Change(ctx context.Context, edit Edit) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w: too many changes of users at a time", op.ErrOverloaded)
+	return fmt.Errorf("%w: too many changes of %s at a time", op.ErrOverloaded, r.o.What)
 }
 
 // attempt tries a change once. again reports a conflict with another change.
@@ -49,7 +49,7 @@ func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	members := slices.DeleteFunc(slices.Clone(known.Members), func(m ring.Member) bool { return m.State == ring.Removed })
 	answered := r.sendAll(members, nil)
 	if 2*len(answered) <= len(members) {
-		return false, fmt.Errorf("%w: a change of users needs a majority, and %d of %d nodes can store it", op.ErrNoQuorum, len(answered), len(members))
+		return false, fmt.Errorf("%w: a change of %s needs a majority, and %d of %d nodes can store it", op.ErrNoQuorum, r.o.What, len(answered), len(members))
 	}
 	changed, err := r.propose(edit)
 	if err != nil || len(changed) == 0 {
@@ -83,7 +83,7 @@ func (r *Registry) propose(edit Edit) (entries, error) {
 		}
 	}
 	if growth := changed.size() - replaced.size(); growth > 0 && own.size()+growth > MaxBytes {
-		return nil, fmt.Errorf("the rules of all users together would exceed %d bytes", MaxBytes)
+		return nil, fmt.Errorf("all %s together would exceed %d bytes", r.o.What, MaxBytes)
 	}
 	return changed, nil
 }

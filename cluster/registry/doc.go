@@ -1,5 +1,6 @@
-// Package registry keeps the users of a cluster on every node: a small map from names to values that
-// it does not interpret. Nodes read their own copy, so a login needs no other node.
+// Package registry keeps a small map from names to values on every node, and does not interpret them. One
+// registry has the users of a cluster, and another its functions. Nodes read their own copy, so a login
+// needs no other node.
 //
 // # The life of a change
 //

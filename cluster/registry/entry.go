@@ -32,7 +32,7 @@ type entries map[string]entry
 // entryHead is the size of an encoded entry without its name and value.
 const entryHead = 6 * 8
 
-var errMalformed = errors.New("malformed list of users")
+var errMalformed = errors.New("malformed list of users or functions")
 
 // append encodes the entries by name. Each has six big-endian numbers of 8 bytes, and two strings:
 //

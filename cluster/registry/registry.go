@@ -17,6 +17,8 @@ import (
 
 // Options configure a Registry. All fields are required.
 type Options struct {
+	// What names the entries in errors, as in "users".
+	What string
 	Self ring.NodeID
 	// Ring returns the node's ring, nil while it has none.
 	Ring func() *ring.Ring
@@ -82,6 +84,20 @@ func Open(o Options, saved []byte) (*Registry, error) {
 
 // InUse reports whether a name has a value.
 func (r *Registry) InUse() bool { return r.state.Load().inUse }
+
+// Digest returns a number that changes with each entry.
+func (r *Registry) Digest() uint64 { return r.state.Load().digest }
+
+// Values returns a copy of all values by name.
+func (r *Registry) Values() map[string]string {
+	values := map[string]string{}
+	for name, e := range r.state.Load().entries {
+		if e.value != "" {
+			values[name] = e.value
+		}
+	}
+	return values
+}
 
 // Watch calls fn with all values now, and then with each change, one call at a time.
 func (r *Registry) Watch(fn func([]Update)) {
@@ -162,7 +178,7 @@ func (r *Registry) replace(next entries) {
 func (r *Registry) save() {
 	err := r.o.Save(r.state.Load().encoded)
 	if err != nil && !r.unsaved {
-		r.o.Logger.Error().Err(err).Msg("cannot save the users; they are in force, and the node tries again")
+		r.o.Logger.Error().Err(err).Msg("cannot save the " + r.o.What + "; they are in force, and the node tries again")
 	}
 	r.unsaved = err != nil
 }

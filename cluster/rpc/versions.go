@@ -16,6 +16,7 @@ import "fmt"
 //   - Branches of a transaction hold their keyspace events, and report them on request.
 //   - The operation move-announce, and times in the marks of WATCH.
 //   - The commands and operations that have this number in server/command, such as those on bits.
+//   - The call Functions, and the request of package lua that stops functions.
 //   - A Pong has the uptime of its sender, and requests may have the flag wire.Timed.
 const (
 	Newest = 9

@@ -153,7 +153,7 @@ func newFakeClient(t testing.TB) *fakeClient {
 	node, table := newFakeNode(), NewTable()
 	broker := push.NewBroker(pubsub.New(pubsub.Options{}))
 	return &fakeClient{t: t, node: node, session: &Session{ID: 1, Proto: 2, Push: broker.Open(1, func() {})},
-		env: &Env{Table: table, Cluster: node, Broker: broker, Stats: NewStats(table), Slow: new(SlowLog), Scripts: lua.NewEngine(lua.Options{})}}
+		env: &Env{Table: table, Cluster: node, Broker: broker, Stats: NewStats(table), Slow: new(SlowLog), Scripts: lua.NewEngine(lua.Options{Libraries: &fakeLibraries{values: map[string]string{}}})}}
 }
 
 // do runs a command and returns its reply in RESP.

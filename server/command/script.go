@@ -28,6 +28,7 @@ type scriptSource uint8
 const (
 	byText scriptSource = iota + 1
 	byDigest
+	byFunction
 )
 
 func evalCommand(name, source string, flags Flags, by scriptSource, summary string) *Command {
@@ -44,7 +45,7 @@ func evalCommand(name, source string, flags Flags, by scriptSource, summary stri
 	}
 }
 
-// RunsScript reports whether the command is EVAL or one of its variants.
+// RunsScript reports whether the command is EVAL, FCALL or one of their variants.
 func (c *Command) RunsScript() bool { return c.script != 0 }
 
 func scriptSubcommands() []*Command {
@@ -71,7 +72,7 @@ func scriptSubcommands() []*Command {
 		{
 			Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Categories: CatScripting, Since: "2.6.0",
 			Tips:    []string{"request_policy:all_shards", "response_policy:one_succeeded"},
-			Summary: "Stops the long-running scripts of all nodes and discards their writes.", Complexity: "O(1)",
+			Summary: "Stops the long-running scripts and functions of all nodes and discards their writes.", Complexity: "O(1)",
 			Wait: runScriptKill,
 		},
 		{
@@ -112,8 +113,10 @@ func runScriptFlush(ctx context.Context, c *Ctx) {
 	c.OK()
 }
 
-func runScriptKill(ctx context.Context, c *Ctx) {
-	if c.Env.Scripts.Kill(ctx) {
+func runScriptKill(ctx context.Context, c *Ctx) { c.replyKilled(c.Env.Scripts.Kill(ctx)) }
+
+func (c *Ctx) replyKilled(killed bool) {
+	if killed {
 		c.OK()
 	} else {
 		c.Error("NOTBUSY No scripts in execution right now.")

@@ -20,14 +20,21 @@ const (
 
 // find returns the script of a call. It replies itself if there is none.
 func (by scriptSource) find(c *Ctx) *lua.Script {
-	if by == byText {
+	switch by {
+	case byText:
 		return scriptByText(c)
+	case byDigest:
+		return scriptByDigest(c)
 	}
-	return scriptByDigest(c)
+	return scriptByFunction(c)
 }
 
 func runEval(c *Ctx, by scriptSource, readOnly bool) {
 	switch keys, ok := resp.ParseInt64(c.Args[2]); {
+	case by == byFunction && c.Env.Scripts.Function(c.Args[1]) == nil:
+		c.Error(textNoFunction)
+	case by == byFunction && !ok:
+		c.Error("ERR Bad number of keys provided")
 	case !ok:
 		c.Error(resp.ErrTextNotInteger)
 	case keys > int64(len(c.Args)-3):
@@ -38,7 +45,7 @@ func runEval(c *Ctx, by scriptSource, readOnly bool) {
 		if err := c.Tx.script.Work(scriptWork); err != nil {
 			c.Tx.script.stop(err)
 		} else {
-			runScript(c, by.find(c), lua.Input{Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Proto: c.Session.Proto}, readOnly)
+			runScript(c, by.find(c), lua.Input{Command: c.Args, Keys: c.Args[3 : 3+keys], Args: c.Args[3+keys:], Proto: c.Session.Proto}, readOnly)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 // KeepsToItsKeys reports whether a call runs a script that affects nothing but its declared keys. It is
 // false for a script that this node has not cached.
 func (e *Env) KeepsToItsKeys(cmd *Command, args [][]byte) bool {
-	if !cmd.RunsScript() || len(args[1]) > lua.MaxPlainText {
+	if !cmd.RunsScript() || cmd.script == byFunction || len(args[1]) > lua.MaxPlainText {
 		return false
 	}
 	digest, ok := lua.ParseDigest(args[1])
@@ -37,6 +37,9 @@ func (e *Env) MayWrite(cmd *Command, args [][]byte) bool {
 		return cmd.Writes() || cmd.Messaging == Publishes
 	case cmd.script == byText:
 		return !lua.DeclaresNoWrites(args[1])
+	case cmd.script == byFunction:
+		f := e.Scripts.Function(args[1])
+		return f == nil || !f.NoWrites()
 	}
 	digest, ok := lua.ParseDigest(args[1])
 	script := e.Scripts.Cached(digest)

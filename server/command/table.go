@@ -38,6 +38,7 @@ func families() []*Command {
 		blockingCommands(),
 		serverCommands(),
 		scriptCommands(),
+		functionCommands(),
 		aclCommands(),
 		exportCommands(),
 		clusterCommands(),

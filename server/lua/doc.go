@@ -1,4 +1,4 @@
-// Package lua runs the scripts of EVAL, and keeps them for EVALSHA. Package vm is the language and
+// Package lua runs the scripts of EVAL and the functions of FCALL. Package vm is the language and
 // package lib has its libraries. This package adds what Redis adds: the table redis, KEYS and ARGV,
 // and the conversions between values and replies. It knows neither commands nor the cluster; Host
 // and Peers stand for them.
@@ -19,6 +19,12 @@
 // Engine.Greet sends all loaded scripts to a node that has connected. A node that lacks a script
 // asks the others before it gives up. Scripts and flushes have timestamps, so a node that has missed
 // a flush does not bring flushed scripts back.
+//
+// # Functions
+//
+// Engine.NewLibrary runs the body of a library once, to learn its functions. Engine.ChangeLibraries puts
+// the code and that list into the Store, of which each node has a copy. A Function gives a Script, whose
+// run is the body again and then the function. So a run needs no state of an earlier one.
 //
 // Any goroutine may call the methods of Engine.
 package lua

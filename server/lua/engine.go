@@ -20,9 +20,10 @@ const LongText = 8 << 10
 
 // Options configure an engine.
 type Options struct {
-	Peers   Peers  // nil if there are no other nodes
-	Version string // of Redis, as in "7.2.0"
-	Logger  zerolog.Logger
+	Peers     Peers  // nil if there are no other nodes
+	Version   string // of Redis, as in "7.2.0"
+	Libraries Store  // nil if there are no functions
+	Logger    zerolog.Logger
 }
 
 // Engine has the scripts of a node.
@@ -35,13 +36,18 @@ type Engine struct {
 	detached  detachedRuns
 	memory    atomic.Int64 // that runs have reported
 	stopped   atomic.Int64
+
+	known           atomic.Pointer[catalog]
+	functionRunners sync.Pool // *runner
 }
 
 // NewEngine returns an engine without scripts.
 func NewEngine(o Options) *Engine {
 	e := &Engine{options: o}
 	e.cache.entries, e.detached.runs = map[Digest]*entry{}, map[*meter][]chan<- bool{}
-	e.runners.New = func() any { return newRunner(e) }
+	e.runners.New = func() any { return newRunner(e, false) }
+	e.functionRunners.New = func() any { return newRunner(e, true) }
+	e.known.Store(new(catalog))
 	e.SetLimits(Limits{Time: 5 * time.Second, Memory: 256 << 20, Cache: 64 << 20})
 	return e
 }

@@ -35,11 +35,17 @@ type meter struct {
 	began   time.Time     // zero unless the run is detached
 	yielded time.Duration // the age at which it last gave up its processor
 	doomed  atomic.Bool
+
+	// Of a detached run of a function:
+	function string
+	command  [][]byte
 }
 
-func (m *meter) begin(e *Engine, host Host) {
+func (m *meter) begin(e *Engine, host Host, script *Script, command [][]byte) {
 	if *m = (meter{engine: e, host: host}); host.Detached() {
-		m.began = time.Now()
+		if m.began = time.Now(); script != nil && script.function != "" {
+			m.function, m.command = script.function, command
+		}
 		e.detached.add(m)
 	}
 }
@@ -54,6 +60,7 @@ func (m *meter) end(err error) {
 	}
 	if !m.began.IsZero() {
 		m.engine.detached.remove(m, err == ErrKilled)
+		m.command = nil
 	}
 }
 
@@ -122,17 +129,38 @@ func (d *detachedRuns) count() int {
 	return len(d.runs)
 }
 
-// kill waits until all present runs have ended, by themselves or at killAge. It reports whether any
-// was killed.
-func (d *detachedRuns) kill(ctx context.Context) (killed bool) {
+// LongestFunction describes the function that has run longest on this node. name is "" if none is detached.
+func (e *Engine) LongestFunction() (name string, command []string, age time.Duration) {
+	e.detached.mu.Lock()
+	defer e.detached.mu.Unlock()
+	var longest *meter
+	for m := range e.detached.runs {
+		if m.function != "" && (longest == nil || m.began.Before(longest.began)) {
+			longest = m
+		}
+	}
+	if longest == nil {
+		return "", nil, 0
+	}
+	for _, arg := range longest.command {
+		command = append(command, string(arg))
+	}
+	return longest.function, command, time.Since(longest.began)
+}
+
+// kill waits until all present runs, or those of functions, have ended: by themselves or at killAge. It
+// reports whether any was killed.
+func (d *detachedRuns) kill(ctx context.Context, onlyFunctions bool) (killed bool) {
 	d.mu.Lock()
-	ended := make(chan bool, len(d.runs))
+	ended, doomed := make(chan bool, len(d.runs)), 0
 	for m := range d.runs {
-		m.doomed.Store(true)
-		d.runs[m] = append(d.runs[m], ended)
+		if !onlyFunctions || m.function != "" {
+			m.doomed.Store(true)
+			d.runs[m], doomed = append(d.runs[m], ended), doomed+1
+		}
 	}
 	d.mu.Unlock()
-	for range cap(ended) {
+	for range doomed {
 		select {
 		case k := <-ended:
 			killed = killed || k

@@ -24,6 +24,8 @@ const (
 	requestKill  = 5 // the answer is 1 if a script was killed, else 0
 	requestTime  = 6 // the answer is a time
 
+	requestKillFunctions = 7 // like requestKill; since protocol 9
+
 	timeSize = 8
 
 	// peerTimeout is how long a client waits for a node that is connected and does not answer.
@@ -71,8 +73,8 @@ func (e *Engine) Serve(ctx context.Context, request []byte) (answer []byte, err 
 		}
 	case kind == requestFlush && len(body) == timeSize:
 		e.cache.flush(binary.BigEndian.Uint64(body))
-	case kind == requestKill:
-		answer = appendBool(nil, e.detached.kill(ctx))
+	case kind == requestKill, kind == requestKillFunctions:
+		answer = appendBool(nil, e.detached.kill(ctx, kind == requestKillFunctions))
 	case kind == requestTime:
 		answer = binary.BigEndian.AppendUint64(nil, e.cache.now())
 	default:
@@ -154,10 +156,15 @@ func (e *Engine) Flush(ctx context.Context) {
 	e.tell(ctx, flushRequest(now))
 }
 
-// Kill stops the long-running scripts of all nodes, and reports whether there were any.
-func (e *Engine) Kill(ctx context.Context) bool {
-	killed := e.detached.kill(ctx)
-	e.ask(ctx, []byte{requestKill}, func(answer []byte) bool {
+// Kill stops the long-running scripts and functions of all nodes, and reports whether there were any.
+func (e *Engine) Kill(ctx context.Context) bool { return e.kill(ctx, requestKill) }
+
+// KillFunctions is Kill for functions alone.
+func (e *Engine) KillFunctions(ctx context.Context) bool { return e.kill(ctx, requestKillFunctions) }
+
+func (e *Engine) kill(ctx context.Context, request byte) bool {
+	killed := e.detached.kill(ctx, request == requestKillFunctions)
+	e.ask(ctx, []byte{request}, func(answer []byte) bool {
 		killed = killed || slices.Contains(answer, 1)
 		return true
 	})

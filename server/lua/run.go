@@ -26,6 +26,7 @@ type Host interface {
 
 // Input is what a client passes to a script.
 type Input struct {
+	Command    [][]byte // the whole call, for FUNCTION STATS
 	Keys, Args [][]byte
 	Proto      uint8 // of the reply
 }
@@ -41,39 +42,55 @@ type runner struct {
 	keys, argv vm.List
 	proto      uint8 // of redis.setresp
 
+	libraryGlobals *vm.Table     // nil in a runner of scripts
+	body           *registration // nil unless the body of a library runs
+
 	// The buffers of redis.call.
 	args        [][]byte
 	text, reply []byte
 }
 
-func newRunner(e *Engine) *runner {
+// newRunner returns a runner of scripts, or of functions. These get their keys and arguments as parameters.
+func newRunner(e *Engine, functions bool) *runner {
 	r := &runner{}
 	r.machine = vm.New(func(s *vm.State) {
 		r.libraries = lib.Open(s)
 		s.Globals.SetField(s, "redis", r.library(s, e.options.Version).Value())
-		s.Globals.SetField(s, "KEYS", r.keys.Value())
-		s.Globals.SetField(s, "ARGV", r.argv.Value())
-		s.Globals.SetMetatable(s, lib.Functions{"__index": func(s *vm.State) int {
-			s.Fail("Script attempted to access nonexistent global variable '%.200s'", s.StringArg(2))
-			return 0
-		}}.Table(s))
+		if functions {
+			r.libraryGlobals = r.bodyGlobals(s)
+		} else {
+			s.Globals.SetField(s, "KEYS", r.keys.Value())
+			s.Globals.SetField(s, "ARGV", r.argv.Value())
+		}
+		refuseUnknown(s, s.Globals)
 	})
 	return r
+}
+
+// refuseUnknown makes it an error to read a field that a table lacks.
+func refuseUnknown(s *vm.State, t *vm.Table) {
+	t.SetMetatable(s, lib.Functions{"__index": func(s *vm.State) int {
+		s.Fail("Script attempted to access nonexistent global variable '%.200s'", s.StringArg(2))
+		return 0
+	}}.Table(s))
 }
 
 // Run runs a script and appends its reply to out. An error that the script raises is a reply; as in
 // Redis, the writes before it count. Run returns an error of the host, or a Failure if the engine
 // has stopped the script. The caller must discard the writes then.
 func (e *Engine) Run(out []byte, script *Script, in Input, host Host) ([]byte, error) {
-	r := e.runners.Get().(*runner)
-	r.begin(e, host)
+	runners := &e.runners
+	if script.function != "" {
+		runners = &e.functionRunners
+	}
+	r := runners.Get().(*runner)
+	r.begin(e, host, script, in.Command)
 	r.proto = 2
 	r.libraries.Reset(rand.Uint64())
 	err := r.machine.Run(&r.meter, func(s *vm.State) {
 		r.keys.Fill(s, in.Keys)
 		r.argv.Fill(s, in.Args)
-		s.Push(s.Load(script.program))
-		if raised := s.Protect(1); raised != nil {
+		if raised := r.start(s, script); raised != nil {
 			s.Push(raised.Value)
 			message := errorMessage(s, raised.Value)
 			s.Alloc(2 * len(message)) // with its position, and in the reply
@@ -88,8 +105,17 @@ func (e *Engine) Run(out []byte, script *Script, in Input, host Host) ([]byte, e
 	r.keys.Clear()
 	r.argv.Clear()
 	r.trimBuffers()
-	e.runners.Put(r)
+	runners.Put(r)
 	return out, err
+}
+
+// start runs a script. Its results replace the stack.
+func (r *runner) start(s *vm.State, script *Script) *vm.Error {
+	if script.function != "" {
+		return r.callFunction(s, script)
+	}
+	s.Push(s.Load(script.program))
+	return s.Protect(1)
 }
 
 // errorMessage returns the error reply for a raised value.

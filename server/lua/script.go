@@ -2,6 +2,7 @@ package lua
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha1"
 	"encoding/hex"
 	"errors"
@@ -37,8 +38,9 @@ type Script struct {
 	Plain bool
 	Calls []Call
 
-	text    string
-	program *vm.Program
+	text     string
+	function string // the name of the function to call, if program is the body of a library
+	program  *vm.Program
 }
 
 // Failure is an error whose text is an error reply, with its code.
@@ -55,17 +57,22 @@ func compile(text []byte, limit int) (*Script, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.program, err = vm.Compile("@user_script", body, func(bytes int) error {
-		if limit -= bytes; limit < 0 {
-			return errTooLarge
-		}
-		return nil
-	})
+	s.program, err = vm.Compile("@user_script", body, chargeUpTo(limit))
 	if err != nil {
 		return nil, Failure("ERR Error compiling script (new function): " + err.Error())
 	}
 	s.Calls, s.Plain = findCalls(body)
 	return s, nil
+}
+
+// chargeUpTo ends a compilation at so many bytes.
+func chargeUpTo(limit int) func(bytes int) error {
+	return func(bytes int) error {
+		if limit -= bytes; limit < 0 {
+			return errTooLarge
+		}
+		return nil
+	}
 }
 
 // maxShebang is as much as the cache allows for beside the program.
@@ -119,5 +126,5 @@ func (s *Script) errorText(message string, e *vm.Error) string {
 	if e.Source == "" {
 		return message
 	}
-	return fmt.Sprintf("%s script: %s, on %.200s:%d.", message, s.Digest, e.Source, e.Line)
+	return fmt.Sprintf("%s script: %s, on %.200s:%d.", message, cmp.Or(s.function, s.Digest.String()), e.Source, e.Line)
 }

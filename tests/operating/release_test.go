@@ -154,6 +154,7 @@ func useNewCommands(t *testing.T, n *process.Node, upgraded bool) {
 		{"SETBIT bits 7 1", "0"}, {"QUORUM STRICT GETBIT no-bits 7", "0"}, {"BITOP NOT other-bits bits", "1"},
 		{"PFMERGE visitors", "OK"}, {"PFCOUNT visitors", "0"},
 		{"SET bits x IFNE x", "OK"}, {"DELEX bits IFNE x", "0"}, {"ZSCAN places 0 NOSCORES", "[0 []]"}, {"MSETEX 1 bits x EX 1000", "1"},
+		{"FUNCTION FLUSH", "OK"}, {"FCALL f 0", "-ERR Function not found"},
 		{"GEORADIUS places 0 0 1 km", "[]"}, {"GEOSEARCHSTORE near places FROMLONLAT 0 0 BYRADIUS 1 km", "0"},
 	} {
 		if !upgraded {

@@ -1,0 +1,36 @@
+package rdb
+
+import (
+	"bytes"
+	"slices"
+)
+
+// libraryMark precedes the code of each library in a payload of FUNCTION DUMP.
+const libraryMark = 0xf5
+
+// SealLibraries returns the payload of FUNCTION DUMP.
+func SealLibraries(codes []string) (payload []byte) {
+	for _, code := range codes {
+		payload = AppendString(append(payload, libraryMark), []byte(code))
+	}
+	return Seal(payload)
+}
+
+// DecodeLibraries returns the code of each library in a payload of FUNCTION DUMP. limit bounds their bytes.
+func DecodeLibraries(payload []byte, limit int) (codes [][]byte, err error) {
+	end := len(payload) - trailerSize
+	if end > 2*limit {
+		return nil, ErrTooLarge
+	}
+	if end < 0 || !bytes.Equal(appendChecksum(slices.Clone(payload[:end+2])), payload) {
+		return nil, ErrChecksum
+	}
+	d := decoder{reader: reader{rest: payload[:end]}, limit: limit}
+	for len(d.rest) > 0 && d.require(d.unsigned(1) == libraryMark) {
+		codes = append(codes, d.text())
+		if limit -= len(codes[len(codes)-1]) + 1; limit < 0 {
+			return nil, ErrTooLarge
+		}
+	}
+	return codes, d.err
+}
