@@ -33,7 +33,7 @@ func newPortable(o Options, events Events) *portable {
 
 func (p *portable) adopt(nc net.Conn) error {
 	c := &portableConn{nc: nc, linger: p.linger, signal: make(chan struct{}, 1)}
-	if p.tlsConfig != nil {
+	if p.tlsConfig != nil && nc.LocalAddr().Network() != "unix" {
 		c.nc = tls.Server(nc, p.tlsConfig)
 	}
 	c.resumed.L = &c.mu

@@ -3,6 +3,7 @@ package resp
 import (
 	"crypto/tls"
 	"errors"
+	"io/fs"
 	"net"
 	"runtime"
 	"time"
@@ -84,7 +85,9 @@ type Conn interface {
 
 // Options configures Listen.
 type Options struct {
-	Addr       string      // host:port; port 0 picks a free port; commas separate several addresses
+	Addr       string // host:port; port 0 picks a free port; commas separate several addresses
+	Unix       string // path of a Unix socket, which is never encrypted; with it, Addr may be empty
+	UnixMode   fs.FileMode
 	TLS        *tls.Config // nil for plain TCP
 	Portable   bool        // use a goroutine per connection even where event loops exist
 	Loops      int         // number of event loops; 0 for one per two processors
@@ -131,7 +134,7 @@ type engine interface {
 
 // Listen opens the listener and starts to accept connections.
 func Listen(o Options, events Events) (*Sockets, error) {
-	listener, err := listen.TCP(net.ListenConfig{KeepAlive: keepAlive}, o.Addr)
+	listener, err := o.listen()
 	if err != nil {
 		return nil, err
 	}
@@ -150,6 +153,25 @@ func Listen(o Options, events Events) (*Sockets, error) {
 		s.accept()
 	}()
 	return s, nil
+}
+
+func (o Options) listen() (net.Listener, error) {
+	var all []net.Listener
+	if o.Unix == "" || len(listen.Split(o.Addr)) > 0 {
+		l, err := listen.TCP(net.ListenConfig{KeepAlive: keepAlive}, o.Addr)
+		if err != nil || o.Unix == "" {
+			return l, err
+		}
+		all = append(all, l)
+	}
+	l, err := listen.Unix(o.Unix, o.UnixMode)
+	if err == nil {
+		return listen.Join(append(all, l)...), nil
+	}
+	for _, l := range all {
+		l.Close()
+	}
+	return nil, err
 }
 
 // loopsFor returns the number of event loops for the option n.

@@ -103,6 +103,8 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 		return s.runBlocking(cmd, args, levels)
 	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args):
 		return s.runTransaction(cmd, args, levels)
+	case cmd.Timeout != nil:
+		return s.runLasting(cmd, args, levels)
 	case s.size > op.Large && (cmd.Op != nil || cmd.Scatter != nil):
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
@@ -327,7 +329,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 		hash = s.hash(key)
 		before = s.pipeline.parked.latest(hash)
 	}
-	if s.server.options.Redirect != nil && s.redirected(args, 1, cmd.FirstKey, 1) {
+	if s.redirect != nil && s.redirected(args, 1, cmd.FirstKey, 1) {
 		s.countStarted(cmd)
 		return true
 	}
@@ -408,7 +410,7 @@ func (s *session) redirected(args [][]byte, n, first, step int) bool {
 	}
 	slot, addr, several := 0, "", false
 	for i := range n {
-		at, to := s.server.options.Redirect(args[first+i*step])
+		at, to := s.redirect(args[first+i*step])
 		several = several || i > 0 && at != slot
 		if slot = at; addr == "" {
 			addr = to

@@ -141,7 +141,8 @@ func (p *pipeline) cancel() {
 	for i := p.head; i != p.tail; i++ {
 		if j := p.at(i).job; j != nil {
 			j.cancel()
-		} else if p.at(i).isPaged() {
+		}
+		if p.at(i).isPaged() {
 			_, more := p.at(i).paged()
 			(*more).Close()
 		}

@@ -11,12 +11,15 @@ func (s *slot) paged() (page *[]byte, more *op.Pages) {
 	if s.call != nil {
 		return &s.call.Out, &s.call.More
 	}
+	if s.job != nil {
+		return &s.job.ctx.Out, &s.job.ctx.More
+	}
 	return &s.txn.out, &s.txn.request.More
 }
 
 // isPaged reports whether the slot's reply has further pages.
 func (s *slot) isPaged() bool {
-	return s.done && (s.call != nil && s.call.More != nil || s.txn != nil && s.txn.request.More != nil)
+	return s.done && (s.call != nil && s.call.More != nil || s.txn != nil && s.txn.request.More != nil || s.job != nil && s.job.ctx.More != nil)
 }
 
 // pagedSlot returns the oldest slot if its reply has further pages, or nil.
@@ -66,6 +69,9 @@ func (p *replyPage) Run() {
 		s.conn.Abort()
 	default:
 		s.pipeline.heldBytes += len(p.page)
+		if !s.blocked {
+			s.LastActive = s.now() // a client that takes pages is not idle
+		}
 		if s.fetching, *p.present = false, p.page; p.last {
 			*p.more = nil
 		}

@@ -54,7 +54,7 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 		s.hashes = nil
 	}
 	s.countStarted(cmd)
-	if s.server.options.Redirect != nil && s.redirected(args, n, first, step) {
+	if s.redirect != nil && s.redirected(args, n, first, step) {
 		return true
 	}
 	var again []bool

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"io/fs"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
+	"kvstore/resp/listen"
 	"kvstore/server/acl"
 	"kvstore/server/command"
 	"kvstore/server/lua"
@@ -36,7 +38,10 @@ const (
 
 // Options configures a server. Only Env.Cluster is required.
 type Options struct {
-	Addr       string      // host:port of the listener; default: any free port of 127.0.0.1
+	Addr       string // host:port of the listener; default: any free port of 127.0.0.1
+	SingleAddr string // further addresses, whose clients see a standalone Redis
+	Unix       string // path of a Unix socket, which is never encrypted; with it, an empty Addr means none
+	UnixMode   fs.FileMode
 	TLS        *tls.Config // nil for plain TCP
 	Portable   bool        // use sockets without event loops
 	Loops      int         // number of event loops; default: one per two processors
@@ -82,7 +87,7 @@ func (o Options) withDefaults() Options {
 			*d.field = d.value
 		}
 	}
-	if o.Addr == "" {
+	if o.Addr == "" && o.Unix == "" {
 		o.Addr = "127.0.0.1:0"
 	}
 	return o
@@ -98,9 +103,10 @@ type Server struct {
 	stats       *command.Stats
 	cluster     command.Keyspace
 	hub         *pubsub.Hub
-	transactor  transactor   // the cluster; nil if it runs no transactions
-	busy        func() bool  // the cluster's Busy
-	seed        maphash.Seed // for hashes of keys
+	transactor  transactor                // the cluster; nil if it runs no transactions
+	busy        func() bool               // the cluster's Busy
+	isSingle    func(local net.Addr) bool // whether an address is one of SingleAddr
+	seed        maphash.Seed              // for hashes of keys
 
 	sockets      *resp.Sockets
 	workers      *workers
@@ -161,6 +167,7 @@ func New(o Options) (*Server, error) {
 		s.transactor.SetPrograms(&command.Programs{Env: s.env})
 	}
 	s.returns.added = make(chan struct{}, 1)
+	s.isSingle = listen.Matcher(o.SingleAddr)
 	s.pools.init()
 	s.limits.init(&o)
 	return s, nil
@@ -193,7 +200,8 @@ func (s *Server) Start() error {
 		c.AfterTurn(s.batch.End)
 	}
 	sockets, err := resp.Listen(resp.Options{
-		Addr: s.options.Addr, TLS: s.options.TLS, Portable: s.options.Portable, Loops: s.options.Loops, EventLoops: s.options.EventLoops, Logger: s.options.Logger,
+		Addr: s.options.Addr + "," + s.options.SingleAddr, Unix: s.options.Unix, UnixMode: s.options.UnixMode,
+		TLS: s.options.TLS, Portable: s.options.Portable, Loops: s.options.Loops, EventLoops: s.options.EventLoops, Logger: s.options.Logger,
 	}, s.startWorkers())
 	if err != nil {
 		s.stop()

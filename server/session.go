@@ -19,12 +19,13 @@ const maxStalledInput = 64 << 10
 // While a worker runs one of its commands, the embedded Session belongs to the worker.
 type session struct {
 	command.Session
-	server *Server
-	conn   resp.Conn
-	guard  resp.Guard
-	ctx    command.Ctx
-	args   [][]byte // storage for the arguments of the current command
-	hashes []uint64 // storage for the hashes of its keys
+	server   *Server
+	conn     resp.Conn
+	guard    resp.Guard
+	redirect func(key []byte) (slot int, addr string) // Options.Redirect, or nil for a client that sees one Redis
+	ctx      command.Ctx
+	args     [][]byte // storage for the arguments of the current command
+	hashes   []uint64 // storage for the hashes of its keys
 
 	in           *buffer // buffered input; in[:inPos] has run already; nil if empty
 	inPos        int     // at most half of in; then the rest moves to the start
@@ -76,6 +77,12 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s.Session = command.Session{
 		ID: id, Addr: c.RemoteAddr().String(), LAddr: c.LocalAddr().String(), Proto: 2,
 		Created: now, LastActive: now,
+	}
+	if socket := c.LocalAddr(); socket.Network() == "unix" { // as Redis shows it
+		s.Addr, s.LAddr = socket.String()+":0", socket.String()+":0"
+	}
+	if s.Single = server.isSingle(c.LocalAddr()); !s.Single {
+		s.redirect = server.options.Redirect
 	}
 	s.inbox = server.env.Broker.Open(id, func() { c.Post((*pushWork)(s)) })
 	s.Push = s.inbox

@@ -159,7 +159,7 @@ func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels op.Le
 			return false
 		}
 	}
-	if n, first, step := cmd.Keys(args); n > 0 && s.server.options.Redirect != nil && s.redirected(args, n, first, step) {
+	if n, first, step := cmd.Keys(args); n > 0 && s.redirect != nil && s.redirected(args, n, first, step) {
 		s.countStarted(cmd)
 		return true
 	}

@@ -213,7 +213,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 		r.Out = redcon.AppendOK(r.Out[:0])
 	case t.cmd.Isolated && (r.Err != nil && !t.cmd.Writes() || r.Err == nil && command.NeedsBatches(r.Out)):
 		// It runs key by key. Other replicas can answer a read where the soft primary has failed.
-		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1]}) {
+		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.Single}) {
 			return false
 		}
 	}

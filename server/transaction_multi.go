@@ -80,12 +80,12 @@ func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi,
 // misrouted returns the error for keys that a redirecting node does not serve in a transaction, or nil.
 // As in Redis Cluster, they must have one slot. Isolated commands follow the rules of redirected.
 func (s *session) misrouted(cmd *command.Command, multi *command.Multi, args [][]byte) []byte {
-	if s.server.options.Redirect == nil {
+	if s.redirect == nil {
 		return nil
 	}
 	slot, addr, several := -1, "", false
 	s.eachKey(cmd, multi, args, func(_ uint8, key []byte) {
-		at, to := s.server.options.Redirect(key)
+		at, to := s.redirect(key)
 		several = several || slot >= 0 && at != slot
 		if slot = at; addr == "" && !s.Asking {
 			addr = to

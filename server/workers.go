@@ -98,7 +98,7 @@ func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels)
 		return false
 	}
 	s.countStarted(cmd)
-	if n, first, step := cmd.Keys(args); n > 0 && s.server.options.Redirect != nil && s.redirected(args, n, first, step) {
+	if n, first, step := cmd.Keys(args); n > 0 && s.redirect != nil && s.redirected(args, n, first, step) {
 		return true
 	}
 	j := &job{session: s, cmd: cmd, began: time.Now()}
@@ -123,6 +123,15 @@ func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels)
 	s.info.Working = true
 	s.mu.Unlock()
 	return true
+}
+
+// runLasting runs an Op that chooses its timeout.
+func (s *session) runLasting(cmd *command.Command, args [][]byte, levels op.Levels) bool {
+	timeout := cmd.Timeout(&s.ctx, args)
+	if timeout == 0 && s.size <= op.Large {
+		return s.runOp(cmd, args, levels)
+	}
+	return s.runWait(cmd, args, levels.Or(op.Levels{Timeout: timeout}))
 }
 
 // appendJobReply appends the reply of a command that ran on a worker.

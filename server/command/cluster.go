@@ -20,7 +20,7 @@ func clusterCommands() []*Command {
 		Sub:     append(clusterViewCommands(), clusterSlotCommands()...),
 	}
 	all := []*Command{
-		cluster,
+		onlyAsCluster(cluster),
 		{
 			Name: "readonly", Arity: 1, Flags: Loading | Stale | Fast, Since: "3.0.0", Complexity: "O(1)", Categories: CatConnection,
 			Summary: "Has no effect, because every node serves reads of all keys.",

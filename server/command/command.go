@@ -2,6 +2,7 @@ package command
 
 import (
 	"context"
+	"time"
 
 	"kvstore/cluster/op"
 )
@@ -67,6 +68,10 @@ type Command struct {
 	// ReturnsValue reports whether a call that may write also returns the old value of the key. The
 	// call then counts as a read too. nil means never.
 	ReturnsValue func(args [][]byte) bool
+
+	// Timeout returns the timeout of a call of an Op whose arguments are more work than their number and size
+	// suggest, or 0. Such a call runs on a worker.
+	Timeout func(c *Ctx, args [][]byte) time.Duration
 
 	// WaitOps lists the operations that a Wait or Atomic command uses, so that other nodes know them.
 	WaitOps []*op.Op

@@ -33,7 +33,7 @@ func redisSettings() []redisOption {
 		constant("appendonly", "yes"), // there is always a log
 		constant("save", ""),          // there are no snapshots
 		constant("databases", strconv.Itoa(Databases)),
-		constant("cluster-enabled", "yes"),
+		{name: "cluster-enabled", get: func(c *Ctx) string { return c.either("no", "yes") }},
 		constant("cluster-require-full-coverage", "no"),
 		constant("daemonize", "no"),
 		constant("maxmemory", "0"),
@@ -43,7 +43,8 @@ func redisSettings() []redisOption {
 		constant("tcp-keepalive", "300"),
 		constant("latency-monitor-threshold", "0"),
 		{name: "slowlog-max-len", key: "server.slow_log", get: func(c *Ctx) string { return c.ownSetting("server.slow_log") }},
-		constant("unixsocket", ""),
+		{name: "unixsocket", get: func(c *Ctx) string { return c.ownSetting("server.unixsocket") }},
+		{name: "unixsocketperm", get: func(c *Ctx) string { return c.ownSetting("server.unixsocket_mode") }},
 		constant("aclfile", ""),
 		constant("acl-pubsub-default", "resetchannels"),
 		{name: "acllog-max-len", key: "server.acl_log", get: func(c *Ctx) string { return c.ownSetting("server.acl_log") }},
@@ -59,7 +60,7 @@ func redisSettings() []redisOption {
 		{name: "appendfsync", get: func(c *Ctx) string { return fsyncName(c.ownSetting("storage.fsync")) }},
 		{name: "bind", get: func(c *Ctx) string { return hostsOf(c.ownSetting("server.listen")) }},
 		{name: "dir", get: func(c *Ctx) string { return c.Env.Info.Dir }},
-		{name: "port", get: func(c *Ctx) string { return strconv.Itoa(c.Env.Info.Port) }},
+		{name: "port", get: (*Ctx).port},
 		{name: "proto-max-bulk-len", get: func(c *Ctx) string { return bytesOf(c.ownSetting("server.max_value")) }},
 		{name: "maxclients", key: "server.maxclients", get: func(c *Ctx) string { return c.ownSetting("server.maxclients") }},
 		{name: "protected-mode", key: "server.protected_mode", get: protectedMode},

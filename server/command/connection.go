@@ -226,7 +226,7 @@ func runHello(c *Ctx) {
 	c.BulkString("id")
 	c.Int(int64(s.ID))
 	c.BulkString("mode")
-	c.BulkString("cluster")
+	c.BulkString(c.either("standalone", "cluster"))
 	c.BulkString("role")
 	c.BulkString("master")
 	c.BulkString("modules")

@@ -20,7 +20,8 @@ type Ctx struct {
 	Levels  op.Levels // of this run; zero fields mean the session's levels
 	Out     []byte
 	Err     error
-	Tx      *Tx // nil outside of transactions
+	More    op.Pages // a Wait command may set it to the rest of a long reply
+	Tx      *Tx      // nil outside of transactions
 }
 
 // levels returns the consistency levels of this run.

@@ -31,6 +31,8 @@ type Env struct {
 	// Callers must not modify the slice.
 	Passwords func() []string
 
+	// Single reports that all clients see a standalone Redis.
+	Single bool
 	// Redirects reports that the node replies MOVED for keys of other nodes; see Ctx.slots.
 	Redirects bool
 	// Repair returns the lines of INFO's section repair, like Storage.

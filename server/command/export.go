@@ -1,11 +1,9 @@
 package command
 
 import (
-	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
-	"slices"
-	"sync"
 
 	"kvstore/cluster/op"
 	"kvstore/server/rdb"
@@ -13,15 +11,14 @@ import (
 )
 
 const (
-	// maxExport bounds the file of SYNC, which the node builds in memory.
+	// maxExport bounds the file for a client that needs its length first.
 	maxExport = 256 << 20
-	// exportReads is the number of keys that SYNC reads at the same time.
-	exportReads = 16
 
-	textNoReplicas = "ERR Redis cannot replicate kvstore; only redis-cli --rdb is supported"
+	textNoReplicas = "ERR Redis cannot replicate kvstore; use kvstore export or redis-cli --rdb"
+	textNoMaster   = "ERR kvstore is no replica; to follow a running Redis, use kvstore move --from URL --to HOST:PORT"
 )
 
-var errExportTooLarge = fmt.Errorf("the data exceeds the %d MiB that redis-cli --rdb can export; use kvstore backup, or SCAN and DUMP", maxExport>>20)
+var errExportTooLarge = fmt.Errorf("the data exceeds the %d MiB that a client without REPLCONF capa eof can get; use kvstore export", maxExport>>20)
 
 // exportCommands returns the commands of redis-cli --rdb.
 func exportCommands() []*Command {
@@ -33,8 +30,30 @@ func exportCommands() []*Command {
 		},
 		{
 			Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Group: GroupServer, Complexity: "O(N) in the size of the data",
-			Summary: fmt.Sprintf("Returns all keys as a file of up to %d MiB for `redis-cli --rdb`. It reads them one by one, not from a snapshot.", maxExport>>20),
+			Summary: "Streams all keys as a file for `redis-cli --rdb` and `kvstore export`. It reads them one by one, not from a snapshot.",
 			Wait:    e.sync, WaitOps: []*op.Op{e.read},
+		},
+		{
+			Name: "psync", Arity: -3, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "2.8.0", Group: GroupServer, Complexity: "O(1)",
+			Summary: "Always fails, because the writes of a cluster have no single order. Use `kvstore export`.",
+			Args:    []Arg{stringArg("replicationid"), integerArg("offset")}, Local: func(c *Ctx) { c.Error(textNoReplicas) },
+		},
+		replicaOfCommand("replicaof", "5.0.0"),
+		replicaOfCommand("slaveof", "1.0.0"),
+	}
+}
+
+func replicaOfCommand(name, since string) *Command {
+	return &Command{
+		Name: name, Arity: 3, Flags: Admin | NoScript | Stale | NoAsyncLoading, Since: since, Group: GroupServer, Complexity: "O(1)",
+		Summary: "Accepts only `NO ONE`. To follow a running Redis, use `kvstore move`.",
+		Args:    []Arg{stringArg("host"), integerArg("port")},
+		Local: func(c *Ctx) {
+			if equalFold(c.Args[1], "no") && equalFold(c.Args[2], "one") {
+				c.OK()
+			} else {
+				c.Error(textNoMaster)
+			}
 		},
 	}
 }
@@ -42,6 +61,7 @@ func exportCommands() []*Command {
 func runReplConf(c *Ctx) {
 	switch {
 	case len(c.Args) == 3 && equalFold(c.Args[1], "capa"):
+		c.Session.TakesMarks = c.Session.TakesMarks || equalFold(c.Args[2], "eof")
 		c.OK()
 	case len(c.Args) == 3 && equalFold(c.Args[1], "rdb-only"):
 		c.Session.Exports = string(c.Args[2]) == "1"
@@ -51,10 +71,15 @@ func runReplConf(c *Ctx) {
 	}
 }
 
-// runExport returns the record of the key in Args[0], or nothing. A record over maxExport is incomplete.
+// runExport returns the record of the key in Args[0], or nothing. That of a collection is incomplete
+// above maxExport, or above exportPage if there is a second argument.
 func runExport(c *op.Call) {
+	limit := maxExport
+	if len(c.Args) > 1 {
+		limit = exportPage
+	}
 	if c.Exists {
-		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, typeOf(c.Type()).dump, c.Args[0], c.Deadline), c, maxExport)
+		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, typeOf(c.Type()).dump, c.Args[0], c.Deadline), c, limit)
 	}
 }
 
@@ -65,41 +90,23 @@ func (e exporter) sync(ctx context.Context, c *Ctx) {
 		c.Error(textNoReplicas)
 		return
 	}
-	file := rdb.BeginFile()
-	for db := range uint8(Databases) {
-		if file, c.Err = e.appendDatabase(ctx, c, file, db); c.Err != nil {
-			return
-		}
-	}
-	file = rdb.EndFile(file)
-	c.Out = pieces.Append(fmt.Appendf(c.Out, "$%d\r\n", len(file)), file) // no line break follows
 	c.Session.Exports = false
-}
-
-func (e exporter) appendDatabase(ctx context.Context, c *Ctx, file []byte, db uint8) ([]byte, error) {
-	file = rdb.AppendDatabase(file, int(db))
-	for q := (ScanQuery{DB: db, Count: keysPage, Slots: c.slots(), Levels: c.levels()}); ; {
-		page, err := c.Env.Cluster.Scan(ctx, q)
-		if err != nil {
-			return nil, err
-		}
-		for keys := range slices.Chunk(page.Keys, exportReads) {
-			var records [exportReads][]byte
-			var errs [exportReads]error
-			var wg sync.WaitGroup
-			for i, key := range keys {
-				wg.Go(func() { records[i], errs[i] = c.Do(ctx, e.read, db, key, key) })
-			}
-			wg.Wait()
-			for i, record := range records {
-				if errs[i] != nil || len(file)+len(record) > maxExport {
-					return nil, cmp.Or(errs[i], errExportTooLarge)
-				}
-				file = pieces.Append(file, record)
-			}
-		}
-		if q.Cursor = page.Cursor; q.Cursor == 0 {
-			return file, nil
-		}
+	file := &exportFile{c: &Ctx{Session: new(*c.Session), Env: c.Env, Levels: c.Levels}, read: e.read, slots: c.slots()}
+	if c.Session.TakesMarks {
+		const markSize = 40
+		pages := &exportPages{file: file, mark: []byte(rand.Text() + rand.Text())[:markSize], parts: make(chan exportPart)}
+		pages.closed, pages.stop = context.WithCancel(context.Background())
+		c.Out, c.More = fmt.Appendf(c.Out, "$EOF:%s\r\n", pages.mark), pages
+		return
 	}
+	var whole []byte
+	file.send = func(part []byte) error {
+		if whole = pieces.Append(whole, part); len(whole) > maxExport {
+			return errExportTooLarge
+		}
+		return nil
+	}
+	var end []byte
+	end, c.Err = file.write(ctx)
+	c.Out = append(pieces.Append(fmt.Appendf(c.Out, "$%d\r\n", len(whole)+len(end)), whole), end...) // no line break follows
 }

@@ -127,14 +127,14 @@ func infoServer(_ context.Context, c *Ctx, w *infoWriter) {
 	w.line("redis_version", RedisVersion)
 	w.line("redis_git_sha1", "00000000")
 	w.number("redis_git_dirty", 0)
-	w.line("redis_mode", "cluster")
+	w.line("redis_mode", c.either("standalone", "cluster"))
 	w.line("kvstore_version", info.Version)
 	w.line("os", runtime.GOOS+" "+runtime.GOARCH)
 	w.number("arch_bits", strconv.IntSize)
 	w.line("go_version", runtime.Version())
 	w.number("process_id", int64(os.Getpid()))
 	w.line("run_id", info.RunID)
-	w.number("tcp_port", int64(info.Port))
+	w.line("tcp_port", c.port())
 	w.number("server_time_usec", now.UnixMicro())
 	w.number("uptime_in_seconds", uptime)
 	w.number("uptime_in_days", uptime/(24*60*60))
@@ -238,7 +238,7 @@ func infoErrorStats(_ context.Context, c *Ctx, w *infoWriter) {
 	}
 }
 
-func infoCluster(_ context.Context, _ *Ctx, w *infoWriter) { w.number("cluster_enabled", 1) }
+func infoCluster(_ context.Context, c *Ctx, w *infoWriter) { w.flag("cluster_enabled", !c.single()) }
 
 func infoRing(_ context.Context, c *Ctx, w *infoWriter) {
 	r := c.Env.Cluster.Ring()

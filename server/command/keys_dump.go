@@ -1,6 +1,9 @@
 package command
 
 import (
+	"cmp"
+	"time"
+
 	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/resp"
@@ -19,17 +22,28 @@ func dumpCommands() []*Command {
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "restore", Arity: -4, Flags: Write | DenyOOM, Categories: CatDangerous, Since: "2.6.0", Complexity: "O(N) in the size of the value",
-			Summary: "Creates a key from a `DUMP` of kvstore, of Redis 7 or 8, or of Valkey. `IDLETIME` and `FREQ` have no effect.",
+			Summary: "Creates a key from a `DUMP` of kvstore, of Redis 6 to 8, or of Valkey. `IDLETIME` and `FREQ` have no effect.",
 			Args: []Arg{keyArg("key"), integerArg("ttl"), stringArg("serialized-value"),
 				tokenArg("replace", "REPLACE").since("3.0.0").optional(), tokenArg("absttl", "ABSTTL").since("5.0.0").optional(),
 				integerArg("seconds").after("IDLETIME").since("5.0.0").optional(), integerArg("frequency").after("FREQ").since("5.0.0").optional()},
-			Op: &op.Op{Name: "restore", Write: true, Run: runRestore},
+			Op: &op.Op{Name: "restore", Write: true, Run: runRestore}, Timeout: restoreTimeout,
 		}),
 	}
 	asking := *all[1]
 	asking.Name, asking.Since, asking.Flags = "restore-asking", "3.0.0", asking.Flags|Asking
 	asking.Summary = "Is `RESTORE` that is never redirected. Nodes of Redis Cluster send it in `MIGRATE`."
 	return append(all, &asking)
+}
+
+// restoreTimeout gives a payload the time that SADD would get for its bytes and elements.
+func restoreTimeout(c *Ctx, args [][]byte) time.Duration {
+	const few, perElement, perMiB = 1024, time.Second / 20_000, time.Second / 8
+	n := rdb.MaxElements(args[3])
+	if n <= few {
+		return 0
+	}
+	usual, _ := time.ParseDuration(c.ownSetting("replication.write_timeout"))
+	return min(usual+time.Duration(n)*perElement+time.Duration(len(args[3])>>20)*perMiB, 30*time.Minute)
 }
 
 var dumpErrors = map[error]string{
@@ -120,7 +134,7 @@ func runRestore(c *op.Call) {
 	var last []byte // the first pass checks the whole payload, because edits cannot be undone
 	switch t, err := rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) { last = e.Text }); {
 	case err != nil:
-		replyError(c, dumpErrors[err])
+		replyError(c, cmp.Or(dumpErrors[err], "ERR kvstore cannot hold "+err.Error()))
 		return
 	case deadline != 0 && deadline <= c.Now:
 		if c.Exists {

@@ -31,7 +31,7 @@ func (m *mover) swap(c *Ctx) {
 		}
 	}
 	switch {
-	case c.Env.Redirects:
+	case c.redirects():
 		c.Error("ERR SWAPDB is not allowed in cluster mode")
 	case min(dbs[0], dbs[1]) < 0 || max(dbs[0], dbs[1]) >= Databases:
 		c.Error(resp.ErrTextDBIndex)

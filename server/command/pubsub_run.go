@@ -102,7 +102,7 @@ func (s *Session) RefuseSubscriber(cmd *Command) []byte {
 // subscribed returns the names with subscribers. A node that redirects knows only its own, because
 // clients of Redis Cluster add up the answers of all nodes.
 func (c *Ctx) subscribed(kind pubsub.Kind) []string {
-	return c.Env.Broker.Hub.Names(kind, !c.Env.Redirects)
+	return c.Env.Broker.Hub.Names(kind, !c.redirects())
 }
 
 func listChannels(c *Ctx, kind pubsub.Kind) {
@@ -122,7 +122,7 @@ func countSubscribers(c *Ctx, kind pubsub.Kind) {
 	c.Array(2 * len(c.Args[2:]))
 	for _, name := range c.Args[2:] {
 		c.Bulk(name)
-		c.Int(int64(c.Env.Broker.Hub.Subscribers(kind, name, !c.Env.Redirects)))
+		c.Int(int64(c.Env.Broker.Hub.Subscribers(kind, name, !c.redirects())))
 	}
 }
 

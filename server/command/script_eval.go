@@ -82,7 +82,7 @@ func scriptByDigest(c *Ctx) (script *lua.Script) {
 func runScript(c *Ctx, script *lua.Script, in lua.Input, readOnly bool) {
 	switch {
 	case script == nil:
-	case script.NoCluster && c.Env.Redirects:
+	case script.NoCluster && c.redirects():
 		c.Error("ERR Can not run script on cluster, 'no-cluster' flag is set.")
 	case readOnly && script.Shebang && !script.NoWrites:
 		c.Error("ERR Can not execute a script with write flag using *_ro command.")

@@ -42,6 +42,8 @@ type Session struct {
 	ReadOnly      bool         // set by READONLY, which has no effect
 	Asking        bool         // set by ASKING: the next command with keys is not redirected
 	Exports       bool         // set by REPLCONF rdb-only: SYNC returns a file
+	TakesMarks    bool         // set by REPLCONF capa eof: that file may end with a mark, instead of following its length
+	Single        bool         // the client has come through server.listen_single
 	Monitors      bool         // set by MONITOR: the client receives all commands
 	Push          *push.Client // subscriptions and tracking; nil inside a script
 	Caching       bool         // set by CLIENT CACHING, for the next command

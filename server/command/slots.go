@@ -8,7 +8,7 @@ import "kvstore/cluster/ring"
 // If nodes redirect clients, the behaviour is that of Redis Cluster: each node answers for the
 // slots whose master it is in CLUSTER SLOTS. Clients then ask all masters and combine the results.
 func (c *Ctx) slots() []ring.SlotRange {
-	if !c.Env.Redirects {
+	if !c.redirects() {
 		return ring.AllSlots()
 	}
 	for _, n := range c.clusterView().nodes {

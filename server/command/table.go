@@ -56,9 +56,9 @@ func NewTable() *Table { return newTable(families()) }
 func newTable(commands []*Command) *Table {
 	t := &Table{sorted: commands}
 	slices.SortFunc(t.sorted, func(a, b *Command) int { return strings.Compare(a.Name, b.Name) })
-	// At most a quarter of the slots is used, so most lookups need one probe.
+	// At most an eighth of the slots is used, so most lookups need one probe.
 	size := 4
-	for size < 4*len(commands) {
+	for size < 8*len(commands) {
 		size *= 2
 	}
 	t.buckets, t.mask = make([]*Command, size), uint32(size-1)

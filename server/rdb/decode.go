@@ -8,46 +8,112 @@ import (
 	"strconv"
 )
 
-// The errors of Decode.
+// The errors of Decode. The last four name values that are well formed, but that kvstore cannot hold.
 var (
 	ErrChecksum = errors.New("wrong checksum")
 	ErrFormat   = errors.New("malformed value, or an unknown encoding")
 	ErrTooLarge = errors.New("the value is too large")
+
+	ErrStream         = errors.New("streams")
+	ErrArray          = errors.New("arrays")
+	ErrModule         = errors.New("values of modules")
+	ErrFieldDeadlines = errors.New("hashes with expiring fields")
 )
 
 // Element is a string, an item or a member, with the value of a field or the score of a member.
 type Element struct {
 	Text, Value []byte
 	Score       float64
+	Deadline    int64 // of a field, in Unix milliseconds, or 0
+}
+
+// Unsupported returns why kvstore cannot hold a value, or nil. It is the only place that knows.
+func Unsupported(t Type, fieldDeadlines bool) error {
+	switch {
+	case t == Stream:
+		return ErrStream
+	case t == Array:
+		return ErrArray
+	case t == Module:
+		return ErrModule
+	case fieldDeadlines:
+		return ErrFieldDeadlines
+	}
+	return nil
 }
 
 // Decode calls fn for each element of a payload, and returns its plain type. A string is one element.
 // limit bounds the bytes that it decompresses. It may fail after calls of fn.
 func Decode(payload []byte, limit int, fn func(Element)) (Type, error) {
 	end := len(payload) - trailerSize
-	if end < 1 || checksum(payload[:end+2]) != binary.LittleEndian.Uint64(payload[end+2:]) {
+	if end < 1 || checksum(0, payload[:end+2]) != binary.LittleEndian.Uint64(payload[end+2:]) {
 		return 0, ErrChecksum
 	}
 	d := decoder{reader: reader{rest: payload[1:end]}, limit: limit, fn: fn, names: map[string]bool{}}
-	t := d.value(Type(payload[0]))
-	d.require(d.elements > 0 && len(d.rest) == 0)
-	return t, d.err
+	t, known := TypeOf(payload)
+	if !known {
+		return 0, ErrFormat
+	}
+	d.value(payloadEncoding(payload))
+	unsupported := Unsupported(t, d.fieldDeadlines)
+	d.require((d.elements > 0 || unsupported != nil) && len(d.rest) == 0)
+	return t, cmp.Or(d.err, unsupported)
+}
+
+// TypeOf returns the plain type of a payload.
+func TypeOf(payload []byte) (_ Type, known bool) {
+	if len(payload) <= trailerSize {
+		return 0, false
+	}
+	return payloadEncoding(payload).plain()
+}
+
+func payloadEncoding(payload []byte) Type {
+	return encodingOf(payload[0], binary.LittleEndian.Uint16(payload[len(payload)-trailerSize:]) >= valkeyVersion)
+}
+
+// MaxElements returns an upper bound of the elements that a payload has, without decoding it.
+func MaxElements(payload []byte) int {
+	if _, known := TypeOf(payload); !known {
+		return 0
+	}
+	switch r := (reader{rest: payload[1:]}); Type(payload[0]) {
+	case String:
+		return 1
+	case List, Set, Hash, SortedSet:
+		return int(min(r.length(), uint64(len(payload))))
+	}
+	const densest = 44 // elements for each byte: two bytes each, compressed 88 times
+	d := decoder{reader: reader{rest: payload[1:]}, fn: func(Element) {}, sizeOnly: true}
+	d.value(payloadEncoding(payload))
+	return min(d.elements, densest*len(payload))
 }
 
 // reader reads bytes. After an error it returns zeros.
 type reader struct {
 	rest []byte
 	err  error
+	file *window // has the bytes behind rest; nil if there are none
 }
 
 func (r *reader) require(ok bool) bool {
 	if !ok {
-		r.rest, r.err = nil, cmp.Or(r.err, ErrFormat)
+		r.fail(ErrFormat)
 	}
 	return r.err == nil
 }
 
+func (r *reader) fail(err error) {
+	if r.err == nil && r.file != nil {
+		r.file.failedAt = r.offset()
+	}
+	r.rest, r.err = nil, cmp.Or(r.err, err)
+}
+
 func (r *reader) take(n uint64) (b []byte) {
+	if n > uint64(len(r.rest)) && r.file != nil && r.err == nil {
+		r.refill(n)
+	}
 	if r.require(n <= uint64(len(r.rest))) {
 		b, r.rest = r.rest[:n], r.rest[n:]
 	}
@@ -83,60 +149,104 @@ func (r *reader) lengthFrom(first uint64) (n uint64) {
 	return n
 }
 
+// count yields once for each item of a length that it reads. It ends at an error.
+func (r *reader) count(yield func() bool) {
+	for n := r.length(); n > 0 && r.err == nil && yield(); n-- {
+	}
+}
+
 type decoder struct {
 	reader
-	limit    int
-	fn       func(Element)
-	elements int
-	names    map[string]bool
+	limit          int
+	fn             func(Element)
+	elements       int
+	fieldDeadlines bool
+	names          map[string]bool // nil: names may repeat
+	sizeOnly       bool            // estimate the elements of compact encodings, and do not read them
 }
 
 // emit passes on an element of a value of type t. Only a list may have an element twice.
 func (d *decoder) emit(t Type, e Element) {
-	if t != String && t != List {
+	if d.names != nil && t != String && t != List {
 		d.require(!d.names[string(e.Text)])
 		d.names[string(e.Text)] = true
 	}
+	d.fieldDeadlines = d.fieldDeadlines || e.Deadline != 0
 	if d.elements++; d.require(!math.IsNaN(e.Score)) {
 		d.fn(e)
 	}
 }
 
-func (d *decoder) value(t Type) Type {
-	switch t {
+func (d *decoder) value(encoding Type) {
+	switch t, _ := encoding.plain(); encoding {
 	case String:
 		d.emit(t, Element{Text: d.text()})
-	case List, Set, Hash, SortedSet:
-		for n := d.length(); n > 0 && d.err == nil; n-- {
-			e := Element{Text: d.text()}
-			switch t {
-			case Hash:
-				e.Value = d.text()
-			case SortedSet:
-				e.Score = math.Float64frombits(d.unsigned(8))
+	case List, Set, Hash, SortedSet, textSortedSet, valkeyExpiringHash:
+		for range d.count {
+			d.emit(t, d.element(encoding))
+		}
+	case expiringHash:
+		first := int64(d.unsigned(8))
+		for range d.count {
+			after := int64(d.length())
+			e := d.element(Hash)
+			if after != 0 {
+				e.Deadline = first + after - 1
 			}
 			d.emit(t, e)
 		}
 	case packedList:
 		const plainNode, packedNode = 1, 2
-		for n := d.length(); n > 0 && d.err == nil; n-- {
+		for range d.count {
 			if node := d.length(); node == plainNode {
 				d.value(String)
 			} else if d.require(node == packedNode) {
-				d.listpack(List)
+				d.listpack(packedList)
 			}
 		}
-		return List
+	case zippedLists:
+		for range d.count {
+			d.ziplist(t)
+		}
+	case zippedList, zippedSortedSet, zippedHash:
+		d.ziplist(t)
 	case setOfIntegers:
-		return d.integers()
-	case packedSet:
-		return d.listpack(Set)
-	case packedHash:
-		return d.listpack(Hash)
-	case packedSortedSet:
-		return d.listpack(SortedSet)
+		d.integers()
+	case packedExpiringHash:
+		d.take(8)
+		d.listpack(encoding)
+	case packedSet, packedHash, packedSortedSet:
+		d.listpack(encoding)
+	default:
+		d.skip(encoding)
 	}
-	return t
+}
+
+// element reads an element of a collection that is not compact.
+func (d *decoder) element(encoding Type) Element {
+	e := Element{Text: d.text()}
+	switch encoding {
+	case Hash:
+		e.Value = d.text()
+	case valkeyExpiringHash:
+		e.Value, e.Deadline = d.text(), max(0, int64(d.unsigned(8)))
+	case SortedSet:
+		e.Score = math.Float64frombits(d.unsigned(8))
+	case textSortedSet:
+		const infinity, minusInfinity = 254, 255
+		if n := d.unsigned(1); n == infinity || n == minusInfinity {
+			e.Score = math.Inf(int(infinity) - int(n))
+		} else {
+			e.Score = d.score(d.take(n))
+		}
+	}
+	return e
+}
+
+func (r *reader) score(text []byte) float64 {
+	score, err := strconv.ParseFloat(string(text), 64)
+	r.require(err == nil)
+	return score
 }
 
 func (d *decoder) text() []byte {
@@ -154,11 +264,16 @@ func (d *decoder) text() []byte {
 
 // decompress reads LZF: runs of literal bytes, and references to earlier output.
 func (d *decoder) decompress(in reader, size uint64) (out []byte) {
-	if size > uint64(d.limit) {
-		d.err = cmp.Or(d.err, ErrTooLarge)
+	switch {
+	case d.sizeOnly:
+		d.elements += int(min(size/2, math.MaxInt32))
 		return nil
+	case size > uint64(d.limit):
+		d.fail(ErrTooLarge)
+		return nil
+	case d.file == nil: // a file has no limit but that of each string
+		d.limit -= int(size)
 	}
-	d.limit -= int(size)
 	for len(in.rest) > 0 && len(out) <= int(size) {
 		control := in.unsigned(1)
 		n := control >> 5
@@ -177,79 +292,4 @@ func (d *decoder) decompress(in reader, size uint64) (out []byte) {
 	}
 	d.require(in.err == nil && len(out) == int(size))
 	return out
-}
-
-func (d *decoder) integers() Type {
-	in := reader{rest: d.text()}
-	width, n := in.unsigned(4), in.unsigned(4)
-	if d.require((width == 2 || width == 4 || width == 8) && width*n == uint64(len(in.rest))) {
-		for range n {
-			d.emit(Set, Element{Text: in.integer(width)})
-		}
-	}
-	return Set
-}
-
-// listpack reads the size in bytes, the number of entries, the entries and an end mark.
-func (d *decoder) listpack(t Type) Type {
-	const uncounted = math.MaxUint16
-	in := reader{rest: d.text()}
-	size := uint64(len(in.rest))
-	in.require(in.unsigned(4) == size)
-	count, entries := in.unsigned(2), uint64(0)
-	next := func() []byte {
-		entries++
-		return in.entry()
-	}
-	for len(in.rest) > 1 {
-		e := Element{Text: next()}
-		switch t {
-		case Hash:
-			e.Value = next()
-		case SortedSet:
-			var err error
-			e.Score, err = strconv.ParseFloat(string(next()), 64)
-			in.require(err == nil)
-		}
-		d.emit(t, e)
-	}
-	d.require(string(in.rest) == "\xff" && (count == entries || count == uncounted))
-	return t
-}
-
-// entry reads an entry of a listpack. The leading ones of its first byte tell its form.
-func (r *reader) entry() (text []byte) {
-	before := len(r.rest)
-	switch first := r.unsigned(1); {
-	case first < 0x80:
-		text = digits(first, 8)
-	case first < 0xc0:
-		text = r.take(first % 64)
-	case first < 0xe0:
-		text = digits(first<<8|r.unsigned(1), 13)
-	case first < 0xf0:
-		text = r.take(first%16<<8 | r.unsigned(1))
-	case first == 0xf0:
-		text = r.take(r.unsigned(4))
-	case r.require(first <= 0xf4):
-		text = r.integer([...]uint64{2, 3, 4, 8}[first-0xf1])
-	}
-	r.backLength(uint64(before - len(r.rest)))
-	return text
-}
-
-// backLength reads the size that ends an entry, in groups of seven bits. All groups but the first
-// have the top bit. Redis 7 puts a group of zeros before 2^14-1, 2^21-1 and 2^28-1. Redis 8.8 and
-// Valkey 9.1 do not.
-func (r *reader) backLength(size uint64) {
-	n := r.unsigned(1)
-	r.require(n < 0x80 && (n > 0 || size == 1<<14-1 || size == 1<<21-1 || size == 1<<28-1))
-	for range 4 {
-		if n < size {
-			group := r.unsigned(1)
-			r.require(group >= 0x80)
-			n = n<<7 | group&0x7f
-		}
-	}
-	r.require(n == size)
 }

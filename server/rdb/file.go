@@ -7,9 +7,17 @@ import (
 
 // The records of a file besides keys, which begin with their Type.
 const (
-	recordDeadline = 0xfc
-	recordDatabase = 0xfe
-	recordEnd      = 0xff
+	recordSlot      = 0xf4
+	recordLibrary   = 0xf5
+	recordModule    = 0xf7
+	recordIdle      = 0xf8
+	recordFrequency = 0xf9
+	recordProperty  = 0xfa
+	recordSizes     = 0xfb
+	recordDeadline  = 0xfc
+	recordSeconds   = 0xfd
+	recordDatabase  = 0xfe
+	recordEnd       = 0xff
 )
 
 // BeginFile returns the beginning of a file that Redis can load.
@@ -28,5 +36,26 @@ func AppendKey(file []byte, t Type, key []byte, deadline int64) []byte {
 	return AppendString(append(file, byte(t)), key)
 }
 
-// EndFile completes a file.
-func EndFile(file []byte) []byte { return appendChecksum(append(file, recordEnd)) }
+// PeekKey returns the arguments of the AppendKey with which a record begins.
+func PeekKey(record []byte) (t Type, deadline int64) {
+	r := reader{rest: record}
+	if t = Type(r.unsigned(1)); t == recordDeadline {
+		deadline, t = int64(r.unsigned(8)), Type(r.unsigned(1))
+	}
+	return t, deadline
+}
+
+// AppendLibrary appends the code of a library of functions. Redis 6 loads no file that has one.
+func AppendLibrary(file, code []byte) []byte { return AppendString(append(file, recordLibrary), code) }
+
+// Output keeps the checksum of a file that is written in parts.
+type Output struct{ sum uint64 }
+
+// Add counts the next part of the file.
+func (o *Output) Add(part []byte) { o.sum = checksum(o.sum, part) }
+
+// End appends the end of the file to its last part, which Add has not counted.
+func (o *Output) End(part []byte) []byte {
+	part = append(part, recordEnd)
+	return binary.LittleEndian.AppendUint64(part, checksum(o.sum, part))
+}

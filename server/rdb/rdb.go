@@ -3,13 +3,12 @@
 //	type ‖ value ‖ version, 2 bytes ‖ CRC-64 of all that, 8 bytes
 //
 // It writes the plain encodings, which Redis reads since version 5. It also reads the compact
-// encodings of Redis 7 and 8 and of Valkey: listpacks, sets of integers, and compressed strings. Each
-// count and length must agree with the data. The ziplists of older versions, streams, and hashes with
-// expiring fields are ErrFormat.
+// encodings of Redis 6 to 8 and of Valkey: listpacks, ziplists, sets of integers, and compressed strings.
+// Each count and length must agree with the data. It reads past the values that Unsupported names.
 //
-// It also writes files with many keys, which Redis loads at its start.
+// A File reads a file with many keys, with little memory. An Output writes one that Redis can load.
 //
-// All functions are pure, and accept any input.
+// All functions accept any input.
 package rdb
 
 import (
@@ -19,7 +18,7 @@ import (
 )
 
 // Type is the first byte of a value.
-type Type byte
+type Type uint16
 
 // The plain encodings. A collection is a length and its elements.
 const (
@@ -30,17 +29,69 @@ const (
 	SortedSet Type = 5 // of strings with scores
 )
 
-// The compact encodings.
+// The types whose elements the package does not decode.
 const (
+	Module Type = 7
+	Stream Type = 15
+	Array  Type = 28
+)
+
+// The other encodings.
+const (
+	textSortedSet   Type = 3
+	zippedList      Type = 10
 	setOfIntegers   Type = 11
+	zippedSortedSet Type = 12
+	zippedHash      Type = 13
+	zippedLists     Type = 14
 	packedHash      Type = 16
 	packedSortedSet Type = 17
 	packedList      Type = 18
+	stream2         Type = 19
 	packedSet       Type = 20
+	stream3         Type = 21 // the last number on which Redis and Valkey agree
+
+	expiringHash       Type = 24
+	packedExpiringHash Type = 25
+	stream4            Type = 26
+	stream5            Type = 27
+
+	ofValkey           Type = 0x100
+	valkeyExpiringHash      = ofValkey | 22
 )
 
+// encodingOf returns the encoding that a byte means for Redis or for Valkey.
+func encodingOf(b byte, valkey bool) Type {
+	if valkey && Type(b) > stream3 {
+		return ofValkey | Type(b)
+	}
+	return Type(b)
+}
+
+// plain returns the type of the values in an encoding.
+func (t Type) plain() (_ Type, known bool) {
+	switch t {
+	case String, Module, Array:
+		return t, true
+	case List, zippedList, zippedLists, packedList:
+		return List, true
+	case Set, setOfIntegers, packedSet:
+		return Set, true
+	case Hash, zippedHash, packedHash, expiringHash, packedExpiringHash, valkeyExpiringHash:
+		return Hash, true
+	case SortedSet, textSortedSet, zippedSortedSet, packedSortedSet:
+		return SortedSet, true
+	case Stream, stream2, stream3, stream4, stream5:
+		return Stream, true
+	}
+	return 0, false
+}
+
 const (
-	version     = 9
+	version       = 9  // that the package writes
+	redisVersion  = 14 // the newest that it knows
+	valkeyVersion = 80 // the first of Valkey's own, and the newest that it knows
+
 	trailerSize = 2 + 8
 
 	// The first byte of a length. Below length14 it is the length.
@@ -52,7 +103,7 @@ const (
 var jones = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
 // checksum is the CRC of Redis. Unlike that of package crc64, it inverts neither its start nor its end.
-func checksum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, jones, b) }
+func checksum(sum uint64, b []byte) uint64 { return ^crc64.Update(^sum, jones, b) }
 
 // AppendLength appends the number of elements of a collection.
 func AppendLength(b []byte, n int) []byte {
@@ -78,4 +129,4 @@ func AppendScore(b []byte, score float64) []byte {
 // Seal completes a payload that has its type and its value.
 func Seal(b []byte) []byte { return appendChecksum(binary.LittleEndian.AppendUint16(b, version)) }
 
-func appendChecksum(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, checksum(b)) }
+func appendChecksum(b []byte) []byte { return binary.LittleEndian.AppendUint64(b, checksum(0, b)) }

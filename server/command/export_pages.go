@@ -1,0 +1,247 @@
+package command
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/collection"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/resp"
+	"kvstore/server/rdb"
+	"kvstore/storage/pieces"
+)
+
+const (
+	// exportReads is the number of keys that SYNC reads at the same time.
+	exportReads = 16
+	// exportPage is the size from which a part of the file is sent, and above which a collection is read in pages.
+	exportPage = 1 << 20
+	// A read that fails is repeated for ten seconds, because no error can follow a part of the file.
+	exportAttempts, exportPause = 40, 250 * time.Millisecond
+)
+
+// wholeReads has the command that returns all elements of each type in pages, and what follows its key.
+var wholeReads = map[op.Type][]string{
+	op.Hash: {"hgetall"}, op.Set: {"smembers"}, op.List: {"lrange", "0", "-1"}, op.SortedSet: {"zrange", "0", "-1", "withscores"},
+}
+
+// exportFile writes all keys as an RDB file, part by part.
+type exportFile struct {
+	c     *Ctx // with a session of its own
+	read  *op.Op
+	slots []ring.SlotRange
+	send  func(part []byte) error
+	sum   rdb.Output
+	part  []byte
+}
+
+// write sends all parts but the last one, which it returns.
+func (f *exportFile) write(ctx context.Context) ([]byte, error) {
+	f.part = rdb.BeginFile()
+	for db := range uint8(Databases) {
+		f.part = rdb.AppendDatabase(f.part, int(db))
+		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.c.levels()}); ; {
+			var page ScanPage
+			err := persist(ctx, func() (err error) {
+				page, err = f.c.Env.Cluster.Scan(ctx, q)
+				return err
+			})
+			for keys := range slices.Chunk(page.Keys, exportReads) {
+				if err == nil {
+					err = f.writeKeys(ctx, db, keys)
+				}
+			}
+			if err != nil {
+				return nil, err
+			}
+			if q.Cursor = page.Cursor; q.Cursor == 0 {
+				break
+			}
+		}
+	}
+	return f.sum.End(f.part), nil
+}
+
+// persist repeats a read while it fails.
+func persist(ctx context.Context, read func() error) error {
+	for attempt := 1; ; attempt++ {
+		err := read()
+		if err == nil || attempt == exportAttempts {
+			return err
+		}
+		select {
+		case <-time.After(exportPause):
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+func (f *exportFile) flush() error {
+	if len(f.part) < exportPage {
+		return nil
+	}
+	part := f.part
+	f.sum.Add(part)
+	f.part = nil
+	return f.send(part)
+}
+
+func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) error {
+	var records [exportReads][]byte
+	var errs [exportReads]error
+	var wg sync.WaitGroup
+	for i, key := range keys {
+		wg.Go(func() {
+			errs[i] = persist(ctx, func() (err error) {
+				records[i], err = f.c.Do(ctx, f.read, db, key, key, nil)
+				return err
+			})
+		})
+	}
+	wg.Wait()
+	for i, key := range keys {
+		err := errs[i]
+		if t, deadline := rdb.PeekKey(records[i]); err == nil && t != rdb.String && len(records[i]) > exportPage {
+			err = f.writeLarge(ctx, db, key, findType(func(v valueType) bool { return v.dump == t }), deadline)
+		} else {
+			f.part = pieces.Append(f.part, records[i])
+		}
+		if err = errors.Join(err, f.flush()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeLarge converts the pages of a reply, which come from one snapshot of the collection.
+func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, kind op.Type, deadline int64) error {
+	t, words := typeOf(kind), wholeReads[kind]
+	args := [][]byte{[]byte(words[0]), key}
+	for _, word := range words[1:] {
+		args = append(args, []byte(word))
+	}
+	var r *coordinator.Request
+	if err := persist(ctx, func() error {
+		r = &coordinator.Request{Op: f.c.Env.Table.Lookup(args[0]).Op, DB: db, Key: key, Args: args, Proto: 2, Levels: f.c.levels(), Paged: true}
+		return f.c.Env.Cluster.Do(ctx, r)
+	}); err != nil {
+		return err
+	}
+	in := pagedReply{ctx: ctx, rest: r.Out, more: r.More}
+	defer in.close()
+	if bytes.HasPrefix(r.Out, []byte("-WRONGTYPE")) { // it was replaced meanwhile
+		return f.writeKeys(ctx, db, [][]byte{key})
+	}
+	n, pairs := in.length('*'), t.named && (t.valued || t.scored)
+	if pairs {
+		n /= 2
+	}
+	if n > 0 {
+		f.part = rdb.AppendLength(rdb.AppendKey(f.part, t.dump, key, deadline), n)
+	}
+	for ; n > 0 && in.err == nil; n-- {
+		e := collection.Element{Name: in.bulk()}
+		if e.Value = e.Name; pairs {
+			e.Value = in.bulk()
+		}
+		if t.scored {
+			e.Score, _ = resp.ParseDouble(e.Value)
+		}
+		f.part = t.appendDumped(f.part, e)
+		if err := f.flush(); err != nil {
+			return err
+		}
+	}
+	return in.err
+}
+
+// pagedReply reads an array of strings. No string spans two pages.
+type pagedReply struct {
+	ctx  context.Context
+	rest []byte
+	more op.Pages
+	err  error
+}
+
+func (p *pagedReply) close() {
+	if p.more != nil {
+		p.more.Close()
+	}
+}
+
+func (p *pagedReply) length(kind byte) int {
+	for last := false; len(p.rest) == 0 && p.more != nil && p.err == nil; {
+		if p.rest, last, p.err = p.more.Next(p.ctx); last {
+			p.more = nil
+		}
+	}
+	line, rest, _ := bytes.Cut(p.rest, []byte("\r\n"))
+	n, ok := resp.ParseInt64(bytes.TrimPrefix(line, []byte{kind}))
+	if p.err == nil && (!ok || n < 0 || kind == '$' && n+2 > int64(len(rest))) {
+		p.err = fmt.Errorf("unexpected reply %.80q", line)
+	}
+	if p.rest = rest; p.err != nil {
+		return 0
+	}
+	return int(n)
+}
+
+func (p *pagedReply) bulk() (b []byte) {
+	if n := p.length('$'); p.err == nil {
+		b, p.rest = p.rest[:n], p.rest[n+2:]
+	}
+	return b
+}
+
+// exportPages is a file whose parts are made as the client takes them. Its goroutine begins with the first
+// call of Next, and ends with the file, with Close or with the context of that call.
+type exportPages struct {
+	file   *exportFile
+	mark   []byte // follows the file
+	begin  sync.Once
+	parts  chan exportPart
+	closed context.Context
+	stop   context.CancelFunc
+}
+
+type exportPart struct {
+	bytes []byte
+	last  bool
+	err   error
+}
+
+func (p *exportPages) Next(ctx context.Context) (page []byte, last bool, err error) {
+	p.begin.Do(func() { go p.produce(context.AfterFunc(ctx, p.stop)) })
+	select {
+	case part := <-p.parts:
+		return part.bytes, part.last, part.err
+	case <-p.closed.Done():
+		return nil, false, p.closed.Err()
+	}
+}
+
+func (p *exportPages) produce(forget func() bool) {
+	defer p.stop()
+	defer forget()
+	offer := func(part exportPart) error {
+		select {
+		case p.parts <- part:
+			return nil
+		case <-p.closed.Done():
+			return p.closed.Err()
+		}
+	}
+	p.file.send = func(part []byte) error { return offer(exportPart{bytes: part}) }
+	end, err := p.file.write(p.closed)
+	_ = offer(exportPart{append(end, p.mark...), err == nil, err}) // nobody waits any more
+}
+
+func (p *exportPages) Close() { p.stop() }
