@@ -73,7 +73,8 @@ type Node struct {
 	reporter *reporter
 	weight   *autoWeight
 	backups  *backups
-	vitals   atomic.Pointer[func() ([]byte, error)] // see ReportVitals
+	greeted  atomic.Pointer[func([]byte) ([]byte, error)] // see AnswerGreetings
+	vitals   atomic.Pointer[func() ([]byte, error)]       // see ReportVitals
 
 	shutdown sync.Once
 

@@ -257,6 +257,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.scripts.set = make(chan struct{})
 	n.calls.Handle(call.Scripts, n.scripts.serve)
 	n.calls.Handle(call.Vitals, n.serveVitals)
+	n.calls.Handle(call.Greet, n.serveGreeting)
 	n.calls.Handle(call.Parting, func(_ context.Context, from ring.NodeID, _ []byte) ([]byte, error) {
 		n.reach.Observe(from, membership.Parting)
 		return nil, nil

@@ -62,6 +62,8 @@ const (
 	Elements Method = 42
 	// Query runs a read of a large collection; see package coordinator.
 	Query Method = 43
+	// Greet carries a greeting of package server/sentinel, and so does its answer.
+	Greet Method = 90
 	// Vitals asks for the figures that the console shows; the answer is that of package console.
 	Vitals Method = 55
 	// Users carries a message of package registry.

@@ -12,6 +12,7 @@ import "fmt"
 // cluster.
 //
 // New in 9:
+//   - The call Greet.
 //   - The operation drop-expired, and the mark of requests for elements that a write waits for.
 //   - Branches of a transaction hold their keyspace events, and report them on request.
 //   - The operation move-announce, and times in the marks of WATCH.
