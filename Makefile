@@ -12,7 +12,7 @@ ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build package test test-packages race sim replay chaos fuzz lint bench bench-once profile cover check help
+.PHONY: build package test test-packages test-moving race sim replay chaos fuzz lint bench bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
@@ -27,6 +27,10 @@ test: ## run all tests, real clients too; installs what they need and is missing
 test-packages: ## install and use the packages of this machine's architecture; needs Debian, and root or sudo
 	tests/install
 	tests/packages/run
+
+test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1 too, and large data; needs micromamba
+	tests/install
+	servers=$$(tests/moving/servers); go test ./tests/moving -count=1 -timeout 0 -large -servers="$$servers"
 
 # Long tests that the race detector leaves out: each runs one goroutine, or code that other tests run with more of
 # them. `make test` runs them.
@@ -65,6 +69,10 @@ lint: ## gofmt, vet, modernizers, staticcheck, govulncheck
 bench: ## compare with redis-server, side by side, and print the table
 	tests/install
 	go run ./benchmarks
+
+bench-moving: ## print the time of an import beside redis-cli --pipe, and the lag of a live move
+	tests/install
+	go test ./tests/moving -run '^$$' -bench . -benchtime 1x -count 3
 
 bench-once: ## run each Go benchmark of PACKAGES=./... once, to see that it works
 	go test -run '^$$' -bench . -benchtime 1x $(PACKAGES)

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"net"
 
 	"kvstore/resp/listen"
@@ -18,7 +19,7 @@ type Addresses struct {
 func (c *Config) Announced(machine func() string) Addresses {
 	rpc := newEndpoint(c.Cluster.AnnounceRPC, c.Cluster.RPC)
 	gossip := newEndpoint(c.Cluster.AnnounceGossip, c.Cluster.Gossip)
-	client := newEndpoint(c.Server.Announce, c.Server.Listen)
+	client := newEndpoint(c.Server.Announce, cmp.Or(c.Server.Listen, ":0"))
 	if rpc.host == "" {
 		rpc.host = gossip.host
 	}
@@ -26,6 +27,18 @@ func (c *Config) Announced(machine func() string) Addresses {
 		rpc.host = machine()
 	}
 	return Addresses{Client: client.address(rpc.host), Gossip: gossip.address(rpc.host), RPC: rpc.address("")}
+}
+
+// AnnouncedSentinel returns the address of sentinel.listen, and the one that it names as a master. client is
+// that of Announced.
+func (c *Config) AnnouncedSentinel(client string) (sentinel, master string) {
+	clientHost, _, _ := net.SplitHostPort(client)
+	host, port := splitAnnounced(c.Server.Announce)
+	sentinel, master = newEndpoint(host, c.Sentinel.Listen).address(clientHost), client
+	if c.Server.ListenSingle != "" && (port == "" || c.Server.Routing == "redirect") { // behind NAT only the announced port is known
+		master = newEndpoint(host, c.Server.ListenSingle).address(clientHost)
+	}
+	return sentinel, master
 }
 
 // endpoint is the announced address of a listener. host is empty if no setting specifies one.

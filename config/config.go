@@ -1,6 +1,7 @@
 package config
 
 import (
+	"io/fs"
 	"net/netip"
 	"time"
 )
@@ -23,15 +24,21 @@ type DCReplicas struct {
 // the same name.
 type Config struct {
 	Server struct {
-		Listen       string
-		Announce     string
-		Requirepass  string
-		Routing      string
-		Maxclients   int
-		Timeout      time.Duration
-		DrainTimeout time.Duration
-		MaxValue     ByteSize
-		OutputLimit  ByteSize
+		Listen         string
+		ListenSingle   string
+		Appear         string
+		Unixsocket     string
+		UnixsocketMode fs.FileMode
+		IPVersion      string
+		Users          string
+		Announce       string
+		Requirepass    string
+		Routing        string
+		Maxclients     int
+		Timeout        time.Duration
+		DrainTimeout   time.Duration
+		MaxValue       ByteSize
+		OutputLimit    ByteSize
 
 		SubscriberLimit      ByteSize
 		NotifyKeyspaceEvents string
@@ -46,6 +53,10 @@ type Config struct {
 
 		RequirepassSecond, RequirepassFile string
 		ProtectedMode                      string
+	}
+	Sentinel struct {
+		Listen, Requirepass string
+		Names               []string
 	}
 	Node struct {
 		Name, DC, Rack string
@@ -106,6 +117,7 @@ type Config struct {
 
 	// origins maps each key that is not at its default to the place where it was set.
 	origins map[string]string
+	redis   Redis // of a node that has directives of Redis
 }
 
 // Default returns the default configuration.

@@ -20,6 +20,12 @@
 // Other packages subscribe to changes of a setting. Code that reads files named by settings can
 // reject a change, and reads the files again on Reload; see [Live.Prepare].
 //
+// # Directives of Redis
+//
+// [ReadRedis] and [RedisFlags] read a redis.conf and the flags of redis-server. [FromRedis] turns them
+// into settings by the tables of redis_table.go. A directive is translated, ignored or refused, and one
+// that restricts access is never ignored.
+//
 // # Units
 //
 // A size ([ByteSize]) is a whole number with the unit B, KiB, MiB, GiB or TiB (powers of 1024) or

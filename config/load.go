@@ -103,7 +103,8 @@ func (c *Config) validate() Errors {
 	if after := c.Cluster.RemoveAfter; after > 0 && after < time.Second {
 		refuse("cluster.remove_after", "shorter than a restart", "0, or at least 1s")
 	}
-	listeners := []string{"server.listen", "cluster.gossip", "cluster.rpc", "admin.listen"}
+	c.validateClients(refuse)
+	listeners := Listeners()
 	for i, key := range listeners {
 		for _, earlier := range listeners[:i] {
 			if overlap(listen.Split(c.Text(key)), listen.Split(c.Text(earlier))) {
@@ -112,6 +113,30 @@ func (c *Config) validate() Errors {
 		}
 	}
 	return mistakes
+}
+
+// Listeners returns the keys of the settings that are TCP addresses to listen on.
+func Listeners() []string {
+	return []string{"server.listen", "server.listen_single", "sentinel.listen", "cluster.gossip", "cluster.rpc", "admin.listen"}
+}
+
+// validateClients checks that each kind of client has an address that serves it.
+func (c *Config) validateClients(refuse func(key, problem, allowed string)) {
+	redirects, single := c.Server.Routing == "redirect", c.Server.Appear == "single"
+	if c.Server.Listen == "" && (c.Server.Unixsocket == "" || redirects || c.Sentinel.Listen != "") {
+		refuse("server.listen", "not HOST:PORT", "HOST:PORT, or empty if all clients use server.unixsocket")
+	}
+	if redirects && single {
+		refuse("server.routing", "a single Redis does not redirect", "proxy, or server.appear = cluster with server.listen_single")
+	}
+	if redirects && c.Sentinel.Listen != "" && c.Server.ListenSingle == "" {
+		refuse("sentinel.listen", "clients of Sentinel do not follow redirects", "together with server.listen_single, or with server.routing = proxy")
+	}
+	for _, addr := range listen.Split(c.Server.ListenSingle) {
+		if all := listen.Split(c.Server.Listen + "," + addr); len(all) <= len(listen.Split(c.Server.Listen)) {
+			refuse("server.listen_single", "a wildcard address has the same port", "a port of its own")
+		}
+	}
 }
 
 // overlap reports whether two lists of listen addresses have an element in common.

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf16"
 
 	"github.com/BurntSushi/toml"
 )
@@ -27,6 +28,15 @@ type Setting struct {
 
 // ReadFile reads settings from a TOML file.
 func ReadFile(name string) ([]Setting, error) {
+	text, err := readText(name)
+	if err != nil {
+		return nil, err
+	}
+	return FromTOML(name, text)
+}
+
+// readText reads a configuration file without its byte order mark.
+func readText(name string) (string, error) {
 	info, err := os.Stat(name)
 	if err == nil && info.Size() > maxFileSize {
 		err = fmt.Errorf("%s is larger than %v", name, ByteSize(maxFileSize))
@@ -36,9 +46,16 @@ func ReadFile(name string) ([]Setting, error) {
 		data, err = os.ReadFile(name)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the configuration: %w", err)
+		return "", fmt.Errorf("read the configuration: %w", err)
 	}
-	return FromTOML(name, string(data))
+	if len(data) < 2 || data[0]^data[1] != 1 || data[0] < 0xfe {
+		return strings.TrimPrefix(string(data), "\ufeff"), nil
+	}
+	var units []uint16 // UTF-16, as editors of Windows save it
+	for first, rest := data[0]&1, data[2:]; len(rest) >= 2; rest = rest[2:] {
+		units = append(units, uint16(rest[first])<<8|uint16(rest[1-first]))
+	}
+	return string(utf16.Decode(units)), nil
 }
 
 // FromTOML reads settings from the text of a TOML file. name is the file name for errors. It checks
@@ -194,6 +211,12 @@ func isSection(name string) bool {
 func MaskArgs(args []string) []string {
 	masked := slices.Clone(args)
 	for i := range masked {
+		if d, n := redisFlag(args[i:]); n > 0 && hasSecret(d.Name) {
+			for j := range n {
+				masked[i+j] = "********"
+			}
+			masked[i] = d.Origin
+		}
 		flag, value, has := strings.Cut(masked[i], "=")
 		f, known := lookup(strings.TrimLeft(flag, "-"))
 		switch {

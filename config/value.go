@@ -86,11 +86,12 @@ func (v secretKey) allowed() string {
 type address struct {
 	p        *string
 	optional bool // may be empty, which disables the listener
+	orSocket bool // may be empty if there is a Unix socket, which validate checks
 	anyPort  bool // allow port 0, for which the system chooses a port
 }
 
 func (v address) parse(s string) error {
-	if s == "" && v.optional {
+	if s == "" && (v.optional || v.orSocket) {
 		*v.p = ""
 		return nil
 	}

@@ -1,4 +1,5 @@
-# Three nodes on one host, at the ports 7001 to 7003. docs/installing.md has the commands.
+# Three nodes on one host, at the ports 7001 to 7003. At 7101 to 7103 they appear as a single Redis.
+# docs/installing.md has the commands.
 name: kvstore
 
 x-node: &node
@@ -11,6 +12,7 @@ x-node: &node
   environment:
     KVSTORE_SERVER_REQUIREPASS: ${KVSTORE_PASSWORD:?choose a password for clients}
     KVSTORE_CLUSTER_SECRET: ${KVSTORE_SECRET:?create one with head -c 32 /dev/urandom | base64}
+    KVSTORE_SERVER_LISTEN_SINGLE: 0.0.0.0:6380
     KVSTORE_CLUSTER_JOIN: n1:7946,n2:7946,n3:7946
 
 # The host name is the name of the node.
@@ -18,17 +20,17 @@ services:
   n1:
     <<: *node
     hostname: n1
-    ports: ["127.0.0.1:7001:6379", "127.0.0.1:9121:9121"]
+    ports: ["127.0.0.1:7001:6379", "127.0.0.1:7101:6380", "127.0.0.1:9121:9121"]
     volumes: ["n1:/data"]
   n2:
     <<: *node
     hostname: n2
-    ports: ["127.0.0.1:7002:6379"]
+    ports: ["127.0.0.1:7002:6379", "127.0.0.1:7102:6380"]
     volumes: ["n2:/data"]
   n3:
     <<: *node
     hostname: n3
-    ports: ["127.0.0.1:7003:6379"]
+    ports: ["127.0.0.1:7003:6379", "127.0.0.1:7103:6380"]
     volumes: ["n3:/data"]
 
 volumes:

@@ -1,4 +1,5 @@
-# Three nodes. Clients connect to kvstore:6379. Create the password and the secret first:
+# Three nodes. Clients connect to kvstore:6379, or to kvstore:6380 to see a single Redis.
+# Create the password and the secret first:
 #
 #   kubectl create secret generic kvstore --from-literal=password=PASSWORD \
 #     --from-literal=secret="$(head -c 32 /dev/urandom | base64)"
@@ -10,6 +11,7 @@ data:
   kvstore.toml: |
     [server]
     listen = "0.0.0.0:6379"
+    listen_single = "0.0.0.0:6380"
     drain_timeout = "100s"
 
     [cluster]
@@ -37,6 +39,7 @@ spec:
   selector: {app: kvstore}
   ports:
     - {name: redis, port: 6379}
+    - {name: redis-single, port: 6380}
 ---
 apiVersion: v1
 kind: Service
@@ -105,6 +108,7 @@ spec:
                 secretKeyRef: {name: kvstore, key: secret}
           ports:
             - {name: redis, containerPort: 6379}
+            - {name: redis-single, containerPort: 6380}
             - {name: gossip, containerPort: 7946}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
             - {name: rpc, containerPort: 7947}

@@ -34,8 +34,8 @@ var imports = map[string][]string{
 	"resp/listen": {},
 	"resp":        {"resp/listen", "storage/pieces"},
 
-	"server/cli":     {"cluster", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
-	"server":         {"cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl", "cluster/op"},
+	"server/cli":     {"moving", "moving/client", "server/sentinel", "cluster", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
+	"server":         {"resp/listen", "cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl", "cluster/op"},
 	"server/admin":   {"resp/listen", "server/console"},
 	"server/command": {"server/geo", "cluster/hll", "cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool", "cluster/op"},
 	"server/spool":   {"cluster/collection", "cluster/version", "storage/vfs"},
@@ -48,6 +48,10 @@ var imports = map[string][]string{
 	"server/push":    {"cluster/pubsub", "resp"},
 	"server/acl":     {"cluster/registry", "resp"},
 	"server/console": {"docs"},
+
+	"server/sentinel": {"resp", "resp/listen"},
+	"moving":          {"cluster/ring", "moving/client", "server/rdb"},
+	"moving/client":   {"resp"},
 
 	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
 		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",

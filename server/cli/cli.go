@@ -37,7 +37,7 @@ type subcommand struct {
 // commands returns the table of commands, in the order of the help.
 func commands() []subcommand {
 	return []subcommand{
-		{"server", "[--config FILE] [--section.key=value ...]", "run a node", runServer},
+		{"server", "[--config FILE | redis.conf] [--section.key=value ...] [--directive value ...]", "run a node", runServer},
 		{"demo", "[--nodes 3] [--port 7001] [--dir DIR] [--section.key=value ...]", "run a whole cluster on this machine", runDemo},
 		{"status", "[--level | --hot [--top N]] [--json]", "show the nodes, or the busiest keys", runStatus},
 		{"health", "[--config FILE]", "check that a node serves requests", runHealth},
@@ -46,8 +46,11 @@ func commands() []subcommand {
 		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | move-pause | move-resume | recover --force [flags]", "manage the members and the placement of data", runCluster},
 		{"backup", "DIR [--json]", "write a backup of a running node", runBackup},
 		{"restore", "BACKUP [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
+		{"import", "PATH --to HOST:PORT [--check] [--replace] [--skip]", "load an RDB file or an append-only file of Redis", runImport},
+		{"move", "--from URL --to HOST:PORT [--check | --scan] [flags] | finish [--pause 1m]", "follow a running Redis, and take its place", runMove},
+		{"export", "FILE [--from HOST:PORT]", "write all keys to an RDB file for Redis", runExport},
 		{"storage", "check | repair | inspect [FILE | DIR] [flags]", "verify, repair or print a data directory", runStorage},
-		{"config", "check [--config FILE] [--section.key=value ...]", "validate the configuration and show the effective settings", runConfig},
+		{"config", "check [--config FILE] [--section.key=value ...] | redis.conf", "validate the configuration and show the effective settings", runConfig},
 		{"version", "", "print the version", runVersion},
 		{"help", "[COMMAND | config]", "describe a command, or all settings", runHelp},
 	}

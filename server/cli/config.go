@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"kvstore/config"
@@ -14,16 +16,21 @@ import (
 const defaultFile = "kvstore.toml"
 
 func runConfig(s *shell, args []string) error {
-	if len(args) == 0 || args[0] != "check" {
-		return usageError("config: want kvstore config check")
+	checks := len(args) > 0 && args[0] == "check"
+	if checks {
+		args = args[1:]
+	} else if len(args) == 0 || !strings.HasPrefix(args[0], "-") && !strings.ContainsAny(args[0], "./") && !config.IsRedisFile(args[0]) {
+		return usageError("config: want kvstore config check, or kvstore config redis.conf")
 	}
-	v := newInvocation("config")
-	file := v.String("config", "", "")
-	if err := v.parse(s, args[1:]); err != nil {
+	c, _, err := s.loadForNode("config", args)
+	if err != nil {
 		return err
 	}
-	c, _, err := s.load(*file, v.settings)
-	if err != nil {
+	if ignored := c.IgnoredDirectives(); len(ignored) > 0 {
+		fmt.Fprintln(s.stdout, "# ignored:", strings.Join(ignored, " "))
+	}
+	if !checks {
+		_, err := fmt.Fprint(s.stdout, config.File(c))
 		return err
 	}
 	for _, line := range c.Describe() {
@@ -32,15 +39,46 @@ func runConfig(s *shell, args []string) error {
 	return nil
 }
 
+// loadForNode is load for a command line that may also have a redis.conf and flags of redis-server.
+func (s *shell) loadForNode(command string, args []string) (*config.Config, string, error) {
+	var redisFile string
+	if len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		if _, err := os.Stat(args[0]); err == nil || strings.ContainsAny(args[0], "./") {
+			redisFile, args = args[0], args[1:]
+		}
+	}
+	if strings.HasSuffix(redisFile, ".toml") {
+		redisFile, args = "", append([]string{"--config=" + redisFile}, args...)
+	}
+	directives, args := config.RedisFlags(args)
+	v := newInvocation(command)
+	file := v.String("config", "", "")
+	if err := v.parse(s, args); err != nil {
+		return nil, "", err
+	}
+	c, read, err := s.loadAll(*file, redisFile, directives, v.settings)
+	if err == nil {
+		err = checkUsers(c)
+	}
+	return c, read, err
+}
+
 // load reads the configuration from a file, the environment and flags. An empty file means
 // KVSTORE_CONFIG, or kvstore.toml if it exists. load also returns the name of the file, or "".
 func (s *shell) load(file string, flags []config.Setting) (*config.Config, string, error) {
+	return s.loadAll(file, "", nil, flags)
+}
+
+func (s *shell) loadAll(file, redisFile string, directives []config.Directive, flags []config.Setting) (*config.Config, string, error) {
 	origin := "--config"
 	if file == "" {
 		file, origin = s.getenv("KVSTORE_CONFIG"), "KVSTORE_CONFIG"
 	}
 	if _, err := os.Stat(defaultFile); file == "" && err == nil {
 		file = defaultFile
+	}
+	if redisFile == "" && config.IsRedisFile(file) {
+		file, redisFile = "", file
 	}
 	var fromFile []config.Setting
 	var err error
@@ -57,8 +95,17 @@ func (s *shell) load(file string, flags []config.Setting) (*config.Config, strin
 	if err != nil {
 		return nil, "", err
 	}
-	c, err := config.Load(fromFile, fromEnv, flags)
-	return c, file, err
+	var redis config.Redis
+	if redisFile != "" || len(directives) > 0 {
+		if directives, err = config.ReadRedis(redisFile, directives); err == nil {
+			redis, err = config.FromRedis(directives, slices.Concat(fromFile, fromEnv))
+		}
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	c, err := redis.Load(fromFile, fromEnv, flags)
+	return c, cmp.Or(redisFile, file), err
 }
 
 func (s *shell) getenv(name string) string {

@@ -50,7 +50,7 @@ func runDemo(s *shell, args []string) error {
 	}
 	for _, setting := range v.settings {
 		switch setting.Key {
-		case "node.name", "server.listen", "cluster.gossip", "cluster.rpc", "cluster.join", "admin.listen", "storage.dir":
+		case "node.name", "server.listen", "server.listen_single", "server.unixsocket", "sentinel.listen", "cluster.gossip", "cluster.rpc", "cluster.join", "admin.listen", "storage.dir":
 			return usageError("demo: " + setting.Origin + " differs between nodes, so the demo sets it")
 		}
 	}
@@ -198,6 +198,11 @@ func (d *demo) welcome(took time.Duration) {
 	}
 	_ = table.Flush() // errors do not matter, because the terminal is gone
 	first, last := d.nodes[0], d.children[len(d.children)-1]
+	fmt.Fprint(d.out, "\nFor clients that want one Redis and no cluster:")
+	for _, n := range d.nodes {
+		fmt.Fprint(d.out, " ", n.config.Server.ListenSingle)
+	}
+	fmt.Fprintln(d.out)
 	fmt.Fprintf(d.out, "\nIn another terminal:\n\n"+
 		"  redis-cli -p %d set greeting hello\n"+
 		"  redis-cli -p %d get greeting\n"+

@@ -16,6 +16,7 @@ const (
 	// demo in an existing directory finds its nodes again. They are small enough to stay below the
 	// range of ephemeral ports.
 	gossipDistance, rpcDistance, adminDistance = 10000, 11000, 12000
+	singleDistance                             = 100
 	maxDemoNodes                               = 16
 )
 
@@ -41,7 +42,7 @@ func planNodes(dir string, count, port int, settings []config.Setting) ([]*demoN
 
 // planDemo plans one node for each element of ports, with the given settings and its own. It checks
 // that all ports are free.
-func planDemo(dir string, ports [][4]int, settings []config.Setting) ([]*demoNode, error) {
+func planDemo(dir string, ports [][5]int, settings []config.Setting) ([]*demoNode, error) {
 	nodes := make([]*demoNode, len(ports))
 	for i, p := range ports {
 		n := &demoNode{name: "n" + strconv.Itoa(i+1), port: p[0]}
@@ -49,6 +50,7 @@ func planDemo(dir string, ports [][4]int, settings []config.Setting) ([]*demoNod
 		own := []config.Setting{
 			{Key: "node.name", Value: n.name},
 			{Key: "server.listen", Value: local(p[0])},
+			{Key: "server.listen_single", Value: local(p[4])},
 			{Key: "cluster.gossip", Value: local(p[1])},
 			{Key: "cluster.rpc", Value: local(p[2])},
 			{Key: "admin.listen", Value: local(p[3])},
@@ -73,7 +75,7 @@ func local(port int) string { return net.JoinHostPort(demoHost, strconv.Itoa(por
 
 // portsOf returns the ports of the nodes. A directory of an earlier demo keeps its ports, because
 // its nodes know each other by them.
-func portsOf(dir string, count, port int) ([][4]int, error) {
+func portsOf(dir string, count, port int) ([][5]int, error) {
 	kept, err := existingPorts(dir)
 	switch {
 	case err != nil:
@@ -89,7 +91,7 @@ func portsOf(dir string, count, port int) ([][4]int, error) {
 }
 
 // existingPorts reads the ports from the configuration files in dir.
-func existingPorts(dir string) (ports [][4]int, err error) {
+func existingPorts(dir string) (ports [][5]int, err error) {
 	for i := range maxDemoNodes {
 		n := &demoNode{dir: filepath.Join(dir, "n"+strconv.Itoa(i+1))}
 		if _, err := os.Stat(n.file()); err != nil {
@@ -103,29 +105,32 @@ func existingPorts(dir string) (ports [][4]int, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", n.file(), err)
 		}
-		var p [4]int
-		for j, addr := range []string{c.Server.Listen, c.Cluster.Gossip, c.Cluster.RPC, c.Admin.Listen} {
+		var p [5]int
+		for j, addr := range []string{c.Server.Listen, c.Cluster.Gossip, c.Cluster.RPC, c.Admin.Listen, c.Server.ListenSingle} {
 			_, port, _ := net.SplitHostPort(addr)
 			p[j], _ = strconv.Atoi(port) // config has checked it
+		}
+		if p[4] == 0 { // the directory of an earlier release
+			p[4] = p[0] + singleDistance
 		}
 		ports = append(ports, p)
 	}
 	return ports, nil
 }
 
-// demoPorts returns the ports of each node: clients, gossip, RPC, admin.
-func demoPorts(count, port int) ([][4]int, error) {
+// demoPorts returns the ports of each node: clients, gossip, RPC, admin, clients of a single Redis.
+func demoPorts(count, port int) ([][5]int, error) {
 	if count < 1 || count > maxDemoNodes {
 		return nil, fmt.Errorf("--nodes = %d: out of range; allowed: 1 to %d", count, maxDemoNodes)
 	}
-	ports := make([][4]int, count)
+	ports := make([][5]int, count)
 	if port == 0 {
-		free, err := freePorts(demoHost, 4*count)
+		free, err := freePorts(demoHost, 5*count)
 		if err != nil {
 			return nil, err
 		}
 		for i := range ports {
-			ports[i] = [4]int(free[4*i:])
+			ports[i] = [5]int(free[5*i:])
 		}
 		return ports, nil
 	}
@@ -134,7 +139,7 @@ func demoPorts(count, port int) ([][4]int, error) {
 	}
 	for i := range ports {
 		p := port + i
-		ports[i] = [4]int{p, p + gossipDistance, p + rpcDistance, p + adminDistance}
+		ports[i] = [5]int{p, p + gossipDistance, p + rpcDistance, p + adminDistance, p + singleDistance}
 	}
 	return ports, nil
 }

@@ -250,7 +250,7 @@ func TestDemoDirectoryWithoutPermission(t *testing.T) {
 
 func TestDemoPorts(t *testing.T) {
 	ports, err := demoPorts(2, 7001)
-	if err != nil || ports[1] != [4]int{7002, 17002, 18002, 19002} {
+	if err != nil || ports[1] != [5]int{7002, 17002, 18002, 19002, 7002 + singleDistance} {
 		t.Errorf("got %v, %v", ports, err)
 	}
 	for _, tc := range []struct {

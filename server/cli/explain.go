@@ -75,7 +75,7 @@ func explainListener(c *config.Config, err error) error {
 	if again := checkListeners(c); again != nil {
 		return again
 	}
-	for _, key := range []string{"server.listen", "cluster.gossip", "cluster.rpc", "admin.listen"} {
+	for _, key := range config.Listeners() {
 		for _, addr := range listen.Split(c.Text(key)) {
 			if strings.Contains(err.Error(), addr) {
 				return &listenError{key, addr, err}

@@ -8,6 +8,13 @@ import (
 	"kvstore/config"
 )
 
+const addressHelp = `
+An address is HOST:PORT, redis://[[USER]:PASSWORD@]HOST[:PORT], rediss://... for
+TLS, or unix:///PATH. --to-ca FILE names the authorities for TLS, and --to-cert
+and --to-key a certificate of the client; likewise --from-ca and so on. A login
+that the address lacks comes from KVSTORE_USER and KVSTORE_PASSWORD.
+`
+
 // details returns the help text of a command, below its summary.
 func details(name string) string {
 	switch name {
@@ -16,13 +23,46 @@ func details(name string) string {
 commands and stops. A second signal stops it immediately. Without --config (or
 KVSTORE_CONFIG), the configuration is kvstore.toml in the working directory, if
 it exists.
+
+It also takes a redis.conf as its first argument, and flags of redis-server such
+as --port 6379 --requirepass PASSWORD. The node then appears as a single Redis,
+unless cluster-enabled says otherwise.
 `
+	case "import":
+		return `PATH is an RDB file, an append-only file, or the directory appendonlydir, of
+Redis 6 to 8.8 or Valkey 9.1. The command reads all of it before it writes.
+  --check        only reads, and lists the keys and what kvstore cannot take
+  --replace      accepts a target with keys, and overwrites those of the file
+  --skip         leaves out what kvstore cannot take
+  --any-version  tries to read a newer format
+` + addressHelp
+	case "move":
+		return `Copies a running Redis, Valkey or Redis Cluster, and follows its writes. After
+an interruption the same command continues.
+  --check          only lists the commands in use that kvstore lacks
+  --ignore A,B     starts although kvstore lacks these commands
+  --replace        accepts a target with keys, and deletes them
+  --skip           leaves out the keys that kvstore cannot take
+  --scan           copies once without PSYNC; the writers must be stopped
+  --any-version    tries to read a snapshot in a newer format
+  --dir DIR        for the snapshot and the stream (default kvstore-move)
+  --json           prints the progress as JSON
+kvstore move finish, with the same --dir, pauses the writes of the source, and
+prints "safe to switch" when both sides are equal.
+  --pause TIME     how long the pause lasts after that (default 1m); 0 for a
+                   source whose writers are stopped
+` + addressHelp + `For the source these are KVSTORE_FROM_USER and KVSTORE_FROM_PASSWORD.
+`
+	case "export":
+		return `Writes all keys to a file that Redis and Valkey load. It is a snapshot only if
+the writers are stopped. Without --from it asks the node of the configuration.
+` + addressHelp
 	case "demo":
 		return `Runs a real cluster on this machine until Ctrl-C. Each node is a process.
   --nodes N    number of nodes (default 3, at most 16)
   --port P     port of the first node (default 7001); the others follow. Other
                ports are at +10000 (gossip), +11000 (RPC) and +12000 (admin).
-               0 uses free ports
+               At +100 each node appears as a single Redis. 0 uses free ports
   --dir DIR    directory for the data, which a later demo can use again. The
                default is a temporary directory that is deleted at the end
 Settings (--section.key=value) apply to all nodes.
@@ -119,7 +159,8 @@ Without DIR, the directory is storage.dir of the configuration (--config FILE, o
 `
 	case "config":
 		return `Prints each setting with its value and origin. If there are errors, it prints one
-line for each, and the exit code is 1.
+line for each, and the exit code is 1. kvstore config redis.conf prints the same
+configuration as TOML, with its passwords.
 `
 	}
 	return ""

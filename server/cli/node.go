@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"os"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -25,6 +27,7 @@ import (
 	"kvstore/server/command"
 	"kvstore/server/console"
 	"kvstore/server/logging"
+	"kvstore/server/sentinel"
 	"kvstore/server/spool"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -37,9 +40,12 @@ type node struct {
 	server            *server.Server
 	loops             *resp.Loops // event loops for clients and peers; nil if the system has none
 	monitor           *console.Monitor
-	admin             *admin.Server   // nil if admin.listen is empty
-	shutdownRequested chan struct{}   // receives a token from SHUTDOWN
-	openings          func() []string // what is possible without authentication
+	admin             *admin.Server      // nil if admin.listen is empty
+	sentinel          *sentinel.Server   // nil if sentinel.listen is empty
+	awaitsUsers       atomic.Bool        // server.users is not stored yet
+	stopUsers         context.CancelFunc // ends storeUsers
+	shutdownRequested chan struct{}      // receives a token from SHUTDOWN
+	openings          func() []string    // what is possible without authentication
 }
 
 // startNode starts the parts of a node in order. The cluster comes first and opens the directory.
@@ -74,7 +80,8 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster},
-		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
+		Single: c.Server.Appear == "single",
+		Users:  protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
@@ -82,6 +89,13 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	n.openings = func() []string { return protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()) }
 	limitClients(live, log.Logger)
 	n.cluster.AwaitUsers()
+	n.beginStoringUsers(c, protect.users)
+	defer func() {
+		if err != nil {
+			n.stopUsers()
+			n.sentinel.Close()
+		}
+	}()
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
@@ -142,10 +156,20 @@ func (n *node) requestShutdown(bool) {
 
 // serve starts the front end.
 func (n *node) serve(c *config.Config, secure *tls.Config, env *command.Env, protect *protection) error {
+	refuse := func(from net.Addr) string {
+		if n.awaitsUsers.Load() {
+			return "LOADING kvstore is storing the users of its configuration"
+		}
+		return cmp.Or(refuseVersion(c.Server.IPVersion, from), protect.refuseClient(from, n.cluster.Protected()))
+	}
+	if err := n.answerAsSentinel(c, secure, refuse); err != nil {
+		return err
+	}
 	o := server.Options{
-		Addr: c.Server.Listen, TLS: secure, EventLoops: n.loops, Env: env, Limits: resp.Limits{Bulk: int(c.Server.MaxValue)},
+		Addr: c.Server.Listen, SingleAddr: c.Server.ListenSingle, Unix: c.Server.Unixsocket, UnixMode: c.Server.UnixsocketMode,
+		TLS: secure, EventLoops: n.loops, Env: env, Limits: resp.Limits{Bulk: int(c.Server.MaxValue)},
 		MaxClients: c.Server.Maxclients, OutputLimit: int(c.Server.OutputLimit), IdleTimeout: c.Server.Timeout, Logger: n.log.Logger,
-		RefuseAddr: func(from net.Addr) string { return protect.refuseClient(from, n.cluster.Protected()) },
+		RefuseAddr: refuse,
 	}
 	if c.Server.Routing == "redirect" {
 		o.Redirect = redirect(n.cluster)
@@ -258,7 +282,7 @@ func levels(c *config.Config) op.Levels {
 
 // info returns the information about the process for INFO.
 func info(c *config.Config, file string) command.Info {
-	_, port, _ := net.SplitHostPort(listen.Split(c.Server.Listen)[0]) // config has checked it
+	_, port, _ := net.SplitHostPort(listen.Split(cmp.Or(c.Server.Listen, ":0"))[0]) // config has checked it
 	number, _ := strconv.Atoi(port)
 	executable, _ := os.Executable() // INFO shows an empty field if it is unknown
 	run := make([]byte, 20)

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net"
+	"path/filepath"
 	"strconv"
 	"syscall"
 
@@ -17,12 +19,22 @@ import (
 // listeners would fail too, but some share a port silently (SO_REUSEPORT), and none knows the name
 // of its setting.
 func checkListeners(c *config.Config) error {
-	for _, key := range []string{"server.listen", "cluster.gossip", "cluster.rpc", "admin.listen"} {
+	for _, key := range config.Listeners() {
 		for _, addr := range listen.Split(c.Text(key)) {
 			if err := checkListener(addr, key == "cluster.gossip"); err != nil {
 				return &listenError{key, addr, err}
 			}
 		}
+	}
+	if path := c.Server.Unixsocket; path != "" {
+		l, err := listen.Unix(path, 0)
+		if errors.Is(err, fs.ErrNotExist) && filepath.Dir(path) == filepath.Clean(c.Storage.Dir) { // the node creates it
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("server.unixsocket = %q: %w", path, err)
+		}
+		return l.Close()
 	}
 	return nil
 }

@@ -94,7 +94,7 @@ func (p *protection) openings(c *config.Config, asked, strangers bool) (list []s
 	if *p.mode.Load() != "auto" || asked {
 		return list
 	}
-	if p.users.Open() && isOpen(c.Server.Listen) {
+	if p.users.Open() && isOpen(c.Server.Listen+","+c.Server.ListenSingle) {
 		list = append(list, "clients on other machines need no password: set server.requirepass")
 	}
 	if len(p.creds.Secrets()[0]) == 0 && (isOpen(c.Cluster.RPC) || isOpen(c.Cluster.Gossip)) {
@@ -119,7 +119,7 @@ func isOpen(addrs string) bool {
 func (p *protection) isLocal(at net.Addr) bool {
 	addr, err := netip.ParseAddrPort(at.String())
 	if err != nil {
-		return false
+		return at.Network() == "unix"
 	}
 	return p.has(addr.Addr())
 }

@@ -23,12 +23,7 @@ func runServer(s *shell, args []string) (err error) {
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	v := newInvocation("server")
-	file := v.String("config", "", "")
-	if err := v.parse(s, args); err != nil {
-		return err
-	}
-	c, read, err := s.load(*file, v.settings)
+	c, read, err := s.loadForNode("server", args)
 	if err != nil {
 		return err
 	}
@@ -54,6 +49,10 @@ func runServer(s *shell, args []string) (err error) {
 	}()
 	go reloadAt(hangups, live, log) // runs until the process ends
 	live.Subscribe("log.level", func(c *config.Config) { log.SetLevel(c.Log.Level) })
+	if ignored := c.IgnoredDirectives(); len(ignored) > 0 {
+		log.Info().Strs("directives", ignored).Msg("ignored, because kvstore stores and replicates in its own way")
+	}
+	suggestImport(c, log.Logger)
 	service := systemd{s.getenv("NOTIFY_SOCKET"), log.Logger}
 	for {
 		n, end, err := startUntil(signals, c.Server.DrainTimeout, log, func() (*node, error) { return startNode(live, read, creds, log) })

@@ -119,7 +119,10 @@ func (e *shutdown) stop(n *node) error {
 func (n *node) stop(e *shutdown) error {
 	clients, cancel := context.WithDeadline(context.Background(), e.clients())
 	defer cancel()
+	n.sentinel.Leave()
+	n.stopUsers()
 	err := n.server.Shutdown(clients)
+	n.sentinel.Close()
 	if errors.Is(err, context.DeadlineExceeded) {
 		n.log.Warn().Err(err).Msg("closed connections of clients that did not read their replies or whose commands did not finish in time")
 		err = nil

@@ -350,6 +350,15 @@ func Await(t testing.TB, holds func() bool, why func() string) {
 	t.Fatal(why())
 }
 
+// ChildAttributes makes another program end with the test process, as nodes do.
+func ChildAttributes() *syscall.SysProcAttr { return dieWithParent() }
+
+// FreeAddress returns an address of the loopback interface that no node has.
+func FreeAddress(t testing.TB) string {
+	t.Helper()
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(freePorts(t, 1)[0]))
+}
+
 // freePorts returns ports that are free for TCP and UDP. They are below the range that the kernel
 // uses for outgoing connections. The search starts at a position derived from the process ID, so
 // that concurrent test programs use different ports.

@@ -5,6 +5,7 @@
 //	goredis scenario single|cluster PREFIX ADDRESS...
 //	goredis workload FILE ADDRESS...       writes until standard input ends
 //	goredis verify FILE ADDRESS...         reads the keys of the workload
+//	goredis sentinel PASSWORD ADDRESS...   prints the port of the master for each line of standard input
 //	goredis users - ADDRESS                makes all ACL calls
 //	goredis count - ADDRESS...             prints the number of keys of all masters
 //	goredis moving PREFIX ADDRESS...       writes until standard input ends, and reads all keys
@@ -33,6 +34,8 @@ func main() {
 		s.client.Close()
 	case "workload":
 		workload(ctx, os.Args[2], connect(true, os.Args[3:]))
+	case "sentinel":
+		followSentinels(ctx, os.Args[2], os.Args[3:])
 	case "users":
 		users(ctx, os.Args[3])
 	case "verify":

@@ -1,0 +1,283 @@
+package config
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kvstore/resp/listen"
+)
+
+// Redis is what directives mean for a node.
+type Redis struct {
+	// Defaults come before all other settings, File after those of a TOML file, and Flags after the environment.
+	Defaults, File, Flags []Setting
+	Ignored               []string // names of directives
+	files                 []string // in which Redis keeps its data
+	dir                   string
+	users                 map[string]string
+}
+
+// translator turns directives into settings.
+type translator struct {
+	Redis
+	last     map[string]Directive // the last one of a name counts
+	mistakes Errors
+}
+
+// FromRedis translates directives. own are the settings of other sources that flags override.
+func FromRedis(directives []Directive, own []Setting) (Redis, error) {
+	t := &translator{last: map[string]Directive{}}
+	t.Defaults = []Setting{{"server.appear", "single", "as Redis"}}
+	for _, d := range directives {
+		t.last[d.Name] = d
+	}
+	for _, d := range directives {
+		if t.last[d.Name].Origin == d.Origin && (d.Origin[0] != '-' || slices.Equal(t.last[d.Name].Args, d.Args)) {
+			t.translate(d)
+		}
+	}
+	t.listeners(own)
+	t.addUsers(directives)
+	t.checkLimits()
+	t.dir = t.value("dir", "")
+	if t.files = []string{t.value("dbfilename", "dump.rdb")}; strings.EqualFold(t.value("appendonly", "no"), "yes") {
+		t.files = append([]string{t.value("appenddirname", "appendonlydir"), t.value("appendfilename", "appendonly.aof")}, t.files...)
+	}
+	return t.Redis, t.mistakes.orNil()
+}
+
+// value returns the argument of a directive, or its default.
+func (t *translator) value(name, otherwise string) string {
+	if d, ok := t.last[name]; ok {
+		return strings.Join(d.Args, " ")
+	}
+	return otherwise
+}
+
+func (t *translator) refuse(d Directive, why string) {
+	e := &Error{Key: d.Name, Origin: d.Origin, Problem: why}
+	if !hasSecret(d.Name) && isDirective(d.Name) {
+		e.Key = joinWords(append([]string{d.Name}, d.Args...))
+	}
+	t.mistakes = append(t.mistakes, e)
+}
+
+func (t *translator) set(d Directive, key, value string) {
+	list := &t.File
+	if strings.HasPrefix(d.Origin, "--") {
+		list = &t.Flags
+	}
+	*list = append(*list, Setting{key, value, d.Origin})
+}
+
+func (t *translator) usesTLS() bool { return t.value("tls-port", "0") != "0" }
+
+func (t *translator) translate(d Directive) {
+	to := translations()[d.Name]
+	refusal, refused := refusals()[d.Name]
+	switch {
+	case refused && (!refusal.withTLS || t.usesTLS()) && !slices.Contains(refusal.harmless, strings.ToLower(strings.Join(d.Args, " "))):
+		t.refuse(d, refusal.why)
+	case slices.Contains(combined, d.Name):
+	case !isDirective(d.Name):
+		t.refuse(d, "unknown directive; kvstore help config lists the settings of kvstore")
+	case to.key == "" || strings.HasPrefix(d.Name, "tls-") && !t.usesTLS():
+		t.Ignored = append(t.Ignored, d.Name)
+	case len(d.Args) != 1:
+		t.refuse(d, "want one value for "+to.key+"; quote a value with spaces, and give a comment a line of its own")
+	case to.convert != nil:
+		value, err := to.convert(d.Args[0])
+		if t.set(d, to.key, value); err != nil {
+			t.refuse(d, err.Error()+" for "+to.key)
+		}
+	case d.Name == "logfile" || d.Name == "unixsocket" || strings.HasSuffix(d.Name, "-file"):
+		t.set(d, to.key, within(t.value("dir", ""), d.Args[0]))
+	default:
+		t.set(d, to.key, d.Args[0])
+	}
+}
+
+// listeners makes server.listen of port, tls-port and bind. What they leave open comes from the node's own
+// server.listen, or else from the defaults of Redis.
+func (t *translator) listeners(own []Setting) {
+	hosts, port, hasOwn := []string{"0.0.0.0"}, "6379", false
+	for _, s := range own {
+		if addrs := listen.Split(s.Value); s.Key == "server.listen" && len(addrs) > 0 {
+			hosts, hasOwn = nil, true
+			for _, addr := range addrs {
+				var host string
+				host, port, _ = net.SplitHostPort(addr) // Load reports the error
+				hosts = append(hosts, host)
+			}
+		}
+	}
+	at, name := t.last["bind"], "port"
+	if t.usesTLS() {
+		name = "tls-port"
+		t.checkTLS()
+	}
+	if d, given := t.last[name]; given {
+		port = t.value(name, "")
+		if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+			t.refuse(d, "want a port from 0 to 65535 for server.listen")
+		}
+		if !strings.HasPrefix(at.Origin, "--") {
+			at = d
+		}
+	}
+	if d, given := t.last["bind"]; given {
+		hosts = t.bind(d)
+	} else if !hasOwn {
+		t.Defaults = append(t.Defaults, Setting{"server.protected_mode", "yes", "as Redis"})
+	}
+	var addrs []string
+	for _, host := range hosts {
+		if port != "0" {
+			addrs = append(addrs, net.JoinHostPort(host, port))
+		}
+	}
+	if at.Origin != "" {
+		t.set(at, "server.listen", strings.Join(addrs, ","))
+	} else if !hasOwn {
+		t.Defaults = append(t.Defaults, Setting{"server.listen", strings.Join(addrs, ","), "as Redis"})
+	}
+}
+
+func (t *translator) checkTLS() {
+	d := t.last["tls-port"]
+	if t.value("port", "6379") != "0" {
+		t.refuse(d, "server.listen speaks TLS or plain TCP, not both; set port 0")
+	}
+	if t.value("tls-cert-file", "") == "" {
+		t.refuse(d, "tls-cert-file is missing (server.tls_cert)")
+	}
+	if _, given := t.last["tls-auth-clients"]; !given {
+		t.refuse(d, "Redis then asks for certificates of clients, but "+whyNoCertificates)
+	}
+}
+
+// bind returns the hosts of bind. A wildcard of kvstore means both IP versions, and one of Redis means one.
+func (t *translator) bind(d Directive) (hosts []string) {
+	var named, everywhere [2]bool // for IPv4 and IPv6
+	for _, word := range d.Args {
+		host, optional := strings.CutPrefix(word, "-")
+		host = cmp.Or(map[string]string{"*": "0.0.0.0", "::*": "::"}[host], host)
+		if host == "" || optional && !canListen(host) {
+			continue
+		}
+		version := 0
+		if ip, err := netip.ParseAddr(host); err == nil && ip.Is6() {
+			version = 1
+		}
+		hosts, named[version] = append(hosts, host), true
+		everywhere[version] = everywhere[version] || listen.IsWildcard(host)
+	}
+	switch {
+	case everywhere[0] == everywhere[1]:
+	case named[0] && named[1]:
+		t.refuse(d, "a wildcard in server.listen means all addresses of both IP versions; name each address")
+	case everywhere[0]:
+		t.set(d, "server.ip_version", "4")
+	default:
+		t.set(d, "server.ip_version", "6")
+	}
+	return hosts
+}
+
+func canListen(host string) bool {
+	l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
+	return err == nil && l.Close() == nil
+}
+
+func (t *translator) addUsers(directives []Directive) {
+	var lines []string
+	t.users = map[string]string{}
+	for _, d := range directives {
+		if d.Name != "user" {
+			continue
+		}
+		if len(d.Args) == 0 || t.users[d.Args[0]] != "" {
+			t.refuse(d, "want the name of a user that no other line has (server.users)")
+			continue
+		}
+		words := d.Args
+		if strings.EqualFold(t.value("acl-pubsub-default", ""), "allchannels") && !slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, "&") }) {
+			words = slices.Insert(slices.Clone(words), 1, "allchannels")
+		}
+		lines, t.users[d.Args[0]] = append(lines, joinWords(words)), d.Origin
+	}
+	if len(lines) > 0 {
+		t.set(t.last["user"], "server.users", strings.Join(lines, "\n"))
+	}
+}
+
+func (t *translator) checkLimits() {
+	if n, err := strconv.Atoi(t.value("databases", "16")); err != nil || n > 16 {
+		t.refuse(t.last["databases"], "kvstore has 16 databases, and no setting for more")
+	}
+	switch size, err := parseMemory(t.value("maxmemory", "0")); {
+	case err != nil:
+		t.refuse(t.last["maxmemory"], err.Error())
+	case size > 0 && !strings.EqualFold(t.value("maxmemory-policy", "noeviction"), "noeviction"):
+		t.refuse(t.last["maxmemory"], "with maxmemory-policy "+t.value("maxmemory-policy", "")+" Redis evicts keys, and kvstore does not; "+
+			"its data is on the disk, and storage.cache_size bounds its memory; set maxmemory-policy noeviction")
+	case size > 0:
+		t.Ignored = append(t.Ignored, "maxmemory")
+	}
+}
+
+// Load is config.Load for a node that has directives. A node that redirects appears as a cluster.
+func (r Redis) Load(toml, env, flags []Setting) (*Config, error) {
+	defaults := r.Defaults
+	if slices.ContainsFunc(slices.Concat(toml, env, flags), func(s Setting) bool { return s.Key == "server.routing" && s.Value == "redirect" }) && len(defaults) > 0 {
+		defaults = defaults[1:]
+	}
+	c, err := Load(defaults, toml, r.File, env, r.Flags, flags)
+	if err == nil {
+		c.redis = r
+	}
+	return c, err
+}
+
+// IgnoredDirectives returns the directives of Redis that have no effect on this node.
+func (c *Config) IgnoredDirectives() []string { return c.redis.Ignored }
+
+// RedisFiles returns the paths at which a Redis may have left its data, the most complete first.
+func (c *Config) RedisFiles() (paths []string) {
+	names := c.redis.files
+	if names == nil {
+		names = []string{"appendonlydir", "appendonly.aof", "dump.rdb"}
+	}
+	for _, dir := range []string{cmp.Or(c.redis.dir, c.Storage.Dir), c.Storage.Dir, "."} {
+		for _, name := range names {
+			paths = append(paths, within(dir, name))
+		}
+	}
+	return paths
+}
+
+// HasNode reports whether a node has run in a directory.
+func HasNode(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "node.json"))
+	return err == nil
+}
+
+// storageDir returns the node's directory within that of a Redis. The engine would take files such as
+// 6379.log for its own.
+func storageDir(dir string) (string, error) {
+	if HasNode(dir) {
+		return dir, nil
+	}
+	return filepath.Join(dir, "kvstore-data"), nil
+}
+
+// UserOrigin is Origin for a line of server.users.
+func (c *Config) UserOrigin(name string) string {
+	return cmp.Or(c.redis.users[name], c.Origin("server.users"))
+}

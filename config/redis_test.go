@@ -1,0 +1,101 @@
+package config
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fromRedis loads a redis.conf, and flags that are separated by spaces.
+func fromRedis(t *testing.T, text, flags string, own ...Setting) (*Config, error) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("redis.conf", []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	directives, rest := RedisFlags(strings.Fields(flags))
+	directives, err := ReadRedis("redis.conf", directives)
+	if err != nil || len(rest) > 0 {
+		return nil, err
+	}
+	r, err := FromRedis(directives, own)
+	if err != nil {
+		return nil, err
+	}
+	return r.Load(own, nil, nil)
+}
+
+const withTLS = "port 0\ntls-port 6380\ntls-cert-file c\ntls-key-file /k\n"
+
+func TestDirectives(t *testing.T) {
+	for _, c := range []struct{ file, flags, want string }{
+		{"", "", "server.appear=single server.listen=0.0.0.0:6379 server.protected_mode=yes"},
+		{"cluster-enabled YES", "", "server.appear=cluster"},
+		{"\ufeffPORT 7000\r\n\t# port 1\r\nbind 127.0.0.1 -192.0.2.1\r\n", "", "server.listen=127.0.0.1:7000"},
+		{"\xff\xfep\x00o\x00r\x00t\x00 \x007\x00", "", "server.listen=0.0.0.0:7"},
+		{"bind 127.0.0.1\nport 1\nport 2", "--port=3 --save 60 1 --appendonly yes", "server.listen=127.0.0.1:3"},
+		{"bind 0.0.0.0", "", "server.ip_version=4"},
+		{"bind * ::*", "", "server.ip_version=any server.listen=0.0.0.0:6379"},
+		{`requirepass "a\"\x41#'"`, "", `server.requirepass=a"A#'`},
+		{`requirepass 'a\'\n'`, "", `server.requirepass=a'\n`},
+		{"requirepass old", "--requirepass --new.one", "server.requirepass=--new.one"},
+		{"timeout 300\nappendfsync no\nloglevel warning\nproto-max-bulk-len 1m", "", "server.timeout=5m storage.fsync=never log.level=warn server.max_value=1000000B"},
+		{"dir /var/r\nlogfile r.log\nunixsocket /s\nunixsocketperm 770", "", "storage.dir=/var/r/kvstore-data log.file=/var/r/r.log server.unixsocket=/s server.unixsocket_mode=770"},
+		{"daemonize yes\nmaxmemory 1gb\nreplicaof no one\ninclude none/*.conf", "--daemonize no", "server.appear=single"},
+		{"maxmemory 0\nmaxmemory-policy allkeys-lru\ntls-cert-file c", "", "server.tls_cert="},
+		{withTLS + "tls-auth-clients no", "", "server.listen=0.0.0.0:6380 server.tls_cert=c"},
+	} {
+		got, err := fromRedis(t, c.file, c.flags)
+		if got == nil {
+			t.Errorf("%q %s: %v", c.file, c.flags, err)
+			continue
+		}
+		for want := range strings.FieldsSeq(c.want) {
+			if key, value, _ := strings.Cut(want, "="); got.Text(key) != value {
+				t.Errorf("%q %s: %s is %q, want %q", c.file, c.flags, key, got.Text(key), value)
+			}
+		}
+	}
+	if c, err := fromRedis(t, "", "--port 7000", Setting{"server.listen", "127.0.0.2:1", "file"}); err != nil || c.Server.Listen != "127.0.0.2:7000" {
+		t.Errorf("--port has not kept the host of the node's own file: %v", err)
+	}
+}
+
+func TestRefusedDirectives(t *testing.T) {
+	for file, want := range map[string]string{
+		"\nreplicaof h 1":               "replicaof h 1 (redis.conf:2)|kvstore move",
+		"rename-command CONFIG hunter2": "redis.conf:1|server.users",
+		"aclfile /u":                    "server.users", "daemonize yes": "log.file", "loadmodule /m.so": "no modules", "databases 17": "16 databases",
+		"min-replicas-to-write 1": "replication.w", "unixsocketgroup g": "server.unixsocket_mode", "bind 0.0.0.0 ::1": "server.listen",
+		"maxmemory 1GB\nmaxmemory-policy volatile-lru": "redis.conf:1|storage.cache_size", "maxmemory 1.5gb": "not a size",
+		"requirepas hunter2": "requirepas (redis.conf:1): unknown directive", "requirepass hunter2 # note": "one value", "requirepass \"hunter2": "redis.conf:1: a quote",
+		"port many": "server.listen", "maxclients 0": "redis.conf:1|server.maxclients", "appendfsync often": "storage.fsync",
+		"user u >hunter2\nuser u": "redis.conf:2", "include redis.conf": "each other", "\ninclude absent": "redis.conf:2: include absent",
+		withTLS: "certificates of clients", withTLS + "tls-auth-clients yes": "redis.conf:5", withTLS + "tls-auth-clients no\nport 1": "not both",
+		withTLS + "tls-auth-clients no\ntls-protocols TLSv1.3": "redis.conf:6",
+	} {
+		_, err := fromRedis(t, file, "")
+		for part := range strings.SplitSeq(want, "|") {
+			if err == nil || !strings.Contains(err.Error(), part) || strings.Contains(err.Error(), "hunter2") {
+				t.Errorf("%q: %v, want %q and no password", file, err, part)
+			}
+		}
+	}
+}
+
+func TestFlagsOfRedisAreMasked(t *testing.T) {
+	args := []string{"server", "--requirepass", "hunter2", "--user", "u", ">hunter2", "--masterauth=hunter2", "--requirepass hunter2", "--port", "1"}
+	if got := strings.Join(MaskArgs(args), " "); strings.Contains(got, "hunter2") || !strings.HasSuffix(got, "--port 1") {
+		t.Error(got)
+	}
+}
+
+func FuzzSplitWords(f *testing.F) {
+	f.Add(`user "a b\x00" 'c\'' d"e"`)
+	f.Fuzz(func(t *testing.T, line string) {
+		words, _ := SplitWords(line)
+		if again, err := SplitWords(joinWords(words)); err != nil || !slices.Equal(again, words) {
+			t.Errorf("%q became %q, %v", words, again, err)
+		}
+	})
+}

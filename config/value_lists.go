@@ -1,0 +1,60 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+)
+
+// names is a list of words.
+type names struct{ p *[]string }
+
+func (v names) parse(s string) error {
+	var list []string
+	for item := range strings.SplitSeq(s, ",") {
+		if item = strings.TrimSpace(item); item == "" || strings.ContainsFunc(item, func(r rune) bool { return r <= ' ' }) {
+			return fmt.Errorf("%q is not a name", item)
+		}
+		list = append(list, item)
+	}
+	*v.p = list
+	return nil
+}
+func (v names) String() string  { return strings.Join(*v.p, ",") }
+func (v names) toml() string    { return tomlList(*v.p) }
+func (v names) allowed() string { return "a list of names without spaces" }
+
+// userLines is a line for each user, with the arguments of ACL SETUSER.
+type userLines struct{ p *string }
+
+func (v userLines) parse(s string) error {
+	for line := range strings.Lines(s) {
+		if _, err := SplitWords(line); err != nil {
+			return err
+		}
+	}
+	*v.p = s
+	return nil
+}
+func (v userLines) String() string  { return *v.p }
+func (v userLines) toml() string    { return quoted(*v.p) }
+func (v userLines) allowed() string { return "lines with a name and its rules" }
+
+// permissions is the mode of a file in octal digits. As in Redis, 0 leaves access to the owner.
+type permissions struct{ p *fs.FileMode }
+
+func (v permissions) parse(s string) error {
+	n, err := strconv.ParseUint(s, 8, 9)
+	if err != nil {
+		return errors.New("not a mode")
+	}
+	if *v.p = fs.FileMode(n); n == 0 {
+		*v.p = 0o700
+	}
+	return nil
+}
+func (v permissions) String() string  { return strconv.FormatUint(uint64(*v.p), 8) }
+func (v permissions) toml() string    { return quoted(v.String()) }
+func (v permissions) allowed() string { return "three octal digits" }

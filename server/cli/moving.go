@@ -1,0 +1,174 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"strings"
+	"syscall"
+	"time"
+
+	"kvstore/moving"
+	"kvstore/moving/client"
+)
+
+// defaultMoveDir is the directory of kvstore move, in the working directory.
+const defaultMoveDir = "kvstore-move"
+
+// endpoint is the flags that name a server: --to, and --to-ca, --to-cert and --to-key for TLS.
+type endpoint struct {
+	name                string
+	text, ca, cert, key *string
+}
+
+func (v *invocation) endpoint(name string) endpoint {
+	return endpoint{name, v.String(name, "", ""), v.String(name+"-ca", "", ""), v.String(name+"-cert", "", ""), v.String(name+"-key", "", "")}
+}
+
+// address returns the address of the server. A login that the flag lacks comes from the variables
+// with the prefix.
+func (e endpoint) address(s *shell, prefix string) (a client.Address, err error) {
+	if *e.text == "" {
+		return a, usageError("--" + e.name + " is missing; it names a server, as HOST:PORT or as a URL")
+	}
+	secure := &tls.Config{}
+	if *e.ca != "" {
+		pem, err := os.ReadFile(*e.ca)
+		if secure.RootCAs = x509.NewCertPool(); err != nil || !secure.RootCAs.AppendCertsFromPEM(pem) {
+			return a, fmt.Errorf("--%s-ca: %w", e.name, cmp.Or(err, errors.New("the file has no certificate")))
+		}
+	}
+	if *e.cert != "" {
+		pair, err := tls.LoadX509KeyPair(*e.cert, cmp.Or(*e.key, *e.cert))
+		if err != nil {
+			return a, fmt.Errorf("--%s-cert: %w", e.name, err)
+		}
+		secure.Certificates = []tls.Certificate{pair}
+	}
+	if a, err = client.Parse(*e.text, secure); err != nil {
+		return a, usageError("--" + e.name + ": " + err.Error())
+	}
+	if *e.ca != "" || *e.cert != "" {
+		a.TLS = secure
+	}
+	if a.Password == "" {
+		a.User, a.Password = s.getenv(prefix+"USER"), s.getenv(prefix+"PASSWORD")
+	}
+	return a, nil
+}
+
+// runClient runs a command of package moving until it ends or a signal arrives.
+func (s *shell) runClient(v *invocation, fn func(context.Context, moving.Output) error) error {
+	if len(v.settings) > 0 {
+		return usageError(fmt.Sprintf("%s: it is a client, and takes no setting such as %s", v.Name(), v.settings[0].Origin))
+	}
+	if s.getenv("GOGC") == "" {
+		defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is a few batches, which die young
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process
+	progress, isFile := s.stderr.(*os.File)
+	err := fn(ctx, moving.Output{Text: s.stdout, Progress: s.stderr, Terminal: isFile && isTerminal(progress)})
+	if reply, ok := errors.AsType[client.Error](err); ok && reply.Code() == "NOAUTH" {
+		err = fmt.Errorf("%w\ngive the password as in redis://:PASSWORD@HOST:PORT; see kvstore help %s", err, v.Name())
+	}
+	return err
+}
+
+func runImport(s *shell, args []string) error {
+	v := newInvocation("import")
+	to := v.endpoint("to")
+	var o moving.ImportOptions
+	v.BoolVar(&o.Check, "check", false, "")
+	v.BoolVar(&o.Replace, "replace", false, "")
+	v.BoolVar(&o.Skip, "skip", false, "")
+	v.BoolVar(&o.AnyVersion, "any-version", false, "")
+	if err := v.parseUpTo(s, args, 1); err != nil {
+		return err
+	}
+	if o.Path = v.Arg(0); o.Path == "" {
+		return usageError("import: want kvstore import PATH --to HOST:PORT")
+	}
+	if *to.text != "" || !o.Check {
+		a, err := to.address(s, "KVSTORE_")
+		if o.To = &a; err != nil {
+			return err
+		}
+	}
+	return s.runClient(v, func(ctx context.Context, out moving.Output) error {
+		o.Output = out
+		return moving.Import(ctx, o)
+	})
+}
+
+func runExport(s *shell, args []string) error {
+	v := newInvocation("export")
+	from, file := v.endpoint("from"), v.String("config", "", "")
+	if err := v.parseUpTo(s, args, 1); err != nil {
+		return err
+	}
+	if v.Arg(0) == "" {
+		return usageError("export: want kvstore export FILE [--from HOST:PORT]")
+	}
+	password := ""
+	if *from.text == "" { // the node of the configuration, like the other commands
+		c, _, err := s.load(*file, v.settings)
+		if err != nil {
+			return err
+		}
+		*from.text, *from.ca = ownClientAddress(c), cmp.Or(*from.ca, c.Server.TLSCert)
+		password, v.settings = c.Server.Requirepass, nil
+	}
+	a, err := from.address(s, "KVSTORE_")
+	if err != nil {
+		return err
+	}
+	a.Password = cmp.Or(a.Password, password)
+	return s.runClient(v, func(ctx context.Context, out moving.Output) error { return moving.Export(ctx, a, v.Arg(0), out) })
+}
+
+func runMove(s *shell, args []string) (err error) {
+	v := newInvocation("move")
+	from, to := v.endpoint("from"), v.endpoint("to")
+	var o moving.MoveOptions
+	v.StringVar(&o.Dir, "dir", defaultMoveDir, "")
+	v.BoolVar(&o.Check, "check", false, "")
+	v.BoolVar(&o.Scan, "scan", false, "")
+	v.BoolVar(&o.Replace, "replace", false, "")
+	v.BoolVar(&o.Skip, "skip", false, "")
+	v.BoolVar(&o.AnyVersion, "any-version", false, "")
+	v.BoolVar(&o.JSON, "json", false, "")
+	v.Func("ignore", "", func(names string) error {
+		o.Ignore = append(o.Ignore, strings.Split(names, ",")...)
+		return nil
+	})
+	pause := v.Duration("pause", time.Minute, "")
+	if err := v.parseUpTo(s, args, 1); err != nil {
+		return err
+	}
+	switch {
+	case *pause < 0:
+		return usageError("move: --pause is negative")
+	case v.Arg(0) == "finish":
+		return s.runClient(v, func(ctx context.Context, out moving.Output) error { return moving.Finish(ctx, o.Dir, *pause, out) })
+	case v.NArg() > 0:
+		return usageError("move: unexpected argument; want kvstore move --from URL --to HOST:PORT, or kvstore move finish")
+	}
+	if o.From, err = from.address(s, "KVSTORE_FROM_"); err != nil {
+		return err
+	}
+	if o.To, err = to.address(s, "KVSTORE_"); err != nil {
+		return err
+	}
+	return s.runClient(v, func(ctx context.Context, out moving.Output) error {
+		o.Output = out
+		return moving.Move(ctx, o)
+	})
+}

@@ -1,0 +1,260 @@
+package moving
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"kvstore/server/rdb"
+	"kvstore/tests/process"
+)
+
+func TestImportAndExport(t *testing.T) {
+	eachServer(t, func(t *testing.T, program string) {
+		source, node := startRedis(t, program, ""), process.Single(t, tolerant...)
+		target := dial(t, node.Client)
+		fill(source.conn)
+		for _, command := range []string{"RPUSH", "SADD", "HSET", "ZADD"} {
+			grow(source.conn, command, command, 21_000, 60) // more than a batch, and than a page of the export
+		}
+		source.do("PEXPIREAT", "HSET", far)
+		functions := source.has("function") && target.has("function")
+		if functions {
+			source.do("FUNCTION", "LOAD", library)
+		}
+		file := source.save()
+		kvstore(t, "", "import", file, "--check").expect(t, 0, "91 keys")
+		kvstore(t, "", "import", file, "--to", source.address).expect(t, 1, "not kvstore")
+		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 0, "equal: 91 keys", "100%")
+		expectEqual(t, target, source.conn)
+		target.do("RPUSH", "RPUSH", "more")
+		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, "--replace")
+		kvstore(t, "", "import", file, "--to", node.Client, "--replace").expect(t, 0)
+
+		for _, export := range [][]string{{process.Binary(), "export", "dump.rdb", "--from", node.Client}, {"redis-cli", "-u", "redis://" + node.Client, "--rdb", "dump.rdb"}} {
+			dir := t.TempDir()
+			start(t, dir, export...).expect(t, 0)
+			back := startRedis(t, program, dir)
+			expectEqual(t, back.conn, source.conn)
+			if functions && string(back.do("FCALL", "hello", 0).Text) != "hello" {
+				t.Error("the library has not come back")
+			}
+		}
+	})
+}
+
+// addRefused adds what kvstore cannot take, and returns what the list must say.
+func addRefused(source *redis) (want []string) {
+	source.do("XADD", "events", "*", "a", "b")
+	source.do("XGROUP", "CREATE", "events", "g", 0)
+	source.do("XADD", "events", "*", "c", "d")
+	id := source.do("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">").Item(0).Item(1).Item(0).Item(0).Text
+	if source.has("xnack") {
+		source.do("XNACK", "events", "g", "FAIL", "IDS", 1, string(id))
+		source.do("XADD", "events", "IDMP", "producer", "once", "*", "e", "f")
+	}
+	source.do("SELECT", 17)
+	source.do("SET", "high", 1)
+	source.do("SELECT", 0)
+	want = []string{`streams (1): "events"`, `databases above 15 (1): "high" in database 17`}
+	if source.has("hpexpireat") {
+		for name, value := range map[string]string{"short": "v", "long": strings.Repeat("v", 100), "lasting": "v"} {
+			source.do("HSET", name, "a", value, "b", 2)
+			source.do("HPEXPIREAT", name, far, "FIELDS", 1, "a")
+		}
+		source.do("HPERSIST", "lasting", "FIELDS", 1, "a")
+		want = append(want, "hashes with expiring fields")
+	}
+	if source.has("arset") {
+		source.do("ARSET", "array", 0, "a text that is not short", 7, 1.5, "ab")
+		source.do("ARINSERT", "array", "q")
+		want = append(want, `arrays (1): "array"`)
+	}
+	return want
+}
+
+func removeRefused(source *redis) {
+	source.do("DEL", "events", "short", "long", "array")
+	source.do("SELECT", 17)
+	source.do("FLUSHDB")
+	source.do("SELECT", 0)
+}
+
+func TestImportRefusals(t *testing.T) {
+	eachServer(t, func(t *testing.T, program string) {
+		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, tolerant...)
+		target := dial(t, node.Client)
+		source.do("SET", "plain", "v")
+		source.do("HSET", "small", "a", 1)
+		want, file := addRefused(source), source.save()
+		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, append(want, "--skip")...)
+
+		whole := readFile(t, file)
+		for n := range whole {
+			if err := readAll(whole[:n]); !errors.As(err, new(*rdb.FileError)) {
+				t.Errorf("the first %d of %d bytes: %v", n, len(whole), err)
+			}
+		}
+		changed := func(at int, text string) string { return string(whole[:at]) + text + string(whole[at+len(text):]) }
+		for text, want := range map[string]string{
+			string(whole[:len(whole)-20]):                     "the file is cut",
+			changed(bytes.Index(whole, []byte("plain")), "P"): fmt.Sprintf("at offset %d: wrong checksum", len(whole)-8),
+			changed(7, "99"):                                  "newer",
+			"name,value\n":                                    "at offset 0: neither",
+			"":                                                "at offset 0: neither",
+			"REDIS0009\x00\x81\x00\x00\x7f\xff\xff\xff\xff\xff": "at offset 19: the file is cut",
+			"REDIS0009\x63":                    "at offset 9: unknown type or opcode 99",
+			"*1\r\n$4\r\nPING\r\nnonsense\r\n": "at offset 14",
+		} {
+			kvstore(t, "", "import", writeFile(t, filepath.Join(t.TempDir(), "bad"), text), "--to", node.Client, "--skip").expect(t, 1, want, "at offset")
+		}
+		if n := target.do("DBSIZE").Int; n != 0 {
+			t.Fatalf("%d keys were written", n)
+		}
+		if _, err := target.Do("RESTORE", "k", "0", string(source.do("DUMP", "events").Text)); fmt.Sprint(err) != "ERR kvstore cannot hold streams" {
+			t.Errorf("RESTORE of a stream: %v", err)
+		}
+		kvstore(t, "", "import", file, "--to", node.Client, "--skip").expect(t, 0, want...)
+		removeRefused(source)
+		expectEqual(t, target, source.conn)
+	})
+}
+
+func readAll(file []byte) error {
+	f, err := rdb.Open(bytes.NewReader(file), int64(len(file)), false)
+	for err == nil {
+		_, err = f.Next()
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}
+
+// write runs commands that a log holds in other forms, or whose effect depends on the time.
+func write(source *redis) {
+	source.do("SET", "session", "v", "PX", 300)
+	source.do("HSET", "cart", "a", 1, "b", 2)
+	source.do("PEXPIRE", "cart", 300)
+	source.do("PERSIST", "cart")
+	source.do("PEXPIREAT", "session", far)
+	source.do("HINCRBYFLOAT", "cart", "a", 0.1)
+	source.do("SET", "gone", "v", "PX", 1)
+	source.do("EVAL", "redis.call('incr', 'n') redis.call('select', 3) redis.call('rpush', 'q', 1, 2, 3)", 0)
+	source.do("SADD", "pool", 1, 2, 3)
+	source.do("SPOP", "pool")
+	source.do("RENAME", "pool", "rest")
+	source.do("COPY", "rest", "rest", "DB", 3)
+	source.do("SET", "once", 1, "NX")
+	source.do("RESTORE", "restored", far, string(source.do("DUMP", "cart").Text), "ABSTTL")
+	source.do("PUBLISH", "news", "text")
+	if source.has("hgetdel") {
+		source.do("HGETDEL", "cart", "FIELDS", 1, "b")
+	}
+	if source.has("msetex") {
+		source.do("MSETEX", 2, "m1", 1, "m2", 2, "PXAT", far)
+	}
+	time.Sleep(350 * time.Millisecond) // until the first deadlines have passed
+}
+
+func TestImportAppendOnlyFiles(t *testing.T) {
+	eachServer(t, func(t *testing.T, program string) {
+		for _, preamble := range []string{"yes", "no"} {
+			source := startRedis(t, program, "", "--appendonly", "yes", "--aof-use-rdb-preamble", preamble, "--databases", "20")
+			node := process.Single(t, tolerant...)
+			target := dial(t, node.Client)
+			fill(source.conn)
+			source.do("BGREWRITEAOF")
+			source.awaitInfo("persistence", "aof_rewrite_in_progress", "0")
+			write(source)
+			want := addRefused(source)
+			path := filepath.Join(source.dir, "appendonly.aof")
+			last := path
+			if logs, _ := filepath.Glob(filepath.Join(source.dir, "appendonlydir", "*incr.aof")); len(logs) > 0 {
+				path, last = filepath.Dir(logs[0]), logs[len(logs)-1]
+			}
+			source.do("CONFIG", "SET", "appendonly", "no")
+			writeFile(t, last, string(readFile(t, last))+process.Encode("MULTI")+process.Encode("SET", "half", "1")+"*1\r\n$4\r\nEX")
+			kvstore(t, "", "import", path, "--to", node.Client).expect(t, 1, want[:2]...)
+			kvstore(t, "", "import", path, "--to", node.Client, "--skip").expect(t, 0, "dropped an unfinished")
+			removeRefused(source)
+			source.do("DEL", "lasting") // the log has given it a deadline once
+			expectEqual(t, target, source.conn)
+			kvstore(t, "", "import", path, "--to", node.Client, "--skip", "--replace").expect(t, 0)
+			expectEqual(t, target, source.conn)
+		}
+	})
+}
+
+func TestImportWhileItsNodeDies(t *testing.T) {
+	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3)
+	fill(source.conn)
+	grow(source.conn, "RPUSH", "list", sized(60_000, 1_100_000), 128) // above 128 MiB with -large
+	file, target := source.save(), dial(t, nodes[1].Client)
+	importing := kvstore(t, "", "import", file, "--to", nodes[0].Client)
+	process.Await(t, func() bool { r, _ := target.Do("LLEN", "list"); return r.Int > 0 }, importing.output)
+	nodes[0].Kill()
+	importing.expect(t, 0, "equal")
+	target.do("QUORUM", "SET", "TIMEOUT", 20_000)
+	expectEqual(t, target, source.conn)
+}
+
+func TestMigrateFromACluster(t *testing.T) {
+	source := startRedisCluster(t, firstServer(), 1)[0]
+	// The usual timeout is far too short for the elements, which compression makes a small payload.
+	nodes := process.Cluster(t, 3, "replication.write_timeout=100ms")
+	n := sized(60_000, 1_000_000)
+	grow(source.conn, "RPUSH", "list", n, 0)
+	grow(source.conn, "SADD", "set", n, 0)
+	target := dial(t, nodes[0].Client)
+	target.do("QUORUM", "SET", "TIMEOUT", 20_000)
+	for _, key := range []string{"list", "set"} {
+		source.do("MIGRATE", "127.0.0.1", strings.Split(nodes[0].Client, ":")[1], key, 0, 100_000, "COPY")
+	}
+	expectEqual(t, target, source.conn)
+}
+
+func TestExportStreams(t *testing.T) {
+	node, dir := process.Single(t, "storage.memtable_size=8MiB", "storage.cache_size=8MiB", "replication.write_timeout=20s"), t.TempDir()
+	target, n := dial(t, node.Client), sized(5, 2048) // MiB
+	value := strings.Repeat("x", 1<<20)
+	for i := range n {
+		target.do("SET", i, value)
+	}
+	export, before, most := kvstore(t, dir, "export", "dump.rdb", "--server.listen", node.Client), node.Memory(), int64(0)
+	for ; !export.hasEnded(); time.Sleep(10 * time.Millisecond) {
+		most = max(most, node.Memory()-before)
+	}
+	export.expect(t, 0, fmt.Sprint(n, " keys"))
+	if own := export.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10; *large && (most > 512<<20 || own > 512<<20) {
+		t.Errorf("the node has grown by %d MiB, and the command has used %d MiB", most>>20, own>>20)
+	}
+	if entries, _ := os.ReadDir(dir); len(entries) != 1 {
+		t.Errorf("the directory has %v", entries)
+	}
+	for _, capability := range []string{"psync2", "eof"} { // only a client that needs the length gets it
+		c := process.Dial(t, node.Client)
+		c.Expect("REPLCONF capa "+capability, "OK")
+		c.Expect("REPLCONF rdb-only 1", "OK")
+		c.Send("SYNC")
+		if head, _ := bufio.NewReader(c).ReadString('\n'); strings.HasPrefix(head, "$EOF:") != (capability == "eof") {
+			t.Errorf("with %s the file begins with %q", capability, head)
+		}
+		c.Close()
+	}
+	if *large {
+		eachServer(t, func(t *testing.T, program string) {
+			if got := startRedis(t, program, dir).do("DBSIZE").Int; got != int64(n) {
+				t.Errorf("%d keys", got)
+			}
+		})
+	}
+}

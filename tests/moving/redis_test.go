@@ -1,0 +1,342 @@
+package moving
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"flag"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"kvstore/moving/client"
+	"kvstore/tests/process"
+)
+
+var (
+	servers = flag.String("servers", "redis-server", "the programs of Redis and Valkey, separated by commas")
+	large   = flag.Bool("large", false, "use large collections and files")
+)
+
+func TestMain(m *testing.M) { process.Main(m) }
+
+// eachServer runs a test with each program.
+func eachServer(t *testing.T, test func(t *testing.T, program string)) {
+	for program := range strings.SplitSeq(*servers, ",") {
+		version, err := exec.Command(program, "--version").Output()
+		if err != nil {
+			t.Fatalf("%s: %v; run tests/install", program, err)
+		}
+		words := strings.Fields(string(version))
+		t.Run(words[0]+words[2][2:], func(t *testing.T) { test(t, program) })
+	}
+}
+
+func firstServer() string { return strings.Split(*servers, ",")[0] }
+
+// sized returns a number, or another one with -large.
+func sized(usual, withLarge int) int {
+	if *large {
+		return withLarge
+	}
+	return usual
+}
+
+// child is a process whose output a test can read at any time.
+type child struct {
+	cmd   *exec.Cmd
+	ended chan struct{}
+	err   error
+
+	mu  sync.Mutex
+	out bytes.Buffer
+}
+
+func start(t testing.TB, dir string, args ...string) *child {
+	t.Helper()
+	c := &child{cmd: exec.Command(args[0], args[1:]...), ended: make(chan struct{})}
+	c.cmd.Dir, c.cmd.Stdout, c.cmd.Stderr, c.cmd.SysProcAttr = dir, c, c, process.ChildAttributes()
+	if err := c.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		c.err = c.cmd.Wait()
+		close(c.ended)
+	}()
+	t.Cleanup(func() {
+		if c.kill(); t.Failed() {
+			t.Logf("%q wrote:\n%.6000s", args, c.output())
+		}
+	})
+	return c
+}
+
+func (c *child) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.out.Write(b)
+}
+
+func (c *child) output() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.out.String()
+}
+
+func (c *child) kill() {
+	_ = c.cmd.Process.Kill() // an error means that it has ended
+	<-c.ended
+}
+
+func (c *child) hasEnded() bool {
+	select {
+	case <-c.ended:
+		return true
+	default:
+		return false
+	}
+}
+
+// await waits until the output has a text for the nth time.
+func (c *child) await(t testing.TB, text string, n int) {
+	t.Helper()
+	has := func() bool { return strings.Count(c.output(), text) >= n }
+	process.Await(t, func() bool { return c.hasEnded() || has() }, func() string { return "no " + text })
+	if !has() {
+		t.Fatalf("ended without %q", text)
+	}
+}
+
+// expect waits for the end of the process, and checks its exit code and its output.
+func (c *child) expect(t testing.TB, code int, texts ...string) {
+	t.Helper()
+	if *large {
+		<-c.ended
+	}
+	process.Await(t, c.hasEnded, func() string { return "the process does not end" })
+	if got := c.cmd.ProcessState.ExitCode(); got != code {
+		t.Fatalf("exit code %d, want %d", got, code)
+	}
+	for _, text := range texts {
+		if !strings.Contains(c.output(), text) {
+			t.Errorf("the output lacks %q", text)
+		}
+	}
+}
+
+func kvstore(t testing.TB, dir string, args ...string) *child {
+	t.Helper()
+	return start(t, dir, append([]string{process.Binary()}, args...)...)
+}
+
+// conn is a connection whose errors fail the test.
+type conn struct {
+	*client.Conn
+	t testing.TB
+}
+
+func dial(t testing.TB, address string) conn {
+	t.Helper()
+	a, err := client.Parse(address, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var c *client.Conn
+	process.Await(t, func() bool {
+		if c, err = client.Dial(t.Context(), a); err == nil {
+			if _, err = c.Do("PING"); err != nil {
+				c.Close()
+			}
+		}
+		return err == nil
+	}, func() string { return fmt.Sprint(a, ": ", err) })
+	return conn{c, t}
+}
+
+func (c conn) do(args ...any) client.Reply {
+	c.t.Helper()
+	words := make([]string, len(args))
+	for i, a := range args {
+		words[i] = fmt.Sprint(a)
+	}
+	r, err := c.Do(words...)
+	if err != nil {
+		c.t.Fatalf("%.60q: %v", words[:min(3, len(words))], err)
+	}
+	return r
+}
+
+func (c conn) has(command string) bool { return c.do("COMMAND", "INFO", command).Item(0).Kind == '*' }
+
+func (c conn) awaitInfo(section, field, want string) {
+	c.t.Helper()
+	process.Await(c.t, func() bool { return c.do("INFO", section).Fields()[field] == want }, func() string { return field + " is not " + want })
+}
+
+// redis is a real server.
+type redis struct {
+	*child
+	conn
+	dir, address, port string
+}
+
+func freeAddress(t testing.TB) (address, port string) {
+	address = process.FreeAddress(t)
+	_, port, _ = net.SplitHostPort(address)
+	return address, port
+}
+
+// startRedis starts a server in a directory, or in a new one.
+func startRedis(t testing.TB, program, dir string, flags ...string) *redis {
+	t.Helper()
+	r := &redis{dir: cmp.Or(dir, t.TempDir())}
+	r.address, r.port = freeAddress(t)
+	r.child = start(t, r.dir, append([]string{program, "--bind", "127.0.0.1", "--port", r.port, "--save", "", "--repl-diskless-sync-delay", "0"}, flags...)...)
+	r.conn = dial(t, r.address)
+	return r
+}
+
+func (r *redis) save() string {
+	r.do("SAVE")
+	return filepath.Join(r.dir, "dump.rdb")
+}
+
+const far = 4_000_000_000_000 // a deadline
+
+// fill writes values in each encoding to three databases.
+func fill(c conn) {
+	numbers := strings.Fields("0 12 13 127 -1 4095 -4097 70000 -9000000 5000000000")
+	texts := []string{"", "a", "\x00\xff\r\n", strings.Repeat("ab", 200), strings.Repeat("c", 16378), "größe"}
+	var many []string
+	for i := range 1200 {
+		many = append(many, fmt.Sprint(i, ".5"))
+	}
+	n := 0
+	for _, db := range []int{15, 3, 0} {
+		c.do("SELECT", db)
+		for command, values := range map[string][][]string{
+			"SET":   slices.Collect(slices.Chunk(slices.Concat(numbers, texts), 1)),
+			"RPUSH": {numbers, texts, many},
+			"SADD":  {numbers[:2], numbers, texts[:2], many},
+			"HSET":  {numbers, texts, many},
+			"ZADD":  {numbers, {"-inf", "a", "0.1", "b", "inf", "c", "-0", "d", "1.7976931348623157e308", "e"}, many},
+		} {
+			for _, value := range values {
+				n++
+				name := fmt.Sprint(command, " \xfe", n)
+				if _, err := c.Do(append([]string{command, name}, value...)...); err != nil {
+					c.t.Fatal(err)
+				}
+				if n%3 == 0 {
+					c.do("PEXPIREAT", name, far+n)
+				}
+			}
+		}
+	}
+}
+
+// grow adds n elements of some bytes to a key.
+func grow(c conn, command, key string, n, size int) {
+	const script = `local pad = string.rep("x", ARGV[3])
+		for i = 1, ARGV[2] do
+			if ARGV[1] == "ZADD" or ARGV[1] == "HSET" then redis.call(ARGV[1], KEYS[1], i, i .. pad) else redis.call(ARGV[1], KEYS[1], i .. pad) end
+		end`
+	c.do("EVAL", script, 1, key, command, n, size)
+}
+
+// content returns a hash of each key of some servers, read by the commands of its type. Deadlines count
+// in steps of some milliseconds.
+func content(step int64, all ...conn) map[string]string {
+	found := map[string]string{}
+	for _, c := range all {
+		exact := c.has("pexpiretime")
+		for db := range c.do("INFO", "keyspace").Fields() {
+			c.do("SELECT", db[2:])
+			for _, key := range c.do("KEYS", "*").Items {
+				name := string(key.Text)
+				kind := string(c.do("TYPE", name).Text)
+				deadline := fmt.Sprint(c.do("PTTL", name).Int > 0)
+				if exact && step > 0 {
+					deadline = fmt.Sprint(c.do("PEXPIRETIME", name).Int / step)
+				}
+				found[db+" "+name] = fmt.Sprintf("%s %s %.6x", kind, deadline, sha256.Sum256([]byte(strings.Join(elements(c, kind, name), "|"))))
+			}
+		}
+		c.do("SELECT", 0)
+	}
+	return found
+}
+
+func elements(c conn, kind, name string) (list []string) {
+	read := map[string][]any{"string": {"MGET", name}, "list": {"LRANGE", name, 0, -1}, "set": {"SMEMBERS", name}, "hash": {"HGETALL", name},
+		"zset": {"ZRANGE", name, 0, -1, "WITHSCORES"}}[kind]
+	if read == nil {
+		return nil
+	}
+	for i, item := range c.do(read...).Items {
+		text := string(item.Text)
+		if score, _ := strconv.ParseFloat(text, 64); kind == "zset" && i%2 == 1 {
+			text = fmt.Sprint(score + 0)
+		}
+		if kind == "hash" && i%2 == 1 {
+			list[len(list)-1] += "=" + text
+		} else {
+			list = append(list, text)
+		}
+	}
+	if kind == "set" || kind == "hash" {
+		slices.Sort(list)
+	}
+	return list
+}
+
+// expectEqual compares the keys of a server with those of others together.
+func expectEqual(t testing.TB, got conn, want ...conn) {
+	t.Helper()
+	step := int64(1)
+	if !got.has("pexpiretime") || !want[0].has("pexpiretime") {
+		step = 0
+	}
+	a, b := content(step, got), content(step, want...)
+	if len(b) == 0 {
+		t.Error("there are no keys to compare")
+	}
+	wrong := 0
+	for _, name := range slices.Concat(slices.Collect(maps.Keys(a)), slices.Collect(maps.Keys(b))) {
+		if a[name] != b[name] {
+			if wrong++; wrong <= 5 {
+				t.Errorf("%q is %q, want %q", name, a[name], b[name])
+			}
+		}
+	}
+}
+
+func readFile(t testing.TB, path string) []byte {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+func writeFile(t testing.TB, path, text string) string {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// tolerant are settings for a busy machine.
+var tolerant = []string{"replication.read_timeout=10s", "replication.write_timeout=3s"}
+
+const library = "#!lua name=greetings\nredis.register_function('hello', function() return 'hello' end)"
