@@ -30,7 +30,7 @@ func exportCommands() []*Command {
 		},
 		{
 			Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Group: GroupServer, Complexity: "O(N) in the size of the data",
-			Summary: "Streams all keys as a file for `redis-cli --rdb` and `kvstore export`. It reads them one by one, not from a snapshot.",
+			Summary: "Streams all keys and functions as a file for `redis-cli --rdb` and `kvstore export`. It reads them one by one, not from a snapshot.",
 			Wait:    e.sync, WaitOps: []*op.Op{e.read},
 		},
 		{

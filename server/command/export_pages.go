@@ -45,6 +45,9 @@ type exportFile struct {
 // write sends all parts but the last one, which it returns.
 func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 	f.part = rdb.BeginFile()
+	for _, l := range f.c.Env.Scripts.Libraries() {
+		f.part = rdb.AppendLibrary(f.part, []byte(l.Code))
+	}
 	for db := range uint8(Databases) {
 		f.part = rdb.AppendDatabase(f.part, int(db))
 		for q := (ScanQuery{DB: db, Count: keysPage, Slots: f.slots, Levels: f.c.levels()}); ; {

@@ -5,13 +5,10 @@ import (
 	"slices"
 )
 
-// libraryMark precedes the code of each library in a payload of FUNCTION DUMP.
-const libraryMark = 0xf5
-
 // SealLibraries returns the payload of FUNCTION DUMP.
 func SealLibraries(codes []string) (payload []byte) {
 	for _, code := range codes {
-		payload = AppendString(append(payload, libraryMark), []byte(code))
+		payload = AppendLibrary(payload, []byte(code))
 	}
 	return Seal(payload)
 }
@@ -26,7 +23,7 @@ func DecodeLibraries(payload []byte, limit int) (codes [][]byte, err error) {
 		return nil, ErrChecksum
 	}
 	d := decoder{reader: reader{rest: payload[:end]}, limit: limit}
-	for len(d.rest) > 0 && d.require(d.unsigned(1) == libraryMark) {
+	for len(d.rest) > 0 && d.require(d.unsigned(1) == recordLibrary) {
 		codes = append(codes, d.text())
 		if limit -= len(codes[len(codes)-1]) + 1; limit < 0 {
 			return nil, ErrTooLarge

@@ -26,8 +26,7 @@ func TestImportAndExport(t *testing.T) {
 			grow(source.conn, command, command, 21_000, 60) // more than a batch, and than a page of the export
 		}
 		source.do("PEXPIREAT", "HSET", far)
-		functions := source.has("function") && target.has("function")
-		if functions {
+		if source.has("function") {
 			source.do("FUNCTION", "LOAD", library)
 		}
 		file := source.save()
@@ -44,11 +43,16 @@ func TestImportAndExport(t *testing.T) {
 			start(t, dir, export...).expect(t, 0)
 			back := startRedis(t, program, dir)
 			expectEqual(t, back.conn, source.conn)
-			if functions && string(back.do("FCALL", "hello", 0).Text) != "hello" {
-				t.Error("the library has not come back")
-			}
+			expectLibrary(t, back.conn, source)
 		}
 	})
+}
+
+func expectLibrary(t *testing.T, c conn, source *redis) {
+	t.Helper()
+	if source.has("function") && string(c.do("FCALL", "hello", 0).Text) != "hello" {
+		t.Error("the library is missing")
+	}
 }
 
 // addRefused adds what kvstore cannot take, and returns what the list must say.
@@ -156,6 +160,12 @@ func write(source *redis) {
 	source.do("SET", "once", 1, "NX")
 	source.do("RESTORE", "restored", far, string(source.do("DUMP", "cart").Text), "ABSTTL")
 	source.do("PUBLISH", "news", "text")
+	source.do("PFADD", "visitors", "a", "b")
+	source.do("SETBIT", "bits", 100, 1)
+	source.do("GEOADD", "places", 13.4, 52.5, "here")
+	if source.has("function") {
+		source.do("FUNCTION", "LOAD", library)
+	}
 	if source.has("hgetdel") {
 		source.do("HGETDEL", "cart", "FIELDS", 1, "b")
 	}
@@ -188,6 +198,7 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 			removeRefused(source)
 			source.do("DEL", "lasting") // the log has given it a deadline once
 			expectEqual(t, target, source.conn)
+			expectLibrary(t, target, source)
 			kvstore(t, "", "import", path, "--to", node.Client, "--skip", "--replace").expect(t, 0)
 			expectEqual(t, target, source.conn)
 		}

@@ -90,6 +90,7 @@ func TestMoveWithFailures(t *testing.T) {
 		target := dial(t, nodes[2].Client)
 		target.do("QUORUM", "SET", "R", "all", "TIMEOUT", 20_000)
 		expectEqual(t, target, source.conn)
+		expectLibrary(t, target, source)
 		dial(t, "redis://app:secret@"+nodes[1].Client).do("GET", "app:1")
 		if stats := source.do("INFO", "stats").Fields(); stats["sync_full"] != "1" {
 			t.Errorf("%s snapshots, want one", stats["sync_full"])
