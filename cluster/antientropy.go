@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/load"
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -132,7 +133,7 @@ func (p comparedPeers) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]
 type comparedRequests struct {
 	*coordinator.Coordinator
 	self     ring.NodeID
-	ring     *ringState
+	ring     *member.View
 	store    engine.Store
 	load     *load.Meter
 	keyspace *keyspace.Keyspace
@@ -202,6 +203,9 @@ func writeQuorum(r *ring.Ring, w op.Level, replicas int) int {
 // and does not answer, keeps a new connection from being used.
 const introduceWithin = 5 * time.Second
 
+// introduceAgain is the time between attempts.
+const introduceAgain = 100 * time.Millisecond
+
 // introduce lets requests use a node that has just been connected, once both nodes have the same
 // users and functions, and know up to when each partition is collected; see antientropy.Keeper.Introduce.
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
@@ -214,7 +218,7 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 				err = n.exchangeRegistries(id)
 			}
 			if err == nil {
-				err = n.member.recall(ctx, id)
+				err = n.member.Recall(ctx, id)
 			}
 			if err == nil || call.IsClockRefusal(err) {
 				n.notices.awaitMet(ctx)
@@ -235,14 +239,14 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 			if err == nil {
 				return
 			}
-			joined := n.ring.joined
+			joined := n.ring.Joined()
 			if n.ring.Load() != nil {
 				joined = nil
 			}
 			select {
 			case <-n.work.Done():
 			case <-joined:
-			case <-time.After(joinAgain):
+			case <-time.After(introduceAgain):
 			}
 		}
 	})

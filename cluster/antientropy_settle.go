@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/member"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
@@ -27,7 +28,7 @@ const (
 // that depend on the value read a quorum first, and reads ask about their keys.
 type settler struct {
 	self     ring.NodeID
-	ring     *ringState
+	ring     *member.View
 	requests *coordinator.Coordinator
 	keeper   *antientropy.Keeper
 	work     *work.Group

@@ -15,6 +15,7 @@ import (
 
 	"kvstore/cluster/backup"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/member"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 	"kvstore/storage"
@@ -42,7 +43,7 @@ type backups struct {
 	id      *datadir.Identity // does not change once the node is open
 	name    string            // of the node
 	cluster string            // the name of the cluster
-	ring    *ringState
+	ring    *member.View
 	db      *storage.DB
 	filling func() int64 // partitions that other replicas are filling
 	now     func() time.Time

@@ -64,7 +64,7 @@ func TestAWrongClockIsNoticedByItsNode(t *testing.T) {
 		t.Run(strings.Fields(name)[0], func(t *testing.T) {
 			t.Parallel()
 			first := openSkewed(t, 1)
-			nodes := []*skewed{first, openSkewed(t, 2, first.member.gossip.Self().Gossip), openSkewed(t, 3, first.member.gossip.Self().Gossip)}
+			nodes := []*skewed{first, openSkewed(t, 2, first.member.Gossip().Self().Gossip), openSkewed(t, 3, first.member.Gossip().Self().Gossip)}
 			nodes[2].shift.Store(int64(shift))
 			i := 0
 			for end := time.Now().Add(time.Minute); !strings.Contains(nodes[2].ClockSkew(), name); i++ {
@@ -88,7 +88,7 @@ func TestAWrongClockIsRefused(t *testing.T) {
 	first := openSkewed(t, 1)
 	n, err := Open(Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "n2",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Join: []string{first.member.gossip.Self().Gossip}, BootID: "boot", Logger: zerolog.Nop(),
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Join: []string{first.member.Gossip().Self().Gossip}, BootID: "boot", Logger: zerolog.Nop(),
 		Now: func() time.Time { return time.Now().Add(10 * time.Minute) },
 	})
 	if err != nil {

@@ -55,11 +55,11 @@ func openPair(t *testing.T, keys int) *equalPair {
 				t.Error(err)
 			}
 		})
-		p.nodes[i], join = n, []string{n.member.gossip.Self().Gossip}
+		p.nodes[i], join = n, []string{n.member.Gossip().Self().Gossip}
 	}
 	a, b := p.nodes[0], p.nodes[1]
 	soon(t, "both to be connected", func() bool {
-		return a.ring.epoch() != 0 && a.ring.epoch() == b.ring.epoch() && len(a.Ring().Members) == 2 && a.reach.Usable(b.id.Node) && b.reach.Usable(a.id.Node)
+		return a.ring.Epoch() != 0 && a.ring.Epoch() == b.ring.Epoch() && len(a.Ring().Members) == 2 && a.reach.Usable(b.id.Node) && b.reach.Usable(a.id.Node)
 	})
 	object := a.object(t, "one")
 	var wg sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/engine"
 	"kvstore/cluster/handoff"
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/member"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
@@ -29,7 +30,7 @@ import (
 // they are filled or given up. Anti-entropy fills the local copies.
 type damage struct {
 	self  ring.NodeID
-	ring  *ringState
+	ring  *member.View
 	store engine.Store
 	owner *engineOwner
 	work  *work.Group

@@ -56,7 +56,7 @@ func threeWithReserve(t *testing.T) ([]*Node, []*vfs.Mem) {
 		nodes = append(nodes, openBeside(t, nodes[0], withReserve(disk), func(o *Options) { o.Name = fmt.Sprint("n", i) }))
 	}
 	soon(t, "one ring", func() bool {
-		return nodes[1].ring.epoch() == nodes[2].ring.epoch() && len(nodes[1].Ring().Transfers) == 0
+		return nodes[1].ring.Epoch() == nodes[2].ring.Epoch() && len(nodes[1].Ring().Transfers) == 0
 	})
 	return nodes, disks
 }

@@ -78,9 +78,9 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 	}
 	disk := &hung{}
 	n := open(&hung{}, "alone")
-	m := open(disk, "beside", n.member.gossip.Self().Gossip)
+	m := open(disk, "beside", n.member.Gossip().Self().Gossip)
 	soon(t, "both to be connected", func() bool {
-		return m.ring.epoch() != 0 && m.ring.epoch() == n.ring.epoch() && m.rpc.Connected(n.id.Node)
+		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && m.rpc.Connected(n.id.Node)
 	})
 	key := []byte("key")
 	write := func(at *Node) error {

@@ -46,7 +46,7 @@ func (n *Node) Holders(p ring.Partition) (names []string) {
 		return nil
 	}
 	for _, id := range r.Replicas(p) {
-		names = append(names, n.ring.name(id))
+		names = append(names, n.ring.Name(id))
 	}
 	return names
 }

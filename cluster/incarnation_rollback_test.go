@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"context"
+	"encoding/binary"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/hlc"
@@ -20,12 +22,12 @@ func besideAt(t *testing.T, n *Node, at datadir.Location) (*Node, Options) {
 	t.Helper()
 	disk := vfs.NewMem()
 	o := aloneOptions(disk)
-	o.Name, o.Join, o.Client, o.location = "beside", []string{n.member.gossip.Self().Gossip}, "127.0.0.1:2", at
+	o.Name, o.Join, o.Client, o.location = "beside", []string{n.member.Gossip().Self().Gossip}, "127.0.0.1:2", at
 	m := openAt(t, o)
 	soon(t, "both to be connected", func() bool {
-		return m.ring.epoch() != 0 && m.ring.epoch() == n.ring.epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
+		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
 	})
-	o.RPC, o.Gossip = m.o.RPC, m.member.gossip.Self().Gossip
+	o.RPC, o.Gossip = m.o.RPC, m.member.Gossip().Self().Gossip
 	return m, o
 }
 
@@ -64,7 +66,7 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation {
 		t.Errorf("it was %+v and is %+v", id, m.id)
 	}
-	soon(t, "the others' word", func() bool { return !m.member.rollback.isOpen() })
+	soon(t, "the others' word", func() bool { return !m.member.OutOfDate() })
 	if e := m.Entropy(); e.Filling.Load() != 0 || e.Filled.Load() != 0 {
 		t.Error("it is filled as a copy is")
 	}
@@ -90,7 +92,8 @@ func TestASnapshotPutBackIsOld(t *testing.T) {
 			}
 			soon(t, "a trace of later writes", func() bool {
 				_, err := m.clock.Now()
-				return err == nil && n.member.rollback.of(m.id.Node).at > snapshot
+				trace, lost := m.calls.Ask(t.Context(), n.id.Node, call.Recall, make([]byte, 16))
+				return err == nil && lost == nil && hlc.Timestamp(binary.BigEndian.Uint64(trace[8:])) > snapshot
 			})
 			id := m.id
 			shut(t, m)
@@ -110,34 +113,5 @@ func TestASnapshotPutBackIsOld(t *testing.T) {
 			case <-time.After(100 * time.Millisecond):
 			}
 		})
-	}
-}
-
-// A start that ended before the other members were asked does not hide a loss from before it.
-func TestAnUnprovenStartIsRemembered(t *testing.T) {
-	disk := vfs.NewMem()
-	if err := disk.MkdirAll("data"); err != nil {
-		t.Fatal(err)
-	}
-	dir, id := datadir.Dir{FS: disk, Path: "data"}, datadir.Identity{Node: 1, Incarnation: 1}
-	for i, c := range []struct {
-		reserved hlc.Timestamp
-		how      datadir.Move
-		start    hlc.Timestamp
-	}{
-		{100, datadir.Stayed, 100}, {200, datadir.Stayed, 100}, {300, datadir.Remounted, 100}, {400, datadir.Copied, hlc.MaxTimestamp}, {500, datadir.Stayed, 500},
-	} {
-		b := &rollback{dir: dir, id: &id}
-		if err := b.open(c.reserved, c.how, false); err != nil {
-			t.Fatal(err)
-		}
-		if b.start != c.start || b.isOpen() != (c.how == datadir.Remounted) {
-			t.Errorf("start %d counts from %d, want %d; open: %v", i, b.start, c.start, b.isOpen())
-		}
-		saved, found, err := dir.Identity()
-		if err != nil || !found || saved.Unproven != b.unproven() {
-			t.Errorf("start %d: the identity says %d, %v", i, saved.Unproven, err)
-		}
-		id.Unproven = saved.Unproven
 	}
 }

@@ -54,7 +54,7 @@ func openUnwatched(t *testing.T, o Options) (*Node, *mute) {
 		t.Fatal(err)
 	}
 	n.calls.SetTransport(others)
-	n.member.setTransport(others)
+	n.member.SetTransport(others, "127.0.0.1:1")
 	if err := n.clock.Extend(); err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,8 @@ import (
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/lead"
 	"kvstore/cluster/load"
+	"kvstore/cluster/member"
+	"kvstore/cluster/memberkey"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/registry"
 	"kvstore/cluster/removal"
@@ -57,8 +59,9 @@ type Node struct {
 	scripts scriptRelay
 
 	// The ring.
-	ring      *ringState
-	member    *ringMember
+	ring      *member.View
+	member    *member.Member
+	key       *memberkey.Key // nil with a secret
 	remover   *removal.Remover
 	users     *registry.Registry
 	functions *registry.Registry
@@ -100,6 +103,6 @@ func newNode(o Options) *Node {
 	o.Storage.EnsureDefaults()
 	return &Node{
 		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir},
-		work: work.NewGroup(o.Storage.Nice), wired: newGate(), ring: newRingState(),
+		work: work.NewGroup(o.Storage.Nice), wired: newGate(), ring: member.NewView(),
 	}
 }

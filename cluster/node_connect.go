@@ -12,7 +12,7 @@ import (
 func (n *Node) connect() error {
 	clock := &clockKeeper{dir: n.dir, clock: n.clock, work: n.work, log: n.log, tell: func() {
 		if n.wired.isOpen.Load() {
-			n.member.tellTrace()
+			n.member.TellTrace()
 		}
 	}}
 	if err := clock.settle(); err != nil {
@@ -26,14 +26,14 @@ func (n *Node) connect() error {
 	if err := n.listen(); err != nil {
 		return err
 	}
-	if err := n.member.startGossip(); err != nil {
+	if err := n.member.StartGossip(); err != nil {
 		return err
 	}
 	n.notices.start()
 	n.keeper.Start()
 	n.driver.Start()
 	n.strict.Start()
-	n.member.start()
+	n.member.Start()
 	n.remover.Start()
 	n.coord.SetStarting(true)
 	n.work.Go(n.reach.Run)
@@ -50,14 +50,21 @@ func (n *Node) connect() error {
 	if n.o.AutoWeight {
 		n.work.Go(n.weight.run)
 	}
-	n.member.join()
+	n.member.Join()
 	return nil
 }
 
 // listen makes the transport. Messages wait until it is there.
 func (n *Node) listen() error {
-	o := n.member.transportOptions()
-	o.Admit, o.RTT = n.admit, n.reach.Answered
+	o := n.member.TransportOptions()
+	admit := o.Admit
+	o.Admit = func(id ring.NodeID, l rpc.Life, epoch ring.Epoch) error {
+		if !n.wired.wait(n.work.Done()) {
+			return n.work.Err()
+		}
+		return admit(id, l, epoch)
+	}
+	o.Listen, o.TLS, o.RTT = n.o.RPC, n.o.TLS, n.reach.Answered
 	o.DialFailed = func(id ring.NodeID, began time.Time) {
 		n.reach.Away(id, began)
 		n.notices.PeerAway(id)
@@ -77,18 +84,14 @@ func (n *Node) listen() error {
 	if portIsZero(n.o.RPC) {
 		n.o.RPC = n.rpc.Addr().String()
 	}
+	announced := n.o.AnnounceRPC
+	if portIsZero(announced) {
+		announced = n.rpc.Addr().String()
+	}
 	n.calls.SetTransport(n.rpc)
-	n.member.setTransport(n.rpc)
+	n.member.SetTransport(n.rpc, announced)
 	n.wired.open()
 	return nil
-}
-
-// admit implements rpc.Options.Admit.
-func (n *Node) admit(id ring.NodeID, l rpc.Life, epoch ring.Epoch) error {
-	if !n.wired.wait(n.work.Done()) {
-		return n.work.Err()
-	}
-	return n.member.admit(id, l, epoch)
 }
 
 // portIsZero reports whether an address leaves the port to the system.

@@ -17,6 +17,7 @@ import (
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/lead"
 	"kvstore/cluster/load"
+	"kvstore/cluster/member"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
@@ -59,7 +60,7 @@ func (n *Node) open() error {
 	if err != nil {
 		return err
 	}
-	n.clock = newClock(n.dir, found.reserved, n.o.skewed)
+	n.clock = newClock(n.dir, found.Reserved, n.o.skewed)
 	n.commits = newCommitter(db, func() {
 		if n.rpc != nil {
 			n.rpc.Flush()
@@ -73,36 +74,32 @@ func (n *Node) open() error {
 		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage, Terms: n.strict.table,
 	})
 	n.notices = newNotices(n)
-	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.name, EndTurn: n.commits.endTurn, Work: n.work})
+	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
-		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.name,
+		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err := errors.Join(n.openUsers(), n.openFunctions()); err != nil {
 		return err
 	}
-	key, err := n.openKey()
-	if err != nil {
+	if n.key, err = n.openKey(); err != nil {
 		return err
 	}
-	m := &ringMember{
-		o: &n.o, log: n.log, began: n.began, dir: n.dir, id: &n.id, ring: n.ring, clock: n.clock, store: store, replica: n.replica,
-		calls: n.calls, reach: n.reach, work: n.work, key: key, ending: newEnding(),
-	}
-	n.member = m
-	if err := m.open(found); err != nil { // the node may begin a new incarnation
+	if err := n.openMember(store, found); err != nil {
 		return err
 	}
-	m.joiner.prepare = n.prepareToJoin
 	lost := &lostWrites{incarnation: n.id.Incarnation, store: store, log: n.log}
 	if err := n.openRequests(store, lost); err != nil {
 		return err
 	}
 	n.openData(store, lost)
-	m.data = &ringData{ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
-	if err := m.resume(found.known); err != nil {
+	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
+	if err := data.resume(found.Ring); err != nil {
+		return err
+	}
+	if err := n.member.Resume(data); err != nil {
 		return err
 	}
 	if n.gate.Adopted(version.Protocol) {
@@ -111,16 +108,13 @@ func (n *Node) open() error {
 	if err := n.openRemover(); err != nil {
 		return err
 	}
-	if found.known != nil || !owner.emptied {
+	if found.Ring != nil || !owner.emptied {
 		if err := owner.own(); err != nil {
 			return err
 		}
 	} // otherwise the loss is marked with the first ring
 	n.keyspace.StartCount()
-	if found.known != nil {
-		return m.resumeFreeze(found.known)
-	}
-	return nil
+	return n.member.ResumeFreeze()
 }
 
 // returned has the replicas of a node compared that was avoided for a while.
@@ -130,6 +124,13 @@ func (n *Node) returned(id ring.NodeID) {
 	}
 }
 
+// opened is what a start finds in the directory.
+type opened struct {
+	member.Found
+	reborn bool // the directory may have lost its last writes
+	fresh  bool // the directory is new
+}
+
 // openDirectory reads the identity of the node and the ring that it had, and checks whether the
 // engine is complete.
 func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
@@ -137,14 +138,14 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	if boot == "" {
 		boot, at = datadir.BootID(), datadir.Locate(n.o.Dir)
 	}
-	if found.reserved, err = n.dir.Clock(); err != nil {
+	if found.Reserved, err = n.dir.Clock(); err != nil {
 		return found, err
 	}
-	if found.how, err = owner.inspectCopy(at); err != nil {
+	if found.How, err = owner.inspectCopy(at); err != nil {
 		return found, err
 	}
 	var fresh, reborn bool
-	if n.id, fresh, reborn, err = n.dir.Start(boot, at, max(found.reserved, hlc.FromTime(n.o.Now()))); err != nil {
+	if n.id, fresh, reborn, err = n.dir.Start(boot, at, max(found.Reserved, hlc.FromTime(n.o.Now()))); err != nil {
 		return found, err
 	}
 	if n.id.Left {
@@ -156,12 +157,8 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	if owner.emptied, err = owner.check(fresh, hlc.FromTime(n.o.Now())); err != nil {
 		return found, err
 	}
-	found.fresh, found.reborn, found.filled = fresh, reborn, fresh || owner.emptied
-	found.known, err = n.ring.open(n.dir, n.id.Node, n.o.ClusterName)
-	if n.ring.lost && n.ring.former == nil {
-		n.log.Error().Msg("the directory lacks its ring: the node has to hear it from the other members, and founds no cluster; " +
-			"if it was the only one, put the file `ring` back from a backup, or start with an empty directory")
-	}
+	found.fresh, found.reborn, found.Filled = fresh, reborn, fresh || owner.emptied
+	found.Ring, err = n.ring.Open(n.dir, n.id.Node, n.o.ClusterName, &n.log)
 	return found, err
 }
 
@@ -170,7 +167,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.handoff = handoff.New(handoff.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, MaxBytes: n.o.HintBytes, MaxAge: n.o.HintAge, Now: n.o.Now,
 		Commit: n.commits.Commit, EndTurn: n.commits.endTurn, Load: func() hint.Load { return n.load.Now() },
-		Prompt: n.reach.Prompt, OutOfDate: n.member.outOfDate, Updated: n.reach.Update, Calls: n.calls, Work: n.work, Logger: n.log,
+		Prompt: n.reach.Prompt, OutOfDate: n.member.OutOfDate, Updated: n.reach.Update, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	partitions, err := lost.load()
 	if err != nil {
@@ -186,7 +183,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
 		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent,
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
-		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.newerRing, EndTurn: n.commits.endTurn,
+		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: !n.o.LossyTransport, MayBeRemoved: n.mayBeRemoved(),
 		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
@@ -200,12 +197,12 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.handoff.SetRequests(n.coord)
 	n.reach.SetRequests(n.coord)
 	n.leads = lead.New(lead.Options{
-		Self: n.id.Node, Ring: n.ring.Load, Clock: n.clock, Requests: n.coord, Silent: n.reach.Silent, NewerRing: n.member.newerRing,
+		Self: n.id.Node, Ring: n.ring.Load, Clock: n.clock, Requests: n.coord, Silent: n.reach.Silent, NewerRing: n.member.NewerRing,
 		EndTurn: n.commits.endTurn, Calls: n.calls, Work: n.work,
 	})
 	n.keyspace = keyspace.New(keyspace.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.coord, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
-		Flushed: n.notices.Flushed, AwaitRing: n.member.await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == membership.Dead },
+		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == membership.Dead },
 		Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return n.keyspace.LoadHorizons()
@@ -230,7 +227,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		Logger: n.log,
 	})
 	barriers := barriers{
-		Calls: n.calls, self: self, await: n.member.await, replica: n.replica, keeper: n.keeper, keyspace: n.keyspace, load: n.load,
+		Calls: n.calls, self: self, await: n.member.Await, replica: n.replica, keeper: n.keeper, keyspace: n.keyspace, load: n.load,
 	}
 	n.driver = transfer.New(transfer.Options{
 		Self: self, Ring: n.ring.Load, Change: n.Change, Peers: barriers, Moves: n.o.Transfer.Moves, Clients: n.load.Clients, Logger: n.log,
@@ -242,7 +239,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.damage.self = self
 	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost, terms: n.strict.table, replica: n.replica}
 	n.reporter = &reporter{
-		self: self, ring: n.ring, driver: n.driver, planned: n.member.plannedTransfers, keeper: n.keeper, keyspace: n.keyspace, load: n.load, calls: n.calls,
+		self: self, ring: n.ring, driver: n.driver, planned: n.member.PlannedTransfers, keeper: n.keeper, keyspace: n.keyspace, load: n.load, calls: n.calls,
 	}
 	n.reporter.handle()
 	n.weight = &autoWeight{

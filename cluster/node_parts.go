@@ -56,32 +56,29 @@ func (n *Node) Expired() int64 { return n.keyspace.Expired() }
 // ring. Its errors are those of f, consensus.NoMajority, which names the voters that do not answer,
 // and the end of ctx. Requests on keys go on whatever it returns.
 func (n *Node) Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
-	return n.member.change(ctx, f)
+	return n.member.Change(ctx, f)
 }
 
 // NoMajority is how Change fails when too few voters answer.
 type NoMajority = consensus.NoMajority
 
-// ErrMajority says that there is nothing to recover.
-var ErrMajority = errors.New("a majority of the voters answers: there is nothing to recover; remove a node that is dead with `kvstore cluster remove NODE`")
-
 // Recover makes the members that answer this node the whole cluster, when the majority of the
 // voters is lost for good. All others are removed: what only they had is lost, and they are refused
 // when they come back. If they live and only cannot be reached, there are two clusters from then
 // on.
-func (n *Node) Recover(ctx context.Context) error { return n.member.register.recover(ctx) }
+func (n *Node) Recover(ctx context.Context) error { return n.member.Recover(ctx) }
 
 // Joined is closed once the node has a ring.
-func (n *Node) Joined() <-chan struct{} { return n.ring.joined }
+func (n *Node) Joined() <-chan struct{} { return n.ring.Joined() }
 
 // Refused delivers at most one error, after which the node is to be shut down. It wraps ErrRefused,
 // when the cluster does not take the node in and asking again would not help, or ErrOldPlace,
 // ErrRejoin, ErrPlaceTaken or ErrNoPart.
-func (n *Node) Refused() <-chan error { return n.member.ending.reasons }
+func (n *Node) Refused() <-chan error { return n.member.Refused() }
 
 // Ready returns nil when the node is in a ring and takes requests.
 func (n *Node) Ready() error {
-	if err := n.member.ready(); err != nil {
+	if err := n.member.Ready(); err != nil {
 		return err
 	}
 	if err := n.remover.Confirmed(); err != nil {
@@ -107,20 +104,25 @@ func (n *Node) Healthy() error {
 
 // Protected reports whether the cluster lets in only nodes that something authenticates; see
 // ring.Ring.
-func (n *Node) Protected() bool { return n.member.admission.protected() }
+func (n *Node) Protected() bool { return n.ring.Protected() }
 
 // SecretsChanged has gossip use what Options.Secrets returns now. New connections between nodes do
 // so by themselves, and those that stand go on. Encryption cannot be turned on or off.
 func (n *Node) SecretsChanged() error {
-	if n.member.key != nil {
+	if n.key != nil {
 		return nil // there is no secret
 	}
-	return n.member.gossip.SetSecrets(n.member.secrets())
+	return n.member.Gossip().SetSecrets(n.secrets())
 }
 
 // MergeNodes takes gossip addresses from another node's list: gossip with any of them merges the
 // two lists.
-func (n *Node) MergeNodes(_ context.Context, gossip []string) error { return n.member.merge(gossip) }
+func (n *Node) MergeNodes(_ context.Context, gossip []string) error {
+	if _, err := n.member.Gossip().Join(gossip); err != nil {
+		return fmt.Errorf("merge nodes: %w", err)
+	}
+	return nil
+}
 
 // Hints returns what this node keeps for others.
 func (n *Node) Hints() []hint.Stat { return n.handoff.Hints().Stats() }

@@ -30,7 +30,7 @@ func (n *Node) Hub() *pubsub.Hub { return n.notices.Hub }
 func newNotices(n *Node) *notices {
 	s := &notices{n: n, wanted: make(chan struct{}, 1)}
 	s.Hub = pubsub.New(pubsub.Options{
-		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: func() []ring.NodeID { return n.member.living() },
+		Self: n.id.Node, EndTurn: n.commits.endTurn, Demand: s.demand, Living: s.living,
 		Send: func(to ring.NodeID, m *wire.Message) error {
 			return n.rpc.Send(to, rpc.Foreground, m)
 		},
@@ -38,6 +38,16 @@ func newNotices(n *Node) *notices {
 	})
 	n.replica.SetObserver(s)
 	return s
+}
+
+// living returns the nodes that gossip knows as alive.
+func (s *notices) living() (ids []ring.NodeID) {
+	for _, m := range s.n.member.Gossip().Members() {
+		if m.Alive {
+			ids = append(ids, m.NodeID)
+		}
+	}
+	return ids
 }
 
 func (s *notices) demand(d pubsub.Demand) {

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"net/netip"
 	"strings"
@@ -12,8 +11,8 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -155,27 +154,11 @@ type Transport interface {
 	Close() error
 }
 
-// Errors of Open and Joined that a person has to act on.
+// Errors of Open, Refused and Recover that a person has to act on; package member explains them.
 var (
-	// ErrOtherCluster: the directory belongs to a cluster of another name.
-	ErrOtherCluster = errors.New("the directory belongs to another cluster")
-	// ErrOldPlace is no refusal. The ring already has a member of this name, and the directory was
-	// emptied or is an old state of itself. The directory is now that member's. A node that is
-	// started with it runs in a new incarnation, and the other replicas fill it.
-	ErrOldPlace = errors.New("the node takes its old place in the ring")
-	// ErrRejoin is no refusal either. The node was removed automatically. A node that is started with
-	// its directory deletes the data there, and joins as a new one.
-	ErrRejoin = errors.New("the node " + ring.AutoRemoved)
-	// ErrPlaceTaken: the node's place in the ring is that of another directory; the text says what
-	// to do.
-	ErrPlaceTaken = errors.New("this directory has no place in the ring")
-	// ErrNoPart: the node has left the cluster or was removed from it; the text says what to do.
-	ErrNoPart = errors.New("the node has no part in the cluster")
-	// ErrLeft comes with ErrNoPart when the node was decommissioned, has handed over its data, and
-	// has left.
-	ErrLeft = errors.New("it was decommissioned")
-	// ErrRefused: the cluster does not take the node in; the text has the cluster's reason.
-	ErrRefused = call.ErrRefused
+	ErrOtherCluster, ErrOldPlace, ErrRejoin = member.ErrOtherCluster, member.ErrOldPlace, member.ErrRejoin
+	ErrPlaceTaken, ErrNoPart, ErrLeft       = member.ErrPlaceTaken, member.ErrNoPart, member.ErrLeft
+	ErrRefused, ErrMajority                 = member.ErrRefused, member.ErrMajority
 )
 
 // ensureDefaults fills in what is zero.

@@ -20,7 +20,6 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/rpc"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
@@ -176,10 +175,7 @@ func TestPinnedSystemRecords(t *testing.T) {
 	if _, err := n.serve(call.Flush, bigEndian(2, 2, uint64(6))); err != nil {
 		t.Fatal(err)
 	}
-	n.member.rollback.heard[4] = trace{run: 7, at: 8}
-	n.member.rollback.save(4)
-	n.member.fence.save(4, rpc.Life{Incarnation: 9, Since: 10})
-	for _, space := range []byte{0x42, 0x46, 0x47, 0x48, 0x49} {
+	for _, space := range []byte{0x42, 0x46, 0x48} {
 		if err := store.Scan(key.AppendSystem(nil, space, nil), key.AppendSystem(nil, space+1, nil), func(k, value []byte) bool {
 			p.Check(fmt.Sprintf("%x", k), bytes.ReplaceAll(value, bigEndian(n.id.Incarnation), []byte("incarnation")))
 			return true

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/load"
+	"kvstore/cluster/member"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 )
@@ -93,7 +94,7 @@ func decodeReport(b []byte) (*Report, error) {
 // reporter makes this node's report, and collects those of the other members.
 type reporter struct {
 	self     ring.NodeID
-	ring     *ringState
+	ring     *member.View
 	driver   *transfer.Driver
 	planned  func() int // transfers that the last plan gave this node
 	keeper   *antientropy.Keeper

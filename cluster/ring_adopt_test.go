@@ -48,7 +48,7 @@ func TestTheOtherNodeOfADeadTransferIsFilled(t *testing.T) {
 			adopt := func(err error) {
 				t.Helper()
 				if err == nil {
-					err = n.member.adopt(r)
+					err = n.adopt(r)
 				}
 				if err != nil {
 					t.Fatal(err)

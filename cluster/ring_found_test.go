@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/forming"
 	"kvstore/cluster/op"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
@@ -55,7 +53,7 @@ func TestNodesThatNameEachOtherFoundACluster(t *testing.T) {
 		defer f.shut(i)
 	}
 	soon(t, "the nodes to say who is missing", func() bool {
-		return strings.Contains(f.nodes[0].Ready().Error(), "missing: "+o[2].Gossip) && len(f.nodes[1].member.gossip.Members()) == 2
+		return strings.Contains(f.nodes[0].Ready().Error(), "missing: "+o[2].Gossip) && len(f.nodes[1].member.Gossip().Members()) == 2
 	})
 	time.Sleep(time.Second)
 	if f.nodes[0].Ring() != nil || f.nodes[1].Ring() != nil {
@@ -100,7 +98,7 @@ func TestNodesBehindOneNameFoundACluster(t *testing.T) {
 	}
 	name.whole.Store(true)
 	soon(t, "nodes to say that a setting is missing", func() bool {
-		return strings.Contains(f.nodes[0].Ready().Error(), "without cluster.join") && len(f.nodes[0].member.gossip.Members()) == 3
+		return strings.Contains(f.nodes[0].Ready().Error(), "without cluster.join") && len(f.nodes[0].member.Gossip().Members()) == 3
 	})
 	for i := range o {
 		f.shut(i)
@@ -117,26 +115,6 @@ func TestNodesBehindOneNameFoundACluster(t *testing.T) {
 	}
 	name.whole.Store(true)
 	soon(t, "one cluster", f.whole)
-}
-
-// A node that has promised to found a cluster with others founds none alone, and joins no other.
-func TestAPromiseToFoundIsKept(t *testing.T) {
-	t.Parallel()
-	o := namedNodes(t, 2)
-	n := openAt(t, o[0])
-	if a, err := n.member.founder.vote(forming.Request{Cluster: 0xc1, Founder: n.id.Node + 1}); err != nil || a.Promise.Cluster != 0xc1 {
-		t.Fatalf("it answers %+v, %v", a, err)
-	}
-	if err := n.Shutdown(context.Background()); err != nil {
-		t.Fatal(err)
-	}
-	o[0].Join = nil
-	if m, err := Open(o[0]); err == nil || !strings.Contains(err.Error(), "has promised to begin cluster 00000000000000c1") {
-		t.Errorf("alone it begins a cluster: %v", err)
-		if err == nil {
-			_ = m.Shutdown(context.Background())
-		}
-	}
 }
 
 // Nodes of several machines that would not admit each other found no cluster, and say what is
@@ -168,7 +146,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		n := openAlone(t, func(o *Options) { o.RejectUnauthenticated = func(net.Addr, bool) bool { return protected } })
 		o := Options{
 			Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "stranger",
-			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
+			Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
 			BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 		}
 		m, err := Open(o)

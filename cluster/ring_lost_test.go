@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/op"
@@ -43,7 +44,7 @@ func TestAMemberThatLostItsRingComesBack(t *testing.T) {
 	}
 	ask := consensus.Request{Kind: consensus.Prepare, Base: consensus.BaseOf(base), Ballot: consensus.Ballot{Counter: 1 << 20, Node: 1}}
 	var answer consensus.Answer
-	if b, err := n.member.register.acceptor.Handle(ask.Encode()); err != nil || answer.Decode(b) != nil || answer.Verdict == consensus.Yes {
+	if b, err := n.serve(call.Consensus, ask.Encode()); err != nil || answer.Decode(b) != nil || answer.Verdict == consensus.Yes {
 		t.Fatalf("it votes on what follows a ring in which it may have voted already: %+v, %v", answer, err)
 	}
 	soon(t, "the ring to be heard", f.whole)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hint"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -32,7 +32,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	get := &op.Op{Name: "get", Run: func(c *op.Call) { c.Out = append(c.Out, c.Value...) }}
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
 		BootID: "boot", Ops: map[string]*op.Op{"put": put}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node { return openAt(t, o) }
@@ -43,7 +43,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	}
 	m := open()
 	soon(t, "both to be connected", func() bool {
-		return m.ring.epoch() != 0 && m.ring.epoch() == n.ring.epoch() && m.rpc.Connected(n.id.Node)
+		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && m.rpc.Connected(n.id.Node)
 	})
 	const keys = 200
 	key := func(i int) []byte { return fmt.Appendf(nil, "key%d", i) }
@@ -53,7 +53,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 		})
 	}
 	id, incarnation := m.id.Node, m.id.Incarnation
-	o.RPC, o.Gossip = m.Self().RPC, m.member.gossip.Self().Gossip
+	o.RPC, o.Gossip = m.Self().RPC, m.member.Gossip().Self().Gossip
 	shut(m)
 	oldDisk := o.Storage.FS
 
@@ -125,15 +125,14 @@ func ends(t *testing.T, n *Node, why error) error {
 	return nil
 }
 
-// A copy of a running node's directory does not get the node's place while that node lives, and
-// gives up.
+// A copy of a running node's directory does not get the node's place while that node lives.
 func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	disk := vfs.NewMem()
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: disk, Logger: zerolog.Nop()}, Name: "beside",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
 		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	open := func() *Node {
@@ -151,73 +150,21 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	m := open()
 	soon(t, "both to be connected", func() bool { return n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node) })
 	o.Storage.FS, o.BootID = disk.Clone(), "another machine"
+	var refusal atomic.Pointer[error]
+	o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+		o.Displaced = func(_ ring.NodeID, err error) { refusal.Store(&err) }
+		return rpc.New(o)
+	}
 	c := open()
 	if c.id.Node != m.id.Node || c.id.Incarnation == m.id.Incarnation || c.id.Since <= m.id.Since {
 		t.Fatalf("the copy is %+v, of %+v", c.id, m.id)
 	}
-	soon(t, "the copy to be refused", func() bool {
-		c.member.admission.mu.Lock()
-		defer c.member.admission.mu.Unlock()
-		h, held := c.member.admission.held[n.id.Node]
-		if held && time.Since(h.since) < heldFor {
-			c.member.admission.held[n.id.Node] = holding{h.since.Add(-heldFor), h.last}
-		}
-		return held
-	})
-	if err := ends(t, c, ErrPlaceTaken); !strings.Contains(err.Error(), "is there, or may be, with another directory") {
+	soon(t, "the copy to be refused", func() bool { return refusal.Load() != nil })
+	if err := *refusal.Load(); !errors.Is(err, rpc.ErrHeld) || !strings.Contains(err.Error(), "is there, or may be, with another directory") {
 		t.Error(err)
 	}
 	if !n.rpc.Connected(m.id.Node) || c.rpc.Connected(n.id.Node) {
 		t.Error("the copy was let in")
-	}
-}
-
-// Of the incarnations that claim a place, the latest has it once the one before it is dead. The
-// other nodes remember that.
-func TestTheFenceAdmitsTheLatestIncarnation(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	r := withAnother(t, n)
-	if err := n.member.adopt(r); err != nil {
-		t.Fatal(err)
-	}
-	id := n.id.Node + 1
-	for i, c := range []struct {
-		before func()
-		life   rpc.Life
-		want   error
-	}{
-		{nil, rpc.Life{Incarnation: 1, Since: 10}, nil}, // the first is not known
-		{nil, rpc.Life{Incarnation: 1, Since: 10}, nil},
-		{nil, rpc.Life{Incarnation: 2, Since: 5}, rpc.ErrDisplaced},
-		{nil, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld}, // this node is new itself
-		{func() {
-			n.member.fence.began = n.member.fence.began.Add(-time.Hour)
-			n.reach.Observe(id, membership.Connected)
-		}, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld},
-		{func() { n.reach.Observe(id, membership.Disconnected) }, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld}, // suspect
-		{func() { n.reach.Observe(id, membership.GossipDead) }, rpc.Life{Incarnation: 1, Since: 10}, nil},
-		{nil, rpc.Life{Incarnation: 3, Since: 20}, nil},
-		{nil, rpc.Life{Incarnation: 1, Since: 10}, rpc.ErrDisplaced},
-		{func() { n.reach.Observe(id, membership.GossipAlive) }, rpc.Life{Incarnation: 4, Since: 30}, rpc.ErrHeld},
-		{func() { n.member.fence.promised = map[ring.NodeID]bool{id: true} }, rpc.Life{Incarnation: 4, Since: 30}, nil},
-		{nil, rpc.Life{Incarnation: 5, Since: 40}, rpc.ErrHeld},                                       // a promise is kept once
-		{func() { clear(n.member.fence.met) }, rpc.Life{Incarnation: 1, Since: 10}, rpc.ErrDisplaced}, // as after a restart
-		{nil, rpc.Life{Incarnation: 4, Since: 30}, nil},
-	} {
-		if c.before != nil {
-			c.before()
-		}
-		if err := n.member.admit(id, c.life, 1); !errors.Is(err, c.want) {
-			t.Errorf("%d: %+v: %v, want %v", i, c.life, err, c.want)
-		}
-	}
-	stranger := rpc.Life{Incarnation: 1, Since: 1}
-	if err := n.member.admit(99, stranger, r.Epoch); !errors.Is(err, rpc.ErrNoPart) {
-		t.Errorf("who is not in the ring has no part: %v", err)
-	}
-	if err := n.member.admit(99, stranger, r.Epoch+1); err != nil {
-		t.Errorf("who comes of a newer ring may be in that: %v", err)
 	}
 }
 
@@ -228,7 +175,7 @@ func TestAnIncompleteDirectoryIsFilled(t *testing.T) {
 	n := openAlone(t)
 	disk := vfs.NewMem()
 	o := aloneOptions(disk)
-	o.Name, o.Join = "beside", []string{n.member.gossip.Self().Gossip}
+	o.Name, o.Join = "beside", []string{n.member.Gossip().Self().Gossip}
 	if err := disk.MkdirAll("data"); err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +188,7 @@ func TestAnIncompleteDirectoryIsFilled(t *testing.T) {
 			t.Fatal(err)
 		}
 		soon(t, "it to be in the ring", func() bool {
-			return m.ring.epoch() != 0 && m.ring.epoch() == n.ring.epoch() && m.rpc.Connected(n.id.Node)
+			return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && m.rpc.Connected(n.id.Node)
 		})
 		return m
 	}
@@ -315,23 +262,4 @@ func TestAnOldCopyIsFilled(t *testing.T) {
 		t.Errorf("it was %+v, is %+v, and %d partitions are filled", id, m.id, m.Entropy().Filling.Load())
 	}
 	soon(t, "filling", func() bool { return m.Entropy().Filling.Load() == 0 })
-}
-
-// A node gives up only when one member refuses it all the time. A member that was away meanwhile
-// does not know yet which nodes live.
-func TestARefusalHasToLast(t *testing.T) {
-	now := time.Now()
-	var h holding
-	for i, c := range []struct {
-		after time.Duration
-		want  bool
-	}{
-		{0, false}, {time.Second, false}, {2 * time.Second, false}, {heldFor, false}, {4 * time.Second, false}, {4 * time.Second, false},
-		{4 * time.Second, false}, {4 * time.Second, false}, {4 * time.Second, true}, {time.Second, true}, {heldAnew + 1, false},
-	} {
-		now = now.Add(c.after)
-		if got := h.lasts(now); got != c.want {
-			t.Errorf("answer %d, %v after the one before: %v, want %v", i, c.after, got, c.want)
-		}
-	}
 }

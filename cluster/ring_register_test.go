@@ -17,7 +17,6 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/rpc"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -59,7 +58,7 @@ func (f *fleet) shut(i int) {
 // partition.
 func (f *fleet) whole() bool {
 	for _, n := range f.nodes {
-		if r := n.Ring(); r == nil || len(r.Voters()) != len(f.nodes) || r.Epoch != f.nodes[0].ring.epoch() {
+		if r := n.Ring(); r == nil || len(r.Voters()) != len(f.nodes) || r.Epoch != f.nodes[0].ring.Epoch() {
 			return false
 		}
 		for _, m := range f.nodes {
@@ -88,7 +87,7 @@ func openFleet(t testing.TB, size int, disk func(i int) vfs.FS) *fleet {
 			f.o[i].Join = []string{f.o[0].Gossip}
 		}
 		f.open(i)
-		f.o[i].Gossip, f.o[i].RPC = f.nodes[i].member.gossip.Self().Gossip, f.nodes[i].Self().RPC
+		f.o[i].Gossip, f.o[i].RPC = f.nodes[i].member.Gossip().Self().Gossip, f.nodes[i].Self().RPC
 		t.Cleanup(func() { f.shut(i) })
 	}
 	for end := time.Now().Add(time.Minute); !f.whole(); time.Sleep(5 * time.Millisecond) {
@@ -112,7 +111,7 @@ func heavier(id ring.NodeID) func(*ring.Ring) (*ring.Ring, error) {
 func TestTwoOperatorsAtOnce(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
-	before := f.nodes[0].ring.epoch()
+	before := f.nodes[0].ring.Epoch()
 	var wg sync.WaitGroup
 	for _, n := range f.nodes {
 		wg.Go(func() {
@@ -131,7 +130,7 @@ func TestTwoOperatorsAtOnce(t *testing.T) {
 	wg.Wait()
 	soon(t, "all to have the newest ring", func() bool {
 		for _, n := range f.nodes {
-			if n.ring.epoch() < before+9 {
+			if n.ring.Epoch() < before+9 {
 				return false
 			}
 		}
@@ -242,9 +241,9 @@ func TestARemovedNodeEnds(t *testing.T) {
 func TestJoinsThatAreRefused(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
-	epoch := n.ring.epoch()
+	epoch := n.ring.Epoch()
 	o := aloneOptions(vfs.NewMem())
-	o.Name, o.Join, o.Partitions = "beside", []string{n.member.gossip.Self().Gossip}, 32
+	o.Name, o.Join, o.Partitions = "beside", []string{n.member.Gossip().Self().Gossip}, 32
 	m, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -255,7 +254,7 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	if err := m.Shutdown(context.Background()); err != nil {
 		t.Error(err)
 	}
-	meta := n.member.meta()
+	meta := n.member.Gossip().Self()
 	meta.NodeID++
 	meta.Name, meta.RPC = "other", "127.0.0.1:1"
 	body, err := meta.Append(nil)
@@ -265,28 +264,8 @@ func TestJoinsThatAreRefused(t *testing.T) {
 	if _, err := n.calls.Ask(t.Context(), n.id.Node, call.Join, body); err == nil || !strings.Contains(err.Error(), "cannot be reached at 127.0.0.1:1") {
 		t.Errorf("a node that nobody could speak to: %v", err)
 	}
-	twin := n.Self()
-	twin.ID++
-	a := &adder{
-		self: n.id.Node, ring: n.ring, replica: n.replica, calls: n.calls, freeze: n.member.freeze, change: n.member.register.change, adding: make(chan struct{}, 1),
-	}
-	if _, err := a.add(t.Context(), twin, true); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), `named "alone" already`) {
-		t.Errorf("a name that is taken: %v", err)
-	}
-	other, _, err := ring.Build(nil, []ring.Member{n.Self()}, ring.Options{ClusterID: 1, ClusterName: "other", Partitions: 16})
-	if err != nil {
-		t.Fatal(err)
-	}
-	request := consensus.Request{Kind: consensus.Learn, Ring: other}
-	if _, err := n.member.register.serve(t.Context(), 1<<63, request.Encode()); err == nil {
-		t.Error("the ring of another cluster was taken")
-	}
-	vote := consensus.Request{Kind: consensus.Prepare, Base: consensus.BaseOf(n.Ring()), Ballot: consensus.Ballot{Counter: 9, Node: 9}}
-	if _, err := n.member.register.serve(t.Context(), 1<<63, vote.Encode()); !errors.Is(err, ErrRefused) {
-		t.Errorf("who is no member was promised something: %v", err)
-	}
-	if n.ring.epoch() != epoch {
-		t.Errorf("the ring is of epoch %d, and was of %d", n.ring.epoch(), epoch)
+	if n.ring.Epoch() != epoch {
+		t.Errorf("the ring is of epoch %d, and was of %d", n.ring.Epoch(), epoch)
 	}
 }
 
@@ -297,7 +276,7 @@ func TestAJoinThatAwaitsCommit(t *testing.T) {
 	n := openAlone(t)
 	n.replica.MarkHoldsData()
 	o := aloneOptions(vfs.NewMem())
-	o.Name, o.Join, o.AwaitCommit = "beside", []string{n.member.gossip.Self().Gossip}, true
+	o.Name, o.Join, o.AwaitCommit = "beside", []string{n.member.Gossip().Self().Gossip}, true
 	m, err := Open(o)
 	if err != nil {
 		t.Fatal(err)
@@ -308,7 +287,7 @@ func TestAJoinThatAwaitsCommit(t *testing.T) {
 		}
 	}()
 	soon(t, "both to be connected", func() bool {
-		return m.ring.epoch() != 0 && m.ring.epoch() == n.ring.epoch() && m.rpc.Connected(n.id.Node)
+		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && m.rpc.Connected(n.id.Node)
 	})
 	r := n.Ring()
 	if s := r.Member(m.id.Node).State; s != ring.Joining || len(r.Voters()) != 1 || r.EffectiveN() != 1 {
@@ -357,34 +336,6 @@ func TestALostRegister(t *testing.T) {
 		t.Error(err)
 	}
 	shut(n)
-}
-
-// A member that was away while a place was taken learns from the ring which incarnation has it.
-func TestTheRingFencesAnOldIncarnation(t *testing.T) {
-	t.Parallel()
-	n := openAlone(t)
-	r := withAnother(t, n)
-	if err := n.member.adopt(r); err != nil {
-		t.Fatal(err)
-	}
-	id := n.id.Node + 1
-	old := rpc.Life{Incarnation: r.Member(id).Incarnation, Since: 10}
-	if err := n.member.admit(id, old, r.Epoch); err != nil {
-		t.Fatal(err)
-	}
-	next, err := ring.Incarnate(r, id, 77, *r.Member(id))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.member.adopt(next); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.member.admit(id, old, next.Epoch); !errors.Is(err, rpc.ErrDisplaced) {
-		t.Errorf("the old life: %v", err)
-	}
-	if err := n.member.admit(id, rpc.Life{Incarnation: 77, Since: 20}, next.Epoch); err != nil {
-		t.Errorf("the new one: %v", err)
-	}
 }
 
 // BenchmarkChange is a change of the register on real disks, over loopback.

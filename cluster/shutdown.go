@@ -73,14 +73,16 @@ func (n *Node) stop(ctx context.Context) error {
 	n.part(ctx)
 	n.handOver(ctx)
 	n.work.Cancel()
-	n.member.leave(ctx)
+	n.member.Leave(share(ctx, leaveWithin))
 	n.EndTurn()
 	n.driver.Close()
 	n.keeper.Close()
 	n.coord.Close()
 	n.EndTurn() // for what Close completed
 	n.work.Wait()
-	errs = append(errs, n.member.closeGossip())
+	if gossip := n.member.Gossip(); gossip != nil {
+		errs = append(errs, gossip.Close())
+	}
 	if n.rpc != nil {
 		errs = append(errs, n.rpc.Close())
 	}
@@ -92,7 +94,7 @@ func (n *Node) stop(ctx context.Context) error {
 		errs = append(errs, n.db.Commit())
 	}
 	errs = append(errs, n.db.Close())
-	if n.member.ending.rejoins.Load() { // the state of the engine does not matter any more
+	if n.member.Rejoins() { // the state of the engine does not matter any more
 		errs, healthy = nil, true
 	}
 	if err := errors.Join(errs...); err != nil || !healthy {
@@ -100,14 +102,14 @@ func (n *Node) stop(ctx context.Context) error {
 	}
 	// No timestamp is issued any more, so the next start need not wait for the time that was
 	// reserved and not used.
-	return errors.Join(n.dir.SaveClock(n.clock.Last()), n.dir.SaveIdentity(n.member.last()))
+	return errors.Join(n.dir.SaveClock(n.clock.Last()), n.dir.SaveIdentity(n.member.Last()))
 }
 
 // abandon ends what open began.
 func (n *Node) abandon() error {
 	n.work.Cancel()
 	if n.member != nil {
-		n.member.close()
+		n.member.Leave(0) // gossip has not begun
 	}
 	if n.driver != nil {
 		n.driver.Close()

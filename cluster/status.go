@@ -48,13 +48,13 @@ type NodeStatus struct {
 func (n *Node) Ring() *ring.Ring { return n.ring.Load() }
 
 // Located returns a member with the addresses that it has now, which the ring may not have yet.
-func (n *Node) Located(m ring.Member) ring.Member { return n.member.located(m) }
+func (n *Node) Located(m ring.Member) ring.Member { return n.member.Located(m) }
 
 // Self returns this node as a member.
-func (n *Node) Self() ring.Member { return memberOf(n.member.meta()) }
+func (n *Node) Self() ring.Member { return n.member.Self() }
 
 // NameOf returns a member's name, its id when it has none.
-func (n *Node) NameOf(id ring.NodeID) string { return n.ring.name(id) }
+func (n *Node) NameOf(id ring.NodeID) string { return n.ring.Name(id) }
 
 // KeyInfo says where a key lives. Besides the replicas it names the fallbacks that act for them, or
 // that keep a hint of the key. It asks the nodes that can be reached for their hints.
@@ -98,7 +98,7 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 }
 
 func (n *Node) replicaInfo(r *ring.Ring, id ring.NodeID, hints int) ReplicaInfo {
-	m := n.member.located(*r.Member(id))
+	m := n.member.Located(*r.Member(id))
 	return ReplicaInfo{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, State: n.State(id), Hints: hints}
 }
 
@@ -114,8 +114,8 @@ func (n *Node) Nodes() []NodeStatus {
 		return nil
 	}
 	heard := make(map[ring.NodeID]membership.Member)
-	if n.member.gossip != nil {
-		for _, m := range n.member.gossip.Members() {
+	if n.member.Gossip() != nil {
+		for _, m := range n.member.Gossip().Members() {
 			heard[m.NodeID] = m
 		}
 	}
@@ -124,7 +124,7 @@ func (n *Node) Nodes() []NodeStatus {
 		id := r.Members[i].ID
 		m := heard[id]
 		nodes[i] = NodeStatus{
-			Member: n.member.located(r.Members[i]), State: n.State(id), Heartbeat: m.Heartbeat,
+			Member: n.member.Located(r.Members[i]), State: n.State(id), Heartbeat: m.Heartbeat,
 			Connected: id == n.id.Node || n.reach.Usable(id), Epoch: m.Epoch,
 		}
 		if id == n.id.Node {

@@ -31,8 +31,8 @@ func (n *Node) Terms() *term.Table { return n.strict.table }
 func (s *strictKeys) open(n *Node, found opened) {
 	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
-		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.how == datadir.Stayed && !found.filled,
-		Unused: found.fresh || !found.filled && !found.reborn && !n.gate.Adopted(version.Protocol),
+		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
+		Unused: found.fresh || !found.Filled && !found.reborn && !n.gate.Adopted(version.Protocol),
 	})
 }
 
@@ -63,7 +63,7 @@ func (h termHost) Ring() *ring.Ring { return h.n.ring.Load() }
 
 func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return coordinator.EpochOf(r) }
 
-func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.newerRing(id, epoch) }
+func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
 
 func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
 

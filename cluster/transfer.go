@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/load"
+	"kvstore/cluster/member"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
@@ -36,7 +37,7 @@ type Progress = transfer.Progress
 type copies struct {
 	*antientropy.Keeper
 	self     ring.NodeID
-	ring     *ringState
+	ring     *member.View
 	store    engine.Store
 	replica  *replica.Replica
 	requests *coordinator.Coordinator
@@ -123,7 +124,7 @@ func (c copies) Drop(ctx context.Context, r *ring.Ring, p ring.Partition, mark u
 	if _, err := c.replica.Count(ctx, 0, first, last); err != nil { // waits until the node has counted what it started with
 		return err
 	}
-	return c.ring.hold(func() error {
+	return c.ring.Hold(func() error {
 		now := c.ring.Load()
 		if transfer.Concerns(now, p, c.self) || !slices.Equal(now.Replicas(p), r.Replicas(p)) {
 			return errRingMoved

@@ -65,7 +65,7 @@ func (f *flock) add() *Node {
 		o.DC = f.dcs[f.all%len(f.dcs)]
 	}
 	if len(f.nodes) > 0 {
-		o.Join = []string{f.nodes[0].member.gossip.Self().Gossip}
+		o.Join = []string{f.nodes[0].member.Gossip().Self().Gossip}
 	}
 	n, err := Open(o)
 	if err != nil {
@@ -169,7 +169,7 @@ func (f *flock) rest(members int) *ring.Ring {
 		}
 		if time.Now().After(end) {
 			for _, n := range f.nodes {
-				f.t.Logf("%s: epoch %d, %+v", n.o.Name, n.ring.epoch(), n.Transfers())
+				f.t.Logf("%s: epoch %d, %+v", n.o.Name, n.ring.Epoch(), n.Transfers())
 			}
 			f.t.Fatalf("it does not come to rest: %s", why)
 		}
@@ -180,7 +180,7 @@ func (f *flock) unrest(members int) string {
 	for _, n := range f.nodes {
 		r := n.Ring()
 		switch {
-		case r.Epoch != f.nodes[0].ring.epoch():
+		case r.Epoch != f.nodes[0].ring.Epoch():
 			return n.o.Name + " has another ring"
 		case len(r.Transfers) > 0:
 			return fmt.Sprintf("%d transfers, the first %+v", len(r.Transfers), r.Transfers[0])

@@ -47,14 +47,14 @@ func (e events) PeerUp(id ring.NodeID) {
 	n := e.n
 	n.reach.Observe(id, membership.Connected)
 	n.notices.peerUp(id)
-	n.member.connected(id)
+	n.member.Connected(id)
 	n.users.PeerUp(id)
 	n.functions.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
 	n.greetScripts(id)
 	n.handoff.Wake()
-	n.log.Info().Str("node", n.ring.name(id)).Msg("connected")
+	n.log.Info().Str("node", n.ring.Name(id)).Msg("connected")
 }
 
 // PeerDown implements rpc.Handler.
@@ -66,9 +66,9 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.calls.Lost(id)
 	n.notices.PeerDown(id)
 	n.handoff.MarkShared(id)
-	n.member.disconnected(id)
+	n.member.Disconnected(id)
 	n.EndTurn()
-	n.log.Warn().Str("node", n.ring.name(id)).Err(reason).Msg("connection lost")
+	n.log.Warn().Str("node", n.ring.Name(id)).Err(reason).Msg("connection lost")
 }
 
 // foreground is the transport as the coordinator uses it. It is a function because the transport is

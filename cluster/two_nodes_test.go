@@ -26,7 +26,7 @@ func openBeside(t *testing.T, n *Node, change ...func(*Options)) *Node {
 	t.Helper()
 	o := Options{
 		Dir: "data", Storage: storage.Options{FS: vfs.NewMem(), Logger: zerolog.Nop()}, Name: "beside",
-		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.gossip.Self().Gossip},
+		Gossip: "127.0.0.1:0", RPC: "127.0.0.1:0", Client: "127.0.0.1:2", Join: []string{n.member.Gossip().Self().Gossip},
 		BootID: "boot", Ops: map[string]*op.Op{}, Logger: zerolog.Nop(),
 	}
 	for _, fn := range change {
@@ -42,7 +42,7 @@ func openBeside(t *testing.T, n *Node, change ...func(*Options)) *Node {
 		}
 	})
 	soon(t, "both to be connected", func() bool {
-		return m.ring.epoch() != 0 && m.ring.epoch() == n.ring.epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
+		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
 	})
 	return m
 }
@@ -62,11 +62,11 @@ func TestANewerRingIsFetched(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "gossip to rest", func() bool { return n.member.gossip.Self().Epoch == n.ring.epoch() })
+	soon(t, "gossip to rest", func() bool { return n.member.Gossip().Self().Epoch == n.ring.Epoch() })
 	next := withAnother(t, n)
 	n.ring.Store(next)
-	m.member.fetcher.newerRing(n.id.Node, next.Epoch)
-	soon(t, "the newer ring", func() bool { return m.ring.epoch() == next.Epoch })
+	m.member.NewerRing(n.id.Node, next.Epoch)
+	soon(t, "the newer ring", func() bool { return m.ring.Epoch() == next.Epoch })
 }
 
 // A node that missed a flush hears of it when it is connected again, and stores it.
@@ -150,7 +150,7 @@ func TestANewRingSettlesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.member.adopt(next); err != nil {
+	if err := n.adopt(next); err != nil {
 		t.Fatal(err)
 	}
 	if got := n.Unsettled(); got != next.Q {

@@ -73,9 +73,20 @@ func (n *Node) openKey() (*memberkey.Key, error) {
 	return memberkey.Open(memberkey.Options{Logins: logins, Ring: members, Save: n.dir.SaveKey, Logger: n.log}, saved), err
 }
 
+// secrets returns Options.Secrets or the key in their place. There is at least one, maybe empty.
+func (n *Node) secrets() [][]byte {
+	if n.key != nil {
+		return n.key.Secrets()
+	}
+	if n.o.Secrets == nil {
+		return [][]byte{nil}
+	}
+	return n.o.Secrets()
+}
+
 // AdmitsStrangers reports whether clients need a password and nodes do not, because an earlier release
 // founded the cluster.
-func (n *Node) AdmitsStrangers() bool { return n.member.key != nil && n.member.key.Missing() }
+func (n *Node) AdmitsStrangers() bool { return n.key != nil && n.key.Missing() }
 
 // usersWithin bounds AwaitUsers. A node that runs is introduced within milliseconds.
 const usersWithin = 2 * time.Second
@@ -108,7 +119,7 @@ func (n *Node) AwaitUsers() {
 // prepareToJoin copies the key of the members, the functions and the users from a member of the cluster that this
 // node is about to join.
 func (n *Node) prepareToJoin(ctx context.Context, m membership.Meta) error {
-	if err := n.member.gossip.FetchKey(m.Gossip); err != nil {
+	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
 		return err
 	}
 	if err := n.copyFunctions(ctx, m); err != nil {

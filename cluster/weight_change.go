@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/load"
+	"kvstore/cluster/member"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"
@@ -26,7 +27,7 @@ const (
 type autoWeight struct {
 	self     ring.NodeID
 	every    time.Duration // 0 for weighEvery
-	ring     *ringState
+	ring     *member.View
 	change   func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
 	reporter *reporter
 	driver   *transfer.Driver

@@ -118,7 +118,7 @@ func TestALowDiskWeighsLess(t *testing.T) {
 			o.Storage.FS = low
 		}
 		if i > 0 {
-			o.Join = []string{f.nodes[0].member.gossip.Self().Gossip}
+			o.Join = []string{f.nodes[0].member.Gossip().Self().Gossip}
 		}
 		f.o, f.nodes = append(f.o, o), append(f.nodes, nil)
 		f.open(i)

@@ -53,8 +53,8 @@ var imports = map[string][]string{
 	"moving":          {"cluster/ring", "moving/client", "server/rdb"},
 	"moving/client":   {"resp"},
 
-	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
-		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
+	"cluster": {"cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
+		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/member", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs", "cluster/op"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
 	"cluster/backup":      {"storage/corrupt", "storage/vfs"},
@@ -73,6 +73,7 @@ var imports = map[string][]string{
 	"cluster/keyspace":    {"cluster/call", "cluster/coordinator", "cluster/engine", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "cluster/work", "storage", "storage/key", "cluster/op"},
 	"cluster/lead":        {"cluster/call", "cluster/coordinator", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/transfer", "cluster/work", "storage/pieces"},
 	"cluster/load":        {"cluster/call", "cluster/hint", "cluster/ring", "cluster/work", "storage"},
+	"cluster/member":      {"cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/hlc", "cluster/memberkey", "cluster/membership", "cluster/op", "cluster/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/version", "cluster/wire", "cluster/work", "storage/key"},
 	"cluster/memberkey":   {},
 	"cluster/membership":  {"cluster/memberkey", "cluster/ring", "resp/listen"},
 	"cluster/op":          {"cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version"},

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -6,23 +6,17 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 // announcer has the ring know the node's incarnation and addresses. Without its incarnation in the
 // ring the node has no vote once it has lost its disk. The announcer also has gossip forget nodes
 // that are no members any more.
 type announcer struct {
-	ring   *ringState
-	meta   func() membership.Meta
+	*shared
 	change func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
-	work   *work.Group
-	log    zerolog.Logger
 }
 
 // announceEvery is the least time between looks at the ring. The time is random up to twice as

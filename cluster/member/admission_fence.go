@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"encoding/binary"
@@ -6,9 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rs/zerolog"
-
-	"kvstore/cluster/engine"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -30,13 +27,7 @@ const spaceIncarnation = 0x47
 // The ring names the incarnation too, as soon as its voters have agreed on it (announcer). From
 // that, members that were away learn that an earlier incarnation is over (follow).
 type fence struct {
-	self      ring.NodeID
-	began     time.Time
-	store     engine.Store
-	connected func(ring.NodeID) bool
-	state     func(ring.NodeID) membership.State
-	name      func(ring.NodeID) string
-	log       zerolog.Logger
+	*shared
 
 	mu sync.Mutex // held while an incarnation is made durable
 	// met are the incarnations that this process has let in. Guarded by mu.
@@ -52,9 +43,8 @@ type fence struct {
 // Until then they may just not be connected yet.
 const knowAfter = 3 * time.Second
 
-func newFence(f *fence) *fence {
-	f.met, f.promised, f.unmet = make(map[ring.NodeID]rpc.Life), make(map[ring.NodeID]bool), make(map[ring.NodeID]membership.Meta)
-	return f
+func newFence(s *shared) *fence {
+	return &fence{shared: s, met: make(map[ring.NodeID]rpc.Life), promised: make(map[ring.NodeID]bool), unmet: make(map[ring.NodeID]membership.Meta)}
 }
 
 // admit lets an incarnation of a member in, or says why not.
@@ -67,14 +57,14 @@ func (f *fence) admit(id ring.NodeID, l rpc.Life) error {
 	case found && (l.Since < known.Since || l.Since == known.Since && l.Incarnation < known.Incarnation):
 		return fmt.Errorf("%w: node %s was started with another directory, at %s, which has its place since: this directory is old and takes no part any more; "+
 			"stop the other one and empty this directory to be filled from the others, or keep the other one and leave this stopped",
-			rpc.ErrDisplaced, f.name(id), hlcTime(known.Since))
+			rpc.ErrDisplaced, f.ring.Name(id), hlcTime(known.Since))
 	case found && f.mayLive(id):
 		return fmt.Errorf("%w: node %s is there, or may be, with another directory: stop that one, or give this node a directory and a node.name of its own",
-			rpc.ErrHeld, f.name(id))
+			rpc.ErrHeld, f.ring.Name(id))
 	default:
 		f.save(id, l)
 		if found {
-			f.log.Warn().Str("node", f.name(id)).Str("incarnation", fmt.Sprintf("%x", l.Incarnation)).Msg("the node is in a new incarnation; an earlier one is refused from now on")
+			f.log.Warn().Str("node", f.ring.Name(id)).Str("incarnation", fmt.Sprintf("%x", l.Incarnation)).Msg("the node is in a new incarnation; an earlier one is refused from now on")
 		}
 	}
 	f.met[id] = l
@@ -108,11 +98,11 @@ func (f *fence) follow(before, r *ring.Ring) {
 
 // mayLive reports whether the incarnation that was let in may still run. The caller holds mu.
 func (f *fence) mayLive(id ring.NodeID) bool {
-	if f.connected(id) || f.promised[id] {
-		return f.connected(id)
+	if f.calls.Connected(id) || f.promised[id] {
+		return f.calls.Connected(id)
 	}
 	_, met := f.met[id]
-	return time.Since(f.began) < knowAfter || met && f.state(id) != membership.Dead
+	return time.Since(f.o.Began) < knowAfter || met && f.o.Reach.State(id) != membership.Dead
 }
 
 // mayReplace reports whether another node may take the place of a member: the member is known to be
@@ -120,7 +110,7 @@ func (f *fence) mayLive(id ring.NodeID) bool {
 func (f *fence) mayReplace(id ring.NodeID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.mayLive(id) && f.state(id) == membership.Dead
+	return !f.mayLive(id) && f.o.Reach.State(id) == membership.Dead
 }
 
 // promise lets the next incarnation of a member in, whatever this node knows of the last one. It
@@ -139,7 +129,7 @@ func (f *fence) refuses(m membership.Meta) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l, met := f.met[m.NodeID]
-	if !met || l.Incarnation == m.Incarnation || !f.connected(m.NodeID) {
+	if !met || l.Incarnation == m.Incarnation || !f.calls.Connected(m.NodeID) {
 		return false
 	}
 	f.unmet[m.NodeID] = m
@@ -176,7 +166,7 @@ func (f *fence) last(id ring.NodeID) (l rpc.Life, found bool) {
 	if l, found = f.met[id]; found {
 		return l, true
 	}
-	b, found, err := f.store.Get(nil, incarnationKey(id))
+	b, found, err := f.o.Store.Get(nil, incarnationKey(id))
 	if err != nil || !found || len(b) != 16 {
 		return l, false
 	}
@@ -186,8 +176,8 @@ func (f *fence) last(id ring.NodeID) (l rpc.Life, found bool) {
 // save stores the incarnation that has a place. The caller holds mu.
 func (f *fence) save(id ring.NodeID, l rpc.Life) {
 	b := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, l.Incarnation), l.Since)
-	if err := f.store.SetDurably(incarnationKey(id), b); err != nil {
-		f.log.Error().Err(err).Str("node", f.name(id)).Msg("the incarnation of a member cannot be stored; it is known until this node ends")
+	if err := f.o.Store.SetDurably(incarnationKey(id), b); err != nil {
+		f.log.Error().Err(err).Str("node", f.ring.Name(id)).Msg("the incarnation of a member cannot be stored; it is known until this node ends")
 	}
 }
 

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"time"
@@ -7,20 +7,23 @@ import (
 	"kvstore/cluster/ring"
 )
 
+// gossipEvents keeps the events of gossip out of the methods of Member.
+type gossipEvents struct{ *Member }
+
 // Alive implements membership.Events.
-func (m *ringMember) Alive(other membership.Meta) {
+func (m gossipEvents) Alive(other membership.Meta) {
 	m.addresses.setReturned(other.NodeID, false)
-	m.reach.Observe(other.NodeID, membership.GossipAlive)
+	m.o.Reach.Observe(other.NodeID, membership.GossipAlive)
 	m.followAddress(other)
 	m.rpc.Kick(other.NodeID)
-	m.reach.Update(other.NodeID)
+	m.o.Reach.Update(other.NodeID)
 	m.fetcher.hear(other)
 }
 
 // Moved implements membership.Events. A member that was killed and started again at other addresses
 // is used there at once. If it has another incarnation it may be a copy, and its address is
 // followed when the fence lets it in.
-func (m *ringMember) Moved(other membership.Meta) {
+func (m gossipEvents) Moved(other membership.Meta) {
 	if m.fence.refuses(other) {
 		m.log.Warn().Str("node", other.Name).Str("addr", other.Gossip).Msg("another node has the id of a member that is alive: its data directory is a copy")
 		return
@@ -35,23 +38,23 @@ func (m *ringMember) Moved(other membership.Meta) {
 }
 
 // Dead implements membership.Events.
-func (m *ringMember) Dead(id ring.NodeID) {
+func (m gossipEvents) Dead(id ring.NodeID) {
 	if m.addresses.setReturned(id, false) && m.rpc.Connected(id) {
 		return // it is dead only at its old addresses
 	}
-	m.reach.Observe(id, membership.GossipDead)
-	m.reach.Away(id, time.Now())
-	m.log.Warn().Str("node", m.ring.name(id)).Msg("gossip takes the node for dead")
+	m.o.Reach.Observe(id, membership.GossipDead)
+	m.o.Reach.Away(id, time.Now())
+	m.log.Warn().Str("node", m.ring.Name(id)).Msg("gossip takes the node for dead")
 }
 
 // Updated implements membership.Events.
-func (m *ringMember) Updated(other membership.Meta) {
+func (m gossipEvents) Updated(other membership.Meta) {
 	m.followAddress(other)
 	m.fetcher.hear(other)
 }
 
 // followAddress connects to a member that was started again at other addresses.
-func (m *ringMember) followAddress(other membership.Meta) {
+func (m *Member) followAddress(other membership.Meta) {
 	r := m.ring.Load()
 	if r == nil || other.NodeID == m.id.Node || other.ClusterID != r.ClusterID || m.fence.refuses(other) || !m.addresses.note(r, other) {
 		return

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-
-	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
@@ -20,21 +18,19 @@ import (
 // register is the node's part in deciding which ring is next: its vote, and the changes that it
 // proposes. See package consensus.
 type register struct {
-	dir       datadir.Dir
-	id        *datadir.Identity // does not change once the node is open
-	name      string
-	ring      *ringState
+	*shared
 	addresses *addresses
 	fence     *fence
-	calls     *call.Calls
 	// rollback says whether what the voter has promised may be out of date.
 	rollback *rollback
 	adopt    func(*ring.Ring) error
-	log      zerolog.Logger
 
 	acceptor *consensus.Acceptor
 	proposer *consensus.Proposer
 }
+
+// ErrMajority says that there is nothing to recover.
+var ErrMajority = errors.New("a majority of the voters answers: there is nothing to recover; remove a node that is dead with `kvstore cluster remove NODE`")
 
 // open loads what the node has promised as a voter. A directory that should have promises and has
 // none continues in a new incarnation, because nothing tells what the present one has promised.
@@ -73,13 +69,6 @@ func (g *register) open(known *ring.Ring, now hlc.Timestamp) error {
 // adopting prepares the voter for a ring that is about to be adopted.
 func (g *register) adopting(r *ring.Ring) error { return g.acceptor.Adopting(r) }
 
-// close ends the changes that the node proposes.
-func (g *register) close() {
-	if g.proposer != nil {
-		g.proposer.Close()
-	}
-}
-
 // ask implements consensus.Options.Ask. A node that is about to join is no peer yet, so it gets its
 // ring at its address.
 func (g *register) ask(ctx context.Context, m *ring.Member, body []byte) ([]byte, error) {
@@ -111,7 +100,7 @@ func (g *register) vote(body []byte) ([]byte, error) {
 	return g.acceptor.Handle(body)
 }
 
-// change replaces the ring by what f makes of it; see Node.Change.
+// change replaces the ring by what f makes of it; see Member.Change.
 func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
 	if g.ring.Load() == nil {
 		return nil, consensus.ErrNoRing
@@ -119,7 +108,7 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	return g.proposer.Change(ctx, f)
 }
 
-// recover makes the members that answer this node the whole cluster; see Node.Recover.
+// recover makes the members that answer this node the whole cluster; see Member.Recover.
 func (g *register) recover(ctx context.Context) error {
 	_, err := g.change(ctx, func(r *ring.Ring) (*ring.Ring, error) { return r, nil })
 	if err == nil {
@@ -130,7 +119,7 @@ func (g *register) recover(ctx context.Context) error {
 	}
 	left := g.answering(ctx, g.ring.Load().Voters())
 	if !slices.Contains(left, g.id.Node) {
-		return fmt.Errorf("node %s has no vote itself; recover at one of those that hold data", g.name)
+		return fmt.Errorf("node %s has no vote itself; recover at one of those that hold data", g.o.Self.Name)
 	}
 	r, err := g.proposer.Force(ctx, left, func(r *ring.Ring) (*ring.Ring, error) {
 		next, _, err := ring.Recover(r, left)

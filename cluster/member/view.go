@@ -1,20 +1,22 @@
-package cluster
+package member
 
 import (
 	"fmt"
 	"slices"
 	"sync/atomic"
 
+	"github.com/rs/zerolog"
+
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/ring"
 )
 
-// ringState is the ring that the node goes by. Everyone reads it with Load, which returns nil while
+// View is the ring that the node goes by. Everyone reads it with Load, which returns nil while
 // there is none.
-type ringState struct {
+type View struct {
 	atomic.Pointer[ring.Ring]
 	self ring.NodeID
-	// changing has a token during hold, which may wait for the disk. It is no mutex, because
+	// changing has a token during Hold, which may wait for the disk. It is no mutex, because
 	// simulated time stands still while a goroutine waits for one.
 	changing chan struct{}
 	joined   chan struct{} // closed when the node first has a ring
@@ -22,13 +24,14 @@ type ringState struct {
 	former   *ring.Ring    // the ring from which the directory's last node was removed, or nil
 }
 
-func newRingState() *ringState {
-	return &ringState{changing: make(chan struct{}, 1), joined: make(chan struct{})}
+// NewView returns a view without a ring.
+func NewView() *View {
+	return &View{changing: make(chan struct{}, 1), joined: make(chan struct{})}
 }
 
-// open reads the ring that a node had. It returns nil if the node had none or has lost it. The node
-// goes by the ring once its data does; see ringData.resume.
-func (s *ringState) open(dir datadir.Dir, self ring.NodeID, cluster string) (*ring.Ring, error) {
+// Open reads the ring that a node had. It returns nil if the node had none or has lost it. The caller
+// stores the ring in the view once its data goes by it.
+func (s *View) Open(dir datadir.Dir, self ring.NodeID, cluster string, log *zerolog.Logger) (*ring.Ring, error) {
 	s.self = self
 	known, err := dir.Ring()
 	if err != nil {
@@ -38,7 +41,10 @@ func (s *ringState) open(dir datadir.Dir, self ring.NodeID, cluster string) (*ri
 	if err != nil {
 		return nil, err
 	}
-	s.lost = was && known == nil
+	if s.lost = was && known == nil; s.lost {
+		log.Error().Msg("the directory lacks its ring: the node has to hear it from the other members, and founds no cluster; " +
+			"if it was the only one, put the file `ring` back from a backup, or start with an empty directory")
+	}
 	if known != nil && known.Member(self) == nil {
 		// Either the node joins again after its removal, and must found no cluster. Or the process
 		// ended while the node took its old place; see reclaimer.
@@ -53,15 +59,25 @@ func (s *ringState) open(dir datadir.Dir, self ring.NodeID, cluster string) (*ri
 	return known, nil
 }
 
-// hold runs fn while no other ring is adopted.
-func (s *ringState) hold(fn func() error) error {
+// Joined is closed once the node has a ring.
+func (s *View) Joined() <-chan struct{} { return s.joined }
+
+// Protected reports whether the cluster lets in only nodes that something authenticates; see
+// ring.Ring. A cluster that is to come does.
+func (s *View) Protected() bool {
+	r := s.Load()
+	return r == nil || r.Protected
+}
+
+// Hold runs fn while no other ring is adopted.
+func (s *View) Hold(fn func() error) error {
 	s.changing <- struct{}{}
 	defer func() { <-s.changing }()
 	return fn()
 }
 
-// epoch returns the epoch of the ring, 0 while there is none.
-func (s *ringState) epoch() ring.Epoch {
+// Epoch returns the epoch of the ring, 0 while there is none.
+func (s *View) Epoch() ring.Epoch {
 	if r := s.Load(); r != nil {
 		return r.Epoch
 	}
@@ -69,15 +85,15 @@ func (s *ringState) epoch() ring.Epoch {
 }
 
 // cluster returns the id of the ring's cluster, 0 while there is none.
-func (s *ringState) cluster() uint64 {
+func (s *View) cluster() uint64 {
 	if r := s.Load(); r != nil {
 		return r.ClusterID
 	}
 	return 0
 }
 
-// name returns a node's name, its id when the ring does not have the node.
-func (s *ringState) name(id ring.NodeID) string {
+// Name returns a node's name, its id when the ring does not have the node.
+func (s *View) Name(id ring.NodeID) string {
 	if r := s.Load(); r != nil {
 		if m := r.Member(id); m != nil {
 			return m.Name
@@ -88,7 +104,7 @@ func (s *ringState) name(id ring.NodeID) string {
 
 // seesAll implements membership.Options.Complete: it reports whether all other members are among
 // the nodes that gossip knows to be alive. A node without a ring may lack any of them.
-func (s *ringState) seesAll(alive []ring.NodeID) bool {
+func (s *View) seesAll(alive []ring.NodeID) bool {
 	r := s.Load()
 	return r != nil && !slices.ContainsFunc(r.Members, func(m ring.Member) bool {
 		return m.State != ring.Removed && m.ID != s.self && !slices.Contains(alive, m.ID)

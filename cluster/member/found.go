@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/forming"
@@ -22,18 +20,11 @@ import (
 // founder founds a cluster: alone (alone), or together with all nodes that name each other in
 // cluster.join (found). Package forming has the protocol by which these agree on one cluster.
 type founder struct {
-	self      ring.NodeID
-	o         *Options
-	dir       datadir.Dir
-	ring      *ringState
-	meta      func() membership.Meta
-	calls     *call.Calls
+	*shared
 	admission *admission
 	adopt     func(*ring.Ring) error
-	ending    *ending
-	log       zerolog.Logger
 
-	// promise is what the file has. It changes only while ring.hold keeps the ring, because a node
+	// promise is what the file has. It changes only while ring.Hold keeps the ring, because a node
 	// may only adopt a first ring that its promise admits.
 	promise forming.Promise
 	// founders are the ids, in their order, of the nodes with which the node would found a cluster;
@@ -62,7 +53,7 @@ func (f *founder) save(p forming.Promise) error {
 
 // promised returns what the node has promised before it had a ring.
 func (f *founder) promised() (p forming.Promise) {
-	_ = f.ring.hold(func() error { p = f.promise; return nil }) // no error
+	_ = f.ring.Hold(func() error { p = f.promise; return nil }) // no error
 	return p
 }
 
@@ -82,21 +73,21 @@ func (f *founder) alone() error {
 
 // foundRing makes the first ring of a cluster.
 func (f *founder) foundRing(cluster uint64, members []ring.Member) error {
-	if perDC := f.o.Replication.PerDC; len(perDC) > 0 && !slices.ContainsFunc(perDC, func(d ring.DCReplicas) bool {
+	if perDC := f.o.Ring.PerDC; len(perDC) > 0 && !slices.ContainsFunc(perDC, func(d ring.DCReplicas) bool {
 		return slices.ContainsFunc(members, func(m ring.Member) bool { return m.DC == d.DC })
 	}) {
-		return fmt.Errorf("found a cluster: data centre %s, which the node is in, gets no replicas by %s; set node.dc or replication.per_dc", f.o.DC, ring.ReplicationText(0, perDC))
+		return fmt.Errorf("found a cluster: data centre %s, which the node is in, gets no replicas by %s; set node.dc or replication.per_dc", f.o.Self.DC, ring.ReplicationText(0, perDC))
 	}
-	r, _, err := ring.Build(nil, members, ring.Options{
-		ClusterID: cluster, ClusterName: f.o.ClusterName, Partitions: f.o.Partitions, N: f.o.Replication.N, PerDC: f.o.Replication.PerDC, Protected: true,
-	})
+	o := f.o.Ring
+	o.ClusterID, o.Protected = cluster, true
+	r, _, err := ring.Build(nil, members, o)
 	if err != nil {
 		return fmt.Errorf("found a cluster: %w", err)
 	}
-	if f.admission.key != nil {
-		f.admission.key.Found()
+	if f.o.Key != nil {
+		f.o.Key.Found()
 	}
-	f.log.Info().Str("cluster", f.o.ClusterName).Int("partitions", r.Q).Msg("founded a cluster")
+	f.log.Info().Str("cluster", f.o.Ring.ClusterName).Int("partitions", r.Q).Msg("founded a cluster")
 	return f.adopt(r)
 }
 
@@ -111,7 +102,7 @@ func (f *founder) found(ctx context.Context, gossip *membership.Members) error {
 	for _, m := range all {
 		ids = append(ids, m.NodeID)
 	}
-	_ = f.ring.hold(func() error { f.founders = ids; return nil }) // no error
+	_ = f.ring.Hold(func() error { f.founders = ids; return nil }) // no error
 	if missing != nil {
 		return missing
 	}
@@ -170,7 +161,7 @@ func (f *founder) foundWith(cluster uint64, all []membership.Meta) error {
 // follow lets the node join a cluster that other nodes are in already, with the next attempt to
 // join.
 func (f *founder) follow(o forming.Outcome) error {
-	return f.ring.hold(func() error {
+	return f.ring.Hold(func() error {
 		next, ok := f.promise.Follow(f.self, o.Cluster, o.Void)
 		if !ok {
 			return errors.New("another node is about to begin a cluster")
@@ -184,7 +175,7 @@ func (f *founder) follow(o forming.Outcome) error {
 
 // vote answers a request of package forming.
 func (f *founder) vote(r forming.Request) (a forming.Answer, err error) {
-	err = f.ring.hold(func() error {
+	err = f.ring.Hold(func() error {
 		if own := f.ring.Load(); own != nil {
 			a = forming.Answer{In: own.ClusterID}
 			return nil
@@ -222,9 +213,9 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 	}
 	if r.Cluster != 0 && f.ring.Load() == nil {
 		var same bool
-		_ = f.ring.hold(func() error { same = slices.Equal(founders, f.founders); return nil }) // no error
-		if q := int(binary.BigEndian.Uint32(body[8:])); q != f.o.Partitions {
-			return nil, fmt.Errorf("cluster.partitions is %d there and %d here", f.o.Partitions, q)
+		_ = f.ring.Hold(func() error { same = slices.Equal(founders, f.founders); return nil }) // no error
+		if q := int(binary.BigEndian.Uint32(body[8:])); q != f.o.Ring.Partitions {
+			return nil, fmt.Errorf("cluster.partitions is %d there and %d here", f.o.Ring.Partitions, q)
 		}
 		if !same {
 			return nil, errors.New("it does not see the same nodes yet, or its cluster.join names others")
@@ -265,7 +256,7 @@ func (f *founder) askAll(ctx context.Context, all []membership.Meta, ids []ring.
 // ask sends a request to another founder; see serve.
 func (f *founder) ask(ctx context.Context, m membership.Meta, founders []ring.NodeID, r forming.Request) (a forming.Answer, now membership.Meta, err error) {
 	body := binary.BigEndian.AppendUint64(nil, uint64(m.NodeID))
-	body = binary.BigEndian.AppendUint32(body, uint32(f.o.Partitions))
+	body = binary.BigEndian.AppendUint32(body, uint32(f.o.Ring.Partitions))
 	body = binary.BigEndian.AppendUint16(body, uint16(len(founders)))
 	for _, id := range founders {
 		body = binary.BigEndian.AppendUint64(body, uint64(id))

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -8,10 +8,8 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/membership"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
@@ -25,18 +23,10 @@ import (
 // ends: a node's id cannot change while it talks to others. The next process is filled by the other
 // replicas.
 type reclaimer struct {
-	dir     datadir.Dir
-	id      *datadir.Identity // does not change once the node is open
-	ring    *ringState
-	clock   *hlc.Clock
-	now     func() hlc.Timestamp // the physical time
-	meta    func() membership.Meta
-	store   engine.Store
-	replica *replica.Replica
-	calls   *call.Calls
+	*shared
+	abandon func() error // see Data.Abandon
 	fence   *fence
 	founder *founder
-	ending  *ending
 }
 
 // handle registers the handler.
@@ -104,7 +94,7 @@ func (c *reclaimer) askAll(ctx context.Context, gossip *membership.Members, r *r
 		if m.NodeID == old {
 			return 0, fmt.Errorf("gossip does not know yet that node %q is dead", m.Name)
 		}
-		reply, err := c.calls.CallAt(ctx, m.RPC, call.Reclaim, body, c.clock.Last())
+		reply, err := c.calls.CallAt(ctx, m.RPC, call.Reclaim, body, c.o.Clock.Last())
 		switch {
 		case err != nil:
 			return 0, err
@@ -114,7 +104,7 @@ func (c *reclaimer) askAll(ctx context.Context, gossip *membership.Members, r *r
 			return 0, call.ErrMalformed
 		}
 		// Writes of the new incarnation must have later timestamps than those of the old one.
-		if err := c.clock.Observe(hlc.Timestamp(reply.Now)); err != nil {
+		if err := c.o.Clock.Observe(hlc.Timestamp(reply.Now)); err != nil {
 			return 0, err
 		}
 		since = max(since, hlc.Timestamp(binary.BigEndian.Uint64(reply.Body)))
@@ -130,24 +120,19 @@ func (c *reclaimer) askAll(ctx context.Context, gossip *membership.Members, r *r
 // ErrOldPlace then.
 func (c *reclaimer) reclaim(ctx context.Context, gossip *membership.Members, r *ring.Ring) error {
 	old := oldPlace(r, memberOf(c.meta()))
-	if old == nil || c.replica.HoldsData() {
+	if old == nil || c.o.Replica.HoldsData() {
 		return fmt.Errorf("%w: the ring that was sent does not have this node", ErrRefused)
 	}
 	since, err := c.askAll(ctx, gossip, r, old.ID)
 	if err != nil {
 		return err
 	}
-	return c.ring.hold(func() error {
+	return c.ring.Hold(func() error {
 		if err := c.founder.allows(r); err != nil {
 			return err
 		}
-		// The record of the engine's owner goes first. After a crash the engine then counts as
-		// emptied.
-		if _, err := c.store.DB.Delete(ownerKey()); err != nil {
-			return engine.Error(err)
-		}
-		if err := c.store.DB.Sync(); err != nil {
-			return engine.Error(err)
+		if err := c.abandon(); err != nil { // first, so that the data is filled after a crash too
+			return err
 		}
 		// The promises that the old member made as a voter are lost. The new incarnation votes once
 		// the ring has it.

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -7,14 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 	"kvstore/storage/key"
 )
 
@@ -30,22 +26,14 @@ const spaceTrace = 0x49
 // every later state of its directory is beyond, by the file clock. When nodes connect, each asks
 // the other for the trace that it remembers, before requests use the connection. A trace that is
 // later than what the directory had at its start proves a loss. The node then starts again, and
-// treats its directory as any old copy (engineOwner). A loss of less than the clock reserves ahead,
+// treats its directory as any old copy. A loss of less than the clock reserves ahead,
 // two seconds, is not noticed.
 //
 // The start is proven when most voters have been asked. Until then a directory that was remounted
 // casts no vote and replays no hint, because its promises and its hints may be out of date.
 type rollback struct {
-	dir    datadir.Dir
-	id     *datadir.Identity // does not change once the node is open
-	ring   *ringState
-	store  engine.Store
-	calls  *call.Calls
-	kept   func() hlc.Timestamp // the time up to which the clock has used what it reserved
-	ending *ending
+	*shared
 	proved func() // called when a remounted directory is proven to be up to date
-	work   *work.Group
-	log    zerolog.Logger
 
 	// run names this run of the process. start is the time up to which the directory was complete
 	// when this run began. If the runs before it were not proven, it is that of the first of them.
@@ -165,7 +153,7 @@ func (b *rollback) judge(by ring.NodeID, t trace) error {
 		return nil
 	}
 	err := fmt.Errorf("%w: its directory is an old state of itself, of %v at the latest, and node %s has seen it at %v",
-		ErrOldPlace, hlcTime(uint64(b.start)), b.ring.name(by), hlcTime(uint64(t.at)))
+		ErrOldPlace, hlcTime(uint64(b.start)), b.ring.Name(by), hlcTime(uint64(t.at)))
 	id := *b.id
 	id.Restored = true
 	b.ending.succeed(id)
@@ -215,7 +203,7 @@ func (b *rollback) tell() {
 		return
 	}
 	b.prove(b.id.Node) // without other voters, or when it could not be noted before
-	at := b.kept()
+	at := b.o.Clock.Kept()
 	b.mu.Lock()
 	news := b.proven && at > b.told
 	if news {
@@ -257,8 +245,8 @@ func (b *rollback) save(of ring.NodeID) {
 	t, heard := b.heard[of]
 	b.mu.Unlock()
 	if r := b.ring.Load(); heard && r != nil {
-		if err := b.store.SetOwn(traceKey(of), t.append(binary.BigEndian.AppendUint64(nil, r.ClusterID))); err != nil {
-			b.log.Debug().Err(err).Str("node", b.ring.name(of)).Msg("how far a node was cannot be stored")
+		if err := b.o.Store.SetOwn(traceKey(of), t.append(binary.BigEndian.AppendUint64(nil, r.ClusterID))); err != nil {
+			b.log.Debug().Err(err).Str("node", b.ring.Name(of)).Msg("how far a node was cannot be stored")
 		}
 	}
 }
@@ -273,7 +261,7 @@ func (b *rollback) of(id ring.NodeID) trace {
 	if heard || r == nil {
 		return t
 	}
-	stored, found, err := b.store.Get(nil, traceKey(id))
+	stored, found, err := b.o.Store.Get(nil, traceKey(id))
 	if err != nil || !found || len(stored) != 8+traceSize || binary.BigEndian.Uint64(stored) != r.ClusterID {
 		return t
 	}

@@ -1,21 +1,15 @@
-package cluster
+package member
 
 import (
 	"sync/atomic"
 
-	"github.com/rs/zerolog"
-
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/ring"
 )
 
 // planned counts the transfers that the last plan gave this node, so that the node can say how many
 // of them are done. The ring has only those that are left.
 type planned struct {
-	self ring.NodeID
-	dir  datadir.Dir
-	log  zerolog.Logger
-
+	*shared
 	epoch     ring.Epoch // of the plan; changes only while the ring is adopted
 	transfers atomic.Int64
 }

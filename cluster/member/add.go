@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -19,10 +18,7 @@ import (
 // of the new ring holds at once (freeze). Otherwise partitions move to the new node one by one
 // (package transfer).
 type adder struct {
-	self      ring.NodeID
-	ring      *ringState
-	replica   *replica.Replica
-	calls     *call.Calls
+	*shared
 	freeze    *freeze
 	reclaimer *reclaimer
 	change    func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
@@ -97,7 +93,7 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 	}
 	var r *ring.Ring
 	var err error
-	empty := auto && !a.replica.HoldsData()
+	empty := auto && !a.o.Replica.HoldsData()
 	if empty {
 		r, err = a.addFrozen(ctx, m)
 		empty = !errors.Is(err, errHoldsData)

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"errors"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/memberkey"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -25,15 +24,8 @@ import (
 //     (bars).
 //   - Without a secret a node needs a password, if clients do (key).
 type admission struct {
-	self   ring.NodeID
-	ring   *ringState
-	fence  *fence
-	key    *memberkey.Key // nil with a secret
-	ending *ending
-	// unsecured is Options.Strangers; nil lets everyone in.
-	unsecured func(from net.Addr, protected bool) bool
-	// joins says that the node joins a cluster and founds none.
-	joins bool
+	*shared
+	fence *fence
 	// newerRing is called when another node has a newer ring.
 	newerRing func(id ring.NodeID, epoch ring.Epoch)
 
@@ -98,26 +90,19 @@ func (a *admission) refuseGossip(m membership.Meta) error {
 	return a.partOf(r, m.NodeID, m.Epoch)
 }
 
-// protected reports whether the cluster lets in only nodes that something authenticates; see
-// ring.Ring. A cluster that is to come does.
-func (a *admission) protected() bool {
-	r := a.ring.Load()
-	return r == nil || r.Protected
-}
-
 // bars reports whether no node at an address is let in. A node that is about to join lets all in:
 // members have to call it, it holds nothing yet, and it learns from them whether they protect
 // themselves.
 func (a *admission) bars(from net.Addr) bool {
-	if a.unsecured == nil || a.ring.Load() == nil && (a.joins || a.ring.lost) {
+	if a.o.Unsecured == nil || a.ring.Load() == nil && (len(a.o.Join) > 0 || a.ring.lost) {
 		return false
 	}
-	return a.unsecured(from, a.protected())
+	return a.o.Unsecured(from, a.ring.Protected())
 }
 
 // barred is bars for package rpc, with the reason.
 func (a *admission) barred(from net.Addr) string {
-	if a.key != nil && a.key.Closed() {
+	if a.o.Key != nil && a.o.Key.Closed() {
 		return "it has a password, and no cluster yet"
 	}
 	if !a.bars(from) {
@@ -131,7 +116,7 @@ func (a *admission) barred(from net.Addr) string {
 func (a *admission) checkFounders(all []membership.Meta) error {
 	for _, m := range all {
 		at, err := netip.ParseAddrPort(m.Gossip)
-		if err == nil && m.NodeID != a.self && a.unsecured != nil && a.unsecured(net.TCPAddrFromAddrPort(at), true) {
+		if err == nil && m.NodeID != a.self && a.o.Unsecured != nil && a.o.Unsecured(net.TCPAddrFromAddrPort(at), true) {
 			return errors.New(`a new cluster of several machines needs a secret: set the same cluster.secret on all nodes, or server.protected_mode = "no"`)
 		}
 	}
@@ -143,7 +128,7 @@ func (a *admission) checkFounders(all []membership.Meta) error {
 func (a *admission) refused(by ring.NodeID, err error) {
 	if errors.Is(err, rpc.ErrNoPart) {
 		_, why, _ := strings.Cut(err.Error(), rpc.ErrNoPart.Error()+": ")
-		a.excluded(", says node "+a.ring.name(by), why)
+		a.excluded(", says node "+a.ring.Name(by), why)
 		return
 	}
 	if errors.Is(err, rpc.ErrHeld) {
@@ -159,7 +144,7 @@ func (a *admission) refused(by ring.NodeID, err error) {
 			return
 		}
 	}
-	a.ending.giveUp(fmt.Errorf("%w, says node %s: %w", ErrPlaceTaken, a.ring.name(by), err))
+	a.ending.giveUp(fmt.Errorf("%w, says node %s: %w", ErrPlaceTaken, a.ring.Name(by), err))
 }
 
 // admitted forgets that a member refused this node.

@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -9,15 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/membership"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 // freeze is the promise of a member that it holds no data, which it keeps by refusing writes.
@@ -33,17 +28,8 @@ import (
 //
 // A process that starts keeps what the one before it has promised.
 type freeze struct {
-	self    ring.NodeID
-	name    string
-	dir     datadir.Dir
-	began   time.Time
-	ring    *ringState
-	replica *replica.Replica
-	state   func(ring.NodeID) membership.State
-	change  func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
-	calls   *call.Calls
-	work    *work.Group
-	log     zerolog.Logger
+	*shared
+	change func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
 
 	mu       sync.Mutex           // held while the promise is stored
 	frozen   bool                 // guarded by mu
@@ -123,9 +109,9 @@ func (f *freeze) isAway(id ring.NodeID) bool {
 	since := f.adopted
 	f.mu.Unlock()
 	if since.IsZero() {
-		since = f.began
+		since = f.o.Began
 	}
-	return !f.calls.Connected(id) && f.state(id) == membership.Dead && time.Since(since) > awayAfter
+	return !f.calls.Connected(id) && f.o.Reach.State(id) == membership.Dead && time.Since(since) > awayAfter
 }
 
 // decodeEpoch reads the body of call.Freeze and call.Thaw: an epoch, 8 bytes, big endian.
@@ -146,17 +132,17 @@ func (f *freeze) serveFreeze(_ context.Context, from ring.NodeID, body []byte) (
 	defer f.mu.Unlock()
 	switch r := f.ring.Load(); {
 	case r == nil:
-		return nil, fmt.Errorf("%w: node %s has no ring", errThawed, f.name)
+		return nil, fmt.Errorf("%w: node %s has no ring", errThawed, f.o.Self.Name)
 	case coordinator.EpochOf(r) != epoch:
-		return nil, fmt.Errorf("%w: node %s has the ring of generation %d, epoch %d", errThawed, f.name, r.Generation, r.Epoch)
+		return nil, fmt.Errorf("%w: node %s has the ring of generation %d, epoch %d", errThawed, f.o.Self.Name, r.Generation, r.Epoch)
 	}
-	if !f.replica.Freeze() {
+	if !f.o.Replica.Freeze() {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, errHoldsData)
 	}
 	if !f.frozen || f.epoch != epoch {
 		if err := f.dir.SaveFrozen(epoch); err != nil {
 			if !f.frozen {
-				f.replica.Thaw()
+				f.o.Replica.Thaw()
 			}
 			return nil, err
 		}
@@ -200,7 +186,7 @@ func (f *freeze) end(over func() bool) {
 	defer f.mu.Unlock()
 	if f.frozen && over() {
 		f.frozen = false
-		f.replica.Thaw()
+		f.o.Replica.Thaw()
 		f.forget()
 	}
 }
@@ -216,6 +202,9 @@ func (f *freeze) forget() {
 // resume keeps a promise that the process before this one has made. It lasts until the ring has a
 // successor, because it is not known which nodes may use it.
 func (f *freeze) resume(r *ring.Ring) error {
+	if r == nil {
+		return nil
+	}
 	epoch, found, err := f.dir.Frozen()
 	if err != nil || !found {
 		return err
@@ -223,7 +212,7 @@ func (f *freeze) resume(r *ring.Ring) error {
 	if epoch == 0 {
 		epoch = coordinator.EpochOf(r) // the file is damaged, and may be for this ring
 	}
-	if epoch != coordinator.EpochOf(r) || !f.replica.Freeze() {
+	if epoch != coordinator.EpochOf(r) || !f.o.Replica.Freeze() {
 		f.forget()
 		return nil
 	}
@@ -259,7 +248,7 @@ func (f *freeze) run() {
 			}
 			return ring.Renew(r)
 		})
-		f.log.Warn().Err(err).Uint64("epoch", uint64(f.ring.epoch())).Msg("join did not finish; writes are refused until the next ring change commits")
+		f.log.Warn().Err(err).Uint64("epoch", uint64(f.ring.Epoch())).Msg("join did not finish; writes are refused until the next ring change commits")
 		f.mu.Lock()
 		f.deadline = time.Now().Add(freezeFor) // where there is no majority
 		f.mu.Unlock()

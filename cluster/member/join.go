@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -8,15 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/cluster/call"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
-	"kvstore/cluster/work"
 )
 
 const (
@@ -32,21 +28,10 @@ var errNoMember = errors.New("no member of the cluster has answered yet")
 // joiner brings a node without a ring into one. It asks the members that gossip finds. Where there
 // is no cluster it founds one, together with the nodes that name each other (founder).
 type joiner struct {
-	self       ring.NodeID
-	partitions int           // that the node is configured for, or 0
-	waits      bool          // the node holds no data until an operator commits the plan
-	keptOut    time.Duration // Options.KeptOut
-	ring       *ringState
-	clock      *hlc.Clock
-	meta       func() membership.Meta
-	calls      *call.Calls
-	founder    *founder
-	reclaimer  *reclaimer
-	prepare    func(context.Context, membership.Meta) error // gets from a member what the node needs before it serves
-	adopt      func(*ring.Ring) error
-	ending     *ending
-	work       *work.Group
-	log        zerolog.Logger
+	*shared
+	founder   *founder
+	reclaimer *reclaimer
+	adopt     func(*ring.Ring) error
 
 	gossip   *membership.Members    // set by run
 	obstacle atomic.Pointer[string] // why the node has no ring yet; nil when that is not known
@@ -72,7 +57,7 @@ func (j *joiner) run(gossip *membership.Members) {
 			j.obstacle.Store(new(said))
 			j.log.Info().Err(err).Msg("not in a cluster yet")
 		}
-		if why, since := j.gossip.KeptOut(); why != "" && j.keptOut > 0 && time.Since(since) >= j.keptOut {
+		if why, since := j.gossip.KeptOut(); why != "" && j.o.KeptOut > 0 && time.Since(since) >= j.o.KeptOut {
 			j.ending.giveUp(fmt.Errorf("%w: it %s", ErrRefused, why))
 			return
 		}
@@ -94,7 +79,7 @@ func (j *joiner) ask() error {
 		return err
 	}
 	method := call.Join
-	if j.waits {
+	if j.o.AwaitCommit {
 		method = call.JoinLater
 	}
 	err = errNoMember
@@ -140,13 +125,13 @@ func (j *joiner) askMember(ctx context.Context, m membership.Meta, method call.M
 	if err != nil {
 		return nil, fmt.Errorf("ring from node %s: %w", m.Name, err)
 	}
-	if err := r.CheckPartitions(j.partitions); err != nil {
+	if err := r.CheckPartitions(j.o.Ring.Partitions); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if err := j.prepare(ctx, m); err != nil {
+	if err := j.o.Prepare(ctx, m); err != nil {
 		return nil, err
 	}
-	now, err := j.clock.Now() // the physical time, so that the member notices a wrong clock
+	now, err := j.o.Clock.Now() // the physical time, so that the member notices a wrong clock
 	if err != nil {
 		return nil, err
 	}

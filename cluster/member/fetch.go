@@ -1,4 +1,4 @@
-package cluster
+package member
 
 import (
 	"context"
@@ -6,25 +6,17 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 // fetcher fetches newer rings from the nodes that have them, and tells gossip which ring this node
 // has.
 type fetcher struct {
-	self  ring.NodeID
-	ring  *ringState
-	meta  func() membership.Meta
-	calls *call.Calls
+	*shared
 	adopt func(*ring.Ring) error
-	work  *work.Group
-	log   zerolog.Logger
 
 	wake   chan struct{} // holds a token when there is a newer ring, here or elsewhere
 	heard  atomic.Pointer[membership.Meta]
@@ -132,7 +124,7 @@ func (f *fetcher) sync(gossip *membership.Members) error {
 			return err
 		}
 	}
-	return fmt.Errorf("node %s has a newer ring, and gossip does not know where it is", f.ring.name(a.id))
+	return fmt.Errorf("node %s has a newer ring, and gossip does not know where it is", f.ring.Name(a.id))
 }
 
 // isNewer reports whether a node says that it has a newer ring than r, which may be nil.

@@ -1,0 +1,157 @@
+package member
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/work"
+)
+
+// Member is this node as a member of the ring. Its methods may be called concurrently, except for
+// those that begin and end it.
+type Member struct {
+	*shared
+	data   Data                // set by Resume
+	rpc    Transport           // set by SetTransport
+	gossip *membership.Members // set by StartGossip
+
+	addresses *addresses
+	fence     *fence
+	rollback  *rollback
+	admission *admission
+	register  *register
+	founder   *founder
+	joiner    *joiner
+	freeze    *freeze
+	fetcher   *fetcher
+	planned   *planned
+}
+
+// shared is what all parts of a Member use.
+type shared struct {
+	o      Options
+	self   ring.NodeID
+	id     *datadir.Identity
+	dir    datadir.Dir
+	ring   *View
+	calls  *call.Calls
+	work   *work.Group
+	log    zerolog.Logger
+	ending *ending
+}
+
+// meta is what this node says of itself.
+func (m *shared) meta() membership.Meta {
+	self := m.o.Self
+	self.NodeID, self.Incarnation = m.id.Node, m.id.Incarnation
+	if r := m.ring.Load(); r != nil {
+		self.ClusterID, self.Generation, self.Epoch, self.RingHash = r.ClusterID, r.Generation, r.Epoch, r.Hash()
+	}
+	return self
+}
+
+// Open builds the parts and loads what they keep on disk. It may give Options.ID a new incarnation.
+func Open(o Options, found Found) (*Member, error) {
+	s := &shared{o: o, self: o.ID.Node, id: o.ID, dir: o.Dir, ring: o.View, calls: o.Calls, work: o.Work, log: o.Logger, ending: newEnding()}
+	m := &Member{shared: s, addresses: newAddresses(), fence: newFence(s), planned: &planned{shared: s}}
+	m.fetcher = newFetcher(&fetcher{shared: s, adopt: m.adopt})
+	m.admission = &admission{shared: s, fence: m.fence, newerRing: m.fetcher.newerRing}
+	m.rollback = &rollback{shared: s, proved: func() { m.data.Proven() }}
+	if err := m.rollback.open(found.Reserved, found.How, found.Filled); err != nil {
+		return nil, err
+	}
+	m.rollback.handle()
+	m.founder = &founder{shared: s, admission: m.admission, adopt: m.adopt}
+	if err := m.founder.open(); err != nil {
+		return nil, err
+	}
+	m.register = &register{shared: s, addresses: m.addresses, fence: m.fence, rollback: m.rollback, adopt: m.adopt}
+	if err := m.register.open(found.Ring, m.now()); err != nil {
+		return nil, err
+	}
+	m.freeze = &freeze{shared: s, change: m.register.change}
+	m.freeze.handle()
+	reclaimer := &reclaimer{shared: s, abandon: func() error { return m.data.Abandon() }, fence: m.fence, founder: m.founder}
+	reclaimer.handle()
+	adder := &adder{shared: s, freeze: m.freeze, reclaimer: reclaimer, change: m.register.change}
+	adder.handle()
+	m.joiner = &joiner{shared: s, founder: m.founder, reclaimer: reclaimer, adopt: m.adopt}
+	return m, nil
+}
+
+// now returns the physical time.
+func (m *shared) now() hlc.Timestamp { return hlc.FromTime(m.o.Now()) }
+
+// Self returns this node as a member.
+func (m *Member) Self() ring.Member { return memberOf(m.meta()) }
+
+// Gossip returns the node's gossip, which is nil before StartGossip. The caller closes it.
+func (m *Member) Gossip() *membership.Members { return m.gossip }
+
+// Located returns a member with the addresses that it has now, which the ring may not have yet.
+func (m *Member) Located(other ring.Member) ring.Member { return m.addresses.of(other) }
+
+// Change replaces the ring by what f makes of it; see consensus.Proposer.Change.
+func (m *Member) Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
+	return m.register.change(ctx, f)
+}
+
+// Recover makes the members that answer the whole cluster. It fails with ErrMajority if there is no
+// need.
+func (m *Member) Recover(ctx context.Context) error { return m.register.recover(ctx) }
+
+// Refused delivers at most one reason for which the process has to end.
+func (m *Member) Refused() <-chan error { return m.ending.reasons }
+
+// Rejected reports whether there is such a reason.
+func (m *Member) Rejected() bool { return m.ending.rejected.Load() }
+
+// Rejoins reports whether the reason is ErrRejoin.
+func (m *Member) Rejoins() bool { return m.ending.rejoins.Load() }
+
+// NewerRing has the node fetch the ring of another node, which has a higher epoch.
+func (m *Member) NewerRing(id ring.NodeID, epoch ring.Epoch) { m.fetcher.newerRing(id, epoch) }
+
+// Await waits until this node goes by a ring of an epoch (see coordinator.EpochOf) that another
+// node has.
+func (m *Member) Await(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error) {
+	return m.fetcher.await(ctx, from, epoch)
+}
+
+// PlannedTransfers returns how many transfers the last plan gave this node.
+func (m *Member) PlannedTransfers() int { return int(m.planned.transfers.Load()) }
+
+// OutOfDate reports whether the promises and hints of the directory may be out of date.
+func (m *Member) OutOfDate() bool { return m.rollback.isOpen() }
+
+// TellTrace tells the other members how far this node is.
+func (m *Member) TellTrace() { m.rollback.tell() }
+
+// Recall compares what this node and another one remember of each other. Requests may use
+// a connection only after it has returned nil.
+func (m *Member) Recall(ctx context.Context, id ring.NodeID) error {
+	return m.rollback.recall(ctx, id)
+}
+
+// Ready returns nil once the node has a ring, and otherwise what it waits for.
+func (m *Member) Ready() error {
+	if m.ring.Load() != nil {
+		return nil
+	}
+	why := m.gossip.Obstacle()
+	if out, _ := m.gossip.KeptOut(); out == "" && m.joiner.obstacle.Load() != nil {
+		why = *m.joiner.obstacle.Load()
+	}
+	if why != "" {
+		return fmt.Errorf("%w: %s", op.ErrNotReady, why)
+	}
+	return op.ErrNotReady
+}

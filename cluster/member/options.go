@@ -1,0 +1,81 @@
+package member
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/memberkey"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/reach"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+	"kvstore/cluster/work"
+)
+
+// Options configure a Member. cluster.Options explains the settings.
+type Options struct {
+	Self   membership.Meta    // the node's name, place, weight and addresses
+	Ring   ring.Options       // of a cluster that the node founds
+	Gossip membership.Options // how gossip reaches the network; StartGossip adds the rest
+
+	Join        []string
+	InitialSize int
+	AwaitCommit bool
+	KeptOut     time.Duration
+	// Prepare gets from a member what the node needs before it joins.
+	Prepare func(context.Context, membership.Meta) error
+
+	Key       *memberkey.Key                           // nil with a secret
+	Secrets   func() [][]byte                          // at least one, maybe empty
+	Unsecured func(from net.Addr, protected bool) bool // cluster.Options.RejectUnauthenticated
+
+	Dir     datadir.Dir
+	ID      *datadir.Identity // does not change after Open
+	View    *View
+	Began   time.Time // when the process was started
+	Now     func() time.Time
+	Clock   *hlc.Clock
+	Store   engine.Store
+	Replica *replica.Replica
+	Calls   *call.Calls
+	Reach   *reach.Monitor
+	Work    *work.Group
+	Logger  zerolog.Logger
+}
+
+// Found is what a start finds in the directory.
+type Found struct {
+	Ring     *ring.Ring    // nil if the directory has none
+	Reserved hlc.Timestamp // up to which the clock may have issued timestamps
+	How      datadir.Move  // how the directory came to its location
+	Filled   bool          // the directory is new, or the other replicas fill it
+}
+
+// Data is the data of the node, as it follows the ring. before is nil for the node's first ring.
+type Data interface {
+	// Appoint marks the copies that must be filled before they answer reads by r. r is not stored yet.
+	Appoint(before, r *ring.Ring) error
+	// Follow has requests go by r, and stores r in the View.
+	Follow(before, r *ring.Ring) error
+	// Move begins to fill and move what a new ring asks for.
+	Move()
+	// Abandon has the next process fill all copies.
+	Abandon() error
+	// Proven reports that Member.OutOfDate has become false.
+	Proven()
+}
+
+// Transport is the connections with other nodes; see package rpc.
+type Transport interface {
+	SetPeers(peers []rpc.Peer)
+	Connected(id ring.NodeID) bool
+	Kick(id ring.NodeID)
+}

@@ -1,0 +1,38 @@
+package member
+
+import (
+	"testing"
+
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/hlc"
+	"kvstore/storage/vfs"
+)
+
+// A start that ended before the other members were asked does not hide a loss from before it.
+func TestAnUnprovenStartIsRemembered(t *testing.T) {
+	disk := vfs.NewMem()
+	if err := disk.MkdirAll("data"); err != nil {
+		t.Fatal(err)
+	}
+	dir, id := datadir.Dir{FS: disk, Path: "data"}, datadir.Identity{Node: 1, Incarnation: 1}
+	for i, c := range []struct {
+		reserved hlc.Timestamp
+		how      datadir.Move
+		start    hlc.Timestamp
+	}{
+		{100, datadir.Stayed, 100}, {200, datadir.Stayed, 100}, {300, datadir.Remounted, 100}, {400, datadir.Copied, hlc.MaxTimestamp}, {500, datadir.Stayed, 500},
+	} {
+		b := &rollback{shared: &shared{dir: dir, id: &id}}
+		if err := b.open(c.reserved, c.how, false); err != nil {
+			t.Fatal(err)
+		}
+		if b.start != c.start || b.isOpen() != (c.how == datadir.Remounted) {
+			t.Errorf("start %d counts from %d, want %d; open: %v", i, b.start, c.start, b.isOpen())
+		}
+		saved, found, err := dir.Identity()
+		if err != nil || !found || saved.Unproven != b.unproven() {
+			t.Errorf("start %d: the identity says %d, %v", i, saved.Unproven, err)
+		}
+		id.Unproven = saved.Unproven
+	}
+}
