@@ -169,7 +169,8 @@ func keysOf(ctx context.Context, k *keyspace.Keyspace, r *ring.Ring, p ring.Part
 func (q comparedRequests) Unsteady(p ring.Partition) bool {
 	outstanding, err := q.handoff.Outstanding(p)
 	r := q.ring.Load()
-	return outstanding || err != nil || isMoving(r, p) || q.HasLate(p) || holdsForeign(q.store, r, p, q.self)
+	underWay := outstanding || err != nil || isMoving(r, p)
+	return underWay || q.HasLate(p) || holdsForeign(q.store, r, p, q.self)
 }
 
 func (q comparedRequests) WriteQuorum(replicas int) int {

@@ -113,7 +113,8 @@ func (d *ringData) Proven() { d.handoff.Wake() }
 func appointed(before, r *ring.Ring, self ring.NodeID, lags func(ring.Partition) bool) (ps []ring.Partition) {
 	for _, t := range r.Transfers {
 		place, unfilled := r.Unfilled(t.Partition)
-		if t.To == self && unfilled && r.Replicas(t.Partition)[place] == t.To && !before.Holds(t.Partition, t.To) {
+		takesPlace := t.To == self && unfilled && r.Replicas(t.Partition)[place] == t.To
+		if takesPlace && !before.Holds(t.Partition, t.To) {
 			ps = append(ps, t.Partition)
 		}
 	}
@@ -122,11 +123,14 @@ func appointed(before, r *ring.Ring, self ring.NodeID, lags func(ring.Partition)
 		return m == nil || m.State == ring.Removed
 	}
 	for _, t := range before.Transfers {
-		if t.Step == ring.Waiting || t.From == 0 || t.To == 0 || !r.Holds(t.Partition, self) {
+		betweenTwo := t.Step != ring.Waiting && t.From != 0 && t.To != 0
+		if !betweenTwo || !r.Holds(t.Partition, self) {
 			continue
 		}
 		p := t.Partition
-		entered := t.To == self && isDead(t.From) && (t.Step == ring.Copying && !before.Holds(p, t.To) || lags(p))
+		copying := t.Step == ring.Copying && !before.Holds(p, t.To)
+		orphaned := t.To == self && isDead(t.From)
+		entered := orphaned && (copying || lags(p))
 		back := t.From == self && isDead(t.To) && t.Step == ring.Switched
 		if _, unfilled := r.Unfilled(p); (entered || back) && !unfilled {
 			ps = append(ps, p)

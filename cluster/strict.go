@@ -29,10 +29,11 @@ type strictKeys struct {
 func (n *Node) Terms() *term.Table { return n.strict.table }
 
 func (s *strictKeys) open(n *Node, found opened) {
+	complete := !found.Filled && !found.reborn
 	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
-		Unused: found.fresh || !found.Filled && !found.reborn && !n.gate.Adopted(version.Protocol),
+		Unused: found.fresh || complete && !n.gate.Adopted(version.Protocol),
 	})
 }
 

@@ -71,7 +71,8 @@ func (a *autoWeight) look(w *weigher) {
 	reports := a.reporter.all(ctx, false)
 	for i := range r.Members {
 		m := &r.Members[i]
-		if report := reports[m.ID]; report != nil && m.ID != self.ID && m.State == ring.Active && m.Weight > 0 {
+		takesData := m.State == ring.Active && m.Weight > 0
+		if report := reports[m.ID]; report != nil && m.ID != self.ID && takesData {
 			others = append(others, load.Room{Free: report.Free, Stored: report.Stored})
 		}
 	}
@@ -114,7 +115,8 @@ func (a *autoWeight) take(ctx context.Context, part, next float64) (changed bool
 	_, err = a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
 		changed = false
 		m := r.Member(a.self)
-		if m == nil || m.State != ring.Active || partOf(m) != part || !atRest(r) {
+		unchanged := m != nil && m.State == ring.Active && partOf(m) == part
+		if !unchanged || !atRest(r) {
 			return r, nil
 		}
 		relieved, plan, err := ring.Replan(r, ring.ReduceWeight{ID: m.ID, Part: next})

@@ -221,7 +221,8 @@ func (d *DB) GetRemaining(dst, key []byte) (value []byte, found bool, err error)
 	defer s.release()
 	seq := d.visible.Load()
 	n, _, err := s.newest(dst, key, seq, true)
-	if err != nil || n.seq == 0 || n.kind != kindSet || n.seq < s.ranges.newest(key, seq) {
+	isSet := err == nil && n.seq != 0 && n.kind == kindSet
+	if !isSet || n.seq < s.ranges.newest(key, seq) {
 		return dst, false, errors.Join(err)
 	}
 	return n.value, true, nil

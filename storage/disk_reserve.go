@@ -178,7 +178,8 @@ func (d *DB) lendToReclaimer() {
 // failed flush may have freed its file meanwhile.
 func (d *DB) retryUrgent() {
 	const enough = 64 << 10
-	if d.reserve.deletions.size > 0 && !d.reserve.deletions.held && !d.reserve.urgentAllowed.Load() && d.probe(enough) == nil {
+	released := d.reserve.deletions.size > 0 && !d.reserve.deletions.held
+	if released && !d.reserve.urgentAllowed.Load() && d.probe(enough) == nil {
 		d.allowUrgent()
 	}
 }

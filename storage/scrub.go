@@ -304,8 +304,9 @@ func (d *DB) scrubLog(number, written uint64) (*CorruptError, error) {
 	for {
 		r, err := l.Next()
 		damage, ok := errors.AsType[*CorruptError](err)
+		inFirst := ok && last == 0 && l.Offset() == wal.HeaderSize
 		switch {
-		case err == io.EOF, ok && (last >= written || last == 0 && l.Offset() == wal.HeaderSize && d.firstOf(number) > written):
+		case err == io.EOF, ok && last >= written, inFirst && d.firstOf(number) > written:
 			return nil, nil // this record is still being written
 		case ok:
 			return damage, nil

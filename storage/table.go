@@ -162,7 +162,8 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 // endsBefore reports whether the open table must end before key. All records of a key stay in one
 // table, because lookups below level 0 rely on it.
 func (b *builder) endsBefore(key []byte) bool {
-	return (b.level > 0 || b.splitLevel0) && !bytes.Equal(b.last, key) && b.cutter.Before(key, b.writer.EstimatedSize())
+	splits := b.level > 0 || b.splitLevel0
+	return splits && !bytes.Equal(b.last, key) && b.cutter.Before(key, b.writer.EstimatedSize())
 }
 
 func (b *builder) begin() error {

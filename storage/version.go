@@ -95,7 +95,11 @@ func (v *version) find(level int, key []byte) *table {
 	for i < len(tables) && b.largest[i] == prefix && bytes.Compare(tables[i].Largest, key) < 0 {
 		i++
 	}
-	if i == len(tables) || b.smallest[i] > prefix || b.smallest[i] == prefix && bytes.Compare(tables[i].Smallest, key) > 0 {
+	if i == len(tables) {
+		return nil
+	}
+	beginsAfter := b.smallest[i] > prefix || b.smallest[i] == prefix && bytes.Compare(tables[i].Smallest, key) > 0
+	if beginsAfter {
 		return nil
 	}
 	return tables[i]

@@ -38,9 +38,10 @@ func (d *DB) prepareNext() error {
 	}
 	for {
 		d.mu.Lock()
-		needed := len(d.next) < preparedAhead && d.refused == nil || len(d.next) == 0 && d.reserve.urgentAllowed.Load()
+		forAll := len(d.next) < preparedAhead && d.refused == nil
+		forUrgent := len(d.next) == 0 && d.reserve.urgentAllowed.Load()
 		d.mu.Unlock()
-		if !needed {
+		if !forAll && !forUrgent {
 			return nil
 		}
 		w, err := d.createLog()

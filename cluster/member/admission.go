@@ -84,8 +84,13 @@ func (a *admission) partOf(r *ring.Ring, id ring.NodeID, epoch ring.Epoch) error
 // refuseGossip implements membership.Options.Refuse.
 func (a *admission) refuseGossip(m membership.Meta) error {
 	r := a.ring.Load()
-	if r == nil || m.ClusterID != 0 && m.ClusterID != r.ClusterID || m.ClusterID == 0 && r.Member(m.NodeID) == nil {
-		return nil // the node is about to join, or hears otherwise that it is of another cluster
+	if r == nil {
+		return nil
+	}
+	joins := m.ClusterID == 0 && r.Member(m.NodeID) == nil
+	foreign := m.ClusterID != 0 && m.ClusterID != r.ClusterID // it hears that otherwise
+	if joins || foreign {
+		return nil
 	}
 	return a.partOf(r, m.NodeID, m.Epoch)
 }
@@ -94,7 +99,8 @@ func (a *admission) refuseGossip(m membership.Meta) error {
 // members have to call it, it holds nothing yet, and it learns from them whether they protect
 // themselves.
 func (a *admission) bars(from net.Addr) bool {
-	if a.o.Unsecured == nil || a.ring.Load() == nil && (len(a.o.Join) > 0 || a.ring.lost) {
+	joins := a.ring.Load() == nil && (len(a.o.Join) > 0 || a.ring.lost)
+	if a.o.Unsecured == nil || joins {
 		return false
 	}
 	return a.o.Unsecured(from, a.ring.Protected())
@@ -116,7 +122,8 @@ func (a *admission) barred(from net.Addr) string {
 func (a *admission) checkFounders(all []membership.Meta) error {
 	for _, m := range all {
 		at, err := netip.ParseAddrPort(m.Gossip)
-		if err == nil && m.NodeID != a.self && a.o.Unsecured != nil && a.o.Unsecured(net.TCPAddrFromAddrPort(at), true) {
+		other := err == nil && m.NodeID != a.self
+		if other && a.o.Unsecured != nil && a.o.Unsecured(net.TCPAddrFromAddrPort(at), true) {
 			return errors.New(`a new cluster of several machines needs a secret: set the same cluster.secret on all nodes, or server.protected_mode = "no"`)
 		}
 	}

@@ -52,9 +52,10 @@ func (f *fence) admit(id ring.NodeID, l rpc.Life) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	known, found := f.last(id)
+	earlier := l.Since < known.Since || l.Since == known.Since && l.Incarnation < known.Incarnation
 	switch {
 	case found && known.Incarnation == l.Incarnation:
-	case found && (l.Since < known.Since || l.Since == known.Since && l.Incarnation < known.Incarnation):
+	case found && earlier:
 		return fmt.Errorf("%w: node %s was started with another directory, at %s, which has its place since: this directory is old and takes no part any more; "+
 			"stop the other one and empty this directory to be filled from the others, or keep the other one and leave this stopped",
 			rpc.ErrDisplaced, f.ring.Name(id), hlcTime(known.Since))

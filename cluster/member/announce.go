@@ -58,8 +58,12 @@ func (a *announcer) announce() error {
 // knows reports whether the ring has what a member says of itself.
 func knows(r *ring.Ring, self ring.Member) bool {
 	m := r.Member(self.ID)
-	return m == nil || m.Incarnation == self.Incarnation && m.RPC == self.RPC && m.Gossip == self.Gossip && m.Client == self.Client &&
-		m.DC == self.DC && m.Rack == self.Rack
+	if m == nil {
+		return true
+	}
+	sameAddresses := m.RPC == self.RPC && m.Gossip == self.Gossip && m.Client == self.Client
+	samePlace := m.DC == self.DC && m.Rack == self.Rack
+	return m.Incarnation == self.Incarnation && sameAddresses && samePlace
 }
 
 // forgetGone has gossip stop asking for members that are gone.
@@ -71,7 +75,8 @@ func (a *announcer) forgetGone(gossip *membership.Members) {
 	for _, m := range gossip.Members() {
 		known := r.Member(m.NodeID)
 		_, gone := r.GoneAs(m.NodeID)
-		if !m.Alive && (gone || known != nil && known.State == ring.Removed) {
+		removed := known != nil && known.State == ring.Removed
+		if !m.Alive && (gone || removed) {
 			gossip.Forget(m.NodeID)
 		}
 	}

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -61,7 +62,7 @@ func (f *fetcher) notify() {
 // hear notes what gossip says of another node's ring.
 func (f *fetcher) hear(m membership.Meta) {
 	r := f.ring.Load()
-	if m.NodeID == f.self || r == nil || m.ClusterID != r.ClusterID || !isNewer(m, r) {
+	if !f.isPeer(m, r) || !isNewer(m, r) {
 		return
 	}
 	f.heard.Store(&m)
@@ -129,7 +130,7 @@ func (f *fetcher) sync(gossip *membership.Members) error {
 
 // isNewer reports whether a node says that it has a newer ring than r, which may be nil.
 func isNewer(m membership.Meta, r *ring.Ring) bool {
-	return r == nil || m.Generation > r.Generation || m.Generation == r.Generation && m.Epoch > r.Epoch
+	return r == nil || cmp.Or(cmp.Compare(m.Generation, r.Generation), cmp.Compare(m.Epoch, r.Epoch)) > 0
 }
 
 // fetch adopts the ring of another node.

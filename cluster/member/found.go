@@ -329,6 +329,7 @@ func (f *founder) find(gossip *membership.Members) (all []membership.Meta, missi
 func (f *founder) isNamed(m membership.Meta, addrs []netip.AddrPort) bool {
 	at, err := netip.ParseAddrPort(m.Gossip)
 	return err == nil && slices.ContainsFunc(addrs, func(a netip.AddrPort) bool {
-		return a == at || m.NodeID == f.self && a.Port() == at.Port() && a.Addr().IsLoopback() && !at.Addr().IsLoopback()
+		byLoopback := a.Port() == at.Port() && a.Addr().IsLoopback() && !at.Addr().IsLoopback()
+		return a == at || m.NodeID == f.self && byLoopback
 	})
 }

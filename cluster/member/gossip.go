@@ -53,10 +53,15 @@ func (m gossipEvents) Updated(other membership.Meta) {
 	m.fetcher.hear(other)
 }
 
+// isPeer reports whether gossip speaks of another node of the cluster of r, which may be nil.
+func (m *shared) isPeer(other membership.Meta, r *ring.Ring) bool {
+	return r != nil && other.NodeID != m.self && other.ClusterID == r.ClusterID
+}
+
 // followAddress connects to a member that was started again at other addresses.
 func (m *Member) followAddress(other membership.Meta) {
 	r := m.ring.Load()
-	if r == nil || other.NodeID == m.id.Node || other.ClusterID != r.ClusterID || m.fence.refuses(other) || !m.addresses.note(r, other) {
+	if !m.isPeer(other, r) || m.fence.refuses(other) || !m.addresses.note(r, other) {
 		return
 	}
 	m.log.Info().Str("node", other.Name).Str("rpc", other.RPC).Str("client", other.Client).Msg("a member has other addresses than it joined with")

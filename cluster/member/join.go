@@ -84,7 +84,8 @@ func (j *joiner) ask() error {
 	}
 	err = errNoMember
 	for _, m := range j.gossip.Members() {
-		if m.NodeID == j.self || m.ClusterID == 0 || !m.Alive || !j.founder.promised().Admits(m.ClusterID) {
+		isMember := m.NodeID != j.self && m.ClusterID != 0 && m.Alive
+		if !isMember || !j.founder.promised().Admits(m.ClusterID) {
 			continue
 		}
 		var reply *wire.Message

@@ -262,7 +262,8 @@ func (b *rollback) of(id ring.NodeID) trace {
 		return t
 	}
 	stored, found, err := b.o.Store.Get(nil, traceKey(id))
-	if err != nil || !found || len(stored) != 8+traceSize || binary.BigEndian.Uint64(stored) != r.ClusterID {
+	intact := err == nil && found && len(stored) == 8+traceSize
+	if !intact || binary.BigEndian.Uint64(stored) != r.ClusterID {
 		return t
 	}
 	t, _ = decodeTrace(stored[8:])
