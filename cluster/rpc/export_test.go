@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"errors"
+	"time"
 
 	"kvstore/cluster/ring"
 )
@@ -18,4 +19,14 @@ func DialAs(t *Transport, id ring.NodeID, addr string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.peers.Store(&map[ring.NodeID]*peer{id: t.startPeer(Peer{ID: id, Addr: addr})})
+}
+
+// HoldBulk holds the bulk link to a peer for a while, as a sender of a large message does. It returns
+// a channel that is closed when the link is lost.
+func HoldBulk(t *Transport, id ring.NodeID, d time.Duration) (lost <-chan struct{}) {
+	l := (*t.peers.Load())[id].sending[Bulk].Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	time.Sleep(d)
+	return l.done
 }

@@ -186,6 +186,10 @@ func (p *peer) serve(ctx context.Context, class Class, conn net.Conn, r *wire.Re
 		if err := l.send(&wire.Message{Kind: wire.Ping, ID: uint64(now), Epoch: p.t.o.Epoch()}); err != nil && first {
 			pinged.Store(0)
 		}
+		// A sender of a large message holds the link while it copies. That is no silence of the peer.
+		if queued := monotonic(); time.Duration(queued-now) > every {
+			lastPong.Store(queued)
+		}
 		p.t.Flush()
 		select {
 		case <-l.done:

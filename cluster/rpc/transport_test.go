@@ -223,6 +223,21 @@ func silentPeer(t *testing.T, with func(*rpc.Options)) {
 	a.Await(t, "the peer to be up again", func() bool { return len(a.Events("up")) > ups })
 }
 
+func TestALongCopyIsNoSilenceOfThePeer(t *testing.T) {
+	t.Parallel()
+	var a, b rpctest.Recorder
+	ta, _ := pairOf(t, &a, &b, func(o *rpc.Options) {
+		if o.Self == 1 {
+			o.Silence = 3 * time.Second
+		}
+	})
+	select {
+	case <-rpc.HoldBulk(ta, 2, 4*time.Second):
+		t.Error("the connection is closed, and the message with it")
+	case <-time.After(time.Second):
+	}
+}
+
 func TestSetPeers(t *testing.T) { forms(t, peersComeAndGo) }
 
 func peersComeAndGo(t *testing.T, with func(*rpc.Options)) {
