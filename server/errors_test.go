@@ -49,6 +49,7 @@ func TestRedirects(t *testing.T) {
 		{cmd("MGET", "far3", "near1"), crossSlot},
 		{cmd("READONLY") + cmd("GET", "far1"), "+OK\r\n" + moved(1)},
 		{cmd("ASKING") + cmd("GET", "far1") + cmd("GET", "far1"), "+OK\r\n$-1\r\n" + moved(1)},
+		{cmd("RESTORE-ASKING", "far1", "0", "x", "what") + cmd("GET", "far1"), "-ERR syntax error\r\n" + moved(1)},
 		{cmd("ASKING") + cmd("MGET", "far1", "far2") + cmd("MGET", "far1", "far1"), "+OK\r\n*2\r\n$-1\r\n$-1\r\n" + moved(1)},
 	} {
 		_, p := open(t, newFake(), Options{Redirect: elsewhere, Env: &command.Env{}})

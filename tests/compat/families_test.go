@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -56,5 +57,29 @@ func TestFamiliesMatchRedis(t *testing.T) {
 				t.Fatalf("%s: got the events %v, want %v", strings.Join(args, " "), got, want)
 			}
 		}
+	}
+}
+
+// Each kind of read is tracked, at any level, and each kind of write invalidates it from another node.
+func TestFamiliesInvalidateCaches(t *testing.T) {
+	nodes := process.Cluster(t, 2, tolerantTimeouts()...)
+	cache, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
+	writer.Do("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('bit', function(k, a) return redis.call(a[1], k[1], 0, a[2]) end)\n"+
+		"redis.register_function('read', function(k) return redis.call('getbit', k[1], 0) end)")
+	writer.Expect("GEOADD places 0 0 m", "1")
+	cache.Do("HELLO", "3")
+	cache.Expect("CLIENT TRACKING ON", "OK")
+	for i, calls := range [][2]string{
+		{"GETBIT K 0", "SETBIT K 0 1"}, {"QUORUM CALL all - BITCOUNT K", "QUORUM CALL - all BITFIELD K SET u8 0 1"}, {"PFCOUNT K", "PFADD K a"},
+		{"PFCOUNT other K", "PFMERGE K"}, {"GEOPOS K m", "GEOADD K 0 0 m"}, {"GEORADIUS_RO K 0 0 1 km", "GEORADIUS places 0 0 1 km STORE K"},
+		{"LCS other K", "MSETEX 1 K v"}, {"FCALL read 1 K", "FCALL bit 1 K setbit 1"},
+	} {
+		key := fmt.Sprint("key", i)
+		for j, c := range []*process.Conn{cache, writer} {
+			if reply := c.Do(strings.Fields(strings.ReplaceAll(calls[j], " K", " "+key))...); strings.HasPrefix(reply, "-") {
+				t.Fatalf("%s: %s", calls[j], reply)
+			}
+		}
+		cache.ExpectNext("[invalidate [" + key + "]]")
 	}
 }

@@ -23,11 +23,13 @@ func TestRightsMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ours.Close()
-	rules := strings.Split("+@all,+@all,-@all,+@read,+@write,-@string,-@dangerous,+@pubsub,-@fast,+@keyspace,+GET,-set,+select|1,-select,+config,"+
+	rules := strings.Split("+@all,+@all,-@all,+@read,+@write,-@string,-@dangerous,+@pubsub,-@fast,+@keyspace,+@bitmap,-@geo,+@hyperloglog,-@scripting,+GET,-set,+select|1,-select,+config,"+
 		"-config|get,+config|get,-xadd,~a*,%R~b*,%W~b*,%w~c?,%R~*,allkeys,resetkeys,resetkeys,&a*,&b1,allchannels,resetchannels,reset,clearselectors,"+
 		"(+@all %R~c* &c*),(+@write ~b* ~c*),(+get,~a1),<absent,#short,+nosuch,+config|get|x,%X~a,(on)", ",")
 	calls := strings.Split("get K,set K v,set K v get,mget K K,mset K v K v,copy K K,rename K K,exists K,strlen K,del K,incr K,expire K 1,ttl K,watch K,"+
 		"lpush K v,lpop K,lmove K K left left,lmpop 2 K K left,hset K f v,hexists K f,sintercard 2 K K,zunionstore K 2 K K,sort K store K,"+
+		"setbit K 1 1,bitop or K K,bitfield K get u8 0,bitfield K set u8 0 1,pfadd K,pfcount K,pfmerge K K,geoadd K 0 0 m,georadius K 0 0 1 m,"+
+		"georadius K 0 0 1 m store K,geosearchstore K K frommember m byradius 1 m,lcs K K,fcall f 1 K,fcall_ro f 1 K,function list,function flush,"+
 		"select 1,select 2,config get x,config set x y,flushall,auth x,publish K m,spublish K m,subscribe K K,psubscribe K,unsubscribe K", ",")
 	names, rng := []string{"a1", "b1", "c1", "a*", "d"}, rand.New(rand.NewPCG(1, 2))
 	for range 150 {
