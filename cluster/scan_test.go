@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
+	"kvstore/storage/vfs"
 )
 
 // put stores an object of one value, or the given bytes, at one node.
@@ -75,5 +78,36 @@ func TestAScanEndsWithItsTime(t *testing.T) {
 	cancel()
 	if _, err := n.calls.Ask(ctx, n.id.Node, call.Scan, body); !errors.Is(err, context.Canceled) {
 		t.Errorf("nobody waits any more: %v", err)
+	}
+}
+
+// A node that stops fails its calls before its connections end.
+func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
+	t.Parallel()
+	f := openFleet(t, 3, inMemory)
+	f.nodes[2].work.Cancel()
+	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAFlushWaitsForAMemberThatHasJustJoined(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	var transport *choosy
+	o := aloneOptions(vfs.NewMem())
+	o.Name, o.Join = "beside", []string{n.member.Gossip().Self().Gossip}
+	o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+		inner, err := rpc.New(o)
+		transport = &choosy{Transport: inner, to: func(ring.NodeID) bool { return false }}
+		return transport, err
+	}
+	m := openAt(t, o)
+	defer shut(t, m)
+	soon(t, "the new member", func() bool { return len(n.Ring().Members) == 2 })
+	began := time.Now()
+	time.AfterFunc(50*time.Millisecond, transport.release)
+	if err := n.FlushDB(t.Context(), 0); err != nil && time.Since(began) < time.Second {
+		t.Error(err)
 	}
 }

@@ -1,6 +1,7 @@
 package keyspace
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
@@ -42,16 +43,18 @@ func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, piec
 		wg.Go(func() { s.counts, s.err = k.countAt(ctx, id, s) })
 	}
 	wg.Wait()
+	var failed error // a node that fails, as one that stops does, counts as not asked
 	for id, s := range sheets {
-		if s.err != nil {
-			return nil, s.err
-		}
-		for i, t := range s.pieces {
-			t.add(id, s.counts[i])
+		failed = cmp.Or(failed, s.err)
+		for i, c := range s.counts {
+			s.pieces[i].add(id, c)
 		}
 	}
 	counts := make([]replica.Keys, len(pieces))
 	for i := range tallies {
+		if len(tallies[i].counts) == 0 {
+			return nil, failed
+		}
 		counts[i] = tallies[i].result()
 	}
 	return counts, nil

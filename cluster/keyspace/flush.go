@@ -23,6 +23,8 @@ import (
 const SpaceFlushed = 0x42
 
 const (
+	// connectWithin is how long a flush waits for members that have just joined or started.
+	connectWithin = 2 * time.Second
 	// catchUpAgain is the time between failed questions for the horizons of another node.
 	catchUpAgain = time.Second
 	// purgeAgain is the pause of a purge that a full disk has refused.
@@ -60,8 +62,10 @@ func (k *Keyspace) Flush(ctx context.Context, db int) error {
 // flushMembers flushes at every member of a ring. It returns the newest epoch by which another
 // member flushed, and that member.
 func (k *Keyspace) flushMembers(ctx context.Context, r *ring.Ring, body []byte) (newest ring.Epoch, from ring.NodeID, err error) {
+	connecting, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
 	for i := range r.Members {
-		if m := &r.Members[i]; m.State != ring.Removed && m.ID != k.o.Self && !k.o.Calls.Connected(m.ID) {
+		if m := &r.Members[i]; m.State != ring.Removed && m.ID != k.o.Self && !k.awaitConnected(connecting, m.ID) {
 			return 0, 0, fmt.Errorf("%w: a flush needs every node, and %s cannot be reached", op.ErrNoQuorum, m.Name)
 		}
 	}
@@ -89,6 +93,21 @@ func (k *Keyspace) flushMembers(ctx context.Context, r *ring.Ring, body []byte) 
 		}
 	}
 	return newest, from, nil
+}
+
+// awaitConnected waits for the connection with a member that is not dead, and reports whether it stands.
+func (k *Keyspace) awaitConnected(ctx context.Context, id ring.NodeID) bool {
+	for {
+		changed := k.o.Requests.ReachChanged()
+		if connected := k.o.Calls.Connected(id); connected || k.o.Dead(id) {
+			return connected
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return k.o.Calls.Connected(id)
+		}
+	}
 }
 
 // flushAt flushes at another node. It returns the epoch of that node's ring then (see
