@@ -86,8 +86,10 @@ func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
 	f.nodes[2].work.Cancel()
-	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
-		t.Error(err)
+	for range 20 { // the node may still answer
+		if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 

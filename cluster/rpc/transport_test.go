@@ -226,15 +226,16 @@ func silentPeer(t *testing.T, with func(*rpc.Options)) {
 func TestALongCopyIsNoSilenceOfThePeer(t *testing.T) {
 	t.Parallel()
 	var a, b rpctest.Recorder
-	ta, _ := pairOf(t, &a, &b, func(o *rpc.Options) {
-		if o.Self == 1 {
-			o.Silence = 3 * time.Second
-		}
-	})
+	ta, tb := start(t, 1, &a, func(o *rpc.Options) { o.Silence = 3 * time.Second }), start(t, 2, &b, nil)
+	p := newProxy(t, tb.Addr().String())
+	ta.SetPeers([]rpc.Peer{{ID: 2, Addr: p.addr()}})
+	tb.SetPeers([]rpc.Peer{{ID: 1, Addr: ta.Addr().String()}})
+	await(t, "the peer to be up", func() bool { return ta.Connected(2) })
+	time.AfterFunc(3900*time.Millisecond, func() { p.frozen.Store(true) }) // so the next Pong is not there at once
 	select {
 	case <-rpc.HoldBulk(ta, 2, 4*time.Second):
 		t.Error("the connection is closed, and the message with it")
-	case <-time.After(time.Second):
+	case <-time.After(200 * time.Millisecond):
 	}
 }
 
