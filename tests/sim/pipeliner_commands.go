@@ -32,9 +32,13 @@ var (
 // typePatterns has the patterns of each type. The first creates a key, and the second a large one.
 // Commands that pick at random ask for all elements, so that their replies are certain.
 var typePatterns = [][]string{
-	{"restore K 0 D", "set K B", "restore K M D replace", "set K E", "set K V ifeq E", "delex K", "delex K ifeq E", "get K"},
 	{
-		"hset K a N b N", "hset K a N z B", "hmset K E V", "hsetnx K E N", "hdel K E E", "hincrby K E N", "hincrbyfloat K E 1.5",
+		"restore K 0 D", "set K B", "restore K M D replace", "restore-asking K 0 D", "set K E", "set K V ifeq E", "set K V ifne E", "get K", "digest K",
+		"delex K", "delex K ifeq E", "delex K ifne E", "delifeq K E", "pfadd K E V", "pfcount K",
+		"setbit K N 1", "getbit K N", "bitcount K", "bitpos K 1", "bitfield K incrby u8 N N", "bitfield_ro K get i5 N",
+	},
+	{
+		"hset K a N b N", "hset K a N z B", "hmset K E V", "hsetnx K E N", "hdel K E E", "hgetdel K fields 1 E", "hincrby K E N", "hincrbyfloat K E 1.5",
 		"hget K E", "hmget K E E", "hexists K E", "hstrlen K E", "hlen K", "hkeys K", "hvals K", "hgetall K", "hscan K 0", "hrandfield K 1000",
 	},
 	{
@@ -46,6 +50,8 @@ var typePatterns = [][]string{
 		"zremrangebyrank K 1 1", "zremrangebyscore K 30 N", "zremrangebylex K - +",
 		"zcard K", "zscore K E", "zmscore K E E", "zrank K E", "zrevrank K E", "zcount K 0 N", "zlexcount K - +", "zscan K 0", "zrandmember K 1000",
 		"zrange K 0 -1 withscores", "zrevrange K 0 1", "zrangebyscore K 0 N", "zrevrangebyscore K N 0", "zrangebylex K - +", "zrevrangebylex K + -",
+		"geoadd K N 1 E", "geopos K E", "geohash K E", "geodist K E E", "geosearch K frommember E byradius 5000 km asc",
+		"georadius_ro K N 0 5000 km asc", "georadiusbymember_ro K E 5000 km asc",
 	},
 	{
 		"rpush K E E V", "rpush K E B", "lpush K E", "lpushx K V", "rpushx K V", "lpop K", "rpop K 2", "linsert K before E V", "lset K 0 V",

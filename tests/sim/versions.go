@@ -48,7 +48,11 @@ func (w *World) recordVersions() {
 		}
 	}
 	for i := range w.table.Len() {
-		switch c := w.table.ByIndex(i); {
+		c := w.table.ByIndex(i)
+		if c.Variant != nil { // its copy of the command has the same pointer
+			*c.Variant.Op = *w.ops[c.Variant.Op.Name]
+		}
+		switch {
 		case c.Op != nil:
 			c.Op = w.ops[c.Op.Name]
 		case c.Scatter != nil:
