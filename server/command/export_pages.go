@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -26,11 +27,6 @@ const (
 	// A read that fails is repeated for ten seconds, because no error can follow a part of the file.
 	exportAttempts, exportPause = 40, 250 * time.Millisecond
 )
-
-// wholeReads has the command that returns all elements of each type in pages, and what follows its key.
-var wholeReads = map[op.Type][]string{
-	op.Hash: {"hgetall"}, op.Set: {"smembers"}, op.List: {"lrange", "0", "-1"}, op.SortedSet: {"zrange", "0", "-1", "withscores"},
-}
 
 // exportFile writes all keys as an RDB file, part by part.
 type exportFile struct {
@@ -126,7 +122,8 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 
 // writeLarge converts the pages of a reply, which come from one snapshot of the collection.
 func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, kind op.Type, deadline int64) error {
-	t, words := typeOf(kind), wholeReads[kind]
+	t := typeOf(kind)
+	words := strings.Fields(t.readAll)
 	args := [][]byte{[]byte(words[0]), key}
 	for _, word := range words[1:] {
 		args = append(args, []byte(word))

@@ -23,6 +23,7 @@ type valueType struct {
 	named, valued, scored bool
 	put                   func(col *collection.Copy, e collection.Element)
 	sortable              bool
+	readAll               string // the command that returns all elements in pages, without its key
 }
 
 var valueTypes = [...]valueType{
@@ -30,13 +31,13 @@ var valueTypes = [...]valueType{
 	op.String: {name: "string", title: "Strings", group: GroupString, category: CatString, events: op.EventString, dump: rdb.String,
 		encoding: stringEncoding},
 	op.Hash: {name: "hash", title: "Hashes", group: "hash", category: CatHash, events: op.EventHash, dump: rdb.Hash,
-		encoding: compactOr("hashtable"), named: true, valued: true, put: putNamed},
+		encoding: compactOr("hashtable"), named: true, valued: true, put: putNamed, readAll: "hgetall"},
 	op.Set: {name: "set", title: "Sets", group: "set", category: CatSet, events: op.EventSet, dump: rdb.Set,
-		encoding: setEncoding, named: true, put: putNamed, sortable: true},
+		encoding: setEncoding, named: true, put: putNamed, sortable: true, readAll: "smembers"},
 	op.SortedSet: {name: "zset", title: "Sorted sets", group: "sorted-set", category: CatSortedSet, events: op.EventSortedSet, dump: rdb.SortedSet,
-		encoding: compactOr("skiplist"), named: true, scored: true, put: putScored, sortable: true},
+		encoding: compactOr("skiplist"), named: true, scored: true, put: putScored, sortable: true, readAll: "zrange 0 -1 withscores"},
 	op.List: {name: "list", title: "Lists", group: "list", category: CatList, events: op.EventList, dump: rdb.List,
-		encoding: listEncoding, valued: true, put: putLast, sortable: true},
+		encoding: listEncoding, valued: true, put: putLast, sortable: true, readAll: "lrange 0 -1"},
 }
 
 // typeCommands returns the families of all types.
