@@ -206,9 +206,9 @@ func (t *translator) addUsers(directives []Directive) {
 			t.refuse(d, "want the name of a user that no other line has (server.users)")
 			continue
 		}
-		words := d.Args
+		words := slices.Concat(d.Args[:1], slices.DeleteFunc(slices.Clone(d.Args[1:]), func(rule string) bool { return rule == "alldbs" })) // of Valkey
 		if strings.EqualFold(t.value("acl-pubsub-default", ""), "allchannels") && !slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, "&") }) {
-			words = slices.Insert(slices.Clone(words), 1, "allchannels")
+			words = slices.Insert(words, 1, "allchannels")
 		}
 		lines, t.users[d.Args[0]] = append(lines, joinWords(words)), d.Origin
 	}

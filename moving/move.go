@@ -57,7 +57,7 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 	if m.to, err = openTarget(ctx, o.To); err != nil {
 		return err
 	}
-	if m.from, err = openSource(ctx, o.From, m.to); err != nil {
+	if m.from, err = openSource(ctx, o.From); err != nil {
 		return err
 	}
 	if o.Check {

@@ -46,26 +46,26 @@ type source struct {
 	hosts []string // of all known servers
 }
 
-func openSource(ctx context.Context, a client.Address, t *target) (*source, error) {
+func openSource(ctx context.Context, a client.Address) (*source, error) {
 	s := &source{address: a, hosts: []string{a.Host}}
-	if err := s.learn(ctx, t); err != nil {
+	if err := s.learn(ctx); err != nil {
 		return nil, fmt.Errorf("the source at %s: %w", a, err)
 	}
 	return s, nil
 }
 
-func (s *source) learn(ctx context.Context, t *target) error {
+func (s *source) learn(ctx context.Context) error {
 	c, err := client.Dial(ctx, s.address)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	info, err := c.Info("default")
-	switch s.clustered = info["cluster_enabled"] == "1" && info["kvstore_version"] == ""; {
+	switch s.clustered = info["cluster_enabled"] == "1"; {
 	case err != nil:
 		return err
-	case info["ring_cluster_id"] == t.id:
-		return errors.New("it is the target")
+	case info["kvstore_version"] != "":
+		return errors.New("it is kvstore; kvstore export takes its keys")
 	case info["sentinel_masters"] != "":
 		return errors.New("it is a Sentinel; name the master")
 	case !s.clustered && info["role"] != "master":

@@ -233,7 +233,7 @@ func (s *session) whole() error {
 	})
 }
 
-// usedDatabases returns the databases that have keys, and the number of keys.
+// usedDatabases returns the databases of a Redis that have keys, and the number of keys.
 func usedDatabases(c *client.Conn) (dbs []int, keys int64, err error) {
 	info, err := c.Info("keyspace")
 	for name, value := range info {
@@ -249,8 +249,16 @@ func usedDatabases(c *client.Conn) (dbs []int, keys int64, err error) {
 // requireEmpty reports whether the target has no keys. Unless replace is set, keys are an error.
 func (s *session) requireEmpty(replace bool, effect string) (empty bool, err error) {
 	var keys int64
-	err = s.retry(func(c *client.Conn) (err error) {
-		_, keys, err = usedDatabases(c)
+	err = s.retry(func(c *client.Conn) error {
+		var commands client.Commands
+		for db := range int64(databases) { // INFO omits the databases that it cannot count at once
+			commands.Begin("SELECT", 1).Int(db).Begin("DBSIZE", 0)
+		}
+		replies, err := c.All(&commands)
+		keys = 0
+		for _, r := range replies {
+			keys, err = keys+r.Int, cmp.Or(err, r.Err())
+		}
 		return err
 	})
 	if err == nil && keys > 0 && !replace {

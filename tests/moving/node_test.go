@@ -114,7 +114,7 @@ func TestUpstreamFiles(t *testing.T) {
 		address, port := freeAddress(t)
 		conf := filepath.Join(dir, "redis.conf")
 		upstream, _ := os.ReadFile(filepath.Join(filepath.Dir(program), "../etc/redis.conf"))
-		writeFile(t, conf, string(upstream))
+		writeFile(t, conf, strings.Replace(string(upstream), "\ndir ", "\n# dir ", 1)) // it may not exist
 		server := start(t, dir, program, conf, "--bind", "127.0.0.1", "--port", port, "--dir", dir, "--pidfile", "")
 		c := dial(t, address)
 		c.do("CONFIG", "REWRITE")

@@ -258,8 +258,10 @@ func content(step int64, all ...conn) map[string]string {
 	found := map[string]string{}
 	for _, c := range all {
 		exact := c.has("pexpiretime")
-		for db := range c.do("INFO", "keyspace").Fields() {
-			c.do("SELECT", db[2:])
+		for db := range 16 {
+			if _, err := c.Do("SELECT", fmt.Sprint(db)); err != nil { // in Redis Cluster
+				break
+			}
 			for _, key := range c.do("KEYS", "*").Items {
 				name := string(key.Text)
 				kind := string(c.do("TYPE", name).Text)
@@ -267,7 +269,7 @@ func content(step int64, all ...conn) map[string]string {
 				if exact && step > 0 {
 					deadline = fmt.Sprint(c.do("PEXPIRETIME", name).Int / step)
 				}
-				found[db+" "+name] = fmt.Sprintf("%s %s %.6x", kind, deadline, sha256.Sum256([]byte(strings.Join(elements(c, kind, name), "|"))))
+				found[fmt.Sprint(db, " ", name)] = fmt.Sprintf("%s %s %.6x", kind, deadline, sha256.Sum256([]byte(strings.Join(elements(c, kind, name), "|"))))
 			}
 		}
 		c.do("SELECT", 0)
