@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
 	"sync"
 
+	"kvstore/cluster/ring"
 	"kvstore/moving/client"
 	"kvstore/server/rdb"
 )
@@ -17,14 +19,60 @@ type batch struct {
 	values []value
 }
 
+// The bounds of a window: the keys that are sorted together.
+const (
+	windowKeys  = 1 << 16
+	windowBytes = 16 << 20
+)
+
+// window collects values of one database. A node stores keys in the order of their tokens, and takes and
+// finds them much faster in that order.
+type window struct {
+	db     int
+	values []value
+	order  []uint64 // the upper bits of each token, with the index of its value below them
+	size   int64
+}
+
+func (v *value) size() int64 {
+	return int64(len(v.name)) + v.bytes + (v.digest.elements-1)*batchBytes/batchElements
+}
+
+func (w *window) isFull() bool { return len(w.values) == windowKeys || w.size > windowBytes }
+
+func (w *window) add(db int, v *value) {
+	w.order = append(w.order, uint64(ring.TokenOf(uint8(db), v.name))&^(windowKeys-1)|uint64(len(w.values)))
+	w.db, w.values, w.size = db, append(w.values, *v), w.size+max(v.size(), 0)
+}
+
+// drain yields the values in batches. It reports whether yield wants more.
+func (w *window) drain(yield func(batch) bool) bool {
+	slices.Sort(w.order)
+	for order := w.order; len(order) > 0; {
+		b := batch{w.db, make([]value, 0, min(len(order), batchKeys))}
+		for size := int64(0); len(b.values) < cap(b.values) && size <= batchBytes; order = order[1:] {
+			v := &w.values[order[0]%windowKeys]
+			b.values, size = append(b.values, *v), size+v.size()
+		}
+		if !yield(b) {
+			return false
+		}
+	}
+	clear(w.values)
+	w.values, w.order, w.size = w.values[:0], w.order[:0], 0
+	return true
+}
+
 // batches reads the keys that kvstore can take, until yield returns false.
 func (s snapshot) batches(yield func(batch) bool) error {
 	f, err := rdb.Open(s.file, s.size, s.anyVersion)
-	var b batch
+	w, full := new(window), new(window) // one is filled while the other is drained
+	var draining sync.WaitGroup
+	defer draining.Wait()
+	wanted := true
 	var r rdb.Record
 	var v value
-	var room []rdb.Element // for the elements of the batch
-	size, fieldDeadlines := int64(0), false
+	fieldDeadlines := false
 	collect := func(e rdb.Element) {
 		v.collect(r.Type, e)
 		fieldDeadlines = fieldDeadlines || e.Deadline != 0
@@ -33,11 +81,7 @@ func (s snapshot) batches(yield func(batch) bool) error {
 		if r, err = f.Next(); err != nil || r.Library != nil {
 			continue
 		}
-		if cap(room) == 0 {
-			room = make([]rdb.Element, 0, batchKeys)
-		}
-		v, fieldDeadlines = value{name: r.Key, deadline: r.Deadline, elements: room[:0:1]}, false
-		room = room[1:1]
+		v, fieldDeadlines = value{name: r.Key, deadline: r.Deadline}, false
 		if err = f.Elements(collect); err != nil || refusal(r.DB, r.Type, fieldDeadlines) != nil {
 			continue
 		}
@@ -45,20 +89,20 @@ func (s snapshot) batches(yield func(batch) bool) error {
 			record := r
 			v.each = func(fn func(rdb.Element)) error { return f.Reread(record, fn) }
 		}
-		if len(b.values) == batchKeys || size > batchBytes || len(b.values) > 0 && b.db != int(r.DB) {
-			if !yield(b) {
+		if w.isFull() || w.db != int(r.DB) {
+			if draining.Wait(); !wanted {
 				return nil
 			}
-			b.values, size = make([]value, 0, len(b.values)), 0
+			w, full = full, w
+			draining.Go(func() { wanted = full.drain(yield) })
 		}
-		b.db, b.values = int(r.DB), append(b.values, v)
-		size += int64(len(v.name)) + v.bytes + v.digest.elements*batchBytes/batchElements
+		w.add(int(r.DB), &v)
 	}
 	if err != io.EOF {
 		return s.explain(err)
 	}
-	if len(b.values) > 0 {
-		yield(b)
+	if draining.Wait(); wanted {
+		w.drain(yield)
 	}
 	return nil
 }

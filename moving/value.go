@@ -1,6 +1,7 @@
 package moving
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -76,16 +77,20 @@ type value struct {
 	name     []byte
 	deadline int64
 	digest
-	// Either elements is set, or each, which reads them again at every call.
+	text []byte // of a string
+	// A collection has either elements, or each, which reads them again at every call.
 	elements []rdb.Element
 	each     func(fn func(rdb.Element)) error
 }
 
 // collect adds an element. It keeps none of a large collection.
 func (v *value) collect(kind rdb.Type, e rdb.Element) {
-	if v.add(kind, e); v.isLarge() {
+	switch v.add(kind, e); {
+	case kind == rdb.String:
+		v.text = e.Text
+	case v.isLarge():
 		v.elements = nil
-	} else {
+	default:
 		v.elements = append(v.elements, e)
 	}
 }
@@ -116,9 +121,9 @@ func (v *value) appendWrite(c *client.Commands) {
 		v.appendElements(c, v.elements)
 		v.appendDeadline(c)
 	case v.deadline == 0:
-		c.Begin("SET", 2).Arg(v.name).Arg(v.elements[0].Text)
+		c.Begin("SET", 2).Arg(v.name).Arg(v.text)
 	default:
-		c.Begin("SET", 4).Arg(v.name).Arg(v.elements[0].Text).Word("PXAT").Int(v.deadline)
+		c.Begin("SET", 4).Arg(v.name).Arg(v.text).Word("PXAT").Int(v.deadline)
 	}
 }
 
@@ -304,9 +309,7 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 		case second:
 			f.deadline, f.missing = max(r.Int, 0), r.Int == -2
 		case r.Kind == '$':
-			var d digest
-			d.add(rdb.String, rdb.Element{Text: r.Text})
-			f.same = d == v.digest
+			f.same = v.exists() && v.kind == rdb.String && bytes.Equal(r.Text, v.text)
 		default:
 			f.same = r.Kind == ':' && r.Int == v.digest.elements
 		}
@@ -319,14 +322,14 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 	}
 	var candidates []value // collections of the right length
 	for i, f := range results {
-		v := values[i]
+		v := &values[i]
 		near := f.deadline == v.deadline || f.deadline != 0 && v.deadline != 0 && max(f.deadline-v.deadline, v.deadline-f.deadline) <= how.tolerance
 		switch {
 		case v.hasExpired() && (f.missing || near), !v.exists() && isPast(f.deadline):
 		case !f.same || !near:
-			differ = append(differ, v)
+			differ = append(differ, *v)
 		case v.exists() && v.kind != rdb.String:
-			candidates = append(candidates, v)
+			candidates = append(candidates, *v)
 		}
 	}
 	more, err := differingElements(c, candidates)

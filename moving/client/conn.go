@@ -154,7 +154,11 @@ func (c *Commands) Begin(name string, more int) *Commands {
 }
 
 func (c *Commands) header(kind byte, n int) {
-	c.Bytes = append(strconv.AppendInt(append(c.Bytes, kind), int64(n), 10), '\r', '\n')
+	if n < 10 {
+		c.Bytes = append(c.Bytes, kind, '0'+byte(n), '\r', '\n')
+	} else {
+		c.Bytes = append(strconv.AppendInt(append(c.Bytes, kind), int64(n), 10), '\r', '\n')
+	}
 }
 
 // Arg adds an argument.

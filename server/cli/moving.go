@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
@@ -68,9 +67,7 @@ func (s *shell) runClient(v *invocation, fn func(context.Context, moving.Output)
 	if len(v.settings) > 0 {
 		return usageError(fmt.Sprintf("%s: it is a client, and takes no setting such as %s", v.Name(), v.settings[0].Origin))
 	}
-	if s.getenv("GOGC") == "" {
-		defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is a few batches, which die young
-	}
+	tuneGC(s)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process
