@@ -85,11 +85,9 @@ func TestAScanEndsWithItsTime(t *testing.T) {
 func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
 	t.Parallel()
 	f := openFleet(t, 3, inMemory)
-	f.nodes[2].work.Cancel()
-	for range 20 { // the node may still answer
-		if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
-			t.Fatal(err)
-		}
+	f.nodes[2].calls.Handle(call.Count, func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, context.Canceled })
+	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
+		t.Error(err)
 	}
 }
 
