@@ -13,17 +13,37 @@ import (
 	"kvstore/server/rdb"
 )
 
+// maxKey is the length of the longest key that kvstore takes.
+const maxKey = 64 << 10
+
 var (
 	errDatabase  = errors.New("keys in databases above 15")
 	errLibraries = errors.New("libraries of functions")
+	errLongKey   = errors.New("keys longer than 64 KiB")
+	errLongValue = errors.New("strings or elements larger than server.max_value")
 )
 
-// refusal returns why kvstore cannot hold a key, or nil.
-func refusal(db uint64, kind rdb.Type, fieldDeadlines bool) error {
-	if db >= databases {
+// inspection is what the elements of a key have shown.
+type inspection struct {
+	fieldDeadlines bool
+	longest        int
+}
+
+func (in *inspection) look(e rdb.Element) {
+	in.fieldDeadlines, in.longest = in.fieldDeadlines || e.Deadline != 0, max(in.longest, len(e.Text), len(e.Value))
+}
+
+// refusal returns why a target with a server.max_value cannot hold a key, or nil. 0 means no limit.
+func (in inspection) refusal(r rdb.Record, maxValue int) error {
+	switch {
+	case r.DB >= databases:
 		return errDatabase
+	case len(r.Key) > maxKey:
+		return errLongKey
+	case maxValue > 0 && max(in.longest, len(r.Key)) > maxValue:
+		return errLongValue
 	}
-	return rdb.Unsupported(kind, fieldDeadlines)
+	return rdb.Unsupported(r.Type, in.fieldDeadlines)
 }
 
 // isRefusal reports whether an error of rdb.Decode is about a value that is well formed.
@@ -109,6 +129,7 @@ type snapshot struct {
 	file       io.ReaderAt
 	size       int64
 	anyVersion bool
+	maxValue   int // of the target
 }
 
 func (s snapshot) explain(err error) error {
@@ -121,8 +142,8 @@ func (s snapshot) explain(err error) error {
 // count reads the whole file, and writes nothing. It calls refused for each key that kvstore cannot take.
 func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
 	f, err := rdb.Open(s.file, s.size, s.anyVersion)
-	fieldDeadlines := false
-	look := func(e rdb.Element) { fieldDeadlines = fieldDeadlines || e.Deadline != 0 }
+	var seen inspection
+	look := seen.look
 	for n := 0; err == nil; n++ {
 		var r rdb.Record
 		if r, err = f.Next(); err != nil {
@@ -132,9 +153,9 @@ func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
 			c.libraries = append(c.libraries, library(r.Library))
 			continue
 		}
-		fieldDeadlines = false
+		seen = inspection{}
 		err = f.Elements(look)
-		if why := refusal(r.DB, r.Type, fieldDeadlines); why != nil {
+		if why := seen.refusal(r, s.maxValue); why != nil {
 			refused(key{int(r.DB), string(r.Key)}, why)
 			continue
 		}

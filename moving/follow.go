@@ -251,7 +251,7 @@ func (f *follower) loadSnapshot(s *session) error {
 	if err != nil {
 		return onDisk(err)
 	}
-	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion}, census{refused: refusals{}}
+	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.to.maxValue}, census{refused: refusals{}}
 	err = from.count(&c, nil, func(k key, why error) { c.refused.add(why, k) })
 	c.refuseLibraries(f.to)
 	if err == nil {

@@ -66,7 +66,7 @@ func (f *follower) apply(ctx context.Context) error {
 	}
 	stream := &spoolReader{spool: f.spool, at: p.Applied}
 	defer func() { stream.file.Close() }()
-	a.log = newLog(client.Reader{From: stream, Offset: p.Applied}, p.DB, func(name string) bool { return f.to.commands[name] })
+	a.log = newLog(client.Reader{From: stream, Offset: p.Applied}, p.DB, f.to.abilities())
 	for {
 		if err := a.step(); err != nil {
 			return err

@@ -272,7 +272,7 @@ func (a *applier) decode(probes []probe, result client.Reply) (err error) {
 		p, content, deadline := &probes[i], result.Item(width*i), result.Item(width*i+1)
 		if p.offset = offset; p.byLength {
 			p.digest.elements = content.Int
-		} else if p.value, err = fromDump(p.name, content); content.Kind == '$' && isRefusal(err) {
+		} else if p.value, err = fromDump(p.name, content, a.to.maxValue); content.Kind == '$' && isRefusal(err) {
 			p.value, p.refused = value{name: p.name}, err
 		} else if err != nil {
 			return fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
@@ -302,7 +302,7 @@ func (a *applier) equalize(db int, probes []probe) error {
 			a.expires(k.name)
 		}
 		switch {
-		case db >= databases:
+		case db >= databases, len(p.name) > maxKey:
 		case p.byLength:
 			if err := a.compareLength(k, p.value); err != nil {
 				return err

@@ -24,7 +24,7 @@ type input struct {
 	size  int64
 
 	census
-	has       func(command string) bool
+	takes     abilities
 	leftFirst leftOut // before the first command
 	commands  int64
 	flushes   bool
@@ -65,7 +65,7 @@ func (in *input) open(name string, alone, anyVersion bool) error {
 	case !info.Mode().IsRegular():
 		return fmt.Errorf("%s is not a regular file; the import reads it several times", name)
 	case len(in.files) == 1 && rdb.IsFile(f):
-		in.base = &snapshot{name, f, info.Size(), anyVersion}
+		in.base = &snapshot{name, f, info.Size(), anyVersion, 0}
 	case alone && first[0] != '*' && first[0] != '#':
 		return fmt.Errorf("%s: at offset 0: neither an RDB file nor an append-only file", name)
 	}
@@ -153,10 +153,12 @@ func parseManifest(from io.Reader) (names []string, err error) {
 
 // count reads all files. t may be nil.
 func (in *input) count(t *target, bar *bar) error {
-	in.has = func(name string) bool {
-		return t == nil && !strings.HasPrefix(name, "x") || t != nil && t.commands[name]
+	in.takes = abilities{has: func(name string) bool { return !strings.HasPrefix(name, "x") }}
+	if t != nil {
+		in.takes = t.abilities()
 	}
 	if in.base != nil {
+		in.base.maxValue = in.takes.maxValue
 		if err := in.base.count(&in.census, bar, func(k key, why error) { in.leftFirst[k] = why }); err != nil {
 			return err
 		}
@@ -185,7 +187,7 @@ func (in *input) count(t *target, bar *bar) error {
 func (in *input) eachUnit(bar *bar, fn func([]command) error) error {
 	before := int64(0)
 	for i, f := range in.logs {
-		log := newLog(client.Reader{From: io.NewSectionReader(f.file, f.from, f.size-f.from), Offset: f.from}, 0, in.has)
+		log := newLog(client.Reader{From: io.NewSectionReader(f.file, f.from, f.size-f.from), Offset: f.from}, 0, in.takes)
 		unit, err := log.next()
 		for n := 0; err == nil; n++ {
 			if err := fn(unit); err != nil {

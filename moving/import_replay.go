@@ -44,7 +44,7 @@ func (left leftOut) filter(unit []command) []command {
 			if c.reach == replaces && k.db >= databases && (c.name == "del" || c.name == "unlink") {
 				continue
 			}
-			if left[k] == nil && k.db < databases {
+			if left[k] == nil && k.db < databases && len(k.name) <= maxKey {
 				removal.db, removal.args = k.db, append(removal.args, []byte(k.name))
 			}
 			left[k] = cmp.Or(left[k], why)
@@ -128,7 +128,7 @@ func (in *input) clear(s *session, empty bool, attempt int) error {
 					}
 					b = batch{db: k.db}
 				}
-				if k.db < databases {
+				if k.db < databases && len(k.name) <= maxKey {
 					b.values = append(b.values, value{name: []byte(k.name)})
 				}
 			}

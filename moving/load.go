@@ -72,17 +72,17 @@ func (s snapshot) batches(yield func(batch) bool) error {
 	wanted := true
 	var r rdb.Record
 	var v value
-	fieldDeadlines := false
+	var seen inspection
 	collect := func(e rdb.Element) {
 		v.collect(r.Type, e)
-		fieldDeadlines = fieldDeadlines || e.Deadline != 0
+		seen.look(e)
 	}
 	for err == nil {
 		if r, err = f.Next(); err != nil || r.Library != nil {
 			continue
 		}
-		v, fieldDeadlines = value{name: r.Key, deadline: r.Deadline}, false
-		if err = f.Elements(collect); err != nil || refusal(r.DB, r.Type, fieldDeadlines) != nil {
+		v, seen = value{name: r.Key, deadline: r.Deadline}, inspection{}
+		if err = f.Elements(collect); err != nil || seen.refusal(r, s.maxValue) != nil {
 			continue
 		}
 		if v.isLarge() {

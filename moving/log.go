@@ -3,6 +3,7 @@ package moving
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -35,10 +36,16 @@ type command struct {
 	refused  error // why kvstore cannot run it, or nil
 }
 
+// abilities says which commands a target can run.
+type abilities struct {
+	has      func(command string) bool
+	maxValue int // 0 if it is unknown
+}
+
 // commandLog reads an append-only file or a replication stream.
 type commandLog struct {
 	client.Reader
-	has func(command string) bool // whether the target has a command
+	abilities
 
 	db       int
 	open     bool      // MULTI has come, and EXEC has not
@@ -48,8 +55,8 @@ type commandLog struct {
 	names    map[string]string
 }
 
-func newLog(r client.Reader, db int, has func(string) bool) *commandLog {
-	return &commandLog{Reader: r, has: has, db: db, baseDB: db, boundary: r.Offset, names: map[string]string{}}
+func newLog(r client.Reader, db int, takes abilities) *commandLog {
+	return &commandLog{Reader: r, abilities: takes, db: db, baseDB: db, boundary: r.Offset, names: map[string]string{}}
 }
 
 // next returns the commands of the next unit, which are valid until the next call. There may be none.
@@ -107,6 +114,12 @@ func (l *commandLog) check(c *command) {
 		if strings.HasPrefix(c.name, "x") {
 			c.refused = rdb.ErrStream
 		}
+	}
+	if l.maxValue > 0 && slices.ContainsFunc(c.args, func(arg []byte) bool { return len(arg) > l.maxValue }) {
+		c.refused = errLongValue
+	}
+	if c.name != "del" && c.name != "unlink" && slices.ContainsFunc(c.keys, func(k key) bool { return len(k.name) > maxKey }) {
+		c.refused = errLongKey
 	}
 	if c.db >= databases || len(c.keys) > 0 && c.keys[len(c.keys)-1].db >= databases {
 		c.refused = errDatabase

@@ -24,7 +24,7 @@ func encode(commands string) string {
 
 // eachCommand reads a log byte by byte, for a target without PFADD.
 func eachCommand(log string, fn func([]command)) error {
-	l := newLog(client.Reader{From: iotest.OneByteReader(strings.NewReader(log))}, 0, func(name string) bool { return name != "pfadd" })
+	l := newLog(client.Reader{From: iotest.OneByteReader(strings.NewReader(log))}, 0, abilities{has: func(name string) bool { return name != "pfadd" }})
 	for {
 		unit, err := l.next()
 		if err != nil {

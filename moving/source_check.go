@@ -60,7 +60,7 @@ func copyUsers(from *source, to *session, out io.Writer) {
 		return
 	}
 	for _, line := range replies[0].Items {
-		words := strings.Split(string(line.Text), " ") // ACL SETUSER joins the words of a selector
+		words := strings.Split(string(line.Text), " ")                                       // ACL SETUSER joins the words of a selector
 		words = slices.DeleteFunc(words, func(rule string) bool { return rule == "alldbs" }) // of Valkey; it always holds here
 		if len(words) < 2 || words[1] == "default" || words[1] == to.address.User {
 			continue

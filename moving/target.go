@@ -29,6 +29,7 @@ type target struct {
 	address  client.Address
 	id       string          // of the cluster
 	commands map[string]bool // in the notation of COMMAND LIST
+	maxValue int             // 0 if it is unknown
 	settle   time.Duration   // after this time no node begins a command whose outcome is unknown
 
 	mu    sync.Mutex
@@ -64,7 +65,13 @@ func (t *target) learn(ctx context.Context) error {
 	timeout, _ := time.ParseDuration(info["quorum_write_timeout"])
 	t.id, t.settle = info["ring_cluster_id"], timeout+500*time.Millisecond
 	t.noteMembers(info)
+	limit, _ := c.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
+	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
 	return c.Each(func(name []byte) { t.commands[string(name)] = true }, "COMMAND", "LIST")
+}
+
+func (t *target) abilities() abilities {
+	return abilities{func(name string) bool { return t.commands[name] }, t.maxValue}
 }
 
 // redirects reports whether a connection serves only the keys of its node.

@@ -96,7 +96,7 @@ func (v *value) collect(kind rdb.Type, e rdb.Element) {
 }
 
 // fromDump decodes the reply of DUMP.
-func fromDump(name []byte, r client.Reply) (v value, err error) {
+func fromDump(name []byte, r client.Reply, maxValue int) (v value, err error) {
 	if v.name = name; r.Kind != '$' {
 		return v, r.Err()
 	}
@@ -105,10 +105,11 @@ func fromDump(name []byte, r client.Reply) (v value, err error) {
 		_, err := rdb.Decode(r.Text, math.MaxInt, fn)
 		return err
 	}
-	if err = each(func(e rdb.Element) { v.collect(kind, e) }); v.isLarge() {
+	var seen inspection
+	if err = each(func(e rdb.Element) { v.collect(kind, e); seen.look(e) }); v.isLarge() {
 		v.each = each
 	}
-	return v, err
+	return v, cmp.Or(err, seen.refusal(rdb.Record{Key: name, Type: kind}, maxValue))
 }
 
 // appendWrite appends the commands that make a key hold a value that is not large.

@@ -2,7 +2,9 @@ package collection
 
 import (
 	"encoding/binary"
+	"iter"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/cespare/xxhash/v2"
@@ -18,6 +20,22 @@ import (
 const nameStart = 1 + 4
 
 func nameOf(key []byte) []byte { return key[min(nameStart, len(key)):] }
+
+// InStoredOrder yields fields or members in the order of their keys, in which many are added much faster.
+func InStoredOrder(elements []Element) iter.Seq[Element] {
+	return func(yield func(Element) bool) {
+		order := make([]uint64, len(elements))
+		for i, e := range elements {
+			order[i] = xxhash.Sum64(e.Name)&^math.MaxUint32 | uint64(i)
+		}
+		slices.Sort(order)
+		for _, at := range order {
+			if !yield(elements[uint32(at)]) {
+				return
+			}
+		}
+	}
+}
 
 // lookUp returns the key of a name and its element, which is nil if there is none. Both are valid
 // until the next call or change.

@@ -120,7 +120,9 @@ func runExport(s *shell, args []string) error {
 		if err != nil {
 			return err
 		}
-		*from.text, *from.ca = ownClientAddress(c), cmp.Or(*from.ca, c.Server.TLSCert)
+		if *from.text = ownClientAddress(c); c.Server.Listen != "" {
+			*from.ca = cmp.Or(*from.ca, c.Server.TLSCert)
+		}
 		password, v.settings = c.Server.Requirepass, nil
 	}
 	a, err := from.address(s, "KVSTORE_")

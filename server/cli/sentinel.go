@@ -3,9 +3,11 @@ package cli
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 
 	"kvstore/cluster"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/command"
@@ -27,7 +29,8 @@ func (c sentinelCluster) Peers() (ids []uint64, ready bool) {
 			ids = append(ids, uint64(m.ID))
 		}
 	}
-	return ids, c.node.Ready() == nil && 2*(len(ids)+1) >= members
+	err := c.node.Ready() // missing replicas are the same for all nodes, and no reason to prefer one
+	return ids, (err == nil || errors.Is(err, op.ErrNoQuorum)) && 2*(len(ids)+1) >= members
 }
 
 func (c sentinelCluster) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {

@@ -125,26 +125,36 @@ func restoreDeadline(c *op.Call) (deadline int64, text string) {
 	return deadline, text
 }
 
+// maxRestored is more elements than one edit can store, because the version of each has over 16 bytes.
+const maxRestored = collection.MaxEdit / 16
+
 func runRestore(c *op.Call) {
 	deadline, text := restoreDeadline(c)
 	if text != "" {
 		replyError(c, text)
 		return
 	}
-	var last []byte // the first pass checks the whole payload, because edits cannot be undone
-	switch t, err := rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) { last = e.Text }); {
+	var elements []collection.Element // edits cannot be undone, so the whole payload is checked first
+	switch t, err := rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) {
+		if len(elements) <= maxRestored {
+			elements = append(elements, collection.Element{Name: e.Text, Value: e.Value, Score: e.Score})
+		}
+	}); {
 	case err != nil:
 		replyError(c, cmp.Or(dumpErrors[err], "ERR kvstore cannot hold "+err.Error()))
+		return
+	case len(elements) > maxRestored:
+		replyError(c, "ERR "+collection.ErrTooLarge.Error())
 		return
 	case deadline != 0 && deadline <= c.Now:
 		if c.Exists {
 			deleteKey(c)
 		}
 	case t == rdb.String:
-		c.Put(last, deadline)
+		c.Put(elements[0].Name, deadline)
 		c.Notify(op.EventGeneric, "restore")
 	default:
-		if restoreCollection(c, t); deadline != 0 {
+		if restoreCollection(c, t, elements); deadline != 0 {
 			c.Expire(deadline)
 		}
 		c.Notify(op.EventGeneric, "restore")
@@ -152,14 +162,17 @@ func runRestore(c *op.Call) {
 	c.Out = append(c.Out, "+OK\r\n"...)
 }
 
-// restoreCollection replaces the key by a valid payload of the given type.
-func restoreCollection(c *op.Call, dump rdb.Type) {
+// restoreCollection replaces the key by the elements of a payload.
+func restoreCollection(c *op.Call, dump rdb.Type, elements []collection.Element) {
 	kind := findType(func(t valueType) bool { return t.dump == dump })
 	t, col := typeOf(kind), c.Replace(kind)
-	_, _ = rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) {
-		if !t.named {
-			e.Text, e.Value = nil, e.Text
+	if t.named {
+		for e := range collection.InStoredOrder(elements) {
+			t.put(col, e)
 		}
-		t.put(col, collection.Element{Name: e.Text, Value: e.Value, Score: e.Score})
-	})
+		return
+	}
+	for _, e := range elements {
+		t.put(col, collection.Element{Value: e.Name})
+	}
 }

@@ -230,7 +230,7 @@ func (c *conn) sentinel(sub string, args []string) {
 	}
 }
 
-// about answers a question about a name. While no node is ready, the last answer stays.
+// about answers a question about a name.
 func (c *conn) about(sub, name string) {
 	s := c.server
 	switch m, known := s.masters[name]; {

@@ -230,8 +230,11 @@ func (s *Server) master(name string) (_ member, ok bool) {
 func (s *Server) announce() {
 	for _, name := range s.o.Names {
 		now, ok := s.master(name)
-		if !ok {
+		last, answered := s.masters[name]
+		if _, reached := s.peers[last.ID]; !ok && (!answered || reached || s.leaving) {
 			continue
+		} else if !ok { // a node that is left alone can still serve some levels
+			now = s.self
 		}
 		if old := s.masters[name].Master; old != "" && old != now.Master {
 			oldHost, oldPort := split(old)

@@ -98,6 +98,11 @@ func TestMasterReturnsAfterItsProbation(t *testing.T) {
 				t.Errorf("fault %v: the master is %d, then %d and %d", fault, second, early, late)
 			}
 		}
+		alone := (first + 1) % 3
+		if w.after(t, 2*silence, alone, -1); w.servers[alone].masters["a"].ID != uint64(alone) {
+			t.Error("a node that is cut off names a master that it cannot reach")
+		}
+		w.after(t, 2*silence, -1, -1)
 		w.servers[first].Leave()
 		if w.after(t, 0, -1, -1) == first {
 			t.Error("a node that stops is still the master")

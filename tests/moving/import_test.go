@@ -94,12 +94,12 @@ func removeRefused(source *redis) {
 
 func TestImportRefusals(t *testing.T) {
 	eachServer(t, func(t *testing.T, program string) {
-		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, tolerant...)
-		target := dial(t, node.Client)
-		source.do("SET", "plain", "v")
+		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, append(tolerant, "server.max_value=100KiB")...)
+		target, longKey := dial(t, node.Client), strings.Repeat("k", 70_000)
+		source.do("MSET", "plain", "v", longKey, "v", "wide", strings.Repeat("v", 110_000))
 		source.do("HSET", "small", "a", 1)
 		want, file := addRefused(source), source.save()
-		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, append(want, "--skip")...)
+		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, append(want, "--skip", "longer than 64 KiB (1)", `server.max_value (1): "wide"`)...)
 
 		whole := readFile(t, file)
 		for n := range whole {
@@ -128,6 +128,7 @@ func TestImportRefusals(t *testing.T) {
 		}
 		kvstore(t, "", "import", file, "--to", node.Client, "--skip").expect(t, 0, want...)
 		removeRefused(source)
+		source.do("DEL", longKey, "wide")
 		expectEqual(t, target, source.conn)
 	})
 }
