@@ -22,7 +22,7 @@ package: ## build a .deb, a .tar.gz and a container image in dist/, for ARCHS="a
 
 test: ## run all tests, real clients too; installs what they need and is missing
 	tests/install
-	go test ./...
+	go test -tags invariants ./...
 
 test-packages: ## install and use the packages of this machine's architecture; needs Debian, and root or sudo
 	tests/install
@@ -39,7 +39,7 @@ NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIs
 	NoObjectPerEntry|PickKeepsLevelsWhole
 
 race: ## run the tests of PACKAGES=./... under the race detector
-	CGO_ENABLED=1 go test -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
+	CGO_ENABLED=1 go test -race -tags invariants -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
 
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
@@ -83,7 +83,7 @@ profile: ## renew default.pgo, by which the compiler knows what is called most, 
 	go tool pprof -proto "$$dir"/*.cpu.pprof > "$$dir"/merged; mv "$$dir"/merged default.pgo
 
 cover: ## write coverage.out and print the total
-	go test -coverpkg=./... -coverprofile=coverage.out ./...
+	go test -tags invariants -coverpkg=./... -coverprofile=coverage.out ./...
 	go tool cover -func=coverage.out | tail -1
 
 check: lint test race sim replay ## everything that must hold before a change is merged

@@ -140,8 +140,6 @@ type comparedRequests struct {
 	handoff  *handoff.Handoff
 }
 
-func (q comparedRequests) Settle(p ring.Partition, doubt uint32) { q.SettlePartition(p, doubt) }
-
 func (q comparedRequests) Busy() bool { return q.load.Busy() }
 
 func (q comparedRequests) Clients() bool { return q.load.Clients() }

@@ -58,8 +58,8 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 		}
 	}
 	for p := range ring.Partition(r.Q) {
-		n.coord.SettlePartition(p, n.coord.UnsettledCount(p))
-		n.coord.SyncPartition(p, n.coord.UnsettledCount(p))
+		n.coord.Settle(p, n.coord.Disturbances(p))
+		n.coord.SyncPartition(p, n.coord.Disturbances(p))
 	}
 	if known = s.settle(now, known); len(known) > 0 {
 		t.Errorf("%d partitions are remembered", len(known))

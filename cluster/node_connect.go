@@ -44,7 +44,6 @@ func (n *Node) connect() error {
 	n.work.Go(n.collections.sweep)
 	n.work.Go(n.relieveFullDisk)
 	n.work.Go(n.leads.Run)
-	n.work.Go(n.leads.Watch)
 	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.coord, keeper: n.keeper, work: n.work}
 	n.work.Go(settler.run)
 	if n.o.AutoWeight {

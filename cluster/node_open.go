@@ -78,6 +78,7 @@ func (n *Node) open() error {
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
+		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, call.PlannedSince, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
@@ -187,7 +188,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: !n.o.LossyTransport, MayBeRemoved: n.mayBeRemoved(),
 		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
-		Missed: n.handoff.Mark, Lead: func(p ring.Partition) { n.leads.Want(p) }, Stopped: n.o.Stopped, Logger: n.log,
+		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)
 	n.calls.Handle(call.Terms, n.strict.Serve)
@@ -196,6 +197,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.commits.before = n.coord.SendSyncs
 	n.handoff.SetRequests(n.coord)
 	n.reach.SetRequests(n.coord)
+	n.calls.Handle(call.Owed, n.reach.ServeOwed)
 	n.leads = lead.New(lead.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Clock: n.clock, Requests: n.coord, Silent: n.reach.Silent, NewerRing: n.member.NewerRing,
 		EndTurn: n.commits.endTurn, Calls: n.calls, Work: n.work,
@@ -231,6 +233,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	}
 	n.driver = transfer.New(transfer.Options{
 		Self: self, Ring: n.ring.Load, Change: n.Change, Peers: barriers, Moves: n.o.Transfer.Moves, Clients: n.load.Clients, Logger: n.log,
+		Prepare: n.leads.Prepare,
 		Copies: copies{
 			Keeper: n.keeper, self: self, ring: n.ring, store: store, replica: n.replica, requests: n.coord, keyspace: n.keyspace, handoff: n.handoff,
 			terms: n.strict.Keeper, commit: n.commits.Commit, log: n.log,

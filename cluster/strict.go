@@ -66,6 +66,10 @@ func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return coordinator.EpochOf(r)
 
 func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
 
+func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner().Lead(p) }
+
+func (h termHost) Complete(p ring.Partition) bool { return h.Owner().Lacks(p) == 0 }
+
 func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
 
 func (h termHost) Adopt() error { return h.n.replica.CheckFormat(version.Protocol, true) }

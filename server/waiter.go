@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -196,8 +197,8 @@ func timedOutEmpty(reply []byte, err error) bool {
 
 // isPassing reports whether an error says that nothing was written, and may be gone soon.
 func isPassing(err error) bool {
-	return errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrNotReady) ||
-		errors.Is(err, op.ErrOverloaded) || errors.Is(err, op.ErrContended)
+	return slices.ContainsFunc([]error{op.ErrNoQuorum, op.ErrNotReady, op.ErrChanging, op.ErrOverloaded, op.ErrContended},
+		func(passing error) bool { return errors.Is(err, passing) })
 }
 
 // endPass ends a pass in vain.

@@ -65,13 +65,13 @@ type Peers interface {
 
 // Requests is the part of this node that serves clients.
 type Requests interface {
-	// UnsettledCount counts the events after which other nodes may have written what this node's copy of a
-	// partition lacks. Settle records that the copy lacks nothing, if the count is still doubt.
-	UnsettledCount(p ring.Partition) uint32
-	Settle(p ring.Partition, doubt uint32)
+	// Disturbances counts the events after which other nodes may have written what this node's copy of a
+	// partition lacks. Settle records that the copy lacks nothing, if the count is still disturbances.
+	Disturbances(p ring.Partition) uint32
+	Settle(p ring.Partition, disturbances uint32)
 	// SyncPartition follows Settle at the node that has led the round. Every replica has what any of
-	// them had when the count was doubt.
-	SyncPartition(p ring.Partition, doubt uint32)
+	// them had when the count was disturbances.
+	SyncPartition(p ring.Partition, disturbances uint32)
 	// SetFilled sets whether this node's copy of a partition may answer reads.
 	SetFilled(p ring.Partition, filled bool)
 	// NoteLostRecords reports that this node has lost records of a partition. Its next writes there must

@@ -17,7 +17,7 @@ import (
 const (
 	// opStates requests the states of partitions: for each its number (2), and the highest
 	// collected horizon that the sender knows (8). The answer has for each: flags (1), sum (8),
-	// clean horizon (8), collected horizon (8), highest known collected horizon (8), doubt (4),
+	// clean horizon (8), collected horizon (8), highest known collected horizon (8), disturbances (4),
 	// edition (4).
 	opStates byte = 1
 	// opSums requests sums of leaves: ranges of from (4), to (4), parts (2). The answer has for
@@ -40,7 +40,7 @@ const (
 	// opPush sends records of one partition to be merged. The answer is empty.
 	opPush byte = 7
 	// opAgree reports that a round ended equal: for each partition its number (2), the edition of
-	// the compared copy (4), the doubt of its state at the start of the round (4), and the horizon
+	// the compared copy (4), the count of disturbances at the start of the round (4), and the horizon
 	// (8; 0 for none) that may be collected once all replicas have agreed. The answer is empty.
 	opAgree byte = 8
 	// opCollect reports that all replicas have agreed: partition (2) and horizon (8) each.
@@ -227,9 +227,9 @@ type state struct {
 	// clean is the horizon up to which the copy has no collected data back. collected is the
 	// horizon up to which all replicas have agreed: records that were dead by then are removed, or
 	// may be.
-	clean, collected hlc.Timestamp
-	known            hlc.Timestamp // see partition.known
-	doubt, edition   uint32
+	clean, collected      hlc.Timestamp
+	known                 hlc.Timestamp // see partition.known
+	disturbances, edition uint32
 }
 
 // whole reports whether a copy lacks nothing that it once held.
@@ -245,7 +245,7 @@ func (s state) append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(s.clean))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(s.collected))
 	dst = binary.BigEndian.AppendUint64(dst, uint64(s.known))
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, s.doubt), s.edition)
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, s.disturbances), s.edition)
 }
 
 func (r *reader) state() state {

@@ -54,10 +54,10 @@ func (t *Tally) add(u *Tally) {
 
 // attempt is the state of one partition in a round.
 type attempt struct {
-	p      ring.Partition
-	begun  hlc.Timestamp
-	steady bool                   // no node had hints for it
-	doubts map[ring.NodeID]uint32 // of the replicas, at the start of the round
+	p            ring.Partition
+	begun        hlc.Timestamp
+	steady       bool                   // no node had hints for it
+	disturbances map[ring.NodeID]uint32 // of the replicas, at the start of the round
 
 	editions map[ring.NodeID]uint32 // of the copies, at their last comparison
 
@@ -121,7 +121,7 @@ func (k *Keeper) round(ctx context.Context, ps []ring.Partition) []Tally {
 	r := k.o.Ring()
 	tries := make([]*attempt, len(ps))
 	for i, p := range ps {
-		tries[i] = &attempt{p: p, doubts: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
+		tries[i] = &attempt{p: p, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
 		if r == nil || int(p) >= r.Q || !r.Holds(p, k.o.Self) {
 			tries[i].stop(errNotReplica)
 		}
@@ -162,7 +162,7 @@ func (k *Keeper) checkSelf(r *ring.Ring, t *attempt) {
 		return
 	}
 	s := k.stateOf(r, t.p)
-	t.doubts[k.o.Self], t.editions[k.o.Self] = s.doubt, s.edition
+	t.disturbances[k.o.Self], t.editions[k.o.Self] = s.disturbances, s.edition
 	if err := unfit(s); err != nil {
 		t.stop(err)
 	}
@@ -314,7 +314,7 @@ func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, trie
 		s := states[i]
 		own := k.stateOf(r, t.p)
 		if opens {
-			t.doubts[id] = s.doubt
+			t.disturbances[id] = s.disturbances
 		}
 		err := unfit(s)
 		if err == nil && own.collected > s.clean {
@@ -397,7 +397,7 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 	}
 	k.tellAll(ctx, r, tries, true, func(t *attempt, id ring.NodeID, body []byte) []byte {
 		body = binary.BigEndian.AppendUint16(body, uint16(t.p))
-		body = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(body, t.editions[id]), t.doubts[id])
+		body = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(body, t.editions[id]), t.disturbances[id])
 		return binary.BigEndian.AppendUint64(body, uint64(horizons[t]))
 	}, opAgree)
 	var collect []*attempt
@@ -405,7 +405,7 @@ func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt
 		if t.failed() {
 			continue
 		}
-		k.o.Requests.SyncPartition(t.p, t.doubts[k.o.Self])
+		k.o.Requests.SyncPartition(t.p, t.disturbances[k.o.Self])
 		if horizons[t] != 0 {
 			collect = append(collect, t)
 		}

@@ -280,19 +280,19 @@ func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
 // serveAgree records that this copy has everything that all replicas had at the start of a round.
 func (k *Keeper) serveAgree(m *reader) error {
 	var ps []ring.Partition
-	var editions, doubts []uint32
+	var editions, disturbances []uint32
 	var horizons []hlc.Timestamp
 	for m.more() {
 		ps, editions = append(ps, ring.Partition(m.u16())), append(editions, m.u32())
-		doubts, horizons = append(doubts, m.u32()), append(horizons, m.horizon())
+		disturbances, horizons = append(disturbances, m.u32()), append(horizons, m.horizon())
 	}
 	if m.bad {
 		return errMalformed
 	}
-	return k.agree(ps, editions, doubts, horizons)
+	return k.agree(ps, editions, disturbances, horizons)
 }
 
-func (k *Keeper) agree(ps []ring.Partition, editions, doubts []uint32, horizons []hlc.Timestamp) error {
+func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons []hlc.Timestamp) error {
 	k.collecting.Lock()
 	defer k.collecting.Unlock()
 	sync := false
@@ -319,7 +319,7 @@ func (k *Keeper) agree(ps []ring.Partition, editions, doubts []uint32, horizons 
 	}
 	for i, p := range ps {
 		if err == nil {
-			k.o.Requests.Settle(p, doubts[i])
+			k.o.Requests.Settle(p, disturbances[i])
 		}
 	}
 	return err

@@ -44,13 +44,13 @@ type node struct {
 	clock   *hlc.Clock
 	down    atomic.Bool
 
-	mu        sync.Mutex
-	doubts    uint32
-	settled   map[ring.Partition]uint32
-	unfilled  map[ring.Partition]bool
-	hints     map[ring.Partition]bool
-	moving    map[ring.Partition]bool
-	replaying bool // hints, of all partitions
+	mu           sync.Mutex
+	disturbances uint32
+	settled      map[ring.Partition]uint32
+	unfilled     map[ring.Partition]bool
+	hints        map[ring.Partition]bool
+	moving       map[ring.Partition]bool
+	replaying    bool // hints, of all partitions
 	// collected contains the reported horizons of partitions of which this node has no copy.
 	collected map[ring.Partition]hlc.Timestamp
 	lost      int // number of calls of Dropped
@@ -149,16 +149,16 @@ func (n *node) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, er
 	return bytes.Clone(answer), err
 }
 
-func (n *node) UnsettledCount(ring.Partition) uint32 {
+func (n *node) Disturbances(ring.Partition) uint32 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.doubts
+	return n.disturbances
 }
 
-func (n *node) Settle(p ring.Partition, doubt uint32) {
+func (n *node) Settle(p ring.Partition, disturbances uint32) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if doubt == n.doubts {
+	if disturbances == n.disturbances {
 		n.settled[p]++
 	}
 }

@@ -252,6 +252,14 @@ func (c *Calls) TellAll(r *ring.Ring, method Method, body []byte) {
 	c.o.EndTurn()
 }
 
+// Tell calls a member that speaks a protocol version, and waits for no answer.
+func (c *Calls) Tell(to ring.NodeID, since uint16, method Method, body []byte) {
+	if m := c.message(method, body); c.Speaks(to) >= since {
+		_ = c.transport.Send(to, rpc.Foreground, &m)
+		c.o.EndTurn()
+	}
+}
+
 // maxPrompt bounds a call on the foreground connection, where requests on keys queue behind it.
 const maxPrompt = 32 << 10
 

@@ -79,4 +79,11 @@ const (
 	Spread Method = 54
 	// Terms asks for promises; see package term.
 	Terms Method = 60
+	// Yield makes the callee finish its transactions in partitions that it is about to lose; see package lead.
+	Yield Method = 71
+	// Owed lists the nodes that the caller owes hints. It does not wait for the answer. See package reach.
+	Owed Method = 72
 )
+
+// PlannedSince is the first protocol version with Yield and Owed.
+const PlannedSince = 9

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -36,9 +37,9 @@ func (c *Coordinator) acceptRead(v *view, from ring.NodeID, m *wire.Message) {
 		c.reject(from, m, c.misplacedStatus(v, m), "")
 		return
 	}
-	if lacks := v.states[part].lacks.Load(); lacks != 0 {
+	if lacks := c.own.Lacks(part); lacks != 0 {
 		status := wire.NoQuorum
-		if lacks == lacksLatest && !v.moveOf(part).filling {
+		if lacks == owner.LacksLatest && !v.moveOf(part).filling {
 			status = wire.WrongEpoch // the copy is about to catch up, so the read is worth trying again
 		}
 		c.reject(from, m, status, "")

@@ -44,7 +44,7 @@ type mergeTask struct {
 func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message) {
 	// This node must be a fallback by its own ring, too. A node that leaves the cluster is none any
 	// more: it holds nothing, and is about to stop.
-	if p := v.ring.PartitionOf(m.Token); v.local[p] < 0 && !v.stores(p) && (m.Flags&wire.Fallback == 0 || v.fallbackAt(p, v.self) < 0) {
+	if p := v.ring.PartitionOf(m.Token); !v.stores(p) && !v.isFallbackFor(p, m) {
 		c.reject(from, m, c.misplacedStatus(v, m), "")
 		return
 	}
@@ -92,7 +92,7 @@ func (t *mergeTask) Size() int { return len(t.key.Name) + len(t.object) + len(t.
 // Keep implements replica.Task.
 func (t *mergeTask) Keep() {
 	if t.v != nil {
-		t.wait(t.v, t.key.Token)
+		t.wait(t.c, t.v.ring.PartitionOf(t.key.Token))
 	}
 	if t.kept {
 		return
@@ -129,7 +129,7 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 // misread an acknowledgement of this node.
 func (t *mergeTask) moved(v *view) bool {
 	p := v.ring.PartitionOf(t.key.Token)
-	return t.finished == nil && v.changed(p, t.v) && (t.flags&wire.NoAck == 0 || !v.stores(p))
+	return t.finished == nil && v.changed(p, t.v) && !v.takesAnyEpoch(p, t.flags)
 }
 
 // merge returns the object to store, nil if there is nothing to store.
@@ -212,7 +212,7 @@ func (t *mergeTask) Done(err error) {
 	t.end(c, t.key.Token, err)
 	c.noteRefusal(err)
 	// The sender may not wait for the answer, so comparing replicas has to find what is missing.
-	if t.finished == nil && (errors.Is(err, replica.ErrBusy) || err != nil && (t.target != 0 || err == replica.ErrGap)) {
+	if t.finished == nil && err != nil && t.isMissedAfter(err) {
 		c.Metrics.Missed.Add(1)
 		c.o.Missed(t.v.ring.PartitionOf(t.key.Token))
 	}
@@ -246,13 +246,19 @@ func (t *mergeTask) Done(err error) {
 		}
 		_ = c.send(t.from, t.v, m)
 	}
-	if t.origin != 0 && err == nil && !t.stale && !t.differs && !t.uncounted {
+	hasReservation := t.stale || t.differs || t.uncounted
+	if t.origin != 0 && err == nil && !hasReservation {
 		if f, ok := c.pending.find(t.origin).(*forwardOp); ok && f.take(t.origin) {
 			f.peer.noteRing(t.epoch)
 			f.complete(t.body, nil)
 		}
 	}
 	c.putMerge(t)
+}
+
+// isMissedAfter reports whether an error leaves a replica without the object, and without a hint for it.
+func (t *mergeTask) isMissedAfter(err error) bool {
+	return errors.Is(err, replica.ErrBusy) || err == replica.ErrGap || t.target != 0
 }
 
 func (c *Coordinator) putMerge(t *mergeTask) {

@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
@@ -49,7 +50,8 @@ func (o *readOp) ran(object *version.Object, err error) {
 // collection. Or the read serves a write on a copy that is being filled, whose elements may have
 // been removed long ago. The caller holds mu.
 func (o *readOp) comparesHeads() bool {
-	if version.IsPaged(o.saw) || len(o.unequal) > 0 || version.HasCollection(o.saw) && o.v.states[o.part].lacks.Load()&lacksPast != 0 {
+	isFilling := version.HasCollection(o.saw) && o.c.own.Lacks(o.part)&owner.LacksPast != 0
+	if version.IsPaged(o.saw) || len(o.unequal) > 0 || isFilling {
 		return true
 	}
 	for set := o.tally.ok | o.spent; set != 0; set &= set - 1 {
@@ -126,13 +128,15 @@ func (o *readOp) handOver() bool {
 	if len(o.unequal) > 0 && o.err == nil {
 		o.c.o.Missed(o.part) // other replicas have answered in their place
 	}
-	if !o.aborted && (o.err == nil || o.err == term.ErrSuperseded || len(o.unequal) == 0) {
+	headsDiffer := o.err != nil && o.err != term.ErrSuperseded && len(o.unequal) > 0
+	if !o.aborted && !headsDiffer {
 		return false
 	}
 	switch next := o.next.(type) {
 	case nil:
 		newest := o.merged.Newest()
-		large := o.merged.Collection.Used || len(o.unequal) > 0 || newest != nil && len(newest.Value) > op.Large
+		isLong := newest != nil && len(newest.Value) > op.Large
+		large := o.merged.Collection.Used || len(o.unequal) > 0 || isLong
 		o.c.startQuery(o.req, o.key, o.args, o.agreed, o.linearizable && o.merged.Term != 0, large)
 	case *writeOp:
 		next.reconcile(o.unequal)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -62,7 +63,7 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 			continue
 		}
 		to := peer(h)
-		if c.o.Gate == nil || c.o.Gate.Allows(replica.AwaitedSince) == nil {
+		if c.allows(replica.AwaitedSince) {
 			to = replica.Awaited(to)
 		}
 		// A replica with a full disk may keep its gaps, or nothing could free its space. It takes only
@@ -83,7 +84,7 @@ func (w *writeOp) trustIn(h holder, peer replica.Peer) (replica.Trust, error) {
 	case h.fallback:
 	case w.v.local[w.part] < 0:
 		return replica.Trust{}, errors.New("a fallback does not copy a replica's collection")
-	case w.v.states[w.part].lacks.Load()&lacksPast != 0:
+	case w.c.own.Lacks(w.part)&owner.LacksPast != 0:
 		horizon, err := replica.HorizonAt(w.key, peer)
 		return replica.Trust{Whole: true, ReplaceUpTo: horizon}, err
 	}

@@ -35,6 +35,7 @@ type contact struct {
 	heard  atomic.Int64 // the peer has heard from this node at this time or later; 0 without a connection
 	lapsed atomic.Int64 // the end of the last gap of lapseAfter
 	broken atomic.Int64 // the end of the last gap of breakAfter, or of the last connection
+	rtt    atomic.Int64 // of pings. It falls at once and rises slowly, so it shows distance rather than load.
 }
 
 // Uptime is a clock of this node that nobody sets.
@@ -50,6 +51,11 @@ func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
 		}
 	}
 	p.heard.Store(int64(now - rtt))
+	if usual := time.Duration(p.rtt.Load()); usual != 0 && rtt > usual {
+		p.rtt.Store(int64(min(rtt, usual+usual/4+time.Millisecond)))
+	} else {
+		p.rtt.Store(int64(rtt))
+	}
 	// The peer has read its clock between the ping and now. A late answer leaves a wide range, which
 	// does not change what a prompt one has shown.
 	least, ahead := uptime-now, time.Duration(p.ahead.Load())
@@ -62,6 +68,17 @@ func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
 		ahead = min(max(ahead, least), least+rtt)
 	}
 	p.ahead.Store(int64(ahead))
+}
+
+// maxRoundTrip is the longest round trip for which transactions get more time.
+const maxRoundTrip = 300 * time.Millisecond
+
+// roundTrip returns the time of a round trip to the most distant member.
+func (v *view) roundTrip() (longest time.Duration) {
+	for _, p := range v.peers {
+		longest = max(longest, time.Duration(p.contact.rtt.Load()))
+	}
+	return min(longest, maxRoundTrip)
 }
 
 // endContact notes the end of the connection with a peer. The next one may reach another process.
@@ -97,7 +114,7 @@ func (c *Coordinator) sendingOf(from *peer, m *wire.Message, now time.Time, extr
 	switch {
 	case m.Flags&wire.Timed != 0:
 		age = max(age-hlc.DefaultMaxAhead, time.Duration(uptime)-m.Sent)
-	case op.Mode(m.Mode) != op.Strict: // the wait that settles a strict key leaves no time for that
+	case op.Mode(m.Mode) != op.Strict: // the wait that clients keep after a timeout leaves no time for that
 		age -= hlc.DefaultMaxAhead
 	}
 	if age < 0 || !c.keeps(term.Deadline) {
@@ -125,3 +142,6 @@ func (c *Coordinator) isAbandoned(s sending) bool {
 func (w *writeOp) isGivenUp() bool {
 	return time.Now().After(w.deadline) && w.c.keeps(term.Deadline) || w.c.isAbandoned(w.sending)
 }
+
+// sinceCreated returns a time as Uptime.
+func (c *Coordinator) sinceCreated(t time.Time) int64 { return int64(t.Sub(c.created)) }

@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/hot"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -15,6 +16,7 @@ import (
 // Coordinator runs requests. All methods may be called concurrently.
 type Coordinator struct {
 	o        Options
+	own      *owner.Table
 	view     atomic.Pointer[view]
 	defaults atomic.Pointer[op.Levels]
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
@@ -24,6 +26,7 @@ type Coordinator struct {
 	queues                    queues
 	slowDisk                  atomic.Bool  // this node's disk is slow
 	strained                  atomic.Bool  // this node is short of processor time
+	behind                    atomic.Bool  // other nodes owe this one hints
 	recordRepairs             atomic.Int64 // damaged records being replaced; at most maxRecordRepairs
 	refused                   atomic.Int64 // when this node's store last refused a write, in Unix nanoseconds
 	diskRefuses               atomic.Bool  // the store refused the last write
@@ -32,19 +35,16 @@ type Coordinator struct {
 
 	mu    sync.Mutex
 	peers map[ring.NodeID]*peer // guarded by mu
-	// unfilled has the partitions whose local copies answer no reads. Later views start with it.
-	unfilled map[ring.Partition]bool // guarded by mu
 
 	incarnations incarnations
 	reachWaiters reachWaiters
 	changes      changes
 	starting     atomic.Bool  // see SetStarting
-	beat         atomic.Int64 // time of the last Heartbeat, in Unix nanoseconds; 0 before the first
-	leads        leads
+	beats        atomic.Int64 // calls of Heartbeat
 	txns         txns
 	queries      queries
 	gaps         gaps
-	lingering    sync.Map // has the keyName of each timer of writeOp.reportEnd
+	lingering    sync.Map // has the keyName of each timer of runner.reportEnd
 	syncer       syncer
 	created      time.Time
 
@@ -54,7 +54,8 @@ type Coordinator struct {
 // New returns a coordinator without a ring. It refuses every request until SetRing.
 func New(o Options) *Coordinator {
 	o.setDefaults()
-	c := &Coordinator{o: o, created: time.Now(), peers: make(map[ring.NodeID]*peer), unfilled: make(map[ring.Partition]bool), hot: hot.New(uint64(o.Self), o.HotReads)}
+	c := &Coordinator{o: o, created: time.Now(), peers: make(map[ring.NodeID]*peer), hot: hot.New(uint64(o.Self), o.HotReads)}
+	c.own = owner.New(owner.Options{Self: o.Self, Leads: o.LeadsDue != nil, Terms: o.Terms})
 	c.queries.running, c.queries.replies = make(chan struct{}, runningQueries), make(map[uint64]*reply)
 	c.defaults.Store(&o.Defaults)
 	c.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
@@ -107,6 +108,10 @@ func (c *Coordinator) SetStrained(yes bool) { c.setAvoided(&c.strained, yes) }
 // Strained returns the value of the last SetStrained.
 func (c *Coordinator) Strained() bool { return c.strained.Load() }
 
+// SetBehind says whether other nodes owe this one hints. While they do, other replicas are preferred as
+// soft primaries.
+func (c *Coordinator) SetBehind(yes bool) { c.setAvoided(&c.behind, yes) }
+
 // SetTimeouts changes the timeouts of requests that set none.
 func (c *Coordinator) SetTimeouts(read, write time.Duration) {
 	c.readTimeout.Store(int64(read))
@@ -137,29 +142,22 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	v.compareWith(before)
 	c.prepareBypasses(v)
 	c.bypassChanged(before, v)
-	c.leads.allocate(v, c.o.Lead != nil)
-	c.leads.noteFormer(c.view.Load(), v)
 	for _, p := range c.o.Retired {
 		if int(p) < len(v.states) {
 			v.states[p].retired.Store(true)
 		}
 	}
-	for i := range v.states {
-		s := &v.states[i]
-		if c.unfilled[ring.Partition(i)] {
-			s.lacks.Or(lacksPast)
-			c.retire(s, ring.Partition(i))
-			s.needs.Or(needsQuorum)
-		}
-	}
+	due := c.own.Step(time.Now(), owner.Event{Kind: owner.Ring, Layout: v.layout()}).Due // all requests are woken below
 	c.view.Store(v)
 	c.mu.Unlock()
-	c.dropForeignLeads(v)
+	if !due.IsZero() {
+		c.o.LeadsDue()
+	}
 	c.o.Replica.Exclusively(func() {})
 	c.bypassChanged(before, v) // again, for what was stored by the old view meanwhile
 	if settled {
-		for i := range v.states {
-			c.SettlePartition(ring.Partition(i), c.UnsettledCount(ring.Partition(i)))
+		for p := range ring.Partition(r.Q) {
+			c.Settle(p, c.Disturbances(p))
 		}
 	}
 	ids, ws := c.pending.all()
@@ -286,6 +284,9 @@ func (c *Coordinator) send(to ring.NodeID, v *view, m *wire.Message) error {
 		m.Now = int64(c.o.Clock.Last())
 	}
 	m.Epoch = v.epoch
+	if m.Status == wire.WrongEpoch && m.Kind == wire.WriteReply && c.view.Load().leaving {
+		m.Flags |= wire.Refuses
+	}
 	err := c.o.Transport.Send(to, m)
 	if carriesObjects(m) && (err != nil || wire.Bound(m) > op.Large) {
 		c.bypassedToken(m.Token)

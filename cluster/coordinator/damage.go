@@ -159,7 +159,7 @@ func (w *writeOp) repairRecord() {
 	w.c.Metrics.CorruptReads.Add(1)
 	w.record = recordReplaced
 	w.Keep()
-	if w.v.placements[w.part].n == 1 && !w.depends() {
+	if w.v.placements[w.part].n == 1 && !dependsOnValue(w.op, w.args) {
 		w.enter(writeApplying)
 		return
 	}

@@ -33,6 +33,9 @@
 //	confirming   a quorum that holds the value which the reply tells applying done
 //	replicating  acknowledgements of the stored object               applying done
 //
+// A runner runs its operation, and a replication sends the object and counts the acknowledgements. Each
+// partition of a transaction has both, too.
+//
 // A write applies again when the partition has changed, when it has read what it needed, or when a
 // replica holds something that the write has not seen (see below).
 //
@@ -95,7 +98,7 @@
 // two quorums meet. The rules that follow:
 //
 //   - The acknowledgement of a fallback counts where the replicas that are up are too few without it, or
-//     late by fallbackAfter (writeOp.met). No read asks a fallback once its replica is back, which may not
+//     late by fallbackAfter (replication.met). No read asks a fallback once its replica is back, which may not
 //     have the write yet: the other replicas must have it.
 //   - A fallback answers reads for its replica, but replicas are asked first. It knows only what was
 //     written since its replica went down: two fallbacks that hold nothing must not outvote the one
@@ -111,7 +114,7 @@
 //     that write. Both nodes may end up with the object. It is one event, which merges wherever the copies
 //     meet, so nothing runs twice. The command itself is never sent to a second soft primary.
 //   - A replica that refuses for its ring is not replaced, because it goes on answering reads. Nor is a late
-//     one, once a node has told of a newer ring: its refusal may be on the way (writeOp.otherRing).
+//     one, once a node has told of a newer ring: its refusal may be on the way (replication.otherRing).
 //   - Levels that count certain data centres take fallbacks of the replicas' own data centres only.
 //   - A hint is stored in one batch with its object. A fallback that has no room for the hint rejects the
 //     write, which then does not count toward W.
@@ -172,42 +175,22 @@
 //
 // A soft primary that is not the first replica of the key has passed over another replica, which may know
 // nothing of it and run operations on its own copy. So the write is acknowledged only when that replica has
-// it, has said that it is too busy, or has been silent for PauseAfter, which it notices by itself
-// (writeOp.passedOver).
-//
-// In sloppy mode, an operation that depends on the value (INCR, SETNX, APPEND) runs on the soft primary's
-// copy, which has seen everything while the ring is undisturbed,
-// because all writes pass the soft primary. After a replica could not be reached, a write was stale, or this
-// node was restarted, another node may have written: the partition is unsettled. Such operations then read a
-// quorum first, until a comparison of all replicas has settled the partition.
+// it, has said that it is too busy, or has been silent for owner.Silence, which it notices by itself
+// (replication.passedOver).
 //
 // A run without effect (SETNX of a key that exists) tells a value to its client. So it is answered only when a
 // quorum holds what the run saw (the state confirming).
 //
-// # The lead
+// # Admission
 //
-// Nodes may disagree for a moment about the soft primary. The ring spreads from node to node, and each node
-// judges for itself which others answer promptly. Two INCR that run at two replicas could tell their clients
-// the same number. So a replica runs operations that depend on the value only while it has the partition's
-// lead (leads):
+// Package owner says whether a write or a step of a transaction may run on the local copy, or needs the lead,
+// a term or a quorum first. writeOp.getGrant and workingCopy.getGrant ask it. The rest is carried out here:
 //
-//	B  gets an INCR and does not have the lead: the write waits, and holds its key
-//	B→A, B→C  give up the lead
-//	A  had it: it runs no further operations, and answers with what those under way have stored
-//	B  merges that, has the lead, reads a quorum, and runs the INCR
-//
-// The lead stays with B until another replica asks for it. The first replica of a partition always takes it.
-// Another replica sends operations to the node that has it, as long as that node can be reached. Nodes that
-// cannot be reached are not asked, so both sides of a network partition may have the lead of the same keys. A
-// node that is about to stop gives up its leads before it says so.
-//
-// A plain write at a majority needs the lead too, unless it would wait for a node in trouble (write_turn.go).
-// After a node has taken the lead from another one, it reads a quorum for such writes until the partition is
-// settled: its copy may lack increments, which would add to the new value. A write that has moved with the
-// lead does not run again if it depends on the value (write_handover.go).
-//
-// Where a node has the lead of a settled partition, a write only loads copyState.needs. Without Options.Lead
-// there are no leads.
+//   - A write that needs the lead waits for it, and holds its key. At a replica that is not the first one it
+//     goes to the node that has the lead, as long as that node can be reached (write_lead.go).
+//   - A write holds its grant until its replication can be found. If the lead goes after that, the object moves
+//     with it, and the operation does not run again (replication_handover.go).
+//   - A node that is about to stop gives up its leads, and finishes what it has begun, before it says so.
 //
 // # Transactions
 //
@@ -217,7 +200,8 @@
 //
 //   - Declared keys are claimed before the run, node after node in the order of their ids. An undeclared key
 //     is taken only if it is free. Otherwise the run is dropped, and the next one claims that key, too.
-//   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them.
+//   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them. The
+//     branch keeps the grant until it commits. If a lead is refused meanwhile, the run gives way (givesWay).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //     Scripts that wait behind an expired claim run without a claim, too.
 //   - A flush takes effect during the run, under its claims (txn_flush.go).
@@ -238,7 +222,7 @@
 // A write in strict mode at a majority makes its key strict, and every write of a strict key runs as
 // strict. It needs the lead and a term of the partition (package term), and passes the usual states:
 //
-//   - It reads a majority first (wire.Collect), unless the leader knows the key (writeOp.knows).
+//   - It reads a majority first (wire.Collect), unless the leader knows the key (owner.Table.Admit).
 //   - Its object has the term. A replica that has promised a later one answers Superseded. No write has a
 //     second run, so the client gets ErrTimeout if too few acknowledge.
 //   - A run without effect replicates too: it carries a record of an earlier term into its own, or
@@ -264,7 +248,7 @@
 //   - A write that is stored and waits for acknowledgements is counted by the new ring (recount). Nodes that
 //     have it and are still replicas count; the others get it. It does not run again.
 //
-// Only when time is over does the client get ErrNotReady, or ErrTimeout for a write that has run.
+// Only when time is over does the client get ErrChanging, or ErrTimeout for a write that has run.
 //
 // # While a partition moves
 //

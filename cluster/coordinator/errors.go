@@ -35,7 +35,7 @@ func statusOf(err error) wire.Status {
 		return wire.Superseded
 	case errors.Is(err, errMoved):
 		return wire.WrongEpoch
-	case errors.Is(err, op.ErrNotReady):
+	case errors.Is(err, op.ErrChanging), errors.Is(err, op.ErrNotReady):
 		return wire.NotReplica
 	}
 	return wire.Failed
@@ -60,7 +60,7 @@ func errorOf(m *wire.Message) error {
 	case wire.Full:
 		return op.ErrFull
 	case wire.WrongEpoch, wire.NotReplica:
-		return op.ErrNotReady
+		return op.ErrChanging
 	}
 	text := string(m.Body)
 	if m.Status == wire.Refused {
@@ -93,7 +93,7 @@ func storeError(err error) error {
 	case errors.Is(err, replica.ErrLate):
 		return errExpired
 	case errors.Is(err, replica.ErrFrozen):
-		return op.ErrNotReady
+		return errMoved
 	case errors.Is(err, version.ErrTooManySiblings):
 		return op.ErrTooManySiblings
 	case errors.Is(err, version.ErrCorrupt):

@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
 )
 
 // Hints keeps the keys that replicas have missed while they were down. Package hint implements it.
@@ -99,7 +100,8 @@ func (v *view) assignFallback(p ring.Partition, pos int, a *assignment, local bo
 	best, rank := -1, 0
 	for i, m := range v.fallbacksOf(p) {
 		reach, near := v.reachOf(m), v.ring.Members[m].DC == home
-		if a.tried>>uint(i)&1 != 0 || reach == Down || local && !near {
+		tooFar := local && !near
+		if a.tried>>uint(i)&1 != 0 || reach == Down || tooFar {
 			continue
 		}
 		if reach == Unknown {
@@ -187,4 +189,9 @@ func (v *view) memberAt(p ring.Partition, number int) uint16 {
 		return v.fallbacksOf(p)[number-n]
 	}
 	return v.ring.ReplicaIndexes(p)[number]
+}
+
+// isFallbackFor reports whether a message takes this node for a fallback, and this node's ring agrees.
+func (v *view) isFallbackFor(p ring.Partition, m *wire.Message) bool {
+	return m.Flags&wire.Fallback != 0 && v.fallbackAt(p, v.self) >= 0
 }

@@ -15,3 +15,8 @@ func (c *Coordinator) passGate(op *op.Op) error {
 	}
 	return c.o.Gate.Allows(op.Protocol)
 }
+
+// allows reports whether all members speak a protocol version.
+func (c *Coordinator) allows(protocol uint16) bool {
+	return c.o.Gate == nil || c.o.Gate.Allows(protocol) == nil
+}

@@ -1,8 +1,6 @@
 package coordinator
 
 import (
-	"context"
-	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -10,82 +8,62 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
 
-// leadExchange lets the nodes of a test cluster ask each other for leads, as package cluster does.
+// leadExchange lets the nodes of a test cluster ask each other for leads, as package lead does.
 type leadExchange struct {
 	t       *testing.T
 	cluster *testCluster
-	mu      sync.Mutex
-	asking  map[string]bool // guarded by mu: by node and partition
 	wg      sync.WaitGroup
 }
 
 // options has a node ask for leads.
 func (l *leadExchange) options(o *Options) {
-	self := o.Self
-	l.asking = make(map[string]bool)
-	o.Lead = func(p ring.Partition) {
-		name := fmt.Sprint(self, p)
-		l.mu.Lock()
-		known := l.asking[name]
-		l.asking[name] = true
-		l.mu.Unlock()
-		if known {
-			return
-		}
-		l.wg.Go(func() {
-			for !l.ask(l.cluster.nodes[self], p, name) {
-				time.Sleep(time.Millisecond)
-			}
-		})
-	}
+	o.LeadsDue = func() { l.wg.Go(func() { l.ask(l.cluster.nodes[o.Self]) }) }
 }
 
-// ask asks the other replicas for a lead once. It returns false if the node has to ask again.
-func (l *leadExchange) ask(n *testNode, p ring.Partition, name string) bool {
+// ask sends the requests that are due, now or later.
+func (l *leadExchange) ask(n *testNode) {
 	stamp, err := n.o.Clock.Now()
 	if err != nil {
 		l.t.Error(err)
 	}
-	round, v, others := n.BeginLead(p, stamp), n.view.Load(), false
-	ids := n.FormerReplicas(p)
-	for pos := range v.lists[p] {
-		if id := v.idAt(p, pos); id != n.id {
-			ids = append(ids, id)
-		}
-	}
-	for _, id := range ids {
-		other := l.cluster.nodes[id]
-		if other.ChangedSince(p, v.epoch) {
-			if v = other.view.Load(); v.epoch > n.view.Load().epoch {
-				n.SetRing(v.ring, false)
-			}
-			return false
-		}
-		ran, begun, err := other.GiveLead(context.Background(), LeadRequest{n.id, stamp, v.epoch}, []ring.Partition{p})
+	a := n.Step(owner.Event{Kind: owner.Timer, Stamp: stamp})
+	for _, ask := range a.Asks {
+		other := l.cluster.nodes[ask.Node]
+		answers, unfinished, err := other.GiveLead(n.id, &ask.Request)
 		if err != nil {
 			l.t.Error(err)
 		}
-		others = others || ran[0]
-		for _, b := range begun {
-			n.Merge(replica.Key{Token: ring.TokenOf(b.DB, b.Key), DB: b.DB, Name: b.Key}, b.Object, func(err error) {
+		if other.view.Load().epoch > ask.Epoch {
+			l.cluster.mu.Lock()
+			l.cluster.newerRings = append(l.cluster.newerRings, [2]ring.NodeID{n.id, other.id})
+			l.cluster.mu.Unlock()
+		}
+		for _, w := range unfinished {
+			n.Merge(replica.Key{Token: ring.TokenOf(w.DB, w.Key), DB: w.DB, Name: w.Key}, w.Object, func(err error) {
 				if err != nil {
 					l.t.Error(err)
 				}
 			})
 		}
+		n.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: answers})
 	}
-	if n.view.Load() != v {
-		return false
+	if !a.Due.IsZero() {
+		time.Sleep(time.Until(a.Due))
+		l.ask(n)
 	}
-	l.mu.Lock()
-	delete(l.asking, name)
-	l.mu.Unlock()
-	return n.TakeLead(p, round, others)
+}
+
+// reconnect makes a node lose its leads, and forget who has them.
+func (n *testNode) reconnect(peer *testNode) {
+	reach := n.ReachOf(peer.id)
+	n.SetReach(peer.id, Unknown)
+	n.SetReach(peer.id, reach)
 }
 
 // await delivers messages until the requests have ended.
@@ -153,9 +131,7 @@ func TestNodesDoNotDelegateToEachOther(t *testing.T) {
 		part := l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		for i, other := range map[int]*testNode{1: list[2], 2: list[1]} {
 			list[i].SetReach(list[0].id, Slow)
-			list[i].leads.mu.Lock()
-			list[i].leads.parts[part].holder = other.id
-			list[i].leads.mu.Unlock()
+			list[i].Step(owner.Event{Kind: owner.Asked, Node: other.id, Request: &owner.Request{Epoch: EpochOf(l.cluster.ring), Partitions: []ring.Partition{part}}})
 		}
 		a := list[1].submit("incr", "k")
 		l.await(a)
@@ -167,7 +143,7 @@ func TestNodesDoNotDelegateToEachOther(t *testing.T) {
 }
 
 // A node that is about to stop runs no operation that depends on the value. The node that has
-// forwarded it sends it to the next replica.
+// forwarded it sends it to the next replica, before it hears that the node is gone.
 func TestStoppingNodeRunsNoDependentOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leadExchange{t: t}
@@ -178,18 +154,10 @@ func TestStoppingNodeRunsNoDependentOperation(t *testing.T) {
 			t.Fatal(err)
 		}
 		a := list[1].submit("incr", "k")
-		for range 50 {
-			l.cluster.deliverAll()
-			time.Sleep(time.Millisecond)
-		}
-		if a.finished() {
-			t.Fatalf("the operation ran: %q, %v", a.Out, a.Err)
-		}
-		list[1].SetReach(list[0].id, Down) // the node has said that it leaves
 		l.await(a)
 		l.wg.Wait()
-		if a.Err != nil || string(a.Out) != "2" {
-			t.Errorf("the next replica answers %q, %v", a.Out, a.Err)
+		if _, leads := list[1].own.Lead(l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))); !leads || string(a.Out) != "2" {
+			t.Errorf("the next replica has the lead: %v; it answers %q, %v", leads, a.Out, a.Err)
 		}
 	})
 }
@@ -203,7 +171,7 @@ func TestLeadEndsWhenNodeStopsReplicating(t *testing.T) {
 		l.cluster = j.testCluster
 		j.adoptRing(j.rings[1], j.all()...)
 		l.await(j.from.submit("incr", j.key))
-		leads := func() bool { return j.from.view.Load().states[j.part].needs.Load()&needsLead == 0 }
+		leads := func() bool { _, held := j.from.own.Lead(j.part); return held }
 		if !leads() {
 			t.Fatal("the node does not have the lead")
 		}

@@ -64,9 +64,6 @@ type Options struct {
 	// OnCovered is called when a stored version is made to cover another one that its writer had not
 	// seen. Only simulations set it. It must not block.
 	OnCovered func(by, over version.Dot)
-	// OnInvalidTransition is called when a request makes a transition that its state machine does not have.
-	// Simulations set it. Nil: the transition is logged.
-	OnInvalidTransition func(what string)
 	// MayBeRemoved reports whether the others may have removed this node. It must not block. Nil:
 	// only an operator removes nodes.
 	MayBeRemoved func() bool
@@ -80,10 +77,9 @@ type Options struct {
 	Syncs bool
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
-	// Lead is called when an operation waits for the lead of a partition. The callee has to get the
-	// lead, and to call TakeLead. Lead must not block. Nil: there are no leads, and each replica
-	// runs the operations that it gets.
-	Lead func(p ring.Partition)
+	// LeadsDue is called when the event owner.Timer has to pass Step; see package lead. It must not block.
+	// Nil: there are no leads, and each replica runs the operations that it gets.
+	LeadsDue func()
 	// Terms and Elections serve strict keys. Nil: the mode strict only does without fallbacks.
 	Terms     *term.Table
 	Elections Elections
@@ -143,11 +139,6 @@ func (o *Options) setDefaults() {
 	}
 	if o.EndTurn == nil {
 		o.EndTurn = func() {}
-	}
-	if o.OnInvalidTransition == nil {
-		o.OnInvalidTransition = func(what string) {
-			o.Logger.Error().Str("transition", what).Msg("invalid state transition of a request")
-		}
 	}
 	if o.Stopped == nil {
 		o.Stopped = func() bool { return false }

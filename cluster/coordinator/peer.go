@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 )
 
@@ -33,6 +34,8 @@ type peer struct {
 	epoch atomic.Uint64
 	// diskRefuses says that the peer's disk has refused the last write that was sent there.
 	diskRefuses atomic.Bool
+	// leaving says that the peer has turned a write away because it is about to stop. It still answers.
+	leaving atomic.Bool
 	// expected is until when the peer counts as running although it cannot be used; see Coordinator.sinceCreated.
 	expected atomic.Int64
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
@@ -107,26 +110,33 @@ func (c *Coordinator) peerIn(v *view, id ring.NodeID) *peer {
 	return c.peerOf(id)
 }
 
-// SetReach changes the reach of a node. When a node goes down or comes back, the partitions that it
-// shares with this node become unsettled: other nodes may have written there without one of the
-// two. Requests that wait for a change of reach are decided again.
+// SetReach changes the reach of a node. Requests that wait for a change of reach are decided again.
 func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
-	p := c.peerOf(id)
-	if reach >= Slow && p.reachNow() < Slow && c.starting.Load() {
-		c.expectUnknown()
-	}
-	before := Reach(p.reach.Swap(uint32(reach)))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p := c.peerLocked(id)
+	before := p.reachNow()
 	if before == reach {
 		return
 	}
-	if before < Slow || reach < Slow {
-		c.dropSharedLeads(id)
+	if reach >= Slow && before < Slow && c.starting.Load() {
+		c.expectUnknown()
 	}
-	if reach < Slow && before >= Slow {
-		p.expected.Store(0)
+	if p.reach.Store(uint32(reach)); before < Slow {
+		p.leaving.Store(false)
 	}
-	if reach != Up || before < Slow {
-		c.unsettle(id)
+	switch {
+	case reach < Slow:
+		if c.Step(owner.Event{Kind: owner.PeerLost, Node: id}); before >= Slow {
+			p.expected.Store(0)
+		}
+	case before < Slow:
+		c.Step(owner.Event{Kind: owner.PeerBack, Node: id})
+	case reach != Up:
+		c.Step(owner.Event{Kind: owner.Avoided, Node: id})
+	}
+	if reach == Up {
+		c.Step(owner.Event{Kind: owner.Prompt, Node: id})
 	}
 	c.reachChanged()
 }

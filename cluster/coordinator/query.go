@@ -90,6 +90,7 @@ func (c *Coordinator) query(ctx context.Context, r *Request, q *wire.Message) (e
 		}
 	}
 	usable, prompt := v.reachable(part)
+	prompt = c.withoutAvoided(v, part, prompt)
 	for usable &= v.placements[part].all(); usable != 0; {
 		pos := first(usable, prompt&usable)
 		usable &^= 1 << uint(pos)

@@ -131,7 +131,8 @@ func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Mes
 // beginReply runs the operation of a query.
 func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	v, key := c.view.Load(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
-	if operation == nil || operation.Write || v == nil || v.local[v.ring.PartitionOf(q.Token)] < 0 || !c.Filled(q.Token) {
+	hasCopy := v != nil && v.local[v.ring.PartitionOf(q.Token)] >= 0 && c.Filled(q.Token)
+	if operation == nil || operation.Write || !hasCopy {
 		return a, op.ErrNoQuorum
 	}
 	r.view = c.o.Replica.NewView(key)
@@ -142,7 +143,8 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 	if r.object.Term != 0 {
 		now = c.millis(time.Now())
 	}
-	if r.object.Digest() != q.ID && len(v.ring.Members) > 1 || op.Mode(q.Mode) == op.Strict && c.mayHaveExpired(r.object, now) {
+	isAgreed := r.object.Digest() == q.ID || len(v.ring.Members) == 1
+	if !isAgreed || op.Mode(q.Mode) == op.Strict && c.mayHaveExpired(r.object, now) {
 		if q.Flags&queryIfAgreed != 0 {
 			return a, errUnequal
 		}
@@ -181,18 +183,15 @@ func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l op.Level
 		}
 	}}
 	done, now := make(chan error, 1), time.Now()
-	w := c.writes.Get().(*writeOp)
-	w.writeCommand = writeCommand{
-		v: v, op: operation, key: key, args: w.args[:0], mem: w.mem, kept: true, levels: l,
-		part: v.ring.PartitionOf(key.Token), began: now, deadline: now.Add(l.Timeout),
-	}
-	w.writeSource = writeSource{originPos: -1, query: done}
+	w := c.getWrite(v, key, operation, nil, l)
+	w.kept, w.began, w.deadline = true, now, now.Add(l.Timeout)
+	w.role, w.then = forQuery, func(_ *writeOp, err error) { done <- err }
 	w.local, w.hinted = int(v.local[w.part]), 0
 	w.enter(writeApplying)
 	c.o.EndTurn()
 	err := <-done
 	if err == errMoved {
-		return op.ErrNotReady
+		return op.ErrChanging
 	}
 	return err
 }

@@ -159,7 +159,8 @@ func (h *heldWrite) wake(id uint64, why timer) {
 // others may be up. It copies key and args.
 func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
 	// The reach of a node whose connection has just broken is about to change.
-	if time.Until(way.deadline) <= 0 || gone == way.refused && unknown == 0 && !way.v.undecided(way.part, way.levels.Mode, way.levels.W.IsLocal()) {
+	mayChange := gone != way.refused || unknown != 0 || way.v.undecided(way.part, way.levels.Mode, way.levels.W.IsLocal())
+	if time.Until(way.deadline) <= 0 || !mayChange {
 		return false
 	}
 	// The write is on no path, so later writes wait for it. It has to wait for the one before it,
@@ -197,7 +198,7 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	defer f.mu.Unlock()
 	// The soft primary has to answer once more before the deadline. Without that answer, the
 	// outcome would be unknown.
-	if f.id != id || f.key == nil || time.Until(f.way.deadline) < 4*ringWait || f.req.track.leave() {
+	if !f.mayReroute(id) || time.Until(f.way.deadline) < 4*ringWait || f.req.track.leave() {
 		return false
 	}
 	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true

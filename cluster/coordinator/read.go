@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -156,12 +157,13 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 		return
 	}
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
-	if here := v.local[part]; here >= 0 && v.states[part].lacks.Load() == 0 {
+	if here := v.local[part]; here >= 0 && c.own.Lacks(part) == 0 {
 		alone := t.metBy(1 << uint(here))
 		if alone && c.readHere(v, part, r, key) {
 			return
 		}
-		if !alone && levels.R != op.All && levels.R != op.EachQuorum && c.readBySync(v, part, r, key, &t, timeout) {
+		asksAll := levels.R == op.All || levels.R == op.EachQuorum
+		if !alone && !asksAll && c.readBySync(v, part, r, key, &t, timeout) {
 			return
 		}
 	}
@@ -200,7 +202,8 @@ func (o *readOp) choose(v *view, t tally, l op.Levels) readState {
 		return o.awaitReach(op.ErrNoQuorum)
 	}
 	// A write reads the local copy in any case: the replicas get what only that has.
-	if pos := o.local; pos >= 0 && (t.groups[0].members>>uint(pos)&1 != 0 || t.n > 1 || o.next != nil) {
+	counts := t.groups[0].members>>uint(o.local)&1 != 0 || t.n > 1
+	if pos := o.local; pos >= 0 && (counts || o.next != nil) {
 		o.asked = 1 << uint(pos)
 		return o.readLocal(pos)
 	}
@@ -220,8 +223,8 @@ func (o *readOp) step(id uint64, decide func() readState) {
 // leave unlocks the read after a step, and does what the step has left to do. The caller holds mu, and
 // must not touch the read afterwards.
 func (o *readOp) leave(next readState) {
-	if readNext[o.state]>>next&1 == 0 {
-		o.c.o.OnInvalidTransition("read: " + o.state.String() + " is followed by " + next.String())
+	if invariant.Enabled && readNext[o.state]>>next&1 == 0 {
+		panic("read: " + o.state.String() + " is followed by " + next.String())
 	}
 	r, then := o.c.o.Replica, o.then
 	o.state, o.now, o.then = next, time.Time{}, readActions{}
@@ -345,7 +348,8 @@ func (o *readOp) timer(why timer, silent *nodeList) readState {
 		return o.state
 	}
 	left := o.left()
-	if waits := left > tick || o.arrives() || o.loading && left > -loadingWait; waits && o.c.timers.set(o.id, timerDeadline, max(left, arrivingWait)) {
+	stillLoads := o.loading && left > -loadingWait
+	if waits := left > tick || o.arrives() || stillLoads; waits && o.c.timers.set(o.id, timerDeadline, max(left, arrivingWait)) {
 		return o.state
 	}
 	if o.state == readAwaitingReach {

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 )
 
 // assign decides which nodes may be asked: each replica, or in sloppy mode a fallback while the replica is
@@ -15,11 +16,11 @@ func (o *readOp) assign(place *placement) {
 	o.unknown = unknown
 	lacking := place.filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
-		lacks := v.states[o.part].lacks.Load()
+		lacks := o.c.own.Lacks(o.part)
 		if o.linearizable && !o.c.votes(o.part) {
-			lacks |= lacksLatest
+			lacks |= owner.LacksLatest
 		}
-		if o.outdated = lacks == lacksLatest && lacking == 0; lacks != 0 {
+		if o.outdated = lacks == owner.LacksLatest && lacking == 0; lacks != 0 {
 			lacking |= 1 << uint(o.local)
 		}
 	}

@@ -3,6 +3,9 @@ package coordinator
 import (
 	"time"
 
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 )
 
@@ -76,3 +79,27 @@ func (c *Coordinator) putRead(o *readOp) {
 		c.reads.Put(o)
 	}
 }
+
+// readKey reads a key for this node itself. The key is borrowed until then is called, and the object is valid
+// during that call.
+func (c *Coordinator) readKey(k replica.Key, l op.Levels, then func(*version.Object, error)) {
+	v, own := c.view.Load(), &ownRead{k.Token, l.R, then}
+	_, t := own.need(v)
+	o := c.reads.Get().(*readOp)
+	o.req, o.next, o.args = nil, own, o.args[:0]
+	o.start(v, v.ring.PartitionOf(k.Token), k, t, l, l.Timeout)
+}
+
+// ownRead is the reader of readKey.
+type ownRead struct {
+	token ring.Token
+	level op.Level
+	then  func(*version.Object, error)
+}
+
+func (r *ownRead) need(v *view) (op.Level, tally) {
+	t, _ := newTally(r.level, &v.placements[v.ring.PartitionOf(r.token)])
+	return r.level, t
+}
+
+func (r *ownRead) readDone(o *version.Object, err error) { r.then(o, err) }

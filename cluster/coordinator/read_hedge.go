@@ -50,11 +50,15 @@ func (o *readOp) giveUp(silent *nodeList) {
 // hedge asks one replica more than needed. The caller holds mu.
 func (o *readOp) hedge() {
 	pos := o.pick(o.tally.groups[0].members &^ o.asked &^ o.tally.bad &^ o.assigned.byFallbacks())
-	if pos < 0 || o.arrives() || o.c.overloaded() || !mayHedge(o.c.Metrics.Reads.Load(), o.c.Metrics.Hedges.Load()) {
+	if pos < 0 || o.arrives() || !o.c.affordsHedge() {
 		return
 	}
 	o.c.Metrics.Hedges.Add(1)
 	o.send(pos)
+}
+
+func (c *Coordinator) affordsHedge() bool {
+	return !c.overloaded() && mayHedge(c.Metrics.Reads.Load(), c.Metrics.Hedges.Load())
 }
 
 // overloaded reports whether more reads would only make everything later: this node is the slow one, or

@@ -25,7 +25,8 @@ func (o *readOp) awaitRing() readState {
 // awaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
 // be up. The caller holds mu.
 func (o *readOp) awaitReach(err error) readState {
-	if o.left() <= 0 || o.unknown == 0 && !o.assigned.undecided && !o.v.undecided(o.part, o.levels.Mode, o.levels.R.IsLocal()) {
+	mayChange := o.unknown != 0 || o.assigned.undecided || o.v.undecided(o.part, o.levels.Mode, o.levels.R.IsLocal())
+	if o.left() <= 0 || !mayChange {
 		return o.end(err)
 	}
 	if !o.register() {

@@ -23,9 +23,8 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 			c.o.OnClockSkew(from, false) // requests are refused only for clock skew
 		case wire.Superseded:
 			c.superseded(m)
-		}
-		if v := c.view.Load(); m.Status == wire.WrongEpoch && v != nil && m.Epoch > v.epoch {
-			c.o.NewerRing(from, m.Epoch)
+		case wire.WrongEpoch:
+			c.turnedAwayBy(from, m)
 		}
 		if w := c.pending.find(m.ID); w != nil {
 			w.receive(m.ID, from, m)
@@ -59,17 +58,32 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 	}
 }
 
+// turnedAwayBy notes why a node has answered WrongEpoch: it may have a newer ring, or be about to stop.
+func (c *Coordinator) turnedAwayBy(from ring.NodeID, m *wire.Message) {
+	if v := c.view.Load(); v != nil && m.Epoch > v.epoch {
+		c.o.NewerRing(from, m.Epoch)
+	}
+	if m.Flags&wire.Refuses != 0 {
+		c.peerOf(from).leaving.Store(true)
+	}
+}
+
 // wrongEpoch reports whether a request must be refused because its sender has an older ring, and
 // its partition has changed since. A request made by a newer ring is served if this node stores the
-// partition by its own ring; see cluster/DESIGN.md. An object that needs no acknowledgement is
-// merged as long as this node stores the partition.
+// partition by its own ring; see cluster/DESIGN.md.
 func (c *Coordinator) wrongEpoch(v *view, from ring.NodeID, m *wire.Message) bool {
 	if m.Epoch > v.epoch {
 		c.o.NewerRing(from, m.Epoch)
 		return false
 	}
 	p := v.ring.PartitionOf(m.Token)
-	return c.keeps(term.List) && m.Kind.HasKey() && v.since[p] > m.Epoch && (!m.Kind.Replicates() || m.Flags&wire.NoAck == 0 || !v.stores(p))
+	isOutdated := c.keeps(term.List) && m.Kind.HasKey() && v.since[p] > m.Epoch
+	return isOutdated && (!m.Kind.Replicates() || !v.takesAnyEpoch(p, m.Flags))
+}
+
+// takesAnyEpoch reports whether an object is merged by whichever ring it was sent: no node counts on the answer.
+func (v *view) takesAnyEpoch(p ring.Partition, flags wire.Flags) bool {
+	return flags&wire.NoAck != 0 && v.stores(p)
 }
 
 // misplacedStatus returns the status that refuses a request for a partition that this node does not

@@ -45,3 +45,9 @@ type Request struct {
 
 // nameOf returns the name of an operation as messages carry it.
 func nameOf(o *op.Op) []byte { return unsafe.Slice(unsafe.StringData(o.Name), len(o.Name)) }
+
+// lends reports whether arguments are those of the request, and need no copy. Others are a copy already,
+// whose memory is used again.
+func (r *Request) lends(args [][]byte) bool {
+	return r.Lasting && len(args) > 0 && &args[0] == &r.Args[0]
+}

@@ -227,8 +227,8 @@ func runDuringRingChange(t *testing.T, name string, pos, step int, kind string, 
 	}
 }
 
-// A write that reaches no replica before its deadline was not run, and ends in ErrNotReady.
-func TestUnroutableWriteEndsInNotReady(t *testing.T) {
+// A write that reaches no replica before its deadline was not run, and ends in ErrChanging.
+func TestUnroutableWriteIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // in a bubble, no message is under way when the deadline is over
 		j := newTransferTest(t, 0)
 		j.adoptRing(j.rings[0], j.all()...)
@@ -237,7 +237,7 @@ func TestUnroutableWriteEndsInNotReady(t *testing.T) {
 		for ; !a.finished(); time.Sleep(time.Millisecond / 8) {
 			j.deliverAll() // no node fetches a ring
 		}
-		if a.Err != op.ErrNotReady {
+		if a.Err != op.ErrChanging {
 			t.Fatal(a.Err)
 		}
 		for _, n := range j.all() {

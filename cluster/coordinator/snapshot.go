@@ -156,7 +156,8 @@ func (s *snapshotRead) receive(_ uint64, from ring.NodeID, m *wire.Message) {
 		s.digest, s.req.Out = digest, append(s.req.Out[:0], body.rest...)
 	}
 	s.tally.ok |= 1 << uint(pos)
-	s.unlock(m.Status != wire.OK || body.bad || m.Epoch != s.v.epoch || digest != s.digest)
+	isValid := m.Status == wire.OK && !body.bad && m.Epoch == s.v.epoch
+	s.unlock(!isValid || digest != s.digest)
 }
 
 // lost implements waiter.

@@ -70,7 +70,7 @@ func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.
 // records. The error is ErrNoSnapshot, or errDetach if the disk is needed and block is false.
 func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
 	programs, part := c.txns.programs.Load(), q.v.ring.PartitionOf(q.token)
-	if programs == nil || q.v.local[part] < 0 || q.v.states[part].lacks.Load() != 0 {
+	if programs == nil || q.v.local[part] < 0 || c.own.Lacks(part) != 0 {
 		return out, 0, ErrNoSnapshot
 	}
 	r := c.txns.snapshots.Get().(*snapshotRun)
@@ -132,8 +132,9 @@ func (r *snapshotRun) read(s *op.Step) error {
 	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*op.Large {
 		return ErrNoSnapshot
 	}
-	if o, part := &r.s.Object, q.v.ring.PartitionOf(key.Token); q.level.IsMajority(q.v.placements[part].n) &&
-		(!r.c.votes(part) || o.Term != 0 && (!r.c.vouches(key.Token, o) || r.c.mayHaveExpired(o, r.now))) {
+	o, part := &r.s.Object, q.v.ring.PartitionOf(key.Token)
+	needsLeader := o.Term != 0 && (!r.c.vouches(key.Token, o) || r.c.mayHaveExpired(o, r.now))
+	if q.level.IsMajority(q.v.placements[part].n) && (!r.c.votes(part) || needsLeader) {
 		return ErrNoSnapshot
 	}
 	const odd = 0x9e3779b97f4a7c15 // spreads the bits, so that the order of the records counts

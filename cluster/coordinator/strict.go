@@ -31,21 +31,6 @@ func (c *Coordinator) makesStrict(v *view, p ring.Partition, l op.Levels) bool {
 	return c.isLinearizable(v, p, l.Mode, l.W)
 }
 
-// Lead returns how often this node got or lost the lead of a partition, and whether it has it.
-func (c *Coordinator) Lead(p ring.Partition) (count uint32, held bool) {
-	v := c.view.Load()
-	needs := v.states[p].needs.Load()
-	return needs &^ needsMask, needs&needsLead == 0 || len(v.lists[p]) == 1
-}
-
-// Complete reports whether the local copy of a partition may answer reads.
-func (c *Coordinator) Complete(p ring.Partition) bool {
-	return c.view.Load().states[p].lacks.Load() == 0
-}
-
-// Resume continues writes that have waited for a tenure.
-func (c *Coordinator) Resume(waiters []uint64) { c.wakeAll(waiters) }
-
 // votes reports whether the records of the local copy count for strict requests.
 func (c *Coordinator) votes(p ring.Partition) bool {
 	return c.o.Terms == nil || c.o.Terms.At(p).Standing() == term.Votes
@@ -59,7 +44,8 @@ func (c *Coordinator) vouches(t ring.Token, o *version.Object) bool {
 // HasLate reports whether this node replicates a partition, and does not vouch for all of its records.
 func (c *Coordinator) HasLate(p ring.Partition) bool {
 	v := c.view.Load()
-	return c.o.Terms != nil && v != nil && int(p) < len(v.local) && v.local[p] >= 0 && c.o.Terms.At(p).HasLate()
+	isReplica := v != nil && int(p) < len(v.local) && v.local[p] >= 0
+	return isReplica && c.o.Terms != nil && c.o.Terms.At(p).HasLate()
 }
 
 // mayHaveExpired reports whether only the leader can tell if a strict object still lives.

@@ -17,7 +17,8 @@ func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error
 		return nil, nil
 	}
 	err := t.obey(sent.Term)
-	if err == nil && r.Forgotten(t.key, sent) && sent.Follows(held) && !r.Gone(t.key, sent) {
+	wouldReturn := r.Forgotten(t.key, sent) && sent.Follows(held) && !r.Gone(t.key, sent)
+	if err == nil && wouldReturn {
 		err = errExpired
 	}
 	if err != nil && t.flags&wire.Repair == 0 {
@@ -38,7 +39,9 @@ func (t *mergeTask) obey(of version.Term) error {
 	v := t.c.view.Load()
 	p := v.ring.PartitionOf(t.key.Token)
 	state := t.c.o.Terms.At(p)
-	if v.local[p] >= 0 && state.Standing() < term.Accepts || v.local[p] < 0 && t.epoch > v.epoch {
+	abstains := v.local[p] >= 0 && state.Standing() < term.Accepts
+	mayHaveEntered := v.local[p] < 0 && t.epoch > v.epoch
+	if abstains || mayHaveEntered {
 		t.uncounted = true
 	}
 	return state.Obey(of)

@@ -35,6 +35,13 @@ const (
 	pullStepWithin = 5 * time.Second
 )
 
+// HasGaps reports whether this node is fetching a strict collection of which it has missed a part.
+func (c *Coordinator) HasGaps() bool {
+	c.gaps.mu.Lock()
+	defer c.gaps.mu.Unlock()
+	return len(c.gaps.waiting) > 0
+}
+
 // awaitGap lets a part wait until the copy has what it builds on. It returns false if it cannot.
 func (t *mergeTask) awaitGap() bool {
 	if t.finished != nil || t.pulls == maxPulls {

@@ -15,7 +15,8 @@ func (k *workingCopy) isSource() bool { return k.p.b.moves && k.key.Token == k.p
 
 // commitsInOrder reports whether the branch moves data between strict keys.
 func (b *branch) commitsInOrder() bool {
-	return b.moves && b.wrote && len(b.keys) > 1 && slices.ContainsFunc(b.keys, (*workingCopy).isSource) && b.hasStrict()
+	isMove := b.moves && b.wrote && len(b.keys) > 1
+	return isMove && slices.ContainsFunc(b.keys, (*workingCopy).isSource) && b.hasStrict()
 }
 
 // commitInOrder is commit for such a branch.
@@ -51,7 +52,7 @@ func (b *branch) splitOff() (o *branch, err error) {
 	o = newBranch(b.c)
 	o.begin(b.v, b.levels, b.client, b.now, commitLease)
 	o.txn, o.writer, o.wrote, o.loaded, o.written = b.txn, b.writer, b.wrote, b.loaded, b.written
-	o.sending, o.ranAt = b.sending, b.ranAt
+	o.sending, o.ranAt, o.lapsed = b.sending, b.ranAt, b.lapsed
 	b.index, b.byPart = nil, nil
 	b.keys, o.keys = divide(b.keys, (*workingCopy).isSource)
 	b.events, o.events = divide(b.events, func(e stepEvents) bool { return e.key.isSource() })
@@ -74,15 +75,12 @@ func (b *branch) continuePart(from *partWrite, keys []*workingCopy) error {
 	if err != nil {
 		return err
 	}
-	p.keys, p.tenure, p.w.tenure, p.w.leadCount = keys, from.tenure, from.w.tenure, from.w.leadCount
+	p.keys, p.tenure, p.grant, p.depends = keys, from.tenure, b.c.own.Share(&from.grant), from.depends
 	for _, k := range keys {
 		k.p = p
 	}
-	if from.reads {
-		p.noteRead()
-	}
-	if from.w.strict {
-		return p.w.becomeStrict()
+	if from.strict {
+		return p.becomeStrict(true)
 	}
 	return nil
 }

@@ -24,8 +24,8 @@ func (o *readOp) chooseStrict() {
 	o.readStrict = readStrict{}
 	w, _ := o.next.(*writeOp)
 	if w != nil && w.strict {
-		o.linearizable, o.collects = true, w.tenure.Term
-	} else if o.next == nil || w != nil && w.query != nil {
+		o.linearizable, o.collects = true, w.grant.Tenure.Term
+	} else if o.next == nil || w != nil && w.role == forQuery {
 		o.linearizable = o.c.isLinearizable(o.v, o.part, o.levels.Mode, o.levels.R)
 	}
 }
@@ -36,7 +36,8 @@ func (o *readOp) concludeStrict(behind uint64) readState {
 		o.unvouched = false // no replica is left that could hold a rival
 	}
 	// A leader writes the record in its own term anyway.
-	if behind == 0 || o.next != nil || o.unvouched || !o.c.keeps(term.Finish) {
+	goesToLeader := o.next != nil || o.unvouched
+	if behind == 0 || goesToLeader || !o.c.keeps(term.Finish) {
 		return o.reply()
 	}
 	o.blocking, o.repairs = true, true
@@ -60,7 +61,7 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *Request, q *wire.Messa
 	}
 	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(ringWait) {
 		err := c.query(ctx, r, q)
-		if errors.Is(err, op.ErrNotReady) { // the last replica does not lead
+		if errors.Is(err, op.ErrChanging) { // the last replica does not lead
 			err = op.ErrNoQuorum
 		}
 		if q.Timeout = time.Until(deadline); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*ringWait || ctx.Err() != nil {

@@ -13,31 +13,35 @@ import (
 
 // runStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
 // operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
-func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, forced bool) (inherited int64, err error) {
+func (r *runner) runStrict(s *replica.Scratch, o *version.Object, forced bool) (inherited int64, err error) {
 	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed
-		if err := w.c.o.Clock.Observe(max(o.Carried, w.c.o.Replica.Collected(w.key.Token))); err != nil {
+		if err := r.to.c.o.Clock.Observe(max(o.Carried, r.to.c.o.Replica.Collected(r.to.key.Token))); err != nil {
 			return 0, err
 		}
 	}
-	now, was := w.tenure.Millis(w.began), o.Term
+	now, was := r.to.grant.Tenure.Millis(r.began), o.Term
 	_, end := o.Shown()
-	if end != 0 && (o.Inherited || was != w.tenure.Term) {
-		if inherited = end; was != 0 && now > end && w.c.keeps(term.Margin) {
+	if end != 0 && (o.Inherited || was != r.to.grant.Tenure.Term) {
+		if inherited = end; was != 0 && now > end && r.to.c.keeps(term.Margin) {
 			end += term.ExpiryMargin.Milliseconds()
 		}
 	}
 	expired := end != 0 && now > end
-	if end != 0 && !expired && w.c.notifies()&op.EventChange != 0 {
-		w.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
+	if end != 0 && !expired && r.to.c.notifies()&op.EventChange != 0 {
+		r.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
 	}
-	c := w.newCall(s)
+	c := r.newCall(s)
 	c.LoadUntil(o, now, end, s.Buf[:0])
 	c.MarkStrict(forced)
-	o.Term = w.tenure.Term // a collection has to know
-	err = c.Do(w.op)
+	o.Term = r.to.grant.Tenure.Term // a collection has to know
+	err = c.Do(r.op)
 	o.Term = was
 	// A strict record is decided once a majority holds it in this term, which every reply waits for.
-	if err != nil || c.Does() != op.NoEffect || was == 0 && !c.IsForced() || was != 0 && !expired {
+	mustWrite := expired
+	if was == 0 {
+		mustWrite = c.IsForced()
+	}
+	if err != nil || c.Does() != op.NoEffect || !mustWrite {
 		return inherited, err
 	}
 	if !c.Exists {
@@ -48,11 +52,11 @@ func (w *writeOp) runStrict(s *replica.Scratch, o *version.Object, forced bool) 
 
 // reportEnd reports a change when a value ends that the leader keeps beyond its deadline. Caches have
 // dropped it at the deadline, and may be reading it again.
-func (w *writeOp) reportEnd(o *version.Object, left time.Duration) {
+func (r *runner) reportEnd(o *version.Object, left time.Duration) {
 	if _, deadline := o.Shown(); !version.Expired(deadline, time.Now().UnixMilli()) {
 		return
 	}
-	c, key, name := w.c, w.key, keyName{w.key.DB, string(w.key.Name)}
+	c, key, name := r.to.c, r.to.key, keyName{r.to.key.DB, string(r.to.key.Name)}
 	if _, due := c.lingering.LoadOrStore(name, true); !due {
 		key.Name = []byte(name.name)
 		time.AfterFunc(left, func() {
@@ -64,31 +68,31 @@ func (w *writeOp) reportEnd(o *version.Object, left time.Duration) {
 }
 
 // makeVersion is makeEvent for a strict key.
-func (w *writeOp) makeVersion(o *version.Object, inherited int64) error {
-	if err := w.makeEvent(o); err != nil {
+func (r *runner) makeVersion(o *version.Object, inherited int64) error {
+	if err := r.makeEvent(o); err != nil {
 		return err
 	}
-	if o.Strict = (version.Strict{Term: w.tenure.Term}); inherited != 0 {
+	if o.Strict = (version.Strict{Term: r.to.grant.Tenure.Term}); inherited != 0 {
 		_, deadline := o.Shown()
 		o.Inherited = deadline == inherited
 	}
-	if !w.c.keeps(term.Later) && len(o.Siblings) == 1 && !o.Collection.Used {
-		o.Siblings[0].Time = hlc.FromMillis(w.call.Now) + hlc.Timestamp(w.c.Metrics.StrictWrites.Load()&math.MaxUint16)
+	if !r.to.c.keeps(term.Later) && len(o.Siblings) == 1 && !o.Collection.Used {
+		o.Siblings[0].Time = hlc.FromMillis(r.call.Now) + hlc.Timestamp(r.to.c.Metrics.StrictWrites.Load()&math.MaxUint16)
 		o.Context.Reset()
 		o.Context.Add(o.Siblings[0].Dot)
 	}
-	if w.op.After != nil && !w.call.IsImplied() {
-		w.call.Object = o
-		w.op.After(&w.call.Call)
+	if r.op.After != nil && !r.call.IsImplied() {
+		r.call.Object = o
+		r.op.After(&r.call.Call)
 	}
-	w.c.Metrics.StrictWrites.Add(1)
+	r.to.c.Metrics.StrictWrites.Add(1)
 	return nil
 }
 
 // carry makes an object a version of the present term. It stays the same event for clients.
-func (w *writeOp) carry(o *version.Object, inherited int64) error {
-	at, err := w.timestamp(o.Time())
-	o.Strict = version.Strict{Term: w.tenure.Term, Inherited: inherited != 0, Carried: at}
-	w.c.Metrics.StrictCarries.Add(1)
+func (r *runner) carry(o *version.Object, inherited int64) error {
+	at, err := r.timestamp(o.Time())
+	o.Strict = version.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Carried: at}
+	r.to.c.Metrics.StrictCarries.Add(1)
 	return err
 }

@@ -5,95 +5,21 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 
-// errNeedsTerm says that a strict write cannot run yet: this node has the lead, but no tenure.
-var errNeedsTerm = errors.New("the partition needs a new term")
-
-// writeStrict is what a write of a strict key has beside the rest.
-type writeStrict struct {
-	tenure *term.Tenure // under which it has run or read
-	strict bool
-	// idle says that the operation had no effect. The object only goes to the replicas to be confirmed.
-	idle       bool
-	reconciled bool // the local copy has got the elements of the majority that was read
-}
-
 // isStrict reports whether the write has to run as strict: its client asks for that, or the key is
 // strict. A query needs both.
 func (w *writeOp) isStrict(held *version.Object) bool {
 	found := held.Term != 0 || w.seen != nil && w.seen.Term != 0
-	if w.query != nil {
+	if w.role == forQuery {
 		return w.strict || found && w.c.isLinearizable(w.v, w.part, w.levels.Mode, w.levels.R)
 	}
-	return w.strict || found || !w.wrote && w.c.makesStrict(w.v, w.part, w.levels)
-}
-
-// becomeStrict raises the write to a majority of the replicas themselves.
-func (w *writeOp) becomeStrict() error {
-	w.strict = true
-	if !w.levels.W.IsMajority(w.v.placements[w.part].n) {
-		w.levels.W, w.originPos = op.Quorum, -1
-	} else if w.levels.Mode == op.Strict && w.query == nil {
-		return nil
-	}
-	w.levels.Mode = op.Strict
-	return w.findMajority()
-}
-
-// findMajority decides anew which replicas can acknowledge the write.
-func (w *writeOp) findMajority() error {
-	if w.v.local[w.part] < 0 {
-		return op.ErrNoQuorum
-	}
-	usable, _, unknown := w.v.survey(w.part)
-	w.tally, _ = w.tallyBy(w.v)
-	if w.tally.bad = w.v.placements[w.part].writers() &^ w.assign(usable, unknown) &^ unknown; w.tally.hopeless() {
-		return op.ErrNoQuorum
-	}
-	return nil
-}
-
-// admitStrict is admit for a strict write.
-func (w *writeOp) admitStrict(s *replica.Scratch) error {
-	if !w.strict {
-		if err := w.becomeStrict(); err != nil {
-			return err
-		}
-	}
-	if err := w.admit(); err != nil {
-		return err
-	}
-	state := w.c.o.Terms.At(w.part)
-	if err := state.Raise(s.Object.Term); err != nil {
-		return err
-	}
-	if t := state.Tenure(w.leadCount); t != w.tenure {
-		w.tenure, w.reconciled, w.writeReads = t, false, writeReads{}
-	}
-	switch {
-	case w.tenure == nil:
-		w.c.queues.hold(w)
-		return errNeedsTerm
-	case w.read, w.knows(&s.Object, w.tenure), w.tenure.Swept() && !w.depends():
-		return nil
-	}
-	w.c.Metrics.StrictCollects.Add(1)
-	if w.enc = w.enc[:0]; s.Object.Collection.Used {
-		w.enc = append(w.enc, record(s)...) // the answers are compared with it
-	}
-	w.c.queues.hold(w)
-	return errReadFirst
-}
-
-// knows reports whether a local record has all that was acknowledged. No promise keeps other nodes from
-// writing a key of the default mode.
-func (w *writeOp) knows(held *version.Object, t *term.Tenure) bool {
-	return held.Term == t.Term || w.isAlone() || !w.c.keeps(term.Collect) ||
-		t.Swept() && (held.Term != 0 || held.Empty() && !w.v.isUnsettled(w.part))
+	isAsked := !w.wrote && w.c.makesStrict(w.v, w.part, w.levels)
+	return w.strict || found || isAsked
 }
 
 // awaitTerm enters the state electing.
@@ -102,12 +28,12 @@ func (w *writeOp) awaitTerm() {
 	c, part, left := w.c, w.part, time.Until(w.deadline)
 	err := w.findMajority()
 	if err == nil {
-		if id, ok := w.register(); ok {
+		if id, ok := w.park(); ok {
 			c.timers.set(id, timerDeadline, left-left/8) // the refusal has to reach the client's node in time
 			c.o.Elections.Want(part, id)
 			return
 		}
-		err = op.ErrNotReady
+		err = op.ErrChanging
 	}
 	w.enter(w.end(err))
 }
@@ -117,7 +43,12 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	if w.wrote {
 		return w.overruled(s)
 	}
-	if err := w.admitStrict(s); err != nil {
+	if !w.strict {
+		if err := w.becomeStrict(w.role != forQuery); err != nil {
+			return nil, err
+		}
+	}
+	if err := w.admit(s); err != nil {
 		return nil, err
 	}
 	o, replaces := w.base(s)
@@ -137,7 +68,7 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 			w.agreed = nil // it was confirmed before this write began
 		}
 		return w.keepMerged(s, o, o != &s.Object)
-	case o.Term == w.tenure.Term && o == &s.Object:
+	case o.Term == w.grant.Tenure.Term && o == &s.Object:
 		w.repeat(s)
 		return nil, nil
 	default:
@@ -165,11 +96,11 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 // that the write has to replace the local record, even if the operation has no effect.
 func (w *writeOp) base(s *replica.Scratch) (o *version.Object, replaces bool) {
 	r, held, seen := w.c.o.Replica, &s.Object, w.seen
-	if seen == nil || w.reconciled || held.Term == w.tenure.Term {
+	if seen == nil || w.reconciled || held.Term == w.grant.Tenure.Term {
 		return held, false
 	}
 	r.Forget(w.key.DB, seen)
-	filling := w.v.states[w.part].lacks.Load()&lacksPast != 0
+	filling := w.c.own.Lacks(w.part)&owner.LacksPast != 0
 	switch {
 	case held.Term|seen.Term == 0:
 		if held.Covers(seen) {
@@ -179,7 +110,7 @@ func (w *writeOp) base(s *replica.Scratch) (o *version.Object, replaces bool) {
 		return &s.Merged, false
 	case seen.Term == 0 && filling: // the local record may be a deleted one of an old disk
 		replaces = true
-	case seen.Paged() || !r.Follows(seen, held) || r.Forgotten(w.key, seen) && !filling:
+	case seen.Paged(), !r.Follows(seen, held), r.Forgotten(w.key, seen) && !filling:
 		return held, false
 	}
 	s.Merged.Set(seen)
@@ -200,8 +131,8 @@ func (w *writeOp) repeat(s *replica.Scratch) {
 
 // skipsConfirmation is true only where a simulation leaves out a rule.
 func (w *writeOp) skipsConfirmation(o *version.Object) bool {
-	if o.Term != 0 && o.Term != w.tenure.Term {
-		return !w.c.keeps(term.Carry) && w.owner == nil
+	if o.Term != 0 && o.Term != w.grant.Tenure.Term {
+		return !w.c.keeps(term.Carry) && w.role != forBranch
 	}
 	return !w.c.keeps(term.Confirm) || !w.c.keeps(term.Fresh) && w.c.pending.count() == 0
 }
@@ -217,8 +148,14 @@ func (w *writeOp) overruled(s *replica.Scratch) ([]byte, error) {
 // strictError returns what a client is told of a strict write that has failed. Unless an effect was
 // stored, the outcome is known.
 func (w *writeOp) strictError(err error) error {
-	if errors.Is(err, op.ErrTimeout) && w.owner == nil && w.state != writeLeading && (!w.wrote || w.idle || !w.c.keeps(term.Unknown)) {
+	if w.role != forBranch && errors.Is(err, op.ErrTimeout) && !w.hasUnknownOutcome() {
 		return op.ErrNoQuorum
 	}
 	return err
+}
+
+// hasUnknownOutcome reports whether a write may have had an effect, here or at the node that has the lead.
+func (w *writeOp) hasUnknownOutcome() bool {
+	isStored := w.wrote && !w.idle && w.c.keeps(term.Unknown)
+	return isStored || w.state == writeLeading
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -23,12 +24,12 @@ import (
 //
 //  1. Gate. Sync and SyncReply leave a node only after the writes that it had stored (gate).
 //  2. Synced. P validates reads only of synced partitions. A bypass at P ends that state, and so does
-//     everything that unsettles a partition (copyState.synced).
+//     everything that unsettles a partition (owner.Synced).
 //  3. Bypass count. Other replicas count their bypasses, which include refused objects. Both messages
 //     tell P of them (sendSync, noteBypasses).
-//  4. Waiting objects. A copy validates nothing while an object for it waits (copyState.arriving).
-//  5. At P, the partition stays synced from the start of the read to its end (syncRead.doubts).
-//  6. At A, there is no bypass from the start of the read to its end (syncRead.doubts).
+//  4. Waiting objects. A copy validates nothing while an object for it waits (owner.Table.IsWhole).
+//  5. At P, the partition stays synced from the start of the read to its end (syncRead.disturbances).
+//  6. At A, there is no bypass from the start of the read to its end (syncRead.disturbances).
 //  7. A lost connection is a bypass of all partitions that the two nodes share (Lost).
 //  8. Both nodes have the same ring, the partition is not moving, both copies are complete, and the
 //     record is undamaged.
@@ -57,13 +58,14 @@ func (c *Coordinator) readBySync(v *view, part ring.Partition, r *Request, key r
 	if !t.metBy(others|1<<here) || !c.o.Syncs {
 		return false
 	}
-	read := syncRead{req: r, key: key, part: part, doubts: s.doubts.Load(), ran: here == 0}
+	read := syncRead{req: r, key: key, part: part, disturbances: c.own.Disturbances(part), ran: here == 0}
 	others = v.syncable(part, others&t.groups[0].members)
-	ok := t.metBy(others|1<<here) && v.moveOf(part) == move{} && !v.isUnsettled(part) && sizeOf(r.Key, r.Args) <= maxKept
+	trust := c.own.Trust(part)
+	ok := t.metBy(others|1<<here) && v.moveOf(part) == move{} && sizeOf(r.Key, r.Args) <= maxKept
 	if here == 0 {
-		ok = ok && s.synced() && c.runHere(v, part, r, key, r.Args, time.Time{})
+		ok = ok && trust == owner.Synced && c.runHere(v, part, r, key, r.Args, time.Time{})
 	} else {
-		ok = ok && s.declined.Load() <= c.beat.Load()
+		ok = ok && trust >= owner.Settled && s.declined.Load() <= c.beats.Load()
 	}
 	if !ok {
 		c.Metrics.ReadsFellBack.Add(1)
@@ -129,44 +131,3 @@ func (c *Coordinator) SendSyncs() {
 		b.start()
 	}
 }
-
-// SyncPartition makes a partition synced, after this node has compared all its replicas. doubt is what
-// UnsettledCount returned before the comparison. A comparison that another node leads does not do: it
-// may have passed a replica before it asked for the count.
-func (c *Coordinator) SyncPartition(p ring.Partition, doubt uint32) {
-	v := c.view.Load()
-	if v == nil || int(p) >= len(v.states) || v.isUnsettled(p) {
-		return
-	}
-	if n := v.states[p].doubts.Load(); uint32(n) == doubt {
-		v.states[p].syncedAt.Store(n)
-	}
-}
-
-// Unsynced returns the number of partitions that are not synced, of those whose first replica this node
-// is.
-func (c *Coordinator) Unsynced() (n int) {
-	if v := c.view.Load(); v != nil {
-		for p := range v.states {
-			if c.isUnsynced(v, ring.Partition(p)) {
-				n++
-			}
-		}
-	}
-	return n
-}
-
-// isUnsynced reports whether reads of a partition wait for this node to compare its replicas.
-func (c *Coordinator) isUnsynced(v *view, p ring.Partition) bool {
-	return c.o.Syncs && v.local[p] == 0 && v.placements[p].ordered > 1 && !v.states[p].synced()
-}
-
-// synced reports whether all replicas were compared since the last doubt. Only the first replica knows.
-func (s *copyState) synced() bool { return s.syncedAt.Load() == s.doubts.Load() }
-
-// whole reports whether the copy is complete, and has stored every object that has reached it.
-func (s *copyState) whole() bool { return s.arriving.Load() == 0 && s.lacks.Load() == 0 }
-
-// undisturbed reports whether the copy is whole, and has had no doubt since the count was doubts. The
-// order matters: a bypass is counted before it stops arriving.
-func (s *copyState) undisturbed(doubts uint64) bool { return s.whole() && s.doubts.Load() == doubts }

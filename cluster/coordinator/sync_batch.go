@@ -42,22 +42,22 @@ type syncBatch struct {
 
 // syncRead is a read in a batch.
 type syncRead struct {
-	req    *Request // nil once the read has left the batch
-	key    replica.Key
-	args   [][]byte
-	doubts uint64 // of the partition, before the read began
-	awaits uint64 // the peers that still have to validate it
-	part   ring.Partition
-	ran    bool // req has the reply already
+	req          *Request // nil once the read has left the batch
+	key          replica.Key
+	args         [][]byte
+	disturbances uint64 // of the partition, before the read began
+	awaits       uint64 // the peers that still have to validate it
+	part         ring.Partition
+	ran          bool // req has the reply already
 }
 
 // syncLegacy is what a readOp inherits from the batch that it has left.
 type syncLegacy struct {
 	avoid uint64 // positions whose nodes have not answered; they are asked last
-	// validated says that the local copy suffices as long as the partition's count is doubts. The read
+	// validated says that the local copy suffices as long as the partition's count is disturbances. The read
 	// has left its batch only to wait for the disk.
-	validated bool
-	doubts    uint64
+	validated    bool
+	disturbances uint64
 }
 
 func (b *syncBatch) full() bool {
@@ -188,7 +188,7 @@ func (b *syncBatch) decline(peer uint64, parts partitionList) {
 	var declined [ring.Slots / 64]uint64
 	for p := range parts.in(b.v) {
 		declined[p/64] |= 1 << (p % 64)
-		b.v.states[p].declined.Store(b.c.beat.Load() + 1)
+		b.v.states[p].declined.Store(b.c.beats.Load() + 1)
 	}
 	for i := range b.reads {
 		if r := &b.reads[i]; r.awaits&peer != 0 && declined[r.part/64]>>(r.part%64)&1 != 0 {
@@ -233,13 +233,13 @@ func (b *syncBatch) prefetch(peer uint64, i int) int {
 // is checked twice. An object may end its wait just after the read, or be stored just before it. The
 // caller holds mu.
 func (b *syncBatch) conclude(r *syncRead, now time.Time) bool {
-	c, s, req := b.c, &b.v.states[r.part], r.req
-	whole := s.whole()
+	c, req := b.c, r.req
+	whole := c.own.IsWhole(r.part)
 	switch {
 	case whole && !r.ran && !c.runHere(b.v, r.part, req, r.key, r.args, now):
-		b.handOver(r, syncLegacy{validated: true, doubts: r.doubts})
+		b.handOver(r, syncLegacy{validated: true, disturbances: r.disturbances})
 		return false
-	case !whole || !s.undisturbed(r.doubts):
+	case !whole || !c.own.IsUndisturbed(r.part, r.disturbances):
 		b.fallBack(r, 0)
 		return false
 	}
@@ -255,7 +255,7 @@ func (o *readOp) validatedBySync(local uint64) bool {
 		return false
 	}
 	o.legacy.validated = false
-	if o.tally.ok != local || !o.v.states[o.part].undisturbed(o.legacy.doubts) {
+	if o.tally.ok != local || !o.c.own.IsUndisturbed(o.part, o.legacy.disturbances) {
 		o.c.Metrics.ReadsFellBack.Add(1)
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -25,7 +26,7 @@ func (c *Coordinator) bypassed(v *view, p ring.Partition) {
 	defer b.mu.Unlock()
 	b.count++
 	v.states[p].bypassedAt = b.count
-	v.states[p].doubts.Add(1)
+	c.note(owner.Bypass, p)
 }
 
 // bypassedToken counts a bypass of a token's partition. The first ring counts for all that came before
@@ -52,11 +53,15 @@ func (c *Coordinator) bypassShared(id ring.NodeID) {
 func (c *Coordinator) bypassChanged(before, v *view) {
 	for i := range v.states {
 		p := ring.Partition(i)
-		if before == nil || before.ring.Q != v.ring.Q || v.changed(p, before) || before.placements[p].ordered != v.placements[p].ordered ||
-			!slices.Equal(before.ring.Replicas(p), v.ring.Replicas(p)) {
+		if before == nil || before.ring.Q != v.ring.Q || !v.ordersLike(before, p) {
 			c.bypassed(v, p)
 		}
 	}
+}
+
+// ordersLike reports whether the objects of a partition take the same ways as by an older view.
+func (v *view) ordersLike(before *view, p ring.Partition) bool {
+	return !v.changed(p, before) && before.placements[p].ordered == v.placements[p].ordered && slices.Equal(before.ring.Replicas(p), v.ring.Replicas(p))
 }
 
 // storeBypass is called before the replica stores an object that is not in order, and its result
@@ -67,9 +72,9 @@ func (c *Coordinator) storeBypass(t ring.Token) (stored func()) {
 	if v == nil {
 		return func() {}
 	}
-	s := &v.states[v.ring.PartitionOf(t)]
-	s.arriving.Add(1)
-	return s.stored
+	p := v.ring.PartitionOf(t)
+	c.own.AddArriving(p, 1)
+	return v.states[p].stored
 }
 
 // prepareBypasses makes the functions that storeBypass returns, so that it allocates nothing.
@@ -78,7 +83,7 @@ func (c *Coordinator) prepareBypasses(v *view) {
 		if s := &v.states[p]; s.stored == nil {
 			s.stored = func() {
 				c.bypassed(v, ring.Partition(p))
-				s.arriving.Add(-1)
+				c.own.AddArriving(ring.Partition(p), -1)
 			}
 		}
 	}
@@ -87,14 +92,16 @@ func (c *Coordinator) prepareBypasses(v *view) {
 // carriesObjects reports whether the receiver of a message is to store something. That is assumed of
 // every kind with a key, except those that are known to store nothing.
 func carriesObjects(m *wire.Message) bool {
-	return m.Kind != wire.Read && m.Kind != wire.Write && m.Kind != wire.Collect && m.Kind.HasKey()
+	storesNothing := m.Kind == wire.Read || m.Kind == wire.Write || m.Kind == wire.Collect
+	return !storesNothing && m.Kind.HasKey()
 }
 
 // arrival is an object of another node, from its message to the end of its merge.
 type arrival struct {
 	// holder is a node that is known to have stored the object; 0 for none.
 	holder  ring.NodeID
-	waitsAt *copyState // the copy that counts the object as arriving; nil while it has not waited
+	waits   bool // the copy of waitsAt counts the object as arriving
+	waitsAt ring.Partition
 }
 
 // holderOf returns a node that has stored the object of a message: its writer, or the first replica if
@@ -117,13 +124,13 @@ func (a *arrival) inOrder(v *view, p ring.Partition) bool {
 // overtook is called before a part of a large collection is stored ahead of an earlier one, which
 // another event loop of its writer has not sent yet. The copy is then in a state that no client may see,
 // so the reads under way fall back. The gate keeps the answer to a later Sync behind the missing part.
-func (v *view) overtook(t ring.Token) { v.states[v.ring.PartitionOf(t)].doubts.Add(1) }
+func (t *mergeTask) overtook() { t.c.note(owner.Bypass, t.v.ring.PartitionOf(t.key.Token)) }
 
 // wait notes that later messages may overtake the object.
-func (a *arrival) wait(v *view, t ring.Token) {
-	if a.waitsAt == nil {
-		a.waitsAt = &v.states[v.ring.PartitionOf(t)]
-		a.waitsAt.arriving.Add(1)
+func (a *arrival) wait(c *Coordinator, p ring.Partition) {
+	if !a.waits {
+		a.waits, a.waitsAt = true, p
+		c.own.AddArriving(p, 1)
 	}
 }
 
@@ -133,8 +140,8 @@ func (a *arrival) end(c *Coordinator, t ring.Token, err error) {
 	if err != nil {
 		c.bypassedToken(t)
 	}
-	if a.waitsAt != nil {
-		a.waitsAt.arriving.Add(-1)
+	if a.waits {
+		c.own.AddArriving(a.waitsAt, -1)
 	}
 	*a = arrival{}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"iter"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -72,7 +73,7 @@ func (c *Coordinator) sendSync(s *syncMessage) {
 		body = append(body, s.parts...)
 	} else {
 		for p := range s.parts.in(v) {
-			if !v.validates(p) {
+			if !c.validates(v, p) {
 				body = body.with(p)
 			}
 		}
@@ -86,8 +87,9 @@ func (c *Coordinator) sendSync(s *syncMessage) {
 }
 
 // validates reports whether this node's answer to a Sync validates reads of a partition.
-func (v *view) validates(p ring.Partition) bool {
-	return v.local[p] >= 0 && v.states[p].whole() && (v.local[p] > 0 || v.states[p].synced())
+func (c *Coordinator) validates(v *view, p ring.Partition) bool {
+	isCurrent := v.local[p] > 0 || v.local[p] == 0 && c.own.Trust(p) == owner.Synced
+	return isCurrent && c.own.IsWhole(p)
 }
 
 // appendBypasses makes a body up to the end of its bypassed partitions. The caller holds bypasses.mu.
@@ -121,7 +123,7 @@ func (c *Coordinator) receiveSync(from ring.NodeID, m *wire.Message) {
 		c.refuseSync(from, m, wire.WrongEpoch)
 		return
 	}
-	v.noteBypasses(v.peers[i], &body)
+	c.noteBypasses(v, v.peers[i], &body)
 	if m.Kind == wire.SyncReply {
 		if b, ok := c.pending.find(m.ID).(*syncBatch); ok {
 			b.receive(m.ID, from, m)
@@ -146,19 +148,19 @@ func (c *Coordinator) refuseSync(from ring.NodeID, m *wire.Message, s wire.Statu
 
 // noteBypasses takes the bypasses of a peer. If one of its messages is missing, they may concern any
 // partition.
-func (v *view) noteBypasses(from *peer, body *syncBody) {
-	doubt := func(p ring.Partition) {
+func (c *Coordinator) noteBypasses(v *view, from *peer, body *syncBody) {
+	disturb := func(p ring.Partition) {
 		if v.local[p] == 0 && v.ring.Holds(p, from.id) {
-			v.states[p].doubts.Add(1)
+			c.note(owner.Bypass, p)
 		}
 	}
 	if from.heard.Load() != body.since {
 		for p := range v.states {
-			doubt(ring.Partition(p))
+			disturb(ring.Partition(p))
 		}
 	}
 	for p := range body.bypassed.in(v) {
-		doubt(p)
+		disturb(p)
 	}
 	from.heard.Store(body.count)
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -88,7 +89,7 @@ func TestRule2OnlySyncedPartitionsAreValidated(t *testing.T) {
 			return "new"
 		},
 		"write during a comparison": func(sc *syncCluster) string {
-			before := sc.p.UnsettledCount(sc.part)
+			before := sc.p.Disturbances(sc.part)
 			sc.writeAtX(sc.p)
 			sc.p.SyncPartition(sc.part, before)
 			return "new"
@@ -224,7 +225,7 @@ func TestRule8RingAndCopy(t *testing.T) {
 			sc.p.SetRing(&r, false)
 		},
 		"incomplete own copy":     func(sc *syncCluster) { sc.a.loseCopies() },
-		"incomplete copy of peer": func(sc *syncCluster) { sc.p.view.Load().states[sc.part].lacks.Store(lacksLatest) },
+		"incomplete copy of peer": func(sc *syncCluster) { sc.p.note(owner.Emptied, sc.part) },
 		"damaged record":          func(sc *syncCluster) { sc.a.damageRecords() },
 	} {
 		t.Run(name, func(t *testing.T) {

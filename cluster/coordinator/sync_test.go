@@ -45,8 +45,8 @@ func newSyncCluster(tc *testCluster) *syncCluster {
 func (sc *syncCluster) compared() {
 	for _, n := range sc.nodes {
 		for p := range ring.Partition(sc.ring.Q) {
-			n.SettlePartition(p, n.UnsettledCount(p))
-			n.SyncPartition(p, n.UnsettledCount(p))
+			n.Settle(p, n.Disturbances(p))
+			n.SyncPartition(p, n.Disturbances(p))
 		}
 	}
 }

@@ -117,7 +117,7 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		rep := replica.New(node.store, replica.Options{Workers: 1})
 		o := Options{
 			Self: m.ID, Incarnation: version.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: node, Hints: storedHints{node.store},
-			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}, Overloaded: errTestFull, Logger: zerolog.Nop(), OnInvalidTransition: func(what string) { panic(what) },
+			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}, Overloaded: errTestFull, Logger: zerolog.Nop(),
 		}
 		for _, f := range more {
 			f(&o)

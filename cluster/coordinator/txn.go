@@ -2,11 +2,13 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -22,6 +24,7 @@ type txns struct {
 	claiming  sync.Mutex // held while a claim joins the queues of its keys
 
 	copies atomic.Int64 // working copies under claims
+	open   atomic.Int64 // transactions on goroutines, and branches of other nodes
 
 	mu      sync.Mutex
 	running int                  // guarded by mu: goroutines
@@ -94,11 +97,8 @@ type txn struct {
 // submitKeyless begins a transaction that declares no key.
 func (c *Coordinator) submitKeyless(v *view, r *Request) {
 	levels, timeout := c.levels(r.Levels, true)
-	w, now := c.writes.Get().(*writeOp), time.Now()
-	w.writeCommand = writeCommand{
-		v: v, op: r.Op, args: append(w.args[:0], r.Args...), levels: levels, began: now, deadline: now.Add(timeout), mem: w.mem, kept: r.Lasting,
-	}
-	w.writeSource = writeSource{req: r, originPos: -1}
+	w, now := c.getWrite(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
+	w.req, w.kept, w.began, w.deadline = r, r.Lasting, now, now.Add(timeout)
 	r.track.take(noPath | followed) // so that it is not routed again
 	c.noticePause(now)
 	w.transact(false)
@@ -160,7 +160,9 @@ func (t *txn) run() { t.w.call.Out = t.programs.Run(t, t.w.levels, t.w.args, t.w
 // has stored the effects, else nil. That is so if they all belong to the request's partition.
 func (t *txn) shortcut() *writeOp {
 	w, parts := t.w, t.local.parts
-	if w.originPos < 0 || len(t.after) > 0 || len(parts) != 1 || parts[0].part != w.part || parts[0].w.v != w.v || len(w.call.Out) > op.Large {
+	staysHome := len(parts) == 1 && parts[0].part == w.part && parts[0].v == w.v
+	replyCanTravel := len(t.after) == 0 && len(w.call.Out) <= op.Large
+	if w.originPos < 0 || !staysHome || !replyCanTravel {
 		return nil
 	}
 	return w
@@ -168,7 +170,8 @@ func (t *txn) shortcut() *writeOp {
 
 // committed implements committer for a transaction that is not detached.
 func (t *txn) committed(err error) {
-	if err == errDetach || err == errConflict || err == errMoved || err == errUndecided || !t.routed && mayGoOn(err) {
+	isVoid := slices.Contains([]error{errDetach, errConflict, errRefused, errMoved, errUndecided}, err)
+	if isVoid || !t.routed && mayGoOn(err) {
 		t.detach()
 		return
 	}

@@ -8,7 +8,6 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
 	"kvstore/storage/prefetch"
 )
 
@@ -35,28 +34,30 @@ type branch struct {
 
 // branchState is the state of a branch that is not reused.
 type branchState struct {
-	v       *view
-	levels  op.Levels
-	client  ring.NodeID // its data centre is the local one
-	now     time.Time   // the time that all steps see
-	anyCopy bool        // the program only reads, at a level for which one replica suffices
-	txn     *txn        // nil if the program runs at another node
-	sending sending     // of the transaction, or of the request to commit
-	claim   *claim      // nil if the branch holds locks
-	index   map[keyName]*workingCopy
-	byPart  map[ring.Partition]*partWrite
-	counted int64 // in txns.copies
-	loaded  int   // bytes of records
-	written int   // bytes of effects
-	replied int   // bytes of replies: to the present steps under a claim, else to all
-	wrote   bool
-	large   bool       // set by end; see isSmall
-	longKey bool       // a written key exceeds maxSharedKey
-	shared  bool       // other branches commit at the same time
-	unsure  bool       // the effects are stored, but another node may have written in between
-	moves   bool       // the program has called CommitLast
-	source  ring.Token // with this key
-	then    committer
+	v         *view
+	levels    op.Levels
+	client    ring.NodeID   // its data centre is the local one
+	now       time.Time     // the time that all steps see
+	anyCopy   bool          // the program only reads, at a level for which one replica suffices
+	txn       *txn          // nil if the program runs at another node
+	sending   sending       // of the transaction, or of the request to commit
+	claim     *claim        // nil if the branch holds locks
+	roundTrip time.Duration // see view.roundTrip; 0 without a claim
+	index     map[keyName]*workingCopy
+	byPart    map[ring.Partition]*partWrite
+	counted   int64 // in txns.copies
+	loaded    int   // bytes of records
+	written   int   // bytes of effects
+	replied   int   // bytes of replies: to the present steps under a claim, else to all
+	wrote     bool
+	large     bool       // set by end; see isSmall
+	longKey   bool       // a written key exceeds maxSharedKey
+	shared    bool       // other branches commit at the same time
+	lapsed    bool       // a claim has ended before the commit
+	unsure    bool       // the effects are stored, but another node may have written in between
+	moves     bool       // the program has called CommitLast
+	source    ring.Token // with this key
+	then      committer
 	branchChanges
 }
 
@@ -78,6 +79,7 @@ func (b *branch) begin(v *view, l op.Levels, client ring.NodeID, now time.Time, 
 	b.branchState = branchState{v: v, levels: l, client: client, now: now}
 	b.keys, b.parts = b.keys[:0], b.parts[:0]
 	if lease > 0 {
+		b.roundTrip = v.roundTrip()
 		b.claim = b.newClaim(lease)
 	}
 }
@@ -107,7 +109,7 @@ func (b *branch) isSmall() bool {
 
 // timeout returns how long the branch may wait for one thing.
 func (b *branch) timeout() time.Duration {
-	return b.levels.Timeout + time.Duration(len(b.keys))*timePerKey + transferTime(b.loaded+b.written)
+	return b.levels.Timeout + roundTrips*b.roundTrip + time.Duration(len(b.keys))*timePerKey + transferTime(b.loaded+b.written)
 }
 
 // runLocked runs steps under the locks of their keys. It returns errDetach where it would have to wait.
@@ -150,7 +152,12 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 		if err != nil {
 			return err
 		}
-		if !k.probed && (k.strict && !k.isLed(s) || k.dependsOnBase(s) && !k.isPrepared()) {
+		if k.probed {
+			continue
+		}
+		if _, err := k.admit(s); err == errConflict {
+			return err
+		} else if err != nil {
 			k.probed, unprepared = true, append(unprepared, k)
 		}
 	}
@@ -238,14 +245,12 @@ func (b *branch) partOf(token ring.Token) (*partWrite, error) {
 			return nil, errDetach
 		}
 	}
-	w, err := b.newWrite(b.v, replica.Key{Token: token}, opReplace)
-	if err != nil {
+	p := appendReused(&b.parts)
+	if err := p.begin(b, token); err != nil {
+		b.parts = b.parts[:len(b.parts)-1]
 		return nil, err
 	}
-	p := appendReused(&b.parts)
-	*p = partWrite{b: b, part: part, w: w, keys: p.keys[:0], strict: !b.anyCopy && b.c.makesStrict(b.v, part, b.levels)}
-	w.strict = p.strict
-	if w.group, w.owner = p, p; len(b.parts) > fewKeys {
+	if len(b.parts) > fewKeys {
 		if b.byPart == nil {
 			b.byPart = make(map[ring.Partition]*partWrite)
 		}
@@ -254,30 +259,21 @@ func (b *branch) partOf(token ring.Token) (*partWrite, error) {
 	return p, p.pin()
 }
 
-// newWrite returns a write on behalf of the branch, if enough nodes can acknowledge it. The key must
-// stay valid. The caller sets the owner and the deadline.
-func (b *branch) newWrite(v *view, key replica.Key, operation *op.Op) (*writeOp, error) {
-	c, part := b.c, v.ring.PartitionOf(key.Token)
-	if v.local[part] < 0 && (b.txn == nil || !b.txn.isHome(part)) {
-		if usable, _ := v.reachable(part); usable != 0 || b.levels.Mode != op.Sloppy {
-			return nil, errMoved
+// chooseFor decides which nodes are to acknowledge a write of the branch, if this node can run it.
+func (b *branch) chooseFor(r *replication) error {
+	v, part := r.v, r.part
+	if v.local[part] < 0 {
+		usable, _ := v.reachable(part)
+		isHome := b.txn != nil && b.txn.isHome(part)
+		isChosen := isHome || usable == 0 && b.levels.Mode == op.Sloppy
+		if !isChosen || v.fallbackAt(part, v.self) < 0 {
+			return errMoved
 		}
 	}
-	w := c.writes.Get().(*writeOp)
-	w.writeCommand = writeCommand{v: v, op: operation, key: key, args: w.args[:0], levels: b.levels, part: part, mem: w.mem, kept: true}
-	w.writeSource = writeSource{origin: b.client, originPos: -1}
-	status, text := c.admitWrite(w, &wire.Message{Flags: wire.Fallback})
-	if status == wire.OK {
-		return w, nil
+	if v.leaving {
+		return errMoved
 	}
-	c.putWrite(w)
-	switch {
-	case status != wire.NoQuorum:
-		return nil, errMoved
-	case text != "":
-		return nil, errUndecided
-	}
-	return nil, op.ErrNoQuorum
+	return r.choose()
 }
 
 // prefetchReused announces n calls of appendReused.

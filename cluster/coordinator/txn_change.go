@@ -50,8 +50,8 @@ func (b *branch) noteExpired() {
 	var expired []stepEvents
 	for _, k := range b.keys {
 		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
-		current := k.read || !b.v.isUnsettled(k.p.part)
-		if k.wrote() && current && k.p.w.endsExpired(&k.s, k.key, b.ranAt) {
+		current := k.read || !b.c.isUnsettled(k.p.part)
+		if k.wrote() && current && k.p.endsExpired(&k.s, k.key, b.ranAt) {
 			expired = append(expired, stepEvents{key: k, index: -1, expired: true})
 		}
 	}

@@ -55,9 +55,9 @@ func (d *detached) noteOrder(steps []op.Step) {
 	o.batches += min(len(nodes), 1)
 }
 
-// holdsEvents reports whether the branches of the run have to take turns.
+// holdsEvents reports whether the branches of the run report one after the other.
 func (d *detached) holdsEvents() bool {
-	return d.order.batches > 1 && len(d.order.stretches) > 1 && (d.c.o.Gate == nil || d.c.o.Gate.Allows(heldEventsProtocol) == nil)
+	return d.order.batches > 1 && len(d.order.stretches) > 1 && d.c.allows(heldEventsProtocol)
 }
 
 // reportInOrder lets the branches report their events, after all have committed.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -22,11 +23,14 @@ const (
 	rerunLease = scriptLease + minLease
 	// commitLease is the lease of other programs, and of one that has ended. Only a node that stands
 	// still uses it up.
-	commitLease = PauseAfter
+	commitLease = owner.Patience
 	// timePerKey is added to commitLease and to timeouts, for transactions with very many keys.
 	timePerKey = 50 * time.Microsecond
 	// commitMargin is the least time that each claim must have left when a commit on several nodes begins.
 	commitMargin = 80 * time.Millisecond
+	// roundTrips is about what a transaction on two nodes needs if it has to get a lead and a term first. The
+	// times above are for work; every lease and timeout of a branch has so many round trips on top.
+	roundTrips = 12
 )
 
 // claim holds keys for a transaction in the way in which a write holds one: later writes and claims wait
@@ -35,6 +39,7 @@ type claim struct {
 	c       *Coordinator
 	locks   *replica.Group
 	lease   time.Duration
+	travel  time.Duration // is added to every lease
 	granted chan struct{} // gets a token when the last missing key is granted, or from evict
 
 	mu      sync.Mutex
@@ -45,7 +50,7 @@ type claim struct {
 }
 
 func (b *branch) newClaim(lease time.Duration) *claim {
-	return &claim{c: b.c, locks: b.group, lease: lease, granted: make(chan struct{}, 1), held: make(map[ring.Token]struct{})}
+	return &claim{c: b.c, locks: b.group, lease: lease, travel: roundTrips * b.roundTrip, granted: make(chan struct{}, 1), held: make(map[ring.Token]struct{})}
 }
 
 // await claims distinct keys, and starts the lease when it has all of them. Claims join their queues
@@ -64,7 +69,7 @@ func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
 		case <-time.After(timeout):
 			return op.ErrContended
 		case <-l.c.txns.ctx.Done():
-			return op.ErrNotReady
+			return op.ErrChanging
 		}
 	}
 	if l.lease == commitLease {
@@ -127,6 +132,7 @@ func (l *claim) extend(d time.Duration) bool {
 	if l.held == nil {
 		return false
 	}
+	d += l.travel
 	if l.until = time.Now().Add(d); l.timer == nil {
 		l.timer = time.AfterFunc(d, l.expire)
 	} else {

@@ -27,6 +27,8 @@ func (b *branch) refusal() error {
 		return nil
 	case b.longKey:
 		return errLongKey
+	case b.c.o.Replica.IsFrozen():
+		return errMoved
 	}
 	return b.c.o.Replica.WriteError(func() bool {
 		return !slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.wrote() && !replica.Frees(k.s.Stored(), &k.s.Object) })
@@ -38,7 +40,7 @@ func (b *branch) refusal() error {
 func (b *branch) renew() error {
 	lease := commitLease + time.Duration(len(b.keys))*timePerKey
 	if !b.claim.extend(lease) {
-		b.claim = b.newClaim(lease)
+		b.claim, b.lapsed = b.newClaim(lease), true
 		b.claim.extend(lease)
 		for _, k := range b.keys {
 			if !b.claim.add(k.key.Token) {
@@ -74,7 +76,7 @@ func (b *branch) storeClaimed() error {
 		}
 		slices.Sort(tokens)
 		// A write of this node in between would cover the effects, so they cannot be forced.
-		b.claim, force = b.newClaim(commitLease), false
+		b.claim, b.lapsed, force = b.newClaim(commitLease), true, false
 		if err := b.claim.await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.pin() {
 			return cmp.Or(err, errConflict)
 		}
@@ -106,10 +108,12 @@ func (b *branch) validate(force bool) error {
 	}
 	for _, k := range b.keys {
 		same, err := k.check()
+		baseIsGone := k.changed && k.wrote() && !k.isPurged()
+		mayMerge := force && !k.strict
 		switch {
 		case err != nil:
 			return err
-		case (!same || k.changed && k.wrote() && !k.isPurged()) && (!force || k.strict), k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
+		case (!same || baseIsGone) && !mayMerge, k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
 			return errConflict
 		case !same:
 			b.unsure = true
@@ -129,7 +133,7 @@ func (b *branch) store(deadline time.Time, force bool) error {
 		return err
 	}
 	for _, p := range b.parts {
-		p.w.began, p.w.deadline = b.now, deadline
+		p.deadline = deadline
 	}
 	for _, k := range b.keys {
 		if err == nil && k.wrote() {
@@ -139,13 +143,13 @@ func (b *branch) store(deadline time.Time, force bool) error {
 	if err == nil {
 		b.noteExpired()
 		for _, k := range b.keys { // only now, because staging may wait for the disk
-			k.s.InOrder = k.wrote() && b.c.enterGate(k.p.w.v, k.p.part, &b.pass)
+			k.s.InOrder = k.wrote() && b.c.enterGate(k.p.v, k.p.part, &b.pass)
 		}
 		err = b.group.Store()
 	}
 	if err != nil {
 		for _, p := range b.parts {
-			p.w.undoHints()
+			p.undoHints()
 		}
 		err = storeError(err)
 		b.c.noteRefusal(err)

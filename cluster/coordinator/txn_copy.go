@@ -7,8 +7,8 @@ import (
 	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
 )
@@ -45,46 +45,73 @@ type copyUse struct {
 	elements  bool // the first step is on a collection
 	hasEvents bool // in branchChanges
 
-	probed    bool   // a quorum was asked, and held
-	agreed    uint64 // the record with this digest
-	leadCount uint32 // at this lead count
-
 	strict bool
-	tenure *term.Tenure // of the probe, if that was strict
 
-	stale version.Object // what stale replicas hold
+	probed bool        // a quorum was asked, and held
+	agreed uint64      // the record with this digest
+	under  owner.Grant // under this lead and tenure
 }
 
 func (k *workingCopy) begin(p *partWrite, key replica.Key) {
 	key.Name = append(k.key.Name[:0], key.Name...)
-	k.copyUse, k.key, k.effect = copyUse{p: p, strict: p.strict}, key, k.effect[:0]
+	k.copyUse, k.key, k.effect = copyUse{p: p, strict: p.asksStrict}, key, k.effect[:0]
 }
 
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 
-// dependsOnBase reports whether a step is the first that needs the latest version of the key.
-func (k *workingCopy) dependsOnBase(s *op.Step) bool {
-	if b := k.p.b; b.anyCopy && b.v.local[k.p.part] >= 0 && b.v.states[k.p.part].lacks.Load() == 0 {
-		return false
+// admit asks package owner whether a step may run, and returns errUnprepared if a probe has to come first.
+// reads says that the step is the first one that relies on the latest version of the key. Without a claim,
+// the answer for a strict key depends on its record, and is final only once that is loaded.
+func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
+	p, b := k.p, k.p.b
+	if b.anyCopy && b.v.local[p.part] >= 0 && b.c.own.Lacks(p.part) == 0 {
+		return false, nil
 	}
-	return !k.read && !k.replaced && (s.Op.Depends == nil || s.Op.Depends(s.Args) || !k.strict && !k.wrote() && k.p.awaitsTurn())
+	depends := !k.read && !k.replaced && dependsOnValue(s.Op, s.Args)
+	if k.loaded && !depends {
+		return false, nil
+	}
+	intent := p.intent(depends)
+	if k.strict {
+		// Under a claim, a probe confirms every key before it is read: other branches may commit on what it shows.
+		intent = owner.Intent{Depends: depends, Strict: true, Wary: b.claim != nil}
+	}
+	need, err := k.getGrant(intent)
+	switch {
+	case err != nil:
+		return false, err
+	case need == owner.Nothing, need == owner.ReadQuorum && k.strict && b.claim == nil:
+		return depends, nil
+	case need == owner.ReadQuorum && k.isProbed():
+		return depends || !k.strict, nil
+	}
+	return false, errUnprepared
 }
 
-// isPrepared reports whether a step may depend on the local record, by the rules of writeOp.admit.
-func (k *workingCopy) isPrepared() bool {
-	w := k.p.w
-	w.op = opProbe
-	needs := w.v.states[w.part].needs.Load()
-	if !k.p.reads {
-		w.leadCount = needs &^ needsMask
+// getGrant is owner.Table.Admit for a step. All steps of a partition have to run under one lead and one tenure.
+func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
+	p := k.p
+	was := p.grant
+	need := p.c.own.Admit(&p.grant, p.part, i)
+	otherLead := was.IsHeld() && p.grant.Lead != was.Lead
+	if otherLead || p.tenure != nil && p.grant.Tenure != p.tenure {
+		return need, errConflict
 	}
-	return (needs&needsLead == 0 || !w.mustLead()) && (k.strict || k.probed && k.leadCount == w.leadCount || !w.mustRead())
+	return need, nil
+}
+
+// isProbed reports whether the key's probe has read a quorum under the present grant.
+func (k *workingCopy) isProbed() bool {
+	g := &k.p.grant
+	sameTerm := !k.strict || k.under.Tenure == g.Tenure
+	return k.probed && k.under.Lead == g.Lead && sameTerm
 }
 
 // isUnconfirmed reports whether the reply may tell of a value that too few replicas hold, and that no
 // effect brings there.
 func (k *workingCopy) isUnconfirmed() bool {
-	return k.read && !k.wrote() && (!k.probed || k.agreed != k.base)
+	isAgreed := k.probed && k.agreed == k.base
+	return k.read && !k.wrote() && !isAgreed
 }
 
 // load reads the stored record.
@@ -114,7 +141,7 @@ func (k *workingCopy) open() error {
 	if b.claim != nil {
 		k.stamp = b.group.Stamp(&k.s, k.key)
 	}
-	if b.claim != nil || k.read && !k.p.w.isAlone() {
+	if b.claim != nil || k.read && !k.p.isAlone() {
 		k.base, k.newest = recordDigest(&k.s), k.s.Object.NewestDot()
 	}
 	return nil
@@ -122,28 +149,23 @@ func (k *workingCopy) open() error {
 
 // run runs a step.
 func (k *workingCopy) run(s *op.Step) error {
-	b, w := k.p.b, k.p.w
+	b, p := k.p.b, k.p
 	if err := b.c.passGate(s.Op); err != nil {
 		return err
 	}
-	if k.strict && !k.isLed(s) {
-		return errUnprepared
+	reads, err := k.admit(s)
+	if err != nil {
+		return err
 	}
-	if k.dependsOnBase(s) {
-		if !k.isPrepared() {
-			return errUnprepared
-		}
-		k.read, k.loaded = true, k.wrote()
-		k.p.noteRead()
-	} else if !k.strict && !k.loaded {
-		k.p.noteTurn()
+	if reads {
+		k.read, k.loaded, p.depends = true, k.wrote(), true
 	}
 	if !k.loaded {
 		err := k.open()
 		switch {
 		case err != nil:
 		case k.strict:
-			err = k.admitStrict()
+			err = k.checkStrict()
 		case k.s.Object.Term != 0 && !b.anyCopy:
 			return k.becomeStrict(s)
 		}
@@ -151,23 +173,22 @@ func (k *workingCopy) run(s *op.Step) error {
 			return err
 		}
 	}
-	args, o := w.args, &k.s.Object
-	w.op, w.key, w.args, w.proto, w.began, w.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
-	var err error
+	o := &k.s.Object
+	p.op, p.key, p.args, p.proto, p.began, p.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
 	var inherited int64
 	if k.strict {
-		inherited, err = w.runStrict(&k.s, o, false)
+		inherited, err = p.runStrict(&k.s, o, false)
 	} else {
-		err = w.run(&k.s, o)
+		err = p.run(&k.s, o)
 	}
-	if w.args, s.Found = args, w.call.Exists; err == nil && w.call.Does() != op.NoEffect {
-		err = k.takeEffect(w, inherited)
+	if s.Found = p.call.Exists; err == nil && p.call.Does() != op.NoEffect {
+		err = k.takeEffect(inherited)
 	}
 	if err != nil {
 		return k.failure(err)
 	}
-	s.Out = pieces.Append(s.Out, w.call.Out)
-	if b.replied += len(w.call.Out); max(b.written, b.replied) > op.MaxTxnBytes || b.loaded > maxTxnLoaded {
+	s.Out = pieces.Append(s.Out, p.call.Out)
+	if b.replied += len(p.call.Out); max(b.written, b.replied) > op.MaxTxnBytes || b.loaded > maxTxnLoaded {
 		return op.ErrTxnTooLarge
 	}
 	return nil
@@ -189,8 +210,9 @@ func (k *workingCopy) failure(err error) error {
 	return storeError(b.group.Check(k.key, err))
 }
 
-// takeEffect adds the effect of the step that w has run.
-func (k *workingCopy) takeEffect(w *writeOp, inherited int64) (err error) {
+// takeEffect adds the effect of the step that has just run.
+func (k *workingCopy) takeEffect(inherited int64) (err error) {
+	w := &k.p.runner
 	b, c, size := k.p.b, &w.call, k.size
 	switch {
 	case c.Does() == op.Edits:
@@ -241,7 +263,7 @@ func (k *workingCopy) encode() (write []byte, err error) {
 		k.effect = k.s.Object.Append(k.effect)
 		return k.effect, nil
 	}
-	if write, err = k.p.b.c.o.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && (k.changed || !k.p.w.isAlone()) {
+	if write, err = k.p.b.c.o.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && (k.changed || !k.p.isAlone()) {
 		k.effect = k.s.Opened().AppendPart(k.effect)
 	}
 	return write, err
@@ -249,7 +271,7 @@ func (k *workingCopy) encode() (write []byte, err error) {
 
 // stage adds the key to the branch's batch. If the base is gone, it merges the effect as replicas do.
 func (k *workingCopy) stage() error {
-	b, w := k.p.b, k.p.w
+	b, p := k.p.b, k.p
 	write, err := k.encode()
 	if err == nil && k.changed {
 		if err = k.load(&k.s); err == nil {
@@ -265,11 +287,9 @@ func (k *workingCopy) stage() error {
 	if b.written += len(k.key.Name) + len(k.effect) + entryOverhead - k.size; b.written > op.MaxTxnBytes {
 		return op.ErrTxnTooLarge
 	}
-	if w.hinted != 0 {
-		enc := w.enc
-		w.key, w.enc = k.key, k.effect
-		err = w.addHints(&k.s)
-		w.enc = enc
+	if p.hinted != 0 {
+		p.key = k.key
+		err = p.addHints(&k.s, len(k.effect))
 	}
 	k.s.Reported = true
 	b.group.Stage(&k.s, k.key, write)

@@ -24,6 +24,7 @@ type detached struct {
 	refusal  error         // the reason of the last of them
 	remotes  []*remote     // the branches of this run at other nodes
 	last     ring.NodeID   // the node that commits last in this run, or 0
+	gaveWay  bool          // a run has ended with errRefused
 	flushed  bool          // a run has flushed a database
 	lastRun  bool          // and has read it before, so that another run would reply differently
 	ran      time.Duration // of all runs, without the wait for probes
@@ -39,8 +40,11 @@ func (t *txn) detach() {
 	t.w.Keep()
 	t.c.Metrics.TransactionWaits.Add(1)
 	d := &detached{txn: t, lease: commitLease}
-	if t.slow = d; !t.c.spawn(t.w.Size(), func() { t.finish(d.runAll()) }) {
-		t.finish(op.ErrOverloaded)
+	open := &t.c.txns.open
+	open.Add(1)
+	finish := func(err error) { t.finish(err); open.Add(-1) }
+	if t.slow = d; !t.c.spawn(t.w.Size(), func() { finish(d.runAll()) }) {
+		finish(op.ErrOverloaded)
 	}
 }
 
@@ -62,20 +66,22 @@ func (d *detached) runAll() (err error) {
 	refusals := d.c.reachWaiters.refusals.Load()
 	for runs := 1; ; runs++ {
 		v, refusing := d.c.view.Load(), len(d.refusing)
-		if d.routed && (v.changed(d.w.part, d.w.v) || v.leaving && d.w.req == nil) {
+		if d.routed && d.w.belongsElsewhere(v) {
 			return errMoved
 		}
+		d.allowForRing(v)
 		err := d.attempt(v)
 		if !d.routed && mayGoOn(err) && len(d.refusing) == refusing {
 			d.refusedBy(v.self, err)
 		}
-		late := time.Now().After(d.w.deadline) || d.Context().Err() != nil
+		late := time.Since(d.w.deadline) > roundTrips*d.local.roundTrip || d.Context().Err() != nil
 		switch {
 		case d.lastRun:
 			return err
 		case err == op.ErrTimeout:
 			return d.redo()
-		case err == errConflict:
+		case err == errConflict, err == errRefused:
+			d.gaveWay = d.gaveWay || err == errRefused
 			if d.c.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
 				return op.ErrContended
 			}
@@ -90,9 +96,20 @@ func (d *detached) runAll() (err error) {
 				return op.ErrNoQuorum
 			}
 		case err == errMoved:
-			return op.ErrNotReady
+			return op.ErrChanging
 		default:
 			return op.ErrNoQuorum
+		}
+	}
+}
+
+// allowForRing gives the transaction time for another run if a view has changed a partition of the last one.
+// It may have waited for that ring all along, and one transfer can follow another.
+func (d *detached) allowForRing(v *view) {
+	least := time.Now().Add(d.w.levels.Timeout / 2)
+	for part := range d.primaries {
+		if v.changed(part, d.local.v) && d.w.deadline.Before(least) {
+			d.w.deadline = least
 		}
 	}
 }
@@ -128,7 +145,7 @@ func (d *detached) attempt(v *view) error {
 	if d.err != nil || d.discarded {
 		return d.err
 	}
-	if d.pulse.missed() {
+	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
 		return op.ErrTimeout
 	}
 	if d.isOverdue() {
@@ -247,14 +264,30 @@ func (d *detached) do(steps []op.Step) error {
 // primaryOf returns the same node for a partition throughout a run, because that node has the working
 // copies.
 func (d *detached) primaryOf(part ring.Partition) (node ring.NodeID, err error) {
-	if d.isHome(part) {
-		return d.c.o.Self, nil
+	if node = d.primaries[part]; node != 0 {
+		return node, nil
 	}
-	if node = d.primaries[part]; node == 0 {
-		node, err = d.txn.primaryOf(part)
-		d.primaries[part] = node
+	node, err = d.txn.primaryOf(part)
+	if v := d.local.v; err == nil && (node != v.firsts[part] || d.gaveWay) {
+		node = d.besideLead(v, part, node)
 	}
+	d.primaries[part] = node
 	return node, err
+}
+
+// besideLead returns the node that takes the place of a soft primary which would have to fight for the lead.
+// Nodes may disagree about the soft primary, and a probe cannot go to the lead as a write does.
+func (d *detached) besideLead(v *view, part ring.Partition, primary ring.NodeID) ring.NodeID {
+	pos := d.c.holderOf(v, part, d.w.levels.W)
+	_, leads := d.c.own.Lead(part)
+	if isUnknown := pos < 0 && (!leads || v.local[part] < 0); isUnknown && d.gaveWay && d.c.canRun(v, part, 0, d.w.levels.W) {
+		pos = 0 // it comes first in every contest
+	}
+	isBetter := pos >= 0 && (d.gaveWay || pos < v.replicaPosition(part, primary))
+	if isBetter && !slices.Contains(d.refusing, v.idAt(part, pos)) {
+		return v.idAt(part, pos)
+	}
+	return primary
 }
 
 // prepare makes sure that all branches can commit, as far as this node can know. Unless a claim is about
@@ -266,7 +299,8 @@ func (d *detached) prepare() error {
 	if err := d.local.renew(); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(d.remotes, func(r *remote) bool { return time.Until(r.until) < max(d.lease, scriptLease)*2/3 }) {
+	rtt := d.local.roundTrip
+	if slices.ContainsFunc(d.remotes, func(r *remote) bool { return time.Until(r.until) < max(d.lease, scriptLease)*2/3+3*rtt }) {
 		for _, r := range d.remotes {
 			r.send(branchRenew, nil)
 		}
@@ -281,7 +315,7 @@ func (d *detached) prepare() error {
 		if r.broken.Load() {
 			return errPeerLost
 		}
-		if time.Until(r.until) < commitMargin {
+		if time.Until(r.until) < commitMargin+rtt {
 			return errConflict
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/version"
 )
 
@@ -34,40 +35,53 @@ var opReplace = &op.Op{Name: "replace", Write: true, Depends: op.Never}
 // maxProbes bounds the probes of a branch that are under way before its steps.
 const maxProbes = 256
 
-// writeOwner takes the outcome of a write that is part of a transaction. w is valid during the call.
-type writeOwner interface {
-	written(w *writeOp, err error)
+// newWrite returns a write of the key, if enough nodes can acknowledge it.
+func (k *workingCopy) newWrite(o *op.Op, then func(*writeOp, error)) (*writeOp, error) {
+	b := k.p.b
+	w := b.c.getWrite(b.c.view.Load(), k.key, o, nil, b.levels)
+	w.origin, w.role, w.then, w.began = b.client, forBranch, then, time.Now()
+	if err := b.chooseFor(&w.replication); err != nil {
+		b.c.putWrite(w)
+		return nil, err
+	}
+	w.deadline = w.began.Add(b.timeout())
+	w.Keep()
+	return w, nil
 }
 
-type writtenFunc func(w *writeOp, err error)
-
-func (f writtenFunc) written(w *writeOp, err error) { f(w, err) }
-
-// probe probes a key, and calls then with the newest event that it saw.
-func (k *workingCopy) probe(then func(newest version.Dot, err error)) {
-	b, op := k.p.b, opProbe
+// probe probes a key under a grant, and calls then with the newest event that it saw. The key gets the
+// grant of the probe, which the caller has to release.
+func (k *workingCopy) probe(g owner.Grant, then func(newest version.Dot, err error)) {
+	own, probe := k.p.c.own, opProbe
 	if k.elements {
-		op = opProbeElements
+		probe = opProbeElements
 	}
-	w, err := b.newWrite(b.c.view.Load(), k.key, op)
-	if err != nil {
-		then(version.Dot{}, err)
-		return
-	}
-	w.owner = writtenFunc(func(w *writeOp, err error) {
+	w, err := k.newWrite(probe, func(w *writeOp, err error) {
 		if err != nil {
 			then(version.Dot{}, err)
 			return
 		}
 		r := fields{rest: w.call.Out}
-		k.probed, k.agreed, k.leadCount = true, r.word(), w.leadCount
-		k.tenure = w.tenure
+		k.probed, k.agreed, k.under = true, r.word(), own.Share(&w.grant)
 		then(version.Dot{Node: version.Incarnation(r.word()), Time: hlc.Timestamp(r.word())}, nil)
 	})
-	w.began, w.kept = time.Now(), false
-	w.deadline = w.began.Add(b.timeout())
-	w.Keep()
+	if err != nil {
+		own.Release(&g)
+		then(version.Dot{}, err)
+		return
+	}
+	w.grant = g
 	w.enter(writeApplying)
+}
+
+// keepGrant lets the steps run under the grant of the key's probe, even if the lead is wanted elsewhere by
+// now. Otherwise two nodes could take it from each other for ever.
+func (k *workingCopy) keepGrant() {
+	own := k.p.c.own
+	if k.under.IsHeld() && !k.p.grant.IsHeld() {
+		k.p.grant = own.Share(&k.under)
+	}
+	own.Release(&k.under)
 }
 
 // prepare probes keys, and waits for that.
@@ -78,11 +92,14 @@ func (b *branch) prepare(keys []*workingCopy) (err error) {
 	for some := range slices.Chunk(keys, maxProbes) {
 		done := make(chan error, len(some))
 		for _, k := range some {
-			k.probe(func(_ version.Dot, err error) { done <- err })
+			k.probe(b.c.own.Share(&k.p.grant), func(_ version.Dot, err error) { done <- err })
 		}
 		b.c.o.EndTurn()
 		for range some {
 			err = cmp.Or(err, <-done)
+		}
+		for _, k := range some {
+			k.keepGrant()
 		}
 		if errors.Is(err, op.ErrTimeout) {
 			return errPeerLost // the outcome is known: nothing was written
@@ -94,40 +111,52 @@ func (b *branch) prepare(keys []*workingCopy) (err error) {
 }
 
 // confirm makes a quorum hold a key that was only read, and that replicas hold in another version. Often
-// that is a later write of this node. A version of another node may be one that the run has missed.
+// that is a later write of this node. A version of another node may be one that the run has missed. If this
+// node has lost the partition meanwhile, a read does what the probe cannot.
 func (k *workingCopy) confirm() {
 	b := k.p.b
 	b.expect()
-	k.probe(func(newest version.Dot, err error) {
-		if err == nil && newest != k.newest && newest.Time != 0 && newest.Node != b.c.incarnation(b.v, k.p.part) {
-			b.v.unsettle(k.p.part)
-			err = errConflict
-		}
-		if err == nil && k.strict && k.tenure != k.p.tenure {
+	check := func(newest version.Dot, err error) {
+		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.incarnation(b.v, k.p.part)
+		if err == nil && !isOwn {
+			b.c.note(owner.Stale, k.p.part)
 			err = errConflict
 		}
 		b.arrive(err)
+	}
+	k.probe(owner.Grant{}, func(newest version.Dot, err error) {
+		switch b.c.own.Release(&k.under); {
+		case err == errMoved && b.wrote && k.p.levels.W == op.Quorum:
+			b.c.readKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.levels.Mode, Timeout: b.timeout()}, func(o *version.Object, err error) {
+				if err == nil {
+					newest = o.NewestDot()
+				}
+				check(newest, err)
+			})
+		case err == nil && k.strict && k.under.Tenure != k.p.tenure:
+			b.arrive(errConflict)
+		default:
+			check(newest, err)
+		}
 	})
 }
 
 // cover gives a key that was replaced unread the second run of a single write; see writeOp.cover.
-func (k *workingCopy) cover() {
+func (k *workingCopy) cover(unseen *version.Object) {
 	b := k.p.b
 	b.expect()
 	var o version.Object
-	if k.read || o.Decode(k.effect) != nil || len(o.Siblings) != 1 {
+	replaces := !k.read && o.Decode(k.effect) == nil && len(o.Siblings) == 1
+	if !replaces || unseen == nil {
+		b.c.note(owner.Stale, k.p.part)
 		b.arrive(op.ErrTimeout)
 		return
 	}
-	w, err := b.newWrite(b.c.view.Load(), k.key, opReplace)
+	w, err := k.newWrite(opReplace, func(_ *writeOp, err error) { b.arrive(err) })
 	if err != nil {
 		b.arrive(err)
 		return
 	}
-	w.owner = writtenFunc(func(_ *writeOp, err error) { b.arrive(err) })
-	w.began, w.kept = time.Now(), false
-	w.deadline = w.began.Add(b.timeout())
-	w.wrote, w.outcome, w.dot, w.stale = true, runStored, k.dot, k.stale.Clone()
-	w.Keep()
-	w.enter(w.runAgain())
+	w.wrote, w.outcome, w.dot = true, runStored, k.dot
+	w.enter(w.runAgain(unseen))
 }

@@ -154,6 +154,9 @@ func (r *remote) receive(_ uint64, _ ring.NodeID, m *wire.Message) {
 
 // branchError is errorOf with the errors after which a transaction runs again.
 func branchError(m *wire.Message) error {
+	if m.Status == wire.Failed && m.Flags&wire.Refuses != 0 {
+		return errRefused
+	}
 	for _, err := range [...]error{errConflict, errMoved, errUndecided, errPeerLost} {
 		if string(m.Body) == err.Error() {
 			return err

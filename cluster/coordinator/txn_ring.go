@@ -1,46 +1,65 @@
 package coordinator
 
 import (
+	"slices"
 	"time"
 
 	"kvstore/cluster/ring"
 )
 
 // A branch cannot store its effects in a partition that its node has lost, or whose strict keys it no
-// longer leads. Other branches may have stored theirs by then. So a node lets its branches end before it
-// adopts such a ring, and begins no new ones in those partitions.
+// longer leads. Other branches may have stored theirs by then. So a node lets its branches end before
+// such a ring is proposed, and again before it adopts it. It begins no new ones in those partitions.
 
-// drainBranches waits for the branches in the partitions that r takes from this node. A branch that
-// lasts longer than commitLease must renew its claim, which fails before anything is stored.
+// Yield waits for the branches in partitions that the ring after an epoch is to take from this node. A branch
+// that lasts longer than its lease must renew its claim, which fails before anything is stored. New branches
+// wait for that ring, but only for one more lease: it may never be chosen.
+func (c *Coordinator) Yield(epoch ring.Epoch, ps []ring.Partition) {
+	v := c.view.Load()
+	if v == nil {
+		return
+	}
+	lease := commitLease + roundTrips*v.roundTrip()
+	ps = slices.DeleteFunc(ps, func(p ring.Partition) bool { return int(p) >= len(v.states) })
+	yield := func(d time.Duration) {
+		for _, p := range ps {
+			storeMax(&v.states[p].yieldsBy, uint64(epoch))
+			v.states[p].yieldsUntil.Store(int64(c.Uptime() + d))
+		}
+	}
+	yield(2 * lease)
+	hasBranches := func(p ring.Partition) bool { return v.states[p].branches.Load() > 0 }
+	for until := time.Now().Add(lease); slices.ContainsFunc(ps, hasBranches) && time.Now().Before(until); {
+		time.Sleep(tick)
+	}
+	yield(lease)
+}
+
+// drainBranches is Yield for a ring that is chosen already.
 func (c *Coordinator) drainBranches(r *ring.Ring) {
 	v := c.view.Load()
 	if v == nil || v.ring.Q != r.Q {
 		return
 	}
-	var lost []*copyState
+	var lost []ring.Partition
 	for p := range ring.Partition(r.Q) {
 		if v.stores(p) && c.loses(r, p) {
-			v.states[p].lostAt.Store(uint64(EpochOf(r)))
-			lost = append(lost, &v.states[p])
+			lost = append(lost, p)
 		}
 	}
-	until := time.Now().Add(commitLease)
-	for _, s := range lost {
-		for s.branches.Load() > 0 && time.Now().Before(until) {
-			time.Sleep(leadPoll)
-		}
-	}
+	c.Yield(v.epoch, lost)
 }
 
 // loses reports whether a branch in a partition that this node stores could not commit by r.
 func (c *Coordinator) loses(r *ring.Ring, p ring.Partition) bool {
 	self := c.o.Self
 	t, moves := r.TransferOf(p)
-	stores := r.Holds(p, self) || moves && (t.From == self || t.To == self)
+	isPaired := moves && (t.From == self || t.To == self)
+	stores := r.Holds(p, self) || isPaired
 	return !stores || c.o.Terms != nil && c.o.Terms.EndsTenure(r, p)
 }
 
-// pin makes drainBranches wait until unpin. It returns errMoved if it comes too late for that.
+// pin makes Yield wait until unpin. It returns errMoved if it comes too late for that.
 func (p *partWrite) pin() error {
 	if p.pinned = p.b.claim != nil; !p.pinned {
 		return nil
@@ -60,5 +79,7 @@ func (p *partWrite) unpin() {
 
 // isLost reports whether a newer ring than that of the branch takes the partition from this node.
 func (p *partWrite) isLost() bool {
-	return p.b.v.states[p.part].lostAt.Load() > uint64(p.b.v.epoch)
+	v := p.b.v
+	s := &v.states[p.part]
+	return uint64(v.since[p.part]) <= s.yieldsBy.Load() && int64(p.c.Uptime()) < s.yieldsUntil.Load()
 }

@@ -62,6 +62,9 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 	case number != 1 || lease <= 0:
 		c.reject(from, m, wire.Failed, errConflict.Error())
 		return
+	case v.leaving:
+		_ = c.send(from, v, &wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: statusOf(errMoved), Body: []byte(errMoved.Error())})
+		return
 	default:
 		if s = c.openBranch(v, id, m, lease, anyCopy); s == nil {
 			c.reject(from, m, wire.Overloaded, "")
@@ -84,6 +87,7 @@ func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease ti
 	levels, _ := c.levels(op.Levels{W: op.Level(m.W), R: op.Level(m.R), Mode: op.Mode(m.Mode), Timeout: m.Timeout}, true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
 	s.anyCopy = anyCopy
+	c.txns.open.Add(1)
 	c.txns.mu.Lock()
 	c.txns.served[id] = s
 	c.txns.mu.Unlock()
@@ -112,6 +116,7 @@ func (s *served) close() {
 	s.c.txns.mu.Lock()
 	defer s.c.txns.mu.Unlock()
 	delete(s.c.txns.served, s.id)
+	s.c.txns.open.Add(-1)
 }
 
 // serve answers requests until the branch ends.
@@ -203,7 +208,9 @@ func (s *served) runSteps(payload *fields) (results []byte, err error) {
 func (s *served) reply(r *branchRequest, results []byte, err error) {
 	m := &wire.Message{Kind: wire.WriteReply, ID: s.replyTo, Status: statusOf(err)}
 	if err != nil {
-		m.Body = []byte(err.Error())
+		if m.Body = []byte(err.Error()); err == errRefused {
+			m.Flags = wire.Refuses
+		}
 	} else {
 		lasts := time.Since(r.arrived) + s.claim.left()
 		m.Body = appendNumber(appendNumber(nil, int(r.number)), int(lasts/time.Microsecond))

@@ -63,29 +63,29 @@ func TestSettlePartition(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		n, other := tc.preferenceList("k")[0], tc.preferenceList("k")[1]
 		p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
-		unsettled := func() bool { return n.view.Load().isUnsettled(p) }
+		unsettled := func() bool { return n.isUnsettled(p) }
 		n.SetReach(other.id, Down)
 		n.SetReach(other.id, Up)
 		if !unsettled() {
 			t.Fatal("the partition is settled after a replica came back")
 		}
-		before := n.UnsettledCount(p)
+		before := n.Disturbances(p)
 		n.SetReach(other.id, Down)
-		n.SettlePartition(p, n.UnsettledCount(p))
+		n.Settle(p, n.Disturbances(p))
 		if !unsettled() {
 			t.Error("settled while a replica is down")
 		}
 		n.SetReach(other.id, Slow)
-		n.SettlePartition(p, n.UnsettledCount(p))
+		n.Settle(p, n.Disturbances(p))
 		if !unsettled() {
 			t.Error("settled while a replica is avoided")
 		}
 		n.SetReach(other.id, Up)
-		n.SettlePartition(p, before)
+		n.Settle(p, before)
 		if !unsettled() {
 			t.Error("settled by a comparison that began before")
 		}
-		n.SettlePartition(p, n.UnsettledCount(p))
+		n.Settle(p, n.Disturbances(p))
 		if unsettled() {
 			t.Error("not settled")
 		}
@@ -241,7 +241,7 @@ func TestAvoidedNodeIsUnsettled(t *testing.T) {
 			avoided, writer, third := list[0], list[1], list[2]
 			stepBack(avoided.Coordinator, true)
 			p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
-			avoided.SettlePartition(p, avoided.UnsettledCount(p)) // other replicas go on to write
+			avoided.Settle(p, avoided.Disturbances(p)) // other replicas go on to write
 			writer.SetReach(avoided.id, Slow)
 			third.SetReach(avoided.id, Slow)
 			w := writer.submit("set", "k", "v")

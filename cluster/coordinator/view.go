@@ -31,42 +31,22 @@ type view struct {
 	fallbacks []atomic.Pointer[[]uint16]
 }
 
-// copyState is what this node knows of its copy of a partition, whatever the ring.
+// copyState is what requests know of the local copy of a partition, beside the lead and the trust.
 type copyState struct {
-	// needs has the reasons for which a write cannot run here at once, such as needsLead.
-	// The bits above them are the lead count: how often it came or went.
-	needs       atomic.Uint32
-	leadChanged atomic.Int64 // when the lead last came or went; see Coordinator.sinceCreated
-	claims      atomic.Int32 // claims of transactions that rely on the lead
-	handovers   atomic.Int32 // requests of other nodes for the lead that are being served
-	// arriving counts the objects of other nodes that wait, and the bypasses that are being stored.
-	arriving atomic.Int32
-	// doubts counts how often the partition became unsettled, or had a bypass. unsettledAt is the count
-	// after it last became unsettled, and syncedAt the count before the last comparison; see sync.go.
-	doubts, unsettledAt, syncedAt atomic.Uint64
-	declined                      atomic.Int64 // just after the Heartbeat before a peer last declined to validate reads
-	bypassedAt                    uint64       // guarded by bypasses.mu: the node's bypass count after the last one here
-	stored                        func()       // see storeBypass
-	// lacks is not 0 if the copy lacks something, and must not answer reads.
-	lacks atomic.Uint32
+	declined   atomic.Int64 // 1 + the count of heartbeats when a peer last declined to validate reads
+	bypassedAt uint64       // guarded by bypasses.mu: the node's bypass count after the last one here
+	stored     func()       // see storeBypass
 	// retired says that this node must not write to the partition under its own incarnation; see
 	// incarnations.
 	retired atomic.Bool
 	// collected is an hlc.Timestamp; see SetCollected.
 	collected atomic.Uint64
-	// shrunk says that the partition once had more replicas; see FormerReplicas.
-	shrunk atomic.Bool
-	// branches counts the branches with a claim. lostAt is the epoch of the last ring that took the
-	// partition from this node; see drainBranches.
-	branches atomic.Int32
-	lostAt   atomic.Uint64
+	// branches counts the branches with a claim. No branch begins by a ring of yieldsBy or earlier, up to the
+	// Uptime yieldsUntil; see Yield.
+	branches    atomic.Int32
+	yieldsBy    atomic.Uint64
+	yieldsUntil atomic.Int64
 }
-
-// Reasons for which a copy may not answer reads.
-const (
-	lacksPast   = 1 << iota // earlier versions; see SetFilled
-	lacksLatest             // the latest versions, which other holders of the partition may have; see CaughtUp
-)
 
 // newView derives a view from a ring. get returns the peer with an id, which successive views
 // share.
@@ -116,13 +96,8 @@ func (v *view) compareWith(before *view) {
 	for i := range v.since {
 		p := ring.Partition(i)
 		v.since[p] = v.epoch
-		if before == nil || !slices.Equal(before.ring.Replicas(p), v.ring.Replicas(p)) {
-			v.unsettle(p) // another node may have been soft primary
-		}
 		if before != nil && before.moveOf(p) == v.moveOf(p) && sameSet(before.ring.Replicas(p), v.ring.Replicas(p)) {
 			v.since[p] = before.since[p]
-		} else {
-			v.noteReplaced(p)
 		}
 	}
 }
@@ -185,8 +160,9 @@ func (v *view) survey(p ring.Partition) (usable, prompt, unknown uint64) {
 		}
 		switch v.peers[m].reachNow() {
 		case Up:
-			prompt |= bit
-			usable |= bit
+			if usable |= bit; !v.peers[m].leaving.Load() {
+				prompt |= bit
+			}
 		case Slow, Suspect:
 			usable |= bit
 		case Unknown:

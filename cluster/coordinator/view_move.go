@@ -67,33 +67,5 @@ func (v *view) moveOf(p ring.Partition) move {
 	return v.moves[p]
 }
 
-// noteReplaced notes whether this node's copy of a changed partition may answer reads. If it
-// replaces the copy of another node, it must first be compared with that one once more; see
-// CaughtUp.
-func (v *view) noteReplaced(p ring.Partition) {
-	m, lacks := v.moveOf(p), &v.states[p].lacks
-	if (m.switched || m.filling) && v.local[p] == m.pos {
-		lacks.Or(lacksLatest)
-		v.unsettle(p)
-		return
-	}
-	lacks.And(^uint32(lacksLatest))
-}
-
-// CaughtUp says that this node's copy of a partition holds everything that readers may have seen at
-// its partner, or at the replaced node. The caller has compared the copies after the partner had
-// adopted the ring by which this node answers reads.
-func (c *Coordinator) CaughtUp(p ring.Partition) {
-	if v := c.view.Load(); v != nil && int(p) < len(v.states) {
-		v.states[p].lacks.And(^uint32(lacksLatest))
-	}
-}
-
-// IsCatchingUp reports whether this node's copy of a partition waits for CaughtUp.
-func (c *Coordinator) IsCatchingUp(p ring.Partition) bool {
-	v := c.view.Load()
-	return v != nil && int(p) < len(v.states) && v.states[p].lacks.Load()&lacksLatest != 0
-}
-
 // moving reports whether any partition is moving, or is about to.
 func (v *view) moving() bool { return len(v.ring.Transfers) > 0 }

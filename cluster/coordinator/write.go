@@ -1,12 +1,11 @@
 package coordinator
 
 import (
-	"sync"
 	"time"
 
+	"kvstore/cluster/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
@@ -47,29 +46,22 @@ func (s writeState) String() string {
 	return [...]string{"idle", "applying", "repairing", "leading", "electing", "reading", "confirming", "replicating", "done"}[s]
 }
 
-// writeOp is a write at the key's soft primary: it runs the operation under the key's lock, sends
-// the object to the other replicas and counts their acknowledgements.
+// writeOp is a write at the key's soft primary. It gets admitted, runs its operation under the key's lock,
+// has the object replicated, and answers.
 //
-// One goroutine at a time has a write and enters its states; it needs no lock. Only while a write
-// replicates do answers, lost connections and timers reach it from any goroutine. Each of them is
-// one step under mu, and the step that leaves the state gets the write alone again.
+// One goroutine at a time has a write and enters its states; it needs no lock.
 //
 // A write leaves the cache of the processor while it waits, so its size costs time. Fields that few
 // writes need are pointers.
 type writeOp struct {
-	c     *Coordinator
-	mu    sync.Mutex
-	id    uint64 // guarded by mu; 0 unless the write replicates
-	state writeState
-	err   error // the outcome, once done
-
-	writeAcks
-	writeCommand
+	replication
+	runner
 	writeSource
 	writeRun
 	writeReads
-	writeStrict
-
+	state writeState
+	err   error  // the outcome, once done
+	mem   []byte // has the key and the arguments, once they are kept
 	// room has the first buffers. A small write then lies in one piece of memory, which is prefetched.
 	room struct {
 		commandRoom
@@ -85,62 +77,44 @@ type commandRoom struct {
 }
 
 func newWriteOp(c *Coordinator) *writeOp {
-	w := &writeOp{c: c}
+	w := new(writeOp)
+	w.c, w.of, w.to = c, w, &w.replication
 	w.args, w.mem, w.enc, w.call.Out = w.room.args[:0], w.room.mem[:0], w.room.enc[:0], w.room.out[:0]
 	return w
 }
 
-// writeCommand is what the client has asked for.
-type writeCommand struct {
-	v        *view
-	op       *op.Op
-	key      replica.Key
-	args     [][]byte
-	proto    uint8
-	levels   op.Levels
-	part     ring.Partition
-	began    time.Time
-	deadline time.Time
-	kept     bool   // key and args are copies, in mem
-	mem      []byte // reused
-	refused  uint64 // members whose disks have refused the write before; see memberAt
-}
-
-// writeSource says where the answer goes: to a client of this node, or to the node that has
-// forwarded the write.
+// writeSource says where a write comes from, and where its outcome goes: to req, to then, or else to the
+// node that has forwarded it.
 type writeSource struct {
-	req      *Request
-	origin   ring.NodeID
-	originID uint64
-	sending  sending
-	// originPos is the position of origin if its own acknowledgement completes the client's request
-	// there, else -1.
-	originPos int
-
-	// owner takes the outcome instead if the write is part of a transaction. origin is the client's node.
-	owner writeOwner
-	group *partWrite // has the keys if the write replicates the effects of a transaction
-	// query takes the outcome of a write that only confirms the view of a query; else it is nil.
-	query chan<- error
+	req     *Request                    // of a client of this node
+	then    func(w *writeOp, err error) // of a probe or a query; w is valid during the call
+	sending sending
+	refused uint64 // members whose disks have refused the write before; see memberAt
+	role    writeRole
 }
 
-// writeRun is the last run of the operation under the key's lock.
+// writeRole says for whom a write runs.
+type writeRole uint8
+
+const (
+	forClient writeRole = iota
+	forBranch           // which may hold the key, so the write passes its queue; see workingCopy.probe
+	forQuery            // which needs a view that a quorum holds; see confirmView
+)
+
+// writeRun is what has come of the runs of the operation.
 type writeRun struct {
-	call      op.Run
-	scratch   *replica.Scratch // valid during the run
+	change    *Change  // to be reported when the write ends; may be nil
+	before    []byte   // the object before the last run, if increments may have been added to it
+	pass      gatePass // from storing the object to sending it
 	outcome   runOutcome
-	change    *Change     // to be reported when the write ends; may be nil
-	enc       []byte      // the object as it was stored
-	dot       version.Dot // of the event that the run made
+	record    recordState // of the local record
+	leadWaits uint8       // see givesWay
 	wrote     bool        // a run before this one is stored, here and maybe elsewhere
-	before    []byte      // the object before the last run, if increments may have been added to it
-	leadCount uint32      // when it ran or read; see copyState.needs
-	// leadLost says that the lead may have been given up before the write could be found among those
-	// under way. Such a write is not acknowledged; see overstays.
-	leadLost bool
-	holds    bool        // later writes of the key wait for this one; see queues
-	pass     gatePass    // from storing the object to sending it
-	record   recordState // of the local record
+	holds     bool        // later writes of the key wait for this one; see queues
+	// idle says that the operation on a strict key had no effect. The object only goes to the replicas to be
+	// confirmed.
+	idle bool
 }
 
 // runOutcome is what a run of the operation came to.
@@ -164,23 +138,18 @@ const (
 
 // writeReads is what a write knows of the copies of other replicas.
 type writeReads struct {
-	seen   *version.Object // merged into the local copy before the operation runs; nil if there is none
-	read   bool            // a quorum held seen
-	shares bool            // the writes that wait for this one have not got seen yet
-	agreed *version.Object // what a quorum held for an earlier write of the key; nil if unknown
-}
-
-func (r *writeRun) reset() {
-	r.call.Reset()
-	r.scratch = nil
-	r.outcome, r.enc, r.wrote, r.leadCount, r.leadLost, r.record = runNoEffect, r.enc[:0], false, 0, false, recordWhole
+	seen       *version.Object // merged into the local copy before the operation runs; nil if there is none
+	read       bool            // a quorum held seen
+	shares     bool            // the writes that wait for this one have not got seen yet
+	agreed     *version.Object // what a quorum held for an earlier write of the key; nil if unknown
+	reconciled bool            // the local copy has got the elements of the quorum that was read
 }
 
 // enter begins a state. No lock is held. When enter returns, the write may have ended, and may be in
 // use for another request.
 func (w *writeOp) enter(next writeState) {
-	if writeNext[w.state]>>next&1 == 0 {
-		w.c.o.OnInvalidTransition("write: " + w.state.String() + " is followed by " + next.String())
+	if invariant.Enabled && writeNext[w.state]>>next&1 == 0 {
+		panic("write: " + w.state.String() + " is followed by " + next.String())
 	}
 	w.state = next
 	switch next {
@@ -278,8 +247,36 @@ func (w *writeOp) applied(err error) writeState {
 	if w.outcome == runBeaten {
 		return w.end(op.ErrTimeout)
 	}
-	w.countAnew()
 	return writeReplicating
+}
+
+// replicate enters the state replicating. Writes that wait for this one run once its object has been
+// sent, so that replicas get them in order.
+func (w *writeOp) replicate() {
+	if w.holds {
+		w.holds = false
+		defer w.c.release(w.key.Token)
+	}
+	if w.req == nil || w.req.Levels.Timeout == 0 {
+		w.allowTransfer()
+	}
+	w.reply, w.covering, w.fenced = w.call.Out, w.call.Covers(), w.strict
+	now := w.began
+	if w.seen != nil || w.read {
+		now = time.Now()
+	}
+	w.start(now)
+}
+
+// replicated implements replicator: it is the step of the state replicating.
+func (w *writeOp) replicated(err error) {
+	if err != errStale {
+		w.enter(w.end(err))
+	} else if unseen := mergeAll(w.unseen); unseen != nil {
+		w.enter(w.runAgain(unseen))
+	} else {
+		w.enter(w.end(op.ErrTimeout))
+	}
 }
 
 // finish answers the client or the node that has forwarded the write, or brings the write to
@@ -291,10 +288,8 @@ func (w *writeOp) finish() {
 		err = op.ErrTimeout
 	}
 	switch {
-	case w.owner != nil:
-		w.owner.written(w, err)
-	case w.query != nil:
-		w.query <- err
+	case w.then != nil:
+		w.then(w, err)
 	case r == nil:
 		w.answerOrigin(err)
 	case err == errMoved:
@@ -342,15 +337,18 @@ func (w *writeOp) answerOrigin(err error) {
 	_ = w.c.send(w.origin, w.v, m)
 }
 
-// getWrite returns an idle write.
-func (c *Coordinator) getWrite() *writeOp {
+// getWrite returns an idle write of a key. It copies the list of the arguments, and borrows their bytes.
+func (c *Coordinator) getWrite(v *view, key replica.Key, o *op.Op, args [][]byte, l op.Levels) *writeOp {
 	w := c.writes.Get().(*writeOp)
 	prefetch.Value(w)
+	w.v, w.key, w.part, w.levels, w.originPos = v, key, v.ring.PartitionOf(key.Token), l, -1
+	w.op, w.args = o, append(w.args[:0], args...)
 	return w
 }
 
 // putWrite gives a write back for its next use, and lets go of its key.
 func (c *Coordinator) putWrite(w *writeOp) {
+	c.own.Release(&w.grant)
 	if w.holds {
 		w.holds = false
 		defer c.release(w.key.Token)
@@ -358,21 +356,11 @@ func (c *Coordinator) putWrite(w *writeOp) {
 	if cap(w.mem) > maxKept || cap(w.enc) > maxKept || cap(w.call.Out) > maxKept {
 		return
 	}
-	w.mu.Lock()
-	w.id, w.state, w.err, w.req = 0, writeIdle, nil, nil
-	w.owner, w.group = nil, nil
-	w.writeAcks.reset()
-	w.v, w.op, w.key.Name = nil, nil, nil // the next use sets all of writeCommand
-	w.writeRun.reset()
-	w.writeStrict = writeStrict{}
-	w.writeReads = writeReads{}
-	w.mu.Unlock()
+	w.replication.reset()
+	w.call.Reset()
+	w.op, w.scratch, w.kept = nil, nil, false
+	w.state, w.err, w.writeSource, w.writeRun, w.writeReads = writeIdle, nil, writeSource{}, writeRun{before: w.before[:0]}, writeReads{}
 	c.writes.Put(w)
-}
-
-// isAlone reports whether no other node gets the write.
-func (w *writeOp) isAlone() bool {
-	return len(w.v.lists[w.part]) == 1 && w.local == 0 && w.v.local[w.part] == 0
 }
 
 // isForwarded reports whether another node sent the write, and no run of it is stored.

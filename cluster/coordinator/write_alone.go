@@ -27,7 +27,8 @@ type aloneWrite struct {
 
 // writeAlone is the counterpart of readHere for a plain SET. If it returns false, nothing was done.
 func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token, r *Request, now time.Time) bool {
-	if op := r.Op; r.After != nil || op.Depends == nil || op.After != nil || op.Depends(r.Args) || v.local[part] != 0 || c.diskRefuses.Load() {
+	isPlain := r.After == nil && r.Op.After == nil && !dependsOnValue(r.Op, r.Args)
+	if !isPlain || v.local[part] != 0 || c.diskRefuses.Load() {
 		return false
 	}
 	w := c.aloneWrites.Get().(*aloneWrite)
@@ -50,7 +51,8 @@ func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token,
 // Apply implements replica.Applier.
 func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	c, call, o := w.c, &w.call, &s.Object
-	if o.Term != 0 || o.Collection.Used || c.view.Load() != w.v || c.queues.open.Load() != 0 || c.notifies() != 0 {
+	isQuiet := c.view.Load() == w.v && c.queues.open.Load() == 0 && c.notifies() == 0
+	if o.Term != 0 || o.Collection.Used || !isQuiet {
 		return nil, errNotPlain
 	}
 	call.Load(o, w.now.UnixMilli(), s.Buf[:0])

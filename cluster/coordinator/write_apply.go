@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
@@ -15,8 +16,10 @@ var (
 	errQueued = errors.New("the write waits for another one of its key")
 	// errDamaged: the local record has to be replaced first.
 	errDamaged = errors.New("the record has to be replaced first")
-	// errNeedsLead: another node may have the partition's lead.
+	// errNeedsLead: another node may have the partition's lead, or the next ring may give it to one.
 	errNeedsLead = errors.New("another node may have the partition's lead")
+	// errNeedsTerm: this node has the lead, but no tenure.
+	errNeedsTerm = errors.New("the partition needs a new term")
 	// errReadFirst: another node may have written what this one has not seen.
 	errReadFirst = errors.New("the write has to read a quorum first")
 )
@@ -62,9 +65,6 @@ func keep(mem, key []byte, args [][]byte) ([]byte, []byte, [][]byte) {
 	return mem, key, args
 }
 
-// depends reports whether the reply or the effect depends on the value that was there.
-func (w *writeOp) depends() bool { return w.op.Depends == nil || w.op.Depends(w.args) }
-
 // Repairs implements replica.Repairer: Apply decides what happens to a write that finds a damaged record.
 func (w *writeOp) Repairs(err error) bool {
 	damaged := isDamage(err)
@@ -76,44 +76,70 @@ func (w *writeOp) Repairs(err error) bool {
 
 // admit returns an error if the write must not run yet. A write that has to ask other nodes first
 // holds its key from then on. The caller holds the key's lock.
-func (w *writeOp) admit() error {
-	// A second run has its place in the order of writes already.
-	if q := &w.c.queues; q.open.Load() != 0 && !w.holds && !w.wrote && w.owner == nil {
+func (w *writeOp) admit(s *replica.Scratch) error {
+	// A second run has its place in the order of writes already, and its grant.
+	if q := &w.c.queues; q.open.Load() != 0 && w.mayQueue() {
+		w.c.own.Release(&w.grant) // of a run that has waited for the disk
 		if err := q.join(w); err != nil {
 			return err
 		}
 	}
-	needs := w.v.states[w.part].needs.Load()
-	if count := needs &^ needsMask; count != w.leadCount && !w.wrote {
-		w.leadCount, w.read, w.agreed = count, false, nil // another node may have replaced what was read
-	}
 	var err error
-	switch {
-	case w.record == recordDamaged:
+	if w.record == recordDamaged {
 		err = errDamaged
-	case w.query != nil && !w.strict:
-		return nil
-	case needs&needsLead != 0 && !w.wrote && w.mustLead():
+	} else if w.c.o.Replica.IsFrozen() && !w.wrote {
 		err = errNeedsLead
-	case !w.read && !w.wrote && !w.strict && w.mustRead():
-		err = errReadFirst
-	default:
+	} else if !w.wrote {
+		err = w.getGrant(&s.Object)
+	}
+	if err == nil {
 		return nil
+	}
+	if err == errReadFirst {
+		if w.enc = w.enc[:0]; s.Object.Collection.Used && !w.v.ignoreForeign(w.part, s) {
+			w.enc = append(w.enc, record(s)...) // the answers are compared with it
+		}
 	}
 	w.c.queues.hold(w)
 	return err
 }
 
-// mustRead reports whether the operation depends on a value of which this node may have missed the
-// latest version. A fallback has only seen what was written while replicas were down. In strict mode,
-// at a level at which any two writes meet, a quorum is read always: a node knows that a partition is
-// settled only as long as it agrees with the others about which nodes are alive.
-func (w *writeOp) mustRead() bool {
-	foreign := w.v.local[w.part] < 0
-	place := &w.v.placements[w.part]
-	unsure := w.v.isUnsettled(w.part) || w.levels.Mode == op.Strict && place.overlap(w.levels.W, w.levels.W)
-	return (foreign || place.n > 1 && unsure) && (w.depends() || !foreign && w.awaitsTurn(needsCatchUp))
+func (w *writeOp) mayQueue() bool { return !w.holds && !w.wrote && w.role != forBranch }
+
+// getGrant asks package owner what has to happen before the write runs on a record.
+func (w *writeOp) getGrant(held *version.Object) error {
+	var intent owner.Intent
+	switch w.depends = dependsOnValue(w.op, w.args); {
+	case w.strict:
+		if err := w.c.o.Terms.At(w.part).Raise(held.Term); err != nil {
+			return err
+		}
+		intent = strictIntent(w.depends, held)
+	case w.role != forQuery:
+		intent = w.intent(w.depends)
+	}
+	was := w.grant
+	need := w.c.own.Admit(&w.grant, w.part, intent)
+	if w.strict && w.grant.Tenure != was.Tenure {
+		w.writeReads = writeReads{}
+	} else if w.grant.Lead != was.Lead {
+		w.read, w.agreed = false, nil // another node may have replaced what was read
+	}
+	switch {
+	case need == owner.GetLead:
+		return errNeedsLead
+	case need == owner.GetTerm:
+		return errNeedsTerm
+	case need == owner.Nothing, w.read:
+		return nil
+	case w.strict:
+		w.c.Metrics.StrictCollects.Add(1)
+	}
+	return errReadFirst
 }
+
+// dependsOnValue reports whether the reply or the effect of an operation depends on the value of its key.
+func dependsOnValue(o *op.Op, args [][]byte) bool { return o.Depends == nil || o.Depends(args) }
 
 // Apply implements replica.Task: it runs the operation under the key's lock and returns the object to
 // store.
@@ -121,16 +147,14 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.kept && w.isGivenUp() { // it may have waited
 		return nil, errExpired
 	}
-	if v := w.c.view.Load(); v != w.v && (v.changed(w.part, w.v) || v.leaving && w.isForwarded()) {
+	if v := w.c.view.Load(); v != w.v && w.belongsElsewhere(v) {
 		return nil, errMoved
 	}
-	if (w.levels.Mode == op.Strict || s.Object.Term != 0 || w.seen != nil) && w.isStrict(&s.Object) {
+	mayBeStrict := w.levels.Mode == op.Strict || s.Object.Term != 0 || w.seen != nil
+	if mayBeStrict && w.isStrict(&s.Object) {
 		return w.applyStrict(s)
 	}
-	if err := w.admit(); err != nil {
-		if err == errReadFirst && s.Object.Collection.Used && !w.v.ignoreForeign(w.part, s) {
-			w.enc = append(w.enc[:0], record(s)...) // the answers are compared with it
-		}
+	if err := w.admit(s); err != nil {
 		return nil, err
 	}
 	if w.v.ignoreForeign(w.part, s) {
@@ -177,13 +201,18 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	return write, err
 }
 
+// belongsElsewhere reports whether the write has to be routed again by a view.
+func (w *writeOp) belongsElsewhere(v *view) bool {
+	return v.changed(w.part, w.v) || v.leaving && w.isForwarded()
+}
+
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.
 func (w *writeOp) store(s *replica.Scratch, o *version.Object) ([]byte, error) {
 	write, err := w.encode(s, o)
 	if err != nil || w.hinted == 0 {
 		return write, err
 	}
-	return write, w.addHints(s)
+	return write, w.addHints(s, len(w.enc))
 }
 
 // keepMerged ends a run without effect. It stores the object if other replicas have added to it.
@@ -204,24 +233,6 @@ func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool)
 	return write, err
 }
 
-// run runs the operation on the object of s, or on a merge into it.
-func (w *writeOp) run(s *replica.Scratch, o *version.Object) error {
-	c := w.newCall(s)
-	c.Load(o, w.began.UnixMilli(), s.Buf[:0])
-	return c.Do(w.op)
-}
-
-// newCall prepares a run, except for the value of the key.
-func (w *writeOp) newCall(s *replica.Scratch) *op.Run {
-	c := &w.call
-	c.Reset()
-	c.Args, c.Key, c.DB, c.Proto = w.args, w.key.Name, w.key.DB, w.proto
-	c.ClusterID, c.MaxValue, c.Notifies = w.v.ring.ClusterID, w.c.o.MaxValue, w.c.notifies()
-	w.scratch = s
-	c.OpenWith(w, nil)
-	return c
-}
-
 // noteNoEffect notes what a run saw that changed nothing. Unless a quorum is known to hold that, the
 // write holds its key until it is.
 func (w *writeOp) noteNoEffect(o *version.Object) {
@@ -229,7 +240,9 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 	if !o.Empty() {
 		w.enc = o.Append(w.enc)
 	}
-	if w.read && w.seen != nil && w.seen.Covers(o) || w.agreed != nil && w.agreed.Covers(o) && (w.read || w.query == nil) {
+	heldBy := func(quorum *version.Object) bool { return quorum != nil && quorum.Covers(o) }
+	mayShare := w.read || w.role != forQuery
+	if isRead := w.read && heldBy(w.seen); isRead || mayShare && heldBy(w.agreed) {
 		w.outcome = runConfirmed
 		return
 	}
@@ -243,9 +256,24 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 // operation on a number cannot be taken out of a counter otherwise.
 func (w *writeOp) keepBefore(o *version.Object) {
 	w.before = w.before[:0]
-	if w.call.Does() != op.Adds && w.depends() && !w.isAlone() {
+	if w.call.Does() != op.Adds && w.depends && !w.isAlone() {
 		if _, isNumber := version.ParseInt(w.call.Value); isNumber {
 			w.before = o.Append(w.before)
 		}
 	}
+}
+
+// moved decides what follows when the partition has changed before a run, of which nothing was stored.
+// A write that has not run goes to another node. The outcome of a first run is not known if this node
+// does not store the partition any more.
+func (w *writeOp) moved() writeState {
+	if !w.wrote {
+		return w.end(errMoved)
+	}
+	w.v = w.c.view.Load()
+	if !w.v.stores(w.part) {
+		return w.end(op.ErrTimeout)
+	}
+	w.reassign()
+	return writeApplying
 }

@@ -33,7 +33,7 @@ type forwardOp struct {
 	state forwardState
 	way   route
 	pulse time.Time // when a transaction was last known to run; see pulse
-	key   []byte    // nil if the write cannot be routed again; else a copy, like args
+	key   []byte    // nil if the write cannot be routed again; else kept, like args
 	args  [][]byte
 	mem   []byte // has the bytes of key and args
 	room  commandRoom
@@ -58,11 +58,7 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	f.to, f.peer, f.req, f.way = to, v.peers[index], r, way
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := sizeOf(key, args)          // key and args may be in use for another request once the write is sent
-	kept := size
-	if kept > maxKept {
-		kept = 0 // keep copies large commands only while partitions are moving
-	}
-	id, ok := c.pending.add(f, kept)
+	id, ok := c.pending.add(f, size)
 	f.id = id
 	if !ok {
 		f.mu.Unlock()
@@ -111,23 +107,15 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	return false
 }
 
-// keep copies the command if another replica may have to run it. Unless partitions are moving, it
-// does not copy large commands: a full disk is rare, and the client gets the error. The caller
-// holds mu.
+// keep keeps the command, because another node may have to run it: this one may be about to stop, have a newer
+// ring, or a full disk. The caller holds mu.
 func (f *forwardOp) keep(key []byte, args [][]byte) {
-	if f.key, f.args = nil, f.args[:0]; f.way.once {
-		return
-	}
-	moving := f.way.v.moving()
-	if f.way.levels.Mode != op.Sloppy && !moving {
-		place := &f.way.v.placements[f.way.part]
-		t, _ := newTally(f.way.levels.W, place)
-		if t.bad = f.way.refused & place.all(); t.hopeless() {
-			return
-		}
-	}
-	if moving || sizeOf(key, args) <= maxKept {
-		f.mem, f.key, f.args = keep(f.mem, key, append(f.args, args...))
+	switch f.key, f.args = nil, append(f.args[:0], args...); {
+	case f.way.once:
+	case f.req.lends(args):
+		f.key = key
+	default:
+		f.mem, f.key, f.args = keep(f.mem, key, f.args)
 	}
 }
 
@@ -157,6 +145,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 func (c *Coordinator) putForward(f *forwardOp) {
 	f.req, f.peer, f.way, f.key, f.state = nil, nil, route{}, nil, forwardSent
 	f.pulse = time.Time{}
+	clear(f.args)
 	if cap(f.mem) <= maxKept {
 		c.forwards.Put(f)
 	}
@@ -168,10 +157,11 @@ func (f *forwardOp) receive(id uint64, _ ring.NodeID, m *wire.Message) {
 		f.notePulse(id)
 		return
 	}
-	if m.Kind == wire.WriteReply && (m.Status == wire.WrongEpoch && f.awaitRing(id) || f.awaitReach(id, m)) {
+	if m.Kind != wire.WriteReply {
 		return
 	}
-	if m.Kind != wire.WriteReply || !f.take(id) {
+	isDelayed := m.Status == wire.WrongEpoch && f.awaitRing(id) || f.awaitReach(id, m)
+	if isDelayed || !f.take(id) {
 		return
 	}
 	err := errorOf(m)
@@ -208,7 +198,7 @@ func (f *forwardOp) lost(id uint64, node ring.NodeID) {
 func (f *forwardOp) awaitRing(id uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.id != id || f.key == nil {
+	if !f.mayReroute(id) {
 		return false
 	}
 	f.state, f.way.refused = forwardDelayed, 0
@@ -220,6 +210,9 @@ func (f *forwardOp) awaitRing(id uint64) bool {
 	f.c.timers.set(id, timerRing, wait)
 	return true
 }
+
+// mayReroute reports whether the write still waits under an id, and has its command. The caller holds mu.
+func (f *forwardOp) mayReroute(id uint64) bool { return f.id == id && f.key != nil }
 
 // resume routes a delayed write again, unless the write before it is still under way.
 func (f *forwardOp) resume(id uint64) {
@@ -288,7 +281,8 @@ func (f *forwardOp) silent(id uint64) {
 // expired ends the request at its deadline, unless a large answer is arriving.
 func (f *forwardOp) expired(id uint64) {
 	f.mu.Lock()
-	if f.id == id && f.state == forwardSent && f.c.arrives(f.to) && f.c.timers.set(id, timerDeadline, arrivingWait) {
+	isSent := f.id == id && f.state == forwardSent
+	if isSent && f.c.arrives(f.to) && f.c.timers.set(id, timerDeadline, arrivingWait) {
 		f.mu.Unlock()
 		return
 	}
@@ -299,7 +293,7 @@ func (f *forwardOp) expired(id uint64) {
 			if f.way.unsure {
 				f.complete(nil, op.ErrNoQuorum)
 			} else {
-				f.complete(nil, op.ErrNotReady)
+				f.complete(nil, op.ErrChanging)
 			}
 			return
 		}

@@ -6,35 +6,10 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
-
-// mustLead reports whether the write needs the partition's lead: it is strict, depends on the value or
-// takes its turn, and runs at one of several replicas, former ones included. A fallback needs none,
-// because it runs a write only when no replica can be reached.
-func (w *writeOp) mustLead() bool {
-	return w.v.local[w.part] >= 0 && (len(w.v.lists[w.part]) > 1 || w.v.states[w.part].shrunk.Load()) && (w.strict || w.depends() || w.takesTurn())
-}
-
-// lostLead reports whether the lead has come or gone since the write ran, if the write needed it:
-// another node may have run operations that this write has not seen.
-func (w *writeOp) lostLead() bool {
-	return w.v.states[w.part].needs.Load()&^needsMask != w.leadCount && w.mustLead()
-}
-
-// outlivesLead is lostLead for a stored write. That may count by a newer ring than it ran by, in which
-// this node is no replica.
-func (w *writeOp) outlivesLead() bool {
-	return w.lostLead() || w.recounts && w.v.local[w.part] < 0 && !w.strict && (w.depends() || w.takesTurn())
-}
-
-// overstays reports whether the write was stored so long before it could be found among those under
-// way that the lead may have been given up without it. The write has its id already. A plain write
-// is acknowledged all the same: its reply is right.
-func (w *writeOp) overstays() bool {
-	return !w.recounts && (!w.strict || w.group != nil) && w.lostLead() && (w.strict || w.depends()) && !w.isAwaited() && w.c.sinceCreated(time.Now())-w.v.states[w.part].leadChanged.Load() >= int64(leadGrace)
-}
 
 // leadWait is a write that waits for the lead. It holds its key; see queues.
 type leadWait struct {
@@ -48,43 +23,42 @@ type leadWait struct {
 func (w *writeOp) awaitLead() {
 	w.Keep()
 	c, part, left := w.c, w.part, time.Until(w.deadline)
-	l, isPlain := &c.leads, !w.strict && !w.depends()
-	l.mu.Lock()
-	if l.leaving {
-		l.mu.Unlock()
+	if c.view.Load().leaving {
 		w.enter(w.turnedAway())
 		return
 	}
-	if pos := c.leaderFor(w, &l.parts[part]); pos >= 0 {
-		l.mu.Unlock()
+	if w.role == forBranch && w.givesWay() {
+		w.enter(w.end(errRefused))
+		return
+	}
+	if pos := w.leader(); pos >= 0 {
 		w.delegate(pos)
 		return
 	}
-	id, ok := w.register()
+	id, ok := w.park()
 	if !ok {
-		l.mu.Unlock()
-		w.enter(w.end(op.ErrNotReady))
+		w.enter(w.end(op.ErrChanging))
 		return
 	}
-	held := l.parts[part].state == leadHeld
-	if !held {
-		l.parts[part].waiting = append(l.parts[part].waiting, id)
-	}
-	l.mu.Unlock()
 	c.Metrics.LeadWaits.Add(1)
-	if held {
-		c.wake(id, timerRing)
-		return
-	}
-	if isPlain {
-		c.timers.set(id, timerRing, fallbackAfter) // a replica may be in trouble by then
-	}
+	c.timers.set(id, timerRing, fallbackAfter) // a replica may be in trouble by then
 	c.timers.set(id, timerDeadline, left)
-	c.o.Lead(part)
+	if !c.o.Replica.IsFrozen() {
+		c.Step(owner.Event{Kind: owner.Wanted, Partition: part, Waiter: id})
+	}
 }
 
-// register lets the write be found while it waits. The goroutine that takes its id goes on with it.
-func (w *writeOp) register() (id uint64, ok bool) {
+// givesWay reports whether the transaction of a probe has to run again, because the lead is refused. That ends
+// its grants, for which the transaction that keeps this lead may be waiting. A first replica waits twice, so
+// that only one of the two gives way.
+func (w *writeOp) givesWay() bool {
+	w.leadWaits++
+	hasWaited := w.leadWaits > 2 || w.leadWaits > 1 && w.v.local[w.part] > 0
+	return hasWaited && w.c.own.IsRefused(w.part)
+}
+
+// park lets the write be found while it waits. The goroutine that takes its id goes on with it.
+func (w *writeOp) park() (id uint64, ok bool) {
 	a := &leadWait{c: w.c, w: w}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,7 +77,7 @@ func (a *leadWait) wake(id uint64, why timer) {
 	case why == timerDeadline && w.state == writeElecting:
 		w.enter(w.end(op.ErrNoQuorum))
 	case why == timerDeadline:
-		w.enter(w.end(op.ErrNotReady)) // nothing was done
+		w.enter(w.end(op.ErrChanging)) // nothing was done
 	case a.c.view.Load().changed(w.part, w.v):
 		w.enter(w.moved())
 	default:
@@ -130,42 +104,50 @@ func (a *leadWait) receive(uint64, ring.NodeID, *wire.Message) {}
 // lost implements waiter.
 func (a *leadWait) lost(uint64, ring.NodeID) {}
 
-// leaderFor returns the position of the node that is to run a write because it has the lead, -1 if this
-// node had better get the lead. The first replica of a partition takes the lead back. Other replicas
-// take it only from a node that cannot be reached: each node judges for itself which nodes answer
-// promptly, and the lead would go to and fro. A write is not sent back to the node that it came from:
-// both hold its key, and would wait for each other. A transaction needs the lead here.
-// The caller holds the leads' mu.
-func (c *Coordinator) leaderFor(w *writeOp, l *lead) (pos int) {
-	v, now := w.v, c.view.Load()
-	if l.state != leadNone || l.holder == 0 || w.levels.W.IsLocal() && v.placements[w.part].ndcs > 1 {
-		return -1
+// leader returns the position of the node that is to run the write because it has the lead, -1 if this
+// node had better get the lead. A write is not sent back to the node that it came from: both hold its key,
+// and would wait for each other. A probe needs the lead where its branch is.
+func (w *writeOp) leader() (pos int) {
+	pos = w.c.holderOf(w.v, w.part, w.levels.W)
+	switch {
+	case pos < 0, w.refused>>uint(pos)&1 != 0, w.role == forBranch:
+	case w.isForwarded() && w.v.idAt(w.part, pos) == w.origin:
+	default:
+		return pos
 	}
-	if w.owner != nil || w.isForwarded() && l.holder == w.origin {
-		return -1
-	}
-	pos = v.replicaPosition(w.part, l.holder)
-	if pos < 0 || pos >= v.placements[w.part].n || w.refused>>uint(pos)&1 != 0 {
-		return -1
-	}
-	if now.local[w.part] == 0 && now.epoch >= l.epoch || v.peerAt(w.part, pos).reachNow() < Slow || c.o.Silent(l.holder) >= silentAfter {
+	return -1
+}
+
+// holderOf returns the position of another replica that has the lead and can run writes at a level, or -1.
+func (c *Coordinator) holderOf(v *view, p ring.Partition, l op.Level) (pos int) {
+	pos = v.replicaPosition(p, c.own.Holder(p))
+	if pos < 0 || pos >= v.placements[p].n || !c.canRun(v, p, pos, l) {
 		return -1
 	}
 	return pos
 }
 
+// canRun reports whether another replica would run a write at a level soon, although it is not the soft primary.
+func (c *Coordinator) canRun(v *view, p ring.Partition, pos int, l op.Level) bool {
+	if l.IsLocal() && v.placements[p].ndcs > 1 {
+		return false
+	}
+	at := v.peerAt(p, pos)
+	return at.reachNow() >= Slow && !at.leaving.Load() && c.o.Silent(at.id) < silentAfter
+}
+
 // delegate has the node that leads the partition run the write. The write goes on to hold its key here,
 // so that later writes stay behind it.
 func (w *writeOp) delegate(pos int) {
-	if w.query != nil {
-		w.enter(w.end(op.ErrNotReady)) // the client's node asks the next replica
+	if w.role == forQuery {
+		w.enter(w.end(op.ErrChanging)) // the client's node asks the next replica
 		return
 	}
 	r := &Request{Op: w.op, DB: w.key.DB, Proto: w.proto, Levels: w.levels, Owner: &delegated{w, 1 << uint(pos)}}
 	way := w.routeBy(w.v)
 	way.once = true
 	if !w.c.forward(r, w.key.Name, w.args, way, pos) {
-		r.Err = op.ErrNotReady
+		r.Err = op.ErrChanging
 		r.Owner.Complete(r)
 	}
 }
@@ -186,10 +168,10 @@ func (d *delegated) Complete(r *Request) {
 		w.refused |= d.node
 		w.enter(writeLeading)
 		return
-	case errors.Is(r.Err, op.ErrNotReady):
+	case errors.Is(r.Err, op.ErrChanging):
 		w.refused |= d.node
 		left := time.Until(w.deadline)
-		if id, ok := w.register(); ok {
+		if id, ok := w.park(); ok {
 			w.c.timers.set(id, timerDeadline, left)
 			w.c.timers.set(id, timerRing, ringWait)
 			return
@@ -204,7 +186,7 @@ func (d *delegated) Complete(r *Request) {
 // know.
 func (w *writeOp) turnedAway() writeState {
 	if w.req != nil {
-		return w.end(op.ErrNotReady)
+		return w.end(op.ErrChanging)
 	}
 	return w.end(errMoved)
 }

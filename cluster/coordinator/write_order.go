@@ -85,7 +85,8 @@ func (t *track) follow(path uint64) bool {
 // its client. Those would see the path before the write is sent.
 func (c *Coordinator) path(way *route, member int) uint64 {
 	v := way.v
-	if way.anew || way.large || way.refused != 0 || member >= v.placements[way.part].n {
+	isFirstTry := !way.anew && way.refused == 0
+	if !isFirstTry || way.large || member >= v.placements[way.part].n {
 		return noPath
 	}
 	i := v.memberAt(way.part, member)
@@ -134,7 +135,7 @@ func (c *Coordinator) reroute(r *Request, key []byte, args [][]byte, way route, 
 	defer f.mu.Unlock()
 	id, ok := c.pending.addBegun(f, sizeOf(key, args))
 	if !ok {
-		c.refuse(r, op.ErrNotReady)
+		c.refuse(r, op.ErrChanging)
 		return
 	}
 	f.id, f.req, f.way, f.state = id, r, way, forwardDelayed

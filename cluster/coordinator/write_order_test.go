@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -163,7 +164,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 					p.adoptRing(p.rings[next], some)
 					next++
 				case n == 21:
-					some.view.Load().unsettle(p.part)
+					some.note(owner.Stale, p.part)
 				case n == 22 && seed%2 == 0:
 					full.store.failWrites(op.ErrFull)
 				case n <= 24:

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 
@@ -52,14 +52,13 @@ type queueStripe struct {
 
 // keyQueue is the queue of a key. Keys with the same token share one.
 type keyQueue struct {
-	held       bool         // a write holds the key
-	running    bool         // a call of release runs the waiting writes
-	waiting    []queued     // in order of arrival
-	beforeRead int          // how many of waiting came before the holder began to read a quorum
-	covered    int          // how many of waiting need no read of their own
-	levels     op.Levels    // of the write that has read the quorum
-	leadCount  uint32       // when the quorum was read
-	tenure     *term.Tenure // of that write, if it is strict
+	held       bool        // a write holds the key
+	running    bool        // a call of release runs the waiting writes
+	waiting    []queued    // in order of arrival
+	beforeRead int         // how many of waiting came before the holder began to read a quorum
+	covered    int         // how many of waiting need no read of their own
+	levels     op.Levels   // of the write that has read the quorum
+	grant      owner.Grant // under which it has read
 	agreed     *version.Object
 }
 
@@ -109,7 +108,7 @@ func (q *queues) uncount(w *writeOp) {
 
 // hold makes later writes of the key wait until w releases it. The caller holds the key's lock.
 func (q *queues) hold(w *writeOp) {
-	if w.holds || w.owner != nil {
+	if w.holds || w.role == forBranch {
 		return
 	}
 	st := q.stripe(w.key.Token)
@@ -149,9 +148,9 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.IsLocal() && w.readsLikeWrite() {
-		k.covered, k.levels, k.leadCount, k.agreed = k.beforeRead, op.Levels{R: w.leastRead(), W: w.levels.W}, w.leadCount, agreed.Clone()
-		if k.tenure = nil; w.strict {
-			k.tenure = w.tenure
+		k.covered, k.levels, k.grant, k.agreed = k.beforeRead, op.Levels{R: w.leastRead(), W: w.levels.W}, w.grant.Copy(), agreed.Clone()
+		if !w.strict {
+			k.grant.Tenure = nil
 		}
 	}
 }
@@ -191,8 +190,9 @@ func (c *Coordinator) release(t ring.Token) {
 func (k *keyQueue) next() *writeOp {
 	w := k.waiting[0].write
 	k.held, w.holds, w.began = true, true, time.Now()
-	if k.agreed != nil && w.levels.W == k.levels.W && w.leastRead() == k.levels.R && w.readsLikeWrite() {
-		w.agreed, w.leadCount, w.tenure = k.agreed, k.leadCount, k.tenure
+	sameLevels := w.levels.W == k.levels.W && w.leastRead() == k.levels.R
+	if k.agreed != nil && sameLevels && w.readsLikeWrite() {
+		w.agreed, w.grant = k.agreed, k.grant
 		w.read = k.covered > 0
 	}
 	k.pop()

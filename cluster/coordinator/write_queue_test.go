@@ -7,18 +7,17 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/ring"
 )
 
 // queueSets has a SET wait for the lead at a, and submits more SETs of its key. The lead comes with resume.
 func (s *leadScene) queueSets(n int, value func(i int) string) (sets []*clientRequest, resume func()) {
-	ask := s.a.o.Lead
-	s.a.o.Lead = func(ring.Partition) {}
-	s.a.LoseLeads()
+	ask := s.a.o.LeadsDue
+	s.a.o.LeadsDue = func() {}
+	s.a.reconnect(s.c)
 	for i := range 1 + n {
 		sets = append(sets, s.a.submit("set", "k", value(i)))
 	}
-	return sets, func() { ask(s.part) }
+	return sets, ask
 }
 
 // Connections that pipeline have to slow down while their SETs wait for the lead. Otherwise they would

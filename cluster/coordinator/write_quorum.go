@@ -34,7 +34,7 @@ func (w *writeOp) readQuorum() {
 // data centre by its own replicas is met at those, wherever the soft primary is.
 func (w *writeOp) need(v *view) (op.Level, tally) {
 	place := v.placements[w.part]
-	if w.query != nil {
+	if w.role == forQuery {
 		t, _ := newTally(w.levels.R, &place)
 		return w.levels.R, t
 	}
@@ -64,14 +64,15 @@ func (w *writeOp) need(v *view) (op.Level, tally) {
 // holds for collections at a W below a majority, which would otherwise be less available than a quorum.
 // Their elements merge, so a missed write is not lost.
 func (w *writeOp) skipsDownReplicas() bool {
-	return w.levels.W > 0 && !w.levels.W.IsMajority(w.v.placements[w.part].n) && w.levels.Mode == op.Sloppy && !w.strict &&
-		w.op.Elements
+	isMinority := w.levels.W > 0 && !w.levels.W.IsMajority(w.v.placements[w.part].n)
+	isSloppy := w.levels.Mode == op.Sloppy && !w.strict
+	return isMinority && isSloppy && w.op.Elements
 }
 
 // leastRead returns R if the write skips replicas that are down, else All. Writes share a read only if
 // they agree in it.
 func (w *writeOp) leastRead() op.Level {
-	if w.query == nil && w.skipsDownReplicas() {
+	if w.role != forQuery && w.skipsDownReplicas() {
 		return w.levels.R
 	}
 	return op.All
@@ -80,7 +81,7 @@ func (w *writeOp) leastRead() op.Level {
 // readsLikeWrite reports whether the write reads the same replicas as others with its W.
 func (w *writeOp) readsLikeWrite() bool {
 	n := w.v.placements[w.part].n
-	return w.query == nil || w.levels.R == op.Quorum || w.levels.R == readLevel(n, int(w.levels.R))
+	return w.role != forQuery || w.levels.R == op.Quorum || w.levels.R == readLevel(n, int(w.levels.R))
 }
 
 // readLevel returns how many of n replicas a write reads to meet every write that has reached w of them.
@@ -100,7 +101,8 @@ func (w *writeOp) quorumRead(o *version.Object, err error) writeState {
 		w.read = false
 		return writeApplying
 	}
-	if err != nil || w.state == writeConfirming && w.read && w.covers(o) {
+	confirms := w.state == writeConfirming && w.read
+	if err != nil || confirms && w.covers(o) {
 		return w.end(err)
 	}
 	w.seen, w.read, w.shares = o.Clone(), true, w.holds

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -74,7 +75,7 @@ func TestQuorumIsMajorityAfterListChanged(t *testing.T) {
 		list := tc.preferenceList("k")
 		tc.whileIsolated(list[1], func() { tc.storeAtOne(list[1], "k", "1") })
 		v := list[0].view.Load()
-		v.unsettle(v.ring.PartitionOf(ring.TokenOf(0, []byte("k"))))
+		list[0].note(owner.Stale, v.ring.PartitionOf(ring.TokenOf(0, []byte("k"))))
 		next := list[0].submit("incr", "k")
 		if tc.deliverAll(); string(next.Out) != "2" {
 			t.Errorf("INCR replies %q, %v", next.Out, next.Err)

@@ -4,18 +4,19 @@ import (
 	"slices"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/version"
 )
 
-// noteStale notes what a replica holds that the object does not cover. The caller holds mu.
-func (w *writeOp) noteStale(held []byte) {
-	var o version.Object
-	if err := o.Decode(held); err != nil {
-		return
+// mergeAll returns the merge of encoded objects in memory of its own, or nil if it is empty.
+func mergeAll(objects [][]byte) (merged *version.Object) {
+	for _, b := range objects {
+		var o version.Object
+		if o.Decode(b) == nil && !o.Empty() {
+			merged = mergedCopy(merged, &o)
+		}
 	}
-	if !o.Empty() {
-		w.stale = mergedCopy(w.stale, &o)
-	}
+	return merged
 }
 
 // mergedCopy returns the merge of two objects in memory of its own. a may be nil.
@@ -28,15 +29,14 @@ func mergedCopy(a, b *version.Object) *version.Object {
 	return merged.Clone()
 }
 
-// runAgain prepares a second run, on the local copy merged with what stale replicas hold. The caller
-// holds mu.
-func (w *writeOp) runAgain() writeState {
-	w.seen = mergedCopy(w.seen, w.stale)
+// runAgain prepares a second run, on the local copy merged with what stale replicas hold.
+func (w *writeOp) runAgain(unseen *version.Object) writeState {
+	w.seen = mergedCopy(w.seen, unseen)
 	if w.change != nil {
 		w.change.Expired = false
 	}
 	w.c.Metrics.StaleWrites.Add(1)
-	w.v.unsettle(w.part)
+	w.c.note(owner.Stale, w.part)
 	return writeApplying
 }
 
@@ -44,7 +44,7 @@ func (w *writeOp) runAgain() writeState {
 // first run stands. If not, the effect of the first run is taken out of the object, and the operation
 // runs again.
 func (w *writeOp) amend(o *version.Object) (stands bool, err error) {
-	depends := w.depends()
+	depends := w.depends
 	if w.call.Does() == op.Edits || depends && o.Collection.Used { // no edit of a collection is undone: a pop could lose its item
 		w.outcome = runBeaten
 		return true, nil

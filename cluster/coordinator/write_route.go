@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -36,7 +38,8 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 		c.hot.Writes.Sample(n, token, part, r.DB, r.Key)
 	}
 	now := time.Now()
-	if len(v.peers) == 1 && levels.Mode == op.Sloppy && size <= maxKept && c.writeAlone(v, part, token, r, now) {
+	mayBeAlone := len(v.peers) == 1 && levels.Mode == op.Sloppy && size <= maxKept
+	if mayBeAlone && c.writeAlone(v, part, token, r, now) {
 		return
 	}
 	c.route(r, r.Key, r.Args, route{v: v, token: token, part: part, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}, op.ErrNoQuorum)
@@ -95,16 +98,13 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 		// Its connection has just gone, and nothing was sent: the next one is asked.
 		gone |= 1 << uint(primary)
 	}
-	w := c.getWrite()
-	w.v, w.op, w.args, w.proto = v, r.Op, append(w.args[:0], args...), r.Proto
-	w.key.Token, w.key.DB, w.key.Name = way.token, r.DB, key
-	w.levels, w.part, w.began, w.deadline, w.refused = way.levels, part, way.now, way.deadline, way.refused
-	w.kept = r.Lasting && len(args) > 0 && &args[0] == &r.Args[0] // else they are a copy that is used again
-	w.writeSource = writeSource{req: r, originPos: -1}
+	w := c.getWrite(v, replica.Key{Token: way.token, DB: r.DB, Name: key}, r.Op, args, way.levels)
+	w.req, w.proto, w.began, w.deadline, w.refused = r, r.Proto, way.now, way.deadline, way.refused
+	w.kept = r.lends(args)
 	w.tally = t
 	w.assign(usable, unknown)
 	if way.refused != 0 {
-		v.unsettle(part) // other nodes take this one for the second replica
+		c.note(owner.Stale, part) // other nodes take this one for the second replica
 	}
 	w.begin()
 }
@@ -113,10 +113,7 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 // no node can acknowledge.
 func (c *Coordinator) primary(v *view, way *route, usable, prompt, unknown, gone uint64) (member int, bad uint64) {
 	place := &v.placements[way.part]
-	if here := v.local[way.part]; here >= 0 && c.avoided() {
-		prompt &^= 1 << uint(here)
-	}
-	member, bad = first(usable&place.all(), prompt), place.writers()&^usable
+	member, bad = first(usable&place.all(), c.withoutAvoided(v, way.part, prompt)), place.writers()&^usable
 	if bad == 0 || way.levels.Mode != op.Sloppy {
 		return member, bad
 	}
@@ -128,10 +125,19 @@ func (c *Coordinator) primary(v *view, way *route, usable, prompt, unknown, gone
 	return member, bad &^ filled
 }
 
+// withoutAvoided takes this node out of a set of positions while other replicas are preferred to it.
+func (c *Coordinator) withoutAvoided(v *view, p ring.Partition, prompt uint64) uint64 {
+	if here := v.local[p]; here >= 0 && (c.avoided() || v.leaving) {
+		return prompt &^ (1 << uint(here))
+	}
+	return prompt
+}
+
 // mayGoOn reports whether an error says that a soft primary's disk takes no writes. Nothing was written
 // then, so another node may run the write.
 func mayGoOn(err error) bool {
-	return errors.Is(err, op.ErrFull) || errors.Is(err, op.ErrShortage) || errors.Is(err, op.ErrReadOnly) || errors.Is(err, op.ErrSlow)
+	lacksRoom := errors.Is(err, op.ErrFull) || errors.Is(err, op.ErrShortage)
+	return lacksRoom || errors.Is(err, op.ErrReadOnly) || errors.Is(err, op.ErrSlow)
 }
 
 // refusesFor is how long after a refusal this node's disk is expected to refuse the next writes.

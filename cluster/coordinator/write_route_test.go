@@ -46,25 +46,32 @@ func TestWriteGoesToNextReplicaWhenDiskIsFull(t *testing.T) {
 
 func TestWriteEndsAtFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, c := range map[string]struct {
-			levels op.Levels
-			value  string
-		}{
-			"the level needs every replica": {op.Levels{W: op.All}, "v"},
-			"the command is large":          {op.Levels{}, strings.Repeat("v", maxKept)},
-		} {
-			tc := newTestCluster(t, 3)
-			list := tc.preferenceList("k")
-			list[0].store.failWrites(op.ErrFull)
-			w := list[2].submitAt(c.levels, "set", "k", c.value)
-			tc.deliver(list[2], list[0], wire.Write)
-			tc.deliver(list[0], list[2], wire.WriteReply)
-			if !w.finished() || !errors.Is(w.Err, op.ErrFull) {
-				t.Errorf("%s: finished %v, %v", name, w.finished(), w.Err)
-			}
-			if e, ok := tc.take(nil, nil, 0); ok {
-				t.Errorf("%s: a %v goes to %v", name, e.kind, e.to)
-			}
+		tc := newTestCluster(t, 3)
+		list := tc.preferenceList("k")
+		list[0].store.failWrites(op.ErrFull)
+		w := list[2].submitAt(op.Levels{W: op.All}, "set", "k", "v")
+		tc.deliver(list[2], list[0], wire.Write)
+		tc.deliver(list[0], list[2], wire.WriteReply)
+		if !w.finished() || !errors.Is(w.Err, op.ErrFull) {
+			t.Errorf("the level needs every replica: finished %v, %v", w.finished(), w.Err)
+		}
+		if e, ok := tc.take(nil, nil, 0); ok {
+			t.Errorf("a %v goes to %v", e.kind, e.to)
+		}
+	})
+}
+
+// A write of any size goes to the next replica if the soft primary is about to stop.
+func TestLargeWriteIsRoutedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 3)
+		list := tc.preferenceList("k")
+		if err := list[0].StopLeading(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w := list[2].submit("set", "k", strings.Repeat("v", 2*maxKept))
+		if tc.deliverUntil(w); w.Err != nil {
+			t.Error(w.Err)
 		}
 	})
 }

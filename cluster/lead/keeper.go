@@ -1,22 +1,11 @@
-// Package lead gets the leads of partitions that a node's operations wait for, and gives up those
-// that other nodes ask for.
+// Package lead carries the requests for the leads of partitions, and their answers. It decides nothing:
+// package owner says whom to ask and what to answer.
 //
-// One replica of a partition has its lead at a time, and only that replica runs operations that
-// depend on the value. While all replicas answer, it also runs the other writes. Package coordinator
-// has the state of each lead and the reasons for leads. This package has the messages.
+// Keeper.Run passes the event owner.Timer whenever it is due, and sends the requests that result. Each
+// answer becomes the event owner.Answered, after the unfinished writes in it are merged.
 //
-// # The life of a request
-//
-// The coordinator calls Keeper.Want when an operation needs a lead. The keeper asks all other
-// replicas of the partition, together for all partitions that are wanted by then. Each replica
-// answers once its own operations are stored. With all answers the keeper tells the coordinator
-// (TakeLead), which runs what has waited.
-//
-// # Nodes that do not answer
-//
-// A node that is known to be away is not asked. A node that shows no sign of life for silence is
-// not waited for: its clients' requests go to other nodes by then. So a node that finds that it did
-// not run for notRun gives up all its leads (Keeper.Watch).
+// A node that is known to be away is not asked. A node that shows no sign of life for owner.Silence is not
+// waited for: its clients' requests go to other nodes by then. Both count as having used the lead.
 //
 // All methods may be called concurrently.
 package lead
@@ -31,32 +20,20 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"
 )
 
 const (
-	// maxRequests bounds the requests for leads that a node has under way. What is wanted meanwhile
-	// goes into the next request.
-	maxRequests = 16
+	// maxRounds bounds the rounds of requests that a node has under way. What is wanted meanwhile goes into
+	// the next one.
+	maxRounds = 16
 	// within bounds one request.
 	within = 5 * time.Second
 	// again is the time after which a request that failed is sent again.
 	again = 10 * time.Millisecond
-	// contestWait is how long a request waits for leads that the asked node is getting itself. That node's
-	// own request may wait for other leads of this one, so both could wait for ever.
-	contestWait = 50 * time.Millisecond
-	// silence is how long a node may show no sign of life before others stop waiting for it.
-	silence = 500 * time.Millisecond
-	// beat is how often a node checks that it runs.
-	beat = 50 * time.Millisecond
-	// beatAlone applies to the only member of a ring, whose leads no other node can take.
-	beatAlone = silence / 2
-	// notRun is the pause after which a node gives up its leads. It is shorter than silence, after
-	// which other nodes take them.
-	notRun = silence * 4 / 5
 )
 
 // Options configure a Keeper. All fields are required.
@@ -77,216 +54,87 @@ type Options struct {
 // Keeper gets and gives up leads.
 type Keeper struct {
 	o    Options
-	wake chan struct{} // holds a token when a partition is wanted
+	wake chan struct{} // holds a token when requests may be due
 
 	mu sync.Mutex
-	// wanted are the partitions whose leads this node needs; true once the others are being asked.
-	// Guarded by mu.
-	wanted map[ring.Partition]bool
 	// asked is when other nodes last asked this node before it was connected to them. Guarded by mu.
 	asked map[ring.NodeID]time.Time
 }
 
-// New returns a keeper and registers its handler.
+// New returns a keeper and registers its handlers.
 func New(o Options) *Keeper {
-	k := &Keeper{o: o, wake: make(chan struct{}, 1), wanted: make(map[ring.Partition]bool), asked: make(map[ring.NodeID]time.Time)}
+	k := &Keeper{o: o, wake: make(chan struct{}, 1), asked: make(map[ring.NodeID]time.Time)}
 	o.Calls.Handle(call.Lead, k.serve)
+	o.Calls.Handle(call.Yield, k.serveYield)
 	return k
 }
 
-// Want has the keeper get the lead of a partition; see coordinator.Options.Lead.
-func (k *Keeper) Want(p ring.Partition) {
-	k.mu.Lock()
-	_, known := k.wanted[p]
-	if !known {
-		k.wanted[p] = false
-	}
-	k.mu.Unlock()
-	if !known {
-		k.notify()
-	}
-}
-
-func (k *Keeper) notify() {
+// Due says that requests may be due; see coordinator.Options.LeadsDue.
+func (k *Keeper) Due() {
 	select {
 	case k.wake <- struct{}{}:
 	default:
 	}
 }
 
-// take returns the partitions that are wanted and not being asked for. It adds those whose leads
-// the node will want next, because a node mostly loses all its leads together.
-func (k *Keeper) take(next []ring.Partition) (ps []ring.Partition) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, p := range next {
-		if _, known := k.wanted[p]; !known {
-			k.wanted[p] = false
-		}
-	}
-	for p, asking := range k.wanted {
-		if !asking {
-			k.wanted[p] = true
-			ps = append(ps, p)
-		}
-	}
-	slices.Sort(ps)
-	return ps
-}
-
-// retry has partitions asked for again.
-func (k *Keeper) retry(ps []ring.Partition) {
-	k.mu.Lock()
-	for _, p := range ps {
-		k.wanted[p] = false
-	}
-	k.mu.Unlock()
-	k.notify()
-}
-
-// done forgets a partition. An operation that needs its lead later asks again.
-func (k *Keeper) done(p ring.Partition) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.wanted, p)
-}
-
-// Watch gives up the node's leads when the node did not run for a while. It returns when the node
-// ends.
-func (k *Keeper) Watch() {
-	ticks := time.NewTimer(beat)
-	defer ticks.Stop()
-	for last := time.Now(); ; {
-		wait := beat
-		if r := k.o.Ring(); r != nil && len(r.Members) == 1 {
-			wait = beatAlone
-		}
-		ticks.Reset(k.o.Work.UntilTick(wait))
-		select {
-		case <-k.o.Work.Done():
-			return
-		case <-ticks.C:
-		}
-		now := time.Now()
-		if now.Sub(last)-(wait-beat) >= notRun {
-			k.o.Requests.LoseLeads()
-		}
-		last = now
-	}
-}
-
-// Run gets the leads that operations wait for. It returns when the node ends.
+// Run sends the requests that are due. It returns when the node ends.
 func (k *Keeper) Run() {
-	slots := make(chan struct{}, maxRequests)
+	slots := make(chan struct{}, maxRounds)
+	var due <-chan time.Time
 	for {
 		select {
 		case <-k.o.Work.Done():
 			return
 		case <-k.wake:
+		case <-due:
+		}
+		stamp, err := k.o.Clock.Now()
+		if err != nil {
+			due = time.After(again)
+			continue
 		}
 		select {
 		case <-k.o.Work.Done():
 			return
 		case slots <- struct{}{}:
 		}
-		ps := k.take(k.o.Requests.MissingLeads(nil))
+		a := k.o.Requests.Step(owner.Event{Kind: owner.Timer, Stamp: stamp})
+		if due = nil; !a.Due.IsZero() {
+			due = time.After(time.Until(a.Due))
+		}
 		k.o.Work.Go(func() {
-			defer func() { <-slots }()
-			if failed := k.ask(ps); len(failed) > 0 {
-				time.AfterFunc(again, func() { k.retry(failed) })
+			var wg sync.WaitGroup
+			for _, ask := range a.Asks {
+				wg.Go(func() {
+					k.o.Requests.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: k.askNode(ask.Node, &ask.Request)})
+				})
 			}
+			wg.Wait()
+			<-slots
 		})
 	}
-}
-
-// ask asks the other replicas of partitions for their leads once. It returns the partitions whose
-// leads it did not get.
-func (k *Keeper) ask(ps []ring.Partition) (failed []ring.Partition) {
-	stamp, err := k.o.Clock.Now()
-	if err != nil {
-		return ps
-	}
-	r := k.o.Ring()
-	rounds, others := make([]uint32, len(ps)), make([]answer, len(ps))
-	asks := make(map[ring.NodeID][]int) // indexes of ps
-	ps = slices.DeleteFunc(ps, func(p ring.Partition) bool {
-		if transfer.Concerns(r, p, k.o.Self) {
-			return false
-		}
-		k.done(p)
-		k.o.Requests.CancelLead(p)
-		return true
-	})
-	for i, p := range ps {
-		rounds[i] = k.o.Requests.BeginLead(p, stamp)
-		for _, id := range k.othersOf(r, p) {
-			asks[id] = append(asks[id], i)
-		}
-	}
-	var mu sync.Mutex // guards others
-	var wg sync.WaitGroup
-	for id, list := range asks {
-		wg.Go(func() {
-			of := make([]ring.Partition, len(list))
-			for j, i := range list {
-				of[j] = ps[i]
-			}
-			answers := k.askNode(id, request{stamp, coordinator.EpochOf(r), of})
-			mu.Lock()
-			defer mu.Unlock()
-			for j, i := range list {
-				others[i] = max(others[i], answers[j])
-			}
-		})
-	}
-	wg.Wait()
-	now := k.o.Ring()
-	for i, p := range ps {
-		if others[i] == elsewhere || now != r && !slices.Equal(k.othersOf(now, p), k.othersOf(r, p)) {
-			failed = append(failed, p)
-			k.o.Requests.MissedLead(p)
-			continue
-		}
-		k.done(p)
-		if !k.o.Requests.TakeLead(p, rounds[i], others[i] == ran) {
-			k.Want(p)
-		}
-	}
-	return failed
-}
-
-// othersOf returns the nodes that may have the lead of a partition, without this one.
-func (k *Keeper) othersOf(r *ring.Ring, p ring.Partition) (ids []ring.NodeID) {
-	former := k.o.Requests.FormerReplicas(p)
-	for i := range r.Members {
-		m := &r.Members[i]
-		if m.ID != k.o.Self && m.State != ring.Removed && (transfer.Concerns(r, p, m.ID) || slices.Contains(former, m.ID)) {
-			ids = append(ids, m.ID)
-		}
-	}
-	return ids
 }
 
 // askNode asks one node until it has answered or need not be waited for. Of a node that does not
 // answer it assumes that operations have run there, because the node may go on for a moment.
-func (k *Keeper) askNode(id ring.NodeID, q request) []answer {
-	silent := slices.Repeat([]answer{ran}, len(q.of))
+func (k *Keeper) askNode(id ring.NodeID, q *owner.Request) []owner.Answer {
+	silent := slices.Repeat([]owner.Answer{owner.Used}, len(q.Partitions))
 	for repeated := false; k.awaitConnection(id); repeated = true {
-		answers := make(chan []answer, 1)
+		answers := make(chan []owner.Answer, 1)
 		k.o.Work.Go(func() { answers <- k.askOnce(id, q) })
 		for began := time.Now(); ; {
 			select {
 			case a := <-answers:
 				if a != nil && repeated { // an earlier answer, which was lost, may have said that operations ran
 					for i := range a {
-						a[i] = max(a[i], ran)
+						a[i] = max(a[i], owner.Used)
 					}
 				}
 				if a != nil {
 					return a
 				}
-			case <-time.After(silence / 8):
-				if now := time.Now(); now.Sub(began) < silence || k.o.Silent(id) < silence {
+			case <-time.After(owner.Silence / 8):
+				if now := time.Now(); now.Sub(began) < owner.Silence || k.o.Silent(id) < owner.Silence {
 					continue
 				}
 				return silent // when the node runs again, it finds the request and gives up the lead
@@ -303,33 +151,33 @@ func (k *Keeper) askNode(id ring.NodeID, q request) []answer {
 }
 
 // askOnce sends one request. It returns nil when the node has to be asked again.
-func (k *Keeper) askOnce(id ring.NodeID, q request) []answer {
+func (k *Keeper) askOnce(id ring.NodeID, q *owner.Request) []owner.Answer {
 	ctx, cancel := context.WithTimeout(k.o.Work.Context(), within)
 	defer cancel()
-	b, err := k.o.Calls.Ask(ctx, id, call.Lead, q.append(nil))
-	if err != nil || len(b) < 8+len(q.of) {
+	b, err := k.o.Calls.Ask(ctx, id, call.Lead, appendRequest(nil, q))
+	if err != nil || len(b) < 8+len(q.Partitions) {
 		return nil
 	}
-	if err := k.mergeBegun(ctx, b[8+len(q.of):]); err != nil {
+	if err := k.mergeUnfinished(ctx, b[8+len(q.Partitions):]); err != nil {
 		return nil
 	}
-	if epoch := ring.Epoch(binary.BigEndian.Uint64(b)); epoch > q.epoch {
+	if epoch := ring.Epoch(binary.BigEndian.Uint64(b)); epoch > q.Epoch {
 		k.o.NewerRing(id, epoch)
 	}
-	return b[8 : 8+len(q.of)]
+	return b[8 : 8+len(q.Partitions)]
 }
 
-// mergeBegun merges what operations of another node have stored and not finished.
-func (k *Keeper) mergeBegun(ctx context.Context, b []byte) error {
+// mergeUnfinished merges what operations of another node have stored and not finished.
+func (k *Keeper) mergeUnfinished(ctx context.Context, b []byte) error {
 	merged, count := make(chan error, len(b)), 0
 	for len(b) > 0 {
-		var o begun
+		var o coordinator.UnfinishedWrite
 		var err error
-		if o, b, err = decodeBegun(b); err != nil {
+		if o, b, err = decodeUnfinished(b); err != nil {
 			return err
 		}
-		key := replica.Key{Token: ring.TokenOf(o.db, o.key), DB: o.db, Name: o.key}
-		k.o.Requests.Merge(key, o.object, func(err error) { merged <- err })
+		key := replica.Key{Token: ring.TokenOf(o.DB, o.Key), DB: o.DB, Name: o.Key}
+		k.o.Requests.Merge(key, o.Object, func(err error) { merged <- err })
 		count++
 	}
 	k.o.EndTurn()
@@ -362,7 +210,7 @@ func (k *Keeper) awaitConnection(id ring.NodeID) bool {
 }
 
 // serve gives up leads that another node asks for.
-func (k *Keeper) serve(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+func (k *Keeper) serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	q, err := decodeRequest(body)
 	if err != nil {
 		return nil, err
@@ -378,35 +226,13 @@ func (k *Keeper) serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 		return nil, call.ErrNoRing
 	}
 	epoch := coordinator.EpochOf(r)
-	if q.epoch > epoch {
-		k.o.NewerRing(from, q.epoch)
+	if q.Epoch > epoch {
+		k.o.NewerRing(from, q.Epoch)
 	}
-	out := make([]byte, 8+len(q.of))
-	binary.BigEndian.PutUint64(out, uint64(epoch))
-	var at []int // indexes of q.of
-	var give []ring.Partition
-	other, until := coordinator.LeadRequest{From: from, Stamp: q.stamp, Epoch: q.epoch}, time.Now().Add(contestWait)
-	for i, p := range q.of {
-		for k.o.Requests.Contests(p, other) && time.Now().Before(until) {
-			time.Sleep(time.Millisecond)
-		}
-		if k.o.Requests.ChangedSince(p, q.epoch) || k.o.Requests.Contests(p, other) {
-			out[8+i] = elsewhere
-			continue
-		}
-		at, give = append(at, i), append(give, p)
+	answers, unfinished, err := k.o.Requests.GiveLead(from, q)
+	out := append(binary.BigEndian.AppendUint64(nil, uint64(epoch)), answers...)
+	for _, w := range unfinished {
+		out = appendUnfinished(out, w)
 	}
-	hadRun, unfinished, err := k.o.Requests.GiveLead(ctx, other, give)
-	if err != nil {
-		return nil, err
-	}
-	for i, yes := range hadRun {
-		if yes {
-			out[8+at[i]] = ran
-		}
-	}
-	for _, b := range unfinished {
-		out = appendBegun(out, b)
-	}
-	return out, nil
+	return out, err
 }

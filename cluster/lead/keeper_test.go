@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -51,7 +52,7 @@ func TestRequestsThatCross(t *testing.T) {
 		keepers, current, nothing := make(map[ring.NodeID]*Keeper), func() *ring.Ring { return r }, func() {}
 		for _, m := range members {
 			clock, group, local := hlc.New(hlc.Options{}), work.NewGroup(nothing), replica.New(nil, replica.Options{Workers: 1})
-			requests := coordinator.New(coordinator.Options{Self: m.ID, Clock: clock, Replica: local, Lead: func(ring.Partition) {}})
+			requests := coordinator.New(coordinator.Options{Self: m.ID, Clock: clock, Replica: local, LeadsDue: func() { keepers[m.ID].Due() }})
 			requests.SetRing(r, true)
 			calls := call.New(call.Options{Self: m.ID, Clock: clock, Ring: current, Name: ring.NodeID.String, EndTurn: nothing, Work: group})
 			calls.SetTransport(link{self: m.ID, keepers: keepers})
@@ -63,17 +64,17 @@ func TestRequestsThatCross(t *testing.T) {
 		}
 		for _, k := range keepers {
 			for p := range ring.Partition(4) {
-				k.Want(p)
+				k.o.Requests.Step(owner.Event{Kind: owner.Wanted, Partition: p})
 			}
 			k.o.Work.Go(k.Run)
 		}
-		time.Sleep(silence)
+		time.Sleep(owner.Silence)
 		for id, k := range keepers {
-			k.mu.Lock()
-			if len(k.wanted) > 0 {
-				t.Errorf("node %v still waits for %v", id, k.wanted)
+			for p := range ring.Partition(4) {
+				if _, held := k.o.Requests.Owner().Lead(p); held != (r.Replicas(p)[0] == id) {
+					t.Errorf("node %v has the lead of partition %d: %v", id, p, held)
+				}
 			}
-			k.mu.Unlock()
 		}
 	})
 }

@@ -4,13 +4,14 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/tests/pinned"
 )
 
 func TestPinnedMessages(t *testing.T) {
 	p := pinned.Open(t)
-	p.Check("request", request{stamp: 1, epoch: 2, of: []ring.Partition{3, 4}}.append(nil))
-	p.Check("answers", []byte{ran, elsewhere})
-	p.Check("unfinished write", appendBegun(nil, coordinator.UnfinishedWrite{DB: 1, Key: []byte("key"), Object: []byte("object")}))
+	p.Check("request", appendRequest(nil, &owner.Request{Stamp: 1, Epoch: 2, Partitions: []ring.Partition{3, 4}}))
+	p.Check("answers", []byte{owner.Used, owner.Later})
+	p.Check("unfinished write", appendUnfinished(nil, coordinator.UnfinishedWrite{DB: 1, Key: []byte("key"), Object: []byte("object")}))
 }

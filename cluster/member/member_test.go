@@ -40,7 +40,10 @@ func (*lone) Proven()                                 {}
 func (*lone) ReachOf(ring.NodeID) coordinator.Reach   { return coordinator.Unknown }
 func (*lone) SetReach(ring.NodeID, coordinator.Reach) {}
 func (*lone) SetStarting(bool)                        {}
-func (*lone) Heartbeat(time.Time)                     {}
+func (*lone) Heartbeat()                              {}
+func (*lone) Pauses() uint64                          { return 0 }
+func (*lone) SetBehind(bool)                          {}
+func (*lone) HasGaps() bool                           { return false }
 
 func must(t *testing.T, err error) {
 	t.Helper()

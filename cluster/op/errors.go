@@ -34,6 +34,8 @@ var (
 	ErrCorrupt = errors.New("the stored record is damaged")
 	// ErrNotReady: the node is not a member of a ring, or not yet.
 	ErrNotReady = errors.New("the node is not part of a ring yet")
+	// ErrChanging: no replica was ready to run the write in time, because the lead or the ring was changing.
+	ErrChanging = errors.New("the key is moving to another node")
 	// ErrTooManySiblings: clients have made too many concurrent values of the key.
 	ErrTooManySiblings = errors.New("the key has too many siblings")
 )

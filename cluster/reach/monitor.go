@@ -23,6 +23,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
@@ -37,10 +38,10 @@ const (
 	// connections. To take a living node for away costs data then, because all connections are
 	// missing together. A dial ends sooner.
 	startUnknown = 5 * time.Second
-	// interval is the time between checks of both, and of coordinator.PauseAfter.
+	// interval is the time between checks of both, and of owner.PauseAfter.
 	interval = 50 * time.Millisecond
 	// intervalAlone applies to the only member of a ring, for which both checks decide nothing.
-	intervalAlone = coordinator.PauseAfter / 2
+	intervalAlone = owner.PauseAfter / 2
 )
 
 // Requests is what has to know how nodes can be used; see coordinator.Coordinator.
@@ -48,7 +49,10 @@ type Requests interface {
 	ReachOf(id ring.NodeID) coordinator.Reach
 	SetReach(id ring.NodeID, r coordinator.Reach)
 	SetStarting(yes bool)
-	Heartbeat(now time.Time)
+	SetBehind(yes bool)
+	HasGaps() bool
+	Heartbeat()
+	Pauses() uint64
 }
 
 // Options configure a Monitor. All fields are required but Stopped.
@@ -66,6 +70,8 @@ type Options struct {
 	// OwesHints reports whether this node keeps hints for another one, which then knows less than
 	// other replicas.
 	OwesHints func(ring.NodeID) bool
+	// TellOwed brings a body to ServeOwed of another node, if it can. It does not block.
+	TellOwed func(id ring.NodeID, body []byte)
 	// Returned is called when a node need not be avoided any more, Alive when its state becomes
 	// alive.
 	Returned, Alive func(ring.NodeID)
@@ -90,15 +96,17 @@ type Monitor struct {
 	requests Requests
 
 	// mu makes it one step to find out how a node can be used and to tell the coordinator.
-	mu    sync.Mutex
-	peers map[ring.NodeID]peer // guarded by mu
-	blind time.Time            // guarded by mu: when this node last knew nothing of the others
-	ran   time.Time            // guarded by mu: when this process last ran
+	mu     sync.Mutex
+	peers  map[ring.NodeID]peer  // guarded by mu
+	blind  time.Time             // guarded by mu: when this node last knew nothing of the others
+	pauses uint64                // guarded by mu: of this process, when it last looked
+	told   debts                 // guarded by mu
+	heard  map[ring.NodeID]debts // guarded by mu
 }
 
 // New returns a monitor that knows nothing.
 func New(o Options) *Monitor {
-	return &Monitor{o: o, peers: make(map[ring.NodeID]peer), blind: o.Began}
+	return &Monitor{o: o, peers: make(map[ring.NodeID]peer), heard: make(map[ring.NodeID]debts), blind: o.Began}
 }
 
 // SetRequests sets what hears how nodes can be used. It comes before the first event.
@@ -140,6 +148,7 @@ func (m *Monitor) Connected(id ring.NodeID) (connection uint64) {
 	m.peers[id] = p
 	m.mu.Unlock()
 	m.Update(id)
+	m.greet(id)
 	return p.connection
 }
 
@@ -217,15 +226,14 @@ func (m *Monitor) forget(now time.Time, all bool) {
 
 // noticePause forgets what is known of other nodes when this process did not run for a while.
 func (m *Monitor) noticePause(now time.Time) {
+	pauses := m.requests.Pauses()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	// The monotonic clock stands still while the machine sleeps.
-	late := max(now.Sub(m.ran), now.Round(0).Sub(m.ran.Round(0)))
-	if !m.ran.IsZero() && late > coordinator.PauseAfter {
-		m.o.Logger.Warn().Dur("late_ms", late).Msg("the process did not run for a while: it finds out again which nodes are alive")
+	if pauses > m.pauses {
+		m.pauses = pauses
+		m.o.Logger.Warn().Msg("the process did not run for a while: it finds out again which nodes are alive")
 		m.forget(now, true)
 	}
-	m.ran = now
 }
 
 // Run notices pauses of this process, and ends the time for which nodes may be Unknown. It returns
@@ -248,10 +256,11 @@ func (m *Monitor) Run() {
 			continue
 		}
 		now := time.Now()
-		m.requests.Heartbeat(now)
+		m.requests.Heartbeat()
 		m.noticePause(now)
 		m.endStarting(now)
 		if r := m.o.Ring(); r != nil {
+			m.shareDebts(r, now)
 			for i := range r.Members {
 				if id := r.Members[i].ID; id != m.o.Self {
 					m.endUnknown(id, now)
@@ -307,7 +316,7 @@ func (m *Monitor) update(id ring.NodeID) (returned bool) {
 		switch state := m.o.Tracker.State(id); {
 		case state == membership.Strained:
 			reach = coordinator.Slow
-		case state != membership.Alive, m.o.OwesHints(id):
+		case state != membership.Alive, m.o.OwesHints(id), m.isOwed(id):
 			reach = coordinator.Suspect
 		}
 	case m.peers[id].away:

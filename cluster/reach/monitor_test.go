@@ -13,16 +13,21 @@ import (
 
 // told is what the coordinator was told, and which nodes are connected.
 type told struct {
-	reach map[ring.NodeID]coordinator.Reach
-	up    map[ring.NodeID]bool
-	owes  bool
-	back  int // how often Returned was called
+	reach        map[ring.NodeID]coordinator.Reach
+	up           map[ring.NodeID]bool
+	owes         bool
+	behind, gaps bool
+	pauses       uint64
+	back         int // how often Returned was called
 }
 
 func (t *told) ReachOf(id ring.NodeID) coordinator.Reach     { return t.reach[id] }
 func (t *told) SetReach(id ring.NodeID, r coordinator.Reach) { t.reach[id] = r }
 func (t *told) SetStarting(bool)                             {}
-func (t *told) Heartbeat(time.Time)                          {}
+func (t *told) SetBehind(yes bool)                           { t.behind = yes }
+func (t *told) HasGaps() bool                                { return t.gaps }
+func (t *told) Heartbeat()                                   {}
+func (t *told) Pauses() uint64                               { return t.pauses }
 
 func newMonitor(began time.Time) (*Monitor, *told) {
 	c := &told{reach: make(map[ring.NodeID]coordinator.Reach), up: make(map[ring.NodeID]bool)}
@@ -96,10 +101,10 @@ func TestReach(t *testing.T) {
 			m.Observe(it, membership.Parting)
 			down(m, c, it)
 		}, coordinator.Down},
-		{"this process did not run since", func(m *Monitor, _ *told, now time.Time) {
+		{"this process did not run since", func(m *Monitor, c *told, now time.Time) {
 			m.Away(it, now)
+			c.pauses++
 			m.noticePause(now)
-			m.noticePause(now.Add(2 * coordinator.PauseAfter))
 		}, coordinator.Unknown},
 		{"this node had no connection, and has one now", func(m *Monitor, c *told, now time.Time) {
 			m.Away(it, now)

@@ -22,7 +22,7 @@ const (
 // Edit computes new values by name from the current ones; "" means none. It may run several times.
 type Edit = func(current func(name string) string) (map[string]string, error)
 
-// Change changes values on all members. After coordinator.ErrTimeout the change may still take effect.
+// Change changes values on all members. After op.ErrTimeout the change may still take effect.
 // After any other error nothing has changed.
 func (r *Registry) Change(ctx context.Context, edit Edit) error {
 	ctx, cancel := context.WithTimeout(ctx, changeWithin)

@@ -49,7 +49,7 @@ func (r *Replica) TryBeside(k Key, fn func(beside []Record) []Record) (ran bool,
 	st := r.stripeOf(k.Token)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if r.frozen || r.mustWait() {
+	if r.frozen.Load() || r.mustWait() {
 		return false, nil
 	}
 	s := r.borrow()

@@ -14,23 +14,27 @@ func (r *Replica) Freeze() bool {
 	if r.wrote.Load() {
 		return false
 	}
-	r.frozen = true
+	r.frozen.Store(true)
 	return true
 }
+
+// IsFrozen reports whether writes are refused. That does not change while the caller holds the lock of a key.
+func (r *Replica) IsFrozen() bool { return r.frozen.Load() }
 
 // Seal makes the replica refuse writes with ErrFrozen for good. No write is in progress when it
 // returns.
 func (r *Replica) Seal() {
 	r.lockAll()
 	defer r.unlockAll()
-	r.frozen, r.sealed = true, true
+	r.sealed = true
+	r.frozen.Store(true)
 }
 
 // Thaw accepts writes again, unless the replica is sealed.
 func (r *Replica) Thaw() {
 	r.lockAll()
 	defer r.unlockAll()
-	r.frozen = r.sealed
+	r.frozen.Store(r.sealed)
 }
 
 func (r *Replica) lockAll() {

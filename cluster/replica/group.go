@@ -130,7 +130,7 @@ func (g *Group) Store() error {
 	if len(g.changes) == 0 {
 		return nil
 	}
-	if r.frozen {
+	if r.frozen.Load() {
 		return ErrFrozen
 	}
 	for i := range g.changes[1:] {

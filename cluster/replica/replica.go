@@ -141,8 +141,8 @@ type Replica struct {
 	onBypass   func(ring.Token) (stored func()) // may be nil
 
 	wrote atomic.Bool // something is stored, or was
-	// frozen changes under the locks of all stripes and is read under one.
-	frozen bool
+	// frozen changes under the locks of all stripes.
+	frozen atomic.Bool
 	sealed bool // frozen for good
 
 	closeMu sync.RWMutex
@@ -309,7 +309,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 	if write == nil && !more {
 		return true, nil
 	}
-	if r.frozen {
+	if r.frozen.Load() {
 		return true, ErrFrozen
 	}
 	delta, touched := uint64(0), write != nil || s.Remove

@@ -18,6 +18,7 @@ import "fmt"
 //   - The operation move-announce, and times in the marks of WATCH.
 //   - The commands and operations that have this number in server/command, such as those on bits.
 //   - The call Functions, and the request of package lua that stops functions.
+//   - The calls Yield and Owed, and the flag wire.Refuses in replies.
 //   - A Pong has the uptime of its sender, and requests may have the flag wire.Timed.
 const (
 	Newest = 9

@@ -109,6 +109,7 @@ type poll struct {
 	list
 	answers map[ring.NodeID]answer
 	own     answer
+	differs bool    // a node has answered by another list
 	tenure  *Tenure // that a candidate would get; else nil
 }
 
@@ -169,7 +170,8 @@ func (k *Keeper) ask(r *ring.Ring, polls []*poll, enough func(*poll) bool) {
 		got := <-replies
 		received := time.Now()
 		for i, a := range got.answers {
-			if p := byNode[got.from][i]; a.Valid && (p.tenure == nil || p.tenure.agrees(got.wall, sent, received)) {
+			p := byNode[got.from][i]
+			if p.differs = p.differs || !a.Valid; a.Valid && (p.tenure == nil || p.tenure.agrees(got.wall, sent, received)) {
 				p.answers[got.from] = a
 			}
 		}

@@ -97,7 +97,7 @@ func (k *Keeper) rejoin(r *ring.Ring, ps []ring.Partition) {
 		switch s := k.table.At(p.Partition); {
 		case unanimous(r, p):
 			return k.others(p, Abstains), true
-		case len(voters) < p.witnesses():
+		case len(voters) < p.witnesses(), p.differs && p.Term == 0: // a fence would fail the writes of a leader that is only late
 			return nil, false
 		case p.Term == 0:
 			s.mu.Lock()

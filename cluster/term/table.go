@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/invariant"
 	"kvstore/cluster/ring"
 )
 
@@ -71,8 +72,9 @@ func NewTable(o TableOptions) *Table {
 	return t
 }
 
-// Keeps reports whether a rule is in force. Outside of simulations, all are. The table may be nil.
-func (t *Table) Keeps(r Rule) bool { return t == nil || t.o.Without != r }
+// Keeps reports whether a rule is in force. Without the build tag invariants all are, and the
+// compiler removes the test. The table may be nil.
+func (t *Table) Keeps(r Rule) bool { return !invariant.Enabled || t == nil || t.o.Without != r }
 
 // Used reports whether any term was ever promised here.
 func (t *Table) Used() bool { return t.used.Load() }

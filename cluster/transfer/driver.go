@@ -60,8 +60,10 @@ type Options struct {
 	Ring func() *ring.Ring // returns nil while there is none
 	// Change replaces the ring in the consensus register with the result of f.
 	Change func(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
-	Peers  Peers
-	Copies Copies
+	// Prepare is called before Change, with the ring that is likely to follow. It may be nil.
+	Prepare func(ctx context.Context, r, next *ring.Ring)
+	Peers   Peers
+	Copies  Copies
 	// Moves is the number of partitions that are worked on at a time; 0 selects 16.
 	Moves int
 	// Clients reports whether the node serves clients; nil means no.
@@ -260,6 +262,10 @@ func (d *Driver) postponeChanges(t time.Duration) {
 
 // change makes one change of the ring.
 func (d *Driver) change(f func(*ring.Ring) (*ring.Ring, error)) bool {
+	r := d.o.Ring()
+	if next, err := f(r); err == nil && d.o.Prepare != nil {
+		d.o.Prepare(d.ctx, r, next)
+	}
 	_, err := d.o.Change(d.ctx, f)
 	d.mu.Lock()
 	defer d.mu.Unlock()

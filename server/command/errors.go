@@ -31,6 +31,7 @@ var clusterErrors = [...]struct {
 	{op.ErrFull, "MISCONF refused: "},
 	{op.ErrReadOnly, "MISCONF refused: "},
 	{op.ErrNotReady, "CLUSTERDOWN "},
+	{op.ErrChanging, "CLUSTERDOWN refused: "},
 	{op.ErrCorrupt, "CORRUPT "},
 	{op.ErrTooManySiblings, "ERR "},
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // A small transaction that only sets and removes named elements survives the loss of a soft primary; see
-// coordinator.Tx.Redo. Celery records each job so, and drops the job after a TIMEOUT.
+// op.Tx.Redo. Celery records each job so, and drops the job after a TIMEOUT.
 //
 // The run notes the state of the named elements before and after its commands. The redo of a key then
 // finds one of these cases at the next soft primary:

@@ -173,7 +173,7 @@ func (r *Result) CheckDots() *Violation {
 			if err != nil {
 				return &Violation{"dots", err.Error()}
 			}
-			if v := r.Dots.check(key, o); v != nil {
+			if v := r.Dots.check(key, o, r.Config.Unrecorded); v != nil {
 				return v
 			}
 		}

@@ -16,6 +16,9 @@ func (r *Result) verifyPipelines(note func(invariant string, err error)) {
 		note(s.check(r))
 		return
 	}
+	if r.Config.Present {
+		note("unnoticed", checkUnnoticed(r))
+	}
 	m := &model{command.NewTable()}
 	if r.Config.Transacting {
 		// A change of the ring can give strict keys another leader in the middle of a commit.

@@ -14,7 +14,9 @@ func written(command, value string, call, ret int64, reply Reply) *Op {
 	return &Op{Command: command, Key: "k", Value: value, Call: call, Return: ret, Outcome: Acknowledged, Reply: reply}
 }
 
-func set(value string, call, ret int64) *Op { return written("set", value, call, ret, Reply{Text: "OK"}) }
+func set(value string, call, ret int64) *Op {
+	return written("set", value, call, ret, Reply{Text: "OK"})
+}
 
 func get(value string, call, ret int64) *Op {
 	return written("get", "", call, ret, Reply{Nil: value == "", Text: value})

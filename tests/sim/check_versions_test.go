@@ -77,7 +77,7 @@ func TestCheckFindsReplacedSibling(t *testing.T) {
 	o := &version.Object{Siblings: []version.Sibling{
 		{Dot: dotAt(1), Kind: version.String, Value: []byte("a")}, {Dot: dotAt(2), Kind: version.String, Value: []byte("b")},
 	}}
-	if v := r.Dots.check("k", o); v == nil || v.Invariant != "siblings" {
+	if v := r.Dots.check("k", o, false); v == nil || v.Invariant != "siblings" {
 		t.Errorf("found %v", v)
 	}
 }

@@ -11,6 +11,9 @@
 //   - the transport of messages (Network), and that of gossip (package membertest)
 //   - the file system (vfs.Mem), which loses unsynced data when the power fails
 //
+// The build tag invariants, which make test and ./replay set, turns on checks within the nodes; see
+// package invariant. TestStrictRules exists only with it.
+//
 // # Events
 //
 // Deliveries, clients, replies and faults are events of one loop. The loop runs an event, waits
@@ -155,6 +158,8 @@
 //   - missing: no existing key is reported missing
 //   - shared: while all machines are up, there is an order of all commands on a key in which the
 //     model gives their replies; it preserves the order of each connection
+//   - unnoticed: while no machine fails, restarts and changes of the ring give no error to the clients
+//     of machines that stay (scenario_planned.go)
 //
 // For scenarios (scenario.go):
 //

@@ -89,7 +89,7 @@ func outcomeOf(err error) Outcome {
 	case err == nil:
 		return Acknowledged
 	case errors.Is(err, op.ErrNoQuorum), errors.Is(err, op.ErrOverloaded),
-		errors.Is(err, op.ErrLevel), errors.Is(err, op.ErrNotReady),
+		errors.Is(err, op.ErrLevel), errors.Is(err, op.ErrNotReady), errors.Is(err, op.ErrChanging),
 		errors.Is(err, op.ErrFull), errors.Is(err, op.ErrReadOnly), errors.Is(err, op.ErrSlow):
 		return Refused
 	}

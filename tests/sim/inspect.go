@@ -114,7 +114,7 @@ func (w *World) recordForgotten(now *inspection) {
 // sibling may have replaced another.
 func (w *World) checkObject(m *machine, name string, o *version.Object) {
 	w.mu.Lock()
-	err := w.dots.check(name, o)
+	err := w.dots.check(name, o, w.c.Unrecorded)
 	for i := range o.Siblings {
 		w.stored[o.Siblings[i].Dot] = true
 	}
@@ -125,12 +125,13 @@ func (w *World) checkObject(m *machine, name string, o *version.Object) {
 }
 
 // check checks one object against the causal order.
-func (p versions) check(name string, o *version.Object) *Violation {
+func (p versions) check(name string, o *version.Object, unrecorded bool) *Violation {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
 		made, known := p[s.Dot]
-		if !known && o.Term != 0 && s.Kind == version.Tombstone {
-			continue // a leader has expired or settled the key
+		byLeader := o.Term != 0 && s.Kind == version.Tombstone // which has expired the key, or was forced to write it
+		if !known && (byLeader || unrecorded) {
+			continue
 		}
 		if held := (Written{Key: name, Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline}); !known || !held.same(made) {
 			return &Violation{"dots", fmt.Sprintf("%+v is held under %v, which was made for %+v", held, s.Dot, made)}

@@ -105,6 +105,7 @@ type Command struct {
 	At, Done     time.Duration
 	Outcome      Outcome
 	Reply        string // encoded in RESP
+	Leaving      bool   // its machine was stopping or out of the ring when it replied
 }
 
 func (c *Command) name() string { return c.Words[0] }

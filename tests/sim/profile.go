@@ -324,14 +324,16 @@ func storm(c *Config, r *rand.Rand) {
 func FromSeed(seed uint64) Config {
 	all := profiles()
 	c := all[seed%uint64(len(all))].config(seed)
-	if c.Members > 0 && seed/uint64(len(all))%3 == 2 {
+	if c.Members > 0 && c.Scenario == nil && seed/uint64(len(all))%3 == 2 {
 		addReplicationChanges(&c, rand.New(rand.NewPCG(seed, 3)))
 	}
 	if rand.New(rand.NewPCG(seed, 6)).IntN(4) > 0 {
 		useDefaultProtocol(&c)
 	}
-	// The earlier protocol does not tell a paused node how old a request is.
-	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 && c.Scenario != (repeatingClients{}) {
+	// The earlier protocol tells a paused node not how old a request is, and a replica not that it is about to
+	// lose a partition.
+	_, plans := c.Scenario.(everyCommand)
+	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 && c.Scenario != (repeatingClients{}) && !plans {
 		for range c.Machines {
 			c.Earlier = append(c.Earlier, r.IntN(3))
 		}

@@ -30,7 +30,9 @@ type Pipelines struct {
 	Transacting bool // pipeliners send transactions instead; see familySize
 
 	Scenario scenario // if set, it replaces the commands and the checks of pipeliners
-	Events   string   // the setting notify-keyspace-events
+	// Unrecorded says that clients send commands such as RENAME, whose steps report no versions.
+	Unrecorded bool
+	Events     string // the setting notify-keyspace-events
 
 	draw func(*pipeliner) [][]string // if set, it creates all pipelines
 }

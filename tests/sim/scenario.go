@@ -14,7 +14,10 @@ type scenario interface {
 
 // scenarioProfiles returns the profiles that have a scenario.
 func scenarioProfiles() []profile {
-	return []profile{{"last replicas", lastReplicas}, {"pauses and repeats", pausesAndRepeats}, {"keyspace events", keyspaceEvents}}
+	return []profile{
+		{"last replicas", lastReplicas}, {"pauses and repeats", pausesAndRepeats}, {"keyspace events", keyspaceEvents},
+		{"planned operations", plannedOperations},
+	}
 }
 
 // withScenario replaces all clients by pipeliners that follow a scenario, and wait for every reply.

@@ -52,7 +52,7 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	flags := []string{"test", "-tags=replay", "-overlay=" + overlay, "-vet=off", "-count=1", "-timeout=0", "kvstore/tests/sim"}
+	flags := []string{"test", "-tags=replay,invariants", "-overlay=" + overlay, "-vet=off", "-count=1", "-timeout=0", "kvstore/tests/sim"}
 	test := exec.Command(filepath.Join(tc.GOROOT, "bin", "go"), append(flags, args...)...)
 	test.Env = append(os.Environ(), "GOROOT="+tc.GOROOT, "GOTOOLCHAIN=local")
 	test.Stdout, test.Stderr = os.Stdout, os.Stderr

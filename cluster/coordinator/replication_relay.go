@@ -16,28 +16,28 @@ import (
 // A relay that refuses or is lost has passed nothing on, as far as this node knows, and one that is
 // late may not have. The other replicas get the object directly then (unrelay). A relay that cannot
 // reach one of them keeps a hint for it.
-func (w *writeOp) relay(m *wire.Message) (served uint64) {
-	place := &w.v.placements[w.part]
-	_, prompt := w.v.reachable(w.part)
-	prompt &^= w.assigned.byFallbacks() | w.tally.ok
+func (r *replication) relay(m *wire.Message) (served uint64) {
+	place := &r.v.placements[r.part]
+	_, prompt := r.v.reachable(r.part)
+	prompt &^= r.assigned.byFallbacks() | r.tally.ok
 	for _, group := range place.dcs[:min(place.ndcs, maxGroups-1)] { // the last may be several
 		if group &= prompt; group&place.local != 0 || bits.OnesCount64(group) < 2 {
 			continue
 		}
 		first := bits.TrailingZeros64(group)
-		if w.originPos >= 0 && group>>uint(w.originPos)&1 != 0 {
-			first = w.originPos
-			m.Origin, m.Body = w.originID, w.call.Out
+		if r.originPos >= 0 && group>>uint(r.originPos)&1 != 0 {
+			first = r.originPos
+			m.Origin, m.Body = r.originID, r.reply
 		}
-		w.others = w.others[:0]
+		others := r.others[:0]
 		for set := group &^ (1 << uint(first)); set != 0; set &= set - 1 {
-			w.others = binary.LittleEndian.AppendUint64(w.others, uint64(w.v.idAt(w.part, bits.TrailingZeros64(set))))
+			others = binary.LittleEndian.AppendUint64(others, uint64(r.v.idAt(r.part, bits.TrailingZeros64(set))))
 		}
 		m.Flags |= wire.Relay
-		m.Target, m.Relay = 0, w.others
-		if w.send(m, first) {
+		m.Target, m.Relay, r.others = 0, others, others
+		if r.send(m, first) {
 			served |= group
-			w.relays |= 1 << uint(first)
+			r.relays |= 1 << uint(first)
 		}
 		m.Flags &^= wire.Relay
 		m.Relay, m.Origin, m.Body = nil, 0, nil
@@ -47,24 +47,24 @@ func (w *writeOp) relay(m *wire.Message) (served uint64) {
 
 // unrelay sends the object to the replicas that a relay was to pass it on to and that have not
 // answered. It returns their positions. The caller holds mu.
-func (w *writeOp) unrelay(relay int) (sent uint64) {
-	if w.relays>>uint(relay)&1 == 0 {
+func (r *replication) unrelay(relay int) (sent uint64) {
+	if r.relays>>uint(relay)&1 == 0 {
 		return 0
 	}
-	w.relays &^= 1 << uint(relay)
-	place := &w.v.placements[w.part]
+	r.relays &^= 1 << uint(relay)
+	place := &r.v.placements[r.part]
 	for _, group := range place.dcs[:place.ndcs] {
 		if group>>uint(relay)&1 == 0 {
 			continue
 		}
-		for set := group &^ (1 << uint(relay)) & w.unanswered(); set != 0; set &= set - 1 {
+		for set := group &^ (1 << uint(relay)) & r.unanswered(); set != 0; set &= set - 1 {
 			next := bits.TrailingZeros64(set)
-			if sent |= 1 << uint(next); !w.resend(next) {
-				w.replace(next)
+			if sent |= 1 << uint(next); !r.resend(next) {
+				r.replace(next)
 			}
 		}
 	}
-	w.c.Metrics.Unrelayed.Add(uint64(bits.OnesCount64(sent)))
+	r.c.Metrics.Unrelayed.Add(uint64(bits.OnesCount64(sent)))
 	return sent
 }
 

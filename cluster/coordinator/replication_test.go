@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 )
 
 // A write that has passed over the first replica waits for its acknowledgement, unless that replica
@@ -36,7 +37,7 @@ func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 					time.Sleep(tick)
 					tc.deliverBetween(second, third)
 				}
-				if w.Err != nil || time.Since(began) > PauseAfter*3/2 {
+				if w.Err != nil || time.Since(began) > owner.PauseAfter*3/2 {
 					t.Errorf("reach %d at %d: %v after %v", reach, entry, w.Err, time.Since(began))
 				}
 			}

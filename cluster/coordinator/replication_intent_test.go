@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -40,7 +41,7 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 			n.SetPrograms(testPrograms{ops: n.o.Ops})
 		}
 		s.await(s.a.submit("incr", "k"))
-		s.a.SettlePartition(s.part, s.a.UnsettledCount(s.part))
+		s.a.Settle(s.part, s.a.Disturbances(s.part))
 		test(s)
 		s.wg.Wait()
 	})
@@ -48,9 +49,7 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 
 // forgetHolder makes a node take the lead instead of sending its writes to the node that has it.
 func (s *leadScene) forgetHolder(n *testNode) {
-	n.leads.mu.Lock()
-	defer n.leads.mu.Unlock()
-	n.leads.parts[s.part].holder = 0
+	n.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: EpochOf(s.ring), Partitions: []ring.Partition{s.part}}})
 }
 
 // plainWrites are the ways to replace the value of "k" without reading it.
@@ -99,7 +98,7 @@ func TestSetOfNewHolderReplacesMissedIncrements(t *testing.T) {
 				t.Errorf("%s: %v, %d stale writes, the value is %s", name, r.Err, stale, got)
 			}
 			s.b.SetReach(s.a.id, Up)
-			s.b.SettlePartition(s.part, s.b.UnsettledCount(s.part))
+			s.b.Settle(s.part, s.b.Disturbances(s.part))
 			s.b.SetReach(s.a.id, Suspect)
 			set(s.b, "200")
 			synctest.Wait()
@@ -129,7 +128,7 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 		{"beside a node that is down", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Down); return s.b }, false},
 		{"beside a node that is down and asks for the lead", op.Quorum, func(s *leadScene) *testNode {
 			s.b.SetReach(s.a.id, Down)
-			s.a.LoseLeads()
+			s.a.reconnect(s.c)
 			s.await(s.a.submit("incr", "k"))
 			return s.b
 		}, true},
@@ -167,8 +166,8 @@ func (s *leadScene) start(n, connected *testNode) {
 // A SET stops waiting for the lead when a replica that has to give it up falls silent.
 func TestSetDoesNotWaitForSilentHolder(t *testing.T) {
 	inLeadScene(t, func(s *leadScene) {
-		s.a.o.Lead = func(ring.Partition) {}
-		s.a.LoseLeads()
+		s.a.o.LeadsDue = func() {}
+		s.a.reconnect(s.c)
 		r := s.a.submit("set", "k", "v")
 		s.silent[s.b.id] = silentAfter
 		s.a.SetReach(s.b.id, Suspect)

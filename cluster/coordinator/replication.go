@@ -1,0 +1,417 @@
+package coordinator
+
+import (
+	"bytes"
+	"errors"
+	"math/bits"
+	"sync"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+	"kvstore/cluster/wire"
+)
+
+// fallbackAfter is how long a write that misses acknowledgements waits for a replica before a fallback
+// is asked in its place, and before the acknowledgements of fallbacks count: well beyond what a busy
+// node takes, and little for a client.
+const fallbackAfter = 100 * time.Millisecond
+
+// replication sends an object that is stored here to the other nodes of its partition, and counts their
+// acknowledgements. A client's write has one, and so has each partition of a transaction.
+//
+// Before start and after its end, one goroutine has it and needs no lock. In between, answers, lost
+// connections and timers reach it from any goroutine. Each of them is one step under mu.
+type replication struct {
+	c  *Coordinator
+	of replicator
+	mu sync.Mutex
+	id uint64 // guarded by mu; 0 unless it waits
+	destination
+	acks
+	enc    []byte // the object, or the entries of a transaction
+	others []byte // memory for the nodes that a relay passes the object on to
+}
+
+// replicator is what a replication belongs to. It has the first two from the replication.
+type replicator interface {
+	waiter
+	handOver(given map[ring.Partition]bool, asked hlc.Timestamp, writes []UnfinishedWrite, size int) ([]UnfinishedWrite, int)
+	// Keep copies what is borrowed, and Size says how much that is.
+	Keep()
+	Size() int
+	// replicated takes the outcome: nil, op.ErrTimeout or errStale.
+	replicated(err error)
+}
+
+var (
+	// errStale: too few replicas have acknowledged, because some hold what the write has not seen. There is
+	// time for a second run, and the grant is held again unless it is lost.
+	errStale = errors.New("replicas hold versions that the write does not cover")
+	// errWaits is the result of a step after which the replication goes on.
+	errWaits = errors.New("acknowledgements are missing")
+)
+
+// destination says where an object goes, and under which rules.
+type destination struct {
+	v        *view
+	key      replica.Key
+	levels   op.Levels
+	deadline time.Time
+	grant    owner.Grant
+	origin   ring.NodeID // the client's node; 0 for this one
+	originID uint64      // of the request there
+	// originPos is the position of origin if its own acknowledgement completes the client's request
+	// there, else -1. It gets reply with the object then.
+	originPos int
+	reply     []byte
+	part      ring.Partition
+	strict    bool // a strict key is written
+	fenced    bool // all keys are strict, so a term refuses a replica that was passed over
+	many      bool // enc is a list of entries
+	covering  bool // see wire.Covering
+	depends   bool // the reply or the effect depends on the value
+}
+
+// acks counts which nodes have the object. Nodes are named by their position in the preference list; a
+// fallback has that of the replica in whose place it takes the write.
+type acks struct {
+	tally    tally
+	local    int        // the position that this node's copy counts for, its own or a replica's; -1 for none
+	assigned assignment // which fallback serves which position
+	hinted   uint64     // positions for which this node keeps hints
+	progress
+}
+
+// progress is what has happened to a replication since its start.
+type progress struct {
+	left     time.Duration // until the deadline, when the object was sent
+	relays   uint64        // positions whose nodes pass the object on within their data centre
+	behind   uint64        // positions whose nodes work by another ring, and have not been asked again
+	refusing uint64        // positions whose nodes have lately refused the object for a ring; they are not late
+	differs  uint64        // positions that hold another version of a key that was only read
+	stale    uint64        // positions that hold a version which the object does not cover
+	unseen   [][]byte      // their answers
+	handedAt hlc.Timestamp // of the request for the lead that got the object; 0 if none did
+	patience patience      // how long acknowledgements have been missing
+	outdated bool          // a node has a newer ring, in which the partition has changed
+	recounts bool          // it is counted by a later ring than it began with
+	final    bool          // a client may have seen the outcome already, so the operation does not run again
+	// leadLost says that the lead was given up before the object could be passed on with it. The reply may
+	// be wrong then, and is not sent.
+	leadLost bool
+}
+
+// patience says how long a write has missed acknowledgements, and what it does about that.
+type patience uint8
+
+const (
+	untilFallbacks patience = iota // acknowledgements of fallbacks count only if replicas cannot suffice
+	untilReported                  // after fallbackAfter: fallbacks are asked, and count
+	untilOverdue                   // after silentAfter: silent nodes are reported to the tracker
+	overdue                        // after owner.Silence: replicas that were passed over are not waited for
+)
+
+// step runs one step. Nothing happens if the replication does not wait under this id any more.
+func (r *replication) step(id uint64, decide func() error) {
+	r.mu.Lock()
+	if r.id != id {
+		r.mu.Unlock()
+		return
+	}
+	r.leave(decide())
+}
+
+// leave unlocks the replication after a step. If that has ended it, nothing finds it under its id any
+// more. The caller holds mu, and must not touch it afterwards.
+func (r *replication) leave(outcome error) {
+	if outcome == errWaits {
+		r.mu.Unlock()
+		return
+	}
+	if r.id != 0 {
+		r.c.pending.remove(r.id)
+		r.id = 0
+	}
+	r.mu.Unlock()
+	r.of.replicated(outcome)
+}
+
+// allowTransfer gives a large object the time that it takes.
+func (r *replication) allowTransfer() {
+	if more := transferTime(len(r.enc)); more > 0 && time.Until(r.deadline) < more {
+		r.deadline = time.Now().Add(more)
+	}
+}
+
+// start sends the object. now may be a little early, which spares a look at the clock.
+func (r *replication) start(now time.Time) {
+	r.mu.Lock()
+	r.left, r.patience, r.stale, r.unseen = r.deadline.Sub(now), untilFallbacks, 0, nil
+	if r.tally.ok = 0; r.local >= 0 {
+		r.tally.ok = 1 << uint(r.local)
+	}
+	r.leave(r.distribute())
+}
+
+// register lets answers and requests for the lead find the replication. From then on the object moves with
+// the lead. A strict one cannot, because the next term would refuse it, so it keeps its grant. The caller
+// holds mu.
+func (r *replication) register() (ok bool) {
+	r.of.Keep() // for a second run
+	if r.id, ok = r.c.pending.addBegun(r.of, r.of.Size()+len(r.enc)); !ok || r.recounts {
+		return ok
+	}
+	// The term protects a single strict write, and the reply of a plain one is right in any case.
+	needsLead := r.depends
+	if r.strict {
+		needsLead = r.many
+	}
+	if r.leadLost = needsLead && r.c.own.Check(&r.grant) == owner.Lost; r.leadLost {
+		r.originPos = -1 // the origin must not tell its client
+	}
+	return true
+}
+
+// distribute sends the object that is stored here to the other nodes. Messages are sent by the steps
+// themselves, under mu: sending only encodes them, and an answer must not end the write before the
+// last one has left. The caller holds mu.
+func (r *replication) distribute() error {
+	done := r.met() || r.strict && !r.c.keeps(term.Majority)
+	if done {
+		r.originPos = -1 // nobody acknowledges, so the origin waits for this node's answer
+	} else if !r.register() {
+		r.c.bypassed(r.v, r.part)
+		return op.ErrTimeout
+	}
+	if !r.strict {
+		r.c.own.Release(&r.grant)
+	}
+	r.sendAll()
+	switch {
+	case done:
+		return nil
+	case r.tally.hopeless():
+		return op.ErrTimeout
+	}
+	if wait := fallbackAfter + transferTime(len(r.enc)); r.left > wait {
+		r.c.timers.set(r.id, timerSilent, wait) // which sets the other one
+	} else {
+		r.c.timers.set(r.id, timerDeadline, r.left)
+	}
+	return errWaits
+}
+
+// receive implements waiter: a node acknowledges the object, or says why not.
+func (r *replication) receive(id uint64, from ring.NodeID, m *wire.Message) {
+	r.step(id, func() error { return r.acknowledged(from, m) })
+}
+
+// acknowledged notes the answer of a node. The caller holds mu.
+func (r *replication) acknowledged(from ring.NodeID, m *wire.Message) error {
+	pos := r.v.positionOf(r.part, from, &r.assigned)
+	if pos < 0 || m.Kind != wire.ReplicateAck {
+		return errWaits
+	}
+	bit := uint64(1) << uint(pos)
+	status := m.Status
+	if status == wire.Stale && r.handedAt != 0 && r.isContinuedBy(m.Object) {
+		status = wire.Differs
+	}
+	switch status {
+	case wire.OK:
+		r.tally.ok |= bit
+	case wire.Differs:
+		r.tally.ok, r.differs = r.tally.ok|bit, r.differs|bit
+		if pos == r.originPos {
+			r.originPos = -1
+		}
+	case wire.WrongEpoch:
+		r.unrelay(pos)
+		return r.otherRing(pos, from, m.Epoch)
+	case wire.Stale:
+		r.tally.bad |= bit &^ r.tally.ok
+		if pos == r.originPos {
+			r.originPos = -1
+		}
+		r.stale, r.unseen = r.stale|bit, append(r.unseen, bytes.Clone(m.Object))
+	default:
+		r.unrelay(pos)
+		r.refusedBy(pos, from)
+	}
+	return r.decide()
+}
+
+// lost implements waiter.
+func (r *replication) lost(id uint64, node ring.NodeID) {
+	r.step(id, func() error {
+		pos := r.v.positionOf(r.part, node, &r.assigned)
+		if pos < 0 {
+			return errWaits
+		}
+		r.unrelay(pos)
+		r.refusedBy(pos, node)
+		return r.decide()
+	})
+}
+
+// refusedBy notes that a node will not acknowledge. The caller holds mu.
+func (r *replication) refusedBy(pos int, node ring.NodeID) {
+	if r.tally.ok>>uint(pos)&1 == 0 && r.v.nodeAt(r.part, pos, &r.assigned).id == node {
+		r.replace(pos)
+	}
+}
+
+// decide ends the write if its fate is known. The caller holds mu.
+func (r *replication) decide() error {
+	met := r.met()
+	if met && r.originPos >= 0 {
+		// The origin completes the client's request by itself, with its own acknowledgement. If that
+		// is lost, no client waits for this node any more.
+		met = (r.tally.ok|r.tally.bad)>>uint(r.originPos)&1 != 0
+	}
+	switch {
+	case met:
+		return nil
+	case !r.tally.hopeless(), r.many && r.awaitsAnswers():
+		return errWaits
+	case r.stale != 0 && r.mayRunAgain():
+		r.c.own.Hold(&r.grant) // until a request for the lead can find the second run
+		return errStale
+	}
+	return op.ErrTimeout
+}
+
+// mayRunAgain reports whether there is time for a second run, and no client has the reply of the first.
+// The caller holds mu.
+func (r *replication) mayRunAgain() bool {
+	isAnswered := r.originPos >= 0 || r.final
+	return !isAnswered && !r.many && time.Until(r.deadline) > 0
+}
+
+// awaitsAnswers reports whether entries that have met stale replicas need further answers, to know that
+// enough replicas have their other keys. The caller holds mu.
+func (r *replication) awaitsAnswers() bool {
+	stored := r.tally.ok | r.stale
+	return !r.tally.metBy(stored) && r.tally.metBy(stored|r.unanswered())
+}
+
+// met reports whether enough nodes have acknowledged, and all replicas that the write has passed over
+// have it. Fallbacks count only where the replicas would be too few without them, or are late: once
+// the missing replicas are back, reads ask replicas, which must have the write by then. The caller
+// holds mu.
+func (r *replication) met() bool {
+	if !r.tally.met() || r.passedOver() != 0 {
+		return false
+	}
+	fallbacks := r.assigned.byFallbacks()
+	if fallbacks == 0 || r.patience > untilFallbacks {
+		return true
+	}
+	replicas := r.tally
+	replicas.ok &^= fallbacks
+	replicas.bad |= fallbacks
+	return replicas.met() || replicas.hopeless()
+}
+
+// passedOver returns the positions of replicas before this one that have not got the write, and that
+// may not know that another replica writes in their place: such a replica goes on to run operations
+// that depend on the value on its own copy. One that has been silent for owner.Silence finds out by
+// itself.
+func (r *replication) passedOver() (positions uint64) {
+	here := r.v.local[r.part]
+	if here <= 0 || r.patience == overdue || r.fenced {
+		return 0
+	}
+	for set := (1<<uint(here) - 1) &^ (r.tally.ok | r.tally.bad); set != 0; set &= set - 1 {
+		pos := bits.TrailingZeros64(set)
+		if p := r.v.peerAt(r.part, pos); p.reachNow() > Slow && r.c.o.Silent(p.id) < owner.Silence {
+			positions |= 1 << uint(pos)
+		}
+	}
+	return positions
+}
+
+// unanswered returns the positions from which no answer has come. The caller holds mu.
+func (r *replication) unanswered() uint64 {
+	return r.v.placements[r.part].writers() &^ r.tally.ok &^ r.tally.bad
+}
+
+// wake implements waiter.
+func (r *replication) wake(id uint64, why timer) {
+	c, silent := r.c, nodeList{}
+	r.step(id, func() error {
+		switch why {
+		case timerSilent:
+			return r.late(&silent)
+		case timerRing:
+			return r.ringChanged()
+		}
+		return r.expired()
+	})
+	for _, node := range silent.all() {
+		c.timedOut(node)
+	}
+}
+
+// expired ends the write because its time is over. The caller holds mu.
+func (r *replication) expired() error {
+	if r.tally.met() { // only the origin's own acknowledgement is missing: the origin gets an answer
+		r.originPos = -1
+		return nil
+	}
+	for set := r.unanswered(); set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); r.assigned.fallback[pos] == 0 {
+			r.addHint(pos)
+		}
+	}
+	return op.ErrTimeout
+}
+
+// late is called each time that acknowledgements have been missing for longer; see patience. It adds
+// the nodes to be reported to silent. The caller holds mu.
+func (r *replication) late(silent *nodeList) error {
+	r.patience = min(r.patience+1, overdue)
+	left, late := time.Until(r.deadline), r.unanswered()&^r.refusing
+	r.refusing = 0
+	switch r.patience {
+	case untilReported:
+		if !r.tally.met() && !r.outdated {
+			r.askFallbacks(late)
+		}
+		if left > silentAfter {
+			r.c.timers.set(r.id, timerSilent, silentAfter-fallbackAfter)
+		}
+		r.c.timers.set(r.id, timerDeadline, left)
+	case untilOverdue:
+		passed := r.passedOver()
+		if left > owner.Silence-silentAfter && passed != 0 {
+			r.c.timers.set(r.id, timerSilent, owner.Silence-silentAfter)
+		}
+		if !r.tally.met() || passed != 0 {
+			for set := late; set != 0; set &= set - 1 {
+				silent.add(r.v.nodeAt(r.part, bits.TrailingZeros64(set), &r.assigned).id)
+			}
+		}
+		return errWaits
+	}
+	return r.decide()
+}
+
+// nodeList is a short list of nodes that needs no memory of its own.
+type nodeList struct {
+	ids [maxPositions + 1]ring.NodeID
+	n   int
+}
+
+func (l *nodeList) add(id ring.NodeID) { l.ids[l.n] = id; l.n++ }
+func (l *nodeList) all() []ring.NodeID { return l.ids[:l.n] }
+
+// reset prepares the next use. Late events of the last one read only mu and id.
+func (r *replication) reset() {
+	r.destination, r.progress, r.hinted, r.enc = destination{}, progress{}, 0, r.enc[:0]
+}

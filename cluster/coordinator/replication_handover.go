@@ -1,0 +1,98 @@
+package coordinator
+
+import (
+	"bytes"
+	"iter"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+	"kvstore/cluster/wire"
+)
+
+// A write that is under way when the lead goes moves with it, and the next holder runs its own writes on
+// top. An increment replaces nothing, so a replica can hold it beside this write before it gets this write
+// from here. That replica cannot tell the increment from one that the write has missed, and answers Stale.
+
+// handOver adds the object to the writes that move with some leads, and to their size. asked is the stamp of
+// the request. From then on a second run would take back what clients of the next holder have seen.
+func (r *replication) handOver(given map[ring.Partition]bool, asked hlc.Timestamp, writes []UnfinishedWrite, size int) ([]UnfinishedWrite, int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.id == 0 || !given[r.part] || !r.outlivesLead() {
+		return writes, size
+	}
+	if size += len(r.key.Name) + len(r.enc); size > maxUnfinished {
+		return writes, size
+	}
+	for key, object := range r.objects {
+		writes = append(writes, UnfinishedWrite{key.DB, bytes.Clone(key.Name), bytes.Clone(object)})
+	}
+	if r.handedAt == 0 {
+		r.handedAt, r.final = asked, r.final || r.depends
+	}
+	return writes, size
+}
+
+func (r *replication) outlivesLead() bool { return !r.strict && r.c.own.Check(&r.grant) == owner.Lost }
+
+// objects iterates over the keys that are written, with their objects.
+func (r *replication) objects(yield func(replica.Key, []byte) bool) {
+	objectsIn(r.key, r.enc, r.many)(yield)
+}
+
+// objectsIn iterates over the object of a key, or over the effects in a list of entries.
+func objectsIn(k replica.Key, object []byte, many bool) iter.Seq2[replica.Key, []byte] {
+	return func(yield func(replica.Key, []byte) bool) {
+		if !many {
+			yield(k, object)
+			return
+		}
+		for list := (fields{rest: object}); list.more(); {
+			flags, key, effect := list.entry()
+			if isEffect := flags&wire.DigestOnly == 0 && !list.bad; isEffect && !yield(key, effect) {
+				return
+			}
+		}
+	}
+}
+
+// isContinuedBy reports whether the answer of a stale replica shows only what later holders of the lead
+// have made of the write. The caller holds mu.
+func (r *replication) isContinuedBy(answer []byte) bool {
+	sent := make(map[keyName][]byte)
+	for key, object := range r.objects {
+		sent[keyName{key.DB, string(key.Name)}] = object
+	}
+	for key, held := range objectsIn(r.key, answer, r.many) {
+		if !continues(held, sent[keyName{key.DB, string(key.Name)}], r.handedAt) {
+			return false
+		}
+	}
+	return true
+}
+
+// continues reports whether all that a held object has beyond a sent one was written after it and after
+// a time, one write on top of the other: increments, and a value if that has replaced the sent one.
+func continues(heldBytes, sentBytes []byte, after hlc.Timestamp) bool {
+	var held, sent version.Object
+	if held.Decode(heldBytes) != nil || sent.Decode(sentBytes) != nil || sent.Newest() == nil {
+		return false
+	}
+	own := sent.Newest().Dot
+	hasValue := held.Has(own)
+	for _, s := range held.Siblings {
+		if sent.Has(s.Dot) {
+			continue
+		}
+		isValue := s.Kind != version.Counter
+		isLater := s.Time > own.Time && (s.Time > after || s.Node == own.Node)
+		if !isLater || isValue && hasValue {
+			return false
+		}
+		hasValue = hasValue || isValue
+	}
+	return true
+}

@@ -1,0 +1,104 @@
+package coordinator
+
+import (
+	"errors"
+	"math/bits"
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+)
+
+// errMoved says that a partition has other replicas, or another move under way, than when a request
+// for it was accepted. Nothing was done.
+var errMoved = errors.New("the partition has changed")
+
+// ringWait is how long a request waits for a node with an older ring before it asks that node again: a
+// few round trips, in which the node fetches the ring. A ring that this node does not have yet wakes
+// the request when it comes.
+const ringWait = 2 * tick
+
+// tallyBy returns the tally of the write's level by a view.
+func (r *replication) tallyBy(v *view) (t tally, possible bool) {
+	place := v.placements[r.part]
+	if r.origin != 0 && (r.levels.W == op.LocalOne || r.levels.W == op.LocalQuorum) {
+		place = v.placementFor(r.part, r.origin)
+	}
+	return newWriteTally(r.levels.W, &place)
+}
+
+// otherRing is called when a node has refused the object because one of the two rings is older: that
+// node's or this node's. A replica that refuses is up and answers reads, so no fallback may count in
+// its place: the write waits for the ring. The caller holds mu.
+func (r *replication) otherRing(pos int, from ring.NodeID, epoch ring.Epoch) error {
+	if pos == r.originPos {
+		r.originPos = -1 // it has not answered its client
+	}
+	bit := uint64(1) << uint(pos)
+	if r.assigned.fallback[pos] != 0 && from == r.v.idAt(r.part, pos) {
+		r.assigned.fallback[pos] = 0
+		r.tally.ok &^= bit
+	}
+	r.behind, r.refusing = r.behind|bit, r.refusing|bit
+	r.outdated = r.outdated || epoch > r.v.epoch
+	if v := r.c.view.Load(); v != r.v {
+		return r.recount(v)
+	}
+	r.c.timers.set(r.id, timerRing, ringWait)
+	return errWaits
+}
+
+// ringChanged is called when this node has a new ring, and when a node may have fetched the ring that
+// this one has. The caller holds mu.
+func (r *replication) ringChanged() error {
+	if v := r.c.view.Load(); v.changed(r.part, r.v) || r.behind != 0 && v != r.v {
+		return r.recount(v)
+	}
+	again := r.behind &^ r.tally.ok &^ r.tally.bad
+	r.behind = 0
+	if again == 0 {
+		return errWaits
+	}
+	for ; again != 0; again &= again - 1 {
+		if pos := bits.TrailingZeros64(again); !r.resend(pos) {
+			r.replace(pos)
+		}
+	}
+	return r.decide()
+}
+
+// recount counts a stored write by a ring in which its partition has changed. The acknowledgements of
+// nodes that are still replicas count; the other replicas get the object. Its messages have a new id,
+// because positions mean other nodes now. The caller holds mu.
+func (r *replication) recount(v *view) error {
+	if r.strict && !r.c.keeps(term.Resume) {
+		r.originPos = -1
+		return nil
+	}
+	var holds nodeList
+	for set := r.tally.ok; set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); r.assigned.fallback[pos] == 0 {
+			holds.add(r.v.idAt(r.part, pos))
+		}
+	}
+	if r.originPos >= 0 {
+		// Its own acknowledgement may have answered its client by the old ring. It gets an answer in
+		// any case, but the operation does not run again.
+		r.originPos, r.final = -1, true
+	}
+	defer r.c.pending.remove(r.id) // a node that asks for the lead meanwhile must find the write
+	r.id = 0
+	r.v, r.recounts, r.relays, r.patience = v, true, 0, untilFallbacks
+	r.behind, r.refusing, r.outdated = 0, 0, false
+	r.left = time.Until(r.deadline)
+	r.reassign()
+	for _, id := range holds.all() {
+		// A partner has acknowledged a strict write without knowing the promises of its position.
+		if pos := v.replicaPosition(r.part, id); pos >= 0 && (!r.strict || id == v.self) {
+			r.tally.ok |= 1 << uint(pos)
+		}
+	}
+	r.c.Metrics.Recounted.Add(1)
+	return r.distribute()
+}

@@ -1,0 +1,9 @@
+// Package invariant has what exists only in the build of the simulator and the tests, which has the tag
+// invariants: checks of invariants, and switches that break a rule.
+//
+// Enabled is a constant. In a release the compiler removes all code that depends on it:
+//
+//	if invariant.Enabled && holders == 0 {
+//		panic("a grant is released twice")
+//	}
+package invariant

@@ -1,0 +1,52 @@
+package lead
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/ring"
+)
+
+// Before a transfer takes a partition from a replica, that replica finishes its transactions there. Once the
+// next ring is chosen it could not: the other replicas refuse its old ring, and by the new one it cannot
+// commit. The request is
+//
+//	epoch of the present ring, see coordinator.EpochOf (8) ‖ a partition (2), ...
+
+// Prepare has the replicas that the next ring takes partitions from finish their transactions in them. A
+// node that does not answer finishes them when it adopts the ring, if it still can.
+func (k *Keeper) Prepare(ctx context.Context, r, next *ring.Ring) {
+	bodies := make(map[ring.NodeID][]byte)
+	for p := range ring.Partition(r.Q) {
+		for _, id := range r.Replicas(p) {
+			if next.Holds(p, id) {
+				continue
+			}
+			if bodies[id] == nil {
+				bodies[id] = binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(r)))
+			}
+			bodies[id] = binary.BigEndian.AppendUint16(bodies[id], uint16(p))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	var wg sync.WaitGroup
+	for id, body := range bodies {
+		if id == k.o.Self || k.o.Calls.Speaks(id) >= call.PlannedSince && k.o.Silent(id) < owner.Silence {
+			wg.Go(func() { _, _ = k.o.Calls.Ask(ctx, id, call.Yield, body) })
+		}
+	}
+	wg.Wait()
+}
+
+func (k *Keeper) serveYield(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+	if len(body) < 8 || len(body)%2 != 0 {
+		return nil, call.ErrMalformed
+	}
+	k.o.Requests.Yield(ring.Epoch(binary.BigEndian.Uint64(body)), decodePartitions(body[8:]))
+	return nil, nil
+}

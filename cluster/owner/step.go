@@ -1,0 +1,201 @@
+package owner
+
+import (
+	"slices"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+)
+
+// Kind is the kind of an event. The package comment says what each one does.
+type Kind uint8
+
+// The kinds of events, with the fields that they use.
+const (
+	Ring     Kind = iota // Layout
+	PeerLost             // Node
+	PeerBack             // Node, which counts as avoided until Prompt
+	Avoided              // Node, which may be this one
+	Prompt               // Node, which may be this one
+	Beat                 // comes well within PauseAfter
+	Stale                // Partition
+	Bypass               // Partition
+	Emptied              // Partition
+	Wanted               // Partition, Waiter
+	Timer                // Stamp
+	Asked                // Node, Request
+	Stop
+	Answered // Node, Request, Answers
+	Filled   // Partition
+	CaughtUp // Partition
+	Compared // Partition, Count
+	Equal    // Partition, Count
+	kinds
+)
+
+// Event is something that has happened.
+type Event struct {
+	Kind      Kind
+	Partition ring.Partition
+	Count     uint32 // of disturbances, before the comparison began
+	Node      ring.NodeID
+	Waiter    uint64        // names the operation in Actions.Wake
+	Stamp     hlc.Timestamp // the present time
+	Layout    *Layout
+	Request   *Request
+	Answers   []Answer // one for each partition of the request
+}
+
+// Layout is what the table has to know of a ring.
+type Layout struct {
+	Epoch      ring.Epoch
+	Members    []ring.NodeID // without those that are removed
+	Partitions []Placement
+}
+
+// Actions are what the caller of Step has to do.
+type Actions struct {
+	Wake    []uint64  // operations that have to be admitted again
+	Asks    []Ask     // each of them ends with an event Answered
+	Answers []Answer  // to Asked. The caller adds the unfinished writes of the leads that are given up.
+	Due     time.Time // when the next Timer has to come, unless it is zero
+}
+
+const (
+	// Silence is how long a node may show no sign of life before others write without it.
+	Silence = 500 * time.Millisecond
+	// PauseAfter is the time without a Beat after which the process has paused. It is many times what a busy
+	// machine delays a goroutine. It is less than Silence, so a node notices what others may have done.
+	PauseAfter = Silence * 4 / 5
+)
+
+// Step applies an event. It is the only way to change the lead or the trust.
+func (t *Table) Step(now time.Time, e Event) (a Actions) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch e.Kind {
+	case Ring:
+		t.follow(now, e.Layout, &a)
+	case PeerLost, PeerBack:
+		t.reconnect(now, e.Node, &a)
+	case Avoided, Prompt:
+		// What others have written in place of this node may still be on the way when it is prompt again.
+		if t.prompt[e.Node] = e.Kind == Prompt; e.Kind == Avoided || e.Node == t.o.Self {
+			t.unsettleShared(e.Node)
+		}
+	case Beat:
+		t.beat(now, &a)
+	case Timer:
+		t.ask(now, e.Stamp, &a)
+	case Asked:
+		t.asked(now, e.Node, e.Request, &a)
+	case Answered:
+		t.answered(now, e, &a)
+	case Stop:
+		t.stopped = true
+		for _, s := range t.all {
+			s.abandon(now, &a)
+		}
+	default:
+		if s := t.at(e.Partition); s != &t.none {
+			t.stepOne(now, s, e, &a)
+		}
+	}
+	return a
+}
+
+// stepOne applies an event of one partition.
+func (t *Table) stepOne(now time.Time, s *partition, e Event, a *Actions) {
+	switch e.Kind {
+	case Stale:
+		s.unsettle(0)
+	case Bypass:
+		s.disturbances.Add(1)
+	case Emptied:
+		s.unsettle(lacksPast)
+	case Filled:
+		s.set(lacksPast, false)
+	case CaughtUp:
+		s.set(lacksLatest, false)
+	case Compared:
+		t.compared(s, e.Count)
+	case Equal:
+		s.equal(e.Count)
+	case Wanted:
+		t.want(now, s, e.Waiter, a)
+	}
+}
+
+// follow adopts a ring.
+func (t *Table) follow(now time.Time, l *Layout, a *Actions) {
+	parts, members := *t.parts.Load(), t.members
+	if len(parts) != len(l.Partitions) {
+		parts = make([]partition, len(l.Partitions))
+		defer t.parts.Store(&parts)
+	}
+	t.epoch, t.members = l.Epoch, l.Members
+	for p, is := range l.Partitions {
+		s := &parts[p]
+		was, rivals := s.place, s.rivals(t.o.Self, members)
+		s.place = is
+		switch isNew := was.Replicas == nil || was.Since != is.Since; {
+		case isNew && is.Replacing:
+			s.unsettle(lacksLatest)
+		case isNew:
+			s.set(lacksLatest, false)
+		}
+		if was.Replicas == nil || !slices.Equal(was.Replicas, is.Replicas) {
+			s.unsettle(0) // another node may have been the soft primary
+		}
+		s.set(hasCopies, len(is.Replicas) > 1)
+		s.noteFormer(was)
+		switch {
+		case !s.isAt(t.o.Self): // no node asks this one any more, and it may become a replica again
+			s.abandon(now, a)
+		case !slices.Equal(rivals, t.noteRivals(s)):
+			t.askAgain(now, s, a)
+		}
+	}
+}
+
+// reconnect handles a node that is lost or back. Each of the two nodes may have taken leads without asking
+// the other one, and may have written without it.
+func (t *Table) reconnect(now time.Time, id ring.NodeID, a *Actions) {
+	t.prompt[id] = false
+	t.unsettleShared(id)
+	for _, s := range t.all {
+		if slices.Contains(s.writers(), id) || slices.Contains(s.former, id) {
+			s.end(now)
+			t.askAgain(now, s, a)
+		}
+	}
+}
+
+// beat notices a pause of the process. Other nodes may have taken the leads meanwhile, without asking.
+func (t *Table) beat(now time.Time, a *Actions) {
+	// The monotonic clock stands still while the machine sleeps.
+	late := max(now.Sub(t.lastBeat), now.Round(0).Sub(t.lastBeat.Round(0)))
+	if !t.lastBeat.IsZero() && late > PauseAfter {
+		t.pauses.Add(1)
+		t.unsettleShared(t.o.Self)
+		for _, s := range t.all {
+			s.end(now)
+			s.endEra(true)
+			t.askAgain(now, s, a)
+		}
+	}
+	if late > 0 { // the caller may have read the clock before another one
+		t.lastBeat = now
+		t.beatAt.Store(now.UnixNano())
+	}
+}
+
+// IsBeatLate reports whether a Beat would find a pause. A write may run before the first Beat after one.
+func (t *Table) IsBeatLate(now time.Time) bool {
+	last := t.beatAt.Load()
+	return last != 0 && now.UnixNano()-last > int64(PauseAfter)
+}
+
+// Pauses returns how often the process has paused.
+func (t *Table) Pauses() uint64 { return t.pauses.Load() }

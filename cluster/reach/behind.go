@@ -1,0 +1,123 @@
+package reach
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+// A node that is owed hints knows less than the other replicas. If it ran the writes of a large collection, it
+// would have to fetch the missing elements first. So requests avoid it. All nodes have to agree in that, the
+// node itself too, or they would take the leads from each other. So each node tells the others whom it owes
+// hints. The body of that call is a list of node ids, of 8 bytes each, big endian.
+
+const (
+	// owedEvery is how often a node repeats a list that is not empty.
+	owedEvery = 250 * time.Millisecond
+	// owedFor is how long a list counts.
+	owedFor = 4 * owedEvery
+)
+
+// debts is a list of the nodes that one node owes hints.
+type debts struct {
+	to []ring.NodeID
+	at time.Time // when it was sent or heard
+}
+
+// isOwed reports whether another node has lately said that it owes a node hints. The caller holds mu.
+func (m *Monitor) isOwed(id ring.NodeID) bool {
+	for _, d := range m.heard {
+		if slices.Contains(d.to, id) {
+			return true
+		}
+	}
+	return false
+}
+
+// isBehind reports whether this node is avoided. The caller holds mu.
+func (m *Monitor) isBehind() bool { return m.isOwed(m.o.Self) || slices.Contains(m.told.to, m.o.Self) }
+
+// ServeOwed takes the list of another node.
+func (m *Monitor) ServeOwed(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	d := debts{at: time.Now()}
+	for ; len(body) >= 8; body = body[8:] {
+		d.to = append(d.to, ring.NodeID(binary.BigEndian.Uint64(body)))
+	}
+	m.hear(from, d)
+	return nil, nil
+}
+
+func (m *Monitor) hear(from ring.NodeID, d debts) {
+	m.mu.Lock()
+	changed := slices.Concat(m.heard[from].to, d.to)
+	if m.heard[from] = d; len(d.to) == 0 {
+		delete(m.heard, from)
+	}
+	m.requests.SetBehind(m.isBehind())
+	m.mu.Unlock()
+	for _, id := range changed {
+		if id != m.o.Self {
+			m.Update(id)
+		}
+	}
+}
+
+// shareDebts tells the members this node's list if that is due, and forgets the lists that are too old.
+func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
+	var owed, old []ring.NodeID
+	for i := range r.Members {
+		if id := r.Members[i].ID; m.o.OwesHints(id) {
+			owed = append(owed, id)
+		}
+	}
+	hasGaps := m.requests.HasGaps()
+	m.mu.Lock()
+	// Of a strict collection, a node has to fetch what was written while the hint was replayed.
+	if hasGaps && m.isBehind() {
+		owed = append(owed, m.o.Self)
+	}
+	isDue := !slices.Equal(owed, m.told.to) || len(owed) > 0 && now.Sub(m.told.at) >= owedEvery
+	if isDue {
+		m.told = debts{owed, now}
+		m.requests.SetBehind(m.isBehind())
+	}
+	for from, d := range m.heard {
+		if now.Sub(d.at) > owedFor {
+			old = append(old, from)
+		}
+	}
+	m.mu.Unlock()
+	for _, from := range old {
+		m.hear(from, debts{})
+	}
+	for i := range r.Members {
+		if id := r.Members[i].ID; isDue && id != m.o.Self {
+			m.tell(id, owed)
+		}
+	}
+}
+
+// greet tells a node that has just connected this node's list. That node also learns what others have said of
+// it, because it may not be connected to them yet.
+func (m *Monitor) greet(id ring.NodeID) {
+	m.mu.Lock()
+	owed := slices.Clip(m.told.to)
+	if m.isOwed(id) {
+		owed = append(owed, id)
+	}
+	m.mu.Unlock()
+	if len(owed) > 0 {
+		m.tell(id, owed)
+	}
+}
+
+func (m *Monitor) tell(id ring.NodeID, owed []ring.NodeID) {
+	var body []byte
+	for _, to := range owed {
+		body = binary.BigEndian.AppendUint64(body, uint64(to))
+	}
+	m.o.TellOwed(id, body)
+}

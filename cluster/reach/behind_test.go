@@ -1,0 +1,48 @@
+package reach
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/ring"
+)
+
+// Node 1 owes node 2 hints. Node 3 keeps none, and has to avoid node 2 all the same. So has node 2 itself.
+func TestAllNodesAvoidOneThatIsOwedHints(t *testing.T) {
+	now, r := time.Now(), &ring.Ring{Members: []ring.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
+	monitors, requests := make(map[ring.NodeID]*Monitor), make(map[ring.NodeID]*told)
+	for _, member := range r.Members {
+		m, c := newMonitor(now)
+		m.o.Self, monitors[member.ID], requests[member.ID] = member.ID, m, c
+		m.o.OwesHints = func(id ring.NodeID) bool { return c.owes && id == 2 }
+		m.o.TellOwed = func(to ring.NodeID, body []byte) {
+			if _, err := monitors[to].ServeOwed(t.Context(), member.ID, body); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+	up(monitors[3], requests[3], 2)
+	expect := func(when string, avoided bool) {
+		t.Helper()
+		if reach := requests[3].reach[2]; (reach == coordinator.Suspect) != avoided || requests[2].behind != avoided {
+			t.Errorf("%s: its reach is %d, and it is behind: %v", when, reach, requests[2].behind)
+		}
+	}
+	for _, owes := range []bool{true, false, true} {
+		requests[1].owes = owes
+		monitors[1].shareDebts(r, now)
+		expect(fmt.Sprint("hints are owed: ", owes), owes)
+	}
+	requests[2].gaps, requests[1].owes = true, false
+	monitors[2].shareDebts(r, now)
+	monitors[1].shareDebts(r, now)
+	expect("it fetches a collection", true)
+	requests[2].gaps, requests[1].owes = false, true
+	monitors[1].shareDebts(r, now)
+	for _, id := range []ring.NodeID{2, 3} {
+		monitors[id].shareDebts(r, time.Now().Add(2*owedFor))
+	}
+	expect("node 1 has fallen silent", false)
+}
