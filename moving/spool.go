@@ -134,7 +134,9 @@ func (s *spool) save(change func(*position)) error {
 	if change(&p); p == s.position {
 		return nil
 	}
-	err := writeJSON(s.path("position"), p, true)
+	// A lost checkpoint only repeats commands, so the applier need not wait for the disk each time.
+	deletes := len(s.starts) > 1 && s.starts[1] <= p.Applied
+	err := writeJSON(s.path("position"), p, deletes || p.ID != s.position.ID || p.Loaded != s.position.Loaded)
 	for s.position = p; err == nil && len(s.starts) > 1 && s.starts[1] <= p.Applied; s.starts = s.starts[1:] {
 		err = os.Remove(s.segment(s.starts[0]))
 	}

@@ -24,6 +24,8 @@ const (
 	exportReads = 16
 	// exportPage is the size from which a part of the file is sent, and above which a collection is read in pages.
 	exportPage = 1 << 20
+	// exportSilence is the time after which a part is sent although no key was found, so that the client waits on.
+	exportSilence = time.Second
 	// A read that fails is repeated for ten seconds, because no error can follow a part of the file.
 	exportAttempts, exportPause = 40, 250 * time.Millisecond
 )
@@ -36,6 +38,7 @@ type exportFile struct {
 	send  func(part []byte) error
 	sum   rdb.Output
 	part  []byte
+	sent  time.Time // of the last part; so the first one leaves after one page
 }
 
 // write sends all parts but the last one, which it returns.
@@ -56,6 +59,10 @@ func (f *exportFile) write(ctx context.Context) ([]byte, error) {
 				if err == nil {
 					err = f.writeKeys(ctx, db, keys)
 				}
+			}
+			if err == nil && time.Since(f.sent) > exportSilence { // a scan passes the keys of all databases
+				f.part = rdb.AppendDatabase(f.part, int(db))
+				err = f.sendPart()
 			}
 			if err != nil {
 				return nil, err
@@ -87,6 +94,11 @@ func (f *exportFile) flush() error {
 	if len(f.part) < exportPage {
 		return nil
 	}
+	return f.sendPart()
+}
+
+func (f *exportFile) sendPart() error {
+	defer func() { f.sent = time.Now() }()
 	part := f.part
 	f.sum.Add(part)
 	f.part = nil

@@ -235,9 +235,9 @@ func TestMigrateFromACluster(t *testing.T) {
 }
 
 func TestExportStreams(t *testing.T) {
-	node, dir := process.Single(t, "storage.memtable_size=8MiB", "storage.cache_size=8MiB", "replication.write_timeout=20s"), t.TempDir()
+	node, dir := process.Single(t, "storage.cache_size=8MiB", "replication.write_timeout=20s"), t.TempDir()
 	target, n := dial(t, node.Client), sized(5, 2048) // MiB
-	value := strings.Repeat("x", 1<<20)
+	value := strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/", 1<<14)
 	for i := range n {
 		target.do("SET", i, value)
 	}
