@@ -37,7 +37,7 @@ func (c *Coordinator) acceptRead(v *view, from ring.NodeID, m *wire.Message) {
 		c.reject(from, m, c.misplacedStatus(v, m), "")
 		return
 	}
-	if lacks := c.own.Lacks(part); lacks != 0 {
+	if lacks := c.lacks(v, part); lacks != 0 {
 		status := wire.NoQuorum
 		if lacks == owner.LacksLatest && !v.moveOf(part).filling {
 			status = wire.WrongEpoch // the copy is about to catch up, so the read is worth trying again

@@ -256,7 +256,7 @@
 // two count as one: the tally knows the partner by a position of its own behind the list, and the pair's
 // position is acknowledged when both are. A partner that is down gets a fallback or a hint, like a replica. It
 // is no fallback itself. Reads never ask it. The new node, once it is read in the old one's place, answers
-// reads only after CaughtUp. cluster/DESIGN.md says why all that suffices.
+// reads only after CaughtUp, unless there are just two replicas. cluster/DESIGN.md says why all that suffices.
 //
 // # Bounds
 //

@@ -16,7 +16,7 @@ func (o *readOp) assign(place *placement) {
 	o.unknown = unknown
 	lacking := place.filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
-		lacks := o.c.own.Lacks(o.part)
+		lacks := o.c.lacks(v, o.part)
 		if o.linearizable && !o.c.votes(o.part) {
 			lacks |= owner.LacksLatest
 		}

@@ -109,8 +109,21 @@ func (c *Coordinator) SetFilled(p ring.Partition, filled bool) {
 // Filled reports whether this node's copy of the partition of a token may answer reads.
 func (c *Coordinator) Filled(t ring.Token) bool {
 	v := c.view.Load()
-	return v == nil || c.own.Lacks(v.ring.PartitionOf(t)) == 0
+	return v == nil || c.lacks(v, v.ring.PartitionOf(t)) == 0
 }
+
+// lacks returns why the local copy answers no reads. A copy that replaces another one has every acknowledged
+// write at once, and lacks only what readers may have seen beyond that. With two replicas the other one has
+// that too, and every quorum asks it. There the copy answers at once, or no quorum could be read.
+func (c *Coordinator) lacks(v *view, p ring.Partition) owner.Lack {
+	lacks := c.own.Lacks(p)
+	if place := &v.placements[p]; lacks == owner.LacksLatest && v.moveOf(p).switched && place.hasTwoNearby() {
+		return 0
+	}
+	return lacks
+}
+
+func (p *placement) hasTwoNearby() bool { return p.n == 2 && p.ndcs == 1 }
 
 // CaughtUp says that this node's copy of a partition holds everything that readers may have seen at
 // its partner, or at the replaced node. The caller has compared the copies after the partner had

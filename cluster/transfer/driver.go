@@ -104,6 +104,8 @@ type Driver struct {
 	wg     sync.WaitGroup
 	wake   chan struct{} // one token when the ring should be checked
 	slots  chan struct{} // one token for each partition that is worked on
+	// switching is slots for the step Switched, which must not wait for copies: reads go without a replica meanwhile.
+	switching chan struct{}
 
 	mu            sync.Mutex
 	moves         map[task]*move            // guarded by mu: running work, and finished work whose step the ring does not show yet
@@ -139,7 +141,7 @@ func New(o Options) *Driver {
 		o.Jitter = jitter
 	}
 	d := &Driver{
-		o: o, wake: make(chan struct{}, 1), slots: make(chan struct{}, o.Moves), window: o.Moves,
+		o: o, wake: make(chan struct{}, 1), slots: make(chan struct{}, o.Moves), switching: make(chan struct{}, o.Moves), window: o.Moves,
 		moves: make(map[task]*move), unreachable: make(map[ring.NodeID]time.Time),
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())

@@ -97,14 +97,18 @@ func (d *Driver) stopAll() {
 
 // repeatWork repeats the work of a step until it succeeds.
 func (d *Driver) repeatWork(ctx context.Context, t task, m *move) {
+	slots := d.slots
+	if t.Step == ring.Switched {
+		slots = d.switching
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case d.slots <- struct{}{}:
+		case slots <- struct{}{}:
 		}
 		if ctx.Err() != nil { // both were ready
-			<-d.slots
+			<-slots
 			return
 		}
 		d.mu.Lock()
@@ -113,7 +117,7 @@ func (d *Driver) repeatWork(ctx context.Context, t task, m *move) {
 		}
 		d.mu.Unlock()
 		err := d.work(ctx, t, m)
-		<-d.slots
+		<-slots
 		if ctx.Err() != nil {
 			return
 		}

@@ -1,0 +1,39 @@
+package coordinator
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"kvstore/cluster/ring"
+)
+
+// Each quorum of two replicas needs the one that has just taken its place.
+func TestTwoReplicasAreReadWhileOneCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		must := func(r *ring.Ring, err error) *ring.Ring {
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		tc := newTestClusterOf(t, 3, 2)
+		old := tc.preferenceList("k")[0]
+		planned, _, err := ring.Replan(tc.ring, ring.Decommission{ID: old.id})
+		part := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		move, _ := must(planned, err).TransferOf(part)
+		copying := must(ring.Begin(planned, move.To, []ring.Partition{part}))
+		for _, n := range tc.nodes {
+			n.SetRing(copying, false)
+		}
+		tc.deliverUntil(old.submit("set", "k", "v"))
+		for _, n := range tc.nodes {
+			n.SetRing(must(ring.Switch(copying, move.To, []ring.Partition{part})), false)
+		}
+		for _, n := range tc.nodes {
+			r := n.submit("get", "k")
+			if tc.deliverUntil(r); string(r.Out) != "v" || !tc.nodes[move.To].IsCatchingUp(part) {
+				t.Errorf("through %v: %q, %v", n.id, r.Out, r.Err)
+			}
+		}
+	})
+}
