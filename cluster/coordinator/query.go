@@ -45,14 +45,14 @@ const (
 func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, t.Number} }
 
 // startQuery continues a client's read as a query. It copies key and arguments. The query of a strict
-// key is for its leader, and has more time than a read only if the key is large.
+// key is for its leader, which does what a write does, and has that time unless the key is large.
 func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict, large bool) {
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
 		c.refuse(r, op.ErrOverloaded)
 		return
 	}
-	levels, timeout := c.levels(r.Levels, false)
+	levels, timeout := c.levels(r.Levels, strict)
 	q := &wire.Message{
 		Kind: wire.Write, ID: agreed, Token: key.Token, DB: key.DB, Op: nameOf(r.Op), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,

@@ -91,6 +91,7 @@ type readCommand struct {
 	mem      []byte // reused
 	saw      []byte // an object that is merged with the answers; empty for none
 	others   bool   // the local copy is known to be damaged and is not asked
+	extended bool   // the deadline allows for a handover; see awaitRing
 	legacy   syncLegacy
 	rotation rotation // of a hot key: which replica is asked
 }
@@ -175,7 +176,7 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 
 // start begins a read of so many replicas as t says.
 func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l op.Levels, timeout time.Duration) {
-	o.key, o.part, o.kept = key, part, false
+	o.key, o.part, o.kept, o.extended = key, part, false, false
 	o.began = time.Now()
 	o.deadline = o.began.Add(timeout)
 	o.mu.Lock()

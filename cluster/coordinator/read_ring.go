@@ -1,6 +1,10 @@
 package coordinator
 
-import "kvstore/cluster/op"
+import (
+	"time"
+
+	"kvstore/cluster/op"
+)
 
 // wrongRing notes that a node does not answer because one of the two rings is older, its or this
 // node's. The caller holds mu.
@@ -14,6 +18,10 @@ func (o *readOp) wrongRing(pos int) {
 func (o *readOp) awaitRing() readState {
 	if !o.register() {
 		return o.end(op.ErrOverloaded)
+	}
+	// Replicas answer, and a handover is under way. The read waits for it as long as a write would.
+	if o.req != nil && o.req.Levels.Timeout == 0 && !o.extended {
+		o.extended, o.deadline = true, o.deadline.Add(time.Duration(o.c.writeTimeout.Load()))
 	}
 	if o.c.view.Load() != o.v {
 		return o.restart()

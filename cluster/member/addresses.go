@@ -1,7 +1,9 @@
 package member
 
 import (
+	"slices"
 	"sync"
+	"time"
 
 	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
@@ -15,7 +17,8 @@ type addresses struct {
 	moved map[ring.NodeID]membership.Meta // guarded by mu: members whose addresses are not the ring's
 	// returned are members that were back at other addresses before gossip found them dead at the
 	// old ones. Guarded by mu.
-	returned map[ring.NodeID]bool
+	returned  map[ring.NodeID]bool
+	departing []rpc.Peer // guarded by mu; see Member.seeOff
 }
 
 func newAddresses() *addresses {
@@ -72,5 +75,36 @@ func (a *addresses) peers(r *ring.Ring) []rpc.Peer {
 		m := a.of(r.Members[i])
 		peers = append(peers, rpc.Peer{ID: m.ID, Addr: m.RPC})
 	}
-	return peers
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return append(peers, a.departing...)
+}
+
+// departWithin is how long a member that has left the ring stays connected.
+const departWithin = 2 * time.Second
+
+// seeOff keeps the connections of the members that a ring has retired for a moment. Such a node learns of that
+// ring last, and its clients still wait for replies.
+func (m *Member) seeOff(before, r *ring.Ring) {
+	a := m.addresses
+	for _, was := range before.Members {
+		if gone, found := r.GoneAs(was.ID); !found || gone.Removed {
+			continue
+		}
+		p := rpc.Peer{ID: was.ID, Addr: a.of(was).RPC}
+		a.mu.Lock()
+		a.departing = append(a.departing, p)
+		a.mu.Unlock()
+		m.work.TryGo(func() {
+			select {
+			case <-m.work.Done():
+				return
+			case <-time.After(departWithin):
+			}
+			a.mu.Lock()
+			a.departing = slices.DeleteFunc(a.departing, func(other rpc.Peer) bool { return other == p })
+			a.mu.Unlock()
+			_ = m.ring.Hold(func() error { m.rpc.SetPeers(a.peers(m.ring.Load())); return nil })
+		})
+	}
 }

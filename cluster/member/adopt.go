@@ -35,6 +35,9 @@ func (m *Member) adopt(r *ring.Ring) error {
 		}
 		m.fence.follow(before, r)
 		m.warnReplication(before, r)
+		if before != nil {
+			m.seeOff(before, r)
+		}
 		m.rpc.SetPeers(m.addresses.peers(r))
 		m.freeze.changed()
 		m.freeze.thaw(r)

@@ -231,7 +231,7 @@ func (c *pipeliner) answered(sent *Command, reply string) {
 	w := c.w
 	w.clock++
 	sent.Done, sent.Reply, sent.Outcome = time.Since(w.began), reply, outcomeOfReply(reply)
-	sent.Leaving = c.conn != nil && w.leaves(c.conn.process.machine)
+	sent.Leaving = c.conn != nil && !c.conn.process.machine.shouldRun
 	if sent.Return = w.clock; sent.Outcome == Unknown {
 		sent.Return = Never
 		c.uncertain = true
@@ -240,11 +240,6 @@ func (c *pipeliner) answered(sent *Command, reply string) {
 		w.sendMore()
 	}
 	w.note("%v", sent)
-}
-
-// leaves reports whether a machine is stopping, or is not in the newest ring.
-func (w *World) leaves(m *machine) bool {
-	return !m.shouldRun || w.newest != nil && w.newest.Member(m.nodeID) == nil
 }
 
 // disconnected handles the end of a connection.

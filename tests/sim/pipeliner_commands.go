@@ -105,7 +105,7 @@ type Command struct {
 	At, Done     time.Duration
 	Outcome      Outcome
 	Reply        string // encoded in RESP
-	Leaving      bool   // its machine was stopping or out of the ring when it replied
+	Leaving      bool   // its machine was stopping when it replied
 }
 
 func (c *Command) name() string { return c.Words[0] }
