@@ -28,6 +28,7 @@ type detached struct {
 	flushed  bool          // a run has flushed a database
 	lastRun  bool          // and has read it before, so that another run would reply differently
 	ran      time.Duration // of all runs, without the wait for probes
+	allowed  time.Duration // see allowForRing
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
@@ -69,8 +70,10 @@ func (d *detached) runAll() (err error) {
 		if d.routed && d.w.belongsElsewhere(v) {
 			return errMoved
 		}
-		d.allowForRing(v)
 		err := d.attempt(v)
+		if err == errMoved {
+			d.allowForRing()
+		}
 		if !d.routed && mayGoOn(err) && len(d.refusing) == refusing {
 			d.refusedBy(v.self, err)
 		}
@@ -103,14 +106,12 @@ func (d *detached) runAll() (err error) {
 	}
 }
 
-// allowForRing gives the transaction time for another run if a view has changed a partition of the last one.
-// It may have waited for that ring all along, and one transfer can follow another.
-func (d *detached) allowForRing(v *view) {
-	least := time.Now().Add(d.w.levels.Timeout / 2)
-	for part := range d.primaries {
-		if v.changed(part, d.local.v) && d.w.deadline.Before(least) {
-			d.w.deadline = least
-		}
+// allowForRing leaves a transaction that waits for a ring half of its timeout to run in. One transfer can follow
+// another, so the deadline moves by up to twice the timeout.
+func (d *detached) allowForRing() {
+	timeout := d.w.levels.Timeout
+	if more := min(timeout/2-time.Until(d.w.deadline), 2*timeout-d.allowed); more > 0 {
+		d.w.deadline, d.allowed = d.w.deadline.Add(more), d.allowed+more
 	}
 }
 

@@ -18,6 +18,7 @@ func TestScenarios(t *testing.T) {
 	for name, seeds := range map[string][]uint64{
 		"last replicas":      {1000033, 1000070},
 		"pauses and repeats": {1000071, 1000145},
+		"planned operations": {1000007, 1000045, 1000425},
 		"keyspace events":    {1000035, 1000109},
 	} {
 		for _, seed := range seeds {
