@@ -22,7 +22,11 @@ const nameStart = 1 + 4
 func nameOf(key []byte) []byte { return key[min(nameStart, len(key)):] }
 
 // InStoredOrder yields fields or members in the order of their keys, in which many are added much faster.
+// A few stay as they are, because a small hash shows the order in which its fields were set.
 func InStoredOrder(elements []Element) iter.Seq[Element] {
+	if len(elements) <= orderedFields {
+		return slices.Values(elements)
+	}
 	return func(yield func(Element) bool) {
 		order := make([]uint64, len(elements))
 		for i, e := range elements {

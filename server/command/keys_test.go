@@ -259,3 +259,10 @@ func TestScanReturnsEveryKeyOnce(t *testing.T) {
 		t.Errorf("met %d keys of 57", seen)
 	}
 }
+
+func TestRestoreKeepsTheOrderOfASmallHash(t *testing.T) {
+	c := newFakeClient(t)
+	c.script("HSET h e 1 a 2 d 3 b 4 c 5 => :5")
+	c.do("RESTORE", "copy", "0", parseReply(t, c.do("DUMP", "h")).text)
+	c.script("HKEYS copy => *5 $1 e $1 a $1 d $1 b $1 c")
+}
