@@ -95,7 +95,7 @@ spec:
             matchLabels: {app: kvstore}
       containers:
         - name: kvstore
-          image: kvstore:0.1.0
+          image: kvstore:0.2.0
           env:
             - name: KVSTORE_CLUSTER_ANNOUNCE_RPC
               valueFrom:

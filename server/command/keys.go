@@ -55,7 +55,7 @@ func presenceCommands() []*Command {
 		}),
 		oneKey(KeyRO, &Command{
 			Name: "type", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",
-			Summary: "Returns the type of the value of a key: string or none.",
+			Summary: "Returns the type of the value of a key, or none.",
 			Args:    []Arg{keyArg("key")},
 			Op:      &op.Op{Name: "type", Run: runType},
 		}),

@@ -15,7 +15,7 @@ import (
 	"kvstore/tests/process"
 )
 
-// tour lists the output that each code block of the README's tour must contain, in this order.
+// tour lists the output that each code block of docs/tour.md must contain, in this order.
 var tour = [][]string{
 	{"OK", "hello", "slot"},
 	{"quorum", "OK", "hi"},
@@ -33,7 +33,7 @@ var tour = [][]string{
 // demoLine matches the commands that the demo prints, each on its own line.
 var demoLine = regexp.MustCompile(`^  (\S.*)$`)
 
-// TestTour runs the commands of the README's tour. It changes only the ports, and answers questions
+// TestTour runs the commands of docs/tour.md. It changes only the ports, and answers questions
 // by --yes. It also runs the commands that the demo prints.
 func TestTour(t *testing.T) {
 	program(t, "redis-cli", "Debian's redis-tools")
@@ -93,13 +93,11 @@ func TestTour(t *testing.T) {
 // blocksOfTour returns the code blocks of the tour.
 func blocksOfTour(t *testing.T) (blocks []string) {
 	t.Helper()
-	readme, err := os.ReadFile("../../README.md")
+	page, err := os.ReadFile("../../docs/tour.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, text, _ := strings.Cut(string(readme), "\n## Five minutes")
-	text, _, _ = strings.Cut(text, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(text, -1) {
+	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
 		blocks = append(blocks, m[1])
 	}
 	if len(blocks) != len(tour) {
@@ -108,7 +106,7 @@ func blocksOfTour(t *testing.T) (blocks []string) {
 	return blocks
 }
 
-// portsOfTour maps the ports in the README to the actual ones.
+// portsOfTour maps the ports in the tour to the actual ones.
 func portsOfTour(t *testing.T, dir string, fourth *process.Node) map[string]string {
 	t.Helper()
 	ports := map[string]string{}
