@@ -52,7 +52,9 @@ func (d *DB) DeleteSum(key []byte, delta uint64) (LSN, error) {
 func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint64) (LSN, error) {
 	if len(key) > MaxKeySize || len(value) >= d.options.stageFrom {
 		var b Batch // it checks the limits too
-		b.add(op, key, value, delta)
+		if b.add(op, key, value, delta); b.err != nil {
+			return 0, b.err
+		}
 		return d.Apply(&b)
 	}
 	leaf := uint32(0)

@@ -74,7 +74,7 @@ func TestChangePasswords(t *testing.T) {
 	auth("newer", "OK")
 	c.Expect("CONFIG SET server.requirepass_second x timeout -1", "-ERR CONFIG SET failed (possibly related to argument 'timeout') - argument must be between 0 and 2147483647 inclusive")
 	auth("new", "OK")
-	c.Expect("CONFIG GET *requirepass*", "[requirepass newer server.requirepass newer server.requirepass_file  server.requirepass_second ********]")
+	c.Expect("CONFIG GET *requirepass*", "[requirepass newer sentinel.requirepass  server.requirepass newer server.requirepass_file  server.requirepass_second ********]")
 	reload(t, "reloaded passwords", n)
 	auth("newer", "OK")
 	c.Expect("CONFIG SET requirepass newest", "OK")

@@ -97,6 +97,9 @@ func TestSomePlansChangeReplication(t *testing.T) {
 				asked++
 			}
 		}
+		if c.Profile == "planned operations" { // it draws changes of the replicas among others
+			continue
+		}
 		if named := c.Seesaw || strings.HasSuffix(c.Profile, ", replication"); (asked > 0) != named || named && (c.Members == 0 || c.MinReplicas == 0) {
 			t.Errorf("seed %d, %s: the number of replicas changes %d times", seed, c.Profile, asked)
 		} else if named && !c.Seesaw {
