@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -241,13 +240,20 @@ func TestExportStreams(t *testing.T) {
 	for i := range n {
 		target.do("SET", i, value)
 	}
-	export, before, most := kvstore(t, dir, "export", "dump.rdb", "--server.listen", node.Client), node.Memory(), int64(0)
+	export, before := kvstore(t, dir, "export", "dump.rdb", "--server.listen", node.Client), node.Memory()
+	var grown, exporting, importing int64
 	for ; !export.hasEnded(); time.Sleep(10 * time.Millisecond) {
-		most = max(most, node.Memory()-before)
+		grown, exporting = max(grown, node.Memory()-before), max(exporting, export.peakMemory())
 	}
 	export.expect(t, 0, fmt.Sprint(n, " keys"))
-	if own := export.cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10; *large && (most > 512<<20 || own > 512<<20) {
-		t.Errorf("the node has grown by %d MiB, and the command has used %d MiB", most>>20, own>>20)
+	load := kvstore(t, dir, "import", "dump.rdb", "--to", node.Client, "--replace")
+	for ; !load.hasEnded(); time.Sleep(10 * time.Millisecond) {
+		importing = max(importing, load.peakMemory())
+	}
+	load.expect(t, 0, "equal")
+	t.Logf("the node has grown by %d MiB; export has used %d MiB, and import %d MiB", grown>>20, exporting>>20, importing>>20)
+	if max(grown, exporting, importing) > 512<<20 {
+		t.Error("that is more than 512 MiB")
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) != 1 {
 		t.Errorf("the directory has %v", entries)

@@ -137,6 +137,16 @@ func kvstore(t testing.TB, dir string, args ...string) *child {
 	return start(t, dir, append([]string{process.Binary()}, args...)...)
 }
 
+// peakMemory returns the highest resident memory so far, or 0 after the end. The figure of rusage
+// would include the memory of the test, which a child shares until it starts its program.
+func (c *child) peakMemory() int64 {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.cmd.Process.Pid))
+	_, rest, _ := strings.Cut(string(status), "VmHWM:")
+	var kib int64
+	_, _ = fmt.Sscan(rest, &kib)
+	return kib << 10
+}
+
 // conn is a connection whose errors fail the test.
 type conn struct {
 	*client.Conn
