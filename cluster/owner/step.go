@@ -80,7 +80,7 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 	case PeerLost, PeerBack:
 		t.reconnect(now, e.Node, &a)
 	case Avoided, Prompt:
-		// What others have written in place of this node may still be on the way when it is prompt again.
+		// Writes that others ran in place of this node may still be on the way when it is prompt again.
 		if t.prompt[e.Node] = e.Kind == Prompt; e.Kind == Avoided || e.Node == t.o.Self {
 			t.unsettleShared(e.Node)
 		}
