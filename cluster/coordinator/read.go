@@ -350,7 +350,8 @@ func (o *readOp) timer(why timer, silent *nodeList) readState {
 	}
 	left := o.left()
 	stillLoads := o.loading && left > -loadingWait
-	if waits := left > tick || o.arrives() || stillLoads; waits && o.c.timers.set(o.id, timerDeadline, max(left, arrivingWait)) {
+	waits := left > tick || o.arrives() || stillLoads
+	if waits && o.c.timers.set(o.id, timerDeadline, max(left, arrivingWait)) {
 		return o.state
 	}
 	if o.state == readAwaitingReach {

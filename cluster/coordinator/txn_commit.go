@@ -113,7 +113,9 @@ func (b *branch) validate(force bool) error {
 		switch {
 		case err != nil:
 			return err
-		case (!same || baseIsGone) && !mayMerge, k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
+		case (!same || baseIsGone) && !mayMerge:
+			return errConflict
+		case k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
 			return errConflict
 		case !same:
 			b.unsure = true

@@ -281,7 +281,8 @@ func (d *detached) primaryOf(part ring.Partition) (node ring.NodeID, err error) 
 func (d *detached) besideLead(v *view, part ring.Partition, primary ring.NodeID) ring.NodeID {
 	pos := d.c.holderOf(v, part, d.w.levels.W)
 	_, leads := d.c.own.Lead(part)
-	if isUnknown := pos < 0 && (!leads || v.local[part] < 0); isUnknown && d.gaveWay && d.c.canRun(v, part, 0, d.w.levels.W) {
+	holderIsUnknown := pos < 0 && (!leads || v.local[part] < 0)
+	if holderIsUnknown && d.gaveWay && d.c.canRun(v, part, 0, d.w.levels.W) {
 		pos = 0 // it comes first in every contest
 	}
 	isBetter := pos >= 0 && (d.gaveWay || pos < v.replicaPosition(part, primary))

@@ -242,7 +242,8 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 	}
 	heldBy := func(quorum *version.Object) bool { return quorum != nil && quorum.Covers(o) }
 	mayShare := w.read || w.role != forQuery
-	if isRead := w.read && heldBy(w.seen); isRead || mayShare && heldBy(w.agreed) {
+	quorumHasIt := w.read && heldBy(w.seen)
+	if quorumHasIt || mayShare && heldBy(w.agreed) {
 		w.outcome = runConfirmed
 		return
 	}

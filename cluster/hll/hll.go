@@ -124,7 +124,11 @@ func (s *Sketch) Append(dst []byte) []byte {
 func (s *Sketch) appendRuns(dst []byte, limit int) (_ []byte, fits bool) {
 	for r := s.registers[:]; len(r) > 0; {
 		v, n := r[0], 1
-		for n < len(r) && r[n] == v && (v == 0 || n < valueRun) {
+		longest := len(r)
+		if v > 0 {
+			longest = min(longest, valueRun)
+		}
+		for n < longest && r[n] == v {
 			n++
 		}
 		switch r = r[n:]; {

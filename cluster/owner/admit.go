@@ -132,7 +132,9 @@ func (i Intent) strictNeed(word uint32, present version.Term, swept bool) Need {
 	case i.Wary:
 	case i.Record == present, word&hasRivals == 0:
 		return Nothing
-	case swept && i.Record != 0, swept && i.Absent && word&unsettled == 0:
+	case swept && i.Record != 0:
+		return Nothing
+	case swept && i.Absent && word&unsettled == 0:
 		return Nothing
 	}
 	return ReadQuorum
