@@ -61,7 +61,7 @@ func TestGate(t *testing.T) {
 			})
 		})
 	}
-	if version.Protocol-formatOffset != datadir.FormatCollections {
+	if version.Protocol-formatOffset != datadir.FormatCollections || version.ExtendedProtocol-formatOffset != datadir.FormatExtended {
 		t.Error("collections have another format than released directories")
 	}
 }

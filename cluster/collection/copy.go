@@ -173,7 +173,7 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 		c.elements.setRoot(0, h.Elements)
 	}
 	s := &c.summary
-	c.elements.weight = weight{c.countBefore(version.TypeList + 1), s.Digest, s.Oldest, s.Removed}
+	c.elements.weight = weight{c.countBefore(version.Type(len(s.Counts))), s.Digest, s.Oldest, s.Removed}
 	return pending, obeyed
 }
 

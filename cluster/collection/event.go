@@ -106,6 +106,9 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 	case s.Kind != version.Tombstone && (lives(held) || c.superseded.Time != 0):
 		c.object.Collection.Replaced = dot.Time
 	}
+	if version.Type(key[0]).IsExtended() {
+		c.object.Collection.Extended = true
+	}
 	c.enc = c.one.Append(c.enc[:0])
 	c.edits, c.log = append(c.edits, len(c.log)), c.log.Append(key, c.enc)
 	c.largest = max(c.largest, len(key)+len(c.enc))

@@ -36,7 +36,7 @@ func (c *Copy) Merge(theirs version.Elements, outdated hlc.Timestamp) {
 
 // replace stores what is left of an element after pruning, if that differs from held.
 func (c *Copy) replace(key, held []byte, o *version.Object) {
-	o.Prune(&c.object.Collection.Cleared)
+	c.object.Collection.Prune(key, o)
 	o.Prune(&version.Context{Floor: c.env.Flushed})
 	c.enc = o.Append(c.enc[:0])
 	object := c.enc

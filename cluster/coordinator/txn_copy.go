@@ -216,7 +216,7 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	b, c, size := k.p.b, &w.call, k.size
 	switch {
 	case c.Does() == op.Edits:
-		if err := b.c.o.Replica.CheckFormat(version.Protocol, b.claim != nil); err != nil {
+		if err := b.c.o.Replica.CheckFormat(k.s.Object.Protocol(), b.claim != nil); err != nil {
 			return err
 		}
 		size += sizeOf(nil, c.Args)

@@ -5,8 +5,11 @@ package datadir
 // incarnation, and so refuse the directory too.
 const FormatCollections = 2
 
+// FormatExtended is the format of a directory that may hold extended collections, such as streams.
+const FormatExtended = 3
+
 // newestFormat is the highest format that this release reads.
-const newestFormat = FormatCollections
+const newestFormat = FormatExtended
 
 // identityFile is the content of node.json.
 type identityFile struct {

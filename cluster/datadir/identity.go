@@ -20,7 +20,7 @@ import (
 // have seen: after a loss of power without an orderly shutdown, and in a directory that is a copy
 // of another one.
 type Identity struct {
-	Format      int         `json:"format,omitempty"` // 0, or FormatCollections
+	Format      int         `json:"format,omitempty"` // 0, FormatCollections or FormatExtended
 	Node        ring.NodeID `json:"node"`
 	Incarnation uint64      `json:"incarnation,omitempty"`
 	// Since is when the incarnation began. Of two directories that claim one place in the ring, the

@@ -136,7 +136,7 @@ func (r *Replica) Borrow() *Scratch {
 // s.Beside. The same holds for o as for Collection.
 func (r *Replica) Encode(s *Scratch, k Key, o *version.Object) ([]byte, error) {
 	if o.Collection.Used {
-		if err := r.CheckFormat(version.Protocol, s.MayBlock); err != nil {
+		if err := r.CheckFormat(o.Protocol(), s.MayBlock); err != nil {
 			return nil, err
 		}
 		c := r.Collection(s, k, o, nil)

@@ -17,7 +17,7 @@ var ErrGap = errors.New("the copy lacks earlier edits of a strict collection")
 
 // Learn comes before a task stores a strict object of another node. It may return a Wait.
 func (r *Replica) Learn(s *Scratch, k Key, o *version.Object) error {
-	if err := r.CheckFormat(version.Protocol, s.MayBlock); err != nil || r.terms == nil {
+	if err := r.CheckFormat(o.Protocol(), s.MayBlock); err != nil || r.terms == nil {
 		return err
 	}
 	return r.terms.Of(k.Token).Learn(o)

@@ -153,7 +153,7 @@ func TestDecodeRefuses(t *testing.T) {
 func TestNewerObjects(t *testing.T) {
 	const dot = "00000000000000a1 0000000000000007"
 	for name, text := range map[string]string{
-		"form":                "41" + dot,
+		"form":                "42" + dot,
 		"kind":                "15" + dot,
 		"kind of one sibling": "20 0000000000000009 00 01 05" + dot,
 	} {

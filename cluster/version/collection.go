@@ -21,19 +21,25 @@ const (
 	TypeSet
 	TypeSortedSet
 	TypeList
+	TypeStream
 	types
 )
 
 // IsCollection reports whether a value of the type consists of elements.
 func (t Type) IsCollection() bool { return t >= TypeHash && t < types }
 
-// Collection is what an object has beside its siblings once its key has held a hash, set, sorted set
-// or list. Its byte slices are shared like the values of siblings, and never changed in place.
+// Collection is what an object has beside its siblings once its key has held a type with elements.
+// Its byte slices are shared like the values of siblings, and never changed in place.
 type Collection struct {
 	// Used is false for a key that has only held strings. All other fields are zero then.
 	Used bool
+	// Extended says that the key has held something that only nodes of ExtendedProtocol know. The edit that
+	// adds such a thing sets it. It stays, because tombstones and other replicas may still have that thing.
+	Extended bool
 	// Cleared removes every value of an element whose dot it covers. It has no exact dots.
 	Cleared Context
+	// Trimmed is like Cleared, but removes only the entries of a stream.
+	Trimmed Context
 	// Expiry is the deadline of all elements.
 	Expiry Expiry
 	// Replaced is the time of the last event that gave an existing element another value.
@@ -58,14 +64,16 @@ func (e Expiry) Floor() hlc.Timestamp { return max(hlc.FromMillis(e.At)-1, e.Tim
 
 func (c *Collection) reset() {
 	c.Cleared.Reset()
-	*c = Collection{Cleared: c.Cleared}
+	c.Trimmed.Reset()
+	*c = Collection{Cleared: c.Cleared, Trimmed: c.Trimmed}
 }
 
 func (c *Collection) set(d *Collection) {
-	cleared := c.Cleared
+	cleared, trimmed := c.Cleared, c.Trimmed
+	trimmed.Set(&d.Trimmed)
 	cleared.Set(&d.Cleared)
 	*c = *d
-	c.Cleared = cleared
+	c.Cleared, c.Trimmed = cleared, trimmed
 }
 
 // SetElements makes e all elements of the collection.
@@ -162,7 +170,7 @@ func (o *Object) Clear(dot Dot, seen *Context) {
 	case c.Clears(&o.Context):
 		c.SetElements(nil)
 	case !o.Paged():
-		c.SetElements(mergeElements(c.Elements, nil, &c.Cleared))
+		c.SetElements(mergeElements(c.Elements, nil, c))
 	}
 }
 
@@ -172,7 +180,8 @@ func MergeHeads(dst, a, b *Object) {
 	mergeSiblings(dst, a, b)
 	c, other := &dst.Collection, &b.Collection
 	c.set(&a.Collection)
-	c.Used = c.Used || other.Used
+	c.Used, c.Extended = c.Used || other.Used, c.Extended || other.Extended
+	c.Trimmed.Join(&other.Trimmed)
 	c.Cleared.Join(&other.Cleared)
 	c.Replaced = max(c.Replaced, other.Replaced)
 	if other.Expiry.Compare(c.Expiry.Dot) > 0 {
@@ -190,7 +199,7 @@ func mergeCollections(dst, a, b *Object) {
 	if c.Supersedes(b) {
 		more = nil
 	}
-	if c.Elements = mergeElements(c.Elements, more, &c.Cleared); !dst.Paged() {
+	if c.Elements = mergeElements(c.Elements, more, c); !dst.Paged() {
 		c.Summary = c.Elements.Summary()
 	}
 }
@@ -202,6 +211,8 @@ func (o *Object) coversCollection(p *Object) bool {
 	switch {
 	case !c.Used || !c.Cleared.CoversAll(&d.Cleared) || c.Expiry.Compare(d.Expiry.Dot) < 0:
 		return false
+	case d.Extended && !c.Extended || !c.Trimmed.CoversAll(&d.Trimmed):
+		return false
 	case c.Supersedes(p):
 		return true
 	case p.Paged() && len(d.Elements) > 0:
@@ -209,5 +220,5 @@ func (o *Object) coversCollection(p *Object) bool {
 	case o.Paged() || p.Paged():
 		return c.Summary.Living == d.Summary.Living || d.Summary.Digest == 0
 	}
-	return bytes.Equal(c.Elements, d.Elements) || mergeElements(c.Elements, d.Elements, &c.Cleared).Summary().Living == c.Summary.Living
+	return bytes.Equal(c.Elements, d.Elements) || mergeElements(c.Elements, d.Elements, c).Summary().Living == c.Summary.Living
 }

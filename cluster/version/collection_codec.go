@@ -1,6 +1,7 @@
 package version
 
 import (
+	"cmp"
 	"encoding/binary"
 	"math"
 
@@ -26,11 +27,13 @@ const (
 	removalsSize   = 8 + 4
 )
 
-// countedTypes are the types whose counts the summary has. A further type needs a new form.
+// countedTypes are the types whose counts the summary has. The others need formExtended.
 var countedTypes = [...]Type{TypeHash, TypeSet, TypeSortedSet, TypeList}
 
 // HasCollection reports whether an encoded object has a collection.
-func HasCollection(b []byte) bool { return len(b) > 0 && b[0] == formCollection }
+func HasCollection(b []byte) bool {
+	return len(b) > 0 && (b[0] == formCollection || b[0] == formExtended)
+}
 
 // Head returns the bytes of an encoded object that are equal at replicas with equal data.
 func Head(b []byte) []byte {
@@ -107,8 +110,13 @@ func (o *Object) appendHead(dst []byte) []byte {
 	for _, v := range [...]uint64{uint64(c.Expiry.Time), uint64(c.Expiry.Node), uint64(c.Expiry.At), uint64(c.Replaced)} {
 		dst = binary.AppendUvarint(dst, v)
 	}
-	for _, t := range countedTypes {
-		dst = binary.AppendUvarint(dst, uint64(s.Counts[t]))
+	if c.Extended {
+		dst[head-headStart] = formExtended
+		dst = c.appendExtension(dst)
+	} else {
+		for _, t := range countedTypes {
+			dst = binary.AppendUvarint(dst, uint64(s.Counts[t]))
+		}
 	}
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(s.Bytes)), uint64(s.Oldest))
 	dst = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, s.Living), s.Digest)
@@ -144,8 +152,12 @@ func (o *Object) decodeCollection(b []byte) (err error) {
 	}
 	c.Expiry.Time, c.Expiry.Node, c.Expiry.At = hlc.Timestamp(f.uvarint()), Incarnation(f.uvarint()), f.size()
 	c.Replaced = hlc.Timestamp(f.uvarint())
-	for _, t := range countedTypes {
-		s.Counts[t] = int(f.size())
+	if c.Extended = b[0] == formExtended; c.Extended {
+		c.decodeExtension(&f)
+	} else {
+		for _, t := range countedTypes {
+			s.Counts[t] = int(f.size())
+		}
 	}
 	s.Bytes, s.Oldest = int(f.size()), hlc.Timestamp(f.uvarint())
 	s.Living, s.Digest, s.Removed = f.fixed(8), f.fixed(8), uint32(f.fixed(4))
@@ -167,7 +179,7 @@ type fields struct {
 	err  error
 }
 
-func (f *fields) fail(what string) { f.rest, f.err = nil, corrupt(what) }
+func (f *fields) fail(what string) { f.rest, f.err = nil, cmp.Or(f.err, corrupt(what)) }
 
 func (f *fields) take(n uint64) (b []byte) {
 	if n > uint64(len(f.rest)) {
@@ -204,7 +216,7 @@ func (f *fields) size() int64 {
 
 // front reads an object with a collection up to its siblings, which it returns encoded.
 func (f *fields) front() (shown Type, deadline int64, siblings []byte) {
-	if f.fixed(1) != formCollection {
+	if !HasCollection(f.take(1)) {
 		f.rest, f.err = nil, ErrNewer
 		return 0, 0, nil
 	}

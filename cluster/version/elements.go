@@ -162,7 +162,7 @@ func (o *Object) Prune(cleared *Context) {
 }
 
 // mergeElements merges two lists element by element into new memory, and prunes the result.
-func mergeElements(a, b Elements, cleared *Context) Elements {
+func mergeElements(a, b Elements, c *Collection) Elements {
 	var x, y, both Object
 	var buf []byte
 	out := make(Elements, 0, max(len(a), len(b)))
@@ -183,7 +183,7 @@ func mergeElements(a, b Elements, cleared *Context) Elements {
 		}
 		_, _ = x.Decode(mine), y.Decode(theirs) // a malformed side counts as empty
 		mergeSiblings(&both, &x, &y)
-		if both.Prune(cleared); len(both.Siblings) > 0 {
+		if c.Prune(key, &both); len(both.Siblings) > 0 {
 			buf = both.Append(buf[:0])
 			out = out.Append(key, buf)
 		}
