@@ -25,12 +25,11 @@ var (
 
 // inspection is what the elements of a key have shown.
 type inspection struct {
-	fieldDeadlines bool
-	longest        int
+	longest int
 }
 
 func (in *inspection) look(e rdb.Element) {
-	in.fieldDeadlines, in.longest = in.fieldDeadlines || e.Deadline != 0, max(in.longest, len(e.Text), len(e.Value))
+	in.longest = max(in.longest, len(e.Text), len(e.Value))
 }
 
 // refusal returns why a target with a server.max_value cannot hold a key, or nil. 0 means no limit.
@@ -43,7 +42,7 @@ func (in inspection) refusal(r rdb.Record, maxValue int) error {
 	case maxValue > 0 && max(in.longest, len(r.Key)) > maxValue:
 		return errLongValue
 	}
-	return rdb.Unsupported(r.Type, in.fieldDeadlines)
+	return rdb.Unsupported(r.Type)
 }
 
 // isRefusal reports whether an error of rdb.Decode is about a value that is well formed.

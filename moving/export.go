@@ -12,7 +12,7 @@ import (
 )
 
 // Export writes all keys of a cluster to an RDB file. The file gets its name only once it is whole.
-func Export(ctx context.Context, from client.Address, path string, out Output) error {
+func Export(ctx context.Context, from client.Address, path string, forValkey bool, out Output) error {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a regular file; name the file to write, such as dump.rdb", path)
 	}
@@ -32,7 +32,7 @@ func Export(ctx context.Context, from client.Address, path string, out Output) e
 	for attempt := 1; ; attempt++ {
 		const attempts = 3
 		bar := out.bar("writing", 0)
-		err = bar.end(s.once(func(c *client.Conn) error { return download(c, f, bar) }))
+		err = bar.end(s.once(func(c *client.Conn) error { return download(c, f, forValkey, bar) }))
 		if size = bar.done; err == nil || !passes(err) || attempt == attempts || sleep(ctx, t.settle) != nil {
 			break
 		}
@@ -54,9 +54,12 @@ func Export(ctx context.Context, from client.Address, path string, out Output) e
 }
 
 // download replaces the content of a file by what redis-cli --rdb would get.
-func download(c *client.Conn, f *os.File, bar *bar) error {
+func download(c *client.Conn, f *os.File, forValkey bool, bar *bar) error {
 	var commands client.Commands
 	commands.Begin("REPLCONF", 2).Word("capa").Word("eof").Begin("REPLCONF", 2).Word("rdb-only").Int(1)
+	if forValkey {
+		commands.Begin("REPLCONF", 2).Word("capa").Word("valkey")
+	}
 	if err := cmp.Or(f.Truncate(0), run(c, &commands), c.Send("SYNC")); err != nil {
 		return err
 	}

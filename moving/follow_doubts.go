@@ -1,11 +1,7 @@
 package moving
 
 import (
-	"errors"
-
 	"github.com/cespare/xxhash/v2"
-
-	"kvstore/server/rdb"
 )
 
 const (
@@ -78,9 +74,9 @@ func (d *doubts) mayExpire(name string) bool {
 	return d.expiring[at[0]/64]>>(at[0]%64)&(d.expiring[at[1]/64]>>(at[1]%64))&1 != 0
 }
 
-// mayBeExpiry reports whether a command looks like the source's removal of an expired key.
+// mayBeExpiry reports whether a command looks like the source's removal of an expired key or field.
 func (d *doubts) mayBeExpiry(c command) bool {
-	return (c.name == "del" || c.name == "unlink") && len(c.keys) == 1 && d.mayExpire(c.keys[0].name)
+	return (c.name == "del" || c.name == "unlink" || c.name == "hdel") && len(c.keys) == 1 && d.mayExpire(c.keys[0].name)
 }
 
 // doubt notes the keys that may differ although a command succeeds.
@@ -89,12 +85,10 @@ func (d *doubts) doubt(c command) {
 		d.beginPass()
 	}
 	for _, k := range c.keys {
-		if c.deadline > 0 || c.reach == expires {
+		if c.deadline > 0 || c.fieldDeadline > 0 || c.reach == expires {
 			d.expires(k.name)
 		}
 		switch {
-		case errors.Is(c.refused, rdb.ErrFieldDeadlines): // a scan would not see them
-			d.refused[k] = c.refused
 		case c.refused != nil:
 			d.suspect[k] = struct{}{}
 		case c.reach == replaces:

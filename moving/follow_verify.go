@@ -298,7 +298,7 @@ func (a *applier) equalize(db int, probes []probe) error {
 	var values []value
 	for _, p := range probes {
 		k := key{db, string(p.name)}
-		if p.deadline != 0 {
+		if p.deadline != 0 || p.expiring {
 			a.expires(k.name)
 		}
 		switch {
@@ -400,9 +400,15 @@ func (a *applier) verifyLarge(k key) error {
 	})
 }
 
+// scanPageElements is the number of elements that a scan of a collection asks for at once.
+const scanPageElements = 1000
+
 // scanElements reads a collection in pages. An element of a hash or set can come twice.
 func scanElements(c *client.Conn, name string, kind rdb.Type, fn func(rdb.Element)) error {
-	const page = 1000
+	const page = scanPageElements
+	if kind == rdb.Hash {
+		return scanFields(c, name, fn)
+	}
 	add := pairUp(kind, fn)
 	for cursor, n := "0", 0; ; {
 		args := []string{collections[kind].scan, name, cursor, "COUNT", strconv.Itoa(page)}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"kvstore/moving/client"
 )
@@ -80,6 +81,7 @@ func (in *input) replay(s *session, empty bool, out Output) error {
 	if !empty && in.flushes {
 		return errors.New("the file flushes or swaps databases, so it needs a target without keys")
 	}
+	var postponesFields atomic.Bool
 	postpones := in.expiring > 0
 	for attempt := 1; ; attempt++ {
 		err := in.clear(s, empty, attempt)
@@ -88,17 +90,20 @@ func (in *input) replay(s *session, empty bool, out Output) error {
 			err = bar.end(s.load(*in.base, in.libraries, func(b batch) {
 				for i := range b.values {
 					b.values[i].deadline = postponed(b.values[i].deadline)
+					if b.values[i].postponeFields() {
+						postponesFields.Store(true)
+					}
 				}
 				bar.add(len(b.values))
 			}))
 		}
 		if err == nil {
 			bar := out.bar("replaying", in.size)
-			err = bar.end(in.runCommands(s, bar, &postpones))
+			err = bar.end(in.runCommands(s, bar, &postpones, &postponesFields))
 		}
 		switch {
-		case err == nil && postpones:
-			return s.restoreDeadlines()
+		case err == nil && (postpones || postponesFields.Load()):
+			return s.restoreDeadlines(postponesFields.Load())
 		case err == nil || !passes(err) || attempt == attempts:
 			return err
 		}
@@ -138,7 +143,7 @@ func (in *input) clear(s *session, empty bool, attempt int) error {
 	return cmp.Or(err, s.put(b.db, b.values))
 }
 
-func (in *input) runCommands(s *session, bar *bar, postpones *bool) error {
+func (in *input) runCommands(s *session, bar *bar, postpones *bool, postponesFields *atomic.Bool) error {
 	left, r := maps.Clone(in.leftFirst), &requests{db: -1}
 	flush := func() (failed error) {
 		defer r.reset()
@@ -159,6 +164,9 @@ func (in *input) runCommands(s *session, bar *bar, postpones *bool) error {
 				c.args[c.deadline] = strconv.AppendInt(nil, postponed(max(deadline, 1)), 10)
 				*postpones = true
 			}
+			if c.postponeFields() {
+				postponesFields.Store(true)
+			}
 			r.add(unit[i : i+1]) // no client sees the target yet, so transactions need not stay whole
 		}
 		if r.isFull() {
@@ -172,8 +180,8 @@ func (in *input) runCommands(s *session, bar *bar, postpones *bool) error {
 	return flush()
 }
 
-// restoreDeadlines subtracts the postponement.
-func (s *session) restoreDeadlines() (err error) {
+// restoreDeadlines subtracts the postponement from the deadlines of keys, and maybe of fields.
+func (s *session) restoreDeadlines(ofFields bool) (err error) {
 	for db := 0; db < databases && err == nil; db++ {
 		err = s.eachPage(db, func(c *client.Conn, keys [][]byte) error {
 			var reads, writes client.Commands
@@ -185,6 +193,9 @@ func (s *session) restoreDeadlines() (err error) {
 				if err = cmp.Or(err, r.Err()); r.Int > postponement && r.Int < 2*postponement {
 					writes.Begin("PEXPIREAT", 2).Arg(keys[i]).Int(r.Int - postponement)
 				}
+			}
+			if err == nil && ofFields {
+				err = restoreFields(c, keys)
 			}
 			if err != nil {
 				return err

@@ -26,14 +26,15 @@ const (
 
 // command is a write of the source, in the form that kvstore takes.
 type command struct {
-	name     string // in lower case
-	db       int
-	args     [][]byte
-	reach    reach
-	keys     []key // that it writes
-	reads    []key // further keys on which the result depends
-	deadline int   // the index of an argument that is a deadline in Unix milliseconds, or 0
-	refused  error // why kvstore cannot run it, or nil
+	name          string // in lower case
+	db            int
+	args          [][]byte
+	reach         reach
+	keys          []key // that it writes
+	reads         []key // further keys on which the result depends
+	deadline      int   // the index of an argument that is a deadline in Unix milliseconds, or 0
+	fieldDeadline int   // the same for deadlines of fields, or of a payload that has some
+	refused       error // why kvstore cannot run it, or nil
 }
 
 // abilities says which commands a target can run.

@@ -37,12 +37,13 @@ func eachCommand(log string, fn func([]command)) error {
 var translations = map[string]string{
 	"PING; PUBLISH c m; MULTI; SET a 1":                "",
 	"SET k v NX IFEQ px PXAT 5 GET":                    "[SET k v PXAT 5]",
-	"HSETEX h KEEPTTL FIELDS 1 px 1.5":                 "[hset h px 1.5]",
+	"HSETEX h KEEPTTL FIELDS 1 px 1.5":                 "[hsetex h KEEPTTL FIELDS 1 px 1.5]",
 	"HGETDEL h FIELDS 2 a b":                           "[hdel h a b]",
 	"MSETEX 2 a 1 b 2 NX PXAT 5":                       "[set a 1 PXAT 5][set b 2 PXAT 5]",
 	"PEXPIREAT k 5 GT":                                 "[PEXPIREAT k 5]",
 	"FUNCTION LOAD code":                               "[FUNCTION LOAD REPLACE code]",
-	"HSETEX h PXAT 5 FIELDS 1 a 1; HSET h b 2":         "[DEL h]",
+	"HSETEX h FIELDS 1 a 1 FNX PXAT 5":                 "[hsetex h PXAT 5 FIELDS 1 a 1]",
+	"HSETEX h FXX FIELDS 1 ex 1":                       "[hset h ex 1]",
 	"PFADD a 1; COPY a b; SET a 1; INCR a; INCR b":     "[DEL a][DEL b][SET a 1][INCR a]",
 	"SELECT 16; SET a 1; SELECT 0; SET b 1; MOVE b 16": "[SET b 1][DEL b]",
 }

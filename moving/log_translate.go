@@ -48,7 +48,7 @@ func translate(unit []command, c command) []command {
 	all := len(c.args)
 	c.keys = c.keysAt(1, 2, 1)
 	switch c.name {
-	case "ping", "publish", "spublish", "replconf", "hpersist", "debug", "pfselftest":
+	case "ping", "publish", "spublish", "replconf", "debug", "pfselftest":
 		return unit
 	case "set":
 		c.translateSet()
@@ -75,8 +75,12 @@ func translate(unit []command, c command) []command {
 		c.translateRestore()
 	case "hsetex", "hgetdel":
 		c.translateFields()
-	case "hexpire", "hpexpire", "hexpireat", "hpexpireat", "hgetex":
-		c.refused = rdb.Unsupported(rdb.Hash, true)
+	case "hpexpireat":
+		if all >= 3 {
+			c.fieldDeadline = 2
+		}
+	case "hexpire", "hpexpire", "hexpireat", "hgetex", "hpersist":
+		c.reach = expires
 	case "flushall", "flushdb", "swapdb":
 		c.reach, c.keys = flushes, nil
 	case "function":
@@ -126,22 +130,38 @@ func (c *command) translateRestore() {
 	if absolute && string(c.args[2]) != "0" {
 		c.args, c.deadline = append(c.args, []byte("ABSTTL")), 2
 	}
-	if _, err := rdb.Decode(c.args[3], math.MaxInt32, func(rdb.Element) {}); isRefusal(err) {
+	expiring := false
+	if _, err := rdb.Decode(c.args[3], math.MaxInt32, func(e rdb.Element) { expiring = expiring || e.Deadline != 0 }); isRefusal(err) {
 		c.refused = err
+	} else if err == nil && expiring {
+		c.fieldDeadline = 3
 	}
 }
 
-// translateFields turns HSETEX and HGETDEL into HSET and HDEL.
+// translateFields turns HGETDEL into HDEL, and keeps the options of HSETEX that concern the deadline.
 func (c *command) translateFields() {
 	fields := c.option(2, "fields")
-	switch expiring := c.option(2, "ex", "px", "exat", "pxat"); {
-	case fields == 0 || fields+2 > len(c.args):
-	case expiring > 0 && expiring < fields:
-		c.refused = rdb.Unsupported(rdb.Hash, true)
-	case c.name == "hsetex":
-		c.become("hset", append([][]byte{c.args[1]}, c.args[fields+2:]...)...)
+	if fields == 0 || fields+2 > len(c.args) {
+		return
+	}
+	key, options, named := c.args[1:2], command{args: c.args[:fields]}, c.args[fields:]
+	if c.name == "hgetdel" {
+		c.become("hdel", slices.Concat(key, named[2:])...)
+		return
+	}
+	if n := 2 + 2*c.number(fields+1); n < len(named) { // Redis 8 takes options after the fields too
+		options.args, named = slices.Concat(options.args, named[n:]), named[:n]
+	}
+	switch at, keep := options.option(2, "ex", "px", "exat", "pxat"), options.option(2, "keepttl"); {
+	case at > 0 && at+1 < len(options.args):
+		c.become("hsetex", slices.Concat(key, options.args[at:at+2], named)...)
+		if c.reach = expires; lowerCase(options.args[at]) == "pxat" {
+			c.fieldDeadline = 3
+		}
+	case keep > 0:
+		c.become("hsetex", slices.Concat(key, options.args[keep:keep+1], named)...)
 	default:
-		c.become("hdel", append([][]byte{c.args[1]}, c.args[fields+2:]...)...)
+		c.become("hset", slices.Concat(key, named[2:])...)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"slices"
 	"strconv"
 	"time"
 
@@ -51,7 +52,7 @@ func (d *digest) add(kind rdb.Type, e rdb.Element) {
 	case rdb.List:
 		h = mix(h, uint64(d.elements))
 	case rdb.Hash:
-		h = mix(h, xxhash.Sum64(e.Value))
+		h = mix(h, xxhash.Sum64(e.Value)+uint64(min(e.Deadline, lastFieldDeadline)))
 	case rdb.SortedSet:
 		h = mix(h, math.Float64bits(e.Score+0)) // compact encodings drop the sign of zero
 	}
@@ -77,7 +78,8 @@ type value struct {
 	name     []byte
 	deadline int64
 	digest
-	text []byte // of a string
+	text     []byte // of a string
+	expiring bool   // some fields have deadlines
 	// A collection has either elements, or each, which reads them again at every call.
 	elements []rdb.Element
 	each     func(fn func(rdb.Element)) error
@@ -85,6 +87,7 @@ type value struct {
 
 // collect adds an element. It keeps none of a large collection.
 func (v *value) collect(kind rdb.Type, e rdb.Element) {
+	v.expiring = v.expiring || e.Deadline != 0
 	switch v.add(kind, e); {
 	case kind == rdb.String:
 		v.text = e.Text
@@ -149,6 +152,10 @@ var collections = map[rdb.Type]collection{
 }
 
 func (v *value) appendElements(c *client.Commands, elements []rdb.Element) {
+	if v.expiring {
+		v.appendFields(c, elements)
+		return
+	}
 	of := collections[v.kind]
 	c.Begin(of.add, 1+of.width*len(elements)).Arg(v.name)
 	for _, e := range elements {
@@ -287,8 +294,8 @@ type comparison struct {
 // differing returns the values that a database does not hold.
 func (how comparison) differing(c *client.Conn, db int, values []value) (differ []value, failed error) {
 	type found struct {
-		same, missing bool
-		deadline      int64
+		same, sameType, missing bool
+		deadline                int64
 	}
 	asksDeadline := func(v *value) bool { return !how.justSet || v.kind != rdb.String || v.deadline != 0 }
 	commands := client.Commands{Bytes: make([]byte, 0, 48*len(values))}
@@ -312,7 +319,8 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 		case r.Kind == '$':
 			f.same = v.exists() && v.kind == rdb.String && bytes.Equal(r.Text, v.text)
 		default:
-			f.same = r.Kind == ':' && r.Int == v.digest.elements
+			f.sameType = r.Kind == ':'
+			f.same = f.sameType && r.Int == v.digest.elements
 		}
 		if second = !second && asksDeadline(&values[at]); !second {
 			at++
@@ -322,19 +330,28 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 		return nil, err
 	}
 	var candidates []value // collections of the right length
+	var hashes []value     // whose fields may have deadlines on either side
 	for i, f := range results {
 		v := &values[i]
 		near := f.deadline == v.deadline || f.deadline != 0 && v.deadline != 0 && max(f.deadline-v.deadline, v.deadline-f.deadline) <= how.tolerance
 		switch {
 		case v.hasExpired() && (f.missing || near), !v.exists() && isPast(f.deadline):
+		case v.expiring && (f.missing || near && f.sameType):
+			hashes = append(hashes, *v)
 		case !f.same || !near:
 			differ = append(differ, *v)
+		case v.kind == rdb.Hash && !how.justSet:
+			hashes = append(hashes, *v)
 		case v.exists() && v.kind != rdb.String:
 			candidates = append(candidates, *v)
 		}
 	}
 	more, err := differingElements(c, candidates)
-	return append(differ, more...), err
+	if err != nil {
+		return nil, err
+	}
+	hashes, err = differingHashes(c, hashes)
+	return slices.Concat(differ, more, hashes), err
 }
 
 func isWrongType(err error) bool {

@@ -25,6 +25,7 @@ type Writer interface {
 type Env struct {
 	Pages     Pages         // may be nil if the object is not paged
 	Writer    Writer        // may be nil if no command edits the copy
+	Watcher   Watcher       // may be nil
 	Flushed   hlc.Timestamp // elements from at or before this time do not exist
 	Collected hlc.Timestamp // the horizon: removals from at or before it are forgotten
 }
@@ -46,12 +47,13 @@ var ErrTooLarge = errors.New("a command may change 128 MiB of a collection, and 
 // again.
 type Copy struct {
 	pager
+	expiry
 	env      Env
 	object   *version.Object
 	loaded   bool            // the roots are those of the object
 	summary  version.Summary // of the pages in memory; the object has that of its own root until Flush
 	elements page            // root of the elements
-	scores   page            // root of the score index
+	scores   page            // root of the index
 	indexed  bool            // scores is up to date; a small collection builds it on demand
 
 	kind   version.Type // the type that commands see
@@ -72,7 +74,7 @@ type Copy struct {
 // Open makes c a working copy of o, which it changes in place. All slices that c has returned or
 // put into an object before become invalid.
 func (c *Copy) Open(o *version.Object, env Env) {
-	c.object, c.env, c.source = o, env, env.Pages
+	c.object, c.env, c.source, c.now = o, env, env.Pages, 0
 	c.used, c.arena, c.elements.lent, c.scores.lent = 0, c.arena[:0], false, false
 	c.ends[0].lent, c.ends[1].lent = false, false
 	c.Reload()
@@ -151,6 +153,7 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 	h, be := &c.object.Collection, binary.BigEndian
 	c.reset()
 	c.loaded, c.indexed, c.summary = true, c.object.Paged(), h.Summary
+	c.expiry = expiry{now: c.now}
 	c.scores.setRoot(0, nil)
 	c.setEnds(nil, nil)
 	switch t := h.Tree; {
@@ -198,9 +201,17 @@ func (c *Copy) clearedHash() uint64 {
 
 // store replaces an element, or deletes it if object is nil. Neither argument may be part of a page.
 func (c *Copy) store(key, object []byte) {
-	if c.indexed && version.Type(key[0]) == version.TypeSortedSet {
+	switch t := version.Type(key[0]); {
+	case t == version.TypeSortedSet && c.indexed:
 		c.index(key, c.find(&c.elements, key), nil)
 		c.index(key, object, []byte{})
+	case t == version.TypeHash && (c.summary.Deadlines.Count > 0 || version.FieldDeadline(object) != 0):
+		held := c.find(&c.elements, key)
+		before, after := version.FieldDeadline(held), version.FieldDeadline(object)
+		if c.noteDeadline(before, after); c.indexed && before != after {
+			c.index(key, held, nil)
+			c.index(key, object, []byte{})
+		}
 	}
 	ch := change{key: key, value: object}
 	switch root := &c.elements; {
@@ -223,7 +234,8 @@ func (c *Copy) store(key, object []byte) {
 func (c *Copy) Flush() {
 	c.load()
 	h, root, be := &c.object.Collection, &c.elements, binary.BigEndian
-	h.Used, h.Summary = true, c.summary
+	c.tightenDeadlines()
+	h.Used, h.Summary, h.Extended = true, c.summary, h.Extended || c.summary.IsExtended()
 	h.Summary.Digest, h.Summary.Oldest, h.Summary.Removed = root.digest, root.oldest, root.removed
 	if root.level == 0 {
 		c.freeBelow(&c.scores)

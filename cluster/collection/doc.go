@@ -12,8 +12,8 @@
 //	time of the oldest value    finds the elements that a cleared context may cover
 //	time of the oldest removal  finds the tombstones that the horizon has passed
 //
-// A sorted set has a second tree, ordered by score. A list has its outermost leaves in the head. The
-// shape of the trees is local to a replica. Every access is a read of single records, so nothing walks
+// A second tree, the index, orders the members of a sorted set by score, and fields by deadline. A list has
+// its outermost leaves in the head. The shape of the trees is local to a replica. Every access is a read of single records, so nothing walks
 // over deletions in the engine.
 //
 // # The life of a write

@@ -11,10 +11,11 @@ import (
 
 // Element is an element as commands see it. Its slices are valid until the command ends.
 type Element struct {
-	Name    []byte        // a field or member
-	Value   []byte        // of a field or a list's item
-	Score   float64       // in a sorted set
-	Written hlc.Timestamp // of its last write; 0 in a sorted set
+	Name     []byte        // a field or member
+	Value    []byte        // of a field or a list's item
+	Score    float64       // in a sorted set
+	Deadline int64         // of a field in Unix milliseconds, or 0
+	Written  hlc.Timestamp // of its last write; 0 in a sorted set
 }
 
 // Len returns the number of elements.
@@ -22,7 +23,7 @@ func (c *Copy) Len() int {
 	if c.fresh {
 		return 0
 	}
-	return c.summary.Counts[c.kind]
+	return c.summary.Counts[c.kind] - c.hidden()
 }
 
 // Bytes returns the size of the elements with their versions.
@@ -40,7 +41,7 @@ func (c *Copy) Large() bool { return !c.fresh && c.elements.level > 0 }
 // set in that of scores and names. Other collections are in the order of the hashes of their names.
 func (c *Copy) At(i int) (found Element) {
 	c.each(i, walk{left: 1}, func(e Element) bool {
-		found = Element{c.keep(e.Name), c.keep(e.Value), e.Score, e.Written}
+		found = Element{c.keep(e.Name), c.keep(e.Value), e.Score, e.Deadline, e.Written}
 		return false
 	})
 	return found
@@ -72,6 +73,8 @@ func (c *Copy) each(from int, w walk, yield func(Element) bool) {
 	case c.kind == version.TypeSortedSet:
 		c.buildIndex()
 		c.walkFrom(&c.scores, from, w, func(key, _ []byte) bool { return yield(scored(key)) })
+	case c.hidden() > 0:
+		c.eachShown(from, w, yield)
 	default:
 		c.walkFrom(&c.elements, c.countBefore(c.kind)+from, w, func(key, object []byte) bool { return yield(c.element(key, object)) })
 	}
@@ -87,8 +90,8 @@ func (c *Copy) walkFrom(root *page, from int, w walk, visit func(key, value []by
 // eachAsWritten is each in the order in which the fields were last written.
 func (c *Copy) eachAsWritten(from int, w walk, yield func(Element) bool) {
 	all := make([]Element, 0, 16)
-	c.walk(&c.elements, &walk{left: c.Len(), lend: w.lend}, func(key, object []byte) bool {
-		all = append(all, c.element(key, object))
+	c.each(0, walk{left: c.Len(), lend: w.lend}, func(e Element) bool {
+		all = append(all, e)
 		return true
 	})
 	slices.SortStableFunc(all, func(a, b Element) int { return cmp.Compare(a.Written, b.Written) })
@@ -129,7 +132,7 @@ func (c *Copy) element(key, object []byte) (e Element) {
 	o := c.values(object)
 	var digits [len("-9223372036854775808")]byte
 	v := o.Value(0, c.keep(digits[:]))
-	e.Value, e.Written = v.Data, o.Newest().Time
+	e.Value, e.Deadline, e.Written = v.Data, v.Deadline, o.Newest().Time
 	return e
 }
 

@@ -93,8 +93,8 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 	var err error
 	c.decode(&c.one, held)
 	c.one.Context.Add(c.superseded)
-	if s.Kind == version.Counter && lives(held) {
-		_, err = c.one.Increment(dot, s.Delta, 0)
+	if s.Kind == version.Counter && c.shows(held) {
+		_, err = c.one.Increment(dot, s.Delta, s.Deadline)
 	} else {
 		_, err = c.one.Update(dot, nil, s)
 	}
@@ -106,7 +106,7 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 	case s.Kind != version.Tombstone && (lives(held) || c.superseded.Time != 0):
 		c.object.Collection.Replaced = dot.Time
 	}
-	if version.Type(key[0]).IsExtended() {
+	if version.Type(key[0]).IsExtended() || s.Deadline != 0 {
 		c.object.Collection.Extended = true
 	}
 	c.enc = c.one.Append(c.enc[:0])

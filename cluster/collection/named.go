@@ -44,17 +44,23 @@ func InStoredOrder(elements []Element) iter.Seq[Element] {
 // lookUp returns the key of a name and its element, which is nil if there is none. Both are valid
 // until the next call or change.
 func (c *Copy) lookUp(name []byte) (key, object []byte) {
-	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(c.kind)), uint32(xxhash.Sum64(name)>>32))
-	if c.key = append(c.key, name...); c.fresh {
-		return c.key, nil
+	if key = c.keyOf(name); c.fresh {
+		return key, nil
 	}
-	return c.key, c.find(&c.elements, c.key)
+	return key, c.find(&c.elements, key)
+}
+
+// keyOf returns the key of a name, which is valid until the next call.
+func (c *Copy) keyOf(name []byte) []byte {
+	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(c.kind)), uint32(xxhash.Sum64(name)>>32))
+	c.key = append(c.key, name...)
+	return c.key
 }
 
 // Get returns the value of a field, and whether the field or member exists.
 func (c *Copy) Get(name []byte) (value []byte, ok bool) {
 	key, object := c.lookUp(name)
-	if !lives(object) {
+	if !c.shows(object) {
 		return nil, false
 	}
 	return c.keep(c.element(key, object).Value), true
@@ -62,21 +68,25 @@ func (c *Copy) Get(name []byte) (value []byte, ok bool) {
 
 // Put sets a field, or adds a member with a nil value. It reports whether the name is new. A member
 // that exists is written again, so that it survives a concurrent removal.
-func (c *Copy) Put(name, value []byte) (added bool) {
+func (c *Copy) Put(name, value []byte) (added bool) { return c.PutUntil(name, value, 0) }
+
+// PutUntil is Put for a field with a deadline, or with 0 for none.
+func (c *Copy) PutUntil(name, value []byte, deadline int64) (added bool) {
 	c.beginEdit()
 	key, held := c.lookUp(name)
-	added = !lives(held)
-	c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: value})
+	added = !c.shows(held)
+	c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: value, Deadline: deadline})
 	return added
 }
 
 // Add increments a field as a counter, so that concurrent increments all count. The field must be
-// absent or an integer, and the sum must fit 64 bits.
+// absent or an integer, and the sum must fit 64 bits. It keeps its deadline.
 func (c *Copy) Add(name []byte, delta int64) {
 	if !c.increment(name, delta) {
 		value, _ := c.Get(name)
 		n, _ := version.ParseInt(value)
-		c.Put(name, strconv.AppendInt(nil, n+delta, 10))
+		deadline, _ := c.Deadline(name)
+		c.PutUntil(name, strconv.AppendInt(nil, n+delta, 10), deadline)
 	}
 }
 
@@ -84,13 +94,17 @@ func (c *Copy) Add(name []byte, delta int64) {
 func (c *Copy) increment(name []byte, delta int64) bool {
 	c.beginEdit()
 	key, held := c.lookUp(name)
-	return c.write(key, held, c.nextDot(), version.Sibling{Kind: version.Counter, Delta: delta})
+	s := version.Sibling{Kind: version.Counter, Delta: delta}
+	if c.HasDeadlines() && c.shows(held) {
+		s.Deadline = version.FieldDeadline(held)
+	}
+	return c.write(key, held, c.nextDot(), s)
 }
 
 // Remove removes a field or member, and reports whether it existed.
 func (c *Copy) Remove(name []byte) bool {
 	key, held := c.lookUp(name)
-	if !lives(held) {
+	if !c.shows(held) {
 		return false
 	}
 	c.remove(key, held)
@@ -114,8 +128,9 @@ func (c *Copy) Scan(cursor uint64, count int, fn func(Element)) (next uint64) {
 			next = hash
 			return false
 		}
-		count, cursor = count-1, hash
-		fn(c.element(key, object))
+		if count, cursor = count-1, hash; !c.hasExpired(object) {
+			fn(c.element(key, object))
+		}
 		return true
 	})
 	return next

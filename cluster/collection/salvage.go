@@ -1,8 +1,6 @@
 package collection
 
 import (
-	"bytes"
-
 	"kvstore/cluster/version"
 )
 
@@ -20,6 +18,7 @@ func (c *Copy) Salvage(damage func(error) bool) {
 			found.Counts[t] += n
 		}
 		found.Bytes, found.Living = found.Bytes+s.Bytes, found.Living^s.Living
+		found.Deadlines.Join(s.Deadlines)
 	})
 	if c.salvage(&c.scores, damage, func(version.Elements) {}) && whole {
 		return
@@ -59,28 +58,4 @@ func (c *Copy) salvage(p *page, damage func(error) bool, leaf func(version.Eleme
 		c.touch(p)
 	}
 	return whole
-}
-
-// matchIndex makes the score index agree with the elements after either has lost pages.
-func (c *Copy) matchIndex() {
-	c.kind = version.TypeSortedSet
-	var stray [][]byte
-	c.search(&c.scores, nil, nil, func(key, _ []byte) bool {
-		if _, ok := c.Score(scored(key).Name); !ok {
-			stray = append(stray, bytes.Clone(key))
-		}
-		return true
-	})
-	for _, key := range stray {
-		c.apply(&c.scores, &change{key: key})
-	}
-	if c.scores.living == c.Len() {
-		return
-	}
-	c.walkFrom(&c.elements, c.countBefore(c.kind), walk{left: c.Len()}, func(key, object []byte) bool {
-		if c.find(&c.scores, c.indexKey(sortable(c.scoreOf(object)), nameOf(key))) == nil {
-			c.index(key, object, []byte{})
-		}
-		return true
-	})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // The value of a member of a sorted set is its score: 8 bytes that sort like the number. Counters
-// beside the value are added to it. The score index has the keys score | name, without values.
+// beside the value are added to it.
 const (
 	scoreSize = 8
 	signBit   = 1 << 63
@@ -52,31 +52,6 @@ func (c *Copy) scoreOf(object []byte) float64 {
 		}
 	}
 	return base + sum
-}
-
-// indexKey returns a key of the index, which is valid until the next call.
-func (c *Copy) indexKey(score uint64, name []byte) []byte {
-	c.scoreKey = append(binary.BigEndian.AppendUint64(c.scoreKey[:0], score), name...)
-	return c.scoreKey
-}
-
-// index enters a member into the index with an empty value, or deletes it there with nil.
-func (c *Copy) index(key, object, value []byte) {
-	if lives(object) {
-		c.apply(&c.scores, &change{key: c.indexKey(sortable(c.scoreOf(object)), nameOf(key)), value: value})
-	}
-}
-
-// buildIndex builds the index of a collection that was small when it was opened.
-func (c *Copy) buildIndex() {
-	const t = version.TypeSortedSet
-	if n := c.summary.Counts[t]; n > 0 && !c.indexed {
-		c.walkFrom(&c.elements, c.countBefore(t), walk{left: n}, func(key, object []byte) bool {
-			c.index(key, object, []byte{})
-			return true
-		})
-	}
-	c.indexed = true
 }
 
 // Score returns the score of a member, and whether it exists.

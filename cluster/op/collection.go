@@ -17,7 +17,7 @@ func (c *Call) Collection(t Type) *collection.Copy {
 	if c.copy == nil {
 		c.copy = c.opener.Collection(c.Object)
 	}
-	if !c.copy.Edited() {
+	if c.copy.SetTime(c.Now); !c.copy.Edited() {
 		c.copy.Select(t, c.Exists)
 	}
 	return c.copy

@@ -40,7 +40,7 @@ func (c *Run) Load(o *version.Object, now int64, buf []byte) {
 	}
 	if o.Collection.Used {
 		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) {
-			v, c.shown = version.Value{Exists: true, Deadline: deadline}, t
+			v, c.shown = version.Value{Exists: true, Deadline: o.OwnDeadline()}, t
 		}
 	}
 	c.Object, c.Now = o, now
@@ -51,7 +51,7 @@ func (c *Run) Load(o *version.Object, now int64, buf []byte) {
 func (c *Run) LoadUntil(o *version.Object, now, end int64, buf []byte) {
 	if end != 0 && now > end {
 		c.Load(o, math.MaxInt64, buf)
-	} else if c.Load(o, 0, buf); c.Exists {
+	} else if c.Load(o, 0, buf); c.Exists && !c.endsWithFields() {
 		c.Deadline = end
 	}
 	c.Now = now
@@ -79,6 +79,7 @@ func (c *Run) Do(o *Op) error {
 			return
 		}
 		o.Run(&c.Call)
+		c.attendFields()
 		c.noteEdits()
 	})
 }

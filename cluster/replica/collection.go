@@ -87,6 +87,7 @@ func (p *pageReader) AppendPage(dst []byte, tree, number uint64) (page []byte, e
 type workspace struct {
 	copy  collection.Copy
 	pages pageReader
+	key   Key
 	keys  []byte // of the pages in Beside
 }
 
@@ -106,7 +107,11 @@ func (r *Replica) Collection(s *Scratch, k Key, o *version.Object, w collection.
 	}
 	if s.opened != o {
 		s.opened, s.work.pages = o, pageReader{r: r, token: k.Token, from: s.snapshot, block: s.MayBlock, key: s.work.pages.key}
-		s.work.copy.Open(o, collection.Env{Pages: &s.work.pages, Writer: w, Flushed: r.flushed.of(k.DB), Collected: r.collected(k.Token)})
+		env := collection.Env{Pages: &s.work.pages, Writer: w, Flushed: r.flushed.of(k.DB), Collected: r.collected(k.Token)}
+		if r.observed.stores.Load() {
+			s.work.key, env.Watcher = k, s.work
+		}
+		s.work.copy.Open(o, env)
 	}
 	return &s.work.copy
 }

@@ -38,7 +38,7 @@ func Dead(o *version.Object, horizon hlc.Timestamp) bool {
 		}
 		now -= 2 * term.ExpiryMargin.Milliseconds() // by then it has expired for every leader
 	}
-	if c := &o.Collection; c.Summary.Oldest != 0 && (!version.Expired(c.Expiry.At, now) || o.Outlives()) {
+	if o.Collection.Summary.Oldest != 0 && !version.Expired(o.ElementsEnd(), now) {
 		return false
 	}
 	for i := range o.Siblings {

@@ -33,14 +33,7 @@ func Frees(record []byte, o *version.Object) bool {
 		return true
 	}
 	var before version.Object
-	return shown.IsCollection() && before.Decode(record) == nil && elements(o) < elements(&before)
-}
-
-func elements(o *version.Object) (n int) {
-	for _, count := range o.Collection.Summary.Counts {
-		n += count
-	}
-	return n
+	return shown.IsCollection() && before.Decode(record) == nil && o.Collection.Summary.Len() < before.Collection.Summary.Len()
 }
 
 // Expired reports whether an object holds a value, and is dead at a time.

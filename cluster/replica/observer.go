@@ -6,7 +6,7 @@ import "sync/atomic"
 // They must not block or use the replica.
 type Observer interface {
 	// Stored is called after a record was replaced, while ObserveStores is on. reported is
-	// Scratch.Reported.
+	// Scratch.Reported. It is also called, without the lock, when a field expires; see fieldWatches.
 	Stored(k Key, reported bool)
 	// Expired is called once for a key whose deadline passes while ObserveDeadlines is on.
 	// confirmed is Due.Confirmed; it is false if a write has replaced the value first.
@@ -17,6 +17,7 @@ type Observer interface {
 type observation struct {
 	observer  Observer
 	stores    atomic.Bool
+	fields    fieldWatches
 	deadlines atomic.Pointer[deadlines] // nil while they are not observed
 }
 

@@ -14,6 +14,7 @@ import "fmt"
 // New in 9:
 //   - The call Greet.
 //   - Objects with an extended collection; see version.ExtendedProtocol.
+//   - Packed fields with deadlines, in the arguments of the operations that copy a hash.
 //   - The operation drop-expired, and the mark of requests for elements that a write waits for.
 //   - Branches of a transaction hold their keyspace events, and report them on request.
 //   - The operation move-announce, and times in the marks of WATCH.

@@ -101,13 +101,12 @@ func (c *Collection) Supersedes(o *Object) bool {
 	if c.Clears(&o.Context) {
 		return true
 	}
-	e := o.Collection.Expiry
 	i, found := c.Cleared.find(horizonEntry)
-	if !found || e.At == 0 {
+	if !found {
 		return false
 	}
 	horizon := c.Cleared.Entries[i].Time
-	return Expired(e.At, horizon.Millis()) && !o.Outlives() &&
+	return Expired(o.ElementsEnd(), horizon.Millis()) &&
 		!slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Kind == Edit && s.Time > horizon })
 }
 
@@ -131,10 +130,10 @@ func (o *Object) Shown() (t Type, deadline int64) {
 			t = u
 		}
 	}
-	if t == TypeNone || o.Outlives() {
+	if t == TypeNone {
 		return t, 0
 	}
-	return t, o.Collection.Expiry.At
+	return t, o.ElementsEnd()
 }
 
 // Outlives reports whether a node that did not know the collection's deadline has edited it after

@@ -1,6 +1,9 @@
 package version
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // ExtendedProtocol is the first protocol version whose nodes can store an extended collection.
 const ExtendedProtocol = 9
@@ -16,8 +19,9 @@ const formExtended = 0x41
 
 // The tags of the options.
 const (
-	endOfOptions  = iota
-	optionTrimmed // Collection.Trimmed, in the layout of cleared
+	endOfOptions    = iota
+	optionTrimmed   // Collection.Trimmed, in the layout of cleared
+	optionDeadlines // Summary.Deadlines: count | first | last minus first
 	options
 )
 
@@ -25,6 +29,9 @@ const (
 func (c *Collection) appendOption(dst []byte, tag byte) []byte {
 	if tag == optionTrimmed && !c.Trimmed.Empty() {
 		return c.Trimmed.append(dst)
+	}
+	if tag == optionDeadlines && c.Summary.Deadlines.Count > 0 {
+		return c.Summary.Deadlines.append(dst)
 	}
 	return dst
 }
@@ -35,6 +42,9 @@ func (c *Collection) decodeOption(f *fields, tag byte) {
 		if f.rest, f.err = c.Trimmed.decode(f.rest, false); f.err == nil && c.Trimmed.Empty() {
 			f.fail("empty option")
 		}
+	}
+	if tag == optionDeadlines {
+		c.Summary.Deadlines.decode(f)
 	}
 }
 
@@ -49,6 +59,11 @@ func (o *Object) Protocol() uint16 {
 
 // IsExtended reports whether elements of the type need Collection.Extended.
 func (t Type) IsExtended() bool { return t > TypeList }
+
+// IsExtended reports whether some of the living elements need Collection.Extended.
+func (s *Summary) IsExtended() bool {
+	return s.Deadlines.Count > 0 || slices.Max(s.Counts[TypeList+1:]) > 0
+}
 
 // appendExtension appends counts and options.
 func (c *Collection) appendExtension(dst []byte) []byte {

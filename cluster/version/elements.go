@@ -118,7 +118,7 @@ func ElementDigest(key, object []byte) uint64 {
 }
 
 // Earlier returns the earlier of two times, of which 0 means none.
-func Earlier[T ~uint32 | ~uint64](a, b T) T { return min(a-1, b-1) + 1 }
+func Earlier[T ~uint32 | ~uint64 | ~int64](a, b T) T { return T(min(uint64(a)-1, uint64(b)-1) + 1) }
 
 // Second returns the Unix second of a time, and 0 only for the time 0.
 func Second(t hlc.Timestamp) uint32 { return uint32(max(t.Millis()/1000, int64(min(t, 1)))) }
@@ -131,6 +131,8 @@ type Summary struct {
 	Oldest  hlc.Timestamp // of their values; 0 if there are none
 	Digest  uint64        // of all elements, removed ones included
 	Removed uint32        // Second of the oldest removal; 0 if there is none
+
+	Deadlines Deadlines
 }
 
 // Summary returns the summary of the elements.
@@ -146,6 +148,7 @@ func (e Elements) Summary() (s Summary) {
 			s.Counts[key[0]]++
 			s.Bytes += len(key) + len(object)
 			s.Living ^= digest
+			s.Deadlines.Add(FieldDeadline(object))
 		}
 	}
 	return s

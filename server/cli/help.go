@@ -56,6 +56,7 @@ prints "safe to switch" when both sides are equal.
 	case "export":
 		return `Writes all keys to a file that Redis and Valkey load. It is a snapshot only if
 the writers are stopped. Without --from it asks the node of the configuration.
+With --valkey the file has expiring fields in the format of Valkey 9, not of Redis.
 ` + addressHelp
 	case "demo":
 		return `Runs a real cluster on this machine until Ctrl-C. Each node is a process.

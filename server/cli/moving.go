@@ -108,11 +108,12 @@ func runImport(s *shell, args []string) error {
 func runExport(s *shell, args []string) error {
 	v := newInvocation("export")
 	from, file := v.endpoint("from"), v.String("config", "", "")
+	valkey := v.Bool("valkey", false, "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
 	if v.Arg(0) == "" {
-		return usageError("export: want kvstore export FILE [--from HOST:PORT]")
+		return usageError("export: want kvstore export FILE [--from HOST:PORT] [--valkey]")
 	}
 	password := ""
 	if *from.text == "" { // the node of the configuration, like the other commands
@@ -130,7 +131,9 @@ func runExport(s *shell, args []string) error {
 		return err
 	}
 	a.Password = cmp.Or(a.Password, password)
-	return s.runClient(v, func(ctx context.Context, out moving.Output) error { return moving.Export(ctx, a, v.Arg(0), out) })
+	return s.runClient(v, func(ctx context.Context, out moving.Output) error {
+		return moving.Export(ctx, a, v.Arg(0), *valkey, out)
+	})
 }
 
 func runMove(s *shell, args []string) (err error) {

@@ -47,8 +47,8 @@ func TestConnection(t *testing.T) {
 		reset => +RESET
 		reset x => -ERR wrong number of arguments for 'reset' command
 	`
-	both(t, same+"client getname => $-1\nhello => *14 $6 server $5 redis $7 version $5 7.2.4 $5 proto :2 $2 id :1 $4 mode $7 cluster $4 role $6 master $7 modules *0",
-		"hello 3 setname x => %7 $6 server $5 redis $7 version $5 7.2.4 $5 proto :3 $2 id :1 $4 mode $7 cluster $4 role $6 master $7 modules *0"+
+	both(t, same+"client getname => $-1\nhello => *14 $6 server $5 redis $7 version $5 7.4.1 $5 proto :2 $2 id :1 $4 mode $7 cluster $4 role $6 master $7 modules *0",
+		"hello 3 setname x => %7 $6 server $5 redis $7 version $5 7.4.1 $5 proto :3 $2 id :1 $4 mode $7 cluster $4 role $6 master $7 modules *0"+
 			"\nclient getname => $1 x\nclient setname \"\" => +OK\nclient getname => _\n"+same)
 }
 
@@ -70,7 +70,7 @@ func TestNamesAreOneWord(t *testing.T) {
 func TestResetForgetsEverything(t *testing.T) {
 	f := newFamily(t, 3)
 	f.script(`
-		hello 3 setname x => %7 $6 server $5 redis $7 version $5 7.2.4 $5 proto :3 $2 id :1 $4 mode $7 cluster $4 role $6 master $7 modules *0
+		hello 3 setname x => %7 $6 server $5 redis $7 version $5 7.4.1 $5 proto :3 $2 id :1 $4 mode $7 cluster $4 role $6 master $7 modules *0
 		select 3 => +OK
 		readonly => +OK
 		quorum set r one => +OK

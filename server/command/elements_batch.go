@@ -61,8 +61,10 @@ func packBatch(c *op.Call) {
 		return
 	}
 	from, n := parseIntPair(c.Args[0])
-	p := packed{byte(c.Type())}
-	for e := range c.Collection(c.Type()).Range(from, min(n, batchElements), false) {
+	col := c.Collection(c.Type())
+	col.SetTime(0) // a field that expires between two batches must not shift the others
+	p := packedFor(c.Type(), col)
+	for e := range col.Range(from, min(n, batchElements), false) {
 		if p = p.add(e); len(p) >= batchBytes {
 			break
 		}

@@ -165,10 +165,12 @@ func wordArg(word string) Arg {
 	switch word {
 	case "key", "source", "destination":
 		return keyArg(word)
-	case "bit", "count", "cursor", "end", "index", "increment", "len", "limit", "numfields", "numkeys", "offset", "rank", "start", "stop":
+	case "bit", "count", "cursor", "end", "index", "increment", "len", "limit", "milliseconds", "seconds", "numfields", "numkeys", "offset", "rank", "start", "stop":
 		return integerArg(word)
 	case "score", "weight", "amount", "longitude", "latitude", "radius", "width", "height":
 		return doubleArg(word)
+	case "unix-time-seconds", "unix-time-milliseconds":
+		return timeArg(word)
 	case "pattern":
 		return patternArg(word)
 	}

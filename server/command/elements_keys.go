@@ -84,8 +84,21 @@ func (c *keysCall) storePacked(key []byte, event string, p packed) {
 }
 
 // packed is elements on their way between the steps of a command: their type (1 byte), and a name and
-// a value for each, in the layout of version.Elements. The value of a score is its 8 bytes.
+// a value for each, in the layout of version.Elements. The value of a score is its 8 bytes. If the type has
+// the bit packedDeadlines, each value begins with the deadline of its field, in 8 bytes.
 type packed []byte
+
+const packedDeadlines = 0x80
+
+// packedFor returns no elements, in the layout for those of a collection.
+func packedFor(kind op.Type, col *collection.Copy) packed {
+	if col.HasDeadlines() {
+		return packed{byte(kind) | packedDeadlines}
+	}
+	return packed{byte(kind)}
+}
+
+func (p packed) hasDeadlines() bool { return len(p) > 0 && p[0]&packedDeadlines != 0 }
 
 func pack(kind op.Type, elements iter.Seq[collection.Element]) packed {
 	p := packed{byte(kind)}
@@ -99,12 +112,14 @@ func (p packed) kind() op.Type {
 	if len(p) == 0 {
 		return op.None
 	}
-	return op.Type(p[0])
+	return op.Type(p[0] &^ packedDeadlines)
 }
 
 func (p packed) add(e collection.Element) packed {
 	if typeOf(p.kind()).scored {
 		e.Value = binary.BigEndian.AppendUint64(make([]byte, 0, 8), math.Float64bits(e.Score))
+	} else if p.hasDeadlines() {
+		e.Value = append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(e.Value)), uint64(e.Deadline)), e.Value...)
 	}
 	return packed(version.Elements(p).Append(e.Name, e.Value))
 }
@@ -116,6 +131,8 @@ func (p packed) all() iter.Seq[collection.Element] {
 			e := collection.Element{Score: 1}
 			if e.Name, e.Value, rest = rest.Cut(); typeOf(p.kind()).scored && len(e.Value) == 8 {
 				e.Value, e.Score = nil, math.Float64frombits(binary.BigEndian.Uint64(e.Value))
+			} else if p.hasDeadlines() && len(e.Value) >= 8 {
+				e.Value, e.Deadline = e.Value[8:], int64(binary.BigEndian.Uint64(e.Value))
 			}
 			if !yield(e) {
 				return
@@ -139,7 +156,8 @@ func (p packed) addTo(col *collection.Copy) int {
 
 // packRange replies with packed elements of the key, or with an error if they are too large.
 func packRange(c *op.Call, kind op.Type, from, n int) {
-	col, p := c.Collection(kind), packed{byte(kind)}
+	col := c.Collection(kind)
+	p := packedFor(kind, col)
 	if n > 1 && n*(col.Bytes()/col.Len()) > maxResult {
 		replyError(c, textResultTooLarge)
 		return

@@ -22,16 +22,15 @@ var errExportTooLarge = fmt.Errorf("the data exceeds the %d MiB that a client wi
 
 // exportCommands returns the commands of redis-cli --rdb.
 func exportCommands() []*Command {
-	e := exporter{&op.Op{Name: "export", Run: runExport}}
 	return []*Command{
 		{
 			Name: "replconf", Arity: -1, Flags: Admin | NoScript | Loading | Stale | AllowBusy, Since: "3.0.0", Group: GroupServer, Complexity: "O(1)",
-			Summary: "Prepares `SYNC`. Only the options of `redis-cli --rdb` are supported.", Local: runReplConf,
+			Summary: "Prepares `SYNC`. Only the options of `redis-cli --rdb` are supported, and `capa valkey` for a file that only Valkey loads.", Local: runReplConf,
 		},
 		{
 			Name: "sync", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "1.0.0", Group: GroupServer, Complexity: "O(N) in the size of the data",
 			Summary: "Streams all keys and functions as a file for `redis-cli --rdb` and `kvstore export`. It reads them one by one, not from a snapshot.",
-			Wait:    e.sync, WaitOps: []*op.Op{e.read},
+			Wait:    runSync, WaitOps: []*op.Op{opsExport[rdb.Redis], opsExport[rdb.Valkey], opExportFields},
 		},
 		{
 			Name: "psync", Arity: -3, Flags: Admin | NoScript | NoAsyncLoading | NoMulti, Since: "2.8.0", Group: GroupServer, Complexity: "O(1)",
@@ -62,6 +61,9 @@ func runReplConf(c *Ctx) {
 	switch {
 	case len(c.Args) == 3 && equalFold(c.Args[1], "capa"):
 		c.Session.TakesMarks = c.Session.TakesMarks || equalFold(c.Args[2], "eof")
+		if equalFold(c.Args[2], "valkey") {
+			c.Session.Dialect = rdb.Valkey
+		}
 		c.OK()
 	case len(c.Args) == 3 && equalFold(c.Args[1], "rdb-only"):
 		c.Session.Exports = string(c.Args[2]) == "1"
@@ -71,27 +73,35 @@ func runReplConf(c *Ctx) {
 	}
 }
 
+// opsExport are the operations that export a key, by dialect.
+var opsExport = [...]*op.Op{
+	rdb.Redis:  {Name: "export", Run: func(c *op.Call) { runExport(c, rdb.Redis) }},
+	rdb.Valkey: {Name: "export-valkey", Protocol: deadlinesProtocol, Run: func(c *op.Call) { runExport(c, rdb.Valkey) }},
+}
+
 // runExport returns the record of the key in Args[0], or nothing. That of a collection is incomplete
 // above maxExport, or above exportPage if there is a second argument.
-func runExport(c *op.Call) {
+func runExport(c *op.Call, d rdb.Dialect) {
 	limit := maxExport
 	if len(c.Args) > 1 {
 		limit = exportPage
 	}
 	if c.Exists {
-		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, typeOf(c.Type()).dump, c.Args[0], c.Deadline), c, limit)
+		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, dumpType(c, d), c.Args[0], c.Deadline), c, d, limit)
 	}
 }
 
-type exporter struct{ read *op.Op }
-
-func (e exporter) sync(ctx context.Context, c *Ctx) {
+func runSync(ctx context.Context, c *Ctx) {
 	if !c.Session.Exports {
 		c.Error(textNoReplicas)
 		return
 	}
+	if !c.Env.Cluster.AllSpeak(opsExport[c.Session.Dialect].Protocol) {
+		c.Err = op.ErrOldMember
+		return
+	}
 	c.Session.Exports = false
-	file := &exportFile{c: &Ctx{Session: new(*c.Session), Env: c.Env, Levels: c.Levels}, read: e.read, slots: c.slots()}
+	file := &exportFile{c: &Ctx{Session: new(*c.Session), Env: c.Env, Levels: c.Levels}, dialect: c.Session.Dialect, slots: c.slots()}
 	if c.Session.TakesMarks {
 		const markSize = 40
 		pages := &exportPages{file: file, mark: []byte(rand.Text() + rand.Text())[:markSize], parts: make(chan exportPart)}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -32,18 +31,18 @@ const (
 
 // exportFile writes all keys as an RDB file, part by part.
 type exportFile struct {
-	c     *Ctx // with a session of its own
-	read  *op.Op
-	slots []ring.SlotRange
-	send  func(part []byte) error
-	sum   rdb.Output
-	part  []byte
-	sent  time.Time // of the last part; so the first one leaves after one page
+	c       *Ctx // with a session of its own
+	dialect rdb.Dialect
+	slots   []ring.SlotRange
+	send    func(part []byte) error
+	sum     rdb.Output
+	part    []byte
+	sent    time.Time // of the last part; so the first one leaves after one page
 }
 
 // write sends all parts but the last one, which it returns.
 func (f *exportFile) write(ctx context.Context) ([]byte, error) {
-	f.part = rdb.BeginFile()
+	f.part = f.dialect.BeginFile()
 	for _, l := range f.c.Env.Scripts.Libraries() {
 		f.part = rdb.AppendLibrary(f.part, []byte(l.Code))
 	}
@@ -112,7 +111,7 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 	for i, key := range keys {
 		wg.Go(func() {
 			errs[i] = persist(ctx, func() (err error) {
-				records[i], err = f.c.Do(ctx, f.read, db, key, key, nil)
+				records[i], err = f.c.Do(ctx, opsExport[f.dialect], db, key, key, nil)
 				return err
 			})
 		})
@@ -121,7 +120,7 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 	for i, key := range keys {
 		err := errs[i]
 		if t, deadline := rdb.PeekKey(records[i]); err == nil && t != rdb.String && len(records[i]) > exportPage {
-			err = f.writeLarge(ctx, db, key, findType(func(v valueType) bool { return v.dump == t }), deadline)
+			err = f.writeLarge(ctx, db, key, t, deadline)
 		} else {
 			f.part = pieces.Append(f.part, records[i])
 		}
@@ -133,16 +132,16 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 }
 
 // writeLarge converts the pages of a reply, which come from one snapshot of the collection.
-func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, kind op.Type, deadline int64) error {
-	t := typeOf(kind)
-	words := strings.Fields(t.readAll)
-	args := [][]byte{[]byte(words[0]), key}
-	for _, word := range words[1:] {
-		args = append(args, []byte(word))
+func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump rdb.Type, deadline int64) error {
+	t := typeOf(findType(func(v valueType) bool { return v.dump == dump }))
+	read, args := opExportFields, [][]byte{nil, key}
+	if dump != f.dialect.ExpiringHash() {
+		words := bytes.Fields([]byte(t.readAll))
+		read, args = f.c.Env.Table.Lookup(words[0]).Op, slices.Insert(words, 1, key)
 	}
 	var r *coordinator.Request
 	if err := persist(ctx, func() error {
-		r = &coordinator.Request{Op: f.c.Env.Table.Lookup(args[0]).Op, DB: db, Key: key, Args: args, Proto: 2, Levels: f.c.levels(), Paged: true}
+		r = &coordinator.Request{Op: read, DB: db, Key: key, Args: args, Proto: 2, Levels: f.c.levels(), Paged: true}
 		return f.c.Env.Cluster.Do(ctx, r)
 	}); err != nil {
 		return err
@@ -151,6 +150,9 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, kind 
 	defer in.close()
 	if bytes.HasPrefix(r.Out, []byte("-WRONGTYPE")) { // it was replaced meanwhile
 		return f.writeKeys(ctx, db, [][]byte{key})
+	}
+	if read == opExportFields {
+		return f.writeFields(&in, key, deadline)
 	}
 	n, pairs := in.length('*'), t.named && (t.valued || t.scored)
 	if pairs {

@@ -14,7 +14,7 @@ func hashCommands() []*Command {
 	f := familyOf(op.Hash)
 	newer := f
 	newer.protocol = 9
-	return []*Command{
+	return append(fieldDeadlineCommands(),
 		newer.op("hgetdel key FIELDS numfields field ...", "8.0.0", fastWrite, keyTaken, runHGetDel, "Removes fields, and returns the value of each, or nil. From Redis 8."),
 		f.naming(2, 2, f.op("hset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hset"), "Sets fields, and returns how many are new.")),
 		f.naming(2, 2, f.op("hmset key (field value) ...", "2.0.0", fastGrows, keyUpdated, setFields("hmset"), "Sets fields.").replacedBy("4.0.0", "HSET")),
@@ -32,7 +32,7 @@ func hashCommands() []*Command {
 		f.op("hvals key", "2.0.0", ReadOnly, keyRead, listFields(asValue), "Returns the value of each field.").unordered(),
 		f.op("hrandfield key [count [WITHVALUES]]", "6.2.0", ReadOnly, keyRead, pickRandom("withvalues"), "Picks fields at random. A negative count, down to -1048576, allows repetitions.").random(),
 		f.op("hscan key cursor [MATCH pattern] [COUNT count] [NOVALUES]", "2.8.0", ReadOnly, keyRead, runElementScan, "Returns some fields and the next cursor, which is valid on every node.").random(),
-	}
+	)
 }
 
 func setFields(name string) func(elementCall) {
@@ -61,14 +61,12 @@ func setNewField(c elementCall, col *collection.Copy, name []byte) {
 }
 
 func runHGetDel(c elementCall) {
-	col := c.open()
-	c.require(equalFold(c.Args[2], "fields"), "ERR Mandatory argument FIELDS is missing or not at the right position")
-	n := c.atLeast(1, c.Args[3], "ERR Number of fields must be a positive integer")
-	if c.require(n == len(c.Args)-4, "ERR The `numfields` parameter must match the number of arguments"); c.failed() {
+	col, names := c.open(), c.fieldList()
+	if c.failed() {
 		return
 	}
-	c.array(n)
-	for _, name := range c.Args[4:] {
+	c.array(len(names))
+	for _, name := range names {
 		replyField(c, col, name)
 		col.Remove(name)
 	}
@@ -104,7 +102,8 @@ func runHIncrByFloat(c elementCall) {
 		if errors.Is(err, resp.ErrNotFinite) {
 			replyError(c.Call, "ERR "+err.Error())
 		} else if c.require(err == nil, "ERR hash value is not a float") {
-			col.Put(c.Args[2], sum)
+			deadline, _ := col.Deadline(c.Args[2])
+			col.PutUntil(c.Args[2], sum, deadline)
 			c.notify("hincrbyfloat")
 			c.bulk(sum)
 		}

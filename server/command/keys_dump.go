@@ -18,7 +18,7 @@ func dumpCommands() []*Command {
 			Tips:    []string{"nondeterministic_output"},
 			Summary: "Returns a value in the format that `RESTORE` reads, here or in Redis.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &op.Op{Name: "dump", Run: ifExists(runDump)},
+			Op:      &op.Op{Name: "dump", Run: dumpFor(rdb.Redis)},
 		}),
 		oneKey(KeyOW|KeyUpdate, &Command{
 			Name: "restore", Arity: -4, Flags: Write | DenyOOM, Categories: CatDangerous, Since: "2.6.0", Complexity: "O(N) in the size of the value",
@@ -32,7 +32,11 @@ func dumpCommands() []*Command {
 	asking := *all[1]
 	asking.Name, asking.Since, asking.Flags = "restore-asking", "3.0.0", asking.Flags|Asking
 	asking.Summary = "Is `RESTORE` that is never redirected. Nodes of Redis Cluster send it in `MIGRATE`."
-	return append(all, &asking)
+	valkey := *all[0]
+	valkey.Name, valkey.Since, valkey.Protocol = "dump-valkey", "7.4.0", deadlinesProtocol
+	valkey.Summary = "Is `DUMP` for Valkey, which has a format of its own for hashes with expiring fields."
+	valkey.Op = &op.Op{Name: valkey.Name, Protocol: valkey.Protocol, Run: dumpFor(rdb.Valkey)}
+	return append(all, &asking, &valkey)
 }
 
 // restoreTimeout gives a payload the time that SADD would get for its bytes and elements.
@@ -52,17 +56,22 @@ var dumpErrors = map[error]string{
 	rdb.ErrTooLarge: "ERR the value is larger than server.max_value",
 }
 
-func runDump(c *op.Call) {
-	const limit = op.DefaultMaxValue
-	if b := appendDumpedValue([]byte{byte(typeOf(c.Type()).dump)}, c, limit); len(b) > limit {
-		replyError(c, "ERR the value is too large for DUMP")
-	} else {
-		c.Out = resp.AppendBulk(c.Out, rdb.Seal(b))
-	}
+func dumpFor(d rdb.Dialect) func(*op.Call) {
+	return ifExists(func(c *op.Call) {
+		const limit = op.DefaultMaxValue
+		if b := appendDumpedValue([]byte{byte(dumpType(c, d))}, c, d, limit); len(b) > limit {
+			replyError(c, "ERR the value is too large for DUMP")
+		} else {
+			c.Out = resp.AppendBulk(c.Out, d.Seal(b))
+		}
+	})
 }
 
 // appendDumpedValue appends the value of the key. It gives up when b is longer than limit.
-func appendDumpedValue(b []byte, c *op.Call, limit int) []byte {
+func appendDumpedValue(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
+	if hasExpiringFields(c) {
+		return appendDumpedFields(b, c, d, limit)
+	}
 	if !c.Type().IsCollection() {
 		return rdb.AppendString(b, c.Value)
 	}
@@ -137,7 +146,7 @@ func runRestore(c *op.Call) {
 	var elements []collection.Element // edits cannot be undone, so the whole payload is checked first
 	switch t, err := rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) {
 		if len(elements) <= maxRestored {
-			elements = append(elements, collection.Element{Name: e.Text, Value: e.Value, Score: e.Score})
+			elements = append(elements, collection.Element{Name: e.Text, Value: e.Value, Score: e.Score, Deadline: e.Deadline})
 		}
 	}); {
 	case err != nil:

@@ -46,9 +46,9 @@ var opStoreBatch = &op.Op{Name: "move-store-batch", Write: true, Run: func(c *op
 	batch := packed(c.Args[1])
 	length, deadline := parseIntPair(c.Args[2])
 	switch {
-	case length == 0 && !c.Exists:
+	case !c.Exists && (length == 0 || batch.hasDeadlines()): // fields that expire change the length
 		batch.replace(c)
-	case c.Type() == batch.kind() && c.Collection(batch.kind()).Len() == length:
+	case c.Type() == batch.kind() && (c.Collection(batch.kind()).Len() == length || length > 0 && batch.hasDeadlines()):
 		batch.addTo(c.Collection(batch.kind()))
 	default:
 		replyBool(c, false)

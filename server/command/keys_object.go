@@ -100,6 +100,14 @@ func compactOr(large string) func(c *op.Call) string {
 	}
 }
 
+func hashEncoding(c *op.Call) string {
+	encoding := compactOr("hashtable")(c)
+	if encoding == "listpack" && hasExpiringFields(c) {
+		return "listpackex"
+	}
+	return encoding
+}
+
 func setEncoding(c *op.Call) string {
 	if allOf(c, compactNumbers, func(e collection.Element) bool { _, isNumber := resp.ParseInt64(e.Name); return isNumber }) {
 		return "intset"

@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/server/acl"
 	"kvstore/server/push"
+	"kvstore/server/rdb"
 )
 
 // Databases is the number of databases. SELECT accepts 0 to 15.
@@ -43,6 +44,7 @@ type Session struct {
 	Asking        bool         // set by ASKING: the next command with keys is not redirected
 	Exports       bool         // set by REPLCONF rdb-only: SYNC returns a file
 	TakesMarks    bool         // set by REPLCONF capa eof: that file may end with a mark, instead of following its length
+	Dialect       rdb.Dialect  // of that file; set by REPLCONF capa valkey
 	Single        bool         // the client has come through server.listen_single
 	Monitors      bool         // set by MONITOR: the client receives all commands
 	Push          *push.Client // subscriptions and tracking; nil inside a script

@@ -31,7 +31,7 @@ var valueTypes = [...]valueType{
 	op.String: {name: "string", title: "Strings", group: GroupString, category: CatString, events: op.EventString, dump: rdb.String,
 		encoding: stringEncoding},
 	op.Hash: {name: "hash", title: "Hashes", group: "hash", category: CatHash, events: op.EventHash, dump: rdb.Hash,
-		encoding: compactOr("hashtable"), named: true, valued: true, put: putNamed, readAll: "hgetall"},
+		encoding: hashEncoding, named: true, valued: true, put: putField, readAll: "hgetall"},
 	op.Set: {name: "set", title: "Sets", group: "set", category: CatSet, events: op.EventSet, dump: rdb.Set,
 		encoding: setEncoding, named: true, put: putNamed, sortable: true, readAll: "smembers"},
 	op.SortedSet: {name: "zset", title: "Sorted sets", group: "sorted-set", category: CatSortedSet, events: op.EventSortedSet, dump: rdb.SortedSet,

@@ -8,16 +8,15 @@ import (
 	"strconv"
 )
 
-// The errors of Decode. The last four name values that are well formed, but that kvstore cannot hold.
+// The errors of Decode. The last three name values that are well formed, but that kvstore cannot hold.
 var (
 	ErrChecksum = errors.New("wrong checksum")
 	ErrFormat   = errors.New("malformed value, or an unknown encoding")
 	ErrTooLarge = errors.New("the value is too large")
 
-	ErrStream         = errors.New("streams")
-	ErrArray          = errors.New("arrays")
-	ErrModule         = errors.New("values of modules")
-	ErrFieldDeadlines = errors.New("hashes with expiring fields")
+	ErrStream = errors.New("streams")
+	ErrArray  = errors.New("arrays")
+	ErrModule = errors.New("values of modules")
 )
 
 // Element is a string, an item or a member, with the value of a field or the score of a member.
@@ -28,7 +27,7 @@ type Element struct {
 }
 
 // Unsupported returns why kvstore cannot hold a value, or nil. It is the only place that knows.
-func Unsupported(t Type, fieldDeadlines bool) error {
+func Unsupported(t Type) error {
 	switch {
 	case t == Stream:
 		return ErrStream
@@ -36,8 +35,6 @@ func Unsupported(t Type, fieldDeadlines bool) error {
 		return ErrArray
 	case t == Module:
 		return ErrModule
-	case fieldDeadlines:
-		return ErrFieldDeadlines
 	}
 	return nil
 }
@@ -55,7 +52,7 @@ func Decode(payload []byte, limit int, fn func(Element)) (Type, error) {
 		return 0, ErrFormat
 	}
 	d.value(payloadEncoding(payload))
-	unsupported := Unsupported(t, d.fieldDeadlines)
+	unsupported := Unsupported(t)
 	d.require((d.elements > 0 || unsupported != nil) && len(d.rest) == 0)
 	return t, cmp.Or(d.err, unsupported)
 }
@@ -157,12 +154,11 @@ func (r *reader) count(yield func() bool) {
 
 type decoder struct {
 	reader
-	limit          int
-	fn             func(Element)
-	elements       int
-	fieldDeadlines bool
-	names          map[string]bool // nil: names may repeat
-	sizeOnly       bool            // estimate the elements of compact encodings, and do not read them
+	limit    int
+	fn       func(Element)
+	elements int
+	names    map[string]bool // nil: names may repeat
+	sizeOnly bool            // estimate the elements of compact encodings, and do not read them
 }
 
 // emit passes on an element of a value of type t. Only a list may have an element twice.
@@ -171,8 +167,7 @@ func (d *decoder) emit(t Type, e Element) {
 		d.require(!d.names[string(e.Text)])
 		d.names[string(e.Text)] = true
 	}
-	d.fieldDeadlines = d.fieldDeadlines || e.Deadline != 0
-	if d.elements++; d.require(!math.IsNaN(e.Score)) {
+	if d.elements++; d.require(!math.IsNaN(e.Score) && e.Deadline >= 0) {
 		d.fn(e)
 	}
 }

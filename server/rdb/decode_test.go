@@ -25,12 +25,12 @@ var malformed = map[string]error{
 	"\x02\x02\x01a\x01a":                                       ErrFormat, // a member twice
 	"\x04\x02\x01a\x01b\x01a\x01c":                             ErrFormat, // a field twice
 	"\x0b\x0c\x02\x00\x00\x00\x02\x00\x00\x00\x07\x00\x07\x00": ErrFormat, // an integer twice
-	"\x0f":                           ErrFormat, // a stream that is cut
-	"\x0f\x00\x00\x00\x00\x00":       ErrStream,
-	"\x07\x01\x02\x05\x00":           ErrModule,
-	"\x1c\x01\x00\x00\x03\x01q":      ErrArray,
-	"\x18abcdefgh\x01\x01\x01a\x01b": ErrFieldDeadlines,
-	"\x16\x01\x01a\x01b12345678":     ErrFormat, // a number of Valkey in a payload of Redis
+	"\x0f":                              ErrFormat, // a stream that is cut
+	"\x0f\x00\x00\x00\x00\x00":          ErrStream,
+	"\x07\x01\x02\x05\x00":              ErrModule,
+	"\x1c\x01\x00\x00\x03\x01q":         ErrArray,
+	"\x18abcdefg\xff\x01\x01\x01a\x01b": ErrFormat, // a negative deadline
+	"\x16\x01\x01a\x01b12345678":        ErrFormat, // a number of Valkey in a payload of Redis
 	"\x0a\x0d\x0d\x00\x00\x00\x0a\x00\x00\x00\x02\x00\x00\xf2\xff": ErrFormat,   // a wrong count of a ziplist
 	"\x00\xc3\x02\x03\x20\x00":                                     ErrFormat,   // a reference before the start
 	"\x00\xc3\x01\x80\x7f\x00\x00\x00a":                            ErrTooLarge, // 2 GB when decompressed

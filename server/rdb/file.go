@@ -2,7 +2,6 @@ package rdb
 
 import (
 	"encoding/binary"
-	"fmt"
 )
 
 // The records of a file besides keys, which begin with their Type.
@@ -19,9 +18,6 @@ const (
 	recordDatabase  = 0xfe
 	recordEnd       = 0xff
 )
-
-// BeginFile returns the beginning of a file that Redis can load.
-func BeginFile() []byte { return fmt.Appendf(nil, "REDIS%04d", version) }
 
 // AppendDatabase selects the database of the following keys.
 func AppendDatabase(file []byte, db int) []byte {

@@ -28,7 +28,7 @@ func readFile(t *testing.T, file string) (n int, err error) {
 }
 
 func TestFileOfSeveralWindows(t *testing.T) {
-	file := AppendLibrary(AppendDatabase(BeginFile(), 3), []byte("code"))
+	file := AppendLibrary(AppendDatabase(Redis.BeginFile(), 3), []byte("code"))
 	for i := range 300 {
 		file = AppendString(AppendKey(file, String, []byte("k"), int64(i)), make([]byte, i*i%(2*windowSize)))
 	}

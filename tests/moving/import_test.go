@@ -68,14 +68,6 @@ func addRefused(source *redis) (want []string) {
 	source.do("SET", "high", 1)
 	source.do("SELECT", 0)
 	want = []string{`streams (1): "events"`, `databases above 15 (1): "high" in database 17`}
-	if source.has("hpexpireat") {
-		for name, value := range map[string]string{"short": "v", "long": strings.Repeat("v", 100), "lasting": "v"} {
-			source.do("HSET", name, "a", value, "b", 2)
-			source.do("HPEXPIREAT", name, far, "FIELDS", 1, "a")
-		}
-		source.do("HPERSIST", "lasting", "FIELDS", 1, "a")
-		want = append(want, "hashes with expiring fields")
-	}
 	if source.has("arset") {
 		source.do("ARSET", "array", 0, "a text that is not short", 7, 1.5, "ab")
 		source.do("ARINSERT", "array", "q")
@@ -85,7 +77,7 @@ func addRefused(source *redis) (want []string) {
 }
 
 func removeRefused(source *redis) {
-	source.do("DEL", "events", "short", "long", "array")
+	source.do("DEL", "events", "array")
 	source.do("SELECT", 17)
 	source.do("FLUSHDB")
 	source.do("SELECT", 0)
@@ -169,6 +161,7 @@ func write(source *redis) {
 	if source.has("hgetdel") {
 		source.do("HGETDEL", "cart", "FIELDS", 1, "b")
 	}
+	writeExpiringFields(source.conn)
 	if source.has("msetex") {
 		source.do("MSETEX", 2, "m1", 1, "m2", 2, "PXAT", far)
 	}
@@ -196,7 +189,6 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 			kvstore(t, "", "import", path, "--to", node.Client).expect(t, 1, want[:2]...)
 			kvstore(t, "", "import", path, "--to", node.Client, "--skip").expect(t, 0, "dropped an unfinished")
 			removeRefused(source)
-			source.do("DEL", "lasting") // the log has given it a deadline once
 			expectEqual(t, target, source.conn)
 			expectLibrary(t, target, source)
 			kvstore(t, "", "import", path, "--to", node.Client, "--skip", "--replace").expect(t, 0)

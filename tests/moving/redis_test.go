@@ -304,6 +304,17 @@ func elements(c conn, kind, name string) (list []string) {
 			list = append(list, text)
 		}
 	}
+	if kind == "hash" && len(list) > 0 && c.has("hpexpiretime") {
+		ask := []any{"HPEXPIRETIME", name, "FIELDS", len(list)}
+		for _, pair := range list {
+			ask = append(ask, strings.SplitN(pair, "=", 2)[0])
+		}
+		for i, deadline := range c.do(ask...).Items {
+			if deadline.Int > 0 {
+				list[i] += fmt.Sprint(" until ", deadline.Int)
+			}
+		}
+	}
 	if kind == "set" || kind == "hash" {
 		slices.Sort(list)
 	}

@@ -1,0 +1,206 @@
+package moving
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"kvstore/moving/client"
+	"kvstore/server/rdb"
+)
+
+// lastFieldDeadline is the latest deadline of a field in kvstore and Redis. Valkey allows later ones.
+const lastFieldDeadline = 1<<46 - 1
+
+// appendFields appends the commands that set fields, of which some have deadlines.
+func (v *value) appendFields(c *client.Commands, fields []rdb.Element) {
+	fields = slices.SortedStableFunc(slices.Values(fields), func(a, b rdb.Element) int { return cmp.Compare(a.Deadline, b.Deadline) })
+	for len(fields) > 0 {
+		n, deadline := 1, fields[0].Deadline
+		for n < len(fields) && fields[n].Deadline == deadline {
+			n++
+		}
+		if deadline == 0 {
+			c.Begin("HSET", 1+2*n).Arg(v.name)
+		} else {
+			c.Begin("HSETEX", 5+2*n).Arg(v.name).Word("PXAT").Int(min(deadline, lastFieldDeadline)).Word("FIELDS").Int(int64(n))
+		}
+		for _, e := range fields[:n] {
+			c.Arg(e.Text).Arg(e.Value)
+		}
+		fields = fields[n:]
+	}
+}
+
+// eachElement calls fn for all elements of a collection.
+func (v *value) eachElement(fn func(rdb.Element)) error {
+	if v.isLarge() {
+		return v.each(fn)
+	}
+	for _, e := range v.elements {
+		fn(e)
+	}
+	return nil
+}
+
+// scanFields reads a hash in pages, with the deadlines of its fields if the server knows them.
+func scanFields(c *client.Conn, name string, fn func(rdb.Element)) error {
+	for cursor := "0"; ; {
+		r, err := c.Do("HSCAN", name, cursor, "COUNT", strconv.Itoa(scanPageElements))
+		if err != nil {
+			return err
+		}
+		items := r.Item(1).Items
+		var ask client.Commands
+		ask.Begin("HPEXPIRETIME", 3+len(items)/2).Word(name).Word("FIELDS").Int(int64(len(items) / 2))
+		for pair := range slices.Chunk(items, 2) {
+			ask.Arg(pair[0].Text)
+		}
+		replies, err := c.All(&ask)
+		if err = cmp.Or(err, passingError(replies)); err != nil {
+			return err
+		}
+		for i := 0; i+1 < len(items); i += 2 {
+			const missing = -2
+			if deadline := replies[0].Item(i / 2).Int; deadline != missing {
+				fn(rdb.Element{Text: items[i].Text, Value: items[i+1].Text, Deadline: max(deadline, 0)})
+			}
+		}
+		if cursor = string(r.Item(0).Text); cursor == "0" {
+			return nil
+		}
+	}
+}
+
+// passingError returns the error of the first reply, unless that says that the command is unknown or has no fields.
+func passingError(replies []client.Reply) error {
+	if len(replies) > 0 && replies[0].Kind == '-' && client.Error(replies[0].Text).Code() != "ERR" {
+		return replies[0].Err()
+	}
+	return nil
+}
+
+// lasting is the digest of the fields that outlive a comparison, with their deadlines.
+type lasting struct {
+	digest
+	until int64
+}
+
+// lastingFor returns an empty digest for a comparison of so many fields that begins now.
+func lastingFor(fields int64) lasting {
+	const least, fieldsPerMilli = 3 * time.Second, 20
+	return lasting{until: time.Now().Add(least).UnixMilli() + fields/fieldsPerMilli}
+}
+
+func (l *lasting) add(e rdb.Element) {
+	if e.Deadline == 0 || e.Deadline > l.until {
+		l.digest.add(rdb.Hash, e)
+	}
+}
+
+// differingHashes compares hashes with their deadlines. Fields that are about to expire do not count.
+func differingHashes(c *client.Conn, values []value) (differ []value, failed error) {
+	compare := func(v *value, empty lasting, read func(fn func(rdb.Element)) error) {
+		want, got := empty, empty
+		if failed = cmp.Or(failed, read(got.add), v.eachElement(want.add)); got != want && !v.hasExpired() {
+			differ = append(differ, *v)
+		}
+	}
+	var dumps client.Commands
+	var small []*value
+	for i := range values {
+		if v := &values[i]; v.isLarge() {
+			compare(v, lastingFor(v.digest.elements), func(fn func(rdb.Element)) error { return scanFields(c, string(v.name), fn) })
+		} else {
+			small = append(small, v)
+			dumps.Begin("DUMP", 1).Arg(v.name)
+		}
+	}
+	err := c.Exchange(&dumps, func(i int, r client.Reply) {
+		compare(small[i], lastingFor(0), func(fn func(rdb.Element)) error {
+			if r.Kind != '$' {
+				return r.Err()
+			}
+			_, err := rdb.Decode(r.Text, math.MaxInt, fn)
+			return err
+		})
+	})
+	return differ, cmp.Or(err, failed)
+}
+
+// fieldPostponement is postponement for fields, about 1,100 years. It leaves room below lastFieldDeadline.
+const fieldPostponement = 1 << 45
+
+func postponedField(deadline int64) int64 {
+	if deadline == 0 {
+		return 0
+	}
+	return min(deadline, fieldPostponement-1) + fieldPostponement
+}
+
+// postponeFields postpones the deadlines of a hash, and reports whether it has some.
+func (v *value) postponeFields() bool {
+	for i := 0; v.expiring && i < len(v.elements); i++ {
+		v.elements[i].Deadline = postponedField(v.elements[i].Deadline)
+	}
+	if each := v.each; v.expiring && each != nil {
+		v.each = func(fn func(rdb.Element)) error {
+			return each(func(e rdb.Element) {
+				e.Deadline = postponedField(e.Deadline)
+				fn(e)
+			})
+		}
+	}
+	return v.expiring
+}
+
+// postponeFields postpones the deadlines that a command gives fields, and reports whether there are some.
+func (c *command) postponeFields() bool {
+	if c.fieldDeadline == 0 {
+		return false
+	}
+	arg := &c.args[c.fieldDeadline]
+	if c.name != "restore" {
+		deadline, _ := strconv.ParseInt(string(*arg), 10, 64)
+		*arg = strconv.AppendInt(nil, postponedField(max(deadline, 1)), 10)
+		return true
+	}
+	var fields []byte
+	n := 0
+	_, _ = rdb.Decode(*arg, math.MaxInt32, func(e rdb.Element) { // translateRestore has decoded it
+		fields, n = rdb.Redis.AppendField(fields, e.Text, e.Value, postponedField(e.Deadline)), n+1
+	})
+	*arg = rdb.Redis.Seal(append(rdb.Redis.BeginFields([]byte{byte(rdb.Redis.ExpiringHash())}, n), fields...))
+	return true
+}
+
+// restoreFields subtracts the postponement from the fields of those keys that are hashes.
+func restoreFields(c *client.Conn, keys [][]byte) error {
+	var types, writes client.Commands
+	for _, k := range keys {
+		types.Begin("TYPE", 1).Arg(k)
+	}
+	replies, err := c.All(&types)
+	for i := 0; i < len(replies) && err == nil; i++ {
+		if err = replies[i].Err(); string(replies[i].Text) != collections[rdb.Hash].name {
+			continue
+		}
+		var failed error
+		err = scanFields(c, string(keys[i]), func(e rdb.Element) {
+			if e.Deadline > fieldPostponement {
+				writes.Begin("HPEXPIREAT", 5).Arg(keys[i]).Int(e.Deadline - fieldPostponement).Word("FIELDS").Int(1).Arg(e.Text)
+			}
+			if writes.N == batchElements {
+				failed = cmp.Or(failed, run(c, &writes))
+				writes.Reset()
+			}
+		})
+		err = cmp.Or(err, failed)
+	}
+	if err != nil {
+		return err
+	}
+	return run(c, &writes)
+}
