@@ -22,6 +22,8 @@ type Conn struct {
 	socket net.Conn
 	in     *bufio.Reader
 	out    []byte
+
+	unanswered bool // the last pipeline lacks replies
 }
 
 // Reply is a reply of a server.
@@ -67,8 +69,14 @@ func Dial(address string, within time.Duration) (*Conn, error) {
 	return &Conn{socket: socket, in: bufio.NewReader(socket)}, nil
 }
 
-// Close closes the connection.
-func (c *Conn) Close() { _ = c.socket.Close() }
+// Close closes the connection. It drops commands that have not reached the server. The kernel would
+// otherwise deliver them when a cut link heals, perhaps while the test reads the final state.
+func (c *Conn) Close() {
+	if tcp, ok := c.socket.(*net.TCPConn); ok && c.unanswered {
+		_ = tcp.SetLinger(0)
+	}
+	_ = c.socket.Close()
+}
 
 // Do sends a command and returns the reply within the given time. After an error the connection is
 // unusable, and whether the command ran is unknown.
@@ -87,7 +95,7 @@ func (c *Conn) Pipeline(within time.Duration, commands ...[]string) (replies []R
 	if err := c.socket.SetDeadline(time.Now().Add(within)); err != nil {
 		return nil, err
 	}
-	c.out = c.out[:0]
+	c.out, c.unanswered = c.out[:0], true
 	for _, args := range commands {
 		c.out = fmt.Appendf(c.out, "*%d\r\n", len(args))
 		for _, a := range args {
@@ -104,6 +112,7 @@ func (c *Conn) Pipeline(within time.Duration, commands ...[]string) (replies []R
 		}
 		replies = append(replies, r)
 	}
+	c.unanswered = false
 	return replies, nil
 }
 

@@ -115,3 +115,44 @@ func TestRules(t *testing.T) {
 		expect(fmt.Sprint(i))
 	}
 }
+
+// TestClosedConnSendsNothingLater checks that a command which has timed out on a cut link does not
+// arrive when the link heals.
+func TestClosedConnSendsNothingLater(t *testing.T) {
+	n, err := New()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	h, err := n.Add()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var l net.Listener
+	if h.run(func() { l, err = net.Listen("tcp", h.IP+":0") }); err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	conn, err := Dial(l.Addr().String(), Patience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	served, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer served.Close()
+
+	n.Around(h, Rule{Cut: true})
+	if _, err := conn.Do(100*time.Millisecond, "incr", "counter"); err == nil {
+		t.Fatal("a command was answered over a cut link")
+	}
+	conn.Close()
+	n.Heal()
+	if err := served.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := io.ReadAll(served); len(got) > 0 {
+		t.Errorf("the server got %q after its client had closed", got)
+	}
+}
