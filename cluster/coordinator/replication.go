@@ -75,6 +75,7 @@ type destination struct {
 	many      bool // enc is a list of entries
 	covering  bool // see wire.Covering
 	depends   bool // the reply or the effect depends on the value
+	confirms  bool // enc has digests of keys that were only read
 }
 
 // acks counts which nodes have the object. Nodes are named by their position in the preference list; a
@@ -159,8 +160,7 @@ func (r *replication) start(now time.Time) {
 }
 
 // register lets answers and requests for the lead find the replication. From then on the object moves with
-// the lead. A strict one cannot, because the next term would refuse it, so it keeps its grant. The caller
-// holds mu.
+// the lead, unless it keeps its grant. The caller holds mu.
 func (r *replication) register() (ok bool) {
 	r.of.Keep() // for a second run
 	if r.id, ok = r.c.pending.addBegun(r.of, r.of.Size()+len(r.enc)); !ok || r.recounts {
@@ -177,6 +177,10 @@ func (r *replication) register() (ok bool) {
 	return true
 }
 
+// keepsGrant reports whether the next holder of the lead waits for the end of the replication. Its term would
+// refuse a strict object. And beside a digest, its writes would look like versions that the run has missed.
+func (r *replication) keepsGrant() bool { return r.strict || r.confirms }
+
 // distribute sends the object that is stored here to the other nodes. Messages are sent by the steps
 // themselves, under mu: sending only encodes them, and an answer must not end the write before the
 // last one has left. The caller holds mu.
@@ -188,7 +192,7 @@ func (r *replication) distribute() error {
 		r.c.bypassed(r.v, r.part)
 		return op.ErrTimeout
 	}
-	if !r.strict {
+	if !r.keepsGrant() {
 		r.c.own.Release(&r.grant)
 	}
 	r.sendAll()

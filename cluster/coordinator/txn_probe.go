@@ -116,7 +116,9 @@ func (b *branch) prepare(keys []*workingCopy) (err error) {
 func (k *workingCopy) confirm() {
 	b := k.p.b
 	b.expect()
+	grant := b.c.own.Share(&k.p.grant)
 	check := func(newest version.Dot, err error) {
+		b.c.own.Release(&grant)
 		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.incarnation(b.v, k.p.part)
 		if err == nil && !isOwn {
 			b.c.note(owner.Stale, k.p.part)
@@ -124,7 +126,7 @@ func (k *workingCopy) confirm() {
 		}
 		b.arrive(err)
 	}
-	k.probe(owner.Grant{}, func(newest version.Dot, err error) {
+	k.probe(b.c.own.Share(&grant), func(newest version.Dot, err error) {
 		switch b.c.own.Release(&k.under); {
 		case err == errMoved && b.wrote && k.p.levels.W == op.Quorum:
 			b.c.readKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.levels.Mode, Timeout: b.timeout()}, func(o *version.Object, err error) {
@@ -134,7 +136,7 @@ func (k *workingCopy) confirm() {
 				check(newest, err)
 			})
 		case err == nil && k.strict && k.under.Tenure != k.p.tenure:
-			b.arrive(errConflict)
+			check(newest, errConflict)
 		default:
 			check(newest, err)
 		}

@@ -96,7 +96,7 @@ func (p *partWrite) replicate(shortcut *writeOp) {
 			if k.strict {
 				digest = binary.AppendUvarint(digest, uint64(p.tenure.Term))
 			}
-			p.enc = appendEntry(p.enc, wire.DigestOnly, k.key, digest)
+			p.enc, p.confirms = appendEntry(p.enc, wire.DigestOnly, k.key, digest), true
 		}
 	}
 	if len(p.enc) == 0 {
@@ -115,7 +115,7 @@ func (p *partWrite) replicate(shortcut *writeOp) {
 // in question are completed one by one.
 func (p *partWrite) replicated(err error) {
 	defer func() { p.b.arrive(err) }()
-	p.c.own.Release(&p.grant)
+	defer p.c.own.Release(&p.grant)
 	suffice := func(positions uint64) bool { return !p.recounts && p.tally.metBy(positions) }
 	switch {
 	case p.leadLost:
