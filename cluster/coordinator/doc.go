@@ -24,14 +24,15 @@
 //
 // At the soft primary a write is in one of these states:
 //
-//	state        it waits for                                        next
-//	applying     the key's lock, an earlier write, the disk          applying repairing leading electing reading confirming replicating done
-//	repairing    other replicas, to replace a damaged local record   applying done
-//	leading      the partition's lead, or the node that has it       applying leading done
-//	electing     a term of the partition, for a strict key           applying done
-//	reading      a quorum, before the operation runs                 applying done
-//	confirming   a quorum that holds the value which the reply tells applying done
-//	replicating  acknowledgements of the stored object               applying done
+//	state           it waits for                                        next
+//	applying        the key's lock, an earlier write, the disk          applying repairing awaiting-reach leading electing reading confirming replicating done
+//	repairing       other replicas, to replace a damaged local record   applying done
+//	awaiting-reach  news about which nodes are up                       applying done
+//	leading         the partition's lead, or the node that has it       applying leading done
+//	electing        a term of the partition, for a strict key           applying done
+//	reading         a quorum, before the operation runs                 applying done
+//	confirming      a quorum that holds the value which the reply tells applying done
+//	replicating     acknowledgements of the stored object               applying done
 //
 // A runner runs its operation, and a replication sends the object and counts the acknowledgements. Each
 // partition of a transaction has both, too.
@@ -126,8 +127,8 @@
 // replica: a fallback that is connected first would answer that a key does not exist.
 //
 // If too few replicas are left, the request waits for the next call of SetReach and is decided again
-// (reach_wait.go). It ends with ErrNoQuorum when its time is over. A forwarded write waits at the node
-// that has forwarded it, which keeps the order of its client's writes. A write that the other replicas
+// (reach_wait.go). It ends with ErrNoQuorum when its time is over. A forwarded write waits at its soft
+// primary and holds its key, which keeps the order of its client's writes. A write that the other replicas
 // can acknowledge does not wait: the soft primary keeps a hint for the Unknown replica.
 //
 // # Changes of the replica set

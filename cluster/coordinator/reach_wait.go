@@ -183,8 +183,29 @@ func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route
 	return true
 }
 
-// errUndecided refuses a forwarded write because the reach of some nodes is unknown here. The node
-// that has forwarded the write sends it again, which keeps the order of its client's writes.
+// awaitReach enters the state awaiting-reach. The write holds its key, so that later writes of its client
+// stay behind it.
+func (w *writeOp) awaitReach() {
+	w.Keep()
+	c, count, left := w.c, w.c.reachWaiters.changes.Load(), time.Until(w.deadline)
+	err := w.choose()
+	if w.undecided = err == errUndecided; err == nil {
+		w.enter(writeApplying)
+		return
+	}
+	if w.undecided {
+		if id, ok := w.park(); ok {
+			c.Metrics.Held.Add(1)
+			c.timers.set(id, timerDeadline, left-left/8) // the refusal has to reach the client's node in time
+			c.awaitReach(id, count)
+			return
+		}
+	}
+	w.enter(w.end(op.ErrNoQuorum))
+}
+
+// errUndecided says that too few nodes can acknowledge a write, and that the reach of others is unknown. A node
+// of protocol 8 refuses a forwarded write with it.
 var errUndecided = fmt.Errorf("%w: it is not known yet which nodes live", op.ErrNoQuorum)
 
 // awaitReach holds a write that was refused with errUndecided, or as given up, until it is routed again.

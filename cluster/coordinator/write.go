@@ -17,33 +17,35 @@ import (
 type writeState uint8
 
 const (
-	writeIdle        writeState = iota // not in use
-	writeApplying                      // waits for the key's lock, an earlier write or the disk, then runs
-	writeRepairing                     // replaces a damaged local record by what other replicas hold
-	writeLeading                       // waits for the partition's lead, or for the node that has it
-	writeElecting                      // waits for a term of the partition
-	writeReading                       // reads a quorum before the operation runs
-	writeConfirming                    // reads a quorum because its reply tells of a value
-	writeReplicating                   // is stored here and counts the acknowledgements of other replicas
-	writeDone                          // is answered, or goes to another node
+	writeIdle          writeState = iota // not in use
+	writeApplying                        // waits for the key's lock, an earlier write or the disk, then runs
+	writeRepairing                       // replaces a damaged local record by what other replicas hold
+	writeAwaitingReach                   // waits for news about which nodes are up
+	writeLeading                         // waits for the partition's lead, or for the node that has it
+	writeElecting                        // waits for a term of the partition
+	writeReading                         // reads a quorum before the operation runs
+	writeConfirming                      // reads a quorum because its reply tells of a value
+	writeReplicating                     // is stored here and counts the acknowledgements of other replicas
+	writeDone                            // is answered, or goes to another node
 	writeStates
 )
 
 // writeNext has the states that can follow each state, as a set.
 var writeNext = [writeStates]uint16{
-	writeIdle:        1<<writeApplying | 1<<writeDone,
-	writeApplying:    1<<writeApplying | 1<<writeRepairing | 1<<writeLeading | 1<<writeElecting | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
-	writeRepairing:   1<<writeApplying | 1<<writeDone,
-	writeLeading:     1<<writeApplying | 1<<writeLeading | 1<<writeDone,
-	writeElecting:    1<<writeApplying | 1<<writeDone,
-	writeReading:     1<<writeApplying | 1<<writeDone,
-	writeConfirming:  1<<writeApplying | 1<<writeDone,
-	writeReplicating: 1<<writeApplying | 1<<writeDone,
-	writeDone:        1 << writeIdle,
+	writeIdle:          1<<writeApplying | 1<<writeDone,
+	writeApplying:      1<<writeApplying | 1<<writeRepairing | 1<<writeAwaitingReach | 1<<writeLeading | 1<<writeElecting | 1<<writeReading | 1<<writeConfirming | 1<<writeReplicating | 1<<writeDone,
+	writeRepairing:     1<<writeApplying | 1<<writeDone,
+	writeAwaitingReach: 1<<writeApplying | 1<<writeDone,
+	writeLeading:       1<<writeApplying | 1<<writeLeading | 1<<writeDone,
+	writeElecting:      1<<writeApplying | 1<<writeDone,
+	writeReading:       1<<writeApplying | 1<<writeDone,
+	writeConfirming:    1<<writeApplying | 1<<writeDone,
+	writeReplicating:   1<<writeApplying | 1<<writeDone,
+	writeDone:          1 << writeIdle,
 }
 
 func (s writeState) String() string {
-	return [...]string{"idle", "applying", "repairing", "leading", "electing", "reading", "confirming", "replicating", "done"}[s]
+	return [...]string{"idle", "applying", "repairing", "awaiting-reach", "leading", "electing", "reading", "confirming", "replicating", "done"}[s]
 }
 
 // writeOp is a write at the key's soft primary. It gets admitted, runs its operation under the key's lock,
@@ -110,6 +112,7 @@ type writeRun struct {
 	outcome   runOutcome
 	record    recordState // of the local record
 	leadWaits uint8       // see givesWay
+	undecided bool        // it is not known yet which nodes can acknowledge
 	wrote     bool        // a run before this one is stored, here and maybe elsewhere
 	holds     bool        // later writes of the key wait for this one; see queues
 	// idle says that the operation on a strict key had no effect. The object only goes to the replicas to be
@@ -157,6 +160,8 @@ func (w *writeOp) enter(next writeState) {
 		w.c.o.Replica.Do(w)
 	case writeRepairing:
 		w.repairRecord()
+	case writeAwaitingReach:
+		w.awaitReach()
 	case writeLeading:
 		w.awaitLead()
 	case writeElecting:
@@ -211,6 +216,8 @@ func (w *writeOp) applied(err error) writeState {
 	case nil:
 	case errDamaged:
 		return writeRepairing
+	case errUndecided:
+		return writeAwaitingReach
 	case errReadFirst:
 		return writeReading
 	case errNeedsLead:

@@ -36,7 +36,7 @@ func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
 // sufficesWith reports whether this node and the one at a position are a quorum. If that one has forwarded
 // the write, it needs no further answer.
 func (w *writeOp) sufficesWith(pos int) bool {
-	areReplicas := pos >= 0 && w.local >= 0
+	areReplicas := pos >= 0 && w.local >= 0 && !w.undecided
 	return areReplicas && w.tally.metBy(1<<uint(pos)|1<<uint(w.local)) && w.passedOver() == 0
 }
 
@@ -55,8 +55,8 @@ func (w *writeOp) accept(m *wire.Message) (s wire.Status, text string) {
 		return w.c.misplacedStatus(v, m), fmt.Sprintf("operation %q of partition %d", m.Op, part)
 	}
 	err := w.choose()
-	if err == errUndecided {
-		text = err.Error()
+	if w.undecided = err == errUndecided; w.undecided {
+		return wire.OK, ""
 	}
-	return statusOf(err), text
+	return statusOf(err), ""
 }

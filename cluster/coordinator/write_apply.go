@@ -87,6 +87,8 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 	var err error
 	if w.record == recordDamaged {
 		err = errDamaged
+	} else if w.undecided {
+		err = errUndecided
 	} else if w.c.o.Replica.IsFrozen() && !w.wrote {
 		err = errNeedsLead
 	} else if !w.wrote {

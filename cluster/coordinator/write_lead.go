@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// leadWait is a write that waits for the lead. It holds its key; see queues.
+// leadWait is a write that waits for the lead, a term or a change of reach. It holds its key; see queues.
 type leadWait struct {
 	c  *Coordinator
 	mu sync.Mutex
@@ -74,7 +74,7 @@ func (a *leadWait) wake(id uint64, why timer) {
 	}
 	w := a.w
 	switch {
-	case why == timerDeadline && w.state == writeElecting:
+	case why == timerDeadline && w.state != writeLeading:
 		w.enter(w.end(op.ErrNoQuorum))
 	case why == timerDeadline:
 		w.enter(w.end(op.ErrChanging)) // nothing was done
