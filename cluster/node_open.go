@@ -186,7 +186,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
-		Syncs: !n.o.LossyTransport, MayBeRemoved: n.mayBeRemoved(),
+		Syncs: !n.o.LossyTransport, Gathers: true, MayBeRemoved: n.mayBeRemoved(),
 		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
 		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})
@@ -194,7 +194,10 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.calls.Handle(call.Terms, n.strict.Serve)
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
-	n.commits.before = n.coord.SendSyncs
+	n.commits.before = func() {
+		n.coord.RunGathered()
+		n.coord.SendSyncs()
+	}
 	n.handoff.SetRequests(n.coord)
 	n.reach.SetRequests(n.coord)
 	n.calls.Handle(call.Owed, n.reach.ServeOwed)

@@ -91,6 +91,11 @@ func (c *Copy) Oversized() bool {
 	return len(c.held) > keptPages || max(cap(c.log), cap(c.arena), cap(c.buf), cap(c.key), cap(c.elements.items), cap(c.ends[0].items), cap(c.ends[1].items)) > maxKept
 }
 
+// IsFilling reports whether a few more edits may make the copy Oversized.
+func (c *Copy) IsFilling() bool {
+	return len(c.held) > keptPages*3/4 || max(len(c.log), len(c.arena)) > maxKept/2
+}
+
 // failure carries an error from abort to Try.
 type failure struct{ err error }
 

@@ -248,10 +248,7 @@ func (t *mergeTask) Done(err error) {
 	}
 	hasReservation := t.stale || t.differs || t.uncounted
 	if t.origin != 0 && err == nil && !hasReservation {
-		if f, ok := c.pending.find(t.origin).(*forwardOp); ok && f.take(t.origin) {
-			f.peer.noteRing(t.epoch)
-			f.complete(t.body, nil)
-		}
+		c.completeForwarded(t.origin, t.body, t.epoch)
 	}
 	c.putMerge(t)
 }

@@ -24,6 +24,7 @@ type Coordinator struct {
 	pending                   pending
 	timers                    *timers
 	queues                    queues
+	gatherer                  gatherer
 	slowDisk                  atomic.Bool  // this node's disk is slow
 	strained                  atomic.Bool  // this node is short of processor time
 	behind                    atomic.Bool  // other nodes owe this one hints
@@ -67,6 +68,7 @@ func New(o Options) *Coordinator {
 	c.merges.New = func() any { return &mergeTask{c: c} }
 	c.answers.New = func() any { return &answerTask{c: c} }
 	c.messages.New = func() any { return new(wire.Message) }
+	c.gatherer.pool.New = func() any { return newGathering(c) }
 	c.txns.init(c)
 	c.gaps.waiting = make(map[keyName][]*mergeTask)
 	c.syncer.batches.New = func() any { return &syncBatch{c: c, mem: []byte{}} } // an empty argument is not nil
@@ -84,6 +86,7 @@ func (c *Coordinator) Close() {
 	defer c.txns.close()
 	c.timers.close()
 	c.pending.close()
+	c.RunGathered()
 	c.SendSyncs()
 	ids, ws := c.pending.all()
 	for i, w := range ws {

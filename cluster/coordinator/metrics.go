@@ -17,6 +17,7 @@ type Metrics struct {
 	Overloaded        atomic.Uint64
 	Failed            atomic.Uint64 // any other error
 	StaleWrites       atomic.Uint64 // writes run again because a replica held a version that they had not seen
+	Gathered          atomic.Uint64 // writes that shared a record and a message with others of their key
 	LeadWaits         atomic.Uint64 // operations that had to wait for the lead
 	QuorumFirst       atomic.Uint64 // writes that read a quorum first
 	Repairs           atomic.Uint64 // replicas brought up to date by reads

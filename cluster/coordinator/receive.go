@@ -26,7 +26,9 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		case wire.WrongEpoch:
 			c.turnedAwayBy(from, m)
 		}
-		if w := c.pending.find(m.ID); w != nil {
+		if m.Kind == wire.WriteReply && m.ID == wire.Several {
+			c.completeForwarded(m.ID, m.Body, m.Epoch)
+		} else if w := c.pending.find(m.ID); w != nil {
 			w.receive(m.ID, from, m)
 		}
 		return

@@ -69,6 +69,7 @@ type destination struct {
 	// there, else -1. It gets reply with the object then.
 	originPos int
 	reply     []byte
+	replies   []replyList // of a gathering; nil once they must not travel with the object
 	part      ring.Partition
 	strict    bool // a strict key is written
 	fenced    bool // all keys are strict, so a term refuses a replica that was passed over
@@ -172,7 +173,7 @@ func (r *replication) register() (ok bool) {
 		needsLead = r.many
 	}
 	if r.leadLost = needsLead && r.c.own.Check(&r.grant) == owner.Lost; r.leadLost {
-		r.originPos = -1 // the origin must not tell its client
+		r.originPos, r.replies = -1, nil // the origin must not tell its client
 	}
 	return true
 }
@@ -229,6 +230,7 @@ func (r *replication) acknowledged(from ring.NodeID, m *wire.Message) error {
 	switch status {
 	case wire.OK:
 		r.tally.ok |= bit
+		r.noteDelivered(from)
 	case wire.Differs:
 		r.tally.ok, r.differs = r.tally.ok|bit, r.differs|bit
 		if pos == r.originPos {

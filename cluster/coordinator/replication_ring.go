@@ -35,6 +35,7 @@ func (r *replication) otherRing(pos int, from ring.NodeID, epoch ring.Epoch) err
 	if pos == r.originPos {
 		r.originPos = -1 // it has not answered its client
 	}
+	r.replies = nil
 	bit := uint64(1) << uint(pos)
 	if r.assigned.fallback[pos] != 0 && from == r.v.idAt(r.part, pos) {
 		r.assigned.fallback[pos] = 0
@@ -88,7 +89,7 @@ func (r *replication) recount(v *view) error {
 		r.originPos, r.final = -1, true
 	}
 	defer r.c.pending.remove(r.id) // a node that asks for the lead meanwhile must find the write
-	r.id = 0
+	r.id, r.replies = 0, nil
 	r.v, r.recounts, r.relays, r.patience = v, true, 0, untilFallbacks
 	r.behind, r.refusing, r.outdated = 0, 0, false
 	r.left = time.Until(r.deadline)

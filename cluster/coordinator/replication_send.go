@@ -38,11 +38,7 @@ func (r *replication) sendAll() {
 		if served>>uint(i)&1 != 0 {
 			continue
 		}
-		m.Origin, m.Body = 0, nil
-		if i == r.originPos {
-			m.Origin, m.Body = r.originID, r.reply
-		}
-		if !r.send(m, i) {
+		if r.attachReplies(m, i); !r.send(m, i) {
 			r.replace(i)
 		}
 	}

@@ -18,7 +18,8 @@ func (k *workingCopy) checkStrict() error {
 		return err
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
-	needsClaim := o.Paged() && p.b.claim == nil && !p.isAlone() // which keeps the parts of a collection in order
+	isOrdered := p.b.claim != nil || p.b.mayPass(k.key.Token) || p.isAlone() // replicas need the parts of a collection in order
+	needsClaim := o.Paged() && !isOrdered
 	if !isKnown || needsClaim || k.needsCarry(p.grant.Tenure.Term) {
 		k.read, k.loaded = false, false
 		return errUnprepared
@@ -34,13 +35,13 @@ func (k *workingCopy) needsCarry(into version.Term) bool {
 	return held > into || k.read && isEarlier
 }
 
-// becomeStrict runs a step again whose key has turned out to be strict.
+// becomeStrict admits a step again whose key has turned out to be strict.
 func (k *workingCopy) becomeStrict(s *op.Step) error {
 	k.strict, k.read, k.loaded = true, false, false
 	if err := k.p.becomeStrict(true); err != nil {
 		return err
 	}
-	return k.run(s)
+	return k.ready(s)
 }
 
 // hasStrict reports whether the branch has used a strict key that other nodes replicate.
@@ -54,4 +55,19 @@ func (d *detached) isOverdue() bool {
 	b := d.local
 	isLate := time.Since(d.w.deadline) > d.ran+b.timeout()-b.levels.Timeout && d.c.keeps(term.Deadline)
 	return isLate && d.w.req == nil && b.hasStrict()
+}
+
+// isWary reports whether a probe confirms every strict key before a step reads it, because other branches
+// may commit on what it shows. The claim lasts for that round trip. Any other branch confirms what it has
+// read when it replicates, after it has released its keys.
+func (b *branch) isWary() bool { return b.claim != nil && !b.sole }
+
+// probeAll makes the branches wary, for a run that does more than commit one branch. It returns errConflict
+// if it comes too late for this run.
+func (d *detached) probeAll() error {
+	wasSole := d.local.sole
+	if d.wary, d.local.sole = true, false; wasSole && d.stepped {
+		return errConflict
+	}
+	return nil
 }

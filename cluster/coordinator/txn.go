@@ -107,7 +107,8 @@ func (c *Coordinator) submitKeyless(v *view, r *Request) {
 // transact runs the program in the write's arguments. It first tries to do so at once, under the locks
 // of the keys.
 func (w *writeOp) transact(routed bool) {
-	c := w.c
+	c, inQueue := w.c, w.holds
+	w.holds = false
 	programs := c.txns.programs.Load()
 	if programs == nil {
 		w.enter(w.turnedAway())
@@ -120,11 +121,10 @@ func (w *writeOp) transact(routed bool) {
 		t.detach()
 		return
 	}
-	t.reset(w.v, w.began, 0)
-	if t.run(); t.err == nil && !t.discarded && !t.local.commitsInOrder() {
-		t.err = t.local.store(w.deadline, false)
-	} else if t.err == nil && t.local.hasStrict() {
-		t.err = errDetach // to confirm what a discarded run has read, or to commit twice
+	if t.runLocked(inQueue); t.local.metQueue {
+		if t.local.end(); c.tryRunGathered() {
+			t.runLocked(inQueue)
+		}
 	}
 	if t.err != nil || t.discarded {
 		t.local.end()
@@ -135,6 +135,17 @@ func (w *writeOp) transact(routed bool) {
 		w.Keep() // it runs again if what it has read is not confirmed
 	}
 	t.local.replicate(t.shortcut(), t)
+}
+
+// runLocked runs the program under the locks of its keys, and stores its effects.
+func (t *txn) runLocked(inQueue bool) {
+	t.reset(t.w.v, t.w.began, 0)
+	t.local.inQueue = inQueue
+	if t.run(); t.err == nil && !t.discarded && !t.local.commitsInOrder() {
+		t.err = t.local.store(t.w.deadline, false)
+	} else if t.err == nil && t.local.hasStrict() {
+		t.err = errDetach // to confirm what a discarded run has read, or to commit twice
+	}
 }
 
 // reset prepares a run. Its claims last for lease; with 0 it takes locks instead.
@@ -170,12 +181,16 @@ func (t *txn) shortcut() *writeOp {
 
 // committed implements committer for a transaction that is not detached.
 func (t *txn) committed(err error) {
-	isVoid := slices.Contains([]error{errDetach, errConflict, errRefused, errMoved, errUndecided}, err)
-	if isVoid || !t.routed && mayGoOn(err) {
+	if isVoid(err) || !t.routed && mayGoOn(err) {
 		t.detach()
 		return
 	}
 	t.finish(err)
+}
+
+// isVoid reports whether an error says that a run has stored nothing, and that another one may succeed.
+func isVoid(err error) bool {
+	return slices.Contains([]error{errDetach, errConflict, errRefused, errMoved, errUndecided}, err)
 }
 
 // finish answers the request.
@@ -256,6 +271,9 @@ func (t *txn) CommitLast(db uint8, key []byte) {
 	b := t.local
 	b.moves, b.source = true, ring.TokenOf(db, key)
 	if d := t.slow; d != nil && t.err == nil {
+		if t.err = d.probeAll(); t.err != nil {
+			return
+		}
 		d.last, t.err = d.primaryOf(b.v.ring.PartitionOf(b.source))
 	}
 }

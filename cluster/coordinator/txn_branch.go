@@ -50,13 +50,18 @@ type branchState struct {
 	written   int   // bytes of effects
 	replied   int   // bytes of replies: to the present steps under a claim, else to all
 	wrote     bool
-	large     bool       // set by end; see isSmall
-	longKey   bool       // a written key exceeds maxSharedKey
-	shared    bool       // other branches commit at the same time
-	lapsed    bool       // a claim has ended before the commit
-	unsure    bool       // the effects are stored, but another node may have written in between
-	moves     bool       // the program has called CommitLast
-	source    ring.Token // with this key
+	inQueue   bool        // the queue of the request's key runs the branch, so no other write can pass it
+	gathered  bool        // the steps are the writes of a gathering
+	replies   []replyList // of that gathering, if they may travel with the effects
+	metQueue  bool        // a key was held
+	sole      bool        // no other branch commits on what this one shows; see detached.probeAll
+	large     bool        // set by end; see isSmall
+	longKey   bool        // a written key exceeds maxSharedKey
+	shared    bool        // other branches commit at the same time
+	lapsed    bool        // a claim has ended before the commit
+	unsure    bool        // the effects are stored, but another node may have written in between
+	moves     bool        // the program has called CommitLast
+	source    ring.Token  // with this key
 	then      committer
 	branchChanges
 }
@@ -155,7 +160,10 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 		if k.probed {
 			continue
 		}
-		if _, err := k.admit(s); err == errConflict {
+		if _, err = k.admit(s); err == nil && k.strict && !b.isWary() {
+			err = k.ready(s) // its record decides
+		}
+		if err == errConflict {
 			return err
 		} else if err != nil {
 			k.probed, unprepared = true, append(unprepared, k)
@@ -200,7 +208,10 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 		if !b.claim.add(token) {
 			return nil, errConflict
 		}
-	case !b.group.TryLock(token) || b.c.queues.isHeld(token):
+	case b.gathered && !b.txn.w.hasKey(s), !b.group.TryLock(token):
+		return nil, errDetach
+	case !b.mayPass(token) && b.c.queues.isHeld(token):
+		b.metQueue = true
 		return nil, errDetach
 	}
 	k := appendReused(&b.keys)
@@ -215,6 +226,13 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 		}
 	}
 	return k, nil
+}
+
+// mayPass reports whether the queue of a key runs the branch.
+func (b *branch) mayPass(t ring.Token) bool { return b.inQueue && t == b.txn.w.key.Token }
+
+func (w *writeOp) hasKey(s *op.Step) bool {
+	return s.DB == w.key.DB && string(s.Key) == string(w.key.Name)
 }
 
 func (b *branch) find(db uint8, name []byte) *workingCopy {

@@ -20,7 +20,8 @@ type branchChanges struct {
 type stepEvents struct {
 	key     *workingCopy
 	events  []string
-	index   int // among the events of the branch
+	by      Writer // in a gathering
+	index   int    // among the events of the branch
 	round   int
 	expired bool    // see Change.Expired
 	change  *Change // once the effect is stored
@@ -35,8 +36,9 @@ const changeSize = 256
 // noteEvents keeps the events of a step that has had an effect.
 func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
 	b.ranAt = c.Now
-	if events := c.AllEvents(); len(events) > 0 {
-		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, index: len(b.events), round: b.rounds})
+	isOwnChange := b.gathered && c.Notifies&op.EventChange != 0 // each client must be known as its writer
+	if events := c.AllEvents(); len(events) > 0 || isOwnChange {
+		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, by: b.writtenBy(), index: len(b.events), round: b.rounds})
 		b.written += changeSize + len(k.key.Name)
 	}
 }
@@ -52,7 +54,7 @@ func (b *branch) noteExpired() {
 		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
 		current := k.read || !b.c.isUnsettled(k.p.part)
 		if k.wrote() && current && k.p.endsExpired(&k.s, k.key, b.ranAt) {
-			expired = append(expired, stepEvents{key: k, index: -1, expired: true})
+			expired = append(expired, stepEvents{key: k, by: b.writtenBy(), index: -1, expired: true})
 		}
 	}
 	b.events = slices.Insert(b.events, 0, expired...)
@@ -68,7 +70,10 @@ func (b *branch) writtenBy() Writer {
 // beginChanges queues the events of the stored effects. The caller holds the locks of the keys.
 func (b *branch) beginChanges() {
 	for _, e := range b.events {
-		e.change = b.c.beginChange(e.key.key, b.writtenBy())
+		if !b.gathered {
+			e.by = b.writtenBy()
+		}
+		e.change = b.c.beginChange(e.key.key, e.by)
 		e.change.Events, e.change.Expired, b.changes = e.events, e.expired, append(b.changes, e)
 	}
 }

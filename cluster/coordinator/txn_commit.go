@@ -166,7 +166,7 @@ func (b *branch) store(deadline time.Time, force bool) error {
 func (b *branch) replicate(shortcut *writeOp, then committer) {
 	b.then, b.waiting, b.failure = then, 1, nil
 	if b.reports() {
-		shortcut = nil
+		shortcut, b.replies = nil, nil
 	}
 	for _, p := range b.parts {
 		p.replicate(shortcut)
@@ -200,3 +200,6 @@ func (b *branch) arrive(err error) {
 	b.reportChanges()
 	b.then.committed(err)
 }
+
+// isFinal reports whether the steps cannot run again.
+func (b *branch) isFinal() bool { return b.wrote || b.gathered }

@@ -60,8 +60,8 @@ func (k *workingCopy) begin(p *partWrite, key replica.Key) {
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 
 // admit asks package owner whether a step may run, and returns errUnprepared if a probe has to come first.
-// reads says that the step is the first one that relies on the latest version of the key. Without a claim,
-// the answer for a strict key depends on its record, and is final only once that is loaded.
+// reads says that the step is the first one that relies on the latest version of the key. Unless the
+// branch is wary, the answer for a strict key depends on its record, and is final only once that is loaded.
 func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 	p, b := k.p, k.p.b
 	if b.anyCopy && b.v.local[p.part] >= 0 && b.c.own.Lacks(p.part) == 0 {
@@ -73,14 +73,13 @@ func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 	}
 	intent := p.intent(depends)
 	if k.strict {
-		// Under a claim, a probe confirms every key before it is read: other branches may commit on what it shows.
-		intent = owner.Intent{Depends: depends, Strict: true, Wary: b.claim != nil}
+		intent = owner.Intent{Depends: depends, Strict: true, Wary: b.isWary()}
 	}
 	need, err := k.getGrant(intent)
 	switch {
 	case err != nil:
 		return false, err
-	case need == owner.Nothing, need == owner.ReadQuorum && k.strict && b.claim == nil:
+	case need == owner.Nothing, need == owner.ReadQuorum && k.strict && !b.isWary():
 		return depends, nil
 	case need == owner.ReadQuorum && k.isProbed():
 		return depends || !k.strict, nil
@@ -147,12 +146,9 @@ func (k *workingCopy) open() error {
 	return nil
 }
 
-// run runs a step.
-func (k *workingCopy) run(s *op.Step) error {
+// ready admits a step, and loads the base for it.
+func (k *workingCopy) ready(s *op.Step) error {
 	b, p := k.p.b, k.p
-	if err := b.c.passGate(s.Op); err != nil {
-		return err
-	}
 	reads, err := k.admit(s)
 	if err != nil {
 		return err
@@ -160,18 +156,28 @@ func (k *workingCopy) run(s *op.Step) error {
 	if reads {
 		k.read, k.loaded, p.depends = true, k.wrote(), true
 	}
-	if !k.loaded {
-		err := k.open()
-		switch {
-		case err != nil:
-		case k.strict:
-			err = k.checkStrict()
-		case k.s.Object.Term != 0 && !b.anyCopy:
-			return k.becomeStrict(s)
-		}
-		if err != nil {
-			return err
-		}
+	if k.loaded {
+		return nil
+	}
+	switch err = k.open(); {
+	case err != nil:
+	case k.strict:
+		err = k.checkStrict()
+	case k.s.Object.Term != 0 && !b.anyCopy:
+		err = k.becomeStrict(s)
+	}
+	return err
+}
+
+// run runs a step.
+func (k *workingCopy) run(s *op.Step) error {
+	b, p := k.p.b, k.p
+	err := b.c.passGate(s.Op)
+	if err == nil {
+		err = k.ready(s)
+	}
+	if err != nil {
+		return err
 	}
 	o := &k.s.Object
 	p.op, p.key, p.args, p.proto, p.began, p.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil

@@ -24,6 +24,8 @@ type detached struct {
 	refusal  error         // the reason of the last of them
 	remotes  []*remote     // the branches of this run at other nodes
 	last     ring.NodeID   // the node that commits last in this run, or 0
+	wary     bool          // see probeAll
+	stepped  bool          // this run has had steps
 	gaveWay  bool          // a run has ended with errRefused
 	flushed  bool          // a run has flushed a database
 	lastRun  bool          // and has read it before, so that another run would reply differently
@@ -127,7 +129,7 @@ func (d *detached) attempt(v *view) error {
 	began := time.Now()
 	d.reset(v, began, d.lease)
 	d.primaries, d.local.anyCopy, d.last = make(map[ring.Partition]ring.NodeID), d.anyCopy, 0
-	d.redoing, d.order = redoing{}, eventOrder{}
+	d.redoing, d.order, d.stepped = redoing{}, eventOrder{}, false
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
@@ -143,7 +145,9 @@ func (d *detached) attempt(v *view) error {
 		}
 	}
 	d.ran += time.Since(began)
-	if d.err != nil || d.discarded {
+	if d.err == nil && d.discarded {
+		return d.probeAll() // nothing else confirms what it has read
+	} else if d.err != nil {
 		return d.err
 	}
 	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
@@ -188,6 +192,7 @@ func (d *detached) claim() error {
 		}
 		byNode[node] = append(byNode[node], token)
 	}
+	d.local.sole = len(byNode) == 1 && d.w.levels.Mode == op.Strict && !d.wary
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		left, err := d.claimAt(node, byNode[node])
 		if err != nil {
@@ -241,6 +246,13 @@ func (d *detached) do(steps []op.Step) error {
 			r.steps = append(r.steps, s)
 		}
 	}
+	if branches := len(d.remotes) + min(len(here)+len(d.local.keys), 1); branches > 1 {
+		if err := d.probeAll(); err != nil {
+			d.claimNext(steps)
+			return err
+		}
+	}
+	d.stepped = true
 	for _, r := range d.remotes {
 		r.sendSteps()
 	}
@@ -254,12 +266,17 @@ func (d *detached) do(steps []op.Step) error {
 	if err == nil {
 		d.noteOrder(steps)
 	}
-	if err == errConflict { // the next run waits for these keys
-		for i := range steps {
-			d.tokens = append(d.tokens, ring.TokenOf(steps[i].DB, steps[i].Key))
-		}
+	if err == errConflict {
+		d.claimNext(steps)
 	}
 	return err
+}
+
+// claimNext makes the next run wait for the keys of some steps.
+func (d *detached) claimNext(steps []op.Step) {
+	for i := range steps {
+		d.tokens = append(d.tokens, ring.TokenOf(steps[i].DB, steps[i].Key))
+	}
 }
 
 // primaryOf returns the same node for a partition throughout a run, because that node has the working

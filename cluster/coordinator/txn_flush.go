@@ -20,6 +20,9 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
 		return op.ErrTimeout
 	}
+	if err := d.probeAll(); err != nil {
+		return err
+	}
 	if err := d.prepare(); err != nil {
 		return err
 	}

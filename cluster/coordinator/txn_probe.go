@@ -128,7 +128,7 @@ func (k *workingCopy) confirm() {
 	}
 	k.probe(b.c.own.Share(&grant), func(newest version.Dot, err error) {
 		switch b.c.own.Release(&k.under); {
-		case err == errMoved && b.wrote && k.p.levels.W == op.Quorum:
+		case err == errMoved && b.isFinal() && k.p.levels.W == op.Quorum:
 			b.c.readKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.levels.Mode, Timeout: b.timeout()}, func(o *version.Object, err error) {
 				if err == nil {
 					newest = o.NewestDot()

@@ -15,7 +15,7 @@ import (
 
 // The methods of wire.Branch. The first request opens the branch, and an error ends it. The bodies are
 //
-//	request  its number, from 1 ‖ the lease in microseconds ‖ anyCopy ‖ payload
+//	request  its number, from 1 ‖ the lease in microseconds ‖ trust ‖ payload
 //	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ wrote ‖ payload
 //
 // The commit of a move also has the token of its source, in 8 bytes.
@@ -32,6 +32,25 @@ const (
 	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see heldEventsProtocol
 	branchReport     = 9 // a number of branchRun requests: reports their events
 )
+
+// The values of trust: on what the branch may rely without a probe.
+const (
+	trustAnyCopy = 1 // see branchState.anyCopy
+	trustLeader  = 2 // see branchState.sole; since soleSince
+
+	soleSince = 9
+)
+
+// trust returns the field of that name.
+func (d *detached) trust() int {
+	switch {
+	case d.anyCopy:
+		return trustAnyCopy
+	case d.local.sole && d.c.allows(soleSince):
+		return trustLeader
+	}
+	return 0
+}
 
 // remote is a branch at another node, as the node that runs the program sees it. It has at most one
 // request under way.
@@ -87,7 +106,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
 		Kind: wire.Branch, Method: method, ID: r.id, Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendBool(body, d.anyCopy), payload),
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendNumber(body, d.trust()), payload),
 	}
 	d.c.stamp(m, d.c.peerIn(d.local.v, r.node), r.sent)
 	switch {

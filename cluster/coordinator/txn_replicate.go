@@ -105,6 +105,9 @@ func (p *partWrite) replicate(shortcut *writeOp) {
 	if p.shortcut = shortcut; shortcut != nil && p.levels.W == shortcut.levels.W { // a strict key may have raised it
 		p.originID, p.originPos, p.reply = shortcut.originID, shortcut.originPos, shortcut.call.Out
 	}
+	if p.levels.W == p.b.levels.W {
+		p.replies = p.b.replies
+	}
 	p.key.Name, p.sent = nil, true
 	p.allowTransfer()
 	p.b.expect()

@@ -31,6 +31,7 @@ type served struct {
 
 type branchRequest struct {
 	method  uint8
+	sole    bool
 	number  uint64
 	sending sending
 	arrived time.Time
@@ -45,7 +46,7 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 	}
 	body, id := fields{rest: m.Body}, branchID{from, m.Digest}
 	number, lease := body.number(), min(time.Duration(body.number())*time.Microsecond, commitLease)
-	anyCopy := body.number() != 0
+	trust := body.number()
 	if !m.Lasting {
 		body.rest = bytes.Clone(body.rest)
 	}
@@ -66,7 +67,7 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 		_ = c.send(from, v, &wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: statusOf(errMoved), Body: []byte(errMoved.Error())})
 		return
 	default:
-		if s = c.openBranch(v, id, m, lease, anyCopy); s == nil {
+		if s = c.openBranch(v, id, m, lease, trust == trustAnyCopy); s == nil {
 			c.reject(from, m, wire.Overloaded, "")
 			return
 		}
@@ -74,7 +75,7 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 	now := time.Now()
 	sending, _ := c.sendingOf(c.peerIn(v, from), m, now, 0)
 	select {
-	case s.requests <- branchRequest{m.Method, number, sending, now, body}:
+	case s.requests <- branchRequest{m.Method, trust == trustLeader, number, sending, now, body}:
 	default:
 		s.stop()
 	}
@@ -160,6 +161,7 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 			return nil, s.claim.await(tokens, s.timeout())
 		}
 	case branchRun:
+		s.sole = r.sole
 		return s.runSteps(&r.payload)
 	case branchForget:
 		return nil, s.forget(int(r.payload.number()) - 1)

@@ -113,6 +113,8 @@ type writeRun struct {
 	record    recordState // of the local record
 	leadWaits uint8       // see givesWay
 	undecided bool        // it is not known yet which nodes can acknowledge
+	repeats   bool        // the key was written lately
+	single    bool        // no gathering takes the write
 	wrote     bool        // a run before this one is stored, here and maybe elsewhere
 	holds     bool        // later writes of the key wait for this one; see queues
 	// idle says that the operation on a strict key had no effect. The object only goes to the replicas to be
@@ -184,18 +186,21 @@ func (w *writeOp) end(err error) writeState {
 	return writeDone
 }
 
-// begin starts a write at this node. It copies what it has borrowed once it has to wait.
-func (w *writeOp) begin() {
+// begin starts a write at this node. It copies what it has borrowed once it has to wait. hasArrived says
+// that the caller has just got the write, and will end its turn.
+func (w *writeOp) begin(hasArrived bool) {
 	if w.c.crowded() {
 		w.enter(w.end(op.ErrOverloaded))
 		return
 	}
 	w.c.noticePause(w.began)
-	if w.op == Transaction {
+	switch {
+	case hasArrived && w.c.gather(w):
+	case w.op == Transaction:
 		w.transact(true)
-		return
+	default:
+		w.enter(writeApplying)
 	}
-	w.enter(writeApplying)
 }
 
 // Done implements replica.Task: it is the step of the state applying.

@@ -30,7 +30,7 @@ func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
 	if pos := v.replicaPosition(w.part, from); m.Flags&wire.Refuses == 0 && w.sufficesWith(pos) {
 		w.originPos = pos
 	}
-	w.begin()
+	w.begin(true)
 }
 
 // sufficesWith reports whether this node and the one at a position are a quorum. If that one has forwarded

@@ -16,13 +16,14 @@ var errNotPlain = errors.New("the write does more than replace a string")
 // aloneWrite replaces a string in a cluster of one node. It has no route, counts nothing and never
 // waits, which saves most of what a writeOp costs.
 type aloneWrite struct {
-	c    *Coordinator
-	v    *view
-	part ring.Partition
-	now  time.Time
-	call op.Run
-	op   *op.Op
-	enc  []byte
+	c     *Coordinator
+	v     *view
+	token ring.Token
+	part  ring.Partition
+	now   time.Time
+	call  op.Run
+	op    *op.Op
+	enc   []byte
 }
 
 // writeAlone is the counterpart of readHere for a plain SET. If it returns false, nothing was done.
@@ -32,7 +33,7 @@ func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token,
 		return false
 	}
 	w := c.aloneWrites.Get().(*aloneWrite)
-	w.v, w.part, w.now, w.op = v, part, now, r.Op
+	w.v, w.token, w.part, w.now, w.op = v, token, part, now, r.Op
 	call := &w.call
 	call.Args, call.Key, call.DB, call.Proto = r.Args, r.Key, r.DB, r.Proto
 	call.ClusterID, call.MaxValue, call.Out = v.ring.ClusterID, c.o.MaxValue, r.Out[:0]
@@ -51,7 +52,7 @@ func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token,
 // Apply implements replica.Applier.
 func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	c, call, o := w.c, &w.call, &s.Object
-	isQuiet := c.view.Load() == w.v && c.queues.open.Load() == 0 && c.notifies() == 0
+	isQuiet := c.view.Load() == w.v && !c.queues.isHeld(w.token) && c.notifies() == 0
 	if o.Term != 0 || o.Collection.Used || !isQuiet {
 		return nil, errNotPlain
 	}

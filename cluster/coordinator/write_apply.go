@@ -230,14 +230,14 @@ func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool)
 		err = o.Decode(s.Stored()) // the run has cleared expired elements, which only an edit may spread
 	}
 	if err == nil {
-		w.noteNoEffect(o)
+		err = w.noteNoEffect(o)
 	}
 	return write, err
 }
 
 // noteNoEffect notes what a run saw that changed nothing. Unless a quorum is known to hold that, the
-// write holds its key until it is.
-func (w *writeOp) noteNoEffect(o *version.Object) {
+// write holds its key until it is, or returns errQueued because a gathering will repeat it.
+func (w *writeOp) noteNoEffect(o *version.Object) error {
 	w.enc = w.enc[:0]
 	if !o.Empty() {
 		w.enc = o.Append(w.enc)
@@ -247,12 +247,16 @@ func (w *writeOp) noteNoEffect(o *version.Object) {
 	quorumHasIt := w.read && heldBy(w.seen)
 	if quorumHasIt || mayShare && heldBy(w.agreed) {
 		w.outcome = runConfirmed
-		return
+		return nil
 	}
-	w.outcome = runNoEffect
-	if !w.isAlone() {
+	switch w.outcome = runNoEffect; {
+	case w.isAlone():
+	case w.gatherUnconfirmed():
+		return errQueued
+	default:
 		w.c.queues.hold(w)
 	}
+	return nil
 }
 
 // keepBefore keeps the object as it was before the run, if a second run may need it: the effect of an

@@ -30,6 +30,9 @@ import (
 // The waiting writes share the quorum that the holder has read; see queues.share. So if many
 // clients write to a key at the same time, one read of a quorum serves all writes that came before
 // it.
+//
+// The queue of a hot key also waits for the end of the turn (gatherer). Waiting writes run together where they
+// can (gathering).
 type queues struct {
 	open    atomic.Int64 // keys that have a queue
 	waiting atomic.Int64 // writes in all queues
@@ -53,6 +56,7 @@ type queueStripe struct {
 // keyQueue is the queue of a key. Keys with the same token share one.
 type keyQueue struct {
 	held       bool        // a write holds the key
+	awaitsTurn bool        // no write runs before the end of a turn
 	running    bool        // a call of release runs the waiting writes
 	waiting    []queued    // in order of arrival
 	beforeRead int         // how many of waiting came before the holder began to read a quorum
@@ -91,8 +95,7 @@ func (q *queues) join(w *writeOp) error {
 	if k == nil {
 		return nil
 	}
-	if n, bytes := q.waiting.Add(1), q.bytes.Add(int64(w.Size())); n > maxPending || n > alwaysQueued && bytes > maxPendingBytes {
-		q.uncount(w)
+	if !q.count(w) {
 		return op.ErrOverloaded
 	}
 	w.Keep()
@@ -100,10 +103,23 @@ func (q *queues) join(w *writeOp) error {
 	return errQueued
 }
 
-// uncount notes that a write does not wait any more.
-func (q *queues) uncount(w *writeOp) {
-	q.waiting.Add(-1)
-	q.bytes.Add(-int64(w.Size()))
+// count notes that a write waits. It returns false if too many do.
+func (q *queues) count(w *writeOp) bool {
+	if n, bytes := q.waiting.Add(1), q.bytes.Add(int64(w.Size())); n > maxPending || n > alwaysQueued && bytes > maxPendingBytes {
+		q.uncount(w)
+		return false
+	}
+	return true
+}
+
+// uncount notes that writes do not wait any more.
+func (q *queues) uncount(ws ...*writeOp) {
+	size := 0
+	for _, w := range ws {
+		size += w.Size()
+	}
+	q.waiting.Add(-int64(len(ws)))
+	q.bytes.Add(-int64(size))
 }
 
 // hold makes later writes of the key wait until w releases it. The caller holds the key's lock.
@@ -122,12 +138,14 @@ func (q *queues) hold(w *writeOp) {
 }
 
 // openLocked opens the queue of a key that has none. The caller holds the stripe's mu.
-func (q *queues) openLocked(st *queueStripe, t ring.Token) {
+func (q *queues) openLocked(st *queueStripe, t ring.Token) *keyQueue {
 	if st.keys == nil {
 		st.keys = make(map[ring.Token]*keyQueue)
 	}
-	st.keys[t] = &keyQueue{held: true}
+	k := &keyQueue{held: true}
+	st.keys[t] = k
 	q.open.Add(1)
+	return k
 }
 
 // noteRead notes that the write that holds a key begins to read a quorum.
@@ -155,35 +173,69 @@ func (q *queues) share(w *writeOp, agreed *version.Object) {
 	}
 }
 
-// release ends the hold of a key, and runs the waiting writes until one of them holds the key.
+// release ends the hold of a key, and runs the waiting writes.
 func (c *Coordinator) release(t ring.Token) {
-	q, st := &c.queues, c.queues.stripe(t)
+	st := c.queues.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
+	st.keys[t].held = false
+	c.runQueue(st, t)
+}
+
+// endTurnOf runs a queue that has waited for the end of a turn.
+func (c *Coordinator) endTurnOf(t ring.Token) {
+	st := c.queues.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.keys[t].awaitsTurn = false
+	c.runQueue(st, t)
+}
+
+// runQueue runs the waiting writes until one of them holds the key, or the queue waits for another turn. The
+// caller holds the stripe's mu, which is unlocked while writes run.
+func (c *Coordinator) runQueue(st *queueStripe, t ring.Token) {
 	k := st.keys[t]
-	k.held = false
 	if k.running {
-		return // a write that ran in the loop below has released the key
+		return // the loop below goes on
 	}
 	k.running = true
-	for !k.held {
+	for !k.held && !k.awaitsTurn {
 		if len(k.waiting) == 0 {
 			delete(st.keys, t)
-			q.open.Add(-1)
+			c.queues.open.Add(-1)
 			return
 		}
-		if l := k.waiting[0].claim; l != nil {
-			k.pop()
-			k.held = l.grant(t)
-			continue
+		switch first, waiting := k.waiting[0], k.waiting; {
+		case first.claim != nil:
+			k.pop(1)
+			k.held = first.claim.grant(t)
+		case c.o.Gathers && k.covered == 0 && first.write.mayGather():
+			st.mu.Unlock()
+			n := c.runTogether(waiting)
+			st.mu.Lock()
+			k.pop(n)
+		default:
+			w := k.next()
+			c.queues.uncount(w)
+			st.mu.Unlock()
+			w.resume()
+			st.mu.Lock()
 		}
-		w := k.next()
-		q.uncount(w)
-		st.mu.Unlock()
-		c.o.Replica.Do(w)
-		st.mu.Lock()
 	}
 	k.running = false
+}
+
+// resume runs a write whose turn in the queue has come.
+func (w *writeOp) resume() {
+	switch c := w.c; {
+	case w.op != Transaction:
+		c.o.Replica.Do(w)
+	case w.isGivenUp():
+		w.enter(w.end(op.ErrContended))
+	default:
+		defer c.release(w.key.Token)
+		w.transact(true)
+	}
 }
 
 // next makes the first waiting write the holder of the key. The caller holds the stripe's mu.
@@ -195,12 +247,12 @@ func (k *keyQueue) next() *writeOp {
 		w.agreed, w.grant = k.agreed, k.grant
 		w.read = k.covered > 0
 	}
-	k.pop()
+	k.pop(1)
 	return w
 }
 
-func (k *keyQueue) pop() {
-	k.waiting[0] = queued{}
-	k.waiting = k.waiting[1:]
-	k.beforeRead, k.covered = max(k.beforeRead-1, 0), max(k.covered-1, 0)
+func (k *keyQueue) pop(n int) {
+	clear(k.waiting[:n])
+	k.waiting = k.waiting[n:]
+	k.beforeRead, k.covered = max(k.beforeRead-n, 0), max(k.covered-n, 0)
 }

@@ -106,7 +106,7 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 	if way.refused != 0 {
 		c.note(owner.Stale, part) // other nodes take this one for the second replica
 	}
-	w.begin()
+	w.begin(!way.anew)
 }
 
 // primary returns the member that is to run a write, -1 when there is none, and the positions for which

@@ -459,3 +459,13 @@ func (r *Replica) Exclusively(fn func()) {
 	defer r.unlockAll()
 	fn()
 }
+
+// Unparked calls fn under the lock of a key, unless tasks are parked on that key.
+func (r *Replica) Unparked(t ring.Token, fn func()) {
+	st := r.stripeOf(t)
+	st.mu.lockUnparked()
+	defer st.mu.Unlock()
+	if len(st.parked) == 0 || st.parked[t] == nil {
+		fn()
+	}
+}

@@ -21,6 +21,7 @@ import "fmt"
 //   - The commands and operations that have this number in server/command, such as those on bits.
 //   - The call Functions, and the request of package lua that stops functions.
 //   - The calls Yield and Owed, and the flag wire.Refuses in replies.
+//   - Lists of replies (wire.Several), and the mark of a branch that is the only one of its transaction.
 //   - A Pong has the uptime of its sender, and requests may have the flag wire.Timed.
 const (
 	Newest = 9

@@ -225,6 +225,10 @@ const (
 	Timed Flags = 1 << 7
 )
 
+// Several is the ID of a WriteReply, or the Origin of a ReplicateMany, whose body answers several Writes:
+// for each, its ID ‖ the client's reply. No request has this ID. Since protocol 9.
+const Several = 1
+
 // Message is one message of any kind. Append ignores the fields that the kind does not carry, and
 // Decode zeroes them.
 type Message struct {

@@ -27,6 +27,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"stale_writes_total", "Writes repeated because a replica had a value that the coordinator had not seen.", m.StaleWrites.Load()},
 			{"transactions_total", "Transactions, scripts and atomic commands on several keys that this node has run.", m.Transactions.Load()},
 			{"transaction_waits_total", "Transactions that claimed their keys because they could not run at once.", m.TransactionWaits.Load()},
+			{"gathered_writes_total", "Writes that shared one record and one message with other writes of their key.", m.Gathered.Load()},
 			{"transaction_redos_total", "Transactions that succeeded although a soft primary was lost during their commit.", m.TransactionRedos.Load()},
 			{"transaction_conflicts_total", "Runs of transactions repeated because a key was in use or had changed.", m.TransactionConflicts.Load()},
 			{"claims_expired_total", "Claims of keys that ended before their transaction did.", m.ClaimsExpired.Load()},
