@@ -167,13 +167,28 @@ func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 	if j, ok := d.chooseCovered(s, l); ok {
 		return j, true
 	}
-	if p, ok := compaction.Pick(l, d.pickOptions()); ok {
-		if j := d.newJob(s.version, &p); j.move || d.fitsOnDisk(j.size()) {
-			j.paced = true
-			return j, true
-		}
+	if j := d.pickMerge(s, l); j != nil && (j.move || d.fitsOnDisk(j.size())) {
+		j.paced = true
+		return j, true
 	}
 	return d.chooseRewrite(s, l)
+}
+
+// pickMerge returns the picker's choice, or nil. If the disk is too small for a merge of all of level 0, it
+// takes only the oldest tables. On such a disk the reclaimer has usually made those small.
+func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
+	l = slices.Clone(l)
+	for {
+		p, ok := compaction.Pick(l, d.pickOptions())
+		if !ok {
+			return nil
+		}
+		j := d.newJob(s.version, &p)
+		if p.Level > 0 || len(l[0]) <= d.options.L0Trigger || j.size()+d.mergeMargin() <= d.freeSpace() {
+			return j
+		}
+		l[0] = l[0][min(len(l[0])/2, len(l[0])-d.options.L0Trigger):]
+	}
 }
 
 // chooseAll is chooseUrgent for a manual compaction, which merges everything.

@@ -51,9 +51,11 @@ func (d *DB) smallTableCutter() compaction.Cutter {
 	return compaction.NewCutter(&compaction.Plan{}, max(d.options.TableSize, d.options.MemtableSize/2))
 }
 
-// mergeMargin returns the space that a merge must leave free, so that a flush fits beside the
-// merge's next table.
-func (d *DB) mergeMargin() int64 { return d.options.MemtableSize + d.options.TableSize }
+// mergeMargin returns the space that a merge must leave free beside its next table: for the flushes that
+// may be waiting, and for the log that follows them.
+func (d *DB) mergeMargin() int64 {
+	return int64(d.options.MaxImmutable+1)*d.options.MemtableSize + d.options.TableSize
+}
 
 // mergeBackoff prevents repeated merges while the disk has no space for their output. A nil backoff
 // does nothing.

@@ -61,6 +61,9 @@ const (
 	sampleSize = 64
 	// idleRate is the number of writes per second up to which clients count as idle.
 	idleRate = 100
+	// patience is how long a table waits for a compaction on a busy engine. Many small writes keep the
+	// engine busy, and yet may never fill a level.
+	patience = 20 * time.Second
 )
 
 // minHidden returns the number of hidden samples from which a table is rewritten. At an eighth of
@@ -76,7 +79,7 @@ func (n urgency) minHidden() int {
 }
 
 // restFactor returns the ratio of pause to work for estimates. They take a hundredth of one
-// processor, or a tenth when space is needed, whatever the number of tables.
+// processor. They take up to a tenth when space is needed, or if the pause would exceed patience.
 func (n urgency) restFactor() time.Duration {
 	if n < urgencyHigh {
 		return 100
@@ -112,8 +115,22 @@ func (d *DB) runReclaimer() {
 			d.dropCovered()
 			d.flushLiveRecords()
 		}
-		timer.Reset(max(reclaimInterval, d.reclaimer.last.urgency.restFactor()*took))
+		rest := min(d.reclaimer.last.urgency.restFactor()*took, max(patience, urgencyHigh.restFactor()*took))
+		timer.Reset(max(reclaimInterval, rest))
 	}
+}
+
+// Reclaim makes the engine look for obsolete records now, for a caller that waits for disk space.
+func (d *DB) Reclaim() { d.reclaimer.notify() }
+
+// LowOnSpace reports whether the disk is nearly full, or full.
+func (d *DB) LowOnSpace() bool {
+	s := d.acquire()
+	if s == nil {
+		return false
+	}
+	defer s.release()
+	return d.isFull() || d.lowOnSpace(s)
 }
 
 // currentUrgency returns how urgently the engine needs space now.
@@ -179,8 +196,12 @@ func (d *DB) findGarbage() []garbage {
 // estimateGarbage looks up the samples of a table. hidden is 0 if the table is not worth rewriting.
 func (d *DB) estimateGarbage(s *readState, t *table, level int, urgency urgency) (garbage, error) {
 	g := garbage{table: t}
-	if urgency == urgencyNone && !s.version.hasTablesAbove(level) {
-		return g, nil // compactions come soon enough
+	if t.firstEstimate.IsZero() {
+		t.firstEstimate = time.Now()
+	}
+	awaitsCompaction := urgency == urgencyNone && time.Since(t.firstEstimate) < patience
+	if awaitsCompaction && !s.version.hasTablesAbove(level) {
+		return g, nil
 	}
 	if t.samples == nil {
 		samples, err := t.reader.Sample(sampleSize)
@@ -196,7 +217,7 @@ func (d *DB) estimateGarbage(s *readState, t *table, level int, urgency urgency)
 		if err != nil {
 			return g, err
 		}
-		if by == layerSettled || by == layerRecent && urgency > urgencyNone {
+		if by == layerSettled || by == layerRecent && !awaitsCompaction {
 			hidden++
 		}
 	}

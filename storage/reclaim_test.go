@@ -94,6 +94,33 @@ func TestDeletionsFreeSpace(t *testing.T) {
 	}
 }
 
+// Small writes, such as the marks of comparisons, keep the engine busy without causing a compaction.
+func TestDeletionsFreeSpaceBesideSmallWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := reclaimOptions(vfs.NewMem(), SyncEverySecond)
+		o.MemtableSize = 4 << 20
+		db, err := Open("/db", o)
+		must(t, err)
+		fillWith(t, db, 100, 30_000)
+		must(t, db.Flush())
+		for n := range 100 {
+			_, err := db.Delete(numbered(n))
+			must(t, err)
+		}
+		for range 40 * 2 * idleRate {
+			_, err := db.Set(numbered(-1), nil)
+			must(t, errors.Join(err, db.Commit()))
+			time.Sleep(time.Second / (2 * idleRate))
+		}
+		for level, l := range db.Metrics().Levels {
+			if l.Bytes > 10_000 {
+				t.Errorf("level %d has %d bytes", level, l.Bytes)
+			}
+		}
+		must(t, db.Close())
+	})
+}
+
 // TestReclaimAfterRestart kills the engine before it has reclaimed any space.
 func TestReclaimAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

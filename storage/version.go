@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
@@ -26,6 +27,8 @@ type table struct {
 	appliedRange uint64
 	// samples holds sampled records of the table, or nil. Only the reclaimer uses it.
 	samples []sstable.Sampled
+	// firstEstimate is when the reclaimer first saw the table.
+	firstEstimate time.Time
 }
 
 // mayHold reports whether key is within the table's bounds.
