@@ -94,7 +94,7 @@ func TestErrors(t *testing.T) {
 		{name: "level", args: []string{"--replication.r=most"},
 			want: `replication.r = "most" (--replication.r): not a level; allowed: one, two, three, quorum, all, local_one, local_quorum, each_quorum, or a number from 1 to 7`},
 		{name: "size", args: []string{"--storage.cache_size=big"},
-			want: `storage.cache_size = "big" (--storage.cache_size): not a size; allowed: 1MiB to 1TiB`},
+			want: `storage.cache_size = "big" (--storage.cache_size): not a size such as 512MiB, 512Mi, 1.5GiB or 1g; allowed: 1MiB to 1TiB`},
 		{name: "table instead of a scalar", file: "[server.listen]\nhost = \"x\"",
 			want: "server.listen (kvstore.toml): a table or a mixed list instead of a value; allowed: HOST:PORT with a port from 1 to 65535, or a list of them"},
 		{name: "broken file", file: "[server]\nlisten = ",

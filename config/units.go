@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // ByteSize is a number of bytes. ParseByteSize accepts the output of String.
@@ -43,36 +44,54 @@ func (b ByteSize) String() string {
 	return strconv.FormatInt(int64(b), 10) + "B"
 }
 
-// ParseByteSize parses a size such as 64MiB, 100MB or 4096. The unit is case-insensitive, and a
-// space may precede it. Fractions, negative sizes and sizes over 63 bits are errors.
+// ParseByteSize parses a size such as 64MiB, 512Mi, 100MB, 1g, 1.5GiB or 4096. A unit without an i is a
+// power of 1000. It is case-insensitive, and a space may precede it. Negative sizes, fractions of bytes
+// without a unit and sizes over 63 bits are errors.
 func ParseByteSize(text string) (ByteSize, error) {
-	number, factor := strings.TrimSpace(text), ByteSize(1)
+	number, unit := splitUnit(text)
+	factor := ByteSize(0)
 	for _, u := range byteUnits() {
-		if n := len(number) - len(u.name); n > 0 && strings.EqualFold(number[n:], u.name) {
-			number, factor = strings.TrimRight(number[:n], " "), u.bytes
-			break
+		if strings.EqualFold(unit, u.name) || strings.EqualFold(unit+"B", u.name) {
+			factor = u.bytes
 		}
 	}
-	n, err := strconv.ParseUint(number, 10, 63)
-	if err != nil {
-		return 0, errors.New("not a size")
+	whole, fraction, isFraction := strings.Cut(number, ".")
+	n, err := strconv.ParseUint(whole, 10, 63)
+	_, errFraction := strconv.ParseUint(fraction, 10, 63)
+	if err != nil || factor == 0 || isFraction && (errFraction != nil || factor == 1) {
+		return 0, errors.New("not a size such as 512MiB, 512Mi, 1.5GiB or 1g")
 	}
-	if n > uint64(math.MaxInt64/factor) {
+	part, _ := strconv.ParseFloat("0."+fraction, 64)
+	rest := ByteSize(math.Round(part * float64(factor)))
+	if n > uint64((math.MaxInt64-rest)/factor) {
 		return 0, errors.New("too large for a size")
 	}
-	return ByteSize(n) * factor, nil
+	return ByteSize(n)*factor + rest, nil
 }
 
-// parseDuration is time.ParseDuration with a better error for a missing unit.
+// splitUnit cuts a text before the letters at its end.
+func splitUnit(text string) (number, unit string) {
+	text = strings.TrimSpace(text)
+	number = strings.TrimRightFunc(text, unicode.IsLetter)
+	return strings.TrimRight(number, " "), text[len(number):]
+}
+
+// parseDuration is time.ParseDuration with days, as in 1d or 1d12h, and with errors that show a valid form.
 func parseDuration(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(strings.TrimSpace(text))
-	if err == nil {
+	if d, err := time.ParseDuration(strings.TrimSpace(text)); err == nil {
 		return d, nil
+	}
+	if days, rest, found := strings.Cut(strings.TrimSpace(text), "d"); found && strings.Trim(days, "0123456789.") == "" {
+		hours, errDays := time.ParseDuration(days + "h")
+		d, errRest := time.ParseDuration("0s" + rest)
+		if errDays == nil && errRest == nil && hours <= (math.MaxInt64-d)/24 {
+			return 24*hours + d, nil
+		}
 	}
 	if _, numeric := strconv.ParseFloat(text, 64); numeric == nil {
 		return 0, errors.New("a duration needs a unit, as in " + text + "ms or " + text + "s")
 	}
-	return 0, errors.New("not a duration")
+	return 0, errors.New("not a duration such as 500ms, 90s, 1h30m or 7d")
 }
 
 // formatDuration is Duration.String without trailing zeros: 1h, not 1h0m0s.

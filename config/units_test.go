@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -13,13 +14,23 @@ func TestParseByteSize(t *testing.T) {
 	}{
 		{text: "0", want: 0}, {text: "4096", want: 4 * KiB}, {text: "64MiB", want: 64 * MiB}, {text: "64 mib", want: 64 * MiB},
 		{text: "1KB", want: 1000}, {text: "3gb", want: 3e9}, {text: "1TiB", want: TiB}, {text: "7B", want: 7},
+		{text: "512Mi", want: 512 * MiB}, {text: "1g", want: 1e9}, {text: "1.5GiB", want: 1536 * MiB}, {text: "0.1k", want: 100},
 		{text: "", err: "not a size"}, {text: "MiB", err: "not a size"}, {text: "-1MiB", err: "not a size"},
-		{text: "1.5GiB", err: "not a size"}, {text: "1PiB", err: "not a size"}, {text: "9223372036854775808", err: "not a size"},
+		{text: "1.5", err: "not a size"}, {text: "1.GiB", err: "not a size"}, {text: "1PiB", err: "not a size"}, {text: "9223372036854775808", err: "not a size"},
 		{text: "8388608TiB", err: "too large for a size"},
 	} {
 		got, err := ParseByteSize(tc.text)
-		if message(err) != tc.err || got != tc.want {
+		if strings.Split(message(err), " such as ")[0] != tc.err || got != tc.want {
 			t.Errorf("ParseByteSize(%q) = %d, %q; want %d, %q", tc.text, got, message(err), tc.want, tc.err)
+		}
+	}
+}
+
+func TestParseDuration(t *testing.T) {
+	for text, hours := range map[string]time.Duration{"1d": 24, "1.5d": 36, "7d12h": 180, "2h": 2, "d": 0, "1d1": 0, "-1d": 0, "1w": 0, "999999d": 0} {
+		got, err := parseDuration(text)
+		if got != hours*time.Hour || (hours == 0) != strings.Contains(message(err), "such as 500ms") {
+			t.Errorf("%q is %v, %v", text, got, err)
 		}
 	}
 }
