@@ -16,6 +16,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
+	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
 
@@ -34,8 +35,8 @@ func noise(n int) []byte {
 
 var fullOps = map[string]*op.Op{
 	"set": {Name: "set", Write: true, Run: func(c *op.Call) { c.Put(noise(fullValue), 0) }},
-	// setex makes a value that expired a minute ago.
-	"setex": {Name: "setex", Write: true, Run: func(c *op.Call) { c.Put(noise(fullValue), c.Now-60_000) }},
+	// setex makes a value that expires at once.
+	"setex": {Name: "setex", Write: true, Run: func(c *op.Call) { c.Put(noise(fullValue), c.Now) }},
 	"push":  {Name: "push", Write: true, Run: func(c *op.Call) { c.Collection(op.List).Push(false, noise(fullValue/2)) }},
 	"pop":   {Name: "pop", Write: true, Run: func(c *op.Call) { c.Collection(op.List).RemoveRange(0, 1) }},
 	"del":   {Name: "del", Write: true, Run: (*op.Call).Remove},
@@ -112,9 +113,15 @@ func TestFullDisksRecover(t *testing.T) {
 			for _, op := range c.fill {
 				nodes[0].eachKey(t, op)
 			}
+			// Expired values go by themselves. On a slow machine that must not free their space too early.
+			var kept []*storage.Snapshot
+			for _, n := range nodes {
+				kept = append(kept, n.db.NewSnapshot())
+			}
 			soon(t, "a living key", func() bool { _, err := nodes[0].runAtAll(t, "set", "living"); return err == nil })
 			for i, n := range nodes {
 				n.fillUp(t, disks[i])
+				kept[i].Close()
 			}
 			c.free(t, nodes)
 			for _, n := range nodes {

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/evict"
 	"kvstore/cluster/handoff"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
@@ -76,6 +77,7 @@ type Node struct {
 	reporter *reporter
 	weight   *autoWeight
 	backups  *backups
+	evictor  *evict.Evictor
 	greeted  atomic.Pointer[func([]byte) ([]byte, error)] // see AnswerGreetings
 	vitals   atomic.Pointer[func() ([]byte, error)]       // see ReportVitals
 

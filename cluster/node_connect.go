@@ -42,7 +42,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.functions.Run)
 	n.work.Go(n.handoff.Run)
 	n.work.Go(n.collections.sweep)
-	n.work.Go(n.relieveFullDisk)
+	n.evictor.Start()
 	n.work.Go(n.leads.Run)
 	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.coord, keeper: n.keeper, work: n.work}
 	n.work.Go(settler.run)

@@ -96,6 +96,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.openData(store, lost)
+	n.openEvictor()
 	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
 	if err := data.resume(found.Ring); err != nil {
 		return err

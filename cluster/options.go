@@ -12,8 +12,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/evict"
 	"kvstore/cluster/member"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/term"
@@ -76,6 +78,7 @@ type Options struct {
 	HintAge   time.Duration
 	Repair    Repair
 	Transfer  Transfer
+	Cache     evict.Limit
 	// MaxValue is the longest value in bytes that a write may build at this node. The default is
 	// coordinator.DefaultMaxValue.
 	MaxValue int
@@ -110,6 +113,8 @@ type Options struct {
 	skewed func() time.Time
 	// OnCovered is coordinator.Options.OnCovered.
 	OnCovered func(by, over version.Dot)
+	// OnEvicted is evict.Options.OnEvicted.
+	OnEvicted func(k replica.Key, newest version.Dot)
 	// Stopped, when set, reports whether a signal has stopped the process. A simulation cannot stop
 	// the node's timers, so the parts that look at the clock do nothing meanwhile.
 	Stopped func() bool

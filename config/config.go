@@ -105,6 +105,10 @@ type Config struct {
 		MemtableSize, CacheSize ByteSize
 		ScrubPeriod             time.Duration
 	}
+	Cache struct {
+		MaxSize ByteSize
+		Policy  string
+	}
 	Admin struct {
 		Listen string
 		Allow  []netip.Prefix

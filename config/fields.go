@@ -55,6 +55,7 @@ func sections() []section {
 		{"transfer", "Transfer of partitions when nodes join, leave or change their weight."},
 		{"script", "Limits of Lua scripts. Those of the node that runs a script apply."},
 		{"storage", "Location and durability of the data."},
+		{"cache", "A bound on the data of this node, for use as a cache. Use the same values on all nodes."},
 		{"admin", "The HTTP server for metrics, health checks and the management commands."},
 		{"log", "The log of the node."},
 	}
@@ -299,6 +300,15 @@ func Fields() []Field {
 		{Key: "storage.scrub_period", Default: "168h",
 			Doc: "Interval in which all data on disk is read and verified, so that damage is found while other replicas can repair it. 0 verifies data only when it is read for another reason.",
 			at:  func(c *Config) value { return duration{&c.Storage.ScrubPeriod, 0, maxIdle} }},
+
+		{Key: "cache.max_size", Default: "0B", Runtime: true,
+			Doc: "Maximum size of the keys and values that this node holds on its disk, before compression: maxmemory of Redis. The disk must be twice as large. 0 means no limit.",
+			at:  func(c *Config) value { return size{&c.Cache.MaxSize, 0, 1024 * TiB} }},
+		{Key: "cache.policy", Default: "noeviction", Runtime: true,
+			Doc: "What happens near cache.max_size: maxmemory-policy of Redis. allkeys-lru deletes the keys that were used longest ago, and volatile-lru only those with a deadline. If nothing can be deleted, writes that add data get OOM.",
+			at: func(c *Config) value {
+				return choice{&c.Cache.Policy, []string{"noeviction", "allkeys-lru", "volatile-lru"}}
+			}},
 
 		{Key: "admin.listen", Default: "127.0.0.1:9121",
 			Doc: "Address of the HTTP server with the console. It asks for a password only once users exist, so keep the address private until then. Empty disables the server.",

@@ -221,12 +221,16 @@ func (t *translator) checkLimits() {
 	if n, err := strconv.Atoi(t.value("databases", "16")); err != nil || n > 16 {
 		t.refuse(t.last["databases"], "kvstore has 16 databases, and no setting for more")
 	}
+	policy := strings.ToLower(t.value("maxmemory-policy", "noeviction"))
 	switch size, err := parseMemory(t.value("maxmemory", "0")); {
 	case err != nil:
 		t.refuse(t.last["maxmemory"], err.Error())
-	case size > 0 && !strings.EqualFold(t.value("maxmemory-policy", "noeviction"), "noeviction"):
-		t.refuse(t.last["maxmemory"], "with maxmemory-policy "+t.value("maxmemory-policy", "")+" Redis evicts keys, and kvstore does not; "+
-			"its data is on the disk, and storage.cache_size bounds its memory; set maxmemory-policy noeviction")
+	case policy == "allkeys-lru" || policy == "volatile-lru":
+		if t.set(t.last["maxmemory-policy"], "cache.policy", policy); size > 0 {
+			t.set(t.last["maxmemory"], "cache.max_size", size.String())
+		}
+	case size > 0 && policy != "noeviction":
+		t.refuse(t.last["maxmemory-policy"], "want allkeys-lru, volatile-lru or noeviction for cache.policy")
 	case size > 0:
 		t.Ignored = append(t.Ignored, "maxmemory")
 	}

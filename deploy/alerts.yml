@@ -44,6 +44,16 @@ groups:
           description: "{{ $labels.instance }} rejects messages of a node whose clock is ahead"
           guide: docs/failures.md#a-clock-is-wrong
 
+      - alert: KvstoreCacheFull
+        expr: kvstore_cache_full == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A cache is full
+          description: "{{ $labels.instance }} is at cache.max_size, so writes that add data get OOM"
+          guide: docs/failures.md#a-cache-is-full
+
       - alert: KvstoreNodeDead
         expr: max by (job) (kvstore_nodes{state="dead"}) > 0
         for: 2m

@@ -47,6 +47,11 @@ func (s *session) dispatch(args [][]byte) bool {
 	if cmd.Protocol != 0 && s.awaitsUpgrade(cmd) {
 		return true
 	}
+	if s.server.env.Cache.IsActive() {
+		if decided, began := s.useCache(cmd, args); decided {
+			return began
+		}
+	}
 	if cmd.Flags&command.Asking != 0 {
 		s.Asking = true
 	}

@@ -139,6 +139,7 @@ type Keeper struct {
 	wakeups [wakers]chan struct{} // each holds at most one token
 
 	period, delay atomic.Int64 // nanoseconds
+	hurryUntil    atomic.Int64 // Unix nanoseconds; see Hurry
 
 	collecting sync.Mutex    // held while horizons move
 	saving     chan struct{} // full from a change of marks until they are stored, so that older ones cannot overwrite them

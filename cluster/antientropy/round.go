@@ -387,7 +387,7 @@ func (k *Keeper) appendKnown(body []byte, ps []ring.Partition) []byte {
 // finishRound finishes the round for partitions that ended equal. Every replica durably agrees
 // first. Only after all have agreed may dead records be removed.
 func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt) {
-	delay := hlc.Timestamp(time.Duration(k.delay.Load()).Milliseconds()) << 16
+	delay := hlc.Timestamp(k.tombstoneAge().Milliseconds()) << 16
 	horizons := make(map[*attempt]hlc.Timestamp, len(tries)) // one for each partition, so that all replicas get the same
 	for _, t := range tries {
 		l := leavesOf(r.Q, t.p)

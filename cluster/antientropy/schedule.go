@@ -24,6 +24,28 @@ const (
 // called on any node of the ring.
 func (k *Keeper) Mark(p ring.Partition) { k.markHere(p, 0) }
 
+const (
+	// hurriedDelay is the lowest Delay that operators can set, too.
+	hurriedDelay = time.Second
+	// hurryFor is the time for the rounds that Hurry requests.
+	hurryFor = time.Minute
+)
+
+// Hurry requests a round of a partition that removes even young tombstones, because their space is needed.
+func (k *Keeper) Hurry(p ring.Partition) {
+	k.hurryUntil.Store(time.Now().Add(hurryFor).UnixNano())
+	k.Mark(p)
+}
+
+// tombstoneAge returns the age from which a round removes tombstones.
+func (k *Keeper) tombstoneAge() time.Duration {
+	age := time.Duration(k.delay.Load())
+	if time.Now().UnixNano() < k.hurryUntil.Load() {
+		return min(age, hurriedDelay)
+	}
+	return age
+}
+
 // markHere requests a round after a delay.
 func (k *Keeper) markHere(n ring.Partition, after time.Duration) {
 	at := time.Now().Add(after)

@@ -83,6 +83,9 @@ const (
 	Yield Method = 71
 	// Owed lists the nodes that the caller owes hints. It does not wait for the answer. See package reach.
 	Owed Method = 72
+	// Pressure says how full the caller's cache is, and which keys its clients have read. It does not wait for
+	// the answer. See package evict.
+	Pressure Method = 80
 )
 
 // PlannedSince is the first protocol version with Yield and Owed.

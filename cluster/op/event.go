@@ -14,6 +14,7 @@ const (
 	EventExpired // the deadline of a key has passed
 	EventNew     // a key was created
 	EventChange  // no event: all changes are wanted, for caches in clients
+	EventEvicted // a bounded cache has deleted the key
 )
 
 // Notify names the keyspace event of the call's effect, such as "set" or "lpush". A call may name

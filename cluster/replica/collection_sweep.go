@@ -34,11 +34,16 @@ func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {
 }
 
 // deleteRecord deletes a record, and makes its tree obsolete. The caller holds the key's lock.
-func (r *Replica) deleteRecord(t ring.Token, k, value []byte) error {
+func (r *Replica) deleteRecord(t ring.Token, k, value []byte) (err error) {
 	if tree := collection.TreeOf(value); tree != 0 {
-		return r.store.Apply(&Change{Key: k, Remove: true, Delta: Sum(k, value), Beside: []Record{r.obsolete(t, tree)}})
+		err = r.store.Apply(&Change{Key: k, Remove: true, Delta: Sum(k, value), Beside: []Record{r.obsolete(t, tree)}})
+	} else {
+		err = r.store.Delete(k, Sum(k, value))
 	}
-	return r.store.Delete(k, Sum(k, value))
+	if err == nil {
+		r.space.replace(t.Slot(), k, value, nil)
+	}
+	return err
 }
 
 // Sweep deletes the pages of obsolete trees. It calls pace after each full batch, and stops if that

@@ -153,11 +153,13 @@ func (r *Replica) StartCount() (record func(key, value []byte)) {
 		st := r.stripeOf(ring.Token(token))
 		st.mu.Lock()
 		defer st.mu.Unlock()
+		slot := ring.Token(token).Slot()
+		r.space.replace(slot, k, nil, value)
 		dot, kind, deadline, err := version.PeekNewest(value)
 		if err != nil || dot.Time <= r.flushed.of(db) {
 			return
 		}
-		slot := ring.Token(token).Slot()
+		r.space.noteDeadline(slot, value, expiryOf(kind, deadline))
 		r.counts.change(db, slot, notKey, expiryOf(kind, deadline))
 		r.deaths.note(slot, dot, kind, deadline)
 		r.deaths.noteRemovals(slot, value)

@@ -128,13 +128,7 @@ func (d *deaths) note(slot ring.Slot, dot version.Dot, kind version.Kind, deadli
 		}
 		at = max(at, deadline)
 	}
-	at = max(at, 1)
-	for {
-		before := d.soonest[slot].Load()
-		if before != 0 && before <= at || d.soonest[slot].CompareAndSwap(before, at) {
-			return
-		}
-	}
+	lowerTo(&d.soonest[slot], max(at, 1))
 }
 
 // SumAnew is Sum for recomputing the sums of a damaged store. It also records when the record may

@@ -153,6 +153,7 @@ type Replica struct {
 	flushed  horizons
 	deaths   deaths
 	vanished vanished
+	space    space
 }
 
 // stripe is the lock of the keys with certain tokens, and the tasks parked on them.
@@ -349,9 +350,11 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 		r.deaths.noteRemovals(k.Token.Slot(), write)
 		if after != forever {
 			r.deaths.note(k.Token.Slot(), dot, kind, deadline)
+			r.space.noteDeadline(k.Token.Slot(), write, after)
 		}
 	}
 	if !repaired { // a damaged record counts as before
+		r.space.replace(k.Token.Slot(), s.key, s.raw, write)
 		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
 	}
 	r.observe(s, k, after)

@@ -13,6 +13,7 @@ import "fmt"
 //
 // New in 9:
 //   - The call Greet.
+//   - The call Pressure, and the operation evict.
 //   - Objects with an extended collection; see version.ExtendedProtocol.
 //   - Packed fields with deadlines, in the arguments of the operations that copy a hash.
 //   - The operation drop-expired, and the mark of requests for elements that a write waits for.

@@ -1,6 +1,9 @@
 package version
 
 import (
+	"encoding/binary"
+	"math"
+
 	"github.com/cespare/xxhash/v2"
 
 	"kvstore/storage/pieces"
@@ -32,6 +35,32 @@ func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 		return Dot{}, 0, 0, err
 	}
 	return s.Dot, s.Kind, s.Deadline, nil
+}
+
+// PeekBytes returns Summary.Bytes of an encoded object with a collection. It reads the head from its end,
+// where two varints precede the fields of fixed size. Only the last byte of a varint is below 0x80.
+func PeekBytes(b []byte) int {
+	head := Head(b)
+	from := len(head) - 8 - removalsSize
+	for range 2 {
+		for from--; from > 0 && head[from-1] >= 0x80; {
+			from--
+		}
+	}
+	if from < headStart {
+		return 0
+	}
+	n, _ := binary.Uvarint(head[from:])
+	return int(min(n, math.MaxInt))
+}
+
+// IsStrict reports whether an encoded object has a term.
+func IsStrict(b []byte) bool {
+	if HasCollection(b) {
+		f := fields{rest: b}
+		_, _, b = f.front()
+	}
+	return len(b) > 0 && b[0]&formMask == formStrict
 }
 
 // decodeLast reads the last sibling of the full or the dotted form.

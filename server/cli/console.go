@@ -81,6 +81,8 @@ func (w watched) Sample() console.Sample {
 	}
 	s.Clients, _ = w.env.Clients.Count()
 	s.Unsettled = n.Unsettled()
+	cache := n.Cache().Stats()
+	s.CacheLimit, s.CacheBytes, s.Evicted, s.CacheFull = cache.Limit, cache.Bytes, cache.Evicted, cache.Full
 	s.DiskFree, s.DiskStored = n.DiskRoom()
 	if err := n.Ready(); err != nil {
 		s.NotReady = err.Error()

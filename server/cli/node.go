@@ -79,7 +79,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	}
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
-		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster},
+		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
 		Single: c.Server.Appear == "single",
 		Users:  protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
@@ -127,6 +127,9 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 				log.Error().Err(err).Msg("cannot change the secrets of gossip; the old ones remain in use")
 			}
 		})
+	}
+	for _, key := range []string{"cache.max_size", "cache.policy"} {
+		live.Subscribe(key, func(c *config.Config) { n.cluster.Cache().SetLimit(cacheLimit(c)) })
 	}
 	configureBroker(live, env.Broker)
 	live.Subscribe("transfer.rate", func(c *config.Config) { n.cluster.SetTransferRate(int64(c.Transfer.Rate)) })
@@ -204,6 +207,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			brokerSampler(env.Broker),
 			storageSampler(n.cluster.Storage),
 			clusterSampler(n.cluster),
+			cacheSampler(n.cluster.Cache()),
 			repairSampler(n.cluster),
 			transferSampler(n.cluster),
 			scriptSampler(env.Scripts.Stats),
@@ -237,8 +241,8 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 			ReadTimeout: c.Replication.ReadTimeout, WriteTimeout: c.Replication.WriteTimeout},
 		Repair:      cluster.Repair{Period: c.Repair.Period, Delay: c.Repair.TombstoneAge, Rate: int64(c.Repair.Rate)},
 		Transfer:    cluster.Transfer{Rate: int64(c.Transfer.Rate), Moves: c.Transfer.Moves},
-		RemoveAfter: c.Cluster.RemoveAfter,
-		HintBytes:   int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
+		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c),
+		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
 		MaxValue: int(c.Server.MaxValue), Ops: ops, Logger: log,
 	}
 }

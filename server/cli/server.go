@@ -35,6 +35,9 @@ func runServer(s *shell, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := live.Prepare([]string{"cache.max_size"}, checkCacheDisk); err != nil {
+		return err
+	}
 	tuneGC(s)
 
 	log, err := logging.Open(logging.Options{File: c.Log.File, Stderr: s.stderr, Format: c.Log.Format, Level: c.Log.Level})
@@ -51,6 +54,10 @@ func runServer(s *shell, args []string) (err error) {
 	live.Subscribe("log.level", func(c *config.Config) { log.SetLevel(c.Log.Level) })
 	if ignored := c.IgnoredDirectives(); len(ignored) > 0 {
 		log.Info().Strs("directives", ignored).Msg("ignored, because kvstore stores and replicates in its own way")
+	}
+	if c.Cache.MaxSize > 0 {
+		log.Info().Stringer("cache.max_size", c.Cache.MaxSize).Str("cache.policy", c.Cache.Policy).
+			Msg("the node is a bounded cache; maxmemory limits its data on the disk, not its memory")
 	}
 	suggestImport(c, log.Logger)
 	service := systemd{s.getenv("NOTIFY_SOCKET"), log.Logger}

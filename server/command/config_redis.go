@@ -36,8 +36,9 @@ func redisSettings() []redisOption {
 		{name: "cluster-enabled", get: func(c *Ctx) string { return c.either("no", "yes") }},
 		constant("cluster-require-full-coverage", "no"),
 		constant("daemonize", "no"),
-		constant("maxmemory", "0"),
-		constant("maxmemory-policy", "noeviction"),
+		{name: "maxmemory", key: "cache.max_size", get: func(c *Ctx) string { return bytesOf(c.ownSetting("cache.max_size")) }, from: fromMemory},
+		{name: "maxmemory-policy", key: "cache.policy", get: func(c *Ctx) string { return c.ownSetting("cache.policy") },
+			from: func(value string) (ours, why string) { return strings.ToLower(value), "" }},
 		constant("proto-inline-max-size", "65536"),
 		constant("replica-read-only", "no"),
 		constant("tcp-keepalive", "300"),
@@ -147,6 +148,17 @@ func bytesOf(size string) string {
 		}
 	}
 	return strconv.FormatInt(n, 10)
+}
+
+// fromMemory converts a size of Redis, in which 1g is 10^9 bytes and 1gb is 2^30.
+func fromMemory(value string) (ours, why string) {
+	value = strings.ToLower(value)
+	number := strings.TrimRight(value, "kmgb")
+	unit, known := map[string]string{"": "", "b": "", "k": "KB", "kb": "KiB", "m": "MB", "mb": "MiB", "g": "GB", "gb": "GiB"}[value[len(number):]]
+	if n, isNumber := resp.ParseInt64([]byte(number)); !known || !isNumber || n < 0 {
+		return "", "argument must be a memory value"
+	}
+	return number + unit, ""
 }
 
 // microsOf converts a duration to microseconds. Like Redis it uses -1 to disable the slow log.

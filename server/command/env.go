@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/evict"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
@@ -19,7 +20,8 @@ type Env struct {
 	Clients  Clients
 	Broker   *push.Broker
 	Stats    *Stats
-	Rates    *KeyRates // may be nil
+	Cache    *evict.Evictor // may be nil
+	Rates    *KeyRates      // may be nil
 	Slow     *SlowLog
 	Scripts  *lua.Engine
 	Spool    *spool.Dir      // for results that are too large for memory; nil refuses them

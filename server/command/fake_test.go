@@ -146,8 +146,9 @@ func newFamily(t testing.TB, members int) *family {
 	}
 	f.config = &fakeConfig{
 		values: map[string]string{"server.listen": "127.0.0.1:7001", "server.maxclients": "10000", "server.timeout": "1m30s",
-			"server.requirepass": "", "server.protected_mode": "auto", "server.max_value": "512MiB", "storage.fsync": "never", "replication.w": "quorum"},
-		runtime: []string{"server.maxclients", "server.timeout", "server.requirepass", "server.protected_mode", "replication.w"},
+			"server.requirepass": "", "server.protected_mode": "auto", "server.max_value": "512MiB", "storage.fsync": "never", "replication.w": "quorum",
+			"cache.max_size": "0B", "cache.policy": "noeviction"},
+		runtime: []string{"cache.max_size", "server.maxclients", "server.timeout", "server.requirepass", "server.protected_mode", "replication.w"},
 	}
 	now := time.Now()
 	f.session.Addr, f.session.LAddr = "127.0.0.1:5001", "127.0.0.1:7001"

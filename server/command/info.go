@@ -191,7 +191,7 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 	w.number("total_net_output_bytes", s.OutputBytes.Load())
 	w.number("rejected_connections", s.Rejected.Load())
 	w.number("expired_keys", c.Env.Cluster.Expired()-s.ExpiredAtReset.Load())
-	w.number("evicted_keys", 0)
+	w.number("evicted_keys", c.Env.cacheStats().Evicted)
 	infoScriptStats(c.Env.Scripts.Stats(), w)
 	w.number("keyspace_hits", s.Hits.Load())
 	w.number("keyspace_misses", s.Misses.Load())

@@ -19,8 +19,10 @@ func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
 	w.size("used_memory_peak", peakMemory(usage))
 	w.number("used_memory_heap", memoryClass("/memory/classes/heap/objects:bytes"))
 	infoScriptMemory(c.Env.Scripts.Stats(), w)
-	w.size("maxmemory", 0)
-	w.line("maxmemory_policy", "noeviction")
+	cache := c.Env.cacheStats()
+	w.size("maxmemory", cache.Limit)
+	w.line("maxmemory_policy", c.ownSetting("cache.policy"))
+	w.size("cache_size", cache.Bytes)
 	w.line("mem_allocator", "go")
 	w.number("goroutines", int64(runtime.NumGoroutine()))
 }

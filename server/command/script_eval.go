@@ -101,6 +101,7 @@ type scriptHost struct {
 	*Tx
 	running  bool
 	readOnly bool
+	wrote    bool // known only while a cache is bounded
 	work     int
 	// stopped is why a script did not reach its end. It replaces the reply of the whole
 	// transaction, because the commands of an EXEC around the script are discarded too.
@@ -135,6 +136,9 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte) ([]byte, error
 	cmd, refusal := h.resolve(args)
 	if refusal == "" {
 		refusal = h.permit(cmd, args)
+	}
+	if refusal == "" && h.env.Cache.IsActive() {
+		refusal = h.useCache(cmd, args)
 	}
 	if refusal != "" {
 		if cmd != nil {

@@ -29,6 +29,7 @@ var (
 	notReady     = Condition{"NotReady", Critical, "A node is not ready", "failures.md#a-node-is-not-ready"}
 	noQuorum     = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
 	clockWrong   = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
+	cacheFull    = Condition{"CacheFull", Critical, "A cache is full", "failures.md#a-cache-is-full"}
 	nodeDead     = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
 	notRemoved   = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
 	nodeSuspect  = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
@@ -46,7 +47,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{majorityLost, notReady, noQuorum, clockWrong, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
 		timeouts, overloaded, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
 }
 
@@ -103,6 +104,7 @@ func (f findings) problems() []Problem {
 func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.NotReady != "", notReady, "%s is not ready: %s", name, s.NotReady)
 	f.addIf(s.ClockSkew != "", clockWrong, "%s: %s", name, s.ClockSkew)
+	f.addIf(s.CacheFull, cacheFull, "%s is at cache.max_size, so writes that add data get OOM", name)
 	f.addIf(s.Strained, strained, "%s runs late, so other nodes use it last", name)
 	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
 	f.addIf(s.DiskFree < s.DiskStored, diskLow, "%s has less free space than data", name)

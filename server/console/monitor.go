@@ -37,6 +37,7 @@ type Sample struct {
 	Delivered           map[string]uint64 // hints sent since the start, by the ID of their member
 	NotReady, ClockSkew string            // the reason, or ""
 	Strained, SlowDisk  bool
+	CacheFull           bool
 }
 
 // Counters count from the start of a node.

@@ -90,7 +90,10 @@ type Figures struct {
 	Hints      map[string]int64 `json:"hints,omitempty"` // stored for other members, by their IDs
 	Compared   uint64           `json:"compared"`        // keys since the start, as Repaired
 	Repaired   uint64           `json:"repaired"`
-	Unsettled  int              `json:"unsettled"` // partitions that other nodes may have written without this one
+	Unsettled  int              `json:"unsettled"`             // partitions that other nodes may have written without this one
+	CacheLimit int64            `json:"cache_limit,omitempty"` // cache.max_size
+	CacheBytes int64            `json:"cache_bytes,omitempty"`
+	Evicted    int64            `json:"evicted,omitempty"` // keys since the start
 }
 
 // Vitals is the report of a node to other nodes. It travels as JSON, so releases may add fields.

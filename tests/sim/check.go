@@ -27,6 +27,8 @@ const (
 	Atomic
 	// Counted: the only write is INCR, and every acknowledged increment counts.
 	Counted
+	// Cached: as Fresh, but the key may be evicted. No GET returns an evicted value.
+	Cached
 )
 
 // Verify runs all checks and returns the violations.
@@ -44,6 +46,8 @@ func (r *Result) Verify() []Violation {
 			note("linearizable", CheckRegister(ops))
 		case Fresh:
 			note("fresh", CheckFresh(ops, ops))
+		case Cached:
+			note("fresh", CheckCached(ops))
 		case FreshNearby:
 			for c := range r.Config.Centres {
 				note("fresh", CheckFresh(ops, r.nearby(ops, c)))
@@ -67,6 +71,7 @@ func (r *Result) Verify() []Violation {
 		}
 	}
 	r.verifyPipelines(note)
+	note("evicted", r.CheckEvictions())
 	note("refused", r.CheckRefused())
 	if v := r.CheckDots(); v != nil {
 		all = append(all, *v)

@@ -127,6 +127,8 @@
 //   - resurrected: no version is present at the end that an acknowledged write has replaced
 //   - written: every value that is read was written to that key before
 //   - expired: no read returns a value after its deadline
+//   - evicted: only a bounded cache evicts, and only keys that its policy allows; no evicted version is
+//     read again or held at the end, and no older one appears (cache.go, TestEvictions)
 //   - context: a write with a context replaces only versions that its client had seen
 //   - siblings: no sibling had replaced another one
 //   - collected: after a tombstone is collected, no replica holds a version that it deleted

@@ -132,8 +132,9 @@ func brief(s string) string {
 
 // Result is the input of the checks.
 type Result struct {
-	Config  Config
-	History []*Op
+	Evictions []Eviction
+	Config    Config
+	History   []*Op
 	// Commands are the commands of pipeliners, in the order in which they were sent.
 	Commands []*Command
 	lives    []*life

@@ -101,6 +101,8 @@ func (m *machine) options(p *process) cluster.Options {
 		GossipStretch:   w.c.GossipStretch,
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
 		Now:             func() time.Time { return time.Now().Add(m.skew()) },
+		Cache:           w.c.Cache,
+		OnEvicted:       w.recordEviction,
 		OnCovered:       w.recordCovered,
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,

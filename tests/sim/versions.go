@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvstore/cluster/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -46,6 +47,9 @@ func (w *World) recordVersions() {
 		if op.Name == "elements-redo" { // it belongs to this table, and to no command
 			*op = *w.ops[op.Name]
 		}
+	}
+	for _, own := range evict.Ops() {
+		w.ops[own.Name] = w.recording(own)
 	}
 	for i := range w.table.Len() {
 		c := w.table.ByIndex(i)

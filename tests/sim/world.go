@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/evict"
 	"kvstore/cluster/membership/membertest"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
@@ -57,6 +58,7 @@ type Config struct {
 	Timeout       time.Duration    // of reads and writes; 0: the server's defaults
 	Without       term.Rule        // a rule of strict keys that the nodes leave out
 	Earlier       []int            // by machine, how many of its first processes speak only the earlier protocol
+	Cache         evict.Limit      // of each machine
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 }
@@ -121,6 +123,7 @@ type World struct {
 	runs     map[int][]version.Dot      // guarded by mu: the versions that each operation made
 	found    map[*op.Call][]version.Dot // guarded by mu: the versions that running operations found
 	failures []Violation                // guarded by mu
+	evicted  []Eviction                 // guarded by mu
 	story    []string                   // guarded by mu
 
 	holders   map[string][]int // the replicas of each key, once known
@@ -472,7 +475,7 @@ func (w *World) result(disks []map[string][]byte) *Result {
 	defer w.mu.Unlock()
 	return &Result{
 		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
-		Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
+		Evictions: w.evicted, Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
 	}
 }
 

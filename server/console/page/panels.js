@@ -47,7 +47,8 @@ export function nodes(o, filter, selected) {
     [percent(m.share), bar(m.share / largest)],
     f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, 'no answer'),
     f ? count(f.clients) : '–',
-    f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`)] : '–',
+    f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`),
+      f.cache_limit > 0 && html('small', {}, `cache ${percent((f.cache_bytes ?? 0) / f.cache_limit)} full · ${count(f.evicted ?? 0)} evicted`)] : '–',
     m.owed ? html('span', { class: 'badge warning' }, count(m.owed)) : '0',
   ];
   return table(['Node', 'State', 'Place', 'Share', 'Requests/s', 'Clients', 'Disk', 'Hints for it'], shown.map((m) => ({

@@ -1,0 +1,31 @@
+// Package evict deletes values to give their space back: expired values, and the least recently used
+// keys of a bounded cache.
+//
+// # An eviction is a replicated delete
+//
+// A replica must not drop records by itself. Repair would bring them back, and if two replicas dropped
+// the newest version, the older one of the third would win. So this package only chooses keys, and submits
+// an ordinary write for each (Ops). The write leaves a tombstone unless the key has changed since it was
+// chosen. Tombstones, hints and horizons then keep the key deleted, as after DEL.
+//
+// # The life of an eviction
+//
+//  1. A node with a Limit tells all members how many bytes it holds, and its policy (report.go).
+//  2. Above 90 % of the limit it is pressed, until it is below 85 %. Each soft primary of its partitions
+//     then evicts its share of the excess, once for each report (gauge.go, evictor.go).
+//  3. A hand walks the tokens of these partitions, which is a random order of keys. Of each 64 keys it takes
+//     the quarter that was used longest ago, expired values first (hand.go).
+//  4. A use is a write, or a command that names the key. Nodes send the tokens of these keys to the soft
+//     primary with their reports (uses.go). Losing them costs only hits.
+//  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).
+//
+// Strict keys are never evicted. Tombstones and hints count towards the limit, so the hand has tombstones
+// collected early when it meets many.
+//
+// # Expired values
+//
+// A pass over the slots that have expired values replaces them by tombstones (expired.go). It needs all
+// members, because a tombstone would hide a write that only an absent node has.
+//
+// All methods may be called concurrently.
+package evict

@@ -1,0 +1,87 @@
+package evict
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// expiredFor is how long the soft primary leaves an expired value, so that its keyspace event comes
+	// first. Other replicas wait for lateFor, and then find only values that the soft primary lacks.
+	expiredFor, lateFor = 5 * time.Second, 35 * time.Second
+	// passEvery is the least pause between passes, and shortEvery that on a node that is short of space.
+	passEvery, shortEvery = 10 * time.Second, time.Second
+	// passRest is the ratio of pause to work. idleRest is that after a pass which has read more than
+	// cheapPass bytes, and found less than a poorYield-th of them expired.
+	passRest, idleRest   = 2, 50
+	cheapPass, poorYield = 1 << 30, 16
+)
+
+// dropExpired replaces expired values by tombstones. It returns when the node ends.
+func (e *Evictor) dropExpired() {
+	var ended time.Time
+	var took time.Duration
+	var last replica.ExpiredScan
+	for e.pause(shortEvery) {
+		r, now := e.o.Ring(), e.o.Now()
+		if r == nil || !e.o.Replica.MayHaveExpired(hlc.FromTime(now.Add(-expiryMargin))) {
+			continue
+		}
+		short, rest := e.own().excess > 0 || e.o.LowOnSpace(), max(passEvery, passRest*took)
+		if short {
+			rest = min(passRest*took, time.Minute)
+		} else if last.Read > cheapPass && last.Found < last.Read/poorYield {
+			rest = idleRest * took
+		}
+		if began := time.Now(); began.Sub(ended) >= rest {
+			last = e.pass(r, now, short)
+			ended, took = time.Now(), time.Since(began)
+		}
+	}
+}
+
+// pass drops the expired values of all partitions that this node holds.
+func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.ExpiredScan) {
+	for _, m := range r.Members {
+		if m.ID != e.o.Self && e.o.Calls.Speaks(m.ID) < since {
+			return sum
+		}
+	}
+	defer e.o.Replica.EndExpiredPass()
+	ago := func(d time.Duration) hlc.Timestamp { return hlc.FromTime(now.Add(-d)) }
+	for p := ring.Partition(0); int(p) < r.Q && e.o.Work.Err() == nil; p++ {
+		if !r.Holds(p, e.o.Self) {
+			continue
+		}
+		due, at := ago(lateFor), ago(expiredFor)
+		if short {
+			due, at = ago(expiryMargin), ago(expiryMargin)
+		} else if e.isPrimary(r, p) {
+			due = at
+		}
+		first, last := r.SlotRange(p)
+		err := e.o.Replica.EachExpired(first, last, due, at, &sum, func(keys []replica.Key) error { return e.drop(r, p, keys) })
+		if err != nil {
+			e.o.Logger.Debug().Err(err).Uint16("partition", uint16(p)).Msg("expired values cannot be dropped yet")
+		}
+	}
+	return sum
+}
+
+// drop leaves out a partition of which a fallback has writes, because a tombstone would hide them.
+func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error {
+	if !e.o.Comparisons.OnlyAtReplicas(e.o.Work.Context(), r, p) {
+		return op.ErrNoQuorum
+	}
+	requests, args := make([]coordinator.Request, len(keys)), [][]byte{[]byte(dropName)}
+	for i, k := range keys {
+		q := &requests[i]
+		q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, op.Levels{R: op.All, W: op.All}
+	}
+	return e.submit(requests)
+}

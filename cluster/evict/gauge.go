@@ -1,0 +1,141 @@
+package evict
+
+import (
+	"maps"
+	"time"
+
+	"kvstore/cluster/ring"
+)
+
+const (
+	// A node is pressed from pressedAbove to relievedBelow percent of its limit.
+	pressedAbove, relievedBelow = 90, 85
+	// lookEvery is how often a node looks at its size while any member has a limit.
+	lookEvery = 25 * time.Millisecond
+	// usesEvery is how often a node passes on the uses of keys, for each eight members.
+	usesEvery = 50 * time.Millisecond
+	// stuckAfter is how long writes wait while a full node gets no emptier.
+	stuckAfter = 3 * time.Second
+	// reclaimWithin is how long they wait for the disk. After that they run, and may find it full.
+	reclaimWithin = 10 * time.Second
+)
+
+// gauge turns the size of a node into its reports.
+type gauge struct {
+	bytes   int64
+	pressed bool
+	// roomAt is when the node was last below its limit or got emptier, and spaceAt when its disk last needed
+	// no reclaiming.
+	roomAt, spaceAt time.Time
+}
+
+// measure returns the report of a node that holds some bytes. reclaims says that its disk is nearly full, and
+// that the engine is freeing space.
+func (g *gauge) measure(l Limit, bytes int64, reclaims bool, now time.Time) report {
+	r := report{Limit: l, at: now}
+	isFull := l.Bytes > 0 && bytes >= l.Bytes
+	if !isFull || bytes < g.bytes || g.roomAt.IsZero() {
+		g.roomAt = now
+	}
+	if !reclaims || g.spaceAt.IsZero() {
+		g.spaceAt = now
+	}
+	excess := bytes - l.Bytes*relievedBelow/100
+	g.bytes, g.pressed = bytes, l.Bytes > 0 && (bytes > l.Bytes*pressedAbove/100 || g.pressed && excess > 0)
+	if g.pressed {
+		r.excess = excess
+	}
+	switch {
+	case isFull && (l.Policy == NoEviction || now.Sub(g.roomAt) > stuckAfter):
+		r.room = Full
+	case isFull, reclaims && now.Sub(g.spaceAt) < reclaimWithin:
+		r.room = Soon
+	}
+	return r
+}
+
+// watch measures this node and reports to the others while any member has a limit.
+func (e *Evictor) watch() {
+	var g gauge
+	var told report
+	var drained time.Time
+	for e.pause(lookEvery) {
+		r, limit := e.o.Ring(), e.own().Limit
+		if r == nil {
+			e.pause(reportEvery / 4)
+			continue
+		}
+		bytes := e.bytes()
+		own := g.measure(limit, bytes, e.IsActive() && e.o.LowOnSpace() && e.o.Reclaim(bytes), time.Now())
+		u := e.takeOwn(own)
+		used := map[ring.NodeID][]ring.Token{}
+		if u != nil && own.at.Sub(drained) >= min(usesEvery*time.Duration(1+len(r.Members)/8), reportEvery) {
+			used, drained = e.drainUses(r, u), own.at
+		}
+		hasChanged := own.Limit != told.Limit || own.room != told.room || own.excess != told.excess
+		isDue := hasChanged || own.matters() && own.at.Sub(told.at) >= reportEvery
+		for _, m := range r.Members {
+			if m.ID != e.o.Self && (isDue || len(used[m.ID]) > 0) {
+				e.tell(m.ID, own, used[m.ID])
+			}
+		}
+		if isDue {
+			told = own
+		}
+		if u == nil {
+			g = gauge{}
+			e.await(e.news)
+		}
+	}
+}
+
+// matters reports whether a report differs from none.
+func (r report) matters() bool { return r.Bytes > 0 || r.room != Free }
+
+// takeOwn stores the report of this node, and forgets old ones. It returns the uses of keys, or nil if no
+// member has a limit.
+func (e *Evictor) takeOwn(own report) *uses {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.reports[e.o.Self] = own
+	maps.DeleteFunc(e.reports, func(_ ring.NodeID, r report) bool { return !r.matters() || own.at.Sub(r.at) > reportLasts })
+	largest := int64(0)
+	for _, r := range e.reports {
+		largest = max(largest, r.Bytes)
+	}
+	switch u := e.uses.Load(); {
+	case largest == 0:
+		clear(e.reports)
+		e.uses.Store(nil)
+	case u == nil || len(u.stamps) < stampsFor(largest):
+		e.uses.Store(newUses(largest))
+	}
+	if e.publishRooms(); own.excess > 0 {
+		notify(e.pressed)
+	}
+	return e.uses.Load()
+}
+
+// drainUses stamps the used keys whose soft primary this node is, and returns the others by their first
+// replica that is connected.
+func (e *Evictor) drainUses(r *ring.Ring, u *uses) map[ring.NodeID][]ring.Token {
+	used, primaries, now := map[ring.NodeID][]ring.Token{}, map[ring.Partition]ring.NodeID{}, e.o.Now().UnixMilli()
+	u.drain(func(t ring.Token) {
+		p := r.PartitionOf(t)
+		id, known := primaries[p]
+		if !known {
+			for _, id = range r.Replicas(p) {
+				if id == e.o.Self || e.o.Calls.Connected(id) {
+					break
+				}
+			}
+			primaries[p] = id
+		}
+		if id == e.o.Self {
+			u.stamp(t, now)
+		} else {
+			used[id] = append(used[id], t)
+		}
+	})
+	return used
+}

@@ -1,0 +1,156 @@
+package evict
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+const (
+	// The hand evicts at most one in takeOneOf of each sample of sampleKeys.
+	sampleKeys, takeOneOf = 64, 4
+	// sampleBytes ends a sample of at least minSample keys early, because the hand reads their values.
+	sampleBytes, minSample = 16 << 20, 8
+	// maxWalk bounds the work between looks at the reports.
+	maxWalk = reportEvery / 4
+	// Tombstones are collected early, at most each hurryEvery, when they are a deadShare-th of the bytes.
+	deadShare, hurryEvery = 10, time.Second
+	// tombstoneSize is about what stays of an evicted key, besides its name.
+	tombstoneSize = 32
+)
+
+// hand walks the tokens of the partitions in which this node evicts. Only the goroutine of relieve uses it.
+type hand struct {
+	next ring.Token
+	// seen and dead are the bytes of all records and of tombstones since the last look at their ratio.
+	seen, dead int64
+	hurried    time.Time
+}
+
+// candidate is a key that the policy allows to evict.
+type candidate struct {
+	key     replica.Key
+	newest  version.Dot
+	frees   int64 // bytes
+	lastUse int64 // Unix milliseconds; 0 for an expired value
+}
+
+// evict evicts about so many bytes in the partitions that have a policy. It reports whether it has found any key.
+func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool) {
+	defer e.collectTombstones(policies)
+	for began := time.Now(); want > 0 && time.Since(began) < maxWalk; {
+		var chosen []candidate
+		for whole := false; want > 0 && len(chosen) < maxInFlight && !whole; {
+			var sample []candidate
+			sample, whole = e.sample(r, policies, chosen)
+			slices.SortFunc(sample, func(a, b candidate) int { return cmp.Compare(a.lastUse, b.lastUse) })
+			for i, c := range sample {
+				if want > 0 && (i*takeOneOf < len(sample) || c.lastUse == 0) {
+					chosen, want = append(chosen, c), want-c.frees
+				}
+			}
+		}
+		if len(chosen) == 0 {
+			return found
+		}
+		if err := e.submitEvictions(chosen); err != nil {
+			e.o.Logger.Debug().Err(err).Msg("keys cannot be evicted yet")
+			return found
+		}
+		found = true
+	}
+	return found
+}
+
+// sample returns the next candidates that are not chosen yet. whole says that there are no further ones.
+func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (sample []candidate, whole bool) {
+	h, u, now := &e.hand, e.uses.Load(), e.o.Now().UnixMilli()
+	if u == nil {
+		return nil, true // the limit was lifted
+	}
+	start, size := h.next, int64(0)
+	isComplete := func() bool { return len(sample) == sampleKeys || len(sample) >= minSample && size >= sampleBytes }
+	for step := 0; step <= r.Q && e.o.Work.Err() == nil; step++ {
+		p := r.PartitionOf(h.next)
+		from := h.next
+		_, end := r.TokenRange(p)
+		if step == r.Q {
+			end = start
+		}
+		h.next = end % ring.TokenEnd
+		if policies[p] == NoEviction {
+			continue
+		}
+		err := e.o.Replica.EachHead(from, end, func(k *replica.Head) bool {
+			if isComplete() {
+				h.next = k.Key.Token
+				return false
+			}
+			if h.seen += k.Bytes; k.Deleted {
+				h.dead += k.Bytes
+			}
+			if policies[p].allows(k) && !slices.ContainsFunc(chosen, func(c candidate) bool { return c.key.Token == k.Key.Token }) {
+				sample, size = append(sample, candidateOf(k, u, now)), size+k.Bytes
+			}
+			return true
+		})
+		if err != nil {
+			e.o.Logger.Debug().Err(err).Uint16("partition", uint16(p)).Msg("cannot look for keys to evict")
+		}
+		if isComplete() {
+			return sample, false
+		}
+	}
+	return sample, true
+}
+
+func (p Policy) allows(k *replica.Head) bool {
+	return !k.Deleted && !k.Strict && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
+}
+
+func candidateOf(k *replica.Head, u *uses, now int64) candidate {
+	c := candidate{key: k.Key, newest: k.Newest, frees: max(k.Bytes-int64(len(k.Key.Name))-tombstoneSize, tombstoneSize)}
+	c.key.Name = bytes.Clone(k.Key.Name)
+	if !version.Expired(k.Deadline, now-expiryMargin.Milliseconds()) {
+		c.lastUse = max(k.Newest.Time.Millis(), u.last(k.Key.Token, now))
+	}
+	return c
+}
+
+func (e *Evictor) submitEvictions(chosen []candidate) error {
+	requests := make([]coordinator.Request, len(chosen))
+	for i, c := range chosen {
+		q := &requests[i]
+		q.Op, q.DB, q.Key, q.Args = e.o.Ops[evictName], c.key.DB, c.key.Name, [][]byte{[]byte(evictName), appendDot(nil, c.newest)}
+		q.Levels.Mode = op.Sloppy // strict mode would make the key strict
+	}
+	err := e.submit(requests)
+	for i, c := range chosen {
+		if q := &requests[i]; q.Err == nil && string(q.Out) == evicted {
+			e.evicted.Add(1)
+			e.o.OnEvicted(c.key, c.newest)
+		}
+	}
+	return err
+}
+
+// collectTombstones has the tombstones collected if they take the place of many keys.
+func (e *Evictor) collectTombstones(policies []Policy) {
+	h := &e.hand
+	if time.Since(h.hurried) < hurryEvery {
+		return
+	}
+	for p, policy := range policies {
+		if policy != NoEviction && h.dead*deadShare > h.seen {
+			e.o.Comparisons.Hurry(ring.Partition(p))
+		}
+	}
+	h.seen, h.dead, h.hurried = 0, 0, time.Now()
+}

@@ -1,0 +1,91 @@
+package evict
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/version"
+)
+
+const (
+	evictName, dropName = "evict", "drop-expired"
+	// since is the first protocol version with these operations, and with reports.
+	since = 9
+	// expiryMargin is how long a value must have expired before it is dropped. It is longer than the clock
+	// skew that nodes accept.
+	expiryMargin = time.Second
+	// evicted is the reply of an eviction that has deleted a living key.
+	evicted = ":1\r\n"
+)
+
+// Ops returns the operations that this package submits. Both depend on the value, so they spare a key that
+// another node has written since.
+func Ops() []*op.Op {
+	return []*op.Op{
+		{Name: evictName, Write: true, Protocol: since, Run: runEvict},
+		{Name: dropName, Write: true, Protocol: since, Run: func(c *op.Call) {
+			if hasExpired(c) {
+				c.Remove()
+			}
+		}},
+	}
+}
+
+func hasExpired(c *op.Call) bool {
+	return replica.Expired(c.Object, hlc.FromMillis(c.Now-expiryMargin.Milliseconds()))
+}
+
+// runEvict deletes a key whose newest version is that of the argument: node 8, time 8, big endian.
+func runEvict(c *op.Call) {
+	isChosen := len(c.Args) == 2 && slices.Equal(c.Args[1], appendDot(nil, c.Object.NewestDot()))
+	switch {
+	case !isChosen || c.Strict():
+	case c.Exists:
+		c.Remove()
+		c.Notify(op.EventEvicted, "evicted")
+		c.Out = append(c.Out, evicted...)
+	case hasExpired(c):
+		c.Remove()
+	}
+}
+
+func appendDot(b []byte, d version.Dot) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(d.Node)), uint64(d.Time))
+}
+
+// maxInFlight bounds the writes that wait for other nodes, so that those of clients find room.
+const maxInFlight = 128
+
+// completions counts the requests in flight.
+type completions struct{ sync.WaitGroup }
+
+// Complete implements coordinator.Completer.
+func (c *completions) Complete(*coordinator.Request) { c.Done() }
+
+// submit runs requests and waits for them. It stops after a batch with an error, and returns that.
+func (e *Evictor) submit(requests []coordinator.Request) (err error) {
+	var running completions
+	for batch := range slices.Chunk(requests, maxInFlight) {
+		running.Add(len(batch))
+		for i := range batch {
+			batch[i].Owner, batch[i].Proto = &running, 2
+			e.o.Requests.Submit(&batch[i])
+		}
+		e.o.EndTurn()
+		running.Wait()
+		for i := range batch {
+			err = cmp.Or(err, batch[i].Err)
+		}
+		if err = cmp.Or(err, e.o.Work.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

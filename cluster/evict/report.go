@@ -1,0 +1,102 @@
+package evict
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/ring"
+)
+
+// Policy says which keys a full cache evicts. Its values travel between nodes.
+type Policy uint8
+
+// The policies.
+const (
+	NoEviction  Policy = iota // none
+	AllKeysLRU                // any key
+	VolatileLRU               // keys with a deadline
+)
+
+// ParsePolicy returns the policy that has a name of Redis, and NoEviction for any other text.
+func ParsePolicy(name string) Policy {
+	return Policy(max(slices.Index([]string{"noeviction", "allkeys-lru", "volatile-lru"}, name), 0))
+}
+
+// Limit bounds the data of a node. The zero Limit is none.
+type Limit struct {
+	Bytes  int64
+	Policy Policy
+}
+
+// Room says what happens to a write that adds data. Its values travel between nodes.
+type Room uint8
+
+// The states of a replica, from best to worst.
+const (
+	Free Room = iota // the write runs
+	Soon             // it waits, because evictions are making room
+	Full             // it is refused
+)
+
+// report is the state of a node's cache. The call Pressure has it in this form, big endian:
+//
+//	limit 8 | excess 8 | policy 1 | room 1 | tokens of used keys, 8 each
+type report struct {
+	Limit
+	excess int64 // bytes to evict
+	room   Room
+	at     time.Time // of its arrival
+}
+
+const (
+	reportSize = 8 + 8 + 1 + 1
+	// reportEvery is the longest time between the reports of a node with a limit.
+	reportEvery = time.Second
+	// reportLasts is how long a report counts.
+	reportLasts = 3 * reportEvery
+	// maxTokens bounds a message, because requests on keys wait behind it.
+	maxTokens = 4000
+)
+
+// tell sends a member the report of this node, with the tokens of keys whose soft primary it is.
+func (e *Evictor) tell(id ring.NodeID, own report, used []ring.Token) {
+	for more := true; more; more = len(used) > 0 {
+		n := min(len(used), maxTokens)
+		body := binary.BigEndian.AppendUint64(make([]byte, 0, reportSize+8*n), uint64(own.Bytes))
+		body = append(binary.BigEndian.AppendUint64(body, uint64(own.excess)), byte(own.Policy), byte(own.room))
+		for _, t := range used[:n] {
+			body = binary.BigEndian.AppendUint64(body, uint64(t))
+		}
+		e.o.Calls.Tell(id, since, call.Pressure, body)
+		used = used[n:]
+	}
+}
+
+// serve handles the call Pressure.
+func (e *Evictor) serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	if len(body) < reportSize || (len(body)-reportSize)%8 != 0 {
+		return nil, errors.New("malformed report of a cache")
+	}
+	r := report{
+		Limit:  Limit{int64(binary.BigEndian.Uint64(body)), Policy(body[16])},
+		excess: int64(binary.BigEndian.Uint64(body[8:])), room: min(Room(body[17]), Full), at: time.Now(),
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.reports[from] = r
+	if u := e.uses.Load(); u != nil {
+		now := e.o.Now().UnixMilli()
+		for token := range slices.Chunk(body[reportSize:], 8) {
+			u.stamp(ring.Token(binary.BigEndian.Uint64(token)), now)
+		}
+	}
+	e.publishRooms()
+	if notify(e.news); r.excess > 0 && e.uses.Load() != nil {
+		notify(e.pressed)
+	}
+	return nil, nil
+}

@@ -1,0 +1,196 @@
+package replica
+
+import (
+	"bytes"
+	"fmt"
+	"sync/atomic"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+	"kvstore/storage/key"
+)
+
+// space knows how many bytes the records take, and where expired values may hold some of them.
+type space struct {
+	bytes [ring.Slots]atomic.Int64 // see sizeOfRecord
+	// expires is, by slot, a Unix millisecond before which no value that is worth dropping expires; 0
+	// if none ever does. earliest is the same for all slots.
+	expires  [ring.Slots]atomic.Int64
+	earliest atomic.Int64
+}
+
+// worthDropping is the size from which a record is clearly larger than a tombstone.
+const worthDropping = 64
+
+// sizeOfRecord returns the bytes of a key, its record and its elements, before compression. An empty
+// record is none.
+func sizeOfRecord(k, record []byte) int64 {
+	if len(record) == 0 {
+		return 0
+	}
+	size := len(k) + len(record)
+	if version.IsPaged(record) {
+		size += version.PeekBytes(record)
+	}
+	return int64(size)
+}
+
+// replace notes that a record has replaced another one.
+func (p *space) replace(slot ring.Slot, k, before, after []byte) {
+	if more := sizeOfRecord(k, after) - sizeOfRecord(k, before); more != 0 {
+		p.bytes[slot].Add(more)
+	}
+}
+
+// noteDeadline notes the end of a record's value.
+func (p *space) noteDeadline(slot ring.Slot, record []byte, e expiry) {
+	if ends(e) && len(record) >= worthDropping {
+		p.lower(slot, max(int64(e), 1))
+	}
+}
+
+func (p *space) lower(slot ring.Slot, at int64) {
+	lowerTo(&p.expires[slot], at)
+	lowerTo(&p.earliest, at)
+}
+
+// lowerTo sets a time to at if it is later, or 0.
+func lowerTo(t *atomic.Int64, at int64) {
+	for before := t.Load(); (before == 0 || before > at) && !t.CompareAndSwap(before, at); {
+		before = t.Load()
+	}
+}
+
+// Bytes returns the size of all records before compression, those of deleted and expired keys included. It
+// is too low until the keys from before the start are counted.
+func (r *Replica) Bytes() (sum int64) {
+	for i := range r.space.bytes {
+		sum += r.space.bytes[i].Load()
+	}
+	return sum
+}
+
+// Head describes a stored key without its value.
+type Head struct {
+	Key      Key         // valid during the call
+	Newest   version.Dot // changes with each write
+	Deadline int64       // Unix milliseconds, 0 for none
+	Bytes    int64       // its part of Replica.Bytes
+	Deleted  bool
+	Strict   bool
+}
+
+// EachHead calls fn with the records of the tokens from lower up to, but not including, upper, until fn
+// returns false. It skips records that it cannot decode.
+func (r *Replica) EachHead(lower, upper ring.Token, fn func(*Head) bool) error {
+	for s := lower.Slot(); lower < upper && r.space.bytes[s].Load() == 0; s++ {
+		lower = ring.Token(uint64(s+1) << slotShift)
+	}
+	if lower >= upper {
+		return nil
+	}
+	var h Head
+	return r.store.Scan(key.AppendToken(nil, uint64(lower)), key.AppendToken(nil, uint64(upper)), func(stored, record []byte) bool {
+		k, err := KeyOf(stored)
+		if err != nil {
+			return true
+		}
+		dot, kind, deadline, err := version.PeekNewest(record)
+		if err != nil || dot.Time <= r.flushed.of(k.DB) {
+			return true
+		}
+		h = Head{k, dot, deadline, sizeOfRecord(stored, record), kind == version.Tombstone, version.IsStrict(record)}
+		return fn(&h)
+	})
+}
+
+// Expired reports whether an object holds a value, and is dead at a time.
+func Expired(o *version.Object, at hlc.Timestamp) bool {
+	shown, _ := o.Shown()
+	return shown != version.TypeNone && Dead(o, at)
+}
+
+// MayHaveExpired reports whether EachExpired may find a key in any slot.
+func (r *Replica) MayHaveExpired(at hlc.Timestamp) bool {
+	earliest := r.space.earliest.Load()
+	return earliest != 0 && earliest < at.Millis()
+}
+
+// EndExpiredPass brings MayHaveExpired up to date after calls of EachExpired.
+func (r *Replica) EndExpiredPass() {
+	r.space.earliest.Store(0)
+	for i := range r.space.expires {
+		if at := r.space.expires[i].Load(); at != 0 {
+			lowerTo(&r.space.earliest, at)
+		}
+	}
+}
+
+// ExpiredScan is the cost and the yield of EachExpired, in bytes.
+type ExpiredScan struct{ Read, Found int64 }
+
+// EachExpired passes fn batches of the keys of some slots that had expired at a time, and whose tombstones
+// would take less space. It reads only slots in which a value had expired at due. After an error it stops,
+// and the next call finds the same keys.
+func (r *Replica) EachExpired(first, last ring.Slot, due, at hlc.Timestamp, sum *ExpiredScan, fn func([]Key) error) (err error) {
+	var batch []Key
+	var unfinished []ring.Slot // those of the batch
+	flush := func() {
+		if len(batch) > 0 {
+			err, batch = fn(batch), nil
+		}
+	}
+	for s := int(first); s <= int(last) && err == nil; s++ {
+		slot := ring.Slot(s)
+		if expires := r.space.expires[s].Load(); expires == 0 || expires >= due.Millis() {
+			continue
+		}
+		r.space.expires[s].Store(0) // later writes note themselves; the scan notes the values that stay
+		unfinished = append(unfinished, slot)
+		for next := key.AppendToken(nil, uint64(s)<<slotShift); next != nil && err == nil; {
+			if batch, next, err = r.appendExpired(batch, slot, next, at, sum); err == nil && len(batch) == purgeBatch {
+				if flush(); err == nil {
+					unfinished = append(unfinished[:0], slot)
+				}
+			}
+		}
+	}
+	if err == nil {
+		flush()
+	}
+	for _, slot := range unfinished {
+		if err != nil {
+			r.space.lower(slot, 1)
+		}
+	}
+	return err
+}
+
+// appendExpired fills a batch from an engine key on. next is where to continue, nil at the end of the slot.
+func (r *Replica) appendExpired(batch []Key, slot ring.Slot, from []byte, at hlc.Timestamp, sum *ExpiredScan) (_ []Key, next []byte, err error) {
+	var o version.Object
+	err = r.store.Scan(from, key.AppendToken(nil, (uint64(slot)+1)<<slotShift), func(stored, record []byte) bool {
+		if len(batch) == purgeBatch {
+			next = bytes.Clone(stored)
+			return false
+		}
+		sum.Read += int64(len(stored) + len(record))
+		_, kind, deadline, err := version.PeekNewest(record)
+		e := expiryOf(kind, deadline)
+		switch {
+		case err != nil || !ends(e) || len(record) < worthDropping:
+		case deadline < at.Millis() && o.Decode(record) == nil && Expired(&o, at):
+			if k, err := KeyOf(bytes.Clone(stored)); err == nil {
+				batch, sum.Found = append(batch, k), sum.Found+sizeOfRecord(stored, record)
+			}
+		default:
+			r.space.noteDeadline(slot, record, max(e, expiry(at.Millis())))
+		}
+		return true
+	})
+	if err != nil {
+		err = fmt.Errorf("scan for expired records: %w", err)
+	}
+	return batch, next, err
+}

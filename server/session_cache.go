@@ -1,0 +1,34 @@
+package server
+
+import (
+	"time"
+
+	"kvstore/cluster/evict"
+	"kvstore/server/command"
+)
+
+// roomRetry is the pause of a command that waits for room.
+const roomRetry = 5 * time.Millisecond
+
+// useCache notes the keys of a command as used. It holds back a write while a bounded cache makes room for
+// it, and refuses it if there is none. If decided is true, dispatch returns began.
+func (s *session) useCache(cmd *command.Command, args [][]byte) (decided, began bool) {
+	env, adds := s.server.env, cmd.Flags&command.DenyOOM != 0
+	room := evict.Free
+	if adds || cmd.RunsScript() && env.MayWrite(cmd, args) {
+		room = env.Room(cmd, s.DB, args)
+	}
+	switch {
+	case room == evict.Soon:
+		s.retryAfter(roomRetry)
+		return true, false
+	case room == evict.Full && adds:
+		s.countStarted(cmd)
+		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
+		s.reject([]byte("-" + command.TextOOM + "\r\n"))
+		return true, true
+	case !s.NoTouch || cmd.Name == "touch":
+		cmd.EachStoredKey(s.DB, args, env.Cache.Touch)
+	}
+	return false, false
+}

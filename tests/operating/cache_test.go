@@ -1,0 +1,128 @@
+package operating
+
+import (
+	"container/list"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"kvstore/tests/process"
+)
+
+var hitRate = flag.Duration("hit-rate", 0, "how long TestHitRate runs; 0 runs a short case")
+
+// infoNumber returns a field of INFO.
+func infoNumber(t *testing.T, c *process.Conn, name string) int {
+	t.Helper()
+	found := regexp.MustCompile(`\b` + name + `:(\d+)`).FindStringSubmatch(c.Do("INFO", "memory", "stats"))
+	if found == nil {
+		t.Fatalf("INFO has no %s", name)
+	}
+	n, _ := strconv.Atoi(found[1])
+	return n
+}
+
+var patient = []string{"replication.read_timeout=30s", "replication.write_timeout=30s"}
+
+// Ten times the limit is written without an error. The limit of one node holds for all its partitions.
+func TestBoundedCache(t *testing.T) {
+	t.Parallel()
+	const limit, size = 2 << 20, 20_000
+	nodes := process.Cluster(t, 3, append(patient, "server.notify_keyspace_events=Ee", "cluster.partitions=16")...)
+	c, listener, value := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client), strings.Repeat("v", size)
+	listener.Do("SUBSCRIBE", "__keyevent@0__:evicted")
+	c.Expect("CONFIG SET maxmemory 2mb maxmemory-policy volatile-lru", "OK")
+	c.Expect("SET lasting 1", "OK")
+	for i := range 10 * limit / size {
+		if reply := c.Do("SET", fmt.Sprint("k", i), value, "EX", "1000"); reply != "OK" {
+			t.Fatalf("write %d: %s", i, reply)
+		}
+	}
+	if event := listener.Next(); !strings.Contains(event, "evicted") {
+		t.Errorf("the event is %s", event)
+	}
+	c.Expect("EXISTS lasting", "1")
+	evicted := 0
+	for _, n := range nodes {
+		c := process.Dial(t, n.Client)
+		process.Await(t, func() bool { return infoNumber(t, c, "cache_size") < limit }, func() string { return n.Name + " is above the limit" })
+		evicted += infoNumber(t, c, "evicted_keys")
+	}
+	if evicted < 8*limit/size {
+		t.Errorf("%d keys were evicted", evicted)
+	}
+}
+
+// A cache that cannot evict refuses writes that add data, and takes them again after a deletion.
+func TestFullCache(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []string{"noeviction", "volatile-lru"} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			c := process.Dial(t, process.Single(t, append(patient, "cache.max_size=100k", "cache.policy="+policy)...).Client)
+			c.Do("SET", "large", strings.Repeat("v", 100_000))
+			process.Await(t, func() bool { return strings.HasPrefix(c.Do("SET", "k", "1"), "-OOM") }, func() string { return "no OOM" })
+			if reply := c.Do("EVAL", "return redis.call('set', KEYS[1], 1)", "1", "k"); !strings.HasPrefix(reply, "-OOM") {
+				t.Errorf("a script gets %s", reply)
+			}
+			c.Expect("DEL large", "1")
+			process.Await(t, func() bool { return c.Do("SET", "k", "1") == "OK" }, func() string { return "still OOM" })
+			c.ExpectPrefix("CONFIG SET maxmemory 1000000gb", "-ERR")
+			c.ExpectPrefix("CONFIG SET maxmemory-policy allkeys-lfu", "-ERR")
+		})
+	}
+}
+
+// With reads of Zipf distribution, the hit rate is at least 0.9 of that of exact LRU with as many keys,
+// which Redis approximates. The pace is bounded, because nodes note uses some times a second.
+func TestHitRate(t *testing.T) {
+	t.Parallel()
+	room, requests, size := 600, 12_000, 1
+	if *hitRate > 0 {
+		room, requests, size = 5000, int(hitRate.Seconds()*4000), 3
+	}
+	nodes := process.Cluster(t, size, append(patient, fmt.Sprint("cache.max_size=", room*4000), "cache.policy=allkeys-lru")...)
+	c, value := process.Dial(t, nodes[0].Client), strings.Repeat("v", 4000)
+	zipf := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), 1.01, 1, uint64(20*room))
+	trace, hits, held, looks := make([]uint64, requests), 0, 0, 0
+	for i := range trace {
+		trace[i] = zipf.Uint64()
+		key, isWarm := fmt.Sprint(trace[i]), i >= requests/2
+		if len(c.Do("GET", key)) < len(value) {
+			c.Do("SET", key, value)
+		} else if isWarm {
+			hits++
+		}
+		if i%100 == 0 {
+			time.Sleep(20 * time.Millisecond)
+			if keys, _ := strconv.Atoi(c.Do("DBSIZE")); isWarm {
+				held, looks = held+keys, looks+1
+			}
+		}
+	}
+	exact := hitsOfLRU(trace, held/looks)
+	if t.Logf("%d keys: %d hits, %.3f of exact LRU", held/looks, hits, float64(hits)/float64(exact)); hits*10 < exact*9 || held/looks < room/2 {
+		t.Error("too few hits or keys")
+	}
+}
+
+// hitsOfLRU counts the hits in the second half of a trace.
+func hitsOfLRU(trace []uint64, room int) (hits int) {
+	order, held := list.New(), map[uint64]*list.Element{}
+	for i, key := range trace {
+		if held[key] == nil {
+			held[key] = order.PushFront(key)
+		} else if order.MoveToFront(held[key]); i >= len(trace)/2 {
+			hits++
+		}
+		if order.Len() > room {
+			delete(held, order.Remove(order.Back()).(uint64))
+		}
+	}
+	return hits
+}

@@ -1,0 +1,87 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"kvstore/cluster/evict"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/version"
+)
+
+// Eviction is the acknowledged eviction of a key whose newest version was Dot.
+type Eviction struct {
+	Key string
+	Dot version.Dot
+	At  time.Duration // since the start of the run
+}
+
+func (w *World) recordEviction(k replica.Key, newest version.Dot) {
+	w.note("%s is evicted at version %v", k.Name, newest)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.evicted = append(w.evicted, Eviction{string(k.Name), newest, time.Since(w.began)})
+}
+
+// CheckEvictions checks that the policy allows each eviction, and that it lasts like a DEL.
+func (r *Result) CheckEvictions() error {
+	for _, e := range r.Evictions {
+		was, policy := r.Dots[e.Dot], r.Config.Cache.Policy
+		if was.Strict || policy == evict.NoEviction || policy == evict.VolatileLRU && was.Deadline == 0 {
+			return fmt.Errorf("key %s: the policy does not allow to evict %+v", e.Key, was)
+		}
+		if err := r.checkStaysEvicted(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkStaysEvicted looks for the evicted version, and for those that it had replaced. Reads count only where
+// quorums are known to meet.
+func (r *Result) checkStaysEvicted(e Eviction) error {
+	isGone := func(d version.Dot) bool { return d == e.Dot || r.Dots.replaces(e.Dot, d) }
+	if len(r.Disks) > 0 {
+		final, err := r.object(r.Replicas[e.Key][0], e.Key)
+		if err != nil {
+			return err
+		}
+		for i := range final.Siblings {
+			if s := &final.Siblings[i]; isGone(s.Dot) {
+				return fmt.Errorf("key %s: %v %q has returned after the eviction of %v", e.Key, s.Dot, brief(payload(s)), e.Dot)
+			}
+		}
+	}
+	if !slices.ContainsFunc(r.Config.Keys, func(k KeySpec) bool { return k.Name == e.Key && k.Check == Cached }) {
+		return nil
+	}
+	made := r.Dots.made()
+	for _, write := range r.ops(e.Key) {
+		dots := made[write.ID]
+		if write.Value == "" || len(dots) == 0 || slices.ContainsFunc(dots, func(d version.Dot) bool { return !isGone(d) }) {
+			continue
+		}
+		for _, read := range r.ops(e.Key) {
+			if read.At > e.At && read.Outcome == Acknowledged && read.Reply.Text == write.Value {
+				return fmt.Errorf("operation %d read %q after the eviction of %v at %v", read.ID, brief(write.Value), e.Dot, e.At)
+			}
+		}
+	}
+	return nil
+}
+
+// CheckCached is CheckFresh for a key that may be missing at any time.
+func CheckCached(ops []*Op) error {
+	var found []*Op
+	for _, o := range ops {
+		if o.Command == "setpx" {
+			o = new(*o)
+			o.Command = "set"
+		}
+		if o.Command != "get" || !o.Reply.Nil {
+			found = append(found, o)
+		}
+	}
+	return CheckFresh(found, found)
+}
