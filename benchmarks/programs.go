@@ -45,6 +45,9 @@ var (
 		"rate limiter":   {script: limiterScript, lines: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
 		"MULTI 10 SETs":  multi(10),
 		"SET of 10x":     {lines: 1, request: request("SET", "one:"+keyDigits, strings.Repeat(payload, 10))},
+		"HSET, one hash": {lines: 1, request: request("HSET", "hash", "field:"+keyDigits, payload)},
+		"XADD":           {lines: 2, request: request("XADD", "stream", "*", "field", payload)},
+		"XADD MAXLEN ~":  {lines: 2, request: request("XADD", "trimmed", "MAXLEN", "~", "1000", "*", "field", payload)},
 		"PUBLISH to 1":   publish(1),
 		"PUBLISH to 10":  publish(10),
 		"PUBLISH to 100": publish(100),
@@ -53,7 +56,7 @@ var (
 
 // programStages has a stage for each program. "SET of 10x" has the data of the transaction in one key.
 func programStages() (list []stage) {
-	for _, name := range []string{"lock, unlock", "rate limiter", "MULTI 10 SETs", "SET of 10x"} {
+	for _, name := range []string{"lock, unlock", "rate limiter", "MULTI 10 SETs", "SET of 10x", "HSET, one hash", "XADD", "XADD MAXLEN ~"} {
 		list = append(list, stage{workloads: []workload{{name, 1}, {name, 16}}})
 	}
 	return append(list, stage{workloads: []workload{{"PUBLISH to 1", 1}, {"PUBLISH to 10", 1}, {"PUBLISH to 100", 1}}})

@@ -114,7 +114,7 @@ func loadLibrary(l library) []string { return []string{"FUNCTION", "LOAD", "REPL
 
 // census is what a file holds.
 type census struct {
-	keys      [databases][rdb.SortedSet + 1]int64 // by type
+	keys      [databases][rdb.Stream + 1]int64 // by type
 	total     int64
 	expiring  int64
 	libraries []library
@@ -184,7 +184,7 @@ func (c *census) refuseLibraries(t *target) {
 }
 
 func (c *census) print(out io.Writer) {
-	kinds := []rdb.Type{rdb.String, rdb.Hash, rdb.List, rdb.Set, rdb.SortedSet}
+	kinds := []rdb.Type{rdb.String, rdb.Hash, rdb.List, rdb.Set, rdb.SortedSet, rdb.Stream}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(table, "database\t")
 	for _, kind := range kinds {

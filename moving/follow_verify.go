@@ -406,6 +406,9 @@ const scanPageElements = 1000
 // scanElements reads a collection in pages. An element of a hash or set can come twice.
 func scanElements(c *client.Conn, name string, kind rdb.Type, fn func(rdb.Element)) error {
 	const page = scanPageElements
+	if kind == rdb.Stream {
+		return dumpedItems(c, name, fn)
+	}
 	if kind == rdb.Hash {
 		return scanFields(c, name, fn)
 	}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"kvstore/moving/client"
-	"kvstore/server/rdb"
 )
 
 // reach says what a command does to its keys.
@@ -112,9 +110,6 @@ func (l *commandLog) lower(name []byte) string {
 func (l *commandLog) check(c *command) {
 	if c.refused == nil && !l.has(c.name) {
 		c.refused = fmt.Errorf("keys written by %.40q, which kvstore lacks", c.args[0])
-		if strings.HasPrefix(c.name, "x") {
-			c.refused = rdb.ErrStream
-		}
 	}
 	if l.maxValue > 0 && slices.ContainsFunc(c.args, func(arg []byte) bool { return len(arg) > l.maxValue }) {
 		c.refused = errLongValue

@@ -91,6 +91,8 @@ func translate(unit []command, c command) []command {
 		c.keys = nil
 	case "eval", "evalsha", "fcall":
 		c.reach, c.keys = opaque, nil
+	case "xadd", "xtrim":
+		c.translateTrimming()
 	case "xgroup":
 		c.keys = c.keysAt(2, 3, 1)
 	default:

@@ -47,6 +47,10 @@ type digest struct {
 
 // add counts an element. Only the order of a list matters.
 func (d *digest) add(kind rdb.Type, e rdb.Element) {
+	if kind == rdb.Stream {
+		d.addItem(e)
+		return
+	}
 	h := xxhash.Sum64(e.Text)
 	switch kind {
 	case rdb.List:
@@ -66,7 +70,7 @@ func mix(a, b uint64) uint64 {
 	return hi ^ lo
 }
 
-func (d digest) exists() bool { return d.elements > 0 }
+func (d digest) exists() bool { return d.elements > 0 || d.kind == rdb.Stream }
 
 // isLarge reports whether a collection exceeds a batch.
 func (d digest) isLarge() bool {
@@ -149,6 +153,7 @@ var collections = map[rdb.Type]collection{
 	rdb.Set:       {"set", "SADD", "SCARD", "SSCAN", []string{"SMEMBERS"}, 1},
 	rdb.Hash:      {"hash", "HSET", "HLEN", "HSCAN", []string{"HGETALL"}, 2},
 	rdb.SortedSet: {"zset", "ZADD", "ZCARD", "ZSCAN", []string{"ZRANGE", "0", "-1", "WITHSCORES"}, 2},
+	rdb.Stream:    {"stream", "XIMPORT", "XLEN", "", []string{"XEXPORT"}, 2},
 }
 
 func (v *value) appendElements(c *client.Commands, elements []rdb.Element) {
@@ -163,7 +168,7 @@ func (v *value) appendElements(c *client.Commands, elements []rdb.Element) {
 			var room [32]byte
 			c.Arg(strconv.AppendFloat(room[:0], e.Score, 'g', -1, 64))
 		}
-		if c.Arg(e.Text); v.kind == rdb.Hash {
+		if c.Arg(e.Text); v.kind == rdb.Hash || v.kind == rdb.Stream {
 			c.Arg(e.Value)
 		}
 	}
@@ -262,7 +267,7 @@ func pairUp(kind rdb.Type, fn func(rdb.Element)) func(item []byte) {
 		switch {
 		case !second:
 			e = rdb.Element{Text: item}
-		case kind == rdb.Hash:
+		case kind == rdb.Hash, kind == rdb.Stream:
 			e.Value = item
 		default:
 			e.Score, _ = strconv.ParseFloat(string(item), 64) // a wrong one makes the digest differ

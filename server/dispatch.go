@@ -328,13 +328,13 @@ func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args 
 // runOp submits an operation on one key. If an earlier command on the key is in flight, it may
 // defer the operation instead.
 func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	key, asking, hash := args[cmd.FirstKey], s.Asking, uint64(0)
+	key, asking, hash := args[cmd.KeyIndex(args)], s.Asking, uint64(0)
 	var before *call
 	if s.pipeline.pending > 0 {
 		hash = s.hash(key)
 		before = s.pipeline.parked.latest(hash)
 	}
-	if s.redirect != nil && s.redirected(args, 1, cmd.FirstKey, 1) {
+	if s.redirect != nil && s.redirected(args, 1, cmd.KeyIndex(args), 1) {
 		s.countStarted(cmd)
 		return true
 	}

@@ -97,7 +97,9 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 // whether the outcome of a request is there.
 func (w *waiter) proceed(complete bool) {
 	for complete {
-		if w.state == waiterLooking {
+		if w.Read != nil {
+			complete = w.streamAnswered()
+		} else if w.state == waiterLooking {
 			complete = w.looked()
 		} else {
 			complete = w.shareOut()
@@ -128,6 +130,9 @@ func (w *waiter) Run() {
 
 // look reads the length of the next key for which no other client of this node waits longer.
 func (w *waiter) look() bool {
+	if w.Read != nil {
+		return w.lookAtStreams()
+	}
 	for s := w.session; w.key < len(w.Keys) && s.waiting.Load() <= waitGoesOn; w.key++ {
 		key, behind := w.Keys[w.key], false
 		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.DB, key, w.Sorted), w.place); !behind {
@@ -159,7 +164,11 @@ func (w *waiter) looked() bool {
 // isPermitted ends the command if its user has lost the right to it during the wait.
 func (w *waiter) isPermitted() bool {
 	s, refusal := w.session, ""
-	if w.place != nil && !s.mayDoAll() {
+	switch {
+	case w.place == nil || s.mayDoAll():
+	case w.Read != nil:
+		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Read.Attempt())
+	default:
 		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Only(w.key, 1))
 	}
 	if refusal != "" {
@@ -221,16 +230,21 @@ func (w *waiter) endPass() {
 // join puts the waiter into the queues of its keys.
 func (w *waiter) join() {
 	s := w.session
-	queues := make([]pubsub.Queue, len(w.Keys))
-	for i, key := range w.Keys {
-		queues[i] = pubsub.QueueOf(s.DB, key, w.Sorted)
-	}
-	var err error
-	w.place, err = s.server.hub.Wait(queues, func() {
+	wake := func() {
 		if !w.woken.Swap(true) {
 			s.conn.Post((*wakeWork)(w))
 		}
-	})
+	}
+	var err error
+	if w.Read != nil {
+		w.place, err = s.server.hub.WaitForEntries(s.DB, w.Keys, w.Read.Group, wake)
+	} else {
+		queues := make([]pubsub.Queue, len(w.Keys))
+		for i, key := range w.Keys {
+			queues[i] = pubsub.QueueOf(s.DB, key, w.Sorted)
+		}
+		w.place, err = s.server.hub.Wait(queues, wake)
+	}
 	if err != nil {
 		w.finish([]byte("-ERR " + err.Error() + "\r\n"))
 		return

@@ -170,7 +170,7 @@ func (s *session) keepArgs(args [][]byte) [][]byte {
 // loop for too long.
 func (s *Server) runLarge(cmd *command.Command, c *command.Ctx) {
 	r := &coordinator.Request{
-		Op: cmd.Op, DB: c.Session.DB, Proto: c.Session.Proto, Key: c.Args[cmd.FirstKey], Args: c.Args, Levels: c.Levels, Out: c.Out,
+		Op: cmd.Op, DB: c.Session.DB, Proto: c.Session.Proto, Key: c.Args[cmd.KeyIndex(c.Args)], Args: c.Args, Levels: c.Levels, Out: c.Out,
 		Lasting: true, Client: c.Session.ID,
 	}
 	c.Err = s.cluster.Do(s.workers.ctx, r)

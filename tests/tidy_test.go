@@ -37,9 +37,9 @@ var imports = map[string][]string{
 	"server/cli":     {"cluster/evict", "moving", "moving/client", "server/sentinel", "cluster", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
 	"server":         {"cluster/evict", "resp/listen", "cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl", "cluster/op"},
 	"server/admin":   {"resp/listen", "server/console"},
-	"server/command": {"cluster/evict", "server/geo", "cluster/hll", "cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool", "cluster/op"},
+	"server/command": {"cluster/stream", "cluster/evict", "server/geo", "cluster/hll", "cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool", "cluster/op"},
 	"server/spool":   {"cluster/collection", "cluster/version", "storage/vfs"},
-	"server/rdb":     {},
+	"server/rdb":     {"cluster/stream"},
 	"server/geo":     {},
 	"server/logging": {},
 	"server/lua":     {"resp", "server/lua/lib", "server/lua/vm"},
@@ -50,7 +50,7 @@ var imports = map[string][]string{
 	"server/console": {"docs"},
 
 	"server/sentinel": {"resp", "resp/listen"},
-	"moving":          {"cluster/ring", "moving/client", "server/rdb"},
+	"moving":          {"cluster/stream", "cluster/ring", "moving/client", "server/rdb"},
 	"moving/client":   {"resp"},
 
 	"cluster": {"cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
@@ -60,6 +60,7 @@ var imports = map[string][]string{
 	"cluster/backup":      {"storage/corrupt", "storage/vfs"},
 	"cluster/call":        {"cluster/hlc", "cluster/ring", "cluster/rpc", "cluster/wire", "cluster/work", "storage/pieces"},
 	"cluster/collection":  {"cluster/hlc", "cluster/version"},
+	"cluster/stream":      {"cluster/collection", "cluster/hlc", "cluster/version", "storage/pieces"},
 	"cluster/consensus":   {"cluster/ring"},
 	"cluster/coordinator": {"cluster/term", "cluster/collection", "cluster/hlc", "cluster/hot", "cluster/replica", "cluster/ring", "cluster/version", "cluster/wire", "storage/pieces", "storage/prefetch", "cluster/op", "cluster/invariant", "cluster/owner"},
 	"cluster/datadir":     {"cluster/consensus", "cluster/forming", "cluster/hlc", "cluster/ring", "storage/corrupt", "storage/vfs"},

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"math"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 
@@ -19,6 +21,8 @@ type Writer interface {
 	// Alone reports whether no other node can hold elements of the key, so that a removal needs no
 	// tombstone.
 	Alone() bool
+	// Standing returns what the rules of streams depend on.
+	Standing() Standing
 }
 
 // Env is what a working copy needs beside its object.
@@ -148,8 +152,11 @@ func (c *Copy) load() {
 	if oldest := c.elements.oldest; oldest != 0 && oldest <= c.env.Flushed {
 		c.object.Collection.Cleared.Join(&version.Context{Floor: c.env.Flushed})
 	}
-	if obeyed != c.clearedHash() {
+	if changed := obeyed ^ c.clearedHash(); changed != 0 {
 		c.prune()
+		if c.pruneEntries(); uint32(changed) != 0 {
+			c.prunePending()
+		}
 	}
 	c.Merge(pending, 0)
 }
@@ -194,9 +201,16 @@ func (c *Copy) countBefore(t version.Type) (n int) {
 	return n
 }
 
+// clearedHash returns a hash of the contexts that remove elements. Trimmed changes only its upper half.
 func (c *Copy) clearedHash() uint64 {
-	const odd = 0x9e3779b97f4a7c15
-	cleared := &c.object.Collection.Cleared
+	h := &c.object.Collection
+	return contextHash(&h.Cleared) ^ contextHash(&h.Trimmed)*odd&^math.MaxUint32 ^ bits.RotateLeft64(contextHash(&h.Acked)*odd, 32)
+}
+
+// odd spreads the bits of a number by multiplication.
+const odd = 0x9e3779b97f4a7c15
+
+func contextHash(cleared *version.Context) uint64 {
 	h := uint64(cleared.Floor)
 	for _, e := range cleared.Entries {
 		h = ((h^h>>32)*odd+uint64(e.Node))*odd + uint64(e.Time)
@@ -222,7 +236,7 @@ func (c *Copy) store(key, object []byte) {
 	switch root := &c.elements; {
 	case root.hasEnds():
 		c.applyWithEnds(root, &ch)
-	case root.level > 0 && version.Type(key[0]) == version.TypeList:
+	case root.level > 0 && growsAtEnds(key):
 		c.attachEnds(root)
 		c.applyWithEnds(root, &ch)
 	default:

@@ -45,6 +45,8 @@ func (s *stored) NextDot(seen hlc.Timestamp) (version.Dot, error) {
 
 func (s *stored) Alone() bool { return s.alone }
 
+func (s *stored) Standing() Standing { return Standing{Self: s.node} }
+
 func (s *stored) open() *Copy {
 	if s.head != nil {
 		if err := s.o.Decode(s.head); err != nil {

@@ -23,7 +23,7 @@ const (
 	trailerSize   = 1 + 8
 	referenceSize = 5 + 4 + 8 + 8 + 4
 
-	// pageSize is the size of the largest collection in one record, and of the leaves of a list.
+	// pageSize is the size of the largest collection in one record, and of the leaves of a list or stream.
 	pageSize = 1024
 	// smallPage is the size of all other pages. A write stores one of each level, and compactions
 	// copy it several times, so larger pages cost more than the levels that they save.
@@ -184,7 +184,7 @@ func (p *page) lastItem() item {
 
 // limit returns the size above which the page is split.
 func (p *page) limit() int {
-	if key, value, _ := p.items.Cut(); p.level == 0 && (p.number == 0 || len(value) > 0 && version.Type(key[0]) == version.TypeList) {
+	if key, value, _ := p.items.Cut(); p.level == 0 && (p.number == 0 || len(value) > 0 && growsAtEnds(key)) {
 		return pageSize
 	}
 	return smallPage

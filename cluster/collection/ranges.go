@@ -38,7 +38,7 @@ func (c *Copy) Split(r Range) (pieces []Range, leaves bool) {
 	for ; level > 0 && len(pieces) < leastPieces; level-- {
 		pieces = c.cut(append(pieces[:0], r), &c.elements, level)
 	}
-	if len(r.From)+len(r.To) == 0 && c.summary.Counts[version.TypeList] > 0 {
+	if len(r.From)+len(r.To) == 0 && c.summary.Counts[version.TypeList]+c.summary.Counts[version.TypeStream] > 0 {
 		end := successor(c.lastKey(&c.elements))
 		pieces[len(pieces)-1].To = end
 		pieces = append(pieces, Range{From: end})

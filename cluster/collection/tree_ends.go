@@ -2,7 +2,7 @@ package collection
 
 import "kvstore/cluster/version"
 
-// A large list keeps its first and last few items in the head, so that most pushes and pops store
+// A large list or stream keeps its first and last few items in the head, so that most pushes and pops store
 // one record. Its root then has exactly three children:
 //
 //	front   a leaf in the head, which may be empty
@@ -20,6 +20,11 @@ const (
 	// refillSize bounds the run that an empty end takes from the middle. It leaves room for pushes.
 	refillSize = endSize * 3 / 4
 )
+
+// growsAtEnds reports whether the element with a key belongs to a type that has ends.
+func growsAtEnds(key []byte) bool {
+	return version.Type(key[0]) == version.TypeList || version.Type(key[0]) == version.TypeStream
+}
 
 // isEnd reports whether r refers to an end.
 func (r reference) isEnd() bool { return len(r) == referenceSize && r.number() >= frontPage }
@@ -75,7 +80,10 @@ func (g *pager) applyWithEnds(root *page, ch *change) {
 		g.moveRun(root, atStart)
 	case child.number == backPage && len(child.items) > endSize:
 		g.moveRun(root, atEnd)
-	case child.number >= frontPage || child.level == 0 || ch.value != nil:
+	case child.number >= frontPage || child.level == 0:
+	case len(g.ends[0].items) == 0 && version.InSection(ch.key, version.StreamTips): // every XADD writes its tip
+		g.moveRun(root, atStart)
+	case ch.value != nil:
 	case len(g.ends[0].items) == 0 && ch.edge == atStart, len(g.ends[1].items) == 0 && ch.edge == atEnd:
 		g.moveRun(root, ch.edge)
 	}

@@ -1,6 +1,8 @@
 package op
 
 import (
+	"math"
+
 	"kvstore/cluster/collection"
 	"kvstore/cluster/version"
 )
@@ -46,19 +48,45 @@ type Emission struct {
 	from, n int
 	reverse bool
 	format  func(out []byte, e collection.Element) []byte
+	write   Pager // replaces the other fields; see EmitBy
 }
 
 // Emit ends the reply with n elements of the collection, as Copy.Range yields them. A long reply of
 // a read continues in Request.More, so format must refer neither to the call nor to its arguments.
 func (c *Call) Emit(from, n int, reverse bool, format func(out []byte, e collection.Element) []byte) {
-	rest := Emission{from, min(n, c.copy.Len()-from), reverse, format}
+	rest := Emission{from, min(n, c.copy.Len()-from), reverse, format, nil}
 	if c.Out = rest.Write(c.Out, c.copy, c.rest != nil); c.rest != nil {
 		*c.rest = rest
 	}
 }
 
+// Pager appends the next piece of a reply, until out has the given size or more. more is false after the
+// last piece.
+type Pager func(out []byte, size int) (_ []byte, more bool)
+
+// EmitBy is Emit for a reply that is no range of elements. The function may use the collection.
+func (c *Call) EmitBy(write Pager) {
+	rest := Emission{write: write}
+	if c.Out = rest.Write(c.Out, c.copy, c.rest != nil); c.rest != nil {
+		*c.rest = rest
+	}
+}
+
+// IsPaged reports whether a long reply leaves in pages. Otherwise all of it is in memory.
+func (c *Call) IsPaged() bool { return c.rest != nil }
+
 // Write appends all elements to out, or one page of them.
 func (e *Emission) Write(out []byte, from *collection.Copy, paged bool) []byte {
+	if e.write != nil {
+		size, more := math.MaxInt, false
+		if paged {
+			size = ReplyPage
+		}
+		if out, more = e.write(out, size); !more {
+			e.write = nil
+		}
+		return out
+	}
 	for element := range from.Range(e.from, e.n, e.reverse) {
 		if out, e.n = e.format(out, element), e.n-1; !e.reverse {
 			e.from++
@@ -84,4 +112,4 @@ func (c *Call) noteEdits() {
 }
 
 // More reports whether elements are left to write.
-func (e *Emission) More() bool { return e.n > 0 }
+func (e *Emission) More() bool { return e.n > 0 || e.write != nil }

@@ -11,6 +11,7 @@ const (
 	EventSet
 	EventHash
 	EventSortedSet
+	EventStream
 	EventExpired // the deadline of a key has passed
 	EventNew     // a key was created
 	EventChange  // no event: all changes are wanted, for caches in clients

@@ -44,6 +44,7 @@ const (
 	Set       = version.TypeSet
 	SortedSet = version.TypeSortedSet
 	List      = version.TypeList
+	Stream    = version.TypeStream
 )
 
 // Never is the Depends of an operation that replaces whatever is there.

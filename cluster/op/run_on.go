@@ -40,6 +40,10 @@ func (s stamps) NextDot(hlc.Timestamp) (version.Dot, error) { return s(), nil }
 
 func (s stamps) Alone() bool { return false }
 
+func (s stamps) Standing() collection.Standing {
+	return collection.Standing{Self: s().Node, First: true}
+}
+
 func (s stamps) Collection(o *version.Object) *collection.Copy {
 	c := new(collection.Copy)
 	c.Open(o, collection.Env{Writer: s})

@@ -21,7 +21,7 @@ var eventLetters = map[rune]Events{
 	'K': byKey, 'E': byEvent, 'm': misses,
 	'g': Events(op.EventGeneric), '$': Events(op.EventString), 'l': Events(op.EventList),
 	's': Events(op.EventSet), 'h': Events(op.EventHash), 'z': Events(op.EventSortedSet),
-	'x': Events(op.EventExpired), 'n': Events(op.EventNew),
+	't': Events(op.EventStream), 'x': Events(op.EventExpired), 'n': Events(op.EventNew),
 	'e': Events(op.EventEvicted), 'A': Events(op.EventNew - 1 | op.EventEvicted),
 }
 

@@ -151,7 +151,7 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 		h.mu.RLock()
 		defer h.mu.RUnlock()
 		if t := h.topics[waiters][string(body)]; t != nil {
-			h.wakeFirst(t)
+			h.wakeWritten(t)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Queue names the clients of all nodes that wait for elements of one type in one key: the key's
-// token, little endian, and 0 for a list or 1 for a sorted set.
+// token, little endian, and 0 for a list, 1 for a sorted set or 2 for a stream.
 //
 // Each node announces how many of its clients wait, and since when the oldest does. So all nodes
 // agree on the first client without a node that keeps the queue. The order decides only who tries
@@ -41,19 +41,22 @@ type Waiter struct {
 	wake   func()
 	places map[*topic]*list.Element
 	move   *topic // see AnnounceMove; may be nil
+	group  uint64 // see WaitForEntries
 }
 
 // Wait puts a client at the end of queues. wake is called when the client becomes the first of one,
 // and for each write of the key while it is. A lost notice loses a call, so the client must also
 // look from time to time. The error is ErrTooMany.
-func (h *Hub) Wait(queues []Queue, wake func()) (*Waiter, error) {
+func (h *Hub) Wait(queues []Queue, wake func()) (*Waiter, error) { return h.wait(queues, 0, wake) }
+
+func (h *Hub) wait(queues []Queue, group uint64, wake func()) (*Waiter, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !h.admits(0, len(queues)*(len(Queue{})+topicSize), maxWaiting) {
 		return nil, ErrTooMany
 	}
 	h.lastSince = max(h.lastSince+1, uint64(time.Now().UnixNano()))
-	w := &Waiter{since: h.lastSince, wake: wake, places: make(map[*topic]*list.Element, len(queues))}
+	w := &Waiter{since: h.lastSince, wake: wake, group: group, places: make(map[*topic]*list.Element, len(queues))}
 	for _, q := range queues {
 		if t := h.open(waiters, string(q[:])); w.places[t] == nil {
 			w.places[t] = t.queue.PushBack(w)
@@ -69,6 +72,7 @@ func (h *Hub) Leave(w *Waiter) {
 	defer h.mu.Unlock()
 	for t, place := range w.places {
 		t.queue.Remove(place)
+		t.wakeGroup(w.group)
 		h.announceQueue(t)
 	}
 	if w.move != nil {
@@ -123,7 +127,7 @@ func (h *Hub) aheadElsewhere(t *topic, since uint64) (clients int) {
 // wakeFirst wakes the barriers of a queue, and its first client if that is one of this node. The
 // caller holds mu.
 func (h *Hub) wakeFirst(t *topic) {
-	if first := t.queue.Front(); first != nil && h.aheadElsewhere(t, t.local.since) == 0 {
+	if first := t.queue.Front(); first != nil && !t.isOfStream() && h.aheadElsewhere(t, t.local.since) == 0 {
 		first.Value.(*Waiter).wake()
 	}
 	for _, b := range t.barriers {
@@ -133,7 +137,7 @@ func (h *Hub) wakeFirst(t *topic) {
 
 // wakeQueues tells the queues of a key that it was written.
 func (h *Hub) wakeQueues(token ring.Token) {
-	queues := [...]Queue{queueOf(token, false), queueOf(token, true)}
+	queues := [...]Queue{queueOf(token, false), queueOf(token, true), streamQueueOf(token)}
 	if h.awaitedCount(queues[0][:]).Load() == 0 {
 		return
 	}
@@ -141,7 +145,7 @@ func (h *Hub) wakeQueues(token ring.Token) {
 	defer h.mu.RUnlock()
 	for _, q := range queues {
 		if t := h.topics[waiters][string(q[:])]; t != nil {
-			h.wakeFirst(t)
+			h.wakeWritten(t)
 			t.sendRemote(noticeStored, q[:])
 		}
 	}

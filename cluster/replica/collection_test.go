@@ -60,6 +60,8 @@ func (n *node) NextDot(seen hlc.Timestamp) (version.Dot, error) {
 
 func (n *node) Alone() bool { return false }
 
+func (n *node) Standing() collection.Standing { return collection.Standing{Self: n.dot.Node} }
+
 func (n *node) peer(request []byte) ([]byte, error) {
 	answer, err := n.ServeElements(request, replica.Trust{})
 	n.moved += len(request) + len(answer)

@@ -40,6 +40,8 @@ type Collection struct {
 	Cleared Context
 	// Trimmed is like Cleared, but removes only the entries of a stream.
 	Trimmed Context
+	// Acked removes only the pending elements of a stream, and those of their tombstones that it covers.
+	Acked Context
 	// Expiry is the deadline of all elements.
 	Expiry Expiry
 	// Replaced is the time of the last event that gave an existing element another value.
@@ -65,15 +67,17 @@ func (e Expiry) Floor() hlc.Timestamp { return max(hlc.FromMillis(e.At)-1, e.Tim
 func (c *Collection) reset() {
 	c.Cleared.Reset()
 	c.Trimmed.Reset()
-	*c = Collection{Cleared: c.Cleared, Trimmed: c.Trimmed}
+	c.Acked.Reset()
+	*c = Collection{Cleared: c.Cleared, Trimmed: c.Trimmed, Acked: c.Acked}
 }
 
 func (c *Collection) set(d *Collection) {
-	cleared, trimmed := c.Cleared, c.Trimmed
+	cleared, trimmed, acked := c.Cleared, c.Trimmed, c.Acked
+	acked.Set(&d.Acked)
 	trimmed.Set(&d.Trimmed)
 	cleared.Set(&d.Cleared)
 	*c = *d
-	c.Cleared, c.Trimmed = cleared, trimmed
+	c.Cleared, c.Trimmed, c.Acked = cleared, trimmed, acked
 }
 
 // SetElements makes e all elements of the collection.
@@ -181,6 +185,7 @@ func MergeHeads(dst, a, b *Object) {
 	c.set(&a.Collection)
 	c.Used, c.Extended = c.Used || other.Used, c.Extended || other.Extended
 	c.Trimmed.Join(&other.Trimmed)
+	c.Acked.Join(&other.Acked)
 	c.Cleared.Join(&other.Cleared)
 	c.Replaced = max(c.Replaced, other.Replaced)
 	if other.Expiry.Compare(c.Expiry.Dot) > 0 {
@@ -210,7 +215,7 @@ func (o *Object) coversCollection(p *Object) bool {
 	switch {
 	case !c.Used || !c.Cleared.CoversAll(&d.Cleared) || c.Expiry.Compare(d.Expiry.Dot) < 0:
 		return false
-	case d.Extended && !c.Extended || !c.Trimmed.CoversAll(&d.Trimmed):
+	case d.Extended && !c.Extended, !c.Trimmed.CoversAll(&d.Trimmed), !c.Acked.CoversAll(&d.Acked):
 		return false
 	case c.Supersedes(p):
 		return true

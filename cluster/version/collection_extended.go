@@ -22,13 +22,14 @@ const (
 	endOfOptions    = iota
 	optionTrimmed   // Collection.Trimmed, in the layout of cleared
 	optionDeadlines // Summary.Deadlines: count | first | last minus first
+	optionAcked     // Collection.Acked, in the layout of cleared
 	options
 )
 
 // appendOption appends the bytes of an option, or nothing if it is empty.
 func (c *Collection) appendOption(dst []byte, tag byte) []byte {
-	if tag == optionTrimmed && !c.Trimmed.Empty() {
-		return c.Trimmed.append(dst)
+	if context := c.contextOf(tag); context != nil && !context.Empty() {
+		return context.append(dst)
 	}
 	if tag == optionDeadlines && c.Summary.Deadlines.Count > 0 {
 		return c.Summary.Deadlines.append(dst)
@@ -38,14 +39,25 @@ func (c *Collection) appendOption(dst []byte, tag byte) []byte {
 
 // decodeOption reads the output of appendOption.
 func (c *Collection) decodeOption(f *fields, tag byte) {
-	if tag == optionTrimmed {
-		if f.rest, f.err = c.Trimmed.decode(f.rest, false); f.err == nil && c.Trimmed.Empty() {
+	if context := c.contextOf(tag); context != nil {
+		if f.rest, f.err = context.decode(f.rest, false); f.err == nil && context.Empty() {
 			f.fail("empty option")
 		}
 	}
 	if tag == optionDeadlines {
 		c.Summary.Deadlines.decode(f)
 	}
+}
+
+// contextOf returns the context that an option holds, or nil.
+func (c *Collection) contextOf(tag byte) *Context {
+	switch tag {
+	case optionTrimmed:
+		return &c.Trimmed
+	case optionAcked:
+		return &c.Acked
+	}
+	return nil
 }
 
 // Protocol returns the first protocol version whose nodes can store the object, if it has a collection or

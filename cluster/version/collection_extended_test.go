@@ -10,15 +10,15 @@ import (
 // streamOf returns a stream with a tip and an entry for each of the dots.
 func streamOf(dots ...Dot) *Object {
 	var elements Elements
-	add := func(last byte, dot Dot) {
-		key := append(append([]byte{byte(TypeStream), StreamLog}, make([]byte, StreamWriter-2)...), last)
+	add := func(section, last byte, dot Dot) {
+		key := []byte{byte(TypeStream), section, last}
 		element := Object{Context: Context{Entries: []Dot{dot}}, Siblings: []Sibling{{Dot: dot, Kind: String}}}
 		elements = elements.Append(key, element.Append(nil))
 	}
+	add(StreamTips, 0, dots[0])
 	for i, dot := range dots {
-		add(byte(i), dot)
+		add(StreamEntries, byte(i), dot)
 	}
-	add(StreamTip, dots[0])
 	last := dots[len(dots)-1]
 	o := &Object{Context: Context{Entries: []Dot{last}}, Siblings: []Sibling{{Dot: last, Kind: Edit, Value: []byte{byte(TypeStream)}}}}
 	o.Collection = Collection{Used: true, Extended: true}

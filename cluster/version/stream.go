@@ -1,21 +1,35 @@
 package version
 
-// The key of a stream's entry begins with TypeStream, StreamLog and the name of its writer. The next byte is
-// not StreamTip. Package stream has the whole layout.
+// The second byte of the key of a stream's element is its section. Package stream has the whole layout.
 const (
-	StreamLog    = 1
-	StreamWriter = 2 + 12 // the length of the key up to the end of the writer's name
-	StreamTip    = 0xff
+	StreamTips = iota
+	StreamGroups
+	StreamConsumers
+	StreamPending
+	StreamEntries
 )
 
-// IsEntry reports whether an element's key is that of an entry of a stream.
-func IsEntry(key []byte) bool {
-	return len(key) > StreamWriter && Type(key[0]) == TypeStream && key[1] == StreamLog && key[StreamWriter] != StreamTip
+// InSection reports whether a key is that of an element in a section of a stream.
+func InSection(key []byte, section byte) bool {
+	return len(key) > 1 && Type(key[0]) == TypeStream && key[1] == section
 }
 
-// Prune removes the values of an element that the collection has cleared or trimmed; see Object.Prune.
+// Prune removes what the contexts of the collection have removed from an element; see Object.Prune.
 func (c *Collection) Prune(key []byte, element *Object) {
-	if element.Prune(&c.Cleared); IsEntry(key) {
+	switch element.Prune(&c.Cleared); {
+	case InSection(key, StreamEntries):
 		element.Prune(&c.Trimmed)
+	case InSection(key, StreamPending):
+		if element.Prune(&c.Acked); c.Acked.CoversAll(&element.Context) {
+			element.Siblings = element.Siblings[:0] // its tombstones remove nothing that Acked does not
+		}
 	}
+}
+
+// PeekTombstone returns the dot of an encoded object that is a tombstone and knows no other incarnation.
+func PeekTombstone(object []byte) (dot Dot, ok bool) {
+	if len(object) < plainSize || object[0] != formPlain|byte(Tombstone) {
+		return Dot{}, false
+	}
+	return DecodeDot(object[1:]), true
 }

@@ -20,6 +20,9 @@ type Pop struct {
 	Timeout time.Duration // 0: none
 	Sorted  bool          // the keys are sorted sets, not lists
 
+	// Read is set for XREAD and XREADGROUP. They remove nothing, and most methods of Pop are not for them.
+	Read *StreamRead
+
 	form popForm
 	args [][]byte
 }
@@ -105,7 +108,12 @@ func (t *Table) Length(sorted bool) *op.Op {
 }
 
 // Destination returns the list to which the call moves its item, if it does.
-func (p *Pop) Destination() (key []byte, moves bool) { return p.args[2], p.form == popMoves }
+func (p *Pop) Destination() (key []byte, moves bool) {
+	if p.form != popMoves {
+		return nil, false
+	}
+	return p.args[2], true
+}
 
 // CanShare reports whether one call can take for several clients.
 func (p *Pop) CanShare() bool { return p.form == popsOne && !p.Sorted }

@@ -135,6 +135,15 @@ func (c *Command) Keys(args [][]byte) (n, first, step int) {
 	return (last-c.FirstKey)/c.Step + 1, c.FirstKey, c.Step
 }
 
+// KeyIndex returns the position of the key of an Op. A Variant of a command without FirstKey has it before
+// the last argument, as in XREAD STREAMS key id.
+func (c *Command) KeyIndex(args [][]byte) int {
+	if c.FirstKey == 0 {
+		return len(args) - 2
+	}
+	return c.FirstKey
+}
+
 // Subcommand returns the subcommand with the given name, in any case, or nil.
 func (c *Command) Subcommand(name []byte) *Command {
 	for _, s := range c.Sub {
@@ -199,6 +208,9 @@ type KeySpec struct {
 	// Find replaces the positions if only the command's parser knows them. It returns the position of
 	// one key, or 0.
 	Find func(args [][]byte) int
+	// Streams says that the keys are the first half of the arguments after the word STREAMS, which is at
+	// First or later.
+	Streams bool
 }
 
 // Arg describes an argument for COMMAND DOCS and the documentation.

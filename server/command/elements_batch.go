@@ -53,7 +53,7 @@ func parseIntPair(pair []byte) (a, b int) {
 }
 
 // opPackBatch replies with a packed batch. Args[0] is a pair: the first index, and the greatest number
-// of elements.
+// of elements. The last argument names the item of a stream that precedes the batch.
 var opPackBatch = &op.Op{Name: "elements-batch", Run: packBatch}
 
 func packBatch(c *op.Call) {
@@ -64,7 +64,7 @@ func packBatch(c *op.Call) {
 	col := c.Collection(c.Type())
 	col.SetTime(0) // a field that expires between two batches must not shift the others
 	p := packedFor(c.Type(), col)
-	for e := range col.Range(from, min(n, batchElements), false) {
+	for e := range copied(c.Type(), col, from, min(n, batchElements), c.Args[len(c.Args)-1]) {
 		if p = p.add(e); len(p) >= batchBytes {
 			break
 		}

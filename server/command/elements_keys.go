@@ -148,6 +148,10 @@ func (p packed) replace(c *op.Call) int {
 
 // addTo adds the elements to a collection of their type, and returns its length.
 func (p packed) addTo(col *collection.Copy) int {
+	if p.kind() == op.Stream {
+		_ = loadItems(col, p.all()) // they come from a stream
+		return col.Len()
+	}
 	for e := range p.all() {
 		typeOf(p.kind()).put(col, e)
 	}
@@ -162,10 +166,19 @@ func packRange(c *op.Call, kind op.Type, from, n int) {
 		replyError(c, textResultTooLarge)
 		return
 	}
-	for e := range col.Range(from, n, false) {
+	for e := range copied(kind, col, from, n, nil) {
 		p = p.add(e)
 	}
 	c.Out = p
+}
+
+// copied yields n elements from an index on. Of a stream it yields all items that follow the
+// one with the name after.
+func copied(kind op.Type, col *collection.Copy, from, n int, after []byte) iter.Seq[collection.Element] {
+	if kind == op.Stream {
+		return streamItems(col, after)
+	}
+	return col.Range(from, n, false)
 }
 
 // elementOps returns the steps of the commands on several collections.

@@ -86,7 +86,7 @@ func runExport(c *op.Call, d rdb.Dialect) {
 	if len(c.Args) > 1 {
 		limit = exportPage
 	}
-	if c.Exists {
+	if c.Exists && !refusesCopy(c) {
 		c.Out = appendDumpedValue(rdb.AppendKey(c.Out, dumpType(c, d), c.Args[0], c.Deadline), c, d, limit)
 	}
 }

@@ -119,6 +119,9 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 	wg.Wait()
 	for i, key := range keys {
 		err := errs[i]
+		if refusal := copyRefusal(records[i]); refusal != nil {
+			return fmt.Errorf("key %.80q: %w", key, refusal)
+		}
 		if t, deadline := rdb.PeekKey(records[i]); err == nil && t != rdb.String && len(records[i]) > exportPage {
 			err = f.writeLarge(ctx, db, key, t, deadline)
 		} else {
@@ -157,6 +160,9 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 	n, pairs := in.length('*'), t.named && (t.valued || t.scored)
 	if pairs {
 		n /= 2
+	}
+	if n > 0 && dump == rdb.Stream {
+		return f.writeStream(&in, n, key, deadline)
 	}
 	if n > 0 {
 		f.part = rdb.AppendLength(rdb.AppendKey(f.part, t.dump, key, deadline), n)

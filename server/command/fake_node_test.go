@@ -173,7 +173,7 @@ func (c *fakeClient) do(args ...string) string {
 	ctx := &Ctx{Session: c.session, Env: c.env, Args: split}
 	switch {
 	case cmd.Op != nil:
-		r := request(cmd.Op, split[cmd.FirstKey], split)
+		r := request(cmd.Op, split[cmd.KeyIndex(ctx.Args)], split)
 		ctx.Err = c.node.Do(c.t.Context(), r)
 		ctx.Out = r.Out
 	case cmd.Scatter != nil:

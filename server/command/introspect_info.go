@@ -59,8 +59,13 @@ func appendKeySpec(out []byte, proto uint8, s KeySpec) []byte {
 		out = appendSearch(out, proto, "begin_search", "unknown", 0)
 		return appendSearch(out, proto, "find_keys", "unknown", 0)
 	}
-	out = appendSearch(out, proto, "begin_search", "index", 1)
-	out = appendNumber(out, "index", s.First)
+	share := 0 // of the remaining arguments, 1 in so many are keys
+	if s.Streams {
+		out = appendPair(appendSearch(out, proto, "begin_search", "keyword", 2), "keyword", "STREAMS")
+		out, share = appendNumber(out, "startfrom", s.First), 2
+	} else {
+		out = appendNumber(appendSearch(out, proto, "begin_search", "index", 1), "index", s.First)
+	}
 	if s.Counted {
 		out = appendSearch(out, proto, "find_keys", "keynum", 3)
 		out = appendNumber(out, "keynumidx", 0)
@@ -70,7 +75,7 @@ func appendKeySpec(out []byte, proto uint8, s KeySpec) []byte {
 	out = appendSearch(out, proto, "find_keys", "range", 3)
 	out = appendNumber(out, "lastkey", s.Last)
 	out = appendNumber(out, "keystep", s.Step)
-	return appendNumber(out, "limit", 0)
+	return appendNumber(out, "limit", share)
 }
 
 // appendSearch begins one half of a key spec. The caller appends its fields.

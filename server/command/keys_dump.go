@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"kvstore/cluster/collection"
@@ -59,6 +60,9 @@ var dumpErrors = map[error]string{
 func dumpFor(d rdb.Dialect) func(*op.Call) {
 	return ifExists(func(c *op.Call) {
 		const limit = op.DefaultMaxValue
+		if refusesCopy(c) {
+			return
+		}
 		if b := appendDumpedValue([]byte{byte(dumpType(c, d))}, c, d, limit); len(b) > limit {
 			replyError(c, "ERR the value is too large for DUMP")
 		} else {
@@ -76,6 +80,9 @@ func appendDumpedValue(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
 		return rdb.AppendString(b, c.Value)
 	}
 	col := c.Collection(c.Type())
+	if c.Type() == op.Stream {
+		return appendDumpedStream(b, col, limit)
+	}
 	b = rdb.AppendLength(b, col.Len())
 	for e := range col.Range(0, col.Len(), false) {
 		if b = typeOf(c.Type()).appendDumped(b, e); len(b) > limit {
@@ -175,6 +182,10 @@ func runRestore(c *op.Call) {
 func restoreCollection(c *op.Call, dump rdb.Type, elements []collection.Element) {
 	kind := findType(func(t valueType) bool { return t.dump == dump })
 	t, col := typeOf(kind), c.Replace(kind)
+	if kind == op.Stream {
+		_ = loadItems(col, slices.Values(elements)) // package rdb has checked them
+		return
+	}
 	if t.named {
 		for e := range collection.InStoredOrder(elements) {
 			t.put(col, e)

@@ -2,6 +2,7 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -83,7 +84,17 @@ func parseFetched(b []byte) (value []byte, deadline int64, exists bool) {
 	return b[8:], int64(binary.BigEndian.Uint64(b) &^ fetchedElements), true
 }
 
-func runFetch(c *op.Call) { c.Out = appendFetched(c.Out, c) }
+func runFetch(c *op.Call) {
+	if !refusesCopy(c) {
+		c.Out = appendFetched(c.Out, c)
+	}
+}
+
+// fetchSource returns the data of the key Args[1].
+func (m *mover) fetchSource(ctx context.Context, c *Ctx) ([]byte, error) {
+	fetched, err := c.Do(ctx, m.fetch, c.Session.DB, c.Args[1], []byte(m.fetch.Name))
+	return fetched, cmp.Or(err, copyRefusal(fetched))
+}
 
 func putElements(c *op.Call, elements []byte, deadline int64) {
 	packed(elements).replace(c)
@@ -194,7 +205,7 @@ func (m *mover) renameNX(ctx context.Context, c *Ctx) {
 // or already in the reply.
 func (m *mover) move(ctx context.Context, c *Ctx, nx bool) (moved, ok bool) {
 	from, to, db := c.Args[1], c.Args[2], c.Session.DB
-	fetched, err := c.Do(ctx, m.fetch, db, from, []byte(m.fetch.Name))
+	fetched, err := m.fetchSource(ctx, c)
 	if err != nil {
 		c.Err = err
 		return false, false
@@ -250,7 +261,7 @@ func (m *mover) changeDB(ctx context.Context, c *Ctx) {
 		c.Error(text)
 		return
 	}
-	fetched, err := c.Do(ctx, m.fetch, c.Session.DB, c.Args[1], []byte(m.fetch.Name))
+	fetched, err := m.fetchSource(ctx, c)
 	if c.Err = err; err != nil || len(fetched) == 0 {
 		c.Bool(false)
 	} else if moved, ok := m.transfer(ctx, c, "move", db, c.Args[1], fetched, true); ok {
@@ -268,7 +279,7 @@ func (m *mover) copy(ctx context.Context, c *Ctx) {
 		c.Error(resp.ErrTextSameObject)
 		return
 	}
-	fetched, err := c.Do(ctx, m.fetch, c.Session.DB, c.Args[1], []byte(m.fetch.Name))
+	fetched, err := m.fetchSource(ctx, c)
 	if err != nil {
 		c.Err = err
 		return

@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"kvstore/cluster/op"
 )
@@ -63,8 +62,9 @@ var opStoreBatch = &op.Op{Name: "move-store-batch", Write: true, Run: func(c *op
 // putBatches is mover.put for the collection Args[1], of which only deadline and digest were fetched.
 func putBatches(ctx context.Context, c *Ctx, event string, db uint8, key, fetched []byte, nx bool) (bool, error) {
 	digest, deadline, _ := parseFetched(fetched[:fetchedHead])
+	var last []byte // the name of the last element
 	for copied := 0; ; {
-		batch, err := c.Do(ctx, opFetchBatch, c.Session.DB, c.Args[1], appendIntPair(nil, copied, batchElements), digest)
+		batch, err := c.Do(ctx, opFetchBatch, c.Session.DB, c.Args[1], appendIntPair(nil, copied, batchElements), digest, last)
 		if err != nil || len(batch) == 0 {
 			return false, unfinishedCopy(err)
 		}
@@ -79,7 +79,9 @@ func putBatches(ctx context.Context, c *Ctx, event string, db uint8, key, fetche
 		case len(batch) == 1:
 			return true, nil
 		}
-		copied += len(slices.Collect(packed(batch).all()))
+		for e := range packed(batch).all() {
+			copied, last = copied+1, e.Name
+		}
 	}
 }
 

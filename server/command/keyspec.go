@@ -23,6 +23,9 @@ func (s *KeySpec) positions(args [][]byte) (first, last, step int) {
 	case s.Find != nil:
 		at := s.Find(args)
 		return max(at, 1), at, 1
+	case s.Streams:
+		first, n := streamKeys(args)
+		return first, first + n - 1, 1
 	case s.First >= len(args):
 		return 1, 0, 1
 	case s.Counted:

@@ -88,6 +88,9 @@ This page is generated from the command table of the server: ` + "`go test ./ser
 Replies and errors are those of Redis 7.2, except where a description says otherwise. *Write* marks commands that
 change keys. Commands on several keys work across slots on any node. [consistency.md](consistency.md#several-keys) says which of them are atomic.
 Commands on a whole database cover all nodes. With [redirects](clients.md#counting-and-listing-keys) they cover only one node.
+
+A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
+2,000 times in a row. [types.md](types.md#limits) has all limits.
 `
 
 func (t *Table) writeGroup(b *strings.Builder, g Group, title string) {

@@ -366,7 +366,7 @@ const newerRedis = "8.4.0"
 // collections and those that tools use.
 func comparedCommands(t *Table) (names []string) {
 	for _, c := range t.all {
-		if c.Since >= "7.2" {
+		if c.Since >= "7.2" || c.Group == GroupKvstore {
 			continue
 		}
 		container, _, _ := strings.Cut(c.fullName, "|")

@@ -35,7 +35,7 @@ func (s *Stats) CountLookup(found bool) {
 // errorCodes are the first words of the server's own errors. A script can return any word, and the
 // codes become labels of metrics and field names of INFO. So the last one counts all other words.
 var errorCodes = [...]string{
-	"ERR", "MOVED", "WRONGTYPE", "BUSYKEY", "CLUSTERDOWN", "CORRUPT", "CROSSSLOT", "DENIED", "EXECABORT", "INVALIDOBJ", "MISCONF", "NOAUTH", "NOPERM",
+	"ERR", "MOVED", "WRONGTYPE", "BUSYGROUP", "BUSYKEY", "CLUSTERDOWN", "CORRUPT", "CROSSSLOT", "DENIED", "EXECABORT", "INVALIDOBJ", "MISCONF", "NOAUTH", "NOGROUP", "NOPERM",
 	"NOPROTO", "NOQUORUM", "NOSCRIPT", "NOTBUSY", "OOM", "OVERLOADED", "TIMEOUT", "UNBLOCKED", "WRONGPASS", "OTHER",
 }
 

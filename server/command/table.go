@@ -113,7 +113,7 @@ func (t *Table) finalize(c *Command, container string) {
 
 // implementedBy returns a copy of the command that runs an operation.
 func (c Command) implementedBy(o *op.Op) *Command {
-	c.Op, c.Atomic, c.Variant, c.Protocol = o, nil, nil, o.Protocol
+	c.Op, c.Atomic, c.Blocks, c.Variant, c.Protocol = o, nil, nil, nil, o.Protocol
 	if !o.Write {
 		c.Flags = c.Flags&^grows | ReadOnly
 	}

@@ -237,7 +237,7 @@ func (t *Tx) addStep(op *op.Op, key []byte, args [][]byte) {
 // addSteps adds the operations of an Op or Scatter command, and returns their number.
 func (t *Tx) addSteps(cmd *Command, args [][]byte) int {
 	if cmd.Op != nil {
-		t.addStep(cmd.Op, args[cmd.FirstKey], args)
+		t.addStep(cmd.Op, args[cmd.KeyIndex(args)], args)
 		return 1
 	}
 	n, _, _ := cmd.Keys(args)

@@ -38,12 +38,14 @@ var valueTypes = [...]valueType{
 		encoding: compactOr("skiplist"), named: true, scored: true, put: putScored, sortable: true, readAll: "zrange 0 -1 withscores"},
 	op.List: {name: "list", title: "Lists", group: "list", category: CatList, events: op.EventList, dump: rdb.List,
 		encoding: listEncoding, valued: true, put: putLast, sortable: true, readAll: "lrange 0 -1"},
+	op.Stream: {name: "stream", title: "Streams", group: "stream", category: CatStream, events: op.EventStream, dump: rdb.Stream,
+		encoding: func(*op.Call) string { return "stream" }, named: true, valued: true, readAll: "xexport"},
 }
 
 // typeCommands returns the families of all types.
 func typeCommands() []*Command {
 	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands(),
-		bitCommands(), hyperLogLogCommands(), geoCommands())
+		bitCommands(), hyperLogLogCommands(), geoCommands(), streamCommands())
 }
 
 func putNamed(col *collection.Copy, e collection.Element)  { col.Put(e.Name, e.Value) }

@@ -6,20 +6,22 @@ import (
 	"errors"
 	"math"
 	"strconv"
+
+	"kvstore/cluster/stream"
 )
 
-// The errors of Decode. The last three name values that are well formed, but that kvstore cannot hold.
+// The errors of Decode. The last two name values that are well formed, but that kvstore cannot hold.
 var (
 	ErrChecksum = errors.New("wrong checksum")
 	ErrFormat   = errors.New("malformed value, or an unknown encoding")
 	ErrTooLarge = errors.New("the value is too large")
 
-	ErrStream = errors.New("streams")
 	ErrArray  = errors.New("arrays")
 	ErrModule = errors.New("values of modules")
 )
 
-// Element is a string, an item or a member, with the value of a field or the score of a member.
+// Element is a string, an item or a member, with the value of a field or the score of a member. Of a
+// stream it is an encoded stream.Item.
 type Element struct {
 	Text, Value []byte
 	Score       float64
@@ -29,8 +31,6 @@ type Element struct {
 // Unsupported returns why kvstore cannot hold a value, or nil. It is the only place that knows.
 func Unsupported(t Type) error {
 	switch {
-	case t == Stream:
-		return ErrStream
 	case t == Array:
 		return ErrArray
 	case t == Module:
@@ -161,9 +161,10 @@ type decoder struct {
 	sizeOnly bool            // estimate the elements of compact encodings, and do not read them
 }
 
-// emit passes on an element of a value of type t. Only a list may have an element twice.
+// emit passes on an element of a value of type t. Only a list may have an element twice. The order of
+// the entries of a stream is checked already.
 func (d *decoder) emit(t Type, e Element) {
-	if d.names != nil && t != String && t != List {
+	if d.names != nil && t != String && t != List && (t != Stream || stream.Kind(e.Text[0]) != stream.EntryItem) {
 		d.require(!d.names[string(e.Text)])
 		d.names[string(e.Text)] = true
 	}
@@ -212,6 +213,8 @@ func (d *decoder) value(encoding Type) {
 		d.listpack(encoding)
 	case packedSet, packedHash, packedSortedSet:
 		d.listpack(encoding)
+	case Stream, stream2, stream3, stream4, stream5:
+		d.stream(encoding)
 	default:
 		d.skip(encoding)
 	}

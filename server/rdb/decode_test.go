@@ -26,7 +26,6 @@ var malformed = map[string]error{
 	"\x04\x02\x01a\x01b\x01a\x01c":                             ErrFormat, // a field twice
 	"\x0b\x0c\x02\x00\x00\x00\x02\x00\x00\x00\x07\x00\x07\x00": ErrFormat, // an integer twice
 	"\x0f":                              ErrFormat, // a stream that is cut
-	"\x0f\x00\x00\x00\x00\x00":          ErrStream,
 	"\x07\x01\x02\x05\x00":              ErrModule,
 	"\x1c\x01\x00\x00\x03\x01q":         ErrArray,
 	"\x18abcdefg\xff\x01\x01\x01a\x01b": ErrFormat, // a negative deadline

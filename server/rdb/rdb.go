@@ -23,16 +23,16 @@ type Type uint16
 // The plain encodings. A collection is a length and its elements.
 const (
 	String    Type = 0
-	List      Type = 1 // of strings
-	Set       Type = 2 // of strings
-	Hash      Type = 4 // of pairs of strings
-	SortedSet Type = 5 // of strings with scores
+	List      Type = 1  // of strings
+	Set       Type = 2  // of strings
+	Hash      Type = 4  // of pairs of strings
+	SortedSet Type = 5  // of strings with scores
+	Stream    Type = 15 // see stream.go
 )
 
 // The types whose elements the package does not decode.
 const (
 	Module Type = 7
-	Stream Type = 15
 	Array  Type = 28
 )
 

@@ -3,8 +3,6 @@ package rdb
 // skip reads past a value whose elements the package does not decode.
 func (d *decoder) skip(encoding Type) {
 	switch t, _ := encoding.plain(); t {
-	case Stream:
-		d.skipStream(encoding)
 	case Array:
 		d.skipArray()
 	case Module:
@@ -17,64 +15,6 @@ func (d *decoder) skip(encoding Type) {
 func (d *decoder) skipLengths(n int) {
 	for range n {
 		d.length()
-	}
-}
-
-// The sizes of an entry's ID and of a time in a stream.
-const idSize, timeSize = 16, 8
-
-func (d *decoder) skipIDs() {
-	for range d.count {
-		d.take(idSize)
-	}
-}
-
-func (d *decoder) skipStream(encoding Type) {
-	for range d.count { // the first ID and the listpack of each node
-		d.text()
-		d.text()
-	}
-	d.skipLengths(3) // the length and the last ID
-	if encoding >= stream2 {
-		d.skipLengths(5) // the first ID, the last deleted ID, and the number of additions
-	}
-	for range d.count {
-		d.skipGroup(encoding)
-	}
-	if encoding < stream4 {
-		return
-	}
-	d.skipLengths(2) // the limits for idempotent producers
-	for range d.count {
-		d.text()
-		for range d.count {
-			d.text()
-			d.skipLengths(2)
-		}
-	}
-	d.skipLengths(2) // their statistics
-}
-
-func (d *decoder) skipGroup(encoding Type) {
-	d.text()
-	d.skipLengths(2) // the last ID
-	if encoding >= stream2 {
-		d.length() // the entries read
-	}
-	for range d.count { // pending entries
-		d.take(idSize + timeSize)
-		d.length()
-	}
-	for range d.count { // consumers
-		d.text()
-		d.take(timeSize)
-		if encoding >= stream3 {
-			d.take(timeSize)
-		}
-		d.skipIDs()
-	}
-	if encoding >= stream5 {
-		d.skipIDs() // released by XNACK
 	}
 }
 

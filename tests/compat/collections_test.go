@@ -117,6 +117,9 @@ func collectionCommand(g *commands.Generator, kind string, size int) []string {
 // canonical sorts a reply whose order is undefined. It also drops the sign of a zero score, which
 // Redis keeps only in large sorted sets.
 func canonical(args []string, r lab.Reply) lab.Reply {
+	if args[0] == "XINFO" || args[0] == "XPENDING" {
+		return canonicalOfStream(r)
+	}
 	if r.Text == "-0" {
 		r.Text = "0"
 	}

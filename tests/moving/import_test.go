@@ -21,17 +21,19 @@ func TestImportAndExport(t *testing.T) {
 		source, node := startRedis(t, program, ""), process.Single(t, tolerant...)
 		target := dial(t, node.Client)
 		fill(source.conn)
-		for _, command := range []string{"RPUSH", "SADD", "HSET", "ZADD"} {
+		for _, command := range []string{"RPUSH", "SADD", "HSET", "ZADD", "XADD"} {
 			grow(source.conn, command, command, 21_000, 60) // more than a batch, and than a page of the export
 		}
 		source.do("PEXPIREAT", "HSET", far)
+		source.do("PEXPIREAT", "XADD", far)
+		writeStreams(source.conn)
 		if source.has("function") {
 			source.do("FUNCTION", "LOAD", library)
 		}
 		file := source.save()
-		kvstore(t, "", "import", file, "--check").expect(t, 0, "91 keys")
+		kvstore(t, "", "import", file, "--check").expect(t, 0, "94 keys")
 		kvstore(t, "", "import", file, "--to", source.address).expect(t, 1, "not kvstore")
-		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 0, "equal: 91 keys", "100%")
+		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 0, "equal: 94 keys", "100%")
 		expectEqual(t, target, source.conn)
 		target.do("RPUSH", "RPUSH", "more")
 		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, "--replace")
@@ -56,18 +58,10 @@ func expectLibrary(t *testing.T, c conn, source *redis) {
 
 // addRefused adds what kvstore cannot take, and returns what the list must say.
 func addRefused(source *redis) (want []string) {
-	source.do("XADD", "events", "*", "a", "b")
-	source.do("XGROUP", "CREATE", "events", "g", 0)
-	source.do("XADD", "events", "*", "c", "d")
-	id := source.do("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">").Item(0).Item(1).Item(0).Item(0).Text
-	if source.has("xnack") {
-		source.do("XNACK", "events", "g", "FAIL", "IDS", 1, string(id))
-		source.do("XADD", "events", "IDMP", "producer", "once", "*", "e", "f")
-	}
 	source.do("SELECT", 17)
 	source.do("SET", "high", 1)
 	source.do("SELECT", 0)
-	want = []string{`streams (1): "events"`, `databases above 15 (1): "high" in database 17`}
+	want = []string{`databases above 15 (1): "high" in database 17`}
 	if source.has("arset") {
 		source.do("ARSET", "array", 0, "a text that is not short", 7, 1.5, "ab")
 		source.do("ARINSERT", "array", "q")
@@ -77,7 +71,7 @@ func addRefused(source *redis) (want []string) {
 }
 
 func removeRefused(source *redis) {
-	source.do("DEL", "events", "array")
+	source.do("DEL", "array")
 	source.do("SELECT", 17)
 	source.do("FLUSHDB")
 	source.do("SELECT", 0)
@@ -89,6 +83,16 @@ func TestImportRefusals(t *testing.T) {
 		target, longKey := dial(t, node.Client), strings.Repeat("k", 70_000)
 		source.do("MSET", "plain", "v", longKey, "v", "wide", strings.Repeat("v", 110_000))
 		source.do("HSET", "small", "a", 1)
+		source.do("XADD", "events", 1, "a", "b")
+		source.do("XGROUP", "CREATE", "events", "g", 0)
+		source.do("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">")
+		if source.has("xnack") { // the file has more about a stream, which kvstore reads past
+			source.do("XADD", "events", "IDMP", "producer", "once", "*", "e", "f")
+			source.do("XGROUP", "CREATE", "released", "g", 0, "MKSTREAM")
+			source.do("XADD", "released", 1, "a", "b")
+			source.do("XREADGROUP", "GROUP", "g", "c", "STREAMS", "released", ">")
+			source.do("XNACK", "released", "g", "FAIL", "IDS", 1, "1-0")
+		}
 		want, file := addRefused(source), source.save()
 		kvstore(t, "", "import", file, "--to", node.Client).expect(t, 1, append(want, "--skip", "longer than 64 KiB (1)", `server.max_value (1): "wide"`)...)
 
@@ -114,11 +118,11 @@ func TestImportRefusals(t *testing.T) {
 		if n := target.do("DBSIZE").Int; n != 0 {
 			t.Fatalf("%d keys were written", n)
 		}
-		if _, err := target.Do("RESTORE", "k", "0", string(source.do("DUMP", "events").Text)); fmt.Sprint(err) != "ERR kvstore cannot hold streams" {
-			t.Errorf("RESTORE of a stream: %v", err)
-		}
 		kvstore(t, "", "import", file, "--to", node.Client, "--skip").expect(t, 0, want...)
 		removeRefused(source)
+		if source.has("xnack") {
+			source.do("XCLAIM", "released", "g", "unassigned", 0, "1-0")
+		}
 		source.do("DEL", longKey, "wide")
 		expectEqual(t, target, source.conn)
 	})
@@ -162,6 +166,7 @@ func write(source *redis) {
 		source.do("HGETDEL", "cart", "FIELDS", 1, "b")
 	}
 	writeExpiringFields(source.conn)
+	writeStreams(source.conn)
 	if source.has("msetex") {
 		source.do("MSETEX", 2, "m1", 1, "m2", 2, "PXAT", far)
 	}
@@ -186,7 +191,7 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 			}
 			source.do("CONFIG", "SET", "appendonly", "no")
 			writeFile(t, last, string(readFile(t, last))+process.Encode("MULTI")+process.Encode("SET", "half", "1")+"*1\r\n$4\r\nEX")
-			kvstore(t, "", "import", path, "--to", node.Client).expect(t, 1, want[:2]...)
+			kvstore(t, "", "import", path, "--to", node.Client).expect(t, 1, want[0])
 			kvstore(t, "", "import", path, "--to", node.Client, "--skip").expect(t, 0, "dropped an unfinished")
 			removeRefused(source)
 			expectEqual(t, target, source.conn)

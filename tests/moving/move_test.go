@@ -19,7 +19,13 @@ import (
 	"kvstore/tests/process"
 )
 
-// work runs counters, queues, scripts and sliding sessions until the result is called. Keys have the
+// consume adds an entry to a trimmed stream, and has its group read one. Most entries are acknowledged.
+const consume = `redis.pcall("xgroup", "create", KEYS[1], "g", 0, "mkstream")
+	redis.call("xadd", KEYS[1], "maxlen", "~", 5, "*", "f", "v")
+	local id = redis.call("xreadgroup", "group", "g", "c", "count", 1, "streams", KEYS[1], ">")[1][2][1][1]
+	if ARGV[1] % 9 > 0 then redis.call("xack", KEYS[1], "g", id) end`
+
+// work runs counters, queues, streams, scripts and sliding sessions until the result is called. Keys have the
 // tag, and each session lives for a second after its last use.
 func work(t *testing.T, address, tag string) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
@@ -32,11 +38,12 @@ func work(t *testing.T, address, tag string) (stop func()) {
 		defer c.Close()
 		for i := 0; ctx.Err() == nil; i++ {
 			key := func(name string) string { return fmt.Sprint("{", tag, "}", name, rand.IntN(8)) }
-			session, jobs := key("session"), key("jobs")
+			session, jobs, log := key("session"), key("jobs"), key("log")
 			for _, command := range [][]string{
 				{"INCR", key("count")}, {"RPUSH", jobs, fmt.Sprint(i), "x"}, {"LMOVE", jobs, key("running"), "LEFT", "RIGHT"}, {"LPOP", key("running")},
 				{"EVAL", "redis.call('zincrby', KEYS[1], 0.1, ARGV[1]) redis.call('sadd', KEYS[2], ARGV[1]) redis.call('spop', KEYS[2], ARGV[1] % 2)", "2", key("board"), key("seen"), fmt.Sprint(i % 50)},
 				{"HINCRBY", session, fmt.Sprint(i % 97), "1"}, {"PEXPIRE", session, "1000"},
+				{"EVAL", consume, "1", log, fmt.Sprint(i)},
 			} {
 				if _, err := c.Do(command...); err != nil {
 					return
@@ -161,11 +168,12 @@ func TestMoveChecksAndScans(t *testing.T) {
 	move := func(more ...string) *child {
 		return kvstore(t, dir, append([]string{"move", "--from", "rediss://mover:p%40ss@" + secure, "--from-ca", cert, "--to", "redis://:ours@" + node.Client}, more...)...)
 	}
-	ignore := "--ignore=xadd,xgroup,xreadgroup"
+	source.do("SCRIPT", "DEBUG", "NO")
+	ignore := "--ignore=script"
 	kvstore(t, dir, "move", "finish").expect(t, 1, "no move runs")
 	kvstore(t, dir, "move", "--from", source.address, "--to", node.Client).expect(t, 1, "NOAUTH", "password")
-	move("--check").expect(t, 1, "XADD: 2 calls", "XGROUP|CREATE: 1 call", "--ignore")
-	move().expect(t, 1, "XADD")
+	move("--check").expect(t, 1, "SCRIPT|DEBUG: 1 call", "--ignore")
+	move().expect(t, 1, "SCRIPT|DEBUG")
 	move("--check", ignore).expect(t, 0)
 	move(ignore).expect(t, 1, "refuses PSYNC", "--scan")
 	source.do("ACL", "SETUSER", "mover", "+psync")
@@ -178,9 +186,11 @@ func TestMoveChecksAndScans(t *testing.T) {
 	removeRefused(source)
 	running := move(ignore)
 	running.await(t, "following", 1)
-	source.do("XADD", "late", "*", "a", "b")
-	kvstore(t, dir, "move", "finish").expect(t, 1, "not safe to switch", `streams (1): "late"`)
+	source.do("SELECT", 17)
+	source.do("SET", "late", 1)
+	kvstore(t, dir, "move", "finish").expect(t, 1, "not safe to switch", `databases above 15 (1): "late"`)
 	source.do("DEL", "late") // so the pause has ended
+	source.do("SELECT", 0)
 	running.kill()
 
 	source.do("ACL", "SETUSER", "mover", "-psync")

@@ -257,7 +257,8 @@ func fill(c conn) {
 func grow(c conn, command, key string, n, size int) {
 	const script = `local pad = string.rep("x", ARGV[3])
 		for i = 1, ARGV[2] do
-			if ARGV[1] == "ZADD" or ARGV[1] == "HSET" then redis.call(ARGV[1], KEYS[1], i, i .. pad) else redis.call(ARGV[1], KEYS[1], i .. pad) end
+			if ARGV[1] == "XADD" then redis.call("XADD", KEYS[1], i, "f", i .. pad)
+			elseif ARGV[1] == "ZADD" or ARGV[1] == "HSET" then redis.call(ARGV[1], KEYS[1], i, i .. pad) else redis.call(ARGV[1], KEYS[1], i .. pad) end
 		end`
 	c.do("EVAL", script, 1, key, command, n, size)
 }
@@ -290,6 +291,9 @@ func content(step int64, all ...conn) map[string]string {
 func elements(c conn, kind, name string) (list []string) {
 	read := map[string][]any{"string": {"MGET", name}, "list": {"LRANGE", name, 0, -1}, "set": {"SMEMBERS", name}, "hash": {"HGETALL", name},
 		"zset": {"ZRANGE", name, 0, -1, "WITHSCORES"}}[kind]
+	if kind == "stream" {
+		return streamContent(c, name)
+	}
 	if read == nil {
 		return nil
 	}

@@ -1,0 +1,106 @@
+package stream
+
+import (
+	"math"
+	"slices"
+)
+
+// remove removes entries that a cursor has yielded from the writers, in ascending order.
+func (s Stream) remove(writers []writer, entries []Entry) {
+	for _, e := range entries {
+		i := slices.IndexFunc(writers, func(w writer) bool { return w.name == e.writer })
+		w := &writers[i]
+		hasEarlier := slices.ContainsFunc(writers[:i], func(o writer) bool { return o.node == w.node && o.from < o.to })
+		if e.index == w.from && !hasEarlier {
+			s.c.Trim(e.key, e.dot)
+			w.from++
+		} else {
+			s.c.Delete(e.key)
+		}
+	}
+}
+
+// Delete removes the entries with some IDs, and returns how many of the IDs it has found.
+func (s Stream) Delete(ids []ID) (found int) {
+	var highest ID
+	for _, id := range ids {
+		if entries := slices.Collect(s.Range(id, id, math.MaxInt, false).All()); len(entries) > 0 {
+			s.remove(s.writers(), entries)
+			found, highest = found+1, later(highest, id)
+		}
+	}
+	if found > 0 {
+		own := s.ownTip(s.appendTips(nil))
+		own.join(Tip{Deleted: highest})
+		s.writeTip(own)
+	}
+	return found
+}
+
+// Trimming says which of the first entries of a stream go.
+type Trimming struct {
+	ByID    bool
+	MinID   ID   // with ByID, the lowest ID that stays
+	MaxLen  int  // without ByID, the number of entries that stay
+	Roughly bool // remove only whole blocks of entries
+	Limit   int  // the most entries to remove; 0 for no limit
+}
+
+// A block of Redis has up to these sizes.
+const blockEntries, blockBytes = 100, 4096
+
+// Trim removes entries, and returns their number.
+func (s Stream) Trim(t Trimming) (removed int) {
+	length := s.Len()
+	n := length - t.MaxLen
+	if t.ByID {
+		n = s.trimmable(s.writers(), t, length).Len()
+	}
+	if t.Limit > 0 {
+		n = min(n, t.Limit)
+	}
+	if t.Roughly && n > 0 && n < length {
+		size := len(s.entryAt(s.c.Len() - 1).Fields)
+		end := max(s.Tip().Added-int64(length), 0) + int64(n) // blocks count from the first entry ever
+		n -= int(end % int64(min(max(blockBytes/max(size, 1), 1), blockEntries)))
+	}
+	const batch = 512 // entries in memory
+	for ; removed < n; removed += min(n-removed, batch) {
+		writers := s.writers()
+		s.remove(writers, slices.Collect(s.trimmable(writers, t, min(n-removed, batch)).All()))
+	}
+	return removed
+}
+
+// trimmable returns a cursor for the entries that may go.
+func (s Stream) trimmable(writers []writer, t Trimming, limit int) *Cursor {
+	var runs []run
+	upTo, some := t.MinID.Previous()
+	for _, w := range writers {
+		if !t.ByID {
+			runs = append(runs, w.run)
+		} else if some && w.first.Less(t.MinID) {
+			runs = append(runs, s.between(w, ID{}, upTo))
+		}
+	}
+	if t.ByID && len(runs) > 0 {
+		for _, g := range s.Groups() {
+			for _, late := range g.unread(writers, g.Delivered) {
+				runs = without(runs, late)
+			}
+		}
+	}
+	return s.cursor(runs, limit, false)
+}
+
+// without returns the parts of runs that lie outside of another run.
+func without(runs []run, spared run) (rest []run) {
+	for _, r := range runs {
+		for _, part := range [...]run{{r.from, min(r.to, spared.from)}, {max(r.from, spared.to), r.to}} {
+			if part.from < part.to {
+				rest = append(rest, part)
+			}
+		}
+	}
+	return rest
+}

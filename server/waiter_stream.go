@@ -1,0 +1,81 @@
+package server
+
+import (
+	"kvstore/cluster/coordinator"
+	"kvstore/server/command"
+)
+
+// A waiter for XREAD or XREADGROUP removes nothing, so it needs no deliveries and no order across nodes. An
+// entry whose reply is lost is pending, as in Redis.
+//
+// Its first pass replaces each $ by an ID, and makes an attempt: the command without BLOCK. A later pass asks
+// one stream after another whether it has news, and makes an attempt if one has.
+
+// lookAtStreams is look for streams.
+func (w *waiter) lookAtStreams() bool {
+	waits := w.place != nil
+	for ; w.key < len(w.Keys) && w.session.waiting.Load() <= waitGoesOn; w.key++ {
+		if waits && w.Read.Group == nil && len(w.Keys) == 1 { // the attempt costs no more than the question
+			return w.attempt()
+		}
+		if waits || w.Read.IsRelative(w.key) {
+			op, args := w.Read.Question(w.key)
+			return w.submit(waiterLooking, op, w.Keys[w.key], args)
+		}
+	}
+	if !waits {
+		return w.attempt()
+	}
+	w.endPass()
+	return false
+}
+
+// attempt runs the command without waiting.
+func (w *waiter) attempt() bool {
+	s, args := w.session, w.Read.Attempt()
+	if w.place != nil && w.cmd.Writes() && s.server.paused.state.Load() != 0 {
+		w.endPass()
+		return false
+	}
+	if !w.isPermitted() {
+		return false
+	}
+	if len(w.Keys) == 1 {
+		return w.submit(waiterTaking, w.cmd.Variant.Op, w.Keys[0], args)
+	}
+	if _, configured := s.server.transactor.Replication(); !w.cmd.Writes() {
+		w.request.Levels.W = w.request.Levels.Or(configured).R // so many replicas must hold what it has read
+	}
+	return w.submit(waiterTaking, coordinator.Transaction, w.Keys[0], append([][]byte{command.AppendHeader(nil, &s.Session)}, args...))
+}
+
+// streamAnswered takes the outcome of a question or an attempt. Once a client waits, it goes on after an
+// error that has changed nothing. A client of XREAD also outlasts a key of another type.
+func (w *waiter) streamAnswered() bool {
+	r, waits := &w.request, w.place != nil
+	reply := r.Out
+	if r.Err != nil {
+		reply = command.AppendError(nil, r.Err)
+	} else if r.Op == coordinator.Transaction {
+		reply = command.SplitOutput(reply).Reply
+	}
+	switch failed := reply[0] == '-'; {
+	case w.state == waiterLooking && waits:
+		if !failed && w.Read.HasNews(reply) {
+			return w.attempt()
+		}
+	case w.state == waiterLooking && !failed:
+		if isQuiet := w.Read.Resolve(w.key, reply); isQuiet && len(w.Keys) == 1 {
+			w.endPass()
+			return false
+		}
+	case command.IsNull(reply) && w.Read.Blocks, failed && waits && (!w.cmd.Writes() || isPassing(r.Err)):
+		w.endPass()
+		return false
+	default:
+		w.finish(reply)
+		return false
+	}
+	w.key++
+	return w.lookAtStreams()
+}
