@@ -63,6 +63,11 @@ func (g *releaseGate) Allows(protocol uint16) error {
 	return nil
 }
 
+// AllKnow implements coordinator.Gate.
+func (g *releaseGate) AllKnow(protocol uint16) bool {
+	return g.Adopted(protocol) || !slices.ContainsFunc(g.members(), func(m ring.Member) bool { return g.speaks(m.ID) < protocol })
+}
+
 // Adopted implements replica.Format.
 func (g *releaseGate) Adopted(protocol uint16) bool { return uint32(protocol) <= g.adopted.Load() }
 

@@ -65,3 +65,16 @@ func TestGate(t *testing.T) {
 		t.Error("collections have another format than released directories")
 	}
 }
+
+// A member that is down may be old. APPEND must not lock it out by a record that it cannot store.
+func TestAllKnowCountsUnmetMembers(t *testing.T) {
+	for speaks, want := range map[uint16]bool{0: false, 8: false, 9: true} {
+		g := &releaseGate{members: func() []ring.Member { return []ring.Member{{ID: 2}} }, speaks: func(ring.NodeID) uint16 { return speaks }}
+		if got := g.AllKnow(9); got != want {
+			t.Errorf("with a member that speaks %d: %v", speaks, got)
+		}
+		if g.adopted.Store(9); !g.AllKnow(9) {
+			t.Errorf("after the adoption, with a member that speaks %d: false", speaks)
+		}
+	}
+}

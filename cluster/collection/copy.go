@@ -72,6 +72,7 @@ type Copy struct {
 
 	one, other, merged       version.Object // memory for elements
 	key, scoreKey, enc, head []byte
+	chunkValue               []byte
 	arena                    []byte // results that must outlive the next change
 }
 

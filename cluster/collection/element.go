@@ -122,6 +122,8 @@ func (c *Copy) element(key, object []byte) (e Element) {
 	switch version.Type(key[0]) {
 	case version.TypeSortedSet:
 		return Element{Name: nameOf(key), Score: c.scoreOf(object)}
+	case version.TypeChunks:
+		return Element{Name: key[1:], Value: c.chunk(object)}
 	case version.TypeHash, version.TypeSet:
 		e.Name = nameOf(key)
 	}

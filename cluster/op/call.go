@@ -16,7 +16,8 @@ type Call struct {
 	Now       int64 // Unix time in milliseconds
 	MaxValue  int   // the longest value in bytes that a write may build
 
-	// The key as a plain GET sees it. Value aliases other buffers, and must be copied to be kept.
+	// The key as a plain GET sees it. Value aliases other buffers, and must be copied to be kept. It is
+	// nil for a chunked string; see Text.
 	Exists   bool
 	Counter  bool
 	Value    []byte
@@ -49,7 +50,7 @@ type Call struct {
 // Type returns the type of the value that the key holds.
 func (c *Call) Type() Type {
 	if c.Exists {
-		return max(String, c.shown)
+		return max(String, c.shown.Seen())
 	}
 	return None
 }

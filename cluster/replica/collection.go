@@ -83,6 +83,14 @@ func (p *pageReader) AppendPage(dst []byte, tree, number uint64) (page []byte, e
 	return page, err
 }
 
+// Pay implements collection.Payer.
+func (p *pageReader) Pay(bytes int) error {
+	if p.from == nil && !p.block && p.read+bytes > promptBytes {
+		return new(Wait)
+	}
+	return nil
+}
+
 // workspace is the memory of a Scratch for collections.
 type workspace struct {
 	copy  collection.Copy

@@ -22,8 +22,17 @@ const (
 	TypeSortedSet
 	TypeList
 	TypeStream
+	TypeChunks // a string in parts, which clients see as TypeString
 	types
 )
+
+// Seen returns the type that clients see for a stored one.
+func (t Type) Seen() Type {
+	if t == TypeChunks {
+		return TypeString
+	}
+	return t
+}
 
 // IsCollection reports whether a value of the type consists of elements.
 func (t Type) IsCollection() bool { return t >= TypeHash && t < types }

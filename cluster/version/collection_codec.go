@@ -74,10 +74,10 @@ func PeekRemoved(b []byte) uint32 {
 	return 0
 }
 
-// PeekType returns the type of an encoded object for which PeekNewest reports no tombstone.
+// PeekType returns the type that clients see of an encoded object for which PeekNewest reports no tombstone.
 func PeekType(b []byte) Type {
 	if HasCollection(b) && len(b) > headStart {
-		return Type(b[headStart])
+		return Type(b[headStart]).Seen()
 	}
 	return TypeString
 }

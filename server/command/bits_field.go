@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
@@ -112,43 +113,39 @@ func bitFields(mayWrite bool) func(elementCall) {
 	return func(c elementCall) {
 		steps, written := parseFieldSteps(c)
 		c.require(mayWrite || written == 0, "ERR BITFIELD_RO only supports the GET subcommand")
-		value, _ := c.text()
-		b, changed := bitmap(value), false
-		if written > 0 {
-			b = c.editBits(written)
-		}
-		if c.failed() {
+		b, ok := c.bits(written)
+		if !ok {
 			return
 		}
 		c.array(len(steps))
 		for _, s := range steps {
-			changed = s.run(c, b) || changed
+			s.run(c, &b)
 		}
-		if written > 0 {
-			c.putBits(b, changed)
+		if written > 8*int64(b.size) { // a write that fails extends the string too
+			b.set(written-1, 1, 0, collection.Bytes)
 		}
+		b.notify()
 	}
 }
 
 // run runs the step, and appends its reply.
-func (s *fieldStep) run(c elementCall, b bitmap) (changed bool) {
-	old := s.wrap(int64(b.read(s.at, s.width)))
+func (s *fieldStep) run(c elementCall, b *bitText) {
+	old := s.wrap(int64(b.get(s.at, s.width)))
 	if s.action == getField {
 		replyInt(c.Call, old)
-		return false
+		return
 	}
 	n, ok := s.result(old)
 	switch {
 	case !ok:
 		c.null()
-		return false
+		return
 	case s.action == setField:
 		replyInt(c.Call, old)
 	default:
 		replyInt(c.Call, n)
 	}
-	b.write(s.at, s.width, uint64(n))
-	return n != old
+	b.set(s.at, s.width, uint64(n), collection.Bytes)
 }
 
 // bitFieldKeyUse lets a user who may only read a key call BITFIELD with GET.

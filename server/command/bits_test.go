@@ -6,11 +6,8 @@ import (
 )
 
 func TestBitsAtTheirLimits(t *testing.T) {
-	const tooLong, outOfRange = " => -" + textBitmapTooLong, " => -" + textBitOffset
+	const outOfRange = " => -" + textBitOffset
 	newFakeClient(t).script(`
-		SETBIT k 4294967295 1` + tooLong + `
-		SETBIT k 134217728 0` + tooLong + `
-		BITFIELD k SET u8 0 1 INCRBY u2 134217727 1` + tooLong + `
 		SETBIT k 4294967296 1` + outOfRange + `
 		GETBIT k 4294967296` + outOfRange + `
 		BITFIELD k GET i64 #288230376151711744` + outOfRange + `
@@ -18,13 +15,21 @@ func TestBitsAtTheirLimits(t *testing.T) {
 		GETBIT k 4294967295             => :0
 		BITFIELD k GET i64 4294967295   => *1 :0
 		+ 0
-		SETBIT k 134217727 1            => :0
-		BITPOS k 1                      => :134217727
-		APPEND k a                      => :16777217
-		SETBIT k 134217735 0            => :1
-		SETBIT k 134217736 0` + tooLong + `
-		BITCOUNT k                      => :3
-		BITCOUNT k -9223372036854775808 9223372036854775807 => :3`)
+		SETBIT k 4294967295 1           => :0
+		STRLEN k                        => :536870912
+		BITPOS k 1                      => :4294967295
+		BITPOS k 0 -1 -1 BIT            => :-1
+		APPEND k a                      => -ERR string exceeds maximum allowed size (proto-max-bulk-len)
+		BITFIELD k SET u2 4294967295 1` + outOfRange + `
+		BITFIELD k SET u16 8184 65535   => *1 :0
+		BITPOS k 0 1023                 => :8200
+		BITCOUNT k -9223372036854775808 9223372036854775807 => :17
+		RENAME k big                    => +OK
+		BITOP OR k big none             => :536870912
+		GETRANGE k -1 -1                => $1 ` + "\x01" + `
+		INCR k                          => -ERR value is not an integer or out of range
+		BITOP NOT k big                 => -` + textBitOpTooLarge + `
+		BITCOUNT k                      => :17`)
 }
 
 func TestBitsWriteOnlyChanges(t *testing.T) {

@@ -80,7 +80,7 @@ func (c elementCall) text() (value []byte, ok bool) {
 	if c.failed() || refusesType(c.Call) {
 		return nil, false
 	}
-	return c.Value, true
+	return c.Text(), true
 }
 
 // notify names the keyspace event of the call, if it has edited the collection.

@@ -114,6 +114,7 @@ func (c elementCall) parseFieldExpiry() (when expireConditions, names [][]byte) 
 			c.require(when == 0 || when == 1<<i, "ERR Multiple condition flags specified")
 			when = 1 << i
 		} else if !equalFold(word, "fields") {
+			c.require(names == nil, textFieldsCount)
 			c.unknownArgument(word)
 		} else if c.require(names == nil, textFieldsTwice) && c.require(len(args) > 1, textFieldsCut) {
 			names, args = c.cutFields(args, 1, "ERR Parameter `numFields` should be greater than 0", textFieldsCount)

@@ -77,7 +77,7 @@ func appendDumpedValue(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
 		return appendDumpedFields(b, c, d, limit)
 	}
 	if !c.Type().IsCollection() {
-		return rdb.AppendString(b, c.Value)
+		return rdb.AppendString(b, c.Text())
 	}
 	col := c.Collection(c.Type())
 	if c.Type() == op.Stream {

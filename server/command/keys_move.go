@@ -59,13 +59,13 @@ func appendFetched(dst []byte, c *op.Call) []byte {
 	if !c.Exists {
 		return dst
 	}
-	if t := c.Type(); t.IsCollection() {
+	if t := copiedType(c); t.IsCollection() {
 		head := binary.BigEndian.AppendUint64(nil, uint64(c.Deadline)|fetchedElements)
 		packRange(c, t, 0, c.Collection(t).Len())
 		return pieces.Append(binary.BigEndian.AppendUint64(head, c.Object.Digest()), c.Out)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Deadline))
-	return pieces.Append(dst, c.Value)
+	return pieces.Append(dst, c.Text())
 }
 
 const (
@@ -127,9 +127,11 @@ func storeWith(put func(c *op.Call, value []byte, deadline int64)) func(*op.Call
 
 func runDrop(c *op.Call) {
 	value, deadline, exists := parseFetched(c.Args[1])
-	same := exists && c.Type() == op.String && c.Deadline == deadline && bytes.Equal(c.Value, value)
+	same := exists && c.Type() == op.String && c.Deadline == deadline
 	if hasElements(c.Args[1]) {
 		same = c.Object.Digest() == binary.BigEndian.Uint64(value)
+	} else {
+		same = same && bytes.Equal(c.Text(), value)
 	}
 	if same {
 		c.Remove()

@@ -73,7 +73,7 @@ func runObjectEncoding(c *op.Call) {
 func stringEncoding(c *op.Call) string {
 	if _, isNumber := resp.ParseInt64(c.Value); isNumber {
 		return "int"
-	} else if len(c.Value) <= maxEmbstr {
+	} else if c.Chunked() == nil && len(c.Value) <= maxEmbstr {
 		return "embstr"
 	}
 	return "raw"

@@ -238,8 +238,11 @@ func (c *keysCall) lookUp(pattern []byte, items []collection.Element) [][]byte {
 
 // opLookUp replies with a plus and a string, or the field of a hash that Args names; else with nothing.
 var opLookUp = &op.Op{Name: "sort-lookup", Run: func(c *op.Call) {
-	value, ok := c.Value, c.Type() == op.String && len(c.Args) == 0
-	if c.Type() == op.Hash && len(c.Args) > 0 {
+	var value []byte
+	ok := c.Type() == op.String && len(c.Args) == 0
+	if ok {
+		value = c.Text()
+	} else if c.Type() == op.Hash && len(c.Args) > 0 {
 		value, ok = c.Collection(op.Hash).Get(c.Args[0])
 	}
 	if ok {

@@ -135,14 +135,14 @@ func editCommands() []*Command {
 	return []*Command{
 		oneKey(KeyRW|KeyInsert, &Command{
 			Name: "append", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "2.0.0",
-			Complexity: "O(N) where N is the length of the resulting value",
+			Complexity: "O(N) where N is the number of bytes written",
 			Summary:    "Appends a string to a value. Creates the key if it does not exist.",
 			Args:       []Arg{keyArg("key"), stringArg("value")},
 			Op:         &op.Op{Name: "append", Type: op.String, Write: true, Run: runAppend},
 		}),
 		oneKey(KeyRW|KeyUpdate, &Command{
 			Name: "setrange", Arity: 4, Flags: Write | DenyOOM, Since: "2.2.0",
-			Complexity: "O(N) where N is the length of the resulting value",
+			Complexity: "O(N) where N is the number of bytes written",
 			Summary:    "Overwrites a part of a value, starting at an offset. Fills a gap with zero bytes.",
 			Args:       []Arg{keyArg("key"), integerArg("offset"), stringArg("value")},
 			Op:         &op.Op{Name: "setrange", Write: true, Run: runSetRange},

@@ -81,12 +81,12 @@ func compare(c *op.Call, given options, operand []byte) (holds, ok bool) {
 	case refusesType(c):
 		return false, false
 	case given&(optIfEq|optIfNe) != 0:
-		equal = bytes.Equal(c.Value, operand)
+		equal = textOf(c).size == len(operand) && bytes.Equal(c.Text(), operand)
 	case len(operand) != digestDigits:
 		replyError(c, "ERR must be exactly 16 hexadecimal characters")
 		return false, false
 	default:
-		equal = equalFold(operand, digestOf(c.Value))
+		equal = equalFold(operand, digestOf(c.Text()))
 	}
 	return equal == (given&(optIfEq|optIfDigestEq) != 0), true
 }

@@ -44,7 +44,7 @@ func count(c *op.Call, delta int64) {
 	var value int64
 	if c.Exists {
 		var ok bool
-		if value, ok = resp.ParseInt64(c.Value); !ok {
+		if value, ok = resp.ParseInt64(numberText(c)); !ok {
 			replyError(c, resp.ErrTextNotInteger)
 			return
 		}
@@ -53,7 +53,7 @@ func count(c *op.Call, delta int64) {
 		replyError(c, resp.ErrTextOverflow)
 		return
 	}
-	if fitsCounter(c.Object, delta) {
+	if c.Chunked() == nil && fitsCounter(c.Object, delta) {
 		c.Add(delta)
 	} else {
 		c.Buf = strconv.AppendInt(c.Buf[:0], value+delta, 10)
@@ -61,6 +61,14 @@ func count(c *op.Call, delta int64) {
 	}
 	c.Notify(op.EventString, "incrby")
 	replyInt(c, value+delta)
+}
+
+// numberText returns the key's string, or nothing if it is chunked and too long for a number.
+func numberText(c *op.Call) []byte {
+	if c.Chunked() != nil && textOf(c).size > mostRewritten {
+		return nil
+	}
+	return c.Text()
 }
 
 // fitsCounter reports whether delta fits the sum of increments of each node. Such a sum can be
@@ -83,7 +91,7 @@ func overflows(a, b int64) bool {
 func runIncrByFloat(c *op.Call) {
 	value := []byte("0")
 	if c.Exists {
-		value = c.Value
+		value = numberText(c)
 	}
 	sum, err := resp.AddFloat(c.Buf[:0], value, c.Args[2])
 	if err != nil {

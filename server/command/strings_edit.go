@@ -3,21 +3,16 @@ package command
 import (
 	"kvstore/cluster/op"
 	"kvstore/resp"
-	"kvstore/storage/pieces"
 )
 
 func runAppend(c *op.Call) {
-	if c.Exists && len(c.Value)+len(c.Args[2]) > c.MaxValue {
+	t := textOf(c)
+	if c.Exists && t.size+len(c.Args[2]) > c.MaxValue {
 		replyError(c, resp.ErrTextTooLong)
 		return
 	}
-	c.Buf = c.Buf[:0]
-	if c.Exists {
-		c.Buf = pieces.Append(c.Buf, c.Value)
-	}
-	c.Buf = append(c.Buf, c.Args[2]...)
-	replyInt(c, int64(len(c.Buf)))
-	c.Put(c.Buf, currentDeadline(c))
+	t.splice(t.size, c.Args[2])
+	replyInt(c, int64(t.size))
 	c.Notify(op.EventString, "append")
 }
 
@@ -34,33 +29,18 @@ func runSetRange(c *op.Call) {
 	if refusesType(c) {
 		return
 	}
-	var value []byte
-	if c.Exists {
-		value = c.Value
-	}
-	part := c.Args[3]
+	t, part := textOf(c), c.Args[3]
 	if len(part) == 0 {
-		replyInt(c, int64(len(value)))
+		replyInt(c, int64(t.size))
 		return
 	}
 	if offset > int64(c.MaxValue-len(part)) {
 		replyError(c, resp.ErrTextTooLong)
 		return
 	}
-	c.Buf = overwrite(c.Buf[:0], value, int(offset), part)
-	replyInt(c, int64(len(c.Buf)))
-	c.Put(c.Buf, currentDeadline(c))
+	t.splice(int(offset), part)
+	replyInt(c, int64(t.size))
 	c.Notify(op.EventString, "setrange")
-}
-
-// overwrite appends value to dst, with part at offset. It fills a gap with zero bytes.
-func overwrite(dst, value []byte, offset int, part []byte) []byte {
-	dst = pieces.Append(dst, value)
-	if gap := offset + len(part) - len(dst); gap > 0 {
-		dst = append(dst, make([]byte, gap)...)
-	}
-	copy(dst[offset:], part)
-	return dst
 }
 
 // currentDeadline returns the deadline of a key that is changed, not replaced.

@@ -9,7 +9,10 @@ import (
 
 // replyValue replies with the value of the key, or nil.
 func replyValue(c *op.Call) {
-	if c.Type() == op.String {
+	if c.Chunked() != nil {
+		t := textOf(c)
+		t.reply(0, t.size)
+	} else if c.Type() == op.String {
 		c.Out = resp.AppendBulk(c.Out, c.Value)
 	} else {
 		c.Out = resp.AppendNull(c.Out, c.Proto)
@@ -40,7 +43,7 @@ func replyBool(c *op.Call, yes bool) {
 
 func runGet(c *op.Call) { replyValue(c) }
 
-func runStrlen(c *op.Call) { replyInt(c, int64(len(c.Value))) }
+func runStrlen(c *op.Call) { replyInt(c, int64(textOf(c).size)) }
 
 func runGetDel(c *op.Call) {
 	replyValue(c)
@@ -59,19 +62,16 @@ func runGetRange(c *op.Call) {
 	if refusesType(c) {
 		return
 	}
-	var value []byte
-	if c.Exists {
-		value = c.Value
-	}
-	c.Out = resp.AppendBulk(c.Out, byteRange(value, start, end))
+	t := textOf(c)
+	t.reply(byteRange(int64(t.size), start, end))
 }
 
-// byteRange returns value[start:end+1]. Negative positions count from the end: -1 is the last byte.
-func byteRange(value []byte, start, end int64) []byte {
-	size := int64(len(value))
+// byteRange returns the bytes from start to end as a range that excludes to. Negative positions count from
+// the end: -1 is the last byte.
+func byteRange(size, start, end int64) (from, to int) {
 	if start < 0 && end < 0 && start > end {
 		// Both positions might become 0 below, and the first byte would remain.
-		return nil
+		return 0, 0
 	}
 	if start < 0 {
 		start = max(start+size, 0)
@@ -81,9 +81,9 @@ func byteRange(value []byte, start, end int64) []byte {
 	}
 	end = min(end, size-1)
 	if start > end {
-		return nil
+		return 0, 0
 	}
-	return value[start : end+1]
+	return int(start), int(end + 1)
 }
 
 func runGetEx(c *op.Call) {

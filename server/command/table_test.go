@@ -224,7 +224,7 @@ func TestTypesOfOperations(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	const want = "append get getdel getset incrbyfloat strlen vclock|fence"
+	const want = "append bits-pack get getdel getset incrbyfloat strlen vclock|fence"
 	if got := strings.Join(names, " "); got != want {
 		t.Errorf("operations on strings: %s\nwant: %s", got, want)
 	}

@@ -40,6 +40,7 @@ var valueTypes = [...]valueType{
 		encoding: listEncoding, valued: true, put: putLast, sortable: true, readAll: "lrange 0 -1"},
 	op.Stream: {name: "stream", title: "Streams", group: "stream", category: CatStream, events: op.EventStream, dump: rdb.Stream,
 		encoding: func(*op.Call) string { return "stream" }, named: true, valued: true, readAll: "xexport"},
+	op.Chunks: {name: "string", valued: true, put: putChunk}, // only copies see this form of a string
 }
 
 // typeCommands returns the families of all types.

@@ -9,6 +9,9 @@ import (
 // A type of package version without a complete row would fail only when a key of it is copied.
 func TestEveryTypeHasItsRow(t *testing.T) {
 	for kind := op.String; kind == op.String || kind.IsCollection(); kind++ {
+		if kind.Seen() != kind {
+			continue
+		}
 		row := typeOf(kind)
 		if row.title == "" || row.group == "" || row.category == 0 || row.events == 0 || row.encoding == nil {
 			t.Errorf("type %d: %+v", kind, row)

@@ -107,6 +107,9 @@ func runVClockGet(c *op.Call) {
 func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 	siblings := c.Object.Siblings
 	base := -1 // index of the sibling that the counters count from
+	if c.Chunked() != nil {
+		dst = append(dst, c.Text())
+	}
 	if c.Counter {
 		dst = append(dst, c.Value)
 		for i := range siblings {
@@ -187,7 +190,7 @@ func runVClockFence(c *op.Call) {
 	case c.Object.Term == 0 && !c.Strict():
 		replyError(c, "ERR the key has no fencing number: it was not written in strict mode at a majority")
 	default:
-		c.Out = redcon.AppendBulk(redcon.AppendArray(c.Out, 2), c.Value)
+		c.Out = redcon.AppendBulk(redcon.AppendArray(c.Out, 2), c.Text())
 		c.Out = redcon.AppendUint(c.Out, c.Fence())
 	}
 }

@@ -11,7 +11,7 @@ import (
 func Families() map[string][]string {
 	lines := func(s string) []string { return strings.Split(strings.TrimSpace(s), "\n") }
 	return map[string][]string{
-		"bits": lines(bitForms), "hyperloglog": lines(hyperLogLogForms), "geo": lines(geoForms), "lcs": lines(lcsForms),
+		"bits": lines(bitForms), "chunks": lines(chunkForms), "hyperloglog": lines(hyperLogLogForms), "geo": lines(geoForms), "lcs": lines(lcsForms),
 	}
 }
 
@@ -29,6 +29,22 @@ BITOP NOT key key
 BITFIELD key OVERFLOW,SAT|OVERFLOW,FAIL|OVERFLOW,WRAP? SET|INCRBY field bit|#0|#1 amount GET,field,bit?
 BITFIELD key OVERFLOW SAT|FAIL INCRBY i64|u63|u8|i5 0 amount INCRBY field 0 amount
 BITFIELD|BITFIELD_RO key GET,field,bit? GET,field,#2?`
+
+// chunkForms work on strings of several chunks, with gaps.
+const chunkForms = `
+SETBIT key farbit 0|1
+SETRANGE key far value|ones|block
+APPEND key value|block
+SET key value|block
+GETRANGE key far|index far|index
+GET|STRLEN|TTL|DEL|GETDEL|TYPE key
+EXPIRE key seconds
+BITCOUNT key far,far|far,index|farbit,farbit,BIT?
+BITPOS key 0|1 far|far,far|farbit,farbit,BIT?
+BITOP AND|OR|XOR key key key?
+BITOP NOT key key
+BITFIELD key SET|INCRBY field farbit amount GET,field,farbit?
+COPY key key REPLACE`
 
 // hyperLogLogForms read no bytes, because Redis changes them in PFCOUNT.
 const hyperLogLogForms = `
@@ -66,6 +82,9 @@ ZRANGE distances 0 -1`
 // Family draws a command of a family, mostly a valid one. Beside the words of Collection it replaces:
 //
 //	bit      the position of a bit
+//	far      an offset near a multiple of 1,024
+//	farbit   the position of a bit there
+//	block    about 1,024 or 2,048 equal bytes
 //	ones     a string without a 0 bit
 //	letters  a string of a few different letters
 //	field    a type of BITFIELD
@@ -93,6 +112,12 @@ func (g *Generator) familyWord(word string) string {
 	switch word {
 	case "bit":
 		return strconv.Itoa(g.Random.IntN(200))
+	case "far":
+		return strconv.Itoa(max(0, 1024*g.Random.IntN(4)*(1+7*g.Random.IntN(2))+g.Random.IntN(5)-2))
+	case "farbit":
+		return strconv.Itoa(max(0, 8192*g.Random.IntN(4)+g.Random.IntN(40)-20))
+	case "block":
+		return strings.Repeat(g.Any([]string{"\x00", "\xff", "a"}), 1024<<g.Random.IntN(2)+g.Random.IntN(3)-1)
 	case "east":
 		return fmt.Sprintf("%s%.6f", g.Any([]string{"", "-"}), 180-5*g.Random.Float64())
 	case "north":

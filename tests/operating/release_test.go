@@ -155,12 +155,21 @@ func useNewCommands(t *testing.T, n *process.Node, upgraded bool) {
 		{"PFMERGE visitors", "OK"}, {"PFCOUNT visitors", "0"},
 		{"SET bits x IFNE x", "OK"}, {"DELEX bits IFNE x", "0"}, {"ZSCAN places 0 NOSCORES", "[0 []]"}, {"MSETEX 1 bits x EX 1000", "1"},
 		{"FUNCTION FLUSH", "OK"}, {"FCALL f 0", "-ERR Function not found"},
+		{"HSETEX timed EX 1000 FIELDS 1 a 1", "1"}, {"HPERSIST timed FIELDS 1 a", "[1]"},
 		{"GEORADIUS places 0 0 1 km", "[]"}, {"GEOSEARCHSTORE near places FROMLONLAT 0 0 BYRADIUS 1 km", "0"},
 	} {
 		if !upgraded {
 			x.reply = "-ERR this command is not available until every node of the cluster is upgraded"
 		}
 		c.Expect(x.command, x.reply)
+	}
+	// A long string becomes chunked only after the upgrade.
+	c.Do("DEL", "long")
+	c.Expect("QUORUM CALL - all SETRANGE long 50000 a", "50001")
+	c.Expect("QUORUM CALL - all APPEND long b", "50002")
+	c.Expect("QUORUM CALL all - GETRANGE long 50000 -1", "ab")
+	if info := c.Do("INFO", "server"); strings.Contains(info, "redis_version:7.4") != upgraded {
+		t.Errorf("upgraded: %v; %.60s", upgraded, info)
 	}
 }
 

@@ -1,0 +1,32 @@
+package op
+
+import (
+	"kvstore/cluster/collection"
+	"kvstore/cluster/version"
+)
+
+// Chunks is the type in which a string is stored whose parts are written one by one. Call.Type says String.
+const Chunks = version.TypeChunks
+
+// Chunked returns the chunks of the key's string, or nil unless it is stored in that form.
+func (c *Call) Chunked() *collection.Copy {
+	if c.shown != Chunks {
+		return nil
+	}
+	return c.Collection(Chunks)
+}
+
+// Text returns the whole string of the key, or nil if it has none. It is Value, unless the string is chunked.
+func (c *Call) Text() []byte {
+	if col := c.Chunked(); col != nil {
+		return col.AppendText(nil, 0, col.TextLen())
+	}
+	return c.Value
+}
+
+// MayChunk reports whether all nodes are known to store chunked strings. An operation that older releases
+// have too must keep strings plain otherwise.
+func (c *Call) MayChunk() bool {
+	gate, ok := c.opener.(interface{ AllKnow(protocol uint16) bool })
+	return !ok || gate.AllKnow(version.ExtendedProtocol)
+}
