@@ -106,6 +106,8 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 	switch {
 	case cmd.Blocks != nil:
 		return s.runBlocking(cmd, args, levels)
+	case cmd.Atomic != nil && s.sharesMove(cmd, args, levels):
+		return true
 	case cmd.Atomic != nil, cmd.Isolated && s.isolates(cmd, args):
 		return s.runTransaction(cmd, args, levels)
 	case cmd.Timeout != nil:

@@ -79,9 +79,15 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	if s.refusesTransaction(cmd, nil, args) {
 		return true
 	}
+	pop, text := cmd.Blocks(s.keepArgs(args))
+	s.beginWait(cmd, pop, text, levels)
+	return true
+}
+
+// beginWait starts the waiter of a call, or replies with the error text unless that is "".
+func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string, levels op.Levels) {
 	s.countStarted(cmd)
 	s.Asking = false
-	pop, text := cmd.Blocks(s.keepArgs(args))
 	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
 	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
 	w.delivery.sloppy = s.server.isSloppy(levels)
@@ -90,7 +96,6 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	} else {
 		w.proceed(w.look())
 	}
-	return true
 }
 
 // proceed goes on while requests complete at once. Like the steps below, it takes or returns
@@ -133,9 +138,15 @@ func (w *waiter) look() bool {
 	if w.Read != nil {
 		return w.lookAtStreams()
 	}
+	if w.Once {
+		return w.take()
+	}
 	for s := w.session; w.key < len(w.Keys) && s.waiting.Load() <= waitGoesOn; w.key++ {
 		key, behind := w.Keys[w.key], false
 		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.DB, key, w.Sorted), w.place); !behind {
+			if w.guesses() {
+				return w.take()
+			}
 			op := s.server.table.Length(w.Sorted)
 			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
 		}
@@ -169,7 +180,7 @@ func (w *waiter) isPermitted() bool {
 	case w.Read != nil:
 		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Read.Attempt())
 	default:
-		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Only(w.key, 1))
+		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Only(w.key))
 	}
 	if refusal != "" {
 		w.finish(redcon.AppendError(nil, refusal))
@@ -187,8 +198,9 @@ func (w *waiter) taken(reply []byte, err error) bool {
 		w.deliver(reply)
 		return false
 	}
+	w.isGuessing = false
 	switch w.delivery.receipt.Withdraw(); {
-	case err == nil && !command.IsNull(reply):
+	case err == nil && (w.Once || !command.IsNull(reply)):
 	case err == nil, w.place != nil && (isPassing(err) || timedOutEmpty(reply, err)):
 		w.key++
 		return w.look()

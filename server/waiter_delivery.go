@@ -39,7 +39,7 @@ func (w *waiter) deposit(tx *command.Tx, reply []byte) {
 	}
 	takers := append([]*waiter{w}, w.followers...)
 	var undos [][]byte
-	for i, share := range w.Shares(reply, len(takers)) {
+	for i, share := range w.Shares(reply, w.key, len(takers)) {
 		if takers[i].delivery.receipt.Withdraw(); share != nil { // the receipt is of an earlier run
 			undos = append(undos, w.Undo(w.request.DB, share))
 		}

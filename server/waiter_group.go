@@ -3,15 +3,18 @@ package server
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 	"kvstore/server/command"
 )
 
 // popGroups lets waiters that take from the same end of a list share transactions. A transaction
 // holds the list for several round trips, so a busy queue would be slow otherwise. While one is under
-// way, further waiters gather. The first of them leads the next one, and shares out its items.
+// way, further waiters gather. It takes items for all that have gathered until it has the list. The first
+// of the others leads the next one.
 //
 // Strict pops that cannot share form groups of one; see settling.
 type popGroups struct {
@@ -19,13 +22,25 @@ type popGroups struct {
 
 	mu       sync.Mutex
 	gathered map[popKind][]*waiter // guarded by mu; has an entry while a transaction is under way
+	recent   [16]recentPop         // guarded by mu; by the slot of the key
 }
+
+// recentPop says when a list was last taken from.
+type recentPop struct {
+	kind   popKind
+	at     time.Time
+	client uint64 // 0 for a group in which every waiter has got an item
+}
+
+// busyFor is how long a list counts as busy after a recentPop.
+const busyFor = 100 * time.Millisecond
 
 // popKind is what the waiters of a group have in common.
 type popKind struct {
 	cmd    *command.Command
 	db     uint8
 	key    string
+	target string // see command.Pop.Target
 	levels op.Levels
 }
 
@@ -34,9 +49,11 @@ const maxGroup = 64
 
 // grouping is a waiter's part in a group.
 type grouping struct {
-	kind      popKind   // zero unless the waiter leads a group or has gathered
-	followers []*waiter // of a leader, which owns their requests
-	alone     bool      // a group has brought it nothing, so it joins no other
+	kind       popKind   // zero unless the waiter leads a group or has gathered
+	followers  []*waiter // of a leader, which owns their requests
+	hasGuessed bool      // it has once taken without a look
+	isGuessing bool      // and does so now
+	alone      bool      // a group has brought it nothing, so it joins no other
 }
 
 // gather adds a waiter to the next group. It returns false if the waiter may go ahead at once.
@@ -54,19 +71,76 @@ func (g *popGroups) gather(w *waiter) bool {
 	return busy
 }
 
-// next returns the next group after the end of a transaction. It may be empty.
-func (g *popGroups) next(kind popKind) []*waiter {
+// next returns the leader of the next group after the end of a transaction, or nil.
+func (g *popGroups) next(kind popKind) *waiter {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	list := g.gathered[kind]
-	n := min(len(list), 1)
-	for n < min(len(list), maxGroup) && list[0].shares() && list[n].shares() {
-		n++
-	}
-	if g.gathered[kind] = list[n:]; n == 0 {
+	if len(list) == 0 {
 		delete(g.gathered, kind)
+		return nil
 	}
-	return slices.Clone(list[:n])
+	g.gathered[kind] = list[1:]
+	return list[0]
+}
+
+// follow adds the waiters that have gathered to the followers of a leader.
+func (g *popGroups) follow(w *waiter) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	list := g.gathered[w.kind]
+	for ; len(list) > 0 && list[0].shares() && 1+len(w.followers) < maxGroup; list = list[1:] {
+		w.followers = append(w.followers, list[0])
+	}
+	g.gathered[w.kind] = list
+}
+
+// last returns the latest pop of a kind, if its list is still busy. It notes another one unless that is nil.
+func (g *popGroups) last(kind popKind, next *recentPop) (last recentPop, busy bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	slot := &g.recent[int(ring.SlotOf([]byte(kind.key)))%len(g.recent)]
+	if last = *slot; next != nil {
+		*slot = *next
+	}
+	return last, last.kind == kind && time.Since(last.at) < busyFor
+}
+
+func (w *waiter) kindOfKey() popKind {
+	return popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.Target(), w.request.Levels}
+}
+
+// guesses reports whether the waiter takes without reading the length first. It does so once, from a list
+// that has just had items for a whole group.
+func (w *waiter) guesses() bool {
+	s := w.session.server
+	isFirst := w.ahead == 0 && w.place == nil && !w.hasGuessed
+	if !isFirst || !w.shares() || s.paused.state.Load() != 0 {
+		return false
+	}
+	last, busy := s.popGroups.last(w.kindOfKey(), nil)
+	w.hasGuessed = busy && last.client == 0
+	w.isGuessing = w.hasGuessed
+	return w.isGuessing
+}
+
+// sharesMove starts LMOVE as a waiter that does not wait, if other clients make the same move. It returns
+// false if the command has to run by itself.
+func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Levels) bool {
+	if s.pipeline.len() > 0 || s.redirect != nil || !s.server.hub.HasPeers() {
+		return false
+	}
+	pop := command.AsPop(cmd, args)
+	if pop == nil {
+		return false
+	}
+	kind := popKind{cmd, s.DB, string(pop.Keys[0]), pop.Target(), levels}
+	last, busy := s.server.popGroups.last(kind, &recentPop{kind, time.Now(), s.ID})
+	if !busy || last.client == s.ID {
+		return false
+	}
+	s.beginWait(cmd, pop, "", levels)
+	return true
 }
 
 func (w *waiter) shares() bool { return w.CanShare() && !w.alone }
@@ -74,7 +148,7 @@ func (w *waiter) shares() bool { return w.CanShare() && !w.alone }
 // take takes from the present key, alone or in a group.
 func (w *waiter) take() bool {
 	if w.state = waiterTaking; w.shares() || w.marks() {
-		w.kind = popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.request.Levels}
+		w.kind = w.kindOfKey()
 		if w.session.server.popGroups.gather(w) {
 			return false
 		}
@@ -82,18 +156,29 @@ func (w *waiter) take() bool {
 	return w.lead()
 }
 
-// lead begins the transaction for the waiter and those followers that still wait.
+// lead begins the transaction.
 func (w *waiter) lead() bool {
+	args := append([][]byte{command.AppendHeader(nil, &w.session.Session)}, w.Only(w.key)...)
+	w.session.server.popGroups.leaders.Store(w.session.ID, w)
+	return w.submit(waiterTaking, coordinator.Transaction, nil, args)
+}
+
+// isOver reports whether the client does not want an element any more.
+func (w *waiter) isOver() bool { return !w.Once && w.session.waiting.Load() > waitGoesOn }
+
+// formGroup decides for which waiters a run takes.
+func (w *waiter) formGroup() {
+	if w.unsettled != nil || !w.shares() { // the reply of an earlier attempt may count
+		return
+	}
+	w.session.server.popGroups.follow(w)
 	w.followers = slices.DeleteFunc(w.followers, func(f *waiter) bool {
-		over := w.unsettled == nil && f.session.waiting.Load() > waitGoesOn
+		over := f.isOver()
 		if over {
 			f.session.conn.Post(&share{to: f})
 		}
 		return over
 	})
-	args := append([][]byte{command.AppendHeader(nil, &w.session.Session)}, w.Only(w.key, 1+len(w.followers))...)
-	w.session.server.popGroups.leaders.Store(w.session.ID, w)
-	return w.submit(waiterTaking, coordinator.Transaction, nil, args)
 }
 
 // Take implements command.Clients. It may run on any goroutine: while waiters take, their loops leave
@@ -104,9 +189,14 @@ func (s *Server) Take(c *command.Ctx, pop func(*command.Ctx)) {
 	if w.marks() && !w.markKey(c) {
 		return
 	}
-	switch pop(c); {
+	if w.formGroup(); len(w.followers) == 0 {
+		pop(c)
+	} else {
+		w.TakeFor(c, w.key, 1+len(w.followers))
+	}
+	switch {
 	case c.Err != nil:
-	case w.unsettled == nil && w.session.waiting.Load() > waitGoesOn:
+	case w.unsettled == nil && w.isOver():
 		c.Tx.Discard()
 		c.Out = c.Out[:before]
 		c.Null()
@@ -131,17 +221,19 @@ func (w *waiter) shareOut() bool {
 	if !final {
 		return false
 	}
-	followers := w.followers
+	groups, followers := &w.session.server.popGroups, w.followers
+	replies := w.Shares(reply, w.key, 1+len(followers))
+	if len(followers) > 0 && replies[len(followers)] != nil {
+		groups.last(w.kind, &recentPop{kind: w.kind, at: time.Now()})
+	}
 	if w.kind.cmd != nil {
-		if group := w.session.server.popGroups.next(w.kind); len(group) > 0 {
-			group[0].followers = group[1:]
-			group[0].session.conn.Post((*leadWork)(group[0]))
+		if next := groups.next(w.kind); next != nil {
+			next.session.conn.Post((*leadWork)(next))
 		}
 	}
 	if w.kind, w.followers = (popKind{}), nil; len(followers) == 0 {
 		return w.taken(reply, err)
 	}
-	replies := w.Shares(reply, 1+len(followers))
 	for i, f := range followers {
 		f.session.conn.Post(&share{f, replies[i+1], err})
 	}
@@ -164,7 +256,7 @@ func (s *share) Run() {
 func (s *share) accept() bool {
 	w := s.to
 	if w.kind = (popKind{}); s.reply == nil {
-		w.alone = true
+		w.alone, w.isGuessing = !w.isGuessing, false
 		w.delivery.receipt.Withdraw()
 		return w.look()
 	}

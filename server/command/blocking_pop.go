@@ -2,12 +2,9 @@ package command
 
 import (
 	"bytes"
-	"fmt"
 	"math"
 	"slices"
 	"time"
-
-	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
 	"kvstore/resp"
@@ -16,6 +13,7 @@ import (
 // Pop is a parsed call of a blocking command. The command without its first letter, such as LPOP,
 // takes the elements.
 type Pop struct {
+	Once    bool          // the call does not wait; see AsPop
 	Keys    [][]byte      // on which it waits, in the order of preference
 	Timeout time.Duration // 0: none
 	Sorted  bool          // the keys are sorted sets, not lists
@@ -115,37 +113,8 @@ func (p *Pop) Destination() (key []byte, moves bool) {
 	return p.args[2], true
 }
 
-// CanShare reports whether one call can take for several clients.
-func (p *Pop) CanShare() bool { return p.form == popsOne && !p.Sorted }
-
-// Shares splits the reply of a call for several clients into theirs; nil where there is no item.
-func (p *Pop) Shares(reply []byte, clients int) [][]byte {
-	if clients == 1 {
-		return [][]byte{reply}
-	}
-	replies := make([][]byte, 0, clients)
-	if rest, found := bytes.CutPrefix(reply, []byte("*2\r\n")); found {
-		n, key := redcon.ReadNextRESP(rest)
-		_, items := redcon.ReadNextRESP(rest[n:])
-		items.ForEach(func(item redcon.RESP) bool {
-			replies = append(replies, slices.Concat([]byte("*2\r\n"), key.Raw, item.Raw))
-			return true
-		})
-	}
-	return replies[:clients]
-}
-
-// Only returns a call that takes from Keys[i] alone. It serves one client, or more if CanShare.
-func (p *Pop) Only(i, clients int) [][]byte {
-	if clients > 1 {
-		end := "right"
-		if equalFold(p.args[0], "blpop") {
-			end = "left"
-		}
-		args := bytes.Fields(fmt.Appendf(nil, "blmpop 0 1 key %s count %d", end, clients))
-		args[3] = p.Keys[i]
-		return args
-	}
+// Only returns a call that takes from Keys[i] alone.
+func (p *Pop) Only(i int) [][]byte {
 	switch p.form {
 	case popsOne:
 		return [][]byte{p.args[0], p.Keys[i], p.args[len(p.args)-1]}
