@@ -95,7 +95,7 @@ func (c *committer) EndTurn() bool {
 // AfterTurn has fn called at the end of every turn.
 func (c *committer) AfterTurn(fn func()) { c.after.Store(&fn) }
 
-// endTurn is EndTurn for turns without replies.
+// endTurn is EndTurn for turns without replies. Unlike Node.EndTurn, it may be called while writes run.
 func (c *committer) endTurn() { c.EndTurn() }
 
 func (c *committer) commitTurn() bool {

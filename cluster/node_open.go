@@ -196,7 +196,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
 	n.commits.before = func() {
-		n.coord.RunGathered()
+		n.coord.TryRunGathered()
 		n.coord.SendSyncs()
 	}
 	n.handoff.SetRequests(n.coord)

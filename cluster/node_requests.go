@@ -15,7 +15,10 @@ func (n *Node) Submit(r *coordinator.Request) { n.coord.Submit(r) }
 func (n *Node) Busy() bool { return n.load.Saturated() }
 
 // EndTurn ends a turn. It returns false when replies have to wait for OnCommitted.
-func (n *Node) EndTurn() bool { return n.commits.EndTurn() }
+func (n *Node) EndTurn() bool {
+	n.coord.RunGathered()
+	return n.commits.EndTurn()
+}
 
 // AfterTurn has fn called at the end of every turn, when all requests are complete that the turn
 // completed. fn must not block.

@@ -41,6 +41,7 @@ type Coordinator struct {
 	reachWaiters reachWaiters
 	changes      changes
 	starting     atomic.Bool  // see SetStarting
+	handedOver   atomic.Int64 // the Uptime of noteHandover
 	beats        atomic.Int64 // calls of Heartbeat
 	txns         txns
 	queries      queries
@@ -132,6 +133,7 @@ func (c *Coordinator) Defaults() op.Levels { return *c.defaults.Load() }
 // a snapshot taken now contains it. Later writes are counted by r or refused. Only one goroutine
 // may call SetRing at a time.
 func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
+	c.noteHandover()
 	c.drainBranches(r)
 	if c.o.Terms != nil {
 		c.o.Terms.SetRing(r, !c.o.Replica.HoldsData())

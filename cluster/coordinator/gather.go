@@ -23,6 +23,7 @@ type gatherer struct {
 	// A client could otherwise pop a job, and miss the data that its producer had sent before it.
 	run     sync.Mutex
 	running []ring.Token // guarded by run
+	again   atomic.Bool  // a goroutine could not get run, so its holder has to look at due once more
 }
 
 const (
@@ -65,29 +66,35 @@ func (g *gatherer) add(t ring.Token) {
 	g.open.Add(1)
 }
 
-// RunGathered runs the writes that wait for the end of the turn. It has to be called before the commit of
-// every turn.
+// RunGathered runs the writes that wait for the end of the turn, and waits for those that other goroutines
+// run. It has to be called before the commit of a turn with replies, and never from a Completer.
 func (c *Coordinator) RunGathered() {
 	if g := &c.gatherer; g.open.Load() != 0 {
 		g.run.Lock()
-		c.runDue()
+		if c.runDue(); g.again.Load() {
+			c.TryRunGathered()
+		}
 	}
 }
 
-// tryRunGathered is RunGathered in the middle of a turn. It reports whether it has run anything.
-func (c *Coordinator) tryRunGathered() bool {
+// TryRunGathered is RunGathered for all other turns. It leaves the writes to a goroutine that runs some
+// already, and then returns false.
+func (c *Coordinator) TryRunGathered() (ran bool) {
 	g := &c.gatherer
-	if g.open.Load() == 0 || !g.run.TryLock() {
+	if g.open.Load() == 0 {
 		return false
 	}
-	c.runDue()
-	return true
+	for g.again.Store(true); g.again.Load() && g.run.TryLock(); ran = true {
+		c.runDue()
+	}
+	return ran
 }
 
 // runDue runs the queues that are due. The caller holds gatherer.run; runDue unlocks it.
 func (c *Coordinator) runDue() {
 	g := &c.gatherer
 	defer g.run.Unlock()
+	g.again.Store(false)
 	g.mu.Lock()
 	g.due, g.running = g.running[:0], g.due
 	g.mu.Unlock()
@@ -110,7 +117,7 @@ func (c *Coordinator) gather(w *writeOp) bool {
 	}
 	c.o.Replica.Unparked(t, func() { length = c.awaitTurn(w) })
 	if length >= maxGathered {
-		c.tryRunGathered()
+		c.TryRunGathered()
 	}
 	return length > 0
 }

@@ -16,6 +16,9 @@ import (
 // Step applies an event to the table of owners, and continues the operations that it wakes.
 func (c *Coordinator) Step(e owner.Event) owner.Actions {
 	a := c.own.Step(time.Now(), e)
+	if e.Kind == owner.Wanted || e.Kind == owner.Asked {
+		c.noteHandover()
+	}
 	if !a.Due.IsZero() && e.Kind != owner.Timer && c.o.LeadsDue != nil {
 		c.o.LeadsDue()
 	}
@@ -64,11 +67,30 @@ const maxUnfinished = 1 << 20
 
 var errUnfinished = errors.New("too many writes are under way to be passed on")
 
+// travel returns how much longer than owner.Patience a transaction may keep its grant. The writes that wait
+// for the lead keep half of their time.
+func (c *Coordinator) travel() time.Duration {
+	v := c.view.Load()
+	if v == nil {
+		return 0
+	}
+	return min(roundTrips*v.roundTrip(), max(time.Duration(c.writeTimeout.Load())/2-owner.Patience, 0))
+}
+
+// noteHandover notes that partitions or their leads move, which delays the holders of keys.
+func (c *Coordinator) noteHandover() { c.handedOver.Store(int64(c.Uptime())) }
+
+// hasHandedOver reports whether noteHandover was called within some time.
+func (c *Coordinator) hasHandedOver(within time.Duration) bool {
+	at := c.handedOver.Load()
+	return at != 0 && c.Uptime()-time.Duration(at) < within
+}
+
 // GiveLead answers a request of another node for leads. Together with what a quorum holds, the unfinished
 // writes are all that the other node has to see. After an error it has to ask again.
 func (c *Coordinator) GiveLead(to ring.NodeID, r *owner.Request) (answers []owner.Answer, writes []UnfinishedWrite, err error) {
 	c.expect(c.peerOf(to))
-	answers = c.Step(owner.Event{Kind: owner.Asked, Node: to, Request: r}).Answers
+	answers = c.Step(owner.Event{Kind: owner.Asked, Node: to, Request: r, Travel: c.travel()}).Answers
 	given := make(map[ring.Partition]bool)
 	for i, p := range r.Partitions {
 		given[p] = answers[i] != owner.Later

@@ -75,7 +75,7 @@ type Options struct {
 	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
 	// about its key.
 	Syncs bool
-	// Gathers says that RunGathered is called in every turn. Otherwise no write waits for the end of a turn.
+	// Gathers says that every turn calls RunGathered or TryRunGathered. Otherwise no write waits for the end of a turn.
 	Gathers bool
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool

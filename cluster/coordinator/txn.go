@@ -122,7 +122,7 @@ func (w *writeOp) transact(routed bool) {
 		return
 	}
 	if t.runLocked(inQueue); t.local.metQueue {
-		if t.local.end(); c.tryRunGathered() {
+		if t.local.end(); c.TryRunGathered() {
 			t.runLocked(inQueue)
 		}
 	}

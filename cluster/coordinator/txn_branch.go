@@ -148,7 +148,7 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 	}
 	now := time.Now()
 	if b.c.noticePause(now); len(b.keys) == 0 {
-		b.now = now
+		b.now, b.v = now, b.c.view.Load() // both may have changed during the wait for the claim
 	}
 	b.replied, b.rounds = 0, b.rounds+1
 	var unprepared []*workingCopy

@@ -31,6 +31,8 @@ const (
 	// roundTrips is about what a transaction on two nodes needs if it has to get a lead and a term first. The
 	// times above are for work; every lease and timeout of a branch has so many round trips on top.
 	roundTrips = 12
+	// handoverTimeouts is how many timeouts a transaction may wait for handovers. One can follow another.
+	handoverTimeouts = 2
 )
 
 // claim holds keys for a transaction in the way in which a write holds one: later writes and claims wait
@@ -64,12 +66,8 @@ func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
 	l.c.txns.claiming.Unlock()
 	if len(tokens) > 0 && len(l.granted) == 0 {
 		l.c.o.EndTurn() // an earlier run may have left messages
-		select {
-		case <-l.granted:
-		case <-time.After(timeout):
-			return op.ErrContended
-		case <-l.c.txns.ctx.Done():
-			return op.ErrChanging
+		if err := l.awaitGranted(timeout); err != nil {
+			return err
 		}
 	}
 	if l.lease == commitLease {
@@ -77,6 +75,23 @@ func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
 	}
 	l.extend(l.lease)
 	return nil
+}
+
+// awaitGranted waits for the last key. A handover delays each holder before it, which no client should
+// notice. So the wait then lasts for up to handoverTimeouts more timeouts.
+func (l *claim) awaitGranted(timeout time.Duration) error {
+	for more := handoverTimeouts; ; more-- {
+		select {
+		case <-l.granted:
+			return nil
+		case <-l.c.txns.ctx.Done():
+			return op.ErrChanging
+		case <-time.After(timeout):
+			if more == 0 || !l.c.hasHandedOver(timeout) {
+				return op.ErrContended
+			}
+		}
+	}
 }
 
 // add claims one more key without waiting. It returns false if the key is in use. After the end of the
@@ -191,6 +206,7 @@ func (l *claim) evict() map[ring.Token]struct{} {
 func (l *claim) end() {
 	l.mu.Lock()
 	for t := range l.endLocked() {
+		l.c.queues.writesFirst(t)
 		l.c.release(t)
 	}
 }
@@ -206,12 +222,15 @@ func (l *claim) endLocked() map[ring.Token]struct{} {
 }
 
 // writesFirst lets the writes that wait for a held key pass the claims, each of which could use up a
-// lease. Writes keep their order, and so do claims, which it returns.
+// lease or several round trips. Writes keep their order, and so do claims, which it returns.
 func (q *queues) writesFirst(t ring.Token) (claims []queued) {
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	k := st.keys[t]
+	if !slices.ContainsFunc(k.waiting, func(e queued) bool { return e.claim != nil }) {
+		return nil
+	}
 	var writes []queued
 	for _, e := range k.waiting {
 		if e.claim == nil {

@@ -30,7 +30,7 @@ type detached struct {
 	flushed  bool          // a run has flushed a database
 	lastRun  bool          // and has read it before, so that another run would reply differently
 	ran      time.Duration // of all runs, without the wait for probes
-	allowed  time.Duration // see allowForRing
+	allowed  time.Duration // see allowForHandover
 	pulse    *pulse        // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
@@ -73,8 +73,8 @@ func (d *detached) runAll() (err error) {
 			return errMoved
 		}
 		err := d.attempt(v)
-		if err == errMoved {
-			d.allowForRing()
+		if err == errMoved || isVoid(err) && d.c.hasHandedOver(d.w.levels.Timeout) {
+			d.allowForHandover()
 		}
 		if !d.routed && mayGoOn(err) && len(d.refusing) == refusing {
 			d.refusedBy(v.self, err)
@@ -108,11 +108,10 @@ func (d *detached) runAll() (err error) {
 	}
 }
 
-// allowForRing leaves a transaction that waits for a ring half of its timeout to run in. One transfer can follow
-// another, so the deadline moves by up to twice the timeout.
-func (d *detached) allowForRing() {
+// allowForHandover leaves a transaction that has waited for a handover half of its timeout to run in.
+func (d *detached) allowForHandover() {
 	timeout := d.w.levels.Timeout
-	if more := min(timeout/2-time.Until(d.w.deadline), 2*timeout-d.allowed); more > 0 {
+	if more := min(timeout/2-time.Until(d.w.deadline), handoverTimeouts*timeout-d.allowed); more > 0 {
 		d.w.deadline, d.allowed = d.w.deadline.Add(more), d.allowed+more
 	}
 }
@@ -133,6 +132,12 @@ func (d *detached) attempt(v *view) error {
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
+	}
+	if d.c.hasHandedOver(time.Since(began)) {
+		d.allowForHandover()
+	}
+	if d.routed && d.w.belongsElsewhere(d.c.view.Load()) {
+		return errMoved
 	}
 	if waited := time.Since(began); d.lease == scriptLease && waited > minLease && len(d.remotes) == 0 {
 		// Writes behind this script may have waited as long as it has.

@@ -42,7 +42,7 @@ const (
 
 const (
 	// Patience is how long the next holder of a lead waits for the grants that are held. It suffices for a
-	// transaction on distant nodes, and leaves the waiting writes half of their time.
+	// transaction on near nodes, and leaves the waiting writes half of their time.
 	Patience = 500 * time.Millisecond
 	// minHold is how long a node keeps the lead at least, so that the operations that have waited get their
 	// grants.
@@ -235,7 +235,8 @@ func (t *Table) conclude(now time.Time, s *partition, a *Actions) {
 }
 
 // asked answers a request of another node.
-func (t *Table) asked(now time.Time, from ring.NodeID, r *Request, a *Actions) {
+func (t *Table) asked(now time.Time, e Event, a *Actions) {
+	from, r := e.Node, e.Request
 	contests := func(p ring.Partition) bool { return t.comesFirst(t.at(p), from, r.Stamp) }
 	if t.breaks(answerAtOnce) && slices.ContainsFunc(r.Partitions, contests) {
 		return
@@ -249,7 +250,7 @@ func (t *Table) asked(now time.Time, from ring.NodeID, r *Request, a *Actions) {
 		case s.place.Since > r.Epoch, isFresh, contests(p):
 			a.Answers[i] = Later
 		default:
-			a.Answers[i] = s.giveUp(now, from, r.Epoch, a)
+			a.Answers[i] = s.giveUp(now, from, r.Epoch, Patience+e.Travel, a)
 		}
 	}
 }
@@ -270,14 +271,14 @@ func (t *Table) comesFirst(s *partition, other ring.NodeID, stamp hlc.Timestamp)
 
 // giveUp gives a lead to another node as soon as no grant is held. This node does not ask for the lead
 // again before the other one has had it. Otherwise a busy first replica would never let it go.
-func (s *partition) giveUp(now time.Time, to ring.NodeID, epoch ring.Epoch, a *Actions) Answer {
+func (s *partition) giveUp(now time.Time, to ring.NodeID, epoch ring.Epoch, patience time.Duration, a *Actions) Answer {
 	notBefore := s.notBefore
 	if s.state == holding {
-		notBefore = now.Add(Patience)
+		notBefore = now.Add(patience)
 	}
 	s.abandon(now, a)
 	s.holder, s.holderEpoch, s.notBefore = to, epoch, notBefore
-	if !s.endEra(now.Sub(s.changed) >= Patience) {
+	if !s.endEra(now.Sub(s.changed) >= patience) {
 		return Later
 	}
 	if soon := now.Add(minHold); soon.Before(notBefore) {

@@ -24,7 +24,7 @@ const (
 	Emptied              // Partition
 	Wanted               // Partition, Waiter
 	Timer                // Stamp
-	Asked                // Node, Request
+	Asked                // Node, Request, Travel
 	Stop
 	Answered // Node, Request, Answers
 	Filled   // Partition
@@ -42,6 +42,7 @@ type Event struct {
 	Node      ring.NodeID
 	Waiter    uint64        // names the operation in Actions.Wake
 	Stamp     hlc.Timestamp // the present time
+	Travel    time.Duration // is added to Patience, for operations that use distant nodes
 	Layout    *Layout
 	Request   *Request
 	Answers   []Answer // one for each partition of the request
@@ -89,7 +90,7 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 	case Timer:
 		t.ask(now, e.Stamp, &a)
 	case Asked:
-		t.asked(now, e.Node, e.Request, &a)
+		t.asked(now, e, &a)
 	case Answered:
 		t.answered(now, e, &a)
 	case Stop:
