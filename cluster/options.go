@@ -125,6 +125,8 @@ type Options struct {
 	Without term.Rule
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.
 	HotReads float64
+	// GatherFor is that of coordinator.Options. Simulations set it.
+	GatherFor time.Duration
 }
 
 // What Options.Loops is made of; see package rpc.

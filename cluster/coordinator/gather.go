@@ -3,7 +3,9 @@ package coordinator
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"kvstore/cluster/invariant"
 	"kvstore/cluster/ring"
 )
 
@@ -59,11 +61,28 @@ func (g *gatherer) cool(t ring.Token) {
 	slot.Store(tag | coolFor)
 }
 
-func (g *gatherer) add(t ring.Token) {
+// runAtEndOfTurn has the queue of a key run by the next RunGathered.
+func (c *Coordinator) runAtEndOfTurn(t ring.Token) {
+	if invariant.Enabled && c.o.GatherFor > 0 {
+		c.runAfterDelay(t)
+		return
+	}
+	g := &c.gatherer
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.due = append(g.due, t)
 	g.open.Add(1)
+}
+
+// runAfterDelay serves Options.GatherFor.
+func (c *Coordinator) runAfterDelay(t ring.Token) {
+	time.AfterFunc(c.o.GatherFor, func() {
+		if c.o.Stopped() && c.txns.ctx.Err() == nil {
+			c.runAfterDelay(t)
+		} else if !c.spawn(0, func() { c.endTurnOf(t) }) {
+			c.endTurnOf(t)
+		}
+	})
 }
 
 // RunGathered runs the writes that wait for the end of the turn, and waits for those that other goroutines
@@ -161,7 +180,7 @@ func (c *Coordinator) awaitTurn(w *writeOp) (length int) {
 	}
 	if !k.held && !k.awaitsTurn {
 		k.awaitsTurn = true
-		c.gatherer.add(t)
+		c.runAtEndOfTurn(t)
 	}
 	w.Keep()
 	w.state, k.waiting = writeApplying, append(k.waiting, queued{write: w})

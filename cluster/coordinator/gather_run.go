@@ -35,7 +35,7 @@ func (c *Coordinator) runTogether(waiting []queued) (n int) {
 	}
 	if n = len(g.writes); n > 1 {
 		c.Metrics.Gathered.Add(uint64(n))
-	} else {
+	} else if c.o.GatherFor == 0 {
 		c.gatherer.cool(token)
 	}
 	if n == 0 {

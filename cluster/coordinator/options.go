@@ -77,6 +77,9 @@ type Options struct {
 	Syncs bool
 	// Gathers says that every turn calls RunGathered or TryRunGathered. Otherwise no write waits for the end of a turn.
 	Gathers bool
+	// GatherFor lets gathered writes wait so long, instead of until the end of their turn. Simulations set it,
+	// because few of their turns have several writes.
+	GatherFor time.Duration
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
 	// LeadsDue is called when the event owner.Timer has to pass Step; see package lead. It must not block.

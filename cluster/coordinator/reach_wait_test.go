@@ -215,3 +215,22 @@ func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
 		s.expect(write, op.ErrNoQuorum)
 	})
 }
+
+// The writes of a pipeline wait in their order.
+func TestFollowedWriteWaitsForUnknownReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc, list := newFiveNodes(t, op.Sloppy, "k")
+		entry := list[4]
+		tc.deliverUntil(entry.submit("set", "k", "a"))
+		list[0].setUnknown(list[1], list[2])
+		first, second := entry.submit("append", "k", "b"), &clientRequest{done: make(chan struct{})}
+		second.Request = Request{Op: first.Op, Key: first.Key, Args: [][]byte{first.Args[0], first.Key, []byte("c")}, Owner: second, After: &first.Request}
+		entry.Submit(&second.Request)
+		tc.settle()
+		tc.bringUp(list[1], list[2])
+		tc.deliverUntil(second)
+		if got := tc.getFromAll(list[1], "k"); got != "abc" || first.Err != nil || second.Err != nil {
+			t.Errorf("the key holds %q after the errors %v and %v", got, first.Err, second.Err)
+		}
+	})
+}

@@ -107,6 +107,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,
 		Without:         w.c.Without,
+		GatherFor:       w.c.GatherFor,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
 	}
 	o.Storage.ScrubPeriod = w.c.Period

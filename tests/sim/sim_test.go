@@ -36,6 +36,9 @@ var (
 // configured returns the configuration of a seed, as shortened by the flags.
 func configured(t *testing.T, seed uint64) Config {
 	c := FromSeed(seed)
+	if seed%5 != 0 {
+		c.GatherFor = time.Duration(seed%5) * time.Millisecond / 2
+	}
 	if *strikes != "" {
 		var numbers []int
 		for s := range strings.SplitSeq(*strikes, ",") {
@@ -163,13 +166,15 @@ func limitGC(t *testing.T) {
 // TestSim runs seeds and checks every invariant.
 func TestSim(t *testing.T) {
 	limitGC(t)
-	p := progress{began: time.Now(), seeds: *seeds}
+	p, gathered := progress{began: time.Now(), seeds: *seeds}, 0
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		ok := true
 		if c := configured(t, seed); *only == "" || c.Profile == *only {
 			ok = t.Run(fmt.Sprintf("%d %s", seed, c.Profile), func(t *testing.T) {
 				repeatWith(t, c.Flags())
-				report(t, shrinkFailure(t, simulate(t, c)))
+				r := simulate(t, c)
+				gathered += int(min(r.Metrics["gathered"], 1))
+				report(t, shrinkFailure(t, r))
 			})
 		}
 		if line := p.seedDone(seed, ok, time.Now()); line != "" {
@@ -177,6 +182,6 @@ func TestSim(t *testing.T) {
 		}
 	}
 	if *seeds > 1 {
-		fmt.Fprintln(os.Stderr, p.end(time.Now()))
+		fmt.Fprintf(os.Stderr, "%s; %d with gathered writes\n", p.end(time.Now()), gathered)
 	}
 }

@@ -61,6 +61,8 @@ type Config struct {
 	Cache         evict.Limit      // of each machine
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
+	// GatherFor is how long the writes of a hot key wait for each other; 0 for the rest of their turn.
+	GatherFor time.Duration
 }
 
 // KeySpec describes a key, the operations on it, and the guarantee that the checker verifies.
@@ -448,7 +450,7 @@ func (w *World) addMetrics(m *machine) {
 	for name, v := range map[string]uint64{
 		"timeouts": c.Timeouts.Load(), "noquorum": c.NoQuorum.Load(), "failed": c.Failed.Load(), "stale": c.StaleWrites.Load(),
 		"quorumfirst": c.QuorumFirst.Load(), "repairs": c.Repairs.Load(), "hedges": c.Hedges.Load(), "ahead": c.ClocksAhead.Load(),
-		"synced": c.ReadsSynced.Load(), "fellback": c.ReadsFellBack.Load(),
+		"synced": c.ReadsSynced.Load(), "fellback": c.ReadsFellBack.Load(), "gathered": c.Gathered.Load(),
 	} {
 		w.metrics[name] += v
 	}

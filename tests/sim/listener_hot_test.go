@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/op"
+)
+
+// No command holds a hot key for a round trip. Clients of all three machines take turns with the lines of a
+// case, one line at a time. The clock is simulated, so the counts are exact.
+func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
+	const clients, roundTrip, rounds = 50, 20 * time.Millisecond, 30
+	full := "rpush k" + strings.Repeat(" x", 2000)
+	for _, c := range []struct {
+		name, before string
+		lines        []string
+		least        int
+	}{
+		{"a contended lock", "ping", []string{"set k v nx", "set k v nx", "set k v nx", "del k"}, 20},
+		{"a list that is often empty", "ping", []string{"lpush k x", "rpop k", "rpop k"}, 20},
+		{"a script", "ping", []string{`eval "return redis.call('incr', KEYS[1])" 1 k`}, 20},
+		{"a transaction on a large list", full, []string{"multi\nrpush k x\nllen k\nexec"}, 20},
+		{"a move within a slot", full, []string{"lmove k {k}2 right left"}, 5},
+		{"a transaction in one slot", full, []string{"multi\nrpush k x\nincr {k}n\nexec"}, 20},
+		{"a blocking pop", full, []string{"brpop k 5"}, 10},
+		{"a move to another slot", full, []string{"lmove k other right left"}, 5},
+	} {
+		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+			t.Run(fmt.Sprint(c.name, ", ", mode), func(t *testing.T) {
+				runScene(t, func(c *Config) { c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = mode, 1, 2, true }, func(s *scene) {
+					s.awaitSettled()
+					s.listen(0).do(c.before)
+					for _, m := range s.machines {
+						s.net.Slow(m.index, roundTrip/4)
+					}
+					begun, answered, ends := 0, 0, false
+					for i := range clients {
+						l := s.listen(i % len(s.machines))
+						var next func()
+						next = func() {
+							commands := strings.Split(c.lines[begun%len(c.lines)], "\n")
+							begun++
+							for _, command := range commands[:len(commands)-1] {
+								l.send(command, nil)
+							}
+							l.send(commands[len(commands)-1], func(r redcon.RESP) {
+								if r.Type == redcon.Error {
+									t.Errorf("%s: %s", commands, r.Raw)
+								}
+								if answered++; !ends {
+									next()
+								}
+							})
+						}
+						next()
+					}
+					s.runFor(rounds * roundTrip / 2)
+					before := answered
+					s.runFor(rounds * roundTrip)
+					t.Logf("%.1f", float64(answered-before)/rounds)
+					if got := (answered - before) / rounds; got < c.least {
+						t.Errorf("%d commands in a round trip, want at least %d", got, c.least)
+					}
+					ends = true
+					s.await(time.Minute, "the last replies", func() bool { return answered == begun })
+				})
+			})
+		}
+	}
+}
