@@ -131,7 +131,7 @@ func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Leve
 		return false
 	}
 	pop := command.AsPop(cmd, args)
-	if pop == nil {
+	if pop == nil || !pop.CanShare(s.server.isSloppy(levels)) {
 		return false
 	}
 	kind := popKind{cmd, s.DB, string(pop.Keys[0]), pop.Target(), levels}
@@ -143,7 +143,7 @@ func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Leve
 	return true
 }
 
-func (w *waiter) shares() bool { return w.CanShare() && !w.alone }
+func (w *waiter) shares() bool { return w.CanShare(w.delivery.sloppy) && !w.alone }
 
 // take takes from the present key, alone or in a group.
 func (w *waiter) take() bool {

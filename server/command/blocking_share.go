@@ -10,11 +10,10 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// AsPop returns a call of LMOVE or RPOPLPUSH between two slots as a Pop that does not wait, so that it can
-// share a transaction. It returns nil for all other calls.
+// AsPop returns a call of LMOVE or RPOPLPUSH as a Pop that does not wait, so that it can share a transaction.
+// It returns nil for all other calls.
 func AsPop(cmd *Command, args [][]byte) *Pop {
-	isMove := cmd.Name == "lmove" || cmd.Name == "rpoplpush"
-	if !isMove || ring.SlotOf(args[1]) == ring.SlotOf(args[2]) {
+	if cmd.Name != "lmove" && cmd.Name != "rpoplpush" {
 		return nil
 	}
 	blocking := [][]byte{[]byte("b" + cmd.Name)}
@@ -28,13 +27,14 @@ func AsPop(cmd *Command, args [][]byte) *Pop {
 	return p
 }
 
-// CanShare reports whether one transaction can take for several clients. A move within a slot holds no key
-// for a round trip, and gains nothing.
-func (p *Pop) CanShare() bool {
-	if p.form == popMoves {
-		return ring.SlotOf(p.args[1]) != ring.SlotOf(p.args[2])
+// CanShare reports whether one transaction can take for several clients. A sloppy move within a slot holds no
+// key for a round trip, and gains nothing.
+func (p *Pop) CanShare(sloppy bool) bool {
+	if p.form != popMoves {
+		return p.form == popsOne && !p.Sorted
 	}
-	return p.form == popsOne && !p.Sorted
+	from, to := p.args[1], p.args[2]
+	return ring.SlotOf(from) != ring.SlotOf(to) || !sloppy && !bytes.Equal(from, to)
 }
 
 // Target returns what calls of one command on one key must have in common to share a transaction.

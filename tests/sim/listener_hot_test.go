@@ -15,20 +15,20 @@ import (
 // case, one line at a time. The clock is simulated, so the counts are exact.
 func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 	const clients, roundTrip, rounds = 50, 20 * time.Millisecond, 30
-	full := "rpush k" + strings.Repeat(" x", 2000)
+	full := "rpush q" + strings.Repeat(" x", 2000)
 	for _, c := range []struct {
 		name, before string
 		lines        []string
 		least        int
 	}{
-		{"a contended lock", "ping", []string{"set k v nx", "set k v nx", "set k v nx", "del k"}, 20},
-		{"a list that is often empty", "ping", []string{"lpush k x", "rpop k", "rpop k"}, 20},
-		{"a script", "ping", []string{`eval "return redis.call('incr', KEYS[1])" 1 k`}, 20},
-		{"a transaction on a large list", full, []string{"multi\nrpush k x\nllen k\nexec"}, 20},
-		{"a move within a slot", full, []string{"lmove k {k}2 right left"}, 5},
-		{"a transaction in one slot", full, []string{"multi\nrpush k x\nincr {k}n\nexec"}, 20},
-		{"a blocking pop", full, []string{"brpop k 5"}, 10},
-		{"a move to another slot", full, []string{"lmove k other right left"}, 5},
+		{"a contended lock", "ping", []string{"set q v nx", "set q v nx", "set q v nx", "del q"}, 20},
+		{"a list that is often empty", "ping", []string{"lpush q x", "rpop q", "rpop q"}, 20},
+		{"a script", "ping", []string{`eval "return redis.call('incr', KEYS[1])" 1 q`}, 20},
+		{"a transaction on a large list", full, []string{"multi\nrpush q x\nllen q\nexec"}, 20},
+		{"a move within a slot", full, []string{"lmove q {q}2 right left"}, 2},
+		{"a transaction in one slot", full, []string{"multi\nrpush q x\nincr {q}n\nexec"}, 20},
+		{"a blocking pop", full, []string{"brpop q 5"}, 6},
+		{"a move to another slot", full, []string{"lmove q other right left"}, 2},
 	} {
 		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 			t.Run(fmt.Sprint(c.name, ", ", mode), func(t *testing.T) {

@@ -36,9 +36,7 @@ var (
 // configured returns the configuration of a seed, as shortened by the flags.
 func configured(t *testing.T, seed uint64) Config {
 	c := FromSeed(seed)
-	if seed%5 != 0 {
-		c.GatherFor = time.Duration(seed%5) * time.Millisecond / 2
-	}
+	c.GatherFor = [...]time.Duration{0, 2, 6, 10, 20}[seed%5] * time.Millisecond
 	if *strikes != "" {
 		var numbers []int
 		for s := range strings.SplitSeq(*strikes, ",") {
