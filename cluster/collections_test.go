@@ -134,7 +134,7 @@ func TestFirstCollectionShutsOutOlderReleases(t *testing.T) {
 	}
 	for _, dir := range []string{"data", "/backup", o.Dir} {
 		b, _ := vfs.ReadFile(fs, dir+"/"+datadir.IdentityName)
-		if !strings.Contains(string(b), `"format": 2`) || strings.Contains(string(b), "incarnation") {
+		if !strings.Contains(string(b), `"format": 3`) || strings.Contains(string(b), "incarnation") {
 			t.Errorf("older releases would open %s: %s", dir, b)
 		}
 	}

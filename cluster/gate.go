@@ -12,6 +12,8 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/version"
+	"kvstore/storage/key"
 )
 
 // formatOffset is the protocol version minus the format of a directory that holds its records.
@@ -32,6 +34,7 @@ type releaseGate struct {
 	log     zerolog.Logger
 
 	adopted atomic.Uint32 // the highest version whose records the directory may hold
+	settled time.Time     // since when all members speak the newest version; see adoptOnceSettled
 }
 
 func (n *Node) openGate() {
@@ -48,6 +51,9 @@ func (n *Node) openGate() {
 		pause:   n.collections.pause, save: n.dir.AdoptFormat, log: n.log,
 	}
 	n.gate.adopted.Store(uint32(n.id.Format + formatOffset))
+	n.db.PatchIf(func(k, value []byte) bool {
+		return (version.HasCollection(value) || key.IsPage(k)) && n.gate.Adopted(version.ExtendedProtocol)
+	})
 }
 
 // Allows implements coordinator.Gate. A member that has not been connected since this node started does
@@ -79,6 +85,9 @@ func (g *releaseGate) Adopt(protocol uint16) error {
 	if err := g.Allows(protocol); err != nil {
 		return err
 	}
+	if !g.Adopted(protocol) && g.AllKnow(rpc.Newest) { // older releases lose the directory anyway
+		protocol = rpc.Newest
+	}
 	if err := g.save(int(protocol) - formatOffset); err != nil {
 		return err
 	}
@@ -86,6 +95,22 @@ func (g *releaseGate) Adopt(protocol uint16) error {
 		if g.adopted.CompareAndSwap(was, uint32(protocol)) {
 			g.log.Info().Uint16("protocol", protocol).Msg("the node stores its first record of this protocol: releases without it cannot use the directory any more")
 		}
+	}
+	return nil
+}
+
+// wayBack is how long all members must have run this release before a directory with collections takes its
+// format without need. Until then the operator can go back, and the engine logs whole pages.
+const wayBack = 7 * 24 * time.Hour
+
+// adoptOnceSettled adopts the newest version after wayBack. One goroutine calls it again and again.
+func (g *releaseGate) adoptOnceSettled(now time.Time) error {
+	switch {
+	case !g.Adopted(version.Protocol) || g.Adopted(rpc.Newest):
+	case g.settled.IsZero() || !g.AllKnow(rpc.Newest):
+		g.settled = now
+	case now.Sub(g.settled) >= wayBack:
+		return g.Adopt(rpc.Newest)
 	}
 	return nil
 }

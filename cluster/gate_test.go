@@ -78,3 +78,28 @@ func TestAllKnowCountsUnmetMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenADirectoryTakesTheNewestFormat(t *testing.T) {
+	speaks, format := uint16(8), 0
+	open := func() *releaseGate {
+		return &releaseGate{
+			members: func() []ring.Member { return []ring.Member{{ID: 2}} }, speaks: func(ring.NodeID) uint16 { return speaks },
+			save: func(f int) error { format = f; return nil },
+		}
+	}
+	g, now := open(), time.Now()
+	expect := func(err error, want int, when string) {
+		t.Helper()
+		if err != nil || format != want {
+			t.Errorf("%s: format %d, %v; want %d", when, format, err, want)
+		}
+	}
+	after := func(d time.Duration) error { now = now.Add(d); return g.adoptOnceSettled(now) }
+	expect(g.Adopt(version.Protocol), datadir.FormatCollections, "the first collection beside an old member")
+	expect(errors.Join(after(0), after(2*wayBack)), datadir.FormatCollections, "weeks beside an old member")
+	speaks = rpc.Newest
+	expect(after(wayBack-time.Second), datadir.FormatCollections, "soon after the upgrade")
+	expect(after(time.Second), datadir.FormatExtended, "a week after the upgrade")
+	format = 0
+	expect(open().Adopt(version.Protocol), datadir.FormatExtended, "the first collection of an upgraded cluster")
+}

@@ -419,6 +419,7 @@ func crashAtEveryWrite(t *testing.T, seed uint64, policy SyncPolicy) {
 			t.Fatal(err)
 		}
 		h.db = db
+		db.PatchIf(isEdited)
 		engine.Store(db)
 	}
 	tell := func(flushed bool) {

@@ -2,9 +2,9 @@ package storage
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 
 	"kvstore/storage/corrupt"
@@ -214,6 +214,15 @@ func (d *DB) setRepair(r manifest.Repair) error {
 // GetRemaining is Get that also returns the newest remaining record of a key whose newer records may be
 // lost. It is for callers that merge the result with data of other replicas.
 func (d *DB) GetRemaining(dst, key []byte) (value []byte, found bool, err error) {
+	for {
+		if value, found, err = d.getRemaining(dst, key); err != errOverwritten {
+			return value, found, err
+		}
+		runtime.Gosched()
+	}
+}
+
+func (d *DB) getRemaining(dst, key []byte) (value []byte, found bool, err error) {
 	s := d.acquire()
 	if s == nil {
 		return dst, false, ErrClosed
@@ -223,7 +232,7 @@ func (d *DB) GetRemaining(dst, key []byte) (value []byte, found bool, err error)
 	n, _, err := s.newest(dst, key, seq, true)
 	isSet := err == nil && n.seq != 0 && n.kind == kindSet
 	if !isSet || n.seq < s.ranges.newest(key, seq) {
-		return dst, false, errors.Join(err)
+		return dst, false, err
 	}
 	return n.value, true, nil
 }

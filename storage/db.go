@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -71,6 +72,7 @@ type DB struct {
 	owed atomic.Int64
 	// snapshots counts the open snapshots by sequence number.
 	snapshots map[uint64]int
+	patcher   patcher
 
 	log         logWriter
 	syncer      syncer
@@ -291,31 +293,31 @@ func (d *DB) openLogs() []*wal.Writer {
 
 // Get appends the value of key to dst. It may read from the disk.
 func (d *DB) Get(dst, key []byte) (value []byte, found bool, err error) {
-	s := d.acquire()
-	if s == nil {
-		return dst, false, ErrClosed
-	}
-	value, found, _, err = s.get(dst, key, d.visible.Load(), true)
-	if d.unlogged.Load() && err == nil {
-		value, found, _, err = d.checkLogged(s, len(dst), key, value, found, true)
-	}
-	s.release()
+	value, found, _, err = d.get(dst, key, true)
 	return value, found, err
 }
 
 // TryGet is Get that never waits for the disk. ready is false if the read needs a block that is not
 // in memory, or if the value is long.
 func (d *DB) TryGet(dst, key []byte) (value []byte, found, ready bool, err error) {
-	s := d.acquire()
-	if s == nil {
-		return dst, false, true, ErrClosed
+	return d.get(dst, key, false)
+}
+
+func (d *DB) get(dst, key []byte, wait bool) (value []byte, found, ready bool, err error) {
+	for {
+		s := d.acquire()
+		if s == nil {
+			return dst, false, true, ErrClosed
+		}
+		value, found, ready, err = s.get(dst, key, d.visible.Load(), wait)
+		if d.unlogged.Load() && ready && err == nil {
+			value, found, ready, err = d.checkLogged(s, len(dst), key, value, found, wait)
+		}
+		if s.release(); err != errOverwritten {
+			return value, found, ready, err
+		}
+		runtime.Gosched()
 	}
-	value, found, ready, err = s.get(dst, key, d.visible.Load(), false)
-	if d.unlogged.Load() && ready && err == nil {
-		value, found, ready, err = d.checkLogged(s, len(dst), key, value, found, false)
-	}
-	s.release()
-	return value, found, ready, err
 }
 
 // checkLogged completes Get and TryGet while memtables may hold operations that are not in the log.
@@ -325,6 +327,7 @@ func (d *DB) TryGet(dst, key []byte) (value []byte, found, ready bool, err error
 func (d *DB) checkLogged(s *readState, first int, key, value []byte, found, wait bool) ([]byte, bool, bool, error) {
 	before, was, ready, err := s.get(nil, key, d.written.Load(), wait)
 	switch {
+	case err == errOverwritten: // the log has an older version
 	case err != nil || !ready:
 		return value[:first], false, ready, err
 	case was == found && bytes.Equal(before, value[first:]):

@@ -14,6 +14,9 @@
 // records that no reader can see. If flushes or compactions fall behind, each write is delayed a
 // little, and longer as the backlog grows (backpressure).
 //
+// A record that PatchIf selects is overwritten in the memtable, and the log gets only its changed
+// bytes; see write_patch.go.
+//
 // # The life of a read
 //
 // Get acquires the current read state, an immutable set of memtables, tables and range deletions.

@@ -57,9 +57,12 @@ const (
 
 // NewIter returns an iterator over the current content.
 func (d *DB) NewIter(o IterOptions) (*Iter, error) {
-	s, seq, err := d.acquireAt()
-	if err != nil {
-		return nil, err
+	d.mu.Lock()
+	s, seq := d.acquire(), d.seq
+	d.patcher.pinned = seq
+	d.mu.Unlock()
+	if s == nil {
+		return nil, ErrClosed
 	}
 	return newIter(s, seq, o), nil
 }

@@ -100,7 +100,11 @@ func (w *world) open() {
 		w.t.Fatalf("open: %v", err)
 	}
 	w.db = db
+	db.PatchIf(isEdited)
 }
+
+// isEdited selects the values of editOp, and some others.
+func isEdited(key, value []byte) bool { return len(value)%8 != 0 }
 
 func (w *world) key() string {
 	// Some keys are prefixes of others, some share long prefixes, and some are system keys.
@@ -116,6 +120,8 @@ func (w *world) key() string {
 
 func (w *world) randomOp() modelOp {
 	switch n := w.r.IntN(100); {
+	case n < 25:
+		return w.editOp()
 	case n < 75:
 		size := w.r.IntN(60)
 		if w.r.IntN(50) == 0 {
@@ -131,6 +137,19 @@ func (w *world) randomOp() modelOp {
 		}
 		return modelOp{kind: 'r', key: lo, hi: hi + "\x00"}
 	}
+}
+
+// editOp changes a part of one of a few long values, which the engine then patches.
+func (w *world) editOp() modelOp {
+	key := fmt.Sprintf("a%03d", 3*w.r.IntN(4))
+	value := w.model.now[key]
+	for len(value) < minPatched {
+		value += fmt.Sprint(w.r.Uint64())
+	}
+	value = value[:min(len(value), 600)]
+	from := w.r.IntN(len(value))
+	to := min(from+w.r.IntN(30), len(value))
+	return modelOp{kind: 's', key: key, value: value[:from] + fmt.Sprint(w.r.Uint64()) + value[to:]}
 }
 
 func (w *world) check(err error) {

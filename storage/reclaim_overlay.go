@@ -70,7 +70,7 @@ func (d *DB) newOverlay(s *readState) *overlay {
 // hidingLayer returns the layer that hides a record from every reader.
 func (o *overlay) hidingLayer(key []byte, seq uint64) (layer, error) {
 	for _, m := range o.memories {
-		if _, _, newer, ok := m.table.Get(key, o.durable); ok {
+		if _, _, newer, _ := m.table.Get(key, o.durable); newer != 0 { // 0 too if that version is overwritten
 			by := o.visibleLayer(seq, newer, layerRecent)
 			if by != layerNone {
 				o.consistentAt = max(o.consistentAt, newer)

@@ -115,14 +115,22 @@ func (r *replay) record(part *logPart, i int, numbers []uint64) (more bool, err 
 		return false, wal.CheckOps(record, name, at)
 	}
 	if r.log != part.number {
-		r.keepMemtable()
-		r.log = part.number
+		if d.patcher.replayed { // the next log may have to fit whole, too
+			err = r.flushFull(d.options.MemtableSize / 4)
+		}
+		if r.keepMemtable(); err != nil {
+			return false, err
+		}
+		r.log, d.patcher.replayed = part.number, false
 	}
 	if r.last, err = d.applyOps(d.active, r.last, record.Payload); err != nil {
 		if newer := wal.CheckOps(record, name, at); corrupt.IsNewer(newer) {
 			return false, newer
 		}
 		return false, corrupt.New(name, at, "%v", err)
+	}
+	if d.patcher.replayed { // later patches of the log need their bases
+		return true, nil
 	}
 	return true, r.flushFull(d.options.MemtableSize)
 }

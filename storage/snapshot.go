@@ -26,6 +26,7 @@ func (d *DB) newSnapshot() *Snapshot {
 		return s
 	}
 	d.snapshots[s.seq]++
+	d.patcher.pinned = s.seq
 	return s
 }
 

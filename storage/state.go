@@ -128,22 +128,6 @@ func (d *DB) publish(active *memoryTable, immutable []*memoryTable, v *version, 
 	}
 }
 
-// acquireAt returns the current state with a new reference, and a matching sequence number: the
-// state has every range deletion up to it.
-func (d *DB) acquireAt() (*readState, uint64, error) {
-	for {
-		s := d.acquire()
-		if s == nil {
-			return nil, 0, ErrClosed
-		}
-		seq := d.visible.Load()
-		if d.state.Load() == s {
-			return s, seq, nil
-		}
-		s.release()
-	}
-}
-
 // maxTryGetValue is the length of the longest value that TryGet copies. A longer copy would delay
 // the other clients of the calling event loop.
 const maxTryGetValue = 256 << 10
@@ -201,6 +185,10 @@ func (s *readState) get(dst, key []byte, seq uint64, io bool) (value []byte, fou
 // appendLive appends the value of a key's newest record to dst, unless the record is a deletion or
 // a range deletion hides it.
 func appendLive(dst, value []byte, kind entry.Kind, seq, deleted uint64) ([]byte, bool, bool, error) {
+	if kind == memtable.KindEdited && (seq == 0 || seq >= deleted) {
+		r, err := memoryRecord(dst, value, kind, seq)
+		return r.value, err == nil, true, err
+	}
 	if kind != entry.KindSet || seq < deleted {
 		return dst, false, true, nil
 	}

@@ -20,11 +20,13 @@ type record struct {
 // Unlike get it also returns the record's sequence number.
 func (s *readState) newest(dst, key []byte, seq uint64, io bool) (r record, ready bool, err error) {
 	if v, kind, at, ok := s.active.table.Get(key, seq); ok {
-		return record{append(dst, v...), kind, at}, true, nil
+		r, err = memoryRecord(dst, v, kind, at)
+		return r, true, err
 	}
 	for _, m := range s.immutable {
 		if v, kind, at, ok := m.table.Get(key, seq); ok {
-			return record{append(dst, v...), kind, at}, true, nil
+			r, err = memoryRecord(dst, v, kind, at)
+			return r, true, err
 		}
 	}
 	probe := sstable.NewProbe(key)

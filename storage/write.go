@@ -67,6 +67,12 @@ func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint
 		return 0, err
 	}
 	seq := d.seq + 1
+	if d.patcher.takes(key, value) {
+		d.patch(key, value, delta, seq)
+		d.publishWrites(seq)
+		d.mu.Unlock()
+		return LSN(seq), nil
+	}
 	if delta == 0 {
 		d.pending.record = wal.AppendOp(d.pending.record, op, key, value)
 	} else {
@@ -98,8 +104,14 @@ func (d *DB) Apply(b *Batch) (LSN, error) {
 	if err := d.makeRoomForWrite(len(b.ops), b.Urgent || b.count == b.ranges); err != nil {
 		return 0, err
 	}
-	d.pending.record = pieces.Append(d.pending.record, b.ops)
-	seq, err := d.applyOps(d.active, d.seq, b.ops)
+	var seq uint64
+	var err error
+	if d.patcher.wanted != nil && len(b.ops) <= maxPatchedBatch {
+		seq, err = d.applyPatching(b.ops)
+	} else {
+		d.pending.record = pieces.Append(d.pending.record, b.ops)
+		seq, err = d.applyOps(d.active, d.seq, b.ops)
+	}
 	if err != nil {
 		// Batch.add has encoded the operations, so they decode.
 		panic(err)
@@ -149,6 +161,10 @@ func (d *DB) applyOps(m *memoryTable, seq uint64, ops []byte) (uint64, error) {
 				m.table.Set(op.Key, seq, entry.KindSet, op.Value)
 			} else {
 				m.table.Set(op.Key, seq, entry.KindDelete, nil)
+			}
+		case wal.OpPatch, wal.OpPatchSum:
+			if err := d.replayPatch(m, op, seq); err != nil {
+				return 0, err
 			}
 		case wal.OpDeleteRange:
 			if bytes.Compare(op.Key, op.Value) >= 0 {

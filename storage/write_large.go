@@ -111,7 +111,7 @@ func (d *DB) stage(p prepared, ops []byte) (record []byte, err error) {
 		var op wal.Op
 		op, ops, _ = wal.NextOp(ops) // Batch.add has encoded them
 		kind := entry.KindDelete
-		if op.Kind == wal.OpSet || op.Kind == wal.OpSetSum {
+		if op.IsSet() {
 			kind = entry.KindSet
 		}
 		p.table.Set(op.Key, seq, kind, op.Value)

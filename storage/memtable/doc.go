@@ -42,4 +42,5 @@
 // memory changes only by atomic stores into slots, into free pairs of a leaf, and into version
 // chains. A leaf or chain that a writer replaces stays unchanged. A reader of the old one misses
 // only records newer than its snapshot, because it chose the snapshot's sequence number first.
+// The one exception is a value that Edit overwrites; see edit.go.
 package memtable

@@ -15,7 +15,7 @@ import (
 //	entry    0 word: key length<<2 | 1     4 newest version (atomic)      8 key
 //	leaf     0 word: pairs<<2 | 2          8 pairs of 8 bytes (atomic): tag<<32 | entry, 0 is free
 //	node     0 word: bit position<<2 | 3   4 an entry below               8 16 x 4 bytes (atomic)
-//	version  0 sequence number<<8 | kind   8 older version (atomic)  12 value length  16 value
+//	version  0 sequence number<<8 | kind (atomic)   8 older version (atomic)  12 value length  16 value
 const (
 	typeEntry = 1
 	typeLeaf  = 2
@@ -59,8 +59,8 @@ func entryKey(p unsafe.Pointer) []byte {
 	return unsafe.Slice((*byte)(unsafe.Add(p, headerSize)), word(p)>>2)
 }
 
-func versionSeq(v unsafe.Pointer) uint64      { return *(*uint64)(v) >> 8 }
-func versionKind(v unsafe.Pointer) entry.Kind { return entry.Kind(*(*uint64)(v)) }
+func versionSeq(v unsafe.Pointer) uint64      { return versionWord(v) >> 8 }
+func versionKind(v unsafe.Pointer) entry.Kind { return entry.Kind(versionWord(v)) &^ marks }
 func olderVersion(v unsafe.Pointer) ref       { return atomic.LoadUint32(field(v, 8)) }
 
 func versionValue(v unsafe.Pointer) []byte {

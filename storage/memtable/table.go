@@ -63,7 +63,7 @@ func (t *Table) Len() int { return int(t.count.Load()) }
 // Keys returns the number of distinct keys. It must not be called while the table is written.
 func (t *Table) Keys() int { return t.keys }
 
-// Bytes returns the memory used by the records, overhead included.
+// Bytes returns the memory used by the records, overhead included, and what Edit has counted.
 func (t *Table) Bytes() int64 { return t.arena.used.Load() }
 
 // rootSlot returns the root slot of a key and the first bit position after the bits that select the
@@ -159,6 +159,7 @@ func (t *Table) prefetchChildren(prefixes []uint64, at *[MaxPrefetch]unsafe.Poin
 
 // Get returns the newest record of key whose sequence number is at most seq. The value is in the
 // table's memory: the caller must not modify it, and it stays unchanged until the table is freed.
+// For a key that Edit writes, the kind may be KindEdited.
 func (t *Table) Get(key []byte, seq uint64) (value []byte, kind entry.Kind, entrySeq uint64, found bool) {
 	e := t.find(key)
 	if e == nil {
@@ -166,8 +167,15 @@ func (t *Table) Get(key []byte, seq uint64) (value []byte, kind entry.Kind, entr
 	}
 	for r := atomic.LoadUint32(field(e, 4)); r != 0; {
 		v := t.arena.at(r)
-		if s := versionSeq(v); s <= seq {
-			return versionValue(v), versionKind(v), s, true
+		switch w := versionWord(v); {
+		case w&roomy == 0:
+			if w>>8 <= seq {
+				return versionValue(v), entry.Kind(w) &^ marks, w >> 8, true
+			}
+		case w>>8 <= seq:
+			return handle(v), KindEdited, w >> 8, true
+		case *addedWith(v) <= seq:
+			return handle(v), KindEdited, 0, true
 		}
 		r = olderVersion(v)
 	}

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"errors"
 	"io"
 
@@ -33,6 +34,7 @@ type logScan struct {
 	// a manifest, and damage otherwise.
 	lenient bool
 	states  []logState
+	bases   wal.Bases // of the log that is being read
 }
 
 var errStop = errors.New("stop")
@@ -69,6 +71,7 @@ func (s *logScan) log(number uint64, later []uint64) error {
 		return err
 	}
 	l := logState{number: number, size: info.Size}
+	s.bases = wal.Bases{}
 	err = wal.Salvage(s.dir.fs, name, number, func(p *wal.Piece) error {
 		if p.Damage != nil {
 			return s.damage(&l, p, later)
@@ -125,6 +128,9 @@ func (s *logScan) record(l *logState, p *wal.Piece, later []uint64) error {
 	case r.First > s.last+1 && len(l.damage) == 0:
 		l.damage = append(l.damage, corrupt.New(name, p.Offset, "the operations from %d to %d before it are missing", s.last+1, r.First-1))
 	}
+	if err := s.checkPatches(r.Payload); err != nil && len(l.damage) == 0 { // after damage, bases are missing
+		l.damage = append(l.damage, corrupt.New(name, p.Offset, "%v", err))
+	}
 	if l.first == 0 {
 		l.first = r.First
 	}
@@ -133,6 +139,17 @@ func (s *logScan) record(l *logState, p *wal.Piece, later []uint64) error {
 	l.last = r.First + n - 1
 	s.last = max(s.last, l.last)
 	return nil
+}
+
+// checkPatches applies the patches of a record whose operations decode.
+func (s *logScan) checkPatches(payload []byte) (failed error) {
+	for len(payload) > 0 {
+		var op wal.Op
+		op, payload, _ = wal.NextOp(payload)
+		_, err := s.bases.Apply(op)
+		failed = cmp.Or(failed, err)
+	}
+	return failed
 }
 
 // laterDurable returns the largest durable field of the records in some logs, and whether there are

@@ -204,6 +204,8 @@ func (i *inspector) operations(seq uint64, payload []byte) {
 			i.line("    %d delete from %s to %s", seq, Key(op.Key), Key(op.Value))
 		case wal.OpDelete, wal.OpDeleteSum:
 			i.line("    %d delete %s", seq, Key(op.Key))
+		case wal.OpPatch, wal.OpPatchSum:
+			i.line("    %d patch %s with %d bytes", seq, Key(op.Key), len(op.Value))
 		default:
 			i.line("    %d set %s = %d bytes", seq, Key(op.Key), len(op.Value))
 		}

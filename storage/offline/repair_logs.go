@@ -48,7 +48,7 @@ func (r *repair) logs(lenient bool) error {
 		case l.torn != nil && len(l.damage) == 0 && (l.ops == 0 || l.first == last+1):
 			continue // recovery truncates it
 		}
-		w := logRewriter{repair: r, last: last}
+		w := logRewriter{repair: r, last: last, read: wal.Bases{}, written: wal.Bases{}}
 		if err := w.log(l.number); err != nil {
 			return err
 		}
@@ -88,6 +88,9 @@ type logRewriter struct {
 	dropped                int64
 	// cut reports that the rest of the log was dropped.
 	cut bool
+	// read has the bases of the patches since the last damage, and written those that the new log has.
+	read, written wal.Bases
+	next          uint64 // the operation that continues the last record read
 }
 
 func (w *logRewriter) log(number uint64) error {
@@ -121,7 +124,7 @@ func (w *logRewriter) log(number uint64) error {
 }
 
 // piece writes the operations of an intact record that the tables do not have. It writes filler for
-// missing operations first.
+// missing operations first, and for patches whose bases are missing.
 func (w *logRewriter) piece(p *wal.Piece) error {
 	r := &p.Record
 	n, whole := uint64(0), false
@@ -132,23 +135,49 @@ func (w *logRewriter) piece(p *wal.Piece) error {
 		w.dropped += p.Length
 		return nil
 	}
+	if r.First != w.next { // the gap may have changed any base
+		clear(w.read)
+	}
+	w.next = r.First + n
 	if r.First > w.last+1 {
 		if err := w.fill(r.First - 1); err != nil {
 			w.dropped += p.Length
 			return err
 		}
 	}
-	payload := r.Payload
-	first := r.First
-	for ; first <= w.last && len(payload) > 0; first++ {
-		_, payload, _ = wal.NextOp(payload)
+	record, first := wal.Begin(nil), w.last+1
+	for seq, ops := r.First, r.Payload; len(ops) > 0; seq++ {
+		op, rest, _ := wal.NextOp(ops)
+		value, err := w.read.Apply(op)
+		switch {
+		case seq < first:
+		case err != nil:
+			record = wal.AppendOp(record, wal.OpDelete, fillerKey(), nil)
+			w.filled, w.lostUpTo = w.filled+1, seq
+		case op.IsPatch():
+			record = w.appendPatch(record, op, value)
+			w.kept++
+		default:
+			record = append(record, ops[:len(ops)-len(rest)]...)
+			_, _ = w.written.Apply(op) // only patches fail
+			w.kept++
+		}
+		ops = rest
 	}
-	if len(payload) == 0 {
+	if w.next <= first {
 		return nil
 	}
-	w.kept += r.First + n - first
-	w.last = r.First + n - 1
-	return w.out.Write(append(wal.Begin(nil), payload...), wal.FormatOps, first, min(r.Durable, first-1))
+	w.last = w.next - 1
+	return w.out.Write(record, wal.FormatOps, first, min(r.Durable, first-1))
+}
+
+// appendPatch appends the value of a patch, as a patch of the base that the new log has.
+func (w *logRewriter) appendPatch(record []byte, op wal.Op, value []byte) []byte {
+	patch := wal.AppendPatch(nil, w.written[string(op.Key)], value)
+	if w.written[string(op.Key)] = value; op.Delta == 0 {
+		return wal.AppendOp(record, wal.OpPatch, op.Key, patch)
+	}
+	return wal.AppendSumOp(record, wal.OpPatch, op.Key, patch, op.Delta)
 }
 
 // fill writes filler operations, which have no effect, up to a sequence number.

@@ -21,8 +21,11 @@ const (
 	// OpSetSum and OpDeleteSum are OpSet and OpDelete with the change of the sum of the key's leaf.
 	OpSetSum    OpKind = 3
 	OpDeleteSum OpKind = 4
+	// OpPatch and OpPatchSum are OpSet and OpSetSum whose Value is a patch; see patch.go.
+	OpPatch    OpKind = 5
+	OpPatchSum OpKind = 6
 
-	lastOp = OpDeleteSum
+	lastOp = OpPatchSum
 )
 
 // FormatOps is the record format whose payload is a sequence of operations. Each operation has the
@@ -31,7 +34,7 @@ const (
 //	kind     1 byte
 //	key      length (uvarint)
 //	value    length (uvarint); absent for deletions; a range deletion's is its upper bound
-//	delta    8 bytes, of OpSetSum and OpDeleteSum only
+//	delta    8 bytes, of OpSetSum, OpDeleteSum and OpPatchSum only
 //	key, value
 const FormatOps uint8 = 1
 
@@ -42,6 +45,12 @@ type Op struct {
 	// Delta is the change of the sum of the key's leaf.
 	Delta uint64
 }
+
+// IsSet reports whether Value is the new value of the key.
+func (op *Op) IsSet() bool { return op.Kind == OpSet || op.Kind == OpSetSum }
+
+// IsPatch reports whether Value is a patch.
+func (op *Op) IsPatch() bool { return op.Kind == OpPatch || op.Kind == OpPatchSum }
 
 // OpOverhead is the maximum encoded size of an operation beyond its key and value.
 const OpOverhead = 1 + 2*binary.MaxVarintLen32 + 8
@@ -60,12 +69,14 @@ func AppendOp(dst []byte, kind OpKind, key, value []byte) []byte {
 	return dst
 }
 
-// AppendSumOp is AppendOp with a change of the leaf's sum. It encodes OpSet as OpSetSum and
-// OpDelete as OpDeleteSum.
+// AppendSumOp is AppendOp with a change of the leaf's sum. It encodes OpSet as OpSetSum, and so on.
 func AppendSumOp(dst []byte, kind OpKind, key, value []byte, delta uint64) []byte {
-	if kind == OpSet {
+	switch kind {
+	case OpSet:
 		kind = OpSetSum
-	} else {
+	case OpPatch:
+		kind = OpPatchSum
+	default:
 		kind = OpDeleteSum
 	}
 	dst = append(dst, byte(kind))
@@ -98,7 +109,7 @@ func NextOp(ops []byte) (op Op, rest []byte, ok bool) {
 		}
 		ops = ops[n:]
 	}
-	if op.Kind >= OpSetSum {
+	if op.Kind >= OpSetSum && op.Kind != OpPatch {
 		if len(ops) < 8 {
 			return Op{}, nil, false
 		}
