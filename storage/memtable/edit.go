@@ -1,6 +1,7 @@
 package memtable
 
 import (
+	"bytes"
 	"math"
 	"sync/atomic"
 	"unsafe"
@@ -88,4 +89,32 @@ func (t *Table) Edit(s Slot, key []byte, seq, pinned uint64, value []byte, logge
 	*addedWith(v), *room(v) = seq, uint32(size)
 	fillVersion(v, seq, entry.KindSet|marks, *field(s.entry, 4), value)
 	atomic.StoreUint32(field(s.entry, 4), r+roomyPrefix/unit)
+}
+
+// pageIndex finds most pages of a collection in one step. They share a token, so the trie needs a node for
+// each four bits of their numbers. A page whose slot another one has taken is found in the trie.
+type pageIndex []ref // atomic
+
+func (x pageIndex) slot(k *searchKey) *ref { return &x[int(k.tag)&(len(x)-1)] }
+
+// indexPage notes a new entry, if it is that of a page.
+func (t *Table) indexPage(key []byte, e ref) {
+	k := newSearchKey(key)
+	if !k.page {
+		return
+	}
+	if t.pages.Load() == nil {
+		t.pages.Store(new(make(pageIndex, 1<<t.rootBits)))
+	}
+	atomic.StoreUint32(t.pages.Load().slot(&k), e)
+}
+
+// findPage returns the entry of a page if the index has it, else nil.
+func (t *Table) findPage(k *searchKey) unsafe.Pointer {
+	if x := t.pages.Load(); x != nil {
+		if r := atomic.LoadUint32(x.slot(k)); r != 0 && bytes.Equal(entryKey(t.arena.at(r)), k.bytes) {
+			return t.arena.at(r)
+		}
+	}
+	return nil
 }

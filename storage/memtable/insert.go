@@ -168,6 +168,9 @@ func (t *Table) newEntry(key []byte, seq uint64, kind entry.Kind, value []byte) 
 	*field(p, 4) = r + uint32(head/unit)
 	copy(entryKey(p), key)
 	fillVersion(unsafe.Add(p, head), seq, kind, 0, value)
+	if kind&edited != 0 {
+		t.indexPage(key, r)
+	}
 	return r, p
 }
 

@@ -76,12 +76,13 @@ type searchKey struct {
 	bytes  []byte
 	prefix uint64 // see keyPrefix
 	tag    uint32
+	page   bool // of a collection
 }
 
 func newSearchKey(key []byte) searchKey {
 	k := searchKey{bytes: key, prefix: keyPrefix(key)}
 	if len(key) >= 8 && k.prefix>>62 == 0 {
-		if k.tag = uint32(k.prefix); layout.IsPage(key) {
+		if k.tag, k.page = uint32(k.prefix), layout.IsPage(key); k.page {
 			k.tag ^= uint32(layout.PageNumber(key)) // the pages of a collection share its token
 		}
 		return k

@@ -31,6 +31,7 @@ type Table struct {
 	occupied bitmap
 	count    atomic.Int64
 	keys     int
+	pages    atomic.Pointer[pageIndex] // nil until Edit writes a page
 }
 
 // New returns an empty table sized for about size bytes. It may grow beyond that, but becomes
@@ -185,6 +186,11 @@ func (t *Table) Get(key []byte, seq uint64) (value []byte, kind entry.Kind, entr
 // find returns the entry of a key, or nil.
 func (t *Table) find(key []byte) unsafe.Pointer {
 	k := newSearchKey(key)
+	if k.page {
+		if e := t.findPage(&k); e != nil {
+			return e
+		}
+	}
 	i, _ := t.rootSlot(k.prefix)
 	r := atomic.LoadUint32(&t.root[i])
 	for r != 0 {
