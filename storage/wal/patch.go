@@ -57,7 +57,7 @@ func AppendPatch(dst, base, value []byte) []byte {
 
 // commonPrefix returns the number of equal bytes at the start of a and b.
 func commonPrefix(a, b []byte) (n int) {
-	const block = 64
+	const block = 32 // the compiler compares so many bytes without a call
 	most := min(len(a), len(b))
 	for n+block <= most && [block]byte(a[n:]) == [block]byte(b[n:]) {
 		n += block
