@@ -41,6 +41,11 @@ var typePatterns = [][]string{
 		"hset K a N b N", "hset K a N z B", "hmset K E V", "hsetnx K E N", "hdel K E E", "hgetdel K fields 1 E", "hincrby K E N", "hincrbyfloat K E 1.5",
 		"hget K E", "hmget K E E", "hexists K E", "hstrlen K E", "hlen K", "hkeys K", "hvals K", "hgetall K", "hscan K 0", "hrandfield K 1000",
 	},
+	{ // only fixed deadlines are stored, and the field z has none, so that dumps and replies are certain
+		"hsetex K exat T fields 2 a N b N", "hsetex K fields 2 a N z B", "hexpireat K T fields 2 E E", "hpexpireat K U gt fields 1 E",
+		"hexpire K 0 fields 1 E", "hpexpire K 0 xx fields 1 E", "hpersist K fields 1 E", "hgetex K pxat U fields 1 E",
+		"httl K fields 1 z", "hpttl K fields 1 z", "hexpiretime K fields 1 E", "hpexpiretime K fields 1 E", "dump-valkey K",
+	},
 	{
 		"sadd K E E", "sadd K E B", "srem K E E", "spop K 1000",
 		"scard K", "sismember K E", "smismember K E E", "smembers K", "sscan K 0", "srandmember K 1000",
