@@ -63,11 +63,16 @@ func (c *client) next() {
 	if c.rand.IntN(cmp.Or(w.c.BurstEvery, 10)) == 0 {
 		burst = 3
 	}
-	for range burst {
+	var k *KeySpec
+	var levels op.Levels
+	var command string
+	for i := range burst {
 		w.issued++
-		k := &w.c.Keys[c.rand.IntN(len(w.c.Keys))]
-		levels := op.Levels{R: k.R[c.rand.IntN(len(k.R))], W: k.W[c.rand.IntN(len(k.W))], Mode: k.Mode.of(c.id)}
-		command := k.Commands[c.rand.IntN(len(k.Commands))]
+		if repeats := i > 0 && w.c.GatherFor > 0 && command != "get"; !repeats {
+			k = &w.c.Keys[c.rand.IntN(len(w.c.Keys))]
+			levels = op.Levels{R: k.R[c.rand.IntN(len(k.R))], W: k.W[c.rand.IntN(len(k.W))], Mode: k.Mode.of(c.id)}
+			command = k.Commands[c.rand.IntN(len(k.Commands))]
+		}
 		if !k.Idle {
 			c.submit(m, command, k.Name, levels)
 			c.readConcurrently(k, command, levels)

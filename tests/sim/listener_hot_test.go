@@ -62,7 +62,6 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 					s.runFor(rounds * roundTrip / 2)
 					before := answered
 					s.runFor(rounds * roundTrip)
-					t.Logf("%.1f", float64(answered-before)/rounds)
 					if got := (answered - before) / rounds; got < c.least {
 						t.Errorf("%d commands in a round trip, want at least %d", got, c.least)
 					}
