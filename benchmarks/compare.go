@@ -8,9 +8,9 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
-	"kvstore/benchmarks/harness"
 	"kvstore/cluster/ring"
 )
 
@@ -48,6 +48,9 @@ func (b *bench) part(ctx context.Context, name string, start topology) error {
 func (b *bench) partOf(ctx context.Context, name string, start topology, stages []stage) error {
 	before := len(b.comparisons)
 	for i, s := range stages {
+		if s.workloads = slices.DeleteFunc(slices.Clone(s.workloads), b.leavesOut); len(s.workloads) == 0 {
+			continue
+		}
 		dir := filepath.Join(b.dir, fmt.Sprintf("%s %d", name, i+1))
 		b.say("%s: starting servers", name)
 		if err := b.stage(ctx, name, dir, start, s); err != nil {
@@ -57,15 +60,21 @@ func (b *bench) partOf(ctx context.Context, name string, start topology, stages 
 			return err
 		}
 	}
+	if len(b.comparisons) == before {
+		return nil
+	}
 	fmt.Fprintf(b.out, "\n%s: %d B values, %d clients, %d keys, %d rounds\n\n", name, valueSize, clients, b.keys, b.rounds)
 	return writeTable(b.out, b.comparisons[before:])
 }
+
+// leavesOut reports whether -match excludes a workload.
+func (b *bench) leavesOut(w workload) bool { return !b.match.MatchString(w.String()) }
 
 func (b *bench) stage(ctx context.Context, part, dir string, start topology, s stage) error {
 	targets, err := start(ctx, dir)
 	defer func() {
 		for _, t := range targets {
-			harness.Kill(t.servers)
+			t.close()
 		}
 	}()
 	if err != nil {

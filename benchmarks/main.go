@@ -7,7 +7,7 @@
 // It builds kvstore, starts it and redis-server on free loopback ports, and drives both with
 // redis-benchmark: one node beside one redis-server, and three nodes (N=3 R=2 W=2) beside a Redis
 // Cluster of three masters and three replicas. It needs redis-server, redis-cli and
-// redis-benchmark.
+// redis-benchmark. Kvrocks is a further peer if the program kvrocks is in the path.
 //
 // A part of the program compares a list of targets (targets.go), of which the first is the
 // reference. Each stage of a part (compare.go) starts the targets anew and fills them if its
@@ -19,11 +19,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -32,7 +34,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "one, three, strict, programs, pipeline, suite, steady, memory, overload"
+const allParts = "one, three, strict, programs, hot, pipeline, suite, steady, memory, overload"
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -41,6 +43,8 @@ type options struct {
 	only     string
 	memory   bool
 	against  string
+	match    *regexp.Regexp // of the workloads to measure
+	delay    time.Duration  // between nodes, in each direction
 	csv      string
 	profiles string
 	dir      string
@@ -55,6 +59,7 @@ type bench struct {
 	options
 	dir           string // of the data
 	program       string // kvstore, built
+	kvrocks       string // its name and version; "" if it is not installed
 	out, progress io.Writer
 	comparisons   []*comparison
 }
@@ -62,12 +67,17 @@ type bench struct {
 func main() { harness.Main("benchmarks", run) }
 
 func parse(args []string, stderr io.Writer) (options, error) {
-	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond}
+	o := options{keys: 1_000_000, routedKeys: 20, runTime: 1800 * time.Millisecond, match: regexp.MustCompile("")}
 	f := flag.NewFlagSet("benchmarks", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", 0, "runs per `target` and workload (default 5, or 2 with -short)")
 	f.BoolVar(&o.short, "short", false, "shorter runs on fewer keys, for a quick look; the figures are too noisy to quote")
 	f.StringVar(&o.only, "only", "", "measure one `part`: "+allParts)
+	f.Func("match", "measure only the workloads that match `regexp`, such as 'POP.* -P 16'", func(text string) (err error) {
+		o.match, err = regexp.Compile(text)
+		return err
+	})
+	f.DurationVar(&o.delay, "delay", 0, "`time` that a message takes between two kvstore nodes (default 10ms with -only hot)")
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
@@ -79,6 +89,9 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	if o.short {
 		o.keys, o.routedKeys, o.runTime = 200_000, 4, 600*time.Millisecond
 	}
+	if o.only == "hot" && o.delay == 0 {
+		o.delay = 10 * time.Millisecond
+	}
 	if o.rounds == 0 {
 		o.rounds = 5
 		if o.short {
@@ -88,6 +101,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	switch {
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
+	case o.delay < 0:
+		return o, fmt.Errorf("-delay = %v: allowed are 0 and more", o.delay)
 	case o.rounds < 1:
 		return o, fmt.Errorf("-rounds = %d: allowed are 1 and more", o.rounds)
 	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
@@ -132,7 +147,8 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 }
 
 func (b *bench) all(ctx context.Context) (err error) {
-	harness.DescribeMachine(ctx, b.out, b.dir, harness.RedisVersion(ctx))
+	b.kvrocks = harness.KvrocksVersion(ctx)
+	harness.DescribeMachine(ctx, b.out, b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
 	if b.program, err = harness.Build(ctx, b.dir); err != nil {
 		return err
 	}
@@ -142,6 +158,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.memory(ctx)
 		case part == "programs":
 			err = b.partOf(ctx, "programs", b.startSizes, programStages())
+		case part == "hot":
+			err = b.hotKeys(ctx)
 		case part == "strict":
 			err = b.part(ctx, "modes, three nodes", b.startModes)
 		case part == "pipeline":

@@ -33,7 +33,7 @@ func (b *bench) memory(ctx context.Context) error {
 	if b.short {
 		keys, step = keys/10, step/10
 	}
-	k, err := startNodes(ctx, b.program, filepath.Join(b.dir, "memory"), 1)
+	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, "memory"), 1)
 	if err != nil {
 		return err
 	}

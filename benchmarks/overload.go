@@ -40,7 +40,7 @@ func (b *bench) overload(ctx context.Context) error {
 
 func (b *bench) overloadNodes(ctx context.Context, count int) (row []string, err error) {
 	name := fmt.Sprintf("overload%d", count)
-	k, err := startNodes(ctx, b.program, filepath.Join(b.dir, name), count)
+	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, name), count)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ const pipelinePairs = 50_000
 func (b *bench) longPipeline(ctx context.Context) error {
 	var addresses []string
 	for _, count := range []int{1, 3} {
-		k, err := startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("pipeline ", count)), count)
+		k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("pipeline ", count)), count)
 		if err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func timePipeline(ctx context.Context, address string, commands []byte) (time.Du
 		_, err := c.Write(commands)
 		written <- err
 	}()
-	err = c.readLines(3 * pipelinePairs)
+	err = c.readReplies(2 * pipelinePairs)
 	took := time.Since(began)
 	cancel()
 	return took, errors.Join(err, <-written)

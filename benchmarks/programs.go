@@ -5,6 +5,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha1"
 	"errors"
@@ -17,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/benchmarks/harness"
 	"kvstore/resp"
 )
 
@@ -24,9 +26,11 @@ import (
 // so this file has clients of its own.
 type program struct {
 	script      string // loaded before a run
-	request     string // one operation, with keyDigits where its number belongs
-	lines       int    // of the replies to it
+	request     string // one operation, with keyDigits where its number belongs, and at most one noise
+	replies     int    // to it
 	subscribers int    // of channel
+	keys        int    // that the numbers are drawn from, unless it is 0
+	before      string // one command, sent before each run
 }
 
 const (
@@ -40,14 +44,20 @@ const (
 var (
 	payload  = strings.Repeat("x", valueSize)
 	programs = map[string]program{
-		"lock, unlock": {script: unlockScript, lines: 2,
+		"lock, unlock": {script: unlockScript, replies: 2,
 			request: request("SET", "lock:"+keyDigits, "token", "NX", "PX", "30000") + evalsha(unlockScript, "lock:"+keyDigits, "token")},
-		"rate limiter":   {script: limiterScript, lines: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
+		"rate limiter":   {script: limiterScript, replies: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
 		"MULTI 10 SETs":  multi(10),
-		"SET of 10x":     {lines: 1, request: request("SET", "one:"+keyDigits, strings.Repeat(payload, 10))},
-		"HSET, one hash": {lines: 1, request: request("HSET", "hash", "field:"+keyDigits, payload)},
-		"XADD":           {lines: 2, request: request("XADD", "stream", "*", "field", payload)},
-		"XADD MAXLEN ~":  {lines: 2, request: request("XADD", "trimmed", "MAXLEN", "~", "1000", "*", "field", payload)},
+		"SET of 10x":     {replies: 1, request: request("SET", "one:"+keyDigits, strings.Repeat(payload, 10))},
+		"HSET, one hash": {replies: 1, request: request("HSET", "hash", "field:"+keyDigits, payload)},
+		"XADD":           {replies: 1, request: request("XADD", "stream", "*", "field", payload)},
+		"XADD MAXLEN ~":  {replies: 1, request: request("XADD", "trimmed", "MAXLEN", "~", "1000", "*", "field", payload)},
+		"queue":          {replies: 2, request: request("LPUSH", "jobs", noise(300)) + request("BRPOP", "jobs", "10")},
+		"leaderboard":    {replies: 1, keys: 100_000, request: request("ZINCRBY", "board", "17", "player:"+keyDigits)},
+		"top 10":         {replies: 1, request: request("ZREVRANGE", "board", "0", "9", "WITHSCORES")},
+		"SET 4 KiB":      {replies: 1, keys: 50_000, request: request("SET", "page:"+keyDigits, noise(4096))},
+		"GET 4 KiB":      {replies: 1, keys: 50_000, request: request("GET", "page:"+keyDigits)},
+		"RPUSH 1 KiB":    {replies: 1, before: request("DEL", "events"), request: request("RPUSH", "events", noise(1024))},
 		"PUBLISH to 1":   publish(1),
 		"PUBLISH to 10":  publish(10),
 		"PUBLISH to 100": publish(100),
@@ -59,8 +69,16 @@ func programStages() (list []stage) {
 	for _, name := range []string{"lock, unlock", "rate limiter", "MULTI 10 SETs", "SET of 10x", "HSET, one hash", "XADD", "XADD MAXLEN ~"} {
 		list = append(list, stage{workloads: []workload{{name, 1}, {name, 16}}})
 	}
-	return append(list, stage{workloads: []workload{{"PUBLISH to 1", 1}, {"PUBLISH to 10", 1}, {"PUBLISH to 100", 1}}})
+	return append(list,
+		stage{workloads: []workload{{"queue", 1}, {"leaderboard", 1}, {"leaderboard", 16}, {"top 10", 16}}},
+		stage{workloads: []workload{{"SET 4 KiB", 16}, {"GET 4 KiB", 16}, {"RPUSH 1 KiB", 16}}},
+		stage{workloads: []workload{{"PUBLISH to 1", 1}, {"PUBLISH to 10", 1}, {"PUBLISH to 100", 1}}})
 }
+
+// noise stands for a value of that size which differs in each operation, and does not compress well.
+func noise(size int) string { return strings.Repeat("~", size) }
+
+var noiseText = sync.OnceValue(func() string { return harness.Value(0, 0, 16<<20) })
 
 func request(args ...string) string { return string(resp.AppendBulkArray(nil, args...)) }
 
@@ -69,7 +87,7 @@ func evalsha(script, key, arg string) string {
 }
 
 func multi(sets int) program {
-	p := program{request: request("MULTI"), lines: 2 + 2*sets}
+	p := program{request: request("MULTI"), replies: 2 + sets}
 	for i := range sets {
 		p.request += request("SET", fmt.Sprintf("{%s}:%d", keyDigits, i), payload)
 	}
@@ -78,56 +96,73 @@ func multi(sets int) program {
 }
 
 func publish(subscribers int) program {
-	return program{request: request("PUBLISH", channel, payload), lines: 1, subscribers: subscribers}
+	return program{request: request("PUBLISH", channel, payload), replies: 1, subscribers: subscribers}
 }
 
-// connection is a client that counts the lines of replies instead of parsing them.
+// connection is a client that skips replies instead of parsing them.
 type connection struct {
 	net.Conn
 	in *bufio.Reader
 }
 
 // connect returns a connection that has sent its first request. It is closed when ctx ends.
-func connect(ctx context.Context, address, first string, lines int) (c connection, err error) {
+func connect(ctx context.Context, address, first string, replies int) (c connection, err error) {
 	if c.Conn, err = new(net.Dialer).DialContext(ctx, "tcp", address); err != nil {
 		return c, err
 	}
 	context.AfterFunc(ctx, func() { _ = c.Close() })
 	c.in = bufio.NewReaderSize(c.Conn, 64<<10)
-	return c, c.exchange([]byte(first), lines)
+	return c, c.exchange([]byte(first), replies)
 }
 
-func (c connection) exchange(request []byte, lines int) error {
+func (c connection) exchange(request []byte, replies int) error {
 	if _, err := c.Write(request); err != nil {
 		return err
 	}
-	return c.readLines(lines)
+	return c.readReplies(replies)
 }
 
-func (c connection) readLines(lines int) (err error) {
-	for ; err == nil && lines > 0; lines-- {
-		var line []byte
-		if line, err = c.in.ReadSlice('\n'); err == nil && line[0] == '-' {
-			err = errors.New(string(bytes.TrimSpace(line)))
+// readReplies skips replies. An error reply is an error.
+func (c connection) readReplies(replies int) error {
+	for ; replies > 0; replies-- {
+		line, err := c.in.ReadSlice('\n')
+		if err != nil {
+			return err
+		}
+		n, _ := resp.ParseInt64(bytes.TrimSpace(line[1:])) // only lengths are used
+		switch {
+		case line[0] == '-':
+			return errors.New(string(bytes.TrimSpace(line)))
+		case line[0] == '*':
+			replies += int(max(n, 0))
+		case line[0] == '$' && n >= 0:
+			if _, err := c.in.Discard(int(n) + len("\r\n")); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 // send makes a round trip for each element of took, and stores its time there.
 func (p program) send(c connection, pipeline, keys int, took []time.Duration) error {
 	parts := strings.Split(p.request, keyDigits)
+	noiseAt, noiseSize := strings.Index(p.request, "~~"), strings.Count(p.request, "~")
 	var batch, number []byte
 	for i := range took {
 		batch = batch[:0]
 		for range pipeline {
-			batch, number = append(batch, parts[0]...), fmt.Appendf(number[:0], "%0*d", len(keyDigits), rand.IntN(keys))
+			batch, number = append(batch, parts[0]...), fmt.Appendf(number[:0], "%0*d", len(keyDigits), rand.IntN(cmp.Or(p.keys, keys)))
 			for _, part := range parts[1:] {
 				batch = append(append(batch, number...), part...)
 			}
+			if noiseAt >= 0 {
+				from := rand.IntN(len(noiseText()) - noiseSize)
+				copy(batch[len(batch)-len(p.request)+noiseAt:], noiseText()[from:from+noiseSize])
+			}
 		}
 		began := time.Now()
-		if err := c.exchange(batch, pipeline*p.lines); err != nil {
+		if err := c.exchange(batch, pipeline*p.replies); err != nil {
 			return err
 		}
 		took[i] = time.Since(began)
@@ -138,13 +173,17 @@ func (p program) send(c connection, pipeline, keys int, took []time.Duration) er
 // connectAll returns the work of all clients and subscribers. Clients use the target's first server,
 // and subscribers all its nodes in turn.
 func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, took []time.Duration) (work []func() error, err error) {
+	if p.before != "" {
+		if _, err := connect(ctx, t.address, p.before, 1); err != nil {
+			return nil, err
+		}
+	}
 	for i := range p.subscribers {
-		const confirmationLines = 6
 		address := t.address
 		if len(t.nodes) > 0 {
 			address = t.nodes[(i+1)%len(t.nodes)].Client
 		}
-		c, err := connect(ctx, address, request("SUBSCRIBE", channel), confirmationLines)
+		c, err := connect(ctx, address, request("SUBSCRIBE", channel), 1)
 		if err != nil {
 			return nil, err
 		}
@@ -154,7 +193,7 @@ func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, t
 		})
 	}
 	for own := range slices.Chunk(took, (len(took)+clients-1)/clients) {
-		c, err := connect(ctx, t.address, request("SCRIPT", "LOAD", p.script), 2)
+		c, err := connect(ctx, t.address, request("SCRIPT", "LOAD", p.script), 1)
 		if err != nil {
 			return nil, err
 		}

@@ -40,6 +40,7 @@ const (
 	longest
 	cpuPerOp    // processor time of the servers in microseconds, until they are idle again
 	allocsPerOp // heap objects that the servers allocate, kvstore only
+	bytesPerOp  // that the servers send to the disk
 	figures
 )
 
@@ -54,6 +55,10 @@ func measure(ctx context.Context, t target, w workload, count, keys int) (m meas
 	if err != nil {
 		return m, err
 	}
+	written, err := harness.Written(t.servers)
+	if err != nil {
+		return m, err
+	}
 	if m, err = redisBenchmark(ctx, t, w, count, keys); err != nil {
 		return m, err
 	}
@@ -64,6 +69,11 @@ func measure(ctx context.Context, t target, w workload, count, keys int) (m meas
 	if err != nil {
 		return m, err
 	}
+	writtenAfter, err := harness.Written(t.servers)
+	if err != nil {
+		return m, err
+	}
+	m[bytesPerOp] = float64(writtenAfter-written) / float64(count)
 	allocsAfter, err := harness.Metric(ctx, t.nodes, allocated)
 	m[cpuPerOp] = float64(cpuAfter.Since(cpu).Microseconds()) / float64(count)
 	m[allocsPerOp] = (allocsAfter - allocs) / float64(count)

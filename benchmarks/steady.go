@@ -70,11 +70,11 @@ func (b *bench) steady(ctx context.Context) error {
 		b.say("steady: %s", l.name)
 		if !l.continues {
 			if k != nil {
-				harness.Kill(k.Servers())
+				k.Close()
 			}
 			var err error
 			dir = filepath.Join(b.dir, l.name)
-			if k, err = startNodes(ctx, b.program, dir, 1); err != nil {
+			if k, err = b.startNodes(ctx, b.program, dir, 1); err != nil {
 				return err
 			}
 			defer k.Close()

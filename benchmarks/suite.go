@@ -3,12 +3,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
-
-	"kvstore/benchmarks/harness"
 )
 
 // suiteTests are the tests of redis-benchmark without arguments, in its order. So each pop finds
@@ -16,18 +16,18 @@ import (
 const suiteTests = `PING_INLINE PING_MBULK SET GET INCR LPUSH RPUSH LPOP RPOP SADD HSET SPOP ZADD ZPOPMIN
 	LRANGE_100 LRANGE_300 LRANGE_500 LRANGE_600 MSET`
 
-// suiteRounds limits the rounds, because the suite has many tests.
-const suiteRounds = 3
-
 // suite runs all tests of redis-benchmark: without arguments, with random keys, and in pipelines.
 func (b *bench) suite(ctx context.Context) error {
 	for i, v := range []struct{ keys, pipeline int }{{0, 1}, {b.keys, 1}, {b.keys, 16}} {
+		if len(b.suiteWorkloads(v.pipeline)) == 0 {
+			continue
+		}
 		targets, err := b.startSizes(ctx, filepath.Join(b.dir, fmt.Sprint("suite ", i)))
 		if err == nil {
 			err = b.runSuite(ctx, targets, v.keys, v.pipeline)
 		}
 		for _, t := range targets {
-			harness.Kill(t.servers)
+			t.close()
 		}
 		if err != nil {
 			return err
@@ -46,8 +46,8 @@ func (b *bench) runSuite(ctx context.Context, targets []target, keys, pipeline i
 		targets[i].defaultValues = true
 	}
 	var all []*comparison
-	for test := range strings.FieldsSeq(suiteTests) {
-		c := &comparison{part: part, workload: workload{test, pipeline}, runs: make([][]measurement, len(targets))}
+	for _, w := range b.suiteWorkloads(pipeline) {
+		c := &comparison{part: part, workload: w, runs: make([][]measurement, len(targets))}
 		c.operations = b.suiteOperations(c.workload)
 		for _, t := range targets {
 			c.targets = append(c.targets, t.name)
@@ -55,12 +55,12 @@ func (b *bench) runSuite(ctx context.Context, targets []target, keys, pipeline i
 		all = append(all, c)
 	}
 	b.comparisons = append(b.comparisons, all...)
-	rounds := min(b.rounds, suiteRounds)
+	rounds := b.rounds
 	for round := range rounds {
 		b.say("%s -P %d: round %d of %d", part, pipeline, round+1, rounds)
 		for _, c := range all {
 			for i, t := range targets {
-				m, err := measure(ctx, t, c.workload, c.operations, keys)
+				m, err := measure(ctx, t, c.workload, operationsOn(t, c, keys), keys)
 				if err != nil {
 					return err
 				}
@@ -82,4 +82,21 @@ func (b *bench) suiteOperations(w workload) int {
 		return n / 4
 	}
 	return n * min(w.pipeline, 3)
+}
+
+// suiteWorkloads returns the tests that -match leaves.
+func (b *bench) suiteWorkloads(pipeline int) (all []workload) {
+	for test := range strings.FieldsSeq(suiteTests) {
+		all = append(all, workload{test, pipeline})
+	}
+	return slices.DeleteFunc(all, b.leavesOut)
+}
+
+// operationsOn returns the length of a run on one target. Kvrocks walks a whole set for SPOP, and all removed
+// members for ZPOPMIN, so a full run would take hours.
+func operationsOn(t target, c *comparison, keys int) int {
+	if t.name != kvrocksName || keys == 0 {
+		return c.operations
+	}
+	return cmp.Or(map[string]int{"SPOP": 64, "ZPOPMIN": 800}[c.workload.test], c.operations)
 }

@@ -33,8 +33,8 @@ func medianRatio(runs, reference []measurement, figure int) float64 {
 
 // writeTable prints the medians of all rounds. The reference has no ratios.
 func writeTable(w io.Writer, comparisons []*comparison) error {
-	table := harness.Table{Text: 2, Groups: []string{"", "", "operations/s", "", "latency ms", "", "", "server/op", "", "ratio to the first", "", ""}}
-	table.Add("workload", "server", "median", "min-max", "p50", "p99", "max", "CPU µs", "allocs", "ops/s", "p99", "CPU")
+	table := harness.Table{Text: 2, Groups: []string{"", "", "operations/s", "", "latency ms", "", "", "server/op", "", "", "ratio to the first", "", ""}}
+	table.Add("workload", "server", "median", "min-max", "p50", "p99", "max", "CPU µs", "disk B", "allocs", "ops/s", "p99", "CPU")
 	for _, c := range comparisons {
 		name := c.workload.String()
 		for i, runs := range c.runs {
@@ -45,10 +45,10 @@ func writeTable(w io.Writer, comparisons []*comparison) error {
 			rates := column(runs, opsPerSecond)
 			row := []string{name, c.targets[i], harness.Thousands(harness.Median(rates)),
 				harness.Thousands(slices.Min(rates)) + "-" + harness.Thousands(slices.Max(rates)),
-				median(p50, 2), median(p99, 2), median(longest, 1), median(cpuPerOp, 2), "", "", "", ""}
+				median(p50, 2), median(p99, 2), median(longest, 1), median(cpuPerOp, 2), median(bytesPerOp, 0), "", "", "", ""}
 			if i > 0 {
 				allocs := max(0, harness.Median(column(runs, allocsPerOp)))
-				copy(row[8:], []string{harness.Decimals(allocs, 2), ratio(opsPerSecond), ratio(p99), ratio(cpuPerOp)})
+				copy(row[9:], []string{harness.Decimals(allocs, 2), ratio(opsPerSecond), ratio(p99), ratio(cpuPerOp)})
 			}
 			table.Add(row...)
 			name = ""
@@ -60,7 +60,7 @@ func writeTable(w io.Writer, comparisons []*comparison) error {
 // writeCSV writes a line for every run.
 func writeCSV(name string, comparisons []*comparison) error {
 	lines := [][]string{{"part", "workload", "target", "round", "operations", "ops_per_second",
-		"p50_ms", "p99_ms", "max_ms", "server_cpu_us_per_op", "server_allocations_per_op"}}
+		"p50_ms", "p99_ms", "max_ms", "server_cpu_us_per_op", "server_allocations_per_op", "disk_bytes_per_op"}}
 	for _, c := range comparisons {
 		for i, runs := range c.runs {
 			for round, m := range runs {

@@ -16,49 +16,59 @@ type target struct {
 	address string // of the server that clients connect to first
 	routed  bool   // clients send each key to the node that has it, with redis-benchmark --cluster
 	servers []*lab.Server
-	nodes   []*lab.Node // none for Redis
+	nodes   []*lab.Node // none for Redis and Kvrocks
+	close   func()
 
 	defaultValues bool // values have the 3 bytes of redis-benchmark instead of valueSize
 }
+
+const kvrocksName = "kvrocks"
 
 // topology starts servers below dir. The first target is the reference. With an error it returns
 // the targets that it has started.
 type topology func(ctx context.Context, dir string) ([]target, error)
 
 // startNodes starts a cluster of kvstore. Its nodes sync their logs as often as Redis does.
-func startNodes(ctx context.Context, program, dir string, count int, settings ...string) (*harness.Kvstore, error) {
-	return harness.StartKvstore(ctx, program, dir, count, append(settings, "storage.fsync=everysec")...)
+func (b *bench) startNodes(ctx context.Context, program, dir string, count int, settings ...string) (*harness.Kvstore, error) {
+	return harness.StartDistant(ctx, program, dir, count, b.delay, append(settings, "storage.fsync=everysec")...)
 }
 
 func redisTarget(name string, r *harness.Redis) target {
-	return target{name: name, address: r.Addresses[0], routed: len(r.Servers) > 1, servers: r.Servers}
+	return target{name: name, address: r.Addresses[0], routed: len(r.Servers) > 1, servers: r.Servers, close: r.Close}
 }
 
 func kvstoreTarget(name string, k *harness.Kvstore, routed bool) target {
-	return target{name: name, address: k.Nodes[0].Client, routed: routed, servers: k.Servers(), nodes: k.Nodes}
+	return target{name: name, address: k.Nodes[0].Client, routed: routed, servers: k.Servers(), nodes: k.Nodes, close: k.Close}
 }
 
-// startPair starts one redis-server and one node.
+// startPair starts one redis-server, Kvrocks if it is installed, and one node.
 func (b *bench) startPair(ctx context.Context, dir string) ([]target, error) {
 	redis, err := harness.StartRedis(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
 	targets := []target{redisTarget("redis", redis)}
-	kvstore, err := startNodes(ctx, b.program, dir, 1)
+	if b.kvrocks != "" {
+		s, address, err := harness.StartKvrocks(ctx, dir)
+		if err != nil {
+			return targets, err
+		}
+		targets = append(targets, target{name: kvrocksName, address: address, servers: []*lab.Server{s}, close: s.Kill})
+	}
+	kvstore, err := b.startNodes(ctx, b.program, dir, 1)
 	if err != nil {
 		return targets, err
 	}
 	return append(targets, kvstoreTarget("kvstore", kvstore, false)), nil
 }
 
-// startSizes starts one redis-server, one node, and three nodes with all clients at one.
+// startSizes starts the servers of startPair, and three nodes with all clients at one.
 func (b *bench) startSizes(ctx context.Context, dir string) ([]target, error) {
 	targets, err := b.startPair(ctx, dir)
 	if err != nil {
 		return targets, err
 	}
-	three, err := startNodes(ctx, b.program, filepath.Join(dir, "three"), 3)
+	three, err := b.startNodes(ctx, b.program, filepath.Join(dir, "three"), 3)
 	if err != nil {
 		return targets, err
 	}
@@ -73,7 +83,7 @@ func (b *bench) startClusters(ctx context.Context, dir string) ([]target, error)
 		return nil, err
 	}
 	targets := []target{redisTarget("redis cluster", redis)}
-	kvstore, err := startNodes(ctx, b.program, dir, 3)
+	kvstore, err := b.startNodes(ctx, b.program, dir, 3)
 	if err != nil {
 		return targets, err
 	}
@@ -83,7 +93,7 @@ func (b *bench) startClusters(ctx context.Context, dir string) ([]target, error)
 // startModes starts three nodes in the default mode and three in strict mode, with all clients at one.
 func (b *bench) startModes(ctx context.Context, dir string) (targets []target, err error) {
 	for _, mode := range []string{"sloppy", "strict"} {
-		k, err := startNodes(ctx, b.program, filepath.Join(dir, mode), 3, "replication.mode="+mode)
+		k, err := b.startNodes(ctx, b.program, filepath.Join(dir, mode), 3, "replication.mode="+mode)
 		if err != nil {
 			return targets, err
 		}
@@ -97,7 +107,7 @@ func (b *bench) startModes(ctx context.Context, dir string) (targets []target, e
 func (b *bench) startBuilds(count int, routed bool) topology {
 	return func(ctx context.Context, dir string) (targets []target, err error) {
 		for _, build := range []struct{ name, program string }{{"other build", b.against}, {"this build", b.program}} {
-			k, err := startNodes(ctx, build.program, filepath.Join(dir, build.name), count)
+			k, err := b.startNodes(ctx, build.program, filepath.Join(dir, build.name), count)
 			if err != nil {
 				return targets, err
 			}

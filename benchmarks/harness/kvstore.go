@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"kvstore/tests/lab"
 )
@@ -24,19 +25,26 @@ type Kvstore struct {
 
 	program, dir string
 	settings     []string
+	delay        time.Duration // between nodes, in each direction
+	relays       []*relay
 	join         string // gossip address of the first node
 }
 
 // StartKvstore starts a new cluster and returns when every node sees all of them. program is the
 // executable file, and a setting is "section.key=value".
 func StartKvstore(ctx context.Context, program, dir string, count int, settings ...string) (*Kvstore, error) {
+	return StartDistant(ctx, program, dir, count, 0, settings...)
+}
+
+// StartDistant is StartKvstore with a delay in each direction between the nodes. Gossip has none.
+func StartDistant(ctx context.Context, program, dir string, count int, delay time.Duration, settings ...string) (*Kvstore, error) {
 	program, err := filepath.Abs(program) // a node runs in its own directory
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
 	defer cancel()
-	k := &Kvstore{program: program, dir: dir, settings: settings}
+	k := &Kvstore{program: program, dir: dir, settings: settings, delay: delay}
 	if err = k.Add(count); err == nil {
 		err = lab.AwaitWhole(ctx, k.Nodes)
 	}
@@ -49,7 +57,7 @@ func StartKvstore(ctx context.Context, program, dir string, count int, settings 
 
 // Add starts more nodes, which join the cluster, and does not wait until they have joined.
 func (k *Kvstore) Add(count int) error {
-	const perNode = 4
+	const perNode = 5
 	addresses, err := freeAddresses(&lab.Host{}, perNode*count)
 	if err != nil {
 		return err
@@ -64,6 +72,13 @@ func (k *Kvstore) Add(count int) error {
 			k.join = at[2]
 		} else {
 			n.Command = append(n.Command, "--cluster.join="+k.join)
+		}
+		if k.delay > 0 {
+			r, err := startRelay(at[4], at[3], k.delay)
+			if err != nil {
+				return err
+			}
+			k.relays, n.Command = append(k.relays, r), append(n.Command, "--cluster.announce_rpc="+at[4])
 		}
 		for _, s := range k.settings {
 			n.Command = append(n.Command, "--"+s)
@@ -85,7 +100,12 @@ func (k *Kvstore) Servers() (servers []*lab.Server) {
 }
 
 // Close kills the nodes.
-func (k *Kvstore) Close() { Kill(k.Servers()) }
+func (k *Kvstore) Close() {
+	Kill(k.Servers())
+	for _, r := range k.relays {
+		r.close()
+	}
+}
 
 // Kill kills servers.
 func Kill(servers []*lab.Server) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 )
 
 // DescribeMachine prints the properties of the machine that figures depend on. dir is where the
@@ -22,6 +23,35 @@ func DescribeMachine(ctx context.Context, w io.Writer, dir, rivals string) {
 	revision, _ := exec.CommandContext(ctx, "git", "describe", "--always", "--dirty").Output() // a source archive has no history
 	fmt.Fprintf(w, "%s, kvstore %s, %s; load average at the start %s\n", runtime.Version(), firstWord(revision), rivals,
 		firstWord(contents("/proc/loadavg")))
+	before := contents("/proc/stat")
+	if Sleep(ctx, time.Second) != nil {
+		return
+	}
+	if share := busyShare(before, contents("/proc/stat")); share > idleBelow {
+		fmt.Fprintf(w, "WARNING: other programs use %.0f %% of the processors, so do not quote these figures\n", 100*share)
+	}
+}
+
+// idleBelow is the share of the processors' time that an idle machine uses at most.
+const idleBelow = 0.1
+
+// busyShare returns the share of their time that the processors have worked between two reads of /proc/stat.
+func busyShare(before, after []byte) float64 {
+	const idle, waiting, guest = 4, 5, 9 // columns of the first line; those from guest on are counted twice
+	var all, unused float64
+	for sign, text := range map[float64][]byte{-1: before, 1: after} {
+		line, _, _ := strings.Cut(string(text), "\n")
+		for i, word := range strings.Fields(line) {
+			ticks, _ := strconv.ParseFloat(word, 64) // 0 for the name
+			if i < guest {
+				all += sign * ticks
+			}
+			if i == idle || i == waiting {
+				unused += sign * ticks
+			}
+		}
+	}
+	return (all - unused) / max(all, 1)
 }
 
 // RedisVersion returns for example "Redis 7.0.15".

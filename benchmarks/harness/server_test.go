@@ -6,37 +6,9 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"kvstore/tests/lab"
 )
-
-func TestParseStat(t *testing.T) {
-	const tail = " S 1 4242 4242 0 -1 4194560 1203 77 0 0 1234 66 5 6 20 0 4 0 8401 63131648 2011"
-	kernel, err := os.ReadFile("/proc/self/stat")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []struct {
-		name, text, err string
-		want            time.Duration
-	}{
-		{"plain", "4242 (redis-server)" + tail, "", 13 * time.Second},
-		{"a name with spaces and parentheses", "4242 (a (b) 1 2)" + tail, "", 13 * time.Second},
-		{"this process", string(kernel), "", -1},
-		{"cut", "4242 (redis-server) S 1 4242 4242 0 -1 4194560 1203 77 0 0 1234", "12 fields", 0},
-		{"no number", "4242 (x)" + strings.Replace(tail, "1234", "-", 1), "invalid syntax", 0},
-		{"empty", "", "0 fields", 0},
-	} {
-		got, err := parseStat([]byte(c.text))
-		switch {
-		case c.err == "" && (err != nil || got != c.want && c.want >= 0):
-			t.Errorf("%s: got %v, %v; want %v", c.name, got, err, c.want)
-		case c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err)):
-			t.Errorf("%s: got error %v, want one with %q", c.name, err, c.err)
-		}
-	}
-}
 
 func TestUsageOfAProcess(t *testing.T) {
 	s := &lab.Server{Name: "sleeper", Host: &lab.Host{}, Dir: t.TempDir(), Command: []string{"sh", "-c", "sleep 100; true"}}

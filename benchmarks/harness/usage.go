@@ -8,8 +8,9 @@ import (
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"kvstore/tests/lab"
 )
@@ -22,13 +23,12 @@ type CPU map[int]time.Duration
 func CPUTime(servers []*lab.Server) (CPU, error) {
 	t := CPU{}
 	for _, s := range servers {
-		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.Pid()))
-		if err == nil {
-			t[s.Pid()], err = parseStat(text)
-		}
-		if err != nil {
+		var used unix.Timespec
+		clock := int32(^s.Pid()<<3 | 2) // as clock_getcpuclockid(3) makes it; /proc counts only hundredths
+		if err := unix.ClockGettime(clock, &used); err != nil {
 			return nil, fmt.Errorf("read the processor time of %s: %w; see %s", s.Name, err, s.Log())
 		}
+		t[s.Pid()] = time.Duration(used.Nano())
 	}
 	return t, nil
 }
@@ -42,20 +42,17 @@ func (t CPU) Since(before CPU) (used time.Duration) {
 	return used
 }
 
-// parseStat returns utime + stime of /proc/<pid>/stat. These are fields 14 and 15, counted after
-// the name, which is in parentheses and may contain any character.
-func parseStat(text []byte) (time.Duration, error) {
-	const (
-		utime, stime = 14 - 3, 15 - 3
-		tick         = 10 * time.Millisecond // USER_HZ is 100 on every architecture that Go supports
-	)
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	if len(fields) <= stime {
-		return 0, fmt.Errorf("%d fields after the name", len(fields))
+// Written returns the bytes that servers have sent to the disk since they started, with those of children
+// that have ended.
+func Written(servers []*lab.Server) (sum int64, err error) {
+	for _, s := range servers {
+		n, err := strconv.ParseInt(Field(contents(fmt.Sprintf("/proc/%d/io", s.Pid())), "write_bytes"), 10, 64)
+		if err != nil {
+			return 0, fmt.Errorf("read the bytes that %s has written: %w", s.Name, err)
+		}
+		sum += n
 	}
-	user, err1 := strconv.ParseInt(fields[utime], 10, 64)
-	system, err2 := strconv.ParseInt(fields[stime], 10, 64)
-	return time.Duration(user+system) * tick, errors.Join(err1, err2)
+	return sum, nil
 }
 
 // HasChild reports whether a server runs a child process.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,7 +24,7 @@ type Conn struct {
 	in     *bufio.Reader
 	out    []byte
 
-	unanswered bool // the last pipeline lacks replies
+	unanswered atomic.Bool // the last pipeline lacks replies
 }
 
 // Reply is a reply of a server.
@@ -72,7 +73,7 @@ func Dial(address string, within time.Duration) (*Conn, error) {
 // Close closes the connection. It drops commands that have not reached the server. The kernel would
 // otherwise deliver them when a cut link heals, perhaps while the test reads the final state.
 func (c *Conn) Close() {
-	if tcp, ok := c.socket.(*net.TCPConn); ok && c.unanswered {
+	if tcp, ok := c.socket.(*net.TCPConn); ok && c.unanswered.Load() {
 		_ = tcp.SetLinger(0)
 	}
 	_ = c.socket.Close()
@@ -95,7 +96,8 @@ func (c *Conn) Pipeline(within time.Duration, commands ...[]string) (replies []R
 	if err := c.socket.SetDeadline(time.Now().Add(within)); err != nil {
 		return nil, err
 	}
-	c.out, c.unanswered = c.out[:0], true
+	c.unanswered.Store(true)
+	c.out = c.out[:0]
 	for _, args := range commands {
 		c.out = fmt.Appendf(c.out, "*%d\r\n", len(args))
 		for _, a := range args {
@@ -112,7 +114,7 @@ func (c *Conn) Pipeline(within time.Duration, commands ...[]string) (replies []R
 		}
 		replies = append(replies, r)
 	}
-	c.unanswered = false
+	c.unanswered.Store(false)
 	return replies, nil
 }
 

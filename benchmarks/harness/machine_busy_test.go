@@ -1,0 +1,10 @@
+package harness
+
+import "testing"
+
+func TestBusyShare(t *testing.T) {
+	before, after := "cpu  100 0 50 1000 10 0 0 0 7 0\ncpu0 1 1 1 1\n", "cpu  130 0 60 1140 20 0 5 5 27 0\ncpu0 9 9 9 9\n"
+	if got := busyShare([]byte(before), []byte(after)); got != 0.25 {
+		t.Errorf("got %v, want 0.25", got)
+	}
+}
