@@ -124,18 +124,21 @@ func names(page []found) [][]byte {
 // fallbacks.
 func (k *Keyspace) sameReplicas(r *ring.Ring, t ring.Token) ring.Token {
 	p := r.PartitionOf(t)
-	set := sorted(r.Replicas(p))
+	set := r.Replicas(p)
 	all := !slices.ContainsFunc(set, func(id ring.NodeID) bool {
 		return id != k.o.Self && k.o.Requests.ReachOf(id) < coordinator.Slow
 	})
-	for all && int(p)+1 < r.Q && slices.Equal(sorted(r.Replicas(p+1)), set) {
+	for all && int(p)+1 < r.Q && sameNodes(r.Replicas(p+1), set) {
 		p++
 	}
 	_, hi := r.TokenRange(p)
 	return hi
 }
 
-func sorted(ids []ring.NodeID) []ring.NodeID { return slices.Sorted(slices.Values(ids)) }
+// sameNodes reports whether two preference lists differ at most in their order.
+func sameNodes(a, b []ring.NodeID) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(id ring.NodeID) bool { return !slices.Contains(b, id) })
+}
 
 // scanRange reads up to about limit keys of a range that the same nodes hold. It returns where to
 // go on.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 
@@ -11,8 +12,9 @@ import (
 )
 
 const (
-	// scanCount is the default of SCAN's option COUNT.
-	scanCount = 10
+	// scanCount is the default of the option COUNT for elements, and keysCount that for keys. Each page of
+	// keys costs calls to other nodes.
+	scanCount, keysCount = 10, 50
 	// maxScanCount limits the cost of one page.
 	maxScanCount = 1 << 16
 	// keysPage is the number of keys that KEYS reads at once.
@@ -34,7 +36,7 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 	if o.cursor, err = strconv.ParseUint(string(args[1]), 10, 64); err != nil {
 		return resp.ErrTextInvalidCursor
 	}
-	o.count = scanCount
+	o.count = cmp.Or(o.count, scanCount)
 	for i := 2; i < len(args); i += 2 {
 		if i+1 == len(args) {
 			return resp.ErrTextSyntax
@@ -61,7 +63,7 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 }
 
 func runScan(ctx context.Context, c *Ctx) {
-	var o scanOptions
+	o := scanOptions{count: keysCount}
 	if text := o.parse(c.Args); text != "" {
 		c.Error(text)
 		return
