@@ -188,7 +188,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: !n.o.LossyTransport, Gathers: true, GatherFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
-		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
+		StrictPrefixes: n.o.Replication.StrictPrefixes, Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
 		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)

@@ -144,6 +144,7 @@ type Replication struct {
 	N                         int // with PerDC their sum, or 0
 	PerDC                     []ring.DCReplicas
 	Levels                    op.Levels
+	StrictPrefixes            op.Prefixes
 	ReadTimeout, WriteTimeout time.Duration
 }
 

@@ -82,6 +82,7 @@ type Config struct {
 		PerDC                     []DCReplicas
 		R, W                      Level
 		Mode                      string
+		StrictPrefixes            []string
 		ReadTimeout, WriteTimeout time.Duration
 	}
 	Hints struct {

@@ -58,3 +58,20 @@ func (v permissions) parse(s string) error {
 func (v permissions) String() string  { return strconv.FormatUint(uint64(*v.p), 8) }
 func (v permissions) toml() string    { return quoted(v.String()) }
 func (v permissions) allowed() string { return "three octal digits" }
+
+// prefixes is a list of beginnings of keys.
+type prefixes names
+
+func (v prefixes) parse(s string) error {
+	if strings.TrimSpace(s) == "" {
+		*v.p = nil
+		return nil
+	}
+	if strings.HasSuffix(s, "*") || strings.Contains(s, "*,") {
+		return errors.New("a prefix is no pattern, so leave out the *")
+	}
+	return names(v).parse(s)
+}
+func (v prefixes) String() string  { return names(v).String() }
+func (v prefixes) toml() string    { return names(v).toml() }
+func (v prefixes) allowed() string { return "a list of texts without spaces and commas" }

@@ -18,6 +18,7 @@ type transactor interface {
 	SetPrograms(op.Programs)
 	Rest(op.Ticket) op.Pages
 	Replication() (n int, l op.Levels)
+	LevelsFor(key []byte, asked op.Levels) op.Levels
 }
 
 // isSloppy reports whether a request with these levels runs in sloppy mode.

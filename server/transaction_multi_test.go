@@ -53,3 +53,5 @@ func TestQueuedCommandsFillThePipeline(t *testing.T) {
 		t.Errorf("then %d requests are under way", len(f.held))
 	}
 }
+
+func (allowMulti) LevelsFor(_ []byte, asked op.Levels) op.Levels { return asked }

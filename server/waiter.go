@@ -89,6 +89,9 @@ func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string,
 	s.countStarted(cmd)
 	s.Asking = false
 	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
+	if text == "" {
+		levels = s.server.levelsOfPop(pop, levels)
+	}
 	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
 	w.delivery.sloppy = s.server.isSloppy(levels)
 	if s.waiter = w; text != "" {
@@ -96,6 +99,17 @@ func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string,
 	} else {
 		w.proceed(w.look())
 	}
+}
+
+// levelsOfPop returns the levels of a call: the strict ones if any of its keys is always strict.
+func (s *Server) levelsOfPop(pop *command.Pop, levels op.Levels) op.Levels {
+	for _, key := range pop.Keys {
+		levels = s.transactor.LevelsFor(key, levels)
+	}
+	if to, moves := pop.Destination(); moves {
+		levels = s.transactor.LevelsFor(to, levels)
+	}
+	return levels
 }
 
 // proceed goes on while requests complete at once. Like the steps below, it takes or returns

@@ -131,7 +131,10 @@ func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Leve
 		return false
 	}
 	pop := command.AsPop(cmd, args)
-	if pop == nil || !pop.CanShare(s.server.isSloppy(levels)) {
+	if pop == nil {
+		return false
+	}
+	if levels = s.server.levelsOfPop(pop, levels); !pop.CanShare(s.server.isSloppy(levels)) {
 		return false
 	}
 	kind := popKind{cmd, s.DB, string(pop.Keys[0]), pop.Target(), levels}

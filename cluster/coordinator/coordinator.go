@@ -216,6 +216,9 @@ func (c *Coordinator) Submit(r *Request) {
 		c.refuse(r, op.ErrNotReady)
 		return
 	}
+	if r.levels = r.Levels; len(c.o.StrictPrefixes) > 0 {
+		c.raiseForPrefixes(r)
+	}
 	if c.o.MayBeRemoved != nil && c.needsMembership(v, r) && c.o.MayBeRemoved() {
 		c.refuse(r, errMayBeRemoved)
 		return

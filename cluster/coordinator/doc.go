@@ -70,6 +70,15 @@
 // primary a write may follow another one only on the same path (write_order.go). At the soft primary a
 // write that needs more than one run holds its key, and later writes wait in a queue (write_queue.go).
 //
+// # Hot keys
+//
+// The writes of a key that is written repeatedly wait in its queue until the turn ends (gather.go). Waiting
+// writes then run like the steps of one transaction, and share a record and a message (gather_run.go). That
+// includes transactions and scripts on that key alone. The replies for another replica travel with the object.
+//
+// A run without effect on such a key does not enter the state confirming. A gathering repeats it, and sends a
+// digest. Later writes may have run by the time that a replica shows a missed version, so it ends in ErrTimeout.
+//
 // # Collections
 //
 // A small collection is an object like any other. A write to a large one sends the head and the edited
@@ -202,7 +211,8 @@
 //   - Declared keys are claimed before the run, node after node in the order of their ids. An undeclared key
 //     is taken only if it is free. Otherwise the run is dropped, and the next one claims that key, too.
 //   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them. The
-//     branch keeps the grant until it commits. If a lead is refused meanwhile, the run gives way (givesWay).
+//     branch keeps the grant until it commits, and until what it has only read is confirmed. If a lead is refused
+//     meanwhile, the run gives way (givesWay).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //     Scripts that wait behind an expired claim run without a claim, too.
 //   - A flush takes effect during the run, under its claims (txn_flush.go).

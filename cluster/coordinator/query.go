@@ -52,7 +52,7 @@ func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agr
 		c.refuse(r, op.ErrOverloaded)
 		return
 	}
-	levels, timeout := c.levels(r.Levels, strict)
+	levels, timeout := c.levels(r.levels, strict)
 	q := &wire.Message{
 		Kind: wire.Write, ID: agreed, Token: key.Token, DB: key.DB, Op: nameOf(r.Op), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,

@@ -144,7 +144,7 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
 	c.prefetch(v, part, token)
-	levels, timeout := c.levels(r.Levels, false)
+	levels, timeout := c.levels(r.levels, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {
 		c.refuse(r, op.ErrLevel)

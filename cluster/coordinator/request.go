@@ -34,6 +34,7 @@ type Request struct {
 	// Paged says that the owner reads More.
 	Paged bool
 
+	levels   op.Levels // Levels, or those that its keys need
 	track    track
 	afterUse uint64 // of After's track, when this request was submitted
 

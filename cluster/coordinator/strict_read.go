@@ -50,7 +50,7 @@ func (o *readOp) needsLeader(object *version.Object, now int64) bool {
 	if (!o.unvouched || o.v.placements[o.part].n == 1) && !o.c.mayHaveExpired(object, now) {
 		return false
 	}
-	levels, _ := o.c.levels(o.req.Levels, false)
+	levels, _ := o.c.levels(o.req.levels, false)
 	return o.c.isLinearizable(o.v, o.v.ring.PartitionOf(o.key.Token), levels.Mode, levels.R)
 }
 

@@ -278,7 +278,7 @@ func (b *syncBatch) handOver(r *syncRead, legacy syncLegacy) {
 	c, req, v := b.c, r.req, b.c.view.Load()
 	r.req, r.awaits = nil, 0
 	part := v.ring.PartitionOf(r.key.Token)
-	levels, timeout := c.levels(req.Levels, false)
+	levels, timeout := c.levels(req.levels, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {
 		c.refuse(req, op.ErrLevel)

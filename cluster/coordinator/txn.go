@@ -96,7 +96,7 @@ type txn struct {
 
 // submitKeyless begins a transaction that declares no key.
 func (c *Coordinator) submitKeyless(v *view, r *Request) {
-	levels, timeout := c.levels(r.Levels, true)
+	levels, timeout := c.levels(r.levels, true)
 	w, now := c.getWrite(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
 	w.req, w.kept, w.began, w.deadline = r, r.Lasting, now, now.Add(timeout)
 	r.track.take(noPath | followed) // so that it is not routed again

@@ -225,7 +225,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 			b.index[keyName{k.key.DB, string(k.key.Name)}] = k
 		}
 	}
-	return k, nil
+	return k, k.obeyPrefix()
 }
 
 // mayPass reports whether the queue of a key runs the branch.

@@ -21,7 +21,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
 	c.prefetch(v, part, token)
-	levels, timeout := c.levels(r.Levels, true)
+	levels, timeout := c.levels(r.levels, true)
 	size := sizeOf(r.Key, r.Args)
 	if r.Levels.Timeout == 0 {
 		timeout += transferTime(size) + elementTime(len(r.Args))

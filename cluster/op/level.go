@@ -2,6 +2,7 @@ package op
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -144,3 +145,11 @@ func (l Level) IsMajority(n int) bool {
 
 // IsLocal reports whether the level counts only replicas of certain data centres.
 func (l Level) IsLocal() bool { return l == LocalOne || l == LocalQuorum || l == EachQuorum }
+
+// Prefixes names keys by their beginnings.
+type Prefixes []string
+
+// Match reports whether a key has one of the prefixes.
+func (ps Prefixes) Match(key []byte) bool {
+	return slices.ContainsFunc(ps, func(p string) bool { return len(key) >= len(p) && string(key[:len(p)]) == p })
+}

@@ -63,6 +63,8 @@ type Config struct {
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 	// GatherFor is how long the writes of a hot key wait for each other; 0 for the rest of their turn.
 	GatherFor time.Duration
+	// StrictPrefixes is the setting of that name.
+	StrictPrefixes []string
 }
 
 // KeySpec describes a key, the operations on it, and the guarantee that the checker verifies.
