@@ -197,3 +197,20 @@ func FuzzLoad(f *testing.F) {
 		})
 	})
 }
+
+// Tombstones close the gaps between spans also where nothing is complete.
+func TestTombstonesFillGaps(t *testing.T) {
+	writer, reader := newNode(t, 1), newNode(t, 2)
+	reader.merge(writer.run(func(s Stream) {
+		s.CreateGroup([]byte(theGroup), ID{}, 0)
+		for ms := range uint64(9) {
+			addAt(s, ID{Ms: ms + 1})
+		}
+		s.Delete([]ID{{Ms: 2}, {Ms: 3}, {Ms: 7}})
+	}))
+	reader.run(func(s Stream) {
+		if g := s.Group([]byte(theGroup)); len(g.Next(everything())) != 6 || len(g.spans) != 1 {
+			t.Errorf("the group has the spans %v", g.spans)
+		}
+	})
+}

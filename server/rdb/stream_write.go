@@ -149,7 +149,8 @@ func (p *listpack) text(text []byte) {
 	p.endEntry(start)
 }
 
-// endEntry appends the size of the entry that begins at start; see reader.backLength.
+// endEntry appends the size of the entry that begins at start. Where the versions of Redis differ, it has
+// the newer form; see reader.backLength.
 func (p *listpack) endEntry(start int) {
 	size := uint(len(p.bytes) - start)
 	groups := (bits.Len(size) + 6) / 7

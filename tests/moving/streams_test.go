@@ -22,7 +22,9 @@ func writeStreams(c conn) {
 	c.do("XACK", "events", "g", ids[0])
 	c.do("XCLAIM", "events", "g", "b", 0, ids[1])
 	c.do("XDEL", "events", ids[2], ids[3])
-	c.do("XCLAIM", "events", "g", "b", 0, ids[3])
+	if c.has("function") { // Redis 6 leaves a deleted entry pending
+		c.do("XCLAIM", "events", "g", "b", 0, ids[3])
+	}
 	c.do("XSETID", "events", far)
 }
 
