@@ -30,22 +30,14 @@ func (s *readState) newest(dst, key []byte, seq uint64, io bool) (r record, read
 		}
 	}
 	probe := sstable.NewProbe(key)
-	for level, tables := range s.version.levels {
-		if level > 0 {
-			tables = nil
-			if t := s.version.find(level, key); t != nil {
-				tables = []*table{t}
-			}
+	for t := range s.version.tablesFor(key) {
+		if t.reader.Excludes(probe) {
+			continue
 		}
-		for _, t := range tables {
-			if t.reader.Excludes(probe) || !t.mayHold(key) {
-				continue
-			}
-			r, found, ready, err := t.newest(dst, key, seq, io)
-			if found || !ready || err != nil {
-				s.db.noticeDamage(err)
-				return r, ready, err
-			}
+		r, found, ready, err := t.newest(dst, key, seq, io)
+		if found || !ready || err != nil {
+			s.db.noticeDamage(err)
+			return r, ready, err
 		}
 	}
 	return record{value: dst}, true, nil

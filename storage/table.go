@@ -31,6 +31,9 @@ func (t *table) get(dst, key []byte, seq, deleted uint64, io bool) (value []byte
 	if !known || kind != entry.KindSet || at < deleted {
 		return dst, false, known, ready, nil
 	}
+	if len(value)-len(dst) > maxTryGetValue && seq >= t.MaxSeq {
+		t.long.noteLong(key, value[len(dst):], at)
+	}
 	return value, true, true, ready, nil
 }
 

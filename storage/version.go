@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -29,6 +30,7 @@ type table struct {
 	samples []sstable.Sampled
 	// firstEstimate is when the reclaimer first saw the table.
 	firstEstimate time.Time
+	long          beginnings
 }
 
 // mayHold reports whether key is within the table's bounds.
@@ -148,6 +150,22 @@ func (v *version) eachTable(do func(*table)) {
 	for _, tables := range v.levels {
 		for _, t := range tables {
 			do(t)
+		}
+	}
+}
+
+// tablesFor iterates over the tables whose bounds include a key, newest first.
+func (v *version) tablesFor(key []byte) iter.Seq[*table] {
+	return func(yield func(*table) bool) {
+		for _, t := range v.levels[0] {
+			if t.mayHold(key) && !yield(t) {
+				return
+			}
+		}
+		for level := 1; level < levels; level++ {
+			if t := v.find(level, key); t != nil && !yield(t) {
+				return
+			}
 		}
 	}
 }

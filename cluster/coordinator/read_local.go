@@ -25,6 +25,7 @@ func (c *Coordinator) readHere(v *view, part ring.Partition, r *Request, key rep
 // the read, zero for now.
 func (c *Coordinator) runHere(v *view, part ring.Partition, r *Request, key replica.Key, args [][]byte, at time.Time) bool {
 	s, ready, err := c.o.Replica.TryRead(key)
+	ready = ready || r.Op.Outline && c.o.Replica.TryOutline(s, key)
 	if now := c.view.Load(); !ready || now != v && now.changed(part, v) {
 		c.o.Replica.Release(s)
 		return false

@@ -34,6 +34,9 @@ func (s Store) TryGet(dst, key []byte) (value []byte, found, ready bool, err err
 	return value, found, ready, Error(err)
 }
 
+// Peek implements replica.Peeker.
+func (s Store) Peek(dst, key []byte) ([]byte, int) { return s.DB.Peek(dst, key) }
+
 // Prefetch implements replica.Prefetcher.
 func (s Store) Prefetch(tokens []uint64) { s.DB.Prefetch(tokens) }
 

@@ -67,12 +67,14 @@ type Object struct {
 	Collection Collection
 	// Strict is zero in the default mode.
 	Strict
+	// Omitted is zero except in an outline; see DecodeOutline.
+	Omitted int
 }
 
 // Reset empties o and keeps its memory.
 func (o *Object) Reset() {
 	o.Context.Reset()
-	o.Strict = Strict{}
+	o.Strict, o.Omitted = Strict{}, 0
 	clear(o.Siblings) // releases the values
 	o.Siblings = o.Siblings[:0]
 	if o.Collection.Used {

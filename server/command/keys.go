@@ -21,7 +21,7 @@ func keyCommands() []*Command {
 // presenceCommands returns the commands that look keys up or delete them.
 func presenceCommands() []*Command {
 	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel}, Reply: GatherSum}
-	exists := &Scatter{Op: &op.Op{Name: "exists", Run: runExists}, Reply: GatherSum}
+	exists := &Scatter{Op: &op.Op{Name: "exists", Outline: true, Run: runExists}, Reply: GatherSum}
 	tips := []string{"request_policy:multi_shard", "response_policy:agg_sum"}
 	return []*Command{
 		manyKeys(KeyRM|KeyDelete, 1, &Command{
@@ -57,7 +57,7 @@ func presenceCommands() []*Command {
 			Name: "type", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",
 			Summary: "Returns the type of the value of a key, or none.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &op.Op{Name: "type", Run: runType},
+			Op:      &op.Op{Name: "type", Outline: true, Run: runType},
 		}),
 	}
 }
@@ -71,25 +71,25 @@ func deadlineCommands() []*Command {
 			Name: "ttl", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)", Tips: tips, History: history,
 			Summary: "Returns the time to live of a key in seconds, -1 if it does not expire, -2 if it does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &op.Op{Name: "ttl", Run: runTTL},
+			Op:      &op.Op{Name: "ttl", Outline: true, Run: runTTL},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "pttl", Arity: 2, Flags: ReadOnly | Fast, Since: "2.6.0", Complexity: "O(1)", Tips: tips, History: history,
 			Summary: "Returns the time to live of a key in milliseconds, -1 if it does not expire, -2 if it does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &op.Op{Name: "pttl", Run: runPTTL},
+			Op:      &op.Op{Name: "pttl", Outline: true, Run: runPTTL},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "expiretime", Arity: 2, Flags: ReadOnly | Fast, Since: "7.0.0", Complexity: "O(1)",
 			Summary: "Returns the expiration time of a key as Unix time in seconds, -1 if it has none, -2 if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &op.Op{Name: "expiretime", Run: runExpireTime},
+			Op:      &op.Op{Name: "expiretime", Outline: true, Run: runExpireTime},
 		}),
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "pexpiretime", Arity: 2, Flags: ReadOnly | Fast, Since: "7.0.0", Complexity: "O(1)",
 			Summary: "Returns the expiration time of a key as Unix time in milliseconds, -1 if it has none, -2 if the key does not exist.",
 			Args:    []Arg{keyArg("key")},
-			Op:      &op.Op{Name: "pexpiretime", Run: runPExpireTime},
+			Op:      &op.Op{Name: "pexpiretime", Outline: true, Run: runPExpireTime},
 		}),
 		oneKey(KeyRW|KeyUpdate, &Command{
 			Name: "persist", Arity: 2, Flags: Write | Fast, Since: "2.2.0", Complexity: "O(1)",

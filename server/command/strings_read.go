@@ -43,7 +43,7 @@ func replyBool(c *op.Call, yes bool) {
 
 func runGet(c *op.Call) { replyValue(c) }
 
-func runStrlen(c *op.Call) { replyInt(c, int64(textOf(c).size)) }
+func runStrlen(c *op.Call) { replyInt(c, int64(textOf(c).size+c.Object.Omitted)) }
 
 func runGetDel(c *op.Call) {
 	replyValue(c)

@@ -8,6 +8,20 @@ import (
 	"kvstore/tests/process"
 )
 
+// These reads see only the beginning of a long plain string.
+func TestOutlinesOfLongStrings(t *testing.T) {
+	c := process.Dial(t, process.Single(t, tolerantTimeouts()...).Client)
+	for _, mode := range []string{"sloppy", "strict"} {
+		c.Expect("QUORUM SET "+mode, "OK")
+		c.Expect("SET k "+strings.Repeat("x", 400_000)+" EXAT 4000000000", "OK")
+		for command, reply := range map[string]string{"STRLEN k": "400000", "EXISTS k": "1", "TYPE k": "string", "EXPIRETIME k": "4000000000"} {
+			c.Expect(command, reply)
+		}
+		c.Expect("FLUSHALL", "OK")
+		c.Expect("EXISTS k", "0")
+	}
+}
+
 // Each node reads a string whose reply has several pages, after a replica has missed some of its chunks.
 func TestLongChunkedStrings(t *testing.T) {
 	nodes := process.Cluster(t, 3, tolerantTimeouts()...)
