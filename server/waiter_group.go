@@ -1,13 +1,13 @@
 package server
 
 import (
+	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
-	"kvstore/cluster/ring"
 	"kvstore/server/command"
 )
 
@@ -22,7 +22,7 @@ type popGroups struct {
 
 	mu       sync.Mutex
 	gathered map[popKind][]*waiter // guarded by mu; has an entry while a transaction is under way
-	recent   [16]recentPop         // guarded by mu; by the slot of the key
+	recent   [16]recentPop         // guarded by mu; by a hash of the key
 }
 
 // recentPop says when a list was last taken from.
@@ -99,7 +99,7 @@ func (g *popGroups) follow(w *waiter) {
 func (g *popGroups) last(kind popKind, next *recentPop) (last recentPop, busy bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	slot := &g.recent[int(ring.SlotOf([]byte(kind.key)))%len(g.recent)]
+	slot := &g.recent[crc32.ChecksumIEEE([]byte(kind.key))%uint32(len(g.recent))]
 	if last = *slot; next != nil {
 		*slot = *next
 	}
