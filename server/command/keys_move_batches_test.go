@@ -36,3 +36,25 @@ func TestCopyInBatches(t *testing.T) {
 		}
 	}
 }
+
+// Fields that expire between two batches must neither shift the others nor count as a disturbance.
+func TestCopyInBatchesWhileFieldsExpire(t *testing.T) {
+	c, steps := newFakeClient(t), 0
+	lasting, brief := []string{"HSET", "from"}, []string{"HSETEX", "from", "PX", "5", "FIELDS", strconv.Itoa(batchElements)}
+	for i := range batchElements {
+		lasting, brief = append(lasting, strconv.Itoa(i), "v"), append(brief, "brief"+strconv.Itoa(i), "v")
+	}
+	c.do(lasting...)
+	c.do(brief...)
+	ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("from")}}
+	fetched, _ := ctx.Do(t.Context(), newMover().fetch, 0, ctx.Args[1], []byte("move-fetch"))
+	c.node.fail = func(*coordinator.Request) error {
+		if steps++; steps == 3 {
+			c.node.now += 5
+		}
+		return nil
+	}
+	if copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false); !copied || c.do("HGETALL", "to") != c.do("HGETALL", "from") {
+		t.Errorf("copied: %v, %v; %s fields", copied, err, c.do("HLEN", "to"))
+	}
+}
