@@ -12,7 +12,7 @@ ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build package test test-packages test-moving race sim replay hit-rate chaos fuzz lint bench bench-moving bench-once profile cover check help
+.PHONY: build package test test-packages test-moving race sim replay test-memory hit-rate chaos fuzz lint bench bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
@@ -52,6 +52,9 @@ sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 whi
 
 replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
 	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000
+
+test-memory: ## send every kind of large request with 50 clients to nodes of 256 MiB, and check their peaks
+	go test ./tests/operating -run MemoryBudget -count=1 -v -timeout 0 -memory
 
 hit-rate: ## compare the hits of a bounded cache of three nodes with those of exact LRU
 	go test ./tests/operating -run HitRate -count=1 -v -hit-rate=30s

@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
 	"kvstore/cluster/transfer"
 	"kvstore/storage"
 )
@@ -214,6 +215,14 @@ func (n *Node) Replication() (int, op.Levels) {
 		return r.N, n.coord.Defaults()
 	}
 	return n.o.Replication.N, n.coord.Defaults()
+}
+
+// PeerBuffers returns the bytes of the messages that wait for other nodes.
+func (n *Node) PeerBuffers() int64 {
+	if t, ok := n.rpc.(*rpc.Transport); ok {
+		return t.Queued()
+	}
+	return 0
 }
 
 // Storage returns the engine's figures.

@@ -39,6 +39,7 @@ type Config struct {
 		DrainTimeout   time.Duration
 		MaxValue       ByteSize
 		OutputLimit    ByteSize
+		MemoryBudget   ByteSize
 
 		SubscriberLimit      ByteSize
 		NotifyKeyspaceEvents string

@@ -124,6 +124,16 @@ groups:
           description: '{{ $labels.instance }} answers {{ $value | printf "%.2f" }} requests a second with OVERLOADED'
           guide: docs/failures.md#overload
 
+      - alert: KvstoreMemoryShort
+        expr: avg_over_time(kvstore_memory_short[5m]) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node is short of memory
+          description: "{{ $labels.instance }} has used up server.memory_budget, so large requests wait or fail"
+          guide: docs/failures.md#the-memory-budget-is-used-up
+
       - alert: KvstoreStrained
         expr: avg_over_time(kvstore_strained[5m]) > 0.25
         for: 5m

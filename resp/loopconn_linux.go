@@ -21,6 +21,7 @@ type loopConn struct {
 
 	unsent        []byte // replies that the socket did not accept at once; unsent[:sent] has been sent since
 	sent          int
+	adopted       bool   // unsent is the end of a buffer of SendAndKeep
 	epollMask     uint32 // the events that epoll reports
 	touched       bool   // in loop.touched
 	inHolding     bool   // in loop.holding
@@ -153,7 +154,10 @@ func (c *loopConn) Resume() {
 	c.updateEpollMask()
 }
 
-func (c *loopConn) Send(b []byte) {
+func (c *loopConn) Send(b []byte)        { c.send(b, false) }
+func (c *loopConn) SendAndKeep(b []byte) { c.send(b, true) }
+
+func (c *loopConn) send(b []byte, mayKeep bool) {
 	if c.closed || c.writeErr != nil {
 		return
 	}
@@ -168,7 +172,11 @@ func (c *loopConn) Send(b []byte) {
 			c.startTimeout()
 		}
 	}
-	c.unsent = pieces.Append(c.unsent, b)
+	if mayKeep && c.Pending() == 0 {
+		c.unsent, c.sent, c.adopted = b, 0, true
+	} else {
+		c.unsent = pieces.Append(c.unsent, b)
+	}
 	c.updateEpollMask()
 }
 
@@ -207,8 +215,8 @@ func (c *loopConn) sendUnsent() {
 	if c.Pending() > 0 {
 		return
 	}
-	if c.unsent, c.sent = c.unsent[:0], 0; cap(c.unsent) > maxKeptUnsent {
-		c.unsent = nil
+	if c.unsent, c.sent = c.unsent[:0], 0; cap(c.unsent) > maxKeptUnsent || c.adopted {
+		c.unsent, c.adopted = nil, false
 	}
 	c.updateEpollMask()
 	if c.lastFlushed {

@@ -257,6 +257,15 @@ func (c *portableConn) Send(b []byte) {
 	}
 }
 
+func (c *portableConn) SendAndKeep(b []byte) {
+	if c.closed || len(c.out) > 0 {
+		c.Send(b)
+		return
+	}
+	c.out = b
+	c.wakeWriter()
+}
+
 func (c *portableConn) Resume() {
 	c.paused = false
 	c.resumed.Broadcast()

@@ -83,6 +83,12 @@ type Conn interface {
 	RemoteAddr() net.Addr
 }
 
+// Keeper is a Conn that can send a long reply without a copy.
+type Keeper interface {
+	// SendAndKeep is Send, but the caller never uses b again.
+	SendAndKeep(b []byte)
+}
+
 // Options configures Listen.
 type Options struct {
 	Addr       string // host:port; port 0 picks a free port; commas separate several addresses

@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
+	"kvstore/storage/budget"
 )
 
 const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
@@ -38,11 +39,10 @@ func (s *session) dispatch(args [][]byte) bool {
 	if s.inbox.Active() && !s.admitListener(cmd) {
 		return true
 	}
-	if cmd.Local == nil && s.server.full() {
-		s.countStarted(cmd)
-		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-		s.reject([]byte(overloadedReply))
-		return true
+	if s.size >= budget.Small || s.Multi != nil {
+		if decided, began := s.reserveFor(cmd, args); decided {
+			return began
+		}
 	}
 	if cmd.Protocol != 0 && s.awaitsUpgrade(cmd) {
 		return true
@@ -443,7 +443,9 @@ func (s *session) hash(key []byte) uint64 {
 
 // replyReady marks a slot as done. It appends the replies that no longer wait for an earlier one.
 func (s *session) replyReady(at uint64) {
-	s.completeSlot(at)
+	if s.completeSlot(at); s.incoming != 0 {
+		s.endIncoming()
+	}
 	s.appendReplies()
 }
 

@@ -43,9 +43,12 @@
 //     bytes of replies, or while deferred commands hold MaxDeferred bytes. It stops reading when
 //     input accumulates behind that.
 //   - A client with more than OutputLimit bytes of unread replies is disconnected.
-//   - If all connections together buffer more than MaxBuffered bytes, new commands are refused with
-//     OVERLOADED, and a connection in the middle of a large command is closed. If that lasts too
-//     long, the connection that buffers most is closed (clientEvictor).
+//   - Input and commands of some size reserve their memory (package budget, session_memory.go). While it
+//     is short they wait, and then are refused. The connections that hold most are closed if they make no
+//     progress (clientEvictor).
+//   - If all connections together buffer more than MaxBuffered bytes, large commands are refused with
+//     OVERLOADED, and a connection in the middle of one is closed. If that lasts too long, the
+//     connection that buffers most is closed.
 //   - Commands are refused with OVERLOADED when too many wait for a worker.
 //   - Connections over MaxClients are refused.
 //

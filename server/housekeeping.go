@@ -2,7 +2,10 @@ package server
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"kvstore/storage/budget"
 )
 
 const (
@@ -13,6 +16,8 @@ const (
 	// maxFullTime is how long the connections may buffer MaxBuffered bytes before one is closed.
 	// Clients that read their replies have done so by then.
 	maxFullTime = 10 * time.Second
+	// stalledAfter is that time when memory is short. Requests that wait for it can still be served then.
+	stalledAfter = budget.Patience / 3
 )
 
 // housekeep runs the periodic tasks of the server.
@@ -61,11 +66,52 @@ func (r *rate) next(now time.Time, ran int64) int64 {
 // MaxBuffered for maxFullTime. A client may read late, but it must not prevent others from being
 // served.
 type clientEvictor struct {
-	server *Server
-	since  time.Time // since when the limit is exceeded; zero if it is not
+	server  *Server
+	holders map[*session]largeHolder // at the last check, while memory is short
+	since   time.Time                // since when the limit is exceeded; zero if it is not
+}
+
+// closeStalled closes the connections that hold most and have made no progress for stalledAfter, until a
+// quarter of the memory for requests is free. It does nothing unless memory is short.
+func (r *clientEvictor) closeStalled(now time.Time) {
+	if !budget.ShortWithin(stalledAfter) {
+		r.holders = nil
+		return
+	}
+	holders := map[*session]largeHolder{}
+	var stalled []*session
+	for _, n := range r.server.allSessions() {
+		n.mu.Lock()
+		h, spared := largeHolder{n.info.QueryBytes + n.info.OutputBytes, n.info.TotalIn + n.info.TotalOut, now}, n.info.NoEvict || n.info.Working
+		n.mu.Unlock()
+		if h.bytes <= bufferAllowance || spared || n.awaitsMemory.Load() {
+			continue
+		}
+		if was := r.holders[n]; was.bytes == h.bytes && was.moved == h.moved {
+			h.since = was.since
+		}
+		if holders[n] = h; now.Sub(h.since) >= stalledAfter {
+			stalled = append(stalled, n)
+		}
+	}
+	r.holders = holders
+	slices.SortFunc(stalled, func(a, b *session) int { return holders[b].bytes - holders[a].bytes })
+	for freed := int64(0); len(stalled) > 0 && freed < budget.Room()/4; stalled = stalled[1:] {
+		freed += int64(holders[stalled[0]].bytes)
+		r.server.slowReaders.Add(1)
+		stalled[0].conn.Abort()
+	}
+}
+
+// largeHolder is a connection with large buffers.
+type largeHolder struct {
+	bytes int
+	moved uint64    // bytes that it has received and sent
+	since time.Time // from when both were as they are
 }
 
 func (r *clientEvictor) check(now time.Time) {
+	r.closeStalled(now)
 	switch {
 	case !r.server.full():
 		r.since = time.Time{}

@@ -9,6 +9,7 @@ import (
 
 	"kvstore/resp"
 	"kvstore/server/command"
+	"kvstore/storage/budget"
 )
 
 // monitors is the list of connections that have called MONITOR. While it is empty, it costs each
@@ -77,7 +78,7 @@ func (w *monitorLine) Run() {
 	if s.closed || s.closing {
 		return
 	}
-	if s.unreadOutput() > monitorLimit {
+	if unread := s.unreadOutput(); unread > monitorLimit || unread > budget.Large && budget.TryReserve(len(w.line)+unread/64) != nil {
 		s.server.slowReaders.Add(1)
 		s.conn.Abort()
 		return

@@ -10,7 +10,7 @@ import (
 )
 
 // TestOverload checks the behaviour when the connections buffer more than MaxBuffered bytes:
-// commands are refused at once, and a connection in the middle of a large command is closed.
+// small commands go on, large ones are refused at once, and a connection in the middle of a large command is closed.
 // Afterwards the server works as before.
 func TestOverload(t *testing.T) {
 	both(t, func(t *testing.T, o Options) {
@@ -36,11 +36,11 @@ func TestOverload(t *testing.T) {
 		if got := s.Buffered(); closed == 0 || got > int64(o.MaxBuffered)+4<<20 {
 			t.Errorf("%d connections closed, %d bytes buffered", closed, got)
 		}
-		s.buffered.Add(int64(o.MaxBuffered)) // regardless of what the senders still buffer
-		c.ask(cmd("GET", "a"), overloaded)
-		c.ask(cmd("SET", "a", "2"), overloaded)
+		s.held.output.Add(int64(o.MaxBuffered)) // regardless of what the senders still buffer
+		c.ask(cmd("GET", "a"), "$1\r\n1\r\n")
+		dial(t, s).ask(cmd("SET", "a", strings.Repeat("v", 2*bufferAllowance)), overloaded)
 		c.ask("PING\r\n", "+PONG\r\n")
-		s.buffered.Add(-int64(o.MaxBuffered))
+		s.held.output.Add(-int64(o.MaxBuffered))
 		for _, d := range senders {
 			d.Close()
 		}

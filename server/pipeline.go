@@ -19,6 +19,8 @@ func (s *slot) replySize() (n int) {
 	switch {
 	case s.call != nil:
 		return len(s.call.Out)
+	case s.gather != nil && s.gather.isPaged:
+		return len(s.gather.page)
 	case s.gather != nil:
 		for _, part := range s.gather.parts {
 			n += len(part.Out)

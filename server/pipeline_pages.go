@@ -1,6 +1,9 @@
 package server
 
-import "kvstore/cluster/op"
+import (
+	"kvstore/cluster/op"
+	"kvstore/storage/pieces"
+)
 
 // A long reply comes in pages (coordinator.Request.More). Its slot stays the oldest of the pipeline
 // until the last page, so all other output waits behind it. The next page is fetched only when the
@@ -11,6 +14,9 @@ func (s *slot) paged() (page *[]byte, more *op.Pages) {
 	if s.call != nil {
 		return &s.call.Out, &s.call.More
 	}
+	if s.gather != nil {
+		return &s.gather.page, &s.gather.more
+	}
 	if s.job != nil {
 		return &s.job.ctx.Out, &s.job.ctx.More
 	}
@@ -19,7 +25,19 @@ func (s *slot) paged() (page *[]byte, more *op.Pages) {
 
 // isPaged reports whether the slot's reply has further pages.
 func (s *slot) isPaged() bool {
-	return s.done && (s.call != nil && s.call.More != nil || s.txn != nil && s.txn.request.More != nil || s.job != nil && s.job.ctx.More != nil)
+	if !s.done || s.call == nil && s.gather == nil && s.job == nil && s.txn == nil {
+		return false
+	}
+	_, more := s.paged()
+	return *more != nil
+}
+
+// appendOrTake appends a page to the output. A long one becomes the output if that is empty.
+func appendOrTake(out, page []byte) []byte {
+	if len(out) == 0 && len(page) > maxPooledBuffer {
+		return page
+	}
+	return pieces.Append(out, page)
 }
 
 // pagedSlot returns the oldest slot if its reply has further pages, or nil.
@@ -38,7 +56,7 @@ func (s *session) continueReply() {
 	}
 	p, out := &replyPage{session: s}, s.output()
 	if p.present, p.more = oldest.paged(); !oldest.noReply {
-		out.b = append(out.b, *p.present...)
+		out.b = appendOrTake(out.b, *p.present)
 	}
 	s.pipeline.heldBytes -= len(*p.present)
 	s.fetching, s.packetEnd, *p.present = true, len(out.b), nil

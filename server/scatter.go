@@ -20,6 +20,9 @@ type gather struct {
 	slot     uint64
 	began    time.Time
 	slowInfo slowInfo
+	page     []byte // if isPaged, what comes before more
+	more     op.Pages
+	isPaged  bool
 	refs     atomic.Int64 // one for each incomplete part, and one for the dispatcher
 }
 
@@ -29,7 +32,21 @@ func (g *gather) Run() {
 		g.free()
 		return
 	}
+	g.pageIfLong()
 	g.session.replyReady(g.slot)
+}
+
+// pageIfLong turns a long array into pages.
+func (g *gather) pageIfLong() {
+	if g.cmd.Scatter.Reply != command.GatherArray || replyBytes(g.parts) <= maxPooledBuffer {
+		return
+	}
+	for _, c := range g.calls {
+		g.session.countLookup(c, c.Out)
+	}
+	pages := &replyPages{session: g.session}
+	pages.take(g.parts)
+	g.page, g.more, g.isPaged = g.cmd.Scatter.Begin(nil, len(g.parts)).Out, pages, true
 }
 
 // runScatter submits an operation for each key of a command. If a write names a key several times,
@@ -89,8 +106,9 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 	if s.timesLocal() {
 		s.logSlow(cmd, args, time.Since(g.began))
 	}
-	if s.pipeline.len() > 0 {
+	if g.pageIfLong(); s.pipeline.len() > 0 || g.isPaged {
 		s.pipeline.push(slot{done: true, noReply: mute, gather: g})
+		s.continueReply()
 		return true
 	}
 	s.appendScatterReply(g, mute)
@@ -134,12 +152,17 @@ const fewKeys = 16
 func (s *session) appendScatterReply(g *gather, mute bool) {
 	out := s.output()
 	from := len(out.b)
-	out.b = g.cmd.Scatter.Gather(out.b, g.parts)
-	s.countCommand(g.cmd, out.b[from:], time.Since(g.began))
-	s.logSlowParked(g.cmd, &g.slowInfo)
-	for _, c := range g.calls {
-		s.countLookup(c, c.Out)
+	if g.isPaged {
+		out.b = appendOrTake(out.b, g.page)
+		s.countCommand(g.cmd, nil, time.Since(g.began))
+	} else {
+		out.b = g.cmd.Scatter.Gather(out.b, g.parts)
+		s.countCommand(g.cmd, out.b[from:], time.Since(g.began))
+		for _, c := range g.calls {
+			s.countLookup(c, c.Out)
+		}
 	}
+	s.logSlowParked(g.cmd, &g.slowInfo)
 	if mute {
 		out.b = out.b[:from]
 	}
@@ -153,6 +176,7 @@ func (g *gather) free() {
 	}
 	clear(g.calls)
 	clear(g.parts)
+	g.page, g.more, g.isPaged = nil, nil, false
 	g.session, g.calls, g.parts = nil, g.calls[:0], g.parts[:0]
 	p.gathers.Put(g)
 }

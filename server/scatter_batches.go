@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/storage/budget"
 )
 
 // A Scatter command with more than MaxParked keys runs on a worker, in batches of MaxParked keys.
@@ -31,36 +32,44 @@ func (b *keyBatch) Complete(*coordinator.Request) { b.inFlight.Done() }
 
 // runBatches runs a Scatter command for all its keys. A write continues after its client has
 // disconnected, until the server stops.
-func (s *Server) runBatches(ctx context.Context, cmd *command.Command, c *command.Ctx) {
+func (j *job) runBatches() {
+	s, ctx, cmd, c := j.session.server, j.context, j.cmd, &j.ctx
 	if cmd.Scatter.Op.Write {
 		ctx = s.workers.ctx
 	}
 	n, first, step := cmd.Keys(c.Args)
 	most := s.options.MaxParked
-	b := &keyBatch{requests: make([]coordinator.Request, most)}
-	reply := cmd.Scatter.Begin(c.Out, n)
-	held := 0 // bytes of the reply that are counted in s.buffered
-	defer func() { s.buffered.Add(-int64(held)) }()
+	b := &keyBatch{requests: make([]coordinator.Request, min(most, n))}
+	reply, pages := cmd.Scatter.Begin(c.Out, n), &replyPages{session: j.session}
+	isPaged := false
 	for from := 0; from < n; from += most {
 		if c.Err = ctx.Err(); c.Err != nil {
-			return
+			break
 		}
 		b.prepare(s.seed, cmd, c, from, min(n, from+most), first, step)
 		b.run(ctx, s.cluster)
 		s.countLookups(b.parts)
-		if !reply.Add(b.parts) {
+		size := replyBytes(b.parts)
+		// The reply within a transaction has to be whole.
+		mayPage := cmd.Scatter.Reply == command.GatherArray && j.txn == nil && size > 0
+		if mayPage && (isPaged || len(reply.Out)+size > maxPooledBuffer) {
+			pages.take(b.parts)
+			isPaged, c.Err = true, budget.Await(ctx, min(size, budget.Large))
+		} else if !reply.Add(b.parts) {
+			isPaged = false
 			break // the rest would mostly fail too, each after its own timeout
+		} else if !cmd.Scatter.Op.Write {
+			c.Err = budget.Await(ctx, size+len(reply.Out)/4)
 		}
-		if more := len(reply.Out) - held; more > 0 {
-			if s.full() {
-				c.Err = op.ErrOverloaded
-				return
-			}
-			s.buffered.Add(int64(more))
-			held += more
+		if c.Err != nil {
+			break
 		}
 	}
-	c.Out = reply.End()
+	if c.Out = reply.End(); isPaged && c.Err == nil {
+		c.More = pages
+	} else {
+		pages.Close()
+	}
 }
 
 // prepare creates the requests for the keys from to to. If a write names a key several times, only

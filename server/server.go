@@ -64,7 +64,7 @@ type Options struct {
 	IdleTimeout time.Duration // 0: none
 	Workers     int           // goroutines for blocking commands
 	WorkerQueue int           // length of the workers' queue
-	MaxBuffered int           // bytes that all connections together may buffer; the first 16 KiB of each do not count
+	MaxBuffered int           // bytes that all connections together may buffer; those with up to 16 KiB do not count
 
 	// Redirect returns a key's slot and the address of the node that serves it. An empty addr means
 	// this node. If Redirect is nil, this node serves all keys.
@@ -122,10 +122,12 @@ type Server struct {
 	shutdown    sync.Once
 	shutdownErr error // the result of the first Shutdown
 
-	lastID      atomic.Uint64
-	blocked     atomic.Int64 // clients that wait for elements, or for the end of a pause
-	buffered    atomic.Int64 // bytes that connections buffer, except the first bufferAllowance bytes of each
-	slowReaders atomic.Int64 // connections closed because the client did not read its replies
+	lastID        atomic.Uint64
+	blocked       atomic.Int64                                 // clients that wait for elements, or for the end of a pause
+	held          struct{ input, queued, output atomic.Int64 } // see Buffers
+	incoming      atomic.Int64                                 // announced bytes of the large commands that are arriving
+	firstIncoming atomic.Pointer[session]                      // see admitIncoming
+	slowReaders   atomic.Int64                                 // connections closed because the client did not read its replies
 
 	mu       sync.Mutex
 	sessions map[uint64]*session // guarded by mu
@@ -229,12 +231,20 @@ func (s *Server) Addr() net.Addr { return s.sockets.Addr() }
 // SlowReaders returns the number of connections closed because the client did not read its replies.
 func (s *Server) SlowReaders() int64 { return s.slowReaders.Load() }
 
-// Buffered returns how many bytes of commands and replies the connections buffer, except the first
-// 16 KiB of each.
-func (s *Server) Buffered() int64 { return s.buffered.Load() }
+// Buffers returns the bytes of input, of queued transactions and of unread replies in all connections that
+// hold more than 16 KiB.
+func (s *Server) Buffers() (input, queued, output int64) {
+	return s.held.input.Load(), s.held.queued.Load(), s.held.output.Load()
+}
+
+// Buffered returns the sum of Buffers.
+func (s *Server) Buffered() int64 {
+	input, queued, output := s.Buffers()
+	return input + queued + output
+}
 
 // full reports whether the connections buffer MaxBuffered bytes or more.
-func (s *Server) full() bool { return s.buffered.Load() >= int64(s.options.MaxBuffered) }
+func (s *Server) full() bool { return s.Buffered() >= int64(s.options.MaxBuffered) }
 
 // The methods below implement resp.Events.
 

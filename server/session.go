@@ -54,6 +54,7 @@ type session struct {
 	pushing
 	yielding
 	delivering
+	heldMemory
 	waiter  *waiter      // the running blocking command, or nil
 	waiting atomic.Int32 // see notWaiting
 
@@ -65,7 +66,6 @@ type session struct {
 	received, sent uint64 // bytes
 	processed      int64  // commands not yet added to Stats.Processed
 	hits, misses   int64  // lookups not yet added to Stats
-	countedBytes   int    // its part of Server.buffered
 
 	mu   sync.Mutex
 	info command.ClientInfo // guarded by mu; a copy for other goroutines
@@ -114,26 +114,10 @@ func (s *session) Receive(in []byte) {
 		s.in = s.server.pools.buffer()
 		s.in.b = append(s.in.b, in...)
 	} else {
-		s.bufferInput(in)
+		s.in.b = pieces.Append(s.in.b, in)
 		s.runBuffered()
 	}
-	if (!s.stalled || s.waiting.Load() != notWaiting) && s.pendingInput() > bufferAllowance && s.server.full() {
-		// The rest of this command will not be read, so no command can follow it.
-		s.reject([]byte(overloadedReply))
-		s.closeAfterReplies()
-		return
-	}
 	s.updateReading()
-}
-
-// bufferInput appends to the buffered input. It grows the buffer to the size of the partial
-// command, but at most fourfold. So a client cannot claim memory by announcing a length.
-func (s *session) bufferInput(in []byte) {
-	if have := len(s.in.b) + len(in); have > cap(s.in.b) {
-		more := s.inPos + s.guard.MinSize() - have
-		s.in.b = pieces.Grow(s.in.b, len(in)+max(0, min(more, 3*have)))
-	}
-	s.in.b = append(s.in.b, in...)
 }
 
 // bufferAllowance is the part of each connection's buffers that does not count towards
@@ -175,15 +159,16 @@ func (s *session) pendingInput() int {
 	return len(s.in.b) - s.inPos
 }
 
-// updateReading stops reading while too much input waits behind a stalled command. Behind a client
-// that waits for elements it reads on, to notice the end of the connection.
+// updateReading stops reading while too much input waits behind a stalled command, or while there is no
+// memory for the rest of a partial one. Behind a client that waits for elements it reads on, to notice the
+// end of the connection.
 func (s *session) updateReading() {
 	stalled := s.stalled && s.waiting.Load() == notWaiting
-	full := stalled && s.pendingInput() > maxStalledInput
-	if full && !s.paused {
+	lacksRoom := !stalled && !s.makeRoomForInput()
+	if full := stalled && s.pendingInput() > maxStalledInput; (full || lacksRoom) && !s.paused {
 		s.paused = true
 		s.conn.Pause()
-	} else if s.paused && !stalled {
+	} else if s.paused && !stalled && !lacksRoom {
 		s.paused = false
 		s.conn.Resume()
 	}
@@ -217,6 +202,9 @@ func (s *session) pump(in []byte) (used int) {
 			s.stalled = true
 			break
 		}
+		if s.incoming != 0 {
+			s.endIncoming()
+		}
 		used += n
 	}
 	s.endPacket()
@@ -249,7 +237,7 @@ func (s *session) dropArgs(n int) {
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
 	return s.blocked || s.waiter != nil || s.yield != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() ||
-		s.pipeline.parked.elements >= maxParkedElements || s.unreadOutput() > s.server.options.OutputPause
+		s.pipeline.parked.elements >= maxParkedElements || s.holdsTooMuch()
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -263,7 +251,7 @@ func (s *session) pipelineFull() bool {
 // unreadOutput returns the number of bytes of replies that the client has not read, including those
 // that wait for earlier replies.
 func (s *session) unreadOutput() int {
-	n := s.conn.Pending() + s.pipeline.heldBytes
+	n := s.conn.Pending() + s.pipeline.heldBytes + int(s.queuedPages.Load())
 	if s.out != nil {
 		n += len(s.out.b)
 	}
@@ -281,6 +269,8 @@ func (s *session) resume() {
 	// of the input each time.
 	if s.stalled && !s.mustWait() && (s.fullLen == 0 || 2*s.pipeline.len() <= s.fullLen) {
 		s.runBuffered()
+		s.updateReading()
+	} else if s.paused && !s.stalled {
 		s.updateReading()
 	}
 	if s.backlog {
@@ -354,20 +344,18 @@ func (s *session) Flush() {
 	if s.sealed == 0 {
 		return
 	}
-	if int64(s.conn.Pending()) > s.server.limits.outputLimit.Load() {
-		s.server.slowReaders.Add(1)
-		s.conn.Abort()
-	}
 	n := s.sealed
 	s.sealed = 0
 	s.sent += uint64(n)
 	s.server.stats.OutputBytes.Add(int64(n))
-	s.conn.Send(s.out.b[:n])
+	rest := s.send(n)
 	if s.closed {
 		return // Send closed the connection
 	}
-	rest := copy(s.out.b, s.out.b[n:])
-	s.out.b = s.out.b[:rest]
+	if int64(s.conn.Pending())+s.queuedPages.Load() > s.server.limits.outputLimit.Load() {
+		s.server.slowReaders.Add(1)
+		s.conn.Abort()
+	}
 	s.packetEnd = max(s.packetEnd-n, 0)
 	if rest == 0 {
 		s.server.pools.freeBuffer(s.out)
@@ -399,7 +387,8 @@ func (s *session) Closed(err error) {
 		s.server.slowReaders.Add(1)
 	}
 	s.publishCounters()
-	s.countBuffered(0)
+	s.setBuffered(buffers{})
+	s.endIncoming()
 	s.pipeline.cancel()
 	s.in, s.inPos, s.out, s.args = nil, 0, nil, nil
 	s.packetEnd, s.heldBytes = 0, 0
@@ -419,18 +408,9 @@ func (s *session) publish() {
 	s.Commands, s.TotalIn, s.TotalOut = s.commandsRun, s.received, s.sent
 	s.QueryBytes = s.pendingInput() + s.deferred + s.Multi.Size()
 	s.OutputBytes = s.unreadOutput()
-	s.countBuffered(s.QueryBytes + s.OutputBytes)
+	s.countBuffered(s.OutputBytes)
 	s.mu.Lock()
 	s.info.Session = s.Session
 	s.info.Working, s.info.Blocked = s.blocked, s.postponed || s.waiting.Load() != notWaiting
 	s.mu.Unlock()
-}
-
-// countBuffered updates the session's part of Server.buffered. The first bufferAllowance bytes do
-// not count: they are few, and change in every turn.
-func (s *session) countBuffered(bytes int) {
-	if bytes = max(bytes-bufferAllowance, 0); bytes != s.countedBytes {
-		s.server.buffered.Add(int64(bytes - s.countedBytes))
-		s.countedBytes = bytes
-	}
 }

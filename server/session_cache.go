@@ -23,9 +23,7 @@ func (s *session) useCache(cmd *command.Command, args [][]byte) (decided, began 
 		s.retryAfter(roomRetry)
 		return true, false
 	case room == evict.Full && adds:
-		s.countStarted(cmd)
-		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-		s.reject([]byte("-" + command.TextOOM + "\r\n"))
+		s.refuse(cmd, []byte("-"+command.TextOOM+"\r\n"))
 		return true, true
 	case !s.NoTouch || cmd.Name == "touch":
 		cmd.EachStoredKey(s.DB, args, env.Cache.Touch)

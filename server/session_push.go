@@ -37,7 +37,7 @@ func (s *session) pushItems() {
 	case s.out != nil && len(s.out.b) > o.OutputPause:
 		s.backlog = true
 		return
-	case s.inbox.Queued() > bufferAllowance && s.server.buffered.Load() > int64(o.MaxBuffered/2):
+	case s.inbox.Queued() > bufferAllowance && !s.server.hasRoomToPush(s.inbox.NextBytes(o.OutputPause)):
 		s.retryAfter(memoryRetry)
 	default:
 		s.drain(o.OutputPause)
@@ -62,7 +62,7 @@ func (s *session) drain(room int) {
 		s.pipeline.push(slot{done: true, reply: dst})
 	}
 	s.endPacket()
-	s.countBuffered(s.QueryBytes + s.unreadOutput())
+	s.countBuffered(s.unreadOutput())
 	s.conn.Touch()
 	if s.backlog {
 		s.conn.Post((*pushWork)(s))

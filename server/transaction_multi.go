@@ -17,9 +17,6 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 	}
 	s.countStarted(cmd)
 	refusal := s.misrouted(cmd, nil, args)
-	if refusal == nil && s.server.full() {
-		refusal = []byte(overloadedReply)
-	}
 	if refusal == nil {
 		text := s.Multi.Queue(cmd, args)
 		if text == "" {
@@ -42,7 +39,7 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 func (s *session) doomMulti(text []byte) []byte {
 	if len(s.args) == 0 || !bytes.EqualFold(s.args[0], []byte("exec")) {
 		if s.InMulti {
-			s.Multi.Refused = true
+			s.Multi.Refuse()
 		}
 		return text
 	}

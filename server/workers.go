@@ -63,7 +63,7 @@ func (j *job) do() {
 	if j.context.Err() == nil {
 		switch s := j.session.server; {
 		case j.cmd.Scatter != nil:
-			s.runBatches(j.context, j.cmd, &j.ctx)
+			j.runBatches()
 		case j.cmd.Op != nil:
 			s.runLarge(j.cmd, &j.ctx)
 		default:

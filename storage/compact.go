@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/storage/budget"
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
@@ -174,8 +175,8 @@ func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 	return d.chooseRewrite(s, l)
 }
 
-// pickMerge returns the picker's choice, or nil. If the disk is too small for a merge of all of level 0, it
-// takes only the oldest tables. On such a disk the reclaimer has usually made those small.
+// pickMerge returns the picker's choice, or nil. If disk or memory are too small for a merge of all of level 0,
+// it takes only the oldest tables. On a small disk the reclaimer has usually made those small.
 func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
 	l = slices.Clone(l)
 	for {
@@ -184,7 +185,10 @@ func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
 			return nil
 		}
 		j := d.newJob(s.version, &p)
-		if p.Level > 0 || len(l[0]) <= d.options.L0Trigger || j.size()+d.mergeMargin() <= d.freeSpace() {
+		if p.Level > 0 || len(l[0]) <= d.options.L0Trigger {
+			return j
+		}
+		if j.size()+d.mergeMargin() <= d.freeSpace() && j.memory() <= budget.Room()/4 {
 			return j
 		}
 		l[0] = l[0][min(len(l[0])/2, len(l[0])-d.options.L0Trigger):]
@@ -301,6 +305,15 @@ func (d *DB) builderOf(j *job, s *readState) builder {
 func (j *job) size() (n int64) {
 	for _, t := range j.inputs {
 		n += t.Size
+	}
+	return n
+}
+
+// memory returns about the bytes that a merge of level 0 holds: a record of each table, as it is stored and
+// decoded.
+func (j *job) memory() (n int64) {
+	for _, t := range j.inputs[:j.upper] {
+		n += 2 * t.Size / int64(max(t.Entries, 1))
 	}
 	return n
 }

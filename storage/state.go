@@ -3,6 +3,7 @@ package storage
 import (
 	"sync/atomic"
 
+	"kvstore/storage/budget"
 	"kvstore/storage/entry"
 	"kvstore/storage/memtable"
 	"kvstore/storage/pieces"
@@ -142,15 +143,15 @@ func (s *readState) get(dst, key []byte, seq uint64, io bool) (value []byte, fou
 		}
 	}
 	if v, kind, at, ok := s.active.table.Get(key, seq); ok {
-		if !io && len(v) > maxTryGetValue {
-			return dst, false, false, nil
+		if len(v) > maxTryGetValue {
+			return appendLong(dst, v, kind, at, deleted, io)
 		}
 		return appendLive(dst, v, kind, at, deleted)
 	}
 	for _, m := range s.immutable {
 		if v, kind, at, ok := m.table.Get(key, seq); ok {
-			if !io && len(v) > maxTryGetValue {
-				return dst, false, false, nil
+			if len(v) > maxTryGetValue {
+				return appendLong(dst, v, kind, at, deleted, io)
 			}
 			return appendLive(dst, v, kind, at, deleted)
 		}
@@ -180,6 +181,17 @@ func (s *readState) get(dst, key []byte, seq uint64, io bool) (value []byte, fou
 		s.db.metrics.filterMisses.Add(1)
 	}
 	return dst, false, true, nil
+}
+
+// appendLong is appendLive for a value that TryGet does not copy.
+func appendLong(dst, value []byte, kind entry.Kind, seq, deleted uint64, io bool) ([]byte, bool, bool, error) {
+	if !io {
+		return dst, false, false, nil
+	}
+	if err := budget.Reserve(sstable.LookupCopies * len(value)); err != nil {
+		return dst, false, true, err
+	}
+	return appendLive(dst, value, kind, seq, deleted)
 }
 
 // appendLive appends the value of a key's newest record to dst, unless the record is a deletion or

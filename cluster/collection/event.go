@@ -1,6 +1,9 @@
 package collection
 
-import "kvstore/cluster/version"
+import (
+	"kvstore/cluster/version"
+	"kvstore/storage/budget"
+)
 
 // Select makes the methods for commands work on the elements of type t. Exists says whether clients
 // see the key. If not, the collection is empty, whatever an expired one has left.
@@ -112,6 +115,9 @@ func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool 
 	c.enc = c.one.Append(c.enc[:0])
 	c.edits, c.log = append(c.edits, len(c.log)), c.log.Append(key, c.enc)
 	c.largest = max(c.largest, len(key)+len(c.enc))
+	if len(c.log)/budget.Large > (len(c.log)-len(key)-len(c.enc))/budget.Large {
+		Require(budget.Reserve(editCopies*max(budget.Large, len(c.enc)) + len(c.log)/4))
+	}
 	if len(c.log)-c.largest > MaxEdit || c.elements.living == MaxLen && !lives(held) {
 		abort(ErrTooLarge)
 	}

@@ -64,14 +64,7 @@ func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agr
 		timeout += queryWithin
 	}
 	c.o.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
-		c.queries.running <- struct{}{}
-		r.Out = r.Out[:0]
-		if strict {
-			r.Err = c.queryLeader(ctx, r, q)
-		} else {
-			r.Err = c.query(ctx, r, q)
-		}
-		<-c.queries.running
+		r.Err = c.queryWithMemory(ctx, r, q, strict)
 		c.queries.count.Add(-1)
 		c.Metrics.count(r.Err)
 		r.Owner.Complete(r)

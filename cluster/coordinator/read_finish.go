@@ -31,6 +31,8 @@ func (o *readOp) run(object *version.Object, buf []byte) {
 	c.OpenWith(o, nil)
 	if err := c.Do(o.req.Op); o.scratch != nil {
 		o.ran(object, err)
+	} else if err != nil { // memory is short
+		o.aborted, o.agreed = true, object.Digest()
 	}
 	o.req.Out, o.req.Found = c.Out, c.Exists
 	c.Out = nil

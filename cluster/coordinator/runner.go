@@ -20,6 +20,7 @@ type runner struct {
 	call    op.Run
 	scratch *replica.Scratch // valid during the run
 	dot     version.Dot      // of the event that the run has made
+	reserve func(int) error  // of the step that runs, or nil
 	proto   uint8
 	kept    bool // key and args are copies or last, and the operation may have waited
 }

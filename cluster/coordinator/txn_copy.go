@@ -181,6 +181,7 @@ func (k *workingCopy) run(s *op.Step) error {
 	}
 	o := &k.s.Object
 	p.op, p.key, p.args, p.proto, p.began, p.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
+	p.reserve = s.Reserve
 	var inherited int64
 	if k.strict {
 		inherited, err = p.runStrict(&k.s, o, false)

@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/storage"
+	"kvstore/storage/budget"
 	"kvstore/storage/vfs"
 )
 
@@ -27,6 +28,10 @@ func named(err error) error {
 		return op.ErrShortage
 	case errors.Is(err, storage.ErrReadOnly):
 		return op.ErrReadOnly
+	case errors.Is(err, budget.ErrShort):
+		return budget.ErrShort
+	case errors.Is(err, budget.ErrTooLarge):
+		return budget.ErrTooLarge
 	case storage.IsCorrupt(err):
 		return fmt.Errorf("%w: %w", op.ErrCorrupt, err)
 	}

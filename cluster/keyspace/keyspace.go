@@ -32,6 +32,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
+	"kvstore/storage/budget"
 )
 
 // Options configure a Keyspace. All fields are required.
@@ -60,7 +61,8 @@ type Options struct {
 
 // Keyspace is all keys of the cluster, as one node serves them.
 type Keyspace struct {
-	o Options
+	o     Options
+	scans chan struct{} // holds a token for each running scan
 
 	flushing sync.Mutex   // held while a horizon is stored
 	purges   atomic.Int32 // the flushes whose records are still to be removed
@@ -70,7 +72,7 @@ type Keyspace struct {
 
 // New returns a Keyspace and registers its handlers.
 func New(o Options) *Keyspace {
-	k := &Keyspace{o: o}
+	k := &Keyspace{o: o, scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
 	o.Calls.Handle(call.Scan, k.serveScan)
 	o.Calls.Handle(call.Count, k.serveCount)
 	o.Calls.Handle(call.Flush, k.serveFlush)

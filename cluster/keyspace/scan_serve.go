@@ -104,6 +104,10 @@ var errUnfilled = errors.New("the node is being filled by other replicas")
 // Most records may be of other databases.
 const checkEvery = 1024
 
+// A scan holds a block of each table that it crosses, which may be a large value. So the memory budget
+// decides how many run at once.
+const roomPerScan, maxScans = 128 << 20, 1024
+
 // serveScan lists what this node holds of a range.
 func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	q, err := decodeScan(body)
@@ -116,6 +120,12 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 				return nil, errUnfilled
 			}
 		}
+	}
+	select {
+	case k.scans <- struct{}{}:
+		defer func() { <-k.scans }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
 	}
 	out := []byte{0}
 	now := k.o.Now().UnixMilli()

@@ -55,6 +55,11 @@ type Emission struct {
 // a read continues in Request.More, so format must refer neither to the call nor to its arguments.
 func (c *Call) Emit(from, n int, reverse bool, format func(out []byte, e collection.Element) []byte) {
 	rest := Emission{from, min(n, c.copy.Len()-from), reverse, format, nil}
+	if c.rest == nil {
+		c.ReserveElements(rest.n)
+	} else {
+		c.ReserveElements(min(rest.n, 1)) // a page ends only after an element
+	}
 	if c.Out = rest.Write(c.Out, c.copy, c.rest != nil); c.rest != nil {
 		*c.rest = rest
 	}
@@ -66,9 +71,15 @@ type Pager func(out []byte, size int) (_ []byte, more bool)
 
 // EmitBy is Emit for a reply that is no range of elements. The function may use the collection.
 func (c *Call) EmitBy(write Pager) {
-	rest := Emission{write: write}
-	if c.Out = rest.Write(c.Out, c.copy, c.rest != nil); c.rest != nil {
-		*c.rest = rest
+	if c.rest != nil {
+		*c.rest = Emission{write: write}
+		c.Out = c.rest.Write(c.Out, c.copy, true)
+		return
+	}
+	for size, more := ReplyPage, true; more; size *= 2 { // its length is not known before
+		if c.Out, more = write(c.Out, len(c.Out)+size); more {
+			c.ReserveReply(2 * size)
+		}
 	}
 }
 

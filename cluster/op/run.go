@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/version"
+	"kvstore/storage/budget"
 )
 
 // Run is a Call as the code that runs operations sees it: it loads the key, runs the operation, and applies
@@ -68,7 +69,7 @@ func (c *Run) MarkStrict(forced bool) { c.strict, c.forced = true, forced }
 func (c *Run) IsForced() bool { return c.forced }
 
 // Do runs an operation, if the key holds a value of the type that it needs. Only an access to a
-// collection can fail.
+// collection and a reservation of memory can fail.
 func (c *Run) Do(o *Op) error {
 	return collection.Try(func() {
 		if c.shown != None {
@@ -78,9 +79,14 @@ func (c *Run) Do(o *Op) error {
 			o.WrongType(&c.Call)
 			return
 		}
+		if len(c.Value) >= budget.Small && !o.Write {
+			c.Reserve(len(c.Value))
+		}
 		o.Run(&c.Call)
 		c.attendFields()
-		c.noteEdits()
+		if c.noteEdits(); c.effect != NoEffect {
+			c.reserveEffect()
+		}
 	})
 }
 

@@ -19,6 +19,7 @@ func (c *Call) Chunked() *collection.Copy {
 // Text returns the whole string of the key, or nil if it has none. It is Value, unless the string is chunked.
 func (c *Call) Text() []byte {
 	if col := c.Chunked(); col != nil {
+		c.ReserveReply(col.TextLen())
 		return col.AppendText(nil, 0, col.TextLen())
 	}
 	return c.Value

@@ -15,6 +15,8 @@ type Step struct {
 	Args  [][]byte
 	Out   []byte // the reply is appended
 	Found bool   // the key existed before the step
+	// Reserve, if set, reserves the memory of a step that runs on this node; see Call.Reserve.
+	Reserve func(bytes int) error
 }
 
 // Tx is one run of a transaction, as its program sees it. After a method has returned an error, the

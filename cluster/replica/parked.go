@@ -1,6 +1,12 @@
 package replica
 
-import "kvstore/cluster/ring"
+import (
+	"errors"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/storage/budget"
+)
 
 // queue contains the tasks parked on one token, in order of arrival.
 type queue struct {
@@ -90,14 +96,7 @@ func (r *Replica) refuse(st *stripe, t ring.Token) {
 func (r *Replica) work() {
 	for j := range r.jobs {
 		if j.reader != nil {
-			r.leave(0)
-			s := r.borrow()
-			err := ErrLate
-			if !j.reader.Late() {
-				_, err = r.load(s, j.reader.Key(), true)
-			}
-			j.reader.Loaded(s, err)
-			r.giveBack(s)
+			r.runReader(j)
 		} else {
 			r.runParked(j)
 		}
@@ -105,14 +104,54 @@ func (r *Replica) work() {
 	}
 }
 
+func (r *Replica) runReader(j *job) {
+	s := r.borrow()
+	defer r.giveBack(s)
+	err := ErrLate
+	if !j.reader.Late() {
+		_, err = r.load(s, j.reader.Key(), true)
+	}
+	if !r.awaitsMemory(j, err) {
+		r.leave(0)
+		j.reader.Loaded(s, err)
+	}
+}
+
+// awaitsMemory reports whether a job runs again after a pause, because its record does not fit into memory
+// yet. Meanwhile its worker serves others.
+func (r *Replica) awaitsMemory(j *job, err error) bool {
+	if !errors.Is(err, budget.ErrShort) {
+		return false
+	}
+	if j.short.IsZero() {
+		j.short = time.Now()
+	}
+	if time.Since(j.short) > budget.Patience {
+		return false
+	}
+	r.wg.Go(func() {
+		time.Sleep(budget.RetryAfter)
+		if j.since = (time.Time{}); r.enqueue(j) {
+			return
+		}
+		if j.short = time.Unix(0, 0); j.reader != nil { // this is its last attempt
+			r.runReader(j)
+		} else {
+			r.refuse(j.stripe, j.token)
+		}
+	})
+	return true
+}
+
 // runParked loads a key's block into the cache without the lock. Then it runs the tasks parked on
 // the key in order, each under the lock.
 func (r *Replica) runParked(j *job) {
 	s := r.borrow()
-	// The task gets the same error again and reports it.
-	_, _ = r.load(s, Key{j.token, j.db, j.name}, true)
+	_, err := r.load(s, Key{j.token, j.db, j.name}, true)
 	stored := len(s.raw)
-	r.giveBack(s)
+	if r.giveBack(s); r.awaitsMemory(j, err) {
+		return
+	} // after any other error the task gets it again, and reports it
 	for block, prepared := blockForObject, 0; ; {
 		j.stripe.mu.Lock()
 		t := j.stripe.first(j.token)

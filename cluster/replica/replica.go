@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
+	"kvstore/storage/budget"
 	"kvstore/storage/key"
 )
 
@@ -95,6 +96,8 @@ const (
 	// small ones. maxLargeBytes bounds their memory.
 	large         = 256 << 10
 	maxLargeBytes = 2 << 30
+	// writeCopies is how often a task holds its value: encoded, in a batch, and in the log.
+	writeCopies = 3
 	// huge is the size from which the copies of an object take too long for the stripe's other keys.
 	huge = 8 << 20
 )
@@ -171,6 +174,7 @@ type job struct {
 	db     uint8
 	name   []byte
 	since  time.Time // start of the wait, for tasks that the store delays; else zero
+	short  time.Time // when it first found memory short
 }
 
 // New returns a replica over store.
@@ -218,6 +222,12 @@ func (r *Replica) stripeOf(t ring.Token) *stripe { return &r.stripes[t.Slot()%st
 // Do runs a task: immediately if memory has the object, otherwise later.
 func (r *Replica) Do(t Task) {
 	k, size := t.Key(), sizeOf(t)
+	if size > large {
+		if err := budget.Reserve(writeCopies * size); err != nil {
+			t.Done(fmt.Errorf("%w: %w", ErrBusy, err))
+			return
+		}
+	}
 	st := r.stripeOf(k.Token)
 	st.mu.lockUnparked()
 	queued := len(st.parked) > 0 && st.parked[k.Token] != nil

@@ -136,6 +136,16 @@ func (t *Transport) Send(to ring.NodeID, class Class, m *wire.Message) error {
 	return ErrUnreachable
 }
 
+// Queued returns the bytes of the messages that are not sent yet.
+func (t *Transport) Queued() (bytes int64) {
+	for _, l := range *t.links.Load() {
+		l.mu.Lock()
+		bytes += int64(l.pending.Len() + l.claimedBytes)
+		l.mu.Unlock()
+	}
+	return bytes
+}
+
 // Flush writes all messages that were sent before the call, or leaves them to a goroutine that
 // already writes to the same peer.
 func (t *Transport) Flush() {

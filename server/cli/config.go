@@ -33,6 +33,9 @@ func runConfig(s *shell, args []string) error {
 		_, err := fmt.Fprint(s.stdout, config.File(c))
 		return err
 	}
+	if err := new(*c).FitMemory(memoryLimit(os.DirFS("/"))); err != nil {
+		return err
+	}
 	for _, line := range c.Describe() {
 		fmt.Fprintln(s.stdout, line)
 	}

@@ -81,6 +81,11 @@ func (w watched) Sample() console.Sample {
 	}
 	s.Clients, _ = w.env.Clients.Count()
 	s.Unsettled = n.Unsettled()
+	memory := w.env.Memory()
+	s.MemoryBudget, s.MemoryShort, s.Memory = memory.Budget, memory.IsShort, map[string]int64{}
+	for _, p := range memory.Parts {
+		s.Memory[p.Name] = p.Bytes
+	}
 	cache := n.Cache().Stats()
 	s.CacheLimit, s.CacheBytes, s.Evicted, s.CacheFull = cache.Limit, cache.Bytes, cache.Evicted, cache.Full
 	s.DiskFree, s.DiskStored = n.DiskRoom()

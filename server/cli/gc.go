@@ -15,20 +15,21 @@ import (
 // many times per second without benefit. So the heap may grow to five times the live data (gcPercent),
 // but garbage may take only heapSlack, or half as much as the live data if that is more.
 //
-// With the default memtables of 64 MiB and a cache of 256 MiB, the process stays below 600 MiB. GOGC and
-// GOMEMLIMIT override these settings.
+// Garbage also has to fit into server.memory_budget. GOGC and GOMEMLIMIT override these settings.
 const (
 	gcPercent = 400
 	heapSlack = 64 << 20
+	// minSlack keeps a full heap from being collected all the time.
+	minSlack = 16 << 20
 )
 
-// tuneGC applies these settings.
-func tuneGC(s *shell) {
+// tuneGC applies these settings. ceiling returns the memory that the runtime may take; nil means any.
+func tuneGC(s *shell, ceiling func() int64) {
 	if s.getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 	if s.getenv("GOMEMLIMIT") == "" {
-		l := &heapLimit{slack: heapSlack}
+		l := &heapLimit{slack: heapSlack, ceiling: ceiling}
 		l.follow(0)
 		l.watch()
 	}
@@ -38,12 +39,16 @@ func tuneGC(s *shell) {
 // uses it.
 type heapLimit struct {
 	slack, current int64
+	ceiling        func() int64 // may be nil
 }
 
 // follow sets the limit for the given size of the live data. Each change stops all goroutines for a
 // moment, so the limit changes only by a quarter of the room for garbage or more.
 func (l *heapLimit) follow(live int64) {
 	room := max(l.slack, live/2)
+	if l.ceiling != nil {
+		room = min(room, max(l.ceiling()-live, minSlack))
+	}
 	if want := live + room; max(want-l.current, l.current-want) >= room/4 {
 		l.current = want
 		debug.SetMemoryLimit(want)

@@ -86,6 +86,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
 	}
+	env.Memory = func() command.MemoryUses { return n.memoryUses(c, env) }
 	n.openings = func() []string { return protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()) }
 	limitClients(live, log.Logger)
 	n.cluster.AwaitUsers()
@@ -207,6 +208,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			brokerSampler(env.Broker),
 			storageSampler(n.cluster.Storage),
 			clusterSampler(n.cluster),
+			memorySampler(env.Memory),
 			cacheSampler(n.cluster.Cache()),
 			repairSampler(n.cluster),
 			transferSampler(n.cluster),

@@ -27,6 +27,9 @@ func runServer(s *shell, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := c.FitMemory(memoryLimit(os.DirFS("/"))); err != nil {
+		return err
+	}
 	if err := checkListeners(c); err != nil {
 		return err
 	}
@@ -38,7 +41,7 @@ func runServer(s *shell, args []string) (err error) {
 	if err := live.Prepare([]string{"cache.max_size"}, checkCacheDisk); err != nil {
 		return err
 	}
-	tuneGC(s)
+	tuneGC(s, keepToBudget(c))
 
 	log, err := logging.Open(logging.Options{File: c.Log.File, Stderr: s.stderr, Format: c.Log.Format, Level: c.Log.Level})
 	if err != nil {
@@ -54,6 +57,10 @@ func runServer(s *shell, args []string) (err error) {
 	live.Subscribe("log.level", func(c *config.Config) { log.SetLevel(c.Log.Level) })
 	if ignored := c.IgnoredDirectives(); len(ignored) > 0 {
 		log.Info().Strs("directives", ignored).Msg("ignored, because kvstore stores and replicates in its own way")
+	}
+	if c.Server.MemoryBudget < config.GiB {
+		log.Info().Stringer("server.memory_budget", c.Server.MemoryBudget).Stringer("storage.cache_size", c.Storage.CacheSize).
+			Stringer("storage.memtable_size", c.Storage.MemtableSize).Msg("the node fits itself into little memory")
 	}
 	if c.Cache.MaxSize > 0 {
 		log.Info().Stringer("cache.max_size", c.Cache.MaxSize).Str("cache.policy", c.Cache.Policy).

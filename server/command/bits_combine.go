@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/cluster/version"
+	"kvstore/storage/budget"
 )
 
 const textBitOpTooLarge = "ERR BITOP works on at most 120 MiB, not counting the KiB that are all zeros"
@@ -26,6 +27,11 @@ func (s *sparseBits) isTooLarge() bool {
 // opPackBits replies with a plus, the length of a string in 8 bytes, and its packed chunks that are not zero.
 var opPackBits = &op.Op{Name: "bits-pack", Type: op.String, WrongType: replyWrongType, Protocol: version.ExtendedProtocol, Run: func(c *op.Call) {
 	t, p, chunks := textOf(c), packed{byte(op.Chunks)}, 0
+	if t.chunks != nil {
+		c.ReserveReply(min(t.chunks.Bytes(), collection.MaxChunked))
+	} else {
+		c.ReserveReply(min(t.size, collection.MaxChunked))
+	}
 	for at, piece := range t.pieces(0, t.size) {
 		for data := range slices.Chunk(piece, collection.ChunkSize) {
 			if !collection.IsZero(data) {
@@ -126,7 +132,7 @@ func runBitOp(c *keysCall) {
 		result.combine(how, c.sparseBits(key))
 		c.require(!result.isTooLarge(), textBitOpTooLarge)
 	}
-	if how == bitNot && (result.size <= inline || c.succeeds(c.ctx.Tx.Detach())) {
+	if how == bitNot && (result.size <= inline || c.succeeds(c.ctx.Tx.Detach()) && c.succeeds(budget.Await(c.ctx.Tx.Context(), 3*min(result.size, collection.MaxChunked)))) {
 		result.invert()
 	}
 	if c.require(!result.isTooLarge(), textBitOpTooLarge); result.size == 0 {

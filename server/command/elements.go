@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/resp"
+	"kvstore/storage/pieces"
 )
 
 const (
@@ -103,7 +104,11 @@ func (c elementCall) nullArray()      { c.Out = resp.AppendNullArray(c.Out, c.Pr
 // replyTooLong replaces a reply that has outgrown the limit by an error, and reports whether it did.
 // Commands that can repeat an element need it, because the collection does not bound their reply.
 func (c elementCall) replyTooLong() bool {
-	const framing = 1 << 10 // so that the longest value fits
+	const framing = 1 << 10                                            // so that the longest value fits
+	if len(c.Out) > op.Large && cap(c.Out)-len(c.Out) < len(c.Out)/8 { // it would soon grow unseen
+		c.ReserveReply(len(c.Out))
+		c.Out = pieces.Grow(c.Out, len(c.Out)/2)
+	}
 	if len(c.Out) <= op.DefaultMaxValue+framing {
 		return false
 	}

@@ -166,6 +166,7 @@ func packRange(c *op.Call, kind op.Type, from, n int) {
 		replyError(c, textResultTooLarge)
 		return
 	}
+	c.ReserveElements(n)
 	for e := range copied(kind, col, from, n, nil) {
 		p = p.add(e)
 	}

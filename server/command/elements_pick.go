@@ -32,6 +32,7 @@ func runElementScan(c elementCall) {
 	}
 	var found []collection.Element
 	if o.cursor == 0 && col.Len() <= compactLength {
+		c.ReserveElements(col.Len())
 		found = slices.Collect(col.Range(0, col.Len(), false))
 	} else {
 		o.cursor = col.Scan(o.cursor, o.count, func(e collection.Element) { found = append(found, e) })

@@ -37,6 +37,8 @@ type Env struct {
 	Single bool
 	// Redirects reports that the node replies MOVED for keys of other nodes; see Ctx.slots.
 	Redirects bool
+	// Memory returns what the memory budget is used for; may be nil.
+	Memory func() MemoryUses
 	// Repair returns the lines of INFO's section repair, like Storage.
 	Repair func() [][2]string
 	// Transfer returns the lines of INFO's section transfer, like Storage.

@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
+	"kvstore/storage/budget"
 )
 
 // clusterErrors maps errors of the cluster to error replies. The first word is the error code,
@@ -28,6 +29,8 @@ var clusterErrors = [...]struct {
 	{op.ErrContended, "OVERLOADED refused: "},
 	{op.ErrSlow, "OVERLOADED refused: "},
 	{op.ErrShortage, "OVERLOADED refused: "},
+	{budget.ErrShort, "OVERLOADED refused: "},
+	{budget.ErrTooLarge, "OOM refused: "},
 	{op.ErrFull, "MISCONF refused: "},
 	{op.ErrReadOnly, "MISCONF refused: "},
 	{op.ErrNotReady, "CLUSTERDOWN "},

@@ -15,10 +15,18 @@ import (
 func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
 	usage := resources()
 	w.size("used_memory", usedMemory())
-	w.size("used_memory_rss", residentMemory())
+	w.size("used_memory_rss", ResidentMemory())
 	w.size("used_memory_peak", peakMemory(usage))
 	w.number("used_memory_heap", memoryClass("/memory/classes/heap/objects:bytes"))
 	infoScriptMemory(c.Env.Scripts.Stats(), w)
+	if uses := c.Env.memoryUses(); uses.Budget > 0 {
+		w.size("memory_budget", uses.Budget)
+		w.size("memory_room", uses.Room)
+		w.flag("memory_short", uses.IsShort)
+		for _, p := range uses.Parts {
+			w.number("memory_"+p.Name, p.Bytes)
+		}
+	}
 	cache := c.Env.cacheStats()
 	w.size("maxmemory", cache.Limit)
 	w.line("maxmemory_policy", c.ownSetting("cache.policy"))
@@ -68,9 +76,9 @@ func peakMemory(usage syscall.Rusage) int64 {
 	return int64(usage.Maxrss)
 }
 
-// residentMemory reads the second field of /proc/self/statm, which counts pages. Without that file
+// ResidentMemory reads the second field of /proc/self/statm, which counts pages. Without that file
 // it returns the peak.
-func residentMemory() int64 {
+func ResidentMemory() int64 {
 	text, err := os.ReadFile("/proc/self/statm")
 	if fields := bytes.Fields(text); err == nil && len(fields) > 1 {
 		if pages, err := strconv.ParseInt(string(fields[1]), 10, 64); err == nil {

@@ -71,9 +71,17 @@ func dumpFor(d rdb.Dialect) func(*op.Call) {
 	})
 }
 
+// dumpedFrame is about what a dump adds to each element.
+const dumpedFrame = 8
+
 // appendDumpedValue appends the value of the key. It gives up when b is longer than limit.
 func appendDumpedValue(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
-	if hasExpiringFields(c) {
+	size := len(c.Value)
+	if c.Type().IsCollection() {
+		col := c.Collection(c.Type())
+		size = col.Bytes() + dumpedFrame*col.Len()
+	}
+	if c.ReserveReply(min(size, limit)); hasExpiringFields(c) {
 		return appendDumpedFields(b, c, d, limit)
 	}
 	if !c.Type().IsCollection() {
@@ -141,6 +149,9 @@ func restoreDeadline(c *op.Call) (deadline int64, text string) {
 	return deadline, text
 }
 
+// elementMemory is about the size of a collection.Element.
+const elementMemory = 80
+
 // maxRestored is more elements than one edit can store, because the version of each has over 16 bytes.
 const maxRestored = collection.MaxEdit / 16
 
@@ -152,7 +163,10 @@ func runRestore(c *op.Call) {
 	}
 	var elements []collection.Element // edits cannot be undone, so the whole payload is checked first
 	switch t, err := rdb.Decode(c.Args[3], c.MaxValue, func(e rdb.Element) {
-		if len(elements) <= maxRestored {
+		if len(elements) == cap(elements) {
+			c.Reserve(2 * elementMemory * len(elements))
+		}
+		if c.Reserve(len(e.Text) + len(e.Value)); len(elements) <= maxRestored {
 			elements = append(elements, collection.Element{Name: e.Text, Value: e.Value, Score: e.Score, Deadline: e.Deadline})
 		}
 	}); {

@@ -9,6 +9,8 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/resp"
+	"kvstore/storage/budget"
+	"kvstore/storage/pieces"
 )
 
 const (
@@ -104,23 +106,31 @@ func appendMatching(dst []byte, keys [][]byte, pattern []byte) (_ []byte, n int)
 }
 
 func runKeys(ctx context.Context, c *Ctx) {
-	var body []byte
-	total := 0
+	var body [][]byte
+	size, total := 0, 0
 	for cursor := uint64(0); ; {
 		page, err := c.scan(ctx, cursor, keysPage, op.None)
 		if err != nil {
 			c.Err = err
 			return
 		}
-		var n int
-		body, n = appendMatching(body, page.Keys, c.Args[1])
-		total += n
+		matching, n := appendMatching(nil, page.Keys, c.Args[1])
+		if c.Err = budget.Await(ctx, len(matching)); c.Err != nil {
+			return
+		}
+		body, size, total = append(body, matching), size+len(matching), total+n
 		if cursor = page.Cursor; cursor == 0 {
 			break
 		}
 	}
+	if c.Err = budget.Await(ctx, size); c.Err != nil {
+		return
+	}
 	c.Array(total)
-	c.Out = append(c.Out, body...)
+	c.Out = pieces.Grow(c.Out, size)
+	for _, matching := range body {
+		c.Out = append(c.Out, matching...)
+	}
 }
 
 func runRandomKey(ctx context.Context, c *Ctx) {

@@ -1,7 +1,9 @@
 package command
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/redcon"
@@ -9,6 +11,36 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
+
+// MemoryUses says what server.memory_budget is used for, in bytes.
+type MemoryUses struct {
+	Budget  int64
+	Room    int64 // for all but the block cache, the memtables and the program
+	IsShort bool  // a request had to wait in the last seconds
+	Parts   []MemoryUse
+}
+
+// MemoryUse is a part of the used memory.
+type MemoryUse struct {
+	Name  string
+	Bytes int64
+}
+
+func (e *Env) memoryUses() MemoryUses {
+	if e.Memory == nil {
+		return MemoryUses{}
+	}
+	return e.Memory()
+}
+
+// String lists the parts, the largest first.
+func (m MemoryUses) String() string {
+	var words []string
+	for _, p := range slices.SortedStableFunc(slices.Values(m.Parts), func(a, b MemoryUse) int { return cmp.Compare(b.Bytes, a.Bytes) }) {
+		words = append(words, p.Name+" "+humanSize(p.Bytes))
+	}
+	return strings.Join(words, ", ")
+}
 
 // memoryCommand returns MEMORY, which reports the memory of keys and of the node.
 func memoryCommand() *Command {
@@ -31,7 +63,7 @@ func memoryCommand() *Command {
 			},
 			{
 				Name: "doctor", Arity: 2, Since: "4.0.0", Complexity: "O(N) where N is the number of client connections", Tips: tips,
-				Summary: "Reports memory problems: a peak far above the current usage, or large client buffers.",
+				Summary: "Reports memory problems, and what the memory budget is used for.",
 				Local:   runMemoryDoctor,
 			},
 			{
@@ -85,17 +117,20 @@ func runMemoryStats(ctx context.Context, c *Ctx) {
 		}
 		keys += n.Living
 	}
-	used := usedMemory()
-	c.Map(5)
-	for _, f := range []struct {
-		name  string
-		value int64
-	}{
-		{"peak.allocated", peakMemory(resources())}, {"total.allocated", used},
-		{"clients.normal", clientMemory(c.Env.Clients.List())}, {"keys.count", keys}, {"allocator.resident", residentMemory()},
-	} {
-		c.Out = redcon.AppendBulkString(c.Out, f.name)
-		c.Int(f.value)
+	fields := []MemoryUse{
+		{"peak.allocated", peakMemory(resources())}, {"total.allocated", usedMemory()},
+		{"clients.normal", clientMemory(c.Env.Clients.List())}, {"keys.count", keys}, {"allocator.resident", ResidentMemory()},
+	}
+	if uses := c.Env.memoryUses(); uses.Budget > 0 {
+		fields = append(fields, MemoryUse{"budget.total", uses.Budget}, MemoryUse{"budget.room", uses.Room})
+		for _, p := range uses.Parts {
+			fields = append(fields, MemoryUse{"budget." + p.Name, p.Bytes})
+		}
+	}
+	c.Map(len(fields))
+	for _, f := range fields {
+		c.Out = redcon.AppendBulkString(c.Out, f.Name)
+		c.Int(f.Bytes)
 	}
 }
 
@@ -122,9 +157,16 @@ func runMemoryDoctor(c *Ctx) {
 	if bytes := clientMemory(clients); bytes > doctorClient*int64(len(clients)) {
 		found = append(found, " * Big client buffers: The clients output buffers in this instance are greater than 200K per client (on average). CLIENT LIST shows them as qbuf and omem.")
 	}
+	uses := c.Env.memoryUses()
+	if uses.IsShort {
+		found = append(found, " * Short of memory: Large requests wait or are refused. Raise server.memory_budget, or send fewer of them at once.")
+	}
 	text := "Hi Sam, I can't find any memory issue in your instance. I can only account for what occurs on this base.\n"
 	if len(found) > 0 {
 		text = "Sam, I detected a few issues in this instance memory implants:\n\n" + strings.Join(found, "\n\n") + "\n"
+	}
+	if uses.Budget > 0 {
+		text += "\nserver.memory_budget is " + humanSize(uses.Budget) + ". It is used for: " + uses.String() + ".\n"
 	}
 	c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt", text)
 }

@@ -127,6 +127,9 @@ func (m *Multi) Free() {
 	}
 }
 
+// Refuse makes EXEC fail, and drops the queued commands.
+func (m *Multi) Refuse() { m.Refused, m.queued, m.inner, m.outer = true, nil, nil, nil }
+
 // Size returns about how many bytes m holds. m may be nil.
 func (m *Multi) Size() int {
 	if m == nil {

@@ -1,11 +1,14 @@
 package command
 
 import (
+	"errors"
+
 	"github.com/tidwall/redcon"
 
 	"kvstore/resp"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
+	"kvstore/storage/budget"
 )
 
 const (
@@ -103,6 +106,7 @@ type scriptHost struct {
 	readOnly bool
 	wrote    bool // known only while a cache is bounded
 	work     int
+	reading  int // see lua.Engine.AwaitReading
 	// stopped is why a script did not reach its end. It replaces the reply of the whole
 	// transaction, because the commands of an EXEC around the script are discarded too.
 	stopped lua.Failure
@@ -111,6 +115,9 @@ type scriptHost struct {
 // stop discards the transaction.
 func (h *scriptHost) stop(err error) {
 	h.Discard()
+	if errors.Is(err, budget.ErrShort) || errors.Is(err, budget.ErrTooLarge) {
+		h.short = err
+	}
 	if h.stopped, _ = err.(lua.Failure); h.stopped == "" {
 		// After any other error of the host, the run is void and has no reply.
 		h.stopped = "ERR Script stopped because the node shuts down; none of its writes were stored"

@@ -79,6 +79,7 @@ func runSMembers(c elementCall) {
 	switch col := c.open(); {
 	case col == nil:
 	case !col.Large():
+		c.ReserveElements(col.Len())
 		c.replyMembers(slices.Collect(col.Range(0, col.Len(), false)))
 	default:
 		c.Out = resp.AppendSetHeader(c.Out, c.Proto, col.Len())

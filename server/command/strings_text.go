@@ -63,7 +63,12 @@ func (t *text) reply(from, to int) {
 		return
 	}
 	t.c.Out = append(strconv.AppendInt(append(t.c.Out, '$'), int64(to-from), 10), "\r\n"...)
-	t.c.EmitBy(textPager(t.chunks, from, to))
+	if write := textPager(t.chunks, from, to); t.c.IsPaged() {
+		t.c.EmitBy(write)
+	} else {
+		t.c.ReserveReply(to - from)
+		t.c.Out, _ = write(t.c.Out, to-from)
+	}
 }
 
 // textPager writes the bytes of a chunked string from one offset up to another, and a line break.
@@ -82,6 +87,7 @@ func (t *text) chunk(further int) {
 	if t.chunks != nil || t.copied || t.size+further > mostConverted {
 		return
 	}
+	t.c.Reserve(t.size)
 	deadline := currentDeadline(t.c)
 	t.chunks = t.c.Replace(op.Chunks)
 	if t.chunks.WriteText(0, t.plain, collection.Copied); deadline != 0 {
@@ -107,8 +113,10 @@ func (t *text) write(at int, part []byte, by collection.Origin) {
 		t.size = size
 		return
 	case t.chunks != nil:
+		c.Reserve(size)
 		c.Buf = t.chunks.AppendText(c.Buf[:0], 0, t.size)
 	case !t.copied:
+		c.Reserve(size)
 		c.Buf = pieces.Append(c.Buf[:0], t.plain)
 	}
 	t.c.Buf = append(t.c.Buf, make([]byte, size-t.size)...)

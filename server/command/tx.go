@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/server/acl"
+	"kvstore/storage/pieces"
 )
 
 // Tx is one run of an Atomic command. Its effects are stored together when the command returns, and
@@ -36,16 +37,18 @@ type Tx struct {
 	counted      []countedCommand
 	hits, misses uint32
 	rest         op.Ticket // see continueIn
+	short        error     // the lack of memory for which the run was discarded
 }
 
 // txMemory is what the runs of a pooled Tx reuse.
 type txMemory struct {
-	step   [1]op.Step
-	steps  []op.Step // that wait for runSteps
-	batch  []batched
-	args   [][]byte // of the commands in batch
-	frames [3]Ctx   // of nested commands: EXEC, a script, its command
-	depth  int      // of the present command
+	step     [1]op.Step
+	steps    []op.Step // that wait for runSteps
+	batch    []batched
+	args     [][]byte        // of the commands in batch
+	frames   [3]Ctx          // of nested commands: EXEC, a script, its command
+	reserver func(int) error // reserve, which is allocated once
+	depth    int             // of the present command
 }
 
 type countedCommand struct {
@@ -60,6 +63,7 @@ func (t *Tx) reset() (small bool) {
 		s := &t.steps[:i+1][i]
 		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
 	}
+	t.short = nil
 	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, op.Ticket{}
 	clear(t.args[:cap(t.args)])
 	t.run, t.User, t.step[0], t.hits, t.misses = nil, nil, op.Step{}, 0, 0
@@ -141,7 +145,16 @@ func (t *Tx) Do(out []byte, operation *op.Op, db uint8, key []byte, args ...[]by
 
 // do runs steps, and notes their writes.
 func (t *Tx) do(steps []op.Step) error {
+	if t.reserver == nil {
+		t.reserver = t.reserve
+	}
+	for i := range steps {
+		steps[i].Reserve = t.reserver
+	}
 	err := t.run.Do(steps)
+	if err == nil {
+		err = t.reserveReplies(steps)
+	}
 	for i := 0; err == nil && i < len(steps) && t.Detached(); i++ {
 		if steps[i].Op.Write {
 			t.own.note(&steps[i])
@@ -263,11 +276,19 @@ func (t *Tx) appendReply(out []byte, cmd *Command, steps []op.Step) []byte {
 		}
 	}
 	if cmd.Op != nil {
-		return append(out, steps[0].Out...)
+		return pieces.Append(out, steps[0].Out)
 	}
-	g := cmd.Scatter.Begin(out, len(steps))
+	g, size := cmd.Scatter.Begin(out, len(steps)), 0
 	for i := range steps {
-		g.addReply(steps[i].Out)
+		size += len(steps[i].Out)
+	}
+	if size > op.Large {
+		g.Out = pieces.Grow(g.Out, size)
+	}
+	for i := range steps {
+		if g.addReply(steps[i].Out); size > op.Large {
+			steps[i].Out = nil
+		}
 	}
 	return g.End()
 }

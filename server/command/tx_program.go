@@ -103,7 +103,12 @@ func (p *Programs) Run(run op.Tx, levels op.Levels, args [][]byte, out []byte) [
 	} else {
 		out, err = t.dispatch(out, cmd, args[1:])
 	}
-	if err == nil && t.script.stopped != "" {
+	if t.script.reading != 0 {
+		t.env.Scripts.EndReading(&t.script.reading)
+	}
+	if t.short != nil {
+		out = AppendError(out[:from], t.short)
+	} else if err == nil && t.script.stopped != "" {
 		out = redcon.AppendError(out[:from], string(t.script.stopped))
 	}
 	if err == nil {

@@ -37,6 +37,7 @@ var (
 	linkCut      = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
 	timeouts     = Condition{"Timeouts", Warning, "Requests time out", "failures.md#a-node-or-its-network-is-slow"}
 	overloaded   = Condition{"Overloaded", Warning, "A node is overloaded", "failures.md#overload"}
+	memoryShort  = Condition{"MemoryShort", Warning, "A node is short of memory", "failures.md#the-memory-budget-is-used-up"}
 	strained     = Condition{"Strained", Warning, "A node lacks processor time", "failures.md#a-node-or-its-network-is-slow"}
 	diskLow      = Condition{"DiskLow", Warning, "A disk is short of space", "failures.md#a-disk-is-full"}
 	diskSlow     = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
@@ -48,7 +49,7 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
-		timeouts, overloaded, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
+		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
 }
 
 // Finding is one case of a condition.
@@ -105,6 +106,7 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.NotReady != "", notReady, "%s is not ready: %s", name, s.NotReady)
 	f.addIf(s.ClockSkew != "", clockWrong, "%s: %s", name, s.ClockSkew)
 	f.addIf(s.CacheFull, cacheFull, "%s is at cache.max_size, so writes that add data get OOM", name)
+	f.addIf(s.MemoryShort, memoryShort, "%s has used up server.memory_budget, so large requests wait or fail", name)
 	f.addIf(s.Strained, strained, "%s runs late, so other nodes use it last", name)
 	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
 	f.addIf(s.DiskFree < s.DiskStored, diskLow, "%s has less free space than data", name)

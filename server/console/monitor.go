@@ -32,12 +32,12 @@ type Source interface {
 
 // Sample is the state of a node at one time.
 type Sample struct {
-	Figures             // without the rates
-	Total               Counters
-	Delivered           map[string]uint64 // hints sent since the start, by the ID of their member
-	NotReady, ClockSkew string            // the reason, or ""
-	Strained, SlowDisk  bool
-	CacheFull           bool
+	Figures                // without the rates
+	Total                  Counters
+	Delivered              map[string]uint64 // hints sent since the start, by the ID of their member
+	NotReady, ClockSkew    string            // the reason, or ""
+	Strained, SlowDisk     bool
+	CacheFull, MemoryShort bool
 }
 
 // Counters count from the start of a node.

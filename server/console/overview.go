@@ -81,19 +81,21 @@ type Move struct {
 
 // Figures are the measurements of one node.
 type Figures struct {
-	Version    string           `json:"version"`
-	Reads      float64          `json:"reads_a_second"`
-	Writes     float64          `json:"writes_a_second"`
-	Clients    int              `json:"clients"`
-	DiskStored int64            `json:"disk_stored"`
-	DiskFree   int64            `json:"disk_free"`
-	Hints      map[string]int64 `json:"hints,omitempty"` // stored for other members, by their IDs
-	Compared   uint64           `json:"compared"`        // keys since the start, as Repaired
-	Repaired   uint64           `json:"repaired"`
-	Unsettled  int              `json:"unsettled"`             // partitions that other nodes may have written without this one
-	CacheLimit int64            `json:"cache_limit,omitempty"` // cache.max_size
-	CacheBytes int64            `json:"cache_bytes,omitempty"`
-	Evicted    int64            `json:"evicted,omitempty"` // keys since the start
+	Version      string           `json:"version"`
+	Reads        float64          `json:"reads_a_second"`
+	Writes       float64          `json:"writes_a_second"`
+	Clients      int              `json:"clients"`
+	DiskStored   int64            `json:"disk_stored"`
+	DiskFree     int64            `json:"disk_free"`
+	Hints        map[string]int64 `json:"hints,omitempty"` // stored for other members, by their IDs
+	Compared     uint64           `json:"compared"`        // keys since the start, as Repaired
+	Repaired     uint64           `json:"repaired"`
+	Unsettled    int              `json:"unsettled"` // partitions that other nodes may have written without this one
+	MemoryBudget int64            `json:"memory_budget,omitempty"`
+	Memory       map[string]int64 `json:"memory,omitempty"`      // bytes by their use
+	CacheLimit   int64            `json:"cache_limit,omitempty"` // cache.max_size
+	CacheBytes   int64            `json:"cache_bytes,omitempty"`
+	Evicted      int64            `json:"evicted,omitempty"` // keys since the start
 }
 
 // Vitals is the report of a node to other nodes. It travels as JSON, so releases may add fields.

@@ -35,6 +35,7 @@ type Engine struct {
 	runners   sync.Pool  // *runner
 	detached  detachedRuns
 	memory    atomic.Int64 // that runs have reported
+	reading   atomic.Int64 // see AwaitReading
 	stopped   atomic.Int64
 
 	known           atomic.Pointer[catalog]
@@ -97,6 +98,6 @@ func (e *Engine) Stats() Stats {
 	defer e.cache.mu.RUnlock()
 	return Stats{
 		Cached: int64(len(e.cache.entries)), CacheBytes: int64(e.cache.bytes), Evicted: e.cache.evicted,
-		Running: int64(e.detached.count()), Memory: e.memory.Load(), Stopped: e.stopped.Load(),
+		Running: int64(e.detached.count()), Memory: e.memory.Load() + e.reading.Load(), Stopped: e.stopped.Load(),
 	}
 }

@@ -23,8 +23,8 @@ func limitedEngine() *Engine {
 
 var errEnough = errors.New("enough steps")
 
-// budget returns a host that ends a run after the given number of steps.
-func budget(steps int) *fakeHost {
+// allowance returns a host that ends a run after the given number of steps.
+func allowance(steps int) *fakeHost {
 	return &fakeHost{inline: true, work: func(n int) error {
 		if steps -= n; steps < 0 {
 			return errEnough
@@ -65,7 +65,7 @@ func TestAllWorkIsCounted(t *testing.T) {
 	} {
 		for _, disguise := range disguises {
 			text := fmt.Sprintf(disguise, text)
-			if got, err := eval(e, budget(200_000), text, Input{}); err != errEnough {
+			if got, err := eval(e, allowance(200_000), text, Input{}); err != errEnough {
 				t.Errorf("%s: %.100q, %v", text, got, err)
 			}
 		}
@@ -174,7 +174,7 @@ func FuzzScript(f *testing.F) {
 	}
 	e := limitedEngine()
 	f.Fuzz(func(t *testing.T, text string) {
-		host := budget(50_000)
+		host := allowance(50_000)
 		host.err = errEnough
 		if got, err := eval(e, host, text, Input{}); err != errEnough && !strings.HasSuffix(got, "\r\n") {
 			t.Errorf("%q, %v", got, err)
@@ -197,7 +197,7 @@ func TestLibrariesTakeAnyArguments(t *testing.T) {
 		for i = 1, 50 do pcall(f, unpack({any(values), any(values), any(values), any(values)}, 1, i % 5)) end`
 	e := limitedEngine()
 	for i := range *scripts {
-		host := budget(100_000)
+		host := allowance(100_000)
 		host.err = errEnough
 		if got, err := eval(e, host, text, Input{Args: [][]byte{fmt.Append(nil, i)}}); err != errEnough && got != "$-1\r\n" {
 			t.Fatalf("%q, %v", got, err)

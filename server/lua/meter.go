@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/server/lua/vm"
+	"kvstore/storage/budget"
 )
 
 // The reasons for which the engine stops a run.
@@ -95,11 +96,43 @@ func (m *meter) Resize(bytes int) error {
 	if bytes > limit {
 		return ErrMemory
 	}
+	if more > 0 && bytes > vm.FreeMemory {
+		// It may allocate a quarter more before it reports again.
+		if err := budget.Reserve(more + bytes/4); err != nil {
+			return err
+		}
+	}
 	m.bytes = bytes
 	if total := m.engine.memory.Add(int64(more)); total > int64(limit) && more > 0 && bytes > vm.FreeMemory {
 		return ErrMemory
 	}
 	return nil
+}
+
+// AwaitReading waits until the commands of a detached run may hold so many bytes for a reply. Together those
+// of all runs keep to the limit of memory; a run that needs more than that reads alone. held is the share of
+// the run, which lasts until EndReading, because its transaction keeps the buffers.
+func (e *Engine) AwaitReading(ctx context.Context, held *int, bytes int) error {
+	limits := e.limits.Load()
+	if bytes = min(bytes, limits.Memory); bytes <= *held {
+		return nil
+	}
+	e.EndReading(held) // runs that wait hold nothing, so they cannot wait for each other
+	for began := time.Now(); ; time.Sleep(time.Millisecond) {
+		if all := e.reading.Load(); all+int64(bytes) <= int64(limits.Memory) && e.reading.CompareAndSwap(all, all+int64(bytes)) {
+			*held = bytes
+			return nil
+		}
+		if ctx.Err() != nil || time.Since(began) > limits.Time {
+			return budget.ErrShort
+		}
+	}
+}
+
+// EndReading gives back the share of a run.
+func (e *Engine) EndReading(held *int) {
+	e.reading.Add(-int64(*held))
+	*held = 0
 }
 
 // detachedRuns are the runs that SCRIPT KILL can reach.

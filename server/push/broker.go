@@ -56,3 +56,14 @@ func (b *Broker) Has(id uint64) bool {
 	defer b.mu.Unlock()
 	return b.clients[id] != nil
 }
+
+// Memory returns about the bytes in all inboxes, and those of the table of tracked keys. A message counts for
+// each of its receivers, although they share it.
+func (b *Broker) Memory() (queued, tracking int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.clients {
+		queued += int64(c.Queued())
+	}
+	return queued, b.memory()
+}

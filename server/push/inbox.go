@@ -4,6 +4,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/resp"
+	"kvstore/storage/budget"
 )
 
 // itemKind says what an item tells.
@@ -32,6 +33,8 @@ const (
 	// maxLag is how far an event loop may fall behind before publishers wait. Otherwise publishers
 	// on other loops could overflow the inbox of a client that reads promptly.
 	maxLag = 512 << 10
+	// longQueue is the size from which a client is closed when memory is short.
+	longQueue = 16 << 10
 	// maxIdleItems bounds the storage that an empty inbox keeps.
 	maxIdleItems = 1024
 	// maxBroadcast bounds the keys of one invalidation.
@@ -81,7 +84,7 @@ func (c *Client) put(it item) {
 	switch {
 	case c.state == inboxDiscarded:
 		wake = false
-	case int64(c.queued) > c.broker.limit.Load():
+	case int64(c.queued) > c.broker.limit.Load(), c.isInTheWay(len(it.data)):
 		c.discard()
 		wake = true
 	default:
@@ -94,6 +97,28 @@ func (c *Client) put(it item) {
 	if wake {
 		c.wake()
 	}
+}
+
+// isInTheWay reports whether the client does not read a long queue, and memory is too short for more bytes.
+// It asks for a large reservation now and then, so that it leaves room to small requests. The caller holds mu.
+func (c *Client) isInTheWay(bytes int) bool {
+	if c.state != inboxPostponed || c.queued < longQueue {
+		return false
+	}
+	if (c.queued+bytes+itemSize)/budget.Large > c.queued/budget.Large {
+		bytes = budget.Large
+	}
+	return budget.TryReserve(min(bytes+itemSize, budget.Large)) != nil
+}
+
+// NextBytes returns about how many bytes Drain appends for a room.
+func (c *Client) NextBytes(room int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.queued == 0 {
+		return 0
+	}
+	return max(min(c.queued, room), len(c.items[c.head].data))
 }
 
 // Queued returns the size of the inbox.

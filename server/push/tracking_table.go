@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
+
+	"kvstore/storage/budget"
 )
 
 // table says which clients have to hear of the change of a key. Like Redis it ignores databases.
@@ -18,6 +20,15 @@ type table struct {
 
 // maxKeyBytes bounds the names of the tracked keys together.
 const maxKeyBytes = 256 << 20
+
+// The table may take a trackingShare-th of the memory for requests.
+const trackingShare = 4
+
+// memory returns about the bytes of the table.
+func (t *table) memory() int64 {
+	const perKey, perEntry = 80, 24
+	return int64(t.bytes + perKey*len(t.keys) + perEntry*t.entries)
+}
 
 type trackers map[*tracker]struct{}
 
@@ -78,7 +89,7 @@ func (b *Broker) Read(key []byte, reader uint64) {
 // evict invalidates random keys while the table is too large. The caller holds mu.
 func (b *Broker) evict() {
 	for key := range b.keys {
-		if b.bytes <= maxKeyBytes && (b.maxKeys == 0 || len(b.keys) <= b.maxKeys) {
+		if b.bytes <= maxKeyBytes && b.memory() <= budget.Room()/trackingShare && (b.maxKeys == 0 || len(b.keys) <= b.maxKeys) {
 			return
 		}
 		b.invalidate([]byte(key), 0)

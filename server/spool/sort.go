@@ -2,6 +2,7 @@ package spool
 
 import (
 	"container/heap"
+	"context"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -9,6 +10,7 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/version"
+	"kvstore/storage/budget"
 )
 
 const (
@@ -30,7 +32,7 @@ type Sorter struct {
 	dir     *Dir
 	compare func(a, b collection.Element) int
 	first   int
-	limit   int // runSize, except in tests
+	limit   int // runSize, or less with little memory
 
 	held   []collection.Element
 	memory int   // of held
@@ -42,11 +44,14 @@ type Sorter struct {
 // NewSorter returns a sorter that yields the first elements by compare, at most so many. Equal ones come
 // in any order.
 func (d *Dir) NewSorter(compare func(a, b collection.Element) int, first int) *Sorter {
-	return &Sorter{dir: d, compare: compare, first: first, limit: runSize}
+	return &Sorter{dir: d, compare: compare, first: first, limit: int(min(runSize, budget.Room()/128))}
 }
 
 // Add adds a copy of an element.
 func (s *Sorter) Add(e collection.Element) error {
+	if err := budget.Await(context.Background(), 2*elementSize+len(e.Name)+len(e.Value)); err != nil {
+		return err
+	}
 	both := append(append(make([]byte, 0, len(e.Name)+len(e.Value)), e.Name...), e.Value...) // not nil, even if empty
 	e.Name, e.Value = both[:len(e.Name):len(e.Name)], both[len(e.Name):]
 	if s.held, s.memory = append(s.held, e), s.memory+elementSize+len(both); s.memory < s.limit {

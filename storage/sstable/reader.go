@@ -2,12 +2,14 @@ package sstable
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"sync"
 
+	"kvstore/storage/budget"
 	"kvstore/storage/cache"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/vfs"
@@ -68,7 +70,7 @@ func (r *Reader) open() error {
 	if r.footer, err = r.readFooter(); err != nil {
 		return err
 	}
-	properties, err := r.readBlock(r.footer.properties, nil, false)
+	properties, err := r.readBlock(r.footer.properties, nil, false, awaitMemory)
 	if err != nil {
 		return err
 	}
@@ -78,7 +80,7 @@ func (r *Reader) open() error {
 	r.info.Size = int64(r.size)
 	// The top index is held until Close. Its memory counts as the cache's, but it is not published,
 	// so the cache does not find it.
-	if r.held, err = r.readBlock(r.footer.top, r.options.Cache, false); err != nil {
+	if r.held, err = r.readBlock(r.footer.top, r.options.Cache, false, awaitMemory); err != nil {
 		return err
 	}
 	var ok bool
@@ -127,7 +129,7 @@ func (r *Reader) readRanges() error {
 	if r.footer.ranges.length == 0 {
 		return nil
 	}
-	h, err := r.readBlock(r.footer.ranges, nil, false)
+	h, err := r.readBlock(r.footer.ranges, nil, false, awaitMemory)
 	if err != nil {
 		return err
 	}
@@ -177,6 +179,24 @@ func (r *Reader) child(index *block, i int, at handle) (handle, error) {
 
 // block returns a block from the cache, or reads it from the file into the cache.
 func (r *Reader) block(h handle, cachedOnly bool) (cache.Handle, error) {
+	return r.reservedBlock(h, cachedOnly, awaitMemory)
+}
+
+// LookupCopies is how often a value that is looked up is held: by the engine, in a message or a merge, and
+// in the reply.
+const LookupCopies = 3
+
+// reserveForLookup reserves for a block as it is stored, for its contents, and for the value in it.
+func reserveForLookup(block int) error { return budget.Reserve((2 + LookupCopies) * block) }
+
+// awaitMemory gives requests time to end before an iterator reads a block. Its work cannot be refused.
+func awaitMemory(block int) error {
+	_ = budget.Await(context.Background(), 2*block)
+	return nil
+}
+
+// reservedBlock is block that calls reserve before it reads a large one.
+func (r *Reader) reservedBlock(h handle, cachedOnly bool, reserve func(block int) error) (cache.Handle, error) {
 	c := r.options.Cache
 	if cachedOnly && h.length > maxTryGetBlock {
 		return cache.Handle{}, errNotReady
@@ -189,7 +209,7 @@ func (r *Reader) block(h handle, cachedOnly bool) (cache.Handle, error) {
 	if cachedOnly && (c == nil || h.length > maxResident) {
 		return cache.Handle{}, errNotReady
 	}
-	held, err := r.readBlock(h, c, cachedOnly)
+	held, err := r.readBlock(h, c, cachedOnly, reserve)
 	if err != nil || c == nil {
 		return held, err
 	}
@@ -205,7 +225,12 @@ const maxResident = 32 << 10
 
 // readBlock reads a block from the file into memory of the cache, or of the Go heap if c is nil.
 // With residentOnly it returns errNotReady if the block is not in the page cache.
-func (r *Reader) readBlock(h handle, c *cache.Cache, residentOnly bool) (cache.Handle, error) {
+func (r *Reader) readBlock(h handle, c *cache.Cache, residentOnly bool, reserve func(block int) error) (cache.Handle, error) {
+	if h.length > budget.Large && !residentOnly {
+		if err := reserve(int(h.length)); err != nil {
+			return cache.Handle{}, err
+		}
+	}
 	buf, _ := r.scratch.Get().(*[]byte)
 	if buf == nil {
 		buf = new([]byte)
@@ -228,6 +253,11 @@ func (r *Reader) readBlock(h handle, c *cache.Cache, residentOnly bool) (cache.H
 	}
 	if residentOnly && length > maxResident {
 		return cache.Handle{}, errNotReady
+	}
+	if length > max(budget.Large, 2*int(h.length)) { // it is well compressed
+		if err := reserve(length); err != nil {
+			return cache.Handle{}, err
+		}
 	}
 	var held cache.Handle
 	if c != nil {

@@ -28,12 +28,12 @@ type heldData struct {
 func (r *Reader) dataBlock(h handle, cachedOnly bool) (b heldData, err error) {
 	c := r.options.Cache
 	if !cachedOnly || c == nil || h.length > maxResident {
-		b.cached, err = r.block(h, cachedOnly)
+		b.cached, err = r.reservedBlock(h, cachedOnly, reserveForLookup)
 	} else if held, ok := c.Get(r.options.FileNum, h.offset); ok {
 		b.cached = held
 	} else if !c.Admits(r.options.FileNum, h.offset, admitEvery) {
 		return r.readTransient(h)
-	} else if held, err = r.readBlock(h, c, true); err == nil {
+	} else if held, err = r.readBlock(h, c, true, reserveForLookup); err == nil {
 		b.cached = c.Publish(held)
 	}
 	b.data = b.cached.Data()

@@ -32,6 +32,13 @@ export function work(o) {
 export const events = (o) =>
   o.events.map((e) => html('li', { class: e.severity }, guideLink(e.guide, e.text), html('time', { datetime: e.at }, clock(e.at))));
 
+// The used memory of a node. Its tooltip has the parts, the largest first.
+function memory(f) {
+  const parts = Object.entries(f.memory).sort((a, b) => b[1] - a[1]);
+  const title = parts.map(([use, bytes]) => `${use.replace('_', ' ')}: ${size(bytes)}`).join('\n');
+  return html('span', { title }, size(sum(parts, ([, bytes]) => bytes)), html('small', {}, `of ${size(f.memory_budget)}`));
+}
+
 // The members that match the filter. Those that are not alive come first.
 export function nodes(o, filter, selected) {
   const words = filter.toLowerCase().split(/\s+/);
@@ -47,11 +54,12 @@ export function nodes(o, filter, selected) {
     [percent(m.share), bar(m.share / largest)],
     f ? [count(requests(f)), bar(requests(f) / busiest)] : html('span', { class: 'muted' }, 'no answer'),
     f ? count(f.clients) : '–',
+    f?.memory ? memory(f) : '–',
     f ? [size(f.disk_stored), html('small', {}, `${size(f.disk_free)} free`),
       f.cache_limit > 0 && html('small', {}, `cache ${percent((f.cache_bytes ?? 0) / f.cache_limit)} full · ${count(f.evicted ?? 0)} evicted`)] : '–',
     m.owed ? html('span', { class: 'badge warning' }, count(m.owed)) : '0',
   ];
-  return table(['Node', 'State', 'Place', 'Share', 'Requests/s', 'Clients', 'Disk', 'Hints for it'], shown.map((m) => ({
+  return table(['Node', 'State', 'Place', 'Share', 'Requests/s', 'Clients', 'Memory', 'Disk', 'Hints for it'], shown.map((m) => ({
     attributes: { class: m.state === 'alive' ? m.colour : m.state, 'data-member': m.id, 'aria-current': m.id === selected },
     cells: cells(m, m.figures),
   })));

@@ -1,0 +1,42 @@
+package command
+
+import (
+	"kvstore/cluster/op"
+	"kvstore/storage/budget"
+)
+
+// reserve reserves memory for a step of the run. A run that has to wait for it is detached first. The large
+// replies of a script also wait for their share of script.memory_limit.
+func (t *Tx) reserve(bytes int) error {
+	forScript := t.script.running && bytes >= budget.Large
+	if !forScript && budget.TryReserve(bytes) == nil {
+		return nil
+	}
+	if err := t.Detach(); err != nil {
+		return err
+	}
+	if forScript {
+		if err := t.env.Scripts.AwaitReading(t.Context(), &t.script.reading, bytes); err != nil {
+			return err
+		}
+	}
+	return budget.Await(t.Context(), bytes)
+}
+
+// reserveReplies reserves for the copy of the steps' replies in that of the command, and for a message that
+// carries it. Each may be small, and the steps of other nodes have reserved nothing here.
+func (t *Tx) reserveReplies(steps []op.Step) error {
+	size := 0
+	for i := range steps {
+		size += len(steps[i].Out)
+	}
+	if size < budget.Large {
+		return nil
+	}
+	err := t.reserve(2 * size)
+	if err != nil && t.Detached() {
+		t.Discard()
+		t.short = err
+	}
+	return err
+}

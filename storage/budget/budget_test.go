@@ -1,0 +1,40 @@
+package budget
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestReservations(t *testing.T) {
+	const mib = 1 << 20
+	synctest.Test(t, func(t *testing.T) {
+		var live, garbage, allocated int64
+		process.Store(&ledger{
+			room: func() int64 { return 80 * mib }, collect: func() { garbage = 0 },
+			heap: func() (int64, int64) { return live + garbage, allocated },
+		})
+		defer Set(nil)
+		expect := func(what string, got, want error) {
+			t.Helper()
+			if got != want {
+				t.Errorf("%s: %v, want %v", what, got, want)
+			}
+		}
+		expect("more than seven eighths", TryReserve(71*mib), ErrTooLarge)
+		expect("the first", TryReserve(40*mib), nil)
+		expect("beside its promise", TryReserve(40*mib), ErrShort)
+		live, allocated = 40*mib, 40*mib
+		expect("a kept promise counts once", TryReserve(30*mib), nil)
+		live, allocated = 70*mib, 70*mib
+		expect("a large one in the last eighth", TryReserve(mib), ErrShort)
+		expect("a small one there", TryReserve(Large-1), nil)
+		began := time.Now()
+		if expect("waiting in vain", Await(t.Context(), mib), ErrShort); time.Since(began) < Patience || !ShortWithin(time.Second) {
+			t.Errorf("it has waited %v", time.Since(began))
+		}
+		live, garbage = 0, 70*mib
+		expect("in the place of garbage", Reserve(60*mib), nil)
+		expect("once the promise has faded", Reserve(60*mib), nil)
+	})
+}
