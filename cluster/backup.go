@@ -53,6 +53,9 @@ type backups struct {
 	mu    sync.Mutex
 	last  *Backup      // guarded by mu; nil before the first
 	bytes atomic.Int64 // that the backup under way has verified
+
+	staging sync.Mutex // held while a staged backup begins
+	staged  atomic.Pointer[staged]
 }
 
 // start begins to write a backup to a new directory of the node's machine; see Node.StartBackup.
@@ -65,25 +68,28 @@ func (b *backups) start(dir string) error {
 	if err != nil {
 		return explainBackup(dir, err)
 	}
-	if err := b.begin(dir, claim); err != nil {
+	if _, _, err := b.begin(dir, claim); err != nil {
 		return errors.Join(err, claim.Discard())
 	}
 	return nil
 }
 
 // begin writes a backup to a directory that is claimed for it, unless another backup is under way.
-func (b *backups) begin(dir string, claim *backup.Claim) error {
+// written is closed when its state is final.
+func (b *backups) begin(dir string, claim *backup.Claim) (state *Backup, written chan struct{}, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.work.Err() != nil:
-		return errors.New("the node is shutting down")
+		return nil, nil, errors.New("the node is shutting down")
 	case b.last != nil && b.last.Ended.IsZero():
-		return ErrBackup
+		return nil, nil, ErrBackup
 	}
 	b.last = &Backup{Dir: dir, Began: b.now()}
 	b.bytes.Store(0)
+	written = make(chan struct{})
 	b.work.Go(func() {
+		defer close(written)
 		m, err := b.write(dir)
 		if err == nil {
 			left := claim.Keep()
@@ -97,7 +103,7 @@ func (b *backups) begin(dir string, claim *backup.Claim) error {
 		defer b.mu.Unlock()
 		b.last.Manifest, b.last.Err, b.last.Ended = m, err, b.now()
 	})
-	return nil
+	return b.last, written, nil
 }
 
 // latest returns the backup under way or the last one, nil when there was none since the start.
@@ -123,15 +129,19 @@ func (b *backups) check(dir string) (clean string, err error) {
 		return "", fmt.Errorf("find storage.dir: %w", err)
 	}
 	if rest, err := filepath.Rel(own, dir); err == nil && rest != ".." && !strings.HasPrefix(rest, ".."+string(filepath.Separator)) {
-		return "", fmt.Errorf("%s is in the node's own directory %s: name one beside it", dir, own)
+		return "", fmt.Errorf("%s is in the node's own directory %s: name one beside it, or use kvstore backup - for standard output", dir, own)
 	}
+	return dir, b.checkNode()
+}
+
+func (b *backups) checkNode() error {
 	switch filling := b.filling(); {
 	case b.ring.Load() == nil:
-		return "", errors.New("the node is in no ring yet, and has nothing to back up")
+		return errors.New("the node is in no ring yet, and has nothing to back up")
 	case filling > 0:
-		return "", fmt.Errorf("the node is being filled by the others, %d partitions are to go: back it up when kvstore status says nothing of that any more", filling)
+		return fmt.Errorf("the node is being filled by the others, %d partitions are to go: back it up when kvstore status says nothing of that any more", filling)
 	}
-	return dir, nil
+	return nil
 }
 
 func explainBackup(dir string, err error) error {
@@ -183,8 +193,8 @@ func (b *backups) sum(dir string, m *backup.Manifest) (err error) {
 	}
 	total := int64(0)
 	for _, name := range names {
-		if name == storage.LockName {
-			continue // the claim
+		if name == storage.LockName || name == "lost+found" {
+			continue // the claim, or the file system's
 		}
 		info, err := b.dir.FS.Stat(filepath.Join(dir, name))
 		if err != nil {

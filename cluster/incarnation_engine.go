@@ -43,7 +43,7 @@ func (e *engineOwner) inspectCopy(at datadir.Location) (datadir.Move, error) {
 	if how := at.Since(id.Location); !id.Restored && how != datadir.Copied {
 		return how, nil
 	}
-	e.log.Warn().Msg("the directory is a copy, which may be old: it is brought level with the other replicas before it answers reads")
+	e.log.Warn().Msg("the directory is a copy, which may be old: it is brought level with the other replicas before it answers reads; keep the original stopped, and if this is a single node, run kvstore cluster recover --force before you add others")
 	if err := (datadir.Register{Dir: e.dir}).Remove(); err != nil {
 		return datadir.Copied, err // promises that the node has made since may be missing
 	}

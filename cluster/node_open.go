@@ -153,8 +153,12 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	if n.id.Left {
 		return found, fmt.Errorf("%w: %s %s; start it with an empty data directory to join as a new node", ErrNoPart, n.o.Name, ring.HasLeft)
 	}
-	if reborn {
-		n.log.Warn().Msg("the node may have lost its last writes, or is a copy: it continues under a new incarnation")
+	switch {
+	case !reborn, found.How == datadir.Copied: // inspectCopy has said it
+	case found.How == datadir.Remounted:
+		n.log.Info().Msg("the volume was mounted again: the node continues under a new incarnation, and there is nothing to do")
+	default:
+		n.log.Warn().Msg("the machine has restarted without an orderly stop of the node, so its last writes may be lost: other replicas bring them back by themselves; on a single node, storage.fsync = \"always\" prevents the loss")
 	}
 	if owner.emptied, err = owner.check(fresh, hlc.FromTime(n.o.Now())); err != nil {
 		return found, err
@@ -255,6 +259,8 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.backups = &backups{
 		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
 	}
+	n.backups.discardStaged()
+	n.calls.Handle(call.Backup, n.backups.serve)
 	n.calls.HandleBackground(call.AntiEntropy, n.serveAntiEntropy)
 	n.calls.Handle(call.Barrier, barriers.serve)
 	n.calls.Handle(call.Hot, n.serveHot)

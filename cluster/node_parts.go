@@ -78,14 +78,20 @@ func (n *Node) Joined() <-chan struct{} { return n.ring.Joined() }
 func (n *Node) Refused() <-chan error { return n.member.Refused() }
 
 // Ready returns nil when the node is in a ring and takes requests.
-func (n *Node) Ready() error {
+func (n *Node) Ready() error { return n.ready(nil) }
+
+// Reachable is Ready for those who route clients. A full disk does not count, because clients have to
+// read and delete then.
+func (n *Node) Reachable() error { return n.ready(storage.ErrFull) }
+
+func (n *Node) ready(tolerated error) error {
 	if err := n.member.Ready(); err != nil {
 		return err
 	}
 	if err := n.remover.Confirmed(); err != nil {
 		return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
 	}
-	if err := n.db.WriteError(); err != nil {
+	if err := n.db.WriteError(); err != nil && !errors.Is(err, tolerated) {
 		return engine.Error(err)
 	}
 	if k := n.coord.Unserved(); k > 0 {

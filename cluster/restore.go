@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // RestoreOptions say what a directory is made of, and what it is to be.
 type RestoreOptions struct {
 	FS     vfs.FS
-	Backup string // the directory of a backup
+	Backup string // the directory of a backup; see also RestoreArchive
 	Dir    string // the directory that a node is to be started with; absent or empty
 	// All, when set, restores a whole cluster: all its nodes are restored with the same word.
 	// Otherwise the node goes back to its cluster, which lives.
@@ -29,6 +30,10 @@ type RestoreOptions struct {
 	// cluster begins.
 	Ring string
 	Now  func() time.Time
+	// Check, when set, may refuse the directory with the files of the backup.
+	Check func(dir string) error
+
+	taken, existed bool // Dir was empty and is being filled; it was there before
 }
 
 // Restored is what became of a backup.
@@ -57,6 +62,35 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 	if err != nil {
 		return nil, err
 	}
+	return o.restore(m, func() error { return o.unpack(m, func() error { return backup.Copy(ctx, o.FS, m, o.Backup, o.Dir) }) })
+}
+
+// RestoreArchive is Restore for the part of an archive that belongs to a node. It needs no room besides
+// o.Dir.
+func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, node string) (*Restored, error) {
+	a, err := backup.OpenArchive(archive)
+	if err != nil {
+		return nil, err
+	}
+	m, err := a.Part(node)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.unpack(m, func() error { return a.Extract(ctx, o.FS, m, o.Dir) }); err != nil {
+		return nil, o.undo(err)
+	}
+	o.Backup = o.Dir
+	return o.restore(m, func() error { return nil })
+}
+
+// restore checks the backup, calls unpack to bring its files to o.Dir, and completes that directory.
+func (o *RestoreOptions) restore(m *backup.Manifest, unpack func() error) (_ *Restored, err error) {
+	defer func() { err = o.undo(err) }()
+	if o.Check != nil {
+		if err := o.Check(o.Backup); err != nil {
+			return nil, err
+		}
+	}
 	from := datadir.Dir{FS: o.FS, Path: o.Backup}
 	if err := from.CheckVersions(); err != nil {
 		return nil, err
@@ -83,7 +117,7 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 		return nil, err
 	}
 	if out.Whole {
-		if r, err = rebirth(&o, r, id.Node, m.Node); err != nil {
+		if r, err = rebirth(o, r, id.Node, m.Node); err != nil {
 			return nil, err
 		}
 		out.ClusterID, out.Cluster = r.ClusterID, r.ClusterName
@@ -91,17 +125,36 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
 			out.Members = append(out.Members, r.Members[i].Name)
 		}
 	}
-	existed, err := makeRoom(&o, m)
-	if err != nil {
+	if err := unpack(); err != nil {
 		return nil, err
 	}
-	if err := o.fill(ctx, m, id, r, out.Whole); err != nil {
-		if vfs.IsFull(err) {
-			err = fmt.Errorf("the disk of %s is full: nothing is restored", o.Dir)
-		}
-		return nil, errors.Join(err, backup.Discard(o.FS, o.Dir, existed))
+	if err := o.complete(id, r, out.Whole); err != nil {
+		return nil, err
 	}
 	return out, nil
+}
+
+// unpack marks o.Dir as incomplete, and calls write to fill it.
+func (o *RestoreOptions) unpack(m *backup.Manifest, write func() error) (err error) {
+	if o.existed, err = makeRoom(o, m); err != nil {
+		return err
+	}
+	o.taken = true
+	if err := (datadir.Dir{FS: o.FS, Path: o.Dir}).BeginRestore(); err != nil {
+		return err
+	}
+	return write()
+}
+
+// undo removes what unpack has written, if there is an error.
+func (o *RestoreOptions) undo(err error) error {
+	if err == nil || !o.taken {
+		return err
+	}
+	if vfs.IsFull(err) {
+		err = fmt.Errorf("the disk of %s is full: nothing is restored", o.Dir)
+	}
+	return errors.Join(err, backup.Discard(o.FS, o.Dir, o.existed))
 }
 
 // joining returns the names of the members that hold no data yet.
@@ -167,15 +220,9 @@ func makeRoom(o *RestoreOptions, m *backup.Manifest) (existed bool, err error) {
 	return existed, nil
 }
 
-// fill fills the directory. A node can be started with it once EndRestore has removed the mark.
-func (o *RestoreOptions) fill(ctx context.Context, m *backup.Manifest, id datadir.Identity, r *ring.Ring, whole bool) error {
+// complete adapts the files of the backup. A node can be started once EndRestore has removed the mark.
+func (o *RestoreOptions) complete(id datadir.Identity, r *ring.Ring, whole bool) error {
 	to := datadir.Dir{FS: o.FS, Path: o.Dir}
-	if err := to.BeginRestore(); err != nil {
-		return err
-	}
-	if err := backup.Copy(ctx, o.FS, m, o.Backup, o.Dir); err != nil {
-		return err
-	}
 	id.Boot, id.Location, id.Unproven, id.Clean, id.Restored = "", datadir.Location{}, 0, true, !whole
 	if whole {
 		id.Incarnation = r.Member(id.Node).Incarnation

@@ -37,6 +37,7 @@ type Config struct {
 		Maxclients     int
 		Timeout        time.Duration
 		DrainTimeout   time.Duration
+		StopDelay      time.Duration
 		MaxValue       ByteSize
 		OutputLimit    ByteSize
 		MemoryBudget   ByteSize

@@ -4,6 +4,20 @@
 groups:
   - name: kvstore
     rules:
+      # The second part fires for a day after a job has lost its targets. The third one covers a Prometheus that has seen none.
+      - alert: KvstoreAllDown
+        expr: >-
+          max by (job) (up{job=~".*kvstore.*"}) == 0
+          or (max by (job) (max_over_time(up{job=~".*kvstore.*"}[1d])) unless max by (job) (up{job=~".*kvstore.*"}))
+          or absent_over_time(up{job=~".*kvstore.*"}[1d])
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: All nodes are down
+          description: "No node of the job {{ $labels.job }} answers Prometheus, or the job has no targets"
+          guide: docs/failures.md#all-nodes-are-down
+
       - alert: KvstoreMajorityLost
         expr: sum without (state) (kvstore_nodes{state="dead"}) / sum without (state) (kvstore_nodes) >= 0.5
         for: 30s
@@ -21,7 +35,7 @@ groups:
           severity: critical
         annotations:
           summary: A node is not ready
-          description: "{{ $labels.instance }} is not ready; /readyz has the reason"
+          description: "{{ $labels.instance }} is not ready; kvstore status has the reason"
           guide: docs/failures.md#a-node-is-not-ready
 
       - alert: KvstoreNoQuorum

@@ -8,6 +8,7 @@ x-node: &node
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
+  mem_limit: 1g # server.memory_budget follows it
   stop_grace_period: 15s # more than server.drain_timeout
   environment:
     KVSTORE_SERVER_REQUIREPASS: ${KVSTORE_PASSWORD:?choose a password for clients}

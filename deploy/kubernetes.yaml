@@ -13,6 +13,8 @@ data:
     listen = "0.0.0.0:6379"
     listen_single = "0.0.0.0:6380"
     drain_timeout = "100s"
+    # The service sends connections to a stopping pod for a few more seconds.
+    stop_delay = "10s"
 
     [cluster]
     gossip = "0.0.0.0:7946"
@@ -79,7 +81,7 @@ spec:
     metadata:
       labels: {app: kvstore}
     spec:
-      terminationGracePeriodSeconds: 120 # more than server.drain_timeout
+      terminationGracePeriodSeconds: 120 # more than server.stop_delay and server.drain_timeout
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -127,6 +129,7 @@ spec:
             timeoutSeconds: 2
           resources:
             requests: {cpu: 500m, memory: 1Gi}
+            limits: {memory: 1Gi} # server.memory_budget follows it
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -13,7 +13,7 @@ import (
 )
 
 // Checkpoint creates an independent engine in dir with the current content, while writes continue.
-// dir must be absent or empty, except for a LOCK file that the caller may hold. Checkpoint flushes
+// dir must be absent or empty, except for lost+found and a LOCK file of the caller. Checkpoint flushes
 // the memtable and links the tables, so it takes no space until the originals are replaced. If the
 // file system does not support links, it copies them. After an error, or if ctx ends, dir may hold
 // files but no CURRENT.
@@ -32,7 +32,7 @@ func (d *DB) checkpoint(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(names, func(name string) bool { return name != lockName }) {
+	if slices.ContainsFunc(names, func(name string) bool { return name != lockName && name != "lost+found" }) {
 		return &fs.PathError{Op: "checkpoint", Path: dir, Err: fs.ErrExist}
 	}
 	if err := d.enter(); err != nil {

@@ -68,7 +68,7 @@ func (c *Claim) Discard() error {
 
 // list returns the sorted files of a directory without the lock file.
 func list(fsys vfs.FS, dir string) ([]string, error) {
-	names, err := fsys.List(dir)
+	names, err := listOwn(fsys, dir)
 	names = slices.DeleteFunc(names, func(name string) bool { return name == lockName })
 	slices.Sort(names)
 	return names, err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -56,8 +57,9 @@ func Copy(ctx context.Context, fsys vfs.FS, m *Manifest, from, to string) error 
 			return fmt.Errorf("the backup lacks its file %s", f.Name)
 		case err != nil:
 			return err
-		case size != f.Size || sum != f.Sum:
-			return fmt.Errorf("the backup's file %s is damaged: it has %d bytes that sum to %s, and had %d that sum to %s", f.Name, size, sum, f.Size, f.Sum)
+		}
+		if err := f.verify(size, sum); err != nil {
+			return err
 		}
 	}
 	return fsys.SyncDir(to)
@@ -100,9 +102,15 @@ func readFile(ctx context.Context, fsys vfs.FS, name string, w io.Writer, paced 
 	}
 }
 
+// listOwn lists a directory without the one that a new file system has in its root.
+func listOwn(fsys vfs.FS, dir string) ([]string, error) {
+	names, err := fsys.List(dir)
+	return slices.DeleteFunc(names, func(name string) bool { return name == "lost+found" }), err
+}
+
 // Empty returns nil if a directory is absent or empty.
 func Empty(fsys vfs.FS, dir string) error {
-	names, err := fsys.List(dir)
+	names, err := listOwn(fsys, dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -120,7 +128,7 @@ func notEmpty(dir string, names []string) error {
 
 // Discard removes the files of a directory, and the directory itself unless it existed before.
 func Discard(fsys vfs.FS, dir string, existed bool) error {
-	names, err := fsys.List(dir)
+	names, err := listOwn(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -41,6 +41,14 @@ type File struct {
 	Sum  string `json:"xxh64"`
 }
 
+// verify compares what was read of the file with its entry.
+func (f File) verify(size int64, sum string) error {
+	if size != f.Size || sum != f.Sum {
+		return fmt.Errorf("the backup's file %s is damaged: it has %d bytes that sum to %s, and had %d that sum to %s", f.Name, size, sum, f.Size, f.Sum)
+	}
+	return nil
+}
+
 // Bytes returns the total size of the files.
 func (m *Manifest) Bytes() (n int64) {
 	for _, f := range m.Files {
@@ -52,14 +60,22 @@ func (m *Manifest) Bytes() (n int64) {
 // Save writes the manifest, which completes the backup in dir.
 func (m *Manifest) Save(fsys vfs.FS, dir string) error {
 	m.Format = format
-	b, err := json.MarshalIndent(m, "", "  ")
+	b, err := m.encode()
 	if err != nil {
-		return fmt.Errorf("encode the manifest: %w", err)
+		return err
 	}
-	if err := vfs.WriteFile(fsys, filepath.Join(dir, Name), append(b, '\n')); err != nil {
+	if err := vfs.WriteFile(fsys, filepath.Join(dir, Name), b); err != nil {
 		return fmt.Errorf("write %s: %w", filepath.Join(dir, Name), err)
 	}
 	return nil
+}
+
+func (m *Manifest) encode() ([]byte, error) {
+	b, err := json.MarshalIndent(m, "", "  ")
+	if err != nil {
+		return nil, fmt.Errorf("encode the manifest: %w", err)
+	}
+	return append(b, '\n'), nil
 }
 
 // Load reads the manifest of a backup.

@@ -86,7 +86,12 @@ const (
 	// Pressure says how full the caller's cache is, and which keys its clients have read. It does not wait for
 	// the answer. See package evict.
 	Pressure Method = 80
+	// Backup makes the callee write a backup, and reads it; see package cluster.
+	Backup Method = 81
 )
 
 // PlannedSince is the first protocol version with Yield and Owed.
 const PlannedSince = 9
+
+// BackupSince is the first protocol version with Backup.
+const BackupSince = 9

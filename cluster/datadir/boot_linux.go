@@ -27,5 +27,7 @@ func Locate(dir string) (l Location) {
 	if st.Mask&unix.STATX_BTIME != 0 {
 		l.Born = fmt.Sprintf("%d.%09d", st.Btime.Sec, st.Btime.Nsec)
 	}
+	var system unix.Statfs_t
+	l.Layered = unix.Statfs(dir, &system) == nil && system.Type == unix.OVERLAYFS_SUPER_MAGIC
 	return l
 }

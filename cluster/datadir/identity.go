@@ -55,6 +55,8 @@ type Location struct {
 	File string `json:"file,omitempty"`
 	// Born is when the inode was made.
 	Born string `json:"born,omitempty"`
+	// Layered says that the directory is on an overlay, which numbers its directories anew at each mount.
+	Layered bool `json:"-"`
 }
 
 // Move is how a directory came from one location to another.
@@ -79,6 +81,8 @@ func (l Location) Since(before Location) Move {
 	wasOn, was, _ := strings.Cut(before.File, ":")
 	isOn, is, _ := strings.Cut(l.File, ":")
 	switch {
+	case l.Layered && l.Born != "" && l.Born == before.Born && l.File != before.File:
+		return Remounted
 	case was != is, l.Born != before.Born && l.Born != "" && before.Born != "":
 		return Copied
 	case wasOn != isOn:

@@ -74,22 +74,24 @@ func TestIdentityAfterCrashes(t *testing.T) {
 
 // A directory's location tells a copy from a volume that was mounted again.
 func TestLocationOfADirectory(t *testing.T) {
-	was := Location{"1:2", "5.000000001"}
+	was := Location{File: "1:2", Born: "5.000000001"}
 	for name, c := range map[string]struct {
 		was, is Location
 		how     Move
 	}{
 		"the same":                                 {was, was, Stayed},
-		"mounted again":                            {was, Location{"9:2", was.Born}, Remounted},
-		"a snapshot in its place":                  {was, Location{"9:2", was.Born}, Remounted},
-		"copied":                                   {was, Location{"1:3", "6.000000001"}, Copied},
-		"copied, and the inode is used again":      {was, Location{"1:2", "6.000000001"}, Copied},
-		"copied to the root of another volume":     {was, Location{"9:2", "6.000000001"}, Copied},
-		"inodes say nothing of their birth":        {was, Location{"1:2", ""}, Stayed},
-		"copied where inodes say nothing of it":    {was, Location{"9:3", ""}, Copied},
-		"the release before, upgraded":             {Location{"1:2", ""}, was, Stayed},
-		"the release before, upgraded and mounted": {Location{"1:2", ""}, Location{"9:2", was.Born}, Remounted},
-		"the release before, copied":               {Location{"1:2", ""}, Location{"1:3", was.Born}, Copied},
+		"mounted again":                            {was, Location{File: "9:2", Born: was.Born}, Remounted},
+		"a snapshot in its place":                  {was, Location{File: "9:2", Born: was.Born}, Remounted},
+		"copied":                                   {was, Location{File: "1:3", Born: "6.000000001"}, Copied},
+		"copied, and the inode is used again":      {was, Location{File: "1:2", Born: "6.000000001"}, Copied},
+		"copied to the root of another volume":     {was, Location{File: "9:2", Born: "6.000000001"}, Copied},
+		"inodes say nothing of their birth":        {was, Location{File: "1:2", Born: ""}, Stayed},
+		"copied where inodes say nothing of it":    {was, Location{File: "9:3", Born: ""}, Copied},
+		"the release before, upgraded":             {Location{File: "1:2", Born: ""}, was, Stayed},
+		"the release before, upgraded and mounted": {Location{File: "1:2", Born: ""}, Location{File: "9:2", Born: was.Born}, Remounted},
+		"the release before, copied":               {Location{File: "1:2", Born: ""}, Location{File: "1:3", Born: was.Born}, Copied},
+		"an overlay, mounted again":                {was, Location{File: "9:3", Born: was.Born, Layered: true}, Remounted},
+		"copied in an overlay":                     {was, Location{File: "1:3", Born: "6.000000001", Layered: true}, Copied},
 		"nothing was known":                        {Location{}, was, Stayed},
 		"nothing is known":                         {was, Location{}, Stayed},
 	} {

@@ -18,7 +18,7 @@ func TestPinnedFiles(t *testing.T) {
 		}
 		p.Check(name+suffix, b)
 	}
-	id := Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot", Clean: true, Left: true, AutoRemoved: true, Location: Location{"4:5", "6"}, Unproven: 7, Restored: true}
+	id := Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot", Clean: true, Left: true, AutoRemoved: true, Location: Location{File: "4:5", Born: "6"}, Unproven: 7, Restored: true}
 	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(id), d.SaveClock(8), d.NoteMember(), d.SavePromise(forming.Promise{Cluster: 9, Founder: 10}),
 		d.SaveFrozen(11), d.SavePlanned(12, 13), d.SaveReceipts([]byte("receipts")), d.SaveUsers([]byte("users")), d.BeginRestore()); err != nil {
 		t.Fatal(err)

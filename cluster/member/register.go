@@ -105,7 +105,11 @@ func (g *register) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, e
 	if g.ring.Load() == nil {
 		return nil, consensus.ErrNoRing
 	}
-	return g.proposer.Change(ctx, f)
+	r, err := g.proposer.Change(ctx, f)
+	if errors.Is(err, consensus.ErrNoMajority) && slices.Equal(g.ring.Load().Voters(), []ring.NodeID{g.id.Node}) {
+		err = fmt.Errorf("%w; %s is the only voter, and its directory is a copy or has lost a file: make sure that the original stays stopped, then run kvstore cluster recover --force", err, g.o.Self.Name)
+	}
+	return r, err
 }
 
 // recover makes the members that answer this node the whole cluster; see Member.Recover.

@@ -12,7 +12,7 @@ import "fmt"
 // cluster.
 //
 // New in 9:
-//   - The call Greet.
+//   - The calls Greet and Backup.
 //   - The call Pressure, and the operation evict.
 //   - Objects with an extended collection; see version.ExtendedProtocol.
 //   - Packed fields with deadlines, in the arguments of the operations that copy a hash.

@@ -6,7 +6,7 @@
 //	GET  /v1/overview    console.Overview: the whole cluster; ?epoch=3 omits the table of that ring
 //	GET  /v1/overview/plan?change={...}   Trial: the Plan of a Change, with the command that makes it
 //	GET  /healthz        200 while the process runs
-//	GET  /readyz         200 if the node is in a ring and serves, else 503 with the reason
+//	GET  /readyz         200 if the node is in a ring and serves, even with a full disk, else 503 with the reason
 //	GET  /metrics        metrics of the node, Go and the process in Prometheus format
 //	GET  /v1/nodes       NodeList: all nodes that this node knows
 //	POST /v1/nodes       merges another node's NodeList into this node's; returns the result
@@ -17,6 +17,8 @@
 //	                     "forget_lost": true accepts the loss of data that is damaged on all replicas
 //	GET  /v1/backup      Backup: the running one, or the last one
 //	POST /v1/backup      {"dir": "/absolute/path"}: starts a backup; returns Backup, or 409
+//	POST /v1/backup/archive   {} or {"cluster": true}: returns a tar archive, or 409. The trailer
+//	                     Kvstore-Backup has its Backup, with an error if it is incomplete
 //	GET  /v1/cluster     Cluster: the members and the progress of transfers between them
 //	POST /v1/cluster/plan     Change: returns its Plan without making the change
 //	POST /v1/cluster/commit   Change: makes the change; returns Changed, or 409

@@ -51,6 +51,7 @@ type Options struct {
 	Hot      func(ctx context.Context, top int) Hot
 	Console  Console     // nil: no page, and no /v1/overview
 	Backer   Backer      // nil: no /v1/backup
+	Archiver Archiver    // nil: no /v1/backup/archive
 	Guard    *Guard      // nil: all requests are accepted
 	Users    Users       // nil: no request needs a user
 	TLS      *tls.Config // nil: plain HTTP
@@ -160,6 +161,9 @@ func routes(o Options) http.Handler {
 	}
 	if o.Backer != nil {
 		backupRoutes(mux, o.Backer)
+	}
+	if o.Archiver != nil {
+		archiveRoute(mux, o.Archiver)
 	}
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {

@@ -29,13 +29,15 @@ type source struct {
 	unsettled func() int
 	// moves returns the progress of the node's transfers, or nil if there are none.
 	moves func() *admin.Moves
+	// routable returns why no clients should be routed to the node.
+	routable func() error
 }
 
 // Healthy implements admin.Source.
 func (s *source) Healthy() error { return s.healthy() }
 
 // Ready implements admin.Source.
-func (s *source) Ready() error { return s.node.Ready() }
+func (s *source) Ready() error { return s.routable() }
 
 // Nodes implements admin.Source.
 func (s *source) Nodes() admin.NodeList {

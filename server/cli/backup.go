@@ -1,14 +1,19 @@
 package cli
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"kvstore/cluster"
+	"kvstore/cluster/backup"
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
 	"kvstore/storage"
@@ -18,15 +23,19 @@ import (
 
 func runBackup(s *shell, args []string) error {
 	v := newInvocation("backup")
-	file, asJSON := v.String("config", "", ""), v.Bool("json", false, "")
+	file, asJSON, all := v.String("config", "", ""), v.Bool("json", false, ""), v.Bool("cluster", false, "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
 	if v.NArg() != 1 {
-		return usageError("backup: want a directory on the node's machine: kvstore backup DIR")
+		return usageError("backup: want a directory on the node's machine: kvstore backup DIR, or - for standard output")
 	}
 	dir := v.Arg(0)
-	if !filepath.IsAbs(dir) {
+	if out, isFile := s.stdout.(*os.File); dir == "-" && isFile && isTerminal(out) {
+		return usageError("backup: standard output is a terminal: redirect it, and use docker compose exec -T or kubectl exec without -t")
+	} else if dir != "-" && *all {
+		return usageError("backup: --cluster writes an archive: kvstore backup --cluster - > FILE")
+	} else if dir != "-" && !filepath.IsAbs(dir) {
 		whole, err := filepath.Abs(dir)
 		if err != nil {
 			whole = "/var/backups/kvstore/monday"
@@ -38,6 +47,16 @@ func runBackup(s *shell, args []string) error {
 		return err
 	}
 	ctx := context.Background()
+	if dir == "-" {
+		b, err := client.Archive(ctx, *all, s.stdout)
+		if err != nil {
+			return requestError(addr, err)
+		} else if *asJSON {
+			return writeJSON(s.stderr, b)
+		}
+		_, err = fmt.Fprint(s.stderr, backupText(b))
+		return err
+	}
 	shown := false
 	b, err := client.StartBackup(ctx, dir)
 	for err == nil && b.Running {
@@ -90,11 +109,9 @@ func runRestore(s *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := offline.CheckVersions(vfs.OS{}, v.Arg(0)); storage.IsNewer(err) {
-		return explainNewer(err)
-	}
-	out, err := cluster.Restore(context.Background(), cluster.RestoreOptions{
+	out, err := s.restoreFrom(c.Node.Name, cluster.RestoreOptions{
 		FS: vfs.OS{}, Backup: v.Arg(0), Dir: c.Storage.Dir, All: *word, ClusterName: c.Cluster.Name, Ring: *other, Now: time.Now,
+		Check: refuseNewer,
 	})
 	if err != nil {
 		return explainNewer(err)
@@ -112,6 +129,33 @@ func runRestore(s *shell, args []string) error {
 			out.Cluster, ring.NodeID(out.ClusterID), strings.Join(out.Members, ", "))
 	}
 	return nil
+}
+
+// refuseNewer returns an error if a newer release has written the engine in dir.
+func refuseNewer(dir string) error {
+	if err := offline.CheckVersions(vfs.OS{}, dir); storage.IsNewer(err) {
+		return err
+	}
+	return nil
+}
+
+// restoreFrom restores from a directory, an archive or standard input.
+func (s *shell) restoreFrom(node string, o cluster.RestoreOptions) (*cluster.Restored, error) {
+	ctx := context.Background()
+	if in, isFile := s.stdin.(*os.File); o.Backup == "-" && isFile && isTerminal(in) {
+		return nil, usageError("restore: standard input is a terminal: kvstore restore - < FILE")
+	} else if o.Backup == "-" {
+		return cluster.RestoreArchive(ctx, o, bufio.NewReader(s.stdin), node)
+	}
+	if info, err := os.Stat(o.Backup); err != nil || info.IsDir() {
+		return cluster.Restore(ctx, o)
+	}
+	file, err := os.Open(o.Backup)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return cluster.RestoreArchive(ctx, o, bufio.NewReader(file), node)
 }
 
 // backer implements admin.Backer for a node.
@@ -140,4 +184,22 @@ func (b backer) LastBackup() admin.Backup {
 		out.Files, out.Epoch, out.RingHash = len(m.Files), m.Epoch, m.RingHash
 	}
 	return out
+}
+
+// archive implements admin.Archiver.
+func (b backer) archive(ctx context.Context, all bool, open func() io.Writer) (admin.Backup, error) {
+	out := admin.Backup{Known: true, Dir: "archive", Began: time.Now()}
+	err := b.node.StreamBackup(ctx, all, func(parts []*backup.Manifest) io.Writer {
+		var names []string
+		for _, m := range parts {
+			names, out.Files, out.TotalBytes = append(names, m.Node), out.Files+len(m.Files), out.TotalBytes+m.Bytes()
+		}
+		slices.Sort(names)
+		if out.Node, out.Epoch, out.RingHash = strings.Join(names, ", "), parts[0].Epoch, parts[0].RingHash; !all {
+			out.Transfers = b.node.LastBackup().Transfers
+		}
+		return open()
+	})
+	out.Bytes, out.Seconds = out.TotalBytes, time.Since(out.Began).Seconds()
+	return out, err
 }

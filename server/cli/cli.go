@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvstore/cluster"
 	"kvstore/config"
 )
 
@@ -17,6 +18,8 @@ const (
 	exitOK      = 0
 	exitFailure = 1
 	exitUsage   = 2
+	// exitSetting replaces exitFailure under systemd, whose unit does not restart the node then.
+	exitSetting = 78
 )
 
 // shell is the environment of a command.
@@ -44,8 +47,8 @@ func commands() []subcommand {
 		{"ring", "[--partitions] [--json]", "show the partitions of each node", runRing},
 		{"repair", "[--partition P] [--forget-lost] [--json]", "compare and repair replicas now", runRepair},
 		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | move-pause | move-resume | recover --force [flags]", "manage the members and the placement of data", runCluster},
-		{"backup", "DIR [--json]", "write a backup of a running node", runBackup},
-		{"restore", "BACKUP [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
+		{"backup", "DIR | - [--cluster] [--json]", "back up a running node or cluster", runBackup},
+		{"restore", "BACKUP | - [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
 		{"import", "PATH --to HOST:PORT [--check] [--replace] [--skip]", "load an RDB file or an append-only file of Redis", runImport},
 		{"move", "--from URL --to HOST:PORT [--check | --scan] [flags] | finish [--pause 1m]", "follow a running Redis, and take its place", runMove},
 		{"export", "FILE [--from HOST:PORT] [--valkey]", "write all keys to an RDB file for Redis", runExport},
@@ -73,6 +76,9 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	}
 	if _, wrong := errors.AsType[usageError](err); wrong {
 		return exitUsage
+	}
+	if _, wrong := errors.AsType[wrongSetting](err); (wrong || errors.Is(err, cluster.ErrOtherCluster)) && s.getenv("NOTIFY_SOCKET") != "" {
+		return exitSetting
 	}
 	return exitFailure
 }

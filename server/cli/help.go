@@ -131,11 +131,15 @@ path on the node's machine, to a new or empty directory. On the same disk as
 storage.dir the backup needs little space at first, but it is lost with the disk.
 So copy it elsewhere. The output has the epoch and the hash of the ring. Backups
 can restore a whole cluster only if both are equal. --json prints JSON.
+  -          writes a tar archive to standard output instead, and the summary to
+             standard error
+  --cluster  with -: puts all members into the archive, and checks that they fit
 `
 	case "restore":
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all
 files. Without --all the node returns to its running cluster, which repairs its
-data.
+data. BACKUP is a directory or an archive, and - reads an archive from standard
+input. From an archive of several nodes it takes the part of node.name.
   --all=WORD     restores a cluster without any running node, from backups of all
                  nodes. Use the same word for all nodes, and another one for each
                  restore

@@ -43,6 +43,7 @@ type node struct {
 	admin             *admin.Server      // nil if admin.listen is empty
 	sentinel          *sentinel.Server   // nil if sentinel.listen is empty
 	awaitsUsers       atomic.Bool        // server.users is not stored yet
+	leaving           atomic.Bool        // server.stop_delay has begun
 	stopUsers         context.CancelFunc // ends storeUsers
 	shutdownRequested chan struct{}      // receives a token from SHUTDOWN
 	openings          func() []string    // what is possible without authentication
@@ -196,10 +197,11 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, CommandLine: config.MaskArgs(os.Args), Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled,
-			moves: func() *admin.Moves { return movesOf(n.cluster) }},
+			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable},
 		Guard:    protect.guard(c, n.cluster.Protected),
 		Repairer: repairer{n.cluster},
 		Backer:   backer{n.cluster},
+		Archiver: backer{n.cluster}.archive,
 		Operator: changes,
 		Console:  consoleData{n.monitor, changes, ownFlags(c, env.Info.ConfigFile)},
 		Hot:      func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },

@@ -24,22 +24,22 @@ func runServer(s *shell, args []string) (err error) {
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	c, read, err := s.loadForNode("server", args)
-	if err != nil {
-		return err
+	if err == nil {
+		err = c.FitMemory(memoryLimit(os.DirFS("/")))
 	}
-	if err := c.FitMemory(memoryLimit(os.DirFS("/"))); err != nil {
-		return err
+	if err != nil {
+		return wrongSetting{err}
 	}
 	if err := checkListeners(c); err != nil {
 		return err
 	}
 	live := config.NewLive(c)
 	creds, err := followCredentials(live)
-	if err != nil {
-		return err
+	if err == nil {
+		err = live.Prepare([]string{"cache.max_size"}, checkCacheDisk)
 	}
-	if err := live.Prepare([]string{"cache.max_size"}, checkCacheDisk); err != nil {
-		return err
+	if err != nil {
+		return wrongSetting{err}
 	}
 	tuneGC(s, keepToBudget(c))
 
@@ -75,7 +75,7 @@ func runServer(s *shell, args []string) (err error) {
 		}
 		if end == nil {
 			service.started()
-			why, refused := n.await(signals, service)
+			why, refused := n.await(signals, service, c)
 			end = startShutdown(why, refused, c.Server.DrainTimeout, signals, log)
 		}
 		if n == nil {
@@ -104,11 +104,15 @@ func runServer(s *shell, args []string) (err error) {
 }
 
 // await blocks until the node must stop, and returns the reason.
-func (n *node) await(signals <-chan os.Signal, service systemd) (why string, refused error) {
+func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config) (why string, refused error) {
 	joined := n.cluster.Joined()
 	for {
 		select {
 		case got := <-signals:
+			if delay := c.Server.StopDelay; delay > 0 {
+				service.stopping(delay + c.Server.DrainTimeout)
+				n.linger(delay, signals)
+			}
 			return got.String(), nil
 		case <-n.shutdownRequested:
 			return "SHUTDOWN", nil
@@ -124,3 +128,30 @@ func (n *node) await(signals <-chan os.Signal, service systemd) (why string, ref
 		}
 	}
 }
+
+// linger serves clients for a while, but tells those who route them that the node is not ready. A second
+// signal ends it early.
+func (n *node) linger(delay time.Duration, signals <-chan os.Signal) {
+	n.leaving.Store(true)
+	n.log.Info().Stringer("server.stop_delay", delay).Msg("the node serves until clients are routed elsewhere")
+	done := make(chan struct{})
+	defer close(done)
+	select {
+	case <-time.After(delay):
+	case <-secondSignal(signals, done):
+	case <-n.shutdownRequested:
+	}
+}
+
+// routable returns why no clients should be routed to the node, or nil.
+func (n *node) routable() error {
+	if n.leaving.Load() {
+		return errors.New("the node is about to stop")
+	}
+	return n.cluster.Reachable()
+}
+
+// wrongSetting is an error that another start would meet again.
+type wrongSetting struct{ error }
+
+func (w wrongSetting) Unwrap() error { return w.error }

@@ -25,6 +25,7 @@ type Condition struct {
 }
 
 var (
+	allDown      = Condition{"AllDown", Critical, "All nodes are down", "failures.md#all-nodes-are-down"} // only Prometheus can see it
 	majorityLost = Condition{"MajorityLost", Critical, "Half of the nodes or more are unreachable", "failures.md#the-cluster-is-split"}
 	notReady     = Condition{"NotReady", Critical, "A node is not ready", "failures.md#a-node-is-not-ready"}
 	noQuorum     = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
@@ -48,7 +49,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
 		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
 }
 

@@ -134,6 +134,7 @@ func useCluster(t *testing.T, network *lab.Net, containers []*container, ready f
 	up()
 	await(t, "NOAUTH", "redis-cli", "-h", containers[0].server.Host.IP, "get", "greeting")
 	await(t, "OK", redisCLI(containers[0].server.Host, "set", "greeting", "hello")...)
+	await(t, "archive: ", containers[0].exec("kvstore", "backup", "--cluster", "-")...)
 	check(t, containers[0].server.Stop(t.Context()))
 	containers[1].server.Kill()
 	containers[2].server.Kill()

@@ -122,7 +122,9 @@ func testKubernetes(t *testing.T, network *lab.Net) {
 		"pods are found before they are ready": headless.text("publishNotReadyAddresses") == "true",
 		"clients reach the pods":               m["Service/kvstore"].text("spec.selector") == labels,
 		"one pod is evicted at a time":         budget.number("maxUnavailable") == 1 && budget.text("selector.matchLabels") == labels,
-		"pods have the time to stop in order":  grace > m.config(t).Server.DrainTimeout,
+		"pods have the time to stop in order":  grace > m.config(t).Server.StopDelay+m.config(t).Server.DrainTimeout,
+		"pods serve until the probe fails":     m.config(t).Server.StopDelay > 3*time.Duration(spec.number("readinessProbe.periodSeconds"))*time.Second,
+		"pods have a memory limit":             spec.text("resources.limits.memory") == spec.text("resources.requests.memory"),
 	} {
 		if !holds {
 			t.Errorf("not true: %s", what)
