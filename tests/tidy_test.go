@@ -34,7 +34,7 @@ var imports = map[string][]string{
 	"resp/listen": {},
 	"resp":        {"resp/listen", "storage/pieces"},
 
-	"server/cli":     {"storage/budget", "cluster/evict", "moving", "moving/client", "server/sentinel", "cluster", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
+	"server/cli":     {"storage/budget", "cluster/backup", "cluster/evict", "moving", "moving/client", "server/sentinel", "cluster", "cluster/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
 	"server":         {"storage/budget", "cluster/evict", "resp/listen", "cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl", "cluster/op"},
 	"server/admin":   {"resp/listen", "server/console"},
 	"server/command": {"storage/budget", "cluster/stream", "cluster/evict", "server/geo", "cluster/hll", "cluster/pubsub", "server/push", "cluster/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/version", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool", "cluster/op"},
@@ -72,7 +72,7 @@ var imports = map[string][]string{
 	"cluster/hlc":         {},
 	"cluster/hll":         {},
 	"cluster/hot":         {"cluster/ring"},
-	"cluster/keyspace":    {"cluster/call", "cluster/coordinator", "cluster/engine", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "cluster/work", "storage", "storage/key", "cluster/op"},
+	"cluster/keyspace":    {"storage/budget", "cluster/call", "cluster/coordinator", "cluster/engine", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "cluster/work", "storage", "storage/key", "cluster/op"},
 	"cluster/lead":        {"cluster/call", "cluster/coordinator", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/work", "storage/pieces", "cluster/owner"},
 	"cluster/load":        {"cluster/call", "cluster/hint", "cluster/ring", "cluster/work", "storage"},
 	"cluster/member":      {"cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/hlc", "cluster/memberkey", "cluster/membership", "cluster/op", "cluster/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/version", "cluster/wire", "cluster/work", "storage/key"},

@@ -122,6 +122,7 @@ type readRepair struct {
 	level    tally  // which positions hold it
 	blocking bool   // repairs come before the answer
 	spent    uint64 // positions that have answered and could not be repaired
+	short    uint64 // positions whose replicas lack the memory to answer; no fallback knows better
 }
 
 // readActions are what a step leaves to be done without the lock.
@@ -187,7 +188,7 @@ func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l
 // choose decides which nodes are asked, and begins with the local copy. The caller holds mu.
 func (o *readOp) choose(v *view, t tally, l op.Levels) readState {
 	o.v, o.levels = v, l
-	o.tally, o.fresh, o.asked, o.late, o.spent = t, t, 0, 0, 0
+	o.tally, o.fresh, o.asked, o.late, o.spent, o.short = t, t, 0, 0, 0, 0
 	o.failure, o.damaged, o.loading, o.outdated, o.overdue = nil, false, false, false, false
 	o.unequal = nil
 	o.count = o.c.reachWaiters.changes.Load()

@@ -60,7 +60,7 @@ func (o *readOp) assignFallback(pos int, self bool) bool {
 // replaceBad assigns a fallback to one of the replicas that will not answer; false when there is none. The
 // caller holds mu.
 func (o *readOp) replaceBad() bool {
-	for set := o.tally.bad &^ o.tally.ok &^ o.spent & o.v.placements[o.part].all(); set != 0; set &= set - 1 {
+	for set := o.tally.bad &^ o.tally.ok &^ o.spent &^ o.short & o.v.placements[o.part].all(); set != 0; set &= set - 1 {
 		if o.assignFallback(bits.TrailingZeros64(set), true) {
 			return true
 		}

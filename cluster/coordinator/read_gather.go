@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"errors"
 	"math/bits"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
+	"kvstore/storage/budget"
 	"kvstore/storage/pieces"
 )
 
@@ -81,6 +83,8 @@ func (o *readOp) send(pos int) {
 		o.tally.bad |= bit
 		if o.c.sendError(err) != op.ErrOverloaded {
 			o.unknown |= bit // its connection has just gone
+		} else {
+			o.fail(pos, op.ErrOverloaded)
 		}
 	}
 }
@@ -155,6 +159,9 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 // fail notes that a replica will not answer. The caller holds mu.
 func (o *readOp) fail(pos int, err error) {
 	o.tally.bad |= 1 << uint(pos)
+	if errors.Is(err, budget.ErrShort) || errors.Is(err, budget.ErrTooLarge) {
+		o.short |= 1 << uint(pos)
+	}
 	if o.failure == nil {
 		o.failure = err
 	}

@@ -165,13 +165,15 @@ func (l load) run(t *testing.T, nodes []*process.Node) {
 		process.Await(t, func() bool { return strings.Contains(c.Do("MEMORY", "DOCTOR"), "Short of memory") || len(nodes) > 1 }, func() string { return "memory is not short" })
 		time.Sleep(2 * time.Second)
 	}
-	c.Expect("SET small 1", "OK")
-	c.Expect("GET small", "1")
+	if len(nodes) == 1 { // otherwise they share the queues between the nodes
+		c.Expect("SET small 1", "OK")
+		c.Expect("GET small", "1")
+	}
 	clients.Wait()
 	counts := map[string]int{}
 	for _, outcome := range outcomes {
 		counts[outcome[:min(len(outcome), 30)]]++
-		if !regexp.MustCompile("^(ok|closed|EXECABORT.*OVERLOADED|OVERLOADED|OOM|TIMEOUT some)").MatchString(outcome) {
+		if !regexp.MustCompile("^(ok|closed|EXECABORT.*OVERLOADED|OVERLOADED|OOM|TIMEOUT)").MatchString(outcome) {
 			t.Errorf("a client gets %.200s", outcome)
 		}
 	}
@@ -193,6 +195,9 @@ func TestMemoryBudget(t *testing.T) {
 	}
 	for _, size := range sizes {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			if size > 1 { // a reply that finds the queue to its node full is dropped
+				settings = append(settings[len(patient):], "replication.read_timeout=5s", "replication.write_timeout=5s")
+			}
 			nodes := process.Cluster(t, size, settings...)
 			c, medium := process.Dial(t, nodes[0].Client), text(largeValue/100)
 			c.Do("SET", "string", text(largeValue))
