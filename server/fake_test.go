@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/version"
 	"kvstore/server/command"
 )
 
@@ -32,9 +33,12 @@ type fakeCluster struct {
 
 	call op.Call // guarded by mu
 	key  []byte  // guarded by mu
+	none version.Object
 }
 
 func newFake() *fakeCluster { return &fakeCluster{data: map[string]*[]byte{}} }
+
+func (*fakeCluster) AllSpeak(uint16) bool { return true }
 
 func (f *fakeCluster) Submit(r *coordinator.Request) {
 	if r.After != nil && f.waits != nil && f.waits() {
@@ -75,7 +79,7 @@ func (f *fakeCluster) behind(r *coordinator.Request) bool {
 func (f *fakeCluster) run(r *coordinator.Request) {
 	f.key = append(append(f.key[:0], r.DB), r.Key...)
 	c := &f.call
-	*c = op.Call{Buf: c.Buf[:0]}
+	*c = op.Call{Buf: c.Buf[:0], Object: &f.none}
 	c.Args, c.Key, c.DB, c.Proto = r.Args, r.Key, r.DB, r.Proto
 	c.Out = r.Out[:0]
 	old := f.data[string(f.key)]

@@ -96,10 +96,8 @@ func (s *session) queuedBytes() int {
 // When memory is short, that begins much earlier.
 func (s *session) holdsTooMuch() bool {
 	unread := s.unreadOutput()
-	if unread <= bufferAllowance && s.pipeline.pending < busyParked {
-		return false
-	}
-	return unread > s.server.options.OutputPause || budget.TryReserve(2*budget.Small) != nil
+	return unread > s.server.options.OutputPause ||
+		(unread > bufferAllowance || s.pipeline.pending >= busyParked) && budget.TryReserve(2*budget.Small) != nil
 }
 
 // hasRoomToPush reports whether a subscriber may move so many bytes from its inbox to its output.

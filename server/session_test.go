@@ -380,8 +380,8 @@ func TestBuffersAreReturned(t *testing.T) {
 		large = large[40_000:]
 	}
 	p.sendAll(t, large, "+OK\r\n")
-	p.send(strings.Repeat(cmd("MGET", "a", "b", "c"), 3))
-	p.take()
+	reply := "*3\r\n$1048576\r\n" + strings.Repeat("v", 1<<20) + "\r\n$-1\r\n$-1\r\n"
+	p.sendAll(t, strings.Repeat(cmd("MGET", "a", "b", "c"), 3), strings.Repeat(reply, 3))
 	p.take()
 	if n.in != nil || n.out != nil || cap(n.args) > maxKeptArgs {
 		t.Errorf("an idle session holds in %v out %v, room for %d arguments", n.in != nil, n.out != nil, cap(n.args))
