@@ -149,13 +149,14 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 func useNewCommands(t *testing.T, n *process.Node, upgraded bool) {
 	t.Helper()
 	c := process.Dial(t, n.Client)
-	c.Do("DEL", "bits")
+	c.Do("DEL", "bits", "events")
 	for _, x := range []exchange{
 		{"SETBIT bits 7 1", "0"}, {"QUORUM STRICT GETBIT no-bits 7", "0"}, {"BITOP NOT other-bits bits", "1"},
 		{"PFMERGE visitors", "OK"}, {"PFCOUNT visitors", "0"},
 		{"SET bits x IFNE x", "OK"}, {"DELEX bits IFNE x", "0"}, {"ZSCAN places 0 NOSCORES", "[0 []]"}, {"MSETEX 1 bits x EX 1000", "1"},
 		{"FUNCTION FLUSH", "OK"}, {"FCALL f 0", "-ERR Function not found"},
 		{"HSETEX timed EX 1000 FIELDS 1 a 1", "1"}, {"HPERSIST timed FIELDS 1 a", "[1]"},
+		{"XGROUP CREATE events g 0 MKSTREAM", "OK"}, {"XADD events 1 f v", "1-0"}, {"XREAD BLOCK 1 STREAMS events 0", "[[events [[1-0 [f v]]]]]"},
 		{"GEORADIUS places 0 0 1 km", "[]"}, {"GEOSEARCHSTORE near places FROMLONLAT 0 0 BYRADIUS 1 km", "0"},
 	} {
 		if !upgraded {
