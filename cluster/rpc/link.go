@@ -10,9 +10,12 @@ import (
 	"time"
 
 	"kvstore/cluster/wire"
+	"kvstore/storage/budget"
 )
 
 const (
+	// roomShare says which part of the memory for requests the queue to one peer may take at most.
+	roomShare = 8
 	// keepBuffer is the largest send buffer that an idle link keeps.
 	keepBuffer = 1 << 20
 	// writeChunk is the size of one blocking write of the writer goroutine, which records its
@@ -61,7 +64,7 @@ type link struct {
 
 func newLink(conn net.Conn, o *Options) *link {
 	l := &link{
-		conn: conn, beforeFlush: o.BeforeFlush, maxBytes: o.MaxPendingBytes, maxMessages: o.MaxPendingMessages,
+		conn: conn, beforeFlush: o.BeforeFlush, maxBytes: int(min(int64(o.MaxPendingBytes), budget.Room()/roomShare)), maxMessages: o.MaxPendingMessages,
 		work: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	l.try = l.tryWrite

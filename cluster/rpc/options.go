@@ -147,7 +147,7 @@ type Options struct {
 	Logger zerolog.Logger
 
 	// MaxPendingBytes and MaxPendingMessages bound the pending messages for one peer in one class.
-	// Defaults: 64 MiB and 1,000,000.
+	// Defaults: 64 MiB and 1,000,000. A small memory budget lowers the first.
 	MaxPendingBytes    int
 	MaxPendingMessages int
 	// PacketLimit bounds received packets with several messages. Default: wire.DefaultPacketLimit.
