@@ -25,6 +25,10 @@ type text struct {
 // to join.
 const mostRewritten = 16 << 10
 
+// mostSpliced bounds a plain string that APPEND and SETRANGE convert. For a longer one that could take more
+// than their timeout, which suffices to store it again.
+const mostSpliced = 16 << 20
+
 // mostConverted bounds a plain string that becomes chunked. One edit has to store all its chunks.
 const mostConverted = 112 << 20
 
@@ -97,7 +101,8 @@ func (t *text) chunk(further int) {
 
 // splice is write for APPEND and SETRANGE.
 func (t *text) splice(at int, part []byte) {
-	if max(t.size, at+len(part))-len(part) > mostRewritten && t.chunks == nil && t.c.MayChunk() {
+	isWorthIt := max(t.size, at+len(part))-len(part) > mostRewritten && t.size <= mostSpliced
+	if isWorthIt && t.chunks == nil && t.c.MayChunk() {
 		t.chunk(len(part))
 	}
 	t.write(at, part, collection.Bytes)
