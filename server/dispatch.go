@@ -364,7 +364,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 		if c.hash = hash; hash == 0 {
 			c.hash = s.hash(key)
 		}
-		c.slowInfo.set(s.now(), key, len(args))
+		s.keepForSlowLog(&c.slowInfo, key, args)
 		c.elements = int32(max(len(args)-fewArgs, 0))
 		c.slot = s.pipeline.push(slot{noReply: mute, call: c})
 		return true

@@ -99,7 +99,7 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 	}
 	mute := s.Reply != command.ReplyOn && s.skipsReply()
 	if g.refs.Add(-1) > 0 {
-		g.slowInfo.set(s.now(), args[first], len(args))
+		s.keepForSlowLog(&g.slowInfo, args[first], args)
 		g.slot = s.pipeline.push(slot{noReply: mute, gather: g})
 		return true
 	}

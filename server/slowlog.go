@@ -14,11 +14,22 @@ type slowInfo struct {
 	key   [48]byte  // the first bytes of the first key
 	size  int       // length of the whole key
 	args  int       // number of arguments of the whole command
+	all   [][]byte  // a copy of these, or nil; see keepForSlowLog
 }
 
+// maxSlowCopy bounds the size of a command whose arguments are copied for the slow log.
+const maxSlowCopy = 16 << 10
+
 func (b *slowInfo) set(now time.Time, key []byte, args int) {
-	b.since, b.size, b.args = now, len(key), args
+	b.since, b.size, b.args, b.all = now, len(key), args, nil
 	copy(b.key[:], key)
+}
+
+// keepForSlowLog is slowInfo.set for the present command. It copies the arguments while every command is timed.
+func (s *session) keepForSlowLog(b *slowInfo, key []byte, args [][]byte) {
+	if b.set(s.now(), key, len(args)); s.timesLocal() && s.size <= maxSlowCopy {
+		b.all = copyArgs(args)
+	}
 }
 
 // now returns the time of this turn. It reads the clock at most once per turn, which is precise
@@ -42,7 +53,10 @@ func (s *session) logSlowParked(cmd *command.Command, b *slowInfo) {
 	if !log.Slow(took) || took == s.lastSlow && !s.timesLocal() {
 		return
 	}
-	s.lastSlow = took
+	if s.lastSlow = took; b.all != nil {
+		log.Add(cmd, &s.Session, b.all, 0, took)
+		return
+	}
 	args := bytes.Split([]byte(cmd.FullName()), []byte("|"))
 	more := b.args - len(args) - 1
 	log.Add(cmd, &s.Session, append(args, b.key[:min(b.size, len(b.key))]), more, took)

@@ -26,3 +26,24 @@ func TestCommandsThatWaitTogetherShareASlowLogEntry(t *testing.T) {
 		c.ask(cmd("SLOWLOG", "LEN"), ":1\r\n")
 	})
 }
+
+func TestSlowLogHasAllArgumentsWhileEveryCommandIsTimed(t *testing.T) {
+	both(t, func(t *testing.T, o Options) {
+		o.Env = &command.Env{Slow: new(command.SlowLog)}
+		o.Env.Slow.SetLimit(1)
+		f := newFake()
+		f.hold, f.came = func(r *coordinator.Request) bool { return r.Op.Write }, make(chan struct{}, 1)
+		c := dial(t, serve(t, f, o))
+		c.send(cmd("SET", "a", "value"))
+		<-f.came
+		time.Sleep(50 * time.Millisecond)
+		f.release(0)
+		c.ask("", "+OK\r\n")
+		c.send(cmd("SLOWLOG", "GET", "1"))
+		for range 4 { // the two arrays, the id and the time
+			_, _ = c.r.ReadString('\n')
+		}
+		_, _ = c.r.ReadString('\n') // the duration
+		c.expect(cmd("SET", "a", "value"))
+	})
+}

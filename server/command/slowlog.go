@@ -135,7 +135,7 @@ func slowlogCommand() *Command {
 				Name: "get", Arity: -2, Flags: flags, Since: "2.2.12", Complexity: "O(N) where N is the number of entries returned",
 				Tips:    []string{"request_policy:all_nodes", "nondeterministic_output"},
 				History: []Change{{"4.0.0", "Added the address and name of the client."}},
-				Summary: "Returns the last commands that took longer than `server.slow_command`, including the time spent waiting for other nodes. For commands that waited, the log has only the name and the first key. Commands of a pipeline that waited together share an entry.",
+				Summary: "Returns the last commands that took longer than `server.slow_command`, including the time spent waiting for other nodes. For commands that waited, the log has only the name and the first key, unless that setting is below 1ms. Commands of a pipeline that waited together share an entry.",
 				Args:    []Arg{integerArg("count").optional()},
 				Local:   runSlowlogGet,
 			},
