@@ -19,7 +19,7 @@ func TestScenarios(t *testing.T) {
 		"last replicas":      {1000033, 1000070},
 		"pauses and repeats": {1000071, 1000145},
 		"planned operations": {1000007, 1000045, 1000425},
-		"keyspace events":    {1000035, 1000109},
+		"keyspace events":    {1000035, 1000109, 9000222},
 	} {
 		for _, seed := range seeds {
 			t.Run(fmt.Sprint(seed, " ", name), func(t *testing.T) { report(t, simulate(t, profileConfig(t, name, seed))) })
