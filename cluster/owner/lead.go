@@ -131,11 +131,17 @@ func (t *Table) noteRivals(s *partition) []ring.NodeID {
 	return ids
 }
 
-// noteFormer notes the nodes that a partition with fewer replicas has left. They may not know the new ring
-// yet. A replica that another one replaces is its partner for a while, and needs no such rule.
+// noteFormer notes the nodes that have left a partition, and may not know the new ring yet. They may have the
+// lead, or still hold grants. A partner has neither once this node has got the lead beside it.
 func (s *partition) noteFormer(was Placement) {
-	for _, id := range was.Replicas {
-		if len(was.Replicas) > len(s.place.Replicas) && !s.isAt(id) && !slices.Contains(s.former, id) {
+	var left []ring.NodeID
+	if len(was.Replicas) > len(s.place.Replicas) {
+		left = was.Replicas
+	} else if was.Partner != 0 && s.state != holding {
+		left = []ring.NodeID{was.Partner}
+	}
+	for _, id := range left {
+		if !s.isAt(id) && !slices.Contains(s.former, id) {
 			s.former = append(s.former, id)
 		}
 	}
