@@ -85,7 +85,7 @@ func TestCheckShared(t *testing.T) {
 }
 
 // TestPatternsIncludeAllCommands checks that the patterns include every command that runs an
-// operation on keys.
+// operation on keys. Streams have a model of their own, in TestStreams.
 func TestPatternsIncludeAllCommands(t *testing.T) {
 	drawn := make(map[string]bool)
 	for _, pattern := range slices.Concat(writePatterns, readPatterns, anyTypePatterns, slices.Concat(typePatterns...)) {
@@ -94,7 +94,7 @@ func TestPatternsIncludeAllCommands(t *testing.T) {
 	}
 	table := command.NewTable()
 	for _, c := range table.All() {
-		if c.Op == nil && c.Scatter == nil {
+		if c.Op == nil && c.Scatter == nil || c.Name[0] == 'x' {
 			continue
 		}
 		if !drawn[c.Name] {
