@@ -191,7 +191,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
-		Syncs: !n.o.LossyTransport, Gathers: true, GatherFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
+		Syncs: !n.o.LossyTransport, Gathers: n.o.Without == 0, GatherFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
 		StrictPrefixes: n.o.Replication.StrictPrefixes, Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
 		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})

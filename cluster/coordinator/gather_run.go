@@ -149,7 +149,8 @@ func (g *gathering) committed(err error) {
 		case err == nil && w.req == nil && len(g.replies) > 0:
 			g.c.putWrite(w)
 		default:
-			w.enter(w.end(err))
+			w.err = err // not w.end, which knows nothing of the effects
+			w.enter(writeDone)
 		}
 	}
 	g.free()

@@ -75,7 +75,8 @@ type Options struct {
 	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
 	// about its key.
 	Syncs bool
-	// Gathers says that every turn calls RunGathered or TryRunGathered. Otherwise no write waits for the end of a turn.
+	// Gathers says that every turn calls RunGathered or TryRunGathered. Otherwise no write waits for
+	// the end of a turn. Simulations that leave out a term.Rule need that, because only single writes obey them.
 	Gathers bool
 	// GatherFor lets gathered writes wait so long, instead of until the end of their turn. Simulations set it,
 	// because few of their turns have several writes.
