@@ -37,7 +37,9 @@ func (r *replication) isOrdered() bool {
 		case p.id == v.self:
 		case c.answersSoon(p):
 			passesOver = passesOver || pos < int(v.local[r.part])
-		case !passesOver || p.reachNow() != Down: // a node that is down is not asked for the lead
+		case p.reachNow() != Down: // a node that is down is not asked for the lead
+			return false
+		case !passesOver && c.holderOf(v, r.part, r.levels.W) < 0: // no other replica is known to write
 			return false
 		}
 	}
