@@ -36,17 +36,21 @@ const (
 // The values of trust: on what the branch may rely without a probe.
 const (
 	trustAnyCopy = 1 // see branchState.anyCopy
-	trustLeader  = 2 // see branchState.sole; since soleSince
+	trustLeader  = 2 // see branchState.sole; a commit is not shared then. Since soleSince
 
 	soleSince = 9
 )
 
 // trust returns the field of that name.
-func (d *detached) trust() int {
+func (d *detached) trust(method uint8) int {
+	sole := d.local.sole
+	if method == branchCommit || method == branchCommitHeld {
+		sole = len(d.remotes) == 1 && len(d.local.keys) == 0
+	}
 	switch {
 	case d.anyCopy:
 		return trustAnyCopy
-	case d.local.sole && d.c.allows(soleSince):
+	case sole && d.c.allows(soleSince):
 		return trustLeader
 	}
 	return 0
@@ -106,7 +110,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
 		Kind: wire.Branch, Method: method, ID: r.id, Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendNumber(body, d.trust()), payload),
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendNumber(body, d.trust(method)), payload),
 	}
 	d.c.stamp(m, d.c.peerIn(d.local.v, r.node), r.sent)
 	switch {

@@ -183,7 +183,7 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		if s.commitsInOrder() {
 			return nil, s.commitInOrder()
 		}
-		return nil, s.commit(nil, true)
+		return nil, s.commit(nil, !r.sole)
 	}
 	return nil, wire.ErrMalformed
 }
