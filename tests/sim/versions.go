@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,26 @@ type Written struct {
 	// replaces wherever both meet: its client had seen them, or its node heard of them afterwards.
 	// Such a late replacement may never have been stored.
 	Over, Later []version.Dot
+
+	madeIn workingCopy
+}
+
+// workingCopy names the steps that are stored together or not at all. A version that another one of them has
+// replaced is stored only if that one is.
+type workingCopy struct {
+	call *op.Call
+	now  int64
+}
+
+// noteStoredTogether adds the versions that a stored one has replaced in its working copy.
+func (p versions) noteStoredTogether(stored map[version.Dot]bool) {
+	for next := slices.Collect(maps.Keys(stored)); len(next) > 0; next = next[1:] {
+		for _, d := range p[next[0]].Over {
+			if !stored[d] && p[d].madeIn == p[next[0]].madeIn && p[d].Op != p[next[0]].Op {
+				stored[d], next = true, append(next, d)
+			}
+		}
+	}
 }
 
 // same reports whether two versions have the same content.
@@ -99,13 +120,15 @@ func (w *World) recordFound(c *op.Call) {
 func (w *World) recordVersion(c *op.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
-	what.Strict = c.Strict()
+	what.Strict, what.madeIn = c.Strict(), workingCopy{c, c.Now}
 	what.Empties = s.Kind == version.Edit && c.Object.Collection.Summary.Oldest == 0
 	w.mu.Lock()
 	for _, d := range w.found[c] {
 		if !c.Object.Has(d) {
 			what.Over = append(what.Over, d)
-			w.stored[d] = true
+			if earlier := w.dots[d]; earlier.madeIn != what.madeIn {
+				w.stored[d] = true
+			}
 		}
 	}
 	delete(w.found, c)

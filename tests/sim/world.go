@@ -477,6 +477,7 @@ func (w *World) close() {
 func (w *World) result(disks []map[string][]byte) *Result {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.dots.noteStoredTogether(w.stored)
 	return &Result{
 		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
 		Evictions: w.evicted, Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
