@@ -21,7 +21,9 @@ const maxManifest = 16 << 20
 // Fit returns an error unless the backups have the same ring, which makes them parts of one cluster.
 func Fit(parts []*Manifest) error {
 	for _, m := range parts[1:] {
-		if a := parts[0]; m.ClusterID != a.ClusterID || m.Generation != a.Generation || m.Epoch != a.Epoch || m.RingHash != a.RingHash {
+		a := parts[0]
+		sameCluster := m.ClusterID == a.ClusterID && m.Generation == a.Generation
+		if !sameCluster || m.Epoch != a.Epoch || m.RingHash != a.RingHash {
 			return fmt.Errorf("the backups do not fit together: %s has ring epoch %d (%s), and %s epoch %d (%s)", a.Node, a.Epoch, a.RingHash, m.Node, m.Epoch, m.RingHash)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 //	key    type 1 | index 4
 //	value  origin 1 | up to ChunkSize bytes
 //
-// What no chunk has is zeros, and the last chunk gives the length. As an Element, a chunk has its index as
+// Bytes in no chunk are zeros, and the last chunk gives the length. As an Element, a chunk has its index as
 // its name.
 const ChunkSize = 1024
 

@@ -184,7 +184,9 @@ func (p *page) lastItem() item {
 
 // limit returns the size above which the page is split.
 func (p *page) limit() int {
-	if key, value, _ := p.items.Cut(); p.level == 0 && (p.number == 0 || len(value) > 0 && growsAtEnds(key)) {
+	key, value, _ := p.items.Cut()
+	isFilledInOrder := p.level == 0 && len(value) > 0 && growsAtEnds(key)
+	if isFilledInOrder || p.level == 0 && p.number == 0 {
 		return pageSize
 	}
 	return smallPage

@@ -28,7 +28,8 @@ func (c *Copy) Standing() Standing { return c.env.Writer.Standing() }
 // IsComplete reports whether no event of an incarnation up to a dot can still arrive at this copy.
 func (c *Copy) IsComplete(dot version.Dot) bool {
 	s := c.Standing()
-	return s.Sole || dot.Node == s.Self || s.Filled && dot.Time <= c.env.Collected
+	isBehindHorizon := s.Filled && dot.Time <= c.env.Collected
+	return s.Sole || dot.Node == s.Self || isBehindHorizon
 }
 
 // HasDropped reports whether a context has removed the entries of an incarnation up to a dot.
@@ -113,7 +114,8 @@ func pendingRange() Range {
 func (c *Copy) prunePending() {
 	newest := c.object.Collection.Acked.Newest()
 	matches := func(w weight) bool {
-		return w.oldest != 0 && w.oldest <= newest || w.removed != 0 && w.removed <= version.Second(newest)
+		hasOldValue := w.oldest != 0 && w.oldest <= newest
+		return hasOldValue || w.removed != 0 && w.removed <= version.Second(newest)
 	}
 	for r := pendingRange(); newest != 0 && r.From != nil; {
 		r.From = c.revise(r, matches, nil)

@@ -80,8 +80,9 @@ func (l Location) Since(before Location) Move {
 	}
 	wasOn, was, _ := strings.Cut(before.File, ":")
 	isOn, is, _ := strings.Cut(l.File, ":")
+	sameBirth := l.Born != "" && l.Born == before.Born
 	switch {
-	case l.Layered && l.Born != "" && l.Born == before.Born && l.File != before.File:
+	case l.Layered && sameBirth && l.File != before.File:
 		return Remounted
 	case was != is, l.Born != before.Born && l.Born != "" && before.Born != "":
 		return Copied

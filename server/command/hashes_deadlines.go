@@ -39,7 +39,7 @@ func fieldDeadlineCommands() []*Command {
 	}
 }
 
-// What the commands reply about one field.
+// The replies of the commands about one field.
 const (
 	fieldMissing    = -2
 	fieldPersistent = -1
