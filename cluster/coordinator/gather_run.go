@@ -67,7 +67,7 @@ func (g *gathering) store(waiting []queued) bool {
 		if w.depends = w.op == Transaction || dependsOnValue(w.op, w.args); !w.runsLike(first) {
 			break
 		}
-		if b.now.After(w.deadline) || !g.add(w) {
+		if b.now.After(w.deadline) || w.belongsElsewhere() || !g.add(w) {
 			w.single = true
 			return false
 		}

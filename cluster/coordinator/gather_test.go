@@ -142,3 +142,25 @@ func TestTransactionDoesNotWaitForTheTurn(t *testing.T) {
 		}
 	})
 }
+
+// A node begins to stop while two writes of one client wait for the end of its turn.
+func TestNoWriteOvertakesOneThatIsTurnedAway(t *testing.T) {
+	for name, second := range map[string]func(*txnScene) *clientRequest{
+		"write":       func(s *txnScene) *clientRequest { return s.plain(s.b, "set Ak 7") },
+		"transaction": func(s *txnScene) *clientRequest { return s.run(s.b, "set Ak 7") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inGatherScene(t, func(s *txnScene) {
+				s.plain(s.b, "append Ak 1")
+				second(s)
+				s.deliverBetween(s.b, s.a)
+				if err := s.a.StopLeading(s.t.Context()); err != nil {
+					s.t.Fatal(err)
+				}
+				if sent := s.turn(); !slices.Equal(sent, []wire.Kind{wire.WriteReply, wire.WriteReply}) {
+					s.t.Errorf("sent %v, want two refusals", sent)
+				}
+			})
+		})
+	}
+}

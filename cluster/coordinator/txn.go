@@ -159,6 +159,8 @@ func (t *txn) runLocked(inQueue bool) {
 	t.local.inQueue = inQueue
 	switch t.run(); {
 	case t.err != nil:
+	case t.belongsElsewhere():
+		t.err = errMoved
 	case !t.discarded && t.local.needsJournal():
 		t.err = t.voteLocked()
 	case !t.discarded && !t.local.commitsInOrder():
@@ -229,6 +231,9 @@ func (t *txn) finish(err error) {
 	}
 	w.enter(w.end(err))
 }
+
+// belongsElsewhere reports whether the request came to this node as a soft primary, and has to go to another.
+func (t *txn) belongsElsewhere() bool { return t.routed && t.w.belongsElsewhere() }
 
 // isHome reports whether the request came to this node as the soft primary of a partition.
 func (t *txn) isHome(part ring.Partition) bool { return t.routed && part == t.w.part }

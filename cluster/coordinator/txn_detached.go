@@ -74,7 +74,7 @@ func (d *detached) runAll() (err error) {
 	refusals := d.c.reachWaiters.refusals.Load()
 	for runs := 1; ; runs++ {
 		v, refusing := d.c.view.Load(), len(d.refusing)
-		if d.routed && d.w.belongsElsewhere(v) {
+		if d.belongsElsewhere() {
 			return errMoved
 		}
 		err := d.attempt(v)
@@ -136,7 +136,7 @@ func (d *detached) attempt(v *view) error {
 	if d.c.hasHandedOver(time.Since(began)) {
 		d.allowForHandover()
 	}
-	if d.routed && d.w.belongsElsewhere(d.c.view.Load()) || d.hasOtherPrimaries() {
+	if d.belongsElsewhere() || d.hasOtherPrimaries() {
 		return errMoved
 	}
 	if waited := time.Since(began); d.lease == scriptLease && waited > minLease && len(d.remotes) == 0 {

@@ -149,7 +149,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.kept && w.isGivenUp() { // it may have waited
 		return nil, errExpired
 	}
-	if v := w.c.view.Load(); v != w.v && w.belongsElsewhere(v) {
+	if w.belongsElsewhere() {
 		return nil, errMoved
 	}
 	mayBeStrict := w.levels.Mode == op.Strict || s.Object.Term != 0 || w.seen != nil
@@ -203,9 +203,11 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	return write, err
 }
 
-// belongsElsewhere reports whether the write has to be routed again by a view.
-func (w *writeOp) belongsElsewhere(v *view) bool {
-	return v.changed(w.part, w.v) || v.leaving && w.isForwarded()
+// belongsElsewhere reports whether the write has to be routed again. Every run asks it once it has the key: a
+// write that ran here would overtake the earlier ones of its client that were turned away.
+func (w *writeOp) belongsElsewhere() bool {
+	v := w.c.view.Load()
+	return v != w.v && (v.changed(w.part, w.v) || v.leaving && w.isForwarded())
 }
 
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.

@@ -15,8 +15,8 @@ import (
 //
 // The order must also hold if a write on a path is not run where it was sent. Therefore:
 //
-//   - A node that has the ring of the requests refuses one only for a newer ring, and then all
-//     that come after it. They are routed again one after the other; see reroute.
+//   - A node that has the ring of the requests refuses one only for a newer ring or because it stops, and
+//     then all that come after it (belongsElsewhere). They are routed again one after the other; see reroute.
 //   - A node whose disk refuses a write may take the next one. The refused write goes to another
 //     node. If another write follows it, it ends with the error instead; nothing was written. No
 //     write follows another one to that node until the node has taken a write again.

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -89,13 +90,13 @@ func wroteNothing(err error) bool {
 }
 
 // check compares the replies and the final value with those of a single node.
-func (p *pipelinedClient) check(t *testing.T, disks bool) {
+func (p *pipelinedClient) check(t *testing.T, mayTimeOut bool) {
 	value, exists := "", false
 	for i, a := range p.calls {
 		s, want := p.sent[i], ""
 		if a.Err != nil {
-			if disks && a.Err == op.ErrTimeout {
-				return // a second run met a full disk, and the outcome is unknown
+			if mayTimeOut && a.Err == op.ErrTimeout {
+				return // a second run met a full disk, or a gathering a missed write; the outcome is unknown
 			}
 			if !wroteNothing(a.Err) {
 				t.Fatalf("%d: %v ends with %v; sent: %v", i, s, a.Err, p.sent)
@@ -131,9 +132,10 @@ func (p *pipelinedClient) check(t *testing.T, disks bool) {
 
 // A client sends commands without waiting for replies. Its node is the soft primary of the key,
 // another replica, or neither. Meanwhile nodes get new rings one by one, partitions become
-// unsettled, a disk is full for a while, or nodes disagree about which ones answer promptly.
+// unsettled, a disk is full for a while, nodes disagree about which ones answer promptly, or one is about to
+// stop. With the later seeds, nodes gather the writes of a turn.
 func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range uint64(600) {
 		synctest.Test(t, func(t *testing.T) {
 			p := &pipelinedClient{rand: rand.New(rand.NewPCG(seed, 0))}
 			p.transferTest = newTransferTest(t, p.rand.IntN(3))
@@ -143,8 +145,18 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 					n.o.Replica.Close()
 				}
 			}()
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("failed with seed %d", seed)
+				}
+			})
 			p.adoptRing(p.rings[0], p.all()...)
+			gathers := seed >= 300
+			for _, n := range p.all() {
+				n.o.Gathers = gathers
+			}
 			p.at = p.all()[p.rand.IntN(5)]
+			stops := gathers && seed%4 == 3
 			flips := seed%4 == 1 // nodes disagree about which ones answer promptly, and the client changes nodes
 			next, full := 1, p.all()[p.rand.IntN(5)]
 			for i := 0; len(p.sent) < 24 || slices.ContainsFunc(p.calls, func(a *clientRequest) bool { return !a.finished() }); i++ {
@@ -173,6 +185,13 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 					some.SetReach(p.all()[p.rand.IntN(5)].id, []Reach{Slow, Up, Unknown}[p.rand.IntN(3)])
 				case n == 27 && flips && !slices.ContainsFunc(p.calls, func(a *clientRequest) bool { return !a.finished() }):
 					p.at = some
+				case n == 28 && stops && some != p.at:
+					stops = false
+					impatient, cancel := context.WithCancel(t.Context())
+					cancel()
+					_ = some.StopLeading(impatient)
+				case n >= 50 && gathers:
+					some.RunGathered()
 				case n == 25:
 					for p.fetchRing() {
 					}
@@ -191,11 +210,8 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 			}
 			p.adoptRing(p.rings[len(p.rings)-1], p.all()...)
 			p.catchUp()
-			p.check(t, seed%2 == 0)
+			p.check(t, seed%2 == 0 || gathers)
 		})
-		if t.Failed() {
-			t.Fatalf("failed with seed %d", seed)
-		}
 	}
 }
 
