@@ -241,7 +241,9 @@ func (b *branch) apply(then committer) {
 // ring or a term has changed.
 func (b *branch) storeDecided() bool {
 	b.now = time.Now()
-	b.group.Lock(len(b.keys), func(i int) ring.Token { return b.keys[i].key.Token })
+	if !b.group.Lock(len(b.keys), b.tokenAt, false) {
+		return false
+	}
 	defer b.group.Unlock()
 	v := b.c.view.Load()
 	if slices.ContainsFunc(b.parts, func(p *partWrite) bool { return v.changed(p.part, p.v) || !p.journal.leads() }) {

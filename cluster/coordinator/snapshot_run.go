@@ -68,7 +68,7 @@ func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.
 }
 
 // readSnapshot runs a query on the local copy. It appends the reply to out, and returns a digest of the
-// records. The error is ErrNoSnapshot, or errDetach if the disk is needed and block is false.
+// records. The error is ErrNoSnapshot, or errDetach if it would have to wait and block is false.
 func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
 	programs, part := c.txns.programs.Load(), q.v.ring.PartitionOf(q.token)
 	if programs == nil || q.v.local[part] < 0 || c.own.Lacks(part) != 0 {
@@ -78,9 +78,12 @@ func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ 
 	if r.query, r.block = *q, block; block {
 		r.run(*programs, out) // fills the cache, without the lock
 	}
-	r.group.Lock(1, func(int) ring.Token { return q.token })
-	out = r.run(*programs, out)
-	r.group.Unlock()
+	if r.group.LockSlot(q.token, block) {
+		out = r.run(*programs, out)
+		r.group.Unlock()
+	} else {
+		r.err = errDetach
+	}
 	if digest, err = r.digest, r.err; c.view.Load() != q.v {
 		err = ErrNoSnapshot
 	}

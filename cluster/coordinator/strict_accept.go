@@ -1,6 +1,9 @@
 package coordinator
 
 import (
+	"bytes"
+
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
@@ -71,6 +74,13 @@ func (c *Coordinator) acceptCollect(v *view, from ring.NodeID, m *wire.Message) 
 		}) // the other node notices a lost connection
 		return
 	}
-	c.o.Replica.AwaitKey(m.Token)
-	c.acceptRead(v, from, m)
+	if c.o.Replica.AwaitKey(m.Token, false) {
+		c.acceptRead(v, from, m)
+		return
+	}
+	kept := *m
+	kept.Key = bytes.Clone(m.Key)
+	if !c.spawn(len(m.Key), func() { c.o.Replica.AwaitKey(kept.Token, true); c.acceptRead(v, from, &kept) }) {
+		c.reject(from, m, statusOf(op.ErrOverloaded), "")
+	}
 }

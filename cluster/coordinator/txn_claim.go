@@ -110,7 +110,7 @@ func (l *claim) add(t ring.Token) bool {
 // join takes a key if it is free, and reports whether it is. Otherwise the claim joins the key's queue
 // if it waits.
 func (l *claim) join(t ring.Token, waits bool) (free bool) {
-	l.locks.Lock(1, func(int) ring.Token { return t })
+	l.locks.Lock(1, func(int) ring.Token { return t }, true)
 	defer l.locks.Unlock()
 	q := &l.c.queues
 	st := q.stripe(t)

@@ -93,9 +93,11 @@ func (b *branch) lockClaimed() (unbroken bool, err error) {
 		b.c.o.Replica.AwaitStore()
 	}
 	b.now = time.Now()
-	b.group.Lock(len(b.keys), func(i int) ring.Token { return b.keys[i].key.Token })
+	b.group.Lock(len(b.keys), b.tokenAt, true)
 	return unbroken, nil
 }
+
+func (b *branch) tokenAt(i int) ring.Token { return b.keys[i].key.Token }
 
 // editTime returns the time that replicas need for the edits of collections.
 func (b *branch) editTime() time.Duration {

@@ -45,7 +45,7 @@ func (c *Coordinator) mergeGroup(t *mergeTask) {
 	}
 }
 
-// merge stores the entries. It returns errDetach if that needs the disk and block is false.
+// merge stores the entries. It returns errDetach if it would have to wait and block is false.
 func (g *groupMerge) merge(block bool) error {
 	if err := replica.ReserveWrite(g.whole.Size()); err != nil {
 		return err
@@ -58,7 +58,9 @@ func (g *groupMerge) merge(block bool) error {
 	}
 	token := func(i int) ring.Token { return g.entries[i].key.Token }
 	g.group.Prefetch(len(g.entries), token)
-	g.group.Lock(len(g.entries), token)
+	if !g.group.Lock(len(g.entries), token, block) {
+		return errDetach
+	}
 	defer g.group.Unlock()
 	for _, e := range g.entries {
 		ready, err := g.group.Load(&e.s, e.key, block)

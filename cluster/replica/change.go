@@ -38,7 +38,7 @@ func (r *Replica) AppendObject(dst []byte, k Key) ([]byte, error) {
 	s := r.borrow()
 	defer r.giveBack(s)
 	st := r.stripeOf(k.Token)
-	st.mu.Lock()
+	st.mu.lockKey(k.Token)
 	ready, err := r.load(s, k, false)
 	st.mu.Unlock()
 	if !ready {
@@ -56,7 +56,7 @@ func (r *Replica) AppendObject(dst []byte, k Key) ([]byte, error) {
 // present; the caller can use a Task, which waits.
 func (r *Replica) TryBeside(k Key, fn func(beside []Record) []Record) (ran bool, err error) {
 	st := r.stripeOf(k.Token)
-	st.mu.Lock()
+	st.mu.lockKey(k.Token)
 	defer st.mu.Unlock()
 	if r.frozen.Load() || r.mustWait() {
 		return false, nil

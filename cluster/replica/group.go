@@ -45,14 +45,41 @@ type staged struct {
 // NewGroup returns a group without locks.
 func (r *Replica) NewGroup() *Group { return &Group{r: r} }
 
-// Lock takes the locks of n keys, in an order that excludes deadlocks. The group must have none.
-func (g *Group) Lock(n int, token func(i int) ring.Token) {
-	for i := range n {
-		word, bit := g.locked.place(token(i))
-		*word |= bit
-	}
-	for i := range g.locked.all {
-		g.r.stripes[i].mu.Lock()
+// Lock takes the locks of n keys, in an order that excludes deadlocks. The group must have none. If a long task
+// has one of the keys, Lock waits for it without locks, or returns false unless block is set.
+func (g *Group) Lock(n int, token func(i int) ring.Token, block bool) bool {
+	return g.lock(n, token, block, (*stripeLock).isLentBy)
+}
+
+// LockSlot is Lock for all keys in the slot of a token.
+func (g *Group) LockSlot(t ring.Token, block bool) bool {
+	return g.lock(1, func(int) ring.Token { return t }, block, func(l *stripeLock, t ring.Token) bool {
+		return l.lent != nil && l.lender.Slot() == t.Slot()
+	})
+}
+
+func (g *Group) lock(n int, token func(i int) ring.Token, block bool, isTaken func(*stripeLock, ring.Token) bool) bool {
+	for {
+		for i := range n {
+			word, bit := g.locked.place(token(i))
+			*word |= bit
+		}
+		for i := range g.locked.all {
+			g.r.stripes[i].mu.lockUnparked()
+		}
+		var lent chan struct{}
+		for i := 0; i < n && lent == nil; i++ {
+			if l := &g.r.stripeOf(token(i)).mu; isTaken(l, token(i)) {
+				lent = l.lent
+			}
+		}
+		if lent == nil {
+			return true
+		}
+		if g.Unlock(); !block {
+			return false
+		}
+		<-lent
 	}
 }
 

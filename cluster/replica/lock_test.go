@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/storage/vfs"
 )
 
@@ -39,11 +40,27 @@ func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
 			t.Error("a transaction must get the other key, and not that of the long task")
 		}
 		group.Unlock()
+		both := func(i int) ring.Token { return theKey.Token ^ ring.Token(1-i) }
+		if group.Lock(2, both, false) || group.LockSlot(both(0), false) || n.AwaitKey(theKey.Token, false) {
+			t.Error("an event loop must not get the key of the long task")
+		}
+		go func() {
+			waiting := n.NewGroup()
+			waiting.Lock(2, both, true)
+			waiting.Unlock()
+			barrier <- nil
+		}()
+		if synctest.Wait(); !group.Lock(1, both, false) {
+			t.Error("a merge must get the other key")
+		}
+		group.Unlock()
+		_, err := n.Load(neighbour{}.Key())
+		n.must(err)
 		if synctest.Wait(); len(other.done) != 1 || len(same.done)+len(barrier) != 0 {
 			t.Errorf("during the long task: %d of the other key, %d of its own, %d barriers", len(other.done), len(same.done), len(barrier))
 		}
 		close(disk)
-		for _, done := range []chan error{long.done, same.done, barrier} {
+		for _, done := range []chan error{long.done, same.done, barrier, barrier} {
 			n.must(<-done)
 		}
 	})

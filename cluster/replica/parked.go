@@ -81,7 +81,7 @@ func (r *Replica) enqueue(j *job) bool {
 // refuse ends the tasks parked on a token when their job gets no worker, or no memory.
 func (r *Replica) refuse(st *stripe, t ring.Token) {
 	for {
-		st.mu.Lock()
+		st.mu.lockKey(t)
 		task := st.take(t)
 		st.mu.Unlock()
 		if task == nil {

@@ -245,7 +245,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 		}
 	}
 	if lent != nil {
-		lent.lend()
+		lent.lend(k.Token)
 		defer takeBack()
 	}
 	ready, err = r.load(s, k, block != blockNever)

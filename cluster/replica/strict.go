@@ -45,11 +45,12 @@ func (r *Replica) Forgotten(k Key, o *version.Object) bool {
 // Collected returns the horizon of a token's partition.
 func (r *Replica) Collected(t ring.Token) hlc.Timestamp { return r.outdated(t) }
 
-// AwaitKey returns when no task that has begun is between reading and storing a key.
-func (r *Replica) AwaitKey(t ring.Token) {
-	st := r.stripeOf(t)
-	st.mu.Lock()
-	defer st.mu.Unlock()
+// AwaitKey returns when no task that has begun is between reading and storing a key. Unless block is set, it
+// returns false instead of waiting for a long task.
+func (r *Replica) AwaitKey(t ring.Token, block bool) bool {
+	g := Group{r: r}
+	defer g.Unlock()
+	return g.Lock(1, func(int) ring.Token { return t }, block)
 }
 
 // takes reports whether s.Other replaces s.Object, one of which is strict.

@@ -171,7 +171,7 @@ func TestSmallWritesAreSparedBehindATransaction(t *testing.T) {
 		r := New(newDisk(), Options{Workers: 1})
 		defer r.Close()
 		large, s, g := &change{key: named("k", 5), at: 1, text: strings.Repeat("v", budget.Small)}, new(Scratch), r.NewGroup()
-		g.Lock(1, func(int) ring.Token { return large.key.Token })
+		g.Lock(1, func(int) ring.Token { return large.key.Token }, true)
 		_, loadErr := g.Load(s, large.key, true)
 		write, applyErr := large.Apply(s)
 		g.Stage(s, large.key, write)
