@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"runtime"
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
@@ -52,6 +53,7 @@ type pageReader struct {
 	from  Snapshot // nil for the store itself
 	block bool
 	read  int    // bytes so far
+	edits int    // calls of Pay so far
 	key   []byte // of the last page
 }
 
@@ -84,9 +86,17 @@ func (p *pageReader) AppendPage(dst []byte, tree, number uint64) (page []byte, e
 	return page, err
 }
 
-// Pay implements collection.Payer.
+// editsPerYield is a fraction of a millisecond of work. Left to Go's scheduler, each worker with a long edit
+// keeps a processor for 10 ms, and the event loops wait behind all of them.
+const editsPerYield = 64
+
+// Pay implements collection.Payer. Work that may take long gives way to other goroutines instead.
 func (p *pageReader) Pay(bytes int) error {
-	if p.from == nil && !p.block && p.read+bytes > promptBytes {
+	if p.from != nil || p.block {
+		if p.edits++; p.edits%editsPerYield == 0 {
+			runtime.Gosched()
+		}
+	} else if p.read+bytes > promptBytes {
 		return new(Wait)
 	}
 	return nil

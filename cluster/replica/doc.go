@@ -20,7 +20,8 @@
 // writes again. So no caller, no lock and no read waits for the store. Crowded reports when
 // clients' writes should be refused instead.
 //
-// A task with a huge object is always parked, and lends its lock to the other keys while it copies.
+// A task with a huge object is always parked. Like one that reads or edits many pages, it is long: it leaves
+// the workers and its lock to the other keys.
 //
 // A Reader is a read of one key, which needs no lock. A caller that knows the tokens of several
 // tasks and reads in advance passes them to Prefetch.

@@ -37,12 +37,23 @@ func (r *Replica) Thaw() {
 	r.frozen.Store(r.sealed)
 }
 
+// lockAll takes all locks once the long tasks that have begun are over. Further ones wait for it.
 func (r *Replica) lockAll() {
-	for i := range r.stripes {
-		r.stripes[i].mu.awaitLent() // not while it holds other locks, for which event loops would wait
-	}
-	for i := range r.stripes {
-		r.stripes[i].mu.Lock()
+	r.turnstile <- struct{}{}
+	defer func() { <-r.turnstile }()
+	for {
+		var lent chan struct{}
+		for i := range r.stripes {
+			l := &r.stripes[i].mu
+			if l.lockUnparked(); l.lent != nil {
+				lent = l.lent
+			}
+		}
+		if lent == nil {
+			return
+		}
+		r.unlockAll()
+		<-lent
 	}
 }
 

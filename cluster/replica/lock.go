@@ -37,12 +37,6 @@ func (l *stripeLock) unlockAndAwait() {
 	<-lent
 }
 
-// awaitLent returns when the lock is not lent out.
-func (l *stripeLock) awaitLent() {
-	l.Lock()
-	defer l.Unlock()
-}
-
 // lockUnparked is Lock for a caller that leaves keys with parked tasks alone. Like TryLock, it also takes
 // a lock that is lent out.
 func (l *stripeLock) lockUnparked() { l.Mutex.Lock() }

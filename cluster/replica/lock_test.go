@@ -21,7 +21,7 @@ func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
 		quick := func() step {
 			return step{func(*replica.Scratch) ([]byte, error) { return nil, nil }, make(chan error, 1)}
 		}
-		long, same, other, barrier := quick(), quick(), quick(), make(chan error, 1)
+		long, same, other, barrier := quick(), quick(), quick(), make(chan error, 2)
 		long.apply = func(s *replica.Scratch) ([]byte, error) {
 			if !s.MayBlock {
 				return nil, new(replica.Wait)
@@ -65,6 +65,61 @@ func TestLongTaskHoldsOnlyItsKey(t *testing.T) {
 		}
 	})
 }
+
+// inSlot is a task on a key of any slot.
+type inSlot struct {
+	step
+	slot int
+}
+
+func (t inSlot) Key() replica.Key {
+	return replica.Key{Token: ring.Token(t.slot) << 48, Name: []byte("k")}
+}
+
+// Long tasks follow each other in falling slots, so that a barrier meets a new one wherever it looks again.
+func TestLongTasksHoldUpNoShortOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, done := openNode(t, vfs.NewMem(), 1), make(chan error, 5)
+		for slot := 4; slot > 0; slot-- {
+			n.Do(inSlot{step{func(s *replica.Scratch) ([]byte, error) {
+				if !s.MayBlock {
+					return nil, new(replica.Wait)
+				}
+				time.Sleep(time.Second)
+				return nil, nil
+			}, done}, slot})
+		}
+		synctest.Wait()
+		go n.Exclusively(func() { done <- nil })
+		for second := range 3 {
+			loaded := make(chan struct{})
+			n.ReadLater(reader{loaded: func(*replica.Scratch, error) { close(loaded) }})
+			began := time.Now()
+			<-loaded
+			n.must(n.await(inSlot{step{func(*replica.Scratch) ([]byte, error) { return nil, nil }, make(chan error, 1)}, 0}))
+			if waited := time.Since(began); waited > 0 {
+				t.Errorf("in second %d a read and a write have waited for %v", second, waited)
+			}
+			time.Sleep(1100 * time.Millisecond)
+		}
+		for range cap(done) {
+			n.must(<-done)
+		}
+	})
+}
+
+func (n *node) await(t inSlot) error {
+	n.Do(t)
+	return <-t.done
+}
+
+// reader is a read of theKey.
+type reader struct{ loaded func(*replica.Scratch, error) }
+
+func (reader) Key() replica.Key                       { return theKey }
+func (reader) Keep()                                  {}
+func (reader) Late() bool                             { return false }
+func (r reader) Loaded(s *replica.Scratch, err error) { r.loaded(s, err) }
 
 // sized is a task that holds many bytes.
 type sized struct{ step }

@@ -131,7 +131,7 @@ func (r *Replica) awaitsMemory(j *job, err error) bool {
 	}
 	r.wg.Go(func() {
 		time.Sleep(budget.RetryAfter)
-		if j.since = (time.Time{}); r.enqueue(j) {
+		if j.since, j.isLong = (time.Time{}), false; r.enqueue(j) {
 			return
 		}
 		if j.short = time.Unix(0, 0); j.reader != nil { // this is its last attempt
@@ -143,9 +143,28 @@ func (r *Replica) awaitsMemory(j *job, err error) bool {
 	return true
 }
 
+// goOnLong moves a job to a goroutine of its own, which waits for a place among the long jobs. Its next task
+// begins with block. The worker is free for the short jobs, which would otherwise wait for seconds.
+func (r *Replica) goOnLong(j *job, block blocking) {
+	j.isLong, j.block = true, block
+	r.wg.Go(func() {
+		r.long <- struct{}{}
+		defer func() { <-r.long }()
+		if r.mustWait() {
+			r.awaitStore(false)
+		}
+		r.runParked(j)
+		r.endTurn()
+	})
+}
+
 // runParked loads a key's block into the cache without the lock. Then it runs the tasks parked on
 // the key in order, each under the lock.
 func (r *Replica) runParked(j *job) {
+	if j.need > 0 && !j.isLong {
+		r.goOnLong(j, blockForObject)
+		return
+	}
 	if j.need > 0 {
 		if err := budget.TryReserve(j.need); err != nil {
 			if !r.awaitsMemory(j, err) {
@@ -160,8 +179,14 @@ func (r *Replica) runParked(j *job) {
 	if r.giveBack(s); r.awaitsMemory(j, err) {
 		return
 	} // after any other error the task gets it again, and reports it
-	for block, prepared := blockForObject, 0; ; {
-		j.stripe.mu.Lock()
+	for block, prepared := max(j.block, blockForObject), 0; ; {
+		if j.isLong {
+			r.turnstile <- struct{}{}
+			<-r.turnstile
+			j.stripe.mu.Lock()
+		} else {
+			j.stripe.mu.lockUnparked()
+		}
 		t := j.stripe.first(j.token)
 		if t == nil {
 			j.stripe.mu.Unlock()
@@ -171,6 +196,11 @@ func (r *Replica) runParked(j *job) {
 		var lent *stripeLock
 		if stored = max(stored, size); block == blockForPages || stored > huge {
 			lent = &j.stripe.mu
+		}
+		if lent != nil && !j.isLong {
+			lent.Unlock()
+			r.goOnLong(j, block)
+			return
 		}
 		ready, err := r.attempt(t, t.Key(), block, lent)
 		if !ready {

@@ -103,7 +103,7 @@ const (
 // Options configure a Replica.
 type Options struct {
 	// Workers is the number of goroutines that read blocks from the disk. Default 4 per processor,
-	// at least 8, because disks serve several reads at once.
+	// at least 8, because disks serve several reads at once. Half as many long tasks run beside them.
 	Workers int
 	// EndTurn is called by a worker after it has completed tasks, so that their replies are sent.
 	EndTurn func()
@@ -125,9 +125,11 @@ type Replica struct {
 	stripes    [stripes]stripe
 	scratch    sync.Pool
 	jobs       chan *job
-	waiting    atomic.Int64 // parked tasks and queued readers; at most maxWaiting
-	held       atomic.Int64 // bytes of parked tasks except large ones; at most maxWaitingBytes
-	heldLarge  atomic.Int64 // bytes of parked large tasks; at most maxLargeBytes
+	long       chan struct{} // has an element for each long job that runs; see goOnLong
+	turnstile  chan struct{} // long tasks pass it, and lockAll holds it
+	waiting    atomic.Int64  // parked tasks and queued readers; at most maxWaiting
+	held       atomic.Int64  // bytes of parked tasks except large ones; at most maxWaitingBytes
+	heldLarge  atomic.Int64  // bytes of parked large tasks; at most maxLargeBytes
 	throttle   throttle
 	wg         sync.WaitGroup
 	counts     counts
@@ -174,6 +176,8 @@ type job struct {
 	since  time.Time // start of the wait, for tasks that the store delays; else zero
 	short  time.Time // when it first found memory short
 	need   int       // bytes to reserve before the tasks run
+	isLong bool      // it has a place in Replica.long
+	block  blocking  // for what its next task may wait
 }
 
 // New returns a replica over store.
@@ -189,6 +193,7 @@ func New(store Store, o Options) *Replica {
 	}
 	r := new(Replica) // a composite literal of this size would be copied, which is slow under the race detector
 	r.store, r.endTurn, r.corrupt, r.jobs = store, o.EndTurn, o.Corrupt, make(chan *job, maxWaiting)
+	r.long, r.turnstile = make(chan struct{}, max(1, o.Workers/2)), make(chan struct{}, 1)
 	r.counts.began = uint32(time.Now().Unix())
 	r.format, r.broken.notify, r.broken.tokens = o.Format, o.OnBroken, make(map[ring.Token]bool)
 	r.terms, r.sessions.byID = o.Terms, make(map[uint64]*session)
