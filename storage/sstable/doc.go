@@ -54,6 +54,9 @@
 // length of that block, trailer included, as uvarints. The versions of one key may continue in the
 // next block. In the ranges block, the key is the lower bound and the value the upper bound.
 //
+// The sequence number of an index row is 0, or from release 0.2.0 on 1 for a block with one large record. The
+// separator is then that record's key, so a lookup of another key reads nothing. Earlier releases ignore it.
+//
 // A partition is the number of filter cells (u32), the number of bits set per key (u32), the cells
 // of 64 bytes each, and an index. The hash of a key selects one cell, and all bits of the key are
 // in that cell, so a test reads one cache line. The filter hashes only the token of a user key, and

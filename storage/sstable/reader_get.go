@@ -70,9 +70,9 @@ func (r *Reader) get(dst, key []byte, seq uint64, cachedOnly bool) ([]byte, entr
 	return dst, v.kind, v.seq, where == inBlock, err
 }
 
-// searchIndex returns the handle of the data block that holds the key if the table has it. more
-// reports that the key equals the block's separator, so that its versions may continue in the next
-// block.
+// searchIndex returns the handle of the data block that holds the key if the table has it, or the zero
+// handle. more reports that the key equals the block's separator, so that its versions may continue in the
+// next block.
 func (r *Reader) searchIndex(index *block, at handle, key []byte) (h handle, more bool, err error) {
 	i, ok := index.search(key, entry.MaxSeq)
 	// The key is at most the partition's last separator, because the top index has the same one.
@@ -83,7 +83,9 @@ func (r *Reader) searchIndex(index *block, at handle, key []byte) (h handle, mor
 	if !ok {
 		return h, false, r.damage(at.offset, "a row of the index cannot be read")
 	}
-	more = index.isKey(&v, key)
+	if more = index.isKey(&v, key); !more && v.seq == soleKey {
+		return h, false, nil
+	}
 	if h, ok = parseHandle(v.value, r.size-footerSize); !ok {
 		return h, false, r.damage(at.offset, "a row of the index points outside the file")
 	}

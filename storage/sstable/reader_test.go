@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"kvstore/storage/budget"
 	"kvstore/storage/cache"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/entry"
@@ -156,6 +157,22 @@ func TestHugeValue(t *testing.T) {
 		}
 		table.Close()
 		c.Close()
+	}
+}
+
+// The lookup of a key that passes the filter by chance must not read a large neighbour, nor wait for its memory.
+func TestAbsentKeyReadsNoLargeBlock(t *testing.T) {
+	large := strings.Repeat("v", 1<<20)
+	model := []record{{"a1", 1, entry.KindSet, "small"}, {"c1", 2, entry.KindSet, large}, {"e1", 3, entry.KindSet, large}}
+	fs, info := build(t, model, nil, WriterOptions{BloomBitsPerKey: -1, Compression: "none"})
+	table := open(t, fs, info, nil)
+	defer table.Close()
+	budget.Set(func() int64 { return 0 })
+	defer budget.Set(nil)
+	for key, wantErr := range map[string]error{"c0": nil, "c1": budget.ErrTooLarge, "d": nil, "e0": nil} {
+		if _, _, _, found, err := table.Get(nil, []byte(key), 9); found || err != wantErr {
+			t.Errorf("%s: found %v, error %v, want %v", key, found, err, wantErr)
+		}
 	}
 }
 

@@ -60,6 +60,7 @@ type Writer struct {
 	// depends on the next key.
 	pending    handle
 	hasPending bool
+	isSole     bool     // the pending block is one large record
 	hashes     []uint64 // of the keys in the open partition
 
 	offset uint64 // where the next block begins
@@ -196,6 +197,7 @@ func (w *Writer) writeRanges() handle {
 // finishData finishes the open data block.
 func (w *Writer) finishData() {
 	start := len(w.out)
+	w.isSole = len(w.data.rows) == 1 && w.data.size() > maxResident
 	out := w.data.finish(w.out)
 	if w.options.Cache != nil {
 		w.options.Cache.Put(w.options.FileNum, w.offset, out[start:])
@@ -213,7 +215,11 @@ func (w *Writer) indexPending(next []byte) {
 	}
 	w.hasPending = false
 	var value [20]byte
-	w.index.add(separator(w.last, next), 0, entry.KindSet, appendHandle(value[:0], w.pending))
+	key, mark := separator(w.last, next), uint64(0)
+	if w.isSole {
+		key, mark = w.last, soleKey
+	}
+	w.index.add(key, mark, entry.KindSet, appendHandle(value[:0], w.pending))
 	if len(w.index.rows) >= partitionBlocks {
 		w.finishPartition()
 	}
@@ -227,6 +233,9 @@ func (w *Writer) finishPartition() {
 	w.top.add(last, 0, entry.KindSet, appendHandle(value[:0], h))
 	w.index.reset()
 }
+
+// soleKey is the sequence number of an index row whose block has no key but that of the row.
+const soleKey = 1
 
 // separator returns a short key that is at or after a. It is before b unless b is nil or equal to
 // a.
