@@ -15,7 +15,8 @@
 // A run (run.go) is one redis-benchmark, and the processor time that it costs the servers.
 //
 // The targets take turns in each round, so that other work on the machine disturbs all of them. The
-// table (summary.go) has the medians of the ratios within the rounds.
+// table (summary.go) has the medians of the ratios within the rounds. With -publish the program
+// writes its results into README.md (results.go) and draws them (chart.go).
 package main
 
 import (
@@ -34,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "one, three, strict, programs, hot, pipeline, suite, steady, memory, overload"
+const allParts = "one, three, strict, programs, hot, pipeline, suite, steady, memory, overload, scale"
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -43,6 +44,7 @@ type options struct {
 	only     string
 	memory   bool
 	against  string
+	publish  bool
 	match    *regexp.Regexp // of the workloads to measure
 	delay    time.Duration  // between nodes, in each direction
 	csv      string
@@ -57,9 +59,10 @@ type options struct {
 // bench is one run of the program.
 type bench struct {
 	options
-	dir           string // of the data
-	program       string // kvstore, built
-	kvrocks       string // its name and version; "" if it is not installed
+	dir           string          // of the data
+	program       string          // kvstore, built
+	kvrocks       string          // its name and version; "" if it is not installed
+	machine       strings.Builder // its description
 	out, progress io.Writer
 	comparisons   []*comparison
 }
@@ -80,11 +83,15 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.DurationVar(&o.delay, "delay", 0, "`time` that a message takes between two kvstore nodes (default 10ms with -only hot)")
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
+	f.BoolVar(&o.publish, "publish", false, "measure the results of "+resultsPage+", or with -only scale those of "+scalePage+", and write them there")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
 	f.StringVar(&o.profiles, "profile", "", "write profiles of the kvstore nodes, one run of each workload, to `directory`")
 	f.StringVar(&o.dir, "dir", "", "put the data into a temporary directory under `directory`")
 	if err := f.Parse(args); err != nil {
 		return o, err
+	}
+	if o.publish {
+		o.runTime = time.Second
 	}
 	if o.short {
 		o.keys, o.routedKeys, o.runTime = 200_000, 4, 600*time.Millisecond
@@ -107,10 +114,19 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		return o, fmt.Errorf("-rounds = %d: allowed are 1 and more", o.rounds)
 	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
 		return o, fmt.Errorf("-only = %q: allowed are %s", o.only, allParts)
+	case o.publish && !o.isPublishable():
+		return o, errors.New("-publish goes with -only scale, but not with other parts, -against, -delay, -match or -short")
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	}
 	return o, nil
+}
+
+// isPublishable reports whether the options measure what the pages describe.
+func (o options) isPublishable() bool {
+	whole := (o.only == "" || o.only == "scale") && o.match.String() == ""
+	usual := o.against == "" && o.delay == 0
+	return whole && usual && !o.short
 }
 
 // parts returns the parts to measure, by the names that -only takes.
@@ -118,6 +134,8 @@ func (o options) parts() []string {
 	switch {
 	case o.only != "":
 		return []string{o.only}
+	case o.publish:
+		return []string{"results"}
 	case o.memory:
 		return []string{"one", "three", "programs", "suite", "memory"}
 	case o.against != "":
@@ -148,12 +166,16 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 
 func (b *bench) all(ctx context.Context) (err error) {
 	b.kvrocks = harness.KvrocksVersion(ctx)
-	harness.DescribeMachine(ctx, b.out, b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
+	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &b.machine), b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
 	if b.program, err = harness.Build(ctx, b.dir); err != nil {
 		return err
 	}
 	for _, part := range b.parts() {
 		switch {
+		case part == "results":
+			err = b.results(ctx)
+		case part == "scale":
+			err = b.scale(ctx)
 		case part == "memory":
 			err = b.memory(ctx)
 		case part == "programs":

@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"kvstore/server/admin"
 	"kvstore/tests/lab"
 )
 
@@ -135,6 +137,31 @@ func Get(ctx context.Context, n *lab.Node, path string) ([]byte, error) {
 		return nil, fmt.Errorf("ask %s for %s: %w", n.Name, path, err)
 	}
 	return body, nil
+}
+
+// Quiet reports whether every node sees that no data moves and that none is left to drop. It asks
+// the last node first, which knows best, and asks no other while that one is busy.
+func (k *Kvstore) Quiet(ctx context.Context) bool {
+	for _, n := range slices.Backward(k.Nodes) {
+		r, err := RingOf(ctx, n)
+		if err != nil || len(r.Transfers) > 0 || r.Moves != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// RingOf returns the ring of a node.
+func RingOf(ctx context.Context, n *lab.Node) (*admin.Ring, error) {
+	text, err := Get(ctx, n, "/v1/ring")
+	if err != nil {
+		return nil, err
+	}
+	r := &admin.Ring{}
+	if err := json.Unmarshal(text, r); err != nil {
+		return nil, fmt.Errorf("read the ring of %s: %w", n.Name, err)
+	}
+	return r, nil
 }
 
 // Metric returns the sum of a metric over nodes. The name includes the labels.

@@ -58,6 +58,18 @@ func (t *Table) Write(w io.Writer) error {
 	return err
 }
 
+// Markdown returns the table without its groups.
+func (t *Table) Markdown() string {
+	var text strings.Builder
+	for i, row := range t.Rows {
+		text.WriteString("| " + strings.Join(row, " | ") + " |\n")
+		if i == 0 {
+			text.WriteString(strings.Repeat("|---", t.Text) + strings.Repeat("|---:", len(row)-t.Text) + "|\n")
+		}
+	}
+	return text.String()
+}
+
 // pad adds spaces to a line until it has n characters.
 func pad(line string, n int) string {
 	return line + strings.Repeat(" ", max(0, n-utf8.RuneCountInString(line)))

@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os/exec"
@@ -80,12 +79,12 @@ func (k *kvstore) grow(ctx context.Context) (c change, err error) {
 		}
 		joined := k.Nodes[nodeCount]
 		return await(ctx, joined, "it has its share", func() bool {
-			r, err := ringOf(ctx, joined)
+			r, err := harness.RingOf(ctx, joined)
 			if err != nil {
 				return false
 			}
 			c.parts, c.all = replicas(r, joined.Name), len(r.Partitions)
-			return c.parts > 0 && k.quiet(ctx)
+			return c.parts > 0 && k.Quiet(ctx)
 		})
 	})
 	c.least = c.all * copies / (nodeCount + 1)
@@ -95,7 +94,7 @@ func (k *kvstore) grow(ctx context.Context) (c change, err error) {
 func (k *kvstore) shrink(ctx context.Context) (c change, err error) {
 	leaving := k.Nodes[nodeCount]
 	defer leaving.Kill()
-	r, err := ringOf(ctx, leaving)
+	r, err := harness.RingOf(ctx, leaving)
 	if err != nil {
 		return c, err
 	}
@@ -107,7 +106,7 @@ func (k *kvstore) shrink(ctx context.Context) (c change, err error) {
 		if err != nil {
 			return fmt.Errorf("decommission: %w: %s", err, out)
 		}
-		return await(ctx, k.Nodes[0], "the fourth has left", func() bool { return !leaving.Running() && k.quiet(ctx) })
+		return await(ctx, k.Nodes[0], "the fourth has left", func() bool { return !leaving.Running() && k.Quiet(ctx) })
 	})
 	return c, err
 }
@@ -173,30 +172,6 @@ func await(ctx context.Context, n *lab.Node, what string, holds func() bool) err
 		}
 	}
 	return fmt.Errorf("%s has ended before %s; see %s", n.Name, what, n.Log())
-}
-
-// quiet reports whether every node sees that no data moves and that none is left to drop. It asks
-// the last node first, which knows best, and asks no other while that one is busy.
-func (k *kvstore) quiet(ctx context.Context) bool {
-	for _, n := range slices.Backward(k.Nodes) {
-		r, err := ringOf(ctx, n)
-		if err != nil || len(r.Transfers) > 0 || r.Moves != nil {
-			return false
-		}
-	}
-	return true
-}
-
-func ringOf(ctx context.Context, n *lab.Node) (*admin.Ring, error) {
-	text, err := harness.Get(ctx, n, "/v1/ring")
-	if err != nil {
-		return nil, err
-	}
-	r := &admin.Ring{}
-	if err := json.Unmarshal(text, r); err != nil {
-		return nil, fmt.Errorf("read the ring of %s: %w", n.Name, err)
-	}
-	return r, nil
 }
 
 // replicas returns how many replicas a node has.

@@ -1,0 +1,145 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"kvstore/benchmarks/harness"
+	"kvstore/tests/lab"
+)
+
+const (
+	// scaleKeys is the number of keys for DBSIZE and the join.
+	scaleKeys = 100_000
+	// calmAfter is the time in which gossip has repeated the news of the start, and the new
+	// replicas have compared their copies. idleFor is the length of the idle measurement.
+	calmAfter, idleFor = 15 * time.Second, 10 * time.Second
+)
+
+// scale measures what grows with the number of nodes. It prints a table with a column for each size.
+func (b *bench) scale(ctx context.Context) error {
+	table := harness.Table{Text: 1}
+	for _, name := range []string{"nodes", "time to form, s", "idle CPU of a node, % of a core", "TCP connections of a node",
+		"gossip of an idle node, packets/s", "all traffic of an idle node, kB/s", "DBSIZE, ms",
+		"join, until all nodes use it, s", "join, until its partitions have moved, s"} {
+		table.Add(name)
+	}
+	for _, count := range []int{3, 10, 30} {
+		b.say("scale: %d nodes", count)
+		figures, err := b.measureCluster(ctx, count)
+		if err != nil {
+			return err
+		}
+		table.Rows[0] = append(table.Rows[0], strconv.Itoa(count))
+		for i, f := range figures {
+			table.Rows[1+i] = append(table.Rows[1+i], strings.TrimSuffix(harness.Decimals(f, 1), ".0"))
+		}
+	}
+	if err := table.Write(b.out); err != nil || !b.publish {
+		return err
+	}
+	return writePage(scalePage, indented(b.machine.String())+"\n"+table.Markdown())
+}
+
+// measureCluster returns a column of the table of scale.
+func (b *bench) measureCluster(ctx context.Context, count int) (figures []float64, err error) {
+	began := time.Now()
+	k, err := b.startNodes(ctx, b.program, filepath.Join(b.dir, fmt.Sprint("scale ", count)), count)
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	figures = append(figures, time.Since(began).Seconds())
+	for _, step := range []func(context.Context, *harness.Kvstore) ([]float64, error){measureIdle, measureDBSize, measureJoin} {
+		more, err := step(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		figures = append(figures, more...)
+	}
+	return figures, nil
+}
+
+// measureIdle returns the processor time, the connections, the gossip and the traffic of an average
+// node. The kernel counts them for the whole machine, except the processor time.
+func measureIdle(ctx context.Context, k *harness.Kvstore) ([]float64, error) {
+	if err := harness.Sleep(ctx, calmAfter); err != nil {
+		return nil, err
+	}
+	cpu, err1 := harness.CPUTime(k.Servers())
+	before, err2 := networkCounters()
+	err3 := harness.Sleep(ctx, idleFor)
+	cpuAfter, err4 := harness.CPUTime(k.Servers())
+	after, err5 := networkCounters()
+	nodes := float64(len(k.Nodes))
+	rate := func(name string) float64 { return (after[name] - before[name]) / idleFor.Seconds() / nodes }
+	return []float64{100 * cpuAfter.Since(cpu).Seconds() / idleFor.Seconds() / nodes, after["Tcp:CurrEstab"] / nodes,
+		rate("Udp:OutDatagrams"), rate("IpExt:OutOctets") / 1000}, errors.Join(err1, err2, err3, err4, err5)
+}
+
+// networkCounters returns the kernel's counters by names such as "Udp:OutDatagrams".
+func networkCounters() (map[string]float64, error) {
+	snmp, err1 := os.ReadFile("/proc/net/snmp")
+	netstat, err2 := os.ReadFile("/proc/net/netstat")
+	return parseCounters(string(snmp) + string(netstat)), errors.Join(err1, err2)
+}
+
+// parseCounters reads pairs of lines. Both begin with a group; the first has names, the second values.
+func parseCounters(text string) map[string]float64 {
+	counters := map[string]float64{}
+	for lines := strings.Split(text, "\n"); len(lines) >= 2; lines = lines[2:] {
+		names, values := strings.Fields(lines[0]), strings.Fields(lines[1])
+		for i := 1; i < min(len(names), len(values)); i++ {
+			counters[names[0]+names[i]], _ = strconv.ParseFloat(values[i], 64) // the kernel writes numbers
+		}
+	}
+	return counters
+}
+
+// measureDBSize loads the keys, and returns the median time of DBSIZE.
+func measureDBSize(ctx context.Context, k *harness.Kvstore) ([]float64, error) {
+	if err := load(ctx, k.Nodes[0].Client, 0, scaleKeys); err != nil {
+		return nil, err
+	}
+	if err := settle(ctx, k.Servers()); err != nil {
+		return nil, err
+	}
+	var took []float64
+	for range 9 {
+		began := time.Now()
+		reply, err := harness.Ask(k.Nodes[0].Client, "dbsize")
+		if err != nil || reply.Error {
+			return nil, errors.Join(fmt.Errorf("DBSIZE replies %q", reply.Text), err)
+		}
+		took = append(took, harness.Milliseconds(time.Since(began)))
+	}
+	return []float64{harness.Median(took)}, nil
+}
+
+// measureJoin starts another node. It returns the times until all nodes use it, and until no data moves.
+func measureJoin(ctx context.Context, k *harness.Kvstore) ([]float64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*lab.Patience)
+	defer cancel()
+	began := time.Now()
+	if err := k.Add(1); err != nil {
+		return nil, err
+	}
+	if err := lab.AwaitWhole(ctx, k.Nodes); err != nil {
+		return nil, err
+	}
+	member := time.Since(began)
+	for !k.Quiet(ctx) {
+		if err := harness.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return nil, fmt.Errorf("wait until the partitions have moved: %w", err)
+		}
+	}
+	return []float64{member.Seconds(), time.Since(began).Seconds()}, nil
+}
