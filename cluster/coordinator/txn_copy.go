@@ -34,6 +34,7 @@ type copyUse struct {
 	base     uint64        // the digest of the base; 0 for none
 	stamp    uint64        // of the base; see replica.Group.Stamp
 	horizon  hlc.Timestamp // of the database, before the base was read
+	isDead   bool          // the base shows nothing, so it may be collected at any time
 	changed  bool          // the stored record is not the base any more
 	size     int           // about the bytes of the effect
 	newest   version.Dot   // of the base
@@ -146,7 +147,7 @@ func (k *workingCopy) open() error {
 	}
 	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
 	if b.claim != nil {
-		k.stamp = b.group.Stamp(&k.s, k.key)
+		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
 	}
 	if b.claim != nil || k.read && !k.p.isAlone() {
 		k.base, k.newest = recordDigest(&k.s), k.s.Object.NewestDot()
@@ -270,7 +271,8 @@ func (k *workingCopy) check() (same bool, err error) {
 		return false, err
 	}
 	k.changed = b.group.Stamp(&b.stored, k.key) != k.stamp
-	return !k.changed || recordDigest(&b.stored) == k.base, nil
+	isCollected := k.isDead && b.stored.Object.Empty()
+	return !k.changed || isCollected || recordDigest(&b.stored) == k.base, nil
 }
 
 // encode sets effect, and returns the record that replaces the base.

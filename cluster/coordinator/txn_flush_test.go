@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
 )
 
 // flush empties the database at all nodes.
@@ -40,6 +43,20 @@ func TestPurgeAfterAFlushIsNoConflict(t *testing.T) {
 		s.a.store.mu.Unlock()
 		s.expect(r, "1,1,")
 		s.expect(s.plain(s.b, "get A1"), "1")
+	})
+}
+
+func TestTombstoneIsCollectedDuringTheCommit(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "set B1 old; del B1"), "OK,,")
+		time.Sleep(time.Second)
+		r := s.run(s.a, "incr A1; incr B1")
+		s.exchange(2)
+		commit, _ := s.take(s.a, s.b, wire.Branch)
+		s.b.o.Replica.SetDeathHorizon(0, ring.Slots-1, hlc.FromTime(time.Now().Add(-time.Second/2)))
+		s.handle(commit)
+		s.expect(r, "1,1,")
+		s.expect(s.plain(s.c, "get B1"), "1")
 	})
 }
 
