@@ -26,6 +26,10 @@ const (
 
 // scale measures what grows with the number of nodes. It prints a table with a column for each size.
 func (b *bench) scale(ctx context.Context) error {
+	// The nodes share a few processors, which further threads of each would spend on looking for work.
+	if err := os.Setenv("GOMAXPROCS", "1"); err != nil {
+		return err
+	}
 	table := harness.Table{Text: 1}
 	for _, name := range []string{"nodes", "time to form, s", "idle CPU of a node, % of a core", "TCP connections of a node",
 		"gossip of an idle node, packets/s", "all traffic of an idle node, kB/s", "DBSIZE, ms",
