@@ -18,7 +18,7 @@ import (
 
 const (
 	// scaleKeys is the number of keys for DBSIZE and the join.
-	scaleKeys = 100_000
+	scaleKeys = 10_000
 	// calmAfter is the time in which gossip has repeated the news of the start, and the new
 	// replicas have compared their copies. idleFor is the length of the idle measurement.
 	calmAfter, idleFor = 15 * time.Second, 10 * time.Second
@@ -68,6 +68,7 @@ func (b *bench) measureCluster(ctx context.Context, count int) (figures []float6
 			return nil, err
 		}
 		figures = append(figures, more...)
+		b.say("scale: %.1f", figures)
 	}
 	return figures, nil
 }
