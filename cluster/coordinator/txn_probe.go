@@ -88,11 +88,26 @@ func (k *workingCopy) keepGrant() {
 	own.Release(&k.under)
 }
 
-// prepare probes keys, and waits for that.
-func (b *branch) prepare(keys []*workingCopy) (err error) {
-	if b.txn != nil && len(keys) > 0 {
+// prepare probes keys, and waits for that. Meanwhile the branch holds up no ring, because a probe may be waiting
+// for the same ring. No branch has stored anything yet.
+func (b *branch) prepare(keys []*workingCopy) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	if b.txn != nil {
 		defer func(began time.Time) { b.txn.slow.ran -= time.Since(began) }(time.Now())
 	}
+	for _, p := range b.parts {
+		p.unpin()
+	}
+	err := b.awaitProbes(keys)
+	for _, p := range b.parts {
+		err = cmp.Or(p.pin(), err)
+	}
+	return err
+}
+
+func (b *branch) awaitProbes(keys []*workingCopy) (err error) {
 	for some := range slices.Chunk(keys, maxProbes) {
 		done := make(chan error, len(some))
 		for _, k := range some {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -42,6 +43,19 @@ func TestRingChangeLeavesNoHalfTransaction(t *testing.T) {
 			s.expect(r, "OK,OK,")
 		})
 	}
+}
+
+func TestProbeHoldsUpNoRing(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		part := s.ring.PartitionOf(ring.TokenOf(0, []byte(s.tags.Replace("A1"))))
+		s.a.note(owner.Stale, part)
+		r := s.run(s.a, "incr A1")
+		began := time.Now()
+		if s.a.Yield(EpochOf(s.ring), []ring.Partition{part}); time.Since(began) > 0 || r.finished() {
+			t.Errorf("the ring has waited %v; the transaction has ended: %v", time.Since(began), r.finished())
+		}
+		s.expect(r, "1,")
+	})
 }
 
 // The ring takes the partition from the node of a script before its first step.
