@@ -207,7 +207,11 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 // write that ran here would overtake the earlier ones of its client that were turned away.
 func (w *writeOp) belongsElsewhere() bool {
 	v := w.c.view.Load()
-	return v != w.v && (v.changed(w.part, w.v) || v.leaving && w.isForwarded())
+	if v == w.v {
+		return false
+	}
+	isTurnedAway := v.leaving && w.isForwarded()
+	return isTurnedAway || v.changed(w.part, w.v)
 }
 
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.
