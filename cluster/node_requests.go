@@ -72,3 +72,6 @@ func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }
 
 // LevelsFor returns the levels at which a request on a key runs; see coordinator.Options.StrictPrefixes.
 func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels { return n.coord.LevelsFor(key, asked) }
+
+// Pauses returns how often the process has stood still until now. It reads no clock.
+func (n *Node) Pauses(now time.Time) uint64 { return n.coord.PausesAt(now) }

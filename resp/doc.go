@@ -32,6 +32,6 @@
 // # Concurrency
 //
 // The event loop calls the methods of a Session one at a time. The methods of a Conn belong to the
-// same loop, except Post, PostIn, Abort and the addresses, which any goroutine may call. The
+// same loop, except Post, PostIn, Abort, Probe and the addresses, which any goroutine may call. The
 // appenders, the parsers and Match are pure functions.
 package resp

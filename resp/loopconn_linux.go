@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,6 +19,7 @@ type loopConn struct {
 	fd            int
 	session       Session
 	local, remote net.Addr
+	probing       sync.Mutex // held by Probe, and while closed is set: the descriptor's number is reused afterwards
 
 	unsent        []byte // replies that the socket did not accept at once; unsent[:sent] has been sent since
 	sent          int
@@ -297,7 +299,9 @@ func (c *loopConn) end(err error) {
 	if c.closed {
 		return
 	}
+	c.probing.Lock()
 	c.closed = true
+	c.probing.Unlock()
 	c.loop.closeFD(c.fd)
 	c.unsent = nil
 	c.sent = 0

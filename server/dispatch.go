@@ -89,6 +89,9 @@ func isHTTP(word []byte) bool {
 
 // run runs a command by its kind.
 func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) bool {
+	if cmd.Op == nil && !s.checkPresence(time.Now(), 0) { // for an Op, the coordinator reads the clock and asks
+		return false
+	}
 	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
 	}
@@ -317,7 +320,7 @@ func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args 
 	c := s.server.pools.call()
 	c.session, c.cmd = s, cmd
 	c.Op, c.Key, c.Args = op, key, args
-	c.DB, c.Proto, c.Levels, c.Client = s.DB, s.Proto, levels, s.ID
+	c.DB, c.Proto, c.Levels, c.Client, c.Sender = s.DB, s.Proto, levels, s.ID, s
 	if s.server.hub.ReportsMisses() {
 		c.lookedUp = append([]byte{}, key...)
 	}

@@ -25,6 +25,7 @@ func (s *Server) housekeep(ctx context.Context) {
 	every := time.NewTicker(housekeepingInterval)
 	defer every.Stop()
 	rate, relief := newRate(time.Now(), s.stats.Processed.Load()), clientEvictor{server: s}
+	roll := rollCall{server: s}
 	for {
 		select {
 		case <-ctx.Done():
@@ -32,6 +33,7 @@ func (s *Server) housekeep(ctx context.Context) {
 		case now := <-every.C:
 			s.stats.Rate.Store(rate.next(now, s.stats.Processed.Load()))
 			relief.check(now)
+			roll.check()
 			s.env.Broker.Tidy(now)
 		}
 	}

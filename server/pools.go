@@ -51,7 +51,7 @@ func (p *pools) freeCall(c *call) {
 		c.More.Close()
 	}
 	c.More, c.Paged = nil, false
-	c.Key, c.Args, c.Err, c.After = nil, nil, nil, nil
+	c.Key, c.Args, c.Err, c.After, c.Sender = nil, nil, nil, nil, nil
 	c.session, c.gather, c.lookedUp = nil, nil, nil
 	p.calls.Put(c)
 }

@@ -95,20 +95,21 @@ func (o Options) withDefaults() Options {
 
 // Server serves clients from Start to Shutdown.
 type Server struct {
-	batch       resp.Batch // event loops to wake when a batch of completions ends
-	endsBatches bool       // the cluster calls batch.End
-	options     Options
-	env         *command.Env
-	table       *command.Table
-	stats       *command.Stats
-	cluster     command.Keyspace
-	hub         *pubsub.Hub
-	transactor  transactor                // the cluster; nil if it runs no transactions
-	busy        func() bool               // the cluster's Busy
-	isSingle    func(local net.Addr) bool // whether an address is one of SingleAddr
-	seed        maphash.Seed              // for hashes of keys
+	batch        resp.Batch // event loops to wake when a batch of completions ends
+	endsBatches  bool       // the cluster calls batch.End
+	options      Options
+	env          *command.Env
+	table        *command.Table
+	stats        *command.Stats
+	cluster      command.Keyspace
+	hub          *pubsub.Hub
+	transactor   transactor                // the cluster; nil if it runs no transactions
+	pauseCounter pauseCounter              // the cluster, or nil
+	busy         func() bool               // the cluster's Busy
+	isSingle     func(local net.Addr) bool // whether an address is one of SingleAddr
+	seed         maphash.Seed              // for hashes of keys
 
-	sockets      *resp.Sockets
+	sockets      atomic.Pointer[resp.Sockets] // nil before Start, and with Attach
 	workers      *workers
 	pools        pools
 	limits       runtimeLimits
@@ -122,13 +123,14 @@ type Server struct {
 	shutdown    sync.Once
 	shutdownErr error // the result of the first Shutdown
 
-	lastID        atomic.Uint64
-	blocked       atomic.Int64                                 // clients that wait for elements, or for the end of a pause
-	held          struct{ input, queued, output atomic.Int64 } // see Buffers
-	incoming      atomic.Int64                                 // announced bytes of the large commands that are arriving
-	firstIncoming atomic.Pointer[session]                      // see admitIncoming
-	window        keyWindow
-	slowReaders   atomic.Int64 // connections closed because the client did not read its replies
+	backlogCleared atomic.Uint64 // the pauses whose waiting connections all have their sessions
+	lastID         atomic.Uint64
+	blocked        atomic.Int64                                 // clients that wait for elements, or for the end of a pause
+	held           struct{ input, queued, output atomic.Int64 } // see Buffers
+	incoming       atomic.Int64                                 // announced bytes of the large commands that are arriving
+	firstIncoming  atomic.Pointer[session]                      // see admitIncoming
+	window         keyWindow
+	slowReaders    atomic.Int64 // connections closed because the client did not read its replies
 
 	mu       sync.Mutex
 	sessions map[uint64]*session // guarded by mu
@@ -170,6 +172,7 @@ func New(o Options) (*Server, error) {
 	if s.transactor, _ = s.cluster.(transactor); s.transactor != nil {
 		s.transactor.SetPrograms(&command.Programs{Env: s.env})
 	}
+	s.pauseCounter, _ = s.cluster.(pauseCounter)
 	s.returns.added = make(chan struct{}, 1)
 	s.isSingle = listen.Matcher(o.SingleAddr)
 	s.pools.init()
@@ -212,7 +215,7 @@ func (s *Server) Start() error {
 		s.workers.close()
 		return fmt.Errorf("listen for clients: %w", err)
 	}
-	s.sockets = sockets
+	s.sockets.Store(sockets)
 	return nil
 }
 
@@ -228,7 +231,7 @@ func (s *Server) startWorkers() resp.Events {
 }
 
 // Addr returns the listener's address. It is valid after Start.
-func (s *Server) Addr() net.Addr { return s.sockets.Addr() }
+func (s *Server) Addr() net.Addr { return s.sockets.Load().Addr() }
 
 // SlowReaders returns the number of connections closed because the client did not read its replies.
 func (s *Server) SlowReaders() int64 { return s.slowReaders.Load() }
@@ -278,6 +281,9 @@ func (s *Server) Open(c resp.Conn) resp.Session {
 	s.mu.Unlock()
 	if draining {
 		c.Close()
+	}
+	if n.presence.cleared.Load() < s.pauses(time.Time{}) {
+		c.Post((*presenceWork)(n))
 	}
 	return n
 }

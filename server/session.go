@@ -55,8 +55,9 @@ type session struct {
 	yielding
 	delivering
 	heldMemory
-	waiter  *waiter      // the running blocking command, or nil
-	waiting atomic.Int32 // see notWaiting
+	presence presence
+	waiter   *waiter      // the running blocking command, or nil
+	waiting  atomic.Int32 // see notWaiting
 
 	lastSlow   time.Duration // of the last parked command in the slow log
 	turnTime   time.Time     // the time of this turn, or zero; see now
@@ -76,8 +77,9 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s := &session{server: server, conn: c}
 	s.Session = command.Session{
 		ID: id, Addr: c.RemoteAddr().String(), LAddr: c.LocalAddr().String(), Proto: 2,
-		Created: now, LastActive: now,
+		Created: now, LastActive: now, Sender: s,
 	}
+	s.presence.cleared.Store(server.backlogCleared.Load())
 	if socket := c.LocalAddr(); socket.Network() == "unix" { // as Redis shows it
 		s.Addr, s.LAddr = socket.String()+":0", socket.String()+":0"
 	}
@@ -100,7 +102,11 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 func (s *session) Receive(in []byte) {
 	s.received += uint64(len(in))
 	s.server.stats.InputBytes.Add(int64(len(in)))
-	if s.closing {
+	now := time.Now() // the process may have paused within this turn
+	if s.turnTime.IsZero() {
+		s.turnTime = now
+	}
+	if s.checkPresence(now, len(in)); s.closing {
 		return
 	}
 	if len(s.deliveries) > 0 {
@@ -164,10 +170,11 @@ func (s *session) pendingInput() int {
 
 // updateReading stops reading while too much input waits behind a stalled command, or while there is no
 // memory for the rest of a partial one. Behind a client that waits for elements it reads on, to notice the
-// end of the connection.
+// end of the connection. So it does while it is listening.
 func (s *session) updateReading() {
-	stalled := s.stalled && s.waiting.Load() == notWaiting
-	lacksRoom := !stalled && !s.makeRoomForInput()
+	listens := s.presence.state == listening
+	stalled := s.stalled && s.waiting.Load() == notWaiting && !listens
+	lacksRoom := !stalled && !listens && !s.makeRoomForInput()
 	if full := stalled && s.pendingInput() > maxStalledInput; (full || lacksRoom) && !s.paused {
 		s.paused = true
 		s.conn.Pause()
@@ -240,7 +247,7 @@ func (s *session) dropArgs(n int) {
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
 	return s.blocked || s.waiter != nil || s.yield != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() ||
-		s.pipeline.parked.elements >= maxParkedElements || s.holdsTooMuch()
+		s.pipeline.parked.elements >= maxParkedElements || s.holdsTooMuch() || s.presence.state == listening
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -288,6 +295,7 @@ func (s *session) Ended() {
 	if s.inputClosed = true; s.waiter != nil && time.Since(s.waiter.began) > halfCloseWithin {
 		s.abandonWait()
 	}
+	s.checkPresence(time.Now(), 0)
 	s.closeIfInputEnded()
 }
 
@@ -327,6 +335,9 @@ func (s *session) Seal() {
 		if more := s.sealed - s.packetEnd; more > 0 && more <= maxHeldReplies && s.mayHold() && s.conn.Hold() {
 			s.sealed, s.heldBytes = s.packetEnd, more
 		}
+	}
+	if s.presence.state == watched {
+		s.endWatch()
 	}
 	if !s.blocked {
 		s.publish()

@@ -12,7 +12,7 @@ import (
 // The server cannot be started again. Later calls wait for the first one and return its result. A
 // call before Start does nothing.
 func (s *Server) Shutdown(ctx context.Context) error {
-	if s.sockets == nil {
+	if s.sockets.Load() == nil {
 		return nil
 	}
 	s.shutdown.Do(func() { s.shutdownErr = s.close(ctx) })
@@ -20,12 +20,12 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 func (s *Server) close(ctx context.Context) error {
-	s.sockets.StopAccepting()
+	s.sockets.Load().StopAccepting()
 	err := s.drain(ctx)
 	s.stop()
 	s.workers.close()
 	s.housekeeping.Wait()
-	if closeErr := s.sockets.Close(); closeErr != nil && err == nil {
+	if closeErr := s.sockets.Load().Close(); closeErr != nil && err == nil {
 		err = fmt.Errorf("close client connections: %w", closeErr)
 	}
 	return err

@@ -169,7 +169,7 @@ func (t *transaction) submitAs(operation *op.Op, args [][]byte) (done bool) {
 	t.args = append(append(t.args[:0], t.header), args...)
 	r.Op, r.Owner, r.Key, r.Args, r.Err = operation, t, t.key, t.args, nil
 	r.Lasting = t.multi.Size() > op.Large // then its memory is not reused
-	r.Client = s.ID
+	r.Client, r.Sender = s.ID, s
 	t.refs.Store(2)
 	s.server.cluster.Submit(r)
 	return t.refs.Add(-1) == 0
@@ -230,7 +230,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
 	case t.cmd.Isolated && t.runsKeyByKey(args):
-		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.Single}) {
+		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.Single, Sender: s}) {
 			return false
 		}
 	}
@@ -315,7 +315,7 @@ func (t *transaction) free() {
 		return
 	}
 	clear(t.args)
-	t.session, t.multi, t.key, t.request.Key, t.kept = nil, nil, nil, nil, nil
+	t.session, t.multi, t.key, t.request.Key, t.request.Sender, t.kept = nil, nil, nil, nil, nil, nil
 	t.hashes, t.calls, t.out, t.slowInfo.since = t.hashes[:0], t.calls[:0], t.out[:0], time.Time{}
 	p.transactions.Put(t)
 }

@@ -112,7 +112,7 @@ func (t *transaction) beginExec() (done bool) {
 }
 
 // continueExec runs the segment and outer commands until one has to wait, and reports whether the reply is
-// complete. A transaction that has begun goes on even if its client has gone.
+// complete. A transaction that has begun goes on even if its client has gone, except after a pause.
 func (t *transaction) continueExec() (done bool) {
 	s := t.session
 	for {
@@ -133,7 +133,7 @@ func (t *transaction) continueExec() (done bool) {
 				return false
 			}
 			t.out = append(t.out, overloadedReply...)
-		case !s.closed:
+		case !s.closed && !s.isGone():
 			c := s.ctx
 			c.Args, c.Levels, c.Out, c.Err = args, s.Levels, nil, nil
 			cmd.Local(&c)

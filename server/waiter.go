@@ -93,6 +93,9 @@ func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string,
 		levels = s.server.levelsOfPop(pop, levels)
 	}
 	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
+	if text == "" && pop.Read != nil { // a pop may take for other clients too, and asks isOver instead
+		w.request.Sender = s
+	}
 	w.delivery.sloppy = s.server.isSloppy(levels)
 	if s.waiter = w; text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
@@ -149,6 +152,11 @@ func (w *waiter) Run() {
 
 // look reads the length of the next key for which no other client of this node waits longer.
 func (w *waiter) look() bool {
+	if w.session.isGone() {
+		w.session.drop()
+		w.finish(nil)
+		return false
+	}
 	if w.Read != nil {
 		return w.lookAtStreams()
 	}
@@ -181,7 +189,9 @@ func (w *waiter) looked() bool {
 		w.finish(r.Out)
 		return false
 	case isNumber && length > int64(w.ahead) && s.server.paused.state.Load() == 0:
-		return w.isPermitted() && w.take()
+		if !s.mayHaveLeft() {
+			return w.isPermitted() && w.take()
+		}
 	}
 	w.key++
 	return w.look()

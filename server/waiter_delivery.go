@@ -53,6 +53,9 @@ func (w *waiter) deposit(tx *command.Tx, reply []byte) {
 func (w *waiter) deliver(reply []byte) {
 	s, d := w.session, w.delivery
 	d.undo, w.delivery.receipt = w.Undo(w.request.DB, reply), pubsub.Receipt{}
+	if s.isGone() {
+		s.drop()
+	}
 	if s.closed || s.inputClosed && s.waiting.Load() == waitGone {
 		s.server.returns.add(d)
 		w.finish(nil)

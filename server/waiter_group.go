@@ -167,7 +167,9 @@ func (w *waiter) lead() bool {
 }
 
 // isOver reports whether the client does not want an element any more.
-func (w *waiter) isOver() bool { return !w.Once && w.session.waiting.Load() > waitGoesOn }
+func (w *waiter) isOver() bool {
+	return !w.Once && w.session.waiting.Load() > waitGoesOn || w.session.isGone()
+}
 
 // formGroup decides for which waiters a run takes.
 func (w *waiter) formGroup() {

@@ -62,6 +62,8 @@ type job struct {
 func (j *job) do() {
 	if j.context.Err() == nil {
 		switch s := j.session.server; {
+		case j.session.mayHaveLeft():
+			j.ctx.Err = op.ErrTimeout
 		case j.cmd.Scatter != nil:
 			j.runBatches()
 		case j.cmd.Op != nil:
@@ -171,7 +173,7 @@ func (s *session) keepArgs(args [][]byte) [][]byte {
 func (s *Server) runLarge(cmd *command.Command, c *command.Ctx) {
 	r := &coordinator.Request{
 		Op: cmd.Op, DB: c.Session.DB, Proto: c.Session.Proto, Key: c.Args[cmd.KeyIndex(c.Args)], Args: c.Args, Levels: c.Levels, Out: c.Out,
-		Lasting: true, Client: c.Session.ID,
+		Lasting: true, Client: c.Session.ID, Sender: c.Session.Sender,
 	}
 	c.Err = s.cluster.Do(s.workers.ctx, r)
 	c.Out = r.Out

@@ -98,11 +98,12 @@ func (c *Coordinator) stamp(m *wire.Message, to *peer, now time.Time) {
 	}
 }
 
-// sending says who has sent a request, and when. It is zero for a request of this node.
+// sending says who has sent a request, and when. A request of this node has at most a client.
 type sending struct {
-	by    *contact
-	at    int64 // Uptime
-	until int64 // the sender waits so long even for a silent node
+	client Sender
+	by     *contact
+	at     int64 // Uptime
+	until  int64 // the sender waits so long even for a silent node
 }
 
 // sendingOf returns the sending of a request that is read now, and its age. extra is the time that its
@@ -121,11 +122,14 @@ func (c *Coordinator) sendingOf(from *peer, m *wire.Message, now time.Time, extr
 		age = 0
 	}
 	at := uptime - int64(age)
-	return sending{&from.contact, at, at + int64(silentAfter/2+extra)}, age
+	return sending{by: &from.contact, at: at, until: at + int64(silentAfter/2+extra)}, age
 }
 
 // isAbandoned reports whether the sender of a request may have given it up before its timeout.
 func (c *Coordinator) isAbandoned(s sending) bool {
+	if s.client != nil {
+		return c.hasLeft(s.client, time.Now())
+	}
 	if s.by == nil || !c.keeps(term.Deadline) {
 		return false
 	}
@@ -136,6 +140,24 @@ func (c *Coordinator) isAbandoned(s sending) bool {
 	broken := gap > breakAfter || s.by.broken.Load() > s.at
 	lapsed := gap > lapseAfter || s.by.lapsed.Load() > s.at
 	return broken || lapsed && now > s.until
+}
+
+// hasLeft reports whether a client of this node has given up during a pause before now. client may be nil.
+func (c *Coordinator) hasLeft(client Sender, now time.Time) bool {
+	if client == nil {
+		return false
+	}
+	pauses := c.own.PausesAt(now)
+	return pauses != 0 && client.HasLeft(pauses)
+}
+
+// isEventLate reports whether the sender may have given up before the write's event got its time. A write
+// that has not waited takes that time from its beginning, and needs no second look at the clock.
+func (w *writeOp) isEventLate() bool {
+	if w.req != nil && !w.kept {
+		return w.c.hasLeft(w.sending.client, w.began)
+	}
+	return w.c.isAbandoned(w.sending)
 }
 
 // isGivenUp reports whether the write must not run any more, because its client may have a timeout.

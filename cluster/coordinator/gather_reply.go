@@ -3,6 +3,7 @@ package coordinator
 import (
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -22,10 +23,14 @@ type replyList struct {
 	delivered bool // the node has acknowledged that message, and answered its clients
 }
 
-// listReplies makes the lists. It returns false if a node may have given up one of its writes.
+// listReplies makes the lists. It returns false if a sender may have given up one of the writes.
 func (g *gathering) listReplies() bool {
 	g.replies = g.replies[:0]
+	now := time.Now()
 	for _, w := range g.writes {
+		if g.c.hasLeft(w.sending.client, now) {
+			return false
+		}
 		if w.req != nil {
 			continue
 		}

@@ -213,8 +213,14 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	return out
 }
 
-// isLate reports whether the node of the member's client may have given up.
-func (m *member) isLate() bool { return m.own.w.req == nil && m.own.w.isGivenUp() }
+// isLate reports whether the member's client, or its node, may have given up.
+func (m *member) isLate() bool {
+	w := m.own.w
+	if w.req != nil {
+		return w.c.isAbandoned(w.sending)
+	}
+	return w.isGivenUp()
+}
 
 // finish answers the members. Those that have had no effect for sure go on by themselves.
 func (p *sharedProgram) finish(err error) {

@@ -149,8 +149,13 @@ func (c *Coordinator) Heartbeat() {
 }
 
 // Pauses returns how often this process has paused, up to now.
-func (c *Coordinator) Pauses() uint64 {
-	c.noticePause(time.Now())
+func (c *Coordinator) Pauses() uint64 { return c.PausesAt(time.Now()) }
+
+// PausesAt is Pauses for a caller that has read the clock. The zero time counts only noticed pauses.
+func (c *Coordinator) PausesAt(now time.Time) uint64 {
+	if !now.IsZero() {
+		c.noticePause(now)
+	}
 	return c.own.Pauses()
 }
 

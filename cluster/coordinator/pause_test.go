@@ -25,3 +25,37 @@ func TestPauseUnsettlesPartitions(t *testing.T) {
 		}
 	})
 }
+
+// leavingSender has left once there was a pause, if it is true.
+type leavingSender bool
+
+func (s leavingSender) HasLeft(uint64) bool { return bool(s) }
+
+// A write waits for a quorum or for a route when the process pauses for less than its timeout.
+func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, leaves := range []leavingSender{false, true} {
+			for at, command := range []string{"setnx", "set"} {
+				tc, list := newFiveNodes(t, op.Sloppy, "k")
+				entry, r := list[at], &clientRequest{done: make(chan struct{})}
+				entry.Heartbeat()
+				if at == 0 {
+					time.Sleep(2 * owner.PauseAfter) // so it has to read a quorum
+				} else {
+					entry.setUnknown(list[0], list[2])
+				}
+				client := new(leavingSender)
+				r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.o.Ops[command], []byte("k"), r, client, time.Minute
+				r.Args = [][]byte{[]byte(command), r.Key, []byte("old")}
+				entry.Submit(&r.Request)
+				*client = leaves
+				time.Sleep(owner.PauseAfter + tick)
+				tc.bringUp(list[0], list[2])
+				tc.deliverUntil(r)
+				if tc.settle(); entry.hasRecord("k") == bool(leaves) {
+					t.Errorf("%s, the client leaves: %v; the key has %q; %v", command, leaves, entry.values("k"), r.Err)
+				}
+			}
+		}
+	})
+}

@@ -12,6 +12,13 @@ type Completer interface {
 	Complete(r *Request)
 }
 
+// Sender is the client of a request.
+type Sender interface {
+	// HasLeft reports whether the client may have given up while this process stood still, which it has
+	// done so many times. Its writes then end with ErrTimeout. Any goroutine may call it, under any lock.
+	HasLeft(pauses uint64) bool
+}
+
 // Request is one operation on one key. The caller may reuse a Request; the coordinator owns it from
 // Submit until Complete. Key and Args must stay valid until Submit returns. The coordinator copies
 // what it needs longer.
@@ -24,6 +31,7 @@ type Request struct {
 	Levels op.Levels
 	Owner  Completer
 	Client uint64 // the connection that has sent it, or 0; see Writer
+	Sender Sender // nil if the request runs whatever becomes of its client
 	// After is the latest unanswered write of the same client to the same key, nil if there is
 	// none. With After set, the request may end with ErrBehind.
 	After *Request

@@ -187,7 +187,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if err := w.makeEvent(o); err != nil {
 		return nil, err
 	}
-	if w.c.isAbandoned(w.sending) { // the process may have stood still before the event got its time
+	if w.isEventLate() {
 		return nil, errExpired
 	}
 	if w.op.After != nil {

@@ -155,6 +155,10 @@ func (w *writeOp) delegate(pos int) {
 		w.enter(w.end(op.ErrChanging)) // the client's node asks the next replica
 		return
 	}
+	if w.c.hasLeft(w.sending.client, time.Now()) {
+		w.enter(w.end(errExpired))
+		return
+	}
 	r := &Request{Op: w.op, DB: w.key.DB, Proto: w.proto, Levels: w.levels, Owner: &delegated{w, 1 << uint(pos)}}
 	way := w.routeBy(w.v)
 	way.once = true

@@ -67,6 +67,10 @@ type route struct {
 // the first such fallback takes the write if there is no such replica. The client gets err when too few
 // nodes are left. What key and args hold is borrowed until route returns.
 func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, err error) {
+	if c.hasLeft(r.Sender, way.now) {
+		c.refuse(r, errExpired)
+		return
+	}
 	v, part := way.v, way.part
 	t := tally{pair: v.placements[part].pair} // newWriteTally, without its copy
 	t.setGroups(way.levels.W, &v.placements[part])
@@ -101,7 +105,7 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 	}
 	w := c.getWrite(v, replica.Key{Token: way.token, DB: r.DB, Name: key}, r.Op, args, way.levels)
 	w.req, w.proto, w.began, w.deadline, w.refused = r, r.Proto, way.now, way.deadline, way.refused
-	w.kept = r.lends(args)
+	w.kept, w.sending = r.lends(args), sending{client: r.Sender}
 	w.tally = t
 	w.assign(usable, unknown)
 	if way.refused != 0 {

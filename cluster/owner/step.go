@@ -200,3 +200,12 @@ func (t *Table) IsBeatLate(now time.Time) bool {
 
 // Pauses returns how often the process has paused.
 func (t *Table) Pauses() uint64 { return t.pauses.Load() }
+
+// PausesAt is Pauses, with the one that a Beat would find now. It takes no lock.
+func (t *Table) PausesAt(now time.Time) uint64 {
+	before := t.pauses.Load()
+	if t.IsBeatLate(now) {
+		return before + 1
+	}
+	return t.pauses.Load()
+}

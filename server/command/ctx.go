@@ -80,7 +80,7 @@ func (c *Ctx) Do(ctx context.Context, op *op.Op, db uint8, key []byte, args ...[
 	if c.Tx != nil {
 		return c.Tx.Do(nil, op, db, key, args...)
 	}
-	r := &coordinator.Request{Op: op, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels(), Client: c.Session.ID}
+	r := &coordinator.Request{Op: op, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels(), Client: c.Session.ID, Sender: c.Session.Sender}
 	err = c.Env.Cluster.Do(ctx, r)
 	return r.Out, err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync/atomic"
 
 	"kvstore/resp"
 )
@@ -15,6 +16,10 @@ type socket struct {
 	session resp.Session
 	reply   func(b []byte) // receives the bytes for the client
 	hangUp  func()         // tells the client that the connection has ended
+
+	// The kernel goes on while the process is paused. Any goroutine may use these.
+	unread atomic.Int64 // bytes that have arrived
+	hungUp atomic.Bool  // the client's close has arrived
 
 	touched bool
 	closing bool // Close was called
@@ -71,6 +76,11 @@ func (s *socket) flush(err error) {
 			s.end(nil)
 		}
 	}
+}
+
+// Probe implements resp.Prober.
+func (s *socket) Probe() resp.Peer {
+	return resp.Peer{Closed: s.hungUp.Load(), Unread: int(s.unread.Load())}
 }
 
 // Touch implements resp.Conn.

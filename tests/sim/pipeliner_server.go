@@ -124,13 +124,19 @@ func (l *clientConn) answer(do func()) {
 }
 
 // send sends bytes to the server.
-func (l *clientConn) send(b []byte) { l.arrive(func() { l.socket.receive(b) }) }
+func (l *clientConn) send(b []byte) {
+	l.arrive(func() { l.socket.unread.Add(int64(len(b))) }, func() {
+		l.socket.receive(b)
+		l.socket.loop.post(func() { l.socket.unread.Add(-int64(len(b))) })
+	})
+}
 
-// arrive runs do at the server after the network delay, in the order of the client's actions.
-func (l *clientConn) arrive(do func()) {
+// arrive runs do at the server after the network delay, in the order of the client's actions. inKernel
+// comes first, and does not wait for the end of a pause.
+func (l *clientConn) arrive(inKernel, do func()) {
 	w, do := l.client.w, l.toServer.add(do)
 	w.loop.at(w.loop.instant(time.Now().Add(clientLatency)), func() {
-		if !l.process.killed && !w.net.Hold(l.process.machine.index, do) {
+		if inKernel(); !l.process.killed && !w.net.Hold(l.process.machine.index, do) {
 			do()
 		}
 	})
@@ -168,6 +174,6 @@ func (l *clientConn) end() {
 
 // leave closes the connection from the client's side.
 func (l *clientConn) leave() {
-	l.arrive(l.socket.leave)
+	l.arrive(func() { l.socket.hungUp.Store(!l.client.w.c.BlindSockets) }, l.socket.leave)
 	l.end()
 }

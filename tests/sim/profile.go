@@ -324,6 +324,10 @@ func storm(c *Config, r *rand.Rand) {
 func FromSeed(seed uint64) Config {
 	all := profiles()
 	c := all[seed%uint64(len(all))].config(seed)
+	pauses := c.Scenario == (repeatingClients{})
+	if pauses && seed/uint64(len(all))%4 == 3 {
+		c = leavingProfile().config(seed)
+	}
 	if c.Members > 0 && c.Scenario == nil && seed/uint64(len(all))%3 == 2 {
 		addReplicationChanges(&c, rand.New(rand.NewPCG(seed, 3)))
 	}
@@ -333,7 +337,7 @@ func FromSeed(seed uint64) Config {
 	// The earlier protocol tells a paused node not how old a request is, and a replica not that it is about to
 	// lose a partition.
 	_, plans := c.Scenario.(everyCommand)
-	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 && c.Scenario != (repeatingClients{}) && !plans {
+	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 && !pauses && !plans {
 		for range c.Machines {
 			c.Earlier = append(c.Earlier, r.IntN(3))
 		}

@@ -47,6 +47,7 @@ type Config struct {
 	FaultEvery    time.Duration    // mean time between faults while clients work; 0: no faults
 	FaultFor      time.Duration    // mean length of a fault
 	FaultBetween  [2]time.Duration // if set, the lengths of faults are drawn uniformly between these
+	BlindSockets  bool             // servers see a close only after the input before it, which must break an invariant
 	Spared        int              // the first machines, which no fault of the plan chooses
 	MaxDown       int              // machines that may be down at the same time
 	Skew          time.Duration    // bound on the clock skew of each machine

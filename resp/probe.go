@@ -1,0 +1,57 @@
+package resp
+
+import (
+	"crypto/tls"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"kvstore/resp/listen"
+)
+
+// Prober is a Conn that can ask the kernel about its client, without reading the input.
+type Prober interface {
+	// Probe costs two system calls. Any goroutine may call it, even after the connection has closed.
+	Probe() Peer
+}
+
+// Peer is what the kernel knows of the other end of a connection.
+type Peer struct {
+	Closed bool // the connection has ended, or the client has closed its half
+	Unread int  // bytes of input in the socket
+	// Opaque says that a close may show only when all input is read. TLS has a message for it.
+	Opaque bool
+}
+
+// probe returns the state of an open socket.
+func probe(fd int) Peer {
+	polled := []unix.PollFd{{Fd: int32(fd), Events: pollClosed}}
+	_, err := unix.Poll(polled, 0)
+	for err == unix.EINTR {
+		_, err = unix.Poll(polled, 0)
+	}
+	unread, failure := unix.IoctlGetInt(fd, ioctlUnread)
+	return Peer{Closed: polled[0].Revents != 0, Unread: unread, Opaque: !pollShowsClose || err != nil || failure != nil}
+}
+
+// Probe implements Prober.
+func (c *portableConn) Probe() Peer {
+	nc := c.nc
+	secure, isSecure := nc.(*tls.Conn)
+	if isSecure {
+		nc = secure.NetConn()
+	}
+	socket, ok := nc.(syscall.Conn)
+	if !ok {
+		return Peer{Opaque: true}
+	}
+	var p Peer
+	if raw, err := socket.SyscallConn(); err != nil || raw.Control(func(fd uintptr) { p = probe(int(fd)) }) != nil {
+		return Peer{Closed: true}
+	}
+	p.Opaque = p.Opaque || isSecure
+	return p
+}
+
+// HasBacklog reports whether connections wait in the kernel to be accepted. s may be nil.
+func (s *Sockets) HasBacklog() bool { return s != nil && listen.HasBacklog(s.listener) }
