@@ -82,7 +82,12 @@ func (n *Node) Ready() error { return n.ready(nil) }
 
 // Reachable is Ready for those who route clients. A full disk does not count, because clients have to
 // read and delete then.
-func (n *Node) Reachable() error { return n.ready(storage.ErrFull) }
+func (n *Node) Reachable() error {
+	if err := n.ready(storage.ErrFull); err != nil {
+		return err
+	}
+	return n.CutOff()
+}
 
 func (n *Node) ready(tolerated error) error {
 	if err := n.member.Ready(); err != nil {

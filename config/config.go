@@ -58,6 +58,7 @@ type Config struct {
 	}
 	Sentinel struct {
 		Listen, Requirepass string
+		User                string
 		Names               []string
 	}
 	Node struct {

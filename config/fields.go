@@ -167,6 +167,9 @@ func Fields() []Field {
 		{Key: "sentinel.requirepass", Default: "", Secret: true,
 			Doc: "Password on sentinel.listen. Clients set it apart from the password for their data.",
 			at:  func(c *Config) value { return password(&c.Sentinel.Requirepass) }},
+		{Key: "sentinel.user", Default: "",
+			Doc: "A user name that goes with sentinel.requirepass, besides default. The named users of the cluster can log in with their own passwords.",
+			at:  func(c *Config) value { return text{p: &c.Sentinel.User, max: 512, what: "up to 512 bytes of text"} }},
 
 		{Key: "node.name", Default: "",
 			Doc: "Name of the node in tables and logs. It must be unique in the cluster. If it is empty, the name is the host name.",

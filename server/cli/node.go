@@ -81,8 +81,8 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
-		Single: c.Server.Appear == "single",
-		Users:  protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
+		Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff,
+		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
@@ -167,7 +167,7 @@ func (n *node) serve(c *config.Config, secure *tls.Config, env *command.Env, pro
 		}
 		return cmp.Or(refuseVersion(c.Server.IPVersion, from), protect.refuseClient(from, n.cluster.Protected()))
 	}
-	if err := n.answerAsSentinel(c, secure, refuse); err != nil {
+	if err := n.answerAsSentinel(c, secure, env.Users, refuse); err != nil {
 		return err
 	}
 	o := server.Options{

@@ -10,13 +10,15 @@ type router interface {
 	Ring() *ring.Ring
 	Self() ring.Member
 	State(id ring.NodeID) string
+	CutOff() error
 	// Located returns a member with its current addresses.
 	Located(m ring.Member) ring.Member
 }
 
 // redirect returns a function for server.Options.Redirect. A key is served here if this node holds
 // a replica. Otherwise the client is sent to the first replica that is not dead, as in CLUSTER
-// SLOTS. If all replicas are dead, this node replies with the error itself.
+// SLOTS. If all replicas are dead, this node replies with the error itself. So does a node that is cut
+// off, because the replicas that it reaches are cut off too.
 func redirect(n router) func(key []byte) (slot int, addr string) {
 	return func(key []byte) (int, string) {
 		slot := ring.SlotOf(key)
@@ -25,7 +27,7 @@ func redirect(n router) func(key []byte) (slot int, addr string) {
 			return int(slot), ""
 		}
 		p := r.OfSlot(slot)
-		if r.Holds(p, n.Self().ID) {
+		if r.Holds(p, n.Self().ID) || n.CutOff() != nil {
 			return int(slot), ""
 		}
 		for _, id := range r.Replicas(p) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -19,6 +20,12 @@ func (f fakeRouter) State(id ring.NodeID) string {
 	}
 	return "alive"
 }
+
+func (fakeRouter) CutOff() error { return nil }
+
+type cutOffRouter struct{ fakeRouter }
+
+func (cutOffRouter) CutOff() error { return op.ErrNoQuorum }
 
 // Located returns another address for the second member than the ring has.
 func (f fakeRouter) Located(m ring.Member) ring.Member {
@@ -61,6 +68,9 @@ func TestRedirect(t *testing.T) {
 		if addr != tc.want || slot != int(ring.SlotOf(key)) {
 			t.Errorf("%s: slot %d at %q, want %q", tc.what, slot, addr, tc.want)
 		}
+	}
+	if _, addr := redirect(cutOffRouter{fakeRouter{fakeTopology: fakeTopology{ring: r}}})(key); addr != "" {
+		t.Errorf("cut off: %q", addr)
 	}
 	if _, addr := redirect(fakeRouter{fakeTopology: fakeTopology{}})(key); addr != "" {
 		t.Errorf("without a ring: %q", addr)

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
+	"kvstore/server/acl"
 	"kvstore/server/command"
 	"kvstore/server/sentinel"
 )
@@ -17,20 +18,20 @@ import (
 // sentinelCluster implements sentinel.Cluster.
 type sentinelCluster struct{ node *cluster.Node }
 
-// Peers counts a node as ready only while it reaches half of the members. So one that was cut off
-// begins its probation again.
-func (c sentinelCluster) Peers() (ids []uint64, ready bool) {
-	self, members := c.node.Self().ID, 0
+func (c sentinelCluster) Standing() (s sentinel.Standing) {
+	self := c.node.Self().ID
 	for _, m := range c.node.Nodes() {
 		if m.Member.State != ring.Removed {
-			members++
+			s.Members++
 		}
 		if m.Connected && m.ID != self {
-			ids = append(ids, uint64(m.ID))
+			s.Peers = append(s.Peers, uint64(m.ID))
 		}
 	}
-	err := c.node.Ready() // missing replicas are the same for all nodes, and no reason to prefer one
-	return ids, (err == nil || errors.Is(err, op.ErrNoQuorum)) && 2*(len(ids)+1) >= members
+	err := c.node.Ready() // CutOff decides about missing replicas
+	s.Serves = (err == nil || errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrFull)) && c.node.CutOff() == nil
+	s.Full = errors.Is(err, op.ErrFull)
+	return s
 }
 
 func (c sentinelCluster) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {
@@ -38,13 +39,14 @@ func (c sentinelCluster) Greet(ctx context.Context, id uint64, greeting []byte) 
 }
 
 // answerAsSentinel opens sentinel.listen, unless it is empty.
-func (n *node) answerAsSentinel(c *config.Config, secure *tls.Config, refuse func(net.Addr) string) (err error) {
+func (n *node) answerAsSentinel(c *config.Config, secure *tls.Config, users *acl.Users, refuse func(net.Addr) string) (err error) {
 	if c.Sentinel.Listen == "" {
 		return nil
 	}
 	own, master := c.AnnouncedSentinel(c.Announced(machineAddress).Client)
 	n.sentinel, err = sentinel.Start(sentinel.Options{
 		Listen: c.Sentinel.Listen, TLS: secure, Names: c.Sentinel.Names, Password: c.Sentinel.Requirepass, Refuse: refuse,
+		User: c.Sentinel.User, Login: func(user, password string) bool { return users.Login(user, password) != nil },
 		Version: command.RedisVersion, Cluster: sentinelCluster{n.cluster}, ID: uint64(n.cluster.Self().ID), Master: master, Sentinel: own,
 	})
 	if err == nil {

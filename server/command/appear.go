@@ -55,3 +55,11 @@ func onlyAsCluster(cmd *Command) *Command {
 	}
 	return cmd
 }
+
+// cutOff returns why the node must not offer itself to clients, or nil.
+func (c *Ctx) cutOff() error {
+	if c.Env.CutOff == nil {
+		return nil
+	}
+	return c.Env.CutOff()
+}

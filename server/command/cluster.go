@@ -212,7 +212,7 @@ func runGetKeysInSlot(ctx context.Context, c *Ctx) {
 func runClusterInfo(c *Ctx) {
 	view := c.clusterView()
 	state, served := "ok", view.served
-	if err := c.Env.Cluster.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) {
+	if err := c.Env.Cluster.Ready(); errors.Is(err, op.ErrNotReady) || errors.Is(err, op.ErrNoQuorum) || c.cutOff() != nil {
 		state = "fail"
 	}
 	var w infoWriter
@@ -251,7 +251,7 @@ func runClusterLinks(c *Ctx) {
 }
 
 func runClusterNodes(c *Ctx) {
-	view := c.clusterView()
+	view := c.routingView()
 	var text []byte
 	for i := range view.nodes {
 		text = view.nodes[i].appendLine(text, view.epoch)
@@ -260,7 +260,7 @@ func runClusterNodes(c *Ctx) {
 }
 
 func runClusterSlots(c *Ctx) {
-	view := c.clusterView()
+	view := c.routingView()
 	c.Array(len(view.ranges))
 	for _, r := range view.ranges {
 		c.Array(2 + len(r.holders))
@@ -278,7 +278,7 @@ func runClusterSlots(c *Ctx) {
 }
 
 func runClusterShards(c *Ctx) {
-	view := c.clusterView()
+	view := c.routingView()
 	c.Array(len(view.nodes))
 	for i := range view.nodes {
 		n := &view.nodes[i]

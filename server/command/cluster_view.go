@@ -43,17 +43,24 @@ type viewNode struct {
 	state     string // alive, suspect or dead
 	myself    bool
 	connected bool
+	serves    bool             // clients are sent to it
 	heartbeat int64            // Unix milliseconds, 0 for none
 	slots     []ring.SlotRange // the slots whose soft primary the node is
 }
 
 // clusterView returns a snapshot of the ring and the state of its nodes.
-func (c *Ctx) clusterView() *clusterView {
+func (c *Ctx) clusterView() *clusterView { return c.viewOf(false) }
+
+// routingView is the view that tells clients where to go. A node that is cut off takes all others for
+// dead, and would claim every slot. It lists the slots as the nodes beyond the cut do instead.
+func (c *Ctx) routingView() *clusterView { return c.viewOf(c.cutOff() != nil) }
+
+func (c *Ctx) viewOf(cutOff bool) *clusterView {
 	r, self, statuses := c.Env.Cluster.Ring(), c.Env.Cluster.Self(), c.Env.Cluster.Nodes()
 	local, _, _ := net.SplitHostPort(c.Session.LAddr)
 	if r == nil {
 		// The node is not in a ring yet and knows only itself.
-		alone := viewNode{id: self.ID, name: nodeName(self.ID, 0), state: stateAlive, myself: true, connected: true}
+		alone := viewNode{id: self.ID, name: nodeName(self.ID, 0), state: stateAlive, myself: true, connected: true, serves: true}
 		alone.setAddress(self, local, c.Env.Info.Port)
 		return &clusterView{nodes: []viewNode{alone}}
 	}
@@ -72,10 +79,13 @@ func (c *Ctx) clusterView() *clusterView {
 		if n.myself {
 			n.state, n.connected = stateAlive, true
 		}
+		if n.serves = n.state != stateDead; cutOff {
+			n.serves = !n.connected && m.State != ring.Removed
+		}
 		n.setAddress(m, local, c.Env.Info.Port)
 		v.nodes = append(v.nodes, n)
 	}
-	v.setRanges(r)
+	v.setRanges(r, cutOff)
 	return v
 }
 
@@ -86,14 +96,19 @@ const (
 )
 
 // setRanges sets the ranges and the nodes' slots from the ring. It merges adjacent partitions with
-// the same holders and omits dead nodes.
-func (v *clusterView) setRanges(r *ring.Ring) {
+// the same holders and omits nodes that do not serve.
+func (v *clusterView) setRanges(r *ring.Ring, cutOff bool) {
 	for p := range r.Q {
 		first, last := r.SlotRange(ring.Partition(p))
 		var holders []int
 		for _, i := range r.ReplicaIndexes(ring.Partition(p)) {
-			if v.nodes[i].state != stateDead {
+			if v.nodes[i].serves {
 				holders = append(holders, int(i))
+			}
+		}
+		if cutOff && len(holders) == 0 { // clients refuse a list with gaps, and any node can use fallbacks
+			if i := slices.IndexFunc(v.nodes, func(n viewNode) bool { return n.serves }); i >= 0 {
+				holders = []int{i}
 			}
 		}
 		slots := int(last-first) + 1
@@ -217,7 +232,7 @@ func (n *viewNode) appendLine(dst []byte, epoch ring.Epoch) []byte {
 }
 
 func (n *viewNode) health() string {
-	if n.state == stateDead {
+	if !n.serves {
 		return "fail"
 	}
 	return "online"

@@ -46,6 +46,9 @@ type Env struct {
 	// Storage returns the lines of INFO's section storage as pairs of name and value. It must not
 	// block. nil means no lines.
 	Storage func() [][2]string
+
+	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
+	CutOff func() error
 }
 
 // Info describes the node. It does not change while the node runs.

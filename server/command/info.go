@@ -207,7 +207,11 @@ func infoStats(_ context.Context, c *Ctx, w *infoWriter) {
 // infoReplication reports a master without replicas, because no node follows another. The section
 // ring describes the replication.
 func infoReplication(_ context.Context, c *Ctx, w *infoWriter) {
-	w.line("role", "master")
+	role := "master"
+	if c.cutOff() != nil { // load balancers and clients of Sentinel look for the master here
+		role = "unavailable"
+	}
+	w.line("role", role)
 	w.number("connected_slaves", 0)
 	w.line("master_failover_state", "no-failover")
 	w.line("master_replid", strings.Repeat("0", 40))

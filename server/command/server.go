@@ -41,7 +41,7 @@ func serverCommands() []*Command {
 		{
 			Name: "role", Arity: 1, Flags: NoScript | Loading | Stale | Fast, Since: "2.8.12", Complexity: "O(1)",
 			Categories: CatAdmin | CatDangerous,
-			Summary:    "Returns the role of the node, which is always master.",
+			Summary:    "Returns the role of the node, which is master. It fails on a node that is cut off.",
 			Local:      runRole,
 		},
 		newMover().swapCommand(),
@@ -126,6 +126,9 @@ func (c *Ctx) flush(ctx context.Context, db int) {
 }
 
 func runRole(c *Ctx) {
+	if c.Err = c.cutOff(); c.Err != nil {
+		return
+	}
 	c.Array(3)
 	c.BulkString("master")
 	c.Int(0)

@@ -86,9 +86,20 @@ func (c *conn) runAuthenticated(name string, args []string) {
 	}
 }
 
+// admits reports whether a login is right. Without a password, the port is open to all.
+func (o *Options) admits(user, password string) bool {
+	if o.Password == "" {
+		return true
+	}
+	if user != "default" && user != cmp.Or(o.User, "default") {
+		return o.Login != nil && o.Login(user, password)
+	}
+	got, want := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(o.Password))
+	return subtle.ConstantTimeCompare(got[:], want[:]) == 1
+}
+
 func (c *conn) login(user, password string) bool {
-	got, want := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(c.server.o.Password))
-	if user != "default" || c.server.o.Password != "" && subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+	if !c.server.o.admits(user, password) {
 		c.fail(textWrongPassword)
 		return false
 	}
@@ -212,7 +223,10 @@ func (c *conn) sentinel(sub string, args []string) {
 	case "myid":
 		c.bulk(s.self.runID())
 	case "masters":
-		names := slices.DeleteFunc(slices.Clone(s.o.Names), func(name string) bool { return s.masters[name].Master == "" })
+		names := slices.DeleteFunc(slices.Clone(s.o.Names), func(name string) bool {
+			_, known := s.named(name)
+			return !known
+		})
 		c.array(len(names))
 		for _, name := range names {
 			c.describe(name)
@@ -233,7 +247,7 @@ func (c *conn) sentinel(sub string, args []string) {
 // about answers a question about a name.
 func (c *conn) about(sub, name string) {
 	s := c.server
-	switch m, known := s.masters[name]; {
+	switch m, known := s.named(name); {
 	case sub == "get-master-addr-by-name" && !known:
 		c.out = resp.AppendNullArray(c.out, c.proto)
 	case !known:
@@ -242,6 +256,8 @@ func (c *conn) about(sub, name string) {
 		c.list(split(m.Master))
 	case sub == "master":
 		c.describe(name)
+	case sub == "ckquorum" && !s.standing.Serves:
+		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels", 1+len(s.peers)))
 	case sub == "ckquorum":
 		c.out = redcon.AppendString(c.out, fmt.Sprintf("OK %d usable Sentinels", 1+len(s.peers)))
 	case sub == "sentinels":
@@ -252,15 +268,30 @@ func (c *conn) about(sub, name string) {
 			c.fields("name", peer.runID(), "ip", host, "port", port, "runid", peer.runID(), "flags", "sentinel")
 		}
 	default:
-		c.array(0)
+		c.describeReplicas(name)
+	}
+}
+
+func (c *conn) describeReplicas(name string) {
+	replicas := c.server.replicas(name)
+	masterHost, masterPort := split(c.server.masters[name].Master)
+	c.array(len(replicas))
+	for _, m := range replicas {
+		host, port := split(m.Master)
+		c.fields("name", m.Master, "ip", host, "port", port, "runid", m.runID(), "flags", "slave", "role-reported", "slave",
+			"master-link-down-time", "0", "master-link-status", "ok", "master-host", masterHost, "master-port", masterPort,
+			"slave-priority", "100", "slave-repl-offset", "0")
 	}
 }
 
 func (c *conn) describe(name string) {
-	m := c.server.masters[name]
+	m, flags := c.server.masters[name], "master"
+	if c.server.isDown(name) {
+		flags = "s_down,master"
+	}
 	host, port := split(m.Master)
-	c.fields("name", name, "ip", host, "port", port, "runid", m.runID(), "flags", "master", "role-reported", "master",
-		"num-slaves", "0", "num-other-sentinels", strconv.Itoa(len(c.server.peers)), "quorum", "1")
+	c.fields("name", name, "ip", host, "port", port, "runid", m.runID(), "flags", flags, "role-reported", "master",
+		"num-slaves", strconv.Itoa(len(c.server.replicas(name))), "num-other-sentinels", strconv.Itoa(len(c.server.peers)), "quorum", "1")
 }
 
 func (s *Server) info() string {
@@ -269,10 +300,11 @@ func (s *Server) info() string {
 		"# Sentinel\r\nsentinel_masters:%d\r\nsentinel_tilt:0\r\n", s.o.Version, s.self.runID(), port, len(s.conns), len(s.o.Names))
 	for i, name := range s.o.Names {
 		status := "ok"
-		if _, up := s.master(name); !up {
+		if s.isDown(name) {
 			status = "sdown"
 		}
-		text += fmt.Sprintf("master%d:name=%s,status=%s,address=%s,slaves=0,sentinels=%d\r\n", i, name, status, cmp.Or(s.masters[name].Master, s.self.Master), 1+len(s.peers))
+		text += fmt.Sprintf("master%d:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d\r\n",
+			i, name, status, cmp.Or(s.masters[name].Master, s.self.Master), len(s.replicas(name)), 1+len(s.peers))
 	}
 	return text
 }

@@ -3,25 +3,22 @@
 // There is no election, because every node is a correct master. The nodes only have to name the same one,
 // since some clients follow the last message of any Sentinel. So each node exchanges a greeting with all
 // members twice a second, and ranks them by a rule that depends only on what they say of themselves
-// (master). When its answer changes, it tells its subscribers.
+// (master). When its answer changes, it tells its subscribers. A node that loses the master first makes sure
+// that it still reaches the others.
 //
 // Each connection has a goroutine that reads and one that writes. Any goroutine may call the
 // methods of Server.
 package sentinel
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"kvstore/resp/listen"
 )
@@ -36,10 +33,21 @@ const (
 	maxClients = 10_000
 )
 
+// Standing is the place of a node in its cluster.
+type Standing struct {
+	Peers   []uint64 // the other members that it reaches
+	Members int
+	Serves  bool // clients may come to it
+	Full    bool // its disk is full, so other nodes are better; if all are, clients still have to read and delete
+}
+
+// isReady reports whether other nodes may name this one. So a node that was in a minority begins its
+// probation again.
+func (s Standing) isReady() bool { return s.Serves && !s.Full && 2*(len(s.Peers)+1) >= s.Members }
+
 // Cluster is the node as the server needs it.
 type Cluster interface {
-	// Peers returns the other members that can be reached, and whether this node can serve clients.
-	Peers() (ids []uint64, ready bool)
+	Standing() Standing
 	// Greet passes a greeting to Server.Greeted of a member, and returns the result.
 	Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error)
 }
@@ -50,6 +58,9 @@ type Options struct {
 	TLS      *tls.Config // nil for plain TCP
 	Names    []string
 	Password string
+	User     string // has Password too, like the default user
+	// Login reports whether another user has a password. It may be nil.
+	Login func(user, password string) bool
 	// Refuse returns the error for clients at an address, or "".
 	Refuse  func(from net.Addr) string
 	Version string // of Redis
@@ -65,6 +76,7 @@ type member struct {
 	Master, Sentinel string
 	ReadySince       int64 // Unix milliseconds; 0 while it cannot serve, or stops
 	Proven           bool  // its probation is over
+	Steady           bool  // it knows the rules of master that keep a name in place; release 0.2.0 hashes all names
 }
 
 // Server is the port for clients of Sentinel.
@@ -74,6 +86,7 @@ type Server struct {
 	ctx      context.Context
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
+	urgent   chan struct{} // holds a token if the next tick is due at once
 
 	mu       sync.Mutex
 	self     member
@@ -84,10 +97,19 @@ type Server struct {
 	masters  map[string]member // the last answer for each name
 	conns    map[*conn]bool
 	lastConn int64
+
+	standing  Standing            // at the last tick
+	lastReady time.Time           // the last tick at which it was ready
+	since     int64               // self.ReadySince at that tick
+	listed    map[string][]string // the replicas that were announced for each name
+	losses    int                 // of peers
+	lastLoss  time.Time
+	witnesses map[uint64]bool // peers that have answered a greeting from after the last loss
 }
 
 func newServer(o Options) *Server {
-	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel},
+	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel, Steady: true},
+		urgent: make(chan struct{}, 1), listed: map[string][]string{}, witnesses: map[uint64]bool{},
 		peers: map[uint64]member{}, greeting: map[uint64]bool{}, masters: map[string]member{}, conns: map[*conn]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
@@ -119,8 +141,7 @@ func (s *Server) Leave() {
 	ctx, cancel := context.WithTimeout(s.ctx, greetInterval)
 	defer cancel()
 	var all sync.WaitGroup
-	ids, _ := s.o.Cluster.Peers()
-	for _, id := range ids {
+	for _, id := range s.o.Cluster.Standing().Peers {
 		all.Go(func() { s.greet(ctx, id) })
 	}
 	all.Wait()
@@ -142,27 +163,41 @@ func (s *Server) watch() {
 		s.tick()
 		select {
 		case <-every.C:
+		case <-s.urgent:
 		case <-s.ctx.Done():
 			return
 		}
 	}
 }
 
+// hurry brings the next tick forward.
+func (s *Server) hurry() {
+	select {
+	case s.urgent <- struct{}{}:
+	default:
+	}
+}
+
 // tick renews this node's greeting, and sends it to each peer that has answered the last one.
 func (s *Server) tick() {
-	ids, ready := s.o.Cluster.Peers()
+	standing := s.o.Cluster.Standing()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	switch stoodStill := now.Sub(s.lastTick) > silence; {
-	case !ready || s.leaving:
-		s.self.ReadySince = 0
-	case s.self.ReadySince == 0 || stoodStill:
-		s.self.ReadySince = now.UnixMilli()
+	s.standing, s.self.ReadySince = standing, 0
+	if standing.isReady() && !s.leaving {
+		if now.Sub(s.lastReady) > silence { // a shorter gap, as when the second node joins, costs no rank
+			s.since = now.UnixMilli()
+		}
+		s.lastReady, s.self.ReadySince = now, s.since
 	}
 	s.lastTick, s.self.Proven = now, now.Sub(time.UnixMilli(s.self.ReadySince)) >= probation
-	maps.DeleteFunc(s.peers, func(id uint64, _ member) bool { return !slices.Contains(ids, id) })
-	for _, id := range ids {
+	for id := range s.peers {
+		if !slices.Contains(standing.Peers, id) {
+			s.forget(id)
+		}
+	}
+	for _, id := range standing.Peers {
 		if s.greeting[id] {
 			continue
 		}
@@ -177,14 +212,23 @@ func (s *Server) tick() {
 }
 
 func (s *Server) greet(ctx context.Context, id uint64) {
+	s.mu.Lock()
+	losses := s.losses
+	s.mu.Unlock()
 	answer, err := s.o.Cluster.Greet(ctx, id, s.ownGreeting())
 	var m member
 	failed := err != nil || json.Unmarshal(answer, &m) != nil
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.greeting, id)
-	if s.peers[id] = m; failed {
-		delete(s.peers, id)
+	switch {
+	case failed:
+		s.forget(id)
+	case losses == s.losses:
+		s.peers[id], s.witnesses[id] = m, true
+	default:
+		s.peers[id] = m
+		s.hurry()
 	}
 	s.announce()
 }
@@ -214,46 +258,8 @@ func (s *Server) Greeted(greeting []byte) ([]byte, error) {
 func (s *Server) Lost(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.peers, id)
+	s.forget(id)
 	s.announce()
-}
-
-// master returns the node for a name: the first proven one in an order hashed from the name, or else the
-// one that has been ready longest. The caller holds mu.
-func (s *Server) master(name string) (_ member, ok bool) {
-	ready := slices.DeleteFunc(append(slices.Collect(maps.Values(s.peers)), s.self), func(m member) bool { return m.ReadySince == 0 })
-	if len(ready) == 0 || !slices.Contains(s.o.Names, name) {
-		return member{}, false
-	}
-	since := func(m member) int64 {
-		if m.Proven {
-			return 0
-		}
-		return m.ReadySince
-	}
-	place := func(m member) uint64 { return xxhash.Sum64String(name + m.runID()) }
-	return slices.MinFunc(ready, func(a, b member) int { return cmp.Or(cmp.Compare(since(a), since(b)), cmp.Compare(place(a), place(b))) }), true
-}
-
-// announce publishes the answers that have changed. The caller holds mu.
-func (s *Server) announce() {
-	for _, name := range s.o.Names {
-		now, ok := s.master(name)
-		last, answered := s.masters[name]
-		if _, reached := s.peers[last.ID]; !ok && (!answered || reached || s.leaving) {
-			continue
-		} else if !ok { // a node that is left alone can still serve some levels
-			now = s.self
-		}
-		if old := s.masters[name].Master; old != "" && old != now.Master {
-			oldHost, oldPort := split(old)
-			host, port := split(now.Master)
-			for c := range s.conns {
-				c.publish("+switch-master", name+" "+oldHost+" "+oldPort+" "+host+" "+port)
-			}
-		}
-		s.masters[name] = now
-	}
 }
 
 func split(addr string) (host, port string) {

@@ -21,6 +21,8 @@ type world struct {
 	mu      sync.Mutex
 	cut     int
 	paused  int
+	mute    int    // its greetings are lost, although its connections stand
+	name    string // whose master the test follows
 }
 
 type view struct {
@@ -28,7 +30,8 @@ type view struct {
 	id int
 }
 
-func (v view) Peers() (ids []uint64, ready bool) {
+func (v view) Standing() Standing {
+	var ids []uint64
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for id := range v.servers {
@@ -36,12 +39,12 @@ func (v view) Peers() (ids []uint64, ready bool) {
 			ids = append(ids, uint64(id))
 		}
 	}
-	return ids, len(ids) > 0
+	return Standing{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0}
 }
 
 func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {
 	v.mu.Lock()
-	paused := v.paused == int(id)
+	paused := v.paused == int(id) || v.mute == v.id || v.mute == int(id)
 	v.mu.Unlock()
 	if paused {
 		<-ctx.Done()
@@ -51,9 +54,9 @@ func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, er
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{cut: -1, paused: -1}
+	w := &world{cut: -1, paused: -1, mute: -1, name: "a"}
 	for id := range 3 {
-		s := newServer(Options{Names: []string{"a"}, Cluster: view{w, id}, ID: uint64(id), Refuse: func(net.Addr) string { return "" },
+		s := newServer(Options{Names: []string{"a", "z"}, Cluster: view{w, id}, ID: uint64(id), Refuse: func(net.Addr) string { return "" },
 			Master: fmt.Sprint("m:", id), Sentinel: fmt.Sprint("s:", id)})
 		w.servers = append(w.servers, s)
 		t.Cleanup(func() { s.stop(); s.wg.Wait() })
@@ -78,7 +81,7 @@ func (w *world) after(t *testing.T, d time.Duration, cut, paused int) int {
 	var named []uint64
 	for id, s := range w.servers {
 		if s.mu.Lock(); id != cut && id != paused {
-			named = append(named, s.masters["a"].ID)
+			named = append(named, s.masters[w.name].ID)
 		}
 		s.mu.Unlock()
 	}
@@ -88,9 +91,10 @@ func (w *world) after(t *testing.T, d time.Duration, cut, paused int) int {
 	return int(named[0])
 }
 
-func TestMasterReturnsAfterItsProbation(t *testing.T) {
+func TestFurtherNameReturnsAfterTheProbation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
+		w.name = "z"
 		first := w.after(t, 2*probation, -1, -1)
 		for _, fault := range [][2]int{{first, -1}, {-1, first}} {
 			second := w.after(t, 2*silence, fault[0], fault[1])
@@ -98,11 +102,6 @@ func TestMasterReturnsAfterItsProbation(t *testing.T) {
 				t.Errorf("fault %v: the master is %d, then %d and %d", fault, second, early, late)
 			}
 		}
-		alone := (first + 1) % 3
-		if w.after(t, 2*silence, alone, -1); w.servers[alone].masters["a"].ID != uint64(alone) {
-			t.Error("a node that is cut off names a master that it cannot reach")
-		}
-		w.after(t, 2*silence, -1, -1)
 		w.servers[first].Leave()
 		if w.after(t, 0, -1, -1) == first {
 			t.Error("a node that stops is still the master")
@@ -116,6 +115,12 @@ func TestLostMasterIsReplacedBeforeTheNextGreeting(t *testing.T) {
 		first := w.after(t, 2*probation, -1, -1)
 		for _, s := range w.servers {
 			s.Lost(uint64(first))
+		}
+		w.cut = first
+		for _, s := range w.servers {
+			if len(s.urgent) > 0 {
+				s.tick()
+			}
 		}
 		if w.after(t, 0, first, -1) == first {
 			t.Error("a node whose connections have ended is still the master")
@@ -147,8 +152,8 @@ func TestAnswers(t *testing.T) {
 		}
 		for command, want := range map[string]string{
 			"SENTINEL get-master-addr-by-name a": fmt.Sprint("*2 $1 m $1 ", old), "SENTINEL get-master-addr-by-name b": "*-1", "SENTINEL master b": "-ERR No such master",
-			"SENTINEL masters": "flags $6 master", "SENTINEL sentinels a": "$1 s $4 port $1 1", "SENTINEL replicas a": "*0", "SENTINEL slaves": "-ERR wrong number",
-			"SENTINEL failover a": "every node is a master", "ROLE": "sentinel *1 $1 a", "INFO": "redis_mode:sentinel", "GET k": "-ERR unknown command",
+			"SENTINEL masters": "flags $6 master", "SENTINEL sentinels a": "$1 s $4 port $1 1", "SENTINEL replicas a": "flags $5 slave", "SENTINEL slaves": "-ERR wrong number",
+			"SENTINEL failover a": "every node is a master", "ROLE": "sentinel *2 $1 a", "INFO": "redis_mode:sentinel", "GET k": "-ERR unknown command",
 			"CLIENT SETNAME n": "+OK", "AUTH x": "-ERR AUTH", "PING": "+PONG", "HELLO 4": "-NOPROTO",
 		} {
 			expect(command, want)
@@ -156,9 +161,51 @@ func TestAnswers(t *testing.T) {
 		expect("SUBSCRIBE +switch-master", "*3 $9 subscribe")
 		expect("PING", "*2 $4 pong")
 		expect("HELLO 3", "%6 ")
-		expect("PSUBSCRIBE *", ">3 $10 psubscribe $1 * :2")
+		expect("PSUBSCRIBE *r", ">3 $10 psubscribe $2 *r :2")
 		message := fmt.Sprintf("+switch-master $9 a m %d m %d ", old, w.after(t, time.Second, old, -1))
-		expect("", ">3 $7 message $14 "+message+">4 $8 pmessage $1 * $14 "+message)
+		expect("", ">3 $7 message $14 "+message+">4 $8 pmessage $2 *r $14 "+message)
 		expect("*1\r\n$99999999", "-ERR Protocol error")
 	})
+}
+
+func TestHealthyClusterKeepsItsMasters(t *testing.T) {
+	for late := range 3 {
+		for _, name := range []string{"a", "z"} {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t)
+				w.name = name
+				w.after(t, 2*time.Second, late, -1)
+				first := w.after(t, time.Second, -1, -1)
+				for i := range 70 {
+					if now := w.after(t, time.Second, -1, -1); now != first {
+						t.Fatalf("%s moves from %d to %d after %d s", name, first, now, i)
+					}
+				}
+			})
+		}
+	}
+}
+
+func TestCutOffNodeNeverNamesItself(t *testing.T) {
+	for name, begin := range map[string]func(*testing.T, *world){
+		"at once":                  func(*testing.T, *world) {},
+		"one link after the other": func(_ *testing.T, w *world) { w.servers[1].Lost(0) },
+		"in silence": func(t *testing.T, w *world) {
+			w.mute = 1
+			w.after(t, silence+2*greetInterval, -1, -1)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			master, s := w.after(t, 2*probation, -1, -1), w.servers[1]
+			client := &conn{server: s, proto: 2, patterns: []string{"+switch-master"}, unsent: make(chan []byte, maxUnsent)}
+			s.conns[client] = true
+			s.o.Names = s.o.Names[:1]
+			begin(t, w)
+			w.after(t, 3*silence, 1, -1)
+			if m, _ := s.named("a"); int(m.ID) != master || len(client.unsent)+len(s.replicas("a")) > 0 {
+				t.Errorf("%s: it names %d and the replicas %v, after %d switches", name, m.ID, s.replicas("a"), len(client.unsent))
+			}
+		})
+	}
 }

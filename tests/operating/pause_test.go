@@ -1,7 +1,6 @@
 package operating
 
 import (
-	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -35,18 +34,12 @@ func TestPausedNodeDropsTheCommandsOfClientsThatHaveLeft(t *testing.T) {
 		}
 	}
 	waits.Send("ECHO served")
-	await := func(c *process.Conn, command, want string) {
-		t.Helper()
-		var got string
-		process.Await(t, func() bool { got = c.Do(strings.Fields(command)...); return strings.Contains(got, want) },
-			func() string { return fmt.Sprint(command, ": ", got) })
-	}
-	await(other, "SET k new", "OK")
+	awaitReply(t, other, "SET k new", "OK")
 	paused.Signal(syscall.SIGCONT)
 	waits.ExpectNext("served")
 	process.AwaitAll(t, nodes)
-	await(waits, "INFO clients", "connected_clients:1\r")
-	await(other, "QUORUM CALL all all SET probe 1", "OK")
+	awaitReply(t, waits, "INFO clients", "connected_clients:1\r")
+	awaitReply(t, other, "QUORUM CALL all all SET probe 1", "OK")
 	other.Expect("QUORUM CALL all all GET k", "new")
 	other.Expect("QUORUM CALL all all LLEN jobs", "1")
 }
