@@ -215,6 +215,9 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 			ctx, cancel := context.WithTimeout(n.work.Context(), introduceWithin)
 			err := n.remover.Greet(ctx, id)
 			if err == nil {
+				err = n.gate.Meet(ctx, id)
+			}
+			if err == nil {
 				err = n.exchangeRegistries(id)
 			}
 			if err == nil {

@@ -222,8 +222,6 @@ func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*ba
 		case m.ID == n.id.Node || m.State == ring.Removed:
 		case !n.calls.Connected(m.ID):
 			return fmt.Errorf("node %s cannot be reached, and a backup of the cluster needs all members: start it or remove it, or back up single nodes", m.Name)
-		case n.calls.Speaks(m.ID) < call.BackupSince:
-			return fmt.Errorf("node %s runs an earlier release: finish the upgrade, or back up single nodes", m.Name)
 		default:
 			r.nodes = append(r.nodes, m.ID)
 		}

@@ -49,7 +49,6 @@ const (
 func (c *collections) sweep() {
 	n := c.n
 	for failed := false; c.pause(sweepEvery); {
-		_ = n.gate.adoptOnceSettled(time.Now()) // the next round tries again
 		err := n.replica.Sweep(func() bool { return c.pause(sweepPause) && !n.replica.Pressed() })
 		if err != nil && !failed {
 			n.log.Warn().Err(err).Msg("the pages of deleted collections cannot be removed yet")

@@ -15,7 +15,7 @@ import (
 	"kvstore/cluster/engine"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/rpc"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
@@ -99,7 +99,7 @@ func TestLifeOfALargeList(t *testing.T) {
 	}
 }
 
-func TestFirstCollectionShutsOutOlderReleases(t *testing.T) {
+func TestNewClusterShutsOutOlderReleases(t *testing.T) {
 	t.Parallel()
 	fs := vfs.NewMem()
 	for start := range 2 {
@@ -107,8 +107,8 @@ func TestFirstCollectionShutsOutOlderReleases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := n.gate.Adopted(version.Protocol); got != (start == 1) {
-			t.Errorf("start %d: adopted is %v", start, got)
+		if !n.AllSpeak(rpc.Newest) {
+			t.Errorf("start %d: %s", start, n.Upgrade())
 		}
 		if start == 0 {
 			n.onList(t, fillList, false)
@@ -134,7 +134,7 @@ func TestFirstCollectionShutsOutOlderReleases(t *testing.T) {
 	}
 	for _, dir := range []string{"data", "/backup", o.Dir} {
 		b, _ := vfs.ReadFile(fs, dir+"/"+datadir.IdentityName)
-		if !strings.Contains(string(b), `"format": 3`) || strings.Contains(string(b), "incarnation") {
+		if !strings.Contains(string(b), `"format": 4`) || strings.Contains(string(b), "incarnation") {
 			t.Errorf("older releases would open %s: %s", dir, b)
 		}
 	}

@@ -9,10 +9,6 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// functionsSince is the first protocol version with call.Functions. The libraries have a registry of their
-// own, because older nodes would take them for users.
-const functionsSince = 9
-
 // Functions returns this node's copy of the libraries of functions.
 func (n *Node) Functions() *registry.Registry { return n.functions }
 
@@ -23,7 +19,7 @@ func (n *Node) openFunctions() error {
 	}
 	n.functions, err = registry.Open(registry.Options{
 		What: "libraries of functions", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveFunctions, Work: n.work, Logger: n.log,
-		Connected: n.keepsFunctions, Outdated: func() {},
+		Connected: n.calls.Connected, Outdated: func() {},
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Functions, body)
 		},
@@ -32,14 +28,9 @@ func (n *Node) openFunctions() error {
 	return err
 }
 
-// keepsFunctions reports whether a member is connected, and knows functions.
-func (n *Node) keepsFunctions(id ring.NodeID) bool {
-	return n.calls.Connected(id) && n.calls.Speaks(id) >= functionsSince
-}
-
 // exchangeRegistries gives this node and a member that has connected the same users and functions.
 func (n *Node) exchangeRegistries(id ring.NodeID) error {
-	if err := n.users.Exchange(id); err != nil || !n.keepsFunctions(id) {
+	if err := n.users.Exchange(id); err != nil {
 		return err
 	}
 	return n.functions.Exchange(id)
@@ -47,11 +38,7 @@ func (n *Node) exchangeRegistries(id ring.NodeID) error {
 
 // copyFunctions copies the libraries from a member of the cluster that this node is about to join.
 func (n *Node) copyFunctions(ctx context.Context, m membership.Meta) error {
-	err := n.functions.CopyFrom(func(body []byte) ([]byte, error) {
+	return n.functions.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Functions, body)
 	})
-	if call.IsUnknown(err) {
-		return nil // its release has no functions
-	}
-	return err
 }

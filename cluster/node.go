@@ -23,6 +23,7 @@ import (
 	"kvstore/cluster/memberkey"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/registry"
+	"kvstore/cluster/release"
 	"kvstore/cluster/removal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/transfer"
@@ -84,7 +85,7 @@ type Node struct {
 	shutdown sync.Once
 
 	collections collections
-	gate        *releaseGate
+	gate        *release.Gate
 }
 
 // Open opens the directory and starts the node. It returns before the node is in a ring, if it has

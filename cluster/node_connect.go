@@ -38,6 +38,7 @@ func (n *Node) connect() error {
 	n.coord.SetStarting(true)
 	n.work.Go(n.reach.Run)
 	n.work.Go(n.watch)
+	n.work.Go(n.gate.Run)
 	n.work.Go(n.users.Run)
 	n.work.Go(n.functions.Run)
 	n.work.Go(n.handoff.Run)
@@ -69,7 +70,8 @@ func (n *Node) listen() error {
 		n.notices.PeerAway(id)
 	}
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
-	o.Oldest, o.Uptime, o.Pong = n.gate.oldest, n.coord.Uptime, n.coord.Pong
+	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.coord.Uptime, n.coord.Pong
+	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error
 	if n.o.Transport != nil {
 		n.rpc, err = n.o.Transport(events{n}, o)

@@ -78,7 +78,7 @@ func (n *Node) open() error {
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
-		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, call.PlannedSince, call.Owed, body) },
+		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
@@ -263,6 +263,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.calls.Handle(call.Backup, n.backups.serve)
 	n.calls.HandleBackground(call.AntiEntropy, n.serveAntiEntropy)
 	n.calls.Handle(call.Barrier, barriers.serve)
+	n.calls.Handle(call.Release, n.gate.Serve)
 	n.calls.Handle(call.Hot, n.serveHot)
 	n.scripts.set = make(chan struct{})
 	n.calls.Handle(call.Scripts, n.scripts.serve)

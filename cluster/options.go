@@ -121,6 +121,10 @@ type Options struct {
 	// LossyTransport says that Transport may lose a message and deliver later ones. Reads do not use
 	// Sync then. Only simulations set it.
 	LossyTransport bool
+	// Earlier makes the node speak and write only what the previous release does.
+	Earlier bool
+	// WayBack, when set, replaces release.WayBack.
+	WayBack time.Duration
 	// Without is a rule of strict keys that the node leaves out.
 	Without term.Rule
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.

@@ -8,9 +8,6 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// greetingsSince is the first protocol version with call.Greet.
-const greetingsSince = 9
-
 var errNoGreetings = errors.New("the node does not answer as a Sentinel")
 
 // Sentinel is this node's server of package sentinel. The cluster does not interpret its greetings.
@@ -26,9 +23,6 @@ func (n *Node) SetSentinel(s Sentinel) { n.sentinel.Store(&s) }
 
 // Greet sends a greeting of package sentinel to a member, and returns its answer.
 func (n *Node) Greet(ctx context.Context, id ring.NodeID, greeting []byte) ([]byte, error) {
-	if !n.AllSpeak(greetingsSince) {
-		return nil, errNoGreetings
-	}
 	return n.calls.Ask(ctx, id, call.Greet, greeting)
 }
 

@@ -54,7 +54,7 @@ var imports = map[string][]string{
 	"moving/client":   {"resp"},
 
 	"cluster": {"cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
-		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/member", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
+		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/member", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/release", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs", "cluster/op"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
 	"cluster/backup":      {"storage/corrupt", "storage/vfs"},
@@ -83,6 +83,7 @@ var imports = map[string][]string{
 	"cluster/owner":       {"cluster/hlc", "cluster/invariant", "cluster/ring", "cluster/term", "cluster/version"},
 	"cluster/pubsub":      {"cluster/coordinator", "cluster/replica", "cluster/ring", "cluster/wire", "resp", "cluster/op"},
 	"cluster/reach":       {"cluster/coordinator", "cluster/membership", "cluster/ring", "cluster/work", "cluster/owner"},
+	"cluster/release":     {"cluster/op", "cluster/ring", "cluster/rpc"},
 	"cluster/removal":     {"cluster/antientropy", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/membership", "cluster/reach", "cluster/ring", "cluster/work"},
 	"cluster/journal":     {"cluster/hlc", "cluster/ring", "cluster/term"},
 	"cluster/replica":     {"cluster/journal", "storage/budget", "cluster/term", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "storage/key", "storage/pieces", "storage/prefetch"},

@@ -60,9 +60,3 @@ func IsClockRefusal(err error) bool {
 
 // unknownMethod begins the answer of a node whose release does not have a method.
 const unknownMethod = "unknown service"
-
-// IsUnknown reports whether the callee's release does not have the method of a call.
-func IsUnknown(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && strings.HasPrefix(e.Text, unknownMethod)
-}

@@ -88,10 +88,6 @@ const (
 	Pressure Method = 80
 	// Backup makes the callee write a backup, and reads it; see package cluster.
 	Backup Method = 81
+	// Release says how far the caller is with an upgrade, and so does its answer; see package release.
+	Release Method = 100
 )
-
-// PlannedSince is the first protocol version with Yield and Owed.
-const PlannedSince = 9
-
-// BackupSince is the first protocol version with Backup.
-const BackupSince = 9

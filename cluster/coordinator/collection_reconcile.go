@@ -62,10 +62,7 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 		if h.id == c.o.Self || h.fallback {
 			continue
 		}
-		to := peer(h)
-		if c.allows(replica.AwaitedSince) {
-			to = replica.Awaited(to)
-		}
+		to := replica.Awaited(peer(h))
 		// A replica with a full disk may keep its gaps, or nothing could free its space. It takes only
 		// effects that do. A run without an effect is confirmed afterwards.
 		if err := c.o.Replica.Push(w.key, to, 0); errors.Is(err, op.ErrFull) && w.state == writeReading {

@@ -42,7 +42,7 @@ type contact struct {
 func (c *Coordinator) Uptime() time.Duration { return time.Since(c.created) }
 
 // Pong takes the answer to a ping that was sent rtt ago. uptime is that of the peer when it answered, or 0
-// if the peer does not know wire.Timed. Calls for one peer must not overlap.
+// if it is not known. Calls for one peer must not overlap.
 func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
 	p, now := &c.peerOf(id).contact, c.Uptime()
 	if heard := time.Duration(p.heard.Load()); heard != 0 && now-heard > lapseAfter {

@@ -2,13 +2,10 @@ package coordinator
 
 import "kvstore/cluster/op"
 
-// Gate knows the protocol versions of the members.
+// Gate decides which protocol versions the cluster may use; see package release.
 type Gate interface {
-	// Allows returns ErrOldMember while a member speaks an older version. It must not block.
+	// Allows returns ErrOldMember while a member may speak an older version. It must not block.
 	Allows(protocol uint16) error
-	// AllKnow reports whether every member is known to speak a version. Unlike for Allows, one that has not
-	// been connected counts.
-	AllKnow(protocol uint16) bool
 }
 
 // passGate returns ErrOldMember if a member does not know an operation.
@@ -17,15 +14,4 @@ func (c *Coordinator) passGate(op *op.Op) error {
 		return nil
 	}
 	return c.o.Gate.Allows(op.Protocol)
-}
-
-// allows reports whether all members speak a protocol version.
-func (c *Coordinator) allows(protocol uint16) bool {
-	return c.o.Gate == nil || c.o.Gate.Allows(protocol) == nil
-}
-
-// AllKnow serves op.Call.MayChunk.
-func (r *runner) AllKnow(protocol uint16) bool {
-	gate := r.to.c.o.Gate
-	return gate == nil || gate.AllKnow(protocol)
 }

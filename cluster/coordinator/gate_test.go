@@ -16,8 +16,6 @@ func (s speaking) Allows(protocol uint16) error {
 	return nil
 }
 
-func (s speaking) AllKnow(protocol uint16) bool { return s.Allows(protocol) == nil }
-
 func TestGateRefusesNewWrites(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		put := *s.a.o.Ops["set"]

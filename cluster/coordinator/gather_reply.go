@@ -9,9 +9,6 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// severalSince is the first version of the protocol with wire.Several.
-const severalSince = 9
-
 // replyList has the replies to the writes of a gathering that one node has forwarded. If the copy of that node
 // completes the quorum, the list travels with the object, as the reply to a single write does.
 type replyList struct {
@@ -44,9 +41,6 @@ func (g *gathering) listReplies() bool {
 		}
 		l := &g.replies[i]
 		l.pos, l.body = min(l.pos, w.originPos), appendString(binary.AppendUvarint(l.body, w.originID), w.call.Out)
-	}
-	if !g.c.allows(severalSince) {
-		g.replies = g.replies[:0]
 	}
 	return true
 }

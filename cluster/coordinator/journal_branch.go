@@ -93,9 +93,7 @@ func (b *branch) prepareVote() error {
 		if j == nil || j.exists.Load() {
 			continue
 		}
-		if err := j.confirmNow(); errors.Is(err, op.ErrOldMember) {
-			return errNoJournal
-		} else if mayGoOn(err) {
+		if err := j.confirmNow(); mayGoOn(err) {
 			return err
 		} else if err != nil {
 			return errUndecided

@@ -24,7 +24,7 @@ type runVotes struct {
 	isStrict bool
 }
 
-func (c *Coordinator) usesJournals() bool { return c.allows(journal.Protocol) && c.keeps(term.Journal) }
+func (c *Coordinator) usesJournals() bool { return c.keeps(term.Journal) }
 
 func (c *Coordinator) newRunID() journal.ID { return journal.ID{Node: c.o.Self, Number: rand.Uint64()} }
 

@@ -204,15 +204,14 @@ func (w *writeOp) awaitReach() {
 	w.enter(w.end(op.ErrNoQuorum))
 }
 
-// errUndecided says that too few nodes can acknowledge a write, and that the reach of others is unknown. A node
-// of protocol 8 refuses a forwarded write with it.
+// errUndecided says that too few nodes can acknowledge a write, and that the reach of others is unknown.
 var errUndecided = fmt.Errorf("%w: it is not known yet which nodes live", op.ErrNoQuorum)
 
-// awaitReach holds a write that was refused with errUndecided, or as given up, until it is routed again.
+// awaitReach holds a write that was refused as given up, until it is routed again.
 // It returns false if there is too little time, if the command was not copied, or if another write
 // follows this one.
 func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
-	if m.Status != wire.Expired && (m.Status != wire.NoQuorum || string(m.Body) != errUndecided.Error()) {
+	if m.Status != wire.Expired {
 		return false
 	}
 	f.mu.Lock()

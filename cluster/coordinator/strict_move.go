@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 )
 
-// A strict move cannot use the journal while a member speaks protocol 8, or if it exceeds maxEntries. The
+// A strict move cannot use the journal if it exceeds maxEntries. The
 // next term may then drop the effect on one key and adopt that on the other. So such a move commits its source
 // only after the destination is acknowledged. A failure in between leaves the data in both keys.
 

@@ -15,9 +15,6 @@ import (
 //
 // Only the order depends on this. After an error or a delay, a branch reports all its events at its end.
 
-// heldEventsProtocol is the first version of the protocol with branchCommitHeld and branchReport.
-const heldEventsProtocol = 9
-
 // stretch is consecutive steps at one node. It ends with a round of that node's branch.
 type stretch struct {
 	node  ring.NodeID
@@ -57,7 +54,7 @@ func (d *detached) noteOrder(steps []op.Step) {
 
 // holdsEvents reports whether the branches of the run report one after the other.
 func (d *detached) holdsEvents() bool {
-	return d.order.batches > 1 && len(d.order.stretches) > 1 && d.c.allows(heldEventsProtocol)
+	return d.order.batches > 1 && len(d.order.stretches) > 1
 }
 
 // reportInOrder lets the branches report their events, after all have committed.

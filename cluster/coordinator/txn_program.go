@@ -28,7 +28,7 @@ var errLongKey = errors.New("a key exceeds 64 KiB; nothing was written")
 var (
 	errDetach   = errors.New("the transaction has to wait, which an event loop cannot")
 	errConflict = errors.New("a key of the transaction is in use or has changed")
-	// errRefused: see writeOp.givesWay. Protocol 8 knows only errConflict, whose text it has.
+	// errRefused: see writeOp.givesWay. It travels as errConflict with the flag wire.Refuses.
 	errRefused  = errors.New(errConflict.Error())
 	errPeerLost = fmt.Errorf("%w: the soft primary of a key does not answer", op.ErrNoQuorum)
 )

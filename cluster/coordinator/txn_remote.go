@@ -29,10 +29,10 @@ const (
 
 	branchSnapshot = 7 // opens no branch, and has other bodies; see snapshotQuery
 
-	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see heldEventsProtocol
+	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see txn_change_order.go
 	branchReport     = 9 // a number of branchRun requests: reports their events
 
-	// Since journal.Protocol. After a vote, the two commits apply the entries.
+	// After a vote, the two commits apply the entries.
 	branchVote        = 10 // all partitions of the run: adds the entries, and has a majority store them
 	branchCommitAlone = 11 // branchCommit by journal, for the only branch of a run
 	branchJournal     = 12 // opens no branch; see journal_finish.go
@@ -42,9 +42,7 @@ const (
 // The values of trust: on what the branch may rely without a probe.
 const (
 	trustAnyCopy = 1 // see branchState.anyCopy
-	trustLeader  = 2 // see branchState.sole; a commit is not shared then. Since soleSince
-
-	soleSince = 9
+	trustLeader  = 2 // see branchState.sole; a commit is not shared then
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
@@ -60,7 +58,7 @@ func (d *detached) trust(method uint8) int {
 	switch {
 	case d.anyCopy:
 		return trustAnyCopy
-	case sole && d.c.allows(soleSince):
+	case sole:
 		return trustLeader
 	}
 	return 0

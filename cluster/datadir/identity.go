@@ -20,7 +20,7 @@ import (
 // have seen: after a loss of power without an orderly shutdown, and in a directory that is a copy
 // of another one.
 type Identity struct {
-	Format      int         `json:"format,omitempty"` // 0, FormatCollections or FormatExtended
+	Format      int         `json:"format,omitempty"` // 0, or FormatCollections to newestFormat
 	Node        ring.NodeID `json:"node"`
 	Incarnation uint64      `json:"incarnation,omitempty"`
 	// Since is when the incarnation began. Of two directories that claim one place in the ring, the
@@ -42,6 +42,9 @@ type Identity struct {
 	// Restored says that the directory was made from a backup, and that no node was started with it
 	// since.
 	Restored bool `json:"restored,omitempty"`
+	// Upgraded is when this release first ran in a directory that lacks its format. The previous release
+	// drops the field, so the time begins again after a node has gone back.
+	Upgraded hlc.Timestamp `json:"upgraded,omitempty"`
 }
 
 // Renew begins a new incarnation: now, or right after the last one if the clock was set back.
@@ -124,6 +127,9 @@ func (d Dir) writeIdentity(id Identity) error {
 	if id.Format >= FormatCollections {
 		file.History, file.Incarnation = id.Incarnation, 0
 	}
+	if id.Format >= newestFormat {
+		file.Upgraded = 0
+	}
 	b, err := json.MarshalIndent(file, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode identity: %w", err)
@@ -145,6 +151,9 @@ func (d Dir) Start(boot string, at Location, now hlc.Timestamp) (id Identity, fr
 	case !id.Clean && id.Boot != boot, id.Restored, at.Since(id.Location) != Stayed:
 		id.Renew(now)
 		reborn = true
+	}
+	if id.Upgraded == 0 || id.Restored {
+		id.Upgraded = now
 	}
 	id.Boot, id.Clean, id.Location, id.Restored = boot, false, at, false
 	return id, fresh, reborn, d.SaveIdentity(id)

@@ -47,11 +47,6 @@ func (e *Evictor) dropExpired() {
 
 // pass drops the expired values of all partitions that this node holds.
 func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.ExpiredScan) {
-	for _, m := range r.Members {
-		if m.ID != e.o.Self && e.o.Calls.Speaks(m.ID) < since {
-			return sum
-		}
-	}
 	defer e.o.Replica.EndExpiredPass()
 	ago := func(d time.Duration) hlc.Timestamp { return hlc.FromTime(now.Add(-d)) }
 	for p := ring.Partition(0); int(p) < r.Q && e.o.Work.Err() == nil; p++ {

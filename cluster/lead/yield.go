@@ -36,7 +36,7 @@ func (k *Keeper) Prepare(ctx context.Context, r, next *ring.Ring) {
 	defer cancel()
 	var wg sync.WaitGroup
 	for id, body := range bodies {
-		if id == k.o.Self || k.o.Calls.Speaks(id) >= call.PlannedSince && k.o.Silent(id) < owner.Silence {
+		if id == k.o.Self || k.o.Silent(id) < owner.Silence {
 			wg.Go(func() { _, _ = k.o.Calls.Ask(ctx, id, call.Yield, body) })
 		}
 	}

@@ -81,6 +81,9 @@ func (f *founder) foundRing(cluster uint64, members []ring.Member) error {
 	o := f.o.Ring
 	o.ClusterID, o.Protected = cluster, true
 	r, _, err := ring.Build(nil, members, o)
+	if err == nil {
+		err = f.o.Founding()
+	}
 	if err != nil {
 		return fmt.Errorf("found a cluster: %w", err)
 	}

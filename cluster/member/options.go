@@ -32,6 +32,8 @@ type Options struct {
 	KeptOut     time.Duration
 	// Prepare gets from a member what the node needs before it joins.
 	Prepare func(context.Context, membership.Meta) error
+	// Founding comes before the first ring of a cluster that this node founds.
+	Founding func() error
 
 	Key       *memberkey.Key                           // nil with a secret
 	Secrets   func() [][]byte                          // at least one, maybe empty

@@ -23,7 +23,7 @@ type Op struct {
 	// other write must not open a collection.
 	Depends func(args [][]byte) bool
 	// Protocol is the first protocol version whose nodes know this write; 0 means all. It is refused
-	// with ErrOldMember while an older node is a member.
+	// with ErrOldMember until the upgrade to it is final.
 	Protocol uint16
 	// Type is the type that the operation needs. It runs only for a key that does not exist or holds a
 	// value of this type; None means any. WrongType replies for other keys.

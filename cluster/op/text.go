@@ -24,10 +24,3 @@ func (c *Call) Text() []byte {
 	}
 	return c.Value
 }
-
-// MayChunk reports whether all nodes are known to store chunked strings. An operation that older releases
-// have too must keep strings plain otherwise.
-func (c *Call) MayChunk() bool {
-	gate, ok := c.opener.(interface{ AllKnow(protocol uint16) bool })
-	return !ok || gate.AllKnow(version.ExtendedProtocol)
-}

@@ -47,9 +47,6 @@ const (
 	awaited = 0x80
 )
 
-// AwaitedSince is the first protocol version with the requests of Awaited.
-const AwaitedSince = 9
-
 // Awaited returns a Peer that merges with Trust.Awaited.
 func Awaited(peer Peer) Peer {
 	return func(request []byte) ([]byte, error) {

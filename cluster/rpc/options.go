@@ -125,7 +125,7 @@ type Options struct {
 	// Uptime returns the clock that this node's Pongs have. It must not block. nil: 0.
 	Uptime func() time.Duration
 	// Pong is called with each Pong on a foreground connection: how long ago its Ping was sent, and
-	// the peer's Uptime, which is 0 below TimedSince. It must not block. nil: no call.
+	// the peer's Uptime. It must not block. nil: no call.
 	Pong func(id ring.NodeID, rtt, uptime time.Duration)
 	// Secrets returns the secrets by which nodes authenticate each other, at least one. As acceptor
 	// this node proves the first one. As dialer it accepts any of them, so nodes can change their

@@ -224,9 +224,6 @@ func (p *peer) readPongs(class Class, r *wire.Reader, lastPong, pinged *atomic.I
 		}
 		now := monotonic()
 		lastPong.Store(now)
-		if p.version[class].Load() < TimedSince {
-			m.Now = 0
-		}
 		if class == Foreground {
 			p.t.o.Pong(p.id, time.Duration(now-int64(m.ID)), time.Duration(m.Now))
 		}

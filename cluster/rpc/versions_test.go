@@ -47,21 +47,16 @@ func TestCommonVersion(t *testing.T) {
 	}
 }
 
-// Only a peer that knows wire.Timed tells its uptime, so no other gets that field.
-func TestPongHasTheUptimeOfNewerPeers(t *testing.T) {
-	for speaks, want := range map[uint16]time.Duration{rpc.TimedSince: time.Hour, rpc.TimedSince - 1: 0} {
-		var a, b rpctest.Recorder
-		var uptime, rtt atomic.Int64
-		one := start(t, 1, &a, func(o *rpc.Options) {
-			o.Pong = func(_ ring.NodeID, took, up time.Duration) { uptime.Store(int64(up)); rtt.Store(int64(took)) }
-		})
-		two := start(t, 2, &b, func(o *rpc.Options) {
-			o.Versions, o.Uptime = rpc.Versions{Oldest: speaks, Newest: speaks}, func() time.Duration { return time.Hour }
-		})
-		one.SetPeers([]rpc.Peer{{ID: 2, Addr: two.Addr().String()}})
-		await(t, "a pong", func() bool { return rtt.Load() > 0 })
-		if got := time.Duration(uptime.Load()); got != want {
-			t.Errorf("protocol %d: uptime %v, want %v", speaks, got, want)
-		}
+func TestPongHasTheUptime(t *testing.T) {
+	var a, b rpctest.Recorder
+	var uptime, rtt atomic.Int64
+	one := start(t, 1, &a, func(o *rpc.Options) {
+		o.Pong = func(_ ring.NodeID, took, up time.Duration) { uptime.Store(int64(up)); rtt.Store(int64(took)) }
+	})
+	two := start(t, 2, &b, func(o *rpc.Options) { o.Uptime = func() time.Duration { return time.Hour } })
+	one.SetPeers([]rpc.Peer{{ID: 2, Addr: two.Addr().String()}})
+	await(t, "a pong", func() bool { return rtt.Load() > 0 })
+	if got := time.Duration(uptime.Load()); got != time.Hour {
+		t.Errorf("uptime %v", got)
 	}
 }

@@ -215,7 +215,7 @@ const (
 	Fallback Flags = 1 << 5
 	// Refuses on a Write: the sender is a replica, but its disk takes no writes, so it will not
 	// acknowledge. On a WriteReply with WrongEpoch: the sender is about to stop. With Failed: it
-	// does not get the lead for a branch. Protocol 8 ignores both.
+	// does not get the lead for a branch.
 	Refuses Flags = 1 << 6
 	// Relay on a Replicate: the receiver forwards it to the nodes named in relay, with the flag and
 	// the original sender as target. A replica that gets a target this way acknowledges to that

@@ -73,6 +73,8 @@ func (f *fakeOperator) Pause(_ context.Context, paused bool) (Changed, error) {
 }
 func (f *fakeOperator) Recover(context.Context) (Changed, error) { return f.do("recover") }
 
+func (f *fakeOperator) Finalize(context.Context) (Changed, error) { return f.do("finalize") }
+
 func (f *fake) Ready() error   { return f.ready }
 func (f *fake) Healthy() error { return f.healthy }
 func (f *fake) Nodes() NodeList {

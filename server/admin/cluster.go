@@ -22,6 +22,8 @@ type Operator interface {
 	Pause(ctx context.Context, paused bool) (Changed, error)
 	// Recover reduces the cluster to the members that the node can reach.
 	Recover(ctx context.Context) (Changed, error)
+	// Finalize ends an upgrade: the cluster writes new formats, and cannot go back.
+	Finalize(ctx context.Context) (Changed, error)
 }
 
 // Change is the body of POST /v1/cluster/plan and commit. Nodes are given by name or ID. An empty
@@ -121,6 +123,7 @@ type Cluster struct {
 	Copying    int             `json:"copying"`
 	Switched   int             `json:"switched"`
 	Members    []ClusterMember `json:"members"`
+	Upgrade    string          `json:"upgrade,omitempty"` // as in NodeList
 }
 
 // ClusterMember is a member with the progress of its transfers.
@@ -196,6 +199,10 @@ func clusterRoutes(mux *http.ServeMux, o Operator) {
 		changed, err := o.Abort(ctx)
 		answer(w, changed, err)
 	})
+	handle("POST /v1/cluster/finalize", func(ctx context.Context, w http.ResponseWriter, _ *http.Request) {
+		changed, err := o.Finalize(ctx)
+		answer(w, changed, err)
+	})
 	for path, paused := range map[string]bool{"pause": true, "resume": false} {
 		handle("POST /v1/cluster/"+path, func(ctx context.Context, w http.ResponseWriter, _ *http.Request) {
 			changed, err := o.Pause(ctx, paused)
@@ -262,8 +269,8 @@ func (c *Client) Commit(ctx context.Context, change Change) (Changed, error) {
 	return out, c.forChange().post(ctx, "/v1/cluster/commit", change, &out)
 }
 
-// ChangeCluster sends POST /v1/cluster/WHAT. WHAT is abort, pause, resume or recover, which it
-// confirms.
+// ChangeCluster sends POST /v1/cluster/WHAT. WHAT is abort, pause, resume, finalize or recover, which
+// it confirms.
 func (c *Client) ChangeCluster(ctx context.Context, what string) (Changed, error) {
 	body := map[string]bool{}
 	if what == "recover" {

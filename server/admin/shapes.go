@@ -12,6 +12,7 @@ type NodeList struct {
 	Ready      bool          `json:"ready"`
 	Reason     string        `json:"reason,omitempty"`
 	Clock      string        `json:"clock,omitempty"`   // why the node's clock is probably wrong
+	Upgrade    string        `json:"upgrade,omitempty"` // what an upgrade waits for; absent once it is final
 	Open       []string      `json:"open,omitempty"`    // what other machines may do unauthenticated
 	Filling    int           `json:"filling,omitempty"` // number of partitions that other nodes are filling
 	Refill     *FillProgress `json:"refill,omitempty"`  // progress of filling; absent if there is none

@@ -19,6 +19,8 @@ type source struct {
 	healthy func() error
 	// clock returns why the node's clock is probably wrong, or "".
 	clock func() string
+	// upgrade returns what an upgrade waits for, or "".
+	upgrade func() string
 	// openings lists what is possible without authentication.
 	openings func() []string
 	// filling returns the progress of filling the node's partitions, or nil if none are being
@@ -44,6 +46,9 @@ func (s *source) Nodes() admin.NodeList {
 	list := admin.NodeList{Cluster: s.clusterName, Self: s.node.Self().ID.String(), Process: os.Getpid(), Version: Version, Clock: s.clock(), Refill: s.filling(), Nodes: []admin.Node{}}
 	if s.openings != nil {
 		list.Open = s.openings()
+	}
+	if s.upgrade != nil {
+		list.Upgrade = s.upgrade()
 	}
 	if s.unsettled != nil {
 		list.Unsettled = s.unsettled()

@@ -42,6 +42,7 @@ func clusterVerbs() []clusterVerb {
 		{"move-pause", "", false, (*clusterCall).changeWithoutPlan},
 		{"move-resume", "", false, (*clusterCall).changeWithoutPlan},
 		{"recover", "", false, (*clusterCall).recover},
+		{"finalize", "", false, (*clusterCall).changeWithoutPlan},
 	}
 }
 

@@ -111,6 +111,9 @@ func writeCluster(out io.Writer, c admin.Cluster) error {
 	}
 	fmt.Fprintf(out, "cluster %s at epoch %d: %s, %s with %s%s each\n", c.ClusterID, c.Epoch, plural(len(c.Members), "member"),
 		plural(c.Partitions, "partition"), plural(c.Replicas, "replica"), perDC)
+	if c.Upgrade != "" {
+		fmt.Fprintln(out, c.Upgrade)
+	}
 	if c.Generation > 0 {
 		fmt.Fprintf(out, "it was recovered by force: generation %d\n", c.Generation)
 	}

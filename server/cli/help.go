@@ -121,6 +121,8 @@ does not serve requests, the command prints the reason, and the exit code is 1.
   move-resume         continues them
   recover --force     forms a new cluster of the nodes that this one can reach,
                       after the loss of the majority. All other nodes are removed
+  finalize            ends an upgrade: the nodes may write new formats, and cannot
+                      go back to the previous release
 Commands that move data print their plan and ask for confirmation; --yes confirms.
 --json prints JSON.
 `

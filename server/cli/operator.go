@@ -21,6 +21,8 @@ type operatorNode interface {
 	State(id ring.NodeID) string
 	Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
 	Recover(ctx context.Context) error
+	Finalize(ctx context.Context) (changed bool, err error)
+	Upgrade() string
 	Reports(ctx context.Context, holds bool) map[ring.NodeID]*cluster.Report
 }
 
@@ -39,7 +41,7 @@ func (o operator) Cluster(ctx context.Context) (admin.Cluster, error) {
 		return admin.Cluster{}, errNoRing
 	}
 	out := admin.Cluster{ClusterID: clusterID(r), Self: o.node.Self().ID.String(), Generation: r.Generation, Epoch: uint64(r.Epoch),
-		Planned: uint64(r.Planned), Partitions: r.Q, Replicas: r.N, Paused: r.Paused}
+		Planned: uint64(r.Planned), Partitions: r.Q, Replicas: r.N, Paused: r.Paused, Upgrade: o.node.Upgrade()}
 	for _, dc := range r.PerDC {
 		if out.PerDC == nil {
 			out.PerDC = make(map[string]int)
@@ -207,6 +209,16 @@ func (o operator) Abort(ctx context.Context) (admin.Changed, error) { return o.c
 // Pause implements admin.Operator.
 func (o operator) Pause(ctx context.Context, paused bool) (admin.Changed, error) {
 	return o.change(ctx, func(r *ring.Ring) (*ring.Ring, error) { return ring.Pause(r, paused) })
+}
+
+// Finalize implements admin.Operator.
+func (o operator) Finalize(ctx context.Context) (admin.Changed, error) {
+	r := o.node.Ring()
+	if r == nil {
+		return admin.Changed{}, errNoRing
+	}
+	changed, err := o.node.Finalize(ctx)
+	return changedTo(r, changed), err
 }
 
 // Recover implements admin.Operator.

@@ -41,7 +41,9 @@ func (f *fakeOperatorNode) Change(_ context.Context, change func(*ring.Ring) (*r
 	}
 	return f.ring, err
 }
-func (f *fakeOperatorNode) Recover(context.Context) error { return f.recovers }
+func (f *fakeOperatorNode) Recover(context.Context) error          { return f.recovers }
+func (f *fakeOperatorNode) Finalize(context.Context) (bool, error) { return false, nil }
+func (f *fakeOperatorNode) Upgrade() string                        { return "" }
 func (f *fakeOperatorNode) Reports(context.Context, bool) map[ring.NodeID]*cluster.Report {
 	return f.answers
 }
@@ -111,8 +113,8 @@ func TestClusterRefusals(t *testing.T) {
 		args string
 		want string
 	}{
-		{"", "cluster: want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, move-pause, move-resume, recover; see kvstore help cluster"},
-		{"shrink", `cluster: unknown command "shrink"; want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, move-pause, move-resume, recover`},
+		{"", "cluster: want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, move-pause, move-resume, recover, finalize; see kvstore help cluster"},
+		{"shrink", `cluster: unknown command "shrink"; want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, move-pause, move-resume, recover, finalize`},
 		{"decommission", "cluster: want kvstore cluster decommission NODE; see kvstore help cluster"},
 		{"replace n1", "cluster: want kvstore cluster replace OLD NEW; see kvstore help cluster"},
 		{"abort n1", "cluster: want kvstore cluster abort; see kvstore help cluster"},

@@ -142,6 +142,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if !list.Ready {
 		fmt.Fprintf(out, "%s is not ready: %s\n", self, list.Reason)
 	}
+	if list.Upgrade != "" {
+		fmt.Fprintln(out, list.Upgrade)
+	}
 	if list.Clock != "" {
 		fmt.Fprintf(out, "%s: %s\n", self, list.Clock)
 	}

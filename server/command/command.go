@@ -54,7 +54,7 @@ type Command struct {
 	InTx func(c *Ctx)
 
 	// Protocol is the first protocol version whose nodes know the command; 0 means all. The server refuses
-	// the command while an older node is a member. Its operations have the same number, for scripts.
+	// the command until the upgrade to it is final. Its operations have the same number, for scripts.
 	Protocol uint16
 	// Variant is another implementation for some calls, or nil.
 	Variant *Variant

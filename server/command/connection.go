@@ -12,14 +12,6 @@ import (
 // that they use by it.
 const RedisVersion = "7.4.1"
 
-// redisVersion returns RedisVersion, or while a member lacks the commands of that version, the one before.
-func (c *Ctx) redisVersion() string {
-	if c.Env.Cluster != nil && !c.Env.Cluster.AllSpeak(deadlinesProtocol) {
-		return "7.2.4"
-	}
-	return RedisVersion
-}
-
 const (
 	textHelloNoAuth = "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"
 	textClientName  = "ERR Client names cannot contain spaces, newlines or special characters."
@@ -228,7 +220,7 @@ func runHello(c *Ctx) {
 	c.BulkString("server")
 	c.BulkString("redis")
 	c.BulkString("version")
-	c.BulkString(c.redisVersion())
+	c.BulkString(RedisVersion)
 	c.BulkString("proto")
 	c.Int(int64(s.Proto))
 	c.BulkString("id")

@@ -100,10 +100,6 @@ func runSync(ctx context.Context, c *Ctx) {
 		c.Error(textNoReplicas)
 		return
 	}
-	if !c.Env.Cluster.AllSpeak(opsExport[c.Session.Dialect].Protocol) {
-		c.Err = op.ErrOldMember
-		return
-	}
 	c.Session.Exports = false
 	file := &exportFile{c: &Ctx{Session: new(*c.Session), Env: c.Env, Levels: c.Levels}, dialect: c.Session.Dialect, slots: c.slots()}
 	if c.Session.TakesMarks {

@@ -124,7 +124,7 @@ func infoServer(_ context.Context, c *Ctx, w *infoWriter) {
 	info := &c.Env.Info
 	now := time.Now()
 	uptime := secondsSince(info.Started, now)
-	w.line("redis_version", c.redisVersion())
+	w.line("redis_version", RedisVersion)
 	w.line("redis_git_sha1", "00000000")
 	w.number("redis_git_dirty", 0)
 	w.line("redis_mode", c.either("standalone", "cluster"))

@@ -225,7 +225,7 @@ func (m *mover) move(ctx context.Context, c *Ctx, nx bool) (moved, ok bool) {
 // transfer stores the fetched data of Args[1] under another key, and drops Args[1]; see move. Redis has
 // the event of the old key first, so that of the new key takes a third step if clients listen.
 func (m *mover) transfer(ctx context.Context, c *Ctx, event string, db uint8, to, fetched []byte, nx bool) (moved, ok bool) {
-	announces := c.Env.Broker.Hub.Publishes(op.EventGeneric) && c.Env.Cluster.AllSpeak(m.announce.Protocol)
+	announces := c.Env.Broker.Hub.Publishes(op.EventGeneric)
 	stored := event + "_to"
 	if announces {
 		stored = m.store.Name

@@ -14,10 +14,7 @@ import (
 // A key that is written and then flushed has no digest, as if it had never been written. So a time
 // precedes the mark if the step has an argument. For WATCH it is a time before all later writes. For EXEC
 // it is that of the last write that has vanished.
-const (
-	markSize           = 9
-	timedMarksProtocol = 9
-)
+const markSize = 9
 
 var markOfWatch, markOfExec = [][]byte{[]byte("watch")}, [][]byte{[]byte("exec")}
 
@@ -55,12 +52,8 @@ func cutMark(b []byte) (time, mark []byte) {
 // runWatch replies with a callList of keys and their marks, for Multi.Watch.
 func runWatch(c *Ctx) {
 	t := c.Tx
-	var args [][]byte
-	if c.Env.Cluster.AllSpeak(timedMarksProtocol) { // any node may run the EXEC
-		args = markOfWatch
-	}
 	for _, key := range c.Args[1:] {
-		t.addStep(opMark, key, args)
+		t.addStep(opMark, key, markOfWatch)
 	}
 	steps, _ := t.runSteps()
 	for i := range steps {

@@ -102,7 +102,7 @@ func (t *text) chunk(further int) {
 // splice is write for APPEND and SETRANGE.
 func (t *text) splice(at int, part []byte) {
 	isWorthIt := max(t.size, at+len(part))-len(part) > mostRewritten && t.size <= mostSpliced
-	if isWorthIt && t.chunks == nil && t.c.MayChunk() {
+	if isWorthIt && t.chunks == nil {
 		t.chunk(len(part))
 	}
 	t.write(at, part, collection.Bytes)

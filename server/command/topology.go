@@ -22,7 +22,7 @@ type Topology interface {
 	FlushDB(ctx context.Context, db int) error
 	KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, error)
 
-	// AllSpeak reports whether all members know a version of the protocol between nodes.
+	// AllSpeak reports whether the cluster may use a version of the protocol between nodes.
 	AllSpeak(protocol uint16) bool
 
 	Ring() *ring.Ring

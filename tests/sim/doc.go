@@ -86,7 +86,7 @@
 // separate or kill whole data centres.
 //
 // In a quarter of the seeds, some machines speak the earlier protocol until they have restarted once or
-// twice (Config.Earlier).
+// twice (Config.Earlier). The last of them finalizes the upgrade.
 //
 // A request to run an operation is never duplicated. Connections guarantee that it runs at most
 // once.
@@ -148,7 +148,7 @@
 //   - quiescent: within minutes of the last fault all transfers have ended
 //   - removal: the nodes remove one dead member at a time, and leave a member for each replica
 //   - departed: a node that has left the ring holds no data
-//   - protocol: no node gets a field that its protocol lacks
+//   - protocol: no node gets a call that its protocol lacks
 //   - available: every machine restarts, and every operation ends
 //
 // For pipeliners (check_own.go, check_shared.go), the replies are compared with those of a model

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -42,6 +43,7 @@ type machine struct {
 	// lostData is true from the loss of more than unsynced writes until an inspection finds the
 	// machine level with the others.
 	lostData     bool
+	upgraded     bool  // it has run a process that speaks the newest protocol
 	damagedFiles bool  // files that are read only at a start may be damaged
 	previousDisk image // the previous disk; its disk field is nil if there was none
 }
@@ -71,7 +73,6 @@ const directory = "/data"
 // options returns the options of a machine's server.
 func (m *machine) options(p *process) cluster.Options {
 	w := m.w
-	earlier := m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
 	o := cluster.Options{
 		Dir: directory, Storage: w.c.Storage,
 		Name: m.name(), ClusterName: "sim", Rack: m.rack(), DC: m.centre(), AwaitCommit: w.c.AwaitCommit && w.formed,
@@ -84,9 +85,6 @@ func (m *machine) options(p *process) cluster.Options {
 		Transport: func(_ rpc.Handler, o rpc.Options) (cluster.Transport, error) {
 			if p.killed {
 				return nil, errDead
-			}
-			if earlier {
-				o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: rpc.Oldest}
 			}
 			p.rpc = w.net.listen(m.index, o)
 			if w.c.Loops > 0 {
@@ -110,6 +108,10 @@ func (m *machine) options(p *process) cluster.Options {
 		GatherFor:       w.c.GatherFor,
 		HotReads:        0.02, // most reads of a key that repeat within a minute
 	}
+	o.Earlier = m.index < len(w.c.Earlier) && p.number <= w.c.Earlier[m.index]
+	if m.upgraded = !o.Earlier; w.isUpgraded() {
+		o.WayBack = time.Second
+	}
 	o.Storage.ScrubPeriod = w.c.Period
 	o.Storage.FS = &vfs.Faulty{FS: m.disk.View(), Inject: p.inject}
 	if w.c.Log != nil {
@@ -126,6 +128,11 @@ func (m *machine) options(p *process) cluster.Options {
 		}
 	}
 	return o
+}
+
+// isUpgraded reports whether no machine will speak the earlier protocol again.
+func (w *World) isUpgraded() bool {
+	return !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.index < len(w.c.Earlier) && !m.upgraded })
 }
 
 // centre returns the name of a data centre.

@@ -3,8 +3,6 @@ package sim
 import (
 	"errors"
 	"time"
-
-	"kvstore/cluster/rpc"
 )
 
 // A paused machine models a process stopped by SIGSTOP. It receives and sends nothing. When it
@@ -118,13 +116,9 @@ func (n *Network) Ping(over func() bool) {
 
 // pong returns a function that gives t the answer to a ping. The caller holds mu, and calls it without.
 func (n *Network) pong(t, other *Transport) (deliver func()) {
-	took, timed := 600*time.Microsecond+2*(n.slow[t.machine]+n.slow[other.machine]), t.speaks[other.id] >= rpc.TimedSince
+	took := 600*time.Microsecond + 2*(n.slow[t.machine]+n.slow[other.machine])
 	return func() {
-		var uptime time.Duration
-		if timed {
-			uptime = max(other.o.Uptime()-took/2, 1)
-		}
-		t.o.Pong(other.id, took, uptime)
+		t.o.Pong(other.id, took, max(other.o.Uptime()-took/2, 1))
 		t.o.RTT(other.id, took)
 	}
 }

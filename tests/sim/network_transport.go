@@ -6,6 +6,8 @@ import (
 	"net"
 	"time"
 
+	calls "kvstore/cluster/call"
+	"kvstore/cluster/release"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
@@ -132,8 +134,8 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	if t.closed || out.session == nil && out.caller == nil {
 		return rpc.ErrUnreachable
 	}
-	if (m.Kind == wire.Write || m.Kind == wire.Branch) && m.Flags&wire.Timed != 0 && t.speaks[to] < rpc.TimedSince {
-		n.fail("protocol", "n%d sends a field of protocol %d to a peer that speaks %d", t.machine, rpc.TimedSince, t.speaks[to])
+	if m.Kind == wire.Control && calls.Method(m.Method) == calls.Release && t.speaks[to] < release.Protocol {
+		n.fail("protocol", "n%d sends a call of protocol %d to a peer that speaks %d", t.machine, release.Protocol, t.speaks[to])
 	}
 	out.bytes = wire.Append(nil, m)
 	t.queue = append(t.queue, out)

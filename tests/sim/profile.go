@@ -334,13 +334,11 @@ func FromSeed(seed uint64) Config {
 	if rand.New(rand.NewPCG(seed, 6)).IntN(4) > 0 {
 		useDefaultProtocol(&c)
 	}
-	// The earlier protocol tells a paused node not how old a request is, and a replica not that it is about to
-	// lose a partition.
-	_, plans := c.Scenario.(everyCommand)
-	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 && !pauses && !plans {
+	if r := rand.New(rand.NewPCG(seed, 8)); r.IntN(4) == 0 {
 		for range c.Machines {
 			c.Earlier = append(c.Earlier, r.IntN(3))
 		}
+		c.Earlier[0] = max(c.Earlier[0], 1) // or it would found a cluster that refuses the earlier protocol
 	}
 	return c
 }
