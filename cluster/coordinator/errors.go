@@ -10,7 +10,6 @@ import (
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
-	"kvstore/storage/budget"
 )
 
 // errExpired is the ErrTimeout of a request whose deadline is over, or whose sender may have given up.
@@ -67,10 +66,8 @@ func errorOf(m *wire.Message) error {
 	if m.Status == wire.Refused {
 		return &RemoteError{"another node refuses this one's messages: " + text}
 	}
-	for _, known := range [...]error{op.ErrReadOnly, op.ErrSlow, op.ErrShortage, op.ErrTooManySiblings, op.ErrLevel, op.ErrCorrupt, op.ErrContended, op.ErrTxnTooLarge, op.ErrTooLarge, op.ErrOldMember, budget.ErrShort, budget.ErrTooLarge} {
-		if len(text) >= len(known.Error()) && text[:len(known.Error())] == known.Error() {
-			return known
-		}
+	if known := errorNamed(m.Body, false); known != nil {
+		return known
 	}
 	return &RemoteError{text}
 }

@@ -190,10 +190,8 @@ func branchError(m *wire.Message) error {
 	if m.Status == wire.Failed && m.Flags&wire.Refuses != 0 {
 		return errRefused
 	}
-	for _, err := range [...]error{errConflict, errMoved, errUndecided, errPeerLost, errNoJournal} {
-		if string(m.Body) == err.Error() {
-			return err
-		}
+	if err := errorNamed(m.Body, true); err != nil {
+		return err
 	}
 	return errorOf(m)
 }
