@@ -65,7 +65,7 @@ sim: ## run the simulated cluster; SEEDS=300 says how many schedules, FROM=1 whi
 	wait $$! || failed=1; exit $$failed
 
 replay: ## check that a simulated run repeats exactly, for one seed of each profile; prints their fingerprints
-	go run ./tests/sim/replay -v -run '^TestReplay$$' -seed=1000000
+	go run ./tests/sim/replay -v -run '^TestReplay$$|^TestContextsEnd' -seed=1000000
 
 test-memory: ## send every kind of large request with 50 clients to nodes of 256 MiB, and check their peaks
 	go test ./tests/operating -run MemoryBudget -count=1 -v -timeout 0 -memory

@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"context"
 	"crypto/sha256"
 	"flag"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os/exec"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -70,5 +72,25 @@ func TestReplay(t *testing.T) {
 		if t.Log(strings.TrimSpace(line)); err != nil || !strings.Contains(string(alone), line) {
 			t.Errorf("the runs differ (%v):\n%s%s", err, line, alone)
 		}
+	}
+}
+
+// A node that ends cancels the contexts of all its calls, and so wakes their goroutines.
+func TestContextsEndInTheOrderOfTheirAge(t *testing.T) {
+	parent, cancel := context.WithCancel(t.Context())
+	ended := make(chan int, 100)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	defer replay(1)()
+	for i := range cap(ended) {
+		context.AfterFunc(parent, func() { ended <- i })
+	}
+	cancel()
+	var order []int
+	for range cap(ended) {
+		order = append(order, <-ended)
+	}
+	// The goroutine that was started last runs first.
+	if order = slices.DeleteFunc(order, func(i int) bool { return i == cap(ended)-1 }); !slices.IsSorted(order) {
+		t.Errorf("the contexts end in the order %v", order)
 	}
 }

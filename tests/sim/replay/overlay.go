@@ -24,6 +24,19 @@ import _ "unsafe"
 func replayYield(pc uintptr, rarity uint32)
 `
 
+// contextFile is added to package context.
+const contextFile = `package context
+
+import (
+	"maps"
+	"slices"
+)
+
+func (c *cancelCtx) childrenByAge() []canceler {
+	return slices.SortedFunc(maps.Keys(c.children), func(a, b canceler) int { return c.children[a] - c.children[b] })
+}
+`
+
 const importSys = `import "internal/runtime/sys"`
 
 // An edit changes a file of the standard library. The pattern has to match count times, so a Go
@@ -44,7 +57,7 @@ func yields(file, names string, count, rarity int) edit {
 	return edit{file, `(?m)^func \(\w+ \*[A-Z].*\) (` + names + `)\([^{]*\{`, count, fmt.Sprintf("//go:noinline\n$0 replayYield(sys.GetCallerPC(), %d);", rarity)}
 }
 
-// edits returns one edit for each choice that the runtime makes by chance or by real time.
+// edits returns one edit for each choice that the runtime makes by chance, by real time or by addresses.
 func edits() []edit {
 	return []edit{
 		// The keys of hash functions are drawn at the start of the process.
@@ -64,6 +77,11 @@ func edits() []edit {
 		once("runtime/proc.go", "if pp.schedtick%61 == 0 &&", "if !replay.on && pp.schedtick%61 == 0 &&"),
 		// A mutex changes its order after 1 ms of real time.
 		once("runtime/sema.go", "func internal_sync_nanotime() int64 {", "$0 if replayed() { return getg().bubble.now };"),
+		// A context cancels its children in the order of a map, which depends on their addresses.
+		once("context/context.go", "children map[canceler]struct{}", "born int; children map[canceler]int"),
+		once("context/context.go", "make(map[canceler]struct{})", "make(map[canceler]int)"),
+		once("context/context.go", "p.children[child] = struct{}{}", "p.born++; p.children[child] = p.born"),
+		once("context/context.go", "for child := range c.children {", "for _, child := range c.childrenByAge() {"),
 		// Yields take the place of preemption. Atomic operations are far more frequent than locks.
 		yields("sync/mutex.go", "Lock", 1, 1),
 		yields("sync/rwmutex.go", "Lock|RLock", 2, 1),
@@ -80,6 +98,7 @@ func writeOverlay(tc toolchain, dir string) (string, error) {
 	src := filepath.Join(tc.GOROOT, "src")
 	files := map[string]string{
 		"runtime/replay.go":     runtimeFile,
+		"context/replay.go":     contextFile,
 		"sync/replay.go":        fmt.Sprintf(yieldFile, "sync"),
 		"sync/atomic/replay.go": fmt.Sprintf(yieldFile, "atomic"),
 	}
