@@ -86,6 +86,8 @@ type Node struct {
 
 	collections collections
 	gate        *release.Gate
+
+	plain plainPeers
 }
 
 // Open opens the directory and starts the node. It returns before the node is in a ring, if it has

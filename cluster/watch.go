@@ -32,6 +32,7 @@ func (n *Node) watch() {
 				n.keeper.Mark(p)
 			}
 			if r := n.ring.Load(); r != nil {
+				n.plain.review(r, n.reach.Prompt)
 				n.skew.log(&n.log, len(r.Members)-1, now)
 				for i := range r.Members {
 					n.coord.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))

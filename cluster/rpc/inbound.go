@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -101,9 +100,6 @@ func (t *Transport) accept() {
 			continue
 		}
 		starved = false
-		if t.o.TLS != nil {
-			conn = tls.Server(conn, t.o.TLS())
-		}
 		if !t.admit(conn) {
 			_ = conn.Close()
 			continue
@@ -140,13 +136,22 @@ func (t *Transport) forget(conn net.Conn) {
 // serveInbound makes the handshake and serves the connection to its end. It returns an error only
 // if the handshake fails.
 func (t *Transport) serveInbound(conn net.Conn) error {
+	conn, isException, err := t.secure(conn)
 	in := &inbound{conn: conn, reader: wire.NewReader(conn, handshakePacketLimit, handshakePacketLimit), done: make(chan struct{})}
-	h, err := t.handshake(in)
+	var h hello
+	if err == nil {
+		h, err = t.handshake(in)
+	}
 	t.mu.Lock()
 	t.unauthenticated--
 	t.mu.Unlock()
 	if err != nil {
 		return err
+	}
+	defer conn.Close() // TLS has a last message
+	if isException {
+		t.o.Plain.Count(1)
+		defer t.o.Plain.Count(-1)
 	}
 	in.role = h.role
 	in.reader.SetLimits(t.o.PacketLimit, wire.MaxMessage)

@@ -123,6 +123,19 @@ func (p *peer) run(ctx context.Context, class Class) {
 
 // dial connects and makes the handshake. Version is the common protocol version.
 func (t *Transport) dial(ctx context.Context, addr string, h hello) (_ net.Conn, _ *wire.Reader, version uint16, _ error) {
+	conn, r, version, err := t.dialWith(ctx, addr, h, t.o.TLS)
+	if refusesTLS(err) && t.allowsPlain() {
+		refusal := err
+		if conn, r, version, err = t.dialWith(ctx, addr, h, nil); err != nil {
+			return nil, nil, 0, fmt.Errorf("%w; before that: %s", err, refusal.Error())
+		}
+		conn = counted(conn, t.o.Plain)
+	}
+	return conn, r, version, err
+}
+
+// dialWith is one attempt of dial. secure is nil for plain text.
+func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure func() *tls.Config) (_ net.Conn, _ *wire.Reader, version uint16, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, t.o.HandshakeTimeout)
 	defer cancel()
 	var d net.Dialer
@@ -130,8 +143,8 @@ func (t *Transport) dial(ctx context.Context, addr string, h hello) (_ net.Conn,
 	if err != nil {
 		return nil, nil, 0, err // the error contains operation and address already
 	}
-	if t.o.TLS != nil {
-		c := t.o.TLS().Clone()
+	if secure != nil {
+		c := secure().Clone()
 		if c.ServerName == "" {
 			c.ServerName, _, _ = net.SplitHostPort(addr) // the address was dialed, so it splits
 		}
@@ -139,7 +152,9 @@ func (t *Transport) dial(ctx context.Context, addr string, h hello) (_ net.Conn,
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	r := wire.NewReader(conn, handshakePacketLimit, handshakePacketLimit)
-	version, err = t.dialHandshake(conn, r, h)
+	if err = greetWithTLS(conn); err == nil {
+		version, err = t.dialHandshake(conn, r, h)
+	}
 	if !stop() {
 		err = ctx.Err() // also after success: the deadline is set already, or will be
 	}
