@@ -45,6 +45,7 @@ test-packages: ## install and use the packages of this machine's architecture; n
 test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1 too, and large data; needs micromamba
 	tests/install
 	servers=$$(tests/moving/servers); go test ./tests/moving -count=1 -timeout 0 -large -servers="$$servers"
+	go test -tags moving ./tests/operating -count=1 -run UpgradeAdoptsTLS
 
 # Long tests that the race detector leaves out: each runs one goroutine, or code that other tests run with more of
 # them. `make test` runs them.

@@ -49,13 +49,8 @@ func newEndpoint(announced, listened string) endpoint {
 	if listen.IsWildcard(host) {
 		host = ""
 	}
-	if announced != "" {
-		var other string
-		if host, other = splitAnnounced(announced); other != "" {
-			port = other
-		}
-	}
-	return endpoint{host, port}
+	otherHost, otherPort := splitAnnounced(announced)
+	return endpoint{cmp.Or(otherHost, host), cmp.Or(otherPort, port)}
 }
 
 func (p endpoint) address(host string) string {

@@ -54,10 +54,13 @@ type Config struct {
 		TLSKey      string
 
 		RequirepassSecond, RequirepassFile string
+		UsersFile                          string
+		DisabledCommands                   []string
 		ProtectedMode                      string
 	}
 	Sentinel struct {
 		Listen, Requirepass string
+		AsMaster, AsReplica bool
 		User                string
 		Names               []string
 	}
@@ -78,7 +81,7 @@ type Config struct {
 		Secret            string
 		SecretSecond      string
 		TLSCert, TLSKey   string
-		TLSCA             string
+		TLSCA, TLSMode    string
 	}
 	Replication struct {
 		N                         int // with PerDC: the sum
@@ -121,11 +124,15 @@ type Config struct {
 		ProtectMetrics         bool
 		TLSCert, TLSKey, TLSCA string
 	}
-	Log struct{ Level, Format, File string }
+	Log struct {
+		Level, Format, File string
+		HideKeys            bool
+	}
 
 	// origins maps each key that is not at its default to the place where it was set.
-	origins map[string]string
-	redis   Redis // of a node that has directives of Redis
+	origins  map[string]string
+	redis    Redis // of a node that has directives of Redis
+	warnings []string
 }
 
 // Default returns the default configuration.

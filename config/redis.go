@@ -21,6 +21,10 @@ type Redis struct {
 	files                 []string // in which Redis keeps its data
 	dir                   string
 	users                 map[string]string
+	allChannels           bool   // acl-pubsub-default
+	minReplicas           string // the origin of min-replicas-to-write
+	derived               []derived
+	warnings              []string
 }
 
 // translator turns directives into settings.
@@ -45,6 +49,9 @@ func FromRedis(directives []Directive, own []Setting) (Redis, error) {
 	t.listeners(own)
 	t.addUsers(directives)
 	t.checkLimits()
+	t.readRepeated(directives)
+	t.readMinReplicas()
+	t.deriveAll()
 	t.dir = t.value("dir", "")
 	if t.files = []string{t.value("dbfilename", "dump.rdb")}; strings.EqualFold(t.value("appendonly", "no"), "yes") {
 		t.files = append([]string{t.value("appenddirname", "appendonlydir"), t.value("appendfilename", "appendonly.aof")}, t.files...)
@@ -78,13 +85,20 @@ func (t *translator) set(d Directive, key, value string) {
 
 func (t *translator) usesTLS() bool { return t.value("tls-port", "0") != "0" }
 
+// applies reports whether a directive has the effect that r is about.
+func (t *translator) applies(r refusal, d Directive) bool {
+	matters := r.why != "" && (!r.withTLS || t.usesTLS())
+	return matters && !slices.Contains(r.harmless, strings.ToLower(strings.Join(d.Args, " ")))
+}
+
 func (t *translator) translate(d Directive) {
 	to := translations()[d.Name]
-	refusal, refused := refusals()[d.Name]
-	switch {
-	case refused && (!refusal.withTLS || t.usesTLS()) && !slices.Contains(refusal.harmless, strings.ToLower(strings.Join(d.Args, " "))):
+	switch refusal, lack := refusals()[d.Name], lacking()[d.Name]; {
+	case t.applies(refusal, d):
 		t.refuse(d, refusal.why)
-	case slices.Contains(combined, d.Name):
+	case t.applies(lack, d):
+		t.warn(d, lack.why)
+	case slices.Contains(combined, d.Name), slices.Contains(derivedFrom, d.Name):
 	case !isDirective(d.Name):
 		t.refuse(d, "unknown directive; kvstore help config lists the settings of kvstore")
 	case to.key == "" || strings.HasPrefix(d.Name, "tls-") && !t.usesTLS():
@@ -96,7 +110,7 @@ func (t *translator) translate(d Directive) {
 		if t.set(d, to.key, value); err != nil {
 			t.refuse(d, err.Error()+" for "+to.key)
 		}
-	case d.Name == "logfile" || d.Name == "unixsocket" || strings.HasSuffix(d.Name, "-file"):
+	case d.Name == "unixsocket" || strings.HasSuffix(d.Name, "file"):
 		t.set(d, to.key, within(t.value("dir", ""), d.Args[0]))
 	default:
 		t.set(d, to.key, d.Args[0])
@@ -197,7 +211,7 @@ func canListen(host string) bool {
 
 func (t *translator) addUsers(directives []Directive) {
 	var lines []string
-	t.users = map[string]string{}
+	t.users, t.allChannels = map[string]string{}, t.says("acl-pubsub-default", "allchannels")
 	for _, d := range directives {
 		if d.Name != "user" {
 			continue
@@ -206,10 +220,7 @@ func (t *translator) addUsers(directives []Directive) {
 			t.refuse(d, "want the name of a user that no other line has (server.users)")
 			continue
 		}
-		words := slices.Concat(d.Args[:1], slices.DeleteFunc(slices.Clone(d.Args[1:]), func(rule string) bool { return rule == "alldbs" })) // of Valkey
-		if strings.EqualFold(t.value("acl-pubsub-default", ""), "allchannels") && !slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(w, "&") }) {
-			words = slices.Insert(words, 1, "allchannels")
-		}
+		words := slices.Concat(d.Args[:1], t.rules(d.Args[1:]))
 		lines, t.users[d.Args[0]] = append(lines, joinWords(words)), d.Origin
 	}
 	if len(lines) > 0 {
@@ -248,9 +259,11 @@ func (r Redis) Load(toml, env, flags []Setting) (*Config, error) {
 	if slices.ContainsFunc(slices.Concat(toml, env, flags), func(s Setting) bool { return s.Key == "server.routing" && s.Value == "redirect" }) && len(defaults) > 0 {
 		defaults = defaults[1:]
 	}
-	c, err := Load(defaults, toml, r.File, env, r.Flags, flags)
+	derived := r.derivedSettings(slices.Concat(toml, env, flags))
+	c, err := Load(defaults, toml, r.File, env, r.Flags, derived, flags)
 	if err == nil {
 		c.redis = r
+		c.keepMajority()
 	}
 	return c, err
 }

@@ -226,7 +226,7 @@ func redisFlag(args []string) (d Directive, n int) {
 	for ; n < len(args) && !strings.HasPrefix(args[n], "--"); n++ {
 		d.Args = append(d.Args, args[n])
 	}
-	if len(d.Args) == 1 && (d.Name == "bind" || d.Name == "user" || d.Name == "replicaof" || d.Name == "slaveof") {
+	if len(d.Args) == 1 && slices.Contains([]string{"bind", "user", "replicaof", "slaveof", "rename-command"}, d.Name) {
 		d.Args, _ = SplitWords(d.Args[0]) // as above
 	}
 	return d, n

@@ -34,14 +34,9 @@ func translations() map[string]translation {
 			return value + name, nil
 		}
 	}
-	scriptLimit := func(value string) (string, error) {
-		if value == "0" {
-			return "1h", nil
-		}
-		return unit("ms")(value)
-	}
 	return map[string]translation{
 		"requirepass":             {"server.requirepass", nil},
+		"aclfile":                 {"server.users_file", nil},
 		"dir":                     {"storage.dir", storageDir},
 		"appendfsync":             {"storage.fsync", oneOf("always", "always", "everysec", "everysec", "no", "never")},
 		"maxclients":              {"server.maxclients", nil},
@@ -59,8 +54,6 @@ func translations() map[string]translation {
 		"acllog-max-len":          {"server.acl_log", nil},
 		"slowlog-max-len":         {"server.slow_log", nil},
 		"tracking-table-max-keys": {"server.tracking_max_keys", nil},
-		"lua-time-limit":          {"script.time_limit", scriptLimit},
-		"busy-reply-threshold":    {"script.time_limit", scriptLimit},
 		"slowlog-log-slower-than": {"server.slow_command", func(value string) (string, error) {
 			switch {
 			case strings.HasPrefix(value, "-"):
@@ -96,16 +89,11 @@ type refusal struct {
 }
 
 func refusals() map[string]refusal {
-	const users = "create users with ACL SETUSER, or with user lines (server.users)"
 	replica := refusal{harmless: []string{"", "no one"}, why: "kvstore has no replicas of a master; nodes join with cluster.join, and kvstore move takes the data of a Redis"}
-	quorum := refusal{harmless: []string{"0"}, why: "replication.w sets how many replicas must store a write"}
 	ciphers := refusal{withTLS: true, why: "with server.tls_cert kvstore offers the ciphers of Go; remove the line if they suffice"}
 	return map[string]refusal{
-		"replicaof": replica, "slaveof": replica, "min-replicas-to-write": quorum, "min-slaves-to-write": quorum,
+		"replicaof": replica, "slaveof": replica,
 		"tls-ciphers": ciphers, "tls-ciphersuites": ciphers,
-		"loadmodule":            {why: "kvstore has no modules, and no setting for them"},
-		"rename-command":        {why: "commands keep their names; take rights away as in \"user default on >PASSWORD ~* &* +@all -flushall\" (server.users)"},
-		"aclfile":               {harmless: []string{""}, why: "the cluster stores its users; " + users},
 		"daemonize":             {harmless: []string{"no"}, why: "kvstore stays in the foreground; add --daemonize no, run it as a service, and use log.file"},
 		"unixsocketgroup":       {harmless: []string{""}, why: "the socket gets the group of the process or of its directory; see server.unixsocket_mode"},
 		"sentinel":              {why: "a node answers as a Sentinel on sentinel.listen, for sentinel.names"},
@@ -122,10 +110,38 @@ func refusals() map[string]refusal {
 const whyNoCertificates = "kvstore does not check certificates of clients; set tls-auth-clients no, and require a password (server.requirepass)"
 
 // combined are the directives that FromRedis reads together with others.
-var combined = strings.Fields(`include port tls-port bind user acl-pubsub-default databases maxmemory maxmemory-policy`)
+var combined = strings.Fields(`include port tls-port bind user acl-pubsub-default databases maxmemory maxmemory-policy
+	rename-command loadmodule min-replicas-to-write min-slaves-to-write`)
+
+// derivedFrom are the directives that deriveAll reads.
+var derivedFrom = strings.Fields(`
+	tls-cluster tls-replication tls-ca-cert-file tls-ca-cert-dir hide-user-data-from-log replica-priority slave-priority replica-announced
+	cluster-announce-hostname cluster-preferred-endpoint-type cluster-announce-port cluster-announce-tls-port
+	cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port cluster-announce-client-tls-port
+	replica-announce-ip replica-announce-port slave-announce-ip slave-announce-port lua-time-limit busy-reply-threshold`)
+
+// lacking returns the directives that bear on secrecy, durability or addresses, and whose meaning cannot be
+// had. A node starts with them, and warns.
+func lacking() map[string]refusal {
+	unless := func(why string, harmless ...string) refusal { return refusal{harmless: harmless, why: why} }
+	priority := unless("the master is the node that has served longest; only 0 counts (sentinel.as_master)", "0", "100")
+	return map[string]refusal{
+		"replica-priority": priority, "slave-priority": priority,
+		"cluster-preferred-endpoint-type": unless("a node always announces an address (server.announce)", "ip", "hostname"),
+		"cluster-port":                    unless("nodes meet at cluster.gossip and cluster.rpc", "0"),
+		"cluster-announce-bus-port":       unless("nodes announce cluster.announce_gossip and cluster.announce_rpc", "0"),
+		"bind-source-addr":                unless("the routes of the machine choose the source address", ""),
+		"socket-mark-id":                  unless("sockets get no mark, so rules of a firewall must name their ports", "0"),
+		"aof-load-truncated":              unless("a node starts without the torn end of its log", "yes"),
+		"tls-client-cert-file":            unless("a node shows other nodes tls-cert-file (cluster.tls_cert)", ""),
+		"tls-session-caching":             {harmless: []string{"yes"}, withTLS: true, why: "clients can resume sessions by tickets"},
+		"tls-auto-reload-interval":        {harmless: []string{"0"}, withTLS: true, why: "SIGHUP reads the certificates again"},
+	}
+}
 
 // ignored are the directives of Redis 6 to 8.8 and Valkey 9.1 that have no meaning here: persistence,
-// replication, encodings and tuning. A final * stands for any text. None of them restricts access.
+// replication, encodings and tuning. A final * stands for any text. None of them restricts access. lacking
+// and derivedFrom come first.
 var ignored = strings.Fields(`
 	save appendonly appendfilename appenddirname dbfilename aof-* aof_* auto-aof-* no-appendfsync-on-rewrite rdb* stop-writes-on-bgsave-error
 	repl-* replica-* slave-* masterauth masteruser primaryauth primaryuser min-replicas-max-lag min-slaves-max-lag dual-channel-replication-enabled
@@ -134,10 +150,10 @@ var ignored = strings.Fields(`
 	active-* activedefrag activerehashing lazyfree-* lfu-* maxmemory-* jemalloc-* hz dynamic-hz io-threads* lookahead prefetch-* key-*
 	tcp-backlog tcp-keepalive mptcp socket-mark-id bind-source-addr max-new-* client-output-buffer-limit client-query-buffer-limit rdma-*
 	pidfile supervised syslog-* always-show-logo set-proc-title proc-title-template locale-collate log-format log-timestamp-format
-	crash-* use-exit-on-panic watchdog-period hide-user-data-from-log ignore-warnings extended-redis-compatibility shutdown-*
+	crash-* use-exit-on-panic watchdog-period ignore-warnings extended-redis-compatibility shutdown-*
 	oom-score-adj* disable-thp server-cpulist server_cpulist bio-cpulist bio_cpulist bgsave-cpulist bgsave_cpulist latency-* commandlog-* slowlog-entry-*
 	enable-debug-command enable-module-command enable-protected-configs
-	tls-ca-cert-* tls-client-* tls-cluster tls-replication tls-dh-params-file tls-prefer-server-ciphers tls-session-* tls-auto-reload-interval`)
+	tls-ca-cert-* tls-client-* tls-dh-params-file tls-prefer-server-ciphers tls-session-* tls-auto-reload-interval`)
 
 func isIgnored(name string) bool {
 	return slices.ContainsFunc(ignored, func(pattern string) bool {
@@ -148,7 +164,8 @@ func isIgnored(name string) bool {
 
 func isDirective(name string) bool {
 	_, refused := refusals()[name]
-	return !strings.Contains(name, ".") && (refused || translations()[name].key != "" || slices.Contains(combined, name) || isIgnored(name))
+	isRead := translations()[name].key != "" || slices.Contains(combined, name) || slices.Contains(derivedFrom, name)
+	return !strings.Contains(name, ".") && (refused || isRead || isIgnored(name))
 }
 
 // hasSecret reports whether the arguments of a directive may have a password.

@@ -30,6 +30,13 @@ const withTLS = "port 0\ntls-port 6380\ntls-cert-file c\ntls-key-file /k\n"
 func TestDirectives(t *testing.T) {
 	for _, c := range []struct{ file, flags, want string }{
 		{"", "", "server.appear=single server.listen=0.0.0.0:6379 server.protected_mode=yes"},
+		{"rename-command FLUSHDB \"\"\nrename-command keys ''\nmin-slaves-to-write 2", "", "server.disabled_commands=flushdb,keys replication.w=3"},
+		{"dir /d\naclfile u\nlua-time-limit 20\nhide-user-data-from-log yes", "", "server.users_file=/d/u script.time_limit=1h log.hide_keys=true"},
+		{"replica-announce-ip r.test\nreplica-announce-port 7", "", "server.announce=r.test:7"},
+		{"cluster-announce-port 7", "", "server.announce=:7"},
+		{"cluster-announce-port 7", "--cluster-announce-ip ::1", "server.announce=[::1]:7"},
+		{"cluster-announce-ip 192.0.2.1\ncluster-announce-hostname h\ncluster-preferred-endpoint-type hostname", "", "server.announce=h"},
+		{withTLS + "tls-auth-clients no\ncluster-announce-ip h\ncluster-announce-port 1\ncluster-announce-tls-port 2", "", "server.announce=h:2"},
 		{"cluster-enabled YES", "", "server.appear=cluster"},
 		{"\ufeffPORT 7000\r\n\t# port 1\r\nbind 127.0.0.1 -192.0.2.1\r\n", "", "server.listen=127.0.0.1:7000"},
 		{"\xff\xfep\x00o\x00r\x00t\x00 \x007\x00", "", "server.listen=0.0.0.0:7"},
@@ -69,8 +76,8 @@ func TestRefusedDirectives(t *testing.T) {
 	for file, want := range map[string]string{
 		"\nreplicaof h 1":               "replicaof h 1 (redis.conf:2)|kvstore move",
 		"rename-command CONFIG hunter2": "redis.conf:1|server.users",
-		"aclfile /u":                    "server.users", "daemonize yes": "log.file", "loadmodule /m.so": "no modules", "databases 17": "16 databases",
-		"min-replicas-to-write 1": "replication.w", "unixsocketgroup g": "server.unixsocket_mode", "bind 0.0.0.0 ::1": "server.listen",
+		"daemonize yes":                 "log.file", "loadmodule /m.so": "no modules", "databases 17": "16 databases",
+		"min-replicas-to-write 3": "replication.w|replication.n", "unixsocketgroup g": "server.unixsocket_mode", "bind 0.0.0.0 ::1": "server.listen",
 		"maxmemory 1GB\nmaxmemory-policy volatile-mru": "redis.conf:2|cache.policy", "maxmemory 1.5gb": "not a size",
 		"requirepas hunter2": "requirepas (redis.conf:1): unknown directive", "requirepass hunter2 # note": "one value", "requirepass \"hunter2": "redis.conf:1: a quote",
 		"port many": "server.listen", "maxclients 0": "redis.conf:1|server.maxclients", "appendfsync often": "storage.fsync",
@@ -102,4 +109,35 @@ func FuzzSplitWords(f *testing.F) {
 			t.Errorf("%q became %q, %v", words, again, err)
 		}
 	})
+}
+
+func TestDirectivesWithoutTheirEffectWarn(t *testing.T) {
+	for file, want := range map[string]string{
+		"tls-replication yes": "plain text", "replica-announce-ip 0.0.0.0": "wildcard", "cluster-announce-port many": "server.announce",
+		"bind-source-addr 192.0.2.1": "bind-source-addr (redis.conf:1)", "loadmodule /m/rejson.so": "rejson.so", "replica-priority 10": "only 0",
+		"tls-cluster no\nreplica-priority 100\ncluster-port 0\naof-load-truncated yes": "",
+	} {
+		c, err := fromRedis(t, file, "")
+		if err != nil {
+			t.Fatalf("%q: %v", file, err)
+		}
+		if got := strings.Join(c.Warnings(), ";"); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q warns %q, want %q", file, got, want)
+		}
+	}
+}
+
+func TestDirectivesWeakenNoOwnSetting(t *testing.T) {
+	var own []Setting
+	for s := range strings.FieldsSeq("cluster.tls_cert=c cluster.tls_key=k cluster.tls_ca=a server.announce=own replication.n=5") {
+		key, value, _ := strings.Cut(s, "=")
+		own = append(own, Setting{key, value, "file"})
+	}
+	c, err := fromRedis(t, "tls-cluster yes\nreplica-announce-ip other\nmin-replicas-to-write 1", "", own...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(append(c.Warnings(), c.Cluster.TLSMode, c.Server.Announce, c.Text("replication.w")), " "); got != "require own 3" {
+		t.Error(got)
+	}
 }

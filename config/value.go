@@ -138,7 +138,7 @@ func (v announced) parse(s string) error {
 		} else if strings.ContainsAny(host, " \t/,\"[]") {
 			return errors.New("not a host name or address")
 		}
-		if listen.IsWildcard(host) {
+		if isPortOnly := host == "" && port != ""; !isPortOnly && listen.IsWildcard(host) {
 			return errors.New("other machines cannot connect to a wildcard address")
 		}
 	}

@@ -75,3 +75,14 @@ func (v prefixes) parse(s string) error {
 func (v prefixes) String() string  { return names(v).String() }
 func (v prefixes) toml() string    { return names(v).toml() }
 func (v prefixes) allowed() string { return "a list of texts without spaces and commas" }
+
+// optionalNames is a list of words that may be empty.
+type optionalNames struct{ names }
+
+func (v optionalNames) parse(s string) error {
+	if strings.TrimSpace(s) == "" {
+		*v.p = nil
+		return nil
+	}
+	return v.names.parse(s)
+}

@@ -24,6 +24,9 @@ func (s *session) dispatch(args [][]byte) bool {
 	if cmd == nil && s.InMulti {
 		cmd = s.server.table.Unpaired(args)
 	}
+	if cmd != nil && cmd.IsDisabled() {
+		cmd, text = nil, command.AppendUnknownCommand(nil, args)
+	}
 	if cmd == nil {
 		s.countStarted(nil)
 		if isHTTP(args[0]) {

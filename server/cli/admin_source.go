@@ -21,7 +21,7 @@ type source struct {
 	clock func() string
 	// upgrade returns what an upgrade waits for, or "".
 	upgrade func() string
-	// openings lists what is possible without authentication.
+	// openings lists what is possible without authentication, and settings that lack their effect.
 	openings func() []string
 	// filling returns the progress of filling the node's partitions, or nil if none are being
 	// filled.

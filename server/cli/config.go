@@ -29,11 +29,14 @@ func runConfig(s *shell, args []string) error {
 	if ignored := c.IgnoredDirectives(); len(ignored) > 0 {
 		fmt.Fprintln(s.stdout, "# ignored:", strings.Join(ignored, " "))
 	}
+	for _, warning := range c.Warnings() {
+		fmt.Fprintln(s.stdout, "# warning:", strings.ReplaceAll(warning, "\n", " "))
+	}
 	if !checks {
 		_, err := fmt.Fprint(s.stdout, config.File(c))
 		return err
 	}
-	if err := new(*c).FitMemory(memoryLimit(os.DirFS("/"))); err != nil {
+	if err := fitMemory(new(*c), os.DirFS("/")); err != nil {
 		return err
 	}
 	for _, line := range c.Describe() {
@@ -61,7 +64,7 @@ func (s *shell) loadForNode(command string, args []string) (*config.Config, stri
 	}
 	c, read, err := s.loadAll(*file, redisFile, directives, v.settings)
 	if err == nil {
-		err = checkUsers(c)
+		_, _, err = commandsAndUsers(c)
 	}
 	return c, read, err
 }

@@ -46,7 +46,7 @@ type node struct {
 	leaving           atomic.Bool        // server.stop_delay has begun
 	stopUsers         context.CancelFunc // ends storeUsers
 	shutdownRequested chan struct{}      // receives a token from SHUTDOWN
-	openings          func() []string    // what is possible without authentication
+	openings          func() []string    // see warnings
 }
 
 // startNode starts the parts of a node in order. The cluster comes first and opens the directory.
@@ -55,7 +55,10 @@ type node struct {
 func startNode(live *config.Live, file string, creds *credentials, log *logging.Log) (_ *node, err error) {
 	c := live.Config()
 	n := &node{log: log, shutdownRequested: make(chan struct{}, 1)}
-	table := command.NewTable()
+	table, users, err := commandsAndUsers(c)
+	if err != nil {
+		return nil, err
+	}
 	options := clusterOptions(c, table, creds, log.Logger)
 	protect := followProtection(live, creds)
 	options.RejectUnauthenticated = protect.rejectsNode
@@ -88,10 +91,14 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
 	}
 	env.Memory = func() command.MemoryUses { return n.memoryUses(c, env) }
-	n.openings = func() []string { return protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()) }
+	aclFile := &usersFile{c: c, users: protect.users}
+	if c.Server.UsersFile != "" {
+		env.UsersFile = aclFile
+	}
+	n.openings = n.warnings(c, protect, aclFile)
 	limitClients(live, log.Logger)
 	n.cluster.AwaitUsers()
-	n.beginStoringUsers(c, protect.users)
+	n.beginStoringUsers(users, protect.users)
 	defer func() {
 		if err != nil {
 			n.stopUsers()
@@ -246,6 +253,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		Repair:      cluster.Repair{Period: c.Repair.Period, Delay: c.Repair.TombstoneAge, Rate: int64(c.Repair.Rate)},
 		Transfer:    cluster.Transfer{Rate: int64(c.Transfer.Rate), Moves: c.Transfer.Moves},
 		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c),
+		AdoptTLS:  c.Cluster.TLSMode == "adopt",
 		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
 		MaxValue: int(c.Server.MaxValue), Ops: ops, Logger: log,
 	}

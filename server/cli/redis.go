@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,34 +47,56 @@ func suggestImport(c *config.Config, log zerolog.Logger) {
 	}
 }
 
-// configuredUsers returns the lines of server.users as the arguments of ACL SETUSER.
-func configuredUsers(c *config.Config) (users [][]string) {
+// configuredUsers returns the users of server.users and server.users_file.
+func configuredUsers(c *config.Config) (users []config.User, err error) {
 	for line := range strings.Lines(c.Server.Users) {
 		if words, _ := config.SplitWords(line); len(words) > 0 { // config has checked it
-			users = append(users, append([]string{words[0], "reset"}, words[1:]...))
+			users = append(users, config.User{Name: words[0], Rules: append([]string{"reset"}, words[1:]...), Origin: c.UserOrigin(words[0])})
 		}
 	}
-	return users
+	more, err := c.FileUsers()
+	return append(users, more...), err
 }
 
-// checkUsers returns an error for the first user of server.users with a wrong rule.
-func checkUsers(c *config.Config) error {
-	users := configuredUsers(c)
-	if len(users) == 0 {
-		return nil
+// checkedUsers is configuredUsers with an error for the first wrong rule.
+func checkedUsers(c *config.Config) ([]config.User, error) {
+	users, err := configuredUsers(c)
+	if len(users) == 0 || err != nil {
+		return nil, err
 	}
 	catalog, password := command.NewTable().Catalog(), regexp.MustCompile(`'[<>#!].*':`)
-	for _, user := range users {
-		if err := catalog.Check(user[0], user[1:]); err != nil {
-			return fmt.Errorf("server.users (%s): the user %q: %s", c.UserOrigin(user[0]), user[0], password.ReplaceAllString(err.Error(), "with a password:"))
+	for _, u := range users {
+		if err := catalog.Check(u.Name, u.Rules); err != nil {
+			return nil, fmt.Errorf("server.users (%s): the user %q: %s", u.Origin, u.Name, password.ReplaceAllString(err.Error(), "with a password:"))
 		}
 	}
-	return nil
+	return users, nil
+}
+
+// commandsAndUsers returns the parts of a configuration that package config cannot check.
+func commandsAndUsers(c *config.Config) (*command.Table, []config.User, error) {
+	table := command.NewTable()
+	if err := table.Disable(c.Server.DisabledCommands); err != nil {
+		return nil, nil, fmt.Errorf("server.disabled_commands (%s): %w", c.Origin("server.disabled_commands"), err)
+	}
+	users, err := checkedUsers(c)
+	return table, users, err
+}
+
+// warnings returns a function that lists where the node is more open, or does less, than it was told.
+func (n *node) warnings(c *config.Config, protect *protection, file *usersFile) func() []string {
+	return func() []string {
+		list := slices.Concat(protect.openings(c, n.cluster.Protected(), n.cluster.AdmitsStrangers()), c.Warnings())
+		if c.Cluster.TLSMode == "adopt" && c.Cluster.Secret == "" && isOpen(c.Cluster.Gossip) {
+			list = append(list, "TLS does not cover gossip, which has the names and addresses of nodes: set cluster.secret")
+		}
+		return slices.DeleteFunc(append(list, n.cluster.PlainText(), file.warning()), func(text string) bool { return text == "" })
+	}
 }
 
 // beginStoringUsers starts storeUsers. It waits a moment, so that the first clients of a node with a
 // majority are not refused.
-func (n *node) beginStoringUsers(c *config.Config, users *acl.Users) {
+func (n *node) beginStoringUsers(list []config.User, users *acl.Users) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stored := make(chan struct{})
 	n.stopUsers = func() {
@@ -83,7 +106,7 @@ func (n *node) beginStoringUsers(c *config.Config, users *acl.Users) {
 	n.awaitsUsers.Store(true)
 	go func() {
 		defer close(stored)
-		n.storeUsers(ctx, configuredUsers(c), users)
+		n.storeUsers(ctx, list, users)
 	}()
 	select {
 	case <-stored:
@@ -92,9 +115,9 @@ func (n *node) beginStoringUsers(c *config.Config, users *acl.Users) {
 }
 
 // storeUsers sets the users of server.users once a majority can store them, and then admits clients.
-func (n *node) storeUsers(ctx context.Context, list [][]string, users *acl.Users) {
+func (n *node) storeUsers(ctx context.Context, list []config.User, users *acl.Users) {
 	for failures := 0; len(list) > 0; {
-		err := users.Set(ctx, list[0][0], list[0][1:])
+		err := users.Set(ctx, list[0].Name, list[0].Rules)
 		if err == nil {
 			list = list[1:]
 			continue

@@ -46,6 +46,7 @@ func (n *node) answerAsSentinel(c *config.Config, secure *tls.Config, users *acl
 	own, master := c.AnnouncedSentinel(c.Announced(machineAddress).Client)
 	n.sentinel, err = sentinel.Start(sentinel.Options{
 		Listen: c.Sentinel.Listen, TLS: secure, Names: c.Sentinel.Names, Password: c.Sentinel.Requirepass, Refuse: refuse,
+		NoMaster: !c.Sentinel.AsMaster, NoReplica: !c.Sentinel.AsReplica,
 		User: c.Sentinel.User, Login: func(user, password string) bool { return users.Login(user, password) != nil },
 		Version: command.RedisVersion, Cluster: sentinelCluster{n.cluster}, ID: uint64(n.cluster.Self().ID), Master: master, Sentinel: own,
 	})

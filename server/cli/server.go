@@ -25,7 +25,7 @@ func runServer(s *shell, args []string) (err error) {
 	defer signal.Stop(signals)
 	c, read, err := s.loadForNode("server", args)
 	if err == nil {
-		err = c.FitMemory(memoryLimit(os.DirFS("/")))
+		err = fitMemory(c, os.DirFS("/"))
 	}
 	if err != nil {
 		return wrongSetting{err}
@@ -43,7 +43,7 @@ func runServer(s *shell, args []string) (err error) {
 	}
 	tuneGC(s, keepToBudget(c))
 
-	log, err := logging.Open(logging.Options{File: c.Log.File, Stderr: s.stderr, Format: c.Log.Format, Level: c.Log.Level})
+	log, err := logging.Open(logging.Options{File: c.Log.File, Stderr: s.stderr, Format: c.Log.Format, Level: c.Log.Level, HideKeys: c.Log.HideKeys})
 	if err != nil {
 		return err
 	}

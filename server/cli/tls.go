@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 
 	"kvstore/config"
 )
@@ -41,18 +40,29 @@ func loadPeerTLS(c *config.Config) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := os.ReadFile(c.Cluster.TLSCA)
+	authorities, err := config.ReadAuthorities(c.Cluster.TLSCA)
 	if err != nil {
-		return nil, fmt.Errorf("cluster.tls_ca: %w", err)
+		return nil, fmt.Errorf("cluster.tls_ca = %q: %w", c.Cluster.TLSCA, err)
 	}
-	authorities := x509.NewCertPool()
-	if !authorities.AppendCertsFromPEM(b) {
-		return nil, fmt.Errorf("cluster.tls_ca = %q: it holds no certificate; use a PEM file with the authorities that sign the nodes' certificates", c.Cluster.TLSCA)
-	}
-	return &tls.Config{
+	secure := &tls.Config{
 		Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS13,
 		RootCAs: authorities, ClientCAs: authorities, ClientAuth: tls.RequireAndVerifyClientCert,
-	}, nil
+	}
+	if c.Cluster.TLSMode == "adopt" { // certificates for Redis need not name a host, or be valid for clients
+		secure.InsecureSkipVerify, secure.ClientAuth = true, tls.RequireAnyClientCert
+		secure.VerifyConnection = func(s tls.ConnectionState) error { return verifyAuthority(s.PeerCertificates, authorities) }
+	}
+	return secure, nil
+}
+
+// verifyAuthority checks that a chain of at least one certificate leads to an authority.
+func verifyAuthority(chain []*x509.Certificate, authorities *x509.CertPool) error {
+	o := x509.VerifyOptions{Roots: authorities, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	_, err := chain[0].Verify(o)
+	return err
 }
 
 // loadPair reads the certificate and the key of a section.

@@ -13,15 +13,12 @@ import (
 	"kvstore/server/acl"
 )
 
-const textNoACLFile = "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command " +
-	"and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration."
-
 // aclCommands returns ACL. SETUSER and DELUSER lack Redis's tip to send them to all nodes, because one
 // node changes the whole cluster.
 func aclCommands() []*Command {
 	const open, admin = NoScript | Loading | Stale, Admin | NoScript | Loading | Stale
 	const ofUsers, ofRules = "O(N) where N is the number of users", "O(N) where N is the number of rules"
-	user, noFile := stringArg("username"), func(c *Ctx) { c.Error(textNoACLFile) }
+	user := stringArg("username")
 	return []*Command{{
 		Name: "acl", Arity: -2, Group: GroupServer, Since: "6.0.0", Complexity: "Depends on subcommand.",
 		Summary: "A container for commands on users and their rights.",
@@ -84,14 +81,14 @@ func aclCommands() []*Command {
 				Local:   runACLDryRun,
 			},
 			{
-				Name: "save", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: "O(1)",
-				Summary: "Returns the error of a Redis without an ACL file. Each change is saved at once.",
-				Local:   noFile,
+				Name: "save", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: ofUsers,
+				Summary: "Writes the users to this node's server.users_file. The cluster stores each change anyway.",
+				Wait:    runACLSave,
 			},
 			{
-				Name: "load", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: "O(1)",
-				Summary: "Returns the error of a Redis without an ACL file.",
-				Local:   noFile,
+				Name: "load", Arity: 2, Flags: admin, Since: "6.0.0", Complexity: ofUsers,
+				Summary: "Replaces the users of the cluster by those of this node's server.users_file.",
+				Wait:    runACLLoad,
 			},
 			{
 				Name: "help", Arity: 2, Flags: Loading | Stale, Since: "6.0.0", Complexity: "O(1)",
@@ -165,14 +162,15 @@ func runACLGetUser(c *Ctx) {
 	}
 }
 
-func runACLList(c *Ctx) {
-	var lines []string
+func runACLList(c *Ctx) { c.Out = resp.AppendBulkArray(c.Out, c.userLines()...) }
+
+func (c *Ctx) userLines() (lines []string) {
 	for _, name := range c.Env.Users.Names() {
 		if u := c.Env.Users.Get(name); u != nil {
 			lines = append(lines, u.String())
 		}
 	}
-	c.Out = resp.AppendBulkArray(c.Out, lines...)
+	return lines
 }
 
 func runACLCat(c *Ctx) {

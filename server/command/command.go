@@ -87,8 +87,9 @@ type Command struct {
 	elements bool // its arguments may be a long list of elements
 	script   scriptSource
 	keyUseOf func(args [][]byte) KeyUse // the use of a key with KeyVariable in one call
-	fullName string                     // "config|get"; equals Name for a top-level command
-	index    int                        // position in Stats.Commands
+	disabled bool
+	fullName string // "config|get"; equals Name for a top-level command
+	index    int    // position in Stats.Commands
 }
 
 // Variant is an operation that runs some calls of a command: those that need no transaction, or that have

@@ -46,7 +46,7 @@ func redisSettings() []redisOption {
 		{name: "slowlog-max-len", key: "server.slow_log", get: func(c *Ctx) string { return c.ownSetting("server.slow_log") }},
 		{name: "unixsocket", get: func(c *Ctx) string { return c.ownSetting("server.unixsocket") }},
 		{name: "unixsocketperm", get: func(c *Ctx) string { return c.ownSetting("server.unixsocket_mode") }},
-		constant("aclfile", ""),
+		{name: "aclfile", get: func(c *Ctx) string { return c.ownSetting("server.users_file") }},
 		constant("acl-pubsub-default", "resetchannels"),
 		{name: "acllog-max-len", key: "server.acl_log", get: func(c *Ctx) string { return c.ownSetting("server.acl_log") }},
 		{name: "notify-keyspace-events", key: "server.notify_keyspace_events", get: func(c *Ctx) string { return c.ownSetting("server.notify_keyspace_events") }},

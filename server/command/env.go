@@ -49,6 +49,8 @@ type Env struct {
 
 	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
 	CutOff func() error
+	// UsersFile is nil if the node has none.
+	UsersFile UsersFile
 }
 
 // Info describes the node. It does not change while the node runs.

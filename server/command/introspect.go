@@ -81,7 +81,7 @@ func runCommandInfo(c *Ctx) {
 	}
 	c.Array(len(names))
 	for _, name := range names {
-		if cmd := c.Env.Table.find(name); cmd != nil {
+		if cmd := c.Env.Table.find(name); cmd != nil && !cmd.disabled {
 			c.Out = appendInfo(c.Out, c.Session.Proto, cmd)
 		} else {
 			c.Null()
@@ -92,7 +92,7 @@ func runCommandInfo(c *Ctx) {
 func runCommandDocs(c *Ctx) {
 	var asked []*Command
 	for _, name := range c.Args[2:] {
-		if cmd := c.Env.Table.find(name); cmd != nil {
+		if cmd := c.Env.Table.find(name); cmd != nil && !cmd.disabled {
 			asked = append(asked, cmd)
 		}
 	}
@@ -114,7 +114,7 @@ func runCommandList(c *Ctx) {
 	}
 	var names []string
 	for i := range c.Env.Table.Len() {
-		if cmd := c.Env.Table.ByIndex(i); keep(cmd) {
+		if cmd := c.Env.Table.ByIndex(i); keep(cmd) && !cmd.disabled {
 			names = append(names, cmd.FullName())
 		}
 	}

@@ -191,6 +191,8 @@ func (c *Ctx) mayWrap(wrapper string) bool {
 	c.Out = out
 	switch {
 	case inner == nil:
+	case inner.disabled:
+		c.Out = AppendUnknownCommand(c.Out, wrapped(c.Args))
 	case inner.Rewrite != nil:
 		c.Error("ERR " + wrapper + " cannot run another QUORUM " + upper(inner.Name))
 	case inner.KeySpecs == nil:

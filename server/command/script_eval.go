@@ -166,7 +166,7 @@ func (h *scriptHost) resolve(args [][]byte) (cmd *Command, refusal string) {
 		cmd = cmd.Subcommand(args[1])
 	}
 	switch {
-	case cmd == nil:
+	case cmd == nil || cmd.disabled:
 		refusal = "ERR Unknown Redis command called from script"
 	case !cmd.CheckArity(len(args)):
 		refusal = "ERR Wrong number of args calling Redis command from script"

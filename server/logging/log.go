@@ -30,6 +30,8 @@ type Options struct {
 	Stderr io.Writer
 	Format string // console or json
 	Level  string // the lowest level that is logged: debug, info, warn or error
+	// HideKeys masks the keys of users.
+	HideKeys bool
 }
 
 // Open opens the log of this process. The caller must call Close.
@@ -58,6 +60,9 @@ func Open(o Options) (*Log, error) {
 	colour := IsTerminal(out)
 	l.queue = newQueue(out, func(lost uint64) []byte { return gapLine(o.Format, colour, lost) })
 	l.level = &levelWriter{Writer: formatted(l.queue, o.Format, colour)}
+	if o.HideKeys {
+		l.level.Writer = hideKeys(l.level.Writer)
+	}
 	l.Logger = zerolog.New(l.level).Hook(zerolog.HookFunc(stamp))
 	l.SetLevel(o.Level)
 	if ofProcess {

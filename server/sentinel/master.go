@@ -28,8 +28,11 @@ func (s *Server) master(name string) (_ member, ok bool) {
 	if len(ready) == 0 || !slices.Contains(s.o.Names, name) {
 		return member{}, false
 	}
-	oldest := slices.MinFunc(ready, func(a, b member) int { return cmp.Compare(a.ReadySince, b.ReadySince) })
 	steady := !slices.ContainsFunc(ready, func(m member) bool { return !m.Steady })
+	if steady && slices.ContainsFunc(ready, func(m member) bool { return !m.NoMaster }) {
+		ready = slices.DeleteFunc(ready, func(m member) bool { return m.NoMaster })
+	}
+	oldest := slices.MinFunc(ready, func(a, b member) int { return cmp.Compare(a.ReadySince, b.ReadySince) })
 	if steady && name == slices.Min(s.o.Names) {
 		return oldest, true
 	}
@@ -45,7 +48,7 @@ func (s *Server) master(name string) (_ member, ok bool) {
 
 // replicas returns the nodes that clients may read from besides the master of a name.
 func (s *Server) replicas(name string) []member {
-	return slices.DeleteFunc(s.ready(), func(m member) bool { return m.ID == s.masters[name].ID })
+	return slices.DeleteFunc(s.ready(), func(m member) bool { return m.NoReplica || m.ID == s.masters[name].ID })
 }
 
 // named returns the answer for a name. A node that cannot serve has none rather than itself, so clients

@@ -66,8 +66,9 @@ type Options struct {
 	Version string // of Redis
 	Cluster Cluster
 
-	ID               uint64
-	Master, Sentinel string // the addresses that this node announces
+	ID                  uint64
+	Master, Sentinel    string // the addresses that this node announces
+	NoMaster, NoReplica bool   // roles in which it does not want to be named
 }
 
 // member is a greeting. Nodes of several releases read it, so fields are only added.
@@ -77,6 +78,8 @@ type member struct {
 	ReadySince       int64 // Unix milliseconds; 0 while it cannot serve, or stops
 	Proven           bool  // its probation is over
 	Steady           bool  // it knows the rules of master that keep a name in place; release 0.2.0 hashes all names
+
+	NoMaster, NoReplica bool
 }
 
 // Server is the port for clients of Sentinel.
@@ -108,7 +111,7 @@ type Server struct {
 }
 
 func newServer(o Options) *Server {
-	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel, Steady: true},
+	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel, Steady: true, NoMaster: o.NoMaster, NoReplica: o.NoReplica},
 		urgent: make(chan struct{}, 1), listed: map[string][]string{}, witnesses: map[uint64]bool{},
 		peers: map[uint64]member{}, greeting: map[uint64]bool{}, masters: map[string]member{}, conns: map[*conn]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
