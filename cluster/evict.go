@@ -27,7 +27,7 @@ func (n *Node) openEvictor() {
 			}
 			return count
 		},
-		Calls: n.calls, Work: n.work, Logger: n.log,
+		Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 }
 

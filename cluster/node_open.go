@@ -80,6 +80,7 @@ func (n *Node) open() error {
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
+		Outdated:  func() bool { return n.evictor.IsActive() && n.keeper.Metrics.Filling.Load() > 0 },
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err := errors.Join(n.openUsers(), n.openFunctions()); err != nil {
@@ -231,7 +232,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	})
 	n.keeper = antientropy.New(antientropy.Options{
 		Self: self, Ring: n.ring.Load, Now: n.clock.Now,
-		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls},
+		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n},
 		Requests: comparedRequests{Coordinator: n.coord, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
 		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,
 		Logger: n.log,

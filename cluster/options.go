@@ -117,6 +117,8 @@ type Options struct {
 	OnCovered func(by, over version.Dot)
 	// OnEvicted is evict.Options.OnEvicted.
 	OnEvicted func(k replica.Key, newest version.Dot)
+	// OnAbandoned is called when a cache goes on without an absent member; for simulations.
+	OnAbandoned func(ring.NodeID)
 	// Stopped, when set, reports whether a signal has stopped the process. A simulation cannot stop
 	// the node's timers, so the parts that look at the clock do nothing meanwhile.
 	Stopped func() bool

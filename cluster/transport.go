@@ -53,7 +53,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
 	n.greetScripts(id)
-	n.handoff.Wake()
+	n.handoff.PeerUp(id)
 	n.log.Info().Str("node", n.ring.Name(id)).Msg("connected")
 }
 
@@ -66,6 +66,7 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.calls.Lost(id)
 	n.notices.PeerDown(id)
 	n.handoff.MarkShared(id)
+	n.keeper.PeerDown(id)
 	n.member.Disconnected(id)
 	if s := n.sentinel.Load(); s != nil {
 		(*s).Lost(uint64(id))

@@ -60,6 +60,18 @@
 // (Introduce), and in every round. That includes nodes without a copy, which may reach two replicas
 // that do not reach each other.
 //
+// # An abandoned member
+//
+// A bounded cache cannot keep tombstones for as long as a member is absent. It calls Shed, and rounds
+// then leave out that member (absent.go). Their horizons put its copies behind, so it is filled when
+// it returns. That loses no write that two nodes have acknowledged, because
+//
+//   - all other members answer, and none of them has a connection to it;
+//   - none has hints for another replica, and no other replica may have lost writes;
+//   - the round makes the other replicas equal.
+//
+// Such a round settles nothing.
+//
 // # Filling
 //
 // A copy is filled when it is behind in this way, when it was emptied, and when damage has cost it

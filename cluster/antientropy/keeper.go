@@ -108,6 +108,7 @@ type Options struct {
 	Store    Store
 	Peers    Peers
 	Requests Requests
+	Backlog  Backlog // nil if Shed is never called
 	// Period is the time within which every partition is compared; 0 selects one hour.
 	Period time.Duration
 	// Delay is the shortest time for which tombstones are kept; 0 selects one hour.
@@ -132,6 +133,7 @@ type Keeper struct {
 	lane         *lane
 	Metrics      Metrics
 	fillProgress fillProgress
+	absences     absences
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -185,6 +187,7 @@ func New(o Options) *Keeper {
 		o.Recheck = 250 * time.Millisecond
 	}
 	k := &Keeper{o: o, inexact: make(map[leafRange]int), fills: make(map[ring.Partition]chan struct{}), saving: make(chan struct{}, 1)}
+	k.absences.began, k.absences.lost = time.Now(), make(map[ring.NodeID]time.Time)
 	k.SetTimes(o.Period, o.Delay)
 	k.pace, k.movePace = newPacer(o.Rate, o.Requests.Busy), newPacer(o.MoveRate, o.Requests.Busy)
 	k.lane = newLane(o.Requests.Clients, o.Requests.Busy)

@@ -69,6 +69,13 @@ const (
 	opKnown byte = 17
 	// opElements carries a request of replica.Replica.ServeElements, after the edition.
 	opElements byte = 18
+	// opShed asks to collect tombstones now, and to abandon an absent member; see Keeper.Shed.
+	opShed byte = 19
+	// opWithout is opHints for a round without a member: its id (8), then partitions (2). The answer: the
+	// lowest horizon that the node allows (8), then the highest one (8; 0 for none) of each partition.
+	opWithout byte = 20
+	// opAgreeWithout is opAgree after such a round. It settles nothing.
+	opAgreeWithout byte = 21
 )
 
 // Flags of a state.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"time"
 
@@ -59,6 +60,9 @@ type attempt struct {
 	steady       bool                   // no node had hints for it
 	disturbances map[ring.NodeID]uint32 // of the replicas, at the start of the round
 
+	absent      ring.NodeID   // the abandoned member, or 0
+	least, most hlc.Timestamp // the horizons that the members allow
+
 	editions map[ring.NodeID]uint32 // of the copies, at their last comparison
 
 	mu       sync.Mutex
@@ -92,7 +96,7 @@ func (t *attempt) exclude(id ring.NodeID, name string, err error) {
 func (t *attempt) includes(id ring.NodeID) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !t.unfit && t.excluded[id] == nil
+	return !t.unfit && id != t.absent && t.excluded[id] == nil
 }
 
 func (t *attempt) failed() bool {
@@ -121,7 +125,7 @@ func (k *Keeper) round(ctx context.Context, ps []ring.Partition) []Tally {
 	r := k.o.Ring()
 	tries := make([]*attempt, len(ps))
 	for i, p := range ps {
-		tries[i] = &attempt{p: p, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
+		tries[i] = &attempt{p: p, most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
 		if r == nil || int(p) >= r.Q || !r.Holds(p, k.o.Self) {
 			tries[i].stop(errNotReplica)
 		}
@@ -205,6 +209,10 @@ func (s *state) checkEdition(edition uint32) error {
 // checkSteady asks every member of the ring for hints. It must run before the comparison, because a
 // hint that is delivered during a round may reach a replica after its comparison.
 func (k *Keeper) checkSteady(ctx context.Context, r *ring.Ring, tries []*attempt) {
+	if id := k.abandoned(r); id != 0 {
+		k.checkSteadyWithout(ctx, r, tries, id)
+		return
+	}
 	body := []byte{opHints}
 	for _, t := range tries {
 		t.steady = !k.o.Requests.Unsteady(t.p)

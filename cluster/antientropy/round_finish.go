@@ -3,6 +3,7 @@ package antientropy
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
@@ -11,34 +12,41 @@ import (
 // finishRound finishes the round for partitions that ended equal. Every replica durably agrees
 // first. Only after all have agreed may dead records be removed.
 func (k *Keeper) finishRound(ctx context.Context, r *ring.Ring, tries []*attempt) {
-	delay := hlc.Timestamp(k.tombstoneAge().Milliseconds()) << 16
+	age := k.tombstoneAge()
 	horizons := make(map[*attempt]hlc.Timestamp, len(tries)) // one for each partition, so that all replicas get the same
+	var complete, partial []*attempt
 	for _, t := range tries {
-		l := leavesOf(r.Q, t.p)
-		if t.steady && t.begun > delay && k.o.Store.Sum(l.lo, l.hi) != 0 { // otherwise there is nothing to remove
-			horizons[t] = t.begun - delay
+		l, horizon := leavesOf(r.Q, t.p), min(before(t.begun, age), t.most)
+		if t.steady && horizon >= t.least && k.o.Store.Sum(l.lo, l.hi) != 0 { // otherwise there is nothing to remove
+			horizons[t] = horizon
+		}
+		if !t.failed() && r.Holds(t.p, t.absent) {
+			partial = append(partial, t)
+		} else {
+			complete = append(complete, t)
 		}
 	}
-	k.tellAll(ctx, r, tries, true, func(t *attempt, id ring.NodeID, body []byte) []byte {
+	agreement := func(t *attempt, id ring.NodeID, body []byte) []byte {
 		body = binary.BigEndian.AppendUint16(body, uint16(t.p))
 		body = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(body, t.editions[id]), t.disturbances[id])
 		return binary.BigEndian.AppendUint64(body, uint64(horizons[t]))
-	}, opAgree)
-	var collect []*attempt
-	for _, t := range tries {
-		if t.failed() {
-			continue
-		}
-		k.o.Requests.SyncPartition(t.p, t.disturbances[k.o.Self])
-		if horizons[t] != 0 {
-			collect = append(collect, t)
+	}
+	k.tellAll(ctx, r, complete, true, agreement, opAgree)
+	k.tellAll(ctx, r, partial, true, agreement, opAgreeWithout)
+	for _, t := range complete {
+		if !t.failed() {
+			k.o.Requests.SyncPartition(t.p, t.disturbances[k.o.Self])
 		}
 	}
+	collect := slices.DeleteFunc(slices.Clone(tries), func(t *attempt) bool { return t.failed() || horizons[t] == 0 })
 	// A replica that misses this message collects after the next round.
 	k.tellAll(ctx, r, collect, false, func(t *attempt, _ ring.NodeID, body []byte) []byte {
 		body = binary.BigEndian.AppendUint16(body, uint16(t.p))
 		return binary.BigEndian.AppendUint64(body, uint64(horizons[t]))
 	}, opCollect)
+	for _, t := range partial {
+		t.exclude(t.absent, k.o.Peers.Name(t.absent), errUnreachable)
+	}
 }
 
 // tellAll sends one message to each replica, including this one. With counts, a failure fails the
@@ -57,12 +65,7 @@ func (k *Keeper) tellAll(ctx context.Context, r *ring.Ring, tries []*attempt, co
 			continue
 		}
 		var moved Tally
-		var err error
-		if id == k.o.Self {
-			_, err = k.Serve(ctx, id, body)
-		} else {
-			_, err = k.ask(ctx, id, body, &moved)
-		}
+		_, err := k.askAny(ctx, id, body, &moved)
 		with[0].mu.Lock()
 		with[0].tally.add(&moved)
 		with[0].mu.Unlock()
@@ -72,4 +75,12 @@ func (k *Keeper) tellAll(ctx context.Context, r *ring.Ring, tries []*attempt, co
 			}
 		}
 	}
+}
+
+// askAny is ask for a member that may be this node.
+func (k *Keeper) askAny(ctx context.Context, id ring.NodeID, body []byte, t *Tally) ([]byte, error) {
+	if id == k.o.Self {
+		return k.Serve(ctx, id, body)
+	}
+	return k.ask(ctx, id, body, t)
 }

@@ -49,8 +49,13 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 		return nil, k.servePush(r, m)
 	case opElements:
 		return k.serveElements(ctx, r, m)
-	case opAgree:
-		return nil, k.serveAgree(m)
+	case opAgree, opAgreeWithout:
+		return nil, k.serveAgree(m, op == opAgree)
+	case opShed:
+		k.shed(r)
+		return nil, nil
+	case opWithout:
+		return k.serveWithout(ctx, r, m)
 	case opCollect:
 		return nil, k.serveCollect(r, m)
 	case opHints:
@@ -278,7 +283,8 @@ func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
 }
 
 // serveAgree records that this copy has everything that all replicas had at the start of a round.
-func (k *Keeper) serveAgree(m *reader) error {
+// complete says that the round has left out none of them.
+func (k *Keeper) serveAgree(m *reader, complete bool) error {
 	var ps []ring.Partition
 	var editions, disturbances []uint32
 	var horizons []hlc.Timestamp
@@ -289,10 +295,10 @@ func (k *Keeper) serveAgree(m *reader) error {
 	if m.bad {
 		return errMalformed
 	}
-	return k.agree(ps, editions, disturbances, horizons)
+	return k.agree(ps, editions, disturbances, horizons, complete)
 }
 
-func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons []hlc.Timestamp) error {
+func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons []hlc.Timestamp, complete bool) error {
 	k.collecting.Lock()
 	defer k.collecting.Unlock()
 	sync := false
@@ -312,13 +318,15 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 			return
 		}
 		p.agreed = max(p.agreed, horizons[i])
-		p.ended, p.reason = now, ""
+		if complete {
+			p.ended, p.reason = now, ""
+		}
 	})
 	if err == nil && gone {
 		err = errEdition
 	}
 	for i, p := range ps {
-		if err == nil {
+		if err == nil && complete {
 			k.o.Requests.Settle(p, disturbances[i])
 		}
 	}

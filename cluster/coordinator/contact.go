@@ -33,6 +33,7 @@ const (
 type contact struct {
 	ahead  atomic.Int64 // the peer's Uptime minus this node's; 0 if it is not known
 	heard  atomic.Int64 // the peer has heard from this node at this time or later; 0 without a connection
+	touch  atomic.Int64 // like heard, but it outlasts the connection
 	lapsed atomic.Int64 // the end of the last gap of lapseAfter
 	broken atomic.Int64 // the end of the last gap of breakAfter, or of the last connection
 	rtt    atomic.Int64 // of pings. It falls at once and rises slowly, so it shows distance rather than load.
@@ -51,6 +52,7 @@ func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
 		}
 	}
 	p.heard.Store(int64(now - rtt))
+	p.touch.Store(int64(now - rtt))
 	if usual := time.Duration(p.rtt.Load()); usual != 0 && rtt > usual {
 		p.rtt.Store(int64(min(rtt, usual+usual/4+time.Millisecond)))
 	} else {

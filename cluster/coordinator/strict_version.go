@@ -72,6 +72,9 @@ func (r *runner) makeVersion(o *version.Object, inherited int64) error {
 	if err := r.makeEvent(o); err != nil {
 		return err
 	}
+	if r.to.isOutOfTouch() {
+		return op.ErrNoQuorum
+	}
 	if o.Strict = (version.Strict{Term: r.to.grant.Tenure.Term}); inherited != 0 {
 		_, deadline := o.Shown()
 		o.Inherited = deadline == inherited
@@ -92,7 +95,28 @@ func (r *runner) makeVersion(o *version.Object, inherited int64) error {
 // carry makes an object a version of the present term. It stays the same event for clients.
 func (r *runner) carry(o *version.Object, inherited int64) error {
 	at, err := r.timestamp(o.Time())
+	if r.to.isOutOfTouch() {
+		return op.ErrNoQuorum
+	}
 	o.Strict = version.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Carried: at}
 	r.to.c.Metrics.StrictCarries.Add(1)
 	return err
+}
+
+// TouchWithin is how long a leader makes versions after another replica has last heard from it. It exceeds
+// the silence that ends a connection, so it stops only a leader that has not noticed that end yet.
+const TouchWithin = 2500 * time.Millisecond
+
+// isOutOfTouch reports whether the other replicas may have abandoned this node, as during a pause. They may
+// then have collected the tombstone that would replace its version. The version has its time already.
+func (r *replication) isOutOfTouch() bool {
+	since, list := int64(r.c.Uptime()-TouchWithin), r.v.lists[r.part]
+	for _, member := range list {
+		p := r.v.peers[member]
+		isNew := p.contact.heard.Load() == 0 && p.reachNow() != Down && p.reachNow() != Unknown
+		if p.id != r.v.self && (isNew || p.contact.touch.Load() > since) {
+			return false
+		}
+	}
+	return r.v.placements[r.part].n > 1
 }

@@ -19,8 +19,13 @@
 //     primary with their reports (uses.go). Losing them costs only hits.
 //  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).
 //
-// Strict keys are never evicted. Tombstones and hints count towards the limit, so the hand has tombstones
-// collected early when it meets many.
+// Strict keys are never evicted.
+//
+// # The backlog
+//
+// Evictions make tombstones and hints, so these must not cause evictions. They have a bound of their own
+// (size.go). The hand has tombstones collected early when it meets many. If the backlog still grows, the
+// node sheds it, which abandons an absent member. If that fails too, writes wait and are then refused.
 //
 // # Expired values
 //

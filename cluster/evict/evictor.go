@@ -22,6 +22,7 @@ import (
 type Comparisons interface {
 	OnlyAtReplicas(ctx context.Context, r *ring.Ring, p ring.Partition) bool
 	Hurry(p ring.Partition)
+	Shed(ctx context.Context)
 }
 
 // Options configure an Evictor. All fields but Limit and OnEvicted are required.
@@ -36,6 +37,8 @@ type Options struct {
 	EndTurn     func()
 	Comparisons Comparisons
 	Hints       func() (count int64)
+	// Behind reports whether a member says that its copies are out of date.
+	Behind func(ring.NodeID) bool
 	// LowOnSpace reports whether the disk is nearly full.
 	LowOnSpace func() bool
 	// Reclaim makes the engine free the space of obsolete values if it holds clearly more than so many
@@ -48,21 +51,18 @@ type Options struct {
 	Logger    zerolog.Logger
 }
 
-const (
-	// fruitlessRest is the ratio of pause to work after a walk that has found no key.
-	fruitlessRest = 10
-	// hintSize is about what a hint takes.
-	hintSize = 64
-)
+// fruitlessRest is the ratio of pause to work after a walk that has found no key.
+const fruitlessRest = 10
 
 // Evictor keeps the nodes whose partitions it leads within their limits, and drops expired values.
 type Evictor struct {
-	o       Options
-	news    chan struct{}          // holds a token after a report or a new limit
-	pressed chan struct{}          // holds a token after a look at a member that is pressed
-	uses    atomic.Pointer[uses]   // nil while no member has a limit
-	rooms   atomic.Pointer[[]Room] // by partition; nil if all are Free
-	evicted atomic.Int64
+	o        Options
+	news     chan struct{}          // holds a token after a report or a new limit
+	pressed  chan struct{}          // holds a token after a look at a member that is pressed
+	burdened chan struct{}          // holds a token after a look at a backlog that needs shedding
+	uses     atomic.Pointer[uses]   // nil while no member has a limit
+	rooms    atomic.Pointer[[]Room] // by partition; nil if all are Free
+	evicted  atomic.Int64
 
 	mu      sync.Mutex
 	limit   Limit                  // guarded by mu
@@ -76,7 +76,8 @@ func New(o Options) *Evictor {
 	if o.OnEvicted == nil {
 		o.OnEvicted = func(replica.Key, version.Dot) {}
 	}
-	e := &Evictor{o: o, limit: o.Limit, news: make(chan struct{}, 1), pressed: make(chan struct{}, 1), reports: map[ring.NodeID]report{}}
+	e := &Evictor{o: o, limit: o.Limit, news: make(chan struct{}, 1), pressed: make(chan struct{}, 1),
+		burdened: make(chan struct{}, 1), reports: map[ring.NodeID]report{}}
 	o.Calls.Handle(call.Pressure, e.serve)
 	return e
 }
@@ -85,6 +86,7 @@ func New(o Options) *Evictor {
 func (e *Evictor) Start() {
 	e.o.Work.Go(e.watch)
 	e.o.Work.Go(e.relieve)
+	e.o.Work.Go(e.shed)
 	e.o.Work.Go(e.dropExpired)
 }
 
@@ -100,14 +102,15 @@ func (e *Evictor) SetLimit(l Limit) {
 type Stats struct {
 	Limit   int64 // 0 for none
 	Bytes   int64 // what counts towards it
+	Backlog int64 // bytes beside them, such as tombstones and hints
 	Evicted int64 // keys that this node has evicted as their soft primary, since its start
 	Full    bool  // it refuses writes that add data
 }
 
 // Stats returns the present figures.
 func (e *Evictor) Stats() Stats {
-	own := e.own()
-	return Stats{own.Bytes, e.bytes(), e.evicted.Load(), own.room == Full}
+	own, size := e.own(), e.size()
+	return Stats{own.Bytes, size.keys, size.backlog, e.evicted.Load(), own.room == Full}
 }
 
 // own returns the last report of this node, with its present limit.
@@ -119,7 +122,8 @@ func (e *Evictor) own() report {
 	return own
 }
 
-func (e *Evictor) bytes() int64 { return max(e.o.Replica.Bytes(), 0) + hintSize*e.o.Hints() }
+// Policy returns the policy of this node.
+func (e *Evictor) Policy() Policy { return e.own().Policy }
 
 // IsActive reports whether any member has a limit. Otherwise Touch and Admit need not be called. e may be nil.
 func (e *Evictor) IsActive() bool { return e != nil && e.uses.Load() != nil }
@@ -225,13 +229,28 @@ func (e *Evictor) shares(r *ring.Ring, after time.Time) (policies []Policy, want
 			}
 		}
 		for _, p := range held {
-			if share := report.excess/int64(len(held)) + 1; share > shares[p] && e.isPrimary(r, p) {
+			if share := report.excess/int64(len(held)) + 1; share > shares[p] && e.chooser(r, p) == e.o.Self {
 				want += share - shares[p]
 				policies[p], shares[p] = report.Policy, share
 			}
 		}
 	}
 	return policies, want
+}
+
+// chooser returns the replica that chooses the keys to evict in a partition: the first one that is connected,
+// or 0. One that is behind comes last, because it would choose keys that are gone.
+func (e *Evictor) chooser(r *ring.Ring, p ring.Partition) (behind ring.NodeID) {
+	for _, id := range r.Replicas(p) {
+		switch {
+		case id != e.o.Self && !e.o.Calls.Connected(id):
+		case !e.o.Behind(id):
+			return id
+		case behind == 0:
+			behind = id
+		}
+	}
+	return behind
 }
 
 func (e *Evictor) isPrimary(r *ring.Ring, p ring.Partition) bool {

@@ -16,39 +16,44 @@ const (
 	usesEvery = 50 * time.Millisecond
 	// stuckAfter is how long writes wait while a full node gets no emptier.
 	stuckAfter = 3 * time.Second
+	// shedWithin is how long they wait while a backlog that overflows gets no smaller.
+	shedWithin = 15 * time.Second
 	// reclaimWithin is how long they wait for the disk. After that they run, and may find it full.
 	reclaimWithin = 10 * time.Second
 )
 
 // gauge turns the size of a node into its reports.
 type gauge struct {
-	bytes   int64
+	last    size
 	pressed bool
 	// roomAt is when the node was last below its limit or got emptier, and spaceAt when its disk last needed
-	// no reclaiming.
-	roomAt, spaceAt time.Time
+	// no reclaiming. spareAt is like roomAt, with the backlog and the spare room.
+	roomAt, spaceAt, spareAt time.Time
 }
 
-// measure returns the report of a node that holds some bytes. reclaims says that its disk is nearly full, and
+// measure returns the report of a node of some size. reclaims says that its disk is nearly full, and
 // that the engine is freeing space.
-func (g *gauge) measure(l Limit, bytes int64, reclaims bool, now time.Time) report {
-	r := report{Limit: l, at: now}
+func (g *gauge) measure(l Limit, s size, reclaims bool, now time.Time) report {
+	r, bytes := report{Limit: l, at: now}, s.keys
 	isFull := l.Bytes > 0 && bytes >= l.Bytes
-	if !isFull || bytes < g.bytes || g.roomAt.IsZero() {
+	if !isFull || bytes < g.last.keys || g.roomAt.IsZero() {
 		g.roomAt = now
+	}
+	if !s.overflows(l) || s.total() < g.last.total() || g.spareAt.IsZero() {
+		g.spareAt = now
 	}
 	if !reclaims || g.spaceAt.IsZero() {
 		g.spaceAt = now
 	}
 	excess := bytes - l.Bytes*relievedBelow/100
-	g.bytes, g.pressed = bytes, l.Bytes > 0 && (bytes > l.Bytes*pressedAbove/100 || g.pressed && excess > 0)
+	g.last, g.pressed = s, l.Bytes > 0 && (bytes > l.Bytes*pressedAbove/100 || g.pressed && excess > 0)
 	if g.pressed {
 		r.excess = excess
 	}
 	switch {
-	case isFull && (l.Policy == NoEviction || now.Sub(g.roomAt) > stuckAfter):
+	case isFull && (l.Policy == NoEviction || now.Sub(g.roomAt) > stuckAfter), now.Sub(g.spareAt) > shedWithin:
 		r.room = Full
-	case isFull, reclaims && now.Sub(g.spaceAt) < reclaimWithin:
+	case isFull, s.overflows(l), reclaims && now.Sub(g.spaceAt) < reclaimWithin:
 		r.room = Soon
 	}
 	return r
@@ -65,8 +70,11 @@ func (e *Evictor) watch() {
 			e.pause(reportEvery / 4)
 			continue
 		}
-		bytes := e.bytes()
-		own := g.measure(limit, bytes, e.IsActive() && e.o.LowOnSpace() && e.o.Reclaim(bytes), time.Now())
+		size := e.size()
+		if size.needsShedding(limit) {
+			notify(e.burdened)
+		}
+		own := g.measure(limit, size, e.IsActive() && e.o.LowOnSpace() && e.o.Reclaim(size.total()), time.Now())
 		u := e.takeOwn(own)
 		used := map[ring.NodeID][]ring.Token{}
 		if u != nil && own.at.Sub(drained) >= min(usesEvery*time.Duration(1+len(r.Members)/8), reportEvery) {
@@ -116,19 +124,14 @@ func (e *Evictor) takeOwn(own report) *uses {
 	return e.uses.Load()
 }
 
-// drainUses stamps the used keys whose soft primary this node is, and returns the others by their first
-// replica that is connected.
+// drainUses stamps the used keys whose chooser this node is, and returns the others by theirs.
 func (e *Evictor) drainUses(r *ring.Ring, u *uses) map[ring.NodeID][]ring.Token {
 	used, primaries, now := map[ring.NodeID][]ring.Token{}, map[ring.Partition]ring.NodeID{}, e.o.Now().UnixMilli()
 	u.drain(func(t ring.Token) {
 		p := r.PartitionOf(t)
 		id, known := primaries[p]
 		if !known {
-			for _, id = range r.Replicas(p) {
-				if id == e.o.Self || e.o.Calls.Connected(id) {
-					break
-				}
-			}
+			id = e.chooser(r, p)
 			primaries[p] = id
 		}
 		if id == e.o.Self {

@@ -34,6 +34,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -102,6 +103,8 @@ type Handoff struct {
 	grants   hint.Granter  // what this node takes of others
 	wake     chan struct{} // holds a token when a node may be back
 	counted  chan struct{} // closed once the hints on disk are counted
+
+	abandoned atomic.Uint64 // the id of a member, or 0; see Abandon
 
 	mu      sync.Mutex
 	targets map[ring.NodeID]*target // guarded by mu
@@ -206,7 +209,7 @@ func (h *Handoff) begin(id ring.NodeID) bool {
 		return false
 	}
 	// A pass for a node that is away only ends hints that are too old, which is not urgent.
-	away := r.Member(id) != nil && !h.o.Prompt(id)
+	away := r.Member(id) != nil && !h.o.Prompt(id) && !h.isAbandoned(id)
 	if away && !h.expired(id) {
 		return false
 	}
@@ -252,7 +255,7 @@ func (h *Handoff) pass(id ring.NodeID) {
 	h.mu.Lock()
 	h.target(id).stuck = ended == 0 && h.o.Prompt(id) // otherwise it was lost meanwhile
 	h.mu.Unlock()
-	if ended > 0 {
+	if ended > 0 && !h.isAbandoned(id) {
 		h.o.Logger.Info().Str("node", h.o.Calls.Name(id)).Int("keys", ended).Dur("took_ms", time.Since(began)).Msg("a node got what it had missed")
 	}
 	if err != nil && h.o.Work.Err() == nil && h.logs(id) {
@@ -342,8 +345,8 @@ func (h *Handoff) recount(id ring.NodeID) {
 }
 
 // Outstanding reports whether this node keeps a hint of any key of a partition. Until the hints on
-// disk are counted it may.
-func (h *Handoff) Outstanding(p ring.Partition) (bool, error) {
+// disk are counted it may. The hints for the targets in except do not count.
+func (h *Handoff) Outstanding(p ring.Partition, except ...ring.NodeID) (bool, error) {
 	select {
 	case <-h.counted:
 	default:
@@ -354,7 +357,7 @@ func (h *Handoff) Outstanding(p ring.Partition) (bool, error) {
 		return true, nil
 	}
 	lo, hi := r.TokenRange(p)
-	return h.hints.Outstanding(lo, hi)
+	return h.hints.Outstanding(lo, hi, except...)
 }
 
 // Delivering reports whether this node has hints for a replica of a partition that answers

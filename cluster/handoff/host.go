@@ -36,7 +36,8 @@ func (h host) Holders(of *hint.Hint) (to []ring.NodeID, gone, ok bool) {
 	if transfer.Concerns(r, p, h.o.Self) && !h.requests.Filled(of.Key.Token) {
 		return nil, false, false // the copy is no source
 	}
-	if transfer.Concerns(r, p, of.Target) && (h.o.Prompt(of.Target) || !h.hints.Expired(of)) {
+	isAwaited := h.o.Prompt(of.Target) || !h.hints.Expired(of) && !h.isAbandoned(of.Target)
+	if transfer.Concerns(r, p, of.Target) && isAwaited {
 		return []ring.NodeID{of.Target}, false, h.o.Prompt(of.Target)
 	}
 	if r.Holds(p, h.o.Self) {

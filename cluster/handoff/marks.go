@@ -3,9 +3,9 @@ package handoff
 import "kvstore/cluster/ring"
 
 // noteDropped marks the partition of a hint that was dropped. It may be called under a key's lock.
-func (h *Handoff) noteDropped(_ ring.NodeID, t ring.Token) {
+func (h *Handoff) noteDropped(id ring.NodeID, t ring.Token) {
 	r := h.o.Ring()
-	if r == nil {
+	if r == nil || h.isAbandoned(id) { // its return has the replicas compared
 		return
 	}
 	h.mu.Lock()

@@ -314,9 +314,13 @@ func (s *Store) Targets() (ids []ring.NodeID) {
 	return ids
 }
 
-// Outstanding reports whether any hint has a token from lo up to, but not including, hi.
-func (s *Store) Outstanding(lo, hi ring.Token) (found bool, err error) {
+// Outstanding reports whether any hint has a token from lo up to, but not including, hi. The hints for
+// the targets in except do not count.
+func (s *Store) Outstanding(lo, hi ring.Token, except ...ring.NodeID) (found bool, err error) {
 	for _, id := range s.Targets() {
+		if slices.Contains(except, id) {
+			continue
+		}
 		lower, upper := Bounds(id, lo, hi)
 		err = s.engine.Scan(lower, upper, func(_, _ []byte) bool {
 			found = true

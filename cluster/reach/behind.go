@@ -40,6 +40,16 @@ func (m *Monitor) isOwed(id ring.NodeID) bool {
 // isBehind reports whether this node is avoided. The caller holds mu.
 func (m *Monitor) isBehind() bool { return m.isOwed(m.o.Self) || slices.Contains(m.told.to, m.o.Self) }
 
+// SaysBehind reports whether a node, which may be this one, names itself in its list.
+func (m *Monitor) SaysBehind(id ring.NodeID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if id == m.o.Self {
+		return slices.Contains(m.told.to, id)
+	}
+	return slices.Contains(m.heard[id].to, id)
+}
+
 // ServeOwed takes the list of another node.
 func (m *Monitor) ServeOwed(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	d := debts{at: time.Now()}
@@ -68,7 +78,7 @@ func (m *Monitor) hear(from ring.NodeID, d debts) {
 // shareDebts tells the members this node's list if that is due, and forgets the lists that are too old.
 func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
 	var owed, old []ring.NodeID
-	hasGaps := m.requests.HasGaps()
+	hasGaps, isOutdated := m.requests.HasGaps(), m.o.Outdated != nil && m.o.Outdated()
 	m.mu.Lock()
 	for i := range r.Members {
 		id := r.Members[i].ID
@@ -79,7 +89,7 @@ func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
 		}
 	}
 	// Of a strict collection, a node has to fetch what was written while the hint was replayed.
-	if hasGaps && m.isBehind() {
+	if hasGaps && m.isBehind() || isOutdated {
 		owed = append(owed, m.o.Self)
 	}
 	isDue := !slices.Equal(owed, m.told.to) || len(owed) > 0 && now.Sub(m.told.at) >= owedEvery

@@ -70,6 +70,8 @@ type Options struct {
 	// OwesHints reports whether this node keeps hints for another one, which then knows less than
 	// other replicas.
 	OwesHints func(ring.NodeID) bool
+	// Outdated reports whether this node knows less than other replicas although no hint says so. It may be nil.
+	Outdated func() bool
 	// TellOwed brings a body to ServeOwed of another node, if it can. It does not block.
 	TellOwed func(id ring.NodeID, body []byte)
 	// Returned is called when a node need not be avoided any more, Alive when its state becomes

@@ -71,6 +71,7 @@ func (r *Replica) Abandon(first, last ring.Slot, drop func() error) error {
 	for s := int(first); s <= int(last); s++ {
 		r.deaths.soonest[s].Store(0)
 		r.space.bytes[s].Store(0)
+		r.space.deleted[s].Store(0)
 		r.space.expires[s].Store(0)
 		r.counts.clearSlot(ring.Slot(s))
 	}

@@ -13,7 +13,8 @@ import (
 
 // space knows how many bytes the records take, and where expired values may hold some of them.
 type space struct {
-	bytes [ring.Slots]atomic.Int64 // see sizeOfRecord
+	bytes   [ring.Slots]atomic.Int64 // see sizeOfRecord
+	deleted [ring.Slots]atomic.Int64 // the part of bytes that deleted keys take
 	// expires is, by slot, a Unix millisecond before which no value that is worth dropping expires; 0
 	// if none ever does. earliest is the same for all slots.
 	expires  [ring.Slots]atomic.Int64
@@ -41,6 +42,17 @@ func (p *space) replace(slot ring.Slot, k, before, after []byte) {
 	if more := sizeOfRecord(k, after) - sizeOfRecord(k, before); more != 0 {
 		p.bytes[slot].Add(more)
 	}
+	if more := sizeOfDeleted(k, after) - sizeOfDeleted(k, before); more != 0 {
+		p.deleted[slot].Add(more)
+	}
+}
+
+// sizeOfDeleted is sizeOfRecord for the record of a deleted key, and 0 for others.
+func sizeOfDeleted(k, record []byte) int64 {
+	if !version.IsDeleted(record) {
+		return 0
+	}
+	return sizeOfRecord(k, record)
 }
 
 // noteDeadline notes the end of a record's value.
@@ -62,13 +74,13 @@ func lowerTo(t *atomic.Int64, at int64) {
 	}
 }
 
-// Bytes returns the size of all records before compression, those of deleted and expired keys included. It
-// is too low until the keys from before the start are counted.
-func (r *Replica) Bytes() (sum int64) {
-	for i := range r.space.bytes {
-		sum += r.space.bytes[i].Load()
+// Bytes returns the size of all records of some slots before compression, and the part that deleted keys
+// take. Both are too low until the keys from before the start are counted.
+func (r *Replica) Bytes(first, last ring.Slot) (all, deleted int64) {
+	for s := int(first); s <= int(last); s++ {
+		all, deleted = all+r.space.bytes[s].Load(), deleted+r.space.deleted[s].Load()
 	}
-	return sum
+	return all, deleted
 }
 
 // Head describes a stored key without its value.
@@ -90,6 +102,11 @@ func (r *Replica) EachHead(lower, upper ring.Token, fn func(*Head) bool) error {
 	if lower >= upper {
 		return nil
 	}
+	return r.ScanHeads(lower, upper, fn)
+}
+
+// ScanHeads is EachHead that also finds the records which are not counted yet.
+func (r *Replica) ScanHeads(lower, upper ring.Token, fn func(*Head) bool) error {
 	var h Head
 	return r.store.Scan(key.AppendToken(nil, uint64(lower)), key.AppendToken(nil, uint64(upper)), func(stored, record []byte) bool {
 		k, err := KeyOf(stored)

@@ -44,7 +44,8 @@ func cacheSampler(cache *evict.Evictor) admin.Sampler {
 			full = 1
 		}
 		emit(admin.Sample{Name: "kvstore_cache_limit_bytes", Help: "cache.max_size, or 0 for no limit.", Kind: admin.Gauge, Value: float64(s.Limit)})
-		emit(admin.Sample{Name: "kvstore_cache_bytes", Help: "Keys, values, tombstones and hints that count towards cache.max_size.", Kind: admin.Gauge, Value: float64(s.Bytes)})
+		emit(admin.Sample{Name: "kvstore_cache_bytes", Help: "Keys and values that count towards cache.max_size.", Kind: admin.Gauge, Value: float64(s.Bytes)})
+		emit(admin.Sample{Name: "kvstore_cache_backlog_bytes", Help: "Tombstones, hints and other data that evictions cannot free.", Kind: admin.Gauge, Value: float64(s.Backlog)})
 		emit(admin.Sample{Name: "kvstore_cache_full", Help: "1 while writes get OOM, because this node is at cache.max_size and nothing can be evicted.", Kind: admin.Gauge, Value: full})
 		emit(admin.Sample{Name: "kvstore_evicted_keys_total", Help: "Keys that this node has evicted as their soft primary.", Value: float64(s.Evicted)})
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kvstore/cluster/evict"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 )
 
@@ -24,8 +25,26 @@ func (w *World) recordEviction(k replica.Key, newest version.Dot) {
 	w.evicted = append(w.evicted, Eviction{string(k.Name), newest, time.Since(w.began)})
 }
 
+// recordAbandoned notes that a machine may hold versions whose tombstones are collected, until it is filled.
+func (w *World) recordAbandoned(id ring.NodeID) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Contains(w.abandoned, id) {
+		w.abandoned = append(w.abandoned, id)
+	}
+}
+
+func (w *World) wasAbandoned(m int) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Contains(w.abandoned, w.machines[m].nodeID)
+}
+
 // CheckEvictions checks that the policy allows each eviction, and that it lasts like a DEL.
 func (r *Result) CheckEvictions() error {
+	if r.Config.Unrecorded {
+		return nil // the scene checks its own keys
+	}
 	for _, e := range r.Evictions {
 		was, policy := r.Dots[e.Dot], r.Config.Cache.Policy
 		if was.Strict || policy == evict.NoEviction || policy == evict.VolatileLRU && was.Deadline == 0 {

@@ -31,6 +31,10 @@ func cacheConfig(seed uint64) Config {
 			c.Faults, c.Once, check = []Fault{Cut, Kill, Between}, []Fault{RestoreImage, RestoreImage, RestoreImage}, Kept
 			tolerateLostWrites(c)
 		}
+		if seed%2 == 1 { // outages in which a member is abandoned
+			c.Cache.Bytes, c.FaultBetween, c.FaultEvery = c.Cache.Bytes*2/3, [2]time.Duration{6 * time.Second, 12 * time.Second}, 5*time.Second
+			c.ThinkTime *= 3
+		}
 		for i := range 24 {
 			quorum, commands := []op.Level{op.Quorum}, []string{"set", "setpx", "setpx", "get", "get", "get"}
 			c.Keys = append(c.Keys, KeySpec{Name: fmt.Sprint("c", i), Commands: commands, R: quorum, W: quorum, Mode: Sloppily, Check: check})
@@ -41,18 +45,18 @@ func cacheConfig(seed uint64) Config {
 // No evicted key returns and no older value appears, with partitions, kills, fallbacks and old disks.
 func TestEvictions(t *testing.T) {
 	limitGC(t)
-	evictions := 0
+	evictions, abandoned := 0, 0
 	for i := range *evictionSeeds {
 		seed := *fromSeed + i**stride
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			report(t, simulateBy(t, cacheConfig(seed), func(c Config) *Result {
 				r := Run(c)
-				evictions += len(r.Evictions)
+				evictions, abandoned = evictions+len(r.Evictions), abandoned+r.Abandoned
 				return r
 			}))
 		})
 	}
-	if t.Logf("%d evictions", evictions); evictions == 0 {
+	if t.Logf("%d evictions, %d abandoned members", evictions, abandoned); evictions == 0 {
 		t.Error("no key was evicted")
 	}
 }

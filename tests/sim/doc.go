@@ -129,6 +129,7 @@
 //   - expired: no read returns a value after its deadline
 //   - evicted: only a bounded cache evicts, and only keys that its policy allows; no evicted version is
 //     read again or held at the end, and no older one appears (cache.go, TestEvictions)
+//   - outage: a full cache keeps 0.8 of its keys and a bounded size without one machine (TestCacheOutage)
 //   - context: a write with a context replaces only versions that its client had seen
 //   - siblings: no sibling had replaced another one
 //   - collected: after a tombstone is collected, no replica holds a version that it deleted

@@ -173,7 +173,8 @@ func (w *World) checkCollected(before, now *inspection) {
 func (w *World) checkNoneHeld(now *inspection, m int, name string, forgotten *version.Sibling) {
 	for other, objects := range now.objects {
 		holds, o := objects[name], w.machines[other]
-		if holds == nil || o.lostData || w.dynamicMembership() && w.isExcluded(o) || !slices.Contains(w.replicasOf(name), m) || w.dynamicMembership() && !w.isStableReplica(name, m) {
+		awaitsFill := o.lostData || slices.Contains(w.abandoned, o.nodeID)
+		if holds == nil || awaitsFill || w.dynamicMembership() && w.isExcluded(o) || !slices.Contains(w.replicasOf(name), m) || w.dynamicMembership() && !w.isStableReplica(name, m) {
 			continue
 		}
 		for i := range holds.Siblings {

@@ -73,6 +73,9 @@ func (w *World) checkDelivered(before, now *inspection) {
 		if now.encoded[m] == nil || w.lostSince(m, before.at) {
 			continue
 		}
+		if w.wasAbandoned(m) {
+			continue // its fill drops the writes that no other node has taken
+		}
 		lived := before.starts[m] == now.starts[m]
 		if !lived || now.dropped[m] > before.dropped[m] {
 			continue // the process may have dropped hints, and has counted them

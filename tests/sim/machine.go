@@ -101,6 +101,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Now:             func() time.Time { return time.Now().Add(m.skew()) },
 		Cache:           w.c.Cache,
 		OnEvicted:       w.recordEviction,
+		OnAbandoned:     w.recordAbandoned,
 		OnCovered:       w.recordCovered,
 		Stopped:         func() bool { return w.net.IsPaused(m.index) },
 		LossyTransport:  w.c.MessageFaults.Drop+w.c.MessageFaults.Late > 0,

@@ -122,14 +122,15 @@ type World struct {
 	ending   bool       // no new operations or faults start
 	ended    bool       // the run has ended
 
-	mu       sync.Mutex
-	dots     versions                   // guarded by mu
-	stored   map[version.Dot]bool       // guarded by mu: versions that were on a disk, or were replaced
-	runs     map[int][]version.Dot      // guarded by mu: the versions that each operation made
-	found    map[*op.Call][]version.Dot // guarded by mu: the versions that running operations found
-	failures []Violation                // guarded by mu
-	evicted  []Eviction                 // guarded by mu
-	story    []string                   // guarded by mu
+	mu        sync.Mutex
+	abandoned []ring.NodeID              // guarded by mu
+	dots      versions                   // guarded by mu
+	stored    map[version.Dot]bool       // guarded by mu: versions that were on a disk, or were replaced
+	runs      map[int][]version.Dot      // guarded by mu: the versions that each operation made
+	found     map[*op.Call][]version.Dot // guarded by mu: the versions that running operations found
+	failures  []Violation                // guarded by mu
+	evicted   []Eviction                 // guarded by mu
+	story     []string                   // guarded by mu
 
 	holders   map[string][]int // the replicas of each key, once known
 	inspected *inspection      // the latest inspection of all disks
@@ -481,7 +482,7 @@ func (w *World) result(disks []map[string][]byte) *Result {
 	w.dots.noteStoredTogether(w.stored)
 	return &Result{
 		Config: w.c, History: w.history, Commands: w.commands, lives: w.lives, Dots: w.dots, Stored: w.stored, Disks: disks, Replicas: w.replicas, Forgotten: w.forgotten,
-		Evictions: w.evicted, Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
+		Evictions: w.evicted, Abandoned: len(w.abandoned), Failures: w.failures, Story: w.story, Metrics: w.metrics, Lost: w.lost, Struck: w.struck, Began: w.began, Ended: time.Now(),
 	}
 }
 
