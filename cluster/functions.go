@@ -28,9 +28,12 @@ func (n *Node) openFunctions() error {
 	return err
 }
 
-// exchangeRegistries gives this node and a member that has connected the same users and functions.
+// exchangeRegistries gives this node and a member that has connected the same users, prefixes and functions.
 func (n *Node) exchangeRegistries(id ring.NodeID) error {
 	if err := n.users.Exchange(id); err != nil {
+		return err
+	}
+	if err := n.exchangePrefixes(id); err != nil {
 		return err
 	}
 	return n.functions.Exchange(id)

@@ -21,6 +21,7 @@ import (
 	"kvstore/cluster/load"
 	"kvstore/cluster/member"
 	"kvstore/cluster/memberkey"
+	"kvstore/cluster/prefix"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/registry"
 	"kvstore/cluster/release"
@@ -67,6 +68,7 @@ type Node struct {
 	remover   *removal.Remover
 	users     *registry.Registry
 	functions *registry.Registry
+	prefixes  *prefix.Set
 
 	// The data.
 	keyspace *keyspace.Keyspace

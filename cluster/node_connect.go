@@ -41,6 +41,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.gate.Run)
 	n.work.Go(n.users.Run)
 	n.work.Go(n.functions.Run)
+	n.work.Go(n.prefixes.Run)
 	n.work.Go(n.handoff.Run)
 	n.work.Go(n.collections.sweep)
 	n.evictor.Start()

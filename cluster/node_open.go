@@ -108,6 +108,9 @@ func (n *Node) open() error {
 	if n.gate.Adopted(version.Protocol) {
 		n.damage.salvageForgotten()
 	}
+	if err := n.openPrefixes(); err != nil {
+		return err
+	}
 	if err := n.openRemover(); err != nil {
 		return err
 	}
@@ -193,7 +196,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: !n.o.LossyTransport, Gathers: n.o.Without == 0, GatherFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
-		StrictPrefixes: n.o.Replication.StrictPrefixes, Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
+		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
 		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)

@@ -50,6 +50,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.member.Connected(id)
 	n.users.PeerUp(id)
 	n.functions.PeerUp(id)
+	n.prefixes.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
 	n.keyspace.CatchUp(id)
 	n.greetScripts(id)

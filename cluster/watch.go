@@ -28,6 +28,7 @@ func (n *Node) watch() {
 			n.coord.TickHot(now)
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
+			n.prefixes.Refresh()
 			for _, p := range n.handoff.TakeMarked() {
 				n.keeper.Mark(p)
 			}

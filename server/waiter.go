@@ -96,7 +96,7 @@ func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string,
 	if text == "" && pop.Read != nil { // a pop may take for other clients too, and asks isOver instead
 		w.request.Sender = s
 	}
-	w.delivery.sloppy = s.server.isSloppy(levels)
+	w.delivery.sloppy, w.delivery.raised = s.server.isSloppy(levels), levels.Raised
 	if s.waiter = w; text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
 	} else {

@@ -17,6 +17,7 @@ type delivery struct {
 	undo    command.Undo // nil if nothing is on its way
 	receipt pubsub.Receipt
 	sloppy  bool
+	raised  bool   // see op.Levels
 	end     uint64 // session.sent after the reply
 	replied time.Time
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/server/command"
 )
 
 // returns is the failed deliveries of this node. It grows only while pops succeed, and then pushes
@@ -50,7 +49,7 @@ func (s *Server) returnElements(ctx context.Context) {
 		case <-ctx.Done():
 		case <-s.returns.added:
 		case <-every.C:
-			s.hub.Redeem(func(undo []byte) bool { return ctx.Err() == nil && s.undo(ctx, undo, true) })
+			s.hub.Redeem(func(undo []byte) bool { return ctx.Err() == nil && s.undo(ctx, &delivery{undo: undo, sloppy: true}) })
 		}
 		if failed = append(failed, s.returns.take()...); len(failed) > 0 {
 			failed = s.returnAll(failed)
@@ -63,7 +62,7 @@ func (s *Server) returnElements(ctx context.Context) {
 func (s *Server) returnAll(failed []delivery) []delivery {
 	defer s.cluster.EndTurn()
 	for i, began := len(failed)-1, time.Now(); i >= 0 && time.Since(began) < returnEvery; i-- {
-		if d := &failed[i]; s.undo(context.Background(), d.undo, d.sloppy) {
+		if d := &failed[i]; s.undo(context.Background(), d) {
 			d.receipt.Withdraw()
 			d.undo = nil
 		}
@@ -72,14 +71,14 @@ func (s *Server) returnAll(failed []delivery) []delivery {
 }
 
 // undo returns false if it has to be repeated. Strict mode repeats nothing that may have had an effect.
-func (s *Server) undo(ctx context.Context, u command.Undo, sloppy bool) bool {
-	r := u.Request(s.table)
+func (s *Server) undo(ctx context.Context, d *delivery) bool {
+	r := d.undo.Request(s.table)
 	if r == nil {
 		return true
 	}
-	if r.Levels.Mode = op.Strict; sloppy {
+	if r.Levels.Mode, r.Levels.Raised = op.Strict, d.raised; d.sloppy {
 		r.Levels.Mode = op.Sloppy
 	}
 	err := s.cluster.Do(ctx, r)
-	return err == nil || errors.Is(err, op.ErrTooLarge) || !sloppy && errors.Is(err, op.ErrTimeout)
+	return err == nil || errors.Is(err, op.ErrTooLarge) || !d.sloppy && errors.Is(err, op.ErrTimeout)
 }

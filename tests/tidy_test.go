@@ -53,7 +53,7 @@ var imports = map[string][]string{
 	"moving":          {"cluster/stream", "cluster/ring", "moving/client", "server/rdb"},
 	"moving/client":   {"resp"},
 
-	"cluster": {"cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
+	"cluster": {"cluster/prefix", "cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
 		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/member", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/release", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs", "cluster/op"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
@@ -87,6 +87,7 @@ var imports = map[string][]string{
 	"cluster/removal":     {"cluster/antientropy", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/membership", "cluster/reach", "cluster/ring", "cluster/work"},
 	"cluster/journal":     {"cluster/hlc", "cluster/ring", "cluster/term"},
 	"cluster/replica":     {"cluster/journal", "storage/budget", "cluster/term", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "storage/key", "storage/pieces", "storage/prefetch"},
+	"cluster/prefix":      {"cluster/op", "cluster/registry", "cluster/ring"},
 	"cluster/registry":    {"cluster/ring", "cluster/work", "cluster/op"},
 	"cluster/ring":        {},
 	"cluster/rpc":         {"storage/budget", "cluster/ring", "cluster/wire", "resp/listen", "storage/pieces"},

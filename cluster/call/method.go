@@ -70,6 +70,8 @@ const (
 	Users Method = 56
 	// Functions is Users for the libraries of functions.
 	Functions Method = 59
+	// Prefixes is Users for the strict prefixes; see package prefix.
+	Prefixes Method = 82
 
 	// Receipt says what the caller has handed over to the callee; see package removal.
 	Receipt Method = 52

@@ -117,7 +117,7 @@ func (c *Coordinator) sendingOf(from *peer, m *wire.Message, now time.Time, extr
 	switch {
 	case m.Flags&wire.Timed != 0:
 		age = max(age-hlc.DefaultMaxAhead, time.Duration(uptime)-m.Sent)
-	case op.Mode(m.Mode) != op.Strict: // the wait that clients keep after a timeout leaves no time for that
+	case levelsOf(m).Mode != op.Strict: // the wait that clients keep after a timeout leaves no time for that
 		age -= hlc.DefaultMaxAhead
 	}
 	if age < 0 || !c.keeps(term.Deadline) {

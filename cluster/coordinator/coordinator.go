@@ -19,6 +19,7 @@ type Coordinator struct {
 	own      *owner.Table
 	view     atomic.Pointer[view]
 	defaults atomic.Pointer[op.Levels]
+	prefixes atomic.Pointer[op.Prefixes] // the strict ones; nil for none
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
 	readTimeout, writeTimeout atomic.Int64
 	pending                   pending
@@ -218,7 +219,7 @@ func (c *Coordinator) Submit(r *Request) {
 		c.refuse(r, op.ErrNotReady)
 		return
 	}
-	if r.levels = r.Levels; len(c.o.StrictPrefixes) > 0 {
+	if r.levels = r.Levels; c.prefixes.Load() != nil {
 		c.raiseForPrefixes(r)
 	}
 	if c.o.MayBeRemoved != nil && c.needsMembership(v, r) && c.o.MayBeRemoved() {

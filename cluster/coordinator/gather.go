@@ -210,7 +210,7 @@ func (r *replication) isMajority() bool { return r.levels.W.IsMajority(r.v.place
 // runsLike reports whether two writes of a queue can be in one gathering.
 func (w *writeOp) runsLike(o *writeOp) bool {
 	sameKey := w.key.DB == o.key.DB && string(w.key.Name) == string(o.key.Name)
-	sameLevels := w.levels.W == o.levels.W && w.levels.Mode == o.levels.Mode
+	sameLevels := w.levels.W == o.levels.W && w.levels.Mode == o.levels.Mode && w.levels.Raised == o.levels.Raised
 	sameNodes := w.v == o.v && (w.origin == o.origin || !w.levels.W.IsLocal())
 	// A failure has different consequences for the three kinds; see gathering.
 	sameKind := w.depends == o.depends && (w.op == Transaction) == (o.op == Transaction)

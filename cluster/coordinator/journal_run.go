@@ -45,10 +45,7 @@ func (t *txn) voteLocked() error {
 // raiseToStrict lets the next run of a transaction make all its keys strict. Only strict keys wait for the
 // entries that a new leader inherits.
 func (w *writeOp) raiseToStrict() {
-	w.levels.Mode, w.originPos = op.Strict, -1
-	if !w.c.makesStrict(w.v, w.part, w.levels) {
-		w.levels.W = op.Quorum
-	}
+	w.levels, w.originPos = raise(w.levels, w.v.placements[w.part].n), -1
 }
 
 func (d *detached) beginVotes(v *view) {

@@ -89,8 +89,6 @@ type Options struct {
 	// Terms and Elections serve strict keys. Nil: the mode strict only does without fallbacks.
 	Terms     *term.Table
 	Elections Elections
-	// StrictPrefixes names the keys whose requests are always strict; see LevelsFor.
-	StrictPrefixes op.Prefixes
 	// Gate refuses operations that a member does not know. Nil: all members run this release.
 	Gate Gate
 	// EndTurn is called after timers have fired, so that the messages they have sent leave.

@@ -208,11 +208,11 @@ func (r *replication) choose() error {
 func (r *replication) becomeStrict(isChosen bool) error {
 	r.strict = true
 	if !r.levels.W.IsMajority(r.v.placements[r.part].n) {
-		r.levels.W, r.originPos = op.Quorum, -1
+		r.originPos = -1
 	} else if r.levels.Mode == op.Strict && isChosen {
 		return nil
 	}
-	r.levels.Mode = op.Strict
+	r.levels = raise(r.levels, r.v.placements[r.part].n)
 	return r.findMajority()
 }
 

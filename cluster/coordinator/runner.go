@@ -23,6 +23,8 @@ type runner struct {
 	reserve func(int) error  // of the step that runs, or nil
 	proto   uint8
 	kept    bool // key and args are copies or last, and the operation may have waited
+
+	incidental bool // of the version that a strict run makes
 }
 
 // run runs the operation on the object of s, or on a merge into it.

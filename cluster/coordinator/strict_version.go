@@ -30,6 +30,7 @@ func (r *runner) runStrict(s *replica.Scratch, o *version.Object, forced bool) (
 	if end != 0 && !expired && r.to.c.notifies()&op.EventChange != 0 {
 		r.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
 	}
+	r.incidental = r.to.isIncidental(o)
 	c := r.newCall(s)
 	c.LoadUntil(o, now, end, s.Buf[:0])
 	c.MarkStrict(forced)
@@ -45,7 +46,7 @@ func (r *runner) runStrict(s *replica.Scratch, o *version.Object, forced bool) (
 		return inherited, err
 	}
 	if !c.Exists {
-		inherited = 0
+		inherited, r.incidental = 0, r.incidental || o.Incidental // a read that ends a value asks for nothing
 	}
 	return inherited, c.Imply()
 }
@@ -75,7 +76,7 @@ func (r *runner) makeVersion(o *version.Object, inherited int64) error {
 	if r.to.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	if o.Strict = (version.Strict{Term: r.to.grant.Tenure.Term}); inherited != 0 {
+	if o.Strict = (version.Strict{Term: r.to.grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
 		_, deadline := o.Shown()
 		o.Inherited = deadline == inherited
 	}
@@ -98,7 +99,7 @@ func (r *runner) carry(o *version.Object, inherited int64) error {
 	if r.to.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	o.Strict = version.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Carried: at}
+	o.Strict = version.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
 	r.to.c.Metrics.StrictCarries.Add(1)
 	return err
 }

@@ -18,7 +18,8 @@ func (w *writeOp) isStrict(held *version.Object) bool {
 	if w.role == forQuery {
 		return w.strict || found && w.c.isLinearizable(w.v, w.part, w.levels.Mode, w.levels.R)
 	}
-	isAsked := !w.wrote && w.c.makesStrict(w.v, w.part, w.levels)
+	// The node of the client may not have known the prefix yet.
+	isAsked := !w.wrote && (w.c.makesStrict(w.v, w.part, w.levels) || w.c.HasStrictPrefix(w.key.Name))
 	return w.strict || found || isAsked
 }
 

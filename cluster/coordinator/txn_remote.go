@@ -118,7 +118,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
 		Kind: wire.Branch, Method: method, ID: r.id, Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: uint8(l.Mode), Body: pieces.Append(appendNumber(body, d.trust(method)), payload),
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.modeOf(l), Body: pieces.Append(appendNumber(body, d.trust(method)), payload),
 	}
 	d.c.stamp(m, d.c.peerIn(d.local.v, r.node), r.sent)
 	switch {

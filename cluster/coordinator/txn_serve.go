@@ -91,7 +91,7 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
 	ctx, stop := context.WithCancel(c.txns.ctx)
 	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
-	levels, _ := c.levels(op.Levels{W: op.Level(m.W), R: op.Level(m.R), Mode: op.Mode(m.Mode), Timeout: m.Timeout}, true)
+	levels, _ := c.levels(levelsOf(m), true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
 	s.anyCopy = anyCopy
 	c.txns.open.Add(1)

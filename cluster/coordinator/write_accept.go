@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
@@ -13,7 +12,7 @@ import (
 // acceptWrite runs a write that another node has forwarded: that node takes this one for the soft
 // primary. A fallback runs it only if the message says that it is one.
 func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
-	levels := op.Levels{W: op.Level(m.W), R: op.Level(m.R), Mode: op.Mode(m.Mode), Timeout: m.Timeout}.Or(c.Defaults())
+	levels := levelsOf(m).Or(c.Defaults())
 	w, now := c.getWrite(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, c.o.Ops[string(m.Op)], m.Args, levels), time.Now()
 	if w.op == nil && string(m.Op) == Transaction.Name {
 		w.op = Transaction

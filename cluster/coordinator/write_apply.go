@@ -152,7 +152,8 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.belongsElsewhere() {
 		return nil, errMoved
 	}
-	mayBeStrict := w.levels.Mode == op.Strict || s.Object.Term != 0 || w.seen != nil
+	mayBeAsked := w.levels.Mode == op.Strict || w.c.prefixes.Load() != nil
+	mayBeStrict := mayBeAsked || s.Object.Term != 0 || w.seen != nil
 	if mayBeStrict && w.isStrict(&s.Object) || w.awaitsEntry() {
 		return w.applyStrict(s)
 	}

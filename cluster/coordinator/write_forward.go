@@ -70,7 +70,7 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
 	c.stamp(m, f.peer, way.now)
 	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, nameOf(r.Op), args
-	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), uint8(l.Mode)
+	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), c.modeOf(l)
 	if v.local[way.part] >= 0 && c.refuses(way.now) {
 		m.Flags |= wire.Refuses
 	}

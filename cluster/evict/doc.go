@@ -19,7 +19,7 @@
 //     primary with their reports (uses.go). Losing them costs only hits.
 //  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).
 //
-// Strict keys are never evicted.
+// Keys that a user has made strict are never evicted (isProtected).
 //
 // # The backlog
 //

@@ -96,7 +96,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 			if h.seen += k.Bytes; k.Deleted {
 				h.dead += k.Bytes
 			}
-			if policies[p].allows(k) && !slices.ContainsFunc(chosen, func(c candidate) bool { return c.key.Token == k.Key.Token }) {
+			if policies[p].allows(k) && !e.isProtected(k) && !slices.ContainsFunc(chosen, func(c candidate) bool { return c.key.Token == k.Key.Token }) {
 				sample, size = append(sample, candidateOf(k, u, now)), size+k.Bytes
 			}
 			return true
@@ -112,7 +112,12 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 }
 
 func (p Policy) allows(k *replica.Head) bool {
-	return !k.Deleted && !k.Strict && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
+	return !k.Deleted && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
+}
+
+// isProtected reports whether a user has made a key strict. A key from before its prefix has no strict record.
+func (e *Evictor) isProtected(k *replica.Head) bool {
+	return k.Strict || e.o.Requests.HasStrictPrefix(k.Key.Name)
 }
 
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {

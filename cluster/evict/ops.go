@@ -46,7 +46,7 @@ func hasExpired(c *op.Call) bool {
 func runEvict(c *op.Call) {
 	isChosen := len(c.Args) == 2 && slices.Equal(c.Args[1], appendDot(nil, c.Object.NewestDot()))
 	switch {
-	case !isChosen || c.Strict():
+	case !isChosen || c.Strict() && !c.Object.Incidental:
 	case c.Exists:
 		c.Remove()
 		c.Notify(op.EventEvicted, "evicted")

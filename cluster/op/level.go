@@ -117,6 +117,7 @@ func (m Mode) String() string {
 type Levels struct {
 	R, W    Level
 	Mode    Mode
+	Raised  bool // a strict key has made the request strict, and not its client
 	Timeout time.Duration
 }
 
@@ -129,7 +130,7 @@ func (l Levels) Or(d Levels) Levels {
 		l.W = d.W
 	}
 	if l.Mode == ModeDefault {
-		l.Mode = d.Mode
+		l.Mode, l.Raised = d.Mode, d.Raised
 	}
 	if l.Timeout == 0 {
 		l.Timeout = d.Timeout

@@ -40,6 +40,17 @@ func (r *Registry) Change(ctx context.Context, edit Edit) error {
 	return fmt.Errorf("%w: too many changes of %s at a time", op.ErrOverloaded, r.o.What)
 }
 
+// Assert gives a value to a name that only this node writes. It needs no other node; Run tells them.
+func (r *Registry) Assert(name, value string) {
+	if old := r.state.Load().entries[name]; old.value != value {
+		r.merge(message{entries: entries{name: r.successor(old, value)}})
+	}
+}
+
+func (r *Registry) successor(old entry, value string) entry {
+	return entry{version{max(time.Now().UnixNano(), old.time+1), r.o.Self}, old.version, value}
+}
+
 // attempt tries a change once. again reports a conflict with another change.
 func (r *Registry) attempt(edit Edit) (again bool, err error) {
 	known := r.o.Ring()
@@ -79,7 +90,7 @@ func (r *Registry) propose(edit Edit) (entries, error) {
 	changed, replaced := entries{}, entries{}
 	for name, value := range values {
 		if old, known := own[name]; known || value != "" {
-			changed[name], replaced[name] = entry{version{max(time.Now().UnixNano(), old.time+1), r.o.Self}, old.version, value}, old
+			changed[name], replaced[name] = r.successor(old, value), old
 		}
 	}
 	if growth := changed.size() - replaced.size(); growth > 0 && own.size()+growth > MaxBytes {

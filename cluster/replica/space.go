@@ -90,7 +90,7 @@ type Head struct {
 	Deadline int64       // Unix milliseconds, 0 for none
 	Bytes    int64       // its part of Replica.Bytes
 	Deleted  bool
-	Strict   bool
+	Strict   bool // and not incidentally
 }
 
 // EachHead calls fn with the records of the tokens from lower up to, but not including, upper, until fn
@@ -117,7 +117,7 @@ func (r *Replica) ScanHeads(lower, upper ring.Token, fn func(*Head) bool) error 
 		if err != nil || dot.Time <= r.flushed.of(k.DB) {
 			return true
 		}
-		h = Head{k, dot, deadline, sizeOfRecord(stored, record), kind == version.Tombstone, version.IsStrict(record)}
+		h = Head{k, dot, deadline, sizeOfRecord(stored, record), kind == version.Tombstone, version.IsStrictOnPurpose(record)}
 		return fn(&h)
 	})
 }

@@ -64,12 +64,21 @@ func PeekBytes(b []byte) int {
 }
 
 // IsStrict reports whether an encoded object has a term.
-func IsStrict(b []byte) bool {
+func IsStrict(b []byte) bool { return siblingsTag(b)&formMask == formStrict }
+
+// IsStrictOnPurpose is IsStrict, except for an object that is Strict.Incidental.
+func IsStrictOnPurpose(b []byte) bool { return siblingsTag(b)&(formMask|incidentalBit) == formStrict }
+
+// siblingsTag returns the first byte of the siblings of an encoded object, or 0.
+func siblingsTag(b []byte) byte {
 	if HasCollection(b) {
 		f := fields{rest: b}
 		_, _, b = f.front()
 	}
-	return len(b) > 0 && b[0]&formMask == formStrict
+	if len(b) == 0 {
+		return 0
+	}
+	return b[0]
 }
 
 // decodeLast reads the last sibling of the full or the dotted form.

@@ -18,7 +18,7 @@ func ascendingVersions(t *testing.T) (all []*version.Object) {
 		{version.Strict{}, 90},
 		{version.Strict{Term: 1}, 50},
 		{version.Strict{Term: 1, Inherited: true}, 60},
-		{version.Strict{Term: 300}, 20},
+		{version.Strict{Term: 300, Incidental: true}, 20},
 		{version.Strict{Term: 300, Carried: 30}, 10},
 	} {
 		o := &version.Object{Strict: v.Strict, Collection: version.Collection{Used: i == 3}}

@@ -1,0 +1,46 @@
+package prefix
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/registry"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/work"
+)
+
+func TestPrefixesFollowTheMembers(t *testing.T) {
+	r := &ring.Ring{Members: []ring.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
+	sets, inForce := map[ring.NodeID]*Set{}, map[ring.NodeID]op.Prefixes{}
+	startEmpty := func(id ring.NodeID, own ...string) {
+		s, err := Open(registry.Options{
+			Self: id, Ring: func() *ring.Ring { return r }, Save: func([]byte) error { return nil }, Outdated: func() {},
+			Connected: func(ring.NodeID) bool { return true }, Work: work.NewGroup(nil),
+			Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
+				return sets[to].Serve(ctx, id, body)
+			},
+		}, nil, own, func(ps op.Prefixes) { inForce[id] = ps })
+		if sets[id] = s; err != nil {
+			t.Fatal(err)
+		}
+	}
+	meet := func(when string, id, other ring.NodeID, want ...string) {
+		t.Helper()
+		err := sets[id].Exchange(other)
+		if sets[id].Refresh(); err != nil || !slices.Equal(inForce[id], want) {
+			t.Errorf("%s, node %d has %q, want %q; %v", when, id, inForce[id], want, err)
+		}
+	}
+	startEmpty(1, "a,\xff")
+	startEmpty(2, "b")
+	meet("with different lists", 2, 1, "a,\xff", "b")
+	startEmpty(3)
+	meet("after joining through another node", 3, 2, "a,\xff", "b")
+	startEmpty(2)
+	meet("without its disk and its setting", 2, 3, "a,\xff")
+	meet("after that", 3, 2, "a,\xff")
+	r = &ring.Ring{Members: r.Members[1:]}
+	meet("after a removal", 3, 2)
+}
