@@ -139,7 +139,7 @@ func groupArg(inner []Arg) Arg {
 	switch {
 	case len(inner) == 1:
 		return inner[0]
-	case inner[0].Type == ArgPureToken:
+	case inner[0].Type == ArgPureToken && groupArg(inner[1:]).Token == "":
 		return groupArg(inner[1:]).after(inner[0].Token)
 	}
 	return block(inner[0].Name+"-"+inner[1].Name, inner...)
