@@ -6,7 +6,7 @@ import (
 	"kvstore/cluster/version"
 )
 
-// RunOn runs an operation on an object without a node, for tests of operations, and applies its
+// RunOn runs an operation on an object without a node, for tests and checks of syntax, and applies its
 // effect to the object. The caller sets the arguments of the call. stamp returns rising dots.
 func RunOn(op *Op, call *Call, o *version.Object, now int64, stamp func() version.Dot) error {
 	c := &Run{*call}
