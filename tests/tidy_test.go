@@ -50,7 +50,8 @@ var imports = map[string][]string{
 	"server/console": {"docs"},
 
 	"server/sentinel": {"resp", "resp/listen"},
-	"moving":          {"cluster/stream", "cluster/ring", "moving/client", "server/rdb"},
+	"moving":          {"cluster/stream", "cluster/ring", "moving/client", "moving/group", "server/rdb"},
+	"moving/group":    {"moving/client"},
 	"moving/client":   {"resp"},
 
 	"cluster": {"cluster/prefix", "cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",

@@ -136,6 +136,16 @@ func (r Reply) Item(i int) Reply {
 	return Reply{}
 }
 
+// Field returns the item behind a name in an array of names and values, or null.
+func (r Reply) Field(name string) Reply {
+	for i := 0; i < len(r.Items); i += 2 {
+		if string(r.Items[i].Text) == name {
+			return r.Item(i + 1)
+		}
+	}
+	return Reply{}
+}
+
 // Fields reads the reply of INFO.
 func (r Reply) Fields() map[string]string {
 	fields := map[string]string{}
