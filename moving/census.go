@@ -74,10 +74,24 @@ func (e *examples) String() string {
 type refusals map[string]*examples
 
 func (r refusals) add(why error, what fmt.Stringer) {
-	if r[why.Error()] == nil {
-		r[why.Error()] = new(examples)
+	const mostReasons = 50 // an error of the target can quote a key
+	reason := why.Error()
+	if r[reason] == nil && len(r) >= mostReasons {
+		reason = "other reasons"
 	}
-	r[why.Error()].add(what)
+	if r[reason] == nil {
+		r[reason] = new(examples)
+	}
+	r[reason].add(what)
+}
+
+// addUnit adds a unit that the target has answered with an error.
+func (r refusals) addUnit(unit []command, err error) {
+	name := strings.ToUpper(unit[0].name)
+	if len(unit) > 1 {
+		name = "a transaction"
+	}
+	r.add(fmt.Errorf("%s: %w", name, err), unit[0].subject())
 }
 
 func (r refusals) String() string {

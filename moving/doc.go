@@ -21,8 +21,11 @@
 // repair: the key is verified against a DUMP of the source at a known offset.
 //
 // Invariant: once the pass is complete and the stream is applied, a key differs between both sides
-// only if it is in one of the sets of the applier's doubts. The cut-over pauses the source and empties
-// these sets.
+// only if it is in one of the sets of the applier's doubts. The cut-over pauses the source with its
+// replicas (move_hold.go) and empties these sets.
+//
+// A snapshot replaces the copy only if it continues the copy's history (follow_history.go). After the
+// cut-over the move is complete once all servers have stopped without another write (follow_watch.go).
 //
 // The directory of a move also carries the exchange with Finish, which runs in another process.
 package moving

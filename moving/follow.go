@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"kvstore/moving/client"
+	"kvstore/moving/group"
 )
 
 // ackInterval is the time between two acknowledgements. A master sends no stream before the first one
@@ -30,11 +31,29 @@ type follower struct {
 	// checked tells the mover that the first snapshot can be loaded, and waits for the other followers.
 	checked func(ctx context.Context) error
 
-	applied atomic.Int64
+	applied  atomic.Int64
+	watching atomic.Bool // the target belongs to the application, so nothing is applied
+	process  string      // the ID of the process from which an applier has last read
+	late     error       // what the last applier has found after the cut-over
 
 	mu       sync.Mutex
 	report   Status
 	linkDown error
+	link     link // the last one
+	reader   link // the last connection of an applier to the source
+}
+
+func (f *follower) group() *group.Group { return f.from.groups[f.shard] }
+
+// relink closes the connections that do not lead to the master. A former master may keep them open.
+func (f *follower) relink(master string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, l := range []link{f.link, f.reader} {
+		if l.host != master {
+			l.Close()
+		}
+	}
 }
 
 func (f *follower) show(change func(*Status)) {
@@ -52,23 +71,28 @@ func (f *follower) setLink(err error) {
 // link is a connection after PSYNC.
 type link struct {
 	*client.Conn
-	full   bool // a snapshot follows
-	id     string
-	offset int64 // of the snapshot
+	host    string
+	full    bool // a snapshot follows
+	rewinds bool // the stream continues before the end of the spool
+	id      string
+	offset  int64 // at which the stream begins
 }
-
-var errSourceGone = errors.New("the source has stopped")
 
 // connect asks the master to continue the spool. It tries until that or a new snapshot is granted.
 func (f *follower) connect(ctx context.Context) (link, error) {
+	var end ending
 	for {
 		l, err := f.handshake(ctx)
-		switch f.setLink(err); {
-		case f.switched.Load() && (l.full || err != nil && !f.answers(ctx)):
-			l.Close()
-			return l, errSourceGone
-		case err == nil || isFatal(err):
+		f.mu.Lock()
+		f.link, f.linkDown = l, err
+		f.mu.Unlock()
+		if err == nil || isFatal(err) {
 			return l, err
+		}
+		if f.watching.Load() {
+			if err := end.check(ctx, f); err != nil {
+				return l, err
+			}
 		}
 		if err := sleep(ctx, retryPause); err != nil {
 			return l, err
@@ -76,20 +100,36 @@ func (f *follower) connect(ctx context.Context) (link, error) {
 	}
 }
 
-// answers reports whether the master accepts a connection.
-func (f *follower) answers(ctx context.Context) bool {
-	c, err := f.from.dial(ctx, f.shard)
-	c.Close()
-	return err == nil
-}
-
 func (f *follower) handshake(ctx context.Context) (l link, err error) {
-	if l.Conn, err = f.from.dial(ctx, f.shard); err != nil {
+	if l.Conn, l.host, err = f.from.dial(ctx, f.shard); err != nil {
 		return l, err
 	}
+	info, err := l.Info("default")
+	server := group.Describe(info)
+	if err == nil {
+		err = f.requestStream(&l, server)
+	}
+	switch {
+	case err != nil:
+	case l.full && f.watching.Load():
+		err = lostSight(fmt.Errorf("%s runs, and cannot continue the stream", l.host))
+	default:
+		err = f.admit(l, server)
+	}
+	if err != nil {
+		l.Close()
+	}
+	return l, err
+}
+
+// requestStream sends PSYNC, and notes the answer in the link.
+func (f *follower) requestStream(l *link, server group.Server) (err error) {
 	p, end := f.spool.state()
+	rewinds := f.mustRewind(server)
 	if p.ID == "" {
 		p.ID, end = "?", -2
+	} else if rewinds {
+		end = server.Fork
 	}
 	var hello client.Commands
 	hello.Begin("PING", 0).Begin("REPLCONF", 4).Word("capa").Word("eof").Word("capa").Word("psync2")
@@ -104,17 +144,14 @@ func (f *follower) handshake(ctx context.Context) (l link, err error) {
 		err = fmt.Errorf("the source refuses PSYNC; --scan moves without it, while writers are stopped: %w", err)
 	case err != nil:
 	case words[0] == "CONTINUE":
-		l.id = cmp.Or(words[1], p.ID)
+		l.id, l.offset, l.rewinds = cmp.Or(words[1], p.ID), end, rewinds
 	case words[0] == "FULLRESYNC":
 		l.full, l.id = true, words[1]
 		l.offset, err = strconv.ParseInt(words[2], 10, 64)
 	default:
 		err = fatal{fmt.Errorf("the source answers PSYNC with %.80q", r.Text)}
 	}
-	if err != nil {
-		l.Close()
-	}
-	return l, err
+	return err
 }
 
 // run follows the master until a fatal error. Each round serves one snapshot and its stream.
@@ -124,8 +161,13 @@ func (f *follower) run(ctx context.Context) (err error) {
 		l, err = f.connect(ctx)
 	}
 	for err == nil {
+		if l.rewinds {
+			err, l.rewinds = f.rewind(l), false
+			continue
+		}
 		if !l.full {
 			l, err = f.follow(ctx, l)
+			err = cmp.Or(f.late, err)
 			continue
 		}
 		if err = f.download(l); err == nil {
@@ -161,7 +203,7 @@ func (f *follower) download(l link) error {
 	return f.spool.save(func(p *position) { p.ID = l.id })
 }
 
-// follow receives and applies the stream. It returns a link when the master sends a new snapshot.
+// follow receives and applies the stream. It returns a link that does not continue the spool.
 func (f *follower) follow(ctx context.Context, l link) (next link, err error) {
 	applying, stop := context.WithCancelCause(ctx)
 	receiving, fail := context.WithCancelCause(ctx) // outlives the call: it owns the next link
@@ -182,7 +224,10 @@ func (f *follower) follow(ctx context.Context, l link) (next link, err error) {
 			}
 			f.setLink(err)
 		}
-		if l, err = f.connect(receiving); err != nil || l.full {
+		if l, err = f.connect(receiving); errors.Is(err, errOtherHistory) {
+			return l, errors.Join(err, f.drain(receiving))
+		}
+		if err != nil || l.full || l.rewinds {
 			return l, cmp.Or(context.Cause(receiving), err)
 		}
 		if err := f.spool.save(func(p *position) { p.ID = l.id }); err != nil {

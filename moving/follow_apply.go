@@ -25,13 +25,15 @@ type applier struct {
 	verifier *session
 	origin   *client.Conn // to the master; nil if it is closed
 
-	saved    time.Time // of the last checkpoint
-	calm     time.Time // until then a failed write may still begin, or an error is too recent
-	noExpiry bool      // the source lacks PEXPIRETIME
-	written  examples  // keys that the source has written since the cut-over began
-	counting bool      // of written
-	watching bool      // the target belongs to the application, so nothing is applied
-	repaired int64
+	saved     time.Time // of the last checkpoint
+	calm      time.Time // until then a failed write may still begin, or an error is too recent
+	noExpiry  bool      // the source lacks PEXPIRETIME
+	written   examples  // keys that the source has written since the cut-over began
+	counting  bool      // of written
+	removals  []command // after the cut-over, until judgeRemovals
+	atCutOver statistics
+	rehearsed keySet // the large keys that the forecast of the pause includes
+	repaired  int64
 }
 
 func newApplier(ctx context.Context, f *follower) *applier {
@@ -67,11 +69,14 @@ func (f *follower) apply(ctx context.Context) error {
 	stream := &spoolReader{spool: f.spool, at: p.Applied}
 	defer func() { stream.file.Close() }()
 	a.log = newLog(client.Reader{From: stream, Offset: p.Applied}, p.DB, f.to.abilities())
-	for {
-		if err := a.step(); err != nil {
-			return err
-		}
+	var err error
+	for err == nil {
+		err = a.step()
 	}
+	if a.watching.Load() {
+		f.late = a.lateWrites()
+	}
+	return err
 }
 
 // note shows an error that may pass, and waits a moment. It returns the others.
@@ -87,15 +92,15 @@ func (a *applier) note(err error) error {
 }
 
 func (a *applier) step() error {
-	_, end := a.spool.state()
-	if err := a.note(a.applyUpTo(end)); err != nil {
+	if err := a.note(a.applySpool()); err != nil {
 		return err
 	}
-	if a.watching && a.written.n > 0 {
-		return a.lateWrites()
+	if a.watching.Load() && a.written.n > 0 {
+		_ = sleep(a.ctx, retryPause) // the clients that the pause has held come together
+		return errors.New("the source has taken a write")
 	}
 	idle := 100 * time.Millisecond
-	if !a.watching && a.hasWork() && time.Now().After(a.calm) {
+	if !a.watching.Load() && a.hasWork() && time.Now().After(a.calm) {
 		if err := a.verifySome(); isFatal(err) {
 			return err
 		} else if idle = 0; err != nil {
@@ -128,19 +133,20 @@ func (a *applier) showDoubts() {
 	})
 }
 
-// lateWrites returns the error about writes after the cut-over.
-func (a *applier) lateWrites() error {
-	_ = sleep(a.ctx, retryPause) // the clients that the pause has held come together
+// applySpool applies all that has arrived.
+func (a *applier) applySpool() error {
+	if err := a.judgeRemovals(); err != nil { // those of a batch that has failed
+		return err
+	}
 	_, end := a.spool.state()
-	return cmp.Or(a.applyUpTo(end), error(fatal{fmt.Errorf("the source has taken %s after the cut-over, which kvstore lacks: %s",
-		counted(a.written.n, "write"), &a.written)}))
+	return a.applyUpTo(end)
 }
 
 // applyUpTo applies the units that the spool has, at least those that begin before an offset.
 func (a *applier) applyUpTo(offset int64) error {
 	for more := true; more && a.log.boundary < offset; {
 		// A batch is read only when it can be sent.
-		if !a.watching {
+		if !a.watching.Load() {
 			if err := a.writer.once(func(*client.Conn) error { return nil }); err != nil {
 				return err
 			}
@@ -149,7 +155,7 @@ func (a *applier) applyUpTo(offset int64) error {
 		if more, err = a.gather(offset); err != nil {
 			return err
 		}
-		if err := a.flush(); err != nil {
+		if err := cmp.Or(a.flush(), a.judgeRemovals()); err != nil {
 			return err
 		}
 	}
@@ -162,7 +168,7 @@ func (a *applier) applyUpTo(offset int64) error {
 
 // gather fills a batch. It reports whether the spool may have more.
 func (a *applier) gather(offset int64) (more bool, err error) {
-	for a.log.boundary < offset && !a.requests.isFull() {
+	for a.log.boundary < offset && !a.requests.isFull() && len(a.removals) < batchKeys {
 		unit, err := a.log.next()
 		if err == io.EOF {
 			return false, nil
@@ -184,14 +190,18 @@ func (a *applier) take(unit []command) error {
 		if a.from.clustered && len(c.keys) > 0 && !a.from.shards[a.shard].has([]byte(c.keys[0].name)) {
 			return errSlotsMove
 		}
-		if a.counting && !a.mayBeExpiry(c) {
-			a.written.add(append(c.keys, key{c.db, c.name})[0])
+		if a.counting || a.watching.Load() {
+			a.count(c)
 		}
-		if a.watching {
+		if a.watching.Load() {
 			continue
+		}
+		if c.asSent != nil {
+			a.misfits.inspect(c.asSent)
 		}
 		switch a.doubt(c); {
 		case c.refused != nil:
+			a.misfits.refuse([]command{c}, c.refused)
 		case c.reach == flushes && a.from.clustered: // it empties one master
 			a.requests.add(kept)
 			kept = kept[:0]
@@ -231,7 +241,12 @@ func (a *applier) flush() (err error) {
 			}
 			if passes(err) {
 				passing = err
+				return
 			}
+			for _, c := range unit {
+				a.misfits.inspect(c.args)
+			}
+			a.misfits.refuse(unit, err)
 		})
 	})
 	if !sent {

@@ -22,8 +22,10 @@ type doubts struct {
 	// touched keys may have expired in the target before a command arrived, or may have got values from
 	// keys in doubt. That is rare, and they are touched again and again, so they wait for the cut-over.
 	touched keySet
-	large   keySet // too large for DUMP; a scan compares them during the pause
+	large   keySet // too large for DUMP; a scan compares them at the cut-over
 	refused map[key]error
+	// observed has the keys that are being read from the source, and whether the stream has written them meanwhile.
+	observed map[key]bool
 
 	// trustsLengths says that this process knows all failures since the snapshot. The pass then compares
 	// large keys by their length.
@@ -74,13 +76,23 @@ func (d *doubts) mayExpire(name string) bool {
 	return d.expiring[at[0]/64]>>(at[0]%64)&(d.expiring[at[1]/64]>>(at[1]%64))&1 != 0
 }
 
-// mayBeExpiry reports whether a command looks like the source's removal of an expired key or field.
-func (d *doubts) mayBeExpiry(c command) bool {
-	return (c.name == "del" || c.name == "unlink" || c.name == "hdel") && len(c.keys) == 1 && d.mayExpire(c.keys[0].name)
+// observe notes which of the observed keys a command may write.
+func (d *doubts) observe(c command) {
+	if c.reach == flushes || c.reach == opaque {
+		for k := range d.observed {
+			d.observed[k] = true
+		}
+	}
+	for _, k := range c.keys {
+		if _, is := d.observed[k]; is {
+			d.observed[k] = true
+		}
+	}
 }
 
 // doubt notes the keys that may differ although a command succeeds.
 func (d *doubts) doubt(c command) {
+	d.observe(c)
 	if c.reach == opaque || c.name == "swapdb" || len(d.suspect)+len(d.touched) > mostDoubts {
 		d.beginPass()
 	}

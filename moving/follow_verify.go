@@ -10,13 +10,12 @@ import (
 	"strconv"
 	"time"
 
-	"kvstore/cluster/ring"
 	"kvstore/moving/client"
 	"kvstore/server/rdb"
 )
 
 const (
-	// verifyKeys and verifyBytes bound a transaction at the source, which blocks its other clients.
+	// verifyKeys and verifyBytes bound a pipeline at the source, which delays its other clients.
 	verifyKeys  = 500
 	verifyBytes = 4 << 20
 	// largeKey is the memory above which DUMP would block the source for too long.
@@ -26,13 +25,23 @@ const (
 // atSource runs fn with a connection to the master.
 func (a *applier) atSource(fn func(c *client.Conn) error) (err error) {
 	if a.origin == nil {
-		if a.origin, err = a.from.dial(a.ctx, a.shard); err != nil {
+		var host string
+		if a.origin, host, err = a.from.dial(a.ctx, a.shard); err != nil {
 			return err
 		}
-		r, _ := a.origin.Do("COMMAND", "INFO", "pexpiretime") // fn meets an error of the link too
+		a.mu.Lock()
+		a.reader = link{Conn: a.origin, host: host}
+		a.mu.Unlock()
+		r, _ := a.origin.Do("COMMAND", "INFO", "pexpiretime") // INFO meets an error of the link too
 		a.noExpiry = r.Item(0).Kind != '*'
+		if r, err = a.origin.Do("INFO", "server"); err == nil {
+			err = a.checkProcess(r.Fields()["run_id"])
+		}
 	}
-	if err = fn(a.origin); err != nil { // the master may have changed
+	if err == nil {
+		err = fn(a.origin)
+	}
+	if err != nil { // the master may have changed
 		a.origin.Close()
 		a.origin = nil
 	}
@@ -124,46 +133,78 @@ func (a *applier) verifyAll(keys iter.Seq[key]) error {
 	return nil
 }
 
-// probe is a key of the source at an offset.
+// probe is a key of the source.
 type probe struct {
 	value
 	byLength bool // it is too large for DUMP: value has only type, length and deadline
 	refused  error
-	offset   int64
 }
 
-// verify makes keys of the target equal to those of the source. The stream is applied meanwhile.
+// stretch is the part of the stream that the source has written while it answered some reads.
+type stretch struct{ from, to int64 }
+
+// verify makes keys of the target equal to those of the source. The stream is applied meanwhile. A key that is
+// written during each of its reads waits for the cut-over.
 func (a *applier) verify(db int, names [][]byte) error {
-	if a.from.clustered {
-		slices.SortFunc(names, func(a, b []byte) int { return cmp.Compare(ring.SlotOf(a), ring.SlotOf(b)) })
-	}
-	for len(names) > 0 {
-		var probes []probe
-		err := a.atSource(func(c *client.Conn) (err error) {
-			if probes, err = choose(c, db, names[:min(len(names), verifyKeys)]); err != nil {
+	const attempts = 3
+	for range attempts {
+		var again [][]byte
+		for len(names) > 0 {
+			probes, at, err := a.probe(db, names)
+			if err != nil {
 				return err
 			}
-			return a.read(c, probes)
-		})
-		names = names[len(probes):]
-		for err == nil && len(probes) > 0 {
-			n := 1
-			for n < len(probes) && probes[n].offset == probes[0].offset {
-				n++
+			still, written, err := a.cross(db, probes, at)
+			if err == nil {
+				err = a.equalize(db, still)
 			}
-			if err = a.reach(probes[0].offset); err == nil {
-				err = a.equalize(db, probes[:n])
+			if err != nil {
+				return err
 			}
-			probes = probes[n:]
+			names, again = names[len(probes):], append(again, written...)
 		}
-		if err != nil {
-			return err
-		}
+		names = again
+	}
+	for _, name := range names {
+		a.touched[key{db, string(name)}] = struct{}{}
+		delete(a.suspect, key{db, string(name)})
 	}
 	return nil
 }
 
-// choose selects a database, and returns probes for as many keys as one transaction may read.
+// cross applies the stream up to the end of a stretch. The probes whose keys it does not write are valid there.
+func (a *applier) cross(db int, probes []probe, at stretch) (still []probe, written [][]byte, err error) {
+	if err := a.reach(at.from); err != nil || at.from == at.to {
+		return probes, nil, err
+	}
+	a.observed = make(map[key]bool, len(probes))
+	defer func() { a.observed = nil }()
+	for _, p := range probes {
+		a.observed[key{db, string(p.name)}] = false
+	}
+	err = a.reach(at.to)
+	for _, p := range probes {
+		if a.observed[key{db, string(p.name)}] {
+			written = append(written, p.name)
+		} else {
+			still = append(still, p)
+		}
+	}
+	return still, written, err
+}
+
+// probe reads the first of some keys from the source.
+func (a *applier) probe(db int, names [][]byte) (probes []probe, at stretch, err error) {
+	err = a.atSource(func(c *client.Conn) (err error) {
+		if probes, err = choose(c, db, names[:min(len(names), verifyKeys)]); err == nil {
+			at, err = a.read(c, probes)
+		}
+		return err
+	})
+	return probes, at, err
+}
+
+// choose selects a database, and returns probes for as many keys as one pipeline may read.
 func choose(c *client.Conn, db int, names [][]byte) (probes []probe, err error) {
 	var commands client.Commands
 	commands.Begin("SELECT", 1).Int(int64(db))
@@ -198,39 +239,25 @@ func collectionType(c *client.Conn, name []byte) (rdb.Type, error) {
 	return rdb.String, err
 }
 
-// read fills in probes. Each transaction also returns the offset to which its values belong. A
-// cluster takes one for each slot.
-func (a *applier) read(c *client.Conn, probes []probe) error {
+// read fills in probes, between two questions for the offset. It uses no transaction, because Redis up to 7.0
+// refuses any while it is full.
+func (a *applier) read(c *client.Conn, probes []probe) (at stretch, err error) {
 	var commands client.Commands
-	var groups [][]probe
-	for rest := probes; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && (!a.from.clustered || ring.SlotOf(rest[n].name) == ring.SlotOf(rest[0].name)) {
-			n++
+	a.appendReads(commands.Begin("INFO", 1).Word("replication"), probes)
+	replies, err := c.All(commands.Begin("INFO", 1).Word("replication"))
+	if err = cmp.Or(err, client.Reply{Items: replies}.Err()); err != nil {
+		return at, err
+	}
+	last := len(replies) - 1
+	if a.log != nil {
+		if at.from, err = a.offsetOf(replies[0]); err == nil {
+			at.to, err = a.offsetOf(replies[last])
 		}
-		a.appendReads(&commands, rest[:n])
-		groups, rest = append(groups, rest[:n]), rest[n:]
 	}
-	var results []client.Reply
-	var failed error
-	err := c.Exchange(&commands, func(_ int, r client.Reply) {
-		if r.Kind == '*' {
-			results = append(results, r)
-		} else {
-			failed = cmp.Or(failed, r.Err())
-		}
-	})
-	if err = cmp.Or(err, failed); err == nil && len(results) != len(groups) {
-		err = errors.New("the source has not run a transaction")
-	}
-	for i := 0; i < len(groups) && err == nil; i++ {
-		err = a.decode(groups[i], results[i])
-	}
-	return err
+	return at, cmp.Or(err, a.decode(probes, replies[1:last]))
 }
 
 func (a *applier) appendReads(commands *client.Commands, probes []probe) {
-	commands.Begin("MULTI", 0)
 	for _, p := range probes {
 		if p.byLength {
 			commands.Begin(collections[p.kind].length, 1).Arg(p.name)
@@ -243,10 +270,6 @@ func (a *applier) appendReads(commands *client.Commands, probes []probe) {
 			commands.Begin("PEXPIRETIME", 1).Arg(p.name)
 		}
 	}
-	if a.log != nil {
-		commands.Begin("INFO", 1).Word("replication")
-	}
-	commands.Begin("EXEC", 0)
 }
 
 // offsetOf returns the offset in a reply of INFO replication, if it belongs to the stream of the spool.
@@ -258,19 +281,14 @@ func (a *applier) offsetOf(r client.Reply) (int64, error) {
 	return strconv.ParseInt(info["master_repl_offset"], 10, 64)
 }
 
-func (a *applier) decode(probes []probe, result client.Reply) (err error) {
-	offset, width := int64(0), 2
-	if a.noExpiry {
-		width++
-	}
-	if a.log != nil {
-		if offset, err = a.offsetOf(result.Item(width * len(probes))); err != nil {
-			return err
-		}
-	}
+func (a *applier) decode(probes []probe, replies []client.Reply) (err error) {
+	const missing = -2
+	width := len(replies) / len(probes)
 	for i := range probes {
-		p, content, deadline := &probes[i], result.Item(width*i), result.Item(width*i+1)
-		if p.offset = offset; p.byLength {
+		p, content, deadline := &probes[i], replies[width*i], replies[width*i+1]
+		if deadline.Int == missing { // it may have expired after its read, which a paused source does not log
+			*p = probe{value: value{name: p.name}}
+		} else if p.byLength {
 			p.digest.elements = content.Int
 		} else if p.value, err = fromDump(p.name, content, a.to.maxValue); content.Kind == '$' && isRefusal(err) {
 			p.value, p.refused = value{name: p.name}, err
@@ -278,29 +296,28 @@ func (a *applier) decode(probes []probe, result client.Reply) (err error) {
 			return fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
 		}
 		if p.deadline = max(deadline.Int, 0); a.noExpiry && deadline.Int >= 0 {
-			now := result.Item(width*i + 2)
+			now := replies[width*i+2]
 			seconds, _ := strconv.ParseInt(string(now.Item(0).Text), 10, 64)
 			micros, _ := strconv.ParseInt(string(now.Item(1).Text), 10, 64)
 			p.deadline += 1000*seconds + micros/1000
 		}
-		if err := deadline.Err(); err != nil {
-			return err
+		if p.deadline != 0 || p.expiring {
+			a.expires(string(p.name))
 		}
 	}
 	return nil
 }
 
+var errUnsure = errors.New("a write has just failed, and may still take effect")
+
 // equalize compares keys at the offset that the target has reached, and writes those that differ.
 func (a *applier) equalize(db int, probes []probe) error {
 	if time.Now().Before(a.calm) {
-		return errors.New("a write has just failed, and may still take effect")
+		return errUnsure
 	}
 	var values []value
 	for _, p := range probes {
 		k := key{db, string(p.name)}
-		if p.deadline != 0 || p.expiring {
-			a.expires(k.name)
-		}
 		switch {
 		case db >= databases, len(p.name) > maxKey:
 		case p.byLength:
@@ -311,7 +328,11 @@ func (a *applier) equalize(db int, probes []probe) error {
 			values = append(values, p.value)
 		}
 	}
-	if err := a.repair(db, values); err != nil {
+	differ, err := a.differing(db, values)
+	if err == nil {
+		err = a.rewrite(db, differ)
+	}
+	if err != nil {
 		return err
 	}
 	for _, p := range probes {
@@ -329,20 +350,28 @@ func (a *applier) equalize(db int, probes []probe) error {
 	return nil
 }
 
-// repair writes the values that the target does not hold.
-func (a *applier) repair(db int, values []value) error {
+// differing returns the values that the target does not hold.
+func (a *applier) differing(db int, values []value) (differ []value, err error) {
 	if len(values) == 0 {
-		return nil
+		return nil, nil
 	}
 	how := comparison{}
 	if a.noExpiry {
 		how.tolerance = 50 // between PTTL and TIME
 	}
-	var differ []value
+	err = a.verifier.once(func(c *client.Conn) (err error) {
+		differ, err = how.differing(c, db, values)
+		return err
+	})
+	return differ, err
+}
+
+// rewrite writes values. Those that fail become suspect.
+func (a *applier) rewrite(db int, differ []value) error {
+	if len(differ) == 0 {
+		return nil
+	}
 	err := a.verifier.once(func(c *client.Conn) (err error) {
-		if differ, err = how.differing(c, db, values); err != nil || len(differ) == 0 {
-			return err
-		}
 		a.repaired += int64(len(differ))
 		differ, err = write(c, db, differ)
 		return err
@@ -354,7 +383,7 @@ func (a *applier) repair(db int, values []value) error {
 	return err
 }
 
-// compareLength leaves a large key to the pause, unless its length and deadline suffice.
+// compareLength leaves a large key to the cut-over, unless its length and deadline suffice.
 func (a *applier) compareLength(k key, v value) error {
 	return a.verifier.once(func(c *client.Conn) error {
 		var commands client.Commands
@@ -368,34 +397,6 @@ func (a *applier) compareLength(k key, v value) error {
 		}
 		delete(a.suspect, k)
 		delete(a.touched, k)
-		return nil
-	})
-}
-
-// verifyLarge compares a large key by a scan. The source must not take writes.
-func (a *applier) verifyLarge(k key) error {
-	return a.atSource(func(c *client.Conn) error {
-		probes, err := choose(c, k.db, [][]byte{[]byte(k.name)})
-		if err == nil {
-			err = a.read(c, probes)
-		}
-		if err != nil {
-			return err
-		}
-		if !probes[0].byLength {
-			return a.equalize(k.db, probes)
-		}
-		v, kind := value{name: probes[0].name, deadline: probes[0].deadline}, probes[0].kind
-		v.each = func(fn func(rdb.Element)) error { return scanElements(c, k.name, kind, fn) }
-		if a.refused[k] != nil {
-			v = value{name: v.name}
-		} else if err := v.each(func(e rdb.Element) { v.collect(kind, e) }); err != nil {
-			return err
-		}
-		if err := a.repair(k.db, []value{v}); err != nil {
-			return err
-		}
-		delete(a.large, k)
 		return nil
 	})
 }

@@ -18,6 +18,8 @@ type ImportOptions struct {
 	AnyVersion bool
 	// Has reports whether this program has a command. It stands for the target if To is nil.
 	Has func(command string) bool
+	// Parse returns the error with which this program refuses the arguments of a call, or nil.
+	Parse func(args [][]byte) error
 	Output
 }
 
@@ -29,12 +31,13 @@ func Import(ctx context.Context, o ImportOptions) (err error) {
 		return err
 	}
 	defer in.close()
-	in.takes = abilities{has: o.Has}
+	in.takes = abilities{has: o.Has, parse: o.Parse}
 	var t *target
 	if o.To != nil {
 		if t, err = openTarget(ctx, *o.To); err != nil {
 			return err
 		}
+		t.finishes = true
 		t.warnOfEviction(o.Text)
 	}
 	bar := o.bar("checking", in.size)
@@ -50,15 +53,17 @@ func Import(ctx context.Context, o ImportOptions) (err error) {
 	empty, err := s.requireEmpty(o.Replace, "the file's keys overwrite those with the same names, and the others stay")
 	switch {
 	case err != nil:
+		return err
 	case in.commands > 0:
 		err = in.replay(s, empty, o.Output)
 	default:
 		err = in.loadAndCompare(s, o.Output)
 	}
-	if err == nil {
-		fmt.Fprintf(o.Text, "imported in %.1f s\n", time.Since(began).Seconds())
+	if err != nil {
+		return fmt.Errorf("%w\nthe import is incomplete, and kvstore keeps what it has got; to repeat it, add --replace", err)
 	}
-	return err
+	fmt.Fprintf(o.Text, "imported in %.1f s\n", time.Since(began).Seconds())
+	return nil
 }
 
 func (in *input) loadAndCompare(s *session, out Output) error {

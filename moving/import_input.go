@@ -154,7 +154,7 @@ func parseManifest(from io.Reader) (names []string, err error) {
 // count reads all files. t may be nil.
 func (in *input) count(t *target, bar *bar) error {
 	if t != nil {
-		in.takes = t.abilities()
+		in.takes.has, in.takes.maxValue = t.abilities().has, t.maxValue
 	}
 	if in.base != nil {
 		in.base.maxValue = in.takes.maxValue
@@ -164,10 +164,11 @@ func (in *input) count(t *target, bar *bar) error {
 		in.logs[0].from = in.end
 	}
 	in.refuseLibraries(t)
-	left := maps.Clone(in.leftFirst)
+	left, allFit := maps.Clone(in.leftFirst), true
 	err := in.eachUnit(bar, func(unit []command) error {
 		for _, c := range unit {
 			in.commands++
+			allFit = allFit && c.refused == nil
 			in.flushes = in.flushes || c.reach == flushes
 			if c.refused != nil && len(c.keys) == 0 && c.reach != flushes {
 				in.refused.add(c.refused, key{c.db, c.name})
@@ -176,6 +177,9 @@ func (in *input) count(t *target, bar *bar) error {
 		left.filter(unit)
 		return nil
 	})
+	if allFit {
+		in.takes.parse = nil // the later passes need not parse again
+	}
 	for _, k := range slices.SortedFunc(maps.Keys(left), func(a, b key) int { return strings.Compare(a.name, b.name) }) {
 		in.refused.add(left[k], k)
 	}

@@ -2,27 +2,16 @@ package moving
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"sync/atomic"
+	"strings"
+	"time"
 
 	"kvstore/moving/client"
 )
-
-// postponement is added to deadlines during a replay, about 35,000 years. Otherwise a key would expire
-// before the command that extends it. No real deadline lies that far ahead, so the last pass finds
-// the postponed ones.
-const postponement = 1 << 50
-
-func postponed(deadline int64) int64 {
-	if deadline > 0 && deadline < postponement {
-		return deadline + postponement
-	}
-	return deadline
-}
 
 // leftOut holds the keys that the target lacks at a point of a log, each with the reason.
 type leftOut map[key]error
@@ -81,37 +70,50 @@ func (in *input) replay(s *session, empty bool, out Output) error {
 	if !empty && in.flushes {
 		return errors.New("the file flushes or swaps databases, so it needs a target without keys")
 	}
-	var postponesFields atomic.Bool
-	postpones := in.expiring > 0
+	allowed := 2*time.Minute + time.Duration(in.size>>20)*time.Second
 	for attempt := 1; ; attempt++ {
-		err := in.clear(s, empty, attempt)
-		if err == nil && in.base != nil {
-			bar := out.bar("writing", in.total)
-			err = bar.end(s.load(*in.base, in.libraries, func(b batch) {
-				for i := range b.values {
-					b.values[i].deadline = postponed(b.values[i].deadline)
-					if b.values[i].postponeFields() {
-						postponesFields.Store(true)
-					}
-				}
-				bar.add(len(b.values))
-			}))
-		}
-		if err == nil {
-			bar := out.bar("replaying", in.size)
-			err = bar.end(in.runCommands(s, bar, &postpones, &postponesFields))
-		}
-		switch {
-		case err == nil && (postpones || postponesFields.Load()):
-			return s.restoreDeadlines(postponesFields.Load())
-		case err == nil || !passes(err) || attempt == attempts:
+		if err := in.clear(s, empty, attempt); err != nil {
 			return err
 		}
+		p, err := in.postpone(s, allowed)
+		if err != nil {
+			return err
+		}
+		err = in.attempt(s, p, out)
+		if failed := s.endAttempt(p, err); failed != nil || !passes(err) || attempt == attempts {
+			return errors.Join(err, failed)
+		}
+		if p.isOverdue() {
+			allowed *= 4
+		}
 		fmt.Fprintf(out.Progress, "beginning again, because a command cannot be repeated alone: %v\n", err)
-		if err := s.awaitOutcome(err); err != nil {
+	}
+}
+
+func (in *input) attempt(s *session, p *postponement, out Output) error {
+	if in.base != nil {
+		bar := out.bar("writing", in.total)
+		if err := bar.end(s.load(*in.base, in.libraries, func(b batch) {
+			for i := range b.values {
+				b.values[i].mapDeadlines(p.of(b.values[i].name))
+			}
+			bar.add(len(b.values))
+		})); err != nil {
 			return err
 		}
 	}
+	bar := out.bar("replaying", in.size)
+	return bar.end(in.runCommands(s, bar, p))
+}
+
+// endAttempt restores the deadlines, whatever the outcome of the attempt is, and also after an interruption.
+func (s *session) endAttempt(p *postponement, outcome error) error {
+	last := s.target.session(context.WithoutCancel(s.ctx))
+	defer last.close()
+	if passes(outcome) {
+		_ = last.awaitOutcome(outcome) // its context does not end
+	}
+	return p.restore(last)
 }
 
 // clear removes the keys that the commands write.
@@ -143,65 +145,57 @@ func (in *input) clear(s *session, empty bool, attempt int) error {
 	return cmp.Or(err, s.put(b.db, b.values))
 }
 
-func (in *input) runCommands(s *session, bar *bar, postpones *bool, postponesFields *atomic.Bool) error {
-	left, r := maps.Clone(in.leftFirst), &requests{db: -1}
+// concernsOneWrite reports whether the target can take other writes after an error, unlike with a full disk.
+func concernsOneWrite(err error) bool {
+	reply, _ := errors.AsType[client.Error](err)
+	return slices.Contains([]string{"ERR", "WRONGTYPE", "NOGROUP", "BUSYGROUP", "NOPERM", "NOSCRIPT"}, reply.Code())
+}
+
+// runCommands goes on after a write that the target refuses, so that its error can list them all.
+func (in *input) runCommands(s *session, bar *bar, p *postponement) error {
+	left, r, refused := maps.Clone(in.leftFirst), &requests{db: -1}, refusals{}
 	flush := func() (failed error) {
 		defer r.reset()
 		err := s.once(func(c *client.Conn) error {
 			return r.send(c, func(unit []command, err error) {
-				if failed == nil && (unit[0].reach != functions || passes(err) || unit[0].option(1, "delete") != 1) {
-					failed = fmt.Errorf("%s %v: %w", unit[0].name, unit[0].keys[:min(1, len(unit[0].keys))], err)
+				switch c := unit[0]; {
+				case failed != nil:
+				case !concernsOneWrite(err):
+					failed = fmt.Errorf("%s %s: %w", c.name, c.subject(), err)
+				case c.reach != functions || c.option(1, "delete") != 1:
+					refused.addUnit(unit, err)
 				}
 			})
 		})
+		if p.isOverdue() {
+			return cmp.Or(failed, err, errOverdue)
+		}
 		return cmp.Or(failed, err)
 	}
 	err := in.eachUnit(bar, func(unit []command) error {
 		unit = left.filter(unit)
-		for i, c := range unit {
-			if c.deadline > 0 {
-				deadline, _ := strconv.ParseInt(string(c.args[c.deadline]), 10, 64)
-				c.args[c.deadline] = strconv.AppendInt(nil, postponed(max(deadline, 1)), 10)
-				*postpones = true
+		// An interruption comes between two batches, and should not part a key from its deadline.
+		if r.isFull() && !r.isContinuedBy(unit) {
+			if err := flush(); err != nil {
+				return err
 			}
-			if c.postponeFields() {
-				postponesFields.Store(true)
-			}
-			r.add(unit[i : i+1]) // no client sees the target yet, so transactions need not stay whole
 		}
-		if r.isFull() {
-			return flush()
+		for i := range unit {
+			p.apply(&unit[i])
+			r.add(unit[i : i+1]) // no client sees the target yet, so transactions need not stay whole
 		}
 		return nil
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		err = flush()
 	}
-	return flush()
-}
-
-// restoreDeadlines subtracts the postponement from the deadlines of keys, and maybe of fields.
-func (s *session) restoreDeadlines(ofFields bool) (err error) {
-	for db := 0; db < databases && err == nil; db++ {
-		err = s.eachPage(db, func(c *client.Conn, keys [][]byte) error {
-			var reads, writes client.Commands
-			for _, k := range keys {
-				reads.Begin("PEXPIRETIME", 1).Arg(k)
-			}
-			replies, err := c.All(&reads)
-			for i, r := range replies {
-				if err = cmp.Or(err, r.Err()); r.Int > postponement && r.Int < 2*postponement {
-					writes.Begin("PEXPIREAT", 2).Arg(keys[i]).Int(r.Int - postponement)
-				}
-			}
-			if err == nil && ofFields {
-				err = restoreFields(c, keys)
-			}
-			if err != nil {
-				return err
-			}
-			return run(c, &writes)
-		})
+	if len(refused) > 0 {
+		err = errors.Join(err, fmt.Errorf("kvstore has refused these writes:\n%s", strings.TrimSuffix(refused.String(), "\n")))
 	}
 	return err
+}
+
+// isContinuedBy reports whether a unit may set the deadline for the last command.
+func (r *requests) isContinuedBy(unit []command) bool {
+	return len(unit) == 1 && unit[0].reach == expires && r.sent[len(r.sent)-1].reach != expires
 }

@@ -28,17 +28,27 @@ type command struct {
 	db            int
 	args          [][]byte
 	reach         reach
-	keys          []key // that it writes
-	reads         []key // further keys on which the result depends
-	deadline      int   // the index of an argument that is a deadline in Unix milliseconds, or 0
-	fieldDeadline int   // the same for deadlines of fields, or of a payload that has some
-	refused       error // why kvstore cannot run it, or nil
+	keys          []key    // that it writes
+	reads         []key    // further keys on which the result depends
+	deadline      int      // the index of an argument that is a deadline in Unix milliseconds, or 0
+	fieldDeadline int      // the same for deadlines of fields, or of a payload that has some
+	refused       error    // why kvstore cannot run it, or nil
+	asSent        [][]byte // the call with an option of the application that args leaves out, or nil
+}
+
+// subject returns what a message names for a command: its first key, or else its name.
+func (c command) subject() key {
+	if len(c.keys) == 0 {
+		return key{c.db, c.name}
+	}
+	return c.keys[0]
 }
 
 // abilities says which commands a target can run.
 type abilities struct {
 	has      func(command string) bool
-	maxValue int // 0 if it is unknown
+	maxValue int                       // 0 if it is unknown
+	parse    func(args [][]byte) error // nil leaves the options to the target
 }
 
 // commandLog reads an append-only file or a replication stream.
@@ -110,6 +120,14 @@ func (l *commandLog) lower(name []byte) string {
 func (l *commandLog) check(c *command) {
 	if c.refused == nil && !l.has(c.name) {
 		c.refused = fmt.Errorf("keys written by %.40q, which kvstore lacks", c.args[0])
+	}
+	if c.fieldDeadline > 0 && c.name != "restore" {
+		c.mapDeadlines(func(deadline int64) int64 { return min(deadline, lastFieldDeadline) })
+	}
+	if c.refused == nil && l.parse != nil && c.name != "restore" { // translateRestore has checked that
+		if err := l.parse(c.args); err != nil {
+			c.refused = fmt.Errorf("keys written by %s, which kvstore refuses: %w", outline(c.args, c.keys...), err)
+		}
 	}
 	if l.maxValue > 0 && slices.ContainsFunc(c.args, func(arg []byte) bool { return len(arg) > l.maxValue }) {
 		c.refused = errLongValue

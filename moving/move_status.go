@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -92,6 +91,9 @@ func (m *mover) status(arrivals [][]arrival) Status {
 	return all
 }
 
+// present returns the status without the age of the lag.
+func (m *mover) present() Status { return m.status(make([][]arrival, len(m.followers))) }
+
 // printer prints a status that changes.
 type printer struct {
 	Output
@@ -123,14 +125,16 @@ func (p *printer) print(s Status) {
 
 // supervise reports the status and serves Finish until ctx ends.
 func (m *mover) supervise(ctx context.Context, stop func(error)) {
-	var helpers sync.WaitGroup
-	defer helpers.Wait()
+	defer m.helpers.Wait()
 	answers := make(chan answer, 1)
-	helpers.Go(func() { m.serveFinish(ctx, stop, answers) })
-	helpers.Go(func() { // a follower learns of moved slots only from keys in them
-		for m.from.clustered && sleep(ctx, time.Second) == nil && !m.switched.Load() {
-			if _, err := m.from.current(ctx); err == errSlotsMove {
-				stop(err)
+	m.helpers.Go(func() { m.serveFinish(ctx, stop, answers) })
+	m.helpers.Go(func() { m.trackServers(ctx, stop) })
+	m.helpers.Go(func() {
+		s := m.to.session(ctx)
+		defer s.close()
+		for sleep(ctx, time.Second) == nil {
+			if m.hasCopy.Load() && m.present().Problem == "" { // a source that has restarted may have lost its users
+				m.access.follow(s, m.switched.Load())
 			}
 		}
 	})
@@ -154,6 +158,25 @@ func (m *mover) supervise(ctx context.Context, stop func(error)) {
 				fmt.Fprintf(m.notes, "warning: the lag has grown from %.0f s to %.0f s; kvstore may be too slow for this load\n", earlier.LagSeconds, s.LagSeconds)
 			}
 			earlier, earlierAt = s, time.Now()
+		}
+	}
+}
+
+// trackServers notices what no stream shows: moved slots, new replicas, and new masters.
+func (m *mover) trackServers(ctx context.Context, stop func(error)) {
+	for ; ctx.Err() == nil; _ = sleep(ctx, time.Second) {
+		switched := m.switched.Load()
+		surveys, err := m.from.survey(ctx)
+		if err == errSlotsMove && !switched {
+			stop(err)
+		}
+		for i, v := range surveys {
+			if switched && len(v.Rivals) > 0 {
+				stop(lostSight(twoMasters(v)))
+			}
+			if v.Master.IsMaster {
+				m.followers[i].relink(v.Master.Host)
+			}
 		}
 	}
 }

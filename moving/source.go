@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/moving/client"
+	"kvstore/moving/group"
 )
 
 // fatal is an error that ends a move. All others are shown, and the step is repeated.
@@ -40,49 +41,95 @@ func (s *shard) has(name []byte) bool { return s.slots[ring.SlotOf(name)] }
 type source struct {
 	address   client.Address
 	clustered bool
-	shards    []*shard // as they were at the start
+	shards    []*shard       // as they were at the start
+	groups    []*group.Group // of each shard
+	name      string         // under which a Sentinel was asked for the master, or ""
+	first     group.Server   // the server at address, as it was at the start
 
 	mu    sync.Mutex
 	hosts []string // of all known servers
 }
 
-func openSource(ctx context.Context, a client.Address) (*source, error) {
-	s := &source{address: a, hosts: []string{a.Host}}
-	if err := s.learn(ctx); err != nil {
-		return nil, fmt.Errorf("the source at %s: %w", a, err)
+func openSource(ctx context.Context, o MoveOptions) (*source, error) {
+	s := &source{address: o.From, hosts: []string{o.From.Host}}
+	sentinels, err := openSentinels(ctx, o)
+	if sentinels != nil {
+		s.name, s.address.Host = sentinels.Name, cmp.Or(sentinels.Master(ctx), o.From.Host)
+	}
+	if err == nil {
+		err = s.learn(ctx, sentinels)
+	}
+	if err == nil && sentinels == nil && o.Master != "" {
+		err = errors.New("it is no Sentinel; leave out --master")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the source at %s: %w", s.address, err)
 	}
 	return s, nil
 }
 
-func (s *source) learn(ctx context.Context) error {
-	c, err := client.Dial(ctx, s.address)
+func infoOf(ctx context.Context, a client.Address) (map[string]string, error) {
+	c, err := client.Dial(ctx, a)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer c.Close()
-	info, err := c.Info("default")
-	switch s.clustered = info["cluster_enabled"] == "1"; {
+	return c.Info("default")
+}
+
+// openSentinels returns nil unless the address is that of a Sentinel. That may take the login of its master, one
+// of its own, or none.
+func openSentinels(ctx context.Context, o MoveOptions) (*group.Sentinels, error) {
+	a := o.From
+	info, err := infoOf(ctx, a)
+	if _, refused := errors.AsType[client.Error](err); refused {
+		a.User, a.Password = o.SentinelUser, o.SentinelPassword
+		info, _ = infoOf(ctx, a) // the first error counts
+	}
+	if info["sentinel_masters"] == "" {
+		return nil, err
+	}
+	return group.OpenSentinels(ctx, a, o.Master)
+}
+
+func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
+	info, err := infoOf(ctx, s.address)
+	switch s.clustered, s.first = info["cluster_enabled"] == "1", group.Describe(info); {
 	case err != nil:
 		return err
 	case info["kvstore_version"] != "":
 		return errors.New("it is kvstore; kvstore export takes its keys")
 	case info["sentinel_masters"] != "":
-		return errors.New("it is a Sentinel; name the master")
-	case !s.clustered && info["role"] != "master":
+		return errors.New("this Sentinel does not name the master")
+	case s.clustered:
+		s.shards, err = s.layout(ctx)
+	case !s.first.IsMaster:
 		return fmt.Errorf("it is a replica; name its master, %s", net.JoinHostPort(info["master_host"], info["master_port"]))
+	default:
+		s.shards = oneShard(s.address.Host)
 	}
-	s.shards, err = s.layout(ctx)
+	for _, shard := range s.shards {
+		s.groups = append(s.groups, group.New(s.address.At(shard.host), sentinels))
+	}
 	return err
+}
+
+func oneShard(host string) []*shard {
+	all := &shard{host: host}
+	for i := range all.slots {
+		all.slots[i] = true
+	}
+	return []*shard{all}
 }
 
 // layout returns the shards as they are now, in the order of their first slots.
 func (s *source) layout(ctx context.Context) (shards []*shard, first error) {
 	if !s.clustered {
-		all := &shard{host: s.address.Host}
-		for i := range all.slots {
-			all.slots[i] = true
+		host, err := s.groups[0].Master(ctx)
+		if err != nil {
+			return nil, err
 		}
-		return []*shard{all}, nil
+		return oneShard(host), nil
 	}
 	s.mu.Lock()
 	hosts := slices.Clone(s.hosts)
@@ -133,13 +180,33 @@ func (s *source) current(ctx context.Context) ([]*shard, error) {
 	return now, err
 }
 
-// dial connects to the present master of a shard.
-func (s *source) dial(ctx context.Context, shard int) (*client.Conn, error) {
+// survey returns the servers of each shard.
+func (s *source) survey(ctx context.Context) ([]group.Survey, error) {
 	now, err := s.current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return client.Dial(ctx, s.address.At(now[shard].host))
+	surveys, errs := make([]group.Survey, len(now)), make([]error, len(now))
+	var all sync.WaitGroup
+	for i, shard := range now {
+		all.Go(func() {
+			if surveys[i], errs[i] = s.groups[i].Survey(ctx, shard.host); s.clustered {
+				surveys[i].Rivals = nil // a former replica may serve other slots
+			}
+		})
+	}
+	all.Wait()
+	return surveys, cmp.Or(errs...)
+}
+
+// dial connects to the present master of a shard.
+func (s *source) dial(ctx context.Context, shard int) (c *client.Conn, host string, err error) {
+	now, err := s.current(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	c, err = client.Dial(ctx, s.address.At(now[shard].host))
+	return c, now[shard].host, err
 }
 
 // ask runs one command at a server.

@@ -2,9 +2,7 @@ package moving
 
 import (
 	"cmp"
-	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -18,12 +16,8 @@ import (
 var operatorCommands = strings.Fields(`psync sync replconf replicaof slaveof failover save bgsave bgrewriteaof debug
 	cluster config latency memory module acl lolwut migrate pfdebug pfselftest commandlog function|list client|capa client|maint_notifications`)
 
-// checkCommands returns an error if the source has run commands that the target lacks.
-func checkCommands(ctx context.Context, from *source, to *target, ignore []string, out io.Writer) error {
-	replies, err := from.askAll(ctx, "INFO", "commandstats")
-	if err != nil {
-		return fmt.Errorf("ask the source which commands it has run: %w", err)
-	}
+// callsOf sums up replies of INFO commandstats.
+func callsOf(replies ...client.Reply) map[string]int64 {
 	calls := map[string]int64{}
 	for _, r := range replies {
 		for name, figures := range r.Fields() {
@@ -32,43 +26,45 @@ func checkCommands(ctx context.Context, from *source, to *target, ignore []strin
 			}
 		}
 	}
-	var lacking, lines []string
+	return calls
+}
+
+// isExcused reports whether kvstore may lack a command.
+func isExcused(name string, ignore []string) bool {
+	container, _, _ := strings.Cut(name, "|")
+	excuses := func(word string) bool { return strings.EqualFold(word, name) || strings.EqualFold(word, container) }
+	return slices.ContainsFunc(operatorCommands, excuses) || slices.ContainsFunc(ignore, excuses)
+}
+
+func lacks(what string, lines, commands []string) error {
+	return fatal{fmt.Errorf("kvstore lacks %s:\n%s\nif the application can do without them, add --ignore '%s'",
+		what, strings.Join(lines, "\n"), strings.Join(commands, ","))}
+}
+
+// checkCommands returns an error if the source has run commands that the target lacks.
+func checkCommands(from *source, to *session, ignore []string) (warnings string, err error) {
+	replies, err := from.askAll(to.ctx, "INFO", "commandstats")
+	if err != nil {
+		return "", fmt.Errorf("ask the source which commands it has run: %w", err)
+	}
+	calls := callsOf(replies...)
+	var used, lacking, lines []string
 	for _, name := range slices.Sorted(maps.Keys(calls)) {
-		container, _, _ := strings.Cut(name, "|")
-		excuses := func(word string) bool { return strings.EqualFold(word, name) || strings.EqualFold(word, container) }
-		if !to.commands[name] && !slices.ContainsFunc(operatorCommands, excuses) && !slices.ContainsFunc(ignore, excuses) {
+		switch {
+		case isExcused(name, ignore):
+		case to.commands[name]:
+			used = append(used, name)
+		default:
 			lacking, lines = append(lacking, name), append(lines, fmt.Sprintf("  %s: %s", strings.ToUpper(name), counted(calls[name], "call")))
 		}
 	}
-	if calls["evalsha"]+calls["evalsha_ro"] > 0 {
-		fmt.Fprintln(out, "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do")
+	if warnings = warnOfOptions(from, to, used); calls["evalsha"]+calls["evalsha_ro"] > 0 {
+		warnings += "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do\n"
 	}
 	if len(lacking) > 0 {
-		return fmt.Errorf("kvstore lacks commands that the source has run since its start or CONFIG RESETSTAT:\n%s\nif the application can do without them, add --ignore '%s'",
-			strings.Join(lines, "\n"), strings.Join(lacking, ","))
+		err = lacks("commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
 	}
-	fmt.Fprintln(out, "kvstore has the commands that the application has used")
-	return nil
-}
-
-// copyUsers creates the users of the source in the target. It leaves out the default user and the one
-// of the move, because another password would lock out their clients. A failure is a warning.
-func copyUsers(from *source, to *session, out io.Writer) {
-	replies, err := from.askAll(to.ctx, "ACL", "LIST")
-	if err != nil {
-		fmt.Fprintf(out, "warning: users are not copied: %v\n", err)
-		return
-	}
-	for _, line := range replies[0].Items {
-		words := strings.Split(string(line.Text), " ")                                       // ACL SETUSER joins the words of a selector
-		words = slices.DeleteFunc(words, func(rule string) bool { return rule == "alldbs" }) // of Valkey; it always holds here
-		if len(words) < 2 || words[1] == "default" || words[1] == to.address.User {
-			continue
-		}
-		if _, err := to.do(slices.Concat([]string{"ACL", "SETUSER", words[1], "reset"}, words[2:])...); err != nil {
-			fmt.Fprintf(out, "warning: the user %q is not copied: %v\n", words[1], err)
-		}
-	}
+	return warnings, err
 }
 
 // librariesOf reads the reply of FUNCTION LIST WITHCODE: the code by the name.

@@ -42,6 +42,7 @@ func (c *command) translateTrimming() {
 		case "limit":
 			c.args = slices.Delete(c.args, i, min(i+2, len(c.args)))
 		case "keepref":
+			c.asSent = slices.Clone(c.args)
 			c.args = slices.Delete(c.args, i, i+1)
 		case "maxlen", "minid":
 			if i++; i < len(c.args) && (string(c.args[i]) == "=" || string(c.args[i]) == "~") {

@@ -35,6 +35,8 @@ type target struct {
 	settle   time.Duration   // after this time no node begins a command whose outcome is unknown
 	// cacheLimit is the size near which the nodes evict keys, or "" if they never do.
 	cacheLimit string
+	// finishes says that a request goes on when its context ends, so that no key is cut off from its deadline.
+	finishes bool
 
 	mu    sync.Mutex
 	hosts []string // the given one first, then the members
@@ -81,7 +83,7 @@ func (t *target) learn(ctx context.Context) error {
 }
 
 func (t *target) abilities() abilities {
-	return abilities{func(name string) bool { return t.commands[name] }, t.maxValue}
+	return abilities{has: func(name string) bool { return t.commands[name] }, maxValue: t.maxValue}
 }
 
 // warnOfEviction says that a comparison does not notice a key that is evicted later.
@@ -132,6 +134,9 @@ func (t *target) dial(ctx context.Context) (_ *client.Conn, first error) {
 	t.mu.Lock()
 	hosts := slices.Clone(t.hosts)
 	t.mu.Unlock()
+	if t.finishes {
+		ctx = context.WithoutCancel(ctx)
+	}
 	for _, host := range hosts {
 		c, err := client.Dial(ctx, t.address.At(host))
 		if err == nil {
@@ -191,6 +196,9 @@ func (s *session) close() {
 
 // once runs fn with a connection, and closes that after an error of the link.
 func (s *session) once(fn func(c *client.Conn) error) (err error) {
+	if s.ctx.Err() != nil {
+		return context.Cause(s.ctx)
+	}
 	if s.conn == nil {
 		if s.conn, err = s.dial(s.ctx); err == nil && s.everyone {
 			_, err = s.conn.Do("QUORUM", "SET", "R", "all")

@@ -182,6 +182,7 @@ func (v *value) writeLarge(c *client.Conn, db int) (failed error) {
 	flush := func() {
 		if len(batch) > 0 {
 			v.appendElements(&commands, batch)
+			v.appendDeadline(&commands) // a write that ends early must not leave a key without it
 		}
 		failed = run(c, &commands)
 		commands.Reset()
@@ -199,11 +200,8 @@ func (v *value) writeLarge(c *client.Conn, db int) (failed error) {
 	if err != nil || failed != nil {
 		return cmp.Or(failed, err)
 	}
-	if flush(); failed != nil {
-		return failed
-	}
-	v.appendDeadline(&commands)
-	return run(c, &commands)
+	flush()
+	return failed
 }
 
 // write writes values to a database. It returns those that it must write again, and why.

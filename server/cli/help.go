@@ -38,20 +38,24 @@ Redis 6 to 8.8 or Valkey 9.1. The command reads all of it before it writes.
 ` + addressHelp
 	case "move":
 		return `Copies a running Redis, Valkey or Redis Cluster, and follows its writes. After
-an interruption the same command continues.
-  --check          only lists the commands in use that kvstore lacks
-  --ignore A,B     starts although kvstore lacks these commands
+an interruption the same command continues. --from may name a Sentinel.
+  --master NAME    chooses one of the masters of that Sentinel
+  --check          only lists the commands and options in use that kvstore lacks
+  --ignore A,B     starts or finishes although kvstore lacks these commands, or
+                   some of their options
   --replace        accepts a target with keys, and deletes them
   --skip           leaves out the keys that kvstore cannot take
   --scan           copies once without PSYNC; the writers must be stopped
   --any-version    tries to read a snapshot in a newer format
   --dir DIR        for the snapshot and the stream (default kvstore-move)
   --json           prints the progress as JSON
-kvstore move finish, with the same --dir, pauses the writes of the source, and
-prints "safe to switch" when both sides are equal.
+kvstore move finish, with the same --dir, pauses the writes of the source and of
+its replicas, and prints "safe to switch" when both sides are equal.
   --pause TIME     how long the pause lasts after that (default 1m); 0 for a
                    source whose writers are stopped
-` + addressHelp + `For the source these are KVSTORE_FROM_USER and KVSTORE_FROM_PASSWORD.
+` + addressHelp + `For the source these are KVSTORE_FROM_USER and KVSTORE_FROM_PASSWORD. A Sentinel
+with another login than its master takes KVSTORE_FROM_SENTINEL_USER and
+KVSTORE_FROM_SENTINEL_PASSWORD.
 `
 	case "export":
 		return `Writes all keys to a file that Redis and Valkey load. It is a snapshot only if

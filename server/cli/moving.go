@@ -84,7 +84,7 @@ func runImport(s *shell, args []string) error {
 	v := newInvocation("import")
 	to := v.endpoint("to")
 	table := command.NewTable()
-	o := moving.ImportOptions{Has: func(name string) bool { return table.Lookup([]byte(name)) != nil }}
+	o := moving.ImportOptions{Has: func(name string) bool { return table.Lookup([]byte(name)) != nil }, Parse: command.NewChecker(table).Check}
 	v.BoolVar(&o.Check, "check", false, "")
 	v.BoolVar(&o.Replace, "replace", false, "")
 	v.BoolVar(&o.Skip, "skip", false, "")
@@ -141,7 +141,9 @@ func runExport(s *shell, args []string) error {
 func runMove(s *shell, args []string) (err error) {
 	v := newInvocation("move")
 	from, to := v.endpoint("from"), v.endpoint("to")
-	var o moving.MoveOptions
+	o := moving.MoveOptions{Parse: command.NewChecker(command.NewTable()).Check,
+		SentinelUser: s.getenv("KVSTORE_FROM_SENTINEL_USER"), SentinelPassword: s.getenv("KVSTORE_FROM_SENTINEL_PASSWORD")}
+	v.StringVar(&o.Master, "master", "", "")
 	v.StringVar(&o.Dir, "dir", defaultMoveDir, "")
 	v.BoolVar(&o.Check, "check", false, "")
 	v.BoolVar(&o.Scan, "scan", false, "")
@@ -161,7 +163,9 @@ func runMove(s *shell, args []string) (err error) {
 	case *pause < 0:
 		return usageError("move: --pause is negative")
 	case v.Arg(0) == "finish":
-		return s.runClient(v, func(ctx context.Context, out moving.Output) error { return moving.Finish(ctx, o.Dir, *pause, out) })
+		return s.runClient(v, func(ctx context.Context, out moving.Output) error {
+			return moving.Finish(ctx, o.Dir, *pause, o.Ignore, out)
+		})
 	case v.NArg() > 0:
 		return usageError("move: unexpected argument; want kvstore move --from URL --to HOST:PORT, or kvstore move finish")
 	}
