@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"hash/maphash"
 	"sync/atomic"
 	"time"
@@ -37,6 +38,7 @@ type transaction struct {
 	cmd       *command.Command
 	multi     *command.Multi // of EXEC
 	exclusive bool
+	repeated  bool     // see mayRepeat
 	key       []byte   // the first key; the command runs at its soft primary
 	hashes    []uint64 // of the keys, unless it is exclusive
 	calls     []*call  // stand for these keys among the parked calls
@@ -63,7 +65,7 @@ func (s *session) isolates(cmd *command.Command, args [][]byte, levels op.Levels
 	if cmd.Isolated && cmd.CanIsolate(args) {
 		return true
 	}
-	return cmd.WritesSeveral(args) && s.isLinearizable(cmd, args, levels)
+	return cmd.UsesSeveral(args) && s.isLinearizable(cmd, args, levels)
 }
 
 // isLinearizable reports whether a call runs in strict mode at a majority, by its levels or by a prefix.
@@ -73,7 +75,9 @@ func (s *session) isLinearizable(cmd *command.Command, args [][]byte, levels op.
 		levels = cluster.LevelsFor(args[at], levels)
 	}
 	n, configured := cluster.Replication()
-	levels = levels.Or(configured)
+	if levels = levels.Or(configured); !cmd.Writes() {
+		levels.W = levels.R
+	}
 	return levels.Mode == op.Strict && levels.W.IsMajority(n)
 }
 
@@ -158,11 +162,14 @@ func (t *transaction) findKeys(args [][]byte) bool {
 // submit passes a program to the cluster, and reports whether it is complete.
 func (t *transaction) submit(args [][]byte) (done bool) {
 	t.header = command.AppendHeader(t.header[:0], &t.session.Session)
-	if t.cmd.Scatter != nil && !t.cmd.Writes() {
+	if t.repeated = false; t.isPlainRead() && t.cmd.CanIsolate(args) {
 		return t.submitAs(coordinator.Snapshot, args)
 	}
 	return t.submitAs(coordinator.Transaction, args)
 }
+
+// isPlainRead reports whether the command is MGET, EXISTS or their like.
+func (t *transaction) isPlainRead() bool { return t.cmd.Scatter != nil && !t.cmd.Writes() }
 
 func (t *transaction) submitAs(operation *op.Op, args [][]byte) (done bool) {
 	s, r := t.session, &t.request
@@ -223,8 +230,8 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case t.multi != nil:
 		t.out = t.multi.Ran(t.out, r.Out, r.Err, t.header[1])
 		return t.continueExec()
-	case r.Err == coordinator.ErrNoSnapshot:
-		t.key = args[t.cmd.FirstKey]
+	case r.Err == coordinator.ErrNoSnapshot, t.mayRepeat(args):
+		t.key, t.repeated = args[t.cmd.FirstKey], r.Err != coordinator.ErrNoSnapshot
 		return t.submitAs(coordinator.Transaction, args) && t.ran(args)
 	case t.cmd.Has(command.Watches):
 		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
@@ -238,6 +245,14 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 		t.out = command.AppendError(t.out[:0], r.Err)
 	}
 	return true
+}
+
+// mayRepeat reports whether a strict read runs once more, because a leader may have died. GET does not fail
+// for that either.
+func (t *transaction) mayRepeat(args [][]byte) bool {
+	isLost := errors.Is(t.request.Err, op.ErrTimeout) || errors.Is(t.request.Err, op.ErrNoQuorum)
+	isFirstLoss := isLost && !t.repeated
+	return isFirstLoss && t.isPlainRead() && t.session.isLinearizable(t.cmd, args, t.request.Levels)
 }
 
 // runsKeyByKey reports whether an Isolated command runs again without a transaction. Other replicas can

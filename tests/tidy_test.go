@@ -86,7 +86,7 @@ var imports = map[string][]string{
 	"cluster/reach":       {"cluster/coordinator", "cluster/membership", "cluster/ring", "cluster/work", "cluster/owner"},
 	"cluster/release":     {"cluster/op", "cluster/ring", "cluster/rpc"},
 	"cluster/removal":     {"cluster/antientropy", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/membership", "cluster/reach", "cluster/ring", "cluster/work"},
-	"cluster/journal":     {"cluster/hlc", "cluster/ring", "cluster/term"},
+	"cluster/journal":     {"cluster/hlc", "cluster/ring", "cluster/term", "cluster/version"},
 	"cluster/replica":     {"cluster/journal", "storage/budget", "cluster/term", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "storage/key", "storage/pieces", "storage/prefetch"},
 	"cluster/prefix":      {"cluster/op", "cluster/registry", "cluster/ring"},
 	"cluster/registry":    {"cluster/ring", "cluster/work", "cluster/op"},

@@ -14,17 +14,18 @@ import (
 
 // answerTask reads a key for another node.
 type answerTask struct {
-	c      *Coordinator
-	v      *view
-	from   ring.NodeID
-	id     uint64
-	digest uint64
-	flags  wire.Flags
-	key    replica.Key
-	kept   bool
-	votes  bool // before the record was read
-	mem    []byte
-	msg    wire.Message // the answer; here, because it would escape to the heap
+	c       *Coordinator
+	v       *view
+	from    ring.NodeID
+	id      uint64
+	digest  uint64
+	flags   wire.Flags
+	key     replica.Key
+	kept    bool
+	votes   bool // before the record was read
+	pending bool // likewise
+	mem     []byte
+	msg     wire.Message // the answer; here, because it would escape to the heap
 
 	timeout  time.Duration
 	deadline time.Time // set once the read waits, zero before
@@ -49,7 +50,7 @@ func (c *Coordinator) acceptRead(v *view, from ring.NodeID, m *wire.Message) {
 	t.v, t.from, t.id, t.digest, t.flags, t.kept = v, from, m.ID, m.Digest, m.Flags, false
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.timeout, t.deadline = m.Timeout, time.Time{}
-	t.votes = c.votes(part)
+	t.votes, t.pending = c.votes(part), c.isPending(m.Token)
 	c.o.Replica.Read(t)
 }
 
@@ -105,6 +106,9 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 		m.Flags = wire.Abstains
 	} else if err == nil && !c.vouches(t.key.Token, &s.Object) {
 		m.Flags = wire.Unvouched
+	}
+	if t.pending {
+		m.Flags |= wire.Pending
 	}
 	_ = c.send(t.from, t.v, m)
 	t.msg = wire.Message{}

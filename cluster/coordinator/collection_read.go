@@ -134,10 +134,7 @@ func (o *readOp) handOver() bool {
 	}
 	switch next := o.next.(type) {
 	case nil:
-		newest := o.merged.Newest()
-		isLong := newest != nil && len(newest.Value) > op.Large
-		large := o.merged.Collection.Used || len(o.unequal) > 0 || isLong
-		o.c.startQuery(o.req, o.key, o.args, o.agreed, o.linearizable && o.merged.Term != 0, large)
+		o.startQuery()
 	case *writeOp:
 		next.reconcile(o.unequal)
 	default:

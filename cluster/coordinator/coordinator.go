@@ -79,6 +79,7 @@ func New(o Options) *Coordinator {
 	c.syncer.gate.send, c.syncer.bypasses.count = c.sendSync, uint64(c.created.UnixNano())
 	if o.Replica != nil {
 		o.Replica.OnBypass(c.storeBypass)
+		o.Replica.OnStrict(c.storedStrict)
 		o.Replica.OnLost(c.lostRecord)
 	}
 	return c
@@ -147,7 +148,9 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	if before != nil {
 		v.serial, v.leaving = before.serial+1, before.leaving
 	}
-	v.compareWith(before)
+	if v.compareWith(before); before == nil {
+		c.loadPending(v)
+	}
 	c.prepareBypasses(v)
 	c.bypassChanged(before, v)
 	for _, p := range c.o.Retired {

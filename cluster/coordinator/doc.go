@@ -249,8 +249,9 @@
 //   - The leader decides by its own clock that a key has expired, and writes a tombstone.
 //   - A replica that has missed a part of a collection pulls it from the leader (gaps).
 //
-// A read needs no leader if a majority vouches for one version that has not expired. Otherwise it goes
-// on as a query, which the leader confirms like a run without effect.
+// A read needs no leader if a majority vouches for one version that has not expired, and their journals
+// have no later one (journal_pending.go). Otherwise it goes on as a query, which the leader confirms like a
+// run without effect.
 //
 // # Other rings
 //

@@ -21,6 +21,7 @@ type journals struct {
 	mu        sync.Mutex
 	finishing map[journal.ID]bool // guarded by mu; see finishLater
 	held      atomic.Int32        // keys that the entries of open journals hold
+	pending   journal.Pending
 	watch     journalWatch
 	flights   flights
 	lines     lines

@@ -52,6 +52,7 @@ func (c *Coordinator) tendJournals() {
 	}
 	before := w.seen
 	w.looked, w.seen = time.Now(), make(map[journal.ID]int)
+	c.journals.pending.Expire(w.looked, 2*time.Duration(c.readTimeout.Load()), v.stores)
 	note := func(entries []journal.Entry, looks int) {
 		for _, e := range entries {
 			if w.seen[e.ID] = before[e.ID] + 1; w.seen[e.ID] >= looks {
@@ -62,7 +63,7 @@ func (c *Coordinator) tendJournals() {
 	for p := range ring.Partition(v.ring.Q) {
 		if j := v.states[p].journal.open.Load(); j != nil {
 			note(j.tend(), leaderLooks)
-		} else {
+		} else if v.local[p] >= 0 {
 			entries, _ := c.storedEntries(v, p) // the other replicas have the entries of a damaged record, too
 			note(entries, replicaLooks)
 		}
@@ -84,7 +85,7 @@ func (j *openJournal) tend() (entries []journal.Entry) {
 
 // storedEntries returns the entries in the local copy of a partition. It may wait for the disk.
 func (c *Coordinator) storedEntries(v *view, p ring.Partition) ([]journal.Entry, error) {
-	if v.local[p] < 0 || c.o.Terms == nil || c.o.Terms.At(p).Promised() == 0 {
+	if !v.stores(p) || c.o.Terms == nil || c.o.Terms.At(p).Promised() == 0 {
 		return nil, nil
 	}
 	var o version.Object
@@ -116,26 +117,4 @@ func (c *Coordinator) HasOldEffects(p ring.Partition) bool {
 	entries, err := c.storedEntries(v, p)
 	limit := hlc.FromMillis(c.millis(time.Now().Add(-old)))
 	return err != nil || slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Made != 0 && e.Made < limit })
-}
-
-// loadUnapplied notes the keys whose effects the local copy may have only in part: repairs go key by key. A
-// majority has the entry until a majority has all its effects. The caller holds the lock of the keys.
-func (r *snapshotRun) loadUnapplied() error {
-	v := r.query.v
-	p := v.ring.PartitionOf(r.query.token)
-	if r.unapplied = r.unapplied[:0]; r.c.o.Terms == nil || r.c.o.Terms.At(p).Promised() == 0 {
-		return nil
-	}
-	ready, err := r.group.Load(&r.s, v.journalKey(p), r.block)
-	if !ready {
-		return errDetach
-	}
-	entries, malformed := entriesOf(&r.s.Object)
-	if err != nil || malformed != nil {
-		return ErrNoSnapshot
-	}
-	for _, e := range entries {
-		r.unapplied = append(r.unapplied, e.Keys...)
-	}
-	return nil
 }

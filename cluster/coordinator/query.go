@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/wire"
 )
@@ -29,6 +28,8 @@ const (
 	queryFound
 	// queryClose on the request for a page: the rest is not needed.
 	queryClose
+	// queryPending on a query: a transaction may be about to make the key strict, so the leader has to answer.
+	queryPending
 )
 
 const (
@@ -46,7 +47,9 @@ func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, 
 
 // startQuery continues a client's read as a query. It copies key and arguments. The query of a strict
 // key is for its leader, which does what a write does, and has that time unless the key is large.
-func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agreed uint64, strict, large bool) {
+func (o *readOp) startQuery() {
+	c, r, key := o.c, o.req, o.key
+	strict := o.pending || o.linearizable && o.merged.Term != 0
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
 		c.refuse(r, op.ErrOverloaded)
@@ -54,13 +57,16 @@ func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agr
 	}
 	levels, timeout := c.levels(r.levels, strict)
 	q := &wire.Message{
-		Kind: wire.Write, ID: agreed, Token: key.Token, DB: key.DB, Op: nameOf(r.Op), Proto: r.Proto,
+		Kind: wire.Write, ID: o.agreed, Token: key.Token, DB: key.DB, Op: nameOf(r.Op), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
 	}
-	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(args)); r.Paged {
+	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(o.args)); r.Paged {
 		q.Flags = queryPaged
 	}
-	if large || !strict {
+	if o.pending {
+		q.Flags |= queryPending
+	}
+	if o.isLarge() || !strict {
 		timeout += queryWithin
 	}
 	c.o.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
@@ -70,6 +76,12 @@ func (c *Coordinator) startQuery(r *Request, key replica.Key, args [][]byte, agr
 		r.Owner.Complete(r)
 		c.o.EndTurn()
 	})
+}
+
+func (o *readOp) isLarge() bool {
+	newest := o.merged.Newest()
+	isLong := newest != nil && len(newest.Value) > op.Large
+	return o.merged.Collection.Used || len(o.unequal) > 0 || isLong
 }
 
 // query asks one replica after another. The local copy comes first if it has the agreed head.

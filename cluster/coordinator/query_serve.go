@@ -148,7 +148,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 		if q.Flags&queryIfAgreed != 0 {
 			return a, errUnequal
 		}
-		if err := c.confirmView(v, r, key, op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}); err != nil {
+		if err := c.confirmView(v, r, key, q); err != nil {
 			return a, err
 		}
 	}
@@ -172,7 +172,8 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 // confirmView gives a reply a view that R replicas hold, and that has all they had. It runs as a
 // write without effect, which holds the key while it reads the quorum. Without that, the heads of a
 // key that is written all the time would never be equal.
-func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l op.Levels) error {
+func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, q *wire.Message) error {
+	l := op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}
 	operation := &op.Op{Write: true, Run: func(call *op.Call) {
 		r.close()
 		r.view, r.object = c.o.Replica.NewView(key), call.Object.Clone()
@@ -187,7 +188,13 @@ func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, l op.Level
 	w.kept, w.began, w.deadline = true, now, now.Add(l.Timeout)
 	w.role, w.then = forQuery, func(_ *writeOp, err error) { done <- err }
 	w.local, w.hinted = int(v.local[w.part]), 0
-	w.enter(writeApplying)
+	next := writeApplying
+	if q.Flags&queryPending != 0 {
+		if err := w.becomeStrict(false); err != nil {
+			next = w.end(err)
+		}
+	}
+	w.enter(next)
 	c.o.EndTurn()
 	err := <-done
 	if err == errMoved {

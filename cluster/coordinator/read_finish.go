@@ -15,6 +15,10 @@ func (o *readOp) run(object *version.Object, buf []byte) {
 		o.result = object
 		return
 	}
+	if o.pending {
+		o.aborted = true
+		return
+	}
 	now := o.clock().UnixMilli()
 	if object.Term != 0 {
 		now = o.c.millis(o.now)

@@ -134,6 +134,7 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 		return o.ask()
 	}
 	o.unvouched = o.unvouched || m.Flags&wire.Unvouched != 0
+	o.notePending(m.Flags&wire.Pending != 0)
 	a := &o.answered[pos]
 	switch m.Status {
 	case wire.Superseded:

@@ -24,6 +24,9 @@ func (c *Coordinator) readHere(v *view, part ring.Partition, r *Request, key rep
 // runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
 // the read, zero for now.
 func (c *Coordinator) runHere(v *view, part ring.Partition, r *Request, key replica.Key, args [][]byte, at time.Time) bool {
+	if c.isPending(key.Token) {
+		return false
+	}
 	s, ready, err := c.o.Replica.TryRead(key)
 	ready = ready || r.Op.Outline && c.o.Replica.TryOutline(s, key)
 	if now := c.view.Load(); !ready || now != v && now.changed(part, v) {
@@ -50,6 +53,7 @@ func (c *Coordinator) runHere(v *view, part ring.Partition, r *Request, key repl
 // mu.
 func (o *readOp) readLocal(pos int) readState {
 	r := o.c.o.Replica
+	o.notePending(o.c.isPending(o.key.Token))
 	s, ready, err := r.TryRead(o.key)
 	defer r.Release(s)
 	if ready {

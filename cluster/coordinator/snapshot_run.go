@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/binary"
 	"math/bits"
-	"slices"
 	"time"
 
 	"kvstore/cluster/op"
@@ -103,15 +102,14 @@ type snapshotRun struct {
 	query snapshotQuery
 	block bool
 
-	now       int64 // Unix time in milliseconds
-	loaded    int   // bytes
-	digest    uint64
-	err       error
-	unapplied []ring.Token // see loadUnapplied
+	now    int64 // Unix time in milliseconds
+	loaded int   // bytes
+	digest uint64
+	err    error
 }
 
 func (r *snapshotRun) run(p op.Programs, out []byte) []byte {
-	r.now, r.loaded, r.digest, r.err = time.Now().UnixMilli(), 0, 0, r.loadUnapplied()
+	r.now, r.loaded, r.digest, r.err = time.Now().UnixMilli(), 0, 0, nil
 	return p.Run(r, op.Levels{R: r.query.level}, r.query.args, out)
 }
 
@@ -154,7 +152,7 @@ func (r *snapshotRun) read(s *op.Step) error {
 }
 
 func (r *snapshotRun) isHeld(t ring.Token) bool {
-	return r.c.queues.isHeld(t) || slices.Contains(r.unapplied, t)
+	return r.c.queues.isHeld(t) || r.c.isPending(t)
 }
 
 // Detached implements Tx.

@@ -17,6 +17,7 @@ type readStrict struct {
 	collects     version.Term // of the leader that reads; 0 for other reads
 	repairs      bool         // some answers stand for acknowledged repairs
 	unvouched    bool         // a replica holds its answer, or the repair, without having accepted it
+	pending      bool         // only the leader can answer the client; see journal.Pending
 }
 
 // chooseStrict decides whether the read is linearizable. The caller holds mu.
@@ -30,13 +31,20 @@ func (o *readOp) chooseStrict() {
 	}
 }
 
+// notePending takes what a replica says of its journal. The caller holds mu.
+func (o *readOp) notePending(is bool) {
+	if is && o.linearizable && o.next == nil {
+		o.pending = true
+	}
+}
+
 // concludeStrict is conclude for answers whose newest is strict. The caller holds mu.
 func (o *readOp) concludeStrict(behind uint64) readState {
 	if behind == 0 && o.tally.ok == o.v.placements[o.part].all() && !o.repairs {
 		o.unvouched = false // no replica is left that could hold a rival
 	}
 	// A leader writes the record in its own term anyway.
-	goesToLeader := o.next != nil || o.unvouched
+	goesToLeader := o.next != nil || o.unvouched || o.pending
 	if behind == 0 || goesToLeader || !o.c.keeps(term.Finish) {
 		return o.reply()
 	}

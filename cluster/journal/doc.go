@@ -15,7 +15,9 @@
 //	drop   after all acknowledgements, the entries go with the next write of their journals
 //
 // An entry holds its keys, also those that were only read, until it is applied or its drop is confirmed.
-// Plain reads do not wait.
+//
+// No effect shows before a majority of each partition has the entry. So a later read of any key of the run meets
+// a replica that has the effect, or knows that it lacks it (Pending). The read then waits at the leader.
 //
 // With one partition and at most three replicas, any replica that accepts the entry completes a majority.
 // So it stores the effects in the same batch, and the leader stores them after the first acknowledgement.

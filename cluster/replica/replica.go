@@ -142,6 +142,7 @@ type Replica struct {
 	broken     broken
 	swept      atomic.Bool                      // no tree is obsolete
 	onBypass   func(ring.Token) (stored func()) // may be nil
+	onStrict   func(Key, []byte)                // may be nil
 
 	wrote atomic.Bool // something is stored, or was
 	// frozen changes under the locks of all stripes.
@@ -316,6 +317,9 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 		dot, kind, deadline, err := version.PeekNewest(write)
 		if err != nil {
 			return // no task writes such a record; the next reader reports it
+		}
+		if r.onStrict != nil && version.IsStrict(write) {
+			r.onStrict(k, write)
 		}
 		after = expiryOf(kind, deadline)
 		r.deaths.noteRemovals(k.Token.Slot(), write)

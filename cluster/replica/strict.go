@@ -16,6 +16,10 @@ import (
 // Nothing was stored. Pull closes the gap.
 var ErrGap = errors.New("the copy lacks earlier edits of a strict collection")
 
+// OnStrict sets a function that gets each strict record once it is stored, under the key's lock. OnStrict must
+// be called before the first task.
+func (r *Replica) OnStrict(fn func(k Key, record []byte)) { r.onStrict = fn }
+
 // Learn comes before a task stores a strict object of another node. It may return a Wait.
 func (r *Replica) Learn(s *Scratch, k Key, o *version.Object) error {
 	protocol := o.Protocol()

@@ -12,6 +12,7 @@ import "fmt"
 //
 // New in 10:
 //   - The call Release.
+//   - The flag wire.Pending, and its counterpart in queries. Protocol 9 ignores both.
 const (
 	Newest = 10
 	Oldest = 9

@@ -41,9 +41,10 @@ const (
 	CarryJournal // a new leader writes the journal in its own term before any other record
 	Recover      // replicas finish old entries without being asked
 	Proof        // a program runs again only if a leader proves that its entry was never applied
+	Pending      // a read turns to the leader if the journal of a replica has an effect that its record lacks
 
 	// Rules is the number of rules, and the last of them.
-	Rules = Proof
+	Rules = Pending
 )
 
 func (r Rule) String() string {
@@ -51,5 +52,6 @@ func (r Rule) String() string {
 		"none", "promise", "holder", "collect", "order", "majority", "carry", "confirm", "fresh", "finish", "merge", "rejoin",
 		"horizon", "list", "enter", "one", "resume", "unknown", "deadline", "expiry", "margin", "later",
 		"journal", "base", "claim", "hold", "confirm-yes", "confirm-no", "all", "keep", "inherit", "carry-journal", "recover", "proof",
+		"pending",
 	}[r]
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"kvstore/cluster/hlc"
 	"kvstore/storage/pieces"
 )
 
@@ -79,6 +80,24 @@ func siblingsTag(b []byte) byte {
 		return 0
 	}
 	return b[0]
+}
+
+// PeekStrict returns the term of an encoded strict object, and when it was last written. For any other bytes
+// the term is 0.
+func PeekStrict(b []byte) (Term, hlc.Timestamp) {
+	if !IsStrict(b) {
+		return 0, 0
+	}
+	if HasCollection(b) {
+		f := fields{rest: b}
+		_, _, b = f.front()
+	}
+	s, rest, _ := cutStrict(b) // rest is empty after an error
+	newest, _, _, err := PeekNewest(rest)
+	if err != nil {
+		return 0, 0
+	}
+	return s.Term, max(s.Carried, newest.Time)
 }
 
 // decodeLast reads the last sibling of the full or the dotted form.

@@ -198,6 +198,8 @@ const (
 	Unvouched Flags = 1 << 0
 	// Abstains on a ReadReply: the replica may have lost strict records.
 	Abstains Flags = 1 << 1
+	// Pending on a ReadReply: the record may lack an effect that the replica's journal has. Protocol 9 ignores it.
+	Pending Flags = 1 << 2
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1
 	// NoAck on a Replicate: the sender wants no acknowledgement.

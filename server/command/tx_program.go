@@ -168,9 +168,9 @@ func (c *Command) EachStoredKey(db uint8, args [][]byte, fn func(db uint8, key [
 	}
 }
 
-// WritesSeveral reports whether a call of a Scatter command writes several keys, which one transaction can hold.
-func (c *Command) WritesSeveral(args [][]byte) bool {
-	if c.Scatter == nil || !c.Writes() {
+// UsesSeveral reports whether a call of a Scatter command uses several keys, which one transaction can hold.
+func (c *Command) UsesSeveral(args [][]byte) bool {
+	if c.Scatter == nil {
 		return false
 	}
 	n, _, _ := c.Keys(args)

@@ -21,6 +21,7 @@ type bank struct {
 	jobs     []string
 	payments []payment
 	audits   []audit
+	readings []int                   // the GETs of clocks in World.commands
 	watching map[int]watchedTransfer // by client
 }
 
@@ -28,7 +29,8 @@ type bank struct {
 var (
 	accounts = []string{"{b}0", "{b}1", "account2", "account3"}
 	jobLists = []string{"{b}waiting", "{b}active", "done"}
-	twins    = []string{"{b}twin", "twin1", "twin2"} // always have one value
+	twins    = []string{"{b}twin", "twin1", "twin2"}    // always have one value
+	clocks   = []string{"{b}clock", "clock1", "clock2"} // too, and it only grows
 )
 
 type payment struct {
@@ -36,7 +38,7 @@ type payment struct {
 	last    int // its last command in World.commands
 }
 
-// audit is a transaction that only reads.
+// audit is a request that reads several keys.
 type audit struct {
 	last    int
 	isRight func(reply []string) bool
@@ -137,7 +139,11 @@ func (b *bank) drawRequest(c *pipeliner, first int) (commands [][]string) {
 		b.audits = append(b.audits, audit{first + len(commands) + 1, isRight})
 		return multi(commands...)
 	}
-	switch r.IntN(14) {
+	plainly := func(name string, keys []string, isRight func([]string) bool) [][]string {
+		b.audits = append(b.audits, audit{first, isRight})
+		return [][]string{append([]string{name}, keys...)}
+	}
+	switch r.IntN(22) {
 	case 0:
 		return [][]string{{"eval", transferScript, "2", from, to, "7"}}
 	case 1:
@@ -162,6 +168,15 @@ func (b *bank) drawRequest(c *pipeliner, first int) (commands [][]string) {
 		return read(each("get", accounts), func(reply []string) bool { return sum(reply) == 0 })
 	case 12:
 		return read(each("llen", jobLists), func(reply []string) bool { return sum(reply) == len(b.jobs) })
+	case 13:
+		return plainly("mget", accounts, func(reply []string) bool { return sum(reply) == 0 })
+	case 14:
+		return plainly("exists", twins, func(reply []string) bool { return sum(reply)%len(twins) == 0 })
+	case 15, 16:
+		return multi(each("incr", clocks)...)
+	case 17, 18, 19, 20:
+		b.readings = append(b.readings, first)
+		return [][]string{{"get", clocks[r.IntN(len(clocks))]}}
 	}
 	return read(each("get", twins), isOneValue)
 }
@@ -211,7 +226,7 @@ func (b *bank) verify() {
 			b.fail("atomic", "a transaction has seen a part of another one: %v", c)
 		}
 	}
-	if !b.awaitEmptyJournals() {
+	if b.verifyClocks(); !b.awaitEmptyJournals() {
 		return
 	}
 	receipts := []string{"{b}cash"}
@@ -232,6 +247,19 @@ func (b *bank) verify() {
 		b.fail("atomic", "the twins differ: %v", values)
 	default:
 		b.verifyPayments(paid[1:])
+	}
+}
+
+// verifyClocks checks that no GET of a clock returns less than an earlier one of any clock.
+func (b *bank) verifyClocks() {
+	answered := slices.DeleteFunc(b.readings, func(i int) bool { return outcome(b.commands[i]) != Acknowledged })
+	for n, i := range answered {
+		for _, j := range answered[:n] {
+			if early, late := b.commands[j], b.commands[i]; early.Done <= late.At && sum(replyWords(late)) < sum(replyWords(early)) {
+				b.fail("atomic", "reads have seen a part of a transaction: %v, and then %v", early, late)
+				return
+			}
+		}
 	}
 }
 

@@ -104,6 +104,69 @@ var journalScenes = map[term.Rule]func(s *journalScene){
 		s.holdVoteAnswer(func(int, *wire.Message) bool { return false })
 		s.finish(s.add(s.a, s.x, s.y))
 	},
+	term.Pending: func(s *journalScene) { readHalf(s, s.y, s.c, func() {}) },
+}
+
+// readHalf has a transaction change x, and keeps its effect from a key of b. After a fault it reads both keys at a
+// machine.
+func readHalf(s *journalScene, key string, at int, fault func()) {
+	s.hold(func(_ int, m *wire.Message) bool { return isMethod(m, methodCommit, methodJournal) })
+	s.command(s.a, "mset", s.x, "11", key, "11")
+	s.runFor(noticed)
+	fault()
+	first := s.command(at, "get", s.x)
+	s.finish(first)
+	second := s.command(at, "get", key)
+	s.runFor(noticed)
+	s.deliver()
+	if s.finish(second); first.Reply != second.Reply || first.Outcome != Acknowledged {
+		s.fail("atomic", "%v, and then %v", first, second)
+	}
+}
+
+func TestReadsSeeNoHalfTransaction(t *testing.T) {
+	limitGC(t)
+	for name, schedule := range map[string]func(*journalScene){
+		"at the leader": func(s *journalScene) { readHalf(s, s.y, s.b, func() {}) },
+		"of a new key":  func(s *journalScene) { readHalf(s, "{"+s.y+"}new", s.a, func() {}) },
+		"after the leader has died": func(s *journalScene) {
+			readHalf(s, "{"+s.y+"}new", s.c, func() { s.kill(s.b) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) { playJournalScene(t, *fromSeed, 0, schedule).report(t) })
+	}
+}
+
+// The nodes have to find the entry on their disks.
+func TestReadsSeeNoHalfTransactionAfterARestart(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.hold(func(_ int, m *wire.Message) bool { return isMethod(m, methodCommit, methodJournal) })
+		s.add(s.a, s.x, s.y)
+		s.runFor(noticed)
+		for _, m := range s.machines {
+			m.kill()
+		}
+		s.runFor(noticed)
+		for _, m := range s.machines {
+			m.start()
+		}
+		read := s.command(s.c, "get", s.y)
+		if s.finish(read); read.Reply != "$2\r\n11\r\n" {
+			s.fail("atomic", "%v", read)
+		}
+	}).report(t)
+}
+
+func TestStrictMGetOutlivesALeader(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.hold(func(to int, _ *wire.Message) bool { return to == s.a })
+		read := s.command(s.c, "mget", s.x, s.y)
+		s.runFor(noticed)
+		s.kill(s.a)
+		if s.finish(read); read.Outcome != Acknowledged {
+			s.fail("available", "%v", read)
+		}
+	}).report(t)
 }
 
 // loneCommit isolates a leader whose transaction no other node has. The next leader writes one of its keys.
