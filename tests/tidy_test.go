@@ -79,7 +79,7 @@ var imports = map[string][]string{
 	"cluster/member":      {"cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/hlc", "cluster/memberkey", "cluster/membership", "cluster/op", "cluster/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/version", "cluster/wire", "cluster/work", "storage/key"},
 	"cluster/memberkey":   {},
 	"cluster/membership":  {"cluster/memberkey", "cluster/ring", "resp/listen"},
-	"cluster/op":          {"storage/budget", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version"},
+	"cluster/op":          {"storage/budget", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "cluster/hll"},
 	"cluster/invariant":   {},
 	"cluster/owner":       {"cluster/hlc", "cluster/invariant", "cluster/ring", "cluster/term", "cluster/version"},
 	"cluster/pubsub":      {"cluster/coordinator", "cluster/replica", "cluster/ring", "cluster/wire", "resp", "cluster/op"},

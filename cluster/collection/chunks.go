@@ -148,9 +148,10 @@ func (c *Copy) WriteText(at int, part []byte, by Origin) {
 				size = copy(room[:], c.chunk(held))
 			}
 			room[0] = byte(by)
+			clears := size > 0 && clearsBits(room[1+offset:], part[:n])
 			size = max(size, 1+offset+copy(room[1+offset:], part[:n]))
 			c.chunkValue = append(c.chunkValue[:0], room[:size]...)
-			c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: c.chunkValue})
+			c.replaceValues(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: c.chunkValue}, clears)
 		}
 		at, part = at+n, part[n:]
 	}

@@ -93,12 +93,20 @@ func (c *Copy) nextDot() version.Dot {
 // write gives an element a new sibling in place of those that it has: held, which may be nil. A
 // counter is added to a living element instead. write returns false if the counter overflows.
 func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool {
+	return c.replaceValues(key, held, dot, s, s.Kind != version.String)
+}
+
+// replaceValues is write. takesAway says that an older concurrent value would show beside the new one.
+func (c *Copy) replaceValues(key, held []byte, dot version.Dot, s version.Sibling, takesAway bool) bool {
 	var err error
 	c.decode(&c.one, held)
 	c.one.Context.Add(c.superseded)
 	if s.Kind == version.Counter && c.shows(held) {
 		_, err = c.one.Increment(dot, s.Delta, s.Deadline)
 	} else {
+		if takesAway || c.one.HasCounter() {
+			c.hideReplaced(key, held, dot.Time)
+		}
 		_, err = c.one.Update(dot, nil, s)
 	}
 	switch {
@@ -138,7 +146,8 @@ func (c *Copy) remove(key, held []byte) {
 		return
 	}
 	now := c.nextDot()
-	if dot, _, plain := version.PeekString(held); plain && dot.Node == now.Node && c.mayClear(dot) {
+	dot, _, plain := version.PeekString(held)
+	if isOwn := plain && dot.Node == now.Node; isOwn && c.mayClear(dot) && !c.mayReturn(key, held) {
 		c.object.Collection.Cleared.Add(dot)
 		c.store(key, nil)
 		return

@@ -20,6 +20,8 @@ type Standing struct {
 	Sole   bool // no other node writes the key at the same time: the key is strict, or the node is alone
 	Filled bool // the node is a replica that lacks nothing from before the horizon
 	First  bool // the node is the first replica, and the partition is settled
+	// Unsettled says that another node may have made events which this one has not seen, and which would merge.
+	Unsettled bool
 }
 
 // Standing returns that of the copy's writer.

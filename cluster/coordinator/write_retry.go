@@ -72,6 +72,10 @@ func (w *writeOp) cover(o *version.Object, replaced bool) {
 	if w.outcome == runBeaten || replaced {
 		return
 	}
+	if w.seen.IsCumulative() { // the first run would have hidden its successors
+		w.seen.Hide(w.dot.Time)
+		o.Hide(w.dot.Time)
+	}
 	if w.seen.Collection.Used {
 		o.Clear(w.dot, &w.seen.Context)
 	}

@@ -34,6 +34,7 @@ type Call struct {
 
 	strict, forced bool // see Strict and ForceWrite
 	implied        bool // see Run.Imply
+	extends        bool // see Extend
 
 	effect      Effect
 	newValue    []byte

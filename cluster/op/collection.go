@@ -36,6 +36,9 @@ func (c *Call) checkShown() {
 // Replace drops whatever the key holds, with its deadline, and returns an empty collection.
 func (c *Call) Replace(t Type) *collection.Copy {
 	c.Collection(t).Select(t, false)
+	if c.mayMissEvents() {
+		c.hide(c.Object, c.copy.NewDot().Time, t.IsCumulative())
+	}
 	c.copy.Clear()
 	return c.copy
 }

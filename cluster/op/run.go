@@ -40,7 +40,7 @@ func (c *Run) Load(o *version.Object, now int64, buf []byte) {
 		v.Data = o.Joined(v.Data)
 	}
 	if o.Collection.Used {
-		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) {
+		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) && !isLateConversion(o, t) {
 			v, c.shown = version.Value{Exists: true, Deadline: o.OwnDeadline()}, t
 		}
 	}
@@ -130,7 +130,7 @@ func (c *Run) AllEvents() []string {
 
 // Apply adds an effect on a string to the object; see version.Object.Update.
 func (c *Run) Apply(o *version.Object, dot version.Dot) (dropped int, err error) {
-	switch c.effect {
+	switch c.hideReplaced(o, dot.Time); c.effect {
 	case Puts:
 		dropped, err = o.Update(dot, c.context, version.Sibling{Kind: version.String, Value: c.newValue, Deadline: c.newDeadline})
 	case Removes:

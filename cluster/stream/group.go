@@ -52,12 +52,14 @@ func (s Stream) groupOf(e collection.Keyed) *Group {
 	return g
 }
 
-func (g *Group) write() {
+func (g *Group) write() { g.s.c.Write(groupKey(g.s.c.Scratch(), g.Name), g.encode()) }
+
+func (g *Group) encode() []byte {
 	value := appendNumbers(appendID(appendID(make([]byte, 0, groupRoom), g.start), g.Delivered), g.Read)
 	for _, p := range g.spans {
 		value = version.AppendDot(appendID(appendID(append(value, p.writer[:]...), p.after), p.upTo), p.first)
 	}
-	g.s.c.Write(groupKey(g.s.c.Scratch(), g.Name), value)
+	return value
 }
 
 // Group returns a group, or nil.
@@ -88,7 +90,7 @@ func (s Stream) CreateGroup(name []byte, start ID, read int64) {
 // MoveTo makes the group get all entries above an ID, and no others.
 func (g *Group) MoveTo(start ID, read int64) {
 	g.start, g.Delivered, g.Read, g.spans = start, start, read, nil
-	g.write()
+	g.s.c.Reset(groupKey(g.s.c.Scratch(), g.Name), g.encode())
 }
 
 // Destroy removes the group with its consumers and pending entries.

@@ -32,7 +32,7 @@
 // # Invariants
 //
 //   - Siblings are always sent whole. A context never claims an event whose value the object's
-//     history has not held. So a node issues a dot only under the key's lock, after reading the
+//     history has not held, except by its floor. So a node issues a dot only under the key's lock, after reading the
 //     stored object.
 //   - A node that may have lost stored objects which it had sent to others takes a new incarnation
 //     before it writes. A node that has dropped data it kept for others, or has lost or given away
@@ -51,9 +51,21 @@
 // replaces. Value adds the counters to the newest sibling that is not a counter. Increments at
 // different nodes never replace each other. A SET replaces all counters that it has seen.
 //
-// A node may go on incrementing without having seen such a SET. Then its whole sum comes back with
-// its new dot: a SET concurrent with an increment adds to that node's total, not only to the
-// increments that the SET missed.
+// # Hiding
+//
+// Some versions are cumulative: a counter, a HyperLogLog, a chunk or a field with a new deadline repeats
+// what was there before. A node that fails may have stored one and not sent it. When it returns, that
+// version would bring back all that a SET or DEL has removed meanwhile.
+//
+// So a write that takes something from a cumulative value hides all older events, if its partition is
+// unsettled. It raises the floor of its context to its own time (Object.Hide):
+//
+//	A: INCR k, not sent    context {A:11}            siblings (A,11) +1000001
+//	B: SET k 0             context floor 19 {B:20}   siblings (B,20) "0"
+//	merged anywhere        context floor 19 {B:20}   siblings (B,20) "0"
+//
+// That is the result of the two writes in the order of their times. Merge and the encoding know nothing
+// of it. A node that goes on incrementing after such a SET, without having seen it, keeps its whole sum.
 //
 // # Collections
 //

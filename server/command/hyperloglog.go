@@ -31,7 +31,7 @@ func (c elementCall) isSketch(err error) bool {
 }
 
 func putSketch(c *op.Call, value []byte) {
-	c.Put(value, currentDeadline(c))
+	c.Extend(value, currentDeadline(c))
 	c.Notify(op.EventString, "pfadd")
 }
 

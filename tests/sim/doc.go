@@ -183,6 +183,10 @@
 //     queue loses nothing, and in strict mode gives nothing out twice
 //   - heads: the head of each collection agrees with the elements on its disk
 //
+// For all types (TestResets):
+//
+//   - reset: a write that timed out brings back nothing that a later acknowledged command has removed
+//
 // # Reproducing a failure
 //
 // A seed decides the faults, the operations, the values, and the delay or loss of the n-th message

@@ -69,6 +69,11 @@ func (s *journalScene) prepare() {
 	s.y, s.z = keyAt(s.b), keyAt(s.c)
 	s.finish(s.add(s.a, s.x, s.x2, s.y, s.z))
 	s.runFor(time.Second)
+	s.tapAll()
+}
+
+// tapAll lets hold see the messages of the present processes.
+func (s *journalScene) tapAll() {
 	for _, m := range s.machines {
 		o := &m.process.rpc.o
 		o.Handler = &sceneTap{o.Handler, s, m.index}
@@ -76,12 +81,15 @@ func (s *journalScene) prepare() {
 }
 
 // command sends a command on a new connection.
-func (s *journalScene) command(m int, words ...string) *Command {
+func (s *journalScene) command(m int, words ...string) *Command { return s.pipelineAt(m, words) }
+
+// pipelineAt sends commands on a new connection, and returns the last.
+func (s *journalScene) pipelineAt(m int, commands ...[]string) *Command {
 	c := &pipeliner{w: s.World, id: 1, rand: rand.New(rand.NewPCG(0, 0)), home: s.machines[m]}
 	if !s.await(time.Minute, "a machine to serve", c.home.serves) || !c.connect() {
 		return new(Command)
 	}
-	c.send([][]string{words})
+	c.send(commands)
 	return s.commands[len(s.commands)-1]
 }
 

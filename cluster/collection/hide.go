@@ -1,0 +1,55 @@
+package collection
+
+import (
+	"slices"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/version"
+)
+
+// This file decides which unseen events the write of an element hides; see version.Object.Hide.
+
+// mayReturn reports whether an event that this node has not seen could repeat what a living element has.
+func (c *Copy) mayReturn(key, held []byte) bool {
+	t := version.Type(key[0])
+	switch {
+	case !t.IsCumulative(), !c.Standing().Unsettled:
+		return false
+	case version.InSection(key, version.StreamPending):
+		// Acked cannot replace tombstones that hide. So a stream gets none for what this node has delivered
+		// since another one last wrote.
+		self := c.Standing().Self
+		oldest, _ := version.Ages(held)
+		return slices.ContainsFunc(c.object.Context.Entries, func(d version.Dot) bool { return d.Node != self && d.Time >= oldest })
+	}
+	return t != version.TypeStream || version.InSection(key, version.StreamGroups)
+}
+
+// hideReplaced comes before a write takes something from the element in c.one, whose encoding is held.
+func (c *Copy) hideReplaced(key, held []byte, at hlc.Timestamp) {
+	switch {
+	case !lives(held), !c.mayReturn(key, held):
+	case !c.hasExpired(held):
+		c.one.Hide(at)
+	case c.one.HasCounter():
+		c.one.Hide(min(hlc.FromMillis(version.FieldDeadline(held)), at))
+	default: // another node may have renewed the field in time
+		c.one.Hide(c.one.NewestDot().Time)
+	}
+}
+
+// Reset is Write for a value that takes something away, which older concurrent values must not bring back.
+func (c *Copy) Reset(key, value []byte) {
+	c.beginEdit()
+	c.replaceValues(key, c.find(&c.elements, key), c.nextDot(), version.Sibling{Kind: version.String, Value: value}, true)
+}
+
+// clearsBits reports whether new bytes lack a bit of the old ones in their place.
+func clearsBits(old, written []byte) bool {
+	for i, b := range written {
+		if old[i]&^b != 0 {
+			return true
+		}
+	}
+	return false
+}

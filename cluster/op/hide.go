@@ -1,0 +1,64 @@
+package op
+
+import (
+	"kvstore/cluster/collection"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/hll"
+	"kvstore/cluster/version"
+)
+
+// This file decides which unseen events a write of the whole key hides; see version.Object.Hide.
+
+// Extend is Put for a HyperLogLog that contains the present one. It joins with all concurrent ones.
+func (c *Call) Extend(sketch []byte, deadline int64) {
+	c.Put(sketch, deadline)
+	c.extends = c.Exists
+}
+
+// hideReplaced comes before the event of an effect on a string.
+func (c *Run) hideReplaced(o *version.Object, at hlc.Timestamp) {
+	switch {
+	case c.context != nil, c.extends:
+	case c.effect == Puts:
+		c.hide(o, at, hll.Looks(c.newValue))
+	case c.effect == Removes:
+		c.hide(o, at, false)
+	case c.effect == Adds && !c.Exists:
+		c.hide(o, at, true)
+	}
+}
+
+// hide comes before an event that replaces the whole object. joins says that the new value is cumulative.
+func (c *Call) hide(o *version.Object, at hlc.Timestamp, joins bool) {
+	if (joins || o.IsCumulative()) && c.mayMissEvents() {
+		o.Hide(min(c.hiddenBefore(o, at), at))
+	}
+}
+
+func (c *Call) mayMissEvents() bool {
+	w, ok := c.opener.(collection.Writer)
+	return ok && w.Standing().Unsettled
+}
+
+// hiddenBefore returns the time at which the key has lost, or now loses, what older events could repeat.
+func (c *Call) hiddenBefore(o *version.Object, at hlc.Timestamp) hlc.Timestamp {
+	last := o.Newest()
+	switch {
+	case last == nil:
+		return 0
+	case c.Exists && o.IsCumulative():
+		return at
+	case version.Expired(last.Deadline, c.Now):
+		return max(last.Time, hlc.FromMillis(last.Deadline))
+	case c.effect == Removes: // of a hash whose fields have expired, which ends no other field
+		return 0
+	}
+	return last.Time
+}
+
+// isLateConversion reports whether the chunks that show are those of a deleted plain string. Its tombstone has
+// no collection that could have cleared them.
+func isLateConversion(o *version.Object, shown Type) bool {
+	last := o.Newest()
+	return shown == Chunks && last != nil && last.Kind == version.Tombstone
+}
