@@ -78,7 +78,7 @@ func TestReplay(t *testing.T) {
 // A node that ends cancels the contexts of all its calls, and so wakes their goroutines.
 func TestContextsEndInTheOrderOfTheirAge(t *testing.T) {
 	parent, cancel := context.WithCancel(t.Context())
-	ended := make(chan int, 100)
+	ended := make(chan int, 1000) // more than the local run queue holds
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer replay(1)()
 	for i := range cap(ended) {
@@ -89,8 +89,7 @@ func TestContextsEndInTheOrderOfTheirAge(t *testing.T) {
 	for range cap(ended) {
 		order = append(order, <-ended)
 	}
-	// The goroutine that was started last runs first.
-	if order = slices.DeleteFunc(order, func(i int) bool { return i == cap(ended)-1 }); !slices.IsSorted(order) {
+	if !slices.IsSorted(order) {
 		t.Errorf("the contexts end in the order %v", order)
 	}
 }

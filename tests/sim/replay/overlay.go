@@ -75,6 +75,10 @@ func edits() []edit {
 		once("runtime/proc.go", "func retake(now int64) uint32 {", "$0 if replay.on { return 0 };"),
 		// The global run queue is served at a count that earlier runs have advanced.
 		once("runtime/proc.go", "if pp.schedtick%61 == 0 &&", "if !replay.on && pp.schedtick%61 == 0 &&"),
+		// Goroutines of the runtime, such as the scavenger, become ready by real time. They would displace others
+		// from the slot of the next goroutine, and from the local run queue, which has 256 places.
+		once("runtime/proc.go", "func runqput(pp *p, gp *g, next bool) {", "$0 if replay.on { replayPut(pp, gp, next); return };"),
+		once("runtime/proc.go", "func runqget(pp *p) (gp *g, inheritTime bool) {", "$0 if replay.on && runqempty(pp) { return replayGet(), false };"),
 		// A mutex changes its order after 1 ms of real time.
 		once("runtime/sema.go", "func internal_sync_nanotime() int64 {", "$0 if replayed() { return getg().bubble.now };"),
 		// A context cancels its children in the order of a map, which depends on their addresses.
