@@ -15,7 +15,8 @@ import (
 // The released commits. Every later release opens their directories and backups.
 const (
 	first    = "15aa04e" // protocol 7: its clusters are stopped for an upgrade
-	previous = "6e3680c" // protocol 8: its clusters are upgraded node by node
+	second   = "6e3680c" // protocol 8: likewise
+	previous = "6c09e41" // protocol 9: its clusters are upgraded node by node
 )
 
 // buildReleased builds the program of a commit. If the history lacks that commit, as in a shallow
@@ -85,7 +86,7 @@ func writeAllTypes(script string) func(int) []exchange {
 	}
 }
 
-// writeStrictKeys is a round of strict transactions, which use journals once all nodes are upgraded.
+// writeStrictKeys is a round of strict transactions, which use journals.
 func writeStrictKeys(i int) []exchange {
 	n := fmt.Sprint(i)
 	return []exchange{
@@ -108,7 +109,8 @@ func readAllTypes(i int) []exchange {
 }
 
 // TestUpgradeFromThePreviousRelease upgrades a cluster node by node under clients, which may see only
-// closed connections. In the mixed cluster, all nodes must serve what either version has written.
+// closed connections. In the mixed cluster, all nodes must serve what either version has written. A node can
+// go back until the upgrade is final.
 func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	t.Parallel()
 	nodes := startReleased(t, previous)
@@ -123,16 +125,19 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	w, hot, typed := startWriter(t, nodes), startHotKeys(t, nodes), startRounds(t, nodes, writeAllTypes(script))
 	strict := startRounds(t, nodes, writeStrictKeys)
 	progress := func() { w.awaitWrites(100); typed.awaitWrites(10); strict.awaitWrites(10) }
-	progress()
-	for i, n := range nodes {
+	restart := func(n *process.Node, program string) {
 		n.Stop()
 		progress()
-		n.Program = ""
+		n.Program = program
 		n.Start()
 		useSeveralKeys(t, n)
 		awaitLevel(t, nodes)
 		progress()
-		useNewCommands(t, n, i == len(nodes)-1 || program == process.Binary())
+		useExtendedTypes(t, n)
+	}
+	progress()
+	for i, n := range nodes {
+		restart(n, "")
 		process.Dial(t, n.Client).Expect("INCR counter", fmt.Sprint(6+i))
 		for _, at := range nodes {
 			user := "by-" + at.Name + "-after-" + n.Name
@@ -143,7 +148,14 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 			publishes(t, n, at)
 		}
 	}
-	strict.forgetTimeouts() // the previous release does not hand transactions over when it stops
+	if program != process.Binary() {
+		expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
+		restart(nodes[0], program)
+		expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
+		restart(nodes[0], "")
+		expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
+	}
+	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
 	progress()
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()
@@ -158,40 +170,53 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 			c.Expect(x.command, x.reply)
 		}
 	}
-	opensWhole(t, program)
+	nodes[0].Stop()
+	if nodes[0].Program = program; program != process.Binary() {
+		if err := nodes[0].TryStart(); err == nil || !strings.Contains(nodes[0].Output(), "was written by a newer kvstore") {
+			t.Errorf("the previous release in a final directory: %v\n%s", err, nodes[0].Output())
+		}
+	}
+	opensWhole(t, program, extendedWrites, extendedReads)
 }
 
-// useNewCommands sends commands that the previous release lacks. They wait for the last node.
-func useNewCommands(t *testing.T, n *process.Node, upgraded bool) {
+func TestUpgradeFromTheSecondRelease(t *testing.T) {
+	t.Parallel()
+	opensWhole(t, buildReleased(t, second), nil, nil)
+}
+
+// expectOutput runs a subcommand at a node, whatever its exit status.
+func expectOutput(t *testing.T, n *process.Node, command, want string) {
+	t.Helper()
+	out, _ := kvstore(t, append(strings.Fields(command), "--admin.listen="+n.Admin)...)
+	if !strings.Contains(out, want) {
+		t.Errorf("kvstore %s at %s: %s", command, n.Name, out)
+	}
+}
+
+// These commands store and read the records of directory format 3.
+var (
+	extendedWrites = []exchange{
+		{"SETBIT bits 900000 1", "0"}, {"SETRANGE long 50000 a", "50001"}, {"APPEND long b", "50002"}, {"PFADD visitors a b", "1"},
+		{"HSETEX timed EXAT 4000000000 FIELDS 1 a 1", "1"}, {"QUORUM STRICT MSET strict-1 a strict-2 b", "OK"},
+		{"XGROUP CREATE events g 0 MKSTREAM", "OK"}, {"XADD events 1 f v", "1-0"}, {"XREADGROUP GROUP g c STREAMS events >", "[[events [[1-0 [f v]]]]]"},
+	}
+	extendedReads = []exchange{
+		{"BITPOS bits 1", "900000"}, {"GETRANGE long 50000 -1", "ab"}, {"PFCOUNT visitors", "2"}, {"HEXPIRETIME timed FIELDS 1 a", "[4000000000]"},
+		{"QUORUM STRICT MGET strict-1 strict-2", "[a b]"}, {"XPENDING events g", "[1 1-0 1-0 [[c 1]]]"},
+	}
+)
+
+func useExtendedTypes(t *testing.T, n *process.Node) {
 	t.Helper()
 	c := process.Dial(t, n.Client)
-	c.Do("DEL", "bits", "events")
-	for _, x := range []exchange{
-		{"SETBIT bits 7 1", "0"}, {"QUORUM STRICT GETBIT no-bits 7", "0"}, {"BITOP NOT other-bits bits", "1"},
-		{"PFMERGE visitors", "OK"}, {"PFCOUNT visitors", "0"},
-		{"SET bits x IFNE x", "OK"}, {"DELEX bits IFNE x", "0"}, {"ZSCAN places 0 NOSCORES", "[0 []]"}, {"MSETEX 1 bits x EX 1000", "1"},
-		{"FUNCTION FLUSH", "OK"}, {"FCALL f 0", "-ERR Function not found"},
-		{"HSETEX timed EX 1000 FIELDS 1 a 1", "1"}, {"HPERSIST timed FIELDS 1 a", "[1]"},
-		{"XGROUP CREATE events g 0 MKSTREAM", "OK"}, {"XADD events 1 f v", "1-0"}, {"XREAD BLOCK 1 STREAMS events 0", "[[events [[1-0 [f v]]]]]"},
-		{"GEORADIUS places 0 0 1 km", "[]"}, {"GEOSEARCHSTORE near places FROMLONLAT 0 0 BYRADIUS 1 km", "0"},
-	} {
-		if !upgraded {
-			x.reply = "-ERR this command is not available until every node of the cluster is upgraded"
-		}
+	c.Do("DEL", "bits", "long", "visitors", "timed", "events")
+	for _, x := range slices.Concat(extendedWrites, extendedReads) {
 		c.Expect(x.command, x.reply)
-	}
-	// A long string becomes chunked only after the upgrade.
-	c.Do("DEL", "long")
-	c.Expect("QUORUM CALL - all SETRANGE long 50000 a", "50001")
-	c.Expect("QUORUM CALL - all APPEND long b", "50002")
-	c.Expect("QUORUM CALL all - GETRANGE long 50000 -1", "ab")
-	if info := c.Do("INFO", "server"); strings.Contains(info, "redis_version:7.4") != upgraded {
-		t.Errorf("upgraded: %v; %.60s", upgraded, info)
 	}
 }
 
 // opensWhole has a released program write all types and crash. Then it opens the directory and a backup.
-func opensWhole(t *testing.T, program string) {
+func opensWhole(t *testing.T, program string, moreWrites, moreReads []exchange) {
 	t.Helper()
 	const rounds = 30
 	n := process.New(t, "single", tolerantTimeouts...)
@@ -201,13 +226,16 @@ func opensWhole(t *testing.T, program string) {
 	w := startRounds(t, []*process.Node{n}, writeAllTypes(c.Do("SCRIPT", "LOAD", setScript)))
 	w.awaitWrites(rounds)
 	w.stopWithoutErrors()
+	for _, x := range moreWrites {
+		c.Expect(x.command, x.reply)
+	}
 	backup := backUpReleased(t, n)
 	c.Expect("SET after backup", "OK")
 	n.Kill()
 	n.Program = ""
 	for _, after := range []string{"backup", "(nil)"} {
 		c := login(t, n.Start(), "app p")
-		for _, x := range append(readAllTypes(w.count()-1), exchange{"GET after", after}) {
+		for _, x := range slices.Concat(readAllTypes(w.count()-1), moreReads, []exchange{{"GET after", after}}) {
 			c.Expect(x.command, x.reply)
 		}
 		destroy(t, n)
@@ -285,7 +313,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		n.Launch()
 	}
 	if nodes[2].Launch(); program != process.Binary() {
-		const refusal = "protocol version 7, this node speaks 8"
+		const refusal = "protocol version 7, this node speaks 9"
 		process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	}
 	nodes[2].Kill()

@@ -2,7 +2,6 @@ package operating
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"sync"
 	"testing"
@@ -78,13 +77,6 @@ func startRounds(t *testing.T, nodes []*process.Node, round func(i int) []exchan
 		}
 	})
 	return w
-}
-
-// forgetTimeouts allows the timeouts that the writer has got so far.
-func (w *writer) forgetTimeouts() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	maps.DeleteFunc(w.wrong, func(reply string, _ bool) bool { return strings.Contains(reply, ": -TIMEOUT") })
 }
 
 // write sends the next round. After an error reply, the next call repeats this. It
