@@ -78,8 +78,12 @@ func (s *scene) awaitDisks(what string, done func() bool) {
 // them. One side of a network partition writes first, the other one seconds later.
 func TestConflictsOfElements(t *testing.T) {
 	conflicts := []struct{ name, begin, first, second, read, want string }{
-		{"hdel", "hset f*N", "hset f0 new", "hdel f0 f2", "hget f0; hexists f2", "new 0"},
-		{"del", "hset f*N", "hset g new", "del", "hgetall", "g new"},
+		{"hdel", "hset f*N", "hdel f0 f2", "hset f0 new", "hget f0; hexists f2", "new 0"},
+		{"later hdel", "hset f*N", "hset f0 new g new", "hdel f0", "hget g; hexists f0", "new 0"},
+		{"del", "hset f*N", "del", "hset g new", "hgetall", "g new"},
+		{"later del", "hset f*N", "hset g new", "del", "type", "none"},
+		{"del of a set", "sadd m*N", "sadd new", "del", "smembers", "new"},
+		{"del of a list", "rpush i*N", "rpush new", "del", "lrange 0 -1", "new"},
 		{"expiry", "sadd m*N", "pexpire 500", "sadd late", "smembers; ttl", "late -1"},
 		{"all expire", "sadd m*N", "pexpire 500", "srem m1", "type; scard", "none 0"},
 		{"persist", "sadd m*N; expire 9000", "persist", "sadd late", "ttl", "-1"},
