@@ -80,6 +80,9 @@ func (s *session) HasLeft(pauses uint64) bool {
 	return peer.Closed || peer.Unread >= muchInput && p.checked.Load() < pauses || p.flooded.Load()
 }
 
+// HasClosed implements coordinator.Sender.
+func (s *session) HasClosed() bool { return s.probe().Closed }
+
 // mayHaveLeft is HasLeft at this moment.
 func (s *session) mayHaveLeft() bool { return s.HasLeft(s.server.pauses(time.Now())) }
 

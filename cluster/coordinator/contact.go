@@ -47,6 +47,7 @@ func (c *Coordinator) Uptime() time.Duration { return time.Since(c.created) }
 func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
 	p, now := &c.peerOf(id).contact, c.Uptime()
 	if heard := time.Duration(p.heard.Load()); heard != 0 && now-heard > lapseAfter {
+		c.notePeerPause()
 		if p.lapsed.Store(int64(now)); now-heard > breakAfter {
 			p.broken.Store(int64(now))
 		}
@@ -100,7 +101,7 @@ func (c *Coordinator) stamp(m *wire.Message, to *peer, now time.Time) {
 	}
 }
 
-// sending says who has sent a request, and when. A request of this node has at most a client.
+// sending says who has sent a request, and when. A request of this node has at most client and at.
 type sending struct {
 	client Sender
 	by     *contact
@@ -130,7 +131,7 @@ func (c *Coordinator) sendingOf(from *peer, m *wire.Message, now time.Time, extr
 // isAbandoned reports whether the sender of a request may have given it up before its timeout.
 func (c *Coordinator) isAbandoned(s sending) bool {
 	if s.client != nil {
-		return c.hasLeft(s.client, time.Now())
+		return c.hasLeft(s, time.Now())
 	}
 	if s.by == nil || !c.keeps(term.Deadline) {
 		return false
@@ -144,20 +145,29 @@ func (c *Coordinator) isAbandoned(s sending) bool {
 	return broken || lapsed && now > s.until
 }
 
-// hasLeft reports whether a client of this node has given up during a pause before now. client may be nil.
-func (c *Coordinator) hasLeft(client Sender, now time.Time) bool {
-	if client == nil {
+// hasLeft reports whether a client of this node has given up during a pause before now. That is a pause of this
+// process, or one of a peer for which the request may have waited.
+func (c *Coordinator) hasLeft(s sending, now time.Time) bool {
+	if s.client == nil {
 		return false
 	}
+	if c.peerPaused.Load()-s.at > int64(lapseAfter/2) && s.client.HasClosed() {
+		return true
+	}
 	pauses := c.own.PausesAt(now)
-	return pauses != 0 && client.HasLeft(pauses)
+	return pauses != 0 && s.client.HasLeft(pauses)
 }
+
+// notePeerPause says that a peer stands still, or has just done so.
+func (c *Coordinator) notePeerPause() { c.peerPaused.Store(int64(c.Uptime())) }
+
+func (r *Request) sending() sending { return sending{client: r.Sender, at: r.submitted} }
 
 // isEventLate reports whether the sender may have given up before the write's event got its time. A write
 // that has not waited takes that time from its beginning, and needs no second look at the clock.
 func (w *writeOp) isEventLate() bool {
 	if w.req != nil && !w.kept {
-		return w.c.hasLeft(w.sending.client, w.began)
+		return w.c.hasLeft(w.sending, w.began)
 	}
 	return w.c.isAbandoned(w.sending)
 }

@@ -48,7 +48,8 @@ type Coordinator struct {
 	journals     journals
 	queries      queries
 	gaps         gaps
-	lingering    sync.Map // has the keyName of each timer of runner.reportEnd
+	peerPaused   atomic.Int64 // the Uptime of the last notePeerPause
+	lingering    sync.Map     // has the keyName of each timer of runner.reportEnd
 	syncer       syncer
 	created      time.Time
 

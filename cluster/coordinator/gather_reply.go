@@ -25,7 +25,7 @@ func (g *gathering) listReplies() bool {
 	g.replies = g.replies[:0]
 	now := time.Now()
 	for _, w := range g.writes {
-		if g.c.hasLeft(w.sending.client, now) {
+		if g.c.hasLeft(w.sending, now) {
 			return false
 		}
 		if w.req != nil {

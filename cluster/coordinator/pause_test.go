@@ -30,6 +30,7 @@ func TestPauseUnsettlesPartitions(t *testing.T) {
 type leavingSender bool
 
 func (s leavingSender) HasLeft(uint64) bool { return bool(s) }
+func (s leavingSender) HasClosed() bool     { return bool(s) }
 
 // A write waits for a quorum or for a route when the process pauses for less than its timeout.
 func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
@@ -55,6 +56,29 @@ func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 				if tc.settle(); entry.hasRecord("k") == bool(leaves) {
 					t.Errorf("%s, the client leaves: %v; the key has %q; %v", command, leaves, entry.values("k"), r.Err)
 				}
+			}
+		}
+	})
+}
+
+// A soft primary refuses a write after its pause, and the client's node would send it again.
+func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, leaves := range []leavingSender{false, true} {
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
+			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
+			time.Sleep(tick)
+			primary.Pong(entry.id, 0, entry.Uptime())
+			entry.Pong(primary.id, 0, primary.Uptime()+1)
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.o.Ops["set"], []byte("k"), r, leaves, time.Minute
+			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
+			entry.Submit(&r.Request)
+			time.Sleep(lapseAfter + tick)
+			primary.Pong(entry.id, 0, entry.Uptime())
+			tc.deliverAll()
+			time.Sleep(ringWait + 2*tick)
+			if tc.settle(); primary.hasRecord("k") == bool(leaves) {
+				t.Errorf("the client leaves: %v; the key has %q; %v", leaves, primary.values("k"), r.Err)
 			}
 		}
 	})

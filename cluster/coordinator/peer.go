@@ -170,5 +170,8 @@ func (c *Coordinator) timedOut(id ring.NodeID) (silent time.Duration) {
 	if c.timers.delay.Load() > int64(stalledAfter) {
 		return 0
 	}
-	return c.o.TimedOut(id)
+	if silent = c.o.TimedOut(id); silent > lapseAfter {
+		c.notePeerPause()
+	}
+	return silent
 }

@@ -214,6 +214,7 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	if m.Status != wire.Expired {
 		return false
 	}
+	f.c.notePeerPause()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// The soft primary has to answer once more before the deadline. Without that answer, the

@@ -17,6 +17,8 @@ type Sender interface {
 	// HasLeft reports whether the client may have given up while this process stood still, which it has
 	// done so many times. Its writes then end with ErrTimeout. Any goroutine may call it, under any lock.
 	HasLeft(pauses uint64) bool
+	// HasClosed reports whether the client has closed its connection. It may be called like HasLeft.
+	HasClosed() bool
 }
 
 // Request is one operation on one key. The caller may reuse a Request; the coordinator owns it from
@@ -42,9 +44,10 @@ type Request struct {
 	// Paged says that the owner reads More.
 	Paged bool
 
-	levels   op.Levels // Levels, or those that its keys need
-	track    track
-	afterUse uint64 // of After's track, when this request was submitted
+	levels    op.Levels // Levels, or those that its keys need
+	submitted int64     // Uptime, of a write
+	track     track
+	afterUse  uint64 // of After's track, when this request was submitted
 
 	Out   []byte   // the reply in RESP; its memory is reused
 	Err   error    // why there is no reply

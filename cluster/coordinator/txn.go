@@ -99,7 +99,8 @@ func (c *Coordinator) submitKeyless(v *view, r *Request) {
 	levels, timeout := c.levels(r.levels, true)
 	w, now := c.getWrite(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
 	w.req, w.kept, w.began, w.deadline = r, r.Lasting, now, now.Add(timeout)
-	w.sending = sending{client: r.Sender}
+	r.submitted = c.sinceCreated(now)
+	w.sending = r.sending()
 	r.track.take(noPath | followed) // so that it is not routed again
 	c.noticePause(now)
 	w.transact(false)

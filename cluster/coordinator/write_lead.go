@@ -155,7 +155,7 @@ func (w *writeOp) delegate(pos int) {
 		w.enter(w.end(op.ErrChanging)) // the client's node asks the next replica
 		return
 	}
-	if w.c.hasLeft(w.sending.client, time.Now()) {
+	if w.c.hasLeft(w.sending, time.Now()) {
 		w.enter(w.end(errExpired))
 		return
 	}

@@ -42,6 +42,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 	if mayBeAlone && c.writeAlone(v, part, token, r, now) {
 		return
 	}
+	r.submitted = c.sinceCreated(now)
 	c.route(r, r.Key, r.Args, route{v: v, token: token, part: part, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}, op.ErrNoQuorum)
 }
 
@@ -67,7 +68,7 @@ type route struct {
 // the first such fallback takes the write if there is no such replica. The client gets err when too few
 // nodes are left. What key and args hold is borrowed until route returns.
 func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, err error) {
-	if c.hasLeft(r.Sender, way.now) {
+	if c.hasLeft(r.sending(), way.now) {
 		c.refuse(r, errExpired)
 		return
 	}
@@ -105,7 +106,7 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 	}
 	w := c.getWrite(v, replica.Key{Token: way.token, DB: r.DB, Name: key}, r.Op, args, way.levels)
 	w.req, w.proto, w.began, w.deadline, w.refused = r, r.Proto, way.now, way.deadline, way.refused
-	w.kept, w.sending = r.lends(args), sending{client: r.Sender}
+	w.kept, w.sending = r.lends(args), r.sending()
 	w.tally = t
 	w.assign(usable, unknown)
 	if way.refused != 0 {
