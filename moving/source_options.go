@@ -20,7 +20,7 @@ import (
 
 // The bounds of a sample by MONITOR, which slows the source down.
 const (
-	sampleTime  = 2 * time.Second
+	sampleTime  = time.Second
 	sampleCalls = 50_000
 )
 
