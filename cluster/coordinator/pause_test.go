@@ -83,3 +83,28 @@ func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
 		}
 	})
 }
+
+// The soft primary has stood still, and refuses a write as too old. The client's node has not paused.
+func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, leaves := range []leavingSender{false, true} {
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
+			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
+			time.Sleep(time.Second)
+			ping := func() {
+				entry.Pong(primary.id, 0, primary.Uptime()+1)
+				primary.Pong(entry.id, 0, entry.Uptime()+1)
+			}
+			ping()
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.o.Ops["set"], []byte("k"), r, leaves, time.Minute
+			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
+			entry.Submit(&r.Request)
+			time.Sleep(lapseAfter + tick)
+			ping()
+			tc.deliverUntil(r)
+			if tc.settle(); entry.hasRecord("k") == bool(leaves) {
+				t.Errorf("the client leaves: %v; the key has %q; %v", leaves, entry.values("k"), r.Err)
+			}
+		}
+	})
+}

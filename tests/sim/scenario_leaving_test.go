@@ -10,7 +10,7 @@ import (
 var leavingSeeds = flag.Uint64("leaving", 1, "how many seeds TestClientsThatHaveLeft runs")
 
 // leavingSeed is the first short seed for which FromSeed chooses pausesAndLeaving.
-const leavingSeed = 1000034
+const leavingSeed = 1000005
 
 func TestClientsThatHaveLeft(t *testing.T) {
 	limitGC(t)
