@@ -3,12 +3,14 @@ package cluster
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"kvstore/cluster/backup"
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
@@ -16,6 +18,7 @@ import (
 	"kvstore/cluster/forming"
 	"kvstore/cluster/hint"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/journal"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -185,4 +188,38 @@ func TestPinnedSystemRecords(t *testing.T) {
 	}
 	p.Check("key of marks", marksKey(5))
 	p.Check("space of terms", []byte{spaceTerms})
+}
+
+func TestPinned020Calls(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	step := func(q stagedRequest) (request, answer []byte) {
+		t.Helper()
+		request, _ = json.Marshal(q)
+		answer, err := n.backups.serve(t.Context(), n.id.Node, request)
+		if err != nil {
+			t.Fatalf("%s: %v", request, err)
+		}
+		return request, answer
+	}
+	check := func(q stagedRequest) {
+		t.Helper()
+		request, answer := step(q)
+		p.Check("backup "+string(request), answer)
+	}
+	check(stagedRequest{Step: "begin", ID: 5})
+	soon(t, "the manifest", func() bool {
+		var m backup.Manifest
+		_, answer := step(stagedRequest{Step: "state", ID: 5})
+		return json.Unmarshal(answer, &m) == nil && m.Node == "alone"
+	})
+	check(stagedRequest{Step: "read", ID: 5, File: "ring", Offset: 8})
+	check(stagedRequest{Step: "end", ID: 5})
+	answer, err := n.serve(call.Functions, bigEndian(0, uint64(5)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Check("functions", answer)
+	p.Check("refusal of elements", []byte(op.ErrFull.Error()))
+	p.Check("database and name of a journal", append([]byte{replica.Journals}, journal.Name(n.Ring(), 5)...))
 }

@@ -39,6 +39,10 @@ func writePinned(t *testing.T, compression string) map[string][]byte {
 			t.Fatal(err)
 		}
 	}
+	return pinnedFiles(t, disk)
+}
+
+func pinnedFiles(t *testing.T, disk vfs.FS) map[string][]byte {
 	names, err := disk.List("db")
 	files := map[string][]byte{}
 	for _, name := range names {
@@ -84,19 +88,7 @@ func TestPinnedFiles(t *testing.T) {
 	}
 	p.Check("position of the scrubber", pinnedScrub(t))
 	for _, compression := range []string{"none", "s2", "zstd"} {
-		var files map[string][]byte
-		disk := vfs.NewMem()
-		err := errors.Join(disk.MkdirAll("db"), json.Unmarshal(pinned.File(t, compression+".json", func() []byte {
-			b, _ := json.MarshalIndent(writePinned(t, compression), "", "\t")
-			return b
-		}), &files))
-		for name, content := range files {
-			err = errors.Join(err, vfs.WriteFile(disk, "db/"+name, content))
-		}
-		d, opened := Open("db", Options{FS: disk})
-		if err := errors.Join(err, opened); err != nil {
-			t.Fatal(err)
-		}
+		d := openPinned(t, compression+".json", func() map[string][]byte { return writePinned(t, compression) })
 		for i := range 10 {
 			got, found, err := d.Get(nil, pinnedKey(i/5, i%5))
 			if err != nil || found != (i%5 >= 3) || found && !bytes.Equal(got, pinnedValue(i%5)) {
@@ -108,4 +100,53 @@ func TestPinnedFiles(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+// openPinned opens the files that write has returned in the release.
+func openPinned(t *testing.T, name string, write func() map[string][]byte) *DB {
+	var files map[string][]byte
+	disk := vfs.NewMem()
+	err := errors.Join(disk.MkdirAll("db"), json.Unmarshal(pinned.File(t, name, func() []byte {
+		b, _ := json.MarshalIndent(write(), "", "\t")
+		return b
+	}), &files))
+	for name, content := range files {
+		err = errors.Join(err, vfs.WriteFile(disk, "db/"+name, content))
+	}
+	d, opened := Open("db", Options{FS: disk})
+	if err := errors.Join(err, opened); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// A table whose index marks a large record, and a log with patches.
+func TestPinned020Files(t *testing.T) {
+	large, patched := bytes.Repeat(pinnedValue(0), 400), append(pinnedValue(1), "more"...)
+	d := openPinned(t, "patches.json", func() map[string][]byte {
+		disk := vfs.NewMem()
+		d, err := Open("db", Options{FS: disk, Compression: "s2"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		d.PatchIf(func(_, _ []byte) bool { return true })
+		set := func(i int, value []byte) error {
+			var b Batch
+			b.SetSum(pinnedKey(0, i), value, uint64(len(value)))
+			_, err := d.Apply(&b)
+			return err
+		}
+		if err := errors.Join(set(0, large), set(2, pinnedValue(2)), d.Flush(), set(3, pinnedValue(1)), set(3, patched), d.Commit()); err != nil {
+			t.Fatal(err)
+		}
+		return pinnedFiles(t, disk)
+	})
+	defer d.Close()
+	for i, want := range [][]byte{large, nil, pinnedValue(2), patched} {
+		if got, found, err := d.Get(nil, pinnedKey(0, i)); err != nil || found != (want != nil) || !bytes.Equal(got, want) {
+			t.Errorf("key %d is %.200q, %v, %v", i, got, found, err)
+		}
+	}
+	pinned.Open(t).Check("sum", fmt.Append(nil, d.Sum(0, SumLeaves)))
 }

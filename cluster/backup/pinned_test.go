@@ -1,7 +1,11 @@
 package backup
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"io"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,4 +24,33 @@ func TestPinnedManifest(t *testing.T) {
 	}
 	b, _ := vfs.ReadFile(disk, "b/"+Name)
 	pinned.Open(t).Check(Name, b)
+}
+
+// The headers of an archive depend on the version of Go, so it is only read.
+func TestPinned020Archive(t *testing.T) {
+	a, err := OpenArchive(bytes.NewReader(pinned.File(t, "two.tar", func() []byte {
+		var b bytes.Buffer
+		var parts []*Manifest
+		for i, node := range []string{"a", "b"} {
+			parts = append(parts, &Manifest{
+				Format: format, Cluster: "c", ClusterID: "1", Node: node, NodeID: fmt.Sprint(2 + i), Epoch: 4, RingHash: "5", Ended: time.Unix(1e9, 0).UTC(),
+				Files: []File{{Name: "ring", Size: 3, Sum: "44bc2cf5ad770999"}},
+			})
+		}
+		if err := WriteArchive(&b, parts, func(int, File) io.Reader { return strings.NewReader("abc") }); err != nil {
+			t.Fatal(err)
+		}
+		return b.Bytes()
+	})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	part, err := a.Part("b")
+	disk := vfs.NewMem()
+	if err := errors.Join(err, disk.MkdirAll("b"), a.Extract(t.Context(), disk, part, "b")); err != nil {
+		t.Fatal(err)
+	}
+	if b, err := vfs.ReadFile(disk, "b/ring"); string(b) != "abc" || part.NodeID != "3" {
+		t.Errorf("node %s has %q, %v", part.NodeID, b, err)
+	}
 }

@@ -16,3 +16,9 @@ func TestPinnedMethods(t *testing.T) {
 	p.Check("refusal of a clock", []byte(clockRefusal))
 	p.Check("refusal of a node", []byte(ErrRefused.Error()))
 }
+
+func TestPinned020Methods(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", fmt.Appendf(nil, "%d", []Method{Greet, Backup, Pressure, Functions, Yield, Owed}))
+	p.Check("refusal of a method", []byte(unknownMethod))
+}

@@ -39,15 +39,42 @@ func TestPinnedPages(t *testing.T) {
 				}
 				copy.Expire(2e12)
 			})
-			s.check()
-			tree := binary.BigEndian.AppendUint64(nil, TreeOf(s.head)) // a random number
-			if len(s.pages) > 0 {
-				s.head = bytes.Replace(s.head, tree, []byte("the tree"), 1)
-			}
-			p.Check(name, s.head)
-			for _, at := range slices.SortedFunc(maps.Keys(s.pages), func(a, b [2]uint64) int { return slices.Compare(a[:], b[:]) }) {
-				p.Check(fmt.Sprint(name, ", page ", at[1]), s.pages[at])
-			}
+			s.pin(p, name)
 		}
 	}
+}
+
+// pin checks the head and the pages.
+func (s *stored) pin(p *pinned.Set, name string) {
+	s.check()
+	tree := binary.BigEndian.AppendUint64(nil, TreeOf(s.head)) // a random number
+	if len(s.pages) > 0 {
+		s.head = bytes.Replace(s.head, tree, []byte("the tree"), 1)
+	}
+	p.Check(name, s.head)
+	for _, at := range slices.SortedFunc(maps.Keys(s.pages), func(a, b [2]uint64) int { return slices.Compare(a[:], b[:]) }) {
+		p.Check(fmt.Sprint(name, ", page ", at[1]), s.pages[at])
+	}
+}
+
+// Expiring fields with their index, and chunks of each origin.
+func TestPinned020Pages(t *testing.T) {
+	p := pinned.Open(t)
+	for _, size := range []int{4, 60} {
+		hash, text := newStored(t), newStored(t)
+		hash.run(version.TypeHash, func(c *Copy) {
+			for i := range size {
+				c.PutUntil(number(i), []byte("value"), 2e12-int64(i))
+			}
+			c.SetDeadline(number(1), 0)
+		})
+		hash.pin(p, fmt.Sprint("expiring fields, ", size))
+		text.run(version.TypeChunks, func(c *Copy) {
+			for i := range size {
+				c.WriteText(2*i*ChunkSize+8, number(i), []Origin{Copied, Bits, Bytes}[i%3])
+			}
+		})
+		text.pin(p, fmt.Sprint("chunks, ", size))
+	}
+	p.Check("size of a chunk", fmt.Append(nil, ChunkSize))
 }

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/wire"
+	"kvstore/storage/budget"
 	"kvstore/tests/pinned"
 )
 
@@ -21,32 +23,77 @@ func TestPinnedBodies(t *testing.T) {
 	p.Check("entry", appendEntry(nil, wire.Covering, k, []byte("object")))
 	p.Check("levels", fmt.Appendf(nil, "%d %d", []op.Level{op.One, op.Two, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum}, []op.Mode{op.Sloppy, op.Strict}))
 	p.Check("operations", fmt.Appendln(nil, Transaction.Name, Snapshot.Name))
-	// record pins the first message of each kind and method. Objects have the times of events, so they are left out.
-	record := func(tc *testCluster, scene string, run func()) {
-		var mu sync.Mutex
-		first := map[string][]byte{}
-		for _, n := range tc.nodes {
-			n.o.Gate = speaking(8)
-			n.onSend = func(m *wire.Message) error {
-				mu.Lock()
-				defer mu.Unlock()
-				if name := fmt.Sprintf("%s, %v %d from %d", scene, m.Kind, m.Method, n.id); first[name] == nil && len(m.Body)+len(m.Args) > 0 {
-					first[name] = bytes.Join(append(slices.Clone(m.Args), m.Body), []byte(" "))
-				}
-				return nil
-			}
-		}
-		run()
-		for _, name := range slices.Sorted(maps.Keys(first)) {
-			p.Check(name, first[name])
-		}
-	}
 	inTxnScene(t, func(s *txnScene) {
-		record(s.testCluster, "two slots", func() { s.expect(s.run(s.a, "set A1 x; set B1 y; get B1"), "OK,OK,y,") })
-		record(s.testCluster, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })
-		record(s.testCluster, "snapshot", func() { s.expect(s.snapshot(s.c, op.All, "get A3; get A4"), ",,") })
+		s.pinBodies(p, "two slots", func() { s.expect(s.run(s.a, "set A1 x; set B1 y; get B1"), "OK,OK,y,") })
+		s.pinBodies(p, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })
+		s.pinBodies(p, "snapshot", func() { s.expect(s.snapshot(s.c, op.All, "get A3; get A4"), ",,") })
 	})
 	syncTest(t, func(_ *testing.T, sc *syncCluster) {
-		record(sc.testCluster, "shared read", func() { sc.expect(sc.a.get(), "old") })
+		sc.pinBodies(p, "shared read", func() { sc.expect(sc.a.get(), "old") })
 	})
+}
+
+// pinBodies pins the first message of each kind and method. Objects have the times of events, so they are left out.
+func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func()) {
+	var mu sync.Mutex
+	first := map[string][]byte{}
+	for _, n := range tc.nodes {
+		n.onSend = func(m *wire.Message) error {
+			mu.Lock()
+			defer mu.Unlock()
+			if name := fmt.Sprintf("%s, %v %d from %d", scene, m.Kind, m.Method, n.id); first[name] == nil && len(m.Body)+len(m.Args) > 0 {
+				first[name] = bytes.Join(append(slices.Clone(m.Args), m.Body), []byte(" "))
+			}
+			return nil
+		}
+	}
+	run()
+	for _, name := range slices.Sorted(maps.Keys(first)) {
+		p.Check(name, first[name])
+	}
+}
+
+func TestPinned020Bodies(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", []byte{branchCommitHeld, branchReport, branchVote, branchCommitAlone, branchJournal, branchForgetRun})
+	p.Check("trust", []byte{trustAnyCopy, trustLeader})
+	inTxnScene(t, func(s *txnScene) {
+		for _, n := range s.nodes {
+			n.o.Changed = func(*Change) {}
+			n.SetNotifies(op.EventString)
+		}
+		s.pinBodies(p, "held events", func() { s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,") })
+	})
+	inTxnScene(t, func(s *txnScene) {
+		g := new(gathering)
+		g.c = s.a.Coordinator
+		for id := range uint64(2) {
+			w := new(writeOp)
+			w.origin, w.originID, w.call.Out = s.b.id, 300+id, []byte("reply")
+			g.writes = append(g.writes, w)
+		}
+		if !g.listReplies() {
+			t.Fatal("the writes were given up")
+		}
+		p.Check("list of replies", g.replies[0].body)
+	})
+}
+
+// Each text is that of the release, and stands for its error in an answer.
+func TestPinned020Errors(t *testing.T) {
+	p := pinned.Open(t)
+	all := []error{
+		op.ErrReadOnly, op.ErrSlow, op.ErrShortage, op.ErrTooManySiblings, op.ErrLevel, op.ErrCorrupt, op.ErrContended, op.ErrTxnTooLarge, op.ErrTooLarge,
+		op.ErrOldMember, budget.ErrShort, budget.ErrTooLarge, errConflict, errMoved, errUndecided, errPeerLost, errNoJournal,
+	}
+	for i, want := range all {
+		m := &wire.Message{Status: statusOf(want), Body: []byte(want.Error())}
+		p.Check(fmt.Sprintf("%d, status %d, also outside branches %v", i+1, m.Status, errorOf(m) == want), m.Body)
+		if got := branchError(m); !errors.Is(got, want) {
+			t.Errorf("%q is taken for %#v", m.Body, got)
+		}
+	}
+	if len(namedErrors) != len(all) {
+		t.Errorf("nodes recognize %d errors, and %d are pinned", len(namedErrors), len(all))
+	}
 }

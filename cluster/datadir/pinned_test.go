@@ -32,3 +32,18 @@ func TestPinnedFiles(t *testing.T) {
 	}
 	check("node.json", " with collections")
 }
+
+func TestPinned020Files(t *testing.T) {
+	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(FormatExtended),
+		d.SaveKey([]byte("key")), d.SaveFunctions([]byte("functions")), d.SaveRevoked("revoked")); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"node.json", "key", "functions", "revoked"} {
+		b, err := vfs.ReadFile(d.FS, "data/"+name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Check(name, b)
+	}
+}

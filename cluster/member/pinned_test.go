@@ -23,3 +23,10 @@ func TestPinnedSystemRecords(t *testing.T) {
 		return true
 	}))
 }
+
+// Other nodes match these texts.
+func TestPinned020Texts(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("holds data", []byte(errHoldsData.Error()))
+	p.Check("removed automatically", []byte(ring.AutoRemoved))
+}

@@ -32,3 +32,9 @@ func TestPinnedStrictExchange(t *testing.T) {
 		p.Check(r.name, sent)
 	}
 }
+
+func TestPinned020Awaited(t *testing.T) {
+	echo := func(request []byte) ([]byte, error) { return request, nil }
+	request, _ := Awaited(echo)(appendRequest(opMerge, Key{Token: 2, DB: 1, Name: []byte("key")}, nil))
+	pinned.Open(t).Check("request", request)
+}

@@ -1,8 +1,13 @@
 package rpc
 
 import (
+	"io"
+	"net"
 	"testing"
+	"time"
 
+	"kvstore/cluster/ring"
+	"kvstore/cluster/wire"
 	"kvstore/tests/pinned"
 )
 
@@ -14,4 +19,28 @@ func TestPinnedHandshake(t *testing.T) {
 	p.Check("ack", a.append(nil))
 	p.Check("proof of the acceptor", prove([]byte("secret"), sideAccept, rolePeer, h.append(nil), a.append(nil)))
 	p.Check("proof of a caller", prove([]byte("secret"), sideDial, roleCaller, h.append(nil), a.append(nil)))
+}
+
+// A dialer recognizes these refusals by their texts.
+func TestPinned020Reasons(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("version", []byte(ErrVersion.Error()))
+	p.Check("displaced", []byte(ErrDisplaced.Error()))
+	p.Check("held", []byte(ErrHeld.Error()))
+	p.Check("no part", []byte(ErrNoPart.Error()))
+}
+
+func TestPinned020Pong(t *testing.T) {
+	transport := &Transport{o: Options{Silence: time.Minute, Uptime: func() time.Duration { return time.Hour }, Epoch: func() ring.Epoch { return 6 }}}
+	dialer, acceptor := net.Pipe()
+	go func() {
+		defer acceptor.Close()
+		in := new(inbound)
+		in.conn, in.role = acceptor, rolePeer
+		if err := transport.answerPing(in, &wire.Message{Kind: wire.Ping, ID: 300}); err != nil {
+			t.Error(err)
+		}
+	}()
+	b, _ := io.ReadAll(dialer)
+	pinned.Open(t).Check("pong", b)
 }

@@ -30,3 +30,15 @@ func TestPinnedMessages(t *testing.T) {
 	}))
 	p.Check("flags", fmt.Appendf(nil, "%d", []Flags{DigestOnly, Known, Unvouched, Abstains, Repair, NoAck, Covering, Later, Fallback, Refuses, Relay}))
 }
+
+func TestPinned020Messages(t *testing.T) {
+	p := pinned.Open(t)
+	for _, kind := range []Kind{Write, Branch} {
+		p.Check(fmt.Sprint("timed ", kind), Append(nil, &Message{
+			Kind: kind, Flags: Timed, Method: 4, ID: 300, Timeout: time.Second, Sent: time.Hour,
+			Key: []byte("key"), Op: []byte("op"), Args: [][]byte{[]byte("a")}, Body: []byte("body"),
+		}))
+	}
+	p.Check("refusal", Append(nil, &Message{Kind: WriteReply, Flags: Refuses, Status: Failed, ID: 300}))
+	p.Check("several replies", Append(nil, &Message{Kind: WriteReply, ID: Several, Body: []byte("list")}))
+}

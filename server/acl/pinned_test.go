@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"strings"
 	"testing"
 
 	"kvstore/tests/pinned"
@@ -12,4 +13,13 @@ func TestPinnedUser(t *testing.T) {
 	set(t, u, "app", "on >password ~a* %R~b* &news +@read -get +config|set (~c* +get)")
 	p.Check("stored", []byte(m.values["app"]))
 	p.Check("rights", []byte(u.Get("app").Rights))
+}
+
+func TestPinned020Revoked(t *testing.T) {
+	p := pinned.Open(t)
+	u, m := newUsers("configured")
+	set(t, u, Default, "resetpass >password")
+	fixed := strings.NewReplacer(u.Get(Default).reset, "RANDOM")
+	p.Check("stored", []byte(fixed.Replace(m.values[Default])))
+	p.Check("revoked", []byte(fixed.Replace(m.Revoked())))
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/cluster/version"
 	"kvstore/server/acl"
@@ -47,4 +48,25 @@ func TestPinnedMarks(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Check("existing", mark())
+}
+
+func TestPinned020Marks(t *testing.T) {
+	p, o := pinned.Open(t), new(version.Object)
+	if _, err := o.Update(version.Dot{Node: 1, Time: 2}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+		t.Fatal(err)
+	}
+	for _, args := range [][][]byte{markOfWatch, markOfExec} {
+		c := &op.Call{Args: args}
+		if err := op.RunOn(opMark, c, o, 1e12, nil); err != nil {
+			t.Fatal(err)
+		}
+		p.Check(string(args[0]), c.Out)
+	}
+}
+
+func TestPinned020Packed(t *testing.T) {
+	p, field := pinned.Open(t), collection.Element{Name: []byte("field"), Value: []byte("value"), Deadline: 2e12}
+	p.Check("field", packed{byte(op.Hash)}.add(field))
+	p.Check("field with a deadline", packed{byte(op.Hash) | packedDeadlines}.add(field))
+	p.Check("chunk", packed{byte(op.Chunks)}.add(collection.NewChunk(2048, []byte("bits"))))
 }

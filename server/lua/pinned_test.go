@@ -23,3 +23,20 @@ func TestPinnedMessages(t *testing.T) {
 		p.Check(fmt.Sprintf("%d, request %d", i, request[0]), answer)
 	}
 }
+
+func TestPinned020Functions(t *testing.T) {
+	p := pinned.Open(t)
+	e := NewEngine(Options{})
+	answer, err := e.Serve(t.Context(), []byte{requestKillFunctions})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Check(fmt.Sprint("request ", requestKillFunctions), answer)
+	l, err := e.NewLibrary(t.Context(), []byte("#!lua name=l\nredis.register_function{function_name='f', callback=function() end, description='d', flags={'no-writes'}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Check("library", []byte(l.encode()))
+	p.Check("flags", fmt.Append(nil, functionFlags))
+	p.Check("guard", []byte(guardName))
+}

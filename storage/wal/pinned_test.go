@@ -27,3 +27,9 @@ func TestPinnedLog(t *testing.T) {
 	b, _ := vfs.ReadFile(disk, "log")
 	pinned.Open(t).Check("log", b)
 }
+
+func TestPinned020Patches(t *testing.T) {
+	p, base := pinned.Open(t), []byte("the start of a page, and the end of it")
+	p.Check("first", AppendOp(nil, OpPatch, []byte("key"), AppendPatch(nil, nil, base)))
+	p.Check("next", AppendSumOp(nil, OpPatch, []byte("key"), AppendPatch(nil, base, []byte("the start of a longer page, and the end of it")), 5))
+}

@@ -4,8 +4,11 @@
 // test that fails has found a change that older nodes or existing files do not know. Give the new layout
 // a new version, and leave the file as it is.
 //
-// To pin further bytes, copy the test into a checkout of the release, run it there with KVSTORE_PIN=1,
-// and copy its files back. The present files come from commit 6e3680c.
+// To pin further bytes, copy a new test into a checkout of the release, run only that test there with
+// KVSTORE_PIN=1, and copy its files back.
+//
+// The tests whose names begin with TestPinned020 have the bytes of release 0.2.0, commit 6c09e41. The others
+// have those of 0.1.0, commit 6e3680c. The list of operations of server/command grows with each release.
 package pinned
 
 import (

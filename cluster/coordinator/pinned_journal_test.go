@@ -1,0 +1,71 @@
+package coordinator
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"kvstore/cluster/journal"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+	"kvstore/cluster/work"
+	"kvstore/tests/pinned"
+)
+
+// pinnedHost is the term.Host and the term.Store of a node that never fails.
+type pinnedHost struct {
+	term.Host
+	n *testNode
+}
+
+func (pinnedHost) Load(ring.Partition) ([]byte, error)          { return nil, nil }
+func (pinnedHost) Save(ring.Partition, []byte) error            { return nil }
+func (pinnedHost) Sync() error                                  { return nil }
+func (pinnedHost) Adopt() error                                 { return nil }
+func (pinnedHost) AwaitWrites()                                 {}
+func (pinnedHost) Complete(ring.Partition) bool                 { return true }
+func (pinnedHost) ChangedSince(ring.Partition, ring.Epoch) bool { return false }
+func (pinnedHost) Epoch(r *ring.Ring) ring.Epoch                { return EpochOf(r) }
+func (h pinnedHost) Ring() *ring.Ring                           { return h.n.cluster.ring }
+func (h pinnedHost) Resume(waiters []uint64)                    { h.n.Resume(waiters) }
+func (h pinnedHost) Lead(p ring.Partition) (uint32, bool)       { return h.n.Owner().Lead(p) }
+
+func (h pinnedHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
+	return h.n.cluster.nodes[id].o.Elections.(*term.Keeper).Serve(ctx, h.n.id, body)
+}
+
+// Compare never succeeds, so no sweep changes what is sent.
+func (pinnedHost) Compare(context.Context, ring.Partition, ring.NodeID) error {
+	return context.Canceled
+}
+
+// The bodies of strict transactions. Package journal pins their records.
+func TestPinned020Journals(t *testing.T) {
+	p := pinned.Open(t)
+	synctest.Test(t, func(t *testing.T) {
+		leads, group := &leadExchange{t: t}, work.NewGroup(func() {})
+		defer func() { group.Cancel(); group.Wait(); leads.wg.Wait() }()
+		tc := newTestCluster(t, 3, leads.options, func(o *Options) {
+			o.Terms = term.NewTable(term.TableOptions{Self: o.Self, Store: pinnedHost{}, Incarnation: func() uint64 { return 1 }, Original: true, Unused: true})
+			o.Elections = term.NewKeeper(o.Terms, pinnedHost{n: o.Transport.(*testNode)}, o.Clock, group, o.Logger)
+		})
+		leads.cluster = tc
+		for _, n := range tc.nodes {
+			n.SetPrograms(testPrograms{ops: n.o.Ops})
+		}
+		s := &txnScene{testCluster: tc, a: tc.nodes[1], tags: strings.NewReplacer("A", "{10}", "B", "{2}")}
+		s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,") // gets the leads and the terms
+		s.pinBodies(p, "two leaders", func() { s.expect(s.run(s.a, "set A1 y; set B1 x"), "OK,OK,") })
+		s.pinBodies(p, "one leader", func() {
+			r := &clientRequest{done: make(chan struct{})}
+			r.Op, r.Owner, r.Key, r.Args = Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
+			s.a.Submit(&r.Request)
+			s.expect(r, "OK,OK,")
+		})
+		s.pinBodies(p, "recovery", func() {
+			s.a.finishLater(journal.Run{ID: journal.ID{Node: 3, Number: 4}, Partitions: []ring.Partition{tc.ring.PartitionOf(ring.TokenOf(0, []byte("{2}")))}})
+			s.flow()
+		})
+	})
+}
