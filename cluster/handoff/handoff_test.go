@@ -153,11 +153,11 @@ func TestObjectAndHintAreOneBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hints := hint.New(engine.Store{DB: db}, hint.Options{})
+	kept := hint.New(engine.Store{DB: db}, hint.Options{})
 	rep := replica.New(engine.Store{DB: db}, replica.Options{Workers: 1})
 	const keys = 200
 	for i := range keys {
-		rep.Do(&hinted{hints: hints, key: replica.Key{Token: ring.TokenOf(0, fmt.Append(nil, i)), Name: fmt.Append(nil, i)}})
+		rep.Do(&hinted{hints: kept, key: replica.Key{Token: ring.TokenOf(0, fmt.Append(nil, i)), Name: fmt.Append(nil, i)}})
 		if i%7 == 0 {
 			if err := db.Commit(); err != nil {
 				t.Fatal(err)

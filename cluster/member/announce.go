@@ -24,7 +24,7 @@ type announcer struct {
 const announceEvery = 3 * time.Second
 
 // run returns when the node ends.
-func (a *announcer) run(gossip *membership.Members) {
+func (a *announcer) run(peers *membership.Members) {
 	said := ""
 	for {
 		err := a.announce()
@@ -32,7 +32,7 @@ func (a *announcer) run(gossip *membership.Members) {
 			said = err.Error()
 			a.log.Info().Err(err).Msg("the ring does not know yet where the node is now")
 		}
-		a.forgetGone(gossip)
+		a.forgetGone(peers)
 		select {
 		case <-a.work.Done():
 			return
@@ -67,17 +67,17 @@ func knows(r *ring.Ring, self ring.Member) bool {
 }
 
 // forgetGone has gossip stop asking for members that are gone.
-func (a *announcer) forgetGone(gossip *membership.Members) {
+func (a *announcer) forgetGone(peers *membership.Members) {
 	r := a.ring.Load()
 	if r == nil {
 		return
 	}
-	for _, m := range gossip.Members() {
+	for _, m := range peers.Members() {
 		known := r.Member(m.NodeID)
 		_, gone := r.GoneAs(m.NodeID)
 		removed := known != nil && known.State == ring.Removed
 		if !m.Alive && (gone || removed) {
-			gossip.Forget(m.NodeID)
+			peers.Forget(m.NodeID)
 		}
 	}
 }

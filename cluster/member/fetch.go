@@ -80,7 +80,7 @@ func (f *fetcher) newerRing(id ring.NodeID, epoch ring.Epoch) {
 }
 
 // run fetches newer rings, and keeps gossip up to date. It returns when the node ends.
-func (f *fetcher) run(gossip *membership.Members) {
+func (f *fetcher) run(peers *membership.Members) {
 	again := time.NewTimer(time.Hour)
 	defer again.Stop()
 	for {
@@ -90,15 +90,15 @@ func (f *fetcher) run(gossip *membership.Members) {
 		case <-f.wake:
 		case <-again.C:
 		}
-		if err := f.sync(gossip); err != nil {
+		if err := f.sync(peers); err != nil {
 			f.log.Warn().Err(err).Msg("a newer ring cannot be fetched")
 			again.Reset(fetchAgain)
 		}
 		if f.work.Err() != nil {
 			return // the node is leaving, and gossip must forget it
 		}
-		if self := f.meta(); gossip.Self().Epoch != self.Epoch || gossip.Self().Generation != self.Generation {
-			if err := gossip.UpdateMeta(self); err != nil {
+		if self := f.meta(); peers.Self().Epoch != self.Epoch || peers.Self().Generation != self.Generation {
+			if err := peers.UpdateMeta(self); err != nil {
 				f.log.Error().Err(err).Msg("gossip does not take the node's description")
 			}
 		}
@@ -106,7 +106,7 @@ func (f *fetcher) run(gossip *membership.Members) {
 }
 
 // sync fetches the ring of a node that has a newer one, as gossip or its messages say.
-func (f *fetcher) sync(gossip *membership.Members) error {
+func (f *fetcher) sync(peers *membership.Members) error {
 	if m := f.heard.Load(); m != nil && isNewer(*m, f.ring.Load()) {
 		if err := f.fetch(*m); err != nil {
 			return err
@@ -116,7 +116,7 @@ func (f *fetcher) sync(gossip *membership.Members) error {
 	if a == nil || r != nil && a.epoch <= coordinator.EpochOf(r) {
 		return nil
 	}
-	for _, m := range gossip.Members() {
+	for _, m := range peers.Members() {
 		if m.NodeID == a.id {
 			err := f.fetch(m.Meta)
 			if err == nil {

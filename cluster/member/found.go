@@ -97,10 +97,10 @@ func (f *founder) foundRing(cluster uint64, members []ring.Member) error {
 // found founds a cluster together with all other nodes that cluster.join names. It does so if all
 // are there and the protocol leaves it to this node. Otherwise it learns which cluster the node may
 // join. Its error says what it waits for.
-func (f *founder) found(ctx context.Context, gossip *membership.Members) error {
+func (f *founder) found(ctx context.Context, peers *membership.Members) error {
 	ctx, cancel := context.WithTimeout(ctx, call.Patience)
 	defer cancel()
-	all, missing := f.find(gossip)
+	all, missing := f.find(peers)
 	var ids []ring.NodeID
 	for _, m := range all {
 		ids = append(ids, m.NodeID)
@@ -109,7 +109,7 @@ func (f *founder) found(ctx context.Context, gossip *membership.Members) error {
 	if missing != nil {
 		return missing
 	}
-	for _, m := range gossip.Members() {
+	for _, m := range peers.Members() {
 		if m.Alive && m.ClusterID != 0 && !slices.Contains(ids, m.NodeID) {
 			return fmt.Errorf("node %s is in cluster %016x, and this node has promised to begin another one", m.Name, m.ClusterID)
 		}
@@ -279,9 +279,9 @@ func (f *founder) ask(ctx context.Context, m membership.Meta, founders []ring.No
 
 // find returns the nodes that are to found a cluster together, this one among them, in the order of
 // their ids. Otherwise it says which are missing.
-func (f *founder) find(gossip *membership.Members) (all []membership.Meta, missing error) {
+func (f *founder) find(peers *membership.Members) (all []membership.Meta, missing error) {
 	var living []membership.Meta
-	for _, m := range gossip.Members() {
+	for _, m := range peers.Members() {
 		if m.Alive {
 			living = append(living, m.Meta)
 		}
@@ -291,12 +291,12 @@ func (f *founder) find(gossip *membership.Members) (all []membership.Meta, missi
 	}
 	var absent []string
 	for _, seed := range f.o.Join {
-		addrs, err := gossip.Lookup(seed)
+		addrs, err := peers.Lookup(seed)
 		named := slices.DeleteFunc(slices.Clone(living), func(m membership.Meta) bool { return !f.isNamed(m, addrs) })
 		switch {
 		case err != nil:
 			absent = append(absent, fmt.Sprintf("%s (%v)", seed, err))
-		case len(named) == 0 && slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return gossip.Answers(a.String()) }):
+		case len(named) == 0 && slices.ContainsFunc(addrs, func(a netip.AddrPort) bool { return peers.Answers(a.String()) }):
 			continue // it is there, and gossip begins when all are
 		case len(named) == 0:
 			absent = append(absent, seed)

@@ -38,8 +38,8 @@ type joiner struct {
 }
 
 // run asks until the node has a ring, or has the process end when it never will.
-func (j *joiner) run(gossip *membership.Members) {
-	j.gossip = gossip
+func (j *joiner) run(peers *membership.Members) {
+	j.gossip = peers
 	said, last := "", time.Time{}
 	for {
 		err := j.ask()

@@ -80,14 +80,14 @@ func (c *reclaimer) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte
 // askAll asks every member that gossip knows to live whether this node may have an old place. Any
 // of them may still be connected to the old member. It returns when the last incarnation there
 // began.
-func (c *reclaimer) askAll(ctx context.Context, gossip *membership.Members, r *ring.Ring, old ring.NodeID) (since hlc.Timestamp, err error) {
+func (c *reclaimer) askAll(ctx context.Context, peers *membership.Members, r *ring.Ring, old ring.NodeID) (since hlc.Timestamp, err error) {
 	self := c.meta()
 	body, err := self.Append(nil)
 	if err != nil {
 		return 0, err
 	}
 	asked := 0
-	for _, m := range gossip.Members() {
+	for _, m := range peers.Members() {
 		if !m.Alive || m.NodeID == c.id.Node || r.Member(m.NodeID) == nil {
 			continue
 		}
@@ -118,12 +118,12 @@ func (c *reclaimer) askAll(ctx context.Context, gossip *membership.Members, r *r
 
 // reclaim makes the directory that of the old member, once every living member agrees. It returns
 // ErrOldPlace then.
-func (c *reclaimer) reclaim(ctx context.Context, gossip *membership.Members, r *ring.Ring) error {
+func (c *reclaimer) reclaim(ctx context.Context, peers *membership.Members, r *ring.Ring) error {
 	old := oldPlace(r, memberOf(c.meta()))
 	if old == nil || c.o.Replica.HoldsData() {
 		return fmt.Errorf("%w: the ring that was sent does not have this node", ErrRefused)
 	}
-	since, err := c.askAll(ctx, gossip, r, old.ID)
+	since, err := c.askAll(ctx, peers, r, old.ID)
 	if err != nil {
 		return err
 	}
