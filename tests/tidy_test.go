@@ -54,7 +54,8 @@ var imports = map[string][]string{
 	"moving/group":    {"moving/client"},
 	"moving/client":   {"resp"},
 
-	"cluster": {"cluster/prefix", "cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
+	"cluster": {"cluster/node"},
+	"cluster/node": {"cluster/prefix", "cluster/evict", "cluster/antientropy", "cluster/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/handoff", "cluster/hint", "cluster/hlc", "cluster/hot",
 		"cluster/keyspace", "cluster/lead", "cluster/load", "cluster/member", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/registry", "cluster/release", "cluster/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs", "cluster/op"},
 	"cluster/antientropy": {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},

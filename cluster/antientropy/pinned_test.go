@@ -6,7 +6,7 @@ import (
 	"kvstore/tests/pinned"
 )
 
-// Package cluster pins the requests and their answers.
+// Package node pins the requests and their answers.
 func TestPinnedMarks(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("marks", (&partition{agreed: 1, collected: 2, ended: 3, filling: true}).marks())

@@ -29,7 +29,7 @@ const (
 	// Parting says that the caller leaves; body and answer are empty.
 	Parting Method = 14
 	// Reclaim asks for the consent of a member to take an old place in the ring; see package
-	// cluster.
+	// node.
 	Reclaim Method = 15
 	// Consensus carries a request of package consensus.
 	Consensus Method = 16
@@ -39,20 +39,20 @@ const (
 	Freeze Method = 18
 	// Thaw gives that promise back; the body is an epoch.
 	Thaw Method = 19
-	// Barrier waits until a member goes by a ring; see package cluster.
+	// Barrier waits until a member goes by a ring; see package node.
 	Barrier Method = 20
-	// Report asks how far a member is with its transfers; see package cluster.
+	// Report asks how far a member is with its transfers; see package node.
 	Report Method = 21
 	// Hot asks for the keys that the callee's clients use most; the answer is a hot.Report.
 	Hot Method = 22
 	// Lead asks for the leads of partitions; see package lead.
 	Lead Method = 23
-	// Recall asks for the last trace of the caller; see package cluster.
+	// Recall asks for the last trace of the caller; see package node.
 	Recall Method = 24
 	// Trace says how far the caller is. The caller does not wait for the answer. See package
-	// cluster.
+	// node.
 	Trace Method = 25
-	// Form carries a request of package forming; see package cluster.
+	// Form carries a request of package forming; see package node.
 	Form Method = 26
 	// Count counts keys, with those that expire; see package keyspace.
 	Count Method = 27
@@ -88,7 +88,7 @@ const (
 	// Pressure says how full the caller's cache is, and which keys its clients have read. It does not wait for
 	// the answer. See package evict.
 	Pressure Method = 80
-	// Backup makes the callee write a backup, and reads it; see package cluster.
+	// Backup makes the callee write a backup, and reads it; see package node.
 	Backup Method = 81
 	// Release says how far the caller is with an upgrade, and so does its answer; see package release.
 	Release Method = 100

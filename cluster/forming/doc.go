@@ -42,7 +42,7 @@
 // The protocol does not ask members that joined later and are not named by the others. If all named
 // nodes lose their disks at once, and those members cannot be reached, a second cluster is founded.
 //
-// The package has no goroutine, clock, disk or connection: package cluster sends, stores and
+// The package has no goroutine, clock, disk or connection: package node sends, stores and
 // founds. The simulation in model_test.go delivers messages in random order, loses disks and checks
 // the invariant.
 package forming

@@ -75,7 +75,7 @@ func (w *world) send(to ring.NodeID, deliver func(*host)) {
 	w.messages = append(w.messages, message{to, w.rand.IntN(6) == 0, deliver})
 }
 
-// enter does the same as adopt in package cluster.
+// enter does the same as adopt in package node.
 func (w *world) enter(p *host, cluster uint64) {
 	if p.in == 0 && p.promise.Admits(cluster) {
 		p.in, p.attempt = cluster, nil

@@ -1,0 +1,256 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"kvstore/cluster/antientropy"
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/handoff"
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/load"
+	"kvstore/cluster/member"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/storage"
+	"kvstore/storage/key"
+)
+
+// spaceMarks is the space of the system keys that hold, for each partition (2 bytes, big endian),
+// what package antientropy remembers of it.
+const spaceMarks = 0x45
+
+// The engine sums the same leaves that replicas compare.
+var _ = [1]struct{}{}[storage.SumShift-antientropy.LeafShift]
+var _ = [1]struct{}{}[storage.SumLeaves-antientropy.Leaves]
+
+// Repair configures how replicas are compared; see antientropy.Options.
+type Repair struct {
+	Period  time.Duration
+	Delay   time.Duration
+	Rate    int64
+	Recheck time.Duration
+}
+
+// comparedStore is this node's data as package antientropy compares it; see antientropy.Store.
+type comparedStore struct {
+	*replica.Replica
+	engine.Store
+	commit func() error
+}
+
+func (s comparedStore) AppendSums(dst []uint64, lo, hi uint32) []uint64 {
+	return s.DB.AppendSums(dst, lo, hi)
+}
+
+func (s comparedStore) Sum(lo, hi uint32) uint64 { return s.DB.Sum(lo, hi) }
+
+func (s comparedStore) Exact(lo, hi uint32) bool { return s.DB.SumsExact(lo, hi) }
+
+func (s comparedStore) Rebuild(ctx context.Context, lo, hi uint32) error {
+	return rebuildSums(ctx, s.Store, lo, hi, s.SumAnew)
+}
+
+// rebuildSums sums the records of some leaves again.
+func rebuildSums(ctx context.Context, s engine.Store, lo, hi uint32, sum func(key, value []byte) uint64) error {
+	if err := s.DB.RebuildSums(ctx, lo, hi, sum); err != nil {
+		return fmt.Errorf("sum records anew: %w", engine.Error(err))
+	}
+	return nil
+}
+
+func (s comparedStore) Lost(lower, upper []byte) (ranges [][2][]byte) {
+	lost := s.DB.Lost()
+	for _, t := range s.Broken() {
+		lost = append(lost, storage.Range{Lo: key.AppendToken(nil, uint64(t)), Hi: key.AppendPage(nil, uint64(t), 0, 0)})
+	}
+	for _, r := range lost {
+		lo, hi := r.Lo, r.Hi
+		if slices.Compare(lo, lower) < 0 {
+			lo = lower
+		}
+		if slices.Compare(hi, upper) > 0 {
+			hi = upper
+		}
+		if slices.Compare(lo, hi) < 0 {
+			ranges = append(ranges, [2][]byte{lo, hi})
+		}
+	}
+	return ranges
+}
+
+func (s comparedStore) ClearLost(lower, upper []byte) error {
+	return engine.Error(s.DB.ClearLost(lower, upper))
+}
+
+func (s comparedStore) Marks(p ring.Partition) ([]byte, error) {
+	b, found, err := s.Get(nil, marksKey(p))
+	if err != nil || !found {
+		return nil, err
+	}
+	return b, nil
+}
+
+func (s comparedStore) SaveMarks(marks map[ring.Partition][]byte) error {
+	b := storage.Batch{Urgent: true} // as in SetOwn
+	for p, value := range marks {
+		b.Set(marksKey(p), value)
+	}
+	_, err := s.DB.Apply(&b)
+	return engine.Error(err)
+}
+
+func (s comparedStore) Commit(sync bool) error {
+	if !sync {
+		return s.commit()
+	}
+	return engine.Error(s.DB.Sync())
+}
+
+func marksKey(p ring.Partition) []byte {
+	return key.AppendSystem(nil, spaceMarks, binary.BigEndian.AppendUint16(nil, uint16(p)))
+}
+
+// comparedPeers are the other nodes; see antientropy.Peers.
+type comparedPeers struct{ *call.Calls }
+
+func (p comparedPeers) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
+	answer, err := p.Calls.Ask(ctx, id, call.AntiEntropy, body)
+	if _, refused := call.Refusal(err); refused {
+		err = fmt.Errorf("%w: %w", antientropy.ErrRefused, err)
+	}
+	return answer, err
+}
+
+// comparedRequests is what serves the requests on keys; see antientropy.Requests.
+type comparedRequests struct {
+	*coordinator.Coordinator
+	self     ring.NodeID
+	ring     *member.View
+	store    engine.Store
+	load     *load.Meter
+	keyspace *keyspace.Keyspace
+	handoff  *handoff.Handoff
+}
+
+func (q comparedRequests) Busy() bool { return q.load.Busy() }
+
+func (q comparedRequests) Clients() bool { return q.load.Clients() }
+
+func (q comparedRequests) Purging() bool { return q.keyspace.Purging() }
+
+func (q comparedRequests) ReplayingHints(p ring.Partition) bool { return q.handoff.Delivering(p) }
+
+func (q comparedRequests) Moving(p ring.Partition) bool { return isMoving(q.ring.Load(), p) }
+
+func (q comparedRequests) Keys(ctx context.Context, p ring.Partition) int64 {
+	return keysOf(ctx, q.keyspace, q.ring.Load(), p)
+}
+
+// keysOf returns about how many keys of a partition this node holds.
+func keysOf(ctx context.Context, k *keyspace.Keyspace, r *ring.Ring, p ring.Partition) int64 {
+	if r == nil || int(p) >= r.Q {
+		return 0
+	}
+	first, last := r.SlotRange(p)
+	keys, _ := k.Held(ctx, first, last)
+	return keys
+}
+
+func (q comparedRequests) Unsteady(p ring.Partition) bool {
+	outstanding, err := q.handoff.Outstanding(p)
+	r := q.ring.Load()
+	underWay := outstanding || err != nil || isMoving(r, p)
+	undecided := q.HasLate(p) || q.HasOldEffects(p)
+	return underWay || undecided || holdsForeign(q.store, r, p, q.self)
+}
+
+func (q comparedRequests) WriteQuorum(replicas int) int {
+	return writeQuorum(q.ring.Load(), q.Defaults().W, replicas)
+}
+
+// writeQuorum returns how many replicas have an acknowledged write at the least. Levels that count
+// in one data centre mean the smallest one.
+func writeQuorum(r *ring.Ring, w op.Level, replicas int) int {
+	local := replicas
+	if r != nil {
+		dcs, holders := map[string]bool{}, map[string]int{}
+		for i := range r.Members {
+			m := &r.Members[i]
+			if dcs[m.DC] = true; m.State != ring.Removed && m.Weight > 0 {
+				holders[m.DC]++
+			}
+		}
+		local = max(replicas/max(len(dcs), 1), 1)
+		for _, n := range holders {
+			local = min(local, n) // a data centre has no more replicas than nodes
+		}
+		for _, dc := range r.PerDC {
+			local = min(local, dc.N)
+		}
+	}
+	return w.Count(replicas, local)
+}
+
+// introduceWithin bounds an introduction. It also bounds how long another node, which is connected
+// and does not answer, keeps a new connection from being used.
+const introduceWithin = 5 * time.Second
+
+// introduceAgain is the time between attempts.
+const introduceAgain = 100 * time.Millisecond
+
+// introduce lets requests use a node that has just been connected, once both nodes have the same
+// users and functions, and know up to when each partition is collected; see antientropy.Keeper.Introduce.
+func (n *Node) introduce(id ring.NodeID, connection uint64) {
+	n.work.TryGo(func() {
+		began, compared := time.Now(), false
+		for n.rpc.Connected(id) && n.work.Err() == nil {
+			ctx, cancel := context.WithTimeout(n.work.Context(), introduceWithin)
+			err := n.remover.Greet(ctx, id)
+			if err == nil {
+				err = n.gate.Meet(ctx, id)
+			}
+			if err == nil {
+				err = n.exchangeRegistries(id)
+			}
+			if err == nil {
+				err = n.member.Recall(ctx, id)
+			}
+			if err == nil || call.IsClockRefusal(err) {
+				n.notices.awaitMet(ctx)
+				err = errors.Join(err, n.keeper.Introduce(ctx, id))
+			}
+			cancel()
+			enough := err == nil || errors.Is(err, antientropy.ErrNotNotified) && time.Since(began) >= introduceWithin
+			// A refusal for clock skew applies to requests as well. They have to be refused too, so
+			// that the node with the wrong clock notices.
+			if (enough || errors.Is(err, antientropy.ErrRefused)) && !n.reach.Introduced(id, connection) {
+				return
+			}
+			if enough && !compared {
+				n.keeper.PeerUp(id)
+				n.strict.Wake()
+				compared = true
+			}
+			if err == nil {
+				return
+			}
+			joined := n.ring.Joined()
+			if n.ring.Load() != nil {
+				joined = nil
+			}
+			select {
+			case <-n.work.Done():
+			case <-joined:
+			case <-time.After(introduceAgain):
+			}
+		}
+	})
+}

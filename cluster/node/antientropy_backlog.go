@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"kvstore/cluster/antientropy"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/evict"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+)
+
+// A leader that is cut off stops in time, even by a clock that is ahead.
+const _ = uint64(antientropy.LastWriteWithin - coordinator.TouchWithin - hlc.DefaultMaxAhead)
+
+// backlog is what a node keeps for an absent member; see antientropy.Backlog.
+type backlog struct{ n *Node }
+
+// MayAbandon is false where an absent member may have the only copy of a key that must not be evicted.
+func (b backlog) MayAbandon() bool {
+	n, r := b.n, b.n.ring.Load()
+	hasSecondCopy := writeQuorum(r, n.coord.Defaults().W, r.EffectiveN()) > 1
+	return n.AllSpeak(antientropy.ShedSince) && (hasSecondCopy || n.evictor.Policy() == evict.AllKeysLRU)
+}
+
+func (b backlog) Abandon(id ring.NodeID) {
+	if b.n.handoff.Abandon(id); b.n.o.OnAbandoned != nil {
+		b.n.o.OnAbandoned(id)
+	}
+}
+
+// HorizonWithout ignores late records. The round brings them to all other replicas, and their rivals at
+// the absent one yield in its fill.
+func (b backlog) HorizonWithout(ctx context.Context, p ring.Partition, id ring.NodeID) hlc.Timestamp {
+	n, r := b.n, b.n.ring.Load()
+	switch owes, err := n.handoff.Outstanding(p, id); {
+	case owes, err != nil, isMoving(r, p), n.coord.HasOldEffects(p):
+		return 0
+	case !r.Holds(p, n.id.Node):
+		return b.beforeForeign(ctx, r, p)
+	case n.strict.table.At(p).Standing() != term.Votes: // it may have lost writes that only the absent member has
+		return 0
+	}
+	return math.MaxUint64
+}
+
+// foreignFor is the age of a foreign record which shows that many are left, so that looking at all is of no use.
+const foreignFor = time.Minute
+
+// beforeForeign returns a time before the last write of each foreign record of a partition. So the
+// tombstones that cover these records stay.
+func (b backlog) beforeForeign(ctx context.Context, r *ring.Ring, p ring.Partition) hlc.Timestamp {
+	oldest, tooOld := hlc.Timestamp(math.MaxUint64), hlc.FromTime(b.n.o.Now().Add(-foreignFor))
+	first, end := r.TokenRange(p)
+	err := b.n.replica.ScanHeads(first, end, func(h *replica.Head) bool {
+		oldest = min(oldest, h.Newest.Time)
+		return oldest > tooOld && ctx.Err() == nil
+	})
+	if err != nil || oldest <= tooOld || ctx.Err() != nil {
+		return 0
+	}
+	return oldest - 1
+}

@@ -1,0 +1,255 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/backup"
+	"kvstore/cluster/call"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+)
+
+const (
+	// stagedName is the directory in storage.dir that holds a backup while it is read. There the tables
+	// can be linked, even if nothing else is writable.
+	stagedName = "backup.tmp"
+	// stagedLease is how long a staged backup outlives the last request for it.
+	stagedLease = time.Minute
+	// stagedPiece is the most bytes of one read.
+	stagedPiece = 512 << 10
+	// stagedPoll is the pause between two questions whether a backup is complete.
+	stagedPoll = 50 * time.Millisecond
+)
+
+// stagedRequest is the body of call.Backup, as JSON.
+type stagedRequest struct {
+	// Step is "begin", "state", "read" or "end". The answer to "state" is the manifest, or empty while
+	// the backup is being written.
+	Step   string `json:"step"`
+	ID     uint64 `json:"id"` // chosen by the caller
+	File   string `json:"file,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
+}
+
+// staged is a backup that waits to be read.
+type staged struct {
+	id    uint64
+	state *Backup // guarded by backups.mu
+	lease *time.Timer
+	gone  chan struct{} // closed when its files are removed
+}
+
+func (b *backups) stagedDir() string { return filepath.Join(b.dir.Path, stagedName) }
+
+// discardStaged removes the staged backup, which may be that of a process that was killed.
+func (b *backups) discardStaged() {
+	if err := backup.Discard(b.dir.FS, b.stagedDir(), false); err != nil {
+		b.log.Warn().Err(err).Str("dir", b.stagedDir()).Msg("cannot remove the files of a backup: delete the directory")
+	}
+}
+
+// stage begins a backup, which is removed when its lease ends.
+func (b *backups) stage(id uint64) error {
+	b.staging.Lock()
+	defer b.staging.Unlock()
+	if b.staged.Load() != nil {
+		return ErrBackup
+	}
+	if err := b.checkNode(); err != nil {
+		return err
+	}
+	claim, err := backup.NewClaim(b.dir.FS, b.stagedDir())
+	if err != nil {
+		return explainBackup(b.dir.Path, err)
+	}
+	state, written, err := b.begin(b.stagedDir(), claim)
+	if err != nil {
+		return errors.Join(err, claim.Discard())
+	}
+	s := &staged{id: id, state: state, lease: time.NewTimer(stagedLease), gone: make(chan struct{})}
+	b.staged.Store(s)
+	b.work.Go(func() {
+		select {
+		case <-s.lease.C:
+		case <-b.work.Done():
+		}
+		<-written
+		b.discardStaged()
+		b.staged.Store(nil)
+		close(s.gone)
+	})
+	return nil
+}
+
+// serve answers call.Backup.
+func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	var q stagedRequest
+	switch {
+	case rpc.IsCaller(from):
+		return nil, fmt.Errorf("%w: only members read backups", call.ErrRefused)
+	case json.Unmarshal(body, &q) != nil:
+		return nil, call.ErrMalformed
+	case q.Step == "begin":
+		return nil, b.stage(q.ID)
+	}
+	s := b.staged.Load()
+	if s == nil || s.id != q.ID {
+		return nil, errors.New("the node has restarted, or has given up the backup: do it again")
+	}
+	if q.Step == "end" {
+		s.lease.Reset(0)
+		select {
+		case <-s.gone:
+		case <-ctx.Done():
+		}
+		return nil, nil
+	}
+	s.lease.Reset(stagedLease)
+	b.mu.Lock()
+	m, err := s.state.Manifest, s.state.Err
+	b.mu.Unlock()
+	switch {
+	case m == nil || err != nil:
+		return nil, err
+	case q.Step == "state":
+		return json.Marshal(m)
+	case q.Step != "read" || !slices.ContainsFunc(m.Files, func(f backup.File) bool { return f.Name == q.File }):
+		return nil, call.ErrMalformed
+	}
+	file, err := b.dir.FS.Open(filepath.Join(b.stagedDir(), q.File))
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	piece := make([]byte, stagedPiece)
+	n, err := file.ReadAt(piece, q.Offset)
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return piece[:n], err
+}
+
+// backupReader reads the staged backups of some members.
+type backupReader struct {
+	calls *call.Calls
+	id    uint64
+	nodes []ring.NodeID
+}
+
+func (r *backupReader) ask(ctx context.Context, node ring.NodeID, q stagedRequest) ([]byte, error) {
+	const patience = 30 * time.Second // the disk is busy with the backup
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	q.ID = r.id
+	body, _ := json.Marshal(q) // cannot fail for this type
+	return r.calls.Ask(ctx, node, call.Backup, body)
+}
+
+// askAll sends a step to all nodes at once.
+func (r *backupReader) askAll(ctx context.Context, step string) ([][]byte, error) {
+	var wg sync.WaitGroup
+	answers, errs := make([][]byte, len(r.nodes)), make([]error, len(r.nodes))
+	for i, node := range r.nodes {
+		wg.Go(func() { answers[i], errs[i] = r.ask(ctx, node, stagedRequest{Step: step}) })
+	}
+	wg.Wait()
+	return answers, errors.Join(errs...)
+}
+
+// manifests waits until all backups are complete.
+func (r *backupReader) manifests(ctx context.Context) (parts []*backup.Manifest, err error) {
+	answers, err := r.askAll(ctx, "state")
+	for ; err == nil && slices.ContainsFunc(answers, func(b []byte) bool { return len(b) == 0 }); answers, err = r.askAll(ctx, "state") {
+		time.Sleep(stagedPoll)
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+	}
+	for i := 0; err == nil && i < len(answers); i++ {
+		parts = append(parts, new(backup.Manifest))
+		err = json.Unmarshal(answers[i], parts[i])
+	}
+	return parts, err
+}
+
+// keepLeases renews the leases until ctx ends, because the parts are read one after another.
+func (r *backupReader) keepLeases(ctx context.Context) {
+	for {
+		select {
+		case <-time.After(stagedLease / 6):
+			_, _ = r.askAll(ctx, "state") // the next read reports a node that has failed
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// stagedFile is a file of a staged backup.
+type stagedFile struct {
+	read         func(offset int64) ([]byte, error)
+	offset, size int64
+	piece        bytes.Reader
+}
+
+func (f *stagedFile) Read(p []byte) (int, error) {
+	if f.piece.Len() == 0 && f.offset < f.size {
+		piece, err := f.read(f.offset)
+		if err != nil {
+			return 0, err
+		}
+		f.piece.Reset(piece)
+		f.offset += int64(len(piece))
+	}
+	return f.piece.Read(p)
+}
+
+// StreamBackup writes a backup of this node, or of all members, as an archive of package backup. Once the
+// parts are complete and fit together, it calls open for the writer.
+func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*backup.Manifest) io.Writer) error {
+	r, members := backupReader{n.calls, datadir.Random64(), []ring.NodeID{n.id.Node}}, n.ring.Load()
+	for i := 0; all && members != nil && i < len(members.Members); i++ {
+		switch m := &members.Members[i]; {
+		case m.ID == n.id.Node || m.State == ring.Removed:
+		case !n.calls.Connected(m.ID):
+			return fmt.Errorf("node %s cannot be reached, and a backup of the cluster needs all members: start it or remove it, or back up single nodes", m.Name)
+		default:
+			r.nodes = append(r.nodes, m.ID)
+		}
+	}
+	var leases sync.WaitGroup
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		cancel()
+		leases.Wait()
+		_, _ = r.askAll(context.WithoutCancel(ctx), "end") // otherwise the lease ends it
+	}()
+	if _, err := r.askAll(ctx, "begin"); err != nil {
+		return err
+	}
+	parts, err := r.manifests(ctx)
+	if err != nil {
+		return err
+	}
+	if err = backup.Fit(parts); err == nil && all && parts[0].RingHash != fmt.Sprintf("%016x", members.Hash()) {
+		err = errors.New("the ring has changed meanwhile")
+	}
+	if err != nil {
+		return fmt.Errorf("%w; do it again, and if partitions are moving, after kvstore cluster move-pause", err)
+	}
+	leases.Go(func() { r.keepLeases(ctx) })
+	return backup.WriteArchive(open(parts), parts, func(part int, f backup.File) io.Reader {
+		return &stagedFile{size: f.Size, read: func(offset int64) ([]byte, error) {
+			return r.ask(ctx, r.nodes[part], stagedRequest{Step: "read", File: f.Name, Offset: offset})
+		}}
+	})
+}

@@ -1,0 +1,68 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+)
+
+// collections is what hashes, sets, sorted sets and lists need of a node. It implements
+// coordinator.Collections.
+type collections struct{ n *Node }
+
+// Go implements coordinator.Collections. At a node that shuts down, fn runs with an ended context.
+func (c *collections) Go(deadline time.Time, fn func(context.Context)) {
+	ctx, cancel := context.WithDeadline(c.n.work.Context(), deadline)
+	if !c.n.work.TryGo(func() { defer cancel(); fn(ctx) }) {
+		cancel()
+		go fn(ctx)
+	}
+}
+
+// AskElements implements coordinator.Collections.
+func (c *collections) AskElements(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
+	answer, err := c.n.calls.Ask(ctx, to, call.Elements, request)
+	if e, ok := errors.AsType[*call.Error](err); ok && e.Text == op.ErrFull.Error() {
+		err = fmt.Errorf("node %s: %w", e.Node, op.ErrFull)
+	}
+	return answer, err
+}
+
+// AskQuery implements coordinator.Collections.
+func (c *collections) AskQuery(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
+	return c.n.calls.Ask(ctx, to, call.Query, request)
+}
+
+const (
+	// sweepEvery is how often the node looks for the pages of deleted collections.
+	sweepEvery = time.Second
+	// sweepPause follows each batch of a sweep, which takes a fraction of it.
+	sweepPause = 10 * time.Millisecond
+)
+
+// sweep deletes the pages of deleted collections. It returns when the node ends.
+func (c *collections) sweep() {
+	n := c.n
+	for failed := false; c.pause(sweepEvery); {
+		err := n.replica.Sweep(func() bool { return c.pause(sweepPause) && !n.replica.Pressed() })
+		if err != nil && !failed {
+			n.log.Warn().Err(err).Msg("the pages of deleted collections cannot be removed yet")
+		}
+		failed = err != nil
+	}
+}
+
+// pause returns false if the node ends first.
+func (c *collections) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-c.n.work.Done():
+		return false
+	}
+}

@@ -1,0 +1,35 @@
+package node
+
+import (
+	"fmt"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+)
+
+// CutOff returns an error while this node reaches no majority of the members, and too few for its default
+// levels. Other nodes may serve then, so this one must not tell any client to come to it. Replicas that
+// a majority lacks are missing for all nodes, and no reason to prefer another one.
+func (n *Node) CutOff() error {
+	r := n.ring.Load()
+	if r == nil {
+		return nil
+	}
+	members, reached := 0, 0
+	for i := range r.Members {
+		if m := &r.Members[i]; m.State != ring.Removed {
+			if members++; m.ID == n.id.Node || n.reach.Usable(m.ID) {
+				reached++
+			}
+		}
+	}
+	if 2*reached > members {
+		return nil
+	}
+	level := n.coord.Defaults().R
+	reads := level.IsLocal() || level.Count(r.EffectiveN(), 0) <= reached
+	if reads && n.coord.Unserved() == 0 && n.remover.Confirmed() == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: this node reaches %d of %d members", op.ErrNoQuorum, reached, members)
+}

@@ -1,0 +1,31 @@
+// Package node is a node of the cluster. Node puts its parts together and gives commands one
+// face of them all.
+//
+// # The parts
+//
+//	requests on keys     coordinator and replica run them; lead gets the leads that some of them need
+//	operations on all    keyspace: scans, counts, flushes
+//	other nodes          rpc and call carry messages; reach knows which nodes can be used
+//	the ring             member joins it, changes it and admits nodes; ringData follows it
+//	the data             antientropy compares and fills copies, transfer moves them, handoff replays
+//	                     hints, damage gives up what is lost
+//	the machine          load measures it, autoWeight fits the node's share to its disk
+//
+// Each part has fields, locks and handlers of its own. Their goroutines run in one work.Group,
+// because the parts call each other until the node ends.
+//
+// # The life of a node
+//
+// Open takes the directory, reads the identity of the node (package datadir), opens the engine, and
+// starts to talk. A node with a ring on disk goes by it at once. A node without a ring founds a
+// cluster if it has none to join. Otherwise it asks the members that it finds by gossip to add it,
+// and Joined tells when that has happened. Shutdown ends the parts in the opposite order.
+//
+// # Turns
+//
+// Work arrives in batches: all that was read at once from one connection, or all sockets that were
+// ready in one iteration of an event loop. Within a batch, writes become visible and messages are
+// queued, and nothing leaves the process. EndTurn then commits the log once, and sends each node
+// its messages in one write. So no reply and no message tells of a write that the loss of the
+// process could undo.
+package node

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"maps"
+
+	"kvstore/cluster/evict"
+	"kvstore/cluster/op"
+)
+
+// withOwnOps returns the operations of clients and those of the node itself.
+func withOwnOps(ofClients map[string]*op.Op) map[string]*op.Op {
+	ops := map[string]*op.Op{}
+	for _, own := range evict.Ops() {
+		ops[own.Name] = own
+	}
+	maps.Copy(ops, ofClients)
+	return ops
+}
+
+func (n *Node) openEvictor() {
+	n.evictor = evict.New(evict.Options{
+		Self: n.id.Node, Limit: n.o.Cache, Ring: n.ring.Load, Now: n.o.Now, Replica: n.replica, Requests: n.coord, Ops: n.o.Ops,
+		EndTurn: n.commits.endTurn, Comparisons: n.keeper, LowOnSpace: n.db.LowOnSpace, Reclaim: n.reclaim, OnEvicted: n.o.OnEvicted,
+		Hints: func() (count int64) {
+			for _, h := range n.Hints() {
+				count += h.Count
+			}
+			return count
+		},
+		Behind: n.reach.SaysBehind, Calls: n.calls, Work: n.work, Logger: n.log,
+	})
+}
+
+// reclaim implements evict.Options.Reclaim. The engine leaves obsolete values in the active memtable, and in
+// tables of which they are a small part.
+func (n *Node) reclaim(live int64) bool {
+	if n.load.Stored() <= live+live/4+n.o.Storage.MemtableSize {
+		return false
+	}
+	n.db.Reclaim()
+	return true
+}
+
+// Cache returns the part that bounds the data of the node.
+func (n *Node) Cache() *evict.Evictor { return n.evictor }

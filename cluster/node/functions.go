@@ -1,0 +1,47 @@
+package node
+
+import (
+	"context"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/registry"
+	"kvstore/cluster/ring"
+)
+
+// Functions returns this node's copy of the libraries of functions.
+func (n *Node) Functions() *registry.Registry { return n.functions }
+
+func (n *Node) openFunctions() error {
+	saved, err := n.dir.Functions()
+	if err != nil {
+		return err
+	}
+	n.functions, err = registry.Open(registry.Options{
+		What: "libraries of functions", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveFunctions, Work: n.work, Logger: n.log,
+		Connected: n.calls.Connected, Outdated: func() {},
+		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
+			return n.calls.Ask(ctx, to, call.Functions, body)
+		},
+	}, saved)
+	n.calls.Handle(call.Functions, n.functions.Serve)
+	return err
+}
+
+// exchangeRegistries gives this node and a member that has connected the same users, prefixes and functions.
+func (n *Node) exchangeRegistries(id ring.NodeID) error {
+	if err := n.users.Exchange(id); err != nil {
+		return err
+	}
+	if err := n.exchangePrefixes(id); err != nil {
+		return err
+	}
+	return n.functions.Exchange(id)
+}
+
+// copyFunctions copies the libraries from a member of the cluster that this node is about to join.
+func (n *Node) copyFunctions(ctx context.Context, m membership.Meta) error {
+	return n.functions.CopyFrom(func(body []byte) ([]byte, error) {
+		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Functions, body)
+	})
+}

@@ -1,0 +1,117 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/hint"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/storage/vfs"
+)
+
+// besideAt returns a node that runs beside n, in a directory with a location, and the options
+// that it was opened with.
+func besideAt(t *testing.T, n *Node, at datadir.Location) (*Node, Options) {
+	t.Helper()
+	disk := vfs.NewMem()
+	o := aloneOptions(disk)
+	o.Name, o.Join, o.Client, o.location = "beside", []string{n.member.Gossip().Self().Gossip}, "127.0.0.1:2", at
+	m := openAt(t, o)
+	soon(t, "both to be connected", func() bool {
+		return m.ring.Epoch() != 0 && m.ring.Epoch() == n.ring.Epoch() && n.rpc.Connected(m.id.Node) && m.rpc.Connected(n.id.Node)
+	})
+	o.RPC, o.Gossip = m.o.RPC, m.member.Gossip().Self().Gossip
+	return m, o
+}
+
+func shut(t *testing.T, n *Node) {
+	t.Helper()
+	if err := n.Shutdown(context.Background()); err != nil {
+		t.Error(err)
+	}
+}
+
+// A volume that is mounted again has another device number. The node keeps its promises, its
+// hints and its data, and only begins a new incarnation.
+func TestARemountedVolumeIsNoCopy(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	m, o := besideAt(t, n, datadir.Location{File: "1:2", Born: "5.1"})
+	id := m.id
+	owed := hint.AppendKey(nil, ring.NodeID(77), replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
+	if _, err := m.db.Set(owed, make([]byte, 9)); err != nil {
+		t.Fatal(err)
+	}
+	shut(t, m)
+	promised, err := vfs.ReadFile(o.Storage.FS, filepath.Join(o.Dir, datadir.RegisterName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.location.File = "9:2"
+	m = openAt(t, o)
+	defer shut(t, m)
+	if _, owes, err := m.db.Get(nil, owed); !owes || err != nil {
+		t.Errorf("the hint is gone: %v", err)
+	}
+	if now, err := vfs.ReadFile(o.Storage.FS, filepath.Join(o.Dir, datadir.RegisterName)); err != nil || string(now) != string(promised) {
+		t.Errorf("it promised %x and promises %x: %v", promised, now, err)
+	}
+	if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation {
+		t.Errorf("it was %+v and is %+v", id, m.id)
+	}
+	soon(t, "the others' word", func() bool { return !m.member.OutOfDate() })
+	if e := m.Entropy(); e.Filling.Load() != 0 || e.Filled.Load() != 0 {
+		t.Error("it is filled as a copy is")
+	}
+	select {
+	case err := <-m.Refused():
+		t.Error(err)
+	default:
+	}
+}
+
+// The other members notice a snapshot that is put in the place of its volume, wherever it is
+// mounted. The node then starts as with any old copy.
+func TestASnapshotPutBackIsOld(t *testing.T) {
+	for name, file := range map[string]string{"rolled back in place": "1:2", "mounted in its place": "9:2"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := openAlone(t)
+			m, o := besideAt(t, n, datadir.Location{File: "1:2", Born: "5.1"})
+			disk := m.dir.FS.(*vfs.Mem).Clone()
+			snapshot, err := (datadir.Dir{FS: disk, Path: o.Dir}).Clock()
+			if err != nil {
+				t.Fatal(err)
+			}
+			soon(t, "a trace of later writes", func() bool {
+				_, err := m.clock.Now()
+				trace, lost := m.calls.Ask(t.Context(), n.id.Node, call.Recall, make([]byte, 16))
+				return err == nil && lost == nil && hlc.Timestamp(binary.BigEndian.Uint64(trace[8:])) > snapshot
+			})
+			id := m.id
+			shut(t, m)
+			o.Storage.FS, o.location.File = disk, file
+			m = openAt(t, o)
+			ends(t, m, ErrOldPlace)
+			shut(t, m)
+			m = openAt(t, o)
+			defer shut(t, m)
+			if m.id.Node != id.Node || m.id.Incarnation == id.Incarnation {
+				t.Errorf("it was %+v and is %+v", id, m.id)
+			}
+			soon(t, "filling", func() bool { return m.Entropy().Filled.Load() > 0 && m.Entropy().Filling.Load() == 0 })
+			select {
+			case err := <-m.Refused():
+				t.Error(err)
+			case <-time.After(100 * time.Millisecond):
+			}
+		})
+	}
+}

@@ -1,0 +1,104 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+	"kvstore/cluster/wire"
+)
+
+// serve has a node serve a call of its own.
+func (n *Node) serve(method call.Method, body []byte) ([]byte, error) {
+	return n.calls.Ask(context.Background(), n.id.Node, method, body)
+}
+
+// mute is a transport over which no node answers.
+type mute struct {
+	Transport
+	up   []ring.NodeID // the connected nodes
+	told sync.Map      // by node: the method it was last called for
+}
+
+func (m *mute) Connected(id ring.NodeID) bool { return slices.Contains(m.up, id) }
+func (m *mute) Speaks(ring.NodeID) uint16     { return rpc.Newest }
+func (m *mute) Flush()                        {}
+func (m *mute) Kick(ring.NodeID)              {}
+func (m *mute) Addr() net.Addr                { return &net.TCPAddr{} }
+func (m *mute) Send(to ring.NodeID, _ rpc.Class, msg *wire.Message) error {
+	m.told.Store(to, msg.Method)
+	return call.ErrLost
+}
+
+// openUnwatched opens a node of which only the clock runs by itself. It does not measure itself,
+// and replays no hints.
+func openUnwatched(t *testing.T, o Options) (*Node, *mute) {
+	t.Helper()
+	others := &mute{}
+	n := newNode(o)
+	n.rpc = others
+	t.Cleanup(func() {
+		if err := n.abandon(); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := n.open(); err != nil {
+		t.Fatal(err)
+	}
+	n.calls.SetTransport(others)
+	n.member.SetTransport(others, "127.0.0.1:1")
+	if err := n.clock.Extend(); err != nil {
+		t.Fatal(err)
+	}
+	n.work.Go((&clockKeeper{dir: n.dir, clock: n.clock, work: n.work, log: n.log, tell: func() {}}).run)
+	<-n.handoff.Counted()
+	return n, others
+}
+
+// A node that says that it is strained is suspect for a while. Other nodes may have taken writes
+// in its place, so both are compared soon, although no connection was lost.
+func TestAStrainedNodeIsSuspect(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	m := openBeside(t, n)
+	soon(t, "it to be used and level", func() bool { return n.coord.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
+	if _, err := n.serve(call.Strained, binary.BigEndian.AppendUint64(nil, uint64(m.id.Node))); err != nil {
+		t.Fatal(err)
+	}
+	if s := n.State(m.id.Node); s != membership.Suspect.String() {
+		t.Errorf("it is %s", s)
+	}
+	if n.Unsettled() == 0 {
+		t.Error("nothing may have been written in its place")
+	}
+	soon(t, "it to be alive again", func() bool { return n.State(m.id.Node) == membership.Alive.String() })
+	soon(t, "what both hold to be compared", func() bool { return n.Unsettled() == 0 })
+	if _, err := n.serve(call.Strained, []byte{1}); err == nil {
+		t.Error("a malformed body is taken")
+	}
+}
+
+// A node compares everything that it holds once it is not strained any more, also when it is
+// alone.
+func TestANodeComparesItsCopiesAfterItWasStrained(t *testing.T) {
+	t.Parallel()
+	for name, stepBack := range map[string]func(*coordinator.Coordinator, bool){
+		"strained": (*coordinator.Coordinator).SetStrained, "slow disk": (*coordinator.Coordinator).SetSlowDisk,
+	} {
+		n := openAlone(t)
+		soon(t, name+": it to be level", func() bool { return n.Unsettled() == 0 })
+		stepBack(n.coord, true) // which watch finds to be over
+		if n.Unsettled() != n.Ring().Q {
+			t.Errorf("%s: %d partitions are unsettled", name, n.Unsettled())
+		}
+		soon(t, name+": all to be compared", func() bool { return n.Unsettled() == 0 })
+	}
+}

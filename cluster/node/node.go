@@ -1,0 +1,115 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/antientropy"
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/evict"
+	"kvstore/cluster/handoff"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/lead"
+	"kvstore/cluster/load"
+	"kvstore/cluster/member"
+	"kvstore/cluster/memberkey"
+	"kvstore/cluster/prefix"
+	"kvstore/cluster/reach"
+	"kvstore/cluster/registry"
+	"kvstore/cluster/release"
+	"kvstore/cluster/removal"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/transfer"
+	"kvstore/cluster/work"
+	"kvstore/storage"
+)
+
+// Node is one server process's part in the cluster. It only puts its parts together: open builds
+// them, connect starts them, and Shutdown ends them. All methods may be called concurrently.
+type Node struct {
+	o     Options
+	log   zerolog.Logger
+	began time.Time // when the process was started
+	dir   datadir.Dir
+	id    datadir.Identity // does not change once the node is open
+	work  *work.Group
+
+	// Requests on keys.
+	db      *storage.DB
+	clock   *hlc.Clock
+	commits *committer
+	replica *replica.Replica
+	coord   *coordinator.Coordinator
+	leads   *lead.Keeper
+	strict  strictKeys
+	notices *notices
+
+	// Other nodes.
+	rpc   Transport // set by connect
+	wired *gate     // opens once rpc is set
+	calls *call.Calls
+	reach *reach.Monitor
+	skew  clockSkew
+
+	scripts scriptRelay
+
+	// The ring.
+	ring      *member.View
+	member    *member.Member
+	key       *memberkey.Key // nil with a secret
+	remover   *removal.Remover
+	users     *registry.Registry
+	functions *registry.Registry
+	prefixes  *prefix.Set
+
+	// The data.
+	keyspace *keyspace.Keyspace
+	handoff  *handoff.Handoff
+	keeper   *antientropy.Keeper
+	driver   *transfer.Driver
+	damage   *damage
+	load     *load.Meter
+	reporter *reporter
+	weight   *autoWeight
+	backups  *backups
+	evictor  *evict.Evictor
+	sentinel atomic.Pointer[Sentinel]               // see SetSentinel
+	vitals   atomic.Pointer[func() ([]byte, error)] // see ReportVitals
+
+	shutdown sync.Once
+
+	collections collections
+	gate        *release.Gate
+
+	plain plainPeers
+}
+
+// Open opens the directory and starts the node. It returns before the node is in a ring, if it has
+// to join one: see Joined.
+func Open(o Options) (*Node, error) {
+	n := newNode(o)
+	if err := n.open(); err != nil {
+		return nil, errors.Join(err, n.abandon())
+	}
+	if err := n.connect(); err != nil {
+		return nil, errors.Join(err, n.Shutdown(context.Background()))
+	}
+	return n, nil
+}
+
+func newNode(o Options) *Node {
+	o.ensureDefaults()
+	o.Storage.EnsureDefaults()
+	return &Node{
+		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir},
+		work: work.NewGroup(o.Storage.Nice), wired: newGate(), ring: member.NewView(),
+	}
+}

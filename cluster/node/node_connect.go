@@ -1,0 +1,106 @@
+package node
+
+import (
+	"net"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+)
+
+// connect starts the parts, and talks to other nodes.
+func (n *Node) connect() error {
+	clock := &clockKeeper{dir: n.dir, clock: n.clock, work: n.work, log: n.log, tell: func() {
+		if n.wired.isOpen.Load() {
+			n.member.TellTrace()
+		}
+	}}
+	if err := clock.settle(); err != nil {
+		return err
+	}
+	n.work.Go(clock.run)
+	n.work.Go(n.damage.run)
+	if r := n.ring.Load(); r != nil {
+		n.notices.Meet(r.Members)
+	}
+	if err := n.listen(); err != nil {
+		return err
+	}
+	if err := n.member.StartGossip(); err != nil {
+		return err
+	}
+	n.notices.start()
+	n.keeper.Start()
+	n.driver.Start()
+	n.strict.Start()
+	n.member.Start()
+	n.remover.Start()
+	n.coord.SetStarting(true)
+	n.work.Go(n.reach.Run)
+	n.work.Go(n.watch)
+	n.work.Go(n.gate.Run)
+	n.work.Go(n.users.Run)
+	n.work.Go(n.functions.Run)
+	n.work.Go(n.prefixes.Run)
+	n.work.Go(n.handoff.Run)
+	n.work.Go(n.collections.sweep)
+	n.evictor.Start()
+	n.work.Go(n.leads.Run)
+	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.coord, keeper: n.keeper, work: n.work}
+	n.work.Go(settler.run)
+	if n.o.AutoWeight {
+		n.work.Go(n.weight.run)
+	}
+	n.member.Join()
+	return nil
+}
+
+// listen makes the transport. Messages wait until it is there.
+func (n *Node) listen() error {
+	o := n.member.TransportOptions()
+	if err := n.allowPlainPeers(&o); err != nil {
+		return err
+	}
+	admit := o.Admit
+	o.Admit = func(id ring.NodeID, l rpc.Life, epoch ring.Epoch) error {
+		if !n.wired.wait(n.work.Done()) {
+			return n.work.Err()
+		}
+		return admit(id, l, epoch)
+	}
+	o.Listen, o.TLS, o.RTT = n.o.RPC, n.o.TLS, n.reach.Answered
+	o.DialFailed = func(id ring.NodeID, began time.Time) {
+		n.reach.Away(id, began)
+		n.notices.PeerAway(id)
+	}
+	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
+	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.coord.Uptime, n.coord.Pong
+	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
+	var err error
+	if n.o.Transport != nil {
+		n.rpc, err = n.o.Transport(events{n}, o)
+	} else {
+		n.rpc, err = rpc.New(o)
+	}
+	if err != nil {
+		n.rpc = nil // not a nil *rpc.Transport
+		return err
+	}
+	if portIsZero(n.o.RPC) {
+		n.o.RPC = n.rpc.Addr().String()
+	}
+	announced := n.o.AnnounceRPC
+	if portIsZero(announced) {
+		announced = n.rpc.Addr().String()
+	}
+	n.calls.SetTransport(n.rpc)
+	n.member.SetTransport(n.rpc, announced)
+	n.wired.open()
+	return nil
+}
+
+// portIsZero reports whether an address leaves the port to the system.
+func portIsZero(addr string) bool {
+	_, port, err := net.SplitHostPort(addr)
+	return err == nil && port == "0"
+}

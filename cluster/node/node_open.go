@@ -1,0 +1,280 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"kvstore/cluster/antientropy"
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/handoff"
+	"kvstore/cluster/hint"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/keyspace"
+	"kvstore/cluster/lead"
+	"kvstore/cluster/load"
+	"kvstore/cluster/member"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/reach"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+	"kvstore/cluster/term"
+	"kvstore/cluster/transfer"
+	"kvstore/cluster/version"
+	"kvstore/storage"
+)
+
+// open opens the directory and builds the parts. Nothing is sent or received before connect.
+func (n *Node) open() error {
+	n.dir, n.o.Ops = n.dir.Shared(), withOwnOps(n.o.Ops)
+	n.damage = &damage{ring: n.ring, work: n.work, log: n.log, found: make(chan struct{}, 1)}
+	n.o.Storage.OnDamage = n.damage.notify
+	n.o.Storage.SelfPaced = true // the replica rests
+	if err := n.dir.CheckRestored(); err != nil {
+		return err
+	}
+	if err := n.dir.CheckVersions(); err != nil {
+		return err
+	}
+	if err := n.discardRemoved(); err != nil {
+		return err
+	}
+	db, err := storage.Open(n.o.Dir, n.o.Storage)
+	if err != nil {
+		return err
+	}
+	n.db = db // from here on no other process uses the directory
+	n.dir.OnFull = db.NoteFull
+	store := engine.Store{DB: db}
+	owner := &engineOwner{dir: n.dir, id: &n.id, store: store, log: n.log}
+	n.damage.store, n.damage.owner = store, owner
+	if err := n.damage.salvageSystem(); err != nil {
+		n.log.Error().Err(err).Msg("the node starts without what it lost")
+	}
+	found, err := n.openDirectory(owner)
+	if err != nil {
+		return err
+	}
+	n.clock = newClock(n.dir, found.Reserved, n.o.skewed)
+	n.commits = newCommitter(db, func() {
+		if n.rpc != nil {
+			n.rpc.Flush()
+		}
+	})
+	n.collections.n = n
+	n.openGate()
+	n.strict.open(n, found)
+	n.replica = replica.New(store, replica.Options{
+		Format: n.gate, OnBroken: func() { n.damage.notify(storage.Damage{}) },
+		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage, Terms: n.strict.table,
+	})
+	n.notices = newNotices(n)
+	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
+	n.reach = reach.New(reach.Options{
+		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
+		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
+		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
+		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
+		Outdated:  func() bool { return n.evictor.IsActive() && n.keeper.Metrics.Filling.Load() > 0 },
+		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
+	})
+	if err := errors.Join(n.openUsers(), n.openFunctions()); err != nil {
+		return err
+	}
+	if n.key, err = n.openKey(); err != nil {
+		return err
+	}
+	if err := n.openMember(store, found); err != nil {
+		return err
+	}
+	lost := &lostWrites{incarnation: n.id.Incarnation, store: store, log: n.log}
+	if err := n.openRequests(store, lost); err != nil {
+		return err
+	}
+	n.openData(store, lost)
+	n.openEvictor()
+	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
+	if err := data.resume(found.Ring); err != nil {
+		return err
+	}
+	if err := n.member.Resume(data); err != nil {
+		return err
+	}
+	if n.gate.Adopted(version.Protocol) {
+		n.damage.salvageForgotten()
+	}
+	if err := n.openPrefixes(); err != nil {
+		return err
+	}
+	if err := n.openRemover(); err != nil {
+		return err
+	}
+	if found.Ring != nil || !owner.emptied {
+		if err := owner.own(); err != nil {
+			return err
+		}
+	} // otherwise the loss is marked with the first ring
+	n.keyspace.StartCount()
+	return n.member.ResumeFreeze()
+}
+
+// returned has the replicas of a node compared that was avoided for a while.
+func (n *Node) returned(id ring.NodeID) {
+	if n.coord.Unsettled() > 0 {
+		n.keeper.PeerUp(id)
+	}
+}
+
+// opened is what a start finds in the directory.
+type opened struct {
+	member.Found
+	reborn bool // the directory may have lost its last writes
+	fresh  bool // the directory is new
+}
+
+// openDirectory reads the identity of the node and the ring that it had, and checks whether the
+// engine is complete.
+func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
+	boot, at := n.o.BootID, n.o.location
+	if boot == "" {
+		boot, at = datadir.BootID(), datadir.Locate(n.o.Dir)
+	}
+	if found.Reserved, err = n.dir.Clock(); err != nil {
+		return found, err
+	}
+	if found.How, err = owner.inspectCopy(at); err != nil {
+		return found, err
+	}
+	var fresh, reborn bool
+	if n.id, fresh, reborn, err = n.dir.Start(boot, at, max(found.Reserved, hlc.FromTime(n.o.Now()))); err != nil {
+		return found, err
+	}
+	if n.id.Left {
+		return found, fmt.Errorf("%w: %s %s; start it with an empty data directory to join as a new node", ErrNoPart, n.o.Name, ring.HasLeft)
+	}
+	switch {
+	case !reborn, found.How == datadir.Copied: // inspectCopy has said it
+	case found.How == datadir.Remounted:
+		n.log.Info().Msg("the volume was mounted again: the node continues under a new incarnation, and there is nothing to do")
+	default:
+		n.log.Warn().Msg("the machine has restarted without an orderly stop of the node, so its last writes may be lost: other replicas bring them back by themselves; on a single node, storage.fsync = \"always\" prevents the loss")
+	}
+	if owner.emptied, err = owner.check(fresh, hlc.FromTime(n.o.Now())); err != nil {
+		return found, err
+	}
+	found.fresh, found.reborn, found.Filled = fresh, reborn, fresh || owner.emptied
+	found.Ring, err = n.ring.Open(n.dir, n.id.Node, n.o.ClusterName, &n.log)
+	return found, err
+}
+
+// openRequests builds the parts that serve requests on keys.
+func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
+	n.handoff = handoff.New(handoff.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, MaxBytes: n.o.HintBytes, MaxAge: n.o.HintAge, Now: n.o.Now,
+		Commit: n.commits.Commit, EndTurn: n.commits.endTurn, Load: func() hint.Load { return n.load.Now() },
+		Prompt: n.reach.Prompt, OutOfDate: n.member.OutOfDate, Updated: n.reach.Update, Calls: n.calls, Work: n.work, Logger: n.log,
+	})
+	partitions, err := lost.load()
+	if err != nil {
+		return err
+	}
+	n.coord = coordinator.New(coordinator.Options{
+		Self: n.id.Node, Incarnation: version.Incarnation(n.id.Incarnation),
+		NewIncarnation: func() version.Incarnation { return version.Incarnation(datadir.Random64()) },
+		Collections:    &n.collections,
+		Retired:        partitions, OnRetired: lost.note,
+		Changed: n.notices.Written, SyncChanges: n.notices.Sync,
+		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
+		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
+		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent,
+		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
+		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
+		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
+		Syncs: !n.o.LossyTransport, Gathers: n.o.Without == 0, GatherFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
+		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
+		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
+	})
+	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)
+	n.calls.Handle(call.Terms, n.strict.Serve)
+	n.calls.Handle(call.Elements, n.coord.ServeElements)
+	n.calls.Handle(call.Query, n.coord.ServeQuery)
+	n.commits.before = func() {
+		n.coord.TryRunGathered()
+		n.coord.SendSyncs()
+	}
+	n.handoff.SetRequests(n.coord)
+	n.reach.SetRequests(n.coord)
+	n.calls.Handle(call.Owed, n.reach.ServeOwed)
+	n.leads = lead.New(lead.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Clock: n.clock, Requests: n.coord, Silent: n.reach.Silent, NewerRing: n.member.NewerRing,
+		EndTurn: n.commits.endTurn, Calls: n.calls, Work: n.work,
+	})
+	n.keyspace = keyspace.New(keyspace.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.coord, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
+		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == membership.Dead },
+		Calls: n.calls, Work: n.work, Logger: n.log,
+	})
+	return n.keyspace.LoadHorizons()
+}
+
+// openData builds the parts that measure, compare and move the data.
+func (n *Node) openData(store engine.Store, lost *lostWrites) {
+	self, m := n.id.Node, &n.coord.Metrics
+	n.load = load.New(load.Options{
+		Self: self, Ring: n.ring.Load, Requests: n.coord, Total: func() uint64 { return m.Reads.Load() + m.Writes.Load() + m.Served.Load() },
+		Pressed: n.replica.Pressed, DB: n.db, SyncAlways: n.o.Storage.Fsync == storage.SyncAlways,
+		Free:         func() (int64, error) { return n.dir.FS.Free(n.dir.Path) },
+		Recovered:    func() { n.keeper.PeerUp(self) },
+		PeerStrained: func(id ring.NodeID) { n.reach.Observe(id, membership.TooBusy) },
+		Calls:        n.calls, Work: n.work, Logger: n.log,
+	})
+	n.keeper = antientropy.New(antientropy.Options{
+		Self: self, Ring: n.ring.Load, Now: n.clock.Now,
+		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n},
+		Requests: comparedRequests{Coordinator: n.coord, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
+		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,
+		Logger: n.log,
+	})
+	barriers := barriers{
+		Calls: n.calls, self: self, await: n.member.Await, replica: n.replica, keeper: n.keeper, keyspace: n.keyspace, load: n.load,
+	}
+	n.driver = transfer.New(transfer.Options{
+		Self: self, Ring: n.ring.Load, Change: n.Change, Peers: barriers, Moves: n.o.Transfer.Moves, Clients: n.load.Clients, Logger: n.log,
+		Prepare: n.leads.Prepare,
+		Copies: copies{
+			Keeper: n.keeper, self: self, ring: n.ring, store: store, replica: n.replica, requests: n.coord, keyspace: n.keyspace, handoff: n.handoff,
+			terms: n.strict.Keeper, commit: n.commits.Commit, log: n.log,
+		},
+	})
+	n.damage.self = self
+	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost, terms: n.strict.table, replica: n.replica}
+	n.reporter = &reporter{
+		self: self, ring: n.ring, driver: n.driver, planned: n.member.PlannedTransfers, keeper: n.keeper, keyspace: n.keyspace, load: n.load, calls: n.calls,
+	}
+	n.reporter.handle()
+	n.weight = &autoWeight{
+		self: self, every: n.o.weighEvery, ring: n.ring, change: n.Change, reporter: n.reporter, driver: n.driver, load: n.load, work: n.work, log: n.log,
+	}
+	n.backups = &backups{
+		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
+	}
+	n.backups.discardStaged()
+	n.calls.Handle(call.Backup, n.backups.serve)
+	n.calls.HandleBackground(call.AntiEntropy, n.serveAntiEntropy)
+	n.calls.Handle(call.Barrier, barriers.serve)
+	n.calls.Handle(call.Release, n.gate.Serve)
+	n.calls.Handle(call.Hot, n.serveHot)
+	n.scripts.set = make(chan struct{})
+	n.calls.Handle(call.Scripts, n.scripts.serve)
+	n.calls.Handle(call.Vitals, n.serveVitals)
+	n.calls.Handle(call.Greet, n.serveGreeting)
+	n.calls.Handle(call.Parting, func(_ context.Context, from ring.NodeID, _ []byte) ([]byte, error) {
+		n.reach.Observe(from, membership.Parting)
+		return nil, nil
+	})
+}

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
+)
+
+// Submit starts a request on one key; see coordinator.Request.
+func (n *Node) Submit(r *coordinator.Request) { n.coord.Submit(r) }
+
+// Busy reports whether so many requests are under way that more at once bring nothing.
+func (n *Node) Busy() bool { return n.load.Saturated() }
+
+// EndTurn ends a turn. It returns false when replies have to wait for OnCommitted.
+func (n *Node) EndTurn() bool {
+	n.coord.RunGathered()
+	return n.commits.EndTurn()
+}
+
+// AfterTurn has fn called at the end of every turn, when all requests are complete that the turn
+// completed. fn must not block.
+func (n *Node) AfterTurn(fn func()) { n.commits.AfterTurn(fn) }
+
+// OnCommitted reports whether replies may leave now. If not, it calls fn once: with nil when they
+// may leave, with an error when they may be wrong.
+func (n *Node) OnCommitted(fn func(error)) bool { return n.commits.OnCommitted(fn) }
+
+// Do runs a request and waits for its end and its commit. The request's timeout bounds the wait,
+// and so does the deadline of ctx. It returns the request's Err.
+func (n *Node) Do(ctx context.Context, r *coordinator.Request) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		left := time.Until(deadline)
+		if left <= 0 {
+			r.Out, r.Err = r.Out[:0], op.ErrTimeout
+			return r.Err
+		}
+		own := r.Levels.Timeout
+		defer func() { r.Levels.Timeout = own }()
+		r.Levels.Timeout = min(left, n.coord.Timeout(r))
+	}
+	done := make(completion, 1)
+	r.Owner = done
+	n.Submit(r)
+	n.EndTurn()
+	<-done
+	if err := n.commits.Commit(); err != nil && r.Err == nil {
+		r.Err = op.ErrTimeout
+	}
+	return r.Err
+}
+
+// completion is the owner of a request that Do waits for.
+type completion chan struct{}
+
+// Complete implements coordinator.Completer.
+func (c completion) Complete(*coordinator.Request) { c <- struct{}{} }
+
+// Requests returns the metrics of requests on keys.
+func (n *Node) Requests() *coordinator.Metrics { return &n.coord.Metrics }
+
+// Waiting returns how many requests wait for other nodes.
+func (n *Node) Waiting() int { return n.coord.Waiting() }
+
+// Rest returns the rest of a transaction's long reply.
+func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
+
+// SetPrograms sets the interpreter of transactions; see coordinator.Transaction.
+func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }
+
+// LevelsFor returns the levels at which a request on a key runs; see coordinator.Coordinator.LevelsFor.
+func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels { return n.coord.LevelsFor(key, asked) }
+
+// Pauses returns how often the process has stood still until now. It reads no clock.
+func (n *Node) Pauses(now time.Time) uint64 { return n.coord.PausesAt(now) }

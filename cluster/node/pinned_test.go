@@ -1,0 +1,225 @@
+package node
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"kvstore/cluster/backup"
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/forming"
+	"kvstore/cluster/hint"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/journal"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+	"kvstore/cluster/wire"
+	"kvstore/storage"
+	"kvstore/storage/key"
+	"kvstore/storage/vfs"
+	"kvstore/tests/pinned"
+)
+
+// pinnedNode starts a node whose identity and ring are fixed. It is the only member.
+func pinnedNode(t *testing.T) *Node {
+	disk := vfs.NewMem()
+	d := datadir.Dir{FS: disk, Path: "data"}.Shared()
+	r, err := ring.Decode(pinned.File(t, "one.ring", func() []byte {
+		self := ring.Member{ID: 1, Incarnation: 2, Name: "alone", DC: "dc1", Rack: "rack1", Weight: 1, RPC: "127.0.0.1:2", Gossip: "127.0.0.1:3", Client: "127.0.0.1:1"}
+		r, _, err := ring.Build(nil, []ring.Member{self}, ring.Options{ClusterID: 3, ClusterName: "kvstore", Partitions: 16, N: 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Encode()
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(disk.MkdirAll("data"), d.SaveIdentity(datadir.Identity{Node: 1, Incarnation: 2, Boot: "boot", Clean: true}), d.SaveClock(1), d.SaveRing(r)); err != nil {
+		t.Fatal(err)
+	}
+	fields := &op.Op{Name: "fields", Run: func(c *op.Call) { c.Out = fmt.Append(c.Out, c.Collection(op.Hash).Len()) }}
+	return openAloneOn(t, disk, func(o *Options) { o.Ops = map[string]*op.Op{fields.Name: fields} })
+}
+
+// bigEndian joins numbers, with the sizes of their types, and bytes.
+func bigEndian(fields ...any) (b []byte) {
+	for _, f := range fields {
+		if n, ok := f.(int); ok {
+			f = byte(n)
+		}
+		b, _ = binary.Append(b, binary.BigEndian, f)
+	}
+	return b
+}
+
+// A node gets the requests that have no codec of their own, and must answer as the release does.
+func TestPinnedCalls(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	// ask pins an answer. varying are pairs of offsets between which it has times or random numbers; -1 is the end.
+	ask := func(name string, method call.Method, body []byte, varying ...int) []byte {
+		t.Helper()
+		answer, err := n.serve(method, body)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		fixed := bytes.Clone(answer)
+		for span := range slices.Chunk(varying, 2) {
+			if span[1] < 0 {
+				fixed = fixed[:span[0]]
+			} else {
+				clear(fixed[span[0]:span[1]])
+			}
+		}
+		p.Check(name, fixed)
+		return answer
+	}
+	const (
+		at          = hlc.Timestamp(0x018bcfe568000007)
+		none, limit = uint64(0), uint32(10)
+	)
+	token := ring.TokenOf(1, []byte("key"))
+	k, part, epoch := replica.Key{Token: token, DB: 1, Name: []byte("key")}, n.Ring().PartitionOf(token), coordinator.EpochOf(n.Ring())
+	stored, leaf := key.AppendUser(nil, uint64(token), k.DB, k.Name), uint32(token>>storage.SumShift)
+	soon(t, "the copies to be whole", func() bool {
+		return n.coord.Owner().Lacks(part) == 0 && n.keeper.Round(t.Context(), []ring.Partition{part})[0].Complete
+	})
+	soon(t, "the hints to be counted", func() bool {
+		answer, _ := n.serve(call.AntiEntropy, bigEndian(10, part))
+		return bytes.Equal(answer, []byte{0})
+	})
+	var o version.Object
+	if _, err := o.Update(version.Dot{Node: 9, Time: at}, nil, version.Sibling{Kind: version.String, Value: []byte("value")}); err != nil {
+		t.Fatal(err)
+	}
+	object := o.Append(nil)
+	ask("handoff", call.Handoff, hint.AppendItem(nil, &hint.Item{Key: k, Object: object}), 0, 8)
+	ask("scan", call.Scan, bigEndian(1, token, token+1, limit))
+	ask("count", call.Count, bigEndian(1, uint16(0), uint16(ring.Slots-1)))
+	ask("barrier", call.Barrier, bigEndian(epoch, part), 8, 16)
+	ask("lead", call.Lead, bigEndian(at, epoch, part), 0, 8)
+	ask("strained", call.Strained, bigEndian(uint64(7)))
+	ask("thaw", call.Thaw, bigEndian(epoch))
+
+	state := ask("states", call.AntiEntropy, bigEndian(1, part, none), 33, 41)
+	doubt, edition, sum := state[33:37], state[37:41], replica.Sum(stored, object)
+	text := func(b []byte) []byte { return append([]byte{byte(len(b))}, b...) }
+	elements := func(op byte, ranges ...byte) []byte {
+		return append(version.Elements(nil).Append([]byte{op}, stored), ranges...)
+	}
+	for _, c := range []struct {
+		name string
+		body []byte
+	}{
+		{"sums", bigEndian(2, leaf, leaf+2, uint16(2))},
+		{"list", bigEndian(3, edition, none, limit, text(nil), token, token+1)},
+		{"split", bigEndian(4, edition, none, token, token+2, uint16(2))},
+		{"fetch", bigEndian(5, edition, token, sum)},
+		{"pull", bigEndian(6, edition, none, text(stored), token+1)},
+		{"push", bigEndian(7, edition, text(stored), text(object))},
+		{"agree", bigEndian(8, part, edition, doubt, at-1)},
+		{"collect", bigEndian(9, part, at-1)},
+		{"hints", bigEndian(10, part)},
+		{"handing", bigEndian(14, part)},
+		{"lost", bigEndian(15, part)},
+		{"known", bigEndian(17, part, none)},
+		{"horizon of elements", bigEndian(18, edition, elements(5, 0, 0))},
+		{"repair", bigEndian(12, part)},
+		{"mark", bigEndian(13, part)},
+		{"rebuild", bigEndian(11, leaf, leaf+1)},
+	} {
+		ask(c.name, call.AntiEntropy, c.body)
+	}
+
+	o.Collection.Used = true
+	o.Collection.SetElements(version.Elements(nil).Append([]byte{byte(version.TypeHash), 'f'}, object))
+	o.Siblings[0].Kind, o.Siblings[0].Value = version.Edit, []byte{byte(version.TypeHash)}
+	stored = key.AppendUser(nil, uint64(ring.TokenOf(1, []byte("hash"))), 1, []byte("hash"))
+	all := version.Elements{0, 1}.Append(nil, nil)
+	ask("merge elements", call.Elements, append(elements(4, 0, 0), o.AppendPart(nil, o.Collection.Elements)...))
+	ask("split elements", call.Elements, elements(1, all...))
+	ask("digests of elements", call.Elements, elements(2, all...))
+	ask("read elements", call.Elements, elements(3, all...))
+	session := func(op byte, rest ...byte) []byte {
+		return append(version.Elements(nil).Append(bigEndian(op, uint64(5)), stored), rest...)
+	}
+	ask("pin elements", call.Elements, session(6, 0, 0))
+	ask("end the session", call.Elements, session(10, 0, 0))
+	ask("flush", call.Flush, bigEndian(2, 3, at))
+	ask("flushed", call.Flushed, nil)
+	query := wire.Message{Kind: wire.Write, Op: []byte("fields"), Token: ring.TokenOf(1, []byte("hash")), DB: 1, Key: []byte("hash"), R: 1, W: 1, Mode: 1, Proto: 2, Timeout: time.Minute}
+	ask("query", call.Query, wire.Append(nil, &query))
+	ask("recall", call.Recall, bigEndian(none, none))
+	founding := ask("form", call.Form, (&forming.Request{}).Append(bigEndian(uint64(1), uint32(16), uint16(1), uint64(1))), forming.AnswerSize, -1)
+	if err := new(membership.Meta).Decode(founding[forming.AnswerSize:]); err != nil {
+		t.Error(err)
+	}
+	p.Check("report", (&Report{Planned: 1, Waiting: 2, Moving: 3, Copied: 4, Dropping: 5, Keys: 6, AllKeys: 7, Bytes: 8, AllBytes: 9, Rate: 10, Left: time.Second,
+		KeyBytes: 11, Free: 12, Stored: 13, Most: 14, Moves: 15, Reason: "reason", Holds: []int64{16}}).append(nil))
+}
+
+func TestPinnedSystemRecords(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	store := engine.Store{DB: n.db}
+	(&lostWrites{incarnation: n.id.Incarnation, store: store}).note(5)
+	if _, err := n.serve(call.Flush, bigEndian(2, 2, uint64(6))); err != nil {
+		t.Fatal(err)
+	}
+	for _, space := range []byte{0x42, 0x46, 0x48} {
+		if err := store.Scan(key.AppendSystem(nil, space, nil), key.AppendSystem(nil, space+1, nil), func(k, value []byte) bool {
+			p.Check(fmt.Sprintf("%x", k), bytes.ReplaceAll(value, bigEndian(n.id.Incarnation), []byte("incarnation")))
+			return true
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.Check("key of marks", marksKey(5))
+	p.Check("space of terms", []byte{spaceTerms})
+}
+
+func TestPinned020Calls(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	step := func(q stagedRequest) (request, answer []byte) {
+		t.Helper()
+		request, _ = json.Marshal(q)
+		answer, err := n.backups.serve(t.Context(), n.id.Node, request)
+		if err != nil {
+			t.Fatalf("%s: %v", request, err)
+		}
+		return request, answer
+	}
+	check := func(q stagedRequest) {
+		t.Helper()
+		request, answer := step(q)
+		p.Check("backup "+string(request), answer)
+	}
+	check(stagedRequest{Step: "begin", ID: 5})
+	soon(t, "the manifest", func() bool {
+		var m backup.Manifest
+		_, answer := step(stagedRequest{Step: "state", ID: 5})
+		return json.Unmarshal(answer, &m) == nil && m.Node == "alone"
+	})
+	check(stagedRequest{Step: "read", ID: 5, File: "ring", Offset: 8})
+	check(stagedRequest{Step: "end", ID: 5})
+	answer, err := n.serve(call.Functions, bigEndian(0, uint64(5)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Check("functions", answer)
+	p.Check("refusal of elements", []byte(op.ErrFull.Error()))
+	p.Check("database and name of a journal", append([]byte{replica.Journals}, journal.Name(n.Ring(), 5)...))
+}

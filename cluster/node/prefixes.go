@@ -1,0 +1,42 @@
+package node
+
+import (
+	"context"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/prefix"
+	"kvstore/cluster/registry"
+	"kvstore/cluster/ring"
+)
+
+// openPrefixes connects package prefix to the node.
+func (n *Node) openPrefixes() error {
+	saved, err := n.dir.Prefixes()
+	if err != nil {
+		return err
+	}
+	n.prefixes, err = prefix.Open(registry.Options{
+		What: "strict prefixes", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SavePrefixes, Work: n.work, Logger: n.log,
+		Connected: n.sharesPrefixes, Outdated: func() {},
+		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
+			return n.calls.Ask(ctx, to, call.Prefixes, body)
+		},
+	}, saved, n.o.Replication.StrictPrefixes, n.coord.SetStrictPrefixes)
+	if err == nil {
+		n.calls.Handle(call.Prefixes, n.prefixes.Serve)
+	}
+	return err
+}
+
+func (n *Node) sharesPrefixes(id ring.NodeID) bool {
+	return n.calls.Connected(id) && n.calls.Speaks(id) >= prefix.Protocol
+}
+
+// exchangePrefixes puts the prefixes into force that a member knows which has connected.
+func (n *Node) exchangePrefixes(id ring.NodeID) error {
+	if !n.sharesPrefixes(id) {
+		return nil
+	}
+	defer n.prefixes.Refresh()
+	return n.prefixes.Exchange(id)
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"kvstore/cluster/removal"
+	"kvstore/cluster/ring"
+	"kvstore/storage"
+)
+
+const (
+	// handOverWithin bounds how long a stopping node hands over, however much time it has.
+	handOverWithin = 2 * time.Minute
+	// sealAgain is the time between looks for requests that are still under way.
+	sealAgain = 10 * time.Millisecond
+)
+
+// openRemover builds the part that removes dead members.
+func (n *Node) openRemover() (err error) {
+	n.remover, err = removal.New(removal.Options{
+		After: n.o.RemoveAfter, Self: n.id.Node, Incarnation: n.id.Incarnation, Dir: n.dir, Clock: n.clock, Ring: n.ring.Load, Change: n.Change,
+		WriteQuorum: func(r *ring.Ring) int { return writeQuorum(r, n.coord.Defaults().W, r.N) },
+		Seal:        n.seal, Sync: n.db.Sync, Copies: n.keeper, Reach: n.reach, Calls: n.calls, Work: n.work, Logger: n.log,
+	})
+	return err
+}
+
+// mayBeRemoved returns coordinator.Options.MayBeRemoved.
+func (n *Node) mayBeRemoved() func() bool {
+	if n.o.RemoveAfter == 0 {
+		return nil
+	}
+	return func() bool { return n.remover.MayBeRemoved() }
+}
+
+// Removals returns the number of members that are dead for longer than Options.RemoveAfter, and the
+// number that this node has removed.
+func (n *Node) Removals() (overdue int, removed uint64) {
+	return n.remover.Overdue(), n.remover.Removed()
+}
+
+// serveAntiEntropy answers only once the node is a confirmed member and has met the others. Until
+// then no other node can introduce it, so their requests do not use it.
+func (n *Node) serveAntiEntropy(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	if err := n.remover.AwaitConfirmed(ctx); err != nil {
+		return nil, err
+	}
+	n.notices.awaitMet(ctx)
+	return n.keeper.Serve(ctx, from, body)
+}
+
+// handOver prepares for the case that the node stays away and is removed. A node that the cluster
+// has rejected has no data that the others may trust.
+func (n *Node) handOver(ctx context.Context) {
+	if n.rpc == nil || n.member.Rejected() || n.member.OutOfDate() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, share(ctx, handOverWithin))
+	defer cancel()
+	n.remover.HandOver(ctx)
+}
+
+// seal implements removal.Options.Seal. Its first pause is for requests that have not arrived yet.
+func (n *Node) seal(ctx context.Context) {
+	for end := time.Now().Add(share(ctx, finishWithin)); time.Now().Before(end); {
+		if time.Sleep(sealAgain); n.coord.Waiting() == 0 {
+			break
+		}
+	}
+	n.replica.Seal()
+}
+
+// discardRemoved deletes the data and the identity of a node that was removed automatically. The
+// data may contain keys that were deleted since. The identity goes last, so the next start repeats
+// an interrupted attempt.
+func (n *Node) discardRemoved() error {
+	if id, _, err := n.dir.Identity(); err != nil || !id.AutoRemoved {
+		return nil // Dir.Start reports the error
+	}
+	if err := storage.Destroy(n.dir.FS, n.dir.Path); err != nil {
+		return err
+	}
+	n.log.Warn().Msg("deleted the data that the node had before its removal; it joins as a new node")
+	return n.dir.ForgetNode()
+}

@@ -1,0 +1,246 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"kvstore/cluster/backup"
+	"kvstore/cluster/consensus"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+	"kvstore/storage/vfs"
+)
+
+// RestoreOptions say what a directory is made of, and what it is to be.
+type RestoreOptions struct {
+	FS     vfs.FS
+	Backup string // the directory of a backup; see also RestoreArchive
+	Dir    string // the directory that a node is to be started with; absent or empty
+	// All, when set, restores a whole cluster: all its nodes are restored with the same word.
+	// Otherwise the node goes back to its cluster, which lives.
+	All string
+	// ClusterName is the name of a cluster that is restored as a whole.
+	ClusterName string
+	// Ring, when set, is the directory of the backup of another node, with whose ring the restored
+	// cluster begins.
+	Ring string
+	Now  func() time.Time
+	// Check, when set, may refuse the directory with the files of the backup.
+	Check func(dir string) error
+
+	taken, existed bool // Dir was empty and is being filled; it was there before
+}
+
+// Restored is what became of a backup.
+type Restored struct {
+	Manifest  *backup.Manifest
+	Whole     bool   // the whole cluster is restored
+	ClusterID uint64 // of the restored cluster: the same at every node that belongs to it
+	Cluster   string
+	Members   []string // of a cluster that is restored as a whole
+}
+
+// Restore makes a data directory of a backup.
+//
+// If the node's cluster lives, the directory is a copy, and says so. The node that is started with
+// it takes its place in a new incarnation. It has no vote before the ring knows that, and the other
+// replicas fill it before it answers reads, as they do with any old copy; see engineOwner.
+//
+// If no node of the cluster lives, the nodes begin a new cluster together (ring.Restore). There is
+// no replica that could fill them, and no vote would count. So each of them begins with the same
+// ring, in which all have new incarnations and votes, and with what its engine had. The
+// incarnations are new because the backup of one node may have writes of another node that are
+// younger than that node's backup. The engines differ as replicas do after a network partition, and
+// anti-entropy makes them equal.
+func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) {
+	m, err := backup.Load(o.FS, o.Backup)
+	if err != nil {
+		return nil, err
+	}
+	return o.restore(m, func() error { return o.unpack(m, func() error { return backup.Copy(ctx, o.FS, m, o.Backup, o.Dir) }) })
+}
+
+// RestoreArchive is Restore for the part of an archive that belongs to a node. It needs no room besides
+// o.Dir.
+func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, node string) (*Restored, error) {
+	a, err := backup.OpenArchive(archive)
+	if err != nil {
+		return nil, err
+	}
+	m, err := a.Part(node)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.unpack(m, func() error { return a.Extract(ctx, o.FS, m, o.Dir) }); err != nil {
+		return nil, o.undo(err)
+	}
+	o.Backup = o.Dir
+	return o.restore(m, func() error { return nil })
+}
+
+// restore checks the backup, calls unpack to bring its files to o.Dir, and completes that directory.
+func (o *RestoreOptions) restore(m *backup.Manifest, unpack func() error) (_ *Restored, err error) {
+	defer func() { err = o.undo(err) }()
+	if o.Check != nil {
+		if err := o.Check(o.Backup); err != nil {
+			return nil, err
+		}
+	}
+	from := datadir.Dir{FS: o.FS, Path: o.Backup}
+	if err := from.CheckVersions(); err != nil {
+		return nil, err
+	}
+	r, err := ringOf(from)
+	if err != nil {
+		return nil, err
+	}
+	out := &Restored{Manifest: m, Whole: o.All != "", Cluster: r.ClusterName, ClusterID: r.ClusterID}
+	if len(r.Voters()) == 1 && o.All == "" {
+		// No other replica could fill the node, so the cluster is restored as a whole. Nodes that
+		// wait to be added belong to the old cluster. They would not be let in, so the operator has
+		// to decide.
+		if names := joining(r); len(names) > 0 {
+			return nil, fmt.Errorf("node %s is the only one of cluster %s with data and a vote, and %s still wait for a part: only a new life is possible, which they have to begin anew, too; say --all=WORD for it, and start them with empty directories", m.Node, r.ClusterName, strings.Join(names, ", "))
+		}
+		out.Whole, o.All, o.ClusterName = true, fmt.Sprintf("%x", datadir.Random64()), r.ClusterName
+	}
+	id, found, err := from.Identity()
+	if err == nil && !found {
+		err = fmt.Errorf("the backup lacks its file %s", datadir.IdentityName)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if out.Whole {
+		if r, err = rebirth(o, r, id.Node, m.Node); err != nil {
+			return nil, err
+		}
+		out.ClusterID, out.Cluster = r.ClusterID, r.ClusterName
+		for i := range r.Members {
+			out.Members = append(out.Members, r.Members[i].Name)
+		}
+	}
+	if err := unpack(); err != nil {
+		return nil, err
+	}
+	if err := o.complete(id, r, out.Whole); err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// unpack marks o.Dir as incomplete, and calls write to fill it.
+func (o *RestoreOptions) unpack(m *backup.Manifest, write func() error) (err error) {
+	if o.existed, err = makeRoom(o, m); err != nil {
+		return err
+	}
+	o.taken = true
+	if err := (datadir.Dir{FS: o.FS, Path: o.Dir}).BeginRestore(); err != nil {
+		return err
+	}
+	return write()
+}
+
+// undo removes what unpack has written, if there is an error.
+func (o *RestoreOptions) undo(err error) error {
+	if err == nil || !o.taken {
+		return err
+	}
+	if vfs.IsFull(err) {
+		err = fmt.Errorf("the disk of %s is full: nothing is restored", o.Dir)
+	}
+	return errors.Join(err, backup.Discard(o.FS, o.Dir, o.existed))
+}
+
+// joining returns the names of the members that hold no data yet.
+func joining(r *ring.Ring) (names []string) {
+	for i := range r.Members {
+		if m := &r.Members[i]; m.State == ring.Joining {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+// ringOf reads the ring of a backup.
+func ringOf(d datadir.Dir) (*ring.Ring, error) {
+	r, err := d.Ring()
+	if err == nil && r == nil {
+		err = fmt.Errorf("the backup lacks its file %s", datadir.RingName)
+	}
+	return r, err
+}
+
+// rebirth makes the ring of a cluster that is restored as a whole.
+func rebirth(o *RestoreOptions, r *ring.Ring, id ring.NodeID, name string) (*ring.Ring, error) {
+	if o.Ring != "" {
+		newest, err := ringOf(datadir.Dir{FS: o.FS, Path: o.Ring})
+		if err != nil {
+			return nil, err
+		}
+		m := newest.Member(id)
+		switch missing := newest.Missing(r, id); {
+		case newest.ClusterID != r.ClusterID:
+			return nil, fmt.Errorf("%s is a backup of another cluster", o.Ring)
+		case r.NewerThan(newest):
+			return nil, fmt.Errorf("the ring of %s, of epoch %d, is older than that of this backup, of epoch %d: take the newest of all backups", o.Ring, newest.Epoch, r.Epoch)
+		case m == nil || m.State == ring.Removed:
+			return nil, fmt.Errorf("node %s is no member any more by the ring of %s: leave it out", name, o.Ring)
+		case len(missing) > 0:
+			return nil, fmt.Errorf("by the ring of %s, node %s holds %d partitions that it did not have when it was backed up: take backups that were made while nothing moved", o.Ring, name, len(missing))
+		}
+		r = newest
+	}
+	return ring.Restore(r, o.ClusterName, o.All)
+}
+
+// makeRoom makes the directory if it does not exist, and checks that it is empty and has room.
+func makeRoom(o *RestoreOptions, m *backup.Manifest) (existed bool, err error) {
+	if err := backup.Empty(o.FS, o.Dir); err != nil {
+		return false, err
+	}
+	if existed, err = vfs.Exists(o.FS, o.Dir); err != nil {
+		return false, err
+	}
+	if err := o.FS.MkdirAll(o.Dir); err != nil {
+		return false, err
+	}
+	if free, err := o.FS.Free(o.Dir); err == nil && free < m.Bytes() {
+		err := fmt.Errorf("the disk of %s has %d bytes free, and the backup takes %d", o.Dir, free, m.Bytes())
+		if !existed {
+			err = errors.Join(err, o.FS.Remove(o.Dir))
+		}
+		return false, err
+	}
+	return existed, nil
+}
+
+// complete adapts the files of the backup. A node can be started once EndRestore has removed the mark.
+func (o *RestoreOptions) complete(id datadir.Identity, r *ring.Ring, whole bool) error {
+	to := datadir.Dir{FS: o.FS, Path: o.Dir}
+	id.Boot, id.Location, id.Unproven, id.Clean, id.Restored = "", datadir.Location{}, 0, true, !whole
+	if whole {
+		id.Incarnation = r.Member(id.Node).Incarnation
+		id.Since = max(hlc.FromTime(o.Now()), id.Since+1)
+		if err := to.SaveRing(r); err != nil {
+			return err
+		}
+		a, _, err := consensus.NewAcceptor(consensus.AcceptorOptions{Self: id.Node, Incarnation: id.Incarnation,
+			Store: datadir.Register{Dir: to}, Ring: func() *ring.Ring { return r }, Adopt: func(*ring.Ring) error { return nil }})
+		if err == nil {
+			err = a.Inherit(id.Incarnation)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := to.SaveIdentity(id); err != nil {
+		return err
+	}
+	return to.EndRestore()
+}

@@ -1,0 +1,140 @@
+package node
+
+import (
+	"kvstore/cluster/antientropy"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/handoff"
+	"kvstore/cluster/member"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/pubsub"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/transfer"
+)
+
+// openMember builds the node's part in the ring. The node may begin a new incarnation.
+func (n *Node) openMember(store engine.Store, found opened) (err error) {
+	o := &n.o
+	n.member, err = member.Open(member.Options{
+		Self:   membership.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
+		Ring:   ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC},
+		Gossip: membership.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup},
+		Join:   o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,
+		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated,
+		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.replica,
+		Calls: n.calls, Reach: n.reach, Work: n.work, Logger: n.log,
+	}, found.Found)
+	return err
+}
+
+// ringData is this node's data, as it follows the ring.
+type ringData struct {
+	self     ring.NodeID
+	ring     *member.View
+	owner    *engineOwner
+	replica  *replica.Replica
+	hub      *pubsub.Hub
+	requests *coordinator.Coordinator
+	handoff  *handoff.Handoff
+	keeper   *antientropy.Keeper
+	driver   *transfer.Driver
+}
+
+// Appoint implements member.Data.
+func (d *ringData) Appoint(before, r *ring.Ring) error {
+	if before == nil {
+		return nil
+	}
+	return d.keeper.Appoint(appointed(before, r, d.self, d.requests.IsCatchingUp))
+}
+
+// Follow implements member.Data.
+func (d *ringData) Follow(before, r *ring.Ring) error {
+	lost := before == nil && d.owner.emptied
+	if lost {
+		d.replica.MarkHoldsData()
+	}
+	if before == nil {
+		d.hub.Meet(r.Members)
+	}
+	// A node that founds a ring alone has missed no write. A node that is in a ring with others may
+	// have, although it holds nothing.
+	d.requests.SetRing(r, before == nil && len(r.Members) == 1 && !d.replica.HoldsData())
+	d.ring.Store(r)
+	if err := d.keeper.Load(lost); err != nil {
+		return err
+	}
+	if lost {
+		return d.owner.own()
+	}
+	return nil
+}
+
+// resume has requests and anti-entropy go by the ring that the node had before it was started.
+func (d *ringData) resume(known *ring.Ring) error {
+	if known == nil {
+		return nil
+	}
+	d.ring.Store(known)
+	d.requests.SetRing(known, false)
+	if d.owner.emptied {
+		d.replica.MarkHoldsData()
+	}
+	return d.keeper.Load(d.owner.emptied)
+}
+
+// Move implements member.Data.
+func (d *ringData) Move() {
+	d.driver.Wake()
+	d.keeper.Appointed()
+}
+
+// Abandon implements member.Data. The engine then counts as emptied.
+func (d *ringData) Abandon() error {
+	if _, err := d.owner.store.DB.Delete(ownerKey()); err != nil {
+		return engine.Error(err)
+	}
+	return engine.Error(d.owner.store.DB.Sync())
+}
+
+// Proven implements member.Data.
+func (d *ringData) Proven() { d.handoff.Wake() }
+
+// appointed returns the partitions whose copies here have to be filled before they answer reads by
+// the ring r:
+//
+//   - those that r gives this node in the place of a dead one,
+//   - those that r leaves to this node because the other node of a transfer is dead. That node may
+//     have told a reader of writes that only other replicas have now: writes that were not
+//     acknowledged, or that a repair brought there.
+//
+// lags reports whether this node's copy still lacks writes of the replica whose place it takes.
+func appointed(before, r *ring.Ring, self ring.NodeID, lags func(ring.Partition) bool) (ps []ring.Partition) {
+	for _, t := range r.Transfers {
+		place, unfilled := r.Unfilled(t.Partition)
+		takesPlace := t.To == self && unfilled && r.Replicas(t.Partition)[place] == t.To
+		if takesPlace && !before.Holds(t.Partition, t.To) {
+			ps = append(ps, t.Partition)
+		}
+	}
+	isDead := func(id ring.NodeID) bool {
+		m := r.Member(id)
+		return m == nil || m.State == ring.Removed
+	}
+	for _, t := range before.Transfers {
+		betweenTwo := t.Step != ring.Waiting && t.From != 0 && t.To != 0
+		if !betweenTwo || !r.Holds(t.Partition, self) {
+			continue
+		}
+		p := t.Partition
+		copying := t.Step == ring.Copying && !before.Holds(p, t.To)
+		orphaned := t.To == self && isDead(t.From)
+		entered := orphaned && (copying || lags(p))
+		back := t.From == self && isDead(t.To) && t.Step == ring.Switched
+		if _, unfilled := r.Unfilled(p); (entered || back) && !unfilled {
+			ps = append(ps, p)
+		}
+	}
+	return ps
+}

@@ -1,0 +1,113 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+	"kvstore/cluster/version"
+	"kvstore/storage/key"
+	"kvstore/storage/vfs"
+)
+
+// put stores an object of one value, or the given bytes, at one node.
+func (n *Node) put(t *testing.T, db uint8, name string, record []byte) {
+	t.Helper()
+	if record == nil {
+		at, err := n.clock.Now()
+		if err != nil {
+			t.Fatal(err)
+		}
+		var o version.Object
+		if _, err := o.Update(version.Dot{Node: 1, Time: at}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+			t.Fatal(err)
+		}
+		record = o.Append(nil)
+	}
+	if _, err := n.db.Set(key.AppendUser(nil, uint64(ring.TokenOf(db, []byte(name))), db, []byte(name)), record); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A scan asks another replica in place of one that fails.
+func TestAScanGoesOnWithoutADamagedReplica(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	m := openBeside(t, n)
+	n.put(t, 0, "k", []byte{0xff})
+	m.put(t, 0, "k", nil)
+	q := ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.One}}
+	keys := map[string]bool{}
+	soon(t, "a whole scan", func() bool { // on a busy machine the two may lose each other for a moment
+		page, err := n.Scan(t.Context(), q)
+		for _, k := range page.Keys {
+			keys[string(k)] = true
+		}
+		q.Cursor = page.Cursor
+		return err == nil && q.Cursor == 0
+	})
+	if len(keys) != 1 || !keys["k"] {
+		t.Errorf("found %v", keys)
+	}
+	q = ScanQuery{Slots: ring.AllSlots(), Count: 10, Levels: op.Levels{R: op.All}}
+	if _, err := n.Scan(t.Context(), q); err == nil {
+		t.Error("all replicas are asked for, and one is damaged")
+	}
+}
+
+// A scan ends with its context, however many keys of other databases there are.
+func TestAScanEndsWithItsTime(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	for i := range 2000 { // a scan looks at the time less often than with each record
+		n.put(t, 1, fmt.Sprint(i), nil)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	body := binary.BigEndian.AppendUint64(make([]byte, 9), uint64(ring.TokenEnd)) // of database 0, from token 0 on
+	body = binary.BigEndian.AppendUint32(body, 10)
+	if _, err := n.calls.Ask(ctx, n.id.Node, call.Scan, body); err != nil {
+		t.Error(err)
+	}
+	cancel()
+	if _, err := n.calls.Ask(ctx, n.id.Node, call.Scan, body); !errors.Is(err, context.Canceled) {
+		t.Errorf("nobody waits any more: %v", err)
+	}
+}
+
+// A node that stops fails its calls before its connections end.
+func TestACountGoesOnWithoutANodeThatStops(t *testing.T) {
+	t.Parallel()
+	f := openFleet(t, 3, inMemory)
+	f.nodes[2].calls.Handle(call.Count, func(context.Context, ring.NodeID, []byte) ([]byte, error) { return nil, context.Canceled })
+	if _, err := f.nodes[0].CountKeys(t.Context(), 0, ring.AllSlots()); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAFlushWaitsForAMemberThatHasJustJoined(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	var transport *choosy
+	o := aloneOptions(vfs.NewMem())
+	o.Name, o.Join = "beside", []string{n.member.Gossip().Self().Gossip}
+	o.Transport = func(h rpc.Handler, o rpc.Options) (Transport, error) {
+		inner, err := rpc.New(o)
+		transport = &choosy{Transport: inner, to: func(ring.NodeID) bool { return false }}
+		return transport, err
+	}
+	m := openAt(t, o)
+	defer shut(t, m)
+	soon(t, "the new member", func() bool { return len(n.Ring().Members) == 2 })
+	began := time.Now()
+	time.AfterFunc(50*time.Millisecond, transport.release)
+	if err := n.FlushDB(t.Context(), 0); err != nil && time.Since(began) < time.Second {
+		t.Error(err)
+	}
+}

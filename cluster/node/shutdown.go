@@ -1,0 +1,132 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"kvstore/cluster/call"
+	"kvstore/storage"
+)
+
+const (
+	// leaveWithin bounds how long a leaving node tells the others by gossip, which takes about a
+	// second.
+	leaveWithin = 3 * time.Second
+	// finishWithin bounds how long a leaving node waits for the operations that it runs. They have
+	// a second by default.
+	finishWithin = 1500 * time.Millisecond
+	// partWithin bounds how long a leaving node waits until the others have heard it.
+	partWithin = 500 * time.Millisecond
+)
+
+// Shutdown leaves the cluster and closes the directory. Requests under way end with an error; the
+// caller has answered its clients before. A deadline of ctx shortens the time that other nodes get.
+// It does not bound the closing of the directory.
+func (n *Node) Shutdown(ctx context.Context) error {
+	var err error
+	n.shutdown.Do(func() { err = n.stop(ctx) })
+	return err
+}
+
+// share returns how long a step may wait for other nodes that take at most so long: half of the
+// time that is left until the deadline of ctx, so that later steps have time as well. It is never
+// 0.
+func share(ctx context.Context, most time.Duration) time.Duration {
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		return most
+	}
+	return max(time.Millisecond, min(most, time.Until(deadline)/2))
+}
+
+// stopLeading has other nodes run the operations that depend on values, before they hear one after
+// the other that this node leaves.
+func (n *Node) stopLeading(ctx context.Context) {
+	if n.ring.Load() == nil || n.rpc == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, share(ctx, finishWithin))
+	defer cancel()
+	if err := n.coord.StopLeading(ctx); err != nil {
+		n.log.Warn().Err(err).Msg("the node leaves while operations are under way")
+	}
+	n.EndTurn()
+}
+
+// part tells the other members that the node leaves. Gossip does too, but there a leaving node
+// looks like a dead one. The answers of this node would contradict that until its connections are
+// closed. A member that does not hear it finds the connection closed.
+func (n *Node) part(ctx context.Context) {
+	r := n.ring.Load()
+	if r == nil || n.rpc == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, share(ctx, partWithin))
+	defer cancel()
+	n.calls.AskOthers(ctx, r, call.Parting, nil)()
+}
+
+func (n *Node) stop(ctx context.Context) error {
+	var errs []error
+	n.stopLeading(ctx)
+	n.part(ctx)
+	n.handOver(ctx)
+	n.work.Cancel()
+	n.member.Leave(share(ctx, leaveWithin))
+	n.EndTurn()
+	n.driver.Close()
+	n.keeper.Close()
+	n.coord.Close()
+	n.EndTurn() // for what Close completed
+	n.work.Wait()
+	if gossip := n.member.Gossip(); gossip != nil {
+		errs = append(errs, gossip.Close())
+	}
+	if n.rpc != nil {
+		errs = append(errs, n.rpc.Close())
+	}
+	n.replica.Close()
+	n.commits.stop()
+	refused := n.db.WriteError()
+	healthy := refused == nil || errors.Is(refused, storage.ErrShortage)
+	if healthy {
+		errs = append(errs, n.db.Commit())
+	}
+	errs = append(errs, n.db.Close())
+	if n.member.Rejoins() { // the state of the engine does not matter any more
+		errs, healthy = nil, true
+	}
+	if err := errors.Join(errs...); err != nil || !healthy {
+		return err
+	}
+	// No timestamp is issued any more, so the next start need not wait for the time that was
+	// reserved and not used.
+	return errors.Join(n.dir.SaveClock(n.clock.Last()), n.dir.SaveIdentity(n.member.Last()))
+}
+
+// abandon ends what open began.
+func (n *Node) abandon() error {
+	n.work.Cancel()
+	if n.member != nil {
+		n.member.Leave(0) // gossip has not begun
+	}
+	if n.driver != nil {
+		n.driver.Close()
+		n.keeper.Close()
+	}
+	if n.coord != nil {
+		n.coord.Close()
+	}
+	n.work.Wait()
+	if n.replica != nil {
+		n.replica.Close()
+	}
+	if n.commits != nil {
+		n.commits.stop()
+	}
+	if n.db != nil {
+		return n.db.Close()
+	}
+	return nil
+}

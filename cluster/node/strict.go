@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/engine"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/term"
+	"kvstore/cluster/version"
+	"kvstore/storage"
+	"kvstore/storage/key"
+)
+
+// spaceTerms is the space of the system keys that hold, for each partition (2 bytes, big endian), the
+// record of package term. Directories may also have a key without a partition, which means nothing.
+const spaceTerms = 0x4a
+
+// strictKeys connects package term to a node. It implements coordinator.Elections.
+type strictKeys struct {
+	*term.Keeper
+	table *term.Table
+}
+
+// Terms returns the node's part in the terms of all partitions.
+func (n *Node) Terms() *term.Table { return n.strict.table }
+
+func (s *strictKeys) open(n *Node, found opened) {
+	complete := !found.Filled && !found.reborn
+	s.table = term.NewTable(term.TableOptions{
+		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
+		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
+		Unused: found.fresh || complete && !n.gate.Adopted(version.Protocol),
+	})
+}
+
+// termStore implements term.Store.
+type termStore struct{ db *storage.DB }
+
+func (s termStore) Load(p ring.Partition) ([]byte, error) {
+	record, found, err := s.db.Get(nil, key.AppendSystem(nil, spaceTerms, binary.BigEndian.AppendUint16(nil, uint16(p))))
+	if !found {
+		return nil, err
+	}
+	return record, err
+}
+
+func (s termStore) Save(p ring.Partition, record []byte) error {
+	return engine.Store{DB: s.db}.SetOwn(key.AppendSystem(nil, spaceTerms, binary.BigEndian.AppendUint16(nil, uint16(p))), record)
+}
+
+func (s termStore) Sync() error { return s.db.Sync() }
+
+// termHost implements term.Host.
+type termHost struct {
+	*coordinator.Coordinator
+	n *Node
+}
+
+func (h termHost) Ring() *ring.Ring { return h.n.ring.Load() }
+
+func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return coordinator.EpochOf(r) }
+
+func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
+
+func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner().Lead(p) }
+
+func (h termHost) Complete(p ring.Partition) bool { return h.Owner().Lacks(p) == 0 }
+
+func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
+
+func (h termHost) Adopt() error { return h.n.replica.CheckFormat(version.Protocol, true) }
+
+func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
+	return h.n.keeper.Compare(ctx, p, with)
+}
+
+// Ask uses only nodes that requests may use. Before that, either disk may turn out to be an old one.
+func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
+	if h.ReachOf(id) < coordinator.Slow {
+		return nil, call.ErrLost
+	}
+	return h.n.calls.Ask(ctx, id, call.Terms, body)
+}

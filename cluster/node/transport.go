@@ -1,0 +1,99 @@
+package node
+
+import (
+	"errors"
+
+	"kvstore/cluster/membership"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+	"kvstore/cluster/wire"
+)
+
+// events tells the parts of a node what the transport sees of other nodes.
+type events struct{ n *Node }
+
+// Receive implements rpc.Handler. Event loops call it, so nothing in it may wait: requests that
+// need the disk are parked, and calls get goroutines.
+func (e events) Receive(from ring.NodeID, m *wire.Message) {
+	n := e.n
+	if !n.wired.wait(n.work.Done()) {
+		return
+	}
+	switch m.Kind {
+	case wire.Notice:
+		n.notices.Receive(from, m)
+	case wire.Control:
+		n.calls.Receive(from, m)
+	case wire.ControlReply:
+		n.calls.Answered(m)
+	default:
+		n.coord.Receive(from, m)
+	}
+}
+
+// Prefetch implements rpc.Prefetcher.
+func (e events) Prefetch(tokens, ids []uint64) {
+	if e.n.wired.isOpen.Load() {
+		e.n.coord.Prefetch(tokens, ids)
+	}
+}
+
+// EndBatch implements rpc.Handler.
+func (e events) EndBatch() { e.n.EndTurn() }
+
+// PeerUp implements rpc.Handler.
+func (e events) PeerUp(id ring.NodeID) {
+	n := e.n
+	n.reach.Observe(id, membership.Connected)
+	n.notices.peerUp(id)
+	n.member.Connected(id)
+	n.users.PeerUp(id)
+	n.functions.PeerUp(id)
+	n.prefixes.PeerUp(id)
+	n.introduce(id, n.reach.Connected(id))
+	n.keyspace.CatchUp(id)
+	n.greetScripts(id)
+	n.handoff.PeerUp(id)
+	n.log.Info().Str("node", n.ring.Name(id)).Msg("connected")
+}
+
+// PeerDown implements rpc.Handler.
+func (e events) PeerDown(id ring.NodeID, reason error) {
+	n := e.n
+	n.reach.Observe(id, membership.Disconnected)
+	n.reach.Disconnected(id)
+	n.coord.Lost(id)
+	n.calls.Lost(id)
+	n.notices.PeerDown(id)
+	n.handoff.MarkShared(id)
+	n.keeper.PeerDown(id)
+	n.member.Disconnected(id)
+	if s := n.sentinel.Load(); s != nil {
+		(*s).Lost(uint64(id))
+	}
+	n.EndTurn()
+	n.log.Warn().Str("node", n.ring.Name(id)).Err(reason).Msg("connection lost")
+}
+
+// foreground is the transport as the coordinator uses it. It is a function because the transport is
+// made last.
+type foreground func() Transport
+
+// Send uses the bulk connection for large messages, so that small ones do not wait behind them.
+func (f foreground) Send(to ring.NodeID, m *wire.Message) error {
+	if isLarge(m) {
+		if err := f().Send(to, rpc.Bulk, m); !errors.Is(err, rpc.ErrUnreachable) {
+			return err
+		}
+	}
+	return f().Send(to, rpc.Foreground, m)
+}
+
+func isLarge(m *wire.Message) bool {
+	size := len(m.Object) + len(m.Body)
+	for _, a := range m.Args {
+		size += len(a)
+	}
+	return size > op.Large
+}

@@ -1,0 +1,131 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/call"
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/datadir"
+	"kvstore/cluster/memberkey"
+	"kvstore/cluster/membership"
+	"kvstore/cluster/registry"
+	"kvstore/cluster/ring"
+)
+
+// Users is this node's copy of the users of the cluster, and what the node alone keeps about them.
+// Calls of Revoked and SaveRevoked must not overlap.
+type Users struct {
+	*registry.Registry
+	dir     datadir.Dir
+	log     zerolog.Logger
+	revoked string
+}
+
+// Revoked returns the last argument of SaveRevoked.
+func (u *Users) Revoked() string { return u.revoked }
+
+// SaveRevoked keeps which configured passwords the node has revoked. If that fails, the next start
+// revokes them anew.
+func (u *Users) SaveRevoked(text string) {
+	u.revoked = text
+	if err := u.dir.SaveRevoked(text); err != nil {
+		u.log.Error().Err(err).Msg("cannot save which passwords are revoked")
+	}
+}
+
+// openUsers builds the registry of the users.
+func (n *Node) openUsers() error {
+	saved, err := n.dir.Users()
+	if err != nil {
+		return err
+	}
+	n.users, err = registry.Open(registry.Options{
+		What: "users", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveUsers, Work: n.work, Logger: n.log,
+		Connected: n.calls.Connected,
+		Outdated:  func() { n.coord.RefuseHeld() }, // users who are gone may have sent these writes
+		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
+			return n.calls.Ask(ctx, to, call.Users, body)
+		},
+	}, saved)
+	n.calls.Handle(call.Users, n.users.Serve)
+	return err
+}
+
+// openKey returns the key of the members, or nil if the node needs none.
+func (n *Node) openKey() (*memberkey.Key, error) {
+	if n.o.Logins == nil {
+		return nil, nil
+	}
+	logins := n.o.Logins(&Users{n.users, n.dir, n.log, n.dir.Revoked()})
+	if n.o.Secrets != nil && len(n.o.Secrets()[0]) > 0 {
+		return nil, nil
+	}
+	saved, err := n.dir.Key()
+	members := func() (cluster uint64, members int) {
+		if r := n.ring.Load(); r != nil {
+			return r.ClusterID, len(r.Members)
+		}
+		return 0, 0
+	}
+	return memberkey.Open(memberkey.Options{Logins: logins, Ring: members, Save: n.dir.SaveKey, Logger: n.log}, saved), err
+}
+
+// secrets returns Options.Secrets or the key in their place. There is at least one, maybe empty.
+func (n *Node) secrets() [][]byte {
+	if n.key != nil {
+		return n.key.Secrets()
+	}
+	if n.o.Secrets == nil {
+		return [][]byte{nil}
+	}
+	return n.o.Secrets()
+}
+
+// AdmitsStrangers reports whether clients need a password and nodes do not, because an earlier release
+// founded the cluster.
+func (n *Node) AdmitsStrangers() bool { return n.key != nil && n.key.Missing() }
+
+// usersWithin bounds AwaitUsers. A node that runs is introduced within milliseconds.
+const usersWithin = 2 * time.Second
+
+// AwaitUsers waits until a node that starts has every change of the users that it can get. That holds
+// once a majority is introduced, or once every member is introduced or known to be away.
+func (n *Node) AwaitUsers() {
+	r, late := n.ring.Load(), time.After(usersWithin)
+	for r != nil {
+		changed, heard, unknown := n.coord.ReachChanged(), 0, 0
+		for _, m := range r.Members {
+			switch {
+			case m.ID == n.id.Node || n.reach.Usable(m.ID):
+				heard++
+			case m.State != ring.Removed && n.coord.ReachOf(m.ID) == coordinator.Unknown:
+				unknown++
+			}
+		}
+		if unknown == 0 || 2*heard > len(r.Members) {
+			return
+		}
+		select {
+		case <-changed:
+		case <-late:
+			return
+		}
+	}
+}
+
+// prepareToJoin copies the key of the members, the functions and the users from a member of the cluster that this
+// node is about to join.
+func (n *Node) prepareToJoin(ctx context.Context, m membership.Meta) error {
+	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
+		return err
+	}
+	if err := n.copyFunctions(ctx, m); err != nil {
+		return err
+	}
+	return n.users.CopyFrom(func(body []byte) ([]byte, error) {
+		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Users, body)
+	})
+}

@@ -1,0 +1,44 @@
+package node
+
+import (
+	"time"
+
+	"kvstore/cluster/load"
+)
+
+// watch measures the load, and lets time change what the node knows of others. It returns when the
+// node ends.
+func (n *Node) watch() {
+	every := time.NewTicker(load.Interval)
+	defer every.Stop()
+	refuses := false
+	for {
+		select {
+		case <-n.work.Done():
+			return
+		case now := <-every.C:
+			if n.o.Stopped != nil && n.o.Stopped() {
+				continue
+			}
+			n.load.Measure()
+			n.keyspace.Expire()
+			n.keyspace.ResumePurge()
+			n.load.MeasureDisk()
+			refuses = n.handoff.WatchDisk(refuses)
+			n.coord.TickHot(now)
+			n.strict.table.CheckClock(n.clock)
+			n.reach.Tick(now)
+			n.prefixes.Refresh()
+			for _, p := range n.handoff.TakeMarked() {
+				n.keeper.Mark(p)
+			}
+			if r := n.ring.Load(); r != nil {
+				n.plain.review(r, n.reach.Prompt)
+				n.skew.log(&n.log, len(r.Members)-1, now)
+				for i := range r.Members {
+					n.coord.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))
+				}
+			}
+		}
+	}
+}
