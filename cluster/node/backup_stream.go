@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/backup"
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/node/backup"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/backup"
+	"kvstore/cluster/node/backup"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/key"

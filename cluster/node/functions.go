@@ -5,7 +5,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/membership"
-	"kvstore/cluster/registry"
+	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
 )
 

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/release"
+	"kvstore/cluster/node/release"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/version"

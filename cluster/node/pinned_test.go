@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/backup"
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
@@ -20,6 +19,7 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/journal"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/node/backup"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"

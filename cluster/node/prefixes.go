@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/prefix"
-	"kvstore/cluster/registry"
+	"kvstore/cluster/node/prefix"
+	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
 )
 

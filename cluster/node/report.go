@@ -9,8 +9,8 @@ import (
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/keyspace"
-	"kvstore/cluster/load"
 	"kvstore/cluster/member"
+	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 )

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/backup"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/node/backup"
 	"kvstore/cluster/ring"
 	"kvstore/storage/vfs"
 )

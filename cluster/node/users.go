@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/memberkey"
 	"kvstore/cluster/membership"
-	"kvstore/cluster/registry"
+	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
 )
 

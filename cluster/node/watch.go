@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"kvstore/cluster/load"
+	"kvstore/cluster/node/load"
 )
 
 // watch measures the load, and lets time change what the node knows of others. It returns when the

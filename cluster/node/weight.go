@@ -1,6 +1,6 @@
 package node
 
-import "kvstore/cluster/load"
+import "kvstore/cluster/node/load"
 
 // With cluster.auto_weight a node whose disk is low takes only a part of its share. It takes one
 // step less after its disk was low for some time, and one step more once its disk would not be low

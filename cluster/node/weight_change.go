@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/load"
 	"kvstore/cluster/member"
+	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"

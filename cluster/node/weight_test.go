@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/load"
+	"kvstore/cluster/node/load"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"

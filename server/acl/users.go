@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"kvstore/cluster/registry"
+	"kvstore/cluster/node/registry"
 )
 
 // Store keeps the users of a cluster; see registry.Registry.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/registry"
+	"kvstore/cluster/node/registry"
 )
 
 // memory is a Store of one node.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"kvstore/cluster"
-	"kvstore/cluster/backup"
+	"kvstore/cluster/node/backup"
 	"kvstore/cluster/ring"
 	"kvstore/server/admin"
 	"kvstore/storage"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	calls "kvstore/cluster/call"
-	"kvstore/cluster/release"
+	"kvstore/cluster/node/release"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"

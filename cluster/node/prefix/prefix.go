@@ -17,8 +17,8 @@ import (
 	"strings"
 	"sync"
 
+	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
-	"kvstore/cluster/registry"
 	"kvstore/cluster/ring"
 )
 

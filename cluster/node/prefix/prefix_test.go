@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
-	"kvstore/cluster/registry"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
