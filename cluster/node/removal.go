@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kvstore/cluster/removal"
+	"kvstore/cluster/member/removal"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 )
