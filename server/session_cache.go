@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/server/command"
 )
 

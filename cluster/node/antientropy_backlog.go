@@ -7,8 +7,8 @@ import (
 
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/evict"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"

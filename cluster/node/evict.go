@@ -3,7 +3,7 @@ package node
 import (
 	"maps"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/config"
 	"kvstore/server/admin"
 )

@@ -1,6 +1,6 @@
 package command
 
-import "kvstore/cluster/evict"
+import "kvstore/cluster/keyspace/evict"
 
 // TextOOM refuses a write that adds data to a full cache. Clients know the text of Redis.
 const TextOOM = "OOM command not allowed when used memory > 'maxmemory'."

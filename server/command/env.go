@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"

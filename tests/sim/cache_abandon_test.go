@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/evict"
+	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/membership/membertest"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
