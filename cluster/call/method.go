@@ -17,7 +17,7 @@ const (
 	Flush Method = 8
 	// Flushed asks up to when databases were flushed; see package keyspace.
 	Flushed Method = 9
-	// Handoff brings a batch of hints; the body and the answer are those of package hint.
+	// Handoff brings a batch of hints; the body and the answer are those of package hints.
 	Handoff Method = 10
 	// HintsOf asks for which nodes the callee keeps hints of a key; see package handoff.
 	HintsOf Method = 11

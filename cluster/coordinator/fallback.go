@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/wire"
 )
 
-// Hints keeps the keys that replicas have missed while they were down. Package hint implements it.
+// Hints keeps the keys that replicas have missed while they were down. Package hints implements it.
 type Hints interface {
 	// Add appends the record of a hint that target has missed a key to beside, unless there is such
 	// a hint. It returns false if it cannot keep a hint. The caller holds the key's lock.

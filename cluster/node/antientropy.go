@@ -12,7 +12,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/handoff"
+	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/load"

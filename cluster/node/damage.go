@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/handoff"
+	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/replica"

@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -315,7 +315,7 @@ func TestHintsAreCountedAfterDamage(t *testing.T) {
 		}
 		soon(t, "what is there now to be counted", func() bool {
 			s := n.Hints()
-			i := slices.IndexFunc(s, func(s hint.Stat) bool { return s.Target == target })
+			i := slices.IndexFunc(s, func(s hints.Stat) bool { return s.Target == target })
 			return len(n.handoff.Hints().Doubtful()) == 0 && n.handoff.Hints().HasHints(target) == ended && s[i].Count == want
 		})
 	}
@@ -355,7 +355,7 @@ func (n *Node) owe(t *testing.T, target ring.NodeID, keys byte) {
 func (n *Node) endOwed(t *testing.T, target ring.NodeID, keys byte) {
 	t.Helper()
 	for i := range keys {
-		h := hint.Hint{Target: target, Key: replica.Key{Token: ring.TokenOf(0, []byte{i}), Name: []byte{i}}, Size: 101}
+		h := hints.Hint{Target: target, Key: replica.Key{Token: ring.TokenOf(0, []byte{i}), Name: []byte{i}}, Size: 101}
 		ran, err := n.replica.TryBeside(h.Key, func(beside []replica.Record) []replica.Record { return n.handoff.Hints().End(beside, &h, true) })
 		if !ran || err != nil {
 			t.Fatal(ran, err)

@@ -11,7 +11,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -180,7 +180,7 @@ func TestWritesThatUseTheReserve(t *testing.T) {
 		soon(t, "a list", func() bool { _, err := n.runAtAll(t, "push", "list"); return err == nil })
 	}
 	n.fillUp(t, disk)
-	store, hinted := engine.Store{DB: n.db}, hint.AppendKey(nil, 7, replica.Key{Name: []byte("k")})
+	store, hinted := engine.Store{DB: n.db}, hints.AppendKey(nil, 7, replica.Key{Name: []byte("k")})
 	run := func(operation string) error { _, err := n.runAtAll(t, operation, "list"); return err }
 	for name, c := range map[string]struct{ got, want error }{
 		"a pop":             {run("pop"), nil},

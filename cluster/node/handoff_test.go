@@ -10,7 +10,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
@@ -89,14 +89,14 @@ func TestABatchOfHintsIsMerged(t *testing.T) {
 	object := n.object(t, "v")
 	own := n.ownKey(r, "own")
 	var body []byte
-	for _, it := range []hint.Item{{Key: foreign, Object: object}, {Key: own, Object: object}, {Key: own, Object: []byte{0xff}}} {
-		body = hint.AppendItem(body, &it)
+	for _, it := range []hints.Item{{Key: foreign, Object: object}, {Key: own, Object: object}, {Key: own, Object: []byte{0xff}}} {
+		body = hints.AppendItem(body, &it)
 	}
 	answer, err := n.serve(call.Handoff, body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := hint.DecodeAnswer(answer, 3)
+	a, err := hints.DecodeAnswer(answer, 3)
 	if err != nil || !slices.Equal(a.Held, []bool{false, true, false}) || a.Grant.Window < 1 {
 		t.Errorf("%+v, %v", a, err)
 	}
@@ -139,11 +139,11 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 	n.replica.SetDeathHorizon(k.Token.Slot(), k.Token.Slot(), horizon)
 	deliver := func(object []byte) {
 		t.Helper()
-		answer, err := n.serve(call.Handoff, hint.AppendItem(nil, &hint.Item{Key: k, Object: object}))
+		answer, err := n.serve(call.Handoff, hints.AppendItem(nil, &hints.Item{Key: k, Object: object}))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a, err := hint.DecodeAnswer(answer, 1); err != nil || !a.Held[0] {
+		if a, err := hints.DecodeAnswer(answer, 1); err != nil || !a.Held[0] {
 			t.Errorf("the hint stays: %+v, %v", a, err)
 		}
 	}
@@ -238,7 +238,7 @@ func TestAReturningNodeGetsItsHints(t *testing.T) {
 			t.Errorf("key %d is not at both", i)
 		}
 	}
-	if _, err := n.serve(call.Handoff, []byte{1}); !errors.Is(err, hint.ErrBatch) {
+	if _, err := n.serve(call.Handoff, []byte{1}); !errors.Is(err, hints.ErrBatch) {
 		t.Errorf("a damaged batch: %v", err)
 	}
 }

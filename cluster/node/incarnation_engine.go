@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
@@ -50,8 +50,8 @@ func (e *engineOwner) inspectCopy(at datadir.Location) (datadir.Move, error) {
 	// Hints end. The other nodes may have got those writes since, and the keys may have been
 	// deleted after that and their tombstones be collected. Comparing the copies finds what the
 	// others lack now.
-	lower, _ := hint.Bounds(0, 0, 0)
-	_, upper := hint.Bounds(^ring.NodeID(0), 0, ring.TokenEnd)
+	lower, _ := hints.Bounds(0, 0, 0)
+	_, upper := hints.Bounds(^ring.NodeID(0), 0, ring.TokenEnd)
 	if err := e.store.DB.DropRange(lower, upper); err != nil {
 		return datadir.Copied, engine.Error(err)
 	}

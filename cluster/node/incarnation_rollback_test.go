@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -45,7 +45,7 @@ func TestARemountedVolumeIsNoCopy(t *testing.T) {
 	n := openAlone(t)
 	m, o := besideAt(t, n, datadir.Location{File: "1:2", Born: "5.1"})
 	id := m.id
-	owed := hint.AppendKey(nil, ring.NodeID(77), replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
+	owed := hints.AppendKey(nil, ring.NodeID(77), replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
 	if _, err := m.db.Set(owed, make([]byte, 9)); err != nil {
 		t.Fatal(err)
 	}

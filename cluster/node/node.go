@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/handoff"
+	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"

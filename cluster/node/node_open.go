@@ -11,8 +11,8 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/handoff"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
+	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/lead"
@@ -176,7 +176,7 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.handoff = handoff.New(handoff.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, MaxBytes: n.o.HintBytes, MaxAge: n.o.HintAge, Now: n.o.Now,
-		Commit: n.commits.Commit, EndTurn: n.commits.endTurn, Load: func() hint.Load { return n.load.Now() },
+		Commit: n.commits.Commit, EndTurn: n.commits.endTurn, Load: func() hints.Load { return n.load.Now() },
 		Prompt: n.reach.Prompt, OutOfDate: n.member.OutOfDate, Updated: n.reach.Update, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	partitions, err := lost.load()

@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -137,7 +137,7 @@ func (n *Node) MergeNodes(_ context.Context, gossip []string) error {
 }
 
 // Hints returns what this node keeps for others.
-func (n *Node) Hints() []hint.Stat { return n.handoff.Hints().Stats() }
+func (n *Node) Hints() []hints.Stat { return n.handoff.Hints().Stats() }
 
 // SetHintLimits changes the bounds of what is kept for each node that is away.
 func (n *Node) SetHintLimits(maxBytes int64, maxAge time.Duration) {

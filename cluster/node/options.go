@@ -75,7 +75,7 @@ type Options struct {
 
 	Replication Replication
 	// HintBytes and HintAge bound the hints for each node that is away. The defaults are
-	// hint.DefaultMaxBytes and hint.DefaultMaxAge.
+	// hints.DefaultMaxBytes and hints.DefaultMaxAge.
 	HintBytes int64
 	HintAge   time.Duration
 	Repair    Repair

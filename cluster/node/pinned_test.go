@@ -15,7 +15,7 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/forming"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/journal"
 	"kvstore/cluster/membership"
@@ -105,7 +105,7 @@ func TestPinnedCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	object := o.Append(nil)
-	ask("handoff", call.Handoff, hint.AppendItem(nil, &hint.Item{Key: k, Object: object}), 0, 8)
+	ask("handoff", call.Handoff, hints.AppendItem(nil, &hints.Item{Key: k, Object: object}), 0, 8)
 	ask("scan", call.Scan, bigEndian(1, token, token+1, limit))
 	ask("count", call.Count, bigEndian(1, uint16(0), uint16(ring.Slots-1)))
 	ask("barrier", call.Barrier, bigEndian(epoch, part), 8, 16)

@@ -4,7 +4,7 @@ import (
 	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/handoff"
+	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/member"
 	"kvstore/cluster/membership"
 	"kvstore/cluster/pubsub"

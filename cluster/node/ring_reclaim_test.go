@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -237,7 +237,7 @@ func TestAnOldCopyIsFilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	owed := hint.AppendKey(nil, n.id.Node, replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
+	owed := hints.AppendKey(nil, n.id.Node, replica.Key{Token: ring.TokenOf(0, []byte("k")), Name: []byte("k")})
 	if _, err := db.Set(owed, make([]byte, 9)); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/storage/vfs"
 )
@@ -201,7 +201,7 @@ func TestLateHintDoesNotRestoreDeletedKey(t *testing.T) {
 
 // holdsHints reports whether a machine holds hints.
 func (s *scene) holdsHints(m int) bool {
-	return slices.ContainsFunc(s.machines[m].up().Hints(), func(h hint.Stat) bool { return h.Count > 0 })
+	return slices.ContainsFunc(s.machines[m].up().Hints(), func(h hints.Stat) bool { return h.Count > 0 })
 }
 
 // TestTombstonesOutliveHints checks that replicas keep a tombstone while

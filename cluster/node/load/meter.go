@@ -1,7 +1,7 @@
 // Package load measures how busy a node is. Every part that has to know asks the Meter.
 //
 //	question                                                 asked by                        answer
-//	does work that no client waits for have to slow down?    hint.Granter, antientropy       Now, Busy
+//	does work that no client waits for have to slow down?    hints.Granter, antientropy       Now, Busy
 //	are there clients worth sparing?                         antientropy, transfer           Clients
 //	do more requests at once bring nothing?                  the front end                   Saturated
 //	does the node get too little processor time?             other nodes, operators          Strained
@@ -25,7 +25,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 	"kvstore/storage"
@@ -104,8 +104,8 @@ func New(o Options) *Meter {
 }
 
 // Now returns the load as it was last measured.
-func (m *Meter) Now() hint.Load {
-	return hint.Load{
+func (m *Meter) Now() hints.Load {
+	return hints.Load{
 		Requests: float64(m.requests.Load()), Waiting: int(m.waiting.Load()),
 		Late: time.Duration(m.late.Load()), Pressed: m.pressed.Load(),
 	}

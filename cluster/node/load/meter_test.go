@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -104,8 +104,8 @@ func TestAStrainedNodeSaysSo(t *testing.T) {
 // The busier a node is, the fewer hints it takes, and the more it spares its clients.
 func TestTheLoadSlowsOtherWork(t *testing.T) {
 	m, _, _ := newMeter(t)
-	before := hint.Grant{Window: 1 << 10}
-	var g hint.Granter
+	before := hints.Grant{Window: 1 << 10}
+	var g hints.Granter
 	for _, c := range []struct {
 		name          string
 		requests      int64

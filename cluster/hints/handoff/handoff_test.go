@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -49,7 +49,7 @@ func TestACopyThatIsFilledIsNoSource(t *testing.T) {
 	k := w.key("key", true)
 	target := w.replicas(k)[0]
 	w.prompt[target] = true
-	of := &hint.Hint{Target: target, Key: k, Made: time.Now()}
+	of := &hints.Hint{Target: target, Key: k, Made: time.Now()}
 	for _, filling := range []bool{false, true} {
 		w.filling = filling
 		if to, gone, ok := (host{w.Handoff}).Holders(of); ok == filling || gone || ok && !slices.Equal(to, []ring.NodeID{target}) {
@@ -153,7 +153,7 @@ func TestObjectAndHintAreOneBatch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := hint.New(engine.Store{DB: db}, hint.Options{})
+	kept := hints.New(engine.Store{DB: db}, hints.Options{})
 	rep := replica.New(engine.Store{DB: db}, replica.Options{Workers: 1})
 	const keys = 200
 	for i := range keys {
@@ -176,7 +176,7 @@ func TestObjectAndHintAreOneBatch(t *testing.T) {
 	for i := range keys {
 		k := replica.Key{Token: ring.TokenOf(0, fmt.Append(nil, i)), Name: fmt.Append(nil, i)}
 		_, object, err := db.Get(nil, record(k))
-		_, kept, errHint := db.Get(nil, hint.AppendKey(nil, 9, k))
+		_, kept, errHint := db.Get(nil, hints.AppendKey(nil, 9, k))
 		if object != kept || err != nil || errHint != nil {
 			t.Errorf("key %d: the object is there: %v, its hint: %v; %v %v", i, object, kept, err, errHint)
 		}
@@ -191,7 +191,7 @@ func TestObjectAndHintAreOneBatch(t *testing.T) {
 
 // hinted stores an object and a hint of it.
 type hinted struct {
-	hints *hint.Store
+	hints *hints.Store
 	key   replica.Key
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -60,7 +60,7 @@ func newWorld(t *testing.T, change ...func(*Options)) *world {
 	calls.SetTransport(w)
 	o := Options{
 		Self: self, Ring: current, Store: engine.Store{DB: db}, Replica: w.replica, Now: time.Now,
-		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Load: func() hint.Load { return hint.Load{} },
+		Commit: db.Commit, EndTurn: func() { _ = db.Commit() }, Load: func() hints.Load { return hints.Load{} },
 		Prompt:    func(id ring.NodeID) bool { return id == self || w.prompt[id] },
 		OutOfDate: func() bool { return false }, Updated: func(ring.NodeID) {}, Calls: calls, Work: group, Logger: zerolog.Nop(),
 	}
@@ -160,7 +160,7 @@ func (w *world) missed(k replica.Key, target ring.NodeID) {
 }
 
 // arrived returns the only hint of a target, whose object has arrived there.
-func (w *world) arrived(k replica.Key, target ring.NodeID) hint.Done {
+func (w *world) arrived(k replica.Key, target ring.NodeID) hints.Done {
 	w.t.Helper()
 	page, _, err := w.hints.Page(target, nil, 10)
 	if err != nil || len(page) != 1 {
@@ -170,7 +170,7 @@ func (w *world) arrived(k replica.Key, target ring.NodeID) hint.Done {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return hint.Done{Hint: page[0], Object: object, Adds: w.hints.Adds(target)}
+	return hints.Done{Hint: page[0], Object: object, Adds: w.hints.Adds(target)}
 }
 
 // object returns an object of one value, written at a time that its length says.

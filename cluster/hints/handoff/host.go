@@ -7,27 +7,27 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/version"
 )
 
-// host is the node as a hint.Replayer uses it; see hint.Host.
+// host is the node as a hints.Replayer uses it; see hints.Host.
 type host struct{ *Handoff }
 
-// AppendObject implements hint.Host. A foreign record that does not decode is lost: the other
+// AppendObject implements hints.Host. A foreign record that does not decode is lost: the other
 // replicas fill only a damaged local copy.
-func (h host) AppendObject(dst []byte, of *hint.Hint) ([]byte, error) {
+func (h host) AppendObject(dst []byte, of *hints.Hint) ([]byte, error) {
 	all, err := h.o.Replica.AppendObject(dst, of.Key)
 	if r := h.o.Ring(); errors.Is(err, version.ErrCorrupt) && r != nil && !r.Holds(r.PartitionOf(of.Key.Token), h.o.Self) {
-		return dst, fmt.Errorf("%w: %w", hint.ErrLost, err)
+		return dst, fmt.Errorf("%w: %w", hints.ErrLost, err)
 	}
 	return all, err
 }
 
-// Holders implements hint.Host.
-func (h host) Holders(of *hint.Hint) (to []ring.NodeID, gone, ok bool) {
+// Holders implements hints.Host.
+func (h host) Holders(of *hints.Hint) (to []ring.NodeID, gone, ok bool) {
 	r := h.o.Ring()
 	if r == nil {
 		return nil, false, false
@@ -62,10 +62,10 @@ func heirs(replicas []ring.NodeID, gone ring.NodeID, prompt func(ring.NodeID) bo
 	return to
 }
 
-// Send implements hint.Host. Of a large collection a batch has the head, so the elements that the
+// Send implements hints.Host. Of a large collection a batch has the head, so the elements that the
 // node lacks go first.
 func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, error) {
-	items, _ := hint.DecodeBatch(batch) // the receiver reports a malformed batch
+	items, _ := hints.DecodeBatch(batch) // the receiver reports a malformed batch
 	var err error
 	for i := 0; i < len(items) && err == nil; i++ {
 		if version.IsPaged(items[i].Object) {

@@ -1,4 +1,4 @@
-package hint
+package hints
 
 import (
 	"encoding/binary"

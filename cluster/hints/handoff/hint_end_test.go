@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 )
 
@@ -30,11 +30,11 @@ func TestAForeignRecordGoesWithItsLastHint(t *testing.T) {
 	w.store(k, object(t, "newer"))
 	w.missed(k, targets[0])
 	host := host{w.Handoff}
-	if ended, err := host.End([]hint.Done{late}); ended != 0 || err != nil {
+	if ended, err := host.End([]hints.Done{late}); ended != 0 || err != nil {
 		t.Errorf("it was written since: %d ended, %v", ended, err)
 	}
 	for i, target := range targets[:2] {
-		if ended, err := host.End([]hint.Done{w.arrived(k, target)}); ended != 1 || err != nil {
+		if ended, err := host.End([]hints.Done{w.arrived(k, target)}); ended != 1 || err != nil {
 			t.Fatalf("%d ended, %v", ended, err)
 		}
 		if holds := w.holds(k); holds != (i == 0) {
@@ -61,10 +61,10 @@ func TestTheHintOfADamagedRecordEnds(t *testing.T) {
 		t.Fatalf("%d hints, %v", len(page), err)
 	}
 	host := host{w.Handoff}
-	if _, err := host.AppendObject(nil, &page[0]); !errors.Is(err, hint.ErrLost) {
+	if _, err := host.AppendObject(nil, &page[0]); !errors.Is(err, hints.ErrLost) {
 		t.Fatalf("read: %v", err)
 	}
-	if ended, err := host.End([]hint.Done{{Hint: page[0], Gone: true, Lost: true}}); ended != 1 || err != nil {
+	if ended, err := host.End([]hints.Done{{Hint: page[0], Gone: true, Lost: true}}); ended != 1 || err != nil {
 		t.Fatalf("%d ended, %v", ended, err)
 	}
 	if marked := w.TakeMarked(); !slices.Contains(marked, w.ring.PartitionOf(k.Token)) || w.holds(k) || len(w.hints.Targets()) != 0 {
@@ -98,7 +98,7 @@ func TestAHintEndsWithoutReading(t *testing.T) {
 		for range c.missed {
 			w.missed(other, target)
 		}
-		if ended, err := host.End([]hint.Done{d}); ended != c.ended || err != nil {
+		if ended, err := host.End([]hints.Done{d}); ended != c.ended || err != nil {
 			t.Errorf("%s: %d ended, %v", c.name, ended, err)
 		}
 		found, _, err := w.hints.Has(target, own)
@@ -107,7 +107,7 @@ func TestAHintEndsWithoutReading(t *testing.T) {
 		}
 		for _, k := range []replica.Key{own, other} { // for the next case
 			if found, _, _ := w.hints.Has(target, k); found {
-				if _, err := w.db.Delete(hint.AppendKey(nil, target, k)); err != nil {
+				if _, err := w.db.Delete(hints.AppendKey(nil, target, k)); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/transfer"
 )
@@ -14,8 +14,8 @@ import (
 // endAttempts bounds how often a hint's end is tried that needs the disk.
 const endAttempts = 3
 
-// End implements hint.Host.
-func (h host) End(done []hint.Done) (ended int, err error) {
+// End implements hints.Host.
+func (h host) End(done []hints.Done) (ended int, err error) {
 	var running sync.WaitGroup
 	var tasks []endTask
 	for i := range done {
@@ -58,7 +58,7 @@ func (h host) End(done []hint.Done) (ended int, err error) {
 // endUnread ends a hint without reading the stored object. Most hints end so: the object stays, and
 // the target has missed nothing since the object was read. It returns false when that is not so, or
 // on an error, which the task meets again.
-func (h host) endUnread(d *hint.Done) bool {
+func (h host) endUnread(d *hints.Done) bool {
 	counted := false
 	if d.Lost {
 		return false
@@ -83,7 +83,7 @@ var errCold = errors.New("a hint is not in memory")
 // endTask ends a hint if its target got the object that is stored.
 type endTask struct {
 	h       *Handoff
-	done    *hint.Done
+	done    *hints.Done
 	running *sync.WaitGroup
 	counts  bool // the hint store counts the end
 	ended   bool
@@ -147,6 +147,6 @@ func (t *endTask) Done(err error) {
 // warm reads what Apply did not find in memory. The next attempt meets the errors.
 func (t *endTask) warm() {
 	for _, id := range t.h.hints.Targets() {
-		_, _, _ = t.h.o.Store.DB.Get(nil, hint.AppendKey(nil, id, t.done.Key))
+		_, _, _ = t.h.o.Store.DB.Get(nil, hints.AppendKey(nil, id, t.done.Key))
 	}
 }

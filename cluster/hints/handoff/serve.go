@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -22,11 +22,11 @@ func (h *Handoff) serveBatch(_ context.Context, _ ring.NodeID, body []byte) ([]b
 	if r == nil {
 		return nil, op.ErrNotReady
 	}
-	items, err := hint.DecodeBatch(body)
+	items, err := hints.DecodeBatch(body)
 	if err != nil {
 		return nil, err
 	}
-	a := hint.Answer{Held: make([]bool, len(items))}
+	a := hints.Answer{Held: make([]bool, len(items))}
 	var merged sync.WaitGroup
 	for i, it := range items {
 		if !transfer.Concerns(r, r.PartitionOf(it.Key.Token), h.o.Self) {
@@ -78,7 +78,7 @@ func (h *Handoff) serveHintsOf(_ context.Context, _ ring.NodeID, body []byte) (o
 	}
 	k := replica.Key{Token: ring.TokenOf(body[0], body[1:]), DB: body[0], Name: slices.Clone(body[1:])}
 	for _, id := range h.hints.Targets() {
-		_, found, err := h.o.Store.DB.Get(nil, hint.AppendKey(nil, id, k))
+		_, found, err := h.o.Store.DB.Get(nil, hints.AppendKey(nil, id, k))
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-// Package hint stores which writes a replica has missed while it was down, and replays them when it
+// Package hints stores which writes a replica has missed while it was down, and replays them when it
 // is back (hinted handoff).
 //
 // # The life of a hint
@@ -47,4 +47,4 @@
 // empty disk misses these keys all the more.
 //
 // Store and Replayer may be used concurrently. Pacer and Granter have no clock and no goroutine.
-package hint
+package hints

@@ -1,13 +1,13 @@
 // Package handoff brings nodes that are back the writes that they missed.
 //
-// Package hint has the records of missed writes, and the pace at which they are replayed. This
+// Package hints has the records of missed writes, and the pace at which they are replayed. This
 // package decides when a pass over a node's hints begins, which nodes get an object, and when a
 // hint may end.
 //
 // # The life of a pass
 //
 // Handoff.Run looks for hints every second, and when Wake says that a node may be back. A pass
-// begins for each target that answers promptly. It runs in the background: a hint.Replayer reads
+// begins for each target that answers promptly. It runs in the background: a hints.Replayer reads
 // the newest object of each key and sends batches. The target merges them and answers what it holds
 // once its log has it (serveBatch). Then the hint ends (hint_end.go), and with the last hint of a
 // key its foreign record goes: a fallback holds the object only for the replicas.
@@ -41,7 +41,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/engine"
-	"kvstore/cluster/hint"
+	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
@@ -62,7 +62,7 @@ type Options struct {
 	Ring    func() *ring.Ring
 	Store   engine.Store
 	Replica *replica.Replica
-	// MaxBytes and MaxAge bound the hints for each node; see hint.Options.
+	// MaxBytes and MaxAge bound the hints for each node; see hints.Options.
 	MaxBytes int64
 	MaxAge   time.Duration
 	// Now is the clock of MaxAge.
@@ -71,7 +71,7 @@ type Options struct {
 	Commit  func() error
 	EndTurn func()
 	// Load returns how busy this node is.
-	Load func() hint.Load
+	Load func() hints.Load
 	// Prompt reports whether a node is connected and answers as it should.
 	Prompt func(ring.NodeID) bool
 	// OutOfDate reports whether the directory may be an old state of itself.
@@ -98,9 +98,9 @@ const (
 // Handoff replays the hints that a node keeps, and takes the hints that others keep for it.
 type Handoff struct {
 	o        Options
-	hints    *hint.Store
+	hints    *hints.Store
 	requests Requests
-	grants   hint.Granter  // what this node takes of others
+	grants   hints.Granter // what this node takes of others
 	wake     chan struct{} // holds a token when a node may be back
 	counted  chan struct{} // closed once the hints on disk are counted
 
@@ -116,11 +116,11 @@ type Handoff struct {
 
 // target is a node that this node keeps hints for. Handoff.mu guards all fields.
 type target struct {
-	running  bool           // a pass is under way
-	stuck    bool           // the last pass ended no hint
-	replayer *hint.Replayer // goes on where the last pass ended
-	aged     time.Time      // when its hints were last looked through for their age
-	logged   time.Time      // when a failed pass was last logged
+	running  bool            // a pass is under way
+	stuck    bool            // the last pass ended no hint
+	replayer *hints.Replayer // goes on where the last pass ended
+	aged     time.Time       // when its hints were last looked through for their age
+	logged   time.Time       // when a failed pass was last logged
 }
 
 // New returns a Handoff, registers its handlers, and begins to count the hints on disk.
@@ -129,7 +129,7 @@ func New(o Options) *Handoff {
 		o: o, wake: make(chan struct{}, 1), counted: make(chan struct{}),
 		targets: make(map[ring.NodeID]*target), marked: make(map[ring.Partition]bool),
 	}
-	h.hints = hint.New(o.Store, hint.Options{MaxBytes: o.MaxBytes, MaxAge: o.MaxAge, Now: o.Now, Dropped: h.noteDropped, Go: o.Work.Background})
+	h.hints = hints.New(o.Store, hints.Options{MaxBytes: o.MaxBytes, MaxAge: o.MaxAge, Now: o.Now, Dropped: h.noteDropped, Go: o.Work.Background})
 	o.Calls.HandleBackground(call.Handoff, h.serveBatch)
 	o.Calls.Handle(call.HintsOf, h.serveHintsOf)
 	snapshot := o.Store.DB.NewSnapshot()
@@ -145,7 +145,7 @@ func New(o Options) *Handoff {
 func (h *Handoff) SetRequests(r Requests) { h.requests = r }
 
 // Hints returns the hints that this node keeps.
-func (h *Handoff) Hints() *hint.Store { return h.hints }
+func (h *Handoff) Hints() *hints.Store { return h.hints }
 
 // Counted is closed once the hints on disk are counted.
 func (h *Handoff) Counted() <-chan struct{} { return h.counted }
@@ -230,7 +230,7 @@ func (h *Handoff) begin(id ring.NodeID) bool {
 func (h *Handoff) expired(id ring.NodeID) bool {
 	for _, s := range h.hints.Stats() {
 		if s.Target == id && !s.Oldest.IsZero() {
-			return h.hints.Expired(&hint.Hint{Target: id, Made: s.Oldest})
+			return h.hints.Expired(&hints.Hint{Target: id, Made: s.Oldest})
 		}
 	}
 	return false
@@ -263,12 +263,12 @@ func (h *Handoff) pass(id ring.NodeID) {
 	}
 }
 
-func (h *Handoff) replayer(id ring.NodeID) *hint.Replayer {
+func (h *Handoff) replayer(id ring.NodeID) *hints.Replayer {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	t := h.target(id)
 	if t.replayer == nil {
-		t.replayer = hint.NewReplayer(h.hints, host{h}, id)
+		t.replayer = hints.NewReplayer(h.hints, host{h}, id)
 	}
 	return t.replayer
 }
@@ -311,8 +311,8 @@ func (h *Handoff) countStored(s *storage.Snapshot, count func(k, value []byte) e
 
 // each calls fn with the hints of a snapshot for the targets from first to last.
 func (h *Handoff) each(s *storage.Snapshot, first, last ring.NodeID, fn func(k, value []byte) error) error {
-	lower, _ := hint.Bounds(first, 0, 0)
-	_, upper := hint.Bounds(last, 0, ring.TokenEnd)
+	lower, _ := hints.Bounds(first, 0, 0)
+	_, upper := hints.Bounds(last, 0, ring.TokenEnd)
 	it, err := s.NewIter(storage.IterOptions{Lower: lower, Upper: upper})
 	if err != nil {
 		return err
@@ -335,7 +335,7 @@ func (h *Handoff) recount(id ring.NodeID) {
 	defer s.Close()
 	count, size := int64(0), int64(0)
 	err := h.each(s, id, id, func(k, value []byte) error {
-		parsed, err := hint.Parse(k, value)
+		parsed, err := hints.Parse(k, value)
 		count++
 		size += parsed.Size
 		return err
