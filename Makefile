@@ -25,7 +25,7 @@ package: ## build a .deb, a .tar.gz and a container image in dist/, for ARCHS="a
 	deploy/package dist $(ARCHS)
 
 # These packages start whole nodes, or have long models. `make test` runs them.
-NOT_QUICK := ^kvstore/(benchmarks|tests|cluster/node$$|storage$$|server/cli$$|cluster/antientropy$$)
+NOT_QUICK := ^kvstore/(benchmarks|tests|cluster/node$$|storage$$|server/cli$$|cluster/merkle$$)
 
 quick: ## run the unit tests, in a minute and a half on two cores once compiled; installs nothing
 	go test -tags invariants -vet=off $$(go list ./... | grep -vE '$(NOT_QUICK)')

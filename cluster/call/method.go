@@ -24,7 +24,7 @@ const (
 	// Strained says that the caller is overloaded. The caller does not wait for the answer. See
 	// package load.
 	Strained Method = 12
-	// AntiEntropy carries a request of package antientropy.
+	// AntiEntropy carries a request of package merkle.
 	AntiEntropy Method = 13
 	// Parting says that the caller leaves; body and answer are empty.
 	Parting Method = 14

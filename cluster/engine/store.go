@@ -1,6 +1,6 @@
 // Package engine fits the storage engine to the parts of a node that keep records in it.
 //
-// Store has the methods that packages replica, hint and antientropy ask for. Its errors are those
+// Store has the methods that packages replica, hint and merkle ask for. Its errors are those
 // that requests know: see Error.
 package engine
 

@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -24,14 +24,14 @@ import (
 )
 
 // spaceMarks is the space of the system keys that hold, for each partition (2 bytes, big endian),
-// what package antientropy remembers of it.
+// what package merkle remembers of it.
 const spaceMarks = 0x45
 
 // The engine sums the same leaves that replicas compare.
-var _ = [1]struct{}{}[storage.SumShift-antientropy.LeafShift]
-var _ = [1]struct{}{}[storage.SumLeaves-antientropy.Leaves]
+var _ = [1]struct{}{}[storage.SumShift-merkle.LeafShift]
+var _ = [1]struct{}{}[storage.SumLeaves-merkle.Leaves]
 
-// Repair configures how replicas are compared; see antientropy.Options.
+// Repair configures how replicas are compared; see merkle.Options.
 type Repair struct {
 	Period  time.Duration
 	Delay   time.Duration
@@ -39,7 +39,7 @@ type Repair struct {
 	Recheck time.Duration
 }
 
-// comparedStore is this node's data as package antientropy compares it; see antientropy.Store.
+// comparedStore is this node's data as package merkle compares it; see merkle.Store.
 type comparedStore struct {
 	*replica.Replica
 	engine.Store
@@ -118,18 +118,18 @@ func marksKey(p ring.Partition) []byte {
 	return key.AppendSystem(nil, spaceMarks, binary.BigEndian.AppendUint16(nil, uint16(p)))
 }
 
-// comparedPeers are the other nodes; see antientropy.Peers.
+// comparedPeers are the other nodes; see merkle.Peers.
 type comparedPeers struct{ *call.Calls }
 
 func (p comparedPeers) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 	answer, err := p.Calls.Ask(ctx, id, call.AntiEntropy, body)
 	if _, refused := call.Refusal(err); refused {
-		err = fmt.Errorf("%w: %w", antientropy.ErrRefused, err)
+		err = fmt.Errorf("%w: %w", merkle.ErrRefused, err)
 	}
 	return answer, err
 }
 
-// comparedRequests is what serves the requests on keys; see antientropy.Requests.
+// comparedRequests is what serves the requests on keys; see merkle.Requests.
 type comparedRequests struct {
 	*coordinator.Coordinator
 	self     ring.NodeID
@@ -207,7 +207,7 @@ const introduceWithin = 5 * time.Second
 const introduceAgain = 100 * time.Millisecond
 
 // introduce lets requests use a node that has just been connected, once both nodes have the same
-// users and functions, and know up to when each partition is collected; see antientropy.Keeper.Introduce.
+// users and functions, and know up to when each partition is collected; see merkle.Keeper.Introduce.
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
 	n.work.TryGo(func() {
 		began, compared := time.Now(), false
@@ -228,10 +228,10 @@ func (n *Node) introduce(id ring.NodeID, connection uint64) {
 				err = errors.Join(err, n.keeper.Introduce(ctx, id))
 			}
 			cancel()
-			enough := err == nil || errors.Is(err, antientropy.ErrNotNotified) && time.Since(began) >= introduceWithin
+			enough := err == nil || errors.Is(err, merkle.ErrNotNotified) && time.Since(began) >= introduceWithin
 			// A refusal for clock skew applies to requests as well. They have to be refused too, so
 			// that the node with the wrong clock notices.
-			if (enough || errors.Is(err, antientropy.ErrRefused)) && !n.reach.Introduced(id, connection) {
+			if (enough || errors.Is(err, merkle.ErrRefused)) && !n.reach.Introduced(id, connection) {
 				return
 			}
 			if enough && !compared {

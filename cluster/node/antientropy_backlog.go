@@ -5,26 +5,26 @@ import (
 	"math"
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 )
 
 // A leader that is cut off stops in time, even by a clock that is ahead.
-const _ = uint64(antientropy.LastWriteWithin - coordinator.TouchWithin - hlc.DefaultMaxAhead)
+const _ = uint64(merkle.LastWriteWithin - coordinator.TouchWithin - hlc.DefaultMaxAhead)
 
-// backlog is what a node keeps for an absent member; see antientropy.Backlog.
+// backlog is what a node keeps for an absent member; see merkle.Backlog.
 type backlog struct{ n *Node }
 
 // MayAbandon is false where an absent member may have the only copy of a key that must not be evicted.
 func (b backlog) MayAbandon() bool {
 	n, r := b.n, b.n.ring.Load()
 	hasSecondCopy := writeQuorum(r, n.coord.Defaults().W, r.EffectiveN()) > 1
-	return n.AllSpeak(antientropy.ShedSince) && (hasSecondCopy || n.evictor.Policy() == evict.AllKeysLRU)
+	return n.AllSpeak(merkle.ShedSince) && (hasSecondCopy || n.evictor.Policy() == evict.AllKeysLRU)
 }
 
 func (b backlog) Abandon(id ring.NodeID) {

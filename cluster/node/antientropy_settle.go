@@ -3,9 +3,9 @@ package node
 import (
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/member"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
@@ -30,7 +30,7 @@ type settler struct {
 	self     ring.NodeID
 	ring     *member.View
 	requests *coordinator.Coordinator
-	keeper   *antientropy.Keeper
+	keeper   *merkle.Keeper
 	work     *work.Group
 }
 

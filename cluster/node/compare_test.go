@@ -13,7 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/antientropy"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -125,7 +125,7 @@ func (p *equalPair) compare(t *testing.T, differing int64, plant func()) (bytes,
 }
 
 // repair compares all partitions once.
-func (p *equalPair) repair(t *testing.T) *antientropy.Job {
+func (p *equalPair) repair(t *testing.T) *merkle.Job {
 	t.Helper()
 	n := p.nodes[0]
 	if _, err := n.Repair(0, ring.Partition(n.Ring().Q-1), false); err != nil {

@@ -10,12 +10,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
@@ -42,7 +42,7 @@ type damage struct {
 
 // recordedData is what the system records are about.
 type recordedData struct {
-	keeper     *antientropy.Keeper
+	keeper     *merkle.Keeper
 	keyspace   *keyspace.Keyspace
 	handoff    *handoff.Handoff
 	requests   *coordinator.Coordinator

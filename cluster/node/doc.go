@@ -7,7 +7,7 @@
 //	operations on all    keyspace: scans, counts, flushes
 //	other nodes          rpc and call carry messages; reach knows which nodes can be used
 //	the ring             member joins it, changes it and admits nodes; ringData follows it
-//	the data             antientropy compares and fills copies, transfer moves them, handoff replays
+//	the data             merkle compares and fills copies, transfer moves them, handoff replays
 //	                     hints, damage gives up what is lost
 //	the machine          load measures it, autoWeight fits the node's share to its disk
 //

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
@@ -21,6 +20,7 @@ import (
 	"kvstore/cluster/member"
 	"kvstore/cluster/member/removal"
 	"kvstore/cluster/memberkey"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
@@ -73,7 +73,7 @@ type Node struct {
 	// The data.
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
-	keeper   *antientropy.Keeper
+	keeper   *merkle.Keeper
 	driver   *transfer.Driver
 	damage   *damage
 	load     *load.Meter

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
@@ -18,6 +17,7 @@ import (
 	"kvstore/cluster/lead"
 	"kvstore/cluster/member"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
@@ -233,7 +233,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		PeerStrained: func(id ring.NodeID) { n.reach.Observe(id, membership.TooBusy) },
 		Calls:        n.calls, Work: n.work, Logger: n.log,
 	})
-	n.keeper = antientropy.New(antientropy.Options{
+	n.keeper = merkle.New(merkle.Options{
 		Self: self, Ring: n.ring.Load, Now: n.clock.Now,
 		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n},
 		Requests: comparedRequests{Coordinator: n.coord, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/keyspace"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -152,13 +152,13 @@ func (n *Node) Repair(first, last ring.Partition, forget bool) (began bool, err 
 }
 
 // LastRepair returns the repair under way or the last one, nil if there was none.
-func (n *Node) LastRepair() *antientropy.Job { return n.keeper.LastRepair() }
+func (n *Node) LastRepair() *merkle.Job { return n.keeper.LastRepair() }
 
 // LastFill returns how far other nodes have filled this node's copies, or did the last time.
-func (n *Node) LastFill() antientropy.FillProgress { return n.keeper.LastFill() }
+func (n *Node) LastFill() merkle.FillProgress { return n.keeper.LastFill() }
 
 // Entropy returns the metrics of comparing replicas.
-func (n *Node) Entropy() *antientropy.Metrics { return &n.keeper.Metrics }
+func (n *Node) Entropy() *merkle.Metrics { return &n.keeper.Metrics }
 
 // Unsettled returns how many partitions may have been written without this node.
 func (n *Node) Unsettled() int { return n.coord.Unsettled() }

@@ -6,10 +6,10 @@ import (
 	"math"
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
@@ -97,7 +97,7 @@ type reporter struct {
 	ring     *member.View
 	driver   *transfer.Driver
 	planned  func() int // transfers that the last plan gave this node
-	keeper   *antientropy.Keeper
+	keeper   *merkle.Keeper
 	keyspace *keyspace.Keyspace
 	load     *load.Meter
 	calls    *call.Calls

@@ -1,12 +1,12 @@
 package node
 
 import (
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/member"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -37,7 +37,7 @@ type ringData struct {
 	hub      *pubsub.Hub
 	requests *coordinator.Coordinator
 	handoff  *handoff.Handoff
-	keeper   *antientropy.Keeper
+	keeper   *merkle.Keeper
 	driver   *transfer.Driver
 }
 

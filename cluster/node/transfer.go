@@ -8,13 +8,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -24,7 +24,7 @@ import (
 	"kvstore/storage/key"
 )
 
-// Transfer configures how partitions move; see transfer.Options and antientropy.Options.
+// Transfer configures how partitions move; see transfer.Options and merkle.Options.
 type Transfer struct {
 	Rate  int64 // bytes a second; 0 for the default
 	Moves int   // partitions at a time; 0 for the default
@@ -35,7 +35,7 @@ type Progress = transfer.Progress
 
 // copies is this node's data as package transfer moves it; see transfer.Copies.
 type copies struct {
-	*antientropy.Keeper
+	*merkle.Keeper
 	self     ring.NodeID
 	ring     *member.View
 	store    engine.Store
@@ -202,7 +202,7 @@ type barriers struct {
 	self     ring.NodeID
 	await    func(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error)
 	replica  *replica.Replica
-	keeper   *antientropy.Keeper
+	keeper   *merkle.Keeper
 	keyspace *keyspace.Keyspace
 	load     *load.Meter
 }

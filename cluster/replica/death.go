@@ -14,7 +14,7 @@ import (
 // deaths tracks dead records: tombstones, and values past their deadline.
 //
 // A partition has a horizon up to which all its replicas have agreed that they hold the same data
-// (package antientropy). Dead records from at or before it may be removed: every replica has them,
+// (package merkle). Dead records from at or before it may be removed: every replica has them,
 // so there is no older value left that they have to cover. From then on such a record counts as
 // absent, whether or not it is removed yet. So replicas that remove it at different times do not
 // differ.

@@ -32,7 +32,7 @@ type repairBatch struct {
 
 // Repair merges records of another replica into this one, and returns when all are stored. This
 // replica's values from at or before replaceUpTo are replaced by the other's record, not merged
-// with it: package antientropy uses this for a copy that it does not trust. A record that cannot be
+// with it: package merkle uses this for a copy that it does not trust. A record that cannot be
 // read is replaced. The elements of a paged record have to follow with Pull.
 func (r *Replica) Repair(records []Record, replaceUpTo hlc.Timestamp) error {
 	if r.Crowded() {

@@ -35,7 +35,7 @@
 //     knowing it, and may have acknowledged those writes. A node that was a replica by the old ring
 //     and has handed over since had to pass the data on before it could drop it.
 //   - No tombstone of a partition is collected while a transfer of it is beyond Waiting, or while a
-//     node still has data to drop (antientropy, Unsteady). So a copy that was not up to date for a
+//     node still has data to drop (merkle, Unsteady). So a copy that was not up to date for a
 //     while restores no deleted values.
 //
 // # Failures
@@ -56,7 +56,7 @@
 // while batches finish quickly, and shrinks when they take long. While there are clients, a driver
 // changes the ring at most a few times a second, and combines all steps that are due.
 //
-// The copying node limits the bytes a second (antientropy), and halves the rate while clients need
+// The copying node limits the bytes a second (merkle), and halves the rate while clients need
 // the node. With any clients, pages are read and merged in slices with pauses between them. A
 // paused ring begins and copies nothing; Switched transfers still finish.
 //

@@ -18,7 +18,7 @@ import (
 	"kvstore/cluster/work"
 )
 
-// Comparisons is what this package needs of package antientropy.
+// Comparisons is what this package needs of package merkle.
 type Comparisons interface {
 	OnlyAtReplicas(ctx context.Context, r *ring.Ring, p ring.Partition) bool
 	Hurry(p ring.Partition)

@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/ring"
 )
 
@@ -70,7 +70,7 @@ func (m *Remover) give(ctx context.Context, r *ring.Ring, to ring.NodeID) (given
 		switch err := m.o.Copies.Share(ctx, r, p, to); {
 		case err == nil:
 			given.add(p)
-		case failure == nil && !errors.Is(err, antientropy.ErrNotWhole):
+		case failure == nil && !errors.Is(err, merkle.ErrNotWhole):
 			failure = fmt.Errorf("send partition %d to node %s: %w", p, m.o.Calls.Name(to), err)
 		}
 		if ctx.Err() != nil {

@@ -12,11 +12,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/antientropy"
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/membership"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/reach"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
@@ -50,7 +50,7 @@ type Options struct {
 	Seal func(context.Context)
 	// Sync makes all writes so far survive a power failure.
 	Sync   func() error
-	Copies *antientropy.Keeper
+	Copies *merkle.Keeper
 	Reach  *reach.Monitor
 	Calls  *call.Calls
 	Work   *work.Group

@@ -1,8 +1,8 @@
 // Package load measures how busy a node is. Every part that has to know asks the Meter.
 //
 //	question                                                 asked by                        answer
-//	does work that no client waits for have to slow down?    hints.Granter, antientropy       Now, Busy
-//	are there clients worth sparing?                         antientropy, transfer           Clients
+//	does work that no client waits for have to slow down?    hints.Granter, merkle       Now, Busy
+//	are there clients worth sparing?                         merkle, transfer           Clients
 //	do more requests at once bring nothing?                  the front end                   Saturated
 //	does the node get too little processor time?             other nodes, operators          Strained
 //	is the disk slow?                                        other nodes, operators          SlowDisk

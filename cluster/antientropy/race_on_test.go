@@ -1,5 +1,0 @@
-//go:build race
-
-package antientropy
-
-const raceEnabled = true

@@ -1,0 +1,145 @@
+// Package merkle keeps the replicas of a partition equal. It compares checksums, exchanges the
+// records that differ, and knows when all replicas are equal. Only then may tombstones be removed.
+//
+// # The tree
+//
+// The engine keeps one sum for each of 262,144 leaves of the token space: the XOR of the hashes of
+// its records (replica.Sum). Every write passes its change of the sum, so no leaf is ever read to
+// compute one. Branches and roots are XORs of leaves.
+//
+// Replicas compare the root of a partition, then branches, 32 at a time, then leaves. Leaves that
+// differ are compared again after a moment, because a write in progress is no difference. Then
+// follow lists of (token, sum) of the records of a leaf. Only records that differ are sent, in both
+// directions, and merged by version.Merge. A leaf with many records, which share a hash tag, is
+// divided by token first.
+//
+//	A → B  states of 256 partitions                           2.6 KB
+//	B → A  sum and horizons of each                          10.5 KB
+//	A → B  sums of the branches of partition 17, then leaves
+//	       ... 250 ms ...
+//	A → B  sums of the leaves that differed: two of three still do
+//	A → B  list of the two leaves; B → A (token, sum) of 76 records
+//	A → B  fetch 1 record, push 2 records
+//
+// A large collection counts as one record, its head. Where heads differ, the elements follow by
+// replica.Pull and replica.Push, under the same rules as records (pair_elements.go).
+//
+// Two equal replicas of any size exchange 35 KB in a round of 256 partitions, and read no block.
+//
+// # A round
+//
+// The first reachable replica of the preference list initiates the rounds of a partition. It
+// compares itself with every other replica, twice. After the first pass it has everything that any
+// of them had at the beginning. In the second pass each of them gets the result. So in the end all
+// replicas have everything that any of them had when the round began. It does not matter that the
+// two sums of a leaf are read at different times, or that each difference is acknowledged
+// separately. Such a round is complete.
+//
+// Each partition has a round within Options.Period, and soon when replicas are known to differ
+// (Mark, PeerUp). A complete round settles the partition for the coordinators (Requests.Settle),
+// and raises its horizon.
+//
+// # Tombstones, and values that have expired
+//
+// A tombstone may be removed when no replica, and no message or hint on its way to one, has an
+// older value that it has to cover. The horizon of a round is its start less Options.Delay. There
+// is none if any node of the ring had hints for the partition at the start. When the round is
+// complete
+//
+//  1. every replica gets the horizon, and durably stores that it agrees. That also makes everything
+//     durable that it has written before, including tombstones;
+//  2. after all have agreed, they are notified. From then on a record that was dead at the horizon
+//     (replica.Dead) counts as absent at each of them. It is removed in the background, and is not
+//     stored again if it arrives once more.
+//
+// No replica removes anything before all have agreed. So a replica whose agreed horizon is below
+// the collected horizon of another has lost data: its disk was replaced by an old copy, or its data
+// was deleted. It may have values whose tombstones are gone.
+//
+// Nodes exchange the horizons that they know when they connect, before requests use the connection
+// (Introduce), and in every round. That includes nodes without a copy, which may reach two replicas
+// that do not reach each other.
+//
+// # An abandoned member
+//
+// A bounded cache cannot keep tombstones for as long as a member is absent. It calls Shed, and rounds
+// then leave out that member (absent.go). Their horizons put its copies behind, so it is filled when
+// it returns. That loses no write that two nodes have acknowledged, because
+//
+//   - all other members answer, and none of them has a connection to it;
+//   - none has hints for another replica, and no other replica may have lost writes;
+//   - the round makes the other replicas equal.
+//
+// Such a round settles nothing.
+//
+// # Filling
+//
+// A copy is filled when it is behind in this way, when it was emptied, and when damage has cost it
+// records. Until then it takes writes and answers no reads. Otherwise a quorum of this copy and a
+// third one could miss a value that two replicas had acknowledged, one of which has lost it.
+//
+// Copies are classified as follows:
+//
+//   - A whole copy lacks nothing that it once held; it is not being filled.
+//   - A copy is clean up to a horizon if it has nothing back that was collected by then. A whole
+//     copy is clean up to its agreed horizon. A copy that is being filled is clean as far as its
+//     first source was, and not at all before that, because it may hold deleted values whose
+//     tombstones are gone.
+//   - A copy is sound if it is whole, or if it lacks only records that damage has cost it. The rest
+//     of its data from before the last horizon is that of a whole copy.
+//
+// The first source is the whole replica with the highest collected horizon. What the filled copy
+// has from before the last horizon that any replica has collected is replaced by the source's data.
+// Later writes are merged with it: the copy may have helped to acknowledge them, and most copies of
+// a partition may be in this state.
+//
+// Then other whole replicas follow, as many as are needed to meet every write that the lost copy
+// had acknowledged. Copies that are being filled themselves do not count for that, unless all
+// living replicas are reached. If there are too few whole replicas, the fill waits. No copy takes
+// records from one that is not clean up to the last collected horizon.
+//
+// A copy that damage has cost records answers what it still can until enough sources are reachable.
+// No copy takes records from it before: damage to a tombstone may have uncovered the deleted value
+// below, with the same sums as on an old disk. If all copies are damaged, each in another place,
+// they first restore each other's losses. In a lost range, older values yield to the data of a
+// sound copy that has not lost that range. Records that damage has cost all copies are an error
+// until an operator decides to go on without them.
+//
+// Before the first page of a fill, the copy also refuses hints from before the source's horizon
+// (Store.SetTakenHorizon). A hint that arrives after the page with its key would not be compared
+// with the source any more.
+//
+// # Editions
+//
+// A copy's state refers to one edition of that copy. A new edition begins with each start of the
+// node, because its disk may be an old one or have lost the end of its log. It also begins whenever
+// the contents of the copy are not trusted any longer.
+//
+// A request for records names the edition of the state on which it is based, and is refused if that
+// has changed. So a round that began earlier does not spread deleted values. The initiator also
+// sends no records once its own copy has a new edition. A replica does not agree to a horizon if
+// another edition of its copy was compared.
+//
+// # Entering and leaving
+//
+// A node that is to become a replica takes a copy from present ones (Enter): first whole pages of
+// what it lacks, and then the differences until there are none. It does not trust data that it
+// already has, which yields to its source as in a fill. Afterwards it has the horizons of its
+// source. No horizon of the partition moves meanwhile (Requests.Moving).
+//
+// A node that has ceased to be a replica sends the others what they may lack (Give) before it
+// deletes its copy. If damage may have restored deleted values there, it sends only data from after
+// the replicas' collected horizon. While another node still enters from its copy, that copy is
+// filled like that of a replica.
+//
+// A node that replaces a dead member is appointed: its copy is filled from the other replicas.
+//
+// # Pace
+//
+// A pacer limits the bytes that are sent, and those that collection reads. Its rate halves while
+// clients need the node or when a peer fails to answer, and then grows again. Fills and entering
+// nodes read and merge whole pages of records, which a lane limits. It allows all processors
+// without clients, a quarter of one with clients, and a tenth of one when the node is busy.
+//
+// A Keeper's methods may be called concurrently. Close ends its goroutines.
+package merkle

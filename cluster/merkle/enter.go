@@ -1,0 +1,347 @@
+package merkle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+)
+
+// Enter copies to this node what other replicas hold of a partition, before the ring counts it as a
+// replica. It takes the data of enough of the given nodes. If enough is 0, from must contain all
+// living replicas, and Enter takes as many as are needed to have every acknowledged write. It may
+// be repeated, and then copies only what is missing. It reports copied records to moved.
+//
+// Data that the node already has from before its sources' horizon is not trusted: it may be from a
+// time when the node was a replica, and its tombstones may be collected. The sources collect
+// nothing meanwhile (Requests.Moving). When the copy becomes a replica, it has the horizons of its
+// sources.
+func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID, enough int, moved func(keys int, bytes int64)) error {
+	r := k.o.Ring()
+	if r == nil || int(n) >= r.Q {
+		return errNoRing
+	}
+	if enough == 0 {
+		enough = min(k.sources(len(r.Replicas(n))), len(from))
+	}
+	if err := k.ready(ctx, r, n); err != nil {
+		return err
+	}
+	edition := k.partitionState(n).edition
+	whole, failure := k.wholeCopies(ctx, n, from)
+	if len(whole) < enough {
+		return fmt.Errorf("too few replicas to copy from: %w", failure)
+	}
+	best, taken := whole[0], 0
+	agreed := best.clean
+	first, last := r.SlotRange(n)
+	k.o.Store.SetTakenHorizon(first, last, best.collected)
+	for i, s := range whole {
+		if s.clean < best.collected {
+			failure = errors.Join(failure, fmt.Errorf("node %s: %w", k.o.Peers.Name(s.id), errBehind))
+			continue
+		}
+		c := k.newPair(n, s.id, s.state)
+		c.deathHorizon, c.skipRecheck, c.moved, c.pace = best.collected, true, moved, k.movePace
+		if i == 0 {
+			c.replaceUpTo = best.collected
+		}
+		err := c.copyRange(ctx, leavesOf(r.Q, n))
+		if err == nil {
+			// If the source has turned out to be old, its data may be from before the horizon.
+			now, asked := k.stateAt(ctx, s.id, n)
+			if asked == nil {
+				asked = now.checkEdition(s.edition)
+			}
+			if asked != nil {
+				return errors.Join(failure, fmt.Errorf("node %s: %w", k.o.Peers.Name(s.id), asked)) // the next attempt copies everything again
+			}
+		}
+		if err != nil {
+			failure = errors.Join(failure, fmt.Errorf("copy from node %s: %w", k.o.Peers.Name(s.id), err))
+			if i == 0 {
+				return failure
+			}
+			continue
+		}
+		agreed = max(agreed, s.clean)
+		taken++
+	}
+	if taken < enough {
+		return fmt.Errorf("copied from %d of %d replicas: %w", taken, enough, failure)
+	}
+	if err := k.endEnter(r, n, edition, agreed, best.collected); err != nil {
+		return err
+	}
+	k.announceHorizon(ctx, r, n)
+	return nil
+}
+
+// announceHorizon sends the collected horizon to the replicas of a partition. One of them may have
+// an old disk and no connection to the others, and must not be read beside this copy. Unreachable
+// replicas get the horizon when they connect again.
+func (k *Keeper) announceHorizon(ctx context.Context, r *ring.Ring, n ring.Partition) {
+	for _, id := range r.Replicas(n) {
+		if id != k.o.Self {
+			_, _ = k.stateAt(ctx, id, n)
+		}
+	}
+}
+
+// sources returns how many of n replicas are needed to have every acknowledged write.
+func (k *Keeper) sources(n int) int {
+	return min(max(n-k.o.Requests.WriteQuorum(n)+1, 1), n)
+}
+
+// GiveUp makes a copy go on without records that damage has cost it. It is for copies that are no
+// replica, because the replicas have those records. Older values may have been uncovered, so the
+// copy has confirmed nothing any more. GiveUp reports whether anything was lost.
+func (k *Keeper) GiveUp(n ring.Partition) (lost bool, err error) {
+	spans := k.lost(k.o.Ring(), n)
+	if len(spans) == 0 {
+		return false, nil
+	}
+	k.o.Requests.NoteLostRecords(n)
+	err = k.change([]ring.Partition{n}, true, func(_ int, p *partition) {
+		p.renew()
+		p.agreed = 0
+	})
+	for _, s := range spans {
+		if err == nil {
+			err = k.o.Store.SalvageCollections(s.lo, s.hi)
+		}
+		if err == nil {
+			err = k.o.Store.ClearLost(s.bounds())
+		}
+	}
+	return true, err
+}
+
+// ready makes the sums of this node's copy reliable.
+func (k *Keeper) ready(ctx context.Context, r *ring.Ring, n ring.Partition) error {
+	if _, err := k.GiveUp(n); err != nil {
+		return err
+	}
+	return k.makeExact(ctx, leavesOf(r.Q, n))
+}
+
+// makeExact sums the records of a range again, if its sums are not exact.
+func (k *Keeper) makeExact(ctx context.Context, l leafRange) error {
+	if k.o.Store.Exact(l.lo, l.hi) {
+		return nil
+	}
+	return k.o.Store.Rebuild(ctx, l.lo, l.hi)
+}
+
+// copyState is the state of a partition's copy at one node.
+type copyState struct {
+	id ring.NodeID
+	state
+}
+
+// wholeCopies requests the state of a partition from nodes. It returns those that can be used as
+// sources, the one with the highest collected horizon first.
+func (k *Keeper) wholeCopies(ctx context.Context, n ring.Partition, from []ring.NodeID) (whole []copyState, failure error) {
+	for _, id := range from {
+		s, err := k.stateAt(ctx, id, n)
+		if err == nil {
+			err = unfit(s)
+		}
+		if err != nil {
+			failure = errors.Join(failure, fmt.Errorf("node %s: %w", k.o.Peers.Name(id), err))
+			continue
+		}
+		whole = append(whole, copyState{id, s})
+	}
+	slices.SortStableFunc(whole, func(a, b copyState) int {
+		switch {
+		case a.collected > b.collected:
+			return -1
+		case a.collected < b.collected:
+			return 1
+		}
+		return 0
+	})
+	return whole, failure
+}
+
+// stateAt returns the state of a partition at another node. Unlike states it ignores the node's
+// horizons, because the copy here is not trusted anyway, or is no replica.
+func (k *Keeper) stateAt(ctx context.Context, id ring.NodeID, n ring.Partition) (state, error) {
+	var t Tally
+	s, err := k.askStates(ctx, id, []ring.Partition{n}, &t)
+	if err != nil {
+		return state{}, err
+	}
+	return s[0], nil
+}
+
+// copyRange copies all differences of a range. It first pulls whole stretches that are empty here
+// or in which many leaves differ, and then exchanges the remaining differences.
+func (c *pair) copyRange(ctx context.Context, l leafRange) error {
+	c.differing = make(map[uint32]bool)
+	leaves, err := c.findDifferences(ctx, []leafRange{l})
+	if err != nil {
+		return err
+	}
+	own := c.k.o.Store.AppendSums(nil, l.lo, l.hi)
+	nothing := func(leaf uint32) bool { return own[leaf-l.lo] == 0 }
+	for _, run := range runsAcrossEmpty(leaves, nothing) {
+		if run.hi-run.lo < bulkLeaves && run != l && !run.all(nothing) {
+			continue
+		}
+		if err := c.pull(ctx, run.tokens()); err != nil {
+			return err
+		}
+	}
+	return c.repair(ctx, l)
+}
+
+// bulkLeaves is the number of adjacent differing leaves that are pulled without a comparison of
+// lists. On a node with millions of keys they have a few hundred.
+const bulkLeaves = 8
+
+// endEnter durably records that a copy has the horizons of its sources, if its edition is still the
+// one that was compared.
+func (k *Keeper) endEnter(r *ring.Ring, n ring.Partition, edition uint32, agreed, collected hlc.Timestamp) error {
+	was, same := false, false
+	err := k.change([]ring.Partition{n}, true, func(_ int, p *partition) {
+		if same = p.edition == edition; !same {
+			return
+		}
+		was = p.filling
+		p.filling, p.sources, p.reason = false, nil, ""
+		p.agreed, p.collected = agreed, collected
+	})
+	if err == nil && !same {
+		err = errEdition
+	}
+	if err != nil {
+		return err
+	}
+	if was {
+		k.fillEnded()
+		k.o.Requests.SetFilled(n, true)
+	}
+	first, last := r.SlotRange(n)
+	k.o.Store.SetDeathHorizon(first, last, collected)
+	return nil
+}
+
+// Give sends another node, a replica, all data of a partition that it lacks and this node has. If
+// this copy is not clean up to the replica's collected horizon, it sends only later data, because
+// older data may be deleted. A receiver that is being filled is refused, because its horizon is not
+// known yet.
+func (k *Keeper) Give(ctx context.Context, n ring.Partition, to ring.NodeID, moved func(keys int, bytes int64)) error {
+	r := k.o.Ring()
+	if r == nil || int(n) >= r.Q {
+		return errNoRing
+	}
+	if err := k.ready(ctx, r, n); err != nil {
+		return err
+	}
+	return k.give(ctx, r, n, to, moved)
+}
+
+// give is Give for a copy whose sums are exact.
+func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ring.NodeID, moved func(keys int, bytes int64)) error {
+	s, err := k.stateAt(ctx, to, n)
+	switch {
+	case err != nil:
+		return err
+	case unfit(s) != nil:
+		return unfit(s)
+	}
+	c := k.newPair(n, to, s)
+	c.deathHorizon, c.skipRecheck, c.oneWay, c.moved, c.pace = s.collected, true, true, moved, k.movePace
+	if own := k.partitionState(n); own.cleanUpTo() < s.collected {
+		c.sendAfter = s.collected
+	}
+	return c.repair(ctx, leavesOf(r.Q, n))
+}
+
+// Compare gives this node's copy of a partition and that of another replica what either had at the
+// call. Both must be whole.
+func (k *Keeper) Compare(ctx context.Context, n ring.Partition, with ring.NodeID) error {
+	r := k.o.Ring()
+	l := leavesOf(r.Q, n)
+	if err := k.makeExact(ctx, l); err != nil {
+		return err
+	}
+	states, err := k.states(ctx, with, []ring.Partition{n}, new(Tally))
+	if err != nil {
+		return err
+	}
+	own, other := k.stateOf(r, n), states[0]
+	c := k.newPair(n, with, other)
+	c.own, c.deathHorizon, c.skipRecheck = own.edition, max(own.collected, other.collected), true
+	if min(own.clean, other.clean) < c.deathHorizon {
+		return errBehind
+	}
+	if err := errors.Join(unfit(own), unfit(other)); err != nil || own.sum == other.sum {
+		return err
+	}
+	return c.repair(ctx, l)
+}
+
+// Appoint starts to fill the partitions in which a ring makes this node the replacement of a dead
+// member. It must be called before the node serves requests by that ring.
+func (k *Keeper) Appoint(ps []ring.Partition) error {
+	if len(ps) == 0 {
+		return nil
+	}
+	for _, n := range ps {
+		k.o.Requests.SetFilled(n, false)
+	}
+	began := int64(0)
+	err := k.change(ps, true, func(_ int, p *partition) {
+		if !p.filling {
+			began++
+		}
+		p.filling = true
+		p.renew()
+		p.agreed, p.collected = 0, 0
+	})
+	k.fillsStarted(began)
+	return err
+}
+
+// Appointed reports that the ring for which copies were appointed is adopted.
+func (k *Keeper) Appointed() {
+	if k.Metrics.Filling.Load() > 0 {
+		k.wakeUp(wakeFill)
+	}
+}
+
+// Fill fills an appointed copy now.
+func (k *Keeper) Fill(ctx context.Context, n ring.Partition, moved func(keys int, bytes int64)) error {
+	if !k.partitionState(n).filling {
+		return nil
+	}
+	return k.fillWith(ctx, n, moved)
+}
+
+// Forget resets the state of a copy that was dropped and is no replica's.
+func (k *Keeper) Forget(n ring.Partition) error {
+	filling := false
+	err := k.change([]ring.Partition{n}, false, func(_ int, p *partition) {
+		filling = p.filling
+		*p = partition{ended: p.ended, reported: p.known()}
+		p.renew()
+	})
+	if err == nil && filling {
+		k.fillEnded()
+		k.o.Requests.SetFilled(n, true)
+	}
+	return err
+}
+
+// Steady returns when no round moves a horizon of this node's copies any more that began before
+// Requests.Moving reported a transfer.
+func (k *Keeper) Steady() {
+	k.collecting.Lock()
+	defer k.collecting.Unlock()
+}

@@ -1,0 +1,101 @@
+package merkle
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+
+	"kvstore/cluster/ring"
+)
+
+// lostInAllCopies reports whether damage has cost all whole copies records of the same keys, or may
+// have. Reads of those keys are errors at every replica until an operator decides to go on without
+// them. A fill would not help: the copy would answer no reads at all until then.
+func (k *Keeper) lostInAllCopies(r *ring.Ring, n ring.Partition, o *sources) bool {
+	spans := k.lost(r, n)
+	for id, s := range o.states {
+		if o.whole() > 0 && !s.whole() {
+			continue
+		}
+		left, err := k.notLostAt(k.ctx, n, spans, id, s)
+		if err != nil {
+			return true // the next call will tell
+		}
+		spans = without(spans, left)
+	}
+	k.mu.Lock()
+	p := &k.parts[n]
+	news := len(spans) > 0 && !p.lostEverywhere
+	p.lostEverywhere = len(spans) > 0
+	k.mu.Unlock()
+	if news {
+		k.setReason(n, errLostInAllCopies)
+		k.o.Logger.Error().Uint16("partition", uint16(n)).Msg(errLostInAllCopies.Error())
+	}
+	return len(spans) > 0
+}
+
+// notLostAt returns the parts of spans that another copy has not lost.
+func (k *Keeper) notLostAt(ctx context.Context, n ring.Partition, spans []span, id ring.NodeID, s state) ([]span, error) {
+	if s.flags&flagDamaged == 0 {
+		return spans, nil
+	}
+	lost, err := k.requestLost(ctx, opLost, n, id)
+	return without(spans, lost), err
+}
+
+// requestLost requests the spans of a partition in which damage has cost another copy records.
+func (k *Keeper) requestLost(ctx context.Context, op byte, n ring.Partition, id ring.NodeID) (lost []span, err error) {
+	answer, err := k.ask(ctx, id, binary.BigEndian.AppendUint16([]byte{op}, uint16(n)), new(Tally))
+	if err != nil {
+		return nil, err
+	}
+	m := &reader{b: answer}
+	for m.more() {
+		lost = append(lost, m.span())
+	}
+	return lost, m.err()
+}
+
+func (k *Keeper) serveLost(r *ring.Ring, op byte, m *reader) (out []byte, err error) {
+	n := ring.Partition(m.u16())
+	if m.bad || int(n) >= r.Q {
+		return nil, errMalformed
+	}
+	lost := k.lost(r, n)
+	if op == opForget && len(lost) > 0 {
+		k.mu.Lock()
+		k.parts[n].forgetLost = true
+		k.mu.Unlock()
+		k.wakeUp(wakeFill)
+	}
+	for _, s := range lost {
+		out = appendSpan(out, s)
+	}
+	return out, nil
+}
+
+// forget makes all replicas of a partition go on without the records that all of them have lost,
+// and waits until they do.
+func (k *Keeper) forget(ctx context.Context, r *ring.Ring, n ring.Partition) error {
+	for damaged, again := false, true; again; {
+		again = false
+		for _, id := range r.Replicas(n) {
+			s, lost, err := k.stateOf(r, n), k.lost(r, n), error(nil)
+			if id == k.o.Self {
+				_, err = k.serveLost(r, opForget, &reader{b: binary.BigEndian.AppendUint16(nil, uint16(n))})
+			} else if lost, err = k.requestLost(ctx, opForget, n, id); err == nil {
+				s, err = k.stateAt(ctx, id, n)
+			}
+			if err != nil {
+				return fmt.Errorf("node %s: %w", k.o.Peers.Name(id), err)
+			}
+			damaged = damaged || len(lost) > 0
+			again = again || len(lost) > 0 || damaged && !s.whole()
+		}
+		if again && !sleep(ctx, fillAgain) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,260 @@
+package merkle
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// A request begins with its operation, 1 byte. Requests that fetch or send records continue with
+// the edition (4) of the receiver's copy, as reported in its state. They are refused if the edition
+// has changed. Integers are big endian; bytes are a uvarint length and the bytes; a list extends to
+// the end of the message. A horizon means that objects which are dead at it (replica.Dead) count as
+// absent.
+const (
+	// opStates requests the states of partitions: for each its number (2), and the highest
+	// collected horizon that the sender knows (8). The answer has for each: flags (1), sum (8),
+	// clean horizon (8), collected horizon (8), highest known collected horizon (8), disturbances (4),
+	// edition (4).
+	opStates byte = 1
+	// opSums requests sums of leaves: ranges of from (4), to (4), parts (2). The answer has for
+	// each range as many sums (8) as parts.
+	opSums byte = 2
+	// opList requests a list of records: horizon (8), limit (4), from (bytes: an engine key), then
+	// spans of from and to (8, 8). The answer: flags (1), next (bytes: the key to continue from,
+	// empty at the end), then token (8) and sum (8) of each record.
+	opList byte = 3
+	// opSplit requests the sums of the equal parts of one span: horizon (8), from (8), to (8),
+	// parts (2). The answer: a sum (8) each.
+	opSplit byte = 4
+	// opFetch requests records by token (8) and sum (8) each. If no record has the sum any more,
+	// all records of the token are returned. The answer: number of processed entries (4), then
+	// records: key (bytes), value (bytes).
+	opFetch byte = 5
+	// opPull requests all records of a span: horizon (8), from (bytes), to (8). The answer: next
+	// (bytes), then records.
+	opPull byte = 6
+	// opPush sends records of one partition to be merged. The answer is empty.
+	opPush byte = 7
+	// opAgree reports that a round ended equal: for each partition its number (2), the edition of
+	// the compared copy (4), the count of disturbances at the start of the round (4), and the horizon
+	// (8; 0 for none) that may be collected once all replicas have agreed. The answer is empty.
+	opAgree byte = 8
+	// opCollect reports that all replicas have agreed: partition (2) and horizon (8) each.
+	opCollect byte = 9
+	// opHints asks for which partitions the node has hints, or is otherwise unsteady: numbers (2).
+	// The answer: 1 or 0 (1) each.
+	opHints byte = 10
+	// opRebuild reports that the sums of leaves, from (4) to (4), must be wrong.
+	opRebuild byte = 11
+	// opRepair requests an immediate round of a partition (2). The answer is a Tally: keys,
+	// differing, moved (8 each), complete (1), then the reason if it is not.
+	opRepair byte = 12
+	// opMark requests a round of a partition (2) soon.
+	opMark byte = 13
+	// opHanding asks to the replicas of which partitions the node is replaying hints: numbers (2).
+	// The answer: 1 or 0 (1) each.
+	opHanding byte = 14
+	// opLost requests the spans of a partition (2) in which damage has cost the copy records. The
+	// answer: spans of from and to (8, 8).
+	opLost byte = 15
+	// opForget asks the copy of a partition (2) to go on without records that all copies have lost.
+	// The answer is that of opLost.
+	opForget byte = 16
+	// opKnown exchanges collected horizons: for each partition its number (2), and the highest one
+	// that the sender knows (8). The answer: the highest one that this node knows (8) each.
+	opKnown byte = 17
+	// opElements carries a request of replica.Replica.ServeElements, after the edition.
+	opElements byte = 18
+	// opShed asks to collect tombstones now, and to abandon an absent member; see Keeper.Shed.
+	opShed byte = 19
+	// opWithout is opHints for a round without a member: its id (8), then partitions (2). The answer: the
+	// lowest horizon that the node allows (8), then the highest one (8; 0 for none) of each partition.
+	opWithout byte = 20
+	// opAgreeWithout is opAgree after such a round. It settles nothing.
+	opAgreeWithout byte = 21
+)
+
+// Flags of a state.
+const (
+	flagInexact    byte = 1 << iota // its sums are not exact, or about to change considerably
+	flagFilling                     // it is being filled, and may lack data
+	flagNotReplica                  // the node is no replica
+	flagDamaged                     // damage has cost it records, so neither its records nor its sums are reliable
+	flagSound                       // it is being filled, and lacks only lost records: see state.sound
+)
+
+// flagHidden in the answer to opList: some records were skipped.
+const flagHidden byte = 1
+
+// errMalformed means that a message does not follow its layout.
+var errMalformed = errors.New("malformed message of anti-entropy")
+
+// pageBytes bounds the records of an answer, except for the last record, which may be large. A page
+// fits one packet, and the sender pauses for its pace between two pages.
+const pageBytes = 512 << 10
+
+// reader reads fields from a message. After the first invalid field bad is true, and all further
+// results are zero.
+type reader struct {
+	b   []byte
+	bad bool
+}
+
+func (r *reader) take(n int) []byte {
+	if r.bad || n < 0 || n > len(r.b) {
+		r.bad = true
+		return nil
+	}
+	out := r.b[:n:n]
+	r.b = r.b[n:]
+	return out
+}
+
+func (r *reader) byte() byte {
+	if b := r.take(1); b != nil {
+		return b[0]
+	}
+	return 0
+}
+
+func (r *reader) u16() uint16 {
+	if b := r.take(2); b != nil {
+		return binary.BigEndian.Uint16(b)
+	}
+	return 0
+}
+
+func (r *reader) u32() uint32 {
+	if b := r.take(4); b != nil {
+		return binary.BigEndian.Uint32(b)
+	}
+	return 0
+}
+
+func (r *reader) u64() uint64 {
+	if b := r.take(8); b != nil {
+		return binary.BigEndian.Uint64(b)
+	}
+	return 0
+}
+
+func (r *reader) bytes() []byte {
+	n, used := binary.Uvarint(r.b)
+	if r.bad || used <= 0 || n > uint64(len(r.b)-used) {
+		r.bad = true
+		return nil
+	}
+	r.b = r.b[used:]
+	return r.take(int(n))
+}
+
+// more reports whether a list continues.
+func (r *reader) more() bool { return !r.bad && len(r.b) > 0 }
+
+// token reads a token, or ring.TokenEnd.
+func (r *reader) token() ring.Token {
+	t := ring.Token(r.u64())
+	if t > ring.TokenEnd {
+		r.bad = true
+		return 0
+	}
+	return t
+}
+
+func (r *reader) span() span {
+	s := span{r.token(), r.token()}
+	if s.lo > s.hi {
+		r.bad = true
+	}
+	return s
+}
+
+func (r *reader) leaves() leafRange {
+	l := leafRange{r.u32(), r.u32()}
+	if l.lo > l.hi || l.hi > Leaves {
+		r.bad = true
+		return leafRange{}
+	}
+	return l
+}
+
+func (r *reader) horizon() hlc.Timestamp { return hlc.Timestamp(r.u64()) }
+
+func (r *reader) records() (out []replica.Record) {
+	for r.more() {
+		out = append(out, replica.Record{Key: r.bytes(), Value: r.bytes()})
+	}
+	return out
+}
+
+func (r *reader) entries() (out []entry) {
+	for r.more() {
+		out = append(out, entry{r.token(), r.u64()})
+	}
+	return out
+}
+
+// err returns errMalformed if the message was invalid.
+func (r *reader) err() error {
+	if r.bad {
+		return errMalformed
+	}
+	return nil
+}
+
+func appendBytes(dst, b []byte) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+}
+
+func appendRecord(dst, key, value []byte) []byte { return appendBytes(appendBytes(dst, key), value) }
+
+func appendSpan(dst []byte, s span) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, uint64(s.lo))
+	return binary.BigEndian.AppendUint64(dst, uint64(s.hi))
+}
+
+func appendLeaves(dst []byte, l leafRange) []byte {
+	dst = binary.BigEndian.AppendUint32(dst, l.lo)
+	return binary.BigEndian.AppendUint32(dst, l.hi)
+}
+
+func appendEntry(dst []byte, e entry) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, uint64(e.token))
+	return binary.BigEndian.AppendUint64(dst, e.sum)
+}
+
+// state is the state of a partition's copy at a node.
+type state struct {
+	flags byte
+	sum   uint64
+	// clean is the horizon up to which the copy has no collected data back. collected is the
+	// horizon up to which all replicas have agreed: records that were dead by then are removed, or
+	// may be.
+	clean, collected      hlc.Timestamp
+	known                 hlc.Timestamp // see partition.known
+	disturbances, edition uint32
+}
+
+// whole reports whether a copy lacks nothing that it once held.
+func (s state) whole() bool { return s.flags&flagFilling == 0 }
+
+// sound reports whether a copy has the same data from before the last horizon as a whole one,
+// except for records lost to damage.
+func (s state) sound() bool { return s.whole() || s.flags&flagSound != 0 }
+
+func (s state) append(dst []byte) []byte {
+	dst = append(dst, s.flags)
+	dst = binary.BigEndian.AppendUint64(dst, s.sum)
+	dst = binary.BigEndian.AppendUint64(dst, uint64(s.clean))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(s.collected))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(s.known))
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(dst, s.disturbances), s.edition)
+}
+
+func (r *reader) state() state {
+	return state{r.byte(), r.u64(), r.horizon(), r.horizon(), r.horizon(), r.u32(), r.u32()}
+}

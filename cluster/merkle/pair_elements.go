@@ -1,0 +1,73 @@
+package merkle
+
+import (
+	"context"
+	"fmt"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/version"
+)
+
+// The record of a large collection is its head, whose sum includes the digest of all elements. After
+// such a record has gone from one copy to the other, the elements that differ follow it.
+
+// elements returns the other copy as the peer of an exchange of elements.
+func (c *pair) elements(ctx context.Context) replica.Peer {
+	return func(request []byte) ([]byte, error) {
+		if _, use, _ := replica.ParseRequest(request); use == replica.AsTarget {
+			if err := c.k.checkEdition(c.p, c.own); err != nil {
+				return nil, err
+			}
+		}
+		m, err := c.ask(ctx, append(c.records(opElements), request...))
+		c.reportMoved(0, len(m.b))
+		return m.b, err
+	}
+}
+
+// pullElements fetches the elements of the large collections among records of the other copy.
+func (c *pair) pullElements(ctx context.Context, records []replica.Record) error {
+	for _, r := range records {
+		if !version.IsPaged(r.Value) {
+			continue
+		}
+		k, err := replica.KeyOf(r.Key)
+		if err == nil {
+			err = c.k.o.Store.Pull(k, c.elements(ctx), replica.Trust{Whole: true, ReplaceUpTo: c.replaceUpTo})
+		}
+		if err != nil {
+			return fmt.Errorf("fetch the elements of a collection: %w", err)
+		}
+	}
+	return nil
+}
+
+// pushElements sends the head of a large collection, and the elements that the other copy lacks.
+func (c *pair) pushElements(ctx context.Context, name []byte) error {
+	k, err := replica.KeyOf(name)
+	if err != nil {
+		return err
+	}
+	return c.k.o.Store.Push(k, c.elements(ctx), c.sendAfter)
+}
+
+// serveElements answers opElements. The edition must be the same before a write and after a read.
+func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, m *reader) (answer []byte, err error) {
+	edition := m.u32()
+	of, _, err := replica.ParseRequest(m.b)
+	if err != nil {
+		return nil, err
+	}
+	p := r.PartitionOf(of.Token)
+	err = k.lane.run(ctx, func() error {
+		if err := k.checkEdition(p, edition); err != nil {
+			return err
+		}
+		if answer, err = k.o.Store.ServeElements(m.b, replica.Trust{Whole: true}); err != nil {
+			return err
+		}
+		return k.checkEdition(p, edition)
+	})
+	return answer, err
+}

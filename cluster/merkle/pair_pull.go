@@ -1,0 +1,118 @@
+package merkle
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"sync"
+
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// pulledPage is a page of another replica's records.
+type pulledPage struct {
+	records []replica.Record
+	size    int    // of the records, in bytes
+	from    []byte // first key of the page
+	next    []byte // first key of the next page; empty at the end
+	err     error
+}
+
+// pull copies all records of a span from the other replica. It is used where this copy has nothing,
+// or too little to be worth a comparison. It reads the next page while it merges one.
+func (c *pair) pull(ctx context.Context, s span) error {
+	from, _ := s.bounds()
+	page := c.page(ctx, s, from)
+	for {
+		if page.err != nil {
+			return page.err
+		}
+		if len(page.next) == 0 {
+			if err := c.merge(ctx, s, page); err != nil {
+				return err
+			}
+			return c.pullElements(ctx, page.records)
+		}
+		var (
+			wg    sync.WaitGroup
+			ahead pulledPage
+		)
+		reading, stop := context.WithCancel(ctx)
+		wg.Go(func() { ahead = c.page(reading, s, page.next) })
+		err := c.merge(ctx, s, page)
+		if err != nil {
+			stop()
+		}
+		wg.Wait()
+		stop()
+		if err == nil {
+			err = c.pullElements(ctx, page.records)
+		}
+		if err != nil {
+			return err
+		}
+		page = ahead
+	}
+}
+
+// page requests a page. It may run concurrently with merge.
+func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
+	body := binary.BigEndian.AppendUint64(c.records(opPull), uint64(c.deathHorizon))
+	body = binary.BigEndian.AppendUint64(appendBytes(body, from), uint64(s.hi))
+	m, err := c.ask(ctx, body)
+	if err != nil {
+		return pulledPage{err: err}
+	}
+	p.from, p.next = from, m.bytes()
+	p.size = len(m.b)
+	if p.records = m.records(); m.bad {
+		p.err = errMalformed
+	}
+	return p
+}
+
+// merge merges a page of a span in slices.
+func (c *pair) merge(ctx context.Context, s span, p pulledPage) error {
+	c.count(len(p.records), len(p.records))
+	c.reportMoved(len(p.records), p.size)
+	for _, r := range p.records {
+		if len(r.Key) >= 8 {
+			c.differing[leafOf(ring.Token(binary.BigEndian.Uint64(r.Key)))] = true
+		}
+	}
+	for slice := range slices.Chunk(p.records, sliceKeys) {
+		if err := c.k.lane.run(ctx, func() error { return c.k.o.Store.Repair(slice, c.replaceUpTo) }); err != nil {
+			return fmt.Errorf("merge records: %w", err)
+		}
+	}
+	if !c.replaceMissing {
+		return nil
+	}
+	_, end := s.bounds()
+	if len(p.next) > 0 {
+		end = p.next
+	}
+	return c.replaceMissingKeys(p.records, p.from, end)
+}
+
+// replaceMissingKeys makes the data of all keys between from and end yield that are not in has, the
+// records of the other replica.
+func (c *pair) replaceMissingKeys(has []replica.Record, from, end []byte) error {
+	var stray [][]byte
+	err := c.k.o.Store.ScanLeft(from, end, func(name, _ []byte) bool {
+		_, found := slices.BinarySearchFunc(has, name, func(r replica.Record, name []byte) int { return bytes.Compare(r.Key, name) })
+		if !found {
+			stray = append(stray, bytes.Clone(name))
+		}
+		return true
+	})
+	for _, name := range stray {
+		if err == nil {
+			_, err = c.k.o.Store.DropOld(name, c.replaceUpTo)
+		}
+	}
+	return err
+}

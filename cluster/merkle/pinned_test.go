@@ -1,0 +1,14 @@
+package merkle
+
+import (
+	"testing"
+
+	"kvstore/tests/pinned"
+)
+
+// Package node pins the requests and their answers.
+func TestPinnedMarks(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("marks", (&partition{agreed: 1, collected: 2, ended: 3, filling: true}).marks())
+	p.Check("flags of a state", []byte{flagInexact, flagFilling, flagNotReplica, flagDamaged, flagSound})
+}

@@ -1,0 +1,420 @@
+package merkle
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// askWithin bounds one request, plus a second for each MiB of it. A page at the slowest pace
+	// takes no longer, because the sender waits for its own pace before the request.
+	askWithin = 15 * time.Second
+	// maxConcurrentPairs is the number of pairs of copies that a node compares concurrently, so
+	// that the waits for writes in progress do not add up over partitions.
+	maxConcurrentPairs = 4
+	// maxRoundPartitions is the number of partitions in one round.
+	maxRoundPartitions = 256
+)
+
+var (
+	errNoRing          = errors.New("the node has no ring yet")
+	errUnreachable     = errors.New("it cannot be reached")
+	errFilling         = errors.New("the node's copy is being filled")
+	errInexact         = errors.New("its sums are being made anew")
+	errDamaged         = errors.New("damage has cost its copy records, and others are too few to fill it from")
+	errLostInAllCopies = errors.New("damage has cost every copy records of the same keys; kvstore repair --forget-lost goes on without them")
+	errNotReplica      = errors.New("it holds no replica, by its ring")
+	errHintsFirst      = errors.New("replicas are being brought hints first")
+	errMoving          = errors.New("the partition is on its way to another node")
+	errEdition         = errors.New("its copy has been lost, or a part of it, since it was compared")
+	errBehind          = errors.New("it has lost what it had confirmed, and is filled first")
+)
+
+// Tally is the result of a round.
+type Tally struct {
+	Keys      int64  // number of compared keys
+	Differing int64  // number of differing keys, counted once for each replica
+	Moved     int64  // bytes of messages
+	Complete  bool   // the round ended equal among all replicas
+	Reason    string // why it is not complete
+}
+
+func (t *Tally) add(u *Tally) {
+	t.Keys += u.Keys
+	t.Differing += u.Differing
+	t.Moved += u.Moved
+}
+
+// attempt is the state of one partition in a round.
+type attempt struct {
+	p            ring.Partition
+	begun        hlc.Timestamp
+	steady       bool                   // no node had hints for it
+	disturbances map[ring.NodeID]uint32 // of the replicas, at the start of the round
+
+	absent      ring.NodeID   // the abandoned member, or 0
+	least, most hlc.Timestamp // the horizons that the members allow
+
+	editions map[ring.NodeID]uint32 // of the copies, at their last comparison
+
+	mu       sync.Mutex
+	tally    Tally                 // guarded by mu
+	err      error                 // guarded by mu: the first error
+	unfit    bool                  // guarded by mu: this node's copy cannot take part
+	excluded map[ring.NodeID]error // guarded by mu: the replicas that could not be compared
+}
+
+// stop ends the round of a partition, because this node's copy cannot take part.
+func (t *attempt) stop(err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.unfit, t.err = true, err
+}
+
+// exclude continues the round without a replica.
+func (t *attempt) exclude(id ring.NodeID, name string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.excluded == nil {
+		t.excluded = make(map[ring.NodeID]error)
+	}
+	t.excluded[id] = err
+	if t.err == nil {
+		t.err = fmt.Errorf("node %s: %w", name, err)
+	}
+}
+
+// includes reports whether a replica is still part of the round.
+func (t *attempt) includes(id ring.NodeID) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.unfit && id != t.absent && t.excluded[id] == nil
+}
+
+func (t *attempt) failed() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.err != nil
+}
+
+// Round compares partitions among all their replicas, including this node, and repairs the
+// differences. A partition that ends equal is settled, and its tombstones may be collected.
+//
+// Round makes two passes over the other replicas. After the first this node has everything that any
+// of them had at the start; in the second each of them gets the result. Without differences, a pass
+// takes one message to each replica.
+func (k *Keeper) Round(ctx context.Context, ps []ring.Partition) []Tally {
+	out := make([]Tally, 0, len(ps))
+	for len(ps) > 0 {
+		n := min(len(ps), maxRoundPartitions)
+		out = append(out, k.round(ctx, ps[:n])...)
+		ps = ps[n:]
+	}
+	return out
+}
+
+func (k *Keeper) round(ctx context.Context, ps []ring.Partition) []Tally {
+	r := k.o.Ring()
+	tries := make([]*attempt, len(ps))
+	for i, p := range ps {
+		tries[i] = &attempt{p: p, most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
+		if r == nil || int(p) >= r.Q || !r.Holds(p, k.o.Self) {
+			tries[i].stop(errNotReplica)
+		}
+	}
+	if r != nil {
+		k.began(tries)
+		k.checkSteady(ctx, r, tries)
+		now, err := k.o.Now()
+		for _, t := range tries {
+			t.begun = now
+			if err != nil {
+				t.stop(err)
+			}
+			k.checkSelf(r, t)
+		}
+		for pass := range 2 {
+			k.pass(ctx, r, tries, pass == 0)
+		}
+		k.finishRound(ctx, r, tries)
+	}
+	return k.report(ctx, tries)
+}
+
+func (k *Keeper) began(tries []*attempt) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, t := range tries {
+		if int(t.p) < len(k.parts) {
+			p := &k.parts[t.p]
+			p.lastTry, p.requested = time.Now(), time.Time{}
+		}
+	}
+}
+
+// checkSelf stops the round of a partition if this node's own copy cannot take part.
+func (k *Keeper) checkSelf(r *ring.Ring, t *attempt) {
+	if t.failed() {
+		return
+	}
+	s := k.stateOf(r, t.p)
+	t.disturbances[k.o.Self], t.editions[k.o.Self] = s.disturbances, s.edition
+	if err := unfit(s); err != nil {
+		t.stop(err)
+	}
+}
+
+// unfit returns why a copy cannot take part in a round, or nil.
+func unfit(s state) error {
+	switch {
+	case s.flags&flagNotReplica != 0:
+		return errNotReplica
+	case s.flags&flagFilling != 0:
+		return errFilling
+	}
+	return s.unreliable()
+}
+
+// unreliable returns why the sums of a copy are not reliable, or nil.
+func (s *state) unreliable() error {
+	switch {
+	case s.flags&flagDamaged != 0:
+		return errDamaged
+	case s.flags&flagInexact != 0:
+		return errInexact
+	}
+	return nil
+}
+
+// checkEdition returns why data of an edition may be outdated, given the copy's present state, or
+// nil.
+func (s *state) checkEdition(edition uint32) error {
+	switch {
+	case s.edition != edition:
+		return errEdition
+	case s.flags&flagDamaged != 0:
+		return errDamaged
+	}
+	return nil
+}
+
+// checkSteady asks every member of the ring for hints. It must run before the comparison, because a
+// hint that is delivered during a round may reach a replica after its comparison.
+func (k *Keeper) checkSteady(ctx context.Context, r *ring.Ring, tries []*attempt) {
+	if id := k.abandoned(r); id != 0 {
+		k.checkSteadyWithout(ctx, r, tries, id)
+		return
+	}
+	body := []byte{opHints}
+	for _, t := range tries {
+		t.steady = !k.o.Requests.Unsteady(t.p)
+		body = binary.BigEndian.AppendUint16(body, uint16(t.p))
+	}
+	k.askMembers(ctx, r, body, func(answer []byte, err error) {
+		for j, t := range tries {
+			t.steady = t.steady && err == nil && len(answer) == len(tries) && answer[j] == 0
+		}
+	})
+}
+
+// OnlyAtReplicas reports whether all members can be reached, and no fallback has writes of a partition
+// that its replicas may lack.
+func (k *Keeper) OnlyAtReplicas(ctx context.Context, r *ring.Ring, p ring.Partition) bool {
+	var none Tally
+	for i := range r.Members {
+		switch id := r.Members[i].ID; {
+		case id == k.o.Self:
+		case !k.o.Peers.Connected(id):
+			return false
+		case !r.Holds(p, id):
+			answer, err := k.ask(ctx, id, binary.BigEndian.AppendUint16([]byte{opHints}, uint16(p)), &none)
+			if err != nil || len(answer) != 1 || answer[0] != 0 {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// askMembers sends a request to every other member of the ring, and passes each answer to take.
+func (k *Keeper) askMembers(ctx context.Context, r *ring.Ring, body []byte, take func(answer []byte, err error)) {
+	var none Tally
+	for i := range r.Members {
+		id := r.Members[i].ID
+		if id == k.o.Self {
+			continue
+		}
+		var answer []byte
+		err := errUnreachable
+		if k.o.Peers.Connected(id) {
+			answer, err = k.ask(ctx, id, body, &none)
+		}
+		take(answer, err)
+	}
+}
+
+// pass compares this node with every other replica once.
+func (k *Keeper) pass(ctx context.Context, r *ring.Ring, tries []*attempt, opens bool) {
+	var jobs []func()
+	for _, id := range k.others(r, tries) {
+		var with []*attempt
+		for _, t := range tries {
+			if t.includes(id) && r.Holds(t.p, id) {
+				with = append(with, t)
+			}
+		}
+		jobs = append(jobs, k.compare(ctx, r, id, with, opens)...)
+	}
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentPairs)
+	for _, job := range jobs {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			job()
+		})
+	}
+	wg.Wait()
+}
+
+// others returns the other replicas of the partitions, in the order of the members.
+func (k *Keeper) others(r *ring.Ring, tries []*attempt) (ids []ring.NodeID) {
+	for i := range r.Members {
+		id := r.Members[i].ID
+		for _, t := range tries {
+			if id != k.o.Self && t.includes(id) && r.Holds(t.p, id) {
+				ids = append(ids, id)
+				break
+			}
+		}
+	}
+	return ids
+}
+
+// compare requests the states of partitions from another replica, and returns functions that repair
+// those that differ.
+func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, tries []*attempt, opens bool) (jobs []func()) {
+	if len(tries) == 0 {
+		return nil
+	}
+	ps := make([]ring.Partition, len(tries))
+	for i, t := range tries {
+		ps[i] = t.p
+	}
+	var moved Tally
+	states, err := k.states(ctx, id, ps, &moved)
+	tries[0].mu.Lock()
+	tries[0].tally.add(&moved)
+	tries[0].mu.Unlock()
+	for i, t := range tries {
+		if err != nil {
+			t.exclude(id, k.o.Peers.Name(id), err)
+			continue
+		}
+		s := states[i]
+		own := k.stateOf(r, t.p)
+		if opens {
+			t.disturbances[id] = s.disturbances
+		}
+		err := unfit(s)
+		if err == nil && own.collected > s.clean {
+			err = errBehind // it has learnt that from the request
+		}
+		if err != nil {
+			t.exclude(id, k.o.Peers.Name(id), err)
+			continue
+		}
+		if err := unfit(own); err != nil {
+			t.stop(err)
+			continue
+		}
+		t.editions[id] = s.edition
+		if own.sum == s.sum {
+			continue
+		}
+		jobs = append(jobs, func() {
+			var did Tally
+			c := pair{k: k, p: t.p, own: own.edition, peer: id, edition: s.edition, deathHorizon: own.collected, tally: &did}
+			err := c.repair(ctx, leavesOf(r.Q, t.p))
+			t.mu.Lock()
+			t.tally.add(&did)
+			t.mu.Unlock()
+			if err != nil {
+				t.exclude(id, k.o.Peers.Name(id), err)
+			}
+		})
+	}
+	return jobs
+}
+
+// states requests the states of partitions from another node. The horizons in the answer may show
+// that copies here are outdated.
+func (k *Keeper) states(ctx context.Context, id ring.NodeID, ps []ring.Partition, t *Tally) ([]state, error) {
+	out, err := k.askStates(ctx, id, ps, t)
+	for i, p := range ps {
+		if err == nil {
+			err = k.learnHorizon(p, id, out[i].known)
+		}
+	}
+	return out, err
+}
+
+func (k *Keeper) askStates(ctx context.Context, id ring.NodeID, ps []ring.Partition, t *Tally) ([]state, error) {
+	if !k.o.Peers.Connected(id) {
+		return nil, errUnreachable
+	}
+	answer, err := k.askNow(ctx, k.pace, id, k.appendKnown([]byte{opStates}, ps), t)
+	if err != nil {
+		return nil, err
+	}
+	m := &reader{b: answer}
+	out := make([]state, len(ps))
+	for i := range out {
+		out[i] = m.state()
+	}
+	return out, m.err()
+}
+
+// appendKnown appends partitions, each with the highest collected horizon that this node knows.
+func (k *Keeper) appendKnown(body []byte, ps []ring.Partition) []byte {
+	for _, p := range ps {
+		own := k.partitionState(p)
+		body = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(body, uint16(p)), uint64(own.known()))
+	}
+	return body
+}
+
+// report returns and counts the results of a round.
+func (k *Keeper) report(ctx context.Context, tries []*attempt) []Tally {
+	out := make([]Tally, len(tries))
+	for i, t := range tries {
+		t.mu.Lock()
+		out[i] = t.tally
+		out[i].Complete = t.err == nil
+		if t.err != nil {
+			out[i].Reason = t.err.Error()
+		}
+		t.mu.Unlock()
+		out[i].Keys = max(out[i].Keys, k.o.Requests.Keys(ctx, t.p))
+		k.Metrics.Keys.Add(uint64(out[i].Keys))
+		if out[i].Complete {
+			k.Metrics.Rounds.Add(1)
+		} else {
+			k.Metrics.Incomplete.Add(1)
+		}
+		k.mu.Lock()
+		if int(t.p) < len(k.parts) {
+			k.parts[t.p].reason = out[i].Reason
+		}
+		k.mu.Unlock()
+	}
+	return out
+}

@@ -1,0 +1,45 @@
+package merkle
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A requested round may be unable to begin, because the copy is being filled or no holder is
+// reachable. It is checked now and then, not all the time.
+func TestBlockedRoundIsCheap(t *testing.T) {
+	for name, hinder := range map[string]func(w *world) *node{
+		"filled": func(w *world) *node {
+			w.nodes[0].begin(nil)
+			return w.nodes[0]
+		},
+		"no holder reachable": func(w *world) *node {
+			for i, n := range w.nodes {
+				if !w.ring.Holds(0, n.id) {
+					return w.nodes[i]
+				}
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorldOf(t, 3, 2)
+				n := hinder(w)
+				for _, other := range w.nodes {
+					other.down.Store(other != n)
+				}
+				n.keeper.Start()
+				for _, p := range all() {
+					n.keeper.Mark(p)
+				}
+				n.ringReads.Store(0)
+				time.Sleep(10 * time.Second)
+				if looks := n.ringReads.Load(); looks > 1000 {
+					t.Errorf("%d looks at the ring in ten seconds", looks)
+				}
+			})
+		})
+	}
+}

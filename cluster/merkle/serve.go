@@ -1,0 +1,370 @@
+package merkle
+
+import (
+	"context"
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"kvstore/cluster/hlc"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// maxList bounds the records in a list: 256 KiB.
+	maxList = 16384
+	// maxAsked bounds the sums in an answer: 128 KiB.
+	maxAsked = 16384
+)
+
+// Serve answers another node's request.
+func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	m := &reader{b: body}
+	r := k.o.Ring()
+	op := m.byte()
+	if m.bad {
+		return nil, errMalformed
+	}
+	if r == nil {
+		return nil, errNoRing
+	}
+	switch op {
+	case opStates:
+		return k.serveStates(r, from, m)
+	case opKnown:
+		return k.serveKnown(from, m)
+	case opSums:
+		return k.serveSums(m)
+	case opList, opSplit, opFetch, opPull:
+		edition := m.u32()
+		answer, at, err := k.serveRecords(ctx, op, m)
+		if err == nil {
+			err = k.checkEdition(r.PartitionOf(at), edition) // afterwards, because the edition may have changed meanwhile
+		}
+		if err != nil {
+			return nil, err
+		}
+		return answer, nil
+	case opPush:
+		return nil, k.servePush(r, m)
+	case opElements:
+		return k.serveElements(ctx, r, m)
+	case opAgree, opAgreeWithout:
+		return nil, k.serveAgree(m, op == opAgree)
+	case opShed:
+		k.shed(r)
+		return nil, nil
+	case opWithout:
+		return k.serveWithout(ctx, r, m)
+	case opCollect:
+		return nil, k.serveCollect(r, m)
+	case opHints:
+		var out []byte
+		for m.more() {
+			out = append(out, flag(k.o.Requests.Unsteady(ring.Partition(m.u16())), 1))
+		}
+		return out, m.err()
+	case opHanding:
+		var out []byte
+		for m.more() {
+			out = append(out, flag(k.o.Requests.ReplayingHints(ring.Partition(m.u16())), 1))
+		}
+		return out, m.err()
+	case opLost, opForget:
+		return k.serveLost(r, op, m)
+	case opRebuild:
+		if l := m.leaves(); !m.bad {
+			k.markInexact(l)
+		}
+		return nil, m.err()
+	case opRepair:
+		return k.serveRepair(ctx, r, m)
+	case opMark:
+		if p := ring.Partition(m.u16()); !m.bad {
+			k.markHere(p, 0)
+		}
+		return nil, m.err()
+	}
+	return nil, errMalformed
+}
+
+func flag(set bool, bit byte) byte {
+	if set {
+		return bit
+	}
+	return 0
+}
+
+// serveStates answers opStates. The horizons in the request may show that copies here are outdated.
+func (k *Keeper) serveStates(r *ring.Ring, from ring.NodeID, m *reader) (out []byte, err error) {
+	for m.more() {
+		p := ring.Partition(m.u16())
+		collected := m.horizon()
+		if m.bad {
+			return nil, errMalformed
+		}
+		if err := k.learnHorizon(p, from, collected); err != nil {
+			return nil, err
+		}
+		s := k.stateOf(r, p)
+		out = s.append(out)
+	}
+	return out, m.err()
+}
+
+// serveRecords answers requests for records. It also returns their first token.
+func (k *Keeper) serveRecords(ctx context.Context, op byte, m *reader) ([]byte, ring.Token, error) {
+	switch op {
+	case opList:
+		return k.serveList(m)
+	case opSplit:
+		return k.serveSplit(m)
+	case opFetch:
+		return k.serveFetch(m)
+	}
+	return k.servePull(ctx, m)
+}
+
+func (k *Keeper) serveSums(m *reader) (out []byte, err error) {
+	for m.more() {
+		l := m.leaves()
+		parts := uint32(m.u16())
+		if m.bad || parts == 0 || (l.hi-l.lo)%parts != 0 || len(out)/8+int(parts) > maxAsked {
+			return nil, errMalformed
+		}
+		for _, sum := range k.partSums(l, parts) {
+			out = binary.BigEndian.AppendUint64(out, sum)
+		}
+	}
+	return out, m.err()
+}
+
+// partSums divides a range into equal parts, and returns the sum of each.
+func (k *Keeper) partSums(l leafRange, parts uint32) []uint64 {
+	each := (l.hi - l.lo) / parts
+	if each == 1 {
+		return k.o.Store.AppendSums(nil, l.lo, l.hi)
+	}
+	out := make([]uint64, parts)
+	for i := range parts {
+		out[i] = k.o.Store.Sum(l.lo+i*each, l.lo+(i+1)*each)
+	}
+	return out
+}
+
+func (k *Keeper) serveList(m *reader) ([]byte, ring.Token, error) {
+	below, limit, from := m.horizon(), int(m.u32()), m.bytes()
+	var spans []span
+	for m.more() {
+		spans = append(spans, m.span())
+	}
+	if m.bad || limit < 1 || limit > maxList || len(spans) == 0 {
+		return nil, 0, errMalformed
+	}
+	entries, next, hidden, err := k.list(spans, from, nil, below, limit)
+	if err != nil {
+		return nil, 0, err
+	}
+	out := appendBytes([]byte{flag(hidden, flagHidden)}, next)
+	for _, e := range entries {
+		out = appendEntry(out, e)
+	}
+	return out, spans[0].lo, nil
+}
+
+func (k *Keeper) serveSplit(m *reader) (out []byte, at ring.Token, err error) {
+	below, s, parts := m.horizon(), m.span(), int(m.u16())
+	if m.bad || parts < 1 || parts > maxAsked {
+		return nil, 0, errMalformed
+	}
+	sums, err := k.sums(s, parts, below)
+	for _, sum := range sums {
+		out = binary.BigEndian.AppendUint64(out, sum)
+	}
+	return out, s.lo, err
+}
+
+func (k *Keeper) serveFetch(m *reader) ([]byte, ring.Token, error) {
+	wanted := m.entries()
+	if m.bad || len(wanted) == 0 {
+		return nil, 0, errMalformed
+	}
+	p := page{}
+	done, err := k.fetch(wanted, &p)
+	if err != nil {
+		return nil, 0, err
+	}
+	return append(binary.BigEndian.AppendUint32(nil, uint32(done)), p.out...), wanted[0].token, nil
+}
+
+// fetch adds requested records to a page, and returns the number of processed entries. Entries with
+// the same token must be adjacent.
+func (k *Keeper) fetch(wanted []entry, p *page) (done int, err error) {
+	for done < len(wanted) {
+		token, same := wanted[done].token, done+1
+		for same < len(wanted) && wanted[same].token == token {
+			same++
+		}
+		records, err := k.recordsOf(token)
+		if err != nil {
+			return done, err
+		}
+		for _, e := range wanted[done:same] {
+			i := slices.IndexFunc(records, func(r sumRecord) bool { return r.sum == e.sum })
+			if i < 0 { // replaced meanwhile: the present records cover it
+				for _, r := range records {
+					p.out = appendRecord(p.out, r.key, r.value)
+				}
+			} else if !p.add(records[i].key, records[i].value) {
+				return done, nil
+			}
+			done++
+		}
+		if len(p.out) >= pageBytes {
+			return done, nil
+		}
+	}
+	return done, nil
+}
+
+// sumRecord is a record with its sum.
+type sumRecord struct {
+	sum        uint64
+	key, value []byte
+}
+
+func (k *Keeper) servePull(ctx context.Context, m *reader) ([]byte, ring.Token, error) {
+	below, from, to := m.horizon(), m.bytes(), m.token()
+	if m.bad || len(from) < 8 {
+		return nil, 0, errMalformed
+	}
+	lo := ring.Token(binary.BigEndian.Uint64(from))
+	if lo > to {
+		return nil, 0, errMalformed
+	}
+	p := page{limit: k.lane.page()}
+	var next []byte
+	err := k.lane.run(ctx, func() error {
+		_, err := k.walk(span{lo, to}, from, below, func(_ ring.Token, name, value []byte) bool {
+			if p.out == nil {
+				p.out = make([]byte, 0, p.limit+len(name)+len(value)+maxHead)
+			}
+			if p.add(name, value) {
+				return true
+			}
+			next = slices.Clone(name)
+			return false
+		})
+		return err
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return append(appendBytes(nil, next), p.out...), lo, nil
+}
+
+// maxHead is the greatest size of the lengths before a record's key and value.
+const maxHead = 2 * binary.MaxVarintLen64
+
+// servePush merges records that were sent to an edition of this copy.
+func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
+	edition, records := m.u32(), m.records()
+	if m.bad || len(records) == 0 || len(records[0].Key) < 8 {
+		return errMalformed
+	}
+	token := ring.Token(binary.BigEndian.Uint64(records[0].Key))
+	if token >= ring.TokenEnd {
+		return errMalformed
+	}
+	if err := k.checkEdition(r.PartitionOf(token), edition); err != nil {
+		return err
+	}
+	return k.o.Store.Repair(records, 0)
+}
+
+// serveAgree records that this copy has everything that all replicas had at the start of a round.
+// complete says that the round has left out none of them.
+func (k *Keeper) serveAgree(m *reader, complete bool) error {
+	var ps []ring.Partition
+	var editions, disturbances []uint32
+	var horizons []hlc.Timestamp
+	for m.more() {
+		ps, editions = append(ps, ring.Partition(m.u16())), append(editions, m.u32())
+		disturbances, horizons = append(disturbances, m.u32()), append(horizons, m.horizon())
+	}
+	if m.bad {
+		return errMalformed
+	}
+	return k.agree(ps, editions, disturbances, horizons, complete)
+}
+
+func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons []hlc.Timestamp, complete bool) error {
+	k.collecting.Lock()
+	defer k.collecting.Unlock()
+	sync := false
+	for i, p := range ps {
+		if horizons[i] != 0 && k.o.Requests.Moving(p) {
+			return errMoving
+		}
+		if err := k.checkEdition(p, editions[i]); err != nil {
+			return err
+		}
+		sync = sync || horizons[i] != 0
+	}
+	now, gone := time.Now().UnixMilli(), false
+	err := k.change(ps, sync, func(i int, p *partition) {
+		if p.filling || p.edition != editions[i] {
+			gone = true
+			return
+		}
+		p.agreed = max(p.agreed, horizons[i])
+		if complete {
+			p.ended, p.reason = now, ""
+		}
+	})
+	if err == nil && gone {
+		err = errEdition
+	}
+	for i, p := range ps {
+		if err == nil && complete {
+			k.o.Requests.Settle(p, disturbances[i])
+		}
+	}
+	return err
+}
+
+// serveCollect allows the removal of dead records that all replicas have.
+func (k *Keeper) serveCollect(r *ring.Ring, m *reader) error {
+	var ps []ring.Partition
+	var horizons []hlc.Timestamp
+	for m.more() {
+		ps, horizons = append(ps, ring.Partition(m.u16())), append(horizons, m.horizon())
+	}
+	if m.bad {
+		return errMalformed
+	}
+	return k.allAgreed(r, ps, horizons)
+}
+
+func (k *Keeper) allAgreed(r *ring.Ring, ps []ring.Partition, horizons []hlc.Timestamp) error {
+	k.collecting.Lock()
+	defer k.collecting.Unlock()
+	for i, p := range ps {
+		if k.o.Requests.Moving(p) {
+			return errMoving
+		}
+		if k.partitionState(p).agreed < horizons[i] {
+			return errFilling // it has lost its own agreement since
+		}
+	}
+	err := k.change(ps, false, func(i int, p *partition) { p.collected = max(p.collected, horizons[i]) })
+	if err != nil {
+		return err
+	}
+	for i, p := range ps {
+		first, last := r.SlotRange(p)
+		k.o.Store.SetDeathHorizon(first, last, horizons[i])
+	}
+	k.wakeUp(wakeCollect)
+	return nil
+}
