@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hot"
+	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"

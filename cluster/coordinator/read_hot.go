@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"time"
 
-	"kvstore/cluster/hot"
+	"kvstore/cluster/coordinator/hot"
 )
 
 // Hot returns the keys that this node's clients ask for most.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/hot"
+	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/ring"
 )
 

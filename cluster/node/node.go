@@ -11,12 +11,12 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/lead"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"
-	"kvstore/cluster/lead"
 	"kvstore/cluster/member"
 	"kvstore/cluster/member/removal"
 	"kvstore/cluster/memberkey"

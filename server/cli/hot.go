@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 
 	"kvstore/cluster"
-	"kvstore/cluster/hot"
+	"kvstore/cluster/coordinator/hot"
 	"kvstore/server/admin"
 )
 
