@@ -26,7 +26,7 @@ import (
 )
 
 // imports lists which packages of this module each package may import. It does not contain packages
-// that only tests use (rpctest, membertest): see testPackages.
+// that only tests use (rpctest, gossiptest): see testPackages.
 var imports = map[string][]string{
 	".":           {"server/cli"},
 	"config":      {"resp/listen"},
@@ -56,7 +56,7 @@ var imports = map[string][]string{
 
 	"cluster": {"cluster/node"},
 	"cluster/node": {"cluster/node/prefix", "cluster/keyspace/evict", "cluster/merkle", "cluster/node/backup", "cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/hints/handoff", "cluster/hints", "cluster/hlc", "cluster/coordinator/hot",
-		"cluster/keyspace", "cluster/coordinator/lead", "cluster/node/load", "cluster/member", "cluster/memberkey", "cluster/membership", "cluster/pubsub", "cluster/reach", "cluster/node/registry", "cluster/node/release", "cluster/member/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
+		"cluster/keyspace", "cluster/coordinator/lead", "cluster/node/load", "cluster/member", "cluster/gossip/memberkey", "cluster/gossip", "cluster/pubsub", "cluster/gossip/reach", "cluster/node/registry", "cluster/node/release", "cluster/member/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/term", "cluster/transfer", "cluster/version", "cluster/wire", "cluster/work",
 		"storage", "storage/key", "storage/vfs", "cluster/op"},
 	"cluster/merkle":           {"cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "storage/key", "storage/pieces"},
 	"cluster/node/backup":      {"storage/corrupt", "storage/vfs"},
@@ -77,16 +77,16 @@ var imports = map[string][]string{
 	"cluster/keyspace":         {"storage/budget", "cluster/call", "cluster/coordinator", "cluster/engine", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/version", "cluster/work", "storage", "storage/key", "cluster/op"},
 	"cluster/coordinator/lead": {"cluster/call", "cluster/coordinator", "cluster/hlc", "cluster/replica", "cluster/ring", "cluster/work", "storage/pieces", "cluster/owner"},
 	"cluster/node/load":        {"cluster/call", "cluster/hints", "cluster/ring", "cluster/work", "storage"},
-	"cluster/member":           {"cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/hlc", "cluster/memberkey", "cluster/membership", "cluster/op", "cluster/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/version", "cluster/wire", "cluster/work", "storage/key"},
-	"cluster/memberkey":        {},
-	"cluster/membership":       {"cluster/memberkey", "cluster/ring", "resp/listen"},
+	"cluster/member":           {"cluster/call", "cluster/consensus", "cluster/coordinator", "cluster/datadir", "cluster/engine", "cluster/forming", "cluster/hlc", "cluster/gossip/memberkey", "cluster/gossip", "cluster/op", "cluster/gossip/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/version", "cluster/wire", "cluster/work", "storage/key"},
+	"cluster/gossip/memberkey": {},
+	"cluster/gossip":           {"cluster/gossip/memberkey", "cluster/ring", "resp/listen"},
 	"cluster/op":               {"storage/budget", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "cluster/hll"},
 	"cluster/invariant":        {},
 	"cluster/owner":            {"cluster/hlc", "cluster/invariant", "cluster/ring", "cluster/term", "cluster/version"},
 	"cluster/pubsub":           {"cluster/coordinator", "cluster/replica", "cluster/ring", "cluster/wire", "resp", "cluster/op"},
-	"cluster/reach":            {"cluster/coordinator", "cluster/membership", "cluster/ring", "cluster/work", "cluster/owner"},
+	"cluster/gossip/reach":     {"cluster/coordinator", "cluster/gossip", "cluster/ring", "cluster/work", "cluster/owner"},
 	"cluster/node/release":     {"cluster/op", "cluster/ring", "cluster/rpc"},
-	"cluster/member/removal":   {"cluster/merkle", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/membership", "cluster/reach", "cluster/ring", "cluster/work"},
+	"cluster/member/removal":   {"cluster/merkle", "cluster/call", "cluster/datadir", "cluster/hlc", "cluster/gossip", "cluster/gossip/reach", "cluster/ring", "cluster/work"},
 	"cluster/journal":          {"cluster/hlc", "cluster/ring", "cluster/term", "cluster/version"},
 	"cluster/replica":          {"cluster/journal", "storage/budget", "cluster/term", "cluster/collection", "cluster/hlc", "cluster/ring", "cluster/version", "storage/key", "storage/pieces", "storage/prefetch"},
 	"cluster/node/prefix":      {"cluster/op", "cluster/node/registry", "cluster/ring"},

@@ -5,7 +5,7 @@ package call
 type Method uint8
 
 const (
-	// Join asks to become a member; the body is a membership.Meta, the answer a ring.
+	// Join asks to become a member; the body is a gossip.Meta, the answer a ring.
 	Join Method = 1
 	// 2 to 4 and 7 belong to old releases.
 

@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -46,7 +46,7 @@ func (a *adder) handle() {
 // nodes are added one after the other. A member that gets the request from another member adds the
 // node itself.
 func (a *adder) serve(ctx context.Context, from ring.NodeID, method call.Method, auto bool, body []byte) ([]byte, error) {
-	var meta membership.Meta
+	var meta gossip.Meta
 	if err := meta.Decode(body); err != nil {
 		return nil, err
 	}

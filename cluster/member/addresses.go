@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -14,7 +14,7 @@ import (
 // that was started again at others says so by gossip.
 type addresses struct {
 	mu    sync.Mutex
-	moved map[ring.NodeID]membership.Meta // guarded by mu: members whose addresses are not the ring's
+	moved map[ring.NodeID]gossip.Meta // guarded by mu: members whose addresses are not the ring's
 	// returned are members that were back at other addresses before gossip found them dead at the
 	// old ones. Guarded by mu.
 	returned  map[ring.NodeID]bool
@@ -22,7 +22,7 @@ type addresses struct {
 }
 
 func newAddresses() *addresses {
-	return &addresses{moved: make(map[ring.NodeID]membership.Meta), returned: make(map[ring.NodeID]bool)}
+	return &addresses{moved: make(map[ring.NodeID]gossip.Meta), returned: make(map[ring.NodeID]bool)}
 }
 
 // setReturned notes whether gossip has yet to find a member dead at its old addresses. It returns
@@ -50,7 +50,7 @@ func (a *addresses) of(m ring.Member) ring.Member {
 }
 
 // note keeps where a member of the ring says that it is. It reports whether that is news.
-func (a *addresses) note(r *ring.Ring, m membership.Meta) bool {
+func (a *addresses) note(r *ring.Ring, m gossip.Meta) bool {
 	known := r.Member(m.NodeID)
 	if known == nil || m.RPC == "" {
 		return false

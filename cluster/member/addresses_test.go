@@ -3,7 +3,7 @@ package member
 import (
 	"testing"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -20,7 +20,7 @@ func TestAMemberStartedAtAnotherAddressIsFollowed(t *testing.T) {
 			other = m.ID
 		}
 	}
-	gossipEvents{n.Member}.Alive(membership.Meta{
+	gossipEvents{n.Member}.Alive(gossip.Meta{
 		NodeID: other, Incarnation: 1, ClusterID: r.ClusterID, Epoch: r.Epoch, Name: "another", DC: "dc1", Rack: "rack1", Weight: 1,
 		RPC: "127.0.0.1:9", Client: "127.0.0.1:10", Gossip: "127.0.0.1:11",
 	})

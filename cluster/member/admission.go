@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -81,8 +81,8 @@ func (a *admission) partOf(r *ring.Ring, id ring.NodeID, epoch ring.Epoch) error
 	return fmt.Errorf("%w: %w", rpc.ErrNoPart, why)
 }
 
-// refuseGossip implements membership.Options.Refuse.
-func (a *admission) refuseGossip(m membership.Meta) error {
+// refuseGossip implements gossip.Options.Refuse.
+func (a *admission) refuseGossip(m gossip.Meta) error {
 	r := a.ring.Load()
 	if r == nil {
 		return nil
@@ -119,7 +119,7 @@ func (a *admission) barred(from net.Addr) string {
 
 // checkFounders returns an error if nodes that are about to found a cluster would not let each
 // other in.
-func (a *admission) checkFounders(all []membership.Meta) error {
+func (a *admission) checkFounders(all []gossip.Meta) error {
 	for _, m := range all {
 		at, err := netip.ParseAddrPort(m.Gossip)
 		other := err == nil && m.NodeID != a.self

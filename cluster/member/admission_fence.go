@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/storage/key"
@@ -36,7 +36,7 @@ type fence struct {
 	// Guarded by mu.
 	promised map[ring.NodeID]bool
 	// unmet is what incarnations that are not let in said last by gossip. Guarded by mu.
-	unmet map[ring.NodeID]membership.Meta
+	unmet map[ring.NodeID]gossip.Meta
 }
 
 // knowAfter is how long a node has to run before it takes members that it has not met for dead.
@@ -44,7 +44,7 @@ type fence struct {
 const knowAfter = 3 * time.Second
 
 func newFence(s *shared) *fence {
-	return &fence{shared: s, met: make(map[ring.NodeID]rpc.Life), promised: make(map[ring.NodeID]bool), unmet: make(map[ring.NodeID]membership.Meta)}
+	return &fence{shared: s, met: make(map[ring.NodeID]rpc.Life), promised: make(map[ring.NodeID]bool), unmet: make(map[ring.NodeID]gossip.Meta)}
 }
 
 // admit lets an incarnation of a member in, or says why not.
@@ -103,7 +103,7 @@ func (f *fence) mayLive(id ring.NodeID) bool {
 		return f.calls.Connected(id)
 	}
 	_, met := f.met[id]
-	return time.Since(f.o.Began) < knowAfter || met && f.o.Reach.State(id) != membership.Dead
+	return time.Since(f.o.Began) < knowAfter || met && f.o.Reach.State(id) != gossip.Dead
 }
 
 // mayReplace reports whether another node may take the place of a member: the member is known to be
@@ -111,7 +111,7 @@ func (f *fence) mayLive(id ring.NodeID) bool {
 func (f *fence) mayReplace(id ring.NodeID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return !f.mayLive(id) && f.o.Reach.State(id) == membership.Dead
+	return !f.mayLive(id) && f.o.Reach.State(id) == gossip.Dead
 }
 
 // promise lets the next incarnation of a member in, whatever this node knows of the last one. It
@@ -126,7 +126,7 @@ func (f *fence) promise(id ring.NodeID) (since uint64) {
 
 // refuses reports whether gossip speaks of another incarnation than the one that is connected: of
 // an old disk or a copy, which is not where the member is.
-func (f *fence) refuses(m membership.Meta) bool {
+func (f *fence) refuses(m gossip.Meta) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l, met := f.met[m.NodeID]
@@ -138,14 +138,14 @@ func (f *fence) refuses(m membership.Meta) bool {
 }
 
 // keep keeps what gossip says of an incarnation until that is let in.
-func (f *fence) keep(m membership.Meta) {
+func (f *fence) keep(m gossip.Meta) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.unmet[m.NodeID] = m
 }
 
 // kept returns what gossip has said of an incarnation before it was let in.
-func (f *fence) kept(id ring.NodeID, incarnation uint64) (m membership.Meta, found bool) {
+func (f *fence) kept(id ring.NodeID, incarnation uint64) (m gossip.Meta, found bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	m, found = f.unmet[id]

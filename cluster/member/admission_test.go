@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -31,13 +31,13 @@ func TestTheFenceAdmitsTheLatestIncarnation(t *testing.T) {
 		{nil, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld}, // this node is new itself
 		{func() {
 			n.o.Began = n.o.Began.Add(-time.Hour)
-			n.Reach.Observe(id, membership.Connected)
+			n.Reach.Observe(id, gossip.Connected)
 		}, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld},
-		{func() { n.Reach.Observe(id, membership.Disconnected) }, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld}, // suspect
-		{func() { n.Reach.Observe(id, membership.GossipDead) }, rpc.Life{Incarnation: 1, Since: 10}, nil},
+		{func() { n.Reach.Observe(id, gossip.Disconnected) }, rpc.Life{Incarnation: 3, Since: 20}, rpc.ErrHeld}, // suspect
+		{func() { n.Reach.Observe(id, gossip.GossipDead) }, rpc.Life{Incarnation: 1, Since: 10}, nil},
 		{nil, rpc.Life{Incarnation: 3, Since: 20}, nil},
 		{nil, rpc.Life{Incarnation: 1, Since: 10}, rpc.ErrDisplaced},
-		{func() { n.Reach.Observe(id, membership.GossipAlive) }, rpc.Life{Incarnation: 4, Since: 30}, rpc.ErrHeld},
+		{func() { n.Reach.Observe(id, gossip.GossipAlive) }, rpc.Life{Incarnation: 4, Since: 30}, rpc.ErrHeld},
 		{func() { n.fence.promised = map[ring.NodeID]bool{id: true} }, rpc.Life{Incarnation: 4, Since: 30}, nil},
 		{nil, rpc.Life{Incarnation: 5, Since: 40}, rpc.ErrHeld},                                // a promise is kept once
 		{func() { clear(n.fence.met) }, rpc.Life{Incarnation: 1, Since: 10}, rpc.ErrDisplaced}, // as after a restart

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -24,7 +24,7 @@ type announcer struct {
 const announceEvery = 3 * time.Second
 
 // run returns when the node ends.
-func (a *announcer) run(peers *membership.Members) {
+func (a *announcer) run(peers *gossip.Members) {
 	said := ""
 	for {
 		err := a.announce()
@@ -67,7 +67,7 @@ func knows(r *ring.Ring, self ring.Member) bool {
 }
 
 // forgetGone has gossip stop asking for members that are gone.
-func (a *announcer) forgetGone(peers *membership.Members) {
+func (a *announcer) forgetGone(peers *gossip.Members) {
 	r := a.ring.Load()
 	if r == nil {
 		return
@@ -83,7 +83,7 @@ func (a *announcer) forgetGone(peers *membership.Members) {
 }
 
 // memberOf returns a node as a member of a ring.
-func memberOf(m membership.Meta) ring.Member {
+func memberOf(m gossip.Meta) ring.Member {
 	return ring.Member{
 		ID: m.NodeID, Incarnation: m.Incarnation, Name: m.Name, DC: m.DC, Rack: m.Rack,
 		Weight: m.Weight, RPC: m.RPC, Gossip: m.Gossip, Client: m.Client,

@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -20,7 +20,7 @@ type fetcher struct {
 	adopt func(*ring.Ring) error
 
 	wake   chan struct{} // holds a token when there is a newer ring, here or elsewhere
-	heard  atomic.Pointer[membership.Meta]
+	heard  atomic.Pointer[gossip.Meta]
 	newest atomic.Pointer[aheadNode]
 }
 
@@ -60,7 +60,7 @@ func (f *fetcher) notify() {
 }
 
 // hear notes what gossip says of another node's ring.
-func (f *fetcher) hear(m membership.Meta) {
+func (f *fetcher) hear(m gossip.Meta) {
 	r := f.ring.Load()
 	if !f.isPeer(m, r) || !isNewer(m, r) {
 		return
@@ -80,7 +80,7 @@ func (f *fetcher) newerRing(id ring.NodeID, epoch ring.Epoch) {
 }
 
 // run fetches newer rings, and keeps gossip up to date. It returns when the node ends.
-func (f *fetcher) run(peers *membership.Members) {
+func (f *fetcher) run(peers *gossip.Members) {
 	again := time.NewTimer(time.Hour)
 	defer again.Stop()
 	for {
@@ -106,7 +106,7 @@ func (f *fetcher) run(peers *membership.Members) {
 }
 
 // sync fetches the ring of a node that has a newer one, as gossip or its messages say.
-func (f *fetcher) sync(peers *membership.Members) error {
+func (f *fetcher) sync(peers *gossip.Members) error {
 	if m := f.heard.Load(); m != nil && isNewer(*m, f.ring.Load()) {
 		if err := f.fetch(*m); err != nil {
 			return err
@@ -129,12 +129,12 @@ func (f *fetcher) sync(peers *membership.Members) error {
 }
 
 // isNewer reports whether a node says that it has a newer ring than r, which may be nil.
-func isNewer(m membership.Meta, r *ring.Ring) bool {
+func isNewer(m gossip.Meta, r *ring.Ring) bool {
 	return r == nil || cmp.Or(cmp.Compare(m.Generation, r.Generation), cmp.Compare(m.Epoch, r.Epoch)) > 0
 }
 
 // fetch adopts the ring of another node.
-func (f *fetcher) fetch(m membership.Meta) error {
+func (f *fetcher) fetch(m gossip.Meta) error {
 	ctx, cancel := context.WithTimeout(f.work.Context(), fetchWithin)
 	defer cancel()
 	b, err := f.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, nil)

@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/forming"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -97,7 +97,7 @@ func (f *founder) foundRing(cluster uint64, members []ring.Member) error {
 // found founds a cluster together with all other nodes that cluster.join names. It does so if all
 // are there and the protocol leaves it to this node. Otherwise it learns which cluster the node may
 // join. Its error says what it waits for.
-func (f *founder) found(ctx context.Context, peers *membership.Members) error {
+func (f *founder) found(ctx context.Context, peers *gossip.Members) error {
 	ctx, cancel := context.WithTimeout(ctx, call.Patience)
 	defer cancel()
 	all, missing := f.find(peers)
@@ -148,7 +148,7 @@ func (f *founder) found(ctx context.Context, peers *membership.Members) error {
 
 // foundWith makes the first ring of a cluster, of all nodes that have promised to found it. The
 // others get the ring when they join.
-func (f *founder) foundWith(cluster uint64, all []membership.Meta) error {
+func (f *founder) foundWith(cluster uint64, all []gossip.Meta) error {
 	members := make([]ring.Member, len(all))
 	names := make([]string, len(all))
 	for i, m := range all {
@@ -197,7 +197,7 @@ func (f *founder) vote(r forming.Request) (a forming.Answer, err error) {
 //
 //	the node that is meant (8) ‖ partitions (4) ‖ number of founders (2) ‖ each founder (8) ‖ forming.Request
 //
-// with a forming.Answer and the node's membership.Meta. Numbers are big endian.
+// with a forming.Answer and the node's gossip.Meta. Numbers are big endian.
 func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
 	const head = 14
 	if len(body) < head || len(body) < head+8*int(binary.BigEndian.Uint16(body[12:])) {
@@ -234,7 +234,7 @@ func (f *founder) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, 
 
 // askAll asks all other founders at once. It adds their answers, and brings what is known of them
 // up to date. It returns why a node did not answer.
-func (f *founder) askAll(ctx context.Context, all []membership.Meta, ids []ring.NodeID, r forming.Request, answers map[ring.NodeID]forming.Answer) (silent error) {
+func (f *founder) askAll(ctx context.Context, all []gossip.Meta, ids []ring.NodeID, r forming.Request, answers map[ring.NodeID]forming.Answer) (silent error) {
 	var mu sync.Mutex // guards silent, answers and all
 	var wg sync.WaitGroup
 	for i := range all {
@@ -257,7 +257,7 @@ func (f *founder) askAll(ctx context.Context, all []membership.Meta, ids []ring.
 }
 
 // ask sends a request to another founder; see serve.
-func (f *founder) ask(ctx context.Context, m membership.Meta, founders []ring.NodeID, r forming.Request) (a forming.Answer, now membership.Meta, err error) {
+func (f *founder) ask(ctx context.Context, m gossip.Meta, founders []ring.NodeID, r forming.Request) (a forming.Answer, now gossip.Meta, err error) {
 	body := binary.BigEndian.AppendUint64(nil, uint64(m.NodeID))
 	body = binary.BigEndian.AppendUint32(body, uint32(f.o.Ring.Partitions))
 	body = binary.BigEndian.AppendUint16(body, uint16(len(founders)))
@@ -279,8 +279,8 @@ func (f *founder) ask(ctx context.Context, m membership.Meta, founders []ring.No
 
 // find returns the nodes that are to found a cluster together, this one among them, in the order of
 // their ids. Otherwise it says which are missing.
-func (f *founder) find(peers *membership.Members) (all []membership.Meta, missing error) {
-	var living []membership.Meta
+func (f *founder) find(peers *gossip.Members) (all []gossip.Meta, missing error) {
+	var living []gossip.Meta
 	for _, m := range peers.Members() {
 		if m.Alive {
 			living = append(living, m.Meta)
@@ -292,7 +292,7 @@ func (f *founder) find(peers *membership.Members) (all []membership.Meta, missin
 	var absent []string
 	for _, seed := range f.o.Join {
 		addrs, err := peers.Lookup(seed)
-		named := slices.DeleteFunc(slices.Clone(living), func(m membership.Meta) bool { return !f.isNamed(m, addrs) })
+		named := slices.DeleteFunc(slices.Clone(living), func(m gossip.Meta) bool { return !f.isNamed(m, addrs) })
 		switch {
 		case err != nil:
 			absent = append(absent, fmt.Sprintf("%s (%v)", seed, err))
@@ -302,7 +302,7 @@ func (f *founder) find(peers *membership.Members) (all []membership.Meta, missin
 			absent = append(absent, seed)
 		case f.o.InitialSize == 0 && len(named) > 1:
 			return nil, fmt.Errorf("%s stands for several nodes: set cluster.initial_size to the number of all nodes", seed)
-		case f.o.InitialSize == 0 && slices.ContainsFunc(all, func(m membership.Meta) bool { return m.NodeID == named[0].NodeID }):
+		case f.o.InitialSize == 0 && slices.ContainsFunc(all, func(m gossip.Meta) bool { return m.NodeID == named[0].NodeID }):
 			return nil, fmt.Errorf("cluster.join names node %s twice: set cluster.initial_size to the number of all nodes", named[0].Name)
 		}
 		all = append(all, named...)
@@ -313,7 +313,7 @@ func (f *founder) find(peers *membership.Members) (all []membership.Meta, missin
 	} else {
 		all = living
 	}
-	slices.SortFunc(all, func(a, b membership.Meta) int { return strings.Compare(a.NodeID.String(), b.NodeID.String()) })
+	slices.SortFunc(all, func(a, b gossip.Meta) int { return strings.Compare(a.NodeID.String(), b.NodeID.String()) })
 	switch {
 	case len(absent) > 0:
 		return nil, fmt.Errorf("a new cluster begins when all %d nodes are there; missing: %s", size, strings.Join(absent, ", "))
@@ -321,7 +321,7 @@ func (f *founder) find(peers *membership.Members) (all []membership.Meta, missin
 		return nil, fmt.Errorf("a new cluster begins when all %d nodes are there; %d are", size, len(all))
 	case len(all) > size:
 		return nil, fmt.Errorf("%d nodes want to begin a cluster, and cluster.initial_size is %d: set it to the number of all nodes", len(all), size)
-	case !slices.ContainsFunc(all, func(m membership.Meta) bool { return m.NodeID == f.self }):
+	case !slices.ContainsFunc(all, func(m gossip.Meta) bool { return m.NodeID == f.self }):
 		return nil, errors.New("cluster.join does not name this node, which waits for the others to begin a cluster")
 	}
 	return all, nil
@@ -329,7 +329,7 @@ func (f *founder) find(peers *membership.Members) (all []membership.Meta, missin
 
 // isNamed reports whether a node's gossip address is one of those that a name stands for. The name
 // of a machine may mean the loopback there (127.0.1.1), at which no other node can be.
-func (f *founder) isNamed(m membership.Meta, addrs []netip.AddrPort) bool {
+func (f *founder) isNamed(m gossip.Meta, addrs []netip.AddrPort) bool {
 	at, err := netip.ParseAddrPort(m.Gossip)
 	return err == nil && slices.ContainsFunc(addrs, func(a netip.AddrPort) bool {
 		byLoopback := a.Port() == at.Port() && a.Addr().IsLoopback() && !at.Addr().IsLoopback()

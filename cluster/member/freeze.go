@@ -11,7 +11,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -111,7 +111,7 @@ func (f *freeze) isAway(id ring.NodeID) bool {
 	if since.IsZero() {
 		since = f.o.Began
 	}
-	return !f.calls.Connected(id) && f.o.Reach.State(id) == membership.Dead && time.Since(since) > awayAfter
+	return !f.calls.Connected(id) && f.o.Reach.State(id) == gossip.Dead && time.Since(since) > awayAfter
 }
 
 // decodeEpoch reads the body of call.Freeze and call.Thaw: an epoch, 8 bytes, big endian.

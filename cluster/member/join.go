@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
@@ -33,12 +33,12 @@ type joiner struct {
 	reclaimer *reclaimer
 	adopt     func(*ring.Ring) error
 
-	gossip   *membership.Members    // set by run
+	gossip   *gossip.Members        // set by run
 	obstacle atomic.Pointer[string] // why the node has no ring yet; nil when that is not known
 }
 
 // run asks until the node has a ring, or has the process end when it never will.
-func (j *joiner) run(peers *membership.Members) {
+func (j *joiner) run(peers *gossip.Members) {
 	j.gossip = peers
 	said, last := "", time.Time{}
 	for {
@@ -114,7 +114,7 @@ func (j *joiner) ask() error {
 }
 
 // askMember asks a member to add this node, if the cluster is what the node is configured for.
-func (j *joiner) askMember(ctx context.Context, m membership.Meta, method call.Method, body []byte) (*wire.Message, error) {
+func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Method, body []byte) (*wire.Message, error) {
 	b, err := j.calls.AskAt(ctx, m.Name, m.RPC, call.Ring, nil)
 	if errors.Is(err, rpc.ErrVersion) {
 		return nil, fmt.Errorf("%w: node %s: %w", ErrRefused, m.Name, err)

@@ -8,8 +8,8 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
@@ -19,9 +19,9 @@ import (
 // those that begin and end it.
 type Member struct {
 	*shared
-	data   Data                // set by Resume
-	rpc    Transport           // set by SetTransport
-	gossip *membership.Members // set by StartGossip
+	data   Data            // set by Resume
+	rpc    Transport       // set by SetTransport
+	gossip *gossip.Members // set by StartGossip
 
 	addresses *addresses
 	fence     *fence
@@ -49,7 +49,7 @@ type shared struct {
 }
 
 // meta is what this node says of itself.
-func (m *shared) meta() membership.Meta {
+func (m *shared) meta() gossip.Meta {
 	self := m.o.Self
 	self.NodeID, self.Incarnation = m.id.Node, m.id.Incarnation
 	if r := m.ring.Load(); r != nil {
@@ -94,7 +94,7 @@ func (m *shared) now() hlc.Timestamp { return hlc.FromTime(m.o.Now()) }
 func (m *Member) Self() ring.Member { return memberOf(m.meta()) }
 
 // Gossip returns the node's gossip, which is nil before StartGossip. The caller closes it.
-func (m *Member) Gossip() *membership.Members { return m.gossip }
+func (m *Member) Gossip() *gossip.Members { return m.gossip }
 
 // Located returns a member with the addresses that it has now, which the ring may not have yet.
 func (m *Member) Located(other ring.Member) ring.Member { return m.addresses.of(other) }

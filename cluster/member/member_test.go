@@ -13,9 +13,9 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/membership"
-	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -58,7 +58,7 @@ func openOn(t *testing.T, disk vfs.FS) *lone {
 	db, err := storage.Open("data", storage.Options{FS: disk, Logger: zerolog.Nop()})
 	must(t, err)
 	n := &lone{Options: Options{
-		Self:     membership.Meta{Name: "alone", DC: "dc1", Rack: "rack1", Weight: 1, Client: "127.0.0.1:1", Gossip: "127.0.0.1:2"},
+		Self:     gossip.Meta{Name: "alone", DC: "dc1", Rack: "rack1", Weight: 1, Client: "127.0.0.1:1", Gossip: "127.0.0.1:2"},
 		Founding: func() error { return nil },
 		Ring:     ring.Options{ClusterName: "kvstore", Partitions: 16, N: 3}, Secrets: func() [][]byte { return [][]byte{nil} },
 		Dir: datadir.Dir{FS: disk, Path: "data"}, ID: &datadir.Identity{Node: 50, Incarnation: 1}, View: NewView(), Began: time.Now(), Now: time.Now,
@@ -67,7 +67,7 @@ func openOn(t *testing.T, disk vfs.FS) *lone {
 	n.Replica = replica.New(n.Store, replica.Options{})
 	n.Calls = call.New(call.Options{Self: n.ID.Node, Clock: n.Clock, Ring: n.View.Load, Name: n.View.Name, EndTurn: func() {}, Work: n.Work})
 	n.Reach = reach.New(reach.Options{
-		Self: n.ID.Node, Ring: n.View.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}), Connected: n.Calls.Connected,
+		Self: n.ID.Node, Ring: n.View.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}), Connected: n.Calls.Connected,
 		Name: n.View.Name, Alive: func(ring.NodeID) {}, Work: n.Work, Logger: n.Logger,
 	})
 	n.Reach.SetRequests(n)

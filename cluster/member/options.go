@@ -10,10 +10,10 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/gossip/memberkey"
+	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/memberkey"
-	"kvstore/cluster/membership"
-	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -22,16 +22,16 @@ import (
 
 // Options configure a Member. cluster.Options explains the settings.
 type Options struct {
-	Self   membership.Meta    // the node's name, place, weight and addresses
-	Ring   ring.Options       // of a cluster that the node founds
-	Gossip membership.Options // how gossip reaches the network; StartGossip adds the rest
+	Self   gossip.Meta    // the node's name, place, weight and addresses
+	Ring   ring.Options   // of a cluster that the node founds
+	Gossip gossip.Options // how gossip reaches the network; StartGossip adds the rest
 
 	Join        []string
 	InitialSize int
 	AwaitCommit bool
 	KeptOut     time.Duration
 	// Prepare gets from a member what the node needs before it joins.
-	Prepare func(context.Context, membership.Meta) error
+	Prepare func(context.Context, gossip.Meta) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
 

@@ -8,8 +8,8 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
@@ -55,11 +55,11 @@ func (c *reclaimer) allows(old *ring.Member) error {
 	return nil
 }
 
-// serve agrees that a node takes its old place. The body is the node's membership.Meta. The answer
+// serve agrees that a node takes its old place. The body is the node's gossip.Meta. The answer
 // says when the last incarnation there began that this member knows of: 8 bytes, big endian, 0 for
 // none.
 func (c *reclaimer) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
-	var meta membership.Meta
+	var meta gossip.Meta
 	if err := meta.Decode(body); err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (c *reclaimer) serve(_ context.Context, _ ring.NodeID, body []byte) ([]byte
 // askAll asks every member that gossip knows to live whether this node may have an old place. Any
 // of them may still be connected to the old member. It returns when the last incarnation there
 // began.
-func (c *reclaimer) askAll(ctx context.Context, peers *membership.Members, r *ring.Ring, old ring.NodeID) (since hlc.Timestamp, err error) {
+func (c *reclaimer) askAll(ctx context.Context, peers *gossip.Members, r *ring.Ring, old ring.NodeID) (since hlc.Timestamp, err error) {
 	self := c.meta()
 	body, err := self.Append(nil)
 	if err != nil {
@@ -118,7 +118,7 @@ func (c *reclaimer) askAll(ctx context.Context, peers *membership.Members, r *ri
 
 // reclaim makes the directory that of the old member, once every living member agrees. It returns
 // ErrOldPlace then.
-func (c *reclaimer) reclaim(ctx context.Context, peers *membership.Members, r *ring.Ring) error {
+func (c *reclaimer) reclaim(ctx context.Context, peers *gossip.Members, r *ring.Ring) error {
 	old := oldPlace(r, memberOf(c.meta()))
 	if old == nil || c.o.Replica.HoldsData() {
 		return fmt.Errorf("%w: the ring that was sent does not have this node", ErrRefused)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
@@ -64,7 +64,7 @@ func (m *Member) StartGossip() (err error) {
 	g.Self, g.Label, g.Advertise, g.Seeds, g.Complete = m.meta(), m.o.Ring.ClusterName, m.o.Self.Gossip, seeds, m.ring.seesAll
 	g.Secret, g.Key, g.Barred, g.Refuse = m.o.Secrets()[0], m.o.Key, m.admission.bars, m.admission.refuseGossip
 	g.Events, g.Logger = gossipEvents{m}, m.log
-	m.gossip, err = membership.Start(g)
+	m.gossip, err = gossip.Start(g)
 	return err
 }
 

@@ -102,7 +102,7 @@ func (s *View) Name(id ring.NodeID) string {
 	return id.String()
 }
 
-// seesAll implements membership.Options.Complete: it reports whether all other members are among
+// seesAll implements gossip.Options.Complete: it reports whether all other members are among
 // the nodes that gossip knows to be alive. A node without a ring may lack any of them.
 func (s *View) seesAll(alive []ring.NodeID) bool {
 	r := s.Load()

@@ -14,7 +14,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
@@ -121,14 +121,14 @@ func TestOthersHearOfASlowDisk(t *testing.T) {
 	n := openAloneOn(t, &vfs.Faulty{FS: vfs.NewMem(), Inject: disk.inject})
 	m := openBeside(t, n)
 	t.Cleanup(disk.release)
-	is := func(s membership.State) bool { return m.State(n.id.Node) == s.String() }
-	soon(t, "it to be alive", func() bool { return is(membership.Alive) })
+	is := func(s gossip.State) bool { return m.State(n.id.Node) == s.String() }
+	soon(t, "it to be alive", func() bool { return is(gossip.Alive) })
 	disk.hang("0") // as the names of logs begin
 	n.put(t, 0, "key", nil)
 	soon(t, "it to find its disk slow", n.SlowDisk)
-	soon(t, "the other to hear of it", func() bool { return is(membership.Suspect) })
+	soon(t, "the other to hear of it", func() bool { return is(gossip.Suspect) })
 	disk.release()
-	soon(t, "it to take part again", func() bool { return !n.SlowDisk() && is(membership.Alive) })
+	soon(t, "it to take part again", func() bool { return !n.SlowDisk() && is(gossip.Alive) })
 }
 
 // Nodes whose promises take more than a second to flush found a cluster, and add a node.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
 )
@@ -40,7 +40,7 @@ func (n *Node) exchangeRegistries(id ring.NodeID) error {
 }
 
 // copyFunctions copies the libraries from a member of the cluster that this node is about to join.
-func (n *Node) copyFunctions(ctx context.Context, m membership.Meta) error {
+func (n *Node) copyFunctions(ctx context.Context, m gossip.Meta) error {
 	return n.functions.CopyFrom(func(body []byte) ([]byte, error) {
 		return n.calls.AskAt(ctx, m.Name, m.RPC, call.Functions, body)
 	})

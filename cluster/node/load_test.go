@@ -10,7 +10,7 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
@@ -73,13 +73,13 @@ func TestAStrainedNodeIsSuspect(t *testing.T) {
 	if _, err := n.serve(call.Strained, binary.BigEndian.AppendUint64(nil, uint64(m.id.Node))); err != nil {
 		t.Fatal(err)
 	}
-	if s := n.State(m.id.Node); s != membership.Suspect.String() {
+	if s := n.State(m.id.Node); s != gossip.Suspect.String() {
 		t.Errorf("it is %s", s)
 	}
 	if n.Unsettled() == 0 {
 		t.Error("nothing may have been written in its place")
 	}
-	soon(t, "it to be alive again", func() bool { return n.State(m.id.Node) == membership.Alive.String() })
+	soon(t, "it to be alive again", func() bool { return n.State(m.id.Node) == gossip.Alive.String() })
 	soon(t, "what both hold to be compared", func() bool { return n.Unsettled() == 0 })
 	if _, err := n.serve(call.Strained, []byte{1}); err == nil {
 		t.Error("a malformed body is taken")

@@ -11,15 +11,15 @@ import (
 	"kvstore/cluster/coordinator/lead"
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
-	"kvstore/cluster/reach"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -76,7 +76,7 @@ func (n *Node) open() error {
 	n.notices = newNotices(n)
 	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
 	n.reach = reach.New(reach.Options{
-		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: membership.NewTracker(membership.TrackerOptions{}),
+		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
@@ -216,7 +216,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	})
 	n.keyspace = keyspace.New(keyspace.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.coord, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
-		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == membership.Dead },
+		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == gossip.Dead },
 		Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return n.keyspace.LoadHorizons()
@@ -230,7 +230,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		Pressed: n.replica.Pressed, DB: n.db, SyncAlways: n.o.Storage.Fsync == storage.SyncAlways,
 		Free:         func() (int64, error) { return n.dir.FS.Free(n.dir.Path) },
 		Recovered:    func() { n.keeper.PeerUp(self) },
-		PeerStrained: func(id ring.NodeID) { n.reach.Observe(id, membership.TooBusy) },
+		PeerStrained: func(id ring.NodeID) { n.reach.Observe(id, gossip.TooBusy) },
 		Calls:        n.calls, Work: n.work, Logger: n.log,
 	})
 	n.keeper = merkle.New(merkle.Options{
@@ -274,7 +274,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.calls.Handle(call.Vitals, n.serveVitals)
 	n.calls.Handle(call.Greet, n.serveGreeting)
 	n.calls.Handle(call.Parting, func(_ context.Context, from ring.NodeID, _ []byte) ([]byte, error) {
-		n.reach.Observe(from, membership.Parting)
+		n.reach.Observe(from, gossip.Parting)
 		return nil, nil
 	})
 }

@@ -100,7 +100,7 @@ type Options struct {
 	Transport func(h rpc.Handler, o rpc.Options) (Transport, error)
 	// GossipTransport, when set, carries gossip instead of UDP and TCP.
 	GossipTransport memberlist.Transport
-	// GossipStretch makes gossip so many times slower; see membership.Options.
+	// GossipStretch makes gossip so many times slower; see gossip.Options.
 	GossipStretch int
 	// BootID, when set, replaces that of the operating system. A new one after a process that did
 	// not shut down in order means that writes which were not flushed are lost.

@@ -15,10 +15,10 @@ import (
 	"kvstore/cluster/datadir"
 	"kvstore/cluster/engine"
 	"kvstore/cluster/forming"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/journal"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -163,7 +163,7 @@ func TestPinnedCalls(t *testing.T) {
 	ask("query", call.Query, wire.Append(nil, &query))
 	ask("recall", call.Recall, bigEndian(none, none))
 	founding := ask("form", call.Form, (&forming.Request{}).Append(bigEndian(uint64(1), uint32(16), uint16(1), uint64(1))), forming.AnswerSize, -1)
-	if err := new(membership.Meta).Decode(founding[forming.AnswerSize:]); err != nil {
+	if err := new(gossip.Meta).Decode(founding[forming.AnswerSize:]); err != nil {
 		t.Error(err)
 	}
 	p.Check("report", (&Report{Planned: 1, Waiting: 2, Moving: 3, Copied: 4, Dropping: 5, Keys: 6, AllKeys: 7, Bytes: 8, AllBytes: 9, Rate: 10, Left: time.Second,

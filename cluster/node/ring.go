@@ -3,9 +3,9 @@ package node
 import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/engine"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/member"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
@@ -17,9 +17,9 @@ import (
 func (n *Node) openMember(store engine.Store, found opened) (err error) {
 	o := &n.o
 	n.member, err = member.Open(member.Options{
-		Self:   membership.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
+		Self:   gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
 		Ring:   ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC},
-		Gossip: membership.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup},
+		Gossip: gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup},
 		Join:   o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,
 		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated,
 		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.replica,

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -72,7 +72,7 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 	for _, id := range r.Replicas(p) {
 		row := n.replicaInfo(r, id, hints[id])
 		row.Role = "replica"
-		if !primary && row.State == membership.Alive.String() {
+		if !primary && row.State == gossip.Alive.String() {
 			row.Role, primary = "primary", true
 		}
 		if id != n.id.Node && !n.rpc.Connected(id) {
@@ -113,7 +113,7 @@ func (n *Node) Nodes() []NodeStatus {
 	if r == nil {
 		return nil
 	}
-	heard := make(map[ring.NodeID]membership.Member)
+	heard := make(map[ring.NodeID]gossip.Member)
 	if n.member.Gossip() != nil {
 		for _, m := range n.member.Gossip().Members() {
 			heard[m.NodeID] = m

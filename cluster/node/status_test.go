@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
 	"kvstore/storage/vfs"
 )
@@ -20,7 +20,7 @@ func TestKeyInfoNamesFallbacks(t *testing.T) {
 	name := func(i int) string { return r.Member(replicas[i]).Name }
 	others.up = append(others.up, replicas[0], replicas[2])
 	for _, id := range others.up {
-		n.reach.Observe(id, membership.Connected)
+		n.reach.Observe(id, gossip.Connected)
 	}
 	rows := func() (rows []string) {
 		t.Helper()

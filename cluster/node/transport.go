@@ -3,7 +3,7 @@ package node
 import (
 	"errors"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -45,7 +45,7 @@ func (e events) EndBatch() { e.n.EndTurn() }
 // PeerUp implements rpc.Handler.
 func (e events) PeerUp(id ring.NodeID) {
 	n := e.n
-	n.reach.Observe(id, membership.Connected)
+	n.reach.Observe(id, gossip.Connected)
 	n.notices.peerUp(id)
 	n.member.Connected(id)
 	n.users.PeerUp(id)
@@ -61,7 +61,7 @@ func (e events) PeerUp(id ring.NodeID) {
 // PeerDown implements rpc.Handler.
 func (e events) PeerDown(id ring.NodeID, reason error) {
 	n := e.n
-	n.reach.Observe(id, membership.Disconnected)
+	n.reach.Observe(id, gossip.Disconnected)
 	n.reach.Disconnected(id)
 	n.coord.Lost(id)
 	n.calls.Lost(id)

@@ -10,9 +10,9 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -114,14 +114,14 @@ func TestALeavingNodeIsDeadAtOnce(t *testing.T) {
 	n := openAlone(t)
 	m := openBeside(t, n)
 	id := m.id.Node
-	soon(t, "it to be alive", func() bool { return n.reach.State(id) == membership.Alive })
+	soon(t, "it to be alive", func() bool { return n.reach.State(id) == gossip.Alive })
 	soon(t, "it to be dead", func() bool {
 		m.part(t.Context()) // it waits half a second for each to hear of it
-		return n.reach.State(id) == membership.Dead
+		return n.reach.State(id) == gossip.Dead
 	})
 	n.reach.Answered(id, time.Millisecond)
-	n.reach.Observe(id, membership.GossipAlive)
-	if got := n.reach.State(id); got != membership.Dead || !n.rpc.Connected(id) {
+	n.reach.Observe(id, gossip.GossipAlive)
+	if got := n.reach.State(id); got != gossip.Dead || !n.rpc.Connected(id) {
 		t.Fatalf("after an answer it is %v", got)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/datadir"
-	"kvstore/cluster/memberkey"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
 )
@@ -118,7 +118,7 @@ func (n *Node) AwaitUsers() {
 
 // prepareToJoin copies the key of the members, the functions and the users from a member of the cluster that this
 // node is about to join.
-func (n *Node) prepareToJoin(ctx context.Context, m membership.Meta) error {
+func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta) error {
 	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
 		return err
 	}

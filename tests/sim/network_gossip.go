@@ -8,13 +8,13 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"kvstore/cluster/membership/membertest"
+	"kvstore/cluster/gossip/gossiptest"
 )
 
 // gossipEnd connects a process to the gossip network. It sends nothing once the process is killed,
 // because the goroutines of the process may run a moment longer.
 type gossipEnd struct {
-	*membertest.Transport
+	*gossiptest.Transport
 	dead atomic.Bool
 	sent *atomic.Int64 // bytes sent by all processes
 }

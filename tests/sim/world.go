@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/gossip/gossiptest"
 	"kvstore/cluster/keyspace/evict"
-	"kvstore/cluster/membership/membertest"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
@@ -103,7 +103,7 @@ type World struct {
 	rand       *rand.Rand // draws the schedule
 	loop       *loop
 	net        *Network
-	gossip     *membertest.Network
+	gossip     *gossiptest.Network
 	machines   []*machine
 	clients    []*client
 	pipeliners []*pipeliner
@@ -153,7 +153,7 @@ type World struct {
 // newWorld builds the machines and does not start them. The caller must be in a synctest bubble.
 func newWorld(c Config) *World {
 	w := &World{
-		c: c, rand: rand.New(rand.NewPCG(c.Seed, 1)), loop: newLoop(synctest.Wait), gossip: membertest.NewNetwork(),
+		c: c, rand: rand.New(rand.NewPCG(c.Seed, 1)), loop: newLoop(synctest.Wait), gossip: gossiptest.NewNetwork(),
 		ops: make(map[string]*op.Op), forgotten: make(map[string][]int64), holders: make(map[string][]int), dots: make(versions), stored: make(map[version.Dot]bool), runs: make(map[int][]version.Dot), found: make(map[*op.Call][]version.Dot), began: time.Now(),
 		replicas: make(map[string][]int), metrics: make(map[string]uint64), rings: make(map[ringVersion]uint64),
 	}
@@ -472,7 +472,7 @@ func (w *World) close() {
 	clear(w.net.listening)
 	w.net.mu.Unlock()
 	w.background.Wait()
-	membertest.Settle()
+	gossiptest.Settle()
 }
 
 // result returns the input of the checks.

@@ -14,10 +14,10 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/datadir"
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/membership"
 	"kvstore/cluster/merkle"
-	"kvstore/cluster/reach"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
@@ -128,7 +128,7 @@ func (m *Remover) every(interval time.Duration, fn func(*ring.Ring)) {
 
 // dead is false for a node that has said that it leaves, as long as it hands over.
 func (m *Remover) dead(id ring.NodeID) bool {
-	return m.o.Reach.State(id) == membership.Dead && !m.o.Calls.Connected(id)
+	return m.o.Reach.State(id) == gossip.Dead && !m.o.Calls.Connected(id)
 }
 
 // acts reports whether this node is the first living voter.

@@ -1,4 +1,4 @@
-package membership
+package gossip
 
 import (
 	"math/bits"

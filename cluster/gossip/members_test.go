@@ -1,4 +1,4 @@
-package membership_test
+package gossip_test
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/membership"
-	"kvstore/cluster/membership/membertest"
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/gossip/gossiptest"
 	"kvstore/cluster/ring"
 )
 
@@ -22,25 +22,25 @@ import (
 type watcher struct {
 	mu   sync.Mutex
 	last map[ring.NodeID]string
-	meta map[ring.NodeID]membership.Meta
+	meta map[ring.NodeID]gossip.Meta
 	told int
 }
 
 func newWatcher() *watcher {
-	return &watcher{last: make(map[ring.NodeID]string), meta: make(map[ring.NodeID]membership.Meta)}
+	return &watcher{last: make(map[ring.NodeID]string), meta: make(map[ring.NodeID]gossip.Meta)}
 }
 
-func (w *watcher) note(id ring.NodeID, what string, m membership.Meta) {
+func (w *watcher) note(id ring.NodeID, what string, m gossip.Meta) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.last[id], w.meta[id] = what, m
 	w.told++
 }
 
-func (w *watcher) Alive(m membership.Meta)   { w.note(m.NodeID, "alive", m) }
-func (w *watcher) Updated(m membership.Meta) { w.note(m.NodeID, "alive", m) }
-func (w *watcher) Moved(m membership.Meta)   { w.note(m.NodeID, "moved", m) }
-func (w *watcher) Dead(id ring.NodeID)       { w.note(id, "dead", membership.Meta{}) }
+func (w *watcher) Alive(m gossip.Meta)   { w.note(m.NodeID, "alive", m) }
+func (w *watcher) Updated(m gossip.Meta) { w.note(m.NodeID, "alive", m) }
+func (w *watcher) Moved(m gossip.Meta)   { w.note(m.NodeID, "moved", m) }
+func (w *watcher) Dead(id ring.NodeID)   { w.note(id, "dead", gossip.Meta{}) }
 
 func (w *watcher) of(id ring.NodeID) string {
 	w.mu.Lock()
@@ -49,7 +49,7 @@ func (w *watcher) of(id ring.NodeID) string {
 }
 
 // heard returns the number of events and the last Meta of a node.
-func (w *watcher) heard(id ring.NodeID) (told int, m membership.Meta) {
+func (w *watcher) heard(id ring.NodeID) (told int, m gossip.Meta) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.told, w.meta[id]
@@ -57,18 +57,18 @@ func (w *watcher) heard(id ring.NodeID) (told int, m membership.Meta) {
 
 // node is one node in a bubble.
 type node struct {
-	*membership.Members
+	*gossip.Members
 	*watcher
 }
 
 func addrOf(i int) string { return fmt.Sprintf("10.0.0.%d:7946", i) }
 
 // startNode starts node i; change may be nil.
-func startNode(t *testing.T, network *membertest.Network, i int, change func(*membership.Options)) node {
+func startNode(t *testing.T, network *gossiptest.Network, i int, change func(*gossip.Options)) node {
 	t.Helper()
 	w := newWatcher()
-	o := membership.Options{
-		Self:  membership.Meta{NodeID: ring.NodeID(i), ClusterID: 0xc1, Name: fmt.Sprintf("n%d", i), Weight: 1},
+	o := gossip.Options{
+		Self:  gossip.Meta{NodeID: ring.NodeID(i), ClusterID: 0xc1, Name: fmt.Sprintf("n%d", i), Weight: 1},
 		Label: "test", Bind: addrOf(i), Events: w, Logger: zerolog.Nop(),
 	}
 	if change != nil {
@@ -79,7 +79,7 @@ func startNode(t *testing.T, network *membertest.Network, i int, change func(*me
 		t.Fatal(err)
 	}
 	o.Transport = tr
-	m, err := membership.Start(o)
+	m, err := gossip.Start(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,17 +96,17 @@ func (n node) stop(t *testing.T) {
 }
 
 // newNetwork returns a network, and ends the bubble after its nodes.
-func newNetwork(t *testing.T) *membertest.Network {
-	t.Cleanup(membertest.Settle)
-	return membertest.NewNetwork()
+func newNetwork(t *testing.T) *gossiptest.Network {
+	t.Cleanup(gossiptest.Settle)
+	return gossiptest.NewNetwork()
 }
 
 // three starts three nodes that know each other.
-func three(t *testing.T, network *membertest.Network, change func(*membership.Options)) []node {
+func three(t *testing.T, network *gossiptest.Network, change func(*gossip.Options)) []node {
 	t.Helper()
 	var nodes []node
 	for i := 1; i <= 3; i++ {
-		nodes = append(nodes, startNode(t, network, i, func(o *membership.Options) {
+		nodes = append(nodes, startNode(t, network, i, func(o *gossip.Options) {
 			o.Seeds = []string{addrOf(1), addrOf(i)} // including itself, as when all nodes share one configuration
 			if change != nil {
 				change(o)
@@ -127,7 +127,7 @@ func three(t *testing.T, network *membertest.Network, change func(*membership.Op
 func TestThreeNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newNetwork(t)
-		nodes := three(t, network, func(o *membership.Options) { o.Secret = []byte(strings.Repeat("s", 40)) })
+		nodes := three(t, network, func(o *gossip.Options) { o.Secret = []byte(strings.Repeat("s", 40)) })
 		if got := nodes[0].Members.Members(); len(got) != 3 || !got[1].Alive || time.Since(got[1].Heartbeat) > 3*time.Second {
 			t.Errorf("members %+v", got)
 		}
@@ -155,7 +155,7 @@ func TestThreeNodes(t *testing.T) {
 			t.Errorf("the death was noticed after %v", d)
 		}
 		time.Sleep(2 * time.Second)
-		nodes[2] = startNode(t, network, 3, func(o *membership.Options) { o.Secret = []byte(strings.Repeat("s", 32)) })
+		nodes[2] = startNode(t, network, 3, func(o *gossip.Options) { o.Secret = []byte(strings.Repeat("s", 32)) })
 		time.Sleep(7 * time.Second) // it has no seeds: the other nodes ask it
 		if nodes[0].of(3) != "alive" || nodes[2].of(1) != "alive" {
 			t.Error("the return went unnoticed")
@@ -208,7 +208,7 @@ func TestForgetNodeWithoutRing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := newNetwork(t)
 		nodes := three(t, network, nil)
-		guest := startNode(t, network, 4, func(o *membership.Options) { o.Self.ClusterID, o.Seeds = 0, []string{addrOf(1)} })
+		guest := startNode(t, network, 4, func(o *gossip.Options) { o.Self.ClusterID, o.Seeds = 0, []string{addrOf(1)} })
 		time.Sleep(2 * time.Second)
 		if got := nodes[1].Members.Members(); len(got) != 4 {
 			t.Fatalf("members %+v", got)
@@ -282,22 +282,22 @@ func TestShortOutage(t *testing.T) {
 func TestRefusedNodes(t *testing.T) {
 	const removed = 7 // the weight of nodes that Refuse rejects
 	for name, c := range map[string]struct {
-		change func(*membership.Options)
+		change func(*gossip.Options)
 		want   string // part of the error of Join; empty: accepted
 	}{
-		"still without a cluster": {func(o *membership.Options) { o.Self.ClusterID = 0 }, ""},
-		"another cluster":         {func(o *membership.Options) { o.Self.ClusterID = 0xbad }, "belongs to cluster 00000000000000c1"},
-		"a name that is taken":    {func(o *membership.Options) { o.Self.Name = "n1" }, `named "n1" like this node`},
-		"another label":           {func(o *membership.Options) { o.Label = "other" }, "join"},
-		"another secret":          {func(o *membership.Options) { o.Secret = []byte(strings.Repeat("x", 16)) }, "join"},
+		"still without a cluster": {func(o *gossip.Options) { o.Self.ClusterID = 0 }, ""},
+		"another cluster":         {func(o *gossip.Options) { o.Self.ClusterID = 0xbad }, "belongs to cluster 00000000000000c1"},
+		"a name that is taken":    {func(o *gossip.Options) { o.Self.Name = "n1" }, `named "n1" like this node`},
+		"another label":           {func(o *gossip.Options) { o.Label = "other" }, "join"},
+		"another secret":          {func(o *gossip.Options) { o.Secret = []byte(strings.Repeat("x", 16)) }, "join"},
 		// Only nodes that know the removal refuse it, and it does not get the reason.
-		"one that was removed": {func(o *membership.Options) { o.Self.Weight = removed }, "-"},
+		"one that was removed": {func(o *gossip.Options) { o.Self.Weight = removed }, "-"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				network := newNetwork(t)
-				nodes := three(t, network, func(o *membership.Options) {
-					o.Refuse = func(m membership.Meta) error {
+				nodes := three(t, network, func(o *gossip.Options) {
+					o.Refuse = func(m gossip.Meta) error {
 						if m.Weight == removed {
 							return errors.New("removed")
 						}
@@ -324,24 +324,24 @@ func TestStartRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	self := membership.Meta{NodeID: 1, Name: "n1"}
+	self := gossip.Meta{NodeID: 1, Name: "n1"}
 	for name, c := range map[string]struct {
-		o    membership.Options
+		o    gossip.Options
 		want string
 	}{
-		"address in use":     {membership.Options{Self: self, Bind: l.Addr().String()}, l.Addr().String()},
-		"one address in use": {membership.Options{Self: self, Bind: "127.0.0.2:0," + l.Addr().String()}, l.Addr().String()},
-		"no address":         {membership.Options{Self: self, Bind: ","}, "no address"},
-		"no port":            {membership.Options{Self: self, Bind: "127.0.0.1"}, `"127.0.0.1"`},
-		"bad port":           {membership.Options{Self: self, Bind: "127.0.0.1:x"}, `port "x"`},
-		"bad advertised":     {membership.Options{Self: self, Bind: "127.0.0.1:0", Advertise: "nowhere"}, `"nowhere"`},
-		"every address":      {membership.Options{Self: self, Bind: "[::]:0"}, "say which one"},
-		"short secret":       {membership.Options{Self: self, Bind: "127.0.0.1:0", Secret: []byte("x")}, "secret of 1 bytes"},
-		"no id":              {membership.Options{Bind: "127.0.0.1:0"}, "id"},
-		"long description":   {membership.Options{Self: membership.Meta{NodeID: 1, Name: strings.Repeat("n", 600)}, Bind: "127.0.0.1:0"}, "shorten its name"},
+		"address in use":     {gossip.Options{Self: self, Bind: l.Addr().String()}, l.Addr().String()},
+		"one address in use": {gossip.Options{Self: self, Bind: "127.0.0.2:0," + l.Addr().String()}, l.Addr().String()},
+		"no address":         {gossip.Options{Self: self, Bind: ","}, "no address"},
+		"no port":            {gossip.Options{Self: self, Bind: "127.0.0.1"}, `"127.0.0.1"`},
+		"bad port":           {gossip.Options{Self: self, Bind: "127.0.0.1:x"}, `port "x"`},
+		"bad advertised":     {gossip.Options{Self: self, Bind: "127.0.0.1:0", Advertise: "nowhere"}, `"nowhere"`},
+		"every address":      {gossip.Options{Self: self, Bind: "[::]:0"}, "say which one"},
+		"short secret":       {gossip.Options{Self: self, Bind: "127.0.0.1:0", Secret: []byte("x")}, "secret of 1 bytes"},
+		"no id":              {gossip.Options{Bind: "127.0.0.1:0"}, "id"},
+		"long description":   {gossip.Options{Self: gossip.Meta{NodeID: 1, Name: strings.Repeat("n", 600)}, Bind: "127.0.0.1:0"}, "shorten its name"},
 	} {
 		c.o.Logger = zerolog.Nop()
-		m, err := membership.Start(c.o)
+		m, err := gossip.Start(c.o)
 		if err == nil {
 			t.Errorf("%s: started", name)
 			_ = m.Close()
@@ -355,7 +355,7 @@ func TestOverTheNetwork(t *testing.T) {
 	var nodes []node
 	for i := 1; i <= 2; i++ {
 		w := newWatcher()
-		m, err := membership.Start(membership.Options{Self: membership.Meta{NodeID: ring.NodeID(i), Name: fmt.Sprint(i)}, Label: "net", Bind: "127.0.0.1:0", Events: w})
+		m, err := gossip.Start(gossip.Options{Self: gossip.Meta{NodeID: ring.NodeID(i), Name: fmt.Sprint(i)}, Label: "net", Bind: "127.0.0.1:0", Events: w})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package membership
+package gossip
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"kvstore/cluster/memberkey"
+	"kvstore/cluster/gossip/memberkey"
 )
 
 // keyLabel precedes the cluster's name in the label of a stream that carries an exchange of package

@@ -1,4 +1,4 @@
-package membership
+package gossip
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/memberkey"
+	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/ring"
 )
 

@@ -1,4 +1,4 @@
-package membership_test
+package gossip_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -50,7 +50,7 @@ func TestSeedName(t *testing.T) {
 		for i := 1; i <= 3; i++ {
 			n := &names{known: make(map[string][]int)}
 			own = append(own, n)
-			nodes = append(nodes, startNode(t, network, i, func(o *membership.Options) {
+			nodes = append(nodes, startNode(t, network, i, func(o *gossip.Options) {
 				o.Seeds, o.Lookup = []string{"kv.internal:7946"}, n.lookup
 			}))
 		}
@@ -94,7 +94,7 @@ func TestMergePairs(t *testing.T) {
 		dns.set("kv.internal", 4)
 		var nodes []node
 		for i := 1; i <= 4; i++ {
-			nodes = append(nodes, startNode(t, network, i, func(o *membership.Options) {
+			nodes = append(nodes, startNode(t, network, i, func(o *gossip.Options) {
 				o.Seeds, o.Lookup = []string{"kv.internal:7946", addrOf((i - 1) ^ 1 + 1)}, dns.lookup
 				if i < 3 { // for these nodes the name does not resolve yet
 					o.Lookup = func(ctx context.Context, _ string) ([]netip.Addr, error) { return dns.lookup(ctx, "later") }
@@ -126,7 +126,7 @@ func TestMoved(t *testing.T) {
 		network.SetFate(func(string, string) (time.Duration, bool) { return time.Millisecond, false })
 		nodes := three(t, network, nil)
 		nodes[2].stop(t)
-		returned := startNode(t, network, 4, func(o *membership.Options) {
+		returned := startNode(t, network, 4, func(o *gossip.Options) {
 			o.Self.NodeID, o.Self.Name, o.Seeds = 3, "n3", []string{addrOf(1)}
 		})
 		time.Sleep(100 * time.Millisecond)

@@ -1,4 +1,4 @@
-// Package membertest is an in-memory network for gossip. Its transports for memberlist buffer
+// Package gossiptest is an in-memory network for gossip. Its transports for memberlist buffer
 // packets, and drop them when the buffer is full. Streams are pipes. The network works inside a
 // testing/synctest bubble, in which all its nodes must be created. Time passes there only by the
 // delays that the test configures.
@@ -6,7 +6,7 @@
 // A test should configure some delays. Memberlist distinguishes suspicions of a node by the time at
 // which they began. When everything happens at the same time, it may miss that a suspicion was
 // refuted.
-package membertest
+package gossiptest
 
 import (
 	"errors"

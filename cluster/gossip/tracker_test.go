@@ -1,4 +1,4 @@
-package membership_test
+package gossip_test
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 )
 
 // TestTrackerScripts runs events and checks the state after each. A line is "time event -> state";
@@ -100,7 +100,7 @@ func TestTrackerScripts(t *testing.T) {
 			5.1s tick         -> alive`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			tracker := membership.NewTracker(membership.TrackerOptions{})
+			tracker := gossip.NewTracker(gossip.TrackerOptions{})
 			for line := range strings.Lines(strings.TrimSpace(script)) {
 				play(t, tracker, strings.Fields(line))
 			}
@@ -108,7 +108,7 @@ func TestTrackerScripts(t *testing.T) {
 	}
 }
 
-func play(t *testing.T, tracker *membership.Tracker, words []string) {
+func play(t *testing.T, tracker *gossip.Tracker, words []string) {
 	t.Helper()
 	at, err := time.ParseDuration(words[0])
 	if err != nil {
@@ -116,9 +116,9 @@ func play(t *testing.T, tracker *membership.Tracker, words []string) {
 	}
 	now := time.Unix(1000, 0).Add(at)
 	before := tracker.State(1)
-	events := map[string]membership.Event{"connected": membership.Connected, "disconnected": membership.Disconnected, "gossip-alive": membership.GossipAlive,
-		"gossip-dead": membership.GossipDead, "timed-out": membership.TimedOut, "answered": membership.Answered,
-		"parting": membership.Parting}
+	events := map[string]gossip.Event{"connected": gossip.Connected, "disconnected": gossip.Disconnected, "gossip-alive": gossip.GossipAlive,
+		"gossip-dead": gossip.GossipDead, "timed-out": gossip.TimedOut, "answered": gossip.Answered,
+		"parting": gossip.Parting}
 	switch e, known := events[words[1]]; {
 	case words[1] == "tick":
 		changes := tracker.Tick(now)
@@ -127,12 +127,12 @@ func play(t *testing.T, tracker *membership.Tracker, words []string) {
 		}
 	case words[1] == "flap-20":
 		for range 20 {
-			tracker.Observe(now, 1, membership.Disconnected)
-			tracker.Observe(now, 1, membership.Connected)
+			tracker.Observe(now, 1, gossip.Disconnected)
+			tracker.Observe(now, 1, gossip.Connected)
 		}
 	case known:
 		c, changed := tracker.Observe(now, 1, e)
-		if before != membership.Dead && changed != (before != c.To) || changed && c.From == c.To {
+		if before != gossip.Dead && changed != (before != c.To) || changed && c.From == c.To {
 			t.Fatalf("%v: change %+v %v", words, c, changed)
 		}
 	default:
@@ -144,31 +144,31 @@ func play(t *testing.T, tracker *membership.Tracker, words []string) {
 }
 
 func TestTrackerUnknownPeer(t *testing.T) {
-	tracker := membership.NewTracker(membership.TrackerOptions{})
-	if tracker.State(9) != membership.Dead || tracker.P95(9) != 0 {
+	tracker := gossip.NewTracker(gossip.TrackerOptions{})
+	if tracker.State(9) != gossip.Dead || tracker.P95(9) != 0 {
 		t.Error("a peer nothing was observed of is not dead")
 	}
 	now := time.Unix(0, 0)
 	if _, changed := tracker.Answered(now, 9, time.Second); changed {
 		t.Error("an answer of an unknown peer added it")
 	}
-	tracker.Observe(now, 9, membership.Connected)
+	tracker.Observe(now, 9, gossip.Connected)
 	tracker.Forget(9)
-	if tracker.State(9) != membership.Dead {
+	if tracker.State(9) != gossip.Dead {
 		t.Error("forgotten, but not dead")
 	}
 }
 
 func TestTrackerConcurrently(t *testing.T) {
-	tracker := membership.NewTracker(membership.TrackerOptions{})
+	tracker := gossip.NewTracker(gossip.TrackerOptions{})
 	now := time.Unix(0, 0)
-	tracker.Observe(now, 1, membership.Connected)
+	tracker.Observe(now, 1, gossip.Connected)
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
 			for i := range 2000 {
 				tracker.Answered(now, 1, time.Duration(i)*time.Microsecond)
-				tracker.Observe(now, 1, membership.TimedOut)
+				tracker.Observe(now, 1, gossip.TimedOut)
 				tracker.State(1)
 				tracker.P95(1)
 				tracker.Tick(now)
@@ -177,15 +177,15 @@ func TestTrackerConcurrently(t *testing.T) {
 	}
 	wg.Wait()
 	tracker.Answered(now, 1, 0)
-	if tracker.State(1) != membership.Alive {
+	if tracker.State(1) != gossip.Alive {
 		t.Error(tracker.State(1))
 	}
 }
 
 func TestTrackerDoesNotAllocate(t *testing.T) {
-	tracker := membership.NewTracker(membership.TrackerOptions{})
+	tracker := gossip.NewTracker(gossip.TrackerOptions{})
 	now := time.Unix(0, 0)
-	tracker.Observe(now, 1, membership.Connected)
+	tracker.Observe(now, 1, gossip.Connected)
 	if n := testing.AllocsPerRun(1000, func() {
 		tracker.Answered(now, 1, time.Millisecond)
 		tracker.State(1)
@@ -198,7 +198,7 @@ func TestTrackerDoesNotAllocate(t *testing.T) {
 func TestLatencyAccuracy(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		var l membership.Latency
+		var l gossip.Latency
 		var all []time.Duration
 		scale := time.Duration(1 << (15 + r.IntN(15)))
 		for range latencySample {
@@ -217,7 +217,7 @@ func TestLatencyAccuracy(t *testing.T) {
 const latencySample = 960 // a multiple of latencyEvery, within one window
 
 func TestLatencyForgets(t *testing.T) {
-	var l membership.Latency
+	var l gossip.Latency
 	for range 10_000 {
 		l.Record(time.Second)
 	}
@@ -232,9 +232,9 @@ func TestLatencyForgets(t *testing.T) {
 }
 
 func BenchmarkTrackerAnswered(b *testing.B) {
-	tracker := membership.NewTracker(membership.TrackerOptions{})
+	tracker := gossip.NewTracker(gossip.TrackerOptions{})
 	now := time.Unix(0, 0)
-	tracker.Observe(now, 1, membership.Connected)
+	tracker.Observe(now, 1, gossip.Connected)
 	b.ReportAllocs()
 	for b.Loop() {
 		tracker.Answered(now, 1, time.Millisecond)
@@ -242,11 +242,11 @@ func BenchmarkTrackerAnswered(b *testing.B) {
 }
 
 func ExampleTracker() {
-	tracker := membership.NewTracker(membership.TrackerOptions{})
+	tracker := gossip.NewTracker(gossip.TrackerOptions{})
 	now := time.Unix(0, 0)
-	tracker.Observe(now, 7, membership.Connected)
+	tracker.Observe(now, 7, gossip.Connected)
 	fmt.Println(tracker.State(7))
-	tracker.Observe(now.Add(time.Second), 7, membership.Disconnected)
+	tracker.Observe(now.Add(time.Second), 7, gossip.Disconnected)
 	fmt.Println(tracker.State(7))
 	fmt.Println(tracker.Tick(now.Add(7 * time.Second))[0].To)
 	// Output:

@@ -22,7 +22,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
@@ -61,7 +61,7 @@ type Options struct {
 	// Began is when the node was started.
 	Began   time.Time
 	Ring    func() *ring.Ring
-	Tracker *membership.Tracker
+	Tracker *gossip.Tracker
 	// Connected reports whether a connection with a node stands. Kick has the node dialed at once.
 	Connected func(ring.NodeID) bool
 	Kick      func(ring.NodeID)
@@ -115,16 +115,16 @@ func New(o Options) *Monitor {
 func (m *Monitor) SetRequests(r Requests) { m.requests = r }
 
 // State returns a node's state. This node is alive.
-func (m *Monitor) State(id ring.NodeID) membership.State {
+func (m *Monitor) State(id ring.NodeID) gossip.State {
 	if id == m.o.Self {
-		return membership.Alive
+		return gossip.Alive
 	}
 	return m.o.Tracker.State(id)
 }
 
 // Prompt reports whether a node answers as it should.
 func (m *Monitor) Prompt(id ring.NodeID) bool {
-	return id == m.o.Self || m.o.Connected(id) && m.o.Tracker.State(id) == membership.Alive
+	return id == m.o.Self || m.o.Connected(id) && m.o.Tracker.State(id) == gossip.Alive
 }
 
 // Silent returns for how long a node has shown no sign of life.
@@ -163,7 +163,7 @@ func (m *Monitor) Disconnected(id ring.NodeID) {
 	p.connection++
 	// A node that was not introduced was away before, or is still Unknown.
 	if p.introduced {
-		p.away = m.o.Tracker.State(id) == membership.Dead && now.Sub(m.blind) >= startUnknown
+		p.away = m.o.Tracker.State(id) == gossip.Dead && now.Sub(m.blind) >= startUnknown
 		p.since, p.until = now, now.Add(lossUnknown)
 	}
 	p.introduced = false
@@ -316,9 +316,9 @@ func (m *Monitor) update(id ring.NodeID) (returned bool) {
 	case m.usable(id):
 		reach = coordinator.Up
 		switch state := m.o.Tracker.State(id); {
-		case state == membership.Strained:
+		case state == gossip.Strained:
 			reach = coordinator.Slow
-		case state != membership.Alive, m.o.OwesHints(id), m.isOwed(id):
+		case state != gossip.Alive, m.o.OwesHints(id), m.isOwed(id):
 			reach = coordinator.Suspect
 		}
 	case m.peers[id].away:

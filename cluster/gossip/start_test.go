@@ -1,4 +1,4 @@
-package membership_test
+package gossip_test
 
 import (
 	"net"
@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 )
 
 // slowStart delays every step of the start at which the node asks for its address. The last one is
@@ -39,9 +39,9 @@ func TestStartBeforeGossip(t *testing.T) {
 		}
 		slow := &slowStart{Transport: tr}
 		var heardAt atomic.Int32
-		m, err := membership.Start(membership.Options{
+		m, err := gossip.Start(gossip.Options{
 			Self: self, Label: "test", Bind: addrOf(3), Seeds: []string{addrOf(1)}, Transport: slow, Logger: zerolog.Nop(),
-			Refuse: func(membership.Meta) error {
+			Refuse: func(gossip.Meta) error {
 				heardAt.CompareAndSwap(0, slow.steps.Load())
 				return nil
 			},

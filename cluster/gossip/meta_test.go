@@ -1,4 +1,4 @@
-package membership_test
+package gossip_test
 
 import (
 	"bytes"
@@ -6,30 +6,30 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 )
 
-func sampleMeta() membership.Meta {
-	return membership.Meta{NodeID: 1, Incarnation: 2, ClusterID: 3, Generation: 6, Epoch: 4, RingHash: 5, Weight: 1.5, Name: "n1", DC: "dc1", Rack: "r1",
+func sampleMeta() gossip.Meta {
+	return gossip.Meta{NodeID: 1, Incarnation: 2, ClusterID: 3, Generation: 6, Epoch: 4, RingHash: 5, Weight: 1.5, Name: "n1", DC: "dc1", Rack: "r1",
 		RPC: "127.0.0.1:7947", Client: "127.0.0.1:6379", Gossip: "127.0.0.1:7946"}
 }
 
 func TestMetaCodec(t *testing.T) {
-	for _, want := range []membership.Meta{{}, sampleMeta(), {Name: strings.Repeat("n", 300)}} {
+	for _, want := range []gossip.Meta{{}, sampleMeta(), {Name: strings.Repeat("n", 300)}} {
 		b, err := want.Append(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var got membership.Meta
+		var got gossip.Meta
 		if err := got.Decode(b); err != nil || got != want {
 			t.Errorf("got %+v, want %+v (%v)", got, want, err)
 		}
 		for n := range b {
-			if err := got.Decode(b[:n]); !errors.Is(err, membership.ErrMeta) {
+			if err := got.Decode(b[:n]); !errors.Is(err, gossip.ErrMeta) {
 				t.Fatalf("cut to %d bytes: %v", n, err)
 			}
 		}
-		if err := got.Decode(append(b, 0)); !errors.Is(err, membership.ErrMeta) {
+		if err := got.Decode(append(b, 0)); !errors.Is(err, gossip.ErrMeta) {
 			t.Errorf("a byte too many: %v", err)
 		}
 	}
@@ -37,7 +37,7 @@ func TestMetaCodec(t *testing.T) {
 
 func TestMetaIsBounded(t *testing.T) {
 	m := sampleMeta()
-	m.Name = strings.Repeat("n", membership.MaxMeta)
+	m.Name = strings.Repeat("n", gossip.MaxMeta)
 	if b, err := m.Append([]byte("x")); err == nil || string(b) != "x" {
 		t.Errorf("%d bytes, error %v", len(b), err)
 	}
@@ -51,9 +51,9 @@ func FuzzMeta(f *testing.F) {
 	}
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var m, again membership.Meta
+		var m, again gossip.Meta
 		if err := m.Decode(b); err != nil {
-			if !errors.Is(err, membership.ErrMeta) {
+			if !errors.Is(err, gossip.ErrMeta) {
 				t.Fatal(err)
 			}
 			return

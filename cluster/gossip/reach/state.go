@@ -3,12 +3,12 @@ package reach
 import (
 	"time"
 
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
 // Observe notes an event of another node. Events of this node change nothing.
-func (m *Monitor) Observe(id ring.NodeID, e membership.Event) {
+func (m *Monitor) Observe(id ring.NodeID, e gossip.Event) {
 	if id == m.o.Self {
 		return
 	}
@@ -20,7 +20,7 @@ func (m *Monitor) Observe(id ring.NodeID, e membership.Event) {
 // TimedOut notes that a node did not answer in time. It returns for how long the node has shown no
 // sign of life.
 func (m *Monitor) TimedOut(id ring.NodeID) time.Duration {
-	m.Observe(id, membership.TimedOut)
+	m.Observe(id, gossip.TimedOut)
 	return m.Silent(id)
 }
 
@@ -39,15 +39,15 @@ func (m *Monitor) Tick(now time.Time) {
 }
 
 // changed acts on a node's new state.
-func (m *Monitor) changed(c membership.Change) {
+func (m *Monitor) changed(c gossip.Change) {
 	if c.From.String() != c.To.String() {
 		m.o.Logger.Info().Str("node", m.o.Name(c.ID)).Stringer("from", c.From).Stringer("to", c.To).Msg("a node's state has changed")
 	}
-	if c.To == membership.Dead {
+	if c.To == gossip.Dead {
 		m.Away(c.ID, time.Now())
 	}
 	m.Update(c.ID)
-	if c.To == membership.Alive {
+	if c.To == gossip.Alive {
 		m.o.Alive(c.ID)
 	}
 }

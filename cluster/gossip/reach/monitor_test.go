@@ -7,7 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/membership"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 )
 
@@ -32,7 +32,7 @@ func (t *told) Pauses() uint64                               { return t.pauses }
 func newMonitor(began time.Time) (*Monitor, *told) {
 	c := &told{reach: make(map[ring.NodeID]coordinator.Reach), up: make(map[ring.NodeID]bool)}
 	m := New(Options{
-		Self: 1, Began: began, Tracker: membership.NewTracker(membership.TrackerOptions{}),
+		Self: 1, Began: began, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: func(id ring.NodeID) bool { return c.up[id] }, Kick: func(ring.NodeID) {}, Name: ring.NodeID.String,
 		OwesHints: func(ring.NodeID) bool { return c.owes }, Returned: func(ring.NodeID) { c.back++ }, Alive: func(ring.NodeID) {},
 		Logger: zerolog.Nop(),
@@ -47,7 +47,7 @@ func TestReach(t *testing.T) {
 	const it, other = 7, 8
 	down := func(m *Monitor, c *told, id ring.NodeID) {
 		c.up[id] = false
-		m.Observe(id, membership.Disconnected)
+		m.Observe(id, gossip.Disconnected)
 		m.Disconnected(id)
 	}
 	for _, c := range []struct {
@@ -77,7 +77,7 @@ func TestReach(t *testing.T) {
 			m.Connected(it)
 		}, coordinator.Down},
 		{"it is owed hints", func(m *Monitor, c *told, _ time.Time) { c.owes = true; up(m, c, it) }, coordinator.Suspect},
-		{"it is strained", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); m.Observe(it, membership.TooBusy) }, coordinator.Slow},
+		{"it is strained", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); m.Observe(it, gossip.TooBusy) }, coordinator.Slow},
 		{"its connection is lost", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); down(m, c, it) }, coordinator.Unknown},
 		{"its connection is lost, and it did not answer before", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
@@ -98,7 +98,7 @@ func TestReach(t *testing.T) {
 		{"it said that it leaves", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			m.blind = now.Add(-startUnknown)
-			m.Observe(it, membership.Parting)
+			m.Observe(it, gossip.Parting)
 			down(m, c, it)
 		}, coordinator.Down},
 		{"this process did not run since", func(m *Monitor, c *told, now time.Time) {
@@ -128,7 +128,7 @@ func TestReach(t *testing.T) {
 // up connects a node and introduces it.
 func up(m *Monitor, c *told, id ring.NodeID) {
 	c.up[id] = true
-	m.Observe(id, membership.Connected)
+	m.Observe(id, gossip.Connected)
 	m.Introduced(id, m.Connected(id))
 }
 

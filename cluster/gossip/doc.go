@@ -1,4 +1,4 @@
-// Package membership knows the nodes of the cluster, and which of them are reachable.
+// Package gossip knows the nodes of the cluster, and which of them are reachable.
 //
 // # Gossip
 //
@@ -45,4 +45,4 @@
 // Gossip alone is slow and hides suspicions. A connection alone cannot distinguish a slow peer from
 // a dead one. Tracker combines both; its comment contains the table of states. It is a pure state
 // machine that gets the time with each event. Reading a state or a latency takes no lock.
-package membership
+package gossip
