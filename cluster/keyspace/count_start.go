@@ -3,7 +3,7 @@ package keyspace
 import (
 	"errors"
 
-	"kvstore/cluster/engine"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/key"

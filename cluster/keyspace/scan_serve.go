@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 )
 

@@ -11,9 +11,9 @@ import (
 	"sync"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/datadir"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/storage/vfs"
 )

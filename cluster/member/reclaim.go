@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"

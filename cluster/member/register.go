@@ -9,8 +9,8 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )

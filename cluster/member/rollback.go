@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 )

@@ -3,8 +3,8 @@ package member
 import (
 	"testing"
 
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/vfs"
 )
 

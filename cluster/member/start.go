@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )

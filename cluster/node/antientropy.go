@@ -10,7 +10,6 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
@@ -18,6 +17,7 @@ import (
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/key"

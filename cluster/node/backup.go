@@ -13,9 +13,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 	"kvstore/storage"

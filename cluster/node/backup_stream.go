@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )

@@ -11,9 +11,9 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/storage/key"

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/engine"
+	"kvstore/cluster/replica/engine"
 	"kvstore/storage"
 )
 

@@ -11,12 +11,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/transfer"

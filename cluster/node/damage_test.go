@@ -10,9 +10,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage"

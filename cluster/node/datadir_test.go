@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/datadir"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/vfs"
 )

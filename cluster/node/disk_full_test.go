@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage"

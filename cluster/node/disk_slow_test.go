@@ -13,9 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

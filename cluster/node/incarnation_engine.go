@@ -6,10 +6,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/engine"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
 	"kvstore/storage/key"

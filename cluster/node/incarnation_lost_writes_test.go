@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/engine"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/storage/vfs"
 )

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/transfer"

@@ -11,9 +11,9 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/wire"
 	"kvstore/storage"

@@ -11,11 +11,11 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/member"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/term"

@@ -12,8 +12,6 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
@@ -22,6 +20,8 @@ import (
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"

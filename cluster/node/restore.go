@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/storage/vfs"
 )

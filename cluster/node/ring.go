@@ -2,13 +2,13 @@ package node
 
 import (
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 )

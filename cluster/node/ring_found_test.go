@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/wire"
 	"kvstore/storage"
 	"kvstore/storage/vfs"

@@ -9,8 +9,8 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/vfs"
 )
 

@@ -12,11 +12,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/storage"

@@ -6,8 +6,8 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
-	"kvstore/cluster/engine"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/term"
 	"kvstore/cluster/version"

@@ -14,8 +14,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/transfer"
 	"kvstore/storage"

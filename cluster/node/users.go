@@ -8,10 +8,10 @@ import (
 
 	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/node/registry"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 )
 

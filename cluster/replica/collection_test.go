@@ -13,9 +13,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/collection"
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage"

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/journal"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 	"kvstore/storage"

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"sync"
 
-	"kvstore/cluster/engine"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/transfer"
 )
 

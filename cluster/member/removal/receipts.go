@@ -5,8 +5,8 @@ import (
 	"maps"
 	"sync/atomic"
 
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 )
 

@@ -3,7 +3,7 @@ package removal
 import (
 	"testing"
 
-	"kvstore/cluster/datadir"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/storage/vfs"
 )
 

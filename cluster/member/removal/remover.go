@@ -13,11 +13,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/call"
-	"kvstore/cluster/datadir"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/work"
 )
