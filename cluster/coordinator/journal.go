@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/journal"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 // journals is what the journals of a node share; see package journal.

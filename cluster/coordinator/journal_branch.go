@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/journal"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 

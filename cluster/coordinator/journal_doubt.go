@@ -3,9 +3,9 @@ package coordinator
 import (
 	"sync/atomic"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 // An entry can be committed by a later leader, which has only what a majority had. So the records on which

@@ -4,11 +4,11 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/journal"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 

@@ -1,10 +1,10 @@
 package coordinator
 
 import (
-	"kvstore/cluster/journal"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 

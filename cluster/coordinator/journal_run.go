@@ -7,10 +7,10 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"kvstore/cluster/journal"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 // runVotes is what the node of the program needs to commit a run by journal.

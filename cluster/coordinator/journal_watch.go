@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/journal"
+	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/version"
 )

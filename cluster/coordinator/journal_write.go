@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/journal"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/journal"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/work"
 	"kvstore/tests/pinned"
 )

@@ -2,8 +2,8 @@ package coordinator
 
 import (
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 // errMoved says that a partition has other replicas, or another move under way, than when a request

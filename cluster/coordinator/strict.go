@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/term"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
-	"kvstore/cluster/term"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/version"
 )
 

@@ -3,11 +3,11 @@ package coordinator
 import (
 	"encoding/binary"
 
-	"kvstore/cluster/journal"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 

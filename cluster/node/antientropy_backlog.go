@@ -9,9 +9,9 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 // A leader that is cut off stops in time, even by a clock that is ahead.

@@ -2,8 +2,8 @@ package owner
 
 import (
 	"kvstore/cluster/invariant"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 // Options configure a Table.

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

@@ -6,9 +6,9 @@ import (
 
 	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
-	"kvstore/cluster/journal"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 

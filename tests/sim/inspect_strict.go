@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/version"
 )
 

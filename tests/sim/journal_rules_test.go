@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/journal"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 )
 

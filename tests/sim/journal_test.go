@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/term"
+	"kvstore/cluster/owner/term"
 )
 
 var (

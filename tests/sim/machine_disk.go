@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/journal"
+	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 	"kvstore/cluster/wire"
 	"kvstore/tests/linear"
 )

@@ -1,6 +1,6 @@
 package journal
 
-import "kvstore/cluster/term"
+import "kvstore/cluster/owner/term"
 
 // Method is a request about one run to the present leader of a partition. It may be repeated. The leader
 // answers with what a majority has confirmed in its term. Messages carry these numbers.

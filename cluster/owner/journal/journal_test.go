@@ -5,8 +5,8 @@ import (
 	"reflect"
 	"testing"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/term"
 )
 
 func entry(number uint64, keys ...ring.Token) Entry {
