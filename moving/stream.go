@@ -6,7 +6,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 	"kvstore/moving/client"
 	"kvstore/server/rdb"
 )

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"math/bits"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/cluster/wire"
 )

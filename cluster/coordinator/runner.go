@@ -3,10 +3,10 @@ package coordinator
 import (
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -1,7 +1,7 @@
 package coordinator
 
 import (
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 )
 
 // Standing implements collection.Writer.

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"errors"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
 )

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/types/collection"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )

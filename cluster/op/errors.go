@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 )
 
 // Errors that a request ends with. After ErrTimeout the outcome of a write is unknown. After the

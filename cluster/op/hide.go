@@ -1,9 +1,9 @@
 package op
 
 import (
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/hll"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

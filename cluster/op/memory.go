@@ -1,7 +1,7 @@
 package op
 
 import (
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/storage/budget"
 )
 

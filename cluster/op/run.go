@@ -3,7 +3,7 @@ package op
 import (
 	"math"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/budget"
 )

@@ -1,8 +1,8 @@
 package op
 
 import (
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

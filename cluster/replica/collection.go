@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"runtime"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

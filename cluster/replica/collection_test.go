@@ -12,11 +12,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage"
 	"kvstore/storage/key"

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

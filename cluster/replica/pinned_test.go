@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/tests/pinned"
 )
 

@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"errors"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"math/rand/v2"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

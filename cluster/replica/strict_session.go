@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/vfs"
 )

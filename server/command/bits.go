@@ -1,8 +1,8 @@
 package command
 
 import (
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/budget"
 )

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"math/bits"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 )
 
 // bitText is the string of a key as a sequence of bits.

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -8,8 +8,8 @@ import (
 	"math"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 )
 
 const textNoKeys = "ERR numkeys should be greater than 0"

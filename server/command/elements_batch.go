@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 )
 
 // A command on several keys reads a collection in batches, so that it needs little memory.

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"math"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 	"kvstore/server/rdb"
 	"kvstore/storage/pieces"

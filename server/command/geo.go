@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/server/geo"
 )
 

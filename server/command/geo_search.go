@@ -5,8 +5,8 @@ import (
 	"cmp"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/server/geo"
 )
 

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"math"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

@@ -3,8 +3,8 @@ package command
 import (
 	"math"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

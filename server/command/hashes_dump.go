@@ -3,8 +3,8 @@ package command
 import (
 	"strconv"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/resp"
 	"kvstore/server/rdb"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 	"kvstore/server/rdb"
 )

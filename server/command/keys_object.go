@@ -5,8 +5,8 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

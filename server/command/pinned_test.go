@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/server/acl"
 	"kvstore/tests/pinned"

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

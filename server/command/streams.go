@@ -8,7 +8,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 	"kvstore/cluster/version"
 	"kvstore/resp"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 	"kvstore/resp"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 	"kvstore/resp"
 )
 

@@ -6,9 +6,9 @@ import (
 	"iter"
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/collection"
+	"kvstore/cluster/types/stream"
 	"kvstore/resp"
 	"kvstore/server/rdb"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 	"kvstore/resp"
 )
 

@@ -4,8 +4,8 @@ import (
 	"iter"
 	"strconv"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 	"kvstore/storage/pieces"
 )

@@ -3,8 +3,8 @@ package command
 import (
 	"slices"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/server/rdb"
 )
 

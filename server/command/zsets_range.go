@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"cmp"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
 	"kvstore/resp"
 )
 

@@ -7,7 +7,7 @@ import (
 	"math"
 	"strconv"
 
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 )
 
 // The errors of Decode. The last two name values that are well formed, but that kvstore cannot hold.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 )
 
 // A stream has this form. Lists and numbers are lengths, and a raw ID has 16 bytes.

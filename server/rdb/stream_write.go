@@ -7,7 +7,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 )
 
 // StreamWriter writes a value of the type Stream from the items of stream.Stream.Items. It keeps one block of

@@ -8,7 +8,7 @@ import (
 	"math"
 	"slices"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/budget"
 )

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/storage/vfs"
 )
 

@@ -3,8 +3,8 @@ package sim
 import (
 	"fmt"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

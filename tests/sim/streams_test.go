@@ -15,7 +15,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
-	"kvstore/cluster/stream"
+	"kvstore/cluster/types/stream"
 )
 
 var streamSeeds = flag.Uint64("streams", 8, "how many seeds TestStreams runs, from -seed on")

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

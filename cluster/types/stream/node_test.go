@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

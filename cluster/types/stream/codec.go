@@ -5,8 +5,8 @@ import (
 	"iter"
 	"math/bits"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 	"kvstore/storage/pieces"
 )

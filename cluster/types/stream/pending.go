@@ -8,8 +8,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/collection"
 	"kvstore/cluster/hlc"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 

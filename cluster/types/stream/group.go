@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"kvstore/cluster/collection"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
 )
 
