@@ -5,7 +5,7 @@ import (
 
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 func TestCommandsWaitUntilTheMembersAreMet(t *testing.T) {

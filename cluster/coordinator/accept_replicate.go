@@ -7,8 +7,8 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // mergeTask merges an object that another node has sent into the local copy. This node stores it as

@@ -2,8 +2,8 @@ package coordinator
 
 import (
 	"kvstore/cluster/replica"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // encode returns the record that stores o, and sets what the other replicas get.

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A node must not run a request that its sender has given up: the client may have written something

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Coordinator runs requests. All methods may be called concurrently.

@@ -8,8 +8,8 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // errExpired is the ErrTimeout of a request whose deadline is over, or whose sender may have given up.

@@ -5,7 +5,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Hints keeps the keys that replicas have missed while they were down. Package hints implements it.

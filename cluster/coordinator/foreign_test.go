@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A fallback has a foreign record back that all replicas have deleted, and whose tombstone they

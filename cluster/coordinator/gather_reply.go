@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // replyList has the replies to the writes of a gathering that one node has forwarded. If the copy of that node

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // inGatherScene is inTxnScene with nodes that gather, and with the key Ak hot at its soft primary.

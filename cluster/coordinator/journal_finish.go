@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A request to a journal is a wire.Branch that opens no branch. Its origin and its digest are the ID of the run.

@@ -9,8 +9,8 @@ import (
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // A message of a journal is a wire.ReplicateMany whose first entry has the journal's key. That entry is either

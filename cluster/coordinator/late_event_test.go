@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Timers, new rings, broken connections and answers arrive while a request ends and its memory is

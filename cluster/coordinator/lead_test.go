@@ -12,7 +12,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // leadExchange lets the nodes of a test cluster ask each other for leads, as package lead does.

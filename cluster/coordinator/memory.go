@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/budget"
 )
 

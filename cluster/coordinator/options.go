@@ -11,8 +11,8 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // Transport sends messages to other nodes. A message leaves at the end of the turn. Messages of one

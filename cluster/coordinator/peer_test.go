@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A node that does not answer is reported long before the request times out. It is reported again

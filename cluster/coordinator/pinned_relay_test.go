@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/tests/pinned"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/budget"
 	"kvstore/tests/pinned"
 )

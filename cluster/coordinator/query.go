@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A query is a read of a large collection that the client's node cannot answer at once: it has no

@@ -11,9 +11,9 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A request that too few nodes can serve waits while the reach of some of them is unknown. It is

@@ -10,8 +10,8 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // After a pause of this process, late timers say nothing about other nodes: their answers have

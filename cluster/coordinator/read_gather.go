@@ -8,8 +8,8 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/storage/budget"
 	"kvstore/storage/pieces"
 )

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // countHedges reads at a node while all answers are late, and returns how many reads were hedged.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // makeHot makes a key hot at some nodes.

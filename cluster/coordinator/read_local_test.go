@@ -9,8 +9,8 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 func TestReadAsksOthersWhenDiskIsSlow(t *testing.T) {

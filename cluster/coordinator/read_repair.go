@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // merge merges the answers, and returns the positions that are behind the result. The caller holds mu.

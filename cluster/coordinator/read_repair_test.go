@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Where R+W<=N, a read answers at once. Copies that were behind, its own or another one, are

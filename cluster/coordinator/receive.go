@@ -4,7 +4,7 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Receive handles a message of another node. m is valid only during the call.

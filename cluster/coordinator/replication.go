@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // fallbackAfter is how long a write that misses acknowledgements waits for a replica before a fallback

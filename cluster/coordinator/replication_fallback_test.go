@@ -10,7 +10,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A replica misses a write, and no node keeps a hint for it. Missed is called, because comparing

@@ -8,8 +8,8 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // A write that is under way when the lead goes moves with it, and the next holder runs its own writes on

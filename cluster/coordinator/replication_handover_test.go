@@ -6,8 +6,8 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // overtake holds back the messages of a's write until b has taken the lead and run an INCR. It returns the

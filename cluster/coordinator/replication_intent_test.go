@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // leadScene is three nodes in sloppy mode that ask each other for leads. a, b and c are the preference

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // relay sends the object once to each other data centre in which several replicas answer promptly: to

@@ -1,6 +1,6 @@
 package coordinator
 
-import "kvstore/cluster/wire"
+import "kvstore/cluster/rpc/wire"
 
 // message returns the message that brings the object to other nodes. It asks for no acknowledgement
 // unless the write waits. The caller holds mu, and calls putMessage.

@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // transferTest is a test cluster with the rings of one partition's transfer, for the steps planned,

@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Snapshot is the Op of a request whose arguments are a program that only reads strings of its key's slot.

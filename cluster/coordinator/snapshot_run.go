@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // snapshotQuery is a Snapshot as a replica sees it. Between nodes it is a wire.Branch:

@@ -7,8 +7,8 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // mergeStrict is merge where either side is strict. A leader's object obeys the promise. That of a repair

@@ -2,8 +2,8 @@ package coordinator
 
 import (
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // A transaction is all or nothing only on strict keys, so one strict key makes the others strict too. Their

@@ -7,8 +7,8 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // readStrict is what a linearizable read has beside the rest.

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // bypasses counts the events after which a copy at this node may differ from that of the partition's

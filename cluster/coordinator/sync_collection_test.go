@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // withHash adds operations on a hash. "fill" makes it large.

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // The body of Sync and SyncReply, little endian:

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/key"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // syncCluster is a cluster that reads by Sync. All replicas hold "old" for the key "k". Its first

@@ -6,8 +6,8 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // groupMerge merges the entries of a wire.ReplicateMany in one batch: all of them or none.

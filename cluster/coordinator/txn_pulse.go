@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // pulseEvery is well below silentAfter, so that a node with a long script does not count as silent.

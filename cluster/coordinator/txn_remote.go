@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/pieces"
 )
 

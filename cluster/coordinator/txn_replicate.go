@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // partWrite is what a branch does to the keys of one partition. It replicates as one object, a list of

@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // The node of a branch gets a ring without its partition after the claim, or after the steps.

@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // branchIdle is how long a branch keeps its working copies without a request. Its claim ends much

@@ -15,7 +15,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an

@@ -7,7 +7,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A copy that has lost records takes writes and answers no reads. The other replicas answer.

@@ -6,8 +6,8 @@ import (
 	"kvstore/cluster/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/storage/pieces"
 	"kvstore/storage/prefetch"
 )

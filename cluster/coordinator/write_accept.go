@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // acceptWrite runs a write that another node has forwarded: that node takes this one for the soft

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // A node that is short of processor time, or whose disk is slow, forwards its clients' writes to

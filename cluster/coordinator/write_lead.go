@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // leadWait is a write that waits for the lead, a term or a change of reach. It holds its key; see queues.

@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // pipelinedClient sends commands on one key without waiting for the replies, as a session of the

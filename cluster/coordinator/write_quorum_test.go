@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // In strict mode, a soft primary always reads a quorum before it runs an operation that depends on

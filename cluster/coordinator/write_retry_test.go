@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 func TestSecondRunDoesNotUndoLaterWrite(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // If the disk of the soft primary is full, the write goes to the next replica. It goes to each

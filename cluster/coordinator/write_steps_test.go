@@ -10,8 +10,8 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // A write that replicates is moved by events alone: no message is delivered here. The key's replicas are

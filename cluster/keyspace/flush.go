@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

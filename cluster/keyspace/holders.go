@@ -7,10 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // holders returns the nodes that can be asked for the keys of a partition: this node first, if it

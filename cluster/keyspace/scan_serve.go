@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

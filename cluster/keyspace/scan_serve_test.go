@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 )
 

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // adder adds nodes to the ring that ask this member to join. While no member holds data the table

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Errors of View.Open and Member.Refused that a person has to act on.

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // fetcher fetches newer rings from the nodes that have them, and tells gossip which ring this node

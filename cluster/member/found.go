@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // founder founds a cluster: alone (alone), or together with all nodes that name each other in

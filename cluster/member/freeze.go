@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // freeze is the promise of a member that it holds no data, which it keeps by refusing writes.

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/vfs"
 )
 

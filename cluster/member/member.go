@@ -6,12 +6,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/work"
 )
 

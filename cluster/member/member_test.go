@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
@@ -19,6 +18,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/rpctest"
 	"kvstore/cluster/work"
 	"kvstore/storage"

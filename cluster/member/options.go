@@ -7,7 +7,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
@@ -17,6 +16,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/work"
 )
 

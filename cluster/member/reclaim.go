@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 )
 
 // reclaimer gives a member that has lost its directory its old place in the ring.

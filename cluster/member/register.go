@@ -7,12 +7,12 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 )
 
 // register is the node's part in deciding which ring is next: its vote, and the changes that it

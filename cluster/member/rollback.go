@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage/key"
 )
 

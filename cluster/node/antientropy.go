@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
@@ -19,6 +18,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )

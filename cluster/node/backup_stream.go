@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // collections is what hashes, sets, sorted sets and lists need of a node. It implements

@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Functions returns this node's copy of the libraries of functions.

@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"context"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/node/release"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 )

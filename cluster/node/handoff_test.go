@@ -8,13 +8,13 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/storage/key"
 )
 

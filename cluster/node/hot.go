@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Hot returns the top keys and partitions of all members that this node reaches, added up, and how

@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage/vfs"
 )
 

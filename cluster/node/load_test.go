@@ -8,12 +8,12 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 )
 
 // serve has a node serve a call of its own.

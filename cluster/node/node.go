@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/coordinator/lead"
 	"kvstore/cluster/gossip/memberkey"
@@ -27,6 +26,7 @@ import (
 	"kvstore/cluster/node/release"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/work"
 	"kvstore/storage"

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/coordinator/lead"
 	"kvstore/cluster/gossip"
@@ -24,6 +23,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/version"
 	"kvstore/storage"

@@ -9,13 +9,13 @@ import (
 	"github.com/rs/zerolog"
 	"go.uber.org/goleak"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

@@ -19,8 +19,8 @@ import (
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/storage"
 )
 

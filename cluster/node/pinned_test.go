@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
@@ -23,8 +22,9 @@ import (
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

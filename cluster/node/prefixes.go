@@ -3,10 +3,10 @@ package node
 import (
 	"context"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // openPrefixes connects package prefix to the node.

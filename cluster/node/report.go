@@ -6,12 +6,12 @@ import (
 	"math"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
 )
 

@@ -9,10 +9,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/consensus"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage/vfs"
 )
 

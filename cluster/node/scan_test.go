@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"sync"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Scripts is the part of a server that keeps and runs scripts. The node carries its requests to the

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 var errNoGreetings = errors.New("the node does not answer as a Sentinel")

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"kvstore/cluster/call"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 )
 

@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 	"kvstore/storage"
 	"kvstore/storage/key"

@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // events tells the parts of a node what the transport sees of other nodes.

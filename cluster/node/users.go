@@ -6,13 +6,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Users is this node's copy of the users of the cluster, and what the node alone keeps about them.

@@ -5,8 +5,8 @@ import (
 
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/storage"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // ReportVitals sets the function that answers AskVitals. The cluster does not interpret its result.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 const (

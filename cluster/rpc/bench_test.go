@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // counter is a handler that counts messages, and answers them if it has a transport.

@@ -14,7 +14,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // These are the roles of a Hello.

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 const (

@@ -3,7 +3,7 @@ package rpc
 import (
 	"time"
 
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 const (

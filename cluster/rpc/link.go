@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/budget"
 )
 

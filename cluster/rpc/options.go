@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Class separates traffic that must not wait for other traffic. Each class has its own connections

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // peer is a node to which the transport keeps connections. For each class a goroutine dials, serves

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/rpctest"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // prefetchRecorder is a handler that records the announced and the received messages.

@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/rpctest"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 
 	"go.uber.org/goleak"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/resp/listen"
 )
 

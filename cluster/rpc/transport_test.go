@@ -12,7 +12,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/rpctest"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 func TestNewRefuses(t *testing.T) {

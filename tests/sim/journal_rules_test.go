@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // These methods of wire.Branch must match package coordinator.

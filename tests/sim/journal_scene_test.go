@@ -12,7 +12,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // journalScene is a fixed schedule of transactions on three machines. Each transaction adds another power of

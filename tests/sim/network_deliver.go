@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // transmit sends messages that were flushed together. The caller holds mu.

@@ -6,11 +6,11 @@ import (
 	"net"
 	"time"
 
-	calls "kvstore/cluster/call"
 	"kvstore/cluster/node/release"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	calls "kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Transport connects one process to a Network. It implements cluster.Transport.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 var resetSeeds = flag.Int("resets", 6, "the number of seeds of TestResets")

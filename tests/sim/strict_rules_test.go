@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/tests/linear"
 )
 

@@ -17,12 +17,12 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/work"
 )
 

@@ -3,11 +3,11 @@ package lead
 import (
 	"encoding/binary"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage/pieces"
 )
 

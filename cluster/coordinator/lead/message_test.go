@@ -5,10 +5,10 @@ import (
 	"reflect"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 func TestRequests(t *testing.T) {

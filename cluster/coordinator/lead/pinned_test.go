@@ -4,10 +4,10 @@ import (
 	"context"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/tests/pinned"
 )
 

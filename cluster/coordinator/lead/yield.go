@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Before a transfer takes a partition from a replica, that replica finishes its transactions there. Once the

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
 	"kvstore/cluster/version"
 )

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
@@ -17,8 +16,9 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/key"

@@ -9,11 +9,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/version"
 	"kvstore/cluster/work"
 )

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"testing"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/version"
-	"kvstore/cluster/wire"
 	"kvstore/tests/pinned"
 )
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // Policy says which keys a full cache evicts. Its values travel between nodes.

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // confirmWithin bounds one wait for the voters. The caller tries again.

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 )
 
 // withdrawWithin bounds how long a stopping node waits until the others stop using it. A member

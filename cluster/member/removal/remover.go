@@ -12,13 +12,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/call"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/work"
 )
 

@@ -13,7 +13,7 @@ import (
 	"testing/iotest"
 	"time"
 
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 const limit, largest = wire.DefaultPacketLimit, wire.MaxMessage

@@ -38,7 +38,7 @@ import (
 	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/work"
 	"kvstore/storage/pieces"
 )

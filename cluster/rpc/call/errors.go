@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/wire"
+	"kvstore/cluster/rpc/wire"
 )
 
 // kinds returns all existing kinds.
