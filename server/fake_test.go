@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/server/command"
 )
 
@@ -34,7 +34,7 @@ type fakeCluster struct {
 
 	call op.Call // guarded by mu
 	key  []byte  // guarded by mu
-	none version.Object
+	none vclock.Object
 }
 
 func newFake() *fakeCluster { return &fakeCluster{data: map[string]*[]byte{}} }

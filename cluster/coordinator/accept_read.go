@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // answerTask reads a key for another node.
@@ -95,7 +95,7 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 		m.Status = wire.Absent
 	default:
 		object := record(s)
-		m.Digest = version.DigestOf(object)
+		m.Digest = vclock.DigestOf(object)
 		if m.Digest == t.digest {
 			m.Status = wire.Same
 		} else if t.flags&wire.DigestOnly == 0 {

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // mergeTask merges an object that another node has sent into the local copy. This node stores it as
@@ -170,7 +170,7 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 		}
 		return nil, nil
 	}
-	version.Merge(&s.Merged, &s.Object, &s.Other)
+	vclock.Merge(&s.Merged, &s.Object, &s.Other)
 	s.Buf = s.Merged.Append(s.Buf[:0])
 	if t.flags&wire.Covering != 0 {
 		t.stale = true
@@ -185,7 +185,7 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 // each other. If only one sibling is left and it has replaced the value, its writer has seen the
 // value. Of several siblings, only one writer must have. It cannot be known whether the others are
 // older than what was acknowledged.
-func hasUnseenSibling(held, sent *version.Object) bool {
+func hasUnseenSibling(held, sent *vclock.Object) bool {
 	newest := sent.Newest()
 	if newest == nil || !held.Has(newest.Dot) && len(held.Siblings) < 2 {
 		return false

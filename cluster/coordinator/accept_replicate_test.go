@@ -3,26 +3,26 @@ package coordinator
 import (
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Two writes of one node reach a replica in the wrong order. The replica holds a deletion that was
 // acknowledged before both, and has a later timestamp than both. So neither write is the value of
 // the key there, and neither may be acknowledged. Found by seed 202 of the simulator.
 func TestHasUnseenSibling(t *testing.T) {
-	a1, a2 := version.Dot{Node: 1, Time: 10}, version.Dot{Node: 1, Time: 11}
-	other := version.Dot{Node: 2, Time: 20}
-	object := func(siblings ...version.Dot) *version.Object {
-		var o version.Object
+	a1, a2 := vclock.Dot{Node: 1, Time: 10}, vclock.Dot{Node: 1, Time: 11}
+	other := vclock.Dot{Node: 2, Time: 20}
+	object := func(siblings ...vclock.Dot) *vclock.Object {
+		var o vclock.Object
 		for _, d := range siblings {
-			o.Siblings = append(o.Siblings, version.Sibling{Dot: d, Kind: version.String})
+			o.Siblings = append(o.Siblings, vclock.Sibling{Dot: d, Kind: vclock.String})
 			o.Context.Add(d)
 		}
 		return &o
 	}
 	for _, c := range []struct {
 		name string
-		held *version.Object
+		held *vclock.Object
 		want bool
 	}{
 		{"the same", object(a1), false},

@@ -5,12 +5,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // oneRecord is a store of one record. It does not allocate.
@@ -95,7 +95,7 @@ func newBenchCluster(b *testing.B) *benchCluster {
 		n := &benchNode{id: m.ID, all: w}
 		rep := replica.New(&oneRecord{}, replica.Options{Workers: 1})
 		n.Coordinator = New(Options{
-			Self: m.ID, Incarnation: version.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: n,
+			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: n,
 			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, Logger: zerolog.Nop(),
 		})
 		b.Cleanup(func() { n.Coordinator.Close(); rep.Close() })

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // errUnequal ends a read whose answers are heads of a collection that differ. Only the elements can
@@ -32,13 +32,13 @@ type holder struct {
 
 // Collection implements op.Opener. The pages are those of the local copy. If the object is another
 // node's, or has been written since, the operation aborts at the first page that does not match.
-func (o *readOp) Collection(object *version.Object) *collection.Copy {
+func (o *readOp) Collection(object *vclock.Object) *collection.Copy {
 	o.scratch = o.c.o.Replica.Borrow()
 	return o.c.o.Replica.Collection(o.scratch, o.key, object, nil)
 }
 
 // ran ends a run of the operation that has opened a collection.
-func (o *readOp) ran(object *version.Object, err error) {
+func (o *readOp) ran(object *vclock.Object, err error) {
 	if o.aborted = err != nil; o.aborted {
 		o.agreed = object.Digest()
 	}
@@ -50,12 +50,12 @@ func (o *readOp) ran(object *version.Object, err error) {
 // collection. Or the read serves a write on a copy that is being filled, whose elements may have
 // been removed long ago. The caller holds mu.
 func (o *readOp) comparesHeads() bool {
-	isFilling := version.HasCollection(o.saw) && o.c.own.Lacks(o.part)&owner.LacksPast != 0
-	if version.IsPaged(o.saw) || len(o.unequal) > 0 || isFilling {
+	isFilling := vclock.HasCollection(o.saw) && o.c.own.Lacks(o.part)&owner.LacksPast != 0
+	if vclock.IsPaged(o.saw) || len(o.unequal) > 0 || isFilling {
 		return true
 	}
 	for set := o.tally.ok | o.spent; set != 0; set &= set - 1 {
-		if version.IsPaged(o.answered[bits.TrailingZeros64(set)].object) {
+		if vclock.IsPaged(o.answered[bits.TrailingZeros64(set)].object) {
 			return true
 		}
 	}
@@ -89,7 +89,7 @@ func (o *readOp) compareHeads() readState {
 	for set := o.tally.ok; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		theirs := o.answered[pos].object
-		if !bytes.Equal(version.Visible(theirs), version.Visible(own)) && (o.assigned.fallback[pos] == 0 || o.unseen(theirs)) {
+		if !bytes.Equal(vclock.Visible(theirs), vclock.Visible(own)) && (o.assigned.fallback[pos] == 0 || o.unseen(theirs)) {
 			differ |= 1 << uint(pos)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // reconcile ends the read of a quorum in which some nodes had another head than the local copy. The
@@ -30,7 +30,7 @@ func (w *writeOp) reconcile(with []holder) {
 		}
 		w.reconciled = true
 		w.enc = w.enc[:0] // the quorum holds what the last run saw
-		w.enter(w.quorumRead(new(version.Object), nil))
+		w.enter(w.quorumRead(new(vclock.Object), nil))
 	})
 }
 

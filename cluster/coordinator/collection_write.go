@@ -3,11 +3,11 @@ package coordinator
 import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // encode returns the record that stores o, and sets what the other replicas get.
-func (w *writeOp) encode(s *replica.Scratch, o *version.Object) (record []byte, err error) {
+func (w *writeOp) encode(s *replica.Scratch, o *vclock.Object) (record []byte, err error) {
 	if !o.Collection.Used {
 		w.enc = o.Append(w.enc[:0])
 		return w.enc, nil

@@ -4,11 +4,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A node must not run a request that its sender has given up: the client may have written something

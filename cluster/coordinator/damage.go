@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // maxRecordRepairs bounds the damaged records that are being read from other replicas at once.
@@ -75,7 +75,7 @@ func (h *recordRepair) need(v *view) (op.Level, tally) {
 }
 
 // readDone implements reader.
-func (h *recordRepair) readDone(o *version.Object, err error) {
+func (h *recordRepair) readDone(o *vclock.Object, err error) {
 	if err != nil {
 		h.then(err)
 		return
@@ -126,7 +126,7 @@ func (t *replaceTask) Apply(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	t.c.o.Replica.Forget(t.key.DB, &s.Other)
-	version.Merge(&s.Merged, &s.Object, &s.Other)
+	vclock.Merge(&s.Merged, &s.Object, &s.Other)
 	if s.Merged.Empty() {
 		return nil, nil // there is nothing to store that would make the record whole
 	}

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // errExpired is the ErrTimeout of a request whose deadline is over, or whose sender may have given up.
@@ -92,9 +92,9 @@ func storeError(err error) error {
 		return errExpired
 	case errors.Is(err, replica.ErrFrozen):
 		return errMoved
-	case errors.Is(err, version.ErrTooManySiblings):
+	case errors.Is(err, vclock.ErrTooManySiblings):
 		return op.ErrTooManySiblings
-	case errors.Is(err, version.ErrCorrupt):
+	case errors.Is(err, vclock.ErrCorrupt):
 		return fmt.Errorf("%w: %w", op.ErrCorrupt, err)
 	}
 	return err

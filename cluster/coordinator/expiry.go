@@ -3,7 +3,7 @@ package coordinator
 import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // A copy that has missed writes holds deadlines that clients have extended since. So a key counts as
@@ -19,7 +19,7 @@ func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(con
 	if levels.R == op.LocalOne || levels.R == op.LocalQuorum {
 		level = op.LocalQuorum
 	}
-	c.readKey(k, op.Levels{R: level, W: op.One, Mode: op.Strict, Timeout: timeout}, func(o *version.Object, err error) {
+	c.readKey(k, op.Levels{R: level, W: op.One, Mode: op.Strict, Timeout: timeout}, func(o *vclock.Object, err error) {
 		var shown int64
 		if err == nil {
 			_, shown = o.Shown()

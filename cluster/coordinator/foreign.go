@@ -3,9 +3,9 @@ package coordinator
 import (
 	"sync/atomic"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Foreign records belong to partitions that this node does not replicate. It keeps them for

@@ -4,14 +4,14 @@ import (
 	"sync"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // incarnations has the incarnations under which this node writes where it must not write under its
 // own, Options.Incarnation.
 //
 // An event claims to have seen all earlier events of its incarnation; see "What must stay true" in
-// package version. After a node has dropped or lost a copy, that would include the events that went
+// package vclock. After a node has dropped or lost a copy, that would include the events that went
 // with the copy. Other replicas would drop values that nothing has replaced. So the next event
 // needs an incarnation that was never used. This concerns
 //
@@ -25,12 +25,12 @@ import (
 // again.
 type incarnations struct {
 	mu          sync.Mutex
-	byPartition map[ring.Partition]version.Incarnation // guarded by mu
+	byPartition map[ring.Partition]vclock.Incarnation // guarded by mu
 }
 
 // incarnation returns the incarnation under which this node writes to a partition. The caller holds
 // the key's lock.
-func (c *Coordinator) incarnation(v *view, p ring.Partition) version.Incarnation {
+func (c *Coordinator) incarnation(v *view, p ring.Partition) vclock.Incarnation {
 	if v.local[p] >= 0 && !v.states[p].retired.Load() {
 		return c.o.Incarnation
 	}
@@ -41,7 +41,7 @@ func (c *Coordinator) incarnation(v *view, p ring.Partition) version.Incarnation
 		return in
 	}
 	if s.byPartition == nil {
-		s.byPartition = make(map[ring.Partition]version.Incarnation)
+		s.byPartition = make(map[ring.Partition]vclock.Incarnation)
 	}
 	in := c.o.NewIncarnation()
 	s.byPartition[p] = in

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 const (
@@ -153,7 +153,7 @@ func (p *partWrite) makeEntry() (err error) {
 		if k.record, err = k.encode(); err != nil {
 			return k.failure(err)
 		}
-		p.entry.Made, size = version.Earlier(p.entry.Made, k.dot.Time), size+entryOverhead+len(k.key.Name)+len(k.effect)
+		p.entry.Made, size = vclock.Earlier(p.entry.Made, k.dot.Time), size+entryOverhead+len(k.key.Name)+len(k.effect)
 	}
 	p.entry.Effects = make([]byte, 0, size)
 	for _, k := range p.keys {

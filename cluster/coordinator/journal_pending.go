@@ -5,7 +5,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // This file tells journal.Pending what the local copy stores.
@@ -24,7 +24,7 @@ func (c *Coordinator) storedStrict(k replica.Key, record []byte) {
 		}
 		return
 	}
-	var o version.Object
+	var o vclock.Object
 	if v := c.view.Load(); v != nil && o.Decode(record) == nil {
 		entries, _ := entriesOf(&o) // no leader can take a malformed journal over, so it commits nothing
 		pending.NoteJournal(v.ring.PartitionOf(k.Token), entries, eachEffect)
@@ -48,6 +48,6 @@ func eachEffect(effects []byte, add func(ring.Token, journal.Stamp)) {
 }
 
 func stampOf(record []byte) (s journal.Stamp) {
-	s.Term, s.Time = version.PeekStrict(record)
+	s.Term, s.Time = vclock.PeekStrict(record)
 	return s
 }

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (
@@ -88,7 +88,7 @@ func (c *Coordinator) storedEntries(v *view, p ring.Partition) ([]journal.Entry,
 	if !v.stores(p) || c.o.Terms == nil || c.o.Terms.At(p).Promised() == 0 {
 		return nil, nil
 	}
-	var o version.Object
+	var o vclock.Object
 	record, err := c.o.Replica.Load(v.journalKey(p))
 	if err != nil || len(record) == 0 {
 		return nil, err
@@ -99,7 +99,7 @@ func (c *Coordinator) storedEntries(v *view, p ring.Partition) ([]journal.Entry,
 	return entriesOf(&o)
 }
 
-func entriesOf(record *version.Object) ([]journal.Entry, error) {
+func entriesOf(record *vclock.Object) ([]journal.Entry, error) {
 	if newest := record.Newest(); newest != nil {
 		return journal.Decode(newest.Value)
 	}

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // A message of a journal is a wire.ReplicateMany whose first entry has the journal's key. That entry is either
@@ -125,10 +125,10 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	for i := range entries {
 		value = entries[i].Append(value)
 	}
-	o, dot := &s.Merged, version.Dot{Node: c.incarnation(w.v, w.part), Time: at}
+	o, dot := &s.Merged, vclock.Dot{Node: c.incarnation(w.v, w.part), Time: at}
 	o.Reset()
 	o.Context.Add(dot)
-	o.Siblings, o.Term = append(o.Siblings, version.Sibling{Dot: dot, Kind: version.String, Value: value}), j.tenure.Term
+	o.Siblings, o.Term = append(o.Siblings, vclock.Sibling{Dot: dot, Kind: vclock.String, Value: value}), j.tenure.Term
 	s.Buf = o.Append(value)
 	record := s.Buf[len(value):]
 	w.version = current

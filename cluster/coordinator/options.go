@@ -6,13 +6,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Transport sends messages to other nodes. A message leaves at the end of the turn. Messages of one
@@ -25,10 +25,10 @@ type Transport interface {
 // Options configure a Coordinator. Functions may be nil.
 type Options struct {
 	Self        ring.NodeID
-	Incarnation version.Incarnation
+	Incarnation vclock.Incarnation
 	// NewIncarnation returns an incarnation that was never used. The node writes under such an
 	// incarnation where it must not use its own; see incarnations. Nil: a random one.
-	NewIncarnation func() version.Incarnation
+	NewIncarnation func() vclock.Incarnation
 	// Retired has the partitions in which this node must not write under Incarnation; see
 	// incarnations. OnRetired is called for each partition that is added later. It has to persist
 	// the partition for the next start. The caller may hold locks of keys.
@@ -63,7 +63,7 @@ type Options struct {
 	NewerRing func(id ring.NodeID, epoch ring.Epoch)
 	// OnCovered is called when a stored version is made to cover another one that its writer had not
 	// seen. Only simulations set it. It must not block.
-	OnCovered func(by, over version.Dot)
+	OnCovered func(by, over vclock.Dot)
 	// MayBeRemoved reports whether the others may have removed this node. It must not block. Nil:
 	// only an operator removes nodes.
 	MayBeRemoved func() bool
@@ -117,7 +117,7 @@ func (o *Options) setDefaults() {
 		o.WriteTimeout = time.Second
 	}
 	if o.NewIncarnation == nil {
-		o.NewIncarnation = func() version.Incarnation { return version.Incarnation(rand.Uint64()) }
+		o.NewIncarnation = func() vclock.Incarnation { return vclock.Incarnation(rand.Uint64()) }
 	}
 	if o.Hints == nil {
 		o.Hints = noHints{}

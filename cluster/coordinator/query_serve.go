@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 const (
@@ -40,7 +40,7 @@ type queries struct {
 type reply struct {
 	pages  op.Pages
 	view   *replica.View
-	object *version.Object
+	object *vclock.Object
 	copy   *collection.Copy
 	rest   op.Emission
 	expiry *time.Timer

@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // readState says what a read at its coordinator waits for. The table in the package comment has the
@@ -44,7 +44,7 @@ func (s readState) String() string {
 
 // reader takes the outcome of a read that is part of something larger. o is valid during the call.
 type reader interface {
-	readDone(o *version.Object, err error)
+	readDone(o *vclock.Object, err error)
 	// need says which replicas of the partition have to be read, by a ring: a level that comes near it,
 	// and the replicas.
 	need(v *view) (op.Level, tally)
@@ -71,7 +71,7 @@ type readOp struct {
 
 	call    op.Run
 	msg     wire.Message     // the message being sent; here, because it would escape to the heap
-	result  *version.Object  // for next
+	result  *vclock.Object   // for next
 	scratch *replica.Scratch // while the operation reads a collection
 }
 
@@ -117,7 +117,7 @@ type readAnswers struct {
 
 // readRepair is how far the replicas are brought up to date. All of it is guarded by mu.
 type readRepair struct {
-	merged   version.Object
+	merged   vclock.Object
 	enc      []byte // merged, encoded
 	level    tally  // which positions hold it
 	blocking bool   // repairs come before the answer

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // After a pause of this process, late timers say nothing about other nodes: their answers have
@@ -108,14 +108,14 @@ func TestFallbacksDoNotOutvoteTheReplicasThatAreLeft(t *testing.T) {
 
 // A late answer of a replica is merged with the earlier one of its fallback.
 func TestLateAnswerIsMergedWithThatOfFallback(t *testing.T) {
-	var replica, fallback, both version.Object
-	for i, o := range []*version.Object{&replica, &fallback} {
-		value := version.Sibling{Kind: version.String, Value: []byte(strings.Repeat(string(rune('a'+i)), 9*(i+1)))}
-		if _, err := o.Update(version.Dot{Node: version.Incarnation(2 - i), Time: hlc.Timestamp(i+1) << 20}, nil, value); err != nil {
+	var replica, fallback, both vclock.Object
+	for i, o := range []*vclock.Object{&replica, &fallback} {
+		value := vclock.Sibling{Kind: vclock.String, Value: []byte(strings.Repeat(string(rune('a'+i)), 9*(i+1)))}
+		if _, err := o.Update(vclock.Dot{Node: vclock.Incarnation(2 - i), Time: hlc.Timestamp(i+1) << 20}, nil, value); err != nil {
 			t.Fatal(err)
 		}
 	}
-	version.Merge(&both, &fallback, &replica)
+	vclock.Merge(&both, &fallback, &replica)
 	var o readOp
 	o.answered[1].object = fallback.Append(make([]byte, 0, 1024))
 	o.join(1, &wire.Message{Object: replica.Append(nil)})

@@ -6,11 +6,11 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // run runs the operation on the object.
-func (o *readOp) run(object *version.Object, buf []byte) {
+func (o *readOp) run(object *vclock.Object, buf []byte) {
 	if o.next != nil {
 		o.result = object
 		return
@@ -88,7 +88,7 @@ func (c *Coordinator) putRead(o *readOp) {
 
 // readKey reads a key for this node itself. The key is borrowed until then is called, and the object is valid
 // during that call.
-func (c *Coordinator) readKey(k replica.Key, l op.Levels, then func(*version.Object, error)) {
+func (c *Coordinator) readKey(k replica.Key, l op.Levels, then func(*vclock.Object, error)) {
 	v, own := c.view.Load(), &ownRead{k.Token, l.R, then}
 	_, t := own.need(v)
 	o := c.reads.Get().(*readOp)
@@ -100,7 +100,7 @@ func (c *Coordinator) readKey(k replica.Key, l op.Levels, then func(*version.Obj
 type ownRead struct {
 	token ring.Token
 	level op.Level
-	then  func(*version.Object, error)
+	then  func(*vclock.Object, error)
 }
 
 func (r *ownRead) need(v *view) (op.Level, tally) {
@@ -108,4 +108,4 @@ func (r *ownRead) need(v *view) (op.Level, tally) {
 	return r.level, t
 }
 
-func (r *ownRead) readDone(o *version.Object, err error) { r.then(o, err) }
+func (r *ownRead) readDone(o *vclock.Object, err error) { r.then(o, err) }

@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 	"kvstore/storage/pieces"
 )
@@ -70,7 +70,7 @@ func (o *readOp) send(pos int) {
 		Token: o.key.Token, DB: o.key.DB, Key: o.key.Name,
 	}
 	if here := o.local; here >= 0 && o.tally.ok>>uint(here)&1 != 0 && len(o.answered[here].object) > 0 {
-		m.Digest = version.DigestOf(o.answered[here].object)
+		m.Digest = vclock.DigestOf(o.answered[here].object)
 	}
 	if o.collects != 0 {
 		m.Kind, m.Origin = wire.Collect, uint64(o.collects)
@@ -254,13 +254,13 @@ func (o *readOp) join(pos int, m *wire.Message) {
 	if m.Status == wire.Same {
 		m.Object = o.answered[o.local].object
 	}
-	var of, with, both version.Object
+	var of, with, both vclock.Object
 	switch {
 	case len(m.Object) == 0 || m.Status == wire.Absent:
-	case len(held) == 0 || version.IsPaged(m.Object) || of.Decode(held) != nil:
+	case len(held) == 0 || vclock.IsPaged(m.Object) || of.Decode(held) != nil:
 		o.answered[pos].object = pieces.Append(held[:0], m.Object)
 	case with.Decode(m.Object) == nil:
-		version.Merge(&both, &of, &with)
+		vclock.Merge(&both, &of, &with)
 		o.answered[pos].object = both.Append(nil) // both shares the memory of held
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 func TestReadAsksOthersWhenDiskIsSlow(t *testing.T) {
@@ -96,7 +96,7 @@ func TestReadReplacesDamagedRecord(t *testing.T) {
 			if n.Metrics.CorruptReads.Load() != 1 || n.Metrics.Repairs.Load() != repairs+1 {
 				t.Errorf("%d corrupt reads and %d repairs, want 1 and 1", n.Metrics.CorruptReads.Load(), n.Metrics.Repairs.Load()-repairs)
 			}
-			var o version.Object
+			var o vclock.Object
 			for name, record := range n.store.records {
 				if err := o.Decode(record); err != nil {
 					t.Errorf("%q is still damaged: %v", name, err)

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // merge merges the answers, and returns the positions that are behind the result. The caller holds mu.
@@ -28,14 +28,14 @@ func (o *readOp) merge() (behind uint64, err error) {
 		}
 		return 0, o.merged.Decode(o.answered[lead].object)
 	}
-	var one, sum version.Object
+	var one, sum vclock.Object
 	object := o.saw
 	for set := o.tally.ok | o.spent; ; set &= set - 1 {
 		if len(object) > 0 {
 			if err := one.Decode(object); err != nil {
 				return 0, err
 			}
-			version.Merge(&sum, &o.merged, &one)
+			vclock.Merge(&sum, &o.merged, &one)
 			o.merged, sum = sum, o.merged
 		}
 		if set == 0 {
@@ -157,8 +157,8 @@ func (o *readOp) repaired(pos int, m *wire.Message) readState {
 // unseen reports whether a replica holds a sibling of which the merged object knows nothing. The caller
 // holds mu.
 func (o *readOp) unseen(held []byte) bool {
-	var h version.Object
-	return h.Decode(held) == nil && slices.ContainsFunc(h.Siblings, func(s version.Sibling) bool {
+	var h vclock.Object
+	return h.Decode(held) == nil && slices.ContainsFunc(h.Siblings, func(s vclock.Sibling) bool {
 		return !o.merged.Has(s.Dot) && !o.merged.Context.Covers(s.Dot)
 	})
 }

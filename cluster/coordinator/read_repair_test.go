@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Where R+W<=N, a read answers at once. Copies that were behind, its own or another one, are

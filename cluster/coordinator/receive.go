@@ -1,10 +1,10 @@
 package coordinator
 
 import (
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Receive handles a message of another node. m is valid only during the call.

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"iter"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A write that is under way when the lead goes moves with it, and the next holder runs its own writes on
@@ -77,7 +77,7 @@ func (r *replication) isContinuedBy(answer []byte) bool {
 // continues reports whether all that a held object has beyond a sent one was written after it and after
 // a time, one write on top of the other: increments, and a value if that has replaced the sent one.
 func continues(heldBytes, sentBytes []byte, after hlc.Timestamp) bool {
-	var held, sent version.Object
+	var held, sent vclock.Object
 	if held.Decode(heldBytes) != nil || sent.Decode(sentBytes) != nil || sent.Newest() == nil {
 		return false
 	}
@@ -87,7 +87,7 @@ func continues(heldBytes, sentBytes []byte, after hlc.Timestamp) bool {
 		if sent.Has(s.Dot) {
 			continue
 		}
-		isValue := s.Kind != version.Counter
+		isValue := s.Kind != vclock.Counter
 		isLater := s.Time > own.Time && (s.Time > after || s.Node == own.Node)
 		if !isLater || isValue && hasValue {
 			return false

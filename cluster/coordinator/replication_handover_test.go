@@ -4,10 +4,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // overtake holds back the messages of a's write until b has taken the lead and run an INCR. It returns the
@@ -62,28 +62,28 @@ func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
 
 func TestContinues(t *testing.T) {
 	const sentAt, askedAt = 10, 20
-	event := func(kind version.Kind, node version.Incarnation, at hlc.Timestamp) version.Sibling {
-		return version.Sibling{Kind: kind, Dot: version.Dot{Node: node, Time: at}}
+	event := func(kind vclock.Kind, node vclock.Incarnation, at hlc.Timestamp) vclock.Sibling {
+		return vclock.Sibling{Kind: kind, Dot: vclock.Dot{Node: node, Time: at}}
 	}
-	encode := func(siblings ...version.Sibling) []byte {
-		o := version.Object{Siblings: siblings}
+	encode := func(siblings ...vclock.Sibling) []byte {
+		o := vclock.Object{Siblings: siblings}
 		for _, s := range siblings {
 			o.Context.Add(s.Dot)
 		}
 		return o.Append(nil)
 	}
-	own := event(version.String, 1, sentAt)
+	own := event(vclock.String, 1, sentAt)
 	for _, c := range []struct {
 		name string
 		held []byte
 		want bool
 	}{
-		{"an increment", encode(own, event(version.Counter, 2, 21)), true},
-		{"increments of both holders", encode(own, event(version.Counter, 1, 11), event(version.Counter, 2, 21)), true},
-		{"an increment on a later value", encode(event(version.String, 2, 21), event(version.Counter, 2, 22)), true},
-		{"an increment from before the request", encode(own, event(version.Counter, 2, 19)), false},
-		{"a value beside it", encode(own, event(version.String, 2, 21)), false},
-		{"two later values", encode(event(version.String, 2, 21), event(version.String, 3, 22)), false},
+		{"an increment", encode(own, event(vclock.Counter, 2, 21)), true},
+		{"increments of both holders", encode(own, event(vclock.Counter, 1, 11), event(vclock.Counter, 2, 21)), true},
+		{"an increment on a later value", encode(event(vclock.String, 2, 21), event(vclock.Counter, 2, 22)), true},
+		{"an increment from before the request", encode(own, event(vclock.Counter, 2, 19)), false},
+		{"a value beside it", encode(own, event(vclock.String, 2, 21)), false},
+		{"two later values", encode(event(vclock.String, 2, 21), event(vclock.String, 3, 22)), false},
 		{"no object", []byte{0xff}, false},
 	} {
 		if got := continues(c.held, encode(own), askedAt); got != c.want {

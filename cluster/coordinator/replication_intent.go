@@ -6,7 +6,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // intent describes an operation on a key of the default mode to package owner. For a strict key, strictIntent
@@ -20,7 +20,7 @@ func (r *replication) intent(depends bool) owner.Intent {
 	}
 }
 
-func strictIntent(depends bool, held *version.Object) owner.Intent {
+func strictIntent(depends bool, held *vclock.Object) owner.Intent {
 	return owner.Intent{Depends: depends, Strict: true, Record: held.Term, Absent: held.Empty()}
 }
 

@@ -3,11 +3,11 @@ package coordinator
 import (
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // runner runs an operation on the object of a key, and adds its effect as an event. The caller holds the
@@ -19,7 +19,7 @@ type runner struct {
 	began   time.Time // the time that the operation sees
 	call    op.Run
 	scratch *replica.Scratch // valid during the run
-	dot     version.Dot      // of the event that the run has made
+	dot     vclock.Dot       // of the event that the run has made
 	reserve func(int) error  // of the step that runs, or nil
 	proto   uint8
 	kept    bool // key and args are copies or last, and the operation may have waited
@@ -28,7 +28,7 @@ type runner struct {
 }
 
 // run runs the operation on the object of s, or on a merge into it.
-func (r *runner) run(s *replica.Scratch, o *version.Object) error {
+func (r *runner) run(s *replica.Scratch, o *vclock.Object) error {
 	c := r.newCall(s)
 	c.Load(o, r.began.UnixMilli(), s.Buf[:0])
 	return c.Do(r.op)
@@ -46,14 +46,14 @@ func (r *runner) newCall(s *replica.Scratch) *op.Run {
 }
 
 // Collection implements op.Opener.
-func (r *runner) Collection(o *version.Object) *collection.Copy {
+func (r *runner) Collection(o *vclock.Object) *collection.Copy {
 	return r.to.c.o.Replica.Collection(r.scratch, r.to.key, o, r)
 }
 
 // NextDot implements collection.Writer.
-func (r *runner) NextDot(seen hlc.Timestamp) (version.Dot, error) {
+func (r *runner) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 	at, err := r.timestamp(seen)
-	return version.Dot{Node: r.to.c.incarnation(r.to.v, r.to.part), Time: at}, err
+	return vclock.Dot{Node: r.to.c.incarnation(r.to.v, r.to.part), Time: at}, err
 }
 
 // Alone implements collection.Writer. Any other member could be a fallback, or hold an old copy.
@@ -63,7 +63,7 @@ func (r *runner) Alone() bool { return len(r.to.v.ring.Members) == 1 }
 func (r *runner) Vanished() hlc.Timestamp { return r.to.c.o.Replica.Vanished(r.to.key.Token) }
 
 // makeEvent makes the event that the call has decided on, and adds it to the object.
-func (r *runner) makeEvent(o *version.Object) error {
+func (r *runner) makeEvent(o *vclock.Object) error {
 	c := &r.call
 	if c.Does() == op.Edits {
 		return collection.Try(func() { r.dot = c.Opened().Seal() })
@@ -76,7 +76,7 @@ func (r *runner) makeEvent(o *version.Object) error {
 	if err != nil {
 		return err
 	}
-	r.dot = version.Dot{Node: r.to.c.incarnation(r.to.v, r.to.part), Time: at}
+	r.dot = vclock.Dot{Node: r.to.c.incarnation(r.to.v, r.to.part), Time: at}
 	dropped, err := c.Apply(o, r.dot)
 	if open := r.scratch.Opened(); open != nil {
 		open.Reload()

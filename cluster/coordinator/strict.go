@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Elections gets the terms of partitions; see package term. Its methods must not block.
@@ -37,7 +37,7 @@ func (c *Coordinator) votes(p ring.Partition) bool {
 }
 
 // vouches is term.State.Vouches for an object that was just read.
-func (c *Coordinator) vouches(t ring.Token, o *version.Object) bool {
+func (c *Coordinator) vouches(t ring.Token, o *vclock.Object) bool {
 	return o.Term == 0 || c.o.Terms.Of(t).Vouches(o)
 }
 
@@ -49,9 +49,9 @@ func (c *Coordinator) HasLate(p ring.Partition) bool {
 }
 
 // mayHaveExpired reports whether only the leader can tell if a strict object still lives.
-func (c *Coordinator) mayHaveExpired(o *version.Object, now int64) bool {
+func (c *Coordinator) mayHaveExpired(o *vclock.Object, now int64) bool {
 	_, deadline := o.Shown()
-	return o.Term != 0 && version.Expired(deadline, now) && c.keeps(term.Expiry)
+	return o.Term != 0 && vclock.Expired(deadline, now) && c.keeps(term.Expiry)
 }
 
 // millis returns the node's clock as the leaders of strict keys use it. now is from time.Now.
@@ -71,6 +71,6 @@ func (c *Coordinator) promiseFor(err error, t ring.Token) []byte {
 func (c *Coordinator) superseded(m *wire.Message) {
 	if v := c.view.Load(); v != nil && len(m.Object) == 6 && int(binary.BigEndian.Uint16(m.Object)) < len(v.states) {
 		// After an error the replica refuses the next request too.
-		_ = c.o.Terms.At(ring.Partition(binary.BigEndian.Uint16(m.Object))).Raise(version.Term(binary.BigEndian.Uint32(m.Object[2:])))
+		_ = c.o.Terms.At(ring.Partition(binary.BigEndian.Uint16(m.Object))).Raise(vclock.Term(binary.BigEndian.Uint32(m.Object[2:])))
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // mergeStrict is merge where either side is strict. A leader's object obeys the promise. That of a repair
@@ -41,7 +41,7 @@ func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error
 
 // obey checks a leader's term against the promise, and notes whether this node's answer counts. The
 // partner of a replica counts only together with that one, and so needs no standing.
-func (t *mergeTask) obey(of version.Term) error {
+func (t *mergeTask) obey(of vclock.Term) error {
 	v := t.c.view.Load()
 	p := v.ring.PartitionOf(t.key.Token)
 	state := t.c.o.Terms.At(p)
@@ -68,7 +68,7 @@ func (t *mergeTask) overrule(s *replica.Scratch) {
 
 // acceptCollect answers the read of a leader. The record comes after all writes of earlier terms.
 func (c *Coordinator) acceptCollect(v *view, from ring.NodeID, m *wire.Message) {
-	if err := c.o.Terms.Of(m.Token).Obey(version.Term(m.Origin)); err != nil {
+	if err := c.o.Terms.Of(m.Token).Obey(vclock.Term(m.Origin)); err != nil {
 		_ = c.send(from, v, &wire.Message{
 			Kind: wire.ReadReply, ID: m.ID, Status: statusOf(err), Object: c.promiseFor(err, m.Token), Body: []byte(err.Error()),
 		}) // the other node notices a lost connection

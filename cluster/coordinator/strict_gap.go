@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // gaps has the strict collections of which this replica has missed a part. It pulls such a collection
@@ -134,7 +134,7 @@ func (w *writeOp) leavesGaps() bool {
 	if !w.strict || w.state != writeReading {
 		return false
 	}
-	var o version.Object
+	var o vclock.Object
 	held, err := w.c.o.Replica.Load(w.key)
 	return err == nil && o.Decode(held) == nil && o.Term != 0
 }

@@ -3,7 +3,7 @@ package coordinator
 import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // A transaction is all or nothing only on strict keys, so one strict key makes the others strict too. Their
@@ -20,8 +20,8 @@ func raise(l op.Levels, n int) op.Levels {
 	return l
 }
 
-// isIncidental reports whether the version that follows held is incidental; see version.Strict.
-func (r *replication) isIncidental(held *version.Object) bool {
+// isIncidental reports whether the version that follows held is incidental; see vclock.Strict.
+func (r *replication) isIncidental(held *vclock.Object) bool {
 	wasAsked := held.Term != 0 && !held.Incidental
 	if wasAsked || !r.levels.Raised {
 		return false
@@ -30,7 +30,7 @@ func (r *replication) isIncidental(held *version.Object) bool {
 }
 
 func (c *Coordinator) knowsIncidental() bool {
-	return c.o.Gate == nil || c.o.Gate.Allows(version.IncidentalProtocol) == nil
+	return c.o.Gate == nil || c.o.Gate.Allows(vclock.IncidentalProtocol) == nil
 }
 
 // raisedBit in wire.Message.Mode is op.Levels.Raised.

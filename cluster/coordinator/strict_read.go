@@ -8,16 +8,16 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // readStrict is what a linearizable read has beside the rest.
 type readStrict struct {
-	linearizable bool         // only replicas that vote may answer
-	collects     version.Term // of the leader that reads; 0 for other reads
-	repairs      bool         // some answers stand for acknowledged repairs
-	unvouched    bool         // a replica holds its answer, or the repair, without having accepted it
-	pending      bool         // only the leader can answer the client; see journal.Pending
+	linearizable bool        // only replicas that vote may answer
+	collects     vclock.Term // of the leader that reads; 0 for other reads
+	repairs      bool        // some answers stand for acknowledged repairs
+	unvouched    bool        // a replica holds its answer, or the repair, without having accepted it
+	pending      bool        // only the leader can answer the client; see journal.Pending
 }
 
 // chooseStrict decides whether the read is linearizable. The caller holds mu.
@@ -54,7 +54,7 @@ func (o *readOp) concludeStrict(behind uint64) readState {
 
 // needsLeader reports whether a client's read must not answer with a strict object: the replicas have
 // not shown that it is decided, or it may have expired.
-func (o *readOp) needsLeader(object *version.Object, now int64) bool {
+func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
 	if (!o.unvouched || o.v.placements[o.part].n == 1) && !o.c.mayHaveExpired(object, now) {
 		return false
 	}

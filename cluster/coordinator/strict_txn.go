@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // checkStrict checks the record of a strict key that was just loaded.
@@ -32,7 +32,7 @@ func (k *workingCopy) checkStrict() error {
 }
 
 // needsCarry reports whether a probe has to bring the record into a term, or to end that term.
-func (k *workingCopy) needsCarry(into version.Term) bool {
+func (k *workingCopy) needsCarry(into vclock.Term) bool {
 	held := k.s.Object.Term
 	isEarlier := held != 0 && held < into
 	return held > into || k.read && isEarlier

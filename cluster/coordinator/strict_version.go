@@ -4,16 +4,16 @@ import (
 	"math"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // runStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
 // operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
-func (r *runner) runStrict(s *replica.Scratch, o *version.Object, forced bool) (inherited int64, err error) {
+func (r *runner) runStrict(s *replica.Scratch, o *vclock.Object, forced bool) (inherited int64, err error) {
 	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed
 		if err := r.to.c.o.Clock.Observe(max(o.Carried, r.to.c.o.Replica.Collected(r.to.key.Token))); err != nil {
 			return 0, err
@@ -53,8 +53,8 @@ func (r *runner) runStrict(s *replica.Scratch, o *version.Object, forced bool) (
 
 // reportEnd reports a change when a value ends that the leader keeps beyond its deadline. Caches have
 // dropped it at the deadline, and may be reading it again.
-func (r *runner) reportEnd(o *version.Object, left time.Duration) {
-	if _, deadline := o.Shown(); !version.Expired(deadline, time.Now().UnixMilli()) {
+func (r *runner) reportEnd(o *vclock.Object, left time.Duration) {
+	if _, deadline := o.Shown(); !vclock.Expired(deadline, time.Now().UnixMilli()) {
 		return
 	}
 	c, key, name := r.to.c, r.to.key, keyName{r.to.key.DB, string(r.to.key.Name)}
@@ -69,14 +69,14 @@ func (r *runner) reportEnd(o *version.Object, left time.Duration) {
 }
 
 // makeVersion is makeEvent for a strict key.
-func (r *runner) makeVersion(o *version.Object, inherited int64) error {
+func (r *runner) makeVersion(o *vclock.Object, inherited int64) error {
 	if err := r.makeEvent(o); err != nil {
 		return err
 	}
 	if r.to.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	if o.Strict = (version.Strict{Term: r.to.grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
+	if o.Strict = (vclock.Strict{Term: r.to.grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
 		_, deadline := o.Shown()
 		o.Inherited = deadline == inherited
 	}
@@ -94,12 +94,12 @@ func (r *runner) makeVersion(o *version.Object, inherited int64) error {
 }
 
 // carry makes an object a version of the present term. It stays the same event for clients.
-func (r *runner) carry(o *version.Object, inherited int64) error {
+func (r *runner) carry(o *vclock.Object, inherited int64) error {
 	at, err := r.timestamp(o.Time())
 	if r.to.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	o.Strict = version.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
+	o.Strict = vclock.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
 	r.to.c.Metrics.StrictCarries.Add(1)
 	return err
 }

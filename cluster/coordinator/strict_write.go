@@ -8,12 +8,12 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // isStrict reports whether the write has to run as strict: its client asks for that, or the key is
 // strict. A query needs both.
-func (w *writeOp) isStrict(held *version.Object) bool {
+func (w *writeOp) isStrict(held *vclock.Object) bool {
 	found := held.Term != 0 || w.seen != nil && w.seen.Term != 0
 	if w.role == forQuery {
 		return w.strict || found && w.c.isLinearizable(w.v, w.part, w.levels.Mode, w.levels.R)
@@ -115,7 +115,7 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 
 // base returns the newest of the local record and those of the majority that was read. replaces says
 // that the write has to replace the local record, even if the operation has no effect.
-func (w *writeOp) base(s *replica.Scratch) (o *version.Object, replaces bool) {
+func (w *writeOp) base(s *replica.Scratch) (o *vclock.Object, replaces bool) {
 	r, held, seen := w.c.o.Replica, &s.Object, w.seen
 	if seen == nil || w.reconciled || held.Term == w.grant.Tenure.Term {
 		return held, false
@@ -127,7 +127,7 @@ func (w *writeOp) base(s *replica.Scratch) (o *version.Object, replaces bool) {
 		if held.Covers(seen) {
 			return held, false
 		}
-		version.Merge(&s.Merged, held, seen)
+		vclock.Merge(&s.Merged, held, seen)
 		return &s.Merged, false
 	case seen.Term == 0 && filling: // the local record may be a deleted one of an old disk
 		replaces = true
@@ -151,7 +151,7 @@ func (w *writeOp) repeat(s *replica.Scratch) {
 }
 
 // skipsConfirmation is true only where a simulation leaves out a rule.
-func (w *writeOp) skipsConfirmation(o *version.Object) bool {
+func (w *writeOp) skipsConfirmation(o *vclock.Object) bool {
 	if o.Term != 0 && o.Term != w.grant.Tenure.Term {
 		if w.op == opTakeOver {
 			return !w.c.keeps(term.CarryJournal)

@@ -9,12 +9,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // testCluster is a cluster whose messages the test delivers one by one.
@@ -116,7 +116,7 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		node := &testNode{id: m.ID, cluster: tc, store: &memStore{records: make(map[string][]byte)}}
 		rep := replica.New(node.store, replica.Options{Workers: 1})
 		o := Options{
-			Self: m.ID, Incarnation: version.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: node, Hints: storedHints{node.store},
+			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: node, Hints: storedHints{node.store},
 			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}, Overloaded: errTestFull, Logger: zerolog.Nop(),
 		}
 		for _, f := range more {

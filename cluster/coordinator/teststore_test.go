@@ -9,7 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // memStore is a replica.Store in a map.
@@ -65,7 +65,7 @@ func (m *memStore) Apply(c *replica.Change) error {
 		return m.writeErr
 	}
 	for c := c; m.refusesGrowth && c != nil; c = c.Next {
-		if o := new(version.Object); o.Decode(c.Value) == nil && !replica.Frees(m.records[string(c.Key)], o) {
+		if o := new(vclock.Object); o.Decode(c.Value) == nil && !replica.Frees(m.records[string(c.Key)], o) {
 			return op.ErrFull
 		}
 	}
@@ -158,7 +158,7 @@ func (n *testNode) values(key string) (out []string) {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
 	for name, record := range n.store.records {
-		var o version.Object
+		var o vclock.Object
 		if strings.HasPrefix(name, "hint") || !strings.Contains(name, key) {
 			continue
 		}
@@ -180,10 +180,10 @@ func (n *testNode) clearStore() {
 }
 
 // object returns the object that a node holds of a key.
-func (n *testNode) object(key string) *version.Object {
+func (n *testNode) object(key string) *vclock.Object {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
-	o := new(version.Object)
+	o := new(vclock.Object)
 	for name, record := range n.store.records {
 		if strings.HasPrefix(name, "hint") || !strings.Contains(name, key) {
 			continue
@@ -218,7 +218,7 @@ func (n *testNode) damageRecords() {
 func (n *testNode) allReadable() bool {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
-	var o version.Object
+	var o vclock.Object
 	for _, record := range n.store.records {
 		if o.Decode(record) != nil {
 			return false

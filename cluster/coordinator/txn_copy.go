@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
 
@@ -37,11 +37,11 @@ type copyUse struct {
 	isDead   bool          // the base shows nothing, so it may be collected at any time
 	changed  bool          // the stored record is not the base any more
 	size     int           // about the bytes of the effect
-	newest   version.Dot   // of the base
+	newest   vclock.Dot    // of the base
 	read     bool          // a step has depended on the base
 	replaced bool          // a step has replaced the base
 	covering bool          // see wire.Covering
-	dot      version.Dot   // of the last effect
+	dot      vclock.Dot    // of the last effect
 	record   []byte        // replaces the base; nil until it is encoded
 
 	elements  bool // the first step is on a collection
@@ -322,5 +322,5 @@ func recordDigest(s *replica.Scratch) uint64 {
 	if s.Object.Empty() {
 		return 0
 	}
-	return version.DigestOf(record(s))
+	return vclock.DigestOf(record(s))
 }

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // flush empties the database at all nodes.

@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // groupMerge merges the entries of a wire.ReplicateMany in one batch: all of them or none.
@@ -137,7 +137,7 @@ func (g *groupMerge) apply(e *entryMerge) error {
 		digest := fields{rest: e.object}
 		t.differs = digest.word() != recordDigest(&e.s) || t.differs
 		if digest.more() {
-			return t.obey(version.Term(digest.number()))
+			return t.obey(vclock.Term(digest.number()))
 		}
 		return nil
 	}

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A probe is a write without effect. Like any write that depends on the value, it gets the lead, replaces
@@ -55,23 +55,23 @@ func (k *workingCopy) newWrite(o *op.Op, then func(*writeOp, error)) (*writeOp, 
 
 // probe probes a key under a grant, and calls then with the newest event that it saw. The key gets the
 // grant of the probe, which the caller has to release.
-func (k *workingCopy) probe(g owner.Grant, then func(newest version.Dot, err error)) {
+func (k *workingCopy) probe(g owner.Grant, then func(newest vclock.Dot, err error)) {
 	own, probe := k.p.c.own, opProbe
 	if k.elements {
 		probe = opProbeElements
 	}
 	w, err := k.newWrite(probe, func(w *writeOp, err error) {
 		if err != nil {
-			then(version.Dot{}, err)
+			then(vclock.Dot{}, err)
 			return
 		}
 		r := fields{rest: w.call.Out}
 		k.probed, k.agreed, k.under = true, r.word(), own.Share(&w.grant)
-		then(version.Dot{Node: version.Incarnation(r.word()), Time: hlc.Timestamp(r.word())}, nil)
+		then(vclock.Dot{Node: vclock.Incarnation(r.word()), Time: hlc.Timestamp(r.word())}, nil)
 	})
 	if err != nil {
 		own.Release(&g)
-		then(version.Dot{}, err)
+		then(vclock.Dot{}, err)
 		return
 	}
 	w.grant = g
@@ -111,7 +111,7 @@ func (b *branch) awaitProbes(keys []*workingCopy) (err error) {
 	for some := range slices.Chunk(keys, maxProbes) {
 		done := make(chan error, len(some))
 		for _, k := range some {
-			k.probe(b.c.own.Share(&k.p.grant), func(_ version.Dot, err error) { done <- err })
+			k.probe(b.c.own.Share(&k.p.grant), func(_ vclock.Dot, err error) { done <- err })
 		}
 		b.c.o.EndTurn()
 		for range some {
@@ -136,7 +136,7 @@ func (k *workingCopy) confirm() {
 	b := k.p.b
 	b.expect()
 	grant := b.c.own.Share(&k.p.grant)
-	check := func(newest version.Dot, err error) {
+	check := func(newest vclock.Dot, err error) {
 		b.c.own.Release(&grant)
 		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.incarnation(b.v, k.p.part)
 		if err == nil && !isOwn {
@@ -145,10 +145,10 @@ func (k *workingCopy) confirm() {
 		}
 		b.arrive(err)
 	}
-	k.probe(b.c.own.Share(&grant), func(newest version.Dot, err error) {
+	k.probe(b.c.own.Share(&grant), func(newest vclock.Dot, err error) {
 		switch b.c.own.Release(&k.under); {
 		case err == errMoved && b.isFinal() && k.p.levels.W == op.Quorum:
-			b.c.readKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.levels.Mode, Timeout: b.timeout()}, func(o *version.Object, err error) {
+			b.c.readKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.levels.Mode, Timeout: b.timeout()}, func(o *vclock.Object, err error) {
 				if err == nil {
 					newest = o.NewestDot()
 				}
@@ -163,10 +163,10 @@ func (k *workingCopy) confirm() {
 }
 
 // cover gives a key that was replaced unread the second run of a single write; see writeOp.cover.
-func (k *workingCopy) cover(unseen *version.Object) {
+func (k *workingCopy) cover(unseen *vclock.Object) {
 	b := k.p.b
 	b.expect()
-	var o version.Object
+	var o vclock.Object
 	replaces := !k.read && o.Decode(k.effect) == nil && len(o.Siblings) == 1
 	if !replaces || unseen == nil {
 		b.c.note(owner.Stale, k.p.part)

@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/pieces"
 	"kvstore/storage/prefetch"
 )
@@ -143,11 +143,11 @@ const (
 
 // writeReads is what a write knows of the copies of other replicas.
 type writeReads struct {
-	seen       *version.Object // merged into the local copy before the operation runs; nil if there is none
-	read       bool            // a quorum held seen
-	shares     bool            // the writes that wait for this one have not got seen yet
-	agreed     *version.Object // what a quorum held for an earlier write of the key; nil if unknown
-	reconciled bool            // the local copy has got the elements of the quorum that was read
+	seen       *vclock.Object // merged into the local copy before the operation runs; nil if there is none
+	read       bool           // a quorum held seen
+	shares     bool           // the writes that wait for this one have not got seen yet
+	agreed     *vclock.Object // what a quorum held for an earlier write of the key; nil if unknown
+	reconciled bool           // the local copy has got the elements of the quorum that was read
 }
 
 // enter begins a state. No lock is held. When enter returns, the write may have ended, and may be in

@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // errNotPlain says that a write needs a writeOp. Nothing was stored.
@@ -64,7 +64,7 @@ func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if dropped, err := call.Apply(o, version.Dot{Node: c.incarnation(w.v, w.part), Time: at}); err != nil || dropped > 0 {
+	if dropped, err := call.Apply(o, vclock.Dot{Node: c.incarnation(w.v, w.part), Time: at}); err != nil || dropped > 0 {
 		return nil, errNotPlain
 	}
 	s.Reported, s.InOrder = true, true

@@ -6,7 +6,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/pieces"
 )
 
@@ -109,7 +109,7 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 func (w *writeOp) mayQueue() bool { return !w.holds && !w.wrote && w.role != forBranch }
 
 // getGrant asks package owner what has to happen before the write runs on a record.
-func (w *writeOp) getGrant(held *version.Object) error {
+func (w *writeOp) getGrant(held *vclock.Object) error {
 	var intent owner.Intent
 	switch w.depends = dependsOnValue(w.op, w.args); {
 	case w.strict:
@@ -167,7 +167,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.seen != nil && !w.seen.Empty() {
 		w.c.o.Replica.Forget(w.key.DB, w.seen)
 		if merged = !o.Covers(w.seen); merged {
-			version.Merge(&s.Merged, o, w.seen)
+			vclock.Merge(&s.Merged, o, w.seen)
 			o = &s.Merged
 		}
 	}
@@ -216,7 +216,7 @@ func (w *writeOp) belongsElsewhere() bool {
 }
 
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.
-func (w *writeOp) store(s *replica.Scratch, o *version.Object) ([]byte, error) {
+func (w *writeOp) store(s *replica.Scratch, o *vclock.Object) ([]byte, error) {
 	write, err := w.encode(s, o)
 	if err != nil || w.hinted == 0 {
 		return write, err
@@ -225,7 +225,7 @@ func (w *writeOp) store(s *replica.Scratch, o *version.Object) ([]byte, error) {
 }
 
 // keepMerged ends a run without effect. It stores the object if other replicas have added to it.
-func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool) (write []byte, err error) {
+func (w *writeOp) keepMerged(s *replica.Scratch, o *vclock.Object, merged bool) (write []byte, err error) {
 	if merged && o.Term != 0 {
 		if err := w.c.o.Replica.Learn(s, w.key, o); err != nil {
 			return nil, err
@@ -244,12 +244,12 @@ func (w *writeOp) keepMerged(s *replica.Scratch, o *version.Object, merged bool)
 
 // noteNoEffect notes what a run saw that changed nothing. Unless a quorum is known to hold that, the
 // write holds its key until it is, or returns errQueued because a gathering will repeat it.
-func (w *writeOp) noteNoEffect(o *version.Object) error {
+func (w *writeOp) noteNoEffect(o *vclock.Object) error {
 	w.enc = w.enc[:0]
 	if !o.Empty() {
 		w.enc = o.Append(w.enc)
 	}
-	heldBy := func(quorum *version.Object) bool { return quorum != nil && quorum.Covers(o) }
+	heldBy := func(quorum *vclock.Object) bool { return quorum != nil && quorum.Covers(o) }
 	mayShare := w.read || w.role != forQuery
 	quorumHasIt := w.read && heldBy(w.seen)
 	if quorumHasIt || mayShare && heldBy(w.agreed) {
@@ -268,10 +268,10 @@ func (w *writeOp) noteNoEffect(o *version.Object) error {
 
 // keepBefore keeps the object as it was before the run, if a second run may need it: the effect of an
 // operation on a number cannot be taken out of a counter otherwise.
-func (w *writeOp) keepBefore(o *version.Object) {
+func (w *writeOp) keepBefore(o *vclock.Object) {
 	w.before = w.before[:0]
 	if w.call.Does() != op.Adds && w.depends && !w.isAlone() {
-		if _, isNumber := version.ParseInt(w.call.Value); isNumber {
+		if _, isNumber := vclock.ParseInt(w.call.Value); isNumber {
 			w.before = o.Append(w.before)
 		}
 	}

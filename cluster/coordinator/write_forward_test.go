@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A node that is short of processor time, or whose disk is slow, forwards its clients' writes to

@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // queues keeps the writes of a key in the order in which they have reached its soft primary.
@@ -63,7 +63,7 @@ type keyQueue struct {
 	covered    int         // how many of waiting need no read of their own
 	levels     op.Levels   // of the write that has read the quorum
 	grant      owner.Grant // under which it has read
-	agreed     *version.Object
+	agreed     *vclock.Object
 }
 
 // queued is a write, or the claim of a transaction.
@@ -160,7 +160,7 @@ func (q *queues) noteRead(t ring.Token) {
 // share lets the waiting writes use what the holder has read: agreed, which a quorum holds and
 // which is part of the local copy now. Writes that came before the read began need no read of their
 // own.
-func (q *queues) share(w *writeOp, agreed *version.Object) {
+func (q *queues) share(w *writeOp, agreed *vclock.Object) {
 	t := w.key.Token
 	st := q.stripe(t)
 	st.mu.Lock()

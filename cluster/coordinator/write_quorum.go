@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // readQuorum reads a quorum for a write that depends on the value: as many replicas as it takes to
@@ -90,13 +90,13 @@ func (w *writeOp) readsLikeWrite() bool {
 func readLevel(n, w int) op.Level { return op.Level(max(n/2+1, n-w+1)) }
 
 // readDone implements reader: it is the step of the states reading and confirming.
-func (w *writeOp) readDone(o *version.Object, err error) { w.enter(w.quorumRead(o, err)) }
+func (w *writeOp) readDone(o *vclock.Object, err error) { w.enter(w.quorumRead(o, err)) }
 
 // quorumRead decides what follows the read of a quorum, which also brings its replicas up to date. The
 // reply of a run that had read a quorum before, and changed nothing, stands if a quorum holds what that
 // run saw, whatever was written meanwhile. Another write may have been missed otherwise, and the
 // operation runs again.
-func (w *writeOp) quorumRead(o *version.Object, err error) writeState {
+func (w *writeOp) quorumRead(o *vclock.Object, err error) writeState {
 	if err == term.ErrSuperseded {
 		w.read = false
 		return writeApplying
@@ -110,10 +110,10 @@ func (w *writeOp) quorumRead(o *version.Object, err error) writeState {
 }
 
 // covers reports whether an object covers what the last run saw.
-func (w *writeOp) covers(o *version.Object) bool {
+func (w *writeOp) covers(o *vclock.Object) bool {
 	if len(w.enc) == 0 {
 		return true
 	}
-	var saw version.Object
+	var saw vclock.Object
 	return saw.Decode(w.enc) == nil && o.Covers(&saw)
 }

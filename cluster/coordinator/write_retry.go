@@ -5,13 +5,13 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // mergeAll returns the merge of encoded objects in memory of its own, or nil if it is empty.
-func mergeAll(objects [][]byte) (merged *version.Object) {
+func mergeAll(objects [][]byte) (merged *vclock.Object) {
 	for _, b := range objects {
-		var o version.Object
+		var o vclock.Object
 		if o.Decode(b) == nil && !o.Empty() {
 			merged = mergedCopy(merged, &o)
 		}
@@ -20,17 +20,17 @@ func mergeAll(objects [][]byte) (merged *version.Object) {
 }
 
 // mergedCopy returns the merge of two objects in memory of its own. a may be nil.
-func mergedCopy(a, b *version.Object) *version.Object {
+func mergedCopy(a, b *vclock.Object) *vclock.Object {
 	if a == nil {
 		return b.Clone()
 	}
-	var merged version.Object
-	version.Merge(&merged, a, b)
+	var merged vclock.Object
+	vclock.Merge(&merged, a, b)
 	return merged.Clone()
 }
 
 // runAgain prepares a second run, on the local copy merged with what stale replicas hold.
-func (w *writeOp) runAgain(unseen *version.Object) writeState {
+func (w *writeOp) runAgain(unseen *vclock.Object) writeState {
 	w.seen = mergedCopy(w.seen, unseen)
 	if w.change != nil {
 		w.change.Expired = false
@@ -43,7 +43,7 @@ func (w *writeOp) runAgain(unseen *version.Object) writeState {
 // amend is the second run of a write whose first run is stored. It reports whether the reply of the
 // first run stands. If not, the effect of the first run is taken out of the object, and the operation
 // runs again.
-func (w *writeOp) amend(o *version.Object) (stands bool, err error) {
+func (w *writeOp) amend(o *vclock.Object) (stands bool, err error) {
 	depends := w.depends
 	if w.call.Does() == op.Edits || depends && o.Collection.Used { // no edit of a collection is undone: a pop could lose its item
 		w.outcome = runBeaten
@@ -64,7 +64,7 @@ func (w *writeOp) amend(o *version.Object) (stands bool, err error) {
 // not seen. The write stays the same event: a client that has read it may have replaced it since, and
 // a new event would bring it back. A version that is newer than this write wins; then the write was
 // never in force at those replicas and cannot be acknowledged.
-func (w *writeOp) cover(o *version.Object, replaced bool) {
+func (w *writeOp) cover(o *vclock.Object, replaced bool) {
 	newest := w.seen.Newest()
 	if newest != nil && newest.Dot.Compare(w.dot) > 0 && o.Has(newest.Dot) {
 		w.outcome = runBeaten
@@ -79,7 +79,7 @@ func (w *writeOp) cover(o *version.Object, replaced bool) {
 	if w.seen.Collection.Used {
 		o.Clear(w.dot, &w.seen.Context)
 	}
-	o.Siblings = slices.DeleteFunc(o.Siblings, func(s version.Sibling) bool {
+	o.Siblings = slices.DeleteFunc(o.Siblings, func(s vclock.Sibling) bool {
 		unseen := s.Dot != w.dot && w.seen.Has(s.Dot)
 		if unseen && w.c.o.OnCovered != nil {
 			w.c.o.OnCovered(w.dot, s.Dot)
@@ -91,17 +91,17 @@ func (w *writeOp) cover(o *version.Object, replaced bool) {
 // builtUpon reports whether this node has written to the key after the first run. That write may
 // contain the effect of the first run, and may have to run again itself, without it. So the outcome
 // of an operation that depends on the value is not known then.
-func (w *writeOp) builtUpon(o *version.Object) bool {
-	return o.Context.Covers(version.Dot{Node: w.dot.Node, Time: w.dot.Time + 1})
+func (w *writeOp) builtUpon(o *vclock.Object) bool {
+	return o.Context.Covers(vclock.Dot{Node: w.dot.Node, Time: w.dot.Time + 1})
 }
 
 // undo takes the effect of the last run out of the object.
-func (w *writeOp) undo(o *version.Object) error {
+func (w *writeOp) undo(o *vclock.Object) error {
 	o.Drop(w.dot)
 	if len(w.before) == 0 {
 		return nil
 	}
-	var before version.Object
+	var before vclock.Object
 	if err := before.Decode(w.before); err != nil {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A write that replicates is moved by events alone: no message is delivered here. The key's replicas are
@@ -53,8 +53,8 @@ func TestWriteSteps(t *testing.T) {
 func playSteps(t *testing.T, levels op.Levels, steps []string) {
 	tc := newTestClusterOf(t, 5, 3)
 	replicas := tc.preferenceList("k")
-	var unseen version.Object
-	if _, err := unseen.Update(version.Dot{Node: 9, Time: hlc.Timestamp(1) << 20}, nil, version.Sibling{Kind: version.String, Value: []byte("unseen")}); err != nil {
+	var unseen vclock.Object
+	if _, err := unseen.Update(vclock.Dot{Node: 9, Time: hlc.Timestamp(1) << 20}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("unseen")}); err != nil {
 		t.Fatal(err)
 	}
 	var r *clientRequest

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -295,7 +295,7 @@ func (k *Keyspace) isFlushed(stored, value []byte) bool {
 	if err != nil || k.o.Replica.Horizon(db) == 0 {
 		return false
 	}
-	dot, _, _, err := version.PeekNewest(value)
+	dot, _, _, err := vclock.PeekNewest(value)
 	return err == nil && dot.Time <= k.o.Replica.Horizon(db)
 }
 

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -48,8 +48,8 @@ func decodeScan(b []byte) (q scanRequest, err error) {
 type found struct {
 	token ring.Token
 	name  []byte
-	dot   version.Dot
-	shown version.Type // TypeNone for a key that is deleted or has expired
+	dot   vclock.Dot
+	shown vclock.Type // TypeNone for a key that is deleted or has expired
 }
 
 // foundList answers a scan:
@@ -60,7 +60,7 @@ type foundList struct {
 	items []found
 }
 
-func appendFound(out []byte, t ring.Token, d version.Dot, shown version.Type, name []byte) []byte {
+func appendFound(out []byte, t ring.Token, d vclock.Dot, shown vclock.Type, name []byte) []byte {
 	out = binary.BigEndian.AppendUint64(out, uint64(t))
 	out = binary.BigEndian.AppendUint64(out, uint64(d.Node))
 	out = binary.BigEndian.AppendUint64(out, uint64(d.Time))
@@ -85,8 +85,8 @@ func decodeFound(b []byte) (l foundList, err error) {
 		name := b[25+used : 25+used+int(size)]
 		l.items = append(l.items, found{
 			token: ring.Token(binary.BigEndian.Uint64(b)),
-			dot:   version.Dot{Node: version.Incarnation(binary.BigEndian.Uint64(b[8:])), Time: hlc.Timestamp(binary.BigEndian.Uint64(b[16:]))},
-			shown: version.Type(b[24]),
+			dot:   vclock.Dot{Node: vclock.Incarnation(binary.BigEndian.Uint64(b[8:])), Time: hlc.Timestamp(binary.BigEndian.Uint64(b[16:]))},
+			shown: vclock.Type(b[24]),
 			name:  name,
 		})
 		b = b[25+used+int(size):]
@@ -149,7 +149,7 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 			out[0] = 1
 			return false
 		}
-		dot, kind, deadline, err := version.PeekNewest(value)
+		dot, kind, deadline, err := vclock.PeekNewest(value)
 		if err != nil {
 			bad = fmt.Errorf("object of key %q: %w", name, err)
 			if engine.IsDamage(err) {
@@ -160,9 +160,9 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 		if dot.Time <= k.o.Replica.Horizon(db) {
 			return true
 		}
-		shown := version.TypeNone
-		if kind != version.Tombstone && !version.Expired(deadline, now) {
-			shown = version.PeekType(value)
+		shown := vclock.TypeNone
+		if kind != vclock.Tombstone && !vclock.Expired(deadline, now) {
+			shown = vclock.PeekType(value)
 		}
 		last = ring.Token(token)
 		count++

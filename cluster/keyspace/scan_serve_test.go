@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 func TestScanRequest(t *testing.T) {
@@ -29,8 +29,8 @@ func TestScanRequest(t *testing.T) {
 
 // A list of keys that is decoded is encoded as it was, and no bytes make the decoder panic.
 func FuzzDecodeFound(f *testing.F) {
-	keys := appendFound([]byte{1}, 5, version.Dot{Node: 1, Time: 2}, version.TypeString, []byte("name"))
-	f.Add(appendFound(keys, 6, version.Dot{Node: 3, Time: 4}, version.TypeNone, nil))
+	keys := appendFound([]byte{1}, 5, vclock.Dot{Node: 1, Time: 2}, vclock.TypeString, []byte("name"))
+	f.Add(appendFound(keys, 6, vclock.Dot{Node: 3, Time: 4}, vclock.TypeNone, nil))
 	f.Add([]byte{0})
 	f.Add([]byte{1})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // admission decides which nodes may connect, by handshake and by gossip, and learns when other

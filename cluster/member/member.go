@@ -7,11 +7,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

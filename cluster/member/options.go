@@ -10,13 +10,13 @@ import (
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -7,12 +7,12 @@ import (
 	"fmt"
 
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // reclaimer gives a member that has lost its directory its old place in the ring.
@@ -149,6 +149,6 @@ func (c *reclaimer) reclaim(ctx context.Context, peers *gossip.Members, r *ring.
 			return err
 		}
 		c.ending.succeed(id)
-		return fmt.Errorf("%w: it is %v, in incarnation %x", ErrOldPlace, old.ID, version.Incarnation(id.Incarnation))
+		return fmt.Errorf("%w: it is %v, in incarnation %x", ErrOldPlace, old.ID, vclock.Incarnation(id.Incarnation))
 	})
 }

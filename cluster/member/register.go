@@ -8,11 +8,11 @@ import (
 	"sync"
 
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // register is the node's part in deciding which ring is next: its vote, and the changes that it

@@ -3,8 +3,8 @@ package member
 import (
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
 

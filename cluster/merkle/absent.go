@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Backlog is what this node keeps for a member that is absent.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // start starts the goroutines of all keepers.
@@ -29,7 +29,7 @@ func mixed(t *testing.T, n int) *world {
 	}
 	soon := time.Now().Add(time.Minute).UnixMilli()
 	for i := 10; i < 20; i++ {
-		w.put(fmt.Sprint("key", i), version.Sibling{Kind: version.String, Value: []byte("v"), Deadline: soon}, everyone...)
+		w.put(fmt.Sprint("key", i), vclock.Sibling{Kind: vclock.String, Value: []byte("v"), Deadline: soon}, everyone...)
 	}
 	return w
 }
@@ -267,7 +267,7 @@ func TestCollectExpiredKeys(t *testing.T) {
 		w := newWorld(t, 3)
 		soon := time.Now().Add(time.Second).UnixMilli()
 		for i := range 20 {
-			w.put(fmt.Sprint("key", i), version.Sibling{Kind: version.String, Value: []byte("v"), Deadline: soon}, i%3)
+			w.put(fmt.Sprint("key", i), vclock.Sibling{Kind: vclock.String, Value: []byte("v"), Deadline: soon}, i%3)
 		}
 		w.start()
 		time.Sleep(3 * time.Hour)

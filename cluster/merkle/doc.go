@@ -10,7 +10,7 @@
 // Replicas compare the root of a partition, then branches, 32 at a time, then leaves. Leaves that
 // differ are compared again after a moment, because a write in progress is no difference. Then
 // follow lists of (token, sum) of the records of a leaf. Only records that differ are sent, in both
-// directions, and merged by version.Merge. A leaf with many records, which share a hash tag, is
+// directions, and merged by vclock.Merge. A leaf with many records, which share a hash tag, is
 // divided by token first.
 //
 //	A → B  states of 256 partitions                           2.6 KB

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Enter copies to this node what other replicas hold of a partition, before the ring counts it as a

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (

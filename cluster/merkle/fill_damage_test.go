@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // buried returns a world in which all nodes have collected the tombstone of the key "gone" and have
@@ -323,7 +323,7 @@ func TestLostEventIsNotCovered(t *testing.T) {
 				if err := w.nodes[0].keeper.Appoint([]ring.Partition{p}); err != nil {
 					t.Fatal(err)
 				}
-				made := func(value string) (o version.Object) {
+				made := func(value string) (o vclock.Object) {
 					w.set("key", value, 0)
 					if err := o.Decode(w.nodes[0].engine.at("key")); err != nil {
 						t.Fatal(err)

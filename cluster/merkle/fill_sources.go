@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // sources contains the states of the other replicas of a copy that is to be filled.

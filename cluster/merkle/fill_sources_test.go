@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // away makes a node unreachable or reachable.
@@ -215,7 +215,7 @@ func TestOldSiblingIsNotSent(t *testing.T) {
 
 // siblings returns the number of siblings of a key at a node.
 func (n *node) siblings(name string) int {
-	var o version.Object
+	var o vclock.Object
 	if err := o.Decode(n.engine.at(name)); err != nil {
 		n.w.t.Error(err)
 	}

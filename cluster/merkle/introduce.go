@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 var (

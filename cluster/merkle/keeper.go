@@ -9,9 +9,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Store is this node's data. All methods may be called concurrently.

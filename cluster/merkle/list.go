@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"cmp"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -25,7 +25,7 @@ func (k *Keeper) walk(s span, from []byte, below hlc.Timestamp, fn func(t ring.T
 		return false, nil
 	}
 	var untidy [][]byte
-	var o version.Object
+	var o vclock.Object
 	err = k.o.Store.Scan(lower, upper, func(name, value []byte) bool {
 		token, _, _, err := key.ParseUser(name)
 		if err != nil {
@@ -56,12 +56,12 @@ func (k *Keeper) walk(s span, from []byte, below hlc.Timestamp, fn func(t ring.T
 }
 
 // dead reports whether a record counts as absent at a horizon. o is reusable memory.
-func dead(o *version.Object, value []byte, below hlc.Timestamp) bool {
+func dead(o *vclock.Object, value []byte, below hlc.Timestamp) bool {
 	if below == 0 {
 		return false
 	}
-	dot, kind, deadline, err := version.PeekNewest(value)
-	if err != nil || dot.Time > below || kind != version.Tombstone && deadline == 0 {
+	dot, kind, deadline, err := vclock.PeekNewest(value)
+	if err != nil || dot.Time > below || kind != vclock.Tombstone && deadline == 0 {
 		return false
 	}
 	return o.Decode(value) == nil && replica.Dead(o, below)

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A request begins with its operation, 1 byte. Requests that fetch or send records continue with

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The record of a large collection is its head, whose sum includes the digest of all elements. After
@@ -29,7 +29,7 @@ func (c *pair) elements(ctx context.Context) replica.Peer {
 // pullElements fetches the elements of the large collections among records of the other copy.
 func (c *pair) pullElements(ctx context.Context, records []replica.Record) error {
 	for _, r := range records {
-		if !version.IsPaged(r.Value) {
+		if !vclock.IsPaged(r.Value) {
 			continue
 		}
 		k, err := replica.KeyOf(r.Key)

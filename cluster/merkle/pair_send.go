@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // send sends the present records of tokens, except those that the other replica has.
@@ -17,7 +17,7 @@ func (c *pair) send(ctx context.Context, entries []entry, has map[entry]bool) er
 	for e := range has {
 		theirs[e.token] = true
 	}
-	var o version.Object
+	var o vclock.Object
 	last := ring.TokenEnd
 	for _, e := range entries {
 		if e.token == last {
@@ -32,7 +32,7 @@ func (c *pair) send(ctx context.Context, entries []entry, has map[entry]bool) er
 			if has[entry{e.token, r.sum}] || dead(&o, r.value, c.deathHorizon) || !c.isLater(r.value) {
 				continue
 			}
-			if version.IsPaged(r.value) {
+			if vclock.IsPaged(r.value) {
 				if err := c.pushElements(ctx, r.key); err != nil {
 					return err
 				}
@@ -70,7 +70,7 @@ func (c *pair) isLater(value []byte) bool {
 	if c.sendAfter == 0 {
 		return true
 	}
-	dot, _, _, err := version.PeekNewest(value)
+	dot, _, _, err := vclock.PeekNewest(value)
 	return err == nil && dot.Time > c.sendAfter
 }
 

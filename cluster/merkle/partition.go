@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // partition is the state of this node's copy of a partition.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (

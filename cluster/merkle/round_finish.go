@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // finishRound finishes the round for partitions that ended equal. Every replica durably agrees

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -181,10 +181,10 @@ func (n *node) NoteLostRecords(ring.Partition) {
 
 // incarnation returns the incarnation of the node's next event. It changes when the node has lost
 // data.
-func (n *node) incarnation() version.Incarnation {
+func (n *node) incarnation() vclock.Incarnation {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return version.Incarnation(n.lost)<<32 | version.Incarnation(n.id)
+	return vclock.Incarnation(n.lost)<<32 | vclock.Incarnation(n.id)
 }
 
 func (n *node) answers() bool {
@@ -237,7 +237,7 @@ func (n *node) Unsteady(p ring.Partition) bool {
 type write struct {
 	n    *node
 	key  replica.Key
-	sib  version.Sibling
+	sib  vclock.Sibling
 	made []byte
 	done chan error
 }
@@ -251,7 +251,7 @@ func (w *write) Apply(s *replica.Scratch) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := s.Object.Update(version.Dot{Node: w.n.incarnation(), Time: at}, nil, w.sib); err != nil {
+	if _, err := s.Object.Update(vclock.Dot{Node: w.n.incarnation(), Time: at}, nil, w.sib); err != nil {
 		return nil, err
 	}
 	w.made = s.Object.Append(nil)
@@ -259,7 +259,7 @@ func (w *write) Apply(s *replica.Scratch) ([]byte, error) {
 }
 
 // put writes at the first of some nodes, and sends the object to the others.
-func (w *world) put(name string, s version.Sibling, at ...int) {
+func (w *world) put(name string, s vclock.Sibling, at ...int) {
 	w.t.Helper()
 	k := replica.Key{Token: ring.TokenOf(0, []byte(name)), Name: []byte(name)}
 	t := &write{n: w.nodes[at[0]], key: k, sib: s, done: make(chan error, 1)}
@@ -284,23 +284,23 @@ func (w *world) bring(name string, object []byte, at int) {
 func (w *world) hint(name string, object []byte, at int) {
 	w.t.Helper()
 	k := replica.Key{Token: ring.TokenOf(0, []byte(name)), Name: []byte(name)}
-	var o version.Object
+	var o vclock.Object
 	if err := o.Decode(object); err != nil {
 		w.t.Fatal(err)
 	}
-	if w.nodes[at].replica.DropOutdated(k, &o, &version.Object{}); !o.Empty() {
+	if w.nodes[at].replica.DropOutdated(k, &o, &vclock.Object{}); !o.Empty() {
 		w.bring(name, o.Append(nil), at)
 	}
 }
 
 func (w *world) set(name, value string, at ...int) {
 	w.t.Helper()
-	w.put(name, version.Sibling{Kind: version.String, Value: []byte(value)}, at...)
+	w.put(name, vclock.Sibling{Kind: vclock.String, Value: []byte(value)}, at...)
 }
 
 func (w *world) del(name string, at ...int) {
 	w.t.Helper()
-	w.put(name, version.Sibling{Kind: version.Tombstone}, at...)
+	w.put(name, vclock.Sibling{Kind: vclock.Tombstone}, at...)
 }
 
 func engineKey(name string) []byte {

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A leader that is cut off stops in time, even by a clock that is ahead.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // clockSkew finds out whether it is this node's clock that is wrong. A node refuses a message whose

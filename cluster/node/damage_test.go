@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
@@ -143,8 +143,8 @@ func TestAValueThatDamageRevivesIsRemoved(t *testing.T) {
 	name := []byte("a")
 	k := replica.Key{Token: ring.TokenOf(0, name), Name: name}
 	at := key.AppendUser(nil, uint64(k.Token), 0, name)
-	var old version.Object
-	if _, err := old.Update(version.Dot{Node: 1, Time: 100}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+	var old vclock.Object
+	if _, err := old.Update(vclock.Dot{Node: 1, Time: 100}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.db.Set(at, old.Append(nil)); err != nil {

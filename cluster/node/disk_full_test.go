@@ -15,7 +15,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -230,8 +230,8 @@ func TestPurgeContinuesAfterARestart(t *testing.T) {
 		}
 		if start == 0 {
 			soon(t, "the flush", func() bool { return n.keyspace.Flush(t.Context(), -1) == nil && !n.keyspace.Purging() })
-			var flushed version.Object
-			if _, err := flushed.Update(version.Dot{Node: 1, Time: n.replica.Horizon(0)}, nil, version.Sibling{Kind: version.String}); err != nil {
+			var flushed vclock.Object
+			if _, err := flushed.Update(vclock.Dot{Node: 1, Time: n.replica.Horizon(0)}, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
 				t.Fatal(err)
 			}
 			n.put(t, 0, "k", flushed.Append(nil))

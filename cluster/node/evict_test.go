@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/vfs"
 )
 
@@ -61,8 +61,8 @@ func TestSizeOfTheData(t *testing.T) {
 
 // An eviction spares a key that has changed since it was chosen.
 func TestEvictionSparesAChangedKey(t *testing.T) {
-	var o version.Object
-	if _, err := o.Update(version.Dot{Node: 1, Time: 2}, nil, version.Sibling{Kind: version.String}); err != nil {
+	var o vclock.Object
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
 		t.Fatal(err)
 	}
 	for chosen, want := range map[byte]op.Effect{1: op.NoEffect, 2: op.Removes} {

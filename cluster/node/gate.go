@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -28,7 +28,7 @@ func (n *Node) openGate() {
 		},
 	})
 	n.db.PatchIf(func(k, value []byte) bool {
-		return (version.HasCollection(value) || key.IsPage(k)) && n.gate.Adopted(version.ExtendedProtocol)
+		return (vclock.HasCollection(value) || key.IsPage(k)) && n.gate.Adopted(vclock.ExtendedProtocol)
 	})
 }
 

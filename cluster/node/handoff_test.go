@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -119,22 +119,22 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 			k, other = replica.Key{Token: token, Name: name}, k
 		}
 	}
-	event := func(on *version.Object, node version.Incarnation, value string) []byte {
+	event := func(on *vclock.Object, node vclock.Incarnation, value string) []byte {
 		t.Helper()
 		at, err := n.clock.Now()
 		if err == nil {
-			_, err = on.Update(version.Dot{Node: node, Time: at}, &version.Context{}, version.Sibling{Kind: version.String, Value: []byte(value)})
+			_, err = on.Update(vclock.Dot{Node: node, Time: at}, &vclock.Context{}, vclock.Sibling{Kind: vclock.String, Value: []byte(value)})
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		return on.Append(nil)
 	}
-	var kept, written version.Object
+	var kept, written vclock.Object
 	old := event(&kept, 7, "old")
 	horizon := n.clock.Last()
 	partly := event(&kept, 8, "beside")
-	beside := event(new(version.Object), 8, "beside")
+	beside := event(new(vclock.Object), 8, "beside")
 	late := event(&written, 9, "new")
 	n.replica.SetDeathHorizon(k.Token.Slot(), k.Token.Slot(), horizon)
 	deliver := func(object []byte) {
@@ -149,7 +149,7 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 	}
 	siblings := func() (values []string) {
 		t.Helper()
-		var o version.Object
+		var o vclock.Object
 		if object, err := n.replica.Load(k); err != nil || len(object) > 0 && o.Decode(object) != nil {
 			t.Fatalf("%x, %v", object, err)
 		}
@@ -184,7 +184,7 @@ func TestAnOldHintBringsNothingBack(t *testing.T) {
 	if got := siblings(); !slices.Equal(got, []string{"beside"}) {
 		t.Errorf("of two values there is %q", got)
 	}
-	var left, before version.Object
+	var left, before vclock.Object
 	if object, err := n.replica.Load(k); err != nil || left.Decode(object) != nil || before.Decode(old) != nil {
 		t.Fatal("what was stored cannot be read", err)
 	}

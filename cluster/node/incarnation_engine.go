@@ -7,10 +7,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 

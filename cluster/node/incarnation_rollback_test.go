@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"kvstore/cluster/hints"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
 

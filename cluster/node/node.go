@@ -14,7 +14,6 @@ import (
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints/handoff"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/member"
@@ -28,6 +27,7 @@ import (
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 	"kvstore/storage"
 )

@@ -12,7 +12,6 @@ import (
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/hints/handoff"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
@@ -25,7 +24,8 @@ import (
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 )
 
@@ -105,7 +105,7 @@ func (n *Node) open() error {
 	if err := n.member.Resume(data); err != nil {
 		return err
 	}
-	if n.gate.Adopted(version.Protocol) {
+	if n.gate.Adopted(vclock.Protocol) {
 		n.damage.salvageForgotten()
 	}
 	if err := n.openPrefixes(); err != nil {
@@ -184,8 +184,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		return err
 	}
 	n.coord = coordinator.New(coordinator.Options{
-		Self: n.id.Node, Incarnation: version.Incarnation(n.id.Incarnation),
-		NewIncarnation: func() version.Incarnation { return version.Incarnation(datadir.Random64()) },
+		Self: n.id.Node, Incarnation: vclock.Incarnation(n.id.Incarnation),
+		NewIncarnation: func() vclock.Incarnation { return vclock.Incarnation(datadir.Random64()) },
 		Collections:    &n.collections,
 		Retired:        partitions, OnRetired: lost.note,
 		Changed: n.notices.Written, SyncChanges: n.notices.Sync,

@@ -10,12 +10,12 @@ import (
 	"go.uber.org/goleak"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

@@ -20,7 +20,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 )
 
@@ -114,9 +114,9 @@ type Options struct {
 	// skewed is Now, when it was set.
 	skewed func() time.Time
 	// OnCovered is coordinator.Options.OnCovered.
-	OnCovered func(by, over version.Dot)
+	OnCovered func(by, over vclock.Dot)
 	// OnEvicted is evict.Options.OnEvicted.
-	OnEvicted func(k replica.Key, newest version.Dot)
+	OnEvicted func(k replica.Key, newest vclock.Dot)
 	// OnAbandoned is called when a cache goes on without an absent member; for simulations.
 	OnAbandoned func(ring.NodeID)
 	// Stopped, when set, reports whether a signal has stopped the process. A simulation cannot stop

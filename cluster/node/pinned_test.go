@@ -14,7 +14,6 @@ import (
 	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
@@ -24,7 +23,8 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
@@ -100,8 +100,8 @@ func TestPinnedCalls(t *testing.T) {
 		answer, _ := n.serve(call.AntiEntropy, bigEndian(10, part))
 		return bytes.Equal(answer, []byte{0})
 	})
-	var o version.Object
-	if _, err := o.Update(version.Dot{Node: 9, Time: at}, nil, version.Sibling{Kind: version.String, Value: []byte("value")}); err != nil {
+	var o vclock.Object
+	if _, err := o.Update(vclock.Dot{Node: 9, Time: at}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("value")}); err != nil {
 		t.Fatal(err)
 	}
 	object := o.Append(nil)
@@ -117,7 +117,7 @@ func TestPinnedCalls(t *testing.T) {
 	doubt, edition, sum := state[33:37], state[37:41], replica.Sum(stored, object)
 	text := func(b []byte) []byte { return append([]byte{byte(len(b))}, b...) }
 	elements := func(op byte, ranges ...byte) []byte {
-		return append(version.Elements(nil).Append([]byte{op}, stored), ranges...)
+		return append(vclock.Elements(nil).Append([]byte{op}, stored), ranges...)
 	}
 	for _, c := range []struct {
 		name string
@@ -144,16 +144,16 @@ func TestPinnedCalls(t *testing.T) {
 	}
 
 	o.Collection.Used = true
-	o.Collection.SetElements(version.Elements(nil).Append([]byte{byte(version.TypeHash), 'f'}, object))
-	o.Siblings[0].Kind, o.Siblings[0].Value = version.Edit, []byte{byte(version.TypeHash)}
+	o.Collection.SetElements(vclock.Elements(nil).Append([]byte{byte(vclock.TypeHash), 'f'}, object))
+	o.Siblings[0].Kind, o.Siblings[0].Value = vclock.Edit, []byte{byte(vclock.TypeHash)}
 	stored = key.AppendUser(nil, uint64(ring.TokenOf(1, []byte("hash"))), 1, []byte("hash"))
-	all := version.Elements{0, 1}.Append(nil, nil)
+	all := vclock.Elements{0, 1}.Append(nil, nil)
 	ask("merge elements", call.Elements, append(elements(4, 0, 0), o.AppendPart(nil, o.Collection.Elements)...))
 	ask("split elements", call.Elements, elements(1, all...))
 	ask("digests of elements", call.Elements, elements(2, all...))
 	ask("read elements", call.Elements, elements(3, all...))
 	session := func(op byte, rest ...byte) []byte {
-		return append(version.Elements(nil).Append(bigEndian(op, uint64(5)), stored), rest...)
+		return append(vclock.Elements(nil).Append(bigEndian(op, uint64(5)), stored), rest...)
 	}
 	ask("pin elements", call.Elements, session(6, 0, 0))
 	ask("end the session", call.Elements, session(10, 0, 0))

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"kvstore/cluster/consensus"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
 

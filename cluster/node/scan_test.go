@@ -12,7 +12,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
@@ -25,8 +25,8 @@ func (n *Node) put(t *testing.T, db uint8, name string, record []byte) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var o version.Object
-		if _, err := o.Update(version.Dot{Node: 1, Time: at}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+		var o vclock.Object
+		if _, err := o.Update(vclock.Dot{Node: 1, Time: at}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 			t.Fatal(err)
 		}
 		record = o.Append(nil)

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
@@ -33,7 +33,7 @@ func (s *strictKeys) open(n *Node, found opened) {
 	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
-		Unused: found.fresh || complete && !n.gate.Adopted(version.Protocol),
+		Unused: found.fresh || complete && !n.gate.Adopted(vclock.Protocol),
 	})
 }
 
@@ -72,7 +72,7 @@ func (h termHost) Complete(p ring.Partition) bool { return h.Owner().Lacks(p) ==
 
 func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
 
-func (h termHost) Adopt() error { return h.n.replica.CheckFormat(version.Protocol, true) }
+func (h termHost) Adopt() error { return h.n.replica.CheckFormat(vclock.Protocol, true) }
 
 func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
 	return h.n.keeper.Compare(ctx, p, with)

@@ -10,11 +10,11 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

@@ -3,19 +3,19 @@ package node
 import (
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 )
 
 // The longest value that a client may send can be stored and sent, with the longest context.
 func TestTheLongestValueFits(t *testing.T) {
-	var o version.Object
-	for i := range version.MaxEntries {
-		dot := version.Dot{Node: version.Incarnation(1)<<63 + version.Incarnation(i), Time: hlc.Timestamp(1<<62 + i)}
-		if _, err := o.Update(dot, nil, version.Sibling{Kind: version.String, Deadline: 1 << 60}); err != nil {
+	var o vclock.Object
+	for i := range vclock.MaxEntries {
+		dot := vclock.Dot{Node: vclock.Incarnation(1)<<63 + vclock.Incarnation(i), Time: hlc.Timestamp(1<<62 + i)}
+		if _, err := o.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Deadline: 1 << 60}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,9 +1,9 @@
 package op
 
 import (
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Call is one run of an Op.
@@ -24,7 +24,7 @@ type Call struct {
 	Deadline int64 // Unix time in milliseconds, 0 for none
 
 	// Object has all siblings. It is empty when nothing is stored.
-	Object *version.Object
+	Object *vclock.Object
 
 	Out []byte // the operation appends its reply here, in RESP
 	Buf []byte // scratch memory for building a value; reused
@@ -40,7 +40,7 @@ type Call struct {
 	newValue    []byte
 	newDeadline int64
 	delta       int64
-	context     *version.Context
+	context     *vclock.Context
 
 	shown  Type // of a key that holds a collection, else None
 	opener Opener
@@ -74,11 +74,11 @@ func (c *Call) Expire(deadline int64) {
 
 // WithContext makes the effect cover ctx instead of everything that the replica holds. Values that
 // the client has not seen remain as siblings. The update changes ctx to what the client has seen
-// afterwards; see version.Object.Update.
-func (c *Call) WithContext(ctx *version.Context) { c.context = ctx }
+// afterwards; see vclock.Object.Update.
+func (c *Call) WithContext(ctx *vclock.Context) { c.context = ctx }
 
 // Context returns the context set by WithContext, nil if there is none.
-func (c *Call) Context() *version.Context { return c.context }
+func (c *Call) Context() *vclock.Context { return c.context }
 
 // Effect returns what the call has decided, for tests of operations.
 func (c *Call) Effect() (put, removed, added, expired bool, value []byte, deadline, delta int64) {
@@ -104,9 +104,9 @@ func (c *Call) Digest() uint64 {
 		return 0
 	}
 	o := *c.Object
-	o.Strict = version.Strict{} // a new leader is no write
+	o.Strict = vclock.Strict{} // a new leader is no write
 	c.Buf = o.Append(c.Buf[:0])
-	return version.DigestOf(c.Buf)
+	return vclock.DigestOf(c.Buf)
 }
 
 // Vanished returns a time that no flushed or collected write of the key exceeds, in a step of a

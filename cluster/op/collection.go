@@ -4,12 +4,12 @@ import (
 	"math"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Opener gives a call the working copy of its object.
 type Opener interface {
-	Collection(o *version.Object) *collection.Copy
+	Collection(o *vclock.Object) *collection.Copy
 }
 
 // Collection returns the elements of the key, which must be absent or hold type t. Edits are the

@@ -1,13 +1,13 @@
 package op
 
 import (
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/hll"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+	"kvstore/cluster/vclock/hll"
 )
 
-// This file decides which unseen events a write of the whole key hides; see version.Object.Hide.
+// This file decides which unseen events a write of the whole key hides; see vclock.Object.Hide.
 
 // Extend is Put for a HyperLogLog that contains the present one. It joins with all concurrent ones.
 func (c *Call) Extend(sketch []byte, deadline int64) {
@@ -16,7 +16,7 @@ func (c *Call) Extend(sketch []byte, deadline int64) {
 }
 
 // hideReplaced comes before the event of an effect on a string.
-func (c *Run) hideReplaced(o *version.Object, at hlc.Timestamp) {
+func (c *Run) hideReplaced(o *vclock.Object, at hlc.Timestamp) {
 	switch {
 	case c.context != nil, c.extends:
 	case c.effect == Puts:
@@ -29,7 +29,7 @@ func (c *Run) hideReplaced(o *version.Object, at hlc.Timestamp) {
 }
 
 // hide comes before an event that replaces the whole object. joins says that the new value is cumulative.
-func (c *Call) hide(o *version.Object, at hlc.Timestamp, joins bool) {
+func (c *Call) hide(o *vclock.Object, at hlc.Timestamp, joins bool) {
 	if (joins || o.IsCumulative()) && c.mayMissEvents() {
 		o.Hide(min(c.hiddenBefore(o, at), at))
 	}
@@ -41,14 +41,14 @@ func (c *Call) mayMissEvents() bool {
 }
 
 // hiddenBefore returns the time at which the key has lost, or now loses, what older events could repeat.
-func (c *Call) hiddenBefore(o *version.Object, at hlc.Timestamp) hlc.Timestamp {
+func (c *Call) hiddenBefore(o *vclock.Object, at hlc.Timestamp) hlc.Timestamp {
 	last := o.Newest()
 	switch {
 	case last == nil:
 		return 0
 	case c.Exists && o.IsCumulative():
 		return at
-	case version.Expired(last.Deadline, c.Now):
+	case vclock.Expired(last.Deadline, c.Now):
 		return max(last.Time, hlc.FromMillis(last.Deadline))
 	case c.effect == Removes: // of a hash whose fields have expired, which ends no other field
 		return 0
@@ -58,7 +58,7 @@ func (c *Call) hiddenBefore(o *version.Object, at hlc.Timestamp) hlc.Timestamp {
 
 // isLateConversion reports whether the chunks that show are those of a deleted plain string. Its tombstone has
 // no collection that could have cleared them.
-func isLateConversion(o *version.Object, shown Type) bool {
+func isLateConversion(o *vclock.Object, shown Type) bool {
 	last := o.Newest()
-	return shown == Chunks && last != nil && last.Kind == version.Tombstone
+	return shown == Chunks && last != nil && last.Kind == vclock.Tombstone
 }

@@ -8,7 +8,7 @@
 // A command on several keys is a program that runs steps through a Tx.
 package op
 
-import "kvstore/cluster/version"
+import "kvstore/cluster/vclock"
 
 // Op is what a command does to one key: a pure function of the arguments, the value of the key and
 // the time. A write runs at the soft primary under the key's lock. A read runs at the coordinator
@@ -36,17 +36,17 @@ type Op struct {
 }
 
 // Type is the type of the value that a key holds, as clients see it.
-type Type = version.Type
+type Type = vclock.Type
 
 // The types.
 const (
-	None      = version.TypeNone   // the key does not exist
-	String    = version.TypeString // counters too
-	Hash      = version.TypeHash
-	Set       = version.TypeSet
-	SortedSet = version.TypeSortedSet
-	List      = version.TypeList
-	Stream    = version.TypeStream
+	None      = vclock.TypeNone   // the key does not exist
+	String    = vclock.TypeString // counters too
+	Hash      = vclock.TypeHash
+	Set       = vclock.TypeSet
+	SortedSet = vclock.TypeSortedSet
+	List      = vclock.TypeList
+	Stream    = vclock.TypeStream
 )
 
 // Never is the Depends of an operation that replaces whatever is there.

@@ -4,7 +4,7 @@ import (
 	"math"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 )
 
@@ -34,14 +34,14 @@ func (c *Run) Reset() {
 
 // Load sets what the call sees of the key: the object as a plain GET sees it at a Unix time in
 // milliseconds. buf is scratch memory.
-func (c *Run) Load(o *version.Object, now int64, buf []byte) {
+func (c *Run) Load(o *vclock.Object, now int64, buf []byte) {
 	v := o.Value(now, buf)
 	if len(o.Siblings) > 1 {
 		v.Data = o.Joined(v.Data)
 	}
 	if o.Collection.Used {
-		if t, deadline := o.Shown(); t.IsCollection() && !version.Expired(deadline, now) && !isLateConversion(o, t) {
-			v, c.shown = version.Value{Exists: true, Deadline: o.OwnDeadline()}, t
+		if t, deadline := o.Shown(); t.IsCollection() && !vclock.Expired(deadline, now) && !isLateConversion(o, t) {
+			v, c.shown = vclock.Value{Exists: true, Deadline: o.OwnDeadline()}, t
 		}
 	}
 	c.Object, c.Now = o, now
@@ -49,7 +49,7 @@ func (c *Run) Load(o *version.Object, now int64, buf []byte) {
 }
 
 // LoadUntil is Load for a value that lives up to and including the time end, or for ever if that is 0.
-func (c *Run) LoadUntil(o *version.Object, now, end int64, buf []byte) {
+func (c *Run) LoadUntil(o *vclock.Object, now, end int64, buf []byte) {
 	if end != 0 && now > end {
 		c.Load(o, math.MaxInt64, buf)
 	} else if c.Load(o, 0, buf); c.Exists && !c.endsWithFields() {
@@ -128,18 +128,18 @@ func (c *Run) AllEvents() []string {
 	return c.Events
 }
 
-// Apply adds an effect on a string to the object; see version.Object.Update.
-func (c *Run) Apply(o *version.Object, dot version.Dot) (dropped int, err error) {
+// Apply adds an effect on a string to the object; see vclock.Object.Update.
+func (c *Run) Apply(o *vclock.Object, dot vclock.Dot) (dropped int, err error) {
 	switch c.hideReplaced(o, dot.Time); c.effect {
 	case Puts:
-		dropped, err = o.Update(dot, c.context, version.Sibling{Kind: version.String, Value: c.newValue, Deadline: c.newDeadline})
+		dropped, err = o.Update(dot, c.context, vclock.Sibling{Kind: vclock.String, Value: c.newValue, Deadline: c.newDeadline})
 	case Removes:
-		dropped, err = o.Update(dot, c.context, version.Sibling{Kind: version.Tombstone})
+		dropped, err = o.Update(dot, c.context, vclock.Sibling{Kind: vclock.Tombstone})
 	case Adds:
 		if c.Exists {
 			dropped, err = o.Increment(dot, c.delta, c.Deadline)
 		} else {
-			dropped, err = o.Update(dot, nil, version.Sibling{Kind: version.Counter, Delta: c.delta})
+			dropped, err = o.Update(dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: c.delta})
 		}
 	case Expires:
 		dropped, err = c.expire(o, dot)
@@ -153,20 +153,20 @@ func (c *Run) Apply(o *version.Object, dot version.Dot) (dropped int, err error)
 
 // expire gives the key another deadline. A counter stays the sum of its siblings: an increment by
 // zero carries the deadline.
-func (c *Run) expire(o *version.Object, dot version.Dot) (int, error) {
+func (c *Run) expire(o *vclock.Object, dot vclock.Dot) (int, error) {
 	if c.Counter {
 		return o.Increment(dot, 0, c.newDeadline)
 	}
-	return o.Update(dot, nil, version.Sibling{Kind: version.String, Value: c.Value, Deadline: c.newDeadline})
+	return o.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Value: c.Value, Deadline: c.newDeadline})
 }
 
 // restore writes the value that the call saw once more.
-func (c *Run) restore(o *version.Object, dot version.Dot) (int, error) {
+func (c *Run) restore(o *vclock.Object, dot vclock.Dot) (int, error) {
 	switch {
 	case !c.Exists:
-		return o.Update(dot, nil, version.Sibling{Kind: version.Tombstone})
+		return o.Update(dot, nil, vclock.Sibling{Kind: vclock.Tombstone})
 	case c.Counter:
 		return o.Increment(dot, 0, c.Deadline)
 	}
-	return o.Update(dot, nil, version.Sibling{Kind: version.String, Value: c.Value, Deadline: c.Deadline})
+	return o.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Value: c.Value, Deadline: c.Deadline})
 }

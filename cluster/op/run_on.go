@@ -1,14 +1,14 @@
 package op
 
 import (
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // RunOn runs an operation on an object without a node, for tests and checks of syntax, and applies its
 // effect to the object. The caller sets the arguments of the call. stamp returns rising dots.
-func RunOn(op *Op, call *Call, o *version.Object, now int64, stamp func() version.Dot) error {
+func RunOn(op *Op, call *Call, o *vclock.Object, now int64, stamp func() vclock.Dot) error {
 	c := &Run{*call}
 	defer func() { *call = c.Call }()
 	c.opener = stamps(stamp)
@@ -20,10 +20,10 @@ func RunOn(op *Op, call *Call, o *version.Object, now int64, stamp func() versio
 		*o = *before
 		return err
 	case c.effect == Edits:
-		var part version.Object
+		var part vclock.Object
 		c.copy.Seal()
 		err = part.Decode(c.copy.AppendPart(nil))
-		version.Merge(o, before, &part) // all elements stay in the object
+		vclock.Merge(o, before, &part) // all elements stay in the object
 	default:
 		_, err = c.Apply(o, stamp())
 	}
@@ -34,9 +34,9 @@ func RunOn(op *Op, call *Call, o *version.Object, now int64, stamp func() versio
 }
 
 // stamps is the opener and the collection.Writer of RunOn.
-type stamps func() version.Dot
+type stamps func() vclock.Dot
 
-func (s stamps) NextDot(hlc.Timestamp) (version.Dot, error) { return s(), nil }
+func (s stamps) NextDot(hlc.Timestamp) (vclock.Dot, error) { return s(), nil }
 
 func (s stamps) Alone() bool { return false }
 
@@ -44,7 +44,7 @@ func (s stamps) Standing() collection.Standing {
 	return collection.Standing{Self: s().Node, First: true}
 }
 
-func (s stamps) Collection(o *version.Object) *collection.Copy {
+func (s stamps) Collection(o *vclock.Object) *collection.Copy {
 	c := new(collection.Copy)
 	c.Open(o, collection.Env{Writer: s})
 	return c

@@ -2,11 +2,11 @@ package op
 
 import (
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Chunks is the type in which a string is stored whose parts are written one by one. Call.Type says String.
-const Chunks = version.TypeChunks
+const Chunks = vclock.TypeChunks
 
 // Chunked returns the chunks of the key's string, or nil unless it is stored in that form.
 func (c *Call) Chunked() *collection.Copy {

@@ -4,7 +4,7 @@ import (
 	"kvstore/cluster/invariant"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Intent describes an operation that is about to run on the local copy of a key.
@@ -24,7 +24,7 @@ type Intent struct {
 	// Strict says that the key is strict, or becomes so. Record and Absent describe its local record.
 	Strict bool
 	Absent bool
-	Record version.Term
+	Record vclock.Term
 }
 
 // Need is what has to happen before an operation runs.
@@ -125,7 +125,7 @@ func (i Intent) need(word uint32) Need {
 
 // strictNeed is need for a strict key. No promise keeps other nodes from writing a key of the default
 // mode, so a sweep vouches only for strict records, and for absent ones in a settled partition.
-func (i Intent) strictNeed(word uint32, present version.Term, swept bool) Need {
+func (i Intent) strictNeed(word uint32, present vclock.Term, swept bool) Need {
 	switch {
 	case swept && !i.Depends:
 		return Nothing

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/invariant"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // lead is this node's part in the lead of one partition.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // The search tries all orders of the events of three nodes with two partitions: operations that want leads,

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // shelf is a store of one record in memory.
@@ -41,7 +41,7 @@ func (o *overwrite) Done(error) {}
 
 func (o *overwrite) Apply(s *Scratch) ([]byte, error) {
 
-	if _, err := s.Object.Update(version.Dot{Node: 1, Time: s.Object.Context.Newest() + 1}, nil, version.Sibling{Kind: version.String, Value: o.value}); err != nil {
+	if _, err := s.Object.Update(vclock.Dot{Node: 1, Time: s.Object.Context.Newest() + 1}, nil, vclock.Sibling{Kind: vclock.String, Value: o.value}); err != nil {
 		return nil, err
 	}
 	o.buf = s.Object.Append(o.buf[:0])

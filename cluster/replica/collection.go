@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"runtime"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -114,13 +114,13 @@ type workspace struct {
 type collectionUse struct {
 	// MayBlock lets reads of pages wait for the disk. It is false after a load.
 	MayBlock bool
-	opened   *version.Object // the object of the working copy; nil if there is none
-	kept     uint64          // the tree whose changed pages are in Beside
+	opened   *vclock.Object // the object of the working copy; nil if there is none
+	kept     uint64         // the tree whose changed pages are in Beside
 }
 
 // Collection returns the working copy of o, which is the object that s has loaded, or a merge into
 // it. Further calls return the same copy, until s loads again. Reads pass no writer.
-func (r *Replica) Collection(s *Scratch, k Key, o *version.Object, w collection.Writer) *collection.Copy {
+func (r *Replica) Collection(s *Scratch, k Key, o *vclock.Object, w collection.Writer) *collection.Copy {
 	if s.work == nil {
 		s.work = new(workspace)
 	}
@@ -158,7 +158,7 @@ func (r *Replica) Borrow() *Scratch {
 
 // Encode returns the record that stores o, in s.Buf, and adds the changed pages of its collection to
 // s.Beside. The same holds for o as for Collection.
-func (r *Replica) Encode(s *Scratch, k Key, o *version.Object) ([]byte, error) {
+func (r *Replica) Encode(s *Scratch, k Key, o *vclock.Object) ([]byte, error) {
 	if o.Collection.Used {
 		if err := r.CheckFormat(o.Protocol(), s.MayBlock); err != nil {
 			return nil, err
@@ -180,7 +180,7 @@ func (r *Replica) Encode(s *Scratch, k Key, o *version.Object) ([]byte, error) {
 }
 
 // edit lets fn change the working copy of o. It returns the record to store, or nil for none.
-func (r *Replica) edit(s *Scratch, k Key, o *version.Object, fn func(*collection.Copy)) ([]byte, error) {
+func (r *Replica) edit(s *Scratch, k Key, o *vclock.Object, fn func(*collection.Copy)) ([]byte, error) {
 	c := r.Collection(s, k, o, nil)
 	if err := collection.Try(func() { fn(c) }); err != nil {
 		return nil, err
@@ -197,12 +197,12 @@ func (r *Replica) edit(s *Scratch, k Key, o *version.Object, fn func(*collection
 // MergeCollection merges s.Other into s.Object, one of which has a collection, for Task.Apply. The
 // result is in s.Merged. Outdated elements are left out, as by DropOutdated.
 func (r *Replica) MergeCollection(s *Scratch, k Key) (write []byte, err error) {
-	version.MergeHeads(&s.Merged, &s.Object, &s.Other)
+	vclock.MergeHeads(&s.Merged, &s.Object, &s.Other)
 	return r.edit(s, k, &s.Merged, func(c *collection.Copy) { c.Merge(s.arrived(), r.outdated(k.Token)) })
 }
 
 // arrived returns the elements of s.Other, unless s.Merged supersedes them.
-func (s *Scratch) arrived() version.Elements {
+func (s *Scratch) arrived() vclock.Elements {
 	if s.Merged.Collection.Supersedes(&s.Other) {
 		return nil
 	}
@@ -246,13 +246,13 @@ func (r *Replica) NewView(k Key) *View {
 }
 
 // Load returns the key's object.
-func (v *View) Load() (*version.Object, error) {
+func (v *View) Load() (*vclock.Object, error) {
 	_, err := v.r.load(&v.s, v.key, true)
 	return &v.s.Object, err
 }
 
 // Collection is Replica.Collection for the view.
-func (v *View) Collection(o *version.Object) *collection.Copy {
+func (v *View) Collection(o *vclock.Object) *collection.Copy {
 	return v.r.Collection(&v.s, v.key, o, nil)
 }
 

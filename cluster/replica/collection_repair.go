@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -56,7 +56,7 @@ func (r *Replica) mergePart(s *Scratch, k Key, trust Trust, ranges []collection.
 		held.Reset()
 		s.Remove = other.Empty()
 	}
-	if version.MergeHeads(&s.Merged, held, other); len(s.Merged.Siblings) == 0 {
+	if vclock.MergeHeads(&s.Merged, held, other); len(s.Merged.Siblings) == 0 {
 		return nil, nil, nil
 	}
 	write, err = r.edit(s, k, &s.Merged, func(c *collection.Copy) {
@@ -161,7 +161,7 @@ func (r *Replica) SalvageCollections(lo, hi ring.Token) error {
 			if token, tree := key.ParsePage(at); !owned[tree] {
 				orphans[tree] = token
 			}
-		} else if k, err := KeyOf(bytes.Clone(at)); err == nil && version.IsPaged(value) {
+		} else if k, err := KeyOf(bytes.Clone(at)); err == nil && vclock.IsPaged(value) {
 			heads, owned[collection.TreeOf(value)] = append(heads, k), true
 		}
 		return true
@@ -197,7 +197,7 @@ func (r *Replica) salvageCollection(k Key) error {
 		if r.onLost != nil {
 			r.onLost(k.Token)
 		}
-		s.Object.Strict = version.Strict{} // what is left is no version of a leader, and yields to any
+		s.Object.Strict = vclock.Strict{} // what is left is no version of a leader, and yields to any
 		write, err := r.edit(s, k, &s.Object, func(c *collection.Copy) { c.Salvage(r.corrupt) })
 		s.kept = 0 // pages below a lost one remain, so a tree that ends here needs a sweep
 		return write, err

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -25,7 +25,7 @@ func (r *Replica) obsolete(t ring.Token, tree uint64) Record {
 // retireTree makes the tree of the loaded record obsolete, unless its successor write goes on with
 // it. A nil write is a removal.
 func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {
-	if !version.HasCollection(s.raw) {
+	if !vclock.HasCollection(s.raw) {
 		return
 	}
 	if tree := collection.TreeOf(s.raw); tree != 0 && tree != s.kept && tree != collection.TreeOf(write) {
@@ -98,18 +98,18 @@ func (r *Replica) deleteAll(lower, upper []byte, pace func() bool, first func(k 
 
 // noteRemovals records when the oldest tombstone among the elements of a record may be collected.
 func (d *deaths) noteRemovals(slot ring.Slot, value []byte) {
-	if !version.HasCollection(value) {
+	if !vclock.HasCollection(value) {
 		return
 	}
-	if second := version.PeekRemoved(value); second != 0 {
-		d.note(slot, version.Dot{Time: hlc.FromMillis(int64(second) * 1000)}, version.Tombstone, 0)
+	if second := vclock.PeekRemoved(value); second != 0 {
+		d.note(slot, vclock.Dot{Time: hlc.FromMillis(int64(second) * 1000)}, vclock.Tombstone, 0)
 	}
 }
 
 // hasCollectable reports whether a horizon may have passed a tombstone among the elements of a record.
 func hasCollectable(value []byte, h hlc.Timestamp) bool {
-	second := version.PeekRemoved(value)
-	return second != 0 && second <= version.Second(h)
+	second := vclock.PeekRemoved(value)
+	return second != 0 && second <= vclock.Second(h)
 }
 
 // collectElements deletes the tombstones of a collection's elements that the horizon has passed, a

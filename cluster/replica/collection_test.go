@@ -12,12 +12,12 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
@@ -30,17 +30,17 @@ type node struct {
 	testing.TB
 	*replica.Replica
 	store engine.Store
-	dot   version.Dot // of its last event
-	moved int         // bytes that it has served as a peer
+	dot   vclock.Dot // of its last event
+	moved int        // bytes that it has served as a peer
 	stop  func()
 }
 
-func openNode(t testing.TB, fs vfs.FS, id version.Incarnation) *node {
+func openNode(t testing.TB, fs vfs.FS, id vclock.Incarnation) *node {
 	db, err := storage.Open("data", storage.Options{FS: fs, Logger: zerolog.Nop(), MemtableSize: 256 << 10, CacheSize: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{TB: t, store: engine.Store{DB: db}, dot: version.Dot{Node: id, Time: hlc.FromTime(time.Now())}}
+	n := &node{TB: t, store: engine.Store{DB: db}, dot: vclock.Dot{Node: id, Time: hlc.FromTime(time.Now())}}
 	n.Replica = replica.New(n.store, replica.Options{Workers: 1, Corrupt: engine.IsDamage})
 	n.stop = sync.OnceFunc(func() { n.Close(); n.must(db.Close()) })
 	t.Cleanup(n.stop)
@@ -53,7 +53,7 @@ func (n *node) must(err error) {
 	}
 }
 
-func (n *node) NextDot(seen hlc.Timestamp) (version.Dot, error) {
+func (n *node) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 	n.dot.Time = max(n.dot.Time, seen) + 1
 	return n.dot, nil
 }
@@ -88,7 +88,7 @@ func (n *node) do(apply func(*replica.Scratch) ([]byte, error)) {
 func (n *node) edit(command func(c *collection.Copy)) (part []byte) {
 	n.do(func(s *replica.Scratch) ([]byte, error) {
 		c := n.Collection(s, theKey, &s.Object, n)
-		if err := collection.Try(func() { c.Select(version.TypeSortedSet, true); command(c); c.Seal() }); err != nil {
+		if err := collection.Try(func() { c.Select(vclock.TypeSortedSet, true); command(c); c.Seal() }); err != nil {
 			return nil, err
 		}
 		part = c.AppendPart(nil)
@@ -113,7 +113,7 @@ func TestManyEditsRunOnAWorker(t *testing.T) {
 		n.do(func(s *replica.Scratch) ([]byte, error) {
 			c := n.Collection(s, theKey, &s.Object, n)
 			onWorker = s.MayBlock
-			return nil, collection.Try(func() { c.Select(version.TypeSortedSet, true); adds(0, edits)(c) })
+			return nil, collection.Try(func() { c.Select(vclock.TypeSortedSet, true); adds(0, edits)(c) })
 		})
 		if onWorker != want {
 			t.Errorf("%d edits: on a worker: %v", edits, onWorker)
@@ -140,7 +140,7 @@ func removes(from, to int) func(*collection.Copy) {
 }
 
 func listed(c *collection.Copy) (members []string) {
-	c.Select(version.TypeSortedSet, true)
+	c.Select(vclock.TypeSortedSet, true)
 	for e := range c.Range(0, c.Len(), false) {
 		score, _ := c.Score(e.Name)
 		members = append(members, fmt.Sprintf("%s %v %v", e.Name, e.Score, score))
@@ -197,7 +197,7 @@ func TestCollectionAgainstTwin(t *testing.T) {
 		}
 		return nil
 	}}, 1), openNode(t, vfs.NewMem(), 2)
-	twin, after := new(version.Object), []string(nil)
+	twin, after := new(vclock.Object), []string(nil)
 	for i := range 48 {
 		from := r.IntN(200)
 		command := []func(*collection.Copy){adds(from, from+r.IntN(120)), removes(from, from+r.IntN(120))}[r.IntN(3)/2]
@@ -213,10 +213,10 @@ func TestCollectionAgainstTwin(t *testing.T) {
 			n.swept()
 			n.must(n.store.DB.Flush())
 		}
-		var sent, sum version.Object
+		var sent, sum vclock.Object
 		var c collection.Copy
 		n.must(sent.Decode(part))
-		version.Merge(&sum, twin, &sent)
+		vclock.Merge(&sum, twin, &sent)
 		c.Open(sum.Clone(), collection.Env{})
 		before := after
 		if twin, after = &sum, listed(&c); !slices.Equal(n.members(), after) {
@@ -247,7 +247,7 @@ func pair(t *testing.T, members int) (a, b *node) {
 
 func wantEqual(a, b *node, members int) {
 	a.Helper()
-	if x, y := a.members(), b.members(); len(x) != members || !slices.Equal(x, y) || !bytes.Equal(version.Head(a.head()), version.Head(b.head())) {
+	if x, y := a.members(), b.members(); len(x) != members || !slices.Equal(x, y) || !bytes.Equal(vclock.Head(a.head()), vclock.Head(b.head())) {
 		a.Errorf("the replicas have %d and %d members, want %d and equal heads", len(x), len(y), members)
 	}
 }
@@ -281,7 +281,7 @@ func TestCollectedMembersDoNotReturn(t *testing.T) {
 			a, old := pair(t, 2000)
 			a.edit(removes(left, 2000))
 			horizon := a.collect()
-			if version.PeekRemoved(a.head()) != 0 || a.swept() > 1+left/4 {
+			if vclock.PeekRemoved(a.head()) != 0 || a.swept() > 1+left/4 {
 				t.Errorf("tombstones are left; %d members take %d records", left, a.swept())
 			}
 			if old.dot.Time = horizon; later > 0 {
@@ -289,7 +289,7 @@ func TestCollectedMembersDoNotReturn(t *testing.T) {
 			}
 			a.must(old.Push(theKey, a.peer, 0))
 			at := key.AppendUser(nil, uint64(theKey.Token), 0, theKey.Name)
-			if a.must(old.Repair([]replica.Record{{Key: at, Value: a.head()}}, horizon)); version.IsPaged(a.head()) {
+			if a.must(old.Repair([]replica.Record{{Key: at, Value: a.head()}}, horizon)); vclock.IsPaged(a.head()) {
 				a.must(old.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: horizon}))
 			}
 			wantEqual(a, old, left+later)
@@ -327,7 +327,7 @@ func TestFlushWithinCollection(t *testing.T) {
 	flush := n.dot.Time
 	n.edit(adds(500, 502))
 	n.Flush(0, flush)
-	if _, _, deadline, _ := version.PeekNewest(n.head()); len(n.members()) != 2 || deadline != 0 {
+	if _, _, deadline, _ := vclock.PeekNewest(n.head()); len(n.members()) != 2 || deadline != 0 {
 		t.Errorf("%d members and the deadline %d are left", len(n.members()), deadline)
 	}
 	if _, err := n.Purge(func() bool { return false }); err != nil || n.swept() != 1 {
@@ -386,7 +386,7 @@ func TestPullDoesNotChaseAGrowingList(t *testing.T) {
 	a, b := openNode(t, vfs.NewMem(), 1), openNode(t, vfs.NewMem(), 2)
 	items := 0
 	grow := func(c *collection.Copy) {
-		c.Select(version.TypeList, true)
+		c.Select(vclock.TypeList, true)
 		for range 8 {
 			c.Push(false, make([]byte, collection.PartSize/4))
 		}
@@ -401,7 +401,7 @@ func TestPullDoesNotChaseAGrowingList(t *testing.T) {
 		b.merge(a.edit(grow))
 		return answer, err
 	}, replica.Trust{}))
-	if !bytes.Equal(version.Head(a.head()), version.Head(b.head())) {
+	if !bytes.Equal(vclock.Head(a.head()), vclock.Head(b.head())) {
 		t.Error("the replicas differ")
 	}
 }
@@ -410,14 +410,14 @@ func TestPullDoesNotChaseAGrowingList(t *testing.T) {
 func TestCollectedItemsDoNotReturn(t *testing.T) {
 	a, old := openNode(t, vfs.NewMem(), 1), openNode(t, vfs.NewMem(), 2)
 	old.merge(a.edit(func(c *collection.Copy) {
-		c.Select(version.TypeList, true)
+		c.Select(vclock.TypeList, true)
 		for i := range 1000 {
 			c.Push(false, member(i))
 		}
 	}))
-	a.edit(func(c *collection.Copy) { c.Select(version.TypeList, true); c.RemoveRange(200, 800) })
+	a.edit(func(c *collection.Copy) { c.Select(vclock.TypeList, true); c.RemoveRange(200, 800) })
 	old.must(old.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: a.collect()}))
-	if !bytes.Equal(version.Head(a.head()), version.Head(old.head())) {
+	if !bytes.Equal(vclock.Head(a.head()), vclock.Head(old.head())) {
 		t.Error("the replicas differ")
 	}
 }

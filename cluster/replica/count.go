@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -50,9 +50,9 @@ const (
 	forever expiry = math.MaxInt64
 )
 
-func expiryOf(kind version.Kind, deadline int64) expiry {
+func expiryOf(kind vclock.Kind, deadline int64) expiry {
 	switch {
-	case kind == version.Tombstone:
+	case kind == vclock.Tombstone:
 		return notKey
 	case deadline == 0:
 		return forever
@@ -61,10 +61,10 @@ func expiryOf(kind version.Kind, deadline int64) expiry {
 }
 
 // expiryOfObject returns the expiry of an object's newest sibling, or of what its collection shows.
-func expiryOfObject(o *version.Object) expiry {
+func expiryOfObject(o *vclock.Object) expiry {
 	if o.Collection.Used {
-		if t, deadline := o.Shown(); t != version.TypeNone {
-			return expiryOf(version.Edit, deadline)
+		if t, deadline := o.Shown(); t != vclock.TypeNone {
+			return expiryOf(vclock.Edit, deadline)
 		}
 		return notKey
 	}
@@ -162,7 +162,7 @@ func (r *Replica) StartCount() (record func(key, value []byte)) {
 		defer st.mu.Unlock()
 		slot := ring.Token(token).Slot()
 		r.space.replace(slot, k, nil, value)
-		dot, kind, deadline, err := version.PeekNewest(value)
+		dot, kind, deadline, err := vclock.PeekNewest(value)
 		if err != nil || dot.Time <= r.flushed.of(db) {
 			return
 		}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -65,7 +65,7 @@ func ends(e expiry) bool { return e != notKey && e != forever }
 // owes reports whether a moment has passed, and is not reported yet.
 func (l *dueList) owes(m moment, now int64) bool {
 	_, listed := l.find(m)
-	return ends(m.at) && version.Expired(int64(m.at), now) && (listed || m.compare(l.reported) > 0)
+	return ends(m.at) && vclock.Expired(int64(m.at), now) && (listed || m.compare(l.reported) > 0)
 }
 
 // cut keeps the first n keys.
@@ -282,7 +282,7 @@ func (r *Replica) scanDue(d *deadlines, slot ring.Slot, now expiry) error {
 		if err != nil {
 			return true
 		}
-		_, kind, deadline, err := version.PeekNewest(value)
+		_, kind, deadline, err := vclock.PeekNewest(value)
 		m := moment{expiryOf(kind, deadline), ring.Token(token)}
 		if err == nil && m.compare(found.reported) > 0 && m.compare(found.bound) < 0 {
 			if found.keys = append(found.keys, dueKey{m, db, string(name)}); len(found.keys) == 2*maxDue {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // expiries is an Observer that counts how often each key has expired.
@@ -25,8 +25,8 @@ type setUntil struct {
 }
 
 func (c *setUntil) Apply(s *Scratch) ([]byte, error) {
-	dot := version.Dot{Node: 1, Time: s.Object.Context.Newest() + 1}
-	_, err := s.Object.Update(dot, nil, version.Sibling{Kind: version.String, Deadline: c.deadline})
+	dot := vclock.Dot{Node: 1, Time: s.Object.Context.Newest() + 1}
+	_, err := s.Object.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Deadline: c.deadline})
 	return s.Object.Append(nil), err
 }
 

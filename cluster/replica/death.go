@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -30,7 +30,7 @@ type deaths struct {
 
 // Dead reports whether an object is dead at a horizon: each sibling is a tombstone, or a value past
 // its deadline, from at or before the horizon. A collection must be empty or past its deadline.
-func Dead(o *version.Object, horizon hlc.Timestamp) bool {
+func Dead(o *vclock.Object, horizon hlc.Timestamp) bool {
 	now := horizon.Millis()
 	if o.Term != 0 {
 		if o.Carried > horizon {
@@ -38,12 +38,12 @@ func Dead(o *version.Object, horizon hlc.Timestamp) bool {
 		}
 		now -= 2 * term.ExpiryMargin.Milliseconds() // by then it has expired for every leader
 	}
-	if o.Collection.Summary.Oldest != 0 && !version.Expired(o.ElementsEnd(), now) {
+	if o.Collection.Summary.Oldest != 0 && !vclock.Expired(o.ElementsEnd(), now) {
 		return false
 	}
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if s.Time > horizon || s.Kind != version.Tombstone && s.Kind != version.Edit && !version.Expired(s.Deadline, now) {
+		if s.Time > horizon || s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && !vclock.Expired(s.Deadline, now) {
 			return false
 		}
 	}
@@ -85,9 +85,9 @@ func raise(horizon *atomic.Uint64, h hlc.Timestamp) {
 }
 
 // deadHere reports whether an object counts as absent under the horizon of its slot.
-func (r *Replica) deadHere(t ring.Token, o *version.Object) bool {
+func (r *Replica) deadHere(t ring.Token, o *vclock.Object) bool {
 	for i := range o.Siblings {
-		if s := &o.Siblings[i]; s.Kind != version.Tombstone && s.Kind != version.Edit && s.Deadline == 0 {
+		if s := &o.Siblings[i]; s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && s.Deadline == 0 {
 			return false // the common case, which needs no look at the horizon
 		}
 	}
@@ -97,7 +97,7 @@ func (r *Replica) deadHere(t ring.Token, o *version.Object) bool {
 
 // Gone reports whether an object of another node must not be stored as a new record, because it is
 // dead at the horizon: all replicas held it, and may have removed it since.
-func (r *Replica) Gone(k Key, o *version.Object) bool { return r.deadHere(k.Token, o) }
+func (r *Replica) Gone(k Key, o *vclock.Object) bool { return r.deadHere(k.Token, o) }
 
 // DropOutdated drops outdated values from o, an object of another node. It may come from a hint,
 // from an old disk or from a write that was delayed. Held is what this replica stores at present.
@@ -107,12 +107,12 @@ func (r *Replica) Gone(k Key, o *version.Object) bool { return r.deadHere(k.Toke
 // replicas once held such a value or its successor, so it was replaced or deleted since. The
 // tombstone may be removed already. Stored again, the value would be restored for good, beside
 // later writes. If this copy lacks the value for another reason, other replicas have it.
-func (r *Replica) DropOutdated(k Key, o, held *version.Object) (some bool) {
+func (r *Replica) DropOutdated(k Key, o, held *vclock.Object) (some bool) {
 	h := r.outdated(k.Token)
 	if len(o.Siblings) == 0 || o.Siblings[0].Time > h {
 		return false
 	}
-	some = o.ForgetOld(h, func(d version.Dot) bool { return held.Has(d) || held.Context.Covers(d) })
+	some = o.ForgetOld(h, func(d vclock.Dot) bool { return held.Has(d) || held.Context.Covers(d) })
 	if len(o.Siblings) == 0 {
 		o.Reset()
 	}
@@ -120,9 +120,9 @@ func (r *Replica) DropOutdated(k Key, o, held *version.Object) (some bool) {
 }
 
 // note records the time at which a written record may become dead, if ever.
-func (d *deaths) note(slot ring.Slot, dot version.Dot, kind version.Kind, deadline int64) {
+func (d *deaths) note(slot ring.Slot, dot vclock.Dot, kind vclock.Kind, deadline int64) {
 	at := dot.Time.Millis()
-	if kind != version.Tombstone {
+	if kind != vclock.Tombstone {
 		if deadline == 0 {
 			return
 		}
@@ -136,7 +136,7 @@ func (d *deaths) note(slot ring.Slot, dot version.Dot, kind version.Kind, deadli
 func (r *Replica) SumAnew(k, value []byte) uint64 {
 	token, _, _, err := key.ParseUser(k)
 	if err == nil {
-		if dot, kind, deadline, err := version.PeekNewest(value); err == nil {
+		if dot, kind, deadline, err := vclock.PeekNewest(value); err == nil {
 			r.deaths.note(ring.Token(token).Slot(), dot, kind, deadline)
 			r.deaths.noteRemovals(ring.Token(token).Slot(), value)
 		}
@@ -163,7 +163,7 @@ func (r *Replica) Collect(first, last ring.Slot, pace func(bytes int) bool) (rem
 		n, bytes, err := r.collectSlot(slot, h, pace)
 		removed += n
 		if err != nil {
-			r.deaths.note(slot, version.Dot{Time: hlc.FromMillis(soonest)}, version.Tombstone, 0)
+			r.deaths.note(slot, vclock.Dot{Time: hlc.FromMillis(soonest)}, vclock.Tombstone, 0)
 			return removed, err
 		}
 		if !pace(bytes) {
@@ -184,11 +184,11 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 		var batch [][]byte
 		err := r.store.Scan(next, end, func(k, value []byte) bool {
 			read += len(k) + len(value)
-			dot, kind, deadline, err := version.PeekNewest(value)
+			dot, kind, deadline, err := vclock.PeekNewest(value)
 			if err != nil {
 				return true
 			}
-			if dot.Time > h || kind != version.Tombstone && !version.Expired(deadline, h.Millis()) {
+			if dot.Time > h || kind != vclock.Tombstone && !vclock.Expired(deadline, h.Millis()) {
 				r.deaths.note(slot, dot, kind, deadline)
 				if r.deaths.noteRemovals(slot, value); !hasCollectable(value, h) {
 					return true
@@ -201,10 +201,10 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 			return removed, read, fmt.Errorf("scan for dead records: %w", err)
 		}
 		for _, k := range batch {
-			gone, err := r.removeIf(k, false, func(o *version.Object) bool {
+			gone, err := r.removeIf(k, false, func(o *vclock.Object) bool {
 				dead := Dead(o, h)
 				if !dead && o.Term != 0 { // it dies later than its newest sibling says
-					r.deaths.note(slot, version.Dot{Time: h}, version.Tombstone, 0)
+					r.deaths.note(slot, vclock.Dot{Time: h}, vclock.Tombstone, 0)
 				}
 				return dead
 			})
@@ -228,7 +228,7 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 
 // removeIf removes a record, under its key's lock, if which returns true for its object. With
 // salvage, that includes the readable part of a damaged record.
-func (r *Replica) removeIf(k []byte, salvage bool, which func(o *version.Object) bool) (removed bool, err error) {
+func (r *Replica) removeIf(k []byte, salvage bool, which func(o *vclock.Object) bool) (removed bool, err error) {
 	token, db, _, err := key.ParseUser(k)
 	if err != nil {
 		return false, nil
@@ -245,7 +245,7 @@ func (r *Replica) removeIf(k []byte, salvage bool, which func(o *version.Object)
 	if err != nil || !found {
 		return false, err
 	}
-	var o version.Object
+	var o vclock.Object
 	if err := o.Decode(value); err != nil || !which(&o) {
 		return false, nil // the next reader reports a damaged record
 	}

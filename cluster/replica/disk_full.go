@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Refuser is a Store that knows in advance that it refuses writes.
@@ -21,11 +21,11 @@ func (r *Replica) WriteError(frees func() bool) error {
 
 // Frees reports whether an object deletes its key, or elements of the record that it replaces. A full
 // disk takes such objects while its reserve lasts.
-func Frees(record []byte, o *version.Object) bool {
+func Frees(record []byte, o *vclock.Object) bool {
 	shown, _ := o.Shown()
-	if shown == version.TypeNone {
+	if shown == vclock.TypeNone {
 		return true
 	}
-	var before version.Object
+	var before vclock.Object
 	return shown.IsCollection() && before.Decode(record) == nil && o.Collection.Summary.Len() < before.Collection.Summary.Len()
 }

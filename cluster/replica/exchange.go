@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Peer brings a request to ServeElements of another replica, and returns the answer.
@@ -52,7 +52,7 @@ func HorizonAt(k Key, at Peer) (hlc.Timestamp, error) {
 
 // Since returns an encoded object without its values from at or before a time.
 func Since(object []byte, after hlc.Timestamp) []byte {
-	var o version.Object
+	var o vclock.Object
 	if after == 0 || o.Decode(object) != nil {
 		return object
 	}
@@ -132,7 +132,7 @@ func (x *exchange) flush() error {
 		if err != nil {
 			return err
 		}
-		next, part, _ := version.Elements(answer).Cut()
+		next, part, _ := vclock.Elements(answer).Cut()
 		err = x.deliver(part, append(x.take(next), x.empty...))
 		if x.empty = nil; err != nil || len(x.wanted) == 0 {
 			return err

@@ -6,7 +6,7 @@ import (
 	"errors"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -15,7 +15,7 @@ import (
 //	request  pair of the operation (1 byte) and the engine key | ranges | part, for opMerge
 //	ranges   count 2 | pair of the bounds, for each
 //
-// A pair has the layout of one of version.Elements. Integers are big endian.
+// A pair has the layout of one of vclock.Elements. Integers are big endian.
 const (
 	// opSplit asks for the pieces of one range. The answer: ranges, a digest (8) for each, and 1 if
 	// they cannot be divided further, else 0.
@@ -51,7 +51,7 @@ const (
 func Awaited(peer Peer) Peer {
 	return func(request []byte) ([]byte, error) {
 		request = bytes.Clone(request)
-		op, _, _ := version.Elements(request).Cut()
+		op, _, _ := vclock.Elements(request).Cut()
 		op[0] |= awaited
 		return peer(request)
 	}
@@ -60,10 +60,10 @@ func Awaited(peer Peer) Peer {
 var errMalformed = errors.New("malformed message about the elements of a collection")
 
 func appendRequest(op byte, k Key, ranges []collection.Range) []byte {
-	return appendRanges(version.Elements(nil).Append([]byte{op}, key.AppendUser(nil, uint64(k.Token), k.DB, k.Name)), ranges)
+	return appendRanges(vclock.Elements(nil).Append([]byte{op}, key.AppendUser(nil, uint64(k.Token), k.DB, k.Name)), ranges)
 }
 
-func appendRanges(dst version.Elements, ranges []collection.Range) []byte {
+func appendRanges(dst vclock.Elements, ranges []collection.Range) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(ranges)))
 	for _, r := range ranges {
 		dst = dst.Append(r.From, r.To)
@@ -71,7 +71,7 @@ func appendRanges(dst version.Elements, ranges []collection.Range) []byte {
 	return dst
 }
 
-func cutRanges(b []byte) (ranges []collection.Range, rest version.Elements, ok bool) {
+func cutRanges(b []byte) (ranges []collection.Range, rest vclock.Elements, ok bool) {
 	if len(b) < 2 {
 		return nil, nil, false
 	}
@@ -97,7 +97,7 @@ const (
 
 // ParseRequest returns the key of a request for ServeElements, and what it does with it.
 func ParseRequest(request []byte) (k Key, use Use, err error) {
-	op, at, _ := version.Elements(request).Cut()
+	op, at, _ := vclock.Elements(request).Cut()
 	if k, err = KeyOf(at); err != nil || len(op) != 1 && len(op) != 1+8 || k.DB >= Databases {
 		return k, use, errMalformed
 	}
@@ -110,7 +110,7 @@ func ParseRequest(request []byte) (k Key, use Use, err error) {
 // ServeElements answers a request of another replica's Pull or Push. It may block.
 func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err error) {
 	k, _, err := ParseRequest(request)
-	op, _, rest := version.Elements(request).Cut()
+	op, _, rest := vclock.Elements(request).Cut()
 	if err == nil && op[0]&awaited != 0 {
 		op, trust.Awaited = append([]byte{op[0] &^ awaited}, op[1:]...), true
 	}
@@ -144,7 +144,7 @@ func describe(c *collection.Copy, op byte, ranges []collection.Range) (answer []
 	switch op {
 	case opRead:
 		part, next := c.Read(ranges)
-		return version.Elements(nil).Append(next, part)
+		return vclock.Elements(nil).Append(next, part)
 	case opSplit:
 		pieces, leaves := c.Split(ranges[0])
 		if ranges, answer, end = pieces, appendRanges(nil, pieces), []byte{0}; leaves {

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -57,7 +57,7 @@ func (s *Scratch) Ignore() {
 
 // Forget drops the flushed siblings of an object from another node. It reports whether there were
 // any.
-func (r *Replica) Forget(db uint8, o *version.Object) (dropped bool) {
+func (r *Replica) Forget(db uint8, o *vclock.Object) (dropped bool) {
 	horizon := r.flushed.of(db)
 	newest := o.Newest()
 	switch {
@@ -71,7 +71,7 @@ func (r *Replica) Forget(db uint8, o *version.Object) (dropped bool) {
 }
 
 // keepAfter drops the siblings at or before horizon.
-func keepAfter(o *version.Object, horizon hlc.Timestamp) (dropped bool) {
+func keepAfter(o *vclock.Object, horizon hlc.Timestamp) (dropped bool) {
 	kept := o.Siblings[:0]
 	for _, sibling := range o.Siblings {
 		if sibling.Time > horizon {
@@ -81,7 +81,7 @@ func keepAfter(o *version.Object, horizon hlc.Timestamp) (dropped bool) {
 	dropped = len(kept) != len(o.Siblings)
 	o.Siblings = kept
 	if e := &o.Collection.Expiry; e.Time != 0 && e.Time <= horizon {
-		*e, dropped = version.Expiry{}, true
+		*e, dropped = vclock.Expiry{}, true
 	}
 	return dropped
 }
@@ -100,7 +100,7 @@ func (r *Replica) Purge(stop func() bool) (removed int, err error) {
 			if err != nil {
 				return true
 			}
-			if dot, _, _, err := version.PeekNewest(value); err == nil && (dot.Time <= r.flushed.of(db) || hasElementsUpTo(value, r.flushed.of(db))) {
+			if dot, _, _, err := vclock.PeekNewest(value); err == nil && (dot.Time <= r.flushed.of(db) || hasElementsUpTo(value, r.flushed.of(db))) {
 				batch = append(batch, append([]byte(nil), k...))
 			}
 			return len(batch) < purgeBatch
@@ -130,7 +130,7 @@ func (r *Replica) purge(k []byte) error {
 		return nil
 	}
 	some := false
-	all, err := r.removeIf(k, false, func(o *version.Object) bool {
+	all, err := r.removeIf(k, false, func(o *vclock.Object) bool {
 		some = o.Collection.Used
 		newest := o.Newest()
 		return newest != nil && newest.Time <= r.flushed.of(db)
@@ -143,9 +143,9 @@ func (r *Replica) purge(k []byte) error {
 
 // hasElementsUpTo reports whether a record has a living element from at or before a time.
 func hasElementsUpTo(value []byte, h hlc.Timestamp) bool {
-	if h == 0 || !version.HasCollection(value) {
+	if h == 0 || !vclock.HasCollection(value) {
 		return false
 	}
-	var o version.Object
+	var o vclock.Object
 	return o.Decode(value) == nil && o.Collection.Summary.Oldest != 0 && o.Collection.Summary.Oldest <= h
 }

@@ -6,7 +6,7 @@ type Peeker interface {
 }
 
 // TryOutline follows a TryRead that was not ready. It reports whether the key holds one long string, and s now
-// has its outline: see version.Object.DecodeOutline. That object must be neither stored nor sent.
+// has its outline: see vclock.Object.DecodeOutline. That object must be neither stored nor sent.
 func (r *Replica) TryOutline(s *Scratch, k Key) bool {
 	store, ok := r.store.(Peeker)
 	if !ok {

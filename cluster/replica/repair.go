@@ -5,10 +5,10 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -114,7 +114,7 @@ func (t *repairTask) Apply(s *Scratch) (write []byte, err error) {
 		}
 		o = &s.Object
 	case !o.Covers(&s.Object):
-		version.Merge(&s.Merged, &s.Object, o)
+		vclock.Merge(&s.Merged, &s.Object, o)
 		o = &s.Merged
 	}
 	s.Buf = o.Append(s.Buf[:0])
@@ -128,14 +128,14 @@ func (t *repairTask) Apply(s *Scratch) (write []byte, err error) {
 // does so with the salvaged part. It reports whether there were any.
 func (r *Replica) DropOld(k []byte, upTo hlc.Timestamp) (yielded bool, err error) {
 	some := false
-	all, err := r.removeIf(k, true, func(o *version.Object) bool {
-		some = o.Collection.Used || slices.ContainsFunc(o.Siblings, func(s version.Sibling) bool { return s.Time <= upTo })
+	all, err := r.removeIf(k, true, func(o *vclock.Object) bool {
+		some = o.Collection.Used || slices.ContainsFunc(o.Siblings, func(s vclock.Sibling) bool { return s.Time <= upTo })
 		return some && max(o.Newest().Time, o.Carried) <= upTo
 	})
 	if all || err != nil || !some {
 		return all, err
 	}
-	return true, r.Repair([]Record{{Key: k, Value: new(version.Object).Append(nil)}}, upTo)
+	return true, r.Repair([]Record{{Key: k, Value: new(vclock.Object).Append(nil)}}, upTo)
 }
 
 // Seen returns a record as this replica returns it to readers: without flushed siblings. Ok is
@@ -146,7 +146,7 @@ func (r *Replica) Seen(k, value []byte) (seen []byte, ok bool) {
 	if err != nil || horizon == 0 {
 		return value, err == nil
 	}
-	var o version.Object
+	var o vclock.Object
 	if o.Decode(value) != nil {
 		return value, true
 	}

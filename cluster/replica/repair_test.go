@@ -5,16 +5,16 @@ import (
 	"fmt"
 	"testing"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
 // siblings returns an object with one value for each of the given times, each from another node.
-func siblings(t *testing.T, at ...hlc.Timestamp) (o version.Object) {
+func siblings(t *testing.T, at ...hlc.Timestamp) (o vclock.Object) {
 	t.Helper()
 	for _, at := range at {
-		if _, err := o.Update(version.Dot{Node: version.Incarnation(at), Time: at}, &version.Context{}, version.Sibling{Kind: version.String}); err != nil {
+		if _, err := o.Update(vclock.Dot{Node: vclock.Incarnation(at), Time: at}, &vclock.Context{}, vclock.Sibling{Kind: vclock.String}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,7 +46,7 @@ func TestMendReplacesOldSiblings(t *testing.T) {
 		}
 		r.Close()
 		stored, _, _ := d.Get(nil, k)
-		var o version.Object
+		var o vclock.Object
 		if err := o.Decode(stored); err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestMendKeepsNewerFormat(t *testing.T) {
 		o := siblings(t, 10)
 		err := r.Repair([]Record{{Key: k, Value: o.Append(nil)}}, 0)
 		r.Close()
-		if stored, _, _ := d.Get(nil, k); (string(stored) != c.held) != c.replaced || errors.Is(err, version.ErrNewer) == c.replaced {
+		if stored, _, _ := d.Get(nil, k); (string(stored) != c.held) != c.replaced || errors.Is(err, vclock.ErrNewer) == c.replaced {
 			t.Errorf("%s: %q is stored, %v", name, stored, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -190,7 +190,7 @@ func New(store Store, o Options) *Replica {
 		o.EndTurn = func() {}
 	}
 	if o.Corrupt == nil {
-		o.Corrupt = func(err error) bool { return errors.Is(err, version.ErrCorrupt) }
+		o.Corrupt = func(err error) bool { return errors.Is(err, vclock.ErrCorrupt) }
 	}
 	r := new(Replica) // a composite literal of this size would be copied, which is slow under the race detector
 	r.store, r.endTurn, r.corrupt, r.jobs = store, o.EndTurn, o.Corrupt, make(chan *job, maxWaiting)
@@ -314,11 +314,11 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 	after := notKey
 	if write != nil {
-		dot, kind, deadline, err := version.PeekNewest(write)
+		dot, kind, deadline, err := vclock.PeekNewest(write)
 		if err != nil {
 			return // no task writes such a record; the next reader reports it
 		}
-		if r.onStrict != nil && version.IsStrict(write) {
+		if r.onStrict != nil && vclock.IsStrict(write) {
 			r.onStrict(k, write)
 		}
 		after = expiryOf(kind, deadline)

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // disk is a store whose records are cold until their first read.
@@ -125,12 +125,12 @@ func (c *change) Keep() {
 
 func (c *change) Apply(s *Scratch) ([]byte, error) {
 	v := s.Object.Value(0, nil)
-	next := version.Sibling{Kind: version.Tombstone}
+	next := vclock.Sibling{Kind: vclock.Tombstone}
 	if c.text != "" {
-		next = version.Sibling{Kind: version.String, Value: slices.Concat(v.Data, []byte(c.text))}
+		next = vclock.Sibling{Kind: vclock.String, Value: slices.Concat(v.Data, []byte(c.text))}
 	}
 	at := max(c.at, s.Object.Context.Newest()+1)
-	if _, err := s.Object.Update(version.Dot{Node: 1, Time: at}, nil, next); err != nil {
+	if _, err := s.Object.Update(vclock.Dot{Node: 1, Time: at}, nil, next); err != nil {
 		return nil, err
 	}
 	return s.Object.Append(nil), nil
@@ -211,7 +211,7 @@ func TestLoadWaitsForTask(t *testing.T) {
 	if err := apply(t, r, k, 1, "v"); err != nil || d.free > 0 {
 		t.Fatalf("a task worked %d times without the lock, %v", d.free, err)
 	}
-	var o version.Object
+	var o vclock.Object
 	object, err := r.Load(k)
 	if err := errors.Join(err, o.Decode(object)); err != nil || string(o.Value(0, nil).Data) != "v" || d.free > 0 {
 		t.Errorf("loaded %q, %d times without the lock, %v", o.Value(0, nil).Data, d.free, err)
@@ -359,9 +359,9 @@ func TestFlush(t *testing.T) {
 		t.Errorf("after a flush up to 20: %q %q %q", value(r, a), value(r, b), value(r, c))
 	}
 	// Another node that missed the flush sends its object.
-	var o version.Object
+	var o vclock.Object
 	for _, at := range []hlc.Timestamp{15, 25} {
-		if _, err := o.Update(version.Dot{Node: 2, Time: at}, &version.Context{}, version.Sibling{Kind: version.String}); err != nil {
+		if _, err := o.Update(vclock.Dot{Node: 2, Time: at}, &vclock.Context{}, vclock.Sibling{Kind: vclock.String}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,14 +1,14 @@
 package replica
 
-import "kvstore/cluster/version"
+import "kvstore/cluster/vclock"
 
 // Scratch is the working memory of one operation. It is reused, so no part of it may be retained.
 type Scratch struct {
-	Object version.Object // the key's object, empty when nothing is stored
-	Found  bool           // a record is stored, even if only that of a deleted key
-	Other  version.Object // memory for an object to merge
-	Merged version.Object // memory for the result
-	Buf    []byte         // memory for an encoding
+	Object vclock.Object // the key's object, empty when nothing is stored
+	Found  bool          // a record is stored, even if only that of a deleted key
+	Other  vclock.Object // memory for an object to merge
+	Merged vclock.Object // memory for the result
+	Buf    []byte        // memory for an encoding
 
 	// Apply sets these to do more than replace the record.
 	Beside   []Record // stored in the same batch

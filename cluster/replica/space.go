@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -31,8 +31,8 @@ func sizeOfRecord(k, record []byte) int64 {
 		return 0
 	}
 	size := len(k) + len(record)
-	if version.IsPaged(record) {
-		size += version.PeekBytes(record)
+	if vclock.IsPaged(record) {
+		size += vclock.PeekBytes(record)
 	}
 	return int64(size)
 }
@@ -49,7 +49,7 @@ func (p *space) replace(slot ring.Slot, k, before, after []byte) {
 
 // sizeOfDeleted is sizeOfRecord for the record of a deleted key, and 0 for others.
 func sizeOfDeleted(k, record []byte) int64 {
-	if !version.IsDeleted(record) {
+	if !vclock.IsDeleted(record) {
 		return 0
 	}
 	return sizeOfRecord(k, record)
@@ -85,10 +85,10 @@ func (r *Replica) Bytes(first, last ring.Slot) (all, deleted int64) {
 
 // Head describes a stored key without its value.
 type Head struct {
-	Key      Key         // valid during the call
-	Newest   version.Dot // changes with each write
-	Deadline int64       // Unix milliseconds, 0 for none
-	Bytes    int64       // its part of Replica.Bytes
+	Key      Key        // valid during the call
+	Newest   vclock.Dot // changes with each write
+	Deadline int64      // Unix milliseconds, 0 for none
+	Bytes    int64      // its part of Replica.Bytes
 	Deleted  bool
 	Strict   bool // and not incidentally
 }
@@ -113,19 +113,19 @@ func (r *Replica) ScanHeads(lower, upper ring.Token, fn func(*Head) bool) error 
 		if err != nil {
 			return true
 		}
-		dot, kind, deadline, err := version.PeekNewest(record)
+		dot, kind, deadline, err := vclock.PeekNewest(record)
 		if err != nil || dot.Time <= r.flushed.of(k.DB) {
 			return true
 		}
-		h = Head{k, dot, deadline, sizeOfRecord(stored, record), kind == version.Tombstone, version.IsStrictOnPurpose(record)}
+		h = Head{k, dot, deadline, sizeOfRecord(stored, record), kind == vclock.Tombstone, vclock.IsStrictOnPurpose(record)}
 		return fn(&h)
 	})
 }
 
 // Expired reports whether an object holds a value, and is dead at a time.
-func Expired(o *version.Object, at hlc.Timestamp) bool {
+func Expired(o *vclock.Object, at hlc.Timestamp) bool {
 	shown, _ := o.Shown()
-	return shown != version.TypeNone && Dead(o, at)
+	return shown != vclock.TypeNone && Dead(o, at)
 }
 
 // MayHaveExpired reports whether EachExpired may find a key in any slot.
@@ -186,14 +186,14 @@ func (r *Replica) EachExpired(first, last ring.Slot, due, at hlc.Timestamp, sum 
 
 // appendExpired fills a batch from an engine key on. next is where to continue, nil at the end of the slot.
 func (r *Replica) appendExpired(batch []Key, slot ring.Slot, from []byte, at hlc.Timestamp, sum *ExpiredScan) (_ []Key, next []byte, err error) {
-	var o version.Object
+	var o vclock.Object
 	err = r.store.Scan(from, key.AppendToken(nil, (uint64(slot)+1)<<slotShift), func(stored, record []byte) bool {
 		if len(batch) == purgeBatch {
 			next = bytes.Clone(stored)
 			return false
 		}
 		sum.Read += int64(len(stored) + len(record))
-		_, kind, deadline, err := version.PeekNewest(record)
+		_, kind, deadline, err := vclock.PeekNewest(record)
 		e := expiryOf(kind, deadline)
 		switch {
 		case err != nil || !ends(e) || len(record) < worthDropping:

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"errors"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // ErrGap refuses a part of a strict collection, because this copy lacks the version that it builds on.
@@ -21,7 +21,7 @@ var ErrGap = errors.New("the copy lacks earlier edits of a strict collection")
 func (r *Replica) OnStrict(fn func(k Key, record []byte)) { r.onStrict = fn }
 
 // Learn comes before a task stores a strict object of another node. It may return a Wait.
-func (r *Replica) Learn(s *Scratch, k Key, o *version.Object) error {
+func (r *Replica) Learn(s *Scratch, k Key, o *vclock.Object) error {
 	protocol := o.Protocol()
 	if k.DB == Journals {
 		protocol = journal.Protocol
@@ -32,8 +32,8 @@ func (r *Replica) Learn(s *Scratch, k Key, o *version.Object) error {
 	return r.terms.Of(k.Token).Learn(o)
 }
 
-// Follows is version.Object.Follows, unless a simulation leaves out its rule.
-func (r *Replica) Follows(o, held *version.Object) bool {
+// Follows is vclock.Object.Follows, unless a simulation leaves out its rule.
+func (r *Replica) Follows(o, held *vclock.Object) bool {
 	if !r.terms.Keeps(term.Order) {
 		return o.Time() > held.Time()
 	}
@@ -42,7 +42,7 @@ func (r *Replica) Follows(o, held *version.Object) bool {
 
 // Forgotten reports whether a strict object that this copy lacks is from before the horizon. All
 // replicas have held it or a successor, so it was deleted since.
-func (r *Replica) Forgotten(k Key, o *version.Object) bool {
+func (r *Replica) Forgotten(k Key, o *vclock.Object) bool {
 	return o.Time() <= r.outdated(k.Token) && r.terms.Keeps(term.Horizon)
 }
 
@@ -90,7 +90,7 @@ func (r *Replica) MergeStrict(s *Scratch, k Key, trust Trust, encoded []byte) ([
 
 // rebuild returns the record with the head s.Other and the elements that edit makes of those of base.
 // It returns ErrGap unless these are the elements that the head describes.
-func (r *Replica) rebuild(s *Scratch, k Key, base *version.Object, edit func(*collection.Copy)) ([]byte, error) {
+func (r *Replica) rebuild(s *Scratch, k Key, base *vclock.Object, edit func(*collection.Copy)) ([]byte, error) {
 	beside, want := len(s.Beside), &s.Other.Collection.Summary
 	write, err := r.graft(s, k, base, edit)
 	flushed := want.Oldest != 0 && want.Oldest <= r.flushed.of(k.DB) // the head counts elements that are gone here
@@ -106,7 +106,7 @@ func (r *Replica) rebuild(s *Scratch, k Key, base *version.Object, edit func(*co
 }
 
 // graft is rebuild without the check. The result is also in s.Merged.
-func (r *Replica) graft(s *Scratch, k Key, base *version.Object, edit func(*collection.Copy)) ([]byte, error) {
+func (r *Replica) graft(s *Scratch, k Key, base *vclock.Object, edit func(*collection.Copy)) ([]byte, error) {
 	s.Merged.Set(&s.Other)
 	c, own := &s.Merged.Collection, &base.Collection
 	if c.Summary, c.Tree, c.Elements = own.Summary, own.Tree, own.Elements; c.Clears(&base.Context) {

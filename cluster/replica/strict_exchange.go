@@ -5,9 +5,9 @@ import (
 	"errors"
 	"math/rand/v2"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A strict collection goes from one version to another in one step, because a mix of two would be a
@@ -29,7 +29,7 @@ func (x *exchange) runStrict(after hlc.Timestamp) error {
 		return err
 	}
 	defer func() { _, _ = source(appendRequest(opEnd, x.key, nil)) }() // else the session expires
-	var o version.Object
+	var o vclock.Object
 	if err := o.Decode(head); err != nil || o.Time() <= after {
 		return err
 	}
@@ -79,7 +79,7 @@ func (x *exchange) install(op byte, head []byte) (err error) {
 func inSession(p Peer) Peer {
 	id := rand.Uint64()
 	return func(request []byte) ([]byte, error) {
-		op, key, rest := version.Elements(request).Cut()
-		return p(append(version.Elements(nil).Append(binary.BigEndian.AppendUint64(op[:1:1], id), key), rest...))
+		op, key, rest := vclock.Elements(request).Cut()
+		return p(append(vclock.Elements(nil).Append(binary.BigEndian.AppendUint64(op[:1:1], id), key), rest...))
 	}
 }

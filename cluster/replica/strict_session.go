@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 const (
@@ -33,8 +33,8 @@ type session struct {
 
 	// At the target: the differences, or a new collection.
 	ranges   []collection.Range
-	elements version.Elements
-	built    *version.Object
+	elements vclock.Elements
+	built    *vclock.Object
 	tree     uint64 // of built. It counts as obsolete until it has a head, so that a crash leaves no pages
 }
 
@@ -92,7 +92,7 @@ func (r *Replica) serveSession(id uint64, op byte, k Key, ranges []collection.Ra
 	switch op {
 	case opPin:
 		answer, err = x.read(opRead, nil)
-		_, answer, _ = version.Elements(answer).Cut()
+		_, answer, _ = vclock.Elements(answer).Cut()
 	case opSplit, opRead:
 		answer, err = x.read(op, ranges)
 	case opStage:
@@ -124,7 +124,7 @@ func (x *session) read(op byte, ranges []collection.Range) (answer []byte, err e
 
 // stage keeps the elements of some ranges in memory.
 func (x *session) stage(ranges []collection.Range, part []byte) error {
-	var o version.Object
+	var o vclock.Object
 	if err := o.Decode(part); err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (r *Replica) build(x *session, k Key, part []byte, trust Trust) error {
 		return err
 	}
 	if x.built == nil {
-		x.built = new(version.Object)
+		x.built = new(vclock.Object)
 	}
 	head, err := r.graft(s, k, x.built, func(c *collection.Copy) { c.Overwrite(nil, s.Other.Collection.Elements) })
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/vfs"
 )
 
 // lead makes the node's collection a version of a term.
-func (n *node) lead(t version.Term) {
+func (n *node) lead(t vclock.Term) {
 	n.do(func(s *replica.Scratch) ([]byte, error) {
 		s.Object.Term = t
 		return n.Encode(s, theKey, &s.Object)

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
 )
 

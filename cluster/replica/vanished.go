@@ -3,9 +3,9 @@ package replica
 import (
 	"sync/atomic"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // vanished remembers the records that leave no tombstone: those that are flushed or collected. Without
@@ -19,7 +19,7 @@ type vanished struct {
 func (v *vanished) of(t ring.Token) *atomic.Uint64 { return &v.latest[uint64(t)%uint64(len(v.latest))] }
 
 // note is called before a record is ignored or removed.
-func (v *vanished) note(t ring.Token, o *version.Object) {
+func (v *vanished) note(t ring.Token, o *vclock.Object) {
 	if newest := o.Newest(); newest != nil {
 		raise(v.of(t), newest.Time)
 	}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/hlc"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // The number of tasks that wait for the disk is bounded, and all of them end when the disk

@@ -6,7 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Mark names one attempt to pop from a strict key. The key keeps the last mark of each lane, so a
@@ -36,14 +36,14 @@ var opMarkPop = &op.Op{Name: "elements-mark", Write: true, Run: func(c *op.Call)
 	if len(c.Args) != 1 || len(c.Args[0]) == 0 || len(c.Args[0])%8 != 0 {
 		return
 	}
-	lane, seen := version.Incarnation(binary.BigEndian.Uint64(c.Args[0])), &c.Object.Context
+	lane, seen := vclock.Incarnation(binary.BigEndian.Uint64(c.Args[0])), &c.Object.Context
 	var last, mark Mark
 	for b := range slices.Chunk(c.Args[0][8:], 8) {
 		c.ForceWrite()
 		if last = Mark(binary.BigEndian.Uint64(b)); last <= seen.Floor {
 			return
 		}
-		if slices.Contains(seen.Entries, version.Dot{Node: lane, Time: last}) {
+		if slices.Contains(seen.Entries, vclock.Dot{Node: lane, Time: last}) {
 			mark = last
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // keysCall is a call of a command on several collections. The keys may have different soft
@@ -84,7 +84,7 @@ func (c *keysCall) storePacked(key []byte, event string, p packed) {
 }
 
 // packed is elements on their way between the steps of a command: their type (1 byte), and a name and
-// a value for each, in the layout of version.Elements. The value of a score is its 8 bytes. If the type has
+// a value for each, in the layout of vclock.Elements. The value of a score is its 8 bytes. If the type has
 // the bit packedDeadlines, each value begins with the deadline of its field, in 8 bytes.
 type packed []byte
 
@@ -121,13 +121,13 @@ func (p packed) add(e collection.Element) packed {
 	} else if p.hasDeadlines() {
 		e.Value = append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+len(e.Value)), uint64(e.Deadline)), e.Value...)
 	}
-	return packed(version.Elements(p).Append(e.Name, e.Value))
+	return packed(vclock.Elements(p).Append(e.Name, e.Value))
 }
 
 // all yields the elements. Those without a score have the score 1.
 func (p packed) all() iter.Seq[collection.Element] {
 	return func(yield func(collection.Element) bool) {
-		for rest := version.Elements(p[min(len(p), 1):]); len(rest) > 0; {
+		for rest := vclock.Elements(p[min(len(p), 1):]); len(rest) > 0; {
 			e := collection.Element{Score: 1}
 			if e.Name, e.Value, rest = rest.Cut(); typeOf(p.kind()).scored && len(e.Value) == 8 {
 				e.Value, e.Score = nil, math.Float64frombits(binary.BigEndian.Uint64(e.Value))

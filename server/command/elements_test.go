@@ -7,7 +7,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // TestElementsBeyondTheOracle covers what Redis 7.0 lacks or answers differently.
@@ -43,7 +43,7 @@ func TestRepeatedLookupsCannotOutgrowAReply(t *testing.T) {
 	}}
 	for command, fits := range map[string]bool{"hmget h f f": true, "hmget h f f f": false, "hmget h f f f f": false} {
 		c := op.Call{Args: bytes.Fields([]byte(command)), Out: room}
-		err := op.RunOn(operation, &c, new(version.Object), testNow, nil)
+		err := op.RunOn(operation, &c, new(vclock.Object), testNow, nil)
 		if refused := string(c.Out) == "-ERR the reply is larger than 512 MiB\r\n"; err != nil || refused == fits {
 			t.Errorf("%s replies with %d bytes, %v", command, len(c.Out), err)
 		}

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
@@ -22,10 +22,10 @@ import (
 type fakeNode struct {
 	Cluster // nil, so other methods panic
 
-	id      version.Incarnation
+	id      vclock.Incarnation
 	now     int64 // Unix milliseconds
 	clock   hlc.Timestamp
-	objects map[fakeKey]*version.Object
+	objects map[fakeKey]*vclock.Object
 	writes  int // number of changes
 	fail    func(r *coordinator.Request) error
 	scanErr error
@@ -39,7 +39,7 @@ type fakeKey struct {
 const testNow = 1_700_000_000_000
 
 func newFakeNode() *fakeNode {
-	return &fakeNode{id: 1, now: testNow, objects: map[fakeKey]*version.Object{}}
+	return &fakeNode{id: 1, now: testNow, objects: map[fakeKey]*vclock.Object{}}
 }
 
 func (n *fakeNode) Do(_ context.Context, r *coordinator.Request) error {
@@ -56,7 +56,7 @@ func (n *fakeNode) run(r *coordinator.Request) []byte {
 	k := fakeKey{r.DB, string(r.Key)}
 	o := n.objects[k]
 	if o == nil {
-		o = new(version.Object)
+		o = new(vclock.Object)
 	}
 	key, args := sent(r)
 	c := op.Call{Args: args, Key: key, DB: r.DB, Proto: r.Proto, MaxValue: op.DefaultMaxValue}
@@ -103,9 +103,9 @@ func sent(r *coordinator.Request) (key []byte, args [][]byte) {
 	return m.Key, m.Args
 }
 
-func (n *fakeNode) nextDot() version.Dot {
+func (n *fakeNode) nextDot() vclock.Dot {
 	n.clock = max(n.clock+1, hlc.FromMillis(n.now))
-	return version.Dot{Node: n.id, Time: n.clock}
+	return vclock.Dot{Node: n.id, Time: n.clock}
 }
 
 // Scan returns a page of keys in alphabetical order. The cursor is a position in that order.
@@ -116,7 +116,7 @@ func (n *fakeNode) Scan(_ context.Context, q ScanQuery) (ScanPage, error) {
 	var keys []string
 	for k, o := range n.objects {
 		t, deadline := o.Shown()
-		if k.db == q.DB && t != op.None && !version.Expired(deadline, n.now) && (q.Type == op.None || q.Type == t) {
+		if k.db == q.DB && t != op.None && !vclock.Expired(deadline, n.now) && (q.Type == op.None || q.Type == t) {
 			keys = append(keys, k.key)
 		}
 	}

@@ -5,11 +5,11 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // deadlinesProtocol is the first protocol version whose nodes know deadlines of fields.
-const deadlinesProtocol = version.ExtendedProtocol
+const deadlinesProtocol = vclock.ExtendedProtocol
 
 // fieldDeadlineCommands returns the commands for the deadlines of the fields of a hash.
 func fieldDeadlineCommands() []*Command {
@@ -80,7 +80,7 @@ func (c elementCall) fieldDeadline(arg []byte, unit options, command string) int
 	t := int64(c.integer(arg))
 	c.require(t >= 0, "ERR invalid expire time, must be >= 0")
 	at, ok := absolute(t, c.Now, unit&(optEX|optPX) != 0, unit&(optEX|optEXAT) != 0)
-	if !ok || at > version.MaxFieldDeadline {
+	if !ok || at > vclock.MaxFieldDeadline {
 		c.require(false, "ERR invalid expire time in '"+command+"' command")
 	}
 	return max(at, 1)
@@ -277,7 +277,7 @@ func runHSetEx(c elementCall) {
 		if o.given&optKeepTTL != 0 {
 			deadline, _ = col.Deadline(name)
 		}
-		if version.Expired(deadline, c.Now) {
+		if vclock.Expired(deadline, c.Now) {
 			col.Put(name, nil) // an edit even if the field is new, because Redis has events then
 			col.Remove(name)
 		} else {

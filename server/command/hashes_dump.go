@@ -5,7 +5,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/server/rdb"
 )
@@ -67,6 +67,6 @@ func (f *exportFile) writeFields(in *pagedReply, key []byte, deadline int64) err
 // putField adds a copy of a field, unless it has expired. Valkey allows later deadlines than kvstore.
 func putField(col *collection.Copy, e collection.Element) {
 	if !col.HasPassed(e.Deadline) {
-		col.PutUntil(e.Name, e.Value, min(e.Deadline, version.MaxFieldDeadline))
+		col.PutUntil(e.Name, e.Value, min(e.Deadline, vclock.MaxFieldDeadline))
 	}
 }

@@ -3,12 +3,12 @@ package command
 import (
 	"errors"
 
-	"kvstore/cluster/hll"
 	"kvstore/cluster/op"
+	"kvstore/cluster/vclock/hll"
 )
 
 // hyperLogLogCommands returns Redis's family of HyperLogLogs. They are plain strings, whose concurrent
-// versions are joined before any operation sees them; see version.Object.Joined.
+// versions are joined before any operation sees them; see vclock.Object.Joined.
 func hyperLogLogCommands() []*Command {
 	f := elementFamily{kind: op.String, group: GroupHyperLogLog, category: CatHyperLogLog, complexity: "O(N) in the number of arguments", protocol: 9}
 	count := f.atomic("pfcount key ...", "2.8.9", ReadOnly, []KeySpec{keysFrom(1, KeyRW|KeyAccess)}, runPFCountOfSeveral,

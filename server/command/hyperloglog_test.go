@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The sizes cover the sparse encoding, its end, and the dense one.
@@ -32,8 +32,8 @@ func bothSides(t *testing.T, first, second string) *fakeClient {
 	b.node.id, b.node.now = a.node.id+1, a.node.now+1
 	a.script(first)
 	b.script(second)
-	k, merged := fakeKey{key: "k"}, new(version.Object)
-	version.Merge(merged, a.node.objects[k], b.node.objects[k])
+	k, merged := fakeKey{key: "k"}, new(vclock.Object)
+	vclock.Merge(merged, a.node.objects[k], b.node.objects[k])
 	b.node.objects[k] = merged
 	return b
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/server/acl"
 )
@@ -143,7 +143,7 @@ func infoServer(_ context.Context, c *Ctx, w *infoWriter) {
 	self := c.Env.Cluster.Self()
 	w.line("node_id", self.ID.String())
 	w.line("node_name", self.Name)
-	w.line("node_incarnation", incarnationText(version.Incarnation(self.Incarnation))) // in the format of VCLOCK INFO
+	w.line("node_incarnation", incarnationText(vclock.Incarnation(self.Incarnation))) // in the format of VCLOCK INFO
 }
 
 func infoClients(_ context.Context, c *Ctx, w *infoWriter) {

@@ -8,7 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // A small transaction that only sets and removes named elements survives the loss of a soft primary; see
@@ -157,11 +157,11 @@ func (t *Table) appendState(dst []byte, c *op.Call) []byte {
 			digest = digest*0x9e3779b97f4a7c15 + col.Version(args[i])
 		}
 	}
-	var last version.Dot
+	var last vclock.Dot
 	if s := c.Object.Newest(); s != nil {
 		last = s.Dot
 	}
-	return version.AppendDot(binary.BigEndian.AppendUint64(dst, digest), last)
+	return vclock.AppendDot(binary.BigEndian.AppendUint64(dst, digest), last)
 }
 
 // redo is the redo of a key. Its arguments are the calls, and the states before and after them.
@@ -171,7 +171,7 @@ func (t *Table) redo(c *op.Call) {
 		return
 	}
 	calls, before, after := c.Args[0], c.Args[1], c.Args[2]
-	switch event := version.DecodeDot(after[stateDigest:]); {
+	switch event := vclock.DecodeDot(after[stateDigest:]); {
 	case bytes.Equal(before, after) || c.Object.Context.Covers(event):
 		if !bytes.Equal(now[:stateDigest], after[:stateDigest]) {
 			return

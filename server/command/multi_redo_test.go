@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 func callsOf(commands string) (list callList) {
@@ -38,16 +38,16 @@ func TestRedoableTransactions(t *testing.T) {
 type redoReplica struct {
 	t     *testing.T
 	table *Table
-	node  version.Incarnation
+	node  vclock.Incarnation
 	clock *hlc.Timestamp
-	version.Object
+	vclock.Object
 }
 
 func (r *redoReplica) run(operation *op.Op, args ...[]byte) []byte {
 	c := op.Call{Args: args, Proto: 2}
-	if err := op.RunOn(operation, &c, &r.Object, 1, func() version.Dot {
+	if err := op.RunOn(operation, &c, &r.Object, 1, func() vclock.Dot {
 		*r.clock++
-		return version.Dot{Node: r.node, Time: *r.clock}
+		return vclock.Dot{Node: r.node, Time: *r.clock}
 	}); err != nil {
 		r.t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func (r *redoReplica) say(commands string) (reply string) {
 }
 
 func (r *redoReplica) merge(other *redoReplica) {
-	version.Merge(&r.Object, r.Clone(), other.Clone())
+	vclock.Merge(&r.Object, r.Clone(), other.Clone())
 }
 
 // A transaction runs at a soft primary that is then lost. The next one runs the redo. In the end the lost

@@ -7,7 +7,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/server/acl"
 	"kvstore/tests/pinned"
 )
@@ -35,7 +35,7 @@ func TestPinnedPrograms(t *testing.T) {
 
 // One node makes the mark of a watched key, and another one may compare it.
 func TestPinnedMarks(t *testing.T) {
-	p, o := pinned.Open(t), new(version.Object)
+	p, o := pinned.Open(t), new(vclock.Object)
 	mark := func() []byte {
 		c := new(op.Call)
 		if err := op.RunOn(opMark, c, o, 0, nil); err != nil {
@@ -44,15 +44,15 @@ func TestPinnedMarks(t *testing.T) {
 		return c.Out
 	}
 	p.Check("missing", mark())
-	if _, err := o.Update(version.Dot{Node: 1, Time: 2}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
 	p.Check("existing", mark())
 }
 
 func TestPinned020Marks(t *testing.T) {
-	p, o := pinned.Open(t), new(version.Object)
-	if _, err := o.Update(version.Dot{Node: 1, Time: 2}, nil, version.Sibling{Kind: version.String, Value: []byte("v")}); err != nil {
+	p, o := pinned.Open(t), new(vclock.Object)
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][][]byte{markOfWatch, markOfExec} {

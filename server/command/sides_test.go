@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // onBothSides runs scripts at one node, then at two that cannot reach each other, and then on their merge.
@@ -20,9 +20,9 @@ func onBothSides(t *testing.T, before, first, second, after string) {
 	b.node.now, b.node.clock, b.node.id = a.node.now, a.node.clock, a.node.id+1
 	b.script(second)
 	for k, o := range b.node.objects {
-		var one, other version.Object
-		version.Merge(&one, o, a.node.objects[k])
-		if version.Merge(&other, a.node.objects[k], o); !bytes.Equal(one.Append(nil), other.Append(nil)) {
+		var one, other vclock.Object
+		vclock.Merge(&one, o, a.node.objects[k])
+		if vclock.Merge(&other, a.node.objects[k], o); !bytes.Equal(one.Append(nil), other.Append(nil)) {
 			t.Errorf("the merge of %v depends on its order", k)
 		}
 		b.node.objects[k] = one.Clone()

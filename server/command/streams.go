@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/stream"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 )
 
@@ -53,7 +53,7 @@ func (f streamFamily) container(name, summary string, subs ...*Command) *Command
 func streamCommands() []*Command {
 	const trimming = "MAXLEN|MINID [=|~] threshold [LIMIT count]"
 	f := streamFamily{familyOf(op.Stream)}
-	f.protocol = version.ExtendedProtocol
+	f.protocol = vclock.ExtendedProtocol
 	all := []*Command{
 		f.op("xadd key [NOMKSTREAM] ["+trimming+"] id (field value) ...", "5.0.0", fastGrows, keyUpdated, runXAdd,
 			"Adds an entry with an ID, or with a new one for `*`, and returns the ID.").random(),

@@ -7,7 +7,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 )
 
@@ -74,10 +74,10 @@ func numberText(c *op.Call) []byte {
 // fitsCounter reports whether delta fits the sum of increments of each node. Such a sum can be
 // close to overflow while the key's value, the total of all sums, is not. In that case count writes
 // the value as a plain string, and the sums start again from zero.
-func fitsCounter(o *version.Object, delta int64) bool {
+func fitsCounter(o *vclock.Object, delta int64) bool {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if s.Kind == version.Counter && overflows(s.Delta, delta) {
+		if s.Kind == vclock.Counter && overflows(s.Delta, delta) {
 			return false
 		}
 	}

@@ -12,7 +12,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 	"kvstore/server/push"
 )
@@ -126,11 +126,11 @@ type noKeys struct{}
 
 func (noKeys) Do(steps []op.Step) error {
 	now := time.Now().UnixMilli()
-	dot := version.Dot{Node: 1}
+	dot := vclock.Dot{Node: 1}
 	for i := range steps {
 		s := &steps[i]
 		c := op.Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, MaxValue: op.DefaultMaxValue, Out: s.Out}
-		if err := op.RunOn(s.Op, &c, new(version.Object), now, func() version.Dot { dot.Time++; return dot }); err != nil {
+		if err := op.RunOn(s.Op, &c, new(vclock.Object), now, func() vclock.Dot { dot.Time++; return dot }); err != nil {
 			return err
 		}
 		s.Out = c.Out

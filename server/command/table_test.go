@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 func TestLookup(t *testing.T) {
@@ -168,7 +168,7 @@ func hotPaths() map[string]func() {
 		"resolve": func() { table.Resolve(nil, names[:2]) },
 	}
 	for _, call := range []string{"get key", "set key value", "set key value EX 100 XX GET", "incrby key 5", "append key value", "ttl key"} {
-		c := &op.Call{Now: testNow, MaxValue: op.DefaultMaxValue, Object: new(version.Object), Exists: true, Value: []byte("12345"), Out: make([]byte, 0, 128), Buf: make([]byte, 0, 128)}
+		c := &op.Call{Now: testNow, MaxValue: op.DefaultMaxValue, Object: new(vclock.Object), Exists: true, Value: []byte("12345"), Out: make([]byte, 0, 128), Buf: make([]byte, 0, 128)}
 		for word := range strings.FieldsSeq(call) {
 			c.Args = append(c.Args, []byte(word))
 		}

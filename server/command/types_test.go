@@ -6,7 +6,7 @@ import (
 	"kvstore/cluster/op"
 )
 
-// A type of package version without a complete row would fail only when a key of it is copied.
+// A type of package vclock without a complete row would fail only when a key of it is copied.
 func TestEveryTypeHasItsRow(t *testing.T) {
 	for kind := op.String; kind == op.String || kind.IsCollection(); kind++ {
 		if kind.Seen() != kind {

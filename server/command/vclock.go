@@ -7,7 +7,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/resp"
 )
 
@@ -113,13 +113,13 @@ func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 	if c.Counter {
 		dst = append(dst, c.Value)
 		for i := range siblings {
-			if siblings[i].Kind != version.Counter {
+			if siblings[i].Kind != vclock.Counter {
 				base = i
 			}
 		}
 	}
 	for i := len(siblings) - 1; i >= 0; i-- {
-		if s := &siblings[i]; s.Kind == version.String && i != base && !version.Expired(s.Deadline, c.Now) {
+		if s := &siblings[i]; s.Kind == vclock.String && i != base && !vclock.Expired(s.Deadline, c.Now) {
 			dst = append(dst, s.Value)
 		}
 	}
@@ -136,13 +136,13 @@ func replySeen(c *op.Call) {
 }
 
 // replyContext replies with a context of the key, as a token.
-func replyContext(c *op.Call, ctx *version.Context) {
+func replyContext(c *op.Call, ctx *vclock.Context) {
 	c.Out = redcon.AppendBulkString(c.Out, ctx.EncodeToken(c.ClusterID, ring.KeyHash(c.DB, c.Key)))
 }
 
 // parseContext parses a context of the key. If it is invalid, parseContext replies with an error.
-func parseContext(c *op.Call, token []byte) (*version.Context, bool) {
-	ctx := new(version.Context)
+func parseContext(c *op.Call, token []byte) (*vclock.Context, bool) {
+	ctx := new(vclock.Context)
 	if err := ctx.ParseToken(token, c.ClusterID, ring.KeyHash(c.DB, c.Key)); err != nil {
 		replyError(c, "ERR "+err.Error())
 		return nil, false
@@ -223,8 +223,8 @@ func runVClockInfo(c *op.Call) {
 // appendClock appends a sibling's clock as [node, counter] pairs. The first pair is the sibling's
 // own event; the others are the events that all siblings have seen. So the clocks of siblings from
 // different nodes are concurrent. The counters are hybrid logical timestamps.
-func appendClock(c *op.Call, s *version.Sibling) {
-	pairs := []version.Dot{s.Dot}
+func appendClock(c *op.Call, s *vclock.Sibling) {
+	pairs := []vclock.Dot{s.Dot}
 	for _, e := range c.Object.Context.Entries {
 		if e.Node != s.Node && !c.Object.Has(e) {
 			pairs = append(pairs, e)
@@ -238,14 +238,14 @@ func appendClock(c *op.Call, s *version.Sibling) {
 	}
 }
 
-func incarnationText(i version.Incarnation) string {
+func incarnationText(i vclock.Incarnation) string {
 	const digits = 16
 	text := strconv.FormatUint(uint64(i), 16)
 	return "0000000000000000"[:digits-len(text)] + text
 }
 
 func runVClockCompare(c *Ctx) {
-	var contexts [2]version.Context
+	var contexts [2]vclock.Context
 	var keys [2]uint64
 	var bound [2]bool
 	for i := range contexts {
@@ -256,7 +256,7 @@ func runVClockCompare(c *Ctx) {
 		clusterID, key, err := contexts[i].DecodeToken(token)
 		if err == nil {
 			if r := c.Env.Cluster.Ring(); r != nil && r.ClusterID != clusterID {
-				err = version.ErrContextForeign
+				err = vclock.ErrContextForeign
 			}
 		}
 		if err != nil {
@@ -269,5 +269,5 @@ func runVClockCompare(c *Ctx) {
 		c.Error("ERR the contexts are of different keys")
 		return
 	}
-	c.BulkString(version.CompareContexts(&contexts[0], &contexts[1]).String())
+	c.BulkString(vclock.CompareContexts(&contexts[0], &contexts[1]).String())
 }

@@ -5,26 +5,26 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // vclockKey is a key on one node, as far as the operations of VCLOCK need it.
 type vclockKey struct {
 	t      *testing.T
 	table  *Table
-	object *version.Object
+	object *vclock.Object
 	key    string
 	proto  uint8
 	now    int64
-	node   version.Incarnation // the node that coordinates the next write
+	node   vclock.Incarnation // the node that coordinates the next write
 	clock  hlc.Timestamp
 }
 
 func newVClockKey(t *testing.T) *vclockKey {
-	return &vclockKey{t: t, table: NewTable(), object: new(version.Object), key: "k", proto: 2, now: testNow, node: 1, clock: hlc.FromMillis(testNow)}
+	return &vclockKey{t: t, table: NewTable(), object: new(vclock.Object), key: "k", proto: 2, now: testNow, node: 1, clock: hlc.FromMillis(testNow)}
 }
 
 // do runs a command on the key like the coordinator.
@@ -43,18 +43,18 @@ func (k *vclockKey) do(words ...string) *reply {
 		Exists: v.Exists, Value: v.Data, Deadline: v.Deadline, Counter: v.Counter}
 	cmd.Op.Run(c)
 	put, removed, added, _, value, deadline, delta := c.Effect()
-	dot := version.Dot{Node: k.node, Time: k.clock + 1}
+	dot := vclock.Dot{Node: k.node, Time: k.clock + 1}
 	ctx := c.Context()
 	var err error
 	switch {
 	case put:
-		_, err = k.object.Update(dot, ctx, version.Sibling{Kind: version.String, Value: []byte(string(value)), Deadline: deadline})
+		_, err = k.object.Update(dot, ctx, vclock.Sibling{Kind: vclock.String, Value: []byte(string(value)), Deadline: deadline})
 	case removed:
-		_, err = k.object.Update(dot, ctx, version.Sibling{Kind: version.Tombstone})
+		_, err = k.object.Update(dot, ctx, vclock.Sibling{Kind: vclock.Tombstone})
 	case added && v.Exists:
 		_, err = k.object.Increment(dot, delta, v.Deadline)
 	case added:
-		_, err = k.object.Update(dot, nil, version.Sibling{Kind: version.Counter, Delta: delta})
+		_, err = k.object.Update(dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: delta})
 	default:
 		return parseReply(k.t, string(c.Out))
 	}
@@ -147,7 +147,7 @@ func TestVClockReturnedContexts(t *testing.T) {
 		k := newVClockKey(t)
 		var a, b string
 		for i := range 10 {
-			k.node = version.Incarnation(1 + i%nodes)
+			k.node = vclock.Incarnation(1 + i%nodes)
 			a = k.set(a, "a")
 			a = k.set(a, fmt.Sprintf("a%d", i))
 			if _, values := k.get(); i > 0 && values != fmt.Sprintf("a%d b%d", i, i-1) { // a is one write behind
@@ -289,8 +289,8 @@ func TestVClockCompare(t *testing.T) {
 	left := newVClockKey(t)
 	left.node = 3
 	other := left.set("", "c")
-	foreign := new(version.Context).EncodeToken(testClusterID+1, ring.KeyHash(0, []byte("k")))
-	elsewhere := new(version.Context).EncodeToken(testClusterID, ring.KeyHash(0, []byte("j")))
+	foreign := new(vclock.Context).EncodeToken(testClusterID+1, ring.KeyHash(0, []byte("k")))
+	elsewhere := new(vclock.Context).EncodeToken(testClusterID, ring.KeyHash(0, []byte("j")))
 	for _, c := range []struct{ a, b, want string }{
 		{one, one, "$equal"}, {one, two, "$before"}, {two, one, "$after"}, {two, other, "$concurrent"},
 		{"", "", "$equal"}, {"", one, "$before"}, {one, "", "$after"},
@@ -316,9 +316,9 @@ func TestVClockRefusesContexts(t *testing.T) {
 		{"cut", ctx[:len(ctx)-4], "-ERR context is damaged"},
 		{"no token", "what?", "-ERR context is damaged"},
 		{"line ends", "a\r\nb", "-ERR context is damaged"},
-		{"another cluster", new(version.Context).EncodeToken(testClusterID+1, ring.KeyHash(0, []byte("k"))), "-ERR context belongs to another key or cluster"},
-		{"another key", new(version.Context).EncodeToken(testClusterID, ring.KeyHash(0, []byte("j"))), "-ERR context belongs to another key or cluster"},
-		{"another database", new(version.Context).EncodeToken(testClusterID, ring.KeyHash(1, []byte("k"))), "-ERR context belongs to another key or cluster"},
+		{"another cluster", new(vclock.Context).EncodeToken(testClusterID+1, ring.KeyHash(0, []byte("k"))), "-ERR context belongs to another key or cluster"},
+		{"another key", new(vclock.Context).EncodeToken(testClusterID, ring.KeyHash(0, []byte("j"))), "-ERR context belongs to another key or cluster"},
+		{"another database", new(vclock.Context).EncodeToken(testClusterID, ring.KeyHash(1, []byte("k"))), "-ERR context belongs to another key or cluster"},
 	} {
 		for _, call := range [][]string{{"vclock", "set", "k", c.context, "v"}, {"vclock", "del", "k", c.context}} {
 			if got := k.do(call...).String(); !strings.HasPrefix(got, c.want) {

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 )
 
@@ -83,7 +83,7 @@ func (s *Sorter) writeRun() (err error) {
 	r, longest := &run{at: s.file.size}, 0
 	var page []byte
 	for i, e := range s.held {
-		page = version.Elements(binary.BigEndian.AppendUint64(page, math.Float64bits(e.Score))).Append(e.Name, e.Value)
+		page = vclock.Elements(binary.BigEndian.AppendUint64(page, math.Float64bits(e.Score))).Append(e.Name, e.Value)
 		if len(page) >= runPage || i == len(s.held)-1 {
 			if err := s.file.Append(page); err != nil {
 				return err
@@ -147,7 +147,7 @@ func (r *run) advance(f *File) (more bool, err error) {
 		return false, err
 	}
 	r.head.Score = math.Float64frombits(binary.BigEndian.Uint64(r.page))
-	r.head.Name, r.head.Value, r.page = version.Elements(r.page[8:]).Cut()
+	r.head.Name, r.head.Value, r.page = vclock.Elements(r.page[8:]).Cut()
 	return true, nil
 }
 

@@ -8,17 +8,17 @@ import (
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Eviction is the acknowledged eviction of a key whose newest version was Dot.
 type Eviction struct {
 	Key string
-	Dot version.Dot
+	Dot vclock.Dot
 	At  time.Duration // since the start of the run
 }
 
-func (w *World) recordEviction(k replica.Key, newest version.Dot) {
+func (w *World) recordEviction(k replica.Key, newest vclock.Dot) {
 	w.note("%s is evicted at version %v", k.Name, newest)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,7 +60,7 @@ func (r *Result) CheckEvictions() error {
 // checkStaysEvicted looks for the evicted version, and for those that it had replaced. Reads count only where
 // quorums are known to meet.
 func (r *Result) checkStaysEvicted(e Eviction) error {
-	isGone := func(d version.Dot) bool { return d == e.Dot || r.Dots.replaces(e.Dot, d) }
+	isGone := func(d vclock.Dot) bool { return d == e.Dot || r.Dots.replaces(e.Dot, d) }
 	if len(r.Disks) > 0 {
 		final, err := r.object(r.Replicas[e.Key][0], e.Key)
 		if err != nil {
@@ -78,7 +78,7 @@ func (r *Result) checkStaysEvicted(e Eviction) error {
 	made := r.Dots.made()
 	for _, write := range r.ops(e.Key) {
 		dots := made[write.ID]
-		if write.Value == "" || len(dots) == 0 || slices.ContainsFunc(dots, func(d version.Dot) bool { return !isGone(d) }) {
+		if write.Value == "" || len(dots) == 0 || slices.ContainsFunc(dots, func(d vclock.Dot) bool { return !isGone(d) }) {
 			continue
 		}
 		for _, read := range r.ops(e.Key) {

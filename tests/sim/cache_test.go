@@ -9,7 +9,7 @@ import (
 
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 var evictionSeeds = flag.Uint64("evictions", 6, "how many seeds TestEvictions runs, from -seed on")
@@ -62,7 +62,7 @@ func TestEvictions(t *testing.T) {
 }
 
 func TestCheckEvictionsCanFail(t *testing.T) {
-	older, newer := version.Dot{Node: 1, Time: 1}, version.Dot{Node: 1, Time: 2}
+	older, newer := vclock.Dot{Node: 1, Time: 1}, vclock.Dot{Node: 1, Time: 2}
 	for name, c := range map[string]struct {
 		change func(r *Result)
 		fails  bool
@@ -75,8 +75,8 @@ func TestCheckEvictionsCanFail(t *testing.T) {
 		"without a deadline": {func(r *Result) { r.Config.Cache.Policy = evict.VolatileLRU }, true},
 		"a strict key":       {func(r *Result) { r.Dots[newer] = Written{Key: "k", Strict: true} }, true},
 		"on a disk": {func(r *Result) {
-			var o version.Object
-			if _, err := o.Update(older, nil, version.Sibling{Kind: version.String}); err != nil {
+			var o vclock.Object
+			if _, err := o.Update(older, nil, vclock.Sibling{Kind: vclock.String}); err != nil {
 				t.Fatal(err)
 			}
 			r.Disks, r.Replicas = []map[string][]byte{{"k": o.Append(nil)}}, map[string][]int{"k": {0}}
@@ -84,7 +84,7 @@ func TestCheckEvictionsCanFail(t *testing.T) {
 	} {
 		r := &Result{
 			Config:    Config{Cache: evict.Limit{Policy: evict.AllKeysLRU}, Keys: []KeySpec{{Name: "k", Check: Cached}}},
-			Dots:      versions{older: {Key: "k", Op: 0}, newer: {Key: "k", Op: 1, Over: []version.Dot{older}}},
+			Dots:      versions{older: {Key: "k", Op: 0}, newer: {Key: "k", Op: 1, Over: []vclock.Dot{older}}},
 			Evictions: []Eviction{{"k", newer, time.Second}},
 			History: []*Op{
 				{ID: 0, Key: "k", Command: "set", Value: "old"}, {ID: 1, Key: "k", Command: "set", Value: "new"},

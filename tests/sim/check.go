@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Check selects the guarantee that the operations of a key are checked for. For every key,
@@ -107,7 +107,7 @@ func describe(encoded []byte) string {
 	if encoded == nil {
 		return "nothing"
 	}
-	var o version.Object
+	var o vclock.Object
 	if err := o.Decode(encoded); err != nil {
 		return err.Error()
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/server/command"
 )
 
@@ -46,7 +46,7 @@ func (e entry) run(p *part) (reply []byte, next entry) {
 		o.run(p.model.part("restore", p.key, strconv.FormatInt(e.deadline, 10), e.value, "absttl"))
 	} else if e.exists {
 		// An empty object accepts any version.
-		_, _ = o.Update(o.nextDot(), nil, version.Sibling{Kind: version.String, Value: []byte(e.value), Deadline: e.deadline})
+		_, _ = o.Update(o.nextDot(), nil, vclock.Sibling{Kind: vclock.String, Value: []byte(e.value), Deadline: e.deadline})
 	}
 	before := o.dots
 	c := o.run(p)
@@ -71,13 +71,13 @@ func (e entry) run(p *part) (reply []byte, next entry) {
 
 // modelObject holds an entry while an operation runs on it.
 type modelObject struct {
-	version.Object
+	vclock.Object
 	dots hlc.Timestamp // number of dots made so far
 }
 
-func (o *modelObject) nextDot() version.Dot {
+func (o *modelObject) nextDot() vclock.Dot {
 	o.dots++
-	return version.Dot{Node: 1, Time: hlc.FromTime(modelNow) + o.dots}
+	return vclock.Dot{Node: 1, Time: hlc.FromTime(modelNow) + o.dots}
 }
 
 func (o *modelObject) run(p *part) *op.Call {

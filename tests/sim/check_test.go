@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // written returns an operation for a handwritten history.
@@ -102,10 +102,10 @@ func TestCheckAtomic(t *testing.T) {
 // 2 and covers it.
 func heldResult(t *testing.T) (r *Result, old, current []byte) {
 	t.Helper()
-	dot := func(n uint64) version.Dot { return version.Dot{Node: 7, Time: hlc.Timestamp(n)} }
-	var o version.Object
+	dot := func(n uint64) vclock.Dot { return vclock.Dot{Node: 7, Time: hlc.Timestamp(n)} }
+	var o vclock.Object
 	write := func(n uint64, value string) []byte {
-		if _, err := o.Update(dot(n), nil, version.Sibling{Kind: version.String, Value: []byte(value)}); err != nil {
+		if _, err := o.Update(dot(n), nil, vclock.Sibling{Kind: vclock.String, Value: []byte(value)}); err != nil {
 			t.Fatal(err)
 		}
 		return o.Append(nil)
@@ -114,7 +114,7 @@ func heldResult(t *testing.T) (r *Result, old, current []byte) {
 	return &Result{
 		Config:   Config{Keys: []KeySpec{{Name: "k", Check: Linear}}},
 		History:  []*Op{withID(set("a", 1, 2), 0), withID(set("b", 3, 4), 1)},
-		Dots:     map[version.Dot]Written{dot(1): {Key: "k", Kind: version.String, Payload: "a", Op: 0}, dot(2): {Key: "k", Kind: version.String, Payload: "b", Op: 1, Over: []version.Dot{dot(1)}}},
+		Dots:     map[vclock.Dot]Written{dot(1): {Key: "k", Kind: vclock.String, Payload: "a", Op: 0}, dot(2): {Key: "k", Kind: vclock.String, Payload: "b", Op: 1, Over: []vclock.Dot{dot(1)}}},
 		Disks:    []map[string][]byte{{"k": current}, {"k": current}, {}},
 		Replicas: map[string][]int{"k": {0, 1}},
 	}, old, current
@@ -132,11 +132,11 @@ func TestVerifyReportsDiskViolations(t *testing.T) {
 		{"all are behind", "acknowledged", func(r *Result, old, _ []byte) { r.Disks[0]["k"], r.Disks[1]["k"] = old, old }},
 		{"all is lost", "acknowledged", func(r *Result, _, _ []byte) { delete(r.Disks[0], "k"); delete(r.Disks[1], "k") }},
 		{"a refused value is made", "refused", func(r *Result, _, _ []byte) {
-			r.History[0].Outcome, r.Stored = Refused, map[version.Dot]bool{{Node: 7, Time: 1}: true}
+			r.History[0].Outcome, r.Stored = Refused, map[vclock.Dot]bool{{Node: 7, Time: 1}: true}
 		}},
-		{"a dot that was never issued", "dots", func(r *Result, _, _ []byte) { delete(r.Dots, version.Dot{Node: 7, Time: 2}) }},
+		{"a dot that was never issued", "dots", func(r *Result, _, _ []byte) { delete(r.Dots, vclock.Dot{Node: 7, Time: 2}) }},
 		{"a dot of something else", "dots", func(r *Result, _, _ []byte) {
-			r.Dots[version.Dot{Node: 7, Time: 2}] = Written{Key: "k", Kind: version.String, Payload: "c"}
+			r.Dots[vclock.Dot{Node: 7, Time: 2}] = Written{Key: "k", Kind: vclock.String, Payload: "c"}
 		}},
 		{"a machine does not start", "available", func(r *Result, _, _ []byte) { r.Failures = append(r.Failures, Violation{"available", ""}) }},
 	} {
@@ -155,8 +155,8 @@ func TestVerifyReportsDiskViolations(t *testing.T) {
 }
 
 func TestCheckCounted(t *testing.T) {
-	var o version.Object
-	if _, err := o.Increment(version.Dot{Node: 7, Time: 1}, 3, 0); err != nil {
+	var o vclock.Object
+	if _, err := o.Increment(vclock.Dot{Node: 7, Time: 1}, 3, 0); err != nil {
 		t.Fatal(err)
 	}
 	incr := func() *Op { return written("incr", "", 1, 2, Reply{Text: "1"}) }

@@ -6,12 +6,12 @@ import (
 	"strconv"
 	"time"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // made returns the versions that each operation made.
-func (p versions) made() map[int][]version.Dot {
-	by := make(map[int][]version.Dot)
+func (p versions) made() map[int][]vclock.Dot {
+	by := make(map[int][]vclock.Dot)
 	for d, w := range p {
 		if w.Op >= 0 {
 			by[w.Op] = append(by[w.Op], d)
@@ -44,7 +44,7 @@ func (r *Result) CheckAcknowledged(key string) error {
 		if o.Outcome != Acknowledged || !o.writes() {
 			continue
 		}
-		kept := func(d version.Dot) bool { return r.Dots.kept(d, final, by, r.Ended.UnixMilli()) }
+		kept := func(d vclock.Dot) bool { return r.Dots.kept(d, final, by, r.Ended.UnixMilli()) }
 		if !slices.ContainsFunc(made[o.ID], kept) {
 			return fmt.Errorf("key %s: operation %d, %v %q, is lost; its versions are %v, and %s is held", key, o.ID, o.Command, brief(o.Value),
 				made[o.ID], describe(r.Disks[r.Replicas[key][0]][key]))
@@ -140,7 +140,7 @@ func (r *Result) CheckForgotten(key string) error {
 func (r *Result) CheckExpired(key string) error {
 	deadlines, slack := make(map[string]int64), 2*r.Config.Skew
 	for _, w := range r.Dots {
-		if w.Key == key && w.Kind == version.String {
+		if w.Key == key && w.Kind == vclock.String {
 			if w.Strict {
 				slack = 2*r.Config.Skew + time.Second // after a change of the leader
 			}
@@ -157,7 +157,7 @@ func (r *Result) CheckExpired(key string) error {
 			continue
 		}
 		began := r.Began.Add(read.At - slack)
-		if version.Expired(deadlines[read.Reply.Text], began.UnixMilli()) {
+		if vclock.Expired(deadlines[read.Reply.Text], began.UnixMilli()) {
 			return fmt.Errorf("operation %d read %q %v after its deadline", read.ID, brief(read.Reply.Text),
 				began.Sub(time.UnixMilli(deadlines[read.Reply.Text])))
 		}
@@ -176,8 +176,8 @@ func (r *Result) CheckContexts(key string) error {
 		o := r.History[w.Op]
 		for _, over := range w.Over {
 			was := r.Dots[over]
-			others := slices.ContainsFunc(replaced[over], func(by version.Dot) bool { return by != d })
-			if was.Kind == version.String && !slices.Contains(o.Saw, was.Payload) && was.Op != w.Op && !others {
+			others := slices.ContainsFunc(replaced[over], func(by vclock.Dot) bool { return by != d })
+			if was.Kind == vclock.String && !slices.Contains(o.Saw, was.Payload) && was.Op != w.Op && !others {
 				return fmt.Errorf("key %s: operation %d replaced %q, which its client had not seen", key, o.ID, brief(was.Payload))
 			}
 		}

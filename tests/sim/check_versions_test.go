@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
-func dotAt(n uint64) version.Dot { return version.Dot{Node: 7, Time: hlc.Timestamp(n)} }
+func dotAt(n uint64) vclock.Dot { return vclock.Dot{Node: 7, Time: hlc.Timestamp(n)} }
 
 // violatedInvariants returns the names of the violated invariants.
 func violatedInvariants(r *Result) string {
@@ -37,13 +37,13 @@ func TestVerifyReportsHistoryViolations(t *testing.T) {
 			w := r.Dots[dotAt(2)]
 			w.Over = nil
 			r.Dots[dotAt(2)] = w
-			r.Dots[dotAt(1)] = Written{Key: "k", Kind: version.String, Payload: "a", Op: 0}
-			r.Dots[dotAt(9)] = Written{Key: "k", Kind: version.String, Payload: "lost", Op: -1, Over: []version.Dot{dotAt(1)}}
+			r.Dots[dotAt(1)] = Written{Key: "k", Kind: vclock.String, Payload: "a", Op: 0}
+			r.Dots[dotAt(9)] = Written{Key: "k", Kind: vclock.String, Payload: "lost", Op: -1, Over: []vclock.Dot{dotAt(1)}}
 		}},
 		{"an acknowledged deletion was undone", "resurrected", func(r *Result) {
 			r.History = append(r.History, withID(written("del", "", 5, 6, Reply{Text: "1"}), 2))
-			r.Dots[dotAt(3)] = Written{Key: "k", Kind: version.Tombstone, Op: 2, Over: []version.Dot{dotAt(2)}}
-			r.Stored = map[version.Dot]bool{dotAt(3): true}
+			r.Dots[dotAt(3)] = Written{Key: "k", Kind: vclock.Tombstone, Op: 2, Over: []vclock.Dot{dotAt(2)}}
+			r.Stored = map[vclock.Dot]bool{dotAt(3): true}
 		}},
 		{"a read of a value that was never written", "written", func(r *Result) { r.History = append(r.History, withID(get("z", 5, 6), 2)) }},
 		{"a read before the write", "written", func(r *Result) { r.History = append(r.History, withID(get("b", 0, 1), 2)) }},
@@ -74,8 +74,8 @@ func TestVerifyReportsHistoryViolations(t *testing.T) {
 // other.
 func TestCheckFindsReplacedSibling(t *testing.T) {
 	r, _, _ := heldResult(t)
-	o := &version.Object{Siblings: []version.Sibling{
-		{Dot: dotAt(1), Kind: version.String, Value: []byte("a")}, {Dot: dotAt(2), Kind: version.String, Value: []byte("b")},
+	o := &vclock.Object{Siblings: []vclock.Sibling{
+		{Dot: dotAt(1), Kind: vclock.String, Value: []byte("a")}, {Dot: dotAt(2), Kind: vclock.String, Value: []byte("b")},
 	}}
 	if v := r.Dots.check("k", o, false); v == nil || v.Invariant != "siblings" {
 		t.Errorf("found %v", v)
@@ -84,20 +84,20 @@ func TestCheckFindsReplacedSibling(t *testing.T) {
 
 // TestInspectionInvariants checks the invariants that compare two inspections of the disks.
 func TestInspectionInvariants(t *testing.T) {
-	var o version.Object
-	write := func(n uint64, s version.Sibling) *version.Object {
+	var o vclock.Object
+	write := func(n uint64, s vclock.Sibling) *vclock.Object {
 		if _, err := o.Update(dotAt(n), nil, s); err != nil {
 			t.Fatal(err)
 		}
 		return o.Clone()
 	}
-	value := write(1, version.Sibling{Kind: version.String, Value: []byte("a")})
-	deleted := write(2, version.Sibling{Kind: version.Tombstone})
-	anew := write(3, version.Sibling{Kind: version.String, Value: []byte("c")})
+	value := write(1, vclock.Sibling{Kind: vclock.String, Value: []byte("a")})
+	deleted := write(2, vclock.Sibling{Kind: vclock.Tombstone})
+	anew := write(3, vclock.Sibling{Kind: vclock.String, Value: []byte("c")})
 	dots := versions{
-		dotAt(1): {Key: "k", Kind: version.String, Payload: "a", Op: 0},
-		dotAt(2): {Key: "k", Kind: version.Tombstone, Op: 1, Over: []version.Dot{dotAt(1)}},
-		dotAt(3): {Key: "k", Kind: version.String, Payload: "c", Op: 2, Over: []version.Dot{dotAt(2)}},
+		dotAt(1): {Key: "k", Kind: vclock.String, Payload: "a", Op: 0},
+		dotAt(2): {Key: "k", Kind: vclock.Tombstone, Op: 1, Over: []vclock.Dot{dotAt(1)}},
+		dotAt(3): {Key: "k", Kind: vclock.String, Payload: "c", Op: 2, Over: []vclock.Dot{dotAt(2)}},
 	}
 	two, _, err := ring.Build(nil, []ring.Member{{ID: 1, Name: "n0", Weight: 1}, {ID: 2, Name: "n1", Weight: 1}}, ring.Options{ClusterID: 1, Partitions: 16, N: 2})
 	if err != nil {
@@ -107,7 +107,7 @@ func TestInspectionInvariants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	type held = [2]*version.Object
+	type held = [2]*vclock.Object
 	for _, c := range []struct {
 		name, broken string
 		before, now  held
@@ -128,7 +128,7 @@ func TestInspectionInvariants(t *testing.T) {
 			look := func(at int64, held held) *inspection {
 				s := &inspection{at: time.Unix(at, 0), dropped: make([]uint64, 2), starts: make([]int, 2), hints: make([][]hintKey, 2)}
 				for _, o := range held {
-					objects, encoded := map[string]*version.Object{}, map[string][]byte{}
+					objects, encoded := map[string]*vclock.Object{}, map[string][]byte{}
 					if o != nil {
 						objects["k"], encoded["k"] = o, o.Append(nil)
 					}

@@ -5,7 +5,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
 
@@ -48,7 +48,7 @@ func (k storedKey) checkHead() error {
 	want := head.Collection.Summary
 	var c collection.Copy
 	c.Open(head, collection.Env{Pages: k})
-	var all version.Elements
+	var all vclock.Elements
 	for next := []byte{}; next != nil; {
 		var encoded []byte
 		if err := collection.Try(func() { encoded, next = c.Read([]collection.Range{{From: next}}) }); err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster"
-	"kvstore/cluster/hlc"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
 

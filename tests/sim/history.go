@@ -11,7 +11,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Outcome is what a client knows about the effect of its operation.
@@ -142,7 +142,7 @@ type Result struct {
 	// Dots are all versions that nodes have made.
 	Dots versions
 	// Stored are the versions that were on a disk, or were replaced by another version.
-	Stored map[version.Dot]bool
+	Stored map[vclock.Dot]bool
 	// Disks are the encoded objects on each machine's disk at the end, by key.
 	Disks []map[string][]byte
 	// Replicas are the machines that replicate each key of the history.
@@ -182,8 +182,8 @@ func (r *Result) ops(key string) (ops []*Op) {
 }
 
 // object returns the object of a key on a machine's disk at the end.
-func (r *Result) object(machine int, key string) (*version.Object, error) {
-	o := new(version.Object)
+func (r *Result) object(machine int, key string) (*vclock.Object, error) {
+	o := new(vclock.Object)
 	b := r.Disks[machine][key]
 	if b == nil {
 		return o, nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // inspectEvery is the longest time between inspections of all disks during the plan.
@@ -16,7 +16,7 @@ const inspectEvery = time.Minute
 // inspection is the content of all disks at one time.
 type inspection struct {
 	at      time.Time
-	objects []map[string]*version.Object // by machine; nil if the disk cannot be read
+	objects []map[string]*vclock.Object // by machine; nil if the disk cannot be read
 	encoded []map[string][]byte
 	hints   [][]hintKey
 	// dropped counts the hints that each machine's process has dropped. starts identifies that
@@ -67,7 +67,7 @@ func (w *World) inspect() bool {
 		}
 		now.encoded, now.hints = append(now.encoded, disk.objects), append(now.hints, disk.hints)
 		now.dropped, now.starts = append(now.dropped, m.droppedHints()), append(now.starts, m.starts)
-		objects := make(map[string]*version.Object)
+		objects := make(map[string]*vclock.Object)
 		for name, b := range disk.objects {
 			o, err := decoded(b)
 			if err != nil {
@@ -112,7 +112,7 @@ func (w *World) recordForgotten(now *inspection) {
 
 // checkObject checks an object on a disk. Some node must have made each sibling as it is, and no
 // sibling may have replaced another.
-func (w *World) checkObject(m *machine, name string, o *version.Object) {
+func (w *World) checkObject(m *machine, name string, o *vclock.Object) {
 	w.mu.Lock()
 	err := w.dots.check(name, o, w.c.Unrecorded)
 	for i := range o.Siblings {
@@ -125,11 +125,11 @@ func (w *World) checkObject(m *machine, name string, o *version.Object) {
 }
 
 // check checks one object against the causal order.
-func (p versions) check(name string, o *version.Object, unrecorded bool) *Violation {
+func (p versions) check(name string, o *vclock.Object, unrecorded bool) *Violation {
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
 		made, known := p[s.Dot]
-		byLeader := o.Term != 0 && s.Kind == version.Tombstone // which has expired the key, or was forced to write it
+		byLeader := o.Term != 0 && s.Kind == vclock.Tombstone // which has expired the key, or was forced to write it
 		if !known && (byLeader || unrecorded) {
 			continue
 		}
@@ -170,7 +170,7 @@ func (w *World) checkCollected(before, now *inspection) {
 
 // checkNoneHeld searches for a replica that still holds a version which the collected one had
 // replaced. Nodes declared dead are no replicas. The caller holds mu.
-func (w *World) checkNoneHeld(now *inspection, m int, name string, forgotten *version.Sibling) {
+func (w *World) checkNoneHeld(now *inspection, m int, name string, forgotten *vclock.Sibling) {
 	for other, objects := range now.objects {
 		holds, o := objects[name], w.machines[other]
 		awaitsFill := o.lostData || slices.Contains(w.abandoned, o.nodeID)
@@ -240,7 +240,7 @@ func (w *World) equalAtReplicas(name string, m int) bool {
 		return false
 	}
 	for _, other := range replicas {
-		if a, b := w.inspected.encoded[m][name], w.inspected.encoded[other][name]; !bytes.Equal(version.Head(a), version.Head(b)) {
+		if a, b := w.inspected.encoded[m][name], w.inspected.encoded[other][name]; !bytes.Equal(vclock.Head(a), vclock.Head(b)) {
 			w.difference = fmt.Sprintf("of %s %s holds %s and %s %s", name, w.machines[m].name(), describe(a), w.machines[other].name(), describe(b))
 			return false
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // droppedHints counts the hints that the current process of a machine has dropped.
@@ -88,7 +88,7 @@ func (w *World) checkDelivered(before, now *inspection) {
 			}
 			has := now.objects[target][h.name]
 			if has == nil {
-				has = new(version.Object)
+				has = new(vclock.Object)
 			}
 			if !w.containsAll(h.name, has, owes, now.at) && !now.collectedEverywhere(h.name, owes) {
 				w.fail("hints", "key %s: %s no longer keeps a hint for %s, which holds %s of %s", h.name,
@@ -102,18 +102,18 @@ func (w *World) checkDelivered(before, now *inspection) {
 // Concurrent removals can empty a collection although no single one does, and then it is collected.
 // The checks of elements tell that from a loss. A strict record, too, can yield to a tombstone that
 // has never seen it.
-func (s *inspection) collectedEverywhere(name string, o *version.Object) bool {
-	if len(o.Siblings) == 0 || o.Newest().Kind != version.Edit && o.Term == 0 {
+func (s *inspection) collectedEverywhere(name string, o *vclock.Object) bool {
+	if len(o.Siblings) == 0 || o.Newest().Kind != vclock.Edit && o.Term == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(s.objects, func(objects map[string]*version.Object) bool {
+	return !slices.ContainsFunc(s.objects, func(objects map[string]*vclock.Object) bool {
 		return objects[name] != nil && objects[name].Context.Covers(o.Newest().Dot)
 	})
 }
 
 // containsAll reports whether an object contains the versions of another object, or their
 // replacements.
-func (w *World) containsAll(name string, o, other *version.Object, now time.Time) bool {
+func (w *World) containsAll(name string, o, other *vclock.Object, now time.Time) bool {
 	if other.Term != 0 && isDeleted(other, now) && o.Term == 0 {
 		return true // collected
 	}
@@ -123,7 +123,7 @@ func (w *World) containsAll(name string, o, other *version.Object, now time.Time
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	by := w.dots.successors(name)
-	return !slices.ContainsFunc(other.Siblings, func(s version.Sibling) bool { return !w.dots.kept(s.Dot, o, by, now.UnixMilli()) })
+	return !slices.ContainsFunc(other.Siblings, func(s vclock.Sibling) bool { return !w.dots.kept(s.Dot, o, by, now.UnixMilli()) })
 }
 
 // lostSince reports whether a machine has lost writes since a time.
@@ -133,11 +133,11 @@ func (w *World) lostSince(m int, at time.Time) bool {
 
 // isDeleted reports whether an object contains only tombstones and expired values. Such an object
 // may be collected.
-func isDeleted(o *version.Object, now time.Time) bool {
+func isDeleted(o *vclock.Object, now time.Time) bool {
 	if t, deadline := o.Shown(); o.Collection.Used {
-		return t == version.TypeNone || version.Expired(deadline, now.UnixMilli())
+		return t == vclock.TypeNone || vclock.Expired(deadline, now.UnixMilli())
 	}
-	return !slices.ContainsFunc(o.Siblings, func(s version.Sibling) bool {
-		return s.Kind != version.Tombstone && !version.Expired(s.Deadline, now.UnixMilli())
+	return !slices.ContainsFunc(o.Siblings, func(s vclock.Sibling) bool {
+		return s.Kind != vclock.Tombstone && !vclock.Expired(s.Deadline, now.UnixMilli())
 	})
 }

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // strictLedger is what inspections have seen of strict keys.
@@ -18,7 +18,7 @@ type strictLedger struct {
 
 type strictVersion struct {
 	key  string
-	term version.Term
+	term vclock.Term
 	time hlc.Timestamp
 }
 
@@ -28,13 +28,13 @@ type voter struct {
 }
 
 type promise struct {
-	term version.Term
+	term vclock.Term
 	at   time.Time
 }
 
 // checkStrict checks a strict record on a disk. Its version must stand for one value everywhere, and a
 // replica that votes must have promised its term.
-func (w *World) checkStrict(m *machine, name string, o *version.Object, encoded []byte) {
+func (w *World) checkStrict(m *machine, name string, o *vclock.Object, encoded []byte) {
 	if o.Term == 0 {
 		return
 	}
@@ -42,7 +42,7 @@ func (w *World) checkStrict(m *machine, name string, o *version.Object, encoded 
 		w.strict.heads = make(map[strictVersion][]byte)
 	}
 	v := strictVersion{name, o.Term, o.Time()}
-	if other := w.strict.heads[v]; other != nil && !bytes.Equal(version.Head(other), version.Head(encoded)) {
+	if other := w.strict.heads[v]; other != nil && !bytes.Equal(vclock.Head(other), vclock.Head(encoded)) {
 		w.fail("terms", "version %v is %s on %s, and was %s", v, describe(encoded), m.name(), describe(other))
 	}
 	w.strict.heads[v] = encoded

@@ -15,7 +15,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"
@@ -185,8 +185,8 @@ func (c *contents) addJournal(record []byte) error {
 }
 
 // decoded decodes an object. nil decodes to the empty object.
-func decoded(b []byte) (*version.Object, error) {
-	o := new(version.Object)
+func decoded(b []byte) (*vclock.Object, error) {
+	o := new(vclock.Object)
 	if b == nil {
 		return o, nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // say runs commands, which are separated by semicolons and lack their key. It returns their replies
@@ -199,7 +199,7 @@ func fillCollections(t *testing.T, levels op.Levels) {
 				s.say(0, levels, "{k}gone", "del")
 				s.awaitDisks("the tombstones to be collected", func() bool {
 					held := s.inspected.encoded[order[1]]
-					return version.PeekRemoved(held["{k}large"]) == 0 && held["{k}gone"] == nil
+					return vclock.PeekRemoved(held["{k}large"]) == 0 && held["{k}gone"] == nil
 				})
 				s.whileDown(order[0], func() { m.lostData = true; harm(m, old) })
 				want := map[string]string{"{k}large": "901 0", "{k}shrunk": "1 0", "{k}small": "1 0", "{k}gone": "0 0"}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/tests/linear"
 )
 

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/server/command"
 )
 
@@ -19,7 +19,7 @@ type Written struct {
 	Empties  bool // it leaves a collection without elements, which is collected like a tombstone
 	Strict   bool // the leader of a strict key has made it
 	Key      string
-	Kind     version.Kind
+	Kind     vclock.Kind
 	Payload  string
 	Deadline int64
 	// Op is the operation that made the version, or -1 if unknown.
@@ -27,7 +27,7 @@ type Written struct {
 	// Over are the versions that it replaced when it was made. Later are the versions that it
 	// replaces wherever both meet: its client had seen them, or its node heard of them afterwards.
 	// Such a late replacement may never have been stored.
-	Over, Later []version.Dot
+	Over, Later []vclock.Dot
 
 	madeIn workingCopy
 }
@@ -40,7 +40,7 @@ type workingCopy struct {
 }
 
 // noteStoredTogether adds the versions that a stored one has replaced in its working copy.
-func (p versions) noteStoredTogether(stored map[version.Dot]bool) {
+func (p versions) noteStoredTogether(stored map[vclock.Dot]bool) {
 	for next := slices.Collect(maps.Keys(stored)); len(next) > 0; next = next[1:] {
 		for _, d := range p[next[0]].Over {
 			if !stored[d] && p[d].madeIn == p[next[0]].madeIn && p[d].Op != p[next[0]].Op {
@@ -58,7 +58,7 @@ func (a Written) same(b Written) bool {
 // versions is the causal order: all versions ever made, and the versions that each replaced.
 // Replicas must agree with it. Nodes report their versions as they make them, under the lock of the
 // key.
-type versions map[version.Dot]Written
+type versions map[vclock.Dot]Written
 
 // recordVersions makes all operations of the command table report their versions.
 func (w *World) recordVersions() {
@@ -107,7 +107,7 @@ func (w *World) recording(operation *op.Op) *op.Op {
 
 // recordFound records the versions that an operation finds.
 func (w *World) recordFound(c *op.Call) {
-	var found []version.Dot
+	var found []vclock.Dot
 	for i := range c.Object.Siblings {
 		found = append(found, c.Object.Siblings[i].Dot)
 	}
@@ -121,7 +121,7 @@ func (w *World) recordVersion(c *op.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
 	what.Strict, what.madeIn = c.Strict(), workingCopy{c, c.Now}
-	what.Empties = s.Kind == version.Edit && c.Object.Collection.Summary.Oldest == 0
+	what.Empties = s.Kind == vclock.Edit && c.Object.Collection.Summary.Oldest == 0
 	w.mu.Lock()
 	for _, d := range w.found[c] {
 		if !c.Object.Has(d) {
@@ -153,11 +153,11 @@ func (w *World) recordVersion(c *op.Call) {
 
 // coveredBy returns the versions that the context of VCLOCK SET or DEL covers. The write replaces
 // them even if this node does not hold them. The caller holds mu.
-func (w *World) coveredBy(c *op.Call) (dots []version.Dot) {
+func (w *World) coveredBy(c *op.Call) (dots []vclock.Dot) {
 	if len(c.Args) < 4 || string(c.Args[0]) != "vclock" {
 		return nil
 	}
-	var seen version.Context
+	var seen vclock.Context
 	if err := seen.ParseToken(c.Args[3], c.ClusterID, ring.KeyHash(c.DB, c.Key)); err != nil {
 		return nil // the operation has rejected the context
 	}
@@ -184,7 +184,7 @@ func opOf(args [][]byte) int {
 
 // recordCovered records that a version replaces another one which its node had not seen when it
 // made it.
-func (w *World) recordCovered(by, over version.Dot) {
+func (w *World) recordCovered(by, over vclock.Dot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if what, known := w.dots[by]; known {
@@ -194,16 +194,16 @@ func (w *World) recordCovered(by, over version.Dot) {
 }
 
 // payload returns the content of a sibling.
-func payload(s *version.Sibling) string {
-	if s.Kind == version.Counter {
+func payload(s *vclock.Sibling) string {
+	if s.Kind == vclock.Counter {
 		return fmt.Sprint(s.Delta)
 	}
 	return string(s.Value)
 }
 
 // successors returns, for each version of a key, the versions that replaced it.
-func (p versions) successors(key string) map[version.Dot][]version.Dot {
-	by := make(map[version.Dot][]version.Dot)
+func (p versions) successors(key string) map[vclock.Dot][]vclock.Dot {
+	by := make(map[vclock.Dot][]vclock.Dot)
 	for d, w := range p {
 		if w.Key == key {
 			for _, over := range slices.Concat(w.Over, w.Later) {
@@ -216,7 +216,7 @@ func (p versions) successors(key string) map[version.Dot][]version.Dot {
 
 // mayBeOverruled reports whether a version of the default mode belongs to a key that was also strict.
 // It loses if its node did not know of the strict record.
-func (p versions) mayBeOverruled(d version.Dot) bool {
+func (p versions) mayBeOverruled(d vclock.Dot) bool {
 	if own := p[d]; !own.Strict {
 		for _, w := range p {
 			if w.Strict && w.Key == own.Key {
@@ -229,30 +229,30 @@ func (p versions) mayBeOverruled(d version.Dot) bool {
 
 // kept reports whether a version is held, or was replaced by a version that is itself kept.
 // Tombstones and expired versions may be gone.
-func (p versions) kept(d version.Dot, held *version.Object, by map[version.Dot][]version.Dot, now int64) bool {
-	seen := make(map[version.Dot]bool)
-	var search func(version.Dot) bool
-	search = func(d version.Dot) bool {
+func (p versions) kept(d vclock.Dot, held *vclock.Object, by map[vclock.Dot][]vclock.Dot, now int64) bool {
+	seen := make(map[vclock.Dot]bool)
+	var search func(vclock.Dot) bool
+	search = func(d vclock.Dot) bool {
 		if seen[d] {
 			return false
 		}
 		seen[d] = true
 		w := p[d]
-		return held.Has(d) || w.Kind == version.Tombstone || w.Empties || version.Expired(w.Deadline, now) || slices.ContainsFunc(by[d], search)
+		return held.Has(d) || w.Kind == vclock.Tombstone || w.Empties || vclock.Expired(w.Deadline, now) || slices.ContainsFunc(by[d], search)
 	}
 	return search(d) || p.mayBeOverruled(d)
 }
 
 // replaces reports whether a version replaced another, directly or indirectly.
-func (p versions) replaces(newer, older version.Dot) bool {
-	seen := make(map[version.Dot]bool)
-	var search func(version.Dot) bool
-	search = func(d version.Dot) bool {
+func (p versions) replaces(newer, older vclock.Dot) bool {
+	seen := make(map[vclock.Dot]bool)
+	var search func(vclock.Dot) bool
+	search = func(d vclock.Dot) bool {
 		if seen[d] {
 			return false
 		}
 		seen[d] = true
-		return slices.ContainsFunc(p[d].Over, func(over version.Dot) bool { return over == older || search(over) })
+		return slices.ContainsFunc(p[d].Over, func(over vclock.Dot) bool { return over == older || search(over) })
 	}
 	return search(newer)
 }

@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -4,10 +4,10 @@ import (
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
 

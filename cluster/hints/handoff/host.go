@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/transfer"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // host is the node as a hints.Replayer uses it; see hints.Host.
@@ -20,7 +20,7 @@ type host struct{ *Handoff }
 // replicas fill only a damaged local copy.
 func (h host) AppendObject(dst []byte, of *hints.Hint) ([]byte, error) {
 	all, err := h.o.Replica.AppendObject(dst, of.Key)
-	if r := h.o.Ring(); errors.Is(err, version.ErrCorrupt) && r != nil && !r.Holds(r.PartitionOf(of.Key.Token), h.o.Self) {
+	if r := h.o.Ring(); errors.Is(err, vclock.ErrCorrupt) && r != nil && !r.Holds(r.PartitionOf(of.Key.Token), h.o.Self) {
 		return dst, fmt.Errorf("%w: %w", hints.ErrLost, err)
 	}
 	return all, err
@@ -68,7 +68,7 @@ func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, e
 	items, _ := hints.DecodeBatch(batch) // the receiver reports a malformed batch
 	var err error
 	for i := 0; i < len(items) && err == nil; i++ {
-		if version.IsPaged(items[i].Object) {
+		if vclock.IsPaged(items[i].Object) {
 			err = h.o.Replica.Push(items[i].Key, func(request []byte) ([]byte, error) {
 				ctx, cancel := context.WithTimeout(ctx, batchWithin+time.Duration(len(request)>>20)*time.Second)
 				defer cancel()

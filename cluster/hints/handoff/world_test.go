@@ -10,7 +10,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -18,7 +17,8 @@ import (
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/key"
@@ -176,9 +176,9 @@ func (w *world) arrived(k replica.Key, target ring.NodeID) hints.Done {
 // object returns an object of one value, written at a time that its length says.
 func object(t *testing.T, value string) []byte {
 	t.Helper()
-	var o version.Object
-	dot := version.Dot{Node: 1, Time: hlc.Timestamp(1 + len(value))}
-	if _, err := o.Update(dot, nil, version.Sibling{Kind: version.String, Value: []byte(value)}); err != nil {
+	var o vclock.Object
+	dot := vclock.Dot{Node: 1, Time: hlc.Timestamp(1 + len(value))}
+	if _, err := o.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Value: []byte(value)}); err != nil {
 		t.Fatal(err)
 	}
 	return o.Append(nil)

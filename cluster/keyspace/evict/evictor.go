@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/cluster/work"
 )
 
@@ -45,7 +45,7 @@ type Options struct {
 	// bytes, and reports whether it does.
 	Reclaim func(live int64) bool
 	// OnEvicted is called when the eviction of a version is acknowledged.
-	OnEvicted func(k replica.Key, newest version.Dot)
+	OnEvicted func(k replica.Key, newest vclock.Dot)
 	Calls     *call.Calls
 	Work      *work.Group
 	Logger    zerolog.Logger
@@ -74,7 +74,7 @@ type Evictor struct {
 // New returns an Evictor. It registers its handler.
 func New(o Options) *Evictor {
 	if o.OnEvicted == nil {
-		o.OnEvicted = func(replica.Key, version.Dot) {}
+		o.OnEvicted = func(replica.Key, vclock.Dot) {}
 	}
 	e := &Evictor{o: o, limit: o.Limit, news: make(chan struct{}, 1), pressed: make(chan struct{}, 1),
 		burdened: make(chan struct{}, 1), reports: map[ring.NodeID]report{}}

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (

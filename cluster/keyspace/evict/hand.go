@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 const (
@@ -37,7 +37,7 @@ type hand struct {
 // candidate is a key that the policy allows to evict.
 type candidate struct {
 	key     replica.Key
-	newest  version.Dot
+	newest  vclock.Dot
 	frees   int64 // bytes
 	lastUse int64 // Unix milliseconds; 0 for an expired value
 }
@@ -123,7 +123,7 @@ func (e *Evictor) isProtected(k *replica.Head) bool {
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {
 	c := candidate{key: k.Key, newest: k.Newest, frees: max(k.Bytes-int64(len(k.Key.Name))-tombstoneSize, tombstoneSize)}
 	c.key.Name = bytes.Clone(k.Key.Name)
-	if !version.Expired(k.Deadline, now-expiryMargin.Milliseconds()) {
+	if !vclock.Expired(k.Deadline, now-expiryMargin.Milliseconds()) {
 		c.lastUse = max(k.Newest.Time.Millis(), u.last(k.Key.Token, now))
 	}
 	return c

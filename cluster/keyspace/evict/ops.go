@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (
@@ -56,7 +56,7 @@ func runEvict(c *op.Call) {
 	}
 }
 
-func appendDot(b []byte, d version.Dot) []byte {
+func appendDot(b []byte, d vclock.Dot) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(d.Node)), uint64(d.Time))
 }
 

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/tests/pinned"
 )
 
@@ -34,6 +34,6 @@ func TestPinned020Messages(t *testing.T) {
 	e.tell(1, report{Limit: Limit{Bytes: 3, Policy: VolatileLRU}, excess: 4, room: Soon}, []ring.Token{5, 6})
 	p.Check("policies and rooms", fmt.Appendf(nil, "%d %d", []Policy{NoEviction, AllKeysLRU, VolatileLRU}, []Room{Free, Soon, Full}))
 	p.Check("operations", fmt.Appendln(nil, evictName, dropName))
-	p.Check("argument of evict", appendDot(nil, version.Dot{Node: 7, Time: 8}))
+	p.Check("argument of evict", appendDot(nil, vclock.Dot{Node: 7, Time: 8}))
 	p.Check("reply of evict", []byte(evicted))
 }

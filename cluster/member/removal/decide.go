@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // report is a member's answer to a survey.

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // confirmWithin bounds one wait for the voters. The caller tries again.

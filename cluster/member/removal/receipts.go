@@ -5,9 +5,9 @@ import (
 	"maps"
 	"sync/atomic"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // partitions is a set with one bit for each partition.

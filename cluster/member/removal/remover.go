@@ -14,11 +14,11 @@ import (
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -9,11 +9,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

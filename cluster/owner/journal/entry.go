@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Protocol is the first version of the protocol with journals.

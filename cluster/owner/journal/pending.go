@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Pending knows the keys of a replica whose records lack an effect that its journals have. A linearizable read
@@ -39,7 +39,7 @@ type pendingEffect struct {
 
 // Stamp is the place of a strict record in the order of its key's records.
 type Stamp struct {
-	Term version.Term
+	Term vclock.Term
 	Time hlc.Timestamp
 }
 

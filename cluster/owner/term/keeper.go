@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 
@@ -72,7 +72,7 @@ func (n *node) start(incarnation uint64) {
 }
 
 // lead returns the term that the node has after an election, or 0.
-func (n *node) lead() version.Term {
+func (n *node) lead() vclock.Term {
 	n.elect(n.ring, []ring.Partition{0})
 	synctest.Wait()
 	if t := n.Tenure(0); t != nil {
@@ -242,8 +242,8 @@ func TestAnEntrantInheritsOnlyFromAVoter(t *testing.T) {
 
 func TestLateRecordsWaitForComparisons(t *testing.T) {
 	withNodes(t, 3, func(t *testing.T, n []*node) {
-		object := func(of version.Term, at hlc.Timestamp) *version.Object {
-			return &version.Object{Strict: version.Strict{Term: of, Carried: at}}
+		object := func(of vclock.Term, at hlc.Timestamp) *vclock.Object {
+			return &vclock.Object{Strict: vclock.Strict{Term: of, Carried: at}}
 		}
 		s, early, present, late := n[0], object(1, 10), object(2, 30), object(1, 20)
 		expect(t, "error", errors.Join(s.Learn(early), s.Learn(present), s.Learn(late)), nil)

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Nodes have one call for terms. The request is a header and a question for each partition. The reply
@@ -23,14 +23,14 @@ type (
 	// question asks a replica to promise a term. With the term 0 it only asks for the state.
 	question struct {
 		Partition ring.Partition
-		Term      version.Term
+		Term      vclock.Term
 		Candidate bool // the sender wants to lead in the term
 	}
 	answer struct {
 		Valid    bool // both nodes have the same list
 		Granted  bool // to the candidate
 		Standing Standing
-		Promised version.Term
+		Promised vclock.Term
 		Edition  uint32
 	}
 )
@@ -116,7 +116,7 @@ type poll struct {
 func newPoll(r *ring.Ring, q question) *poll { return &poll{question: q, list: listOf(r, q.Partition)} }
 
 // highest returns the latest term that any node has promised.
-func (p *poll) highest() (t version.Term) {
+func (p *poll) highest() (t vclock.Term) {
 	for _, a := range p.answers {
 		t = max(t, a.Promised)
 	}

@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // ErrSuperseded refuses a leader: a later term is promised. Nothing was stored.
@@ -38,15 +38,15 @@ type State struct {
 	part  ring.Partition
 
 	mu        sync.Mutex
-	edition   uint32       // guarded by mu: changes with each start, loss and change of the list
-	rounds    int          // guarded by mu: comparisons since the last late record
-	fence     version.Term // guarded by mu: see Keeper.rejoin
-	notBefore time.Time    // guarded by mu: see deposedPause
+	edition   uint32      // guarded by mu: changes with each start, loss and change of the list
+	rounds    int         // guarded by mu: comparisons since the last late record
+	fence     vclock.Term // guarded by mu: see Keeper.rejoin
+	notBefore time.Time   // guarded by mu: see deposedPause
 }
 
 // durable is what the store has of a State.
 type durable struct {
-	Promised version.Term
+	Promised vclock.Term
 	Standing Standing
 	LateFrom hlc.Timestamp
 }
@@ -55,7 +55,7 @@ type durable struct {
 const allLate = 1
 
 // Promised returns the term below which the replica refuses leaders.
-func (s *State) Promised() version.Term { return version.Term(s.promised.Load()) }
+func (s *State) Promised() vclock.Term { return vclock.Term(s.promised.Load()) }
 
 // Standing returns for what the replica counts.
 func (s *State) Standing() Standing { return Standing(s.standing.Load()) }
@@ -88,7 +88,7 @@ func (s *State) change(fn func(d *durable)) error {
 }
 
 // Raise promises a term that some replica has promised, unless a later one is.
-func (s *State) Raise(t version.Term) error {
+func (s *State) Raise(t vclock.Term) error {
 	if t <= s.Promised() {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (s *State) Raise(t version.Term) error {
 
 // Obey promises the term of a leader's request, or returns ErrSuperseded. A caller that stores a record
 // holds the key's lock from before this call.
-func (s *State) Obey(t version.Term) error {
+func (s *State) Obey(t vclock.Term) error {
 	if t < s.Promised() && s.table.Keeps(Promise) {
 		return ErrSuperseded
 	}
@@ -105,7 +105,7 @@ func (s *State) Obey(t version.Term) error {
 }
 
 // grant promises a new term to a candidate. It does so once for each term.
-func (s *State) grant(t version.Term) (granted bool) {
+func (s *State) grant(t vclock.Term) (granted bool) {
 	err := s.change(func(d *durable) {
 		if granted = t > d.Promised || t == d.Promised && !s.table.Keeps(Holder); granted {
 			d.Promised = t
@@ -115,7 +115,7 @@ func (s *State) grant(t version.Term) (granted bool) {
 }
 
 // Learn comes before a strict object of another node is stored, under the key's lock.
-func (s *State) Learn(o *version.Object) error {
+func (s *State) Learn(o *vclock.Object) error {
 	if o.Term >= s.Promised() || !s.table.Keeps(Merge) {
 		return s.Raise(o.Term)
 	}
@@ -125,13 +125,13 @@ func (s *State) Learn(o *version.Object) error {
 // noteLate notes that records from a time on may be late. The caller holds mu.
 func (s *State) noteLate(d *durable, from hlc.Timestamp) {
 	if d.Promised != 0 {
-		s.rounds, d.LateFrom = 0, version.Earlier(d.LateFrom, from)
+		s.rounds, d.LateFrom = 0, vclock.Earlier(d.LateFrom, from)
 	}
 }
 
 // Vouches reports whether the replica has accepted a stored object without breaking a promise. An
 // object is decided if a majority vouches for it.
-func (s *State) Vouches(o *version.Object) bool {
+func (s *State) Vouches(o *vclock.Object) bool {
 	late := s.lateFrom.Load()
 	return late == 0 || o.Term == 0 || o.Term >= s.Promised() || uint64(o.Time()) < late
 }
@@ -169,7 +169,7 @@ func (s *State) demote(d *durable, to Standing) {
 }
 
 // promote raises standing and promise, unless the copy has changed its edition.
-func (s *State) promote(edition uint32, to Standing, promised version.Term) {
+func (s *State) promote(edition uint32, to Standing, promised vclock.Term) {
 	_ = s.change(func(d *durable) { // after an error the keeper tries again
 		if s.edition == edition && to > d.Standing {
 			d.Standing, d.Promised = to, max(d.Promised, promised)

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 
 // Tenure is a term at the node to which a majority has promised it. It ends with the process.
 type Tenure struct {
-	Term version.Term
+	Term vclock.Term
 
 	swept atomic.Bool
 	// surveyed is 1 more than the count of the lead under which a majority last had this term. It is 0

@@ -29,8 +29,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"kvstore/cluster/forming"
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/vfs"
 )

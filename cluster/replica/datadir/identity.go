@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/corrupt"
 )
 

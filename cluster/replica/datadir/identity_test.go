@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/budget"
 	"kvstore/storage/vfs"
@@ -55,5 +55,5 @@ func ClockError(err error) error {
 // IsDamage reports whether an error of the store, or of decoding what it holds, says that a record
 // is damaged or lost.
 func IsDamage(err error) bool {
-	return errors.Is(err, op.ErrCorrupt) || errors.Is(err, version.ErrCorrupt)
+	return errors.Is(err, op.ErrCorrupt) || errors.Is(err, vclock.ErrCorrupt)
 }

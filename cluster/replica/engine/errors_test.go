@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 )
 
@@ -13,7 +13,7 @@ import (
 func TestDamageIsKnownAsSuch(t *testing.T) {
 	t.Parallel()
 	engine := Error(&storage.CorruptError{File: "000001.sst", Reason: "the checksum does not match"})
-	for err, want := range map[error]bool{engine: true, version.ErrCorrupt: true, op.ErrFull: false, nil: false} {
+	for err, want := range map[error]bool{engine: true, vclock.ErrCorrupt: true, op.ErrFull: false, nil: false} {
 		if IsDamage(err) != want {
 			t.Errorf("%v: %v, want %v", err, IsDamage(err), want)
 		}

@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
@@ -66,7 +66,7 @@ func (s Store) Delete(key []byte, delta uint64) error {
 
 // frees reports whether an object frees space; see replica.Frees.
 func (s Store) frees(key, object []byte) bool {
-	var o version.Object
+	var o vclock.Object
 	if o.Decode(object) != nil {
 		return false
 	}

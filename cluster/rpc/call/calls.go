@@ -35,10 +35,10 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 	"kvstore/storage/pieces"
 )

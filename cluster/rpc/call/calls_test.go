@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/cluster/work"
 )
 

@@ -267,7 +267,7 @@ type Message struct {
 	Target ring.NodeID
 
 	Key    []byte
-	Object []byte   // an encoded version.Object
+	Object []byte   // an encoded vclock.Object
 	Op     []byte   // an operation's name
 	Args   [][]byte // the command, its name first; Decode reuses the backing array
 	Body   []byte

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The elements of a chunked string are
@@ -35,13 +35,13 @@ const (
 const MaxChunked = MaxEdit / 16 * 15
 
 func (c *Copy) chunkKey(index int) []byte {
-	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(version.TypeChunks)), uint32(index))
+	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(vclock.TypeChunks)), uint32(index))
 	return c.key
 }
 
 // chunk returns the value of a living chunk. It is valid until the next change.
 func (c *Copy) chunk(object []byte) []byte {
-	if _, value, plain := version.PeekString(object); plain && len(value) > 0 {
+	if _, value, plain := vclock.PeekString(object); plain && len(value) > 0 {
 		return value
 	}
 	var latest, union []byte
@@ -90,7 +90,7 @@ func (c *Copy) Pieces(from, to int) iter.Seq2[int, []byte] {
 		first := slices.Clone(c.chunkKey(from / ChunkSize))
 		last := (to - 1) / ChunkSize * ChunkSize
 		c.search(&c.elements, first, nil, func(key, object []byte) bool {
-			if version.Type(key[0]) != version.TypeChunks || chunkStart(key) > last {
+			if vclock.Type(key[0]) != vclock.TypeChunks || chunkStart(key) > last {
 				return false
 			}
 			start := chunkStart(key)
@@ -151,7 +151,7 @@ func (c *Copy) WriteText(at int, part []byte, by Origin) {
 			clears := size > 0 && clearsBits(room[1+offset:], part[:n])
 			size = max(size, 1+offset+copy(room[1+offset:], part[:n]))
 			c.chunkValue = append(c.chunkValue[:0], room[:size]...)
-			c.replaceValues(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: c.chunkValue}, clears)
+			c.replaceValues(key, held, c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: c.chunkValue}, clears)
 		}
 		at, part = at+n, part[n:]
 	}

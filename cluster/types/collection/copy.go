@@ -9,8 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/budget"
 )
 
@@ -18,7 +18,7 @@ import (
 type Writer interface {
 	// NextDot returns a new dot that is later than seen. The local copy must hold all earlier events
 	// of the key by the dot's incarnation, or what has replaced them.
-	NextDot(seen hlc.Timestamp) (version.Dot, error)
+	NextDot(seen hlc.Timestamp) (vclock.Dot, error)
 	// Alone reports whether no other node can hold elements of the key, so that a removal needs no
 	// tombstone.
 	Alone() bool
@@ -54,26 +54,26 @@ type Copy struct {
 	pager
 	expiry
 	env      Env
-	object   *version.Object
-	loaded   bool            // the roots are those of the object
-	summary  version.Summary // of the pages in memory; the object has that of its own root until Flush
-	elements page            // root of the elements
-	scores   page            // root of the index
-	indexed  bool            // scores is up to date; a small collection builds it on demand
+	object   *vclock.Object
+	loaded   bool           // the roots are those of the object
+	summary  vclock.Summary // of the pages in memory; the object has that of its own root until Flush
+	elements page           // root of the elements
+	scores   page           // root of the index
+	indexed  bool           // scores is up to date; a small collection builds it on demand
 
-	kind   version.Type // the type that commands see
-	fresh  bool         // the key does not exist for clients, so the first edit clears what is left
-	edited bool         // since the last Seal
+	kind   vclock.Type // the type that commands see
+	fresh  bool        // the key does not exist for clients, so the first edit clears what is left
+	edited bool        // since the last Seal
 
-	superseded version.Dot // see Supersede; zero for none
+	superseded vclock.Dot // see Supersede; zero for none
 
-	log      version.Elements // the edited elements, in the order of the edits
-	edits    []int            // their offsets in log
-	largest  int              // the size of the largest
-	work     int              // of all edits and merges since Open, in bytes; see Payer
-	reported int              // the length of log at the last result of EditMemory
+	log      vclock.Elements // the edited elements, in the order of the edits
+	edits    []int           // their offsets in log
+	largest  int             // the size of the largest
+	work     int             // of all edits and merges since Open, in bytes; see Payer
+	reported int             // the length of log at the last result of EditMemory
 
-	one, other, merged       version.Object // memory for elements
+	one, other, merged       vclock.Object // memory for elements
 	key, scoreKey, enc, head []byte
 	chunkValue               []byte
 	arena                    []byte // results that must outlive the next change
@@ -81,7 +81,7 @@ type Copy struct {
 
 // Open makes c a working copy of o, which it changes in place. All slices that c has returned or
 // put into an object before become invalid.
-func (c *Copy) Open(o *version.Object, env Env) {
+func (c *Copy) Open(o *vclock.Object, env Env) {
 	c.object, c.env, c.source, c.now, c.work = o, env, env.Pages, 0, 0
 	c.used, c.arena, c.elements.lent, c.scores.lent = 0, c.arena[:0], false, false
 	c.ends[0].lent, c.ends[1].lent = false, false
@@ -90,7 +90,7 @@ func (c *Copy) Open(o *version.Object, env Env) {
 
 // Reload drops all edits, after the object was cleared by other means than c.
 func (c *Copy) Reload() {
-	c.loaded, c.edited, c.fresh, c.superseded = false, false, false, version.Dot{}
+	c.loaded, c.edited, c.fresh, c.superseded = false, false, false, vclock.Dot{}
 	c.dirty, c.log, c.edits, c.largest, c.reported = c.dirty[:0], c.log[:0], c.edits[:0], 0, 0
 }
 
@@ -135,7 +135,7 @@ const treeHeader = 8 + 8 + 8 + 2
 
 // TreeOf returns the id in the keys of the pages of an encoded object, or 0 if it has none.
 func TreeOf(object []byte) uint64 {
-	if tree := version.PeekTree(object); len(tree) >= treeHeader {
+	if tree := vclock.PeekTree(object); len(tree) >= treeHeader {
 		return binary.BigEndian.Uint64(tree)
 	}
 	return 0
@@ -143,7 +143,7 @@ func TreeOf(object []byte) uint64 {
 
 // Fits reports whether an encoded object can be stored as it is, without pages.
 func Fits(object []byte) bool {
-	return !version.IsPaged(object) && len(object)-len(version.Head(object)) <= 1+pageSize
+	return !vclock.IsPaged(object) && len(object)-len(vclock.Head(object)) <= 1+pageSize
 }
 
 // load takes the roots from the object. It then applies what the object has beside them: elements
@@ -154,7 +154,7 @@ func (c *Copy) load() {
 	}
 	pending, obeyed := c.loadRoots()
 	if oldest := c.elements.oldest; oldest != 0 && oldest <= c.env.Flushed {
-		c.object.Collection.Cleared.Join(&version.Context{Floor: c.env.Flushed})
+		c.object.Collection.Cleared.Join(&vclock.Context{Floor: c.env.Flushed})
 	}
 	if changed := obeyed ^ c.clearedHash(); changed != 0 {
 		c.prune()
@@ -165,7 +165,7 @@ func (c *Copy) load() {
 	c.Merge(pending, 0)
 }
 
-func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
+func (c *Copy) loadRoots() (pending vclock.Elements, obeyed uint64) {
 	h, be := &c.object.Collection, binary.BigEndian
 	c.reset()
 	c.loaded, c.indexed, c.summary = true, c.object.Paged(), h.Summary
@@ -174,7 +174,7 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 	c.setEnds(nil, nil)
 	switch t := h.Tree; {
 	case len(t) > 0:
-		elements, scores, ends := version.Elements(t[min(len(t), treeHeader):]).Cut()
+		elements, scores, ends := vclock.Elements(t[min(len(t), treeHeader):]).Cut()
 		front, back, _ := ends.Cut()
 		if front == nil {
 			abort(ErrPage)
@@ -187,18 +187,18 @@ func (c *Copy) loadRoots() (pending version.Elements, obeyed uint64) {
 		pending = h.Elements
 	case len(h.Elements) > pageSize:
 		c.elements.setRoot(0, nil)
-		pending, c.summary = h.Elements, version.Summary{}
+		pending, c.summary = h.Elements, vclock.Summary{}
 	default:
 		c.elements.setRoot(0, h.Elements)
 	}
 	s := &c.summary
-	c.elements.weight = weight{c.countBefore(version.Type(len(s.Counts))), s.Digest, s.Oldest, s.Removed}
+	c.elements.weight = weight{c.countBefore(vclock.Type(len(s.Counts))), s.Digest, s.Oldest, s.Removed}
 	return pending, obeyed
 }
 
 // countBefore returns the number of living elements of lower types than t. There are some only
 // after concurrent writes of different types.
-func (c *Copy) countBefore(t version.Type) (n int) {
+func (c *Copy) countBefore(t vclock.Type) (n int) {
 	for _, count := range c.summary.Counts[:t] {
 		n += count
 	}
@@ -214,7 +214,7 @@ func (c *Copy) clearedHash() uint64 {
 // odd spreads the bits of a number by multiplication.
 const odd = 0x9e3779b97f4a7c15
 
-func contextHash(cleared *version.Context) uint64 {
+func contextHash(cleared *vclock.Context) uint64 {
 	h := uint64(cleared.Floor)
 	for _, e := range cleared.Entries {
 		h = ((h^h>>32)*odd+uint64(e.Node))*odd + uint64(e.Time)
@@ -228,13 +228,13 @@ func (c *Copy) store(key, object []byte) {
 	if c.work += editCost + len(key) + len(object); c.work > budget.Large {
 		c.pay(c.work)
 	}
-	switch t := version.Type(key[0]); {
-	case t == version.TypeSortedSet && c.indexed:
+	switch t := vclock.Type(key[0]); {
+	case t == vclock.TypeSortedSet && c.indexed:
 		c.index(key, c.find(&c.elements, key), nil)
 		c.index(key, object, []byte{})
-	case t == version.TypeHash && (c.summary.Deadlines.Count > 0 || version.FieldDeadline(object) != 0):
+	case t == vclock.TypeHash && (c.summary.Deadlines.Count > 0 || vclock.FieldDeadline(object) != 0):
 		held := c.find(&c.elements, key)
-		before, after := version.FieldDeadline(held), version.FieldDeadline(object)
+		before, after := vclock.FieldDeadline(held), vclock.FieldDeadline(object)
 		if c.noteDeadline(before, after); c.indexed && before != after {
 			c.index(key, held, nil)
 			c.index(key, object, []byte{})
@@ -276,7 +276,7 @@ func (c *Copy) Flush() {
 	}
 	t := be.AppendUint64(be.AppendUint64(be.AppendUint64(c.head[:0], c.tree), c.last), c.clearedHash())
 	t = append(t, root.level, c.scores.level)
-	c.head = version.Elements(t).Append(root.items, c.scores.items).Append(c.ends[0].items, c.ends[1].items)
+	c.head = vclock.Elements(t).Append(root.items, c.scores.items).Append(c.ends[0].items, c.ends[1].items)
 	h.Tree, h.Elements = c.head, nil
 }
 
@@ -302,7 +302,7 @@ func (c *Copy) AppendPart(dst []byte) []byte {
 		}
 		return b - a // the last edit of an element first
 	})
-	part := version.Elements(slices.Grow(c.object.AppendPart(dst, nil), len(c.log)))
+	part := vclock.Elements(slices.Grow(c.object.AppendPart(dst, nil), len(c.log)))
 	var last []byte
 	for _, offset := range c.edits {
 		if key, object, _ := c.log[offset:].Cut(); !bytes.Equal(key, last) {
@@ -323,7 +323,7 @@ func (c *Copy) keep(b []byte) []byte {
 
 // decode decodes an element into o. No element, and a removal that the horizon has passed, give the
 // empty object.
-func (c *Copy) decode(o *version.Object, object []byte) {
+func (c *Copy) decode(o *vclock.Object, object []byte) {
 	if len(object) == 0 || c.collectable(object) {
 		o.Reset()
 	} else if err := o.Decode(object); err != nil {
@@ -332,6 +332,6 @@ func (c *Copy) decode(o *version.Object, object []byte) {
 }
 
 func (c *Copy) collectable(object []byte) bool {
-	oldest, removed := version.Ages(object)
+	oldest, removed := vclock.Ages(object)
 	return oldest == 0 && removed <= c.env.Collected
 }

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // stored is one key in memory: its head and its pages. Its methods fail the test on an error.
@@ -21,12 +21,12 @@ type stored struct {
 	testing.TB
 	head  []byte
 	pages map[[2]uint64][]byte
-	node  version.Incarnation
+	node  vclock.Incarnation
 	now   hlc.Timestamp
 	alone bool
 	reads int
 	copy  Copy
-	o     version.Object
+	o     vclock.Object
 }
 
 func newStored(t testing.TB) *stored {
@@ -38,9 +38,9 @@ func (s *stored) AppendPage(dst []byte, tree, number uint64) ([]byte, error) {
 	return append(dst, s.pages[[2]uint64{tree, number}]...), nil
 }
 
-func (s *stored) NextDot(seen hlc.Timestamp) (version.Dot, error) {
+func (s *stored) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 	s.now = max(s.now, seen) + 1
-	return version.Dot{Node: s.node, Time: s.now}, nil
+	return vclock.Dot{Node: s.node, Time: s.now}, nil
 }
 
 func (s *stored) Alone() bool { return s.alone }
@@ -58,7 +58,7 @@ func (s *stored) open() *Copy {
 }
 
 // run runs a command, and stores its edits.
-func (s *stored) run(t version.Type, command func(c *Copy)) {
+func (s *stored) run(t vclock.Type, command func(c *Copy)) {
 	s.Helper()
 	c := s.open()
 	if err := Try(func() {
@@ -87,7 +87,7 @@ func (s *stored) save() {
 func (s *stored) check() {
 	s.Helper()
 	c := s.open()
-	var all version.Elements
+	var all vclock.Elements
 	s.reads = 0
 	if c.Verify(); s.reads != len(s.pages) {
 		s.Fatalf("%d pages are stored, %d are in use", len(s.pages), s.reads)
@@ -103,13 +103,13 @@ func (s *stored) check() {
 
 // againstModel runs random commands while a collection grows and shrinks, with and without tombstones.
 // A step changes the collection and its model, and returns all elements as text.
-func againstModel(t *testing.T, kind version.Type, begin func(r *rand.Rand) (step func(c *Copy, grow bool), want func() []string)) {
+func againstModel(t *testing.T, kind vclock.Type, begin func(r *rand.Rand) (step func(c *Copy, grow bool), want func() []string)) {
 	for seed := range uint64(4) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newStored(t)
 		s.alone = seed%2 == 0
 		step, want := begin(r)
 		for i := range 600 {
-			s.node = version.Incarnation(1 + i/250)
+			s.node = vclock.Incarnation(1 + i/250)
 			s.run(kind, func(c *Copy) {
 				for range 1 + r.IntN(1+20*int(seed/2)) {
 					step(c, (i < 300) == (r.IntN(8) > 0))
@@ -125,7 +125,7 @@ func againstModel(t *testing.T, kind version.Type, begin func(r *rand.Rand) (ste
 				if slices.Reverse(back); !slices.Equal(back, got[from:min(from+50, len(got))]) {
 					t.Fatalf("seed %d, step %d: the reverse range from %d differs", seed, i, from)
 				}
-				if kind == version.TypeHash {
+				if kind == vclock.TypeHash {
 					slices.Sort(got)
 				}
 				if !slices.Equal(got, want()) {
@@ -153,7 +153,7 @@ func word(r *rand.Rand) string {
 }
 
 func TestList(t *testing.T) {
-	againstModel(t, version.TypeList, func(r *rand.Rand) (func(*Copy, bool), func() []string) {
+	againstModel(t, vclock.TypeList, func(r *rand.Rand) (func(*Copy, bool), func() []string) {
 		var model []string
 		return func(c *Copy, grow bool) {
 			i, value := []int{0, len(model), max(len(model)-1, 0), r.IntN(len(model) + 1)}[r.IntN(4)], word(r)
@@ -173,7 +173,7 @@ func TestList(t *testing.T) {
 }
 
 func TestHash(t *testing.T) {
-	againstModel(t, version.TypeHash, func(r *rand.Rand) (func(*Copy, bool), func() []string) {
+	againstModel(t, vclock.TypeHash, func(r *rand.Rand) (func(*Copy, bool), func() []string) {
 		model := make(map[string]int)
 		step := func(c *Copy, grow bool) {
 			name, n := word(r), r.IntN(100)
@@ -206,7 +206,7 @@ func TestHash(t *testing.T) {
 }
 
 func TestSortedSet(t *testing.T) {
-	againstModel(t, version.TypeSortedSet, func(r *rand.Rand) (func(*Copy, bool), func() []string) {
+	againstModel(t, vclock.TypeSortedSet, func(r *rand.Rand) (func(*Copy, bool), func() []string) {
 		model := make(map[string]float64)
 		step := func(c *Copy, grow bool) {
 			name, score := word(r), float64(r.IntN(40)-20)/2
@@ -237,7 +237,7 @@ func TestSortedSet(t *testing.T) {
 func number(i int) []byte { return fmt.Appendf(nil, "%06d", i) }
 
 func (s *stored) fillSorted(n int) {
-	s.run(version.TypeSortedSet, func(c *Copy) {
+	s.run(vclock.TypeSortedSet, func(c *Copy) {
 		for i := range n {
 			c.SetScore(number(i), float64(i))
 		}
@@ -248,7 +248,7 @@ func TestScanReturnsLastingMembersOnce(t *testing.T) {
 	s, seen := newStored(t), make(map[string]int)
 	s.fillSorted(2000)
 	for cursor, i := uint64(0), 0; cursor != 0 || i == 0; i++ {
-		s.run(version.TypeSortedSet, func(c *Copy) {
+		s.run(vclock.TypeSortedSet, func(c *Copy) {
 			cursor = c.Scan(cursor, 10, func(e Element) { seen[string(e.Name)]++ })
 			c.Remove(number(1000 + i))
 			c.SetScore(number(2000+i), 0)
@@ -265,12 +265,12 @@ func TestQueueLeavesNothingBehind(t *testing.T) {
 	for _, left := range []bool{false, true} {
 		s := newStored(t)
 		for range 2000 {
-			s.run(version.TypeList, func(c *Copy) { c.Push(left, []byte("job")) })
+			s.run(vclock.TypeList, func(c *Copy) { c.Push(left, []byte("job")) })
 		}
 		for n := 2000; n > 0; n -= 5 {
-			s.run(version.TypeList, func(c *Copy) { c.RemoveRange(map[bool]int{true: n - 5}[left], 5) })
+			s.run(vclock.TypeList, func(c *Copy) { c.RemoveRange(map[bool]int{true: n - 5}[left], 5) })
 		}
-		if len(s.pages) > 0 || s.o.Collection.Summary != (version.Summary{}) {
+		if len(s.pages) > 0 || s.o.Collection.Summary != (vclock.Summary{}) {
 			t.Errorf("pushes at the left %v: %d pages and %+v are left", left, len(s.pages), s.o.Collection.Summary)
 		}
 	}
@@ -280,7 +280,7 @@ func TestQueueLeavesNothingBehind(t *testing.T) {
 func TestPagesRead(t *testing.T) {
 	s := newStored(t)
 	s.fillSorted(20000)
-	s.run(version.TypeSortedSet, func(c *Copy) { c.RemoveRange(1, 15000) })
+	s.run(vclock.TypeSortedSet, func(c *Copy) { c.RemoveRange(1, 15000) })
 	for _, tc := range []struct {
 		name    string
 		most    int
@@ -292,14 +292,14 @@ func TestPagesRead(t *testing.T) {
 		{"clear", 0, (*Copy).Clear},
 	} {
 		s.reads = 0
-		if s.run(version.TypeSortedSet, tc.command); s.reads > tc.most {
+		if s.run(vclock.TypeSortedSet, tc.command); s.reads > tc.most {
 			t.Errorf("%s reads %d pages, want %d at most", tc.name, s.reads, tc.most)
 		}
 	}
 }
 
 func TestInsertionsAtOnePivotKeepPositionsShort(t *testing.T) {
-	newStored(t).run(version.TypeList, func(c *Copy) {
+	newStored(t).run(vclock.TypeList, func(c *Copy) {
 		c.Push(false, nil)
 		c.Push(false, nil)
 		for i := range 400 {
@@ -320,13 +320,13 @@ func TestSalvage(t *testing.T) {
 		maps.DeleteFunc(s.pages, func(k [2]uint64, page []byte) bool {
 			return k[1]%lost == 0 && (lost == 1 || page[len(page)-trailerSize] == 0)
 		})
-		if err := Try(s.open().Verify); !errors.Is(err, version.ErrCorrupt) {
+		if err := Try(s.open().Verify); !errors.Is(err, vclock.ErrCorrupt) {
 			t.Fatalf("a tree without every %dth page: %v", lost, err)
 		}
 		s.open().Salvage(func(error) bool { return true })
 		s.save()
 		s.check()
-		s.run(version.TypeSortedSet, func(c *Copy) {
+		s.run(vclock.TypeSortedSet, func(c *Copy) {
 			var members []string
 			c.Scan(0, 2000, func(e Element) { members = append(members, string(e.Name)) })
 			if slices.Sort(members); !slices.Equal(members, texts(c, 0, 2000, false)) || len(members) < 2000-4000/int(lost) {
@@ -338,7 +338,7 @@ func TestSalvage(t *testing.T) {
 
 func TestRankOfName(t *testing.T) {
 	for step := range 2 {
-		newStored(t).run(version.TypeSortedSet, func(c *Copy) {
+		newStored(t).run(vclock.TypeSortedSet, func(c *Copy) {
 			for i := range 100 {
 				c.SetScore(number(i), float64(step*i))
 			}
@@ -350,7 +350,7 @@ func TestRankOfName(t *testing.T) {
 }
 
 func TestFewFieldsKeepTheirOrder(t *testing.T) {
-	newStored(t).run(version.TypeHash, func(c *Copy) {
+	newStored(t).run(vclock.TypeHash, func(c *Copy) {
 		for i := range orderedFields {
 			c.Put(number(i), nil)
 		}
@@ -363,8 +363,8 @@ func TestFewFieldsKeepTheirOrder(t *testing.T) {
 func TestCopyInOrderFillsItsPages(t *testing.T) {
 	from, to, size := newStored(t), newStored(t), 0
 	from.fillSorted(2000)
-	from.run(version.TypeSortedSet, func(source *Copy) {
-		to.run(version.TypeSet, func(c *Copy) { source.Scan(0, 2000, func(e Element) { c.Put(e.Name, nil) }) })
+	from.run(vclock.TypeSortedSet, func(source *Copy) {
+		to.run(vclock.TypeSet, func(c *Copy) { source.Scan(0, 2000, func(e Element) { c.Put(e.Name, nil) }) })
 	})
 	for _, page := range to.pages {
 		size += len(page)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sort"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // expiry is what a copy knows about the fields whose deadlines have passed. Commands do not see them. They
@@ -27,18 +27,18 @@ func (c *Copy) SetTime(now int64) {
 }
 
 // HasPassed reports whether a field with a deadline would be hidden.
-func (c *Copy) HasPassed(deadline int64) bool { return version.Expired(deadline, c.now) }
+func (c *Copy) HasPassed(deadline int64) bool { return vclock.Expired(deadline, c.now) }
 
 // shows reports whether commands see an encoded element.
 func (c *Copy) shows(object []byte) bool { return lives(object) && !c.hasExpired(object) }
 
 func (c *Copy) hasExpired(object []byte) bool {
-	return c.summary.Deadlines.Count > 0 && c.HasPassed(version.FieldDeadline(object))
+	return c.summary.Deadlines.Count > 0 && c.HasPassed(vclock.FieldDeadline(object))
 }
 
 // HasDeadlines reports whether the collection is a hash with a field that has a deadline, passed or not.
 func (c *Copy) HasDeadlines() bool {
-	return c.kind == version.TypeHash && !c.fresh && c.summary.Deadlines.Count > 0
+	return c.kind == vclock.TypeHash && !c.fresh && c.summary.Deadlines.Count > 0
 }
 
 // hidden returns the number of expired fields.
@@ -48,8 +48,8 @@ func (c *Copy) hidden() int {
 	}
 	if !c.counted {
 		c.buildIndex()
-		passed := c.before(&c.scores, c.indexKey(firstDeadline|uint64(min(c.now, version.MaxFieldDeadline)+1), nil)).living
-		c.expired, c.counted = passed-c.summary.Counts[version.TypeSortedSet], true
+		passed := c.before(&c.scores, c.indexKey(firstDeadline|uint64(min(c.now, vclock.MaxFieldDeadline)+1), nil)).living
+		c.expired, c.counted = passed-c.summary.Counts[vclock.TypeSortedSet], true
 	}
 	return c.expired
 }
@@ -57,7 +57,7 @@ func (c *Copy) hidden() int {
 // byDeadline visits n fields with a deadline, earliest first, after skipping some. n must be positive.
 func (c *Copy) byDeadline(skip, n int, visit func(deadline int64, name []byte)) {
 	c.buildIndex()
-	c.walkFrom(&c.scores, c.summary.Counts[version.TypeSortedSet]+skip, walk{left: n}, func(key, _ []byte) bool {
+	c.walkFrom(&c.scores, c.summary.Counts[vclock.TypeSortedSet]+skip, walk{left: n}, func(key, _ []byte) bool {
 		visit(int64(binary.BigEndian.Uint64(key)&^firstDeadline), key[placeSize:])
 		return true
 	})
@@ -109,7 +109,7 @@ func (c *Copy) tightenDeadlines() {
 	switch d := &c.summary.Deadlines; {
 	case !c.loose:
 	case d.Count == 0:
-		*d = version.Deadlines{}
+		*d = vclock.Deadlines{}
 	case c.elements.level == 0:
 		*d = c.elements.items.Summary().Deadlines
 	default:
@@ -121,7 +121,7 @@ func (c *Copy) tightenDeadlines() {
 
 // eachShown is each for a hash with expired fields.
 func (c *Copy) eachShown(from int, w walk, yield func(Element) bool) {
-	first, end, left := 0, c.summary.Counts[version.TypeHash], w.left
+	first, end, left := 0, c.summary.Counts[vclock.TypeHash], w.left
 	if w.reverse {
 		end = c.storedRank(from+w.left-1) + 1
 	} else if from > 0 {
@@ -148,7 +148,7 @@ func (c *Copy) storedRank(i int) int {
 // rankExpired returns the ranks of the expired fields.
 func (c *Copy) rankExpired() []int {
 	const searchCost = 64 // of one field, in steps of a walk
-	all, ranks := c.summary.Counts[version.TypeHash], make([]int, 0, c.hidden())
+	all, ranks := c.summary.Counts[vclock.TypeHash], make([]int, 0, c.hidden())
 	if c.hidden()*searchCost < all {
 		c.byDeadline(0, c.hidden(), func(_ int64, name []byte) { ranks = append(ranks, c.before(&c.elements, c.keyOf(name)).living) })
 		slices.Sort(ranks)
@@ -168,7 +168,7 @@ func (c *Copy) rankExpired() []int {
 // Deadline returns the deadline of a field or 0, and whether the field exists.
 func (c *Copy) Deadline(name []byte) (deadline int64, ok bool) {
 	if _, object := c.lookUp(name); c.shows(object) {
-		return version.FieldDeadline(object), true
+		return vclock.FieldDeadline(object), true
 	}
 	return 0, false
 }
@@ -178,9 +178,9 @@ func (c *Copy) Deadline(name []byte) (deadline int64, ok bool) {
 func (c *Copy) SetDeadline(name []byte, deadline int64) {
 	c.beginEdit()
 	key, held := c.lookUp(name)
-	s := version.Sibling{Kind: version.Counter, Deadline: deadline}
+	s := vclock.Sibling{Kind: vclock.Counter, Deadline: deadline}
 	if v := c.values(held).Value(0, nil); !v.Counter {
-		s.Kind, s.Value = version.String, v.Data
+		s.Kind, s.Value = vclock.String, v.Data
 	}
 	c.write(key, held, c.nextDot(), s)
 }

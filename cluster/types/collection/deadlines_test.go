@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 type modelField struct {
@@ -24,7 +24,7 @@ func checkFields(t *testing.T, c *Copy, r *rand.Rand, fields map[string]modelFie
 	for e := range c.Range(0, c.Len(), false) {
 		value, _ := strconv.Atoi(string(e.Value))
 		got[string(e.Name)], names = modelField{value, e.Deadline}, append(names, string(e.Name))
-		next = version.Earlier(next, e.Deadline)
+		next = vclock.Earlier(next, e.Deadline)
 	}
 	if !maps.Equal(got, fields) || c.Len() != len(fields) || c.NextDeadline() != next {
 		t.Fatalf("%d fields, the next ends at %d:\n got %v\nwant %v", c.Len(), c.NextDeadline(), got, fields)
@@ -56,8 +56,8 @@ func TestDeadlinesAgainstModel(t *testing.T) {
 			if now += r.Int64N(3); step%100 == 99 {
 				now += 150
 			}
-			maps.DeleteFunc(fields, func(_ string, f modelField) bool { return version.Expired(f.deadline, now) })
-			s.run(version.TypeHash, func(c *Copy) {
+			maps.DeleteFunc(fields, func(_ string, f modelField) bool { return vclock.Expired(f.deadline, now) })
+			s.run(vclock.TypeHash, func(c *Copy) {
 				if c.SetTime(now); step%5 == 4 {
 					checkFields(t, c, r, fields)
 				}
@@ -101,7 +101,7 @@ func changeField(t *testing.T, c *Copy, r *rand.Rand, fields map[string]modelFie
 func TestDeadlinesSurviveLostPages(t *testing.T) {
 	for lost := range uint64(40) {
 		s := newStored(t)
-		s.run(version.TypeHash, func(c *Copy) {
+		s.run(vclock.TypeHash, func(c *Copy) {
 			for i := range 300 {
 				c.PutUntil(fmt.Append(nil, "field", i), nil, int64(i%3*i))
 			}
@@ -109,11 +109,11 @@ func TestDeadlinesSurviveLostPages(t *testing.T) {
 		delete(s.pages, [2]uint64{TreeOf(s.head), 1 + lost})
 		s.open().Salvage(func(error) bool { return true })
 		s.save()
-		s.run(version.TypeHash, func(c *Copy) {
-			var want version.Deadlines
+		s.run(vclock.TypeHash, func(c *Copy) {
+			var want vclock.Deadlines
 			left := 0
 			for e := range c.Range(0, c.Len(), false) {
-				if want.Add(e.Deadline); !version.Expired(e.Deadline, 250) {
+				if want.Add(e.Deadline); !vclock.Expired(e.Deadline, 250) {
 					left++
 				}
 			}

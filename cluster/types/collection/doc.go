@@ -1,9 +1,9 @@
 // Package collection reads and edits one replica's copy of a hash, set, sorted set or list. Package
-// version says how elements merge; this package keeps them in order, and finds them.
+// vclock says how elements merge; this package keeps them in order, and finds them.
 //
 // # Layout
 //
-// A small collection is one record, the head: a version.Object with all elements. A large one is a
+// A small collection is one record, the head: a vclock.Object with all elements. A large one is a
 // B+tree whose root is in the head and whose other pages are records of their own. The reference to
 // a page carries the weight of everything below it:
 //

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Element is an element as commands see it. Its slices are valid until the command ends.
@@ -53,7 +53,7 @@ func (c *Copy) At(i int) (found Element) {
 func (c *Copy) Range(from, n int, reverse bool) iter.Seq[Element] {
 	return func(yield func(Element) bool) {
 		w := walk{left: min(n, c.Len()-from), reverse: reverse, lend: true}
-		if c.kind == version.TypeHash && w.left > 0 && c.Len() <= orderedFields && c.Bytes() <= orderedBytes {
+		if c.kind == vclock.TypeHash && w.left > 0 && c.Len() <= orderedFields && c.Bytes() <= orderedBytes {
 			c.eachAsWritten(from, w, yield)
 		} else {
 			c.each(from, w, yield)
@@ -70,7 +70,7 @@ const (
 func (c *Copy) each(from int, w walk, yield func(Element) bool) {
 	switch w.left = min(w.left, c.Len()-from); {
 	case w.left <= 0:
-	case c.kind == version.TypeSortedSet:
+	case c.kind == vclock.TypeSortedSet:
 		c.buildIndex()
 		c.walkFrom(&c.scores, from, w, func(key, _ []byte) bool { return yield(scored(key)) })
 	case c.hidden() > 0:
@@ -108,7 +108,7 @@ func (c *Copy) eachAsWritten(from int, w walk, yield func(Element) bool) {
 // RemoveRange removes n elements from an index on, as far as they exist.
 func (c *Copy) RemoveRange(from, n int) {
 	n = min(n, c.Len()-from)
-	if c.kind == version.TypeList {
+	if c.kind == vclock.TypeList {
 		c.removeItems(from, n)
 		return
 	}
@@ -119,15 +119,15 @@ func (c *Copy) RemoveRange(from, n int) {
 
 // element returns a living element as commands see it.
 func (c *Copy) element(key, object []byte) (e Element) {
-	switch version.Type(key[0]) {
-	case version.TypeSortedSet:
+	switch vclock.Type(key[0]) {
+	case vclock.TypeSortedSet:
 		return Element{Name: nameOf(key), Score: c.scoreOf(object)}
-	case version.TypeChunks:
+	case vclock.TypeChunks:
 		return Element{Name: key[1:], Value: c.chunk(object)}
-	case version.TypeHash, version.TypeSet:
+	case vclock.TypeHash, vclock.TypeSet:
 		e.Name = nameOf(key)
 	}
-	if dot, value, plain := version.PeekString(object); plain {
+	if dot, value, plain := vclock.PeekString(object); plain {
 		e.Value, e.Written = value, dot.Time
 		return e
 	}
@@ -139,9 +139,9 @@ func (c *Copy) element(key, object []byte) (e Element) {
 }
 
 // values decodes a living element without its tombstones. The result is valid until the next call.
-func (c *Copy) values(object []byte) *version.Object {
+func (c *Copy) values(object []byte) *vclock.Object {
 	o := &c.other
 	c.decode(o, object)
-	o.Siblings = slices.DeleteFunc(o.Siblings, func(s version.Sibling) bool { return s.Kind == version.Tombstone })
+	o.Siblings = slices.DeleteFunc(o.Siblings, func(s vclock.Sibling) bool { return s.Kind == vclock.Tombstone })
 	return o
 }

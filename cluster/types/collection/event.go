@@ -1,19 +1,19 @@
 package collection
 
 import (
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 )
 
 // Select makes the methods for commands work on the elements of type t. Exists says whether clients
 // see the key. If not, the collection is empty, whatever an expired one has left.
-func (c *Copy) Select(t version.Type, exists bool) {
+func (c *Copy) Select(t vclock.Type, exists bool) {
 	if c.kind, c.fresh = t, !exists; c.fresh {
 		return
 	}
 	c.load()
 	if h := &c.object.Collection; c.object.Outlives() {
-		h.Cleared.Join(&version.Context{Floor: h.Expiry.Floor()})
+		h.Cleared.Join(&vclock.Context{Floor: h.Expiry.Floor()})
 		c.prune()
 	}
 }
@@ -26,7 +26,7 @@ func (c *Copy) Clear() {
 	seen.Set(&o.Context)
 	dot := c.nextDot()
 	if e := o.Collection.Expiry; e.At != 0 && e.Floor() < dot.Time {
-		seen.Join(&version.Context{Floor: e.Floor()}) // unseen elements have expired too
+		seen.Join(&vclock.Context{Floor: e.Floor()}) // unseen elements have expired too
 	}
 	o.Clear(dot, seen)
 	c.Reload()
@@ -44,7 +44,7 @@ func (c *Copy) beginEdit() {
 	case c.fresh && h.Summary.Oldest != 0:
 		c.Clear()
 	case h.Expiry.At != 0 && (c.fresh || c.object.Outlives()):
-		h.Expiry = version.Expiry{Dot: c.nextDot()}
+		h.Expiry = vclock.Expiry{Dot: c.nextDot()}
 	}
 	c.load()
 	c.object.Collection.Used, c.fresh, c.edited = true, false, true
@@ -60,7 +60,7 @@ func (c *Copy) noteHorizon() {
 // Expire sets the deadline in Unix milliseconds; 0 removes it.
 func (c *Copy) Expire(deadline int64) {
 	c.beginEdit()
-	c.object.Collection.Expiry = version.Expiry{Dot: c.nextDot(), At: deadline}
+	c.object.Collection.Expiry = vclock.Expiry{Dot: c.nextDot(), At: deadline}
 }
 
 // Edited reports whether there are edits that Seal has to conclude.
@@ -68,21 +68,21 @@ func (c *Copy) Edited() bool { return c.edited }
 
 // Seal concludes the edits of a command with an event of the key, whose dot it returns. It includes
 // Flush. Further commands may follow.
-func (c *Copy) Seal() version.Dot {
+func (c *Copy) Seal() vclock.Dot {
 	h, dot := &c.object.Collection, c.nextDot()
 	if c.elements.living == 0 && h.Expiry.At != 0 {
-		h.Expiry = version.Expiry{Dot: dot}
+		h.Expiry = vclock.Expiry{Dot: dot}
 	}
-	edit := version.Sibling{Kind: version.Edit, Value: c.keep([]byte{byte(c.kind)}), Deadline: h.Expiry.At}
+	edit := vclock.Sibling{Kind: vclock.Edit, Value: c.keep([]byte{byte(c.kind)}), Deadline: h.Expiry.At}
 	if _, err := c.object.Update(dot, nil, edit); err != nil {
 		abort(err)
 	}
-	c.edited, c.superseded = false, version.Dot{}
+	c.edited, c.superseded = false, vclock.Dot{}
 	c.Flush()
 	return dot
 }
 
-func (c *Copy) nextDot() version.Dot {
+func (c *Copy) nextDot() vclock.Dot {
 	dot, err := c.env.Writer.NextDot(max(c.object.Context.Newest(), c.env.Flushed))
 	if err != nil {
 		abort(err)
@@ -92,16 +92,16 @@ func (c *Copy) nextDot() version.Dot {
 
 // write gives an element a new sibling in place of those that it has: held, which may be nil. A
 // counter is added to a living element instead. write returns false if the counter overflows.
-func (c *Copy) write(key, held []byte, dot version.Dot, s version.Sibling) bool {
-	return c.replaceValues(key, held, dot, s, s.Kind != version.String)
+func (c *Copy) write(key, held []byte, dot vclock.Dot, s vclock.Sibling) bool {
+	return c.replaceValues(key, held, dot, s, s.Kind != vclock.String)
 }
 
 // replaceValues is write. takesAway says that an older concurrent value would show beside the new one.
-func (c *Copy) replaceValues(key, held []byte, dot version.Dot, s version.Sibling, takesAway bool) bool {
+func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling, takesAway bool) bool {
 	var err error
 	c.decode(&c.one, held)
 	c.one.Context.Add(c.superseded)
-	if s.Kind == version.Counter && c.shows(held) {
+	if s.Kind == vclock.Counter && c.shows(held) {
 		_, err = c.one.Increment(dot, s.Delta, s.Deadline)
 	} else {
 		if takesAway || c.one.HasCounter() {
@@ -110,14 +110,14 @@ func (c *Copy) replaceValues(key, held []byte, dot version.Dot, s version.Siblin
 		_, err = c.one.Update(dot, nil, s)
 	}
 	switch {
-	case err == version.ErrOverflow:
+	case err == vclock.ErrOverflow:
 		return false
 	case err != nil:
 		abort(err)
-	case s.Kind != version.Tombstone && (lives(held) || c.superseded.Time != 0):
+	case s.Kind != vclock.Tombstone && (lives(held) || c.superseded.Time != 0):
 		c.object.Collection.Replaced = dot.Time
 	}
-	if version.Type(key[0]).IsExtended() || s.Deadline != 0 {
+	if vclock.Type(key[0]).IsExtended() || s.Deadline != 0 {
 		c.object.Collection.Extended = true
 	}
 	c.enc = c.one.Append(c.enc[:0])
@@ -130,7 +130,7 @@ func (c *Copy) replaceValues(key, held []byte, dot version.Dot, s version.Siblin
 	if len(c.log)-c.largest > MaxEdit || c.elements.living == MaxLen && !lives(held) {
 		abort(ErrTooLarge)
 	}
-	if s.Kind == version.Tombstone && c.object.Term != 0 {
+	if s.Kind == vclock.Tombstone && c.object.Term != 0 {
 		c.store(key, nil) // see Replay
 		return true
 	}
@@ -146,18 +146,18 @@ func (c *Copy) remove(key, held []byte) {
 		return
 	}
 	now := c.nextDot()
-	dot, _, plain := version.PeekString(held)
+	dot, _, plain := vclock.PeekString(held)
 	if isOwn := plain && dot.Node == now.Node; isOwn && c.mayClear(dot) && !c.mayReturn(key, held) {
 		c.object.Collection.Cleared.Add(dot)
 		c.store(key, nil)
 		return
 	}
-	c.write(key, held, now, version.Sibling{Kind: version.Tombstone})
+	c.write(key, held, now, vclock.Sibling{Kind: vclock.Tombstone})
 }
 
 // maxCleared bounds the incarnations that removals add to the cleared context, which only shrinks
 // when the key is deleted. Further incarnations leave tombstones.
-const maxCleared = 2 * version.MaxEntries
+const maxCleared = 2 * vclock.MaxEntries
 
 // mayClear reports whether the cleared context can remove a value of this incarnation, so that no
 // tombstone is needed. That is how a queue leaves nothing behind.
@@ -165,8 +165,8 @@ const maxCleared = 2 * version.MaxEntries
 // The context also covers all earlier values of the incarnation. This node has held them, so they
 // are gone if the value is the oldest. But none of them may have a successor that lives: a replica
 // that has missed the successor would show neither.
-func (c *Copy) mayClear(dot version.Dot) bool {
+func (c *Copy) mayClear(dot vclock.Dot) bool {
 	h := &c.object.Collection
-	known := h.Cleared.Covers(version.Dot{Node: dot.Node, Time: h.Cleared.Floor + 1})
+	known := h.Cleared.Covers(vclock.Dot{Node: dot.Node, Time: h.Cleared.Floor + 1})
 	return dot.Time == c.elements.oldest && dot.Time >= h.Replaced && (known || len(h.Cleared.Entries) < maxCleared)
 }

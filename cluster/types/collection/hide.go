@@ -3,26 +3,26 @@ package collection
 import (
 	"slices"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
-// This file decides which unseen events the write of an element hides; see version.Object.Hide.
+// This file decides which unseen events the write of an element hides; see vclock.Object.Hide.
 
 // mayReturn reports whether an event that this node has not seen could repeat what a living element has.
 func (c *Copy) mayReturn(key, held []byte) bool {
-	t := version.Type(key[0])
+	t := vclock.Type(key[0])
 	switch {
 	case !t.IsCumulative(), !c.Standing().Unsettled:
 		return false
-	case version.InSection(key, version.StreamPending):
+	case vclock.InSection(key, vclock.StreamPending):
 		// Acked cannot replace tombstones that hide. So a stream gets none for what this node has delivered
 		// since another one last wrote.
 		self := c.Standing().Self
-		oldest, _ := version.Ages(held)
-		return slices.ContainsFunc(c.object.Context.Entries, func(d version.Dot) bool { return d.Node != self && d.Time >= oldest })
+		oldest, _ := vclock.Ages(held)
+		return slices.ContainsFunc(c.object.Context.Entries, func(d vclock.Dot) bool { return d.Node != self && d.Time >= oldest })
 	}
-	return t != version.TypeStream || version.InSection(key, version.StreamGroups)
+	return t != vclock.TypeStream || vclock.InSection(key, vclock.StreamGroups)
 }
 
 // hideReplaced comes before a write takes something from the element in c.one, whose encoding is held.
@@ -32,7 +32,7 @@ func (c *Copy) hideReplaced(key, held []byte, at hlc.Timestamp) {
 	case !c.hasExpired(held):
 		c.one.Hide(at)
 	case c.one.HasCounter():
-		c.one.Hide(min(hlc.FromMillis(version.FieldDeadline(held)), at))
+		c.one.Hide(min(hlc.FromMillis(vclock.FieldDeadline(held)), at))
 	default: // another node may have renewed the field in time
 		c.one.Hide(c.one.NewestDot().Time)
 	}
@@ -41,7 +41,7 @@ func (c *Copy) hideReplaced(key, held []byte, at hlc.Timestamp) {
 // Reset is Write for a value that takes something away, which older concurrent values must not bring back.
 func (c *Copy) Reset(key, value []byte) {
 	c.beginEdit()
-	c.replaceValues(key, c.find(&c.elements, key), c.nextDot(), version.Sibling{Kind: version.String, Value: value}, true)
+	c.replaceValues(key, c.find(&c.elements, key), c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value}, true)
 }
 
 // clearsBits reports whether new bytes lack a bit of the old ones in their place.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The index is the second tree of a collection. Its keys are place 8 | name, and have no values. The place of
@@ -17,13 +17,13 @@ const (
 
 // placeOf returns the place of an element in the index. ok is false if it has none.
 func (c *Copy) placeOf(key, object []byte) (place uint64, ok bool) {
-	switch version.Type(key[0]) {
-	case version.TypeSortedSet:
+	switch vclock.Type(key[0]) {
+	case vclock.TypeSortedSet:
 		if lives(object) {
 			return sortable(c.scoreOf(object)), true
 		}
-	case version.TypeHash:
-		if deadline := version.FieldDeadline(object); deadline != 0 {
+	case vclock.TypeHash:
+		if deadline := vclock.FieldDeadline(object); deadline != 0 {
 			return firstDeadline | uint64(deadline), true
 		}
 	}
@@ -45,14 +45,14 @@ func (c *Copy) index(key, object, value []byte) {
 
 // eachIndexed visits all living elements of the types of which some have a place.
 func (c *Copy) eachIndexed(visit func(key, object []byte) bool) {
-	walkAll := func(t version.Type) {
+	walkAll := func(t vclock.Type) {
 		c.walkFrom(&c.elements, c.countBefore(t), walk{left: c.summary.Counts[t]}, visit)
 	}
-	if c.summary.Counts[version.TypeSortedSet] > 0 {
-		walkAll(version.TypeSortedSet)
+	if c.summary.Counts[vclock.TypeSortedSet] > 0 {
+		walkAll(vclock.TypeSortedSet)
 	}
 	if c.summary.Deadlines.Count > 0 {
-		walkAll(version.TypeHash)
+		walkAll(vclock.TypeHash)
 	}
 }
 
@@ -72,8 +72,8 @@ func (c *Copy) matchIndex() {
 	var stray [][]byte
 	c.search(&c.scores, nil, nil, func(key, _ []byte) bool {
 		held := binary.BigEndian.Uint64(key)
-		if c.kind = version.TypeSortedSet; held >= firstDeadline {
-			c.kind = version.TypeHash
+		if c.kind = vclock.TypeSortedSet; held >= firstDeadline {
+			c.kind = vclock.TypeHash
 		}
 		if place, ok := c.placeOf(c.lookUp(key[placeSize:])); !ok || place != held {
 			stray = append(stray, bytes.Clone(key))
@@ -83,7 +83,7 @@ func (c *Copy) matchIndex() {
 	for _, key := range stray {
 		c.apply(&c.scores, &change{key: key})
 	}
-	if c.scores.living == c.summary.Counts[version.TypeSortedSet]+c.summary.Deadlines.Count {
+	if c.scores.living == c.summary.Counts[vclock.TypeSortedSet]+c.summary.Deadlines.Count {
 		return
 	}
 	c.eachIndexed(func(key, object []byte) bool {

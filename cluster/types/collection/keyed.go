@@ -5,27 +5,27 @@ import (
 	"iter"
 	"slices"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Keyed is an element of a type that makes its own keys. Its slices are valid until the command ends.
 type Keyed struct {
 	Key     []byte
 	Value   []byte
-	Dot     version.Dot       // of the value, or of the removal
-	Removed bool              // the element is a tombstone
-	Older   []version.Sibling // concurrent values, which are rare
+	Dot     vclock.Dot       // of the value, or of the removal
+	Removed bool             // the element is a tombstone
+	Older   []vclock.Sibling // concurrent values, which are rare
 }
 
 func (c *Copy) keyed(key, object []byte) Keyed {
-	if dot, value, plain := version.PeekString(object); plain {
+	if dot, value, plain := vclock.PeekString(object); plain {
 		return Keyed{Key: key, Value: value, Dot: dot}
 	}
-	if oldest, removed := version.Ages(object); oldest == 0 {
-		return Keyed{Key: key, Dot: version.Dot{Time: removed}, Removed: true}
+	if oldest, removed := vclock.Ages(object); oldest == 0 {
+		return Keyed{Key: key, Dot: vclock.Dot{Time: removed}, Removed: true}
 	}
 	o := c.values(object)
-	return Keyed{Key: key, Value: o.Newest().Value, Dot: o.Newest().Dot, Older: append([]version.Sibling(nil), o.Siblings[:len(o.Siblings)-1]...)}
+	return Keyed{Key: key, Value: o.Newest().Value, Dot: o.Newest().Dot, Older: append([]vclock.Sibling(nil), o.Siblings[:len(o.Siblings)-1]...)}
 }
 
 // RankOfKey returns the number of elements with lower keys. The key begins with the selected type.
@@ -94,12 +94,12 @@ func (c *Copy) Find(key []byte) (Keyed, bool) {
 }
 
 // NewDot returns a dot that is later than all that the key has seen.
-func (c *Copy) NewDot() version.Dot { return c.nextDot() }
+func (c *Copy) NewDot() vclock.Dot { return c.nextDot() }
 
 // Write replaces all values of the element with a key.
 func (c *Copy) Write(key, value []byte) {
 	c.beginEdit()
-	c.write(key, c.find(&c.elements, key), c.nextDot(), version.Sibling{Kind: version.String, Value: value})
+	c.write(key, c.find(&c.elements, key), c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value})
 }
 
 // Delete removes the element with a key, if it exists.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The key of an item is its position, which never changes and is never used again:
@@ -21,7 +21,7 @@ const (
 )
 
 // position returns prefix and a step. The result is valid until the next call.
-func (c *Copy) position(prefix []byte, dot version.Dot, left bool) []byte {
+func (c *Copy) position(prefix []byte, dot vclock.Dot, left bool) []byte {
 	at := signBit + uint64(dot.Time)
 	if left {
 		at = signBit - uint64(dot.Time)
@@ -32,7 +32,7 @@ func (c *Copy) position(prefix []byte, dot version.Dot, left bool) []byte {
 
 // item returns the key of an item that exists, and its object, which is valid until the next change.
 func (c *Copy) item(i int) (key, object []byte) {
-	c.walkFrom(&c.elements, c.countBefore(version.TypeList)+i, walk{left: 1}, func(k, o []byte) bool {
+	c.walkFrom(&c.elements, c.countBefore(vclock.TypeList)+i, walk{left: 1}, func(k, o []byte) bool {
 		key, object = c.keep(k), o
 		return false
 	})
@@ -43,14 +43,14 @@ func (c *Copy) item(i int) (key, object []byte) {
 func (c *Copy) Push(left bool, value []byte) {
 	c.beginEdit()
 	dot := c.nextDot()
-	c.write(c.position([]byte{byte(version.TypeList)}, dot, left), nil, dot, version.Sibling{Kind: version.String, Value: value})
+	c.write(c.position([]byte{byte(vclock.TypeList)}, dot, left), nil, dot, vclock.Sibling{Kind: vclock.String, Value: value})
 }
 
 // Set replaces the value of an item that exists.
 func (c *Copy) Set(i int, value []byte) {
 	c.beginEdit()
 	key, held := c.item(i)
-	c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: value})
+	c.write(key, held, c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value})
 }
 
 // Insert adds an item that gets the index i. It returns false if there is no position left between
@@ -68,11 +68,11 @@ func (c *Copy) Insert(i int, value []byte) bool {
 		return false
 	}
 	c.beginEdit()
-	return c.write(key, nil, dot, version.Sibling{Kind: version.String, Value: value})
+	return c.write(key, nil, dot, vclock.Sibling{Kind: vclock.String, Value: value})
 }
 
 // between returns the shortest new position between two others.
-func (c *Copy) between(before, after []byte, dot version.Dot) []byte {
+func (c *Copy) between(before, after []byte, dot vclock.Dot) []byte {
 	for n := 1 + stepSize; n <= len(before); n += stepSize {
 		if !bytes.HasPrefix(after, before[:n]) {
 			return c.position(before[:n], dot, false)

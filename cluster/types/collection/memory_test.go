@@ -3,14 +3,14 @@ package collection
 import (
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The commands of a transaction together reserve a small multiple of what their edits need.
 func TestEditMemoryIsNotReportedAgain(t *testing.T) {
 	s := newStored(t)
 	for range 2 { // the second transaction reuses the copy
-		s.run(version.TypeList, func(c *Copy) {
+		s.run(vclock.TypeList, func(c *Copy) {
 			sum, largest := 0, 0
 			for range 200 {
 				c.Push(false, make([]byte, 100))

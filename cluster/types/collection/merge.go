@@ -3,16 +3,16 @@ package collection
 import (
 	"bytes"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Merge merges elements of another replica, whose head the object must cover. Values from at or
 // before outdated are ignored unless this copy knows them: all replicas have held such a value, so
 // it was removed since, and its tombstone may be collected.
-func (c *Copy) Merge(theirs version.Elements, outdated hlc.Timestamp) {
+func (c *Copy) Merge(theirs vclock.Elements, outdated hlc.Timestamp) {
 	c.load()
-	var mine version.Elements // a small collection arrives whole, and most of it is known
+	var mine vclock.Elements // a small collection arrives whole, and most of it is known
 	if c.elements.level == 0 && len(theirs) > 0 && len(c.elements.items) <= pageSize {
 		mine = c.keep(c.elements.items)
 	}
@@ -28,16 +28,16 @@ func (c *Copy) Merge(theirs version.Elements, outdated hlc.Timestamp) {
 			abort(err)
 		}
 		if c.other.ForgetOld(outdated, c.one.Context.Covers); len(c.other.Siblings) > 0 {
-			version.Merge(&c.merged, &c.one, &c.other)
+			vclock.Merge(&c.merged, &c.one, &c.other)
 			c.replace(key, held, &c.merged)
 		}
 	}
 }
 
 // replace stores what is left of an element after pruning, if that differs from held.
-func (c *Copy) replace(key, held []byte, o *version.Object) {
+func (c *Copy) replace(key, held []byte, o *vclock.Object) {
 	c.object.Collection.Prune(key, o)
-	o.Prune(&version.Context{Floor: c.env.Flushed})
+	o.Prune(&vclock.Context{Floor: c.env.Flushed})
 	c.enc = o.Append(c.enc[:0])
 	object := c.enc
 	if len(o.Siblings) == 0 || c.collectable(object) {
@@ -53,7 +53,7 @@ const reviseBatch = 512
 
 // revise lets edit change the elements of a range whose weight matches, and prunes them. It returns
 // the key from which to continue, or nil at the end.
-func (c *Copy) revise(r Range, matches func(weight) bool, edit func(key []byte, o *version.Object)) (next []byte) {
+func (c *Copy) revise(r Range, matches func(weight) bool, edit func(key []byte, o *vclock.Object)) (next []byte) {
 	if !matches(c.elements.weight) {
 		return nil
 	}
@@ -90,19 +90,19 @@ func (c *Copy) prune() {
 // key from which to continue, or nil at the end.
 func (c *Copy) Collect(from []byte) (next []byte) {
 	c.load()
-	second := version.Second(c.env.Collected)
+	second := vclock.Second(c.env.Collected)
 	return c.revise(Range{From: from}, func(w weight) bool { return w.removed != 0 && w.removed <= second }, nil)
 }
 
 // Yield forgets some of the values in a range that are from at or before upTo and that theirs, all
 // elements of a trusted replica in that range, does not have. It returns the key from which to
 // continue, or nil at the end.
-func (c *Copy) Yield(r Range, theirs version.Elements, upTo hlc.Timestamp) (next []byte) {
+func (c *Copy) Yield(r Range, theirs vclock.Elements, upTo hlc.Timestamp) (next []byte) {
 	c.load()
 	matches := func(w weight) bool {
-		return w.oldest != 0 && w.oldest <= upTo || w.removed != 0 && w.removed <= version.Second(upTo)
+		return w.oldest != 0 && w.oldest <= upTo || w.removed != 0 && w.removed <= vclock.Second(upTo)
 	}
-	return c.revise(r, matches, func(key []byte, o *version.Object) {
+	return c.revise(r, matches, func(key []byte, o *vclock.Object) {
 		var object []byte
 		object, theirs = theirs.Seek(key)
 		c.decode(&c.other, object)

@@ -8,51 +8,51 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 var histories = flag.Uint64("histories", 150, "random histories of TestMergeAgainstHistory")
 
-func decoded(t testing.TB, b []byte) *version.Object {
-	o := new(version.Object)
+func decoded(t testing.TB, b []byte) *vclock.Object {
+	o := new(vclock.Object)
 	if err := o.Decode(b); err != nil && b != nil {
 		t.Fatal(err)
 	}
 	return o
 }
 
-func merged(objects ...*version.Object) *version.Object {
-	sum := new(version.Object)
+func merged(objects ...*vclock.Object) *vclock.Object {
+	sum := new(vclock.Object)
 	for _, o := range objects {
 		before := sum
-		sum = new(version.Object)
-		version.Merge(sum, before, o)
+		sum = new(vclock.Object)
+		vclock.Merge(sum, before, o)
 	}
 	return sum
 }
 
 // receive merges a part as a replica does.
-func (s *stored) receive(part *version.Object) {
-	version.MergeHeads(&s.o, decoded(s, s.head), part)
+func (s *stored) receive(part *vclock.Object) {
+	vclock.MergeHeads(&s.o, decoded(s, s.head), part)
 	s.copy.Open(&s.o, Env{Pages: s})
 	s.copy.Merge(part.Collection.Elements, 0)
 	s.save()
 }
 
 // whole returns the key as an object without pages.
-func (s *stored) whole() *version.Object {
+func (s *stored) whole() *vclock.Object {
 	part, _ := s.open().Read([]Range{{}})
 	return merged(decoded(s, part))
 }
 
 // values returns the names of the living values by their dots.
-func values(t testing.TB, o *version.Object) map[version.Dot]string {
-	found := make(map[version.Dot]string)
+func values(t testing.TB, o *vclock.Object) map[vclock.Dot]string {
+	found := make(map[vclock.Dot]string)
 	for rest := o.Collection.Elements; len(rest) > 0; {
 		var key, object []byte
 		key, object, rest = rest.Cut()
 		for _, s := range decoded(t, object).Siblings {
-			if s.Kind != version.Tombstone {
+			if s.Kind != vclock.Tombstone {
 				found[s.Dot] = string(nameOf(key))
 			}
 		}
@@ -64,23 +64,23 @@ func values(t testing.TB, o *version.Object) map[version.Dot]string {
 // A command on a field has seen the values of the field that its replica holds. DEL has seen all
 // events of a node up to the last one that its replica knows.
 type history struct {
-	living map[version.Dot]string
-	parts  []*version.Object
+	living map[vclock.Dot]string
+	parts  []*vclock.Object
 }
 
 func (h *history) command(r *rand.Rand, s *stored, size int) {
 	name, before := string(rune('a'+r.IntN(8))), s.whole()
 	held := values(s, before)
-	seen := func(d version.Dot, _ string) bool { return held[d] == name }
-	s.run(version.TypeHash, func(c *Copy) {
+	seen := func(d vclock.Dot, _ string) bool { return held[d] == name }
+	s.run(vclock.TypeHash, func(c *Copy) {
 		switch n := r.IntN(20); {
 		case n == 0:
 			c.Clear()
-			seen = func(d version.Dot, _ string) bool { return before.Context.Covers(d) }
+			seen = func(d vclock.Dot, _ string) bool { return before.Context.Covers(d) }
 		case n < 8 && c.Remove([]byte(name)):
 		default:
 			c.Put([]byte(name), make([]byte, size))
-			h.living[version.Dot{Node: s.node, Time: s.now}] = name
+			h.living[vclock.Dot{Node: s.node, Time: s.now}] = name
 		}
 	})
 	maps.DeleteFunc(h.living, seen)
@@ -90,7 +90,7 @@ func (h *history) command(r *rand.Rand, s *stored, size int) {
 // Three replicas write while their parts are lost, repeated and reordered.
 func TestMergeAgainstHistory(t *testing.T) {
 	for seed := range *histories {
-		r, h := rand.New(rand.NewPCG(seed, 1)), history{living: make(map[version.Dot]string)}
+		r, h := rand.New(rand.NewPCG(seed, 1)), history{living: make(map[vclock.Dot]string)}
 		replicas := []*stored{newStored(t), newStored(t), newStored(t)}
 		replicas[1].node, replicas[2].node = 2, 3
 		for range 40 {
@@ -103,7 +103,7 @@ func TestMergeAgainstHistory(t *testing.T) {
 		if ab := merged(a, b); !bytes.Equal(ab.Append(nil), merged(b, a).Append(nil)) || !bytes.Equal(ab.Append(nil), merged(ab, ab).Append(nil)) {
 			t.Fatalf("seed %d: the merge is not commutative, or not idempotent", seed)
 		}
-		results := map[string]*version.Object{"(a b) c": merged(a, b, c), "a (b c)": merged(a, merged(b, c)), "all parts": merged(h.parts...)}
+		results := map[string]*vclock.Object{"(a b) c": merged(a, b, c), "a (b c)": merged(a, merged(b, c)), "all parts": merged(h.parts...)}
 		for _, part := range slices.Backward(h.parts) {
 			replicas[0].receive(part)
 		}
@@ -119,14 +119,14 @@ func TestMergeAgainstHistory(t *testing.T) {
 // A replica that has missed the new value of a field must keep the old one.
 func TestRemovalClearsNoReplacedValue(t *testing.T) {
 	a, b := newStored(t), newStored(t)
-	a.run(version.TypeHash, func(c *Copy) {
+	a.run(vclock.TypeHash, func(c *Copy) {
 		for i := range 200 {
 			c.Put(number(i), nil)
 		}
 	})
 	b.receive(a.whole())
-	a.run(version.TypeHash, func(c *Copy) { c.Put(number(0), []byte("missed")) })
-	a.run(version.TypeHash, func(c *Copy) { c.Remove(number(1)) })
+	a.run(vclock.TypeHash, func(c *Copy) { c.Put(number(0), []byte("missed")) })
+	a.run(vclock.TypeHash, func(c *Copy) { c.Remove(number(1)) })
 	b.receive(decoded(t, a.copy.AppendPart(nil)))
 	if n := len(values(t, b.whole())); n != 199 {
 		t.Errorf("%d fields are left, want 199", n)
@@ -138,11 +138,11 @@ func FuzzPart(f *testing.F) {
 	s := newStored(f)
 	for _, n := range []int{3, 50} {
 		s.fillSorted(n)
-		s.run(version.TypeSortedSet, func(c *Copy) { c.AddScore(number(1), 1); c.Remove(number(2)); c.Expire(2e12) })
+		s.run(vclock.TypeSortedSet, func(c *Copy) { c.AddScore(number(1), 1); c.Remove(number(2)); c.Expire(2e12) })
 		f.Add(s.copy.AppendPart(nil))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var part version.Object
+		var part vclock.Object
 		if part.Decode(b) != nil {
 			return
 		}

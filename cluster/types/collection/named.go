@@ -9,7 +9,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The key of a field or member is
@@ -75,7 +75,7 @@ func (c *Copy) PutUntil(name, value []byte, deadline int64) (added bool) {
 	c.beginEdit()
 	key, held := c.lookUp(name)
 	added = !c.shows(held)
-	c.write(key, held, c.nextDot(), version.Sibling{Kind: version.String, Value: value, Deadline: deadline})
+	c.write(key, held, c.nextDot(), vclock.Sibling{Kind: vclock.String, Value: value, Deadline: deadline})
 	return added
 }
 
@@ -84,7 +84,7 @@ func (c *Copy) PutUntil(name, value []byte, deadline int64) (added bool) {
 func (c *Copy) Add(name []byte, delta int64) {
 	if !c.increment(name, delta) {
 		value, _ := c.Get(name)
-		n, _ := version.ParseInt(value)
+		n, _ := vclock.ParseInt(value)
 		deadline, _ := c.Deadline(name)
 		c.PutUntil(name, strconv.AppendInt(nil, n+delta, 10), deadline)
 	}
@@ -94,9 +94,9 @@ func (c *Copy) Add(name []byte, delta int64) {
 func (c *Copy) increment(name []byte, delta int64) bool {
 	c.beginEdit()
 	key, held := c.lookUp(name)
-	s := version.Sibling{Kind: version.Counter, Delta: delta}
+	s := vclock.Sibling{Kind: vclock.Counter, Delta: delta}
 	if c.HasDeadlines() && c.shows(held) {
-		s.Deadline = version.FieldDeadline(held)
+		s.Deadline = vclock.FieldDeadline(held)
 	}
 	return c.write(key, held, c.nextDot(), s)
 }

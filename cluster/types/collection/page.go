@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // A page is stored as
@@ -16,7 +16,7 @@ import (
 //	page       items | level 1 | digest 8
 //	reference  page number 5 | living 4 | digest 8 | oldest 8 | removed 4
 //
-// Integers are big endian. Items have the layout of version.Elements. Those of a leaf, at level 0,
+// Integers are big endian. Items have the layout of vclock.Elements. Those of a leaf, at level 0,
 // are elements. Those of other pages are the lowest key of a child and the reference to it; the first
 // child also takes all lower keys.
 const (
@@ -42,7 +42,7 @@ type Pages interface {
 
 // ErrPage means that a page is not the one that its parent refers to. The copy is damaged, unless a
 // write has changed it during the read.
-var ErrPage = fmt.Errorf("%w: a page of a collection is missing or outdated", version.ErrCorrupt)
+var ErrPage = fmt.Errorf("%w: a page of a collection is missing or outdated", vclock.ErrCorrupt)
 
 // weight sums up the elements below a page; see the package comment.
 type weight struct {
@@ -55,7 +55,7 @@ type weight struct {
 // weigh returns the weight of an item of a leaf. Items of the score index have no object.
 func weigh(key, object []byte) weight {
 	w := weighAges(object)
-	w.digest = version.ElementDigest(key, object)
+	w.digest = vclock.ElementDigest(key, object)
 	return w
 }
 
@@ -63,8 +63,8 @@ func weigh(key, object []byte) weight {
 func weighAges(object []byte) weight {
 	w := weight{living: 1}
 	if len(object) > 0 {
-		oldest, removed := version.Ages(object)
-		if w.oldest, w.removed = oldest, version.Second(removed); oldest == 0 {
+		oldest, removed := vclock.Ages(object)
+		if w.oldest, w.removed = oldest, vclock.Second(removed); oldest == 0 {
 			w.living = 0
 		}
 	}
@@ -74,7 +74,7 @@ func weighAges(object []byte) weight {
 func (w *weight) add(v weight) {
 	w.living += v.living
 	w.digest ^= v.digest
-	w.oldest, w.removed = version.Earlier(w.oldest, v.oldest), version.Earlier(w.removed, v.removed)
+	w.oldest, w.removed = vclock.Earlier(w.oldest, v.oldest), vclock.Earlier(w.removed, v.removed)
 }
 
 // reference is the value of an item that is not in a leaf.
@@ -104,7 +104,7 @@ type page struct {
 	weight
 	number uint64 // 0 for a root
 	level  byte
-	items  version.Elements
+	items  vclock.Elements
 	finger int  // the start of the item that the last search has found
 	lent   bool // a caller may hold slices of items, so an edit copies them first
 	dirty  bool // it differs from its record; without items it is deleted
@@ -215,7 +215,7 @@ func lives(object []byte) bool {
 	if len(object) == 0 {
 		return false
 	}
-	oldest, _ := version.Ages(object)
+	oldest, _ := vclock.Ages(object)
 	return oldest != 0
 }
 
@@ -274,7 +274,7 @@ type pager struct {
 	used   int
 	recent [2]*page // by level, the last page that was read and is not held
 	ends   [2]page  // front and back, if the root has ends
-	buf    version.Elements
+	buf    vclock.Elements
 	bound  []byte // memory for a key
 }
 

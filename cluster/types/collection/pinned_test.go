@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 	"kvstore/tests/pinned"
 )
 
@@ -17,13 +17,13 @@ func TestPinnedPages(t *testing.T) {
 	p := pinned.Open(t)
 	for _, c := range []struct {
 		name string
-		kind version.Type
+		kind vclock.Type
 		add  func(c *Copy, i int)
 	}{
-		{"hash", version.TypeHash, func(c *Copy, i int) { c.Put(number(i), []byte("value")); c.Add([]byte("counter"), 2) }},
-		{"set", version.TypeSet, func(c *Copy, i int) { c.Put(number(i), nil) }},
-		{"sorted set", version.TypeSortedSet, func(c *Copy, i int) { c.SetScore(number(i), 2.5-float64(i)); c.AddScore([]byte("sum"), 0.5) }},
-		{"list", version.TypeList, func(c *Copy, i int) { c.Push(i%2 == 0, number(i)) }},
+		{"hash", vclock.TypeHash, func(c *Copy, i int) { c.Put(number(i), []byte("value")); c.Add([]byte("counter"), 2) }},
+		{"set", vclock.TypeSet, func(c *Copy, i int) { c.Put(number(i), nil) }},
+		{"sorted set", vclock.TypeSortedSet, func(c *Copy, i int) { c.SetScore(number(i), 2.5-float64(i)); c.AddScore([]byte("sum"), 0.5) }},
+		{"list", vclock.TypeList, func(c *Copy, i int) { c.Push(i%2 == 0, number(i)) }},
 	} {
 		for _, size := range []int{4, 60} {
 			s, name := newStored(t), fmt.Sprint(c.name, " of ", size)
@@ -34,7 +34,7 @@ func TestPinnedPages(t *testing.T) {
 			})
 			s.node++
 			s.run(c.kind, func(copy *Copy) {
-				if copy.RemoveRange(1, 1); c.kind == version.TypeList {
+				if copy.RemoveRange(1, 1); c.kind == vclock.TypeList {
 					copy.Insert(1, []byte("between"))
 				}
 				copy.Expire(2e12)
@@ -62,14 +62,14 @@ func TestPinned020Pages(t *testing.T) {
 	p := pinned.Open(t)
 	for _, size := range []int{4, 60} {
 		hash, text := newStored(t), newStored(t)
-		hash.run(version.TypeHash, func(c *Copy) {
+		hash.run(vclock.TypeHash, func(c *Copy) {
 			for i := range size {
 				c.PutUntil(number(i), []byte("value"), 2e12-int64(i))
 			}
 			c.SetDeadline(number(1), 0)
 		})
 		hash.pin(p, fmt.Sprint("expiring fields, ", size))
-		text.run(version.TypeChunks, func(c *Copy) {
+		text.run(vclock.TypeChunks, func(c *Copy) {
 			for i := range size {
 				c.WriteText(2*i*ChunkSize+8, number(i), []Origin{Copied, Bits, Bytes}[i%3])
 			}

@@ -3,7 +3,7 @@ package collection
 import (
 	"bytes"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Range is the elements with keys from From up to, but not including, To. An empty To is no bound,
@@ -38,7 +38,7 @@ func (c *Copy) Split(r Range) (pieces []Range, leaves bool) {
 	for ; level > 0 && len(pieces) < leastPieces; level-- {
 		pieces = c.cut(append(pieces[:0], r), &c.elements, level)
 	}
-	if len(r.From)+len(r.To) == 0 && c.summary.Counts[version.TypeList]+c.summary.Counts[version.TypeStream] > 0 {
+	if len(r.From)+len(r.To) == 0 && c.summary.Counts[vclock.TypeList]+c.summary.Counts[vclock.TypeStream] > 0 {
 		end := successor(c.lastKey(&c.elements))
 		pieces[len(pieces)-1].To = end
 		pieces = append(pieces, Range{From: end})
@@ -73,7 +73,7 @@ const PartSize = 32 << 10
 // of the first element that had no room, or nil.
 func (c *Copy) Read(ranges []Range) (part, next []byte) {
 	c.load()
-	var some version.Elements
+	var some vclock.Elements
 	for i := 0; i < len(ranges) && next == nil; i++ {
 		c.search(&c.elements, ranges[i].From, nil, func(key, object []byte) bool {
 			switch {

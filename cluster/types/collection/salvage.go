@@ -1,7 +1,7 @@
 package collection
 
 import (
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Verify reads all pages, so that a missing one aborts.
@@ -11,8 +11,8 @@ func (c *Copy) Verify() { c.Salvage(func(error) bool { return false }) }
 // first use of an opened copy.
 func (c *Copy) Salvage(damage func(error) bool) {
 	c.loadRoots()
-	var found version.Summary
-	whole := c.salvage(&c.elements, damage, func(leaf version.Elements) {
+	var found vclock.Summary
+	whole := c.salvage(&c.elements, damage, func(leaf vclock.Elements) {
 		s := leaf.Summary()
 		for t, n := range s.Counts {
 			found.Counts[t] += n
@@ -20,7 +20,7 @@ func (c *Copy) Salvage(damage func(error) bool) {
 		found.Bytes, found.Living = found.Bytes+s.Bytes, found.Living^s.Living
 		found.Deadlines.Join(s.Deadlines)
 	})
-	if c.salvage(&c.scores, damage, func(version.Elements) {}) && whole {
+	if c.salvage(&c.scores, damage, func(vclock.Elements) {}) && whole {
 		return
 	}
 	c.summary = found
@@ -33,7 +33,7 @@ func (c *Copy) Salvage(damage func(error) bool) {
 }
 
 // salvage removes the references to damaged pages below p, and reports whether there were none.
-func (c *Copy) salvage(p *page, damage func(error) bool, leaf func(version.Elements)) (whole bool) {
+func (c *Copy) salvage(p *page, damage func(error) bool, leaf func(vclock.Elements)) (whole bool) {
 	if p.level == 0 {
 		leaf(p.items)
 		return true

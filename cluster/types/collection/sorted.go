@@ -6,7 +6,7 @@ import (
 	"math"
 	"sort"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // The value of a member of a sorted set is its score: 8 bytes that sort like the number. Counters
@@ -42,12 +42,12 @@ func scored(key []byte) Element { return Element{Score: decodeScore(key), Name: 
 
 // scoreOf returns the score of a living member.
 func (c *Copy) scoreOf(object []byte) float64 {
-	if _, value, plain := version.PeekString(object); plain {
+	if _, value, plain := vclock.PeekString(object); plain {
 		return decodeScore(value)
 	}
 	var base, sum float64
 	for _, s := range c.values(object).Siblings {
-		if sum += float64(s.Delta); s.Kind == version.String {
+		if sum += float64(s.Delta); s.Kind == vclock.String {
 			base = decodeScore(s.Value)
 		}
 	}

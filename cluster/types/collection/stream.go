@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"math"
 
-	"kvstore/cluster/hlc"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // This file keeps the contexts Trimmed and Acked of a stream, so that a stream leaves no tombstones of
@@ -16,7 +16,7 @@ const WriterSize = stepSize
 
 // Standing is what the node that runs a command knows about its part in the key's partition.
 type Standing struct {
-	Self   version.Incarnation
+	Self   vclock.Incarnation
 	Sole   bool // no other node writes the key at the same time: the key is strict, or the node is alone
 	Filled bool // the node is a replica that lacks nothing from before the horizon
 	First  bool // the node is the first replica, and the partition is settled
@@ -28,20 +28,20 @@ type Standing struct {
 func (c *Copy) Standing() Standing { return c.env.Writer.Standing() }
 
 // IsComplete reports whether no event of an incarnation up to a dot can still arrive at this copy.
-func (c *Copy) IsComplete(dot version.Dot) bool {
+func (c *Copy) IsComplete(dot vclock.Dot) bool {
 	s := c.Standing()
 	isBehindHorizon := s.Filled && dot.Time <= c.env.Collected
 	return s.Sole || dot.Node == s.Self || isBehindHorizon
 }
 
 // HasDropped reports whether a context has removed the entries of an incarnation up to a dot.
-func (c *Copy) HasDropped(dot version.Dot) bool {
+func (c *Copy) HasDropped(dot vclock.Dot) bool {
 	h := &c.object.Collection
 	return h.Trimmed.Covers(dot) || h.Cleared.Covers(dot)
 }
 
 // Trim removes an entry before which its incarnation has no living one.
-func (c *Copy) Trim(key []byte, dot version.Dot) {
+func (c *Copy) Trim(key []byte, dot vclock.Dot) {
 	c.beginEdit()
 	if c.env.Writer.Alone() || c.IsComplete(dot) && c.raise(&c.object.Collection.Trimmed, dot, c.oldestEntry) {
 		c.store(key, nil)
@@ -55,10 +55,10 @@ const fewIncarnations = 8
 
 // raise adds a dot to Trimmed or Acked, unless that is full. oldest returns the time before which no
 // element lives that the context applies to.
-func (c *Copy) raise(removed *version.Context, dot version.Dot, oldest func() hlc.Timestamp) bool {
-	known := removed.Covers(version.Dot{Node: dot.Node, Time: removed.Floor + 1})
+func (c *Copy) raise(removed *vclock.Context, dot vclock.Dot, oldest func() hlc.Timestamp) bool {
+	known := removed.Covers(vclock.Dot{Node: dot.Node, Time: removed.Floor + 1})
 	if !known && len(removed.Entries) >= fewIncarnations && c.Standing().Filled {
-		removed.Join(&version.Context{Floor: min(c.env.Collected, oldest()-1)})
+		removed.Join(&vclock.Context{Floor: min(c.env.Collected, oldest()-1)})
 	}
 	if !known && len(removed.Entries) >= maxCleared {
 		return false
@@ -71,8 +71,8 @@ func (c *Copy) raise(removed *version.Context, dot version.Dot, oldest func() hl
 // true, and gets the next one.
 func (c *Copy) eachFirstEntry(visit func(key, object []byte) (removed bool)) {
 	const nameEnd = 2 + WriterSize
-	end := func() int { return c.countBefore(version.TypeStream + 1) }
-	for i := c.rank(&c.elements, []byte{byte(version.TypeStream), version.StreamEntries}); i < end(); {
+	end := func() int { return c.countBefore(vclock.TypeStream + 1) }
+	for i := c.rank(&c.elements, []byte{byte(vclock.TypeStream), vclock.StreamEntries}); i < end(); {
 		var key, object []byte
 		c.walkFrom(&c.elements, i, walk{left: 1}, func(k, o []byte) bool {
 			key, object = c.keep(k), o
@@ -87,7 +87,7 @@ func (c *Copy) eachFirstEntry(visit func(key, object []byte) (removed bool)) {
 func (c *Copy) oldestEntry() hlc.Timestamp {
 	oldest := hlc.Timestamp(math.MaxUint64)
 	c.eachFirstEntry(func(_, object []byte) bool {
-		at, _ := version.Ages(object)
+		at, _ := vclock.Ages(object)
 		oldest = min(oldest, at)
 		return false
 	})
@@ -109,7 +109,7 @@ func (c *Copy) pruneEntries() {
 
 // pendingRange has the pending elements of all groups.
 func pendingRange() Range {
-	return Range{[]byte{byte(version.TypeStream), version.StreamPending}, []byte{byte(version.TypeStream), version.StreamPending + 1}}
+	return Range{[]byte{byte(vclock.TypeStream), vclock.StreamPending}, []byte{byte(vclock.TypeStream), vclock.StreamPending + 1}}
 }
 
 // prunePending removes the pending elements and their tombstones that Acked covers.
@@ -117,7 +117,7 @@ func (c *Copy) prunePending() {
 	newest := c.object.Collection.Acked.Newest()
 	matches := func(w weight) bool {
 		hasOldValue := w.oldest != 0 && w.oldest <= newest
-		return hasOldValue || w.removed != 0 && w.removed <= version.Second(newest)
+		return hasOldValue || w.removed != 0 && w.removed <= vclock.Second(newest)
 	}
 	for r := pendingRange(); newest != 0 && r.From != nil; {
 		r.From = c.revise(r, matches, nil)
@@ -129,13 +129,13 @@ func (c *Copy) prunePending() {
 func (c *Copy) ForgetAcks(before hlc.Timestamp) {
 	// Every replica passes the tombstones that stay. So many of those must be worth many that go.
 	const most, fewStay, manyGo = 4096, 256, 1024
-	upTo, going, staying, r := version.Dot{Node: c.Standing().Self}, 0, 0, pendingRange()
-	matches := func(w weight) bool { return w.removed != 0 && w.removed <= version.Second(before) }
+	upTo, going, staying, r := vclock.Dot{Node: c.Standing().Self}, 0, 0, pendingRange()
+	matches := func(w weight) bool { return w.removed != 0 && w.removed <= vclock.Second(before) }
 	c.search(&c.elements, r.From, matches, func(key, object []byte) bool {
 		if !r.reaches(key) {
 			return false
 		}
-		if dot, ok := version.PeekTombstone(object); ok && dot.Node == upTo.Node && dot.Time < before {
+		if dot, ok := vclock.PeekTombstone(object); ok && dot.Node == upTo.Node && dot.Time < before {
 			going, upTo.Time = going+1, max(upTo.Time, dot.Time)
 		} else {
 			staying++

@@ -1,12 +1,12 @@
 package collection
 
-import "kvstore/cluster/version"
+import "kvstore/cluster/vclock"
 
 // The elements of a strict collection do not merge. A replica takes them as its leader has them, and a
 // removal leaves no tombstone.
 
 // Replay applies the edits that a leader's part has.
-func (c *Copy) Replay(edits version.Elements) {
+func (c *Copy) Replay(edits vclock.Elements) {
 	c.load()
 	for len(edits) > 0 {
 		var key, object []byte
@@ -19,11 +19,11 @@ func (c *Copy) Replay(edits version.Elements) {
 }
 
 // Overwrite replaces all elements in some ranges by those that another replica has there.
-func (c *Copy) Overwrite(ranges []Range, theirs version.Elements) {
+func (c *Copy) Overwrite(ranges []Range, theirs vclock.Elements) {
 	c.load()
 	for _, r := range ranges {
 		for next := r.From; ; {
-			if next = c.revise(Range{next, r.To}, func(weight) bool { return true }, func(_ []byte, o *version.Object) { o.Reset() }); next == nil {
+			if next = c.revise(Range{next, r.To}, func(weight) bool { return true }, func(_ []byte, o *vclock.Object) { o.Reset() }); next == nil {
 				break
 			}
 		}

@@ -1,6 +1,6 @@
 package collection
 
-import "kvstore/cluster/version"
+import "kvstore/cluster/vclock"
 
 // A large list or stream keeps its first and last few items in the head, so that most pushes and pops store
 // one record. Its root then has exactly three children:
@@ -23,7 +23,7 @@ const (
 
 // growsAtEnds reports whether the element with a key belongs to a type that has ends.
 func growsAtEnds(key []byte) bool {
-	return version.Type(key[0]) == version.TypeList || version.Type(key[0]) == version.TypeStream
+	return vclock.Type(key[0]) == vclock.TypeList || vclock.Type(key[0]) == vclock.TypeStream
 }
 
 // isEnd reports whether r refers to an end.
@@ -81,7 +81,7 @@ func (g *pager) applyWithEnds(root *page, ch *change) {
 	case child.number == backPage && len(child.items) > endSize:
 		g.moveRun(root, atEnd)
 	case child.number >= frontPage || child.level == 0:
-	case len(g.ends[0].items) == 0 && version.InSection(ch.key, version.StreamTips): // every XADD writes its tip
+	case len(g.ends[0].items) == 0 && vclock.InSection(ch.key, vclock.StreamTips): // every XADD writes its tip
 		g.moveRun(root, atStart)
 	case ch.value != nil:
 	case len(g.ends[0].items) == 0 && ch.edge == atStart, len(g.ends[1].items) == 0 && ch.edge == atEnd:
@@ -131,7 +131,7 @@ func (g *pager) spill(tree, end *page, side edge) {
 // refill moves the outermost items of a tree to an empty end, as many as fit.
 func (g *pager) refill(tree, end *page, side edge) {
 	leaf := g.outermost(tree, side)
-	var run version.Elements
+	var run vclock.Elements
 	for it := range leaf.all {
 		if side == atStart && it.end <= refillSize {
 			run = leaf.items[:it.end]

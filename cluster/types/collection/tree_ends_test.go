@@ -7,11 +7,11 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 func (s *stored) pushNumbers(n int) {
-	s.run(version.TypeList, func(c *Copy) {
+	s.run(vclock.TypeList, func(c *Copy) {
 		for i := range n {
 			c.Push(false, number(i))
 		}
@@ -30,7 +30,7 @@ func TestMostPushesAndPopsUseOnlyTheHead(t *testing.T) {
 		s.pushNumbers(2000)
 		for range 600 {
 			s.reads = 0
-			s.run(version.TypeList, command)
+			s.run(vclock.TypeList, command)
 			withPages += min(s.reads, 1)
 		}
 		if s.check(); withPages > 100 {
@@ -45,7 +45,7 @@ func TestListAtAnotherReplica(t *testing.T) {
 		r, a, b := rand.New(rand.NewPCG(seed, 2)), newStored(t), newStored(t)
 		for i := range 400 {
 			left := seed == 0 || seed > 1 && r.IntN(2) == 0
-			a.run(version.TypeList, func(c *Copy) {
+			a.run(vclock.TypeList, func(c *Copy) {
 				switch n := min(1+r.IntN(3), c.Len()); {
 				case n == 0 || (i%100 < 60) == (r.IntN(8) > 0):
 					c.Push(left, make([]byte, r.IntN(1+r.IntN(700))))
@@ -56,7 +56,7 @@ func TestListAtAnotherReplica(t *testing.T) {
 				}
 			})
 			b.receive(decoded(t, a.copy.AppendPart(nil)))
-			if b.check(); !bytes.Equal(version.Head(a.head), version.Head(b.head)) {
+			if b.check(); !bytes.Equal(vclock.Head(a.head), vclock.Head(b.head)) {
 				t.Fatalf("seed %d, step %d: the heads differ", seed, i)
 			}
 			pieces, _ := a.open().Split(Range{})
@@ -79,14 +79,14 @@ func TestSalvageKeepsTheEnds(t *testing.T) {
 	for _, lost := range []uint64{1, 7} {
 		s := newStored(t)
 		s.pushNumbers(2000)
-		s.run(version.TypeList, func(c *Copy) { c.Push(true, nil) })
+		s.run(vclock.TypeList, func(c *Copy) { c.Push(true, nil) })
 		maps.DeleteFunc(s.pages, func(k [2]uint64, page []byte) bool {
 			return k[1]%lost == 0 && (lost == 1 || page[len(page)-trailerSize] == 0)
 		})
 		s.open().Salvage(func(error) bool { return true })
 		s.save()
 		s.check()
-		s.run(version.TypeList, func(c *Copy) {
+		s.run(vclock.TypeList, func(c *Copy) {
 			if got := texts(c, 0, 2001, false); !slices.IsSorted(got) || got[0] != "" || got[len(got)-1] != "001999" || len(got) < 2000-4000/int(lost) {
 				t.Errorf("without every %dth page, %d items are left", lost, len(got))
 			}

@@ -5,9 +5,9 @@ import (
 	"iter"
 	"math/bits"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
 )
 
@@ -21,7 +21,7 @@ import (
 // writerName is the time of a dot, and the lower half of its incarnation.
 type writerName [collection.WriterSize]byte
 
-func nameOf(dot version.Dot) (name writerName) {
+func nameOf(dot vclock.Dot) (name writerName) {
 	binary.BigEndian.PutUint64(name[:], uint64(dot.Time))
 	binary.BigEndian.PutUint32(name[8:], uint32(dot.Node))
 	return name
@@ -52,7 +52,7 @@ func appendNumbers(dst []byte, numbers ...int64) []byte {
 const pastAll = 0xff
 
 // section appends the beginning of the keys of a section.
-func section(dst []byte, which byte) []byte { return append(dst, byte(version.TypeStream), which) }
+func section(dst []byte, which byte) []byte { return append(dst, byte(vclock.TypeStream), which) }
 
 // reader reads encodings. After an error it returns zeros.
 type reader struct {
@@ -99,8 +99,8 @@ func (r *reader) writer() (name writerName) {
 	return name
 }
 
-func (r *reader) dot() version.Dot {
-	return version.Dot{Node: version.Incarnation(r.fixed(8)), Time: hlc.Timestamp(r.fixed(8))}
+func (r *reader) dot() vclock.Dot {
+	return vclock.Dot{Node: vclock.Incarnation(r.fixed(8)), Time: hlc.Timestamp(r.fixed(8))}
 }
 
 // afterSection returns a reader for the rest of a key.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Entry is an entry of a stream. Its fields are valid until the command ends.
@@ -16,13 +16,13 @@ type Entry struct {
 	key    []byte
 	writer writerName
 	prev   ID
-	dot    version.Dot
+	dot    vclock.Dot
 	index  int // among the elements, when a cursor has yielded it
 }
 
 // entryKey appends the key of an entry without prev.
 func entryKey(dst []byte, writer writerName, id ID) []byte {
-	return appendID(append(section(dst, version.StreamEntries), writer[:]...), id)
+	return appendID(append(section(dst, vclock.StreamEntries), writer[:]...), id)
 }
 
 func entryOf(e collection.Keyed, index int) Entry {
@@ -47,15 +47,15 @@ func (r run) len() int { return r.to - r.from }
 type writer struct {
 	run
 	name  writerName
-	node  version.Incarnation
+	node  vclock.Incarnation
 	first ID
 }
 
 // writers returns the writers that have entries, in the order of their names.
 func (s Stream) writers() (all []writer) {
-	for from, end := s.rankOfSection(version.StreamEntries), s.c.Len(); from < end; {
+	for from, end := s.rankOfSection(vclock.StreamEntries), s.c.Len(); from < end; {
 		e := s.entryAt(from)
-		to := s.c.RankOfKey(append(append(section(s.c.Scratch(), version.StreamEntries), e.writer[:]...), pastAll))
+		to := s.c.RankOfKey(append(append(section(s.c.Scratch(), vclock.StreamEntries), e.writer[:]...), pastAll))
 		all = append(all, writer{run{from, to}, e.writer, e.dot.Node, e.ID})
 		from = max(to, from+1)
 	}

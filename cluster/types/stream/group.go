@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Group is a consumer group of a stream.
@@ -25,10 +25,10 @@ type Group struct {
 type span struct {
 	writer      writerName
 	after, upTo ID
-	first       version.Dot // the writer's incarnation, at or after the time of the span's first entry
+	first       vclock.Dot // the writer's incarnation, at or after the time of the span's first entry
 }
 
-func groupKey(dst, name []byte) []byte { return append(section(dst, version.StreamGroups), name...) }
+func groupKey(dst, name []byte) []byte { return append(section(dst, vclock.StreamGroups), name...) }
 
 // groupOf joins the values of a group.
 func (s Stream) groupOf(e collection.Keyed) *Group {
@@ -57,7 +57,7 @@ func (g *Group) write() { g.s.c.Write(groupKey(g.s.c.Scratch(), g.Name), g.encod
 func (g *Group) encode() []byte {
 	value := appendNumbers(appendID(appendID(make([]byte, 0, groupRoom), g.start), g.Delivered), g.Read)
 	for _, p := range g.spans {
-		value = version.AppendDot(appendID(appendID(append(value, p.writer[:]...), p.after), p.upTo), p.first)
+		value = vclock.AppendDot(appendID(appendID(append(value, p.writer[:]...), p.after), p.upTo), p.first)
 	}
 	return value
 }
@@ -72,8 +72,8 @@ func (s Stream) Group(name []byte) *Group {
 
 // Groups returns all groups in the order of their names.
 func (s Stream) Groups() (all []*Group) {
-	for e := range s.c.ByKey(s.rankOfSection(version.StreamGroups), math.MaxInt, false) {
-		if !version.InSection(e.Key, version.StreamGroups) {
+	for e := range s.c.ByKey(s.rankOfSection(vclock.StreamGroups), math.MaxInt, false) {
+		if !vclock.InSection(e.Key, vclock.StreamGroups) {
 			break
 		}
 		all = append(all, s.groupOf(e))
@@ -95,7 +95,7 @@ func (g *Group) MoveTo(start ID, read int64) {
 
 // Destroy removes the group with its consumers and pending entries.
 func (g *Group) Destroy() {
-	for _, which := range [...]byte{version.StreamPending, version.StreamConsumers} {
+	for _, which := range [...]byte{vclock.StreamPending, vclock.StreamConsumers} {
 		var keys [][]byte
 		for e := range g.elements(which, nil) {
 			keys = append(keys, e.Key)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 var histories = flag.Uint64("histories", 40, "the number of histories of TestHistories")
@@ -70,7 +70,7 @@ func (w *world) heal(collect bool) {
 		}
 		if i >= 3 && !w.calm {
 			w.incarnations++
-			n.head, n.standing.Self, w.floor[i] = nil, version.Incarnation(w.incarnations), ID{}
+			n.head, n.standing.Self, w.floor[i] = nil, vclock.Incarnation(w.incarnations), ID{}
 			clear(n.pages)
 		}
 	}
@@ -233,7 +233,7 @@ func TestHistories(t *testing.T) {
 				ids: map[ID]bool{}, alive: map[string]bool{}, given: map[string]bool{}, done: map[string]bool{}}
 			w.padding = strings.Repeat("x", 100*w.IntN(3))
 			for i := range 5 {
-				w.nodes = append(w.nodes, newNode(t, version.Incarnation(i+1)))
+				w.nodes = append(w.nodes, newNode(t, vclock.Incarnation(i+1)))
 			}
 			w.nodes[0].run(func(s Stream) {
 				s.Create()

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // node has a copy of one key in memory. It runs commands on that copy alone, which is the worst that any quorum
@@ -21,10 +21,10 @@ type node struct {
 	pages          map[[2]uint64][]byte
 	reads          int // of pages
 	copy           collection.Copy
-	object         version.Object
+	object         vclock.Object
 }
 
-func newNode(t testing.TB, self version.Incarnation) *node {
+func newNode(t testing.TB, self vclock.Incarnation) *node {
 	return &node{TB: t, standing: collection.Standing{Self: self}, clock: hlc.FromMillis(1e12), pages: map[[2]uint64][]byte{}}
 }
 
@@ -33,9 +33,9 @@ func (n *node) AppendPage(dst []byte, tree, number uint64) ([]byte, error) {
 	return append(dst, n.pages[[2]uint64{tree, number}]...), nil
 }
 
-func (n *node) NextDot(seen hlc.Timestamp) (version.Dot, error) {
+func (n *node) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 	n.clock = max(n.clock, seen) + 1
-	return version.Dot{Node: n.standing.Self, Time: n.clock}, nil
+	return vclock.Dot{Node: n.standing.Self, Time: n.clock}, nil
 }
 
 func (n *node) Alone() bool                   { return false }
@@ -47,7 +47,7 @@ func (n *node) must(err error) {
 	}
 }
 
-func (n *node) load() *version.Object {
+func (n *node) load() *vclock.Object {
 	if n.object.Reset(); n.head != nil {
 		n.must(n.object.Decode(n.head))
 	}
@@ -55,7 +55,7 @@ func (n *node) load() *version.Object {
 }
 
 // with runs fn on the working copy of o, and stores that if fn returns true.
-func (n *node) with(o *version.Object, fn func(c *collection.Copy) bool) {
+func (n *node) with(o *vclock.Object, fn func(c *collection.Copy) bool) {
 	n.copy.Open(o, collection.Env{Pages: n, Writer: n, Collected: n.horizon})
 	n.must(collection.Try(func() {
 		if !fn(&n.copy) {
@@ -76,7 +76,7 @@ func (n *node) run(command func(s Stream)) (part []byte) {
 	o := n.load()
 	n.with(o, func(c *collection.Copy) bool {
 		shown, _ := o.Shown()
-		c.Select(version.TypeStream, shown == version.TypeStream)
+		c.Select(vclock.TypeStream, shown == vclock.TypeStream)
 		if command(Open(c)); c.Edited() {
 			c.Seal()
 			part = c.AppendPart(nil)
@@ -87,9 +87,9 @@ func (n *node) run(command func(s Stream)) (part []byte) {
 }
 
 func (n *node) merge(part []byte) {
-	var sent, merged version.Object
+	var sent, merged vclock.Object
 	n.must(sent.Decode(part))
-	version.MergeHeads(&merged, n.load(), &sent)
+	vclock.MergeHeads(&merged, n.load(), &sent)
 	n.with(&merged, func(c *collection.Copy) bool {
 		if !merged.Collection.Supersedes(&sent) {
 			c.Merge(sent.Collection.Elements, 0)
@@ -103,10 +103,10 @@ func (n *node) part(keep func() bool) []byte {
 	if n.head == nil {
 		return nil
 	}
-	var some version.Elements
+	var some vclock.Elements
 	n.with(n.load(), func(c *collection.Copy) bool {
 		for next := []byte{}; next != nil; {
-			var piece version.Object
+			var piece vclock.Object
 			var b []byte
 			b, next = c.Read([]collection.Range{{From: next}})
 			n.must(piece.Decode(b))

@@ -8,9 +8,9 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/hlc"
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // prefix appends the beginning of the group's keys in a section.
@@ -46,7 +46,7 @@ func consumerOf(e collection.Keyed) Consumer {
 }
 
 func (g *Group) consumerKey(name []byte) []byte {
-	return append(g.prefix(g.s.c.Scratch(), version.StreamConsumers), name...)
+	return append(g.prefix(g.s.c.Scratch(), vclock.StreamConsumers), name...)
 }
 
 // Consumer returns a consumer, and whether it exists. Otherwise it returns a new one.
@@ -69,7 +69,7 @@ func (g *Group) PutConsumer(c Consumer) {
 // Consumers returns the consumers in the order of their names. It walks the pending entries. The owner of one
 // is a consumer, even if another node has removed it at the same time.
 func (g *Group) Consumers() (all []Consumer) {
-	for e := range g.elements(version.StreamConsumers, nil) {
+	for e := range g.elements(vclock.StreamConsumers, nil) {
 		all = append(all, consumerOf(e))
 	}
 	for p := range g.Pending(ID{}) {
@@ -112,7 +112,7 @@ type Pending struct {
 
 	key    []byte // nil if the element does not exist yet
 	writer writerName
-	entry  version.Dot   // zero if the entry was removed before a copy
+	entry  vclock.Dot    // zero if the entry was removed before a copy
 	since  hlc.Timestamp // of the earliest value that this one has replaced, or its own
 }
 
@@ -131,17 +131,17 @@ func pendingOf(e collection.Keyed) Pending {
 func (p *Pending) decode(value []byte, at hlc.Timestamp) {
 	r := reader{rest: value}
 	p.Consumer, p.Time, p.Count, p.entry = r.text(), r.number(), r.number(), r.dot()
-	p.since = version.Earlier(version.Earlier(p.since, at), hlc.Timestamp(r.number()))
+	p.since = vclock.Earlier(vclock.Earlier(p.since, at), hlc.Timestamp(r.number()))
 }
 
 func (g *Group) pendingKey(id ID) []byte {
-	return appendID(g.prefix(g.s.c.Scratch(), version.StreamPending), id)
+	return appendID(g.prefix(g.s.c.Scratch(), vclock.StreamPending), id)
 }
 
 // Pending yields the pending entries from an ID on. The loop must not edit the stream.
 func (g *Group) Pending(from ID) iter.Seq[Pending] {
 	return func(yield func(Pending) bool) {
-		for e := range g.elements(version.StreamPending, appendID(nil, from)) {
+		for e := range g.elements(vclock.StreamPending, appendID(nil, from)) {
 			if !yield(pendingOf(e)) {
 				return
 			}
@@ -155,7 +155,7 @@ func (g *Group) PendingWhileEditing(from ID) iter.Seq[Pending] {
 	return func(yield func(Pending) bool) {
 		batch := make([]Pending, 0, few)
 		for next := appendID(nil, from); ; batch = batch[:0] {
-			for e := range g.elements(version.StreamPending, next) {
+			for e := range g.elements(vclock.StreamPending, next) {
 				if batch = append(batch, pendingOf(e)); len(batch) == few {
 					break
 				}
@@ -185,14 +185,14 @@ func (g *Group) section(which byte) run {
 }
 
 // ConsumersLen returns the number of consumers, without a walk over the pending entries.
-func (g *Group) ConsumersLen() int { return g.section(version.StreamConsumers).len() }
+func (g *Group) ConsumersLen() int { return g.section(vclock.StreamConsumers).len() }
 
 // PendingLen returns the number of pending entries.
-func (g *Group) PendingLen() int { return g.section(version.StreamPending).len() }
+func (g *Group) PendingLen() int { return g.section(vclock.StreamPending).len() }
 
 // PendingEnds returns the lowest and the highest pending ID. There must be one.
 func (g *Group) PendingEnds() (first, last ID) {
-	all := g.section(version.StreamPending)
+	all := g.section(vclock.StreamPending)
 	at := func(index int) (id ID) {
 		for e := range g.s.c.Peek(index, 1) {
 			id = pendingOf(e).ID
@@ -234,7 +234,7 @@ func (g *Group) Deliver(e Entry, consumer []byte, now int64) {
 // PutPending stores a pending entry.
 func (g *Group) PutPending(p Pending) {
 	key := append(g.pendingKey(p.ID), p.writer[:]...)
-	value := version.AppendDot(appendNumbers(appendText(key[len(key):], p.Consumer), p.Time, p.Count), p.entry)
+	value := vclock.AppendDot(appendNumbers(appendText(key[len(key):], p.Consumer), p.Time, p.Count), p.entry)
 	g.s.c.Write(key, appendNumbers(value, int64(p.since)))
 }
 
@@ -307,8 +307,8 @@ func (s Stream) forgetAcks(draw uint64) {
 	if draw > math.MaxUint64/forgetEvery || s.c.Standing().Sole {
 		return
 	}
-	from := s.rankOfSection(version.StreamPending)
-	n := s.rankOfSection(version.StreamPending+1) - from
+	from := s.rankOfSection(vclock.StreamPending)
+	n := s.rankOfSection(vclock.StreamPending+1) - from
 	if draw > math.MaxUint64/uint64(max(n, 1)) {
 		return
 	}

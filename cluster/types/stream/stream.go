@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kvstore/cluster/types/collection"
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 // Stream is a stream in a working copy, for the time of one command.
@@ -20,11 +20,11 @@ func Open(c *collection.Copy) Stream { return Stream{c} }
 const groupRoom = 96
 
 func (s Stream) rankOfSection(which byte) int {
-	return s.c.RankOfKey([]byte{byte(version.TypeStream), which})
+	return s.c.RankOfKey([]byte{byte(vclock.TypeStream), which})
 }
 
 // Len returns the number of entries.
-func (s Stream) Len() int { return s.c.Len() - s.rankOfSection(version.StreamEntries) }
+func (s Stream) Len() int { return s.c.Len() - s.rankOfSection(vclock.StreamEntries) }
 
 // Tip is what a stream knows about entries that it may not have any more.
 type Tip struct {
@@ -41,12 +41,12 @@ func (t *Tip) join(other Tip) {
 type tip struct {
 	Tip
 	writer writerName
-	dot    version.Dot
+	dot    vclock.Dot
 }
 
 func (s Stream) appendTips(tips []tip) []tip {
 	for e := range s.c.Peek(0, s.c.Len()) {
-		if !version.InSection(e.Key, version.StreamTips) {
+		if !vclock.InSection(e.Key, vclock.StreamTips) {
 			break
 		}
 		key, r := afterSection(e.Key), reader{rest: e.Value}
@@ -56,7 +56,7 @@ func (s Stream) appendTips(tips []tip) []tip {
 }
 
 func tipKey(dst []byte, writer writerName) []byte {
-	return append(section(dst, version.StreamTips), writer[:]...)
+	return append(section(dst, vclock.StreamTips), writer[:]...)
 }
 
 func (s Stream) writeTip(t tip) {
@@ -73,7 +73,7 @@ func (s Stream) joinTips(tips []tip) (all Tip) {
 		all.join(t.Tip)
 	}
 	for e := range s.c.Peek(max(s.c.Len()-1, 0), 1) { // a repair may bring an entry without its tip
-		if version.InSection(e.Key, version.StreamEntries) {
+		if vclock.InSection(e.Key, vclock.StreamEntries) {
 			all.Last = later(all.Last, entryOf(e, 0).ID)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/version"
+	"kvstore/cluster/vclock"
 )
 
 var passing = flag.Int("entries", 20_000, "the number of entries that pass through a trimmed stream")
@@ -90,7 +90,7 @@ func TestManyIncarnations(t *testing.T) {
 	n.standing.Filled = true
 	n.run(func(s Stream) { s.CreateGroup([]byte(theGroup), ID{}, 0) })
 	for ms := range uint64(200) {
-		n.standing.Self = version.Incarnation(ms + 1)
+		n.standing.Self = vclock.Incarnation(ms + 1)
 		n.collect(n.clock)
 		n.run(func(s Stream) {
 			addAt(s, ID{Ms: ms + 1})

@@ -1,0 +1,237 @@
+package vclock
+
+import (
+	"bytes"
+	"slices"
+
+	"kvstore/cluster/vclock/hlc"
+)
+
+// Protocol is the first protocol version whose nodes can store collections and strict records.
+const Protocol = 8
+
+// Type is the type of the value that a key holds, as clients see it. The numbers are stored.
+type Type uint8
+
+// The types. Those from TypeHash on are collections.
+const (
+	TypeNone   Type = iota // the key does not exist
+	TypeString             // counters too
+	TypeHash
+	TypeSet
+	TypeSortedSet
+	TypeList
+	TypeStream
+	TypeChunks // a string in parts, which clients see as TypeString
+	types
+)
+
+// Seen returns the type that clients see for a stored one.
+func (t Type) Seen() Type {
+	if t == TypeChunks {
+		return TypeString
+	}
+	return t
+}
+
+// IsCollection reports whether a value of the type consists of elements.
+func (t Type) IsCollection() bool { return t >= TypeHash && t < types }
+
+// Collection is what an object has beside its siblings once its key has held a type with elements.
+// Its byte slices are shared like the values of siblings, and never changed in place.
+type Collection struct {
+	// Used is false for a key that has only held strings. All other fields are zero then.
+	Used bool
+	// Extended says that the key has held something that only nodes of ExtendedProtocol know. The edit that
+	// adds such a thing sets it. It stays, because tombstones and other replicas may still have that thing.
+	Extended bool
+	// Cleared removes every value of an element whose dot it covers. It has no exact dots.
+	Cleared Context
+	// Trimmed is like Cleared, but removes only the entries of a stream.
+	Trimmed Context
+	// Acked removes only the pending elements of a stream, and those of their tombstones that it covers.
+	Acked Context
+	// Expiry is the deadline of all elements.
+	Expiry Expiry
+	// Replaced is the time of the last event that gave an existing element another value.
+	Replaced hlc.Timestamp
+	// Summary describes the elements of Tree if there is one, else Elements.
+	Summary Summary
+	// Tree is the root of the pages in which one replica keeps a large collection. It means nothing
+	// to other nodes. Package collection defines it.
+	Tree []byte
+	// Elements are all elements, or with a Tree, some that are still to be merged into it.
+	Elements Elements
+}
+
+// Expiry is a deadline and the event that set it. The later event wins.
+type Expiry struct {
+	Dot
+	At int64 // Unix milliseconds, 0 for none
+}
+
+// Floor returns the time up to which elements expire with the deadline.
+func (e Expiry) Floor() hlc.Timestamp { return max(hlc.FromMillis(e.At)-1, e.Time) }
+
+func (c *Collection) reset() {
+	c.Cleared.Reset()
+	c.Trimmed.Reset()
+	c.Acked.Reset()
+	*c = Collection{Cleared: c.Cleared, Trimmed: c.Trimmed, Acked: c.Acked}
+}
+
+func (c *Collection) set(d *Collection) {
+	cleared, trimmed, acked := c.Cleared, c.Trimmed, c.Acked
+	acked.Set(&d.Acked)
+	trimmed.Set(&d.Trimmed)
+	cleared.Set(&d.Cleared)
+	*c = *d
+	c.Cleared, c.Trimmed, c.Acked = cleared, trimmed, acked
+}
+
+// SetElements makes e all elements of the collection.
+func (c *Collection) SetElements(e Elements) { c.Tree, c.Elements, c.Summary = nil, e, e.Summary() }
+
+// Clears reports whether the collection has cleared all events of a context.
+func (c *Collection) Clears(seen *Context) bool {
+	return c.Cleared.CoversAll(&Context{Floor: seen.Floor, Entries: seen.Entries})
+}
+
+// horizonEntry is the entry of Collection.Cleared that belongs to no incarnation; see Begin.
+const horizonEntry = ^Incarnation(0)
+
+// Begin notes the horizon of the replica at which a collection begins. That replica may have collected
+// an expired collection of the key, which others hold until they learn of the horizon.
+func (c *Collection) Begin(horizon hlc.Timestamp) {
+	if horizon != 0 {
+		c.Cleared.Add(Dot{Node: horizonEntry, Time: horizon})
+	}
+}
+
+// Supersedes reports whether no element of o belongs to the collection: it has cleared them, or they
+// had expired at the horizon of Begin. Otherwise a new deadline would revive those.
+func (c *Collection) Supersedes(o *Object) bool {
+	if c.Clears(&o.Context) {
+		return true
+	}
+	i, found := c.Cleared.find(horizonEntry)
+	if !found {
+		return false
+	}
+	horizon := c.Cleared.Entries[i].Time
+	return Expired(o.ElementsEnd(), horizon.Millis()) &&
+		!slices.ContainsFunc(o.Siblings, func(s Sibling) bool { return s.Kind == Edit && s.Time > horizon })
+}
+
+// Paged reports whether the object is the head of a large collection, and so lacks elements.
+func (o *Object) Paged() bool { return len(o.Collection.Tree) > 0 }
+
+// Shown returns the type that clients see, and the deadline after which they see none. A string
+// shows if it is the newest sibling. Otherwise elements show, those of the last edited type first.
+func (o *Object) Shown() (t Type, deadline int64) {
+	if s := o.Newest(); s != nil && (s.Kind == String || s.Kind == Counter) {
+		return TypeString, s.Deadline
+	}
+	counts := &o.Collection.Summary.Counts
+	for u := TypeHash; u < types; u++ {
+		if counts[u] > 0 {
+			t = u
+		}
+	}
+	for i := range o.Siblings {
+		if u := o.Siblings[i].Edited(); counts[u] > 0 {
+			t = u
+		}
+	}
+	if t == TypeNone {
+		return t, 0
+	}
+	return t, o.ElementsEnd()
+}
+
+// Outlives reports whether a node that did not know the collection's deadline has edited it after
+// that deadline. The elements from after Expiry.Floor then form a new collection.
+func (o *Object) Outlives() bool {
+	e := o.Collection.Expiry
+	for i := range o.Siblings {
+		if s := &o.Siblings[i]; e.At != 0 && s.Kind == Edit && s.Deadline != e.At && s.Time > e.Floor() {
+			return true
+		}
+	}
+	return false
+}
+
+// Edited returns the type that a sibling of kind Edit has changed, and TypeNone for other siblings.
+func (s *Sibling) Edited() Type {
+	if s.Kind != Edit || len(s.Value) != 1 || !Type(s.Value[0]).IsCollection() {
+		return TypeNone
+	}
+	return Type(s.Value[0])
+}
+
+// Clear removes the deadline of the collection with the event dot, and the elements that seen
+// covers. It takes constant time if seen covers the whole object.
+func (o *Object) Clear(dot Dot, seen *Context) {
+	c := &o.Collection
+	c.Used = true
+	c.Cleared.Join(&Context{Floor: seen.Floor, Entries: seen.Entries})
+	if dot.Compare(c.Expiry.Dot) > 0 {
+		c.Expiry = Expiry{Dot: dot}
+	}
+	switch {
+	case c.Clears(&o.Context):
+		c.SetElements(nil)
+	case !o.Paged():
+		c.SetElements(mergeElements(c.Elements, nil, c))
+	}
+}
+
+// MergeHeads is Merge without the elements of b. Those of a stay as they are, even if b has cleared
+// some, unless b supersedes all of them.
+func MergeHeads(dst, a, b *Object) {
+	mergeSiblings(dst, a, b)
+	c, other := &dst.Collection, &b.Collection
+	c.set(&a.Collection)
+	c.Used, c.Extended = c.Used || other.Used, c.Extended || other.Extended
+	c.Trimmed.Join(&other.Trimmed)
+	c.Acked.Join(&other.Acked)
+	c.Cleared.Join(&other.Cleared)
+	c.Replaced = max(c.Replaced, other.Replaced)
+	if other.Expiry.Compare(c.Expiry.Dot) > 0 {
+		c.Expiry = other.Expiry
+	}
+	if c.Supersedes(a) {
+		c.SetElements(nil)
+	}
+}
+
+// mergeCollections is Merge for objects of which at least one has a collection.
+func mergeCollections(dst, a, b *Object) {
+	MergeHeads(dst, a, b)
+	c, more := &dst.Collection, b.Collection.Elements
+	if c.Supersedes(b) {
+		more = nil
+	}
+	if c.Elements = mergeElements(c.Elements, more, c); !dst.Paged() {
+		c.Summary = c.Elements.Summary()
+	}
+}
+
+// coversCollection reports whether merging p would leave the living elements of o and its deadline
+// unchanged. It returns false where only pages could tell.
+func (o *Object) coversCollection(p *Object) bool {
+	c, d := &o.Collection, &p.Collection
+	switch {
+	case !c.Used || !c.Cleared.CoversAll(&d.Cleared) || c.Expiry.Compare(d.Expiry.Dot) < 0:
+		return false
+	case d.Extended && !c.Extended, !c.Trimmed.CoversAll(&d.Trimmed), !c.Acked.CoversAll(&d.Acked):
+		return false
+	case c.Supersedes(p):
+		return true
+	case p.Paged() && len(d.Elements) > 0:
+		return false
+	case o.Paged() || p.Paged():
+		return c.Summary.Living == d.Summary.Living || d.Summary.Digest == 0
+	}
+	return bytes.Equal(c.Elements, d.Elements) || mergeElements(c.Elements, d.Elements, c).Summary().Living == c.Summary.Living
+}

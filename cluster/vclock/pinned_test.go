@@ -1,0 +1,95 @@
+package vclock
+
+import (
+	"bytes"
+	"testing"
+
+	"kvstore/tests/pinned"
+)
+
+func TestPinnedRecords(t *testing.T) {
+	p := pinned.Open(t)
+	check := func(name string, o *Object) {
+		t.Helper()
+		b, again := o.Append(nil), new(Object)
+		p.Check(name, b)
+		if err := again.Decode(b); err != nil || !bytes.Equal(again.Append(nil), b) {
+			t.Errorf("%s is read as %+v, %v", name, again, err)
+		}
+	}
+	a, b := Dot{0xa0, 0x018bcfe568000001}, Dot{0xa1, 0x018bcfe568000007}
+	plain := func(s Sibling) *Object {
+		s.Dot = b
+		return &Object{Context: Context{Entries: []Dot{b}}, Siblings: []Sibling{s}}
+	}
+	full := &Object{Context: Context{Floor: 9, Entries: []Dot{a, b}}, Siblings: []Sibling{
+		{Dot: a, Kind: Counter, Delta: -3, Deadline: 1e12}, {Dot: b, Kind: String, Value: []byte("7"), Deadline: 2e12},
+	}}
+	dotted := full.Clone()
+	dotted.Context.Dots = []Dot{{0xa2, 0x12}}
+	for _, c := range []struct {
+		name string
+		o    *Object
+	}{
+		{"string", plain(Sibling{Kind: String, Value: []byte("v")})}, {"deadline", plain(Sibling{Kind: String, Deadline: 1e12})},
+		{"counter", plain(Sibling{Kind: Counter, Delta: 5, Deadline: 1e12})}, {"tombstone", plain(Sibling{Kind: Tombstone})},
+		{"full", full}, {"dotted", dotted},
+	} {
+		check(c.name, c.o)
+		c.o.Term = 300
+		check("strict "+c.name, c.o)
+		c.o.Inherited, c.o.Carried = true, b.Time+1
+		check("carried "+c.name, c.o)
+	}
+
+	// Each count of the summary has another value.
+	var elements Elements
+	for i, kind := range []Type{TypeHash, TypeSet, TypeSortedSet, TypeList} {
+		for n := range i + 1 {
+			elements = elements.Append([]byte{byte(kind), 'a' + byte(n)}, plain(Sibling{Kind: String, Value: []byte("12345678")}).Append(nil))
+		}
+	}
+	elements = elements.Append([]byte{byte(TypeList), 'z'}, plain(Sibling{Kind: Tombstone}).Append(nil))
+	o := plain(Sibling{Kind: Edit, Value: []byte{byte(TypeSet)}})
+	o.Collection = Collection{Used: true, Cleared: Context{Floor: 5, Entries: []Dot{a}}, Expiry: Expiry{b, 2e12}, Replaced: a.Time}
+	o.Collection.SetElements(elements)
+	check("collection", o)
+	p.Check("part", o.AppendPart(nil, elements))
+	o.Term = 7
+	check("strict collection", o)
+	p.Check("context of a client", []byte(dotted.Context.EncodeToken(0xc1, 0xd2)))
+}
+
+func TestPinned020Records(t *testing.T) {
+	p := pinned.Open(t)
+	a, b := Dot{0xa0, 0x018bcfe568000001}, Dot{0xa1, 0x018bcfe568000007}
+	plain := func(s Sibling) *Object {
+		s.Dot = b
+		return &Object{Context: Context{Entries: []Dot{b}}, Siblings: []Sibling{s}}
+	}
+	element := func(deadline int64) []byte {
+		return plain(Sibling{Kind: String, Value: []byte("v"), Deadline: deadline}).Append(nil)
+	}
+	o := plain(Sibling{Kind: Edit, Value: []byte{byte(TypeStream)}})
+	check := func(name string) {
+		t.Helper()
+		b, again := o.Append(nil), new(Object)
+		p.Check(name, b)
+		if err := again.Decode(b); err != nil || !bytes.Equal(again.Append(nil), b) {
+			t.Errorf("%s is read as %+v, %v", name, again, err)
+		}
+	}
+	elements := Elements(nil).Append([]byte{byte(TypeStream), StreamEntries}, element(0)).Append([]byte{byte(TypeChunks), 0, 0, 0, 1}, element(0))
+	c := &o.Collection
+	c.Used, c.Extended = true, true
+	c.SetElements(elements)
+	check("no options")
+	c.Cleared, c.Expiry, c.Replaced = Context{Floor: 5, Entries: []Dot{a}}, Expiry{b, 2e12}, a.Time
+	c.Trimmed, c.Acked = Context{Entries: []Dot{{0xa2, 6}}}, Context{Entries: []Dot{{0xa3, 7}}}
+	c.SetElements(append(Elements(nil).Append([]byte{byte(TypeHash), 'a'}, element(3e12)).Append([]byte{byte(TypeHash), 'b'}, element(4e12)), elements...))
+	check("all options")
+	p.Check("part", o.AppendPart(nil, elements))
+	o.Term = 7
+	check("strict")
+	p.Check("sections of a stream", []byte{StreamTips, StreamGroups, StreamConsumers, StreamPending, StreamEntries})
+}

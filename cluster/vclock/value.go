@@ -1,0 +1,140 @@
+package vclock
+
+import (
+	"bytes"
+	"math"
+	"math/bits"
+	"strconv"
+
+	"kvstore/cluster/vclock/hll"
+)
+
+// Value is the result of a plain GET.
+type Value struct {
+	Exists   bool
+	Data     []byte
+	Deadline int64 // Unix milliseconds, 0 for none
+	Counter  bool  // Data is the decimal form of Int
+	Int      int64
+}
+
+// Value returns the result of a plain GET at the given Unix time in milliseconds: the newest
+// sibling in last-writer order. Counters are added to the newest sibling that is not a counter, if
+// that is an integer. If it is another string, it is returned without the counters. The key's
+// deadline is that of the newest sibling of all.
+//
+// Data is a sibling's value, or the digits of a counter appended to buf[:0]. A sum beyond 64 bits
+// is clamped to the range; only increments on both sides of a network partition can make one.
+func (o *Object) Value(nowMillis int64, buf []byte) Value {
+	newest := o.Newest()
+	if newest == nil || newest.Kind == Edit || Expired(newest.Deadline, nowMillis) {
+		return Value{}
+	}
+	if len(o.Siblings) == 1 && newest.Kind != Counter {
+		return newest.value(newest.Deadline)
+	}
+	var base *Sibling
+	var sum int128
+	counters := 0
+	for i := range o.Siblings {
+		if s := &o.Siblings[i]; s.Kind == Counter {
+			sum.add(s.Delta)
+			counters++
+		} else if s.Kind != Edit {
+			base = s
+		}
+	}
+	if counters == 0 {
+		return base.value(newest.Deadline)
+	}
+	if base != nil && base.Kind == String {
+		n, ok := ParseInt(base.Value)
+		if !ok {
+			return base.value(newest.Deadline)
+		}
+		sum.add(n)
+	}
+	v := Value{Exists: true, Counter: true, Int: sum.clamp(), Deadline: newest.Deadline}
+	v.Data = strconv.AppendInt(buf[:0], v.Int, 10)
+	return v
+}
+
+// Joined returns the value that clients see, given the Data of Value. That is the same string, unless it
+// is a HyperLogLog and has siblings that are too. Their union then has the additions of all of them.
+//
+// Every operation must see the union: EXPIRE, for one, replaces all siblings by the value that it sees.
+func (o *Object) Joined(newest []byte) []byte {
+	if !hll.Looks(newest) {
+		return newest
+	}
+	union, joined := new(hll.Sketch), 0
+	if union.Merge(newest) != nil {
+		return newest
+	}
+	for i := range o.Siblings {
+		if s := &o.Siblings[i]; s.Kind == String && !bytes.Equal(s.Value, newest) && union.Merge(s.Value) == nil {
+			joined++
+		}
+	}
+	if joined == 0 {
+		return newest
+	}
+	return union.Append(nil)
+}
+
+// value returns the value of a single sibling that is not a counter.
+func (s *Sibling) value(deadline int64) Value {
+	if s.Kind != String {
+		return Value{}
+	}
+	return Value{Exists: true, Data: s.Value, Deadline: deadline}
+}
+
+// Expired reports whether a deadline has passed at the given Unix time in milliseconds.
+func Expired(deadline, nowMillis int64) bool { return deadline != 0 && deadline <= nowMillis }
+
+// ParseInt parses a decimal integer by the rules of Redis: an optional minus, no plus, no leading
+// zeros, no spaces.
+func ParseInt(b []byte) (n int64, ok bool) {
+	digits, limit, negative := b, uint64(math.MaxInt64), false
+	if len(b) > 0 && b[0] == '-' {
+		digits, limit, negative = b[1:], limit+1, true
+	}
+	if len(digits) == 0 || len(digits) > 19 || (digits[0] == '0' && len(b) > 1) {
+		return 0, false
+	}
+	var u uint64
+	for _, c := range digits {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		u = u*10 + uint64(c-'0')
+	}
+	if u > limit {
+		return 0, false
+	}
+	if negative {
+		return -int64(u), true
+	}
+	return int64(u), true
+}
+
+// int128 adds up counters without overflow on the way, so their order does not matter.
+type int128 struct{ hi, lo uint64 }
+
+func (s *int128) add(n int64) {
+	var carry uint64
+	s.lo, carry = bits.Add64(s.lo, uint64(n), 0)
+	s.hi, _ = bits.Add64(s.hi, uint64(n>>63), carry)
+}
+
+// clamp returns the nearest 64-bit integer.
+func (s *int128) clamp() int64 {
+	switch {
+	case s.hi == uint64(int64(s.lo)>>63):
+		return int64(s.lo)
+	case int64(s.hi) < 0:
+		return math.MinInt64
+	}
+	return math.MaxInt64
+}
