@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc/call"
 )
 

@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 )
 
 // announcer has the ring know the node's incarnation and addresses. Without its incarnation in the

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync"
 
-	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/forming"
 	"kvstore/cluster/rpc/call"
 )
 

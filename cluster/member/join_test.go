@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/consensus"
-	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
+	"kvstore/cluster/ring/forming"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/vfs"

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"

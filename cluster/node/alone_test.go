@@ -9,10 +9,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 	"kvstore/storage/key"

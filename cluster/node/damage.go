@@ -19,7 +19,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/transfer"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/key"

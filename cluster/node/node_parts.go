@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/merkle"
@@ -14,8 +13,9 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc"
-	"kvstore/cluster/transfer"
 	"kvstore/storage"
 )
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
-	"kvstore/cluster/forming"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/node/backup"
@@ -21,6 +20,7 @@ import (
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/forming"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"

@@ -11,8 +11,8 @@ import (
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/transfer"
 )
 
 // Report is what a member says to operators and planners of the ring: how far it is with the

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )

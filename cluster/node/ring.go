@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/transfer"
+	"kvstore/cluster/ring/transfer"
 )
 
 // openMember builds the node's part in the ring. The node may begin a new incarnation.

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage/vfs"
 )

@@ -11,11 +11,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 	"kvstore/storage/vfs"

@@ -18,8 +18,8 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/transfer"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )

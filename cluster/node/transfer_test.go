@@ -17,7 +17,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/transfer"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

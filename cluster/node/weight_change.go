@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/transfer"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/work"
 )
 

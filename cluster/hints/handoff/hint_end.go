@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/hints"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
-	"kvstore/cluster/transfer"
+	"kvstore/cluster/ring/transfer"
 )
 
 // endAttempts bounds how often a hint's end is tried that needs the disk.

@@ -8,8 +8,8 @@ import (
 
 	"kvstore/cluster/hints"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/transfer"
 	"kvstore/cluster/vclock"
 )
 

@@ -11,8 +11,8 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/transfer"
 )
 
 // serveBatch merges what this node missed. The answer says what the node holds once its log has it,

@@ -28,8 +28,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/forming"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/forming"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/corrupt"
 	"kvstore/storage/vfs"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"kvstore/cluster/forming"
+	"kvstore/cluster/ring/forming"
 	"kvstore/storage/vfs"
 	"kvstore/tests/pinned"
 )

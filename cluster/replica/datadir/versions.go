@@ -9,8 +9,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/cluster/consensus"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/ring/consensus"
 	"kvstore/storage/corrupt"
 )
 
