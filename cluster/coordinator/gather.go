@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/invariant"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 )
 

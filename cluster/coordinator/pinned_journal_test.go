@@ -6,10 +6,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 	"kvstore/tests/pinned"
 )
 

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/invariant"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"

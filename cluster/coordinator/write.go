@@ -3,7 +3,7 @@ package coordinator
 import (
 	"time"
 
-	"kvstore/cluster/invariant"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"

@@ -26,12 +26,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 	"kvstore/storage/budget"
 )
 

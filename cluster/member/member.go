@@ -7,12 +7,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // Member is this node as a member of the ring. Its methods may be called concurrently, except for

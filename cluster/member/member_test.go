@@ -12,6 +12,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
@@ -20,7 +21,6 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/rpctest"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

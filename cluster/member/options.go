@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
@@ -17,7 +18,6 @@ import (
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // Options configure a Member. cluster.Options explains the settings.

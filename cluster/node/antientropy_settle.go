@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )

@@ -7,10 +7,10 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // clockKeeper keeps the bound of the node's clock on disk ahead of its use, so that no timestamp is

@@ -12,6 +12,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hints/handoff"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
@@ -20,7 +21,6 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )

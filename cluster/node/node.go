@@ -14,6 +14,7 @@ import (
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints/handoff"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/member"
@@ -28,7 +29,6 @@ import (
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 )
 

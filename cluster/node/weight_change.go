@@ -8,11 +8,11 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
-	"kvstore/cluster/work"
 )
 
 const (

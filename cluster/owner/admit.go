@@ -1,7 +1,7 @@
 package owner
 
 import (
-	"kvstore/cluster/invariant"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/invariant"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )

@@ -18,12 +18,12 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 const (

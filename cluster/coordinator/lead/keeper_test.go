@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -13,7 +14,6 @@ import (
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // link delivers the calls of a node after a millisecond.

@@ -23,9 +23,9 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 const (

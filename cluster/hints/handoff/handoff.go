@@ -40,12 +40,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 )
 

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -19,7 +20,6 @@ import (
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 	"kvstore/storage/key"
 	"kvstore/storage/vfs"

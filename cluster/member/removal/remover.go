@@ -14,12 +14,12 @@ import (
 
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 const (

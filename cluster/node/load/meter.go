@@ -25,9 +25,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/work"
 	"kvstore/storage"
 )
 

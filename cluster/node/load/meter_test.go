@@ -9,12 +9,12 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // told is a transport that notes which method each node was told.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"testing"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 func TestPrefixesFollowTheMembers(t *testing.T) {

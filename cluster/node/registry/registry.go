@@ -11,8 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 // Options configure a Registry. All fields are required.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/work"
 )
 
 // world is a cluster of registries in simulated time. Node i has the ID i+1.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // Host is what a keeper needs of its node.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // node is the host and the store of a keeper with one partition. Tests run the keeper's steps themselves.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/invariant"
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 )
 

@@ -35,11 +35,11 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 	"kvstore/storage/pieces"
 )
 

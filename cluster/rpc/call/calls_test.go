@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/cluster/work"
 )
 
 // wired is a transport between two nodes in one process.
