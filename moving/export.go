@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // Export writes all keys of a cluster to an RDB file. The file gets its name only once it is whole.

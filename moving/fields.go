@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
 

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/moving/client"
 	"kvstore/moving/group"
+	"kvstore/resp/client"
 )
 
 // ackInterval is the time between two acknowledgements. A master sends no stream before the first one

@@ -8,7 +8,7 @@ import (
 	"io"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // checkpointInterval bounds the commands that run again after a crash of the process.

@@ -4,7 +4,7 @@ import (
 	"strconv"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
 

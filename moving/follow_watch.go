@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // blindFor is how long the source may be out of sight after the cut-over, before the move gives up.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // ImportOptions are the arguments of Import.

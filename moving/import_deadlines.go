@@ -14,7 +14,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
 

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
 

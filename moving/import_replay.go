@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // leftOut holds the keys that the target lacks at a point of a log, each with the reason.

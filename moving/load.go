@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/ring"
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // reach says what a command does to its keys.

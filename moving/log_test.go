@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"kvstore/moving/client"
 	"kvstore/resp"
+	"kvstore/resp/client"
 )
 
 // The tests of tests/moving use real servers.

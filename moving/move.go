@@ -16,7 +16,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // MoveOptions are the arguments of Move.

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // The files of a move's directory. A request counts while its process holds the

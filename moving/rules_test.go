@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/moving/client"
 	"kvstore/moving/group"
+	"kvstore/resp/client"
 )
 
 func TestWhichSnapshotsReplaceTheCopy(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"sync"
 
 	"kvstore/cluster/ring"
-	"kvstore/moving/client"
 	"kvstore/moving/group"
+	"kvstore/resp/client"
 )
 
 // fatal is an error that ends a move. All others are shown, and the step is repeated.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // operatorCommands are commands of operators, replicas and Sentinels, which no application needs.

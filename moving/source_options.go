@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // The bounds of a sample by MONITOR, which slows the source down.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // users holds the rules of each user.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 const (

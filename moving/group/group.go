@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // patience is how long a server has for an answer.

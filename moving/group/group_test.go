@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // The tests of tests/moving use real servers.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 const (

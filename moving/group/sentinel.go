@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 )
 
 // helloChannel is the channel of a Redis in which its Sentinels say every two seconds where the master is.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"kvstore/moving"
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/server/command"
 )
 

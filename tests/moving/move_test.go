@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/tests/process"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/tests/process"
 )
 

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/tests/process"
 )
 

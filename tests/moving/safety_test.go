@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/moving/client"
+	"kvstore/resp/client"
 	"kvstore/tests/process"
 )
 
