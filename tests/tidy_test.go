@@ -34,7 +34,7 @@ var imports = map[string][]string{
 	"resp/listen": {},
 	"resp":        {"resp/listen", "storage/pieces"},
 
-	"server/cli":     {"storage/budget", "cluster/node/backup", "cluster/keyspace/evict", "moving", "resp/client", "server/sentinel", "cluster", "cluster/coordinator/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
+	"server/cli":     {"storage/budget", "cluster/node/backup", "cluster/keyspace/evict", "server/migrate", "resp/client", "server/sentinel", "cluster", "cluster/coordinator/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
 	"server":         {"storage/budget", "cluster/keyspace/evict", "resp/listen", "cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl", "cluster/op"},
 	"server/admin":   {"resp/listen", "server/console"},
 	"server/command": {"storage/budget", "cluster/types/stream", "cluster/keyspace/evict", "server/geo", "cluster/vclock/hll", "cluster/pubsub", "server/push", "cluster/types/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/vclock", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool", "cluster/op"},
@@ -49,10 +49,10 @@ var imports = map[string][]string{
 	"server/acl":     {"cluster/node/registry", "resp"},
 	"server/console": {"docs"},
 
-	"server/sentinel": {"resp", "resp/listen"},
-	"moving":          {"cluster/types/stream", "cluster/ring", "resp/client", "moving/group", "server/rdb"},
-	"moving/group":    {"resp/client"},
-	"resp/client":     {"resp"},
+	"server/sentinel":      {"resp", "resp/listen"},
+	"server/migrate":       {"cluster/types/stream", "cluster/ring", "resp/client", "server/migrate/group", "server/rdb"},
+	"server/migrate/group": {"resp/client"},
+	"resp/client":          {"resp"},
 
 	"cluster": {"cluster/node"},
 	"cluster/node": {"cluster/node/prefix", "cluster/keyspace/evict", "cluster/merkle", "cluster/node/backup", "cluster/rpc/call", "cluster/ring/consensus", "cluster/coordinator", "cluster/replica/datadir", "cluster/replica/engine", "cluster/hints/handoff", "cluster/hints", "cluster/vclock/hlc", "cluster/coordinator/hot",

@@ -1,4 +1,4 @@
-// Package client is the Redis client of package moving. It speaks RESP2, pipelines without a limit,
+// Package client is the Redis client of package migrate. It speaks RESP2, pipelines without a limit,
 // and reads long replies and streams of commands piece by piece.
 //
 // A Conn and a Reader belong to one goroutine. The bytes that they return stay valid.

@@ -13,9 +13,9 @@ import (
 	"syscall"
 	"time"
 
-	"kvstore/moving"
 	"kvstore/resp/client"
 	"kvstore/server/command"
+	"kvstore/server/migrate"
 )
 
 // defaultMoveDir is the directory of kvstore move, in the working directory.
@@ -63,8 +63,8 @@ func (e endpoint) address(s *shell, prefix string) (a client.Address, err error)
 	return a, nil
 }
 
-// runClient runs a command of package moving until it ends or a signal arrives.
-func (s *shell) runClient(v *invocation, fn func(context.Context, moving.Output) error) error {
+// runClient runs a command of package migrate until it ends or a signal arrives.
+func (s *shell) runClient(v *invocation, fn func(context.Context, migrate.Output) error) error {
 	if len(v.settings) > 0 {
 		return usageError(fmt.Sprintf("%s: it is a client, and takes no setting such as %s", v.Name(), v.settings[0].Origin))
 	}
@@ -73,7 +73,7 @@ func (s *shell) runClient(v *invocation, fn func(context.Context, moving.Output)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process
 	progress, isFile := s.stderr.(*os.File)
-	err := fn(ctx, moving.Output{Text: s.stdout, Progress: s.stderr, Terminal: isFile && isTerminal(progress)})
+	err := fn(ctx, migrate.Output{Text: s.stdout, Progress: s.stderr, Terminal: isFile && isTerminal(progress)})
 	if reply, ok := errors.AsType[client.Error](err); ok && reply.Code() == "NOAUTH" {
 		err = fmt.Errorf("%w\ngive the password as in redis://:PASSWORD@HOST:PORT; see kvstore help %s", err, v.Name())
 	}
@@ -84,7 +84,7 @@ func runImport(s *shell, args []string) error {
 	v := newInvocation("import")
 	to := v.endpoint("to")
 	table := command.NewTable()
-	o := moving.ImportOptions{Has: func(name string) bool { return table.Lookup([]byte(name)) != nil }, Parse: command.NewChecker(table).Check}
+	o := migrate.ImportOptions{Has: func(name string) bool { return table.Lookup([]byte(name)) != nil }, Parse: command.NewChecker(table).Check}
 	v.BoolVar(&o.Check, "check", false, "")
 	v.BoolVar(&o.Replace, "replace", false, "")
 	v.BoolVar(&o.Skip, "skip", false, "")
@@ -101,9 +101,9 @@ func runImport(s *shell, args []string) error {
 			return err
 		}
 	}
-	return s.runClient(v, func(ctx context.Context, out moving.Output) error {
+	return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
 		o.Output = out
-		return moving.Import(ctx, o)
+		return migrate.Import(ctx, o)
 	})
 }
 
@@ -133,15 +133,15 @@ func runExport(s *shell, args []string) error {
 		return err
 	}
 	a.Password = cmp.Or(a.Password, password)
-	return s.runClient(v, func(ctx context.Context, out moving.Output) error {
-		return moving.Export(ctx, a, v.Arg(0), *valkey, out)
+	return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
+		return migrate.Export(ctx, a, v.Arg(0), *valkey, out)
 	})
 }
 
 func runMove(s *shell, args []string) (err error) {
 	v := newInvocation("move")
 	from, to := v.endpoint("from"), v.endpoint("to")
-	o := moving.MoveOptions{Parse: command.NewChecker(command.NewTable()).Check,
+	o := migrate.MoveOptions{Parse: command.NewChecker(command.NewTable()).Check,
 		SentinelUser: s.getenv("KVSTORE_FROM_SENTINEL_USER"), SentinelPassword: s.getenv("KVSTORE_FROM_SENTINEL_PASSWORD")}
 	v.StringVar(&o.Master, "master", "", "")
 	v.StringVar(&o.Dir, "dir", defaultMoveDir, "")
@@ -163,8 +163,8 @@ func runMove(s *shell, args []string) (err error) {
 	case *pause < 0:
 		return usageError("move: --pause is negative")
 	case v.Arg(0) == "finish":
-		return s.runClient(v, func(ctx context.Context, out moving.Output) error {
-			return moving.Finish(ctx, o.Dir, *pause, o.Ignore, out)
+		return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
+			return migrate.Finish(ctx, o.Dir, *pause, o.Ignore, out)
 		})
 	case v.NArg() > 0:
 		return usageError("move: unexpected argument; want kvstore move --from URL --to HOST:PORT, or kvstore move finish")
@@ -175,8 +175,8 @@ func runMove(s *shell, args []string) (err error) {
 	if o.To, err = to.address(s, "KVSTORE_"); err != nil {
 		return err
 	}
-	return s.runClient(v, func(ctx context.Context, out moving.Output) error {
+	return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
 		o.Output = out
-		return moving.Move(ctx, o)
+		return migrate.Move(ctx, o)
 	})
 }

@@ -1,0 +1,225 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"kvstore/server/rdb"
+)
+
+// maxKey is the length of the longest key that kvstore takes.
+const maxKey = 64 << 10
+
+var (
+	errDatabase  = errors.New("keys in databases above 15")
+	errLibraries = errors.New("libraries of functions")
+	errLongKey   = errors.New("keys longer than 64 KiB")
+	errLongValue = errors.New("strings or elements too large for server.memory_budget or server.max_value")
+)
+
+// inspection is what the elements of a key have shown.
+type inspection struct {
+	longest int
+}
+
+func (in *inspection) look(e rdb.Element) {
+	in.longest = max(in.longest, len(e.Text), len(e.Value))
+}
+
+// refusal returns why a target with a server.max_value cannot hold a key, or nil. 0 means no limit.
+func (in inspection) refusal(r rdb.Record, maxValue int) error {
+	switch {
+	case r.DB >= databases:
+		return errDatabase
+	case len(r.Key) > maxKey:
+		return errLongKey
+	case maxValue > 0 && max(in.longest, len(r.Key)) > maxValue:
+		return errLongValue
+	}
+	return rdb.Unsupported(r.Type)
+}
+
+// isRefusal reports whether an error of rdb.Decode is about a value that is well formed.
+func isRefusal(err error) bool {
+	return err != nil && !errors.Is(err, rdb.ErrFormat) && !errors.Is(err, rdb.ErrChecksum) && !errors.Is(err, rdb.ErrTooLarge)
+}
+
+// examples counts things, and keeps the first few.
+type examples struct {
+	n     int64
+	first []string
+}
+
+func (e *examples) add(what fmt.Stringer) {
+	const few = 5
+	if e.n++; len(e.first) < few {
+		e.first = append(e.first, what.String())
+	}
+}
+
+func (e *examples) String() string {
+	if e.n > int64(len(e.first)) {
+		return strings.Join(e.first, ", ") + ", …"
+	}
+	return strings.Join(e.first, ", ")
+}
+
+// refusals is what kvstore cannot take, by reason.
+type refusals map[string]*examples
+
+func (r refusals) add(why error, what fmt.Stringer) {
+	const mostReasons = 50 // an error of the target can quote a key
+	reason := why.Error()
+	if r[reason] == nil && len(r) >= mostReasons {
+		reason = "other reasons"
+	}
+	if r[reason] == nil {
+		r[reason] = new(examples)
+	}
+	r[reason].add(what)
+}
+
+// addUnit adds a unit that the target has answered with an error.
+func (r refusals) addUnit(unit []command, err error) {
+	name := strings.ToUpper(unit[0].name)
+	if len(unit) > 1 {
+		name = "a transaction"
+	}
+	r.add(fmt.Errorf("%s: %w", name, err), unit[0].subject())
+}
+
+func (r refusals) String() string {
+	var b strings.Builder
+	for _, why := range slices.Sorted(maps.Keys(r)) {
+		fmt.Fprintf(&b, "  %s (%d): %s\n", why, r[why].n, r[why])
+	}
+	return b.String()
+}
+
+// check returns the refusals as an error. With skip it prints them instead.
+func (r refusals) check(out io.Writer, skip bool) error {
+	switch {
+	case len(r) == 0:
+	case skip:
+		fmt.Fprintf(out, "left out:\n%s", r)
+	default:
+		return fmt.Errorf("kvstore cannot take these; --skip leaves them out:\n%s", r)
+	}
+	return nil
+}
+
+// library is the code of a library of functions.
+type library string
+
+// String returns the first line, which has the name.
+func (l library) String() string {
+	first, _, _ := strings.Cut(string(l), "\n")
+	return fmt.Sprintf("%.80q", first)
+}
+
+// loadLibrary returns the command that loads a library.
+func loadLibrary(l library) []string { return []string{"FUNCTION", "LOAD", "REPLACE", string(l)} }
+
+// census is what a file holds.
+type census struct {
+	keys      [databases][rdb.Stream + 1]int64 // by type
+	total     int64
+	expiring  int64
+	libraries []library
+	refused   refusals
+	end       int64 // the offset behind the checksum
+}
+
+// snapshot is an RDB file.
+type snapshot struct {
+	name       string
+	file       io.ReaderAt
+	size       int64
+	anyVersion bool
+	maxValue   int // of the target
+}
+
+func (s snapshot) explain(err error) error {
+	if errors.Is(err, rdb.ErrNewer) {
+		return fmt.Errorf("%s: %w; --any-version tries to read it", s.name, err)
+	}
+	return fmt.Errorf("%s: %w", s.name, err)
+}
+
+// count reads the whole file, and writes nothing. It calls refused for each key that kvstore cannot take.
+func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
+	f, err := rdb.Open(s.file, s.size, s.anyVersion)
+	var seen inspection
+	look := seen.look
+	for n := 0; err == nil; n++ {
+		var r rdb.Record
+		if r, err = f.Next(); err != nil {
+			break
+		}
+		if r.Library != nil {
+			c.libraries = append(c.libraries, library(r.Library))
+			continue
+		}
+		seen = inspection{}
+		err = f.Elements(look)
+		if why := seen.refusal(r, s.maxValue); why != nil {
+			refused(key{int(r.DB), string(r.Key)}, why)
+			continue
+		}
+		c.keys[r.DB][r.Type]++
+		if c.total++; r.Deadline != 0 {
+			c.expiring++
+		}
+		if n%batchKeys == 0 {
+			bar.set(f.Offset())
+		}
+	}
+	if err != io.EOF { // a read that fails with io.EOF is wrapped
+		return s.explain(err)
+	}
+	c.end = f.Offset()
+	return nil
+}
+
+// refuseLibraries refuses the libraries if the target has no functions.
+func (c *census) refuseLibraries(t *target) {
+	if t != nil && !t.commands["function|load"] {
+		for _, l := range c.libraries {
+			c.refused.add(errLibraries, l)
+		}
+		c.libraries = nil
+	}
+}
+
+func (c *census) print(out io.Writer) {
+	kinds := []rdb.Type{rdb.String, rdb.Hash, rdb.List, rdb.Set, rdb.SortedSet, rdb.Stream}
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
+	fmt.Fprint(table, "database\t")
+	for _, kind := range kinds {
+		fmt.Fprintf(table, "%s\t", cmp.Or(collections[kind].name, "string"))
+	}
+	for db, keys := range c.keys {
+		if slices.Max(keys[:]) > 0 {
+			fmt.Fprintf(table, "\n%d\t", db)
+			for _, kind := range kinds {
+				fmt.Fprintf(table, "%d\t", keys[kind])
+			}
+		}
+	}
+	fmt.Fprintln(table)
+	_ = table.Flush() // the next line fails too
+	fmt.Fprintf(out, "%s, %d with a deadline; libraries of functions: %d\n", counted(c.total, "key"), c.expiring, len(c.libraries))
+}
+
+func counted(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

@@ -1,0 +1,31 @@
+// Package migrate moves data between Redis and kvstore: Import loads a file, Move follows a running
+// server, and Export writes a file. All three are ordinary clients, so the cluster knows nothing of them.
+//
+// # Values
+//
+// A value is a key with a function that yields its elements. It comes from a file, from DUMP, or from
+// a scan. Writing a value begins with DEL or is a SET, so any failed write is repaired by writing the
+// value again. Two values are compared by their digests, so no collection has to fit in memory.
+//
+// # Commands
+//
+// An append-only file and a replication stream are logs of commands. A log yields units: a command, or
+// a whole transaction, translated to commands that kvstore has (log.go, log_translate.go). A unit
+// cannot be repeated after an unknown outcome. Import then begins again, and Move compares its keys.
+//
+// # A live move
+//
+// Each master of the source has a follower with two goroutines. The receiver writes snapshot and
+// stream to a spool on the disk, and acknowledges what is synced. The applier reads the spool, writes
+// to the target, and verifies keys between two batches (follow_verify.go). All failures have one
+// repair: the key is verified against a DUMP of the source at a known offset.
+//
+// Invariant: once the pass is complete and the stream is applied, a key differs between both sides
+// only if it is in one of the sets of the applier's doubts. The cut-over pauses the source with its
+// replicas (move_hold.go) and empties these sets.
+//
+// A snapshot replaces the copy only if it continues the copy's history (follow_history.go). After the
+// cut-over the move is complete once all servers have stopped without another write (follow_watch.go).
+//
+// The directory of a move also carries the exchange with Finish, which runs in another process.
+package migrate

@@ -1,0 +1,71 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"kvstore/resp/client"
+)
+
+// Export writes all keys of a cluster to an RDB file. The file gets its name only once it is whole.
+func Export(ctx context.Context, from client.Address, path string, forValkey bool, out Output) error {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file; name the file to write, such as dump.rdb", path)
+	}
+	t, err := openTarget(ctx, from)
+	if err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.part")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	s := t.session(ctx)
+	defer s.close()
+	var size int64
+	for attempt := 1; ; attempt++ {
+		const attempts = 3
+		bar := out.bar("writing", 0)
+		err = bar.end(s.once(func(c *client.Conn) error { return download(c, f, forValkey, bar) }))
+		if size = bar.done; err == nil || !passes(err) || attempt == attempts || sleep(ctx, t.settle) != nil {
+			break
+		}
+		fmt.Fprintf(out.Progress, "beginning again: %v\n", err)
+	}
+	if errors.Is(err, io.EOF) {
+		err = errors.New("the node has closed the connection; its log says why")
+	}
+	if err != nil {
+		return fmt.Errorf("export from %s: %w", from, cmp.Or(context.Cause(ctx), err))
+	}
+	var c census
+	bar := out.bar("checking", size)
+	if err := bar.end(snapshot{name: path, file: f, size: size}.count(&c, bar, func(key, error) {})); err != nil {
+		return err
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	c.print(out.Text)
+	return os.Rename(f.Name(), path)
+}
+
+// download replaces the content of a file by what redis-cli --rdb would get.
+func download(c *client.Conn, f *os.File, forValkey bool, bar *bar) error {
+	var commands client.Commands
+	commands.Begin("REPLCONF", 2).Word("capa").Word("eof").Begin("REPLCONF", 2).Word("rdb-only").Int(1)
+	if forValkey {
+		commands.Begin("REPLCONF", 2).Word("capa").Word("valkey")
+	}
+	if err := cmp.Or(f.Truncate(0), run(c, &commands), c.Send("SYNC")); err != nil {
+		return err
+	}
+	return c.Snapshot(io.MultiWriter(io.NewOffsetWriter(f, 0), bar))
+}

@@ -1,0 +1,311 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cespare/xxhash/v2"
+	"golang.org/x/sys/unix"
+
+	"kvstore/resp/client"
+)
+
+// MoveOptions are the arguments of Move.
+type MoveOptions struct {
+	From, To   client.Address
+	Dir        string   // for the spool, and for the exchange with Finish
+	Check      bool     // only check the commands
+	Scan       bool     // copy by SCAN and DUMP, and end
+	Ignore     []string // commands that kvstore may lack
+	Replace    bool     // the target may have keys
+	Skip       bool     // leave out what kvstore cannot take
+	AnyVersion bool
+	JSON       bool // print each Status as JSON
+	// If From is a Sentinel: the name of the master, and a login for a Sentinel that refuses the one of From.
+	Master, SentinelUser, SentinelPassword string
+	// Parse returns the error with which this program refuses the arguments of a call, or nil.
+	Parse func(args [][]byte) error
+	Output
+}
+
+// mover is a running move.
+type mover struct {
+	MoveOptions
+	from      *source
+	to        *target
+	notes     io.Writer // for warnings
+	followers []*follower
+	access    *access
+	misfits   *misfits
+	helpers   sync.WaitGroup // of supervise
+	record    record
+	hasCopy   atomic.Bool // the target may have keys of the source
+	switched  atomic.Bool // the cut-over is complete
+}
+
+// record names the move to which a directory belongs. It is written before the first write.
+type record struct {
+	From, To string
+	Master   string `json:",omitempty"` // its name, if From is a Sentinel
+	Slots    uint64 // a hash of the source's shards
+	Finished bool
+}
+
+// Move follows a running Redis until ctx ends, or until the source stops after Finish.
+func Move(ctx context.Context, o MoveOptions) (err error) {
+	m := &mover{MoveOptions: o, notes: o.Progress}
+	if m.to, err = openTarget(ctx, o.To); err != nil {
+		return err
+	}
+	if m.from, err = openSource(ctx, o); err != nil {
+		return err
+	}
+	m.to.warnOfEviction(m.notes)
+	s := m.to.session(ctx)
+	defer s.close()
+	resumes := false
+	if m.hasDir() {
+		lock, err := m.lock()
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+		if resumes, err = m.readRecord(); err != nil {
+			return err
+		}
+	}
+	if m.access, err = openAccess(m.from, m.memory(usersFile, resumes), m.notes); err != nil {
+		return err
+	}
+	if m.misfits, err = openMisfits(o.Parse, m.memory(misfitsFile, resumes), m.notes); err != nil {
+		return err
+	}
+	if err := m.check(s); err != nil || o.Check {
+		return err
+	}
+	if _, err := s.requireEmpty(o.Replace || resumes, "they are deleted"); err != nil {
+		return err
+	}
+	if o.Scan {
+		return m.scan(s)
+	}
+	return m.follow(ctx, resumes)
+}
+
+// check returns an error if the application needs what kvstore lacks.
+func (m *mover) check(s *session) error {
+	out := m.notes
+	warnings, err := checkCommands(m.from, s, m.Ignore)
+	if m.Check {
+		if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
+			warnings += fmt.Sprintf("warning: the options of calls are not checked, because MONITOR fails: %v\n", err)
+		}
+		m.access.review(s, false)
+		_, lacking := m.misfits.check(m.Ignore)
+		out, err = m.Text, errors.Join(err, lacking, context.Cause(s.ctx))
+	}
+	if fmt.Fprint(out, warnings); err == nil {
+		fmt.Fprintln(out, "kvstore has the commands that the application has used")
+	}
+	return err
+}
+
+func (m *mover) hasDir() bool { return !m.Scan && !m.Check }
+
+// memory returns the path of a file that only a move that resumes may find, or "" if there is no directory.
+func (m *mover) memory(name string, resumes bool) string {
+	if !m.hasDir() {
+		return ""
+	}
+	if !resumes {
+		_ = os.RemoveAll(m.path(name)) // its first write reports errors
+	}
+	return m.path(name)
+}
+
+func (m *mover) path(name string) string { return filepath.Join(m.Dir, name) }
+
+// lock takes the directory until the file is closed.
+func (m *mover) lock() (*os.File, error) {
+	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
+		return nil, onDisk(err)
+	}
+	f, err := os.OpenFile(m.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, onDisk(err)
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("another move uses %s; give this one its own --dir: %w", m.Dir, err)
+	}
+	return f, nil
+}
+
+// readRecord reports whether the directory has this move already.
+func (m *mover) readRecord() (resumes bool, err error) {
+	slots := xxhash.New()
+	for _, s := range m.from.shards {
+		fmt.Fprint(slots, s.slots)
+	}
+	m.record = record{From: m.From.Host, To: m.to.id, Master: m.from.name, Slots: slots.Sum64()}
+	var old record
+	switch err := readJSON(m.path(recordFile), &old); {
+	case errors.Is(err, fs.ErrNotExist):
+		return false, nil
+	case err != nil:
+		return false, onDisk(err)
+	case old.Finished:
+		return false, fmt.Errorf("the move in %s is finished, and would overwrite the application's writes now; delete the directory", m.Dir)
+	case old.To != m.record.To || !m.hasSourceOf(old):
+		return false, fmt.Errorf("%s belongs to another move, from %s; delete it, or use another --dir", m.Dir, old.From)
+	case old.Slots != m.record.Slots:
+		return false, errSlotsMove
+	}
+	return true, nil
+}
+
+// hasSourceOf reports whether the source is that of a record. After a failover it has another address.
+func (m *mover) hasSourceOf(old record) bool {
+	if m.from.clustered || old.From == m.record.From && old.Master == m.record.Master {
+		return true
+	}
+	var p position
+	_ = readJSON(filepath.Join(m.path(spoolPrefix+"0"), "position"), &p) // without it the history is unknown
+	return p.ID != "" && (p.ID == m.from.first.History || p.ID == m.from.first.Former)
+}
+
+// follow runs the followers, and the goroutine that reports and serves Finish.
+func (m *mover) follow(outer context.Context, resumes bool) error {
+	ctx, stop := context.WithCancelCause(outer)
+	defer stop(nil)
+	m.hasCopy.Store(resumes)
+	var unchecked, running atomic.Int32
+	unchecked.Store(int32(len(m.from.shards)))
+	running.Store(int32(len(m.from.shards)))
+	begun := make(chan struct{})
+	for i := range m.from.shards {
+		spool, err := openSpool(m.memory(spoolPrefix+strconv.Itoa(i), resumes))
+		if err != nil {
+			return err
+		}
+		defer spool.close()
+		arrive := sync.OnceFunc(func() {
+			if unchecked.Add(-1) == 0 {
+				m.begin(ctx, stop, begun)
+			}
+		})
+		m.followers = append(m.followers, &follower{mover: m, shard: i, spool: spool, calls: make(chan func(*applier)),
+			report: Status{Phase: PhaseSnapshot}, checked: func(ctx context.Context) error {
+				arrive()
+				select {
+				case <-begun:
+				case <-ctx.Done():
+				}
+				return context.Cause(ctx)
+			}})
+	}
+	var all sync.WaitGroup
+	for _, f := range m.followers {
+		all.Go(func() {
+			if err := f.run(ctx); err != errSourceGone || running.Add(-1) == 0 {
+				stop(err)
+			}
+		})
+	}
+	m.supervise(ctx, stop)
+	all.Wait()
+	var late error
+	for _, f := range m.followers {
+		late = errors.Join(late, f.late)
+	}
+	switch err := context.Cause(ctx); {
+	case m.switched.Load() && late != nil:
+		return late
+	case m.switched.Load() && err == errSourceGone:
+		fmt.Fprintf(m.notes, "the move is complete; %s can be deleted\n", m.Dir)
+		return nil
+	case m.switched.Load() && outer.Err() != nil:
+		fmt.Fprintf(m.notes, "the move has seen no write since the cut-over, and watches no longer; stop all servers of the source, then delete %s\n", m.Dir)
+		return nil
+	case outer.Err() != nil:
+		return errors.New("interrupted; the same command continues the move")
+	default:
+		return err
+	}
+}
+
+// begin comes before the first write, once all snapshots are known to be good.
+func (m *mover) begin(ctx context.Context, stop func(error), begun chan<- struct{}) {
+	if err := writeJSON(m.path(recordFile), m.record, true); err != nil {
+		stop(onDisk(err))
+		return
+	}
+	s := m.to.session(ctx)
+	defer s.close()
+	if resumes := m.hasCopy.Swap(true); !resumes { // otherwise supervise copies them, once the source is known to be the same
+		m.access.review(s, true)
+	}
+	close(begun)
+}
+
+// scan copies a source that takes no writes. A second pass proves that it has taken none.
+func (m *mover) scan(s *session) error {
+	refused := refusals{}
+	for shard := range m.from.shards {
+		m.followers = append(m.followers, &follower{mover: m, shard: shard})
+	}
+	for _, step := range []string{"copying", "comparing"} {
+		clear(refused)
+		for _, f := range m.followers {
+			a := newApplier(s.ctx, f)
+			err := a.scan(m.bar(step, 0))
+			a.close()
+			if err == nil && step == "comparing" && a.repaired > 0 {
+				err = fmt.Errorf("the source has changed in %s during the copy; stop its writers, and repeat the command with --replace", counted(a.repaired, "key"))
+			}
+			if err != nil {
+				return err
+			}
+			a.listRefused(refused)
+		}
+	}
+	m.access.review(s, true)
+	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(m.Text, PhaseSafe)
+	return err
+}
+
+// scan makes one pass, and verifies what that leaves in doubt.
+func (a *applier) scan(bar *bar) (err error) {
+	for failures := 0; !a.pass.done || len(a.suspect)+len(a.large) > 0; {
+		const mostFailures = 60
+		if err = sleepUntil(a.ctx, a.calm); err == nil {
+			err = a.verifySome()
+		}
+		for k := range a.large {
+			if err == nil {
+				err = a.verifyLarge(k)
+			}
+		}
+		if bar.total = a.pass.total; err == nil {
+			failures = 0
+			bar.set(a.pass.keys)
+		} else if failures++; failures == mostFailures || isFatal(err) || a.ctx.Err() != nil {
+			break
+		} else {
+			a.stayCalm(a.to.settle)
+		}
+	}
+	return bar.end(err)
+}

@@ -1,0 +1,391 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"kvstore/resp/client"
+)
+
+// The files of a move's directory. A request counts while its process holds the
+// lock of its file.
+const (
+	lockFile    = "lock"
+	recordFile  = "move.json"
+	statusFile  = "status.json"
+	requestFile = "finish.json"
+	usersFile   = "users.json"
+	misfitsFile = "lacking.json"
+	spoolPrefix = "master."
+)
+
+// request asks for the cut-over.
+type request struct {
+	Token  string
+	Pause  time.Duration
+	Ignore []string
+}
+
+// answer is the outcome of a request.
+type answer struct {
+	Token   string `json:"finish,omitempty"`
+	Failure string `json:"finish_failure,omitempty"`
+	LeftOut string `json:"finish_left_out,omitempty"`
+	Advice  string `json:"finish_advice,omitempty"` // warnings, and the next step
+	// Forecast comes before the outcome of the request with the token ForecastFor.
+	Forecast    string `json:"finish_forecast,omitempty"`
+	ForecastFor string `json:"finish_forecast_for,omitempty"`
+}
+
+// published is the content of statusFile.
+type published struct {
+	Status
+	answer
+}
+
+func isLocked(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil
+}
+
+// Finish asks the move in a directory for the cut-over, and waits until both sides are equal. The source
+// then takes no writes for the time of pause. With 0 the source is not paused. ignore adds to that of the move.
+func Finish(ctx context.Context, dir string, pause time.Duration, ignore []string, out Output) error {
+	if !isLocked(filepath.Join(dir, lockFile)) {
+		return fmt.Errorf("no move runs in %s; start it, or name its directory with --dir", dir)
+	}
+	r := request{rand.Text(), pause, ignore}
+	f, err := os.CreateTemp(dir, requestFile)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := cmp.Or(json.NewEncoder(f).Encode(r), unix.Flock(int(f.Fd()), unix.LOCK_EX), os.Rename(f.Name(), filepath.Join(dir, requestFile))); err != nil {
+		return err
+	}
+	forecast := ""
+	for progress := (printer{Output: out}); sleep(ctx, statusInterval/2) == nil; {
+		runs := isLocked(filepath.Join(dir, lockFile))
+		var p published
+		var latest request
+		_ = cmp.Or(readJSON(filepath.Join(dir, statusFile), &p), readJSON(filepath.Join(dir, requestFile), &latest)) // the next round reads again
+		switch {
+		case !runs:
+			return errors.New("the move has ended, and its output says why; do not switch")
+		case p.Token == r.Token && p.Failure != "":
+			return errors.New("not safe to switch: " + p.Failure)
+		case p.Token == r.Token:
+			_, err := fmt.Fprintf(out.Text, "%s%s%s\n", p.LeftOut, p.Advice, PhaseSafe)
+			return err
+		case latest.Token != r.Token:
+			return errors.New("another kvstore move finish has taken over")
+		case p.ForecastFor == r.Token && p.Forecast != forecast:
+			forecast = p.Forecast
+			fmt.Fprintln(out.Progress, forecast)
+		case p.Phase != "" && p.Phase != PhaseSafe:
+			progress.print(p.Status)
+		}
+	}
+	return errors.New("interrupted; the move goes on")
+}
+
+// serveFinish answers requests until ctx ends.
+func (m *mover) serveFinish(ctx context.Context, stop func(error), answers chan<- answer) {
+	publish := func(a answer) {
+		select {
+		case answers <- a:
+		case <-ctx.Done():
+		}
+	}
+	for answered := ""; sleep(ctx, statusInterval) == nil; {
+		var r request
+		if readJSON(m.path(requestFile), &r) != nil || r.Token == answered || !isLocked(m.path(requestFile)) {
+			continue
+		}
+		a := answer{Token: r.Token}
+		var err error
+		if m.switched.Load() {
+			err = errors.New("the cut-over is done already")
+		} else {
+			err = m.cutOver(ctx, r, &a, publish)
+		}
+		if final, ok := errors.AsType[afterRecord](err); ok {
+			stop(final)
+		}
+		if errors.Is(err, errNotNow) {
+			continue
+		}
+		if answered = r.Token; err != nil {
+			a.Failure = err.Error()
+		}
+		publish(a)
+	}
+}
+
+// afterRecord is an error at a point of the cut-over from which there is no way back.
+type afterRecord struct{ error }
+
+// onAll runs fn in the goroutine of each applier, and waits for all. A follower that is loading a snapshot
+// has no applier that listens.
+func (m *mover) onAll(ctx context.Context, fn func(a *applier) error) error {
+	const listensWithin = 30 * time.Second
+	errs := make([]error, len(m.followers))
+	var all sync.WaitGroup
+	for i, f := range m.followers {
+		all.Go(func() {
+			done := make(chan struct{})
+			select {
+			case f.calls <- func(a *applier) { errs[i] = fn(a); close(done) }:
+				<-done
+			case <-time.After(listensWithin):
+				errs[i] = errNotNow
+			case <-ctx.Done():
+				errs[i] = context.Cause(ctx)
+			}
+		})
+	}
+	all.Wait()
+	return cmp.Or(errs...)
+}
+
+// cutOver makes both sides equal while the source is paused. errNotNow means that the move is not ready.
+func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish func(answer)) (err error) {
+	if s := m.present(); s.Phase != PhaseFollowing || s.Problem != "" {
+		return errNotNow
+	}
+	s := m.to.session(ctx)
+	defer s.close()
+	r.Ignore = append(r.Ignore, m.Ignore...)
+	warnings, err := checkCommands(m.from, s, r.Ignore)
+	if err != nil {
+		return m.passing(err)
+	}
+	hold := &hold{from: m.from, length: r.Pause}
+	if err := hold.plan(ctx); err != nil {
+		return m.passing(err)
+	}
+	if err := m.rehearse(ctx, r, publish); err != nil {
+		return m.passing(err)
+	}
+	defer func() {
+		if err != nil {
+			hold.pause.Release(ctx)
+		}
+	}()
+	if err := hold.begin(ctx); err != nil {
+		return m.passing(err)
+	}
+	if result.LeftOut, err = m.settle(s); err != nil {
+		return m.passing(err)
+	}
+	refused, err := m.misfits.check(r.Ignore)
+	if err != nil {
+		return err
+	}
+	result.Advice = refused + warnings + m.access.review(s, true) + hold.nextStep()
+	if err := cmp.Or(hold.keep(ctx), m.onAll(ctx, (*applier).confirm), m.stillWanted(r)); err != nil {
+		return m.passing(err)
+	}
+	m.record.Finished = true
+	if err := cmp.Or(onDisk(writeJSON(m.path(recordFile), m.record, true)), m.onAll(ctx, (*applier).watch)); err != nil {
+		return afterRecord{fmt.Errorf("the last step of the cut-over has failed; do not switch, delete %s, and begin again with --replace: %w", m.Dir, err)}
+	}
+	m.switched.Store(true)
+	m.helpers.Go(func() { hold.pause.Attend(ctx, r.Pause) })
+	return nil
+}
+
+func (m *mover) stillWanted(r request) error {
+	var latest request
+	if readJSON(m.path(requestFile), &latest) != nil || latest.Token != r.Token || !isLocked(m.path(requestFile)) {
+		return fatal{errors.New("interrupted")}
+	}
+	return nil
+}
+
+// rehearse does the work of the pause before it. If much of that will come again, it says how long it takes.
+func (m *mover) rehearse(ctx context.Context, r request, publish func(answer)) error {
+	const timeToRead = 3 * time.Second
+	var mu sync.Mutex
+	var longest time.Duration
+	var large examples
+	err := m.onAll(ctx, func(a *applier) error {
+		took, err := a.rehearse()
+		mu.Lock()
+		defer mu.Unlock()
+		longest = max(longest, took)
+		for k := range a.rehearsed {
+			large.add(k)
+		}
+		return err
+	})
+	if _, lacking := m.misfits.check(r.Ignore); err != nil || lacking != nil {
+		return cmp.Or(lacking, err)
+	}
+	if text := forecast(longest, &large); text != "" && r.Pause > 0 {
+		publish(answer{ForecastFor: r.Token, Forecast: fmt.Sprintf("%s. The pause begins in %v; Ctrl-C cancels it", text, timeToRead)})
+		err = sleep(ctx, timeToRead)
+	}
+	return cmp.Or(err, m.stillWanted(r))
+}
+
+// shortHold is the time for which the last comparison may hold the source without a forecast.
+const shortHold = time.Second
+
+// forecast describes a last comparison that is not short, or returns "".
+func forecast(took time.Duration, large *examples) string {
+	text := fmt.Sprintf("the last comparison will hold the writes of the source for about %v, before the time of --pause", max(took, shortHold).Round(time.Second))
+	switch {
+	case large.n > 0:
+		return fmt.Sprintf("%s. These large keys keep changing, and take longer if they must be copied again: %s", text, large)
+	case took > shortHold:
+		return text
+	}
+	return ""
+}
+
+// settle makes keys and libraries equal, and lists what it leaves out.
+func (m *mover) settle(s *session) (leftOut string, err error) {
+	var mu sync.Mutex
+	refused := refusals{}
+	err = m.onAll(s.ctx, func(a *applier) error {
+		err := a.settle()
+		mu.Lock()
+		defer mu.Unlock()
+		a.listRefused(refused)
+		return err
+	})
+	if err == nil {
+		err = copyLibraries(m.from, s, refused)
+	}
+	switch {
+	case err != nil || len(refused) == 0:
+		return "", err
+	case !m.Skip:
+		return "", fatal{refused.check(nil, false)}
+	}
+	return "left out:\n" + refused.String(), nil
+}
+
+// passing turns an error that may pass into errNotNow, and shows it. That also delays the next attempt.
+func (m *mover) passing(err error) error {
+	if isFatal(err) {
+		return err
+	}
+	m.followers[0].show(func(s *Status) { s.Problem, s.problemAt = err.Error(), time.Now() })
+	return errNotNow
+}
+
+// rehearse verifies the keys in doubt while the source takes writes, until a round is short or gains little.
+// The keys that come into doubt again and again remain, so the last round takes about as long as settle will.
+func (a *applier) rehearse() (took time.Duration, err error) {
+	for round, before := 0, time.Duration(0); ; round, before = round+1, took {
+		began := time.Now()
+		if err := a.verifySmall(); err != nil {
+			return 0, err
+		}
+		a.rehearsed = maps.Clone(a.large)
+		if err := a.verifyAllLarge(); err != nil {
+			return 0, err
+		}
+		took = time.Since(began)
+		isShort, gainsLittle := took < shortHold/10 && len(a.rehearsed) == 0, round > 0 && took > before/2
+		if isShort || gainsLittle {
+			return took, a.catchUp()
+		}
+	}
+}
+
+// verifySmall verifies the keys in doubt. The large ones among them move to their own set.
+func (a *applier) verifySmall() error {
+	err := cmp.Or(a.catchUp(), a.verifier.whole())
+	for _, keys := range []iter.Seq[key]{maps.Keys(a.suspect), maps.Keys(a.touched), maps.Keys(a.refused)} {
+		if err == nil {
+			err = a.verifyAll(keys)
+		}
+	}
+	return err
+}
+
+func (a *applier) verifyAllLarge() error {
+	for k := range a.large {
+		if err := a.verifyLarge(k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// catchUp applies all that the source has written.
+func (a *applier) catchUp() error {
+	if a.log == nil {
+		return nil
+	}
+	var offset int64
+	err := a.atSource(func(c *client.Conn) error {
+		r, err := c.Do("INFO", "replication")
+		if err == nil {
+			offset, err = a.offsetOf(r)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return a.reach(offset)
+}
+
+// settle empties the sets of doubts while the source takes no writes.
+func (a *applier) settle() (err error) {
+	if a.atCutOver, err = a.readStatistics(); err == nil {
+		err = a.catchUp()
+	}
+	if err != nil {
+		return err
+	}
+	a.counting, a.written = true, examples{}
+	if err := a.verifySmall(); err != nil {
+		return err
+	}
+	for k := range a.large {
+		if _, known := a.rehearsed[k]; !known {
+			return fmt.Errorf("the large key %s has just changed, and is compared before the pause", k)
+		}
+	}
+	return a.verifyAllLarge()
+}
+
+// confirm checks that nothing has happened since settle began.
+func (a *applier) confirm() error {
+	switch err := cmp.Or(a.catchUp(), a.verifier.whole()); {
+	case err != nil:
+		return err
+	case a.written.n > 0:
+		return fatal{fmt.Errorf("the source still takes writes: %s; stop its writers, and repeat the command", &a.written)}
+	case !a.counting || !a.pass.done || len(a.suspect)+len(a.touched)+len(a.large) > 0:
+		return errNotNow
+	}
+	return nil
+}
+
+func (a *applier) listRefused(to refusals) {
+	for k, why := range a.refused {
+		to.add(why, k)
+	}
+}

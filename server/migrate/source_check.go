@@ -1,0 +1,114 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"kvstore/resp/client"
+)
+
+// operatorCommands are commands of operators, replicas and Sentinels, which no application needs.
+// A container stands for all its subcommands.
+var operatorCommands = strings.Fields(`psync sync replconf replicaof slaveof failover save bgsave bgrewriteaof debug
+	cluster config latency memory module acl lolwut migrate pfdebug pfselftest commandlog function|list client|capa client|maint_notifications`)
+
+// callsOf sums up replies of INFO commandstats.
+func callsOf(replies ...client.Reply) map[string]int64 {
+	calls := map[string]int64{}
+	for _, r := range replies {
+		for name, figures := range r.Fields() {
+			if n, _ := strconv.ParseInt(property(figures, "calls"), 10, 64); n > 0 {
+				calls[strings.ToLower(strings.TrimPrefix(name, "cmdstat_"))] += n
+			}
+		}
+	}
+	return calls
+}
+
+// isExcused reports whether kvstore may lack a command.
+func isExcused(name string, ignore []string) bool {
+	container, _, _ := strings.Cut(name, "|")
+	excuses := func(word string) bool { return strings.EqualFold(word, name) || strings.EqualFold(word, container) }
+	return slices.ContainsFunc(operatorCommands, excuses) || slices.ContainsFunc(ignore, excuses)
+}
+
+func lacks(what string, lines, commands []string) error {
+	return fatal{fmt.Errorf("kvstore lacks %s:\n%s\nif the application can do without them, add --ignore '%s'",
+		what, strings.Join(lines, "\n"), strings.Join(commands, ","))}
+}
+
+// checkCommands returns an error if the source has run commands that the target lacks.
+func checkCommands(from *source, to *session, ignore []string) (warnings string, err error) {
+	replies, err := from.askAll(to.ctx, "INFO", "commandstats")
+	if err != nil {
+		return "", fmt.Errorf("ask the source which commands it has run: %w", err)
+	}
+	calls := callsOf(replies...)
+	var used, lacking, lines []string
+	for _, name := range slices.Sorted(maps.Keys(calls)) {
+		switch {
+		case isExcused(name, ignore):
+		case to.commands[name]:
+			used = append(used, name)
+		default:
+			lacking, lines = append(lacking, name), append(lines, fmt.Sprintf("  %s: %s", strings.ToUpper(name), counted(calls[name], "call")))
+		}
+	}
+	if warnings = warnOfOptions(from, to, used); calls["evalsha"]+calls["evalsha_ro"] > 0 {
+		warnings += "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do\n"
+	}
+	if len(lacking) > 0 {
+		err = lacks("commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
+	}
+	return warnings, err
+}
+
+// librariesOf reads the reply of FUNCTION LIST WITHCODE: the code by the name.
+func librariesOf(r client.Reply) map[string]library {
+	all := map[string]library{}
+	for _, one := range r.Items {
+		fields := map[string]string{}
+		for i := 0; i+1 < len(one.Items); i += 2 {
+			fields[string(one.Items[i].Text)] = string(one.Items[i+1].Text)
+		}
+		all[fields["library_name"]] = library(fields["library_code"])
+	}
+	return all
+}
+
+// copyLibraries makes the libraries of the target those of the source, or refuses them.
+func copyLibraries(from *source, to *session, refused refusals) error {
+	replies, err := from.askAll(to.ctx, "FUNCTION", "LIST", "WITHCODE")
+	if err != nil && strings.Contains(err.Error(), "unknown command") { // Redis 6
+		replies, err = nil, nil
+	}
+	want := map[string]library{}
+	for _, r := range replies {
+		maps.Copy(want, librariesOf(r))
+	}
+	if err != nil || !to.commands["function|load"] {
+		for _, l := range want {
+			refused.add(errLibraries, l)
+		}
+		return err
+	}
+	r, err := to.do("FUNCTION", "LIST", "WITHCODE")
+	have := librariesOf(r)
+	for name := range have {
+		if want[name] == "" {
+			_, failed := to.do("FUNCTION", "DELETE", name)
+			err = cmp.Or(err, failed)
+		}
+	}
+	for name, l := range want {
+		if have[name] != l {
+			_, failed := to.do(loadLibrary(l)...)
+			err = cmp.Or(err, failed)
+		}
+	}
+	return err
+}
