@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -130,11 +131,11 @@ func (k *Keeper) checkSteadyWithout(ctx context.Context, r *ring.Ring, tries []*
 			continue
 		}
 		answer, err := k.askAny(ctx, member.ID, body, new(Tally))
-		m := &reader{b: answer}
+		m := &reader{codec.NewReader(answer)}
 		least := m.horizon()
 		for _, t := range tries {
 			t.least, t.most = max(t.least, least), min(t.most, m.horizon())
-			t.steady = t.steady && err == nil && !m.bad
+			t.steady = t.steady && err == nil && !m.Failed()
 		}
 	}
 }
@@ -146,11 +147,11 @@ func (k *Keeper) serveWithout(ctx context.Context, r *ring.Ring, m *reader) ([]b
 		return nil, err
 	}
 	id, away := k.absent(r)
-	agrees := ring.NodeID(m.u64()) == id && id != 0
+	agrees := ring.NodeID(m.Uint64()) == id && id != 0
 	out := binary.BigEndian.AppendUint64(nil, uint64(before(now, away-LastWriteWithin)))
-	for m.more() {
+	for m.More() {
 		var most hlc.Timestamp
-		if p := ring.Partition(m.u16()); agrees && int(p) < r.Q {
+		if p := ring.Partition(m.Uint16()); agrees && int(p) < r.Q {
 			// The member may return at once, and acknowledge writes together with this node.
 			most = min(before(now, hurriedDelay), k.o.Backlog.HorizonWithout(ctx, p, id))
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 )
 
@@ -50,16 +51,16 @@ func (k *Keeper) requestLost(ctx context.Context, op byte, n ring.Partition, id 
 	if err != nil {
 		return nil, err
 	}
-	m := &reader{b: answer}
-	for m.more() {
+	m := &reader{codec.NewReader(answer)}
+	for m.More() {
 		lost = append(lost, m.span())
 	}
 	return lost, m.err()
 }
 
 func (k *Keeper) serveLost(r *ring.Ring, op byte, m *reader) (out []byte, err error) {
-	n := ring.Partition(m.u16())
-	if m.bad || int(n) >= r.Q {
+	n := ring.Partition(m.Uint16())
+	if m.Failed() || int(n) >= r.Q {
 		return nil, errMalformed
 	}
 	lost := k.lost(r, n)
@@ -83,7 +84,7 @@ func (k *Keeper) forget(ctx context.Context, r *ring.Ring, n ring.Partition) err
 		for _, id := range r.Replicas(n) {
 			s, lost, err := k.stateOf(r, n), k.lost(r, n), error(nil)
 			if id == k.o.Self {
-				_, err = k.serveLost(r, opForget, &reader{b: binary.BigEndian.AppendUint16(nil, uint16(n))})
+				_, err = k.serveLost(r, opForget, &reader{codec.NewReader(binary.BigEndian.AppendUint16(nil, uint16(n)))})
 			} else if lost, err = k.requestLost(ctx, opForget, n, id); err == nil {
 				s, err = k.stateAt(ctx, id, n)
 			}

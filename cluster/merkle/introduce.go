@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -109,10 +110,10 @@ func (k *Keeper) exchangeKnown(ctx context.Context, a *contact) error {
 	if err != nil {
 		return err
 	}
-	m := &reader{b: answer}
+	m := &reader{codec.NewReader(answer)}
 	for _, p := range ps {
 		horizon := m.horizon()
-		if m.bad {
+		if m.Failed() {
 			return errMalformed
 		}
 		if err := k.learnHorizon(p, a.id, horizon); err != nil {
@@ -128,10 +129,10 @@ func (k *Keeper) serveKnown(from ring.NodeID, m *reader) (out []byte, err error)
 	if !k.loaded() {
 		return nil, errNoRing
 	}
-	for m.more() {
-		p := ring.Partition(m.u16())
+	for m.More() {
+		p := ring.Partition(m.Uint16())
 		horizon := m.horizon()
-		if m.bad {
+		if m.Failed() {
 			return nil, errMalformed
 		}
 		if err := k.learnHorizon(p, from, horizon); err != nil {

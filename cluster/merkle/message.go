@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -97,69 +98,14 @@ var errMalformed = errors.New("malformed message of anti-entropy")
 // fits one packet, and the sender pauses for its pace between two pages.
 const pageBytes = 512 << 10
 
-// reader reads fields from a message. After the first invalid field bad is true, and all further
-// results are zero.
-type reader struct {
-	b   []byte
-	bad bool
-}
-
-func (r *reader) take(n int) []byte {
-	if r.bad || n < 0 || n > len(r.b) {
-		r.bad = true
-		return nil
-	}
-	out := r.b[:n:n]
-	r.b = r.b[n:]
-	return out
-}
-
-func (r *reader) byte() byte {
-	if b := r.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (r *reader) u16() uint16 {
-	if b := r.take(2); b != nil {
-		return binary.BigEndian.Uint16(b)
-	}
-	return 0
-}
-
-func (r *reader) u32() uint32 {
-	if b := r.take(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (r *reader) u64() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (r *reader) bytes() []byte {
-	n, used := binary.Uvarint(r.b)
-	if r.bad || used <= 0 || n > uint64(len(r.b)-used) {
-		r.bad = true
-		return nil
-	}
-	r.b = r.b[used:]
-	return r.take(int(n))
-}
-
-// more reports whether a list continues.
-func (r *reader) more() bool { return !r.bad && len(r.b) > 0 }
+// reader reads the fields of a message.
+type reader struct{ codec.Reader }
 
 // token reads a token, or ring.TokenEnd.
 func (r *reader) token() ring.Token {
-	t := ring.Token(r.u64())
+	t := ring.Token(r.Uint64())
 	if t > ring.TokenEnd {
-		r.bad = true
+		r.Fail()
 		return 0
 	}
 	return t
@@ -168,39 +114,39 @@ func (r *reader) token() ring.Token {
 func (r *reader) span() span {
 	s := span{r.token(), r.token()}
 	if s.lo > s.hi {
-		r.bad = true
+		r.Fail()
 	}
 	return s
 }
 
 func (r *reader) leaves() leafRange {
-	l := leafRange{r.u32(), r.u32()}
+	l := leafRange{r.Uint32(), r.Uint32()}
 	if l.lo > l.hi || l.hi > Leaves {
-		r.bad = true
+		r.Fail()
 		return leafRange{}
 	}
 	return l
 }
 
-func (r *reader) horizon() hlc.Timestamp { return hlc.Timestamp(r.u64()) }
+func (r *reader) horizon() hlc.Timestamp { return hlc.Timestamp(r.Uint64()) }
 
 func (r *reader) records() (out []replica.Record) {
-	for r.more() {
-		out = append(out, replica.Record{Key: r.bytes(), Value: r.bytes()})
+	for r.More() {
+		out = append(out, replica.Record{Key: r.Bytes(), Value: r.Bytes()})
 	}
 	return out
 }
 
 func (r *reader) entries() (out []entry) {
-	for r.more() {
-		out = append(out, entry{r.token(), r.u64()})
+	for r.More() {
+		out = append(out, entry{r.token(), r.Uint64()})
 	}
 	return out
 }
 
 // err returns errMalformed if the message was invalid.
 func (r *reader) err() error {
-	if r.bad {
+	if r.Failed() {
 		return errMalformed
 	}
 	return nil
@@ -256,5 +202,5 @@ func (s state) append(dst []byte) []byte {
 }
 
 func (r *reader) state() state {
-	return state{r.byte(), r.u64(), r.horizon(), r.horizon(), r.horizon(), r.u32(), r.u32()}
+	return state{r.Byte(), r.Uint64(), r.horizon(), r.horizon(), r.horizon(), r.Uint32(), r.Uint32()}
 }

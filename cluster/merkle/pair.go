@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -71,7 +72,7 @@ func (c *pair) ask(ctx context.Context, body []byte) (*reader, error) {
 		pace = c.k.pace
 	}
 	answer, err := c.k.askAt(ctx, pace, c.peer, body, c.tally)
-	return &reader{b: answer}, err
+	return &reader{codec.NewReader(answer)}, err
 }
 
 // ask sends a request at the pace of repair, and counts its bytes.
@@ -170,8 +171,8 @@ func (c *pair) findDifferences(ctx context.Context, ranges []leafRange) (leaves 
 			own := c.k.partSums(r, count)
 			for i := range count {
 				sub := leafRange{r.lo + i*each, r.lo + (i+1)*each}
-				switch theirs := m.u64(); {
-				case m.bad:
+				switch theirs := m.Uint64(); {
+				case m.Failed():
 					return nil, errMalformed
 				case theirs == own[i]:
 				case each == 1:
@@ -198,11 +199,11 @@ func (c *pair) recheck(ctx context.Context, leaves []uint32) (still []uint32, er
 			return nil, err
 		}
 		for _, l := range batch {
-			if m.u64() != c.k.o.Store.Sum(l, l+1) {
+			if m.Uint64() != c.k.o.Store.Sum(l, l+1) {
 				still = append(still, l)
 			}
 		}
-		if m.bad {
+		if m.Failed() {
 			return nil, errMalformed
 		}
 	}
@@ -272,7 +273,7 @@ func (c *pair) divide(ctx context.Context, spans []span, s span) ([]span, error)
 		return spans, err
 	}
 	for i, sum := range own {
-		if m.u64() == sum {
+		if m.Uint64() == sum {
 			continue
 		}
 		if spans, err = c.divide(ctx, spans, pieces[i]); err != nil {
@@ -301,9 +302,9 @@ func (c *pair) exchange(ctx context.Context, spans []span) error {
 		if err != nil {
 			return err
 		}
-		flags, next := m.byte(), m.bytes()
+		flags, next := m.Byte(), m.Bytes()
 		theirs := m.entries()
-		if m.bad || len(next) > 0 && bytes.Compare(next, from) <= 0 {
+		if m.Failed() || len(next) > 0 && bytes.Compare(next, from) <= 0 {
 			return errMalformed
 		}
 		mine, _, hidden, err := c.k.list(spans, from, next, c.deathHorizon, int(^uint(0)>>1))
@@ -357,10 +358,10 @@ func (c *pair) fetch(ctx context.Context, wanted []entry) error {
 		if err != nil {
 			return err
 		}
-		done := int(m.u32())
-		c.reportMoved(done, len(m.b))
+		done := int(m.Uint32())
+		c.reportMoved(done, len(m.Rest()))
 		records := m.records()
-		if m.bad || done < 1 || done > n {
+		if m.Failed() || done < 1 || done > n {
 			return errMalformed
 		}
 		if err := c.k.o.Store.Repair(records, c.replaceUpTo); err != nil {

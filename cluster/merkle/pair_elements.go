@@ -21,8 +21,8 @@ func (c *pair) elements(ctx context.Context) replica.Peer {
 			}
 		}
 		m, err := c.ask(ctx, append(c.records(opElements), request...))
-		c.reportMoved(0, len(m.b))
-		return m.b, err
+		c.reportMoved(0, len(m.Rest()))
+		return m.Rest(), err
 	}
 }
 
@@ -54,8 +54,8 @@ func (c *pair) pushElements(ctx context.Context, name []byte) error {
 
 // serveElements answers opElements. The edition must be the same before a write and after a read.
 func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, m *reader) (answer []byte, err error) {
-	edition := m.u32()
-	of, _, err := replica.ParseRequest(m.b)
+	edition := m.Uint32()
+	of, _, err := replica.ParseRequest(m.Rest())
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, m *reader) (an
 		if err := k.checkEdition(p, edition); err != nil {
 			return err
 		}
-		if answer, err = k.o.Store.ServeElements(m.b, replica.Trust{Whole: true}); err != nil {
+		if answer, err = k.o.Store.ServeElements(m.Rest(), replica.Trust{Whole: true}); err != nil {
 			return err
 		}
 		return k.checkEdition(p, edition)

@@ -66,9 +66,9 @@ func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 	if err != nil {
 		return pulledPage{err: err}
 	}
-	p.from, p.next = from, m.bytes()
-	p.size = len(m.b)
-	if p.records = m.records(); m.bad {
+	p.from, p.next = from, m.Bytes()
+	p.size = len(m.Rest())
+	if p.records = m.records(); m.Failed() {
 		p.err = errMalformed
 	}
 	return p

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 )
 
@@ -94,8 +95,8 @@ func (k *Keeper) repairOne(r *ring.Ring, p ring.Partition, forget bool) Tally {
 	default:
 		defer k.whileConnected(who, cancel)()
 		answer, err := k.o.Peers.Ask(ctx, who, binary.BigEndian.AppendUint16([]byte{opRepair}, uint16(p)))
-		m := &reader{b: answer}
-		t := Tally{Keys: int64(m.u64()), Differing: int64(m.u64()), Moved: int64(m.u64()), Complete: m.byte() == 1, Reason: string(m.b)}
+		m := &reader{codec.NewReader(answer)}
+		t := Tally{Keys: int64(m.Uint64()), Differing: int64(m.Uint64()), Moved: int64(m.Uint64()), Complete: m.Byte() == 1, Reason: string(m.Rest())}
 		if err == nil {
 			err = m.err()
 		}
@@ -147,8 +148,8 @@ func (k *Keeper) repaired(t Tally) {
 }
 
 func (k *Keeper) serveRepair(ctx context.Context, r *ring.Ring, m *reader) ([]byte, error) {
-	p := ring.Partition(m.u16())
-	if m.bad || int(p) >= r.Q {
+	p := ring.Partition(m.Uint16())
+	if m.Failed() || int(p) >= r.Q {
 		return nil, errMalformed
 	}
 	t := k.Round(ctx, []ring.Partition{p})[0]

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -375,7 +376,7 @@ func (k *Keeper) askStates(ctx context.Context, id ring.NodeID, ps []ring.Partit
 	if err != nil {
 		return nil, err
 	}
-	m := &reader{b: answer}
+	m := &reader{codec.NewReader(answer)}
 	out := make([]state, len(ps))
 	for i := range out {
 		out[i] = m.state()

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 )
 
@@ -291,13 +292,13 @@ func FuzzServe(f *testing.F) {
 	f.Add([]byte{opStates, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0})
 	f.Add(appendSpan([]byte{opList, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9, 0}, span{1, 2}))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		r := &reader{b: body}
+		r := &reader{codec.NewReader(body)}
 		for range 4 {
-			_, _, _, _ = r.state(), r.span(), r.bytes(), r.leaves()
+			_, _, _, _ = r.state(), r.span(), r.Bytes(), r.leaves()
 		}
-		r = &reader{b: body}
+		r = &reader{codec.NewReader(body)}
 		r.records()
-		r = &reader{b: body}
+		r = &reader{codec.NewReader(body)}
 		if r.entries(); r.err() == nil && len(body)%16 != 0 {
 			t.Error("entries of an odd length")
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -19,10 +20,10 @@ const (
 
 // Serve answers another node's request.
 func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
-	m := &reader{b: body}
+	m := &reader{codec.NewReader(body)}
 	r := k.o.Ring()
-	op := m.byte()
-	if m.bad {
+	op := m.Byte()
+	if m.Failed() {
 		return nil, errMalformed
 	}
 	if r == nil {
@@ -36,7 +37,7 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 	case opSums:
 		return k.serveSums(m)
 	case opList, opSplit, opFetch, opPull:
-		edition := m.u32()
+		edition := m.Uint32()
 		answer, at, err := k.serveRecords(ctx, op, m)
 		if err == nil {
 			err = k.checkEdition(r.PartitionOf(at), edition) // afterwards, because the edition may have changed meanwhile
@@ -60,27 +61,27 @@ func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]by
 		return nil, k.serveCollect(r, m)
 	case opHints:
 		var out []byte
-		for m.more() {
-			out = append(out, flag(k.o.Requests.Unsteady(ring.Partition(m.u16())), 1))
+		for m.More() {
+			out = append(out, flag(k.o.Requests.Unsteady(ring.Partition(m.Uint16())), 1))
 		}
 		return out, m.err()
 	case opHanding:
 		var out []byte
-		for m.more() {
-			out = append(out, flag(k.o.Requests.ReplayingHints(ring.Partition(m.u16())), 1))
+		for m.More() {
+			out = append(out, flag(k.o.Requests.ReplayingHints(ring.Partition(m.Uint16())), 1))
 		}
 		return out, m.err()
 	case opLost, opForget:
 		return k.serveLost(r, op, m)
 	case opRebuild:
-		if l := m.leaves(); !m.bad {
+		if l := m.leaves(); !m.Failed() {
 			k.markInexact(l)
 		}
 		return nil, m.err()
 	case opRepair:
 		return k.serveRepair(ctx, r, m)
 	case opMark:
-		if p := ring.Partition(m.u16()); !m.bad {
+		if p := ring.Partition(m.Uint16()); !m.Failed() {
 			k.markHere(p, 0)
 		}
 		return nil, m.err()
@@ -97,10 +98,10 @@ func flag(set bool, bit byte) byte {
 
 // serveStates answers opStates. The horizons in the request may show that copies here are outdated.
 func (k *Keeper) serveStates(r *ring.Ring, from ring.NodeID, m *reader) (out []byte, err error) {
-	for m.more() {
-		p := ring.Partition(m.u16())
+	for m.More() {
+		p := ring.Partition(m.Uint16())
 		collected := m.horizon()
-		if m.bad {
+		if m.Failed() {
 			return nil, errMalformed
 		}
 		if err := k.learnHorizon(p, from, collected); err != nil {
@@ -126,10 +127,10 @@ func (k *Keeper) serveRecords(ctx context.Context, op byte, m *reader) ([]byte, 
 }
 
 func (k *Keeper) serveSums(m *reader) (out []byte, err error) {
-	for m.more() {
+	for m.More() {
 		l := m.leaves()
-		parts := uint32(m.u16())
-		if m.bad || parts == 0 || (l.hi-l.lo)%parts != 0 || len(out)/8+int(parts) > maxAsked {
+		parts := uint32(m.Uint16())
+		if m.Failed() || parts == 0 || (l.hi-l.lo)%parts != 0 || len(out)/8+int(parts) > maxAsked {
 			return nil, errMalformed
 		}
 		for _, sum := range k.partSums(l, parts) {
@@ -153,12 +154,12 @@ func (k *Keeper) partSums(l leafRange, parts uint32) []uint64 {
 }
 
 func (k *Keeper) serveList(m *reader) ([]byte, ring.Token, error) {
-	below, limit, from := m.horizon(), int(m.u32()), m.bytes()
+	below, limit, from := m.horizon(), int(m.Uint32()), m.Bytes()
 	var spans []span
-	for m.more() {
+	for m.More() {
 		spans = append(spans, m.span())
 	}
-	if m.bad || limit < 1 || limit > maxList || len(spans) == 0 {
+	if m.Failed() || limit < 1 || limit > maxList || len(spans) == 0 {
 		return nil, 0, errMalformed
 	}
 	entries, next, hidden, err := k.list(spans, from, nil, below, limit)
@@ -173,8 +174,8 @@ func (k *Keeper) serveList(m *reader) ([]byte, ring.Token, error) {
 }
 
 func (k *Keeper) serveSplit(m *reader) (out []byte, at ring.Token, err error) {
-	below, s, parts := m.horizon(), m.span(), int(m.u16())
-	if m.bad || parts < 1 || parts > maxAsked {
+	below, s, parts := m.horizon(), m.span(), int(m.Uint16())
+	if m.Failed() || parts < 1 || parts > maxAsked {
 		return nil, 0, errMalformed
 	}
 	sums, err := k.sums(s, parts, below)
@@ -186,7 +187,7 @@ func (k *Keeper) serveSplit(m *reader) (out []byte, at ring.Token, err error) {
 
 func (k *Keeper) serveFetch(m *reader) ([]byte, ring.Token, error) {
 	wanted := m.entries()
-	if m.bad || len(wanted) == 0 {
+	if m.Failed() || len(wanted) == 0 {
 		return nil, 0, errMalformed
 	}
 	p := page{}
@@ -234,8 +235,8 @@ type sumRecord struct {
 }
 
 func (k *Keeper) servePull(ctx context.Context, m *reader) ([]byte, ring.Token, error) {
-	below, from, to := m.horizon(), m.bytes(), m.token()
-	if m.bad || len(from) < 8 {
+	below, from, to := m.horizon(), m.Bytes(), m.token()
+	if m.Failed() || len(from) < 8 {
 		return nil, 0, errMalformed
 	}
 	lo := ring.Token(binary.BigEndian.Uint64(from))
@@ -268,8 +269,8 @@ const maxHead = 2 * binary.MaxVarintLen64
 
 // servePush merges records that were sent to an edition of this copy.
 func (k *Keeper) servePush(r *ring.Ring, m *reader) error {
-	edition, records := m.u32(), m.records()
-	if m.bad || len(records) == 0 || len(records[0].Key) < 8 {
+	edition, records := m.Uint32(), m.records()
+	if m.Failed() || len(records) == 0 || len(records[0].Key) < 8 {
 		return errMalformed
 	}
 	token := ring.Token(binary.BigEndian.Uint64(records[0].Key))
@@ -288,11 +289,11 @@ func (k *Keeper) serveAgree(m *reader, complete bool) error {
 	var ps []ring.Partition
 	var editions, disturbances []uint32
 	var horizons []hlc.Timestamp
-	for m.more() {
-		ps, editions = append(ps, ring.Partition(m.u16())), append(editions, m.u32())
-		disturbances, horizons = append(disturbances, m.u32()), append(horizons, m.horizon())
+	for m.More() {
+		ps, editions = append(ps, ring.Partition(m.Uint16())), append(editions, m.Uint32())
+		disturbances, horizons = append(disturbances, m.Uint32()), append(horizons, m.horizon())
 	}
-	if m.bad {
+	if m.Failed() {
 		return errMalformed
 	}
 	return k.agree(ps, editions, disturbances, horizons, complete)
@@ -337,10 +338,10 @@ func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, hor
 func (k *Keeper) serveCollect(r *ring.Ring, m *reader) error {
 	var ps []ring.Partition
 	var horizons []hlc.Timestamp
-	for m.more() {
-		ps, horizons = append(ps, ring.Partition(m.u16())), append(horizons, m.horizon())
+	for m.More() {
+		ps, horizons = append(ps, ring.Partition(m.Uint16())), append(horizons, m.horizon())
 	}
-	if m.bad {
+	if m.Failed() {
 		return errMalformed
 	}
 	return k.allAgreed(r, ps, horizons)

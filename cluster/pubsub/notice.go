@@ -25,29 +25,3 @@ const (
 func appendField(dst, b []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
 }
-
-// reader decodes the body of a notice. After malformed input, bad is set and nothing is left.
-type reader struct {
-	rest []byte
-	bad  bool
-}
-
-func (r *reader) number() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		*r = reader{bad: true}
-		return 0
-	}
-	r.rest = r.rest[n:]
-	return v
-}
-
-func (r *reader) field() (b []byte) {
-	n := r.number()
-	if n > uint64(len(r.rest)) {
-		*r = reader{bad: true}
-		return nil
-	}
-	b, r.rest = r.rest[:n], r.rest[n:]
-	return b
-}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -127,13 +128,13 @@ func (h *Hub) Receive(from ring.NodeID, m *wire.Message) {
 
 // process acts on the next notice of a node's stream. It ignores a malformed one.
 func (h *Hub) process(p *peer, what notice, body []byte) {
-	r := reader{rest: body}
+	r := codec.NewReader(body)
 	switch what {
 	case noticeBegin:
-		p.escrow.begin(r.number())
+		p.escrow.begin(r.Uvarint())
 	case noticeDeposit:
-		number := r.number()
-		p.escrow.set(number, r.rest)
+		number := r.Uvarint()
+		p.escrow.set(number, r.Rest())
 	case noticeProbe:
 		h.answer(p, noticeAck, p.expected)
 	case noticeSnapshot, noticeInterest:
@@ -145,20 +146,20 @@ func (h *Hub) process(p *peer, what notice, body []byte) {
 			h.meet(p)
 		}
 	case noticeMessage:
-		if kind, channel := Kind(r.number()), r.field(); !r.bad && (kind == Channel || kind == Shard) {
-			h.publish(kind, channel, r.rest, false)
+		if kind, channel := Kind(r.Uvarint()), r.Bytes(); !r.Failed() && (kind == Channel || kind == Shard) {
+			h.publish(kind, channel, r.Rest(), false)
 		}
 	case noticeChanged:
-		client, request := r.number(), r.number()
+		client, request := r.Uvarint(), r.Uvarint()
 		if request != 0 {
 			client = h.o.ClientOf(request)
 		}
-		if c := h.currentCache(); c != nil && !r.bad {
-			c.Changed(r.rest, client)
+		if c := h.currentCache(); c != nil && !r.Failed() {
+			c.Changed(r.Rest(), client)
 		}
 	case noticeRead:
-		if client := r.number(); !r.bad {
-			h.Read(h.o.Self, client, r.rest)
+		if client := r.Uvarint(); !r.Failed() {
+			h.Read(h.o.Self, client, r.Rest())
 		}
 	case noticeStored:
 		h.mu.RLock()

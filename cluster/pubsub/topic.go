@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+
+	"kvstore/cluster/internal/codec"
 )
 
 // Kind is a namespace of topics. Its values travel between nodes.
@@ -131,10 +133,10 @@ func (h *Hub) snapshot() []byte {
 // interests end. The caller holds mu.
 func (h *Hub) learn(p *peer, b []byte, whole bool) {
 	named := make(map[*topic]bool)
-	for r := (reader{rest: b}); len(r.rest) > 0; {
-		kind, name := r.number(), r.field()
-		i := interest{clients: int(r.number()), since: r.number(), latest: r.number()}
-		if !r.bad && kind < uint64(kinds) && (Kind(kind) < waiters || len(name) >= len(Queue{})) {
+	for r := codec.NewReader(b); r.More(); {
+		kind, name := r.Uvarint(), r.Bytes()
+		i := interest{clients: int(r.Uvarint()), since: r.Uvarint(), latest: r.Uvarint()}
+		if !r.Failed() && kind < uint64(kinds) && (Kind(kind) < waiters || len(name) >= len(Queue{})) {
 			t := h.open(Kind(kind), string(name))
 			named[t] = true
 			h.setRemote(t, p, i)

@@ -6,6 +6,8 @@ import (
 	"math"
 
 	"github.com/cespare/xxhash/v2"
+
+	"kvstore/cluster/internal/codec"
 )
 
 // Decode decodes a ring and checks it like a newly built one. The ring shares no memory with b.
@@ -24,25 +26,31 @@ func Decode(b []byte) (*Ring, error) {
 	case version > codecVersion:
 		return nil, fmt.Errorf("%w: %d", ErrNewer, version)
 	}
-	d := decoder{rest: body[len(codecMagic)+1:]}
-	r := &Ring{ClusterID: d.uint64(), ClusterName: d.text()}
+	d := decoder{codec.NewReader(body[len(codecMagic)+1:])}
+	r := &Ring{ClusterID: d.Uint64(), ClusterName: d.text()}
 	d.ring(r)
 	if version > 2 {
 		d.relieved(r)
-		d.bad = d.bad || version == 3 && len(r.relieved()) == 0
+		if version == 3 && len(r.relieved()) == 0 {
+			d.Fail()
+		}
 	}
 	if version > 3 {
 		r.FormerN, r.FormerPerDC = d.replication()
-		d.bad = d.bad || version == 4 && r.FormerN == 0
+		if version == 4 && r.FormerN == 0 {
+			d.Fail()
+		}
 	}
 	r.Protected = version == 5
 	if version > 5 {
 		for _, flag := range r.flags() {
 			*flag = d.bool()
 		}
-		d.bad = d.bad || !r.hasAuto()
+		if !r.hasAuto() {
+			d.Fail()
+		}
 	}
-	if d.bad || len(d.rest) > 0 {
+	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
 	}
 	for i := 1; i < len(r.Members); i++ {
@@ -56,45 +64,41 @@ func Decode(b []byte) (*Ring, error) {
 	return r, nil
 }
 
-// decoder reads fields from the front of rest. After a field that is missing or invalid, bad is
-// true. Once rest was too short, all further fields are zero.
-type decoder struct {
-	rest []byte
-	bad  bool
-}
+// decoder reads the fields of a ring.
+type decoder struct{ codec.Reader }
 
 func (d *decoder) ring(r *Ring) {
-	r.Generation = d.uint64()
-	r.Epoch = Epoch(d.uint64())
-	r.Planned = Epoch(d.uint64())
+	r.Generation = d.Uint64()
+	r.Epoch = Epoch(d.Uint64())
+	r.Planned = Epoch(d.Uint64())
 	r.Paused = d.bool()
-	r.Q = int(d.uint16())
+	r.Q = int(d.Uint16())
 	r.N, r.PerDC = d.replication()
 	d.members(r)
-	for range d.count(int(d.uint16()), 8) {
-		r.Prev = append(r.Prev, NodeID(d.uint64()))
+	for range d.count(int(d.Uint16()), 8) {
+		r.Prev = append(r.Prev, NodeID(d.Uint64()))
 	}
-	for range d.count(int(d.uint16()), 10) {
-		r.Gone = append(r.Gone, Gone{ID: NodeID(d.uint64()), Removed: d.bool(), Name: d.text()})
+	for range d.count(int(d.Uint16()), 10) {
+		r.Gone = append(r.Gone, Gone{ID: NodeID(d.Uint64()), Removed: d.bool(), Name: d.text()})
 	}
 	r.starts = make([]uint32, 1, r.Q+1)
 	for range r.Q {
-		for range d.count(int(d.byte()), 2) {
-			r.table = append(r.table, d.uint16())
+		for range d.count(int(d.Byte()), 2) {
+			r.table = append(r.table, d.Uint16())
 		}
 		r.starts = append(r.starts, uint32(len(r.table)))
 	}
-	for range d.count(int(d.uint32()), transferSize) {
-		t := Transfer{Partition: Partition(d.uint16()), From: d.id(r), To: d.id(r), Step: Step(d.byte())}
+	for range d.count(int(d.Uint32()), transferSize) {
+		t := Transfer{Partition: Partition(d.Uint16()), From: d.id(r), To: d.id(r), Step: Step(d.Byte())}
 		r.Transfers = append(r.Transfers, t)
 	}
 }
 
 // replication reads a configured replica count.
 func (d *decoder) replication() (n int, perDC []DCReplicas) {
-	n = int(d.byte())
-	for range d.count(int(d.byte()), 2) {
-		perDC = append(perDC, DCReplicas{DC: d.text(), N: int(d.byte())})
+	n = int(d.Byte())
+	for range d.count(int(d.Byte()), 2) {
+		perDC = append(perDC, DCReplicas{DC: d.text(), N: int(d.Byte())})
 	}
 	return n, perDC
 }
@@ -102,10 +106,10 @@ func (d *decoder) replication() (n int, perDC []DCReplicas) {
 // relieved reads full weights, which are sorted by member.
 func (d *decoder) relieved(r *Ring) {
 	before := -1
-	for range d.count(int(d.uint16()), relievedSize) {
-		at, full := int(d.uint16()), math.Float64frombits(d.uint64())
+	for range d.count(int(d.Uint16()), relievedSize) {
+		at, full := int(d.Uint16()), math.Float64frombits(d.Uint64())
 		if at <= before || at >= len(r.Members) || full == 0 {
-			d.bad = true
+			d.Fail()
 			return
 		}
 		r.Members[at].Full, before = full, at
@@ -113,12 +117,12 @@ func (d *decoder) relieved(r *Ring) {
 }
 
 func (d *decoder) members(r *Ring) {
-	for range d.count(int(d.uint16()), 25+6) {
+	for range d.count(int(d.Uint16()), 25+6) {
 		m := Member{
-			ID:          NodeID(d.uint64()),
-			Incarnation: d.uint64(),
-			Weight:      math.Float64frombits(d.uint64()),
-			State:       State(d.byte()),
+			ID:          NodeID(d.Uint64()),
+			Incarnation: d.Uint64(),
+			Weight:      math.Float64frombits(d.Uint64()),
+			State:       State(d.Byte()),
 		}
 		for _, text := range m.texts() {
 			*text = d.text()
@@ -130,43 +134,31 @@ func (d *decoder) members(r *Ring) {
 // count returns n if rest has room for n elements of at least size bytes. So damaged input cannot
 // cause a large allocation.
 func (d *decoder) count(n, size int) int {
-	if n > len(d.rest)/size {
-		d.bad, d.rest = true, nil
+	if n > len(d.Rest())/size {
+		d.Fail()
 		return 0
 	}
 	return n
 }
 
-func (d *decoder) take(n int) []byte {
-	if len(d.rest) < n {
-		d.bad, d.rest = true, nil
-		return make([]byte, n)
-	}
-	b := d.rest[:n]
-	d.rest = d.rest[n:]
-	return b
-}
-
 // id reads a member index and returns the node's id.
 func (d *decoder) id(r *Ring) NodeID {
-	switch m := d.uint16(); {
+	switch m := d.Uint16(); {
 	case m == noMember:
 		return 0
 	case int(m) < len(r.Members):
 		return r.Members[m].ID
 	}
-	d.bad = true
+	d.Fail()
 	return 0
 }
 
 func (d *decoder) bool() bool {
-	b := d.byte()
-	d.bad = d.bad || b > 1
+	b := d.Byte()
+	if b > 1 {
+		d.Fail()
+	}
 	return b == 1
 }
 
-func (d *decoder) byte() byte     { return d.take(1)[0] }
-func (d *decoder) uint16() uint16 { return binary.BigEndian.Uint16(d.take(2)) }
-func (d *decoder) uint32() uint32 { return binary.BigEndian.Uint32(d.take(4)) }
-func (d *decoder) uint64() uint64 { return binary.BigEndian.Uint64(d.take(8)) }
-func (d *decoder) text() string   { return string(d.take(int(d.byte()))) }
+func (d *decoder) text() string { return string(d.Take(d.Uint(1))) }

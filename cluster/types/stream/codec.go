@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math/bits"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -55,56 +56,26 @@ const pastAll = 0xff
 func section(dst []byte, which byte) []byte { return append(dst, byte(vclock.TypeStream), which) }
 
 // reader reads encodings. After an error it returns zeros.
-type reader struct {
-	rest []byte
-	bad  bool
-}
-
-func (r *reader) take(n uint64) (b []byte) {
-	if n > uint64(len(r.rest)) {
-		r.rest, r.bad = nil, true
-		return nil
-	}
-	b, r.rest = r.rest[:n:n], r.rest[n:]
-	return b
-}
-
-func (r *reader) fixed(size uint64) (n uint64) {
-	for _, b := range r.take(size) {
-		n = n<<8 | uint64(b)
-	}
-	return n
-}
-
-func (r *reader) unsigned() uint64 {
-	n, size := binary.Uvarint(r.rest)
-	if size <= 0 {
-		r.rest, r.bad = nil, true
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return n
-}
+type reader struct{ codec.Reader }
 
 func (r *reader) number() int64 {
-	n := r.unsigned()
+	n := r.Uvarint()
 	return int64(n>>1) ^ -int64(n&1)
 }
 
-func (r *reader) id() ID       { return ID{r.fixed(r.fixed(1)), r.fixed(r.fixed(1))} }
-func (r *reader) text() []byte { return r.take(r.unsigned()) }
+func (r *reader) id() ID { return ID{r.Uint(r.Uint(1)), r.Uint(r.Uint(1))} }
 
 func (r *reader) writer() (name writerName) {
-	copy(name[:], r.take(uint64(len(name))))
+	copy(name[:], r.Take(uint64(len(name))))
 	return name
 }
 
 func (r *reader) dot() vclock.Dot {
-	return vclock.Dot{Node: vclock.Incarnation(r.fixed(8)), Time: hlc.Timestamp(r.fixed(8))}
+	return vclock.Dot{Node: vclock.Incarnation(r.Uint(8)), Time: hlc.Timestamp(r.Uint(8))}
 }
 
 // afterSection returns a reader for the rest of a key.
-func afterSection(key []byte) reader { return reader{rest: key[min(2, len(key)):]} }
+func afterSection(key []byte) reader { return reader{codec.NewReader(key[min(2, len(key)):])} }
 
 // Fields are the names and values of an entry in turn: their number, and a text for each.
 type Fields []byte
@@ -119,23 +90,23 @@ func AppendFields(dst []byte, words [][]byte) Fields {
 }
 
 // Len returns the number of names and values.
-func (f Fields) Len() int { return int((&reader{rest: f}).unsigned()) }
+func (f Fields) Len() int { return int((&reader{codec.NewReader(f)}).Uvarint()) }
 
 // All yields the names and values.
 func (f Fields) All() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		r := reader{rest: f}
-		for n := r.unsigned(); n > 0 && !r.bad && yield(r.text()); n-- {
+		r := reader{codec.NewReader(f)}
+		for n := r.Uvarint(); n > 0 && !r.Failed() && yield(r.Bytes()); n-- {
 		}
 	}
 }
 
 // isValid reports whether f has at least one pair, and nothing but pairs.
 func (f Fields) isValid() bool {
-	r := reader{rest: f}
-	count := r.unsigned()
-	for n := count; n > 0 && !r.bad; n-- {
-		r.text()
+	r := reader{codec.NewReader(f)}
+	count := r.Uvarint()
+	for n := count; n > 0 && !r.Failed(); n-- {
+		r.Bytes()
 	}
-	return count > 0 && count%2 == 0 && !r.bad && len(r.rest) == 0
+	return count > 0 && count%2 == 0 && !r.Failed() && len(r.Rest()) == 0
 }

@@ -28,7 +28,7 @@ func entryKey(dst []byte, writer writerName, id ID) []byte {
 func entryOf(e collection.Keyed, index int) Entry {
 	r := afterSection(e.Key)
 	writer, id := r.writer(), r.id()
-	return Entry{id, e.Value, e.Key, writer, ID{id.Ms - r.unsigned(), r.unsigned()}, e.Dot, index}
+	return Entry{id, e.Value, e.Key, writer, ID{id.Ms - r.Uvarint(), r.Uvarint()}, e.Dot, index}
 }
 
 func (s Stream) entryAt(index int) (found Entry) {

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 )
@@ -34,15 +35,15 @@ func groupKey(dst, name []byte) []byte { return append(section(dst, vclock.Strea
 func (s Stream) groupOf(e collection.Keyed) *Group {
 	g := &Group{s: s, Name: e.Key[2:], Read: Unknown, start: MaxID()}
 	for i := 0; i <= len(e.Older); i++ {
-		r := reader{rest: e.Value}
+		r := reader{codec.NewReader(e.Value)}
 		if i > 0 {
-			r.rest = e.Older[i-1].Value
+			r = reader{codec.NewReader(e.Older[i-1].Value)}
 		}
 		if start := r.id(); start.Less(g.start) {
 			g.start = start
 		}
 		g.Delivered, g.Read = later(g.Delivered, r.id()), max(g.Read, r.number())
-		for len(r.rest) > 0 {
+		for r.More() {
 			g.spans = append(g.spans, span{r.writer(), r.id(), r.id(), r.dot()})
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"iter"
 	"math"
+
+	"kvstore/cluster/internal/codec"
 )
 
 // Kind is the kind of an Item. The numbers travel between nodes, and to the tools that move streams.
@@ -45,14 +47,14 @@ func (it Item) Encode() (name, value []byte) {
 
 // DecodeItem is the reverse of Encode. The fields of name are set even if it returns false.
 func DecodeItem(name, value []byte) (it Item, ok bool) {
-	n, r := reader{rest: name}, reader{rest: value}
-	if it.Kind, it.ID = Kind(n.fixed(1)), n.id(); it.Kind == EntryItem {
+	n, r := reader{codec.NewReader(name)}, reader{codec.NewReader(value)}
+	if it.Kind, it.ID = Kind(n.Uint(1)), n.id(); it.Kind == EntryItem {
 		it.Fields = value
-		return it, !n.bad && len(n.rest) == 0 && it.Fields.isValid()
+		return it, !n.Failed() && len(n.Rest()) == 0 && it.Fields.isValid()
 	}
-	it.Group, it.Consumer = n.text(), n.text()
+	it.Group, it.Consumer = n.Bytes(), n.Bytes()
 	it.Deleted, it.Count, it.Time, it.Active, it.Len, it.Bytes = r.id(), r.number(), r.number(), r.number(), r.number(), r.number()
-	isWhole := !n.bad && !r.bad && len(n.rest)+len(r.rest) == 0
+	isWhole := !n.Failed() && !r.Failed() && len(n.Rest())+len(r.Rest()) == 0
 	return it, isWhole && it.Kind >= HeadItem && it.Kind <= PendingItem && (it.Count >= 0 || it.Kind == GroupItem && it.Count == Unknown)
 }
 

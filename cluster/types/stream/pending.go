@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -40,9 +41,9 @@ type Consumer struct {
 const Never = -1
 
 func consumerOf(e collection.Keyed) Consumer {
-	key, r := afterSection(e.Key), reader{rest: e.Value}
-	key.text()
-	return Consumer{Name: key.rest, Seen: r.number(), Active: r.number()}
+	key, r := afterSection(e.Key), reader{codec.NewReader(e.Value)}
+	key.Bytes()
+	return Consumer{Name: key.Rest(), Seen: r.number(), Active: r.number()}
 }
 
 func (g *Group) consumerKey(name []byte) []byte {
@@ -118,7 +119,7 @@ type Pending struct {
 
 func pendingOf(e collection.Keyed) Pending {
 	key := afterSection(e.Key)
-	key.text()
+	key.Bytes()
 	p := Pending{key: e.Key, ID: key.id(), writer: key.writer()}
 	for _, older := range e.Older {
 		p.decode(older.Value, older.Time)
@@ -129,8 +130,8 @@ func pendingOf(e collection.Keyed) Pending {
 
 // decode takes a value from a time. The earliest since holds.
 func (p *Pending) decode(value []byte, at hlc.Timestamp) {
-	r := reader{rest: value}
-	p.Consumer, p.Time, p.Count, p.entry = r.text(), r.number(), r.number(), r.dot()
+	r := reader{codec.NewReader(value)}
+	p.Consumer, p.Time, p.Count, p.entry = r.Bytes(), r.number(), r.number(), r.dot()
 	p.since = vclock.Earlier(vclock.Earlier(p.since, at), hlc.Timestamp(r.number()))
 }
 

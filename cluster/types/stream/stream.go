@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 )
@@ -49,7 +50,7 @@ func (s Stream) appendTips(tips []tip) []tip {
 		if !vclock.InSection(e.Key, vclock.StreamTips) {
 			break
 		}
-		key, r := afterSection(e.Key), reader{rest: e.Value}
+		key, r := afterSection(e.Key), reader{codec.NewReader(e.Value)}
 		tips = append(tips, tip{Tip{r.id(), r.id(), r.number()}, key.writer(), e.Dot})
 	}
 	return tips
