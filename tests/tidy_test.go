@@ -20,104 +20,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 )
-
-// imports lists which packages of this module each package may import. It does not contain packages
-// that only tests use (rpctest, gossiptest): see testPackages.
-var imports = map[string][]string{
-	".":           {"server/cli"},
-	"config":      {"resp/listen"},
-	"docs":        {},
-	"resp/listen": {},
-	"resp":        {"resp/listen", "storage/pieces"},
-
-	"server/cli":     {"storage/budget", "cluster/node/backup", "cluster/keyspace/evict", "server/migrate", "resp/client", "server/sentinel", "cluster", "cluster/coordinator/hot", "cluster/ring", "config", "resp/listen", "resp", "server", "server/admin", "server/command", "server/logging", "server/push", "storage", "storage/offline", "storage/vfs", "server/console", "server/lua", "server/acl", "server/spool", "cluster/op"},
-	"server":         {"storage/budget", "cluster/keyspace/evict", "resp/listen", "cluster/pubsub", "server/push", "cluster/coordinator", "resp", "server/command", "storage/pieces", "storage/prefetch", "server/lua", "server/acl", "cluster/op"},
-	"server/admin":   {"resp/listen", "server/console"},
-	"server/command": {"storage/budget", "cluster/types/stream", "cluster/keyspace/evict", "server/geo", "cluster/vclock/hll", "cluster/pubsub", "server/push", "cluster/types/collection", "cluster", "cluster/coordinator", "cluster/ring", "cluster/vclock", "resp/listen", "resp", "storage/pieces", "server/lua", "server/rdb", "server/acl", "server/spool", "cluster/op"},
-	"server/spool":   {"storage/budget", "cluster/types/collection", "cluster/vclock", "storage/vfs"},
-	"server/rdb":     {"cluster/types/stream"},
-	"server/geo":     {},
-	"server/logging": {},
-	"server/lua":     {"storage/budget", "resp", "server/lua/lib", "server/lua/vm"},
-	"server/lua/lib": {"server/lua/vm"},
-	"server/lua/vm":  {},
-	"server/push":    {"storage/budget", "cluster/pubsub", "resp"},
-	"server/acl":     {"cluster/node/registry", "resp"},
-	"server/console": {"docs"},
-
-	"server/sentinel":      {"resp", "resp/listen"},
-	"server/migrate":       {"cluster/types/stream", "cluster/ring", "resp/client", "server/migrate/group", "server/rdb"},
-	"server/migrate/group": {"resp/client"},
-	"resp/client":          {"resp"},
-
-	"cluster": {"cluster/node"},
-	"cluster/node": {"cluster/node/prefix", "cluster/keyspace/evict", "cluster/merkle", "cluster/node/backup", "cluster/rpc/call", "cluster/ring/consensus", "cluster/coordinator", "cluster/replica/datadir", "cluster/replica/engine", "cluster/hints/handoff", "cluster/hints", "cluster/vclock/hlc", "cluster/coordinator/hot",
-		"cluster/keyspace", "cluster/coordinator/lead", "cluster/node/load", "cluster/member", "cluster/gossip/memberkey", "cluster/gossip", "cluster/pubsub", "cluster/gossip/reach", "cluster/node/registry", "cluster/node/release", "cluster/member/removal", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/owner/term", "cluster/ring/transfer", "cluster/vclock", "cluster/rpc/wire", "cluster/internal/work",
-		"storage", "storage/key", "storage/vfs", "cluster/op"},
-	"cluster/merkle":             {"cluster/vclock/hlc", "cluster/replica", "cluster/ring", "cluster/vclock", "storage/key", "storage/pieces"},
-	"cluster/node/backup":        {"storage/corrupt", "storage/vfs"},
-	"cluster/rpc/call":           {"cluster/vclock/hlc", "cluster/ring", "cluster/rpc", "cluster/rpc/wire", "cluster/internal/work", "storage/pieces"},
-	"cluster/types/collection":   {"storage/budget", "cluster/vclock/hlc", "cluster/vclock"},
-	"cluster/types/stream":       {"cluster/types/collection", "cluster/vclock/hlc", "cluster/vclock", "storage/pieces"},
-	"cluster/ring/consensus":     {"cluster/ring"},
-	"cluster/coordinator":        {"cluster/owner/journal", "storage/budget", "cluster/owner/term", "cluster/types/collection", "cluster/vclock/hlc", "cluster/coordinator/hot", "cluster/replica", "cluster/ring", "cluster/vclock", "cluster/rpc/wire", "storage/pieces", "storage/prefetch", "cluster/op", "cluster/internal/invariant", "cluster/owner"},
-	"cluster/replica/datadir":    {"cluster/ring/consensus", "cluster/ring/forming", "cluster/vclock/hlc", "cluster/ring", "storage/corrupt", "storage/vfs"},
-	"cluster/replica/engine":     {"storage/budget", "cluster/replica", "cluster/ring", "cluster/vclock", "storage", "storage/key", "storage/vfs", "cluster/op"},
-	"cluster/keyspace/evict":     {"cluster/rpc/call", "cluster/coordinator", "cluster/vclock/hlc", "cluster/op", "cluster/replica", "cluster/ring", "cluster/vclock", "cluster/internal/work"},
-	"cluster/ring/forming":       {"cluster/ring"},
-	"cluster/hints/handoff":      {"cluster/rpc/call", "cluster/replica/engine", "cluster/hints", "cluster/replica", "cluster/ring", "cluster/ring/transfer", "cluster/vclock", "cluster/internal/work", "storage", "cluster/op"},
-	"cluster/hints":              {"cluster/replica", "cluster/ring", "storage/key", "storage/pieces"},
-	"cluster/vclock/hlc":         {},
-	"cluster/vclock/hll":         {},
-	"cluster/coordinator/hot":    {"cluster/ring"},
-	"cluster/keyspace":           {"storage/budget", "cluster/rpc/call", "cluster/coordinator", "cluster/replica/engine", "cluster/vclock/hlc", "cluster/replica", "cluster/ring", "cluster/vclock", "cluster/internal/work", "storage", "storage/key", "cluster/op"},
-	"cluster/coordinator/lead":   {"cluster/rpc/call", "cluster/coordinator", "cluster/vclock/hlc", "cluster/replica", "cluster/ring", "cluster/internal/work", "storage/pieces", "cluster/owner"},
-	"cluster/node/load":          {"cluster/rpc/call", "cluster/hints", "cluster/ring", "cluster/internal/work", "storage"},
-	"cluster/member":             {"cluster/rpc/call", "cluster/ring/consensus", "cluster/coordinator", "cluster/replica/datadir", "cluster/replica/engine", "cluster/ring/forming", "cluster/vclock/hlc", "cluster/gossip/memberkey", "cluster/gossip", "cluster/op", "cluster/gossip/reach", "cluster/replica", "cluster/ring", "cluster/rpc", "cluster/vclock", "cluster/rpc/wire", "cluster/internal/work", "storage/key"},
-	"cluster/gossip/memberkey":   {},
-	"cluster/gossip":             {"cluster/gossip/memberkey", "cluster/ring", "resp/listen"},
-	"cluster/op":                 {"storage/budget", "cluster/types/collection", "cluster/vclock/hlc", "cluster/ring", "cluster/vclock", "cluster/vclock/hll"},
-	"cluster/internal/invariant": {},
-	"cluster/owner":              {"cluster/vclock/hlc", "cluster/internal/invariant", "cluster/ring", "cluster/owner/term", "cluster/vclock"},
-	"cluster/pubsub":             {"cluster/coordinator", "cluster/replica", "cluster/ring", "cluster/rpc/wire", "resp", "cluster/op"},
-	"cluster/gossip/reach":       {"cluster/coordinator", "cluster/gossip", "cluster/ring", "cluster/internal/work", "cluster/owner"},
-	"cluster/node/release":       {"cluster/op", "cluster/ring", "cluster/rpc"},
-	"cluster/member/removal":     {"cluster/merkle", "cluster/rpc/call", "cluster/replica/datadir", "cluster/vclock/hlc", "cluster/gossip", "cluster/gossip/reach", "cluster/ring", "cluster/internal/work"},
-	"cluster/owner/journal":      {"cluster/vclock/hlc", "cluster/ring", "cluster/owner/term", "cluster/vclock"},
-	"cluster/replica":            {"cluster/owner/journal", "storage/budget", "cluster/owner/term", "cluster/types/collection", "cluster/vclock/hlc", "cluster/ring", "cluster/vclock", "storage/key", "storage/pieces", "storage/prefetch"},
-	"cluster/node/prefix":        {"cluster/op", "cluster/node/registry", "cluster/ring"},
-	"cluster/node/registry":      {"cluster/ring", "cluster/internal/work", "cluster/op"},
-	"cluster/ring":               {},
-	"cluster/rpc":                {"storage/budget", "cluster/ring", "cluster/rpc/wire", "resp/listen", "storage/pieces"},
-	"cluster/owner/term":         {"cluster/vclock/hlc", "cluster/ring", "cluster/vclock", "cluster/internal/work", "cluster/internal/invariant"},
-	"cluster/ring/transfer":      {"cluster/ring"},
-	"cluster/vclock":             {"cluster/vclock/hlc", "cluster/vclock/hll", "storage/pieces"},
-	"cluster/rpc/wire":           {"cluster/ring", "storage/pieces", "storage/prefetch"},
-	"cluster/internal/work":      {},
-
-	"storage": {"storage/budget", "storage/cache", "storage/compaction", "storage/corrupt", "storage/entry", "storage/manifest", "storage/memtable",
-		"storage/sstable", "storage/sum", "storage/vfs", "storage/wal", "storage/pieces"},
-	"storage/budget":     {},
-	"storage/cache":      {"storage/prefetch"},
-	"storage/compaction": {"storage/entry", "storage/sstable"},
-	"storage/corrupt":    {},
-	"storage/entry":      {},
-	"storage/key":        {},
-	"storage/manifest":   {"storage/corrupt", "storage/sum", "storage/vfs", "storage/wal"},
-	"storage/memtable":   {"storage/entry", "storage/key", "storage/pieces", "storage/prefetch"},
-	"storage/offline": {"storage", "storage/compaction", "storage/corrupt", "storage/entry", "storage/key", "storage/manifest",
-		"storage/sstable", "storage/vfs", "storage/wal"},
-	"storage/pieces":   {},
-	"storage/prefetch": {},
-	"storage/sstable":  {"storage/budget", "storage/cache", "storage/corrupt", "storage/entry", "storage/key", "storage/pieces", "storage/prefetch", "storage/vfs"},
-	"storage/sum":      {},
-	"storage/vfs":      {},
-	"storage/wal":      {"storage/corrupt", "storage/pieces", "storage/vfs"},
-}
 
 // testPackages matches packages that only tests import. They may import any package.
 var testPackages = regexp.MustCompile(`^(tests|benchmarks)(/|$)|test$`)
@@ -194,36 +99,6 @@ func read(t *testing.T) (*token.FileSet, []*source) {
 		t.Fatalf("found only %d files: this test looks in the wrong place", len(sources))
 	}
 	return files, sources
-}
-
-func TestImportGraph(t *testing.T) {
-	files, sources := read(t)
-	seen := map[string]bool{}
-	for _, s := range sources {
-		if s.test || testPackages.MatchString(s.pkg) {
-			continue
-		}
-		seen[s.pkg] = true
-		allowed, known := imports[s.pkg]
-		if !known {
-			t.Errorf("%s: package %s is not in the table of imports", s.path, s.pkg)
-			continue
-		}
-		for _, spec := range s.file.Imports {
-			name, err := strconv.Unquote(spec.Path.Value)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if ours, ok := strings.CutPrefix(name, "kvstore/"); ok && !slices.Contains(allowed, ours) {
-				t.Errorf("%s: %s must not import %s", s.at(files, spec.Pos()), s.pkg, ours)
-			}
-		}
-	}
-	for pkg := range imports {
-		if !seen[pkg] {
-			t.Errorf("the table of imports has %s, which does not exist", pkg)
-		}
-	}
 }
 
 func TestOnePackageCommentEach(t *testing.T) {

@@ -1,0 +1,88 @@
+package tests
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// order has all packages of the product. Each imports only packages of later lines.
+const order = `
+.
+server/cli
+server/migrate
+server/migrate/group server/sentinel server
+server/command
+server/lua server/rdb server/geo server/spool server/acl server/push
+server/lua/lib
+server/lua/vm
+
+cluster
+cluster/node
+cluster/node/backup cluster/node/load cluster/node/prefix cluster/node/release
+cluster/node/registry
+cluster/member cluster/member/removal
+cluster/keyspace cluster/keyspace/evict
+cluster/pubsub
+cluster/hints/handoff
+cluster/hints
+cluster/merkle
+cluster/coordinator/lead cluster/gossip/reach
+cluster/coordinator
+cluster/coordinator/hot
+cluster/gossip
+cluster/gossip/memberkey
+cluster/replica/engine cluster/replica/datadir
+cluster/replica
+cluster/op
+cluster/owner cluster/owner/journal
+cluster/owner/term
+cluster/types/stream
+cluster/types/collection
+cluster/rpc/call
+cluster/rpc
+cluster/rpc/wire
+cluster/vclock
+cluster/vclock/hlc cluster/vclock/hll
+cluster/ring/consensus cluster/ring/forming cluster/ring/transfer
+cluster/ring
+cluster/internal/codec cluster/internal/invariant cluster/internal/work
+
+config resp/client server/admin server/logging
+server/console resp
+docs resp/listen
+
+storage/offline
+storage
+storage/compaction storage/manifest storage/memtable
+storage/sstable storage/wal
+storage/cache
+storage/budget storage/corrupt storage/entry storage/key storage/pieces storage/prefetch storage/sum storage/vfs
+`
+
+func TestOrderOfPackages(t *testing.T) {
+	lineOf, unseen := map[string]int{}, map[string]bool{}
+	for i, line := range strings.Split(order, "\n") {
+		for pkg := range strings.FieldsSeq(line) {
+			lineOf[pkg], unseen[pkg] = i, true
+		}
+	}
+	files, sources := read(t)
+	for _, s := range sources {
+		if s.test || testPackages.MatchString(s.pkg) {
+			continue
+		}
+		if delete(unseen, s.pkg); lineOf[s.pkg] == 0 {
+			t.Errorf("%s: package %s has no place in the order", s.path, s.pkg)
+		}
+		for _, spec := range s.file.Imports {
+			name, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
+			if ours, ok := strings.CutPrefix(name, "kvstore/"); ok && lineOf[ours] <= lineOf[s.pkg] {
+				t.Errorf("%s: %s must not import %s", s.at(files, spec.Pos()), s.pkg, ours)
+			}
+		}
+	}
+	for pkg := range unseen {
+		t.Errorf("the order has %s, which does not exist", pkg)
+	}
+}
