@@ -13,9 +13,7 @@ func (s *Server) List() []command.ClientInfo {
 	sessions := s.allSessions()
 	infos := make([]command.ClientInfo, len(sessions))
 	for i, n := range sessions {
-		n.mu.Lock()
-		infos[i] = n.info
-		n.mu.Unlock()
+		infos[i] = n.listing.get()
 	}
 	slices.SortFunc(infos, func(a, b command.ClientInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return infos
@@ -47,7 +45,7 @@ func (s *Server) Kill(id uint64) bool {
 type closeSession session
 
 func (w *closeSession) Run() {
-	if s := (*session)(w); !s.closed && !s.closing {
+	if s := (*session)(w); !s.flow.isClosed() && !s.flow.isClosing() {
 		s.closeAfterReplies()
 	}
 }
@@ -73,7 +71,7 @@ func (s *Server) allSessions() []*session {
 func (s *Server) removeSession(n *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.sessions, n.ID)
+	delete(s.sessions, n.client.ID)
 	if len(s.sessions) == 0 && s.drained != nil {
 		close(s.drained)
 		s.drained = nil

@@ -5,17 +5,38 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/pubsub"
 	"kvstore/server/command"
 )
 
-// A session keeps its own counts and adds them to the server's counters once per turn. If event
-// loops updated shared counters for each command, they would contend for the same cache lines.
+// counters counts a session's commands and lookups. It adds the most frequent counts to the server's
+// once per turn. Otherwise the event loops would contend for the same cache lines in each command.
+type counters struct {
+	stats *command.Stats
+	hub   *pubsub.Hub // publishes misses
 
-// publishCounters adds the session's counts to the server's.
-func (s *session) publishCounters() {
-	moveCount(&s.processed, &s.server.stats.Processed)
-	moveCount(&s.hits, &s.server.stats.Hits)
-	moveCount(&s.misses, &s.server.stats.Misses)
+	started      uint64 // all commands of the session
+	processed    int64  // commands not yet added to stats
+	hits, misses int64  // lookups not yet added to stats
+}
+
+// start counts a command that will get a reply.
+func (n *counters) start() {
+	n.started++
+	n.processed++
+}
+
+// addLookups counts the lookups of a transaction.
+func (n *counters) addLookups(hits, misses int64) {
+	n.hits += hits
+	n.misses += misses
+}
+
+// publish adds the session's counts to the server's.
+func (n *counters) publish() {
+	moveCount(&n.processed, &n.stats.Processed)
+	moveCount(&n.hits, &n.stats.Hits)
+	moveCount(&n.misses, &n.stats.Misses)
 }
 
 func moveCount(own *int64, all *atomic.Int64) {
@@ -25,9 +46,9 @@ func moveCount(own *int64, all *atomic.Int64) {
 	}
 }
 
-// countLookup counts a key as a hit or a miss. Like Redis it counts each key that a command looks
+// lookup counts a key as a hit or a miss. Like Redis it counts each key that a command looks
 // up to return its value. A write reports its hit only in the reply.
-func (s *session) countLookup(c *call, reply []byte) {
+func (n *counters) lookup(c *call, reply []byte) {
 	found := c.Found
 	switch {
 	case c.Err != nil || len(reply) == 0 || reply[0] == '-':
@@ -39,9 +60,9 @@ func (s *session) countLookup(c *call, reply []byte) {
 		return
 	}
 	if found {
-		s.hits++
-	} else if s.misses++; c.lookedUp != nil {
-		s.server.hub.Missed(c.DB, c.lookedUp)
+		n.hits++
+	} else if n.misses++; c.lookedUp != nil {
+		n.hub.Missed(c.DB, c.lookedUp)
 	}
 }
 
@@ -63,15 +84,15 @@ func (s *Server) countLookups(parts []*coordinator.Request) {
 	s.stats.Misses.Add(read - found)
 }
 
-// countCommand counts a completed command.
-func (s *session) countCommand(cmd *command.Command, reply []byte, took time.Duration) {
-	n := &s.server.stats.Commands[cmd.Index()]
-	n.Calls.Add(1)
+// complete counts a completed command.
+func (n *counters) complete(cmd *command.Command, reply []byte, took time.Duration) {
+	of := &n.stats.Commands[cmd.Index()]
+	of.Calls.Add(1)
 	if took > 0 {
-		n.Time(took, 1)
+		of.Time(took, 1)
 	}
 	if len(reply) > 0 && reply[0] == '-' {
-		n.Failed.Add(1)
-		s.server.stats.CountError(reply)
+		of.Failed.Add(1)
+		n.stats.CountError(reply)
 	}
 }

@@ -21,7 +21,7 @@ const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
 // parked one.
 func (s *session) dispatch(args [][]byte) bool {
 	cmd, text := s.server.table.Resolve(nil, args)
-	if cmd == nil && s.InMulti {
+	if cmd == nil && s.client.InMulti {
 		cmd = s.server.table.Unpaired(args)
 	}
 	if cmd != nil && cmd.IsDisabled() {
@@ -39,10 +39,10 @@ func (s *session) dispatch(args [][]byte) bool {
 	if !s.mayDoAll() && !s.permits(cmd, args) {
 		return true
 	}
-	if s.inbox.Active() && !s.admitListener(cmd) {
+	if s.pushes.inbox.Active() && !s.admitListener(cmd) {
 		return true
 	}
-	if s.size >= budget.Small || s.Multi != nil {
+	if s.parser.size >= budget.Small || s.client.Multi != nil {
 		if decided, began := s.reserveFor(cmd, args); decided {
 			return began
 		}
@@ -56,19 +56,19 @@ func (s *session) dispatch(args [][]byte) bool {
 		}
 	}
 	if cmd.Flags&command.Asking != 0 {
-		s.Asking = true
+		s.client.Asking = true
 	}
-	if s.InMulti && !cmd.Has(command.Unqueued) {
+	if s.client.InMulti && !cmd.Has(command.Unqueued) {
 		return s.queue(cmd, args)
 	}
-	db, began := s.DB, false // once the command has started, a worker may own the session
+	db, began := s.client.DB, false // once the command has started, a worker may own the session
 	if cmd.Rewrite != nil {
 		began = s.rewrite(cmd, args)
 	} else {
-		began = s.run(cmd, args, s.Levels)
+		began = s.run(cmd, args, s.client.Levels)
 	}
 	if began && s.server.monitors.list.Load() != nil {
-		s.server.monitors.broadcast(cmd, db, s.Addr, args)
+		s.server.monitors.broadcast(cmd, db, s.client.Addr, args)
 	}
 	return began
 }
@@ -106,7 +106,7 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 	if s.server.hub.HasWaiters() && !s.hasYielded(cmd, args, levels) {
 		return false
 	}
-	if s.inbox.Active() && !s.trackReads(cmd, args, &levels) {
+	if s.pushes.inbox.Active() && !s.trackReads(cmd, args, &levels) {
 		return false
 	}
 	switch {
@@ -118,7 +118,7 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 		return s.runTransaction(cmd, args, levels)
 	case cmd.Timeout != nil:
 		return s.runLasting(cmd, args, levels)
-	case s.size > op.Large && (cmd.Op != nil || cmd.Scatter != nil):
+	case s.parser.size > op.Large && (cmd.Op != nil || cmd.Scatter != nil):
 		return s.runWait(cmd, args, levels)
 	case cmd.Op != nil:
 		return s.runOp(cmd, args, levels)
@@ -135,12 +135,12 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 
 // rewrite runs the command that cmd wraps, with the consistency levels that cmd sets.
 func (s *session) rewrite(cmd *command.Command, args [][]byte) bool {
-	c := &command.Ctx{Session: &s.Session, Env: s.server.env, Args: args, Levels: s.Levels}
+	c := &command.Ctx{Session: &s.client, Env: s.server.env, Args: args, Levels: s.client.Levels}
 	inner, levels, ok := cmd.Rewrite(c)
 	text := c.Out
 	if ok {
 		if cmd, text = s.server.table.Resolve(nil, inner); cmd != nil {
-			return s.awaitsUpgrade(cmd) || s.run(cmd, inner, levels.Or(s.Levels))
+			return s.awaitsUpgrade(cmd) || s.run(cmd, inner, levels.Or(s.client.Levels))
 		}
 	}
 	s.countStarted(cmd)
@@ -150,9 +150,8 @@ func (s *session) rewrite(cmd *command.Command, args [][]byte) bool {
 
 // countStarted counts a command that will get a reply.
 func (s *session) countStarted(cmd *command.Command) {
-	s.commandsRun++
-	s.processed++
-	s.LastCommand = cmd
+	s.counters.start()
+	s.client.LastCommand = cmd
 }
 
 // reject replies with an error to a command that does not run.
@@ -168,8 +167,7 @@ func (s *session) reply(text []byte) {
 		return
 	}
 	if s.pipeline.len() == 0 {
-		out := s.output()
-		out.b = append(out.b, text...)
+		s.output.write(text)
 		return
 	}
 	b := s.server.pools.buffer()
@@ -180,11 +178,11 @@ func (s *session) reply(text []byte) {
 // skipsReply reports whether the client wants no reply to the current command. It ends the effect
 // of CLIENT REPLY SKIP.
 func (s *session) skipsReply() bool {
-	if s.Reply == command.ReplyOn {
+	if s.client.Reply == command.ReplyOn {
 		return false
 	}
-	if s.Reply == command.ReplySkip {
-		s.Reply = command.ReplyOn
+	if s.client.Reply == command.ReplySkip {
+		s.client.Reply = command.ReplyOn
 	}
 	return true
 }
@@ -195,13 +193,13 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels
 	s.countStarted(cmd)
 	began := time.Now()
 	parked := s.pipeline.len() > 0
-	dst := s.out
+	var dst *buffer
 	if parked {
 		dst = s.server.pools.buffer()
-	} else if dst == nil {
-		dst = s.output()
+	} else {
+		dst = s.output.buffer()
 	}
-	from, skipping := len(dst.b), s.Reply == command.ReplySkip
+	from, skipping := len(dst.b), s.client.Reply == command.ReplySkip
 	c := &s.ctx
 	c.Args, c.Levels, c.Out, c.Err = args, levels, dst.b, nil
 	cmd.Local(c)
@@ -211,8 +209,8 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels
 	}
 	c.Args, c.Out = nil, nil
 	took := time.Since(began)
-	s.countCommand(cmd, dst.b[from:], took)
-	s.logSlow(cmd, args, took)
+	s.counters.complete(cmd, dst.b[from:], took)
+	s.slowLog.add(cmd, args, took)
 	if s.skipsLocalReply(skipping) && cmd.Messaging != command.Subscribes {
 		dst.b = dst.b[:from]
 	}
@@ -224,14 +222,14 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels
 
 // applySession acts on what a Local command has changed in the session.
 func (s *session) applySession() {
-	if s.Authenticated {
-		s.guard.SetAuthenticated()
+	if s.client.Authenticated {
+		s.parser.setAuthenticated()
 	}
-	if s.Monitors != s.monitoring {
-		s.monitoring = s.Monitors
+	if s.client.Monitors != s.monitoring {
+		s.monitoring = s.client.Monitors
 		s.server.monitors.set(s, s.monitoring)
 	}
-	if s.Session.Close {
+	if s.client.Close {
 		s.closeAfterReplies()
 	}
 }
@@ -239,14 +237,14 @@ func (s *session) applySession() {
 // skipsLocalReply is skipsReply for a Local command, which may have changed the reply mode itself.
 // CLIENT REPLY ON gets a reply; OFF and SKIP do not.
 func (s *session) skipsLocalReply(skipping bool) bool {
-	switch s.Reply {
+	switch s.client.Reply {
 	case command.ReplyOn:
 		return false
 	case command.ReplySkipNext:
-		s.Reply = command.ReplySkip
+		s.client.Reply = command.ReplySkip
 	case command.ReplySkip:
 		if skipping {
-			s.Reply = command.ReplyOn
+			s.client.Reply = command.ReplyOn
 		}
 	}
 	return true
@@ -306,7 +304,7 @@ func (s *session) post(w resp.Work) {
 // Run processes the completion of a parked call on the session's loop.
 func (c *call) Run() {
 	s := c.session
-	if s.closed {
+	if s.flow.isClosed() {
 		c.elements = 0
 		s.server.pools.freeCall(c)
 		return
@@ -323,7 +321,7 @@ func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args 
 	c := s.server.pools.call()
 	c.session, c.cmd = s, cmd
 	c.Op, c.Key, c.Args = op, key, args
-	c.DB, c.Proto, c.Levels, c.Client, c.Sender = s.DB, s.Proto, levels, s.ID, s
+	c.DB, c.Proto, c.Levels, c.Client, c.Sender = s.client.DB, s.client.Proto, levels, s.client.ID, &s.presence
 	if s.server.hub.ReportsMisses() {
 		c.lookedUp = append([]byte{}, key...)
 	}
@@ -336,47 +334,47 @@ func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args 
 // runOp submits an operation on one key. If an earlier command on the key is in flight, it may
 // defer the operation instead.
 func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	key, asking, hash := args[cmd.KeyIndex(args)], s.Asking, uint64(0)
+	key, asking, hash := args[cmd.KeyIndex(args)], s.client.Asking, uint64(0)
 	var before *call
 	if s.pipeline.pending > 0 {
 		hash = s.hash(key)
 		before = s.pipeline.parked.latest(hash)
 	}
-	if s.redirect != nil && s.redirected(args, 1, cmd.KeyIndex(args), 1) {
+	if s.router.redirects() && s.redirected(args, 1, cmd.KeyIndex(args), 1) {
 		s.countStarted(cmd)
 		return true
 	}
 	var start time.Time
-	if s.timesLocal() {
+	if s.slowLog.timesLocal() {
 		start = time.Now()
 	}
 	c := s.prepareCall(cmd, cmd.Op, key, args, levels)
 	c.began, c.Paged = time.Time{}, true
-	if s.commandsRun%timingSample == 0 {
+	if s.counters.started%timingSample == 0 {
 		c.began = time.Now()
 	}
 	parked, behind := true, !c.maySubmit(before)
 	if !behind {
-		parked, behind = s.submit(c)
+		parked, behind = c.submit()
 	}
-	if behind && !s.deferCall(c) {
+	if behind && !s.deferrals.add(c) {
 		s.server.pools.freeCall(c)
-		s.Asking = asking
+		s.client.Asking = asking
 		return false
 	}
 	s.countStarted(cmd)
-	mute := s.Reply != command.ReplyOn && s.skipsReply()
+	mute := s.client.Reply != command.ReplyOn && s.skipsReply()
 	if parked || behind {
 		if c.hash = hash; hash == 0 {
 			c.hash = s.hash(key)
 		}
-		s.keepForSlowLog(&c.slowInfo, key, args)
+		s.slowLog.keep(&c.slowInfo, key, args, s.parser.size)
 		c.elements = int32(max(len(args)-fewArgs, 0))
 		c.slot = s.pipeline.push(slot{noReply: mute, call: c})
 		return true
 	}
 	if !start.IsZero() {
-		s.logSlow(cmd, args, time.Since(start))
+		s.slowLog.add(cmd, args, time.Since(start))
 	}
 	if s.pipeline.len() > 0 || c.More != nil {
 		s.pipeline.push(slot{done: true, noReply: mute, call: c})
@@ -389,7 +387,7 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 
 // appendCallReply appends the reply of a completed call to the output.
 func (s *session) appendCallReply(c *call, mute bool) {
-	out := s.output()
+	out := s.output.buffer()
 	from := len(out.b)
 	if c.Err != nil {
 		out.b = command.AppendError(out.b, c.Err)
@@ -401,29 +399,38 @@ func (s *session) appendCallReply(c *call, mute bool) {
 	if !c.began.IsZero() {
 		s.server.stats.Commands[c.cmd.Index()].Time(time.Since(c.began), timingSample)
 	}
-	s.countCommand(c.cmd, out.b[from:], 0)
-	s.logSlowParked(c.cmd, &c.slowInfo)
-	s.countLookup(c, out.b[from:])
+	s.counters.complete(c.cmd, out.b[from:], 0)
+	s.slowLog.addParked(c.cmd, &c.slowInfo)
+	s.counters.lookup(c, out.b[from:])
 	if mute {
 		out.b = out.b[:from]
 	}
 	s.server.pools.freeCall(c)
 }
 
+// router decides whether a client is sent to another node. The zero router is that of a client
+// that sees one Redis.
+type router struct {
+	locate func(key []byte) (slot int, addr string) // Options.Redirect
+	client *command.Session
+}
+
+func (r *router) redirects() bool { return r.locate != nil }
+
 // crossSlot is Redis's error for a command whose keys no single node serves.
 const crossSlot = "-CROSSSLOT Keys in request don't hash to the same slot\r\n"
 
-// redirected replies MOVED if another node serves the keys, or CROSSSLOT if the keys are in several
-// slots and this node does not serve all of them. It returns false if the command runs here. After
+// redirection returns MOVED if another node serves the keys, or CROSSSLOT if the keys are in several
+// slots and this node does not serve all of them. It returns nil if the command runs here. After
 // ASKING the next command always runs here.
-func (s *session) redirected(args [][]byte, n, first, step int) bool {
-	if s.Asking {
-		s.Asking = false
-		return false
+func (r *router) redirection(args [][]byte, n, first, step int) []byte {
+	if r.client.Asking {
+		r.client.Asking = false
+		return nil
 	}
 	slot, addr, several := 0, "", false
 	for i := range n {
-		at, to := s.redirect(args[first+i*step])
+		at, to := r.locate(args[first+i*step])
 		several = several || i > 0 && at != slot
 		if slot = at; addr == "" {
 			addr = to
@@ -431,25 +438,32 @@ func (s *session) redirected(args [][]byte, n, first, step int) bool {
 	}
 	switch {
 	case addr == "":
-		return false
+		return nil
 	case several:
-		s.reject([]byte(crossSlot))
-	default:
-		text := strconv.AppendInt([]byte("-MOVED "), int64(slot), 10)
-		text = append(append(text, ' '), addr...)
-		s.reject(append(text, '\r', '\n'))
+		return []byte(crossSlot)
 	}
-	return true
+	text := strconv.AppendInt([]byte("-MOVED "), int64(slot), 10)
+	text = append(append(text, ' '), addr...)
+	return append(text, '\r', '\n')
+}
+
+// redirected rejects a command, and returns true, if the router has a redirection for it.
+func (s *session) redirected(args [][]byte, n, first, step int) bool {
+	text := s.router.redirection(args, n, first, step)
+	if text != nil {
+		s.reject(text)
+	}
+	return text != nil
 }
 
 // hash returns a hash of key and the selected database.
 func (s *session) hash(key []byte) uint64 {
-	return maphash.Bytes(s.server.seed, key)<<8 | uint64(s.DB)
+	return maphash.Bytes(s.server.seed, key)<<8 | uint64(s.client.DB)
 }
 
 // replyReady marks a slot as done. It appends the replies that no longer wait for an earlier one.
 func (s *session) replyReady(at uint64) {
-	if s.completeSlot(at); s.incoming != 0 {
+	if s.deferrals.complete(&s.pipeline, at); s.memory.incoming != 0 {
 		s.endIncoming()
 	}
 	s.appendReplies()
@@ -462,11 +476,11 @@ func (s *session) appendReplies() {
 			break
 		}
 		s.appendSlotReply(&done)
-		if done.endsPacket && s.out != nil {
-			s.packetEnd = len(s.out.b)
+		if done.endsPacket {
+			s.output.endPacket()
 		}
 	}
-	if s.closing && s.pipeline.len() == 0 {
+	if s.flow.isClosing() && s.pipeline.len() == 0 {
 		s.conn.Close()
 		return
 	}
@@ -485,8 +499,7 @@ func (s *session) appendSlotReply(done *slot) {
 	case done.job != nil:
 		s.appendJobReply(done.job, done.noReply)
 	case done.reply != nil:
-		out := s.output()
-		out.b = append(out.b, done.reply.b...)
+		s.output.write(done.reply.b)
 		s.server.pools.freeBuffer(done.reply)
 	}
 }

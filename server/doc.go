@@ -23,6 +23,22 @@
 // At the end of the turn the cluster commits its log and sends its messages. Then each session
 // sends its output with one call.
 //
+// # The parts of a session
+//
+// A session is composed of parts, each in a file session_*.go, except the pipeline. A part holds only
+// what it needs, and only its own methods change its fields.
+//
+//		input ─▶ parser ─▶ router ─▶ deferrals ─▶ pipeline ─▶ output ◀─ pushes
+//
+//	  - flow, presence, memoryShare and windowShare know whether the next command may start. retry
+//	    resumes a session that no event will wake.
+//	  - blocking, yields and deliveries are the session's side of blocking commands.
+//	  - counters, slowLog and listing report on the session; turnClock gives it the time of a turn.
+//
+// The session itself has the rules that concern several parts: session.go handles the events of the
+// connection, and dispatch*.go admits and starts commands. A running command has a type for its kind:
+// call, gather, transaction, job or waiter. Commands see only the client, a command.Session.
+//
 // # Order
 //
 // Replies are sent in the order of the commands: while any slot is taken, every later reply takes a
@@ -55,6 +71,6 @@
 //
 // # Concurrency
 //
-// A session belongs to its event loop. Other goroutines see only a copy of its state, made at the
+// A session belongs to its event loop. Other goroutines see only its listing, a copy made at the
 // end of each turn. Any goroutine may call the methods of Server.
 package server

@@ -83,10 +83,9 @@ func (r *clientEvictor) closeStalled(now time.Time) {
 	holders := map[*session]largeHolder{}
 	var stalled []*session
 	for _, n := range r.server.allSessions() {
-		n.mu.Lock()
-		h, spared := largeHolder{n.info.QueryBytes + n.info.OutputBytes, n.info.TotalIn + n.info.TotalOut, now}, n.info.NoEvict || n.info.Working
-		n.mu.Unlock()
-		if h.bytes <= bufferAllowance || spared || n.awaitsMemory.Load() {
+		info := n.listing.get()
+		h, spared := largeHolder{info.QueryBytes + info.OutputBytes, info.TotalIn + info.TotalOut, now}, info.NoEvict || info.Working
+		if h.bytes <= bufferAllowance || spared || n.memory.isShort() {
 			continue
 		}
 		if was := r.holders[n]; was.bytes == h.bytes && was.moved == h.moved {
@@ -127,9 +126,8 @@ func (r *clientEvictor) check(now time.Time) {
 	var largest *session
 	most := 0
 	for _, n := range r.server.allSessions() {
-		n.mu.Lock()
-		bytes, spared := n.info.QueryBytes+n.info.OutputBytes, n.info.NoEvict
-		n.mu.Unlock()
+		info := n.listing.get()
+		bytes, spared := info.QueryBytes+info.OutputBytes, info.NoEvict
 		if bytes > most && !spared {
 			largest, most = n, bytes
 		}

@@ -75,7 +75,7 @@ type monitorLine struct {
 // Run implements resp.Work.
 func (w *monitorLine) Run() {
 	s := w.to
-	if s.closed || s.closing {
+	if s.flow.isClosed() || s.flow.isClosing() {
 		return
 	}
 	if unread := s.unreadOutput(); unread > monitorLimit || unread > budget.Large && budget.TryReserve(len(w.line)+unread/64) != nil {
@@ -89,7 +89,6 @@ func (w *monitorLine) Run() {
 		s.pipeline.push(slot{done: true, reply: b})
 		return
 	}
-	out := s.output()
-	out.b = append(out.b, w.line...)
+	s.output.write(w.line)
 	s.conn.Touch()
 }

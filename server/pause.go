@@ -62,7 +62,7 @@ type unpauseWork session
 
 func (w *unpauseWork) Run() {
 	s := (*session)(w)
-	s.setPostponed(false)
+	s.flow.setPostponed(false, &s.server.blocked)
 	s.resume()
 }
 
@@ -70,21 +70,10 @@ func (w *unpauseWork) Run() {
 func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
 	switch s.server.paused.state.Load() {
 	case pausedWrites:
-		waits = s.server.env.MayWrite(cmd, args) || s.InMulti && s.Multi.Writes && cmd.Has(command.Executes)
+		waits = s.server.env.MayWrite(cmd, args) || s.client.InMulti && s.client.Multi.Writes && cmd.Has(command.Executes)
 	case pausedAll:
 		waits = !cmd.Has(command.Unpauses)
 	}
-	s.setPostponed(waits)
+	s.flow.setPostponed(waits, &s.server.blocked)
 	return waits
-}
-
-// setPostponed counts the client as blocked while its command waits for the end of a pause.
-func (s *session) setPostponed(postponed bool) {
-	switch {
-	case postponed && !s.postponed:
-		s.server.blocked.Add(1)
-	case !postponed && s.postponed:
-		s.server.blocked.Add(-1)
-	}
-	s.postponed = postponed
 }

@@ -46,6 +46,7 @@ type pipeline struct {
 	extended  int         // sum over the slots
 	heldBytes int         // bytes of finished replies that wait for earlier ones
 	expected  int         // bytes that the reply of a pending slot is assumed to have; see awaitsMuch
+	fetching  bool        // the next page of the oldest slot is on its way
 }
 
 const (
@@ -100,6 +101,9 @@ func (p *pipeline) extendLast(reply []byte) bool {
 	p.extended++
 	return true
 }
+
+// endPacket marks the newest slot as the last of its packet.
+func (p *pipeline) endPacket() { p.at(p.tail - 1).endsPacket = true }
 
 // eachCall calls fn for each call of a slot.
 func (s *slot) eachCall(fn func(*call)) {

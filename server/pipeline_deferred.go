@@ -2,12 +2,20 @@ package server
 
 import "kvstore/cluster/coordinator"
 
+// deferrals holds back a session's calls that wait for an earlier call on their key, and bounds
+// their memory.
+type deferrals struct {
+	pools *pools
+	limit int // Options.MaxDeferred
+	bytes int // that the deferred calls hold
+}
+
 // deferral is the state of a call that waits for an earlier call on its key. The call already has
 // its slot, and later commands continue. It is submitted once the earlier call is complete. The
 // input buffer is overwritten by then, so a deferred call keeps a copy of its arguments.
 type deferral struct {
 	isDeferred bool
-	size       int // size of the copy, as counted in session.deferred
+	size       int // size of the copy, as counted in deferrals.bytes
 	buf        *buffer
 	args       [][]byte // storage of Request.Args while the call waits
 }
@@ -15,16 +23,16 @@ type deferral struct {
 // argumentCost is the memory that an argument takes besides its bytes.
 const argumentCost = 24
 
-// deferCall makes c wait for an earlier call on its key. It returns false, and does nothing, if the
+// add makes c wait for an earlier call on its key. It returns false, and does nothing, if the
 // copy of the arguments would exceed MaxDeferred.
-func (s *session) deferCall(c *call) bool {
+func (q *deferrals) add(c *call) bool {
 	size := deferralSize(c.Key, c.Args)
-	if s.deferred+size > s.server.options.MaxDeferred {
+	if q.bytes+size > q.limit {
 		return false
 	}
-	s.deferred += size
+	q.bytes += size
 	d := &c.deferral
-	d.isDeferred, d.size, d.buf = true, size, s.server.pools.buffer()
+	d.isDeferred, d.size, d.buf = true, size, q.pools.buffer()
 	b, args := append(d.buf.b[:0], c.Key...), d.args[:0]
 	for _, a := range c.Args {
 		b = append(b, a...)
@@ -49,11 +57,11 @@ func deferralSize(key []byte, args [][]byte) int {
 	return size
 }
 
-// freeDeferral frees the copy of a call that has been submitted.
-func (s *session) freeDeferral(c *call) {
+// free frees the copy of a call that has been submitted.
+func (q *deferrals) free(c *call) {
 	d := &c.deferral
-	s.deferred -= d.size
-	s.server.pools.freeBuffer(d.buf)
+	q.bytes -= d.size
+	q.pools.freeBuffer(d.buf)
 	clear(d.args)
 	d.isDeferred, d.buf, d.args = false, nil, d.args[:0]
 }
@@ -76,39 +84,39 @@ func (c *call) maySubmit(before *call) bool {
 	return true
 }
 
-// completeSlot marks a slot as done and submits the deferred calls that waited for it.
-func (s *session) completeSlot(at uint64) {
-	if s.deferred == 0 {
-		s.pipeline.markDone(at)
+// complete marks a slot as done and submits the deferred calls that waited for it.
+func (q *deferrals) complete(p *pipeline, at uint64) {
+	if q.bytes == 0 {
+		p.markDone(at)
 		return
 	}
 	next := make([]*call, 0, 1) // on the stack
-	s.pipeline.at(at).eachCall(func(c *call) {
+	p.at(at).eachCall(func(c *call) {
 		if later := c.nextOnKey(); later != nil {
 			next = append(next, later)
 		}
 	})
-	s.pipeline.markDone(at)
+	p.markDone(at)
 	for _, c := range next {
-		s.submitDeferred(c)
+		q.submitFrom(p, c)
 	}
 }
 
-// submitDeferred submits the deferred calls on a key, starting with c, until one must wait.
-func (s *session) submitDeferred(c *call) {
+// submitFrom submits the deferred calls on a key, starting with c, until one must wait.
+func (q *deferrals) submitFrom(p *pipeline, c *call) {
 	for c != nil {
 		next := c.nextOnKey()
 		if c.isDeferred {
 			if !c.maySubmit(c.previousOnKey()) {
 				return
 			}
-			parked, behind := s.submit(c)
+			parked, behind := c.submit()
 			if behind {
 				return
 			}
-			s.freeDeferral(c)
+			q.free(c)
 			if !parked {
-				s.pipeline.markDone(c.slot)
+				p.markDone(c.slot)
 			}
 		}
 		c = next
@@ -117,14 +125,15 @@ func (s *session) submitDeferred(c *call) {
 
 // submit passes a call to the cluster. parked reports that the call is not complete yet. behind
 // reports that the call had no effect, because it must wait for the one before it.
-func (s *session) submit(c *call) (parked, behind bool) {
+func (c *call) submit() (parked, behind bool) {
+	cluster := c.session.server.cluster
 	if c.gather != nil {
-		s.server.cluster.Submit(&c.Request)
+		cluster.Submit(&c.Request)
 		return true, false
 	}
 	c.Err = nil
 	c.refs.Store(2)
-	s.server.cluster.Submit(&c.Request)
+	cluster.Submit(&c.Request)
 	parked = c.refs.Add(-1) > 0
 	return parked, !parked && c.Err == coordinator.ErrBehind
 }

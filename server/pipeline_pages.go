@@ -48,20 +48,39 @@ func (p *pipeline) pagedSlot() *slot {
 	return nil
 }
 
+// takePage removes the present page of the pagedSlot. The caller fetches the next one from rest.
+func (p *pipeline) takePage() (page []byte, rest op.Pages) {
+	present, more := p.at(p.head).paged()
+	page, *present = *present, nil
+	p.heldBytes -= len(page)
+	p.fetching = true
+	return page, *more
+}
+
+// putPage gives the pagedSlot the page that was fetched.
+func (p *pipeline) putPage(page []byte, last bool) {
+	present, more := p.at(p.head).paged()
+	*present = page
+	p.heldBytes += len(page)
+	p.fetching = false
+	if last {
+		*more = nil
+	}
+}
+
 // continueReply moves a page to the output, and fetches the next one.
 func (s *session) continueReply() {
 	oldest := s.pipeline.pagedSlot()
-	if oldest == nil || s.fetching || s.conn.Pending() > 0 || s.out != nil && len(s.out.b) > op.Large {
+	if oldest == nil || s.pipeline.fetching || s.conn.Pending() > 0 || s.output.len() > op.Large {
 		return
 	}
-	p, out := &replyPage{session: s}, s.output()
-	if p.present, p.more = oldest.paged(); !oldest.noReply {
-		out.b = appendOrTake(out.b, *p.present)
+	page, more := s.pipeline.takePage()
+	if out := s.output.buffer(); !oldest.noReply {
+		out.b = appendOrTake(out.b, page)
 	}
-	s.pipeline.heldBytes -= len(*p.present)
-	s.fetching, s.packetEnd, *p.present = true, len(out.b), nil
+	s.output.endPacket()
 	s.conn.Touch()
-	more := *p.more
+	p := &replyPage{session: s, more: more}
 	go func() { // ends with the server's context at the latest
 		p.page, p.last, p.err = more.Next(s.server.workers.ctx)
 		s.conn.Post(p)
@@ -71,8 +90,7 @@ func (s *session) continueReply() {
 // replyPage is the Work that takes a fetched page.
 type replyPage struct {
 	session *session
-	present *[]byte // and more: see slot.paged
-	more    *op.Pages
+	more    op.Pages
 	page    []byte
 	last    bool
 	err     error
@@ -80,19 +98,16 @@ type replyPage struct {
 
 func (p *replyPage) Run() {
 	switch s := p.session; {
-	case s.closed:
-		(*p.more).Close()
+	case s.flow.isClosed():
+		p.more.Close()
 	case p.err != nil: // the client has a part of an array, so no error can follow
-		s.server.options.Logger.Warn().Err(p.err).Str("client", s.Addr).Msg("a long reply has failed, so its connection is closed")
-		s.closing = true
+		s.server.options.Logger.Warn().Err(p.err).Str("client", s.client.Addr).Msg("a long reply has failed, so its connection is closed")
+		s.flow.beginClosing()
 		s.conn.Abort()
 	default:
-		s.pipeline.heldBytes += len(p.page)
-		if !s.blocked {
-			s.LastActive = s.now() // a client that takes pages is not idle
-		}
-		if s.fetching, *p.present = false, p.page; p.last {
-			*p.more = nil
+		s.pipeline.putPage(p.page, p.last)
+		if !s.flow.onWorker {
+			s.client.LastActive = s.clock.now() // a client that takes pages is not idle
 		}
 		s.appendReplies()
 	}

@@ -29,11 +29,11 @@ type gather struct {
 
 // Run processes the completion of a parked command on the session's loop.
 func (g *gather) Run() {
-	if g.session.closed {
+	if g.session.flow.isClosed() {
 		g.free()
 		return
 	}
-	g.session.leaveWindow(g.keys)
+	g.session.window.leave(g.keys)
 	g.pageIfLong()
 	g.session.replyReady(g.slot)
 }
@@ -44,9 +44,9 @@ func (g *gather) pageIfLong() {
 		return
 	}
 	for _, c := range g.calls {
-		g.session.countLookup(c, c.Out)
+		g.session.counters.lookup(c, c.Out)
 	}
-	pages := &replyPages{session: g.session}
+	pages := &replyPages{memory: &g.session.memory}
 	pages.take(g.parts)
 	g.page, g.more, g.isPaged = g.cmd.Scatter.Begin(nil, len(g.parts)).Out, pages, true
 }
@@ -59,11 +59,11 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 		return s.runWait(cmd, args, levels)
 	}
 	write := cmd.Scatter.Op.Write
-	hashes, kept := s.hashes[:0], s.deferred
+	hashes, kept := s.hashes[:0], s.deferrals.bytes
 	for i := range n {
 		hash := s.hash(args[first+i*step])
 		if s.pipeline.pending > 0 && s.pipeline.parked.latest(hash) != nil {
-			if kept += deferralSize(cmd.Scatter.Part(cmd, args, i)); kept > s.server.options.MaxDeferred {
+			if kept += deferralSize(cmd.Scatter.Part(cmd, args, i)); kept > s.deferrals.limit {
 				return false
 			}
 		}
@@ -72,12 +72,12 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 	if s.hashes = hashes; n > maxKeptArgs {
 		s.hashes = nil
 	}
-	if !s.enterWindow(n) {
+	if !s.window.enter(n) {
 		return s.runWait(cmd, args, levels)
 	}
 	s.countStarted(cmd)
-	if s.redirect != nil && s.redirected(args, n, first, step) {
-		s.leaveWindow(n)
+	if s.router.redirects() && s.redirected(args, n, first, step) {
+		s.window.leave(n)
 		return true
 	}
 	var again []bool
@@ -98,19 +98,19 @@ func (s *session) runScatter(cmd *command.Command, args [][]byte, levels op.Leve
 		c.gather, c.hash = g, hashes[i]
 		g.parts, g.calls = append(g.parts, &c.Request), append(g.calls, c)
 		if c.maySubmit(s.pipeline.parked.latest(c.hash)) {
-			s.submit(c)
+			c.submit()
 		} else {
-			s.deferCall(c)
+			s.deferrals.add(c)
 		}
 	}
-	mute := s.Reply != command.ReplyOn && s.skipsReply()
+	mute := s.client.Reply != command.ReplyOn && s.skipsReply()
 	if g.refs.Add(-1) > 0 {
-		s.keepForSlowLog(&g.slowInfo, args[first], args)
+		s.slowLog.keep(&g.slowInfo, args[first], args, s.parser.size)
 		g.slot = s.pipeline.push(slot{noReply: mute, gather: g})
 		return true
 	}
-	if s.leaveWindow(n); s.timesLocal() {
-		s.logSlow(cmd, args, time.Since(g.began))
+	if s.window.leave(n); s.slowLog.timesLocal() {
+		s.slowLog.add(cmd, args, time.Since(g.began))
 	}
 	if g.pageIfLong(); s.pipeline.len() > 0 || g.isPaged {
 		s.pipeline.push(slot{done: true, noReply: mute, gather: g})
@@ -156,19 +156,19 @@ const fewKeys = 16
 
 // appendScatterReply appends the reply of a Scatter command.
 func (s *session) appendScatterReply(g *gather, mute bool) {
-	out := s.output()
+	out := s.output.buffer()
 	from := len(out.b)
 	if g.isPaged {
 		out.b = appendOrTake(out.b, g.page)
-		s.countCommand(g.cmd, nil, time.Since(g.began))
+		s.counters.complete(g.cmd, nil, time.Since(g.began))
 	} else {
 		out.b = g.cmd.Scatter.Gather(out.b, g.parts)
-		s.countCommand(g.cmd, out.b[from:], time.Since(g.began))
+		s.counters.complete(g.cmd, out.b[from:], time.Since(g.began))
 		for _, c := range g.calls {
-			s.countLookup(c, c.Out)
+			s.counters.lookup(c, c.Out)
 		}
 	}
-	s.logSlowParked(g.cmd, &g.slowInfo)
+	s.slowLog.addParked(g.cmd, &g.slowInfo)
 	if mute {
 		out.b = out.b[:from]
 	}

@@ -41,7 +41,7 @@ func (j *job) runBatches() {
 	n, first, step := cmd.Keys(c.Args)
 	most := min(s.options.MaxParked, s.window.size)
 	b := &keyBatch{requests: make([]coordinator.Request, min(most, n))}
-	reply, pages := cmd.Scatter.Begin(c.Out, n), &replyPages{session: j.session}
+	reply, pages := cmd.Scatter.Begin(c.Out, n), &replyPages{memory: &j.session.memory}
 	isPaged := false
 	for from := 0; from < n; from += most {
 		b.prepare(s.seed, cmd, c, from, min(n, from+most), first, step)

@@ -12,7 +12,7 @@ import (
 // replyPages is a long reply that is in memory, such as that of MGET. It takes over the replies of the
 // parts, so that no value is held twice. It implements op.Pages.
 type replyPages struct {
-	session *session // counts the bytes in queuedPages
+	memory *memoryShare // counts the bytes
 
 	mu    sync.Mutex
 	parts [][]byte // guarded by mu
@@ -24,7 +24,7 @@ func (p *replyPages) take(requests []*coordinator.Request) {
 	defer p.mu.Unlock()
 	var short []byte
 	for _, r := range requests {
-		if p.session.queuedPages.Add(int64(len(r.Out))); len(r.Out) < budget.Small {
+		if p.memory.addPages(len(r.Out)); len(r.Out) < budget.Small {
 			short = append(short, r.Out...)
 			continue
 		}
@@ -48,7 +48,7 @@ func (p *replyPages) Next(context.Context) (page []byte, last bool, _ error) {
 		}
 		p.parts[0], p.parts = nil, p.parts[1:]
 	}
-	p.session.queuedPages.Add(-int64(len(page)))
+	p.memory.addPages(-len(page))
 	return page, len(p.parts) == 0, nil
 }
 
@@ -57,7 +57,7 @@ func (p *replyPages) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, part := range p.parts {
-		p.session.queuedPages.Add(-int64(len(part)))
+		p.memory.addPages(-len(part))
 	}
 	p.parts = nil
 }

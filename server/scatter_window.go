@@ -32,23 +32,3 @@ func (w keyWindow) run(ctx context.Context, keys int, f func() error) error {
 	defer w.free.Release(int64(keys))
 	return f()
 }
-
-// enterWindow reports whether a command may submit so many keys now. Otherwise it has to wait on a worker.
-func (s *session) enterWindow(keys int) bool {
-	if keys <= busyParked {
-		return true
-	}
-	if !s.server.window.free.TryAcquire(int64(keys)) {
-		return false
-	}
-	s.windowKeys += keys
-	return true
-}
-
-// leaveWindow reverses enterWindow.
-func (s *session) leaveWindow(keys int) {
-	if keys > busyParked {
-		s.windowKeys -= keys
-		s.server.window.free.Release(int64(keys))
-	}
-}

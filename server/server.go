@@ -125,10 +125,9 @@ type Server struct {
 
 	backlogCleared atomic.Uint64 // the pauses whose waiting connections all have their sessions
 	lastID         atomic.Uint64
-	blocked        atomic.Int64                                 // clients that wait for elements, or for the end of a pause
-	held           struct{ input, queued, output atomic.Int64 } // see Buffers
-	incoming       atomic.Int64                                 // announced bytes of the large commands that are arriving
-	firstIncoming  atomic.Pointer[session]                      // see admitIncoming
+	blocked        atomic.Int64 // clients that wait for elements, or for the end of a pause
+	held           heldBuffers
+	arrivals       arrivals
 	window         keyWindow
 	slowReaders    atomic.Int64 // connections closed because the client did not read its replies
 
@@ -145,7 +144,7 @@ func New(o Options) (*Server, error) {
 	}
 	o = o.withDefaults()
 	s := &Server{options: o, env: o.Env, cluster: o.Env.Cluster, busy: func() bool { return false }, seed: maphash.MakeSeed(), sessions: map[uint64]*session{}}
-	s.window = newKeyWindow()
+	s.window, s.arrivals.room = newKeyWindow(), s.incomingRoom
 	if s.env.Table == nil {
 		s.env.Table = command.NewTable()
 	}
@@ -276,13 +275,13 @@ func (s *Server) Open(c resp.Conn) resp.Session {
 	n := newSession(s, c, s.lastID.Add(1))
 	s.stats.Connections.Add(1)
 	s.mu.Lock()
-	s.sessions[n.ID] = n
+	s.sessions[n.client.ID] = n
 	draining := s.draining
 	s.mu.Unlock()
 	if draining {
 		c.Close()
 	}
-	if n.presence.cleared.Load() < s.pauses(time.Time{}) {
+	if !n.presence.isTrustedAfter(s.pauses(time.Time{})) {
 		c.Post((*presenceWork)(n))
 	}
 	return n

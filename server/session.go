@@ -2,13 +2,10 @@ package server
 
 import (
 	"errors"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"kvstore/resp"
 	"kvstore/server/command"
-	"kvstore/storage/pieces"
 )
 
 // maxStalledInput is the limit of buffered input behind a stalled command. Above it the session
@@ -16,114 +13,105 @@ import (
 const maxStalledInput = 64 << 10
 
 // session is the server's side of one client connection. It belongs to the connection's event loop.
-// While a worker runs one of its commands, the embedded Session belongs to the worker.
+//
+// Its state is in parts. Only a part's own methods change its fields. The methods of the session
+// hold the rules that concern several parts.
 type session struct {
-	command.Session
-	server   *Server
-	conn     resp.Conn
-	guard    resp.Guard
-	redirect func(key []byte) (slot int, addr string) // Options.Redirect, or nil for a client that sees one Redis
-	ctx      command.Ctx
-	args     [][]byte // storage for the arguments of the current command
-	hashes   []uint64 // storage for the hashes of its keys
+	server *Server
+	conn   resp.Conn
 
-	in           *buffer // buffered input; in[:inPos] has run already; nil if empty
-	inPos        int     // at most half of in; then the rest moves to the start
-	mayKeepInput bool    // runBuffered runs commands from in, whose arguments may keep the buffer
-	inputKept    bool    // a command has kept the buffer in
-	size         int     // bytes of the current command
-	out          *buffer // replies not yet passed to conn, in order; nil if empty
-	sealed       int     // out[:sealed] may be sent
-	packetEnd    int     // out[:packetEnd] completes the replies to a packet
-	heldBytes    int     // number of bytes at the end of out that wait for the other replies to their packet
-	pipeline     pipeline
-	deferred     int // bytes held by deferred calls
+	client     command.Session // what commands see and change; a worker owns it while flow.onWorker is set
+	ctx        command.Ctx     // storage for the context of a Local command
+	hashes     []uint64        // storage for the hashes of the keys of a Scatter command
+	monitoring bool            // the session is in Server.monitors
 
-	stalled     bool // the next command waits for a parked one, or for the client to read
-	fullLen     int  // length of the pipeline if the session stalled because it was full, else 0
-	paused      bool // the session has stopped reading
-	blocked     bool // a worker runs a command
-	postponed   bool // the next command waits for the end of CLIENT PAUSE
-	needsIdle   bool // the next command needs a worker, so it waits for all earlier ones
-	fetching    bool // the next page of a long reply is on its way
-	exclusive   bool // a transaction runs alone
-	inputClosed bool // the client has closed its half of the connection
-	closing     bool // run no more commands, and close after the last reply
-	closed      bool
+	// The way of a command.
+	input     input
+	parser    parser
+	router    router
+	deferrals deferrals
+	pipeline  pipeline
+	output    output
+	pushes    pushes
 
-	pushing
-	yielding
-	delivering
-	heldMemory
+	// Whether the next command may start.
+	flow     flow
+	retry    retry
 	presence presence
-	waiter   *waiter      // the running blocking command, or nil
-	waiting  atomic.Int32 // see notWaiting
+	memory   memoryShare
+	window   windowShare
 
-	lastSlow   time.Duration // of the last parked command in the slow log
-	turnTime   time.Time     // the time of this turn, or zero; see now
-	monitoring bool          // the session is in Server.monitors
+	// Blocking commands.
+	blocking   blocking
+	yields     yields
+	deliveries deliveries
 
-	commandsRun    uint64 // commands started
-	received, sent uint64 // bytes
-	processed      int64  // commands not yet added to Stats.Processed
-	hits, misses   int64  // lookups not yet added to Stats
-
-	mu   sync.Mutex
-	info command.ClientInfo // guarded by mu; a copy for other goroutines
+	// What the session reports.
+	clock    turnClock
+	counters counters
+	slowLog  slowLog
+	listing  listing
 }
 
 func newSession(server *Server, c resp.Conn, id uint64) *session {
-	now := time.Now()
+	now, env := time.Now(), server.env
 	s := &session{server: server, conn: c}
-	s.Session = command.Session{
+	s.client = command.Session{
 		ID: id, Addr: c.RemoteAddr().String(), LAddr: c.LocalAddr().String(), Proto: 2,
-		Created: now, LastActive: now, Sender: s,
+		Created: now, LastActive: now, Sender: &s.presence, Single: server.isSingle(c.LocalAddr()),
 	}
-	s.presence.cleared.Store(server.backlogCleared.Load())
 	if socket := c.LocalAddr(); socket.Network() == "unix" { // as Redis shows it
-		s.Addr, s.LAddr = socket.String()+":0", socket.String()+":0"
+		s.client.Addr, s.client.LAddr = socket.String()+":0", socket.String()+":0"
 	}
-	if s.Single = server.isSingle(c.LocalAddr()); !s.Single {
-		s.redirect = server.options.Redirect
+	s.client.Push = env.Broker.Open(id, func() { c.Post((*pushWork)(s)) })
+	s.client.Account, s.client.Authenticated = env.Users.Initial()
+	s.ctx = command.Ctx{Session: &s.client, Env: env}
+
+	s.input = input{pools: &server.pools}
+	s.parser = parser{guard: resp.NewGuard(server.options.Limits, !s.client.Authenticated)}
+	if !s.client.Single {
+		s.router = router{locate: server.options.Redirect, client: &s.client}
 	}
+	s.deferrals = deferrals{pools: &server.pools, limit: server.options.MaxDeferred}
 	if server.isClustered() {
-		s.pipeline.expected = replyWindow / firstWindow
+		s.pipeline = pipeline{expected: replyWindow / firstWindow}
 	}
-	s.inbox = server.env.Broker.Open(id, func() { c.Post((*pushWork)(s)) })
-	s.Push = s.inbox
-	s.Account, s.Authenticated = server.env.Users.Initial()
-	s.guard = resp.NewGuard(server.options.Limits, !s.Authenticated)
-	s.ctx = command.Ctx{Session: &s.Session, Env: server.env}
+	s.output = output{pools: &server.pools}
+	s.pushes = pushes{inbox: s.client.Push}
+	s.retry = retry{conn: c, work: (*resumeWork)(s)}
+	s.presence.init(c, server, server.backlogCleared.Load())
+	s.memory = memoryShare{held: &server.held, arrivals: &server.arrivals, retry: &s.retry}
+	s.window = windowShare{all: &server.window}
+	s.deliveries = deliveries{output: &s.output}
+	s.counters = counters{stats: server.stats, hub: server.hub}
+	s.slowLog = slowLog{log: env.Slow, client: &s.client, clock: &s.clock}
 	s.publish()
 	return s
 }
 
 // Receive runs the complete commands in the input and buffers the rest.
 func (s *session) Receive(in []byte) {
-	s.received += uint64(len(in))
+	s.input.count(len(in))
 	s.server.stats.InputBytes.Add(int64(len(in)))
 	now := time.Now() // the process may have paused within this turn
-	if s.turnTime.IsZero() {
-		s.turnTime = now
-	}
-	if s.checkPresence(now, len(in)); s.closing {
+	s.clock.beginTurn(now)
+	if s.checkPresence(now, len(in)); s.flow.isClosing() {
 		return
 	}
-	if len(s.deliveries) > 0 {
-		s.confirmDeliveries(0)
+	if !s.deliveries.isEmpty() {
+		s.deliveries.confirm(0)
 	}
-	if !s.blocked {
-		s.LastActive = s.now()
+	if !s.flow.onWorker {
+		s.client.LastActive = s.clock.now()
 	}
-	if s.in == nil {
+	if s.input.isEmpty() {
 		in = in[s.pump(in):]
-		if len(in) == 0 || s.closing {
+		if len(in) == 0 || s.flow.isClosing() {
 			return
 		}
-		s.in = s.server.pools.buffer()
-		s.in.b = append(s.in.b, in...)
+		s.input.add(in)
 	} else {
-		s.in.b = pieces.Append(s.in.b, in)
+		s.input.add(in)
 		s.runBuffered()
 	}
 	s.updateReading()
@@ -135,69 +123,45 @@ const bufferAllowance = 16 << 10
 
 // runBuffered runs buffered commands.
 func (s *session) runBuffered() {
-	if s.in == nil || s.closing {
+	if s.input.isEmpty() || s.flow.isClosing() {
 		return
 	}
-	s.mayKeepInput = true
-	s.inPos += s.pump(s.in.b[s.inPos:])
-	s.mayKeepInput = false
-	if s.inputKept {
-		s.inputKept = false
-		rest := s.in.b[s.inPos:]
-		s.in, s.inPos = s.server.pools.buffer(), 0
-		s.in.b = append(s.in.b, rest...)
+	used := s.pump(s.input.lend())
+	if s.flow.isClosing() {
+		used = s.input.pending() // the rest will never run
 	}
-	if s.inPos == len(s.in.b) || s.closing {
-		s.server.pools.freeBuffer(s.in)
-		s.in, s.inPos = nil, 0
-		return
-	}
-	// Move the rest only if it is the smaller half. Otherwise a long input behind a stalled command
-	// would move again for each command that runs.
-	if 2*s.inPos >= len(s.in.b) {
-		s.in.b = s.in.b[:copy(s.in.b, s.in.b[s.inPos:])]
-		s.inPos = 0
-	}
-}
-
-// pendingInput returns the number of buffered bytes that have not run.
-func (s *session) pendingInput() int {
-	if s.in == nil {
-		return 0
-	}
-	return len(s.in.b) - s.inPos
+	s.input.consume(used)
 }
 
 // updateReading stops reading while too much input waits behind a stalled command, or while there is no
 // memory for the rest of a partial one. Behind a client that waits for elements it reads on, to notice the
 // end of the connection. So it does while it is listening.
 func (s *session) updateReading() {
-	listens := s.presence.state == listening
-	stalled := s.stalled && s.waiting.Load() == notWaiting && !listens
+	listens := s.presence.isListening()
+	stalled := s.flow.stalled && !s.blocking.isWaiting() && !listens
 	lacksRoom := !stalled && !listens && !s.makeRoomForInput()
-	if full := stalled && s.pendingInput() > maxStalledInput; (full || lacksRoom) && !s.paused {
-		s.paused = true
-		s.conn.Pause()
-	} else if s.paused && !stalled && !lacksRoom {
-		s.paused = false
-		s.conn.Resume()
+	if lacksRoom || stalled && s.input.pending() > maxStalledInput {
+		s.input.pause(s.conn)
+	} else if !stalled {
+		s.input.resume(s.conn)
 	}
 }
 
 // pump dispatches the commands in the input. It stops at one that must wait or is partial, and
 // returns the number of bytes used.
 func (s *session) pump(in []byte) (used int) {
-	s.stalled, s.fullLen = false, 0
+	s.flow.proceed()
 	largest := 0
-	for used < len(in) && !s.closing {
+	for used < len(in) && !s.flow.isClosing() {
 		if s.mustWait() {
-			s.stalled = true
 			if s.pipelineFull() {
-				s.fullLen = s.pipeline.len()
+				s.flow.stallUntilHalf(s.pipeline.len())
+			} else {
+				s.flow.stall()
 			}
 			break
 		}
-		args, n, err := s.guard.Next(in[used:], s.args[:0])
+		args, n, err := s.parser.next(in[used:])
 		if err != nil {
 			s.reject(resp.AppendProtocolError(nil, err))
 			s.closeAfterReplies()
@@ -206,19 +170,19 @@ func (s *session) pump(in []byte) (used int) {
 		if n == 0 {
 			break
 		}
-		s.args = args
-		largest, s.size = max(largest, len(args)), n
+		s.parser.begin(args, n)
+		largest = max(largest, len(args))
 		if len(args) > 0 && !s.dispatch(args) {
-			s.stalled = true
+			s.flow.stall()
 			break
 		}
-		if s.incoming != 0 {
+		if s.memory.incoming != 0 {
 			s.endIncoming()
 		}
 		used += n
 	}
 	s.endPacket()
-	s.dropArgs(largest)
+	s.parser.dropArgs(largest)
 	return used
 }
 
@@ -226,28 +190,16 @@ func (s *session) pump(in []byte) (used int) {
 // those to later input.
 func (s *session) endPacket() {
 	if s.pipeline.len() > 0 {
-		s.pipeline.at(s.pipeline.tail - 1).endsPacket = true
-	} else if s.out != nil {
-		s.packetEnd = len(s.out.b)
+		s.pipeline.endPacket()
+	} else {
+		s.output.endPacket()
 	}
-}
-
-// maxKeptArgs is the largest number of arguments whose storage a session keeps.
-const maxKeptArgs = 16
-
-// dropArgs clears the arguments, so that they do not keep the input in memory.
-func (s *session) dropArgs(n int) {
-	if n > maxKeptArgs {
-		s.args = nil
-		return
-	}
-	clear(s.args[:min(n, cap(s.args))])
 }
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	return s.blocked || s.waiter != nil || s.yield != nil || s.exclusive || s.needsIdle && s.pipeline.pending > 0 || s.pipelineFull() ||
-		s.pipeline.parked.elements >= maxParkedElements || s.holdsTooMuch() || s.presence.state == listening
+	return s.flow.isHeld(s.pipeline.pending) || s.blocking.isRunning() || s.yields.isRunning() || s.pipelineFull() ||
+		s.pipeline.parked.elements >= maxParkedElements || s.holdsTooMuch() || s.presence.isListening()
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -261,29 +213,23 @@ func (s *session) pipelineFull() bool {
 // unreadOutput returns the number of bytes of replies that the client has not read, including those
 // that wait for earlier replies.
 func (s *session) unreadOutput() int {
-	n := s.conn.Pending() + s.pipeline.heldBytes + int(s.queuedPages.Load())
-	if s.out != nil {
-		n += len(s.out.b)
-	}
-	return n
+	return s.conn.Pending() + s.pipeline.heldBytes + s.memory.pageBytes() + s.output.len()
 }
 
 // resume continues after an event that the session may have waited for. The loop calls it outside
 // Receive.
 func (s *session) resume() {
-	if s.closed {
+	if s.flow.isClosed() {
 		return
 	}
 	s.continueReply()
-	// A full pipeline resumes when it is half empty. Resuming after each reply would move the rest
-	// of the input each time.
-	if s.stalled && !s.mustWait() && (s.fullLen == 0 || 2*s.pipeline.len() <= s.fullLen) {
+	if s.flow.stalled && !s.mustWait() && s.flow.mayResumeAt(s.pipeline.len()) {
 		s.runBuffered()
 		s.updateReading()
-	} else if s.paused && !s.stalled {
+	} else if s.input.paused && !s.flow.stalled {
 		s.updateReading()
 	}
-	if s.backlog {
+	if s.pushes.backlog {
 		s.pushItems()
 	}
 	s.closeIfInputEnded()
@@ -292,8 +238,8 @@ func (s *session) resume() {
 
 // Ended runs the commands received so far and then closes the connection.
 func (s *session) Ended() {
-	if s.inputClosed = true; s.waiter != nil && time.Since(s.waiter.began) > halfCloseWithin {
-		s.abandonWait()
+	if s.input.end(); s.blocking.isOlderThan(halfCloseWithin) {
+		s.blocking.abandon(s.conn)
 	}
 	s.checkPresence(time.Now(), 0)
 	s.closeIfInputEnded()
@@ -302,25 +248,17 @@ func (s *session) Ended() {
 // closeIfInputEnded calls closeAfterReplies if the client has closed its half and all its commands
 // are dispatched. Remaining input is a partial command, or follows a command that waits for elements.
 func (s *session) closeIfInputEnded() {
-	if s.inputClosed && !s.closing && (!s.stalled && s.waiter == nil || s.waiting.Load() != notWaiting) {
+	if s.input.ended && !s.flow.isClosing() && (!s.flow.stalled && !s.blocking.isRunning() || s.blocking.isWaiting()) {
 		s.closeAfterReplies()
 	}
 }
 
 // closeAfterReplies stops dispatching. The connection closes after the last reply.
 func (s *session) closeAfterReplies() {
-	s.closing = true
-	if s.abandonWait(); s.pipeline.len() == 0 && s.waiter == nil {
+	s.flow.beginClosing()
+	if s.blocking.abandon(s.conn); s.pipeline.len() == 0 && !s.blocking.isRunning() {
 		s.conn.Close()
 	}
-}
-
-// output returns the buffer for replies.
-func (s *session) output() *buffer {
-	if s.out == nil {
-		s.out = s.server.pools.buffer()
-	}
-	return s.out
 }
 
 // Seal marks the replies that Flush may send.
@@ -329,55 +267,42 @@ func (s *session) output() *buffer {
 // in one packet usually waits for all replies. So replies wait a short time for the others to the
 // same packet.
 func (s *session) Seal() {
-	s.sealed, s.heldBytes, s.turnTime = 0, 0, time.Time{}
-	if s.out != nil {
-		s.sealed = len(s.out.b)
-		if more := s.sealed - s.packetEnd; more > 0 && more <= maxHeldReplies && s.mayHold() && s.conn.Hold() {
-			s.sealed, s.heldBytes = s.packetEnd, more
-		}
+	s.clock.endTurn()
+	if s.output.seal(); s.output.canHold() && s.mayHold() && s.conn.Hold() {
+		s.output.hold()
 	}
-	if s.presence.state == watched {
-		s.endWatch()
+	if s.presence.isWatched() && !s.flow.isClosing() {
+		s.presence.endWatch(s.pipeline.pending == 0 && s.input.pending() == 0)
 	}
-	if !s.blocked {
+	if !s.flow.onWorker {
 		s.publish()
 	}
 }
 
-// maxHeldReplies is the largest number of bytes of replies that wait for others.
-const maxHeldReplies = 16 << 10
-
 // mayHold reports whether the missing replies are in flight and nothing waits for the client to
 // read the others.
 func (s *session) mayHold() bool {
-	return s.pipeline.pending > 0 && !s.stalled && !s.blocked && !s.closing
+	return s.pipeline.pending > 0 && !s.flow.stalled && !s.flow.onWorker && !s.flow.isClosing()
 }
 
 // Flush sends the sealed replies.
 func (s *session) Flush() {
-	if s.sealed == 0 {
+	if s.output.sealed == 0 {
 		return
 	}
-	n := s.sealed
-	s.sealed = 0
-	s.sent += uint64(n)
-	s.server.stats.OutputBytes.Add(int64(n))
-	rest := s.send(n)
-	if s.closed {
-		return // Send closed the connection
+	s.server.stats.OutputBytes.Add(int64(s.output.sealed))
+	hasMore := s.output.send(s.conn)
+	if s.flow.isClosed() {
+		return // sending has closed the connection
 	}
-	if int64(s.conn.Pending())+s.queuedPages.Load() > s.server.limits.outputLimit.Load() {
+	if int64(s.conn.Pending()+s.memory.pageBytes()) > s.server.limits.outputLimit.Load() {
 		s.server.slowReaders.Add(1)
 		s.conn.Abort()
 	}
-	s.packetEnd = max(s.packetEnd-n, 0)
-	if rest == 0 {
-		s.server.pools.freeBuffer(s.out)
-		s.out = nil
-	} else if rest > s.heldBytes {
+	if hasMore {
 		s.conn.Touch()
 	}
-	if s.backlog || s.stalled && !s.mustWait() || s.pipeline.pagedSlot() != nil {
+	if s.pushes.backlog || s.flow.stalled && !s.mustWait() || s.pipeline.pagedSlot() != nil {
 		s.conn.Post((*resumeWork)(s))
 	}
 }
@@ -389,43 +314,43 @@ func (w *resumeWork) Run() { (*session)(w).resume() }
 
 // Drained continues with the input once the client has read its replies.
 func (s *session) Drained() {
-	if s.stalled || s.backlog || s.pipeline.pagedSlot() != nil {
+	if s.flow.stalled || s.pushes.backlog || s.pipeline.pagedSlot() != nil {
 		s.resume()
 	}
 }
 
 // Closed ends the session. Calls in flight complete later, and are only freed then.
 func (s *session) Closed(err error) {
-	s.closed, s.closing = true, true
+	s.flow.close()
 	if errors.Is(err, resp.ErrStuck) {
 		s.server.slowReaders.Add(1)
 	}
-	s.publishCounters()
-	s.setBuffered(buffers{})
-	s.endIncoming()
-	s.leaveWindow(s.windowKeys)
+	s.counters.publish()
+	s.memory.close()
+	s.window.close()
 	s.pipeline.cancel()
-	s.in, s.inPos, s.out, s.args = nil, 0, nil, nil
-	s.packetEnd, s.heldBytes = 0, 0
+	s.input.close()
+	s.parser.close()
+	s.output.close()
 	if s.monitoring {
 		s.server.monitors.set(s, false)
 	}
-	s.setPostponed(false)
-	s.abandonWait()
-	s.endDeliveries()
+	s.flow.setPostponed(false, &s.server.blocked)
+	s.blocking.abandon(s.conn)
+	if !s.deliveries.isEmpty() {
+		s.deliveries.close(&s.server.returns)
+		s.conn.Post((*resumeWork)(s)) // another turn sends the withdrawals
+	}
 	s.leave()
 	s.server.removeSession(s)
 }
 
 // publish updates the copy of the session's state that other goroutines see.
 func (s *session) publish() {
-	s.publishCounters()
-	s.Commands, s.TotalIn, s.TotalOut = s.commandsRun, s.received, s.sent
-	s.QueryBytes = s.pendingInput() + s.deferred + s.Multi.Size()
-	s.OutputBytes = s.unreadOutput()
-	s.countBuffered(s.OutputBytes)
-	s.mu.Lock()
-	s.info.Session = s.Session
-	s.info.Working, s.info.Blocked = s.blocked, s.postponed || s.waiting.Load() != notWaiting
-	s.mu.Unlock()
+	s.counters.publish()
+	s.client.Commands, s.client.TotalIn, s.client.TotalOut = s.counters.started, s.input.received, s.output.sent
+	s.client.QueryBytes = s.input.pending() + s.deferrals.bytes + s.client.Multi.Size()
+	s.client.OutputBytes = s.unreadOutput()
+	s.memory.count(s.buffered(s.client.OutputBytes))
+	s.listing.set(&s.client, s.flow.onWorker, s.flow.postponed || s.blocking.isWaiting())
 }

@@ -16,17 +16,17 @@ func (s *session) useCache(cmd *command.Command, args [][]byte) (decided, began 
 	env, adds := s.server.env, cmd.Flags&command.DenyOOM != 0
 	room := evict.Free
 	if adds || cmd.RunsScript() && env.MayWrite(cmd, args) {
-		room = env.Room(cmd, s.DB, args)
+		room = env.Room(cmd, s.client.DB, args)
 	}
 	switch {
 	case room == evict.Soon:
-		s.retryAfter(roomRetry)
+		s.retry.after(roomRetry)
 		return true, false
 	case room == evict.Full && adds:
 		s.refuse(cmd, []byte("-"+command.TextOOM+"\r\n"))
 		return true, true
-	case !s.NoTouch || cmd.Name == "touch":
-		cmd.EachStoredKey(s.DB, args, env.Cache.Touch)
+	case !s.client.NoTouch || cmd.Name == "touch":
+		cmd.EachStoredKey(s.client.DB, args, env.Cache.Touch)
 	}
 	return false, false
 }

@@ -20,10 +20,10 @@ const joinRetry = 20 * time.Millisecond
 func (s *session) runUnmet(cmd *command.Command, standing pubsub.Standing) (decided, began bool) {
 	switch {
 	case standing == pubsub.Meeting:
-		s.retryAfter(congestionRetry)
+		s.retry.after(congestionRetry)
 		return true, false
 	case cmd.Messaging == command.Subscribes:
-		s.retryAfter(joinRetry)
+		s.retry.after(joinRetry)
 		return true, false
 	case cmd.Messaging == command.Publishes:
 		s.countStarted(cmd)

@@ -5,10 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/resp"
 	"kvstore/server/command"
 	"kvstore/storage/budget"
-	"kvstore/storage/pieces"
 )
 
 const (
@@ -33,49 +31,84 @@ type buffers struct{ input, queued, output int }
 
 func (b buffers) sum() int { return b.input + b.queued + b.output }
 
-// heldMemory is what a session knows about its memory.
-type heldMemory struct {
-	counted      buffers      // its part of Server.held
-	incoming     int          // its part of Server.incoming
-	windowKeys   int          // its part of Server.window
-	shortSince   time.Time    // since when the next command waits for memory, or zero
-	awaitsMemory atomic.Bool  // shortSince is set
-	queuedPages  atomic.Int64 // bytes of long replies that wait in a replyPages
+// heldBuffers is the sum of the buffers of all connections.
+type heldBuffers struct{ input, queued, output atomic.Int64 }
+
+// arrivals is the large commands that are arriving on all connections.
+type arrivals struct {
+	room  func() int64                // the bytes that they may have together
+	bytes atomic.Int64                // that they have announced
+	first atomic.Pointer[memoryShare] // the one connection that goes on beyond room
 }
 
-// countBuffered updates what the server knows of the session's buffers. Up to bufferAllowance bytes do not
-// count: they are few, and change in every turn.
-func (s *session) countBuffered(output int) {
-	b := buffers{s.pendingInput() + s.deferred, s.queuedBytes(), output}
+// memoryShare is a session's share of the memory for clients. It keeps the server's sums up to
+// date, and knows how long the session has waited for memory.
+type memoryShare struct {
+	held     *heldBuffers
+	arrivals *arrivals
+	retry    *retry
+
+	counted    buffers      // its share of held
+	incoming   int          // its share of arrivals
+	shortSince time.Time    // since when the next command waits for memory, or zero
+	short      atomic.Bool  // shortSince is set
+	pages      atomic.Int64 // bytes of long replies that wait in a replyPages
+}
+
+// count reports the session's buffers. Up to bufferAllowance bytes do not count: they are few, and
+// change in every turn.
+func (m *memoryShare) count(b buffers) {
 	if b.sum() <= bufferAllowance {
 		b = buffers{}
 	}
-	if b != s.counted {
-		s.setBuffered(b)
+	if b == m.counted {
+		return
 	}
+	m.held.input.Add(int64(b.input - m.counted.input))
+	m.held.queued.Add(int64(b.queued - m.counted.queued))
+	m.held.output.Add(int64(b.output - m.counted.output))
+	m.counted = b
 }
 
-func (s *session) setBuffered(b buffers) {
-	held := &s.server.held
-	held.input.Add(int64(b.input - s.counted.input))
-	held.queued.Add(int64(b.queued - s.counted.queued))
-	held.output.Add(int64(b.output - s.counted.output))
-	s.counted = b
-}
+// addPages changes pageBytes. Any goroutine may call it.
+func (m *memoryShare) addPages(bytes int) { m.pages.Add(int64(bytes)) }
+
+func (m *memoryShare) pageBytes() int { return int(m.pages.Load()) }
 
 // admitIncoming lets a large command or transaction grow to a size. Beyond the share of all connections only
 // one of them goes on, until its command is complete.
-func (s *session) admitIncoming(size int) error {
-	if size <= max(s.incoming, budget.Large) {
+func (m *memoryShare) admitIncoming(size int) error {
+	if size <= max(m.incoming, budget.Large) {
 		return nil
 	}
-	all, first := s.server.incoming.Load()+int64(size-s.incoming), &s.server.firstIncoming
-	if all > s.server.incomingRoom() && first.Load() != s && !first.CompareAndSwap(nil, s) {
+	all, more := m.arrivals, int64(size-m.incoming)
+	if all.bytes.Load()+more > all.room() && all.first.Load() != m && !all.first.CompareAndSwap(nil, m) {
 		return budget.Short()
 	}
-	s.server.incoming.Add(int64(size - s.incoming))
-	s.incoming = size
+	all.bytes.Add(more)
+	m.incoming = size
 	return nil
+}
+
+// releaseIncoming reverses admitIncoming.
+func (m *memoryShare) releaseIncoming() {
+	m.arrivals.bytes.Add(-int64(m.incoming))
+	m.arrivals.first.CompareAndSwap(m, nil)
+	m.incoming = 0
+}
+
+// isShort reports whether the session waits for memory. Any goroutine may call it.
+func (m *memoryShare) isShort() bool { return m.short.Load() }
+
+// close gives the share back.
+func (m *memoryShare) close() {
+	m.count(buffers{})
+	m.releaseIncoming()
+}
+
+// buffered returns the session's buffers, given its unreadOutput.
+func (s *session) buffered(output int) buffers {
+	return buffers{s.input.pending() + s.deferrals.bytes, s.queuedBytes(), output}
 }
 
 // incomingRoom returns the bytes that large commands of all connections may have together.
@@ -92,21 +125,19 @@ func (s *Server) isClustered() bool {
 	return r != nil && len(r.Members) > 1
 }
 
-// endIncoming gives the session's part of that share back, unless its commands still hold it.
+// endIncoming gives the session's share of the arrivals back, unless its commands still hold it.
 func (s *session) endIncoming() {
-	if s.closed || s.pipeline.pending == 0 && s.queuedBytes() <= budget.Large {
-		s.server.incoming.Add(-int64(s.incoming))
-		s.server.firstIncoming.CompareAndSwap(s, nil)
-		s.incoming = 0
+	if s.flow.isClosed() || s.pipeline.pending == 0 && s.queuedBytes() <= budget.Large {
+		s.memory.releaseIncoming()
 	}
 }
 
 // queuedBytes returns the size of the transaction that MULTI has begun.
 func (s *session) queuedBytes() int {
-	if s.blocked {
+	if s.flow.onWorker {
 		return 0 // a worker owns the Session
 	}
-	return s.Multi.Size()
+	return s.client.Multi.Size()
 }
 
 // holdsTooMuch reports whether the next command must wait for the client to read, or for earlier commands.
@@ -126,53 +157,53 @@ func (s *Server) hasRoomToPush(bytes int) bool {
 }
 
 // keepsWaiting reports whether the next command waits after a reservation has failed.
-func (s *session) keepsWaiting(err error, patience time.Duration) bool {
-	if errors.Is(err, budget.ErrShort) && s.shortSince.IsZero() {
-		s.shortSince = time.Now()
-		s.awaitsMemory.Store(true)
+func (m *memoryShare) keepsWaiting(err error, patience time.Duration) bool {
+	if errors.Is(err, budget.ErrShort) && m.shortSince.IsZero() {
+		m.shortSince = time.Now()
+		m.short.Store(true)
 	}
-	if !errors.Is(err, budget.ErrShort) || time.Since(s.shortSince) > patience {
-		if !s.shortSince.IsZero() {
-			s.shortSince = time.Time{}
-			s.awaitsMemory.Store(false)
+	if !errors.Is(err, budget.ErrShort) || time.Since(m.shortSince) > patience {
+		if !m.shortSince.IsZero() {
+			m.shortSince = time.Time{}
+			m.short.Store(false)
 		}
 		return false
 	}
-	s.retryAfter(budget.RetryAfter)
+	m.retry.after(budget.RetryAfter)
 	return true
 }
 
 // reserveFor reserves the memory that a command needs for its arguments, or EXEC for those of the queued
 // commands. If decided is true, the command waits or is refused, and dispatch returns began.
 func (s *session) reserveFor(cmd *command.Command, args [][]byte) (decided, began bool) {
-	need := commandCopies*s.size + argumentMemory*len(args)
-	switch queued := s.Multi.Size(); {
-	case s.InMulti && s.Multi.Refused:
+	need := commandCopies*s.parser.size + argumentMemory*len(args)
+	switch queued := s.client.Multi.Size(); {
+	case s.client.InMulti && s.client.Multi.Refused:
 		need = 0 // nothing is queued or run any more
 	case cmd.Has(command.Executes):
-		need = transactionCopies*queued + transactionCopies*argumentMemory*s.Queued
-	case s.InMulti && !cmd.Has(command.Unqueued):
-		if err := s.admitIncoming(queued + s.size); err != nil {
+		need = transactionCopies*queued + transactionCopies*argumentMemory*s.client.Queued
+	case s.client.InMulti && !cmd.Has(command.Unqueued):
+		if err := s.memory.admitIncoming(queued + s.parser.size); err != nil {
 			return s.waitOrRefuse(cmd, err, inputPatience)
 		}
-		need = s.size
-		if (queued+s.size)/budget.Large > queued/budget.Large { // the queue may have to grow
+		need = s.parser.size
+		if (queued+s.parser.size)/budget.Large > queued/budget.Large { // the queue may have to grow
 			need += budget.Large + queued/4
 		}
-		if int64(transactionCopies*(queued+s.size)) > budget.Room() {
-			need = transactionCopies * (queued + s.size) // EXEC could never run
+		if int64(transactionCopies*(queued+s.parser.size)) > budget.Room() {
+			need = transactionCopies * (queued + s.parser.size) // EXEC could never run
 		}
-	case s.size < budget.Small:
+	case s.parser.size < budget.Small:
 		return false, false
 	case cmd.Op == nil && cmd.Local == nil:
-		need += (transactionCopies - commandCopies) * s.size
+		need += (transactionCopies - commandCopies) * s.parser.size
 	}
-	if cmd.Local == nil && s.size+s.Multi.Size() > bufferAllowance && s.server.full() {
+	if cmd.Local == nil && s.parser.size+s.client.Multi.Size() > bufferAllowance && s.server.full() {
 		s.refuse(cmd, []byte(overloadedReply))
 		return true, true
 	}
 	var err error
-	if need >= budget.Small || s.Multi.Size() > bufferAllowance {
+	if need >= budget.Small || s.client.Multi.Size() > bufferAllowance {
 		err = budget.Poll(need)
 	}
 	return s.waitOrRefuse(cmd, err, budget.Patience)
@@ -180,7 +211,7 @@ func (s *session) reserveFor(cmd *command.Command, args [][]byte) (decided, bega
 
 // waitOrRefuse returns the results of reserveFor for those of a reservation.
 func (s *session) waitOrRefuse(cmd *command.Command, err error, patience time.Duration) (decided, began bool) {
-	if s.keepsWaiting(err, patience) {
+	if s.memory.keepsWaiting(err, patience) {
 		return true, false
 	}
 	if err != nil {
@@ -200,13 +231,13 @@ func (s *session) refuse(cmd *command.Command, text []byte) {
 // that has to wait. If the command cannot get its memory, the connection is closed: the rest of the command
 // will not be read, so no command can follow it.
 func (s *session) makeRoomForInput() bool {
-	if s.closing || s.pendingInput() <= bufferAllowance {
+	if s.flow.isClosing() || s.input.pending() <= bufferAllowance {
 		return true
 	}
 	text := []byte(overloadedReply)
 	if !s.server.full() {
 		err := s.growInput()
-		if waits := s.keepsWaiting(err, inputPatience); waits || err == nil {
+		if waits := s.memory.keepsWaiting(err, inputPatience); waits || err == nil {
 			return !waits
 		}
 		text = command.AppendError(nil, err)
@@ -216,40 +247,14 @@ func (s *session) makeRoomForInput() bool {
 	return true
 }
 
-// growInput grows the buffer towards the size of the partial command, but at most fourfold. So a client
-// cannot claim much memory by announcing a length.
+// growInput makes room for more of the partial command, if the node can hold all of it.
 func (s *session) growInput() error {
-	have, room := s.pendingInput(), budget.Room()
-	size := max(s.guard.MinSize(), have)
-	if int64((1+commandCopies)*size) > room {
+	size := max(s.parser.minSize(), s.input.pending())
+	if int64((1+commandCopies)*size) > budget.Room() {
 		return budget.ErrTooLarge
 	}
-	if err := s.admitIncoming(size + s.queuedBytes()); err != nil {
+	if err := s.memory.admitIncoming(size + s.queuedBytes()); err != nil {
 		return err
 	}
-	if cap(s.in.b)-len(s.in.b) >= min(readSize, max(size-have, 1)) {
-		return nil
-	}
-	more := min(size-have, 3*have) + readSize
-	err := budget.Poll(len(s.in.b) + more)
-	if err == nil {
-		s.in.b = pieces.Grow(s.in.b, more)
-	}
-	return err
-}
-
-// send passes the first n bytes of the output to the connection, and returns how many are left.
-func (s *session) send(n int) (rest int) {
-	out := s.out
-	if n > maxPooledBuffer {
-		if keeper, ok := s.conn.(resp.Keeper); ok {
-			sealed := out.b[:n:n]
-			out.b = append([]byte(nil), out.b[n:]...)
-			keeper.SendAndKeep(sealed)
-			return len(out.b)
-		}
-	}
-	s.conn.Send(out.b[:n])
-	out.b = out.b[:copy(out.b, out.b[n:])]
-	return len(out.b)
+	return s.input.growTowards(size)
 }

@@ -40,16 +40,26 @@ const (
 // never pauses.
 type pauseCounter interface{ Pauses(now time.Time) uint64 }
 
-// presence is what a session knows of its client since the last pause. Any goroutine may read the atomic fields.
+// process is what a presence asks about its node.
+type process interface {
+	pauses(now time.Time) uint64
+	isClustered() bool
+}
+
+// presence is what a session knows of its client since the last pause. It is the Sender of the
+// session's requests. Any goroutine may ask it whether the client has left.
 type presence struct {
+	socket  resp.Prober // nil if the connection cannot be probed
+	process process
+
 	cleared atomic.Uint64 // the pauses after which the session was trusted again
 	flooded atomic.Bool   // it is listening behind muchInput
 	checked atomic.Uint64 // the pauses after which it has probed the socket
 
 	state presenceState
 	since time.Time // of the state
-	heard uint64    // session.received at the last listenStep
-	limit uint64    // session.received that only a live client reaches
+	heard uint64    // input.received at the last listenStep
+	limit uint64    // input.received that only a live client reaches
 }
 
 // pauses returns how often the process has paused. With the zero time, it leaves out a pause that the
@@ -61,89 +71,119 @@ func (s *Server) pauses(now time.Time) uint64 {
 	return s.pauseCounter.Pauses(now)
 }
 
+// init prepares the presence of a connection that is trusted after so many pauses.
+func (p *presence) init(c resp.Conn, of process, cleared uint64) {
+	p.socket, _ = c.(resp.Prober)
+	p.process = of
+	p.cleared.Store(cleared)
+}
+
+func (p *presence) isTrustedAfter(pauses uint64) bool { return p.cleared.Load() >= pauses }
+func (p *presence) isListening() bool                 { return p.state == listening }
+func (p *presence) isWatched() bool                   { return p.state == watched }
+
 // probe asks the kernel about the client. The client of the only node has nowhere else to write, and
 // always counts as present.
-func (s *session) probe() resp.Peer {
-	if p, ok := s.conn.(resp.Prober); ok && s.server.isClustered() {
-		return p.Probe()
+func (p *presence) probe() resp.Peer {
+	if p.socket != nil && p.process.isClustered() {
+		return p.socket.Probe()
 	}
 	return resp.Peer{}
 }
 
 // HasLeft implements coordinator.Sender.
-func (s *session) HasLeft(pauses uint64) bool {
-	p := &s.presence
-	if p.cleared.Load() >= pauses {
+func (p *presence) HasLeft(pauses uint64) bool {
+	if p.isTrustedAfter(pauses) {
 		return false
 	}
-	peer := s.probe()
+	peer := p.probe()
 	return peer.Closed || peer.Unread >= muchInput && p.checked.Load() < pauses || p.flooded.Load()
 }
 
 // HasClosed implements coordinator.Sender.
-func (s *session) HasClosed() bool { return s.probe().Closed }
+func (p *presence) HasClosed() bool { return p.probe().Closed }
 
 // mayHaveLeft is HasLeft at this moment.
-func (s *session) mayHaveLeft() bool { return s.HasLeft(s.server.pauses(time.Now())) }
+func (p *presence) mayHaveLeft() bool { return p.HasLeft(p.process.pauses(time.Now())) }
 
 // isGone is mayHaveLeft without the cases of doubt.
-func (s *session) isGone() bool {
-	return s.presence.cleared.Load() < s.server.pauses(time.Now()) && s.probe().Closed
+func (p *presence) isGone() bool {
+	return !p.isTrustedAfter(p.process.pauses(time.Now())) && p.probe().Closed
 }
 
 // checkPresence reports whether commands may run. arrived is the size of a read that has just returned.
 func (s *session) checkPresence(now time.Time, arrived int) bool {
 	p, pauses := &s.presence, s.server.pauses(now)
-	if p.cleared.Load() >= pauses {
+	if p.isTrustedAfter(pauses) {
 		return true
 	}
-	peer := s.probe()
-	if peer.Closed || s.inputClosed && s.server.isClustered() {
+	peer := p.probe()
+	if peer.Closed || s.input.ended && s.server.isClustered() {
 		s.drop()
 		return false
 	}
-	if p.checked.Load() < pauses {
-		flooded := p.flooded.Load() || peer.Unread+arrived >= muchInput && s.server.isClustered()
-		p.flooded.Store(flooded)
-		p.checked.Store(pauses)
-		p.state, p.since = watched, time.Now()
-		if flooded || peer.Opaque {
-			p.state, p.limit = listening, s.received+uint64(peer.Unread)+maxClientUnsent
-			s.listenOn(pauses)
-			s.updateReading()
-		}
+	if p.notePause(pauses, peer, arrived, s.input.received) {
+		s.listenOn(pauses)
+		s.updateReading()
 	}
 	switch {
-	case p.state != listening:
-	case s.received > p.limit:
-		s.endListening()
-	case s.pendingInput() > maxStalledInput && !s.hasRoomToListen():
+	case !p.isListening():
+	case s.input.received > p.limit:
+		p.endListening()
+	case s.input.pending() > maxStalledInput && !s.hasRoomToListen():
 		s.drop()
 	}
-	return p.state != listening
+	return !p.isListening()
 }
 
 // hasRoomToListen reports whether the buffered input may grow, which copies it.
 func (s *session) hasRoomToListen() bool {
-	return !s.server.full() && budget.TryReserve(s.pendingInput()) == nil
+	return !s.server.full() && budget.TryReserve(s.input.pending()) == nil
 }
 
 // drop ends the connection and runs nothing more.
 func (s *session) drop() {
-	s.closing, s.inputClosed = true, true
-	s.abandonWait()
+	s.flow.beginClosing()
+	s.input.end()
+	s.blocking.abandon(s.conn)
 	s.conn.Abort()
 }
 
 // listenOn waits for one more listenStep.
 func (s *session) listenOn(pauses uint64) {
-	s.presence.heard = s.received
 	time.AfterFunc(listenStep, func() { s.conn.Post(&listenWork{s, pauses}) })
 }
 
-func (s *session) endListening() {
-	s.presence.state, s.presence.since = watched, time.Now()
-	s.presence.flooded.Store(false)
+// notePause leaves the trusted state, once for each pause, and reports whether listening begins.
+// arrived is the size of a read that has just returned, and received includes it.
+func (p *presence) notePause(pauses uint64, peer resp.Peer, arrived int, received uint64) (listens bool) {
+	if p.checked.Load() >= pauses {
+		return false
+	}
+	flooded := p.flooded.Load() || peer.Unread+arrived >= muchInput && p.process.isClustered()
+	p.flooded.Store(flooded)
+	p.checked.Store(pauses)
+	p.state, p.since = watched, time.Now()
+	if flooded || peer.Opaque {
+		p.state, p.heard, p.limit = listening, received, received+uint64(peer.Unread)+maxClientUnsent
+	}
+	return p.isListening()
+}
+
+// endStep ends a listenStep, and reports whether another one follows because input still flows.
+func (p *presence) endStep(received uint64) (listens bool) {
+	flows := int(received-p.heard)+p.probe().Unread >= muchInput
+	if flows && time.Since(p.since) < maxListen {
+		p.heard = received
+		return true
+	}
+	p.endListening()
+	return false
+}
+
+func (p *presence) endListening() {
+	p.state, p.since = watched, time.Now()
+	p.flooded.Store(false)
 }
 
 // listenWork is the Work at the end of a listenStep.
@@ -154,23 +194,21 @@ type listenWork struct {
 
 func (w *listenWork) Run() {
 	s, p := w.session, &w.session.presence
-	if s.closed || s.checkPresence(time.Now(), 0) || p.checked.Load() != w.pauses {
+	if s.flow.isClosed() || s.checkPresence(time.Now(), 0) || p.checked.Load() != w.pauses {
 		return
 	}
-	flows := int(s.received-p.heard)+s.probe().Unread >= muchInput
-	if flows && time.Since(p.since) < maxListen {
+	if p.endStep(s.input.received) {
 		s.listenOn(w.pauses)
-		return
+	} else {
+		s.resume()
 	}
-	s.endListening()
-	s.resume()
 }
 
 // endWatch trusts the session again once no command from the time of the pause is left.
-func (s *session) endWatch() {
-	p, peer := &s.presence, s.probe()
-	isIdle := s.pipeline.pending == 0 && s.pendingInput() == 0 && peer.Unread == 0
-	if !s.closing && !peer.Closed && (isIdle || time.Since(p.since) > maxWatch) {
+func (p *presence) endWatch(allAnswered bool) {
+	peer := p.probe()
+	isIdle := allAnswered && peer.Unread == 0
+	if !peer.Closed && (isIdle || time.Since(p.since) > maxWatch) {
 		p.state = trusted
 		p.cleared.Store(p.checked.Load())
 	}
@@ -181,7 +219,7 @@ func (s *session) endWatch() {
 type presenceWork session
 
 func (w *presenceWork) Run() {
-	if s := (*session)(w); !s.closed {
+	if s := (*session)(w); !s.flow.isClosed() {
 		s.checkPresence(time.Time{}, 0)
 		s.conn.Touch()
 	}

@@ -10,11 +10,30 @@ import (
 	"kvstore/server/push"
 )
 
-// pushing is the state of a session's output that no command has asked for; see package push.
-type pushing struct {
-	inbox    *push.Client // Session.Push, for use while a worker owns the Session
-	backlog  bool         // the inbox has items for which the session is not woken again
-	retrying bool         // retryWork will run
+// pushes is a session's output that no command has asked for; see package push.
+type pushes struct {
+	inbox   *push.Client // client.Push, for use while a worker owns the client
+	backlog bool         // the inbox has items for which the session is not woken again
+}
+
+// awaitFlush leaves the items in the inbox until the output is sent.
+func (p *pushes) awaitFlush() { p.backlog = true }
+
+// postpone leaves the items in the inbox until the session resumes, and tells the inbox so.
+func (p *pushes) postpone() {
+	p.backlog = true
+	p.inbox.Postpone()
+}
+
+// poll reports whether the inbox has items. They are the backlog until moveTo takes them.
+func (p *pushes) poll() bool {
+	p.backlog = p.inbox.Queued() != 0
+	return p.backlog
+}
+
+// moveTo appends about room bytes of items to dst.
+func (p *pushes) moveTo(dst *buffer, proto uint8, room int) {
+	dst.b, p.backlog = p.inbox.Drain(dst.b, proto, room)
 }
 
 // pushWork is the Work that moves items from the inbox to the output.
@@ -26,45 +45,42 @@ func (w *pushWork) Run() { (*session)(w).pushItems() }
 // they take less memory, because subscribers share them.
 func (s *session) pushItems() {
 	switch o := &s.server.options; {
-	case s.closing:
-	case s.inbox.Overflowed():
+	case s.flow.isClosing():
+	case s.pushes.inbox.Overflowed():
 		s.server.slowReaders.Add(1)
-		s.closing = true
+		s.flow.beginClosing()
 		s.conn.Abort()
 		return
-	case s.waiter != nil && s.waiter.state == waiterTaking: // its reply comes first
-	case s.blocked, s.conn.Pending() > 0, s.pipeline.heldBytes > o.OutputPause:
-	case s.out != nil && len(s.out.b) > o.OutputPause:
-		s.backlog = true
+	case s.blocking.isTaking(): // its reply comes first
+	case s.flow.onWorker, s.conn.Pending() > 0, s.pipeline.heldBytes > o.OutputPause:
+	case s.output.len() > o.OutputPause:
+		s.pushes.awaitFlush()
 		return
-	case s.inbox.Queued() > bufferAllowance && !s.server.hasRoomToPush(s.inbox.NextBytes(o.OutputPause)):
-		s.retryAfter(memoryRetry)
+	case s.pushes.inbox.Queued() > bufferAllowance && !s.server.hasRoomToPush(s.pushes.inbox.NextBytes(o.OutputPause)):
+		s.retry.after(memoryRetry)
 	default:
 		s.drain(o.OutputPause)
 		return
 	}
-	s.backlog = true
-	s.inbox.Postpone()
+	s.pushes.postpone()
 }
 
 // drain appends about room bytes of items, behind the replies to the commands under way.
 func (s *session) drain(room int) {
-	if s.backlog = false; s.inbox.Queued() == 0 {
+	if !s.pushes.poll() {
 		return
 	}
-	var dst *buffer
 	if s.pipeline.len() == 0 {
-		dst = s.output()
+		s.pushes.moveTo(s.output.buffer(), s.client.Proto, room)
 	} else {
-		dst = s.server.pools.buffer()
-	}
-	if dst.b, s.backlog = s.inbox.Drain(dst.b, s.Proto, room); dst != s.out {
+		dst := s.server.pools.buffer()
+		s.pushes.moveTo(dst, s.client.Proto, room)
 		s.pipeline.push(slot{done: true, reply: dst})
 	}
 	s.endPacket()
-	s.countBuffered(s.unreadOutput())
+	s.memory.count(s.buffered(s.unreadOutput()))
 	s.conn.Touch()
-	if s.backlog {
+	if s.pushes.backlog {
 		s.conn.Post((*pushWork)(s))
 	}
 }
@@ -75,29 +91,13 @@ const (
 	memoryRetry     = 10 * time.Millisecond
 )
 
-// retryAfter resumes the session later.
-func (s *session) retryAfter(d time.Duration) {
-	if !s.retrying {
-		s.retrying = true
-		time.AfterFunc(d, func() { s.conn.Post((*retryWork)(s)) })
-	}
-}
-
-// retryWork is the Work of retryAfter.
-type retryWork session
-
-func (w *retryWork) Run() {
-	w.retrying = false
-	(*session)(w).resume()
-}
-
 // leave ends the subscriptions of a closed session, unless a worker still uses them.
 func (s *session) leave() {
-	if s.blocked {
-		s.inbox.Postpone()
+	if s.flow.onWorker {
+		s.pushes.inbox.Postpone()
 		return
 	}
-	if s.inbox.Close(); s.inbox.Active() {
+	if s.pushes.inbox.Close(); s.pushes.inbox.Active() {
 		s.conn.Post((*resumeWork)(s)) // the end of that turn tells the other nodes
 	}
 }
@@ -106,10 +106,10 @@ func (s *session) leave() {
 // allowed, it replies with an error and returns false.
 func (s *session) admitListener(cmd *command.Command) bool {
 	s.drain(math.MaxInt32) // a reply tells the client that it has all earlier items
-	if s.Caching && !s.InMulti && (s.LastCommand == nil || !strings.HasPrefix(s.LastCommand.FullName(), "client|")) {
-		s.Caching = false
+	if s.client.Caching && !s.client.InMulti && (s.client.LastCommand == nil || !strings.HasPrefix(s.client.LastCommand.FullName(), "client|")) {
+		s.client.Caching = false
 	}
-	text := s.RefuseSubscriber(cmd)
+	text := s.client.RefuseSubscriber(cmd)
 	if text != nil {
 		s.countStarted(cmd)
 		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
@@ -121,19 +121,19 @@ func (s *session) admitListener(cmd *command.Command) bool {
 // trackReads notes the keys that a command reads, and raises its read level to a quorum: a single
 // replica may lack a write that is reported already. It returns false if the command must wait.
 func (s *session) trackReads(cmd *command.Command, args [][]byte, levels *op.Levels) bool {
-	if cmd.Local != nil || cmd.Atomic == nil && cmd.Flags&command.ReadOnly == 0 || !s.inbox.TracksReads(s.Caching) {
+	if cmd.Local != nil || cmd.Atomic == nil && cmd.Flags&command.ReadOnly == 0 || !s.pushes.inbox.TracksReads(s.client.Caching) {
 		return true
 	}
 	broker := s.server.env.Broker
 	if !broker.Follow() {
-		s.retryAfter(congestionRetry)
+		s.retry.after(congestionRetry)
 		return false
 	}
 	note := func(cmd *command.Command, _ uint8, args [][]byte) {
-		cmd.EachCachedKey(args, func(key []byte) { broker.Read(key, s.ID) })
+		cmd.EachCachedKey(args, func(key []byte) { broker.Read(key, s.client.ID) })
 	}
-	if note(cmd, s.DB, args); s.InMulti {
-		s.Multi.EachCommand(note)
+	if note(cmd, s.client.DB, args); s.client.InMulti {
+		s.client.Multi.EachCommand(note)
 	}
 	n, defaults := s.server.env.Cluster.Replication()
 	switch r := levels.Or(defaults).R; {
@@ -151,15 +151,15 @@ func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels op.Le
 	broker := s.server.env.Broker
 	if cmd.Messaging == command.Publishes {
 		// A subscriber must find what the publisher has written before.
-		if s.needsIdle = s.pipeline.pending > 0; s.needsIdle {
+		if s.flow.awaitIdle(s.pipeline.pending) {
 			return false
 		}
 		if broker.Congested() {
-			s.retryAfter(congestionRetry)
+			s.retry.after(congestionRetry)
 			return false
 		}
 	}
-	if n, first, step := cmd.Keys(args); n > 0 && s.redirect != nil && s.redirected(args, n, first, step) {
+	if n, first, step := cmd.Keys(args); n > 0 && s.router.redirects() && s.redirected(args, n, first, step) {
 		s.countStarted(cmd)
 		return true
 	}
@@ -167,23 +167,23 @@ func (s *session) runMessaging(cmd *command.Command, args [][]byte, levels op.Le
 		s.runLocal(cmd, args, levels)
 		return true
 	}
-	g := &gate{s, s.pipeline.push(slot{})}
+	held := &subscriptionSlot{s, s.pipeline.push(slot{})}
 	s.runLocal(cmd, args, levels)
-	broker.Hub.Sync(func() { s.conn.Post(g) })
+	broker.Hub.Sync(func() { s.conn.Post(held) })
 	return true
 }
 
-// gate is a slot without a reply. It holds back the replies behind it until all nodes know of a
-// subscription, so that a message published on any node after the confirmation arrives.
-type gate struct {
+// subscriptionSlot is a slot without a reply. It holds back the replies behind it until all nodes know
+// of a subscription, so that a message published on any node after the confirmation arrives.
+type subscriptionSlot struct {
 	session *session
-	slot    uint64
+	at      uint64
 }
 
 // Run implements resp.Work.
-func (g *gate) Run() {
-	if !g.session.closed {
-		g.session.replyReady(g.slot)
+func (w *subscriptionSlot) Run() {
+	if !w.session.flow.isClosed() {
+		w.session.replyReady(w.at)
 	}
 }
 

@@ -364,7 +364,7 @@ func TestOutputStopsDispatching(t *testing.T) {
 	if p.aborted {
 		t.Error("the connection was closed without new output")
 	}
-	s.allSessions()[0].output().b = append(s.allSessions()[0].output().b, "more"...)
+	s.allSessions()[0].output.write([]byte("more"))
 	p.turn()
 	if !p.aborted || s.SlowReaders() != 1 {
 		t.Errorf("the client is still connected over OutputLimit; %d slow readers", s.SlowReaders())
@@ -383,10 +383,10 @@ func TestBuffersAreReturned(t *testing.T) {
 	reply := "*3\r\n$1048576\r\n" + strings.Repeat("v", 1<<20) + "\r\n$-1\r\n$-1\r\n"
 	p.sendAll(t, strings.Repeat(cmd("MGET", "a", "b", "c"), 3), strings.Repeat(reply, 3))
 	p.take()
-	if n.in != nil || n.out != nil || cap(n.args) > maxKeptArgs {
-		t.Errorf("an idle session holds in %v out %v, room for %d arguments", n.in != nil, n.out != nil, cap(n.args))
+	if n.input.buf != nil || n.output.buf != nil || cap(n.parser.args) > maxKeptArgs {
+		t.Errorf("an idle session holds in %v out %v, room for %d arguments", n.input.buf != nil, n.output.buf != nil, cap(n.parser.args))
 	}
-	for _, a := range n.args[:cap(n.args)] {
+	for _, a := range n.parser.args[:cap(n.parser.args)] {
 		if a != nil {
 			t.Error("an idle session keeps arguments")
 		}

@@ -59,7 +59,7 @@ const maxOrderedKeys = 64
 
 // isolates reports whether a call of an Isolated or Scatter command runs as a transaction.
 func (s *session) isolates(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	if s.size > op.MaxTxnBytes/2 || s.server.transactor == nil {
+	if s.parser.size > op.MaxTxnBytes/2 || s.server.transactor == nil {
 		return false
 	}
 	if cmd.Isolated && cmd.CanIsolate(args) {
@@ -85,7 +85,7 @@ func (s *session) isLinearizable(cmd *command.Command, args [][]byte, levels op.
 func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	var multi *command.Multi
 	if cmd.Has(command.Executes) {
-		multi = s.Multi
+		multi = s.client.Multi
 	}
 	if s.refusesTransaction(cmd, multi, args) {
 		return true
@@ -105,8 +105,8 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.
 	if multi != nil && s.server.hub.HasPeers() && multi.IsRedoable() && s.server.isSloppy(levels) {
 		t.key = nil // its program runs here, and so outlives the soft primaries
 	}
-	t.began, t.request.Levels, s.Asking = time.Now(), levels, false
-	mute := s.Reply != command.ReplyOn && s.skipsReply()
+	t.began, t.request.Levels, s.client.Asking = time.Now(), levels, false
+	mute := s.client.Reply != command.ReplyOn && s.skipsReply()
 	var done bool
 	if multi != nil {
 		done = t.beginExec()
@@ -120,24 +120,24 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.
 		s.pipeline.push(slot{done: true, noReply: mute, txn: t})
 		s.continueReply()
 	default:
-		s.logSlow(cmd, args, s.appendTransactionReply(t, mute))
+		s.slowLog.add(cmd, args, s.appendTransactionReply(t, mute))
 	}
 	return true
 }
 
 // eachKey calls fn for the keys of a call, or for those of multi unless that is nil.
-func (s *session) eachKey(cmd *command.Command, multi *command.Multi, args [][]byte, fn func(db uint8, key []byte)) {
+func eachKey(db uint8, cmd *command.Command, multi *command.Multi, args [][]byte, fn func(db uint8, key []byte)) {
 	if multi != nil {
 		multi.EachKey(fn)
 	} else {
-		cmd.EachStoredKey(s.DB, args, fn)
+		cmd.EachStoredKey(db, args, fn)
 	}
 }
 
 // findKeys notes the keys, and reports whether the transaction may begin.
 func (t *transaction) findKeys(args [][]byte) bool {
 	s := t.session
-	s.eachKey(t.cmd, t.multi, args, func(db uint8, key []byte) {
+	eachKey(s.client.DB, t.cmd, t.multi, args, func(db uint8, key []byte) {
 		if t.key == nil {
 			t.key, t.request.DB = key, db
 		}
@@ -146,22 +146,24 @@ func (t *transaction) findKeys(args [][]byte) bool {
 		}
 	})
 	// The reads of a script are tracked where it runs, in no order with other commands.
-	closed := t.cmd.IsClosed() || !s.inbox.Active() && s.server.env.KeepsToItsKeys(t.cmd, args)
+	closed := t.cmd.IsClosed() || !s.pushes.inbox.Active() && s.server.env.KeepsToItsKeys(t.cmd, args)
 	t.exclusive = len(t.hashes) > maxOrderedKeys || !closed || t.multi != nil && !t.multi.IsClosed()
-	if s.needsIdle = t.exclusive && s.pipeline.pending > 0; t.exclusive {
+	if t.exclusive {
 		t.hashes = t.hashes[:0]
+		return !s.flow.awaitIdle(s.pipeline.pending)
 	}
+	s.flow.allowOverlap()
 	for _, hash := range t.hashes {
 		if s.pipeline.parked.latest(hash) != nil {
 			return false
 		}
 	}
-	return !s.needsIdle
+	return true
 }
 
 // submit passes a program to the cluster, and reports whether it is complete.
 func (t *transaction) submit(args [][]byte) (done bool) {
-	t.header = command.AppendHeader(t.header[:0], &t.session.Session)
+	t.header = command.AppendHeader(t.header[:0], &t.session.client)
 	if t.repeated = false; t.isPlainRead() && t.cmd.CanIsolate(args) {
 		return t.submitAs(coordinator.Snapshot, args)
 	}
@@ -176,7 +178,7 @@ func (t *transaction) submitAs(operation *op.Op, args [][]byte) (done bool) {
 	t.args = append(append(t.args[:0], t.header), args...)
 	r.Op, r.Owner, r.Key, r.Args, r.Err = operation, t, t.key, t.args, nil
 	r.Lasting = t.multi.Size() > op.Large // then its memory is not reused
-	r.Client, r.Sender = s.ID, s
+	r.Client, r.Sender = s.client.ID, &s.presence
 	t.refs.Store(2)
 	s.server.cluster.Submit(r)
 	return t.refs.Add(-1) == 0
@@ -190,8 +192,10 @@ func (t *transaction) park(args int, mute bool) {
 		c.Op, c.hash = coordinator.Transaction, hash
 		t.calls = append(t.calls, c)
 	}
-	s.exclusive = t.exclusive
-	t.slowInfo.set(s.now(), t.key, args)
+	if t.exclusive {
+		s.flow.beginExclusive()
+	}
+	t.slowInfo.set(s.clock.now(), t.key, args)
 	t.slot = s.pipeline.push(slot{noReply: mute, txn: t})
 }
 
@@ -215,8 +219,10 @@ func (t *transaction) Run() { t.endIf(t.ran(t.kept)) }
 
 // endIf completes the slot of a parked transaction if it is done.
 func (t *transaction) endIf(done bool) {
-	if s := t.session; done && !s.closed {
-		s.exclusive = s.exclusive && !t.exclusive
+	if s := t.session; done && !s.flow.isClosed() {
+		if t.exclusive {
+			s.flow.endExclusive()
+		}
 		s.replyReady(t.slot)
 	} else if t.request.More != nil {
 		t.request.More.Close()
@@ -234,10 +240,10 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 		t.key, t.repeated = args[t.cmd.FirstKey], r.Err != coordinator.ErrNoSnapshot
 		return t.submitAs(coordinator.Transaction, args) && t.ran(args)
 	case t.cmd.Has(command.Watches):
-		r.Err = s.OpenMulti(s.server.table).Watch(r.Out, r.Err)
+		r.Err = s.client.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
 	case t.cmd.Isolated && t.runsKeyByKey(args):
-		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.Single, Sender: s}) {
+		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.client.Single, Sender: &s.presence}) {
 			return false
 		}
 	}
@@ -282,7 +288,7 @@ func (t *transaction) onWorker(cmd *command.Command, args [][]byte, session comm
 // workerDone takes the outcome of onWorker on the session's loop.
 func (t *transaction) workerDone(j *job) {
 	if t.out = append(t.out, replyOf(&j.ctx)...); t.multi != nil {
-		t.session.countCommand(j.cmd, j.ctx.Out, time.Since(j.began))
+		t.session.counters.complete(j.cmd, j.ctx.Out, time.Since(j.began))
 	}
 	t.endIf(t.multi == nil || t.continueExec())
 }
@@ -297,10 +303,11 @@ func replyOf(c *command.Ctx) []byte {
 // appendTransactionReply appends the reply of a complete transaction, and returns how long that has taken.
 func (s *session) appendTransactionReply(t *transaction, mute bool) time.Duration {
 	took, ranLocals := time.Since(t.began), t.multi != nil && t.exclusive
-	s.countCommand(t.cmd, t.out, took)
-	s.hits, s.misses, t.hits, t.misses = s.hits+t.hits, s.misses+t.misses, 0, 0
-	s.logSlowParked(t.cmd, &t.slowInfo)
-	switch out := s.output(); {
+	s.counters.complete(t.cmd, t.out, took)
+	s.counters.addLookups(t.hits, t.misses)
+	t.hits, t.misses = 0, 0
+	s.slowLog.addParked(t.cmd, &t.slowInfo)
+	switch out := s.output.buffer(); {
 	case mute:
 	case len(out.b) == 0 && len(t.out) > maxPooledBuffer:
 		out.b, t.out = t.out, nil

@@ -16,13 +16,13 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 		return false
 	}
 	s.countStarted(cmd)
-	refusal := s.misrouted(cmd, nil, args)
+	refusal := s.router.misrouted(cmd, nil, args)
 	if refusal == nil {
-		text := s.Multi.Queue(cmd, args)
+		text := s.client.Multi.Queue(cmd, args)
 		if text == "" {
-			s.Queued++
-			s.Multi.Writes = s.Multi.Writes || s.server.env.MayWrite(cmd, args)
-			if queued := []byte("+QUEUED\r\n"); s.Reply != command.ReplyOn || !s.pipeline.extendLast(queued) {
+			s.client.Queued++
+			s.client.Multi.Writes = s.client.Multi.Writes || s.server.env.MayWrite(cmd, args)
+			if queued := []byte("+QUEUED\r\n"); s.client.Reply != command.ReplyOn || !s.pipeline.extendLast(queued) {
 				s.reply(queued)
 			}
 			return true
@@ -37,13 +37,13 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 // doomMulti notes that the current command is refused, and returns its error. After MULTI that makes EXEC
 // fail. If the command is EXEC, the transaction ends.
 func (s *session) doomMulti(text []byte) []byte {
-	if len(s.args) == 0 || !bytes.EqualFold(s.args[0], []byte("exec")) {
-		if s.InMulti {
-			s.Multi.Refuse()
+	if !s.parser.isExec() {
+		if s.client.InMulti {
+			s.client.Multi.Refuse()
 		}
 		return text
 	}
-	s.TakeMulti().Free()
+	s.client.TakeMulti().Free()
 	return append([]byte("-EXECABORT Transaction discarded because of: "), bytes.TrimPrefix(text[1:], []byte("ERR "))...)
 }
 
@@ -51,44 +51,44 @@ func (s *session) doomMulti(text []byte) []byte {
 func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi, args [][]byte) bool {
 	var text []byte
 	switch exec := cmd.Has(command.Executes); {
-	case exec && !s.InMulti:
+	case exec && !s.client.InMulti:
 		text, multi = []byte("-ERR EXEC without MULTI\r\n"), nil
-	case !exec && s.InMulti:
+	case !exec && s.client.InMulti:
 		text = []byte("-ERR WATCH inside MULTI is not allowed\r\n")
 	case exec && multi.Refused:
 		text = []byte("-EXECABORT Transaction discarded because of previous errors.\r\n")
 	case !cmd.Isolated && s.server.transactor == nil:
 		text = command.AppendError(nil, op.ErrNotReady)
 	default:
-		if text = s.misrouted(cmd, multi, args); text == nil {
+		if text = s.router.misrouted(cmd, multi, args); text == nil {
 			return false
 		}
 	}
 	if multi != nil {
-		s.TakeMulti().Free()
+		s.client.TakeMulti().Free()
 	}
-	s.Asking = false
+	s.client.Asking = false
 	s.countStarted(cmd)
-	s.countCommand(cmd, text, 0)
+	s.counters.complete(cmd, text, 0)
 	s.reply(text)
 	return true
 }
 
 // misrouted returns the error for keys that a redirecting node does not serve in a transaction, or nil.
-// As in Redis Cluster, they must have one slot. Isolated commands follow the rules of redirected.
-func (s *session) misrouted(cmd *command.Command, multi *command.Multi, args [][]byte) []byte {
-	if s.redirect == nil {
+// As in Redis Cluster, they must have one slot. Isolated commands follow the rules of redirection.
+func (r *router) misrouted(cmd *command.Command, multi *command.Multi, args [][]byte) []byte {
+	if !r.redirects() {
 		return nil
 	}
 	slot, addr, several := -1, "", false
-	s.eachKey(cmd, multi, args, func(_ uint8, key []byte) {
-		at, to := s.redirect(key)
+	eachKey(r.client.DB, cmd, multi, args, func(_ uint8, key []byte) {
+		at, to := r.locate(key)
 		several = several || slot >= 0 && at != slot
-		if slot = at; addr == "" && !s.Asking {
+		if slot = at; addr == "" && !r.client.Asking {
 			addr = to
 		}
 	})
-	needsOneSlot := cmd.Atomic != nil || s.InMulti
+	needsOneSlot := cmd.Atomic != nil || r.client.InMulti
 	switch {
 	case several && (addr != "" || needsOneSlot):
 		return []byte(crossSlot)
@@ -101,13 +101,13 @@ func (s *session) misrouted(cmd *command.Command, multi *command.Multi, args [][
 // beginExec starts the queued commands, and reports whether the reply is complete.
 func (t *transaction) beginExec() (done bool) {
 	s := t.session
-	s.TakeMulti()
+	s.client.TakeMulti()
 	if s.server.monitors.list.Load() != nil {
 		t.multi.EachCommand(func(cmd *command.Command, db uint8, args [][]byte) {
-			s.server.monitors.broadcast(cmd, db, s.Addr, args)
+			s.server.monitors.broadcast(cmd, db, s.client.Addr, args)
 		})
 	}
-	t.out = t.multi.Begin(t.out, s.Proto)
+	t.out = t.multi.Begin(t.out, s.client.Proto)
 	return t.continueExec()
 }
 
@@ -119,26 +119,26 @@ func (t *transaction) continueExec() (done bool) {
 		out, cmd, args := t.multi.Next(t.out)
 		switch t.out = out; {
 		case cmd == nil:
-			if s.Reply == command.ReplySkipNext { // CLIENT REPLY SKIP applies to the command after EXEC
-				s.Reply = command.ReplySkip
+			if s.client.Reply == command.ReplySkipNext { // CLIENT REPLY SKIP applies to the command after EXEC
+				s.client.Reply = command.ReplySkip
 			}
 			return true
 		case cmd.Atomic != nil:
 			if !t.submit(args) {
 				return false
 			}
-			t.out = t.multi.Ran(t.out, t.request.Out, t.request.Err, s.Proto)
+			t.out = t.multi.Ran(t.out, t.request.Out, t.request.Err, s.client.Proto)
 		case cmd.Local == nil:
-			if t.onWorker(cmd, args, s.Session) {
+			if t.onWorker(cmd, args, s.client) {
 				return false
 			}
 			t.out = append(t.out, overloadedReply...)
-		case !s.closed && !s.isGone():
+		case !s.flow.isClosed() && !s.presence.isGone():
 			c := s.ctx
-			c.Args, c.Levels, c.Out, c.Err = args, s.Levels, nil, nil
+			c.Args, c.Levels, c.Out, c.Err = args, s.client.Levels, nil, nil
 			cmd.Local(&c)
 			t.out = append(t.out, replyOf(&c)...)
-			s.countCommand(cmd, t.out[len(out):], 0)
+			s.counters.complete(cmd, t.out[len(out):], 0)
 			if cmd.Messaging != 0 {
 				s.server.hub.Sync(func() { s.conn.Post((*announceWork)(t)) })
 				return false

@@ -8,17 +8,19 @@ import (
 )
 
 // mayDoAll reports whether the session's commands need no check.
-func (s *session) mayDoAll() bool { return s.Authenticated && s.Account.User().Unrestricted }
+func (s *session) mayDoAll() bool {
+	return s.client.Authenticated && s.client.Account.User().Unrestricted
+}
 
 // permits checks the login and the rights for a command. If it returns false, it has rejected the command.
 func (s *session) permits(cmd *command.Command, args [][]byte) bool {
 	env, refusal := s.server.env, resp.ErrTextNoAuth
-	if s.Account.User().Gone {
+	if s.client.Account.User().Gone {
 		s.closeAfterReplies()
 		return false
 	}
-	if s.Authenticated || cmd.Flags&command.NoAuth != 0 || env.Users.Open() {
-		if refusal = env.Permit(&s.Session, cmd, args); refusal == "" {
+	if s.client.Authenticated || cmd.Flags&command.NoAuth != 0 || env.Users.Open() {
+		if refusal = env.Permit(&s.client, cmd, args); refusal == "" {
 			return true
 		}
 	}
@@ -40,11 +42,11 @@ type checkUser session
 
 func (w *checkUser) Run() {
 	switch s := (*session)(w); {
-	case s.closed:
-	case s.Account.User().Outdated:
+	case s.flow.isClosed():
+	case s.client.Account.User().Outdated:
 		s.conn.Abort()
-	case !s.closing && s.Revoked():
-		s.server.Kill(s.ID)
+	case !s.flow.isClosing() && s.client.Revoked():
+		s.server.Kill(s.client.ID)
 		(*closeSession)(s).Run() // before the next message can reach it
 	}
 }

@@ -55,15 +55,6 @@ const (
 	waiterDone
 )
 
-// The values of session.waiting, which other goroutines may read and change.
-const (
-	notWaiting  = iota // no waiter, or its first pass
-	waitGoesOn         // the waiter is in the queues
-	waitExpired        // it shall reply like after its timeout
-	waitAborted        // it shall reply UNBLOCKED
-	waitGone           // its connection ends
-)
-
 // pollEvery bounds the delay that a lost notice or a silent node causes.
 const pollEvery = time.Second
 
@@ -73,7 +64,7 @@ const halfCloseWithin = 500 * time.Millisecond
 
 // runBlocking starts a blocking command. It returns false until all earlier commands are complete.
 func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	if s.needsIdle = s.pipeline.pending > 0; s.pipeline.len() > 0 {
+	if s.flow.awaitIdle(s.pipeline.pending) || s.pipeline.len() > 0 {
 		return false
 	}
 	if s.refusesTransaction(cmd, nil, args) {
@@ -87,17 +78,17 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 // beginWait starts the waiter of a call, or replies with the error text unless that is "".
 func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string, levels op.Levels) {
 	s.countStarted(cmd)
-	s.Asking = false
+	s.client.Asking = false
 	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
 	if text == "" {
 		levels = s.server.levelsOfPop(pop, levels)
 	}
-	w.request = coordinator.Request{DB: s.DB, Proto: s.Proto, Levels: levels, Owner: w, Client: s.ID}
+	w.request = coordinator.Request{DB: s.client.DB, Proto: s.client.Proto, Levels: levels, Owner: w, Client: s.client.ID}
 	if text == "" && pop.Read != nil { // a pop may take for other clients too, and asks isOver instead
-		w.request.Sender = s
+		w.request.Sender = &s.presence
 	}
 	w.delivery.sloppy, w.delivery.raised = s.server.isSloppy(levels), levels.Raised
-	if s.waiter = w; text != "" {
+	if s.blocking.begin(w); text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
 	} else {
 		w.proceed(w.look())
@@ -152,7 +143,7 @@ func (w *waiter) Run() {
 
 // look reads the length of the next key for which no other client of this node waits longer.
 func (w *waiter) look() bool {
-	if w.session.isGone() {
+	if w.session.presence.isGone() {
 		w.session.drop()
 		w.finish(nil)
 		return false
@@ -163,9 +154,9 @@ func (w *waiter) look() bool {
 	if w.Once {
 		return w.take()
 	}
-	for s := w.session; w.key < len(w.Keys) && s.waiting.Load() <= waitGoesOn; w.key++ {
+	for s := w.session; w.key < len(w.Keys) && !s.blocking.isOver(); w.key++ {
 		key, behind := w.Keys[w.key], false
-		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.DB, key, w.Sorted), w.place); !behind {
+		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, key, w.Sorted), w.place); !behind {
 			if w.guesses() {
 				return w.take()
 			}
@@ -189,7 +180,7 @@ func (w *waiter) looked() bool {
 		w.finish(r.Out)
 		return false
 	case isNumber && length > int64(w.ahead) && s.server.paused.state.Load() == 0:
-		if !s.mayHaveLeft() {
+		if !s.presence.mayHaveLeft() {
 			return w.isPermitted() && w.take()
 		}
 	}
@@ -203,9 +194,9 @@ func (w *waiter) isPermitted() bool {
 	switch {
 	case w.place == nil || s.mayDoAll():
 	case w.Read != nil:
-		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Read.Attempt())
+		refusal = s.server.env.Permit(&s.client, w.cmd, w.Read.Attempt())
 	default:
-		refusal = s.server.env.Permit(&s.Session, w.cmd, w.Only(w.key))
+		refusal = s.server.env.Permit(&s.client, w.cmd, w.Only(w.key))
 	}
 	if refusal != "" {
 		w.finish(redcon.AppendError(nil, refusal))
@@ -251,9 +242,9 @@ func isPassing(err error) bool {
 func (w *waiter) endPass() {
 	s := w.session
 	w.state = waiterIdle
-	if s.inputClosed {
-		s.closing = true
-		s.waiting.Store(waitGone)
+	if s.input.ended {
+		s.flow.beginClosing()
+		s.blocking.markGone()
 	}
 	switch {
 	case w.finishIfOver():
@@ -274,11 +265,11 @@ func (w *waiter) join() {
 	}
 	var err error
 	if w.Read != nil {
-		w.place, err = s.server.hub.WaitForEntries(s.DB, w.Keys, w.Read.Group, wake)
+		w.place, err = s.server.hub.WaitForEntries(s.client.DB, w.Keys, w.Read.Group, wake)
 	} else {
 		queues := make([]pubsub.Queue, len(w.Keys))
 		for i, key := range w.Keys {
-			queues[i] = pubsub.QueueOf(s.DB, key, w.Sorted)
+			queues[i] = pubsub.QueueOf(s.client.DB, key, w.Sorted)
 		}
 		w.place, err = s.server.hub.Wait(queues, wake)
 	}
@@ -287,9 +278,9 @@ func (w *waiter) join() {
 		return
 	}
 	if to, moves := w.Destination(); moves {
-		s.server.hub.AnnounceMove(w.place, w.Keys[0], pubsub.QueueOf(s.DB, to, false))
+		s.server.hub.AnnounceMove(w.place, w.Keys[0], pubsub.QueueOf(s.client.DB, to, false))
 	}
-	s.waiting.Store(waitGoesOn)
+	s.blocking.markQueued()
 	s.updateReading()
 	s.publish()
 	s.server.blocked.Add(1)
@@ -315,7 +306,7 @@ func (p *pollWork) Run() {
 	if left := w.untilPoll(); left > 0 {
 		w.timer.Reset(left)
 	} else {
-		w.session.waiting.CompareAndSwap(waitGoesOn, waitExpired)
+		w.session.blocking.interrupt(waitExpired)
 	}
 	w.woken.Store(true)
 	(*wakeWork)(w).Run()
@@ -336,10 +327,10 @@ func (p *wakeWork) Run() {
 // finishIfOver ends a wait that is over, unless elements may be on their way. It reports whether the
 // waiter is done.
 func (w *waiter) finishIfOver() bool {
-	switch waiting := w.session.waiting.Load(); {
+	switch waiting := w.session.blocking.status(); {
 	case w.state == waiterDone, w.state == waiterTaking:
 	case waiting == waitExpired:
-		w.finish(resp.AppendNullArray(nil, w.session.Proto))
+		w.finish(resp.AppendNullArray(nil, w.session.client.Proto))
 	case waiting == waitAborted:
 		w.finish([]byte("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"))
 	case waiting == waitGone:
@@ -351,34 +342,25 @@ func (w *waiter) finishIfOver() bool {
 // finish leaves the queues and replies.
 func (w *waiter) finish(reply []byte) {
 	s := w.session
-	w.state, s.waiter, s.LastActive = waiterDone, nil, s.now()
-	s.waiting.Store(notWaiting)
+	w.state, s.client.LastActive = waiterDone, s.clock.now()
+	s.blocking.end()
 	var took time.Duration // as in Redis, waiting does not count
 	if w.place == nil {
 		took = time.Since(w.began)
 	}
-	if s.countCommand(w.cmd, reply, took); w.place != nil {
+	if s.counters.complete(w.cmd, reply, took); w.place != nil {
 		w.timer.Stop()
 		s.server.hub.Leave(w.place)
 		s.server.blocked.Add(-1)
 	}
-	if s.closed {
+	if s.flow.isClosed() {
 		return
 	}
 	if !w.mute {
-		out := s.output()
-		out.b = append(out.b, reply...)
+		s.output.write(reply)
 	}
-	if s.endPacket(); s.closing {
+	if s.endPacket(); s.flow.isClosing() {
 		s.conn.Close()
-	}
-}
-
-// abandonWait ends the wait of a session whose connection ends.
-func (s *session) abandonWait() {
-	if s.waiter != nil {
-		s.waiting.Store(waitGone)
-		s.conn.Post((*wakeWork)(s.waiter))
 	}
 }
 
@@ -386,19 +368,19 @@ func (s *session) abandonWait() {
 type unblockWork session
 
 func (s *unblockWork) Run() {
-	if s.waiter != nil {
-		(*wakeWork)(s.waiter).Run()
+	if s.blocking.isRunning() {
+		(*wakeWork)(s.blocking.waiter).Run()
 	}
 }
 
 // Unblock implements command.Clients.
 func (s *Server) Unblock(id uint64, withError bool) bool {
-	how := int32(waitExpired)
+	how := waitExpired
 	if withError {
 		how = waitAborted
 	}
 	n := s.session(id)
-	if n == nil || !n.waiting.CompareAndSwap(waitGoesOn, how) {
+	if n == nil || !n.blocking.interrupt(how) {
 		return false
 	}
 	n.conn.Post((*unblockWork)(n))

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"slices"
 	"time"
 
 	"kvstore/cluster/pubsub"
@@ -18,14 +17,8 @@ type delivery struct {
 	receipt pubsub.Receipt
 	sloppy  bool
 	raised  bool   // see op.Levels
-	end     uint64 // session.sent after the reply
+	end     uint64 // output.sent after the reply
 	replied time.Time
-}
-
-// delivering is a session's part of deliveries.
-type delivering struct {
-	deliveries []delivery // whose replies are in the output or sent, the oldest first
-	confirming *time.Timer
 }
 
 // confirmAfter is time enough for a reply to arrive, and for a worker to record its job. The death
@@ -54,49 +47,14 @@ func (w *waiter) deposit(tx *command.Tx, reply []byte) {
 func (w *waiter) deliver(reply []byte) {
 	s, d := w.session, w.delivery
 	d.undo, w.delivery.receipt = w.Undo(w.request.DB, reply), pubsub.Receipt{}
-	if s.isGone() {
+	if s.presence.isGone() {
 		s.drop()
 	}
-	if s.closed || s.inputClosed && s.waiting.Load() == waitGone {
+	if s.flow.isClosed() || s.input.ended && s.blocking.status() == waitGone {
 		s.server.returns.add(d)
 		w.finish(nil)
 		return
 	}
 	w.finish(reply)
-	d.end, d.replied = s.sent+uint64(len(s.output().b)), time.Now()
-	if s.deliveries = append(s.deliveries, d); s.confirming == nil {
-		s.confirming = time.AfterFunc(confirmAfter, func() { s.conn.Post((*confirmWork)(s)) })
-	}
-}
-
-// confirmDeliveries ends the deliveries whose replies are sent and have at least an age.
-func (s *session) confirmDeliveries(age time.Duration) {
-	n := 0
-	for ; n < len(s.deliveries) && s.deliveries[n].end <= s.sent && time.Since(s.deliveries[n].replied) >= age; n++ {
-		s.deliveries[n].receipt.Withdraw()
-	}
-	s.deliveries = slices.Delete(s.deliveries, 0, n)
-}
-
-// confirmWork is the Work of the timer session.confirming.
-type confirmWork session
-
-func (w *confirmWork) Run() {
-	s := (*session)(w)
-	if s.confirmDeliveries(confirmAfter); len(s.deliveries) == 0 {
-		s.confirming = nil
-	} else {
-		s.confirming.Reset(max(confirmAfter-time.Since(s.deliveries[0].replied), confirmAfter/16))
-	}
-}
-
-// endDeliveries returns the elements whose replies a closed connection has not sent.
-func (s *session) endDeliveries() {
-	if len(s.deliveries) == 0 {
-		return
-	}
-	s.confirmDeliveries(0)
-	s.server.returns.add(s.deliveries...)
-	s.deliveries = nil
-	s.conn.Post((*resumeWork)(s)) // another turn sends the withdrawals
+	s.deliveries.add(d, s.conn)
 }

@@ -127,7 +127,7 @@ func (w *waiter) guesses() bool {
 // sharesMove starts LMOVE as a waiter that does not wait, if other clients make the same move. It returns
 // false if the command has to run by itself.
 func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	if s.pipeline.len() > 0 || s.redirect != nil || !s.server.hub.HasPeers() {
+	if s.pipeline.len() > 0 || s.router.redirects() || !s.server.hub.HasPeers() {
 		return false
 	}
 	pop := command.AsPop(cmd, args)
@@ -137,9 +137,9 @@ func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Leve
 	if levels = s.server.levelsOfPop(pop, levels); !pop.CanShare(s.server.isSloppy(levels)) {
 		return false
 	}
-	kind := popKind{cmd, s.DB, string(pop.Keys[0]), pop.Target(), levels}
-	last, busy := s.server.popGroups.last(kind, &recentPop{kind, time.Now(), s.ID})
-	if !busy || last.client == s.ID {
+	kind := popKind{cmd, s.client.DB, string(pop.Keys[0]), pop.Target(), levels}
+	last, busy := s.server.popGroups.last(kind, &recentPop{kind, time.Now(), s.client.ID})
+	if !busy || last.client == s.client.ID {
 		return false
 	}
 	s.beginWait(cmd, pop, "", levels)
@@ -161,14 +161,14 @@ func (w *waiter) take() bool {
 
 // lead begins the transaction.
 func (w *waiter) lead() bool {
-	args := append([][]byte{command.AppendHeader(nil, &w.session.Session)}, w.Only(w.key)...)
-	w.session.server.popGroups.leaders.Store(w.session.ID, w)
+	args := append([][]byte{command.AppendHeader(nil, &w.session.client)}, w.Only(w.key)...)
+	w.session.server.popGroups.leaders.Store(w.session.client.ID, w)
 	return w.submit(waiterTaking, coordinator.Transaction, nil, args)
 }
 
 // isOver reports whether the client does not want an element any more.
 func (w *waiter) isOver() bool {
-	return !w.Once && w.session.waiting.Load() > waitGoesOn || w.session.isGone()
+	return !w.Once && w.session.blocking.isOver() || w.session.presence.isGone()
 }
 
 // formGroup decides for which waiters a run takes.
@@ -221,7 +221,7 @@ func (p *leadWork) Run() {
 
 // shareOut takes the outcome of a transaction, and starts the next group.
 func (w *waiter) shareOut() bool {
-	w.session.server.popGroups.leaders.Delete(w.session.ID)
+	w.session.server.popGroups.leaders.Delete(w.session.client.ID)
 	reply, final, err := w.outcome()
 	if !final {
 		return false

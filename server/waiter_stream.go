@@ -14,7 +14,7 @@ import (
 // lookAtStreams is look for streams.
 func (w *waiter) lookAtStreams() bool {
 	waits := w.place != nil
-	for ; w.key < len(w.Keys) && w.session.waiting.Load() <= waitGoesOn; w.key++ {
+	for ; w.key < len(w.Keys) && !w.session.blocking.isOver(); w.key++ {
 		if waits && w.Read.Group == nil && len(w.Keys) == 1 { // the attempt costs no more than the question
 			return w.attempt()
 		}
@@ -46,7 +46,7 @@ func (w *waiter) attempt() bool {
 	if _, configured := s.server.transactor.Replication(); !w.cmd.Writes() {
 		w.request.Levels.W = w.request.Levels.Or(configured).R // so many replicas must hold what it has read
 	}
-	return w.submit(waiterTaking, coordinator.Transaction, w.Keys[0], append([][]byte{command.AppendHeader(nil, &s.Session)}, args...))
+	return w.submit(waiterTaking, coordinator.Transaction, w.Keys[0], append([][]byte{command.AppendHeader(nil, &s.client)}, args...))
 }
 
 // streamAnswered takes the outcome of a question or an attempt. Once a client waits, it goes on after an

@@ -29,12 +29,21 @@ type yield struct {
 	refs    atomic.Int32 // as in call
 }
 
-// yielding is a session's part of yields.
-type yielding struct {
-	yield   *yield // the running one, or nil
-	yielded uint64 // the number of the last command that has yielded
+// yields decides which commands of a session yield to waiting clients, and knows the running yield.
+type yields struct {
+	running *yield // or nil
+	last    uint64 // the number of the last command that has yielded
 	wrote   bool   // the last command on an awaited key may have added elements
 }
+
+func (y *yields) isRunning() bool { return y.running != nil }
+
+// begin notes the yield of the session's command with a number.
+func (y *yields) begin(running *yield, cmd *command.Command, number uint64) {
+	y.running, y.last, y.wrote = running, number, cmd.Flags&(command.ReadOnly|command.Blocking) == 0
+}
+
+func (y *yields) end() { y.running = nil }
 
 const (
 	// maxYield bounds the delay by clients that cannot take, such as those of a paused node.
@@ -43,42 +52,41 @@ const (
 	yieldPoll = 20 * time.Millisecond
 )
 
-// yieldsTo returns the awaited keys for which a command has to yield.
+// keysOf returns the awaited keys for which a command has to yield.
 //
 // Commands on strings and blocking commands yield only after the connection's own write: the first
 // must stay fast, and the others have a place in the queue. On a cluster a push does not yield, or a
 // producer would wait several round trips for each element.
-func (s *session) yieldsTo(cmd *command.Command, args [][]byte) (keys []pubsub.Awaited) {
-	if !s.wrote && (cmd.Categories&command.CatString != 0 || cmd.Blocks != nil) {
+func (y *yields) keysOf(hub *pubsub.Hub, client *command.Session, cmd *command.Command, args [][]byte) (keys []pubsub.Awaited) {
+	if !y.wrote && (cmd.Categories&command.CatString != 0 || cmd.Blocks != nil) {
 		return nil
 	}
-	hub := s.server.hub
 	add := func(db uint8, key []byte) { keys = hub.AppendAwaited(keys, db, key) }
 	visit := func(cmd *command.Command, db uint8, args [][]byte) {
 		before := len(keys)
 		if cmd.EachStoredKey(db, args, add); len(keys) > before && cmd.Has(command.Pushes) && hub.HasPeers() {
-			keys, s.wrote = keys[:before], true
+			keys, y.wrote = keys[:before], true
 		}
 	}
-	if cmd.Has(command.Executes) && s.InMulti {
-		s.Multi.EachCommand(visit)
-		s.Multi.EachWatched(add)
+	if cmd.Has(command.Executes) && client.InMulti {
+		client.Multi.EachCommand(visit)
+		client.Multi.EachWatched(add)
 	} else {
-		visit(cmd, s.DB, args)
+		visit(cmd, client.DB, args)
 	}
 	return keys
 }
 
 // hasYielded reports whether a command may start. Otherwise the session resumes when it may.
 func (s *session) hasYielded(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	if s.yielded == s.commandsRun+1 || s.server.paused.state.Load() != 0 {
+	if s.yields.last == s.counters.started+1 || s.server.paused.state.Load() != 0 {
 		return true
 	}
-	keys := s.yieldsTo(cmd, args)
+	keys := s.yields.keysOf(s.server.hub, &s.client, cmd, args)
 	if len(keys) == 0 {
 		return true
 	}
-	if s.needsIdle = s.pipeline.pending > 0; s.needsIdle {
+	if s.flow.awaitIdle(s.pipeline.pending) {
 		return false
 	}
 	if len(keys) > 1 {
@@ -86,9 +94,9 @@ func (s *session) hasYielded(cmd *command.Command, args [][]byte, levels op.Leve
 	}
 	y := &yield{session: s, keys: keys, until: time.Now().Add(maxYield)}
 	y.request = coordinator.Request{Proto: 2, Levels: levels, Owner: y}
-	s.yielding = yielding{y, s.commandsRun + 1, cmd.Flags&(command.ReadOnly|command.Blocking) == 0}
+	s.yields.begin(y, cmd, s.counters.started+1)
 	y.proceed()
-	return s.yield == nil
+	return !s.yields.isRunning()
 }
 
 // proceed passes keys until it has to wait.
@@ -98,13 +106,13 @@ func (y *yield) proceed() {
 		if y.barrier == nil {
 			y.barrier = y.session.server.hub.NewBarrier(key, y.wake)
 		}
-		if y.woken.Store(false); y.barrier.Reached() || y.session.closing || time.Now().After(y.until) {
+		if y.woken.Store(false); y.barrier.Reached() || y.session.flow.isClosing() || time.Now().After(y.until) {
 			y.pass()
 		} else if !y.read(key) || !y.hasRead() {
 			return
 		}
 	}
-	if y.session.yield = nil; y.timer != nil {
+	if y.session.yields.end(); y.timer != nil {
 		y.timer.Stop()
 	}
 }

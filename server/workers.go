@@ -62,7 +62,7 @@ type job struct {
 func (j *job) do() {
 	if j.context.Err() == nil {
 		switch s := j.session.server; {
-		case j.session.mayHaveLeft():
+		case j.session.presence.mayHaveLeft():
 			j.ctx.Err = op.ErrTimeout
 		case j.cmd.Scatter != nil:
 			j.runBatches()
@@ -83,54 +83,52 @@ func (j *job) Run() {
 		return
 	}
 	s := j.session
-	s.blocked = false
-	if s.closed {
+	s.flow.leaveWorker()
+	if s.flow.isClosed() {
 		s.leave()
 		return
 	}
 	s.replyReady(j.slot)
-	if s.Authenticated {
-		s.guard.SetAuthenticated()
+	if s.client.Authenticated {
+		s.parser.setAuthenticated()
 	}
 }
 
 // runWait passes a command to a worker. It returns false until all earlier commands are complete.
 func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	if s.needsIdle = s.pipeline.pending > 0; s.needsIdle {
+	if s.flow.awaitIdle(s.pipeline.pending) {
 		return false
 	}
 	s.countStarted(cmd)
-	if n, first, step := cmd.Keys(args); n > 0 && s.redirect != nil && s.redirected(args, n, first, step) {
+	if n, first, step := cmd.Keys(args); n > 0 && s.router.redirects() && s.redirected(args, n, first, step) {
 		return true
 	}
 	j := &job{session: s, cmd: cmd, began: time.Now()}
 	j.context, j.cancel = context.WithCancel(s.server.workers.ctx)
-	j.ctx = command.Ctx{Session: &s.Session, Env: s.server.env, Args: s.keepArgs(args), Levels: levels}
-	mute := s.Reply != command.ReplyOn && s.skipsReply()
+	j.ctx = command.Ctx{Session: &s.client, Env: s.server.env, Args: s.keepArgs(args), Levels: levels}
+	mute := s.client.Reply != command.ReplyOn && s.skipsReply()
 	s.publish()
-	// From here on the worker owns s.Session.
-	s.blocked = true
+	// From here on the worker owns s.client.
+	s.flow.enterWorker()
 	j.slot = s.pipeline.tail
 	select {
 	case s.server.workers.jobs <- j:
 	default:
 		j.cancel()
-		s.blocked = false
+		s.flow.leaveWorker()
 		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
 		s.reject([]byte(overloadedReply))
 		return true
 	}
 	s.pipeline.push(slot{noReply: mute, job: j})
-	s.mu.Lock()
-	s.info.Working = true
-	s.mu.Unlock()
+	s.listing.markWorking()
 	return true
 }
 
 // runLasting runs an Op that chooses its timeout.
 func (s *session) runLasting(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	timeout := cmd.Timeout(&s.ctx, args)
-	if timeout == 0 && s.size <= op.Large {
+	if timeout == 0 && s.parser.size <= op.Large {
 		return s.runOp(cmd, args, levels)
 	}
 	return s.runWait(cmd, args, levels.Or(op.Levels{Timeout: timeout}))
@@ -138,7 +136,7 @@ func (s *session) runLasting(cmd *command.Command, args [][]byte, levels op.Leve
 
 // appendJobReply appends the reply of a command that ran on a worker.
 func (s *session) appendJobReply(j *job, mute bool) {
-	out := s.output()
+	out := s.output.buffer()
 	from := len(out.b)
 	if j.ctx.Err != nil {
 		out.b = command.AppendError(out.b, j.ctx.Err)
@@ -148,12 +146,12 @@ func (s *session) appendJobReply(j *job, mute bool) {
 		out.b = append(out.b, j.ctx.Out...)
 	}
 	took := time.Since(j.began)
-	s.countCommand(j.cmd, out.b[from:], took)
-	s.logSlow(j.cmd, j.ctx.Args, took)
+	s.counters.complete(j.cmd, out.b[from:], took)
+	s.slowLog.add(j.cmd, j.ctx.Args, took)
 	if mute {
 		out.b = out.b[:from]
 	}
-	if s.Session.Close {
+	if s.client.Close {
 		s.closeAfterReplies()
 	}
 }
@@ -161,11 +159,10 @@ func (s *session) appendJobReply(j *job, mute bool) {
 // keepArgs returns arguments that stay valid after the input buffer is reused. It copies small
 // arguments. For large ones the command takes over the buffer.
 func (s *session) keepArgs(args [][]byte) [][]byte {
-	if !s.mayKeepInput || s.size <= maxPooledBuffer {
-		return copyArgs(args)
+	if s.parser.size > maxPooledBuffer && s.input.giveAway() {
+		return slices.Clone(args)
 	}
-	s.inputKept = true
-	return slices.Clone(args)
+	return copyArgs(args)
 }
 
 // runLarge runs an operation on one key with large arguments. Copying them would block an event

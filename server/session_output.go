@@ -1,0 +1,89 @@
+package server
+
+import "kvstore/resp"
+
+// maxHeldReplies is the largest number of bytes of replies that wait for others.
+const maxHeldReplies = 16 << 10
+
+// output holds the replies that are in order and not yet passed to the connection. At the end of a
+// turn they are sealed, and after the commit of its writes they are sent.
+type output struct {
+	pools *pools
+
+	buf       *buffer // nil if empty
+	sealed    int     // buf[:sealed] may be sent
+	packetEnd int     // buf[:packetEnd] completes the replies to a packet
+	held      int     // number of bytes behind sealed that wait for the other replies to their packet
+	sent      uint64  // all bytes of the connection
+}
+
+func (o *output) len() int {
+	if o.buf == nil {
+		return 0
+	}
+	return len(o.buf.b)
+}
+
+// buffer returns the buffer, for a caller that builds a reply in place. It must leave the earlier
+// bytes as they are.
+func (o *output) buffer() *buffer {
+	if o.buf == nil {
+		o.buf = o.pools.buffer()
+	}
+	return o.buf
+}
+
+// write appends a reply.
+func (o *output) write(reply []byte) {
+	buf := o.buffer()
+	buf.b = append(buf.b, reply...)
+}
+
+// endPacket notes that the last reply is the last of its packet.
+func (o *output) endPacket() {
+	if o.buf != nil {
+		o.packetEnd = len(o.buf.b)
+	}
+}
+
+// seal allows send to take all present replies.
+func (o *output) seal() { o.sealed, o.held = o.len(), 0 }
+
+// canHold reports whether the sealed replies end with a few of an incomplete packet.
+func (o *output) canHold() bool {
+	more := o.sealed - o.packetEnd
+	return more > 0 && more <= maxHeldReplies
+}
+
+// hold keeps those replies back until the next seal.
+func (o *output) hold() { o.sealed, o.held = o.packetEnd, o.sealed-o.packetEnd }
+
+// send passes the sealed replies to the connection. It reports whether more have come since seal.
+func (o *output) send(c resp.Conn) (hasMore bool) {
+	buf, n := o.buf, o.sealed
+	o.sealed, o.packetEnd = 0, max(o.packetEnd-n, 0)
+	o.sent += uint64(n)
+	if keeper := keeperFor(c, n); keeper != nil {
+		sealed := buf.b[:n:n]
+		buf.b = append([]byte(nil), buf.b[n:]...)
+		keeper.SendAndKeep(sealed)
+	} else {
+		c.Send(buf.b[:n])
+		buf.b = buf.b[:copy(buf.b, buf.b[n:])]
+	}
+	if o.buf != nil && len(buf.b) == 0 { // a failed Send may have closed the output
+		o.pools.freeBuffer(buf)
+		o.buf = nil
+	}
+	return o.len() > o.held
+}
+
+// keeperFor returns the connection if it takes so many bytes without a copy, or nil.
+func keeperFor(c resp.Conn, bytes int) (keeper resp.Keeper) {
+	if bytes > maxPooledBuffer {
+		keeper, _ = c.(resp.Keeper)
+	}
+	return keeper
+}
+
+func (o *output) close() { o.buf, o.packetEnd, o.held = nil, 0, 0 }
