@@ -18,7 +18,7 @@
 //   - A blocking command becomes a waiter, which runs alone until it has elements or gives up.
 //
 // Messages and invalidations wait in the inbox of package push. The session puts them behind the
-// replies to the commands under way (session_push.go).
+// replies to the commands under way (dispatch_push.go).
 //
 // At the end of the turn the cluster commits its log and sends its messages. Then each session
 // sends its output with one call.
@@ -60,7 +60,7 @@
 //     input accumulates behind that.
 //   - Commands with many keys share a keyWindow, and wait for it on workers.
 //   - A client with more than OutputLimit bytes of unread replies is disconnected.
-//   - Input and commands of some size reserve their memory (package budget, session_memory.go). While it
+//   - Input and commands of some size reserve their memory (package budget, dispatch_memory.go). While it
 //     is short they wait, and then are refused. The connections that hold most are closed if they make no
 //     progress (clientEvictor).
 //   - If all connections together buffer more than MaxBuffered bytes, large commands are refused with

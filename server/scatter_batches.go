@@ -150,3 +150,21 @@ func (b *keyBatch) run(ctx context.Context, cluster command.Keyspace) {
 		left = refused
 	}
 }
+
+// countLookups counts the keys of a batch of reads.
+func (s *Server) countLookups(parts []*coordinator.Request) {
+	if parts[0].Op.Write {
+		return
+	}
+	read, found := int64(0), int64(0)
+	for _, r := range parts {
+		if r.Err == nil {
+			read++
+			if r.Found {
+				found++
+			}
+		}
+	}
+	s.stats.Hits.Add(found)
+	s.stats.Misses.Add(read - found)
+}

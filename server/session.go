@@ -354,3 +354,13 @@ func (s *session) publish() {
 	s.memory.count(s.buffered(s.client.OutputBytes))
 	s.listing.set(&s.client, s.flow.onWorker, s.flow.postponed || s.blocking.isWaiting())
 }
+
+// post posts work to the session's event loop. If the cluster reports the end of its batches, the
+// loop wakes up only then.
+func (s *session) post(w resp.Work) {
+	if s.server.endsBatches {
+		s.conn.PostIn(&s.server.batch, w)
+	} else {
+		s.conn.Post(w)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"kvstore/resp"
-	"kvstore/storage/budget"
 )
 
 // While this process stands still, its clients give up, close their connections and write newer values at
@@ -36,10 +35,6 @@ const (
 	maxWatch  = 5 * time.Second
 )
 
-// pauseCounter is an optional interface of the cluster; see cluster.Node.Pauses. Without it, the process
-// never pauses.
-type pauseCounter interface{ Pauses(now time.Time) uint64 }
-
 // process is what a presence asks about its node.
 type process interface {
 	pauses(now time.Time) uint64
@@ -60,15 +55,6 @@ type presence struct {
 	since time.Time // of the state
 	heard uint64    // input.received at the last listenStep
 	limit uint64    // input.received that only a live client reaches
-}
-
-// pauses returns how often the process has paused. With the zero time, it leaves out a pause that the
-// cluster has not noticed yet.
-func (s *Server) pauses(now time.Time) uint64 {
-	if s.pauseCounter == nil {
-		return 0
-	}
-	return s.pauseCounter.Pauses(now)
 }
 
 // init prepares the presence of a connection that is trusted after so many pauses.
@@ -111,49 +97,6 @@ func (p *presence) isGone() bool {
 	return !p.isTrustedAfter(p.process.pauses(time.Now())) && p.probe().Closed
 }
 
-// checkPresence reports whether commands may run. arrived is the size of a read that has just returned.
-func (s *session) checkPresence(now time.Time, arrived int) bool {
-	p, pauses := &s.presence, s.server.pauses(now)
-	if p.isTrustedAfter(pauses) {
-		return true
-	}
-	peer := p.probe()
-	if peer.Closed || s.input.ended && s.server.isClustered() {
-		s.drop()
-		return false
-	}
-	if p.notePause(pauses, peer, arrived, s.input.received) {
-		s.listenOn(pauses)
-		s.updateReading()
-	}
-	switch {
-	case !p.isListening():
-	case s.input.received > p.limit:
-		p.endListening()
-	case s.input.pending() > maxStalledInput && !s.hasRoomToListen():
-		s.drop()
-	}
-	return !p.isListening()
-}
-
-// hasRoomToListen reports whether the buffered input may grow, which copies it.
-func (s *session) hasRoomToListen() bool {
-	return !s.server.full() && budget.TryReserve(s.input.pending()) == nil
-}
-
-// drop ends the connection and runs nothing more.
-func (s *session) drop() {
-	s.flow.beginClosing()
-	s.input.end()
-	s.blocking.abandon(s.conn)
-	s.conn.Abort()
-}
-
-// listenOn waits for one more listenStep.
-func (s *session) listenOn(pauses uint64) {
-	time.AfterFunc(listenStep, func() { s.conn.Post(&listenWork{s, pauses}) })
-}
-
 // notePause leaves the trusted state, once for each pause, and reports whether listening begins.
 // arrived is the size of a read that has just returned, and received includes it.
 func (p *presence) notePause(pauses uint64, peer resp.Peer, arrived int, received uint64) (listens bool) {
@@ -186,24 +129,6 @@ func (p *presence) endListening() {
 	p.flooded.Store(false)
 }
 
-// listenWork is the Work at the end of a listenStep.
-type listenWork struct {
-	session *session
-	pauses  uint64 // a later pause has steps of its own
-}
-
-func (w *listenWork) Run() {
-	s, p := w.session, &w.session.presence
-	if s.flow.isClosed() || s.checkPresence(time.Now(), 0) || p.checked.Load() != w.pauses {
-		return
-	}
-	if p.endStep(s.input.received) {
-		s.listenOn(w.pauses)
-	} else {
-		s.resume()
-	}
-}
-
 // endWatch trusts the session again once no command from the time of the pause is left.
 func (p *presence) endWatch(allAnswered bool) {
 	peer := p.probe()
@@ -211,42 +136,5 @@ func (p *presence) endWatch(allAnswered bool) {
 	if !peer.Closed && (isIdle || time.Since(p.since) > maxWatch) {
 		p.state = trusted
 		p.cleared.Store(p.checked.Load())
-	}
-}
-
-// presenceWork is the Work that checks a session which may have no input. Otherwise a client that sends
-// and closes long after a pause would lose its commands.
-type presenceWork session
-
-func (w *presenceWork) Run() {
-	if s := (*session)(w); !s.flow.isClosed() {
-		s.checkPresence(time.Time{}, 0)
-		s.conn.Touch()
-	}
-}
-
-// rollCall checks all sessions after a pause, and decides from when new connections are trusted.
-type rollCall struct {
-	server  *Server
-	pauses  uint64
-	emptied time.Time // when the listeners had no backlog, or zero
-}
-
-func (r *rollCall) check() {
-	s := r.server
-	if pauses := s.pauses(time.Time{}); pauses != r.pauses {
-		r.pauses, r.emptied = pauses, time.Time{}
-		for _, n := range s.allSessions() {
-			n.conn.Post((*presenceWork)(n))
-		}
-	}
-	switch {
-	case s.backlogCleared.Load() == r.pauses:
-	case r.emptied.IsZero():
-		if !s.sockets.Load().HasBacklog() {
-			r.emptied = time.Now()
-		}
-	case time.Since(r.emptied) > housekeepingInterval/2: // the last accepted connection has its session by now
-		s.backlogCleared.Store(r.pauses)
 	}
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"bytes"
-	"strconv"
 
 	"github.com/tidwall/redcon"
 
@@ -72,30 +71,6 @@ func (s *session) refusesTransaction(cmd *command.Command, multi *command.Multi,
 	s.counters.complete(cmd, text, 0)
 	s.reply(text)
 	return true
-}
-
-// misrouted returns the error for keys that a redirecting node does not serve in a transaction, or nil.
-// As in Redis Cluster, they must have one slot. Isolated commands follow the rules of redirection.
-func (r *router) misrouted(cmd *command.Command, multi *command.Multi, args [][]byte) []byte {
-	if !r.redirects() {
-		return nil
-	}
-	slot, addr, several := -1, "", false
-	eachKey(r.client.DB, cmd, multi, args, func(_ uint8, key []byte) {
-		at, to := r.locate(key)
-		several = several || slot >= 0 && at != slot
-		if slot = at; addr == "" && !r.client.Asking {
-			addr = to
-		}
-	})
-	needsOneSlot := cmd.Atomic != nil || r.client.InMulti
-	switch {
-	case several && (addr != "" || needsOneSlot):
-		return []byte(crossSlot)
-	case addr != "":
-		return []byte("-MOVED " + strconv.Itoa(slot) + " " + addr + "\r\n")
-	}
-	return nil
 }
 
 // beginExec starts the queued commands, and reports whether the reply is complete.

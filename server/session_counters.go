@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/pubsub"
 	"kvstore/server/command"
 )
@@ -64,24 +63,6 @@ func (n *counters) lookup(c *call, reply []byte) {
 	} else if n.misses++; c.lookedUp != nil {
 		n.hub.Missed(c.DB, c.lookedUp)
 	}
-}
-
-// countLookups counts the keys of a batch of reads.
-func (s *Server) countLookups(parts []*coordinator.Request) {
-	if parts[0].Op.Write {
-		return
-	}
-	read, found := int64(0), int64(0)
-	for _, r := range parts {
-		if r.Err == nil {
-			read++
-			if r.Found {
-				found++
-			}
-		}
-	}
-	s.stats.Hits.Add(found)
-	s.stats.Misses.Add(read - found)
 }
 
 // complete counts a completed command.

@@ -122,18 +122,3 @@ func (q *deferrals) submitFrom(p *pipeline, c *call) {
 		c = next
 	}
 }
-
-// submit passes a call to the cluster. parked reports that the call is not complete yet. behind
-// reports that the call had no effect, because it must wait for the one before it.
-func (c *call) submit() (parked, behind bool) {
-	cluster := c.session.server.cluster
-	if c.gather != nil {
-		cluster.Submit(&c.Request)
-		return true, false
-	}
-	c.Err = nil
-	c.refs.Store(2)
-	cluster.Submit(&c.Request)
-	parked = c.refs.Add(-1) > 0
-	return parked, !parked && c.Err == coordinator.ErrBehind
-}

@@ -1,0 +1,173 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
+	"kvstore/server/command"
+)
+
+// call is a request to the cluster. Two parties hold it: the dispatcher until Submit returns, and
+// the coordinator until completion. The party that releases it last processes the result.
+type call struct {
+	coordinator.Request
+	session      *session
+	cmd          *command.Command
+	gather       *gather // the Scatter command that it belongs to, or nil
+	slot         uint64
+	hash         uint64    // of database and key; set when the call is parked
+	began        time.Time // zero unless the call is timed
+	slowInfo     slowInfo
+	returnsValue bool   // the command returns the key's value, even if it writes
+	lookedUp     []byte // a copy of the key, if a miss is to be published
+	refs         atomic.Int32
+	elements     int32 // while it is parked; see maxParkedElements
+
+	deferral
+	prev, next *call // neighbours in parkedCalls
+
+	room [16]byte // for a short reply
+}
+
+func newCall() *call {
+	c := &call{}
+	c.Owner, c.Out = c, c.room[:0]
+	return c
+}
+
+// Complete implements coordinator.Completer.
+func (c *call) Complete(*coordinator.Request) {
+	if g := c.gather; g != nil {
+		if g.refs.Add(-1) == 0 {
+			g.session.post(g)
+		}
+		return
+	}
+	if c.refs.Add(-1) == 0 {
+		c.session.post(c)
+	}
+}
+
+// Run processes the completion of a parked call on the session's loop.
+func (c *call) Run() {
+	s := c.session
+	if s.flow.isClosed() {
+		c.elements = 0
+		s.server.pools.freeCall(c)
+		return
+	}
+	s.replyReady(c.slot)
+}
+
+// timingSample is the sampling interval of request times. Each measured time counts for that many
+// requests, because reading the clock twice costs as much as looking up the command.
+const timingSample = 16
+
+// prepareCall returns a call for one key.
+func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args [][]byte, levels op.Levels) *call {
+	c := s.server.pools.call()
+	c.session, c.cmd = s, cmd
+	c.Op, c.Key, c.Args = op, key, args
+	c.DB, c.Proto, c.Levels, c.Client, c.Sender = s.client.DB, s.client.Proto, levels, s.client.ID, &s.presence
+	if s.server.hub.ReportsMisses() {
+		c.lookedUp = append([]byte{}, key...)
+	}
+	c.Out = c.Out[:0]
+	c.returnsValue = cmd.ReturnsValue != nil && cmd.ReturnsValue(args)
+	c.slowInfo.since = time.Time{}
+	return c
+}
+
+// runOp submits an operation on one key. If an earlier command on the key is in flight, it may
+// defer the operation instead.
+func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) bool {
+	key, asking, hash := args[cmd.KeyIndex(args)], s.client.Asking, uint64(0)
+	var before *call
+	if s.pipeline.pending > 0 {
+		hash = s.hash(key)
+		before = s.pipeline.parked.latest(hash)
+	}
+	if s.router.redirects() && s.redirected(args, 1, cmd.KeyIndex(args), 1) {
+		s.countStarted(cmd)
+		return true
+	}
+	var start time.Time
+	if s.slowLog.timesLocal() {
+		start = time.Now()
+	}
+	c := s.prepareCall(cmd, cmd.Op, key, args, levels)
+	c.began, c.Paged = time.Time{}, true
+	if s.counters.started%timingSample == 0 {
+		c.began = time.Now()
+	}
+	parked, behind := true, !c.maySubmit(before)
+	if !behind {
+		parked, behind = c.submit()
+	}
+	if behind && !s.deferrals.add(c) {
+		s.server.pools.freeCall(c)
+		s.client.Asking = asking
+		return false
+	}
+	s.countStarted(cmd)
+	mute := s.client.Reply != command.ReplyOn && s.skipsReply()
+	if parked || behind {
+		if c.hash = hash; hash == 0 {
+			c.hash = s.hash(key)
+		}
+		s.slowLog.keep(&c.slowInfo, key, args, s.parser.size)
+		c.elements = int32(max(len(args)-fewArgs, 0))
+		c.slot = s.pipeline.push(slot{noReply: mute, call: c})
+		return true
+	}
+	if !start.IsZero() {
+		s.slowLog.add(cmd, args, time.Since(start))
+	}
+	if s.pipeline.len() > 0 || c.More != nil {
+		s.pipeline.push(slot{done: true, noReply: mute, call: c})
+		s.continueReply()
+		return true
+	}
+	s.appendCallReply(c, mute)
+	return true
+}
+
+// appendCallReply appends the reply of a completed call to the output.
+func (s *session) appendCallReply(c *call, mute bool) {
+	out := s.output.buffer()
+	from := len(out.b)
+	if c.Err != nil {
+		out.b = command.AppendError(out.b, c.Err)
+	} else if from == 0 && len(c.Out) > maxPooledBuffer {
+		out.b, c.Out = c.Out, nil
+	} else {
+		out.b = append(out.b, c.Out...)
+	}
+	if !c.began.IsZero() {
+		s.server.stats.Commands[c.cmd.Index()].Time(time.Since(c.began), timingSample)
+	}
+	s.counters.complete(c.cmd, out.b[from:], 0)
+	s.slowLog.addParked(c.cmd, &c.slowInfo)
+	s.counters.lookup(c, out.b[from:])
+	if mute {
+		out.b = out.b[:from]
+	}
+	s.server.pools.freeCall(c)
+}
+
+// submit passes a call to the cluster. parked reports that the call is not complete yet. behind
+// reports that the call had no effect, because it must wait for the one before it.
+func (c *call) submit() (parked, behind bool) {
+	cluster := c.session.server.cluster
+	if c.gather != nil {
+		cluster.Submit(&c.Request)
+		return true, false
+	}
+	c.Err = nil
+	c.refs.Store(2)
+	cluster.Submit(&c.Request)
+	parked = c.refs.Add(-1) > 0
+	return parked, !parked && c.Err == coordinator.ErrBehind
+}
