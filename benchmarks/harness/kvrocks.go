@@ -25,7 +25,7 @@ func KvrocksVersion(ctx context.Context) string {
 // StartKvrocks starts one Kvrocks on the loopback interface, with a block cache as large as that of a node.
 func StartKvrocks(ctx context.Context, dir string) (s *lab.Server, address string, err error) {
 	s = &lab.Server{Name: "kvrocks", Host: &lab.Host{}, Dir: filepath.Join(dir, "kvrocks")}
-	addresses, err := freeAddresses(s.Host, 1)
+	addresses, err := lab.FreeAddresses(s.Host, 1)
 	if err != nil {
 		return nil, "", err
 	}

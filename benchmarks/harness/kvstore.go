@@ -60,7 +60,7 @@ func StartDistant(ctx context.Context, program, dir string, count int, delay tim
 // Add starts more nodes, which join the cluster, and does not wait until they have joined.
 func (k *Kvstore) Add(count int) error {
 	const perNode = 5
-	addresses, err := freeAddresses(&lab.Host{}, perNode*count)
+	addresses, err := lab.FreeAddresses(&lab.Host{}, perNode*count)
 	if err != nil {
 		return err
 	}
@@ -68,23 +68,20 @@ func (k *Kvstore) Add(count int) error {
 		n := &lab.Node{Client: at[0], Admin: at[1]}
 		n.Name, n.Host = fmt.Sprintf("n%d", len(k.Nodes)+1), &lab.Host{}
 		n.Dir = filepath.Join(k.dir, n.Name)
-		n.Command = []string{k.program, "server", "--node.name=" + n.Name, "--server.listen=" + at[0], "--admin.listen=" + at[1],
-			"--cluster.gossip=" + at[2], "--cluster.rpc=" + at[3], "--storage.dir=" + filepath.Join(n.Dir, "data")}
+		var own []string
 		if k.join == "" {
 			k.join = at[2]
 		} else {
-			n.Command = append(n.Command, "--cluster.join="+k.join)
+			own = append(own, "cluster.join="+k.join)
 		}
 		if k.delay > 0 {
 			r, err := startRelay(at[4], at[3], k.delay)
 			if err != nil {
 				return err
 			}
-			k.relays, n.Command = append(k.relays, r), append(n.Command, "--cluster.announce_rpc="+at[4])
+			k.relays, own = append(k.relays, r), append(own, "cluster.announce_rpc="+at[4])
 		}
-		for _, s := range k.settings {
-			n.Command = append(n.Command, "--"+s)
-		}
+		n.Configure(k.program, at[2], at[3], append(own, k.settings...)...)
 		if err := n.Start(); err != nil {
 			return err
 		}

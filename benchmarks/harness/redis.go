@@ -31,6 +31,9 @@ type Redis struct {
 	replicas bool
 }
 
+// Loopback returns the host whose servers listen on the loopback interface.
+func Loopback() (*lab.Host, error) { return &lab.Host{}, nil }
+
 // StartRedis starts one redis-server on the loopback interface.
 func StartRedis(ctx context.Context, dir string) (*Redis, error) {
 	r := &Redis{dir: dir, newHost: Loopback}
@@ -74,24 +77,19 @@ func (r *Redis) Add(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	addresses, err := freeAddresses(host, 2)
+	addresses, err := lab.FreeAddresses(host, 2)
 	if err != nil {
 		return err
 	}
-	ip, port, _ := net.SplitHostPort(addresses[0])
 	_, bus, _ := net.SplitHostPort(addresses[1])
 	s := &lab.Server{Name: fmt.Sprintf("redis-%d", len(r.Servers)+1), Host: host}
 	s.Dir = filepath.Join(r.dir, s.Name)
-	s.Command = append([]string{"redis-server", "--bind", ip, "--port", port, "--cluster-port", bus, "--protected-mode", "no",
-		"--appendonly", "yes", "--appendfsync", "everysec", "--save", ""}, r.settings...)
-	if err := s.Start(); err != nil {
+	flags := []string{"--cluster-port", bus, "--protected-mode", "no", "--appendonly", "yes", "--appendfsync", "everysec"}
+	if err := s.RunRedis(ctx, addresses[0], append(flags, r.settings...)...); err != nil {
 		return err
 	}
 	r.Servers, r.Addresses = append(r.Servers, s), append(r.Addresses, addresses[0])
-	return s.Await(ctx, "it answers", func() bool {
-		reply, err := Ask(addresses[0], "ping")
-		return err == nil && reply.Text == "PONG"
-	})
+	return nil
 }
 
 // AwaitWhole waits until every server knows all others and sees all slots served, and until masters

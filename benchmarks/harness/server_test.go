@@ -32,20 +32,6 @@ func TestUsageOfAProcess(t *testing.T) {
 	}
 }
 
-func TestFreeAddressesDiffer(t *testing.T) {
-	addresses, err := freeAddresses(&lab.Host{}, 20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	seen := map[string]bool{}
-	for _, address := range addresses {
-		seen[address] = true
-	}
-	if len(seen) != 20 {
-		t.Errorf("got %v", addresses)
-	}
-}
-
 func TestParseMetric(t *testing.T) {
 	metrics := []byte("# TYPE a counter\na_total 1\na{x=\"1\"} 2\na 3.5e+06\n")
 	for name, want := range map[string]float64{"a": 3.5e6, `a{x="1"}`: 2} {

@@ -2,140 +2,82 @@ package command
 
 import (
 	"bufio"
-	"bytes"
+	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"kvstore/tests/lab"
 )
 
 // realRedis is a connection to a redis-server that runs until the end of the test.
 type realRedis struct {
 	t    *testing.T
-	conn net.Conn
-	in   *bufio.Reader
+	conn *lab.Conn
 }
 
 // startRedis returns nil if redis-server is not installed. In continuous integration that is a
 // failure.
 func startRedis(t *testing.T) *realRedis {
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal("redis-server is not installed")
-		}
+	conn, stop, err := lab.StartRedis()
+	if errors.Is(err, lab.ErrNoRedis) && os.Getenv("CI") != "true" {
 		t.Log("redis-server is not installed: nothing to compare with")
 		return nil
 	}
-	dir, err := os.MkdirTemp("", "redis") // the path of t.TempDir may be too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	socket := filepath.Join(dir, "s")
-	cmd := exec.Command(path, "--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir)
-	log, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	lines := bufio.NewScanner(log)
-	for lines.Scan() && !strings.Contains(lines.Text(), "eady to accept connections") {
-	}
-	drained := make(chan struct{})
-	go func() {
-		_, _ = io.Copy(io.Discard, log)
-		close(drained)
-	}()
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-drained
-		_ = cmd.Wait()
-	})
-	conn, err := net.Dial("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return &realRedis{t: t, conn: conn, in: bufio.NewReader(conn)}
+	t.Cleanup(stop)
+	return &realRedis{t, conn}
 }
 
 func (r *realRedis) do(args ...string) *reply {
 	r.t.Helper()
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-	}
-	if _, err := r.conn.Write(b.Bytes()); err != nil {
-		r.t.Fatal(err)
-	}
-	p, err := readReply(r.in)
+	got, err := r.conn.Do(lab.Patience, args...)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return p
+	return newReply(got)
 }
 
-// reply is a parsed reply.
+// reply is a reply that a test can edit before it compares it.
 type reply struct {
 	kind byte
 	text string // the bytes of a bulk string, otherwise the line
 	list []*reply
 }
 
-func readReply(in *bufio.Reader) (*reply, error) {
-	line, err := in.ReadString('\n')
-	if err != nil {
-		return nil, err
+func newReply(from lab.Reply) *reply {
+	r := &reply{kind: from.Kind, text: from.Text}
+	switch {
+	case from.Nil && from.Kind != '_':
+		r.text = "-1"
+	case from.Kind == '%':
+		r.text = strconv.Itoa(len(from.Items) / 2)
+	case from.Items != nil:
+		r.text = strconv.Itoa(len(from.Items))
 	}
-	r := &reply{kind: line[0], text: strings.TrimSuffix(line[1:], "\r\n")}
-	n, _ := strconv.Atoi(r.text)
-	switch r.kind {
-	case '$', '=':
-		if n < 0 {
-			return r, nil
-		}
-		body := make([]byte, n+2)
-		_, err = io.ReadFull(in, body)
-		r.text = string(body[:n])
-		return r, err
-	case '%':
-		n *= 2
-	case '*', '~':
-	default:
-		return r, nil
+	for _, item := range from.Items {
+		r.list = append(r.list, newReply(item))
 	}
-	for range n {
-		e, err := readReply(in)
-		if err != nil {
-			return nil, err
-		}
-		r.list = append(r.list, e)
-	}
-	return r, nil
+	return r
 }
 
 func parseReply(t testing.TB, raw string) *reply {
 	in := bufio.NewReader(strings.NewReader(raw))
-	r, err := readReply(in)
+	r, err := lab.ReadReply(in)
 	if err != nil {
 		t.Fatalf("reply %q: %v", raw, err)
 	}
 	if in.Buffered() > 0 {
 		t.Fatalf("something follows the reply in %q", raw)
 	}
-	return r
+	return newReply(r)
 }
 
 func (r *reply) String() string {

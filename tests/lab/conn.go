@@ -29,7 +29,7 @@ type Conn struct {
 
 // Reply is a reply of a server.
 type Reply struct {
-	Kind  byte // the first byte of the reply: one of "+-:$*", or in RESP3 of ",_%~"
+	Kind  byte // the first byte of the reply: one of "+-:$*", or in RESP3 of ",_#(=%~>"
 	Nil   bool
 	Error bool   // Text is the whole error
 	Text  string // a string, a status, an error, or the digits of an integer
@@ -99,16 +99,13 @@ func (c *Conn) Pipeline(within time.Duration, commands ...[]string) (replies []R
 	c.unanswered.Store(true)
 	c.out = c.out[:0]
 	for _, args := range commands {
-		c.out = fmt.Appendf(c.out, "*%d\r\n", len(args))
-		for _, a := range args {
-			c.out = fmt.Appendf(c.out, "$%d\r\n%s\r\n", len(a), a)
-		}
+		c.out = AppendCommand(c.out, args...)
 	}
 	if _, err := c.socket.Write(c.out); err != nil {
 		return nil, err
 	}
 	for range commands {
-		r, err := c.reply()
+		r, err := ReadReply(c.in)
 		if err != nil {
 			return replies, err
 		}
@@ -123,11 +120,21 @@ func (c *Conn) Receive(within time.Duration) (Reply, error) {
 	if err := c.socket.SetDeadline(time.Now().Add(within)); err != nil {
 		return Reply{}, err
 	}
-	return c.reply()
+	return ReadReply(c.in)
 }
 
-func (c *Conn) reply() (Reply, error) {
-	line, err := c.in.ReadString('\n')
+// AppendCommand appends a command in RESP.
+func AppendCommand(b []byte, args ...string) []byte {
+	b = fmt.Appendf(b, "*%d\r\n", len(args))
+	for _, a := range args {
+		b = fmt.Appendf(b, "$%d\r\n%s\r\n", len(a), a)
+	}
+	return b
+}
+
+// ReadReply reads a reply or pushed message. It shares no code with the product, which it checks.
+func ReadReply(in *bufio.Reader) (Reply, error) {
+	line, err := in.ReadString('\n')
 	if err != nil {
 		return Reply{}, err
 	}
@@ -135,27 +142,27 @@ func (c *Conn) reply() (Reply, error) {
 	switch line[0] {
 	case '_':
 		return Reply{Kind: '_', Nil: true}, nil
-	case '+', ':', ',':
+	case '+', ':', ',', '#', '(':
 		return Reply{Kind: line[0], Text: text}, nil
 	case '-':
 		return Reply{Kind: '-', Error: true, Text: text}, nil
 	}
 	size, err := strconv.Atoi(text)
 	switch {
-	case err != nil || !strings.Contains("$*%~", line[:1]):
+	case err != nil || size < -1 || !strings.Contains("$=*%~>", line[:1]):
 		return Reply{}, fmt.Errorf("a reply of %q", line)
 	case size < 0:
 		return Reply{Kind: line[0], Nil: true}, nil
-	case line[0] == '$':
+	case line[0] == '$', line[0] == '=':
 		b := make([]byte, size+2)
-		_, err := io.ReadFull(c.in, b)
-		return Reply{Kind: '$', Text: string(b[:size])}, err
+		_, err := io.ReadFull(in, b)
+		return Reply{Kind: line[0], Text: string(b[:size])}, err
 	case line[0] == '%':
 		size *= 2
 	}
 	r := Reply{Kind: line[0], Items: make([]Reply, size)}
 	for i := range r.Items {
-		if r.Items[i], err = c.reply(); err != nil {
+		if r.Items[i], err = ReadReply(in); err != nil {
 			return Reply{}, err
 		}
 	}

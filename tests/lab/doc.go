@@ -1,5 +1,9 @@
-// Package lab creates a network inside this machine, for tests of real processes under faults. Each
-// host is a network namespace, and the test controls the switch that connects them.
+// Package lab runs real processes for tests and benchmarks. Server is any process, such as Redis, and
+// Node one of kvstore. FreeAddresses picks their ports, and Conn is their client. Package process wraps
+// these for tests that fail at the first error.
+//
+// On Linux, lab also creates a network inside this machine, for tests under faults. Each host is a
+// network namespace, and the test controls the switch that connects them.
 //
 // # The switch
 //
@@ -11,7 +15,7 @@
 // without jitter keeps the order, like a long line. The switch counts the bytes of each link
 // (Sent). Neighbour entries are permanent, so no ARP request reveals a cut to a host.
 //
-// The package needs only the kernel module tun and the program ip.
+// The network needs only the kernel module tun and the program ip.
 //
 // # The program
 //

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -57,13 +58,20 @@ func (h *Host) serveThread(made chan<- error) {
 
 // run runs fn on a thread of the host. Processes and sockets that fn creates belong to the host.
 func (h *Host) run(fn func()) {
-	if h.work == nil {
+	if h == nil || h.work == nil {
 		fn()
 		return
 	}
 	done := make(chan struct{})
 	h.work <- func() { defer close(done); fn() }
 	<-done
+}
+
+// start starts a process on the host. The kernel kills it when this program ends, for whatever reason.
+func (h *Host) start(cmd *exec.Cmd, namespaces uintptr) (err error) {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Cloneflags: namespaces}
+	h.run(func() { err = cmd.Start() })
+	return err
 }
 
 func (h *Host) close() {

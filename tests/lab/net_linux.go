@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -198,4 +199,22 @@ func (n *Net) write(to int, frame []byte) {
 	if port := n.ports[to].Load(); port != nil {
 		_, _ = port.Write(frame)
 	}
+}
+
+// Cluster creates count hosts with one node each, and starts a new cluster. Each node gets a
+// directory with its name in dir. Cluster returns when every node is connected to all others.
+func (n *Net) Cluster(ctx context.Context, program, dir string, count int, settings ...string) ([]*Node, error) {
+	var nodes []*Node
+	for i := range count {
+		h, err := n.Add()
+		if err != nil {
+			return nodes, err
+		}
+		node := NewNode(h, program, dir, fmt.Sprintf("n%d", i+1), nodes, settings...)
+		if err := node.Start(); err != nil {
+			return nodes, err
+		}
+		nodes = append(nodes, node)
+	}
+	return nodes, AwaitWhole(ctx, nodes)
 }

@@ -1,44 +1,70 @@
 package lab
 
 import (
+	"context"
 	"errors"
-	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
-// StartRedis starts a real redis-server on a Unix socket and connects to it. stop closes the
-// connection and ends the server.
-func StartRedis() (conn *Conn, stop func(), err error) {
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		return nil, nil, errors.New("redis-server is not installed: run tests/install")
+// ErrNoRedis is the error of StartRedis on a machine without Redis.
+var ErrNoRedis = errors.New("redis-server is not installed: run tests/install")
+
+// RedisCommand returns the command for a program of Redis or Valkey that writes no snapshots by
+// itself. The address is host:port, or the path of a Unix socket.
+func RedisCommand(program, address string, flags ...string) []string {
+	listen := []string{"--port", "0", "--unixsocket", address}
+	if host, port, err := net.SplitHostPort(address); err == nil {
+		listen = []string{"--bind", host, "--port", port}
 	}
+	return slices.Concat([]string{program, "--save", ""}, listen, flags)
+}
+
+// RunRedis starts redis-server as the server's process, and returns when it answers at an address.
+// After an error no process is left.
+func (s *Server) RunRedis(ctx context.Context, address string, flags ...string) error {
+	s.Command = RedisCommand("redis-server", address, flags...)
+	if err := s.Start(); errors.Is(err, exec.ErrNotFound) {
+		return ErrNoRedis
+	} else if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, Patience)
+	defer cancel()
+	c := Client{Addresses: []string{address}, DialWithin: time.Second, ReplyWithin: time.Second}
+	defer c.Close()
+	err := s.Await(ctx, "it answers", func() bool {
+		reply, err := c.Do("PING")
+		return err == nil && reply.Text == "PONG"
+	})
+	if err != nil {
+		s.Kill()
+	}
+	return err
+}
+
+// StartRedis runs Redis on a Unix socket and connects to it. stop closes the connection and ends the
+// server.
+func StartRedis() (conn *Conn, stop func(), err error) {
 	dir, err := os.MkdirTemp("", "redis") // the path of a socket must be short
 	if err != nil {
 		return nil, nil, err
 	}
-	socket := filepath.Join(dir, "socket")
-	cmd := exec.Command(path, "--port", "0", "--unixsocket", socket, "--save", "", "--dir", dir)
-	if err := cmd.Start(); err != nil {
-		os.RemoveAll(dir)
-		return nil, nil, fmt.Errorf("start redis-server: %w", err)
-	}
-	stop = func() {
-		if conn != nil {
-			conn.Close()
-		}
-		_ = cmd.Process.Kill() // an error means that it has ended
-		_ = cmd.Wait()         // it was killed
+	s, socket := &Server{Name: "redis-server", Dir: filepath.Join(dir, "data")}, filepath.Join(dir, "socket")
+	remove := func() {
+		s.Kill()
 		os.RemoveAll(dir)
 	}
-	for begun := time.Now(); time.Since(begun) < Patience; time.Sleep(Pause) {
-		if conn, err = Dial(socket, Patience); err == nil {
-			return conn, stop, nil
-		}
+	if err = s.RunRedis(context.Background(), socket); err == nil {
+		conn, err = Dial(socket, Patience)
 	}
-	stop()
-	return nil, nil, fmt.Errorf("redis-server does not serve: %w", err)
+	if err != nil {
+		remove()
+		return nil, nil, err
+	}
+	return conn, func() { conn.Close(); remove() }, nil
 }

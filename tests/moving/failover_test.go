@@ -53,16 +53,16 @@ func TestSourceFailsOver(t *testing.T) {
 		s.follow()
 		s.source.do("FAILOVER", "TO", "127.0.0.1", replica.port)
 		s.finishAt(replica)
-		s.source.kill()
-		replica.kill()
+		s.source.Kill()
+		replica.Kill()
 		s.move.expect(s, 0, "the move is complete")
 	}}, scenes{"while the move is down": func(s *scene) {
 		replica := s.addReplica()
 		s.follow()
-		s.move.kill()
+		s.move.Kill()
 		s.source.do("SET", "last", 1)
 		s.awaitKey(replica.conn, "last")
-		s.source.kill()
+		s.source.Kill()
 		replica.do("REPLICAOF", "NO", "ONE")
 		s.start("--from", startRedis(s, s.program, "").address).expect(s, 1, "another move")
 		s.follow("--from", replica.address)
@@ -72,7 +72,7 @@ func TestSourceFailsOver(t *testing.T) {
 		sentinel.do("SENTINEL", "MONITOR", "other", "127.0.0.1", startRedis(s, s.program, "").port, 1)
 		s.start("--from", sentinel.address).expect(s, 1, "m, other", "--master")
 		s.follow("--from", sentinel.address, "--master", "m")
-		s.source.kill()
+		s.source.Kill()
 		s.awaitPromotion(sentinel, replica)
 		s.finishAt(replica)
 	}, "the master stands still": func(s *scene) {
@@ -88,7 +88,7 @@ func TestSourceFailsOver(t *testing.T) {
 		replica.do("CLIENT", "KILL", "TYPE", "master")
 		s.source.do("SET", "dropped", 1)
 		s.awaitKey(s.target, "dropped")
-		s.source.kill()
+		s.source.Kill()
 		s.awaitPromotion(sentinel, replica)
 		s.finishAt(replica)
 		s.move.await(s, "lacks the last", 1)
@@ -106,7 +106,7 @@ func TestFinishHoldsAllServers(t *testing.T) {
 		replica := s.addReplica()
 		s.follow()
 		s.finish().expect(s, 0, "stop the replicas and the source")
-		s.source.kill()
+		s.source.Kill()
 		s.move.await(s, "stop "+replica.address, 1)
 		replica.do("REPLICAOF", "NO", "ONE")
 		if err := dial(s, replica.address).Send("SET", "late", "1"); err != nil {
@@ -124,7 +124,7 @@ func TestFinishHoldsAllServers(t *testing.T) {
 			s.Error("Sentinel takes the master for dead")
 		}
 		for _, r := range []*redis{sentinel, replica, s.source} {
-			r.kill()
+			r.Kill()
 		}
 		s.move.expect(s, 0, "the move is complete")
 	}, "a replica that cannot be paused": func(s *scene) {
@@ -139,7 +139,7 @@ func TestFinishHoldsAllServers(t *testing.T) {
 		s.follow()
 		replica.do("REPLICAOF", "NO", "ONE")
 		s.finish().expect(s, 1, "are both masters")
-		replica.kill()
+		replica.Kill()
 		s.finish().expect(s, 0)
 	}})
 }

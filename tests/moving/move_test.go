@@ -79,7 +79,7 @@ func TestMoveWithFailures(t *testing.T) {
 		kvstore(t, dir, args...).expect(t, 1, "another move")
 		write(source)
 
-		move.kill()
+		move.Kill()
 		move = kvstore(t, dir, args...)
 		move.await(t, "following", 1)
 		source.do("CLIENT", "KILL", "TYPE", "replica")
@@ -102,13 +102,13 @@ func TestMoveWithFailures(t *testing.T) {
 		if stats := source.do("INFO", "stats").Fields(); stats["sync_full"] != "1" {
 			t.Errorf("%s snapshots, want one", stats["sync_full"])
 		}
-		source.kill()
+		source.Kill()
 		move.expect(t, 0, "the move is complete")
 	})
 }
 
 func signal(t *testing.T, c *child, s syscall.Signal) {
-	if err := c.cmd.Process.Signal(s); err != nil {
+	if err := c.Signal(s); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -125,7 +125,7 @@ func TestCutOverUnderLoad(t *testing.T) {
 		kvstore(t, dir, args...).expect(t, 1, "--replace")
 		move := kvstore(t, dir, append(args, "--replace")...)
 		move.await(t, `"phase":"following"`, 1)
-		move.kill()
+		move.Kill()
 		source.do("DEL", "early")
 		for range 4 {
 			source.do("SET", "overflow", strings.Repeat("x", 100_000))
@@ -191,7 +191,7 @@ func TestMoveChecksAndScans(t *testing.T) {
 	kvstore(t, dir, "move", "finish").expect(t, 1, "not safe to switch", `databases above 15 (1): "late"`)
 	source.do("DEL", "late") // so the pause has ended
 	source.do("SELECT", 0)
-	running.kill()
+	running.Kill()
 
 	source.do("ACL", "SETUSER", "mover", "-psync")
 	source.do("SET", "new", 1)
@@ -259,7 +259,7 @@ func TestMoveFromACluster(t *testing.T) {
 		move.await(t, "following", 1)
 		masters[0].do("FLUSHALL")
 		stopSecond()
-		masters[1].kill()
+		masters[1].Kill()
 		replica.do("CLUSTER", "FAILOVER", "TAKEOVER")
 		replica.awaitInfo("replication", "role", "master")
 		stopSecond = work(t, replica.address, "a")
@@ -270,7 +270,7 @@ func TestMoveFromACluster(t *testing.T) {
 		keepSessions(replica.conn, "a")
 		kvstore(t, dir, "move", "finish", "--pause", "0").expect(t, 0, "safe to switch")
 		expectEqual(t, dial(t, node.Client), masters[0].conn, replica.conn)
-		move.kill()
+		move.Kill()
 
 		move = kvstore(t, t.TempDir(), append(args, "--replace")...)
 		move.await(t, "following", 1)

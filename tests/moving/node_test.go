@@ -59,7 +59,7 @@ func TestStartLikeRedis(t *testing.T) {
 	source.do("SET", "k", "v")
 	source.save()
 	single, dir := appearance(source.conn), source.dir
-	source.kill()
+	source.Kill()
 	short, err := os.MkdirTemp("", "kv") // the path of a socket must be short
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestStartLikeRedis(t *testing.T) {
 	}
 	node.await(t, "kvstore import "+filepath.Join(dir, "dump.rdb")+" --to "+source.address, 1)
 	node.await(t, `["save","maxmemory"]`, 1)
-	node.kill()
+	node.Kill()
 
 	// Only a socket, which the dead process has left behind.
 	node = kvstore(t, dir, append([]string{"server", "--port", "0", "--unixsocket", socket, "--dir", ".", "--cluster-enabled", "yes"}, own...)...)
@@ -119,7 +119,7 @@ func TestUpstreamFiles(t *testing.T) {
 		c := dial(t, address)
 		c.do("CONFIG", "REWRITE")
 		all := c.do("CONFIG", "GET", "*").Items
-		server.kill()
+		server.Kill()
 		var lines strings.Builder
 		for i := 0; i < len(all); i += 2 {
 			fmt.Fprintf(&lines, "%s %q\n", all[i].Text, all[i+1].Text)

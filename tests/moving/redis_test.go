@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"kvstore/resp/client"
+	"kvstore/tests/lab"
 	"kvstore/tests/process"
 )
 
@@ -52,9 +53,7 @@ func sized(usual, withLarge int) int {
 
 // child is a process whose output a test can read at any time.
 type child struct {
-	cmd   *exec.Cmd
-	ended chan struct{}
-	err   error
+	lab.Server
 
 	mu  sync.Mutex
 	out bytes.Buffer
@@ -62,17 +61,13 @@ type child struct {
 
 func start(t testing.TB, dir string, args ...string) *child {
 	t.Helper()
-	c := &child{cmd: exec.Command(args[0], args[1:]...), ended: make(chan struct{})}
-	c.cmd.Dir, c.cmd.Stdout, c.cmd.Stderr, c.cmd.SysProcAttr = dir, c, c, process.ChildAttributes()
-	if err := c.cmd.Start(); err != nil {
+	c := &child{}
+	c.Server = lab.Server{Name: args[0], Dir: dir, Command: args, Env: os.Environ(), Output: c}
+	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	go func() {
-		c.err = c.cmd.Wait()
-		close(c.ended)
-	}()
 	t.Cleanup(func() {
-		if c.kill(); t.Failed() {
+		if c.Kill(); t.Failed() {
 			t.Logf("%q wrote:\n%.6000s", args, c.output())
 		}
 	})
@@ -91,19 +86,7 @@ func (c *child) output() string {
 	return c.out.String()
 }
 
-func (c *child) kill() {
-	_ = c.cmd.Process.Kill() // an error means that it has ended
-	<-c.ended
-}
-
-func (c *child) hasEnded() bool {
-	select {
-	case <-c.ended:
-		return true
-	default:
-		return false
-	}
-}
+func (c *child) hasEnded() bool { return !c.Running() }
 
 // await waits until the output has a text for the nth time.
 func (c *child) await(t testing.TB, text string, n int) {
@@ -119,10 +102,10 @@ func (c *child) await(t testing.TB, text string, n int) {
 func (c *child) expect(t testing.TB, code int, texts ...string) {
 	t.Helper()
 	if *large {
-		<-c.ended
+		<-c.Done()
 	}
 	process.Await(t, c.hasEnded, func() string { return "the process does not end" })
-	if got := c.cmd.ProcessState.ExitCode(); got != code {
+	if got := c.ExitCode(); got != code {
 		t.Fatalf("exit code %d, want %d", got, code)
 	}
 	for _, text := range texts {
@@ -140,7 +123,7 @@ func kvstore(t testing.TB, dir string, args ...string) *child {
 // peakMemory returns the highest resident memory so far, or 0 after the end. The figure of rusage
 // would include the memory of the test, which a child shares until it starts its program.
 func (c *child) peakMemory() int64 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.cmd.Process.Pid))
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Pid()))
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
 	var kib int64
 	_, _ = fmt.Sscan(rest, &kib)
@@ -209,7 +192,7 @@ func startRedis(t testing.TB, program, dir string, flags ...string) *redis {
 	t.Helper()
 	r := &redis{dir: cmp.Or(dir, t.TempDir())}
 	r.address, r.port = freeAddress(t)
-	r.child = start(t, r.dir, append([]string{program, "--bind", "127.0.0.1", "--port", r.port, "--save", "", "--repl-diskless-sync-delay", "0"}, flags...)...)
+	r.child = start(t, r.dir, lab.RedisCommand(program, r.address, append([]string{"--repl-diskless-sync-delay", "0"}, flags...)...)...)
 	r.conn = dial(t, r.address)
 	return r
 }

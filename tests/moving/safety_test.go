@@ -72,8 +72,8 @@ func (s *scene) expectInt(want int64, args ...any) {
 
 func (s *scene) restartSource() {
 	r := s.source
-	r.kill()
-	r.child = start(s, r.dir, r.cmd.Args...)
+	r.Kill()
+	r.child = start(s, r.dir, r.child.Command...)
 	r.conn = dial(s, r.address)
 }
 
@@ -149,7 +149,7 @@ func TestWritesAfterTheCutOver(t *testing.T) {
 			s.finish("--pause", "0").expect(s, 0)
 			if s.source.do(command...); stops {
 				s.source.do("PING") // so the stream has left
-				s.source.kill()
+				s.source.Kill()
 			}
 			s.move.expect(s, 1, "1 write after the cut-over", `"session"`)
 		}
@@ -167,7 +167,7 @@ func TestWritesAfterTheCutOver(t *testing.T) {
 			s.target.do("SET", "extended", 1, "EX", 1000)
 			s.source.do("BLPOP", "jobs", 0.01)
 			s.source.awaitInfo("stats", "expired_keys", "2")
-			s.source.kill()
+			s.source.Kill()
 			s.move.expect(s, 0, "the move is complete")
 		},
 		"an interrupted watch is not complete": func(s *scene) {
@@ -203,7 +203,7 @@ func TestCallsThatKvstoreLacks(t *testing.T) {
 		s.source.do("XADD", "jobs", "ACKED", "MAXLEN", 9, "*", "a", "b")
 		s.source.do("XTRIM", "jobs", "MAXLEN", 1, "KEEPREF")
 		s.finish().expect(s, 1, "ACKED", "KEEPREF", "--ignore 'xadd,xtrim'")
-		s.move.kill()
+		s.move.Kill()
 		s.follow()
 		s.move.await(s, "DELREF", 1) // which it may use too
 		s.finish("--ignore=xtrim").expect(s, 1, "ACKED")
@@ -241,7 +241,7 @@ func TestAccessFollowsTheSource(t *testing.T) {
 		s.source.do("ACL", "SETUSER", "former", "on", ">secret")
 		s.source.do("ACL", "SETUSER", "late", "on", ">secret")
 		s.follow()
-		s.move.kill()
+		s.move.Kill()
 		s.source.do("ACL", "DELUSER", "former")
 		s.follow()
 		s.await("the deletion", func() bool { return !logsIn(s, "former") })
@@ -343,7 +343,7 @@ func TestDeadlinesOfAReplay(t *testing.T) {
 	t.Run("killed", func(t *testing.T) {
 		s, load := begin(t, endless)
 		s.awaitKey(s.target, "begun")
-		load.kill()
+		load.Kill()
 		s.expectInt(later, "PEXPIRETIME", "later")
 		if ttl := s.target.do("TTL", "gone").Int; ttl > 180 || ttl == -1 {
 			t.Errorf("an expired key has the TTL %d", ttl)

@@ -49,7 +49,7 @@ func BenchmarkImport(b *testing.B) {
 		importing.expect(b, 0, "equal: 1000000 keys")
 		ours += time.Since(began)
 		b.Log(strings.Join(strings.Fields(strings.NewReplacer("#", "", "[", "", "]", "", "100%", "").Replace(importing.output())), " "))
-		source.kill()
+		source.Kill()
 		node.Kill()
 	}
 	b.ReportMetric(0, "ns/op")

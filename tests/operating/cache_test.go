@@ -5,14 +5,13 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net"
-	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"kvstore/tests/lab"
 	"kvstore/tests/process"
 )
 
@@ -137,14 +136,11 @@ func hitsOfServer(c *process.Conn, trace []uint64) (hits, keys int) {
 // redisWithRoom starts an empty Redis whose maxmemory is what so many keys take.
 func redisWithRoom(t *testing.T, keys int) *process.Conn {
 	address := process.FreeAddress(t)
-	host, port, _ := net.SplitHostPort(address)
-	server := exec.CommandContext(t.Context(), "redis-server", "--bind", host, "--port", port, "--save", "", "--maxmemory-policy", "allkeys-lru")
-	server.Dir, server.SysProcAttr = t.TempDir(), process.ChildAttributes()
-	if err := server.Start(); err != nil {
+	server := &lab.Server{Name: "redis-server", Dir: t.TempDir()}
+	if err := server.RunRedis(t.Context(), address, "--maxmemory-policy", "allkeys-lru"); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = server.Wait() }) // the end of the context has killed it
-	process.Await(t, func() bool { return exec.Command("redis-cli", "-h", host, "-p", port, "PING").Run() == nil }, func() string { return "Redis does not answer" })
+	t.Cleanup(server.Kill)
 	c := process.Dial(t, address)
 	for i := range keys {
 		c.Do("SET", strconv.Itoa(i), strings.Repeat("v", cachedSize))

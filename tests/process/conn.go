@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"kvstore/tests/lab"
 )
 
 // Conn is a client connection to a node. All its operations fail after patience.
@@ -21,12 +22,12 @@ type Conn struct {
 // Dial connects to an address. The connection is closed at the end of the test.
 func Dial(t testing.TB, address string) *Conn {
 	t.Helper()
-	c, err := net.DialTimeout("tcp", address, patience)
+	c, err := TryDial(t, address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	return &Conn{Conn: c, in: bufio.NewReader(c), t: t}
+	return c
 }
 
 // TryDial is like Dial, but returns the error. The caller closes the connection.
@@ -41,10 +42,7 @@ func TryDial(t testing.TB, address string) (*Conn, error) {
 // Try sends a command and returns the reply in the format of Reply. An error concerns the
 // connection, not the command.
 func (c *Conn) Try(args ...string) (string, error) {
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
-		return "", err
-	}
-	if _, err := io.WriteString(c, Encode(args...)); err != nil {
+	if err := c.Raw(Encode(args...)); err != nil {
 		return "", err
 	}
 	return c.Reply()
@@ -121,41 +119,32 @@ func (c *Conn) Raw(bytes string) error {
 // Reply reads one reply and formats it as text. A null is "(nil)", an error begins with "-", and an
 // array has brackets around its elements.
 func (c *Conn) Reply() (string, error) {
-	line, err := c.in.ReadString('\n')
+	r, err := lab.ReadReply(c.in)
 	if err != nil {
 		return "", err
 	}
-	kind, rest := line[0], strings.TrimSuffix(line[1:], "\r\n")
-	switch kind {
-	case '_':
-		return "(nil)", nil
-	case '+', ':':
-		return rest, nil
-	case '-':
-		return "-" + rest, nil
-	}
-	size, err := strconv.Atoi(rest)
+	return format(r)
+}
+
+// format refuses the kinds that its text would not tell from others, such as doubles and sets.
+func format(r lab.Reply) (text string, err error) {
 	switch {
-	case err != nil:
-		return "", fmt.Errorf("a reply of %q", line)
-	case size < 0:
+	case r.Nil:
 		return "(nil)", nil
-	case kind == '$':
-		b := make([]byte, size+2)
-		_, err := io.ReadFull(c.in, b)
-		return string(b[:size]), err
-	case kind == '%':
-		size *= 2
-	case kind != '*' && kind != '>':
-		return "", fmt.Errorf("a reply of %q", line)
+	case r.Error:
+		return "-" + r.Text, nil
+	case strings.IndexByte("+:$", r.Kind) >= 0:
+		return r.Text, nil
+	case strings.IndexByte("*%>", r.Kind) < 0:
+		return "", fmt.Errorf("a reply of %s", r)
 	}
-	parts := make([]string, size)
-	for i := range parts {
-		if parts[i], err = c.Reply(); err != nil {
+	items := make([]string, len(r.Items))
+	for i, item := range r.Items {
+		if items[i], err = format(item); err != nil {
 			return "", err
 		}
 	}
-	return "[" + strings.Join(parts, " ") + "]", nil
+	return "[" + strings.Join(items, " ") + "]", nil
 }
 
 // Closed waits until the server closes the connection, and reports whether it did.
@@ -169,11 +158,4 @@ func (c *Conn) Closed() bool {
 }
 
 // Encode encodes a command in RESP.
-func Encode(args ...string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
-	}
-	return b.String()
-}
+func Encode(args ...string) string { return string(lab.AppendCommand(nil, args...)) }

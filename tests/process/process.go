@@ -1,6 +1,5 @@
-// Package process runs kvstore as its users do. It builds the program once. Nodes are processes
-// with their own directories and free ports of the loopback interface, and a small client connects
-// to them.
+// Package process is package lab for tests on the loopback interface: an error fails the test, and
+// its end cleans up. It builds the program once.
 //
 // A test package calls Main from its TestMain. A Node can be started, killed, stopped and
 // restarted. At the end of its test, a running node is killed by its process ID. Single and Cluster
@@ -12,21 +11,19 @@ package process
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"kvstore/tests/lab"
 )
 
 // patience is the time limit for every expected event. It is far longer than needed, for machines
@@ -35,9 +32,6 @@ const patience = 2 * time.Minute
 
 // pause is the time between checks of a condition that signals no event.
 const pause = 10 * time.Millisecond
-
-// web has a short timeout, because another program may listen on the address of a node.
-var web = http.Client{Timeout: time.Second}
 
 // binaryVariable names the program under test. If it is set before Main runs, Main does not build a
 // program.
@@ -72,28 +66,22 @@ func Binary() string { return os.Getenv(binaryVariable) }
 // Node is a kvstore process. Its addresses stay the same after a restart.
 type Node struct {
 	Name                       string
-	Dir                        string // contains data/ and log
+	Dir                        string // contains data/
 	Client, Admin, Gossip, RPC string // addresses
 	Settings                   []string
 	Program                    string // program for the next start; "" for Binary
 
 	t     testing.TB
 	under []string // a command that runs the program; see Under
-
-	mu     sync.Mutex
-	cmd    *exec.Cmd
-	exited chan struct{} // closed by the goroutine that waits for cmd
-	err    error         // result of cmd; set before exited is closed
+	lab   lab.Node // as of the last start
 }
 
 // New prepares a node without starting it. Settings have the form section.key=value.
 func New(t testing.TB, name string, settings ...string) *Node {
 	t.Helper()
-	ports := freePorts(t, 4)
 	n := &Node{Name: name, Dir: t.TempDir(), Settings: settings, t: t}
-	for i, p := range []*string{&n.Client, &n.Admin, &n.Gossip, &n.RPC} {
-		*p = net.JoinHostPort("127.0.0.1", strconv.Itoa(ports[i]))
-	}
+	n.Client, n.Admin, n.Gossip, n.RPC = FreeAddress(t), FreeAddress(t), FreeAddress(t), FreeAddress(t)
+	n.updateLab()
 	t.Cleanup(func() {
 		n.Kill()
 		if t.Failed() {
@@ -113,43 +101,17 @@ func (n *Node) Under(command ...string) *Node {
 	return n
 }
 
+// updateLab passes on the fields that a test may change between starts.
+func (n *Node) updateLab() {
+	n.lab.Name, n.lab.Dir, n.lab.Client, n.lab.Admin = n.Name, n.Dir, n.Client, n.Admin
+}
+
 // launch starts the process.
 func (n *Node) launch() error {
-	args := []string{"server", "--node.name=" + n.Name, "--server.listen=" + n.Client, "--admin.listen=" + n.Admin,
-		"--cluster.gossip=" + n.Gossip, "--cluster.rpc=" + n.RPC, "--storage.dir=" + n.Data()}
-	for _, s := range n.Settings {
-		args = append(args, "--"+s)
-	}
-	args = slices.Concat(n.under, []string{cmp.Or(n.Program, Binary())}, args)
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir = n.Dir
-	for _, e := range os.Environ() {
-		if !strings.HasPrefix(e, "KVSTORE_") {
-			cmd.Env = append(cmd.Env, e)
-		}
-	}
-	cmd.SysProcAttr = dieWithParent()
-	log, err := os.OpenFile(filepath.Join(n.Dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	exited := make(chan struct{})
-	n.mu.Lock()
-	n.cmd, n.exited, n.err = cmd, exited, nil
-	n.mu.Unlock()
-	go func() {
-		err := cmd.Wait()
-		n.mu.Lock()
-		n.err = err
-		n.mu.Unlock()
-		close(exited)
-	}()
-	return nil
+	n.updateLab()
+	n.lab.Configure(cmp.Or(n.Program, Binary()), n.Gossip, n.RPC, n.Settings...)
+	n.lab.Command = slices.Concat(n.under, n.lab.Command)
+	return n.lab.Start()
 }
 
 // Launch starts the process and does not wait until it serves.
@@ -177,16 +139,13 @@ func (n *Node) TryStart() error {
 	}
 	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
 		select {
-		case <-n.exited:
+		case <-n.lab.Done():
 			lines := strings.Split(strings.TrimSpace(n.Output()), "\n")
-			return fmt.Errorf("ended: %v: %s", n.err, lines[len(lines)-1])
+			return fmt.Errorf("ended: %v: %s", n.lab.Err(), lines[len(lines)-1])
 		case <-time.After(pause):
 		}
-		if response, err := web.Get("http://" + n.Admin + "/readyz"); err == nil {
-			response.Body.Close()
-			if response.StatusCode == http.StatusOK {
-				return nil
-			}
+		if n.lab.IsReady() {
+			return nil
 		}
 	}
 	n.Kill()
@@ -194,34 +153,25 @@ func (n *Node) TryStart() error {
 }
 
 // Pid returns the process ID.
-func (n *Node) Pid() int { return n.cmd.Process.Pid }
+func (n *Node) Pid() int { return n.lab.Pid() }
 
 // Signal sends a signal to the process.
 func (n *Node) Signal(s syscall.Signal) {
 	n.t.Helper()
-	if err := n.cmd.Process.Signal(s); err != nil {
-		n.t.Fatalf("signal %v to %s: %v", s, n.Name, err)
+	if err := n.lab.Signal(s); err != nil {
+		n.t.Fatal(err)
 	}
 }
 
 // Kill ends the process like kill -9 and waits until it has ended. It does nothing if the process
 // is not running.
-func (n *Node) Kill() {
-	n.mu.Lock()
-	cmd, exited := n.cmd, n.exited
-	n.mu.Unlock()
-	if cmd == nil {
-		return
-	}
-	_ = cmd.Process.Kill() // an error means that it has ended
-	<-exited
-}
+func (n *Node) Kill() { n.lab.Kill() }
 
 // Ended waits for the end of the process, up to patience, and returns its result.
 func (n *Node) Ended() (ended bool, err error) {
 	select {
-	case <-n.exited:
-		return true, n.err
+	case <-n.lab.Done():
+		return true, n.lab.Err()
 	case <-time.After(patience):
 		return false, nil
 	}
@@ -230,13 +180,11 @@ func (n *Node) Ended() (ended bool, err error) {
 // Wait waits until the process ends by itself, and returns its result.
 func (n *Node) Wait() error {
 	n.t.Helper()
-	select {
-	case <-n.exited:
-		return n.err
-	case <-time.After(patience):
+	ended, err := n.Ended()
+	if !ended {
 		n.t.Fatalf("%s does not end", n.Name)
-		return nil
 	}
+	return err
 }
 
 // Stop shuts the node down in order.
@@ -248,9 +196,12 @@ func (n *Node) Stop() {
 	}
 }
 
+// Log returns the name of the file with the Output.
+func (n *Node) Log() string { return n.lab.Log() }
+
 // Output returns the output of all runs of the node.
 func (n *Node) Output() string {
-	b, err := os.ReadFile(filepath.Join(n.Dir, "log"))
+	b, err := os.ReadFile(n.Log())
 	if err != nil {
 		return err.Error()
 	}
@@ -299,44 +250,16 @@ func AwaitAll(t testing.TB, nodes []*Node) {
 	Await(t, func() bool {
 		epochs := map[int]bool{}
 		for _, n := range nodes {
-			list, err := n.nodes()
+			epoch, err := n.lab.CheckWhole(len(nodes))
 			if err != nil {
 				last = err.Error()
 				return false
 			}
-			epochs[list.Epoch] = true
-			whole := 0
-			for _, other := range list.Nodes {
-				if other.State == "alive" && other.Member && (other.Connected || other.ID == list.Self) {
-					whole++
-				}
-			}
-			if last = fmt.Sprintf("%s sees %+v", n.Name, list); whole != len(nodes) {
-				return false
-			}
+			epochs[epoch] = true
 		}
+		last = fmt.Sprint("its rings have the epochs ", epochs)
 		return len(epochs) == 1
 	}, func() string { return "the cluster is not whole: " + last })
-}
-
-// nodeList is the part of a node's /v1/nodes response that is needed here.
-type nodeList struct {
-	Self  string
-	Epoch int
-	Nodes []struct {
-		ID, Name, State   string
-		Member, Connected bool
-	}
-}
-
-func (n *Node) nodes() (nodeList, error) {
-	response, err := web.Get("http://" + n.Admin + "/v1/nodes")
-	if err != nil {
-		return nodeList{}, err
-	}
-	defer response.Body.Close()
-	var list nodeList
-	return list, json.NewDecoder(response.Body).Decode(&list)
 }
 
 // Await waits until a condition outside of this process holds.
@@ -350,50 +273,12 @@ func Await(t testing.TB, holds func() bool, why func() string) {
 	t.Fatal(why())
 }
 
-// ChildAttributes makes another program end with the test process, as nodes do.
-func ChildAttributes() *syscall.SysProcAttr { return dieWithParent() }
-
 // FreeAddress returns an address of the loopback interface that no node has.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(freePorts(t, 1)[0]))
-}
-
-// freePorts returns ports that are free for TCP and UDP. They are below the range that the kernel
-// uses for outgoing connections. The search starts at a position derived from the process ID, so
-// that concurrent test programs use different ports.
-func freePorts(t testing.TB, count int) []int {
-	t.Helper()
-	const first, last = 10000, 22000 // kvstore demo uses ports above these
-	var ports []int
-	portMu.Lock()
-	defer portMu.Unlock()
-	for range last - first {
-		if nextPort == 0 {
-			nextPort = first + os.Getpid()*397%(last-first)
-		} else if nextPort++; nextPort == last {
-			nextPort = first
-		}
-		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(nextPort))
-		l, err := net.Listen("tcp", address)
-		if err != nil {
-			continue
-		}
-		p, err := net.ListenPacket("udp", address)
-		l.Close()
-		if err != nil {
-			continue
-		}
-		p.Close()
-		if ports = append(ports, nextPort); len(ports) == count {
-			return ports
-		}
+	addresses, err := lab.FreeAddresses(nil, 1)
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("there are no free ports")
-	return nil
+	return addresses[0]
 }
-
-var (
-	portMu   sync.Mutex
-	nextPort int // guarded by portMu; 0 before the first search
-)

@@ -68,8 +68,8 @@ func TestLogRotation(t *testing.T) {
 func TestHangupWhileStarting(t *testing.T) {
 	n := process.New(t, "n1", "cluster.join="+process.New(t, "absent").Gossip)
 	n.Launch()
-	awaitText(t, filepath.Join(n.Dir, "log"), "not in the cluster yet")
+	awaitText(t, n.Log(), "not in the cluster yet")
 	n.Signal(syscall.SIGHUP)
-	awaitText(t, filepath.Join(n.Dir, "log"), "reloaded")
+	awaitText(t, n.Log(), "reloaded")
 	n.Stop()
 }

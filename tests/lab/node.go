@@ -29,72 +29,67 @@ type Node struct {
 // web has a short timeout, because an unreachable node does not answer.
 var web = http.Client{Timeout: time.Second}
 
-// Cluster creates count hosts with one node each, and starts a new cluster. Each node gets a
-// directory with its name in dir. Cluster returns when every node is connected to all others.
-func (n *Net) Cluster(ctx context.Context, program, dir string, count int, settings ...string) ([]*Node, error) {
-	var nodes []*Node
-	for i := range count {
-		h, err := n.Add()
-		if err != nil {
-			return nodes, err
-		}
-		node := NewNode(h, program, dir, fmt.Sprintf("n%d", i+1), nodes, settings...)
-		if err := node.Start(); err != nil {
-			return nodes, err
-		}
-		nodes = append(nodes, node)
-	}
-	return nodes, AwaitWhole(ctx, nodes)
-}
-
 // NewNode prepares a node on a host. It joins others, or founds a cluster if there are none. Its
 // directory is dir/name.
 func NewNode(h *Host, program, dir, name string, others []*Node, settings ...string) *Node {
 	node := &Node{Client: h.IP + ":" + clientPort, Admin: h.IP + ":" + adminPort}
 	node.Name, node.Host, node.Dir = name, h, filepath.Join(dir, name)
-	node.Command = []string{program, "server", "--node.name=" + name, "--server.listen=" + node.Client,
-		"--cluster.gossip=" + h.IP + ":" + gossipPort, "--cluster.rpc=" + h.IP + ":" + rpcPort,
-		"--admin.listen=" + node.Admin, "--storage.dir=" + filepath.Join(node.Dir, "data"), "--server.protected_mode=no"}
+	own := []string{"server.protected_mode=no"}
 	if len(others) > 0 {
 		var seeds []string
 		for _, o := range others {
 			seeds = append(seeds, o.Host.IP+":"+gossipPort)
 		}
-		node.Command = append(node.Command, "--cluster.join="+strings.Join(seeds, ","))
+		own = append(own, "cluster.join="+strings.Join(seeds, ","))
 	}
-	for _, s := range settings {
-		node.Command = append(node.Command, "--"+s)
-	}
+	node.Configure(program, h.IP+":"+gossipPort, h.IP+":"+rpcPort, append(own, settings...)...)
 	return node
 }
 
+// Configure sets the command of a node that has its name, directory and addresses. Settings have the
+// form section.key=value.
+func (n *Node) Configure(program, gossip, rpc string, settings ...string) {
+	n.Command = []string{program, "server", "--node.name=" + n.Name, "--server.listen=" + n.Client, "--admin.listen=" + n.Admin,
+		"--cluster.gossip=" + gossip, "--cluster.rpc=" + rpc, "--storage.dir=" + filepath.Join(n.Dir, "data")}
+	for _, s := range settings {
+		n.Command = append(n.Command, "--"+s)
+	}
+}
+
+// IsReady reports whether the node takes requests.
+func (n *Node) IsReady() bool {
+	response, err := web.Get("http://" + n.Admin + "/readyz")
+	if err != nil {
+		return false
+	}
+	response.Body.Close()
+	return response.StatusCode == http.StatusOK
+}
+
 // AwaitReady waits until the node takes requests.
-func (n *Node) AwaitReady(ctx context.Context) error {
-	return n.Await(ctx, "it serves", func() bool {
-		response, err := web.Get("http://" + n.Admin + "/readyz")
-		if err != nil {
-			return false
-		}
-		response.Body.Close()
-		return response.StatusCode == http.StatusOK
-	})
+func (n *Node) AwaitReady(ctx context.Context) error { return n.Await(ctx, "it serves", n.IsReady) }
+
+// CheckWhole returns the epoch of the node's ring. It fails unless so many members are alive and
+// connected.
+func (n *Node) CheckWhole(members int) (epoch int, err error) {
+	list, err := n.list()
+	if err == nil && list.countUsable() != members {
+		err = fmt.Errorf("%s sees %+v", n.Name, list)
+	}
+	return list.Epoch, err
 }
 
 // AwaitWhole waits until each of the nodes has a ring with all of them as members, and is connected
 // to all others.
 func AwaitWhole(ctx context.Context, nodes []*Node) error {
 	for _, n := range nodes {
-		what := ""
+		var last error
 		err := n.Await(ctx, "it sees all nodes", func() bool {
-			list, err := n.list()
-			if what = fmt.Sprintf("%+v", list); err != nil {
-				what = err.Error()
-				return false
-			}
-			return list.countUsable() == len(nodes)
+			_, last = n.CheckWhole(len(nodes))
+			return last == nil
 		})
 		if err != nil {
-			return fmt.Errorf("%w; it sees %s", err, what)
+			return fmt.Errorf("%w; %w", err, last)
 		}
 	}
 	return nil
