@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -12,7 +11,7 @@ import (
 // call is a request to the cluster. Two parties hold it: the dispatcher until Submit returns, and
 // the coordinator until completion. The party that releases it last processes the result.
 type call struct {
-	coordinator.Request
+	op.Request
 	session      *session
 	cmd          *command.Command
 	gather       *gather // the Scatter command that it belongs to, or nil
@@ -37,8 +36,8 @@ func newCall() *call {
 	return c
 }
 
-// Complete implements coordinator.Completer.
-func (c *call) Complete(*coordinator.Request) {
+// Complete implements op.Completer.
+func (c *call) Complete(*op.Request) {
 	if g := c.gather; g != nil {
 		if g.refs.Add(-1) == 0 {
 			g.session.post(g)
@@ -169,5 +168,5 @@ func (c *call) submit() (parked, behind bool) {
 	c.refs.Store(2)
 	cluster.Submit(&c.Request)
 	parked = c.refs.Add(-1) > 0
-	return parked, !parked && c.Err == coordinator.ErrBehind
+	return parked, !parked && c.Err == op.ErrBehind
 }

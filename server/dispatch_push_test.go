@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
@@ -42,7 +41,7 @@ func TestSubscriberConversation(t *testing.T) {
 
 func TestPublishFollowsEarlierWrites(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	s, sub := open(t, f, Options{})
 	pub := connect(s)
 	sub.send("subscribe a\n")
@@ -94,7 +93,7 @@ func TestPublishersWaitForLoopsButNotForClients(t *testing.T) {
 
 func TestInvalidationFollowsTheValue(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	s, p := open(t, f, Options{})
 	p.send("hello 3\nclient tracking on\nquorum call one - get k\n")
 	s.env.Broker.Changed([]byte("k"), 0)

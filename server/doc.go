@@ -7,7 +7,7 @@
 // session parses one command after another and dispatches each by its kind:
 //
 //   - Local runs at once and appends its reply to the session's output.
-//   - Op becomes a coordinator.Request. If this node can answer from memory, the request completes
+//   - Op becomes a op.Request. If this node can answer from memory, the request completes
 //     inside Submit, and the reply is appended as for Local. Otherwise the command is parked: it
 //     keeps a slot in the session's pipeline, and the session continues with the next command. On
 //     completion, which may happen on any goroutine, the call is posted back to the loop.

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
@@ -21,9 +20,9 @@ type fakeCluster struct {
 	command.Topology // nil, because no command of these tests uses it
 
 	mu    sync.Mutex
-	data  map[string]*[]byte     // by database and key
-	held  []*coordinator.Request // guarded by mu
-	hold  func(r *coordinator.Request) bool
+	data  map[string]*[]byte // by database and key
+	held  []*op.Request      // guarded by mu
+	hold  func(r *op.Request) bool
 	waits func() bool   // reports whether a write must wait for the one before it; nil: never
 	fails func() error  // returns the error of a request, or nil to run it; may be nil
 	came  chan struct{} // a token for each held request, if not nil
@@ -43,9 +42,9 @@ func (*fakeCluster) AllSpeak(uint16) bool { return true }
 
 func (*fakeCluster) Ring() *ring.Ring { return nil }
 
-func (f *fakeCluster) Submit(r *coordinator.Request) {
+func (f *fakeCluster) Submit(r *op.Request) {
 	if r.After != nil && f.waits != nil && f.waits() {
-		r.Err = coordinator.ErrBehind
+		r.Err = op.ErrBehind
 		r.Owner.Complete(r)
 		return
 	}
@@ -74,12 +73,12 @@ func (f *fakeCluster) Submit(r *coordinator.Request) {
 
 // behind reports whether a request on the same key is held, because those keep their order. The
 // caller holds mu.
-func (f *fakeCluster) behind(r *coordinator.Request) bool {
-	return slices.ContainsFunc(f.held, func(h *coordinator.Request) bool { return h.DB == r.DB && bytes.Equal(h.Key, r.Key) })
+func (f *fakeCluster) behind(r *op.Request) bool {
+	return slices.ContainsFunc(f.held, func(h *op.Request) bool { return h.DB == r.DB && bytes.Equal(h.Key, r.Key) })
 }
 
 // run applies a request to the map. The caller holds mu.
-func (f *fakeCluster) run(r *coordinator.Request) {
+func (f *fakeCluster) run(r *op.Request) {
 	f.key = append(append(f.key[:0], r.DB), r.Key...)
 	c := &f.call
 	*c = op.Call{Buf: c.Buf[:0], Object: &f.none}
@@ -154,9 +153,9 @@ func (f *fakeCluster) commit(err error) {
 
 type doneChan chan struct{}
 
-func (d doneChan) Complete(*coordinator.Request) { close(d) }
+func (d doneChan) Complete(*op.Request) { close(d) }
 
-func (f *fakeCluster) Do(ctx context.Context, r *coordinator.Request) error {
+func (f *fakeCluster) Do(ctx context.Context, r *op.Request) error {
 	done := make(doneChan)
 	r.Owner = done
 	f.Submit(r)

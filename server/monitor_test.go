@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -58,7 +58,7 @@ func TestSlowLogEntries(t *testing.T) {
 		slow := new(command.SlowLog)
 		o.Env = &command.Env{Slow: slow}
 		f := newFake()
-		f.hold, f.came = func(r *coordinator.Request) bool { return r.Op.Write }, make(chan struct{}, 1)
+		f.hold, f.came = func(r *op.Request) bool { return r.Op.Write }, make(chan struct{}, 1)
 		s := serve(t, f, o)
 		c := dial(t, s)
 		slow.SetLimit(20 * time.Millisecond)

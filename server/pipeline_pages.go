@@ -5,7 +5,7 @@ import (
 	"kvstore/storage/pieces"
 )
 
-// A long reply comes in pages (coordinator.Request.More). Its slot stays the oldest of the pipeline
+// A long reply comes in pages (op.Request.More). Its slot stays the oldest of the pipeline
 // until the last page, so all other output waits behind it. The next page is fetched only when the
 // client has read the ones before.
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tidwall/redcon"
+	"kvstore/cluster/op"
 
-	"kvstore/cluster/coordinator"
+	"github.com/tidwall/redcon"
 )
 
 // TestPipelineModel completes requests in a random order. The replies must come in the order of the
@@ -18,7 +18,7 @@ func TestPipelineModel(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		f := newFake()
-		f.hold = func(*coordinator.Request) bool { return r.IntN(3) > 0 }
+		f.hold = func(*op.Request) bool { return r.IntN(3) > 0 }
 		f.waits = func() bool { return r.IntN(2) == 0 }
 		_, p := open(t, f, Options{MaxParked: 3 + r.IntN(40), MaxDeferred: 1 + r.IntN(1000)})
 		var in, want strings.Builder
@@ -102,7 +102,7 @@ func bulk(model map[string]string, key string) []byte {
 // key, while later commands on other keys continue.
 func TestOnlyCommandsOnOneKeyWaitForEachOther(t *testing.T) {
 	f := newFake()
-	f.hold = func(r *coordinator.Request) bool { return string(r.Key) == "a" && r.Op.Write }
+	f.hold = func(r *op.Request) bool { return string(r.Key) == "a" && r.Op.Write }
 	_, p := open(t, f, Options{})
 	p.send(cmd("SET", "a", "1") + cmd("GET", "a") + cmd("MGET", "a", "b") + cmd("SET", "b", "2") + cmd("GET", "c"))
 	f.mu.Lock()

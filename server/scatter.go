@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -15,7 +14,7 @@ import (
 type gather struct {
 	session  *session
 	cmd      *command.Command
-	parts    []*coordinator.Request
+	parts    []*op.Request
 	calls    []*call
 	keys     int // of the command, with repeated ones
 	slot     uint64

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 	"kvstore/storage/budget"
@@ -22,14 +21,14 @@ const maxRetryTime = 5 * time.Second
 
 // keyBatch is the set of requests for some keys of a command.
 type keyBatch struct {
-	requests []coordinator.Request // reused for each batch
-	parts    []*coordinator.Request
+	requests []op.Request // reused for each batch
+	parts    []*op.Request
 	hashes   []uint64
 	inFlight sync.WaitGroup // counts the requests in flight
 }
 
-// Complete implements coordinator.Completer.
-func (b *keyBatch) Complete(*coordinator.Request) { b.inFlight.Done() }
+// Complete implements op.Completer.
+func (b *keyBatch) Complete(*op.Request) { b.inFlight.Done() }
 
 // runBatches runs a Scatter command for all its keys. A write continues after its client has
 // disconnected, until the server stops.
@@ -40,7 +39,7 @@ func (j *job) runBatches() {
 	}
 	n, first, step := cmd.Keys(c.Args)
 	most := min(s.options.MaxParked, s.window.size)
-	b := &keyBatch{requests: make([]coordinator.Request, min(most, n))}
+	b := &keyBatch{requests: make([]op.Request, min(most, n))}
 	reply, pages := cmd.Scatter.Begin(c.Out, n), &replyPages{memory: &j.session.memory}
 	isPaged := false
 	for from := 0; from < n; from += most {
@@ -133,7 +132,7 @@ func (b *keyBatch) run(ctx context.Context, cluster command.Keyspace) {
 		}
 		cluster.EndTurn()
 		b.inFlight.Wait()
-		var refused []*coordinator.Request
+		var refused []*op.Request
 		for _, r := range left {
 			if errors.Is(r.Err, op.ErrOverloaded) || errors.Is(r.Err, budget.ErrShort) {
 				refused = append(refused, r)
@@ -152,7 +151,7 @@ func (b *keyBatch) run(ctx context.Context, cluster command.Keyspace) {
 }
 
 // countLookups counts the keys of a batch of reads.
-func (s *Server) countLookups(parts []*coordinator.Request) {
+func (s *Server) countLookups(parts []*op.Request) {
 	if parts[0].Op.Write {
 		return
 	}

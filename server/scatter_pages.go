@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/storage/budget"
 )
@@ -19,7 +18,7 @@ type replyPages struct {
 }
 
 // take appends the replies of requests, and takes the long ones away from them.
-func (p *replyPages) take(requests []*coordinator.Request) {
+func (p *replyPages) take(requests []*op.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var short []byte
@@ -63,7 +62,7 @@ func (p *replyPages) Close() {
 }
 
 // replyBytes returns the bytes of the replies of requests, or 0 if one has failed.
-func replyBytes(requests []*coordinator.Request) (bytes int) {
+func replyBytes(requests []*op.Request) (bytes int) {
 	for _, r := range requests {
 		if r.Err != nil {
 			return 0

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/storage/budget"
 )
 
@@ -19,7 +19,7 @@ func TestKeyWindow(t *testing.T) {
 		budget.Set(func() int64 { return keys * keyMemory })
 		s.window = newKeyWindow()
 		budget.Set(nil)
-		f.hold = func(r *coordinator.Request) bool { return r.Key[0] == 'a' }
+		f.hold = func(r *op.Request) bool { return r.Key[0] == 'a' }
 		wide := func(prefix string) string {
 			words := []string{"MGET"}
 			for i := range keys {

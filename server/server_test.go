@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/command"
 )
@@ -133,7 +133,7 @@ func TestServeMany(t *testing.T) {
 func TestParkedRequests(t *testing.T) {
 	both(t, func(t *testing.T, o Options) {
 		f := newFake()
-		f.hold = func(*coordinator.Request) bool { return true }
+		f.hold = func(*op.Request) bool { return true }
 		f.came = make(chan struct{}, 1000)
 		s := serve(t, f, o)
 		c := dial(t, s)
@@ -282,7 +282,7 @@ func TestIdleTimeoutAndKill(t *testing.T) {
 func TestShutdownCompletesRunningCommands(t *testing.T) {
 	both(t, func(t *testing.T, o Options) {
 		f := newFake()
-		f.hold = func(*coordinator.Request) bool { return true }
+		f.hold = func(*op.Request) bool { return true }
 		f.came = make(chan struct{}, 10)
 		s := serve(t, f, o)
 		idle, busy := dial(t, s), dial(t, s)
@@ -314,7 +314,7 @@ func TestShutdownCompletesRunningCommands(t *testing.T) {
 func TestShutdownTimeout(t *testing.T) {
 	both(t, func(t *testing.T, o Options) {
 		f := newFake()
-		f.hold = func(*coordinator.Request) bool { return true }
+		f.hold = func(*op.Request) bool { return true }
 		f.came = make(chan struct{}, 10)
 		s := serve(t, f, o)
 		c := dial(t, s)
@@ -416,7 +416,7 @@ func TestWorkers(t *testing.T) {
 	both(t, func(t *testing.T, o Options) {
 		f := newFake()
 		f.came = make(chan struct{}, 100)
-		f.hold = func(r *coordinator.Request) bool { return true }
+		f.hold = func(r *op.Request) bool { return true }
 		o.Workers, o.WorkerQueue = 1, 1
 		s := serve(t, f, o)
 		first, second, third := dial(t, s), dial(t, s), dial(t, s)

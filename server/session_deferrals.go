@@ -1,6 +1,6 @@
 package server
 
-import "kvstore/cluster/coordinator"
+import "kvstore/cluster/op"
 
 // deferrals holds back a session's calls that wait for an earlier call on their key, and bounds
 // their memory.
@@ -73,7 +73,7 @@ func (c *call) maySubmit(before *call) bool {
 	switch {
 	case before == nil:
 		return true
-	case before.isDeferred || before.Op.Write != c.Op.Write || before.Op == coordinator.Transaction:
+	case before.isDeferred || before.Op.Write != c.Op.Write || before.Op == op.Transaction:
 		return false
 	case c.Op.Write:
 		if c.gather != nil {

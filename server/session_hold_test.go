@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/resp"
 )
 
@@ -28,7 +28,7 @@ func holding(t *testing.T, o Options) (f *fakeCluster, h *holder) {
 	h = &holder{}
 	h.posted = make(chan resp.Work, 1<<10)
 	h.session = s.Open(h)
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	return f, h
 }
 
@@ -98,7 +98,7 @@ func TestLargeRepliesDoNotWait(t *testing.T) {
 	f, h := holding(t, Options{})
 	f.hold = nil
 	h.send(cmd("SET", "a", strings.Repeat("x", maxHeldReplies)))
-	f.hold = func(r *coordinator.Request) bool { return string(r.Key) == "b" }
+	f.hold = func(r *op.Request) bool { return string(r.Key) == "b" }
 	if out := h.send(cmd("GET", "a") + cmd("GET", "b")); len(out) < maxHeldReplies {
 		t.Errorf("%d bytes, want the large reply", len(out))
 	}

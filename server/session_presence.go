@@ -77,7 +77,7 @@ func (p *presence) probe() resp.Peer {
 	return resp.Peer{}
 }
 
-// HasLeft implements coordinator.Sender.
+// HasLeft implements op.Sender.
 func (p *presence) HasLeft(pauses uint64) bool {
 	if p.isTrustedAfter(pauses) {
 		return false
@@ -86,7 +86,7 @@ func (p *presence) HasLeft(pauses uint64) bool {
 	return peer.Closed || peer.Unread >= muchInput && p.checked.Load() < pauses || p.flooded.Load()
 }
 
-// HasClosed implements coordinator.Sender.
+// HasClosed implements op.Sender.
 func (p *presence) HasClosed() bool { return p.probe().Closed }
 
 // mayHaveLeft is HasLeft at this moment.

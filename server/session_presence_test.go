@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/server/command"
 )
@@ -160,7 +160,7 @@ func TestPauseOfTheOnlyNodeDropsNothing(t *testing.T) {
 func TestRequestsUnderWayLearnThatTheirClientHasLeft(t *testing.T) {
 	both(t, func(t *testing.T, o Options) {
 		f := newFake()
-		f.hold, f.came = func(*coordinator.Request) bool { return true }, make(chan struct{}, 1)
+		f.hold, f.came = func(*op.Request) bool { return true }, make(chan struct{}, 1)
 		p := servePausing(t, f, 3, o)
 		c := p.dial(t)
 		c.send(cmd("SET", "k", "v"))

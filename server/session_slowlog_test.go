@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -14,7 +14,7 @@ func TestCommandsThatWaitTogetherShareASlowLogEntry(t *testing.T) {
 		o.Env = &command.Env{Slow: new(command.SlowLog)}
 		o.Env.Slow.SetLimit(limit)
 		f := newFake()
-		f.hold, f.came = func(r *coordinator.Request) bool { return r.Op.Write }, make(chan struct{}, 2)
+		f.hold, f.came = func(r *op.Request) bool { return r.Op.Write }, make(chan struct{}, 2)
 		c := dial(t, serve(t, f, o))
 		c.send(cmd("SET", "a", "v") + cmd("SET", "b", "v"))
 		<-f.came
@@ -32,7 +32,7 @@ func TestSlowLogHasAllArgumentsWhileEveryCommandIsTimed(t *testing.T) {
 		o.Env = &command.Env{Slow: new(command.SlowLog)}
 		o.Env.Slow.SetLimit(1)
 		f := newFake()
-		f.hold, f.came = func(r *coordinator.Request) bool { return r.Op.Write }, make(chan struct{}, 1)
+		f.hold, f.came = func(r *op.Request) bool { return r.Op.Write }, make(chan struct{}, 1)
 		c := dial(t, serve(t, f, o))
 		c.send(cmd("SET", "a", "value"))
 		<-f.came

@@ -11,7 +11,6 @@ import (
 	"github.com/tidwall/redcon"
 	"go.uber.org/goleak"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/command"
@@ -189,7 +188,7 @@ func TestUnauthenticatedClients(t *testing.T) {
 func TestReplyModes(t *testing.T) {
 	f := newFake()
 	hold := false
-	f.hold = func(*coordinator.Request) bool { return hold }
+	f.hold = func(*op.Request) bool { return hold }
 	_, p := open(t, f, Options{})
 	reply := func(mode string) string { return cmd("CLIENT", "REPLY", mode) }
 	get := cmd("GET", "a")
@@ -217,7 +216,7 @@ func TestReplyModes(t *testing.T) {
 
 func TestLocalCommandsBehindParkedOnes(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	_, p := open(t, f, Options{})
 	if got := p.send(cmd("SET", "a", "1") + cmd("PING") + cmd("SELECT", "3") + cmd("SET", "a", "2") + cmd("QUIT") + cmd("PING")); got != "" {
 		t.Errorf("got %q before the first command completed", got)
@@ -238,7 +237,7 @@ func TestLocalCommandsBehindParkedOnes(t *testing.T) {
 func TestQuorumCall(t *testing.T) {
 	f := newFake()
 	var levels []op.Levels
-	f.hold = func(r *coordinator.Request) bool { levels = append(levels, r.Levels); return false }
+	f.hold = func(r *op.Request) bool { levels = append(levels, r.Levels); return false }
 	_, p := open(t, f, Options{})
 	if got := p.send(cmd("QUORUM", "CALL", "all", "-", "GET", "a") + cmd("GET", "a") + cmd("QUORUM", "CALL", "-", "two", "MSET", "a", "1")); got != "$-1\r\n$-1\r\n+OK\r\n" {
 		t.Errorf("%q", got)
@@ -253,7 +252,7 @@ func TestQuorumCall(t *testing.T) {
 
 func TestClosedWhileParked(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	s, p := open(t, f, Options{})
 	p.send(cmd("SET", "a", "1") + cmd("MGET", "b", "c"))
 	p.session.Closed(nil)
@@ -272,7 +271,7 @@ func TestClosedWhileParked(t *testing.T) {
 // to commands behind a parked one, and that the connection closes then.
 func TestEndedWhileParked(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	_, p := open(t, f, Options{MaxParked: 1})
 	if got := p.send(cmd("SET", "a", "1") + cmd("GET", "a") + "*1\r\n"); got != "" {
 		t.Fatalf("got %q before any request completed", got)
@@ -301,7 +300,7 @@ func TestEndedWhileParked(t *testing.T) {
 // wait for replies has few commands in flight. All commands get a reply in the end.
 func TestFewCommandsAreParkedWhileBusy(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	s, p := open(t, f, Options{})
 	busy := true
 	s.busy = func() bool { return busy }

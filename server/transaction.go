@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -33,7 +32,7 @@ func (s *Server) isSloppy(levels op.Levels) bool {
 // It begins when no earlier command uses its keys, and later commands on them wait for it. If its keys
 // are not known, or it affects the session, it is exclusive: it runs alone.
 type transaction struct {
-	request   coordinator.Request
+	request   op.Request
 	session   *session
 	cmd       *command.Command
 	multi     *command.Multi // of EXEC
@@ -165,9 +164,9 @@ func (t *transaction) findKeys(args [][]byte) bool {
 func (t *transaction) submit(args [][]byte) (done bool) {
 	t.header = command.AppendHeader(t.header[:0], &t.session.client)
 	if t.repeated = false; t.isPlainRead() && t.cmd.CanIsolate(args) {
-		return t.submitAs(coordinator.Snapshot, args)
+		return t.submitAs(op.Snapshot, args)
 	}
-	return t.submitAs(coordinator.Transaction, args)
+	return t.submitAs(op.Transaction, args)
 }
 
 // isPlainRead reports whether the command is MGET, EXISTS or their like.
@@ -189,7 +188,7 @@ func (t *transaction) park(args int, mute bool) {
 	s := t.session
 	for _, hash := range t.hashes {
 		c := s.server.pools.call()
-		c.Op, c.hash = coordinator.Transaction, hash
+		c.Op, c.hash = op.Transaction, hash
 		t.calls = append(t.calls, c)
 	}
 	if t.exclusive {
@@ -199,8 +198,8 @@ func (t *transaction) park(args int, mute bool) {
 	t.slot = s.pipeline.push(slot{noReply: mute, txn: t})
 }
 
-// Complete implements coordinator.Completer.
-func (t *transaction) Complete(*coordinator.Request) {
+// Complete implements op.Completer.
+func (t *transaction) Complete(*op.Request) {
 	if r := &t.request; r.Err == nil {
 		out := command.SplitOutput(r.Out)
 		out.Messages.Publish(t.session.server.hub)
@@ -236,9 +235,9 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	case t.multi != nil:
 		t.out = t.multi.Ran(t.out, r.Out, r.Err, t.header[1])
 		return t.continueExec()
-	case r.Err == coordinator.ErrNoSnapshot, t.mayRepeat(args):
-		t.key, t.repeated = args[t.cmd.FirstKey], r.Err != coordinator.ErrNoSnapshot
-		return t.submitAs(coordinator.Transaction, args) && t.ran(args)
+	case r.Err == op.ErrNoSnapshot, t.mayRepeat(args):
+		t.key, t.repeated = args[t.cmd.FirstKey], r.Err != op.ErrNoSnapshot
+		return t.submitAs(op.Transaction, args) && t.ran(args)
 	case t.cmd.Has(command.Watches):
 		r.Err = s.client.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])

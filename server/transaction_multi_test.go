@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -27,7 +26,7 @@ func TestReplySkipInsideMulti(t *testing.T) {
 func TestPipelinedScriptsOnDifferentKeysRunTogether(t *testing.T) {
 	for script, want := range map[string]int{`redis.call("incr", KEYS[1])`: 3, `redis.call("incr", ARGV[1])`: 1} {
 		f := newFake()
-		f.hold = func(*coordinator.Request) bool { return true }
+		f.hold = func(*op.Request) bool { return true }
 		s, p := open(t, f, Options{})
 		s.transactor = allowMulti{}
 		if _, err := s.env.Scripts.Compile([]byte(script)); err != nil {
@@ -42,7 +41,7 @@ func TestPipelinedScriptsOnDifferentKeysRunTogether(t *testing.T) {
 
 func TestQueuedCommandsFillThePipeline(t *testing.T) {
 	f := newFake()
-	f.hold = func(*coordinator.Request) bool { return true }
+	f.hold = func(*op.Request) bool { return true }
 	_, p := open(t, f, Options{MaxParked: 8})
 	p.send("get a\nmulti\n" + strings.Repeat("get b\n", 10) + "discard\nget c\nget d\nget e\n")
 	if len(f.held) != 1 {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
@@ -32,7 +31,7 @@ type waiter struct {
 	began   time.Time
 
 	state   waiterState
-	request coordinator.Request
+	request op.Request
 	refs    atomic.Int32 // as in call
 	key     int          // index of the key of the request
 	ahead   int          // the clients before this one at that key
@@ -83,7 +82,7 @@ func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string,
 	if text == "" {
 		levels = s.server.levelsOfPop(pop, levels)
 	}
-	w.request = coordinator.Request{DB: s.client.DB, Proto: s.client.Proto, Levels: levels, Owner: w, Client: s.client.ID}
+	w.request = op.Request{DB: s.client.DB, Proto: s.client.Proto, Levels: levels, Owner: w, Client: s.client.ID}
 	if text == "" && pop.Read != nil { // a pop may take for other clients too, and asks isOver instead
 		w.request.Sender = &s.presence
 	}
@@ -128,8 +127,8 @@ func (w *waiter) submit(state waiterState, op *op.Op, key []byte, args [][]byte)
 	return w.refs.Add(-1) == 0
 }
 
-// Complete implements coordinator.Completer.
-func (w *waiter) Complete(*coordinator.Request) {
+// Complete implements op.Completer.
+func (w *waiter) Complete(*op.Request) {
 	if w.refs.Add(-1) == 0 {
 		w.session.post(w)
 	}

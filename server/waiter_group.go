@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -163,7 +162,7 @@ func (w *waiter) take() bool {
 func (w *waiter) lead() bool {
 	args := append([][]byte{command.AppendHeader(nil, &w.session.client)}, w.Only(w.key)...)
 	w.session.server.popGroups.leaders.Store(w.session.client.ID, w)
-	return w.submit(waiterTaking, coordinator.Transaction, nil, args)
+	return w.submit(waiterTaking, op.Transaction, nil, args)
 }
 
 // isOver reports whether the client does not want an element any more.

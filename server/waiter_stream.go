@@ -1,7 +1,7 @@
 package server
 
 import (
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -46,7 +46,7 @@ func (w *waiter) attempt() bool {
 	if _, configured := s.server.transactor.Replication(); !w.cmd.Writes() {
 		w.request.Levels.W = w.request.Levels.Or(configured).R // so many replicas must hold what it has read
 	}
-	return w.submit(waiterTaking, coordinator.Transaction, w.Keys[0], append([][]byte{command.AppendHeader(nil, &s.client)}, args...))
+	return w.submit(waiterTaking, op.Transaction, w.Keys[0], append([][]byte{command.AppendHeader(nil, &s.client)}, args...))
 }
 
 // streamAnswered takes the outcome of a question or an attempt. Once a client waits, it goes on after an
@@ -56,7 +56,7 @@ func (w *waiter) streamAnswered() bool {
 	reply := r.Out
 	if r.Err != nil {
 		reply = command.AppendError(nil, r.Err)
-	} else if r.Op == coordinator.Transaction {
+	} else if r.Op == op.Transaction {
 		reply = command.SplitOutput(reply).Reply
 	}
 	switch failed := reply[0] == '-'; {

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
@@ -24,7 +23,7 @@ type yield struct {
 	timer   *time.Timer
 	woken   atomic.Bool
 
-	request coordinator.Request
+	request op.Request
 	reading bool
 	refs    atomic.Int32 // as in call
 }
@@ -52,7 +51,7 @@ func (s *session) hasYielded(cmd *command.Command, args [][]byte, levels op.Leve
 		keys = slices.Repeat(keys, 2) // a move can refill a key that was passed
 	}
 	y := &yield{session: s, keys: keys, until: time.Now().Add(maxYield)}
-	y.request = coordinator.Request{Proto: 2, Levels: levels, Owner: y}
+	y.request = op.Request{Proto: 2, Levels: levels, Owner: y}
 	s.yields.begin(y, cmd, s.counters.started+1)
 	y.proceed()
 	return !s.yields.isRunning()
@@ -107,15 +106,15 @@ func (y *yield) hasRead() bool {
 }
 
 // lengthIn returns the reply to a request for a length. ok is false for errors.
-func lengthIn(r *coordinator.Request) (length int64, ok bool) {
+func lengthIn(r *op.Request) (length int64, ok bool) {
 	if r.Err != nil || r.Out[0] != ':' {
 		return 0, false
 	}
 	return resp.ParseInt64(r.Out[1 : len(r.Out)-2])
 }
 
-// Complete implements coordinator.Completer.
-func (y *yield) Complete(*coordinator.Request) {
+// Complete implements op.Completer.
+func (y *yield) Complete(*op.Request) {
 	if y.refs.Add(-1) == 0 {
 		y.session.post(y)
 	}

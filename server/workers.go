@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -168,7 +167,7 @@ func (s *session) keepArgs(args [][]byte) [][]byte {
 // runLarge runs an operation on one key with large arguments. Copying them would block an event
 // loop for too long.
 func (s *Server) runLarge(cmd *command.Command, c *command.Ctx) {
-	r := &coordinator.Request{
+	r := &op.Request{
 		Op: cmd.Op, DB: c.Session.DB, Proto: c.Session.Proto, Key: c.Args[cmd.KeyIndex(c.Args)], Args: c.Args, Levels: c.Levels, Out: c.Out,
 		Lasting: true, Client: c.Session.ID, Sender: c.Session.Sender,
 	}

@@ -109,7 +109,7 @@ func (w *writeOp) reportChange() {
 		w.change.Expired = w.change.Expired && w.err == nil
 		w.c.endChange(w.change, w.wrote || w.err == nil)
 		w.change = nil
-	case w.c.notifies()&op.EventChange == 0, w.idle, w.role == forBranch, w.op == Transaction: // branches report by themselves
+	case w.c.notifies()&op.EventChange == 0, w.idle, w.role == forBranch, w.op == op.Transaction: // branches report by themselves
 	case w.wrote, w.outcome == runStored && w.err == nil: // changes became wanted after the run
 		w.c.o.Changed(&Change{Key: w.key, Writer: w.writer()})
 	}

@@ -103,7 +103,7 @@ func (c *Coordinator) stamp(m *wire.Message, to *peer, now time.Time) {
 
 // sending says who has sent a request, and when. A request of this node has at most client and at.
 type sending struct {
-	client Sender
+	client op.Sender
 	by     *contact
 	at     int64 // Uptime
 	until  int64 // the sender waits so long even for a silent node
@@ -161,7 +161,7 @@ func (c *Coordinator) hasLeft(s sending, now time.Time) bool {
 // notePeerPause says that a peer stands still, or has just done so.
 func (c *Coordinator) notePeerPause() { c.peerPaused.Store(int64(c.Uptime())) }
 
-func (r *Request) sending() sending { return sending{client: r.Sender, at: r.submitted} }
+func sendingBy(r *op.Request) sending { return sending{client: r.Sender, at: r.Submitted} }
 
 // isEventLate reports whether the sender may have given up before the write's event got its time. A write
 // that has not waited takes that time from its beginning, and needs no second look at the clock.

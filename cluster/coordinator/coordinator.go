@@ -217,13 +217,13 @@ func (c *Coordinator) wake(id uint64, why timer) {
 }
 
 // Submit starts a request. It never blocks; see Completer.
-func (c *Coordinator) Submit(r *Request) {
+func (c *Coordinator) Submit(r *op.Request) {
 	v := c.view.Load()
 	if v == nil || v.ring.EffectiveN() == 0 {
 		c.refuse(r, op.ErrNotReady)
 		return
 	}
-	if r.levels = r.Levels; c.prefixes.Load() != nil {
+	if r.Effective = r.Levels; c.prefixes.Load() != nil {
 		c.raiseForPrefixes(r)
 	}
 	if c.o.MayBeRemoved != nil && c.needsMembership(v, r) && c.o.MayBeRemoved() {
@@ -235,7 +235,7 @@ func (c *Coordinator) Submit(r *Request) {
 		return
 	}
 	if r.Op.Write {
-		r.track.begin()
+		r.Track.Begin()
 		c.submitWrite(v, r)
 	} else {
 		c.submitRead(v, r)
@@ -252,10 +252,10 @@ func (c *Coordinator) spares(size int) bool {
 }
 
 // refuse ends a request that has not begun.
-func (c *Coordinator) refuse(r *Request, err error) {
+func (c *Coordinator) refuse(r *op.Request, err error) {
 	r.Out, r.Err = r.Out[:0], err
 	c.Metrics.count(err)
-	r.track.end()
+	r.Track.End()
 	r.Owner.Complete(r)
 }
 
@@ -272,7 +272,7 @@ func (c *Coordinator) levels(l op.Levels, write bool) (op.Levels, time.Duration)
 }
 
 // Timeout returns the timeout that applies to a request.
-func (c *Coordinator) Timeout(r *Request) time.Duration {
+func (c *Coordinator) Timeout(r *op.Request) time.Duration {
 	_, timeout := c.levels(r.Levels, r.Op.Write)
 	return timeout
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvstore/cluster/internal/invariant"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
 
@@ -141,7 +142,7 @@ func (c *Coordinator) gather(w *writeOp) bool {
 }
 
 // isCheap reports whether a write costs less than waiting does: it is of a string that is replicated nowhere.
-func (w *writeOp) isCheap() bool { return w.isAlone() && !w.op.Elements && w.op != Transaction }
+func (w *writeOp) isCheap() bool { return w.isAlone() && !w.op.Elements && w.op != op.Transaction }
 
 // mayGather reports whether a write may be part of a gathering.
 func (w *writeOp) mayGather() bool {
@@ -152,7 +153,7 @@ func (w *writeOp) mayGather() bool {
 
 // usesOneKey reports whether a write declares no key but its own.
 func (c *Coordinator) usesOneKey(w *writeOp) bool {
-	if w.op != Transaction {
+	if w.op != op.Transaction {
 		return true
 	}
 	programs, only := c.txns.programs.Load(), true
@@ -172,7 +173,7 @@ func (c *Coordinator) awaitTurn(w *writeOp) (length int) {
 	defer st.mu.Unlock()
 	k := st.keys[t]
 	// A transaction has a claim for a long wait, and its sender gets pulses.
-	waitsLong := k != nil && k.held && w.op == Transaction
+	waitsLong := k != nil && k.held && w.op == op.Transaction
 	if waitsLong || !q.count(w) {
 		return 0
 	}
@@ -213,7 +214,7 @@ func (w *writeOp) runsLike(o *writeOp) bool {
 	sameLevels := w.levels.W == o.levels.W && w.levels.Mode == o.levels.Mode && w.levels.Raised == o.levels.Raised
 	sameNodes := w.v == o.v && (w.origin == o.origin || !w.levels.W.IsLocal())
 	// A failure has different consequences for the three kinds; see gathering.
-	sameKind := w.depends == o.depends && (w.op == Transaction) == (o.op == Transaction)
+	sameKind := w.depends == o.depends && (w.op == op.Transaction) == (o.op == op.Transaction)
 	sameTime := w.deadline.Sub(o.deadline).Abs() <= o.levels.Timeout/8
 	sameQuorum := sameLevels && sameNodes && sameTime
 	return sameKey && sameKind && sameQuorum

@@ -43,7 +43,7 @@ func (c *Coordinator) runTogether(waiting []queued) (n int) {
 		return 0
 	}
 	c.queues.uncount(g.writes...)
-	if g.w.op == Transaction {
+	if g.w.op == op.Transaction {
 		c.Metrics.Transactions.Add(uint64(n))
 	}
 	if g.local.wrote || !g.mayRunAgain() {
@@ -64,7 +64,7 @@ func (g *gathering) store(waiting []queued) bool {
 		if w == nil || !w.mayGather() || g.isFull() {
 			break
 		}
-		if w.depends = w.op == Transaction || dependsOnValue(w.op, w.args); !w.runsLike(first) {
+		if w.depends = w.op == op.Transaction || dependsOnValue(w.op, w.args); !w.runsLike(first) {
 			break
 		}
 		if b.now.After(w.deadline) || w.belongsElsewhere() || !g.add(w) {
@@ -95,7 +95,7 @@ func (g *gathering) isFull() bool {
 
 // add runs a write on the working copy, and reports whether it may be part of the gathering.
 func (g *gathering) add(w *writeOp) (fits bool) {
-	if g.w = w; w.op == Transaction {
+	if g.w = w; w.op == op.Transaction {
 		fits = g.addProgram()
 	} else {
 		g.step[0] = op.Step{Op: w.op, DB: w.key.DB, Proto: w.proto, Key: w.key.Name, Args: w.args, Out: w.call.Out[:0]}
@@ -127,7 +127,7 @@ func (g *gathering) needsOwnRun(w *writeOp) bool {
 
 // mayRunAgain reports whether the writes can run again if they have had no effect. Later writes of a client
 // follow a plain write, but no transaction.
-func (g *gathering) mayRunAgain() bool { return g.w.op == Transaction }
+func (g *gathering) mayRunAgain() bool { return g.w.op == op.Transaction }
 
 // committed implements committer.
 func (g *gathering) committed(err error) {

@@ -151,10 +151,10 @@ type sharedProgram struct {
 // commit runs the program like a detached transaction. Its members keep half of their time, in case they have
 // to run by themselves.
 func (p *sharedProgram) commit(t *txn) error {
-	w := p.c.getWrite(p.first.v, p.first.key, Transaction, nil, p.first.levels)
+	w := p.c.getWrite(p.first.v, p.first.key, op.Transaction, nil, p.first.levels)
 	defer p.c.putWrite(w)
 	w.levels.Timeout /= 2
-	w.req, w.began = new(Request), time.Now()
+	w.req, w.began = new(op.Request), time.Now()
 	w.deadline = w.began.Add(w.levels.Timeout)
 	t.w, t.routed, t.programs, t.slow = w, true, p, &detached{txn: t, lease: commitLease}
 	err := t.slow.runAll()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -54,7 +55,7 @@ func roomForAnswer(size int) error {
 }
 
 // queryWithMemory runs a query, and repeats it while a node is short of memory. Other queries run meanwhile.
-func (c *Coordinator) queryWithMemory(ctx context.Context, r *Request, q *wire.Message, strict bool) error {
+func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
 	hasTried := false
 	return budget.Retry(ctx, func() error {
 		if hasTried && budget.TryReserve(budget.Large-1) != nil { // an attempt would read the record for nothing

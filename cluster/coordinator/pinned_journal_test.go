@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/internal/work"
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
@@ -59,7 +60,7 @@ func TestPinned020Journals(t *testing.T) {
 		s.pinBodies(p, "two leaders", func() { s.expect(s.run(s.a, "set A1 y; set B1 x"), "OK,OK,") })
 		s.pinBodies(p, "one leader", func() {
 			r := &clientRequest{done: make(chan struct{})}
-			r.Op, r.Owner, r.Key, r.Args = Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
+			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
 			s.a.Submit(&r.Request)
 			s.expect(r, "OK,OK,")
 		})

@@ -22,7 +22,7 @@ func TestPinnedBodies(t *testing.T) {
 	k := replica.Key{DB: 1, Name: []byte("key")}
 	p.Check("entry", appendEntry(nil, wire.Covering, k, []byte("object")))
 	p.Check("levels", fmt.Appendf(nil, "%d %d", []op.Level{op.One, op.Two, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum}, []op.Mode{op.Sloppy, op.Strict}))
-	p.Check("operations", fmt.Appendln(nil, Transaction.Name, Snapshot.Name))
+	p.Check("operations", fmt.Appendln(nil, op.Transaction.Name, op.Snapshot.Name))
 	inTxnScene(t, func(s *txnScene) {
 		s.pinBodies(p, "two slots", func() { s.expect(s.run(s.a, "set A1 x; set B1 y; get B1"), "OK,OK,y,") })
 		s.pinBodies(p, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })

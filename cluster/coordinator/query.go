@@ -55,9 +55,9 @@ func (o *readOp) startQuery() {
 		c.refuse(r, op.ErrOverloaded)
 		return
 	}
-	levels, timeout := c.levels(r.levels, strict)
+	levels, timeout := c.levels(r.Effective, strict)
 	q := &wire.Message{
-		Kind: wire.Write, ID: o.agreed, Token: key.Token, DB: key.DB, Op: nameOf(r.Op), Proto: r.Proto,
+		Kind: wire.Write, ID: o.agreed, Token: key.Token, DB: key.DB, Op: r.Op.WireName(), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
 	}
 	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(o.args)); r.Paged {
@@ -86,7 +86,7 @@ func (o *readOp) isLarge() bool {
 
 // query asks one replica after another. The local copy comes first if it has the agreed head.
 // Otherwise the soft primary does, because it can make the writes of the key wait for a moment.
-func (c *Coordinator) query(ctx context.Context, r *Request, q *wire.Message) (err error) {
+func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message) (err error) {
 	v := c.view.Load()
 	part := v.ring.PartitionOf(q.Token)
 	if local := *q; q.ID != 0 && v.local[part] >= 0 {
@@ -107,7 +107,7 @@ func (c *Coordinator) query(ctx context.Context, r *Request, q *wire.Message) (e
 }
 
 // queryAt lets one node answer a request.
-func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *Request, q *wire.Message) error {
+func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request, q *wire.Message) error {
 	a, err := c.askQuery(ctx, id, r.Op, q)
 	if err != nil {
 		return err

@@ -157,7 +157,7 @@ func (h *heldWrite) wake(id uint64, why timer) {
 
 // holdRoute holds a client's write for which route has found too few nodes. It returns false if no
 // others may be up. It copies key and args.
-func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
+func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
 	// The reach of a node whose connection has just broken is about to change.
 	mayChange := gone != way.refused || unknown != 0 || way.v.undecided(way.part, way.levels.Mode, way.levels.W.IsLocal())
 	if time.Until(way.deadline) <= 0 || !mayChange {
@@ -165,13 +165,13 @@ func (c *Coordinator) holdRoute(r *Request, key []byte, args [][]byte, way route
 	}
 	// The write is on no path, so later writes wait for it. It has to wait for the one before it,
 	// too.
-	if r.After != nil && !r.After.track.follow(noPath) {
-		r.Out, r.Err = r.Out[:0], ErrBehind
+	if r.After != nil && !r.After.Track.Follow(op.NoPath) {
+		r.Out, r.Err = r.Out[:0], op.ErrBehind
 		r.Owner.Complete(r)
 		return true
 	}
 	r.After = nil
-	r.track.take(noPath)
+	r.Track.Take(op.NoPath)
 	_, key, args = keep(nil, key, append([][]byte(nil), args...))
 	c.holdWrite(count, sizeOf(key, args), way.deadline, func() {
 		if v := c.view.Load(); v != way.v {
@@ -219,7 +219,7 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	defer f.mu.Unlock()
 	// The soft primary has to answer once more before the deadline. Without that answer, the
 	// outcome would be unknown.
-	if !f.mayReroute(id) || time.Until(f.way.deadline) < 4*ringWait || f.req.track.leave() {
+	if !f.mayReroute(id) || time.Until(f.way.deadline) < 4*ringWait || f.req.Track.Leave() {
 		return false
 	}
 	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true

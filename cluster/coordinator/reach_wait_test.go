@@ -204,7 +204,7 @@ func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
 		s.a.SetReach(s.b.id, Unknown)
 		s.a.SetReach(s.c.id, Unknown)
 		script := &clientRequest{done: make(chan struct{})}
-		script.Request = Request{Op: Transaction, Args: [][]byte{[]byte("?set k v")}, Owner: script}
+		script.Request = Request{Op: op.Transaction, Args: [][]byte{[]byte("?set k v")}, Owner: script}
 		s.a.Submit(&script.Request)
 		write := s.plain(s.a, "set k v")
 		time.Sleep(100 * time.Millisecond)

@@ -77,8 +77,8 @@ type readOp struct {
 
 // readCommand is what is to be read, and for whom.
 type readCommand struct {
-	req      *Request // the client's request, or
-	next     reader   // what else the read is part of
+	req      *op.Request // the client's request, or
+	next     reader      // what else the read is part of
 	v        *view
 	part     ring.Partition
 	key      replica.Key
@@ -140,12 +140,12 @@ type answer struct {
 }
 
 // submitRead begins a client's read.
-func (c *Coordinator) submitRead(v *view, r *Request) {
+func (c *Coordinator) submitRead(v *view, r *op.Request) {
 	r.More = nil
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
 	c.prefetch(v, part, token)
-	levels, timeout := c.levels(r.levels, false)
+	levels, timeout := c.levels(r.Effective, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {
 		c.refuse(r, op.ErrLevel)
@@ -154,7 +154,7 @@ func (c *Coordinator) submitRead(v *view, r *Request) {
 	if n := c.Metrics.Reads.Add(1); c.hot.Reads.Due(n) {
 		c.hot.Reads.Sample(n, token, part, r.DB, r.Key)
 	}
-	if r.Op == Snapshot {
+	if r.Op == op.Snapshot {
 		c.submitSnapshot(v, token, r, t, levels)
 		return
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // readHere answers a read for which the local copy suffices, if memory has it.
-func (c *Coordinator) readHere(v *view, part ring.Partition, r *Request, key replica.Key) bool {
+func (c *Coordinator) readHere(v *view, part ring.Partition, r *op.Request, key replica.Key) bool {
 	if !c.runHere(v, part, r, key, r.Args, time.Time{}) {
 		return false
 	}
@@ -23,7 +23,7 @@ func (c *Coordinator) readHere(v *view, part ring.Partition, r *Request, key rep
 
 // runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
 // the read, zero for now.
-func (c *Coordinator) runHere(v *view, part ring.Partition, r *Request, key replica.Key, args [][]byte, at time.Time) bool {
+func (c *Coordinator) runHere(v *view, part ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
 	if c.isPending(key.Token) {
 		return false
 	}

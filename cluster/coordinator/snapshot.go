@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"errors"
 	"math/bits"
 	"sync"
 	"time"
@@ -11,16 +10,6 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// Snapshot is the Op of a request whose arguments are a program that only reads strings of its key's slot.
-//
-// R replicas run the program under the slot's lock, and the reply counts if all have read the same records.
-// A replica stores a transaction whole, so the program sees no part of one. Unlike a transaction, a snapshot
-// needs no lead, and goes on without a silent soft primary.
-var Snapshot = &op.Op{Name: "snapshot"}
-
-// ErrNoSnapshot ends a Snapshot whose replicas differ or cannot run it. A Transaction can take its place.
-var ErrNoSnapshot = errors.New("the replicas have no common snapshot of the keys")
-
 // snapshotHedge is the least time before further replicas are asked. The answer of the soft primary is worth
 // a wait: only that node knows whether a transaction holds the keys.
 const snapshotHedge = 20 * time.Millisecond
@@ -29,9 +18,9 @@ const snapshotHedge = 20 * time.Millisecond
 type snapshotRead struct {
 	c *Coordinator
 
-	mu     sync.Mutex // guards all below
-	id     uint64     // 0 once the request is complete
-	req    *Request   // has the reply of the first answer
+	mu     sync.Mutex  // guards all below
+	id     uint64      // 0 once the request is complete
+	req    *op.Request // has the reply of the first answer
 	v      *view
 	part   ring.Partition
 	tally  tally
@@ -41,12 +30,12 @@ type snapshotRead struct {
 }
 
 // submitSnapshot begins a Snapshot that the replicas of t have to answer.
-func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t tally, l op.Levels) {
+func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *op.Request, t tally, l op.Levels) {
 	part, size := v.ring.PartitionOf(token), sizeOf(nil, r.Args)
 	usable, prompt, _ := v.survey(part)
 	t.bad = ^usable
 	if t.hopeless() || size > maxKept || len(r.Args) > maxInlineSteps {
-		endSnapshot(r, ErrNoSnapshot)
+		endSnapshot(r, op.ErrNoSnapshot)
 		return
 	}
 	q := snapshotQuery{v: v, token: token, level: l.R, args: r.Args}
@@ -59,7 +48,7 @@ func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t ta
 		if r.Out, digest, err = c.readSnapshot(&q, r.Out[:0], false); err == nil {
 			t.ok = local
 		}
-		if t.met() || err == ErrNoSnapshot {
+		if t.met() || err == op.ErrNoSnapshot {
 			endSnapshot(r, err)
 			return
 		}
@@ -72,7 +61,7 @@ func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *Request, t ta
 	s.start(prompt, l.Timeout)
 }
 
-func endSnapshot(r *Request, err error) {
+func endSnapshot(r *op.Request, err error) {
 	r.Err = err
 	r.Owner.Complete(r)
 }
@@ -132,7 +121,7 @@ func (s *snapshotRead) lock() bool {
 func (s *snapshotRead) unlock(failed bool) {
 	var err error
 	if failed || s.tally.hopeless() {
-		err = ErrNoSnapshot
+		err = op.ErrNoSnapshot
 	}
 	done := err != nil || s.tally.met()
 	if done {

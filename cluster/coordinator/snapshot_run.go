@@ -71,7 +71,7 @@ func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.
 func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
 	programs, part := c.txns.programs.Load(), q.v.ring.PartitionOf(q.token)
 	if programs == nil || q.v.local[part] < 0 || c.own.Lacks(part) != 0 {
-		return out, 0, ErrNoSnapshot
+		return out, 0, op.ErrNoSnapshot
 	}
 	r := c.txns.snapshots.Get().(*snapshotRun)
 	if r.query, r.block = *q, block; block {
@@ -84,7 +84,7 @@ func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ 
 		r.err = errDetach
 	}
 	if digest, err = r.digest, r.err; c.view.Load() != q.v {
-		err = ErrNoSnapshot
+		err = op.ErrNoSnapshot
 	}
 	if r.query, r.call = (snapshotQuery{}), (op.Run{}); !r.s.Oversized() {
 		c.txns.snapshots.Put(r)
@@ -126,26 +126,26 @@ func (r *snapshotRun) read(s *op.Step) error {
 	// A transaction that holds the key may have stored its effects on other slots already.
 	held := q.level != op.One && q.level != op.LocalOne && r.isHeld(key.Token)
 	if held || s.Op.Write || key.Token.Slot() != q.token.Slot() {
-		return ErrNoSnapshot
+		return op.ErrNoSnapshot
 	}
 	ready, err := r.group.Load(&r.s, key, r.block)
 	if !ready {
 		return errDetach
 	}
 	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*op.Large {
-		return ErrNoSnapshot
+		return op.ErrNoSnapshot
 	}
 	o, part := &r.s.Object, q.v.ring.PartitionOf(key.Token)
 	needsLeader := o.Term != 0 && (!r.c.vouches(key.Token, o) || r.c.mayHaveExpired(o, r.now))
 	if q.level.IsMajority(q.v.placements[part].n) && (!r.c.votes(part) || needsLeader) {
-		return ErrNoSnapshot
+		return op.ErrNoSnapshot
 	}
 	const odd = 0x9e3779b97f4a7c15 // spreads the bits, so that the order of the records counts
 	r.digest = bits.RotateLeft64(r.digest*odd, 31) + recordDigest(&r.s)
 	c := &r.call
 	c.Call = op.Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: q.v.ring.ClusterID, Out: s.Out}
 	if c.Load(&r.s.Object, r.now, r.s.Buf[:0]); c.Do(s.Op) != nil {
-		return ErrNoSnapshot
+		return op.ErrNoSnapshot
 	}
 	s.Out, s.Found = c.Out, c.Exists
 	return nil
@@ -160,7 +160,7 @@ func (r *snapshotRun) Detached() bool { return false }
 
 // Detach implements Tx.
 func (r *snapshotRun) Detach() error {
-	r.err = ErrNoSnapshot
+	r.err = op.ErrNoSnapshot
 	return r.err
 }
 
@@ -168,16 +168,16 @@ func (r *snapshotRun) Detach() error {
 func (r *snapshotRun) Flush(int, bool, func() error) error { return r.Detach() }
 
 // Discard implements Tx.
-func (r *snapshotRun) Discard() { r.err = ErrNoSnapshot }
+func (r *snapshotRun) Discard() { r.err = op.ErrNoSnapshot }
 
 // CommitLast implements Tx.
-func (r *snapshotRun) CommitLast(uint8, []byte) { r.err = ErrNoSnapshot }
+func (r *snapshotRun) CommitLast(uint8, []byte) { r.err = op.ErrNoSnapshot }
 
 // Redo implements Tx.
-func (r *snapshotRun) Redo(op.Step) { r.err = ErrNoSnapshot }
+func (r *snapshotRun) Redo(op.Step) { r.err = op.ErrNoSnapshot }
 
 // AfterCommit implements Tx.
-func (r *snapshotRun) AfterCommit(func()) { r.err = ErrNoSnapshot }
+func (r *snapshotRun) AfterCommit(func()) { r.err = op.ErrNoSnapshot }
 
 // Continue implements Tx.
 func (r *snapshotRun) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.Detach() }

@@ -10,7 +10,7 @@ import (
 )
 
 func (s *txnScene) snapshot(n *testNode, level op.Level, program string) *clientRequest {
-	return s.submit(n, Snapshot, op.Levels{R: level}, program)
+	return s.submit(n, op.Snapshot, op.Levels{R: level}, program)
 }
 
 func TestSnapshotOfOneReplicaIsWhole(t *testing.T) {
@@ -41,7 +41,7 @@ func TestSnapshotGoesOnWithoutASilentSoftPrimary(t *testing.T) {
 			}
 			r = s.snapshot(s.c, op.All, "get A1; get A2")
 			s.drop(s.c, s.a, wire.Branch)
-			s.expect(r, ErrNoSnapshot)
+			s.expect(r, op.ErrNoSnapshot)
 			r = s.snapshot(s.c, op.Quorum, "get A1; get A2")
 			s.drop(s.c, s.a, wire.Branch)
 			if s.c.Lost(s.a.id); s.expect(r, "x,y,") > 0 {
@@ -57,10 +57,10 @@ func TestSnapshotLeavesTheRestToTransactions(t *testing.T) {
 		s.expect(s.run(s.a, "push Alist 1; set Adamaged x"), "1,OK,")
 		script := s.run(s.a, "set Aheld x; sleep 100ms")
 		for _, step := range []string{"get Adiffers", "get Aheld", "get Alist", "get B1", "set A2 x", "sleep 0s"} {
-			s.expect(s.snapshot(s.b, op.Quorum, "get A1; "+step), ErrNoSnapshot)
+			s.expect(s.snapshot(s.b, op.Quorum, "get A1; "+step), op.ErrNoSnapshot)
 		}
 		s.expect(script, "OK,")
 		s.b.damageRecords()
-		s.expect(s.snapshot(s.b, op.One, "get Adamaged"), ErrNoSnapshot)
+		s.expect(s.snapshot(s.b, op.One, "get Adamaged"), op.ErrNoSnapshot)
 	})
 }

@@ -33,10 +33,10 @@ func (c *Coordinator) LevelsFor(key []byte, asked op.Levels) op.Levels {
 }
 
 // raiseForPrefixes makes a request strict if its key is, or any key that its program declares.
-func (c *Coordinator) raiseForPrefixes(r *Request) {
-	r.levels = c.LevelsFor(r.Key, r.levels)
-	if programs := c.txns.programs.Load(); programs != nil && (r.Op == Transaction || r.Op == Snapshot) {
-		(*programs).Keys(r.Args, func(_ uint8, key []byte) { r.levels = c.LevelsFor(key, r.levels) })
+func (c *Coordinator) raiseForPrefixes(r *op.Request) {
+	r.Effective = c.LevelsFor(r.Key, r.Effective)
+	if programs := c.txns.programs.Load(); programs != nil && (r.Op == op.Transaction || r.Op == op.Snapshot) {
+		(*programs).Keys(r.Args, func(_ uint8, key []byte) { r.Effective = c.LevelsFor(key, r.Effective) })
 	}
 }
 

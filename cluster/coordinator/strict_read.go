@@ -58,12 +58,12 @@ func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
 	if (!o.unvouched || o.v.placements[o.part].n == 1) && !o.c.mayHaveExpired(object, now) {
 		return false
 	}
-	levels, _ := o.c.levels(o.req.levels, false)
+	levels, _ := o.c.levels(o.req.Effective, false)
 	return o.c.isLinearizable(o.v, o.v.ring.PartitionOf(o.key.Token), levels.Mode, levels.R)
 }
 
 // queryLeader is query for a strict key. It asks again while the leader changes.
-func (c *Coordinator) queryLeader(ctx context.Context, r *Request, q *wire.Message) error {
+func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
 	if q.ID == 0 {
 		c.Metrics.StrictLeaderReads.Add(1)
 	}

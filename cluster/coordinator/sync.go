@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -49,7 +50,7 @@ type syncer struct {
 
 // readBySync adds a read to the batch of this turn. It returns false if the read has to ask about
 // its key. This node is a replica, and its copy alone does not meet t.
-func (c *Coordinator) readBySync(v *view, part ring.Partition, r *Request, key replica.Key, t *tally, timeout time.Duration) bool {
+func (c *Coordinator) readBySync(v *view, part ring.Partition, r *op.Request, key replica.Key, t *tally, timeout time.Duration) bool {
 	here, s := uint(v.local[part]), &v.states[part]
 	others := v.placements[part].ordered &^ 1
 	if here != 0 {

@@ -42,7 +42,7 @@ type syncBatch struct {
 
 // syncRead is a read in a batch.
 type syncRead struct {
-	req          *Request // nil once the read has left the batch
+	req          *op.Request // nil once the read has left the batch
 	key          replica.Key
 	args         [][]byte
 	disturbances uint64 // of the partition, before the read began
@@ -278,7 +278,7 @@ func (b *syncBatch) handOver(r *syncRead, legacy syncLegacy) {
 	c, req, v := b.c, r.req, b.c.view.Load()
 	r.req, r.awaits = nil, 0
 	part := v.ring.PartitionOf(r.key.Token)
-	levels, timeout := c.levels(req.levels, false)
+	levels, timeout := c.levels(req.Effective, false)
 	t, possible := newTally(levels.R, &v.placements[part])
 	if !possible {
 		c.refuse(req, op.ErrLevel)

@@ -95,13 +95,13 @@ type txn struct {
 }
 
 // submitKeyless begins a transaction that declares no key.
-func (c *Coordinator) submitKeyless(v *view, r *Request) {
-	levels, timeout := c.levels(r.levels, true)
+func (c *Coordinator) submitKeyless(v *view, r *op.Request) {
+	levels, timeout := c.levels(r.Effective, true)
 	w, now := c.getWrite(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
 	w.req, w.kept, w.began, w.deadline = r, r.Lasting, now, now.Add(timeout)
-	r.submitted = c.sinceCreated(now)
-	w.sending = r.sending()
-	r.track.take(noPath | followed) // so that it is not routed again
+	r.Submitted = c.sinceCreated(now)
+	w.sending = sendingBy(r)
+	r.Track.Pin()
 	c.noticePause(now)
 	w.transact(false)
 }

@@ -26,7 +26,7 @@ func appendEntry(dst []byte, flags wire.Flags, key replica.Key, object []byte) [
 }
 
 func appendStep(dst []byte, s *op.Step) []byte {
-	dst = appendString(dst, nameOf(s.Op))
+	dst = appendString(dst, s.Op.WireName())
 	dst = appendString(appendNumber(appendNumber(dst, int(s.DB)), int(s.Proto)), s.Key)
 	dst = appendNumber(dst, len(s.Args))
 	for _, a := range s.Args {

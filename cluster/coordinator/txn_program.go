@@ -10,11 +10,6 @@ import (
 // SetPrograms sets the interpreter of transactions. Until then this node runs none.
 func (c *Coordinator) SetPrograms(p op.Programs) { c.txns.programs.Store(&p) }
 
-// Transaction is the Op of a request whose arguments are a program. The program runs at the soft
-// primary of the request's key, or at this node if the key is nil. The request neither follows another
-// one (Request.After), nor may it be followed.
-var Transaction = &op.Op{Name: "transaction", Write: true}
-
 // maxTxnLoaded bounds the bytes of the records that a transaction reads at one node.
 const maxTxnLoaded = 2 * op.MaxTxnBytes
 

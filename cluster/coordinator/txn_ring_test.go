@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -66,7 +67,7 @@ func TestFormerReplicaRunsNoStep(t *testing.T) {
 			n.SetPrograms(testPrograms{ops: n.o.Ops})
 		}
 		r := &clientRequest{done: make(chan struct{})}
-		r.Op, r.Owner, r.Key, r.Args = Transaction, r, []byte(s.key), [][]byte{[]byte("sleep 100ms"), []byte("incr " + s.key)}
+		r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte(s.key), [][]byte{[]byte("sleep 100ms"), []byte("incr " + s.key)}
 		s.former.Submit(&r.Request)
 		time.Sleep(50 * time.Millisecond)
 		s.adopt(s.last)

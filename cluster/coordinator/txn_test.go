@@ -106,7 +106,7 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 
 // run submits a program, whose lines semicolons separate.
 func (s *txnScene) run(n *testNode, program string) *clientRequest {
-	return s.submit(n, Transaction, op.Levels{}, program)
+	return s.submit(n, op.Transaction, op.Levels{}, program)
 }
 
 func (s *txnScene) submit(n *testNode, op *op.Op, l op.Levels, program string) *clientRequest {

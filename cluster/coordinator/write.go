@@ -88,7 +88,7 @@ func newWriteOp(c *Coordinator) *writeOp {
 // writeSource says where a write comes from, and where its outcome goes: to req, to then, or else to the
 // node that has forwarded it.
 type writeSource struct {
-	req     *Request                    // of a client of this node
+	req     *op.Request                 // of a client of this node
 	then    func(w *writeOp, err error) // of a probe or a query; w is valid during the call
 	sending sending
 	refused uint64 // members whose disks have refused the write before; see memberAt
@@ -201,7 +201,7 @@ func (w *writeOp) begin(hasArrived bool) {
 	w.c.noticePause(w.began)
 	switch {
 	case hasArrived && w.c.gather(w):
-	case w.op == Transaction:
+	case w.op == op.Transaction:
 		w.transact(true)
 	default:
 		w.enter(writeApplying)
@@ -313,7 +313,7 @@ func (w *writeOp) finish() {
 	case err == errMoved:
 		c.Metrics.Rerouted.Add(1)
 		c.reroute(r, w.key.Name, w.args, w.routeBy(c.view.Load()), op.ErrNoQuorum)
-	case err != nil && mayGoOn(err) && !r.track.leave():
+	case err != nil && mayGoOn(err) && !r.Track.Leave():
 		way := w.routeBy(w.v)
 		way.refused = w.refused | 1<<uint(w.v.memberHere(w.part))
 		c.reroute(r, w.key.Name, w.args, way, err)
@@ -322,7 +322,7 @@ func (w *writeOp) finish() {
 		r.Err = err
 		r.Out = pieces.Append(r.Out[:0], w.call.Out)
 		c.putWrite(w)
-		r.track.end()
+		r.Track.End()
 		r.Owner.Complete(r)
 		return
 	}

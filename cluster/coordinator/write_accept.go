@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -14,8 +15,8 @@ import (
 func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
 	levels := levelsOf(m).Or(c.Defaults())
 	w, now := c.getWrite(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, c.o.Ops[string(m.Op)], m.Args, levels), time.Now()
-	if w.op == nil && string(m.Op) == Transaction.Name {
-		w.op = Transaction
+	if w.op == nil && string(m.Op) == op.Transaction.Name {
+		w.op = op.Transaction
 	}
 	sending, age := c.sendingOf(c.peerIn(v, from), m, now, transferTime(sizeOf(m.Key, m.Args))+elementTime(len(m.Args)))
 	w.proto, w.kept, w.began, w.deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)

@@ -27,7 +27,7 @@ type aloneWrite struct {
 }
 
 // writeAlone is the counterpart of readHere for a plain SET. If it returns false, nothing was done.
-func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token, r *Request, now time.Time) bool {
+func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token, r *op.Request, now time.Time) bool {
 	isPlain := r.After == nil && r.Op.After == nil && !dependsOnValue(r.Op, r.Args)
 	if !isPlain || v.local[part] != 0 || c.diskRefuses.Load() {
 		return false
@@ -43,7 +43,7 @@ func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token,
 	c.aloneWrites.Put(w)
 	if stored {
 		r.Err = nil
-		r.track.end()
+		r.Track.End()
 		r.Owner.Complete(r)
 	}
 	return stored

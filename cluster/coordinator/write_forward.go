@@ -28,7 +28,7 @@ type forwardOp struct {
 	id   uint64 // always guarded by mu
 	to   ring.NodeID
 	peer *peer // of to
-	req  *Request
+	req  *op.Request
 
 	state forwardState
 	way   route
@@ -48,7 +48,7 @@ func newForwardOp(c *Coordinator) *forwardOp {
 // forward sends a write to a member; see memberAt. The write is never sent twice, so its outcome is
 // unknown if no answer comes. forward returns false if the member cannot be reached; then nothing
 // was sent, and the caller keeps the request.
-func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, member int) bool {
+func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way route, member int) bool {
 	f := c.forwards.Get().(*forwardOp)
 	prefetch.Value(f)
 	v := way.v
@@ -69,7 +69,7 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 	m, timeout, l := c.getMessage(), way.deadline.Sub(way.now), way.levels
 	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
 	c.stamp(m, f.peer, way.now)
-	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, nameOf(r.Op), args
+	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.WireName(), args
 	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), c.modeOf(l)
 	if v.local[way.part] >= 0 && c.refuses(way.now) {
 		m.Flags |= wire.Refuses
@@ -112,7 +112,7 @@ func (c *Coordinator) forward(r *Request, key []byte, args [][]byte, way route, 
 func (f *forwardOp) keep(key []byte, args [][]byte) {
 	switch f.key, f.args = nil, append(f.args[:0], args...); {
 	case f.way.once:
-	case f.req.lends(args):
+	case f.req.Lends(args):
 		f.key = key
 	default:
 		f.mem, f.key, f.args = keep(f.mem, key, f.args)
@@ -137,7 +137,7 @@ func (f *forwardOp) complete(out []byte, err error) {
 	r.Out, r.Err = pieces.Append(r.Out[:0], out), err
 	c.Metrics.count(err)
 	c.putForward(f)
-	r.track.end()
+	r.Track.End()
 	r.Owner.Complete(r)
 }
 
@@ -174,7 +174,7 @@ func (f *forwardOp) receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	f.peer.diskRefuses.Store(true)
 	f.way.now = time.Now()
-	if f.key == nil || !f.way.now.Before(f.way.deadline) || f.req.track.leave() {
+	if f.key == nil || !f.way.now.Before(f.way.deadline) || f.req.Track.Leave() {
 		f.complete(m.Body, err)
 		return
 	}
@@ -202,7 +202,7 @@ func (f *forwardOp) awaitRing(id uint64) bool {
 		return false
 	}
 	f.state, f.way.refused = forwardDelayed, 0
-	if f.req.track.leave(); f.req.Op == Transaction {
+	if f.req.Track.Leave(); f.req.Op == op.Transaction {
 		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
 	}
 	wait := ringWait
@@ -220,7 +220,7 @@ func (f *forwardOp) mayReroute(id uint64) bool { return f.id == id && f.key != n
 func (f *forwardOp) resume(id uint64) {
 	f.mu.Lock()
 	waits := f.id == id && f.state == forwardDelayed
-	if waits && f.req.blocked() {
+	if waits && f.req.Blocked() {
 		f.c.timers.set(id, timerRing, tick)
 		waits = false
 	}

@@ -159,7 +159,7 @@ func (w *writeOp) delegate(pos int) {
 		w.enter(w.end(errExpired))
 		return
 	}
-	r := &Request{Op: w.op, DB: w.key.DB, Proto: w.proto, Levels: w.levels, Owner: &delegated{w, 1 << uint(pos)}}
+	r := &op.Request{Op: w.op, DB: w.key.DB, Proto: w.proto, Levels: w.levels, Owner: &delegated{w, 1 << uint(pos)}}
 	way := w.routeBy(w.v)
 	way.once = true
 	if !w.c.forward(r, w.key.Name, w.args, way, pos) {
@@ -177,7 +177,7 @@ type delegated struct {
 // Complete implements Completer: it is the step of the state leading when the other node has answered.
 // Where that node has done nothing, this one gets the lead. If that node has another ring or is about
 // to stop, the write first waits for a ring that may bring it elsewhere.
-func (d *delegated) Complete(r *Request) {
+func (d *delegated) Complete(r *op.Request) {
 	w := d.w
 	switch {
 	case mayGoOn(r.Err), errors.Is(r.Err, op.ErrNoQuorum):

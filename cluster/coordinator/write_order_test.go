@@ -46,7 +46,7 @@ func (p *pipelinedClient) submit(s command) bool {
 		}
 	}
 	p.at.Submit(&a.Request)
-	if a.finished() && a.Err == ErrBehind {
+	if a.finished() && a.Err == op.ErrBehind {
 		return false
 	}
 	p.sent, p.calls = append(p.sent, s), append(p.calls, a)
@@ -239,12 +239,12 @@ func TestWriteDoesNotFollowOnAnotherPath(t *testing.T) {
 			t.Fatalf("two writes to one node: the second ends with %v", a.Err)
 		}
 		entry.SetReach(primary.id, Slow)
-		if a := follow(); !a.finished() || a.Err != ErrBehind {
+		if a := follow(); !a.finished() || a.Err != op.ErrBehind {
 			t.Fatalf("the first write is at another node: the second finished %v, %v", a.finished(), a.Err)
 		}
 		tc.deliver(entry, primary, wire.Write)
 		tc.deliverAll()
-		if a := follow(); a.Err == ErrBehind {
+		if a := follow(); a.Err == op.ErrBehind {
 			t.Fatal("the second write has to wait for one that was answered")
 		}
 		tc.deliverAll()
@@ -278,7 +278,7 @@ func TestNoWriteOvertakesHeldWrite(t *testing.T) {
 		}
 		entry.SetReach(primary.id, Up)
 		<-sent
-		if !second.finished() || second.Err != ErrBehind {
+		if !second.finished() || second.Err != op.ErrBehind {
 			t.Errorf("the second write overtakes the first: finished %v, %v", second.finished(), second.Err)
 		}
 		synctest.Wait()

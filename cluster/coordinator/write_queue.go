@@ -228,7 +228,7 @@ func (c *Coordinator) runQueue(st *queueStripe, t ring.Token) {
 // resume runs a write whose turn in the queue has come.
 func (w *writeOp) resume() {
 	switch c := w.c; {
-	case w.op != Transaction:
+	case w.op != op.Transaction:
 		c.o.Replica.Do(w)
 	case w.isGivenUp():
 		w.enter(w.end(op.ErrContended))

@@ -13,15 +13,15 @@ import (
 
 // submitWrite brings a client's write to the key's soft primary: the first replica of the preference
 // list that can be reached.
-func (c *Coordinator) submitWrite(v *view, r *Request) {
-	if r.Key == nil && r.Op == Transaction {
+func (c *Coordinator) submitWrite(v *view, r *op.Request) {
+	if r.Key == nil && r.Op == op.Transaction {
 		c.submitKeyless(v, r)
 		return
 	}
 	token := ring.TokenOf(r.DB, r.Key)
 	part := v.ring.PartitionOf(token)
 	c.prefetch(v, part, token)
-	levels, timeout := c.levels(r.levels, true)
+	levels, timeout := c.levels(r.Effective, true)
 	size := sizeOf(r.Key, r.Args)
 	if r.Levels.Timeout == 0 {
 		timeout += transferTime(size) + elementTime(len(r.Args))
@@ -42,7 +42,7 @@ func (c *Coordinator) submitWrite(v *view, r *Request) {
 	if mayBeAlone && c.writeAlone(v, part, token, r, now) {
 		return
 	}
-	r.submitted = c.sinceCreated(now)
+	r.Submitted = c.sinceCreated(now)
 	c.route(r, r.Key, r.Args, route{v: v, token: token, part: part, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}, op.ErrNoQuorum)
 }
 
@@ -67,8 +67,8 @@ type route struct {
 // route brings a write to the first replica that can be reached and has not refused it. In sloppy mode
 // the first such fallback takes the write if there is no such replica. The client gets err when too few
 // nodes are left. What key and args hold is borrowed until route returns.
-func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, err error) {
-	if c.hasLeft(r.sending(), way.now) {
+func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route, err error) {
+	if c.hasLeft(sendingBy(r), way.now) {
 		c.refuse(r, errExpired)
 		return
 	}
@@ -90,8 +90,8 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 			}
 			return
 		}
-		if !r.proceed(c.path(&way, primary)) {
-			r.Out, r.Err = r.Out[:0], ErrBehind
+		if !r.Proceed(c.path(&way, primary)) {
+			r.Out, r.Err = r.Out[:0], op.ErrBehind
 			r.Owner.Complete(r)
 			return
 		}
@@ -106,7 +106,7 @@ func (c *Coordinator) route(r *Request, key []byte, args [][]byte, way route, er
 	}
 	w := c.getWrite(v, replica.Key{Token: way.token, DB: r.DB, Name: key}, r.Op, args, way.levels)
 	w.req, w.proto, w.began, w.deadline, w.refused = r, r.Proto, way.now, way.deadline, way.refused
-	w.kept, w.sending = r.lends(args), r.sending()
+	w.kept, w.sending = r.Lends(args), sendingBy(r)
 	w.tally = t
 	w.assign(usable, unknown)
 	if way.refused != 0 {

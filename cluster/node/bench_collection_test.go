@@ -8,14 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
 type awaited chan struct{}
 
-func (a awaited) Complete(*coordinator.Request) { a <- struct{}{} }
+func (a awaited) Complete(*op.Request) { a <- struct{}{} }
 
 // BenchmarkCollection runs commands on a collection that a number of the first command have filled.
 // "?" stands for a random number.
@@ -33,7 +32,7 @@ func BenchmarkCollection(b *testing.B) {
 				var commands []func()
 				for _, text := range bench {
 					words := strings.Fields(text)
-					r := &coordinator.Request{Op: table.Lookup([]byte(words[0])).Op, Proto: 2, Key: []byte("k"), Args: bytes.Fields([]byte(text)), Owner: done}
+					r := &op.Request{Op: table.Lookup([]byte(words[0])).Op, Proto: 2, Key: []byte("k"), Args: bytes.Fields([]byte(text)), Owner: done}
 					commands = append(commands, func() {
 						for i, word := range words {
 							if word == "?" {

@@ -8,7 +8,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -41,11 +40,11 @@ func aloneAt(t testing.TB, gossip string) *cluster.Node {
 
 // finished is a request that ends inside Submit.
 type finished struct {
-	coordinator.Request
+	op.Request
 	ended bool
 }
 
-func (f *finished) Complete(*coordinator.Request) { f.ended = true }
+func (f *finished) Complete(*op.Request) { f.ended = true }
 
 // run runs a command again and again on a few keys that are in memory.
 func run(t testing.TB, n *cluster.Node, name string, words ...string) (again func()) {
@@ -58,7 +57,7 @@ func run(t testing.TB, n *cluster.Node, name string, words ...string) (again fun
 			commands[i] = append(commands[i], []byte(w))
 		}
 	}
-	f := &finished{Request: coordinator.Request{Op: operation, Proto: 2}}
+	f := &finished{Request: op.Request{Op: operation, Proto: 2}}
 	f.Owner = f
 	i := 0
 	return func() {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
@@ -54,7 +53,7 @@ func openSkewed(t *testing.T, i int, join ...string) *skewed {
 // write writes one key; what becomes of it is not the matter here.
 func (s *skewed) write(i int) {
 	key := fmt.Appendf(nil, "key%d", i)
-	_ = s.Do(context.Background(), &coordinator.Request{Op: s.set, Key: key, Args: [][]byte{key}, Levels: op.Levels{Timeout: 200 * time.Millisecond}})
+	_ = s.Do(context.Background(), &op.Request{Op: s.set, Key: key, Args: [][]byte{key}, Levels: op.Levels{Timeout: 200 * time.Millisecond}})
 }
 
 // A node whose clock is ten minutes wrong finds out that its own clock is wrong. The other nodes
@@ -137,7 +136,7 @@ func TestAFullDiskStopsTheClock(t *testing.T) {
 	}()
 	<-n.Joined()
 	write := func() error {
-		return n.Do(context.Background(), &coordinator.Request{Op: set, Key: []byte("key"), Args: [][]byte{[]byte("value")}})
+		return n.Do(context.Background(), &op.Request{Op: set, Key: []byte("key"), Args: [][]byte{[]byte("value")}})
 	}
 	soon(t, "a write", func() bool { return write() == nil })
 	err = nil

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
@@ -36,9 +35,9 @@ var (
 )
 
 // onList runs an operation on the key "list" until it succeeds.
-func (n *Node) onList(t *testing.T, operation *op.Op, paged bool) *coordinator.Request {
+func (n *Node) onList(t *testing.T, operation *op.Op, paged bool) *op.Request {
 	t.Helper()
-	r := &coordinator.Request{Op: operation, Key: []byte("list"), Args: [][]byte{[]byte("x")}, Paged: paged, Levels: op.Levels{Timeout: time.Minute}}
+	r := &op.Request{Op: operation, Key: []byte("list"), Args: [][]byte{[]byte("x")}, Paged: paged, Levels: op.Levels{Timeout: time.Minute}}
 	soon(t, operation.Name, func() bool { return n.Do(t.Context(), r) == nil })
 	return r
 }
@@ -80,7 +79,7 @@ func TestLifeOfALargeList(t *testing.T) {
 			return n.Entropy().Filled.Load() > 0
 		})
 	}
-	var replies []*coordinator.Request
+	var replies []*op.Request
 	for _, n := range f.nodes {
 		replies = append(replies, n.onList(t, readList, true))
 	}

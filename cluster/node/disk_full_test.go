@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -63,7 +62,7 @@ func threeWithReserve(t *testing.T) ([]*Node, []*vfs.Mem) {
 }
 
 func (n *Node) runAtAll(t *testing.T, operation string, key any) (found bool, err error) {
-	r := &coordinator.Request{Op: fullOps[operation], Key: fmt.Append(nil, key), Args: [][]byte{[]byte(operation)}}
+	r := &op.Request{Op: fullOps[operation], Key: fmt.Append(nil, key), Args: [][]byte{[]byte(operation)}}
 	r.Levels = op.Levels{R: op.All, W: op.All, Timeout: 10 * time.Second}
 	err = n.Do(t.Context(), r)
 	return r.Found, err
@@ -165,7 +164,7 @@ func TestFullDisksDeleteCollectionsThatDiffer(t *testing.T) {
 					n.fillUp(t, disks[i])
 				}
 			}
-			del := &coordinator.Request{Op: fullOps["del"], Key: k.Name, Args: [][]byte{nil}}
+			del := &op.Request{Op: fullOps["del"], Key: k.Name, Args: [][]byte{nil}}
 			soon(t, "the deletion", func() bool { return nodes[0].Do(t.Context(), del) == nil })
 		})
 	}

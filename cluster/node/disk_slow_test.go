@@ -12,7 +12,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
@@ -84,7 +83,7 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 	})
 	key := []byte("key")
 	write := func(at *Node) error {
-		return at.Do(t.Context(), &coordinator.Request{Op: put, Key: key, Args: [][]byte{key}, Levels: op.Levels{W: op.One, Timeout: time.Minute}})
+		return at.Do(t.Context(), &op.Request{Op: put, Key: key, Args: [][]byte{key}, Levels: op.Levels{W: op.One, Timeout: time.Minute}})
 	}
 	soon(t, "a write", func() bool { return write(m) == nil })
 
@@ -98,7 +97,7 @@ func TestASlowFlushOfTheClockOnlyStopsWriteEvents(t *testing.T) {
 		t.Fatal("the clock goes on without its bound")
 	}
 	for range 20 {
-		r := &coordinator.Request{Op: get, Key: key, Levels: op.Levels{R: op.All, Timeout: time.Minute}}
+		r := &op.Request{Op: get, Key: key, Levels: op.Levels{R: op.All, Timeout: time.Minute}}
 		if err := n.Do(t.Context(), r); err != nil || string(r.Out) != "key" {
 			t.Fatalf("a read that needs it: %q, %v", r.Out, err)
 		}

@@ -7,18 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
 // asked is a client's request.
 type asked struct {
-	coordinator.Request
+	op.Request
 	done chan struct{}
 }
 
-// Complete implements coordinator.Completer.
-func (a *asked) Complete(*coordinator.Request) { close(a.done) }
+// Complete implements op.Completer.
+func (a *asked) Complete(*op.Request) { close(a.done) }
 
 // Each of two nodes adds up what the clients of both use most.
 func TestHotOfAllMembers(t *testing.T) {

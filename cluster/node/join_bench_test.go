@@ -11,7 +11,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
@@ -31,7 +30,7 @@ func BenchmarkJoin(b *testing.B) {
 	operation := command.NewTable().Lookup([]byte("set")).Op
 	for i := range b.N {
 		name := fmt.Appendf(nil, "key:%012d", i)
-		if err := n.Do(b.Context(), &coordinator.Request{Op: operation, Proto: 2, Key: name, Args: [][]byte{[]byte("set"), name, []byte(value64)}}); err != nil {
+		if err := n.Do(b.Context(), &op.Request{Op: operation, Proto: 2, Key: name, Args: [][]byte{[]byte("set"), name, []byte(value64)}}); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -39,7 +38,7 @@ func TestNumbersAreGivenOnce(t *testing.T) {
 				case <-time.After(time.Millisecond):
 				}
 				key := string(rune('a' + i%16))
-				r := coordinator.Request{Op: increment, Key: []byte(key), Args: [][]byte{[]byte("incr")}}
+				r := op.Request{Op: increment, Key: []byte(key), Args: [][]byte{[]byte("incr")}}
 				err := f.at(i).Do(t.Context(), &r)
 				mu.Lock()
 				if err != nil {

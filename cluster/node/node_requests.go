@@ -8,8 +8,8 @@ import (
 	"kvstore/cluster/op"
 )
 
-// Submit starts a request on one key; see coordinator.Request.
-func (n *Node) Submit(r *coordinator.Request) { n.coord.Submit(r) }
+// Submit starts a request on one key; see op.Request.
+func (n *Node) Submit(r *op.Request) { n.coord.Submit(r) }
 
 // Busy reports whether so many requests are under way that more at once bring nothing.
 func (n *Node) Busy() bool { return n.load.Saturated() }
@@ -30,7 +30,7 @@ func (n *Node) OnCommitted(fn func(error)) bool { return n.commits.OnCommitted(f
 
 // Do runs a request and waits for its end and its commit. The request's timeout bounds the wait,
 // and so does the deadline of ctx. It returns the request's Err.
-func (n *Node) Do(ctx context.Context, r *coordinator.Request) error {
+func (n *Node) Do(ctx context.Context, r *op.Request) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		if left <= 0 {
@@ -55,8 +55,8 @@ func (n *Node) Do(ctx context.Context, r *coordinator.Request) error {
 // completion is the owner of a request that Do waits for.
 type completion chan struct{}
 
-// Complete implements coordinator.Completer.
-func (c completion) Complete(*coordinator.Request) { c <- struct{}{} }
+// Complete implements op.Completer.
+func (c completion) Complete(*op.Request) { c <- struct{}{} }
 
 // Requests returns the metrics of requests on keys.
 func (n *Node) Requests() *coordinator.Metrics { return &n.coord.Metrics }
@@ -67,7 +67,7 @@ func (n *Node) Waiting() int { return n.coord.Waiting() }
 // Rest returns the rest of a transaction's long reply.
 func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
 
-// SetPrograms sets the interpreter of transactions; see coordinator.Transaction.
+// SetPrograms sets the interpreter of transactions; see op.Transaction.
 func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }
 
 // LevelsFor returns the levels at which a request on a key runs; see coordinator.Coordinator.LevelsFor.

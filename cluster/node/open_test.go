@@ -9,7 +9,6 @@ import (
 	"github.com/rs/zerolog"
 	"go.uber.org/goleak"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/rpc"
@@ -91,9 +90,9 @@ func TestDoKeepsToItsContext(t *testing.T) {
 		{0, time.Hour, time.Second}, // the write timeout as it comes
 		{0, 900 * time.Millisecond, 900 * time.Millisecond},
 	} {
-		var r *coordinator.Request
+		var r *op.Request
 		seen := time.Duration(0)
-		r = &coordinator.Request{
+		r = &op.Request{
 			Op:  &op.Op{Name: "look", Write: true, Run: func(*op.Call) { seen = r.Levels.Timeout }},
 			Key: []byte("k"), Levels: op.Levels{Timeout: c.own},
 		}
@@ -112,7 +111,7 @@ func TestDoKeepsToItsContext(t *testing.T) {
 	ctx, cancel := context.WithDeadline(t.Context(), time.Unix(1, 0))
 	defer cancel()
 	ran := false
-	r := &coordinator.Request{Op: &op.Op{Name: "look", Write: true, Run: func(*op.Call) { ran = true }}, Key: []byte("k")}
+	r := &op.Request{Op: &op.Op{Name: "look", Write: true, Run: func(*op.Call) { ran = true }}, Key: []byte("k")}
 	if err := n.Do(ctx, r); err != op.ErrTimeout || ran {
 		t.Errorf("its time was over: ran %v, %v", ran, err)
 	}

@@ -82,7 +82,7 @@ type Options struct {
 	Transfer  Transfer
 	Cache     evict.Limit
 	// MaxValue is the longest value in bytes that a write may build at this node. The default is
-	// coordinator.DefaultMaxValue.
+	// op.DefaultMaxValue.
 	MaxValue int
 	// Ops are the operations that other nodes may forward to this one, by name.
 	Ops map[string]*op.Op

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -48,7 +47,7 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 		}
 	})
 	write := func(operation *op.Op, key string, args ...[]byte) {
-		if err := n.Do(t.Context(), &coordinator.Request{Op: operation, Key: []byte(key), Args: args}); err != nil {
+		if err := n.Do(t.Context(), &op.Request{Op: operation, Key: []byte(key), Args: args}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/ring"
@@ -61,7 +60,7 @@ func TestARestartedNodeWaitsForTheReplicas(t *testing.T) {
 	p := r.PartitionOf(ring.TokenOf(0, key))
 	levels := op.Levels{Timeout: time.Minute}
 	do := func(n *Node, operation *op.Op, value string) string {
-		q := &coordinator.Request{Op: operation, Key: key, Args: [][]byte{[]byte(value)}, Levels: levels}
+		q := &op.Request{Op: operation, Key: key, Args: [][]byte{[]byte(value)}, Levels: levels}
 		for err := op.ErrNoQuorum; errors.Is(err, op.ErrNoQuorum); {
 			err = n.Do(t.Context(), q)
 		}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -49,7 +48,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 	key := func(i int) []byte { return fmt.Appendf(nil, "key%d", i) }
 	for i := range keys {
 		soon(t, "a write", func() bool {
-			return n.Do(t.Context(), &coordinator.Request{Op: put, Key: key(i), Args: [][]byte{key(i)}, Levels: op.Levels{W: op.All, Timeout: time.Second}}) == nil
+			return n.Do(t.Context(), &op.Request{Op: put, Key: key(i), Args: [][]byte{key(i)}, Levels: op.Levels{W: op.All, Timeout: time.Second}}) == nil
 		})
 	}
 	id, incarnation := m.id.Node, m.id.Incarnation
@@ -74,7 +73,7 @@ func TestAnEmptiedDirectoryTakesItsOldPlace(t *testing.T) {
 		t.Errorf("the refill of %d keys was %+v", keys, f)
 	}
 	for i := range keys {
-		r := &coordinator.Request{Op: get, Key: key(i), Levels: op.Levels{R: op.One, Timeout: time.Minute}}
+		r := &op.Request{Op: get, Key: key(i), Levels: op.Levels{R: op.One, Timeout: time.Minute}}
 		if err := m.Do(t.Context(), r); err != nil || string(r.Out) != string(key(i)) {
 			t.Fatalf("key %d is %q, %v", i, r.Out, err)
 		}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
@@ -160,7 +159,7 @@ func TestTheMajorityIsLost(t *testing.T) {
 	}
 	put := &op.Op{Name: "put", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[0], 0) }}
 	write := func() error {
-		return n.Do(t.Context(), &coordinator.Request{Op: put, Key: []byte("k"), Args: [][]byte{{1}}, Levels: op.Levels{W: op.One, Timeout: time.Second}})
+		return n.Do(t.Context(), &op.Request{Op: put, Key: []byte("k"), Args: [][]byte{{1}}, Levels: op.Levels{W: op.One, Timeout: time.Second}})
 	}
 	soon(t, "a write without the others", func() bool { return write() == nil })
 	if err := n.Recover(t.Context()); err != nil {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
@@ -99,7 +98,7 @@ func (f *flock) at(i int) *Node {
 // write writes keys of its own through all nodes in turn.
 func (f *flock) write(client, i int) {
 	key, value := fmt.Sprintf("%d:%d", client, i%500), fmt.Sprintf("%d:%d", client, i)
-	err := f.at(i).Do(f.t.Context(), &coordinator.Request{
+	err := f.at(i).Do(f.t.Context(), &op.Request{
 		Op: f.set, Key: []byte(key), Args: [][]byte{[]byte(value)}, Levels: op.Levels{Mode: op.Strict},
 	})
 	if f.writes.Add(1); err != nil {
@@ -135,7 +134,7 @@ func (f *flock) end() {
 	f.done.Wait()
 	for key, value := range maps.Clone(f.acked) {
 		for _, n := range f.nodes {
-			r := coordinator.Request{Op: f.get, Key: []byte(key), Args: [][]byte{[]byte("get")}, Levels: op.Levels{Mode: op.Strict}}
+			r := op.Request{Op: f.get, Key: []byte(key), Args: [][]byte{[]byte("get")}, Levels: op.Levels{Mode: op.Strict}}
 			err := n.Do(f.t.Context(), &r)
 			for end := time.Now().Add(time.Minute); err != nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 				err = n.Do(f.t.Context(), &r) // where little is run, nodes seem away for a while

@@ -10,7 +10,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
@@ -127,7 +126,7 @@ func TestALowDiskWeighsLess(t *testing.T) {
 	soon(t, "one ring", func() bool { return f.whole() && len(f.nodes[0].Ring().Transfers) == 0 })
 	for i := range 200 {
 		soon(t, "a write", func() bool {
-			return f.nodes[i%4].Do(context.Background(), &coordinator.Request{Op: put, Key: fmt.Append(nil, i), Args: [][]byte{make([]byte, 1000)},
+			return f.nodes[i%4].Do(context.Background(), &op.Request{Op: put, Key: fmt.Append(nil, i), Args: [][]byte{make([]byte, 1000)},
 				Levels: op.Levels{Timeout: 30 * time.Second}}) == nil
 		})
 	}

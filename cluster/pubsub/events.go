@@ -7,7 +7,7 @@ import (
 	"kvstore/cluster/op"
 )
 
-// Events is a set of keyspace events: a coordinator.EventClass, and the flags below.
+// Events is a set of keyspace events: a op.EventClass, and the flags below.
 type Events uint32
 
 const (

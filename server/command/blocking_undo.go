@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/tidwall/redcon"
+	"kvstore/cluster/op"
 
-	"kvstore/cluster/coordinator"
+	"github.com/tidwall/redcon"
 )
 
 // Undo is the command that returns popped elements to their key. It travels between nodes:
@@ -55,7 +55,7 @@ func flatten(b []byte) (words [][]byte) {
 }
 
 // Request returns the request that runs u, or nil if u is malformed.
-func (u Undo) Request(t *Table) *coordinator.Request {
+func (u Undo) Request(t *Table) *op.Request {
 	if len(u) == 0 || u[0] >= Databases {
 		return nil
 	}
@@ -64,5 +64,5 @@ func (u Undo) Request(t *Table) *coordinator.Request {
 	if cmd == nil || !cmd.Has(Pushes) {
 		return nil
 	}
-	return &coordinator.Request{Op: cmd.Op, DB: u[0], Proto: 2, Key: args[1], Args: args}
+	return &op.Request{Op: cmd.Op, DB: u[0], Proto: 2, Key: args[1], Args: args}
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
@@ -74,13 +73,13 @@ func (c *Ctx) Lines(lines ...string) {
 	}
 }
 
-// Do runs op on one key in database db, with the session's levels and protocol, and waits for it.
-// args are the arguments of the whole command that op expects.
-func (c *Ctx) Do(ctx context.Context, op *op.Op, db uint8, key []byte, args ...[]byte) (reply []byte, err error) {
+// Do runs o on one key in database db, with the session's levels and protocol, and waits for it.
+// args are the arguments of the whole command that o expects.
+func (c *Ctx) Do(ctx context.Context, o *op.Op, db uint8, key []byte, args ...[]byte) (reply []byte, err error) {
 	if c.Tx != nil {
-		return c.Tx.Do(nil, op, db, key, args...)
+		return c.Tx.Do(nil, o, db, key, args...)
 	}
-	r := &coordinator.Request{Op: op, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels(), Client: c.Session.ID, Sender: c.Session.Sender}
+	r := &op.Request{Op: o, DB: db, Key: key, Args: args, Proto: c.Session.Proto, Levels: c.levels(), Client: c.Session.ID, Sender: c.Session.Sender}
 	err = c.Env.Cluster.Do(ctx, r)
 	return r.Out, err
 }

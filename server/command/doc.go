@@ -5,7 +5,7 @@
 // INFO, DOCS, LIST and GETKEYS, ACL categories, the slot that a client routes by, metrics per
 // command and docs/commands.md. The implementation is exactly one of five kinds:
 //
-//   - Op: one operation on one key. The server turns it into a coordinator.Request for the key
+//   - Op: one operation on one key. The server turns it into a op.Request for the key
 //     Args[FirstKey], and the reply is the request's Out. The operation is a pure function of its
 //     arguments, the key's value and the time. It may run on another node.
 //   - Scatter: the same one-key operation for each of several keys (MGET, MSET, DEL). The server

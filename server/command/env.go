@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/op"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
 	"kvstore/server/push"
@@ -81,8 +81,8 @@ type Cluster interface {
 
 // Keyspace is the part of Cluster that accesses keys.
 type Keyspace interface {
-	// Submit starts a request and never blocks; see coordinator.Request.
-	Submit(r *coordinator.Request)
+	// Submit starts a request and never blocks; see op.Request.
+	Submit(r *op.Request)
 	// EndTurn commits the writes of a turn and sends its messages to other nodes. It reports
 	// whether the replies may be sent. With fsync=always they must wait for OnCommitted.
 	EndTurn() (committed bool)
@@ -91,5 +91,5 @@ type Keyspace interface {
 	OnCommitted(fn func(error)) bool
 	// Do runs a request, waits for it and its commit, and returns the request's Err. It ignores
 	// Owner.
-	Do(ctx context.Context, r *coordinator.Request) error
+	Do(ctx context.Context, r *op.Request) error
 }

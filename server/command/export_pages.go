@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
@@ -174,9 +173,9 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 		words := bytes.Fields([]byte(t.readAll))
 		read, args = f.c.Env.Table.Lookup(words[0]).Op, slices.Insert(words, 1, key)
 	}
-	var r *coordinator.Request
+	var r *op.Request
 	if err := persist(ctx, func() error {
-		r = &coordinator.Request{Op: read, DB: db, Key: key, Args: args, Proto: 2, Levels: f.c.levels(), Paged: true}
+		r = &op.Request{Op: read, DB: db, Key: key, Args: args, Proto: 2, Levels: f.c.levels(), Paged: true}
 		return f.c.Env.Cluster.Do(ctx, r)
 	}); err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/rpc/wire"
@@ -27,7 +26,7 @@ type fakeNode struct {
 	clock   hlc.Timestamp
 	objects map[fakeKey]*vclock.Object
 	writes  int // number of changes
-	fail    func(r *coordinator.Request) error
+	fail    func(r *op.Request) error
 	scanErr error
 }
 
@@ -42,7 +41,7 @@ func newFakeNode() *fakeNode {
 	return &fakeNode{id: 1, now: testNow, objects: map[fakeKey]*vclock.Object{}}
 }
 
-func (n *fakeNode) Do(_ context.Context, r *coordinator.Request) error {
+func (n *fakeNode) Do(_ context.Context, r *op.Request) error {
 	if n.fail != nil {
 		if err := n.fail(r); err != nil {
 			return err
@@ -52,7 +51,7 @@ func (n *fakeNode) Do(_ context.Context, r *coordinator.Request) error {
 	return nil
 }
 
-func (n *fakeNode) run(r *coordinator.Request) []byte {
+func (n *fakeNode) run(r *op.Request) []byte {
 	k := fakeKey{r.DB, string(r.Key)}
 	o := n.objects[k]
 	if o == nil {
@@ -84,7 +83,7 @@ type fakeTx struct {
 func (x fakeTx) Do(steps []op.Step) error {
 	for i := range steps {
 		s := &steps[i]
-		s.Out = append(s.Out, x.node.run(&coordinator.Request{Op: s.Op, DB: s.DB, Proto: s.Proto, Key: s.Key, Args: s.Args})...)
+		s.Out = append(s.Out, x.node.run(&op.Request{Op: s.Op, DB: s.DB, Proto: s.Proto, Key: s.Key, Args: s.Args})...)
 	}
 	return nil
 }
@@ -95,7 +94,7 @@ func (fakeTx) Discard()                 {}
 func (fakeTx) Context() context.Context { return context.Background() }
 
 // sent returns the key and arguments as another node would receive them.
-func sent(r *coordinator.Request) (key []byte, args [][]byte) {
+func sent(r *op.Request) (key []byte, args [][]byte) {
 	var m wire.Message
 	if _, err := m.Decode(wire.Append(nil, &wire.Message{Kind: wire.Write, Key: r.Key, Args: r.Args})); err != nil {
 		panic(err)
@@ -167,8 +166,8 @@ func (c *fakeClient) do(args ...string) string {
 	if cmd == nil {
 		return string(out)
 	}
-	request := func(operation *op.Op, key []byte, args [][]byte) *coordinator.Request {
-		return &coordinator.Request{Op: operation, DB: c.session.DB, Proto: c.session.Proto, Key: key, Args: args, Levels: c.session.Levels}
+	request := func(operation *op.Op, key []byte, args [][]byte) *op.Request {
+		return &op.Request{Op: operation, DB: c.session.DB, Proto: c.session.Proto, Key: key, Args: args, Levels: c.session.Levels}
 	}
 	ctx := &Ctx{Session: c.session, Env: c.env, Args: split}
 	switch {
@@ -178,7 +177,7 @@ func (c *fakeClient) do(args ...string) string {
 		ctx.Out = r.Out
 	case cmd.Scatter != nil:
 		n, _, _ := cmd.Keys(split)
-		var parts []*coordinator.Request
+		var parts []*op.Request
 		for i := range n {
 			key, part := cmd.Scatter.Part(cmd, split, i)
 			r := request(cmd.Scatter.Op, key, part)

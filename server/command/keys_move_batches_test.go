@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -19,7 +18,7 @@ func TestCopyInBatches(t *testing.T) {
 		c.do(push...)
 		ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("from")}}
 		fetched, _ := ctx.Do(t.Context(), newMover().fetch, 0, ctx.Args[1], []byte("move-fetch"))
-		c.node.fail = func(*coordinator.Request) error {
+		c.node.fail = func(*op.Request) error {
 			if steps++; steps == 3 && disturbance == "failure" {
 				return op.ErrNoQuorum
 			} else if steps == 3 && disturbance != "" {
@@ -48,7 +47,7 @@ func TestCopyInBatchesWhileFieldsExpire(t *testing.T) {
 	c.do(brief...)
 	ctx := &Ctx{Session: c.session, Env: c.env, Args: [][]byte{nil, []byte("from")}}
 	fetched, _ := ctx.Do(t.Context(), newMover().fetch, 0, ctx.Args[1], []byte("move-fetch"))
-	c.node.fail = func(*coordinator.Request) error {
+	c.node.fail = func(*op.Request) error {
 		if steps++; steps == 3 {
 			c.node.now += 5
 		}

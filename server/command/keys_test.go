@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -165,7 +164,7 @@ func TestKeys(t *testing.T) {
 func TestRenameKeepsConcurrentWrite(t *testing.T) {
 	c := newFakeClient(t)
 	c.do("SET", "a", "old")
-	c.node.fail = func(r *coordinator.Request) error {
+	c.node.fail = func(r *op.Request) error {
 		if r.Op.Name == "move-drop" {
 			c.node.fail = nil
 			c.do("SET", "a", "new")
@@ -181,7 +180,7 @@ func TestClusterErrors(t *testing.T) {
 	c := newFakeClient(t)
 	c.do("MSET", "a", "1", "b", "2")
 	failing := func(operation string, nth int, err error) {
-		c.node.fail = func(r *coordinator.Request) error {
+		c.node.fail = func(r *op.Request) error {
 			if r.Op.Name != operation {
 				return nil
 			}

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -157,7 +156,7 @@ func TestCallLevels(t *testing.T) {
 	f := newFamily(t, 3)
 	f.session.Levels = op.Levels{R: op.Two, W: op.Two, Timeout: time.Second}
 	var seen op.Levels
-	f.node.fail = func(r *coordinator.Request) error {
+	f.node.fail = func(r *op.Request) error {
 		seen = r.Levels
 		return nil
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/resp"
 )
@@ -53,7 +52,7 @@ func (s *Scatter) Begin(out []byte, parts int) Gathering {
 
 // Add processes the next completed parts, in the order of the keys. It returns false once a part
 // has failed.
-func (g *Gathering) Add(parts []*coordinator.Request) bool {
+func (g *Gathering) Add(parts []*op.Request) bool {
 	for _, p := range parts {
 		if p.Err == nil || errors.Is(p.Err, op.ErrTimeout) {
 			g.wrote = g.wrote || p.Op.Write
@@ -101,7 +100,7 @@ func (g *Gathering) End() []byte {
 }
 
 // Gather appends the reply of a command whose parts are all complete.
-func (s *Scatter) Gather(out []byte, parts []*coordinator.Request) []byte {
+func (s *Scatter) Gather(out []byte, parts []*op.Request) []byte {
 	g := s.Begin(out, len(parts))
 	g.Add(parts)
 	return g.End()

@@ -3,7 +3,6 @@ package command
 import (
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/server/acl"
 	"kvstore/server/push"
@@ -29,7 +28,7 @@ const (
 // runs the connection's commands.
 type Session struct {
 	ID            uint64
-	Sender        coordinator.Sender // for the requests of its commands; may be nil
+	Sender        op.Sender // for the requests of its commands; may be nil
 	Name          string
 	LibName       string
 	LibVer        string

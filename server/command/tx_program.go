@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Programs runs commands as transactions of the cluster. It implements coordinator.Programs. The first
+// Programs runs commands as transactions of the cluster. It implements op.Programs. The first
 // argument of a program is a header; the command follows. SplitOutput reads its output.
 type Programs struct {
 	Env  *Env
@@ -54,7 +54,7 @@ func (p *Programs) resolve(args [][]byte) *Command {
 	return p.Env.Table.resolveSent(args[1:])
 }
 
-// Keys implements coordinator.Programs.
+// Keys implements op.Programs.
 func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
 	cmd := p.resolve(args)
 	if cmd == nil {
@@ -77,7 +77,7 @@ func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, rea
 	return open, readOnly
 }
 
-// Run implements coordinator.Programs.
+// Run implements op.Programs.
 func (p *Programs) Run(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
 	cmd := p.resolve(args)
 	if cmd == nil {

@@ -67,7 +67,7 @@ func (d *Dir) Create() (*File, error) {
 
 func diskError(err error) error { return fmt.Errorf("the result cannot be kept on the disk: %w", err) }
 
-// File is a sequence of pages. It implements coordinator.Pages.
+// File is a sequence of pages. It implements op.Pages.
 type File struct {
 	dir  *Dir
 	file vfs.File // nil after Close

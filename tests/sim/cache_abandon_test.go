@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
 )
@@ -84,7 +83,7 @@ func TestAbandonedLeaderRestoresNothing(t *testing.T) {
 		s.runFor(3 * time.Second)
 		s.must("del job")
 		s.browse(15)
-		leader.up().Submit(&coordinator.Request{
+		leader.up().Submit(&op.Request{
 			Op: s.ops["append"], Proto: 2, Key: []byte("job"), Args: bytes.Fields([]byte("append job twice")), Owner: &sceneRequest{s: s.scene},
 		})
 		leader.up().EndTurn()

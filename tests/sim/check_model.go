@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -113,9 +112,9 @@ func (m *model) parts(words []string) (parts []part, gather func(replies [][]byt
 		parts = append(parts, part{m, c.Scatter.Op, string(key), of})
 	}
 	return parts, func(replies [][]byte) []byte {
-		requests := make([]*coordinator.Request, len(replies))
+		requests := make([]*op.Request, len(replies))
 		for i, r := range replies {
-			requests[i] = &coordinator.Request{Op: c.Scatter.Op, Out: r}
+			requests[i] = &op.Request{Op: c.Scatter.Op, Out: r}
 		}
 		return c.Scatter.Gather(nil, requests)
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -35,7 +34,7 @@ type call struct {
 	client  *client
 	op      *Op
 	process *process
-	req     coordinator.Request
+	req     op.Request
 }
 
 // schedule schedules the next burst after a random delay with the given mean.
@@ -183,7 +182,7 @@ func (k *call) arrive(words []string) {
 	for _, word := range words {
 		args = append(args, []byte(word))
 	}
-	k.req = coordinator.Request{
+	k.req = op.Request{
 		Op: k.client.w.ops[operation(o.Command)], Proto: 2, Key: []byte(o.Key), Args: args, Levels: o.Levels, Owner: k,
 	}
 	node.Submit(&k.req)
@@ -195,9 +194,9 @@ func (k *call) arrive(words []string) {
 	node.EndTurn()
 }
 
-// Complete implements coordinator.Completer. The client gets the reply after the commit of the
+// Complete implements op.Completer. The client gets the reply after the commit of the
 // turn.
-func (k *call) Complete(*coordinator.Request) {
+func (k *call) Complete(*op.Request) {
 	w := k.client.w
 	w.loop.after(0, func() {
 		if k.process.node == nil || k.process.killed {

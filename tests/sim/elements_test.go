@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -61,9 +60,9 @@ func newElementLoad(w *World) *elementLoad {
 	return l
 }
 
-type completion func(*coordinator.Request)
+type completion func(*op.Request)
 
-func (f completion) Complete(r *coordinator.Request) { f(r) }
+func (f completion) Complete(r *op.Request) { f(r) }
 
 // send runs a command at any machine. The reply of a process that has died meanwhile is unknown.
 func (l *elementLoad) send(k *elementKey, command, element string, then func(reply []string, err error)) {
@@ -73,12 +72,12 @@ func (l *elementLoad) send(k *elementKey, command, element string, then func(rep
 		then(nil, op.ErrNoQuorum)
 		return
 	}
-	r := &coordinator.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: op.Levels{Mode: k.mode}.Or(quorums)}
+	r := &op.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: op.Levels{Mode: k.mode}.Or(quorums)}
 	for _, word := range words {
 		r.Args = append(r.Args, []byte(word))
 	}
 	sent := time.Since(l.began)
-	r.Owner = completion(func(*coordinator.Request) {
+	r.Owner = completion(func(*op.Request) {
 		l.loop.after(0, func() {
 			l.note("%.12s at %s, sent at %.4f: %.60q %v", words, m.name(), sent.Seconds(), bytes.ReplaceAll(r.Out, []byte("x"), nil), r.Err)
 			if _, reply := redcon.ReadNextRESP(r.Out); m.up() != node {

@@ -12,7 +12,7 @@ import (
 type Pipelines struct {
 	Pipeliners int
 	Loops      int           // event loops of each machine; 0: the events of the run handle messages one after another
-	Mode       op.Mode       // default mode of the nodes; 0: coordinator.Strict
+	Mode       op.Mode       // default mode of the nodes; 0: op.Strict
 	Longest    int           // maximum number of commands in a pipeline; 0: longestPipeline
 	Writing    []string      // patterns of commands that write a client's own keys; nil: all
 	Shared     []SharedKey   // keys that all pipeliners use

@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 )
 
@@ -17,7 +16,7 @@ import (
 func (s *scene) try(m int, levels op.Levels, args ...string) error {
 	s.t.Helper()
 	a := &sceneRequest{s: s}
-	a.req = coordinator.Request{Op: s.ops[args[0]], Proto: 2, Key: []byte(args[1]), Levels: levels, Owner: a}
+	a.req = op.Request{Op: s.ops[args[0]], Proto: 2, Key: []byte(args[1]), Levels: levels, Owner: a}
 	for _, arg := range args {
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/tidwall/redcon"
 
 	"kvstore/cluster"
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/storage"
@@ -85,17 +84,17 @@ func (s *scene) get(m int, levels op.Levels, want string) {
 type sceneRequest struct {
 	s    *scene
 	done bool
-	req  coordinator.Request
+	req  op.Request
 }
 
-// Complete implements coordinator.Completer.
-func (a *sceneRequest) Complete(*coordinator.Request) { a.s.loop.after(0, func() { a.done = true }) }
+// Complete implements op.Completer.
+func (a *sceneRequest) Complete(*op.Request) { a.s.loop.after(0, func() { a.done = true }) }
 
 // request runs a command with several arguments and returns its reply.
 func (s *scene) request(m int, levels op.Levels, name, key string, args ...string) redcon.RESP {
 	s.t.Helper()
 	a := &sceneRequest{s: s}
-	a.req = coordinator.Request{Op: s.ops[name], Proto: 2, Key: []byte(key), Levels: levels, Owner: a}
+	a.req = op.Request{Op: s.ops[name], Proto: 2, Key: []byte(key), Levels: levels, Owner: a}
 	for _, arg := range args {
 		a.req.Args = append(a.req.Args, []byte(arg))
 	}

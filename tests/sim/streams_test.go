@@ -13,7 +13,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/types/stream"
 )
@@ -67,11 +66,11 @@ func (l *streamLoad) sendAt(m *machine, levels op.Levels, k *streamKey, command 
 	if words[0] == "xgroup" {
 		words[0] += "|" + words[1]
 	}
-	r := &coordinator.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: levels}
+	r := &op.Request{Op: l.ops[words[0]], Proto: 2, Key: []byte(k.name), Levels: levels}
 	for _, word := range words {
 		r.Args = append(r.Args, []byte(word))
 	}
-	r.Owner = completion(func(*coordinator.Request) {
+	r.Owner = completion(func(*op.Request) {
 		l.loop.after(0, func() {
 			l.note("%.24s at %s: %.200q %v", words, m.name(), bytes.ReplaceAll(r.Out, []byte("x"), nil), r.Err)
 			_, reply := redcon.ReadNextRESP(r.Out)

@@ -3,7 +3,6 @@ package evict
 import (
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -73,7 +72,7 @@ func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error
 	if !e.o.Comparisons.OnlyAtReplicas(e.o.Work.Context(), r, p) {
 		return op.ErrNoQuorum
 	}
-	requests, args := make([]coordinator.Request, len(keys)), [][]byte{[]byte(dropName)}
+	requests, args := make([]op.Request, len(keys)), [][]byte{[]byte(dropName)}
 	for i, k := range keys {
 		q := &requests[i]
 		q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, op.Levels{R: op.All, W: op.All}

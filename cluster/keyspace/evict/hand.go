@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -130,7 +129,7 @@ func candidateOf(k *replica.Head, u *uses, now int64) candidate {
 }
 
 func (e *Evictor) submitEvictions(chosen []candidate) error {
-	requests := make([]coordinator.Request, len(chosen))
+	requests := make([]op.Request, len(chosen))
 	for i, c := range chosen {
 		q := &requests[i]
 		q.Op, q.DB, q.Key, q.Args = e.o.Ops[evictName], c.key.DB, c.key.Name, [][]byte{[]byte(evictName), appendDot(nil, c.newest)}

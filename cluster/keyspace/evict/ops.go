@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/vclock"
@@ -66,11 +65,11 @@ const maxInFlight = 128
 // completions counts the requests in flight.
 type completions struct{ sync.WaitGroup }
 
-// Complete implements coordinator.Completer.
-func (c *completions) Complete(*coordinator.Request) { c.Done() }
+// Complete implements op.Completer.
+func (c *completions) Complete(*op.Request) { c.Done() }
 
 // submit runs requests and waits for them. It stops after a batch with an error, and returns that.
-func (e *Evictor) submit(requests []coordinator.Request) (err error) {
+func (e *Evictor) submit(requests []op.Request) (err error) {
 	var running completions
 	for batch := range slices.Chunk(requests, maxInFlight) {
 		running.Add(len(batch))

@@ -1,0 +1,83 @@
+package op
+
+import (
+	"errors"
+	"unsafe"
+)
+
+// Completer takes back a completed request. Complete is called exactly once, on any goroutine. It
+// may be called before Submit returns.
+type Completer interface {
+	Complete(r *Request)
+}
+
+// Sender is the client of a request.
+type Sender interface {
+	// HasLeft reports whether the client may have given up while this process stood still, which it has
+	// done so many times. Its writes then end with ErrTimeout. Any goroutine may call it, under any lock.
+	HasLeft(pauses uint64) bool
+	// HasClosed reports whether the client has closed its connection. It may be called like HasLeft.
+	HasClosed() bool
+}
+
+// Request is one operation on one key. The caller may reuse a Request; the coordinator owns it from
+// Submit until Complete. Key and Args must stay valid until Submit returns. The coordinator copies
+// what it needs longer.
+type Request struct {
+	Op     *Op
+	DB     uint8
+	Proto  uint8 // RESP protocol of the reply, 2 or 3
+	Key    []byte
+	Args   [][]byte // the whole command; Args[0] is its name
+	Levels Levels
+	Owner  Completer
+	Client uint64 // the connection that has sent it, or 0
+	Sender Sender // nil if the request runs whatever becomes of its client
+	// After is the latest unanswered write of the same client to the same key, nil if there is
+	// none. With After set, the request may end with ErrBehind.
+	After *Request
+
+	// Lasting says that the memory of Key and Args is never reused, so that they need not be
+	// copied.
+	Lasting bool
+	// Paged says that the owner reads More.
+	Paged bool
+
+	// The coordinator keeps these while it has the request.
+	Effective Levels // Levels, or those that its keys need
+	Submitted int64  // of a write, as the uptime of the node
+	Track     Track
+	afterUse  uint64 // of After's Track, when this request was submitted
+
+	Out   []byte // the reply in RESP; its memory is reused
+	Err   error  // why there is no reply
+	Found bool   // for reads: the key exists
+	More  Pages  // the rest of a long reply, nil if Out is all
+}
+
+// WireName returns the name of an operation as messages carry it.
+func (o *Op) WireName() []byte { return unsafe.Slice(unsafe.StringData(o.Name), len(o.Name)) }
+
+// Lends reports whether arguments are those of the request, and need no copy. Others are a copy already,
+// whose memory is used again.
+func (r *Request) Lends(args [][]byte) bool {
+	return r.Lasting && len(args) > 0 && &args[0] == &r.Args[0]
+}
+
+// Transaction is the Op of a request whose arguments are a program. The program runs at the soft
+// primary of the request's key, or at this node if the key is nil. The request neither follows another
+// one (Request.After), nor may it be followed.
+var Transaction = &Op{Name: "transaction", Write: true}
+
+// Snapshot is the Op of a request whose arguments are a program that only reads strings of its key's slot.
+//
+// R replicas run the program under the slot's lock, and the reply counts if all have read the same records.
+// A replica stores a transaction whole, so the program sees no part of one. Unlike a transaction, a snapshot
+// needs no lead, and goes on without a silent soft primary.
+var Snapshot = &Op{Name: "snapshot"}
+
+// ErrNoSnapshot ends a Snapshot whose replicas differ or cannot run it. A Transaction can take its place.
+var ErrNoSnapshot = errors.New("the replicas have no common snapshot of the keys")
+
+// DependsOnValue reports whether the reply or the effect of an operation depends on the value of its key.
+func (o *Op) DependsOnValue(args [][]byte) bool { return o.Depends == nil || o.Depends(args) }
