@@ -83,7 +83,7 @@ func (w *monitorLine) Run() {
 		s.conn.Abort()
 		return
 	}
-	if s.pipeline.pagedSlot() != nil {
+	if s.pipeline.isPaging() {
 		b := s.server.pools.buffer()
 		b.b = append(b.b, w.line...)
 		s.pipeline.push(slot{done: true, reply: b})

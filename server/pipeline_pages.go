@@ -48,6 +48,9 @@ func (p *pipeline) pagedSlot() *slot {
 	return nil
 }
 
+// isPaging reports whether there is a pagedSlot. For an empty pipeline it costs no call.
+func (p *pipeline) isPaging() bool { return p.head != p.tail && p.pagedSlot() != nil }
+
 // takePage removes the present page of the pagedSlot. The caller fetches the next one from rest.
 func (p *pipeline) takePage() (page []byte, rest op.Pages) {
 	present, more := p.at(p.head).paged()

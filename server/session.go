@@ -198,8 +198,11 @@ func (s *session) endPacket() {
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	return s.flow.isHeld(s.pipeline.pending) || s.blocking.isRunning() || s.yields.isRunning() || s.pipelineFull() ||
-		s.pipeline.parked.elements >= maxParkedElements || s.holdsTooMuch() || s.presence.isListening()
+	if s.pipeline.len() > 0 && (s.pipelineFull() || s.pipeline.parked.elements >= maxParkedElements) {
+		return true
+	}
+	runsAlone := s.flow.isHeld(s.pipeline.pending) || s.blocking.isRunning() || s.yields.isRunning()
+	return runsAlone || s.holdsTooMuch() || s.presence.isListening()
 }
 
 // pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
@@ -302,7 +305,7 @@ func (s *session) Flush() {
 	if hasMore {
 		s.conn.Touch()
 	}
-	if s.pushes.backlog || s.flow.stalled && !s.mustWait() || s.pipeline.pagedSlot() != nil {
+	if s.pushes.backlog || s.flow.stalled && !s.mustWait() || s.pipeline.isPaging() {
 		s.conn.Post((*resumeWork)(s))
 	}
 }
@@ -314,7 +317,7 @@ func (w *resumeWork) Run() { (*session)(w).resume() }
 
 // Drained continues with the input once the client has read its replies.
 func (s *session) Drained() {
-	if s.flow.stalled || s.pushes.backlog || s.pipeline.pagedSlot() != nil {
+	if s.flow.stalled || s.pushes.backlog || s.pipeline.isPaging() {
 		s.resume()
 	}
 }

@@ -44,9 +44,12 @@ func (l *slowLog) keep(b *slowInfo, key []byte, args [][]byte, size int) {
 // waited from the same turn to the same turn get one entry, unless every command is timed. An entry costs
 // as much as a command, and a busy node would otherwise make one for each.
 func (l *slowLog) addParked(cmd *command.Command, b *slowInfo) {
-	if b.since.IsZero() {
-		return
+	if b.since != (time.Time{}) { // unlike IsZero, this lets the compiler inline the method
+		l.addIfSlow(cmd, b)
 	}
+}
+
+func (l *slowLog) addIfSlow(cmd *command.Command, b *slowInfo) {
 	took := l.clock.now().Sub(b.since)
 	if !l.log.Slow(took) || took == l.last && !l.timesLocal() {
 		return
