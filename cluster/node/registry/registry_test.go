@@ -259,3 +259,6 @@ func FuzzDecodeMessage(f *testing.F) {
 		}
 	})
 }
+
+// InUse reports whether a name has a value.
+func (r *Registry) InUse() bool { return r.state.Load().inUse }

@@ -63,7 +63,7 @@ type Options struct {
 	// Window is how far ahead of use the bound is kept. Default DefaultWindow. For a slow disk the
 	// clock adds twice the recent duration of Reserve, up to four windows in total.
 	Window time.Duration
-	// Kept means that the owner calls Extend whenever Low is true and whenever Wanted delivers,
+	// Kept means that the owner calls Extend whenever UntilLow is 0 and whenever Wanted delivers,
 	// until Abandon. Now then never calls Reserve.
 	Kept bool
 }
@@ -268,13 +268,8 @@ func (c *Clock) Abandon() { close(c.abandoned) }
 // Wanted delivers a token when Now waits for Extend. It needs Options.Kept.
 func (c *Clock) Wanted() <-chan struct{} { return c.wanted }
 
-// Low reports whether less than half a window is left, so that Extend is due.
-func (c *Clock) Low() bool {
-	return c.bound.Load() < uint64(c.ahead(c.currentWindow()/2))
-}
-
-// UntilLow returns the time until Low becomes true, at the normal rate. A remote clock can shorten
-// it by at most MaxAhead.
+// UntilLow returns the time until less than half a window is left, so that Extend is due. It assumes
+// the normal rate. A remote clock can shorten it by at most MaxAhead.
 func (c *Clock) UntilLow() time.Duration {
 	left := Timestamp(c.bound.Load()).Millis() - c.ahead(c.currentWindow()/2).Millis()
 	return time.Duration(min(max(left, 0), c.currentWindow().Milliseconds())) * time.Millisecond

@@ -380,3 +380,8 @@ func TestReadingOfTheCaller(t *testing.T) {
 		t.Errorf("%v, %v", got, err)
 	}
 }
+
+// Low reports whether less than half a window is left, so that Extend is due.
+func (c *Clock) Low() bool {
+	return c.bound.Load() < uint64(c.ahead(c.currentWindow()/2))
+}

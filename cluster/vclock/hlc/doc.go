@@ -23,7 +23,7 @@
 //	                    |t t t     second run, begins above the bound
 //
 // The owner of a clock extends the bound in the background, long before it is reached: a ticker
-// asks Low and calls Extend. Where the disk is slow, the bound is further ahead. If the bound is
+// asks UntilLow and calls Extend. Where the disk is slow, the bound is further ahead. If the bound is
 // reached all the same, Now writes a new one itself. With Options.Kept it must not wait for the
 // disk: it wakes the owner, and soon gives up with ErrReserving.
 //
