@@ -62,12 +62,11 @@ type state struct {
 	entries
 	encoded []byte
 	digest  uint64
-	inUse   bool
 }
 
 func newState(all entries) *state {
 	encoded := all.append(nil)
-	return &state{all, encoded, xxhash.Sum64(encoded), all.size() > 0}
+	return &state{all, encoded, xxhash.Sum64(encoded)}
 }
 
 // Open returns a registry with what Options.Save has stored last, which is empty at first.

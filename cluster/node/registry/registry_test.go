@@ -261,4 +261,4 @@ func FuzzDecodeMessage(f *testing.F) {
 }
 
 // InUse reports whether a name has a value.
-func (r *Registry) InUse() bool { return r.state.Load().inUse }
+func (r *Registry) InUse() bool { return r.state.Load().size() > 0 }
