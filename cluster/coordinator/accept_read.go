@@ -14,7 +14,7 @@ import (
 
 // answerTask reads a key for another node.
 type answerTask struct {
-	c       *Coordinator
+	c       *readCoordinator
 	v       *view
 	from    ring.NodeID
 	id      uint64
@@ -31,27 +31,27 @@ type answerTask struct {
 	deadline time.Time // set once the read waits, zero before
 }
 
-// acceptRead answers a read of another node.
-func (c *Coordinator) acceptRead(v *view, from ring.NodeID, m *wire.Message) {
-	part := v.ring.PartitionOf(m.Token)
-	if v.local[part] < 0 && m.Flags&wire.Fallback == 0 {
-		c.reject(from, m, c.misplacedStatus(v, m), "")
+// AcceptRead answers a read of another node.
+func (c *readCoordinator) AcceptRead(v *view, from ring.NodeID, m *wire.Message) {
+	partition := v.Ring.PartitionOf(m.Token)
+	if v.Local[partition] < 0 && m.Flags&wire.Fallback == 0 {
+		c.node.Reject(from, m, c.node.MisplacedStatus(v, m), "")
 		return
 	}
-	if lacks := c.lacks(v, part); lacks != 0 {
+	if lacks := c.node.Lacks(v, partition); lacks != 0 {
 		status := wire.NoQuorum
-		if lacks == owner.LacksLatest && !v.moveOf(part).filling {
+		if lacks == owner.LacksLatest && !v.MoveOf(partition).Filling {
 			status = wire.WrongEpoch // the copy is about to catch up, so the read is worth trying again
 		}
-		c.reject(from, m, status, "")
+		c.node.Reject(from, m, status, "")
 		return
 	}
 	t := c.answers.Get().(*answerTask)
 	t.v, t.from, t.id, t.digest, t.flags, t.kept = v, from, m.ID, m.Digest, m.Flags, false
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.timeout, t.deadline = m.Timeout, time.Time{}
-	t.votes, t.pending = c.votes(part), c.isPending(m.Token)
-	c.o.Replica.Read(t)
+	t.votes, t.pending = c.node.Votes(partition), c.node.HasPendingEffect(m.Token)
+	c.node.Options.Replica.Read(t)
 }
 
 // Key implements replica.Reader.
@@ -76,20 +76,20 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 	c := t.c
 	m := &t.msg
 	*m = wire.Message{Kind: wire.ReadReply, ID: t.id}
-	v := c.view.Load()
+	v := c.node.View()
 	if err == nil {
-		v.ignoreForeign(v.ring.PartitionOf(t.key.Token), s)
+		c.node.IgnoreForeign(v, v.Ring.PartitionOf(t.key.Token), s)
 	}
 	switch {
-	case v != t.v && v.changed(v.ring.PartitionOf(t.key.Token), t.v):
+	case v != t.v && v.Changed(v.Ring.PartitionOf(t.key.Token), t.v):
 		m.Status = wire.WrongEpoch // the local copy may not answer reads any more
 		t.v = v
 	case err != nil:
 		err = storeError(err)
 		m.Status, m.Body = statusOf(err), []byte(err.Error())
 		if errors.Is(err, op.ErrCorrupt) {
-			c.Metrics.CorruptReads.Add(1)
-			c.repairRecord(t.v, t.key, 0, nil)
+			c.node.Metrics.CorruptReads.Add(1)
+			c.RepairRecord(t.v, t.key, 0, nil)
 		}
 	case s.Object.Empty():
 		m.Status = wire.Absent
@@ -104,13 +104,13 @@ func (t *answerTask) Loaded(s *replica.Scratch, err error) {
 	}
 	if !t.votes {
 		m.Flags = wire.Abstains
-	} else if err == nil && !c.vouches(t.key.Token, &s.Object) {
+	} else if err == nil && !c.node.Vouches(t.key.Token, &s.Object) {
 		m.Flags = wire.Unvouched
 	}
 	if t.pending {
 		m.Flags |= wire.Pending
 	}
-	_ = c.send(t.from, t.v, m)
+	_ = c.node.Send(t.from, t.v, m)
 	t.msg = wire.Message{}
 	t.v = nil
 	c.answers.Put(t)

@@ -16,7 +16,7 @@ import (
 // that was acknowledged without this node.
 type mergeTask struct {
 	arrival
-	c         *Coordinator
+	c         *readCoordinator
 	v         *view
 	from      ring.NodeID
 	id        uint64
@@ -41,12 +41,12 @@ type mergeTask struct {
 	finished  func(error)  // takes the outcome of a merge that this node has begun; else nil
 }
 
-// acceptReplicate merges an object of another node.
-func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message) {
+// AcceptReplicate merges an object of another node.
+func (c *readCoordinator) AcceptReplicate(v *view, from ring.NodeID, m *wire.Message) {
 	// This node must be a fallback by its own ring, too. A node that leaves the cluster is none any
 	// more: it holds nothing, and is about to stop.
-	if p := v.ring.PartitionOf(m.Token); !v.stores(p) && !v.isFallbackFor(p, m) {
-		c.reject(from, m, c.misplacedStatus(v, m), "")
+	if p := v.Ring.PartitionOf(m.Token); !v.Stores(p) && !v.IsFallbackFor(p, m) {
+		c.node.Reject(from, m, c.node.MisplacedStatus(v, m), "")
 		return
 	}
 	t := c.merges.Get().(*mergeTask)
@@ -62,7 +62,7 @@ func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message
 	if t.many = m.Kind == wire.ReplicateMany; t.many {
 		c.mergeGroup(t)
 	} else {
-		c.o.Replica.Do(t)
+		c.node.Options.Replica.Do(t)
 	}
 	if len(m.Relay) > 0 {
 		c.passOn(from, k, m)
@@ -72,16 +72,22 @@ func (c *Coordinator) acceptReplicate(v *view, from ring.NodeID, m *wire.Message
 // Merge merges an object that another node has kept for this one, and then calls done, which must
 // not block. Versions that this replica has held and removed are not stored again; see
 // replica.DropOutdated. The key and the object are borrowed until done is called.
-func (c *Coordinator) Merge(k replica.Key, object []byte, done func(error)) {
-	if c.crowded() {
+func (c *readCoordinator) Merge(k replica.Key, object []byte, done func(error)) {
+	if c.node.IsCrowded() {
 		done(op.ErrOverloaded)
 		return
 	}
 	t := c.merges.Get().(*mergeTask)
-	t.v, t.key, t.object, t.flags = c.view.Load(), k, object, wire.Repair
+	t.v, t.key, t.object, t.flags = c.node.View(), k, object, wire.Repair
 	t.origin, t.body, t.target = 0, nil, 0
 	t.kept, t.stale, t.repaired, t.finished = true, false, false, done
-	c.o.Replica.Do(t)
+	c.node.Options.Replica.Do(t)
+}
+
+// MergeLoaded merges an object with the record in s as a replica does. It returns the record to store, or nil.
+func (c *readCoordinator) MergeLoaded(s *replica.Scratch, k replica.Key, object []byte) ([]byte, error) {
+	t := mergeTask{c: c, key: k, object: object}
+	return t.merge(s)
 }
 
 // Key implements replica.Task.
@@ -93,7 +99,7 @@ func (t *mergeTask) Size() int { return len(t.key.Name) + len(t.object) + len(t.
 // Keep implements replica.Task.
 func (t *mergeTask) Keep() {
 	if t.v != nil {
-		t.wait(t.c, t.v.ring.PartitionOf(t.key.Token))
+		t.wait(t.c, t.v.Ring.PartitionOf(t.key.Token))
 	}
 	if t.kept {
 		return
@@ -107,19 +113,19 @@ func (t *mergeTask) Keep() {
 // Apply implements replica.Task. A fallback stores the object together with a hint for its replica,
 // or not at all.
 func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
-	v := t.c.view.Load()
+	v := t.c.node.View()
 	if v != t.v && t.moved(v) {
 		return nil, errMoved
 	}
-	s.InOrder = t.inOrder(v, v.ring.PartitionOf(t.key.Token))
-	if p := t.v.ring.PartitionOf(t.key.Token); t.target != 0 && t.v.ignoreForeign(p, s) {
-		t.c.NoteLostRecords(p)
+	s.InOrder = t.inOrder(v, v.Ring.PartitionOf(t.key.Token))
+	if p := t.v.Ring.PartitionOf(t.key.Token); t.target != 0 && t.c.node.IgnoreForeign(t.v, p, s) {
+		t.c.node.NoteLostRecords(p)
 	}
 	s.Reported = t.reported()
 	write, err := t.merge(s)
 	if err == nil && t.target != 0 && !s.Other.Empty() {
 		var ok bool
-		if s.Beside, ok = t.c.o.Hints.Add(s.Beside, t.target, t.key, len(t.object)); !ok {
+		if s.Beside, ok = t.c.node.Options.Hints.Add(s.Beside, t.target, t.key, len(t.object)); !ok {
 			return nil, op.ErrOverloaded
 		}
 	}
@@ -129,9 +135,9 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 // moved reports whether the partition has changed while the object waited, so that the sender would
 // misread an acknowledgement of this node. So would a read of this node that waits for its repair.
 func (t *mergeTask) moved(v *view) bool {
-	p := v.ring.PartitionOf(t.key.Token)
+	p := v.Ring.PartitionOf(t.key.Token)
 	isCounted := t.finished == nil || t.flags&wire.Covering != 0
-	return isCounted && v.changed(p, t.v) && !v.takesAnyEpoch(p, t.flags)
+	return isCounted && v.Changed(p, t.v) && !v.TakesAnyEpoch(p, t.flags)
 }
 
 // merge returns the object to store, nil if there is nothing to store.
@@ -139,14 +145,14 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 	if err := s.Other.Decode(t.object); err != nil {
 		return nil, err
 	}
-	part := t.c.o.Replica.Forget(t.key.DB, &s.Other)
+	trimmed := t.c.node.Options.Replica.Forget(t.key.DB, &s.Other)
 	if s.Object.Term|s.Other.Term != 0 {
-		return t.mergeStrict(s, part)
+		return t.mergeStrict(s, trimmed)
 	}
-	if t.c.o.Replica.DropOutdated(t.key, &s.Other, &s.Object) {
-		part = true
+	if t.c.node.Options.Replica.DropOutdated(t.key, &s.Other, &s.Object) {
+		trimmed = true
 	}
-	if s.Other.Empty() || s.Object.Empty() && t.c.o.Replica.Gone(t.key, &s.Other) {
+	if s.Other.Empty() || s.Object.Empty() && t.c.node.Options.Replica.Gone(t.key, &s.Other) {
 		return nil, nil
 	}
 	switch {
@@ -156,7 +162,7 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 		if bytes.Equal(s.Stored(), t.object) {
 			return nil, nil
 		}
-		if !part {
+		if !trimmed {
 			return t.object, nil
 		}
 		s.Buf = s.Other.Append(s.Buf[:0])
@@ -212,16 +218,16 @@ func (t *mergeTask) Done(err error) {
 		return
 	}
 	t.end(c, t.key.Token, err)
-	c.noteRefusal(err)
+	c.node.NoteRefusal(err)
 	// The sender may not wait for the answer, so comparing replicas has to find what is missing.
 	if t.finished == nil && err != nil && t.isMissedAfter(err) {
-		c.Metrics.Missed.Add(1)
-		c.o.Missed(t.v.ring.PartitionOf(t.key.Token))
+		c.node.Metrics.Missed.Add(1)
+		c.node.Options.Missed(t.v.Ring.PartitionOf(t.key.Token))
 	}
 	if err == errMoved {
-		t.v = c.view.Load() // its epoch tells the sender of the newer ring
+		t.v = c.node.View() // its epoch tells the sender of the newer ring
 	} else if err != nil && t.target != 0 {
-		c.o.Hints.Undo(t.target)
+		c.node.Options.Hints.Undo(t.target)
 	}
 	if t.finished != nil {
 		t.finished(err)
@@ -234,7 +240,7 @@ func (t *mergeTask) Done(err error) {
 		switch {
 		case err != nil:
 			err = storeError(err)
-			m.Status, m.Body, m.Object = statusOf(err), []byte(err.Error()), c.promiseFor(err, t.key.Token)
+			m.Status, m.Body, m.Object = statusOf(err), []byte(err.Error()), c.node.PromiseFor(err, t.key.Token)
 		case t.uncounted && t.flags&wire.Repair != 0:
 			m.Flags = wire.Unvouched
 		case t.uncounted:
@@ -246,11 +252,11 @@ func (t *mergeTask) Done(err error) {
 		default:
 			m.Flags = t.flags & wire.Later
 		}
-		_ = c.send(t.from, t.v, m)
+		_ = c.node.Send(t.from, t.v, m)
 	}
 	hasReservation := t.stale || t.differs || t.uncounted
 	if t.origin != 0 && err == nil && !hasReservation {
-		c.completeForwarded(t.origin, t.body, t.epoch)
+		c.writes.CompleteForwarded(t.origin, t.body, t.epoch)
 	}
 	c.putMerge(t)
 }
@@ -260,7 +266,7 @@ func (t *mergeTask) isMissedAfter(err error) bool {
 	return errors.Is(err, replica.ErrBusy) || err == replica.ErrGap || t.target != 0
 }
 
-func (c *Coordinator) putMerge(t *mergeTask) {
+func (c *readCoordinator) putMerge(t *mergeTask) {
 	if cap(t.mem) > maxKept || cap(t.enc) > maxKept {
 		return
 	}

@@ -100,7 +100,7 @@ func newBenchCluster(b *testing.B) *benchCluster {
 		})
 		b.Cleanup(func() { n.Coordinator.Close(); rep.Close() })
 		for _, other := range members {
-			n.SetReach(other.ID, Up)
+			n.node.SetReach(other.ID, Up)
 		}
 		n.SetRing(r, true)
 		w.nodes[i] = n
@@ -115,15 +115,15 @@ func BenchmarkRequests(b *testing.B) {
 		for pos, role := range []string{"primary", "second", "third"} {
 			b.Run(op+"/"+role, func(b *testing.B) {
 				w := newBenchCluster(b)
-				v := w.nodes[0].view.Load()
+				v := w.nodes[0].node.View()
 				key, value := []byte("k"), make([]byte, 100)
-				id := v.ring.Replicas(v.ring.PartitionOf(ring.TokenOf(0, key)))[pos]
+				id := v.Ring.Replicas(v.Ring.PartitionOf(ring.TokenOf(0, key)))[pos]
 				n := w.nodes[id-1]
 				r := &Request{Owner: n, Key: key, Args: [][]byte{[]byte("set"), key, value}}
 				var m wire.Message
 				run := func(op string) {
 					n.done = false
-					r.Op = n.o.Ops[op]
+					r.Op = n.node.Options.Ops[op]
 					n.Submit(r)
 					w.deliverAll(b, &m)
 					if !n.done || r.Err != nil {

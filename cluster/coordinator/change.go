@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -44,15 +45,15 @@ type changes struct {
 
 // SetNotifies says which events are wanted. Writes are reported only if they have such an event, or
 // with EventChange.
-func (c *Coordinator) SetNotifies(classes op.EventClass) { c.changes.classes.Store(uint32(classes)) }
+func (n *nodeState) SetNotifies(classes op.EventClass) { n.changes.classes.Store(uint32(classes)) }
 
-func (c *Coordinator) notifies() op.EventClass { return op.EventClass(c.changes.classes.Load()) }
+func (n *nodeState) Notifies() op.EventClass { return op.EventClass(n.changes.classes.Load()) }
 
-// beginChange queues a change, which endChange must end. The caller holds the key's lock.
-func (c *Coordinator) beginChange(k replica.Key, by Writer) *Change {
+// BeginChange queues a change, which EndChange must end. The caller holds the key's lock.
+func (n *nodeState) BeginChange(k replica.Key, by Writer) *Change {
 	k.Name = slices.Clone(k.Name)
 	change := &Change{Key: k, Writer: by}
-	s := &c.changes.shards[uint64(k.Token)%uint64(len(c.changes.shards))]
+	s := &n.changes.shards[uint64(k.Token)%uint64(len(n.changes.shards))]
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queues == nil {
@@ -62,30 +63,25 @@ func (c *Coordinator) beginChange(k replica.Key, by Writer) *Change {
 	return change
 }
 
-// endChange reports a change, if it was stored, as soon as the earlier ones of its key are reported.
-func (c *Coordinator) endChange(change *Change, stored bool) {
+// EndChange reports a change, if it was stored, as soon as the earlier ones of its key are reported.
+func (n *nodeState) EndChange(change *Change, stored bool) {
 	token := change.Key.Token
-	s := &c.changes.shards[uint64(token)%uint64(len(c.changes.shards))]
+	s := &n.changes.shards[uint64(token)%uint64(len(n.changes.shards))]
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if invariant.Enabled && change.ended {
+		panic("nodestate: a change ends twice")
+	}
 	change.ended, change.stored = true, stored
 	queue := s.queues[token]
 	for ; len(queue) > 0 && queue[0].ended; queue = queue[1:] {
 		if queue[0].stored {
-			c.o.Changed(queue[0])
+			n.Options.Changed(queue[0])
 		}
 	}
 	if s.queues[token] = queue; len(queue) == 0 {
 		delete(s.queues, token)
 	}
-}
-
-// writer returns the client of the write.
-func (w *writeOp) writer() Writer {
-	if w.req != nil {
-		return Writer{Node: w.c.o.Self, Client: w.req.Client}
-	}
-	return Writer{Node: w.origin, Request: w.originID}
 }
 
 // noteChange prepares the report of a run that has an effect. expired is Change.Expired. The caller holds
@@ -94,8 +90,8 @@ func (w *writeOp) noteChange(expired bool) {
 	events := w.call.AllEvents()
 	wanted := len(events) > 0 || expired || w.call.Notifies&op.EventChange != 0
 	if w.change == nil && wanted {
-		w.change = w.c.beginChange(w.key, w.writer())
-		w.originPos = -1 // the reply follows the report
+		w.change = w.c.node.BeginChange(w.To.Key, w.Writer())
+		w.To.OriginPos = -1 // the reply follows the report
 	}
 	if w.change != nil {
 		w.change.Events, w.change.Expired = events, expired
@@ -107,23 +103,23 @@ func (w *writeOp) reportChange() {
 	switch {
 	case w.change != nil:
 		w.change.Expired = w.change.Expired && w.err == nil
-		w.c.endChange(w.change, w.wrote || w.err == nil)
+		w.c.node.EndChange(w.change, w.wrote || w.err == nil)
 		w.change = nil
-	case w.c.notifies()&op.EventChange == 0, w.idle, w.role == forBranch, w.op == op.Transaction: // branches report by themselves
+	case w.c.node.Notifies()&op.EventChange == 0, w.idle, w.nested:
 	case w.wrote, w.outcome == runStored && w.err == nil: // changes became wanted after the run
-		w.c.o.Changed(&Change{Key: w.key, Writer: w.writer()})
+		w.c.node.Options.Changed(&Change{Key: w.To.Key, Writer: w.Writer()})
 	}
 }
 
 // reported reports whether every quorum read meets the object once its soft primary has reported the
 // write. That does not hold for repairs, for unacknowledged objects and across data centres.
 func (t *mergeTask) reported() bool {
-	return t.flags&(wire.Repair|wire.NoAck) == 0 && t.v.placements[t.v.ring.PartitionOf(t.key.Token)].ndcs <= 1
+	return t.flags&(wire.Repair|wire.NoAck) == 0 && t.v.Placements[t.v.Ring.PartitionOf(t.key.Token)].NumDCs <= 1
 }
 
 // ClientOf returns Request.Client of a forwarded write that has no answer yet, or 0.
-func (c *Coordinator) ClientOf(request uint64) uint64 {
-	if f, ok := c.pending.find(request).(*forwardOp); ok {
+func (c *writeCoordinator) ClientOf(request uint64) uint64 {
+	if f, ok := c.node.Waiters.Find(request).(*forwardOp); ok {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if f.id == request {
@@ -134,12 +130,12 @@ func (c *Coordinator) ClientOf(request uint64) uint64 {
 }
 
 // IsFirst reports whether this node is the first replica of a key that can be reached.
-func (c *Coordinator) IsFirst(token ring.Token) bool {
-	v := c.view.Load()
-	if v == nil || v.ring.EffectiveN() == 0 {
+func (n *nodeState) IsFirst(token ring.Token) bool {
+	v := n.View()
+	if v == nil || v.Ring.EffectiveN() == 0 {
 		return false
 	}
-	p := v.ring.PartitionOf(token)
-	usable, _, _ := v.survey(p)
-	return v.local[p] >= 0 && first(usable, usable) == int(v.local[p])
+	p := v.Ring.PartitionOf(token)
+	usable, _, _ := v.Survey(p)
+	return v.Local[p] >= 0 && first(usable, usable) == int(v.Local[p])
 }

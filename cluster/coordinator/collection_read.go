@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
@@ -26,15 +27,15 @@ type readPages struct {
 
 // holder is a node that has answered a read.
 type holder struct {
-	id       ring.NodeID
-	fallback bool
+	ID       ring.NodeID
+	Fallback bool
 }
 
 // Collection implements op.Opener. The pages are those of the local copy. If the object is another
 // node's, or has been written since, the operation aborts at the first page that does not match.
 func (o *readOp) Collection(object *vclock.Object) *collection.Copy {
-	o.scratch = o.c.o.Replica.Borrow()
-	return o.c.o.Replica.Collection(o.scratch, o.key, object, nil)
+	o.scratch = o.c.node.Options.Replica.Borrow()
+	return o.c.node.Options.Replica.Collection(o.scratch, o.key, object, nil)
 }
 
 // ran ends a run of the operation that has opened a collection.
@@ -42,7 +43,7 @@ func (o *readOp) ran(object *vclock.Object, err error) {
 	if o.aborted = err != nil; o.aborted {
 		o.agreed = object.Digest()
 	}
-	o.c.o.Replica.Release(o.scratch)
+	o.c.node.Options.Replica.Release(o.scratch)
 	o.scratch = nil
 }
 
@@ -50,11 +51,11 @@ func (o *readOp) ran(object *vclock.Object, err error) {
 // collection. Or the read serves a write on a copy that is being filled, whose elements may have
 // been removed long ago. The caller holds mu.
 func (o *readOp) comparesHeads() bool {
-	isFilling := vclock.HasCollection(o.saw) && o.c.own.Lacks(o.part)&owner.LacksPast != 0
+	isFilling := vclock.HasCollection(o.saw) && o.c.node.Owner.Lacks(o.partition)&owner.LacksPast != 0
 	if vclock.IsPaged(o.saw) || len(o.unequal) > 0 || isFilling {
 		return true
 	}
-	for set := o.tally.ok | o.spent; set != 0; set &= set - 1 {
+	for set := o.tally.OK | o.spent; set != 0; set &= set - 1 {
 		if vclock.IsPaged(o.answered[bits.TrailingZeros64(set)].object) {
 			return true
 		}
@@ -65,7 +66,7 @@ func (o *readOp) comparesHeads() bool {
 // ownHead returns the object that the other answers have to equal: that of the local copy if there
 // is one, else that of a replica. The caller holds mu.
 func (o *readOp) ownHead() []byte {
-	replicas := o.tally.ok &^ o.assigned.byFallbacks()
+	replicas := o.tally.OK &^ o.assigned.ByFallbacks()
 	local := o.local >= 0 && replicas>>uint(o.local)&1 != 0
 	switch {
 	case o.next != nil && (len(o.saw) > 0 || !local):
@@ -73,7 +74,7 @@ func (o *readOp) ownHead() []byte {
 	case local:
 		return o.answered[o.local].object
 	}
-	return o.answered[first(o.tally.ok, replicas)].object
+	return o.answered[first(o.tally.OK, replicas)].object
 }
 
 // compareHeads is conclude for heads. A fallback has only the parts since its replica went down, so
@@ -86,10 +87,10 @@ func (o *readOp) compareHeads() readState {
 		}
 	}
 	differ := uint64(0)
-	for set := o.tally.ok; set != 0; set &= set - 1 {
+	for set := o.tally.OK; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		theirs := o.answered[pos].object
-		if !bytes.Equal(vclock.Visible(theirs), vclock.Visible(own)) && (o.assigned.fallback[pos] == 0 || o.unseen(theirs)) {
+		if !bytes.Equal(vclock.Visible(theirs), vclock.Visible(own)) && (o.assigned.Fallback[pos] == 0 || o.unseen(theirs)) {
 			differ |= 1 << uint(pos)
 		}
 	}
@@ -101,7 +102,7 @@ func (o *readOp) compareHeads() readState {
 	}
 	for set := differ; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		o.unequal = append(o.unequal, holder{o.v.nodeAt(o.part, pos, &o.assigned).id, o.assigned.fallback[pos] != 0})
+		o.unequal = append(o.unequal, holder{o.v.NodeAt(o.partition, pos, &o.assigned).ID, o.assigned.Fallback[pos] != 0})
 	}
 	return o.askOthers(differ)
 }
@@ -109,24 +110,40 @@ func (o *readOp) compareHeads() readState {
 // askOthers asks further replicas in place of those that differ, if enough of them answer promptly.
 // So a write does not wait until a replica that is far behind has caught up. The caller holds mu.
 func (o *readOp) askOthers(differ uint64) readState {
-	_, prompt := o.v.reachable(o.part)
-	if o.next == nil || differ>>uint(o.local)&1 != 0 || !o.fresh.metBy(prompt&^differ&^o.tally.bad&^o.assigned.byFallbacks()) {
+	_, prompt := o.v.Reachable(o.partition)
+	if o.next == nil || differ>>uint(o.local)&1 != 0 || !o.fresh.MetBy(prompt&^differ&^o.tally.Bad&^o.assigned.ByFallbacks()) {
 		return o.end(errUnequal)
 	}
 	o.levels.Mode = op.Strict // a fallback cannot outvote a replica
-	o.tally.ok &^= differ
-	o.tally.bad |= differ
+	o.tally.OK &^= differ
+	o.tally.Bad |= differ
 	if o.met() {
 		return o.reply()
 	}
 	return o.ask()
 }
 
-// handOver passes a read that heads could not answer to a query or to its write, and reports
+// Query is a client's read that has to run at one replica. Key and Args are borrowed.
+type Query struct {
+	Key     replica.Key
+	Args    [][]byte
+	Agreed  uint64 // the digest of the head that the answers have, or 0
+	Strict  bool   // only the leader can answer
+	Pending bool   // a transaction may be about to make the key strict
+	Large   bool   // the value may take long to read
+}
+
+func (o *readOp) isLarge() bool {
+	newest := o.merged.Newest()
+	isLong := newest != nil && len(newest.Value) > op.Large
+	return o.merged.Collection.Used || len(o.unequal) > 0 || isLong
+}
+
+// HandOver passes a read that heads could not answer to a query or to its write, and reports
 // whether it has. No lock is held.
 func (o *readOp) handOver() bool {
 	if len(o.unequal) > 0 && o.err == nil {
-		o.c.o.Missed(o.part) // other replicas have answered in their place
+		o.c.node.Options.Missed(o.partition) // other replicas have answered in their place
 	}
 	headsDiffer := o.err != nil && o.err != term.ErrSuperseded && len(o.unequal) > 0
 	if !o.aborted && !headsDiffer {
@@ -134,11 +151,12 @@ func (o *readOp) handOver() bool {
 	}
 	switch next := o.next.(type) {
 	case nil:
-		o.startQuery()
-	case *writeOp:
-		next.reconcile(o.unequal)
+		strict := o.pending || o.linearizable && o.merged.Term != 0
+		o.c.writes.StartQuery(o.req, Query{Key: o.key, Args: o.args, Agreed: o.agreed, Strict: strict, Pending: o.pending, Large: o.isLarge()})
+	case WriteReader:
+		next.Reconcile(o.unequal)
 	default:
-		next.readDone(nil, op.ErrCorrupt) // only a fill replaces a damaged head
+		next.ReadDone(nil, op.ErrCorrupt) // only a fill replaces a damaged head
 	}
 	return true
 }

@@ -12,16 +12,16 @@ import (
 	"kvstore/cluster/vclock"
 )
 
-// reconcile ends the read of a quorum in which some nodes had another head than the local copy. The
+// Reconcile ends the read of a quorum in which some nodes had another head than the local copy. The
 // write goes on when the local copy has their elements, and the replicas among them have its own. If
 // time runs out, nothing was written, and the next write finds less to do.
-func (w *writeOp) reconcile(with []holder) {
+func (w *writeOp) Reconcile(with []holder) {
 	c := w.c
-	c.Metrics.Repairs.Add(uint64(len(with)))
-	c.o.Collections.Go(w.deadline, func(ctx context.Context) {
-		defer c.o.EndTurn()
+	c.node.Metrics.Repairs.Add(uint64(len(with)))
+	c.node.Options.Collections.Go(w.To.Deadline, func(ctx context.Context) {
+		defer c.node.Options.EndTurn()
 		if err := w.exchange(ctx, with); err != nil {
-			c.o.Missed(w.part)
+			c.node.Options.Missed(w.To.Partition)
 			if w.wrote || w.state != writeReading || !errors.Is(err, op.ErrFull) { // else a replica that lacks less may run the write
 				err = fmt.Errorf("%w: %w: %s", op.ErrNoQuorum, errUnequal, err.Error())
 			}
@@ -37,19 +37,21 @@ func (w *writeOp) reconcile(with []holder) {
 func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 	c := w.c
 	peer := func(h holder) replica.Peer {
-		return func(request []byte) ([]byte, error) { return c.o.Collections.AskElements(ctx, h.id, request) }
+		return func(request []byte) ([]byte, error) {
+			return c.node.Options.Collections.AskElements(ctx, h.ID, request)
+		}
 	}
 	for _, h := range with {
-		if h.id == c.o.Self {
+		if h.ID == c.node.Options.Self {
 			continue
 		}
 		trust, err := w.trustIn(h, peer(h))
 		switch trust.Awaited = true; {
 		case err != nil:
-		case c.o.Terms != nil && c.o.Terms.Used():
-			err = c.pull(ctx, w.key, h.id, trust)
+		case c.node.Options.Terms != nil && c.node.Options.Terms.Used():
+			err = c.reads.Pull(ctx, w.To.Key, h.ID, trust)
 		default:
-			err = c.o.Replica.Pull(w.key, peer(h), trust)
+			err = c.node.Options.Replica.Pull(w.To.Key, peer(h), trust)
 		}
 		if err != nil {
 			return err
@@ -59,14 +61,14 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 		return nil
 	}
 	for _, h := range with {
-		if h.id == c.o.Self || h.fallback {
+		if h.ID == c.node.Options.Self || h.Fallback {
 			continue
 		}
 		to := replica.Awaited(peer(h))
 		// A replica with a full disk may keep its gaps, or nothing could free its space. It takes only
 		// effects that do. A run without an effect is confirmed afterwards.
-		if err := c.o.Replica.Push(w.key, to, 0); errors.Is(err, op.ErrFull) && w.state == writeReading {
-			c.o.Missed(w.part)
+		if err := c.node.Options.Replica.Push(w.To.Key, to, 0); errors.Is(err, op.ErrFull) && w.state == writeReading {
+			c.node.Options.Missed(w.To.Partition)
 		} else if err != nil {
 			return err
 		}
@@ -78,28 +80,28 @@ func (w *writeOp) exchange(ctx context.Context, with []holder) error {
 // the fill will: its old values yield to those of a replica that answers reads.
 func (w *writeOp) trustIn(h holder, peer replica.Peer) (replica.Trust, error) {
 	switch {
-	case h.fallback:
-	case w.v.local[w.part] < 0:
+	case h.Fallback:
+	case w.To.View.Local[w.To.Partition] < 0:
 		return replica.Trust{}, errors.New("a fallback does not copy a replica's collection")
-	case w.c.own.Lacks(w.part)&owner.LacksPast != 0:
-		horizon, err := replica.HorizonAt(w.key, peer)
+	case w.c.node.Owner.Lacks(w.To.Partition)&owner.LacksPast != 0:
+		horizon, err := replica.HorizonAt(w.To.Key, peer)
 		return replica.Trust{Whole: true, ReplaceUpTo: horizon}, err
 	}
 	return replica.Trust{}, nil
 }
 
 // ServeElements serves another node that reconciles a collection with this one, or replays its hint.
-func (c *Coordinator) ServeElements(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+func (c *readCoordinator) ServeElements(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
 	k, use, err := replica.ParseRequest(request)
 	if err != nil {
 		return nil, err
 	}
-	v := c.view.Load()
-	if v == nil || use == replica.AsTarget && !v.stores(v.ring.PartitionOf(k.Token)) {
+	v := c.node.View()
+	if v == nil || use == replica.AsTarget && !v.Stores(v.Ring.PartitionOf(k.Token)) {
 		return nil, op.ErrNotReady
 	}
-	answer, err := c.o.Replica.ServeElements(request, replica.Trust{})
-	if use == replica.AsSource && !c.Filled(k.Token) {
+	answer, err := c.node.Options.Replica.ServeElements(request, replica.Trust{})
+	if use == replica.AsSource && !c.node.Filled(k.Token) {
 		return nil, op.ErrNotReady
 	}
 	return answer, err

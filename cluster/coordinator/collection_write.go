@@ -12,7 +12,7 @@ func (w *writeOp) encode(s *replica.Scratch, o *vclock.Object) (record []byte, e
 		w.enc = o.Append(w.enc[:0])
 		return w.enc, nil
 	}
-	if record, err = w.c.o.Replica.Encode(s, w.key, o); err == nil && !w.isAlone() {
+	if record, err = w.c.node.Options.Replica.Encode(s, w.To.Key, o); err == nil && !w.To.IsAlone() {
 		w.enc = s.Opened().AppendPart(w.enc[:0])
 	}
 	return record, err
@@ -24,7 +24,7 @@ func (t *mergeTask) mergeCollection(s *replica.Scratch) ([]byte, error) {
 	held, sent := &s.Object, &s.Other
 	leavesSiblings := t.flags&wire.Covering != 0 && !sent.CoversSiblings(held)
 	t.stale = leavesSiblings && (!held.CoversSiblings(sent) || hasUnseenSibling(held, sent))
-	write, err := t.c.o.Replica.MergeCollection(s, t.key)
+	write, err := t.c.node.Options.Replica.MergeCollection(s, t.key)
 	storesPart := write != nil && t.holder != 0 && sent.Paged()
 	if storesPart && s.Merged.Collection.Summary.Living != sent.Collection.Summary.Living {
 		t.overtook()

@@ -40,28 +40,118 @@ type contact struct {
 }
 
 // Uptime is a clock of this node that nobody sets.
-func (c *Coordinator) Uptime() time.Duration { return time.Since(c.created) }
+func (n *nodeState) Uptime() time.Duration { return time.Since(n.created) }
+
+// Pong takes the answer of a node to a ping; see quorum.Peer.Pong.
+func (n *nodeState) Pong(id ring.NodeID, rtt, uptime time.Duration) {
+	n.PeerOf(id).Pong(n.Uptime(), rtt, uptime, n.NotePeerPause)
+}
+
+// maxRoundTrip is the longest round trip for which transactions get more time.
+const maxRoundTrip = 300 * time.Millisecond
+
+// RoundTrip returns the time of a round trip to the most distant member.
+func (v *view) RoundTrip() (longest time.Duration) {
+	for _, p := range v.Peers {
+		longest = max(longest, time.Duration(p.contact.rtt.Load()))
+	}
+	return min(longest, maxRoundTrip)
+}
+
+// Stamp says in a request to a peer that it is sent now.
+func (n *nodeState) Stamp(m *wire.Message, to *peer, now time.Time) {
+	m.Now = int64(n.Options.Clock.Present(now))
+	if ahead := to.UptimeAhead(); ahead != 0 {
+		m.Flags |= wire.Timed
+		m.Sent = time.Duration(n.UptimeAt(now) + ahead)
+	}
+}
+
+// sending says who has sent a request, and when. A request of this node has at most client and at.
+type sending struct {
+	client op.Sender
+	by     *peer
+	At     int64 // Uptime
+	until  int64 // the sender waits so long even for a silent node
+}
+
+// SendingOf returns the sending of a request that is read now, and its age. extra is the time that its
+// size adds to the patience of the sender.
+func (n *nodeState) SendingOf(from *peer, m *wire.Message, now time.Time, extra time.Duration) (s sending, age time.Duration) {
+	// Wall clocks may differ by MaxAhead unnoticed. They count even beside Sent, because Uptime stops
+	// while a machine sleeps.
+	age, uptime := n.Options.Clock.Age(hlc.Timestamp(m.Now), now), n.UptimeAt(now)
+	switch {
+	case m.Flags&wire.Timed != 0:
+		age = max(age-hlc.DefaultMaxAhead, time.Duration(uptime)-m.Sent)
+	case levelsOf(m).Mode != op.Strict: // the wait that clients keep after a timeout leaves no time for that
+		age -= hlc.DefaultMaxAhead
+	}
+	if age < 0 || !n.KeepsRule(term.Deadline) {
+		age = 0
+	}
+	at := uptime - int64(age)
+	return sending{by: from, At: at, until: at + int64(silentAfter/2+extra)}, age
+}
+
+// IsAbandoned reports whether the sender of a request may have given it up before its timeout.
+func (n *nodeState) IsAbandoned(s sending) bool {
+	if s.client != nil {
+		return n.HasLeft(s, time.Now())
+	}
+	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.At, s.until)
+}
+
+// HasLeft reports whether a client of this node has given up during a pause before now. That is a pause of this
+// process, or one of a peer for which the request may have waited.
+func (n *nodeState) HasLeft(s sending, now time.Time) bool {
+	if s.client == nil {
+		return false
+	}
+	if n.peerPaused.Load()-s.At > int64(lapseAfter/2) && s.client.HasClosed() {
+		return true
+	}
+	pauses := n.Owner.PausesAt(now)
+	return pauses != 0 && s.client.HasLeft(pauses)
+}
+
+// NotePeerPause says that a peer stands still, or has just done so.
+func (n *nodeState) NotePeerPause() { n.peerPaused.Store(int64(n.Uptime())) }
+
+func sendingBy(r *op.Request) sending { return sending{client: r.Sender, At: r.Submitted} }
+
+// isEventLate reports whether the sender may have given up before the write's event got its time. A write
+// that has not waited takes that time from its beginning, and needs no second look at the clock.
+func (w *writeOp) isEventLate() bool {
+	if w.req != nil && !w.Cmd.Kept {
+		return w.c.node.HasLeft(w.Sending, w.Cmd.Began)
+	}
+	return w.c.node.IsAbandoned(w.Sending)
+}
+
+// UptimeAt returns a time as Uptime.
+func (n *nodeState) UptimeAt(t time.Time) int64 { return int64(t.Sub(n.created)) }
 
 // Pong takes the answer to a ping that was sent rtt ago. uptime is that of the peer when it answered, or 0
-// if it is not known. Calls for one peer must not overlap.
-func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
-	p, now := &c.peerOf(id).contact, c.Uptime()
-	if heard := time.Duration(p.heard.Load()); heard != 0 && now-heard > lapseAfter {
-		c.notePeerPause()
-		if p.lapsed.Store(int64(now)); now-heard > breakAfter {
-			p.broken.Store(int64(now))
+// if it is not known. It calls lapsed after a gap of lapseAfter. Calls for one peer must not overlap.
+func (p *peer) Pong(now, rtt, uptime time.Duration, lapsed func()) {
+	c := &p.contact
+	if heard := time.Duration(c.heard.Load()); heard != 0 && now-heard > lapseAfter {
+		lapsed()
+		if c.lapsed.Store(int64(now)); now-heard > breakAfter {
+			c.broken.Store(int64(now))
 		}
 	}
-	p.heard.Store(int64(now - rtt))
-	p.touch.Store(int64(now - rtt))
-	if usual := time.Duration(p.rtt.Load()); usual != 0 && rtt > usual {
-		p.rtt.Store(int64(min(rtt, usual+usual/4+time.Millisecond)))
+	c.heard.Store(int64(now - rtt))
+	c.touch.Store(int64(now - rtt))
+	if usual := time.Duration(c.rtt.Load()); usual != 0 && rtt > usual {
+		c.rtt.Store(int64(min(rtt, usual+usual/4+time.Millisecond)))
 	} else {
-		p.rtt.Store(int64(rtt))
+		c.rtt.Store(int64(rtt))
 	}
 	// The peer has read its clock between the ping and now. A late answer leaves a wide range, which
 	// does not change what a prompt one has shown.
-	least, ahead := uptime-now, time.Duration(p.ahead.Load())
+	least, ahead := uptime-now, time.Duration(c.ahead.Load())
 	switch {
 	case uptime == 0:
 		ahead = 0
@@ -70,112 +160,37 @@ func (c *Coordinator) Pong(id ring.NodeID, rtt, uptime time.Duration) {
 	default:
 		ahead = min(max(ahead, least), least+rtt)
 	}
-	p.ahead.Store(int64(ahead))
+	c.ahead.Store(int64(ahead))
 }
 
-// maxRoundTrip is the longest round trip for which transactions get more time.
-const maxRoundTrip = 300 * time.Millisecond
-
-// roundTrip returns the time of a round trip to the most distant member.
-func (v *view) roundTrip() (longest time.Duration) {
-	for _, p := range v.peers {
-		longest = max(longest, time.Duration(p.contact.rtt.Load()))
-	}
-	return min(longest, maxRoundTrip)
+// EndContact notes the end of the connection. The next one may reach another process.
+func (p *peer) EndContact(now time.Duration) {
+	p.contact.broken.Store(int64(now))
+	p.contact.heard.Store(0)
+	p.contact.ahead.Store(0)
 }
 
-// endContact notes the end of the connection with a peer. The next one may reach another process.
-func (c *Coordinator) endContact(id ring.NodeID) {
-	p := &c.peerOf(id).contact
-	p.broken.Store(int64(c.Uptime()))
-	p.heard.Store(0)
-	p.ahead.Store(0)
-}
+// UptimeAhead returns the peer's uptime minus this node's, or 0 if that is not known.
+func (p *peer) UptimeAhead() int64 { return p.contact.ahead.Load() }
 
-// stamp says in a request to a peer that it is sent now.
-func (c *Coordinator) stamp(m *wire.Message, to *peer, now time.Time) {
-	m.Now = int64(c.o.Clock.Present(now))
-	if ahead := to.contact.ahead.Load(); ahead != 0 {
-		m.Flags |= wire.Timed
-		m.Sent = time.Duration(c.sinceCreated(now) + ahead)
-	}
-}
-
-// sending says who has sent a request, and when. A request of this node has at most client and at.
-type sending struct {
-	client op.Sender
-	by     *contact
-	at     int64 // Uptime
-	until  int64 // the sender waits so long even for a silent node
-}
-
-// sendingOf returns the sending of a request that is read now, and its age. extra is the time that its
-// size adds to the patience of the sender.
-func (c *Coordinator) sendingOf(from *peer, m *wire.Message, now time.Time, extra time.Duration) (s sending, age time.Duration) {
-	// Wall clocks may differ by MaxAhead unnoticed. They count even beside Sent, because Uptime stops
-	// while a machine sleeps.
-	age, uptime := c.o.Clock.Age(hlc.Timestamp(m.Now), now), c.sinceCreated(now)
-	switch {
-	case m.Flags&wire.Timed != 0:
-		age = max(age-hlc.DefaultMaxAhead, time.Duration(uptime)-m.Sent)
-	case levelsOf(m).Mode != op.Strict: // the wait that clients keep after a timeout leaves no time for that
-		age -= hlc.DefaultMaxAhead
-	}
-	if age < 0 || !c.keeps(term.Deadline) {
-		age = 0
-	}
-	at := uptime - int64(age)
-	return sending{by: &from.contact, at: at, until: at + int64(silentAfter/2+extra)}, age
-}
-
-// isAbandoned reports whether the sender of a request may have given it up before its timeout.
-func (c *Coordinator) isAbandoned(s sending) bool {
-	if s.client != nil {
-		return c.hasLeft(s, time.Now())
-	}
-	if s.by == nil || !c.keeps(term.Deadline) {
-		return false
-	}
-	now, gap := int64(c.Uptime()), time.Duration(0)
-	if heard := s.by.heard.Load(); heard != 0 {
+// MayHaveGivenUp reports whether the peer may have given up a request before its timeout. The peer waits even for
+// a silent node from sent to until. All times are uptimes of this node.
+func (p *peer) MayHaveGivenUp(now, sent, until int64) bool {
+	c, gap := &p.contact, time.Duration(0)
+	if heard := c.heard.Load(); heard != 0 {
 		gap = time.Duration(now - heard)
 	}
-	broken := gap > breakAfter || s.by.broken.Load() > s.at
-	lapsed := gap > lapseAfter || s.by.lapsed.Load() > s.at
-	return broken || lapsed && now > s.until
+	broken := gap > breakAfter || c.broken.Load() > sent
+	lapsed := gap > lapseAfter || c.lapsed.Load() > sent
+	return broken || lapsed && now > until
 }
 
-// hasLeft reports whether a client of this node has given up during a pause before now. That is a pause of this
-// process, or one of a peer for which the request may have waited.
-func (c *Coordinator) hasLeft(s sending, now time.Time) bool {
-	if s.client == nil {
-		return false
-	}
-	if c.peerPaused.Load()-s.at > int64(lapseAfter/2) && s.client.HasClosed() {
-		return true
-	}
-	pauses := c.own.PausesAt(now)
-	return pauses != 0 && s.client.HasLeft(pauses)
+// IsInTouch reports whether the peer has heard from this node since an uptime, or has only just connected.
+func (p *peer) IsInTouch(since int64) bool {
+	isNew := p.contact.heard.Load() == 0 && p.Reach() != Down && p.Reach() != Unknown
+	return isNew || p.contact.touch.Load() > since
 }
 
-// notePeerPause says that a peer stands still, or has just done so.
-func (c *Coordinator) notePeerPause() { c.peerPaused.Store(int64(c.Uptime())) }
-
-func sendingBy(r *op.Request) sending { return sending{client: r.Sender, at: r.Submitted} }
-
-// isEventLate reports whether the sender may have given up before the write's event got its time. A write
-// that has not waited takes that time from its beginning, and needs no second look at the clock.
-func (w *writeOp) isEventLate() bool {
-	if w.req != nil && !w.kept {
-		return w.c.hasLeft(w.sending, w.began)
-	}
-	return w.c.isAbandoned(w.sending)
-}
-
-// isGivenUp reports whether the write must not run any more, because its client may have a timeout.
-func (w *writeOp) isGivenUp() bool {
-	return time.Now().After(w.deadline) && w.c.keeps(term.Deadline) || w.c.isAbandoned(w.sending)
-}
-
-// sinceCreated returns a time as Uptime.
-func (c *Coordinator) sinceCreated(t time.Time) int64 { return int64(t.Sub(c.created)) }
+// roundTrips is about what a transaction on two nodes needs if it has to get a lead and a term first.
+// Every lease and timeout of a branch has so many round trips on top.
+const roundTrips = 12

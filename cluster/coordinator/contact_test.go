@@ -27,19 +27,19 @@ func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
 			_, list := newFiveNodes(t, op.Sloppy, "k")
 			from, to := list[0], list[1]
 			time.Sleep(time.Second)
-			from.Pong(to.id, 0, to.Uptime()-1)
-			to.Pong(from.id, 0, from.Uptime())
+			from.node.Pong(to.id, 0, to.node.Uptime()-1)
+			to.node.Pong(from.id, 0, from.node.Uptime())
 			time.Sleep(c.gap - c.age)
 			m := &wire.Message{Kind: wire.Write}
-			from.stamp(m, from.peerOf(to.id), time.Now())
+			from.node.Stamp(m, from.node.PeerOf(to.id), time.Now())
 			time.Sleep(c.age)
 			if c.lost {
 				to.Lost(from.id)
 			}
-			s, age := to.sendingOf(to.peerOf(from.id), m, time.Now(), c.extra)
-			before := to.isAbandoned(s)
-			to.Pong(from.id, 0, from.Uptime())
-			if after := to.isAbandoned(s); before != c.abandoned || after != c.abandoned || age.Round(ms) != c.age {
+			s, age := to.node.SendingOf(to.node.PeerOf(from.id), m, time.Now(), c.extra)
+			before := to.node.IsAbandoned(s)
+			to.node.Pong(from.id, 0, from.node.Uptime())
+			if after := to.node.IsAbandoned(s); before != c.abandoned || after != c.abandoned || age.Round(ms) != c.age {
 				t.Errorf("%s: age %v; abandoned before the next pong %v, after it %v", name, age, before, after)
 			}
 		})
@@ -51,11 +51,11 @@ func TestLatePongKeepsThePeersClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, list := newFiveNodes(t, op.Sloppy, "k")
 		n, id := list[0], list[1].id
-		n.Pong(id, time.Millisecond, n.Uptime()+time.Hour)
-		answered := n.Uptime() + time.Hour
+		n.node.Pong(id, time.Millisecond, n.node.Uptime()+time.Hour)
+		answered := n.node.Uptime() + time.Hour
 		time.Sleep(time.Second)
-		n.Pong(id, time.Second, answered)
-		if ahead := time.Duration(n.peerOf(id).contact.ahead.Load()); ahead != time.Hour {
+		n.node.Pong(id, time.Second, answered)
+		if ahead := time.Duration(n.node.PeerOf(id).UptimeAhead()); ahead != time.Hour {
 			t.Errorf("the peer is ahead by %v", ahead)
 		}
 	})
@@ -66,12 +66,12 @@ func TestWriteRefusedAsGivenUpIsSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		time.Sleep(time.Second)
-		list[4].Pong(list[0].id, 0, list[0].Uptime()-1)
-		list[0].Pong(list[4].id, 0, list[4].Uptime())
+		list[4].node.Pong(list[0].id, 0, list[0].node.Uptime()-1)
+		list[0].node.Pong(list[4].id, 0, list[4].node.Uptime())
 		r := list[4].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		time.Sleep(lapseAfter + tick)
 		tc.deliverUntil(r)
-		if again := list[4].Metrics.Rerouted.Load(); r.Err != nil || again != 1 {
+		if again := list[4].node.Metrics.Rerouted.Load(); r.Err != nil || again != 1 {
 			t.Errorf("%v after it was routed again %d times", r.Err, again)
 		}
 	})

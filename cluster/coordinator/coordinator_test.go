@@ -14,13 +14,13 @@ func TestSetTimeouts(t *testing.T) {
 	t.Cleanup(c.Close)
 	expect := func(l op.Levels, write bool, want time.Duration) {
 		t.Helper()
-		if _, got := c.levels(l, write); got != want {
+		if _, got := c.node.LevelsAndTimeout(l, write); got != want {
 			t.Errorf("%v, want %v", got, want)
 		}
 	}
 	expect(op.Levels{}, false, 500*time.Millisecond)
 	expect(op.Levels{}, true, time.Second)
-	c.SetTimeouts(2*time.Second, 3*time.Second)
+	c.node.SetTimeouts(2*time.Second, 3*time.Second)
 	expect(op.Levels{}, false, 2*time.Second)
 	expect(op.Levels{}, true, 3*time.Second)
 	expect(op.Levels{Timeout: time.Minute}, true, time.Minute)

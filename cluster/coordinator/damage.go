@@ -18,20 +18,20 @@ const maxRecordRepairs = 256
 // many of them as it takes to meet every acknowledged write without the local copy, merges that with
 // what is left of the local record, and stores it. Until then the record counts as damaged.
 type recordRepair struct {
-	c    *Coordinator
+	c    *readCoordinator
 	key  replica.Key
 	then func(error) // nil when no request waits
 }
 
-// repairRecord begins to replace a damaged record. then, which may be nil, is called once: with nil when
+// RepairRecord begins to replace a damaged record. then, which may be nil, is called once: with nil when
 // the record is whole, or when all replicas agree that there is none.
-func (c *Coordinator) repairRecord(v *view, key replica.Key, timeout time.Duration, then func(error)) {
+func (c *readCoordinator) RepairRecord(v *view, key replica.Key, timeout time.Duration, then func(error)) {
 	if then == nil {
 		then = func(error) {}
 	}
-	part := v.ring.PartitionOf(key.Token)
-	place := &v.placements[part]
-	if place.n < 2 || v.local[part] < 0 {
+	partition := v.Ring.PartitionOf(key.Token)
+	place := &v.Placements[partition]
+	if place.N < 2 || v.Local[partition] < 0 {
 		then(op.ErrCorrupt) // no other node has it
 		return
 	}
@@ -47,48 +47,51 @@ func (c *Coordinator) repairRecord(v *view, key replica.Key, timeout time.Durati
 	}}
 	need := c.repairLevel(place)
 	t, _ := newTally(need, place)
-	levels, usual := c.levels(op.Levels{}, true)
+	levels, usual := c.node.LevelsAndTimeout(op.Levels{}, true)
 	if timeout <= 0 {
 		timeout = usual
 	}
-	read := c.reads.Get().(*readOp)
+	read := c.readOps.Get().(*readOp)
 	read.req, read.next, read.others = nil, h, true
 	read.args = read.args[:0]
-	read.start(v, part, key, t, op.Levels{R: need, W: levels.W}, timeout)
+	read.start(v, partition, key, t, op.Levels{R: need, W: levels.W}, timeout)
 }
+
+// RepairsUnderWay returns the number of damaged records that are being replaced.
+func (c *readCoordinator) RepairsUnderWay() int64 { return c.recordRepairs.Load() }
 
 // repairLevel is how many of the other replicas have to be read.
-func (c *Coordinator) repairLevel(place *placement) op.Level {
-	w, l := place.n/2+1, c.Defaults().W
+func (c *readCoordinator) repairLevel(place *placement) op.Level {
+	w, l := place.N/2+1, c.node.Defaults().W
 	if l > 0 || l == op.LocalOne || l == op.LocalQuorum {
-		w = l.Count(place.n, place.smallestDC())
+		w = l.Count(place.N, place.SmallestDC())
 	}
-	return max(1, min(readLevel(place.n, w), op.Level(place.n-1)))
+	return max(1, min(readLevel(place.N, w), op.Level(place.N-1)))
 }
 
-// need implements reader.
-func (h *recordRepair) need(v *view) (op.Level, tally) {
-	place := &v.placements[v.ring.PartitionOf(h.key.Token)]
+// Need implements reader.
+func (h *recordRepair) Need(v *view) (op.Level, tally) {
+	place := &v.Placements[v.Ring.PartitionOf(h.key.Token)]
 	level := h.c.repairLevel(place)
 	t, _ := newTally(level, place)
 	return level, t
 }
 
-// readDone implements reader.
-func (h *recordRepair) readDone(o *vclock.Object, err error) {
+// ReadDone implements reader.
+func (h *recordRepair) ReadDone(o *vclock.Object, err error) {
 	if err != nil {
 		h.then(err)
 		return
 	}
-	h.c.o.Replica.Do(&replaceTask{c: h.c, key: h.key, object: o.Append(nil), then: h.then})
+	h.c.node.Options.Replica.Do(&replaceTask{c: h.c, key: h.key, object: o.Append(nil), then: h.then})
 }
 
 // repairLocal replaces the local record, which the read has found damaged: by the answers of the read if
 // those are enough, else by reading more replicas. No lock is held.
 func (o *readOp) repairLocal() {
-	others := o.tally.ok &^ (1 << uint(o.v.local[o.part]))
-	if bits.OnesCount64(others) < int(o.c.repairLevel(&o.v.placements[o.part])) {
-		o.c.repairRecord(o.v, o.key, 0, nil)
+	others := o.tally.OK &^ (1 << uint(o.v.Local[o.partition]))
+	if bits.OnesCount64(others) < int(o.c.repairLevel(&o.v.Placements[o.partition])) {
+		o.c.RepairRecord(o.v, o.key, 0, nil)
 		return
 	}
 	if o.merged.Empty() || o.merged.Paged() {
@@ -96,12 +99,12 @@ func (o *readOp) repairLocal() {
 	}
 	key := o.key
 	key.Name = slices.Clone(key.Name)
-	o.c.o.Replica.Do(&replaceTask{c: o.c, key: key, object: o.merged.Append(nil)})
+	o.c.node.Options.Replica.Do(&replaceTask{c: o.c, key: key, object: o.merged.Append(nil)})
 }
 
 // replaceTask replaces a damaged record.
 type replaceTask struct {
-	c      *Coordinator
+	c      *readCoordinator
 	key    replica.Key
 	object []byte
 	then   func(error) // nil when no request waits
@@ -125,25 +128,25 @@ func (t *replaceTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if err := s.Other.Decode(t.object); err != nil {
 		return nil, err
 	}
-	t.c.o.Replica.Forget(t.key.DB, &s.Other)
+	t.c.node.Options.Replica.Forget(t.key.DB, &s.Other)
 	vclock.Merge(&s.Merged, &s.Object, &s.Other)
 	if s.Merged.Empty() {
 		return nil, nil // there is nothing to store that would make the record whole
 	}
 	if s.Merged.Term != 0 {
-		if err := t.c.o.Replica.Learn(s, t.key, &s.Merged); err != nil {
+		if err := t.c.node.Options.Replica.Learn(s, t.key, &s.Merged); err != nil {
 			return nil, err
 		}
 	}
-	return t.c.o.Replica.Encode(s, t.key, &s.Merged)
+	return t.c.node.Options.Replica.Encode(s, t.key, &s.Merged)
 }
 
 // Done implements replica.Task.
 func (t *replaceTask) Done(err error) {
 	if err != nil {
-		t.c.o.Logger.Error().Bytes("key", t.key.Name).Err(err).Msg("a damaged record cannot be replaced")
+		t.c.node.Options.Logger.Error().Bytes("key", t.key.Name).Err(err).Msg("a damaged record cannot be replaced")
 	} else {
-		t.c.Metrics.Repairs.Add(1)
+		t.c.node.Metrics.Repairs.Add(1)
 	}
 	if t.then != nil {
 		t.then(err)
@@ -153,17 +156,17 @@ func (t *replaceTask) Done(err error) {
 // isDamage reports whether an error of the store says that a record is damaged.
 func isDamage(err error) bool { return err != nil && errors.Is(storeError(err), op.ErrCorrupt) }
 
-// repairRecord enters the state repairing: the other replicas are asked for the record that this write
+// RepairRecord enters the state repairing: the other replicas are asked for the record that this write
 // has found damaged. A write that replaces whatever is there, at the only replica, just runs.
 func (w *writeOp) repairRecord() {
-	w.c.Metrics.CorruptReads.Add(1)
+	w.c.node.Metrics.CorruptReads.Add(1)
 	w.record = recordReplaced
 	w.Keep()
-	if w.v.placements[w.part].n == 1 && !dependsOnValue(w.op, w.args) {
+	if w.To.View.Placements[w.To.Partition].N == 1 && !w.Cmd.Op.DependsOnValue(w.Cmd.Args) {
 		w.enter(writeApplying)
 		return
 	}
-	w.c.repairRecord(w.v, w.key, time.Until(w.deadline), func(err error) { w.enter(w.recordRepaired(err)) })
+	w.c.reads.RepairRecord(w.To.View, w.To.Key, time.Until(w.To.Deadline), func(err error) { w.enter(w.recordRepaired(err)) })
 }
 
 // recordRepaired is the step of the state repairing.
@@ -180,16 +183,16 @@ func (w *writeOp) recordRepaired(err error) writeState {
 // Repairs implements replica.Repairer: a damaged record is merged into once the other replicas were asked.
 func (t *mergeTask) Repairs(err error) bool { return t.repaired && isDamage(err) }
 
-// repairRecord asks the other replicas for the record that the object is to be merged into, and then
+// RepairRecord asks the other replicas for the record that the object is to be merged into, and then
 // merges it. Merging it into nothing would make a record that can be read, and lacks what was
 // acknowledged before.
 func (t *mergeTask) repairRecord(damage error) {
-	t.c.Metrics.CorruptReads.Add(1)
+	t.c.node.Metrics.CorruptReads.Add(1)
 	t.repaired = true
 	t.Keep()
-	t.c.repairRecord(t.v, t.key, 0, func(err error) {
+	t.c.RepairRecord(t.v, t.key, 0, func(err error) {
 		if err == nil {
-			t.c.o.Replica.Do(t)
+			t.c.node.Options.Replica.Do(t)
 			return
 		}
 		t.Done(damage)

@@ -52,7 +52,7 @@ func TestDamagedRecordIsReplaced(t *testing.T) {
 						t.Errorf("%q, %v; want %q", r.Out, r.Err, c.want)
 					}
 				}
-				if n := list[c.role].recordRepairs.Load(); n != 0 {
+				if n := list[c.role].reads.RepairsUnderWay(); n != 0 {
 					t.Errorf("%d records are still being replaced", n)
 				}
 			})
@@ -73,7 +73,7 @@ func TestDamagedReplicaAcknowledgesOnlyAfterRepair(t *testing.T) {
 		// Without the third replica, the second one cannot find writes that only these two have
 		// acknowledged.
 		for _, n := range []*testNode{primary, second} {
-			n.SetReach(third.id, Down)
+			n.node.SetReach(third.id, Down)
 			n.Lost(third.id)
 		}
 		r := primary.submit("set", "k", "w")
@@ -85,7 +85,7 @@ func TestDamagedReplicaAcknowledgesOnlyAfterRepair(t *testing.T) {
 			t.Error("the record was replaced by that of one other replica")
 		}
 		for _, n := range []*testNode{primary, second} {
-			n.SetReach(third.id, Up)
+			n.node.SetReach(third.id, Up)
 		}
 		again := primary.submit("set", "k", "x")
 		tc.deliverAll()

@@ -24,15 +24,15 @@
 //
 // At the soft primary a write is in one of these states:
 //
-//	state           it waits for                                        next
-//	applying        the key's lock, an earlier write, the disk          applying repairing awaiting-reach leading electing reading confirming replicating done
-//	repairing       other replicas, to replace a damaged local record   applying done
-//	awaiting-reach  news about which nodes are up                       applying done
-//	leading         the partition's lead, or the node that has it       applying leading done
-//	electing        a term, or the journal, for a strict key            applying done
-//	reading         a quorum, before the operation runs                 applying done
-//	confirming      a quorum that holds the value which the reply tells applying done
-//	replicating     acknowledgements of the stored object               applying done
+//	state           it waits for                                         next
+//	applying        the key's lock, an earlier write, the disk           applying repairing awaiting-reach leading electing reading confirming replicating done
+//	repairing       other replicas, to replace a damaged local record    applying done
+//	awaiting-reach  news about which nodes are up                        applying done
+//	leading         the partition's lead, or the node that has it        applying leading done
+//	electing        a term, or the journal, for a strict key             applying done
+//	reading         a quorum, before the operation runs                  applying done
+//	confirming      a quorum that holds the value which the reply tells  applying done
+//	replicating     acknowledgements of the stored object                applying done
 //
 // A runner runs its operation, and a replication sends the object and counts the acknowledgements. Each
 // partition of a transaction has both, too.
@@ -51,10 +51,10 @@
 // read never returns an older value.
 //
 //	state           it waits for                                     next
-//	gathering       answers of replicas, the local copy              gathering awaiting-ring awaiting-reach repairing done
-//	awaiting-ring   a node that works by another ring                gathering awaiting-ring awaiting-reach repairing done
-//	awaiting-reach  news about which nodes are up                    gathering awaiting-ring awaiting-reach repairing done
-//	repairing       acknowledgements of the merged object            gathering awaiting-ring awaiting-reach repairing done
+//	collecting      answers of replicas, the local copy              collecting awaiting-ring awaiting-reach repairing done
+//	awaiting-ring   a node that works by another ring                collecting awaiting-ring awaiting-reach repairing done
+//	awaiting-reach  news about which nodes are up                    collecting awaiting-ring awaiting-reach repairing done
+//	repairing       acknowledgements of the merged object            collecting awaiting-ring awaiting-reach repairing done
 //
 // A replica may have got something since it answered. It says so when it is repaired, and the answers are
 // merged again (mergeAgain). If a replica is late, one more is asked, within a budget (hedge). The local
@@ -76,7 +76,7 @@
 // writes then run like the steps of one transaction, and share a record and a message (gather_run.go). That
 // includes transactions and scripts on that key alone. The replies for another replica travel with the object.
 //
-// A run without effect on such a key does not enter the state confirming. A gathering repeats it, and sends a
+// A run without effect on such a key does not enter the state confirming. A batch repeats it, and sends a
 // digest. Later writes may have run by the time that a replica shows a missed version, so it ends in ErrTimeout.
 //
 // # Collections

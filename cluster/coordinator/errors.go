@@ -72,9 +72,9 @@ func errorOf(m *wire.Message) error {
 	return &RemoteError{text}
 }
 
-// sendError returns the error that ends a request whose first message could not be sent.
-func (c *Coordinator) sendError(err error) error {
-	if c.o.Overloaded != nil && errors.Is(err, c.o.Overloaded) {
+// SendError returns the error that ends a request whose first message could not be sent.
+func (n *nodeState) SendError(err error) error {
+	if n.Options.Overloaded != nil && errors.Is(err, n.Options.Overloaded) {
 		return op.ErrOverloaded
 	}
 	return op.ErrNoQuorum

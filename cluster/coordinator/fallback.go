@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"math/bits"
+	"slices"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -29,18 +31,18 @@ func (noHints) Undo(ring.NodeID) {}
 // itself, or a fallback while the replica is down. In the zero assignment every replica serves
 // itself. A tally counts positions, so a replica and its fallback count as one.
 type assignment struct {
-	// fallback has, for each position, 1 + the index of its fallback among the partition's
+	// Fallback has, for each position, 1 + the index of its fallback among the partition's
 	// fallbacks; 0 means the replica itself.
-	fallback    [maxPositions + 1]uint8
-	tried       uint64 // indexes of the fallbacks that serve a position, or were found unusable
+	Fallback    [maxPositions + 1]uint8
+	Tried       uint64 // indexes of the fallbacks that serve a position, or were found unusable
 	hasFallback bool   // a fallback serves some position
-	undecided   bool   // the best fallback is Unknown
+	Undecided   bool   // the best fallback is Unknown
 }
 
-// byFallbacks returns the positions that fallbacks serve.
-func (a *assignment) byFallbacks() (positions uint64) {
+// ByFallbacks returns the positions that fallbacks serve.
+func (a *assignment) ByFallbacks() (positions uint64) {
 	if a.hasFallback {
-		for i, f := range a.fallback {
+		for i, f := range a.Fallback {
 			if f != 0 {
 				positions |= 1 << uint(i)
 			}
@@ -60,11 +62,11 @@ func (v *view) fallbacksOf(p ring.Partition) []uint16 {
 		return *list
 	}
 	var list []uint16
-	for _, id := range v.ring.Fallbacks(p, nil) {
-		if v.replicaPosition(p, id) >= 0 {
+	for _, id := range v.Ring.Fallbacks(p, nil) {
+		if v.ReplicaPosition(p, id) >= 0 {
 			continue // the partner gets all writes already
 		}
-		if i, found := v.ring.Index(id); found && len(list) < maxNodes-v.placements[p].writerCount() {
+		if i, found := v.Ring.Index(id); found && len(list) < maxNodes-v.Placements[p].writerCount() {
 			list = append(list, uint16(i))
 		}
 	}
@@ -72,36 +74,36 @@ func (v *view) fallbacksOf(p ring.Partition) []uint16 {
 	return list
 }
 
-// fallbackAt returns the index of a node among the fallbacks of a partition, -1 if it is none.
-func (v *view) fallbackAt(p ring.Partition, id ring.NodeID) int {
+// FallbackAt returns the index of a node among the fallbacks of a partition, -1 if it is none.
+func (v *view) FallbackAt(p ring.Partition, id ring.NodeID) int {
 	for i, m := range v.fallbacksOf(p) {
-		if v.ring.Members[m].ID == id {
+		if v.Ring.Members[m].ID == id {
 			return i
 		}
 	}
 	return -1
 }
 
-// reachOf returns the reach of a member. This node is always Up.
-func (v *view) reachOf(member uint16) Reach {
-	if v.ring.Members[member].ID == v.self {
+// ReachOf returns the reach of a member. This node is always Up.
+func (v *view) ReachOf(member uint16) Reach {
+	if v.Ring.Members[member].ID == v.Self {
 		return Up
 	}
-	return v.peers[member].reachNow()
+	return v.Peers[member].Reach()
 }
 
-// assignFallback assigns the next fallback to a position. It prefers fallbacks that answer
+// AssignFallback assigns the next fallback to a position. It prefers fallbacks that answer
 // promptly, and among them those in the data centre of the replica. If local is true, it considers
 // no other data centre. It returns false if no fallback is left. It also returns false if the best
 // one is Unknown, because another one would lack what that one has stored for the replica. The next
 // call goes on with the fallback after it.
-func (v *view) assignFallback(p ring.Partition, pos int, a *assignment, local bool) bool {
-	home := v.ring.Members[v.lists[p][pos]].DC
+func (v *view) AssignFallback(p ring.Partition, pos int, a *assignment, local bool) bool {
+	home := v.Ring.Members[v.Lists[p][pos]].DC
 	best, rank := -1, 0
 	for i, m := range v.fallbacksOf(p) {
-		reach, near := v.reachOf(m), v.ring.Members[m].DC == home
+		reach, near := v.ReachOf(m), v.Ring.Members[m].DC == home
 		tooFar := local && !near
-		if a.tried>>uint(i)&1 != 0 || reach == Down || tooFar {
+		if a.Tried>>uint(i)&1 != 0 || reach == Down || tooFar {
 			continue
 		}
 		if reach == Unknown {
@@ -118,40 +120,43 @@ func (v *view) assignFallback(p ring.Partition, pos int, a *assignment, local bo
 	if best < 0 {
 		return false
 	}
-	a.tried |= 1 << uint(best)
-	if v.reachOf(v.fallbacksOf(p)[best]) == Unknown {
-		a.undecided = true
+	a.Tried |= 1 << uint(best)
+	if v.ReachOf(v.fallbacksOf(p)[best]) == Unknown {
+		a.Undecided = true
 		return false
 	}
-	a.fallback[pos] = uint8(best + 1)
+	if invariant.Enabled && slices.Contains(a.Fallback[:], uint8(best+1)) {
+		panic("quorum: a fallback serves two positions")
+	}
+	a.Fallback[pos] = uint8(best + 1)
 	a.hasFallback = true
 	return true
 }
 
-// assignFallbacks assigns fallbacks to the positions in away, as far as there are any, and returns
+// AssignFallbacks assigns fallbacks to the positions in away, as far as there are any, and returns
 // the positions that it has filled. It assigns none while a replica is Unknown: that replica may
 // hold writes that a fallback lacks, and may make the others enough.
-func (v *view) assignFallbacks(p ring.Partition, away, unknown uint64, a *assignment, local bool) (filled uint64) {
+func (v *view) AssignFallbacks(p ring.Partition, away, unknown uint64, a *assignment, local bool) (filled uint64) {
 	if unknown != 0 {
 		return 0
 	}
 	for set := away; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		if v.assignFallback(p, pos, a, local) {
+		if v.AssignFallback(p, pos, a, local) {
 			filled |= 1 << uint(pos)
 		}
 	}
 	return filled
 }
 
-// reachableAs is reachable with the fallbacks of an assignment in place of their replicas.
-func (v *view) reachableAs(p ring.Partition, a *assignment) (usable, prompt uint64) {
-	usable, prompt = v.reachable(p)
-	for set := a.byFallbacks(); set != 0; set &= set - 1 {
+// ReachableAs is reachable with the fallbacks of an assignment in place of their replicas.
+func (v *view) ReachableAs(p ring.Partition, a *assignment) (usable, prompt uint64) {
+	usable, prompt = v.Reachable(p)
+	for set := a.ByFallbacks(); set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		bit := uint64(1) << uint(pos)
 		usable, prompt = usable&^bit, prompt&^bit
-		switch v.reachOf(v.fallbacksOf(p)[a.fallback[pos]-1]) {
+		switch v.ReachOf(v.fallbacksOf(p)[a.Fallback[pos]-1]) {
 		case Up:
 			usable, prompt = usable|bit, prompt|bit
 		case Slow, Suspect:
@@ -161,37 +166,37 @@ func (v *view) reachableAs(p ring.Partition, a *assignment) (usable, prompt uint
 	return usable, prompt
 }
 
-// nodeAt returns the node that serves a position.
-func (v *view) nodeAt(p ring.Partition, pos int, a *assignment) *peer {
-	if f := a.fallback[pos]; f != 0 {
-		return v.peers[v.fallbacksOf(p)[f-1]]
+// NodeAt returns the node that serves a position.
+func (v *view) NodeAt(p ring.Partition, pos int, a *assignment) *peer {
+	if f := a.Fallback[pos]; f != 0 {
+		return v.Peers[v.fallbacksOf(p)[f-1]]
 	}
-	return v.peerAt(p, pos)
+	return v.PeerAt(p, pos)
 }
 
-// positionOf returns the position that a node serves, or has as a replica; -1 if none.
-func (v *view) positionOf(p ring.Partition, id ring.NodeID, a *assignment) int {
-	if pos := v.replicaPosition(p, id); pos >= 0 || !a.hasFallback {
+// PositionOf returns the position that a node serves, or has as a replica; -1 if none.
+func (v *view) PositionOf(p ring.Partition, id ring.NodeID, a *assignment) int {
+	if pos := v.ReplicaPosition(p, id); pos >= 0 || !a.hasFallback {
 		return pos
 	}
-	for pos, f := range a.fallback[:len(v.lists[p])] {
-		if f != 0 && v.ring.Members[v.fallbacksOf(p)[f-1]].ID == id {
+	for pos, f := range a.Fallback[:len(v.Lists[p])] {
+		if f != 0 && v.Ring.Members[v.fallbacksOf(p)[f-1]].ID == id {
 			return pos
 		}
 	}
 	return -1
 }
 
-// memberAt returns the member with a number in the list of a partition's replicas followed by its
+// MemberAt returns the member with a number in the list of a partition's replicas followed by its
 // fallbacks.
-func (v *view) memberAt(p ring.Partition, number int) uint16 {
-	if n := v.placements[p].n; number >= n {
+func (v *view) MemberAt(p ring.Partition, number int) uint16 {
+	if n := v.Placements[p].N; number >= n {
 		return v.fallbacksOf(p)[number-n]
 	}
-	return v.ring.ReplicaIndexes(p)[number]
+	return v.Ring.ReplicaIndexes(p)[number]
 }
 
-// isFallbackFor reports whether a message takes this node for a fallback, and this node's ring agrees.
-func (v *view) isFallbackFor(p ring.Partition, m *wire.Message) bool {
-	return m.Flags&wire.Fallback != 0 && v.fallbackAt(p, v.self) >= 0
+// IsFallbackFor reports whether a message takes this node for a fallback, and this node's ring agrees.
+func (v *view) IsFallbackFor(p ring.Partition, m *wire.Message) bool {
+	return m.Flags&wire.Fallback != 0 && v.FallbackAt(p, v.Self) >= 0
 }

@@ -1,8 +1,6 @@
 package coordinator
 
 import (
-	"sync/atomic"
-
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -18,30 +16,20 @@ import (
 
 // SetCollected sets the time up to which the replicas of a partition have collected tombstones.
 // This node is not one of them.
-func (c *Coordinator) SetCollected(p ring.Partition, h hlc.Timestamp) {
-	if v := c.view.Load(); v != nil && int(p) < len(v.states) {
-		storeMax(&v.states[p].collected, uint64(h))
+func (n *nodeState) SetCollected(p ring.Partition, h hlc.Timestamp) {
+	if v := n.View(); v != nil && int(p) < v.Ring.Q {
+		storeMax(&n.copyStates.At(v, p).collected, uint64(h))
 	}
 }
 
-// storeMax raises x to a value if it is lower.
-func storeMax(x *atomic.Uint64, least uint64) {
-	for {
-		before := x.Load()
-		if before >= least || x.CompareAndSwap(before, least) {
-			return
-		}
-	}
-}
-
-// ignoreForeign treats a record as absent if it is a foreign record that has come back. It reports
+// IgnoreForeign treats a record as absent if it is a foreign record that has come back. It reports
 // whether it is.
-func (v *view) ignoreForeign(p ring.Partition, s *replica.Scratch) bool {
-	if v.stores(p) {
+func (n *nodeState) IgnoreForeign(v *view, p ring.Partition, s *replica.Scratch) bool {
+	if v.Stores(p) {
 		return false
 	}
 	newest := s.Object.Newest()
-	if newest == nil || uint64(newest.Time) > v.states[p].collected.Load() {
+	if newest == nil || uint64(newest.Time) > n.copyStates.At(v, p).collected.Load() {
 		return false
 	}
 	s.Ignore()

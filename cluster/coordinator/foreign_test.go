@@ -31,7 +31,7 @@ func TestReappearedForeignRecordCountsAsAbsent(t *testing.T) {
 		for _, n := range list[:3] {
 			n.clearStore()
 		}
-		kept.SetCollected(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), kept.o.Clock.Last())
+		kept.node.SetCollected(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), kept.node.Options.Clock.Last())
 		tc.takeDown(list[:down]...)
 		r := list[at].submit(operation, "k", "new")
 		tc.deliverUntil(r)
@@ -69,7 +69,7 @@ func TestReadRestoresNoCollectedVersion(t *testing.T) {
 				tc.deliverAll()
 				for _, n := range list[1:3] {
 					n.clearStore()
-					n.o.Replica.SetDeathHorizon(0, ring.Slots-1, n.o.Clock.Last())
+					n.node.Options.Replica.SetDeathHorizon(0, ring.Slots-1, n.node.Options.Clock.Last())
 				}
 				for _, value := range since {
 					time.Sleep(time.Second)
@@ -100,7 +100,7 @@ func TestLateWriteRestoresNoCollectedVersion(t *testing.T) {
 		tc.deliverAll()
 		for _, n := range list {
 			n.clearStore()
-			n.o.Replica.SetDeathHorizon(0, ring.Slots-1, list[0].o.Clock.Last())
+			n.node.Options.Replica.SetDeathHorizon(0, ring.Slots-1, list[0].node.Options.Clock.Last())
 		}
 		tc.handle(late)
 		if got := list[2].values("k"); got != nil {

@@ -18,11 +18,11 @@ func (s speaking) Allows(protocol uint16) error {
 
 func TestGateRefusesNewWrites(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
-		put := *s.a.o.Ops["set"]
+		put := *s.a.node.Options.Ops["set"]
 		put.Name, put.Protocol = "put", 10
 		oldest := speaking(9)
 		for _, n := range s.nodes {
-			n.o.Ops["put"], n.o.Gate = &put, &oldest
+			n.node.Options.Ops["put"], n.node.Options.Protocols = &put, &oldest
 		}
 		s.expect(s.submit(s.a, &put, op.Levels{}, "put A1 x"), op.ErrOldMember)
 		s.expect(s.run(s.a, "set A1 x; put A2 x"), op.ErrOldMember)

@@ -10,19 +10,18 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// gatherer lets the writes of a hot key wait in its queue until the turn ends. They then run as a
-// gathering. A key is hot if it is written repeatedly, so other keys pay only for a look at recent.
-type gatherer struct {
+// batcher lets the writes of a hot key wait in its queue until the turn ends. They then run as a
+// batch. A key is hot if it is written repeatedly, so other keys pay only for a look at recent.
+type batcher struct {
 	// recent has a part of the token that was written last, for each class of tokens. Its low byte counts
 	// the writes of that token that still run at once; see cool.
 	recent [1024]atomic.Uint32
 	open   atomic.Int32 // tokens in due and in running
-	pool   sync.Pool    // *gathering
 
 	mu  sync.Mutex
 	due []ring.Token // guarded by mu: their queues wait for the end of a turn
 
-	// run is held while queues run, so a turn ends only after all writes that were gathered before.
+	// run is held while queues run, so a turn ends only after all writes that were batched before.
 	// A client could otherwise pop a job, and miss the data that its producer had sent before it.
 	run     sync.Mutex
 	running []ring.Token // guarded by run
@@ -30,20 +29,20 @@ type gatherer struct {
 }
 
 const (
-	// maxGathered bounds a gathering, which holds its key's lock, to a fraction of a millisecond.
+	// maxGathered bounds a batch, which holds its key's lock, to a fraction of a millisecond.
 	maxGathered = 128
-	// maxGatheredWrite bounds the size of a gathered write. A larger one costs more than it could share.
-	maxGatheredWrite = 8 << 10
+	// maxBatchedWrite bounds the size of a batched write. A larger one costs more than it could share.
+	maxBatchedWrite = 8 << 10
 	// coolFor is how many writes of a key run at once after one has waited in vain.
 	coolFor = 32
 )
 
-func (g *gatherer) slot(t ring.Token) (slot *atomic.Uint32, tag uint32) {
+func (g *batcher) slot(t ring.Token) (slot *atomic.Uint32, tag uint32) {
 	return &g.recent[uint64(t)%uint64(len(g.recent))], uint32(t>>10) << 8
 }
 
-// note notes a write. repeats says that its key was written lately, and waits that it should be gathered.
-func (g *gatherer) note(t ring.Token) (repeats, waits bool) {
+// note notes a write. repeats says that its key was written lately, and waits that it should be batched.
+func (g *batcher) note(t ring.Token) (repeats, waits bool) {
 	slot, tag := g.slot(t)
 	switch last := slot.Load(); {
 	case last == tag:
@@ -57,50 +56,50 @@ func (g *gatherer) note(t ring.Token) (repeats, waits bool) {
 }
 
 // cool lets the next writes of a key run at once. A lone client gains nothing by waiting.
-func (g *gatherer) cool(t ring.Token) {
+func (g *batcher) cool(t ring.Token) {
 	slot, tag := g.slot(t)
 	slot.Store(tag | coolFor)
 }
 
-// runAtEndOfTurn has the queue of a key run by the next RunGathered.
-func (c *Coordinator) runAtEndOfTurn(t ring.Token) {
-	if invariant.Enabled && c.o.GatherFor > 0 {
+// runAtEndOfTurn has the queue of a key run by the next RunBatches.
+func (c *writeCoordinator) runAtEndOfTurn(t ring.Token) {
+	if invariant.Enabled && c.node.Options.BatchFor > 0 {
 		c.runAfterDelay(t)
 		return
 	}
-	g := &c.gatherer
+	g := &c.batcher
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.due = append(g.due, t)
 	g.open.Add(1)
 }
 
-// runAfterDelay serves Options.GatherFor.
-func (c *Coordinator) runAfterDelay(t ring.Token) {
-	time.AfterFunc(c.o.GatherFor, func() {
-		if c.o.Stopped() && c.txns.ctx.Err() == nil {
+// runAfterDelay serves Options.BatchFor.
+func (c *writeCoordinator) runAfterDelay(t ring.Token) {
+	time.AfterFunc(c.node.Options.BatchFor, func() {
+		if c.node.Options.Stopped() && c.node.Tasks.Context().Err() == nil {
 			c.runAfterDelay(t)
-		} else if !c.spawn(0, func() { c.endTurnOf(t) }) {
+		} else if !c.node.Tasks.Go(0, func() { c.endTurnOf(t) }) {
 			c.endTurnOf(t)
 		}
 	})
 }
 
-// RunGathered runs the writes that wait for the end of the turn, and waits for those that other goroutines
+// RunBatches runs the writes that wait for the end of the turn, and waits for those that other goroutines
 // run. It has to be called before the commit of a turn with replies, and never from a Completer.
-func (c *Coordinator) RunGathered() {
-	if g := &c.gatherer; g.open.Load() != 0 {
+func (c *writeCoordinator) RunBatches() {
+	if g := &c.batcher; g.open.Load() != 0 {
 		g.run.Lock()
 		if c.runDue(); g.again.Load() {
-			c.TryRunGathered()
+			c.TryRunBatches()
 		}
 	}
 }
 
-// TryRunGathered is RunGathered for all other turns. It leaves the writes to a goroutine that runs some
+// TryRunBatches is RunBatches for all other turns. It leaves the writes to a goroutine that runs some
 // already, and then returns false.
-func (c *Coordinator) TryRunGathered() (ran bool) {
-	g := &c.gatherer
+func (c *writeCoordinator) TryRunBatches() (ran bool) {
+	g := &c.batcher
 	if g.open.Load() == 0 {
 		return false
 	}
@@ -110,9 +109,9 @@ func (c *Coordinator) TryRunGathered() (ran bool) {
 	return ran
 }
 
-// runDue runs the queues that are due. The caller holds gatherer.run; runDue unlocks it.
-func (c *Coordinator) runDue() {
-	g := &c.gatherer
+// runDue runs the queues that are due. The caller holds batcher.run; runDue unlocks it.
+func (c *writeCoordinator) runDue() {
+	g := &c.batcher
 	defer g.run.Unlock()
 	g.again.Store(false)
 	g.mu.Lock()
@@ -124,57 +123,59 @@ func (c *Coordinator) runDue() {
 	g.open.Add(-int32(len(g.running)))
 }
 
-// gather adds a write that has just arrived to the queue of its key, if the key is hot. After true, another
+// joinBatch adds a write that has just arrived to the queue of its key, if the key is hot. After true, another
 // goroutine may be running the write.
-func (c *Coordinator) gather(w *writeOp) bool {
-	if !c.o.Gathers || w.isCheap() {
+func (c *writeCoordinator) joinBatch(j *Job) bool {
+	if !c.node.Options.Batches || j.isCheap() {
 		return false
 	}
-	t, waits, length := w.key.Token, false, 0
-	if w.repeats, waits = c.gatherer.note(t); !waits || !w.mayGather() || !c.usesOneKey(w) {
+	t, waits, length := j.To.Key.Token, false, 0
+	if j.repeats, waits = c.batcher.note(t); !waits || !j.MayBatch() || !j.UsesOneKey() {
 		return false
 	}
-	c.o.Replica.Unparked(t, func() { length = c.awaitTurn(w) })
+	c.node.Options.Replica.Unparked(t, func() { length = c.awaitTurn(j) })
 	if length >= maxGathered {
-		c.TryRunGathered()
+		c.TryRunBatches()
 	}
 	return length > 0
 }
 
 // isCheap reports whether a write costs less than waiting does: it is of a string that is replicated nowhere.
-func (w *writeOp) isCheap() bool { return w.isAlone() && !w.op.Elements && w.op != op.Transaction }
-
-// mayGather reports whether a write may be part of a gathering.
-func (w *writeOp) mayGather() bool {
-	isPlain := w.role == forClient && w.refused == 0 && w.record == recordWhole
-	isReady := !w.single && !w.undecided && w.v.local[w.part] >= 0
-	return isPlain && isReady && w.Size() <= maxGatheredWrite
+func (j *Job) isCheap() bool {
+	return j.To.IsAlone() && !j.Cmd.Op.Elements && j.Cmd.Op != op.Transaction
 }
 
-// usesOneKey reports whether a write declares no key but its own.
-func (c *Coordinator) usesOneKey(w *writeOp) bool {
-	if w.op != op.Transaction {
+// MayBatch reports whether a write may be part of a batch.
+func (j *Job) MayBatch() bool {
+	isPlain := j.refused == 0 && !j.single
+	isReady := !j.undecided && j.To.View.Local[j.To.Partition] >= 0
+	return isPlain && isReady && j.Size() <= maxBatchedWrite
+}
+
+// UsesOneKey reports whether a write declares no key but its own.
+func (j *Job) UsesOneKey() bool {
+	if j.Cmd.Op != op.Transaction {
 		return true
 	}
-	programs, only := c.txns.programs.Load(), true
+	programs, only := j.c.Programs(), true
 	if programs == nil {
 		return false
 	}
-	(*programs).Keys(w.args, func(db uint8, key []byte) { only = only && db == w.key.DB && string(key) == string(w.key.Name) })
+	programs.Keys(j.Cmd.Args, func(db uint8, key []byte) { only = only && db == j.To.Key.DB && string(key) == string(j.To.Key.Name) })
 	return only
 }
 
 // awaitTurn adds a write to the queue of its key, which it opens if there is none. It returns the length of
 // the queue, or 0 if the write has not joined. The caller holds the key's lock.
-func (c *Coordinator) awaitTurn(w *writeOp) (length int) {
-	q, t := &c.queues, w.key.Token
+func (c *writeCoordinator) awaitTurn(j *Job) (length int) {
+	q, t := &c.queues, j.To.Key.Token
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	k := st.keys[t]
-	// A transaction has a claim for a long wait, and its sender gets pulses.
-	waitsLong := k != nil && k.held && w.op == op.Transaction
-	if waitsLong || !q.count(w) {
+	// A transaction has a claim for a long wait, and its sender gets keepalives.
+	waitsLong := k != nil && k.held && j.Cmd.Op == op.Transaction
+	if waitsLong || !q.count(j) {
 		return 0
 	}
 	if k == nil {
@@ -185,37 +186,52 @@ func (c *Coordinator) awaitTurn(w *writeOp) (length int) {
 		k.awaitsTurn = true
 		c.runAtEndOfTurn(t)
 	}
-	w.Keep()
-	w.state, k.waiting = writeApplying, append(k.waiting, queued{write: w})
+	j.Keep()
+	if j.write != nil {
+		j.write.state = writeApplying
+	}
+	k.waiting = append(k.waiting, queued{Job: j})
 	return len(k.waiting)
 }
 
-// gatherUnconfirmed lets a gathering repeat a run without effect on a hot key. That confirms what it saw
+// batchUnconfirmed lets a batch repeat a run without effect on a hot key. That confirms what it saw
 // without holding the key. It returns false if the write has to read a quorum. The caller holds the key's lock.
-func (w *writeOp) gatherUnconfirmed() bool {
+func (w *writeOp) batchUnconfirmed() bool {
 	isFresh := w.repeats && !w.holds && w.seen == nil
-	if !isFresh || !w.mayGather() || !w.isMajority() {
+	if !isFresh || !w.MayBatch() || !w.To.IsMajority() {
 		return false
 	}
-	strict := w.strict
-	w.c.own.Release(&w.grant)
-	if w.strict = false; w.c.awaitTurn(w) == 0 {
-		w.strict = strict
+	strict := w.To.Strict
+	w.c.node.Owner.Release(&w.To.Grant)
+	if w.To.Strict = false; w.c.awaitTurn(&w.Job) == 0 {
+		w.To.Strict = strict
 		return false
 	}
 	return true
 }
 
-func (r *replication) isMajority() bool { return r.levels.W.IsMajority(r.v.placements[r.part].n) }
-
-// runsLike reports whether two writes of a queue can be in one gathering.
-func (w *writeOp) runsLike(o *writeOp) bool {
-	sameKey := w.key.DB == o.key.DB && string(w.key.Name) == string(o.key.Name)
-	sameLevels := w.levels.W == o.levels.W && w.levels.Mode == o.levels.Mode && w.levels.Raised == o.levels.Raised
-	sameNodes := w.v == o.v && (w.origin == o.origin || !w.levels.W.IsLocal())
-	// A failure has different consequences for the three kinds; see gathering.
-	sameKind := w.depends == o.depends && (w.op == op.Transaction) == (o.op == op.Transaction)
-	sameTime := w.deadline.Sub(o.deadline).Abs() <= o.levels.Timeout/8
+// FitsBatchOf reports whether a job can be in the batch that o begins. It is called for o itself first.
+func (j *Job) FitsBatchOf(o *Job) bool {
+	j.depends = j.Cmd.Op == op.Transaction || j.Cmd.Op.DependsOnValue(j.Cmd.Args)
+	sameKey := j.To.Key.DB == o.To.Key.DB && string(j.To.Key.Name) == string(o.To.Key.Name)
+	sameLevels := j.To.Levels.W == o.To.Levels.W && j.To.Levels.Mode == o.To.Levels.Mode && j.To.Levels.Raised == o.To.Levels.Raised
+	sameNodes := j.To.View == o.To.View && (j.To.Origin == o.To.Origin || !j.To.Levels.W.IsLocal())
+	// A failure has different consequences for the three kinds; see txn.writeBatch.
+	sameKind := j.depends == o.depends && (j.Cmd.Op == op.Transaction) == (o.Cmd.Op == op.Transaction)
+	sameTime := j.To.Deadline.Sub(o.To.Deadline).Abs() <= o.To.Levels.Timeout/8
 	sameQuorum := sameLevels && sameNodes && sameTime
 	return sameKey && sameKind && sameQuorum
+}
+
+// RunSingly keeps the job out of all later batches.
+func (j *Job) RunSingly() { j.single = true }
+
+// NoteBatch notes that jobs have left the queue of a key as one batch. It comes before any of them is finished.
+func (c *writeCoordinator) NoteBatch(t ring.Token, jobs []*Job) {
+	if len(jobs) > 1 {
+		c.node.Metrics.Gathered.Add(uint64(len(jobs)))
+	} else if c.node.Options.BatchFor == 0 {
+		c.batcher.cool(t)
+	}
+	c.queues.uncount(jobs...)
 }

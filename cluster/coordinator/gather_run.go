@@ -7,46 +7,41 @@ import (
 	"kvstore/cluster/op"
 )
 
-// gathering runs writes from the front of a key's queue like the steps of one transaction. They share a
+// writeBatch runs writes from the front of a key's queue like the steps of one transaction. They share a
 // working copy, a record, a message to each replica, and their outcome. Each keeps its own dot, reply and
 // events, and no reply leaves before all are stored.
 //
 // A write that needs more than such a step runs singly: one that has to wait, and one that has a second run
 // after Stale which a branch cannot give it. The writes before it run again without it.
-type gathering struct {
-	txn     // its w is the write that runs, and otherwise the first one
-	writes  []*writeOp
+type writeBatch struct {
+	txn     // its job is the one that runs, and otherwise the first one
+	jobs    []*Job
 	size    int         // of their replies
 	replies []replyList // the elements behind the length keep their memory
 	step    [1]op.Step
 }
 
-func newGathering(c *Coordinator) *gathering {
-	return &gathering{txn: txn{c: c, routed: true, local: newBranch(c)}}
+func newWriteBatch(c *txnCoordinator) *writeBatch {
+	return &writeBatch{txn: txn{c: c, routed: true, local: newBranch(c)}}
 }
 
-// runTogether runs as many writes from the front of a queue as can share a gathering, and returns their
+// RunBatch runs as many writes from the front of a queue as can share a batch, and returns their
 // number. After 0 the first one has to run singly. The caller runs the queue, and holds no lock.
-func (c *Coordinator) runTogether(waiting []queued) (n int) {
-	g, token := c.gatherer.pool.Get().(*gathering), waiting[0].write.key.Token
-	for waiting[0].write.mayGather() && !g.store(waiting) {
+func (c *txnCoordinator) RunBatch(waiting []queued) (n int) {
+	g, token := c.batches.Get().(*writeBatch), waiting[0].Job.To.Key.Token
+	for waiting[0].Job.MayBatch() && !g.store(waiting) {
 		g.local.end()
-		g.writes = g.writes[:0]
+		g.jobs = g.jobs[:0]
 	}
-	if n = len(g.writes); n > 1 {
-		c.Metrics.Gathered.Add(uint64(n))
-	} else if c.o.GatherFor == 0 {
-		c.gatherer.cool(token)
-	}
-	if n == 0 {
+	c.writes.NoteBatch(token, g.jobs)
+	if n = len(g.jobs); n == 0 {
 		g.free()
 		return 0
 	}
-	c.queues.uncount(g.writes...)
-	if g.w.op == op.Transaction {
-		c.Metrics.Transactions.Add(uint64(n))
+	if g.job.Cmd.Op == op.Transaction {
+		c.node.Metrics.Transactions.Add(uint64(n))
 	}
-	if g.local.wrote || !g.mayRunAgain() {
+	if g.local.wrote() || !g.mayRunAgain() {
 		g.local.replies = g.replies
 	}
 	g.local.replicate(nil, g)
@@ -54,37 +49,37 @@ func (c *Coordinator) runTogether(waiting []queued) (n int) {
 }
 
 // store runs writes and stores their effects. If it fails, it has marked at least one write as single.
-func (g *gathering) store(waiting []queued) bool {
-	first, b := waiting[0].write, g.local
-	g.w, g.size = first, 0
-	g.reset(first.v, time.Now(), 0)
-	b.inQueue, b.gathered = true, true
+func (g *writeBatch) store(waiting []queued) bool {
+	first, b := waiting[0].Job, g.local
+	g.job, g.size = first, 0
+	g.reset(first.To.View, time.Now(), 0)
+	b.runs = batchOfWrites
 	for _, e := range waiting[:min(len(waiting), maxGathered)] {
-		w := e.write
-		if w == nil || !w.mayGather() || g.isFull() {
+		j := e.Job
+		if j == nil || !j.MayBatch() || g.isFull() {
 			break
 		}
-		if w.depends = w.op == op.Transaction || dependsOnValue(w.op, w.args); !w.runsLike(first) {
+		if !j.FitsBatchOf(first) {
 			break
 		}
-		if b.now.After(w.deadline) || w.belongsElsewhere() || !g.add(w) {
-			w.single = true
+		if b.now.After(j.To.Deadline) || j.BelongsElsewhere() || !g.add(j) {
+			j.RunSingly()
 			return false
 		}
-		g.writes, g.size = append(g.writes, w), g.size+len(w.call.Out)
+		g.jobs, g.size = append(g.jobs, j), g.size+len(j.Reply())
 	}
-	g.w = first
-	if g.listReplies() && !g.c.o.Replica.Pressed() && b.store(first.deadline, false) == nil {
+	g.job = first
+	if g.listReplies() && !g.c.node.Options.Replica.Pressed() && b.store(first.To.Deadline, false) == nil {
 		return true
 	}
-	for _, w := range g.writes {
-		w.single = true
+	for _, j := range g.jobs {
+		j.RunSingly()
 	}
 	return false
 }
 
-// isFull reports whether further writes would need more memory than a branch keeps for its next use.
-func (g *gathering) isFull() bool {
+// IsFull reports whether further writes would need more memory than a branch keeps for its next use.
+func (g *writeBatch) isFull() bool {
 	b := g.local
 	if len(b.keys) == 0 {
 		return false
@@ -93,20 +88,20 @@ func (g *gathering) isFull() bool {
 	return b.written+g.size > maxKept/2 || open != nil && open.IsFilling()
 }
 
-// add runs a write on the working copy, and reports whether it may be part of the gathering.
-func (g *gathering) add(w *writeOp) (fits bool) {
-	if g.w = w; w.op == op.Transaction {
+// add runs a write on the working copy, and reports whether it may be part of the batch.
+func (g *writeBatch) add(j *Job) (fits bool) {
+	if g.job = j; j.Cmd.Op == op.Transaction {
 		fits = g.addProgram()
 	} else {
-		g.step[0] = op.Step{Op: w.op, DB: w.key.DB, Proto: w.proto, Key: w.key.Name, Args: w.args, Out: w.call.Out[:0]}
-		fits = g.local.runLocked(g.step[:]) == nil && !g.needsOwnRun(w)
-		w.call.Out = g.step[0].Out
+		g.step[0] = op.Step{Op: j.Cmd.Op, DB: j.To.Key.DB, Proto: j.Cmd.Proto, Key: j.To.Key.Name, Args: j.Cmd.Args, Out: j.Reply()[:0]}
+		fits = g.local.runLocked(g.step[:]) == nil && !g.needsOwnRun(j)
+		j.SetReply(g.step[0].Out)
 	}
-	return fits && len(w.call.Out) <= maxKept
+	return fits && len(j.Reply()) <= maxKept
 }
 
-func (g *gathering) addProgram() (fits bool) {
-	g.programs, g.steps = *g.c.txns.programs.Load(), 0
+func (g *writeBatch) addProgram() (fits bool) {
+	g.programs, g.steps = g.c.writes.Programs(), 0
 	g.run()
 	hasEnded := len(g.after) == 0 && g.rest == 0
 	return g.err == nil && !g.discarded && hasEnded
@@ -114,27 +109,27 @@ func (g *gathering) addProgram() (fits bool) {
 
 // needsOwnRun reports whether a single write gives more than the step that has just run. Below a majority it
 // confirms a run without effect by a read. And it runs again if a replica has a string that it has missed.
-func (g *gathering) needsOwnRun(w *writeOp) bool {
+func (g *writeBatch) needsOwnRun(j *Job) bool {
 	k := g.local.keys[0]
 	switch effect := k.p.call.Does(); {
-	case k.p.isAlone(), k.strict, effect == op.Adds:
+	case k.p.to.IsAlone(), k.strict, effect == op.Adds:
 		return false
 	case effect == op.NoEffect:
-		return !k.p.isMajority()
+		return !k.p.to.IsMajority()
 	}
-	return w.depends && !k.s.Object.Collection.Used
+	return j.Cmd.Op.DependsOnValue(j.Cmd.Args) && !k.s.Object.Collection.Used
 }
 
 // mayRunAgain reports whether the writes can run again if they have had no effect. Later writes of a client
 // follow a plain write, but no transaction.
-func (g *gathering) mayRunAgain() bool { return g.w.op == op.Transaction }
+func (g *writeBatch) mayRunAgain() bool { return g.job.Cmd.Op == op.Transaction }
 
 // committed implements committer.
-func (g *gathering) committed(err error) {
+func (g *writeBatch) committed(err error) {
 	again := isVoid(err) && g.mayRunAgain()
 	switch isUnanswered := isVoid(err) || errors.Is(err, op.ErrTimeout); {
 	case again, !isUnanswered:
-	case !g.local.wrote && g.local.hasStrict():
+	case !g.local.wrote() && g.local.hasStrict():
 		err = op.ErrNoQuorum
 	default:
 		err = op.ErrTimeout
@@ -142,24 +137,23 @@ func (g *gathering) committed(err error) {
 	if err == nil {
 		g.sendReplies()
 	}
-	for _, w := range g.writes {
+	for _, j := range g.jobs {
 		switch {
 		case again:
-			w.transact(true)
-		case err == nil && w.req == nil && len(g.replies) > 0:
-			g.c.putWrite(w)
+			g.c.Transact(j, Routed)
+		case err == nil && !j.HasLocalClient() && len(g.replies) > 0:
+			j.Release()
 		default:
-			w.err = err // not w.end, which knows nothing of the effects
-			w.enter(writeDone)
+			j.Finish(err)
 		}
 	}
 	g.free()
 }
 
-func (g *gathering) free() {
+func (g *writeBatch) free() {
 	g.dropRest()
-	clear(g.writes[:cap(g.writes)])
-	if g.w, g.writes, g.step[0] = nil, g.writes[:0], (op.Step{}); !g.local.large {
-		g.c.gatherer.pool.Put(g)
+	clear(g.jobs[:cap(g.jobs)])
+	if g.job, g.jobs, g.step[0] = nil, g.jobs[:0], (op.Step{}); !g.local.large {
+		g.c.batches.Put(g)
 	}
 }

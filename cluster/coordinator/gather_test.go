@@ -12,11 +12,11 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// inGatherScene is inTxnScene with nodes that gather, and with the key Ak hot at its soft primary.
-func inGatherScene(t *testing.T, test func(s *txnScene)) {
+// inBatchScene is inTxnScene with nodes that gather, and with the key Ak hot at its soft primary.
+func inBatchScene(t *testing.T, test func(s *txnScene)) {
 	inTxnScene(t, func(s *txnScene) {
 		for _, n := range s.nodes {
-			n.o.Gathers = true
+			n.node.Options.Batches = true
 		}
 		s.plain(s.a, "set Ak 0")
 		s.flow()
@@ -28,7 +28,7 @@ func inGatherScene(t *testing.T, test func(s *txnScene)) {
 func (s *txnScene) turn() (sent []wire.Kind) {
 	s.deliverBetween(s.b, s.a)
 	s.deliverBetween(s.c, s.a)
-	s.a.RunGathered()
+	s.a.RunBatches()
 	synctest.Wait()
 	for _, e := range s.queue {
 		sent = append(sent, e.kind)
@@ -48,7 +48,7 @@ func replies(t *testing.T, requests ...*clientRequest) (all []string) {
 }
 
 func TestGatheredWritesShareOneMessage(t *testing.T) {
-	inGatherScene(t, func(s *txnScene) {
+	inBatchScene(t, func(s *txnScene) {
 		here, there := s.plain(s.a, "incr Ak"), []*clientRequest{s.plain(s.b, "incr Ak"), s.plain(s.b, "incr Ak")}
 		if sent := s.turn(); !slices.Equal(sent, []wire.Kind{wire.ReplicateMany, wire.ReplicateMany}) || here.finished() {
 			t.Fatalf("sent %v, and the first write has ended: %v", sent, here.finished())
@@ -65,7 +65,7 @@ func TestGatheredWritesShareOneMessage(t *testing.T) {
 }
 
 func TestGatheredRepliesArriveWithoutTheObject(t *testing.T) {
-	inGatherScene(t, func(s *txnScene) {
+	inBatchScene(t, func(s *txnScene) {
 		first, second := s.plain(s.b, "incr Ak"), s.plain(s.b, "incr Ak")
 		s.turn()
 		s.drop(s.a, s.b, wire.ReplicateMany)
@@ -76,9 +76,9 @@ func TestGatheredRepliesArriveWithoutTheObject(t *testing.T) {
 	})
 }
 
-// A write that cannot share a gathering runs singly, in its place.
+// A write that cannot share a batch runs singly, in its place.
 func TestGatheringKeepsTheOrder(t *testing.T) {
-	inGatherScene(t, func(s *txnScene) {
+	inBatchScene(t, func(s *txnScene) {
 		var all []*clientRequest
 		for _, command := range []string{"incr Ak", "incr Ak", "append Ak 0", "incr Ak", "set Ak 7", "setnx Ak 9", "incr Ak"} {
 			all = append(all, s.plain(s.a, command))
@@ -93,10 +93,10 @@ func TestGatheringKeepsTheOrder(t *testing.T) {
 }
 
 func TestWriteWithoutEffectDoesNotHoldAHotKey(t *testing.T) {
-	inGatherScene(t, func(s *txnScene) {
-		for turn := range 3 { // a gathering of one cools the key
+	inBatchScene(t, func(s *txnScene) {
+		for turn := range 3 { // a batch of one cools the key
 			idle := s.plain(s.a, "setnx Ak 1")
-			s.a.RunGathered()
+			s.a.RunBatches()
 			s.plain(s.a, "set Ak "+strconv.Itoa(turn))
 			if sent := s.turn(); len(sent) != 4 || idle.finished() {
 				t.Fatalf("turn %d: sent %v, and SETNX has ended unconfirmed: %v", turn, sent, idle.finished())
@@ -111,13 +111,13 @@ func TestWriteWithoutEffectDoesNotHoldAHotKey(t *testing.T) {
 // Gathered writes must not tell of a value that the other replicas have replaced.
 func TestGatheringNoticesAMissedWrite(t *testing.T) {
 	for command, wantErr := range map[string]error{"setnx Ak 1": op.ErrTimeout, "set Ak 1": nil} {
-		inGatherScene(t, func(s *txnScene) {
+		inBatchScene(t, func(s *txnScene) {
 			key := s.tags.Replace("Ak")
-			s.b.SetReach(s.a.id, Down)
+			s.b.node.SetReach(s.a.id, Down)
 			s.plain(s.b, "del Ak")
 			s.deliverExcept(s.a)
 			s.takeAll()
-			s.b.SetReach(s.a.id, Up)
+			s.b.node.SetReach(s.a.id, Up)
 			time.Sleep(time.Millisecond)
 			first, second := s.plain(s.a, command), s.plain(s.a, command)
 			s.turn()
@@ -132,13 +132,13 @@ func TestGatheringNoticesAMissedWrite(t *testing.T) {
 	}
 }
 
-// A transaction on several keys runs the gathered writes first, and needs no claim.
+// A transaction on several keys runs the batched writes first, and needs no claim.
 func TestTransactionDoesNotWaitForTheTurn(t *testing.T) {
-	inGatherScene(t, func(s *txnScene) {
+	inBatchScene(t, func(s *txnScene) {
 		write, program := s.plain(s.a, "incr Ak"), s.run(s.a, "incr Aother; incr Ak")
 		s.flow()
-		if got := replies(t, write, program); !slices.Equal(got, []string{"1", "1,2,"}) || s.a.Metrics.TransactionWaits.Load() > 0 {
-			t.Errorf("replies %q after %d claims", got, s.a.Metrics.TransactionWaits.Load())
+		if got := replies(t, write, program); !slices.Equal(got, []string{"1", "1,2,"}) || s.a.node.Metrics.TransactionWaits.Load() > 0 {
+			t.Errorf("replies %q after %d claims", got, s.a.node.Metrics.TransactionWaits.Load())
 		}
 	})
 }
@@ -150,7 +150,7 @@ func TestNoWriteOvertakesOneThatIsTurnedAway(t *testing.T) {
 		"transaction": func(s *txnScene) *clientRequest { return s.run(s.b, "set Ak 7") },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inGatherScene(t, func(s *txnScene) {
+			inBatchScene(t, func(s *txnScene) {
 				s.plain(s.b, "append Ak 1")
 				second(s)
 				s.deliverBetween(s.b, s.a)

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"sync"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 )
@@ -28,13 +29,13 @@ type incarnations struct {
 	byPartition map[ring.Partition]vclock.Incarnation // guarded by mu
 }
 
-// incarnation returns the incarnation under which this node writes to a partition. The caller holds
+// Incarnation returns the incarnation under which this node writes to a partition. The caller holds
 // the key's lock.
-func (c *Coordinator) incarnation(v *view, p ring.Partition) vclock.Incarnation {
-	if v.local[p] >= 0 && !v.states[p].retired.Load() {
-		return c.o.Incarnation
+func (n *nodeState) Incarnation(v *view, p ring.Partition) vclock.Incarnation {
+	if v.Local[p] >= 0 && !n.copyStates.At(v, p).retired.Load() {
+		return n.Options.Incarnation
 	}
-	s := &c.incarnations
+	s := &n.incarnations
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if in, found := s.byPartition[p]; found {
@@ -43,36 +44,39 @@ func (c *Coordinator) incarnation(v *view, p ring.Partition) vclock.Incarnation 
 	if s.byPartition == nil {
 		s.byPartition = make(map[ring.Partition]vclock.Incarnation)
 	}
-	in := c.o.NewIncarnation()
+	in := n.Options.NewIncarnation()
+	if invariant.Enabled && in == n.Options.Incarnation {
+		panic("nodestate: a retired incarnation is used again")
+	}
 	s.byPartition[p] = in
 	return in
 }
 
 // lostRecord is called before a damaged record is replaced by what other replicas hold. The caller
 // holds the key's lock.
-func (c *Coordinator) lostRecord(t ring.Token) {
-	if v := c.view.Load(); v != nil {
-		c.NoteLostRecords(v.ring.PartitionOf(t))
+func (n *nodeState) lostRecord(t ring.Token) {
+	if v := n.View(); v != nil {
+		n.NoteLostRecords(v.Ring.PartitionOf(t))
 	}
 }
 
 // retire ends the use of the node's own incarnation for a partition.
-func (c *Coordinator) retire(s *copyState, p ring.Partition) {
-	if s.retired.CompareAndSwap(false, true) && c.o.OnRetired != nil {
-		c.o.OnRetired(p)
+func (n *nodeState) retire(s *copyState, p ring.Partition) {
+	if s.retired.CompareAndSwap(false, true) && n.Options.OnRetired != nil {
+		n.Options.OnRetired(p)
 	}
 }
 
 // Retired returns the partitions in which this node must not write under its own incarnation; see
 // Options.Retired.
-func (c *Coordinator) Retired() (ps []ring.Partition) {
-	v := c.view.Load()
+func (n *nodeState) Retired() (ps []ring.Partition) {
+	v := n.View()
 	if v == nil {
-		return c.o.Retired
+		return n.Options.Retired
 	}
-	for p := range v.states {
-		if v.states[p].retired.Load() {
-			ps = append(ps, ring.Partition(p))
+	for p := range ring.Partition(v.Ring.Q) {
+		if n.copyStates.At(v, p).retired.Load() {
+			ps = append(ps, p)
 		}
 	}
 	return ps
@@ -81,12 +85,12 @@ func (c *Coordinator) Retired() (ps []ring.Partition) {
 // NoteLostRecords says that this node has dropped or lost records of a partition: foreign records, the copy
 // of a partition that has moved away, or records of its own. The caller holds the lock of each key,
 // or knows that none of them is being written.
-func (c *Coordinator) NoteLostRecords(p ring.Partition) {
-	if v := c.view.Load(); v != nil && int(p) < len(v.states) {
-		c.retire(&v.states[p], p)
-		c.bypassed(v, p)
+func (n *nodeState) NoteLostRecords(p ring.Partition) {
+	if v := n.View(); v != nil && int(p) < v.Ring.Q {
+		n.retire(n.copyStates.At(v, p), p)
+		n.NoteBypass(v, p)
 	}
-	c.incarnations.mu.Lock()
-	defer c.incarnations.mu.Unlock()
-	delete(c.incarnations.byPartition, p)
+	n.incarnations.mu.Lock()
+	defer n.incarnations.mu.Unlock()
+	delete(n.incarnations.byPartition, p)
 }

@@ -43,8 +43,8 @@ func TestIncrementsSurviveDataLossAtTheirNode(t *testing.T) {
 			n.store.mu.Lock()
 			clear(n.store.records)
 			n.store.mu.Unlock()
-			n.SetFilled(p, false)
-			n.SetFilled(p, true)
+			n.node.SetFilled(p, false)
+			n.node.SetFilled(p, true)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -95,15 +95,15 @@ func TestRetiredIncarnationsAreReported(t *testing.T) {
 			}
 		})
 		n := tc.nodes[1]
-		n.SetFilled(5, false)
-		n.NoteLostRecords(5)
-		n.NoteLostRecords(3)
-		n.NoteLostRecords(7)
+		n.node.SetFilled(5, false)
+		n.node.NoteLostRecords(5)
+		n.node.NoteLostRecords(3)
+		n.node.NoteLostRecords(7)
 		if !slices.Equal(reported, []ring.Partition{5, 7}) {
 			t.Errorf("BegunAnew was called for %v", reported)
 		}
 		for p := range ring.Partition(tc.ring.Q) {
-			ownIncarnation := n.incarnation(n.view.Load(), p) == n.o.Incarnation
+			ownIncarnation := n.node.Incarnation(n.node.View(), p) == n.node.Options.Incarnation
 			if want := p != 3 && p != 5 && p != 7; ownIncarnation != want {
 				t.Errorf("partition %d: writes under the node's own incarnation: %v", p, ownIncarnation)
 			}

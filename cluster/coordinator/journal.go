@@ -19,33 +19,29 @@ type journals struct {
 	// mu guards the books of all partitions, so a branch adds its entries in one step. The locks of keys come
 	// before it.
 	mu        sync.Mutex
-	finishing map[journal.ID]bool // guarded by mu; see finishLater
+	finishing map[journal.ID]bool // guarded by mu; see FinishLater
 	held      atomic.Int32        // keys that the entries of open journals hold
-	pending   journal.Pending
 	watch     journalWatch
-	flights   flights
-	lines     lines
+	groups    groupCommits
 }
 
 func (s *journals) init() {
-	s.finishing, s.lines.bySlot = make(map[journal.ID]bool), make(map[ring.Slot]*line)
+	s.finishing, s.groups.bySlot = make(map[journal.ID]bool), make(map[ring.Slot]*groupCommit)
 }
 
-// journalState is the part of a copyState for the partition's journal.
+// journalState is what a node knows of the journal of one partition.
 type journalState struct {
 	open    atomic.Pointer[openJournal] // changes under journals.mu; nil if this node has no tenure
 	opening []func(error)               // guarded by journals.mu: wait for takeOver
-	name    atomic.Pointer[[]byte]      // see journalKey
-	doubted atomic.Uint64               // the latest term in which a strict write has failed; see flights
 }
 
 // openJournal is the journal of a partition during one tenure.
 type openJournal struct {
-	c      *Coordinator
-	part   ring.Partition
-	key    replica.Key
-	tenure *term.Tenure
-	held   atomic.Int32 // Book.Held
+	c         *txnCoordinator
+	partition ring.Partition
+	key       replica.Key
+	tenure    *term.Tenure
+	held      atomic.Int32 // Book.Held
 	// exists says that a majority has the record. Only then may it get entries: a leader that finds no record
 	// does not write one, so that partitions without such transactions never have a journal.
 	exists atomic.Bool
@@ -62,41 +58,41 @@ type openJournal struct {
 // journalLevels are the levels of all writes of a journal.
 var journalLevels = op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}
 
-func (v *view) journalKey(p ring.Partition) replica.Key {
-	cached := &v.states[p].journal.name
+func (n *nodeState) JournalKey(v *view, p ring.Partition) replica.Key {
+	cached := &n.copyStates.At(v, p).journalName
 	if cached.Load() == nil {
-		cached.Store(new(journal.Name(v.ring, p)))
+		cached.Store(new(journal.Name(v.Ring, p)))
 	}
 	name := *cached.Load()
 	return replica.Key{Token: ring.TokenOf(replica.Journals, name), DB: replica.Journals, Name: name}
 }
 
 // journalOf returns the journal that a tenure has taken over, or nil.
-func (v *view) journalOf(p ring.Partition, t *term.Tenure) *openJournal {
-	if j := v.states[p].journal.open.Load(); j != nil && j.tenure == t {
+func (c *txnCoordinator) journalOf(v *view, p ring.Partition, t *term.Tenure) *openJournal {
+	if j := c.journalStates.At(v, p).open.Load(); j != nil && j.tenure == t {
 		return j
 	}
 	return nil
 }
 
-// journalAdmits reports whether a strict operation may use a key under its grant: the journal is taken over,
+// JournalAdmits reports whether a strict operation may use a key under its grant: the journal is taken over,
 // and no entry holds the key.
-func (r *replication) journalAdmits(k replica.Key) bool {
-	j := r.v.journalOf(r.part, r.grant.Tenure)
+func (c *txnCoordinator) JournalAdmits(to *destination, k replica.Key) bool {
+	j := c.journalOf(to.View, to.Partition, to.Grant.Tenure)
 	return k.DB == replica.Journals || j != nil && !j.holds(k.Token)
 }
 
-// isInJournal reports whether an entry holds a key at this node.
-func (c *Coordinator) isInJournal(v *view, p ring.Partition, t ring.Token) bool {
+// IsInJournal reports whether an entry holds a key at this node.
+func (c *txnCoordinator) IsInJournal(v *view, p ring.Partition, t ring.Token) bool {
 	if c.journals.held.Load() == 0 {
 		return false
 	}
-	j := v.states[p].journal.open.Load()
+	j := c.journalStates.At(v, p).open.Load()
 	return j != nil && j.holds(t)
 }
 
 func (j *openJournal) holds(t ring.Token) bool {
-	if j.held.Load() == 0 || !j.c.keeps(term.Hold) {
+	if j.held.Load() == 0 || !j.c.node.KeepsRule(term.Hold) {
 		return false
 	}
 	j.c.journals.mu.Lock()
@@ -104,7 +100,7 @@ func (j *openJournal) holds(t ring.Token) bool {
 	return j.book.Holds(t)
 }
 
-func (j *openJournal) leads() bool { return j.c.o.Terms.At(j.part).Holds(j.tenure) }
+func (j *openJournal) leads() bool { return j.c.node.Options.Terms.At(j.partition).Holds(j.tenure) }
 
 // change runs fn under journals.mu, and wakes the writes whose keys are free afterwards. The caller holds no
 // lock.
@@ -121,7 +117,7 @@ func (j *openJournal) change(fn func()) {
 	}
 	j.c.journals.mu.Unlock()
 	for _, id := range woken {
-		j.c.wake(id, timerRing)
+		j.c.node.Waiters.Wake(id, timerRing)
 	}
 }
 
@@ -138,69 +134,56 @@ func (j *openJournal) close() {
 		if !j.closed {
 			j.closed = true
 			j.c.journals.held.Add(-j.held.Load())
-			j.c.view.Load().states[j.part].journal.open.CompareAndSwap(j, nil)
+			j.c.journalStates.At(j.c.node.View(), j.partition).open.CompareAndSwap(j, nil)
 		}
 	})
 }
 
-// awaitJournal wakes a parked write when journalAdmits may have another answer. g is a share of its grant.
-func (c *Coordinator) awaitJournal(v *view, p ring.Partition, t ring.Token, g owner.Grant, id uint64) {
-	if j := v.journalOf(p, g.Tenure); j != nil {
-		c.own.Release(&g)
+// AwaitJournal wakes a parked write when JournalAdmits may have another answer. g is a share of its grant.
+func (c *txnCoordinator) AwaitJournal(v *view, p ring.Partition, t ring.Token, g owner.Grant, id uint64) {
+	if j := c.journalOf(v, p, g.Tenure); j != nil {
+		c.node.Owner.Release(&g)
 		j.change(func() { j.parked[t] = append(j.parked[t], id) })
 		return
 	}
 	c.takeOver(p, g, func(err error) {
 		if err != nil {
-			c.timers.set(id, timerRing, ringWait)
+			c.node.Timers.Set(id, timerRing, ringWait)
 		} else {
-			c.wake(id, timerRing)
+			c.node.Waiters.Wake(id, timerRing)
 		}
 	})
 }
 
-// opTakeOver is a probe of a journal. Its reply is 1 and the entries, or empty if there is no record.
-var opTakeOver = &op.Op{Name: "take-over", Write: true, Run: func(c *op.Call) {
-	if c.Exists {
-		c.Out = append(append(c.Out, 1), c.Value...)
-	}
-}}
-
 // takeOver gets the lead and a term, reads the journal from a majority, and carries it. It takes the grant,
 // which may be zero. then must not block.
-func (c *Coordinator) takeOver(p ring.Partition, g owner.Grant, then func(error)) {
-	v := c.view.Load()
-	s := &v.states[p].journal
+func (c *txnCoordinator) takeOver(p ring.Partition, g owner.Grant, then func(error)) {
+	v := c.node.View()
+	s := c.journalStates.At(v, p)
 	c.journals.mu.Lock()
 	s.opening = append(s.opening, then)
 	isFirst := len(s.opening) == 1
 	c.journals.mu.Unlock()
 	if !isFirst {
-		c.own.Release(&g)
+		c.node.Owner.Release(&g)
 		return
 	}
-	w := c.getWrite(v, v.journalKey(p), opTakeOver, nil, journalLevels)
-	w.role, w.grant, w.began = forBranch, g, time.Now()
-	w.deadline, w.then = w.began.Add(c.journalTimeout()), (*writeOp).tookOver
-	w.Keep()
-	if err := w.becomeStrict(false); err != nil {
-		w.enter(w.end(err))
-		return
-	}
-	w.enter(writeApplying)
+	probe := Probe{View: v, Key: c.node.JournalKey(v, p), Levels: journalLevels, Timeout: c.journalTimeout(), Grant: g}
+	c.writes.ProbeJournal(probe, func(reply []byte, under *owner.Grant, err error) {
+		if err == nil && c.journalOf(v, p, under.Tenure) == nil {
+			err = c.openJournal(v, p, under.Tenure, reply)
+		}
+		c.tookOver(s, err)
+	})
 }
 
 // journalTimeout bounds the wait for one request of a journal.
-func (c *Coordinator) journalTimeout() time.Duration {
-	return time.Duration(c.writeTimeout.Load()) + roundTrips*c.view.Load().roundTrip()
+func (c *txnCoordinator) journalTimeout() time.Duration {
+	return c.node.WriteTimeout() + roundTrips*c.node.View().RoundTrip()
 }
 
 // tookOver ends takeOver.
-func (w *writeOp) tookOver(err error) {
-	c, s := w.c, &w.v.states[w.part].journal
-	if err == nil && w.v.journalOf(w.part, w.grant.Tenure) == nil {
-		err = w.openJournal(w.call.Out)
-	}
+func (c *txnCoordinator) tookOver(s *journalState, err error) {
 	c.journals.mu.Lock()
 	waiting := s.opening
 	s.opening = nil
@@ -210,9 +193,9 @@ func (w *writeOp) tookOver(err error) {
 	}
 }
 
-// openJournal opens the journal that opTakeOver has read, and begins to finish its runs.
-func (w *writeOp) openJournal(reply []byte) error {
-	c, s := w.c, &w.v.states[w.part].journal
+// openJournal opens the journal that takeOver has read, and begins to finish its runs.
+func (c *txnCoordinator) openJournal(v *view, p ring.Partition, tenure *term.Tenure, reply []byte) error {
+	s := c.journalStates.At(v, p)
 	entries, err := journal.Decode(bytes.Clone(reply[min(len(reply), 1):]))
 	if err != nil {
 		return storeError(err)
@@ -220,12 +203,12 @@ func (w *writeOp) openJournal(reply []byte) error {
 	if before := s.open.Load(); before != nil {
 		before.close()
 	}
-	j := &openJournal{c: c, part: w.part, key: w.v.journalKey(w.part), tenure: w.grant.Tenure}
+	j := &openJournal{c: c, partition: p, key: c.node.JournalKey(v, p), tenure: tenure}
 	j.parked, j.busy = make(map[ring.Token][]uint64), make(map[journal.ID]time.Time)
 	j.exists.Store(len(reply) > 0)
 	j.change(func() {
 		for _, e := range entries {
-			if !c.keeps(term.Inherit) {
+			if !c.node.KeepsRule(term.Inherit) {
 				e.Keys = nil
 			}
 			j.book.Add(e, true)
@@ -234,7 +217,7 @@ func (w *writeOp) openJournal(reply []byte) error {
 		s.open.Store(j)
 	})
 	for _, e := range entries {
-		c.finishLater(e.Run)
+		c.FinishLater(e.Run)
 	}
 	return nil
 }

@@ -25,40 +25,22 @@ var errNoJournal = errors.New("the transaction is too large for the journal, or 
 
 // branchVotes is a branch's part in the journals of its partitions.
 type branchVotes struct {
-	run         journal.Run
-	phase       votePhase
-	wroteStrict bool
-	effects     int  // steps that have had one
-	metJournal  bool // a run under locks has to wait for an entry, or for a base of its own
-	barred      bool // guarded by journals.mu: a partition has answered that it lacks the entry
-}
-
-type votePhase uint8
-
-const (
-	unvoted  votePhase = iota // the branch has no entries
-	voted                     // its entries hold its keys
-	applied                   // the effects are stored here, and not sent yet
-	released                  // the entries hold nothing
-)
-
-// needsJournal reports whether the only branch of a run has to commit by journal.
-func (b *branch) needsJournal() bool {
-	isStrict := b.wroteStrict && b.hasStrict()
-	return isStrict && len(b.keys) > 1 && b.c.usesJournals()
+	run     journal.Run
+	effects int  // steps that have had one
+	barred  bool // guarded by journals.mu: a partition has answered that it lacks the entry
 }
 
 func (b *branch) isAllStrict() bool {
 	return !slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return !k.strict })
 }
 
-func (b *branch) isTooLarge() bool { return b.longKey || b.written > maxEntries }
+func (b *branch) isTooLarge() bool { return b.longestKey > maxSharedKey || b.written > maxEntries }
 
 // runAlone returns the run of which this is the only branch.
 func (b *branch) runAlone(id journal.ID) journal.Run {
-	run := journal.Run{ID: id, Partitions: make([]ring.Partition, len(b.parts))}
-	for i, p := range b.parts {
-		run.Partitions[i] = p.part
+	run := journal.Run{ID: id, Partitions: make([]ring.Partition, len(b.partitions))}
+	for i, p := range b.partitions {
+		run.Partitions[i] = p.to.Partition
 	}
 	return run
 }
@@ -69,7 +51,7 @@ func (b *branch) voteClaimed(run journal.Run) error {
 		return errNoJournal
 	}
 	lease := commitLease + 2*b.workTime()
-	if !b.claim.extend(lease) {
+	if !b.claim.Extend(lease) {
 		if err := b.renew(); err != nil {
 			return err
 		}
@@ -82,14 +64,14 @@ func (b *branch) voteClaimed(run journal.Run) error {
 	if _, err := b.lockClaimed(); err != nil {
 		return err
 	}
-	defer b.claim.extend(lease)
+	defer b.claim.Extend(lease)
 	return b.vote(run)
 }
 
 // prepareVote creates the journals that do not exist yet, and decides the bases.
 func (b *branch) prepareVote() error {
-	for _, p := range b.parts {
-		j := p.v.journalOf(p.part, p.tenure)
+	for _, p := range b.partitions {
+		j := p.c.journalOf(p.to.View, p.to.Partition, p.tenure)
 		if j == nil || j.exists.Load() {
 			continue
 		}
@@ -108,11 +90,11 @@ func (b *branch) vote(run journal.Run) error {
 	if b.isTooLarge() {
 		return errNoJournal
 	}
-	if b.c.isAbandoned(b.sending) {
+	if b.c.node.IsAbandoned(b.sending) {
 		return errExpired
 	}
-	for _, p := range b.parts {
-		p.journal = p.v.journalOf(p.part, p.tenure)
+	for _, p := range b.partitions {
+		p.journal = p.c.journalOf(p.to.View, p.to.Partition, p.tenure)
 		if p.pinAlways(); p.journal == nil || !p.journal.exists.Load() {
 			return errConflict
 		}
@@ -122,7 +104,7 @@ func (b *branch) vote(run journal.Run) error {
 	}
 	b.run = run
 	size := 0
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		if err := p.makeEntry(); err != nil {
 			return err
 		}
@@ -136,7 +118,7 @@ func (b *branch) vote(run journal.Run) error {
 }
 
 // makeEntry encodes the effects. The caller holds the locks of the keys.
-func (p *partWrite) makeEntry() (err error) {
+func (p *partitionWrite) makeEntry() (err error) {
 	b, size := p.b, 0
 	p.entry = journal.Entry{Run: b.run, Keys: make([]ring.Token, len(p.keys))}
 	for i, k := range p.keys {
@@ -146,7 +128,7 @@ func (p *partWrite) makeEntry() (err error) {
 		if !k.wrote() {
 			continue
 		}
-		if k.changed || b.c.o.Replica.Forgotten(k.key, &k.s.Object) {
+		if k.changed || b.c.node.Options.Replica.Forgotten(k.key, &k.s.Object) {
 			return errConflict
 		}
 		k.stamp = b.group.Stamp(&k.s, k.key)
@@ -171,19 +153,19 @@ func (b *branch) addEntries() error {
 	until := time.Now().Add(b.timeout() + b.workTime())
 	b.c.journals.mu.Lock()
 	defer b.c.journals.mu.Unlock()
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		if j := p.journal; j.closed || b.barred || j.book.Size()+p.entry.Size() > maxJournal {
 			return errConflict
 		}
 	}
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		p.journal.book.Add(p.entry, false)
 		if p.journal.count(); b.isSlow() {
 			p.journal.busy[b.run.ID] = until
 		}
 	}
-	b.phase = voted
-	b.c.Metrics.JournalVotes.Add(1)
+	b.enter(voted)
+	b.c.node.Metrics.JournalVotes.Add(1)
 	return nil
 }
 
@@ -195,12 +177,12 @@ func (f commitFunc) committed(err error) { f(err) }
 // confirmVote has a majority store the entries of the branch. The only error is ErrTimeout.
 func (b *branch) confirmVote(then committer) {
 	b.expectAll(then)
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		c := confirmation{then: p.voteConfirmed, within: b.timeout()}
-		if len(b.run.Partitions) == 1 && p.levels.W == op.Quorum && len(p.entry.Effects) <= op.Large {
+		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && len(p.entry.Effects) <= op.Large {
 			c.early = p.entry.Effects
 		}
-		if b.expect(); !b.c.keeps(term.ConfirmYes) {
+		if b.expect(); !b.c.node.KeepsRule(term.ConfirmYes) {
 			c = confirmation{then: func(bool, error) {}}
 			b.arrive(nil)
 		}
@@ -209,7 +191,7 @@ func (b *branch) confirmVote(then committer) {
 	b.arrive(nil)
 }
 
-func (p *partWrite) voteConfirmed(stored bool, err error) {
+func (p *partitionWrite) voteConfirmed(stored bool, err error) {
 	if p.isSpread = stored && err == nil; err != nil {
 		err = op.ErrTimeout
 	}
@@ -224,9 +206,9 @@ func (b *branch) apply(then committer) {
 		then.committed(op.ErrTimeout)
 		return
 	}
-	b.phase = applied
+	b.enter(applied)
 	b.replicate(nil, commitFunc(func(err error) {
-		for _, p := range b.parts {
+		for _, p := range b.partitions {
 			if err == nil {
 				p.journal.change(func() { p.journal.book.Strip(b.run.ID) })
 			}
@@ -243,8 +225,8 @@ func (b *branch) storeDecided() bool {
 		return false
 	}
 	defer b.group.Unlock()
-	v := b.c.view.Load()
-	if slices.ContainsFunc(b.parts, func(p *partWrite) bool { return v.changed(p.part, p.v) || !p.journal.leads() }) {
+	v := b.c.node.View()
+	if slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return v.Changed(p.to.Partition, p.to.View) || !p.journal.leads() }) {
 		return false
 	}
 	for _, k := range b.keys {
@@ -260,14 +242,14 @@ func (b *branch) storeDecided() bool {
 
 // leaveEntries is called when a branch ends. It frees the keys if their effects are stored and sent.
 func (b *branch) leaveEntries() {
-	if b.phase != applied && b.phase != voted {
+	if b.state != applied && b.state != voted {
 		return
 	}
-	isApplied := b.phase == applied
+	isApplied := b.state == applied
 	if isApplied {
-		b.phase = released
+		b.enter(released)
 	}
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		p.journal.change(func() {
 			if delete(p.journal.busy, b.run.ID); isApplied {
 				p.journal.book.Release(b.run.ID)
@@ -299,12 +281,12 @@ func (b *branch) commitAlone(then committer) {
 // recoverAlone finishes the run of an ended branch from its entries.
 func (b *branch) recoverAlone(isCommitted bool, then committer) {
 	c := b.c
-	for _, p := range b.parts {
-		c.bypassed(p.v, p.part) // replicas may have early effects that this copy lacks
+	for _, p := range b.partitions {
+		c.node.NoteBypass(p.to.View, p.to.Partition) // replicas may have early effects that this copy lacks
 	}
-	if !c.spawn(0, func() {
+	if !c.node.Tasks.Go(0, func() {
 		err := c.recoverRun(b.run, isCommitted, b.levels.W)
-		if err == nil && b.phase == voted {
+		if err == nil && b.state == voted {
 			b.beginChanges()
 			b.releaseChanges(allRounds)
 		}
@@ -318,6 +300,6 @@ func (b *branch) recoverAlone(isCommitted bool, then committer) {
 func (b *branch) await(method func(committer)) error {
 	done := make(commitWait, 1)
 	method(done)
-	b.c.o.EndTurn()
+	b.c.node.Options.EndTurn()
 	return <-done
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/journal"
@@ -19,8 +20,8 @@ import (
 
 // recoverRun finishes a run of this node's client, which has asked for a level. It returns nil, errUndecided
 // for an aborted run, or ErrTimeout.
-func (c *Coordinator) recoverRun(run journal.Run, isCommitted bool, level op.Level) error {
-	n := c.view.Load().ring.EffectiveN()
+func (c *txnCoordinator) recoverRun(run journal.Run, isCommitted bool, level op.Level) error {
+	n := c.node.View().Ring.EffectiveN()
 	switch outcome := c.finishRun(run, isCommitted); {
 	case outcome == journal.Aborted:
 		return errUndecided
@@ -30,15 +31,15 @@ func (c *Coordinator) recoverRun(run journal.Run, isCommitted bool, level op.Lev
 	return op.ErrTimeout
 }
 
-// finishLater finishes a run in the background, unless that is under way.
-func (c *Coordinator) finishLater(run journal.Run) {
+// FinishLater finishes a run in the background, unless that is under way.
+func (c *txnCoordinator) FinishLater(run journal.Run) {
 	s := &c.journals
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.finishing[run.ID] || !c.keeps(term.Recover) {
+	if s.finishing[run.ID] || !c.node.KeepsRule(term.Recover) {
 		return
 	}
-	if c.spawn(0, func() {
+	if c.node.Tasks.Go(0, func() {
 		c.finishRun(run, false)
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -49,15 +50,15 @@ func (c *Coordinator) finishLater(run journal.Run) {
 }
 
 // finishRun is journal.Finish. It asks all partitions at the same time.
-func (c *Coordinator) finishRun(run journal.Run, isCommitted bool) journal.Outcome {
-	c.Metrics.JournalRecoveries.Add(1)
+func (c *txnCoordinator) finishRun(run journal.Run, isCommitted bool) journal.Outcome {
+	c.node.Metrics.JournalRecoveries.Add(1)
 	return journal.Finish(run, isCommitted, func(m journal.Method) (yes, no int) {
 		var mu sync.Mutex
 		var asks sync.WaitGroup
 		deadline := time.Now().Add(c.journalTimeout())
 		for _, p := range run.Partitions {
 			asks.Go(func() {
-				answer, err := c.askLeader(journalRequest{method: m, part: p, id: run.ID}, deadline)
+				answer, err := c.askLeader(journalRequest{method: m, partition: p, id: run.ID}, deadline)
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil && answer {
@@ -69,19 +70,19 @@ func (c *Coordinator) finishRun(run journal.Run, isCommitted bool) journal.Outco
 		}
 		asks.Wait()
 		return yes, no
-	}, c.keeps)
+	}, c.node.KeepsRule)
 }
 
 type journalRequest struct {
-	method   journal.Method
-	part     ring.Partition
-	id       journal.ID
-	refusing ring.NodeID // its disk has refused the request; 0 for none
+	method    journal.Method
+	partition ring.Partition
+	id        journal.ID
+	refusing  ring.NodeID // its disk has refused the request; 0 for none
 }
 
 // askLeader repeats a request until a leader answers it.
-func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool, err error) {
-	if int(r.part) >= c.view.Load().ring.Q {
+func (c *txnCoordinator) askLeader(r journalRequest, deadline time.Time) (yes bool, err error) {
+	if int(r.partition) >= c.node.View().Ring.Q {
 		return false, wire.ErrMalformed
 	}
 	for {
@@ -89,12 +90,12 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 		switch node {
 		case 0:
 			err = op.ErrNoQuorum
-		case c.o.Self:
+		case c.node.Options.Self:
 			yes, err = c.serveJournal(r)
 		default:
 			yes, err = c.callJournal(node, r, deadline)
 		}
-		if c.o.EndTurn(); err == nil || time.Until(deadline) < ringWait || c.txns.ctx.Err() != nil {
+		if c.node.Options.EndTurn(); err == nil || time.Until(deadline) < ringWait || c.node.Tasks.Context().Err() != nil {
 			return yes, err
 		}
 		if mayGoOn(err) {
@@ -105,113 +106,80 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 }
 
 // leaderOf returns the replica that has the lead of a partition, or else its soft primary; 0 if there is none.
-func (c *Coordinator) leaderOf(r journalRequest) ring.NodeID {
-	v, p := c.view.Load(), r.part
-	pos, refusing := c.holderOf(v, p, op.Quorum), v.replicaPosition(p, r.refusing)
+func (c *txnCoordinator) leaderOf(r journalRequest) ring.NodeID {
+	v, p := c.node.View(), r.partition
+	pos, refusing := c.node.LeadHolder(v, p, op.Quorum), v.ReplicaPosition(p, r.refusing)
 	if pos < 0 || pos == refusing {
-		usable, prompt, unknown := v.survey(p)
+		usable, prompt, unknown := v.Survey(p)
 		if refusing >= 0 {
 			usable &^= 1 << uint(refusing)
 		}
-		pos, _ = c.primary(v, &route{part: p, levels: journalLevels}, usable, prompt&usable&v.placements[p].all(), unknown, 0)
+		pos, _ = c.node.SoftPrimary(v, p, journalLevels, usable, prompt&usable&v.Placements[p].All(), unknown, 0)
 	}
 	if pos < 0 {
 		return 0
 	}
-	return v.idAt(p, pos)
-}
-
-// journalCall waits for the answer to a branchJournal.
-type journalCall struct {
-	node    ring.NodeID
-	answers chan remoteAnswer
+	return v.IDAt(p, pos)
 }
 
 // callJournal sends a request to another node. It waits while that node is the one to ask.
-func (c *Coordinator) callJournal(node ring.NodeID, r journalRequest, deadline time.Time) (yes bool, err error) {
-	call := &journalCall{node, make(chan remoteAnswer, 1)}
-	id, ok := c.pending.addBegun(call, 0)
-	if !ok {
-		return false, op.ErrChanging
-	}
-	defer c.pending.remove(id)
-	m := runMessage(branchJournal, r.id, appendNumber([]byte{byte(r.method)}, int(r.part)))
-	if m.ID = id; c.send(node, c.view.Load(), m) != nil {
+func (c *txnCoordinator) callJournal(node ring.NodeID, r journalRequest, deadline time.Time) (yes bool, err error) {
+	var call Call
+	call.Open(&c.node.Waiters, node, func(m *wire.Message) (uint64, []byte, error) { return 1, m.Body, errorOf(m) })
+	defer call.Close()
+	m := runMessage(branchJournal, r.id, appendNumber([]byte{byte(r.method)}, int(r.partition)))
+	if m.ID = call.Expect(1); call.IsBroken() || c.node.Send(node, c.node.View(), m) != nil {
 		return false, errPeerLost
 	}
-	c.o.EndTurn()
-	for wait := silentAfter; time.Now().Before(deadline) && c.leaderOf(r) == node; wait = silentAgainAfter {
-		select {
-		case a := <-call.answers:
-			return len(a.body) > 0, a.err
-		case <-time.After(min(wait, time.Until(deadline))):
-			c.timedOut(node)
+	c.node.Options.EndTurn()
+	patience := func(most time.Duration) time.Duration {
+		if c.leaderOf(r) != node {
+			return 0
 		}
+		return min(most, time.Until(deadline))
 	}
-	return false, op.ErrTimeout
+	wait := patience(silentAfter)
+	if wait <= 0 {
+		return false, op.ErrTimeout
+	}
+	body, err := call.Await(wait, func() time.Duration {
+		c.node.ReportSilent(node)
+		return patience(silentAgainAfter)
+	})
+	return string(body) == "\x01", err
 }
 
 func runMessage(method uint8, id journal.ID, body []byte) *wire.Message {
 	return &wire.Message{Kind: wire.Branch, Method: method, Origin: uint64(id.Node), Digest: id.Number, Body: body}
 }
 
-func (c *journalCall) answer(a remoteAnswer) {
-	select {
-	case c.answers <- a:
-	default:
-	}
-}
-
-// receive implements waiter.
-func (c *journalCall) receive(_ uint64, _ ring.NodeID, m *wire.Message) {
-	a := remoteAnswer{err: errorOf(m)}
-	if string(m.Body) == "\x01" {
-		a.body = []byte{1}
-	}
-	c.answer(a)
-}
-
-// lost implements waiter.
-func (c *journalCall) lost(_ uint64, node ring.NodeID) {
-	if node == c.node {
-		c.answer(remoteAnswer{err: errPeerLost})
-	}
-}
-
-// wake implements waiter. The only deadline is the end of the coordinator.
-func (c *journalCall) wake(id uint64, why timer) {
-	if why == timerDeadline {
-		c.lost(id, c.node)
-	}
-}
-
 // acceptJournal serves branchJournal and branchForgetRun.
-func (c *Coordinator) acceptJournal(v *view, from ring.NodeID, m *wire.Message) {
-	body, id := fields{rest: m.Body}, journal.ID{Node: ring.NodeID(m.Origin), Number: m.Digest}
+func (c *txnCoordinator) acceptJournal(v *view, from ring.NodeID, m *wire.Message) {
+	body, id := codec.NewReader(m.Body), journal.ID{Node: ring.NodeID(m.Origin), Number: m.Digest}
 	if m.Method == branchForgetRun {
-		c.forgetRun(journal.Run{ID: id, Partitions: body.partitions(v)})
+		c.forgetRun(journal.Run{ID: id, Partitions: readPartitions(&body, v)})
 		return
 	}
-	method, parts := journal.Method(body.number()), body.partitions(v)
-	if len(parts) != 1 || c.o.Terms == nil {
-		c.reject(from, m, wire.Failed, wire.ErrMalformed.Error())
+	method, parts := journal.Method(body.Uvarint()), readPartitions(&body, v)
+	if len(parts) != 1 || c.node.Options.Terms == nil {
+		c.node.Reject(from, m, wire.Failed, wire.ErrMalformed.Error())
 		return
 	}
 	reply := &wire.Message{Kind: wire.WriteReply, ID: m.ID}
-	if !c.spawn(0, func() {
-		yes, err := c.serveJournal(journalRequest{method: method, part: parts[0], id: id})
+	if !c.node.Tasks.Go(0, func() {
+		yes, err := c.serveJournal(journalRequest{method: method, partition: parts[0], id: id})
 		if reply.Body = appendBool(nil, yes); err != nil {
 			reply.Status, reply.Body = statusOf(err), []byte(err.Error())
 		}
-		_ = c.send(from, c.view.Load(), reply) // the other node notices a lost connection
+		_ = c.node.Send(from, c.node.View(), reply) // the other node notices a lost connection
 	}) {
-		c.reject(from, m, wire.Overloaded, "")
+		c.node.Reject(from, m, wire.Overloaded, "")
 	}
 }
 
 // serveJournal answers a request as the partition's leader, which this node becomes if need be.
-func (c *Coordinator) serveJournal(r journalRequest) (yes bool, err error) {
-	j, err := c.leadJournal(r.part)
+func (c *txnCoordinator) serveJournal(r journalRequest) (yes bool, err error) {
+	j, err := c.leadJournal(r.partition)
 	if err != nil {
 		return false, err
 	}
@@ -234,7 +202,7 @@ func (j *openJournal) ask(id journal.ID) (found bool, err error) {
 		if _, found = j.book.Find(id); !found && !j.c.bar(id) {
 			err = errUndecided
 		}
-		isKnown = j.book.HasVoted(id) || !found && !j.c.keeps(term.ConfirmNo)
+		isKnown = j.book.HasVoted(id) || !found && !j.c.node.KeepsRule(term.ConfirmNo)
 	})
 	if err != nil || isKnown {
 		return found, err
@@ -257,9 +225,9 @@ func (j *openJournal) apply(id journal.ID) error {
 	}
 	defer j.change(func() { delete(j.busy, id) })
 	err := j.spread(e.Effects, func() { j.change(func() { j.book.Release(id) }) })
-	if j.c.notifies()&op.EventChange != 0 {
+	if j.c.node.Notifies()&op.EventChange != 0 {
 		for key := range objectsIn(j.key, e.Effects, true) {
-			j.c.o.Changed(&Change{Key: key})
+			j.c.node.Options.Changed(&Change{Key: key})
 		}
 	}
 	if err == nil {
@@ -269,14 +237,14 @@ func (j *openJournal) apply(id journal.ID) error {
 }
 
 // leadJournal returns the open journal of a partition. It waits for takeOver if there is none.
-func (c *Coordinator) leadJournal(p ring.Partition) (*openJournal, error) {
-	s := &c.view.Load().states[p].journal
+func (c *txnCoordinator) leadJournal(p ring.Partition) (*openJournal, error) {
+	s := c.journalStates.At(c.node.View(), p)
 	if j := s.open.Load(); j != nil && j.leads() {
 		return j, nil
 	}
 	done := make(commitWait, 1)
 	c.takeOver(p, owner.Grant{}, done.committed)
-	c.o.EndTurn()
+	c.node.Options.EndTurn()
 	if err := <-done; err != nil {
 		return nil, err
 	}
@@ -288,11 +256,11 @@ func (c *Coordinator) leadJournal(p ring.Partition) (*openJournal, error) {
 
 // bar keeps the branch of a run from voting, unless its vote has begun. A branch that is not here now has no
 // steps here, so it cannot vote in this term. The caller holds journals.mu.
-func (c *Coordinator) bar(id journal.ID) (isBarred bool) {
-	c.txns.mu.Lock()
-	defer c.txns.mu.Unlock()
-	s := c.txns.served[branchID{id.Node, id.Number}]
-	if s == nil || !c.keeps(term.Claim) {
+func (c *txnCoordinator) bar(id journal.ID) (isBarred bool) {
+	c.servedMu.Lock()
+	defer c.servedMu.Unlock()
+	s := c.served[branchID{id.Node, id.Number}]
+	if s == nil || !c.node.KeepsRule(term.Claim) {
 		return true
 	}
 	s.barred = s.barred || !s.voting.Load()
@@ -301,10 +269,10 @@ func (c *Coordinator) bar(id journal.ID) (isBarred bool) {
 
 // forgetRun drops the entries of a run at this node, which is aborted or applied everywhere. The records
 // follow with their next write, which comes at once only if keys wait for it.
-func (c *Coordinator) forgetRun(run journal.Run) {
-	v := c.view.Load()
+func (c *txnCoordinator) forgetRun(run journal.Run) {
+	v := c.node.View()
 	for _, p := range run.Partitions {
-		j, holds := v.states[p].journal.open.Load(), false
+		j, holds := c.journalStates.At(v, p).open.Load(), false
 		if j != nil {
 			j.change(func() { holds = j.book.Drop(run.ID) })
 		}
@@ -317,8 +285,8 @@ func (c *Coordinator) forgetRun(run journal.Run) {
 func (j *openJournal) flush() { j.confirm(confirmation{then: func(bool, error) {}}) }
 
 // sendForget has another node call forgetRun. If the message is lost, that node finishes the run.
-func (c *Coordinator) sendForget(node ring.NodeID, run journal.Run) {
+func (c *txnCoordinator) sendForget(node ring.NodeID, run journal.Run) {
 	m := runMessage(branchForgetRun, run.ID, appendPartitions(nil, run.Partitions))
 	m.Flags = wire.Later
-	_ = c.send(node, c.view.Load(), m)
+	_ = c.node.Send(node, c.node.View(), m)
 }

@@ -12,194 +12,191 @@ import (
 )
 
 // An entry holds its keys for a round trip, so a busy queue would get one transaction in that time. Instead,
-// short strict transactions of one slot that find a key held wait in a line. A goroutine runs all that wait
+// short strict transactions of one slot that find a key held wait in a group. A goroutine runs all that wait
 // as one program, so they share a claim, an entry and their outcome.
 
-// lines has the lines of a node.
-type lines struct {
+// groupCommits has the groups of a node.
+type groupCommits struct {
 	open   atomic.Int32
 	mu     sync.Mutex
-	bySlot map[ring.Slot]*line // guarded by mu
+	bySlot map[ring.Slot]*groupCommit // guarded by mu
 }
 
-// line is the transactions that wait for keys of a slot.
-type line struct {
-	waiting []*member    // guarded by lines.mu
-	keys    []ring.Token // guarded by lines.mu: first keys of members; later transactions on them join at once
+// groupCommit is the transactions that wait for keys of a slot.
+type groupCommit struct {
+	waiting []*groupedTxn // guarded by groupCommits.mu
+	keys    []ring.Token  // guarded by groupCommits.mu: first keys of transactions; later transactions on them join at once
 }
 
 const (
-	// maxMembers bounds the transactions that run together, and maxWaiting those that wait in a line.
-	maxMembers = 64
-	maxWaiting = 16 * maxMembers
+	// maxGrouped bounds the transactions that run together, and maxWaiting those that wait in a group.
+	maxGrouped = 64
+	maxWaiting = 16 * maxGrouped
 	// minPause is the shortest pause between two runs that a timer can keep.
 	minPause = 250 * time.Microsecond
 )
 
-// errLeaves voids the run of a member that needs a run of its own.
+// errLeaves voids the run of a transaction that needs a run of its own.
 var errLeaves = errors.New("the transaction cannot share a run")
 
-// member is a transaction in a line. It implements Tx for its part of the shared run.
-type member struct {
-	*txn           // the shared one; nil while the member waits
+// groupedTxn is a transaction in a group. It implements Tx for its part of the shared run.
+type groupedTxn struct {
+	*txn           // the shared one; nil while the transaction waits
 	own       *txn // answers the client
-	pulse     *pulse
+	keepalive *keepalive
 	steps     int
 	discarded bool
 	leaves    bool
 }
 
-// isLinedUp reports whether other transactions with the same first key are in a line.
-func (t *txn) isLinedUp() bool {
-	s, token := &t.c.journals.lines, t.w.key.Token
+// hasGroup reports whether other transactions with the same first key are in a group.
+func (t *txn) hasGroup() bool {
+	s, token := &t.c.journals.groups, t.job.To.Key.Token
 	if s.open.Load() == 0 {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.bySlot[token.Slot()]
-	return l != nil && slices.Contains(l.keys, token)
+	g := s.bySlot[token.Slot()]
+	return g != nil && slices.Contains(g.keys, token)
 }
 
-// mayLineUp reports whether a transaction is strict, small, and declares keys of one slot.
-func (t *txn) mayLineUp() bool {
-	w := t.w
-	isStrict := t.routed && !w.isAlone() && t.c.makesStrict(w.v, w.part, w.levels)
-	if !isStrict || w.Size() > maxKept || !t.c.usesJournals() {
+// mayJoinGroup reports whether a transaction is strict, small, and declares keys of one slot.
+func (t *txn) mayJoinGroup() bool {
+	j := t.job
+	isStrict := t.routed && !j.To.IsAlone() && t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels)
+	if !isStrict || j.Size() > maxKept || !t.c.usesJournals() {
 		return false
 	}
 	oneSlot := true
-	t.programs.Keys(w.args, func(_ uint8, key []byte) { oneSlot = oneSlot && ring.SlotOf(key) == w.key.Token.Slot() })
+	t.programs.Keys(j.Cmd.Args, func(_ uint8, key []byte) { oneSlot = oneSlot && ring.SlotOf(key) == j.To.Key.Token.Slot() })
 	return oneSlot
 }
 
-// lineUp lets a transaction wait in the line of its slot. It returns false if it cannot.
-func (t *txn) lineUp() bool {
-	if !t.mayLineUp() {
+// joinGroup lets a transaction wait in the group of its slot. It returns false if it cannot.
+func (t *txn) joinGroup() bool {
+	if !t.mayJoinGroup() {
 		return false
 	}
-	c, w, s := t.c, t.w, &t.c.journals.lines
-	w.Keep()
-	slot := w.key.Token.Slot()
+	c, j, s := t.c, t.job, &t.c.journals.groups
+	j.Keep()
+	slot := j.To.Key.Token.Slot()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.bySlot[slot]
-	if l == nil {
-		l = new(line)
-		if !c.spawn(0, func() { c.runLine(slot, l) }) {
+	g := s.bySlot[slot]
+	if g == nil {
+		g = new(groupCommit)
+		if !c.node.Tasks.Go(0, func() { c.runGroup(slot, g) }) {
 			return false
 		}
-		s.bySlot[slot] = l
+		s.bySlot[slot] = g
 		s.open.Add(1)
-		c.txns.open.Add(1)
+		c.open.Add(1)
 	}
-	if len(l.waiting) == maxWaiting {
+	if len(g.waiting) == maxWaiting {
 		return false
 	}
-	if len(l.keys) < maxMembers && !slices.Contains(l.keys, w.key.Token) {
-		l.keys = append(l.keys, w.key.Token)
+	if len(g.keys) < maxGrouped && !slices.Contains(g.keys, j.To.Key.Token) {
+		g.keys = append(g.keys, j.To.Key.Token)
 	}
-	m := &member{own: t}
-	if w.req == nil {
-		m.pulse = c.startPulse(w.origin, w.originID, w.deadline)
+	m := &groupedTxn{own: t}
+	if !j.HasLocalClient() {
+		m.keepalive = c.startKeepalive(j.To.Origin, j.To.OriginID, j.To.Deadline)
 	}
 	t.dropRest()
-	t.after, t.discarded, l.waiting = nil, false, append(l.waiting, m)
+	t.after, t.discarded, g.waiting = nil, false, append(g.waiting, m)
 	return true
 }
 
-// runLine runs the members of a line until none waits.
-func (c *Coordinator) runLine(slot ring.Slot, l *line) {
-	shared := c.txns.pool.Get().(*txn)
-	for first := c.firstOf(slot, l); first != nil; first = c.firstOf(slot, l) {
-		p := &sharedProgram{c: c, line: l, first: first.w}
+// runGroup runs the transactions of a group until none waits.
+func (c *txnCoordinator) runGroup(slot ring.Slot, g *groupCommit) {
+	shared := c.pool.Get().(*txn)
+	for first := c.firstOf(slot, g); first != nil; first = c.firstOf(slot, g) {
+		p := &sharedProgram{c: c, group: g, first: first.job}
 		began := time.Now()
 		p.finish(p.commit(shared))
-		c.o.EndTurn()
+		c.node.Options.EndTurn()
 		// Clients answer a reply with their next transaction, which would just miss the next run.
-		if pause := min(time.Since(began), c.view.Load().roundTrip()) / 8; pause >= minPause {
+		if pause := min(time.Since(began), c.node.View().RoundTrip()) / 8; pause >= minPause {
 			time.Sleep(pause)
 		}
 	}
 	if !shared.local.large {
-		c.txns.pool.Put(shared)
+		c.pool.Put(shared)
 	}
-	c.txns.open.Add(-1)
+	c.open.Add(-1)
 }
 
-// firstOf returns the first transaction of a line. If there is none, it ends the line.
-func (c *Coordinator) firstOf(slot ring.Slot, l *line) *txn {
-	s := &c.journals.lines
+// firstOf returns the first transaction of a group. If there is none, it ends the group.
+func (c *txnCoordinator) firstOf(slot ring.Slot, g *groupCommit) *txn {
+	s := &c.journals.groups
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(l.waiting) > 0 {
-		return l.waiting[0].own
+	if len(g.waiting) > 0 {
+		return g.waiting[0].own
 	}
 	delete(s.bySlot, slot)
 	s.open.Add(-1)
 	return nil
 }
 
-// sharedProgram runs members one after the other. It implements Programs.
+// sharedProgram runs transactions one after the other. It implements Programs.
 type sharedProgram struct {
-	c       *Coordinator
-	line    *line
-	first   *writeOp
-	members []*member
+	c     *txnCoordinator
+	group *groupCommit
+	first *Job
+	txns  []*groupedTxn
 }
 
-// commit runs the program like a detached transaction. Its members keep half of their time, in case they have
+// commit runs the program like a detached transaction. Its transactions keep half of their time, in case they have
 // to run by themselves.
 func (p *sharedProgram) commit(t *txn) error {
-	w := p.c.getWrite(p.first.v, p.first.key, op.Transaction, nil, p.first.levels)
-	defer p.c.putWrite(w)
-	w.levels.Timeout /= 2
-	w.req, w.began = new(op.Request), time.Now()
-	w.deadline = w.began.Add(w.levels.Timeout)
-	t.w, t.routed, t.programs, t.slow = w, true, p, &detached{txn: t, lease: commitLease}
+	j := p.first.ForGroup()
+	defer j.Release()
+	t.job, t.routed, t.programs, t.slow = j, true, p, &detached{txn: t, lease: commitLease}
 	err := t.slow.runAll()
 	for _, fn := range t.after {
 		if err == nil {
 			fn()
 		}
 	}
-	t.w, t.slow, t.after = nil, nil, nil
+	t.job, t.slow, t.after = nil, nil, nil
 	return err
 }
 
-// Keys implements Programs. It takes the members from the line.
+// Keys implements Programs. It takes the transactions from the group.
 func (p *sharedProgram) Keys(_ [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
-	s, l := &p.c.journals.lines, p.line
+	s, g := &p.c.journals.groups, p.group
 	s.mu.Lock()
 	n := 1
-	for n < min(len(l.waiting), maxMembers) && p.fits(l.waiting[n].own.w) {
+	for n < min(len(g.waiting), maxGrouped) && p.fits(g.waiting[n].own.job) {
 		n++
 	}
-	p.members, l.waiting = l.waiting[:n:n], l.waiting[n:]
+	p.txns, g.waiting = g.waiting[:n:n], g.waiting[n:]
 	s.mu.Unlock()
-	for _, m := range p.members {
-		m.own.programs.Keys(m.own.w.args, fn)
+	for _, m := range p.txns {
+		m.own.programs.Keys(m.own.job.Cmd.Args, fn)
 	}
-	return false, false // a member that would run for long leaves
+	return false, false // a transaction that would run for long leaves
 }
 
-func (p *sharedProgram) fits(w *writeOp) bool {
-	return w.v == p.first.v && w.levels.W == p.first.levels.W
+func (p *sharedProgram) fits(j *Job) bool {
+	return j.To.View == p.first.To.View && j.To.Levels.W == p.first.To.Levels.W
 }
 
-// Run implements Programs. Each member keeps its own reply and events.
+// Run implements Programs. Each transaction keeps its own reply and events.
 func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byte {
 	t := tx.(*txn)
-	b, w := t.local, t.w
-	defer func() { t.w = w }()
-	b.gathered = true
-	for _, m := range p.members {
+	b, j := t.local, t.job
+	defer func() { t.job = j }()
+	b.runs = groupOfTxns
+	for _, m := range p.txns {
 		if m.leaves = m.leaves || !t.slow.isStrict || m.isLate(); m.leaves {
 			continue
 		}
 		effects, after := b.effects, len(t.after)
-		m.txn, m.steps, m.discarded, t.w = t, 0, false, m.own.w
-		t.w.call.Out = m.own.programs.Run(m, t.w.levels, t.w.args, t.w.call.Out[:0])
+		m.txn, m.steps, m.discarded, t.job = t, 0, false, m.own.job
+		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
 		if m.leaves || m.discarded {
 			t.after = t.after[:after]
 			if b.effects != effects {
@@ -213,26 +210,26 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	return out
 }
 
-// isLate reports whether the member's client, or its node, may have given up.
-func (m *member) isLate() bool {
-	w := m.own.w
-	if w.req != nil {
-		return w.c.isAbandoned(w.sending)
+// IsLate reports whether the transaction's client, or its node, may have given up.
+func (m *groupedTxn) isLate() bool {
+	j := m.own.job
+	if j.HasLocalClient() {
+		return m.own.c.node.IsAbandoned(j.Sending)
 	}
-	return w.isGivenUp()
+	return j.IsGivenUp()
 }
 
-// finish answers the members. Those that have had no effect for sure go on by themselves.
+// finish answers the transactions. Those that have had no effect for sure go on by themselves.
 func (p *sharedProgram) finish(err error) {
-	p.c.Metrics.Gathered.Add(uint64(len(p.members)))
-	for _, m := range p.members {
-		if m.pulse != nil {
-			m.pulse.stop()
+	p.c.node.Metrics.Gathered.Add(uint64(len(p.txns)))
+	for _, m := range p.txns {
+		if m.keepalive != nil {
+			m.keepalive.stop()
 		}
 		switch t := m.own; {
 		case !m.leaves && (err == nil || errors.Is(err, op.ErrTimeout)):
 			t.finish(err)
-		case m.isLate() && !p.c.hasHandedOver(time.Since(t.w.began)):
+		case m.isLate() && !p.c.node.HasHandedOver(time.Since(t.job.Cmd.Began)):
 			t.finish(op.ErrContended)
 		default:
 			t.detach()
@@ -241,8 +238,8 @@ func (p *sharedProgram) finish(err error) {
 }
 
 // Do implements Tx.
-func (m *member) Do(steps []op.Step) error {
-	slot := m.own.w.key.Token.Slot()
+func (m *groupedTxn) Do(steps []op.Step) error {
+	slot := m.own.job.To.Key.Token.Slot()
 	isElsewhere := func(s op.Step) bool { return ring.SlotOf(s.Key) != slot }
 	if m.steps += len(steps); m.leaves || m.steps > maxInlineSteps || slices.ContainsFunc(steps, isElsewhere) {
 		return m.Detach()
@@ -251,22 +248,22 @@ func (m *member) Do(steps []op.Step) error {
 }
 
 // Detached implements Tx.
-func (m *member) Detached() bool { return false }
+func (m *groupedTxn) Detached() bool { return false }
 
 // Detach implements Tx.
-func (m *member) Detach() error {
+func (m *groupedTxn) Detach() error {
 	m.leaves = true
 	return errLeaves
 }
 
 // Flush implements Tx.
-func (m *member) Flush(int, bool, func() error) error { return m.Detach() }
+func (m *groupedTxn) Flush(int, bool, func() error) error { return m.Detach() }
 
 // Discard implements Tx.
-func (m *member) Discard() { m.discarded = true }
+func (m *groupedTxn) Discard() { m.discarded = true }
 
 // Redo implements Tx. The journal needs none.
-func (m *member) Redo(op.Step) {}
+func (m *groupedTxn) Redo(op.Step) {}
 
 // Continue implements Tx.
-func (m *member) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, m.Detach() }
+func (m *groupedTxn) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, m.Detach() }

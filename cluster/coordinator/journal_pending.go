@@ -1,6 +1,9 @@
 package coordinator
 
 import (
+	"time"
+
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
@@ -10,14 +13,14 @@ import (
 
 // This file tells journal.Pending what the local copy stores.
 
-// isPending reports whether the local record of a key may lack the effect of a committed transaction.
-func (c *Coordinator) isPending(t ring.Token) bool {
-	return c.journals.pending.Has(t) && c.keeps(term.Pending)
+// HasPendingEffect reports whether the local record of a key may lack the effect of a committed transaction.
+func (n *nodeState) HasPendingEffect(t ring.Token) bool {
+	return n.pendingEffects.Has(t) && n.KeepsRule(term.Pending)
 }
 
 // storedStrict is called with each strict record that the replica has stored, under the lock of its key.
-func (c *Coordinator) storedStrict(k replica.Key, record []byte) {
-	pending := &c.journals.pending
+func (n *nodeState) storedStrict(k replica.Key, record []byte) {
+	pending := &n.pendingEffects
 	if k.DB != replica.Journals {
 		if pending.Has(k.Token) {
 			pending.NoteRecord(k.Token, stampOf(record))
@@ -25,24 +28,24 @@ func (c *Coordinator) storedStrict(k replica.Key, record []byte) {
 		return
 	}
 	var o vclock.Object
-	if v := c.view.Load(); v != nil && o.Decode(record) == nil {
+	if v := n.View(); v != nil && o.Decode(record) == nil {
 		entries, _ := entriesOf(&o) // no leader can take a malformed journal over, so it commits nothing
-		pending.NoteJournal(v.ring.PartitionOf(k.Token), entries, eachEffect)
+		pending.NoteJournal(v.Ring.PartitionOf(k.Token), entries, eachEffect)
 	}
 }
 
 // loadPending reads the journals that an earlier process has stored. It comes before the first request.
-func (c *Coordinator) loadPending(v *view) {
-	for p := range ring.Partition(v.ring.Q) {
-		if entries, _ := c.storedEntries(v, p); len(entries) > 0 { // a damaged copy loses its vote
-			c.journals.pending.NoteJournal(p, entries, eachEffect)
+func (n *nodeState) loadPending(v *view) {
+	for p := range ring.Partition(v.Ring.Q) {
+		if entries, _ := n.StoredEntries(v, p); len(entries) > 0 { // a damaged copy loses its vote
+			n.pendingEffects.NoteJournal(p, entries, eachEffect)
 		}
 	}
 }
 
 func eachEffect(effects []byte, add func(ring.Token, journal.Stamp)) {
-	for r := (fields{rest: effects}); r.more(); {
-		_, key, object := r.entry()
+	for r := codec.NewReader(effects); r.More(); {
+		_, key, object := readEntry(&r)
 		add(key.Token, stampOf(object))
 	}
 }
@@ -50,4 +53,9 @@ func eachEffect(effects []byte, add func(ring.Token, journal.Stamp)) {
 func stampOf(record []byte) (s journal.Stamp) {
 	s.Term, s.Time = vclock.PeekStrict(record)
 	return s
+}
+
+// ExpirePending forgets the pending effects that no read can meet any more.
+func (n *nodeState) ExpirePending(v *view, now time.Time) {
+	n.pendingEffects.Expire(now, 2*time.Duration(n.readTimeout.Load()), v.Stores)
 }

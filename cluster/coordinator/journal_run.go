@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
@@ -24,32 +25,14 @@ type runVotes struct {
 	isStrict bool
 }
 
-func (c *Coordinator) usesJournals() bool { return c.keeps(term.Journal) }
+func (c *txnCoordinator) usesJournals() bool { return c.node.KeepsRule(term.Journal) }
 
-func (c *Coordinator) newRunID() journal.ID { return journal.ID{Node: c.o.Self, Number: rand.Uint64()} }
-
-// voteLocked is vote for a run under locks. A run that cannot vote at once is detached.
-func (t *txn) voteLocked() error {
-	b := t.local
-	if !b.isAllStrict() {
-		t.w.raiseToStrict()
-		return errDetach
-	}
-	if b.vote(b.runAlone(t.c.newRunID())) != nil {
-		b.metJournal = true
-		return errDetach
-	}
-	return nil
-}
-
-// raiseToStrict lets the next run of a transaction make all its keys strict. Only strict keys wait for the
-// entries that a new leader inherits.
-func (w *writeOp) raiseToStrict() {
-	w.levels, w.originPos = raise(w.levels, w.v.placements[w.part].n), -1
+func (c *txnCoordinator) newRunID() journal.ID {
+	return journal.ID{Node: c.node.Options.Self, Number: rand.Uint64()}
 }
 
 func (d *detached) beginVotes(v *view) {
-	isAsked := d.c.makesStrict(v, 0, d.w.levels) && !d.anyCopy
+	isAsked := d.c.node.MakesStrict(v, 0, d.job.To.Levels) && !d.anyCopy
 	d.runVotes = runVotes{id: d.c.newRunID(), used: make(map[ring.Partition]bool), isStrict: isAsked && d.mayUseJournal()}
 }
 
@@ -67,34 +50,22 @@ func (d *detached) voters() []*remote {
 	return slices.DeleteFunc(slices.Clone(d.remotes), func(r *remote) bool { return r.rounds == 0 })
 }
 
-// needsJournal reports whether the run has written a strict key, and has used another key.
-func (d *detached) needsJournal() bool {
-	wroteStrict := d.local.wroteStrict || slices.ContainsFunc(d.remotes, func(r *remote) bool { return r.wroteStrict })
-	hasOtherNodes := len(d.remotes) > 0 || d.local.hasStrict()
-	if !wroteStrict || !d.several || !hasOtherNodes {
-		return false
-	}
-	return d.isStrict || d.mayUseJournal() && !d.flushed
-}
-
 // commitByJournal commits the run at all its partitions or at none.
-func (d *detached) commitByJournal() (err error) {
+func (d *detached) commitByJournal(plan commitPlan) (err error) {
 	run, voters := journal.Run{ID: d.id, Partitions: slices.Sorted(maps.Keys(d.used))}, d.voters()
-	switch isHere := len(voters) == 0; {
-	case !d.isStrict && !(isHere && d.local.isAllStrict()):
-		d.w.raiseToStrict()
-		return errConflict
-	case slices.ContainsFunc(voters, func(r *remote) bool { return r.broken.Load() }):
+	if slices.ContainsFunc(voters, func(r *remote) bool { return r.call.IsBroken() }) {
 		return errPeerLost
-	case isHere:
+	}
+	switch plan {
+	case journalHere:
 		if err = d.local.voteClaimed(run); err == nil {
 			err = d.local.await(d.local.commitAlone)
 		}
-	case len(voters) == 1 && len(d.local.keys) == 0:
+	case journalThere:
 		voters[0].send(branchCommitAlone, nil)
-		d.c.o.EndTurn()
+		d.c.node.Options.EndTurn()
 		if _, err = voters[0].await(); err == errPeerLost {
-			err = d.c.recoverRun(run, false, d.w.levels.W)
+			err = d.c.recoverRun(run, false, d.job.To.Levels.W)
 		}
 	default:
 		err = d.commitVoters(run, voters)
@@ -114,7 +85,7 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 		}
 	}
 	refusal, unsure := d.poll(voters, branchVote, appendPartitions(nil, run.Partitions), b.confirmVote)
-	if refusal != nil && d.c.keeps(term.All) {
+	if refusal != nil && d.c.node.KeepsRule(term.All) {
 		d.forgetAt(voters, run)
 		return refusal
 	}
@@ -128,7 +99,7 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 	}
 	if unsure || refusal != nil {
 		b.end() // its grants would delay the next leader
-		return d.c.recoverRun(run, isCommitted, d.w.levels.W)
+		return d.c.recoverRun(run, isCommitted, d.job.To.Levels.W)
 	}
 	if d.forgetAt(voters, run); b.held {
 		d.reportInOrder()
@@ -145,7 +116,7 @@ func (d *detached) poll(voters []*remote, method uint8, payload []byte, local fu
 	if len(d.local.keys) > 0 {
 		unsure = d.local.await(local) != nil
 	} else {
-		d.c.o.EndTurn()
+		d.c.node.Options.EndTurn()
 	}
 	for _, r := range voters {
 		if _, err := r.await(); err == errPeerLost || errors.Is(err, op.ErrTimeout) {
@@ -166,9 +137,9 @@ func (d *detached) forgetAt(voters []*remote, run journal.Run) {
 }
 
 // voteFor serves branchVote.
-func (s *served) voteFor(partitions *fields) error {
+func (s *served) voteFor(partitions *codec.Reader) error {
 	run := journal.Run{ID: s.id.run()}
-	if run.Partitions = partitions.partitions(s.v); partitions.bad {
+	if run.Partitions = readPartitions(partitions, s.v); partitions.Failed() {
 		return errConflict
 	}
 	s.voting.Store(true)

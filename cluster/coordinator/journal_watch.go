@@ -26,45 +26,45 @@ type journalWatch struct {
 	seen   map[journal.ID]int // by how many looks in a row
 }
 
-// watchJournals is called with each Heartbeat.
-func (c *Coordinator) watchJournals() {
+// WatchJournals is called with each Heartbeat.
+func (c *txnCoordinator) WatchJournals() {
 	w := &c.journals.watch
-	if c.o.Terms == nil || !c.o.Terms.Used() || !w.busy.CompareAndSwap(false, true) {
+	if c.node.Options.Terms == nil || !c.node.Options.Terms.Used() || !w.busy.CompareAndSwap(false, true) {
 		return
 	}
-	if !c.spawn(0, func() { defer w.busy.Store(false); c.tendJournals() }) {
+	if !c.node.Tasks.Go(0, func() { defer w.busy.Store(false); c.tendJournals() }) {
 		w.busy.Store(false)
 	}
 }
 
-func (c *Coordinator) tendJournals() {
-	v, w := c.view.Load(), &c.journals.watch
+func (c *txnCoordinator) tendJournals() {
+	v, w := c.node.View(), &c.journals.watch
 	if v == nil {
 		return
 	}
-	for p := range v.states {
-		if j := v.states[p].journal.open.Load(); j != nil && !j.leads() {
+	for p := range ring.Partition(v.Ring.Q) {
+		if j := c.journalStates.At(v, p).open.Load(); j != nil && !j.leads() {
 			j.close()
 		}
 	}
-	if time.Since(w.looked) < lookEvery+roundTrips*v.roundTrip() {
+	if time.Since(w.looked) < lookEvery+roundTrips*v.RoundTrip() {
 		return
 	}
 	before := w.seen
 	w.looked, w.seen = time.Now(), make(map[journal.ID]int)
-	c.journals.pending.Expire(w.looked, 2*time.Duration(c.readTimeout.Load()), v.stores)
+	c.node.ExpirePending(v, w.looked)
 	note := func(entries []journal.Entry, looks int) {
 		for _, e := range entries {
 			if w.seen[e.ID] = before[e.ID] + 1; w.seen[e.ID] >= looks {
-				c.finishLater(e.Run)
+				c.FinishLater(e.Run)
 			}
 		}
 	}
-	for p := range ring.Partition(v.ring.Q) {
-		if j := v.states[p].journal.open.Load(); j != nil {
+	for p := range ring.Partition(v.Ring.Q) {
+		if j := c.journalStates.At(v, p).open.Load(); j != nil {
 			note(j.tend(), leaderLooks)
-		} else if v.local[p] >= 0 {
-			entries, _ := c.storedEntries(v, p) // the other replicas have the entries of a damaged record, too
+		} else if v.Local[p] >= 0 {
+			entries, _ := c.node.StoredEntries(v, p) // the other replicas have the entries of a damaged record, too
 			note(entries, replicaLooks)
 		}
 	}
@@ -83,13 +83,13 @@ func (j *openJournal) tend() (entries []journal.Entry) {
 	return entries
 }
 
-// storedEntries returns the entries in the local copy of a partition. It may wait for the disk.
-func (c *Coordinator) storedEntries(v *view, p ring.Partition) ([]journal.Entry, error) {
-	if !v.stores(p) || c.o.Terms == nil || c.o.Terms.At(p).Promised() == 0 {
+// StoredEntries returns the entries in the local copy of a partition. It may wait for the disk.
+func (n *nodeState) StoredEntries(v *view, p ring.Partition) ([]journal.Entry, error) {
+	if !v.Stores(p) || n.Options.Terms == nil || n.Options.Terms.At(p).Promised() == 0 {
 		return nil, nil
 	}
 	var o vclock.Object
-	record, err := c.o.Replica.Load(v.journalKey(p))
+	record, err := n.Options.Replica.Load(n.JournalKey(v, p))
 	if err != nil || len(record) == 0 {
 		return nil, err
 	}
@@ -108,13 +108,13 @@ func entriesOf(record *vclock.Object) ([]journal.Entry, error) {
 
 // HasOldEffects reports whether the journal of a partition has effects that its horizon could pass. Replicas
 // would then take them for deleted values. It may wait for the disk.
-func (c *Coordinator) HasOldEffects(p ring.Partition) bool {
+func (n *nodeState) HasOldEffects(p ring.Partition) bool {
 	const old = 500 * time.Millisecond // half of the least age of tombstones
-	v := c.view.Load()
-	if v == nil || int(p) >= len(v.states) {
+	v := n.View()
+	if v == nil || int(p) >= v.Ring.Q {
 		return false
 	}
-	entries, err := c.storedEntries(v, p)
-	limit := hlc.FromMillis(c.millis(time.Now().Add(-old)))
+	entries, err := n.StoredEntries(v, p)
+	limit := hlc.FromMillis(n.Millis(time.Now().Add(-old)))
 	return err != nil || slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Made != 0 && e.Made < limit })
 }

@@ -32,7 +32,11 @@ type confirmation struct {
 
 // journalWrite is a message of a journal. With the record it is also the task that stores it here.
 type journalWrite struct {
-	replication
+	c       *txnCoordinator
+	to      destination
+	rep     replication
+	enc     []byte // the entries of the message
+	early   int    // so many bytes at their end are early effects
 	j       *openJournal
 	waiting []confirmation
 	version journal.Version
@@ -52,7 +56,7 @@ func (j *openJournal) confirm(c confirmation) {
 func (j *openJournal) confirmNow() error {
 	done := make(commitWait, 1)
 	j.confirm(confirmation{then: func(_ bool, err error) { done <- err }})
-	j.c.o.EndTurn()
+	j.c.node.Options.EndTurn()
 	return <-done
 }
 
@@ -74,23 +78,23 @@ func (j *openJournal) writeNext() {
 		return
 	}
 	for _, c := range waiting {
-		if longer := time.Now().Add(c.within); longer.After(w.deadline) {
-			w.deadline = longer
+		if longer := time.Now().Add(c.within); longer.After(w.to.Deadline) {
+			w.to.Deadline = longer
 		}
 	}
-	j.c.o.Replica.Do(w)
+	j.c.node.Options.Replica.Do(w)
 }
 
 func (j *openJournal) newWrite() (*journalWrite, error) {
-	w := &journalWrite{j: j}
-	w.c, w.of, w.v, w.key, w.part = j.c, w, j.c.view.Load(), j.key, j.part
-	w.levels, w.deadline, w.originPos = journalLevels, time.Now().Add(j.c.journalTimeout()), -1
-	w.strict, w.fenced, w.many = true, true, true
-	return w, w.findMajority()
+	w := &journalWrite{c: j.c, j: j}
+	w.to.Aim(j.c.node.View(), j.key, journalLevels)
+	w.to.Deadline, w.to.Strict = time.Now().Add(j.c.journalTimeout()), true
+	w.rep.Init(j.c.replicas, w, &w.to)
+	return w, w.rep.FindMajority()
 }
 
 // Key implements replica.Task.
-func (w *journalWrite) Key() replica.Key { return w.key }
+func (w *journalWrite) Key() replica.Key { return w.to.Key }
 
 // Keep implements replica.Task and replicator. Nothing is borrowed.
 func (w *journalWrite) Keep() {}
@@ -104,10 +108,10 @@ func (w *journalWrite) Repairs(err error) bool { return isDamage(err) }
 // Apply implements replica.Task. The lock of the key gives the versions of the record the order of the book.
 func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	c, j := w.c, w.j
-	if err := c.o.Replica.CheckFormat(journal.Protocol, s.MayBlock); err != nil {
+	if err := c.node.Options.Replica.CheckFormat(journal.Protocol, s.MayBlock); err != nil {
 		return nil, err
 	}
-	if c.view.Load().changed(w.part, w.v) {
+	if c.node.View().Changed(w.to.Partition, w.to.View) {
 		return nil, errMoved
 	}
 	c.journals.mu.Lock()
@@ -117,7 +121,7 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	if closed || !j.leads() {
 		return nil, term.ErrSuperseded
 	}
-	at, err := c.o.Clock.After(max(s.Object.Time(), c.o.Replica.Collected(w.key.Token)))
+	at, err := c.node.Options.Clock.After(max(s.Object.Time(), c.node.Options.Replica.Collected(w.to.Key.Token)))
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +129,7 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	for i := range entries {
 		value = entries[i].Append(value)
 	}
-	o, dot := &s.Merged, vclock.Dot{Node: c.incarnation(w.v, w.part), Time: at}
+	o, dot := &s.Merged, vclock.Dot{Node: c.node.Incarnation(w.to.View, w.to.Partition), Time: at}
 	o.Reset()
 	o.Context.Add(dot)
 	o.Siblings, o.Term = append(o.Siblings, vclock.Sibling{Dot: dot, Kind: vclock.String, Value: value}), j.tenure.Term
@@ -133,18 +137,18 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	record := s.Buf[len(value):]
 	w.version = current
 	w.encode(record)
-	s.InOrder = c.enterGate(w.v, w.part, &w.pass)
-	return record, w.addHints(s, len(record))
+	s.InOrder = c.reads.EnterBarrier(w.to.View, w.to.Partition, &w.pass)
+	return record, w.rep.AddHints(s, len(record))
 }
 
 // encode sets the message. It has the early effects if any one replica completes a majority with this node.
 func (w *journalWrite) encode(record []byte) {
-	size, n := entryOverhead+len(w.key.Name)+len(record), w.v.placements[w.part].n
+	size, n := entryOverhead+len(w.to.Key.Name)+len(record), w.to.View.Placements[w.to.Partition].N
 	for _, c := range w.waiting {
 		size += len(c.early)
 	}
-	w.enc = appendEntry(make([]byte, 0, size), 0, w.key, record)
-	if n/2 != 1 || w.v.moveOf(w.part) != (move{}) {
+	w.enc = appendEntry(make([]byte, 0, size), 0, w.to.Key, record)
+	if n/2 != 1 || w.to.View.MoveOf(w.to.Partition) != (move{}) {
 		return
 	}
 	for _, c := range w.waiting {
@@ -154,9 +158,9 @@ func (w *journalWrite) encode(record []byte) {
 
 // Done implements replica.Task.
 func (w *journalWrite) Done(err error) {
-	defer w.c.leaveGate(w.pass)
+	defer w.c.reads.LeaveBarrier(w.pass)
 	if err != nil {
-		w.undoHints()
+		w.rep.UndoHints()
 		w.confirmed(storeError(err))
 		return
 	}
@@ -164,13 +168,18 @@ func (w *journalWrite) Done(err error) {
 }
 
 func (w *journalWrite) begin() {
-	w.key.Name = nil
-	w.allowTransfer()
-	w.start(time.Now())
+	w.to.Key.Name = nil
+	w.to.AllowTransfer(len(w.enc))
+	w.rep.Start(&Payload{Object: w.enc, Early: w.early, IsList: true, Fenced: true}, time.Now())
 }
 
-// replicated implements replicator.
-func (w *journalWrite) replicated(err error) { w.ended(err) }
+// Replicated implements replicator.
+func (w *journalWrite) Replicated(o Outcome) {
+	if !o.SentEarly {
+		w.early = 0
+	}
+	w.ended(o.Err)
+}
 
 // confirmed ends a write of the record.
 func (w *journalWrite) confirmed(err error) {
@@ -202,11 +211,12 @@ func (j *openJournal) spread(effects []byte, sent func()) error {
 		return err
 	}
 	done := make(commitWait, 1)
-	w.deadline = time.Now().Add(j.c.journalTimeout() + 2*transferTime(len(effects))) // the merge may have taken long
-	w.hinted, w.ended = 0, done.committed                                            // it keeps a hint for each replica that it cannot reach
+	w.to.Deadline = time.Now().Add(j.c.journalTimeout() + 2*transferTime(len(effects))) // the merge may have taken long
+	w.ended = done.committed
+	w.rep.DeferHints()
 	w.begin()
 	sent()
-	j.c.o.EndTurn()
+	j.c.node.Options.EndTurn()
 	return <-done
 }
 
@@ -214,23 +224,20 @@ func (j *openJournal) spread(effects []byte, sent func()) error {
 // majority has, so one of the other replicas can close a gap.
 func (w *journalWrite) mergeHere() error {
 	c := w.c
-	var gap replica.Key
+	var before replica.Key
 	for pos := 0; ; pos++ {
-		done, before := make(commitWait, 1), gap
-		t := &mergeTask{c: c, v: w.v, key: w.key, object: w.enc, many: true, kept: true}
-		t.finished = func(err error) { gap = t.key; done <- err }
-		c.mergeGroup(t)
-		if err := <-done; err != replica.ErrGap {
+		gap, err := c.reads.MergeEntries(w.to.View, w.to.Key, w.enc)
+		if err != replica.ErrGap {
 			return err
 		}
 		if gap.Token != before.Token {
-			pos = 0
+			pos, before = 0, gap
 		}
-		if pos == len(w.v.lists[w.part]) {
+		if pos == len(w.to.View.Lists[w.to.Partition]) {
 			return op.ErrNoQuorum
 		}
-		if from := w.v.peerAt(w.part, pos); from.id != w.v.self && from.reachNow() == Up {
-			_ = c.pull(c.txns.ctx, gap, from.id, replica.Trust{}) // the next merge shows whether that has helped
+		if from := w.to.View.PeerAt(w.to.Partition, pos); from.ID != w.to.View.Self && from.Reach() == Up {
+			_ = c.reads.Pull(c.node.Tasks.Context(), gap, from.ID, replica.Trust{}) // the next merge shows whether that has helped
 		}
 	}
 }

@@ -36,19 +36,24 @@ const arrivingWait = 100 * time.Millisecond
 // before.
 const loadingWait = 5 * time.Second
 
-// arrives reports whether a large message from a node is arriving. The size of such a message is
+// IsArriving reports whether a large message from a node is arriving. The size of such a message is
 // not known in advance, so a request waits for it as long as more of it arrives.
-func (c *Coordinator) arrives(id ring.NodeID) bool { return c.o.Arriving != nil && c.o.Arriving(id) }
+func (n *nodeState) IsArriving(id ring.NodeID) bool {
+	return n.Options.Arriving != nil && n.Options.Arriving(id)
+}
 
 // arrives reports whether an answer to the read is arriving. The caller holds mu.
 func (o *readOp) arrives() bool {
-	if o.c.o.Arriving == nil {
+	if o.c.node.Options.Arriving == nil {
 		return false
 	}
-	for set := o.asked &^ o.tally.ok &^ o.tally.bad; set != 0; set &= set - 1 {
-		if pos := bits.TrailingZeros64(set); pos != o.local && o.c.arrives(o.v.nodeAt(o.part, pos, &o.assigned).id) {
+	for set := o.asked &^ o.tally.OK &^ o.tally.Bad; set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); pos != o.local && o.c.node.IsArriving(o.v.NodeAt(o.partition, pos, &o.assigned).ID) {
 			return true
 		}
 	}
 	return false
 }
+
+// timePerKey is added to leases and to timeouts, for transactions with very many keys.
+const timePerKey = 50 * time.Microsecond

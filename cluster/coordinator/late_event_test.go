@@ -12,16 +12,16 @@ import (
 // reused for the next one. They must not touch it. The race detector finds out if they do.
 func TestLateEventsDoNotTouchReusedRequests(t *testing.T) {
 	late := map[string]func(w waiter, id uint64, from *testNode){
-		"ring":    func(w waiter, id uint64, _ *testNode) { w.wake(id, timerRing) },
-		"silence": func(w waiter, id uint64, _ *testNode) { w.wake(id, timerSilent) },
-		"hedge":   func(w waiter, id uint64, _ *testNode) { w.wake(id, timerHedge) },
-		"time":    func(w waiter, id uint64, _ *testNode) { w.wake(id, timerDeadline) },
-		"loss":    func(w waiter, id uint64, from *testNode) { w.lost(id, from.id) },
+		"ring":    func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerRing) },
+		"silence": func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerSilent) },
+		"hedge":   func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerHedge) },
+		"time":    func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerDeadline) },
+		"loss":    func(w waiter, id uint64, from *testNode) { w.Lost(id, from.id) },
 		"ack": func(w waiter, id uint64, from *testNode) {
-			w.receive(id, from.id, &wire.Message{Kind: wire.ReplicateAck, ID: id})
+			w.Receive(id, from.id, &wire.Message{Kind: wire.ReplicateAck, ID: id})
 		},
 		"refusal": func(w waiter, id uint64, from *testNode) {
-			w.receive(id, from.id, &wire.Message{Kind: wire.WriteReply, ID: id, Status: wire.WrongEpoch})
+			w.Receive(id, from.id, &wire.Message{Kind: wire.WriteReply, ID: id, Status: wire.WrongEpoch})
 		},
 	}
 	for what, come := range late {
@@ -36,7 +36,7 @@ func TestLateEventsDoNotTouchReusedRequests(t *testing.T) {
 							entry, other = list[2], list[0]
 						}
 						r := entry.submit(op, "k", "v")
-						ids, ws := entry.pending.all()
+						ids, ws := entry.node.Waiters.All()
 						var events sync.WaitGroup
 						for j, w := range ws {
 							events.Go(func() { come(w, ids[j], other) })

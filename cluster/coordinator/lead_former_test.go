@@ -62,7 +62,7 @@ func newShrinking(t *testing.T, replicas int) *shrinking {
 
 func (s *shrinking) adopt(r *ring.Ring) {
 	for _, n := range s.cluster.nodes {
-		if n.view.Load().ring != r {
+		if n.node.View().Ring != r {
 			n.SetRing(r, r != s.last)
 		}
 	}

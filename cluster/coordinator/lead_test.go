@@ -29,18 +29,18 @@ func (l *leadExchange) options(o *Options) {
 
 // ask sends the requests that are due, now or later.
 func (l *leadExchange) ask(n *testNode) {
-	stamp, err := n.o.Clock.Now()
+	stamp, err := n.node.Options.Clock.Now()
 	if err != nil {
 		l.t.Error(err)
 	}
-	a := n.Step(owner.Event{Kind: owner.Timer, Stamp: stamp})
+	a := n.node.Step(owner.Event{Kind: owner.Timer, Stamp: stamp})
 	for _, ask := range a.Asks {
 		other := l.cluster.nodes[ask.Node]
 		answers, unfinished, err := other.GiveLead(n.id, &ask.Request)
 		if err != nil {
 			l.t.Error(err)
 		}
-		if other.view.Load().epoch > ask.Epoch {
+		if other.node.View().Epoch > ask.Epoch {
 			l.cluster.mu.Lock()
 			l.cluster.newerRings = append(l.cluster.newerRings, [2]ring.NodeID{n.id, other.id})
 			l.cluster.mu.Unlock()
@@ -52,7 +52,7 @@ func (l *leadExchange) ask(n *testNode) {
 				}
 			})
 		}
-		n.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: answers})
+		n.node.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: answers})
 	}
 	if !a.Due.IsZero() {
 		time.Sleep(time.Until(a.Due))
@@ -62,9 +62,9 @@ func (l *leadExchange) ask(n *testNode) {
 
 // reconnect makes a node lose its leads, and forget who has them.
 func (n *testNode) reconnect(peer *testNode) {
-	reach := n.ReachOf(peer.id)
-	n.SetReach(peer.id, Unknown)
-	n.SetReach(peer.id, reach)
+	reach := n.node.ReachOf(peer.id)
+	n.node.SetReach(peer.id, Unknown)
+	n.node.SetReach(peer.id, reach)
 }
 
 // await delivers messages until the requests have ended.
@@ -96,8 +96,8 @@ func TestOnlyOneReplicaHasTheLead(t *testing.T) {
 			list := l.cluster.preferenceList("k")
 			first, third := list[0], list[2]
 			l.await(first.submit(kind, "another", "v")) // this node gets the lead of some partition
-			third.SetReach(first.id, Slow)
-			list[1].SetReach(first.id, Slow)
+			third.node.SetReach(first.id, Slow)
+			list[1].node.SetReach(first.id, Slow)
 			a := first.submit(kind, "k", "a")
 			time.Sleep(50 * time.Millisecond)
 			l.cluster.deliver(first, list[1], wire.Read) // in strict mode the operation reads a quorum first
@@ -129,10 +129,10 @@ func TestNodesDoNotDelegateToEachOther(t *testing.T) {
 		l := &leadExchange{t: t}
 		l.cluster = newTestCluster(t, 3, l.options)
 		list := l.cluster.preferenceList("k")
-		part := l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		partition := l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		for i, other := range map[int]*testNode{1: list[2], 2: list[1]} {
-			list[i].SetReach(list[0].id, Slow)
-			list[i].Step(owner.Event{Kind: owner.Asked, Node: other.id, Request: &owner.Request{Epoch: EpochOf(l.cluster.ring), Partitions: []ring.Partition{part}}})
+			list[i].node.SetReach(list[0].id, Slow)
+			list[i].node.Step(owner.Event{Kind: owner.Asked, Node: other.id, Request: &owner.Request{Epoch: EpochOf(l.cluster.ring), Partitions: []ring.Partition{partition}}})
 		}
 		a := list[1].submit("incr", "k")
 		l.await(a)
@@ -151,12 +151,12 @@ func TestLeadStaysWithThePrimaryThatOneNodePassesOver(t *testing.T) {
 		list := l.cluster.preferenceList("k")
 		l.await(list[0].submit("incr", "k"))
 		list[1].reconnect(list[2])
-		list[2].SetReach(list[0].id, Unknown)
+		list[2].node.SetReach(list[0].id, Unknown)
 		time.Sleep(time.Second)
 		r := list[2].submit("incr", "k")
 		l.await(r)
 		l.wg.Wait()
-		_, leads := list[0].own.Lead(l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k"))))
+		_, leads := list[0].node.Owner.Lead(l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k"))))
 		if !leads || r.Err != nil || string(r.Out) != "2" {
 			t.Errorf("%q, %v; the first replica leads: %v", r.Out, r.Err, leads)
 		}
@@ -170,13 +170,13 @@ func TestGrantOutlastsAClaim(t *testing.T) {
 		l.cluster = newTestCluster(t, 3, l.options)
 		list := l.cluster.preferenceList("k")
 		n := list[0]
-		n.SetPrograms(testPrograms{ops: n.o.Ops})
+		n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		l.await(n.submit("incr", "k"))
 		r := (&txnScene{tags: strings.NewReplacer()}).run(n, "incr k; sleep 300ms")
 		time.AfterFunc(250*time.Millisecond, func() { n.reconnect(list[2]) })
 		l.await(r)
 		l.wg.Wait()
-		if again := n.Metrics.TransactionConflicts.Load(); again != 0 || r.Err != nil || string(r.Out) != "2," {
+		if again := n.node.Metrics.TransactionConflicts.Load(); again != 0 || r.Err != nil || string(r.Out) != "2," {
 			t.Errorf("%q, %v after %d conflicts", r.Out, r.Err, again)
 		}
 	})
@@ -196,7 +196,7 @@ func TestStoppingNodeRunsNoDependentOperation(t *testing.T) {
 		a := list[1].submit("incr", "k")
 		l.await(a)
 		l.wg.Wait()
-		if _, leads := list[1].own.Lead(l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))); !leads || string(a.Out) != "2" {
+		if _, leads := list[1].node.Owner.Lead(l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))); !leads || string(a.Out) != "2" {
 			t.Errorf("the next replica has the lead: %v; it answers %q, %v", leads, a.Out, a.Err)
 		}
 	})
@@ -211,7 +211,7 @@ func TestLeadEndsWhenNodeStopsReplicating(t *testing.T) {
 		l.cluster = j.testCluster
 		j.adoptRing(j.rings[1], j.all()...)
 		l.await(j.from.submit("incr", j.key))
-		leads := func() bool { _, held := j.from.own.Lead(j.part); return held }
+		leads := func() bool { _, held := j.from.node.Owner.Lead(j.partition); return held }
 		if !leads() {
 			t.Fatal("the node does not have the lead")
 		}
@@ -236,7 +236,7 @@ func TestIncrRepliesAreUniqueDuringTransfer(t *testing.T) {
 			v.runIncrements(l)
 			for _, n := range v.all() {
 				n.stop()
-				n.o.Replica.Close()
+				n.node.Options.Replica.Close()
 			}
 		})
 	}
@@ -254,7 +254,7 @@ func (v *randomTransfer) runIncrements(l *leadExchange) {
 		case c < 15:
 			v.adoptRing(v.rings[v.publishedRing()], v.anyNode())
 		case c < 17:
-			v.anyNode().SetReach(v.anyNode().id, []Reach{Slow, Up}[v.rnd.IntN(2)])
+			v.anyNode().node.SetReach(v.anyNode().id, []Reach{Slow, Up}[v.rnd.IntN(2)])
 		case c < 19:
 			v.fetchRing()
 		case c < 20:

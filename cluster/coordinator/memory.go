@@ -14,8 +14,8 @@ import (
 // Reserve implements op.Reserver. A write that finds memory short sleeps only on a worker, without the lock
 // of its key. On an event loop it would hold up all other requests.
 func (r *runner) Reserve(bytes int) error {
-	if r.reserve != nil {
-		return r.reserve(bytes)
+	if r.cmd.Reserve != nil {
+		return r.cmd.Reserve(bytes)
 	}
 	if r.scratch.MayBlock {
 		return budget.Reserve(bytes)
@@ -32,7 +32,7 @@ func (o *readOp) Reserve(bytes int) error { return budget.TryReserve(bytes) }
 
 // answerBriefly sends an error in place of an answer that does not fit into the queue to its node. Without
 // it, the request would wait until its deadline, and this node would seem to hang.
-func (c *Coordinator) answerBriefly(to ring.NodeID, m *wire.Message) {
+func (n *nodeState) answerBriefly(to ring.NodeID, m *wire.Message) {
 	brief := wire.Message{Kind: m.Kind, ID: m.ID, Now: m.Now, Epoch: m.Epoch}
 	switch {
 	case m.Kind == wire.ReadReply:
@@ -42,7 +42,7 @@ func (c *Coordinator) answerBriefly(to ring.NodeID, m *wire.Message) {
 	default:
 		return
 	}
-	_ = c.o.Transport.Send(to, &brief) // the deadline of the request remains
+	_ = n.Options.Transport.Send(to, &brief) // the deadline of the request remains
 }
 
 // roomForAnswer returns an error if a read should not keep an answer of a size. The replica that sent the
@@ -55,7 +55,7 @@ func roomForAnswer(size int) error {
 }
 
 // queryWithMemory runs a query, and repeats it while a node is short of memory. Other queries run meanwhile.
-func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
+func (c *writeCoordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
 	hasTried := false
 	return budget.Retry(ctx, func() error {
 		if hasTried && budget.TryReserve(budget.Large-1) != nil { // an attempt would read the record for nothing

@@ -22,7 +22,7 @@ func TestAnswerThatFindsItsQueueFull(t *testing.T) {
 		replicas[0].submit("set", "k", strings.Repeat("v", budget.Small))
 		tc.deliverAll()
 		for _, n := range tc.nodes {
-			if n.view.Load().local[tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))] < 0 {
+			if n.node.View().Local[tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))] < 0 {
 				other = n
 			}
 			n.onSend = func(m *wire.Message) error {
@@ -32,8 +32,8 @@ func TestAnswerThatFindsItsQueueFull(t *testing.T) {
 				return nil
 			}
 		}
-		replicas[0].o.Ops["peek"] = &op.Op{Name: "peek", Write: true, Run: replicas[0].o.Ops["get"].Run}
-		other.o.Ops["peek"] = replicas[0].o.Ops["peek"]
+		replicas[0].node.Options.Ops["peek"] = &op.Op{Name: "peek", Write: true, Run: replicas[0].node.Options.Ops["get"].Run}
+		other.node.Options.Ops["peek"] = replicas[0].node.Options.Ops["peek"]
 		for operation, want := range map[string]error{"get": budget.ErrShort, "peek": op.ErrTimeout} {
 			r := other.submit(operation, "k")
 			if tc.deliverAll(); !r.finished() || !errors.Is(r.Err, want) {
@@ -52,7 +52,7 @@ func TestWriteDoesNotSleepOnItsLoop(t *testing.T) {
 		budget.Set(func() int64 { return room })
 		defer budget.Set(nil)
 		n, most := tc.nodes[1], int(room/2)
-		n.o.Ops["grow"] = &op.Op{Name: "grow", Write: true, Run: func(c *op.Call) { c.Reserve(most) }}
+		n.node.Options.Ops["grow"] = &op.Op{Name: "grow", Write: true, Run: func(c *op.Call) { c.Reserve(most) }}
 		if err := budget.TryReserve(most); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestLargeWriteRunsAgainOnAWorker(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		replicas := tc.preferenceList("k")
 		first := replicas[0]
-		first.o.Ops["long"] = &op.Op{Name: "long", Write: true, Run: func(c *op.Call) {
+		first.node.Options.Ops["long"] = &op.Op{Name: "long", Write: true, Run: func(c *op.Call) {
 			if c.Exists {
 				time.Sleep(time.Millisecond)
 				c.Put(c.Args[2], 0)
@@ -82,7 +82,7 @@ func TestLargeWriteRunsAgainOnAWorker(t *testing.T) {
 		for _, n := range replicas[1:] {
 			tc.whileIsolated(n, func() { tc.storeAtOne(n, "k", "old") })
 		}
-		first.SetFilled(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), false)
+		first.node.SetFilled(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), false)
 		began, r := time.Now(), first.submit("long", "k", strings.Repeat("v", 2*op.Large))
 		if tc.deliverAll(); time.Since(began) > 0 {
 			t.Error("the write has run where its answers arrive")

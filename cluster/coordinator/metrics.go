@@ -53,8 +53,8 @@ type Metrics struct {
 	ClaimsExpired        atomic.Uint64 // claims that have ended before their transaction
 }
 
-// count counts the outcome of a request.
-func (m *Metrics) count(err error) {
+// Count counts the outcome of a request.
+func (m *Metrics) Count(err error) {
 	switch {
 	case err == nil:
 	case errors.Is(err, op.ErrTimeout):

@@ -75,12 +75,12 @@ type Options struct {
 	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
 	// about its key.
 	Syncs bool
-	// Gathers says that every turn calls RunGathered or TryRunGathered. Otherwise no write waits for
+	// Batches says that every turn calls RunBatches or TryRunBatches. Otherwise no write waits for
 	// the end of a turn. Simulations that leave out a term.Rule need that, because only single writes obey them.
-	Gathers bool
-	// GatherFor lets gathered writes wait so long, instead of until the end of their turn. Simulations set it,
+	Batches bool
+	// BatchFor lets batched writes wait so long, instead of until the end of their turn. Simulations set it,
 	// because few of their turns have several writes.
-	GatherFor time.Duration
+	BatchFor time.Duration
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
 	// LeadsDue is called when the event owner.Timer has to pass Step; see package lead. It must not block.
@@ -89,8 +89,8 @@ type Options struct {
 	// Terms and Elections serve strict keys. Nil: the mode strict only does without fallbacks.
 	Terms     *term.Table
 	Elections Elections
-	// Gate refuses operations that a member does not know. Nil: all members run this release.
-	Gate Gate
+	// Protocols refuses operations that a member does not know. Nil: all members run this release.
+	Protocols Protocols
 	// EndTurn is called after timers have fired, so that the messages they have sent leave.
 	EndTurn func()
 	// Missed is called with the partition of an object that this node has not stored because too

@@ -19,7 +19,7 @@ func TestPauseUnsettlesPartitions(t *testing.T) {
 			time.Sleep(pause)
 			list[0].submit("setnx", "k", "v")
 			tc.settle()
-			if got := list[0].Metrics.QuorumFirst.Load() != 0; got != (pause > owner.PauseAfter) {
+			if got := list[0].node.Metrics.QuorumFirst.Load() != 0; got != (pause > owner.PauseAfter) {
 				t.Errorf("after %v a quorum was read: %v", pause, got)
 			}
 		}
@@ -46,7 +46,7 @@ func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 					entry.setUnknown(list[0], list[2])
 				}
 				client := new(leavingSender)
-				r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.o.Ops[command], []byte("k"), r, client, time.Minute
+				r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops[command], []byte("k"), r, client, time.Minute
 				r.Args = [][]byte{[]byte(command), r.Key, []byte("old")}
 				entry.Submit(&r.Request)
 				*client = leaves
@@ -68,13 +68,13 @@ func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
 			time.Sleep(tick)
-			primary.Pong(entry.id, 0, entry.Uptime())
-			entry.Pong(primary.id, 0, primary.Uptime()+1)
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.o.Ops["set"], []byte("k"), r, leaves, time.Minute
+			primary.node.Pong(entry.id, 0, entry.node.Uptime())
+			entry.node.Pong(primary.id, 0, primary.node.Uptime()+1)
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			time.Sleep(lapseAfter + tick)
-			primary.Pong(entry.id, 0, entry.Uptime())
+			primary.node.Pong(entry.id, 0, entry.node.Uptime())
 			tc.deliverAll()
 			time.Sleep(ringWait + 2*tick)
 			if tc.settle(); primary.hasRecord("k") == bool(leaves) {
@@ -92,11 +92,11 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
 			time.Sleep(time.Second)
 			ping := func() {
-				entry.Pong(primary.id, 0, primary.Uptime()+1)
-				primary.Pong(entry.id, 0, entry.Uptime()+1)
+				entry.node.Pong(primary.id, 0, primary.node.Uptime()+1)
+				primary.node.Pong(entry.id, 0, entry.node.Uptime()+1)
 			}
 			ping()
-			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.o.Ops["set"], []byte("k"), r, leaves, time.Minute
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
 			time.Sleep(lapseAfter + tick)

@@ -26,7 +26,7 @@ const (
 
 // peer is what the coordinator knows of a member. Successive views share it.
 type peer struct {
-	id    ring.NodeID
+	ID    ring.NodeID
 	reach atomic.Uint32
 	// p95 is the 95th percentile of the peer's latency, in nanoseconds; 0 if unknown.
 	p95 atomic.Int64
@@ -36,15 +36,53 @@ type peer struct {
 	diskRefuses atomic.Bool
 	// leaving says that the peer has turned a write away because it is about to stop. It still answers.
 	leaving atomic.Bool
-	// expected is until when the peer counts as running although it cannot be used; see Coordinator.sinceCreated.
+	// expected is until when the peer counts as running although it cannot be used, as uptime.
 	expected atomic.Int64
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
 	contact  contact
-	told     uint64 // guarded by bypasses.mu: this node's bypass count, as it last told the peer
 }
 
-// noteRing notes that a peer has run a write, and the epoch of its ring.
-func (p *peer) noteRing(epoch ring.Epoch) {
+// newPeer returns an Unknown peer.
+func newPeer(id ring.NodeID) *peer { return &peer{ID: id} }
+
+// SetReach changes the reach. Calls for one peer must not overlap.
+func (p *peer) SetReach(r Reach) {
+	if before := Reach(p.reach.Swap(uint32(r))); before < Slow {
+		p.leaving.Store(false)
+	}
+}
+
+// SetLatency sets the 95th percentile of the peer's latency.
+func (p *peer) SetLatency(p95 time.Duration) { p.p95.Store(int64(p95)) }
+
+// ExpectUntil lets the peer count as running up to an uptime of this node, although it cannot be used.
+func (p *peer) ExpectUntil(uptime int64) { p.expected.Store(uptime) }
+
+// IsExpected reports whether an uptime is before that of ExpectUntil.
+func (p *peer) IsExpected(uptime int64) bool { return uptime < p.expected.Load() }
+
+// NoteLeaving notes that the peer has turned a write away because it is about to stop.
+func (p *peer) NoteLeaving() { p.leaving.Store(true) }
+
+// IsLeaving reports whether NoteLeaving was called since the peer last came back.
+func (p *peer) IsLeaving() bool { return p.leaving.Load() }
+
+// BypassCount returns the count of its bypasses that the peer has last told this node.
+func (p *peer) BypassCount() uint64 { return p.heard.Load() }
+
+// SetBypassCount sets what BypassCount returns.
+func (p *peer) SetBypassCount(n uint64) { p.heard.Store(n) }
+
+// NoteRefusal notes that the peer's disk has refused a write.
+func (p *peer) NoteRefusal() { p.diskRefuses.Store(true) }
+
+// TakesWritesBy reports whether the peer has taken the last write, and is known to have a ring.
+func (p *peer) TakesWritesBy(epoch ring.Epoch) bool {
+	return !p.diskRefuses.Load() && p.epoch.Load() >= uint64(epoch)
+}
+
+// NoteRing notes that a peer has run a write, and the epoch of its ring.
+func (p *peer) NoteRing(epoch ring.Epoch) {
 	if p.epoch.Load() < uint64(epoch) {
 		p.epoch.Store(uint64(epoch))
 	}
@@ -53,10 +91,10 @@ func (p *peer) noteRing(epoch ring.Epoch) {
 	}
 }
 
-func (p *peer) reachNow() Reach { return Reach(p.reach.Load()) }
+func (p *peer) Reach() Reach { return Reach(p.reach.Load()) }
 
-// hedgeDelay returns how long a read waits for the peer before it asks another replica.
-func (p *peer) hedgeDelay() time.Duration {
+// HedgeDelay returns how long a read waits for the peer before it asks another replica.
+func (p *peer) HedgeDelay() time.Duration {
 	d := time.Duration(p.p95.Load())
 	if d == 0 {
 		return defaultHedgeDelay
@@ -79,99 +117,97 @@ const (
 	// are normal where many processes share few processors: a healthy node may not run for half a
 	// second.
 	abandonAfter = 3 * silentAfter
-	// stalledAfter is how late timers fire on a node that was not running itself.
-	stalledAfter = silentAgainAfter / 2
 	// minHedgeDelay keeps reads of very fast peers from being hedged because of noise.
-	minHedgeDelay = 2 * tick
+	minHedgeDelay = 8 * time.Millisecond
 )
 
 // peerLocked returns the peer with an id, and creates it if necessary. The caller holds mu.
-func (c *Coordinator) peerLocked(id ring.NodeID) *peer {
-	p := c.peers[id]
+func (n *nodeState) peerLocked(id ring.NodeID) *peer {
+	p := n.peers[id]
 	if p == nil {
-		p = &peer{id: id}
-		c.peers[id] = p
+		p = newPeer(id)
+		n.peers[id] = p
 	}
 	return p
 }
 
-// peerOf is peerLocked for a caller that does not hold mu.
-func (c *Coordinator) peerOf(id ring.NodeID) *peer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.peerLocked(id)
+// PeerOf is peerLocked for a caller that does not hold mu.
+func (n *nodeState) PeerOf(id ring.NodeID) *peer {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.peerLocked(id)
 }
 
-// peerIn is peerOf without a lock, if the node is a member of the view.
-func (c *Coordinator) peerIn(v *view, id ring.NodeID) *peer {
-	if i, found := v.ring.Index(id); found {
-		return v.peers[i]
+// PeerIn is PeerOf without a lock, if the node is a member of the view.
+func (n *nodeState) PeerIn(v *view, id ring.NodeID) *peer {
+	if i, found := v.Ring.Index(id); found {
+		return v.Peers[i]
 	}
-	return c.peerOf(id)
+	return n.PeerOf(id)
 }
 
 // SetReach changes the reach of a node. Requests that wait for a change of reach are decided again.
-func (c *Coordinator) SetReach(id ring.NodeID, reach Reach) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := c.peerLocked(id)
-	before := p.reachNow()
+func (n *nodeState) SetReach(id ring.NodeID, reach Reach) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.peerLocked(id)
+	before := p.Reach()
 	if before == reach {
 		return
 	}
-	if reach >= Slow && before < Slow && c.starting.Load() {
-		c.expectUnknown()
+	if reach >= Slow && before < Slow && n.starting.Load() {
+		n.expectUnknown()
 	}
-	if p.reach.Store(uint32(reach)); before < Slow {
-		p.leaving.Store(false)
-	}
+	p.SetReach(reach)
 	switch {
 	case reach < Slow:
-		if c.Step(owner.Event{Kind: owner.PeerLost, Node: id}); before >= Slow {
-			p.expected.Store(0)
+		if n.Step(owner.Event{Kind: owner.PeerLost, Node: id}); before >= Slow {
+			p.ExpectUntil(0)
 		}
 	case before < Slow:
-		c.Step(owner.Event{Kind: owner.PeerBack, Node: id})
+		n.Step(owner.Event{Kind: owner.PeerBack, Node: id})
 	case reach != Up:
-		c.Step(owner.Event{Kind: owner.Avoided, Node: id})
+		n.Step(owner.Event{Kind: owner.Avoided, Node: id})
 	}
 	if reach == Up {
-		c.Step(owner.Event{Kind: owner.Prompt, Node: id})
+		n.Step(owner.Event{Kind: owner.Prompt, Node: id})
 	}
-	c.reachChanged()
+	n.reachChanged()
 }
 
 // ReachOf returns the reach of a node.
-func (c *Coordinator) ReachOf(id ring.NodeID) Reach { return c.peerOf(id).reachNow() }
+func (n *nodeState) ReachOf(id ring.NodeID) Reach { return n.PeerOf(id).Reach() }
 
 // Lost tells all waiting requests that the connection to a node broke. The node becomes Down,
 // unless its reach is Unknown.
 func (c *Coordinator) Lost(id ring.NodeID) {
-	c.endContact(id)
-	c.bypassShared(id)
-	if c.ReachOf(id) != Unknown {
-		c.SetReach(id, Down)
-	}
-	c.dropBranches(id)
-	ids, ws := c.pending.all()
-	for i, w := range ws {
-		w.lost(ids[i], id)
+	c.node.NoteLost(id)
+	c.txns.DropBranches(id)
+	c.node.Waiters.Lost(id)
+}
+
+// NoteLost notes that the connection to a node broke. The node becomes Down, unless its reach is Unknown.
+func (n *nodeState) NoteLost(id ring.NodeID) {
+	n.PeerOf(id).EndContact(n.Uptime())
+	n.bypassShared(id)
+	if n.ReachOf(id) != Unknown {
+		n.SetReach(id, Down)
 	}
 }
 
 // SetLate sets the 95th percentile of a node's latency, from which the delay before a hedge
 // follows.
-func (c *Coordinator) SetLate(id ring.NodeID, d time.Duration) { c.peerOf(id).p95.Store(int64(d)) }
+func (n *nodeState) SetLate(id ring.NodeID, d time.Duration) { n.PeerOf(id).SetLatency(d) }
 
-// timedOut reports that a node has not answered in time, and returns how long it has been silent.
+// ReportSilent reports that a node has not answered in time, and returns how long it has been silent.
 // If this process was not running, every node seems silent. Then no node is reported, because
 // answers that have arrived meanwhile must be read first.
-func (c *Coordinator) timedOut(id ring.NodeID) (silent time.Duration) {
-	if c.timers.delay.Load() > int64(stalledAfter) {
+func (n *nodeState) ReportSilent(id ring.NodeID) (silent time.Duration) {
+	if n.Timers.HasStalled() {
 		return 0
 	}
-	if silent = c.o.TimedOut(id); silent > lapseAfter {
-		c.notePeerPause()
+	if silent = n.Options.TimedOut(id); silent > lapseAfter {
+		n.NotePeerPause()
 	}
 	return silent
 }

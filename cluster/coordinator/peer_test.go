@@ -43,14 +43,16 @@ func TestSilentNodeIsReported(t *testing.T) {
 func TestPausedNodeReportsNoOtherNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reported := make(chan struct{}, 16)
+		resumes := time.Now().Add(time.Second)
 		tc := newTestCluster(t, 3, func(o *Options) {
+			o.Stopped = func() bool { return time.Now().Before(resumes) }
 			o.TimedOut = func(ring.NodeID) time.Duration { reported <- struct{}{}; return time.Hour }
 		})
 		entry := tc.preferenceList("k")[2]
 		r := entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
-		ids, _ := entry.pending.all()
-		entry.timers.delay.Store(int64(time.Second))
-		entry.wake(ids[0], timerSilent)
+		ids, _ := entry.node.Waiters.All()
+		time.Sleep(time.Until(resumes) + tick/2)
+		entry.node.Waiters.Wake(ids[0], timerSilent)
 		if len(reported) != 0 || r.finished() {
 			t.Fatal("the node reported another one after its own pause")
 		}

@@ -7,21 +7,21 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/storage/prefetch"
 )
 
 // waiter is a request that waits for other nodes. Its methods are called from any goroutine, even
 // after the waiter was removed. So they compare id with the current one.
 type waiter interface {
-	receive(id uint64, from ring.NodeID, m *wire.Message)
-	// lost says that the connection to a node broke. Messages sent there may have arrived or not.
+	Receive(id uint64, from ring.NodeID, m *wire.Message)
+	// Lost says that the connection to a node broke. Messages sent there may have arrived or not.
 	// No answer will come.
-	lost(id uint64, node ring.NodeID)
-	// wake is called when a timer of the waiter fires.
-	wake(id uint64, why timer)
+	Lost(id uint64, node ring.NodeID)
+	// Wake is called when a timer of the waiter fires.
+	Wake(id uint64, why timer)
 }
 
 // maxPending bounds the requests that wait at a node. At 200,000 requests a second that is a second
@@ -74,33 +74,37 @@ type pending struct {
 }
 
 type slot struct {
-	uses  uint32
-	size  int // in bytes
-	w     waiter
-	since time.Time // when the request began to wait, if it is timed
+	uses   uint32
+	size   int // in bytes
+	w      waiter
+	memory any       // w, or the request in which it lies
+	since  time.Time // when the request began to wait, if it is timed
 }
 
-// add returns an id for w, which holds size bytes. ok is false if too many requests wait, and after
+// Add returns an id for w, which holds size bytes. ok is false if too many requests wait, and after
 // close. A request that exceeds the bound by itself is admitted while the bound is not reached.
-func (p *pending) add(w waiter, size int) (id uint64, ok bool) {
+func (p *pending) Add(w waiter, size int) (id uint64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.full.Load() || size > op.Large && p.large >= maxLargeBytes {
 		return 0, false
 	}
-	return p.addLocked(w, size)
+	return p.addLocked(w, w, size)
 }
 
-// addBegun is add for a request that was admitted before. Refusing it now would leave its outcome
+// AddBegun is add for a request that was admitted before. Refusing it now would leave its outcome
 // unknown. So the bound can be exceeded, at most by the requests that package replica lets wait.
-func (p *pending) addBegun(w waiter, size int) (id uint64, ok bool) {
+func (p *pending) AddBegun(w waiter, size int) (id uint64, ok bool) { return p.AddWithin(w, w, size) }
+
+// AddWithin is AddBegun for a waiter that lies in the memory of a larger request; see Prefetch.
+func (p *pending) AddWithin(memory any, w waiter, size int) (id uint64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.addLocked(w, size)
+	return p.addLocked(memory, w, size)
 }
 
 // addLocked is add without a bound. The caller holds mu.
-func (p *pending) addLocked(w waiter, size int) (id uint64, ok bool) {
+func (p *pending) addLocked(memory any, w waiter, size int) (id uint64, ok bool) {
 	if p.closed {
 		return 0, false
 	}
@@ -117,7 +121,7 @@ func (p *pending) addLocked(w waiter, size int) (id uint64, ok bool) {
 	if s.uses == 0 {
 		s.uses = 1 // an id is never zero
 	}
-	s.w, s.size = w, size
+	s.memory, s.w, s.size = memory, w, size
 	if i%lateSample == lateSample-1 {
 		s.since = time.Now()
 	}
@@ -125,8 +129,8 @@ func (p *pending) addLocked(w waiter, size int) (id uint64, ok bool) {
 	return uint64(s.uses)<<32 | uint64(i), true
 }
 
-// find returns the waiter with an id, nil if it does not wait any more.
-func (p *pending) find(id uint64) waiter {
+// Find returns the waiter with an id, nil if it does not wait any more.
+func (p *pending) Find(id uint64) waiter {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.slotOf(id); s != nil {
@@ -150,38 +154,36 @@ func (p *pending) slotOf(id uint64) *slot {
 	return nil
 }
 
-// prefetch has the processor load the waiters with these ids, so that the waits overlap.
-func (p *pending) prefetch(ids []uint64) {
+// Prefetch passes the memory of the requests with these ids to load, which must not block.
+func (p *pending) Prefetch(ids []uint64, load func(memory any)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, id := range ids {
 		if s := p.slotOf(id); s != nil {
-			switch w := s.w.(type) {
-			case *writeOp:
-				prefetch.Value(w)
-			case *forwardOp:
-				prefetch.Value(w)
-			}
+			load(s.memory)
 		}
 	}
 }
 
-// remove frees an id.
-func (p *pending) remove(id uint64) {
+// Remove frees an id. It returns false if the id was free already.
+func (p *pending) Remove(id uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if i, s := uint32(id), p.slotOf(id); s != nil {
-		s.w = nil
-		p.free = append(p.free, i)
-		if i%lateSample == lateSample-1 {
-			p.latency += (time.Since(s.since) - p.latency) / 4
-		}
-		p.resized(s.size, 0)
+	i, s := uint32(id), p.slotOf(id)
+	if s == nil {
+		return false
 	}
+	s.memory, s.w = nil, nil
+	p.free = append(p.free, i)
+	if i%lateSample == lateSample-1 {
+		p.latency += (time.Since(s.since) - p.latency) / 4
+	}
+	p.resized(s.size, 0)
+	return true
 }
 
-// grow adds to the size of a request that waits.
-func (p *pending) grow(id uint64, size int) {
+// Grow adds to the size of a request that waits.
+func (p *pending) Grow(id uint64, size int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.slotOf(id); s != nil {
@@ -196,6 +198,9 @@ func (p *pending) resized(from, to int) {
 	*p.account(from) -= int64(from)
 	*p.account(to) += int64(to)
 	n := len(p.slots) - len(p.free)
+	if invariant.Enabled && n == 0 && p.bytes|p.large != 0 {
+		panic("inflight: bytes are counted although no request waits")
+	}
 	full := p.bytes >= maxPendingBytes || n >= maxPending
 	if full != p.full.Load() {
 		p.full.Store(full)
@@ -216,15 +221,15 @@ func (p *pending) account(size int) *int64 {
 	return &p.bytes
 }
 
-// close refuses all further requests, because no timer would end them.
-func (p *pending) close() {
+// Close refuses all further requests, because no timer would end them.
+func (p *pending) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
 }
 
-// all returns all waiters and their ids.
-func (p *pending) all() (ids []uint64, ws []waiter) {
+// All returns all waiters and their ids.
+func (p *pending) All() (ids []uint64, ws []waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range p.slots {
@@ -236,9 +241,41 @@ func (p *pending) all() (ids []uint64, ws []waiter) {
 	return ids, ws
 }
 
-// count returns the number of requests that wait.
-func (p *pending) count() int {
+// Count returns the number of requests that wait.
+func (p *pending) Count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.slots) - len(p.free)
+}
+
+// IsFull reports whether no request may begin.
+func (p *pending) IsFull() bool { return p.full.Load() }
+
+// IsLate reports whether no request of this node's clients may begin.
+func (p *pending) IsLate() bool { return p.late.Load() }
+
+// IsBusy reports whether more than busyAbove requests wait.
+func (p *pending) IsBusy() bool { return p.busy.Load() }
+
+// Wake wakes a request, if it still waits.
+func (p *pending) Wake(id uint64, why timer) {
+	if w := p.Find(id); w != nil {
+		w.Wake(id, why)
+	}
+}
+
+// WakeAll wakes all requests.
+func (p *pending) WakeAll(why timer) {
+	ids, ws := p.All()
+	for i, w := range ws {
+		w.Wake(ids[i], why)
+	}
+}
+
+// Lost tells all requests that the connection to a node broke.
+func (p *pending) Lost(node ring.NodeID) {
+	ids, ws := p.All()
+	for i, w := range ws {
+		w.Lost(ids[i], node)
+	}
 }

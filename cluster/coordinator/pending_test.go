@@ -17,9 +17,9 @@ func TestPendingIsBoundedInBytes(t *testing.T) {
 		{8 * op.Large, maxLargeBytes, op.Large},
 	} {
 		var p pending
-		w := &readOp{}
+		w := new(parked)
 		var ids []uint64
-		for id, ok := p.add(w, c.size); ok; id, ok = p.add(w, c.size) {
+		for id, ok := p.Add(w, c.size); ok; id, ok = p.Add(w, c.size) {
 			ids = append(ids, id)
 		}
 		if len(ids) != c.most/c.size {
@@ -28,11 +28,11 @@ func TestPendingIsBoundedInBytes(t *testing.T) {
 		if small := c.size == op.Large; p.full.Load() != small {
 			t.Errorf("full is %v with %d bytes each", !small, c.size)
 		}
-		if _, ok := p.addBegun(w, c.size); !ok {
+		if _, ok := p.AddBegun(w, c.size); !ok {
 			t.Error("a request that has begun is refused")
 		}
 		if !p.full.Load() {
-			if _, ok := p.add(w, c.other); !ok {
+			if _, ok := p.Add(w, c.other); !ok {
 				t.Errorf("a request of %d bytes is refused because of those of %d", c.other, c.size)
 			}
 		}
@@ -42,18 +42,18 @@ func TestPendingIsBoundedInBytes(t *testing.T) {
 // A request that grows beyond Large counts as a large one from then on.
 func TestPendingCountsGrowingRequests(t *testing.T) {
 	var p pending
-	id, _ := p.add(&readOp{}, 5)
-	p.grow(id, 10)
+	id, _ := p.Add(new(parked), 5)
+	p.Grow(id, 10)
 	if p.bytes != 15 || p.large != 0 {
 		t.Errorf("%d and %d bytes, want 15 and none", p.bytes, p.large)
 	}
-	p.grow(id, op.Large)
+	p.Grow(id, op.Large)
 	if p.bytes != 0 || p.large != op.Large+15 {
 		t.Errorf("%d and %d bytes, want all of them counted as large", p.bytes, p.large)
 	}
-	p.remove(id)
-	p.grow(id, 1) // its id is free already
-	p.remove(id)
+	p.Remove(id)
+	p.Grow(id, 1) // its id is free already
+	p.Remove(id)
 	if p.bytes != 0 || p.large != 0 || p.full.Load() {
 		t.Errorf("at the end: %d and %d bytes, full %v", p.bytes, p.large, p.full.Load())
 	}
@@ -65,18 +65,17 @@ func TestWriteIsRefusedAtOnceWhenTooManyWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		n := tc.preferenceList("k")[0]
-		n.Coordinator.pending.mu.Lock()
-		n.Coordinator.pending.resized(0, op.Large)
-		n.Coordinator.pending.bytes += maxPendingBytes
-		n.Coordinator.pending.resized(op.Large, 0)
-		n.Coordinator.pending.mu.Unlock()
+		var ids []uint64
+		for range maxPendingBytes / op.Large {
+			id, _ := n.node.Waiters.Park(ResumeFunc(func(timer) {}), op.Large)
+			ids = append(ids, id)
+		}
 		if r := n.submit("set", "k", "v"); !r.finished() || !errors.Is(r.Err, op.ErrOverloaded) {
 			t.Errorf("finished %v, %v", r.finished(), r.Err)
 		}
-		n.Coordinator.pending.mu.Lock()
-		n.Coordinator.pending.bytes -= maxPendingBytes
-		n.Coordinator.pending.resized(0, 0)
-		n.Coordinator.pending.mu.Unlock()
+		for _, id := range ids {
+			n.node.Waiters.Remove(id)
+		}
 		r := n.submit("set", "k", "w")
 		tc.deliverAll()
 		if !r.finished() || r.Err != nil {
@@ -93,7 +92,7 @@ func TestNewRequestsAreRefusedWhileManyAreLate(t *testing.T) {
 		var ids []uint64
 		begin := func(n int) {
 			for range n {
-				id, ok := p.add(&readOp{}, 10)
+				id, ok := p.Add(new(parked), 10)
 				if !ok {
 					t.Fatal("refused")
 				}
@@ -102,7 +101,7 @@ func TestNewRequestsAreRefusedWhileManyAreLate(t *testing.T) {
 		}
 		end := func(n int) {
 			for range n {
-				p.remove(ids[0])
+				p.Remove(ids[0])
 				ids = ids[1:]
 			}
 		}

@@ -29,11 +29,11 @@ func (pinnedHost) Complete(ring.Partition) bool                 { return true }
 func (pinnedHost) ChangedSince(ring.Partition, ring.Epoch) bool { return false }
 func (pinnedHost) Epoch(r *ring.Ring) ring.Epoch                { return EpochOf(r) }
 func (h pinnedHost) Ring() *ring.Ring                           { return h.n.cluster.ring }
-func (h pinnedHost) Resume(waiters []uint64)                    { h.n.Resume(waiters) }
-func (h pinnedHost) Lead(p ring.Partition) (uint32, bool)       { return h.n.Owner().Lead(p) }
+func (h pinnedHost) Resume(waiters []uint64)                    { h.n.node.Resume(waiters) }
+func (h pinnedHost) Lead(p ring.Partition) (uint32, bool)       { return h.n.node.Owner.Lead(p) }
 
 func (h pinnedHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
-	return h.n.cluster.nodes[id].o.Elections.(*term.Keeper).Serve(ctx, h.n.id, body)
+	return h.n.cluster.nodes[id].node.Options.Elections.(*term.Keeper).Serve(ctx, h.n.id, body)
 }
 
 // Compare never succeeds, so no sweep changes what is sent.
@@ -53,7 +53,7 @@ func TestPinned020Journals(t *testing.T) {
 		})
 		leads.cluster = tc
 		for _, n := range tc.nodes {
-			n.SetPrograms(testPrograms{ops: n.o.Ops})
+			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}
 		s := &txnScene{testCluster: tc, a: tc.nodes[1], tags: strings.NewReplacer("A", "{10}", "B", "{2}")}
 		s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,") // gets the leads and the terms
@@ -65,7 +65,7 @@ func TestPinned020Journals(t *testing.T) {
 			s.expect(r, "OK,OK,")
 		})
 		s.pinBodies(p, "recovery", func() {
-			s.a.finishLater(journal.Run{ID: journal.ID{Node: 3, Number: 4}, Partitions: []ring.Partition{tc.ring.PartitionOf(ring.TokenOf(0, []byte("{2}")))}})
+			s.a.txns.FinishLater(journal.Run{ID: journal.ID{Node: 3, Number: 4}, Partitions: []ring.Partition{tc.ring.PartitionOf(ring.TokenOf(0, []byte("{2}")))}})
 			s.flow()
 		})
 	})

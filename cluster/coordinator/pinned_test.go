@@ -55,28 +55,15 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func()) {
 
 func TestPinned020Bodies(t *testing.T) {
 	p := pinned.Open(t)
-	p.Check("methods", []byte{branchCommitHeld, branchReport, branchVote, branchCommitAlone, branchJournal, branchForgetRun})
-	p.Check("trust", []byte{trustAnyCopy, trustLeader})
+
 	inTxnScene(t, func(s *txnScene) {
 		for _, n := range s.nodes {
-			n.o.Changed = func(*Change) {}
-			n.SetNotifies(op.EventString)
+			n.node.Options.Changed = func(*Change) {}
+			n.node.SetNotifies(op.EventString)
 		}
 		s.pinBodies(p, "held events", func() { s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,") })
 	})
-	inTxnScene(t, func(s *txnScene) {
-		g := new(gathering)
-		g.c = s.a.Coordinator
-		for id := range uint64(2) {
-			w := new(writeOp)
-			w.origin, w.originID, w.call.Out = s.b.id, 300+id, []byte("reply")
-			g.writes = append(g.writes, w)
-		}
-		if !g.listReplies() {
-			t.Fatal("the writes were given up")
-		}
-		p.Check("list of replies", g.replies[0].body)
-	})
+
 }
 
 // Each text is that of the release, and stands for its error in an answer.

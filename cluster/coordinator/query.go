@@ -43,63 +43,56 @@ const (
 )
 
 // Rest returns the pages that a ticket names.
-func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, t.Number} }
+func (c *writeCoordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, t.Number} }
 
-// startQuery continues a client's read as a query. It copies key and arguments. The query of a strict
+// StartQuery continues a client's read as a query. It copies key and arguments. The query of a strict
 // key is for its leader, which does what a write does, and has that time unless the key is large.
-func (o *readOp) startQuery() {
-	c, r, key := o.c, o.req, o.key
-	strict := o.pending || o.linearizable && o.merged.Term != 0
+func (c *writeCoordinator) StartQuery(r *op.Request, read Query) {
+	key, strict := read.Key, read.Strict
 	if c.queries.count.Add(1) > maxQueries {
 		c.queries.count.Add(-1)
-		c.refuse(r, op.ErrOverloaded)
+		c.node.Refuse(r, op.ErrOverloaded)
 		return
 	}
-	levels, timeout := c.levels(r.Effective, strict)
+	levels, timeout := c.node.LevelsAndTimeout(r.Effective, strict)
 	q := &wire.Message{
-		Kind: wire.Write, ID: o.agreed, Token: key.Token, DB: key.DB, Op: r.Op.WireName(), Proto: r.Proto,
+		Kind: wire.Write, ID: read.Agreed, Token: key.Token, DB: key.DB, Op: r.Op.WireName(), Proto: r.Proto,
 		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
 	}
-	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(o.args)); r.Paged {
+	if _, q.Key, q.Args = keep(nil, key.Name, slices.Clone(read.Args)); r.Paged {
 		q.Flags = queryPaged
 	}
-	if o.pending {
+	if read.Pending {
 		q.Flags |= queryPending
 	}
-	if o.isLarge() || !strict {
+	if read.Large || !strict {
 		timeout += queryWithin
 	}
-	c.o.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
+	c.node.Options.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
 		r.Err = c.queryWithMemory(ctx, r, q, strict)
 		c.queries.count.Add(-1)
-		c.Metrics.count(r.Err)
+		c.node.Metrics.Count(r.Err)
 		r.Owner.Complete(r)
-		c.o.EndTurn()
+		c.node.Options.EndTurn()
 	})
-}
-
-func (o *readOp) isLarge() bool {
-	newest := o.merged.Newest()
-	isLong := newest != nil && len(newest.Value) > op.Large
-	return o.merged.Collection.Used || len(o.unequal) > 0 || isLong
 }
 
 // query asks one replica after another. The local copy comes first if it has the agreed head.
 // Otherwise the soft primary does, because it can make the writes of the key wait for a moment.
-func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message) (err error) {
-	v := c.view.Load()
-	part := v.ring.PartitionOf(q.Token)
-	if local := *q; q.ID != 0 && v.local[part] >= 0 {
-		if local.Flags |= queryIfAgreed; c.queryAt(ctx, v.self, r, &local) == nil {
+func (c *writeCoordinator) query(ctx context.Context, r *op.Request, q *wire.Message) (err error) {
+	v := c.node.View()
+	partition := v.Ring.PartitionOf(q.Token)
+	if local := *q; q.ID != 0 && v.Local[partition] >= 0 {
+		if local.Flags |= queryIfAgreed; c.queryAt(ctx, v.Self, r, &local) == nil {
 			return nil
 		}
 	}
-	usable, prompt := v.reachable(part)
-	prompt = c.withoutAvoided(v, part, prompt)
-	for usable &= v.placements[part].all(); usable != 0; {
+	usable, prompt := v.Reachable(partition)
+	prompt = c.node.WithoutAvoided(v, partition, prompt)
+	for usable &= v.Placements[partition].All(); usable != 0; {
 		pos := first(usable, prompt&usable)
 		usable &^= 1 << uint(pos)
-		if err = c.queryAt(ctx, v.idAt(part, pos), r, q); err == nil || errors.Is(err, op.ErrTimeout) {
+		if err = c.queryAt(ctx, v.IDAt(partition, pos), r, q); err == nil || errors.Is(err, op.ErrTimeout) {
 			return err
 		}
 	}
@@ -107,7 +100,7 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 }
 
 // queryAt lets one node answer a request.
-func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request, q *wire.Message) error {
+func (c *writeCoordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request, q *wire.Message) error {
 	a, err := c.askQuery(ctx, id, r.Op, q)
 	if err != nil {
 		return err
@@ -118,11 +111,11 @@ func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request
 	return nil
 }
 
-func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
-	if id == c.o.Self {
+func (c *writeCoordinator) askQuery(ctx context.Context, id ring.NodeID, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+	if id == c.node.Options.Self {
 		return c.answerQuery(operation, q)
 	}
-	answer, err := c.o.Collections.AskQuery(ctx, id, wire.Append(nil, q))
+	answer, err := c.node.Options.Collections.AskQuery(ctx, id, wire.Append(nil, q))
 	if err == nil {
 		_, err = a.Decode(answer)
 	}
@@ -137,7 +130,7 @@ func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *o
 
 // replyRest implements Pages.
 type replyRest struct {
-	c    *Coordinator
+	c    *writeCoordinator
 	node ring.NodeID
 	id   uint64
 }
@@ -150,7 +143,7 @@ func (p *replyRest) Next(ctx context.Context) (page []byte, last bool, err error
 }
 
 func (p *replyRest) Close() {
-	p.c.o.Collections.Go(time.Now().Add(queryWithin), func(ctx context.Context) {
+	p.c.node.Options.Collections.Go(time.Now().Add(queryWithin), func(ctx context.Context) {
 		_, _ = p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id, Flags: queryClose}) // else it expires
 	})
 }

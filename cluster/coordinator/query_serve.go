@@ -95,13 +95,21 @@ func (q *queries) take(id uint64) *reply {
 	return r
 }
 
+// KeepRest keeps the rest of a transaction's reply. It returns the number of its ticket, or 0 if there is no room.
+func (c *writeCoordinator) KeepRest(rest op.Pages) uint64 {
+	return c.queries.park(0, &reply{pages: rest})
+}
+
+// DropRest reverses KeepRest.
+func (c *writeCoordinator) DropRest(number uint64) { c.queries.take(number).close() }
+
 // ServeQuery serves a query of another node.
-func (c *Coordinator) ServeQuery(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+func (c *writeCoordinator) ServeQuery(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
 	var q wire.Message
 	if _, err := q.Decode(request); err != nil {
 		return nil, err
 	}
-	a, err := c.answerQuery(c.o.Ops[string(q.Op)], &q)
+	a, err := c.answerQuery(c.node.Options.Ops[string(q.Op)], &q)
 	if a.Kind = wire.WriteReply; err != nil {
 		a.Status, a.Body = statusOf(err), []byte(err.Error())
 	}
@@ -109,14 +117,14 @@ func (c *Coordinator) ServeQuery(_ context.Context, _ ring.NodeID, request []byt
 }
 
 // answerQuery returns the first or the next page of a reply. It blocks.
-func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+func (c *writeCoordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Message, err error) {
 	r, id := new(reply), uint64(0)
 	if q.Kind == wire.Write {
 		a, err = c.beginReply(r, operation, q)
 	} else if r, id = c.queries.take(q.ID), q.ID; r == nil || q.Flags&queryClose != 0 {
 		err = errReplyGone
 	} else {
-		a.Body, err = r.nextPage(c.txns.ctx)
+		a.Body, err = r.nextPage(c.node.Tasks.Context())
 	}
 	if err == nil && (r.rest.More() || r.pages != nil) {
 		if a.ID = c.queries.park(id, r); a.ID != 0 {
@@ -129,22 +137,22 @@ func (c *Coordinator) answerQuery(operation *op.Op, q *wire.Message) (a wire.Mes
 }
 
 // beginReply runs the operation of a query.
-func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
-	v, key := c.view.Load(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
-	hasCopy := v != nil && v.local[v.ring.PartitionOf(q.Token)] >= 0 && c.Filled(q.Token)
+func (c *writeCoordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+	v, key := c.node.View(), replica.Key{Token: q.Token, DB: q.DB, Name: q.Key}
+	hasCopy := v != nil && v.Local[v.Ring.PartitionOf(q.Token)] >= 0 && c.node.Filled(q.Token)
 	if operation == nil || operation.Write || !hasCopy {
 		return a, op.ErrNoQuorum
 	}
-	r.view = c.o.Replica.NewView(key)
+	r.view = c.node.Options.Replica.NewView(key)
 	if r.object, err = r.view.Load(); err != nil {
 		return a, err
 	}
 	now := time.Now().UnixMilli()
 	if r.object.Term != 0 {
-		now = c.millis(time.Now())
+		now = c.node.Millis(time.Now())
 	}
-	isAgreed := r.object.Digest() == q.ID || len(v.ring.Members) == 1
-	if !isAgreed || op.Mode(q.Mode) == op.Strict && c.mayHaveExpired(r.object, now) {
+	isAgreed := r.object.Digest() == q.ID || len(v.Ring.Members) == 1
+	if !isAgreed || op.Mode(q.Mode) == op.Strict && c.node.MayHaveExpired(r.object, now) {
 		if q.Flags&queryIfAgreed != 0 {
 			return a, errUnequal
 		}
@@ -152,7 +160,7 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 			return a, err
 		}
 	}
-	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.ring.ClusterID}}
+	call := op.Run{Call: op.Call{Args: q.Args, Key: q.Key, DB: q.DB, Proto: q.Proto, ClusterID: v.Ring.ClusterID}}
 	if call.OpenWith(r.view, nil); q.Flags&queryPaged != 0 {
 		call.OpenWith(r.view, &r.rest)
 	}
@@ -167,38 +175,4 @@ func (c *Coordinator) beginReply(r *reply, operation *op.Op, q *wire.Message) (a
 	err = r.view.Check(call.Do(operation))
 	r.copy, a.Body = call.Opened(), call.Out
 	return a, err
-}
-
-// confirmView gives a reply a view that R replicas hold, and that has all they had. It runs as a
-// write without effect, which holds the key while it reads the quorum. Without that, the heads of a
-// key that is written all the time would never be equal.
-func (c *Coordinator) confirmView(v *view, r *reply, key replica.Key, q *wire.Message) error {
-	l := op.Levels{R: op.Level(q.R), W: op.Level(q.R), Mode: op.Mode(q.Mode), Timeout: q.Timeout}
-	operation := &op.Op{Write: true, Run: func(call *op.Call) {
-		r.close()
-		r.view, r.object = c.o.Replica.NewView(key), call.Object.Clone()
-		if call.Strict() {
-			if r.now, r.end = call.Now, call.Deadline; !call.Exists {
-				r.end = r.now - 1
-			}
-		}
-	}}
-	done, now := make(chan error, 1), time.Now()
-	w := c.getWrite(v, key, operation, nil, l)
-	w.kept, w.began, w.deadline = true, now, now.Add(l.Timeout)
-	w.role, w.then = forQuery, func(_ *writeOp, err error) { done <- err }
-	w.local, w.hinted = int(v.local[w.part]), 0
-	next := writeApplying
-	if q.Flags&queryPending != 0 {
-		if err := w.becomeStrict(false); err != nil {
-			next = w.end(err)
-		}
-	}
-	w.enter(next)
-	c.o.EndTurn()
-	err := <-done
-	if err == errMoved {
-		return op.ErrChanging
-	}
-	return err
 }

@@ -35,7 +35,7 @@ type randomTransfer struct {
 func (v *randomTransfer) publishedRing() int { return []int{0, 1, 1, 2, 2, 3, 3}[v.stage] }
 
 func (v *randomTransfer) hasRing(n *testNode, ring int) bool {
-	return n.view.Load().epoch >= v.rings[ring].Epoch
+	return n.node.View().Epoch >= v.rings[ring].Epoch
 }
 
 // mergeRecord merges one node's record of the key into another node's copy.
@@ -74,7 +74,7 @@ func (v *randomTransfer) advance() {
 	case 3: // the ring with the step switched is chosen
 		if v.hasRing(v.from, 2) && v.hasRing(v.to, 2) {
 			v.mergeRecord(v.from, v.to)
-			v.to.CaughtUp(v.part)
+			v.to.node.CaughtUp(v.partition)
 			v.stage++
 		}
 	case 4:
@@ -120,8 +120,8 @@ func (v *randomTransfer) reconnect() {
 	v.mu.Unlock()
 	a.Lost(b.id)
 	b.Lost(a.id)
-	a.SetReach(b.id, Up)
-	b.SetReach(a.id, Up)
+	a.node.SetReach(b.id, Up)
+	b.node.SetReach(a.id, Up)
 }
 
 // holdLink stops the messages from one node to another. Now and then it releases all links.
@@ -235,7 +235,7 @@ func runRandomTransfers(t *testing.T) {
 		done, failed = done+v.done, failed+v.failed
 		for _, n := range v.all() {
 			n.stop()
-			n.o.Replica.Close()
+			n.node.Options.Replica.Close()
 		}
 	}
 	if failed > done/10 {

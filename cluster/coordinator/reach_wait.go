@@ -27,8 +27,8 @@ type reachWaiters struct {
 }
 
 // ReachChanged returns a channel that is closed at the next change by SetReach or SetStarting.
-func (c *Coordinator) ReachChanged() <-chan struct{} {
-	d := &c.reachWaiters
+func (n *nodeState) ReachChanged() <-chan struct{} {
+	d := &n.reachWaiters
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.next == nil {
@@ -37,10 +37,16 @@ func (c *Coordinator) ReachChanged() <-chan struct{} {
 	return d.next
 }
 
-// awaitReach wakes a request with timerReach at the next change of reach. It does so at once if a
-// change has happened since the caller read the value of changes, count.
-func (c *Coordinator) awaitReach(id, count uint64) {
-	d := &c.reachWaiters
+// ReachChanges returns how often the reach of any node has changed.
+func (n *nodeState) ReachChanges() uint64 { return n.reachWaiters.changes.Load() }
+
+// HeldRefusals returns how often RefuseHeld was called.
+func (n *nodeState) HeldRefusals() uint64 { return n.reachWaiters.refusals.Load() }
+
+// AwaitReach wakes a request with timerReach at the next change of reach. It does so at once if a
+// change has happened since the caller read count from ReachChanges.
+func (n *nodeState) AwaitReach(id, count uint64) {
+	d := &n.reachWaiters
 	d.mu.Lock()
 	late := d.changes.Load() != count
 	if !late {
@@ -48,14 +54,14 @@ func (c *Coordinator) awaitReach(id, count uint64) {
 	}
 	d.mu.Unlock()
 	if late {
-		c.timers.set(id, timerReach, 0)
+		n.Timers.Set(id, timerReach, 0)
 	}
 }
 
 // reachChanged wakes the requests that wait for a change of reach. They run on the goroutine of the
 // timers, because the caller may hold locks.
-func (c *Coordinator) reachChanged() {
-	d := &c.reachWaiters
+func (n *nodeState) reachChanged() {
+	d := &n.reachWaiters
 	d.mu.Lock()
 	d.changes.Add(1)
 	ids := d.ids
@@ -66,100 +72,49 @@ func (c *Coordinator) reachChanged() {
 	}
 	d.mu.Unlock()
 	for _, id := range ids {
-		c.timers.set(id, timerReach, 0)
+		n.Timers.Set(id, timerReach, 0)
 	}
 }
 
 // RefuseHeld ends the writes and transactions that wait for a change of reach, with ErrNoQuorum.
-func (c *Coordinator) RefuseHeld() {
-	d := &c.reachWaiters
+func (n *nodeState) RefuseHeld() {
+	d := &n.reachWaiters
 	d.refusals.Add(1)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, id := range d.ids {
-		c.timers.set(id, timerDeadline, 0) // a read sees that it has time left, and waits on
+		n.Timers.Set(id, timerDeadline, 0) // a read sees that it has time left, and waits on
 	}
 }
 
 // SetStarting says whether this node is starting, and still finding out which nodes are up. While
 // it is, partitions without a reachable replica count as Unknown. Their replicas may be starting
 // too, and the fallbacks hold nothing yet.
-func (c *Coordinator) SetStarting(yes bool) {
-	if c.starting.Swap(yes) != yes {
-		c.reachChanged()
+func (n *nodeState) SetStarting(yes bool) {
+	if n.starting.Swap(yes) != yes {
+		n.reachChanged()
 	}
 }
 
 // Starting returns the value of the last SetStarting.
-func (c *Coordinator) Starting() bool { return c.starting.Load() }
+func (n *nodeState) Starting() bool { return n.starting.Load() }
 
-// undecided reports whether a replica or the next fallback of a partition is Unknown, so that more
+// Undecided reports whether a replica or the next fallback of a partition is Unknown, so that more
 // nodes may be able to serve the partition than can be used now.
-func (v *view) undecided(p ring.Partition, mode op.Mode, local bool) bool {
+func (v *view) Undecided(p ring.Partition, mode op.Mode, local bool) bool {
 	var c assignment
-	usable, _, unknown := v.survey(p)
+	usable, _, unknown := v.Survey(p)
 	if unknown == 0 && mode == op.Sloppy {
-		v.assignFallbacks(p, v.placements[p].writers()&^usable, 0, &c, local)
+		v.AssignFallbacks(p, v.Placements[p].Writers()&^usable, 0, &c, local)
 	}
-	return unknown != 0 || c.undecided
-}
-
-// heldWrite is a write that has not begun: too few nodes can take it, and others may be up.
-type heldWrite struct {
-	c     *Coordinator
-	again func()      // decides again where the write runs
-	end   func(error) // refuses the write
-
-	mu sync.Mutex
-	id uint64 // guarded by mu; 0 once the write goes on or has ended
-}
-
-// holdWrite holds a write of size bytes until the next change of reach. count is the value of
-// reachWaiters.changes from before the write was decided. Exactly one of again and end is called,
-// possibly before holdWrite returns.
-func (c *Coordinator) holdWrite(count uint64, size int, deadline time.Time, again func(), end func(error)) {
-	h := &heldWrite{c: c, again: again, end: end}
-	h.mu.Lock()
-	id, ok := c.pending.add(h, size)
-	h.id = id
-	h.mu.Unlock()
-	if !ok {
-		end(op.ErrOverloaded)
-		return
-	}
-	c.Metrics.Held.Add(1)
-	c.timers.set(id, timerDeadline, time.Until(deadline))
-	c.awaitReach(id, count)
-}
-
-// receive implements waiter.
-func (*heldWrite) receive(uint64, ring.NodeID, *wire.Message) {}
-
-// lost implements waiter.
-func (*heldWrite) lost(uint64, ring.NodeID) {}
-
-// wake implements waiter.
-func (h *heldWrite) wake(id uint64, why timer) {
-	h.mu.Lock()
-	if h.id != id {
-		h.mu.Unlock()
-		return
-	}
-	h.c.pending.remove(id)
-	h.id = 0
-	h.mu.Unlock()
-	if why == timerDeadline {
-		h.end(op.ErrNoQuorum)
-		return
-	}
-	h.again()
+	return unknown != 0 || c.Undecided
 }
 
 // holdRoute holds a client's write for which route has found too few nodes. It returns false if no
 // others may be up. It copies key and args.
-func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
+func (c *writeCoordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
 	// The reach of a node whose connection has just broken is about to change.
-	mayChange := gone != way.refused || unknown != 0 || way.v.undecided(way.part, way.levels.Mode, way.levels.W.IsLocal())
+	mayChange := gone != way.refused || unknown != 0 || way.v.Undecided(way.partition, way.levels.Mode, way.levels.W.IsLocal())
 	if time.Until(way.deadline) <= 0 || !mayChange {
 		return false
 	}
@@ -173,31 +128,43 @@ func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way ro
 	r.After = nil
 	r.Track.Take(op.NoPath)
 	_, key, args = keep(nil, key, append([][]byte(nil), args...))
-	c.holdWrite(count, sizeOf(key, args), way.deadline, func() {
-		if v := c.view.Load(); v != way.v {
-			way.v, way.part, way.refused = v, v.ring.PartitionOf(way.token), 0
+	left := time.Until(way.deadline)
+	id, ok := c.node.Waiters.Park(ResumeFunc(func(why timer) {
+		if why == timerDeadline {
+			c.node.Refuse(r, op.ErrNoQuorum)
+			return
+		}
+		if v := c.node.View(); v != way.v {
+			way.v, way.partition, way.refused = v, v.Ring.PartitionOf(way.token), 0
 		}
 		way.now, way.anew = time.Now(), true
 		c.route(r, key, args, way, err)
-	}, func(err error) { c.refuse(r, err) })
+	}), sizeOf(key, args))
+	if !ok {
+		c.node.Refuse(r, op.ErrOverloaded)
+		return true
+	}
+	c.node.Metrics.Held.Add(1)
+	c.node.Timers.Set(id, timerDeadline, left)
+	c.node.AwaitReach(id, count)
 	return true
 }
 
-// awaitReach enters the state awaiting-reach. The write holds its key, so that later writes of its client
+// AwaitReach enters the state awaiting-reach. The write holds its key, so that later writes of its client
 // stay behind it.
 func (w *writeOp) awaitReach() {
 	w.Keep()
-	c, count, left := w.c, w.c.reachWaiters.changes.Load(), time.Until(w.deadline)
-	err := w.choose()
+	c, count, left := w.c, w.c.node.ReachChanges(), time.Until(w.To.Deadline)
+	err := w.rep.Choose()
 	if w.undecided = err == errUndecided; err == nil {
 		w.enter(writeApplying)
 		return
 	}
 	if w.undecided {
 		if id, ok := w.park(); ok {
-			c.Metrics.Held.Add(1)
-			c.timers.set(id, timerDeadline, left-left/8) // the refusal has to reach the client's node in time
-			c.awaitReach(id, count)
+			c.node.Metrics.Held.Add(1)
+			c.node.Timers.Set(id, timerDeadline, left-left/8) // the refusal has to reach the client's node in time
+			c.node.AwaitReach(id, count)
 			return
 		}
 	}
@@ -207,14 +174,14 @@ func (w *writeOp) awaitReach() {
 // errUndecided says that too few nodes can acknowledge a write, and that the reach of others is unknown.
 var errUndecided = fmt.Errorf("%w: it is not known yet which nodes live", op.ErrNoQuorum)
 
-// awaitReach holds a write that was refused as given up, until it is routed again.
+// AwaitReach holds a write that was refused as given up, until it is routed again.
 // It returns false if there is too little time, if the command was not copied, or if another write
 // follows this one.
 func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	if m.Status != wire.Expired {
 		return false
 	}
-	f.c.notePeerPause()
+	f.c.node.NotePeerPause()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	// The soft primary has to answer once more before the deadline. Without that answer, the
@@ -223,6 +190,6 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 		return false
 	}
 	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true
-	f.c.timers.set(id, timerRing, ringWait)
+	f.c.node.Timers.Set(id, timerRing, ringWait)
 	return true
 }

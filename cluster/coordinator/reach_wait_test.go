@@ -14,7 +14,7 @@ import (
 // setUnknown makes other nodes Unknown to a node.
 func (n *testNode) setUnknown(others ...*testNode) {
 	for _, other := range others {
-		n.SetReach(other.id, Unknown)
+		n.node.SetReach(other.id, Unknown)
 	}
 }
 
@@ -48,9 +48,9 @@ func TestNoFallbackServesForUnknownReplica(t *testing.T) {
 						t.Fatalf("at %d, %s: %q, %v before a replica is connected", at, c[0], r.Out, r.Err)
 					}
 					for _, n := range others {
-						entry.SetReach(n.id, Up)
+						entry.node.SetReach(n.id, Up)
 					}
-					entry.SetReach(others[len(others)-1].id, last)
+					entry.node.SetReach(others[len(others)-1].id, last)
 					tc.settle()
 					if !r.finished() || r.Err != nil || string(r.Out) != c[2] {
 						t.Fatalf("at %d, %s: finished %v, %q, %v", at, c[0], r.finished(), r.Out, r.Err)
@@ -75,7 +75,7 @@ func TestHeldRequestEnds(t *testing.T) {
 				t.Fatalf("%v: %v", mode, w.Err)
 			}
 			for _, n := range list[:3] {
-				entry.SetReach(n.id, Down)
+				entry.node.SetReach(n.id, Down)
 			}
 			tc.settle()
 			<-w.done
@@ -110,7 +110,7 @@ func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 			if w.finished() {
 				t.Fatalf("ended with %v before a replica was connected", w.Err)
 			}
-			list[0].SetReach(list[1].id, reach)
+			list[0].node.SetReach(list[1].id, reach)
 			for !w.finished() {
 				tc.settle()
 			}
@@ -138,7 +138,7 @@ func TestReadAsksFallbackOnlyOnceReplicaIsDown(t *testing.T) {
 			tc.settle()
 			r := list[4].submit("get", "k")
 			for _, n := range list[:3] {
-				list[4].SetReach(n.id, Unknown)
+				list[4].node.SetReach(n.id, Unknown)
 				list[4].Lost(n.id)
 			}
 			for ok := true; ok; { // all messages under way are lost
@@ -149,7 +149,7 @@ func TestReadAsksFallbackOnlyOnceReplicaIsDown(t *testing.T) {
 				t.Fatalf("answered by fallbacks: %q, %v", r.Out, r.Err)
 			}
 			for _, n := range list[:3] {
-				list[4].SetReach(n.id, reach)
+				list[4].node.SetReach(n.id, reach)
 			}
 			tc.settle()
 			if want := map[Reach]string{Up: "v"}[reach]; !r.finished() || r.Err != nil || string(r.Out) != want {
@@ -178,9 +178,9 @@ func TestStartingNodeWaitsForReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc, list := newFiveNodes(t, op.Sloppy, "k")
 		entry := list[3]
-		entry.SetStarting(true)
+		entry.node.SetStarting(true)
 		for _, n := range list[:3] {
-			entry.SetReach(n.id, Down)
+			entry.node.SetReach(n.id, Down)
 		}
 		for i, operation := range []string{"get", "setnx"} {
 			r := entry.submit(operation, "k", "v")
@@ -188,12 +188,12 @@ func TestStartingNodeWaitsForReplicas(t *testing.T) {
 			if r.finished() {
 				t.Fatalf("%s: %q, %v", operation, r.Out, r.Err)
 			}
-			entry.SetStarting(false)
+			entry.node.SetStarting(false)
 			tc.settle()
 			if !r.finished() || r.Err != nil {
 				t.Fatalf("%s: finished %v, %v", operation, r.finished(), r.Err)
 			}
-			entry.SetStarting(i == 0)
+			entry.node.SetStarting(i == 0)
 		}
 	})
 }
@@ -201,16 +201,16 @@ func TestStartingNodeWaitsForReplicas(t *testing.T) {
 // A user who turns out to be deleted may have sent what waits for the first connections.
 func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
-		s.a.SetReach(s.b.id, Unknown)
-		s.a.SetReach(s.c.id, Unknown)
+		s.a.node.SetReach(s.b.id, Unknown)
+		s.a.node.SetReach(s.c.id, Unknown)
 		script := &clientRequest{done: make(chan struct{})}
 		script.Request = Request{Op: op.Transaction, Args: [][]byte{[]byte("?set k v")}, Owner: script}
 		s.a.Submit(&script.Request)
 		write := s.plain(s.a, "set k v")
 		time.Sleep(100 * time.Millisecond)
-		s.a.RefuseHeld()
-		s.a.SetReach(s.b.id, Up)
-		s.a.SetReach(s.c.id, Up)
+		s.a.node.RefuseHeld()
+		s.a.node.SetReach(s.b.id, Up)
+		s.a.node.SetReach(s.c.id, Up)
 		s.expect(script, op.ErrNoQuorum)
 		s.expect(write, op.ErrNoQuorum)
 	})

@@ -18,7 +18,7 @@ type readState uint8
 
 const (
 	readIdle          readState = iota // not in use
-	readGathering                      // waits for the answers of replicas, and for the local copy
+	readCollecting                     // waits for the answers of replicas, and for the local copy
 	readAwaitingRing                   // a node that could answer works by another ring
 	readAwaitingReach                  // too few nodes can answer, and others may be up
 	readRepairing                      // has merged the answers and brings replicas up to date
@@ -29,25 +29,25 @@ const (
 // readNext has the states that can follow each state, as a set.
 var readNext = [readStates]uint8{
 	readIdle:          readUnderWay | 1<<readDone,
-	readGathering:     readUnderWay | 1<<readDone,
+	readCollecting:    readUnderWay | 1<<readDone,
 	readAwaitingRing:  readUnderWay | 1<<readDone,
 	readAwaitingReach: readUnderWay | 1<<readDone,
 	readRepairing:     readUnderWay | 1<<readDone,
 	readDone:          1 << readIdle,
 }
 
-const readUnderWay = 1<<readGathering | 1<<readAwaitingRing | 1<<readAwaitingReach | 1<<readRepairing
+const readUnderWay = 1<<readCollecting | 1<<readAwaitingRing | 1<<readAwaitingReach | 1<<readRepairing
 
 func (s readState) String() string {
-	return [...]string{"idle", "gathering", "awaiting-ring", "awaiting-reach", "repairing", "done"}[s]
+	return [...]string{"idle", "collecting", "awaiting-ring", "awaiting-reach", "repairing", "done"}[s]
 }
 
 // reader takes the outcome of a read that is part of something larger. o is valid during the call.
 type reader interface {
-	readDone(o *vclock.Object, err error)
-	// need says which replicas of the partition have to be read, by a ring: a level that comes near it,
+	ReadDone(o *vclock.Object, err error)
+	// Need says which replicas of the partition have to be read, by a ring: a level that comes near it,
 	// and the replicas.
-	need(v *view) (op.Level, tally)
+	Need(v *view) (op.Level, tally)
 }
 
 // readOp is a read at its coordinator.
@@ -55,7 +55,7 @@ type reader interface {
 // Every event is one step under mu: an answer, a lost connection, a timer, the local copy. The step
 // decides which state follows, and what is to be done without the lock (readActions).
 type readOp struct {
-	c     *Coordinator
+	c     *readCoordinator
 	mu    sync.Mutex
 	id    uint64    // guarded by mu; 0 when it waits for nothing
 	state readState // guarded by mu
@@ -77,23 +77,23 @@ type readOp struct {
 
 // readCommand is what is to be read, and for whom.
 type readCommand struct {
-	req      *op.Request // the client's request, or
-	next     reader      // what else the read is part of
-	v        *view
-	part     ring.Partition
-	key      replica.Key
-	args     [][]byte
-	levels   op.Levels
-	began    time.Time
-	since    time.Time // when it began to wait for answers
-	deadline time.Time
-	kept     bool   // key and args are copies, in mem
-	mem      []byte // reused
-	saw      []byte // an object that is merged with the answers; empty for none
-	others   bool   // the local copy is known to be damaged and is not asked
-	extended bool   // the deadline allows for a handover; see awaitRing
-	legacy   syncLegacy
-	rotation rotation // of a hot key: which replica is asked
+	req       *op.Request // the client's request, or
+	next      reader      // what else the read is part of
+	v         *view
+	partition ring.Partition
+	key       replica.Key
+	args      [][]byte
+	levels    op.Levels
+	began     time.Time
+	since     time.Time // when it began to wait for answers
+	deadline  time.Time
+	kept      bool   // key and args are copies, in mem
+	mem       []byte // reused
+	saw       []byte // an object that is merged with the answers; empty for none
+	others    bool   // the local copy is known to be damaged and is not asked
+	extended  bool   // the deadline allows for a handover; see awaitRing
+	legacy    syncLegacy
+	rotation  rotation // of a hot key: which replica is asked
 }
 
 // readAnswers are the answers of replicas. All of it is guarded by mu. Nodes are named by their position
@@ -139,45 +139,43 @@ type answer struct {
 	object []byte
 }
 
-// submitRead begins a client's read.
-func (c *Coordinator) submitRead(v *view, r *op.Request) {
+// Submit begins a client's read.
+func (c *readCoordinator) Submit(v *view, r *op.Request) {
 	r.More = nil
 	token := ring.TokenOf(r.DB, r.Key)
-	part := v.ring.PartitionOf(token)
-	c.prefetch(v, part, token)
-	levels, timeout := c.levels(r.Effective, false)
-	t, possible := newTally(levels.R, &v.placements[part])
+	partition := v.Ring.PartitionOf(token)
+	c.node.Prefetch(v, partition, token)
+	levels, timeout := c.node.LevelsAndTimeout(r.Effective, false)
+	t, possible := newTally(levels.R, &v.Placements[partition])
 	if !possible {
-		c.refuse(r, op.ErrLevel)
+		c.node.Refuse(r, op.ErrLevel)
 		return
 	}
-	if n := c.Metrics.Reads.Add(1); c.hot.Reads.Due(n) {
-		c.hot.Reads.Sample(n, token, part, r.DB, r.Key)
-	}
+	c.node.CountRead(r, token, partition)
 	if r.Op == op.Snapshot {
-		c.submitSnapshot(v, token, r, t, levels)
+		c.txns.SubmitSnapshot(v, token, r, t, levels)
 		return
 	}
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
-	if here := v.local[part]; here >= 0 && c.own.Lacks(part) == 0 {
-		alone := t.metBy(1 << uint(here))
-		if alone && c.readHere(v, part, r, key) {
+	if here := v.Local[partition]; here >= 0 && c.node.Owner.Lacks(partition) == 0 {
+		alone := t.MetBy(1 << uint(here))
+		if alone && c.readHere(v, partition, r, key) {
 			return
 		}
 		asksAll := levels.R == op.All || levels.R == op.EachQuorum
-		if !alone && !asksAll && c.readBySync(v, part, r, key, &t, timeout) {
+		if !alone && !asksAll && c.readBySync(v, partition, r, key, &t, timeout) {
 			return
 		}
 	}
-	read := c.reads.Get().(*readOp)
+	read := c.readOps.Get().(*readOp)
 	read.req, read.next = r, nil
 	read.args = append(read.args[:0], r.Args...)
-	read.start(v, part, key, t, levels, timeout)
+	read.start(v, partition, key, t, levels, timeout)
 }
 
 // start begins a read of so many replicas as t says.
-func (o *readOp) start(v *view, part ring.Partition, key replica.Key, t tally, l op.Levels, timeout time.Duration) {
-	o.key, o.part, o.kept, o.extended = key, part, false, false
+func (o *readOp) start(v *view, partition ring.Partition, key replica.Key, t tally, l op.Levels, timeout time.Duration) {
+	o.key, o.partition, o.kept, o.extended = key, partition, false, false
 	o.began = time.Now()
 	o.deadline = o.began.Add(timeout)
 	o.mu.Lock()
@@ -191,20 +189,20 @@ func (o *readOp) choose(v *view, t tally, l op.Levels) readState {
 	o.tally, o.fresh, o.asked, o.late, o.spent, o.short = t, t, 0, 0, 0, 0
 	o.failure, o.damaged, o.loading, o.outdated, o.overdue = nil, false, false, false, false
 	o.unequal = nil
-	o.count = o.c.reachWaiters.changes.Load()
-	place := &v.placements[o.part]
-	o.blocking = place.overlap(l.R, l.W)
+	o.count = o.c.node.ReachChanges()
+	place := &v.Placements[o.partition]
+	o.blocking = place.Overlap(l.R, l.W)
 	o.chooseStrict()
 	o.assign(place)
 	o.rotate(place)
-	if o.tally.hopeless() {
+	if o.tally.Hopeless() {
 		if o.outdated && o.left() > 0 {
 			return o.awaitRing()
 		}
 		return o.awaitReach(op.ErrNoQuorum)
 	}
 	// A write reads the local copy in any case: the replicas get what only that has.
-	counts := t.groups[0].members>>uint(o.local)&1 != 0 || t.n > 1
+	counts := t.Groups[0].Members>>uint(o.local)&1 != 0 || t.NumGroups > 1
 	if pos := o.local; pos >= 0 && (counts || o.next != nil) {
 		o.asked = 1 << uint(pos)
 		return o.readLocal(pos)
@@ -228,7 +226,7 @@ func (o *readOp) leave(next readState) {
 	if invariant.Enabled && readNext[o.state]>>next&1 == 0 {
 		panic("read: " + o.state.String() + " is followed by " + next.String())
 	}
-	r, then := o.c.o.Replica, o.then
+	r, then := o.c.node.Options.Replica, o.then
 	o.state, o.now, o.then = next, time.Time{}, readActions{}
 	if next == readDone {
 		o.release()
@@ -271,9 +269,9 @@ func (o *readOp) register() bool {
 	}
 	var ok bool
 	if size := sizeOf(o.key.Name, o.args); o.next == nil {
-		o.id, ok = o.c.pending.add(o, size)
+		o.id, ok = o.c.node.Waiters.Add(o, size)
 	} else { // it is part of something that has begun
-		o.id, ok = o.c.pending.addBegun(o, size)
+		o.id, ok = o.c.node.Waiters.AddBegun(o, size)
 	}
 	if !ok {
 		o.id = 0
@@ -281,9 +279,9 @@ func (o *readOp) register() bool {
 	}
 	o.since = o.clock()
 	if wait, left := o.hedgeAfter(), o.left(); wait < left {
-		o.c.timers.set(o.id, timerHedge, wait) // the others follow from it
+		o.c.node.Timers.Set(o.id, timerHedge, wait) // the others follow from it
 	} else {
-		o.c.timers.set(o.id, timerDeadline, left)
+		o.c.node.Timers.Set(o.id, timerDeadline, left)
 	}
 	return true
 }
@@ -293,16 +291,16 @@ func (o *readOp) register() bool {
 func (o *readOp) setNextTimer(last timer) {
 	left, wait := o.left(), silentAfter-o.clock().Sub(o.since)
 	if last == timerHedge && wait < left {
-		o.c.timers.set(o.id, timerSilent, wait)
+		o.c.node.Timers.Set(o.id, timerSilent, wait)
 		return
 	}
-	o.c.timers.set(o.id, timerDeadline, left)
+	o.c.node.Timers.Set(o.id, timerDeadline, left)
 }
 
 // release gives the id back. The caller holds mu.
 func (o *readOp) release() {
 	if o.id != 0 {
-		o.c.pending.remove(o.id)
+		o.c.node.Waiters.Remove(o.id)
 		o.id = 0
 	}
 }
@@ -315,12 +313,12 @@ func (o *readOp) Keep() {
 	}
 }
 
-// wake implements waiter.
-func (o *readOp) wake(id uint64, why timer) {
+// Wake implements waiter.
+func (o *readOp) Wake(id uint64, why timer) {
 	c, silent := o.c, nodeList{}
 	o.step(id, func() readState { return o.timer(why, &silent) })
-	for _, node := range silent.all() {
-		c.timedOut(node)
+	for _, node := range silent.All() {
+		c.node.ReportSilent(node)
 	}
 }
 
@@ -344,7 +342,7 @@ func (o *readOp) timer(why timer, silent *nodeList) readState {
 		}
 		if why == timerHedge {
 			o.hedge()
-		} else if o.giveUp(silent); o.state == readGathering && o.met() {
+		} else if o.giveUp(silent); o.state == readCollecting && o.met() {
 			return o.conclude()
 		}
 		return o.state
@@ -352,7 +350,7 @@ func (o *readOp) timer(why timer, silent *nodeList) readState {
 	left := o.left()
 	stillLoads := o.loading && left > -loadingWait
 	waits := left > tick || o.arrives() || stillLoads
-	if waits && o.c.timers.set(o.id, timerDeadline, max(left, arrivingWait)) {
+	if waits && o.c.node.Timers.Set(o.id, timerDeadline, max(left, arrivingWait)) {
 		return o.state
 	}
 	if o.state == readAwaitingReach {

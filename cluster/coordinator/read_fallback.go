@@ -11,13 +11,13 @@ import (
 // down. This node may be one of the fallbacks. The caller holds mu.
 func (o *readOp) assign(place *placement) {
 	v, l := o.v, o.levels
-	o.local, o.assigned = int(v.local[o.part]), assignment{}
-	usable, _, unknown := v.survey(o.part)
+	o.local, o.assigned = int(v.Local[o.partition]), assignment{}
+	usable, _, unknown := v.Survey(o.partition)
 	o.unknown = unknown
-	lacking := place.filling // a fallback lacks what these copies lack, too
+	lacking := place.Filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
-		lacks := o.c.lacks(v, o.part)
-		if o.linearizable && !o.c.votes(o.part) {
+		lacks := o.c.node.Lacks(v, o.partition)
+		if o.linearizable && !o.c.node.Votes(o.partition) {
 			lacks |= owner.LacksLatest
 		}
 		if o.outdated = lacks == owner.LacksLatest && lacking == 0; lacks != 0 {
@@ -28,31 +28,31 @@ func (o *readOp) assign(place *placement) {
 		usable &^= 1 << uint(o.local)
 		o.local = -1
 	}
-	if o.tally.bad = place.all() &^ usable; o.tally.bad == 0 || l.Mode != op.Sloppy {
+	if o.tally.Bad = place.All() &^ usable; o.tally.Bad == 0 || l.Mode != op.Sloppy {
 		return
 	}
-	o.tally.bad &^= v.assignFallbacks(o.part, o.tally.bad&^lacking, unknown, &o.assigned, l.R.IsLocal())
+	o.tally.Bad &^= v.AssignFallbacks(o.partition, o.tally.Bad&^lacking, unknown, &o.assigned, l.R.IsLocal())
 }
 
-// assignFallback assigns a fallback to the position of a replica that will not answer, or has not yet;
+// AssignFallback assigns a fallback to the position of a replica that will not answer, or has not yet;
 // false when there is none. self says whether this node may be the fallback, which is so only where the
 // caller can read the local copy then. The caller holds mu.
 func (o *readOp) assignFallback(pos int, self bool) bool {
 	if o.levels.Mode != op.Sloppy {
 		return false
 	}
-	if i := o.v.fallbackAt(o.part, o.v.self); !self && i >= 0 {
-		o.assigned.tried |= 1 << uint(i)
+	if i := o.v.FallbackAt(o.partition, o.v.Self); !self && i >= 0 {
+		o.assigned.Tried |= 1 << uint(i)
 	}
-	if _, _, unknown := o.v.survey(o.part); unknown != 0 || o.unknown>>uint(pos)&1 != 0 {
+	if _, _, unknown := o.v.Survey(o.partition); unknown != 0 || o.unknown>>uint(pos)&1 != 0 {
 		o.unknown |= unknown
 		return false
 	}
-	if pos == o.local || !o.v.assignFallback(o.part, pos, &o.assigned, o.levels.R.IsLocal()) {
+	if pos == o.local || !o.v.AssignFallback(o.partition, pos, &o.assigned, o.levels.R.IsLocal()) {
 		return false
 	}
 	bit := uint64(1) << uint(pos)
-	o.tally.bad &^= bit
+	o.tally.Bad &^= bit
 	o.asked &^= bit
 	return true
 }
@@ -60,7 +60,7 @@ func (o *readOp) assignFallback(pos int, self bool) bool {
 // replaceBad assigns a fallback to one of the replicas that will not answer; false when there is none. The
 // caller holds mu.
 func (o *readOp) replaceBad() bool {
-	for set := o.tally.bad &^ o.tally.ok &^ o.spent &^ o.short & o.v.placements[o.part].all(); set != 0; set &= set - 1 {
+	for set := o.tally.Bad &^ o.tally.OK &^ o.spent &^ o.short & o.v.Placements[o.partition].All(); set != 0; set &= set - 1 {
 		if o.assignFallback(bits.TrailingZeros64(set), true) {
 			return true
 		}
@@ -70,8 +70,8 @@ func (o *readOp) replaceBad() bool {
 
 // asFallback returns the positions for which this node is the fallback.
 func (o *readOp) asFallback() (positions uint64) {
-	for set := o.assigned.byFallbacks(); set != 0; set &= set - 1 {
-		if pos := bits.TrailingZeros64(set); o.v.nodeAt(o.part, pos, &o.assigned).id == o.v.self {
+	for set := o.assigned.ByFallbacks(); set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); o.v.NodeAt(o.partition, pos, &o.assigned).ID == o.v.Self {
 			positions |= 1 << uint(pos)
 		}
 	}
@@ -81,13 +81,13 @@ func (o *readOp) asFallback() (positions uint64) {
 // pick returns the best position of a set, -1 when there is none. Replicas come before fallbacks, which
 // know only what was written while replicas were down: as long as one replica is left, it is asked.
 func (o *readOp) pick(from uint64) int {
-	usable, prompt := o.v.reachableAs(o.part, &o.assigned)
+	usable, prompt := o.v.ReachableAs(o.partition, &o.assigned)
 	usable, prompt = usable&from, prompt&from&^o.legacy.avoid
-	if fallbacks := o.assigned.byFallbacks(); usable&^fallbacks != 0 {
+	if fallbacks := o.assigned.ByFallbacks(); usable&^fallbacks != 0 {
 		usable, prompt = usable&^fallbacks, prompt&^fallbacks
 	}
 	if o.rotation != 0 {
-		return o.rotation.pick(usable, prompt, o.v.placements[o.part].local)
+		return o.rotation.pick(usable, prompt, o.v.Placements[o.partition].Local)
 	}
 	return first(usable, prompt)
 }

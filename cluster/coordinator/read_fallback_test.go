@@ -44,7 +44,7 @@ func TestReadAfterPauseWaitsForReplicas(t *testing.T) {
 			if r.finished() {
 				t.Errorf("during %v: answered without a replica: %q", during, r.Out)
 			}
-			if reader.Metrics.FallbackReads.Load() > 0 {
+			if reader.node.Metrics.FallbackReads.Load() > 0 {
 				t.Errorf("during %v: a fallback was asked", during)
 			}
 			tc.deliverUntil(r)
@@ -95,7 +95,7 @@ func TestFallbacksDoNotOutvoteTheReplicasThatAreLeft(t *testing.T) {
 				t.Fatalf("answered without the last replica: %q, %v", r.Out, r.Err)
 			}
 			if last != wire.OK {
-				ids, _ := list[4].pending.all()
+				ids, _ := list[4].node.Waiters.All()
 				list[4].Receive(list[2].id, &wire.Message{Kind: wire.ReadReply, ID: ids[0], Status: last})
 			}
 			tc.deliverUntil(r)

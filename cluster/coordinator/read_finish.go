@@ -21,14 +21,14 @@ func (o *readOp) run(object *vclock.Object, buf []byte) {
 	}
 	now := o.clock().UnixMilli()
 	if object.Term != 0 {
-		now = o.c.millis(o.now)
+		now = o.c.node.Millis(o.now)
 		if o.aborted = o.needsLeader(object, now); o.aborted {
 			return
 		}
 	}
 	c := &o.call
 	c.Reset()
-	c.Args, c.Key, c.DB, c.Proto, c.ClusterID = o.args, o.key.Name, o.key.DB, o.req.Proto, o.v.ring.ClusterID
+	c.Args, c.Key, c.DB, c.Proto, c.ClusterID = o.args, o.key.Name, o.key.DB, o.req.Proto, o.v.Ring.ClusterID
 	c.Load(object, now, buf)
 	o.req.Out = o.req.Out[:0]
 	c.Out = o.req.Out
@@ -53,12 +53,12 @@ func (o *readOp) finish() {
 		return
 	}
 	if o.next != nil {
-		o.next.readDone(o.result, err)
+		o.next.ReadDone(o.result, err)
 		c.putRead(o)
 		return
 	}
 	r := o.req
-	c.Metrics.count(err)
+	c.node.Metrics.Count(err)
 	r.Err = err
 	if err != nil {
 		r.Out = r.Out[:0]
@@ -68,7 +68,7 @@ func (o *readOp) finish() {
 }
 
 // putRead gives a read back for its next use.
-func (c *Coordinator) putRead(o *readOp) {
+func (c *readCoordinator) putRead(o *readOp) {
 	o.mu.Lock()
 	large := cap(o.mem) > maxKept || cap(o.enc) > maxKept
 	for i := range o.answered {
@@ -82,30 +82,30 @@ func (c *Coordinator) putRead(o *readOp) {
 	o.call.Reset()
 	o.mu.Unlock()
 	if !large {
-		c.reads.Put(o)
+		c.readOps.Put(o)
 	}
 }
 
-// readKey reads a key for this node itself. The key is borrowed until then is called, and the object is valid
+// ReadKey reads a key for this node itself. The key is borrowed until then is called, and the object is valid
 // during that call.
-func (c *Coordinator) readKey(k replica.Key, l op.Levels, then func(*vclock.Object, error)) {
-	v, own := c.view.Load(), &ownRead{k.Token, l.R, then}
-	_, t := own.need(v)
-	o := c.reads.Get().(*readOp)
+func (c *readCoordinator) ReadKey(k replica.Key, l op.Levels, then func(*vclock.Object, error)) {
+	v, own := c.node.View(), &ownRead{k.Token, l.R, then}
+	_, t := own.Need(v)
+	o := c.readOps.Get().(*readOp)
 	o.req, o.next, o.args = nil, own, o.args[:0]
-	o.start(v, v.ring.PartitionOf(k.Token), k, t, l, l.Timeout)
+	o.start(v, v.Ring.PartitionOf(k.Token), k, t, l, l.Timeout)
 }
 
-// ownRead is the reader of readKey.
+// ownRead is the reader of ReadKey.
 type ownRead struct {
 	token ring.Token
 	level op.Level
 	then  func(*vclock.Object, error)
 }
 
-func (r *ownRead) need(v *view) (op.Level, tally) {
-	t, _ := newTally(r.level, &v.placements[v.ring.PartitionOf(r.token)])
+func (r *ownRead) Need(v *view) (op.Level, tally) {
+	t, _ := newTally(r.level, &v.Placements[v.Ring.PartitionOf(r.token)])
 	return r.level, t
 }
 
-func (r *ownRead) readDone(o *vclock.Object, err error) { r.then(o, err) }
+func (r *ownRead) ReadDone(o *vclock.Object, err error) { r.then(o, err) }

@@ -20,19 +20,19 @@ func (o *readOp) ask() readState {
 		return o.end(op.ErrOverloaded)
 	}
 	for {
-		more, from := o.tally.missing(o.asked)
-		if more == 0 && (o.awaited() != 0 || !o.tally.met()) {
-			return readGathering
+		more, from := o.tally.Missing(o.asked)
+		if more == 0 && (o.awaited() != 0 || !o.tally.Met()) {
+			return readCollecting
 		}
 		if more == 0 { // only fallbacks have answered, and a replica is left that has not
-			if o.c.reachWaiters.changes.Load() != o.count && !o.outdated {
+			if o.c.node.ReachChanges() != o.count && !o.outdated {
 				return o.restart() // it may just have come back
 			}
 			break
 		}
 		pos := o.pick(from)
 		switch {
-		case pos >= 0 && o.v.nodeAt(o.part, pos, &o.assigned).id == o.v.self:
+		case pos >= 0 && o.v.NodeAt(o.partition, pos, &o.assigned).ID == o.v.Self:
 			o.asked |= 1 << uint(pos)
 			o.local = pos
 			return o.readLocal(pos)
@@ -69,19 +69,19 @@ func (o *readOp) send(pos int) {
 		Kind: wire.Read, ID: o.id, Timeout: o.left(),
 		Token: o.key.Token, DB: o.key.DB, Key: o.key.Name,
 	}
-	if here := o.local; here >= 0 && o.tally.ok>>uint(here)&1 != 0 && len(o.answered[here].object) > 0 {
+	if here := o.local; here >= 0 && o.tally.OK>>uint(here)&1 != 0 && len(o.answered[here].object) > 0 {
 		m.Digest = vclock.DigestOf(o.answered[here].object)
 	}
 	if o.collects != 0 {
 		m.Kind, m.Origin = wire.Collect, uint64(o.collects)
 	}
-	if o.assigned.fallback[pos] != 0 {
+	if o.assigned.Fallback[pos] != 0 {
 		m.Flags |= wire.Fallback
-		o.c.Metrics.FallbackReads.Add(1)
+		o.c.node.Metrics.FallbackReads.Add(1)
 	}
-	if err := o.c.send(o.v.nodeAt(o.part, pos, &o.assigned).id, o.v, m); err != nil {
-		o.tally.bad |= bit
-		if o.c.sendError(err) != op.ErrOverloaded {
+	if err := o.c.node.Send(o.v.NodeAt(o.partition, pos, &o.assigned).ID, o.v, m); err != nil {
+		o.tally.Bad |= bit
+		if o.c.node.SendError(err) != op.ErrOverloaded {
 			o.unknown |= bit // its connection has just gone
 		} else {
 			o.fail(pos, op.ErrOverloaded)
@@ -89,8 +89,8 @@ func (o *readOp) send(pos int) {
 	}
 }
 
-// receive implements waiter.
-func (o *readOp) receive(id uint64, from ring.NodeID, m *wire.Message) {
+// Receive implements waiter.
+func (o *readOp) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 	c, took := o.c, time.Duration(-1)
 	o.step(id, func() readState {
 		next, answers := o.received(from, m)
@@ -100,14 +100,14 @@ func (o *readOp) receive(id uint64, from ring.NodeID, m *wire.Message) {
 		return next
 	})
 	if took >= 0 {
-		c.o.Answered(from, took)
+		c.node.Options.Answered(from, took)
 	}
 }
 
 // received notes a message of a node, and reports whether it answers what the node was asked. The caller
 // holds mu.
 func (o *readOp) received(from ring.NodeID, m *wire.Message) (next readState, answers bool) {
-	pos := o.v.positionOf(o.part, from, &o.assigned)
+	pos := o.v.PositionOf(o.partition, from, &o.assigned)
 	if pos < 0 || (m.Kind == wire.ReplicateAck) != (o.state == readRepairing) {
 		return o.state, false
 	}
@@ -115,14 +115,14 @@ func (o *readOp) received(from ring.NodeID, m *wire.Message) (next readState, an
 		return o.repaired(pos, m), false
 	}
 	bit := uint64(1) << uint(pos)
-	serves := o.v.nodeAt(o.part, pos, &o.assigned).id == from
+	serves := o.v.NodeAt(o.partition, pos, &o.assigned).ID == from
 	switch {
 	case !serves && o.late&bit != 0:
 		return o.catchUp(pos, m), true
-	case o.tally.ok&bit != 0 || !serves && errorOf(m) != nil:
+	case o.tally.OK&bit != 0 || !serves && errorOf(m) != nil:
 		return o.state, false // another node has answered in its place, or may still
 	case !serves:
-		o.assigned.fallback[pos] = 0 // the replica itself answers, late
+		o.assigned.Fallback[pos] = 0 // the replica itself answers, late
 	}
 	return o.answer(pos, m), true
 }
@@ -149,7 +149,7 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 			return o.proceed()
 		}
 		a.object = pieces.Append(a.object[:0], m.Object)
-		o.c.pending.grow(o.id, len(m.Object))
+		o.c.node.Waiters.Grow(o.id, len(m.Object))
 	case wire.WrongEpoch:
 		o.wrongRing(pos)
 		return o.ask()
@@ -157,13 +157,13 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 		o.fail(pos, errorOf(m))
 		return o.proceed()
 	}
-	o.tally.ok |= 1 << uint(pos)
+	o.tally.OK |= 1 << uint(pos)
 	return o.proceed()
 }
 
 // fail notes that a replica will not answer. The caller holds mu.
 func (o *readOp) fail(pos int, err error) {
-	o.tally.bad |= 1 << uint(pos)
+	o.tally.Bad |= 1 << uint(pos)
 	if errors.Is(err, budget.ErrShort) || errors.Is(err, budget.ErrTooLarge) {
 		o.short |= 1 << uint(pos)
 	}
@@ -172,24 +172,24 @@ func (o *readOp) fail(pos int, err error) {
 	}
 }
 
-// lost implements waiter.
-func (o *readOp) lost(id uint64, node ring.NodeID) {
+// Lost implements waiter.
+func (o *readOp) Lost(id uint64, node ring.NodeID) {
 	o.step(id, func() readState {
-		pos := o.v.positionOf(o.part, node, &o.assigned)
+		pos := o.v.PositionOf(o.partition, node, &o.assigned)
 		if pos < 0 {
 			return o.state
 		}
 		bit := uint64(1) << uint(pos)
 		switch {
-		case o.state != readRepairing && o.late&bit != 0 && o.v.idAt(o.part, pos) == node:
+		case o.state != readRepairing && o.late&bit != 0 && o.v.IDAt(o.partition, pos) == node:
 			return o.catchUp(pos, nil)
-		case o.v.nodeAt(o.part, pos, &o.assigned).id != node:
+		case o.v.NodeAt(o.partition, pos, &o.assigned).ID != node:
 			return o.state
 		case o.state == readRepairing:
-			o.level.bad |= bit &^ o.level.ok
+			o.level.Bad |= bit &^ o.level.OK
 			return o.checkRepair()
-		case o.asked&bit != 0 && o.tally.ok&bit == 0:
-			o.tally.bad |= bit
+		case o.asked&bit != 0 && o.tally.OK&bit == 0:
+			o.tally.Bad |= bit
 			return o.proceed()
 		}
 		return o.state
@@ -199,20 +199,20 @@ func (o *readOp) lost(id uint64, node ring.NodeID) {
 // met reports whether enough nodes have answered. A fallback knows only what was written since its replica
 // went down, so it does not count in place of a replica that may still answer. The caller holds mu.
 func (o *readOp) met() bool {
-	if !o.tally.met() {
+	if !o.tally.Met() {
 		return false
 	}
-	fallbacks := o.assigned.byFallbacks()
+	fallbacks := o.assigned.ByFallbacks()
 	if fallbacks == 0 {
 		return true
 	}
-	usable, _, unknown := o.v.survey(o.part)
-	for _, g := range o.tally.groups[:o.tally.n] {
-		switch replicas := bits.OnesCount64(g.members & o.tally.ok &^ fallbacks); {
-		case replicas >= g.need:
-		case g.members&o.awaited() != 0 && !o.overdue:
+	usable, _, unknown := o.v.Survey(o.partition)
+	for _, g := range o.tally.Groups[:o.tally.NumGroups] {
+		switch replicas := bits.OnesCount64(g.Members & o.tally.OK &^ fallbacks); {
+		case replicas >= g.Need:
+		case g.Members&o.awaited() != 0 && !o.overdue:
 			return false
-		case replicas == 0 && g.members&(usable|unknown) != 0:
+		case replicas == 0 && g.Members&(usable|unknown) != 0:
 			return false
 		}
 	}
@@ -221,7 +221,7 @@ func (o *readOp) met() bool {
 
 // awaited returns the positions of the replicas that were asked, and may still answer. The caller holds mu.
 func (o *readOp) awaited() uint64 {
-	return o.late | o.asked&^o.tally.ok&^o.tally.bad&^o.assigned.byFallbacks()
+	return o.late | o.asked&^o.tally.OK&^o.tally.Bad&^o.assigned.ByFallbacks()
 }
 
 // proceed concludes the read if enough nodes have answered, and asks more otherwise. The caller holds mu.
@@ -239,8 +239,8 @@ func (o *readOp) catchUp(pos int, m *wire.Message) readState {
 	bit := uint64(1) << uint(pos)
 	o.late &^= bit
 	if m != nil && errorOf(m) == nil {
-		o.assigned.fallback[pos] = 0
-		if o.tally.ok&bit == 0 {
+		o.assigned.Fallback[pos] = 0
+		if o.tally.OK&bit == 0 {
 			return o.answer(pos, m)
 		}
 		o.join(pos, m)
@@ -277,8 +277,8 @@ func (o *readOp) conclude() readState {
 	if o.linearizable && o.merged.Term != 0 {
 		return o.concludeStrict(behind)
 	}
-	if _, writes := o.next.(*writeOp); !writes {
-		behind &^= o.assigned.byFallbacks() // whose replicas may have it
+	if _, writes := o.next.(WriteReader); !writes {
+		behind &^= o.assigned.ByFallbacks() // whose replicas may have it
 	}
 	if behind != 0 {
 		return o.repairAll(behind)

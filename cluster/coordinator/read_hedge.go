@@ -7,9 +7,9 @@ import (
 
 // hedgeAfter is when the slowest replica that is likely to be asked is overdue.
 func (o *readOp) hedgeAfter() time.Duration {
-	_, from := o.tally.missing(o.asked)
+	_, from := o.tally.Missing(o.asked)
 	if pos := o.pick(from); pos >= 0 {
-		return o.v.nodeAt(o.part, pos, &o.assigned).hedgeDelay()
+		return o.v.NodeAt(o.partition, pos, &o.assigned).HedgeDelay()
 	}
 	return defaultHedgeDelay
 }
@@ -18,17 +18,17 @@ func (o *readOp) hedgeAfter() time.Duration {
 // instead, whatever the budget for hedges is: no more requests go to a node that is reported. The caller
 // holds mu.
 func (o *readOp) giveUp(silent *nodeList) {
-	late := o.asked &^ o.tally.ok &^ o.tally.bad
+	late := o.asked &^ o.tally.OK &^ o.tally.Bad
 	o.overdue = true
 	for set := late; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		if id := o.v.nodeAt(o.part, pos, &o.assigned).id; pos != o.local && !o.c.arrives(id) {
-			silent.add(id)
+		if id := o.v.NodeAt(o.partition, pos, &o.assigned).ID; pos != o.local && !o.c.node.IsArriving(id) {
+			silent.Add(id)
 		}
 	}
 	// The local copy can be late too, when the disk is slow.
 	for {
-		more, from := o.tally.missing(o.asked &^ late)
+		more, from := o.tally.Missing(o.asked &^ late)
 		if more == 0 {
 			return
 		}
@@ -49,21 +49,23 @@ func (o *readOp) giveUp(silent *nodeList) {
 
 // hedge asks one replica more than needed. The caller holds mu.
 func (o *readOp) hedge() {
-	pos := o.pick(o.tally.groups[0].members &^ o.asked &^ o.tally.bad &^ o.assigned.byFallbacks())
+	pos := o.pick(o.tally.Groups[0].Members &^ o.asked &^ o.tally.Bad &^ o.assigned.ByFallbacks())
 	if pos < 0 || o.arrives() || !o.c.affordsHedge() {
 		return
 	}
-	o.c.Metrics.Hedges.Add(1)
+	o.c.node.Metrics.Hedges.Add(1)
 	o.send(pos)
 }
 
-func (c *Coordinator) affordsHedge() bool {
-	return !c.overloaded() && mayHedge(c.Metrics.Reads.Load(), c.Metrics.Hedges.Load())
+func (c *readCoordinator) affordsHedge() bool {
+	return !c.IsOverloaded() && mayHedge(c.node.Metrics.Reads.Load(), c.node.Metrics.Hedges.Load())
 }
 
-// overloaded reports whether more reads would only make everything later: this node is the slow one, or
+// IsOverloaded reports whether more reads would only make everything later: this node is the slow one, or
 // too many requests wait already.
-func (c *Coordinator) overloaded() bool { return c.strained.Load() || c.pending.count() > hedgeBelow }
+func (c *readCoordinator) IsOverloaded() bool {
+	return c.node.Strained() || c.node.Waiters.Count() > hedgeBelow
+}
 
 const (
 	// hedgeShare is the share of reads that may be hedged: one in twenty.

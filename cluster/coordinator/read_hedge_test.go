@@ -11,7 +11,7 @@ import (
 // countHedges reads at a node while all answers are late, and returns how many reads were hedged.
 func (tc *testCluster) countHedges(n *testNode, times int) uint64 {
 	tc.t.Helper()
-	before := n.Metrics.Hedges.Load()
+	before := n.node.Metrics.Hedges.Load()
 	for range times {
 		r := n.submit("get", "k")
 		time.Sleep(2 * defaultHedgeDelay)
@@ -19,7 +19,7 @@ func (tc *testCluster) countHedges(n *testNode, times int) uint64 {
 			tc.t.Fatalf("finished %v, error %v", r.finished(), r.Err)
 		}
 	}
-	return n.Metrics.Hedges.Load() - before
+	return n.node.Metrics.Hedges.Load() - before
 }
 
 // When all answers are late, one read in twenty is hedged, in addition to the first few.
@@ -41,11 +41,11 @@ func TestNoHedgesUnderLoad(t *testing.T) {
 			load func(n *testNode)
 			want uint64
 		}{
-			{"slow disk", func(n *testNode) { n.SetSlowDisk(true) }, 3},
-			{"strained", func(n *testNode) { n.SetStrained(true) }, 0},
+			{"slow disk", func(n *testNode) { n.node.SetSlowDisk(true) }, 3},
+			{"strained", func(n *testNode) { n.node.SetStrained(true) }, 0},
 			{"many waiting requests", func(n *testNode) {
 				for range hedgeBelow {
-					n.pending.add(&readOp{}, 0)
+					n.node.Waiters.Park(ResumeFunc(func(timer) {}), 0)
 				}
 			}, 0},
 		} {

@@ -8,17 +8,17 @@ import (
 )
 
 // Hot returns the keys that this node's clients ask for most.
-func (c *Coordinator) Hot(now time.Time) *hot.Report {
-	return c.hot.Report(now, c.Metrics.Reads.Load(), c.Metrics.Writes.Load())
+func (n *nodeState) Hot(now time.Time) *hot.Report {
+	return n.hot.Report(now, n.Metrics.Reads.Load(), n.Metrics.Writes.Load())
 }
 
 // TickHot finds out anew which keys are hot. It is to be called a few times a second.
-func (c *Coordinator) TickHot(now time.Time) {
-	c.hot.Tick(now, c.Metrics.Reads.Load(), c.Metrics.Writes.Load())
+func (n *nodeState) TickHot(now time.Time) {
+	n.hot.Tick(now, n.Metrics.Reads.Load(), n.Metrics.Writes.Load())
 }
 
 // HotKeys returns of how many keys this node spreads the reads over the replicas.
-func (c *Coordinator) HotKeys() int { return c.hot.HotKeys() }
+func (n *nodeState) HotKeys() int { return n.hot.HotKeys() }
 
 // rotation says which of several equally good replicas a read asks. Most reads have none, the zero
 // rotation, and ask in the order of the preference list: the last replicas keep their memory for other
@@ -36,11 +36,11 @@ const fixed rotation = 1 << 63
 // mu.
 func (o *readOp) rotate(place *placement) {
 	o.rotation = 0
-	if o.next != nil || !o.c.hot.Hot(o.key.Token) {
+	if o.next != nil || !o.c.node.IsHot(o.key.Token) {
 		return
 	}
-	n := o.c.Metrics.SpreadReads.Add(1)
-	if o.blocking && place.overlap(o.levels.R, o.levels.R) {
+	n := o.c.node.Metrics.SpreadReads.Add(1)
+	if o.blocking && place.Overlap(o.levels.R, o.levels.R) {
 		o.rotation = rotation(n) &^ fixed
 		return
 	}
@@ -50,12 +50,12 @@ func (o *readOp) rotate(place *placement) {
 // rank is this node's number among the replicas of the read's partition or, if it is none, among the other
 // members.
 func (o *readOp) rank() int {
-	if here := o.v.local[o.part]; here >= 0 {
+	if here := o.v.Local[o.partition]; here >= 0 {
 		return int(here)
 	}
-	self, _ := o.v.ring.Index(o.v.self)
+	self, _ := o.v.Ring.Index(o.v.Self)
 	rank := self
-	for _, m := range o.v.ring.ReplicaIndexes(o.part) {
+	for _, m := range o.v.Ring.ReplicaIndexes(o.partition) {
 		if int(m) < self {
 			rank--
 		}

@@ -16,14 +16,14 @@ func (tc *testCluster) makeHot(key string, nodes ...*testNode) {
 	tc.t.Helper()
 	now := time.Unix(1000, 0)
 	for _, n := range nodes {
-		n.TickHot(now)
+		n.node.TickHot(now)
 		for range 150 {
 			n.submit("get", key)
 			tc.deliverAll()
 		}
-		n.TickHot(now.Add(time.Second))
-		if n.HotKeys() != 1 {
-			tc.t.Fatalf("%d hot keys at %v", n.HotKeys(), n.id)
+		n.node.TickHot(now.Add(time.Second))
+		if n.node.HotKeys() != 1 {
+			tc.t.Fatalf("%d hot keys at %v", n.node.HotKeys(), n.id)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestHotKeyIsReadFromPromptReplicas(t *testing.T) {
 				tc.makeHot("key", list...)
 				for _, n := range list {
 					if n != list[away] {
-						n.SetReach(list[away].id, reach)
+						n.node.SetReach(list[away].id, reach)
 					}
 				}
 				others := slices.Delete(slices.Clone(list), away, away+1)
@@ -229,13 +229,13 @@ func TestOnlyHotKeysAreSpread(t *testing.T) {
 			tc.deliverAll()
 		}
 		tc.makeHot("key", list...)
-		before := list[4].Metrics.SpreadReads.Load()
+		before := list[4].node.Metrics.SpreadReads.Load()
 		tc.countReads("other", 10, op.Levels{}, list[4])
-		if n := list[4].Metrics.SpreadReads.Load() - before; n != 0 {
+		if n := list[4].node.Metrics.SpreadReads.Load() - before; n != 0 {
 			t.Errorf("%d reads of a key that is not hot were spread", n)
 		}
-		list[4].TickHot(time.Unix(1100, 0))
-		if work := tc.countReads("key", 10, op.Levels{}, list[4]); !slices.Equal(work, []int{10, 10, 0}) || list[4].HotKeys() != 0 {
+		list[4].node.TickHot(time.Unix(1100, 0))
+		if work := tc.countReads("key", 10, op.Levels{}, list[4]); !slices.Equal(work, []int{10, 10, 0}) || list[4].node.HotKeys() != 0 {
 			t.Errorf("reads of a key that is not hot any more, by position: %v", work)
 		}
 	})

@@ -12,8 +12,8 @@ import (
 )
 
 // readHere answers a read for which the local copy suffices, if memory has it.
-func (c *Coordinator) readHere(v *view, part ring.Partition, r *op.Request, key replica.Key) bool {
-	if !c.runHere(v, part, r, key, r.Args, time.Time{}) {
+func (c *readCoordinator) readHere(v *view, partition ring.Partition, r *op.Request, key replica.Key) bool {
+	if !c.runHere(v, partition, r, key, r.Args, time.Time{}) {
 		return false
 	}
 	r.Err = nil
@@ -23,28 +23,28 @@ func (c *Coordinator) readHere(v *view, part ring.Partition, r *op.Request, key 
 
 // runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
 // the read, zero for now.
-func (c *Coordinator) runHere(v *view, part ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
-	if c.isPending(key.Token) {
+func (c *readCoordinator) runHere(v *view, partition ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
+	if c.node.HasPendingEffect(key.Token) {
 		return false
 	}
-	s, ready, err := c.o.Replica.TryRead(key)
-	ready = ready || r.Op.Outline && c.o.Replica.TryOutline(s, key)
-	if now := c.view.Load(); !ready || now != v && now.changed(part, v) {
-		c.o.Replica.Release(s)
+	s, ready, err := c.node.Options.Replica.TryRead(key)
+	ready = ready || r.Op.Outline && c.node.Options.Replica.TryOutline(s, key)
+	if now := c.node.View(); !ready || now != v && now.Changed(partition, v) {
+		c.node.Options.Replica.Release(s)
 		return false
 	}
 	if err != nil { // the other replicas may know better
-		c.o.Replica.Release(s)
+		c.node.Options.Replica.Release(s)
 		return false
 	}
-	op := c.reads.Get().(*readOp)
+	op := c.readOps.Get().(*readOp)
 	op.v, op.key, op.args, op.req, op.now = v, key, append(op.args[:0], args...), r, at
 	op.run(&s.Object, s.Buf[:0])
-	c.o.Replica.Release(s)
+	c.node.Options.Replica.Release(s)
 	ran := !op.aborted
 	op.v, op.req, op.now, op.readPages = nil, nil, time.Time{}, readPages{}
 	op.call.Reset()
-	c.reads.Put(op)
+	c.readOps.Put(op)
 	return ran
 }
 
@@ -52,8 +52,8 @@ func (c *Coordinator) runHere(v *view, part ring.Partition, r *op.Request, key r
 // it as for another node: it can be hedged, go on without the local copy, and time out. The caller holds
 // mu.
 func (o *readOp) readLocal(pos int) readState {
-	r := o.c.o.Replica
-	o.notePending(o.c.isPending(o.key.Token))
+	r := o.c.node.Options.Replica
+	o.notePending(o.c.node.HasPendingEffect(o.key.Token))
 	s, ready, err := r.TryRead(o.key)
 	defer r.Release(s)
 	if ready {
@@ -65,30 +65,30 @@ func (o *readOp) readLocal(pos int) readState {
 	o.loading = true
 	o.then.load = &localRead{op: o, id: o.id, pos: pos, key: o.key, deadline: o.deadline}
 	o.then.load.key.Name = slices.Clone(o.key.Name) // it may outlive the read
-	return readGathering
+	return readCollecting
 }
 
 // loaded takes the local copy. The caller holds mu.
 func (o *readOp) loaded(pos int, s *replica.Scratch, err error) readState {
 	bit := uint64(1) << uint(pos)
 	o.loading = false
-	if v := o.c.view.Load(); v != o.v && v.changed(o.part, o.v) {
+	if v := o.c.node.View(); v != o.v && v.Changed(o.partition, o.v) {
 		o.wrongRing(pos) // this node may not store the partition any more
 	} else if err != nil {
 		err = storeError(err)
 		if errors.Is(err, op.ErrCorrupt) {
 			o.damaged = true
-			o.c.Metrics.CorruptReads.Add(1)
+			o.c.node.Metrics.CorruptReads.Add(1)
 		}
 		o.fail(pos, err)
 	} else {
-		o.v.ignoreForeign(o.part, s)
+		o.c.node.IgnoreForeign(o.v, o.partition, s)
 		o.take(pos, s)
 	}
 	switch {
 	case !o.validatedBySync(bit) && !o.met():
 		return o.ask()
-	case o.tally.ok|o.spent == bit && o.next == nil:
+	case o.tally.OK|o.spent == bit && o.next == nil:
 		o.run(&s.Object, s.Buf[:0])
 		return o.end(nil)
 	}
@@ -101,7 +101,7 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 	a.object = a.object[:0]
 	if !s.Object.Empty() {
 		a.object = pieces.Append(a.object, record(s))
-		o.unvouched = o.unvouched || !o.c.vouches(o.key.Token, &s.Object)
+		o.unvouched = o.unvouched || !o.c.node.Vouches(o.key.Token, &s.Object)
 	}
 	// The other replicas have as much to read before they can say that theirs is the same.
 	if more := transferTime(len(a.object)); more > 0 {
@@ -110,7 +110,7 @@ func (o *readOp) take(pos int, s *replica.Scratch) {
 			o.deadline = least
 		}
 	}
-	o.tally.ok |= 1 << uint(pos)
+	o.tally.OK |= 1 << uint(pos)
 }
 
 // localRead reads the local copy from the disk. Its readOp may have ended, and serve another request,

@@ -2,7 +2,6 @@ package coordinator
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,15 +85,15 @@ func TestReadReplacesDamagedRecord(t *testing.T) {
 			n.submit("set", "k", "v")
 			tc.deliverAll()
 			n.damageRecords()
-			repairs := n.Metrics.Repairs.Load()
+			repairs := n.node.Metrics.Repairs.Load()
 			r := n.submitAt(op.Levels{R: level}, "get", "k")
 			tc.deliverUntil(r)
 			if r.Err != nil || string(r.Out) != "v" {
 				t.Fatalf("R=%v: %q, %v", level, r.Out, r.Err)
 			}
 			tc.deliverAll() // a record is not replaced by the answer of a single other replica
-			if n.Metrics.CorruptReads.Load() != 1 || n.Metrics.Repairs.Load() != repairs+1 {
-				t.Errorf("%d corrupt reads and %d repairs, want 1 and 1", n.Metrics.CorruptReads.Load(), n.Metrics.Repairs.Load()-repairs)
+			if n.node.Metrics.CorruptReads.Load() != 1 || n.node.Metrics.Repairs.Load() != repairs+1 {
+				t.Errorf("%d corrupt reads and %d repairs, want 1 and 1", n.node.Metrics.CorruptReads.Load(), n.node.Metrics.Repairs.Load()-repairs)
 			}
 			var o vclock.Object
 			for name, record := range n.store.records {
@@ -102,7 +101,7 @@ func TestReadReplacesDamagedRecord(t *testing.T) {
 					t.Errorf("%q is still damaged: %v", name, err)
 				}
 			}
-			if total, err := n.o.Replica.Count(t.Context(), 0, 0, ring.Slots-1); err != nil || total.Living != 1 {
+			if total, err := n.node.Options.Replica.Count(t.Context(), 0, 0, ring.Slots-1); err != nil || total.Living != 1 {
 				t.Errorf("%d keys, %v", total.Living, err)
 			}
 		}
@@ -118,13 +117,9 @@ func TestAnsweredIsCalledWithoutLock(t *testing.T) {
 			o.Answered = func(ring.NodeID, time.Duration) {
 				called = true
 				for _, n := range tc.nodes {
-					ids, ws := n.pending.all()
+					ids, ws := n.node.Waiters.All()
 					for i, w := range ws {
-						if r, ok := w.(*readOp); ok && !r.mu.TryLock() {
-							panic(fmt.Sprintf("read %x is locked", ids[i]))
-						} else if ok {
-							r.mu.Unlock()
-						}
+						w.Lost(ids[i], 0) // takes the lock of the read, and changes nothing
 					}
 				}
 			}

@@ -14,7 +14,7 @@ func (o *readOp) merge() (behind uint64, err error) {
 	o.merged.Reset()
 	lead := -1
 	same := true
-	for set := o.tally.ok | o.spent; set != 0; set &= set - 1 {
+	for set := o.tally.OK | o.spent; set != 0; set &= set - 1 {
 		i := bits.TrailingZeros64(set)
 		if lead < 0 {
 			lead = i
@@ -30,7 +30,7 @@ func (o *readOp) merge() (behind uint64, err error) {
 	}
 	var one, sum vclock.Object
 	object := o.saw
-	for set := o.tally.ok | o.spent; ; set &= set - 1 {
+	for set := o.tally.OK | o.spent; ; set &= set - 1 {
 		if len(object) > 0 {
 			if err := one.Decode(object); err != nil {
 				return 0, err
@@ -43,12 +43,12 @@ func (o *readOp) merge() (behind uint64, err error) {
 		}
 		object = o.answered[bits.TrailingZeros64(set)].object
 	}
-	o.c.o.Replica.Forget(o.key.DB, &o.merged)
+	o.c.node.Options.Replica.Forget(o.key.DB, &o.merged)
 	if o.merged.Empty() {
 		return 0, nil
 	}
 	o.enc = o.merged.Append(o.enc[:0])
-	for set := o.tally.ok; set != 0; set &= set - 1 {
+	for set := o.tally.OK; set != 0; set &= set - 1 {
 		i := bits.TrailingZeros64(set)
 		if string(o.answered[i].object) != string(o.enc) {
 			behind |= 1 << uint(i)
@@ -61,10 +61,10 @@ func (o *readOp) merge() (behind uint64, err error) {
 // acknowledgements when R+W>N, and at once otherwise. A replica that has got something since it answered,
 // of which the merged object knows nothing, answers Stale; see mergeAgain. The caller holds mu.
 func (o *readOp) repairAll(behind uint64) readState {
-	o.c.Metrics.Repairs.Add(uint64(bits.OnesCount64(behind)))
+	o.c.node.Metrics.Repairs.Add(uint64(bits.OnesCount64(behind)))
 	o.level = o.fresh
-	o.level.ok = o.tally.ok &^ behind
-	o.level.bad = 0
+	o.level.OK = o.tally.OK &^ behind
+	o.level.Bad = 0
 	if least := o.clock().Add(transferTime(len(o.enc))); o.deadline.Before(least) {
 		o.deadline = least
 	}
@@ -72,7 +72,7 @@ func (o *readOp) repairAll(behind uint64) readState {
 	if o.blocking {
 		flags |= wire.Covering
 	}
-	known := o.level.ok&1 != 0 && o.assigned.fallback[0] == 0 // the first replica holds the object
+	known := o.level.OK&1 != 0 && o.assigned.Fallback[0] == 0 // the first replica holds the object
 	m := wire.Message{
 		Kind: wire.Replicate, Flags: flags, ID: o.id, Timeout: o.left(),
 		Token: o.key.Token, DB: o.key.DB, Key: o.key.Name, Object: o.enc,
@@ -87,15 +87,15 @@ func (o *readOp) repairAll(behind uint64) readState {
 			continue
 		}
 		m.Flags &^= wire.Fallback | wire.Known
-		if known && o.c.o.Syncs {
+		if known && o.c.node.Options.Syncs {
 			m.Flags |= wire.Known
 		}
-		if o.assigned.fallback[pos] != 0 {
+		if o.assigned.Fallback[pos] != 0 {
 			m.Flags |= wire.Fallback
-			m.Target = o.v.idAt(o.part, pos)
+			m.Target = o.v.IDAt(o.partition, pos)
 		}
-		if o.c.send(o.v.nodeAt(o.part, pos, &o.assigned).id, o.v, &m) != nil {
-			o.level.bad |= 1 << uint(pos)
+		if o.c.node.Send(o.v.NodeAt(o.partition, pos, &o.assigned).ID, o.v, &m) != nil {
+			o.level.Bad |= 1 << uint(pos)
 		}
 	}
 	if !o.blocking {
@@ -109,11 +109,11 @@ func (o *readOp) repairHere(pos int, flags wire.Flags, known bool) {
 	t, id := o.c.merges.Get().(*mergeTask), o.id
 	t.v, t.key, t.object, t.flags, t.kept, t.stale, t.repaired = o.v, o.key, o.enc, flags, false, false, false
 	t.origin, t.body, t.target = 0, nil, 0
-	if o.assigned.fallback[pos] != 0 {
-		t.target = o.v.idAt(o.part, pos)
+	if o.assigned.Fallback[pos] != 0 {
+		t.target = o.v.IDAt(o.partition, pos)
 	}
 	if known {
-		t.holder = o.v.idAt(o.part, 0)
+		t.holder = o.v.IDAt(o.partition, 0)
 	}
 	t.Keep()
 	t.finished = func(err error) {
@@ -129,12 +129,12 @@ func (o *readOp) repairedHere(pos int, err error, t *mergeTask) readState {
 	case o.state != readRepairing:
 		return o.state
 	case err != nil:
-		o.level.bad |= 1 << uint(pos)
+		o.level.Bad |= 1 << uint(pos)
 		o.outdated = o.outdated || err == errMoved
 	case t.stale && o.unseen(t.enc):
 		return o.mergeAgain(pos, t.enc)
 	default:
-		o.level.ok |= 1 << uint(pos)
+		o.level.OK |= 1 << uint(pos)
 	}
 	return o.checkRepair()
 }
@@ -144,12 +144,12 @@ func (o *readOp) repaired(pos int, m *wire.Message) readState {
 	o.unvouched = o.unvouched || m.Flags&wire.Unvouched != 0
 	switch {
 	case errorOf(m) != nil:
-		o.level.bad |= 1 << uint(pos)
+		o.level.Bad |= 1 << uint(pos)
 		o.outdated = o.outdated || m.Status == wire.WrongEpoch
 	case m.Status == wire.Stale && o.unseen(m.Object):
 		return o.mergeAgain(pos, m.Object)
 	default:
-		o.level.ok |= 1 << uint(pos)
+		o.level.OK |= 1 << uint(pos)
 	}
 	return o.checkRepair()
 }
@@ -183,7 +183,7 @@ func (o *readOp) mergeAgain(pos int, held []byte) readState {
 // noteRepaired notes that the replicas which have acknowledged the merged object hold it. The caller holds
 // mu.
 func (o *readOp) noteRepaired() {
-	for set := o.level.ok & o.tally.ok; set != 0; set &= set - 1 {
+	for set := o.level.OK & o.tally.OK; set != 0; set &= set - 1 {
 		a := &o.answered[bits.TrailingZeros64(set)]
 		a.object = append(a.object[:0], o.enc...)
 	}
@@ -191,13 +191,13 @@ func (o *readOp) noteRepaired() {
 
 // checkRepair answers once as many replicas as the level needs are up to date. The caller holds mu.
 func (o *readOp) checkRepair() readState {
-	if o.level.met() {
+	if o.level.Met() {
 		return o.reply()
 	}
 	// Replicas that were not part of the read cannot help here.
 	left := o.level
-	left.bad |= ^o.tally.ok
-	if !left.hopeless() {
+	left.Bad |= ^o.tally.OK
+	if !left.Hopeless() {
 		return readRepairing
 	}
 	return o.askInstead()
@@ -209,13 +209,13 @@ func (o *readOp) checkRepair() readState {
 // that is to come may compare with what this node held before it. The caller holds mu.
 func (o *readOp) askInstead() readState {
 	o.noteRepaired()
-	o.spent |= o.tally.ok & o.level.bad
-	o.tally.ok &^= o.level.bad
-	o.tally.bad |= o.level.bad
+	o.spent |= o.tally.OK & o.level.Bad
+	o.tally.OK &^= o.level.Bad
+	o.tally.Bad |= o.level.Bad
 	if o.failure == nil {
 		o.failure = op.ErrTimeout
 	}
-	o.asked = o.tally.ok | o.tally.bad
+	o.asked = o.tally.OK | o.tally.Bad
 	o.release()
 	return o.ask()
 }

@@ -110,10 +110,10 @@ func TestReadSeesWritesThatReplicasGotMeanwhile(t *testing.T) {
 
 // fireReadTimers fires a timer of all waiting reads.
 func (n *testNode) fireReadTimers(why timer) {
-	ids, ws := n.pending.all()
+	ids, ws := n.node.Waiters.All()
 	for i, w := range ws {
-		if _, ok := w.(*readOp); ok {
-			w.wake(ids[i], why)
+		if _, ok := w.(*replication); !ok {
+			w.Wake(ids[i], why)
 		}
 	}
 }

@@ -1,15 +1,11 @@
 package coordinator
 
-import (
-	"time"
-
-	"kvstore/cluster/op"
-)
+import "kvstore/cluster/op"
 
 // wrongRing notes that a node does not answer because one of the two rings is older, its or this
 // node's. The caller holds mu.
 func (o *readOp) wrongRing(pos int) {
-	o.tally.bad |= 1 << uint(pos)
+	o.tally.Bad |= 1 << uint(pos)
 	o.outdated = true
 }
 
@@ -21,27 +17,27 @@ func (o *readOp) awaitRing() readState {
 	}
 	// Replicas answer, and a handover is under way. The read waits for it as long as a write would.
 	if o.req != nil && o.req.Levels.Timeout == 0 && !o.extended {
-		o.extended, o.deadline = true, o.deadline.Add(time.Duration(o.c.writeTimeout.Load()))
+		o.extended, o.deadline = true, o.deadline.Add(o.c.node.WriteTimeout())
 	}
-	if o.c.view.Load() != o.v {
+	if o.c.node.View() != o.v {
 		return o.restart()
 	}
-	o.c.timers.set(o.id, timerRing, ringWait)
+	o.c.node.Timers.Set(o.id, timerRing, ringWait)
 	return readAwaitingRing
 }
 
-// awaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
+// AwaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
 // be up. The caller holds mu.
 func (o *readOp) awaitReach(err error) readState {
-	mayChange := o.unknown != 0 || o.assigned.undecided || o.v.undecided(o.part, o.levels.Mode, o.levels.R.IsLocal())
+	mayChange := o.unknown != 0 || o.assigned.Undecided || o.v.Undecided(o.partition, o.levels.Mode, o.levels.R.IsLocal())
 	if o.left() <= 0 || !mayChange {
 		return o.end(err)
 	}
 	if !o.register() {
 		return o.end(op.ErrOverloaded)
 	}
-	o.c.Metrics.Held.Add(1)
-	o.c.awaitReach(o.id, o.count)
+	o.c.node.Metrics.Held.Add(1)
+	o.c.node.AwaitReach(o.id, o.count)
 	return readAwaitingReach
 }
 
@@ -49,15 +45,15 @@ func (o *readOp) awaitReach(err error) readState {
 // counts no more. The caller holds mu.
 func (o *readOp) restart() readState {
 	if o.state != readAwaitingReach {
-		o.c.Metrics.Rerouted.Add(1)
+		o.c.node.Metrics.Rerouted.Add(1)
 	}
 	o.release()
-	v := o.c.view.Load()
+	v := o.c.node.View()
 	t, possible := tally{}, true
 	if o.next != nil {
-		o.levels.R, t = o.next.need(v)
+		o.levels.R, t = o.next.Need(v)
 	} else {
-		t, possible = newTally(o.levels.R, &v.placements[o.part])
+		t, possible = newTally(o.levels.R, &v.Placements[o.partition])
 	}
 	switch o.began = o.clock(); {
 	case !o.began.Before(o.deadline):

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
-	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
@@ -27,26 +27,29 @@ const fallbackAfter = 100 * time.Millisecond
 // Before start and after its end, one goroutine has it and needs no lock. In between, answers, lost
 // connections and timers reach it from any goroutine. Each of them is one step under mu.
 type replication struct {
-	c  *Coordinator
-	of replicator
-	mu sync.Mutex
-	id uint64 // guarded by mu; 0 unless it waits
-	destination
+	c       *replicaCoordinator
+	of      replicator
+	mu      sync.Mutex
+	id      uint64 // guarded by mu; 0 unless it waits
+	to      *destination
+	payload Payload
 	acks
-	enc    []byte       // the object, or the entries of a transaction
-	flying []ring.Token // see depart
-	others []byte       // memory for the nodes that a relay passes the object on to
+	unacked []ring.Token // see BeginUnacked
+	others  []byte       // memory for the nodes that a relay passes the object on to
 }
 
-// replicator is what a replication belongs to. It has the first two from the replication.
+// replicator is what a replication belongs to.
 type replicator interface {
-	waiter
-	handOver(given map[ring.Partition]bool, asked hlc.Timestamp, writes []UnfinishedWrite, size int) ([]UnfinishedWrite, int)
 	// Keep copies what is borrowed, and Size says how much that is.
 	Keep()
 	Size() int
-	// replicated takes the outcome: nil, op.ErrTimeout or errStale.
-	replicated(err error)
+	// Replicated is called once after each Start, on any goroutine.
+	Replicated(Outcome)
+}
+
+// Init ties the replication to a write and its target, for all its uses.
+func (r *replication) Init(c *replicaCoordinator, of replicator, to *destination) {
+	r.c, r.of, r.to = c, of, to
 }
 
 var (
@@ -56,30 +59,6 @@ var (
 	// errWaits is the result of a step after which the replication goes on.
 	errWaits = errors.New("acknowledgements are missing")
 )
-
-// destination says where an object goes, and under which rules.
-type destination struct {
-	v        *view
-	key      replica.Key
-	levels   op.Levels
-	deadline time.Time
-	grant    owner.Grant
-	origin   ring.NodeID // the client's node; 0 for this one
-	originID uint64      // of the request there
-	// originPos is the position of origin if its own acknowledgement completes the client's request
-	// there, else -1. It gets reply with the object then.
-	originPos int
-	reply     []byte
-	replies   []replyList // of a gathering; nil once they must not travel with the object
-	early     int         // so many bytes at the end of enc are early effects of a journal
-	part      ring.Partition
-	strict    bool // a strict key is written
-	fenced    bool // all keys are strict, so a term refuses a replica that was passed over
-	many      bool // enc is a list of entries
-	covering  bool // see wire.Covering
-	depends   bool // the reply or the effect depends on the value
-	confirms  bool // enc has digests of keys that were only read
-}
 
 // acks counts which nodes have the object. Nodes are named by their position in the preference list; a
 // fallback has that of the replica in whose place it takes the write.
@@ -105,9 +84,7 @@ type progress struct {
 	outdated bool          // a node has a newer ring, in which the partition has changed
 	recounts bool          // it is counted by a later ring than it began with
 	final    bool          // a client may have seen the outcome already, so the operation does not run again
-	// leadLost says that the lead was given up before the object could be passed on with it. The reply may
-	// be wrong then, and is not sent.
-	leadLost bool
+	leadLost bool          // see Outcome
 }
 
 // patience says how long a write has missed acknowledgements, and what it does about that.
@@ -138,26 +115,40 @@ func (r *replication) leave(outcome error) {
 		return
 	}
 	if r.id != 0 {
-		r.c.pending.remove(r.id)
+		r.c.node.Waiters.Remove(r.id)
 		r.id = 0
 	}
 	r.mu.Unlock()
-	r.of.replicated(outcome)
+	r.of.Replicated(r.outcome(outcome))
 }
 
-// allowTransfer gives a large object the time that it takes.
-func (r *replication) allowTransfer() {
-	if more := transferTime(len(r.enc)); more > 0 && time.Until(r.deadline) < more {
-		r.deadline = time.Now().Add(more)
+// outcome describes a replication that has ended.
+func (r *replication) outcome(err error) Outcome {
+	if invariant.Enabled && err == nil {
+		if isRequired := r.c.node.KeepsRule(term.Majority) && r.c.node.KeepsRule(term.Resume); isRequired && !r.tally.Met() {
+			panic("replicate: a write succeeds without its quorum")
+		}
 	}
+	o := Outcome{Err: err, Unseen: r.unseen, LeadLost: r.leadLost}
+	if r.payload.IsList {
+		suffice := func(positions uint64) bool { return !r.recounts && r.tally.MetBy(positions) }
+		o.Met, o.SentEarly = r.tally.Met(), r.payload.Early > 0
+		o.Confirmed = r.differs == 0 || suffice(r.tally.OK&^r.differs)
+		o.StoredStale = r.stale != 0 && suffice(r.tally.OK|r.stale)
+	}
+	return o
 }
 
-// start sends the object. now may be a little early, which spares a look at the clock.
-func (r *replication) start(now time.Time) {
+// Start sends the object. now may be a little early, which spares a look at the clock.
+func (r *replication) Start(p *Payload, now time.Time) {
 	r.mu.Lock()
-	r.left, r.patience, r.stale, r.unseen = r.deadline.Sub(now), untilFallbacks, 0, nil
-	if r.tally.ok = 0; r.local >= 0 {
-		r.tally.ok = 1 << uint(r.local)
+	if invariant.Enabled && r.id != 0 {
+		panic("replicate: a replication starts while it waits")
+	}
+	r.payload = *p
+	r.left, r.patience, r.stale, r.unseen = r.to.Deadline.Sub(now), untilFallbacks, 0, nil
+	if r.tally.OK = 0; r.local >= 0 {
+		r.tally.OK = 1 << uint(r.local)
 	}
 	r.leave(r.distribute())
 }
@@ -166,61 +157,61 @@ func (r *replication) start(now time.Time) {
 // the lead, unless it keeps its grant. The caller holds mu.
 func (r *replication) register() (ok bool) {
 	r.of.Keep() // for a second run
-	if r.id, ok = r.c.pending.addBegun(r.of, r.of.Size()+len(r.enc)); !ok || r.recounts {
+	if r.id, ok = r.c.node.Waiters.AddWithin(r.of, r, r.of.Size()+len(r.payload.Object)); !ok || r.recounts {
 		return ok
 	}
 	// The term protects a single strict write, and the reply of a plain one is right in any case.
-	needsLead := r.depends
-	if r.strict {
-		needsLead = r.many
+	needsLead := r.payload.Depends
+	if r.to.Strict {
+		needsLead = r.payload.IsList
 	}
-	if r.leadLost = needsLead && r.c.own.Check(&r.grant) == owner.Lost; r.leadLost {
-		r.originPos, r.replies = -1, nil // the origin must not tell its client
+	if r.leadLost = needsLead && r.c.node.Owner.Check(&r.to.Grant) == owner.Lost; r.leadLost {
+		r.to.OriginPos, r.payload.Replies = -1, nil // the origin must not tell its client
 	}
 	return true
 }
 
 // keepsGrant reports whether the next holder of the lead waits for the end of the replication. Its term would
 // refuse a strict object. And beside a digest, its writes would look like versions that the run has missed.
-func (r *replication) keepsGrant() bool { return r.strict || r.confirms }
+func (r *replication) keepsGrant() bool { return r.to.Strict || r.payload.Confirms }
 
 // distribute sends the object that is stored here to the other nodes. Messages are sent by the steps
 // themselves, under mu: sending only encodes them, and an answer must not end the write before the
 // last one has left. The caller holds mu.
 func (r *replication) distribute() error {
-	done := r.met() || r.strict && !r.c.keeps(term.Majority)
+	done := r.met() || r.to.Strict && !r.c.node.KeepsRule(term.Majority)
 	if done {
-		r.originPos = -1 // nobody acknowledges, so the origin waits for this node's answer
+		r.to.OriginPos = -1 // nobody acknowledges, so the origin waits for this node's answer
 	} else if !r.register() {
-		r.c.bypassed(r.v, r.part)
+		r.c.node.NoteBypass(r.to.View, r.to.Partition)
 		return op.ErrTimeout
 	}
 	if !r.keepsGrant() {
-		r.c.own.Release(&r.grant)
+		r.c.node.Owner.Release(&r.to.Grant)
 	}
 	r.sendAll()
 	switch {
 	case done:
 		return nil
-	case r.tally.hopeless():
+	case r.tally.Hopeless():
 		return op.ErrTimeout
 	}
-	if wait := fallbackAfter + transferTime(len(r.enc)); r.left > wait {
-		r.c.timers.set(r.id, timerSilent, wait) // which sets the other one
+	if wait := fallbackAfter + transferTime(len(r.payload.Object)); r.left > wait {
+		r.c.node.Timers.Set(r.id, timerSilent, wait) // which sets the other one
 	} else {
-		r.c.timers.set(r.id, timerDeadline, r.left)
+		r.c.node.Timers.Set(r.id, timerDeadline, r.left)
 	}
 	return errWaits
 }
 
-// receive implements waiter: a node acknowledges the object, or says why not.
-func (r *replication) receive(id uint64, from ring.NodeID, m *wire.Message) {
+// Receive implements waiter: a node acknowledges the object, or says why not.
+func (r *replication) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 	r.step(id, func() error { return r.acknowledged(from, m) })
 }
 
 // acknowledged notes the answer of a node. The caller holds mu.
 func (r *replication) acknowledged(from ring.NodeID, m *wire.Message) error {
-	pos := r.v.positionOf(r.part, from, &r.assigned)
+	pos := r.to.View.PositionOf(r.to.Partition, from, &r.assigned)
 	if pos < 0 || m.Kind != wire.ReplicateAck {
 		return errWaits
 	}
@@ -231,20 +222,20 @@ func (r *replication) acknowledged(from ring.NodeID, m *wire.Message) error {
 	}
 	switch status {
 	case wire.OK:
-		r.tally.ok |= bit
+		r.tally.OK |= bit
 		r.noteDelivered(from)
 	case wire.Differs:
-		r.tally.ok, r.differs = r.tally.ok|bit, r.differs|bit
-		if pos == r.originPos {
-			r.originPos = -1
+		r.tally.OK, r.differs = r.tally.OK|bit, r.differs|bit
+		if pos == r.to.OriginPos {
+			r.to.OriginPos = -1
 		}
 	case wire.WrongEpoch:
 		r.unrelay(pos)
 		return r.otherRing(pos, from, m.Epoch)
 	case wire.Stale:
-		r.tally.bad |= bit &^ r.tally.ok
-		if pos == r.originPos {
-			r.originPos = -1
+		r.tally.Bad |= bit &^ r.tally.OK
+		if pos == r.to.OriginPos {
+			r.to.OriginPos = -1
 		}
 		r.stale, r.unseen = r.stale|bit, append(r.unseen, bytes.Clone(m.Object))
 	default:
@@ -254,10 +245,10 @@ func (r *replication) acknowledged(from ring.NodeID, m *wire.Message) error {
 	return r.decide()
 }
 
-// lost implements waiter.
-func (r *replication) lost(id uint64, node ring.NodeID) {
+// Lost implements waiter.
+func (r *replication) Lost(id uint64, node ring.NodeID) {
 	r.step(id, func() error {
-		pos := r.v.positionOf(r.part, node, &r.assigned)
+		pos := r.to.View.PositionOf(r.to.Partition, node, &r.assigned)
 		if pos < 0 {
 			return errWaits
 		}
@@ -269,7 +260,7 @@ func (r *replication) lost(id uint64, node ring.NodeID) {
 
 // refusedBy notes that a node will not acknowledge. The caller holds mu.
 func (r *replication) refusedBy(pos int, node ring.NodeID) {
-	if r.tally.ok>>uint(pos)&1 == 0 && r.v.nodeAt(r.part, pos, &r.assigned).id == node {
+	if r.tally.OK>>uint(pos)&1 == 0 && r.to.View.NodeAt(r.to.Partition, pos, &r.assigned).ID == node {
 		r.replace(pos)
 	}
 }
@@ -277,18 +268,18 @@ func (r *replication) refusedBy(pos int, node ring.NodeID) {
 // decide ends the write if its fate is known. The caller holds mu.
 func (r *replication) decide() error {
 	met := r.met()
-	if met && r.originPos >= 0 {
+	if met && r.to.OriginPos >= 0 {
 		// The origin completes the client's request by itself, with its own acknowledgement. If that
 		// is lost, no client waits for this node any more.
-		met = (r.tally.ok|r.tally.bad)>>uint(r.originPos)&1 != 0
+		met = (r.tally.OK|r.tally.Bad)>>uint(r.to.OriginPos)&1 != 0
 	}
 	switch {
 	case met:
 		return nil
-	case !r.tally.hopeless(), r.many && r.awaitsAnswers():
+	case !r.tally.Hopeless(), r.payload.IsList && r.awaitsAnswers():
 		return errWaits
 	case r.stale != 0 && r.mayRunAgain():
-		r.c.own.Hold(&r.grant) // until a request for the lead can find the second run
+		r.c.node.Owner.Hold(&r.to.Grant) // until a request for the lead can find the second run
 		return errStale
 	}
 	return op.ErrTimeout
@@ -297,15 +288,15 @@ func (r *replication) decide() error {
 // mayRunAgain reports whether there is time for a second run, and no client has the reply of the first.
 // The caller holds mu.
 func (r *replication) mayRunAgain() bool {
-	isAnswered := r.originPos >= 0 || r.final
-	return !isAnswered && !r.many && time.Until(r.deadline) > 0
+	isAnswered := r.to.OriginPos >= 0 || r.final
+	return !isAnswered && !r.payload.IsList && time.Until(r.to.Deadline) > 0
 }
 
 // awaitsAnswers reports whether entries that have met stale replicas need further answers, to know that
 // enough replicas have their other keys. The caller holds mu.
 func (r *replication) awaitsAnswers() bool {
-	stored := r.tally.ok | r.stale
-	return !r.tally.metBy(stored) && r.tally.metBy(stored|r.unanswered())
+	stored := r.tally.OK | r.stale
+	return !r.tally.MetBy(stored) && r.tally.MetBy(stored|r.unanswered())
 }
 
 // met reports whether enough nodes have acknowledged, and all replicas that the write has passed over
@@ -313,17 +304,17 @@ func (r *replication) awaitsAnswers() bool {
 // the missing replicas are back, reads ask replicas, which must have the write by then. The caller
 // holds mu.
 func (r *replication) met() bool {
-	if !r.tally.met() || r.passedOver() != 0 {
+	if !r.tally.Met() || r.passedOver() != 0 {
 		return false
 	}
-	fallbacks := r.assigned.byFallbacks()
+	fallbacks := r.assigned.ByFallbacks()
 	if fallbacks == 0 || r.patience > untilFallbacks {
 		return true
 	}
 	replicas := r.tally
-	replicas.ok &^= fallbacks
-	replicas.bad |= fallbacks
-	return replicas.met() || replicas.hopeless()
+	replicas.OK &^= fallbacks
+	replicas.Bad |= fallbacks
+	return replicas.Met() || replicas.Hopeless()
 }
 
 // passedOver returns the positions of replicas before this one that have not got the write, and that
@@ -331,13 +322,13 @@ func (r *replication) met() bool {
 // that depend on the value on its own copy. One that has been silent for owner.Silence finds out by
 // itself.
 func (r *replication) passedOver() (positions uint64) {
-	here := r.v.local[r.part]
-	if here <= 0 || r.patience == overdue || r.fenced {
+	here := r.to.View.Local[r.to.Partition]
+	if here <= 0 || r.patience == overdue || r.payload.Fenced {
 		return 0
 	}
-	for set := (1<<uint(here) - 1) &^ (r.tally.ok | r.tally.bad); set != 0; set &= set - 1 {
+	for set := (1<<uint(here) - 1) &^ (r.tally.OK | r.tally.Bad); set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		if p := r.v.peerAt(r.part, pos); p.reachNow() > Slow && r.c.o.Silent(p.id) < owner.Silence {
+		if p := r.to.View.PeerAt(r.to.Partition, pos); p.Reach() > Slow && r.c.node.Options.Silent(p.ID) < owner.Silence {
 			positions |= 1 << uint(pos)
 		}
 	}
@@ -346,11 +337,11 @@ func (r *replication) passedOver() (positions uint64) {
 
 // unanswered returns the positions from which no answer has come. The caller holds mu.
 func (r *replication) unanswered() uint64 {
-	return r.v.placements[r.part].writers() &^ r.tally.ok &^ r.tally.bad
+	return r.to.View.Placements[r.to.Partition].Writers() &^ r.tally.OK &^ r.tally.Bad
 }
 
-// wake implements waiter.
-func (r *replication) wake(id uint64, why timer) {
+// Wake implements waiter.
+func (r *replication) Wake(id uint64, why timer) {
 	c, silent := r.c, nodeList{}
 	r.step(id, func() error {
 		switch why {
@@ -361,19 +352,19 @@ func (r *replication) wake(id uint64, why timer) {
 		}
 		return r.expired()
 	})
-	for _, node := range silent.all() {
-		c.timedOut(node)
+	for _, node := range silent.All() {
+		c.node.ReportSilent(node)
 	}
 }
 
 // expired ends the write because its time is over. The caller holds mu.
 func (r *replication) expired() error {
-	if r.tally.met() { // only the origin's own acknowledgement is missing: the origin gets an answer
-		r.originPos = -1
+	if r.tally.Met() { // only the origin's own acknowledgement is missing: the origin gets an answer
+		r.to.OriginPos = -1
 		return nil
 	}
 	for set := r.unanswered(); set != 0; set &= set - 1 {
-		if pos := bits.TrailingZeros64(set); r.assigned.fallback[pos] == 0 {
+		if pos := bits.TrailingZeros64(set); r.assigned.Fallback[pos] == 0 {
 			r.addHint(pos)
 		}
 	}
@@ -384,25 +375,25 @@ func (r *replication) expired() error {
 // the nodes to be reported to silent. The caller holds mu.
 func (r *replication) late(silent *nodeList) error {
 	r.patience = min(r.patience+1, overdue)
-	left, late := time.Until(r.deadline), r.unanswered()&^r.refusing
+	left, late := time.Until(r.to.Deadline), r.unanswered()&^r.refusing
 	r.refusing = 0
 	switch r.patience {
 	case untilReported:
-		if !r.tally.met() && !r.outdated {
+		if !r.tally.Met() && !r.outdated {
 			r.askFallbacks(late)
 		}
 		if left > silentAfter {
-			r.c.timers.set(r.id, timerSilent, silentAfter-fallbackAfter)
+			r.c.node.Timers.Set(r.id, timerSilent, silentAfter-fallbackAfter)
 		}
-		r.c.timers.set(r.id, timerDeadline, left)
+		r.c.node.Timers.Set(r.id, timerDeadline, left)
 	case untilOverdue:
 		passed := r.passedOver()
 		if left > owner.Silence-silentAfter && passed != 0 {
-			r.c.timers.set(r.id, timerSilent, owner.Silence-silentAfter)
+			r.c.node.Timers.Set(r.id, timerSilent, owner.Silence-silentAfter)
 		}
-		if !r.tally.met() || passed != 0 {
+		if !r.tally.Met() || passed != 0 {
 			for set := late; set != 0; set &= set - 1 {
-				silent.add(r.v.nodeAt(r.part, bits.TrailingZeros64(set), &r.assigned).id)
+				silent.Add(r.to.View.NodeAt(r.to.Partition, bits.TrailingZeros64(set), &r.assigned).ID)
 			}
 		}
 		return errWaits
@@ -416,10 +407,13 @@ type nodeList struct {
 	n   int
 }
 
-func (l *nodeList) add(id ring.NodeID) { l.ids[l.n] = id; l.n++ }
-func (l *nodeList) all() []ring.NodeID { return l.ids[:l.n] }
+func (l *nodeList) Add(id ring.NodeID) { l.ids[l.n] = id; l.n++ }
+func (l *nodeList) All() []ring.NodeID { return l.ids[:l.n] }
 
-// reset prepares the next use. Late events of the last one read only mu and id.
-func (r *replication) reset() {
-	r.destination, r.progress, r.hinted, r.enc = destination{}, progress{}, 0, r.enc[:0]
+// Reset prepares the next use. Late events of the last one read only mu and id.
+func (r *replication) Reset() {
+	if invariant.Enabled && len(r.unacked) > 0 {
+		panic("replicate: a write ends while its strict records count as unacknowledged")
+	}
+	r.payload, r.progress, r.hinted = Payload{}, progress{}, 0
 }

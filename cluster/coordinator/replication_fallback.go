@@ -17,13 +17,13 @@ import (
 // in strict mode for all: these hints count for nothing. No fallback takes writes while the reach of a
 // replica is unknown.
 func (r *replication) assign(usable, unknown uint64) (can uint64) {
-	v, away := r.v, r.v.placements[r.part].writers()&^usable
-	r.local, r.hinted, r.assigned = int(v.local[r.part]), away, assignment{}
-	if r.local >= 0 && (away == 0 || r.levels.Mode != op.Sloppy) {
+	v, away := r.to.View, r.to.View.Placements[r.to.Partition].Writers()&^usable
+	r.local, r.hinted, r.assigned = int(v.Local[r.to.Partition]), away, assignment{}
+	if r.local >= 0 && (away == 0 || r.to.Levels.Mode != op.Sloppy) {
 		return usable
 	}
 	if r.local < 0 {
-		r.assigned.tried = 1 << uint(v.fallbackAt(r.part, v.self))
+		r.assigned.Tried = 1 << uint(v.FallbackAt(r.to.Partition, v.Self))
 		if away != 0 {
 			r.local = bits.TrailingZeros64(away)
 			away &= away - 1
@@ -32,52 +32,52 @@ func (r *replication) assign(usable, unknown uint64) (can uint64) {
 			r.hinted |= 1 // a foreign record is dropped together with its last hint
 		}
 	}
-	filled := v.assignFallbacks(r.part, away, unknown, &r.assigned, r.levels.W.IsLocal())
-	r.c.Metrics.FallbackWrites.Add(uint64(bits.OnesCount64(filled)))
+	filled := v.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W.IsLocal())
+	r.c.node.Metrics.FallbackWrites.Add(uint64(bits.OnesCount64(filled)))
 	r.hinted &^= filled
 	return usable | filled
 }
 
-// reassign is assign for a write that is stored here already, by a ring that has come since.
-func (r *replication) reassign() {
-	usable, _, unknown := r.v.survey(r.part)
-	r.local, r.hinted, r.assigned = r.v.replicaPosition(r.part, r.c.o.Self), 0, assignment{}
-	r.tally, _ = r.tallyBy(r.v)
-	if away := r.v.placements[r.part].writers() &^ usable; away != 0 && r.levels.Mode == op.Sloppy {
-		r.v.assignFallbacks(r.part, away, unknown, &r.assigned, r.levels.W.IsLocal())
+// Reassign is assign for a write that is stored here already, by a ring that has come since.
+func (r *replication) Reassign() {
+	usable, _, unknown := r.to.View.Survey(r.to.Partition)
+	r.local, r.hinted, r.assigned = r.to.View.ReplicaPosition(r.to.Partition, r.c.node.Options.Self), 0, assignment{}
+	r.tally, _ = r.tallyBy(r.to.View)
+	if away := r.to.View.Placements[r.to.Partition].Writers() &^ usable; away != 0 && r.to.Levels.Mode == op.Sloppy {
+		r.to.View.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W.IsLocal())
 	}
 }
 
 // replace is called when the node that serves a position will not acknowledge: the next fallback is
 // asked. Where there is none, or none may be asked, this node keeps the hint. The caller holds mu.
 func (r *replication) replace(pos int) {
-	if pos == r.originPos {
-		r.originPos = -1 // it has not answered its client
+	if pos == r.to.OriginPos {
+		r.to.OriginPos = -1 // it has not answered its client
 	}
 	bit := uint64(1) << uint(pos)
 	without := r.tally
-	without.bad |= bit
+	without.Bad |= bit
 	// A replica that may be up gets a hint only, unless the write needs the fallback.
-	if (r.v.reachOf(r.v.lists[r.part][pos]) != Unknown || without.hopeless()) && r.askFallback(pos) {
+	if (r.to.View.ReachOf(r.to.View.Lists[r.to.Partition][pos]) != Unknown || without.Hopeless()) && r.askFallback(pos) {
 		return
 	}
-	r.tally.bad |= bit
+	r.tally.Bad |= bit
 	r.addHint(pos)
 }
 
 // askFallback sends the object to the next fallback that can be reached; false when there is none. The
 // caller holds mu.
 func (r *replication) askFallback(pos int) bool {
-	for r.levels.Mode == op.Sloppy {
-		r.assigned.undecided = false
-		if !r.v.assignFallback(r.part, pos, &r.assigned, r.levels.W.IsLocal()) {
-			if r.assigned.undecided {
+	for r.to.Levels.Mode == op.Sloppy {
+		r.assigned.Undecided = false
+		if !r.to.View.AssignFallback(r.to.Partition, pos, &r.assigned, r.to.Levels.W.IsLocal()) {
+			if r.assigned.Undecided {
 				continue
 			}
 			return false
 		}
 		if r.resend(pos) {
-			r.c.Metrics.FallbackWrites.Add(1)
+			r.c.node.Metrics.FallbackWrites.Add(1)
 			return true
 		}
 	}
@@ -96,26 +96,33 @@ func (r *replication) askFallbacks(late uint64) {
 	}
 }
 
-// addHints adds the hints that this node keeps to what is stored with the object. If there is no room
+// AddHints adds the hints that this node keeps to what is stored with the object. If there is no room
 // for a hint, comparing replicas finds what is missing. But a foreign record is not stored without any.
-func (r *replication) addHints(s *replica.Scratch, size int) error {
+func (r *replication) AddHints(s *replica.Scratch, size int) error {
+	if r.hinted == 0 {
+		return nil
+	}
 	kept := false
 	for set := r.hinted; set != 0; set &= set - 1 {
-		target := r.v.idAt(r.part, bits.TrailingZeros64(set))
+		target := r.to.View.IDAt(r.to.Partition, bits.TrailingZeros64(set))
 		var ok bool
-		s.Beside, ok = r.c.o.Hints.Add(s.Beside, target, r.key, size)
+		s.Beside, ok = r.c.node.Options.Hints.Add(s.Beside, target, r.to.Key, size)
 		kept = kept || ok
 	}
-	if !kept && r.v.local[r.part] < 0 {
+	if !kept && r.to.View.Local[r.to.Partition] < 0 {
 		return op.ErrOverloaded
 	}
 	return nil
 }
 
-// undoHints takes back what addHints has added: the batch was not stored.
-func (r *replication) undoHints() {
+// DeferHints is for an object that was stored without AddHints. The replication then keeps a hint for each
+// replica that it cannot reach.
+func (r *replication) DeferHints() { r.hinted = 0 }
+
+// UndoHints takes back what AddHints has added: the batch was not stored.
+func (r *replication) UndoHints() {
 	for set := r.hinted; set != 0; set &= set - 1 {
-		r.c.o.Hints.Undo(r.v.idAt(r.part, bits.TrailingZeros64(set)))
+		r.c.node.Options.Hints.Undo(r.to.View.IDAt(r.to.Partition, bits.TrailingZeros64(set)))
 	}
 }
 
@@ -124,13 +131,13 @@ func (r *replication) undoHints() {
 func (r *replication) addHint(pos int) {
 	if bit := uint64(1) << uint(pos); r.hinted&bit == 0 {
 		r.hinted |= bit
-		r.c.hintObject(r.v.idAt(r.part, pos), r.key, r.enc, r.many)
+		r.c.node.HintObject(r.to.View.IDAt(r.to.Partition, pos), r.to.Key, r.payload.Object, r.payload.IsList)
 	}
 }
 
 // hintTask keeps a hint of an object that is stored already.
 type hintTask struct {
-	c      *Coordinator
+	c      *nodeState
 	target ring.NodeID
 	key    replica.Key
 	size   int
@@ -138,9 +145,9 @@ type hintTask struct {
 }
 
 // hintLater keeps a hint for a replica that has not taken an object stored here.
-func (c *Coordinator) hintLater(target ring.NodeID, k replica.Key, size int) {
+func (n *nodeState) hintLater(target ring.NodeID, k replica.Key, size int) {
 	k.Name = append([]byte(nil), k.Name...)
-	c.o.Replica.Do(&hintTask{c: c, target: target, key: k, size: size})
+	n.Options.Replica.Do(&hintTask{c: n, target: target, key: k, size: size})
 }
 
 // Key implements replica.Task.
@@ -152,7 +159,7 @@ func (t *hintTask) Keep() {}
 // Apply implements replica.Task.
 func (t *hintTask) Apply(s *replica.Scratch) ([]byte, error) {
 	if s.Found {
-		s.Beside, t.added = t.c.o.Hints.Add(s.Beside, t.target, t.key, t.size)
+		s.Beside, t.added = t.c.Options.Hints.Add(s.Beside, t.target, t.key, t.size)
 	}
 	return nil, nil
 }
@@ -161,69 +168,77 @@ func (t *hintTask) Apply(s *replica.Scratch) ([]byte, error) {
 // object is gone, comparing replicas has to find what the target misses.
 func (t *hintTask) Done(err error) {
 	if err != nil && t.added {
-		t.c.o.Hints.Undo(t.target)
+		t.c.Options.Hints.Undo(t.target)
 	}
 	if err != nil || !t.added {
-		t.c.o.Missed(t.c.view.Load().ring.PartitionOf(t.key.Token))
+		t.c.Options.Missed(t.c.View().Ring.PartitionOf(t.key.Token))
 	}
 }
 
-// hintObject keeps a hint of an object, or of each effect if the object is a list of entries.
-func (c *Coordinator) hintObject(target ring.NodeID, k replica.Key, object []byte, many bool) {
+// HintObject keeps a hint of an object, or of each effect if the object is a list of entries.
+func (n *nodeState) HintObject(target ring.NodeID, k replica.Key, object []byte, many bool) {
 	for key, effect := range objectsIn(k, object, many) {
-		c.hintLater(target, key, len(effect))
+		n.hintLater(target, key, len(effect))
 	}
 }
 
-// isAlone reports whether no other node gets the write.
-func (r *replication) isAlone() bool {
-	return len(r.v.lists[r.part]) == 1 && r.local == 0 && r.v.local[r.part] == 0
-}
-
-// choose decides which nodes are to acknowledge. It returns op.ErrNoQuorum if they are too few, and
+// Choose decides which nodes are to acknowledge. It returns op.ErrNoQuorum if they are too few, and
 // errUndecided if more may be up.
-func (r *replication) choose() error {
-	v, part := r.v, r.part
-	here := int(v.local[part])
+func (r *replication) Choose() error {
+	v, partition := r.to.View, r.to.Partition
+	here := int(v.Local[partition])
 	t, possible := r.tallyBy(v)
-	usable, _, unknown := v.survey(part)
-	t.bad = v.placements[part].writers() &^ r.assign(usable, unknown)
-	switch lacks := t.hopeless() || here < 0 && unknown != 0; {
+	usable, _, unknown := v.Survey(partition)
+	t.Bad = v.Placements[partition].Writers() &^ r.assign(usable, unknown)
+	switch lacks := t.Hopeless() || here < 0 && unknown != 0; {
 	case !possible:
 		return op.ErrNoQuorum
-	case lacks && (unknown != 0 || v.undecided(part, r.levels.Mode, r.levels.W.IsLocal())):
+	case lacks && (unknown != 0 || v.Undecided(partition, r.to.Levels.Mode, r.to.Levels.W.IsLocal())):
 		return errUndecided
 	case lacks:
 		return op.ErrNoQuorum
 	}
 	// Replicas before this one in the preference list may still run writes.
 	if r.tally = t; here >= 0 && first(usable, usable) != here {
-		r.c.note(owner.Stale, part)
+		r.c.node.Note(owner.Stale, partition)
 	}
 	return nil
 }
 
-// becomeStrict raises the write to a majority of the replicas themselves. isChosen says that
-// the nodes for its present levels are chosen.
-func (r *replication) becomeStrict(isChosen bool) error {
-	r.strict = true
-	if !r.levels.W.IsMajority(r.v.placements[r.part].n) {
-		r.originPos = -1
-	} else if r.levels.Mode == op.Strict && isChosen {
-		return nil
-	}
-	r.levels = raise(r.levels, r.v.placements[r.part].n)
-	return r.findMajority()
+// ChooseBy is Choose for a caller that has surveyed the partition, and has found that the tally can be met.
+func (r *replication) ChooseBy(t *tally, usable, unknown uint64) {
+	r.tally = *t
+	r.assign(usable, unknown)
 }
 
-// findMajority decides anew which replicas can acknowledge the write.
-func (r *replication) findMajority() error {
-	if r.v.local[r.part] < 0 {
+// SufficesWith reports whether this node and the one at a position are a quorum of the chosen nodes. If that one
+// has forwarded the write, it needs no further answer.
+func (r *replication) SufficesWith(pos int) bool {
+	areReplicas := pos >= 0 && r.local >= 0
+	return areReplicas && r.tally.MetBy(1<<uint(pos)|1<<uint(r.local)) && r.passedOver() == 0
+}
+
+// BecomeStrict raises the write to a majority of the replicas themselves. isChosen says that
+// the nodes for its present levels are chosen.
+func (r *replication) BecomeStrict(isChosen bool) error {
+	r.to.Strict = true
+	if !r.to.Levels.W.IsMajority(r.to.View.Placements[r.to.Partition].N) {
+		r.to.OriginPos = -1
+	} else if r.to.Levels.Mode == op.Strict && isChosen {
+		return nil
+	}
+	r.to.Levels = raise(r.to.Levels, r.to.View.Placements[r.to.Partition].N)
+	return r.FindMajority()
+}
+
+// FindMajority decides anew which replicas can acknowledge the write.
+func (r *replication) FindMajority() error {
+	if r.to.View.Local[r.to.Partition] < 0 {
 		return op.ErrNoQuorum
 	}
-	usable, _, unknown := r.v.survey(r.part)
-	r.tally, _ = r.tallyBy(r.v)
-	if r.tally.bad = r.v.placements[r.part].writers() &^ r.assign(usable, unknown) &^ unknown; r.tally.hopeless() {
+	usable, _, unknown := r.to.View.Survey(r.to.Partition)
+	r.tally, _ = r.tallyBy(r.to.View)
+	if r.tally.Bad = r.to.View.Placements[r.to.Partition].Writers() &^ r.assign(usable, unknown) &^ unknown; r.tally.Hopeless() {
 		return op.ErrNoQuorum
 	}
 	return nil

@@ -143,8 +143,8 @@ func TestFallbackAnswersStale(t *testing.T) {
 		tc.bringUp(list[0])
 		w := list[0].submit("set", "k", "v")
 		tc.deliverUntil(w)
-		if w.Err != nil || list[0].Metrics.StaleWrites.Load() != 1 {
-			t.Fatalf("%v, %d second runs", w.Err, list[0].Metrics.StaleWrites.Load())
+		if w.Err != nil || list[0].node.Metrics.StaleWrites.Load() != 1 {
+			t.Fatalf("%v, %d second runs", w.Err, list[0].node.Metrics.StaleWrites.Load())
 		}
 		g := list[0].submitAt(op.Levels{R: op.All}, "get", "k")
 		tc.deliverUntil(g)
@@ -170,8 +170,8 @@ func TestFallbackDoesNotCountWhileReplicasSuffice(t *testing.T) {
 			tc.deliver(list[3], there[0], wire.ReplicateAck)
 			if w.finished() {
 				// The replica that was down is back, but not connected to the soft primary yet.
-				list[away].SetReach(there[0].id, Unknown)
-				there[1].SetReach(list[away].id, Up)
+				list[away].node.SetReach(there[0].id, Unknown)
+				there[1].node.SetReach(list[away].id, Up)
 				r := list[away].submit("get", "k")
 				tc.deliverBetween(list[away], there[1])
 				tc.deliverBetween(there[1], list[away])
@@ -207,7 +207,7 @@ func TestFallbackCountsWhenReplicaIsLate(t *testing.T) {
 func TestOriginThatCountsAsDownGetsItsReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc, list := newFiveNodes(t, op.Sloppy, "k")
-		list[0].SetReach(list[2].id, Down)
+		list[0].node.SetReach(list[2].id, Down)
 		r := list[2].submit("set", "k", "v")
 		if tc.deliverAll(); !r.finished() || r.Err != nil || string(r.Out) != "OK" {
 			t.Errorf("finished: %v, reply %q, %v", r.finished(), r.Out, r.Err)

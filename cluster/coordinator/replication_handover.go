@@ -2,8 +2,10 @@ package coordinator
 
 import (
 	"bytes"
+	"errors"
 	"iter"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -16,31 +18,60 @@ import (
 // top. An increment replaces nothing, so a replica can hold it beside this write before it gets this write
 // from here. That replica cannot tell the increment from one that the write has missed, and answers Stale.
 
-// handOver adds the object to the writes that move with some leads, and to their size. asked is the stamp of
+// UnfinishedWrite is an object that an operation has stored, and that too few replicas have acknowledged yet.
+type UnfinishedWrite struct {
+	DB          uint8
+	Key, Object []byte
+}
+
+// maxUnfinished bounds the bytes that are passed on with leads.
+const maxUnfinished = 1 << 20
+
+var errUnfinished = errors.New("too many writes are under way to be passed on")
+
+// HandOver returns the writes that move with the leads of some partitions, or an error if they are too many.
+// asked is the stamp of the request for the leads.
+func (c *replicaCoordinator) HandOver(given map[ring.Partition]bool, asked hlc.Timestamp) (writes []UnfinishedWrite, err error) {
+	size := 0
+	_, all := c.node.Waiters.All()
+	for _, w := range all {
+		if r, ok := w.(*replication); ok {
+			writes, size = r.handOver(given, asked, writes, size)
+		}
+	}
+	if size > maxUnfinished {
+		return nil, errUnfinished
+	}
+	return writes, nil
+}
+
+// HandOver adds the object to the writes that move with some leads, and to their size. asked is the stamp of
 // the request. From then on a second run would take back what clients of the next holder have seen.
 func (r *replication) handOver(given map[ring.Partition]bool, asked hlc.Timestamp, writes []UnfinishedWrite, size int) ([]UnfinishedWrite, int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.id == 0 || !given[r.part] || !r.outlivesLead() {
+	if r.id == 0 || !given[r.to.Partition] || !r.outlivesLead() {
 		return writes, size
 	}
-	if size += len(r.key.Name) + len(r.enc); size > maxUnfinished {
+	if size += len(r.to.Key.Name) + len(r.payload.Object); size > maxUnfinished {
 		return writes, size
 	}
 	for key, object := range r.objects {
 		writes = append(writes, UnfinishedWrite{key.DB, bytes.Clone(key.Name), bytes.Clone(object)})
 	}
 	if r.handedAt == 0 {
-		r.handedAt, r.final = asked, r.final || r.depends
+		r.handedAt, r.final = asked, r.final || r.payload.Depends
 	}
 	return writes, size
 }
 
-func (r *replication) outlivesLead() bool { return !r.strict && r.c.own.Check(&r.grant) == owner.Lost }
+func (r *replication) outlivesLead() bool {
+	return !r.to.Strict && r.c.node.Owner.Check(&r.to.Grant) == owner.Lost
+}
 
 // objects iterates over the keys that are written, with their objects.
 func (r *replication) objects(yield func(replica.Key, []byte) bool) {
-	objectsIn(r.key, r.enc, r.many)(yield)
+	objectsIn(r.to.Key, r.payload.Object, r.payload.IsList)(yield)
 }
 
 // objectsIn iterates over the object of a key, or over the effects in a list of entries.
@@ -50,9 +81,9 @@ func objectsIn(k replica.Key, object []byte, many bool) iter.Seq2[replica.Key, [
 			yield(k, object)
 			return
 		}
-		for list := (fields{rest: object}); list.more(); {
-			flags, key, effect := list.entry()
-			if isEffect := flags&wire.DigestOnly == 0 && !list.bad; isEffect && !yield(key, effect) {
+		for list := codec.NewReader(object); list.More(); {
+			flags, key, effect := readEntry(&list)
+			if isEffect := flags&wire.DigestOnly == 0 && !list.Failed(); isEffect && !yield(key, effect) {
 				return
 			}
 		}
@@ -64,10 +95,10 @@ func objectsIn(k replica.Key, object []byte, many bool) iter.Seq2[replica.Key, [
 func (r *replication) isContinuedBy(answer []byte) bool {
 	sent := make(map[keyName][]byte)
 	for key, object := range r.objects {
-		sent[keyName{key.DB, string(key.Name)}] = object
+		sent[keyName{DB: key.DB, Name: string(key.Name)}] = object
 	}
-	for key, held := range objectsIn(r.key, answer, r.many) {
-		if !continues(held, sent[keyName{key.DB, string(key.Name)}], r.handedAt) {
+	for key, held := range objectsIn(r.to.Key, answer, r.payload.IsList) {
+		if !continues(held, sent[keyName{DB: key.DB, Name: string(key.Name)}], r.handedAt) {
 			return false
 		}
 	}

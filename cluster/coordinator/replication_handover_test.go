@@ -36,7 +36,7 @@ func TestWriteThatMovedWithTheLeadStands(t *testing.T) {
 	for reply, write := range writes {
 		inLeadScene(t, func(s *leadScene) {
 			first := write(s.a, "100")
-			s.b.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, Suspect)
 			second := s.overtake(first)
 			if got := s.getFromAll(s.c, "k"); first.Err != nil || string(first.Out) != reply || string(second.Out) != "101" || got != "101" {
 				t.Errorf("the write replies %q, %v, want %q; INCR replies %q, and the value is %s", first.Out, first.Err, reply, second.Out, got)
@@ -48,7 +48,7 @@ func TestWriteThatMovedWithTheLeadStands(t *testing.T) {
 // If such a write has missed another one too, it does not run again: that would undo the increment.
 func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
 	inLeadScene(t, func(s *leadScene) {
-		s.b.SetReach(s.a.id, Slow)
+		s.b.node.SetReach(s.a.id, Slow)
 		missed := s.b.submit("set", "k", "50")
 		s.drop(s.b, s.a, wire.Replicate)
 		s.await(missed)

@@ -18,9 +18,9 @@ import (
 type leadScene struct {
 	*testCluster
 	*leadExchange
-	a, b, c *testNode
-	part    ring.Partition
-	silent  map[ring.NodeID]time.Duration
+	a, b, c   *testNode
+	partition ring.Partition
+	silent    map[ring.NodeID]time.Duration
 }
 
 func inLeadScene(t *testing.T, test func(s *leadScene)) {
@@ -36,12 +36,12 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 		})
 		s.cluster = s.testCluster
 		list := s.preferenceList("k")
-		s.a, s.b, s.c, s.part = list[0], list[1], list[2], s.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		s.a, s.b, s.c, s.partition = list[0], list[1], list[2], s.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		for _, n := range list {
-			n.SetPrograms(testPrograms{ops: n.o.Ops})
+			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}
 		s.await(s.a.submit("incr", "k"))
-		s.a.Settle(s.part, s.a.Disturbances(s.part))
+		s.a.node.Settle(s.partition, s.a.node.Disturbances(s.partition))
 		test(s)
 		s.wg.Wait()
 	})
@@ -49,7 +49,7 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 
 // forgetHolder makes a node take the lead instead of sending its writes to the node that has it.
 func (s *leadScene) forgetHolder(n *testNode) {
-	n.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: EpochOf(s.ring), Partitions: []ring.Partition{s.part}}})
+	n.node.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: EpochOf(s.ring), Partitions: []ring.Partition{s.partition}}})
 }
 
 // plainWrites are the ways to replace the value of "k" without reading it.
@@ -68,7 +68,7 @@ var plainWrites = map[string]func(n *testNode, value string) *clientRequest{
 func TestSetLastsBesideIncrOfAnotherNode(t *testing.T) {
 	for name, set := range plainWrites {
 		inLeadScene(t, func(s *leadScene) {
-			s.b.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, Suspect)
 			first := set(s.b, "100")
 			synctest.Wait()
 			s.deliverBetween(s.b, s.c)
@@ -90,16 +90,16 @@ func TestSetOfNewHolderReplacesMissedIncrements(t *testing.T) {
 			missed := s.a.submit("incr", "k")
 			s.drop(s.a, s.b, wire.Replicate)
 			s.await(missed)
-			s.b.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, Suspect)
 			s.forgetHolder(s.b)
 			r := set(s.b, "100")
 			s.await(r)
-			if stale, got := s.b.Metrics.StaleWrites.Load(), s.getFromAll(s.c, "k"); r.Err != nil || stale != 0 || got != "100" {
+			if stale, got := s.b.node.Metrics.StaleWrites.Load(), s.getFromAll(s.c, "k"); r.Err != nil || stale != 0 || got != "100" {
 				t.Errorf("%s: %v, %d stale writes, the value is %s", name, r.Err, stale, got)
 			}
-			s.b.SetReach(s.a.id, Up)
-			s.b.Settle(s.part, s.b.Disturbances(s.part))
-			s.b.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, Up)
+			s.b.node.Settle(s.partition, s.b.node.Disturbances(s.partition))
+			s.b.node.SetReach(s.a.id, Suspect)
 			set(s.b, "200")
 			synctest.Wait()
 			if slices.ContainsFunc(s.takeAll(), func(e envelope) bool { return e.kind == wire.Read }) {
@@ -117,24 +117,24 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 		waits   bool
 	}{
 		{"at the holder", op.Quorum, func(s *leadScene) *testNode { return s.a }, false},
-		{"beside a suspect that answers", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, true},
-		{"below a majority", op.One, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Suspect); return s.b }, false},
+		{"beside a suspect that answers", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Suspect); return s.b }, true},
+		{"below a majority", op.One, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Suspect); return s.b }, false},
 		{"beside a silent node", op.Quorum, func(s *leadScene) *testNode {
 			s.silent[s.a.id] = silentAfter
-			s.b.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, Suspect)
 			return s.b
 		}, false},
-		{"beside a slow node", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Slow); return s.b }, false},
-		{"beside a node that is down", op.Quorum, func(s *leadScene) *testNode { s.b.SetReach(s.a.id, Down); return s.b }, false},
+		{"beside a slow node", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Slow); return s.b }, false},
+		{"beside a node that is down", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Down); return s.b }, false},
 		{"beside a node that is down and asks for the lead", op.Quorum, func(s *leadScene) *testNode {
-			s.b.SetReach(s.a.id, Down)
+			s.b.node.SetReach(s.a.id, Down)
 			s.a.reconnect(s.c)
 			s.await(s.a.submit("incr", "k"))
 			return s.b
 		}, true},
 		{"in place of a replica that is up, while another one is down", op.Quorum, func(s *leadScene) *testNode {
-			s.b.SetReach(s.a.id, Suspect)
-			s.b.SetReach(s.c.id, Down)
+			s.b.node.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.c.id, Down)
 			return s.b
 		}, true},
 		{"just after the first connection", op.Quorum, func(s *leadScene) *testNode { s.start(s.a, s.b); return s.a }, true},
@@ -146,9 +146,9 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 	} {
 		inLeadScene(t, func(s *leadScene) {
 			n := c.prepare(s)
-			before := n.Metrics.LeadWaits.Load() + n.Metrics.Forwards.Load()
+			before := n.node.Metrics.LeadWaits.Load() + n.node.Metrics.Forwards.Load()
 			r := n.submitAt(op.Levels{W: c.level}, "set", "k", "v")
-			waits := n.Metrics.LeadWaits.Load()+n.Metrics.Forwards.Load() > before
+			waits := n.node.Metrics.LeadWaits.Load()+n.node.Metrics.Forwards.Load() > before
 			if s.await(r); waits != c.waits || r.Err != nil {
 				t.Errorf("%s: waits for the lead: %v, want %v; error %v", c.name, waits, c.waits, r.Err)
 			}
@@ -158,19 +158,19 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 
 // start makes a node know only one other, as after a start.
 func (s *leadScene) start(n, connected *testNode) {
-	n.SetStarting(true)
+	n.node.SetStarting(true)
 	n.setUnknown(s.b, s.c)
-	n.SetReach(connected.id, Up)
+	n.node.SetReach(connected.id, Up)
 }
 
 // A SET stops waiting for the lead when a replica that has to give it up falls silent.
 func TestSetDoesNotWaitForSilentHolder(t *testing.T) {
 	inLeadScene(t, func(s *leadScene) {
-		s.a.o.LeadsDue = func() {}
+		s.a.node.Options.LeadsDue = func() {}
 		s.a.reconnect(s.c)
 		r := s.a.submit("set", "k", "v")
 		s.silent[s.b.id] = silentAfter
-		s.a.SetReach(s.b.id, Suspect)
+		s.a.node.SetReach(s.b.id, Suspect)
 		if s.await(r); r.Err != nil {
 			t.Error(r.Err)
 		}
@@ -184,7 +184,7 @@ func TestLeadIsTakenFromStoppingHolder(t *testing.T) {
 		if err := s.a.StopLeading(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		s.b.SetReach(s.a.id, Suspect)
+		s.b.node.SetReach(s.a.id, Suspect)
 		r := s.b.submit("incr", "k")
 		if s.await(r); r.Err != nil || string(r.Out) != "2" {
 			t.Errorf("INCR replies %q, %v", r.Out, r.Err)

@@ -17,21 +17,21 @@ import (
 // late may not have. The other replicas get the object directly then (unrelay). A relay that cannot
 // reach one of them keeps a hint for it.
 func (r *replication) relay(m *wire.Message) (served uint64) {
-	place := &r.v.placements[r.part]
-	_, prompt := r.v.reachable(r.part)
-	prompt &^= r.assigned.byFallbacks() | r.tally.ok
-	for _, group := range place.dcs[:min(place.ndcs, maxGroups-1)] { // the last may be several
-		if group &= prompt; group&place.local != 0 || bits.OnesCount64(group) < 2 {
+	place := &r.to.View.Placements[r.to.Partition]
+	_, prompt := r.to.View.Reachable(r.to.Partition)
+	prompt &^= r.assigned.ByFallbacks() | r.tally.OK
+	for _, group := range place.DCs[:min(place.NumDCs, maxGroups-1)] { // the last may be several
+		if group &= prompt; group&place.Local != 0 || bits.OnesCount64(group) < 2 {
 			continue
 		}
 		first := bits.TrailingZeros64(group)
-		if r.originPos >= 0 && group>>uint(r.originPos)&1 != 0 {
-			first = r.originPos
-			m.Origin, m.Body = r.originID, r.reply
+		if r.to.OriginPos >= 0 && group>>uint(r.to.OriginPos)&1 != 0 {
+			first = r.to.OriginPos
+			m.Origin, m.Body = r.to.OriginID, r.payload.Reply
 		}
 		others := r.others[:0]
 		for set := group &^ (1 << uint(first)); set != 0; set &= set - 1 {
-			others = binary.LittleEndian.AppendUint64(others, uint64(r.v.idAt(r.part, bits.TrailingZeros64(set))))
+			others = binary.LittleEndian.AppendUint64(others, uint64(r.to.View.IDAt(r.to.Partition, bits.TrailingZeros64(set))))
 		}
 		m.Flags |= wire.Relay
 		m.Target, m.Relay, r.others = 0, others, others
@@ -52,8 +52,8 @@ func (r *replication) unrelay(relay int) (sent uint64) {
 		return 0
 	}
 	r.relays &^= 1 << uint(relay)
-	place := &r.v.placements[r.part]
-	for _, group := range place.dcs[:place.ndcs] {
+	place := &r.to.View.Placements[r.to.Partition]
+	for _, group := range place.DCs[:place.NumDCs] {
 		if group>>uint(relay)&1 == 0 {
 			continue
 		}
@@ -64,22 +64,22 @@ func (r *replication) unrelay(relay int) (sent uint64) {
 			}
 		}
 	}
-	r.c.Metrics.Unrelayed.Add(uint64(bits.OnesCount64(sent)))
+	r.c.node.Metrics.Unrelayed.Add(uint64(bits.OnesCount64(sent)))
 	return sent
 }
 
 // passOn sends an object on to other replicas of this node's data centre, which acknowledge to home. It
 // changes m.
-func (c *Coordinator) passOn(home ring.NodeID, k replica.Key, m *wire.Message) {
+func (c *readCoordinator) passOn(home ring.NodeID, k replica.Key, m *wire.Message) {
 	ids := m.Relay
 	m.Target, m.Relay, m.Origin, m.Body = home, nil, 0, nil
-	m.Now = int64(c.o.Clock.Last())
+	m.Now = int64(c.node.Options.Clock.Last())
 	for ; len(ids) >= 8; ids = ids[8:] {
 		id := ring.NodeID(binary.LittleEndian.Uint64(ids))
-		if c.ReachOf(id) < Slow || c.o.Transport.Send(id, m) != nil {
-			c.hintObject(id, k, m.Object, m.Kind == wire.ReplicateMany)
+		if c.node.ReachOf(id) < Slow || c.node.Options.Transport.Send(id, m) != nil {
+			c.node.HintObject(id, k, m.Object, m.Kind == wire.ReplicateMany)
 			continue
 		}
-		c.Metrics.Relayed.Add(1)
+		c.node.Metrics.Relayed.Add(1)
 	}
 }

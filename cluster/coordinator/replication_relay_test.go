@@ -71,8 +71,8 @@ func TestWriteCrossesLinkOnce(t *testing.T) {
 					t.Errorf("%v from %d: %d objects and %d bytes between data centres", level, entry, objects, bytes)
 				}
 				for _, n := range tc.preferenceList("k") {
-					if !n.hasRecord("k") || n.Waiting() > 0 {
-						t.Errorf("%v from %d: %v has the record: %v, waiting: %d", level, entry, n.id, n.hasRecord("k"), n.Waiting())
+					if !n.hasRecord("k") || n.node.Waiting() > 0 {
+						t.Errorf("%v from %d: %v has the record: %v, waiting: %d", level, entry, n.id, n.hasRecord("k"), n.node.Waiting())
 					}
 				}
 			}
@@ -101,8 +101,8 @@ func TestWriteReachesReplicasWhenRelayFails(t *testing.T) {
 		tc.drop(primary, leader, wire.Replicate)
 		primary.Lost(leader.id)
 		tc.deliverAll()
-		if !a.finished() || a.Err != nil || primary.Metrics.Unrelayed.Load() != 2 || !rest[0].hasRecord("k") || !rest[1].hasRecord("k") {
-			t.Errorf("lost: %v, %d sent directly", a.Err, primary.Metrics.Unrelayed.Load())
+		if !a.finished() || a.Err != nil || primary.node.Metrics.Unrelayed.Load() != 2 || !rest[0].hasRecord("k") || !rest[1].hasRecord("k") {
+			t.Errorf("lost: %v, %d sent directly", a.Err, primary.node.Metrics.Unrelayed.Load())
 		}
 		tc, primary, leader, rest, a = setUp()
 		tc.drop(primary, leader, wire.Replicate)
@@ -111,7 +111,7 @@ func TestWriteReachesReplicasWhenRelayFails(t *testing.T) {
 			t.Errorf("silent: %v", a.Err)
 		}
 		tc, _, leader, rest, a = setUp()
-		leader.SetReach(rest[0].id, Down)
+		leader.node.SetReach(rest[0].id, Down)
 		tc.deliverAll()
 		if !a.finished() || a.Err != nil {
 			t.Errorf("one replica out of reach: %v", a.Err)
@@ -151,7 +151,7 @@ func TestLevelsOfDataCentres(t *testing.T) {
 			for _, n := range tc.preferenceList("k") {
 				for _, d := range down {
 					if !slices.Contains(down, n) {
-						n.SetReach(d.id, Down)
+						n.node.SetReach(d.id, Down)
 					}
 				}
 			}
@@ -197,8 +197,8 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 				reach := func(r Reach) {
 					for _, a := range here {
 						for _, b := range there {
-							a.SetReach(b.id, r)
-							b.SetReach(a.id, r)
+							a.node.SetReach(b.id, r)
+							b.node.SetReach(a.id, r)
 						}
 					}
 				}
@@ -212,8 +212,8 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 				}
 				tc.queue = nil // the third replica has not got the write
 				reach(Up)
-				primary.SetReach(here[0].id, Slow) // the other two are asked last
-				primary.SetReach(here[1].id, Slow)
+				primary.node.SetReach(here[0].id, Slow) // the other two are asked last
+				primary.node.SetReach(here[1].id, Slow)
 				a := here[2].submitAt(levels, how.op, "k", "w")
 				tc.deliverAll()
 				if !a.finished() || a.Err != nil || string(a.Out) != how.want {

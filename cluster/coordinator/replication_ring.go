@@ -21,42 +21,42 @@ const ringWait = 2 * tick
 
 // tallyBy returns the tally of the write's level by a view.
 func (r *replication) tallyBy(v *view) (t tally, possible bool) {
-	place := v.placements[r.part]
-	if r.origin != 0 && (r.levels.W == op.LocalOne || r.levels.W == op.LocalQuorum) {
-		place = v.placementFor(r.part, r.origin)
+	place := v.Placements[r.to.Partition]
+	if r.to.Origin != 0 && (r.to.Levels.W == op.LocalOne || r.to.Levels.W == op.LocalQuorum) {
+		place = v.PlacementFor(r.to.Partition, r.to.Origin)
 	}
-	return newWriteTally(r.levels.W, &place)
+	return newWriteTally(r.to.Levels.W, &place)
 }
 
 // otherRing is called when a node has refused the object because one of the two rings is older: that
 // node's or this node's. A replica that refuses is up and answers reads, so no fallback may count in
 // its place: the write waits for the ring. The caller holds mu.
 func (r *replication) otherRing(pos int, from ring.NodeID, epoch ring.Epoch) error {
-	if pos == r.originPos {
-		r.originPos = -1 // it has not answered its client
+	if pos == r.to.OriginPos {
+		r.to.OriginPos = -1 // it has not answered its client
 	}
-	r.replies = nil
+	r.payload.Replies = nil
 	bit := uint64(1) << uint(pos)
-	if r.assigned.fallback[pos] != 0 && from == r.v.idAt(r.part, pos) {
-		r.assigned.fallback[pos] = 0
-		r.tally.ok &^= bit
+	if r.assigned.Fallback[pos] != 0 && from == r.to.View.IDAt(r.to.Partition, pos) {
+		r.assigned.Fallback[pos] = 0
+		r.tally.OK &^= bit
 	}
 	r.behind, r.refusing = r.behind|bit, r.refusing|bit
-	r.outdated = r.outdated || epoch > r.v.epoch
-	if v := r.c.view.Load(); v != r.v {
+	r.outdated = r.outdated || epoch > r.to.View.Epoch
+	if v := r.c.node.View(); v != r.to.View {
 		return r.recount(v)
 	}
-	r.c.timers.set(r.id, timerRing, ringWait)
+	r.c.node.Timers.Set(r.id, timerRing, ringWait)
 	return errWaits
 }
 
 // ringChanged is called when this node has a new ring, and when a node may have fetched the ring that
 // this one has. The caller holds mu.
 func (r *replication) ringChanged() error {
-	if v := r.c.view.Load(); v.changed(r.part, r.v) || r.behind != 0 && v != r.v {
+	if v := r.c.node.View(); v.Changed(r.to.Partition, r.to.View) || r.behind != 0 && v != r.to.View {
 		return r.recount(v)
 	}
-	again := r.behind &^ r.tally.ok &^ r.tally.bad
+	again := r.behind &^ r.tally.OK &^ r.tally.Bad
 	r.behind = 0
 	if again == 0 {
 		return errWaits
@@ -73,34 +73,34 @@ func (r *replication) ringChanged() error {
 // nodes that are still replicas count; the other replicas get the object. Its messages have a new id,
 // because positions mean other nodes now. The caller holds mu.
 func (r *replication) recount(v *view) error {
-	if r.strict && !r.c.keeps(term.Resume) {
-		r.originPos = -1
+	if r.to.Strict && !r.c.node.KeepsRule(term.Resume) {
+		r.to.OriginPos = -1
 		return nil
 	}
 	var holds nodeList
-	for set := r.tally.ok; set != 0; set &= set - 1 {
-		if pos := bits.TrailingZeros64(set); r.assigned.fallback[pos] == 0 {
-			holds.add(r.v.idAt(r.part, pos))
+	for set := r.tally.OK; set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); r.assigned.Fallback[pos] == 0 {
+			holds.Add(r.to.View.IDAt(r.to.Partition, pos))
 		}
 	}
-	if r.originPos >= 0 {
+	if r.to.OriginPos >= 0 {
 		// Its own acknowledgement may have answered its client by the old ring. It gets an answer in
 		// any case, but the operation does not run again.
-		r.originPos, r.final = -1, true
+		r.to.OriginPos, r.final = -1, true
 	}
-	defer r.c.pending.remove(r.id) // a node that asks for the lead meanwhile must find the write
-	r.id, r.replies = 0, nil
-	r.enc, r.early = r.enc[:len(r.enc)-r.early], 0 // one replica may not complete a majority any more
-	r.v, r.recounts, r.relays, r.patience = v, true, 0, untilFallbacks
+	defer r.c.node.Waiters.Remove(r.id) // a node that asks for the lead meanwhile must find the write
+	r.id, r.payload.Replies = 0, nil
+	r.payload.Object, r.payload.Early = r.payload.Object[:len(r.payload.Object)-r.payload.Early], 0 // one replica may not complete a majority any more
+	r.to.View, r.recounts, r.relays, r.patience = v, true, 0, untilFallbacks
 	r.behind, r.refusing, r.outdated = 0, 0, false
-	r.left = time.Until(r.deadline)
-	r.reassign()
-	for _, id := range holds.all() {
+	r.left = time.Until(r.to.Deadline)
+	r.Reassign()
+	for _, id := range holds.All() {
 		// A partner has acknowledged a strict write without knowing the promises of its position.
-		if pos := v.replicaPosition(r.part, id); pos >= 0 && (!r.strict || id == v.self) {
-			r.tally.ok |= 1 << uint(pos)
+		if pos := v.ReplicaPosition(r.to.Partition, id); pos >= 0 && (!r.to.Strict || id == v.Self) {
+			r.tally.OK |= 1 << uint(pos)
 		}
 	}
-	r.c.Metrics.Recounted.Add(1)
+	r.c.node.Metrics.Recounted.Add(1)
 	return r.distribute()
 }

@@ -3,20 +3,20 @@ package coordinator
 import "kvstore/cluster/rpc/wire"
 
 // message returns the message that brings the object to other nodes. It asks for no acknowledgement
-// unless the write waits. The caller holds mu, and calls putMessage.
+// unless the write waits. The caller holds mu, and calls PutMessage.
 func (r *replication) message() *wire.Message {
-	m := r.c.getMessage()
+	m := r.c.node.GetMessage()
 	m.Kind, m.ID, m.Timeout = wire.Replicate, r.id, r.left
-	m.Token, m.DB, m.Key, m.Object = r.key.Token, r.key.DB, r.key.Name, r.enc
-	if r.many {
+	m.Token, m.DB, m.Key, m.Object = r.to.Key.Token, r.to.Key.DB, r.to.Key.Name, r.payload.Object
+	if r.payload.IsList {
 		m.Kind = wire.ReplicateMany
-	} else if r.covering {
+	} else if r.payload.Covering {
 		m.Flags |= wire.Covering
 	}
 	switch {
 	case r.id == 0:
 		m.Flags |= wire.NoAck
-	case r.originPos >= 0:
+	case r.to.OriginPos >= 0:
 		m.Flags |= wire.Later // the client is answered elsewhere
 	}
 	return m
@@ -25,16 +25,16 @@ func (r *replication) message() *wire.Message {
 // sendAll sends the object to the other replicas that can be reached, and to the fallbacks of the rest.
 // The caller holds mu.
 func (r *replication) sendAll() {
-	if r.originPos >= 0 && r.assigned.fallback[r.originPos] != 0 {
-		r.originPos = -1 // it has just come back, and does not get the object
+	if r.to.OriginPos >= 0 && r.assigned.Fallback[r.to.OriginPos] != 0 {
+		r.to.OriginPos = -1 // it has just come back, and does not get the object
 	}
 	m := r.message()
-	r.tally.bad, r.relays = 0, 0
-	served := r.tally.ok // this node, and the nodes that have the object already
-	if r.v.placements[r.part].ndcs > 1 {
+	r.tally.Bad, r.relays = 0, 0
+	served := r.tally.OK // this node, and the nodes that have the object already
+	if r.to.View.Placements[r.to.Partition].NumDCs > 1 {
 		served |= r.relay(m)
 	}
-	for i := range r.v.lists[r.part] {
+	for i := range r.to.View.Lists[r.to.Partition] {
 		if served>>uint(i)&1 != 0 {
 			continue
 		}
@@ -42,28 +42,28 @@ func (r *replication) sendAll() {
 			r.replace(i)
 		}
 	}
-	r.c.putMessage(m)
+	r.c.node.PutMessage(m)
 }
 
 // resend is send for a position that sendAll has not served. The caller holds mu.
 func (r *replication) resend(pos int) bool {
 	m := r.message()
-	defer r.c.putMessage(m)
+	defer r.c.node.PutMessage(m)
 	return r.send(m, pos)
 }
 
 // send sends the object to the node that serves a position; false when it cannot be reached. The
 // caller holds mu.
 func (r *replication) send(m *wire.Message, pos int) bool {
-	to := r.v.nodeAt(r.part, pos, &r.assigned)
+	to := r.to.View.NodeAt(r.to.Partition, pos, &r.assigned)
 	m.Flags &^= wire.Fallback
-	if r.assigned.fallback[pos] != 0 {
+	if r.assigned.Fallback[pos] != 0 {
 		m.Flags |= wire.Fallback
-		m.Target, m.Origin, m.Body = r.v.idAt(r.part, pos), 0, nil
+		m.Target, m.Origin, m.Body = r.to.View.IDAt(r.to.Partition, pos), 0, nil
 	}
-	reached := to.reachNow() >= Slow
-	if !reached || r.assigned.fallback[pos] != 0 {
-		r.c.bypassed(r.v, r.part)
+	reached := to.Reach() >= Slow
+	if !reached || r.assigned.Fallback[pos] != 0 {
+		r.c.node.NoteBypass(r.to.View, r.to.Partition)
 	}
-	return reached && r.c.send(to.id, r.v, m) == nil
+	return reached && r.c.node.Send(to.ID, r.to.View, m) == nil
 }

@@ -21,7 +21,7 @@ func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 				first, second, third := list[0], list[1], list[2]
 				first.submit("set", "k", "a")
 				tc.deliverAll()
-				list[entry].SetReach(first.id, reach)
+				list[entry].node.SetReach(first.id, reach)
 				w := list[entry].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "b")
 				tc.deliverBetween(third, second)
 				tc.deliverBetween(second, third)

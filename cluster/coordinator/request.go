@@ -8,3 +8,6 @@ type (
 	Completer = op.Completer
 	Sender    = op.Sender
 )
+
+// Node is what Coordinator.State returns.
+type Node = nodeState

@@ -16,12 +16,12 @@ import (
 // copying, switched and done. It has a key of the partition, and the nodes by their role.
 type transferTest struct {
 	*testCluster
-	rings    [4]*ring.Ring
-	key      string
-	part     ring.Partition
-	from, to *testNode
-	staying  []*testNode // replicas before and after the transfer
-	outside  *testNode   // never stores the partition
+	rings     [4]*ring.Ring
+	key       string
+	partition ring.Partition
+	from, to  *testNode
+	staying   []*testNode // replicas before and after the transfer
+	outside   *testNode   // never stores the partition
 }
 
 // newTransferTest starts a transferTest of five nodes.
@@ -53,38 +53,38 @@ func newTransferTestOf(t *testing.T, count, pos int, more ...func(*Options)) *tr
 		for p := range ring.Partition(j.ring.Q) {
 			tr, ok := planned.TransferOf(p)
 			if ok && tr.From == leaver && tr.To != 0 && j.ring.Replicas(p)[pos] == leaver {
-				j.rings[0], j.part, j.from, j.to = planned, p, j.nodes[leaver], j.nodes[tr.To]
+				j.rings[0], j.partition, j.from, j.to = planned, p, j.nodes[leaver], j.nodes[tr.To]
 				break
 			}
 		}
 	}
 	for i, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch, ring.Finish} {
-		next, err := step(j.rings[i], j.to.id, []ring.Partition{j.part})
+		next, err := step(j.rings[i], j.to.id, []ring.Partition{j.partition})
 		if err != nil {
 			t.Fatal(err)
 		}
 		j.rings[i+1] = next
 	}
-	for _, id := range j.ring.Replicas(j.part) {
+	for _, id := range j.ring.Replicas(j.partition) {
 		if id != j.from.id {
 			j.staying = append(j.staying, j.nodes[id])
 		}
 	}
 	for id, n := range j.nodes {
-		if id != j.to.id && !j.ring.Holds(j.part, id) {
+		if id != j.to.id && !j.ring.Holds(j.partition, id) {
 			j.outside = n
 		}
 	}
-	for i := 0; j.ring.PartitionOf(ring.TokenOf(0, []byte(j.key))) != j.part; i++ {
+	for i := 0; j.ring.PartitionOf(ring.TokenOf(0, []byte(j.key))) != j.partition; i++ {
 		j.key = fmt.Sprint("key", i)
 	}
 	return j
 }
 
-// adoptRing gives a ring to the nodes that have an older one.
+// AdoptRing gives a ring to the nodes that have an older one.
 func (j *transferTest) adoptRing(r *ring.Ring, nodes ...*testNode) {
 	for _, n := range nodes {
-		if r.Epoch > n.view.Load().epoch {
+		if r.Epoch > n.node.View().Epoch {
 			n.SetRing(r, false)
 		}
 	}
@@ -122,7 +122,7 @@ func (j *transferTest) fetchRing() bool {
 	b := j.newerRings[0]
 	j.newerRings = j.newerRings[1:]
 	j.mu.Unlock()
-	j.adoptRing(j.nodes[b[1]].view.Load().ring, j.nodes[b[0]])
+	j.adoptRing(j.nodes[b[1]].node.View().Ring, j.nodes[b[0]])
 	return true
 }
 
@@ -152,7 +152,7 @@ func (j *transferTest) copyRecords() {
 	to.mu.Lock()
 	maps.Copy(to.records, from.records)
 	to.mu.Unlock()
-	j.to.CaughtUp(j.part)
+	j.to.node.CaughtUp(j.partition)
 }
 
 // Requests during a ring change run once, and have the usual replies. No node needs to know the new
@@ -183,12 +183,12 @@ func runDuringRingChange(t *testing.T, name string, pos, step int, kind string, 
 	defer func() {
 		for _, n := range j.all() {
 			n.stop()
-			n.o.Replica.Close()
+			n.node.Options.Replica.Close()
 		}
 	}()
 	before, after := j.rings[step], j.rings[step+1]
 	j.adoptRing(before, j.all()...)
-	primary := j.nodes[before.Replicas(j.part)[0]]
+	primary := j.nodes[before.Replicas(j.partition)[0]]
 	value := "v"
 	w := primary.submitAt(op.Levels{W: op.All}, "set", j.key, "v")
 	j.finish(w)
@@ -221,8 +221,8 @@ func runDuringRingChange(t *testing.T, name string, pos, step int, kind string, 
 		}
 	}
 	for _, n := range j.all() {
-		if n.Waiting() > 0 {
-			t.Errorf("%s: %d requests wait at %v", name, n.Waiting(), n.id)
+		if n.node.Waiting() > 0 {
+			t.Errorf("%s: %d requests wait at %v", name, n.node.Waiting(), n.id)
 		}
 	}
 }

@@ -1,18 +1,16 @@
 package coordinator
 
-import (
-	"kvstore/cluster/types/collection"
-)
+import "kvstore/cluster/types/collection"
 
 // Standing implements collection.Writer.
 func (r *runner) Standing() collection.Standing {
-	c, v, part := r.to.c, r.to.v, r.to.part
-	sole, settled := r.call.Strict() || r.Alone(), v.local[part] >= 0 && !c.isUnsettled(part)
+	c, v, partition := r.c, r.to.View, r.to.Partition
+	sole, settled := r.call.Strict() || r.Alone(), v.Local[partition] >= 0 && !c.node.IsUnsettled(partition)
 	return collection.Standing{
-		Self:      c.incarnation(v, part),
+		Self:      c.node.Incarnation(v, partition),
 		Sole:      sole,
-		Filled:    v.local[part] >= 0 && c.own.Lacks(part) == 0,
-		First:     v.local[part] == 0 && settled,
+		Filled:    v.Local[partition] >= 0 && c.node.Owner.Lacks(partition) == 0,
+		First:     v.Local[partition] == 0 && settled,
 		Unsettled: !sole && !settled,
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -16,44 +17,44 @@ const snapshotHedge = 20 * time.Millisecond
 
 // snapshotRead is a Snapshot that waits for replicas.
 type snapshotRead struct {
-	c *Coordinator
+	c *txnCoordinator
 
-	mu     sync.Mutex  // guards all below
-	id     uint64      // 0 once the request is complete
-	req    *op.Request // has the reply of the first answer
-	v      *view
-	part   ring.Partition
-	tally  tally
-	asked  uint64
-	digest uint64       // of the first answer
-	msg    wire.Message // the question
+	mu        sync.Mutex  // guards all below
+	id        uint64      // 0 once the request is complete
+	req       *op.Request // has the reply of the first answer
+	v         *view
+	partition ring.Partition
+	tally     tally
+	asked     uint64
+	digest    uint64       // of the first answer
+	msg       wire.Message // the question
 }
 
-// submitSnapshot begins a Snapshot that the replicas of t have to answer.
-func (c *Coordinator) submitSnapshot(v *view, token ring.Token, r *op.Request, t tally, l op.Levels) {
-	part, size := v.ring.PartitionOf(token), sizeOf(nil, r.Args)
-	usable, prompt, _ := v.survey(part)
-	t.bad = ^usable
-	if t.hopeless() || size > maxKept || len(r.Args) > maxInlineSteps {
+// SubmitSnapshot begins a Snapshot that the replicas of t have to answer.
+func (c *txnCoordinator) SubmitSnapshot(v *view, token ring.Token, r *op.Request, t tally, l op.Levels) {
+	partition, size := v.Ring.PartitionOf(token), sizeOf(nil, r.Args)
+	usable, prompt, _ := v.Survey(partition)
+	t.Bad = ^usable
+	if t.Hopeless() || size > maxKept || len(r.Args) > maxInlineSteps {
 		endSnapshot(r, op.ErrNoSnapshot)
 		return
 	}
 	q := snapshotQuery{v: v, token: token, level: l.R, args: r.Args}
 	var digest, local uint64
-	if _, from := t.missing(0); v.local[part] >= 0 {
-		local = from & (1 << uint(v.local[part]))
+	if _, from := t.Missing(0); v.Local[partition] >= 0 {
+		local = from & (1 << uint(v.Local[partition]))
 	}
 	if local != 0 {
 		var err error
 		if r.Out, digest, err = c.readSnapshot(&q, r.Out[:0], false); err == nil {
-			t.ok = local
+			t.OK = local
 		}
-		if t.met() || err == op.ErrNoSnapshot {
+		if t.Met() || err == op.ErrNoSnapshot {
 			endSnapshot(r, err)
 			return
 		}
 	}
-	s := &snapshotRead{c: c, req: r, v: v, part: part, tally: t, asked: local, digest: digest}
+	s := &snapshotRead{c: c, req: r, v: v, partition: partition, tally: t, asked: local, digest: digest}
 	s.msg = wire.Message{Kind: wire.Branch, Method: branchSnapshot, R: int16(l.R), Digest: uint64(token), Body: make([]byte, 0, size+3*len(r.Args))}
 	for _, a := range r.Args {
 		s.msg.Body = appendString(s.msg.Body, a)
@@ -69,40 +70,40 @@ func endSnapshot(r *op.Request, err error) {
 // start asks as many replicas as the level needs, in the order of the preference list.
 func (s *snapshotRead) start(prompt uint64, timeout time.Duration) {
 	c := s.c
-	id, ok := c.pending.add(s, len(s.msg.Body)+len(s.req.Out))
+	id, ok := c.node.Waiters.Add(s, len(s.msg.Body)+len(s.req.Out))
 	if !ok {
-		c.refuse(s.req, op.ErrOverloaded)
+		c.node.Refuse(s.req, op.ErrOverloaded)
 		return
 	}
 	s.mu.Lock()
 	s.id, s.msg.ID = id, id
-	if s.asked != s.tally.ok { // the local copy needs the disk
-		ok = c.serveSnapshotLater(s.v, &s.msg, func(m *wire.Message) { s.receive(id, s.v.self, m) })
+	if s.asked != s.tally.OK { // the local copy needs the disk
+		ok = c.serveSnapshotLater(s.v, &s.msg, func(m *wire.Message) { s.Receive(id, s.v.Self, m) })
 	}
 	wait := snapshotHedge
-	for _, from := s.tally.missing(s.asked); from != 0; _, from = s.tally.missing(s.asked) {
+	for _, from := s.tally.Missing(s.asked); from != 0; _, from = s.tally.Missing(s.asked) {
 		pos := first(from, prompt&from)
 		s.ask(pos)
-		wait = max(wait, s.v.peerAt(s.part, pos).hedgeDelay())
+		wait = max(wait, s.v.PeerAt(s.partition, pos).HedgeDelay())
 	}
-	ok = ok && c.timers.set(id, timerHedge, min(wait, timeout))
+	ok = ok && c.node.Timers.Set(id, timerHedge, min(wait, timeout))
 	s.unlock(!ok)
 }
 
 // ask sends the question to a replica. The caller holds mu.
 func (s *snapshotRead) ask(pos int) {
-	if s.tally.ok != 0 {
+	if s.tally.OK != 0 {
 		s.msg.Flags = wire.DigestOnly
 	}
 	s.asked |= 1 << uint(pos)
-	if s.c.send(s.v.peerAt(s.part, pos).id, s.v, &s.msg) != nil {
-		s.tally.bad |= 1 << uint(pos)
+	if s.c.node.Send(s.v.PeerAt(s.partition, pos).ID, s.v, &s.msg) != nil {
+		s.tally.Bad |= 1 << uint(pos)
 	}
 }
 
 // askRest asks the other replicas that count for the level. The caller holds mu.
 func (s *snapshotRead) askRest() {
-	_, from := s.tally.missing(s.tally.ok)
+	_, from := s.tally.Missing(s.tally.OK)
 	for set := from &^ s.asked; set != 0; set &= set - 1 {
 		s.ask(bits.TrailingZeros64(set))
 	}
@@ -120,12 +121,12 @@ func (s *snapshotRead) lock() bool {
 // unlock unlocks the read, and completes its request if the outcome is known.
 func (s *snapshotRead) unlock(failed bool) {
 	var err error
-	if failed || s.tally.hopeless() {
+	if failed || s.tally.Hopeless() {
 		err = op.ErrNoSnapshot
 	}
-	done := err != nil || s.tally.met()
+	done := err != nil || s.tally.Met()
 	if done {
-		s.c.pending.remove(s.id)
+		s.c.node.Waiters.Remove(s.id)
 		s.id = 0
 	}
 	if s.mu.Unlock(); done {
@@ -133,39 +134,39 @@ func (s *snapshotRead) unlock(failed bool) {
 	}
 }
 
-// receive implements waiter.
-func (s *snapshotRead) receive(_ uint64, from ring.NodeID, m *wire.Message) {
-	pos := s.v.replicaPosition(s.part, from)
+// Receive implements waiter.
+func (s *snapshotRead) Receive(_ uint64, from ring.NodeID, m *wire.Message) {
+	pos := s.v.ReplicaPosition(s.partition, from)
 	if pos < 0 || !s.lock() {
 		return
 	}
-	body := fields{rest: m.Body}
-	digest := body.word()
-	if s.tally.ok == 0 {
-		s.digest, s.req.Out = digest, append(s.req.Out[:0], body.rest...)
+	body := codec.NewReader(m.Body)
+	digest := body.LittleUint64()
+	if s.tally.OK == 0 {
+		s.digest, s.req.Out = digest, append(s.req.Out[:0], body.Rest()...)
 	}
-	s.tally.ok |= 1 << uint(pos)
-	isValid := m.Status == wire.OK && !body.bad && m.Epoch == s.v.epoch
+	s.tally.OK |= 1 << uint(pos)
+	isValid := m.Status == wire.OK && !body.Failed() && m.Epoch == s.v.Epoch
 	s.unlock(!isValid || digest != s.digest)
 }
 
-// lost implements waiter.
-func (s *snapshotRead) lost(_ uint64, node ring.NodeID) {
-	if pos := s.v.replicaPosition(s.part, node); pos >= 0 && s.lock() {
-		if s.tally.bad |= 1 << uint(pos) &^ s.tally.ok; s.tally.bad&s.asked != 0 {
+// Lost implements waiter.
+func (s *snapshotRead) Lost(_ uint64, node ring.NodeID) {
+	if pos := s.v.ReplicaPosition(s.partition, node); pos >= 0 && s.lock() {
+		if s.tally.Bad |= 1 << uint(pos) &^ s.tally.OK; s.tally.Bad&s.asked != 0 {
 			s.askRest()
 		}
 		s.unlock(false)
 	}
 }
 
-// wake implements waiter. Besides its deadline, a new ring and Close end the read.
-func (s *snapshotRead) wake(id uint64, why timer) {
+// Wake implements waiter. Besides its deadline, a new ring and Close end the read.
+func (s *snapshotRead) Wake(id uint64, why timer) {
 	if !s.lock() {
 		return
 	}
-	if why == timerHedge && !s.c.overloaded() {
+	if why == timerHedge && !s.c.reads.IsOverloaded() {
 		s.askRest()
 	}
-	s.unlock(why != timerHedge || !s.c.timers.set(id, timerDeadline, silentAfter))
+	s.unlock(why != timerHedge || !s.c.node.Timers.Set(id, timerDeadline, silentAfter))
 }

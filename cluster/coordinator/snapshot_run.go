@@ -7,6 +7,7 @@ import (
 	"math/bits"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -25,31 +26,31 @@ type snapshotQuery struct {
 }
 
 // acceptSnapshot answers the Snapshot of another node.
-func (c *Coordinator) acceptSnapshot(v *view, from ring.NodeID, m *wire.Message) {
-	reply := func(answer *wire.Message) { _ = c.send(from, v, answer) } // the other node notices a lost connection
+func (c *txnCoordinator) acceptSnapshot(v *view, from ring.NodeID, m *wire.Message) {
+	reply := func(answer *wire.Message) { _ = c.node.Send(from, v, answer) } // the other node notices a lost connection
 	if answer := c.serveSnapshot(v, m, false); answer != nil {
 		reply(answer)
 	} else if !c.serveSnapshotLater(v, m, reply) {
-		c.reject(from, m, wire.Overloaded, "")
+		c.node.Reject(from, m, wire.Overloaded, "")
 	}
 }
 
 // serveSnapshotLater answers a question on a goroutine. It returns false if too many run.
-func (c *Coordinator) serveSnapshotLater(v *view, m *wire.Message, reply func(*wire.Message)) bool {
+func (c *txnCoordinator) serveSnapshotLater(v *view, m *wire.Message, reply func(*wire.Message)) bool {
 	kept := *m
 	kept.Body = bytes.Clone(m.Body)
-	return c.spawn(len(m.Body), func() { reply(c.serveSnapshot(v, &kept, true)) })
+	return c.node.Tasks.Go(len(m.Body), func() { reply(c.serveSnapshot(v, &kept, true)) })
 }
 
 // serveSnapshot returns the answer to a question; nil if that needs the disk and block is false.
-func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.Message {
+func (c *txnCoordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.Message {
 	const digestSize = 8
-	answer := &wire.Message{Kind: wire.WriteReply, ID: m.ID, Epoch: v.epoch, Status: wire.Failed}
-	q, body := snapshotQuery{v: v, token: ring.Token(m.Digest), level: op.Level(m.R), args: make([][]byte, 0, 16)}, fields{rest: m.Body}
-	for body.more() && len(q.args) < maxInlineSteps {
-		q.args = append(q.args, body.string())
+	answer := &wire.Message{Kind: wire.WriteReply, ID: m.ID, Epoch: v.Epoch, Status: wire.Failed}
+	q, body := snapshotQuery{v: v, token: ring.Token(m.Digest), level: op.Level(m.R), args: make([][]byte, 0, 16)}, codec.NewReader(m.Body)
+	for body.More() && len(q.args) < maxInlineSteps {
+		q.args = append(q.args, body.Bytes())
 	}
-	if body.bad || body.more() || q.token >= ring.TokenEnd {
+	if body.Failed() || body.More() || q.token >= ring.TokenEnd {
 		return answer
 	}
 	out, digest, err := c.readSnapshot(&q, make([]byte, digestSize, 1024), block)
@@ -68,26 +69,26 @@ func (c *Coordinator) serveSnapshot(v *view, m *wire.Message, block bool) *wire.
 
 // readSnapshot runs a query on the local copy. It appends the reply to out, and returns a digest of the
 // records. The error is ErrNoSnapshot, or errDetach if it would have to wait and block is false.
-func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
-	programs, part := c.txns.programs.Load(), q.v.ring.PartitionOf(q.token)
-	if programs == nil || q.v.local[part] < 0 || c.own.Lacks(part) != 0 {
+func (c *txnCoordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
+	programs, partition := c.writes.Programs(), q.v.Ring.PartitionOf(q.token)
+	if programs == nil || q.v.Local[partition] < 0 || c.node.Owner.Lacks(partition) != 0 {
 		return out, 0, op.ErrNoSnapshot
 	}
-	r := c.txns.snapshots.Get().(*snapshotRun)
+	r := c.snapshots.Get().(*snapshotRun)
 	if r.query, r.block = *q, block; block {
-		r.run(*programs, out) // fills the cache, without the lock
+		r.run(programs, out) // fills the cache, without the lock
 	}
 	if r.group.LockSlot(q.token, block) {
-		out = r.run(*programs, out)
+		out = r.run(programs, out)
 		r.group.Unlock()
 	} else {
 		r.err = errDetach
 	}
-	if digest, err = r.digest, r.err; c.view.Load() != q.v {
+	if digest, err = r.digest, r.err; c.node.View() != q.v {
 		err = op.ErrNoSnapshot
 	}
 	if r.query, r.call = (snapshotQuery{}), (op.Run{}); !r.s.Oversized() {
-		c.txns.snapshots.Put(r)
+		c.snapshots.Put(r)
 	}
 	return out, digest, err
 }
@@ -95,7 +96,7 @@ func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ 
 // snapshotRun is a run of a program on the stored records. It implements Tx. Whatever else than reading
 // strings the program asks for ends it with ErrNoSnapshot.
 type snapshotRun struct {
-	c     *Coordinator
+	c     *txnCoordinator
 	group *replica.Group
 	s     replica.Scratch
 	call  op.Run
@@ -135,15 +136,15 @@ func (r *snapshotRun) read(s *op.Step) error {
 	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*op.Large {
 		return op.ErrNoSnapshot
 	}
-	o, part := &r.s.Object, q.v.ring.PartitionOf(key.Token)
-	needsLeader := o.Term != 0 && (!r.c.vouches(key.Token, o) || r.c.mayHaveExpired(o, r.now))
-	if q.level.IsMajority(q.v.placements[part].n) && (!r.c.votes(part) || needsLeader) {
+	o, partition := &r.s.Object, q.v.Ring.PartitionOf(key.Token)
+	needsLeader := o.Term != 0 && (!r.c.node.Vouches(key.Token, o) || r.c.node.MayHaveExpired(o, r.now))
+	if q.level.IsMajority(q.v.Placements[partition].N) && (!r.c.node.Votes(partition) || needsLeader) {
 		return op.ErrNoSnapshot
 	}
 	const odd = 0x9e3779b97f4a7c15 // spreads the bits, so that the order of the records counts
 	r.digest = bits.RotateLeft64(r.digest*odd, 31) + recordDigest(&r.s)
 	c := &r.call
-	c.Call = op.Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: q.v.ring.ClusterID, Out: s.Out}
+	c.Call = op.Call{Args: s.Args, Key: s.Key, DB: s.DB, Proto: s.Proto, ClusterID: q.v.Ring.ClusterID, Out: s.Out}
 	if c.Load(&r.s.Object, r.now, r.s.Buf[:0]); c.Do(s.Op) != nil {
 		return op.ErrNoSnapshot
 	}
@@ -152,7 +153,7 @@ func (r *snapshotRun) read(s *op.Step) error {
 }
 
 func (r *snapshotRun) isHeld(t ring.Token) bool {
-	return r.c.queues.isHeld(t) || r.c.isPending(t)
+	return r.c.writes.IsHeld(t) || r.c.node.HasPendingEffect(t)
 }
 
 // Detached implements Tx.
@@ -183,4 +184,4 @@ func (r *snapshotRun) AfterCommit(func()) { r.err = op.ErrNoSnapshot }
 func (r *snapshotRun) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.Detach() }
 
 // Context implements Tx.
-func (r *snapshotRun) Context() context.Context { return r.c.txns.ctx }
+func (r *snapshotRun) Context() context.Context { return r.c.node.Tasks.Context() }

@@ -18,59 +18,59 @@ type Elections interface {
 	Want(p ring.Partition, waiter uint64)
 }
 
-// keeps reports whether a rule of strict keys is in force.
-func (c *Coordinator) keeps(r term.Rule) bool { return c.o.Terms.Keeps(r) }
+// KeepsRule reports whether a rule of strict keys is in force.
+func (n *nodeState) KeepsRule(r term.Rule) bool { return n.Options.Terms.Keeps(r) }
 
-// isLinearizable reports whether a request in a mode and at a level asks to be linearizable.
-func (c *Coordinator) isLinearizable(v *view, p ring.Partition, mode op.Mode, l op.Level) bool {
-	return mode == op.Strict && c.o.Terms != nil && l.IsMajority(v.placements[p].n)
+// IsLinearizable reports whether a request in a mode and at a level asks to be linearizable.
+func (n *nodeState) IsLinearizable(v *view, p ring.Partition, mode op.Mode, l op.Level) bool {
+	return mode == op.Strict && n.Options.Terms != nil && l.IsMajority(v.Placements[p].N)
 }
 
-// makesStrict reports whether a write makes its key strict.
-func (c *Coordinator) makesStrict(v *view, p ring.Partition, l op.Levels) bool {
-	return c.isLinearizable(v, p, l.Mode, l.W)
+// MakesStrict reports whether a write makes its key strict.
+func (n *nodeState) MakesStrict(v *view, p ring.Partition, l op.Levels) bool {
+	return n.IsLinearizable(v, p, l.Mode, l.W)
 }
 
-// votes reports whether the records of the local copy count for strict requests.
-func (c *Coordinator) votes(p ring.Partition) bool {
-	return c.o.Terms == nil || c.o.Terms.At(p).Standing() == term.Votes
+// Votes reports whether the records of the local copy count for strict requests.
+func (n *nodeState) Votes(p ring.Partition) bool {
+	return n.Options.Terms == nil || n.Options.Terms.At(p).Standing() == term.Votes
 }
 
-// vouches is term.State.Vouches for an object that was just read.
-func (c *Coordinator) vouches(t ring.Token, o *vclock.Object) bool {
-	return o.Term == 0 || c.o.Terms.Of(t).Vouches(o)
+// Vouches is term.State.Vouches for an object that was just read.
+func (n *nodeState) Vouches(t ring.Token, o *vclock.Object) bool {
+	return o.Term == 0 || n.Options.Terms.Of(t).Vouches(o)
 }
 
 // HasLate reports whether this node replicates a partition, and does not vouch for all of its records.
-func (c *Coordinator) HasLate(p ring.Partition) bool {
-	v := c.view.Load()
-	isReplica := v != nil && int(p) < len(v.local) && v.local[p] >= 0
-	return isReplica && c.o.Terms != nil && c.o.Terms.At(p).HasLate()
+func (n *nodeState) HasLate(p ring.Partition) bool {
+	v := n.View()
+	isReplica := v != nil && int(p) < len(v.Local) && v.Local[p] >= 0
+	return isReplica && n.Options.Terms != nil && n.Options.Terms.At(p).HasLate()
 }
 
-// mayHaveExpired reports whether only the leader can tell if a strict object still lives.
-func (c *Coordinator) mayHaveExpired(o *vclock.Object, now int64) bool {
+// MayHaveExpired reports whether only the leader can tell if a strict object still lives.
+func (n *nodeState) MayHaveExpired(o *vclock.Object, now int64) bool {
 	_, deadline := o.Shown()
-	return o.Term != 0 && vclock.Expired(deadline, now) && c.keeps(term.Expiry)
+	return o.Term != 0 && vclock.Expired(deadline, now) && n.KeepsRule(term.Expiry)
 }
 
-// millis returns the node's clock as the leaders of strict keys use it. now is from time.Now.
-func (c *Coordinator) millis(now time.Time) int64 { return c.o.Clock.Physical(now).UnixMilli() }
+// Millis returns the node's clock as the leaders of strict keys use it. now is from time.Now.
+func (n *nodeState) Millis(now time.Time) int64 { return n.Options.Clock.Physical(now).UnixMilli() }
 
-// promiseFor returns the object of an answer that reports an error. With wire.Superseded, that is the
+// PromiseFor returns the object of an answer that reports an error. With wire.Superseded, that is the
 // partition (2) and its promised term (4), big endian.
-func (c *Coordinator) promiseFor(err error, t ring.Token) []byte {
+func (n *nodeState) PromiseFor(err error, t ring.Token) []byte {
 	if !errors.Is(err, term.ErrSuperseded) {
 		return nil
 	}
-	p := c.view.Load().ring.PartitionOf(t)
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(nil, uint16(p)), uint32(c.o.Terms.At(p).Promised()))
+	p := n.View().Ring.PartitionOf(t)
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(nil, uint16(p)), uint32(n.Options.Terms.At(p).Promised()))
 }
 
-// superseded ends the tenure that a replica has refused, even if its request needed no more answers.
-func (c *Coordinator) superseded(m *wire.Message) {
-	if v := c.view.Load(); v != nil && len(m.Object) == 6 && int(binary.BigEndian.Uint16(m.Object)) < len(v.states) {
+// NoteSuperseded ends the tenure that a replica has refused, even if its request needed no more answers.
+func (n *nodeState) NoteSuperseded(m *wire.Message) {
+	if v := n.View(); v != nil && len(m.Object) == 6 && int(binary.BigEndian.Uint16(m.Object)) < v.Ring.Q {
 		// After an error the replica refuses the next request too.
-		_ = c.o.Terms.At(ring.Partition(binary.BigEndian.Uint16(m.Object))).Raise(vclock.Term(binary.BigEndian.Uint32(m.Object[2:])))
+		_ = n.Options.Terms.At(ring.Partition(binary.BigEndian.Uint16(m.Object))).Raise(vclock.Term(binary.BigEndian.Uint32(m.Object[2:])))
 	}
 }

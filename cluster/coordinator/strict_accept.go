@@ -14,7 +14,7 @@ import (
 // mergeStrict is merge where either side is strict. A leader's object obeys the promise. That of a repair
 // or a hint is stored in any case, but may not count. flushed says that s.Other has lost siblings.
 func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error) {
-	r, held, sent := t.c.o.Replica, &s.Object, &s.Other
+	r, held, sent := t.c.node.Options.Replica, &s.Object, &s.Other
 	if sent.Term == 0 {
 		t.overrule(s)
 		return nil, nil
@@ -42,11 +42,11 @@ func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error
 // obey checks a leader's term against the promise, and notes whether this node's answer counts. The
 // partner of a replica counts only together with that one, and so needs no standing.
 func (t *mergeTask) obey(of vclock.Term) error {
-	v := t.c.view.Load()
-	p := v.ring.PartitionOf(t.key.Token)
-	state := t.c.o.Terms.At(p)
-	abstains := v.local[p] >= 0 && state.Standing() < term.Accepts
-	mayHaveEntered := v.local[p] < 0 && t.epoch > v.epoch
+	v := t.c.node.View()
+	p := v.Ring.PartitionOf(t.key.Token)
+	state := t.c.node.Options.Terms.At(p)
+	abstains := v.Local[p] >= 0 && state.Standing() < term.Accepts
+	mayHaveEntered := v.Local[p] < 0 && t.epoch > v.Epoch
 	if abstains || mayHaveEntered {
 		t.uncounted = true
 	}
@@ -61,26 +61,26 @@ func (t *mergeTask) overrule(s *replica.Scratch) {
 	if t.stale = t.flags&(wire.Repair|wire.Covering) != wire.Repair; t.stale {
 		t.enc = append(t.enc[:0], record(s)...)
 	}
-	if !s.Object.Context.CoversAll(&s.Other.Context) && t.c.Metrics.StrictOverruled.Add(1)%1024 == 1 {
-		t.c.o.Logger.Warn().Bytes("key", t.key.Name).Msg("a write of the default mode is dropped, because its node did not know that the key is strict")
+	if !s.Object.Context.CoversAll(&s.Other.Context) && t.c.node.Metrics.StrictOverruled.Add(1)%1024 == 1 {
+		t.c.node.Options.Logger.Warn().Bytes("key", t.key.Name).Msg("a write of the default mode is dropped, because its node did not know that the key is strict")
 	}
 }
 
-// acceptCollect answers the read of a leader. The record comes after all writes of earlier terms.
-func (c *Coordinator) acceptCollect(v *view, from ring.NodeID, m *wire.Message) {
-	if err := c.o.Terms.Of(m.Token).Obey(vclock.Term(m.Origin)); err != nil {
-		_ = c.send(from, v, &wire.Message{
-			Kind: wire.ReadReply, ID: m.ID, Status: statusOf(err), Object: c.promiseFor(err, m.Token), Body: []byte(err.Error()),
+// AcceptCollect answers the read of a leader. The record comes after all writes of earlier terms.
+func (c *readCoordinator) AcceptCollect(v *view, from ring.NodeID, m *wire.Message) {
+	if err := c.node.Options.Terms.Of(m.Token).Obey(vclock.Term(m.Origin)); err != nil {
+		_ = c.node.Send(from, v, &wire.Message{
+			Kind: wire.ReadReply, ID: m.ID, Status: statusOf(err), Object: c.node.PromiseFor(err, m.Token), Body: []byte(err.Error()),
 		}) // the other node notices a lost connection
 		return
 	}
-	if c.o.Replica.AwaitKey(m.Token, false) {
-		c.acceptRead(v, from, m)
+	if c.node.Options.Replica.AwaitKey(m.Token, false) {
+		c.AcceptRead(v, from, m)
 		return
 	}
 	kept := *m
 	kept.Key = bytes.Clone(m.Key)
-	if !c.spawn(len(m.Key), func() { c.o.Replica.AwaitKey(kept.Token, true); c.acceptRead(v, from, &kept) }) {
-		c.reject(from, m, statusOf(op.ErrOverloaded), "")
+	if !c.node.Tasks.Go(len(m.Key), func() { c.node.Options.Replica.AwaitKey(kept.Token, true); c.AcceptRead(v, from, &kept) }) {
+		c.node.Reject(from, m, statusOf(op.ErrOverloaded), "")
 	}
 }

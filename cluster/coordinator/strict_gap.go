@@ -36,7 +36,7 @@ const (
 )
 
 // HasGaps reports whether this node is fetching a strict collection of which it has missed a part.
-func (c *Coordinator) HasGaps() bool {
+func (c *readCoordinator) HasGaps() bool {
 	c.gaps.mu.Lock()
 	defer c.gaps.mu.Unlock()
 	return len(c.gaps.waiting) > 0
@@ -49,7 +49,7 @@ func (t *mergeTask) awaitGap() bool {
 	}
 	t.pulls++
 	t.Keep()
-	c, g, key, name := t.c, &t.c.gaps, t.key, keyName{t.key.DB, string(t.key.Name)}
+	c, g, key, name := t.c, &t.c.gaps, t.key, keyName{DB: t.key.DB, Name: string(t.key.Name)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	_, pulling := g.waiting[name]
@@ -59,7 +59,7 @@ func (t *mergeTask) awaitGap() bool {
 	g.waiting[name], g.bytes = append(g.waiting[name], t), g.bytes+t.Size()+gapTaskSize
 	if !pulling {
 		key.Name = bytes.Clone(key.Name)
-		c.o.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) { c.closeGap(ctx, key, name) })
+		c.node.Options.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) { c.closeGap(ctx, key, name) })
 	}
 	return true
 }
@@ -80,41 +80,41 @@ func (g *gaps) next(name keyName) *mergeTask {
 
 // closeGap pulls a collection, and merges the parts that have waited. It pulls again for parts that
 // still do not fit.
-func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name keyName) {
+func (c *readCoordinator) closeGap(ctx context.Context, key replica.Key, name keyName) {
 	pulls := uint8(0)
 	for t := c.gaps.next(name); t != nil; t = c.gaps.next(name) {
 		if t.pulls > pulls {
 			pulls = t.pulls
-			c.Metrics.Repairs.Add(1)
-			if err := c.pull(ctx, key, t.from, replica.Trust{}); err != nil {
-				c.o.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
+			c.node.Metrics.Repairs.Add(1)
+			if err := c.Pull(ctx, key, t.from, replica.Trust{}); err != nil {
+				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
 			}
 		}
 		if t.many {
 			c.mergeGroup(t)
 		} else {
-			c.o.Replica.Do(t)
+			c.node.Options.Replica.Do(t)
 		}
-		c.o.EndTurn()
+		c.node.Options.EndTurn()
 	}
 }
 
-// pull is replica.Pull for a collection that may be strict. Such a pull stores nothing before its end, so
+// Pull is replica.Pull for a collection that may be strict. Such a pull stores nothing before its end, so
 // it goes on when ctx ends, and the next caller finds less to do. A key has one pull at a time.
-func (c *Coordinator) pull(ctx context.Context, key replica.Key, from ring.NodeID, trust replica.Trust) error {
+func (c *readCoordinator) Pull(ctx context.Context, key replica.Key, from ring.NodeID, trust replica.Trust) error {
 	key.Name = bytes.Clone(key.Name)
-	name, ended := keyName{key.DB, string(key.Name)}, make(chan struct{})
+	name, ended := keyName{DB: key.DB, Name: string(key.Name)}, make(chan struct{})
 	peer := func(ctx context.Context, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithTimeout(ctx, pullStepWithin)
 		defer cancel()
-		return c.o.Collections.AskElements(ctx, from, request)
+		return c.node.Options.Collections.AskElements(ctx, from, request)
 	}
 	var err error
 	for other := true; other; {
 		var running any
 		if running, other = c.gaps.pulls.LoadOrStore(name, ended); !other {
-			c.o.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) {
-				err = c.o.Replica.Pull(key, func(request []byte) ([]byte, error) { return peer(ctx, request) }, trust)
+			c.node.Options.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) {
+				err = c.node.Options.Replica.Pull(key, func(request []byte) ([]byte, error) { return peer(ctx, request) }, trust)
 				c.gaps.pulls.Delete(name)
 				close(ended)
 			})
@@ -131,10 +131,10 @@ func (c *Coordinator) pull(ctx context.Context, key replica.Key, from ring.NodeI
 // leavesGaps reports whether a write that has pulled a collection need not push it. A strict leader
 // replicates the record anyway, and replicas that are behind pull it then.
 func (w *writeOp) leavesGaps() bool {
-	if !w.strict || w.state != writeReading {
+	if !w.To.Strict || w.state != writeReading {
 		return false
 	}
 	var o vclock.Object
-	held, err := w.c.o.Replica.Load(w.key)
+	held, err := w.c.node.Options.Replica.Load(w.To.Key)
 	return err == nil && o.Decode(held) == nil && o.Term != 0
 }

@@ -21,24 +21,24 @@ func raise(l op.Levels, n int) op.Levels {
 }
 
 // isIncidental reports whether the version that follows held is incidental; see vclock.Strict.
-func (r *replication) isIncidental(held *vclock.Object) bool {
+func (r *runner) isIncidental(held *vclock.Object) bool {
 	wasAsked := held.Term != 0 && !held.Incidental
-	if wasAsked || !r.levels.Raised {
+	if wasAsked || !r.to.Levels.Raised {
 		return false
 	}
-	return !r.c.HasStrictPrefix(r.key.Name) && r.c.knowsIncidental()
+	return !r.c.node.HasStrictPrefix(r.to.Key.Name) && r.c.node.KnowsIncidental()
 }
 
-func (c *Coordinator) knowsIncidental() bool {
-	return c.o.Gate == nil || c.o.Gate.Allows(vclock.IncidentalProtocol) == nil
+func (n *nodeState) KnowsIncidental() bool {
+	return n.Options.Protocols == nil || n.Options.Protocols.Allows(vclock.IncidentalProtocol) == nil
 }
 
 // raisedBit in wire.Message.Mode is op.Levels.Raised.
 const raisedBit = 0x80
 
-// modeOf returns wire.Message.Mode of a write.
-func (c *Coordinator) modeOf(l op.Levels) uint8 {
-	if l.Raised && c.knowsIncidental() {
+// ModeOf returns wire.Message.Mode of a write.
+func (n *nodeState) ModeOf(l op.Levels) uint8 {
+	if l.Raised && n.KnowsIncidental() {
 		return uint8(l.Mode) | raisedBit
 	}
 	return uint8(l.Mode)

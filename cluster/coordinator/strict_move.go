@@ -13,15 +13,15 @@ import (
 
 func (k *workingCopy) isSource() bool { return k.p.b.moves && k.key.Token == k.p.b.source }
 
-// commitsInOrder reports whether the branch moves data between strict keys.
-func (b *branch) commitsInOrder() bool {
-	isMove := b.moves && b.wrote && len(b.keys) > 1
-	return isMove && slices.ContainsFunc(b.keys, (*workingCopy).isSource) && b.hasStrict()
+// movesWithin reports whether the branch moves data between its own keys.
+func (b *branch) movesWithin() bool {
+	isMove := b.moves && b.wrote() && len(b.keys) > 1
+	return isMove && slices.ContainsFunc(b.keys, (*workingCopy).isSource)
 }
 
-// commitInOrder is commit for such a branch.
+// commitInOrder is commit for the plan orderedHere.
 func (b *branch) commitInOrder() error {
-	if err := b.renew(); err != nil || !b.claim.pin() {
+	if err := b.renew(); err != nil || !b.claim.Pin() {
 		return cmp.Or(err, errConflict)
 	}
 	others, err := b.splitOff()
@@ -38,10 +38,10 @@ func (b *branch) commitInOrder() error {
 			b.releaseChanges(allRounds)
 		}
 	}()
-	if err := others.commit(nil, false); err != nil {
+	if err := others.commit(nil, alone); err != nil {
 		return err
 	}
-	if b.commit(nil, true) != nil {
+	if b.commit(nil, together) != nil {
 		return op.ErrTimeout
 	}
 	return nil
@@ -51,36 +51,36 @@ func (b *branch) commitInOrder() error {
 func (b *branch) splitOff() (o *branch, err error) {
 	o = newBranch(b.c)
 	o.begin(b.v, b.levels, b.client, b.now, commitLease)
-	o.txn, o.writer, o.wrote, o.loaded, o.written = b.txn, b.writer, b.wrote, b.loaded, b.written
+	o.txn, o.writer, o.effect, o.loaded, o.written = b.txn, b.writer, b.effect, b.loaded, b.written
 	o.sending, o.ranAt = b.sending, b.ranAt
-	b.index, b.byPart = nil, nil
+	b.index, b.byPartition = nil, nil
 	b.keys, o.keys = divide(b.keys, (*workingCopy).isSource)
 	b.events, o.events = divide(b.events, func(e stepEvents) bool { return e.key.isSource() })
 	kept := b.keys[0].p
-	b.parts, o.parts = divide(b.parts, func(p *partWrite) bool { return p == kept })
+	b.partitions, o.partitions = divide(b.partitions, func(p *partitionWrite) bool { return p == kept })
 	var beside []*workingCopy
 	kept.keys, beside = divide(kept.keys, (*workingCopy).isSource)
-	for _, p := range o.parts {
+	for _, p := range o.partitions {
 		p.b = o
 	}
 	if len(beside) > 0 {
-		err = o.continuePart(kept, beside)
+		err = o.continuePartition(kept, beside)
 	}
 	return o, err
 }
 
-// continuePart gives keys a write of their own, under the lead and the term at which their steps ran.
-func (b *branch) continuePart(from *partWrite, keys []*workingCopy) error {
-	p, err := b.partOf(keys[0].key.Token)
+// continuePartition gives keys a write of their own, under the lead and the term at which their steps ran.
+func (b *branch) continuePartition(from *partitionWrite, keys []*workingCopy) error {
+	p, err := b.partitionOf(keys[0].key.Token)
 	if err != nil {
 		return err
 	}
-	p.keys, p.tenure, p.grant, p.depends = keys, from.tenure, b.c.own.Share(&from.grant), from.depends
+	p.keys, p.tenure, p.to.Grant, p.depends = keys, from.tenure, b.c.node.Owner.Share(&from.to.Grant), from.depends
 	for _, k := range keys {
 		k.p = p
 	}
-	if from.strict {
-		return p.becomeStrict(true)
+	if from.to.Strict {
+		return p.rep.BecomeStrict(true)
 	}
 	return nil
 }

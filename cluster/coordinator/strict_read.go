@@ -23,12 +23,11 @@ type readStrict struct {
 // chooseStrict decides whether the read is linearizable. The caller holds mu.
 func (o *readOp) chooseStrict() {
 	o.readStrict = readStrict{}
-	w, _ := o.next.(*writeOp)
-	if w != nil && w.strict {
-		o.linearizable, o.collects = true, w.grant.Tenure.Term
-	} else if o.next == nil || w != nil && w.role == forQuery {
-		o.linearizable = o.c.isLinearizable(o.v, o.part, o.levels.Mode, o.levels.R)
+	isForClient := o.next == nil
+	if w, ok := o.next.(WriteReader); ok {
+		o.collects, isForClient = w.ReadsFor()
 	}
+	o.linearizable = o.collects != 0 || isForClient && o.c.node.IsLinearizable(o.v, o.partition, o.levels.Mode, o.levels.R)
 }
 
 // notePending takes what a replica says of its journal. The caller holds mu.
@@ -40,12 +39,12 @@ func (o *readOp) notePending(is bool) {
 
 // concludeStrict is conclude for answers whose newest is strict. The caller holds mu.
 func (o *readOp) concludeStrict(behind uint64) readState {
-	if behind == 0 && o.tally.ok == o.v.placements[o.part].all() && !o.repairs {
+	if behind == 0 && o.tally.OK == o.v.Placements[o.partition].All() && !o.repairs {
 		o.unvouched = false // no replica is left that could hold a rival
 	}
 	// A leader writes the record in its own term anyway.
 	goesToLeader := o.next != nil || o.unvouched || o.pending
-	if behind == 0 || goesToLeader || !o.c.keeps(term.Finish) {
+	if behind == 0 || goesToLeader || !o.c.node.KeepsRule(term.Finish) {
 		return o.reply()
 	}
 	o.blocking, o.repairs = true, true
@@ -55,17 +54,17 @@ func (o *readOp) concludeStrict(behind uint64) readState {
 // needsLeader reports whether a client's read must not answer with a strict object: the replicas have
 // not shown that it is decided, or it may have expired.
 func (o *readOp) needsLeader(object *vclock.Object, now int64) bool {
-	if (!o.unvouched || o.v.placements[o.part].n == 1) && !o.c.mayHaveExpired(object, now) {
+	if (!o.unvouched || o.v.Placements[o.partition].N == 1) && !o.c.node.MayHaveExpired(object, now) {
 		return false
 	}
-	levels, _ := o.c.levels(o.req.Effective, false)
-	return o.c.isLinearizable(o.v, o.v.ring.PartitionOf(o.key.Token), levels.Mode, levels.R)
+	levels, _ := o.c.node.LevelsAndTimeout(o.req.Effective, false)
+	return o.c.node.IsLinearizable(o.v, o.v.Ring.PartitionOf(o.key.Token), levels.Mode, levels.R)
 }
 
 // queryLeader is query for a strict key. It asks again while the leader changes.
-func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
+func (c *writeCoordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
 	if q.ID == 0 {
-		c.Metrics.StrictLeaderReads.Add(1)
+		c.node.Metrics.StrictLeaderReads.Add(1)
 	}
 	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(ringWait) {
 		err := c.query(ctx, r, q)

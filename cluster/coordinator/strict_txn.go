@@ -18,16 +18,19 @@ func (k *workingCopy) checkStrict() error {
 		return err
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
-	if !p.journalAdmits(k.key) {
-		isKnown, p.b.metJournal = false, p.c.isInJournal(p.v, p.part, k.key.Token)
+	if !p.c.JournalAdmits(&p.to, k.key) {
+		isKnown = false
+		if p.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token) {
+			p.b.obstacle = journalEntry
+		}
 	}
-	isOrdered := p.b.claim != nil || p.b.mayPass(k.key.Token) || p.isAlone() // replicas need the parts of a collection in order
+	isOrdered := p.b.claim != nil || p.b.mayPass(k.key.Token) || p.to.IsAlone() // replicas need the parts of a collection in order
 	needsClaim := o.Paged() && !isOrdered
-	if !isKnown || needsClaim || k.needsCarry(p.grant.Tenure.Term) {
+	if !isKnown || needsClaim || k.needsCarry(p.to.Grant.Tenure.Term) {
 		k.read, k.loaded = false, false
 		return errUnprepared
 	}
-	p.tenure, p.depends = p.grant.Tenure, true
+	p.tenure, p.depends = p.to.Grant.Tenure, true
 	return nil
 }
 
@@ -38,10 +41,10 @@ func (k *workingCopy) needsCarry(into vclock.Term) bool {
 	return held > into || k.read && isEarlier
 }
 
-// becomeStrict admits a step again whose key has turned out to be strict.
+// BecomeStrict admits a step again whose key has turned out to be strict.
 func (k *workingCopy) becomeStrict(s *op.Step) error {
 	k.strict, k.read, k.loaded = true, false, false
-	if err := k.p.becomeStrict(true); err != nil {
+	if err := k.p.rep.BecomeStrict(true); err != nil {
 		return err
 	}
 	return k.ready(s)
@@ -49,27 +52,27 @@ func (k *workingCopy) becomeStrict(s *op.Step) error {
 
 // hasStrict reports whether the branch has used a strict key that other nodes replicate.
 func (b *branch) hasStrict() bool {
-	return slices.ContainsFunc(b.parts, func(p *partWrite) bool { return p.tenure != nil && !p.isAlone() })
+	return slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return p.tenure != nil && !p.to.IsAlone() })
 }
 
 // isOverdue reports whether a run must not commit, because its client may have got a timeout and written
 // the strict keys since. Only the program's own time extends the deadline.
 func (d *detached) isOverdue() bool {
 	b := d.local
-	isLate := time.Since(d.w.deadline) > d.ran+b.timeout()-b.levels.Timeout && d.c.keeps(term.Deadline)
-	return isLate && d.w.req == nil && b.hasStrict()
+	isLate := time.Since(d.job.To.Deadline) > d.ran+b.timeout()-b.levels.Timeout && d.c.node.KeepsRule(term.Deadline)
+	return isLate && !d.job.HasLocalClient() && b.hasStrict()
 }
 
-// isWary reports whether a probe confirms every strict key before a step reads it, because other branches
+// probesFirst reports whether a probe confirms every strict key before a step reads it, because other branches
 // may commit on what it shows. The claim lasts for that round trip. Any other branch confirms what it has
 // read when it replicates, after it has released its keys.
-func (b *branch) isWary() bool { return b.claim != nil && !b.sole }
+func (b *branch) probesFirst() bool { return b.claim != nil && !b.sole }
 
-// probeAll makes the branches wary, for a run that does more than commit one branch. It returns errConflict
+// probeAll makes the branches probe first, for a run that does more than commit one branch. It returns errConflict
 // if it comes too late for this run.
 func (d *detached) probeAll() error {
 	wasSole := d.local.sole
-	if d.wary, d.local.sole = true, false; wasSole && d.stepped {
+	if d.probesFirst, d.local.sole = true, false; wasSole && d.stepped {
 		return errConflict
 	}
 	return nil

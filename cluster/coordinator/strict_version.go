@@ -11,31 +11,31 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// runStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
+// RunStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
 // operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
-func (r *runner) runStrict(s *replica.Scratch, o *vclock.Object, forced bool) (inherited int64, err error) {
+func (r *runner) RunStrict(s *replica.Scratch, o *vclock.Object, forced bool) (inherited int64, err error) {
 	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed
-		if err := r.to.c.o.Clock.Observe(max(o.Carried, r.to.c.o.Replica.Collected(r.to.key.Token))); err != nil {
+		if err := r.c.node.Options.Clock.Observe(max(o.Carried, r.c.node.Options.Replica.Collected(r.to.Key.Token))); err != nil {
 			return 0, err
 		}
 	}
-	now, was := r.to.grant.Tenure.Millis(r.began), o.Term
+	now, was := r.to.Grant.Tenure.Millis(r.cmd.Began), o.Term
 	_, end := o.Shown()
-	if end != 0 && (o.Inherited || was != r.to.grant.Tenure.Term) {
-		if inherited = end; was != 0 && now > end && r.to.c.keeps(term.Margin) {
+	if end != 0 && (o.Inherited || was != r.to.Grant.Tenure.Term) {
+		if inherited = end; was != 0 && now > end && r.c.node.KeepsRule(term.Margin) {
 			end += term.ExpiryMargin.Milliseconds()
 		}
 	}
 	expired := end != 0 && now > end
-	if end != 0 && !expired && r.to.c.notifies()&op.EventChange != 0 {
+	if end != 0 && !expired && r.c.node.Notifies()&op.EventChange != 0 {
 		r.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
 	}
-	r.incidental = r.to.isIncidental(o)
+	r.incidental = r.isIncidental(o)
 	c := r.newCall(s)
 	c.LoadUntil(o, now, end, s.Buf[:0])
 	c.MarkStrict(forced)
-	o.Term = r.to.grant.Tenure.Term // a collection has to know
-	err = c.Do(r.op)
+	o.Term = r.to.Grant.Tenure.Term // a collection has to know
+	err = c.Do(r.cmd.Op)
 	o.Term = was
 	// A strict record is decided once a majority holds it in this term, which every reply waits for.
 	mustWrite := expired
@@ -57,50 +57,50 @@ func (r *runner) reportEnd(o *vclock.Object, left time.Duration) {
 	if _, deadline := o.Shown(); !vclock.Expired(deadline, time.Now().UnixMilli()) {
 		return
 	}
-	c, key, name := r.to.c, r.to.key, keyName{r.to.key.DB, string(r.to.key.Name)}
+	c, key, name := r.c, r.to.Key, keyName{DB: r.to.Key.DB, Name: string(r.to.Key.Name)}
 	if _, due := c.lingering.LoadOrStore(name, true); !due {
-		key.Name = []byte(name.name)
+		key.Name = []byte(name.Name)
 		time.AfterFunc(left, func() {
 			c.lingering.Delete(name)
-			c.o.Changed(&Change{Key: key})
-			c.o.EndTurn()
+			c.node.Options.Changed(&Change{Key: key})
+			c.node.Options.EndTurn()
 		})
 	}
 }
 
-// makeVersion is makeEvent for a strict key.
-func (r *runner) makeVersion(o *vclock.Object, inherited int64) error {
-	if err := r.makeEvent(o); err != nil {
+// MakeVersion is MakeEvent for a strict key.
+func (r *runner) MakeVersion(o *vclock.Object, inherited int64) error {
+	if err := r.MakeEvent(o); err != nil {
 		return err
 	}
-	if r.to.isOutOfTouch() {
+	if r.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	if o.Strict = (vclock.Strict{Term: r.to.grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
+	if o.Strict = (vclock.Strict{Term: r.to.Grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
 		_, deadline := o.Shown()
 		o.Inherited = deadline == inherited
 	}
-	if !r.to.c.keeps(term.Later) && len(o.Siblings) == 1 && !o.Collection.Used {
-		o.Siblings[0].Time = hlc.FromMillis(r.call.Now) + hlc.Timestamp(r.to.c.Metrics.StrictWrites.Load()&math.MaxUint16)
+	if !r.c.node.KeepsRule(term.Later) && len(o.Siblings) == 1 && !o.Collection.Used {
+		o.Siblings[0].Time = hlc.FromMillis(r.call.Now) + hlc.Timestamp(r.c.node.Metrics.StrictWrites.Load()&math.MaxUint16)
 		o.Context.Reset()
 		o.Context.Add(o.Siblings[0].Dot)
 	}
-	if r.op.After != nil && !r.call.IsImplied() {
+	if r.cmd.Op.After != nil && !r.call.IsImplied() {
 		r.call.Object = o
-		r.op.After(&r.call.Call)
+		r.cmd.Op.After(&r.call.Call)
 	}
-	r.to.c.Metrics.StrictWrites.Add(1)
+	r.c.node.Metrics.StrictWrites.Add(1)
 	return nil
 }
 
-// carry makes an object a version of the present term. It stays the same event for clients.
-func (r *runner) carry(o *vclock.Object, inherited int64) error {
+// Carry makes an object a version of the present term. It stays the same event for clients.
+func (r *runner) Carry(o *vclock.Object, inherited int64) error {
 	at, err := r.timestamp(o.Time())
-	if r.to.isOutOfTouch() {
+	if r.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	o.Strict = vclock.Strict{Term: r.to.grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
-	r.to.c.Metrics.StrictCarries.Add(1)
+	o.Strict = vclock.Strict{Term: r.to.Grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
+	r.c.node.Metrics.StrictCarries.Add(1)
 	return err
 }
 
@@ -110,14 +110,12 @@ const TouchWithin = 2500 * time.Millisecond
 
 // isOutOfTouch reports whether the other replicas may have abandoned this node, as during a pause. They may
 // then have collected the tombstone that would replace its version. The version has its time already.
-func (r *replication) isOutOfTouch() bool {
-	since, list := int64(r.c.Uptime()-TouchWithin), r.v.lists[r.part]
+func (r *runner) isOutOfTouch() bool {
+	since, list := int64(r.c.node.Uptime()-TouchWithin), r.to.View.Lists[r.to.Partition]
 	for _, member := range list {
-		p := r.v.peers[member]
-		isNew := p.contact.heard.Load() == 0 && p.reachNow() != Down && p.reachNow() != Unknown
-		if p.id != r.v.self && (isNew || p.contact.touch.Load() > since) {
+		if p := r.to.View.Peers[member]; p.ID != r.to.View.Self && p.IsInTouch(since) {
 			return false
 		}
 	}
-	return r.v.placements[r.part].n > 1
+	return r.to.View.Placements[r.to.Partition].N > 1
 }

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Most quorum reads run on the local copy alone. One Sync to a peer validates all reads of a turn:
@@ -23,7 +24,7 @@ import (
 // and every object that did not come from P, is a bypass. A partition is synced if P has compared
 // all its replicas since the last bypass. These rules make that exact:
 //
-//  1. Gate. Sync and SyncReply leave a node only after the writes that it had stored (gate).
+//  1. Barrier. Sync and SyncReply leave a node only after the writes that it had stored (barrier).
 //  2. Synced. P validates reads only of synced partitions. A bypass at P ends that state, and so does
 //     everything that unsettles a partition (owner.Synced).
 //  3. Bypass count. Other replicas count their bypasses, which include refused objects. Both messages
@@ -39,10 +40,10 @@ import (
 
 // syncer is what a node needs for reads by Sync.
 type syncer struct {
-	gate     gate
-	bypasses bypasses
-	batches  sync.Pool
-	due      atomic.Bool // open is not nil
+	barrier syncBarrier
+	msg     wire.Message // guarded by barrier.mu: the message being sent, whose Body is reused
+	batches sync.Pool
+	due     atomic.Bool // open is not nil
 
 	mu   sync.Mutex
 	open *syncBatch // guarded by mu: the reads that wait for the end of the turn
@@ -50,38 +51,38 @@ type syncer struct {
 
 // readBySync adds a read to the batch of this turn. It returns false if the read has to ask about
 // its key. This node is a replica, and its copy alone does not meet t.
-func (c *Coordinator) readBySync(v *view, part ring.Partition, r *op.Request, key replica.Key, t *tally, timeout time.Duration) bool {
-	here, s := uint(v.local[part]), &v.states[part]
-	others := v.placements[part].ordered &^ 1
+func (c *readCoordinator) readBySync(v *view, partition ring.Partition, r *op.Request, key replica.Key, t *tally, timeout time.Duration) bool {
+	here := uint(v.Local[partition])
+	others := v.Placements[partition].Ordered &^ 1
 	if here != 0 {
 		others = others >> here & 1 // only P can validate this node's copy
 	}
-	if !t.metBy(others|1<<here) || !c.o.Syncs {
+	if !t.MetBy(others|1<<here) || !c.node.Options.Syncs {
 		return false
 	}
-	read := syncRead{req: r, key: key, part: part, disturbances: c.own.Disturbances(part), ran: here == 0}
-	others = v.syncable(part, others&t.groups[0].members)
-	trust := c.own.Trust(part)
-	ok := t.metBy(others|1<<here) && v.moveOf(part) == move{} && sizeOf(r.Key, r.Args) <= maxKept
+	read := syncRead{req: r, key: key, partition: partition, disturbances: c.node.Owner.Disturbances(partition), ran: here == 0}
+	others = v.Syncable(partition, others&t.Groups[0].Members)
+	trust := c.node.Owner.Trust(partition)
+	ok := t.MetBy(others|1<<here) && v.MoveOf(partition) == move{} && sizeOf(r.Key, r.Args) <= maxKept
 	if here == 0 {
-		isNewest := trust == owner.Synced && !c.isInJournal(v, part, key.Token) // others may have early effects
-		ok = ok && isNewest && c.runHere(v, part, r, key, r.Args, time.Time{})
+		isNewest := trust == owner.Synced && !c.txns.IsInJournal(v, partition, key.Token) // others may have early effects
+		ok = ok && isNewest && c.runHere(v, partition, r, key, r.Args, time.Time{})
 	} else {
-		ok = ok && trust >= owner.Settled && s.declined.Load() <= c.beats.Load()
+		ok = ok && trust >= owner.Settled && c.declined.At(v, partition).Load() <= c.beats.Load()
 	}
 	if !ok {
-		c.Metrics.ReadsFellBack.Add(1)
+		c.node.Metrics.ReadsFellBack.Add(1)
 		return false
 	}
-	c.addToBatch(v, &read, others, t.groups[0].need-bits.OnesCount64(t.groups[0].members&(1<<here)), timeout)
+	c.addToBatch(v, &read, others, t.Groups[0].Need-bits.OnesCount64(t.Groups[0].Members&(1<<here)), timeout)
 	return true
 }
 
-// syncable returns the positions of a set whose nodes answer promptly, and know Sync.
-func (v *view) syncable(p ring.Partition, positions uint64) uint64 {
+// Syncable returns the positions of a set whose nodes answer promptly, and know Sync.
+func (v *view) Syncable(p ring.Partition, positions uint64) uint64 {
 	for set := positions; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		if to := v.peerAt(p, pos); to.reachNow() != Up {
+		if to := v.PeerAt(p, pos); to.Reach() != Up {
 			positions &^= 1 << uint(pos)
 		}
 	}
@@ -91,7 +92,7 @@ func (v *view) syncable(p ring.Partition, positions uint64) uint64 {
 // orderedPositions returns the replicas to which the first one sends its writes directly. Objects that
 // pass a relay keep no order with Sync.
 func (p *placement) orderedPositions() (positions uint64) {
-	for _, dc := range p.dcs[:p.ndcs] {
+	for _, dc := range p.DCs[:p.NumDCs] {
 		if dc&1 != 0 || bits.OnesCount64(dc) == 1 {
 			positions |= dc
 		}
@@ -101,7 +102,7 @@ func (p *placement) orderedPositions() (positions uint64) {
 
 // addToBatch adds a read that need of the replicas in from have to validate. A batch that is full, or
 // belongs to another view, is sent at once.
-func (c *Coordinator) addToBatch(v *view, read *syncRead, from uint64, need int, timeout time.Duration) {
+func (c *readCoordinator) addToBatch(v *view, read *syncRead, from uint64, need int, timeout time.Duration) {
 	s := &c.syncer
 	var before *syncBatch
 	s.mu.Lock()
@@ -119,7 +120,7 @@ func (c *Coordinator) addToBatch(v *view, read *syncRead, from uint64, need int,
 
 // SendSyncs sends the questions for the reads that were submitted since the last call. It has to be
 // called at the end of each turn, before the messages leave.
-func (c *Coordinator) SendSyncs() {
+func (c *readCoordinator) SendSyncs() {
 	s := &c.syncer
 	if !s.due.Load() {
 		return

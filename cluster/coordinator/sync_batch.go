@@ -24,7 +24,7 @@ const (
 // syncBatch is the reads of one turn that wait for answers to Sync. They share one id and one timer.
 // syncer.mu guards a batch while it is open, and mu once it has started.
 type syncBatch struct {
-	c  *Coordinator
+	c  *readCoordinator
 	mu sync.Mutex
 	id uint64 // always guarded by mu; 0 unless the batch waits
 
@@ -47,7 +47,7 @@ type syncRead struct {
 	args         [][]byte
 	disturbances uint64 // of the partition, before the read began
 	awaits       uint64 // the peers that still have to validate it
-	part         ring.Partition
+	partition    ring.Partition
 	ran          bool // req has the reply already
 }
 
@@ -70,16 +70,16 @@ func (b *syncBatch) add(r *syncRead, from uint64, need int, timeout time.Duratio
 	for _, anew := range [...]bool{false, true} {
 		for set := from; set != 0 && need > 0; set &= set - 1 {
 			pos := bits.TrailingZeros64(set)
-			to := b.v.peerAt(r.part, pos)
-			i := b.indexOf(to.id)
+			to := b.v.PeerAt(r.partition, pos)
+			i := b.indexOf(to.ID)
 			if i < 0 && !anew {
 				continue
 			}
 			if i < 0 {
 				i, b.asked = len(b.asked), extend(b.asked)
-				b.asked[i] = syncMessage{kind: wire.Sync, to: to, parts: b.asked[i].parts[:0]}
+				b.asked[i] = syncMessage{kind: wire.Sync, to: to, partitions: b.asked[i].partitions[:0]}
 			}
-			b.asked[i].parts = b.asked[i].parts.with(r.part)
+			b.asked[i].partitions = b.asked[i].partitions.with(r.partition)
 			r.awaits |= 1 << uint(i)
 			from, need = from&^(1<<uint(pos)), need-1
 		}
@@ -104,7 +104,7 @@ func (b *syncBatch) keep(s []byte) []byte {
 // indexOf returns the index of a node in asked, -1 if it is not asked.
 func (b *syncBatch) indexOf(id ring.NodeID) int {
 	for i := range b.asked {
-		if b.asked[i].to.id == id {
+		if b.asked[i].to.ID == id {
 			return i
 		}
 	}
@@ -118,16 +118,16 @@ func (b *syncBatch) start() {
 	defer b.unlock()
 	b.began, b.missing = time.Now(), 1<<uint(len(b.asked))-1
 	var ok bool
-	if b.id, ok = c.pending.add(b, b.size+len(b.mem)); !ok {
+	if b.id, ok = c.node.Waiters.Add(b, b.size+len(b.mem)); !ok {
 		b.abandon(b.missing)
 		return
 	}
 	var wait time.Duration
 	for _, m := range b.asked {
-		m.id, wait = b.id, max(wait, m.to.hedgeDelay())
-		c.syncer.gate.pass(m)
+		m.id, wait = b.id, max(wait, m.to.HedgeDelay())
+		c.syncer.barrier.pass(m)
 	}
-	c.timers.set(b.id, timerHedge, min(wait, b.patience))
+	c.node.Timers.Set(b.id, timerHedge, min(wait, b.patience))
 }
 
 // lock locks the batch if it still waits under an id.
@@ -147,7 +147,7 @@ func (b *syncBatch) unlock() {
 		return
 	}
 	if b.id != 0 {
-		b.c.pending.remove(b.id)
+		b.c.node.Waiters.Remove(b.id)
 	}
 	b.id, b.v, b.size = 0, nil, 0
 	b.reads, b.asked, b.mem, b.args = b.reads[:0], b.asked[:0], b.mem[:0], b.args[:0]
@@ -157,8 +157,8 @@ func (b *syncBatch) unlock() {
 	}
 }
 
-// receive implements waiter: a peer has answered.
-func (b *syncBatch) receive(id uint64, from ring.NodeID, m *wire.Message) {
+// Receive implements waiter: a peer has answered.
+func (b *syncBatch) Receive(id uint64, from ring.NodeID, m *wire.Message) {
 	c := b.c
 	if m.Kind != wire.SyncReply || !b.lock(id) {
 		return
@@ -167,31 +167,31 @@ func (b *syncBatch) receive(id uint64, from ring.NodeID, m *wire.Message) {
 	took := now.Sub(b.began)
 	if i := b.indexOf(from); i >= 0 {
 		peer := b.missing & (1 << uint(i))
-		if body, ok := decodeSync(m.Body); ok && m.Status == wire.OK && m.Epoch == b.v.epoch {
+		if body, ok := decodeSync(m.Body); ok && m.Status == wire.OK && m.Epoch == b.v.Epoch {
 			b.missing &^= peer
-			b.decline(peer, body.parts)
+			b.decline(peer, body.partitions)
 			b.validate(peer, now)
 		} else {
 			b.abandon(peer)
 		}
 	}
 	b.unlock()
-	c.o.Answered(from, took)
+	c.node.Options.Answered(from, took)
 }
 
 // decline makes the reads fall back that a peer does not validate. Until the next Heartbeat, reads of
 // these partitions spare the question. The caller holds mu.
-func (b *syncBatch) decline(peer uint64, parts partitionList) {
-	if len(parts) == 0 {
+func (b *syncBatch) decline(peer uint64, partitions partitionList) {
+	if len(partitions) == 0 {
 		return
 	}
 	var declined [ring.Slots / 64]uint64
-	for p := range parts.in(b.v) {
+	for p := range partitions.in(b.v) {
 		declined[p/64] |= 1 << (p % 64)
-		b.v.states[p].declined.Store(b.c.beats.Load() + 1)
+		b.c.declined.At(b.v, p).Store(b.c.beats.Load() + 1)
 	}
 	for i := range b.reads {
-		if r := &b.reads[i]; r.awaits&peer != 0 && declined[r.part/64]>>(r.part%64)&1 != 0 {
+		if r := &b.reads[i]; r.awaits&peer != 0 && declined[r.partition/64]>>(r.partition%64)&1 != 0 {
 			b.fallBack(r, 0)
 		}
 	}
@@ -214,7 +214,7 @@ func (b *syncBatch) validate(peer uint64, now time.Time) {
 			synced++
 		}
 	}
-	b.c.Metrics.ReadsSynced.Add(synced)
+	b.c.node.Metrics.ReadsSynced.Add(synced)
 }
 
 // prefetch announces the next reads that run after a peer's answer. It returns the index behind them.
@@ -225,7 +225,7 @@ func (b *syncBatch) prefetch(peer uint64, i int) int {
 			tokens = append(tokens, uint64(r.key.Token))
 		}
 	}
-	b.c.o.Replica.Prefetch(tokens)
+	b.c.node.Options.Replica.Prefetch(tokens)
 	return i
 }
 
@@ -234,12 +234,12 @@ func (b *syncBatch) prefetch(peer uint64, i int) int {
 // caller holds mu.
 func (b *syncBatch) conclude(r *syncRead, now time.Time) bool {
 	c, req := b.c, r.req
-	whole := c.own.IsWhole(r.part)
+	whole := c.node.Owner.IsWhole(r.partition)
 	switch {
-	case whole && !r.ran && !c.runHere(b.v, r.part, req, r.key, r.args, now):
+	case whole && !r.ran && !c.runHere(b.v, r.partition, req, r.key, r.args, now):
 		b.handOver(r, syncLegacy{validated: true, disturbances: r.disturbances})
 		return false
-	case !whole || !c.own.IsUndisturbed(r.part, r.disturbances):
+	case !whole || !c.node.Owner.IsUndisturbed(r.partition, r.disturbances):
 		b.fallBack(r, 0)
 		return false
 	}
@@ -255,11 +255,11 @@ func (o *readOp) validatedBySync(local uint64) bool {
 		return false
 	}
 	o.legacy.validated = false
-	if o.tally.ok != local || !o.c.own.IsUndisturbed(o.part, o.legacy.disturbances) {
-		o.c.Metrics.ReadsFellBack.Add(1)
+	if o.tally.OK != local || !o.c.node.Owner.IsUndisturbed(o.partition, o.legacy.disturbances) {
+		o.c.node.Metrics.ReadsFellBack.Add(1)
 		return false
 	}
-	o.c.Metrics.ReadsSynced.Add(1)
+	o.c.node.Metrics.ReadsSynced.Add(1)
 	return true
 }
 
@@ -267,28 +267,28 @@ func (o *readOp) validatedBySync(local uint64) bool {
 func (b *syncBatch) fallBack(r *syncRead, late uint64) {
 	var legacy syncLegacy
 	for ; late != 0; late &= late - 1 {
-		legacy.avoid |= 1 << uint(b.v.replicaPosition(r.part, b.asked[bits.TrailingZeros64(late)].to.id))
+		legacy.avoid |= 1 << uint(b.v.ReplicaPosition(r.partition, b.asked[bits.TrailingZeros64(late)].to.ID))
 	}
-	b.c.Metrics.ReadsFellBack.Add(1)
+	b.c.node.Metrics.ReadsFellBack.Add(1)
 	b.handOver(r, legacy)
 }
 
-// handOver makes a readOp go on with a read, for the rest of its time. The caller holds mu.
+// HandOver makes a readOp go on with a read, for the rest of its time. The caller holds mu.
 func (b *syncBatch) handOver(r *syncRead, legacy syncLegacy) {
-	c, req, v := b.c, r.req, b.c.view.Load()
+	c, req, v := b.c, r.req, b.c.node.View()
 	r.req, r.awaits = nil, 0
-	part := v.ring.PartitionOf(r.key.Token)
-	levels, timeout := c.levels(req.Effective, false)
-	t, possible := newTally(levels.R, &v.placements[part])
+	partition := v.Ring.PartitionOf(r.key.Token)
+	levels, timeout := c.node.LevelsAndTimeout(req.Effective, false)
+	t, possible := newTally(levels.R, &v.Placements[partition])
 	if !possible {
-		c.refuse(req, op.ErrLevel)
+		c.node.Refuse(req, op.ErrLevel)
 		return
 	}
-	read := c.reads.Get().(*readOp)
+	read := c.readOps.Get().(*readOp)
 	read.req, read.next, read.legacy = req, nil, legacy
 	read.args = append(read.args[:0], r.args...)
 	// Beyond the batch's patience this process was not running, which timers do not count either.
-	read.start(v, part, r.key, t, levels, timeout-min(time.Since(b.began), b.patience))
+	read.start(v, partition, r.key, t, levels, timeout-min(time.Since(b.began), b.patience))
 }
 
 // abandon stops waiting for some peers. The caller holds mu.
@@ -301,8 +301,8 @@ func (b *syncBatch) abandon(peers uint64) {
 	}
 }
 
-// lost implements waiter.
-func (b *syncBatch) lost(id uint64, node ring.NodeID) {
+// Lost implements waiter.
+func (b *syncBatch) Lost(id uint64, node ring.NodeID) {
 	if !b.lock(id) {
 		return
 	}
@@ -312,8 +312,8 @@ func (b *syncBatch) lost(id uint64, node ring.NodeID) {
 	}
 }
 
-// wake implements waiter. Besides its own timers, a new ring, a failed send and Close end the batch.
-func (b *syncBatch) wake(id uint64, why timer) {
+// Wake implements waiter. Besides its own timers, a new ring, a failed send and Close end the batch.
+func (b *syncBatch) Wake(id uint64, why timer) {
 	c := b.c
 	if !b.lock(id) {
 		return
@@ -323,13 +323,13 @@ func (b *syncBatch) wake(id uint64, why timer) {
 		b.hedge()
 	} else {
 		for set := b.missing; set != 0 && why == timerSilent; set &= set - 1 {
-			silent = append(silent, b.asked[bits.TrailingZeros64(set)].to.id)
+			silent = append(silent, b.asked[bits.TrailingZeros64(set)].to.ID)
 		}
 		b.abandon(b.missing)
 	}
 	b.unlock()
 	for _, node := range silent {
-		c.timedOut(node)
+		c.node.ReportSilent(node)
 	}
 }
 
@@ -338,23 +338,23 @@ func (b *syncBatch) wake(id uint64, why timer) {
 // caller holds mu.
 func (b *syncBatch) hedge() {
 	c, waited := b.c, time.Since(b.began)
-	over, overloaded := waited >= b.patience, c.overloaded()
+	over, overloaded := waited >= b.patience, c.IsOverloaded()
 	for i := range b.reads {
 		r := &b.reads[i]
 		if r.req == nil {
 			continue
 		}
 		if !over {
-			if overloaded || !mayHedge(c.Metrics.Reads.Load(), c.Metrics.Hedges.Load()) {
+			if overloaded || !mayHedge(c.node.Metrics.Reads.Load(), c.node.Metrics.Hedges.Load()) {
 				break
 			}
-			c.Metrics.Hedges.Add(1)
+			c.node.Metrics.Hedges.Add(1)
 		}
 		b.fallBack(r, r.awaits)
 	}
 	if over {
-		c.timers.set(b.id, timerSilent, silentAfter-b.patience)
+		c.node.Timers.Set(b.id, timerSilent, silentAfter-b.patience)
 	} else {
-		c.timers.set(b.id, timerHedge, b.patience-waited)
+		c.node.Timers.Set(b.id, timerHedge, b.patience-waited)
 	}
 }

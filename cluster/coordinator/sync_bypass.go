@@ -15,34 +15,62 @@ import (
 type bypasses struct {
 	mu sync.Mutex
 	// count begins at the time of the start, so that no peer takes it for that of an earlier process.
-	count uint64       // guarded by mu
-	msg   wire.Message // guarded by mu: the message being sent, whose Body is reused
+	count uint64                 // guarded by mu
+	told  map[ring.NodeID]uint64 // guarded by mu: the count that each peer was last told
+	news  []ring.Partition       // guarded by mu: memory for ReportBypasses
 }
 
-// bypassed counts a bypass of a partition.
-func (c *Coordinator) bypassed(v *view, p ring.Partition) {
-	b := &c.syncer.bypasses
+// NoteBypass counts a bypass of a partition.
+func (n *nodeState) NoteBypass(v *view, p ring.Partition) {
+	b := &n.bypasses
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.count++
-	v.states[p].bypassedAt = b.count
-	c.note(owner.Bypass, p)
+	n.copyStates.At(v, p).bypassedAt = b.count
+	n.Note(owner.Bypass, p)
 }
 
-// bypassedToken counts a bypass of a token's partition. The first ring counts for all that came before
+// ReportBypasses lets send tell a peer of the partitions with a bypass after the count since, which the peer
+// has, up to the present count. No bypass is counted during the call.
+func (n *nodeState) ReportBypasses(to ring.NodeID, send func(v *view, since, count uint64, bypassed []ring.Partition) (sent bool)) {
+	b := &n.bypasses
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	v, since := n.View(), b.told[to]
+	if b.news = b.news[:0]; since != b.count {
+		for p := range ring.Partition(v.Ring.Q) {
+			if n.copyStates.At(v, p).bypassedAt > since {
+				b.news = append(b.news, p)
+			}
+		}
+	}
+	if send(v, since, b.count, b.news) && since != b.count {
+		b.told[to] = b.count
+	}
+}
+
+// OwesBypasses reports whether a peer has not been told of the latest bypass.
+func (n *nodeState) OwesBypasses(to ring.NodeID) bool {
+	b := &n.bypasses
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.told[to] != b.count
+}
+
+// NoteBypassOf counts a bypass of a token's partition. The first ring counts for all that came before
 // it.
-func (c *Coordinator) bypassedToken(t ring.Token) {
-	if v := c.view.Load(); v != nil && t < ring.TokenEnd {
-		c.bypassed(v, v.ring.PartitionOf(t))
+func (n *nodeState) NoteBypassOf(t ring.Token) {
+	if v := n.View(); v != nil && t < ring.TokenEnd {
+		n.NoteBypass(v, v.Ring.PartitionOf(t))
 	}
 }
 
 // bypassShared counts a bypass of the partitions that this node shares with another one.
-func (c *Coordinator) bypassShared(id ring.NodeID) {
-	if v := c.view.Load(); v != nil {
-		for i := range v.states {
-			if p := ring.Partition(i); v.local[p] >= 0 && v.ring.Holds(p, id) {
-				c.bypassed(v, p)
+func (n *nodeState) bypassShared(id ring.NodeID) {
+	if v := n.View(); v != nil {
+		for p := range ring.Partition(v.Ring.Q) {
+			if v.Local[p] >= 0 && v.Ring.Holds(p, id) {
+				n.NoteBypass(v, p)
 			}
 		}
 	}
@@ -50,40 +78,39 @@ func (c *Coordinator) bypassShared(id ring.NodeID) {
 
 // bypassChanged counts a bypass of the partitions that differ from the view before, which may be nil.
 // An object that was in order by one of the views need not be so by the other.
-func (c *Coordinator) bypassChanged(before, v *view) {
-	for i := range v.states {
-		p := ring.Partition(i)
-		if before == nil || before.ring.Q != v.ring.Q || !v.ordersLike(before, p) {
-			c.bypassed(v, p)
+func (n *nodeState) bypassChanged(before, v *view) {
+	for p := range ring.Partition(v.Ring.Q) {
+		if before == nil || before.Ring.Q != v.Ring.Q || !v.OrdersLike(before, p) {
+			n.NoteBypass(v, p)
 		}
 	}
 }
 
-// ordersLike reports whether the objects of a partition take the same ways as by an older view.
-func (v *view) ordersLike(before *view, p ring.Partition) bool {
-	return !v.changed(p, before) && before.placements[p].ordered == v.placements[p].ordered && slices.Equal(before.ring.Replicas(p), v.ring.Replicas(p))
+// OrdersLike reports whether the objects of a partition take the same ways as by an older view.
+func (v *view) OrdersLike(before *view, p ring.Partition) bool {
+	return !v.Changed(p, before) && before.Placements[p].Ordered == v.Placements[p].Ordered && slices.Equal(before.Ring.Replicas(p), v.Ring.Replicas(p))
 }
 
 // storeBypass is called before the replica stores an object that is not in order, and its result
 // afterwards. Counting only before would let a comparison miss the object. Counting only afterwards
 // would let a read return it.
-func (c *Coordinator) storeBypass(t ring.Token) (stored func()) {
-	v := c.view.Load()
+func (n *nodeState) storeBypass(t ring.Token) (stored func()) {
+	v := n.View()
 	if v == nil {
 		return func() {}
 	}
-	p := v.ring.PartitionOf(t)
-	c.own.AddArriving(p, 1)
-	return v.states[p].stored
+	p := v.Ring.PartitionOf(t)
+	n.Owner.AddArriving(p, 1)
+	return n.copyStates.At(v, p).stored
 }
 
 // prepareBypasses makes the functions that storeBypass returns, so that it allocates nothing.
-func (c *Coordinator) prepareBypasses(v *view) {
-	for p := range v.states {
-		if s := &v.states[p]; s.stored == nil {
+func (n *nodeState) prepareBypasses(v *view) {
+	for p := range ring.Partition(v.Ring.Q) {
+		if s := n.copyStates.At(v, p); s.stored == nil {
 			s.stored = func() {
-				c.bypassed(v, ring.Partition(p))
-				c.own.AddArriving(ring.Partition(p), -1)
+				n.NoteBypass(v, p)
+				n.Owner.AddArriving(p, -1)
 			}
 		}
 	}
@@ -110,38 +137,38 @@ func holderOf(v *view, from ring.NodeID, m *wire.Message) ring.NodeID {
 	switch {
 	case m.Flags&wire.Repair == 0:
 		return from
-	case m.Flags&wire.Known != 0 && m.Epoch == v.epoch:
-		return v.firsts[v.ring.PartitionOf(m.Token)]
+	case m.Flags&wire.Known != 0 && m.Epoch == v.Epoch:
+		return v.Firsts[v.Ring.PartitionOf(m.Token)]
 	}
 	return 0
 }
 
 // inOrder reports whether storing the object is no bypass: the first replica is another node, and has it.
 func (a *arrival) inOrder(v *view, p ring.Partition) bool {
-	return a.holder != v.self && a.holder == v.firsts[p]
+	return a.holder != v.Self && a.holder == v.Firsts[p]
 }
 
 // overtook is called before a part of a large collection is stored ahead of an earlier one, which
 // another event loop of its writer has not sent yet. The copy is then in a state that no client may see,
-// so the reads under way fall back. The gate keeps the answer to a later Sync behind the missing part.
-func (t *mergeTask) overtook() { t.c.note(owner.Bypass, t.v.ring.PartitionOf(t.key.Token)) }
+// so the reads under way fall back. The barrier keeps the answer to a later Sync behind the missing part.
+func (t *mergeTask) overtook() { t.c.node.Note(owner.Bypass, t.v.Ring.PartitionOf(t.key.Token)) }
 
 // wait notes that later messages may overtake the object.
-func (a *arrival) wait(c *Coordinator, p ring.Partition) {
+func (a *arrival) wait(c *readCoordinator, p ring.Partition) {
 	if !a.waits {
 		a.waits, a.waitsAt = true, p
-		c.own.AddArriving(p, 1)
+		c.node.Owner.AddArriving(p, 1)
 	}
 }
 
 // end notes the outcome of the merge. A refused object is a bypass, because its writer may reach its
 // quorum without hearing of the refusal.
-func (a *arrival) end(c *Coordinator, t ring.Token, err error) {
+func (a *arrival) end(c *readCoordinator, t ring.Token, err error) {
 	if err != nil {
-		c.bypassedToken(t)
+		c.node.NoteBypassOf(t)
 	}
 	if a.waits {
-		c.own.AddArriving(a.waitsAt, -1)
+		c.node.Owner.AddArriving(a.waitsAt, -1)
 	}
 	*a = arrival{}
 }

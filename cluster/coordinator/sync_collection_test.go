@@ -55,9 +55,9 @@ func TestElementsAreReadBySync(t *testing.T) {
 	})
 }
 
-func TestTransactionsPassTheGate(t *testing.T) {
+func TestTransactionsPassTheBarrier(t *testing.T) {
 	syncTest(t, func(t *testing.T, sc *syncCluster) {
-		sc.p.SetPrograms(testPrograms{ops: sc.p.o.Ops})
+		sc.p.SetPrograms(testPrograms{ops: sc.p.node.Options.Ops})
 		release := sc.holdWrite(func() {
 			r := &clientRequest{done: make(chan struct{})}
 			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("k"), [][]byte{[]byte("set k new")}

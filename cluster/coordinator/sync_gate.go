@@ -4,15 +4,16 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/ring"
 )
 
-// gate keeps Sync and SyncReply behind the writes that are stored, and not sent yet. Without it, one
+// syncBarrier keeps Sync and SyncReply behind the writes that are stored, and not sent yet. Without it, one
 // event loop could answer while another one is between the two.
 //
 // Writes pass in phases, as readers do in RCU. A message that finds writes inside begins a new phase,
 // and the last write of the old phase sends it. So no goroutine waits, and later writes delay nothing.
-type gate struct {
+type syncBarrier struct {
 	send func(*syncMessage)
 	// state has the number of the phase in its upper half, and the writes inside that have entered in
 	// this phase in its lower half.
@@ -24,32 +25,32 @@ type gate struct {
 	next  []syncMessage // guarded by mu: wait for the writes of this phase, too
 }
 
-// gatePass is the state of the gate after a write has entered; 0 for a write that is not inside.
+// gatePass is the state of the barrier after a write has entered; 0 for a write that is not inside.
 type gatePass uint64
 
-// enterGate is called under the key's lock, before a write stores what it will send to all replicas.
+// EnterBarrier is called under the key's lock, before a write stores what it will send to all replicas.
 // It reports whether the write is in order: this node is the first replica, by its current ring. The
-// write calls leaveGate after its last message, or after it has failed.
-func (c *Coordinator) enterGate(v *view, p ring.Partition, pass *gatePass) (inOrder bool) {
-	if v.local[p] != 0 || v != c.view.Load() {
+// write calls LeaveBarrier after its last message, or after it has failed.
+func (c *readCoordinator) EnterBarrier(v *view, p ring.Partition, pass *gatePass) (inOrder bool) {
+	if v.Local[p] != 0 || v != c.node.View() {
 		return false
 	}
-	if len(v.lists[p]) > 1 && *pass == 0 {
-		*pass = c.syncer.gate.enter()
+	if len(v.Lists[p]) > 1 && *pass == 0 {
+		*pass = c.syncer.barrier.enter()
 	}
 	return true
 }
 
-// leaveGate reverses enterGate. Messages that it releases leave at the end of the caller's turn.
-func (c *Coordinator) leaveGate(pass gatePass) {
+// LeaveBarrier reverses EnterBarrier. Messages that it releases leave at the end of the caller's turn.
+func (c *readCoordinator) LeaveBarrier(pass gatePass) {
 	if pass != 0 {
-		c.syncer.gate.leave(pass)
+		c.syncer.barrier.leave(pass)
 	}
 }
 
-func (g *gate) enter() gatePass { return gatePass(g.state.Add(1)) }
+func (g *syncBarrier) enter() gatePass { return gatePass(g.state.Add(1)) }
 
-func (g *gate) leave(pass gatePass) {
+func (g *syncBarrier) leave(pass gatePass) {
 	for state := g.state.Load(); state>>32 == uint64(pass)>>32; state = g.state.Load() {
 		if g.state.CompareAndSwap(state, state-1) {
 			return
@@ -57,24 +58,27 @@ func (g *gate) leave(pass gatePass) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if invariant.Enabled && g.older == 0 {
+		panic("reads: a write leaves the barrier twice")
+	}
 	g.older--
 	g.advance()
 }
 
 // pass sends a copy of a message once the writes that are inside now have left.
-func (g *gate) pass(m syncMessage) {
+func (g *syncBarrier) pass(m syncMessage) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.next = extend(g.next)
 	kept := &g.next[len(g.next)-1]
-	m.parts = append(kept.parts[:0], m.parts...)
+	m.partitions = append(kept.partitions[:0], m.partitions...)
 	*kept = m
 	g.advance()
 }
 
 // advance sends the messages that wait for no write, and begins a new phase for the others. The caller
 // holds mu.
-func (g *gate) advance() {
+func (g *syncBarrier) advance() {
 	for g.older == 0 {
 		for i := range g.held {
 			g.send(&g.held[i])

@@ -29,7 +29,7 @@ func (l partitionList) with(p ring.Partition) partitionList {
 func (l partitionList) in(v *view) iter.Seq[ring.Partition] {
 	return func(yield func(ring.Partition) bool) {
 		for i := 0; i+2 <= len(l); i += 2 {
-			if p := binary.LittleEndian.Uint16(l[i:]); int(p) < len(v.states) && !yield(ring.Partition(p)) {
+			if p := binary.LittleEndian.Uint16(l[i:]); int(p) < v.Ring.Q && !yield(ring.Partition(p)) {
 				return
 			}
 		}
@@ -38,8 +38,8 @@ func (l partitionList) in(v *view) iter.Seq[ring.Partition] {
 
 // syncBody is a decoded body.
 type syncBody struct {
-	since, count    uint64
-	bypassed, parts partitionList
+	since, count         uint64
+	bypassed, partitions partitionList
 }
 
 func decodeSync(b []byte) (body syncBody, ok bool) {
@@ -53,134 +53,125 @@ func decodeSync(b []byte) (body syncBody, ok bool) {
 	return syncBody{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:]), b[syncHead:end], b[end:]}, true
 }
 
-// syncMessage is a Sync or a SyncReply in front of the gate. Its body is made when it leaves.
+// syncMessage is a Sync or a SyncReply in front of the barrier. Its body is made when it leaves.
 type syncMessage struct {
-	kind  wire.Kind
-	to    *peer
-	id    uint64        // of the batch; 0 in a Sync that only tells of bypasses, and gets no answer
-	parts partitionList // of the reads
+	kind       wire.Kind
+	to         *peer
+	id         uint64        // of the batch; 0 in a Sync that only tells of bypasses, and gets no answer
+	partitions partitionList // of the reads
 }
 
-// sendSync sends a message that has passed the gate. No bypass is counted between making the message
+// sendSync sends a message that has passed the barrier. No bypass is counted between making the message
 // and sending it. So what it says still holds on the connection that it takes.
-func (c *Coordinator) sendSync(s *syncMessage) {
-	b := &c.syncer.bypasses
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	v := c.view.Load()
-	body := v.appendBypasses(b.msg.Body[:0], s.to.told, b.count)
-	if s.kind == wire.Sync {
-		body = append(body, s.parts...)
-	} else {
-		for p := range s.parts.in(v) {
-			if !c.validates(v, p) {
-				body = body.with(p)
+func (c *readCoordinator) sendSync(s *syncMessage) {
+	c.node.ReportBypasses(s.to.ID, func(v *view, since, count uint64, bypassed []ring.Partition) (sent bool) {
+		m := &c.syncer.msg
+		body := appendBypasses(m.Body[:0], since, count, bypassed)
+		if s.kind == wire.Sync {
+			body = append(body, s.partitions...)
+		} else {
+			for p := range s.partitions.in(v) {
+				if !c.validates(v, p) {
+					body = body.with(p)
+				}
 			}
 		}
-	}
-	b.msg = wire.Message{Kind: s.kind, ID: s.id, Body: body}
-	if c.o.Syncs && c.send(s.to.id, v, &b.msg) == nil {
-		s.to.told = b.count
-	} else if s.kind == wire.Sync && s.id != 0 {
-		c.timers.set(s.id, timerReach, 0)
-	}
+		*m = wire.Message{Kind: s.kind, ID: s.id, Body: body}
+		sent = c.node.Options.Syncs && c.node.Send(s.to.ID, v, m) == nil
+		if !sent && s.kind == wire.Sync && s.id != 0 {
+			c.node.Timers.Set(s.id, timerReach, 0)
+		}
+		return sent
+	})
 }
 
 // validates reports whether this node's answer to a Sync validates reads of a partition.
-func (c *Coordinator) validates(v *view, p ring.Partition) bool {
-	isCurrent := v.local[p] > 0 || v.local[p] == 0 && c.own.Trust(p) == owner.Synced
-	return isCurrent && c.own.IsWhole(p)
+func (c *readCoordinator) validates(v *view, p ring.Partition) bool {
+	isCurrent := v.Local[p] > 0 || v.Local[p] == 0 && c.node.Owner.Trust(p) == owner.Synced
+	return isCurrent && c.node.Owner.IsWhole(p)
 }
 
-// appendBypasses makes a body up to the end of its bypassed partitions. The caller holds bypasses.mu.
-func (v *view) appendBypasses(empty []byte, since, count uint64) partitionList {
-	body := partitionList(append(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(empty, since), count), 0, 0))
-	if since == count {
-		return body
+// appendBypasses makes a body up to the end of its bypassed partitions.
+func appendBypasses(empty []byte, since, count uint64, bypassed []ring.Partition) partitionList {
+	counts := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(empty, since), count)
+	body := partitionList(binary.LittleEndian.AppendUint16(counts, uint16(len(bypassed))))
+	for _, p := range bypassed {
+		body = body.with(p)
 	}
-	for p := range v.states {
-		if v.states[p].bypassedAt > since {
-			body = body.with(ring.Partition(p))
-		}
-	}
-	binary.LittleEndian.PutUint16(body[16:], uint16((len(body)-syncHead)/2))
 	return body
 }
 
-// receiveSync handles a Sync or a SyncReply.
-func (c *Coordinator) receiveSync(from ring.NodeID, m *wire.Message) {
-	v := c.view.Load()
+// ReceiveSync handles a Sync or a SyncReply.
+func (c *readCoordinator) ReceiveSync(from ring.NodeID, m *wire.Message) {
+	v := c.node.View()
 	body, ok := decodeSync(m.Body)
 	if !ok || v == nil {
-		c.refuseSync(from, m, wire.NotReplica)
+		c.RefuseSync(from, m, wire.NotReplica)
 		return
 	}
-	if m.Epoch > v.epoch {
-		c.o.NewerRing(from, m.Epoch)
+	if m.Epoch > v.Epoch {
+		c.node.Options.NewerRing(from, m.Epoch)
 	}
-	i, member := v.ring.Index(from)
+	i, member := v.Ring.Index(from)
 	if !member {
-		c.refuseSync(from, m, wire.WrongEpoch)
+		c.RefuseSync(from, m, wire.WrongEpoch)
 		return
 	}
-	c.noteBypasses(v, v.peers[i], &body)
+	c.noteBypasses(v, v.Peers[i], &body)
 	if m.Kind == wire.SyncReply {
-		if b, ok := c.pending.find(m.ID).(*syncBatch); ok {
-			b.receive(m.ID, from, m)
+		if b, ok := c.node.Waiters.Find(m.ID).(*syncBatch); ok {
+			b.Receive(m.ID, from, m)
 		}
 	} else if m.ID != 0 {
-		c.Metrics.Served.Add(1)
-		c.syncer.gate.pass(syncMessage{wire.SyncReply, v.peers[i], m.ID, body.parts})
+		c.node.Metrics.Served.Add(1)
+		c.syncer.barrier.pass(syncMessage{wire.SyncReply, v.Peers[i], m.ID, body.partitions})
 	}
 }
 
-// refuseSync makes the reads of a message fall back: those of the sender of a Sync, and this node's
+// RefuseSync makes the reads of a message fall back: those of the sender of a Sync, and this node's
 // own for a SyncReply.
-func (c *Coordinator) refuseSync(from ring.NodeID, m *wire.Message, s wire.Status) {
+func (c *readCoordinator) RefuseSync(from ring.NodeID, m *wire.Message, s wire.Status) {
 	if m.Kind == wire.Sync {
 		if m.ID != 0 {
-			c.reject(from, m, s, "")
+			c.node.Reject(from, m, s, "")
 		}
-	} else if b, ok := c.pending.find(m.ID).(*syncBatch); ok {
-		b.lost(m.ID, from)
+	} else if b, ok := c.node.Waiters.Find(m.ID).(*syncBatch); ok {
+		b.Lost(m.ID, from)
 	}
 }
 
 // noteBypasses takes the bypasses of a peer. If one of its messages is missing, they may concern any
 // partition.
-func (c *Coordinator) noteBypasses(v *view, from *peer, body *syncBody) {
+func (c *readCoordinator) noteBypasses(v *view, from *peer, body *syncBody) {
 	disturb := func(p ring.Partition) {
-		if v.local[p] == 0 && v.ring.Holds(p, from.id) {
-			c.note(owner.Bypass, p)
+		if v.Local[p] == 0 && v.Ring.Holds(p, from.ID) {
+			c.node.Note(owner.Bypass, p)
 		}
 	}
-	if from.heard.Load() != body.since {
-		for p := range v.states {
-			disturb(ring.Partition(p))
+	if from.BypassCount() != body.since {
+		for p := range ring.Partition(v.Ring.Q) {
+			disturb(p)
 		}
 	}
 	for p := range body.bypassed.in(v) {
 		disturb(p)
 	}
-	from.heard.Store(body.count)
+	from.SetBypassCount(body.count)
 }
 
-// tellBypasses sends a Sync to the peers that have not heard of the latest bypass, and reports whether
+// TellBypasses sends a Sync to the peers that have not heard of the latest bypass, and reports whether
 // there were any. They can then compare the replicas before the next read comes.
-func (c *Coordinator) tellBypasses() (told bool) {
-	v, b := c.view.Load(), &c.syncer.bypasses
+func (c *readCoordinator) TellBypasses() (told bool) {
+	v := c.node.View()
 	if v == nil {
 		return false
 	}
-	for _, to := range v.peers {
-		if to.id == v.self || to.reachNow() != Up || !c.o.Syncs {
+	for _, to := range v.Peers {
+		if to.ID == v.Self || to.Reach() != Up || !c.node.Options.Syncs {
 			continue
 		}
-		b.mu.Lock()
-		news := to.told != b.count
-		b.mu.Unlock()
-		if news {
-			c.syncer.gate.pass(syncMessage{kind: wire.Sync, to: to})
+		if c.node.OwesBypasses(to.ID) {
+			c.syncer.barrier.pass(syncMessage{kind: wire.Sync, to: to})
 			told = true
 		}
 	}

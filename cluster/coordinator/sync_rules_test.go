@@ -47,9 +47,9 @@ func TestRule1SyncWaitsForStoredWrites(t *testing.T) {
 	}
 }
 
-func TestGateWaitsOnlyForEarlierWrites(t *testing.T) {
+func TestBarrierWaitsOnlyForEarlierWrites(t *testing.T) {
 	var sent []uint64
-	g := gate{send: func(m *syncMessage) { sent = append(sent, m.id) }}
+	g := syncBarrier{send: func(m *syncMessage) { sent = append(sent, m.id) }}
 	want := func(ids ...uint64) {
 		t.Helper()
 		if !slices.Equal(sent, ids) {
@@ -83,15 +83,15 @@ func TestRule2OnlySyncedPartitionsAreValidated(t *testing.T) {
 		"record of a comparison": func(sc *syncCluster) string {
 			sc.writeAtX(sc.x)
 			name := key.AppendUser(nil, uint64(ring.TokenOf(0, []byte("k"))), 0, []byte("k"))
-			if err := sc.p.o.Replica.Repair([]replica.Record{{Key: name, Value: sc.x.record()}}, 0); err != nil {
+			if err := sc.p.node.Options.Replica.Repair([]replica.Record{{Key: name, Value: sc.x.record()}}, 0); err != nil {
 				sc.t.Fatal(err)
 			}
 			return "new"
 		},
 		"write during a comparison": func(sc *syncCluster) string {
-			before := sc.p.Disturbances(sc.part)
+			before := sc.p.node.Disturbances(sc.partition)
 			sc.writeAtX(sc.p)
-			sc.p.SyncPartition(sc.part, before)
+			sc.p.node.SyncPartition(sc.partition, before)
 			return "new"
 		},
 		"full queue": func(sc *syncCluster) string {
@@ -111,8 +111,8 @@ func TestRule2OnlySyncedPartitionsAreValidated(t *testing.T) {
 					value := disturb(sc)
 					sc.expect(sc.preferenceList("k")[reader].get(), value)
 					sc.holds(sc.a, value)
-					if got := sc.p.Settleable(); !slices.Equal(got, []ring.Partition{sc.part}) || sc.p.Unsettled() != 0 {
-						t.Errorf("partitions %v are to be compared, and %d are unsettled", got, sc.p.Unsettled())
+					if got := sc.p.node.Settleable(); !slices.Equal(got, []ring.Partition{sc.partition}) || sc.p.node.Unsettled() != 0 {
+						t.Errorf("partitions %v are to be compared, and %d are unsettled", got, sc.p.node.Unsettled())
 					}
 				})
 			}
@@ -125,14 +125,14 @@ func TestRule3BypassesReachTheFirstReplica(t *testing.T) {
 		"write of another node": func(sc *syncCluster) { sc.writeAtX(sc.a) },
 		"missing message": func(sc *syncCluster) {
 			sc.writeAtX(sc.a)
-			sc.a.tellBypasses()
+			sc.a.reads.TellBypasses()
 			sc.drop(sc.a, sc.p, wire.Sync)
 		},
 		"own write": func(sc *syncCluster) {
-			sc.a.SetReach(sc.p.id, Slow)
+			sc.a.node.SetReach(sc.p.id, Slow)
 			sc.expect(sc.a.submit("set", "k", "new"), "OK", sc.p)
 			sc.drop(sc.a, sc.p, wire.Replicate)
-			sc.a.SetReach(sc.p.id, Up)
+			sc.a.node.SetReach(sc.p.id, Up)
 		},
 		"full disk": func(sc *syncCluster) {
 			sc.writeWithoutA("new")
@@ -175,7 +175,7 @@ func TestRule4WaitingObjectsValidateNothing(t *testing.T) {
 			}
 			release()
 			sc.expect(r, "new")
-			if sc.expect(sc.a.get(), "new"); sc.a.Metrics.ReadsSynced.Load() != 1 {
+			if sc.expect(sc.a.get(), "new"); sc.a.node.Metrics.ReadsSynced.Load() != 1 {
 				t.Error("the partition is not validated after the wait")
 			}
 		})
@@ -186,7 +186,7 @@ func TestRule5ThePartitionStaysSyncedDuringARead(t *testing.T) {
 	syncTest(t, func(_ *testing.T, sc *syncCluster) {
 		sc.writeAtX(sc.a)
 		r := sc.p.get()
-		sc.a.tellBypasses()
+		sc.a.reads.TellBypasses()
 		sc.deliver(sc.a, sc.p, wire.Sync)
 		sc.passOnFromX(sc.p)
 		sc.compared()
@@ -210,7 +210,7 @@ func TestRule7ALostConnectionIsABypass(t *testing.T) {
 			sc.writeWithoutA("new")
 			sc.drop(sc.p, sc.a, wire.Replicate)
 			list[noticing].Lost(list[1-noticing].id)
-			list[noticing].SetReach(list[1-noticing].id, Up)
+			list[noticing].node.SetReach(list[1-noticing].id, Up)
 			sc.expect(list[1-noticing].get(), "new")
 			sc.holds(sc.a, "new")
 		})
@@ -225,7 +225,7 @@ func TestRule8RingAndCopy(t *testing.T) {
 			sc.p.SetRing(&r, false)
 		},
 		"incomplete own copy":     func(sc *syncCluster) { sc.a.loseCopies() },
-		"incomplete copy of peer": func(sc *syncCluster) { sc.p.note(owner.Emptied, sc.part) },
+		"incomplete copy of peer": func(sc *syncCluster) { sc.p.node.Note(owner.Emptied, sc.partition) },
 		"damaged record":          func(sc *syncCluster) { sc.a.damageRecords() },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -239,9 +239,9 @@ func TestRule8RingAndCopy(t *testing.T) {
 	}
 	t.Run("moving partition", func(t *testing.T) {
 		syncTest(t, func(_ *testing.T, sc *syncCluster) {
-			v := sc.a.view.Load()
-			v.moves = make([]move, sc.ring.Q)
-			v.moves[sc.part] = move{pos: 2, filling: true}
+			v := sc.a.node.View()
+			v.Moves = make([]move, sc.ring.Q)
+			v.Moves[sc.partition] = move{Pos: 2, Filling: true}
 			sc.expect(sc.a.get(), "old")
 			sc.counts(sc.a, 0, 1)
 		})

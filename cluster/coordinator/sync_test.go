@@ -18,8 +18,8 @@ import (
 // replica is p, which asks a.
 type syncCluster struct {
 	*testCluster
-	p, a, x *testNode
-	part    ring.Partition
+	p, a, x   *testNode
+	partition ring.Partition
 }
 
 func withSync(o *Options) { o.Syncs = true }
@@ -34,7 +34,7 @@ func newSyncCluster(tc *testCluster) *syncCluster {
 	sc := &syncCluster{tc, list[0], list[1], list[2], tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))}
 	sc.p.submit("set", "k", "old")
 	for _, n := range tc.nodes {
-		n.tellBypasses()
+		n.reads.TellBypasses()
 	}
 	tc.deliverAll()
 	sc.compared()
@@ -45,8 +45,8 @@ func newSyncCluster(tc *testCluster) *syncCluster {
 func (sc *syncCluster) compared() {
 	for _, n := range sc.nodes {
 		for p := range ring.Partition(sc.ring.Q) {
-			n.Settle(p, n.Disturbances(p))
-			n.SyncPartition(p, n.Disturbances(p))
+			n.node.Settle(p, n.node.Disturbances(p))
+			n.node.SyncPartition(p, n.node.Disturbances(p))
 		}
 	}
 }
@@ -72,7 +72,7 @@ func (sc *syncCluster) expect(r *clientRequest, want string, except ...*testNode
 // counts checks how many reads of a node were validated, and how many fell back.
 func (sc *syncCluster) counts(n *testNode, synced, fellBack uint64) {
 	sc.t.Helper()
-	if s, f := n.Metrics.ReadsSynced.Load(), n.Metrics.ReadsFellBack.Load(); s != synced || f != fellBack {
+	if s, f := n.node.Metrics.ReadsSynced.Load(), n.node.Metrics.ReadsFellBack.Load(); s != synced || f != fellBack {
 		sc.t.Fatalf("%d reads were validated and %d fell back, want %d and %d", s, f, synced, fellBack)
 	}
 }
@@ -124,7 +124,7 @@ func TestOneSyncPerPeerValidatesATurn(t *testing.T) {
 			sc.expect(r, fmt.Sprint("v", i))
 		}
 		sc.counts(sc.a, keys, 0)
-		if n := sc.a.Waiting(); n != 0 {
+		if n := sc.a.node.Waiting(); n != 0 {
 			t.Errorf("%d requests still wait", n)
 		}
 	})
@@ -171,7 +171,7 @@ func TestSyncOfFourReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sc := newSyncCluster(newTestCluster(t, 4, withSync))
 		for _, n := range sc.nodes {
-			n.view.Load().placements[sc.part].ordered = 0b1111 // as in one data centre
+			n.node.View().Placements[sc.partition].Ordered = 0b1111 // as in one data centre
 		}
 		r := sc.p.get()
 		if sc.deliverExcept(sc.x); r.finished() {
@@ -185,7 +185,7 @@ func TestSyncOfFourReplicas(t *testing.T) {
 }
 
 func TestRelayedReplicasAreNotOrdered(t *testing.T) {
-	p := placement{dcs: [maxGroups]uint64{0b00101, 0b01010, 0b10000}, ndcs: 3}
+	p := placement{DCs: [maxGroups]uint64{0b00101, 0b01010, 0b10000}, NumDCs: 3}
 	if got := p.orderedPositions(); got != 0b10101 {
 		t.Errorf("%05b", got)
 	}
@@ -218,7 +218,7 @@ func TestSyncValidatesAReadOfTheDisk(t *testing.T) {
 			r := sc.a.get()
 			sc.deliverAll()
 			if bypass == 1 {
-				sc.a.bypassed(sc.a.view.Load(), sc.part)
+				sc.a.node.NoteBypass(sc.a.node.View(), sc.partition)
 			}
 			release()
 			sc.expect(r, "old")
@@ -244,7 +244,7 @@ func TestReadsOfALateSyncAskAnotherReplica(t *testing.T) {
 		time.Sleep(fallbackAfter)
 		sc.expect(last, "old", sc.p)
 		time.Sleep(silentAfter)
-		if len(silent) != 1 || <-silent != sc.p.id || sc.a.Waiting() != 0 {
+		if len(silent) != 1 || <-silent != sc.p.id || sc.a.node.Waiting() != 0 {
 			t.Error("the silent peer was not reported once, or the batch still waits")
 		}
 		sc.deliverAll() // the late answer completes nothing twice

@@ -12,11 +12,11 @@ const maxGroups = 8
 // tally counts the answers of a replica set. Replicas are named by their position in the preference
 // list, and sets of them are bits.
 type tally struct {
-	n      int    // groups in use
-	ok     uint64 // have acknowledged
-	bad    uint64 // will not acknowledge: unreachable, refused or failed
-	pair   pair   // for writes: the position that two nodes have to acknowledge
-	groups [maxGroups]group
+	NumGroups int    // groups in use
+	OK        uint64 // have acknowledged
+	Bad       uint64 // will not acknowledge: unreachable, refused or failed
+	Pair      pair   // for writes: the position that two nodes have to acknowledge
+	Groups    [maxGroups]group
 }
 
 // pair is the position of a replica whose copy is moving to or from another node, its partner. The
@@ -29,148 +29,148 @@ type pair struct {
 
 // group is a set of replicas. At least need of them must acknowledge.
 type group struct {
-	members uint64
-	need    int
+	Members uint64
+	Need    int
 }
 
 // placement is what a tally needs to know of a replica set.
 type placement struct {
-	n       int    // number of replicas
-	local   uint64 // replicas in the coordinator's data centre
-	ndcs    int
-	pair    pair   // the replica with a partner, which gets all writes, too
-	ordered uint64 // see orderedPositions
-	filling uint64 // replicas that are being filled: they take writes, and answer no reads
-	// dcs has the replicas in each data centre. It is last, so that the rest fits a cache line.
-	dcs [maxGroups]uint64
+	N       int    // number of replicas
+	Local   uint64 // replicas in the coordinator's data centre
+	NumDCs  int
+	Pair    pair   // the replica with a partner, which gets all writes, too
+	Ordered uint64 // see orderedPositions
+	Filling uint64 // replicas that are being filled: they take writes, and answer no reads
+	// DCs has the replicas in each data centre. It is last, so that the rest fits a cache line.
+	DCs [maxGroups]uint64
 }
 
-// all returns the set of all replicas.
-func (p *placement) all() uint64 { return 1<<uint(p.n) - 1 }
+// All returns the set of all replicas.
+func (p *placement) All() uint64 { return 1<<uint(p.N) - 1 }
 
-// writers returns the set of all nodes that get writes: the replicas and the partner.
-func (p *placement) writers() uint64 { return p.all() | p.pair.partner }
+// Writers returns the set of all nodes that get writes: the replicas and the partner.
+func (p *placement) Writers() uint64 { return p.All() | p.Pair.partner }
 
 // writerCount returns the number of writers.
 func (p *placement) writerCount() int {
-	if p.pair.partner != 0 {
-		return p.n + 1
+	if p.Pair.partner != 0 {
+		return p.N + 1
 	}
-	return p.n
+	return p.N
 }
 
-// smallestDC returns the number of replicas in the data centre that has the fewest.
-func (p *placement) smallestDC() int {
-	least := p.n
-	for _, dc := range p.dcs[:p.ndcs] {
+// SmallestDC returns the number of replicas in the data centre that has the fewest.
+func (p *placement) SmallestDC() int {
+	least := p.N
+	for _, dc := range p.DCs[:p.NumDCs] {
 		least = min(least, bits.OnesCount64(dc))
 	}
 	return least
 }
 
-// overlap reports whether a read at level r sees every write at level w, because their replica sets
+// Overlap reports whether a read at level r sees every write at level w, because their replica sets
 // always overlap. For a local r, it considers the acknowledgements that w guarantees in the
 // coordinator's data centre.
-func (p *placement) overlap(r, w op.Level) bool {
-	local := bits.OnesCount64(p.local)
+func (p *placement) Overlap(r, w op.Level) bool {
+	local := bits.OnesCount64(p.Local)
 	if r != op.LocalOne && r != op.LocalQuorum {
-		return r.Count(p.n, local)+w.Count(p.n, local) > p.n
+		return r.Count(p.N, local)+w.Count(p.N, local) > p.N
 	}
-	written := w.Count(p.n, local)
+	written := w.Count(p.N, local)
 	switch w {
 	case op.LocalOne, op.LocalQuorum:
 	case op.EachQuorum:
 		written = local/2 + 1
 	default:
-		written -= p.n - local // the other data centres may have acknowledged first
+		written -= p.N - local // the other data centres may have acknowledged first
 	}
-	return r.Count(p.n, local)+written > local
+	return r.Count(p.N, local)+written > local
 }
 
 // newTally returns the tally of a read at a level. possible is false if the level needs more
 // replicas than there are. Reads do not use pairs.
 func newTally(l op.Level, p *placement) (t tally, possible bool) {
-	possible = t.setGroups(l, p)
+	possible = t.SetGroups(l, p)
 	return t, possible
 }
 
-// setGroups sets the groups of an empty tally, and reports whether they have enough replicas.
-func (t *tally) setGroups(l op.Level, p *placement) (possible bool) {
+// SetGroups sets the groups of an empty tally, and reports whether they have enough replicas.
+func (t *tally) SetGroups(l op.Level, p *placement) (possible bool) {
 	switch l {
 	case op.EachQuorum:
-		t.n = p.ndcs
-		for i := range p.ndcs {
-			t.groups[i] = group{p.dcs[i], bits.OnesCount64(p.dcs[i])/2 + 1}
+		t.NumGroups = p.NumDCs
+		for i := range p.NumDCs {
+			t.Groups[i] = group{p.DCs[i], bits.OnesCount64(p.DCs[i])/2 + 1}
 		}
 	case op.LocalOne, op.LocalQuorum:
-		t.n = 1
-		t.groups[0] = group{p.local, l.Count(p.n, bits.OnesCount64(p.local))}
+		t.NumGroups = 1
+		t.Groups[0] = group{p.Local, l.Count(p.N, bits.OnesCount64(p.Local))}
 	default:
-		t.n = 1
-		t.groups[0] = group{p.all(), l.Count(p.n, 0)}
+		t.NumGroups = 1
+		t.Groups[0] = group{p.All(), l.Count(p.N, 0)}
 	}
-	for i := range t.n {
-		if g := &t.groups[i]; g.need > bits.OnesCount64(g.members) {
+	for i := range t.NumGroups {
+		if g := &t.Groups[i]; g.Need > bits.OnesCount64(g.Members) {
 			return false
 		}
 	}
 	return true
 }
 
-// allows reports whether there are enough replicas for a level.
-func (p *placement) allows(l op.Level) bool {
+// Allows reports whether there are enough replicas for a level.
+func (p *placement) Allows(l op.Level) bool {
 	if l == op.LocalOne || l == op.LocalQuorum {
-		return p.local != 0
+		return p.Local != 0
 	}
-	return l.Count(p.n, 0) <= p.n
+	return l.Count(p.N, 0) <= p.N
 }
 
 // newWriteTally returns the tally of a write at a level. The position of a pair counts once both of
 // its nodes have acknowledged.
 func newWriteTally(l op.Level, p *placement) (t tally, possible bool) {
-	possible = t.setGroups(l, p)
-	t.pair = p.pair
+	possible = t.SetGroups(l, p)
+	t.Pair = p.Pair
 	return t, possible
 }
 
-// met reports whether enough replicas have acknowledged.
-func (t *tally) met() bool { return t.metBy(t.ok) }
+// Met reports whether enough replicas have acknowledged.
+func (t *tally) Met() bool { return t.MetBy(t.OK) }
 
-// metBy reports whether the replicas in ok would be enough.
-func (t *tally) metBy(ok uint64) bool {
-	if ok&t.pair.partner == 0 {
-		ok &^= t.pair.replica
+// MetBy reports whether the replicas in ok would be enough.
+func (t *tally) MetBy(ok uint64) bool {
+	if ok&t.Pair.partner == 0 {
+		ok &^= t.Pair.replica
 	}
-	for i := range t.n {
-		if g := &t.groups[i]; bits.OnesCount64(g.members&ok) < g.need {
+	for i := range t.NumGroups {
+		if g := &t.Groups[i]; bits.OnesCount64(g.Members&ok) < g.Need {
 			return false
 		}
 	}
 	return true
 }
 
-// hopeless reports whether too many replicas are bad for the tally ever to be met.
-func (t *tally) hopeless() bool {
-	bad := t.bad
-	if bad&t.pair.partner != 0 {
-		bad |= t.pair.replica
+// Hopeless reports whether too many replicas are bad for the tally ever to be met.
+func (t *tally) Hopeless() bool {
+	bad := t.Bad
+	if bad&t.Pair.partner != 0 {
+		bad |= t.Pair.replica
 	}
-	for i := range t.n {
-		if g := &t.groups[i]; bits.OnesCount64(g.members&^bad) < g.need {
+	for i := range t.NumGroups {
+		if g := &t.Groups[i]; bits.OnesCount64(g.Members&^bad) < g.Need {
 			return true
 		}
 	}
 	return false
 }
 
-// missing returns how many replicas have to be asked in addition to asked, and the candidates.
-func (t *tally) missing(asked uint64) (more int, from uint64) {
-	for i := range t.n {
-		g := &t.groups[i]
-		if short := g.need - bits.OnesCount64(g.members&asked&^t.bad); short > 0 {
+// Missing returns how many replicas have to be asked in addition to asked, and the candidates.
+func (t *tally) Missing(asked uint64) (more int, from uint64) {
+	for i := range t.NumGroups {
+		g := &t.Groups[i]
+		if short := g.Need - bits.OnesCount64(g.Members&asked&^t.Bad); short > 0 {
 			more += short
-			from |= g.members
+			from |= g.Members
 		}
 	}
-	return more, from &^ asked &^ t.bad
+	return more, from &^ asked &^ t.Bad
 }

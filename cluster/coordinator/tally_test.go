@@ -8,8 +8,8 @@ import (
 )
 
 func TestOverlap(t *testing.T) {
-	two := placement{n: 6, local: 0b000111, ndcs: 2} // three replicas in each of two data centres
-	one := placement{n: 3, local: 0b111, ndcs: 1}
+	two := placement{N: 6, Local: 0b000111, NumDCs: 2} // three replicas in each of two data centres
+	one := placement{N: 3, Local: 0b111, NumDCs: 1}
 	for _, c := range []struct {
 		p    *placement
 		r, w op.Level
@@ -27,8 +27,8 @@ func TestOverlap(t *testing.T) {
 		{&two, op.LocalOne, op.All, true},
 		{&two, op.LocalOne, op.Quorum, false},
 	} {
-		if got := c.p.overlap(c.r, c.w); got != c.want {
-			t.Errorf("%v + %v of %d: %v", c.r, c.w, c.p.n, got)
+		if got := c.p.Overlap(c.r, c.w); got != c.want {
+			t.Errorf("%v + %v of %d: %v", c.r, c.w, c.p.N, got)
 		}
 	}
 }

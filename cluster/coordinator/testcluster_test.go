@@ -125,7 +125,7 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		node.Coordinator = New(o)
 		t.Cleanup(func() { node.stop(); rep.Close() })
 		for _, other := range members {
-			node.SetReach(other.ID, Up)
+			node.node.SetReach(other.ID, Up)
 		}
 		node.SetRing(r, true)
 		tc.nodes[m.ID] = node
@@ -171,7 +171,7 @@ func (n *testNode) submit(operation string, args ...string) *clientRequest {
 
 func (n *testNode) submitAt(l op.Levels, op string, args ...string) *clientRequest {
 	a := &clientRequest{done: make(chan struct{})}
-	a.Op, a.Key, a.Args, a.Owner, a.Levels = n.o.Ops[op], []byte(args[0]), [][]byte{[]byte(op)}, a, l
+	a.Op, a.Key, a.Args, a.Owner, a.Levels = n.node.Options.Ops[op], []byte(args[0]), [][]byte{[]byte(op)}, a, l
 	for _, s := range args {
 		a.Args = append(a.Args, []byte(s))
 	}
@@ -260,12 +260,12 @@ func (tc *testCluster) storeAtOne(n *testNode, key, value string) {
 func (tc *testCluster) whileIsolated(n *testNode, f func()) {
 	for id := range tc.nodes {
 		if id != n.id {
-			n.SetReach(id, Down)
+			n.node.SetReach(id, Down)
 		}
 	}
 	f()
 	for id := range tc.nodes {
-		n.SetReach(id, Up)
+		n.node.SetReach(id, Up)
 	}
 }
 
@@ -309,7 +309,7 @@ func (tc *testCluster) takeDown(nodes ...*testNode) {
 func (tc *testCluster) bringUp(nodes ...*testNode) {
 	for _, n := range nodes {
 		for _, other := range tc.nodes {
-			other.SetReach(n.id, Up)
+			other.node.SetReach(n.id, Up)
 		}
 	}
 }

@@ -201,7 +201,7 @@ func (n *testNode) loseCopies() {
 	clear(n.store.records)
 	n.store.mu.Unlock()
 	for p := range n.cluster.ring.Q {
-		n.SetFilled(ring.Partition(p), false)
+		n.node.SetFilled(ring.Partition(p), false)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"kvstore/cluster/internal/invariant"
 )
 
 // timer says what a waiter is woken for.
@@ -20,6 +22,8 @@ const (
 const (
 	// tick is the resolution of the wheel. Timers fire at most two ticks late.
 	tick = 4 * time.Millisecond
+	// stalledAfter is how late timers fire on a node that was not running itself.
+	stalledAfter = time.Second / 16
 	// wheelSize times tick is the longest time that needs no second round of the wheel.
 	wheelSize = 512
 )
@@ -54,6 +58,12 @@ type timerEntry struct {
 	rounds uint32
 }
 
+// startTimers returns running timers for the requests of a table. They call endTurn after firing, and do not fire
+// while stopped returns true.
+func startTimers(p *pending, endTurn func(), stopped func() bool) *timers {
+	return newTimers(p.Wake, p.dropEnded, endTurn, stopped)
+}
+
 // newTimers starts the wheel's goroutine, which close ends.
 func newTimers(fire func(id uint64, why timer), live func([]timerEntry) []timerEntry, endTurn func(), stopped func() bool) *timers {
 	t := &timers{fire: fire, live: live, endTurn: endTurn, stopped: stopped, idle: make(chan struct{}, 1), quit: make(chan struct{})}
@@ -61,8 +71,8 @@ func newTimers(fire func(id uint64, why timer), live func([]timerEntry) []timerE
 	return t
 }
 
-// close ends the wheel. Timers that were set do not fire.
-func (t *timers) close() {
+// Close ends the wheel. Timers that were set do not fire.
+func (t *timers) Close() {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
@@ -70,10 +80,10 @@ func (t *timers) close() {
 	t.wg.Wait()
 }
 
-// set sets a timer that fires after d, or as soon as possible if d is negative. It returns false after
+// Set sets a timer that fires after d, or as soon as possible if d is negative. It returns false after
 // close, when no timer fires. Only a waiter that lives on after its deadline has to look: Close wakes
 // all the others.
-func (t *timers) set(id uint64, why timer, d time.Duration) (fires bool) {
+func (t *timers) Set(id uint64, why timer, d time.Duration) (fires bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -161,8 +171,14 @@ func (t *timers) due(due []timerEntry) []timerEntry {
 			later = append(later, e)
 		}
 		t.waiting -= len(list) - len(later)
+		if invariant.Enabled && t.waiting < len(later) {
+			panic("inflight: the wheel has more timers than it counts")
+		}
 		t.wheel[t.current] = later
 		t.current = (t.current + 1) % wheelSize
 	}
 	return due
 }
+
+// HasStalled reports whether the last timers fired so late that this process cannot have been running.
+func (t *timers) HasStalled() bool { return t.delay.Load() > int64(stalledAfter) }

@@ -11,8 +11,8 @@ func TestTimerInThePastFires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fired := make(chan uint64, 2)
 		a := newTimers(func(id uint64, _ timer) { fired <- id }, slices.Clone, func() {}, func() bool { return false })
-		defer a.close()
-		a.set(1, timerDeadline, -time.Minute)
+		defer a.Close()
+		a.Set(1, timerDeadline, -time.Minute)
 		select {
 		case <-fired:
 		case <-time.After(5 * time.Second):
@@ -29,9 +29,9 @@ func TestTimersOfEndedRequestsAreDropped(t *testing.T) {
 			return slices.DeleteFunc(all, func(e timerEntry) bool { return e.id != 1 })
 		}
 		a := newTimers(func(uint64, timer) { fired++ }, live, func() {}, func() bool { return false })
-		defer a.close()
+		defer a.Close()
 		for id := range uint64(1000) {
-			a.set(id, timerDeadline, time.Hour)
+			a.Set(id, timerDeadline, time.Hour)
 		}
 		time.Sleep(2 * wheelSize * tick)
 		synctest.Wait()

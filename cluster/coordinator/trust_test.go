@@ -19,19 +19,19 @@ func TestTwoReplicasAreReadWhileOneCatchesUp(t *testing.T) {
 		tc := newTestClusterOf(t, 3, 2)
 		old := tc.preferenceList("k")[0]
 		planned, _, err := ring.Replan(tc.ring, ring.Decommission{ID: old.id})
-		part := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
-		move, _ := must(planned, err).TransferOf(part)
-		copying := must(ring.Begin(planned, move.To, []ring.Partition{part}))
+		partition := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		move, _ := must(planned, err).TransferOf(partition)
+		copying := must(ring.Begin(planned, move.To, []ring.Partition{partition}))
 		for _, n := range tc.nodes {
 			n.SetRing(copying, false)
 		}
 		tc.deliverUntil(old.submit("set", "k", "v"))
 		for _, n := range tc.nodes {
-			n.SetRing(must(ring.Switch(copying, move.To, []ring.Partition{part})), false)
+			n.SetRing(must(ring.Switch(copying, move.To, []ring.Partition{partition})), false)
 		}
 		for _, n := range tc.nodes {
 			r := n.submit("get", "k")
-			if tc.deliverUntil(r); string(r.Out) != "v" || !tc.nodes[move.To].IsCatchingUp(part) {
+			if tc.deliverUntil(r); string(r.Out) != "v" || !tc.nodes[move.To].node.IsCatchingUp(partition) {
 				t.Errorf("through %v: %q, %v", n.id, r.Out, r.Err)
 			}
 		}

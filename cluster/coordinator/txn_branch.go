@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -15,15 +16,15 @@ import (
 // there. It keeps other writes away either by the locks of the keys, and then never waits, or by a claim.
 // One goroutine uses it until it replicates.
 type branch struct {
-	c      *Coordinator
+	c      *txnCoordinator
 	group  *replica.Group
 	pass   gatePass        // from storing the effects to sending them
 	stored replica.Scratch // memory for workingCopy.check
-	branchState
+	branchUse
 
 	// The elements behind the lengths are reused.
-	keys  []*workingCopy
-	parts []*partWrite
+	keys       []*workingCopy
+	partitions []*partitionWrite
 
 	ofSteps []*workingCopy // memory for runLocked
 
@@ -32,75 +33,82 @@ type branch struct {
 	failure error // guarded by mu: of the first one that has failed
 }
 
-// branchState is the state of a branch that is not reused.
-type branchState struct {
-	v         *view
-	levels    op.Levels
-	client    ring.NodeID   // its data centre is the local one
-	now       time.Time     // the time that all steps see
-	anyCopy   bool          // the program only reads, at a level for which one replica suffices
-	txn       *txn          // nil if the program runs at another node
-	sending   sending       // of the transaction, or of the request to commit
-	claim     *claim        // nil if the branch holds locks
-	roundTrip time.Duration // see view.roundTrip; 0 without a claim
-	index     map[keyName]*workingCopy
-	byPart    map[ring.Partition]*partWrite
-	counted   int64 // in txns.copies
-	loaded    int   // bytes of records
-	written   int   // bytes of effects
-	replied   int   // bytes of replies: to the present steps under a claim, else to all
-	wrote     bool
-	inQueue   bool        // the queue of the request's key runs the branch, so no other write can pass it
-	gathered  bool        // the steps are the writes of a gathering
-	replies   []replyList // of that gathering, if they may travel with the effects
-	metQueue  bool        // a key was held
-	sole      bool        // no other branch commits on what this one shows; see detached.probeAll
-	large     bool        // set by end; see isSmall
-	longKey   bool        // a written key exceeds maxSharedKey
-	shared    bool        // other branches commit at the same time
-	unsure    bool        // the effects are stored, but another node may have written in between
-	moves     bool        // the program has called CommitLast
-	source    ring.Token  // with this key
-	then      committer
+// branchUse is the state of a branch that is not reused.
+type branchUse struct {
+	v           *view
+	levels      op.Levels
+	client      ring.NodeID   // its data centre is the local one
+	now         time.Time     // the time that all steps see
+	anyCopy     bool          // the program only reads, at a level for which one replica suffices
+	txn         *txn          // nil if the program runs at another node
+	sending     sending       // of the transaction, or of the request to commit
+	claim       *claim        // nil if the branch holds locks
+	roundTrip   time.Duration // see view.RoundTrip; 0 without a claim
+	index       map[keyName]*workingCopy
+	byPartition map[ring.Partition]*partitionWrite
+	counted     int64 // in Coordinator.copies
+	loaded      int   // bytes of records
+	written     int   // bytes of effects
+	replied     int   // bytes of replies: to the present steps under a claim, else to all
+	state       branchState
+	effect      effect
+	runs        content
+	company     company
+	obstacle    obstacle
+	replies     []replyList // of a batch, if they may travel with the effects
+	sole        bool        // no other branch commits on what this one shows; see detached.probeAll
+	large       bool        // set by end; see isSmall
+	longestKey  int         // of those that were written
+	moves       bool        // the program has called CommitLast
+	source      ring.Token  // with this key
+	then        committer
 	branchChanges
 	branchVotes
 }
 
 type keyName struct {
-	db   uint8
-	name string
+	DB   uint8
+	Name string
 }
 
 // fewKeys is the number of keys up to which a search is faster than a map.
 const fewKeys = 32
 
-func newBranch(c *Coordinator) *branch { return &branch{c: c, group: c.o.Replica.NewGroup()} }
+func newBranch(c *txnCoordinator) *branch {
+	return &branch{c: c, group: c.node.Options.Replica.NewGroup()}
+}
 
 // begin starts a run. Its claim lasts for lease; with 0 it takes locks instead.
 func (b *branch) begin(v *view, l op.Levels, client ring.NodeID, now time.Time, lease time.Duration) {
 	if b.large {
-		b.keys, b.parts, b.ofSteps = nil, nil, nil
+		b.keys, b.partitions, b.ofSteps = nil, nil, nil
 	}
-	b.branchState = branchState{v: v, levels: l, client: client, now: now}
-	b.keys, b.parts = b.keys[:0], b.parts[:0]
+	b.branchUse = branchUse{v: v, levels: l, client: client, now: now}
+	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
 	if lease > 0 {
-		b.roundTrip = v.roundTrip()
+		b.roundTrip = v.RoundTrip()
 		b.claim = b.newClaim(lease)
 	}
 }
 
+func (b *branch) newClaim(lease time.Duration) *claim {
+	return b.c.writes.NewClaim(b.group, lease, roundTrips*b.roundTrip)
+}
+
 // end releases the keys. Effects that are not stored are dropped.
 func (b *branch) end() {
-	b.c.leaveGate(b.pass)
+	b.c.reads.LeaveBarrier(b.pass)
 	b.pass = 0
 	b.group.Unlock()
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		p.end()
 	}
 	b.leaveEntries()
 	if b.claim != nil {
-		b.claim.end()
-		b.c.txns.copies.Add(-b.counted)
+		b.claim.End()
+		if left := b.c.copies.Add(-b.counted); invariant.Enabled && left < 0 {
+			panic("txn: working copies are given back twice")
+		}
 		b.counted = 0
 	}
 	b.large = !b.isSmall() // now, while the processor has the copies in its cache
@@ -153,8 +161,8 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 		return nil
 	}
 	now := time.Now()
-	if b.c.noticePause(now); len(b.keys) == 0 {
-		b.now, b.v = now, b.c.view.Load() // both may have changed during the wait for the claim
+	if b.c.node.NoticePause(now); len(b.keys) == 0 {
+		b.now, b.v = now, b.c.node.View() // both may have changed during the wait for the claim
 	}
 	b.replied, b.rounds = 0, b.rounds+1
 	var unprepared []*workingCopy
@@ -166,7 +174,7 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 		if k.probed {
 			continue
 		}
-		if _, err = k.admit(s); err == nil && k.strict && !b.isWary() {
+		if _, err = k.admit(s); err == nil && k.strict && !b.probesFirst() {
 			err = k.ready(s) // its record decides
 		}
 		if err == errConflict {
@@ -201,23 +209,23 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 		return k, nil
 	}
 	token := ring.TokenOf(s.DB, s.Key)
-	p, err := b.partOf(token)
+	p, err := b.partitionOf(token)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(b.keys) == op.MaxTxnKeys:
 		return nil, op.ErrTxnTooLarge
 	case b.claim != nil:
-		if b.counted++; b.c.txns.copies.Add(1) > maxCopies && len(b.keys) >= fewKeys {
+		if b.counted++; b.c.copies.Add(1) > maxCopies && len(b.keys) >= fewKeys {
 			return nil, op.ErrOverloaded
 		}
-		if !b.claim.add(token) {
+		if !b.claim.Add(token) {
 			return nil, errConflict
 		}
-	case b.gathered && !b.txn.w.hasKey(s), !b.group.TryLock(token):
+	case b.hasSeveralClients() && !isOnKey(s, b.txn.job.To.Key), !b.group.TryLock(token):
 		return nil, errDetach
-	case !b.mayPass(token) && b.c.queues.isHeld(token):
-		b.metQueue = true
+	case !b.mayPass(token) && b.c.writes.IsHeld(token):
+		b.obstacle = heldKey
 		return nil, errDetach
 	}
 	k := appendReused(&b.keys)
@@ -228,22 +236,20 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 			b.index = make(map[keyName]*workingCopy)
 		}
 		for _, k := range b.keys[len(b.index):] {
-			b.index[keyName{k.key.DB, string(k.key.Name)}] = k
+			b.index[keyName{DB: k.key.DB, Name: string(k.key.Name)}] = k
 		}
 	}
 	return k, k.obeyPrefix()
 }
 
 // mayPass reports whether the queue of a key runs the branch.
-func (b *branch) mayPass(t ring.Token) bool { return b.inQueue && t == b.txn.w.key.Token }
+func (b *branch) mayPass(t ring.Token) bool { return b.isRunByQueue() && t == b.txn.job.To.Key.Token }
 
-func (w *writeOp) hasKey(s *op.Step) bool {
-	return s.DB == w.key.DB && string(s.Key) == string(w.key.Name)
-}
+func isOnKey(s *op.Step, k replica.Key) bool { return s.DB == k.DB && string(s.Key) == string(k.Name) }
 
 func (b *branch) find(db uint8, name []byte) *workingCopy {
 	if b.index != nil {
-		return b.index[keyName{db, string(name)}]
+		return b.index[keyName{DB: db, Name: string(name)}]
 	}
 	for _, k := range b.keys {
 		if k.key.DB == db && string(k.key.Name) == string(name) {
@@ -253,51 +259,50 @@ func (b *branch) find(db uint8, name []byte) *workingCopy {
 	return nil
 }
 
-// partOf returns the write of a token's partition. It fails if this node cannot run that write.
-func (b *branch) partOf(token ring.Token) (*partWrite, error) {
-	part := b.v.ring.PartitionOf(token)
-	for _, p := range b.parts[:min(len(b.parts), fewKeys)] {
-		if p.part == part {
+// partitionOf returns the write of a token's partition. It fails if this node cannot run that write.
+func (b *branch) partitionOf(token ring.Token) (*partitionWrite, error) {
+	partition := b.v.Ring.PartitionOf(token)
+	for _, p := range b.partitions[:min(len(b.partitions), fewKeys)] {
+		if p.to.Partition == partition {
 			return p, nil
 		}
 	}
-	if p := b.byPart[part]; p != nil {
+	if p := b.byPartition[partition]; p != nil {
 		return p, nil
 	}
 	if b.claim == nil {
-		if node, _ := b.txn.primaryOf(part); node != b.v.self {
+		if node, _ := b.txn.primaryOf(partition); node != b.v.Self {
 			return nil, errDetach
 		}
 	}
-	p := appendReused(&b.parts)
+	p := appendReused(&b.partitions)
 	if err := p.begin(b, token); err != nil {
-		b.parts = b.parts[:len(b.parts)-1]
+		b.partitions = b.partitions[:len(b.partitions)-1]
 		return nil, err
 	}
-	if len(b.parts) > fewKeys {
-		if b.byPart == nil {
-			b.byPart = make(map[ring.Partition]*partWrite)
+	if len(b.partitions) > fewKeys {
+		if b.byPartition == nil {
+			b.byPartition = make(map[ring.Partition]*partitionWrite)
 		}
-		b.byPart[part] = p
+		b.byPartition[partition] = p
 	}
 	return p, p.pin()
 }
 
-// chooseFor decides which nodes are to acknowledge a write of the branch, if this node can run it.
-func (b *branch) chooseFor(r *replication) error {
-	v, part := r.v, r.part
-	if v.local[part] < 0 {
-		usable, _ := v.reachable(part)
-		isHome := b.txn != nil && b.txn.isHome(part) && !v.changed(part, b.txn.w.v) // a former replica is no fallback
+// checkPlace returns errMoved if this node cannot run the writes of the branch in a partition.
+func (b *branch) checkPlace(v *view, partition ring.Partition) error {
+	if v.Local[partition] < 0 {
+		usable, _ := v.Reachable(partition)
+		isHome := b.txn != nil && b.txn.isHome(partition) && !v.Changed(partition, b.txn.job.To.View) // a former replica is no fallback
 		isChosen := isHome || usable == 0 && b.levels.Mode == op.Sloppy
-		if !isChosen || v.fallbackAt(part, v.self) < 0 {
+		if !isChosen || v.FallbackAt(partition, v.Self) < 0 {
 			return errMoved
 		}
 	}
-	if v.leaving {
+	if v.Leaving {
 		return errMoved
 	}
-	return r.choose()
+	return nil
 }
 
 // prefetchReused announces n calls of appendReused.

@@ -20,7 +20,7 @@ type branchChanges struct {
 type stepEvents struct {
 	key     *workingCopy
 	events  []string
-	by      Writer // in a gathering
+	by      Writer // in a batch
 	index   int    // among the events of the branch
 	round   int
 	expired bool    // see Change.Expired
@@ -36,7 +36,7 @@ const changeSize = 256
 // noteEvents keeps the events of a step that has had an effect.
 func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
 	b.ranAt = c.Now
-	isOwnChange := b.gathered && c.Notifies&op.EventChange != 0 // each client must be known as its writer
+	isOwnChange := b.hasSeveralClients() && c.Notifies&op.EventChange != 0 // each client must be known as its writer
 	if events := c.AllEvents(); len(events) > 0 || isOwnChange {
 		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, by: b.writtenBy(), index: len(b.events), round: b.rounds})
 		b.written += changeSize + len(k.key.Name)
@@ -46,14 +46,14 @@ func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
 // noteExpired puts the keys whose expired values the effects replace before all other events. The caller
 // holds the locks of the keys.
 func (b *branch) noteExpired() {
-	if b.c.notifies()&op.EventExpired == 0 {
+	if b.c.node.Notifies()&op.EventExpired == 0 {
 		return
 	}
 	var expired []stepEvents
 	for _, k := range b.keys {
 		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
-		current := k.read || !b.c.isUnsettled(k.p.part)
-		if k.wrote() && current && k.p.endsExpired(&k.s, k.key, b.ranAt) {
+		current := k.read || !b.c.node.IsUnsettled(k.p.to.Partition)
+		if k.wrote() && current && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt) {
 			expired = append(expired, stepEvents{key: k, by: b.writtenBy(), index: -1, expired: true})
 		}
 	}
@@ -62,7 +62,7 @@ func (b *branch) noteExpired() {
 
 func (b *branch) writtenBy() Writer {
 	if b.txn != nil {
-		return b.txn.w.writer()
+		return b.txn.job.Writer()
 	}
 	return b.writer
 }
@@ -70,17 +70,17 @@ func (b *branch) writtenBy() Writer {
 // beginChanges queues the events of the stored effects. The caller holds the locks of the keys.
 func (b *branch) beginChanges() {
 	for _, e := range b.events {
-		if !b.gathered {
+		if !b.hasSeveralClients() {
 			e.by = b.writtenBy()
 		}
-		e.change = b.c.beginChange(e.key.key, e.by)
+		e.change = b.c.node.BeginChange(e.key.key, e.by)
 		e.change.Events, e.change.Expired, b.changes = e.events, e.expired, append(b.changes, e)
 	}
 }
 
 // reports says whether the branch has something to report before its client gets the reply.
 func (b *branch) reports() bool {
-	return len(b.changes) > 0 || b.wrote && b.c.notifies()&op.EventChange != 0
+	return len(b.changes) > 0 || b.wrote() && b.c.node.Notifies()&op.EventChange != 0
 }
 
 // reportChanges reports the effects once their writes have ended.
@@ -93,7 +93,7 @@ func (b *branch) reportChanges() {
 	}
 	for _, k := range b.keys {
 		if k.wrote() && !k.hasEvents {
-			b.c.o.Changed(&Change{Key: k.key, Writer: b.writtenBy()})
+			b.c.node.Options.Changed(&Change{Key: k.key, Writer: b.writtenBy()})
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (b *branch) reportChanges() {
 // releaseChanges reports the events of the rounds up to one, and returns whether there were any.
 func (b *branch) releaseChanges(round int) (some bool) {
 	for ; len(b.changes) > 0 && b.changes[0].round <= round; b.changes = b.changes[1:] {
-		b.c.endChange(b.changes[0].change, true)
+		b.c.node.EndChange(b.changes[0].change, true)
 		some = true
 	}
 	return some

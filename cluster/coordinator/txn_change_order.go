@@ -30,16 +30,16 @@ type eventOrder struct {
 // noteOrder adds a call of Do that has succeeded. Its steps ran at the same time, so they need no order
 // among the nodes. The order therefore costs no more messages than the steps did.
 func (d *detached) noteOrder(steps []op.Step) {
-	if d.c.notifies()&^op.EventChange == 0 {
+	if d.c.node.Notifies()&^op.EventChange == 0 {
 		return
 	}
 	o := &d.order
 	var nodes []ring.NodeID
 	for i := range steps {
-		node, _ := d.primaryOf(d.local.v.ring.PartitionOf(ring.TokenOf(steps[i].DB, steps[i].Key)))
-		wrote, round := d.local.wrote, d.local.rounds
-		if node != d.c.o.Self {
-			wrote, round = d.remoteAt(node).wrote, d.remoteAt(node).rounds
+		node, _ := d.primaryOf(d.local.v.Ring.PartitionOf(ring.TokenOf(steps[i].DB, steps[i].Key)))
+		wrote, round := d.local.wrote(), d.local.rounds
+		if node != d.c.node.Options.Self {
+			wrote, round = d.remoteAt(node).wrote(), d.remoteAt(node).rounds
 		}
 		if !wrote || !steps[i].Op.Write || slices.Contains(nodes, node) {
 			continue
@@ -64,13 +64,13 @@ func (d *detached) reportInOrder() {
 		switch {
 		case time.Now().After(until):
 			return
-		case s.node == d.c.o.Self:
+		case s.node == d.c.node.Options.Self:
 			d.local.report(s.round)
 			continue
 		}
 		r := d.remoteAt(s.node)
 		r.send(branchReport, appendNumber(nil, s.round))
-		d.c.o.EndTurn()
+		d.c.node.Options.EndTurn()
 		if _, err := r.await(); err != nil {
 			return
 		}
@@ -82,17 +82,17 @@ func (b *branch) reportWithin() time.Duration { return b.levels.Timeout / 2 }
 
 // report reports the held events up to a round, and waits until other nodes have them.
 func (b *branch) report(round int) {
-	if !b.releaseChanges(round) || b.c.o.SyncChanges == nil {
+	if !b.releaseChanges(round) || b.c.node.Options.SyncChanges == nil {
 		return
 	}
 	arrived := make(chan struct{})
-	b.c.o.SyncChanges(func() { close(arrived) })
-	b.c.o.EndTurn()
+	b.c.node.Options.SyncChanges(func() { close(arrived) })
+	b.c.node.Options.EndTurn()
 	timer := time.NewTimer(b.reportWithin())
 	defer timer.Stop()
 	select {
 	case <-arrived:
 	case <-timer.C:
-	case <-b.c.txns.ctx.Done():
+	case <-b.c.node.Tasks.Context().Done():
 	}
 }

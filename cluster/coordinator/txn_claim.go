@@ -16,21 +16,9 @@ const (
 	// scriptLease is how long a program that may never end holds its keys. It leaves time to answer the
 	// writes behind it within a fifth of a second.
 	scriptLease = 150 * time.Millisecond
-	// minLease is the lease of a script that has waited for its keys for most of that time.
-	minLease = 10 * time.Millisecond
-	// rerunLease is the lease of a script whose last run has ended in time, but could not commit. No other
-	// script ends or shortens it.
-	rerunLease = scriptLease + minLease
 	// commitLease is the lease of other programs, and of one that has ended. Only a node that stands
 	// still uses it up.
 	commitLease = owner.Patience
-	// timePerKey is added to commitLease and to timeouts, for transactions with very many keys.
-	timePerKey = 50 * time.Microsecond
-	// commitMargin is the least time that each claim must have left when a commit on several nodes begins.
-	commitMargin = 80 * time.Millisecond
-	// roundTrips is about what a transaction on two nodes needs if it has to get a lead and a term first. The
-	// times above are for work; every lease and timeout of a branch has so many round trips on top.
-	roundTrips = 12
 	// handoverTimeouts is how many timeouts a transaction may wait for handovers. One can follow another.
 	handoverTimeouts = 2
 )
@@ -38,7 +26,7 @@ const (
 // claim holds keys for a transaction in the way in which a write holds one: later writes and claims wait
 // in the queues of the keys. It ends by itself when its lease is over.
 type claim struct {
-	c       *Coordinator
+	c       *writeCoordinator
 	locks   *replica.Group
 	lease   time.Duration
 	travel  time.Duration // is added to every lease
@@ -51,21 +39,25 @@ type claim struct {
 	timer   *time.Timer             // guarded by mu
 }
 
-func (b *branch) newClaim(lease time.Duration) *claim {
-	return &claim{c: b.c, locks: b.group, lease: lease, travel: roundTrips * b.roundTrip, granted: make(chan struct{}, 1), held: make(map[ring.Token]struct{})}
+// NewClaim returns a claim without keys. It locks keys through locks, and adds travel to every lease.
+func (c *writeCoordinator) NewClaim(locks *replica.Group, lease, travel time.Duration) *claim {
+	return &claim{c: c, locks: locks, lease: lease, travel: travel, granted: make(chan struct{}, 1), held: make(map[ring.Token]struct{})}
 }
 
-// await claims distinct keys, and starts the lease when it has all of them. Claims join their queues
+// SetLease changes the lease of a claim that has no keys yet.
+func (l *claim) SetLease(d time.Duration) { l.lease = d }
+
+// Await claims distinct keys, and starts the lease when it has all of them. Claims join their queues
 // one after the other. So any two have the same order in all queues, and never wait for each other.
-func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
+func (l *claim) Await(tokens []ring.Token, timeout time.Duration) error {
 	l.missing = len(tokens)
-	l.c.txns.claiming.Lock()
+	l.c.claiming.Lock()
 	for _, t := range tokens {
 		l.join(t, true)
 	}
-	l.c.txns.claiming.Unlock()
+	l.c.claiming.Unlock()
 	if len(tokens) > 0 && len(l.granted) == 0 {
-		l.c.o.EndTurn() // an earlier run may have left messages
+		l.c.node.Options.EndTurn() // an earlier run may have left messages
 		if err := l.awaitGranted(timeout); err != nil {
 			return err
 		}
@@ -73,7 +65,7 @@ func (l *claim) await(tokens []ring.Token, timeout time.Duration) error {
 	if l.lease == commitLease {
 		l.lease += time.Duration(len(tokens)) * timePerKey
 	}
-	l.extend(l.lease)
+	l.Extend(l.lease)
 	return nil
 }
 
@@ -84,25 +76,25 @@ func (l *claim) awaitGranted(timeout time.Duration) error {
 		select {
 		case <-l.granted:
 			return nil
-		case <-l.c.txns.ctx.Done():
+		case <-l.c.node.Tasks.Context().Done():
 			return op.ErrChanging
 		case <-time.After(timeout):
-			if more == 0 || !l.c.hasHandedOver(timeout) {
+			if more == 0 || !l.c.node.HasHandedOver(timeout) {
 				return op.ErrContended
 			}
 		}
 	}
 }
 
-// add claims one more key without waiting. It returns false if the key is in use. After the end of the
+// Add claims one more key without waiting. It returns false if the key is in use. After the end of the
 // claim it takes nothing, and returns true.
-func (l *claim) add(t ring.Token) bool {
+func (l *claim) Add(t ring.Token) bool {
 	l.mu.Lock()
 	_, has := l.held[t]
 	ended, first := l.held == nil, l.timer == nil
 	l.mu.Unlock()
 	if first {
-		l.extend(l.lease)
+		l.Extend(l.lease)
 	}
 	return has || ended || l.join(t, false)
 }
@@ -140,8 +132,8 @@ func (l *claim) grant(t ring.Token) bool {
 	return true
 }
 
-// extend lets the claim last for d from now. It returns false if the claim has ended.
-func (l *claim) extend(d time.Duration) bool {
+// Extend lets the claim last for d from now. It returns false if the claim has ended.
+func (l *claim) Extend(d time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.held == nil {
@@ -156,16 +148,16 @@ func (l *claim) extend(d time.Duration) bool {
 	return true
 }
 
-// pin lets the claim last until end is called. It returns false if the claim has ended.
-func (l *claim) pin() bool {
+// Pin lets the claim last until end is called. It returns false if the claim has ended.
+func (l *claim) Pin() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.until = time.Time{}
 	return l.held != nil
 }
 
-// left returns the rest of the lease.
-func (l *claim) left() time.Duration {
+// Left returns the rest of the lease.
+func (l *claim) Left() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return max(time.Until(l.until), 0)
@@ -179,16 +171,16 @@ func (l *claim) expire() {
 		l.mu.Unlock()
 		return
 	}
-	l.c.txns.wg.Add(1) // the goroutine of the claim still counts
-	defer l.c.txns.wg.Done()
-	l.c.Metrics.ClaimsExpired.Add(1)
+	done := l.c.node.Tasks.Join() // the goroutine of the claim still counts
+	defer done()
+	l.c.node.Metrics.ClaimsExpired.Add(1)
 	for keys := slices.Collect(maps.Keys(l.endLocked())); len(keys) > 0; keys = keys[1:] {
 		for _, waiting := range l.c.queues.writesFirst(keys[0]) {
 			keys = slices.AppendSeq(keys, maps.Keys(waiting.claim.evict()))
 		}
 		l.c.release(keys[0])
 	}
-	l.c.o.EndTurn()
+	l.c.node.Options.EndTurn()
 }
 
 // evict ends a waiting claim if it belongs to a script, and returns the keys to release. The script runs at
@@ -202,8 +194,8 @@ func (l *claim) evict() map[ring.Token]struct{} {
 	return l.endLocked()
 }
 
-// end releases the keys, and runs the writes that have waited for them.
-func (l *claim) end() {
+// End releases the keys, and runs the writes that have waited for them.
+func (l *claim) End() {
 	l.mu.Lock()
 	for t := range l.endLocked() {
 		l.c.queues.writesFirst(t)

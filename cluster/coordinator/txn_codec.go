@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -53,62 +54,22 @@ func appendBool(dst []byte, yes bool) []byte {
 	return append(dst, 0)
 }
 
-// fields reads a body. After a malformed field, bad is true and all results are zero.
-type fields struct {
-	rest []byte
-	bad  bool
-}
-
-func (r *fields) more() bool { return len(r.rest) > 0 }
-
-func (r *fields) fail() { r.rest, r.bad = nil, true }
-
-func (r *fields) number() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		r.fail()
-		return 0
-	}
-	r.rest = r.rest[n:]
-	return v
-}
-
-func (r *fields) take(n uint64) []byte {
-	if n > uint64(len(r.rest)) {
-		r.fail()
-		return nil
-	}
-	b := r.rest[:n:n]
-	r.rest = r.rest[n:]
-	return b
-}
-
-func (r *fields) string() []byte { return r.take(r.number()) }
-
-// word reads 8 bytes, little endian.
-func (r *fields) word() uint64 {
-	if b := r.take(8); b != nil {
-		return binary.LittleEndian.Uint64(b)
-	}
-	return 0
-}
-
-// db reads the number of a database.
-func (r *fields) db() uint8 {
-	db := r.number()
+// readDB reads the number of a database.
+func readDB(r *codec.Reader) uint8 {
+	db := r.Uvarint()
 	if db > math.MaxUint8 || !replica.IsDatabase(uint8(db)) {
-		r.fail()
+		r.Fail()
 		return 0
 	}
 	return uint8(db)
 }
 
-// partitions reads the rest as partitions of a view.
-func (r *fields) partitions(v *view) (ps []ring.Partition) {
-	for r.more() {
-		p := r.number()
-		if r.bad || p >= uint64(v.ring.Q) {
-			r.fail()
+// readPartitions reads the rest as partitions of a view.
+func readPartitions(r *codec.Reader, v *view) (ps []ring.Partition) {
+	for r.More() {
+		p := r.Uvarint()
+		if r.Failed() || p >= uint64(v.Ring.Q) {
+			r.Fail()
 			return nil
 		}
 		ps = append(ps, ring.Partition(p))
@@ -116,19 +77,19 @@ func (r *fields) partitions(v *view) (ps []ring.Partition) {
 	return ps
 }
 
-func (r *fields) entry() (flags wire.Flags, key replica.Key, object []byte) {
-	flags, key.DB, key.Name = wire.Flags(r.number()), r.db(), r.string()
+func readEntry(r *codec.Reader) (flags wire.Flags, key replica.Key, object []byte) {
+	flags, key.DB, key.Name = wire.Flags(r.Uvarint()), readDB(r), r.Bytes()
 	key.Token = ring.TokenOf(key.DB, key.Name)
-	return flags, key, r.string()
+	return flags, key, r.Bytes()
 }
 
-func (r *fields) step(ops map[string]*op.Op) *op.Step {
-	s := &op.Step{Op: ops[string(r.string())], DB: r.db(), Proto: uint8(r.number()), Key: r.string()}
-	for n := r.number(); n > 0 && !r.bad; n-- {
-		s.Args = append(s.Args, r.string())
+func readStep(r *codec.Reader, ops map[string]*op.Op) *op.Step {
+	s := &op.Step{Op: ops[string(r.Bytes())], DB: readDB(r), Proto: uint8(r.Uvarint()), Key: r.Bytes()}
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		s.Args = append(s.Args, r.Bytes())
 	}
 	if s.Op == nil || s.DB == replica.Journals {
-		r.fail()
+		r.Fail()
 	}
 	return s
 }

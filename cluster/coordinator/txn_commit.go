@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -23,14 +24,14 @@ func (c commitWait) committed(err error) { c <- err }
 // refusal returns why the store will refuse the effects, as far as that is known in advance.
 func (b *branch) refusal() error {
 	switch {
-	case !b.wrote:
+	case !b.wrote():
 		return nil
-	case b.longKey:
+	case b.longestKey > maxSharedKey:
 		return errLongKey
-	case b.c.o.Replica.IsFrozen():
+	case b.c.node.Options.Replica.IsFrozen():
 		return errMoved
 	}
-	return b.c.o.Replica.WriteError(func() bool {
+	return b.c.node.Options.Replica.WriteError(func() bool {
 		return !slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return k.wrote() && !replica.Frees(k.s.Stored(), &k.s.Object) })
 	})
 }
@@ -39,11 +40,11 @@ func (b *branch) refusal() error {
 // again, provided that they are free. They must be unchanged in any case.
 func (b *branch) renew() error {
 	lease := commitLease + time.Duration(len(b.keys))*timePerKey
-	if !b.claim.extend(lease) {
+	if !b.claim.Extend(lease) {
 		b.claim = b.newClaim(lease)
-		b.claim.extend(lease)
+		b.claim.Extend(lease)
 		for _, k := range b.keys {
-			if !b.claim.add(k.key.Token) {
+			if !b.claim.Add(k.key.Token) {
 				return errConflict
 			}
 		}
@@ -51,18 +52,18 @@ func (b *branch) renew() error {
 	return b.validate(false)
 }
 
-// commit stores the effects of a branch with a claim, and waits for their acknowledgements. shared says
-// that other branches commit at the same time. After any error but ErrTimeout nothing is stored.
-func (b *branch) commit(shortcut *writeOp, shared bool) error {
+// commit stores the effects of a branch with a claim, and waits for their acknowledgements.
+// After any error but ErrTimeout nothing is stored.
+func (b *branch) commit(shortcut *Job, with company) error {
 	done := make(commitWait, 1)
-	b.shared = shared
+	b.company = with
 	if err := b.storeClaimed(); err != nil {
 		b.end()
 		done <- err
 	} else {
 		b.replicate(shortcut, done)
 	}
-	b.c.o.EndTurn()
+	b.c.node.Options.EndTurn()
 	return <-done
 }
 
@@ -73,24 +74,24 @@ func (b *branch) storeClaimed() error {
 		return err
 	}
 	// A write of this node between two claims would cover the effects, so they cannot be forced.
-	return b.store(b.now.Add(b.timeout()+b.editTime()), b.shared && b.wrote && unbroken)
+	return b.store(b.now.Add(b.timeout()+b.editTime()), b.company != alone && b.wrote() && unbroken)
 }
 
 // lockClaimed pins the claim and locks the keys. It claims them again if the lease is over.
 func (b *branch) lockClaimed() (unbroken bool, err error) {
-	if unbroken = b.claim.pin(); !unbroken {
+	if unbroken = b.claim.Pin(); !unbroken {
 		tokens := make([]ring.Token, len(b.keys))
 		for i, k := range b.keys {
 			tokens[i] = k.key.Token
 		}
 		slices.Sort(tokens)
 		b.claim = b.newClaim(commitLease)
-		if err := b.claim.await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.pin() {
+		if err := b.claim.Await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.Pin() {
 			return false, cmp.Or(err, errConflict)
 		}
 	}
-	if b.wrote {
-		b.c.o.Replica.AwaitStore()
+	if b.wrote() {
+		b.c.node.Options.Replica.AwaitStore()
 	}
 	b.now = time.Now()
 	b.group.Lock(len(b.keys), b.tokenAt, true)
@@ -113,7 +114,7 @@ func (b *branch) editTime() time.Duration {
 // validate checks that nothing has happened since the steps that would have changed their outcome. With
 // force it accepts whatever still lets the effects be stored, because other branches store theirs.
 func (b *branch) validate(force bool) error {
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		if err := p.validate(force); err != nil {
 			return err
 		}
@@ -128,12 +129,12 @@ func (b *branch) validate(force bool) error {
 		switch {
 		case err != nil:
 			return err
-		case (!same || baseIsGone) && !mayMerge, b.c.isInJournal(k.p.v, k.p.part, k.key.Token):
+		case (!same || baseIsGone) && !mayMerge, b.c.IsInJournal(k.p.to.View, k.p.to.Partition, k.key.Token):
 			return errConflict
-		case k.wrote() && k.dot.Node != b.c.incarnation(b.v, k.p.part):
+		case k.wrote() && k.dot.Node != b.c.node.Incarnation(b.v, k.p.to.Partition):
 			return errConflict
 		case !same:
-			b.unsure = true
+			b.company = forced
 		}
 	}
 	return nil
@@ -142,7 +143,7 @@ func (b *branch) validate(force bool) error {
 // store stores all effects in one batch, and unlocks the keys. They are to be acknowledged by deadline.
 func (b *branch) store(deadline time.Time, force bool) error {
 	defer b.group.Unlock()
-	if b.c.isAbandoned(b.sending) {
+	if b.c.node.IsAbandoned(b.sending) {
 		return errExpired
 	}
 	if err := b.validate(force); err != nil {
@@ -153,8 +154,8 @@ func (b *branch) store(deadline time.Time, force bool) error {
 
 // storeEffects is store without its checks. The caller holds the locks.
 func (b *branch) storeEffects(deadline time.Time) (err error) {
-	for _, p := range b.parts {
-		p.deadline = deadline
+	for _, p := range b.partitions {
+		p.to.Deadline = deadline
 	}
 	for _, k := range b.keys {
 		if err == nil && k.wrote() {
@@ -164,21 +165,24 @@ func (b *branch) storeEffects(deadline time.Time) (err error) {
 	if err == nil {
 		b.noteExpired()
 		for _, k := range b.keys { // only now, because staging may wait for the disk
-			k.s.InOrder = k.wrote() && b.c.enterGate(k.p.v, k.p.part, &b.pass)
+			k.s.InOrder = k.wrote() && b.c.reads.EnterBarrier(k.p.to.View, k.p.to.Partition, &b.pass)
 		}
 		err = b.group.Store()
 	}
 	if err != nil {
-		for _, p := range b.parts {
-			p.undoHints()
+		for _, p := range b.partitions {
+			p.rep.UndoHints()
 		}
 		err = storeError(err)
-		b.c.noteRefusal(err)
+		b.c.node.NoteRefusal(err)
 		return err
 	}
-	for _, k := range b.keys {
-		if k.strict && k.wrote() && b.phase == unvoted {
-			k.p.depart(k.key)
+	if b.state != voted {
+		b.enter(stored)
+		for _, k := range b.keys {
+			if k.strict && k.wrote() {
+				k.p.rep.BeginUnacked(k.key)
+			}
 		}
 	}
 	b.beginChanges()
@@ -187,11 +191,11 @@ func (b *branch) storeEffects(deadline time.Time) (err error) {
 
 // replicate sends the stored effects to the other replicas, and releases the keys. then gets the outcome.
 // shortcut is nil, or the request whose reply travels with the effects.
-func (b *branch) replicate(shortcut *writeOp, then committer) {
+func (b *branch) replicate(shortcut *Job, then committer) {
 	if b.expectAll(then); b.reports() {
 		shortcut, b.replies = nil, nil
 	}
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		p.replicate(shortcut)
 	}
 	b.end()
@@ -214,20 +218,23 @@ func (b *branch) arrive(err error) {
 	if b.failure == nil {
 		b.failure = err
 	}
+	if invariant.Enabled && b.waiting == 0 {
+		panic("txn: a commit gets more outcomes than it waits for")
+	}
 	b.waiting--
 	last, err := b.waiting == 0, b.failure
 	b.mu.Unlock()
 	if !last {
 		return
 	}
-	if b.unsure || err != nil && b.wrote {
+	if b.company == forced || err != nil && b.wrote() {
 		err = op.ErrTimeout
 	}
-	if b.phase != voted {
+	if b.state != voted {
 		b.reportChanges()
 	}
 	b.then.committed(err)
 }
 
 // isFinal reports whether the steps cannot run again.
-func (b *branch) isFinal() bool { return b.wrote || b.gathered }
+func (b *branch) isFinal() bool { return b.wrote() || b.hasSeveralClients() }

@@ -29,7 +29,7 @@ type workingCopy struct {
 
 // copyUse is what a run has done with a key.
 type copyUse struct {
-	p        *partWrite
+	p        *partitionWrite
 	loaded   bool
 	base     uint64        // the digest of the base; 0 for none
 	stamp    uint64        // of the base; see replica.Group.Stamp
@@ -54,7 +54,7 @@ type copyUse struct {
 	under  owner.Grant // under this lead and tenure
 }
 
-func (k *workingCopy) begin(p *partWrite, key replica.Key) {
+func (k *workingCopy) begin(p *partitionWrite, key replica.Key) {
 	key.Name = append(k.key.Name[:0], key.Name...)
 	k.copyUse, k.key, k.effect = copyUse{p: p, strict: p.asksStrict}, key, k.effect[:0]
 }
@@ -63,25 +63,25 @@ func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 
 // admit asks package owner whether a step may run, and returns errUnprepared if a probe has to come first.
 // reads says that the step is the first one that relies on the latest version of the key. Unless the
-// branch is wary, the answer for a strict key depends on its record, and is final only once that is loaded.
+// branch probes first, the answer for a strict key depends on its record, and is final only once that is loaded.
 func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 	p, b := k.p, k.p.b
-	if b.anyCopy && b.v.local[p.part] >= 0 && b.c.own.Lacks(p.part) == 0 {
+	if b.anyCopy && b.v.Local[p.to.Partition] >= 0 && b.c.node.Owner.Lacks(p.to.Partition) == 0 {
 		return false, nil
 	}
-	depends := !k.read && !k.replaced && dependsOnValue(s.Op, s.Args)
+	depends := !k.read && !k.replaced && s.Op.DependsOnValue(s.Args)
 	if k.loaded && !depends {
 		return false, nil
 	}
-	intent := p.intent(depends)
+	intent := p.rep.Intent(depends)
 	if k.strict {
-		intent = owner.Intent{Depends: depends, Strict: true, Wary: b.isWary()}
+		intent = owner.Intent{Depends: depends, Strict: true, Wary: b.probesFirst()}
 	}
 	need, err := k.getGrant(intent)
 	switch {
 	case err != nil:
 		return false, err
-	case need == owner.Nothing, need == owner.ReadQuorum && k.strict && !b.isWary():
+	case need == owner.Nothing, need == owner.ReadQuorum && k.strict && !b.probesFirst():
 		return depends, nil
 	case need == owner.ReadQuorum && k.isProbed():
 		return depends || !k.strict, nil
@@ -92,10 +92,10 @@ func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 // getGrant is owner.Table.Admit for a step. All steps of a partition have to run under one lead and one tenure.
 func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
 	p := k.p
-	was := p.grant
-	need := p.c.own.Admit(&p.grant, p.part, i)
-	otherLead := was.IsHeld() && p.grant.Lead != was.Lead
-	if otherLead || p.tenure != nil && p.grant.Tenure != p.tenure {
+	was := p.to.Grant
+	need := p.c.node.Owner.Admit(&p.to.Grant, p.to.Partition, i)
+	otherLead := was.IsHeld() && p.to.Grant.Lead != was.Lead
+	if otherLead || p.tenure != nil && p.to.Grant.Tenure != p.tenure {
 		return need, errConflict
 	}
 	return need, nil
@@ -103,7 +103,7 @@ func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
 
 // isProbed reports whether the key's probe has read a quorum under the present grant.
 func (k *workingCopy) isProbed() bool {
-	g := &k.p.grant
+	g := &k.p.to.Grant
 	sameTerm := !k.strict || k.under.Tenure == g.Tenure
 	return k.probed && k.under.Lead == g.Lead && sameTerm
 }
@@ -113,9 +113,9 @@ func (k *workingCopy) isProbed() bool {
 func (k *workingCopy) isUnconfirmed() bool {
 	b := k.p.b
 	// A probe has confirmed the term before the other partitions were read.
-	hasOthers := b.shared || len(b.parts) > 1
-	needsTerm := k.strict && !b.wrote && hasOthers
-	isConfirmed := b.phase != unvoted || k.isAgreed() && !needsTerm
+	hasOthers := b.company != alone || len(b.partitions) > 1
+	needsTerm := k.strict && !b.wrote() && hasOthers
+	isConfirmed := b.state >= voted || k.isAgreed() && !needsTerm
 	return k.read && !k.wrote() && !isConfirmed
 }
 
@@ -132,8 +132,8 @@ func (k *workingCopy) load(s *replica.Scratch) error {
 	case err != nil:
 		return storeError(err)
 	}
-	if b.v.ignoreForeign(k.p.part, s) && !k.loaded {
-		b.c.NoteLostRecords(k.p.part)
+	if b.c.node.IgnoreForeign(b.v, k.p.to.Partition, s) && !k.loaded {
+		b.c.node.NoteLostRecords(k.p.to.Partition)
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (k *workingCopy) load(s *replica.Scratch) error {
 // open loads the base.
 func (k *workingCopy) open() error {
 	b := k.p.b
-	k.horizon = b.c.o.Replica.Horizon(k.key.DB)
+	k.horizon = b.c.node.Options.Replica.Horizon(k.key.DB)
 	if err := k.load(&k.s); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (k *workingCopy) open() error {
 	if b.claim != nil {
 		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
 	}
-	if b.claim != nil || k.read && !k.p.isAlone() {
+	if b.claim != nil || k.read && !k.p.to.IsAlone() {
 		k.base, k.newest = recordDigest(&k.s), k.s.Object.NewestDot()
 	}
 	return nil
@@ -172,7 +172,7 @@ func (k *workingCopy) ready(s *op.Step) error {
 	case err != nil:
 	case k.strict:
 		err = k.checkStrict()
-	case !b.anyCopy && (k.s.Object.Term != 0 || b.c.isInJournal(p.v, p.part, k.key.Token)):
+	case !b.anyCopy && (k.s.Object.Term != 0 || b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token)):
 		err = k.becomeStrict(s)
 	}
 	return err
@@ -181,7 +181,7 @@ func (k *workingCopy) ready(s *op.Step) error {
 // run runs a step.
 func (k *workingCopy) run(s *op.Step) error {
 	b, p := k.p.b, k.p
-	err := b.c.passGate(s.Op)
+	err := b.c.node.CheckProtocol(s.Op)
 	if err == nil {
 		err = k.ready(s)
 	}
@@ -189,13 +189,13 @@ func (k *workingCopy) run(s *op.Step) error {
 		return err
 	}
 	o := &k.s.Object
-	p.op, p.key, p.args, p.proto, p.began, p.kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
-	p.reserve = s.Reserve
+	p.cmd.Op, p.to.Key, p.cmd.Args, p.cmd.Proto, p.cmd.Began, p.cmd.Kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
+	p.cmd.Reserve = s.Reserve
 	var inherited int64
 	if k.strict {
-		inherited, err = p.runStrict(&k.s, o, false)
+		inherited, err = p.runner.RunStrict(&k.s, o, false)
 	} else {
-		err = p.run(&k.s, o)
+		err = p.runner.Run(&k.s, o)
 	}
 	if s.Found = p.call.Exists; err == nil && p.call.Does() != op.NoEffect {
 		err = k.takeEffect(inherited)
@@ -228,11 +228,11 @@ func (k *workingCopy) failure(err error) error {
 
 // takeEffect adds the effect of the step that has just run.
 func (k *workingCopy) takeEffect(inherited int64) (err error) {
-	w := &k.p.runner
-	b, c, size := k.p.b, &w.call, k.size
+	p := k.p
+	b, c, size := k.p.b, &p.call, k.size
 	switch {
 	case c.Does() == op.Edits:
-		if err := b.c.o.Replica.CheckFormat(k.s.Object.Protocol(), b.claim != nil); err != nil {
+		if err := b.c.node.Options.Replica.CheckFormat(k.s.Object.Protocol(), b.claim != nil); err != nil {
 			return err
 		}
 		size += sizeOf(nil, c.Args)
@@ -245,9 +245,9 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 		*c.NewValue(), size = k.values[0], len(*c.NewValue())
 	}
 	if k.strict {
-		err = w.makeVersion(&k.s.Object, inherited)
-	} else if err = w.makeEvent(&k.s.Object); err == nil && w.op.After != nil {
-		w.op.After(&c.Call)
+		err = p.runner.MakeVersion(&k.s.Object, inherited)
+	} else if err = p.runner.MakeEvent(&k.s.Object); err == nil && p.cmd.Op.After != nil {
+		p.cmd.Op.After(&c.Call)
 	}
 	if err != nil {
 		return err
@@ -256,8 +256,11 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 		b.noteEvents(k, c)
 	}
 	b.effects++
-	b.longKey, b.wroteStrict = b.longKey || len(k.key.Name) > maxSharedKey, b.wroteStrict || k.strict
-	k.dot, k.size, b.wrote, b.written = w.dot, size, true, b.written+size-k.size
+	b.longestKey, b.effect = max(b.longestKey, len(k.key.Name)), max(b.effect, plainEffect)
+	if k.strict {
+		b.effect = strictEffect
+	}
+	k.dot, k.size, b.written = p.cmd.Dot, size, b.written+size-k.size
 	if c.Covers() {
 		k.covering, k.replaced = true, k.replaced || c.Does() != op.Edits
 	}
@@ -281,8 +284,8 @@ func (k *workingCopy) encode() (write []byte, err error) {
 		k.effect = k.s.Object.Append(k.effect)
 		return k.effect, nil
 	}
-	needsEffect := k.changed || !k.p.isAlone() || k.p.journal != nil
-	if write, err = k.p.b.c.o.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && needsEffect {
+	needsEffect := k.changed || !k.p.to.IsAlone() || k.p.journal != nil
+	if write, err = k.p.b.c.node.Options.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && needsEffect {
 		k.effect = k.s.Opened().AppendPart(k.effect)
 	}
 	return write, err
@@ -296,8 +299,7 @@ func (k *workingCopy) stage() (err error) {
 	}
 	if err == nil && k.changed {
 		if err = k.load(&k.s); err == nil {
-			merge := mergeTask{c: b.c, key: k.key, object: k.effect}
-			write, err = merge.merge(&k.s)
+			write, err = b.c.reads.MergeLoaded(&k.s, k.key, k.effect)
 		}
 	}
 	if _, waits := err.(*replica.Wait); waits {
@@ -308,10 +310,8 @@ func (k *workingCopy) stage() (err error) {
 	if b.written += len(k.key.Name) + len(k.effect) + entryOverhead - k.size; b.written > op.MaxTxnBytes {
 		return op.ErrTxnTooLarge
 	}
-	if p.hinted != 0 {
-		p.key = k.key
-		err = p.addHints(&k.s, len(k.effect))
-	}
+	p.to.Key = k.key
+	err = p.rep.AddHints(&k.s, len(k.effect))
 	k.s.Reported = true
 	b.group.Stage(&k.s, k.key, write)
 	return err

@@ -10,6 +10,16 @@ import (
 	"kvstore/cluster/ring"
 )
 
+// minLease is the lease of a script that has waited for its keys for most of that time.
+const minLease = 10 * time.Millisecond
+
+// rerunLease is the lease of a script whose last run has ended in time, but could not commit. No other
+// script ends or shortens it.
+const rerunLease = scriptLease + minLease
+
+// commitMargin is the least time that each claim must have left when a commit on several nodes begins.
+const commitMargin = 80 * time.Millisecond
+
 // minRuns is how often a transaction runs before conflicts end it, even if one run takes all its time.
 const minRuns = 3
 
@@ -17,22 +27,22 @@ const minRuns = 3
 // for other nodes.
 type detached struct {
 	*txn
-	tokens   []ring.Token  // of the keys that are claimed before a run
-	lease    time.Duration // of these claims
-	anyCopy  bool          // see branchState
-	refusing []ring.NodeID // nodes whose disks refuse writes
-	refusal  error         // the reason of the last of them
-	remotes  []*remote     // the branches of this run at other nodes
-	last     ring.NodeID   // the node that commits last in this run, or 0
-	wary     bool          // see probeAll
-	stepped  bool          // this run has had steps
-	direct   bool          // a run has ended with errNoJournal
-	gaveWay  bool          // a run has ended with errRefused
-	flushed  bool          // a run has flushed a database
-	lastRun  bool          // and has read it before, so that another run would reply differently
-	ran      time.Duration // of all runs, without the wait for probes
-	allowed  allowance
-	pulse    *pulse // nil for a client of this node
+	tokens      []ring.Token  // of the keys that are claimed before a run
+	lease       time.Duration // of these claims
+	anyCopy     bool          // see branchUse
+	refusing    []ring.NodeID // nodes whose disks refuse writes
+	refusal     error         // the reason of the last of them
+	remotes     []*remote     // the branches of this run at other nodes
+	last        ring.NodeID   // the node that commits last in this run, or 0
+	probesFirst bool          // see probeAll
+	stepped     bool          // this run has had steps
+	direct      bool          // a run has ended with errNoJournal
+	gaveWay     bool          // a run has ended with errRefused
+	flushed     bool          // a run has flushed a database
+	lastRun     bool          // and has read it before, so that another run would reply differently
+	ran         time.Duration // of all runs, without the wait for probes
+	allowed     allowance
+	keepalive   *keepalive // nil for a client of this node
 
 	primaries map[ring.Partition]ring.NodeID // of this run
 	order     eventOrder                     // of this run
@@ -42,13 +52,13 @@ type detached struct {
 
 // detach continues the transaction on a goroutine of its own.
 func (t *txn) detach() {
-	t.w.Keep()
-	t.c.Metrics.TransactionWaits.Add(1)
+	t.job.Keep()
+	t.c.node.Metrics.TransactionWaits.Add(1)
 	d := &detached{txn: t, lease: commitLease}
-	open := &t.c.txns.open
+	open := &t.c.open
 	open.Add(1)
 	finish := func(err error) { t.finish(err); open.Add(-1) }
-	if t.slow = d; !t.c.spawn(t.w.Size(), func() { finish(d.runAll()) }) {
+	if t.slow = d; !t.c.node.Tasks.Go(t.job.Size(), func() { finish(d.runAll()) }) {
 		finish(op.ErrOverloaded)
 	}
 }
@@ -60,31 +70,31 @@ func (d *detached) runAll() (err error) {
 			err = op.ErrTimeout // other errors say that nothing has changed
 		}
 	}()
-	if d.c.hasHandedOver(time.Since(d.w.began)) { // while it was in a line
+	if d.c.node.HasHandedOver(time.Since(d.job.Cmd.Began)) { // while it was in a group
 		d.allowForHandover()
 	}
-	if d.w.req == nil {
-		d.pulse = d.c.startPulse(d.w.origin, d.w.originID, d.w.deadline)
-		defer d.pulse.stop()
+	if !d.job.HasLocalClient() {
+		d.keepalive = d.c.startKeepalive(d.job.To.Origin, d.job.To.OriginID, d.job.To.Deadline)
+		defer d.keepalive.stop()
 	}
-	open, readOnly := d.programs.Keys(d.w.args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
-	if d.anyCopy = readOnly && (d.w.levels.W == op.One || d.w.levels.W == op.LocalOne); open {
+	open, readOnly := d.programs.Keys(d.job.Cmd.Args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
+	if d.anyCopy = readOnly && (d.job.To.Levels.W == op.One || d.job.To.Levels.W == op.LocalOne); open {
 		d.lease = scriptLease
 	}
-	refusals := d.c.reachWaiters.refusals.Load()
+	refusals := d.c.node.HeldRefusals()
 	for runs := 1; ; runs++ {
-		v, refusing := d.c.view.Load(), len(d.refusing)
+		v, refusing := d.c.node.View(), len(d.refusing)
 		if d.belongsElsewhere() {
 			return errMoved
 		}
 		err := d.attempt(v)
-		if err == errMoved || isVoid(err) && d.c.hasHandedOver(d.w.levels.Timeout) {
+		if err == errMoved || isVoid(err) && d.c.node.HasHandedOver(d.job.To.Levels.Timeout) {
 			d.allowForHandover()
 		}
 		if !d.routed && mayGoOn(err) && len(d.refusing) == refusing {
-			d.refusedBy(v.self, err)
+			d.refusedBy(v.Self, err)
 		}
-		late := time.Since(d.w.deadline) > roundTrips*d.local.roundTrip || d.Context().Err() != nil
+		late := time.Since(d.job.To.Deadline) > roundTrips*d.local.roundTrip || d.Context().Err() != nil
 		switch {
 		case d.lastRun:
 			return err
@@ -92,7 +102,7 @@ func (d *detached) runAll() (err error) {
 			return d.redo()
 		case err == errConflict, err == errRefused:
 			d.gaveWay = d.gaveWay || err == errRefused
-			if d.c.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
+			if d.c.node.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
 				return op.ErrContended
 			}
 		case mayGoOn(err) && len(d.refusing) > refusing:
@@ -101,8 +111,8 @@ func (d *detached) runAll() (err error) {
 		case err != errMoved && err != errUndecided && err != errPeerLost:
 			return err
 		case !late:
-			d.c.o.EndTurn()
-			if time.Sleep(ringWait); d.c.reachWaiters.refusals.Load() != refusals {
+			d.c.node.Options.EndTurn()
+			if time.Sleep(ringWait); d.c.node.HeldRefusals() != refusals {
 				return op.ErrNoQuorum
 			}
 		case err == errMoved:
@@ -113,7 +123,7 @@ func (d *detached) runAll() (err error) {
 	}
 }
 
-func (d *detached) allowForHandover() { d.allowed.extend(&d.w.deadline, d.w.levels.Timeout) }
+func (d *detached) allowForHandover() { d.job.AllowForHandover(&d.allowed) }
 
 // refusedBy notes a node whose disk refuses writes. Later runs take the next replica.
 func (d *detached) refusedBy(node ring.NodeID, err error) {
@@ -133,7 +143,7 @@ func (d *detached) attempt(v *view) error {
 	if err := d.claim(); err != nil {
 		return err
 	}
-	if d.c.hasHandedOver(time.Since(began)) {
+	if d.c.node.HasHandedOver(time.Since(began)) {
 		d.allowForHandover()
 	}
 	if d.belongsElsewhere() || d.hasOtherPrimaries() {
@@ -141,7 +151,7 @@ func (d *detached) attempt(v *view) error {
 	}
 	if waited := time.Since(began); d.lease == scriptLease && waited > minLease && len(d.remotes) == 0 {
 		// Writes behind this script may have waited as long as it has.
-		d.local.claim.extend(max(scriptLease-waited, minLease))
+		d.local.claim.Extend(max(scriptLease-waited, minLease))
 	}
 	began = time.Now()
 	if d.run(); d.lease != commitLease {
@@ -150,30 +160,38 @@ func (d *detached) attempt(v *view) error {
 		}
 	}
 	d.ran += time.Since(began)
-	if d.err == nil && d.discarded {
-		return d.probeAll() // nothing else confirms what it has read
-	} else if d.err != nil {
+	if d.err != nil {
 		return d.err
 	}
-	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
+	return d.commit(planCommit(d.shape()))
+}
+
+// commit carries out a plan.
+func (d *detached) commit(plan commitPlan) error {
+	if plan == confirmDiscarded {
+		return d.probeAll()
+	}
+	if d.keepalive.missed() || d.c.node.IsAbandoned(d.job.Sending) {
 		return op.ErrTimeout
 	}
 	if d.isOverdue() {
 		return op.ErrContended
 	}
-	if d.needsJournal() {
-		return d.commitByJournal()
-	}
-	if len(d.remotes) == 0 && d.local.commitsInOrder() {
+	switch plan {
+	case rerunStrict:
+		d.job.RaiseToStrict()
+		return errConflict
+	case directHere:
+		return d.local.commit(d.shortcut(), alone)
+	case orderedHere:
 		return d.local.commitInOrder()
+	case directEverywhere:
+		if err := d.prepare(); err != nil {
+			return err
+		}
+		return d.commitAll()
 	}
-	if len(d.remotes) == 0 {
-		return d.local.commit(d.shortcut(), false)
-	}
-	if err := d.prepare(); err != nil {
-		return err
-	}
-	return d.commitAll()
+	return d.commitByJournal(plan)
 }
 
 func (d *detached) endBranches() {
@@ -194,14 +212,14 @@ func (d *detached) claim() error {
 	}
 	byNode := make(map[ring.NodeID][]ring.Token)
 	for _, token := range d.tokens {
-		node, err := d.primaryOf(d.local.v.ring.PartitionOf(token))
+		node, err := d.primaryOf(d.local.v.Ring.PartitionOf(token))
 		if err != nil {
 			return err
 		}
 		byNode[node] = append(byNode[node], token)
 	}
-	isOneBranch := len(byNode) == 1 && d.w.levels.Mode == op.Strict
-	d.local.sole = (d.isStrict || isOneBranch) && !d.wary
+	isOneBranch := len(byNode) == 1 && d.job.To.Levels.Mode == op.Strict
+	d.local.sole = (d.isStrict || isOneBranch) && !d.probesFirst
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		left, err := d.claimAt(node, byNode[node])
 		if err != nil {
@@ -216,15 +234,15 @@ func (d *detached) claim() error {
 
 // claimAt claims the keys of one node, and returns how long the claim lasts.
 func (d *detached) claimAt(node ring.NodeID, tokens []ring.Token) (time.Duration, error) {
-	if node != d.c.o.Self {
+	if node != d.c.node.Options.Self {
 		r := d.remoteAt(node)
 		err := r.claim(tokens)
 		return time.Until(r.until), err
 	}
 	l := d.local.claim
-	l.lease = d.lease
-	err := l.await(tokens, d.local.timeout())
-	return l.left(), err
+	l.SetLease(d.lease)
+	err := l.Await(tokens, d.local.timeout())
+	return l.Left(), err
 }
 
 // remoteAt returns the branch at another node.
@@ -245,12 +263,12 @@ func (d *detached) do(steps []op.Step) error {
 	for i := range steps {
 		s := &steps[i]
 		token := ring.TokenOf(s.DB, s.Key)
-		part := d.local.v.ring.PartitionOf(token)
-		node, err := d.primaryOf(part)
+		partition := d.local.v.Ring.PartitionOf(token)
+		node, err := d.primaryOf(partition)
 		if err != nil {
 			return err
 		}
-		if d.noteStep(part, token); node == d.c.o.Self {
+		if d.noteStep(partition, token); node == d.c.node.Options.Self {
 			here = append(here, s)
 		} else {
 			r := d.remoteAt(node)
@@ -268,7 +286,7 @@ func (d *detached) do(steps []op.Step) error {
 		r.sendSteps()
 	}
 	if len(here) < len(steps) {
-		d.c.o.EndTurn()
+		d.c.node.Options.EndTurn()
 	}
 	err := d.local.runClaimed(here)
 	for _, r := range d.remotes {
@@ -292,19 +310,19 @@ func (d *detached) claimNext(steps []op.Step) {
 
 // primaryOf returns the same node for a partition throughout a run, because that node has the working
 // copies.
-func (d *detached) primaryOf(part ring.Partition) (node ring.NodeID, err error) {
-	if node = d.primaries[part]; node != 0 {
+func (d *detached) primaryOf(partition ring.Partition) (node ring.NodeID, err error) {
+	if node = d.primaries[partition]; node != 0 {
 		return node, nil
 	}
-	node, err = d.choosePrimary(part)
-	d.primaries[part] = node
+	node, err = d.choosePrimary(partition)
+	d.primaries[partition] = node
 	return node, err
 }
 
-func (d *detached) choosePrimary(part ring.Partition) (node ring.NodeID, err error) {
-	node, err = d.txn.primaryOf(part)
-	if v := d.local.v; err == nil && (node != v.firsts[part] || d.gaveWay) {
-		node = d.besideLead(v, part, node)
+func (d *detached) choosePrimary(partition ring.Partition) (node ring.NodeID, err error) {
+	node, err = d.txn.primaryOf(partition)
+	if v := d.local.v; err == nil && (node != v.Firsts[partition] || d.gaveWay) {
+		node = d.besideLead(v, partition, node)
 	}
 	return node, err
 }
@@ -312,8 +330,8 @@ func (d *detached) choosePrimary(part ring.Partition) (node ring.NodeID, err err
 // hasOtherPrimaries reports whether the soft primaries have changed during the wait for the claims. A queue of
 // runs with old and new ones would send the lead to and fro.
 func (d *detached) hasOtherPrimaries() bool {
-	for part, chosen := range d.primaries {
-		if node, _ := d.choosePrimary(part); node != chosen {
+	for partition, chosen := range d.primaries {
+		if node, _ := d.choosePrimary(partition); node != chosen {
 			return true
 		}
 	}
@@ -322,16 +340,16 @@ func (d *detached) hasOtherPrimaries() bool {
 
 // besideLead returns the node that takes the place of a soft primary which would have to fight for the lead.
 // Nodes may disagree about the soft primary, and a probe cannot go to the lead as a write does.
-func (d *detached) besideLead(v *view, part ring.Partition, primary ring.NodeID) ring.NodeID {
-	pos := d.c.holderOf(v, part, d.w.levels.W)
-	_, leads := d.c.own.Lead(part)
-	holderIsUnknown := pos < 0 && (!leads || v.local[part] < 0)
-	if holderIsUnknown && d.gaveWay && d.c.canRun(v, part, 0, d.w.levels.W) {
+func (d *detached) besideLead(v *view, partition ring.Partition, primary ring.NodeID) ring.NodeID {
+	pos := d.c.node.LeadHolder(v, partition, d.job.To.Levels.W)
+	_, leads := d.c.node.Owner.Lead(partition)
+	holderIsUnknown := pos < 0 && (!leads || v.Local[partition] < 0)
+	if holderIsUnknown && d.gaveWay && d.c.node.CanRun(v, partition, 0, d.job.To.Levels.W) {
 		pos = 0 // it comes first in every contest
 	}
-	isBetter := pos >= 0 && (d.gaveWay || pos < v.replicaPosition(part, primary))
-	if isBetter && !slices.Contains(d.refusing, v.idAt(part, pos)) {
-		return v.idAt(part, pos)
+	isBetter := pos >= 0 && (d.gaveWay || pos < v.ReplicaPosition(partition, primary))
+	if isBetter && !slices.Contains(d.refusing, v.IDAt(partition, pos)) {
+		return v.IDAt(partition, pos)
 	}
 	return primary
 }
@@ -350,7 +368,7 @@ func (d *detached) prepare() error {
 		for _, r := range d.remotes {
 			r.send(branchRenew, nil)
 		}
-		d.c.o.EndTurn()
+		d.c.node.Options.EndTurn()
 		for _, r := range d.remotes {
 			if _, err := r.await(); err != nil {
 				return err
@@ -358,14 +376,14 @@ func (d *detached) prepare() error {
 		}
 	}
 	for _, r := range d.remotes {
-		if r.broken.Load() {
+		if r.call.IsBroken() {
 			return errPeerLost
 		}
 		if time.Until(r.until) < commitMargin+rtt {
 			return errConflict
 		}
 	}
-	if d.local.claim.left() < commitMargin {
+	if d.local.claim.Left() < commitMargin {
 		return errConflict
 	}
 	return nil
@@ -374,7 +392,7 @@ func (d *detached) prepare() error {
 // commitAll commits all branches. If one of them fails, the error is ErrTimeout, unless none has stored
 // anything.
 func (d *detached) commitAll() error {
-	if d.last == d.c.o.Self && !d.local.claim.pin() {
+	if d.last == d.c.node.Options.Self && !d.local.claim.Pin() {
 		return errConflict
 	}
 	d.local.held = d.holdsEvents()
@@ -406,16 +424,16 @@ func (d *detached) commitRound(last bool) (stored bool, failure error) {
 			r.send(method, nil)
 		}
 	}
-	if isDue(d.c.o.Self) {
-		failure = d.local.commit(nil, true)
-		stored = d.noteCommit(d.c.o.Self, failure) && d.local.wrote
+	if isDue(d.c.node.Options.Self) {
+		failure = d.local.commit(nil, together)
+		stored = d.noteCommit(d.c.node.Options.Self, failure) && d.local.wrote()
 	} else {
-		d.c.o.EndTurn()
+		d.c.node.Options.EndTurn()
 	}
 	for _, r := range d.remotes {
 		if isDue(r.node) {
 			_, err := r.await()
-			stored = d.noteCommit(r.node, err) && r.wrote || stored
+			stored = d.noteCommit(r.node, err) && r.wrote() || stored
 			failure = cmp.Or(failure, err)
 		}
 	}

@@ -17,7 +17,7 @@ func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
 // flush empties a database while the run holds its keys. It cannot be undone, so it makes the checks of a
 // commit first.
 func (d *detached) flush(db int, repeatable bool, flush func() error) error {
-	if d.pulse.missed() || d.c.isAbandoned(d.w.sending) {
+	if d.keepalive.missed() || d.c.node.IsAbandoned(d.job.Sending) {
 		return op.ErrTimeout
 	}
 	if err := d.probeAll(); err != nil {
@@ -33,7 +33,7 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 	for _, r := range d.remotes {
 		r.send(branchForget, appendNumber(nil, db+1))
 	}
-	d.c.o.EndTurn()
+	d.c.node.Options.EndTurn()
 	err := d.local.forget(db)
 	for _, r := range d.remotes {
 		_, failure := r.await()
@@ -60,5 +60,5 @@ func (b *branch) forget(db int) error {
 // isPurged reports whether a change that clients would not see is only the removal of a record that counted
 // as absent already. That happens in the background after a flush.
 func (k *workingCopy) isPurged() bool {
-	return k.base == 0 && k.horizon == k.p.b.c.o.Replica.Horizon(k.key.DB)
+	return k.base == 0 && k.horizon == k.p.b.c.node.Options.Replica.Horizon(k.key.DB)
 }

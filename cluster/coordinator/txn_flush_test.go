@@ -13,9 +13,9 @@ import (
 // flush empties the database at all nodes.
 func (s *txnScene) flush() error {
 	time.Sleep(time.Millisecond)
-	at, err := s.a.o.Clock.Now()
+	at, err := s.a.node.Options.Clock.Now()
 	for _, n := range s.nodes {
-		n.o.Replica.Flush(0, at)
+		n.node.Options.Replica.Flush(0, at)
 	}
 	time.Sleep(time.Millisecond)
 	return err
@@ -53,7 +53,7 @@ func TestTombstoneIsCollectedDuringTheCommit(t *testing.T) {
 		r := s.run(s.a, "incr A1; incr B1")
 		s.exchange(2)
 		commit, _ := s.take(s.a, s.b, wire.Branch)
-		s.b.o.Replica.SetDeathHorizon(0, ring.Slots-1, hlc.FromTime(time.Now().Add(-time.Second/2)))
+		s.b.node.Options.Replica.SetDeathHorizon(0, ring.Slots-1, hlc.FromTime(time.Now().Add(-time.Second/2)))
 		s.handle(commit)
 		s.expect(r, "1,1,")
 		s.expect(s.plain(s.c, "get B1"), "1")

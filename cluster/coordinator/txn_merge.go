@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"bytes"
+	"errors"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -10,9 +12,11 @@ import (
 	"kvstore/cluster/vclock"
 )
 
+var errWouldBlock = errors.New("the merge has to wait, which an event loop cannot")
+
 // groupMerge merges the entries of a wire.ReplicateMany in one batch: all of them or none.
 type groupMerge struct {
-	c       *Coordinator
+	c       *readCoordinator
 	group   *replica.Group
 	whole   *mergeTask    // has the list of entries as its object, and answers the message
 	entries []*entryMerge // the elements behind the length are reused
@@ -25,27 +29,38 @@ type entryMerge struct {
 	s replica.Scratch
 }
 
+// MergeEntries merges a list of entries of k's partition into the local copy, and waits for that. After
+// replica.ErrGap, gap is the key that lacks an earlier part.
+func (c *readCoordinator) MergeEntries(v *view, k replica.Key, entries []byte) (gap replica.Key, err error) {
+	done := make(chan error, 1)
+	t := &mergeTask{c: c, v: v, key: k, object: entries, many: true, kept: true}
+	t.finished = func(err error) { gap = t.key; done <- err }
+	c.mergeGroup(t)
+	err = <-done
+	return gap, err
+}
+
 // mergeGroup runs a task whose object is a list of entries: at once if memory has the keys, else on a
 // goroutine.
-func (c *Coordinator) mergeGroup(t *mergeTask) {
-	g := c.txns.merges.Get().(*groupMerge)
+func (c *readCoordinator) mergeGroup(t *mergeTask) {
+	g := c.groupMerges.Get().(*groupMerge)
 	g.whole = t
 	t.repaired = true // a damaged record fails the merge; done has it replaced
-	err := errDetach
-	if !c.o.Replica.Pressed() {
+	err := errWouldBlock
+	if !c.node.Options.Replica.Pressed() {
 		err = g.merge(false)
 	}
-	if err != errDetach {
+	if err != errWouldBlock {
 		g.done(err)
 		return
 	}
 	t.Keep()
-	if !c.spawn(t.Size(), func() { c.o.Replica.AwaitStore(); g.done(g.merge(true)) }) {
+	if !c.node.Tasks.Go(t.Size(), func() { c.node.Options.Replica.AwaitStore(); g.done(g.merge(true)) }) {
 		g.done(replica.ErrBusy)
 	}
 }
 
-// merge stores the entries. It returns errDetach if it would have to wait and block is false.
+// merge stores the entries. It returns errWouldBlock if it would have to wait and block is false.
 func (g *groupMerge) merge(block bool) error {
 	if err := replica.ReserveWrite(g.whole.Size()); err != nil {
 		return err
@@ -59,13 +74,13 @@ func (g *groupMerge) merge(block bool) error {
 	token := func(i int) ring.Token { return g.entries[i].key.Token }
 	g.group.Prefetch(len(g.entries), token)
 	if !g.group.Lock(len(g.entries), token, block) {
-		return errDetach
+		return errWouldBlock
 	}
 	defer g.group.Unlock()
 	for _, e := range g.entries {
 		ready, err := g.group.Load(&e.s, e.key, block)
 		if g.loaded += len(e.s.Stored()); !ready {
-			return errDetach
+			return errWouldBlock
 		} else if err != nil {
 			g.whole.key = replica.Key{Token: e.key.Token, DB: e.key.DB, Name: bytes.Clone(e.key.Name)}
 			return err
@@ -73,15 +88,15 @@ func (g *groupMerge) merge(block bool) error {
 	}
 	for _, e := range g.entries {
 		if g.early && g.whole.uncounted { // no majority may have the journal
-			g.c.bypassedToken(e.key.Token)
+			g.c.node.NoteBypassOf(e.key.Token)
 			break
 		}
 		err := g.apply(e)
 		if _, waits := err.(*replica.Wait); waits {
 			if e.target != 0 {
-				g.c.o.Hints.Undo(e.target)
+				g.c.node.Options.Hints.Undo(e.target)
 			}
-			return errDetach
+			return errWouldBlock
 		} else if err != nil {
 			return g.group.Check(e.key, err)
 		}
@@ -102,14 +117,14 @@ func (g *groupMerge) warm() {
 func (g *groupMerge) decode() error {
 	t := g.whole
 	g.entries, g.loaded, t.enc, t.stale = g.entries[:0], len(t.object), t.enc[:0], false
-	part := t.v.ring.PartitionOf(t.key.Token)
-	for r := (fields{rest: t.object}); r.more(); {
+	partition := t.v.Ring.PartitionOf(t.key.Token)
+	for r := codec.NewReader(t.object); r.More(); {
 		e := appendReused(&g.entries)
-		e.flags, e.key, e.object = r.entry()
+		e.flags, e.key, e.object = readEntry(&r)
 		e.c, e.v, e.from, e.target, e.stale = g.c, t.v, t.from, t.target, false
 		e.holder, e.epoch, e.uncounted = t.holder, t.epoch, false
 		e.flags |= t.flags &^ wire.Covering
-		if r.bad || t.v.ring.PartitionOf(e.key.Token) != part {
+		if r.Failed() || t.v.Ring.PartitionOf(e.key.Token) != partition {
 			return wire.ErrMalformed
 		}
 		first := g.entries[0]
@@ -117,7 +132,7 @@ func (g *groupMerge) decode() error {
 		e.decided = isEffect && first.flags&wire.DigestOnly != 0
 		if isEffect && !e.decided && !g.early {
 			g.early = true
-			g.c.own.AddArriving(part, 1) // until endEarly
+			g.c.node.Owner.AddArriving(partition, 1) // until endEarly
 		}
 	}
 	return nil
@@ -125,19 +140,19 @@ func (g *groupMerge) decode() error {
 
 // endEarly follows the acknowledgement of early effects. The first replica stores them only when it gets that,
 // so its answer to an earlier Sync does not validate a read of them.
-func (c *Coordinator) endEarly(p ring.Partition) {
-	c.note(owner.Bypass, p)
-	c.own.AddArriving(p, -1)
+func (c *readCoordinator) endEarly(p ring.Partition) {
+	c.node.Note(owner.Bypass, p)
+	c.node.Owner.AddArriving(p, -1)
 }
 
 // apply stages an effect, or compares a digest.
 func (g *groupMerge) apply(e *entryMerge) error {
 	t := g.whole
 	if e.flags&wire.DigestOnly != 0 {
-		digest := fields{rest: e.object}
-		t.differs = digest.word() != recordDigest(&e.s) || t.differs
-		if digest.more() {
-			return t.obey(vclock.Term(digest.number()))
+		digest := codec.NewReader(e.object)
+		t.differs = digest.LittleUint64() != recordDigest(&e.s) || t.differs
+		if digest.More() {
+			return t.obey(vclock.Term(digest.Uvarint()))
 		}
 		return nil
 	}
@@ -160,7 +175,7 @@ func (g *groupMerge) done(err error) {
 	c, t := g.c, g.whole
 	if g.early {
 		g.early = false
-		defer c.endEarly(t.v.ring.PartitionOf(t.key.Token))
+		defer c.endEarly(t.v.Ring.PartitionOf(t.key.Token))
 	}
 	for _, e := range g.entries {
 		if e.v, e.key.Name, e.object = nil, nil, nil; e.s.Oversized() {
@@ -168,12 +183,12 @@ func (g *groupMerge) done(err error) {
 		}
 	}
 	if g.whole = nil; len(g.entries) <= 4*fewKeys && g.loaded <= maxKept {
-		c.txns.merges.Put(g)
+		c.groupMerges.Put(g)
 	}
 	if isDamage(err) {
-		c.Metrics.CorruptReads.Add(1)
-		c.repairRecord(t.v, t.key, 0, nil)
-		c.o.Missed(t.v.ring.PartitionOf(t.key.Token))
+		c.node.Metrics.CorruptReads.Add(1)
+		c.RepairRecord(t.v, t.key, 0, nil)
+		c.node.Options.Missed(t.v.Ring.PartitionOf(t.key.Token))
 	}
 	t.Done(err)
 }

@@ -41,7 +41,7 @@ func (p *twoPages) Close() { p.of.open.Add(-1) }
 
 func inLongScene(t *testing.T, test func(s *txnScene, p *longPrograms)) {
 	inTxnScene(t, func(s *txnScene) {
-		p := &longPrograms{testPrograms: testPrograms{ops: s.a.o.Ops}}
+		p := &longPrograms{testPrograms: testPrograms{ops: s.a.node.Options.Ops}}
 		s.a.SetPrograms(p)
 		if test(s, p); p.open.Load() != 0 {
 			s.t.Errorf("the pages of %d of %d runs are left", p.open.Load(), p.runs.Load())

@@ -7,15 +7,14 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
 
-// A probe is a write without effect. Like any write that depends on the value, it gets the lead, replaces
-// a damaged record, reads a quorum, and ends when a quorum holds what it saw. It bypasses the queue of its
-// key, which its own transaction may hold.
+// opProbe is the operation of a writes.Probe. Its reply is the digest of the record, and its newest event.
 var opProbe = &op.Op{Name: "probe", Write: true, Run: func(c *op.Call) {
 	newest, digest := c.Object.NewestDot(), uint64(0)
 	if !c.Object.Empty() {
@@ -29,61 +28,49 @@ var opProbe = &op.Op{Name: "probe", Write: true, Run: func(c *op.Call) {
 // opProbeElements is opProbe for a key whose first step is on a collection.
 var opProbeElements = &op.Op{Name: "probe-elements", Write: true, Elements: true, Run: opProbe.Run}
 
-// opReplace stands for effects that do not depend on the value. It never runs.
-var opReplace = &op.Op{Name: "replace", Write: true, Depends: op.Never}
-
 // maxProbes bounds the probes of a branch that are under way before its steps.
 const maxProbes = 256
 
-// newWrite returns a write of the key, if enough nodes can acknowledge it.
-func (k *workingCopy) newWrite(o *op.Op, then func(*writeOp, error)) (*writeOp, error) {
+// newProbe returns a probe of the key under a grant, and an error if this node cannot run it.
+func (k *workingCopy) newProbe(g owner.Grant) (Probe, error) {
 	b := k.p.b
-	levels := b.levels
+	p := Probe{View: b.c.node.View(), Key: k.key, Levels: b.levels, Client: b.client, Timeout: b.timeout(), Grant: g}
 	if k.strict { // its record may not say so yet
-		levels = k.p.levels
+		p.Levels = k.p.to.Levels
 	}
-	w := b.c.getWrite(b.c.view.Load(), k.key, o, nil, levels)
-	w.origin, w.role, w.then, w.began = b.client, forBranch, then, time.Now()
-	if err := b.chooseFor(&w.replication); err != nil {
-		b.c.putWrite(w)
-		return nil, err
-	}
-	w.deadline = w.began.Add(b.timeout())
-	w.Keep()
-	return w, nil
+	return p, b.checkPlace(p.View, p.View.Ring.PartitionOf(k.key.Token))
 }
 
 // probe probes a key under a grant, and calls then with the newest event that it saw. The key gets the
 // grant of the probe, which the caller has to release.
 func (k *workingCopy) probe(g owner.Grant, then func(newest vclock.Dot, err error)) {
-	own, probe := k.p.c.own, opProbe
+	own, probe := k.p.c.node.Owner, opProbe
 	if k.elements {
 		probe = opProbeElements
 	}
-	w, err := k.newWrite(probe, func(w *writeOp, err error) {
-		if err != nil {
-			then(vclock.Dot{}, err)
-			return
-		}
-		r := fields{rest: w.call.Out}
-		k.probed, k.agreed, k.under = true, r.word(), own.Share(&w.grant)
-		then(vclock.Dot{Node: vclock.Incarnation(r.word()), Time: hlc.Timestamp(r.word())}, nil)
-	})
+	p, err := k.newProbe(g)
 	if err != nil {
 		own.Release(&g)
 		then(vclock.Dot{}, err)
 		return
 	}
-	w.grant = g
-	w.enter(writeApplying)
+	k.p.c.writes.Probe(p, probe, func(reply []byte, under *owner.Grant, err error) {
+		if err != nil {
+			then(vclock.Dot{}, err)
+			return
+		}
+		r := codec.NewReader(reply)
+		k.probed, k.agreed, k.under = true, r.LittleUint64(), own.Share(under)
+		then(vclock.Dot{Node: vclock.Incarnation(r.LittleUint64()), Time: hlc.Timestamp(r.LittleUint64())}, nil)
+	})
 }
 
 // keepGrant lets the steps run under the grant of the key's probe, even if the lead is wanted elsewhere by
 // now. Otherwise two nodes could take it from each other for ever.
 func (k *workingCopy) keepGrant() {
-	own := k.p.c.own
-	if k.under.IsHeld() && !k.p.grant.IsHeld() {
-		k.p.grant = own.Share(&k.under)
+	own := k.p.c.node.Owner
+	if k.under.IsHeld() && !k.p.to.Grant.IsHeld() {
+		k.p.to.Grant = own.Share(&k.under)
 	}
 	own.Release(&k.under)
 }
@@ -97,11 +84,11 @@ func (b *branch) prepare(keys []*workingCopy) error {
 	if b.txn != nil {
 		defer func(began time.Time) { b.txn.slow.ran -= time.Since(began) }(time.Now())
 	}
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		p.unpin()
 	}
 	err := b.awaitProbes(keys)
-	for _, p := range b.parts {
+	for _, p := range b.partitions {
 		err = cmp.Or(p.pin(), err)
 	}
 	return err
@@ -111,9 +98,9 @@ func (b *branch) awaitProbes(keys []*workingCopy) (err error) {
 	for some := range slices.Chunk(keys, maxProbes) {
 		done := make(chan error, len(some))
 		for _, k := range some {
-			k.probe(b.c.own.Share(&k.p.grant), func(_ vclock.Dot, err error) { done <- err })
+			k.probe(b.c.node.Owner.Share(&k.p.to.Grant), func(_ vclock.Dot, err error) { done <- err })
 		}
-		b.c.o.EndTurn()
+		b.c.node.Options.EndTurn()
 		for range some {
 			err = cmp.Or(err, <-done)
 		}
@@ -135,20 +122,20 @@ func (b *branch) awaitProbes(keys []*workingCopy) (err error) {
 func (k *workingCopy) confirm() {
 	b := k.p.b
 	b.expect()
-	grant := b.c.own.Share(&k.p.grant)
+	grant := b.c.node.Owner.Share(&k.p.to.Grant)
 	check := func(newest vclock.Dot, err error) {
-		b.c.own.Release(&grant)
-		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.incarnation(b.v, k.p.part)
+		b.c.node.Owner.Release(&grant)
+		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.node.Incarnation(b.v, k.p.to.Partition)
 		if err == nil && !isOwn {
-			b.c.note(owner.Stale, k.p.part)
+			b.c.node.Note(owner.Stale, k.p.to.Partition)
 			err = errConflict
 		}
 		b.arrive(err)
 	}
-	k.probe(b.c.own.Share(&grant), func(newest vclock.Dot, err error) {
-		switch b.c.own.Release(&k.under); {
-		case err == errMoved && b.isFinal() && k.p.levels.W == op.Quorum:
-			b.c.readKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.levels.Mode, Timeout: b.timeout()}, func(o *vclock.Object, err error) {
+	k.probe(b.c.node.Owner.Share(&grant), func(newest vclock.Dot, err error) {
+		switch b.c.node.Owner.Release(&k.under); {
+		case err == errMoved && b.isFinal() && k.p.to.Levels.W == op.Quorum:
+			b.c.reads.ReadKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.to.Levels.Mode, Timeout: b.timeout()}, func(o *vclock.Object, err error) {
 				if err == nil {
 					newest = o.NewestDot()
 				}
@@ -162,22 +149,21 @@ func (k *workingCopy) confirm() {
 	})
 }
 
-// cover gives a key that was replaced unread the second run of a single write; see writeOp.cover.
+// cover gives a key that was replaced unread the second run of a single write.
 func (k *workingCopy) cover(unseen *vclock.Object) {
 	b := k.p.b
 	b.expect()
 	var o vclock.Object
 	replaces := !k.read && o.Decode(k.effect) == nil && len(o.Siblings) == 1
 	if !replaces || unseen == nil {
-		b.c.note(owner.Stale, k.p.part)
+		b.c.node.Note(owner.Stale, k.p.to.Partition)
 		b.arrive(op.ErrTimeout)
 		return
 	}
-	w, err := k.newWrite(opReplace, func(_ *writeOp, err error) { b.arrive(err) })
+	p, err := k.newProbe(owner.Grant{})
 	if err != nil {
 		b.arrive(err)
 		return
 	}
-	w.wrote, w.outcome, w.dot = true, runStored, k.dot
-	w.enter(w.runAgain(unseen))
+	b.c.writes.Cover(p, k.dot, unseen, func(_ []byte, _ *owner.Grant, err error) { b.arrive(err) })
 }

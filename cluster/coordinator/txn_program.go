@@ -7,9 +7,6 @@ import (
 	"kvstore/cluster/op"
 )
 
-// SetPrograms sets the interpreter of transactions. Until then this node runs none.
-func (c *Coordinator) SetPrograms(p op.Programs) { c.txns.programs.Store(&p) }
-
 // maxTxnLoaded bounds the bytes of the records that a transaction reads at one node.
 const maxTxnLoaded = 2 * op.MaxTxnBytes
 
@@ -21,9 +18,11 @@ var errLongKey = errors.New("a key exceeds 64 KiB; nothing was written")
 
 // Errors that void a run of a transaction. Nothing was stored, and it runs again.
 var (
-	errDetach   = errors.New("the transaction has to wait, which an event loop cannot")
 	errConflict = errors.New("a key of the transaction is in use or has changed")
-	// errRefused: see writeOp.givesWay. It travels as errConflict with the flag wire.Refuses.
+	// errRefused: the run gives way, because a lead is refused. It travels as errConflict with the flag wire.Refuses.
 	errRefused  = errors.New(errConflict.Error())
 	errPeerLost = fmt.Errorf("%w: the soft primary of a key does not answer", op.ErrNoQuorum)
 )
+
+// errDetach voids a run under locks. The next one has a goroutine.
+var errDetach = errors.New("the transaction has to wait, which an event loop cannot")

@@ -8,13 +8,13 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// pulseEvery is well below silentAfter, so that a node with a long script does not count as silent.
-const pulseEvery = 100 * time.Millisecond
+// keepaliveEvery is well below silentAfter, so that a node with a long script does not count as silent.
+const keepaliveEvery = 100 * time.Millisecond
 
-// pulse tells the node that has sent a transaction, or a request to a branch, that it still runs. That
+// keepalive tells the node that has sent a transaction, or a request to a branch, that it still runs. That
 // node then waits beyond the request's timeout.
-type pulse struct {
-	c  *Coordinator
+type keepalive struct {
+	c  *txnCoordinator
 	to ring.NodeID
 	id uint64
 
@@ -23,32 +23,32 @@ type pulse struct {
 	until time.Time   // guarded by mu: how long the other node waits
 }
 
-func (c *Coordinator) startPulse(to ring.NodeID, id uint64, deadline time.Time) *pulse {
-	p := &pulse{c: c, to: to, id: id, until: deadline}
+func (c *txnCoordinator) startKeepalive(to ring.NodeID, id uint64, deadline time.Time) *keepalive {
+	p := &keepalive{c: c, to: to, id: id, until: deadline}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.timer = time.AfterFunc(min(pulseEvery, time.Until(deadline)/2), p.beat)
+	p.timer = time.AfterFunc(min(keepaliveEvery, time.Until(deadline)/2), p.beat)
 	return p
 }
 
-func (p *pulse) beat() {
+func (p *keepalive) beat() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if p.timer == nil || now.After(p.until) || p.c.o.Stopped() {
+	if p.timer == nil || now.After(p.until) || p.c.node.Options.Stopped() {
 		return
 	}
-	if p.c.send(p.to, p.c.view.Load(), &wire.Message{Kind: wire.WriteReply, ID: p.id, Status: wire.Running}) != nil {
+	if p.c.node.Send(p.to, p.c.node.View(), &wire.Message{Kind: wire.WriteReply, ID: p.id, Status: wire.Running}) != nil {
 		return
 	}
 	if until := now.Add(abandonAfter); until.After(p.until) {
 		p.until = until
 	}
-	p.timer.Reset(pulseEvery)
-	p.c.spawn(0, func() {}) // ends the turn, unless the node has stopped
+	p.timer.Reset(keepaliveEvery)
+	p.c.node.Tasks.Go(0, func() {}) // ends the turn, unless the node has stopped
 }
 
-func (p *pulse) stop() {
+func (p *keepalive) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.timer.Stop()
@@ -57,7 +57,7 @@ func (p *pulse) stop() {
 
 // missed reports whether the other node has given up. Its client may have written something else since,
 // so the transaction must not commit. p may be nil.
-func (p *pulse) missed() bool {
+func (p *keepalive) missed() bool {
 	if p == nil {
 		return false
 	}
@@ -66,25 +66,25 @@ func (p *pulse) missed() bool {
 	return time.Now().After(p.until)
 }
 
-// notePulse notes that the forwarded transaction still runs.
-func (f *forwardOp) notePulse(id uint64) {
+// noteKeepalive notes that the forwarded transaction still runs.
+func (f *forwardOp) noteKeepalive(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.id == id {
-		f.pulse = time.Now()
+		f.aliveAt = time.Now()
 	}
 }
 
-// postpone sets a timer again if the forwarded transaction has had a pulse lately.
+// postpone sets a timer again if the forwarded transaction has had a keepalive lately.
 func (f *forwardOp) postpone(id uint64, why timer) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.id != id || f.pulse.IsZero() {
+	if f.id != id || f.aliveAt.IsZero() {
 		return false
 	}
-	left := abandonAfter - time.Since(f.pulse)
+	left := abandonAfter - time.Since(f.aliveAt)
 	if f.state == forwardDelayed {
 		left = time.Until(f.way.deadline)
 	}
-	return left > 0 && f.c.timers.set(id, why, left)
+	return left > 0 && f.c.node.Timers.Set(id, why, left)
 }

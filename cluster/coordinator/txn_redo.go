@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
@@ -24,7 +23,7 @@ type redoing struct {
 
 // Redo implements Tx. A forwarded transaction has none, because its client may have given up.
 func (t *txn) Redo(s op.Step) {
-	if t.slow != nil && t.w.req != nil {
+	if t.slow != nil && t.job.HasLocalClient() {
 		t.slow.redos = append(t.slow.redos, s)
 	}
 }
@@ -45,18 +44,18 @@ func (r *redoing) noteCommit(node ring.NodeID, err error) bool {
 // acknowledged now.
 func (d *detached) redo() error {
 	steps := slices.DeleteFunc(d.redos, func(s op.Step) bool {
-		node, _ := d.primaryOf(d.local.v.ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
+		node, _ := d.primaryOf(d.local.v.Ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
 		return !slices.Contains(d.unsure, node)
 	})
 	if len(steps) == 0 || d.refused {
 		return op.ErrTimeout
 	}
-	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.w.call.Out)}, nil
-	d.w.deadline = time.Now().Add(d.w.levels.Timeout)
+	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.job.Reply())}, nil
+	d.job.RestartTimeout()
 	if d.runAll() != nil || d.discarded {
 		return op.ErrTimeout
 	}
-	d.c.Metrics.TransactionRedos.Add(1)
+	d.c.node.Metrics.TransactionRedos.Add(1)
 	return nil
 }
 

@@ -1,11 +1,10 @@
 package coordinator
 
 import (
-	"bytes"
 	"encoding/binary"
-	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -15,9 +14,8 @@ import (
 // The methods of wire.Branch. The first request opens the branch, and an error ends it. The bodies are
 //
 //	request  its number, from 1 ‖ the lease in microseconds ‖ trust ‖ payload
-//	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ wrote ‖ payload
+//	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ effect ‖ payload
 //
-// wrote is 1 after an effect, and 2 after one on a strict key.
 // The commit of a move also has the token of its source, in 8 bytes.
 const (
 	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
@@ -41,8 +39,8 @@ const (
 
 // The values of trust: on what the branch may rely without a probe.
 const (
-	trustAnyCopy = 1 // see branchState.anyCopy
-	trustLeader  = 2 // see branchState.sole; a commit is not shared then
+	trustAnyCopy = 1 // see branchUse.anyCopy
+	trustLeader  = 2 // see branchUse.sole; a commit is not shared then
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
@@ -67,44 +65,34 @@ func (d *detached) trust(method uint8) int {
 // remote is a branch at another node, as the node that runs the program sees it. It has at most one
 // request under way.
 type remote struct {
-	d       *detached
-	node    ring.NodeID
-	id      uint64 // among the pending requests, for as long as the branch lives
-	name    uint64 // of the branch at the other node
-	answers chan remoteAnswer
-	broken  atomic.Bool   // the connection was lost, which ends the branch
-	pulsed  atomic.Bool   // a pulse has come since await last looked
-	awaited atomic.Uint64 // the number of the request under way; 0 for none
+	d    *detached
+	node ring.NodeID
+	call Call   // open for as long as the branch lives
+	name uint64 // of the branch at the other node
 
-	requests           int
-	rounds             int           // requests with steps
-	sent               time.Time     // when the last request left
-	timeout            time.Duration // of that request, without a pulse
-	patience           time.Duration // after which the node is reported as silent
-	until              time.Time     // the claim lasts at least so long
-	wrote, wroteStrict bool
-	ended              bool
-	steps              []*op.Step // that wait to be sent, or for their results
-}
-
-type remoteAnswer struct {
-	body []byte
-	err  error
+	requests int
+	rounds   int           // requests with steps
+	sent     time.Time     // when the last request left
+	timeout  time.Duration // of that request, without a keepalive
+	patience time.Duration // after which the node is reported as silent
+	until    time.Time     // the claim lasts at least so long
+	effect   effect
+	ended    bool
+	steps    []*op.Step // that wait to be sent, or for their results
 }
 
 func newRemote(d *detached, node ring.NodeID) *remote {
-	r := &remote{d: d, node: node, name: d.id.Number, answers: make(chan remoteAnswer, 1)}
-	var ok bool
-	if r.id, ok = d.c.pending.addBegun(r, 0); !ok {
-		r.broken.Store(true)
-	}
+	r := &remote{d: d, node: node, name: d.id.Number}
+	r.call.Open(&d.c.node.Waiters, node, decodeBranchAnswer)
 	return r
 }
 
+func (r *remote) wrote() bool { return r.effect != noEffect }
+
 // send queues a request. await returns the error if that fails.
 func (r *remote) send(method uint8, payload []byte) {
-	d, l := r.d, r.d.w.levels
-	if by := d.w.writer(); isCommit(method) {
+	d, l := r.d, r.d.job.To.Levels
+	if by := d.job.Writer(); isCommit(method) {
 		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
 		if d.local.moves {
 			payload = binary.LittleEndian.AppendUint64(payload, uint64(d.local.source))
@@ -113,76 +101,54 @@ func (r *remote) send(method uint8, payload []byte) {
 	r.requests++
 	r.sent, r.ended = time.Now(), endsBranch(method) || method == branchRelease
 	r.timeout, r.patience = l.Timeout+l.Timeout/8+transferTime(len(payload)), silentAfter+transferTime(len(payload))
-	r.pulsed.Store(false)
-	r.awaited.Store(uint64(r.requests))
+	id := r.call.Expect(uint64(r.requests))
 	body := appendNumber(appendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
-		Kind: wire.Branch, Method: method, ID: r.id, Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.modeOf(l), Body: pieces.Append(appendNumber(body, d.trust(method)), payload),
+		Kind: wire.Branch, Method: method, ID: id, Timeout: l.Timeout, Digest: r.name,
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(appendNumber(body, d.trust(method)), payload),
 	}
-	d.c.stamp(m, d.c.peerIn(d.local.v, r.node), r.sent)
+	d.c.node.Stamp(m, d.c.node.PeerIn(d.local.v, r.node), r.sent)
 	switch {
 	case len(payload) > op.MaxTxnBytes:
-		r.answer(nil, op.ErrTxnTooLarge)
-	case r.broken.Load() && method != branchRelease, d.c.send(r.node, d.local.v, m) != nil:
-		r.answer(nil, errPeerLost)
+		r.call.Fail(op.ErrTxnTooLarge)
+	case r.call.IsBroken() && method != branchRelease, d.c.node.Send(r.node, d.local.v, m) != nil:
+		r.call.Fail(errPeerLost)
 	}
 }
 
 // await returns the rest of the answer to the last request. It gives up on a silent node as early as a
 // forwarded write does, which leaves time for another run. The caller has ended the turn.
-func (r *remote) await() (fields, error) {
+func (r *remote) await() (codec.Reader, error) {
 	deadline := r.sent.Add(r.timeout)
-	timer := time.NewTimer(time.Until(r.sent.Add(min(r.timeout, r.patience))))
-	defer timer.Stop()
-	for {
-		select {
-		case a := <-r.answers:
-			if mayGoOn(a.err) {
-				r.d.refusedBy(r.node, a.err)
-			}
-			body := fields{rest: a.body}
-			if a.err == nil {
-				r.until = r.sent.Add(time.Duration(body.number()) * time.Microsecond)
-				wrote := body.number()
-				r.wrote, r.wroteStrict = wrote > 0, wrote > 1
-			}
-			return body, a.err
-		case <-timer.C:
-			switch left := time.Until(deadline); {
-			case r.pulsed.Swap(false) || r.d.c.arrives(r.node):
-				deadline = time.Now().Add(max(left, abandonAfter))
-				timer.Reset(silentAfter)
-			case r.d.c.timedOut(r.node) < abandonAfter && left > 0:
-				timer.Reset(min(left, silentAgainAfter))
-			default:
-				r.lost(r.id, r.node)
-			}
+	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, r.patience))), func() time.Duration {
+		switch left := time.Until(deadline); {
+		case r.call.IsRunning() || r.d.c.node.IsArriving(r.node):
+			deadline = time.Now().Add(max(left, abandonAfter))
+			return silentAfter
+		case r.d.c.node.ReportSilent(r.node) < abandonAfter:
+			return min(left, silentAgainAfter)
 		}
+		return 0
+	})
+	if mayGoOn(err) {
+		r.d.refusedBy(r.node, err)
 	}
+	body := codec.NewReader(answer)
+	if err == nil {
+		r.until = r.sent.Add(time.Duration(body.Uvarint()) * time.Microsecond)
+		r.effect = effect(min(body.Uvarint(), uint64(strictEffect)))
+	}
+	return body, err
 }
 
-// answer ends the request under way, if there is one.
-func (r *remote) answer(body []byte, err error) {
-	if r.awaited.Swap(0) != 0 {
-		select {
-		case r.answers <- remoteAnswer{body, err}:
-		default: // the run has ended without taking the answer before
-		}
+// decodeBranchAnswer is an inflight.Decoder.
+func decodeBranchAnswer(m *wire.Message) (number uint64, rest []byte, err error) {
+	if m.Status != wire.OK {
+		return 0, nil, branchError(m)
 	}
-}
-
-// receive implements waiter.
-func (r *remote) receive(_ uint64, _ ring.NodeID, m *wire.Message) {
-	body := fields{rest: m.Body}
-	switch {
-	case m.Status == wire.Running:
-		r.pulsed.Store(true)
-	case m.Status != wire.OK:
-		r.answer(nil, branchError(m))
-	case body.number() == r.awaited.Load():
-		r.answer(bytes.Clone(body.rest), nil)
-	}
+	body := codec.NewReader(m.Body)
+	number = body.Uvarint()
+	return number, body.Rest(), nil
 }
 
 // branchError is errorOf with the errors after which a transaction runs again.
@@ -196,21 +162,6 @@ func branchError(m *wire.Message) error {
 	return errorOf(m)
 }
 
-// lost implements waiter.
-func (r *remote) lost(_ uint64, node ring.NodeID) {
-	if node == r.node {
-		r.broken.Store(true)
-		r.answer(nil, errPeerLost)
-	}
-}
-
-// wake implements waiter. The only deadline is the end of the coordinator.
-func (r *remote) wake(id uint64, why timer) {
-	if why == timerDeadline {
-		r.lost(id, r.node)
-	}
-}
-
 // claim waits for keys.
 func (r *remote) claim(tokens []ring.Token) error {
 	payload := make([]byte, 0, 8*len(tokens))
@@ -218,7 +169,7 @@ func (r *remote) claim(tokens []ring.Token) error {
 		payload = binary.LittleEndian.AppendUint64(payload, uint64(t))
 	}
 	r.send(branchClaim, payload)
-	r.d.c.o.EndTurn()
+	r.d.c.node.Options.EndTurn()
 	_, err := r.await()
 	return err
 }
@@ -244,10 +195,10 @@ func (r *remote) awaitSteps() error {
 	}
 	body, err := r.await()
 	for _, s := range steps {
-		s.Found = body.number() != 0
-		s.Out = pieces.Append(s.Out, body.string())
+		s.Found = body.Uvarint() != 0
+		s.Out = pieces.Append(s.Out, body.Bytes())
 	}
-	if err == nil && body.bad {
+	if err == nil && body.Failed() {
 		return wire.ErrMalformed
 	}
 	return err
@@ -258,5 +209,5 @@ func (r *remote) release() {
 	if !r.ended && r.requests > 0 {
 		r.send(branchRelease, nil)
 	}
-	r.d.c.pending.remove(r.id)
+	r.call.Close()
 }

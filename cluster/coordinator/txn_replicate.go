@@ -7,77 +7,93 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
 
-// partWrite is what a branch does to the keys of one partition. It replicates as one object, a list of
+// partitionWrite is what a branch does to the keys of one partition. It replicates as one object, a list of
 // entries: the effects, and the digests of the keys that were only read.
-type partWrite struct {
-	replication
-	runner
-	keys []*workingCopy
-	partUse
+type partitionWrite struct {
+	c      *txnCoordinator
+	to     destination
+	cmd    Command
+	call   op.Run
+	runner runner
+	rep    replication
+	enc    []byte // the entries
+	keys   []*workingCopy
+	partitionUse
 }
 
-// partUse is what a run has done with a partition.
-type partUse struct {
+// partitionUse is what a run has done with a partition.
+type partitionUse struct {
 	b          *branch
 	tenure     *term.Tenure // under which steps on strict keys have run; nil if none has
-	shortcut   *writeOp     // the request whose reply travels with the effects
+	shortcut   *Job         // the request whose reply travels with the effects
 	journal    *openJournal // has entry; nil before the vote
 	entry      journal.Entry
+	depends    bool // a step has depended on a value
 	isSpread   bool // a majority has the effects already
 	asksStrict bool // the client asks for strict keys; else each record decides
-	pinned     bool // in copyState.branches
+	pinned     bool // in yieldState.branches
 	sent       bool // the replication has started, and has the grant
 }
 
 // begin prepares the partition of a token.
-func (p *partWrite) begin(b *branch, token ring.Token) error {
-	p.reset()
-	p.c, p.of, p.to, p.keys, p.partUse = b.c, p, &p.replication, p.keys[:0], partUse{b: b}
-	p.v, p.key.Token, p.part, p.levels = b.v, token, b.v.ring.PartitionOf(token), b.levels
-	p.origin, p.originPos, p.many = b.client, -1, true
-	p.asksStrict = !b.anyCopy && b.c.makesStrict(b.v, p.part, b.levels)
-	p.strict, p.fenced = p.asksStrict, p.asksStrict
-	return b.chooseFor(&p.replication)
+func (p *partitionWrite) begin(b *branch, token ring.Token) error {
+	if p.c == nil {
+		p.c = b.c
+		p.rep.Init(b.c.replicas, p, &p.to)
+		p.runner.Init(b.c.replicas, &p.to, &p.cmd, &p.call)
+	}
+	p.rep.Reset()
+	p.to, p.enc, p.keys, p.partitionUse = destination{Origin: b.client}, p.enc[:0], p.keys[:0], partitionUse{b: b}
+	p.to.Aim(b.v, replica.Key{Token: token}, b.levels)
+	p.asksStrict = !b.anyCopy && b.c.node.MakesStrict(b.v, p.to.Partition, b.levels)
+	p.to.Strict = p.asksStrict
+	if err := b.checkPlace(b.v, p.to.Partition); err != nil {
+		return err
+	}
+	return p.rep.Choose()
 }
 
 // Keep implements replicator. The entries are a copy already.
-func (p *partWrite) Keep() {}
+func (p *partitionWrite) Keep() {}
 
 // Size implements replicator.
-func (p *partWrite) Size() int { return 0 }
+func (p *partitionWrite) Size() int { return 0 }
 
-func (p *partWrite) end() {
+func (p *partitionWrite) end() {
 	p.unpin()
-	if p.call.Reset(); cap(p.call.Out)+cap(p.call.Buf) > maxKept {
+	if p.runner.Reset(); cap(p.call.Out)+cap(p.call.Buf) > maxKept {
 		p.call = op.Run{}
 	}
-	if p.args, p.scratch = nil, nil; !p.sent {
-		p.c.own.Release(&p.grant)
+	if p.cmd.Args = nil; !p.sent {
+		p.c.node.Owner.Release(&p.to.Grant)
 	}
 }
 
 // validate is branch.validate for the ring and the lead.
-func (p *partWrite) validate(force bool) error {
-	if p.pinned && !p.b.shared && p.isLost() {
+func (p *partitionWrite) validate(force bool) error {
+	if p.pinned && p.b.company == alone && p.isLost() {
 		return errMoved
 	}
-	if v := p.c.view.Load(); v.changed(p.part, p.v) {
-		if !p.b.shared || !v.stores(p.part) {
+	if v := p.c.node.View(); v.Changed(p.to.Partition, p.to.View) {
+		if p.b.company == alone || !v.Stores(p.to.Partition) {
 			return errMoved
 		}
-		p.v = v
-		p.reassign()
+		p.to.View = v
+		p.rep.Reassign()
 	}
 	switch {
-	case p.tenure != nil && !p.c.o.Terms.At(p.part).Holds(p.tenure):
+	case p.tenure != nil && !p.c.node.Options.Terms.At(p.to.Partition).Holds(p.tenure):
 		return errConflict
-	case p.c.own.Check(&p.grant) != owner.Lost:
+	case p.c.node.Owner.Check(&p.to.Grant) != owner.Lost:
 	case force:
-		p.b.unsure = p.b.unsure || p.depends
+		if p.depends {
+			p.b.company = forced
+		}
 	default:
 		return errConflict
 	}
@@ -85,10 +101,11 @@ func (p *partWrite) validate(force bool) error {
 }
 
 // replicate starts the write, unless other nodes have nothing to store or to confirm.
-func (p *partWrite) replicate(shortcut *writeOp) {
-	if p.isAlone() || p.isSpread {
+func (p *partitionWrite) replicate(shortcut *Job) {
+	if p.to.IsAlone() || p.isSpread {
 		return
 	}
+	m := Payload{IsList: true, Fenced: p.asksStrict, Depends: p.depends}
 	for _, k := range p.keys {
 		switch {
 		case k.wrote() && k.covering:
@@ -100,46 +117,46 @@ func (p *partWrite) replicate(shortcut *writeOp) {
 			if k.strict {
 				digest = binary.AppendUvarint(digest, uint64(p.tenure.Term))
 			}
-			p.enc, p.confirms = appendEntry(p.enc, wire.DigestOnly, k.key, digest), true
+			p.enc, m.Confirms = appendEntry(p.enc, wire.DigestOnly, k.key, digest), true
 		}
 	}
 	if len(p.enc) == 0 {
 		return
 	}
-	if p.shortcut = shortcut; shortcut != nil && p.levels.W == shortcut.levels.W { // a strict key may have raised it
-		p.originID, p.originPos, p.reply = shortcut.originID, shortcut.originPos, shortcut.call.Out
+	if p.shortcut = shortcut; shortcut != nil && p.to.Levels.W == shortcut.To.Levels.W { // a strict key may have raised it
+		p.to.OriginID, p.to.OriginPos, m.Reply = shortcut.To.OriginID, shortcut.To.OriginPos, shortcut.Reply()
 	}
-	if p.levels.W == p.b.levels.W {
-		p.replies = p.b.replies
+	if p.to.Levels.W == p.b.levels.W {
+		m.Replies = p.b.replies
 	}
-	p.key.Name, p.sent = nil, true
-	p.allowTransfer()
+	p.to.Key.Name, p.sent, m.Object = nil, true, p.enc
+	p.to.AllowTransfer(len(p.enc))
 	p.b.expect()
-	p.start(p.b.now)
+	p.rep.Start(&m, p.b.now)
 }
 
-// replicated implements replicator. If too few replicas have acknowledged without a reservation, the keys
+// Replicated implements replicator. If too few replicas have acknowledged without a reservation, the keys
 // in question are completed one by one.
-func (p *partWrite) replicated(err error) {
+func (p *partitionWrite) Replicated(o Outcome) {
+	err := o.Err
 	defer func() { p.b.arrive(err) }()
-	defer p.c.own.Release(&p.grant)
-	p.land(!p.tally.met())
-	suffice := func(positions uint64) bool { return !p.recounts && p.tally.metBy(positions) }
+	defer p.c.node.Owner.Release(&p.to.Grant)
+	p.rep.EndUnacked(!o.Met)
 	switch {
-	case p.leadLost:
+	case o.LeadLost:
 		err = errConflict
 		return
-	case err == nil && (p.differs == 0 || suffice(p.tally.ok&^p.differs)):
-		if p.shortcut != nil && p.originPos >= 0 {
-			p.shortcut.outcome = runStored // its client has the reply
+	case err == nil && o.Confirmed:
+		if p.shortcut != nil && p.to.OriginPos >= 0 {
+			p.shortcut.NoteReplySent()
 		}
 		return
-	case err != nil && (p.stale == 0 || !suffice(p.tally.ok|p.stale)):
+	case err != nil && !o.StoredStale:
 		return
 	}
 	unseen := make(map[*workingCopy][][]byte)
-	for _, answer := range p.unseen {
-		for key, held := range objectsIn(p.key, answer, true) {
+	for _, answer := range o.Unseen {
+		for key, held := range objectsIn(p.to.Key, answer, true) {
 			k := p.b.find(key.DB, key.Name)
 			unseen[k] = append(unseen[k], held)
 		}

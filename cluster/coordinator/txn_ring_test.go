@@ -48,11 +48,11 @@ func TestRingChangeLeavesNoHalfTransaction(t *testing.T) {
 
 func TestProbeHoldsUpNoRing(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
-		part := s.ring.PartitionOf(ring.TokenOf(0, []byte(s.tags.Replace("A1"))))
-		s.a.note(owner.Stale, part)
+		partition := s.ring.PartitionOf(ring.TokenOf(0, []byte(s.tags.Replace("A1"))))
+		s.a.node.Note(owner.Stale, partition)
 		r := s.run(s.a, "incr A1")
 		began := time.Now()
-		if s.a.Yield(EpochOf(s.ring), []ring.Partition{part}); time.Since(began) > 0 || r.finished() {
+		if s.a.Yield(EpochOf(s.ring), []ring.Partition{partition}); time.Since(began) > 0 || r.finished() {
 			t.Errorf("the ring has waited %v; the transaction has ended: %v", time.Since(began), r.finished())
 		}
 		s.expect(r, "1,")
@@ -64,7 +64,7 @@ func TestFormerReplicaRunsNoStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShrinking(t, 3)
 		for _, n := range s.cluster.nodes {
-			n.SetPrograms(testPrograms{ops: n.o.Ops})
+			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}
 		r := &clientRequest{done: make(chan struct{})}
 		r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte(s.key), [][]byte{[]byte("sleep 100ms"), []byte("incr " + s.key)}
@@ -99,10 +99,10 @@ func TestQueuedTransactionRunsAtThePresentPrimaries(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.run(s.a, "incr A1; sleep 100ms")
 		r := s.run(s.a, "incr A1; incr B1")
-		s.a.SetReach(s.b.id, Suspect)
+		s.a.node.SetReach(s.b.id, Suspect)
 		time.Sleep(150 * time.Millisecond)
 		s.expect(r, "2,1,")
-		if s.b.incarnation(s.b.view.Load(), 0) == s.a.object(s.tags.Replace("B1")).NewestDot().Node {
+		if s.b.node.Incarnation(s.b.node.View(), 0) == s.a.object(s.tags.Replace("B1")).NewestDot().Node {
 			s.t.Error("the avoided node has run the step")
 		}
 	})

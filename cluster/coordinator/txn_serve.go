@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -37,11 +38,11 @@ type branchRequest struct {
 	number  uint64
 	sending sending
 	arrived time.Time
-	payload fields
+	payload codec.Reader
 }
 
-// acceptBranch passes a request to its branch.
-func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
+// AcceptBranch passes a request to its branch.
+func (c *txnCoordinator) AcceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 	switch m.Method {
 	case branchSnapshot:
 		c.acceptSnapshot(v, from, m)
@@ -50,15 +51,15 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 		c.acceptJournal(v, from, m)
 		return
 	}
-	body, id := fields{rest: m.Body}, branchID{from, m.Digest}
-	number, lease := body.number(), min(time.Duration(body.number())*time.Microsecond, commitLease)
-	trust := body.number()
+	body, id := codec.NewReader(m.Body), branchID{from, m.Digest}
+	number, lease := body.Uvarint(), min(time.Duration(body.Uvarint())*time.Microsecond, commitLease)
+	trust := body.Uvarint()
 	if !m.Lasting {
-		body.rest = bytes.Clone(body.rest)
+		body = codec.NewReader(bytes.Clone(body.Rest()))
 	}
-	c.txns.mu.Lock()
-	s := c.txns.served[id]
-	c.txns.mu.Unlock()
+	c.servedMu.Lock()
+	s := c.served[id]
+	c.servedMu.Unlock()
 	switch {
 	case m.Method == branchRelease:
 		if s != nil {
@@ -67,19 +68,19 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 		return
 	case s != nil:
 	case number != 1 || lease <= 0:
-		c.reject(from, m, wire.Failed, errConflict.Error())
+		c.node.Reject(from, m, wire.Failed, errConflict.Error())
 		return
-	case v.leaving:
-		_ = c.send(from, v, &wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: statusOf(errMoved), Body: []byte(errMoved.Error())})
+	case v.Leaving:
+		_ = c.node.Send(from, v, &wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: statusOf(errMoved), Body: []byte(errMoved.Error())})
 		return
 	default:
 		if s = c.openBranch(v, id, m, lease, trust == trustAnyCopy); s == nil {
-			c.reject(from, m, wire.Overloaded, "")
+			c.node.Reject(from, m, wire.Overloaded, "")
 			return
 		}
 	}
 	now := time.Now()
-	sending, _ := c.sendingOf(c.peerIn(v, from), m, now, 0)
+	sending, _ := c.node.SendingOf(c.node.PeerIn(v, from), m, now, 0)
 	select {
 	case s.requests <- branchRequest{m.Method, trust == trustLeader, number, sending, now, body}:
 	default:
@@ -88,28 +89,28 @@ func (c *Coordinator) acceptBranch(v *view, from ring.NodeID, m *wire.Message) {
 }
 
 // openBranch starts a branch. It returns nil if this node is overloaded.
-func (c *Coordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
-	ctx, stop := context.WithCancel(c.txns.ctx)
+func (c *txnCoordinator) openBranch(v *view, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
+	ctx, stop := context.WithCancel(c.node.Tasks.Context())
 	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
-	levels, _ := c.levels(levelsOf(m), true)
+	levels, _ := c.node.LevelsAndTimeout(levelsOf(m), true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
 	s.anyCopy = anyCopy
-	c.txns.open.Add(1)
-	c.txns.mu.Lock()
-	c.txns.served[id] = s
-	c.txns.mu.Unlock()
-	if c.crowded() && !c.spares(len(m.Body)) || !c.spawn(0, func() { s.serve(ctx) }) {
+	c.open.Add(1)
+	c.servedMu.Lock()
+	c.served[id] = s
+	c.servedMu.Unlock()
+	if c.node.IsCrowded() && !c.node.Spares(len(m.Body)) || !c.node.Tasks.Go(0, func() { s.serve(ctx) }) {
 		s.close()
 		return nil
 	}
 	return s
 }
 
-// dropBranches ends the branches of a node whose connection broke.
-func (c *Coordinator) dropBranches(node ring.NodeID) {
-	c.txns.mu.Lock()
-	defer c.txns.mu.Unlock()
-	for id, s := range c.txns.served {
+// DropBranches ends the branches of a node whose connection broke.
+func (c *txnCoordinator) DropBranches(node ring.NodeID) {
+	c.servedMu.Lock()
+	defer c.servedMu.Unlock()
+	for id, s := range c.served {
 		if id.from == node {
 			s.stop()
 		}
@@ -120,10 +121,10 @@ func (s *served) close() {
 	s.stop()
 	s.end()
 	s.releaseChanges(allRounds)
-	s.c.txns.mu.Lock()
-	defer s.c.txns.mu.Unlock()
-	delete(s.c.txns.served, s.id)
-	s.c.txns.open.Add(-1)
+	s.c.servedMu.Lock()
+	defer s.c.servedMu.Unlock()
+	delete(s.c.served, s.id)
+	s.c.open.Add(-1)
 }
 
 // serve answers requests until the branch ends.
@@ -134,13 +135,13 @@ func (s *served) serve(ctx context.Context) {
 	for {
 		select {
 		case r := <-s.requests:
-			pulse := s.c.startPulse(s.id.from, s.replyTo, r.arrived.Add(s.levels.Timeout))
+			alive := s.c.startKeepalive(s.id.from, s.replyTo, r.arrived.Add(s.levels.Timeout))
 			results, err := s.handle(&r)
-			pulse.stop()
+			alive.stop()
 			if s.reply(&r, results, err); err != nil || endsBranch(r.method) {
 				return
 			}
-			s.c.o.EndTurn()
+			s.c.node.Options.EndTurn()
 			if s.held { // later changes of the keys wait for these
 				idle.Reset(s.timeout())
 			} else {
@@ -160,54 +161,66 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 	switch r.method {
 	case branchClaim:
 		var tokens []ring.Token
-		for r.payload.more() {
-			tokens = append(tokens, ring.Token(r.payload.word()))
+		for r.payload.More() {
+			tokens = append(tokens, ring.Token(r.payload.LittleUint64()))
 		}
-		if r.number == 1 && !r.payload.bad {
-			return nil, s.claim.await(tokens, s.timeout())
+		if r.number == 1 && !r.payload.Failed() {
+			return nil, s.claim.Await(tokens, s.timeout())
 		}
 	case branchRun:
 		s.sole = r.sole
 		return s.runSteps(&r.payload)
 	case branchForget:
-		return nil, s.forget(int(r.payload.number()) - 1)
+		return nil, s.forget(int(r.payload.Uvarint()) - 1)
 	case branchRenew:
 		return nil, s.renew()
 	case branchReport:
-		s.report(int(r.payload.number()))
+		s.report(int(r.payload.Uvarint()))
 		return nil, nil
 	case branchVote:
 		s.sending = r.sending
 		return nil, s.voteFor(&r.payload)
 	case branchCommit, branchCommitHeld, branchCommitAlone:
 		s.held = r.method == branchCommitHeld
-		if s.c.Uptime()-time.Duration(r.sending.at) > s.timeout() {
+		if s.c.node.Uptime()-time.Duration(r.sending.At) > s.timeout() {
 			return nil, errExpired
 		}
 		s.sending = r.sending
-		s.writer = Writer{Node: s.client, Client: r.payload.number(), Request: r.payload.number()}
-		if s.moves = r.payload.more(); s.moves {
-			s.source = ring.Token(r.payload.word())
+		s.writer = Writer{Node: s.client, Client: r.payload.Uvarint(), Request: r.payload.Uvarint()}
+		if s.moves = r.payload.More(); s.moves {
+			s.source = ring.Token(r.payload.LittleUint64())
 		}
-		switch {
-		case r.method == branchCommitAlone:
-			return nil, s.commitWhole()
-		case s.phase == voted:
-			return nil, s.await(s.apply)
-		case s.commitsInOrder():
-			return nil, s.commitInOrder()
-		}
-		return nil, s.commit(nil, !r.sole)
+		return nil, s.commitAsTold(r)
 	}
 	return nil, wire.ErrMalformed
 }
 
-func (s *served) runSteps(payload *fields) (results []byte, err error) {
-	var steps []*op.Step
-	for payload.more() {
-		steps = append(steps, payload.step(s.c.o.Ops))
+// commitAsTold serves the three requests to commit.
+func (s *served) commitAsTold(r *branchRequest) error {
+	place := toldToCommit
+	if r.method == branchCommitAlone {
+		place = toldToJournal
 	}
-	if payload.bad {
+	switch planCommit(s.shape(place)) {
+	case journalHere:
+		return s.commitWhole()
+	case applyVoted:
+		return s.await(s.apply)
+	case orderedHere:
+		return s.commitInOrder()
+	}
+	if r.sole {
+		return s.commit(nil, alone)
+	}
+	return s.commit(nil, together)
+}
+
+func (s *served) runSteps(payload *codec.Reader) (results []byte, err error) {
+	var steps []*op.Step
+	for payload.More() {
+		steps = append(steps, readStep(payload, s.c.node.Options.Ops))
+	}
+	if payload.Failed() {
 		return nil, wire.ErrMalformed
 	}
 	if err := s.runClaimed(steps); err != nil {
@@ -228,13 +241,10 @@ func (s *served) reply(r *branchRequest, results []byte, err error) {
 			m.Flags = wire.Refuses
 		}
 	} else {
-		lasts := time.Since(r.arrived) + s.claim.left()
+		lasts := time.Since(r.arrived) + s.claim.Left()
 		m.Body = appendNumber(appendNumber(nil, int(r.number)), int(lasts/time.Microsecond))
-		if m.Body = appendBool(m.Body, s.wrote); s.wroteStrict {
-			m.Body[len(m.Body)-1]++
-		}
-		m.Body = append(m.Body, results...)
+		m.Body = append(appendNumber(m.Body, int(s.effect)), results...)
 	}
 	// When it cannot be sent the connection is gone, and the other node knows.
-	_ = s.c.send(s.id.from, s.c.view.Load(), m)
+	_ = s.c.node.Send(s.id.from, s.c.node.View(), m)
 }

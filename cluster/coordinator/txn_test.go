@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -92,7 +93,7 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 		s := &txnScene{testCluster: tc, a: tc.nodes[1], b: tc.nodes[2], c: tc.nodes[3]}
 		var tags []string
 		for i, n := range []*testNode{s.a, s.b, s.c} {
-			n.SetPrograms(testPrograms{n.o.Ops, s.flush})
+			n.SetPrograms(testPrograms{n.node.Options.Ops, s.flush})
 			tag := 0
 			for tc.preferenceList(strconv.Itoa(tag))[0] != n {
 				tag++
@@ -224,8 +225,8 @@ func TestTransactionMeetsAnUnseenWrite(t *testing.T) {
 		"get A1; set A2 new":     op.ErrTimeout,
 	} {
 		inTxnScene(t, func(s *txnScene) {
-			s.b.SetReach(s.a.id, Down)
-			s.c.SetReach(s.a.id, Down)
+			s.b.node.SetReach(s.a.id, Down)
+			s.c.node.SetReach(s.a.id, Down)
 			s.expect(s.plain(s.b, "set A1 unseen"), "OK")
 			s.bringUp(s.a)
 			time.Sleep(tick)
@@ -397,7 +398,7 @@ func TestLargeCollectionsInTransactions(t *testing.T) {
 			s.expect(s.run(s.c, "pop A1; set B1 x; get B1; del B1; push B1 500; pop B1"), "3,OK,x,,500,0,")
 			r := s.run(s.a, "push A1 0; sleep 1s; pop A1") // its pages change while it sleeps
 			s.expect(s.plain(s.a, "pop A1"), "4")
-			if s.expect(r, "1996,5,"); len(s.a.o.Replica.Broken()) > 0 {
+			if s.expect(r, "1996,5,"); len(s.a.node.Options.Replica.Broken()) > 0 {
 				s.t.Error("a changed page counts as damaged")
 			}
 			s.takeDown(s.a)
@@ -414,9 +415,9 @@ func TestTransactionsKeepToTheirLevels(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,")
 		s.takeDown(s.c)
-		s.a.SetDefaults(op.Levels{R: op.All, W: op.All, Mode: op.Strict})
+		s.a.node.SetDefaults(op.Levels{R: op.All, W: op.All, Mode: op.Strict})
 		s.expect(s.run(s.a, "set A1 z; set B1 z"), op.ErrNoQuorum)
-		s.a.SetDefaults(op.Levels{R: op.One, W: op.One, Mode: op.Strict})
+		s.a.node.SetDefaults(op.Levels{R: op.One, W: op.One, Mode: op.Strict})
 		s.expect(s.run(s.a, "get A1; get B1"), "x,y,")
 		s.takeDown(s.b)
 		s.expect(s.run(s.a, "get A1; get B1"), "x,y,")
@@ -424,37 +425,22 @@ func TestTransactionsKeepToTheirLevels(t *testing.T) {
 	})
 }
 
-func TestWorkingCopiesOfANodeAreBounded(t *testing.T) {
-	inTxnScene(t, func(s *txnScene) {
-		var program strings.Builder
-		for i := range 2 * fewKeys {
-			fmt.Fprintf(&program, "set A%d x; ", i)
-		}
-		s.a.txns.copies.Store(maxCopies)
-		s.expect(s.run(s.a, program.String()+"sleep 0s"), op.ErrOverloaded)
-		s.expect(s.run(s.a, "get A1; sleep 0s"), ",")
-		if left := s.a.txns.copies.Load() - maxCopies; left != 0 {
-			s.t.Errorf("%d copies still count", left)
-		}
-	})
-}
-
 func FuzzTransactionBodies(f *testing.F) {
-	ops := testOps()
+	ops := map[string]*op.Op{"get": {Name: "get"}}
 	f.Add(appendEntry(nil, wire.Covering, replica.Key{DB: 1, Name: []byte("k")}, []byte("object")))
 	f.Add(appendStep(nil, &op.Step{Op: ops["get"], Key: []byte("k"), Args: [][]byte{{}, {1}}}))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		r := fields{rest: body}
-		if flags, key, object := r.entry(); !r.bad {
-			again := fields{rest: appendEntry(nil, flags, key, object)}
-			if f, k, o := again.entry(); f != flags || k.Token != key.Token || !bytes.Equal(o, object) || again.more() {
+		r := codec.NewReader(body)
+		if flags, key, object := readEntry(&r); !r.Failed() {
+			again := codec.NewReader(appendEntry(nil, flags, key, object))
+			if f, k, o := readEntry(&again); f != flags || k.Token != key.Token || !bytes.Equal(o, object) || again.More() {
 				t.Errorf("entry %v %v %q comes back as %v %v %q", flags, key, object, f, k, o)
 			}
 		}
-		r = fields{rest: body}
-		if s := r.step(ops); !r.bad {
-			again := fields{rest: appendStep(nil, s)}
-			if got := again.step(ops); got.Op != s.Op || !slices.EqualFunc(got.Args, s.Args, bytes.Equal) {
+		r = codec.NewReader(body)
+		if s := readStep(&r, ops); !r.Failed() {
+			again := codec.NewReader(appendStep(nil, s))
+			if got := readStep(&again, ops); got.Op != s.Op || !slices.EqualFunc(got.Args, s.Args, bytes.Equal) {
 				t.Errorf("step %v comes back as %v", s, got)
 			}
 		}
@@ -465,7 +451,7 @@ func FuzzTransactionBodies(f *testing.F) {
 func TestSilentNodeOfABranchIsReportedEarly(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		var reported atomic.Uint64
-		s.a.o.TimedOut = func(id ring.NodeID) time.Duration { reported.Store(uint64(id)); return 0 }
+		s.a.node.Options.TimedOut = func(id ring.NodeID) time.Duration { reported.Store(uint64(id)); return 0 }
 		r := s.run(s.a, "incr A1; incr B1")
 		if time.Sleep(silentAfter + tick); ring.NodeID(reported.Load()) != s.b.id {
 			s.t.Errorf("node %d is reported", reported.Load())

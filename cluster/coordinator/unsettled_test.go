@@ -37,7 +37,7 @@ func TestUnfilledCopyAnswersNoReads(t *testing.T) {
 			// With another replica down, too few copies are complete.
 			for _, n := range list {
 				if n != lost && n != list[(role+1)%3] {
-					n.SetReach(list[(role+1)%3].id, Down)
+					n.node.SetReach(list[(role+1)%3].id, Down)
 					a := n.submit("get", "k")
 					tc.deliverAll()
 					if !a.finished() || !errors.Is(a.Err, op.ErrNoQuorum) {
@@ -46,9 +46,9 @@ func TestUnfilledCopyAnswersNoReads(t *testing.T) {
 				}
 			}
 			for p := range tc.ring.Q {
-				lost.SetFilled(ring.Partition(p), true)
+				lost.node.SetFilled(ring.Partition(p), true)
 			}
-			if lost.Unsettled() == 0 {
+			if lost.node.Unsettled() == 0 {
 				t.Error("the partition is settled after the copy was filled")
 			}
 		}
@@ -63,29 +63,29 @@ func TestSettlePartition(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		n, other := tc.preferenceList("k")[0], tc.preferenceList("k")[1]
 		p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
-		unsettled := func() bool { return n.isUnsettled(p) }
-		n.SetReach(other.id, Down)
-		n.SetReach(other.id, Up)
+		unsettled := func() bool { return n.node.IsUnsettled(p) }
+		n.node.SetReach(other.id, Down)
+		n.node.SetReach(other.id, Up)
 		if !unsettled() {
 			t.Fatal("the partition is settled after a replica came back")
 		}
-		before := n.Disturbances(p)
-		n.SetReach(other.id, Down)
-		n.Settle(p, n.Disturbances(p))
+		before := n.node.Disturbances(p)
+		n.node.SetReach(other.id, Down)
+		n.node.Settle(p, n.node.Disturbances(p))
 		if !unsettled() {
 			t.Error("settled while a replica is down")
 		}
-		n.SetReach(other.id, Slow)
-		n.Settle(p, n.Disturbances(p))
+		n.node.SetReach(other.id, Slow)
+		n.node.Settle(p, n.node.Disturbances(p))
 		if !unsettled() {
 			t.Error("settled while a replica is avoided")
 		}
-		n.SetReach(other.id, Up)
-		n.Settle(p, before)
+		n.node.SetReach(other.id, Up)
+		n.node.Settle(p, before)
 		if !unsettled() {
 			t.Error("settled by a comparison that began before")
 		}
-		n.Settle(p, n.Disturbances(p))
+		n.node.Settle(p, n.node.Disturbances(p))
 		if unsettled() {
 			t.Error("not settled")
 		}
@@ -100,7 +100,7 @@ func TestValueOfUnfilledCopyIsConfirmed(t *testing.T) {
 		list := tc.preferenceList("k")
 		tc.storeAtOne(list[0], "k", "v")
 		for p := range tc.ring.Q {
-			list[0].SetFilled(ring.Partition(p), false)
+			list[0].node.SetFilled(ring.Partition(p), false)
 		}
 		r := list[0].submit("setnx", "k", "w")
 		tc.deliverAll()
@@ -163,18 +163,18 @@ func TestConditionSeesWriteOfAnyQuorum(t *testing.T) {
 				if filling {
 					writer, without = list[0], list[1]
 				}
-				writer.SetReach(without.id, Down)
+				writer.node.SetReach(without.id, Down)
 				set := writer.submit("set", "k", "v")
 				tc.deliverAll()
 				if !set.finished() || set.Err != nil {
 					t.Fatal(set.Err)
 				}
-				writer.SetReach(without.id, Up)
+				writer.node.SetReach(without.id, Up)
 				if filling {
 					list[0].loseCopies()
 				} else { // the node may have missed a write
-					list[0].SetReach(writer.id, Down)
-					list[0].SetReach(writer.id, Up)
+					list[0].node.SetReach(writer.id, Down)
+					list[0].node.SetReach(writer.id, Up)
 				}
 				r := list[0].submitAt(op.Levels{W: w}, "setxx", "k", "w")
 				tc.deliverAll()
@@ -196,7 +196,7 @@ func TestUnfilledCopyReplacesNoUnseenVersion(t *testing.T) {
 			"after it was filled": func(n *testNode) {
 				n.loseCopies()
 				for p := range n.cluster.ring.Q {
-					n.SetFilled(ring.Partition(p), true)
+					n.node.SetFilled(ring.Partition(p), true)
 				}
 			},
 			"after it was dropped": func(n *testNode) {
@@ -204,7 +204,7 @@ func TestUnfilledCopyReplacesNoUnseenVersion(t *testing.T) {
 				clear(n.store.records)
 				n.store.mu.Unlock()
 				for p := range n.cluster.ring.Q {
-					n.NoteLostRecords(ring.Partition(p))
+					n.node.NoteLostRecords(ring.Partition(p))
 				}
 			},
 		} {
@@ -233,24 +233,24 @@ func TestUnfilledCopyReplacesNoUnseenVersion(t *testing.T) {
 // the writes of that time.
 func TestAvoidedNodeIsUnsettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, stepBack := range map[string]func(*Coordinator, bool){
-			"strained": (*Coordinator).SetStrained, "slow disk": (*Coordinator).SetSlowDisk,
+		for name, stepBack := range map[string]func(*nodeState, bool){
+			"strained": (*nodeState).SetStrained, "slow disk": (*nodeState).SetSlowDisk,
 		} {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
 			avoided, writer, third := list[0], list[1], list[2]
-			stepBack(avoided.Coordinator, true)
+			stepBack(avoided.node, true)
 			p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
-			avoided.Settle(p, avoided.Disturbances(p)) // other replicas go on to write
-			writer.SetReach(avoided.id, Slow)
-			third.SetReach(avoided.id, Slow)
+			avoided.node.Settle(p, avoided.node.Disturbances(p)) // other replicas go on to write
+			writer.node.SetReach(avoided.id, Slow)
+			third.node.SetReach(avoided.id, Slow)
 			w := writer.submit("set", "k", "v")
 			tc.deliverBetween(writer, third)
 			tc.deliverBetween(third, writer)
 			if !w.finished() || w.Err != nil {
 				t.Fatal(name, w.Err)
 			}
-			stepBack(avoided.Coordinator, false)
+			stepBack(avoided.node, false)
 			r := avoided.submitAt(op.Levels{W: op.One}, "setnx", "k", "w")
 			tc.deliverAll()
 			if !r.finished() || r.Err != nil || string(r.Out) != "0" {
@@ -270,7 +270,7 @@ func TestUnfilledCopyAnswersNoLocalReads(t *testing.T) {
 				list := tc.preferenceList("k")
 				strand := func(n *testNode) { tc.whileIsolated(n, func() { tc.storeAtOne(n, "k", "v") }) }
 				strand(list[2])
-				list[0].SetFilled(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), false)
+				list[0].node.SetFilled(tc.ring.PartitionOf(ring.TokenOf(0, []byte("k"))), false)
 				if level == op.One {
 					strand(list[1])
 				}

@@ -10,22 +10,22 @@ import (
 // what Partner, Unfilled and TransferOf of the ring return.
 type move struct {
 	partner  ring.NodeID // gets all writes that the replica at pos gets; 0 for none
-	pos      int8
-	switched bool // the replica at pos has just begun to answer reads in place of its partner
-	filling  bool // the replica at pos takes writes, and answers no reads
+	Pos      int8
+	Switched bool // the replica at pos has just begun to answer reads in place of its partner
+	Filling  bool // the replica at pos takes writes, and answers no reads
 }
 
 // moveFrom returns the move of a partition in a ring.
 func moveFrom(r *ring.Ring, p ring.Partition) move {
 	if pos, ok := r.Unfilled(p); ok {
-		return move{pos: int8(pos), filling: true}
+		return move{Pos: int8(pos), Filling: true}
 	}
 	pos, partner, ok := r.Partner(p)
 	if !ok {
 		return move{}
 	}
 	t, _ := r.TransferOf(p)
-	return move{partner: partner, pos: int8(pos), switched: t.Step == ring.Switched}
+	return move{partner: partner, Pos: int8(pos), Switched: t.Step == ring.Switched}
 }
 
 // EpochOf returns the epoch of a ring as requests and NewerRing carry it. Any epoch of a later
@@ -37,35 +37,35 @@ func (v *view) addPartners() {
 	if !v.moving() {
 		return
 	}
-	for i := range v.placements {
+	for i := range v.Placements {
 		p := ring.Partition(i)
-		m := moveFrom(v.ring, p)
+		m := moveFrom(v.Ring, p)
 		if m == (move{}) {
 			continue
 		}
-		if v.moves == nil {
-			v.moves = make([]move, len(v.placements))
+		if v.Moves == nil {
+			v.Moves = make([]move, len(v.Placements))
 		}
-		v.moves[p] = m
-		place := &v.placements[p]
-		if m.filling {
-			place.filling = 1 << uint(m.pos)
+		v.Moves[p] = m
+		place := &v.Placements[p]
+		if m.Filling {
+			place.Filling = 1 << uint(m.Pos)
 			continue
 		}
-		if at, found := v.ring.Index(m.partner); found {
-			place.pair = pair{replica: 1 << uint(m.pos), partner: 1 << uint(place.n)}
-			v.lists[p] = append(slices.Clip(v.lists[p]), uint16(at))
+		if at, found := v.Ring.Index(m.partner); found {
+			place.Pair = pair{replica: 1 << uint(m.Pos), partner: 1 << uint(place.N)}
+			v.Lists[p] = append(slices.Clip(v.Lists[p]), uint16(at))
 		}
 	}
 }
 
-// moveOf returns the move of a partition.
-func (v *view) moveOf(p ring.Partition) move {
-	if v.moves == nil {
+// MoveOf returns the move of a partition.
+func (v *view) MoveOf(p ring.Partition) move {
+	if v.Moves == nil {
 		return move{}
 	}
-	return v.moves[p]
+	return v.Moves[p]
 }
 
 // moving reports whether any partition is moving, or is about to.
-func (v *view) moving() bool { return len(v.ring.Transfers) > 0 }
+func (v *view) moving() bool { return len(v.Ring.Transfers) > 0 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestPairCountsAsOnePosition(t *testing.T) {
-	p := placement{n: 3, ndcs: 1, pair: pair{replica: 0b010, partner: 0b1000}}
+	p := placement{N: 3, NumDCs: 1, Pair: pair{replica: 0b010, partner: 0b1000}}
 	for _, c := range []struct {
 		level         op.Level
 		ok, bad       uint64
@@ -30,11 +30,11 @@ func TestPairCountsAsOnePosition(t *testing.T) {
 		{op.Quorum, 0b0001, 0b1100, false, true},
 	} {
 		w, _ := newWriteTally(c.level, &p)
-		w.ok, w.bad = c.ok, c.bad
-		if w.met() != c.met || w.hopeless() != c.hopeless {
-			t.Errorf("%v with %04b and without %04b: met %v, hopeless %v", c.level, c.ok, c.bad, w.met(), w.hopeless())
+		w.OK, w.Bad = c.ok, c.bad
+		if w.Met() != c.met || w.Hopeless() != c.hopeless {
+			t.Errorf("%v with %04b and without %04b: met %v, hopeless %v", c.level, c.ok, c.bad, w.Met(), w.Hopeless())
 		}
-		if r, _ := newTally(c.level, &p); r.pair != (pair{}) {
+		if r, _ := newTally(c.level, &p); r.Pair != (pair{}) {
 			t.Error("the tally of a read has a pair")
 		}
 	}
@@ -65,7 +65,7 @@ func TestWritesGoToPartner(t *testing.T) {
 				}
 				j.deliverAll()
 				for _, n := range j.all() {
-					n.SetReach(partner.id, Down)
+					n.node.SetReach(partner.id, Down)
 				}
 				a = primary.submitAt(op.Levels{W: op.All, Mode: mode}, "set", j.key, "w")
 				j.deliverAll()

@@ -5,10 +5,7 @@ import (
 
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
-	"kvstore/cluster/replica"
-	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
-	"kvstore/storage/pieces"
 	"kvstore/storage/prefetch"
 )
 
@@ -49,21 +46,23 @@ func (s writeState) String() string {
 }
 
 // writeOp is a write at the key's soft primary. It gets admitted, runs its operation under the key's lock,
-// has the object replicated, and answers.
+// has the object replicated, and hands the outcome to its purpose.
 //
 // One goroutine at a time has a write and enters its states; it needs no lock.
 //
 // A write leaves the cache of the processor while it waits, so its size costs time. Fields that few
 // writes need are pointers.
 type writeOp struct {
-	replication
-	runner
-	writeSource
+	Job
+	rep     replication
+	runner  runner
+	purpose purpose
+	writeRules
 	writeRun
 	writeReads
 	state writeState
 	err   error  // the outcome, once done
-	mem   []byte // has the key and the arguments, once they are kept
+	enc   []byte // the object that the last run has made or seen
 	// room has the first buffers. A small write then lies in one piece of memory, which is prefetched.
 	room struct {
 		commandRoom
@@ -78,31 +77,33 @@ type commandRoom struct {
 	mem  [128]byte
 }
 
-func newWriteOp(c *Coordinator) *writeOp {
+func newWriteOp(c *writeCoordinator) *writeOp {
 	w := new(writeOp)
-	w.c, w.of, w.to = c, w, &w.replication
-	w.args, w.mem, w.enc, w.call.Out = w.room.args[:0], w.room.mem[:0], w.room.enc[:0], w.room.out[:0]
+	w.c, w.write = c, w
+	w.rep.Init(c.replicas, w, &w.To)
+	w.runner.Init(c.replicas, &w.To, &w.Cmd, &w.call)
+	w.Cmd.Args, w.mem, w.enc, w.call.Out = w.room.args[:0], w.room.mem[:0], w.room.enc[:0], w.room.out[:0]
 	return w
 }
 
-// writeSource says where a write comes from, and where its outcome goes: to req, to then, or else to the
-// node that has forwarded it.
-type writeSource struct {
-	req     *op.Request                 // of a client of this node
-	then    func(w *writeOp, err error) // of a probe or a query; w is valid during the call
-	sending sending
-	refused uint64 // members whose disks have refused the write before; see memberAt
-	role    writeRole
+// purpose is what a write runs for: a clientWrite, a probe or a queryView. All pass the same states.
+type purpose interface {
+	// isStrict reports whether a write that is not strict yet has to become so. found says that its key is.
+	isStrict(w *writeOp, found bool) bool
+	// withoutLead goes on with a write that lacks the lead. It returns false if the write is to wait for the lead.
+	withoutLead(w *writeOp) bool
+	// finish takes the outcome, and releases the write.
+	finish(w *writeOp, err error)
 }
 
-// writeRole says for whom a write runs.
-type writeRole uint8
-
-const (
-	forClient writeRole = iota
-	forBranch           // which may hold the key, so the write passes its queue; see workingCopy.probe
-	forQuery            // which needs a view that a quorum holds; see confirmView
-)
+// writeRules are the exceptions that a purpose asks for. A client's write has none.
+type writeRules struct {
+	// nested says that the write is a step of something that may hold its key. It passes the key's queue, reports
+	// no change, and leaves its errors as they are.
+	nested bool
+	// onlyReads says that the write stands for a read. It reads R replicas, and needs the lead only if it is strict.
+	onlyReads bool
+}
 
 // writeRun is what has come of the runs of the operation.
 type writeRun struct {
@@ -112,11 +113,7 @@ type writeRun struct {
 	outcome   runOutcome
 	record    recordState // of the local record
 	leadWaits uint8       // see givesWay
-	undecided bool        // it is not known yet which nodes can acknowledge
-	repeats   bool        // the key was written lately
-	single    bool        // no gathering takes the write
-	wrote     bool        // a run before this one is stored, here and maybe elsewhere
-	holds     bool        // later writes of the key wait for this one; see queues
+	leadLost  bool        // see replicate.Outcome
 	// idle says that the operation on a strict key had no effect. The object only goes to the replicas to be
 	// confirmed.
 	idle bool
@@ -161,9 +158,9 @@ func (w *writeOp) enter(next writeState) {
 	switch next {
 	case writeApplying:
 		if isNew {
-			w.c.o.Replica.Do(w)
+			w.c.node.Options.Replica.Do(w)
 		} else {
-			w.c.o.Replica.Resume(w)
+			w.c.node.Options.Replica.Resume(w)
 		}
 	case writeRepairing:
 		w.repairRecord()
@@ -184,28 +181,11 @@ func (w *writeOp) enter(next writeState) {
 
 // end is what a step returns that ends the write.
 func (w *writeOp) end(err error) writeState {
-	if err != nil && w.strict {
+	if err != nil && w.To.Strict {
 		err = w.strictError(err)
 	}
 	w.err = err
 	return writeDone
-}
-
-// begin starts a write at this node. It copies what it has borrowed once it has to wait. hasArrived says
-// that the caller has just got the write, and will end its turn.
-func (w *writeOp) begin(hasArrived bool) {
-	if w.c.crowded() && !w.c.spares(w.Size()) {
-		w.enter(w.end(op.ErrOverloaded))
-		return
-	}
-	w.c.noticePause(w.began)
-	switch {
-	case hasArrived && w.c.gather(w):
-	case w.op == op.Transaction:
-		w.transact(true)
-	default:
-		w.enter(writeApplying)
-	}
 }
 
 // Done implements replica.Task: it is the step of the state applying.
@@ -216,7 +196,7 @@ func (w *writeOp) Done(err error) {
 	c, pass := w.c, w.pass
 	w.pass = 0
 	w.enter(w.applied(err))
-	c.leaveGate(pass)
+	c.reads.LeaveBarrier(pass)
 }
 
 // applied decides what follows a run under the key's lock.
@@ -237,25 +217,23 @@ func (w *writeOp) applied(err error) writeState {
 	case errMoved:
 		return w.moved()
 	default:
-		w.undoHints()
+		w.rep.UndoHints()
 		err = storeError(err)
-		if c.noteRefusal(err); w.wrote {
+		if c.node.NoteRefusal(err); w.wrote {
 			err = op.ErrTimeout // the run before was stored and sent
 		}
 		return w.end(err)
 	}
-	if c.diskRefuses.Load() {
-		c.diskRefuses.Store(false)
-	}
+	c.node.NoteStored()
 	if w.shares {
 		w.shares = false
 		c.queues.share(w, w.seen)
 	}
 	switch {
-	case w.isAlone(), w.outcome == runConfirmed:
+	case w.To.IsAlone(), w.outcome == runConfirmed:
 		return w.end(nil)
 	case w.outcome == runNoEffect:
-		if time.Now().After(w.deadline) {
+		if time.Now().After(w.To.Deadline) {
 			return w.end(op.ErrTimeout)
 		}
 		return writeConfirming
@@ -272,114 +250,57 @@ func (w *writeOp) applied(err error) writeState {
 func (w *writeOp) replicate() {
 	if w.holds {
 		w.holds = false
-		defer w.c.release(w.key.Token)
+		defer w.c.release(w.To.Key.Token)
 	}
 	if w.req == nil || w.req.Levels.Timeout == 0 {
-		w.allowTransfer()
+		w.To.AllowTransfer(len(w.enc))
 	}
-	w.reply, w.covering, w.fenced = w.call.Out, w.call.Covers(), w.strict
-	now := w.began
+	now := w.Cmd.Began
 	if w.seen != nil || w.read {
 		now = time.Now()
 	}
-	w.start(now)
+	w.rep.Start(&Payload{Object: w.enc, Reply: w.call.Out, Covering: w.call.Covers(), Fenced: w.To.Strict, Depends: w.depends}, now)
 }
 
-// replicated implements replicator: it is the step of the state replicating.
-func (w *writeOp) replicated(err error) {
-	if err != errStale {
-		w.enter(w.end(err))
-	} else if unseen := mergeAll(w.unseen); unseen != nil {
+// Replicated implements replicator: it is the step of the state replicating.
+func (w *writeOp) Replicated(o Outcome) {
+	w.leadLost = o.LeadLost
+	if o.Err != errStale {
+		w.enter(w.end(o.Err))
+	} else if unseen := mergeAll(o.Unseen); unseen != nil {
 		w.enter(w.runAgain(unseen))
 	} else {
 		w.enter(w.end(op.ErrTimeout))
 	}
 }
 
-// finish answers the client or the node that has forwarded the write, or brings the write to
-// another node, and gives it back.
+// finish enters the state done.
 func (w *writeOp) finish() {
-	w.land(w.wrote && w.err != nil)
+	w.rep.EndUnacked(w.wrote && w.err != nil)
 	w.reportChange()
-	c, r, err := w.c, w.req, w.err
+	err := w.err
 	if err == nil && w.leadLost {
 		err = op.ErrTimeout
 	}
-	switch {
-	case w.then != nil:
-		w.then(w, err)
-	case r == nil:
-		w.answerOrigin(err)
-	case err == errMoved:
-		c.Metrics.Rerouted.Add(1)
-		c.reroute(r, w.key.Name, w.args, w.routeBy(c.view.Load()), op.ErrNoQuorum)
-	case err != nil && mayGoOn(err) && !r.Track.Leave():
-		way := w.routeBy(w.v)
-		way.refused = w.refused | 1<<uint(w.v.memberHere(w.part))
-		c.reroute(r, w.key.Name, w.args, way, err)
-	default:
-		c.Metrics.count(err)
-		r.Err = err
-		r.Out = pieces.Append(r.Out[:0], w.call.Out)
-		c.putWrite(w)
-		r.Track.End()
-		r.Owner.Complete(r)
-		return
-	}
-	c.putWrite(w)
+	w.purpose.finish(w, err)
 }
 
-// routeBy returns the way of a client's write that goes to another node.
-func (w *writeOp) routeBy(v *view) route {
-	return route{v: v, token: w.key.Token, part: w.part, levels: w.levels, now: time.Now(), deadline: w.deadline}
-}
-
-// answerOrigin sends the outcome to the node that has forwarded the write, unless that node's own
-// acknowledgement has completed the request there.
-func (w *writeOp) answerOrigin(err error) {
-	if err == nil && w.originPos >= 0 && w.outcome >= runStored {
-		return
-	}
-	m := w.c.getMessage()
-	defer w.c.putMessage(m)
-	*m = wire.Message{Kind: wire.WriteReply, ID: w.originID, Body: w.call.Out}
-	if err == errMoved {
-		w.v = w.c.view.Load() // its epoch tells the other node of the newer ring
-	} else {
-		w.c.Metrics.count(err)
-	}
-	if err != nil {
-		m.Status, m.Body = statusOf(err), []byte(err.Error())
-	}
-	// When it cannot be sent the connection is gone, and the other node knows.
-	_ = w.c.send(w.origin, w.v, m)
-}
-
-// getWrite returns an idle write of a key. It copies the list of the arguments, and borrows their bytes.
-func (c *Coordinator) getWrite(v *view, key replica.Key, o *op.Op, args [][]byte, l op.Levels) *writeOp {
-	w := c.writes.Get().(*writeOp)
+// getWrite returns an idle write without a key.
+func (c *writeCoordinator) getWrite(p purpose) *writeOp {
+	w := c.writeOps.Get().(*writeOp)
 	prefetch.Value(w)
-	w.v, w.key, w.part, w.levels, w.originPos = v, key, v.ring.PartitionOf(key.Token), l, -1
-	w.op, w.args = o, append(w.args[:0], args...)
+	w.purpose = p
 	return w
 }
 
-// putWrite gives a write back for its next use, and lets go of its key.
-func (c *Coordinator) putWrite(w *writeOp) {
-	c.own.Release(&w.grant)
-	if w.holds {
-		w.holds = false
-		defer c.release(w.key.Token)
-	}
-	if cap(w.mem) > maxKept || cap(w.enc) > maxKept || cap(w.call.Out) > maxKept {
+// putWrite gives a write back for its next use, after Job.Release has emptied its job.
+func (c *writeCoordinator) putWrite(w *writeOp) {
+	if cap(w.enc) > maxKept {
 		return
 	}
-	w.replication.reset()
-	w.call.Reset()
-	w.op, w.scratch, w.kept = nil, nil, false
-	w.state, w.err, w.writeSource, w.writeRun, w.writeReads = writeIdle, nil, writeSource{}, writeRun{before: w.before[:0]}, writeReads{}
-	c.writes.Put(w)
+	w.rep.Reset()
+	w.runner.Reset()
+	w.state, w.err, w.enc, w.purpose = writeIdle, nil, w.enc[:0], nil
+	w.writeRules, w.writeRun, w.writeReads = writeRules{}, writeRun{before: w.before[:0]}, writeReads{}
+	c.writeOps.Put(w)
 }
-
-// isForwarded reports whether another node sent the write, and no run of it is stored.
-func (w *writeOp) isForwarded() bool { return w.req == nil && !w.wrote }

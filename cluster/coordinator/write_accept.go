@@ -10,53 +10,57 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// acceptWrite runs a write that another node has forwarded: that node takes this one for the soft
+// Accept runs a write that another node has forwarded: that node takes this one for the soft
 // primary. A fallback runs it only if the message says that it is one.
-func (c *Coordinator) acceptWrite(v *view, from ring.NodeID, m *wire.Message) {
-	levels := levelsOf(m).Or(c.Defaults())
-	w, now := c.getWrite(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, c.o.Ops[string(m.Op)], m.Args, levels), time.Now()
-	if w.op == nil && string(m.Op) == op.Transaction.Name {
-		w.op = op.Transaction
+func (c *writeCoordinator) Accept(v *view, from ring.NodeID, m *wire.Message) {
+	levels := levelsOf(m).Or(c.node.Defaults())
+	o := c.node.Options.Ops[string(m.Op)]
+	if o == nil && string(m.Op) == op.Transaction.Name {
+		o = op.Transaction
 	}
-	sending, age := c.sendingOf(c.peerIn(v, from), m, now, transferTime(sizeOf(m.Key, m.Args))+elementTime(len(m.Args)))
-	w.proto, w.kept, w.began, w.deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
-	w.origin, w.originID, w.sending = from, m.ID, sending
-	if status, text := w.accept(m); status != wire.OK {
+	j, now := c.getJob(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, o, m.Args, levels), time.Now()
+	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, transferTime(sizeOf(m.Key, m.Args))+elementTime(len(m.Args)))
+	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
+	j.To.Origin, j.To.OriginID, j.Sending = from, m.ID, sending
+	if status, text := j.accept(m); status != wire.OK {
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}
-		_ = c.send(from, v, &reply)
-		c.putWrite(w)
+		_ = c.node.Send(from, v, &reply)
+		j.Release()
 		return
 	}
-	if pos := v.replicaPosition(w.part, from); m.Flags&wire.Refuses == 0 && w.sufficesWith(pos) {
-		w.originPos = pos
-	}
-	w.begin(true)
-}
-
-// sufficesWith reports whether this node and the one at a position are a quorum. If that one has forwarded
-// the write, it needs no further answer.
-func (w *writeOp) sufficesWith(pos int) bool {
-	areReplicas := pos >= 0 && w.local >= 0 && !w.undecided
-	return areReplicas && w.tally.metBy(1<<uint(pos)|1<<uint(w.local)) && w.passedOver() == 0
+	j.begin(true)
 }
 
 // accept decides whether this node runs a forwarded write, and which nodes are to acknowledge it.
 // Nothing was done if the status is not OK.
-func (w *writeOp) accept(m *wire.Message) (s wire.Status, text string) {
-	v, part := w.v, w.part
+func (j *Job) accept(m *wire.Message) (s wire.Status, text string) {
+	v, partition := j.To.View, j.To.Partition
 	switch {
-	case m.Timeout > 0 && (w.deadline.Before(w.began) || w.c.isAbandoned(w.sending)):
+	case m.Timeout > 0 && (j.To.Deadline.Before(j.Cmd.Began) || j.c.node.IsAbandoned(j.Sending)):
 		return wire.Expired, ""
-	case v.leaving:
+	case v.Leaving:
 		return wire.WrongEpoch, ""
-	case w.op == nil || !w.op.Write:
-		return wire.NotReplica, fmt.Sprintf("operation %q of partition %d", m.Op, part)
-	case v.local[part] < 0 && !v.isFallbackFor(part, m):
-		return w.c.misplacedStatus(v, m), fmt.Sprintf("operation %q of partition %d", m.Op, part)
+	case j.Cmd.Op == nil || !j.Cmd.Op.Write:
+		return wire.NotReplica, fmt.Sprintf("operation %q of partition %d", m.Op, partition)
+	case v.Local[partition] < 0 && !v.IsFallbackFor(partition, m):
+		return j.c.node.MisplacedStatus(v, m), fmt.Sprintf("operation %q of partition %d", m.Op, partition)
 	}
-	err := w.choose()
-	if w.undecided = err == errUndecided; w.undecided {
-		return wire.OK, ""
+	if j.write != nil {
+		return j.chooseNodes(&j.write.rep, m), ""
 	}
-	return statusOf(err), ""
+	var trial replication // a transaction chooses again for each of its partitions
+	trial.Init(j.c.replicas, nil, &j.To)
+	return j.chooseNodes(&trial, m), ""
+}
+
+// chooseNodes finds out whether enough nodes can acknowledge a forwarded job, and whether its sender suffices.
+func (j *Job) chooseNodes(r *replication, m *wire.Message) wire.Status {
+	err := r.Choose()
+	if j.undecided = err == errUndecided; j.undecided {
+		return wire.OK
+	}
+	if pos := j.To.View.ReplicaPosition(j.To.Partition, j.To.Origin); err == nil && m.Flags&wire.Refuses == 0 && r.SufficesWith(pos) {
+		j.To.OriginPos = pos
+	}
+	return statusOf(err)
 }

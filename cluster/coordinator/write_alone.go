@@ -16,28 +16,28 @@ var errNotPlain = errors.New("the write does more than replace a string")
 // aloneWrite replaces a string in a cluster of one node. It has no route, counts nothing and never
 // waits, which saves most of what a writeOp costs.
 type aloneWrite struct {
-	c     *Coordinator
-	v     *view
-	token ring.Token
-	part  ring.Partition
-	now   time.Time
-	call  op.Run
-	op    *op.Op
-	enc   []byte
+	c         *writeCoordinator
+	v         *view
+	token     ring.Token
+	partition ring.Partition
+	now       time.Time
+	call      op.Run
+	op        *op.Op
+	enc       []byte
 }
 
 // writeAlone is the counterpart of readHere for a plain SET. If it returns false, nothing was done.
-func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token, r *op.Request, now time.Time) bool {
-	isPlain := r.After == nil && r.Op.After == nil && !dependsOnValue(r.Op, r.Args)
-	if !isPlain || v.local[part] != 0 || c.diskRefuses.Load() {
+func (c *writeCoordinator) writeAlone(v *view, partition ring.Partition, token ring.Token, r *op.Request, now time.Time) bool {
+	isPlain := r.After == nil && r.Op.After == nil && !r.Op.DependsOnValue(r.Args)
+	if !isPlain || v.Local[partition] != 0 || c.node.RefusedLastWrite() {
 		return false
 	}
 	w := c.aloneWrites.Get().(*aloneWrite)
-	w.v, w.token, w.part, w.now, w.op = v, token, part, now, r.Op
+	w.v, w.token, w.partition, w.now, w.op = v, token, partition, now, r.Op
 	call := &w.call
 	call.Args, call.Key, call.DB, call.Proto = r.Args, r.Key, r.DB, r.Proto
-	call.ClusterID, call.MaxValue, call.Out = v.ring.ClusterID, c.o.MaxValue, r.Out[:0]
-	stored := c.o.Replica.Try(w, replica.Key{Token: token, DB: r.DB, Name: r.Key})
+	call.ClusterID, call.MaxValue, call.Out = v.Ring.ClusterID, c.node.Options.MaxValue, r.Out[:0]
+	stored := c.node.Options.Replica.Try(w, replica.Key{Token: token, DB: r.DB, Name: r.Key})
 	r.Out, call.Out = call.Out, nil
 	call.Reset()
 	c.aloneWrites.Put(w)
@@ -52,7 +52,7 @@ func (c *Coordinator) writeAlone(v *view, part ring.Partition, token ring.Token,
 // Apply implements replica.Applier.
 func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	c, call, o := w.c, &w.call, &s.Object
-	isQuiet := c.view.Load() == w.v && !c.queues.isHeld(w.token) && c.notifies() == 0
+	isQuiet := c.node.View() == w.v && !c.IsHeld(w.token) && c.node.Notifies() == 0
 	if o.Term != 0 || o.Collection.Used || !isQuiet {
 		return nil, errNotPlain
 	}
@@ -60,11 +60,11 @@ func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	if w.op.Run(&call.Call); call.Does() != op.Puts || call.Context() != nil {
 		return nil, errNotPlain
 	}
-	at, err := c.o.Clock.AfterAt(o.Context.Newest(), w.now)
+	at, err := c.node.Options.Clock.AfterAt(o.Context.Newest(), w.now)
 	if err != nil {
 		return nil, err
 	}
-	if dropped, err := call.Apply(o, vclock.Dot{Node: c.incarnation(w.v, w.part), Time: at}); err != nil || dropped > 0 {
+	if dropped, err := call.Apply(o, vclock.Dot{Node: c.node.Incarnation(w.v, w.partition), Time: at}); err != nil || dropped > 0 {
 		return nil, errNotPlain
 	}
 	s.Reported, s.InOrder = true, true

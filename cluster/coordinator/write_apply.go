@@ -25,19 +25,7 @@ var (
 )
 
 // Key implements replica.Task.
-func (w *writeOp) Key() replica.Key { return w.key }
-
-// Size implements replica.Sizer.
-func (w *writeOp) Size() int { return sizeOf(w.key.Name, w.args) }
-
-// Keep implements replica.Task: it copies the key and the arguments.
-func (w *writeOp) Keep() {
-	if w.kept {
-		return
-	}
-	w.kept = true
-	w.mem, w.key.Name, w.args = keep(w.mem, w.key.Name, w.args)
-}
+func (w *writeOp) Key() replica.Key { return w.To.Key }
 
 // sizeOf is what keep copies.
 func sizeOf(key []byte, args [][]byte) (size int) {
@@ -69,7 +57,7 @@ func keep(mem, key []byte, args [][]byte) ([]byte, []byte, [][]byte) {
 func (w *writeOp) Repairs(err error) bool {
 	damaged := isDamage(err)
 	if damaged && w.record == recordWhole {
-		w.record = recordDamaged
+		w.record, w.single = recordDamaged, true
 	}
 	return damaged
 }
@@ -79,8 +67,8 @@ func (w *writeOp) Repairs(err error) bool {
 func (w *writeOp) admit(s *replica.Scratch) error {
 	// A second run has its place in the order of writes already, and its grant.
 	if q := &w.c.queues; q.open.Load() != 0 && w.mayQueue() {
-		w.c.own.Release(&w.grant) // of a run that has waited for the disk
-		if err := q.join(w); err != nil {
+		w.c.node.Owner.Release(&w.To.Grant) // of a run that has waited for the disk
+		if err := q.join(&w.Job); err != nil {
 			return err
 		}
 	}
@@ -89,7 +77,7 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 		err = errDamaged
 	} else if w.undecided {
 		err = errUndecided
-	} else if w.c.o.Replica.IsFrozen() && !w.wrote {
+	} else if w.c.node.Options.Replica.IsFrozen() && !w.wrote {
 		err = errNeedsLead
 	} else if !w.wrote {
 		err = w.getGrant(&s.Object)
@@ -98,7 +86,7 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 		return nil
 	}
 	if err == errReadFirst {
-		if w.enc = w.enc[:0]; s.Object.Collection.Used && !w.v.ignoreForeign(w.part, s) {
+		if w.enc = w.enc[:0]; s.Object.Collection.Used && !w.c.node.IgnoreForeign(w.To.View, w.To.Partition, s) {
 			w.enc = append(w.enc, record(s)...) // the answers are compared with it
 		}
 	}
@@ -106,53 +94,50 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 	return err
 }
 
-func (w *writeOp) mayQueue() bool { return !w.holds && !w.wrote && w.role != forBranch }
+func (w *writeOp) mayQueue() bool { return !w.holds && !w.wrote && !w.nested }
 
 // getGrant asks package owner what has to happen before the write runs on a record.
 func (w *writeOp) getGrant(held *vclock.Object) error {
 	var intent owner.Intent
-	switch w.depends = dependsOnValue(w.op, w.args); {
-	case w.strict:
-		if err := w.c.o.Terms.At(w.part).Raise(held.Term); err != nil {
+	switch w.depends = w.Cmd.Op.DependsOnValue(w.Cmd.Args); {
+	case w.To.Strict:
+		if err := w.c.node.Options.Terms.At(w.To.Partition).Raise(held.Term); err != nil {
 			return err
 		}
 		intent = strictIntent(w.depends, held)
-	case w.role != forQuery:
-		intent = w.intent(w.depends)
+	case !w.onlyReads:
+		intent = w.rep.Intent(w.depends)
 	}
-	was := w.grant
-	need := w.c.own.Admit(&w.grant, w.part, intent)
-	if w.strict && w.grant.Tenure != was.Tenure {
+	was := w.To.Grant
+	need := w.c.node.Owner.Admit(&w.To.Grant, w.To.Partition, intent)
+	if w.To.Strict && w.To.Grant.Tenure != was.Tenure {
 		w.writeReads = writeReads{}
-	} else if w.grant.Lead != was.Lead {
+	} else if w.To.Grant.Lead != was.Lead {
 		w.read, w.agreed = false, nil // another node may have replaced what was read
 	}
 	switch {
 	case need == owner.GetLead:
 		return errNeedsLead
-	case need == owner.GetTerm, w.strict && !w.journalAdmits(w.key):
+	case need == owner.GetTerm, w.To.Strict && !w.c.txns.JournalAdmits(&w.To, w.To.Key):
 		return errNeedsTerm
 	case need == owner.Nothing, w.read:
 		return nil
-	case w.strict:
-		w.c.Metrics.StrictCollects.Add(1)
+	case w.To.Strict:
+		w.c.node.Metrics.StrictCollects.Add(1)
 	}
 	return errReadFirst
 }
 
-// dependsOnValue reports whether the reply or the effect of an operation depends on the value of its key.
-func dependsOnValue(o *op.Op, args [][]byte) bool { return o.Depends == nil || o.Depends(args) }
-
 // Apply implements replica.Task: it runs the operation under the key's lock and returns the object to
 // store.
 func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
-	if w.kept && w.isGivenUp() { // it may have waited
+	if w.Cmd.Kept && w.IsGivenUp() { // it may have waited
 		return nil, errExpired
 	}
-	if w.belongsElsewhere() {
+	if w.BelongsElsewhere() {
 		return nil, errMoved
 	}
-	mayBeAsked := w.levels.Mode == op.Strict || w.c.prefixes.Load() != nil
+	mayBeAsked := w.To.Levels.Mode == op.Strict || w.c.node.HasStrictPrefixes()
 	mayBeStrict := mayBeAsked || s.Object.Term != 0 || w.seen != nil
 	if mayBeStrict && w.isStrict(&s.Object) || w.awaitsEntry() {
 		return w.applyStrict(s)
@@ -160,12 +145,12 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	if err := w.admit(s); err != nil {
 		return nil, err
 	}
-	if w.v.ignoreForeign(w.part, s) {
-		w.c.NoteLostRecords(w.part)
+	if w.c.node.IgnoreForeign(w.To.View, w.To.Partition, s) {
+		w.c.node.NoteLostRecords(w.To.Partition)
 	}
 	o, merged := &s.Object, false
 	if w.seen != nil && !w.seen.Empty() {
-		w.c.o.Replica.Forget(w.key.DB, w.seen)
+		w.c.node.Options.Replica.Forget(w.To.Key.DB, w.seen)
 		if merged = !o.Covers(w.seen); merged {
 			vclock.Merge(&s.Merged, o, w.seen)
 			o = &s.Merged
@@ -178,56 +163,45 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 			return w.store(s, o)
 		}
 	}
-	if err := w.run(s, o); err != nil {
+	if err := w.runner.Run(s, o); err != nil {
 		return nil, err
 	}
 	if w.call.Does() == op.NoEffect && !w.wrote {
 		return w.keepMerged(s, o, merged)
 	}
 	w.keepBefore(o)
-	if err := w.makeEvent(o); err != nil {
+	if err := w.runner.MakeEvent(o); err != nil {
 		return nil, err
 	}
 	if w.isEventLate() {
 		return nil, errExpired
 	}
-	if w.op.After != nil {
+	if w.Cmd.Op.After != nil {
 		w.call.Object = o
-		w.op.After(&w.call.Call)
+		w.Cmd.Op.After(&w.call.Call)
 	}
 	if w.call.Notifies != 0 {
-		w.noteChange(!merged && !w.wrote && w.endsExpired(s, w.key, w.call.Now))
+		w.noteChange(!merged && !w.wrote && w.rep.EndsExpired(s, w.To.Key, w.call.Now))
 	}
 	w.outcome, s.Reported = runStored, true
-	write, err := w.store(s, o) // after an error the write may wait for the disk, outside the gate
-	s.InOrder = err == nil && !merged && w.c.enterGate(w.v, w.part, &w.pass)
+	write, err := w.store(s, o) // after an error the write may wait for the disk, outside the barrier
+	s.InOrder = err == nil && !merged && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
 	return write, err
-}
-
-// belongsElsewhere reports whether the write has to be routed again. Every run asks it once it has the key: a
-// write that ran here would overtake the earlier ones of its client that were turned away.
-func (w *writeOp) belongsElsewhere() bool {
-	v := w.c.view.Load()
-	if v == w.v {
-		return false
-	}
-	isTurnedAway := v.leaving && w.isForwarded()
-	return isTurnedAway || v.changed(w.part, w.v)
 }
 
 // store returns the object for Apply to store, together with hints for the replicas that do not get it.
 func (w *writeOp) store(s *replica.Scratch, o *vclock.Object) ([]byte, error) {
 	write, err := w.encode(s, o)
-	if err != nil || w.hinted == 0 {
+	if err != nil {
 		return write, err
 	}
-	return write, w.addHints(s, len(w.enc))
+	return write, w.rep.AddHints(s, len(w.enc))
 }
 
 // keepMerged ends a run without effect. It stores the object if other replicas have added to it.
 func (w *writeOp) keepMerged(s *replica.Scratch, o *vclock.Object, merged bool) (write []byte, err error) {
 	if merged && o.Term != 0 {
-		if err := w.c.o.Replica.Learn(s, w.key, o); err != nil {
+		if err := w.c.node.Options.Replica.Learn(s, w.To.Key, o); err != nil {
 			return nil, err
 		}
 	}
@@ -243,22 +217,22 @@ func (w *writeOp) keepMerged(s *replica.Scratch, o *vclock.Object, merged bool) 
 }
 
 // noteNoEffect notes what a run saw that changed nothing. Unless a quorum is known to hold that, the
-// write holds its key until it is, or returns errQueued because a gathering will repeat it.
+// write holds its key until it is, or returns errQueued because a batch will repeat it.
 func (w *writeOp) noteNoEffect(o *vclock.Object) error {
 	w.enc = w.enc[:0]
 	if !o.Empty() {
 		w.enc = o.Append(w.enc)
 	}
 	heldBy := func(quorum *vclock.Object) bool { return quorum != nil && quorum.Covers(o) }
-	mayShare := w.read || w.role != forQuery
+	mayShare := w.read || !w.onlyReads
 	quorumHasIt := w.read && heldBy(w.seen)
 	if quorumHasIt || mayShare && heldBy(w.agreed) {
 		w.outcome = runConfirmed
 		return nil
 	}
 	switch w.outcome = runNoEffect; {
-	case w.isAlone():
-	case w.gatherUnconfirmed():
+	case w.To.IsAlone():
+	case w.batchUnconfirmed():
 		return errQueued
 	default:
 		w.c.queues.hold(w)
@@ -270,7 +244,7 @@ func (w *writeOp) noteNoEffect(o *vclock.Object) error {
 // operation on a number cannot be taken out of a counter otherwise.
 func (w *writeOp) keepBefore(o *vclock.Object) {
 	w.before = w.before[:0]
-	if w.call.Does() != op.Adds && w.depends && !w.isAlone() {
+	if w.call.Does() != op.Adds && w.depends && !w.To.IsAlone() {
 		if _, isNumber := vclock.ParseInt(w.call.Value); isNumber {
 			w.before = o.Append(w.before)
 		}
@@ -284,10 +258,10 @@ func (w *writeOp) moved() writeState {
 	if !w.wrote {
 		return w.end(errMoved)
 	}
-	w.v = w.c.view.Load()
-	if !w.v.stores(w.part) {
+	w.To.View = w.c.node.View()
+	if !w.To.View.Stores(w.To.Partition) {
 		return w.end(op.ErrTimeout)
 	}
-	w.reassign()
+	w.rep.Reassign()
 	return writeApplying
 }

@@ -23,66 +23,66 @@ const (
 // The goroutine that sets id to 0, under mu, owns the write from then on. Events that come late for
 // the old id must not read any other field, because the next use may be changing it.
 type forwardOp struct {
-	c    *Coordinator
+	c    *writeCoordinator
 	mu   sync.Mutex
 	id   uint64 // always guarded by mu
 	to   ring.NodeID
 	peer *peer // of to
 	req  *op.Request
 
-	state forwardState
-	way   route
-	pulse time.Time // when a transaction was last known to run; see pulse
-	key   []byte    // nil if the write cannot be routed again; else kept, like args
-	args  [][]byte
-	mem   []byte // has the bytes of key and args
-	room  commandRoom
+	state   forwardState
+	way     route
+	aliveAt time.Time // when a transaction was last known to run; see keepalive
+	key     []byte    // nil if the write cannot be routed again; else kept, like args
+	args    [][]byte
+	mem     []byte // has the bytes of key and args
+	room    commandRoom
 }
 
-func newForwardOp(c *Coordinator) *forwardOp {
+func newForwardOp(c *writeCoordinator) *forwardOp {
 	f := &forwardOp{c: c}
 	f.args, f.mem = f.room.args[:0], f.room.mem[:0]
 	return f
 }
 
-// forward sends a write to a member; see memberAt. The write is never sent twice, so its outcome is
+// forward sends a write to a member; see MemberAt. The write is never sent twice, so its outcome is
 // unknown if no answer comes. forward returns false if the member cannot be reached; then nothing
 // was sent, and the caller keeps the request.
-func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way route, member int) bool {
+func (c *writeCoordinator) forward(r *op.Request, key []byte, args [][]byte, way route, member int) bool {
 	f := c.forwards.Get().(*forwardOp)
 	prefetch.Value(f)
 	v := way.v
-	index := v.memberAt(way.part, member)
-	to := v.ring.Members[index].ID
+	index := v.MemberAt(way.partition, member)
+	to := v.Ring.Members[index].ID
 	f.mu.Lock()
-	f.to, f.peer, f.req, f.way = to, v.peers[index], r, way
+	f.to, f.peer, f.req, f.way = to, v.Peers[index], r, way
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := sizeOf(key, args)          // key and args may be in use for another request once the write is sent
-	id, ok := c.pending.add(f, size)
+	id, ok := c.node.Waiters.Add(f, size)
 	f.id = id
 	if !ok {
 		f.mu.Unlock()
 		c.putForward(f)
-		c.refuse(r, op.ErrOverloaded)
+		c.node.Refuse(r, op.ErrOverloaded)
 		return true
 	}
-	m, timeout, l := c.getMessage(), way.deadline.Sub(way.now), way.levels
+	m, timeout, l := c.node.GetMessage(), way.deadline.Sub(way.now), way.levels
 	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
-	c.stamp(m, f.peer, way.now)
+	c.node.Stamp(m, f.peer, way.now)
 	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.WireName(), args
-	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), c.modeOf(l)
-	if v.local[way.part] >= 0 && c.refuses(way.now) {
+	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), c.node.ModeOf(l)
+	if v.Local[way.partition] >= 0 && c.node.ExpectsRefusal(way.now) {
 		m.Flags |= wire.Refuses
 	}
-	if member >= v.placements[way.part].n {
+	if member >= v.Placements[way.partition].N {
 		m.Flags |= wire.Fallback
 	}
 	// The lock keeps a broken connection from completing the request while it is encoded. The
 	// caller could reuse key and args then.
-	err := c.send(to, v, m)
-	c.putMessage(m)
+	err := c.node.Send(to, v, m)
+	c.node.PutMessage(m)
 	if err != nil {
-		c.pending.remove(id)
+		c.node.Waiters.Remove(id)
 		f.id = 0
 	} else {
 		f.keep(key, args)
@@ -90,17 +90,17 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	f.mu.Unlock()
 	switch {
 	case err == nil:
-		c.Metrics.Forwards.Add(1)
+		c.node.Metrics.Forwards.Add(1)
 		if wait := silentAfter + transferTime(size) + elementTime(len(args)); timeout > wait {
-			c.timers.set(id, timerSilent, wait) // which sets the other one
+			c.node.Timers.Set(id, timerSilent, wait) // which sets the other one
 		} else {
 			// The deadline of the soft primary comes first. The rest is for its answer to arrive.
-			c.timers.set(id, timerDeadline, timeout+timeout/8)
+			c.node.Timers.Set(id, timerDeadline, timeout+timeout/8)
 		}
 		return true
-	case c.sendError(err) == op.ErrOverloaded:
+	case c.node.SendError(err) == op.ErrOverloaded:
 		c.putForward(f)
-		c.refuse(r, op.ErrOverloaded)
+		c.node.Refuse(r, op.ErrOverloaded)
 		return true
 	}
 	c.putForward(f)
@@ -126,7 +126,7 @@ func (f *forwardOp) take(id uint64) bool {
 	if f.id != id {
 		return false
 	}
-	f.c.pending.remove(id)
+	f.c.node.Waiters.Remove(id)
 	f.id = 0
 	return true
 }
@@ -135,26 +135,26 @@ func (f *forwardOp) take(id uint64) bool {
 func (f *forwardOp) complete(out []byte, err error) {
 	c, r := f.c, f.req
 	r.Out, r.Err = pieces.Append(r.Out[:0], out), err
-	c.Metrics.count(err)
+	c.node.Metrics.Count(err)
 	c.putForward(f)
 	r.Track.End()
 	r.Owner.Complete(r)
 }
 
 // putForward returns a write for its next use. It must not be registered any more.
-func (c *Coordinator) putForward(f *forwardOp) {
+func (c *writeCoordinator) putForward(f *forwardOp) {
 	f.req, f.peer, f.way, f.key, f.state = nil, nil, route{}, nil, forwardSent
-	f.pulse = time.Time{}
+	f.aliveAt = time.Time{}
 	clear(f.args)
 	if cap(f.mem) <= maxKept {
 		c.forwards.Put(f)
 	}
 }
 
-// receive implements waiter: the soft primary has answered.
-func (f *forwardOp) receive(id uint64, _ ring.NodeID, m *wire.Message) {
+// Receive implements waiter: the soft primary has answered.
+func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	if m.Status == wire.Running {
-		f.notePulse(id)
+		f.noteKeepalive(id)
 		return
 	}
 	if m.Kind != wire.WriteReply {
@@ -166,13 +166,13 @@ func (f *forwardOp) receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	err := errorOf(m)
 	if err == nil {
-		f.peer.noteRing(m.Epoch)
+		f.peer.NoteRing(m.Epoch)
 	}
 	if !mayGoOn(err) {
 		f.complete(m.Body, err)
 		return
 	}
-	f.peer.diskRefuses.Store(true)
+	f.peer.NoteRefusal()
 	f.way.now = time.Now()
 	if f.key == nil || !f.way.now.Before(f.way.deadline) || f.req.Track.Leave() {
 		f.complete(m.Body, err)
@@ -182,8 +182,8 @@ func (f *forwardOp) receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	f.c.putForward(f)
 }
 
-// lost implements waiter.
-func (f *forwardOp) lost(id uint64, node ring.NodeID) {
+// Lost implements waiter.
+func (f *forwardOp) Lost(id uint64, node ring.NodeID) {
 	f.mu.Lock()
 	ours := f.id == id && f.to == node && f.state == forwardSent
 	f.mu.Unlock()
@@ -206,10 +206,10 @@ func (f *forwardOp) awaitRing(id uint64) bool {
 		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
 	}
 	wait := ringWait
-	if f.c.view.Load() != f.way.v {
+	if f.c.node.View() != f.way.v {
 		wait = 0
 	}
-	f.c.timers.set(id, timerRing, wait)
+	f.c.node.Timers.Set(id, timerRing, wait)
 	return true
 }
 
@@ -221,24 +221,24 @@ func (f *forwardOp) resume(id uint64) {
 	f.mu.Lock()
 	waits := f.id == id && f.state == forwardDelayed
 	if waits && f.req.Blocked() {
-		f.c.timers.set(id, timerRing, tick)
+		f.c.node.Timers.Set(id, timerRing, tick)
 		waits = false
 	}
 	f.mu.Unlock()
 	if !waits || !f.take(id) {
 		return
 	}
-	if v := f.c.view.Load(); v != f.way.v {
+	if v := f.c.node.View(); v != f.way.v {
 		f.way.v, f.way.refused = v, 0
 	}
 	f.way.now = time.Now()
-	f.c.Metrics.Rerouted.Add(1)
+	f.c.node.Metrics.Rerouted.Add(1)
 	f.c.reroute(f.req, f.key, f.args, f.way, op.ErrNoQuorum)
 	f.c.putForward(f)
 }
 
-// wake implements waiter.
-func (f *forwardOp) wake(id uint64, why timer) {
+// Wake implements waiter.
+func (f *forwardOp) Wake(id uint64, why timer) {
 	if why != timerRing && f.postpone(id, why) {
 		return
 	}
@@ -263,19 +263,19 @@ func (f *forwardOp) silent(id uint64) {
 	to, deadline, delayed := f.to, f.way.deadline, f.state == forwardDelayed
 	f.mu.Unlock()
 	if delayed {
-		f.c.timers.set(id, timerDeadline, time.Until(deadline))
+		f.c.node.Timers.Set(id, timerDeadline, time.Until(deadline))
 		return
 	}
-	if f.c.timedOut(to) < abandonAfter {
+	if f.c.node.ReportSilent(to) < abandonAfter {
 		// The node is reported again as long as it is silent. Where few clients make few requests,
 		// all of them may be waiting for it.
-		f.c.timers.set(id, timerSilent, silentAgainAfter)
+		f.c.node.Timers.Set(id, timerSilent, silentAgainAfter)
 		// A silent node will not report a timeout, so the request ends at its deadline.
-		f.c.timers.set(id, timerDeadline, time.Until(deadline))
+		f.c.node.Timers.Set(id, timerDeadline, time.Until(deadline))
 		return
 	}
 	if f.take(id) {
-		f.c.Metrics.AbandonedForwards.Add(1)
+		f.c.node.Metrics.AbandonedForwards.Add(1)
 		f.complete(nil, op.ErrTimeout)
 	}
 }
@@ -284,7 +284,7 @@ func (f *forwardOp) silent(id uint64) {
 func (f *forwardOp) expired(id uint64) {
 	f.mu.Lock()
 	isSent := f.id == id && f.state == forwardSent
-	if isSent && f.c.arrives(f.to) && f.c.timers.set(id, timerDeadline, arrivingWait) {
+	if isSent && f.c.node.IsArriving(f.to) && f.c.node.Timers.Set(id, timerDeadline, arrivingWait) {
 		f.mu.Unlock()
 		return
 	}
@@ -300,6 +300,6 @@ func (f *forwardOp) expired(id uint64) {
 			return
 		}
 		f.complete(nil, op.ErrTimeout)
-		c.timedOut(to)
+		c.node.ReportSilent(to)
 	}
 }

@@ -17,13 +17,13 @@ import (
 // another replica. Afterwards it runs them itself again.
 func TestAvoidedNodeForwardsItsWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, stepBack := range map[string]func(*Coordinator, bool){
-			"strained": (*Coordinator).SetStrained, "slow disk": (*Coordinator).SetSlowDisk,
+		for name, stepBack := range map[string]func(*nodeState, bool){
+			"strained": (*nodeState).SetStrained, "slow disk": (*nodeState).SetSlowDisk,
 		} {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
 			for _, yes := range []bool{true, false} {
-				stepBack(list[0].Coordinator, yes)
+				stepBack(list[0].node, yes)
 				w := list[0].submit("set", "k", "v")
 				if e, forwarded := tc.take(list[0], list[1], wire.Write); forwarded != yes {
 					t.Errorf("%s %v: forwarded %v", name, yes, forwarded)
@@ -100,7 +100,7 @@ func TestForwardEndsWhenSoftPrimaryIsSilent(t *testing.T) {
 		}
 		quiet.Store(int64(abandonAfter))
 		<-r.done
-		if !errors.Is(r.Err, op.ErrTimeout) || entry.Metrics.AbandonedForwards.Load() != 1 {
+		if !errors.Is(r.Err, op.ErrTimeout) || entry.node.Metrics.AbandonedForwards.Load() != 1 {
 			t.Fatalf("ended with %v", r.Err)
 		}
 	})

@@ -14,7 +14,7 @@ import (
 // The order must also hold if a write on a path is not run where it was sent. Therefore:
 //
 //   - A node that has the ring of the requests refuses one only for a newer ring or because it stops, and
-//     then all that come after it (belongsElsewhere). They are routed again one after the other; see reroute.
+//     then all that come after it (BelongsElsewhere). They are routed again one after the other; see reroute.
 //   - A node whose disk refuses a write may take the next one. The refused write goes to another
 //     node. If another write follows it, it ends with the error instead; nothing was written. No
 //     write follows another one to that node until the node has taken a write again.
@@ -23,26 +23,26 @@ import (
 // path returns the path of a write to a member, op.NoPath if no other write may follow it there. A
 // write that is routed again has no path, because it runs on another goroutine than later writes of
 // its client. Those would see the path before the write is sent.
-func (c *Coordinator) path(way *route, member int) uint64 {
+func (c *writeCoordinator) path(way *route, member int) uint64 {
 	v := way.v
 	isFirstTry := !way.anew && way.refused == 0
-	if !isFirstTry || way.large || member >= v.placements[way.part].n {
+	if !isFirstTry || way.large || member >= v.Placements[way.partition].N {
 		return op.NoPath
 	}
-	i := v.memberAt(way.part, member)
-	if p := v.peers[i]; p.id == v.self {
-		if c.diskRefuses.Load() {
+	i := v.MemberAt(way.partition, member)
+	if p := v.Peers[i]; p.ID == v.Self {
+		if c.node.RefusedLastWrite() {
 			return op.NoPath
 		}
-	} else if p.diskRefuses.Load() || p.epoch.Load() < uint64(v.epoch) {
+	} else if !p.TakesWritesBy(v.Epoch) {
 		return op.NoPath
 	}
-	return uint64(v.serial&(1<<15-1))<<17 | uint64(i+1)<<1
+	return uint64(v.Serial&(1<<15-1))<<17 | uint64(i+1)<<1
 }
 
 // reroute routes a write that was not run again, once the write before it has ended. key and args
 // are borrowed until reroute returns.
-func (c *Coordinator) reroute(r *op.Request, key []byte, args [][]byte, way route, err error) {
+func (c *writeCoordinator) reroute(r *op.Request, key []byte, args [][]byte, way route, err error) {
 	r.Track.Leave()
 	if !r.Blocked() {
 		r.After, way.anew = nil, true
@@ -52,13 +52,13 @@ func (c *Coordinator) reroute(r *op.Request, key []byte, args [][]byte, way rout
 	f := c.forwards.Get().(*forwardOp)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id, ok := c.pending.addBegun(f, sizeOf(key, args))
+	id, ok := c.node.Waiters.AddBegun(f, sizeOf(key, args))
 	if !ok {
-		c.refuse(r, op.ErrChanging)
+		c.node.Refuse(r, op.ErrChanging)
 		return
 	}
 	f.id, f.req, f.way, f.state = id, r, way, forwardDelayed
 	f.mem, f.key, f.args = keep(f.mem, key, append(f.args[:0], args...))
-	c.timers.set(id, timerRing, tick)
-	c.timers.set(id, timerDeadline, time.Until(way.deadline))
+	c.node.Timers.Set(id, timerRing, tick)
+	c.node.Timers.Set(id, timerDeadline, time.Until(way.deadline))
 }

@@ -31,7 +31,7 @@ type command struct{ op, value string }
 // submit sends the next command. It returns false if the command has to wait for an earlier one.
 func (p *pipelinedClient) submit(s command) bool {
 	a := &clientRequest{done: make(chan struct{})}
-	a.Op, a.Key, a.Owner = p.at.o.Ops[s.op], []byte(p.key), a
+	a.Op, a.Key, a.Owner = p.at.node.Options.Ops[s.op], []byte(p.key), a
 	a.Args = [][]byte{[]byte(s.op), a.Key, []byte(s.value)}
 	a.Levels.Timeout = time.Minute
 	for _, before := range p.calls {
@@ -76,12 +76,12 @@ func (p *pipelinedClient) deliverOne() bool {
 // then.
 func (p *pipelinedClient) catchUp() {
 	k := replica.Key{Token: ring.TokenOf(0, []byte(p.key)), Name: []byte(p.key)}
-	object, err := p.from.o.Replica.Load(k)
+	object, err := p.from.node.Options.Replica.Load(k)
 	if err != nil {
 		panic(err)
 	}
 	p.to.Merge(k, object, func(error) {})
-	p.to.CaughtUp(p.part)
+	p.to.node.CaughtUp(p.partition)
 }
 
 // wroteNothing reports whether an error says that nothing was written.
@@ -96,7 +96,7 @@ func (p *pipelinedClient) check(t *testing.T, mayTimeOut bool) {
 		s, want := p.sent[i], ""
 		if a.Err != nil {
 			if mayTimeOut && a.Err == op.ErrTimeout {
-				return // a second run met a full disk, or a gathering a missed write; the outcome is unknown
+				return // a second run met a full disk, or a batch a missed write; the outcome is unknown
 			}
 			if !wroteNothing(a.Err) {
 				t.Fatalf("%d: %v ends with %v; sent: %v", i, s, a.Err, p.sent)
@@ -142,7 +142,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 			defer func() {
 				for _, n := range p.all() {
 					n.stop()
-					n.o.Replica.Close()
+					n.node.Options.Replica.Close()
 				}
 			}()
 			t.Cleanup(func() {
@@ -153,7 +153,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 			p.adoptRing(p.rings[0], p.all()...)
 			gathers := seed >= 300
 			for _, n := range p.all() {
-				n.o.Gathers = gathers
+				n.node.Options.Batches = gathers
 			}
 			p.at = p.all()[p.rand.IntN(5)]
 			stops := gathers && seed%4 == 3
@@ -176,13 +176,13 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 					p.adoptRing(p.rings[next], some)
 					next++
 				case n == 21:
-					some.note(owner.Stale, p.part)
+					some.node.Note(owner.Stale, p.partition)
 				case n == 22 && seed%2 == 0:
 					full.store.failWrites(op.ErrFull)
 				case n <= 24:
 					full.store.failWrites(nil)
 				case n == 26 && flips:
-					some.SetReach(p.all()[p.rand.IntN(5)].id, []Reach{Slow, Up, Unknown}[p.rand.IntN(3)])
+					some.node.SetReach(p.all()[p.rand.IntN(5)].id, []Reach{Slow, Up, Unknown}[p.rand.IntN(3)])
 				case n == 27 && flips && !slices.ContainsFunc(p.calls, func(a *clientRequest) bool { return !a.finished() }):
 					p.at = some
 				case n == 28 && stops && some != p.at:
@@ -191,7 +191,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 					cancel()
 					_ = some.StopLeading(impatient)
 				case n >= 50 && gathers:
-					some.RunGathered()
+					some.RunBatches()
 				case n == 25:
 					for p.fetchRing() {
 					}
@@ -205,7 +205,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 			full.store.failWrites(nil)
 			for _, n := range p.all() {
 				for _, other := range p.all() {
-					n.SetReach(other.id, Up)
+					n.node.SetReach(other.id, Up)
 				}
 			}
 			p.adoptRing(p.rings[len(p.rings)-1], p.all()...)
@@ -230,7 +230,7 @@ func TestWriteDoesNotFollowOnAnotherPath(t *testing.T) {
 		first := entry.submit("set", "k", "1")
 		follow := func() *clientRequest {
 			a := &clientRequest{done: make(chan struct{})}
-			a.Op, a.Key, a.Args, a.Owner = entry.o.Ops["set"], []byte("k"), [][]byte{nil, []byte("k"), []byte("2")}, a
+			a.Op, a.Key, a.Args, a.Owner = entry.node.Options.Ops["set"], []byte("k"), [][]byte{nil, []byte("k"), []byte("2")}, a
 			a.After = &first.Request
 			entry.Submit(&a.Request)
 			return a
@@ -238,7 +238,7 @@ func TestWriteDoesNotFollowOnAnotherPath(t *testing.T) {
 		if a := follow(); a.finished() {
 			t.Fatalf("two writes to one node: the second ends with %v", a.Err)
 		}
-		entry.SetReach(primary.id, Slow)
+		entry.node.SetReach(primary.id, Slow)
 		if a := follow(); !a.finished() || a.Err != op.ErrBehind {
 			t.Fatalf("the first write is at another node: the second finished %v, %v", a.finished(), a.Err)
 		}
@@ -263,11 +263,11 @@ func TestNoWriteOvertakesHeldWrite(t *testing.T) {
 		if known.Err != nil {
 			t.Fatal(known.Err)
 		}
-		entry.SetReach(primary.id, Unknown)
-		entry.SetReach(list[1].id, Unknown)
+		entry.node.SetReach(primary.id, Unknown)
+		entry.node.SetReach(list[1].id, Unknown)
 		first := entry.submit("set", "k", "1")
 		second := &clientRequest{done: make(chan struct{})}
-		second.Op, second.Key, second.Owner = entry.o.Ops["set"], []byte("k"), second
+		second.Op, second.Key, second.Owner = entry.node.Options.Ops["set"], []byte("k"), second
 		second.Args, second.After = [][]byte{nil, second.Key, []byte("2")}, &first.Request
 		sent := make(chan struct{})
 		entry.onSend = func(*wire.Message) error {
@@ -276,7 +276,7 @@ func TestNoWriteOvertakesHeldWrite(t *testing.T) {
 			close(sent)
 			return nil
 		}
-		entry.SetReach(primary.id, Up)
+		entry.node.SetReach(primary.id, Up)
 		<-sent
 		if !second.finished() || second.Err != op.ErrBehind {
 			t.Errorf("the second write overtakes the first: finished %v, %v", second.finished(), second.Err)

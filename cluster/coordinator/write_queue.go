@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
@@ -31,8 +32,8 @@ import (
 // clients write to a key at the same time, one read of a quorum serves all writes that came before
 // it.
 //
-// The queue of a hot key also waits for the end of the turn (gatherer). Waiting writes run together where they
-// can (gathering).
+// The queue of a hot key also waits for the end of the turn (batcher). Waiting writes run together where they
+// can (txn.writeBatch).
 type queues struct {
 	open    atomic.Int64 // keys that have a queue
 	waiting atomic.Int64 // writes in all queues
@@ -66,14 +67,15 @@ type keyQueue struct {
 	agreed     *vclock.Object
 }
 
-// queued is a write, or the claim of a transaction.
+// queued waits in the queue of a key: a job, or the claim of a transaction.
 type queued struct {
-	write *writeOp
+	Job   *Job // nil for a claim
 	claim *claim
 }
 
-// isHeld reports whether a write or a claim holds a key. The caller holds the key's lock.
-func (q *queues) isHeld(t ring.Token) bool {
+// IsHeld reports whether a write or a claim holds a key. The caller holds the key's lock.
+func (c *writeCoordinator) IsHeld(t ring.Token) bool {
+	q := &c.queues
 	if q.open.Load() == 0 {
 		return false
 	}
@@ -83,58 +85,63 @@ func (q *queues) isHeld(t ring.Token) bool {
 	return st.keys[t] != nil
 }
 
+// QueuedJobs returns how many jobs wait for their keys, and the bytes of their keys and arguments.
+func (c *writeCoordinator) QueuedJobs() (jobs, bytes int64) {
+	return c.queues.waiting.Load(), c.queues.bytes.Load()
+}
+
 func (q *queues) stripe(t ring.Token) *queueStripe { return &q.stripes[uint64(t)%queueStripes] }
 
 // join adds a write to the queue of its key and returns errQueued. It returns nil if there is no
 // queue. The caller holds the key's lock.
-func (q *queues) join(w *writeOp) error {
-	st := q.stripe(w.key.Token)
+func (q *queues) join(j *Job) error {
+	st := q.stripe(j.To.Key.Token)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	k := st.keys[w.key.Token]
+	k := st.keys[j.To.Key.Token]
 	if k == nil {
 		return nil
 	}
-	if !q.count(w) {
+	if !q.count(j) {
 		return op.ErrOverloaded
 	}
-	w.Keep()
-	k.waiting = append(k.waiting, queued{write: w})
+	j.Keep()
+	k.waiting = append(k.waiting, queued{Job: j})
 	return errQueued
 }
 
 // count notes that a write waits. It returns false if too many do.
-func (q *queues) count(w *writeOp) bool {
-	if n, bytes := q.waiting.Add(1), q.bytes.Add(int64(w.Size())); n > maxPending || n > alwaysQueued && bytes > maxPendingBytes {
-		q.uncount(w)
+func (q *queues) count(j *Job) bool {
+	if n, bytes := q.waiting.Add(1), q.bytes.Add(int64(j.Size())); n > maxPending || n > alwaysQueued && bytes > maxPendingBytes {
+		q.uncount(j)
 		return false
 	}
 	return true
 }
 
 // uncount notes that writes do not wait any more.
-func (q *queues) uncount(ws ...*writeOp) {
+func (q *queues) uncount(jobs ...*Job) {
 	size := 0
-	for _, w := range ws {
-		size += w.Size()
+	for _, j := range jobs {
+		size += j.Size()
 	}
-	q.waiting.Add(-int64(len(ws)))
+	q.waiting.Add(-int64(len(jobs)))
 	q.bytes.Add(-int64(size))
 }
 
 // hold makes later writes of the key wait until w releases it. The caller holds the key's lock.
 func (q *queues) hold(w *writeOp) {
-	if w.holds || w.role == forBranch {
+	if w.holds || w.nested {
 		return
 	}
-	st := q.stripe(w.key.Token)
+	st := q.stripe(w.To.Key.Token)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.keys[w.key.Token] != nil {
+	if st.keys[w.To.Key.Token] != nil {
 		return // a second run, which already has its place in the order
 	}
 	w.holds = true
-	q.openLocked(st, w.key.Token)
+	q.openLocked(st, w.To.Key.Token)
 }
 
 // openLocked opens the queue of a key that has none. The caller holds the stripe's mu.
@@ -161,29 +168,32 @@ func (q *queues) noteRead(t ring.Token) {
 // which is part of the local copy now. Writes that came before the read began need no read of their
 // own.
 func (q *queues) share(w *writeOp, agreed *vclock.Object) {
-	t := w.key.Token
+	t := w.To.Key.Token
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if k := st.keys[t]; len(k.waiting) > 0 && !w.levels.W.IsLocal() && w.readsLikeWrite() {
-		k.covered, k.levels, k.grant, k.agreed = k.beforeRead, op.Levels{R: w.leastRead(), W: w.levels.W}, w.grant.Copy(), agreed.Clone()
-		if !w.strict {
+	if k := st.keys[t]; len(k.waiting) > 0 && !w.To.Levels.W.IsLocal() && w.readsLikeWrite() {
+		k.covered, k.levels, k.grant, k.agreed = k.beforeRead, op.Levels{R: w.leastRead(), W: w.To.Levels.W}, w.To.Grant.Copy(), agreed.Clone()
+		if !w.To.Strict {
 			k.grant.Tenure = nil
 		}
 	}
 }
 
 // release ends the hold of a key, and runs the waiting writes.
-func (c *Coordinator) release(t ring.Token) {
+func (c *writeCoordinator) release(t ring.Token) {
 	st := c.queues.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
+	if invariant.Enabled && !st.keys[t].held {
+		panic("writes: a key is released that nothing holds")
+	}
 	st.keys[t].held = false
 	c.runQueue(st, t)
 }
 
 // endTurnOf runs a queue that has waited for the end of a turn.
-func (c *Coordinator) endTurnOf(t ring.Token) {
+func (c *writeCoordinator) endTurnOf(t ring.Token) {
 	st := c.queues.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -193,7 +203,7 @@ func (c *Coordinator) endTurnOf(t ring.Token) {
 
 // runQueue runs the waiting writes until one of them holds the key, or the queue waits for another turn. The
 // caller holds the stripe's mu, which is unlocked while writes run.
-func (c *Coordinator) runQueue(st *queueStripe, t ring.Token) {
+func (c *writeCoordinator) runQueue(st *queueStripe, t ring.Token) {
 	k := st.keys[t]
 	if k.running {
 		return // the loop below goes on
@@ -209,16 +219,16 @@ func (c *Coordinator) runQueue(st *queueStripe, t ring.Token) {
 		case first.claim != nil:
 			k.pop(1)
 			k.held = first.claim.grant(t)
-		case c.o.Gathers && k.covered == 0 && first.write.mayGather():
+		case c.node.Options.Batches && k.covered == 0 && first.Job.MayBatch():
 			st.mu.Unlock()
-			n := c.runTogether(waiting)
+			n := c.txns.RunBatch(waiting)
 			st.mu.Lock()
 			k.pop(n)
 		default:
-			w := k.next()
-			c.queues.uncount(w)
+			j := k.next()
+			c.queues.uncount(j)
 			st.mu.Unlock()
-			w.resume()
+			j.resume()
 			st.mu.Lock()
 		}
 	}
@@ -226,29 +236,30 @@ func (c *Coordinator) runQueue(st *queueStripe, t ring.Token) {
 }
 
 // resume runs a write whose turn in the queue has come.
-func (w *writeOp) resume() {
-	switch c := w.c; {
-	case w.op != op.Transaction:
-		c.o.Replica.Do(w)
-	case w.isGivenUp():
-		w.enter(w.end(op.ErrContended))
+func (j *Job) resume() {
+	switch c := j.c; {
+	case j.write != nil:
+		c.node.Options.Replica.Do(j.write)
+	case j.IsGivenUp():
+		j.Finish(op.ErrContended)
 	default:
-		defer c.release(w.key.Token)
-		w.transact(true)
+		defer c.release(j.To.Key.Token)
+		j.holds = false
+		j.transact(Dequeued)
 	}
 }
 
-// next makes the first waiting write the holder of the key. The caller holds the stripe's mu.
-func (k *keyQueue) next() *writeOp {
-	w := k.waiting[0].write
-	k.held, w.holds, w.began = true, true, time.Now()
-	sameLevels := w.levels.W == k.levels.W && w.leastRead() == k.levels.R
-	if k.agreed != nil && sameLevels && w.readsLikeWrite() {
-		w.agreed, w.grant = k.agreed, k.grant
-		w.read = k.covered > 0
+// next makes the first waiting job the holder of the key. The caller holds the stripe's mu.
+func (k *keyQueue) next() *Job {
+	j := k.waiting[0].Job
+	k.held, j.holds, j.Cmd.Began = true, true, time.Now()
+	if w := j.write; w != nil && k.agreed != nil {
+		if sameLevels := w.To.Levels.W == k.levels.W && w.leastRead() == k.levels.R; sameLevels && w.readsLikeWrite() {
+			w.agreed, w.To.Grant, w.read = k.agreed, k.grant, k.covered > 0
+		}
 	}
 	k.pop(1)
-	return w
+	return j
 }
 
 func (k *keyQueue) pop(n int) {

@@ -1,9 +1,7 @@
 package coordinator
 
 import (
-	"errors"
 	"strconv"
-	"strings"
 	"testing"
 
 	"kvstore/cluster/op"
@@ -11,8 +9,8 @@ import (
 
 // queueSets has a SET wait for the lead at a, and submits more SETs of its key. The lead comes with resume.
 func (s *leadScene) queueSets(n int, value func(i int) string) (sets []*clientRequest, resume func()) {
-	ask := s.a.o.LeadsDue
-	s.a.o.LeadsDue = func() {}
+	ask := s.a.node.Options.LeadsDue
+	s.a.node.Options.LeadsDue = func() {}
 	s.a.reconnect(s.c)
 	for i := range 1 + n {
 		sets = append(sets, s.a.submit("set", "k", value(i)))
@@ -36,8 +34,9 @@ func TestSetsQueueUpDuringHandover(t *testing.T) {
 				t.Fatalf("SET %d: %v", i, r.Err)
 			}
 		}
-		if got := s.getFromAll(s.c, "k"); got != strconv.Itoa(queued) || s.a.Busy() || s.a.queues.bytes.Load() != 0 {
-			t.Errorf("the value is %s; busy: %v; %d bytes are queued", got, s.a.Busy(), s.a.queues.bytes.Load())
+		_, left := s.a.writes.QueuedJobs()
+		if got := s.getFromAll(s.c, "k"); got != strconv.Itoa(queued) || s.a.Busy() || left != 0 {
+			t.Errorf("the value is %s; busy: %v; %d bytes are queued", got, s.a.Busy(), left)
 		}
 	})
 }
@@ -48,24 +47,26 @@ func TestQueuedWritesAreBounded(t *testing.T) {
 		writes, bytes int64 // in the queues of other keys
 		want          error // for the second write that joins
 	}{
-		{"many and small", maxPending - 2, 0, nil},
-		{"few and large", alwaysQueued - 2, maxPendingBytes, nil},
+		{"many and small", maxPending - 2, 0, errQueued},
+		{"few and large", alwaysQueued - 2, maxPendingBytes, errQueued},
 		{"many and large", alwaysQueued - 1, maxPendingBytes, op.ErrOverloaded},
 		{"filling the bytes", alwaysQueued, maxPendingBytes - 1500, op.ErrOverloaded},
 		{"too many", maxPending - 1, 0, op.ErrOverloaded},
 	} {
-		inLeadScene(t, func(s *leadScene) {
-			q := &s.a.queues
-			q.waiting.Store(c.writes)
-			q.bytes.Store(c.bytes)
-			sets, resume := s.queueSets(2, func(int) string { return strings.Repeat("v", 1000) })
-			resume()
-			if s.await(sets...); sets[1].Err != nil || !errors.Is(sets[2].Err, c.want) {
-				t.Errorf("%s: %v and %v, want nil and %v", c.name, sets[1].Err, sets[2].Err, c.want)
-			}
-			if q.waiting.Load() != c.writes || q.bytes.Load() != c.bytes {
-				t.Errorf("%s: %d writes of %d bytes are left", c.name, q.waiting.Load()-c.writes, q.bytes.Load()-c.bytes)
-			}
-		})
+		q := new(queues)
+		q.openLocked(q.stripe(0), 0)
+		q.waiting.Store(c.writes)
+		q.bytes.Store(c.bytes)
+		j := new(Job)
+		j.Cmd.Args = [][]byte{make([]byte, 1000)}
+		if first, second := q.join(j), q.join(j); first != errQueued || second != c.want {
+			t.Errorf("%s: %v and %v, want the second to be %v", c.name, first, second, c.want)
+		}
+		for _, e := range q.stripe(0).keys[0].waiting {
+			q.uncount(e.Job)
+		}
+		if q.waiting.Load() != c.writes || q.bytes.Load() != c.bytes {
+			t.Errorf("%s: %d writes of %d bytes are left", c.name, q.waiting.Load()-c.writes, q.bytes.Load()-c.bytes)
+		}
 	}
 }

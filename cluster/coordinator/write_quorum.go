@@ -11,49 +11,52 @@ import (
 
 // readQuorum reads a quorum for a write that depends on the value: as many replicas as it takes to
 // meet every write that reached W of them. Whatever W is, those replicas hold what was read when
-// readDone is called. The object that the last run saw takes part, because the local copy may not be
+// ReadDone is called. The object that the last run saw takes part, because the local copy may not be
 // among those that are read: while it is being filled, or at a fallback.
 func (w *writeOp) readQuorum() {
 	c := w.c
 	w.Keep()
-	c.Metrics.QuorumFirst.Add(1)
+	c.node.Metrics.QuorumFirst.Add(1)
 	w.reconciled = false
 	if w.holds {
-		c.queues.noteRead(w.key.Token)
+		c.queues.noteRead(w.To.Key.Token)
 	}
-	need, t := w.need(w.v)
-	read := c.reads.Get().(*readOp)
-	read.req, read.next = nil, w
-	read.args = read.args[:0]
-	read.saw = w.enc
-	read.start(w.v, w.part, w.key, t, op.Levels{R: need, W: op.All, Mode: w.levels.Mode}, time.Until(w.deadline))
+	c.reads.ReadForWrite(w, w.To.View, w.To.Key, w.enc, w.To.Levels.Mode, time.Until(w.To.Deadline))
 }
 
-// need implements reader. A W beyond a quorum still reads a quorum: others may write at a lower level,
+// ReadsFor implements reads.WriteReader.
+func (w *writeOp) ReadsFor() (collects vclock.Term, isQuery bool) {
+	if w.To.Strict {
+		collects = w.To.Grant.Tenure.Term
+	}
+	return collects, w.onlyReads
+}
+
+// Need implements reader. A W beyond a quorum still reads a quorum: others may write at a lower level,
 // and a reply must tell only of values that a quorum read meets. What was acknowledged to clients of a
 // data centre by its own replicas is met at those, wherever the soft primary is.
-func (w *writeOp) need(v *view) (op.Level, tally) {
-	place := v.placements[w.part]
-	if w.role == forQuery {
-		t, _ := newTally(w.levels.R, &place)
-		return w.levels.R, t
+func (w *writeOp) Need(v *view) (op.Level, tally) {
+	place := v.Placements[w.To.Partition]
+	if w.onlyReads {
+		t, _ := newTally(w.To.Levels.R, &place)
+		return w.To.Levels.R, t
 	}
-	level := readLevel(place.n, place.n)
-	switch l := w.levels.W; {
+	level := readLevel(place.N, place.N)
+	switch l := w.To.Levels.W; {
 	case l == op.LocalOne || l == op.LocalQuorum:
 		if w.req == nil {
-			place = v.placementFor(w.part, w.origin)
+			place = v.PlacementFor(w.To.Partition, w.To.Origin)
 		}
 		t, _ := newTally(op.LocalQuorum, &place)
 		if l == op.LocalOne {
-			t.groups[0].need = bits.OnesCount64(place.local)
+			t.Groups[0].Need = bits.OnesCount64(place.Local)
 		}
 		return op.LocalQuorum, t
 	case l > 0:
-		if level = readLevel(place.n, int(l)); w.skipsDownReplicas() {
-			usable, _, unknown := v.survey(w.part)
-			up := bits.OnesCount64((usable | unknown) & place.all())
-			level = min(level, op.Level(max(up, w.levels.R.Count(place.n, place.n))))
+		if level = readLevel(place.N, int(l)); w.skipsDownReplicas() {
+			usable, _, unknown := v.Survey(w.To.Partition)
+			up := bits.OnesCount64((usable | unknown) & place.All())
+			level = min(level, op.Level(max(up, w.To.Levels.R.Count(place.N, place.N))))
 		}
 	}
 	t, _ := newTally(level, &place)
@@ -64,24 +67,24 @@ func (w *writeOp) need(v *view) (op.Level, tally) {
 // holds for collections at a W below a majority, which would otherwise be less available than a quorum.
 // Their elements merge, so a missed write is not lost.
 func (w *writeOp) skipsDownReplicas() bool {
-	isMinority := w.levels.W > 0 && !w.levels.W.IsMajority(w.v.placements[w.part].n)
-	isSloppy := w.levels.Mode == op.Sloppy && !w.strict
-	return isMinority && isSloppy && w.op.Elements
+	isMinority := w.To.Levels.W > 0 && !w.To.Levels.W.IsMajority(w.To.View.Placements[w.To.Partition].N)
+	isSloppy := w.To.Levels.Mode == op.Sloppy && !w.To.Strict
+	return isMinority && isSloppy && w.Cmd.Op.Elements
 }
 
 // leastRead returns R if the write skips replicas that are down, else All. Writes share a read only if
 // they agree in it.
 func (w *writeOp) leastRead() op.Level {
-	if w.role != forQuery && w.skipsDownReplicas() {
-		return w.levels.R
+	if !w.onlyReads && w.skipsDownReplicas() {
+		return w.To.Levels.R
 	}
 	return op.All
 }
 
 // readsLikeWrite reports whether the write reads the same replicas as others with its W.
 func (w *writeOp) readsLikeWrite() bool {
-	n := w.v.placements[w.part].n
-	return w.role != forQuery || w.levels.R == op.Quorum || w.levels.R == readLevel(n, int(w.levels.R))
+	n := w.To.View.Placements[w.To.Partition].N
+	return !w.onlyReads || w.To.Levels.R == op.Quorum || w.To.Levels.R == readLevel(n, int(w.To.Levels.R))
 }
 
 // readLevel returns how many of n replicas a write reads to meet every write that has reached w of them.
@@ -89,8 +92,8 @@ func (w *writeOp) readsLikeWrite() bool {
 // The other write may have counted a list with one replica more or fewer, and only majorities meet then.
 func readLevel(n, w int) op.Level { return op.Level(max(n/2+1, n-w+1)) }
 
-// readDone implements reader: it is the step of the states reading and confirming.
-func (w *writeOp) readDone(o *vclock.Object, err error) { w.enter(w.quorumRead(o, err)) }
+// ReadDone implements reader: it is the step of the states reading and confirming.
+func (w *writeOp) ReadDone(o *vclock.Object, err error) { w.enter(w.quorumRead(o, err)) }
 
 // quorumRead decides what follows the read of a quorum, which also brings its replicas up to date. The
 // reply of a run that had read a quorum before, and changed nothing, stands if a quorum holds what that

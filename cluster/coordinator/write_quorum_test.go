@@ -45,7 +45,7 @@ func TestStrictModeSeesAcknowledgedWrite(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		list := tc.preferenceList("k")
 		primary, second, third := list[0], list[1], list[2]
-		second.SetReach(primary.id, Down) // the two disagree about which nodes are up
+		second.node.SetReach(primary.id, Down) // the two disagree about which nodes are up
 		b := second.submit("setnx", "k", "b")
 		for !b.finished() { // the first replica gets no messages
 			tc.deliverBetween(second, third)
@@ -74,8 +74,8 @@ func TestQuorumIsMajorityAfterListChanged(t *testing.T) {
 		tc := newTestClusterOf(t, 3, 2)
 		list := tc.preferenceList("k")
 		tc.whileIsolated(list[1], func() { tc.storeAtOne(list[1], "k", "1") })
-		v := list[0].view.Load()
-		list[0].note(owner.Stale, v.ring.PartitionOf(ring.TokenOf(0, []byte("k"))))
+		v := list[0].node.View()
+		list[0].node.Note(owner.Stale, v.Ring.PartitionOf(ring.TokenOf(0, []byte("k"))))
 		next := list[0].submit("incr", "k")
 		if tc.deliverAll(); string(next.Out) != "2" {
 			t.Errorf("INCR replies %q, %v", next.Out, next.Err)

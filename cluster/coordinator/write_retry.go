@@ -35,8 +35,8 @@ func (w *writeOp) runAgain(unseen *vclock.Object) writeState {
 	if w.change != nil {
 		w.change.Expired = false
 	}
-	w.c.Metrics.StaleWrites.Add(1)
-	w.c.note(owner.Stale, w.part)
+	w.c.node.Metrics.StaleWrites.Add(1)
+	w.c.node.Note(owner.Stale, w.To.Partition)
 	return writeApplying
 }
 
@@ -49,7 +49,7 @@ func (w *writeOp) amend(o *vclock.Object) (stands bool, err error) {
 		w.outcome = runBeaten
 		return true, nil
 	}
-	replaced := !o.Has(w.dot) || depends && w.builtUpon(o) // a later write has replaced the first run's effect
+	replaced := !o.Has(w.Cmd.Dot) || depends && w.builtUpon(o) // a later write has replaced the first run's effect
 	if replaced && depends {
 		w.outcome = runBeaten
 	}
@@ -66,23 +66,23 @@ func (w *writeOp) amend(o *vclock.Object) (stands bool, err error) {
 // never in force at those replicas and cannot be acknowledged.
 func (w *writeOp) cover(o *vclock.Object, replaced bool) {
 	newest := w.seen.Newest()
-	if newest != nil && newest.Dot.Compare(w.dot) > 0 && o.Has(newest.Dot) {
+	if newest != nil && newest.Dot.Compare(w.Cmd.Dot) > 0 && o.Has(newest.Dot) {
 		w.outcome = runBeaten
 	}
 	if w.outcome == runBeaten || replaced {
 		return
 	}
 	if w.seen.IsCumulative() { // the first run would have hidden its successors
-		w.seen.Hide(w.dot.Time)
-		o.Hide(w.dot.Time)
+		w.seen.Hide(w.Cmd.Dot.Time)
+		o.Hide(w.Cmd.Dot.Time)
 	}
 	if w.seen.Collection.Used {
-		o.Clear(w.dot, &w.seen.Context)
+		o.Clear(w.Cmd.Dot, &w.seen.Context)
 	}
 	o.Siblings = slices.DeleteFunc(o.Siblings, func(s vclock.Sibling) bool {
-		unseen := s.Dot != w.dot && w.seen.Has(s.Dot)
-		if unseen && w.c.o.OnCovered != nil {
-			w.c.o.OnCovered(w.dot, s.Dot)
+		unseen := s.Dot != w.Cmd.Dot && w.seen.Has(s.Dot)
+		if unseen && w.c.node.Options.OnCovered != nil {
+			w.c.node.Options.OnCovered(w.Cmd.Dot, s.Dot)
 		}
 		return unseen
 	})
@@ -92,12 +92,12 @@ func (w *writeOp) cover(o *vclock.Object, replaced bool) {
 // contain the effect of the first run, and may have to run again itself, without it. So the outcome
 // of an operation that depends on the value is not known then.
 func (w *writeOp) builtUpon(o *vclock.Object) bool {
-	return o.Context.Covers(vclock.Dot{Node: w.dot.Node, Time: w.dot.Time + 1})
+	return o.Context.Covers(vclock.Dot{Node: w.Cmd.Dot.Node, Time: w.Cmd.Dot.Time + 1})
 }
 
 // undo takes the effect of the last run out of the object.
 func (w *writeOp) undo(o *vclock.Object) error {
-	o.Drop(w.dot)
+	o.Drop(w.Cmd.Dot)
 	if len(w.before) == 0 {
 		return nil
 	}

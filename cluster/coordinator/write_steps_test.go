@@ -72,7 +72,7 @@ func playSteps(t *testing.T, levels op.Levels, steps []string) {
 			case "fallback":
 				from, fallbacks = fallbacks[0], fallbacks[1:]
 			}
-			ids, ws := replicas[0].pending.all()
+			ids, ws := replicas[0].node.Waiters.All()
 			if len(ws) != 1 {
 				t.Fatalf("%s: %d requests wait", step, len(ws))
 			}
@@ -89,15 +89,15 @@ func playSteps(t *testing.T, levels op.Levels, steps []string) {
 			}
 			switch kind {
 			case "lost":
-				ws[0].lost(ids[0], from.id)
+				ws[0].Lost(ids[0], from.id)
 			case "late":
-				ws[0].wake(ids[0], timerSilent)
+				ws[0].Wake(ids[0], timerSilent)
 			case "ring":
-				ws[0].wake(ids[0], timerRing)
+				ws[0].Wake(ids[0], timerRing)
 			case "deadline":
-				ws[0].wake(ids[0], timerDeadline)
+				ws[0].Wake(ids[0], timerDeadline)
 			default:
-				ws[0].receive(ids[0], from.id, &answer)
+				ws[0].Receive(ids[0], from.id, &answer)
 			}
 		}
 		var got []string

@@ -41,7 +41,7 @@ type Options struct {
 	Ring     func() *ring.Ring
 	Store    engine.Store
 	Replica  *replica.Replica
-	Requests *coordinator.Coordinator
+	Requests *coordinator.Node
 	Clock    *hlc.Clock
 	// Now is the physical clock, by which keys expire.
 	Now func() time.Time

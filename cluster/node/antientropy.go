@@ -131,7 +131,7 @@ func (p comparedPeers) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]
 
 // comparedRequests is what serves the requests on keys; see merkle.Requests.
 type comparedRequests struct {
-	*coordinator.Coordinator
+	*coordinator.Node
 	self     ring.NodeID
 	ring     *member.View
 	store    engine.Store

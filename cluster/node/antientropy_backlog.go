@@ -23,7 +23,7 @@ type backlog struct{ n *Node }
 // MayAbandon is false where an absent member may have the only copy of a key that must not be evicted.
 func (b backlog) MayAbandon() bool {
 	n, r := b.n, b.n.ring.Load()
-	hasSecondCopy := writeQuorum(r, n.coord.Defaults().W, r.EffectiveN()) > 1
+	hasSecondCopy := writeQuorum(r, n.state.Defaults().W, r.EffectiveN()) > 1
 	return n.AllSpeak(merkle.ShedSince) && (hasSecondCopy || n.evictor.Policy() == evict.AllKeysLRU)
 }
 
@@ -38,7 +38,7 @@ func (b backlog) Abandon(id ring.NodeID) {
 func (b backlog) HorizonWithout(ctx context.Context, p ring.Partition, id ring.NodeID) hlc.Timestamp {
 	n, r := b.n, b.n.ring.Load()
 	switch owes, err := n.handoff.Outstanding(p, id); {
-	case owes, err != nil, isMoving(r, p), n.coord.HasOldEffects(p):
+	case owes, err != nil, isMoving(r, p), n.state.HasOldEffects(p):
 		return 0
 	case !r.Holds(p, n.id.Node):
 		return b.beforeForeign(ctx, r, p)

@@ -29,7 +29,7 @@ const (
 type settler struct {
 	self     ring.NodeID
 	ring     *member.View
-	requests *coordinator.Coordinator
+	requests *coordinator.Node
 	keeper   *merkle.Keeper
 	work     *work.Group
 }

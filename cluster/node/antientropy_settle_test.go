@@ -16,8 +16,8 @@ func TestPartitionsAreSettledSoon(t *testing.T) {
 	settled := func() bool { return n.Unsettled() == 0 && m.Unsettled() == 0 && n.Unsynced()+m.Unsynced() == 0 }
 	soon(t, "partitions to be settled", settled)
 	began := time.Now()
-	n.coord.SetReach(m.id.Node, coordinator.Down)
-	n.coord.SetReach(m.id.Node, coordinator.Up)
+	n.state.SetReach(m.id.Node, coordinator.Down)
+	n.state.SetReach(m.id.Node, coordinator.Up)
 	if n.Unsettled() == 0 {
 		t.Fatal("nothing is unsettled")
 	}
@@ -31,11 +31,11 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	r, _ := amongFive(t, n)
-	s := &settler{self: n.id.Node, ring: n.ring, requests: n.coord, keeper: n.keeper}
+	s := &settler{self: n.id.Node, ring: n.ring, requests: n.state, keeper: n.keeper}
 	for i := range r.Members {
 		if id := r.Members[i].ID; id != n.id.Node {
-			n.coord.SetReach(id, coordinator.Down)
-			n.coord.SetReach(id, coordinator.Up)
+			n.state.SetReach(id, coordinator.Down)
+			n.state.SetReach(id, coordinator.Up)
 		}
 	}
 	now := time.Now()
@@ -58,8 +58,8 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 		}
 	}
 	for p := range ring.Partition(r.Q) {
-		n.coord.Settle(p, n.coord.Disturbances(p))
-		n.coord.SyncPartition(p, n.coord.Disturbances(p))
+		n.state.Settle(p, n.state.Disturbances(p))
+		n.state.SyncPartition(p, n.state.Disturbances(p))
 	}
 	if known = s.settle(now, known); len(known) > 0 {
 		t.Errorf("%d partitions are remembered", len(known))

@@ -45,7 +45,7 @@ type recordedData struct {
 	keeper     *merkle.Keeper
 	keyspace   *keyspace.Keyspace
 	handoff    *handoff.Handoff
-	requests   *coordinator.Coordinator
+	requests   *coordinator.Node
 	lostWrites *lostWrites
 	terms      *term.Table
 	replica    *replica.Replica

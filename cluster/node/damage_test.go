@@ -203,7 +203,7 @@ func TestLostCopiesAreKnownAfterDamage(t *testing.T) {
 				return n
 			}
 			n := open()
-			n.coord.NoteLostRecords(3)
+			n.state.NoteLostRecords(3)
 			if err := n.keeper.Appoint([]ring.Partition{5}); err != nil {
 				t.Fatal(err)
 			}

@@ -33,10 +33,10 @@ func (n *Node) serveHot(context.Context, ring.NodeID, []byte) ([]byte, error) {
 }
 
 // HotHere returns what this node's own clients use most.
-func (n *Node) HotHere() *hot.Report { return n.coord.Hot(time.Now()) }
+func (n *Node) HotHere() *hot.Report { return n.state.Hot(time.Now()) }
 
 // HotKeys returns how many keys this node reads from all their replicas in turn.
-func (n *Node) HotKeys() int { return n.coord.HotKeys() }
+func (n *Node) HotKeys() int { return n.state.HotKeys() }
 
 // Holders returns the names of the nodes that hold a partition, in the order of its preference
 // list.

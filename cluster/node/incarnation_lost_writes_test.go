@@ -24,10 +24,10 @@ func TestLostWritesAreKnownAfterAStart(t *testing.T) {
 		return n
 	}
 	n := open()
-	n.coord.NoteLostRecords(3)
-	n.coord.SetFilled(11, false)
-	n.coord.SetFilled(11, true)
-	n.coord.NoteLostRecords(3)
+	n.state.NoteLostRecords(3)
+	n.state.SetFilled(11, false)
+	n.state.SetFilled(11, true)
+	n.state.NoteLostRecords(3)
 	if err := n.Shutdown(context.Background()); err != nil {
 		t.Fatal(err)
 	}

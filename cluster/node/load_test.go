@@ -69,7 +69,7 @@ func TestAStrainedNodeIsSuspect(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "it to be used and level", func() bool { return n.coord.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
+	soon(t, "it to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
 	if _, err := n.serve(call.Strained, binary.BigEndian.AppendUint64(nil, uint64(m.id.Node))); err != nil {
 		t.Fatal(err)
 	}
@@ -90,12 +90,12 @@ func TestAStrainedNodeIsSuspect(t *testing.T) {
 // alone.
 func TestANodeComparesItsCopiesAfterItWasStrained(t *testing.T) {
 	t.Parallel()
-	for name, stepBack := range map[string]func(*coordinator.Coordinator, bool){
-		"strained": (*coordinator.Coordinator).SetStrained, "slow disk": (*coordinator.Coordinator).SetSlowDisk,
+	for name, stepBack := range map[string]func(*coordinator.Node, bool){
+		"strained": (*coordinator.Node).SetStrained, "slow disk": (*coordinator.Node).SetSlowDisk,
 	} {
 		n := openAlone(t)
 		soon(t, name+": it to be level", func() bool { return n.Unsettled() == 0 })
-		stepBack(n.coord, true) // which watch finds to be over
+		stepBack(n.state, true) // which watch finds to be over
 		if n.Unsettled() != n.Ring().Q {
 			t.Errorf("%s: %d partitions are unsettled", name, n.Unsettled())
 		}

@@ -48,6 +48,7 @@ type Node struct {
 	commits *committer
 	replica *replica.Replica
 	coord   *coordinator.Coordinator
+	state   *coordinator.Node // that of coord
 	leads   *lead.Keeper
 	strict  strictKeys
 	notices *notices

@@ -35,7 +35,7 @@ func (n *Node) connect() error {
 	n.strict.Start()
 	n.member.Start()
 	n.remover.Start()
-	n.coord.SetStarting(true)
+	n.state.SetStarting(true)
 	n.work.Go(n.reach.Run)
 	n.work.Go(n.watch)
 	n.work.Go(n.gate.Run)
@@ -46,7 +46,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.collections.sweep)
 	n.evictor.Start()
 	n.work.Go(n.leads.Run)
-	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.coord, keeper: n.keeper, work: n.work}
+	settler := &settler{self: n.id.Node, ring: n.ring, requests: n.state, keeper: n.keeper, work: n.work}
 	n.work.Go(settler.run)
 	if n.o.AutoWeight {
 		n.work.Go(n.weight.run)
@@ -74,7 +74,7 @@ func (n *Node) listen() error {
 		n.notices.PeerAway(id)
 	}
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
-	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.coord.Uptime, n.coord.Pong
+	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
 	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error
 	if n.o.Transport != nil {

@@ -125,7 +125,7 @@ func (n *Node) open() error {
 
 // returned has the replicas of a node compared that was avoided for a while.
 func (n *Node) returned(id ring.NodeID) {
-	if n.coord.Unsettled() > 0 {
+	if n.state.Unsettled() > 0 {
 		n.keeper.PeerUp(id)
 	}
 }
@@ -195,27 +195,28 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
-		Syncs: !n.o.LossyTransport, Gathers: n.o.Without == 0, GatherFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
-		Gate: n.gate, Terms: n.strict.table, Elections: &n.strict,
+		Syncs: !n.o.LossyTransport, Batches: n.o.Without == 0, BatchFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
+		Protocols: n.gate, Terms: n.strict.table, Elections: &n.strict,
 		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})
-	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.coord, n}, n.clock, n.work, n.log)
+	n.state = n.coord.State()
+	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.state, n}, n.clock, n.work, n.log)
 	n.calls.Handle(call.Terms, n.strict.Serve)
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
 	n.commits.before = func() {
-		n.coord.TryRunGathered()
+		n.coord.TryRunBatches()
 		n.coord.SendSyncs()
 	}
-	n.handoff.SetRequests(n.coord)
-	n.reach.SetRequests(n.coord)
+	n.handoff.SetRequests(requestPath{n.coord, n.state})
+	n.reach.SetRequests(requestPath{n.coord, n.state})
 	n.calls.Handle(call.Owed, n.reach.ServeOwed)
 	n.leads = lead.New(lead.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Clock: n.clock, Requests: n.coord, Silent: n.reach.Silent, NewerRing: n.member.NewerRing,
 		EndTurn: n.commits.endTurn, Calls: n.calls, Work: n.work,
 	})
 	n.keyspace = keyspace.New(keyspace.Options{
-		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.coord, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
+		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.state, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
 		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == gossip.Dead },
 		Calls: n.calls, Work: n.work, Logger: n.log,
 	})
@@ -224,9 +225,9 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 
 // openData builds the parts that measure, compare and move the data.
 func (n *Node) openData(store engine.Store, lost *lostWrites) {
-	self, m := n.id.Node, &n.coord.Metrics
+	self, m := n.id.Node, &n.state.Metrics
 	n.load = load.New(load.Options{
-		Self: self, Ring: n.ring.Load, Requests: n.coord, Total: func() uint64 { return m.Reads.Load() + m.Writes.Load() + m.Served.Load() },
+		Self: self, Ring: n.ring.Load, Requests: requestPath{n.coord, n.state}, Total: func() uint64 { return m.Reads.Load() + m.Writes.Load() + m.Served.Load() },
 		Pressed: n.replica.Pressed, DB: n.db, SyncAlways: n.o.Storage.Fsync == storage.SyncAlways,
 		Free:         func() (int64, error) { return n.dir.FS.Free(n.dir.Path) },
 		Recovered:    func() { n.keeper.PeerUp(self) },
@@ -236,7 +237,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.keeper = merkle.New(merkle.Options{
 		Self: self, Ring: n.ring.Load, Now: n.clock.Now,
 		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n},
-		Requests: comparedRequests{Coordinator: n.coord, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
+		Requests: comparedRequests{Node: n.state, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
 		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,
 		Logger: n.log,
 	})
@@ -247,12 +248,12 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		Self: self, Ring: n.ring.Load, Change: n.Change, Peers: barriers, Moves: n.o.Transfer.Moves, Clients: n.load.Clients, Logger: n.log,
 		Prepare: n.leads.Prepare,
 		Copies: copies{
-			Keeper: n.keeper, self: self, ring: n.ring, store: store, replica: n.replica, requests: n.coord, keyspace: n.keyspace, handoff: n.handoff,
+			Keeper: n.keeper, self: self, ring: n.ring, store: store, replica: n.replica, requests: n.state, keyspace: n.keyspace, handoff: n.handoff,
 			terms: n.strict.Keeper, commit: n.commits.Commit, log: n.log,
 		},
 	})
 	n.damage.self = self
-	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.coord, lostWrites: lost, terms: n.strict.table, replica: n.replica}
+	n.damage.data = &recordedData{keeper: n.keeper, keyspace: n.keyspace, handoff: n.handoff, requests: n.state, lostWrites: lost, terms: n.strict.table, replica: n.replica}
 	n.reporter = &reporter{
 		self: self, ring: n.ring, driver: n.driver, planned: n.member.PlannedTransfers, keeper: n.keeper, keyspace: n.keyspace, load: n.load, calls: n.calls,
 	}

@@ -99,7 +99,7 @@ func (n *Node) ready(tolerated error) error {
 	if err := n.db.WriteError(); err != nil && !errors.Is(err, tolerated) {
 		return engine.Error(err)
 	}
-	if k := n.coord.Unserved(); k > 0 {
+	if k := n.state.Unserved(); k > 0 {
 		return fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k)
 	}
 	return nil
@@ -161,11 +161,11 @@ func (n *Node) LastFill() merkle.FillProgress { return n.keeper.LastFill() }
 func (n *Node) Entropy() *merkle.Metrics { return &n.keeper.Metrics }
 
 // Unsettled returns how many partitions may have been written without this node.
-func (n *Node) Unsettled() int { return n.coord.Unsettled() }
+func (n *Node) Unsettled() int { return n.state.Unsettled() }
 
 // Unsynced returns how many partitions are read key by key until this node has compared their
 // replicas.
-func (n *Node) Unsynced() int { return n.coord.Unsynced() }
+func (n *Node) Unsynced() int { return n.state.Unsynced() }
 
 // SetRepair changes how replicas are compared.
 func (n *Node) SetRepair(period, delay time.Duration, rate int64) {
@@ -215,17 +215,17 @@ func (n *Node) Relieved() uint64 { return n.weight.changes.Load() }
 func (n *Node) ClockSkew() string { return n.skew.text() }
 
 // SetReplication changes the levels of requests that name none.
-func (n *Node) SetReplication(l op.Levels) { n.coord.SetDefaults(l.Or(n.coord.Defaults())) }
+func (n *Node) SetReplication(l op.Levels) { n.state.SetDefaults(l.Or(n.state.Defaults())) }
 
 // SetTimeouts changes the time of requests that name none.
-func (n *Node) SetTimeouts(read, write time.Duration) { n.coord.SetTimeouts(read, write) }
+func (n *Node) SetTimeouts(read, write time.Duration) { n.state.SetTimeouts(read, write) }
 
 // Replication returns N, the ring's once there is one, and the levels of requests that name none.
 func (n *Node) Replication() (int, op.Levels) {
 	if r := n.ring.Load(); r != nil {
-		return r.N, n.coord.Defaults()
+		return r.N, n.state.Defaults()
 	}
-	return n.o.Replication.N, n.coord.Defaults()
+	return n.o.Replication.N, n.state.Defaults()
 }
 
 // PeerBuffers returns the bytes of the messages that wait for other nodes.

@@ -16,7 +16,7 @@ func (n *Node) Busy() bool { return n.load.Saturated() }
 
 // EndTurn ends a turn. It returns false when replies have to wait for OnCommitted.
 func (n *Node) EndTurn() bool {
-	n.coord.RunGathered()
+	n.coord.RunBatches()
 	return n.commits.EndTurn()
 }
 
@@ -39,7 +39,7 @@ func (n *Node) Do(ctx context.Context, r *op.Request) error {
 		}
 		own := r.Levels.Timeout
 		defer func() { r.Levels.Timeout = own }()
-		r.Levels.Timeout = min(left, n.coord.Timeout(r))
+		r.Levels.Timeout = min(left, n.state.Timeout(r))
 	}
 	done := make(completion, 1)
 	r.Owner = done
@@ -59,10 +59,10 @@ type completion chan struct{}
 func (c completion) Complete(*op.Request) { c <- struct{}{} }
 
 // Requests returns the metrics of requests on keys.
-func (n *Node) Requests() *coordinator.Metrics { return &n.coord.Metrics }
+func (n *Node) Requests() *coordinator.Metrics { return &n.state.Metrics }
 
 // Waiting returns how many requests wait for other nodes.
-func (n *Node) Waiting() int { return n.coord.Waiting() }
+func (n *Node) Waiting() int { return n.state.Waiting() }
 
 // Rest returns the rest of a transaction's long reply.
 func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
@@ -71,7 +71,13 @@ func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
 func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }
 
 // LevelsFor returns the levels at which a request on a key runs; see coordinator.Coordinator.LevelsFor.
-func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels { return n.coord.LevelsFor(key, asked) }
+func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels { return n.state.LevelsFor(key, asked) }
 
 // Pauses returns how often the process has stood still until now. It reads no clock.
-func (n *Node) Pauses(now time.Time) uint64 { return n.coord.PausesAt(now) }
+func (n *Node) Pauses(now time.Time) uint64 { return n.state.PausesAt(now) }
+
+// requestPath serves the parts whose interfaces have methods of both the coordinator and its state.
+type requestPath struct {
+	*coordinator.Coordinator
+	*coordinator.Node
+}

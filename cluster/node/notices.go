@@ -51,7 +51,7 @@ func (s *notices) living() (ids []ring.NodeID) {
 }
 
 func (s *notices) demand(d pubsub.Demand) {
-	s.n.coord.SetNotifies(d.Writes)
+	s.n.state.SetNotifies(d.Writes)
 	s.n.replica.ObserveStores(d.Stores)
 	s.n.replica.ObserveDeadlines(d.Deadlines)
 	if s.deadlines.Store(d.Deadlines); d.Deadlines {
@@ -65,7 +65,7 @@ func (s *notices) demand(d pubsub.Demand) {
 // Expired implements replica.Observer. All replicas follow the deadlines, so that each can take
 // over at once. Only the first one reports them.
 func (s *notices) Expired(k replica.Key, confirmed bool) {
-	if s.n.coord.IsFirst(k.Token) {
+	if s.n.state.IsFirst(k.Token) {
 		s.Hub.Expired(k, confirmed)
 	}
 }
@@ -74,7 +74,7 @@ func (s *notices) Expired(k replica.Key, confirmed bool) {
 func (s *notices) confirm(due []replica.Due) {
 	var reads sync.WaitGroup
 	for i := range due {
-		if d := &due[i]; s.ReportsExpired() && s.n.coord.IsFirst(d.Key.Token) {
+		if d := &due[i]; s.ReportsExpired() && s.n.state.IsFirst(d.Key.Token) {
 			reads.Add(1)
 			s.n.coord.ConfirmExpiry(d.Key, d.Deadline, func(confirmed bool) {
 				d.Confirmed = confirmed

@@ -133,7 +133,7 @@ type Options struct {
 	Without term.Rule
 	// HotReads is how many reads a second make a key hot; 0 is hot.EnterRate.
 	HotReads float64
-	// GatherFor is that of coordinator.Options. Simulations set it.
+	// GatherFor is coordinator.Options.BatchFor. Simulations set it.
 	GatherFor time.Duration
 }
 

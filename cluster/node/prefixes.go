@@ -21,7 +21,7 @@ func (n *Node) openPrefixes() error {
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},
-	}, saved, n.o.Replication.StrictPrefixes, n.coord.SetStrictPrefixes)
+	}, saved, n.o.Replication.StrictPrefixes, n.state.SetStrictPrefixes)
 	if err == nil {
 		n.calls.Handle(call.Prefixes, n.prefixes.Serve)
 	}

@@ -20,7 +20,7 @@ const (
 func (n *Node) openRemover() (err error) {
 	n.remover, err = removal.New(removal.Options{
 		After: n.o.RemoveAfter, Self: n.id.Node, Incarnation: n.id.Incarnation, Dir: n.dir, Clock: n.clock, Ring: n.ring.Load, Change: n.Change,
-		WriteQuorum: func(r *ring.Ring) int { return writeQuorum(r, n.coord.Defaults().W, r.N) },
+		WriteQuorum: func(r *ring.Ring) int { return writeQuorum(r, n.state.Defaults().W, r.N) },
 		Seal:        n.seal, Sync: n.db.Sync, Copies: n.keeper, Reach: n.reach, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return err
@@ -64,7 +64,7 @@ func (n *Node) handOver(ctx context.Context) {
 // seal implements removal.Options.Seal. Its first pause is for requests that have not arrived yet.
 func (n *Node) seal(ctx context.Context) {
 	for end := time.Now().Add(share(ctx, finishWithin)); time.Now().Before(end); {
-		if time.Sleep(sealAgain); n.coord.Waiting() == 0 {
+		if time.Sleep(sealAgain); n.state.Waiting() == 0 {
 			break
 		}
 	}

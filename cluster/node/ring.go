@@ -46,7 +46,7 @@ func (d *ringData) Appoint(before, r *ring.Ring) error {
 	if before == nil {
 		return nil
 	}
-	return d.keeper.Appoint(appointed(before, r, d.self, d.requests.IsCatchingUp))
+	return d.keeper.Appoint(appointed(before, r, d.self, d.requests.State().IsCatchingUp))
 }
 
 // Follow implements member.Data.

@@ -91,7 +91,7 @@ func (n *Node) askScripts(ctx context.Context, id ring.NodeID, request []byte) (
 	if id == n.id.Node {
 		return nil, false
 	}
-	for changed := n.coord.ReachChanged(); n.coord.ReachOf(id) == coordinator.Unknown; changed = n.coord.ReachChanged() {
+	for changed := n.state.ReachChanged(); n.state.ReachOf(id) == coordinator.Unknown; changed = n.state.ReachChanged() {
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -40,7 +40,7 @@ func TestKeyInfoNamesFallbacks(t *testing.T) {
 	if got := rows(); !slices.Equal(got, want) {
 		t.Errorf("one is away: %q, want %q", got, want)
 	}
-	n.coord.SetDefaults(op.Levels{Mode: op.Strict}.Or(n.coord.Defaults()))
+	n.state.SetDefaults(op.Levels{Mode: op.Strict}.Or(n.state.Defaults()))
 	if got := rows(); !slices.Equal(got, want[:3]) {
 		t.Errorf("strict: %q, want %q", got, want[:3])
 	}

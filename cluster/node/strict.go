@@ -56,7 +56,7 @@ func (s termStore) Sync() error { return s.db.Sync() }
 
 // termHost implements term.Host.
 type termHost struct {
-	*coordinator.Coordinator
+	*coordinator.Node
 	n *Node
 }
 
@@ -66,9 +66,9 @@ func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return coordinator.EpochOf(r)
 
 func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
 
-func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner().Lead(p) }
+func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Owner.Lead(p) }
 
-func (h termHost) Complete(p ring.Partition) bool { return h.Owner().Lacks(p) == 0 }
+func (h termHost) Complete(p ring.Partition) bool { return h.Owner.Lacks(p) == 0 }
 
 func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
 

@@ -40,7 +40,7 @@ type copies struct {
 	ring     *member.View
 	store    engine.Store
 	replica  *replica.Replica
-	requests *coordinator.Coordinator
+	requests *coordinator.Node
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
 	terms    *term.Keeper

@@ -131,7 +131,7 @@ func TestANodeWithoutHintsIsUsedAgain(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	used := func() bool { return n.coord.ReachOf(m.id.Node) == coordinator.Up }
+	used := func() bool { return n.state.ReachOf(m.id.Node) == coordinator.Up }
 	soon(t, "it to be used", used)
 	n.handoff.Hints().Undo(m.id.Node)
 	n.reach.Update(m.id.Node)
@@ -143,9 +143,9 @@ func TestANewRingSettlesNothing(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "them to be used and level", func() bool { return n.coord.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
-	n.coord.SetReach(m.id.Node, coordinator.Down)
-	n.coord.SetReach(m.id.Node, coordinator.Up)
+	soon(t, "them to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
+	n.state.SetReach(m.id.Node, coordinator.Down)
+	n.state.SetReach(m.id.Node, coordinator.Up)
 	next, err := ring.Renew(n.Ring())
 	if err != nil {
 		t.Fatal(err)

@@ -45,7 +45,7 @@ func (n *Node) openUsers() error {
 	n.users, err = registry.Open(registry.Options{
 		What: "users", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SaveUsers, Work: n.work, Logger: n.log,
 		Connected: n.calls.Connected,
-		Outdated:  func() { n.coord.RefuseHeld() }, // users who are gone may have sent these writes
+		Outdated:  func() { n.state.RefuseHeld() }, // users who are gone may have sent these writes
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Users, body)
 		},
@@ -96,12 +96,12 @@ const usersWithin = 2 * time.Second
 func (n *Node) AwaitUsers() {
 	r, late := n.ring.Load(), time.After(usersWithin)
 	for r != nil {
-		changed, heard, unknown := n.coord.ReachChanged(), 0, 0
+		changed, heard, unknown := n.state.ReachChanged(), 0, 0
 		for _, m := range r.Members {
 			switch {
 			case m.ID == n.id.Node || n.reach.Usable(m.ID):
 				heard++
-			case m.State != ring.Removed && n.coord.ReachOf(m.ID) == coordinator.Unknown:
+			case m.State != ring.Removed && n.state.ReachOf(m.ID) == coordinator.Unknown:
 				unknown++
 			}
 		}

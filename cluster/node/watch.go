@@ -25,7 +25,7 @@ func (n *Node) watch() {
 			n.keyspace.ResumePurge()
 			n.load.MeasureDisk()
 			refuses = n.handoff.WatchDisk(refuses)
-			n.coord.TickHot(now)
+			n.state.TickHot(now)
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
 			n.prefixes.Refresh()
@@ -36,7 +36,7 @@ func (n *Node) watch() {
 				n.plain.review(r, n.reach.Prompt)
 				n.skew.log(&n.log, len(r.Members)-1, now)
 				for i := range r.Members {
-					n.coord.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))
+					n.state.SetLate(r.Members[i].ID, n.reach.P95(r.Members[i].ID))
 				}
 			}
 		}

@@ -98,7 +98,7 @@ func (k *Keeper) Run() {
 			return
 		case slots <- struct{}{}:
 		}
-		a := k.o.Requests.Step(owner.Event{Kind: owner.Timer, Stamp: stamp})
+		a := k.o.Requests.State().Step(owner.Event{Kind: owner.Timer, Stamp: stamp})
 		if due = nil; !a.Due.IsZero() {
 			due = time.After(time.Until(a.Due))
 		}
@@ -106,7 +106,7 @@ func (k *Keeper) Run() {
 			var wg sync.WaitGroup
 			for _, ask := range a.Asks {
 				wg.Go(func() {
-					k.o.Requests.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: k.askNode(ask.Node, &ask.Request)})
+					k.o.Requests.State().Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: k.askNode(ask.Node, &ask.Request)})
 				})
 			}
 			wg.Wait()
@@ -201,7 +201,7 @@ func (k *Keeper) awaitConnection(id ring.NodeID) bool {
 		k.mu.Lock()
 		asked := k.asked[id]
 		k.mu.Unlock()
-		if k.o.Requests.ReachOf(id) == coordinator.Down && time.Since(asked) >= call.UpWithin || k.o.Work.Err() != nil {
+		if k.o.Requests.State().ReachOf(id) == coordinator.Down && time.Since(asked) >= call.UpWithin || k.o.Work.Err() != nil {
 			return false
 		}
 		time.Sleep(again)

@@ -64,14 +64,14 @@ func TestRequestsThatCross(t *testing.T) {
 		}
 		for _, k := range keepers {
 			for p := range ring.Partition(4) {
-				k.o.Requests.Step(owner.Event{Kind: owner.Wanted, Partition: p})
+				k.o.Requests.State().Step(owner.Event{Kind: owner.Wanted, Partition: p})
 			}
 			k.o.Work.Go(k.Run)
 		}
 		time.Sleep(owner.Silence)
 		for id, k := range keepers {
 			for p := range ring.Partition(4) {
-				if _, held := k.o.Requests.Owner().Lead(p); held != (r.Replicas(p)[0] == id) {
+				if _, held := k.o.Requests.State().Owner.Lead(p); held != (r.Replicas(p)[0] == id) {
 					t.Errorf("node %v has the lead of partition %d: %v", id, p, held)
 				}
 			}

@@ -255,5 +255,5 @@ func (e *Evictor) chooser(r *ring.Ring, p ring.Partition) (behind ring.NodeID) {
 
 func (e *Evictor) isPrimary(r *ring.Ring, p ring.Partition) bool {
 	first, _ := r.TokenRange(p)
-	return e.o.Requests.IsFirst(first)
+	return e.o.Requests.State().IsFirst(first)
 }

@@ -116,7 +116,7 @@ func (p Policy) allows(k *replica.Head) bool {
 
 // isProtected reports whether a user has made a key strict. A key from before its prefix has no strict record.
 func (e *Evictor) isProtected(k *replica.Head) bool {
-	return k.Strict || e.o.Requests.HasStrictPrefix(k.Key.Name)
+	return k.Strict || e.o.Requests.State().HasStrictPrefix(k.Key.Name)
 }
 
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {

@@ -46,7 +46,7 @@ func (e *Evictor) size() size {
 	}
 	for p := range ring.Partition(r.Q) {
 		all, deleted := e.o.Replica.Bytes(r.SlotRange(p))
-		if first, _ := r.TokenRange(p); r.Holds(p, e.o.Self) && e.o.Requests.Filled(first) {
+		if first, _ := r.TokenRange(p); r.Holds(p, e.o.Self) && e.o.Requests.State().Filled(first) {
 			s.keys, s.backlog = s.keys+all-deleted, s.backlog+deleted
 		} else {
 			s.backlog += all

@@ -1,0 +1,58 @@
+package coordinator
+
+import (
+	"context"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// The other parts of a node reach the layers through these methods. Their contracts stand with the layers.
+
+// Merge merges an object that another node has kept for this one.
+func (c *Coordinator) Merge(k replica.Key, object []byte, done func(error)) {
+	c.reads.Merge(k, object, done)
+}
+
+// ConfirmExpiry asks a quorum whether a key has expired.
+func (c *Coordinator) ConfirmExpiry(k replica.Key, deadline int64, then func(confirmed bool)) {
+	c.reads.ConfirmExpiry(k, deadline, then)
+}
+
+// HasGaps reports whether this node is fetching a strict collection.
+func (c *Coordinator) HasGaps() bool { return c.reads.HasGaps() }
+
+// SendSyncs has to be called at the end of each turn, before its messages leave.
+func (c *Coordinator) SendSyncs() { c.reads.SendSyncs() }
+
+// ServeElements serves another node that reconciles a collection with this one.
+func (c *Coordinator) ServeElements(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
+	return c.reads.ServeElements(ctx, from, request)
+}
+
+// SetPrograms sets the interpreter of transactions.
+func (c *Coordinator) SetPrograms(p op.Programs) { c.writes.SetPrograms(p) }
+
+// Prefetch announces messages of other nodes.
+func (c *Coordinator) Prefetch(tokens, ids []uint64) { c.writes.Prefetch(tokens, ids) }
+
+// RunBatches runs the writes that wait for the end of a turn with replies.
+func (c *Coordinator) RunBatches() { c.writes.RunBatches() }
+
+// TryRunBatches is RunBatches for all other turns.
+func (c *Coordinator) TryRunBatches() (ran bool) { return c.writes.TryRunBatches() }
+
+// ClientOf returns the client of a forwarded write that has no answer yet, or 0.
+func (c *Coordinator) ClientOf(request uint64) uint64 { return c.writes.ClientOf(request) }
+
+// Rest returns the pages that a ticket names.
+func (c *Coordinator) Rest(t op.Ticket) op.Pages { return c.writes.Rest(t) }
+
+// ServeQuery serves a query of another node.
+func (c *Coordinator) ServeQuery(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
+	return c.writes.ServeQuery(ctx, from, request)
+}
+
+// Yield waits for the transactions in partitions that the next ring takes from this node.
+func (c *Coordinator) Yield(epoch ring.Epoch, ps []ring.Partition) { c.txns.Yield(epoch, ps) }
