@@ -20,7 +20,12 @@ import (
 var layers = regexp.MustCompile(`^kvstore/cluster/(quorum|coordinator(/\w+)?)$`)
 
 // plainValues are the structs of layers that only carry values from one to another, as package.Type.
-var plainValues = []string{"coordinator.UnfinishedWrite"}
+var plainValues = []string{
+	"quorum.Assignment", "quorum.Group", "quorum.Tally",
+	"nodestate.Change",
+	"replicate.Command", "replicate.Payload", "replicate.ReplyList", "replicate.Target", "replicate.UnfinishedWrite",
+	"writes.Probe",
+}
 
 // TestBordersOfLayers checks that no layer embeds a struct of another one, or assigns to its fields.
 func TestBordersOfLayers(t *testing.T) {

@@ -27,11 +27,18 @@ cluster/pubsub
 cluster/hints/handoff
 cluster/hints
 cluster/merkle
-cluster/coordinator/lead cluster/gossip/reach
+cluster/coordinator/lead
 cluster/coordinator
-cluster/coordinator/hot
+cluster/coordinator/txn
+cluster/coordinator/writes
+cluster/coordinator/reads cluster/coordinator/replicate
+cluster/coordinator/nodestate
+cluster/coordinator/inflight
+cluster/coordinator/hot cluster/coordinator/message
+cluster/gossip/reach
 cluster/gossip
 cluster/gossip/memberkey
+cluster/quorum
 cluster/replica/engine cluster/replica/datadir
 cluster/replica
 cluster/op

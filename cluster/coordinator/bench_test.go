@@ -6,6 +6,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -33,8 +34,10 @@ func (s *oneRecord) Set(key, value []byte, _ uint64) error {
 	return nil
 }
 
-func (s *oneRecord) Apply(*replica.Change) error                             { return nil }
-func (s *oneRecord) Delete([]byte, uint64) error                             { return nil }
+func (s *oneRecord) Apply(*replica.Change) error { return nil }
+
+func (s *oneRecord) Delete([]byte, uint64) error { return nil }
+
 func (s *oneRecord) Scan([]byte, []byte, func(key, value []byte) bool) error { return nil }
 
 // benchCluster is three nodes that send each other encoded messages. The messages are delivered
@@ -100,7 +103,7 @@ func newBenchCluster(b *testing.B) *benchCluster {
 		})
 		b.Cleanup(func() { n.Coordinator.Close(); rep.Close() })
 		for _, other := range members {
-			n.node.SetReach(other.ID, Up)
+			n.node.SetReach(other.ID, quorum.Up)
 		}
 		n.SetRing(r, true)
 		w.nodes[i] = n

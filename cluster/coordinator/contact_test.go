@@ -5,7 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -69,7 +71,7 @@ func TestWriteRefusedAsGivenUpIsSentAgain(t *testing.T) {
 		list[4].node.Pong(list[0].id, 0, list[0].node.Uptime()-1)
 		list[0].node.Pong(list[4].id, 0, list[4].node.Uptime())
 		r := list[4].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
-		time.Sleep(lapseAfter + tick)
+		time.Sleep(quorum.LapseAfter + inflight.Tick)
 		tc.deliverUntil(r)
 		if again := list[4].node.Metrics.Rerouted.Load(); r.Err != nil || again != 1 {
 			t.Errorf("%v after it was routed again %d times", r.Err, again)

@@ -1,10 +1,12 @@
 package coordinator
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -53,6 +55,31 @@ func TestCloseEndsWaitingRequests(t *testing.T) {
 					t.Errorf("node %d, answers arriving: %v: GET ended with %v, SET with %v", i, arriving, read.Err, write.Err)
 				}
 			}
+		}
+	})
+}
+
+// When too many requests wait, a write is refused before anything is written. Later writes are
+// admitted again.
+func TestWriteIsRefusedAtOnceWhenTooManyWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 3)
+		n := tc.preferenceList("k")[0]
+		var ids []uint64
+		for range inflight.MaxBytes / op.Large {
+			id, _ := n.node.Waiters.Park(inflight.ResumeFunc(func(inflight.Reason) {}), op.Large)
+			ids = append(ids, id)
+		}
+		if r := n.submit("set", "k", "v"); !r.finished() || !errors.Is(r.Err, op.ErrOverloaded) {
+			t.Errorf("finished %v, %v", r.finished(), r.Err)
+		}
+		for _, id := range ids {
+			n.node.Waiters.Remove(id)
+		}
+		r := n.submit("set", "k", "w")
+		tc.deliverAll()
+		if !r.finished() || r.Err != nil {
+			t.Errorf("afterwards: finished %v, %v", r.finished(), r.Err)
 		}
 	})
 }

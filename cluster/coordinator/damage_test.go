@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 )
 
 // One of three copies is damaged before a request. The request ends as if it were not, and the copy
@@ -73,7 +74,7 @@ func TestDamagedReplicaAcknowledgesOnlyAfterRepair(t *testing.T) {
 		// Without the third replica, the second one cannot find writes that only these two have
 		// acknowledged.
 		for _, n := range []*testNode{primary, second} {
-			n.node.SetReach(third.id, Down)
+			n.node.SetReach(third.id, quorum.Down)
 			n.Lost(third.id)
 		}
 		r := primary.submit("set", "k", "w")
@@ -85,7 +86,7 @@ func TestDamagedReplicaAcknowledgesOnlyAfterRepair(t *testing.T) {
 			t.Error("the record was replaced by that of one other replica")
 		}
 		for _, n := range []*testNode{primary, second} {
-			n.node.SetReach(third.id, Up)
+			n.node.SetReach(third.id, quorum.Up)
 		}
 		again := primary.submit("set", "k", "x")
 		tc.deliverAll()

@@ -5,22 +5,23 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/rpc/wire"
 )
 
 // Timers, new rings, broken connections and answers arrive while a request ends and its memory is
 // reused for the next one. They must not touch it. The race detector finds out if they do.
 func TestLateEventsDoNotTouchReusedRequests(t *testing.T) {
-	late := map[string]func(w waiter, id uint64, from *testNode){
-		"ring":    func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerRing) },
-		"silence": func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerSilent) },
-		"hedge":   func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerHedge) },
-		"time":    func(w waiter, id uint64, _ *testNode) { w.Wake(id, timerDeadline) },
-		"loss":    func(w waiter, id uint64, from *testNode) { w.Lost(id, from.id) },
-		"ack": func(w waiter, id uint64, from *testNode) {
+	late := map[string]func(w inflight.Waiter, id uint64, from *testNode){
+		"ring":    func(w inflight.Waiter, id uint64, _ *testNode) { w.Wake(id, inflight.WakeRing) },
+		"silence": func(w inflight.Waiter, id uint64, _ *testNode) { w.Wake(id, inflight.WakeSilent) },
+		"hedge":   func(w inflight.Waiter, id uint64, _ *testNode) { w.Wake(id, inflight.WakeHedge) },
+		"time":    func(w inflight.Waiter, id uint64, _ *testNode) { w.Wake(id, inflight.WakeDeadline) },
+		"loss":    func(w inflight.Waiter, id uint64, from *testNode) { w.Lost(id, from.id) },
+		"ack": func(w inflight.Waiter, id uint64, from *testNode) {
 			w.Receive(id, from.id, &wire.Message{Kind: wire.ReplicateAck, ID: id})
 		},
-		"refusal": func(w waiter, id uint64, from *testNode) {
+		"refusal": func(w inflight.Waiter, id uint64, from *testNode) {
 			w.Receive(id, from.id, &wire.Message{Kind: wire.WriteReply, ID: id, Status: wire.WrongEpoch})
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -63,7 +64,7 @@ func (l *leadExchange) ask(n *testNode) {
 // reconnect makes a node lose its leads, and forget who has them.
 func (n *testNode) reconnect(peer *testNode) {
 	reach := n.node.ReachOf(peer.id)
-	n.node.SetReach(peer.id, Unknown)
+	n.node.SetReach(peer.id, quorum.Unknown)
 	n.node.SetReach(peer.id, reach)
 }
 
@@ -96,8 +97,8 @@ func TestOnlyOneReplicaHasTheLead(t *testing.T) {
 			list := l.cluster.preferenceList("k")
 			first, third := list[0], list[2]
 			l.await(first.submit(kind, "another", "v")) // this node gets the lead of some partition
-			third.node.SetReach(first.id, Slow)
-			list[1].node.SetReach(first.id, Slow)
+			third.node.SetReach(first.id, quorum.Slow)
+			list[1].node.SetReach(first.id, quorum.Slow)
 			a := first.submit(kind, "k", "a")
 			time.Sleep(50 * time.Millisecond)
 			l.cluster.deliver(first, list[1], wire.Read) // in strict mode the operation reads a quorum first
@@ -131,8 +132,8 @@ func TestNodesDoNotDelegateToEachOther(t *testing.T) {
 		list := l.cluster.preferenceList("k")
 		partition := l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		for i, other := range map[int]*testNode{1: list[2], 2: list[1]} {
-			list[i].node.SetReach(list[0].id, Slow)
-			list[i].node.Step(owner.Event{Kind: owner.Asked, Node: other.id, Request: &owner.Request{Epoch: EpochOf(l.cluster.ring), Partitions: []ring.Partition{partition}}})
+			list[i].node.SetReach(list[0].id, quorum.Slow)
+			list[i].node.Step(owner.Event{Kind: owner.Asked, Node: other.id, Request: &owner.Request{Epoch: quorum.EpochOf(l.cluster.ring), Partitions: []ring.Partition{partition}}})
 		}
 		a := list[1].submit("incr", "k")
 		l.await(a)
@@ -151,7 +152,7 @@ func TestLeadStaysWithThePrimaryThatOneNodePassesOver(t *testing.T) {
 		list := l.cluster.preferenceList("k")
 		l.await(list[0].submit("incr", "k"))
 		list[1].reconnect(list[2])
-		list[2].node.SetReach(list[0].id, Unknown)
+		list[2].node.SetReach(list[0].id, quorum.Unknown)
 		time.Sleep(time.Second)
 		r := list[2].submit("incr", "k")
 		l.await(r)
@@ -254,7 +255,7 @@ func (v *randomTransfer) runIncrements(l *leadExchange) {
 		case c < 15:
 			v.adoptRing(v.rings[v.publishedRing()], v.anyNode())
 		case c < 17:
-			v.anyNode().node.SetReach(v.anyNode().id, []Reach{Slow, Up}[v.rnd.IntN(2)])
+			v.anyNode().node.SetReach(v.anyNode().id, []quorum.Reach{quorum.Slow, quorum.Up}[v.rnd.IntN(2)])
 		case c < 19:
 			v.fetchRing()
 		case c < 20:

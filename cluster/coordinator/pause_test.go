@@ -5,8 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 )
 
 // During a pause other nodes may have written in place of this one. It reads a quorum for
@@ -30,7 +32,8 @@ func TestPauseUnsettlesPartitions(t *testing.T) {
 type leavingSender bool
 
 func (s leavingSender) HasLeft(uint64) bool { return bool(s) }
-func (s leavingSender) HasClosed() bool     { return bool(s) }
+
+func (s leavingSender) HasClosed() bool { return bool(s) }
 
 // A write waits for a quorum or for a route when the process pauses for less than its timeout.
 func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
@@ -50,7 +53,7 @@ func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 				r.Args = [][]byte{[]byte(command), r.Key, []byte("old")}
 				entry.Submit(&r.Request)
 				*client = leaves
-				time.Sleep(owner.PauseAfter + tick)
+				time.Sleep(owner.PauseAfter + inflight.Tick)
 				tc.bringUp(list[0], list[2])
 				tc.deliverUntil(r)
 				if tc.settle(); entry.hasRecord("k") == bool(leaves) {
@@ -67,16 +70,16 @@ func TestClientLeavesWhileItsPrimaryPauses(t *testing.T) {
 		for _, leaves := range []leavingSender{false, true} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
-			time.Sleep(tick)
+			time.Sleep(inflight.Tick)
 			primary.node.Pong(entry.id, 0, entry.node.Uptime())
 			entry.node.Pong(primary.id, 0, primary.node.Uptime()+1)
 			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
-			time.Sleep(lapseAfter + tick)
+			time.Sleep(quorum.LapseAfter + inflight.Tick)
 			primary.node.Pong(entry.id, 0, entry.node.Uptime())
 			tc.deliverAll()
-			time.Sleep(ringWait + 2*tick)
+			time.Sleep(inflight.RingWait + 2*inflight.Tick)
 			if tc.settle(); primary.hasRecord("k") == bool(leaves) {
 				t.Errorf("the client leaves: %v; the key has %q; %v", leaves, primary.values("k"), r.Err)
 			}
@@ -99,7 +102,7 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
 			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
 			entry.Submit(&r.Request)
-			time.Sleep(lapseAfter + tick)
+			time.Sleep(quorum.LapseAfter + inflight.Tick)
 			ping()
 			tc.deliverUntil(r)
 			if tc.settle(); entry.hasRecord("k") == bool(leaves) {

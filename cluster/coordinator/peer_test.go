@@ -6,7 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -22,7 +24,7 @@ func TestSilentNodeIsReported(t *testing.T) {
 		began := time.Now()
 		entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		for times := range time.Duration(3) {
-			if id := <-reported; id != primary.id || time.Since(began) < silentAfter+times*silentAgainAfter {
+			if id := <-reported; id != primary.id || time.Since(began) < quorum.SilentAfter+times*quorum.SilentAgainAfter {
 				t.Fatalf("%v was reported after %v", id, time.Since(began))
 			}
 		}
@@ -51,8 +53,8 @@ func TestPausedNodeReportsNoOtherNode(t *testing.T) {
 		entry := tc.preferenceList("k")[2]
 		r := entry.submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "v")
 		ids, _ := entry.node.Waiters.All()
-		time.Sleep(time.Until(resumes) + tick/2)
-		entry.node.Waiters.Wake(ids[0], timerSilent)
+		time.Sleep(time.Until(resumes) + inflight.Tick/2)
+		entry.node.Waiters.Wake(ids[0], inflight.WakeSilent)
 		if len(reported) != 0 || r.finished() {
 			t.Fatal("the node reported another one after its own pause")
 		}

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/tests/pinned"
 )
@@ -20,17 +21,27 @@ type pinnedHost struct {
 	n *testNode
 }
 
-func (pinnedHost) Load(ring.Partition) ([]byte, error)          { return nil, nil }
-func (pinnedHost) Save(ring.Partition, []byte) error            { return nil }
-func (pinnedHost) Sync() error                                  { return nil }
-func (pinnedHost) Adopt() error                                 { return nil }
-func (pinnedHost) AwaitWrites()                                 {}
-func (pinnedHost) Complete(ring.Partition) bool                 { return true }
+func (pinnedHost) Load(ring.Partition) ([]byte, error) { return nil, nil }
+
+func (pinnedHost) Save(ring.Partition, []byte) error { return nil }
+
+func (pinnedHost) Sync() error { return nil }
+
+func (pinnedHost) Adopt() error { return nil }
+
+func (pinnedHost) AwaitWrites() {}
+
+func (pinnedHost) Complete(ring.Partition) bool { return true }
+
 func (pinnedHost) ChangedSince(ring.Partition, ring.Epoch) bool { return false }
-func (pinnedHost) Epoch(r *ring.Ring) ring.Epoch                { return EpochOf(r) }
-func (h pinnedHost) Ring() *ring.Ring                           { return h.n.cluster.ring }
-func (h pinnedHost) Resume(waiters []uint64)                    { h.n.node.Resume(waiters) }
-func (h pinnedHost) Lead(p ring.Partition) (uint32, bool)       { return h.n.node.Owner.Lead(p) }
+
+func (pinnedHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
+
+func (h pinnedHost) Ring() *ring.Ring { return h.n.cluster.ring }
+
+func (h pinnedHost) Resume(waiters []uint64) { h.n.node.Resume(waiters) }
+
+func (h pinnedHost) Lead(p ring.Partition) (uint32, bool) { return h.n.node.Owner.Lead(p) }
 
 func (h pinnedHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
 	return h.n.cluster.nodes[id].node.Options.Elections.(*term.Keeper).Serve(ctx, h.n.id, body)

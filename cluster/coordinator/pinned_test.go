@@ -2,17 +2,17 @@ package coordinator
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"testing"
 
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/storage/budget"
 	"kvstore/tests/pinned"
 )
 
@@ -20,7 +20,7 @@ import (
 func TestPinnedBodies(t *testing.T) {
 	p := pinned.Open(t)
 	k := replica.Key{DB: 1, Name: []byte("key")}
-	p.Check("entry", appendEntry(nil, wire.Covering, k, []byte("object")))
+	p.Check("entry", message.AppendEntry(nil, wire.Covering, k, []byte("object")))
 	p.Check("levels", fmt.Appendf(nil, "%d %d", []op.Level{op.One, op.Two, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum}, []op.Mode{op.Sloppy, op.Strict}))
 	p.Check("operations", fmt.Appendln(nil, op.Transaction.Name, op.Snapshot.Name))
 	inTxnScene(t, func(s *txnScene) {
@@ -58,29 +58,10 @@ func TestPinned020Bodies(t *testing.T) {
 
 	inTxnScene(t, func(s *txnScene) {
 		for _, n := range s.nodes {
-			n.node.Options.Changed = func(*Change) {}
+			n.node.Options.Changed = func(*nodestate.Change) {}
 			n.node.SetNotifies(op.EventString)
 		}
 		s.pinBodies(p, "held events", func() { s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,") })
 	})
 
-}
-
-// Each text is that of the release, and stands for its error in an answer.
-func TestPinned020Errors(t *testing.T) {
-	p := pinned.Open(t)
-	all := []error{
-		op.ErrReadOnly, op.ErrSlow, op.ErrShortage, op.ErrTooManySiblings, op.ErrLevel, op.ErrCorrupt, op.ErrContended, op.ErrTxnTooLarge, op.ErrTooLarge,
-		op.ErrOldMember, budget.ErrShort, budget.ErrTooLarge, errConflict, errMoved, errUndecided, errPeerLost, errNoJournal,
-	}
-	for i, want := range all {
-		m := &wire.Message{Status: statusOf(want), Body: []byte(want.Error())}
-		p.Check(fmt.Sprintf("%d, status %d, also outside branches %v", i+1, m.Status, errorOf(m) == want), m.Body)
-		if got := branchError(m); !errors.Is(got, want) {
-			t.Errorf("%q is taken for %#v", m.Body, got)
-		}
-	}
-	if len(namedErrors) != len(all) {
-		t.Errorf("nodes recognize %d errors, and %d are pinned", len(namedErrors), len(all))
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -120,8 +121,8 @@ func (v *randomTransfer) reconnect() {
 	v.mu.Unlock()
 	a.Lost(b.id)
 	b.Lost(a.id)
-	a.node.SetReach(b.id, Up)
-	b.node.SetReach(a.id, Up)
+	a.node.SetReach(b.id, quorum.Up)
+	b.node.SetReach(a.id, quorum.Up)
 }
 
 // holdLink stops the messages from one node to another. Now and then it releases all links.

@@ -7,14 +7,16 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
 // setUnknown makes other nodes Unknown to a node.
 func (n *testNode) setUnknown(others ...*testNode) {
 	for _, other := range others {
-		n.node.SetReach(other.id, Unknown)
+		n.node.SetReach(other.id, quorum.Unknown)
 	}
 }
 
@@ -22,7 +24,7 @@ func (n *testNode) setUnknown(others ...*testNode) {
 func (tc *testCluster) settle() {
 	for range 4 {
 		tc.deliverAll()
-		time.Sleep(3 * tick)
+		time.Sleep(3 * inflight.Tick)
 	}
 }
 
@@ -33,7 +35,7 @@ var requestKinds = [][3]string{{"get", "", "old"}, {"setnx", "mine", "0"}, {"set
 // requests wait until enough replicas are connected, even if one of them is down.
 func TestNoFallbackServesForUnknownReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, last := range []Reach{Up, Down} { // the reach of the last replica, once it is known
+		for _, last := range []quorum.Reach{quorum.Up, quorum.Down} { // the reach of the last replica, once it is known
 			for at := range 5 {
 				tc, list := newFiveNodes(t, op.Sloppy, "k")
 				entry := list[at]
@@ -48,7 +50,7 @@ func TestNoFallbackServesForUnknownReplica(t *testing.T) {
 						t.Fatalf("at %d, %s: %q, %v before a replica is connected", at, c[0], r.Out, r.Err)
 					}
 					for _, n := range others {
-						entry.node.SetReach(n.id, Up)
+						entry.node.SetReach(n.id, quorum.Up)
 					}
 					entry.node.SetReach(others[len(others)-1].id, last)
 					tc.settle()
@@ -75,7 +77,7 @@ func TestHeldRequestEnds(t *testing.T) {
 				t.Fatalf("%v: %v", mode, w.Err)
 			}
 			for _, n := range list[:3] {
-				entry.node.SetReach(n.id, Down)
+				entry.node.SetReach(n.id, quorum.Down)
 			}
 			tc.settle()
 			<-w.done
@@ -102,7 +104,7 @@ func TestHeldRequestEnds(t *testing.T) {
 // write. The write waits, and runs once.
 func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, reach := range []Reach{Up, Unknown} {
+		for _, reach := range []quorum.Reach{quorum.Up, quorum.Unknown} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].setUnknown(list[1], list[2])
 			w := list[4].submitAt(op.Levels{Timeout: 300 * time.Millisecond}, "append", "k", "v")
@@ -114,11 +116,11 @@ func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 			for !w.finished() {
 				tc.settle()
 			}
-			if reach == Up && w.Err != nil || reach == Unknown && !errors.Is(w.Err, op.ErrNoQuorum) {
+			if reach == quorum.Up && w.Err != nil || reach == quorum.Unknown && !errors.Is(w.Err, op.ErrNoQuorum) {
 				t.Errorf("%v", w.Err)
 			}
 			want := "v"
-			if reach == Unknown {
+			if reach == quorum.Unknown {
 				want = ""
 			}
 			if got := tc.getFromAll(list[1], "k"); got != want {
@@ -132,13 +134,13 @@ func TestForwardedWriteWaitsForUnknownReplica(t *testing.T) {
 // until it is known to be down.
 func TestReadAsksFallbackOnlyOnceReplicaIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, reach := range []Reach{Up, Down} {
+		for _, reach := range []quorum.Reach{quorum.Up, quorum.Down} {
 			tc, list := newFiveNodes(t, op.Sloppy, "k")
 			list[0].submit("set", "k", "v")
 			tc.settle()
 			r := list[4].submit("get", "k")
 			for _, n := range list[:3] {
-				list[4].node.SetReach(n.id, Unknown)
+				list[4].node.SetReach(n.id, quorum.Unknown)
 				list[4].Lost(n.id)
 			}
 			for ok := true; ok; { // all messages under way are lost
@@ -152,7 +154,7 @@ func TestReadAsksFallbackOnlyOnceReplicaIsDown(t *testing.T) {
 				list[4].node.SetReach(n.id, reach)
 			}
 			tc.settle()
-			if want := map[Reach]string{Up: "v"}[reach]; !r.finished() || r.Err != nil || string(r.Out) != want {
+			if want := map[quorum.Reach]string{quorum.Up: "v"}[reach]; !r.finished() || r.Err != nil || string(r.Out) != want {
 				t.Errorf("finished %v, %q, %v, want %q", r.finished(), r.Out, r.Err, want)
 			}
 		}
@@ -180,7 +182,7 @@ func TestStartingNodeWaitsForReplicas(t *testing.T) {
 		entry := list[3]
 		entry.node.SetStarting(true)
 		for _, n := range list[:3] {
-			entry.node.SetReach(n.id, Down)
+			entry.node.SetReach(n.id, quorum.Down)
 		}
 		for i, operation := range []string{"get", "setnx"} {
 			r := entry.submit(operation, "k", "v")
@@ -201,16 +203,16 @@ func TestStartingNodeWaitsForReplicas(t *testing.T) {
 // A user who turns out to be deleted may have sent what waits for the first connections.
 func TestRefusedHeldRequestsDoNotRunLater(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
-		s.a.node.SetReach(s.b.id, Unknown)
-		s.a.node.SetReach(s.c.id, Unknown)
+		s.a.node.SetReach(s.b.id, quorum.Unknown)
+		s.a.node.SetReach(s.c.id, quorum.Unknown)
 		script := &clientRequest{done: make(chan struct{})}
 		script.Request = Request{Op: op.Transaction, Args: [][]byte{[]byte("?set k v")}, Owner: script}
 		s.a.Submit(&script.Request)
 		write := s.plain(s.a, "set k v")
 		time.Sleep(100 * time.Millisecond)
 		s.a.node.RefuseHeld()
-		s.a.node.SetReach(s.b.id, Up)
-		s.a.node.SetReach(s.c.id, Up)
+		s.a.node.SetReach(s.b.id, quorum.Up)
+		s.a.node.SetReach(s.c.id, quorum.Up)
 		s.expect(script, op.ErrNoQuorum)
 		s.expect(write, op.ErrNoQuorum)
 	})

@@ -2,16 +2,15 @@ package coordinator
 
 import (
 	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/vclock"
-	"kvstore/cluster/vclock/hlc"
 )
 
 // After a pause of this process, late timers say nothing about other nodes: their answers have
@@ -38,7 +37,7 @@ func TestReadAfterPauseWaitsForReplicas(t *testing.T) {
 			}
 			stopped.Store(false)
 			for range 5 {
-				time.Sleep(tick)
+				time.Sleep(inflight.Tick)
 				tc.deliverExcept(list[:3]...)
 			}
 			if r.finished() {
@@ -64,7 +63,7 @@ func TestFallbacksAloneDoNotAnswerForLateReplicas(t *testing.T) {
 		tc.deliverAll()
 		r := list[6].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 		for range 200 {
-			time.Sleep(tick)
+			time.Sleep(inflight.Tick)
 			tc.deliverExcept(list[:3]...)
 		}
 		if r.finished() {
@@ -88,7 +87,7 @@ func TestFallbacksDoNotOutvoteTheReplicasThatAreLeft(t *testing.T) {
 			tc.takeDown(list[0], list[1])
 			r := list[4].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
 			for range 200 {
-				time.Sleep(tick)
+				time.Sleep(inflight.Tick)
 				tc.deliverExcept(list[2])
 			}
 			if r.finished() {
@@ -99,28 +98,10 @@ func TestFallbacksDoNotOutvoteTheReplicasThatAreLeft(t *testing.T) {
 				list[4].Receive(list[2].id, &wire.Message{Kind: wire.ReadReply, ID: ids[0], Status: last})
 			}
 			tc.deliverUntil(r)
-			if want := errorOf(&wire.Message{Status: last}); r.Err != want || want == nil && string(r.Out) != "v" {
+			if want := message.ErrorOf(&wire.Message{Status: last}); r.Err != want || want == nil && string(r.Out) != "v" {
 				t.Errorf("the last replica answers %v, the client gets %q, %v", last, r.Out, r.Err)
 			}
 		})
-	}
-}
-
-// A late answer of a replica is merged with the earlier one of its fallback.
-func TestLateAnswerIsMergedWithThatOfFallback(t *testing.T) {
-	var replica, fallback, both vclock.Object
-	for i, o := range []*vclock.Object{&replica, &fallback} {
-		value := vclock.Sibling{Kind: vclock.String, Value: []byte(strings.Repeat(string(rune('a'+i)), 9*(i+1)))}
-		if _, err := o.Update(vclock.Dot{Node: vclock.Incarnation(2 - i), Time: hlc.Timestamp(i+1) << 20}, nil, value); err != nil {
-			t.Fatal(err)
-		}
-	}
-	vclock.Merge(&both, &fallback, &replica)
-	var o readOp
-	o.answered[1].object = fallback.Append(make([]byte, 0, 1024))
-	o.join(1, &wire.Message{Object: replica.Append(nil)})
-	if got, want := o.answered[1].object, both.Append(nil); string(got) != string(want) {
-		t.Errorf("%q, want %q", got, want)
 	}
 }
 

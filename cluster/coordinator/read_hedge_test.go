@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -14,7 +16,7 @@ func (tc *testCluster) countHedges(n *testNode, times int) uint64 {
 	before := n.node.Metrics.Hedges.Load()
 	for range times {
 		r := n.submit("get", "k")
-		time.Sleep(2 * defaultHedgeDelay)
+		time.Sleep(2 * quorum.DefaultHedgeDelay)
 		if tc.deliverAll(); !r.finished() || r.Err != nil {
 			tc.t.Fatalf("finished %v, error %v", r.finished(), r.Err)
 		}
@@ -45,7 +47,7 @@ func TestNoHedgesUnderLoad(t *testing.T) {
 			{"strained", func(n *testNode) { n.node.SetStrained(true) }, 0},
 			{"many waiting requests", func(n *testNode) {
 				for range hedgeBelow {
-					n.node.Waiters.Park(ResumeFunc(func(timer) {}), 0)
+					n.node.Waiters.Park(inflight.ResumeFunc(func(inflight.Reason) {}), 0)
 				}
 			}, 0},
 		} {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -108,7 +109,7 @@ func spreadReads(t *testing.T, nodes int, l op.Levels) {
 // Replicas that are down get no reads, late ones are avoided, and the rest share the work.
 func TestHotKeyIsReadFromPromptReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, reach := range []Reach{Down, Slow} {
+		for _, reach := range []quorum.Reach{quorum.Down, quorum.Slow} {
 			for away := range 3 {
 				tc, list := newFiveNodes(t, op.Strict, "key")
 				list[0].submitAt(op.Levels{W: op.All}, "set", "key", "v")
@@ -239,36 +240,4 @@ func TestOnlyHotKeysAreSpread(t *testing.T) {
 			t.Errorf("reads of a key that is not hot any more, by position: %v", work)
 		}
 	})
-}
-
-// A rotation picks each position equally often, and each set of positions, too.
-func TestRotationPicksEvenly(t *testing.T) {
-	for n := 2; n <= 7; n++ {
-		for picks := 1; picks < n; picks++ {
-			var asked [maxPositions]int
-			pairs := make(map[uint64]int)
-			const rounds = 20000
-			for i := range rounds {
-				left, taken := uint64(1)<<uint(n)-1, uint64(0)
-				for range picks {
-					pos := rotation(i+1).pick(left, left, 0)
-					left &^= 1 << uint(pos)
-					taken |= 1 << uint(pos)
-					asked[pos]++
-				}
-				pairs[taken]++
-			}
-			if work := asked[:n]; !isEven(work) {
-				t.Errorf("%d of %d: %v", picks, n, work)
-			}
-			for set, times := range pairs {
-				if part := float64(rounds) / float64(len(pairs)); float64(times) < 0.6*part || float64(times) > 1.4*part {
-					t.Errorf("%d of %d: %b is picked %d times, want about %.0f", picks, n, set, times, part)
-				}
-			}
-		}
-	}
-	if got := rotation(5).pick(0, 0, 0); got != -1 {
-		t.Errorf("picked %d of an empty set", got)
-	}
 }

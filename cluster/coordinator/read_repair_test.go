@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
@@ -109,10 +111,10 @@ func TestReadSeesWritesThatReplicasGotMeanwhile(t *testing.T) {
 }
 
 // fireReadTimers fires a timer of all waiting reads.
-func (n *testNode) fireReadTimers(why timer) {
+func (n *testNode) fireReadTimers(why inflight.Reason) {
 	ids, ws := n.node.Waiters.All()
 	for i, w := range ws {
-		if _, ok := w.(*replication); !ok {
+		if _, ok := w.(*replicate.Replication); !ok {
 			w.Wake(ids[i], why)
 		}
 	}
@@ -126,7 +128,7 @@ func TestReplicaThatAnsweredDuringRepairIsAskedAgain(t *testing.T) {
 		list := tc.preferenceList("k")
 		tc.storeAtOne(list[0], "k", "v")
 		r := list[0].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
-		list[0].fireReadTimers(timerHedge)
+		list[0].fireReadTimers(inflight.WakeHedge)
 		tc.deliver(list[0], list[1], wire.Read)
 		tc.deliver(list[1], list[0], wire.ReadReply)
 		tc.deliver(list[0], list[2], wire.Read)
@@ -152,7 +154,7 @@ func TestLateSameRefersToOlderLocalCopy(t *testing.T) {
 		tc.deliverAll()
 		tc.whileIsolated(list[1], func() { tc.storeAtOne(list[1], "k", "new") })
 		r := list[0].submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
-		list[0].fireReadTimers(timerHedge)
+		list[0].fireReadTimers(inflight.WakeHedge)
 		late, ok := tc.take(list[0], list[3], wire.Read)
 		if !ok || first.Err != nil {
 			t.Fatal("the read was not hedged")

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
@@ -73,7 +74,7 @@ func (c *Coordinator) turnedAwayBy(from ring.NodeID, m *wire.Message) {
 // wrongEpoch reports whether a request must be refused because its sender has an older ring, and
 // its partition has changed since. A request made by a newer ring is served if this node stores the
 // partition by its own ring; see cluster/DESIGN.md.
-func (c *Coordinator) wrongEpoch(v *view, from ring.NodeID, m *wire.Message) bool {
+func (c *Coordinator) wrongEpoch(v *quorum.View, from ring.NodeID, m *wire.Message) bool {
 	if m.Epoch > v.Epoch {
 		c.node.Options.NewerRing(from, m.Epoch)
 		return false
@@ -81,21 +82,6 @@ func (c *Coordinator) wrongEpoch(v *view, from ring.NodeID, m *wire.Message) boo
 	p := v.Ring.PartitionOf(m.Token)
 	isOutdated := c.node.KeepsRule(term.List) && m.Kind.HasKey() && v.Since[p] > m.Epoch
 	return isOutdated && (!m.Kind.Replicates() || !v.TakesAnyEpoch(p, m.Flags))
-}
-
-// TakesAnyEpoch reports whether an object is merged by whichever ring it was sent: no node counts on the answer.
-func (v *view) TakesAnyEpoch(p ring.Partition, flags wire.Flags) bool {
-	return flags&wire.NoAck != 0 && v.Stores(p)
-}
-
-// MisplacedStatus returns the status that refuses a request for a partition that this node does not
-// store. If the two rings differ, the request may be right by the other one, and its sender has to
-// try again.
-func (n *nodeState) MisplacedStatus(v *view, m *wire.Message) wire.Status {
-	if m.Epoch != v.Epoch {
-		return wire.WrongEpoch
-	}
-	return wire.NotReplica
 }
 
 // clockAhead refuses a message from a node whose clock is too far ahead. Accepting its timestamp
@@ -115,28 +101,4 @@ func (c *Coordinator) clockAhead(from ring.NodeID, m *wire.Message, err error) {
 			w.Lost(m.ID, from)
 		}
 	}
-}
-
-// Reject answers a request with a status and a text.
-func (n *nodeState) Reject(from ring.NodeID, m *wire.Message, s wire.Status, text string) {
-	if carriesObjects(m) {
-		n.NoteBypassOf(m.Token)
-	}
-	kind := wire.WriteReply
-	switch m.Kind {
-	case wire.Replicate, wire.ReplicateMany:
-		if m.Flags&wire.NoAck != 0 {
-			return
-		}
-		kind = wire.ReplicateAck
-	case wire.Read, wire.Collect:
-		kind = wire.ReadReply
-	case wire.Sync:
-		kind = wire.SyncReply
-	}
-	reply := wire.Message{Kind: kind, ID: m.ID, Status: s, Body: []byte(text), Now: int64(n.Options.Clock.Last())}
-	if v := n.View(); v != nil {
-		reply.Epoch = v.Epoch
-	}
-	_ = n.Options.Transport.Send(from, &reply)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -96,7 +97,7 @@ func TestWriteGoesToFallbackWhenReplicaFails(t *testing.T) {
 			if kept := list[4].hintTargets("k"); !slices.Equal(kept, []ring.NodeID{list[2].id}) {
 				t.Errorf("%s: hints for %v", name, kept)
 			}
-			if name == "is silent" && time.Since(began) < fallbackAfter {
+			if name == "is silent" && time.Since(began) < quorum.FallbackAfter {
 				t.Errorf("%s: after %v", name, time.Since(began))
 			}
 		}
@@ -170,8 +171,8 @@ func TestFallbackDoesNotCountWhileReplicasSuffice(t *testing.T) {
 			tc.deliver(list[3], there[0], wire.ReplicateAck)
 			if w.finished() {
 				// The replica that was down is back, but not connected to the soft primary yet.
-				list[away].node.SetReach(there[0].id, Unknown)
-				there[1].node.SetReach(list[away].id, Up)
+				list[away].node.SetReach(there[0].id, quorum.Unknown)
+				there[1].node.SetReach(list[away].id, quorum.Up)
 				r := list[away].submit("get", "k")
 				tc.deliverBetween(list[away], there[1])
 				tc.deliverBetween(there[1], list[away])
@@ -196,7 +197,7 @@ func TestFallbackCountsWhenReplicaIsLate(t *testing.T) {
 		tc.deliver(list[0], list[3], wire.Replicate)
 		tc.deliver(list[3], list[0], wire.ReplicateAck)
 		<-w.done
-		if took := time.Since(began); w.Err != nil || took < fallbackAfter || took > 2*fallbackAfter {
+		if took := time.Since(began); w.Err != nil || took < quorum.FallbackAfter || took > 2*quorum.FallbackAfter {
 			t.Errorf("%v after %v", w.Err, took)
 		}
 	})
@@ -207,7 +208,7 @@ func TestFallbackCountsWhenReplicaIsLate(t *testing.T) {
 func TestOriginThatCountsAsDownGetsItsReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc, list := newFiveNodes(t, op.Sloppy, "k")
-		list[0].node.SetReach(list[2].id, Down)
+		list[0].node.SetReach(list[2].id, quorum.Down)
 		r := list[2].submit("set", "k", "v")
 		if tc.deliverAll(); !r.finished() || r.Err != nil || string(r.Out) != "OK" {
 			t.Errorf("finished: %v, reply %q, %v", r.finished(), r.Out, r.Err)

@@ -5,9 +5,8 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/cluster/vclock"
-	"kvstore/cluster/vclock/hlc"
 )
 
 // overtake holds back the messages of a's write until b has taken the lead and run an INCR. It returns the
@@ -36,7 +35,7 @@ func TestWriteThatMovedWithTheLeadStands(t *testing.T) {
 	for reply, write := range writes {
 		inLeadScene(t, func(s *leadScene) {
 			first := write(s.a, "100")
-			s.b.node.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, quorum.Suspect)
 			second := s.overtake(first)
 			if got := s.getFromAll(s.c, "k"); first.Err != nil || string(first.Out) != reply || string(second.Out) != "101" || got != "101" {
 				t.Errorf("the write replies %q, %v, want %q; INCR replies %q, and the value is %s", first.Out, first.Err, reply, second.Out, got)
@@ -48,7 +47,7 @@ func TestWriteThatMovedWithTheLeadStands(t *testing.T) {
 // If such a write has missed another one too, it does not run again: that would undo the increment.
 func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
 	inLeadScene(t, func(s *leadScene) {
-		s.b.node.SetReach(s.a.id, Slow)
+		s.b.node.SetReach(s.a.id, quorum.Slow)
 		missed := s.b.submit("set", "k", "50")
 		s.drop(s.b, s.a, wire.Replicate)
 		s.await(missed)
@@ -58,36 +57,4 @@ func TestWriteThatMovedWithTheLeadRunsOnce(t *testing.T) {
 			t.Errorf("GETSET replies %q, %v; INCR replies %q, and the value is %s", first.Out, first.Err, second.Out, got)
 		}
 	})
-}
-
-func TestContinues(t *testing.T) {
-	const sentAt, askedAt = 10, 20
-	event := func(kind vclock.Kind, node vclock.Incarnation, at hlc.Timestamp) vclock.Sibling {
-		return vclock.Sibling{Kind: kind, Dot: vclock.Dot{Node: node, Time: at}}
-	}
-	encode := func(siblings ...vclock.Sibling) []byte {
-		o := vclock.Object{Siblings: siblings}
-		for _, s := range siblings {
-			o.Context.Add(s.Dot)
-		}
-		return o.Append(nil)
-	}
-	own := event(vclock.String, 1, sentAt)
-	for _, c := range []struct {
-		name string
-		held []byte
-		want bool
-	}{
-		{"an increment", encode(own, event(vclock.Counter, 2, 21)), true},
-		{"increments of both holders", encode(own, event(vclock.Counter, 1, 11), event(vclock.Counter, 2, 21)), true},
-		{"an increment on a later value", encode(event(vclock.String, 2, 21), event(vclock.Counter, 2, 22)), true},
-		{"an increment from before the request", encode(own, event(vclock.Counter, 2, 19)), false},
-		{"a value beside it", encode(own, event(vclock.String, 2, 21)), false},
-		{"two later values", encode(event(vclock.String, 2, 21), event(vclock.String, 3, 22)), false},
-		{"no object", []byte{0xff}, false},
-	} {
-		if got := continues(c.held, encode(own), askedAt); got != c.want {
-			t.Errorf("%s: %v, want %v", c.name, got, c.want)
-		}
-	}
 }

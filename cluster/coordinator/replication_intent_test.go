@@ -9,6 +9,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -49,7 +50,7 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 
 // forgetHolder makes a node take the lead instead of sending its writes to the node that has it.
 func (s *leadScene) forgetHolder(n *testNode) {
-	n.node.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: EpochOf(s.ring), Partitions: []ring.Partition{s.partition}}})
+	n.node.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: quorum.EpochOf(s.ring), Partitions: []ring.Partition{s.partition}}})
 }
 
 // plainWrites are the ways to replace the value of "k" without reading it.
@@ -68,7 +69,7 @@ var plainWrites = map[string]func(n *testNode, value string) *clientRequest{
 func TestSetLastsBesideIncrOfAnotherNode(t *testing.T) {
 	for name, set := range plainWrites {
 		inLeadScene(t, func(s *leadScene) {
-			s.b.node.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, quorum.Suspect)
 			first := set(s.b, "100")
 			synctest.Wait()
 			s.deliverBetween(s.b, s.c)
@@ -90,16 +91,16 @@ func TestSetOfNewHolderReplacesMissedIncrements(t *testing.T) {
 			missed := s.a.submit("incr", "k")
 			s.drop(s.a, s.b, wire.Replicate)
 			s.await(missed)
-			s.b.node.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, quorum.Suspect)
 			s.forgetHolder(s.b)
 			r := set(s.b, "100")
 			s.await(r)
 			if stale, got := s.b.node.Metrics.StaleWrites.Load(), s.getFromAll(s.c, "k"); r.Err != nil || stale != 0 || got != "100" {
 				t.Errorf("%s: %v, %d stale writes, the value is %s", name, r.Err, stale, got)
 			}
-			s.b.node.SetReach(s.a.id, Up)
+			s.b.node.SetReach(s.a.id, quorum.Up)
 			s.b.node.Settle(s.partition, s.b.node.Disturbances(s.partition))
-			s.b.node.SetReach(s.a.id, Suspect)
+			s.b.node.SetReach(s.a.id, quorum.Suspect)
 			set(s.b, "200")
 			synctest.Wait()
 			if slices.ContainsFunc(s.takeAll(), func(e envelope) bool { return e.kind == wire.Read }) {
@@ -117,30 +118,30 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 		waits   bool
 	}{
 		{"at the holder", op.Quorum, func(s *leadScene) *testNode { return s.a }, false},
-		{"beside a suspect that answers", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Suspect); return s.b }, true},
-		{"below a majority", op.One, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Suspect); return s.b }, false},
+		{"beside a suspect that answers", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, quorum.Suspect); return s.b }, true},
+		{"below a majority", op.One, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, quorum.Suspect); return s.b }, false},
 		{"beside a silent node", op.Quorum, func(s *leadScene) *testNode {
-			s.silent[s.a.id] = silentAfter
-			s.b.node.SetReach(s.a.id, Suspect)
+			s.silent[s.a.id] = quorum.SilentAfter
+			s.b.node.SetReach(s.a.id, quorum.Suspect)
 			return s.b
 		}, false},
-		{"beside a slow node", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Slow); return s.b }, false},
-		{"beside a node that is down", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, Down); return s.b }, false},
+		{"beside a slow node", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, quorum.Slow); return s.b }, false},
+		{"beside a node that is down", op.Quorum, func(s *leadScene) *testNode { s.b.node.SetReach(s.a.id, quorum.Down); return s.b }, false},
 		{"beside a node that is down and asks for the lead", op.Quorum, func(s *leadScene) *testNode {
-			s.b.node.SetReach(s.a.id, Down)
+			s.b.node.SetReach(s.a.id, quorum.Down)
 			s.a.reconnect(s.c)
 			s.await(s.a.submit("incr", "k"))
 			return s.b
 		}, true},
 		{"in place of a replica that is up, while another one is down", op.Quorum, func(s *leadScene) *testNode {
-			s.b.node.SetReach(s.a.id, Suspect)
-			s.b.node.SetReach(s.c.id, Down)
+			s.b.node.SetReach(s.a.id, quorum.Suspect)
+			s.b.node.SetReach(s.c.id, quorum.Down)
 			return s.b
 		}, true},
 		{"just after the first connection", op.Quorum, func(s *leadScene) *testNode { s.start(s.a, s.b); return s.a }, true},
 		{"long after the first connection", op.Quorum, func(s *leadScene) *testNode {
 			s.start(s.a, s.b)
-			time.Sleep(silentAfter)
+			time.Sleep(quorum.SilentAfter)
 			return s.a
 		}, false},
 	} {
@@ -160,7 +161,7 @@ func TestWhichPlainWritesTakeTheirTurn(t *testing.T) {
 func (s *leadScene) start(n, connected *testNode) {
 	n.node.SetStarting(true)
 	n.setUnknown(s.b, s.c)
-	n.node.SetReach(connected.id, Up)
+	n.node.SetReach(connected.id, quorum.Up)
 }
 
 // A SET stops waiting for the lead when a replica that has to give it up falls silent.
@@ -169,8 +170,8 @@ func TestSetDoesNotWaitForSilentHolder(t *testing.T) {
 		s.a.node.Options.LeadsDue = func() {}
 		s.a.reconnect(s.c)
 		r := s.a.submit("set", "k", "v")
-		s.silent[s.b.id] = silentAfter
-		s.a.node.SetReach(s.b.id, Suspect)
+		s.silent[s.b.id] = quorum.SilentAfter
+		s.a.node.SetReach(s.b.id, quorum.Suspect)
 		if s.await(r); r.Err != nil {
 			t.Error(r.Err)
 		}
@@ -184,7 +185,7 @@ func TestLeadIsTakenFromStoppingHolder(t *testing.T) {
 		if err := s.a.StopLeading(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		s.b.node.SetReach(s.a.id, Suspect)
+		s.b.node.SetReach(s.a.id, quorum.Suspect)
 		r := s.b.submit("incr", "k")
 		if s.await(r); r.Err != nil || string(r.Out) != "2" {
 			t.Errorf("INCR replies %q, %v", r.Out, r.Err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -111,7 +112,7 @@ func TestWriteReachesReplicasWhenRelayFails(t *testing.T) {
 			t.Errorf("silent: %v", a.Err)
 		}
 		tc, _, leader, rest, a = setUp()
-		leader.node.SetReach(rest[0].id, Down)
+		leader.node.SetReach(rest[0].id, quorum.Down)
 		tc.deliverAll()
 		if !a.finished() || a.Err != nil {
 			t.Errorf("one replica out of reach: %v", a.Err)
@@ -151,7 +152,7 @@ func TestLevelsOfDataCentres(t *testing.T) {
 			for _, n := range tc.preferenceList("k") {
 				for _, d := range down {
 					if !slices.Contains(down, n) {
-						n.node.SetReach(d.id, Down)
+						n.node.SetReach(d.id, quorum.Down)
 					}
 				}
 			}
@@ -194,7 +195,7 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 				tc := newTestCluster(t, 6)
 				primary := tc.preferenceList("k")[0]
 				here, there := tc.replicasInDC("k", primary, true), tc.replicasInDC("k", primary, false)
-				reach := func(r Reach) {
+				reach := func(r quorum.Reach) {
 					for _, a := range here {
 						for _, b := range there {
 							a.node.SetReach(b.id, r)
@@ -203,7 +204,7 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 					}
 				}
 				levels := op.Levels{R: level, W: level, Timeout: time.Minute}
-				reach(Down)
+				reach(quorum.Down)
 				cut := here[0].submitAt(levels, "set", "k", "v")
 				tc.deliverBetween(here[0], here[1])
 				tc.deliverBetween(here[1], here[0])
@@ -211,9 +212,9 @@ func TestConditionSeesLocalWriteOfOtherDataCentre(t *testing.T) {
 					t.Fatalf("%v while the link is cut: %v", level, cut.Err)
 				}
 				tc.queue = nil // the third replica has not got the write
-				reach(Up)
-				primary.node.SetReach(here[0].id, Slow) // the other two are asked last
-				primary.node.SetReach(here[1].id, Slow)
+				reach(quorum.Up)
+				primary.node.SetReach(here[0].id, quorum.Slow) // the other two are asked last
+				primary.node.SetReach(here[1].id, quorum.Slow)
 				a := here[2].submitAt(levels, how.op, "k", "w")
 				tc.deliverAll()
 				if !a.finished() || a.Err != nil || string(a.Out) != how.want {

@@ -5,8 +5,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 )
 
 // A write that has passed over the first replica waits for its acknowledgement, unless that replica
@@ -14,7 +16,7 @@ import (
 // value otherwise.
 func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, reach := range []Reach{Suspect, Slow} {
+		for _, reach := range []quorum.Reach{quorum.Suspect, quorum.Slow} {
 			for entry := 1; entry < 3; entry++ {
 				tc := newTestCluster(t, 3, func(o *Options) { o.Defaults.Mode = op.Sloppy })
 				list := tc.preferenceList("k")
@@ -26,7 +28,7 @@ func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 				tc.deliverBetween(third, second)
 				tc.deliverBetween(second, third)
 				tc.deliverBetween(third, second)
-				if w.finished() != (reach == Slow && entry == 1) {
+				if w.finished() != (reach == quorum.Slow && entry == 1) {
 					t.Errorf("reach %d at %d: finished %v before the first replica has the write", reach, entry, w.finished())
 				}
 				if entry == 1 {
@@ -34,7 +36,7 @@ func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 				}
 				began := time.Now()
 				for !w.finished() {
-					time.Sleep(tick)
+					time.Sleep(inflight.Tick)
 					tc.deliverBetween(second, third)
 				}
 				if w.Err != nil || time.Since(began) > owner.PauseAfter*3/2 {

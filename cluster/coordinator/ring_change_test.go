@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -291,7 +292,7 @@ func TestRecountedWriteKeepsItsDeadline(t *testing.T) {
 		j := newTransferTest(t, 0)
 		j.adoptRing(j.rings[0], j.all()...)
 		w := j.from.submitAt(op.Levels{Timeout: time.Second}, "set", j.key, "v")
-		time.Sleep(fallbackAfter * 3 / 2) // no message is delivered
+		time.Sleep(quorum.FallbackAfter * 3 / 2) // no message is delivered
 		j.adoptRing(j.rings[1], j.from)
 		time.Sleep(2 * time.Second)
 		if synctest.Wait(); !w.finished() || w.Err != op.ErrTimeout {

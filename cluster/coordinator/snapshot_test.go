@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 )
@@ -34,7 +35,7 @@ func TestSnapshotGoesOnWithoutASilentSoftPrimary(t *testing.T) {
 			s.b.store.uncached, s.c.store.uncached = !cached, !cached
 			r := s.snapshot(s.c, op.Quorum, "get A1; get A3; get A2")
 			s.drop(s.c, s.a, wire.Branch)
-			time.Sleep(snapshotHedge + 2*tick)
+			time.Sleep(snapshotHedge + 2*inflight.Tick)
 			synctest.Wait()
 			if waited := s.expect(r, "x,,y,"); waited > 0 {
 				s.t.Errorf("the read has waited %v after its hedge", waited)

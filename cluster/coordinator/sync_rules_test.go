@@ -8,13 +8,14 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/key"
 )
 
-// The rules of sync.go. Without its rule, the read of each test returns an old value, or one that no
+// The rules of reads/sync.go. Without its rule, the read of each test returns an old value, or one that no
 // quorum holds.
 
 // holdWrite stops a write of "new" at p between storing and sending.
@@ -45,32 +46,6 @@ func TestRule1SyncWaitsForStoredWrites(t *testing.T) {
 			sc.counts(n, 1, 0)
 		})
 	}
-}
-
-func TestBarrierWaitsOnlyForEarlierWrites(t *testing.T) {
-	var sent []uint64
-	g := syncBarrier{send: func(m *syncMessage) { sent = append(sent, m.id) }}
-	want := func(ids ...uint64) {
-		t.Helper()
-		if !slices.Equal(sent, ids) {
-			t.Fatalf("sent %v, want %v", sent, ids)
-		}
-	}
-	first, second := g.enter(), g.enter()
-	g.pass(syncMessage{id: 1})
-	third := g.enter()
-	g.pass(syncMessage{id: 2})
-	g.leave(g.enter())
-	g.leave(second)
-	want()
-	g.leave(first)
-	want(1)
-	fourth := g.enter()
-	g.leave(third)
-	want(1, 2)
-	g.leave(fourth)
-	g.pass(syncMessage{id: 3})
-	want(1, 2, 3)
 }
 
 func TestRule2OnlySyncedPartitionsAreValidated(t *testing.T) {
@@ -129,10 +104,10 @@ func TestRule3BypassesReachTheFirstReplica(t *testing.T) {
 			sc.drop(sc.a, sc.p, wire.Sync)
 		},
 		"own write": func(sc *syncCluster) {
-			sc.a.node.SetReach(sc.p.id, Slow)
+			sc.a.node.SetReach(sc.p.id, quorum.Slow)
 			sc.expect(sc.a.submit("set", "k", "new"), "OK", sc.p)
 			sc.drop(sc.a, sc.p, wire.Replicate)
-			sc.a.node.SetReach(sc.p.id, Up)
+			sc.a.node.SetReach(sc.p.id, quorum.Up)
 		},
 		"full disk": func(sc *syncCluster) {
 			sc.writeWithoutA("new")
@@ -210,7 +185,7 @@ func TestRule7ALostConnectionIsABypass(t *testing.T) {
 			sc.writeWithoutA("new")
 			sc.drop(sc.p, sc.a, wire.Replicate)
 			list[noticing].Lost(list[1-noticing].id)
-			list[noticing].node.SetReach(list[1-noticing].id, Up)
+			list[noticing].node.SetReach(list[1-noticing].id, quorum.Up)
 			sc.expect(list[1-noticing].get(), "new")
 			sc.holds(sc.a, "new")
 		})
@@ -240,8 +215,8 @@ func TestRule8RingAndCopy(t *testing.T) {
 	t.Run("moving partition", func(t *testing.T) {
 		syncTest(t, func(_ *testing.T, sc *syncCluster) {
 			v := sc.a.node.View()
-			v.Moves = make([]move, sc.ring.Q)
-			v.Moves[sc.partition] = move{Pos: 2, Filling: true}
+			v.Moves = make([]quorum.Move, sc.ring.Q)
+			v.Moves[sc.partition] = quorum.Move{Pos: 2, Filling: true}
 			sc.expect(sc.a.get(), "old")
 			sc.counts(sc.a, 0, 1)
 		})

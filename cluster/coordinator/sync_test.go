@@ -9,7 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -93,7 +95,7 @@ func (sc *syncCluster) writeAtX(to *testNode) {
 
 func (sc *syncCluster) passOnFromX(to *testNode) {
 	to.Receive(sc.x.id, &wire.Message{
-		Kind: wire.Replicate, Flags: wire.NoAck, Epoch: EpochOf(sc.ring), Token: ring.TokenOf(0, []byte("k")), Key: []byte("k"), Object: sc.x.record(),
+		Kind: wire.Replicate, Flags: wire.NoAck, Epoch: quorum.EpochOf(sc.ring), Token: ring.TokenOf(0, []byte("k")), Key: []byte("k"), Object: sc.x.record(),
 	})
 }
 
@@ -184,13 +186,6 @@ func TestSyncOfFourReplicas(t *testing.T) {
 	})
 }
 
-func TestRelayedReplicasAreNotOrdered(t *testing.T) {
-	p := placement{DCs: [maxGroups]uint64{0b00101, 0b01010, 0b10000}, NumDCs: 3}
-	if got := p.orderedPositions(); got != 0b10101 {
-		t.Errorf("%05b", got)
-	}
-}
-
 func TestWithoutSyncsPeersAreAskedKeyByKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3, func(o *Options) { o.Syncs = false })
@@ -238,12 +233,12 @@ func TestReadsOfALateSyncAskAnotherReplica(t *testing.T) {
 			sc.a.submit("get", "k")
 		}
 		last := sc.a.get()
-		time.Sleep(defaultHedgeDelay + 3*tick)
+		time.Sleep(quorum.DefaultHedgeDelay + 3*inflight.Tick)
 		sc.expect(first, "old", sc.p)
 		sc.counts(sc.a, 0, hedgeFree)
-		time.Sleep(fallbackAfter)
+		time.Sleep(quorum.FallbackAfter)
 		sc.expect(last, "old", sc.p)
-		time.Sleep(silentAfter)
+		time.Sleep(quorum.SilentAfter)
 		if len(silent) != 1 || <-silent != sc.p.id || sc.a.node.Waiting() != 0 {
 			t.Error("the silent peer was not reported once, or the batch still waits")
 		}
@@ -265,7 +260,7 @@ func TestReadsFallBackWhenNoAnswerCanCome(t *testing.T) {
 			return nil
 		}
 		r := sc.a.get()
-		time.Sleep(3 * tick)
+		time.Sleep(3 * inflight.Tick)
 		sc.expect(r, "old")
 	})
 	syncTest(t, func(t *testing.T, sc *syncCluster) {

@@ -7,32 +7,6 @@ import (
 	"kvstore/cluster/op"
 )
 
-func TestOverlap(t *testing.T) {
-	two := placement{N: 6, Local: 0b000111, NumDCs: 2} // three replicas in each of two data centres
-	one := placement{N: 3, Local: 0b111, NumDCs: 1}
-	for _, c := range []struct {
-		p    *placement
-		r, w op.Level
-		want bool
-	}{
-		{&one, op.Quorum, op.Quorum, true},
-		{&one, op.One, op.Quorum, false},
-		{&one, op.One, op.All, true},
-		{&one, op.LocalQuorum, op.LocalQuorum, true},
-		{&two, op.Quorum, op.Quorum, true},
-		{&two, op.LocalQuorum, op.LocalQuorum, true},
-		{&two, op.LocalQuorum, op.LocalOne, false},
-		{&two, op.LocalQuorum, op.EachQuorum, true},
-		{&two, op.LocalQuorum, op.Quorum, false}, // only one of the four acknowledgements may be local
-		{&two, op.LocalOne, op.All, true},
-		{&two, op.LocalOne, op.Quorum, false},
-	} {
-		if got := c.p.Overlap(c.r, c.w); got != c.want {
-			t.Errorf("%v + %v of %d: %v", c.r, c.w, c.p.N, got)
-		}
-	}
-}
-
 // local_quorum counts the data centre of the node that the client is connected to, wherever the
 // soft primary is.
 func TestLocalWriteCountsDataCentreOfEntryNode(t *testing.T) {

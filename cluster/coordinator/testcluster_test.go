@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -125,7 +126,7 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		node.Coordinator = New(o)
 		t.Cleanup(func() { node.stop(); rep.Close() })
 		for _, other := range members {
-			node.node.SetReach(other.ID, Up)
+			node.node.SetReach(other.ID, quorum.Up)
 		}
 		node.SetRing(r, true)
 		tc.nodes[m.ID] = node
@@ -260,12 +261,12 @@ func (tc *testCluster) storeAtOne(n *testNode, key, value string) {
 func (tc *testCluster) whileIsolated(n *testNode, f func()) {
 	for id := range tc.nodes {
 		if id != n.id {
-			n.node.SetReach(id, Down)
+			n.node.SetReach(id, quorum.Down)
 		}
 	}
 	f()
 	for id := range tc.nodes {
-		n.node.SetReach(id, Up)
+		n.node.SetReach(id, quorum.Up)
 	}
 }
 
@@ -309,7 +310,7 @@ func (tc *testCluster) takeDown(nodes ...*testNode) {
 func (tc *testCluster) bringUp(nodes ...*testNode) {
 	for _, n := range nodes {
 		for _, other := range tc.nodes {
-			other.node.SetReach(n.id, Up)
+			other.node.SetReach(n.id, quorum.Up)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 )
 
@@ -74,7 +75,7 @@ func TestFailedTransactionLeavesNoPages(t *testing.T) {
 func TestUnreadPagesExpire(t *testing.T) {
 	inLongScene(t, func(s *txnScene, p *longPrograms) {
 		s.expect(s.run(s.a, "get A1"), ",")
-		time.Sleep(replyIdle + tick)
+		time.Sleep(replyIdle + inflight.Tick)
 		if _, _, err := s.a.Rest(*p.ticket.Load()).Next(s.t.Context()); err == nil {
 			s.t.Error("the pages are still there")
 		}

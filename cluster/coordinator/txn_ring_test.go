@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -52,7 +53,7 @@ func TestProbeHoldsUpNoRing(t *testing.T) {
 		s.a.node.Note(owner.Stale, partition)
 		r := s.run(s.a, "incr A1")
 		began := time.Now()
-		if s.a.Yield(EpochOf(s.ring), []ring.Partition{partition}); time.Since(began) > 0 || r.finished() {
+		if s.a.Yield(quorum.EpochOf(s.ring), []ring.Partition{partition}); time.Since(began) > 0 || r.finished() {
 			t.Errorf("the ring has waited %v; the transaction has ended: %v", time.Since(began), r.finished())
 		}
 		s.expect(r, "1,")
@@ -99,7 +100,7 @@ func TestQueuedTransactionRunsAtThePresentPrimaries(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.run(s.a, "incr A1; sleep 100ms")
 		r := s.run(s.a, "incr A1; incr B1")
-		s.a.node.SetReach(s.b.id, Suspect)
+		s.a.node.SetReach(s.b.id, quorum.Suspect)
 		time.Sleep(150 * time.Millisecond)
 		s.expect(r, "2,1,")
 		if s.b.node.Incarnation(s.b.node.View(), 0) == s.a.object(s.tags.Replace("B1")).NewestDot().Node {

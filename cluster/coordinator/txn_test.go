@@ -12,9 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
-	"kvstore/cluster/replica"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -225,11 +226,11 @@ func TestTransactionMeetsAnUnseenWrite(t *testing.T) {
 		"get A1; set A2 new":     op.ErrTimeout,
 	} {
 		inTxnScene(t, func(s *txnScene) {
-			s.b.node.SetReach(s.a.id, Down)
-			s.c.node.SetReach(s.a.id, Down)
+			s.b.node.SetReach(s.a.id, quorum.Down)
+			s.c.node.SetReach(s.a.id, quorum.Down)
 			s.expect(s.plain(s.b, "set A1 unseen"), "OK")
 			s.bringUp(s.a)
-			time.Sleep(tick)
+			time.Sleep(inflight.Tick)
 			if s.expect(s.run(s.a, program), want); want == "OK,OK," {
 				s.holds(s.b, "A1", "new")
 			}
@@ -285,7 +286,7 @@ func TestQueuedScriptsDelayTransactionsOnce(t *testing.T) {
 			}
 			for _, r := range scripts {
 				for s.flow(); !r.finished(); s.flow() {
-					time.Sleep(tick)
+					time.Sleep(inflight.Tick)
 				}
 			}
 		})
@@ -323,7 +324,7 @@ func TestUndeclaredKeysInOppositeOrder(t *testing.T) {
 }
 
 func TestClaimsEndWithoutTheirNode(t *testing.T) {
-	for lost, most := range map[bool]time.Duration{true: 0, false: commitLease + tick} {
+	for lost, most := range map[bool]time.Duration{true: 0, false: writes.CommitLease + inflight.Tick} {
 		inTxnScene(t, func(s *txnScene) {
 			r := s.run(s.a, "incr A1; incr B1")
 			s.exchange(2)
@@ -366,7 +367,7 @@ func TestWriteOfAnotherNodeDuringTheCommit(t *testing.T) {
 		s.exchange(2)
 		commit, _ := s.take(s.a, s.b, wire.Branch)
 		s.flow()
-		time.Sleep(tick)
+		time.Sleep(inflight.Tick)
 		key := s.tags.Replace("B1")
 		s.whileIsolated(s.c, func() { s.storeAtOne(s.c, key, "other") })
 		s.getFromAll(s.c, key)
@@ -425,35 +426,13 @@ func TestTransactionsKeepToTheirLevels(t *testing.T) {
 	})
 }
 
-func FuzzTransactionBodies(f *testing.F) {
-	ops := map[string]*op.Op{"get": {Name: "get"}}
-	f.Add(appendEntry(nil, wire.Covering, replica.Key{DB: 1, Name: []byte("k")}, []byte("object")))
-	f.Add(appendStep(nil, &op.Step{Op: ops["get"], Key: []byte("k"), Args: [][]byte{{}, {1}}}))
-	f.Fuzz(func(t *testing.T, body []byte) {
-		r := codec.NewReader(body)
-		if flags, key, object := readEntry(&r); !r.Failed() {
-			again := codec.NewReader(appendEntry(nil, flags, key, object))
-			if f, k, o := readEntry(&again); f != flags || k.Token != key.Token || !bytes.Equal(o, object) || again.More() {
-				t.Errorf("entry %v %v %q comes back as %v %v %q", flags, key, object, f, k, o)
-			}
-		}
-		r = codec.NewReader(body)
-		if s := readStep(&r, ops); !r.Failed() {
-			again := codec.NewReader(appendStep(nil, s))
-			if got := readStep(&again, ops); got.Op != s.Op || !slices.EqualFunc(got.Args, s.Args, bytes.Equal) {
-				t.Errorf("step %v comes back as %v", s, got)
-			}
-		}
-	})
-}
-
 // The report lets the next run take another soft primary while the transaction has time left.
 func TestSilentNodeOfABranchIsReportedEarly(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		var reported atomic.Uint64
 		s.a.node.Options.TimedOut = func(id ring.NodeID) time.Duration { reported.Store(uint64(id)); return 0 }
 		r := s.run(s.a, "incr A1; incr B1")
-		if time.Sleep(silentAfter + tick); ring.NodeID(reported.Load()) != s.b.id {
+		if time.Sleep(quorum.SilentAfter + inflight.Tick); ring.NodeID(reported.Load()) != s.b.id {
 			s.t.Errorf("node %d is reported", reported.Load())
 		}
 		s.expect(r, "1,1,")

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -37,7 +39,7 @@ func TestUnfilledCopyAnswersNoReads(t *testing.T) {
 			// With another replica down, too few copies are complete.
 			for _, n := range list {
 				if n != lost && n != list[(role+1)%3] {
-					n.node.SetReach(list[(role+1)%3].id, Down)
+					n.node.SetReach(list[(role+1)%3].id, quorum.Down)
 					a := n.submit("get", "k")
 					tc.deliverAll()
 					if !a.finished() || !errors.Is(a.Err, op.ErrNoQuorum) {
@@ -64,23 +66,23 @@ func TestSettlePartition(t *testing.T) {
 		n, other := tc.preferenceList("k")[0], tc.preferenceList("k")[1]
 		p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		unsettled := func() bool { return n.node.IsUnsettled(p) }
-		n.node.SetReach(other.id, Down)
-		n.node.SetReach(other.id, Up)
+		n.node.SetReach(other.id, quorum.Down)
+		n.node.SetReach(other.id, quorum.Up)
 		if !unsettled() {
 			t.Fatal("the partition is settled after a replica came back")
 		}
 		before := n.node.Disturbances(p)
-		n.node.SetReach(other.id, Down)
+		n.node.SetReach(other.id, quorum.Down)
 		n.node.Settle(p, n.node.Disturbances(p))
 		if !unsettled() {
 			t.Error("settled while a replica is down")
 		}
-		n.node.SetReach(other.id, Slow)
+		n.node.SetReach(other.id, quorum.Slow)
 		n.node.Settle(p, n.node.Disturbances(p))
 		if !unsettled() {
 			t.Error("settled while a replica is avoided")
 		}
-		n.node.SetReach(other.id, Up)
+		n.node.SetReach(other.id, quorum.Up)
 		n.node.Settle(p, before)
 		if !unsettled() {
 			t.Error("settled by a comparison that began before")
@@ -163,18 +165,18 @@ func TestConditionSeesWriteOfAnyQuorum(t *testing.T) {
 				if filling {
 					writer, without = list[0], list[1]
 				}
-				writer.node.SetReach(without.id, Down)
+				writer.node.SetReach(without.id, quorum.Down)
 				set := writer.submit("set", "k", "v")
 				tc.deliverAll()
 				if !set.finished() || set.Err != nil {
 					t.Fatal(set.Err)
 				}
-				writer.node.SetReach(without.id, Up)
+				writer.node.SetReach(without.id, quorum.Up)
 				if filling {
 					list[0].loseCopies()
 				} else { // the node may have missed a write
-					list[0].node.SetReach(writer.id, Down)
-					list[0].node.SetReach(writer.id, Up)
+					list[0].node.SetReach(writer.id, quorum.Down)
+					list[0].node.SetReach(writer.id, quorum.Up)
 				}
 				r := list[0].submitAt(op.Levels{W: w}, "setxx", "k", "w")
 				tc.deliverAll()
@@ -233,8 +235,8 @@ func TestUnfilledCopyReplacesNoUnseenVersion(t *testing.T) {
 // the writes of that time.
 func TestAvoidedNodeIsUnsettled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, stepBack := range map[string]func(*nodeState, bool){
-			"strained": (*nodeState).SetStrained, "slow disk": (*nodeState).SetSlowDisk,
+		for name, stepBack := range map[string]func(*nodestate.Node, bool){
+			"strained": (*nodestate.Node).SetStrained, "slow disk": (*nodestate.Node).SetSlowDisk,
 		} {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
@@ -242,8 +244,8 @@ func TestAvoidedNodeIsUnsettled(t *testing.T) {
 			stepBack(avoided.node, true)
 			p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 			avoided.node.Settle(p, avoided.node.Disturbances(p)) // other replicas go on to write
-			writer.node.SetReach(avoided.id, Slow)
-			third.node.SetReach(avoided.id, Slow)
+			writer.node.SetReach(avoided.id, quorum.Slow)
+			third.node.SetReach(avoided.id, quorum.Slow)
 			w := writer.submit("set", "k", "v")
 			tc.deliverBetween(writer, third)
 			tc.deliverBetween(third, writer)

@@ -6,39 +6,9 @@ import (
 	"testing/synctest"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
 )
-
-func TestPairCountsAsOnePosition(t *testing.T) {
-	p := placement{N: 3, NumDCs: 1, Pair: pair{replica: 0b010, partner: 0b1000}}
-	for _, c := range []struct {
-		level         op.Level
-		ok, bad       uint64
-		met, hopeless bool
-	}{
-		{op.Quorum, 0b0101, 0, true, false},
-		{op.Quorum, 0b0011, 0, false, false},
-		{op.Quorum, 0b1001, 0, false, false},
-		{op.Quorum, 0b1011, 0, true, false},
-		{op.Quorum, 0b1010, 0, false, false},
-		{op.One, 0b1010, 0, true, false},
-		{op.One, 0b1000, 0, false, false},
-		{op.All, 0b0111, 0, false, false},
-		{op.All, 0b1111, 0, true, false},
-		{op.All, 0b0001, 0b1000, false, true},
-		{op.Quorum, 0b0001, 0b1000, false, false},
-		{op.Quorum, 0b0001, 0b1100, false, true},
-	} {
-		w, _ := newWriteTally(c.level, &p)
-		w.OK, w.Bad = c.ok, c.bad
-		if w.Met() != c.met || w.Hopeless() != c.hopeless {
-			t.Errorf("%v with %04b and without %04b: met %v, hopeless %v", c.level, c.ok, c.bad, w.Met(), w.Hopeless())
-		}
-		if r, _ := newTally(c.level, &p); r.Pair != (pair{}) {
-			t.Error("the tally of a read has a pair")
-		}
-	}
-}
 
 // The partner gets all writes, and its replica counts once both have acknowledged. In strict mode,
 // a partner that is down costs an acknowledgement. In sloppy mode, a fallback or a hint replaces
@@ -65,7 +35,7 @@ func TestWritesGoToPartner(t *testing.T) {
 				}
 				j.deliverAll()
 				for _, n := range j.all() {
-					n.node.SetReach(partner.id, Down)
+					n.node.SetReach(partner.id, quorum.Down)
 				}
 				a = primary.submitAt(op.Levels{W: op.All, Mode: mode}, "set", j.key, "w")
 				j.deliverAll()

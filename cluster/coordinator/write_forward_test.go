@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
@@ -17,8 +19,8 @@ import (
 // another replica. Afterwards it runs them itself again.
 func TestAvoidedNodeForwardsItsWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, stepBack := range map[string]func(*nodeState, bool){
-			"strained": (*nodeState).SetStrained, "slow disk": (*nodeState).SetSlowDisk,
+		for name, stepBack := range map[string]func(*nodestate.Node, bool){
+			"strained": (*nodestate.Node).SetStrained, "slow disk": (*nodestate.Node).SetSlowDisk,
 		} {
 			tc := newTestCluster(t, 3)
 			list := tc.preferenceList("k")
@@ -98,7 +100,7 @@ func TestForwardEndsWhenSoftPrimaryIsSilent(t *testing.T) {
 		if <-asked; r.finished() {
 			t.Fatal("given up although the node shows signs of life")
 		}
-		quiet.Store(int64(abandonAfter))
+		quiet.Store(int64(quorum.AbandonAfter))
 		<-r.done
 		if !errors.Is(r.Err, op.ErrTimeout) || entry.node.Metrics.AbandonedForwards.Load() != 1 {
 			t.Fatalf("ended with %v", r.Err)

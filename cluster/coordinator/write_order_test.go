@@ -9,8 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -86,7 +89,7 @@ func (p *pipelinedClient) catchUp() {
 
 // wroteNothing reports whether an error says that nothing was written.
 func wroteNothing(err error) bool {
-	return err == op.ErrNoQuorum || err == op.ErrNotReady || err == op.ErrOverloaded || mayGoOn(err)
+	return err == op.ErrNoQuorum || err == op.ErrNotReady || err == op.ErrOverloaded || message.IsDiskRefusal(err)
 }
 
 // check compares the replies and the final value with those of a single node.
@@ -182,7 +185,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 				case n <= 24:
 					full.store.failWrites(nil)
 				case n == 26 && flips:
-					some.node.SetReach(p.all()[p.rand.IntN(5)].id, []Reach{Slow, Up, Unknown}[p.rand.IntN(3)])
+					some.node.SetReach(p.all()[p.rand.IntN(5)].id, []quorum.Reach{quorum.Slow, quorum.Up, quorum.Unknown}[p.rand.IntN(3)])
 				case n == 27 && flips && !slices.ContainsFunc(p.calls, func(a *clientRequest) bool { return !a.finished() }):
 					p.at = some
 				case n == 28 && stops && some != p.at:
@@ -195,7 +198,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 				case n == 25:
 					for p.fetchRing() {
 					}
-					time.Sleep(tick)
+					time.Sleep(inflight.Tick)
 				default:
 					if !p.deliverOne() {
 						time.Sleep(time.Millisecond)
@@ -205,7 +208,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 			full.store.failWrites(nil)
 			for _, n := range p.all() {
 				for _, other := range p.all() {
-					n.node.SetReach(other.id, Up)
+					n.node.SetReach(other.id, quorum.Up)
 				}
 			}
 			p.adoptRing(p.rings[len(p.rings)-1], p.all()...)
@@ -238,7 +241,7 @@ func TestWriteDoesNotFollowOnAnotherPath(t *testing.T) {
 		if a := follow(); a.finished() {
 			t.Fatalf("two writes to one node: the second ends with %v", a.Err)
 		}
-		entry.node.SetReach(primary.id, Slow)
+		entry.node.SetReach(primary.id, quorum.Slow)
 		if a := follow(); !a.finished() || a.Err != op.ErrBehind {
 			t.Fatalf("the first write is at another node: the second finished %v, %v", a.finished(), a.Err)
 		}
@@ -263,8 +266,8 @@ func TestNoWriteOvertakesHeldWrite(t *testing.T) {
 		if known.Err != nil {
 			t.Fatal(known.Err)
 		}
-		entry.node.SetReach(primary.id, Unknown)
-		entry.node.SetReach(list[1].id, Unknown)
+		entry.node.SetReach(primary.id, quorum.Unknown)
+		entry.node.SetReach(list[1].id, quorum.Unknown)
 		first := entry.submit("set", "k", "1")
 		second := &clientRequest{done: make(chan struct{})}
 		second.Op, second.Key, second.Owner = entry.node.Options.Ops["set"], []byte("k"), second
@@ -276,7 +279,7 @@ func TestNoWriteOvertakesHeldWrite(t *testing.T) {
 			close(sent)
 			return nil
 		}
-		entry.node.SetReach(primary.id, Up)
+		entry.node.SetReach(primary.id, quorum.Up)
 		<-sent
 		if !second.finished() || second.Err != op.ErrBehind {
 			t.Errorf("the second write overtakes the first: finished %v, %v", second.finished(), second.Err)

@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -45,7 +46,7 @@ func TestStrictModeSeesAcknowledgedWrite(t *testing.T) {
 		tc := newTestCluster(t, 3)
 		list := tc.preferenceList("k")
 		primary, second, third := list[0], list[1], list[2]
-		second.node.SetReach(primary.id, Down) // the two disagree about which nodes are up
+		second.node.SetReach(primary.id, quorum.Down) // the two disagree about which nodes are up
 		b := second.submit("setnx", "k", "b")
 		for !b.finished() { // the first replica gets no messages
 			tc.deliverBetween(second, third)
@@ -83,7 +84,7 @@ func TestQuorumIsMajorityAfterListChanged(t *testing.T) {
 	})
 	for n := 1; n < ring.MaxReplicas; n++ {
 		for _, pair := range [][2]int{{n, n + 1}, {n + 1, n}} {
-			written, read := pair[0]/2+1, int(readLevel(pair[1], pair[1]/2+1))
+			written, read := pair[0]/2+1, int(quorum.ReadLevel(pair[1], pair[1]/2+1))
 			if written+read <= n+1 {
 				t.Errorf("%d of %d replicas have a write, and %d of %d are read: these need not meet", written, pair[0], read, pair[1])
 			}

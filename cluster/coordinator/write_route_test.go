@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 )
@@ -69,7 +70,7 @@ func TestLargeWriteIsRoutedAgain(t *testing.T) {
 		if err := list[0].StopLeading(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		w := list[2].submit("set", "k", strings.Repeat("v", 2*maxKept))
+		w := list[2].submit("set", "k", strings.Repeat("v", 2*inflight.MaxKept))
 		if tc.deliverUntil(w); w.Err != nil {
 			t.Error(w.Err)
 		}

@@ -8,7 +8,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -85,17 +87,17 @@ func playSteps(t *testing.T, levels op.Levels, steps []string) {
 			case "epoch":
 				answer.Status = wire.WrongEpoch
 			case "newer":
-				answer.Status, answer.Epoch = wire.WrongEpoch, EpochOf(tc.ring)+1
+				answer.Status, answer.Epoch = wire.WrongEpoch, quorum.EpochOf(tc.ring)+1
 			}
 			switch kind {
 			case "lost":
 				ws[0].Lost(ids[0], from.id)
 			case "late":
-				ws[0].Wake(ids[0], timerSilent)
+				ws[0].Wake(ids[0], inflight.WakeSilent)
 			case "ring":
-				ws[0].Wake(ids[0], timerRing)
+				ws[0].Wake(ids[0], inflight.WakeRing)
 			case "deadline":
-				ws[0].Wake(ids[0], timerDeadline)
+				ws[0].Wake(ids[0], inflight.WakeDeadline)
 			default:
 				ws[0].Receive(ids[0], from.id, &answer)
 			}

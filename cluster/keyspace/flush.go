@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -49,7 +49,7 @@ func (k *Keyspace) Flush(ctx context.Context, db int) error {
 			return op.ErrNotReady
 		}
 		newest, from, err := k.flushMembers(ctx, r, body)
-		if err != nil || newest <= coordinator.EpochOf(r) {
+		if err != nil || newest <= quorum.EpochOf(r) {
 			return err
 		}
 		// A node may have joined, and copied keys from a member before that member flushed.
@@ -111,7 +111,7 @@ func (k *Keyspace) awaitConnected(ctx context.Context, id ring.NodeID) bool {
 }
 
 // flushAt flushes at another node. It returns the epoch of that node's ring then (see
-// coordinator.EpochOf): 8 bytes, big endian.
+// quorum.EpochOf): 8 bytes, big endian.
 func (k *Keyspace) flushAt(ctx context.Context, id ring.NodeID, body []byte) (ring.Epoch, error) {
 	answer, err := k.o.Calls.Ask(ctx, id, call.Flush, body)
 	if err == nil && len(answer) != 8 {
@@ -128,7 +128,7 @@ func (k *Keyspace) serveFlush(_ context.Context, _ ring.NodeID, body []byte) ([]
 	if err := k.flushHere(body); err != nil {
 		return nil, err
 	}
-	return binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(k.o.Ring()))), nil
+	return binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(k.o.Ring()))), nil
 }
 
 // flushHere flushes databases at this node. The body is

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -40,9 +40,9 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode op.Mode) (usa
 		switch reach := k.o.Requests.ReachOf(id); {
 		case id == k.o.Self:
 			usable = slices.Insert(usable, 0, id)
-		case reach >= coordinator.Slow:
+		case reach >= quorum.Slow:
 			usable = append(usable, id)
-		case reach == coordinator.Unknown:
+		case reach == quorum.Unknown:
 			unknown = true
 		}
 	}
@@ -55,9 +55,9 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode op.Mode) (usa
 			break
 		}
 		switch reach := k.o.Requests.ReachOf(id); {
-		case id == k.o.Self, reach >= coordinator.Slow:
+		case id == k.o.Self, reach >= quorum.Slow:
 			usable = append(usable, id)
-		case reach == coordinator.Unknown:
+		case reach == quorum.Unknown:
 			return usable, true
 		}
 	}

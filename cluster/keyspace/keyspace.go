@@ -25,7 +25,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -41,13 +41,13 @@ type Options struct {
 	Ring     func() *ring.Ring
 	Store    engine.Store
 	Replica  *replica.Replica
-	Requests *coordinator.Node
+	Requests *nodestate.Node
 	Clock    *hlc.Clock
 	// Now is the physical clock, by which keys expire.
 	Now func() time.Time
 	// Commit brings the log where acknowledgements may leave.
 	Commit func() error
-	// AwaitRing waits until this node goes by a ring of an epoch (see coordinator.EpochOf) that
+	// AwaitRing waits until this node goes by a ring of an epoch (see quorum.EpochOf) that
 	// another node has.
 	AwaitRing func(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error)
 	// Dead reports whether a node is known to be dead.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
@@ -126,7 +126,7 @@ func (k *Keyspace) sameReplicas(r *ring.Ring, t ring.Token) ring.Token {
 	p := r.PartitionOf(t)
 	set := r.Replicas(p)
 	all := !slices.ContainsFunc(set, func(id ring.NodeID) bool {
-		return id != k.o.Self && k.o.Requests.ReachOf(id) < coordinator.Slow
+		return id != k.o.Self && k.o.Requests.ReachOf(id) < quorum.Slow
 	})
 	for all && int(p)+1 < r.Q && sameNodes(r.Replicas(p+1), set) {
 		p++

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/consensus"
 	"kvstore/cluster/rpc/call"
@@ -174,7 +174,7 @@ func (a *adder) addFrozen(ctx context.Context, m ring.Member) (*ring.Ring, error
 				if r.Member(m.ID) != nil {
 					return r, nil
 				}
-				if coordinator.EpochOf(r) != coordinator.EpochOf(base) {
+				if quorum.EpochOf(r) != quorum.EpochOf(base) {
 					return nil, errThawed
 				}
 				if time.Since(began) > freezeUse {
@@ -182,12 +182,12 @@ func (a *adder) addFrozen(ctx context.Context, m ring.Member) (*ring.Ring, error
 				}
 				next, _, err := ring.Build(r, a.withWaiting(r, m), ring.Options{})
 				if err == nil {
-					proposed = coordinator.EpochOf(r)
+					proposed = quorum.EpochOf(r)
 				}
 				return refuse(next, err)
 			})
 		}
-		if err != nil && proposed != coordinator.EpochOf(base) {
+		if err != nil && proposed != quorum.EpochOf(base) {
 			// A change that was proposed and not decided may still be completed by any voter.
 			// Members must not take writes before that is settled, so the promise is given back
 			// only if nothing was proposed. A member that does not hear this ends its promise by

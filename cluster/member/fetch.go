@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -27,7 +27,7 @@ type fetcher struct {
 // aheadNode is a node whose messages are of a newer ring than this node's.
 type aheadNode struct {
 	id    ring.NodeID
-	epoch ring.Epoch // see coordinator.EpochOf
+	epoch ring.Epoch // see quorum.EpochOf
 }
 
 const (
@@ -113,7 +113,7 @@ func (f *fetcher) sync(peers *gossip.Members) error {
 		}
 	}
 	a, r := f.newest.Load(), f.ring.Load()
-	if a == nil || r != nil && a.epoch <= coordinator.EpochOf(r) {
+	if a == nil || r != nil && a.epoch <= quorum.EpochOf(r) {
 		return nil
 	}
 	for _, m := range peers.Members() {
@@ -151,12 +151,12 @@ func (f *fetcher) fetch(m gossip.Meta) error {
 // adoptAgain is the time between looks for a ring that await waits for.
 const adoptAgain = 10 * time.Millisecond
 
-// await waits until this node goes by a ring of an epoch (see coordinator.EpochOf) that another
+// await waits until this node goes by a ring of an epoch (see quorum.EpochOf) that another
 // node has.
 func (f *fetcher) await(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error) {
 	for {
 		r := f.ring.Load()
-		if r != nil && coordinator.EpochOf(r) >= epoch {
+		if r != nil && quorum.EpochOf(r) >= epoch {
 			return r, nil
 		}
 		f.newerRing(from, epoch)

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -33,7 +33,7 @@ type freeze struct {
 
 	mu       sync.Mutex           // held while the promise is stored
 	frozen   bool                 // guarded by mu
-	epoch    ring.Epoch           // guarded by mu: of the ring for which the promise was made; see coordinator.EpochOf
+	epoch    ring.Epoch           // guarded by mu: of the ring for which the promise was made; see quorum.EpochOf
 	deadline time.Time            // guarded by mu: when the promise ends by itself
 	asked    map[ring.NodeID]bool // guarded by mu: the nodes that have the promise
 	adopted  time.Time            // guarded by mu: when the ring last changed
@@ -71,7 +71,7 @@ func (f *freeze) handle() {
 func (f *freeze) ask(ctx context.Context, r *ring.Ring, method call.Method) error {
 	ctx, cancel := context.WithTimeout(ctx, freezeWithin)
 	defer cancel()
-	body := binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(r)))
+	body := binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(r)))
 	if _, err := f.calls.Ask(ctx, f.self, method, body); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (f *freeze) serveFreeze(_ context.Context, from ring.NodeID, body []byte) (
 	switch r := f.ring.Load(); {
 	case r == nil:
 		return nil, fmt.Errorf("%w: node %s has no ring", errThawed, f.o.Self.Name)
-	case coordinator.EpochOf(r) != epoch:
+	case quorum.EpochOf(r) != epoch:
 		return nil, fmt.Errorf("%w: node %s has the ring of generation %d, epoch %d", errThawed, f.o.Self.Name, r.Generation, r.Epoch)
 	}
 	if !f.o.Replica.Freeze() {
@@ -177,7 +177,7 @@ func (f *freeze) changed() {
 
 // thaw ends a promise for an older ring than r.
 func (f *freeze) thaw(r *ring.Ring) {
-	f.end(func() bool { return f.epoch < coordinator.EpochOf(r) })
+	f.end(func() bool { return f.epoch < quorum.EpochOf(r) })
 }
 
 // end takes writes again if over says that the promise has ended. It calls over with mu held.
@@ -210,9 +210,9 @@ func (f *freeze) resume(r *ring.Ring) error {
 		return err
 	}
 	if epoch == 0 {
-		epoch = coordinator.EpochOf(r) // the file is damaged, and may be for this ring
+		epoch = quorum.EpochOf(r) // the file is damaged, and may be for this ring
 	}
-	if epoch != coordinator.EpochOf(r) || !f.o.Replica.Freeze() {
+	if epoch != quorum.EpochOf(r) || !f.o.Replica.Freeze() {
 		f.forget()
 		return nil
 	}
@@ -243,7 +243,7 @@ func (f *freeze) run() {
 		// After this the proposed change is chosen, or another successor is. It is not enough to
 		// see that nothing was chosen yet: a voter that has accepted the change may be asked later.
 		_, err := f.change(f.work.Context(), func(r *ring.Ring) (*ring.Ring, error) {
-			if coordinator.EpochOf(r) != epoch {
+			if quorum.EpochOf(r) != epoch {
 				return r, nil
 			}
 			return ring.Renew(r)

@@ -120,7 +120,7 @@ func (m *Member) Rejoins() bool { return m.ending.rejoins.Load() }
 // NewerRing has the node fetch the ring of another node, which has a higher epoch.
 func (m *Member) NewerRing(id ring.NodeID, epoch ring.Epoch) { m.fetcher.newerRing(id, epoch) }
 
-// Await waits until this node goes by a ring of an epoch (see coordinator.EpochOf) that another
+// Await waits until this node goes by a ring of an epoch (see quorum.EpochOf) that another
 // node has.
 func (m *Member) Await(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error) {
 	return m.fetcher.await(ctx, from, epoch)

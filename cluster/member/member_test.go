@@ -9,10 +9,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/internal/work"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
@@ -32,18 +32,18 @@ type lone struct {
 	stop func()
 }
 
-func (*lone) Appoint(_, _ *ring.Ring) error           { return nil }
-func (n *lone) Follow(_, r *ring.Ring) error          { n.View.Store(r); return nil }
-func (*lone) Move()                                   {}
-func (*lone) Abandon() error                          { return nil }
-func (*lone) Proven()                                 {}
-func (*lone) ReachOf(ring.NodeID) coordinator.Reach   { return coordinator.Unknown }
-func (*lone) SetReach(ring.NodeID, coordinator.Reach) {}
-func (*lone) SetStarting(bool)                        {}
-func (*lone) Heartbeat()                              {}
-func (*lone) Pauses() uint64                          { return 0 }
-func (*lone) SetBehind(bool)                          {}
-func (*lone) HasGaps() bool                           { return false }
+func (*lone) Appoint(_, _ *ring.Ring) error      { return nil }
+func (n *lone) Follow(_, r *ring.Ring) error     { n.View.Store(r); return nil }
+func (*lone) Move()                              {}
+func (*lone) Abandon() error                     { return nil }
+func (*lone) Proven()                            {}
+func (*lone) ReachOf(ring.NodeID) quorum.Reach   { return quorum.Unknown }
+func (*lone) SetReach(ring.NodeID, quorum.Reach) {}
+func (*lone) SetStarting(bool)                   {}
+func (*lone) Heartbeat()                         {}
+func (*lone) Pauses() uint64                     { return 0 }
+func (*lone) SetBehind(bool)                     {}
+func (*lone) HasGaps() bool                      { return false }
 
 func must(t *testing.T, err error) {
 	t.Helper()

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
@@ -131,7 +131,7 @@ func (p comparedPeers) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]
 
 // comparedRequests is what serves the requests on keys; see merkle.Requests.
 type comparedRequests struct {
-	*coordinator.Node
+	*nodestate.Node
 	self     ring.NodeID
 	ring     *member.View
 	store    engine.Store

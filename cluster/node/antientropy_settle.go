@@ -3,7 +3,7 @@ package node
 import (
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
@@ -29,7 +29,7 @@ const (
 type settler struct {
 	self     ring.NodeID
 	ring     *member.View
-	requests *coordinator.Node
+	requests *nodestate.Node
 	keeper   *merkle.Keeper
 	work     *work.Group
 }

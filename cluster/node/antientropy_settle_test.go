@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
@@ -16,8 +16,8 @@ func TestPartitionsAreSettledSoon(t *testing.T) {
 	settled := func() bool { return n.Unsettled() == 0 && m.Unsettled() == 0 && n.Unsynced()+m.Unsynced() == 0 }
 	soon(t, "partitions to be settled", settled)
 	began := time.Now()
-	n.state.SetReach(m.id.Node, coordinator.Down)
-	n.state.SetReach(m.id.Node, coordinator.Up)
+	n.state.SetReach(m.id.Node, quorum.Down)
+	n.state.SetReach(m.id.Node, quorum.Up)
 	if n.Unsettled() == 0 {
 		t.Fatal("nothing is unsettled")
 	}
@@ -34,8 +34,8 @@ func TestComparisonsThatDoNotSettleBecomeSeldom(t *testing.T) {
 	s := &settler{self: n.id.Node, ring: n.ring, requests: n.state, keeper: n.keeper}
 	for i := range r.Members {
 		if id := r.Members[i].ID; id != n.id.Node {
-			n.state.SetReach(id, coordinator.Down)
-			n.state.SetReach(id, coordinator.Up)
+			n.state.SetReach(id, quorum.Down)
+			n.state.SetReach(id, quorum.Up)
 		}
 	}
 	now := time.Now()

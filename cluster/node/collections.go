@@ -12,10 +12,10 @@ import (
 )
 
 // collections is what hashes, sets, sorted sets and lists need of a node. It implements
-// coordinator.Collections.
+// nodestate.Collections.
 type collections struct{ n *Node }
 
-// Go implements coordinator.Collections. At a node that shuts down, fn runs with an ended context.
+// Go implements nodestate.Collections. At a node that shuts down, fn runs with an ended context.
 func (c *collections) Go(deadline time.Time, fn func(context.Context)) {
 	ctx, cancel := context.WithDeadline(c.n.work.Context(), deadline)
 	if !c.n.work.TryGo(func() { defer cancel(); fn(ctx) }) {
@@ -24,7 +24,7 @@ func (c *collections) Go(deadline time.Time, fn func(context.Context)) {
 	}
 }
 
-// AskElements implements coordinator.Collections.
+// AskElements implements nodestate.Collections.
 func (c *collections) AskElements(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
 	answer, err := c.n.calls.Ask(ctx, to, call.Elements, request)
 	if e, ok := errors.AsType[*call.Error](err); ok && e.Text == op.ErrFull.Error() {
@@ -33,7 +33,7 @@ func (c *collections) AskElements(ctx context.Context, to ring.NodeID, request [
 	return answer, err
 }
 
-// AskQuery implements coordinator.Collections.
+// AskQuery implements nodestate.Collections.
 func (c *collections) AskQuery(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error) {
 	return c.n.calls.Ask(ctx, to, call.Query, request)
 }

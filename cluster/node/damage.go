@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/keyspace"
@@ -45,7 +45,7 @@ type recordedData struct {
 	keeper     *merkle.Keeper
 	keyspace   *keyspace.Keyspace
 	handoff    *handoff.Handoff
-	requests   *coordinator.Node
+	requests   *nodestate.Node
 	lostWrites *lostWrites
 	terms      *term.Table
 	replica    *replica.Replica

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/hints"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -231,7 +231,7 @@ func TestAReturningNodeGetsItsHints(t *testing.T) {
 		}
 	})
 	soon(t, "no hint to be left", func() bool { return n.Hints()[0].Count == 0 })
-	soon(t, "it to be asked first again", func() bool { return n.state.ReachOf(id) == coordinator.Up })
+	soon(t, "it to be asked first again", func() bool { return n.state.ReachOf(id) == quorum.Up })
 	for i := range keys {
 		k := replica.Key{Token: ring.TokenOf(0, fmt.Append(nil, i)), Name: fmt.Append(nil, i)}
 		if !again.holds(t, k) || !n.holds(t, k) {

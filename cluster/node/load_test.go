@@ -8,8 +8,9 @@ import (
 	"sync"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
@@ -69,7 +70,7 @@ func TestAStrainedNodeIsSuspect(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "it to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
+	soon(t, "it to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == quorum.Up && n.Unsettled() == 0 })
 	if _, err := n.serve(call.Strained, binary.BigEndian.AppendUint64(nil, uint64(m.id.Node))); err != nil {
 		t.Fatal(err)
 	}
@@ -90,8 +91,8 @@ func TestAStrainedNodeIsSuspect(t *testing.T) {
 // alone.
 func TestANodeComparesItsCopiesAfterItWasStrained(t *testing.T) {
 	t.Parallel()
-	for name, stepBack := range map[string]func(*coordinator.Node, bool){
-		"strained": (*coordinator.Node).SetStrained, "slow disk": (*coordinator.Node).SetSlowDisk,
+	for name, stepBack := range map[string]func(*nodestate.Node, bool){
+		"strained": (*nodestate.Node).SetStrained, "slow disk": (*nodestate.Node).SetSlowDisk,
 	} {
 		n := openAlone(t)
 		soon(t, name+": it to be level", func() bool { return n.Unsettled() == 0 })

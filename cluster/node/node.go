@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/coordinator/lead"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints/handoff"
@@ -48,7 +49,7 @@ type Node struct {
 	commits *committer
 	replica *replica.Replica
 	coord   *coordinator.Coordinator
-	state   *coordinator.Node // that of coord
+	state   *nodestate.Node // that of coord
 	leads   *lead.Keeper
 	strict  strictKeys
 	notices *notices

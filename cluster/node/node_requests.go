@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 )
 
@@ -79,5 +80,5 @@ func (n *Node) Pauses(now time.Time) uint64 { return n.state.PausesAt(now) }
 // requestPath serves the parts whose interfaces have methods of both the coordinator and its state.
 type requestPath struct {
 	*coordinator.Coordinator
-	*coordinator.Node
+	*nodestate.Node
 }

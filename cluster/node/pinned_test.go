@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
@@ -91,7 +91,7 @@ func TestPinnedCalls(t *testing.T) {
 		none, limit = uint64(0), uint32(10)
 	)
 	token := ring.TokenOf(1, []byte("key"))
-	k, part, epoch := replica.Key{Token: token, DB: 1, Name: []byte("key")}, n.Ring().PartitionOf(token), coordinator.EpochOf(n.Ring())
+	k, part, epoch := replica.Key{Token: token, DB: 1, Name: []byte("key")}, n.Ring().PartitionOf(token), quorum.EpochOf(n.Ring())
 	stored, leaf := key.AppendUser(nil, uint64(token), k.DB, k.Name), uint32(token>>storage.SumShift)
 	soon(t, "the copies to be whole", func() bool {
 		return n.state.Owner.Lacks(part) == 0 && n.keeper.Round(t.Context(), []ring.Partition{part})[0].Complete

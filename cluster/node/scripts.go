@@ -5,7 +5,7 @@ import (
 	"iter"
 	"sync"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -91,7 +91,7 @@ func (n *Node) askScripts(ctx context.Context, id ring.NodeID, request []byte) (
 	if id == n.id.Node {
 		return nil, false
 	}
-	for changed := n.state.ReachChanged(); n.state.ReachOf(id) == coordinator.Unknown; changed = n.state.ReachChanged() {
+	for changed := n.state.ReachChanged(); n.state.ReachOf(id) == quorum.Unknown; changed = n.state.ReachChanged() {
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -4,8 +4,9 @@ import (
 	"context"
 	"encoding/binary"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
@@ -19,7 +20,7 @@ import (
 // record of package term. Directories may also have a key without a partition, which means nothing.
 const spaceTerms = 0x4a
 
-// strictKeys connects package term to a node. It implements coordinator.Elections.
+// strictKeys connects package term to a node. It implements nodestate.Elections.
 type strictKeys struct {
 	*term.Keeper
 	table *term.Table
@@ -56,13 +57,13 @@ func (s termStore) Sync() error { return s.db.Sync() }
 
 // termHost implements term.Host.
 type termHost struct {
-	*coordinator.Node
+	*nodestate.Node
 	n *Node
 }
 
 func (h termHost) Ring() *ring.Ring { return h.n.ring.Load() }
 
-func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return coordinator.EpochOf(r) }
+func (h termHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
 
 func (h termHost) NewerRing(id ring.NodeID, epoch ring.Epoch) { h.n.member.NewerRing(id, epoch) }
 
@@ -80,7 +81,7 @@ func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeI
 
 // Ask uses only nodes that requests may use. Before that, either disk may turn out to be an old one.
 func (h termHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
-	if h.ReachOf(id) < coordinator.Slow {
+	if h.ReachOf(id) < quorum.Slow {
 		return nil, call.ErrLost
 	}
 	return h.n.calls.Ask(ctx, id, call.Terms, body)

@@ -8,13 +8,14 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
@@ -40,7 +41,7 @@ type copies struct {
 	ring     *member.View
 	store    engine.Store
 	replica  *replica.Replica
-	requests *coordinator.Node
+	requests *nodestate.Node
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
 	terms    *term.Keeper
@@ -212,12 +213,12 @@ func (b barriers) Reachable(id ring.NodeID) bool { return id == b.self || b.Conn
 
 // Barrier implements transfer.Peers. The body is
 //
-//	epoch, see coordinator.EpochOf (8) ‖ partition (2)
+//	epoch, see quorum.EpochOf (8) ‖ partition (2)
 //
 // and the answer how many keys of the partition the node holds, and about how many bytes they take,
 // 8 bytes each. Numbers are big endian.
 func (b barriers) Barrier(ctx context.Context, id ring.NodeID, r *ring.Ring, p ring.Partition) (transfer.Size, error) {
-	body := binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(r)))
+	body := binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(r)))
 	answer, err := b.Ask(ctx, id, call.Barrier, binary.BigEndian.AppendUint16(body, uint16(p)))
 	if err == nil && len(answer) != 16 {
 		err = call.ErrMalformed

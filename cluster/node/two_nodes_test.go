@@ -8,10 +8,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
@@ -131,7 +131,7 @@ func TestANodeWithoutHintsIsUsedAgain(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	used := func() bool { return n.state.ReachOf(m.id.Node) == coordinator.Up }
+	used := func() bool { return n.state.ReachOf(m.id.Node) == quorum.Up }
 	soon(t, "it to be used", used)
 	n.handoff.Hints().Undo(m.id.Node)
 	n.reach.Update(m.id.Node)
@@ -143,9 +143,9 @@ func TestANewRingSettlesNothing(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	m := openBeside(t, n)
-	soon(t, "them to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == coordinator.Up && n.Unsettled() == 0 })
-	n.state.SetReach(m.id.Node, coordinator.Down)
-	n.state.SetReach(m.id.Node, coordinator.Up)
+	soon(t, "them to be used and level", func() bool { return n.state.ReachOf(m.id.Node) == quorum.Up && n.Unsettled() == 0 })
+	n.state.SetReach(m.id.Node, quorum.Down)
+	n.state.SetReach(m.id.Node, quorum.Up)
 	next, err := ring.Renew(n.Ring())
 	if err != nil {
 		t.Fatal(err)

@@ -6,10 +6,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/node/registry"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -101,7 +101,7 @@ func (n *Node) AwaitUsers() {
 			switch {
 			case m.ID == n.id.Node || n.reach.Usable(m.ID):
 				heard++
-			case m.State != ring.Removed && n.state.ReachOf(m.ID) == coordinator.Unknown:
+			case m.State != ring.Removed && n.state.ReachOf(m.ID) == quorum.Unknown:
 				unknown++
 			}
 		}

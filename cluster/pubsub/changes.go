@@ -3,7 +3,7 @@ package pubsub
 import (
 	"encoding/binary"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -55,7 +55,7 @@ func (h *Hub) Read(node ring.NodeID, client uint64, key []byte) {
 }
 
 // Written reports a write that this node has run as the soft primary.
-func (h *Hub) Written(c *coordinator.Change) {
+func (h *Hub) Written(c *nodestate.Change) {
 	h.changed(c.Key.Name, c.Writer)
 	if c.Expired && h.ReportsExpired() {
 		h.publishEvent(c.Key.DB, c.Key.Name, "expired")
@@ -71,7 +71,7 @@ func (h *Hub) ReportsExpired() bool { return Events(h.events.Load()).has(op.Even
 // Expired reports that the deadline of a key has passed at one of its replicas. That suffices to
 // invalidate caches. The event needs a confirmation.
 func (h *Hub) Expired(k replica.Key, confirmed bool) {
-	h.changed(k.Name, coordinator.Writer{})
+	h.changed(k.Name, nodestate.Writer{})
 	if confirmed && h.ReportsExpired() {
 		h.publishEvent(k.DB, k.Name, "expired")
 	}
@@ -81,7 +81,7 @@ func (h *Hub) Expired(k replica.Key, confirmed bool) {
 func (h *Hub) Stored(k replica.Key, reported bool) {
 	h.wakeQueues(k.Token)
 	if !reported {
-		h.changed(k.Name, coordinator.Writer{})
+		h.changed(k.Name, nodestate.Writer{})
 	}
 }
 
@@ -93,18 +93,18 @@ func (h *Hub) Flushed() {
 }
 
 // changed tells the caches of all nodes of a change.
-func (h *Hub) changed(key []byte, writer coordinator.Writer) {
+func (h *Hub) changed(key []byte, writer nodestate.Writer) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	t := h.topics[changes][""]
 	if t == nil {
 		return
 	}
-	at := func(node ring.NodeID) coordinator.Writer {
+	at := func(node ring.NodeID) nodestate.Writer {
 		if node == writer.Node {
 			return writer
 		}
-		return coordinator.Writer{}
+		return nodestate.Writer{}
 	}
 	if h.cache != nil {
 		h.cache.Changed(key, at(h.o.Self).Client)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -145,7 +145,7 @@ func TestCachesHearOfChanges(t *testing.T) {
 	n.hubs[1].SetCache(b)
 	n.settle()
 	n.hubs[2].Read(1, 5, k.Name)
-	n.hubs[2].Written(&coordinator.Change{Key: k, Writer: coordinator.Writer{Node: 1, Request: 7}})
+	n.hubs[2].Written(&nodestate.Change{Key: k, Writer: nodestate.Writer{Node: 1, Request: 7}})
 	n.hubs[2].Stored(k, true)
 	n.hubs[2].Stored(replica.Key{Name: []byte("repaired")}, false)
 	n.settle()

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/tests/pinned"
@@ -39,7 +39,7 @@ func TestPinnedNotices(t *testing.T) {
 		step("read", func() { b.Read(1, 5, k.Name) })
 		step("waiter", func() { _, _ = a.Wait([]Queue{QueueOf(k.DB, k.Name, true)}, func() {}) })
 		step("change", func() {
-			b.Written(&coordinator.Change{Key: k, Writer: coordinator.Writer{Node: 1, Client: 5, Request: 6}})
+			b.Written(&nodestate.Change{Key: k, Writer: nodestate.Writer{Node: 1, Client: 5, Request: 6}})
 		})
 		step("store", func() { k.Token = ring.TokenOf(k.DB, k.Name); b.Stored(k, false) })
 		step("deposit", func() { a.Deposit([]byte("item")) })

@@ -18,8 +18,10 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -44,7 +46,7 @@ type Options struct {
 	Requests *coordinator.Coordinator
 	// Silent returns for how long a node has shown no sign of life.
 	Silent func(ring.NodeID) time.Duration
-	// NewerRing is called when another node's ring has a higher epoch; see coordinator.EpochOf.
+	// NewerRing is called when another node's ring has a higher epoch; see quorum.EpochOf.
 	NewerRing func(id ring.NodeID, epoch ring.Epoch)
 	EndTurn   func()
 	Calls     *call.Calls
@@ -171,7 +173,7 @@ func (k *Keeper) askOnce(id ring.NodeID, q *owner.Request) []owner.Answer {
 func (k *Keeper) mergeUnfinished(ctx context.Context, b []byte) error {
 	merged, count := make(chan error, len(b)), 0
 	for len(b) > 0 {
-		var o coordinator.UnfinishedWrite
+		var o replicate.UnfinishedWrite
 		var err error
 		if o, b, err = decodeUnfinished(b); err != nil {
 			return err
@@ -201,7 +203,7 @@ func (k *Keeper) awaitConnection(id ring.NodeID) bool {
 		k.mu.Lock()
 		asked := k.asked[id]
 		k.mu.Unlock()
-		if k.o.Requests.State().ReachOf(id) == coordinator.Down && time.Since(asked) >= call.UpWithin || k.o.Work.Err() != nil {
+		if k.o.Requests.State().ReachOf(id) == quorum.Down && time.Since(asked) >= call.UpWithin || k.o.Work.Err() != nil {
 			return false
 		}
 		time.Sleep(again)
@@ -225,7 +227,7 @@ func (k *Keeper) serve(_ context.Context, from ring.NodeID, body []byte) ([]byte
 	if r == nil {
 		return nil, call.ErrNoRing
 	}
-	epoch := coordinator.EpochOf(r)
+	epoch := quorum.EpochOf(r)
 	if q.Epoch > epoch {
 		k.o.NewerRing(from, q.Epoch)
 	}

@@ -3,7 +3,7 @@ package lead
 import (
 	"encoding/binary"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -13,7 +13,7 @@ import (
 
 // appendRequest encodes a request. It asks a node to give up the leads of partitions:
 //
-//	stamp (8) ‖ epoch, see coordinator.EpochOf (8) ‖ a partition (2), ...
+//	stamp (8) ‖ epoch, see quorum.EpochOf (8) ‖ a partition (2), ...
 //
 // The answer has the callee's epoch, an answer for each partition, and the objects that operations
 // have stored there and not finished:
@@ -46,14 +46,14 @@ func decodePartitions(b []byte) (ps []ring.Partition) {
 	return ps
 }
 
-func appendUnfinished(dst []byte, b coordinator.UnfinishedWrite) []byte {
+func appendUnfinished(dst []byte, b replicate.UnfinishedWrite) []byte {
 	dst = append(dst, b.DB)
 	dst = append(binary.AppendUvarint(dst, uint64(len(b.Key))), b.Key...)
 	return pieces.Append(binary.AppendUvarint(dst, uint64(len(b.Object))), b.Object)
 }
 
 // decodeUnfinished decodes the first object of b, and returns what follows it.
-func decodeUnfinished(b []byte) (o coordinator.UnfinishedWrite, rest []byte, err error) {
+func decodeUnfinished(b []byte) (o replicate.UnfinishedWrite, rest []byte, err error) {
 	o.DB, rest = b[0], b[1:]
 	for _, field := range []*[]byte{&o.Key, &o.Object} {
 		size, used := binary.Uvarint(rest)

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -27,7 +27,7 @@ func TestRequests(t *testing.T) {
 
 func TestUnfinishedObjects(t *testing.T) {
 	t.Parallel()
-	b := appendUnfinished(nil, coordinator.UnfinishedWrite{DB: 3, Key: []byte("k"), Object: []byte("value")})
+	b := appendUnfinished(nil, replicate.UnfinishedWrite{DB: 3, Key: []byte("k"), Object: []byte("value")})
 	o, rest, err := decodeUnfinished(append(b, 7))
 	if err != nil || o.DB != 3 || string(o.Key) != "k" || string(o.Object) != "value" || string(rest) != "\x07" {
 		t.Errorf("%+v, then %x, %v", o, rest, err)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -15,7 +15,7 @@ func TestPinnedMessages(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("request", appendRequest(nil, &owner.Request{Stamp: 1, Epoch: 2, Partitions: []ring.Partition{3, 4}}))
 	p.Check("answers", []byte{owner.Used, owner.Later})
-	p.Check("unfinished write", appendUnfinished(nil, coordinator.UnfinishedWrite{DB: 1, Key: []byte("key"), Object: []byte("object")}))
+	p.Check("unfinished write", appendUnfinished(nil, replicate.UnfinishedWrite{DB: 1, Key: []byte("key"), Object: []byte("object")}))
 }
 
 func TestPinned020Yield(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 )
@@ -15,7 +15,7 @@ import (
 // next ring is chosen it could not: the other replicas refuse its old ring, and by the new one it cannot
 // commit. The request is
 //
-//	epoch of the present ring, see coordinator.EpochOf (8) ‖ a partition (2), ...
+//	epoch of the present ring, see quorum.EpochOf (8) ‖ a partition (2), ...
 
 // Prepare has the replicas that the next ring takes partitions from finish their transactions in them. A
 // node that does not answer finishes them when it adopts the ring, if it still can.
@@ -27,7 +27,7 @@ func (k *Keeper) Prepare(ctx context.Context, r, next *ring.Ring) {
 				continue
 			}
 			if bodies[id] == nil {
-				bodies[id] = binary.BigEndian.AppendUint64(nil, uint64(coordinator.EpochOf(r)))
+				bodies[id] = binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(r)))
 			}
 			bodies[id] = binary.BigEndian.AppendUint16(bodies[id], uint16(p))
 		}

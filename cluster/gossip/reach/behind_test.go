@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/coordinator"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
@@ -26,7 +26,7 @@ func TestAllNodesAvoidOneThatIsOwedHints(t *testing.T) {
 	up(monitors[3], requests[3], 2)
 	expect := func(when string, avoided bool) {
 		t.Helper()
-		if reach := requests[3].reach[2]; (reach == coordinator.Suspect) != avoided || requests[2].behind != avoided {
+		if reach := requests[3].reach[2]; (reach == quorum.Suspect) != avoided || requests[2].behind != avoided {
 			t.Errorf("%s: its reach is %d, and it is behind: %v", when, reach, requests[2].behind)
 		}
 	}

@@ -1,8 +1,8 @@
 // Package reach finds out which other nodes can be used, and tells the coordinator.
 //
-//	connected and introduced         coordinator.Up, Suspect or Slow
-//	otherwise, and known to be away  coordinator.Down
-//	otherwise                        coordinator.Unknown
+//	connected and introduced         quorum.Up, Suspect or Slow
+//	otherwise, and known to be away  quorum.Down
+//	otherwise                        quorum.Unknown
 //
 // A node is known to be away when gossip or the tracker says that it is dead. So is a node that
 // does not answer a dial which began after its connection was lost. A missing connection proves
@@ -21,10 +21,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
@@ -46,8 +46,8 @@ const (
 
 // Requests is what has to know how nodes can be used; see coordinator.Coordinator.
 type Requests interface {
-	ReachOf(id ring.NodeID) coordinator.Reach
-	SetReach(id ring.NodeID, r coordinator.Reach)
+	ReachOf(id ring.NodeID) quorum.Reach
+	SetReach(id ring.NodeID, r quorum.Reach)
 	SetStarting(yes bool)
 	SetBehind(yes bool)
 	HasGaps() bool
@@ -220,7 +220,7 @@ func (m *Monitor) forget(now time.Time, all bool) {
 		if !m.usable(id) && (all || p.away) {
 			p.away, p.since = false, now
 			m.peers[id] = p
-			m.requests.SetReach(id, coordinator.Unknown)
+			m.requests.SetReach(id, quorum.Unknown)
 			m.o.Kick(id)
 		}
 	}
@@ -311,20 +311,20 @@ func (m *Monitor) Update(id ring.NodeID) {
 func (m *Monitor) update(id ring.NodeID) (returned bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	reach := coordinator.Unknown
+	reach := quorum.Unknown
 	switch {
 	case m.usable(id):
-		reach = coordinator.Up
+		reach = quorum.Up
 		switch state := m.o.Tracker.State(id); {
 		case state == gossip.Strained:
-			reach = coordinator.Slow
+			reach = quorum.Slow
 		case state != gossip.Alive, m.o.OwesHints(id), m.isOwed(id):
-			reach = coordinator.Suspect
+			reach = quorum.Suspect
 		}
 	case m.peers[id].away:
-		reach = coordinator.Down
+		reach = quorum.Down
 	}
 	before := m.requests.ReachOf(id)
 	m.requests.SetReach(id, reach)
-	return reach == coordinator.Up && (before == coordinator.Slow || before == coordinator.Suspect)
+	return reach == quorum.Up && (before == quorum.Slow || before == quorum.Suspect)
 }

@@ -6,14 +6,14 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
 // told is what the coordinator was told, and which nodes are connected.
 type told struct {
-	reach        map[ring.NodeID]coordinator.Reach
+	reach        map[ring.NodeID]quorum.Reach
 	up           map[ring.NodeID]bool
 	owes         bool
 	behind, gaps bool
@@ -21,16 +21,16 @@ type told struct {
 	back         int // how often Returned was called
 }
 
-func (t *told) ReachOf(id ring.NodeID) coordinator.Reach     { return t.reach[id] }
-func (t *told) SetReach(id ring.NodeID, r coordinator.Reach) { t.reach[id] = r }
-func (t *told) SetStarting(bool)                             {}
-func (t *told) SetBehind(yes bool)                           { t.behind = yes }
-func (t *told) HasGaps() bool                                { return t.gaps }
-func (t *told) Heartbeat()                                   {}
-func (t *told) Pauses() uint64                               { return t.pauses }
+func (t *told) ReachOf(id ring.NodeID) quorum.Reach     { return t.reach[id] }
+func (t *told) SetReach(id ring.NodeID, r quorum.Reach) { t.reach[id] = r }
+func (t *told) SetStarting(bool)                        {}
+func (t *told) SetBehind(yes bool)                      { t.behind = yes }
+func (t *told) HasGaps() bool                           { return t.gaps }
+func (t *told) Heartbeat()                              {}
+func (t *told) Pauses() uint64                          { return t.pauses }
 
 func newMonitor(began time.Time) (*Monitor, *told) {
-	c := &told{reach: make(map[ring.NodeID]coordinator.Reach), up: make(map[ring.NodeID]bool)}
+	c := &told{reach: make(map[ring.NodeID]quorum.Reach), up: make(map[ring.NodeID]bool)}
 	m := New(Options{
 		Self: 1, Began: began, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: func(id ring.NodeID) bool { return c.up[id] }, Kick: func(ring.NodeID) {}, Name: ring.NodeID.String,
@@ -53,68 +53,68 @@ func TestReach(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		do   func(m *Monitor, c *told, now time.Time)
-		want coordinator.Reach
+		want quorum.Reach
 	}{
-		{"nothing was found out", func(*Monitor, *told, time.Time) {}, coordinator.Unknown},
+		{"nothing was found out", func(*Monitor, *told, time.Time) {}, quorum.Unknown},
 		{"nothing for long", func(m *Monitor, _ *told, now time.Time) {
 			m.endUnknown(it, now)
 			m.endUnknown(it, now.Add(startUnknown))
-		}, coordinator.Down},
+		}, quorum.Down},
 		{"nothing for too short", func(m *Monitor, _ *told, now time.Time) {
 			m.endUnknown(it, now)
 			m.endUnknown(it, now.Add(startUnknown/2))
-		}, coordinator.Unknown},
-		{"it does not answer", func(m *Monitor, _ *told, now time.Time) { m.Away(it, now) }, coordinator.Down},
-		{"it is connected", func(m *Monitor, c *told, _ time.Time) { up(m, c, it) }, coordinator.Up},
+		}, quorum.Unknown},
+		{"it does not answer", func(m *Monitor, _ *told, now time.Time) { m.Away(it, now) }, quorum.Down},
+		{"it is connected", func(m *Monitor, c *told, _ time.Time) { up(m, c, it) }, quorum.Up},
 		{"it is connected, whatever was found out", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			m.Away(it, now)
 			m.endUnknown(it, now.Add(time.Hour))
-		}, coordinator.Up},
+		}, quorum.Up},
 		{"it is connected, and not introduced", func(m *Monitor, c *told, now time.Time) {
 			m.Away(it, now)
 			c.up[it] = true
 			m.Connected(it)
-		}, coordinator.Down},
-		{"it is owed hints", func(m *Monitor, c *told, _ time.Time) { c.owes = true; up(m, c, it) }, coordinator.Suspect},
-		{"it is strained", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); m.Observe(it, gossip.TooBusy) }, coordinator.Slow},
-		{"its connection is lost", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); down(m, c, it) }, coordinator.Unknown},
+		}, quorum.Down},
+		{"it is owed hints", func(m *Monitor, c *told, _ time.Time) { c.owes = true; up(m, c, it) }, quorum.Suspect},
+		{"it is strained", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); m.Observe(it, gossip.TooBusy) }, quorum.Slow},
+		{"its connection is lost", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); down(m, c, it) }, quorum.Unknown},
 		{"its connection is lost, and it did not answer before", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			down(m, c, it)
 			m.Away(it, now.Add(-time.Second))
-		}, coordinator.Unknown},
+		}, quorum.Unknown},
 		{"its connection is lost, and it does not answer now", func(m *Monitor, c *told, _ time.Time) {
 			up(m, c, it)
 			down(m, c, it)
 			m.Away(it, time.Now())
-		}, coordinator.Down},
+		}, quorum.Down},
 		{"its connection was lost long ago", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			m.blind = now.Add(-startUnknown)
 			down(m, c, it)
 			m.endUnknown(it, time.Now().Add(lossUnknown))
-		}, coordinator.Down},
+		}, quorum.Down},
 		{"it said that it leaves", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			m.blind = now.Add(-startUnknown)
 			m.Observe(it, gossip.Parting)
 			down(m, c, it)
-		}, coordinator.Down},
+		}, quorum.Down},
 		{"this process did not run since", func(m *Monitor, c *told, now time.Time) {
 			m.Away(it, now)
 			c.pauses++
 			m.noticePause(now)
-		}, coordinator.Unknown},
+		}, quorum.Unknown},
 		{"this node had no connection, and has one now", func(m *Monitor, c *told, now time.Time) {
 			m.Away(it, now)
 			up(m, c, other)
-		}, coordinator.Unknown},
+		}, quorum.Unknown},
 		{"this node had another connection", func(m *Monitor, c *told, _ time.Time) {
 			up(m, c, other)
 			m.Away(it, time.Now())
 			up(m, c, other+1)
-		}, coordinator.Down},
+		}, quorum.Down},
 	} {
 		now := time.Now()
 		m, told := newMonitor(now)
@@ -144,7 +144,7 @@ func TestReturned(t *testing.T) {
 	c.owes = false
 	m.Update(7)
 	m.Update(7)
-	if c.back != 1 || c.ReachOf(7) != coordinator.Up {
+	if c.back != 1 || c.ReachOf(7) != quorum.Up {
 		t.Errorf("it came back %d times and is %v", c.back, c.ReachOf(7))
 	}
 }

@@ -58,7 +58,7 @@ type Options struct {
 	Logger zerolog.Logger
 }
 
-// Gate keeps new records and writes back until the upgrade is final. It implements coordinator.Protocols and
+// Gate keeps new records and writes back until the upgrade is final. It implements nodestate.Protocols and
 // replica.Format.
 type Gate struct {
 	o       Options

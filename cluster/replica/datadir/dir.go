@@ -178,7 +178,7 @@ func (d Dir) SavePromise(p forming.Promise) error { return d.writeSummed(Promise
 // stays does no harm.
 func (d Dir) ForgetPromise() { _ = d.remove(PromiseName) }
 
-// Frozen returns the epoch (see coordinator.EpochOf) of the ring for which the node has promised to
+// Frozen returns the epoch (see quorum.EpochOf) of the ring for which the node has promised to
 // hold no data. The epoch is 0 when the file has another length.
 func (d Dir) Frozen() (epoch ring.Epoch, found bool, err error) {
 	b, found, err := d.read(frozenName)

@@ -1,0 +1,189 @@
+package inflight
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/internal/invariant"
+)
+
+// Reason says what a waiter is woken for.
+type Reason uint8
+
+const (
+	WakeDeadline Reason = iota // the deadline is over
+	WakeHedge                  // an answer is late, and may be hedged
+	WakeSilent                 // an answer is so late that its node may be down
+	WakeRing                   // there is a new ring, or another node may have fetched it
+	WakeReach                  // the reach of a node has changed
+)
+
+const (
+	// Tick is the resolution of the wheel. Timers fire at most two ticks late.
+	Tick = 4 * time.Millisecond
+	// stalledAfter is how late timers fire on a node that was not running itself.
+	stalledAfter = time.Second / 16
+	// wheelSize times tick is the longest time that needs no second round of the wheel.
+	wheelSize = 512
+)
+
+// Timers is a timing wheel (Varghese and Lauck, 1987) of request ids. Timers are never cancelled: a
+// waiter ignores those that do not matter any more. A timer that is more than a round away is
+// dropped after a round if its request has ended. So the wheel holds the timers set within the last
+// round, about two seconds, and those of waiting requests.
+type Timers struct {
+	fire    func(id uint64, why Reason)
+	live    func([]timerEntry) []timerEntry // keeps the timers whose requests still wait
+	endTurn func()                          // called after all timers that were due together have fired
+	stopped func() bool                     // reports whether the process counts as stopped; see Options.Stopped
+	idle    chan struct{}                   // gets one token when the first timer is set; never closed
+	quit    chan struct{}                   // closed by close
+	wg      sync.WaitGroup
+	// delay is how late the last timers fired, in nanoseconds. More than a few ticks mean that this
+	// process was not running.
+	delay atomic.Int64
+
+	mu      sync.Mutex
+	wheel   [wheelSize][]timerEntry // guarded by mu
+	current int                     // guarded by mu: the slot that fires next
+	fireAt  time.Time               // guarded by mu: when it fires
+	waiting int                     // guarded by mu: timers in the wheel
+	closed  bool                    // guarded by mu: no timer fires any more
+}
+
+type timerEntry struct {
+	id     uint64
+	why    Reason
+	rounds uint32
+}
+
+// StartTimers returns running timers for the requests of a table. They call endTurn after firing, and do not fire
+// while stopped returns true.
+func StartTimers(p *Table, endTurn func(), stopped func() bool) *Timers {
+	return newTimers(p.Wake, p.dropEnded, endTurn, stopped)
+}
+
+// newTimers starts the wheel's goroutine, which close ends.
+func newTimers(fire func(id uint64, why Reason), live func([]timerEntry) []timerEntry, endTurn func(), stopped func() bool) *Timers {
+	t := &Timers{fire: fire, live: live, endTurn: endTurn, stopped: stopped, idle: make(chan struct{}, 1), quit: make(chan struct{})}
+	t.wg.Go(t.run)
+	return t
+}
+
+// Close ends the wheel. Timers that were set do not fire.
+func (t *Timers) Close() {
+	t.mu.Lock()
+	t.closed = true
+	t.mu.Unlock()
+	close(t.quit)
+	t.wg.Wait()
+}
+
+// Set sets a timer that fires after d, or as soon as possible if d is negative. It returns false after
+// close, when no timer fires. Only a waiter that lives on after its deadline has to look: Close wakes
+// all the others.
+func (t *Timers) Set(id uint64, why Reason, d time.Duration) (fires bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.closed {
+		return false
+	}
+	if t.waiting == 0 {
+		t.fireAt = time.Now().Add(Tick)
+		select {
+		case t.idle <- struct{}{}:
+		default:
+		}
+	}
+	// The current slot fires within a tick, so one more is added.
+	ticks := int(max(d, 0)/Tick) + 1
+	i := (t.current + ticks) % wheelSize
+	t.wheel[i] = append(t.wheel[i], timerEntry{id, why, uint32(ticks / wheelSize)})
+	t.waiting++
+	return true
+}
+
+// run fires timers while any are set.
+func (t *Timers) run() {
+	var due []timerEntry
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for {
+		select {
+		case <-t.quit:
+			return
+		case <-t.idle:
+		}
+		for {
+			wait, more := t.next()
+			if !more {
+				break
+			}
+			timer.Reset(wait)
+			select {
+			case <-t.quit:
+				return
+			case <-timer.C:
+			}
+			if t.stopped() {
+				continue
+			}
+			due = t.due(due[:0])
+			for _, e := range due {
+				t.fire(e.id, e.why)
+			}
+			if len(due) > 0 {
+				t.endTurn()
+			}
+		}
+	}
+}
+
+// next returns the time until the next slot fires, and whether any timers are set.
+func (t *Timers) next() (wait time.Duration, more bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return max(time.Until(t.fireAt), Tick/4), t.waiting > 0
+}
+
+// due removes the timers that are due from the wheel, and appends them to due.
+func (t *Timers) due(due []timerEntry) []timerEntry {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now := time.Now()
+	behind := now.Sub(t.fireAt)
+	t.delay.Store(int64(behind))
+	if behind > stalledAfter {
+		// This process was not running. The wheel restarts from now, so that answers that have
+		// arrived meanwhile are read before requests time out.
+		t.fireAt = now
+	}
+	for ; !t.fireAt.After(now) && t.waiting > 0; t.fireAt = t.fireAt.Add(Tick) {
+		list := t.wheel[t.current]
+		later := list[:0]
+		for _, e := range t.live(list) {
+			if e.rounds == 0 {
+				due = append(due, e)
+				continue
+			}
+			e.rounds--
+			later = append(later, e)
+		}
+		t.waiting -= len(list) - len(later)
+		if invariant.Enabled && t.waiting < len(later) {
+			panic("inflight: the wheel has more timers than it counts")
+		}
+		t.wheel[t.current] = later
+		t.current = (t.current + 1) % wheelSize
+	}
+	return due
+}
+
+// HasStalled reports whether the last timers fired so late that this process cannot have been running.
+func (t *Timers) HasStalled() bool { return t.delay.Load() > int64(stalledAfter) }
+
+// RingWait is how long a request waits for a node with an older ring before it asks that node again: a
+// few round trips, in which the node fetches the ring. A ring that this node does not have yet wakes
+// the request when it comes.
+const RingWait = 2 * Tick

@@ -1,0 +1,50 @@
+package inflight
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestTimerInThePastFires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fired := make(chan uint64, 2)
+		a := newTimers(func(id uint64, _ Reason) { fired <- id }, slices.Clone, func() {}, func() bool { return false })
+		defer a.Close()
+		a.Set(1, WakeDeadline, -time.Minute)
+		select {
+		case <-fired:
+		case <-time.After(5 * time.Second):
+			t.Fatal("the timer did not fire")
+		}
+	})
+}
+
+// Timers of requests that ended long before their deadline do not accumulate.
+func TestTimersOfEndedRequestsAreDropped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fired := 0
+		live := func(all []timerEntry) []timerEntry {
+			return slices.DeleteFunc(all, func(e timerEntry) bool { return e.id != 1 })
+		}
+		a := newTimers(func(uint64, Reason) { fired++ }, live, func() {}, func() bool { return false })
+		defer a.Close()
+		for id := range uint64(1000) {
+			a.Set(id, WakeDeadline, time.Hour)
+		}
+		time.Sleep(2 * wheelSize * Tick)
+		synctest.Wait()
+		a.mu.Lock()
+		waiting := a.waiting
+		a.mu.Unlock()
+		if waiting != 1 {
+			t.Errorf("%d timers are set for one request", waiting)
+		}
+		time.Sleep(time.Hour)
+		synctest.Wait()
+		if fired != 1 {
+			t.Errorf("%d timers fired", fired)
+		}
+	})
+}

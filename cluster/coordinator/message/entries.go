@@ -1,0 +1,109 @@
+package message
+
+import (
+	"encoding/binary"
+	"iter"
+	"math"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+	"kvstore/storage/pieces"
+)
+
+// The bodies of the messages of transactions. A number is a uvarint, and a string has its length in front.
+//
+//	entry   flags ‖ db ‖ key ‖ object, or 8 bytes of a digest with the flag DigestOnly, and the term if the key is strict
+//	step    op ‖ db ‖ proto ‖ key ‖ number of arguments ‖ arguments
+//	result  1 if the key was found, else 0 ‖ reply
+
+// EntryOverhead bounds the size of an entry without its key and object.
+const EntryOverhead = 12
+
+func AppendEntry(dst []byte, flags wire.Flags, key replica.Key, object []byte) []byte {
+	dst = AppendNumber(AppendNumber(dst, int(flags)), int(key.DB))
+	return AppendString(AppendString(dst, key.Name), object)
+}
+
+func AppendStep(dst []byte, s *op.Step) []byte {
+	dst = AppendString(dst, s.Op.WireName())
+	dst = AppendString(AppendNumber(AppendNumber(dst, int(s.DB)), int(s.Proto)), s.Key)
+	dst = AppendNumber(dst, len(s.Args))
+	for _, a := range s.Args {
+		dst = AppendString(dst, a)
+	}
+	return dst
+}
+
+func AppendNumber(dst []byte, n int) []byte { return binary.AppendUvarint(dst, uint64(n)) }
+
+func AppendString(dst, s []byte) []byte { return pieces.Append(AppendNumber(dst, len(s)), s) }
+
+// readDB reads the number of a database.
+func readDB(r *codec.Reader) uint8 {
+	db := r.Uvarint()
+	if db > math.MaxUint8 || !replica.IsDatabase(uint8(db)) {
+		r.Fail()
+		return 0
+	}
+	return uint8(db)
+}
+
+func ReadEntry(r *codec.Reader) (flags wire.Flags, key replica.Key, object []byte) {
+	flags, key.DB, key.Name = wire.Flags(r.Uvarint()), readDB(r), r.Bytes()
+	key.Token = ring.TokenOf(key.DB, key.Name)
+	return flags, key, r.Bytes()
+}
+
+func ReadStep(r *codec.Reader, ops map[string]*op.Op) *op.Step {
+	s := &op.Step{Op: ops[string(r.Bytes())], DB: readDB(r), Proto: uint8(r.Uvarint()), Key: r.Bytes()}
+	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
+		s.Args = append(s.Args, r.Bytes())
+	}
+	if s.Op == nil || s.DB == replica.Journals {
+		r.Fail()
+	}
+	return s
+}
+
+// ObjectsIn iterates over the object of a key, or over the effects in a list of entries.
+func ObjectsIn(k replica.Key, object []byte, many bool) iter.Seq2[replica.Key, []byte] {
+	return func(yield func(replica.Key, []byte) bool) {
+		if !many {
+			yield(k, object)
+			return
+		}
+		for list := codec.NewReader(object); list.More(); {
+			flags, key, effect := ReadEntry(&list)
+			if isEffect := flags&wire.DigestOnly == 0 && !list.Failed(); isEffect && !yield(key, effect) {
+				return
+			}
+		}
+	}
+}
+
+type KeyName struct {
+	DB   uint8
+	Name string
+}
+
+// Record returns the encoded object that was read. It avoids encoding the object if the stored
+// bytes are still valid.
+func Record(s *replica.Scratch) []byte {
+	if stored := s.Stored(); len(stored) > 0 {
+		return stored
+	}
+	s.Buf = s.Object.Append(s.Buf[:0])
+	return s.Buf
+}
+
+// RecordDigest returns a hash of a loaded record that is equal on equal replicas; 0 if there is none.
+func RecordDigest(s *replica.Scratch) uint64 {
+	if s.Object.Empty() {
+		return 0
+	}
+	return vclock.DigestOf(Record(s))
+}

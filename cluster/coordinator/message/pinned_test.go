@@ -1,0 +1,31 @@
+package message
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/budget"
+	"kvstore/tests/pinned"
+)
+
+// Each text is that of the release, and stands for its error in an answer.
+func TestPinned020Errors(t *testing.T) {
+	p := pinned.Open(t)
+	all := []error{
+		op.ErrReadOnly, op.ErrSlow, op.ErrShortage, op.ErrTooManySiblings, op.ErrLevel, op.ErrCorrupt, op.ErrContended, op.ErrTxnTooLarge, op.ErrTooLarge,
+		op.ErrOldMember, budget.ErrShort, budget.ErrTooLarge, ErrConflict, ErrMoved, ErrUndecided, ErrPeerLost, ErrNoJournal,
+	}
+	for i, want := range all {
+		m := &wire.Message{Status: StatusOf(want), Body: []byte(want.Error())}
+		p.Check(fmt.Sprintf("%d, status %d, also outside branches %v", i+1, m.Status, ErrorOf(m) == want), m.Body)
+		if got := BranchError(m); !errors.Is(got, want) {
+			t.Errorf("%q is taken for %#v", m.Body, got)
+		}
+	}
+	if len(namedErrors) != len(all) {
+		t.Errorf("nodes recognize %d errors, and %d are pinned", len(namedErrors), len(all))
+	}
+}

@@ -1,0 +1,74 @@
+package nodestate
+
+import (
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/owner"
+)
+
+// SetSlowDisk says whether this node's disk is slow. While it is, other replicas are preferred as
+// soft primaries. Reads are hedged as usual.
+func (n *Node) SetSlowDisk(yes bool) { n.setAvoided(&n.slowDisk, yes) }
+
+// SlowDisk returns the value of the last SetSlowDisk.
+func (n *Node) SlowDisk() bool { return n.slowDisk.Load() }
+
+// SetStrained says whether this node gets too little processor time. While it does, other replicas
+// are preferred as soft primaries, and reads are not hedged.
+func (n *Node) SetStrained(yes bool) { n.setAvoided(&n.strained, yes) }
+
+// Strained returns the value of the last SetStrained.
+func (n *Node) Strained() bool { return n.strained.Load() }
+
+// SetBehind says whether other nodes owe this one hints. While they do, other replicas are preferred as
+// soft primaries.
+func (n *Node) SetBehind(yes bool) { n.setAvoided(&n.behind, yes) }
+
+// setAvoided sets or clears a reason for which other replicas run this node's writes.
+func (n *Node) setAvoided(why *atomic.Bool, yes bool) {
+	if why.Load() == yes {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	why.Store(yes)
+	e := owner.Event{Kind: owner.Prompt, Node: n.Options.Self}
+	if n.avoided() {
+		e.Kind = owner.Avoided
+	}
+	n.Step(e)
+}
+
+// avoided reports whether other replicas run this node's writes.
+func (n *Node) avoided() bool {
+	return n.strained.Load() || n.slowDisk.Load() || n.behind.Load()
+}
+
+// refusesFor is how long after a refusal this node's disk is expected to refuse the next writes.
+const refusesFor = time.Second
+
+// NoteRefusal remembers that this node's store takes no writes, if that is what an error says.
+func (n *Node) NoteRefusal(err error) {
+	if err != nil && message.IsDiskRefusal(err) {
+		n.refused.Store(time.Now().UnixNano())
+		n.diskRefuses.Store(true)
+	}
+}
+
+// NoteStored notes that this node's store has taken a write.
+func (n *Node) NoteStored() {
+	if n.diskRefuses.Load() {
+		n.diskRefuses.Store(false)
+	}
+}
+
+// RefusedLastWrite reports whether this node's store has refused the last write.
+func (n *Node) RefusedLastWrite() bool { return n.diskRefuses.Load() }
+
+// ExpectsRefusal reports whether this node's disk is expected to refuse writes, so that other replicas had
+// better not count on it.
+func (n *Node) ExpectsRefusal(now time.Time) bool {
+	return now.UnixNano()-n.refused.Load() < int64(refusesFor)
+}

@@ -1,0 +1,110 @@
+package nodestate
+
+import (
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// This file tells journal.Pending what the local copy stores.
+
+// HasPendingEffect reports whether the local record of a key may lack the effect of a committed transaction.
+func (n *Node) HasPendingEffect(t ring.Token) bool {
+	return n.pendingEffects.Has(t) && n.KeepsRule(term.Pending)
+}
+
+// storedStrict is called with each strict record that the replica has stored, under the lock of its key.
+func (n *Node) storedStrict(k replica.Key, record []byte) {
+	pending := &n.pendingEffects
+	if k.DB != replica.Journals {
+		if pending.Has(k.Token) {
+			pending.NoteRecord(k.Token, stampOf(record))
+		}
+		return
+	}
+	var o vclock.Object
+	if v := n.View(); v != nil && o.Decode(record) == nil {
+		entries, _ := entriesOf(&o) // no leader can take a malformed journal over, so it commits nothing
+		pending.NoteJournal(v.Ring.PartitionOf(k.Token), entries, eachEffect)
+	}
+}
+
+// loadPending reads the journals that an earlier process has stored. It comes before the first request.
+func (n *Node) loadPending(v *quorum.View) {
+	for p := range ring.Partition(v.Ring.Q) {
+		if entries, _ := n.StoredEntries(v, p); len(entries) > 0 { // a damaged copy loses its vote
+			n.pendingEffects.NoteJournal(p, entries, eachEffect)
+		}
+	}
+}
+
+func eachEffect(effects []byte, add func(ring.Token, journal.Stamp)) {
+	for r := codec.NewReader(effects); r.More(); {
+		_, key, object := message.ReadEntry(&r)
+		add(key.Token, stampOf(object))
+	}
+}
+
+func stampOf(record []byte) (s journal.Stamp) {
+	s.Term, s.Time = vclock.PeekStrict(record)
+	return s
+}
+
+// ExpirePending forgets the pending effects that no read can meet any more.
+func (n *Node) ExpirePending(v *quorum.View, now time.Time) {
+	n.pendingEffects.Expire(now, 2*time.Duration(n.readTimeout.Load()), v.Stores)
+}
+
+func (n *Node) JournalKey(v *quorum.View, p ring.Partition) replica.Key {
+	cached := &n.copyStates.At(v, p).journalName
+	if cached.Load() == nil {
+		cached.Store(new(journal.Name(v.Ring, p)))
+	}
+	name := *cached.Load()
+	return replica.Key{Token: ring.TokenOf(replica.Journals, name), DB: replica.Journals, Name: name}
+}
+
+// StoredEntries returns the entries in the local copy of a partition. It may wait for the disk.
+func (n *Node) StoredEntries(v *quorum.View, p ring.Partition) ([]journal.Entry, error) {
+	if !v.Stores(p) || n.Options.Terms == nil || n.Options.Terms.At(p).Promised() == 0 {
+		return nil, nil
+	}
+	var o vclock.Object
+	record, err := n.Options.Replica.Load(n.JournalKey(v, p))
+	if err != nil || len(record) == 0 {
+		return nil, err
+	}
+	if err := o.Decode(record); err != nil {
+		return nil, err
+	}
+	return entriesOf(&o)
+}
+
+func entriesOf(record *vclock.Object) ([]journal.Entry, error) {
+	if newest := record.Newest(); newest != nil {
+		return journal.Decode(newest.Value)
+	}
+	return nil, nil
+}
+
+// HasOldEffects reports whether the journal of a partition has effects that its horizon could pass. Replicas
+// would then take them for deleted values. It may wait for the disk.
+func (n *Node) HasOldEffects(p ring.Partition) bool {
+	const old = 500 * time.Millisecond // half of the least age of tombstones
+	v := n.View()
+	if v == nil || int(p) >= v.Ring.Q {
+		return false
+	}
+	entries, err := n.StoredEntries(v, p)
+	limit := hlc.FromMillis(n.Millis(time.Now().Add(-old)))
+	return err != nil || slices.ContainsFunc(entries, func(e journal.Entry) bool { return e.Made != 0 && e.Made < limit })
+}

@@ -1,0 +1,96 @@
+package nodestate
+
+import (
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+)
+
+// SetDefaults changes the levels that apply where a request sets none.
+func (n *Node) SetDefaults(l op.Levels) { n.defaults.Store(&l) }
+
+// Defaults returns the levels that apply where a request sets none.
+func (n *Node) Defaults() op.Levels { return *n.defaults.Load() }
+
+// SetTimeouts changes the timeouts of requests that set none.
+func (n *Node) SetTimeouts(read, write time.Duration) {
+	n.readTimeout.Store(int64(read))
+	n.writeTimeout.Store(int64(write))
+}
+
+// WriteTimeout returns the timeout of writes that set none.
+func (n *Node) WriteTimeout() time.Duration { return time.Duration(n.writeTimeout.Load()) }
+
+// LevelsAndTimeout returns the levels and the timeout that apply to a request.
+func (n *Node) LevelsAndTimeout(l op.Levels, write bool) (op.Levels, time.Duration) {
+	l = l.Or(*n.defaults.Load())
+	if l.Timeout == 0 {
+		l.Timeout = time.Duration(n.readTimeout.Load())
+		if write {
+			l.Timeout = n.WriteTimeout()
+		}
+	}
+	return l, l.Timeout
+}
+
+// Timeout returns the timeout that applies to a request.
+func (n *Node) Timeout(r *op.Request) time.Duration {
+	_, timeout := n.LevelsAndTimeout(r.Levels, r.Op.Write)
+	return timeout
+}
+
+// SetStrictPrefixes names the keys whose requests are always strict.
+func (n *Node) SetStrictPrefixes(ps op.Prefixes) {
+	if len(ps) == 0 {
+		n.prefixes.Store(nil)
+	} else {
+		n.prefixes.Store(&ps)
+	}
+}
+
+// HasStrictPrefixes reports whether any keys are always strict.
+func (n *Node) HasStrictPrefixes() bool { return n.prefixes.Load() != nil }
+
+// HasStrictPrefix reports whether a key is always strict.
+func (n *Node) HasStrictPrefix(key []byte) bool {
+	ps := n.prefixes.Load()
+	return ps != nil && ps.Match(key)
+}
+
+// LevelsFor returns the levels at which a request on a key runs. For a key with a strict prefix that is strict
+// mode, and at least a majority.
+func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels {
+	v := n.View()
+	if v == nil || !n.HasStrictPrefix(key) {
+		return asked
+	}
+	replicas := v.Ring.EffectiveN()
+	raised := quorum.RaiseToStrict(asked.Or(n.Defaults()), replicas)
+	if raised.Timeout = asked.Timeout; !raised.R.IsMajority(replicas) {
+		raised.R = op.Quorum
+	}
+	return raised
+}
+
+func (n *Node) KnowsIncidental() bool {
+	return n.Options.Protocols == nil || n.Options.Protocols.Allows(vclock.IncidentalProtocol) == nil
+}
+
+// raisedBit in wire.Message.Mode is op.Levels.Raised.
+const raisedBit = 0x80
+
+// ModeOf returns wire.Message.Mode of a write.
+func (n *Node) ModeOf(l op.Levels) uint8 {
+	if l.Raised && n.KnowsIncidental() {
+		return uint8(l.Mode) | raisedBit
+	}
+	return uint8(l.Mode)
+}
+
+// LevelsOf returns the levels of a write that another node has sent.
+func LevelsOf(m *wire.Message) op.Levels {
+	return op.Levels{R: op.Level(m.R), W: op.Level(m.W), Mode: op.Mode(m.Mode &^ raisedBit), Raised: m.Mode&raisedBit != 0, Timeout: m.Timeout}
+}

@@ -1,0 +1,119 @@
+package nodestate
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"kvstore/cluster/coordinator/hot"
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/prefetch"
+)
+
+// Node is this node as its requests see it. All methods may be called concurrently. The exported fields are
+// set by New.
+type Node struct {
+	Options Options
+	Owner   *owner.Table // the lead and the trust of the partitions; events with actions have to pass Step
+	Timers  *inflight.Timers
+	Tasks   *inflight.Tasks
+	created time.Time
+	hot     *hot.Tracker // the keys that this node's clients request most
+
+	view       atomic.Pointer[quorum.View]
+	copyStates quorum.PerPartition[copyState]
+	defaults   atomic.Pointer[op.Levels]
+	prefixes   atomic.Pointer[op.Prefixes] // the strict ones; nil for none
+	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
+	readTimeout, writeTimeout atomic.Int64
+
+	slowDisk    atomic.Bool  // this node's disk is slow
+	strained    atomic.Bool  // this node is short of processor time
+	behind      atomic.Bool  // other nodes owe this one hints
+	starting    atomic.Bool  // see SetStarting
+	diskRefuses atomic.Bool  // the store refused the last write
+	refused     atomic.Int64 // when the store last refused a write, in Unix nanoseconds
+	handedOver  atomic.Int64 // the Uptime of NoteHandover
+	peerPaused  atomic.Int64 // the Uptime of the last NotePeerPause
+	messages    sync.Pool
+
+	mu    sync.Mutex
+	peers map[ring.NodeID]*quorum.Peer // guarded by mu
+
+	incarnations   incarnations
+	reachWaiters   reachWaiters
+	pendingEffects journal.Pending
+	changes        changes
+	bypasses       bypasses
+
+	// Every request writes to these, so they lie apart from what it only reads.
+	Waiters inflight.Table
+	Metrics Metrics
+}
+
+// copyState is what a node knows of its copy of a partition, beside the lead and the trust.
+type copyState struct {
+	bypassedAt  uint64                 // guarded by bypasses.mu: the node's bypass count after the last one here
+	stored      func()                 // see storeBypass
+	retired     atomic.Bool            // this node must not write under its own incarnation; see incarnations
+	collected   atomic.Uint64          // an hlc.Timestamp; see SetCollected
+	journalName atomic.Pointer[[]byte] // see JournalKey
+}
+
+// New returns the state of a node without a ring. The caller closes its Timers, Waiters and Tasks.
+func New(o Options) *Node {
+	o.setDefaults()
+	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
+	n.Owner = owner.New(owner.Options{Self: o.Self, Leads: o.LeadsDue != nil, Terms: o.Terms})
+	n.SetDefaults(o.Defaults)
+	n.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
+	n.Timers, n.Tasks = inflight.StartTimers(&n.Waiters, o.EndTurn, o.Stopped), inflight.NewTasks(o.EndTurn)
+	n.messages.New = func() any { return new(wire.Message) }
+	n.bypasses.count, n.bypasses.told = uint64(n.created.UnixNano()), make(map[ring.NodeID]uint64)
+	if o.Replica != nil {
+		o.Replica.OnBypass(n.storeBypass)
+		o.Replica.OnStrict(n.storedStrict)
+		o.Replica.OnLost(n.lostRecord)
+	}
+	return n
+}
+
+// Uptime is a clock of this node that nobody sets.
+func (n *Node) Uptime() time.Duration { return time.Since(n.created) }
+
+// UptimeAt returns a time as Uptime.
+func (n *Node) UptimeAt(t time.Time) int64 { return int64(t.Sub(n.created)) }
+
+// IsCrowded reports whether new writes must be refused here, because too many requests wait for other
+// nodes or for the local disk.
+func (n *Node) IsCrowded() bool { return n.Options.Replica.Crowded() || n.Waiters.IsFull() }
+
+// Spares reports whether a client's write of a size may begin although the node is crowded.
+func (n *Node) Spares(size int) bool {
+	return !n.Waiters.IsFull() && n.Options.Replica.Spares(size)
+}
+
+// Waiting returns the number of requests that wait for other nodes.
+func (n *Node) Waiting() int { return n.Waiters.Count() }
+
+// Refuse ends a request that has not begun.
+func (n *Node) Refuse(r *op.Request, err error) {
+	r.Out, r.Err = r.Out[:0], err
+	n.Metrics.Count(err)
+	r.Track.End()
+	r.Owner.Complete(r)
+}
+
+// Prefetch has the processor load the scattered memory of a request, so that the waits overlap.
+func (n *Node) Prefetch(v *quorum.View, p ring.Partition, t ring.Token) {
+	v.Prefetch(p)
+	prefetch.Line(unsafe.Pointer(n.copyStates.At(v, p)))
+	n.Options.Replica.PrefetchOne(t)
+}

@@ -1,0 +1,62 @@
+package nodestate
+
+import (
+	"math/bits"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// SoftPrimary returns the member that is to run a write, -1 when there is none, and the positions for which
+// no node can acknowledge.
+func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels, usable, prompt, unknown, gone uint64) (member int, bad uint64) {
+	place := &v.Placements[partition]
+	member, bad = quorum.First(usable&place.All(), n.WithoutAvoided(v, partition, prompt)), place.Writers()&^usable
+	if bad == 0 || l.Mode != op.Sloppy {
+		return member, bad
+	}
+	assigned := quorum.Assignment{Tried: gone >> uint(place.N)}
+	filled := v.AssignFallbacks(partition, bad, unknown, &assigned, l.W.IsLocal())
+	if filled := filled & place.All(); member < 0 && filled != 0 {
+		member = place.N + int(assigned.Fallback[bits.TrailingZeros64(filled)]) - 1
+	}
+	return member, bad &^ filled
+}
+
+// WithoutAvoided takes this node out of a set of positions while other replicas are preferred to it.
+func (n *Node) WithoutAvoided(v *quorum.View, p ring.Partition, prompt uint64) uint64 {
+	if here := v.Local[p]; here >= 0 && (n.avoided() || v.Leaving) {
+		return prompt &^ (1 << uint(here))
+	}
+	return prompt
+}
+
+// IsFirst reports whether this node is the first replica of a key that can be reached.
+func (n *Node) IsFirst(token ring.Token) bool {
+	v := n.View()
+	if v == nil || v.Ring.EffectiveN() == 0 {
+		return false
+	}
+	p := v.Ring.PartitionOf(token)
+	usable, _, _ := v.Survey(p)
+	return v.Local[p] >= 0 && quorum.First(usable, usable) == int(v.Local[p])
+}
+
+// LeadHolder returns the position of another replica that has the lead and can run writes at a level, or -1.
+func (n *Node) LeadHolder(v *quorum.View, p ring.Partition, l op.Level) (pos int) {
+	pos = v.ReplicaPosition(p, n.Owner.Holder(p))
+	if pos < 0 || pos >= v.Placements[p].N || !n.CanRun(v, p, pos, l) {
+		return -1
+	}
+	return pos
+}
+
+// CanRun reports whether another replica would run a write at a level soon, although it is not the soft primary.
+func (n *Node) CanRun(v *quorum.View, p ring.Partition, pos int, l op.Level) bool {
+	if l.IsLocal() && v.Placements[p].NumDCs > 1 {
+		return false
+	}
+	at := v.PeerAt(p, pos)
+	return at.Reach() >= quorum.Slow && !at.IsLeaving() && n.Options.Silent(at.ID) < quorum.SilentAfter
+}

@@ -1,0 +1,79 @@
+package nodestate
+
+import (
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// Pong takes the answer of a node to a ping; see quorum.Peer.Pong.
+func (n *Node) Pong(id ring.NodeID, rtt, uptime time.Duration) {
+	n.PeerOf(id).Pong(n.Uptime(), rtt, uptime, n.NotePeerPause)
+}
+
+// Stamp says in a request to a peer that it is sent now.
+func (n *Node) Stamp(m *wire.Message, to *quorum.Peer, now time.Time) {
+	m.Now = int64(n.Options.Clock.Present(now))
+	if ahead := to.UptimeAhead(); ahead != 0 {
+		m.Flags |= wire.Timed
+		m.Sent = time.Duration(n.UptimeAt(now) + ahead)
+	}
+}
+
+// Sending says who has sent a request, and when. A request of this node has at most client and at.
+type Sending struct {
+	client op.Sender
+	by     *quorum.Peer
+	At     int64 // Uptime
+	until  int64 // the sender waits so long even for a silent node
+}
+
+func SendingOfClient(r *op.Request) Sending { return Sending{client: r.Sender, At: r.Submitted} }
+
+// SendingOf returns the sending of a request that is read now, and its age. extra is the time that its
+// size adds to the patience of the sender.
+func (n *Node) SendingOf(from *quorum.Peer, m *wire.Message, now time.Time, extra time.Duration) (s Sending, age time.Duration) {
+	// Wall clocks may differ by MaxAhead unnoticed. They count even beside Sent, because Uptime stops
+	// while a machine sleeps.
+	age, uptime := n.Options.Clock.Age(hlc.Timestamp(m.Now), now), n.UptimeAt(now)
+	switch {
+	case m.Flags&wire.Timed != 0:
+		age = max(age-hlc.DefaultMaxAhead, time.Duration(uptime)-m.Sent)
+	case LevelsOf(m).Mode != op.Strict: // the wait that clients keep after a timeout leaves no time for that
+		age -= hlc.DefaultMaxAhead
+	}
+	if age < 0 || !n.KeepsRule(term.Deadline) {
+		age = 0
+	}
+	at := uptime - int64(age)
+	return Sending{by: from, At: at, until: at + int64(quorum.SilentAfter/2+extra)}, age
+}
+
+// IsAbandoned reports whether the sender of a request may have given it up before its timeout.
+func (n *Node) IsAbandoned(s Sending) bool {
+	if s.client != nil {
+		return n.HasLeft(s, time.Now())
+	}
+	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.At, s.until)
+}
+
+// HasLeft reports whether a client of this node has given up during a pause before now. That is a pause of this
+// process, or one of a peer for which the request may have waited.
+func (n *Node) HasLeft(s Sending, now time.Time) bool {
+	if s.client == nil {
+		return false
+	}
+	if n.peerPaused.Load()-s.At > int64(quorum.LapseAfter/2) && s.client.HasClosed() {
+		return true
+	}
+	pauses := n.Owner.PausesAt(now)
+	return pauses != 0 && s.client.HasLeft(pauses)
+}
+
+// NotePeerPause says that a peer stands still, or has just done so.
+func (n *Node) NotePeerPause() { n.peerPaused.Store(int64(n.Uptime())) }

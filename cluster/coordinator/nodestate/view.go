@@ -1,0 +1,77 @@
+package nodestate
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// View returns the present view, or nil before the first ring.
+func (n *Node) View() *quorum.View { return n.view.Load() }
+
+// AdoptRing replaces the view, and wakes all requests; see coordinator.Coordinator.SetRing.
+func (n *Node) AdoptRing(r *ring.Ring, settled bool) {
+	if n.Options.Terms != nil {
+		n.Options.Terms.SetRing(r, !n.Options.Replica.HoldsData())
+	}
+	n.mu.Lock()
+	before := n.View()
+	v := quorum.NewView(before, r, n.Options.Self, &n.starting, n.peerLocked)
+	if before == nil {
+		n.loadPending(v)
+	}
+	n.prepareBypasses(v)
+	n.bypassChanged(before, v)
+	for _, p := range n.Options.Retired {
+		if int(p) < v.Ring.Q {
+			n.copyStates.At(v, p).retired.Store(true)
+		}
+	}
+	due := n.Owner.Step(time.Now(), owner.Event{Kind: owner.Ring, Layout: v.Layout()}).Due // all requests are woken below
+	n.view.Store(v)
+	n.mu.Unlock()
+	if !due.IsZero() {
+		n.Options.LeadsDue()
+	}
+	n.Options.Replica.Exclusively(func() {})
+	n.bypassChanged(before, v) // again, for what was stored by the old view meanwhile
+	if settled {
+		for p := range ring.Partition(r.Q) {
+			n.Settle(p, n.Disturbances(p))
+		}
+	}
+	n.Waiters.WakeAll(inflight.WakeRing)
+	n.Options.EndTurn()
+}
+
+// ChangedSince reports whether this node's ring gives a partition other replicas, or another move,
+// than it had in an epoch; see quorum.EpochOf.
+func (n *Node) ChangedSince(p ring.Partition, epoch ring.Epoch) bool {
+	v := n.View()
+	return v != nil && int(p) < len(v.Since) && v.Since[p] > epoch
+}
+
+// Unserved returns the number of partitions that cannot take a write at the default level: too few
+// of their replicas and fallbacks can be reached.
+func (n *Node) Unserved() (count int) {
+	v := n.View()
+	if v == nil {
+		return 0
+	}
+	l := n.Defaults()
+	for p := range v.Placements {
+		t, possible := quorum.NewWriteTally(l.W, &v.Placements[p])
+		usable, _, unknown := v.Survey(ring.Partition(p))
+		if t.Bad = v.Placements[p].Writers() &^ usable; t.Bad != 0 && l.Mode == op.Sloppy {
+			t.Bad &^= v.AssignFallbacks(ring.Partition(p), t.Bad, unknown, new(quorum.Assignment), l.W.IsLocal())
+		}
+		if !possible || t.Hopeless() {
+			count++
+		}
+	}
+	return count
+}

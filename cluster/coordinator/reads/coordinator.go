@@ -1,0 +1,67 @@
+package reads
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// Coordinator runs the reads of a node, and lets other nodes read and update its copies. All methods may be
+// called concurrently.
+type Coordinator struct {
+	node   *nodestate.Node
+	writes Writes
+	txns   Transactions
+
+	beats    atomic.Int64                      // calls of Beat
+	declined quorum.PerPartition[atomic.Int64] // 1 + beats when a peer last declined to validate reads
+
+	readOps, merges, groupMerges, answers sync.Pool
+
+	recordRepairs atomic.Int64 // damaged records being replaced; at most maxRecordRepairs
+	gaps          gaps
+	syncer        syncer
+}
+
+// Writes is all that this package needs of package writes.
+type Writes interface {
+	// CompleteForwarded takes replies that have come with an object.
+	CompleteForwarded(id uint64, body []byte, epoch ring.Epoch)
+	// StartQuery completes a read that the answers of the replicas cannot.
+	StartQuery(r *op.Request, q Query)
+}
+
+// Transactions is all that this package needs of package txn.
+type Transactions interface {
+	// SubmitSnapshot completes a read whose operation is op.Snapshot.
+	SubmitSnapshot(v *quorum.View, token ring.Token, r *op.Request, t quorum.Tally, l op.Levels)
+	// IsInJournal reports whether an entry of a journal holds a key at this node.
+	IsInJournal(v *quorum.View, p ring.Partition, t ring.Token) bool
+}
+
+// New returns the coordinator of a node's reads.
+func New(node *nodestate.Node) *Coordinator {
+	c := &Coordinator{node: node}
+	c.readOps.New = func() any { return &readOp{c: c} }
+	c.merges.New = func() any { return &mergeTask{c: c} }
+	c.groupMerges.New = func() any { return &groupMerge{c: c, group: node.Options.Replica.NewGroup()} }
+	c.answers.New = func() any { return &answerTask{c: c} }
+	c.gaps.waiting = make(map[message.KeyName][]*mergeTask)
+	c.syncer.batches.New = func() any { return &syncBatch{c: c, mem: []byte{}} } // an empty argument is not nil
+	c.syncer.barrier.send = c.sendSync
+	return c
+}
+
+// Connect sets the layers above. It comes before the first request.
+func (c *Coordinator) Connect(w Writes, t Transactions) { c.writes, c.txns = w, t }
+
+// Beat is called with each heartbeat. It reports whether the caller has to end the turn.
+func (c *Coordinator) Beat() bool {
+	c.beats.Add(1)
+	return c.TellBypasses() || c.syncer.due.Load()
+}

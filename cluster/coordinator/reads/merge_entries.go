@@ -1,0 +1,197 @@
+package reads
+
+import (
+	"bytes"
+	"errors"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+)
+
+var errWouldBlock = errors.New("the merge has to wait, which an event loop cannot")
+
+// groupMerge merges the entries of a wire.ReplicateMany in one batch: all of them or none.
+type groupMerge struct {
+	c       *Coordinator
+	group   *replica.Group
+	whole   *mergeTask    // has the list of entries as its object, and answers the message
+	entries []*entryMerge // the elements behind the length are reused
+	loaded  int           // bytes
+	early   bool          // the entries behind the first are early effects of a journal
+}
+
+type entryMerge struct {
+	mergeTask
+	s replica.Scratch
+}
+
+// MergeEntries merges a list of entries of k's partition into the local copy, and waits for that. After
+// replica.ErrGap, gap is the key that lacks an earlier part.
+func (c *Coordinator) MergeEntries(v *quorum.View, k replica.Key, entries []byte) (gap replica.Key, err error) {
+	done := make(chan error, 1)
+	t := &mergeTask{c: c, v: v, key: k, object: entries, many: true, kept: true}
+	t.finished = func(err error) { gap = t.key; done <- err }
+	c.mergeGroup(t)
+	err = <-done
+	return gap, err
+}
+
+// mergeGroup runs a task whose object is a list of entries: at once if memory has the keys, else on a
+// goroutine.
+func (c *Coordinator) mergeGroup(t *mergeTask) {
+	g := c.groupMerges.Get().(*groupMerge)
+	g.whole = t
+	t.repaired = true // a damaged record fails the merge; done has it replaced
+	err := errWouldBlock
+	if !c.node.Options.Replica.Pressed() {
+		err = g.merge(false)
+	}
+	if err != errWouldBlock {
+		g.done(err)
+		return
+	}
+	t.Keep()
+	if !c.node.Tasks.Go(t.Size(), func() { c.node.Options.Replica.AwaitStore(); g.done(g.merge(true)) }) {
+		g.done(replica.ErrBusy)
+	}
+}
+
+// merge stores the entries. It returns errWouldBlock if it would have to wait and block is false.
+func (g *groupMerge) merge(block bool) error {
+	if err := replica.ReserveWrite(g.whole.Size()); err != nil {
+		return err
+	}
+	if err := g.decode(); err != nil {
+		return err
+	}
+	if block {
+		g.warm()
+	}
+	token := func(i int) ring.Token { return g.entries[i].key.Token }
+	g.group.Prefetch(len(g.entries), token)
+	if !g.group.Lock(len(g.entries), token, block) {
+		return errWouldBlock
+	}
+	defer g.group.Unlock()
+	for _, e := range g.entries {
+		ready, err := g.group.Load(&e.s, e.key, block)
+		if g.loaded += len(e.s.Stored()); !ready {
+			return errWouldBlock
+		} else if err != nil {
+			g.whole.key = replica.Key{Token: e.key.Token, DB: e.key.DB, Name: bytes.Clone(e.key.Name)}
+			return err
+		}
+	}
+	for _, e := range g.entries {
+		if g.early && g.whole.uncounted { // no majority may have the journal
+			g.c.node.NoteBypassOf(e.key.Token)
+			break
+		}
+		err := g.apply(e)
+		if _, waits := err.(*replica.Wait); waits {
+			if e.target != 0 {
+				g.c.node.Options.Hints.Undo(e.target)
+			}
+			return errWouldBlock
+		} else if err != nil {
+			return g.group.Check(e.key, err)
+		}
+	}
+	return g.group.Store()
+}
+
+// warm does the slow part of the merge without the locks: a merge that is not stored fills the cache.
+func (g *groupMerge) warm() {
+	for _, e := range g.entries {
+		if _, err := g.group.Load(&e.s, e.key, true); err == nil && e.flags&wire.DigestOnly == 0 {
+			_, _ = e.merge(&e.s) // a lasting error comes again
+			e.stale = false
+		}
+	}
+}
+
+func (g *groupMerge) decode() error {
+	t := g.whole
+	g.entries, g.loaded, t.enc, t.stale = g.entries[:0], len(t.object), t.enc[:0], false
+	partition := t.v.Ring.PartitionOf(t.key.Token)
+	for r := codec.NewReader(t.object); r.More(); {
+		e := inflight.AppendReused(&g.entries)
+		e.flags, e.key, e.object = message.ReadEntry(&r)
+		e.c, e.v, e.from, e.target, e.stale = g.c, t.v, t.from, t.target, false
+		e.holder, e.epoch, e.uncounted = t.holder, t.epoch, false
+		e.flags |= t.flags &^ wire.Covering
+		if r.Failed() || t.v.Ring.PartitionOf(e.key.Token) != partition {
+			return wire.ErrMalformed
+		}
+		first := g.entries[0]
+		isEffect := first.key.DB == replica.Journals && e != first
+		e.decided = isEffect && first.flags&wire.DigestOnly != 0
+		if isEffect && !e.decided && !g.early {
+			g.early = true
+			g.c.node.Owner.AddArriving(partition, 1) // until endEarly
+		}
+	}
+	return nil
+}
+
+// endEarly follows the acknowledgement of early effects. The first replica stores them only when it gets that,
+// so its answer to an earlier Sync does not validate a read of them.
+func (c *Coordinator) endEarly(p ring.Partition) {
+	c.node.Note(owner.Bypass, p)
+	c.node.Owner.AddArriving(p, -1)
+}
+
+// apply stages an effect, or compares a digest.
+func (g *groupMerge) apply(e *entryMerge) error {
+	t := g.whole
+	if e.flags&wire.DigestOnly != 0 {
+		digest := codec.NewReader(e.object)
+		t.differs = digest.LittleUint64() != message.RecordDigest(&e.s) || t.differs
+		if digest.More() {
+			return t.obey(vclock.Term(digest.Uvarint()))
+		}
+		return nil
+	}
+	write, err := e.Apply(&e.s)
+	if t.uncounted = t.uncounted || e.uncounted; err == replica.ErrGap && (t.key.Token != e.key.Token || t.pulls == 0) {
+		t.key, t.pulls = replica.Key{Token: e.key.Token, DB: e.key.DB, Name: bytes.Clone(e.key.Name)}, 0
+	}
+	if err != nil {
+		return err
+	}
+	if e.stale {
+		t.stale, t.enc = true, message.AppendEntry(t.enc, 0, e.key, e.enc)
+	}
+	e.s.Borrows = e.decided || e.s.Borrows && !g.early
+	g.group.Stage(&e.s, e.key, write)
+	return nil
+}
+
+func (g *groupMerge) done(err error) {
+	c, t := g.c, g.whole
+	if g.early {
+		g.early = false
+		defer c.endEarly(t.v.Ring.PartitionOf(t.key.Token))
+	}
+	for _, e := range g.entries {
+		if e.v, e.key.Name, e.object = nil, nil, nil; e.s.Oversized() {
+			e.s = replica.Scratch{}
+		}
+	}
+	if g.whole = nil; len(g.entries) <= 4*inflight.FewKeys && g.loaded <= inflight.MaxKept {
+		c.groupMerges.Put(g)
+	}
+	if message.IsDamage(err) {
+		c.node.Metrics.CorruptReads.Add(1)
+		c.RepairRecord(t.v, t.key, 0, nil)
+		c.node.Options.Missed(t.v.Ring.PartitionOf(t.key.Token))
+	}
+	t.Done(err)
+}

@@ -1,0 +1,129 @@
+package reads
+
+import (
+	"bytes"
+	"context"
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// gaps has the strict collections of which this replica has missed a part. It pulls such a collection
+// from the leader. Later parts wait meanwhile, so that the copy catches up however busy the key is.
+type gaps struct {
+	pulls sync.Map // by message.KeyName: a channel that is closed when the pull ends
+
+	mu      sync.Mutex
+	waiting map[message.KeyName][]*mergeTask // guarded by mu; in order of arrival
+	bytes   int                              // guarded by mu
+}
+
+const (
+	// maxGaps bounds the collections that are pulled at a time, and maxGapBytes the parts that wait.
+	// Further parts are refused, and hints or anti-entropy bring them.
+	maxGaps     = 64
+	maxGapBytes = 64 << 20
+	// gapTaskSize is about the memory of a waiting part without its bytes.
+	gapTaskSize = 1 << 10
+	// maxPulls is how often one part waits for the same key.
+	maxPulls = 3
+	// pullWithin bounds a pull, and pullStepWithin each of its requests.
+	pullWithin     = time.Hour
+	pullStepWithin = 5 * time.Second
+)
+
+// HasGaps reports whether this node is fetching a strict collection of which it has missed a part.
+func (c *Coordinator) HasGaps() bool {
+	c.gaps.mu.Lock()
+	defer c.gaps.mu.Unlock()
+	return len(c.gaps.waiting) > 0
+}
+
+// awaitGap lets a part wait until the copy has what it builds on. It returns false if it cannot.
+func (t *mergeTask) awaitGap() bool {
+	if t.finished != nil || t.pulls == maxPulls {
+		return false
+	}
+	t.pulls++
+	t.Keep()
+	c, g, key, name := t.c, &t.c.gaps, t.key, message.KeyName{DB: t.key.DB, Name: string(t.key.Name)}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, pulling := g.waiting[name]
+	if g.bytes >= maxGapBytes || !pulling && len(g.waiting) == maxGaps {
+		return false
+	}
+	g.waiting[name], g.bytes = append(g.waiting[name], t), g.bytes+t.Size()+gapTaskSize
+	if !pulling {
+		key.Name = bytes.Clone(key.Name)
+		c.node.Options.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) { c.closeGap(ctx, key, name) })
+	}
+	return true
+}
+
+// next takes the first part that waits. If there is none, the gap is closed.
+func (g *gaps) next(name message.KeyName) *mergeTask {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	waiting := g.waiting[name]
+	if len(waiting) == 0 {
+		delete(g.waiting, name)
+		return nil
+	}
+	t := waiting[0]
+	waiting[0], g.waiting[name], g.bytes = nil, waiting[1:], g.bytes-t.Size()-gapTaskSize
+	return t
+}
+
+// closeGap pulls a collection, and merges the parts that have waited. It pulls again for parts that
+// still do not fit.
+func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name message.KeyName) {
+	pulls := uint8(0)
+	for t := c.gaps.next(name); t != nil; t = c.gaps.next(name) {
+		if t.pulls > pulls {
+			pulls = t.pulls
+			c.node.Metrics.Repairs.Add(1)
+			if err := c.Pull(ctx, key, t.from, replica.Trust{}); err != nil {
+				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
+			}
+		}
+		if t.many {
+			c.mergeGroup(t)
+		} else {
+			c.node.Options.Replica.Do(t)
+		}
+		c.node.Options.EndTurn()
+	}
+}
+
+// Pull is replica.Pull for a collection that may be strict. Such a pull stores nothing before its end, so
+// it goes on when ctx ends, and the next caller finds less to do. A key has one pull at a time.
+func (c *Coordinator) Pull(ctx context.Context, key replica.Key, from ring.NodeID, trust replica.Trust) error {
+	key.Name = bytes.Clone(key.Name)
+	name, ended := message.KeyName{DB: key.DB, Name: string(key.Name)}, make(chan struct{})
+	peer := func(ctx context.Context, request []byte) ([]byte, error) {
+		ctx, cancel := context.WithTimeout(ctx, pullStepWithin)
+		defer cancel()
+		return c.node.Options.Collections.AskElements(ctx, from, request)
+	}
+	var err error
+	for other := true; other; {
+		var running any
+		if running, other = c.gaps.pulls.LoadOrStore(name, ended); !other {
+			c.node.Options.Collections.Go(time.Now().Add(pullWithin), func(ctx context.Context) {
+				err = c.node.Options.Replica.Pull(key, func(request []byte) ([]byte, error) { return peer(ctx, request) }, trust)
+				c.gaps.pulls.Delete(name)
+				close(ended)
+			})
+		}
+		select {
+		case <-running.(chan struct{}):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return err
+}

@@ -1,0 +1,89 @@
+package reads
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/vclock"
+	"kvstore/storage/budget"
+)
+
+// run runs the operation on the object.
+func (o *readOp) run(object *vclock.Object, buf []byte) {
+	if o.next != nil {
+		o.result = object
+		return
+	}
+	if o.pending {
+		o.aborted = true
+		return
+	}
+	now := o.clock().UnixMilli()
+	if object.Term != 0 {
+		now = o.c.node.Millis(o.now)
+		if o.aborted = o.needsLeader(object, now); o.aborted {
+			return
+		}
+	}
+	c := &o.call
+	c.Reset()
+	c.Args, c.Key, c.DB, c.Proto, c.ClusterID = o.args, o.key.Name, o.key.DB, o.req.Proto, o.v.Ring.ClusterID
+	c.Load(object, now, buf)
+	o.req.Out = o.req.Out[:0]
+	c.Out = o.req.Out
+	c.OpenWith(o, nil)
+	if err := c.Do(o.req.Op); o.scratch != nil {
+		o.ran(object, err)
+	} else if err != nil { // memory is short
+		o.aborted, o.agreed = true, object.Digest()
+	}
+	o.req.Out, o.req.Found = c.Out, c.Exists
+	c.Out = nil
+}
+
+// finish answers the client, or what the read is part of, and gives the read back. No lock is held.
+func (o *readOp) finish() {
+	c, err := o.c, o.err
+	if err == nil && o.damaged {
+		o.repairLocal()
+	}
+	if o.handOver() {
+		c.putRead(o)
+		return
+	}
+	if o.next != nil {
+		o.next.ReadDone(o.result, err)
+		c.putRead(o)
+		return
+	}
+	r := o.req
+	c.node.Metrics.Count(err)
+	r.Err = err
+	if err != nil {
+		r.Out = r.Out[:0]
+	}
+	c.putRead(o)
+	r.Owner.Complete(r)
+}
+
+// putRead gives a read back for its next use.
+func (c *Coordinator) putRead(o *readOp) {
+	o.mu.Lock()
+	large := cap(o.mem) > inflight.MaxKept || cap(o.enc) > inflight.MaxKept
+	for i := range o.answered {
+		large = large || cap(o.answered[i].object) > inflight.MaxKept
+	}
+	o.state, o.now, o.err, o.req, o.next, o.v, o.result, o.saw = readIdle, time.Time{}, nil, nil, nil, nil, nil, nil
+	o.others, o.damaged, o.loading = false, false, false
+	o.readPages, o.readStrict = readPages{}, readStrict{}
+	o.legacy = syncLegacy{}
+	o.merged.Reset()
+	o.call.Reset()
+	o.mu.Unlock()
+	if !large {
+		c.readOps.Put(o)
+	}
+}
+
+// Reserve implements op.Reserver. A read that finds memory short goes on as a query, which can wait.
+func (o *readOp) Reserve(bytes int) error { return budget.TryReserve(bytes) }

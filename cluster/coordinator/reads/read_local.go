@@ -1,0 +1,155 @@
+package reads
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/storage/pieces"
+)
+
+// loadingWait is how long a request waits after its deadline for the local copy. The size of the
+// copy is known only once it is read. If the disk is slow, the other replicas have answered long
+// before.
+const loadingWait = 5 * time.Second
+
+// readHere answers a read for which the local copy suffices, if memory has it.
+func (c *Coordinator) readHere(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key) bool {
+	if !c.runHere(v, partition, r, key, r.Args, time.Time{}) {
+		return false
+	}
+	r.Err = nil
+	r.Owner.Complete(r)
+	return true
+}
+
+// runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
+// the read, zero for now.
+func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {
+	if c.node.HasPendingEffect(key.Token) {
+		return false
+	}
+	s, ready, err := c.node.Options.Replica.TryRead(key)
+	ready = ready || r.Op.Outline && c.node.Options.Replica.TryOutline(s, key)
+	if now := c.node.View(); !ready || now != v && now.Changed(partition, v) {
+		c.node.Options.Replica.Release(s)
+		return false
+	}
+	if err != nil { // the other replicas may know better
+		c.node.Options.Replica.Release(s)
+		return false
+	}
+	op := c.readOps.Get().(*readOp)
+	op.v, op.key, op.args, op.req, op.now = v, key, append(op.args[:0], args...), r, at
+	op.run(&s.Object, s.Buf[:0])
+	c.node.Options.Replica.Release(s)
+	ran := !op.aborted
+	op.v, op.req, op.now, op.readPages = nil, nil, time.Time{}, readPages{}
+	op.call.Reset()
+	c.readOps.Put(op)
+	return ran
+}
+
+// readLocal reads the local copy: at once, if memory has it. Else a worker reads it, and the read waits for
+// it as for another node: it can be hedged, go on without the local copy, and time out. The caller holds
+// mu.
+func (o *readOp) readLocal(pos int) readState {
+	r := o.c.node.Options.Replica
+	o.notePending(o.c.node.HasPendingEffect(o.key.Token))
+	s, ready, err := r.TryRead(o.key)
+	defer r.Release(s)
+	if ready {
+		return o.loaded(pos, s, err)
+	}
+	if !o.register() {
+		return o.end(op.ErrOverloaded)
+	}
+	o.loading = true
+	o.then.load = &localRead{op: o, id: o.id, pos: pos, key: o.key, deadline: o.deadline}
+	o.then.load.key.Name = slices.Clone(o.key.Name) // it may outlive the read
+	return readCollecting
+}
+
+// loaded takes the local copy. The caller holds mu.
+func (o *readOp) loaded(pos int, s *replica.Scratch, err error) readState {
+	bit := uint64(1) << uint(pos)
+	o.loading = false
+	if v := o.c.node.View(); v != o.v && v.Changed(o.partition, o.v) {
+		o.wrongRing(pos) // this node may not store the partition any more
+	} else if err != nil {
+		err = message.StoreError(err)
+		if errors.Is(err, op.ErrCorrupt) {
+			o.damaged = true
+			o.c.node.Metrics.CorruptReads.Add(1)
+		}
+		o.fail(pos, err)
+	} else {
+		o.c.node.IgnoreForeign(o.v, o.partition, s)
+		o.take(pos, s)
+	}
+	switch {
+	case !o.validatedBySync(bit) && !o.met():
+		return o.ask()
+	case o.tally.OK|o.spent == bit && o.next == nil:
+		o.run(&s.Object, s.Buf[:0])
+		return o.end(nil)
+	}
+	return o.conclude()
+}
+
+// take notes the local copy as an answer. The caller holds mu.
+func (o *readOp) take(pos int, s *replica.Scratch) {
+	a := &o.answered[pos]
+	a.object = a.object[:0]
+	if !s.Object.Empty() {
+		a.object = pieces.Append(a.object, message.Record(s))
+		o.unvouched = o.unvouched || !o.c.node.Vouches(o.key.Token, &s.Object)
+	}
+	// The other replicas have as much to read before they can say that theirs is the same.
+	if more := message.TransferTime(len(a.object)); more > 0 {
+		o.now = time.Now() // reading it has taken some
+		if least := o.now.Add(more); o.deadline.Before(least) {
+			o.deadline = least
+		}
+	}
+	o.tally.OK |= 1 << uint(pos)
+}
+
+// localRead reads the local copy from the disk. Its readOp may have ended, and serve another request,
+// before the disk answers.
+type localRead struct {
+	op       *readOp
+	id       uint64
+	pos      int
+	key      replica.Key
+	deadline time.Time
+}
+
+// Key implements replica.Reader.
+func (t *localRead) Key() replica.Key { return t.key }
+
+// Keep implements replica.Reader.
+func (t *localRead) Keep() {}
+
+// Late implements replica.Reader.
+func (t *localRead) Late() bool {
+	t.op.mu.Lock()
+	defer t.op.mu.Unlock()
+	return t.op.id != t.id || t.op.state == readRepairing || time.Now().After(t.deadline)
+}
+
+// Loaded implements replica.Reader.
+func (t *localRead) Loaded(s *replica.Scratch, err error) {
+	o := t.op
+	o.step(t.id, func() readState {
+		if o.state == readRepairing {
+			return o.state
+		}
+		return o.loaded(t.pos, s, err)
+	})
+}

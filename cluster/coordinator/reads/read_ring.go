@@ -1,0 +1,69 @@
+package reads
+
+import (
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+)
+
+// wrongRing notes that a node does not answer because one of the two rings is older, its or this
+// node's. The caller holds mu.
+func (o *readOp) wrongRing(pos int) {
+	o.tally.Bad |= 1 << uint(pos)
+	o.outdated = true
+}
+
+// awaitRing begins the read again by the ring that has come since, or waits for the other node to get
+// the one that this node has. The caller holds mu.
+func (o *readOp) awaitRing() readState {
+	if !o.register() {
+		return o.end(op.ErrOverloaded)
+	}
+	// Replicas answer, and a handover is under way. The read waits for it as long as a write would.
+	if o.req != nil && o.req.Levels.Timeout == 0 && !o.extended {
+		o.extended, o.deadline = true, o.deadline.Add(o.c.node.WriteTimeout())
+	}
+	if o.c.node.View() != o.v {
+		return o.restart()
+	}
+	o.c.node.Timers.Set(o.id, inflight.WakeRing, inflight.RingWait)
+	return readAwaitingRing
+}
+
+// AwaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
+// be up. The caller holds mu.
+func (o *readOp) awaitReach(err error) readState {
+	mayChange := o.unknown != 0 || o.assigned.Undecided || o.v.Undecided(o.partition, o.levels.Mode, o.levels.R.IsLocal())
+	if o.left() <= 0 || !mayChange {
+		return o.end(err)
+	}
+	if !o.register() {
+		return o.end(op.ErrOverloaded)
+	}
+	o.c.node.Metrics.Held.Add(1)
+	o.c.node.AwaitReach(o.id, o.count)
+	return readAwaitingReach
+}
+
+// restart begins the read again, by the ring there is now. What comes for the messages sent before
+// counts no more. The caller holds mu.
+func (o *readOp) restart() readState {
+	if o.state != readAwaitingReach {
+		o.c.node.Metrics.Rerouted.Add(1)
+	}
+	o.release()
+	v := o.c.node.View()
+	t, possible := quorum.Tally{}, true
+	if o.next != nil {
+		o.levels.R, t = o.next.Need(v)
+	} else {
+		t, possible = quorum.NewReadTally(o.levels.R, &v.Placements[o.partition])
+	}
+	switch o.began = o.clock(); {
+	case !o.began.Before(o.deadline):
+		return o.end(op.ErrTimeout)
+	case !possible:
+		return o.end(op.ErrLevel)
+	}
+	return o.choose(v, t, o.levels)
+}

@@ -1,0 +1,53 @@
+package replicate
+
+import (
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/vclock"
+)
+
+// Intent describes an operation on a key of the default mode to package owner. For a strict key, StrictIntent
+// does.
+func (r *Replication) Intent(depends bool) owner.Intent {
+	place := &r.to.View.Placements[r.to.Partition]
+	return owner.Intent{
+		Depends: depends, Majority: !depends && r.isOrdered(), Fallback: r.to.View.Local[r.to.Partition] < 0,
+		// A node knows that a partition is settled only while it agrees with the others about which nodes live.
+		Wary: r.to.Levels.Mode == op.Strict && place.Overlap(r.to.Levels.W, r.to.Levels.W),
+	}
+}
+
+func StrictIntent(depends bool, held *vclock.Object) owner.Intent {
+	return owner.Intent{Depends: depends, Strict: true, Record: held.Term, Absent: held.Empty()}
+}
+
+// isOrdered reports whether a plain write keeps the rules of the lead: that makes it wait for no node in
+// trouble. Below a majority it would need more nodes than its level does.
+func (r *Replication) isOrdered() bool {
+	c, v := r.c, r.to.View
+	if !r.to.Levels.W.IsMajority(v.Placements[r.to.Partition].N) || c.node.RefusedLastWrite() || c.node.View().Leaving {
+		return false
+	}
+	passesOver := false // the client's node has not chosen the replica that this one would
+	for pos, m := range v.Lists[r.to.Partition] {
+		switch p := v.Peers[m]; {
+		case p.ID == v.Self:
+		case c.node.AnswersSoon(p):
+			passesOver = passesOver || pos < int(v.Local[r.to.Partition])
+		case p.Reach() != quorum.Down: // a node that is down is not asked for the lead
+			return false
+		case !passesOver && c.node.LeadHolder(v, r.to.Partition, r.to.Levels.W) < 0: // no other replica is known to write
+			return false
+		}
+	}
+	return true
+}
+
+// EndsExpired reports whether a write replaces a value that had expired when it ran, and is the one to
+// report that. The caller holds the key's lock.
+func (r *Replication) EndsExpired(s *replica.Scratch, k replica.Key, ranAt int64) bool {
+	// Below a majority, the acknowledgements do not show what this copy has missed.
+	return r.c.node.Options.Replica.OwesExpiry(s, k, ranAt) && (r.to.Levels.W.IsMajority(r.to.View.Placements[r.to.Partition].N) || !r.c.node.IsUnsettled(r.to.Partition))
+}

@@ -1,0 +1,135 @@
+package replicate
+
+import (
+	"math"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// RunStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
+// operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
+func (r *Runner) RunStrict(s *replica.Scratch, o *vclock.Object, forced bool) (inherited int64, err error) {
+	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed
+		if err := r.c.node.Options.Clock.Observe(max(o.Carried, r.c.node.Options.Replica.Collected(r.to.Key.Token))); err != nil {
+			return 0, err
+		}
+	}
+	now, was := r.to.Grant.Tenure.Millis(r.cmd.Began), o.Term
+	_, end := o.Shown()
+	if end != 0 && (o.Inherited || was != r.to.Grant.Tenure.Term) {
+		if inherited = end; was != 0 && now > end && r.c.node.KeepsRule(term.Margin) {
+			end += term.ExpiryMargin.Milliseconds()
+		}
+	}
+	expired := end != 0 && now > end
+	if end != 0 && !expired && r.c.node.Notifies()&op.EventChange != 0 {
+		r.reportEnd(o, time.Duration(end+1-now)*time.Millisecond)
+	}
+	r.incidental = r.isIncidental(o)
+	c := r.newCall(s)
+	c.LoadUntil(o, now, end, s.Buf[:0])
+	c.MarkStrict(forced)
+	o.Term = r.to.Grant.Tenure.Term // a collection has to know
+	err = c.Do(r.cmd.Op)
+	o.Term = was
+	// A strict record is decided once a majority holds it in this term, which every reply waits for.
+	mustWrite := expired
+	if was == 0 {
+		mustWrite = c.IsForced()
+	}
+	if err != nil || c.Does() != op.NoEffect || !mustWrite {
+		return inherited, err
+	}
+	if !c.Exists {
+		inherited, r.incidental = 0, r.incidental || o.Incidental // a read that ends a value asks for nothing
+	}
+	return inherited, c.Imply()
+}
+
+// reportEnd reports a change when a value ends that the leader keeps beyond its deadline. Caches have
+// dropped it at the deadline, and may be reading it again.
+func (r *Runner) reportEnd(o *vclock.Object, left time.Duration) {
+	if _, deadline := o.Shown(); !vclock.Expired(deadline, time.Now().UnixMilli()) {
+		return
+	}
+	c, key, name := r.c, r.to.Key, message.KeyName{DB: r.to.Key.DB, Name: string(r.to.Key.Name)}
+	if _, due := c.lingering.LoadOrStore(name, true); !due {
+		key.Name = []byte(name.Name)
+		time.AfterFunc(left, func() {
+			c.lingering.Delete(name)
+			c.node.Options.Changed(&nodestate.Change{Key: key})
+			c.node.Options.EndTurn()
+		})
+	}
+}
+
+// MakeVersion is MakeEvent for a strict key.
+func (r *Runner) MakeVersion(o *vclock.Object, inherited int64) error {
+	if err := r.MakeEvent(o); err != nil {
+		return err
+	}
+	if r.isOutOfTouch() {
+		return op.ErrNoQuorum
+	}
+	if o.Strict = (vclock.Strict{Term: r.to.Grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
+		_, deadline := o.Shown()
+		o.Inherited = deadline == inherited
+	}
+	if !r.c.node.KeepsRule(term.Later) && len(o.Siblings) == 1 && !o.Collection.Used {
+		o.Siblings[0].Time = hlc.FromMillis(r.call.Now) + hlc.Timestamp(r.c.node.Metrics.StrictWrites.Load()&math.MaxUint16)
+		o.Context.Reset()
+		o.Context.Add(o.Siblings[0].Dot)
+	}
+	if r.cmd.Op.After != nil && !r.call.IsImplied() {
+		r.call.Object = o
+		r.cmd.Op.After(&r.call.Call)
+	}
+	r.c.node.Metrics.StrictWrites.Add(1)
+	return nil
+}
+
+// Carry makes an object a version of the present term. It stays the same event for clients.
+func (r *Runner) Carry(o *vclock.Object, inherited int64) error {
+	at, err := r.timestamp(o.Time())
+	if r.isOutOfTouch() {
+		return op.ErrNoQuorum
+	}
+	o.Strict = vclock.Strict{Term: r.to.Grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
+	r.c.node.Metrics.StrictCarries.Add(1)
+	return err
+}
+
+// TouchWithin is how long a leader makes versions after another replica has last heard from it. It exceeds
+// the silence that ends a connection, so it stops only a leader that has not noticed that end yet.
+const TouchWithin = 2500 * time.Millisecond
+
+// isOutOfTouch reports whether the other replicas may have abandoned this node, as during a pause. They may
+// then have collected the tombstone that would replace its version. The version has its time already.
+func (r *Runner) isOutOfTouch() bool {
+	since, list := int64(r.c.node.Uptime()-TouchWithin), r.to.View.Lists[r.to.Partition]
+	for _, member := range list {
+		if p := r.to.View.Peers[member]; p.ID != r.to.View.Self && p.IsInTouch(since) {
+			return false
+		}
+	}
+	return r.to.View.Placements[r.to.Partition].N > 1
+}
+
+// A transaction is all or nothing only on strict keys, so one strict key makes the others strict too. Their
+// records say that no client has asked for it, and a cache may evict them.
+
+// isIncidental reports whether the version that follows held is incidental; see vclock.Strict.
+func (r *Runner) isIncidental(held *vclock.Object) bool {
+	wasAsked := held.Term != 0 && !held.Incidental
+	if wasAsked || !r.to.Levels.Raised {
+		return false
+	}
+	return !r.c.node.HasStrictPrefix(r.to.Key.Name) && r.c.node.KnowsIncidental()
+}

@@ -1,0 +1,105 @@
+package replicate
+
+import (
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+)
+
+// message returns the message that brings the object to other nodes. It asks for no acknowledgement
+// unless the write waits. The caller holds mu, and calls PutMessage.
+func (r *Replication) message() *wire.Message {
+	m := r.c.node.GetMessage()
+	m.Kind, m.ID, m.Timeout = wire.Replicate, r.id, r.left
+	m.Token, m.DB, m.Key, m.Object = r.to.Key.Token, r.to.Key.DB, r.to.Key.Name, r.payload.Object
+	if r.payload.IsList {
+		m.Kind = wire.ReplicateMany
+	} else if r.payload.Covering {
+		m.Flags |= wire.Covering
+	}
+	switch {
+	case r.id == 0:
+		m.Flags |= wire.NoAck
+	case r.to.OriginPos >= 0:
+		m.Flags |= wire.Later // the client is answered elsewhere
+	}
+	return m
+}
+
+// sendAll sends the object to the other replicas that can be reached, and to the fallbacks of the rest.
+// The caller holds mu.
+func (r *Replication) sendAll() {
+	if r.to.OriginPos >= 0 && r.assigned.Fallback[r.to.OriginPos] != 0 {
+		r.to.OriginPos = -1 // it has just come back, and does not get the object
+	}
+	m := r.message()
+	r.tally.Bad, r.relays = 0, 0
+	served := r.tally.OK // this node, and the nodes that have the object already
+	if r.to.View.Placements[r.to.Partition].NumDCs > 1 {
+		served |= r.relay(m)
+	}
+	for i := range r.to.View.Lists[r.to.Partition] {
+		if served>>uint(i)&1 != 0 {
+			continue
+		}
+		if r.attachReplies(m, i); !r.send(m, i) {
+			r.replace(i)
+		}
+	}
+	r.c.node.PutMessage(m)
+}
+
+// resend is send for a position that sendAll has not served. The caller holds mu.
+func (r *Replication) resend(pos int) bool {
+	m := r.message()
+	defer r.c.node.PutMessage(m)
+	return r.send(m, pos)
+}
+
+// send sends the object to the node that serves a position; false when it cannot be reached. The
+// caller holds mu.
+func (r *Replication) send(m *wire.Message, pos int) bool {
+	to := r.to.View.NodeAt(r.to.Partition, pos, &r.assigned)
+	m.Flags &^= wire.Fallback
+	if r.assigned.Fallback[pos] != 0 {
+		m.Flags |= wire.Fallback
+		m.Target, m.Origin, m.Body = r.to.View.IDAt(r.to.Partition, pos), 0, nil
+	}
+	reached := to.Reach() >= quorum.Slow
+	if !reached || r.assigned.Fallback[pos] != 0 {
+		r.c.node.NoteBypass(r.to.View, r.to.Partition)
+	}
+	return reached && r.c.node.Send(to.ID, r.to.View, m) == nil
+}
+
+// ReplyList has the replies to the writes of a batch that one node has forwarded. If the copy of that node
+// completes the quorum, the list travels with the object, as the reply to a single write does.
+type ReplyList struct {
+	Node ring.NodeID
+	Pos  int // see Target.OriginPos
+	Body []byte
+
+	sent      bool // with the object
+	Delivered bool // the node has acknowledged that message, and answered its clients
+}
+
+// attachReplies adds to a message the replies that the node at a position may give. The caller holds mu.
+func (r *Replication) attachReplies(m *wire.Message, pos int) {
+	if m.Origin, m.Body = 0, nil; pos == r.to.OriginPos {
+		m.Origin, m.Body = r.to.OriginID, r.payload.Reply
+	}
+	for i := range r.payload.Replies {
+		if l := &r.payload.Replies[i]; l.Pos == pos && r.assigned.Fallback[pos] == 0 {
+			m.Origin, m.Body, l.sent = wire.Several, l.Body, true
+		}
+	}
+}
+
+// noteDelivered notes that a node has acknowledged the object without a reservation. The caller holds mu.
+func (r *Replication) noteDelivered(node ring.NodeID) {
+	for i := range r.payload.Replies {
+		if l := &r.payload.Replies[i]; l.Node == node {
+			l.Delivered = l.sent
+		}
+	}
+}

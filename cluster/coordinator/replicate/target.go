@@ -1,0 +1,79 @@
+package replicate
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// Target says where a write goes, and under which rules. The write owns it, and lends it to its Replication
+// and its Runner. From Start to the Outcome only the replication may use it.
+type Target struct {
+	View     *quorum.View // a replication goes on by a newer one if the partition changes
+	Key      replica.Key
+	Levels   op.Levels
+	Deadline time.Time
+	Grant    owner.Grant
+	Origin   ring.NodeID // the client's node; 0 for this one
+	OriginID uint64      // of the request there
+	// OriginPos is the position of Origin if its own acknowledgement completes the client's request
+	// there, else -1. It gets Payload.Reply with the object then.
+	OriginPos int
+	Partition ring.Partition
+	Strict    bool // a strict key is written
+}
+
+// Aim sets an empty target to a key.
+func (t *Target) Aim(v *quorum.View, key replica.Key, l op.Levels) {
+	t.View, t.Key, t.Partition, t.Levels, t.OriginPos = v, key, v.Ring.PartitionOf(key.Token), l, -1
+}
+
+// IsAlone reports whether no other node gets the write.
+func (t *Target) IsAlone() bool {
+	return len(t.View.Lists[t.Partition]) == 1 && t.View.Local[t.Partition] == 0
+}
+
+// IsMajority reports whether a majority of the replicas has to acknowledge the write.
+func (t *Target) IsMajority() bool {
+	return t.Levels.W.IsMajority(t.View.Placements[t.Partition].N)
+}
+
+// AllowTransfer gives a large object the time that it takes.
+func (t *Target) AllowTransfer(size int) {
+	if more := message.TransferTime(size); more > 0 && time.Until(t.Deadline) < more {
+		t.Deadline = time.Now().Add(more)
+	}
+}
+
+// Payload is what a replication sends. Its memory is borrowed until the Outcome.
+type Payload struct {
+	Object   []byte      // the encoded object, or a list of entries
+	Reply    []byte      // see Target.OriginPos
+	Replies  []ReplyList // of a batch; nil if they must not travel with the object
+	Early    int         // so many bytes at the end of Object are early effects of a journal
+	IsList   bool        // Object is a list of entries
+	Fenced   bool        // all keys are strict, so a term refuses a replica that was passed over
+	Covering bool        // see wire.Covering
+	Depends  bool        // the reply or the effect depends on the value
+	Confirms bool        // Object has digests of keys that were only read
+}
+
+// Outcome is how a replication has ended.
+type Outcome struct {
+	Err    error    // nil, op.ErrTimeout or ErrStale
+	Unseen [][]byte // the answers of replicas that hold what the object does not cover
+	// LeadLost says that the lead was given up before the object could be passed on with it. The reply may be
+	// wrong then, and must not be sent.
+	LeadLost bool
+
+	// The rest is set only for a list of entries.
+	Met         bool // enough nodes have acknowledged
+	Confirmed   bool // those that differ in a key that was only read are not needed for that
+	StoredStale bool // some replicas are stale, and with them enough have stored the entries
+	SentEarly   bool // every message had the early effects
+}

@@ -1,0 +1,45 @@
+package replicate
+
+import (
+	"sync/atomic"
+
+	"kvstore/cluster/internal/invariant"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+)
+
+// unacked counts the writes of strict records that are under way, for each class of tokens.
+type unacked [4096]atomic.Int32
+
+func (f *unacked) of(t ring.Token) *atomic.Int32 { return &f[uint64(t)%uint64(len(f))] }
+
+// BeginUnacked is called under the key's lock, when a write stores a strict record that no journal has.
+func (r *Replication) BeginUnacked(k replica.Key) {
+	if !r.to.IsAlone() && k.DB != replica.Journals {
+		r.unacked = append(r.unacked, k.Token)
+		r.c.unacked.of(k.Token).Add(1)
+	}
+}
+
+// EndUnacked reverses all calls of BeginUnacked. failed says that a record is stored which a majority may lack.
+func (r *Replication) EndUnacked(failed bool) {
+	if failed && len(r.unacked) > 0 {
+		quorum.StoreMax(r.c.doubted.At(r.to.View, r.to.Partition), uint64(r.to.Grant.Tenure.Term))
+	}
+	for _, t := range r.unacked {
+		if left := r.c.unacked.of(t).Add(-1); invariant.Enabled && left < 0 {
+			panic("replicate: a strict record is acknowledged twice")
+		}
+	}
+	r.unacked = r.unacked[:0]
+}
+
+// MayBeUnacked reports whether a write of a strict record with this token may be under way.
+func (c *Coordinator) MayBeUnacked(t ring.Token) bool { return c.unacked.of(t).Load() > 0 }
+
+// HasFailedIn reports whether a term of a partition has stored a strict record here that a majority may lack.
+func (c *Coordinator) HasFailedIn(v *quorum.View, p ring.Partition, t vclock.Term) bool {
+	return c.doubted.At(v, p).Load() == uint64(t)
+}

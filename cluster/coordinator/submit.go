@@ -1,0 +1,51 @@
+package coordinator
+
+import (
+	"fmt"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+)
+
+// Submit starts a request. It never blocks; see Completer.
+func (c *Coordinator) Submit(r *op.Request) {
+	v := c.node.View()
+	if v == nil || v.Ring.EffectiveN() == 0 {
+		c.node.Refuse(r, op.ErrNotReady)
+		return
+	}
+	if r.Effective = r.Levels; c.node.HasStrictPrefixes() {
+		c.raiseForPrefixes(r)
+	}
+	if c.node.Options.MayBeRemoved != nil && c.needsMembership(v, r) && c.node.Options.MayBeRemoved() {
+		c.node.Refuse(r, errMayBeRemoved)
+		return
+	}
+	if c.node.Waiters.IsLate() {
+		c.node.Refuse(r, op.ErrOverloaded)
+		return
+	}
+	if r.Op.Write {
+		r.Track.Begin()
+		c.writes.Submit(v, r)
+	} else {
+		c.reads.Submit(v, r)
+	}
+}
+
+// raiseForPrefixes makes a request strict if its key is, or any key that its program declares.
+func (c *Coordinator) raiseForPrefixes(r *op.Request) {
+	r.Effective = c.node.LevelsFor(r.Key, r.Effective)
+	if programs := c.writes.Programs(); programs != nil && (r.Op == op.Transaction || r.Op == op.Snapshot) {
+		programs.Keys(r.Args, func(_ uint8, key []byte) { r.Effective = c.node.LevelsFor(key, r.Effective) })
+	}
+}
+
+var errMayBeRemoved = fmt.Errorf("%w: this node is cut off, and may have been removed after cluster.remove_after", op.ErrNoQuorum)
+
+// needsMembership reports whether a request is correct only if this node is still a member. A
+// majority of the replicas includes a node that would refuse a removed one; fewer may not.
+func (c *Coordinator) needsMembership(v *quorum.View, r *op.Request) bool {
+	l, n := r.Effective.Or(c.node.Defaults()), v.Ring.N
+	return l.R.Count(n, 1) <= n/2 || r.Op.Write && l.W.Count(n, 1) <= n/2
+}

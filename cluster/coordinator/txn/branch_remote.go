@@ -1,0 +1,232 @@
+package txn
+
+import (
+	"encoding/binary"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/pieces"
+)
+
+// The methods of wire.Branch. The first request opens the branch, and an error ends it. The bodies are
+//
+//	request  its number, from 1 ‖ the lease in microseconds ‖ trust ‖ payload
+//	answer   that number ‖ microseconds from its arrival to the end of the claim ‖ effect ‖ payload
+//
+// The commit of a move also has the token of its source, in 8 bytes.
+const (
+	branchClaim   = 1 // tokens, 8 bytes each: waits for the keys
+	branchRun     = 2 // steps; the answer has their results
+	branchRenew   = 3 // see branch.renew
+	branchCommit  = 4 // client ‖ request, see Writer: stores and replicates the effects, and ends the branch
+	branchRelease = 5 // ends the branch; has no answer
+	branchForget  = 6 // 1 + the database that was flushed, 0 for all
+
+	branchSnapshot = 7 // opens no branch, and has other bodies; see snapshotQuery
+
+	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see change_order.go
+	branchReport     = 9 // a number of branchRun requests: reports their events
+
+	// After a vote, the two commits apply the entries.
+	branchVote        = 10 // all partitions of the run: adds the entries, and has a majority store them
+	branchCommitAlone = 11 // branchCommit by journal, for the only branch of a run
+	branchJournal     = 12 // opens no branch; see journal_finish.go
+	branchForgetRun   = 13 // neither does this
+)
+
+// The values of trust: on what the branch may rely without a probe.
+const (
+	trustAnyCopy = 1 // see branchUse.anyCopy
+	trustLeader  = 2 // see branchUse.sole; a commit is not shared then
+)
+
+func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
+
+func endsBranch(method uint8) bool { return method == branchCommit || method == branchCommitAlone }
+
+// trust returns the field of that name.
+func (d *detached) trust(method uint8) int {
+	sole := d.local.sole
+	if isCommit(method) {
+		sole = len(d.remotes) == 1 && len(d.local.keys) == 0
+	}
+	switch {
+	case d.anyCopy:
+		return trustAnyCopy
+	case sole:
+		return trustLeader
+	}
+	return 0
+}
+
+// remote is a branch at another node, as the node that runs the program sees it. It has at most one
+// request under way.
+type remote struct {
+	d    *detached
+	node ring.NodeID
+	call inflight.Call // open for as long as the branch lives
+	name uint64        // of the branch at the other node
+
+	requests int
+	rounds   int           // requests with steps
+	sent     time.Time     // when the last request left
+	timeout  time.Duration // of that request, without a keepalive
+	patience time.Duration // after which the node is reported as silent
+	until    time.Time     // the claim lasts at least so long
+	effect   effect
+	ended    bool
+	steps    []*op.Step // that wait to be sent, or for their results
+}
+
+func newRemote(d *detached, node ring.NodeID) *remote {
+	r := &remote{d: d, node: node, name: d.id.Number}
+	r.call.Open(&d.c.node.Waiters, node, decodeBranchAnswer)
+	return r
+}
+
+func (r *remote) wrote() bool { return r.effect != noEffect }
+
+// send queues a request. await returns the error if that fails.
+func (r *remote) send(method uint8, payload []byte) {
+	d, l := r.d, r.d.job.To.Levels
+	if by := d.job.Writer(); isCommit(method) {
+		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
+		if d.local.moves {
+			payload = binary.LittleEndian.AppendUint64(payload, uint64(d.local.source))
+		}
+	}
+	r.requests++
+	r.sent, r.ended = time.Now(), endsBranch(method) || method == branchRelease
+	r.timeout, r.patience = l.Timeout+l.Timeout/8+message.TransferTime(len(payload)), quorum.SilentAfter+message.TransferTime(len(payload))
+	id := r.call.Expect(uint64(r.requests))
+	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
+	m := &wire.Message{
+		Kind: wire.Branch, Method: method, ID: id, Timeout: l.Timeout, Digest: r.name,
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(message.AppendNumber(body, d.trust(method)), payload),
+	}
+	d.c.node.Stamp(m, d.c.node.PeerIn(d.local.v, r.node), r.sent)
+	switch {
+	case len(payload) > op.MaxTxnBytes:
+		r.call.Fail(op.ErrTxnTooLarge)
+	case r.call.IsBroken() && method != branchRelease, d.c.node.Send(r.node, d.local.v, m) != nil:
+		r.call.Fail(message.ErrPeerLost)
+	}
+}
+
+// await returns the rest of the answer to the last request. It gives up on a silent node as early as a
+// forwarded write does, which leaves time for another run. The caller has ended the turn.
+func (r *remote) await() (codec.Reader, error) {
+	deadline := r.sent.Add(r.timeout)
+	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, r.patience))), func() time.Duration {
+		switch left := time.Until(deadline); {
+		case r.call.IsRunning() || r.d.c.node.IsArriving(r.node):
+			deadline = time.Now().Add(max(left, quorum.AbandonAfter))
+			return quorum.SilentAfter
+		case r.d.c.node.ReportSilent(r.node) < quorum.AbandonAfter:
+			return min(left, quorum.SilentAgainAfter)
+		}
+		return 0
+	})
+	if message.IsDiskRefusal(err) {
+		r.d.refusedBy(r.node, err)
+	}
+	body := codec.NewReader(answer)
+	if err == nil {
+		r.until = r.sent.Add(time.Duration(body.Uvarint()) * time.Microsecond)
+		r.effect = effect(min(body.Uvarint(), uint64(strictEffect)))
+	}
+	return body, err
+}
+
+// decodeBranchAnswer is an inflight.Decoder.
+func decodeBranchAnswer(m *wire.Message) (number uint64, rest []byte, err error) {
+	if m.Status != wire.OK {
+		return 0, nil, message.BranchError(m)
+	}
+	body := codec.NewReader(m.Body)
+	number = body.Uvarint()
+	return number, body.Rest(), nil
+}
+
+// claim waits for keys.
+func (r *remote) claim(tokens []ring.Token) error {
+	payload := make([]byte, 0, 8*len(tokens))
+	for _, t := range tokens {
+		payload = binary.LittleEndian.AppendUint64(payload, uint64(t))
+	}
+	r.send(branchClaim, payload)
+	r.d.c.node.Options.EndTurn()
+	_, err := r.await()
+	return err
+}
+
+// sendSteps sends the waiting steps, if there are any.
+func (r *remote) sendSteps() {
+	if len(r.steps) == 0 {
+		return
+	}
+	var payload []byte
+	for _, s := range r.steps {
+		payload = message.AppendStep(payload, s)
+	}
+	r.rounds++
+	r.send(branchRun, payload)
+}
+
+// awaitSteps gives the steps that were sent their results.
+func (r *remote) awaitSteps() error {
+	steps := r.steps
+	if r.steps = steps[:0]; len(steps) == 0 {
+		return nil
+	}
+	body, err := r.await()
+	for _, s := range steps {
+		s.Found = body.Uvarint() != 0
+		s.Out = pieces.Append(s.Out, body.Bytes())
+	}
+	if err == nil && body.Failed() {
+		return wire.ErrMalformed
+	}
+	return err
+}
+
+// release ends the branch, unless a commit has.
+func (r *remote) release() {
+	if !r.ended && r.requests > 0 {
+		r.send(branchRelease, nil)
+	}
+	r.call.Close()
+}
+
+func appendPartitions(dst []byte, ps []ring.Partition) []byte {
+	for _, p := range ps {
+		dst = message.AppendNumber(dst, int(p))
+	}
+	return dst
+}
+
+// readPartitions reads the rest as partitions of a view.
+func readPartitions(r *codec.Reader, v *quorum.View) (ps []ring.Partition) {
+	for r.More() {
+		p := r.Uvarint()
+		if r.Failed() || p >= uint64(v.Ring.Q) {
+			r.Fail()
+			return nil
+		}
+		ps = append(ps, ring.Partition(p))
+	}
+	return ps
+}
+
+func appendBool(dst []byte, yes bool) []byte {
+	if yes {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}

@@ -1,0 +1,254 @@
+package txn
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+)
+
+// branchIdle is how long a branch keeps its working copies without a request. Its claim ends much
+// earlier, so it holds only memory.
+const branchIdle = time.Minute
+
+// branchID names a branch of a transaction that runs at another node.
+type branchID struct {
+	from ring.NodeID
+	name uint64
+}
+
+// served is such a branch. A goroutine of its own takes its requests.
+type served struct {
+	*branch
+	id       branchID
+	replyTo  uint64
+	requests chan branchRequest // the other node sends one at a time
+	stop     context.CancelFunc
+	voting   atomic.Bool // see bar
+}
+
+type branchRequest struct {
+	method  uint8
+	sole    bool
+	number  uint64
+	sending nodestate.Sending
+	arrived time.Time
+	payload codec.Reader
+}
+
+// AcceptBranch passes a request to its branch.
+func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Message) {
+	switch m.Method {
+	case branchSnapshot:
+		c.acceptSnapshot(v, from, m)
+		return
+	case branchJournal, branchForgetRun:
+		c.acceptJournal(v, from, m)
+		return
+	}
+	body, id := codec.NewReader(m.Body), branchID{from, m.Digest}
+	number, lease := body.Uvarint(), min(time.Duration(body.Uvarint())*time.Microsecond, writes.CommitLease)
+	trust := body.Uvarint()
+	if !m.Lasting {
+		body = codec.NewReader(bytes.Clone(body.Rest()))
+	}
+	c.servedMu.Lock()
+	s := c.served[id]
+	c.servedMu.Unlock()
+	switch {
+	case m.Method == branchRelease:
+		if s != nil {
+			s.stop()
+		}
+		return
+	case s != nil:
+	case number != 1 || lease <= 0:
+		c.node.Reject(from, m, wire.Failed, message.ErrConflict.Error())
+		return
+	case v.Leaving:
+		_ = c.node.Send(from, v, &wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: message.StatusOf(message.ErrMoved), Body: []byte(message.ErrMoved.Error())})
+		return
+	default:
+		if s = c.openBranch(v, id, m, lease, trust == trustAnyCopy); s == nil {
+			c.node.Reject(from, m, wire.Overloaded, "")
+			return
+		}
+	}
+	now := time.Now()
+	sending, _ := c.node.SendingOf(c.node.PeerIn(v, from), m, now, 0)
+	select {
+	case s.requests <- branchRequest{m.Method, trust == trustLeader, number, sending, now, body}:
+	default:
+		s.stop()
+	}
+}
+
+// openBranch starts a branch. It returns nil if this node is overloaded.
+func (c *Coordinator) openBranch(v *quorum.View, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
+	ctx, stop := context.WithCancel(c.node.Tasks.Context())
+	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
+	levels, _ := c.node.LevelsAndTimeout(nodestate.LevelsOf(m), true)
+	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
+	s.anyCopy = anyCopy
+	c.open.Add(1)
+	c.servedMu.Lock()
+	c.served[id] = s
+	c.servedMu.Unlock()
+	if c.node.IsCrowded() && !c.node.Spares(len(m.Body)) || !c.node.Tasks.Go(0, func() { s.serve(ctx) }) {
+		s.close()
+		return nil
+	}
+	return s
+}
+
+// DropBranches ends the branches of a node whose connection broke.
+func (c *Coordinator) DropBranches(node ring.NodeID) {
+	c.servedMu.Lock()
+	defer c.servedMu.Unlock()
+	for id, s := range c.served {
+		if id.from == node {
+			s.stop()
+		}
+	}
+}
+
+func (s *served) close() {
+	s.stop()
+	s.end()
+	s.releaseChanges(allRounds)
+	s.c.servedMu.Lock()
+	defer s.c.servedMu.Unlock()
+	delete(s.c.served, s.id)
+	s.c.open.Add(-1)
+}
+
+// serve answers requests until the branch ends.
+func (s *served) serve(ctx context.Context) {
+	defer s.close()
+	idle := time.NewTimer(branchIdle)
+	defer idle.Stop()
+	for {
+		select {
+		case r := <-s.requests:
+			alive := s.c.startKeepalive(s.id.from, s.replyTo, r.arrived.Add(s.levels.Timeout))
+			results, err := s.handle(&r)
+			alive.stop()
+			if s.reply(&r, results, err); err != nil || endsBranch(r.method) {
+				return
+			}
+			s.c.node.Options.EndTurn()
+			if s.held { // later changes of the keys wait for these
+				idle.Reset(s.timeout())
+			} else {
+				idle.Reset(branchIdle)
+			}
+		case <-idle.C:
+			return
+		case <-ctx.Done():
+			if len(s.requests) == 0 { // a commit that has arrived counts, as it does at other nodes
+				return
+			}
+		}
+	}
+}
+
+func (s *served) handle(r *branchRequest) (results []byte, err error) {
+	switch r.method {
+	case branchClaim:
+		var tokens []ring.Token
+		for r.payload.More() {
+			tokens = append(tokens, ring.Token(r.payload.LittleUint64()))
+		}
+		if r.number == 1 && !r.payload.Failed() {
+			return nil, s.claim.Await(tokens, s.timeout())
+		}
+	case branchRun:
+		s.sole = r.sole
+		return s.runSteps(&r.payload)
+	case branchForget:
+		return nil, s.forget(int(r.payload.Uvarint()) - 1)
+	case branchRenew:
+		return nil, s.renew()
+	case branchReport:
+		s.report(int(r.payload.Uvarint()))
+		return nil, nil
+	case branchVote:
+		s.sending = r.sending
+		return nil, s.voteFor(&r.payload)
+	case branchCommit, branchCommitHeld, branchCommitAlone:
+		s.held = r.method == branchCommitHeld
+		if s.c.node.Uptime()-time.Duration(r.sending.At) > s.timeout() {
+			return nil, message.ErrExpired
+		}
+		s.sending = r.sending
+		s.writer = nodestate.Writer{Node: s.client, Client: r.payload.Uvarint(), Request: r.payload.Uvarint()}
+		if s.moves = r.payload.More(); s.moves {
+			s.source = ring.Token(r.payload.LittleUint64())
+		}
+		return nil, s.commitAsTold(r)
+	}
+	return nil, wire.ErrMalformed
+}
+
+// commitAsTold serves the three requests to commit.
+func (s *served) commitAsTold(r *branchRequest) error {
+	place := toldToCommit
+	if r.method == branchCommitAlone {
+		place = toldToJournal
+	}
+	switch planCommit(s.shape(place)) {
+	case journalHere:
+		return s.commitWhole()
+	case applyVoted:
+		return s.await(s.apply)
+	case orderedHere:
+		return s.commitInOrder()
+	}
+	if r.sole {
+		return s.commit(nil, alone)
+	}
+	return s.commit(nil, together)
+}
+
+func (s *served) runSteps(payload *codec.Reader) (results []byte, err error) {
+	var steps []*op.Step
+	for payload.More() {
+		steps = append(steps, message.ReadStep(payload, s.c.node.Options.Ops))
+	}
+	if payload.Failed() {
+		return nil, wire.ErrMalformed
+	}
+	if err := s.runClaimed(steps); err != nil {
+		return nil, err
+	}
+	for _, step := range steps {
+		if results = message.AppendString(appendBool(results, step.Found), step.Out); len(results) > op.MaxTxnBytes {
+			return nil, op.ErrTxnTooLarge
+		}
+	}
+	return results, s.refusal()
+}
+
+func (s *served) reply(r *branchRequest, results []byte, err error) {
+	m := &wire.Message{Kind: wire.WriteReply, ID: s.replyTo, Status: message.StatusOf(err)}
+	if err != nil {
+		if m.Body = []byte(err.Error()); err == message.ErrGaveWay {
+			m.Flags = wire.Refuses
+		}
+	} else {
+		lasts := time.Since(r.arrived) + s.claim.Left()
+		m.Body = message.AppendNumber(message.AppendNumber(nil, int(r.number)), int(lasts/time.Microsecond))
+		m.Body = append(message.AppendNumber(m.Body, int(s.effect)), results...)
+	}
+	// When it cannot be sent the connection is gone, and the other node knows.
+	_ = s.c.node.Send(s.id.from, s.c.node.View(), m)
+}

@@ -1,0 +1,109 @@
+package txn
+
+import (
+	"math"
+	"slices"
+
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/op"
+)
+
+// branchChanges is what a branch reports of its effects; see nodestate.Change.
+type branchChanges struct {
+	ranAt   int64            // Call.Now of the steps
+	writer  nodestate.Writer // of a branch whose program runs at another node
+	events  []stepEvents     // in the order of the steps
+	changes []stepEvents     // those that are stored, and not reported yet
+	rounds  int              // calls of runClaimed with steps
+	held    bool             // the events wait for releaseChanges
+}
+
+type stepEvents struct {
+	key     *workingCopy
+	events  []string
+	by      nodestate.Writer // in a batch
+	index   int              // among the events of the branch
+	round   int
+	expired bool              // see nodestate.Change.Expired
+	change  *nodestate.Change // once the effect is stored
+}
+
+// allRounds lets releaseChanges report everything.
+const allRounds = math.MaxInt
+
+// changeSize is what a Change counts for among the effects of a transaction, besides its key.
+const changeSize = 256
+
+// noteEvents keeps the events of a step that has had an effect.
+func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
+	b.ranAt = c.Now
+	isOwnChange := b.hasSeveralClients() && c.Notifies&op.EventChange != 0 // each client must be known as its writer
+	if events := c.AllEvents(); len(events) > 0 || isOwnChange {
+		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, by: b.writtenBy(), index: len(b.events), round: b.rounds})
+		b.written += changeSize + len(k.key.Name)
+	}
+}
+
+// noteExpired puts the keys whose expired values the effects replace before all other events. The caller
+// holds the locks of the keys.
+func (b *branch) noteExpired() {
+	if b.c.node.Notifies()&op.EventExpired == 0 {
+		return
+	}
+	var expired []stepEvents
+	for _, k := range b.keys {
+		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
+		current := k.read || !b.c.node.IsUnsettled(k.p.to.Partition)
+		if k.wrote() && current && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt) {
+			expired = append(expired, stepEvents{key: k, by: b.writtenBy(), index: -1, expired: true})
+		}
+	}
+	b.events = slices.Insert(b.events, 0, expired...)
+}
+
+func (b *branch) writtenBy() nodestate.Writer {
+	if b.txn != nil {
+		return b.txn.job.Writer()
+	}
+	return b.writer
+}
+
+// beginChanges queues the events of the stored effects. The caller holds the locks of the keys.
+func (b *branch) beginChanges() {
+	for _, e := range b.events {
+		if !b.hasSeveralClients() {
+			e.by = b.writtenBy()
+		}
+		e.change = b.c.node.BeginChange(e.key.key, e.by)
+		e.change.Events, e.change.Expired, b.changes = e.events, e.expired, append(b.changes, e)
+	}
+}
+
+// reports says whether the branch has something to report before its client gets the reply.
+func (b *branch) reports() bool {
+	return len(b.changes) > 0 || b.wrote() && b.c.node.Notifies()&op.EventChange != 0
+}
+
+// reportChanges reports the effects once their writes have ended.
+func (b *branch) reportChanges() {
+	if !b.reports() {
+		return
+	}
+	if !b.held {
+		b.releaseChanges(allRounds)
+	}
+	for _, k := range b.keys {
+		if k.wrote() && !k.hasEvents {
+			b.c.node.Options.Changed(&nodestate.Change{Key: k.key, Writer: b.writtenBy()})
+		}
+	}
+}
+
+// releaseChanges reports the events of the rounds up to one, and returns whether there were any.
+func (b *branch) releaseChanges(round int) (some bool) {
+	for ; len(b.changes) > 0 && b.changes[0].round <= round; b.changes = b.changes[1:] {
+		b.c.node.EndChange(b.changes[0].change, true)
+		some = true
+	}
+	return some
+}

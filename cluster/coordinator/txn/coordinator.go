@@ -1,0 +1,67 @@
+package txn
+
+import (
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+)
+
+// Coordinator runs the transactions of a node, and the branches of those of other nodes. All methods may be
+// called concurrently.
+type Coordinator struct {
+	node     *nodestate.Node
+	replicas *replicate.Coordinator
+	reads    *reads.Coordinator
+	writes   *writes.Coordinator
+
+	yields        quorum.PerPartition[yieldState]
+	journalStates quorum.PerPartition[journalState]
+
+	pool      sync.Pool // *txn
+	batches   sync.Pool // *writeBatch
+	snapshots sync.Pool // *snapshotRun
+
+	journals journals
+	copies   atomic.Int64 // working copies under claims
+	open     atomic.Int64 // transactions on goroutines, and branches of other nodes
+
+	servedMu sync.Mutex
+	served   map[branchID]*served // guarded by servedMu
+}
+
+// New returns the coordinator of a node's transactions.
+func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordinator, w *writes.Coordinator) *Coordinator {
+	c := &Coordinator{node: node, replicas: replicas, reads: r, writes: w, served: make(map[branchID]*served)}
+	c.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
+	c.batches.New = func() any { return newWriteBatch(c) }
+	c.snapshots.New = func() any { return &snapshotRun{c: c, group: node.Options.Replica.NewGroup()} }
+	c.journals.init()
+	return c
+}
+
+// HasOpen reports whether a transaction has a goroutine here, or another node has a branch.
+func (c *Coordinator) HasOpen() bool { return c.open.Load() > 0 }
+
+const (
+	// maxCopies bounds the working copies of all transactions at a node. Each takes about a kilobyte.
+	maxCopies = op.MaxTxnKeys + 4*inflight.MaxTasks
+	// maxInlineSteps bounds the work of a transaction on an event loop to about a millisecond.
+	maxInlineSteps = 1024
+)
+
+// maxTxnLoaded bounds the bytes of the records that a transaction reads at one node.
+const maxTxnLoaded = 2 * op.MaxTxnBytes
+
+// maxSharedKey is the length of a key that every store takes. A store refuses a longer one only during
+// the commit, when other nodes store their effects.
+const maxSharedKey = 64 << 10
+
+var errLongKey = errors.New("a key exceeds 64 KiB; nothing was written")

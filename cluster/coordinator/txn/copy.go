@@ -1,0 +1,320 @@
+package txn
+
+import (
+	"bytes"
+	"errors"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/types/collection"
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
+	"kvstore/storage/pieces"
+)
+
+// errUnprepared says that a key needs the lead, a quorum, or the repair of its record before a step
+// can run; see branch.prepare.
+var errUnprepared = errors.New("the key is not ready for the transaction")
+
+// workingCopy is a key as a transaction sees it: the stored record, its base, with the effects of the
+// steps so far.
+type workingCopy struct {
+	copyUse
+	key    replica.Key
+	s      replica.Scratch
+	values [2][]byte // the last string that a step has put, and memory for the next
+	effect []byte    // what replicas merge; set by stage
+}
+
+// copyUse is what a run has done with a key.
+type copyUse struct {
+	p        *partitionWrite
+	loaded   bool
+	base     uint64        // the digest of the base; 0 for none
+	stamp    uint64        // of the base; see replica.Group.Stamp
+	horizon  hlc.Timestamp // of the database, before the base was read
+	isDead   bool          // the base shows nothing, so it may be collected at any time
+	changed  bool          // the stored record is not the base any more
+	size     int           // about the bytes of the effect
+	newest   vclock.Dot    // of the base
+	read     bool          // a step has depended on the base
+	replaced bool          // a step has replaced the base
+	covering bool          // see wire.Covering
+	dot      vclock.Dot    // of the last effect
+	record   []byte        // replaces the base; nil until it is encoded
+
+	elements  bool // the first step is on a collection
+	hasEvents bool // in branchChanges
+
+	strict bool
+
+	probed bool        // a quorum was asked, and held
+	agreed uint64      // the record with this digest
+	under  owner.Grant // under this lead and tenure
+}
+
+func (k *workingCopy) begin(p *partitionWrite, key replica.Key) {
+	key.Name = append(k.key.Name[:0], key.Name...)
+	k.copyUse, k.key, k.effect = copyUse{p: p, strict: p.asksStrict}, key, k.effect[:0]
+}
+
+func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
+
+// admit asks package owner whether a step may run, and returns errUnprepared if a probe has to come first.
+// reads says that the step is the first one that relies on the latest version of the key. Unless the
+// branch probes first, the answer for a strict key depends on its record, and is final only once that is loaded.
+func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
+	p, b := k.p, k.p.b
+	if b.anyCopy && b.v.Local[p.to.Partition] >= 0 && b.c.node.Owner.Lacks(p.to.Partition) == 0 {
+		return false, nil
+	}
+	depends := !k.read && !k.replaced && s.Op.DependsOnValue(s.Args)
+	if k.loaded && !depends {
+		return false, nil
+	}
+	intent := p.rep.Intent(depends)
+	if k.strict {
+		intent = owner.Intent{Depends: depends, Strict: true, Wary: b.probesFirst()}
+	}
+	need, err := k.getGrant(intent)
+	switch {
+	case err != nil:
+		return false, err
+	case need == owner.Nothing, need == owner.ReadQuorum && k.strict && !b.probesFirst():
+		return depends, nil
+	case need == owner.ReadQuorum && k.isProbed():
+		return depends || !k.strict, nil
+	}
+	return false, errUnprepared
+}
+
+// getGrant is owner.Table.Admit for a step. All steps of a partition have to run under one lead and one tenure.
+func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
+	p := k.p
+	was := p.to.Grant
+	need := p.c.node.Owner.Admit(&p.to.Grant, p.to.Partition, i)
+	otherLead := was.IsHeld() && p.to.Grant.Lead != was.Lead
+	if otherLead || p.tenure != nil && p.to.Grant.Tenure != p.tenure {
+		return need, message.ErrConflict
+	}
+	return need, nil
+}
+
+// isProbed reports whether the key's probe has read a quorum under the present grant.
+func (k *workingCopy) isProbed() bool {
+	g := &k.p.to.Grant
+	sameTerm := !k.strict || k.under.Tenure == g.Tenure
+	return k.probed && k.under.Lead == g.Lead && sameTerm
+}
+
+// isUnconfirmed reports whether the reply may tell of a value that too few replicas hold, and that no
+// effect brings there.
+func (k *workingCopy) isUnconfirmed() bool {
+	b := k.p.b
+	// A probe has confirmed the term before the other partitions were read.
+	hasOthers := b.company != alone || len(b.partitions) > 1
+	needsTerm := k.strict && !b.wrote() && hasOthers
+	isConfirmed := b.state >= voted || k.isAgreed() && !needsTerm
+	return k.read && !k.wrote() && !isConfirmed
+}
+
+// isAgreed reports whether the key's probe has found the base at a quorum.
+func (k *workingCopy) isAgreed() bool { return k.probed && k.agreed == k.base }
+
+// load reads the stored record.
+func (k *workingCopy) load(s *replica.Scratch) error {
+	b := k.p.b
+	ready, err := b.group.Load(s, k.key, b.claim != nil)
+	switch {
+	case !ready, message.IsDamage(err) && !k.probed && !k.loaded:
+		return errUnprepared
+	case err != nil:
+		return message.StoreError(err)
+	}
+	if b.c.node.IgnoreForeign(b.v, k.p.to.Partition, s) && !k.loaded {
+		b.c.node.NoteLostRecords(k.p.to.Partition)
+	}
+	return nil
+}
+
+// open loads the base.
+func (k *workingCopy) open() error {
+	b := k.p.b
+	k.horizon = b.c.node.Options.Replica.Horizon(k.key.DB)
+	if err := k.load(&k.s); err != nil {
+		return err
+	}
+	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
+	if b.claim != nil {
+		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
+	}
+	if b.claim != nil || k.read && !k.p.to.IsAlone() {
+		k.base, k.newest = message.RecordDigest(&k.s), k.s.Object.NewestDot()
+	}
+	return nil
+}
+
+// ready admits a step, and loads the base for it.
+func (k *workingCopy) ready(s *op.Step) error {
+	b, p := k.p.b, k.p
+	reads, err := k.admit(s)
+	if err != nil {
+		return err
+	}
+	if reads {
+		k.read, k.loaded, p.depends = true, k.wrote(), true
+	}
+	if k.loaded {
+		return nil
+	}
+	switch err = k.open(); {
+	case err != nil:
+	case k.strict:
+		err = k.checkStrict()
+	case !b.anyCopy && (k.s.Object.Term != 0 || b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token)):
+		err = k.becomeStrict(s)
+	}
+	return err
+}
+
+// run runs a step.
+func (k *workingCopy) run(s *op.Step) error {
+	b, p := k.p.b, k.p
+	err := b.c.node.CheckProtocol(s.Op)
+	if err == nil {
+		err = k.ready(s)
+	}
+	if err != nil {
+		return err
+	}
+	o := &k.s.Object
+	p.cmd.Op, p.to.Key, p.cmd.Args, p.cmd.Proto, p.cmd.Began, p.cmd.Kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
+	p.cmd.Reserve = s.Reserve
+	var inherited int64
+	if k.strict {
+		inherited, err = p.runner.RunStrict(&k.s, o, false)
+	} else {
+		err = p.runner.Run(&k.s, o)
+	}
+	if s.Found = p.call.Exists; err == nil && p.call.Does() != op.NoEffect {
+		err = k.takeEffect(inherited)
+	}
+	if err != nil {
+		return k.failure(err)
+	}
+	s.Out = pieces.Append(s.Out, p.call.Out)
+	if b.replied += len(p.call.Out); max(b.written, b.replied) > op.MaxTxnBytes || b.loaded > maxTxnLoaded {
+		return op.ErrTxnTooLarge
+	}
+	return nil
+}
+
+// failure returns the error of a run in which the key could not be read or edited.
+func (k *workingCopy) failure(err error) error {
+	b := k.p.b
+	if _, waits := err.(*replica.Wait); waits {
+		return errDetach
+	}
+	if b.claim != nil && errors.Is(err, collection.ErrPage) { // pages are read without the lock
+		b.group.TryLock(k.key.Token)
+		defer b.group.Unlock()
+		if _, err := k.check(); err == nil && k.changed {
+			return message.ErrConflict
+		}
+	}
+	return message.StoreError(b.group.Check(k.key, err))
+}
+
+// takeEffect adds the effect of the step that has just run.
+func (k *workingCopy) takeEffect(inherited int64) (err error) {
+	p := k.p
+	b, c, size := k.p.b, &p.call, k.size
+	switch {
+	case c.Does() == op.Edits:
+		if err := b.c.node.Options.Replica.CheckFormat(k.s.Object.Protocol(), b.claim != nil); err != nil {
+			return err
+		}
+		size += inflight.SizeOf(nil, c.Args)
+	case c.Does() != op.Puts:
+		size = max(size, len(c.Value))
+	case c.Context() != nil: // earlier values may remain
+		*c.NewValue(), size = bytes.Clone(*c.NewValue()), size+len(*c.NewValue())
+	default:
+		k.values[0], k.values[1] = pieces.Append(k.values[1][:0], *c.NewValue()), k.values[0]
+		*c.NewValue(), size = k.values[0], len(*c.NewValue())
+	}
+	if k.strict {
+		err = p.runner.MakeVersion(&k.s.Object, inherited)
+	} else if err = p.runner.MakeEvent(&k.s.Object); err == nil && p.cmd.Op.After != nil {
+		p.cmd.Op.After(&c.Call)
+	}
+	if err != nil {
+		return err
+	}
+	if !c.IsImplied() {
+		b.noteEvents(k, c)
+	}
+	b.effects++
+	b.longestKey, b.effect = max(b.longestKey, len(k.key.Name)), max(b.effect, plainEffect)
+	if k.strict {
+		b.effect = strictEffect
+	}
+	k.dot, k.size, b.written = p.cmd.Dot, size, b.written+size-k.size
+	if c.Covers() {
+		k.covering, k.replaced = true, k.replaced || c.Does() != op.Edits
+	}
+	return nil
+}
+
+// check reads the stored record again. It sets changed, and reports whether clients would see no change.
+func (k *workingCopy) check() (same bool, err error) {
+	b := k.p.b
+	if err := k.load(&b.stored); err != nil {
+		return false, err
+	}
+	k.changed = b.group.Stamp(&b.stored, k.key) != k.stamp
+	isCollected := k.isDead && b.stored.Object.Empty()
+	return !k.changed || isCollected || message.RecordDigest(&b.stored) == k.base, nil
+}
+
+// encode sets effect, and returns the record that replaces the base.
+func (k *workingCopy) encode() (write []byte, err error) {
+	if !k.s.Object.Collection.Used {
+		k.effect = k.s.Object.Append(k.effect)
+		return k.effect, nil
+	}
+	needsEffect := k.changed || !k.p.to.IsAlone() || k.p.journal != nil
+	if write, err = k.p.b.c.node.Options.Replica.Encode(&k.s, k.key, &k.s.Object); err == nil && needsEffect {
+		k.effect = k.s.Opened().AppendPart(k.effect)
+	}
+	return write, err
+}
+
+// stage adds the key to the branch's batch. If the base is gone, it merges the effect as replicas do.
+func (k *workingCopy) stage() (err error) {
+	b, p, write := k.p.b, k.p, k.record
+	if write == nil {
+		write, err = k.encode()
+	}
+	if err == nil && k.changed {
+		if err = k.load(&k.s); err == nil {
+			write, err = b.c.reads.MergeLoaded(&k.s, k.key, k.effect)
+		}
+	}
+	if _, waits := err.(*replica.Wait); waits {
+		return errDetach
+	} else if err != nil {
+		return b.group.Check(k.key, err)
+	}
+	if b.written += len(k.key.Name) + len(k.effect) + message.EntryOverhead - k.size; b.written > op.MaxTxnBytes {
+		return op.ErrTxnTooLarge
+	}
+	p.to.Key = k.key
+	err = p.rep.AddHints(&k.s, len(k.effect))
+	k.s.Reported = true
+	b.group.Stage(&k.s, k.key, write)
+	return err
+}

@@ -1,0 +1,331 @@
+package txn
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// minLease is the lease of a script that has waited for its keys for most of that time.
+const minLease = 10 * time.Millisecond
+
+// rerunLease is the lease of a script whose last run has ended in time, but could not commit. No other
+// script ends or shortens it.
+const rerunLease = writes.ScriptLease + minLease
+
+// commitMargin is the least time that each claim must have left when a commit on several nodes begins.
+const commitMargin = 80 * time.Millisecond
+
+// minRuns is how often a transaction runs before conflicts end it, even if one run takes all its time.
+const minRuns = 3
+
+// detached is a transaction on a goroutine of its own. It claims its keys, and may wait for the disk and
+// for other nodes.
+type detached struct {
+	*txn
+	tokens      []ring.Token  // of the keys that are claimed before a run
+	lease       time.Duration // of these claims
+	anyCopy     bool          // see branchUse
+	refusing    []ring.NodeID // nodes whose disks refuse writes
+	refusal     error         // the reason of the last of them
+	remotes     []*remote     // the branches of this run at other nodes
+	last        ring.NodeID   // the node that commits last in this run, or 0
+	probesFirst bool          // see probeAll
+	stepped     bool          // this run has had steps
+	direct      bool          // a run has ended with message.ErrNoJournal
+	gaveWay     bool          // a run has ended with message.ErrGaveWay
+	flushed     bool          // a run has flushed a database
+	lastRun     bool          // and has read it before, so that another run would reply differently
+	ran         time.Duration // of all runs, without the wait for probes
+	allowed     writes.Allowance
+	keepalive   *keepalive // nil for a client of this node
+
+	primaries map[ring.Partition]ring.NodeID // of this run
+	order     eventOrder                     // of this run
+	redoing                                  // of this run
+	runVotes                                 // of this run
+}
+
+// detach continues the transaction on a goroutine of its own.
+func (t *txn) detach() {
+	t.job.Keep()
+	t.c.node.Metrics.TransactionWaits.Add(1)
+	d := &detached{txn: t, lease: writes.CommitLease}
+	open := &t.c.open
+	open.Add(1)
+	finish := func(err error) { t.finish(err); open.Add(-1) }
+	if t.slow = d; !t.c.node.Tasks.Go(t.job.Size(), func() { finish(d.runAll()) }) {
+		finish(op.ErrOverloaded)
+	}
+}
+
+// runAll runs the program until a run is committed, or no further one can be.
+func (d *detached) runAll() (err error) {
+	defer func() {
+		if d.flushed && (err != nil || d.discarded) {
+			err = op.ErrTimeout // other errors say that nothing has changed
+		}
+	}()
+	if d.c.node.HasHandedOver(time.Since(d.job.Cmd.Began)) { // while it was in a group
+		d.allowForHandover()
+	}
+	if !d.job.HasLocalClient() {
+		d.keepalive = d.c.startKeepalive(d.job.To.Origin, d.job.To.OriginID, d.job.To.Deadline)
+		defer d.keepalive.stop()
+	}
+	open, readOnly := d.programs.Keys(d.job.Cmd.Args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
+	if d.anyCopy = readOnly && (d.job.To.Levels.W == op.One || d.job.To.Levels.W == op.LocalOne); open {
+		d.lease = writes.ScriptLease
+	}
+	refusals := d.c.node.HeldRefusals()
+	for runs := 1; ; runs++ {
+		v, refusing := d.c.node.View(), len(d.refusing)
+		if d.belongsElsewhere() {
+			return message.ErrMoved
+		}
+		err := d.attempt(v)
+		if err == message.ErrMoved || isVoid(err) && d.c.node.HasHandedOver(d.job.To.Levels.Timeout) {
+			d.allowForHandover()
+		}
+		if !d.routed && message.IsDiskRefusal(err) && len(d.refusing) == refusing {
+			d.refusedBy(v.Self, err)
+		}
+		late := time.Since(d.job.To.Deadline) > quorum.RoundTrips*d.local.roundTrip || d.Context().Err() != nil
+		switch {
+		case d.lastRun:
+			return err
+		case err == op.ErrTimeout:
+			return d.redo()
+		case err == message.ErrConflict, err == message.ErrGaveWay:
+			d.gaveWay = d.gaveWay || err == message.ErrGaveWay
+			if d.c.node.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
+				return op.ErrContended
+			}
+		case message.IsDiskRefusal(err) && len(d.refusing) > refusing:
+		case d.refusal != nil && (err == message.ErrMoved || err == op.ErrNoQuorum):
+			return d.refusal
+		case err != message.ErrMoved && err != message.ErrUndecided && err != message.ErrPeerLost:
+			return err
+		case !late:
+			d.c.node.Options.EndTurn()
+			if time.Sleep(inflight.RingWait); d.c.node.HeldRefusals() != refusals {
+				return op.ErrNoQuorum
+			}
+		case err == message.ErrMoved:
+			return op.ErrChanging
+		default:
+			return op.ErrNoQuorum
+		}
+	}
+}
+
+func (d *detached) allowForHandover() { d.job.AllowForHandover(&d.allowed) }
+
+// refusedBy notes a node whose disk refuses writes. Later runs take the next replica.
+func (d *detached) refusedBy(node ring.NodeID, err error) {
+	if !slices.Contains(d.refusing, node) {
+		d.refusing, d.refusal = append(d.refusing, node), err
+	}
+}
+
+// attempt claims the keys, runs the program once and commits it.
+func (d *detached) attempt(v *quorum.View) error {
+	began := time.Now()
+	d.reset(v, began, d.lease)
+	d.primaries, d.local.anyCopy, d.last = make(map[ring.Partition]ring.NodeID), d.anyCopy, 0
+	d.redoing, d.order, d.stepped = redoing{}, eventOrder{}, false
+	d.beginVotes(v)
+	defer d.endBranches()
+	if err := d.claim(); err != nil {
+		return err
+	}
+	if d.c.node.HasHandedOver(time.Since(began)) {
+		d.allowForHandover()
+	}
+	if d.belongsElsewhere() || d.hasOtherPrimaries() {
+		return message.ErrMoved
+	}
+	if waited := time.Since(began); d.lease == writes.ScriptLease && waited > minLease && len(d.remotes) == 0 {
+		// Writes behind this script may have waited as long as it has.
+		d.local.claim.Extend(max(writes.ScriptLease-waited, minLease))
+	}
+	began = time.Now()
+	if d.run(); d.lease != writes.CommitLease {
+		if d.lease = writes.ScriptLease; d.err == nil && time.Since(began) < writes.ScriptLease {
+			d.lease = rerunLease
+		}
+	}
+	d.ran += time.Since(began)
+	if d.err != nil {
+		return d.err
+	}
+	return d.commit(planCommit(d.shape()))
+}
+
+func (d *detached) endBranches() {
+	d.local.end()
+	d.local.releaseChanges(allRounds)
+	for _, r := range d.remotes {
+		r.release()
+	}
+	d.remotes = nil
+}
+
+// claim claims the keys node after node, in the order of their ids. A run waits for no other claims, so
+// there is no deadlock, even if nodes disagree about soft primaries.
+func (d *detached) claim() error {
+	slices.Sort(d.tokens)
+	if d.tokens = slices.Compact(d.tokens); len(d.tokens) > op.MaxTxnKeys {
+		return op.ErrTxnTooLarge
+	}
+	byNode := make(map[ring.NodeID][]ring.Token)
+	for _, token := range d.tokens {
+		node, err := d.primaryOf(d.local.v.Ring.PartitionOf(token))
+		if err != nil {
+			return err
+		}
+		byNode[node] = append(byNode[node], token)
+	}
+	isOneBranch := len(byNode) == 1 && d.job.To.Levels.Mode == op.Strict
+	d.local.sole = (d.isStrict || isOneBranch) && !d.probesFirst
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		left, err := d.claimAt(node, byNode[node])
+		if err != nil {
+			return err
+		}
+		if left <= 0 && d.lease == writes.ScriptLease { // evicted; other commands have waited long enough
+			d.lease = minLease
+		}
+	}
+	return nil
+}
+
+// claimAt claims the keys of one node, and returns how long the claim lasts.
+func (d *detached) claimAt(node ring.NodeID, tokens []ring.Token) (time.Duration, error) {
+	if node != d.c.node.Options.Self {
+		r := d.remoteAt(node)
+		err := r.claim(tokens)
+		return time.Until(r.until), err
+	}
+	l := d.local.claim
+	l.SetLease(d.lease)
+	err := l.Await(tokens, d.local.timeout())
+	return l.Left(), err
+}
+
+// remoteAt returns the branch at another node.
+func (d *detached) remoteAt(node ring.NodeID) *remote {
+	for _, r := range d.remotes {
+		if r.node == node {
+			return r
+		}
+	}
+	r := newRemote(d, node)
+	d.remotes = append(d.remotes, r)
+	return r
+}
+
+// do runs steps at the soft primaries of their keys, at all of them at the same time.
+func (d *detached) do(steps []op.Step) error {
+	var here []*op.Step
+	for i := range steps {
+		s := &steps[i]
+		token := ring.TokenOf(s.DB, s.Key)
+		partition := d.local.v.Ring.PartitionOf(token)
+		node, err := d.primaryOf(partition)
+		if err != nil {
+			return err
+		}
+		if d.noteStep(partition, token); node == d.c.node.Options.Self {
+			here = append(here, s)
+		} else {
+			r := d.remoteAt(node)
+			r.steps = append(r.steps, s)
+		}
+	}
+	if branches := len(d.remotes) + min(len(here)+len(d.local.keys), 1); branches > 1 && !d.isStrict {
+		if err := d.probeAll(); err != nil {
+			d.claimNext(steps)
+			return err
+		}
+	}
+	d.stepped = true
+	for _, r := range d.remotes {
+		r.sendSteps()
+	}
+	if len(here) < len(steps) {
+		d.c.node.Options.EndTurn()
+	}
+	err := d.local.runClaimed(here)
+	for _, r := range d.remotes {
+		err = cmp.Or(err, r.awaitSteps())
+	}
+	if err == nil {
+		d.noteOrder(steps)
+	}
+	if err == message.ErrConflict {
+		d.claimNext(steps)
+	}
+	return err
+}
+
+// claimNext makes the next run wait for the keys of some steps.
+func (d *detached) claimNext(steps []op.Step) {
+	for i := range steps {
+		d.tokens = append(d.tokens, ring.TokenOf(steps[i].DB, steps[i].Key))
+	}
+}
+
+// primaryOf returns the same node for a partition throughout a run, because that node has the working
+// copies.
+func (d *detached) primaryOf(partition ring.Partition) (node ring.NodeID, err error) {
+	if node = d.primaries[partition]; node != 0 {
+		return node, nil
+	}
+	node, err = d.choosePrimary(partition)
+	d.primaries[partition] = node
+	return node, err
+}
+
+func (d *detached) choosePrimary(partition ring.Partition) (node ring.NodeID, err error) {
+	node, err = d.txn.primaryOf(partition)
+	if v := d.local.v; err == nil && (node != v.Firsts[partition] || d.gaveWay) {
+		node = d.besideLead(v, partition, node)
+	}
+	return node, err
+}
+
+// hasOtherPrimaries reports whether the soft primaries have changed during the wait for the claims. A queue of
+// runs with old and new ones would send the lead to and fro.
+func (d *detached) hasOtherPrimaries() bool {
+	for partition, chosen := range d.primaries {
+		if node, _ := d.choosePrimary(partition); node != chosen {
+			return true
+		}
+	}
+	return false
+}
+
+// besideLead returns the node that takes the place of a soft primary which would have to fight for the lead.
+// Nodes may disagree about the soft primary, and a probe cannot go to the lead as a write does.
+func (d *detached) besideLead(v *quorum.View, partition ring.Partition, primary ring.NodeID) ring.NodeID {
+	pos := d.c.node.LeadHolder(v, partition, d.job.To.Levels.W)
+	_, leads := d.c.node.Owner.Lead(partition)
+	holderIsUnknown := pos < 0 && (!leads || v.Local[partition] < 0)
+	if holderIsUnknown && d.gaveWay && d.c.node.CanRun(v, partition, 0, d.job.To.Levels.W) {
+		pos = 0 // it comes first in every contest
+	}
+	isBetter := pos >= 0 && (d.gaveWay || pos < v.ReplicaPosition(partition, primary))
+	if isBetter && !slices.Contains(d.refusing, v.IDAt(partition, pos)) {
+		return v.IDAt(partition, pos)
+	}
+	return primary
+}

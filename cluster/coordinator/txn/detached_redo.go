@@ -1,0 +1,82 @@
+package txn
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+)
+
+// A branch whose node is lost during the commit may or may not have stored its effects. A program can
+// give each of its keys a redo: a step that finds out which, at the next soft primary, and stores the
+// effects if they are missing. The redos of such branches run as a second transaction. If that commits,
+// the client gets the reply of the first.
+
+// redoing is what a run knows about its redos.
+type redoing struct {
+	redos   []op.Step
+	unsure  []ring.NodeID // whose branches may have stored their effects
+	refused bool          // a branch has stored nothing
+}
+
+// Redo implements Tx. A forwarded transaction has none, because its client may have given up.
+func (t *txn) Redo(s op.Step) {
+	if t.slow != nil && t.job.HasLocalClient() {
+		t.slow.redos = append(t.slow.redos, s)
+	}
+}
+
+// noteCommit notes the outcome of the branch at a node, and reports whether it may have committed.
+func (r *redoing) noteCommit(node ring.NodeID, err error) bool {
+	switch {
+	case err == message.ErrPeerLost || errors.Is(err, op.ErrTimeout):
+		r.unsure = append(r.unsure, node)
+	case err != nil:
+		r.refused = true
+		return false
+	}
+	return true
+}
+
+// redo follows a run that has ended with ErrTimeout. It returns nil if all effects of that run are
+// acknowledged now.
+func (d *detached) redo() error {
+	steps := slices.DeleteFunc(d.redos, func(s op.Step) bool {
+		node, _ := d.primaryOf(d.local.v.Ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
+		return !slices.Contains(d.unsure, node)
+	})
+	if len(steps) == 0 || d.refused {
+		return op.ErrTimeout
+	}
+	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.job.Reply())}, nil
+	d.job.RestartTimeout()
+	if d.runAll() != nil || d.discarded {
+		return op.ErrTimeout
+	}
+	d.c.node.Metrics.TransactionRedos.Add(1)
+	return nil
+}
+
+// redoProgram implements Programs. It has no redos itself.
+type redoProgram struct {
+	steps []op.Step
+	reply []byte // of the run that it completes
+}
+
+func (p redoProgram) Keys(_ [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
+	for _, s := range p.steps {
+		fn(s.DB, s.Key)
+	}
+	return false, false
+}
+
+func (p redoProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byte {
+	steps := slices.Clone(p.steps)
+	if tx.Do(steps) == nil && slices.ContainsFunc(steps, func(s op.Step) bool { return len(s.Out) == 0 }) {
+		tx.Discard()
+	}
+	return append(out, p.reply...)
+}

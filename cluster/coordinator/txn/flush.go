@@ -1,0 +1,65 @@
+package txn
+
+import (
+	"cmp"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+)
+
+// Flush implements Tx.
+func (t *txn) Flush(db int, repeatable bool, flush func() error) error {
+	if t.Detach() == nil {
+		t.err = t.slow.flush(db, repeatable && t.steps == 0, flush)
+	}
+	return t.err
+}
+
+// flush empties a database while the run holds its keys. It cannot be undone, so it makes the checks of a
+// commit first.
+func (d *detached) flush(db int, repeatable bool, flush func() error) error {
+	if d.keepalive.missed() || d.c.node.IsAbandoned(d.job.Sending) {
+		return op.ErrTimeout
+	}
+	if err := d.probeAll(); err != nil {
+		return err
+	}
+	if err := d.prepare(); err != nil {
+		return err
+	}
+	if err := flush(); err != nil {
+		return err
+	}
+	d.flushed, d.lastRun = true, d.lastRun || !repeatable
+	for _, r := range d.remotes {
+		r.send(branchForget, message.AppendNumber(nil, db+1))
+	}
+	d.c.node.Options.EndTurn()
+	err := d.local.forget(db)
+	for _, r := range d.remotes {
+		_, failure := r.await()
+		err = cmp.Or(err, failure)
+	}
+	return err
+}
+
+// forget drops the effects on a database that was flushed, on all if db is negative. The keys stay claimed.
+func (b *branch) forget(db int) error {
+	for _, k := range b.keys {
+		if db >= 0 && int(k.key.DB) != db {
+			continue
+		}
+		b.written -= k.size
+		k.copyUse = copyUse{p: k.p, hasEvents: k.hasEvents, strict: k.strict}
+		if err := k.open(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isPurged reports whether a change that clients would not see is only the removal of a record that counted
+// as absent already. That happens in the background after a flush.
+func (k *workingCopy) isPurged() bool {
+	return k.base == 0 && k.horizon == k.p.b.c.node.Options.Replica.Horizon(k.key.DB)
+}

@@ -1,0 +1,304 @@
+package txn
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+)
+
+const (
+	// maxEntries bounds the entries of one branch. Each write of a journal repeats all its entries.
+	maxEntries = 4 << 20
+	// maxJournal bounds the entries of one partition.
+	maxJournal = 8 * maxEntries
+)
+
+// branchVotes is a branch's part in the journals of its partitions.
+type branchVotes struct {
+	run     journal.Run
+	effects int  // steps that have had one
+	barred  bool // guarded by journals.mu: a partition has answered that it lacks the entry
+}
+
+func (b *branch) isAllStrict() bool {
+	return !slices.ContainsFunc(b.keys, func(k *workingCopy) bool { return !k.strict })
+}
+
+func (b *branch) isTooLarge() bool { return b.longestKey > maxSharedKey || b.written > maxEntries }
+
+// runAlone returns the run of which this is the only branch.
+func (b *branch) runAlone(id journal.ID) journal.Run {
+	run := journal.Run{ID: id, Partitions: make([]ring.Partition, len(b.partitions))}
+	for i, p := range b.partitions {
+		run.Partitions[i] = p.to.Partition
+	}
+	return run
+}
+
+// voteClaimed is vote for a branch with a claim. It may wait. No error leaves an entry.
+func (b *branch) voteClaimed(run journal.Run) error {
+	if !b.isAllStrict() || b.isTooLarge() {
+		return message.ErrNoJournal
+	}
+	lease := writes.CommitLease + 2*b.workTime()
+	if !b.claim.Extend(lease) {
+		if err := b.renew(); err != nil {
+			return err
+		}
+	}
+	if err := b.prepareVote(); errors.Is(err, op.ErrNoQuorum) {
+		return message.ErrUndecided // which, unlike message.ErrPeerLost, no lost connection gives
+	} else if err != nil {
+		return err
+	}
+	if _, err := b.lockClaimed(); err != nil {
+		return err
+	}
+	defer b.claim.Extend(lease)
+	return b.vote(run)
+}
+
+// prepareVote creates the journals that do not exist yet, and decides the bases.
+func (b *branch) prepareVote() error {
+	for _, p := range b.partitions {
+		j := p.c.journalOf(p.to.View, p.to.Partition, p.tenure)
+		if j == nil || j.exists.Load() {
+			continue
+		}
+		if err := j.confirmNow(); message.IsDiskRefusal(err) {
+			return err
+		} else if err != nil {
+			return message.ErrUndecided
+		}
+	}
+	return b.decideBases()
+}
+
+// vote adds the entries of the branch, if its keys are unchanged. The caller holds their locks; vote unlocks them.
+func (b *branch) vote(run journal.Run) error {
+	defer b.group.Unlock()
+	if b.isTooLarge() {
+		return message.ErrNoJournal
+	}
+	if b.c.node.IsAbandoned(b.sending) {
+		return message.ErrExpired
+	}
+	for _, p := range b.partitions {
+		p.journal = p.c.journalOf(p.to.View, p.to.Partition, p.tenure)
+		if p.pinAlways(); p.journal == nil || !p.journal.exists.Load() {
+			return message.ErrConflict
+		}
+	}
+	if err := cmp.Or(b.refusal(), b.validate(false)); err != nil {
+		return err
+	}
+	b.run = run
+	size := 0
+	for _, p := range b.partitions {
+		if err := p.makeEntry(); err != nil {
+			return err
+		}
+		size += len(p.entry.Effects)
+	}
+	if size > maxEntries {
+		return message.ErrNoJournal
+	}
+	b.loaded += size // so that timeout counts what is sent
+	return b.addEntries()
+}
+
+// makeEntry encodes the effects. The caller holds the locks of the keys.
+func (p *partitionWrite) makeEntry() (err error) {
+	b, size := p.b, 0
+	p.entry = journal.Entry{Run: b.run, Keys: make([]ring.Token, len(p.keys))}
+	for i, k := range p.keys {
+		if p.entry.Keys[i] = k.key.Token; k.isDoubtful() {
+			return message.ErrConflict
+		}
+		if !k.wrote() {
+			continue
+		}
+		if k.changed || b.c.node.Options.Replica.Forgotten(k.key, &k.s.Object) {
+			return message.ErrConflict
+		}
+		k.stamp = b.group.Stamp(&k.s, k.key)
+		if k.record, err = k.encode(); err != nil {
+			return k.failure(err)
+		}
+		p.entry.Made, size = vclock.Earlier(p.entry.Made, k.dot.Time), size+message.EntryOverhead+len(k.key.Name)+len(k.effect)
+	}
+	p.entry.Effects = make([]byte, 0, size)
+	for _, k := range p.keys {
+		if k.wrote() {
+			p.entry.Effects = message.AppendEntry(p.entry.Effects, 0, k.key, k.effect)
+		}
+	}
+	return nil
+}
+
+// isSlow reports whether other nodes may take the commit of the branch for a failed one.
+func (b *branch) isSlow() bool { return b.workTime() > lookEvery/8 }
+
+func (b *branch) addEntries() error {
+	until := time.Now().Add(b.timeout() + b.workTime())
+	b.c.journals.mu.Lock()
+	defer b.c.journals.mu.Unlock()
+	for _, p := range b.partitions {
+		if j := p.journal; j.closed || b.barred || j.book.Size()+p.entry.Size() > maxJournal {
+			return message.ErrConflict
+		}
+	}
+	for _, p := range b.partitions {
+		p.journal.book.Add(p.entry, false)
+		if p.journal.count(); b.isSlow() {
+			p.journal.busy[b.run.ID] = until
+		}
+	}
+	b.enter(voted)
+	b.c.node.Metrics.JournalVotes.Add(1)
+	return nil
+}
+
+// commitFunc is a committer.
+type commitFunc func(error)
+
+func (f commitFunc) committed(err error) { f(err) }
+
+// confirmVote has a majority store the entries of the branch. The only error is ErrTimeout.
+func (b *branch) confirmVote(then committer) {
+	b.expectAll(then)
+	for _, p := range b.partitions {
+		c := confirmation{then: p.voteConfirmed, within: b.timeout()}
+		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && len(p.entry.Effects) <= op.Large {
+			c.early = p.entry.Effects
+		}
+		if b.expect(); !b.c.node.KeepsRule(term.ConfirmYes) {
+			c = confirmation{then: func(bool, error) {}}
+			b.arrive(nil)
+		}
+		p.journal.confirm(c)
+	}
+	b.arrive(nil)
+}
+
+func (p *partitionWrite) voteConfirmed(stored bool, err error) {
+	if p.isSpread = stored && err == nil; err != nil {
+		err = op.ErrTimeout
+	}
+	p.b.arrive(err)
+}
+
+// apply stores and replicates the effects of a committed run, and ends the branch. It does not wait. After
+// ErrTimeout, the only error, the entries have to be finished.
+func (b *branch) apply(then committer) {
+	if !b.storeDecided() {
+		b.end()
+		then.committed(op.ErrTimeout)
+		return
+	}
+	b.enter(applied)
+	b.replicate(nil, commitFunc(func(err error) {
+		for _, p := range b.partitions {
+			if err == nil {
+				p.journal.change(func() { p.journal.book.Strip(b.run.ID) })
+			}
+		}
+		then.committed(err)
+	}))
+}
+
+// storeDecided stores the working copies, and reports whether it could. They are of no use once a record, the
+// ring or a term has changed.
+func (b *branch) storeDecided() bool {
+	b.now = time.Now()
+	if !b.group.Lock(len(b.keys), b.tokenAt, false) {
+		return false
+	}
+	defer b.group.Unlock()
+	v := b.c.node.View()
+	if slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return v.Changed(p.to.Partition, p.to.View) || !p.journal.leads() }) {
+		return false
+	}
+	for _, k := range b.keys {
+		if !k.wrote() {
+			continue
+		}
+		if ready, err := b.group.Load(&b.stored, k.key, false); !ready || err != nil || b.group.Stamp(&b.stored, k.key) != k.stamp {
+			return false
+		}
+	}
+	return b.storeEffects(b.now.Add(b.timeout()+b.editTime())) == nil
+}
+
+// leaveEntries is called when a branch ends. It frees the keys if their effects are stored and sent.
+func (b *branch) leaveEntries() {
+	if b.state != applied && b.state != voted {
+		return
+	}
+	isApplied := b.state == applied
+	if isApplied {
+		b.enter(released)
+	}
+	for _, p := range b.partitions {
+		p.journal.change(func() {
+			if delete(p.journal.busy, b.run.ID); isApplied {
+				p.journal.book.Release(b.run.ID)
+			}
+		})
+	}
+}
+
+// commitAlone commits the only branch of a run after its vote. It does not wait. The error is ErrTimeout, or
+// message.ErrUndecided if the run is aborted.
+func (b *branch) commitAlone(then committer) {
+	b.confirmVote(commitFunc(func(err error) {
+		if err != nil {
+			b.end()
+			b.recoverAlone(false, then)
+			return
+		}
+		b.apply(commitFunc(func(err error) {
+			if err != nil {
+				b.recoverAlone(true, then)
+				return
+			}
+			b.c.forgetRun(b.run)
+			then.committed(nil)
+		}))
+	}))
+}
+
+// recoverAlone finishes the run of an ended branch from its entries.
+func (b *branch) recoverAlone(isCommitted bool, then committer) {
+	c := b.c
+	for _, p := range b.partitions {
+		c.node.NoteBypass(p.to.View, p.to.Partition) // replicas may have early effects that this copy lacks
+	}
+	if !c.node.Tasks.Go(0, func() {
+		err := c.recoverRun(b.run, isCommitted, b.levels.W)
+		if err == nil && b.state == voted {
+			b.beginChanges()
+			b.releaseChanges(allRounds)
+		}
+		then.committed(err)
+	}) {
+		then.committed(op.ErrTimeout)
+	}
+}
+
+// await calls one of the methods above, and waits for its outcome.
+func (b *branch) await(method func(committer)) error {
+	done := make(commitWait, 1)
+	method(done)
+	b.c.node.Options.EndTurn()
+	return <-done
+}

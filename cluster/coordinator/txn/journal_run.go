@@ -1,0 +1,164 @@
+package txn
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// runVotes is what the node of the program needs to commit a run by journal.
+type runVotes struct {
+	id      journal.ID
+	used    map[ring.Partition]bool
+	first   ring.Token // of the first step
+	several bool       // the steps have used more than one key
+	// isStrict says that all keys are strict, and that a run which writes them uses journals. Its branches need
+	// no probes, because the votes confirm what they have read.
+	isStrict bool
+}
+
+func (c *Coordinator) usesJournals() bool { return c.node.KeepsRule(term.Journal) }
+
+func (c *Coordinator) newRunID() journal.ID {
+	return journal.ID{Node: c.node.Options.Self, Number: rand.Uint64()}
+}
+
+func (d *detached) beginVotes(v *quorum.View) {
+	isAsked := d.c.node.MakesStrict(v, 0, d.job.To.Levels) && !d.anyCopy
+	d.runVotes = runVotes{id: d.c.newRunID(), used: make(map[ring.Partition]bool), isStrict: isAsked && d.mayUseJournal()}
+}
+
+func (d *detached) mayUseJournal() bool { return !d.direct && d.c.usesJournals() }
+
+func (r *runVotes) noteStep(p ring.Partition, t ring.Token) {
+	if len(r.used) == 0 {
+		r.first = t
+	}
+	r.used[p], r.several = true, r.several || t != r.first
+}
+
+// voters returns the branches at other nodes that have had steps.
+func (d *detached) voters() []*remote {
+	return slices.DeleteFunc(slices.Clone(d.remotes), func(r *remote) bool { return r.rounds == 0 })
+}
+
+// commitByJournal commits the run at all its partitions or at none.
+func (d *detached) commitByJournal(plan commitPlan) (err error) {
+	run, voters := journal.Run{ID: d.id, Partitions: slices.Sorted(maps.Keys(d.used))}, d.voters()
+	if slices.ContainsFunc(voters, func(r *remote) bool { return r.call.IsBroken() }) {
+		return message.ErrPeerLost
+	}
+	switch plan {
+	case journalHere:
+		if err = d.local.voteClaimed(run); err == nil {
+			err = d.local.await(d.local.commitAlone)
+		}
+	case journalThere:
+		voters[0].send(branchCommitAlone, nil)
+		d.c.node.Options.EndTurn()
+		if _, err = voters[0].await(); err == message.ErrPeerLost {
+			err = d.c.recoverRun(run, false, d.job.To.Levels.W)
+		}
+	default:
+		err = d.commitVoters(run, voters)
+	}
+	if err == message.ErrNoJournal {
+		d.direct, err = true, message.ErrConflict
+	}
+	return err
+}
+
+// commitVoters commits a run with several branches.
+func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
+	b, isHere := d.local, len(d.local.keys) > 0
+	if isHere { // first, because no other node can bar this branch
+		if err := b.voteClaimed(run); err != nil {
+			return err
+		}
+	}
+	refusal, unsure := d.poll(voters, branchVote, appendPartitions(nil, run.Partitions), b.confirmVote)
+	if refusal != nil && d.c.node.KeepsRule(term.All) {
+		d.forgetAt(voters, run)
+		return refusal
+	}
+	isCommitted := !unsure
+	if isCommitted {
+		method := uint8(branchCommit)
+		if b.held = d.holdsEvents(); b.held {
+			method = branchCommitHeld
+		}
+		refusal, unsure = d.poll(voters, method, nil, b.apply)
+	}
+	if unsure || refusal != nil {
+		b.end() // its grants would delay the next leader
+		return d.c.recoverRun(run, isCommitted, d.job.To.Levels.W)
+	}
+	if d.forgetAt(voters, run); b.held {
+		d.reportInOrder()
+	}
+	return nil
+}
+
+// poll sends a request to the voters, and calls the method of the local branch. A refusal is the error of a
+// branch that has done nothing, and unsure says that the outcome at some branch is unknown.
+func (d *detached) poll(voters []*remote, method uint8, payload []byte, local func(committer)) (refusal error, unsure bool) {
+	for _, r := range voters {
+		r.send(method, payload)
+	}
+	if len(d.local.keys) > 0 {
+		unsure = d.local.await(local) != nil
+	} else {
+		d.c.node.Options.EndTurn()
+	}
+	for _, r := range voters {
+		if _, err := r.await(); err == message.ErrPeerLost || errors.Is(err, op.ErrTimeout) {
+			unsure = true
+		} else {
+			refusal = cmp.Or(refusal, err)
+		}
+	}
+	return refusal, unsure
+}
+
+// forgetAt drops the entries of a run that is aborted, or applied everywhere.
+func (d *detached) forgetAt(voters []*remote, run journal.Run) {
+	d.c.forgetRun(run)
+	for _, r := range voters {
+		d.c.sendForget(r.node, run)
+	}
+}
+
+// voteFor serves branchVote.
+func (s *served) voteFor(partitions *codec.Reader) error {
+	run := journal.Run{ID: s.id.run()}
+	if run.Partitions = readPartitions(partitions, s.v); partitions.Failed() {
+		return message.ErrConflict
+	}
+	s.voting.Store(true)
+	err := s.voteClaimed(run)
+	if s.voting.Store(false); err != nil {
+		return err
+	}
+	return s.await(s.confirmVote)
+}
+
+// commitWhole serves branchCommitAlone.
+func (s *served) commitWhole() error {
+	if err := s.voteClaimed(s.runAlone(s.id.run())); err != nil {
+		return err
+	}
+	return s.await(s.commitAlone)
+}
+
+// run returns the run of a branch. All its branches have its number as their name.
+func (id branchID) run() journal.ID { return journal.ID{Node: id.from, Number: id.name} }

@@ -1,0 +1,247 @@
+package txn
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
+)
+
+// A message of a journal is a wire.ReplicateMany whose first entry has the journal's key. That entry is either
+//
+//	the record      The effects behind it are early: a replica stores them only if its answer counts.
+//	only the term   The effects behind it are decided, and may be of an earlier term.
+
+// maxJournalWrites bounds the writes of one journal that are under way. Each has all entries, so further
+// votes share the next one. With two, a vote need not wait for a write that only drops entries.
+const maxJournalWrites = 2
+
+// confirmation waits until a majority has stored a journal.
+type confirmation struct {
+	within time.Duration // how long the write may take, if that is more than usual
+	early  []byte        // the effects of a run in this partition alone, or nil
+	// then must not block. stored says that the replica which has completed the majority has those effects.
+	then func(stored bool, err error)
+}
+
+// journalWrite is a message of a journal. With the record it is also the task that stores it here.
+type journalWrite struct {
+	c       *Coordinator
+	to      replicate.Target
+	rep     replicate.Replication
+	enc     []byte // the entries of the message
+	early   int    // so many bytes at their end are early effects
+	j       *openJournal
+	waiting []confirmation
+	version journal.Version
+	pass    reads.BarrierPass
+	ended   func(error)
+}
+
+// confirm has a majority store the present entries, or later ones.
+func (j *openJournal) confirm(c confirmation) {
+	j.c.journals.mu.Lock()
+	j.next = append(j.next, c)
+	j.c.journals.mu.Unlock()
+	j.writeNext()
+}
+
+// confirmNow is confirm, and waits.
+func (j *openJournal) confirmNow() error {
+	done := make(commitWait, 1)
+	j.confirm(confirmation{then: func(_ bool, err error) { done <- err }})
+	j.c.node.Options.EndTurn()
+	return <-done
+}
+
+// writes.writeNext begins a write for the confirmations that wait, unless too many are under way.
+func (j *openJournal) writeNext() {
+	var waiting []confirmation
+	j.c.journals.mu.Lock()
+	if len(j.next) > 0 && j.writing < maxJournalWrites {
+		waiting, j.next = j.next, nil
+		j.writing++
+	}
+	j.c.journals.mu.Unlock()
+	if waiting == nil {
+		return
+	}
+	w, err := j.newWrite()
+	if w.waiting, w.ended = waiting, w.confirmed; err != nil {
+		w.confirmed(err)
+		return
+	}
+	for _, c := range waiting {
+		if longer := time.Now().Add(c.within); longer.After(w.to.Deadline) {
+			w.to.Deadline = longer
+		}
+	}
+	j.c.node.Options.Replica.Do(w)
+}
+
+func (j *openJournal) newWrite() (*journalWrite, error) {
+	w := &journalWrite{c: j.c, j: j}
+	w.to.Aim(j.c.node.View(), j.key, journalLevels)
+	w.to.Deadline, w.to.Strict = time.Now().Add(j.c.journalTimeout()), true
+	w.rep.Init(j.c.replicas, w, &w.to)
+	return w, w.rep.FindMajority()
+}
+
+// Key implements replica.Task.
+func (w *journalWrite) Key() replica.Key { return w.to.Key }
+
+// Keep implements replica.Task and replicate.Write. Nothing is borrowed.
+func (w *journalWrite) Keep() {}
+
+// Size implements replicate.Write.
+func (w *journalWrite) Size() int { return 0 }
+
+// Repairs implements replica.Repairer: the book has all that the record had.
+func (w *journalWrite) Repairs(err error) bool { return message.IsDamage(err) }
+
+// Apply implements replica.Task. The lock of the key gives the versions of the record the order of the book.
+func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
+	c, j := w.c, w.j
+	if err := c.node.Options.Replica.CheckFormat(journal.Protocol, s.MayBlock); err != nil {
+		return nil, err
+	}
+	if c.node.View().Changed(w.to.Partition, w.to.View) {
+		return nil, message.ErrMoved
+	}
+	c.journals.mu.Lock()
+	entries, current := j.book.Entries()
+	size, closed := j.book.Size(), j.closed
+	c.journals.mu.Unlock()
+	if closed || !j.leads() {
+		return nil, term.ErrSuperseded
+	}
+	at, err := c.node.Options.Clock.After(max(s.Object.Time(), c.node.Options.Replica.Collected(w.to.Key.Token)))
+	if err != nil {
+		return nil, err
+	}
+	value := slices.Grow(s.Buf[:0], size)
+	for i := range entries {
+		value = entries[i].Append(value)
+	}
+	o, dot := &s.Merged, vclock.Dot{Node: c.node.Incarnation(w.to.View, w.to.Partition), Time: at}
+	o.Reset()
+	o.Context.Add(dot)
+	o.Siblings, o.Term = append(o.Siblings, vclock.Sibling{Dot: dot, Kind: vclock.String, Value: value}), j.tenure.Term
+	s.Buf = o.Append(value)
+	record := s.Buf[len(value):]
+	w.version = current
+	w.encode(record)
+	s.InOrder = c.reads.EnterBarrier(w.to.View, w.to.Partition, &w.pass)
+	return record, w.rep.AddHints(s, len(record))
+}
+
+// encode sets the message. It has the early effects if any one replica completes a majority with this node.
+func (w *journalWrite) encode(record []byte) {
+	size, n := message.EntryOverhead+len(w.to.Key.Name)+len(record), w.to.View.Placements[w.to.Partition].N
+	for _, c := range w.waiting {
+		size += len(c.early)
+	}
+	w.enc = message.AppendEntry(make([]byte, 0, size), 0, w.to.Key, record)
+	if n/2 != 1 || w.to.View.MoveOf(w.to.Partition) != (quorum.Move{}) {
+		return
+	}
+	for _, c := range w.waiting {
+		w.enc, w.early = append(w.enc, c.early...), w.early+len(c.early)
+	}
+}
+
+// Done implements replica.Task.
+func (w *journalWrite) Done(err error) {
+	defer w.c.reads.LeaveBarrier(w.pass)
+	if err != nil {
+		w.rep.UndoHints()
+		w.confirmed(message.StoreError(err))
+		return
+	}
+	w.begin()
+}
+
+func (w *journalWrite) begin() {
+	w.to.Key.Name = nil
+	w.to.AllowTransfer(len(w.enc))
+	w.rep.Start(&replicate.Payload{Object: w.enc, Early: w.early, IsList: true, Fenced: true}, time.Now())
+}
+
+// Replicated implements replicate.Write.
+func (w *journalWrite) Replicated(o replicate.Outcome) {
+	if !o.SentEarly {
+		w.early = 0
+	}
+	w.ended(o.Err)
+}
+
+// confirmed ends a write of the record.
+func (w *journalWrite) confirmed(err error) {
+	j := w.j
+	if err == nil {
+		j.exists.Store(true)
+	}
+	j.change(func() {
+		if j.writing--; err == nil {
+			j.book.Confirm(w.version)
+		}
+	})
+	for _, c := range w.waiting {
+		c.then(w.early > 0 && c.early != nil, err)
+	}
+	j.writeNext()
+}
+
+// spread merges decided effects here, and has a majority store them in the journal's term. sent is called once
+// later writes of their keys would follow them.
+func (j *openJournal) spread(effects []byte, sent func()) error {
+	w, err := j.newWrite()
+	if err != nil {
+		return err
+	}
+	fence := binary.AppendUvarint(make([]byte, 8, 16), uint64(j.tenure.Term))
+	w.enc = append(message.AppendEntry(nil, wire.DigestOnly, j.key, fence), effects...)
+	if err := w.mergeHere(); err != nil {
+		return err
+	}
+	done := make(commitWait, 1)
+	w.to.Deadline = time.Now().Add(j.c.journalTimeout() + 2*message.TransferTime(len(effects))) // the merge may have taken long
+	w.ended = done.committed
+	w.rep.DeferHints()
+	w.begin()
+	sent()
+	j.c.node.Options.EndTurn()
+	return <-done
+}
+
+// mergeHere merges the message into the local copy. A part of a collection builds on a version that a
+// majority has, so one of the other replicas can close a gap.
+func (w *journalWrite) mergeHere() error {
+	c := w.c
+	var before replica.Key
+	for pos := 0; ; pos++ {
+		gap, err := c.reads.MergeEntries(w.to.View, w.to.Key, w.enc)
+		if err != replica.ErrGap {
+			return err
+		}
+		if gap.Token != before.Token {
+			pos, before = 0, gap
+		}
+		if pos == len(w.to.View.Lists[w.to.Partition]) {
+			return op.ErrNoQuorum
+		}
+		if from := w.to.View.PeerAt(w.to.Partition, pos); from.ID != w.to.View.Self && from.Reach() == quorum.Up {
+			_ = c.reads.Pull(c.node.Tasks.Context(), gap, from.ID, replica.Trust{}) // the next merge shows whether that has helped
+		}
+	}
+}

@@ -1,0 +1,25 @@
+package txn
+
+import (
+	"testing"
+
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/tests/pinned"
+)
+
+func TestPinned020Branches(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", []byte{branchCommitHeld, branchReport, branchVote, branchCommitAlone, branchJournal, branchForgetRun})
+	p.Check("trust", []byte{trustAnyCopy, trustLeader})
+	g := newWriteBatch(newLoneCoordinator(t))
+	for id := range uint64(2) {
+		j := new(writes.Job)
+		j.To.Origin, j.To.OriginID = 2, 300+id
+		j.SetReply([]byte("reply"))
+		g.jobs = append(g.jobs, j)
+	}
+	if !g.listReplies() {
+		t.Fatal("the writes were given up")
+	}
+	p.Check("list of replies", g.replies[0].Body)
+}

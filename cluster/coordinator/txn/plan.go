@@ -1,0 +1,112 @@
+package txn
+
+// commitPlan is a way in which a run ends. The names say which branches commit, and how.
+type commitPlan uint8
+
+const (
+	directHere        commitPlan = iota // this node's branch stores its effects in one batch
+	orderedHere                         // it stores the source of a move after the other keys are acknowledged
+	directEverywhere                    // all branches store their effects at the same time
+	journalHere                         // this node's branch, the only one, votes and applies
+	journalThere                        // the only branch does so at another node
+	journalEverywhere                   // all branches vote, and then all apply
+	applyVoted                          // this node's branch applies the entries of its vote
+
+	// These store nothing.
+	discard          // the program has discarded its effects
+	confirmDiscarded // likewise, but probes have to confirm what it has read
+	rerunDetached    // the run needs a goroutine
+	rerunStrict      // the next run makes all keys strict
+)
+
+// runPlace says where a run is when it ends.
+type runPlace uint8
+
+const (
+	underLocks    runPlace = iota // on an event loop, which cannot wait
+	underClaims                   // on the goroutine of its program
+	toldToCommit                  // at a branch that has got branchCommit or branchCommitHeld
+	toldToJournal                 // at a branch that has got branchCommitAlone
+)
+
+// shape is all that decides how a run commits.
+type shape struct {
+	place       runPlace
+	discarded   bool
+	effect      effect // the most of all branches
+	severalKeys bool   // in all branches together
+	mayJournal  bool   // nothing rules the journal out
+	strictRun   bool   // all keys of all branches were strict from the start
+	remotes     int    // branches at other nodes
+	voters      int    // those of them that have had steps
+
+	// Of this node's branch:
+	hasKeys   bool
+	hasStrict bool // it has used a strict key that other nodes replicate
+	allStrict bool
+	moves     bool // it moves data from one of its keys to another
+	voted     bool
+}
+
+// planCommit decides how a run commits.
+func planCommit(s shape) commitPlan {
+	isOrdered := s.moves && s.hasStrict
+	switch {
+	case s.place == toldToJournal:
+		return journalHere
+	case s.voted:
+		return applyVoted
+
+	case s.discarded && s.place == underClaims:
+		return confirmDiscarded
+	case s.discarded && s.hasStrict:
+		return rerunDetached
+	case s.discarded:
+		return discard
+
+	case s.place != toldToCommit && s.needsJournal():
+		switch isHere := s.voters == 0; {
+		case !s.strictRun && !(isHere && s.allStrict):
+			return rerunStrict
+		case isHere:
+			return journalHere
+		case s.voters == 1 && !s.hasKeys:
+			return journalThere
+		}
+		return journalEverywhere
+
+	case s.remotes > 0:
+		return directEverywhere
+	case isOrdered && s.place == underLocks:
+		return rerunDetached
+	case isOrdered:
+		return orderedHere
+	}
+	return directHere
+}
+
+// needsJournal reports whether a failure could tear the run, and a journal can prevent that.
+func (s *shape) needsJournal() bool {
+	hasOtherNodes := s.remotes > 0 || s.hasStrict
+	mayTear := s.effect == strictEffect && s.severalKeys && hasOtherNodes
+	return mayTear && s.mayJournal
+}
+
+// shape describes a run as far as one branch knows it.
+func (b *branch) shape(place runPlace) shape {
+	return shape{
+		place: place, effect: b.effect, severalKeys: len(b.keys) > 1, mayJournal: b.c.usesJournals(),
+		hasKeys: len(b.keys) > 0, hasStrict: b.hasStrict(), allStrict: b.isAllStrict(), moves: b.movesWithin(), voted: b.state == voted,
+	}
+}
+
+// shape describes the run with all its branches.
+func (d *detached) shape() shape {
+	s := d.local.shape(underClaims)
+	s.discarded, s.severalKeys, s.strictRun, s.remotes = d.discarded, d.several, d.isStrict, len(d.remotes)
+	s.mayJournal = d.isStrict || d.mayUseJournal() && !d.flushed
+	for _, r := range d.remotes {
+		s.effect, s.voters = max(s.effect, r.effect), s.voters+min(r.rounds, 1)
+	}
+	return s
+}

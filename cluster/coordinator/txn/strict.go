@@ -1,0 +1,91 @@
+package txn
+
+import (
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/vclock"
+)
+
+// checkStrict checks the record of a strict key that was just loaded.
+func (k *workingCopy) checkStrict() error {
+	p, o := k.p, &k.s.Object
+	need, err := k.getGrant(replicate.StrictIntent(k.read, o))
+	if err != nil {
+		return err
+	}
+	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
+	if !p.c.JournalAdmits(&p.to, k.key) {
+		isKnown = false
+		if p.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token) {
+			p.b.obstacle = journalEntry
+		}
+	}
+	isOrdered := p.b.claim != nil || p.b.mayPass(k.key.Token) || p.to.IsAlone() // replicas need the parts of a collection in order
+	needsClaim := o.Paged() && !isOrdered
+	if !isKnown || needsClaim || k.needsCarry(p.to.Grant.Tenure.Term) {
+		k.read, k.loaded = false, false
+		return errUnprepared
+	}
+	p.tenure, p.depends = p.to.Grant.Tenure, true
+	return nil
+}
+
+// needsCarry reports whether a probe has to bring the record into a term, or to end that term.
+func (k *workingCopy) needsCarry(into vclock.Term) bool {
+	held := k.s.Object.Term
+	isEarlier := held != 0 && held < into
+	return held > into || k.read && isEarlier
+}
+
+// BecomeStrict admits a step again whose key has turned out to be strict.
+func (k *workingCopy) becomeStrict(s *op.Step) error {
+	k.strict, k.read, k.loaded = true, false, false
+	if err := k.p.rep.BecomeStrict(true); err != nil {
+		return err
+	}
+	return k.ready(s)
+}
+
+// hasStrict reports whether the branch has used a strict key that other nodes replicate.
+func (b *branch) hasStrict() bool {
+	return slices.ContainsFunc(b.partitions, func(p *partitionWrite) bool { return p.tenure != nil && !p.to.IsAlone() })
+}
+
+// isOverdue reports whether a run must not commit, because its client may have got a timeout and written
+// the strict keys since. Only the program's own time extends the deadline.
+func (d *detached) isOverdue() bool {
+	b := d.local
+	isLate := time.Since(d.job.To.Deadline) > d.ran+b.timeout()-b.levels.Timeout && d.c.node.KeepsRule(term.Deadline)
+	return isLate && !d.job.HasLocalClient() && b.hasStrict()
+}
+
+// probesFirst reports whether a probe confirms every strict key before a step reads it, because other branches
+// may commit on what it shows. The claim lasts for that round trip. Any other branch confirms what it has
+// read when it replicates, after it has released its keys.
+func (b *branch) probesFirst() bool { return b.claim != nil && !b.sole }
+
+// probeAll makes the branches probe first, for a run that does more than commit one branch. It returns message.ErrConflict
+// if it comes too late for this run.
+func (d *detached) probeAll() error {
+	wasSole := d.local.sole
+	if d.probesFirst, d.local.sole = true, false; wasSole && d.stepped {
+		return message.ErrConflict
+	}
+	return nil
+}
+
+// obeyPrefix makes a key strict that a program has not declared.
+func (k *workingCopy) obeyPrefix() error {
+	b := k.p.b
+	if k.strict || b.anyCopy || !b.c.node.HasStrictPrefix(k.key.Name) {
+		return nil
+	}
+	k.strict = true
+	return k.p.rep.BecomeStrict(true)
+}

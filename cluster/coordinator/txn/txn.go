@@ -1,0 +1,271 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+)
+
+// errDetach voids a run under locks. The next one has a goroutine.
+var errDetach = errors.New("the transaction has to wait, which an event loop cannot")
+
+// txn is a transaction at the node that runs its program. It implements Tx.
+type txn struct {
+	c        *Coordinator
+	job      *writes.Job // the request: has the program, and takes the reply to the client
+	routed   bool        // this node was chosen as the soft primary of w.part
+	programs op.Programs
+	local    *branch
+	slow     *detached // nil while the transaction runs on the goroutine that has submitted it
+
+	// Of the present run:
+	err       error // why it is void
+	steps     int
+	discarded bool
+	after     []func()
+	rest      uint64 // the number of the ticket that Continue has returned, or 0
+}
+
+// Transact runs the program in a job's arguments. It first tries to do so at once, under the locks
+// of the keys.
+func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
+	c.node.Metrics.Transactions.Add(1)
+	t := c.pool.Get().(*txn)
+	t.job, t.routed, t.programs = j, from != writes.Keyless, c.writes.Programs()
+	if j.Size() > op.Large || c.node.Options.Replica.Pressed() {
+		t.detach()
+		return
+	}
+	if t.hasGroup() && t.joinGroup() {
+		return
+	}
+	if t.runLocked(from); t.local.obstacle == heldKey {
+		if t.local.end(); c.writes.TryRunBatches() {
+			t.runLocked(from)
+		}
+	}
+	if t.err != nil || t.discarded {
+		t.local.end()
+		if t.err == errDetach && t.isHeldUp() && t.joinGroup() {
+			return
+		}
+		t.committed(t.err)
+		return
+	}
+	if t.local.state == voted {
+		j.Keep() // it runs again if it is aborted
+		t.local.commitAlone(t)
+		return
+	}
+	if !t.local.wrote() && len(j.To.View.Peers) > 1 {
+		j.Keep() // it runs again if what it has read is not confirmed
+	}
+	t.local.replicate(t.shortcut(), t)
+}
+
+// isHeldUp reports whether a run on several keys has found one of them in use.
+func (t *txn) isHeldUp() bool {
+	return t.local.obstacle == journalEntry || t.local.obstacle == heldKey && !t.job.UsesOneKey()
+}
+
+// runLocked runs the program under the locks of its keys, and stores its effects.
+func (t *txn) runLocked(from writes.Arrival) {
+	t.reset(t.job.To.View, t.job.Cmd.Began, 0)
+	if from == writes.Dequeued {
+		t.local.runs = dequeuedTxn
+	}
+	switch t.run(); {
+	case t.err != nil:
+	case t.belongsElsewhere():
+		t.err = message.ErrMoved
+	default:
+		t.err = t.commitLocked()
+	}
+}
+
+// commitLocked carries out the part of a commit that needs the locks.
+func (t *txn) commitLocked() error {
+	b := t.local
+	s := b.shape(underLocks)
+	s.discarded = t.discarded
+	switch planCommit(s) {
+	case discard:
+		return nil
+	case directHere:
+		return b.store(t.job.To.Deadline, false)
+	case journalHere:
+		if b.vote(b.runAlone(t.c.newRunID())) == nil {
+			return nil
+		}
+		b.obstacle = journalEntry
+	case rerunStrict:
+		t.job.RaiseToStrict()
+	}
+	return errDetach
+}
+
+// reset prepares a run. Its claims last for lease; with 0 it takes locks instead.
+func (t *txn) reset(v *quorum.View, now time.Time, lease time.Duration) {
+	t.dropRest()
+	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
+	t.local.begin(v, t.job.To.Levels, t.client(), now, lease)
+	t.local.txn, t.local.sending = t, t.job.Sending
+}
+
+// client returns the node to which the client is connected.
+func (t *txn) client() ring.NodeID {
+	if t.job.HasLocalClient() {
+		return t.c.node.Options.Self
+	}
+	return t.job.To.Origin
+}
+
+// run runs the program once.
+func (t *txn) run() {
+	t.job.SetReply(t.programs.Run(t, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
+}
+
+// shortcut returns the request if the node that has forwarded it may answer its client as soon as it
+// has stored the effects, else nil. That is so if they all belong to the request's partition.
+func (t *txn) shortcut() *writes.Job {
+	j, parts := t.job, t.local.partitions
+	staysHome := len(parts) == 1 && parts[0].to.Partition == j.To.Partition && parts[0].to.View == j.To.View
+	replyCanTravel := len(t.after) == 0 && len(j.Reply()) <= op.Large
+	if j.To.OriginPos < 0 || !staysHome || !replyCanTravel {
+		return nil
+	}
+	return j
+}
+
+// committed implements committer for a transaction that is not detached.
+func (t *txn) committed(err error) {
+	if isVoid(err) || !t.routed && message.IsDiskRefusal(err) {
+		t.detach()
+		return
+	}
+	t.finish(err)
+}
+
+// isVoid reports whether an error says that a run has stored nothing, and that another one may succeed.
+func isVoid(err error) bool {
+	return slices.Contains([]error{errDetach, message.ErrConflict, message.ErrGaveWay, message.ErrMoved, message.ErrUndecided}, err)
+}
+
+// finish answers the request.
+func (t *txn) finish(err error) {
+	if err == nil && !t.discarded {
+		for _, fn := range t.after {
+			fn()
+		}
+	}
+	if err != nil {
+		t.dropRest()
+	}
+	j := t.job
+	if t.job, t.slow, t.after, t.rest = nil, nil, nil, 0; !t.local.large {
+		t.c.pool.Put(t)
+	}
+	j.Finish(err)
+}
+
+// BelongsElsewhere reports whether the request came to this node as a soft primary, and has to go to another.
+func (t *txn) belongsElsewhere() bool { return t.routed && t.job.BelongsElsewhere() }
+
+// isHome reports whether the request came to this node as the soft primary of a partition.
+func (t *txn) isHome(partition ring.Partition) bool {
+	return t.routed && partition == t.job.To.Partition
+}
+
+// primaryOf returns the soft primary of a partition.
+func (t *txn) primaryOf(partition ring.Partition) (ring.NodeID, error) {
+	v := t.local.v
+	if t.isHome(partition) {
+		return v.Self, nil
+	}
+	usable, prompt, unknown := v.Survey(partition)
+	if t.slow != nil {
+		for _, id := range t.slow.refusing {
+			if pos := v.ReplicaPosition(partition, id); pos >= 0 {
+				usable &^= 1 << uint(pos)
+			}
+		}
+	}
+	member, _ := t.c.node.SoftPrimary(v, partition, t.job.To.Levels, usable, prompt&usable&v.Placements[partition].All(), unknown, 0)
+	switch {
+	case member >= 0:
+		return v.Ring.Members[v.MemberAt(partition, member)].ID, nil
+	case unknown != 0:
+		return 0, message.ErrUndecided
+	}
+	return 0, op.ErrNoQuorum
+}
+
+// Do implements Tx.
+func (t *txn) Do(steps []op.Step) error {
+	t.steps += len(steps)
+	switch {
+	case t.err != nil || len(steps) == 0:
+	case t.slow != nil:
+		t.err = t.slow.do(steps)
+	case t.steps > maxInlineSteps:
+		t.err = errDetach
+	default:
+		t.err = t.local.runLocked(steps)
+	}
+	return t.err
+}
+
+// Detached implements Tx.
+func (t *txn) Detached() bool { return t.slow != nil }
+
+// Detach implements Tx.
+func (t *txn) Detach() error {
+	if t.err == nil && t.slow == nil {
+		t.err = errDetach
+	}
+	return t.err
+}
+
+// Discard implements Tx.
+func (t *txn) Discard() { t.discarded = true }
+
+// CommitLast implements Tx.
+func (t *txn) CommitLast(db uint8, key []byte) {
+	b := t.local
+	b.moves, b.source = true, ring.TokenOf(db, key)
+	if d := t.slow; d != nil && t.err == nil && !d.isStrict {
+		if t.err = d.probeAll(); t.err != nil {
+			return
+		}
+		d.last, t.err = d.primaryOf(b.v.Ring.PartitionOf(b.source))
+	}
+}
+
+// AfterCommit implements Tx.
+func (t *txn) AfterCommit(fn func()) { t.after = append(t.after, fn) }
+
+// Continue implements Tx.
+func (t *txn) Continue(rest op.Pages) (op.Ticket, error) {
+	if t.rest = t.c.writes.KeepRest(rest); t.rest == 0 {
+		return op.Ticket{}, op.ErrOverloaded
+	}
+	return op.Ticket{Node: t.c.node.Options.Self, Number: t.rest}, nil
+}
+
+// DropRest drops the rest of the reply of a run that does not count.
+func (t *txn) dropRest() {
+	if t.rest != 0 {
+		t.c.writes.DropRest(t.rest)
+		t.rest = 0
+	}
+}
+
+// Context implements Tx.
+func (t *txn) Context() context.Context { return t.c.node.Tasks.Context() }

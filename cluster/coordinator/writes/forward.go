@@ -1,0 +1,383 @@
+package writes
+
+import (
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/pieces"
+	"kvstore/storage/prefetch"
+)
+
+// forwardState says what a forwardOp waits for.
+type forwardState uint8
+
+const (
+	forwardSent    forwardState = iota // the answer of the node that it was sent to
+	forwardDelayed                     // nothing was done, and the write is to be routed again
+)
+
+// forwardOp is a client's write that runs at another node. While id is set, mu guards all fields.
+// The goroutine that sets id to 0, under mu, owns the write from then on. Events that come late for
+// the old id must not read any other field, because the next use may be changing it.
+type forwardOp struct {
+	c    *Coordinator
+	mu   sync.Mutex
+	id   uint64 // always guarded by mu
+	to   ring.NodeID
+	peer *quorum.Peer // of to
+	req  *op.Request
+
+	state   forwardState
+	way     route
+	aliveAt time.Time // when a transaction was last known to run; see txn.keepalive
+	key     []byte    // nil if the write cannot be routed again; else kept, like args
+	args    [][]byte
+	mem     []byte // has the bytes of key and args
+	room    commandRoom
+}
+
+func newForwardOp(c *Coordinator) *forwardOp {
+	f := &forwardOp{c: c}
+	f.args, f.mem = f.room.args[:0], f.room.mem[:0]
+	return f
+}
+
+// forward sends a write to a member; see MemberAt. The write is never sent twice, so its outcome is
+// unknown if no answer comes. forward returns false if the member cannot be reached; then nothing
+// was sent, and the caller keeps the request.
+func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way route, member int) bool {
+	f := c.forwards.Get().(*forwardOp)
+	prefetch.Value(f)
+	v := way.v
+	index := v.MemberAt(way.partition, member)
+	to := v.Ring.Members[index].ID
+	f.mu.Lock()
+	f.to, f.peer, f.req, f.way = to, v.Peers[index], r, way
+	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
+	size := inflight.SizeOf(key, args) // key and args may be in use for another request once the write is sent
+	id, ok := c.node.Waiters.Add(f, size)
+	f.id = id
+	if !ok {
+		f.mu.Unlock()
+		c.putForward(f)
+		c.node.Refuse(r, op.ErrOverloaded)
+		return true
+	}
+	m, timeout, l := c.node.GetMessage(), way.deadline.Sub(way.now), way.levels
+	m.Kind, m.ID, m.Timeout = wire.Write, id, timeout
+	c.node.Stamp(m, f.peer, way.now)
+	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.WireName(), args
+	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), c.node.ModeOf(l)
+	if v.Local[way.partition] >= 0 && c.node.ExpectsRefusal(way.now) {
+		m.Flags |= wire.Refuses
+	}
+	if member >= v.Placements[way.partition].N {
+		m.Flags |= wire.Fallback
+	}
+	// The lock keeps a broken connection from completing the request while it is encoded. The
+	// caller could reuse key and args then.
+	err := c.node.Send(to, v, m)
+	c.node.PutMessage(m)
+	if err != nil {
+		c.node.Waiters.Remove(id)
+		f.id = 0
+	} else {
+		f.keep(key, args)
+	}
+	f.mu.Unlock()
+	switch {
+	case err == nil:
+		c.node.Metrics.Forwards.Add(1)
+		if wait := quorum.SilentAfter + message.TransferTime(size) + message.ElementTime(len(args)); timeout > wait {
+			c.node.Timers.Set(id, inflight.WakeSilent, wait) // which sets the other one
+		} else {
+			// The deadline of the soft primary comes first. The rest is for its answer to arrive.
+			c.node.Timers.Set(id, inflight.WakeDeadline, timeout+timeout/8)
+		}
+		return true
+	case c.node.SendError(err) == op.ErrOverloaded:
+		c.putForward(f)
+		c.node.Refuse(r, op.ErrOverloaded)
+		return true
+	}
+	c.putForward(f)
+	return false
+}
+
+// keep keeps the command, because another node may have to run it: this one may be about to stop, have a newer
+// ring, or a full disk. The caller holds mu.
+func (f *forwardOp) keep(key []byte, args [][]byte) {
+	switch f.key, f.args = nil, append(f.args[:0], args...); {
+	case f.way.once:
+	case f.req.Lends(args):
+		f.key = key
+	default:
+		f.mem, f.key, f.args = inflight.Keep(f.mem, key, f.args)
+	}
+}
+
+// take makes the caller the owner of the write; false if another goroutine is.
+func (f *forwardOp) take(id uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.id != id {
+		return false
+	}
+	f.c.node.Waiters.Remove(id)
+	f.id = 0
+	return true
+}
+
+// complete ends the request of a write that the caller owns.
+func (f *forwardOp) complete(out []byte, err error) {
+	c, r := f.c, f.req
+	r.Out, r.Err = pieces.Append(r.Out[:0], out), err
+	c.node.Metrics.Count(err)
+	c.putForward(f)
+	r.Track.End()
+	r.Owner.Complete(r)
+}
+
+// putForward returns a write for its next use. It must not be registered any more.
+func (c *Coordinator) putForward(f *forwardOp) {
+	f.req, f.peer, f.way, f.key, f.state = nil, nil, route{}, nil, forwardSent
+	f.aliveAt = time.Time{}
+	clear(f.args)
+	if cap(f.mem) <= inflight.MaxKept {
+		c.forwards.Put(f)
+	}
+}
+
+// Receive implements inflight.Waiter: the soft primary has answered.
+func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
+	if m.Status == wire.Running {
+		f.noteKeepalive(id)
+		return
+	}
+	if m.Kind != wire.WriteReply {
+		return
+	}
+	isDelayed := m.Status == wire.WrongEpoch && f.awaitRing(id) || f.awaitReach(id, m)
+	if isDelayed || !f.take(id) {
+		return
+	}
+	err := message.ErrorOf(m)
+	if err == nil {
+		f.peer.NoteRing(m.Epoch)
+	}
+	if !message.IsDiskRefusal(err) {
+		f.complete(m.Body, err)
+		return
+	}
+	f.peer.NoteRefusal()
+	f.way.now = time.Now()
+	if f.key == nil || !f.way.now.Before(f.way.deadline) || f.req.Track.Leave() {
+		f.complete(m.Body, err)
+		return
+	}
+	f.c.reroute(f.req, f.key, f.args, f.way, err)
+	f.c.putForward(f)
+}
+
+// Lost implements inflight.Waiter.
+func (f *forwardOp) Lost(id uint64, node ring.NodeID) {
+	f.mu.Lock()
+	ours := f.id == id && f.to == node && f.state == forwardSent
+	f.mu.Unlock()
+	if ours && f.take(id) {
+		f.complete(nil, op.ErrTimeout)
+	}
+}
+
+// awaitRing holds a write that was refused because of its ring, and was not run, until it is routed
+// again. It returns false if the command was not copied, or if another goroutine has ended the
+// write.
+func (f *forwardOp) awaitRing(id uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.mayReroute(id) {
+		return false
+	}
+	f.state, f.way.refused = forwardDelayed, 0
+	if f.req.Track.Leave(); f.req.Op == op.Transaction {
+		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
+	}
+	wait := inflight.RingWait
+	if f.c.node.View() != f.way.v {
+		wait = 0
+	}
+	f.c.node.Timers.Set(id, inflight.WakeRing, wait)
+	return true
+}
+
+// mayReroute reports whether the write still waits under an id, and has its command. The caller holds mu.
+func (f *forwardOp) mayReroute(id uint64) bool { return f.id == id && f.key != nil }
+
+// resume routes a delayed write again, unless the write before it is still under way.
+func (f *forwardOp) resume(id uint64) {
+	f.mu.Lock()
+	waits := f.id == id && f.state == forwardDelayed
+	if waits && f.req.Blocked() {
+		f.c.node.Timers.Set(id, inflight.WakeRing, inflight.Tick)
+		waits = false
+	}
+	f.mu.Unlock()
+	if !waits || !f.take(id) {
+		return
+	}
+	if v := f.c.node.View(); v != f.way.v {
+		f.way.v, f.way.refused = v, 0
+	}
+	f.way.now = time.Now()
+	f.c.node.Metrics.Rerouted.Add(1)
+	f.c.reroute(f.req, f.key, f.args, f.way, op.ErrNoQuorum)
+	f.c.putForward(f)
+}
+
+// Wake implements inflight.Waiter.
+func (f *forwardOp) Wake(id uint64, why inflight.Reason) {
+	if why != inflight.WakeRing && f.postpone(id, why) {
+		return
+	}
+	switch why {
+	case inflight.WakeRing:
+		f.resume(id)
+	case inflight.WakeSilent:
+		f.silent(id)
+	default:
+		f.expired(id)
+	}
+}
+
+// silent reports that the soft primary has not answered yet. It ends the request if that node shows
+// no sign of life.
+func (f *forwardOp) silent(id uint64) {
+	f.mu.Lock()
+	if f.id != id {
+		f.mu.Unlock()
+		return
+	}
+	to, deadline, delayed := f.to, f.way.deadline, f.state == forwardDelayed
+	f.mu.Unlock()
+	if delayed {
+		f.c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(deadline))
+		return
+	}
+	if f.c.node.ReportSilent(to) < quorum.AbandonAfter {
+		// The node is reported again as long as it is silent. Where few clients make few requests,
+		// all of them may be waiting for it.
+		f.c.node.Timers.Set(id, inflight.WakeSilent, quorum.SilentAgainAfter)
+		// A silent node will not report a timeout, so the request ends at its deadline.
+		f.c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(deadline))
+		return
+	}
+	if f.take(id) {
+		f.c.node.Metrics.AbandonedForwards.Add(1)
+		f.complete(nil, op.ErrTimeout)
+	}
+}
+
+// expired ends the request at its deadline, unless a large answer is arriving.
+func (f *forwardOp) expired(id uint64) {
+	f.mu.Lock()
+	isSent := f.id == id && f.state == forwardSent
+	if isSent && f.c.node.IsArriving(f.to) && f.c.node.Timers.Set(id, inflight.WakeDeadline, message.ArrivingWait) {
+		f.mu.Unlock()
+		return
+	}
+	f.mu.Unlock()
+	if f.take(id) {
+		c, to := f.c, f.to
+		if f.state == forwardDelayed { // nothing was done
+			if f.way.unsure {
+				f.complete(nil, op.ErrNoQuorum)
+			} else {
+				f.complete(nil, op.ErrChanging)
+			}
+			return
+		}
+		f.complete(nil, op.ErrTimeout)
+		c.node.ReportSilent(to)
+	}
+}
+
+// AwaitReach holds a write that was refused as given up, until it is routed again.
+// It returns false if there is too little time, if the command was not copied, or if another write
+// follows this one.
+func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
+	if m.Status != wire.Expired {
+		return false
+	}
+	f.c.node.NotePeerPause()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	// The soft primary has to answer once more before the deadline. Without that answer, the
+	// outcome would be unknown.
+	if !f.mayReroute(id) || time.Until(f.way.deadline) < 4*inflight.RingWait || f.req.Track.Leave() {
+		return false
+	}
+	f.state, f.way.refused, f.way.unsure = forwardDelayed, 0, true
+	f.c.node.Timers.Set(id, inflight.WakeRing, inflight.RingWait)
+	return true
+}
+
+// noteKeepalive notes that the forwarded transaction still runs.
+func (f *forwardOp) noteKeepalive(id uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.id == id {
+		f.aliveAt = time.Now()
+	}
+}
+
+// postpone sets a timer again if the forwarded transaction has had a keepalive lately.
+func (f *forwardOp) postpone(id uint64, why inflight.Reason) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.id != id || f.aliveAt.IsZero() {
+		return false
+	}
+	left := quorum.AbandonAfter - time.Since(f.aliveAt)
+	if f.state == forwardDelayed {
+		left = time.Until(f.way.deadline)
+	}
+	return left > 0 && f.c.node.Timers.Set(id, why, left)
+}
+
+// CompleteForwarded answers the clients of writes that this node has forwarded. id may be wire.Several.
+func (c *Coordinator) CompleteForwarded(id uint64, body []byte, epoch ring.Epoch) {
+	complete := func(id uint64, reply []byte) {
+		if f, ok := c.node.Waiters.Find(id).(*forwardOp); ok && f.take(id) {
+			f.peer.NoteRing(epoch)
+			f.complete(reply, nil)
+		}
+	}
+	if id != wire.Several {
+		complete(id, body)
+		return
+	}
+	for list := codec.NewReader(body); list.More(); {
+		if id, reply := list.Uvarint(), list.Bytes(); !list.Failed() {
+			complete(id, reply)
+		}
+	}
+}
+
+// ClientOf returns Request.Client of a forwarded write that has no answer yet, or 0.
+func (c *Coordinator) ClientOf(request uint64) uint64 {
+	if f, ok := c.node.Waiters.Find(request).(*forwardOp); ok {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.id == request {
+			return f.req.Client
+		}
+	}
+	return 0
+}

@@ -1,0 +1,81 @@
+package writes
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+)
+
+// Arrival says how a transaction has come to the node that runs it.
+type Arrival uint8
+
+const (
+	Keyless  Arrival = iota // it declares no key, and stays at its client's node
+	Routed                  // this node was chosen as the soft primary of its key
+	Dequeued                // likewise, and the queue of that key runs it, so no other write can pass it
+)
+
+// submitKeyless begins a transaction that declares no key.
+func (c *Coordinator) submitKeyless(v *quorum.View, r *op.Request) {
+	levels, timeout := c.node.LevelsAndTimeout(r.Effective, true)
+	j, now := c.getJob(v, replica.Key{}, r.Op, r.Args, levels), time.Now()
+	j.req, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = r, r.Lasting, now, now.Add(timeout)
+	r.Submitted = c.node.UptimeAt(now)
+	j.Sending = nodestate.SendingOfClient(r)
+	r.Track.Pin()
+	c.node.NoticePause(now)
+	j.transact(Keyless)
+}
+
+// transact hands a transaction to the layer above.
+func (j *Job) transact(from Arrival) {
+	if j.c.Programs() == nil {
+		j.Finish(j.turnedAway())
+		return
+	}
+	j.c.txns.Transact(j, from)
+}
+
+// ForGroup returns the job of a run that j shares with other transactions. It has half of j's timeout, and no
+// client. The caller releases it.
+func (j *Job) ForGroup() *Job {
+	shared := j.c.getJob(j.To.View, j.To.Key, op.Transaction, nil, j.To.Levels)
+	shared.To.Levels.Timeout /= 2
+	shared.req, shared.Cmd.Began = new(op.Request), time.Now()
+	shared.RestartTimeout()
+	return shared
+}
+
+// Reply returns the reply so far. The next one may reuse its memory.
+func (j *Job) Reply() []byte { return j.call.Out }
+
+// SetReply sets the reply that Finish sends. The job keeps its memory.
+func (j *Job) SetReply(reply []byte) { j.call.Out = reply }
+
+// NoteReplySent says that the client's node has got the reply with the effects.
+func (j *Job) NoteReplySent() { j.replySent = true }
+
+// RaiseToStrict lets the next run of a transaction make all its keys strict. Only strict keys wait for the
+// entries that a new leader inherits.
+func (j *Job) RaiseToStrict() {
+	j.To.Levels, j.To.OriginPos = quorum.RaiseToStrict(j.To.Levels, j.To.View.Placements[j.To.Partition].N), -1
+}
+
+// RestartTimeout gives the job its whole timeout from now.
+func (j *Job) RestartTimeout() { j.To.Deadline = time.Now().Add(j.To.Levels.Timeout) }
+
+// AllowForHandover extends the deadline of a transaction that has waited for a handover, and adds that to a.
+func (j *Job) AllowForHandover(a *Allowance) { a.extend(&j.To.Deadline, j.To.Levels.Timeout) }
+
+// Allowance is the time that a transaction has got beyond its timeout, because it has waited for handovers.
+type Allowance time.Duration
+
+// extend leaves a transaction that has waited for a handover half of its timeout to run in.
+func (a *Allowance) extend(deadline *time.Time, timeout time.Duration) {
+	if more := min(timeout/2-time.Until(*deadline), handoverTimeouts*timeout-time.Duration(*a)); more > 0 {
+		*deadline, *a = deadline.Add(more), *a+Allowance(more)
+	}
+}

@@ -1,0 +1,187 @@
+package writes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/reads"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/budget"
+)
+
+// A query is a read of a large collection that the client's node cannot answer at once: it has no
+// copy, the pages are on its disk, the reply is long, or the replicas differ. The operation runs on a
+// snapshot at one replica, on a goroutine.
+//
+// A query travels as a wire.Write whose ID is the digest of the head that R replicas have reported,
+// or 0. The answer is a wire.WriteReply with a page of the reply. Its ID names the rest, or is 0. A
+// wire.Ping with that ID asks for the next page.
+const (
+	// queryPaged on a query: the reply may come in pages.
+	queryPaged wire.Flags = 1 << iota
+	// queryIfAgreed on a query: run only if the copy has the digest.
+	queryIfAgreed
+	// queryFound on an answer: the key exists.
+	queryFound
+	// queryClose on the request for a page: the rest is not needed.
+	queryClose
+	// queryPending on a query: a transaction may be about to make the key strict, so the leader has to answer.
+	queryPending
+)
+
+const (
+	// runningQueries bounds the queries of this node's clients that run at the same time, and so the
+	// memory of their first pages. maxQueries bounds those that wait, too.
+	runningQueries = 32
+	maxQueries     = 16384
+	// queryWithin bounds the run of an operation once its quorum has answered, and each further page.
+	// It suffices to search a list of many millions.
+	queryWithin = 30 * time.Second
+)
+
+// Rest returns the pages that a ticket names.
+func (c *Coordinator) Rest(t op.Ticket) op.Pages { return &replyRest{c, t.Node, t.Number} }
+
+// StartQuery continues a client's read as a query. It copies key and arguments. The query of a strict
+// key is for its leader, which does what a write does, and has that time unless the key is large.
+func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
+	key, strict := read.Key, read.Strict
+	if c.queries.count.Add(1) > maxQueries {
+		c.queries.count.Add(-1)
+		c.node.Refuse(r, op.ErrOverloaded)
+		return
+	}
+	levels, timeout := c.node.LevelsAndTimeout(r.Effective, strict)
+	q := &wire.Message{
+		Kind: wire.Write, ID: read.Agreed, Token: key.Token, DB: key.DB, Op: r.Op.WireName(), Proto: r.Proto,
+		R: int16(levels.R), Mode: uint8(levels.Mode), Timeout: timeout,
+	}
+	if _, q.Key, q.Args = inflight.Keep(nil, key.Name, slices.Clone(read.Args)); r.Paged {
+		q.Flags = queryPaged
+	}
+	if read.Pending {
+		q.Flags |= queryPending
+	}
+	if read.Large || !strict {
+		timeout += queryWithin
+	}
+	c.node.Options.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
+		r.Err = c.queryWithMemory(ctx, r, q, strict)
+		c.queries.count.Add(-1)
+		c.node.Metrics.Count(r.Err)
+		r.Owner.Complete(r)
+		c.node.Options.EndTurn()
+	})
+}
+
+// query asks one replica after another. The local copy comes first if it has the agreed head.
+// Otherwise the soft primary does, because it can make the writes of the key wait for a moment.
+func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message) (err error) {
+	v := c.node.View()
+	partition := v.Ring.PartitionOf(q.Token)
+	if local := *q; q.ID != 0 && v.Local[partition] >= 0 {
+		if local.Flags |= queryIfAgreed; c.queryAt(ctx, v.Self, r, &local) == nil {
+			return nil
+		}
+	}
+	usable, prompt := v.Reachable(partition)
+	prompt = c.node.WithoutAvoided(v, partition, prompt)
+	for usable &= v.Placements[partition].All(); usable != 0; {
+		pos := quorum.First(usable, prompt&usable)
+		usable &^= 1 << uint(pos)
+		if err = c.queryAt(ctx, v.IDAt(partition, pos), r, q); err == nil || errors.Is(err, op.ErrTimeout) {
+			return err
+		}
+	}
+	return cmp.Or(err, op.ErrNoQuorum)
+}
+
+// queryAt lets one node answer a request.
+func (c *Coordinator) queryAt(ctx context.Context, id ring.NodeID, r *op.Request, q *wire.Message) error {
+	a, err := c.askQuery(ctx, id, r.Op, q)
+	if err != nil {
+		return err
+	}
+	if r.Out, r.Found = a.Body, a.Flags&queryFound != 0; a.ID != 0 {
+		r.More = &replyRest{c, id, a.ID}
+	}
+	return nil
+}
+
+func (c *Coordinator) askQuery(ctx context.Context, id ring.NodeID, operation *op.Op, q *wire.Message) (a wire.Message, err error) {
+	if id == c.node.Options.Self {
+		return c.answerQuery(operation, q)
+	}
+	answer, err := c.node.Options.Collections.AskQuery(ctx, id, wire.Append(nil, q))
+	if err == nil {
+		_, err = a.Decode(answer)
+	}
+	switch {
+	case err == nil:
+		return a, message.ErrorOf(&a)
+	case ctx.Err() != nil:
+		return a, op.ErrTimeout
+	}
+	return a, op.ErrNoQuorum
+}
+
+// replyRest implements Pages.
+type replyRest struct {
+	c    *Coordinator
+	node ring.NodeID
+	id   uint64
+}
+
+func (p *replyRest) Next(ctx context.Context) (page []byte, last bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryWithin)
+	defer cancel()
+	a, err := p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id})
+	return a.Body, a.ID == 0, err
+}
+
+func (p *replyRest) Close() {
+	p.c.node.Options.Collections.Go(time.Now().Add(queryWithin), func(ctx context.Context) {
+		_, _ = p.c.askQuery(ctx, p.node, nil, &wire.Message{Kind: wire.Ping, ID: p.id, Flags: queryClose}) // else it expires
+	})
+}
+
+// queryWithMemory runs a query, and repeats it while a node is short of memory. Other queries run meanwhile.
+func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wire.Message, strict bool) error {
+	hasTried := false
+	return budget.Retry(ctx, func() error {
+		if hasTried && budget.TryReserve(budget.Large-1) != nil { // an attempt would read the record for nothing
+			return budget.ErrShort
+		}
+		hasTried = true
+		c.queries.running <- struct{}{}
+		defer func() { <-c.queries.running }()
+		if r.Out = r.Out[:0]; strict {
+			return c.queryLeader(ctx, r, q)
+		}
+		return c.query(ctx, r, q)
+	})
+}
+
+// queryLeader is query for a strict key. It asks again while the leader changes.
+func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Message) error {
+	if q.ID == 0 {
+		c.node.Metrics.StrictLeaderReads.Add(1)
+	}
+	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
+		err := c.query(ctx, r, q)
+		if errors.Is(err, op.ErrChanging) { // the last replica does not lead
+			err = op.ErrNoQuorum
+		}
+		if q.Timeout = time.Until(deadline); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,237 @@
+package writes
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+const (
+	// ScriptLease is how long a program that may never end holds its keys. It leaves time to answer the
+	// writes behind it within a fifth of a second.
+	ScriptLease = 150 * time.Millisecond
+	// CommitLease is the lease of other programs, and of one that has ended. Only a node that stands
+	// still uses it up.
+	CommitLease = owner.Patience
+	// handoverTimeouts is how many timeouts a transaction may wait for handovers. One can follow another.
+	handoverTimeouts = 2
+)
+
+// Claim holds keys for a transaction in the way in which a write holds one: later writes and claims wait
+// in the queues of the keys. It ends by itself when its lease is over.
+type Claim struct {
+	c       *Coordinator
+	locks   *replica.Group
+	lease   time.Duration
+	travel  time.Duration // is added to every lease
+	granted chan struct{} // gets a token when the last missing key is granted, or from evict
+
+	mu      sync.Mutex
+	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
+	missing int                     // guarded by mu: keys in whose queues it waits
+	until   time.Time               // guarded by mu; zero while no lease runs
+	timer   *time.Timer             // guarded by mu
+}
+
+// NewClaim returns a claim without keys. It locks keys through locks, and adds travel to every lease.
+func (c *Coordinator) NewClaim(locks *replica.Group, lease, travel time.Duration) *Claim {
+	return &Claim{c: c, locks: locks, lease: lease, travel: travel, granted: make(chan struct{}, 1), held: make(map[ring.Token]struct{})}
+}
+
+// SetLease changes the lease of a claim that has no keys yet.
+func (l *Claim) SetLease(d time.Duration) { l.lease = d }
+
+// Await claims distinct keys, and starts the lease when it has all of them. Claims join their queues
+// one after the other. So any two have the same order in all queues, and never wait for each other.
+func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
+	l.missing = len(tokens)
+	l.c.claiming.Lock()
+	for _, t := range tokens {
+		l.join(t, true)
+	}
+	l.c.claiming.Unlock()
+	if len(tokens) > 0 && len(l.granted) == 0 {
+		l.c.node.Options.EndTurn() // an earlier run may have left messages
+		if err := l.awaitGranted(timeout); err != nil {
+			return err
+		}
+	}
+	if l.lease == CommitLease {
+		l.lease += time.Duration(len(tokens)) * message.TimePerKey
+	}
+	l.Extend(l.lease)
+	return nil
+}
+
+// awaitGranted waits for the last key. A handover delays each holder before it, which no client should
+// notice. So the wait then lasts for up to handoverTimeouts more timeouts.
+func (l *Claim) awaitGranted(timeout time.Duration) error {
+	for more := handoverTimeouts; ; more-- {
+		select {
+		case <-l.granted:
+			return nil
+		case <-l.c.node.Tasks.Context().Done():
+			return op.ErrChanging
+		case <-time.After(timeout):
+			if more == 0 || !l.c.node.HasHandedOver(timeout) {
+				return op.ErrContended
+			}
+		}
+	}
+}
+
+// Add claims one more key without waiting. It returns false if the key is in use. After the end of the
+// claim it takes nothing, and returns true.
+func (l *Claim) Add(t ring.Token) bool {
+	l.mu.Lock()
+	_, has := l.held[t]
+	ended, first := l.held == nil, l.timer == nil
+	l.mu.Unlock()
+	if first {
+		l.Extend(l.lease)
+	}
+	return has || ended || l.join(t, false)
+}
+
+// join takes a key if it is free, and reports whether it is. Otherwise the claim joins the key's queue
+// if it waits.
+func (l *Claim) join(t ring.Token, waits bool) (free bool) {
+	l.locks.Lock(1, func(int) ring.Token { return t }, true)
+	defer l.locks.Unlock()
+	q := &l.c.queues
+	st := q.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	k := st.keys[t]
+	switch {
+	case k == nil && l.grant(t):
+		q.openLocked(st, t)
+	case k != nil && waits:
+		k.waiting = append(k.waiting, Queued{claim: l})
+	}
+	return k == nil
+}
+
+// grant gives the claim a key. It returns false if the claim has ended.
+func (l *Claim) grant(t ring.Token) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held == nil {
+		return false
+	}
+	l.held[t] = struct{}{}
+	if l.missing--; l.missing == 0 {
+		l.granted <- struct{}{}
+	}
+	return true
+}
+
+// Extend lets the claim last for d from now. It returns false if the claim has ended.
+func (l *Claim) Extend(d time.Duration) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.held == nil {
+		return false
+	}
+	d += l.travel
+	if l.until = time.Now().Add(d); l.timer == nil {
+		l.timer = time.AfterFunc(d, l.expire)
+	} else {
+		l.timer.Reset(d)
+	}
+	return true
+}
+
+// Pin lets the claim last until end is called. It returns false if the claim has ended.
+func (l *Claim) Pin() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.until = time.Time{}
+	return l.held != nil
+}
+
+// Left returns the rest of the lease.
+func (l *Claim) Left() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return max(time.Until(l.until), 0)
+}
+
+// expire ends the claim if its lease is over. The scripts that wait for its keys lose their claims too,
+// because each could use up another lease.
+func (l *Claim) expire() {
+	l.mu.Lock()
+	if l.held == nil || l.until.IsZero() || time.Now().Before(l.until) {
+		l.mu.Unlock()
+		return
+	}
+	done := l.c.node.Tasks.Join() // the goroutine of the claim still counts
+	defer done()
+	l.c.node.Metrics.ClaimsExpired.Add(1)
+	for keys := slices.Collect(maps.Keys(l.endLocked())); len(keys) > 0; keys = keys[1:] {
+		for _, waiting := range l.c.queues.writesFirst(keys[0]) {
+			keys = slices.AppendSeq(keys, maps.Keys(waiting.claim.evict()))
+		}
+		l.c.release(keys[0])
+	}
+	l.c.node.Options.EndTurn()
+}
+
+// evict ends a waiting claim if it belongs to a script, and returns the keys to release. The script runs at
+// once, as it would after its lease.
+func (l *Claim) evict() map[ring.Token]struct{} {
+	if l.mu.Lock(); l.held == nil || l.lease > ScriptLease {
+		l.mu.Unlock()
+		return nil
+	}
+	l.granted <- struct{}{}
+	return l.endLocked()
+}
+
+// End releases the keys, and runs the writes that have waited for them.
+func (l *Claim) End() {
+	l.mu.Lock()
+	for t := range l.endLocked() {
+		l.c.queues.writesFirst(t)
+		l.c.release(t)
+	}
+}
+
+// endLocked ends the claim, and returns the keys to release. The caller holds mu; endLocked unlocks it.
+func (l *Claim) endLocked() map[ring.Token]struct{} {
+	held := l.held
+	if l.held = nil; l.timer != nil {
+		l.timer.Stop()
+	}
+	l.mu.Unlock()
+	return held
+}
+
+// writesFirst lets the writes that wait for a held key pass the claims, each of which could use up a
+// lease or several round trips. Writes keep their order, and so do claims, which it returns.
+func (q *queues) writesFirst(t ring.Token) (claims []Queued) {
+	st := q.stripe(t)
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	k := st.keys[t]
+	if !slices.ContainsFunc(k.waiting, func(e Queued) bool { return e.claim != nil }) {
+		return nil
+	}
+	var writes []Queued
+	for _, e := range k.waiting {
+		if e.claim == nil {
+			writes = append(writes, e)
+		} else {
+			claims = append(claims, e)
+		}
+	}
+	k.waiting, k.beforeRead, k.covered = append(writes, claims...), 0, 0
+	return claims
+}

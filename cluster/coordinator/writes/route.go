@@ -1,0 +1,157 @@
+package writes
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// Submit brings a client's write to the key's soft primary: the first replica of the preference
+// list that can be reached.
+func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
+	if r.Key == nil && r.Op == op.Transaction {
+		c.submitKeyless(v, r)
+		return
+	}
+	token := ring.TokenOf(r.DB, r.Key)
+	partition := v.Ring.PartitionOf(token)
+	c.node.Prefetch(v, partition, token)
+	levels, timeout := c.node.LevelsAndTimeout(r.Effective, true)
+	size := inflight.SizeOf(r.Key, r.Args)
+	if r.Levels.Timeout == 0 {
+		timeout += message.TransferTime(size) + message.ElementTime(len(r.Args))
+	}
+	if !v.Placements[partition].Allows(levels.W) {
+		c.node.Refuse(r, op.ErrLevel)
+		return
+	}
+	if err := c.node.CheckProtocol(r.Op); err != nil {
+		c.node.Refuse(r, err)
+		return
+	}
+	c.node.CountWrite(r, token, partition)
+	now := time.Now()
+	mayBeAlone := len(v.Peers) == 1 && levels.Mode == op.Sloppy && size <= inflight.MaxKept
+	if mayBeAlone && c.writeAlone(v, partition, token, r, now) {
+		return
+	}
+	r.Submitted = c.node.UptimeAt(now)
+	c.route(r, r.Key, r.Args, route{v: v, token: token, partition: partition, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}, op.ErrNoQuorum)
+}
+
+// route is a client's write on its way to a soft primary.
+type route struct {
+	v         *quorum.View
+	token     ring.Token
+	partition ring.Partition
+	levels    op.Levels
+	now       time.Time
+	deadline  time.Time
+	allowed   Allowance
+	// refused are the members (see MemberAt) whose disks have refused the write. Nothing was written
+	// there, so the write may go to another member. It comes to each member once.
+	refused uint64
+	anew    bool // the write has waited, or was sent to another node before
+	unsure  bool // a soft primary did not know which nodes can acknowledge it
+	once    bool // the write goes to one node and no other
+	large   bool // its messages do not keep the order of others
+}
+
+// route brings a write to the first replica that can be reached and has not refused it. In sloppy mode
+// the first such fallback takes the write if there is no such replica. The client gets err when too few
+// nodes are left. What key and args hold is borrowed until route returns.
+func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route, err error) {
+	if c.node.HasLeft(nodestate.SendingOfClient(r), way.now) {
+		c.node.Refuse(r, message.ErrExpired)
+		return
+	}
+	v, partition := way.v, way.partition
+	t := quorum.Tally{Pair: v.Placements[partition].Pair} // quorum.NewWriteTally, without its copy
+	t.SetGroups(way.levels.W, &v.Placements[partition])
+	gone := way.refused
+	all := v.Placements[partition].All()
+	var usable, unknown uint64
+	for {
+		var primary int
+		var prompt uint64
+		count := c.node.ReachChanges()
+		usable, prompt, unknown = v.Survey(partition)
+		usable, prompt = usable&^(gone&all), prompt&^gone&all
+		if primary, t.Bad = c.node.SoftPrimary(v, partition, way.levels, usable, prompt, unknown, gone); primary < 0 || t.Hopeless() {
+			if !c.holdRoute(r, key, args, way, gone, unknown, count, err) {
+				c.node.Refuse(r, err)
+			}
+			return
+		}
+		if !r.Proceed(c.path(&way, primary)) {
+			r.Out, r.Err = r.Out[:0], op.ErrBehind
+			r.Owner.Complete(r)
+			return
+		}
+		if v.Ring.Members[v.MemberAt(partition, primary)].ID == v.Self {
+			break
+		}
+		if c.forward(r, key, args, way, primary) {
+			return
+		}
+		// Its connection has just gone, and nothing was sent: the next one is asked.
+		gone |= 1 << uint(primary)
+	}
+	j := c.getJob(v, replica.Key{Token: way.token, DB: r.DB, Name: key}, r.Op, args, way.levels)
+	j.req, j.Cmd.Proto, j.Cmd.Began, j.To.Deadline, j.refused = r, r.Proto, way.now, way.deadline, way.refused
+	j.Cmd.Kept, j.Sending = r.Lends(args), nodestate.SendingOfClient(r)
+	if j.write != nil { // a transaction chooses for each of its partitions
+		j.write.rep.ChooseBy(&t, usable, unknown)
+	}
+	if way.refused != 0 {
+		c.node.Note(owner.Stale, partition) // other nodes take this one for the second replica
+	}
+	j.begin(!way.anew)
+}
+
+// holdRoute holds a client's write for which route has found too few nodes. It returns false if no
+// others may be up. It copies key and args.
+func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
+	// The reach of a node whose connection has just broken is about to change.
+	mayChange := gone != way.refused || unknown != 0 || way.v.Undecided(way.partition, way.levels.Mode, way.levels.W.IsLocal())
+	if time.Until(way.deadline) <= 0 || !mayChange {
+		return false
+	}
+	// The write is on no path, so later writes wait for it. It has to wait for the one before it,
+	// too.
+	if r.After != nil && !r.After.Track.Follow(op.NoPath) {
+		r.Out, r.Err = r.Out[:0], op.ErrBehind
+		r.Owner.Complete(r)
+		return true
+	}
+	r.After = nil
+	r.Track.Take(op.NoPath)
+	_, key, args = inflight.Keep(nil, key, append([][]byte(nil), args...))
+	left := time.Until(way.deadline)
+	id, ok := c.node.Waiters.Park(inflight.ResumeFunc(func(why inflight.Reason) {
+		if why == inflight.WakeDeadline {
+			c.node.Refuse(r, op.ErrNoQuorum)
+			return
+		}
+		if v := c.node.View(); v != way.v {
+			way.v, way.partition, way.refused = v, v.Ring.PartitionOf(way.token), 0
+		}
+		way.now, way.anew = time.Now(), true
+		c.route(r, key, args, way, err)
+	}), inflight.SizeOf(key, args))
+	if !ok {
+		c.node.Refuse(r, op.ErrOverloaded)
+		return true
+	}
+	c.node.Metrics.Held.Add(1)
+	c.node.Timers.Set(id, inflight.WakeDeadline, left)
+	c.node.AwaitReach(id, count)
+	return true
+}

@@ -1,0 +1,74 @@
+package writes
+
+import (
+	"errors"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+)
+
+// clientWrite is the purpose of a write that a client has sent, to this node or to another one.
+type clientWrite struct{}
+
+func (clientWrite) isStrict(w *writeOp, found bool) bool { return found || w.isAskedStrict() }
+
+func (clientWrite) withoutLead(w *writeOp) bool {
+	pos := w.leader()
+	if pos >= 0 {
+		w.delegate(pos)
+	}
+	return pos >= 0
+}
+
+func (clientWrite) finish(w *writeOp, err error) {
+	w.replySent = w.outcome >= runStored
+	w.answer(err)
+}
+
+// delegate has the node that leads the partition run the write. The write goes on to hold its key here,
+// so that later writes stay behind it.
+func (w *writeOp) delegate(pos int) {
+	if w.c.node.HasLeft(w.Sending, time.Now()) {
+		w.enter(w.end(message.ErrExpired))
+		return
+	}
+	r := &op.Request{Op: w.Cmd.Op, DB: w.To.Key.DB, Proto: w.Cmd.Proto, Levels: w.To.Levels, Owner: &delegated{w, 1 << uint(pos)}}
+	way := w.routeBy(w.To.View)
+	way.once = true
+	if !w.c.forward(r, w.To.Key.Name, w.Cmd.Args, way, pos) {
+		r.Err = op.ErrChanging
+		r.Owner.Complete(r)
+	}
+}
+
+// delegated takes the outcome of a write that another node has run.
+type delegated struct {
+	w    *writeOp
+	node uint64 // its position, as a set
+}
+
+// Complete implements Completer: it is the step of the state leading when the other node has answered.
+// Where that node has done nothing, this one gets the lead. If that node has another ring or is about
+// to stop, the write first waits for a ring that may bring it elsewhere.
+func (d *delegated) Complete(r *op.Request) {
+	w := d.w
+	switch {
+	case message.IsDiskRefusal(r.Err), errors.Is(r.Err, op.ErrNoQuorum):
+		w.refused |= d.node
+		w.enter(writeLeading)
+		return
+	case errors.Is(r.Err, op.ErrChanging):
+		w.refused |= d.node
+		left := time.Until(w.To.Deadline)
+		if id, ok := w.park(); ok {
+			w.c.node.Timers.Set(id, inflight.WakeDeadline, left)
+			w.c.node.Timers.Set(id, inflight.WakeRing, inflight.RingWait)
+			return
+		}
+	default:
+		w.call.Out = append(w.call.Out[:0], r.Out...)
+	}
+	w.enter(w.end(r.Err))
+}

@@ -1,0 +1,118 @@
+package writes
+
+import (
+	"math/bits"
+	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/vclock"
+)
+
+// readQuorum reads a quorum for a write that depends on the value: as many replicas as it takes to
+// meet every write that reached W of them. Whatever W is, those replicas hold what was read when
+// ReadDone is called. The object that the last run saw takes part, because the local copy may not be
+// among those that are read: while it is being filled, or at a fallback.
+func (w *writeOp) readQuorum() {
+	c := w.c
+	w.Keep()
+	c.node.Metrics.QuorumFirst.Add(1)
+	w.reconciled = false
+	if w.holds {
+		c.queues.noteRead(w.To.Key.Token)
+	}
+	c.reads.ReadForWrite(w, w.To.View, w.To.Key, w.enc, w.To.Levels.Mode, time.Until(w.To.Deadline))
+}
+
+// ReadsFor implements reads.WriteReader.
+func (w *writeOp) ReadsFor() (collects vclock.Term, isQuery bool) {
+	if w.To.Strict {
+		collects = w.To.Grant.Tenure.Term
+	}
+	return collects, w.onlyReads
+}
+
+// Need implements reads.Reader. A W beyond a quorum still reads a quorum: others may write at a lower level,
+// and a reply must tell only of values that a quorum read meets. What was acknowledged to clients of a
+// data centre by its own replicas is met at those, wherever the soft primary is.
+func (w *writeOp) Need(v *quorum.View) (op.Level, quorum.Tally) {
+	place := v.Placements[w.To.Partition]
+	if w.onlyReads {
+		t, _ := quorum.NewReadTally(w.To.Levels.R, &place)
+		return w.To.Levels.R, t
+	}
+	level := quorum.ReadLevel(place.N, place.N)
+	switch l := w.To.Levels.W; {
+	case l == op.LocalOne || l == op.LocalQuorum:
+		if w.req == nil {
+			place = v.PlacementFor(w.To.Partition, w.To.Origin)
+		}
+		t, _ := quorum.NewReadTally(op.LocalQuorum, &place)
+		if l == op.LocalOne {
+			t.Groups[0].Need = bits.OnesCount64(place.Local)
+		}
+		return op.LocalQuorum, t
+	case l > 0:
+		if level = quorum.ReadLevel(place.N, int(l)); w.skipsDownReplicas() {
+			usable, _, unknown := v.Survey(w.To.Partition)
+			up := bits.OnesCount64((usable | unknown) & place.All())
+			level = min(level, op.Level(max(up, w.To.Levels.R.Count(place.N, place.N))))
+		}
+	}
+	t, _ := quorum.NewReadTally(level, &place)
+	return level, t
+}
+
+// skipsDownReplicas reports whether R replicas suffice for the write's read while others are down. That
+// holds for collections at a W below a majority, which would otherwise be less available than a quorum.
+// Their elements merge, so a missed write is not lost.
+func (w *writeOp) skipsDownReplicas() bool {
+	isMinority := w.To.Levels.W > 0 && !w.To.Levels.W.IsMajority(w.To.View.Placements[w.To.Partition].N)
+	isSloppy := w.To.Levels.Mode == op.Sloppy && !w.To.Strict
+	return isMinority && isSloppy && w.Cmd.Op.Elements
+}
+
+// leastRead returns R if the write skips replicas that are down, else All. Writes share a read only if
+// they agree in it.
+func (w *writeOp) leastRead() op.Level {
+	if !w.onlyReads && w.skipsDownReplicas() {
+		return w.To.Levels.R
+	}
+	return op.All
+}
+
+// readsLikeWrite reports whether the write reads the same replicas as others with its W.
+func (w *writeOp) readsLikeWrite() bool {
+	n := w.To.View.Placements[w.To.Partition].N
+	return !w.onlyReads || w.To.Levels.R == op.Quorum || w.To.Levels.R == quorum.ReadLevel(n, int(w.To.Levels.R))
+}
+
+// ReadDone implements reads.Reader: it is the step of the states reading and confirming.
+func (w *writeOp) ReadDone(o *vclock.Object, err error) { w.enter(w.quorumRead(o, err)) }
+
+// quorumRead decides what follows the read of a quorum, which also brings its replicas up to date. The
+// reply of a run that had read a quorum before, and changed nothing, stands if a quorum holds what that
+// run saw, whatever was written meanwhile. Another write may have been missed otherwise, and the
+// operation runs again.
+func (w *writeOp) quorumRead(o *vclock.Object, err error) writeState {
+	if err == term.ErrSuperseded {
+		w.read = false
+		return writeApplying
+	}
+	confirms := w.state == writeConfirming && w.read
+	if err != nil || confirms && w.covers(o) {
+		return w.end(err)
+	}
+	w.seen, w.read, w.shares = o.Clone(), true, w.holds
+	return writeApplying
+}
+
+// covers reports whether an object covers what the last run saw.
+func (w *writeOp) covers(o *vclock.Object) bool {
+	if len(w.enc) == 0 {
+		return true
+	}
+	var saw vclock.Object
+	return saw.Decode(w.enc) == nil && o.Covers(&saw)
+}

@@ -1,0 +1,186 @@
+package writes
+
+import (
+	"errors"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/term"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/vclock"
+)
+
+// isStrict reports whether the write has to run as strict.
+func (w *writeOp) isStrict(held *vclock.Object) bool {
+	return w.To.Strict || w.purpose.isStrict(w, held.Term != 0 || w.seen != nil && w.seen.Term != 0)
+}
+
+// isAskedStrict reports whether the levels or the name of the key make the first run strict. The node of the
+// client may not have known the prefix yet.
+func (w *writeOp) isAskedStrict() bool {
+	return !w.wrote && (w.c.node.MakesStrict(w.To.View, w.To.Partition, w.To.Levels) || w.c.node.HasStrictPrefix(w.To.Key.Name))
+}
+
+// awaitsEntry reports whether an entry of the journal holds the key, and may be about to make it strict.
+func (w *writeOp) awaitsEntry() bool {
+	return w.c.txns.IsInJournal(w.To.View, w.To.Partition, w.To.Key.Token) && !w.wrote && !w.onlyReads
+}
+
+// awaitTerm enters the state electing. With a term the write waits for its journal there.
+func (w *writeOp) awaitTerm() {
+	w.Keep()
+	c, partition, left := w.c, w.To.Partition, time.Until(w.To.Deadline)
+	err := w.rep.FindMajority()
+	if err == nil && w.To.Grant.Tenure != nil { // a failed disk cannot finish its entries, but the next replica can
+		err = c.node.Options.Replica.WriteError(func() bool { return true })
+	}
+	if err != nil {
+		w.enter(w.end(err))
+		return
+	}
+	v, token, grant := w.To.View, w.To.Key.Token, c.node.Owner.Share(&w.To.Grant)
+	id, ok := w.park()
+	if !ok {
+		c.node.Owner.Release(&grant)
+		w.enter(w.end(op.ErrChanging))
+		return
+	}
+	c.node.Timers.Set(id, inflight.WakeDeadline, left-left/8) // the refusal has to reach the client's node in time
+	if grant.Tenure != nil {
+		c.txns.AwaitJournal(v, partition, token, grant, id)
+		return
+	}
+	c.node.Owner.Release(&grant)
+	c.node.Options.Elections.Want(partition, id)
+}
+
+// applyStrict is Apply for a strict write.
+func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
+	if w.wrote {
+		return w.overruled(s)
+	}
+	if !w.To.Strict {
+		if err := w.rep.BecomeStrict(!w.onlyReads); err != nil {
+			return nil, err
+		}
+	}
+	if err := w.admit(s); err != nil {
+		return nil, err
+	}
+	o, replaces := w.base(s)
+	inherited, err := w.runner.RunStrict(s, o, replaces)
+	if err != nil {
+		return nil, err
+	}
+	w.idle = w.call.Does() == op.NoEffect || w.call.IsImplied()
+	switch {
+	case w.call.Does() != op.NoEffect:
+		err = w.runner.MakeVersion(o, inherited)
+	case w.skipsConfirmation(o):
+		w.outcome = runConfirmed
+		return nil, nil
+	case o.Term == 0:
+		if !w.read {
+			w.agreed = nil // it was confirmed before this write began
+		}
+		return w.keepMerged(s, o, o != &s.Object)
+	case o.Term == w.To.Grant.Tenure.Term && o == &s.Object:
+		w.repeat(s)
+		return nil, nil
+	default:
+		err = w.runner.Carry(o, inherited)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if w.call.Notifies != 0 {
+		expired := o == &s.Object && !w.call.Exists && w.rep.EndsExpired(s, w.To.Key, w.call.Now)
+		if expired || !w.idle {
+			w.noteChange(expired)
+		}
+	}
+	w.outcome, s.Reported = runStored, true
+	write, err := w.store(s, o)
+	if err == nil && o.Paged() && !w.To.IsAlone() {
+		w.c.queues.hold(w) // until it is sent: replicas need the parts in order
+	}
+	if err == nil {
+		w.rep.BeginUnacked(w.To.Key)
+	}
+	s.InOrder = err == nil && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
+	return write, err
+}
+
+// base returns the newest of the local record and those of the majority that was read. replaces says
+// that the write has to replace the local record, even if the operation has no effect.
+func (w *writeOp) base(s *replica.Scratch) (o *vclock.Object, replaces bool) {
+	r, held, seen := w.c.node.Options.Replica, &s.Object, w.seen
+	if seen == nil || w.reconciled || held.Term == w.To.Grant.Tenure.Term {
+		return held, false
+	}
+	r.Forget(w.To.Key.DB, seen)
+	filling := w.c.node.Owner.Lacks(w.To.Partition)&owner.LacksPast != 0
+	switch {
+	case held.Term|seen.Term == 0:
+		if held.Covers(seen) {
+			return held, false
+		}
+		vclock.Merge(&s.Merged, held, seen)
+		return &s.Merged, false
+	case seen.Term == 0 && filling: // the local record may be a deleted one of an old disk
+		replaces = true
+	case seen.Paged(), !r.Follows(seen, held), r.Forgotten(w.To.Key, seen) && !filling:
+		return held, false
+	}
+	s.Merged.Set(seen)
+	return &s.Merged, replaces
+}
+
+// repeat has the replicas acknowledge a record of the present term once more. That confirms both the
+// record and the term.
+func (w *writeOp) repeat(s *replica.Scratch) {
+	switch w.outcome = runStored; {
+	case w.To.IsAlone():
+	case s.Object.Paged():
+		w.enc = s.Object.AppendPart(w.enc[:0], nil)
+	default:
+		w.enc = append(w.enc[:0], message.Record(s)...)
+	}
+}
+
+// skipsConfirmation is true only where a simulation leaves out a rule.
+func (w *writeOp) skipsConfirmation(o *vclock.Object) bool {
+	if o.Term != 0 && o.Term != w.To.Grant.Tenure.Term {
+		if w.Cmd.Op == opTakeOver {
+			return !w.c.node.KeepsRule(term.CarryJournal)
+		}
+		return !w.c.node.KeepsRule(term.Carry) && !w.nested
+	}
+	return !w.c.node.KeepsRule(term.Confirm) || !w.c.node.KeepsRule(term.Fresh) && w.c.node.Waiters.Count() == 0
+}
+
+// overruled is the second run of a default write that has met a strict record. A leader may have read
+// the first run, so the outcome is unknown. The local copy takes the record, and the next write is strict.
+func (w *writeOp) overruled(s *replica.Scratch) ([]byte, error) {
+	w.outcome = runBeaten
+	s.Other.Set(w.seen)
+	return w.c.node.Options.Replica.MergeStrict(s, w.To.Key, replica.Trust{}, nil)
+}
+
+// strictError returns what a client is told of a strict write that has failed. Unless an effect was
+// stored, the outcome is known.
+func (w *writeOp) strictError(err error) error {
+	if !w.nested && errors.Is(err, op.ErrTimeout) && !w.hasUnknownOutcome() {
+		return op.ErrNoQuorum
+	}
+	return err
+}
+
+// hasUnknownOutcome reports whether a write may have had an effect, here or at the node that has the lead.
+func (w *writeOp) hasUnknownOutcome() bool {
+	isStored := w.wrote && !w.idle && w.c.node.KeepsRule(term.Unknown)
+	return isStored || w.state == writeLeading
+}
