@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// inBatchScene is inTxnScene with nodes that gather, and with the key Ak hot at its soft primary.
+// inBatchScene is inTxnScene with nodes that batch writes, and with the key Ak hot at its soft primary.
 func inBatchScene(t *testing.T, test func(s *txnScene)) {
 	inTxnScene(t, func(s *txnScene) {
 		for _, n := range s.nodes {
@@ -109,7 +109,7 @@ func TestWriteWithoutEffectDoesNotHoldAHotKey(t *testing.T) {
 	})
 }
 
-// Gathered writes must not tell of a value that the other replicas have replaced.
+// Batched writes must not tell of a value that the other replicas have replaced.
 func TestGatheringNoticesAMissedWrite(t *testing.T) {
 	for command, wantErr := range map[string]error{"setnx Ak 1": op.ErrTimeout, "set Ak 1": nil} {
 		inBatchScene(t, func(s *txnScene) {

@@ -136,7 +136,7 @@ func (p *pipelinedClient) check(t *testing.T, mayTimeOut bool) {
 // A client sends commands without waiting for replies. Its node is the soft primary of the key,
 // another replica, or neither. Meanwhile nodes get new rings one by one, partitions become
 // unsettled, a disk is full for a while, nodes disagree about which ones answer promptly, or one is about to
-// stop. With the later seeds, nodes gather the writes of a turn.
+// stop. With the later seeds, nodes batch the writes of a turn.
 func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 	for seed := range uint64(600) {
 		synctest.Test(t, func(t *testing.T) {

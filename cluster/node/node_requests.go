@@ -71,7 +71,7 @@ func (n *Node) Rest(t op.Ticket) op.Pages { return n.coord.Rest(t) }
 // SetPrograms sets the interpreter of transactions; see op.Transaction.
 func (n *Node) SetPrograms(p op.Programs) { n.coord.SetPrograms(p) }
 
-// LevelsFor returns the levels at which a request on a key runs; see coordinator.Coordinator.LevelsFor.
+// LevelsFor returns the levels at which a request on a key runs; see nodestate.Node.LevelsFor.
 func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels { return n.state.LevelsFor(key, asked) }
 
 // Pauses returns how often the process has stood still until now. It reads no clock.

@@ -9,7 +9,7 @@
 //
 // # Fallbacks
 //
-// In sloppy mode, fallbacks take the positions of replicas that are down (assignment). Fallbacks are the
+// In sloppy mode, fallbacks take the positions of replicas that are down (Assignment). Fallbacks are the
 // nodes that continue the preference list. With B down in the list B, C, A, and D, E behind it:
 //
 //	A  C is the first replica that can be reached, so it is the soft primary

@@ -132,7 +132,7 @@ func (v *View) AssignFallbacks(p ring.Partition, away, unknown uint64, a *Assign
 	return filled
 }
 
-// ReachableAs is reachable with the fallbacks of an assignment in place of their replicas.
+// ReachableAs is Reachable with the fallbacks of an assignment in place of their replicas.
 func (v *View) ReachableAs(p ring.Partition, a *Assignment) (usable, prompt uint64) {
 	usable, prompt = v.Reachable(p)
 	for set := a.ByFallbacks(); set != 0; set &= set - 1 {

@@ -90,6 +90,7 @@ func (p *Peer) NoteRing(epoch ring.Epoch) {
 	}
 }
 
+// Reach returns the present reach of the peer.
 func (p *Peer) Reach() Reach { return Reach(p.reach.Load()) }
 
 // HedgeDelay returns how long a read waits for the peer before it asks another replica.

@@ -44,6 +44,7 @@ func (p *Placement) SmallestDC() int {
 	return least
 }
 
+// HasTwoNearby reports whether there are just two replicas, both in one data centre.
 func (p *Placement) HasTwoNearby() bool { return p.N == 2 && p.NumDCs == 1 }
 
 // orderedPositions returns the replicas to which the first one sends its writes directly. Objects that
@@ -74,6 +75,8 @@ type NodeList struct {
 	n   int
 }
 
+// Add appends a node. The list has room for the writers of a partition.
 func (l *NodeList) Add(id ring.NodeID) { l.ids[l.n] = id; l.n++ }
 
+// All returns the nodes in the order of Add.
 func (l *NodeList) All() []ring.NodeID { return l.ids[:l.n] }

@@ -31,7 +31,7 @@ type View struct {
 	// Lists has, by partition, the members that get writes: its preference list, followed by the
 	// partner of a replica that moves.
 	Lists    [][]uint16
-	starting *atomic.Bool // see Coordinator.SetStarting
+	starting *atomic.Bool // see nodestate.Node.SetStarting
 	// fallbacks is a cache, by partition; see fallbacksOf.
 	fallbacks []atomic.Pointer[[]uint16]
 }
@@ -158,7 +158,7 @@ func (v *View) Reachable(p ring.Partition) (usable, prompt uint64) {
 	return usable, prompt
 }
 
-// Survey is reachable with the positions whose reach is unknown. The reach of nodes changes at any
+// Survey is Reachable with the positions whose reach is unknown. The reach of nodes changes at any
 // time, so a decision that needs all three sets must take them from one survey.
 func (v *View) Survey(p ring.Partition) (usable, prompt, unknown uint64) {
 	for i, m := range v.Lists[p] {
@@ -253,6 +253,7 @@ func (v *View) TakesAnyEpoch(p ring.Partition, flags wire.Flags) bool {
 	return flags&wire.NoAck != 0 && v.Stores(p)
 }
 
+// Prefetch has the processor load what the view knows of a partition.
 func (v *View) Prefetch(p ring.Partition) {
 	prefetch.Line(unsafe.Pointer(&v.Placements[p]))
 	prefetch.Line(unsafe.Pointer(&v.Lists[p]))

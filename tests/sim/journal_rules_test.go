@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// These methods of wire.Branch must match package coordinator.
+// These methods of wire.Branch must match package txn.
 const methodCommit, methodVote, methodJournal = 4, 10, 12
 
 func isMethod(m *wire.Message, methods ...uint8) bool {

@@ -11,7 +11,7 @@ const MaxKept = 64 << 10
 // FewKeys is the number of keys up to which a search is faster than a map.
 const FewKeys = 32
 
-// SizeOf is what keep copies.
+// SizeOf is what Keep copies.
 func SizeOf(key []byte, args [][]byte) (size int) {
 	size = len(key)
 	for _, a := range args {

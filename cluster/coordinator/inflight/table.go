@@ -79,7 +79,7 @@ type slot struct {
 }
 
 // Add returns an id for w, which holds size bytes. ok is false if too many requests wait, and after
-// close. A request that exceeds the bound by itself is admitted while the bound is not reached.
+// Close. A request that exceeds the bound by itself is admitted while the bound is not reached.
 func (p *Table) Add(w Waiter, size int) (id uint64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,7 +89,7 @@ func (p *Table) Add(w Waiter, size int) (id uint64, ok bool) {
 	return p.addLocked(w, w, size)
 }
 
-// AddBegun is add for a request that was admitted before. Refusing it now would leave its outcome
+// AddBegun is Add for a request that was admitted before. Refusing it now would leave its outcome
 // unknown. So the bound can be exceeded, at most by the requests that package replica lets wait.
 func (p *Table) AddBegun(w Waiter, size int) (id uint64, ok bool) { return p.AddWithin(w, w, size) }
 
@@ -100,7 +100,7 @@ func (p *Table) AddWithin(memory any, w Waiter, size int) (id uint64, ok bool) {
 	return p.addLocked(memory, w, size)
 }
 
-// addLocked is add without a bound. The caller holds mu.
+// addLocked is Add without a bound. The caller holds mu.
 func (p *Table) addLocked(memory any, w Waiter, size int) (id uint64, ok bool) {
 	if p.closed {
 		return 0, false

@@ -38,7 +38,7 @@ type Timers struct {
 	endTurn func()                          // called after all timers that were due together have fired
 	stopped func() bool                     // reports whether the process counts as stopped; see Options.Stopped
 	idle    chan struct{}                   // gets one token when the first timer is set; never closed
-	quit    chan struct{}                   // closed by close
+	quit    chan struct{}                   // closed by Close
 	wg      sync.WaitGroup
 	// delay is how late the last timers fired, in nanoseconds. More than a few ticks mean that this
 	// process was not running.
@@ -64,7 +64,7 @@ func StartTimers(p *Table, endTurn func(), stopped func() bool) *Timers {
 	return newTimers(p.Wake, p.dropEnded, endTurn, stopped)
 }
 
-// newTimers starts the wheel's goroutine, which close ends.
+// newTimers starts the wheel's goroutine, which Close ends.
 func newTimers(fire func(id uint64, why Reason), live func([]timerEntry) []timerEntry, endTurn func(), stopped func() bool) *Timers {
 	t := &Timers{fire: fire, live: live, endTurn: endTurn, stopped: stopped, idle: make(chan struct{}, 1), quit: make(chan struct{})}
 	t.wg.Go(t.run)
@@ -81,7 +81,7 @@ func (t *Timers) Close() {
 }
 
 // Set sets a timer that fires after d, or as soon as possible if d is negative. It returns false after
-// close, when no timer fires. Only a waiter that lives on after its deadline has to look: Close wakes
+// Close, when no timer fires. Only a waiter that lives on after its deadline has to look: Close wakes
 // all the others.
 func (t *Timers) Set(id uint64, why Reason, d time.Duration) (fires bool) {
 	t.mu.Lock()

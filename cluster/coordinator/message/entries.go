@@ -23,11 +23,13 @@ import (
 // EntryOverhead bounds the size of an entry without its key and object.
 const EntryOverhead = 12
 
+// AppendEntry adds the object of a key to a list of entries.
 func AppendEntry(dst []byte, flags wire.Flags, key replica.Key, object []byte) []byte {
 	dst = AppendNumber(AppendNumber(dst, int(flags)), int(key.DB))
 	return AppendString(AppendString(dst, key.Name), object)
 }
 
+// AppendStep appends a step of a transaction.
 func AppendStep(dst []byte, s *op.Step) []byte {
 	dst = AppendString(dst, s.Op.WireName())
 	dst = AppendString(AppendNumber(AppendNumber(dst, int(s.DB)), int(s.Proto)), s.Key)
@@ -38,8 +40,10 @@ func AppendStep(dst []byte, s *op.Step) []byte {
 	return dst
 }
 
+// AppendNumber appends what codec.Reader.Uvarint reads.
 func AppendNumber(dst []byte, n int) []byte { return binary.AppendUvarint(dst, uint64(n)) }
 
+// AppendString appends what codec.Reader.Bytes reads.
 func AppendString(dst, s []byte) []byte { return pieces.Append(AppendNumber(dst, len(s)), s) }
 
 // readDB reads the number of a database.
@@ -52,12 +56,14 @@ func readDB(r *codec.Reader) uint8 {
 	return uint8(db)
 }
 
+// ReadEntry reads what AppendEntry has appended.
 func ReadEntry(r *codec.Reader) (flags wire.Flags, key replica.Key, object []byte) {
 	flags, key.DB, key.Name = wire.Flags(r.Uvarint()), readDB(r), r.Bytes()
 	key.Token = ring.TokenOf(key.DB, key.Name)
 	return flags, key, r.Bytes()
 }
 
+// ReadStep reads what AppendStep has appended. It fails for an operation that is not in ops.
 func ReadStep(r *codec.Reader, ops map[string]*op.Op) *op.Step {
 	s := &op.Step{Op: ops[string(r.Bytes())], DB: readDB(r), Proto: uint8(r.Uvarint()), Key: r.Bytes()}
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
@@ -85,6 +91,7 @@ func ObjectsIn(k replica.Key, object []byte, many bool) iter.Seq2[replica.Key, [
 	}
 }
 
+// KeyName names a key in a map.
 type KeyName struct {
 	DB   uint8
 	Name string

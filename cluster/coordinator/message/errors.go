@@ -102,7 +102,7 @@ var ErrUndecided = fmt.Errorf("%w: it is not known yet which nodes live", op.Err
 // ErrNoJournal voids a run that cannot use journals. The next one commits directly.
 var ErrNoJournal = errors.New("the transaction is too large for the journal, or a member has none")
 
-// Errors that void a run of a transaction. Nothing was stored, and it runs again.
+// These errors void a run of a transaction. Nothing was stored, and it runs again.
 var (
 	ErrConflict = errors.New("a key of the transaction is in use or has changed")
 	// ErrGaveWay: the run gives way, because a lead is refused. It travels as ErrConflict with the flag wire.Refuses.

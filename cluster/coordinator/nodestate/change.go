@@ -46,6 +46,7 @@ type changes struct {
 // with EventChange.
 func (n *Node) SetNotifies(classes op.EventClass) { n.changes.classes.Store(uint32(classes)) }
 
+// Notifies returns the value of the last SetNotifies.
 func (n *Node) Notifies() op.EventClass { return op.EventClass(n.changes.classes.Load()) }
 
 // BeginChange queues a change, which EndChange must end. The caller holds the key's lock.

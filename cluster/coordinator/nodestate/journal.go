@@ -64,6 +64,7 @@ func (n *Node) ExpirePending(v *quorum.View, now time.Time) {
 	n.pendingEffects.Expire(now, 2*time.Duration(n.readTimeout.Load()), v.Stores)
 }
 
+// JournalKey returns the key of the record that has a partition's journal.
 func (n *Node) JournalKey(v *quorum.View, p ring.Partition) replica.Key {
 	cached := &n.copyStates.At(v, p).journalName
 	if cached.Load() == nil {

@@ -75,6 +75,7 @@ func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels {
 	return raised
 }
 
+// KnowsIncidental reports whether all members can read that a strict record is incidental.
 func (n *Node) KnowsIncidental() bool {
 	return n.Options.Protocols == nil || n.Options.Protocols.Allows(vclock.IncidentalProtocol) == nil
 }

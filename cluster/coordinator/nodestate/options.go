@@ -23,7 +23,7 @@ type Transport interface {
 	Send(to ring.NodeID, m *wire.Message) error
 }
 
-// Options configure a Coordinator. Functions may be nil.
+// Options configure a Node and the layers above it. Functions may be nil.
 type Options struct {
 	Self        ring.NodeID
 	Incarnation vclock.Incarnation
@@ -164,6 +164,7 @@ type Hints interface {
 // noHints keeps no hints, for tests.
 type noHints struct{}
 
+// Add appends a node. The list has room for the writers of a partition.
 func (noHints) Add(beside []replica.Record, _ ring.NodeID, _ replica.Key, _ int) ([]replica.Record, bool) {
 	return beside, true
 }

@@ -14,6 +14,7 @@ import (
 // request would not be in the cache of the processor.
 func (n *Node) GetMessage() *wire.Message { return n.messages.Get().(*wire.Message) }
 
+// PutMessage gives back what GetMessage has returned.
 func (n *Node) PutMessage(m *wire.Message) {
 	*m = wire.Message{}
 	n.messages.Put(m)

@@ -33,6 +33,7 @@ type Sending struct {
 	until  int64 // the sender waits so long even for a silent node
 }
 
+// SendingOfClient returns the sending of a request of this node's client.
 func SendingOfClient(r *op.Request) Sending { return Sending{client: r.Sender, At: r.Submitted} }
 
 // SendingOf returns the sending of a request that is read now, and its age. extra is the time that its

@@ -157,7 +157,7 @@ func (t *replaceTask) Done(err error) {
 // Repairs implements replica.Repairer: a damaged record is merged into once the other replicas were asked.
 func (t *mergeTask) Repairs(err error) bool { return t.repaired && message.IsDamage(err) }
 
-// RepairRecord asks the other replicas for the record that the object is to be merged into, and then
+// repairRecord asks the other replicas for the record that the object is to be merged into, and then
 // merges it. Merging it into nothing would make a record that can be read, and lacks what was
 // acknowledged before.
 func (t *mergeTask) repairRecord(damage error) {

@@ -35,7 +35,7 @@ func (o *readOp) assign(place *quorum.Placement) {
 	o.tally.Bad &^= v.AssignFallbacks(o.partition, o.tally.Bad&^lacking, unknown, &o.assigned, l.R.IsLocal())
 }
 
-// AssignFallback assigns a fallback to the position of a replica that will not answer, or has not yet;
+// assignFallback assigns a fallback to the position of a replica that will not answer, or has not yet;
 // false when there is none. self says whether this node may be the fallback, which is so only where the
 // caller can read the local copy then. The caller holds mu.
 func (o *readOp) assignFallback(pos int, self bool) bool {

@@ -141,7 +141,7 @@ func (o *readOp) isLarge() bool {
 	return o.merged.Collection.Used || len(o.unequal) > 0 || isLong
 }
 
-// HandOver passes a read that heads could not answer to a query or to its write, and reports
+// handOver passes a read that heads could not answer to a query or to its write, and reports
 // whether it has. No lock is held.
 func (o *readOp) handOver() bool {
 	if len(o.unequal) > 0 && o.err == nil {

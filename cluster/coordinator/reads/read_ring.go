@@ -30,7 +30,7 @@ func (o *readOp) awaitRing() readState {
 	return readAwaitingRing
 }
 
-// AwaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
+// awaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
 // be up. The caller holds mu.
 func (o *readOp) awaitReach(err error) readState {
 	mayChange := o.unknown != 0 || o.assigned.Undecided || o.v.Undecided(o.partition, o.levels.Mode, o.levels.R.IsLocal())

@@ -275,7 +275,7 @@ func (b *syncBatch) fallBack(r *syncRead, late uint64) {
 	b.handOver(r, legacy)
 }
 
-// HandOver makes a readOp go on with a read, for the rest of its time. The caller holds mu.
+// handOver makes a readOp go on with a read, for the rest of its time. The caller holds mu.
 func (b *syncBatch) handOver(r *syncRead, legacy syncLegacy) {
 	c, req, v := b.c, r.req, b.c.node.View()
 	r.req, r.awaits = nil, 0

@@ -43,7 +43,7 @@ func (c *Coordinator) HandOver(given map[ring.Partition]bool, asked hlc.Timestam
 	return writes, nil
 }
 
-// HandOver adds the object to the writes that move with some leads, and to their size. asked is the stamp of
+// handOver adds the object to the writes that move with some leads, and to their size. asked is the stamp of
 // the request. From then on a second run would take back what clients of the next holder have seen.
 func (r *Replication) handOver(given map[ring.Partition]bool, asked hlc.Timestamp, writes []UnfinishedWrite, size int) ([]UnfinishedWrite, int) {
 	r.mu.Lock()

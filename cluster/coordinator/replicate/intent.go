@@ -19,6 +19,7 @@ func (r *Replication) Intent(depends bool) owner.Intent {
 	}
 }
 
+// StrictIntent describes an operation on the record of a strict key to package owner.
 func StrictIntent(depends bool, held *vclock.Object) owner.Intent {
 	return owner.Intent{Depends: depends, Strict: true, Record: held.Term, Absent: held.Empty()}
 }

@@ -22,7 +22,7 @@ import (
 // Replication sends an object that is stored here to the other nodes of its partition, and counts their
 // acknowledgements. A client's write has one, and so has each partition of a transaction.
 //
-// Before start and after its end, one goroutine has it and needs no lock. In between, answers, lost
+// Before Start and after its end, one goroutine has it and needs no lock. In between, answers, lost
 // connections and timers reach it from any goroutine. Each of them is one step under mu.
 type Replication struct {
 	c       *Coordinator

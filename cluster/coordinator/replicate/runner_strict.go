@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// RunStrict is run at the leader of a strict key. The end of an expired value becomes the effect if the
+// RunStrict is Run at the leader of a strict key. The end of an expired value becomes the effect if the
 // operation has none. inherited is the key's deadline if an earlier term has set it, else 0.
 func (r *Runner) RunStrict(s *replica.Scratch, o *vclock.Object, forced bool) (inherited int64, err error) {
 	if o.Empty() || o.Carried != 0 { // else the context has the time that the next version must exceed

@@ -213,7 +213,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	return out
 }
 
-// IsLate reports whether the transaction's client, or its node, may have given up.
+// isLate reports whether the transaction's client, or its node, may have given up.
 func (m *groupedTxn) isLate() bool {
 	j := m.own.job
 	if j.HasLocalClient() {

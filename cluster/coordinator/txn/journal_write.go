@@ -64,7 +64,7 @@ func (j *openJournal) confirmNow() error {
 	return <-done
 }
 
-// writes.writeNext begins a write for the confirmations that wait, unless too many are under way.
+// writeNext begins a write for the confirmations that wait, unless too many are under way.
 func (j *openJournal) writeNext() {
 	var waiting []confirmation
 	j.c.journals.mu.Lock()

@@ -43,7 +43,7 @@ func (k *workingCopy) needsCarry(into vclock.Term) bool {
 	return held > into || k.read && isEarlier
 }
 
-// BecomeStrict admits a step again whose key has turned out to be strict.
+// becomeStrict admits a step again whose key has turned out to be strict.
 func (k *workingCopy) becomeStrict(s *op.Step) error {
 	k.strict, k.read, k.loaded = true, false, false
 	if err := k.p.rep.BecomeStrict(true); err != nil {

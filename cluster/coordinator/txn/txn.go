@@ -175,7 +175,7 @@ func (t *txn) finish(err error) {
 	j.Finish(err)
 }
 
-// BelongsElsewhere reports whether the request came to this node as a soft primary, and has to go to another.
+// belongsElsewhere reports whether the request came to this node as a soft primary, and has to go to another.
 func (t *txn) belongsElsewhere() bool { return t.routed && t.job.BelongsElsewhere() }
 
 // isHome reports whether the request came to this node as the soft primary of a partition.
@@ -259,7 +259,7 @@ func (t *txn) Continue(rest op.Pages) (op.Ticket, error) {
 	return op.Ticket{Node: t.c.node.Options.Self, Number: t.rest}, nil
 }
 
-// DropRest drops the rest of the reply of a run that does not count.
+// dropRest drops the rest of the reply of a run that does not count.
 func (t *txn) dropRest() {
 	if t.rest != 0 {
 		t.c.writes.DropRest(t.rest)

@@ -85,7 +85,7 @@ func (g *writeBatch) store(waiting []writes.Queued) bool {
 	return false
 }
 
-// IsFull reports whether further writes would need more memory than a branch keeps for its next use.
+// isFull reports whether further writes would need more memory than a branch keeps for its next use.
 func (g *writeBatch) isFull() bool {
 	b := g.local
 	if len(b.keys) == 0 {

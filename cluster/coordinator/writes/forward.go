@@ -308,7 +308,7 @@ func (f *forwardOp) expired(id uint64) {
 	}
 }
 
-// AwaitReach holds a write that was refused as given up, until it is routed again.
+// awaitReach holds a write that was refused as given up, until it is routed again.
 // It returns false if there is too little time, if the command was not copied, or if another write
 // follows this one.
 func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {

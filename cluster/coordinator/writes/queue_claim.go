@@ -149,7 +149,7 @@ func (l *Claim) Extend(d time.Duration) bool {
 	return true
 }
 
-// Pin lets the claim last until end is called. It returns false if the claim has ended.
+// Pin lets the claim last until End is called. It returns false if the claim has ended.
 func (l *Claim) Pin() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

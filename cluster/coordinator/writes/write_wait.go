@@ -78,7 +78,7 @@ func (w *writeOp) passedPrimary() (pos int) {
 	return pos
 }
 
-// AwaitReach enters the state awaiting-reach. The write holds its key, so that later writes of its client
+// awaitReach enters the state awaiting-reach. The write holds its key, so that later writes of its client
 // stay behind it.
 func (w *writeOp) awaitReach() {
 	w.Keep()
@@ -99,7 +99,7 @@ func (w *writeOp) awaitReach() {
 	w.enter(w.end(op.ErrNoQuorum))
 }
 
-// RepairRecord enters the state repairing: the other replicas are asked for the record that this write
+// repairRecord enters the state repairing: the other replicas are asked for the record that this write
 // has found damaged. A write that replaces whatever is there, at the only replica, just runs.
 func (w *writeOp) repairRecord() {
 	w.c.node.Metrics.CorruptReads.Add(1)

@@ -44,7 +44,7 @@ const (
 	intervalAlone = owner.PauseAfter / 2
 )
 
-// Requests is what has to know how nodes can be used; see coordinator.Coordinator.
+// Requests is what has to know how nodes can be used; see coordinator.Coordinator and its State.
 type Requests interface {
 	ReachOf(id ring.NodeID) quorum.Reach
 	SetReach(id ring.NodeID, r quorum.Reach)

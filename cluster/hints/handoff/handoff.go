@@ -49,7 +49,7 @@ import (
 	"kvstore/storage"
 )
 
-// Requests is what serves the requests on keys; see coordinator.Coordinator.
+// Requests is what serves the requests on keys; see coordinator.Coordinator and its State.
 type Requests interface {
 	Merge(k replica.Key, object []byte, done func(error))
 	Filled(t ring.Token) bool

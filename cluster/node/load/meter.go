@@ -31,7 +31,7 @@ import (
 	"kvstore/storage"
 )
 
-// Requests is what serves the requests on keys; see coordinator.Coordinator.
+// Requests is what serves the requests on keys; see coordinator.Coordinator and its State.
 type Requests interface {
 	Busy() bool
 	Waiting() int

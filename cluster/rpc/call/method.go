@@ -60,7 +60,7 @@ const (
 	Scripts Method = 34
 	// Elements compares or brings elements of a large collection; see package replica.
 	Elements Method = 42
-	// Query runs a read of a large collection; see package coordinator.
+	// Query runs a read of a large collection; see package writes.
 	Query Method = 43
 	// Greet carries a greeting of package server/sentinel, and so does its answer.
 	Greet Method = 90

@@ -46,13 +46,13 @@ const (
 	ReplicateMany Kind = 13
 	// Branch is a request to the part of a transaction at a soft primary, answered by a WriteReply:
 	// method ‖ epoch ‖ timeout ‖ digest (names the part) ‖ r ‖ w ‖ mode ‖ proto ‖ origin (the client's
-	// node) ‖ body (see package coordinator) ‖ sent (with the flag Timed).
+	// node) ‖ body (see package txn) ‖ sent (with the flag Timed).
 	Branch Kind = 14
 	// Notice belongs to package pubsub: method ‖ epoch ‖ body.
 	Notice Kind = 15
-	// Sync asks a replica to validate the reads of a turn: epoch ‖ body (see package coordinator).
+	// Sync asks a replica to validate the reads of a turn: epoch ‖ body (see package reads).
 	Sync Kind = 16
-	// SyncReply answers a Sync: status ‖ epoch ‖ body (see package coordinator; none if refused).
+	// SyncReply answers a Sync: status ‖ epoch ‖ body (see package reads; none if refused).
 	SyncReply Kind = 17
 	// Collect is the Read of a partition's leader, whose term the replica promises first:
 	// epoch ‖ timeout ‖ token ‖ db ‖ key ‖ digest ‖ origin (the term).
