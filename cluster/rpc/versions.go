@@ -11,7 +11,8 @@ import "fmt"
 // Records and writes of the newer version wait until the upgrade is final; see package release.
 //
 // New in 10:
-//   - The call Release.
+//   - The calls Release and Prefixes, and the requests of package merkle that abandon a member.
+//   - The mark of incidental strict records, and of their requests; see vclock.IncidentalProtocol.
 //   - The flag wire.Pending, and its counterpart in queries. Protocol 9 ignores both.
 const (
 	Newest = 10
