@@ -86,6 +86,9 @@ func (w *World) checkDelivered(before, now *inspection) {
 			if target < 0 || owes == nil || !before.holds(h.name, target) || !now.holds(h.name, target) || slices.Contains(now.hints[m], h) || w.lostSince(target, before.at) || now.encoded[target] == nil {
 				continue
 			}
+			if w.wasAbandoned(target) {
+				continue // a process that has ended since may have dropped the hint
+			}
 			has := now.objects[target][h.name]
 			if has == nil {
 				has = new(vclock.Object)
