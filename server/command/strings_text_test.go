@@ -35,5 +35,6 @@ func TestChunksOnBothSides(t *testing.T) {
 	onBothSides(t, set0, "BITFIELD k SET u8 8 5 => *1 :0", "BITFIELD k SET u8 8 2 => *1 :0", "BITFIELD k GET u8 8 => *1 :2")
 	onBothSides(t, set0, "BITFIELD k SET u8 8 5 => *1 :0", "SETRANGE k 5000 x => :5001", "BITCOUNT k => :7")
 	onBothSides(t, set0, set1, "SET k plain => +OK", "GET k => $5 plain\nSETBIT k 7 1 => :0\nGET k => $5 qlain")
-	onBothSides(t, set0, "SETBIT k 9000 1 => :0", "DEL k => :1", "BITPOS k 1 => :9000")
+	onBothSides(t, set0, "DEL k => :1", "SETBIT k 9000 1 => :0", "BITPOS k 1 => :9000")
+	onBothSides(t, set0, "SETBIT k 9000 1 => :0", "DEL k => :1", "EXISTS k => :0")
 }
