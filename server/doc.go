@@ -7,7 +7,7 @@
 // session parses one command after another and dispatches each by its kind:
 //
 //   - Local runs at once and appends its reply to the session's output.
-//   - Op becomes a op.Request. If this node can answer from memory, the request completes
+//   - Op becomes an op.Request. If this node can answer from memory, the request completes
 //     inside Submit, and the reply is appended as for Local. Otherwise the command is parked: it
 //     keeps a slot in the session's pipeline, and the session continues with the next command. On
 //     completion, which may happen on any goroutine, the call is posted back to the loop.
@@ -73,4 +73,20 @@
 //
 // A session belongs to its event loop. Other goroutines see only its listing, a copy made at the
 // end of each turn. Any goroutine may call the methods of Server.
+//
+// # Around the session
+//
+//   - Presence (session_presence.go): after a pause of the process, a session asks its socket whether the
+//     client has left (resp/probe.go). Writes ask the session before they take effect (op.Sender).
+//   - Users (users.go): dispatch checks each command unless the user is unrestricted. A script takes the
+//     rights of its client to the node that runs it (Tx.permit).
+//   - Pushed output (dispatch_push.go): messages and invalidations wait in the client's inbox, and follow the
+//     replies under way. The soft primary reports a write when it ends (nodestate/change.go).
+//     cluster/node/notices.go connects writes and deadlines to the hub. A quorum confirms each expired
+//     (reads/read_own.go).
+//   - Blocking commands (waiter.go): a state machine on the session's loop, which reads lengths, waits in the
+//     hub's queues, and takes by a transaction. Other commands on the key let it go first (waiter_yield.go).
+//     Elements that do not reach the client return to their key (waiter_delivery.go).
+//   - Redirects: with server.routing = "redirect", server/cli/redirect.go answers MOVED for keys of other
+//     nodes.
 package server

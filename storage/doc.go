@@ -84,4 +84,23 @@
 // All methods of DB may be called concurrently. A Batch or an Iter must not be used concurrently.
 // Mutexes are held for memory operations only. Exclusive access across I/O, to the log and to the
 // tree, uses an ioMutex.
+//
+// # The parts
+//
+//   - Log (wal): Commit writes the operations of a turn as one record with one checksum. Each memtable has a
+//     log. Heads and pages of collections are logged as patches, and overwritten in the memtable
+//     (write_patch.go).
+//   - Memtable (memtable): a trie over the bits of the token, outside the Go heap, read without locks.
+//   - Tables (sstable): compressed blocks with checksums, bloom filters and an index. cache keeps blocks
+//     outside the Go heap.
+//   - Levels: flush.go writes level 0, compaction picks and merges tables, and manifest records each change
+//     of the tree. reclaim.go rewrites tables that are partly obsolete.
+//   - Reading: readers hold an immutable read state (state.go). TryGet gives up where it would have to wait
+//     for the disk, so event loops never block.
+//   - Sums (sums.go, sum): one XOR of record hashes for each leaf of the token space. They are exact after
+//     any crash.
+//   - Recovery (recover.go, replay.go) replays the logs. It truncates a torn end, and refuses damage before
+//     that.
+//   - Damage: damage_salvage.go salvages readable blocks, and damage_lost.go remembers the ranges that lost
+//     records.
 package storage

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -86,5 +87,16 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	}
 	if found < 5 {
 		t.Errorf("found only %d commands", found)
+	}
+}
+
+func TestMapNamesFilesThatExist(t *testing.T) {
+	_, sources := read(t)
+	for _, page := range []string{"docs/ARCHITECTURE.md", "CONTRIBUTING.md"} {
+		for _, named := range regexp.MustCompile("`([\\w/]+\\.go)`").FindAllStringSubmatch(text(t, page), -1) {
+			if !slices.ContainsFunc(sources, func(s *source) bool { return strings.HasSuffix("/"+s.path, "/"+named[1]) }) {
+				t.Errorf("%s names %s", page, named[1])
+			}
+		}
 	}
 }

@@ -1,6 +1,8 @@
 package tests
 
 import (
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -91,5 +93,21 @@ func TestOrderOfPackages(t *testing.T) {
 	}
 	for pkg := range unseen {
 		t.Errorf("the order has %s, which does not exist", pkg)
+	}
+}
+
+// The page of cluster lists its folders in their order, so no two folders import each other.
+func TestOrderOfFolders(t *testing.T) {
+	var ordered, listed []string
+	for pkg := range strings.FieldsSeq(order) {
+		if path := strings.Split(pkg, "/"); path[0] == "cluster" && len(path) > 1 {
+			ordered = append(ordered, path[1])
+		}
+	}
+	for _, row := range regexp.MustCompile(`(?m)^\| \[(\w+)\]`).FindAllStringSubmatch(text(t, "cluster/README.md"), -1) {
+		listed = append(listed, row[1])
+	}
+	if ordered = slices.Compact(ordered); !slices.Equal(ordered, listed) {
+		t.Errorf("the order has the folders\n%v, and cluster/README.md\n%v", ordered, listed)
 	}
 }

@@ -15,6 +15,13 @@
 // flush would bring the keys back.
 //
 // All methods may be called concurrently. LoadHorizons and StartCount come first.
+//
+// # Scans and counts
+//
+//   - SCAN (scan.go) walks the tokens. A cursor is a place in their order (cursor.go). Each range is read
+//     from R replicas and merged, so SCAN finds every key whose write reached W of them.
+//   - DBSIZE (count.go). Replicas count their living keys by slot (replica/count.go, replica/expiring.go).
+//     For each partition the median applies, so a replica that lags changes nothing (count_tally.go).
 package keyspace
 
 import (

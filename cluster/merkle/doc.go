@@ -1,4 +1,4 @@
-// Package merkle keeps the replicas of a partition equal. It compares checksums, exchanges the
+// Package merkle keeps the replicas of a partition equal. It compares Merkle trees, exchanges the
 // records that differ, and knows when all replicas are equal. Only then may tombstones be removed.
 //
 // # The tree

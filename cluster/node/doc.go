@@ -28,4 +28,22 @@
 // queued, and nothing leaves the process. EndTurn then commits the log once, and sends each node
 // its messages in one write. So no reply and no message tells of a write that the loss of the
 // process could undo.
+//
+// # Clock and incarnation
+//
+// The clock (hlc) issues timestamps that never go back, not even after a restart: it reserves them ahead in
+// the file clock. A node refuses messages whose timestamp is too far ahead. A node that disagrees with most
+// others reports clock skew of its own (clock_skew.go).
+//
+// A node begins a new incarnation when its directory may have lost writes that other nodes have seen.
+// replica/datadir notices a power failure and a copied directory. member/rollback.go asks the other members
+// whether the directory is an old state of itself. member/admission_fence.go refuses old incarnations. After
+// a node has dropped or lost its copy of one partition, it writes there under a separate incarnation
+// (nodestate/incarnation.go).
+//
+// # Background work
+//
+// Background work runs on threads with a higher niceness: flushes, compactions, scrubbing, hints, repair. So
+// the kernel lets a thread that wakes up for a client preempt them. nice in server/cli sets the niceness, and
+// cluster/internal/work reuses such threads.
 package node

@@ -1,7 +1,13 @@
 // Package engine fits the storage engine to the parts of a node that keep records in it.
 //
-// Store has the methods that packages replica, hint and merkle ask for. Its errors are those
+// Store has the methods that packages replica, hints and merkle ask for. Its errors are those
 // that requests know: see Error.
+//
+// # A full disk
+//
+// The engine releases a reserve when the disk is full. Store lets three kinds of writes use it: the node's
+// own records, objects that delete a key or elements (replica.Frees), and up to half of it, merges of a large
+// collection that a write waits for. cluster/keyspace/evict replaces expired values by tombstones meanwhile.
 package engine
 
 import (

@@ -30,4 +30,18 @@
 // Split, Digest and Read let two replicas find and exchange the ranges in which they differ.
 //
 // A Copy must not be used concurrently.
+//
+// # In a node
+//
+//   - Write. The operation edits a working copy (Call.Collection). One batch stores the head and the changed
+//     pages, and the other replicas merge a part (replica/collection.go). An operation that misses a page in
+//     memory is aborted, and runs again on a worker.
+//   - Read. Replicas compare heads. Reads that need the disk, another node or a long reply become queries on
+//     a snapshot (writes/query.go).
+//   - Several keys. A transaction reads them in batches (command/elements_result.go). A long reply waits in a
+//     file of that node, from which the client's node fetches pages with a op.Ticket.
+//   - Repair. Hints, comparison, fill, transfer and quorums all compare digests of ranges and send the ranges
+//     that differ (replica/exchange.go). A damaged collection gives up its lost pages and is filled
+//     (replica/collection_repair.go).
+//   - Delete. DEL replaces the head, and a sweeper deletes the pages (replica/collection_sweep.go).
 package collection
