@@ -95,8 +95,8 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
 	}
-	if standing := s.server.hub.Standing(); standing != pubsub.Met {
-		if decided, began := s.runUnmet(cmd, standing); decided {
+	if acquaintance := s.server.hub.Acquaintance(); acquaintance != pubsub.Met {
+		if decided, began := s.runUnmet(cmd, acquaintance); decided {
 			return began
 		}
 	}

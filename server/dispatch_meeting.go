@@ -17,9 +17,9 @@ const joinRetry = 20 * time.Millisecond
 // While the hub meets the members, all commands wait, because any of them may cause a notice. A
 // node without a ring refuses messages like writes. Its subscribers wait, because client libraries
 // do not repeat a subscription after an error.
-func (s *session) runUnmet(cmd *command.Command, standing pubsub.Standing) (decided, began bool) {
+func (s *session) runUnmet(cmd *command.Command, acquaintance pubsub.Acquaintance) (decided, began bool) {
 	switch {
-	case standing == pubsub.Meeting:
+	case acquaintance == pubsub.Meeting:
 		s.retry.after(congestionRetry)
 		return true, false
 	case cmd.Messaging == command.Subscribes:

@@ -31,9 +31,9 @@ type Store interface {
 	Repair(records []replica.Record, replaceUpTo hlc.Timestamp) error
 	DropOld(key []byte, upTo hlc.Timestamp) (yielded bool, err error)
 	// Pull, Push, ServeElements and SalvageCollections are those of replica.Replica, too.
-	Pull(k replica.Key, from replica.Peer, trust replica.Trust) error
+	Pull(k replica.Key, from replica.Peer, trust replica.MergeRule) error
 	Push(k replica.Key, to replica.Peer, after hlc.Timestamp) error
-	ServeElements(request []byte, trust replica.Trust) ([]byte, error)
+	ServeElements(request []byte, trust replica.MergeRule) ([]byte, error)
 	SalvageCollections(lo, hi ring.Token) error
 	// Lost returns the key ranges within bounds in which damage has cost records. Reads and scans
 	// of them fail until ClearLost. ScanLeft is Scan that continues there with the salvaged, older

@@ -34,7 +34,7 @@ func (c *pair) pullElements(ctx context.Context, records []replica.Record) error
 		}
 		k, err := replica.KeyOf(r.Key)
 		if err == nil {
-			err = c.k.o.Store.Pull(k, c.elements(ctx), replica.Trust{Whole: true, ReplaceUpTo: c.replaceUpTo})
+			err = c.k.o.Store.Pull(k, c.elements(ctx), replica.MergeRule{Whole: true, ReplaceUpTo: c.replaceUpTo})
 		}
 		if err != nil {
 			return fmt.Errorf("fetch the elements of a collection: %w", err)
@@ -64,7 +64,7 @@ func (k *Keeper) serveElements(ctx context.Context, r *ring.Ring, m *reader) (an
 		if err := k.checkEdition(p, edition); err != nil {
 			return err
 		}
-		if answer, err = k.o.Store.ServeElements(m.Rest(), replica.Trust{Whole: true}); err != nil {
+		if answer, err = k.o.Store.ServeElements(m.Rest(), replica.MergeRule{Whole: true}); err != nil {
 			return err
 		}
 		return k.checkEdition(p, edition)

@@ -147,7 +147,9 @@ func TestFullDisksDeleteCollectionsThatDiffer(t *testing.T) {
 			t.Parallel()
 			nodes, disks := threeWithReserve(t)
 			source := openAlone(t, withReserve(vfs.NewMem()))
-			from := func(request []byte) ([]byte, error) { return source.replica.ServeElements(request, replica.Trust{}) }
+			from := func(request []byte) ([]byte, error) {
+				return source.replica.ServeElements(request, replica.MergeRule{})
+			}
 			for _, n := range nodes {
 				soon(t, "whole copies", func() bool { _, err := n.runAtAll(t, "get", 0); return err == nil })
 			}
@@ -158,7 +160,7 @@ func TestFullDisksDeleteCollectionsThatDiffer(t *testing.T) {
 					if items[slices.Index(r.Replicas(r.PartitionOf(k.Token)), n.id.Node)] != length {
 						continue
 					}
-					if err := n.replica.Pull(k, from, replica.Trust{Whole: true}); err != nil {
+					if err := n.replica.Pull(k, from, replica.MergeRule{Whole: true}); err != nil {
 						t.Fatal(err)
 					}
 					n.fillUp(t, disks[i])

@@ -56,7 +56,7 @@ type Node struct {
 
 	// Other nodes.
 	rpc   Transport // set by connect
-	wired *gate     // opens once rpc is set
+	wired *latch    // opens once rpc is set
 	calls *call.Calls
 	reach *reach.Monitor
 	skew  clockSkew
@@ -112,6 +112,6 @@ func newNode(o Options) *Node {
 	o.Storage.EnsureDefaults()
 	return &Node{
 		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir},
-		work: work.NewGroup(o.Storage.Nice), wired: newGate(), ring: member.NewView(),
+		work: work.NewGroup(o.Storage.Nice), wired: newLatch(), ring: member.NewView(),
 	}
 }

@@ -119,7 +119,7 @@ func TestARestartedNodeMeetsAllBeforeItServes(t *testing.T) {
 	n := f.nodes[0]
 	soon(t, "a connection", func() bool { return n.rpc.Connected(near.id.Node) })
 	time.Sleep(200 * time.Millisecond) // enough for an introduction that does not wait
-	if used := n.reach.Usable(near.id.Node) || near.reach.Usable(n.id.Node); used && n.Hub().Standing() != pubsub.Met {
+	if used := n.reach.Usable(near.id.Node) || near.reach.Usable(n.id.Node); used && n.Hub().Acquaintance() != pubsub.Met {
 		t.Error("the node serves before it has met all members")
 	}
 	transport.release()

@@ -37,7 +37,7 @@ func (c *Call) hide(o *vclock.Object, at hlc.Timestamp, joins bool) {
 
 func (c *Call) mayMissEvents() bool {
 	w, ok := c.opener.(collection.Writer)
-	return ok && w.Standing().Unsettled
+	return ok && w.Situation().Unsettled
 }
 
 // hiddenBefore returns the time at which the key has lost, or now loses, what older events could repeat.

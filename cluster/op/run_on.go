@@ -40,8 +40,8 @@ func (s stamps) NextDot(hlc.Timestamp) (vclock.Dot, error) { return s(), nil }
 
 func (s stamps) Alone() bool { return false }
 
-func (s stamps) Standing() collection.Standing {
-	return collection.Standing{Self: s().Node, First: true}
+func (s stamps) Situation() collection.Situation {
+	return collection.Situation{Self: s().Node, First: true}
 }
 
 func (s stamps) Collection(o *vclock.Object) *collection.Copy {

@@ -65,7 +65,7 @@ func New(o Options) *Hub {
 	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
 	h.lastDeposit.Store(h.started)
 	if h.meeting.over = make(chan struct{}); o.Send != nil {
-		h.meeting.standing.Store(uint32(Outside))
+		h.meeting.acquaintance.Store(uint32(Outside))
 	}
 	for k := range h.topics {
 		h.topics[k] = make(map[string]*topic)

@@ -8,13 +8,13 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Standing says whether a hub knows the interest of the cluster.
-type Standing uint32
+// Acquaintance says whether a hub knows the interest of the cluster.
+type Acquaintance uint32
 
 const (
-	Met     Standing = iota // it has heard all members that are not away
-	Meeting                 // it waits for members; see Hub.Meet
-	Outside                 // the node is in no ring yet
+	Met     Acquaintance = iota // it has heard all members that are not away
+	Meeting                     // it waits for members; see Hub.Meet
+	Outside                     // the node is in no ring yet
 )
 
 const (
@@ -28,15 +28,15 @@ const (
 
 // meeting is the first exchange of interest of a process with the other members.
 type meeting struct {
-	standing atomic.Uint32
-	over     chan struct{}        // closed when standing becomes Met
-	missing  map[ring.NodeID]bool // guarded by Hub.mu
-	began    time.Time            // guarded by Hub.mu
+	acquaintance atomic.Uint32
+	over         chan struct{}        // closed when acquaintance becomes Met
+	missing      map[ring.NodeID]bool // guarded by Hub.mu
+	began        time.Time            // guarded by Hub.mu
 }
 
-// Standing returns whether the hub knows the interest of the cluster. Until it is Met, notices may
+// Acquaintance returns whether the hub knows the interest of the cluster. Until it is Met, notices may
 // miss subscribers of other nodes, and Sync does not wait for those nodes.
-func (h *Hub) Standing() Standing { return Standing(h.meeting.standing.Load()) }
+func (h *Hub) Acquaintance() Acquaintance { return Acquaintance(h.meeting.acquaintance.Load()) }
 
 // Met returns a channel that is closed when the meeting is over.
 func (h *Hub) Met() <-chan struct{} { return h.meeting.over }
@@ -53,7 +53,7 @@ func (h *Hub) Meet(members []ring.Member) {
 			m.missing[members[i].ID] = true
 		}
 	}
-	m.standing.Store(uint32(Meeting))
+	m.acquaintance.Store(uint32(Meeting))
 	h.excuse(h.o.Self)
 }
 
@@ -80,7 +80,7 @@ func (h *Hub) excuse(id ring.NodeID) {
 
 // checkMeeting ends a meeting whose time is over.
 func (h *Hub) checkMeeting() {
-	if h.Standing() != Meeting {
+	if h.Acquaintance() != Meeting {
 		return
 	}
 	living := h.o.Living()
@@ -96,7 +96,7 @@ func (h *Hub) checkMeeting() {
 }
 
 func (m *meeting) end() {
-	if m.standing.CompareAndSwap(uint32(Meeting), uint32(Met)) {
+	if m.acquaintance.CompareAndSwap(uint32(Meeting), uint32(Met)) {
 		close(m.over)
 	}
 }

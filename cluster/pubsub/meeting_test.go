@@ -15,7 +15,7 @@ func TestMeeting(t *testing.T) {
 		"silent": func(n *network) { n.pass(checkEvery) },
 		"slow": func(n *network) {
 			n.hubs[0].o.Living = func() []ring.NodeID { return []ring.NodeID{3} }
-			if n.pass(meetLiving - meetWithin); n.hubs[0].Standing() != Meeting {
+			if n.pass(meetLiving - meetWithin); n.hubs[0].Acquaintance() != Meeting {
 				t.Error("a living member was not awaited")
 			}
 			n.pass(checkEvery)
@@ -28,10 +28,10 @@ func TestMeeting(t *testing.T) {
 			n.hubs[2].PeerDown(1)
 			h := New(n.hubs[0].o)
 			n.hubs[0], h.o.Living = h, func() []ring.NodeID { return []ring.NodeID{1, 2} }
-			expect := func(want Standing) {
+			expect := func(want Acquaintance) {
 				t.Helper()
-				if got := h.Standing(); got != want {
-					t.Fatalf("%s: standing %d, want %d", name, got, want)
+				if got := h.Acquaintance(); got != want {
+					t.Fatalf("%s: acquaintance %d, want %d", name, got, want)
 				}
 			}
 			expect(Outside)

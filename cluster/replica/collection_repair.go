@@ -14,8 +14,8 @@ import (
 	"kvstore/storage/key"
 )
 
-// Trust says how a part of another replica is merged.
-type Trust struct {
+// MergeRule says how a part of another replica is merged.
+type MergeRule struct {
 	// Whole says that the other copy is known to hold no outdated values; see DropOutdated.
 	Whole bool
 	// ReplaceUpTo is the horizon up to which the local values yield to the other copy's; see Repair.
@@ -26,17 +26,17 @@ type Trust struct {
 
 // mergePart merges s.Other, which has all elements of the other copy in some ranges. The local
 // elements there yield in steps. It returns the ranges that need a further call.
-func (r *Replica) mergePart(s *Scratch, k Key, trust Trust, ranges []collection.Range) (write []byte, left []collection.Range, err error) {
-	held, other, upTo, outdated := &s.Object, &s.Other, trust.ReplaceUpTo, hlc.Timestamp(0)
+func (r *Replica) mergePart(s *Scratch, k Key, rule MergeRule, ranges []collection.Range) (write []byte, left []collection.Range, err error) {
+	held, other, upTo, outdated := &s.Object, &s.Other, rule.ReplaceUpTo, hlc.Timestamp(0)
 	if held.Term != 0 && other.Term == 0 && held.Time() <= upTo {
 		held.Reset()
 		s.Remove = other.Empty()
 	}
 	if held.Term|other.Term != 0 {
-		write, err = r.MergeStrict(s, k, trust, nil)
+		write, err = r.MergeStrict(s, k, rule, nil)
 		return write, nil, err
 	}
-	if !trust.Whole {
+	if !rule.Whole {
 		outdated = r.outdated(k.Token)
 		r.DropOutdated(k, other, held)
 	}
@@ -72,16 +72,16 @@ func (r *Replica) mergePart(s *Scratch, k Key, trust Trust, ranges []collection.
 }
 
 // storePart merges an encoded part, and returns when it is stored; see mergePart.
-func (r *Replica) storePart(k Key, part []byte, trust Trust, ranges []collection.Range) error {
+func (r *Replica) storePart(k Key, part []byte, rule MergeRule, ranges []collection.Range) error {
 	for {
 		var left []collection.Range
-		err := r.await(k, trust.Whole, func(s *Scratch) (write []byte, err error) {
-			s.Borrows = trust.Awaited
+		err := r.await(k, rule.Whole, func(s *Scratch) (write []byte, err error) {
+			s.Borrows = rule.Awaited
 			if err := s.Other.Decode(part); err != nil {
 				return nil, err
 			}
 			r.Forget(k.DB, &s.Other)
-			write, left, err = r.mergePart(s, k, trust, ranges)
+			write, left, err = r.mergePart(s, k, rule, ranges)
 			return write, err
 		})
 		if ranges = left; err != nil || len(left) == 0 {

@@ -60,10 +60,10 @@ func (n *node) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 
 func (n *node) Alone() bool { return false }
 
-func (n *node) Standing() collection.Standing { return collection.Standing{Self: n.dot.Node} }
+func (n *node) Situation() collection.Situation { return collection.Situation{Self: n.dot.Node} }
 
 func (n *node) peer(request []byte) ([]byte, error) {
-	answer, err := n.ServeElements(request, replica.Trust{})
+	answer, err := n.ServeElements(request, replica.MergeRule{})
 	n.moved += len(request) + len(answer)
 	return answer, err
 }
@@ -258,7 +258,7 @@ func TestExchangeMovesOnlyDifferences(t *testing.T) {
 	all := b.moved
 	a.edit(removes(10, 11))
 	b.edit(adds(8000, 8002))
-	a.must(a.Pull(theKey, b.peer, replica.Trust{}))
+	a.must(a.Pull(theKey, b.peer, replica.MergeRule{}))
 	a.must(a.Push(theKey, b.peer, 0))
 	if wantEqual(a, b, 8001); b.moved-all > all/10 {
 		t.Errorf("three differences took %d bytes, the whole collection %d", b.moved-all, all)
@@ -290,7 +290,7 @@ func TestCollectedMembersDoNotReturn(t *testing.T) {
 			a.must(old.Push(theKey, a.peer, 0))
 			at := key.AppendUser(nil, uint64(theKey.Token), 0, theKey.Name)
 			if a.must(old.Repair([]replica.Record{{Key: at, Value: a.head()}}, horizon)); vclock.IsPaged(a.head()) {
-				a.must(old.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: horizon}))
+				a.must(old.Pull(theKey, a.peer, replica.MergeRule{Whole: true, ReplaceUpTo: horizon}))
 			}
 			wantEqual(a, old, left+later)
 			old.swept()
@@ -357,7 +357,7 @@ func TestLostCollectionIsPulled(t *testing.T) {
 	}
 	b.SetDeathHorizon(0, ring.Slots-1, a.dot.Time)
 	b.must(b.SalvageCollections(0, ring.TokenEnd))
-	b.must(b.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: a.dot.Time}))
+	b.must(b.Pull(theKey, a.peer, replica.MergeRule{Whole: true, ReplaceUpTo: a.dot.Time}))
 	wantEqual(a, b, 100)
 }
 
@@ -374,7 +374,7 @@ func TestNewDeadlineRevivesNoCollectedMembers(t *testing.T) {
 			late.merge(a.edit(func(c *collection.Copy) { begin(c); adds(1000, 1001)(c) }))
 			late.merge(a.edit(func(c *collection.Copy) { c.Expire(4e12) }))
 			late.merge(expired)
-			a.must(a.Pull(theKey, late.peer, replica.Trust{Whole: true}))
+			a.must(a.Pull(theKey, late.peer, replica.MergeRule{Whole: true}))
 			wantEqual(a, late, 1)
 			late.swept()
 		}
@@ -400,7 +400,7 @@ func TestPullDoesNotChaseAGrowingList(t *testing.T) {
 		answer, err := a.peer(request)
 		b.merge(a.edit(grow))
 		return answer, err
-	}, replica.Trust{}))
+	}, replica.MergeRule{}))
 	if !bytes.Equal(vclock.Head(a.head()), vclock.Head(b.head())) {
 		t.Error("the replicas differ")
 	}
@@ -416,7 +416,7 @@ func TestCollectedItemsDoNotReturn(t *testing.T) {
 		}
 	}))
 	a.edit(func(c *collection.Copy) { c.Select(vclock.TypeList, true); c.RemoveRange(200, 800) })
-	old.must(old.Pull(theKey, a.peer, replica.Trust{Whole: true, ReplaceUpTo: a.collect()}))
+	old.must(old.Pull(theKey, a.peer, replica.MergeRule{Whole: true, ReplaceUpTo: a.collect()}))
 	if !bytes.Equal(vclock.Head(a.head()), vclock.Head(old.head())) {
 		t.Error("the replicas differ")
 	}

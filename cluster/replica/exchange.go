@@ -16,9 +16,9 @@ type Peer func(request []byte) (answer []byte, err error)
 // Pull merges what another replica has of a key, and this one lacks. It serves large collections:
 // the two compare digests of ever smaller ranges, and only ranges that differ travel, in parts. Both
 // copies may be written meanwhile. After an error, the next call skips what has arrived.
-func (r *Replica) Pull(k Key, from Peer, trust Trust) error {
-	x := exchange{key: k, source: from, target: func(request []byte) ([]byte, error) { return r.ServeElements(request, trust) }}
-	x.deliver = func(part []byte, ranges []collection.Range) error { return r.storePart(k, part, trust, ranges) }
+func (r *Replica) Pull(k Key, from Peer, rule MergeRule) error {
+	x := exchange{key: k, source: from, target: func(request []byte) ([]byte, error) { return r.ServeElements(request, rule) }}
+	x.deliver = func(part []byte, ranges []collection.Range) error { return r.storePart(k, part, rule, ranges) }
 	if err := x.run(); err != errStrict {
 		return err
 	}
@@ -64,7 +64,7 @@ func Since(object []byte, after hlc.Timestamp) []byte {
 }
 
 // local is this replica as a Peer.
-func (r *Replica) local(request []byte) ([]byte, error) { return r.ServeElements(request, Trust{}) }
+func (r *Replica) local(request []byte) ([]byte, error) { return r.ServeElements(request, MergeRule{}) }
 
 // exchange brings the elements of a key from one replica to another.
 type exchange struct {

@@ -43,11 +43,11 @@ const (
 	// opEnd ends a session.
 	opEnd = 10
 
-	// awaited is a bit of the operation that stands for Trust.Awaited.
+	// awaited is a bit of the operation that stands for MergeRule.Awaited.
 	awaited = 0x80
 )
 
-// Awaited returns a Peer that merges with Trust.Awaited.
+// Awaited returns a Peer that merges with MergeRule.Awaited.
 func Awaited(peer Peer) Peer {
 	return func(request []byte) ([]byte, error) {
 		request = bytes.Clone(request)
@@ -108,20 +108,20 @@ func ParseRequest(request []byte) (k Key, use Use, err error) {
 }
 
 // ServeElements answers a request of another replica's Pull or Push. It may block.
-func (r *Replica) ServeElements(request []byte, trust Trust) (answer []byte, err error) {
+func (r *Replica) ServeElements(request []byte, rule MergeRule) (answer []byte, err error) {
 	k, _, err := ParseRequest(request)
 	op, _, rest := vclock.Elements(request).Cut()
 	if err == nil && op[0]&awaited != 0 {
-		op, trust.Awaited = append([]byte{op[0] &^ awaited}, op[1:]...), true
+		op, rule.Awaited = append([]byte{op[0] &^ awaited}, op[1:]...), true
 	}
 	ranges, part, ok := cutRanges(rest)
 	switch {
 	case err != nil || !ok || op[0] < opSplit || op[0] > opEnd || op[0] > opHorizon && len(op) == 1 || op[0] == opSplit && len(ranges) != 1:
 		return nil, errMalformed
 	case len(op) > 1:
-		return r.serveSession(binary.BigEndian.Uint64(op[1:]), op[0], k, ranges, part, trust)
+		return r.serveSession(binary.BigEndian.Uint64(op[1:]), op[0], k, ranges, part, rule)
 	case op[0] == opMerge:
-		return nil, r.storePart(k, part, trust, nil)
+		return nil, r.storePart(k, part, rule, nil)
 	case op[0] == opHorizon:
 		return binary.BigEndian.AppendUint64(nil, uint64(r.collected(k.Token))), nil
 	}

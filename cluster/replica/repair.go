@@ -55,7 +55,7 @@ func (r *Replica) Repair(records []Record, replaceUpTo hlc.Timestamp) error {
 	r.endTurn()
 	for _, t := range tasks {
 		if len(t.left) > 0 && m.first == nil {
-			m.first = r.storePart(t.key, t.object, Trust{Whole: true, ReplaceUpTo: replaceUpTo}, t.left)
+			m.first = r.storePart(t.key, t.object, MergeRule{Whole: true, ReplaceUpTo: replaceUpTo}, t.left)
 		}
 	}
 	return m.first
@@ -89,7 +89,7 @@ func (t *repairTask) Apply(s *Scratch) (write []byte, err error) {
 	}
 	t.r.Forget(t.key.DB, &s.Other)
 	if s.Object.Collection.Used || s.Other.Collection.Used || s.Object.Term|s.Other.Term != 0 {
-		write, t.left, err = t.r.mergePart(s, t.key, Trust{Whole: true, ReplaceUpTo: t.replaceUpTo}, nil)
+		write, t.left, err = t.r.mergePart(s, t.key, MergeRule{Whole: true, ReplaceUpTo: t.replaceUpTo}, nil)
 		if err == ErrGap {
 			return nil, nil // the head comes again with the elements
 		}

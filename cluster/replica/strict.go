@@ -58,23 +58,23 @@ func (r *Replica) AwaitKey(t ring.Token, block bool) bool {
 }
 
 // takes reports whether s.Other replaces s.Object, one of which is strict.
-func (r *Replica) takes(s *Scratch, k Key, trust Trust) bool {
+func (r *Replica) takes(s *Scratch, k Key, rule MergeRule) bool {
 	held, sent := &s.Object, &s.Other
 	switch {
 	case sent.Term == 0:
 		return false
-	case trust.ReplaceUpTo != 0 && !held.Empty() && held.Time() <= trust.ReplaceUpTo:
+	case rule.ReplaceUpTo != 0 && !held.Empty() && held.Time() <= rule.ReplaceUpTo:
 		return true
 	}
-	return r.Follows(sent, held) && !r.Gone(k, sent) && (trust.Whole || !r.Forgotten(k, sent))
+	return r.Follows(sent, held) && !r.Gone(k, sent) && (rule.Whole || !r.Forgotten(k, sent))
 }
 
 // MergeStrict returns the record that stores s.Other, if that replaces s.Object, for Task.Apply. One of
 // the two is strict. encoded is the encoding of s.Other, or nil.
-func (r *Replica) MergeStrict(s *Scratch, k Key, trust Trust, encoded []byte) ([]byte, error) {
+func (r *Replica) MergeStrict(s *Scratch, k Key, rule MergeRule, encoded []byte) ([]byte, error) {
 	sent := &s.Other
 	switch {
-	case !r.takes(s, k, trust):
+	case !r.takes(s, k, rule):
 		return nil, nil
 	case sent.Paged():
 		return r.rebuild(s, k, &s.Object, func(c *collection.Copy) { c.Replay(sent.Collection.Elements) })

@@ -82,7 +82,7 @@ func (r *Replica) closeSessions() {
 
 // serveSession is ServeElements for a request that names a session. A target whose session has expired
 // begins a new one, and finds the gap in the end.
-func (r *Replica) serveSession(id uint64, op byte, k Key, ranges []collection.Range, part []byte, trust Trust) (answer []byte, err error) {
+func (r *Replica) serveSession(id uint64, op byte, k Key, ranges []collection.Range, part []byte, rule MergeRule) (answer []byte, err error) {
 	x := r.takeSession(id)
 	if x == nil {
 		if x = new(session); op == opPin {
@@ -98,9 +98,9 @@ func (r *Replica) serveSession(id uint64, op byte, k Key, ranges []collection.Ra
 	case opStage:
 		err = x.stage(ranges, part)
 	case opBuild:
-		err = r.build(x, k, part, trust)
+		err = r.build(x, k, part, rule)
 	case opInstall:
-		if err = r.install(x, k, part, trust); err == ErrGap {
+		if err = r.install(x, k, part, rule); err == ErrGap {
 			answer, err = []byte{1}, nil
 		}
 	}
@@ -138,7 +138,7 @@ func (x *session) stage(ranges []collection.Range, part []byte) error {
 }
 
 // build adds elements to the session's own collection. That needs no lock.
-func (r *Replica) build(x *session, k Key, part []byte, trust Trust) error {
+func (r *Replica) build(x *session, k Key, part []byte, rule MergeRule) error {
 	s := &Scratch{collectionUse: collectionUse{MayBlock: true}}
 	if err := s.Other.Decode(part); err != nil {
 		return err
@@ -157,18 +157,18 @@ func (r *Replica) build(x *session, k Key, part []byte, trust Trust) error {
 	r.AwaitStore()
 	defer r.endTurn()
 	defer r.swept.Store(false) // again, for a sweep that has passed meanwhile
-	return r.store.Apply(&Change{Borrows: trust.Awaited, Beside: append(s.Beside, r.obsolete(k.Token, x.tree))})
+	return r.store.Apply(&Change{Borrows: rule.Awaited, Beside: append(s.Beside, r.obsolete(k.Token, x.tree))})
 }
 
 // install stores a head with the elements that the session has got.
-func (r *Replica) install(x *session, k Key, head []byte, trust Trust) error {
-	return r.await(k, trust.Whole, func(s *Scratch) ([]byte, error) {
-		s.Borrows = trust.Awaited
+func (r *Replica) install(x *session, k Key, head []byte, rule MergeRule) error {
+	return r.await(k, rule.Whole, func(s *Scratch) ([]byte, error) {
+		s.Borrows = rule.Awaited
 		if err := s.Other.Decode(head); err != nil {
 			return nil, err
 		}
-		if r.Forget(k.DB, &s.Other); !s.Other.Paged() || !r.takes(s, k, trust) {
-			return r.MergeStrict(s, k, trust, nil)
+		if r.Forget(k.DB, &s.Other); !s.Other.Paged() || !r.takes(s, k, rule) {
+			return r.MergeStrict(s, k, rule, nil)
 		}
 		if x.built == nil {
 			return r.rebuild(s, k, &s.Object, func(c *collection.Copy) { c.Overwrite(x.ranges, x.elements) })

@@ -23,7 +23,7 @@ func (n *node) lead(t vclock.Term) {
 func (n *node) accept(part []byte) error {
 	t := step{func(s *replica.Scratch) ([]byte, error) {
 		n.must(s.Other.Decode(part))
-		return n.MergeStrict(s, theKey, replica.Trust{}, part)
+		return n.MergeStrict(s, theKey, replica.MergeRule{}, part)
 	}, make(chan error, 1)}
 	n.Do(t)
 	return <-t.done
@@ -57,7 +57,7 @@ func TestALaterTermUndoesEdits(t *testing.T) {
 	b.lead(2)
 	b.edit(removes(50, 51))
 	a.must(a.Push(theKey, b.peer, 0))
-	a.must(a.Pull(theKey, b.peer, replica.Trust{}))
+	a.must(a.Pull(theKey, b.peer, replica.MergeRule{}))
 	wantEqual(a, b, 3999)
 	if a.swept(); b.moved-all > all/10 {
 		t.Errorf("the differences took %d bytes, and the whole collection %d", b.moved-all, all)
@@ -85,7 +85,7 @@ func TestStrictCollectionsChangeInOneStep(t *testing.T) {
 		if b.swept(); len(b.members()) != 200+more {
 			t.Errorf("%d members, want %d", len(b.members()), 200+more)
 		}
-		b.must(b.Pull(theKey, a.peer, replica.Trust{}))
+		b.must(b.Pull(theKey, a.peer, replica.MergeRule{}))
 		wantEqual(a, b, 200+more+requests)
 	}
 }
@@ -105,7 +105,7 @@ func TestABrokenStrictExchangeLeavesNothing(t *testing.T) {
 			return nil, broken
 		}
 		return a.peer(request)
-	}, replica.Trust{})
+	}, replica.MergeRule{})
 	if err != broken || !slices.Equal(b.members(), before) || b.swept() != records {
 		t.Errorf("%v; %d members and %d records, want %d and %d", err, len(b.members()), b.swept(), len(before), records)
 	}

@@ -18,7 +18,7 @@ import (
 // sentinelCluster implements sentinel.Cluster.
 type sentinelCluster struct{ node *cluster.Node }
 
-func (c sentinelCluster) Standing() (s sentinel.Standing) {
+func (c sentinelCluster) Outlook() (s sentinel.Outlook) {
 	self := c.node.Self().ID
 	for _, m := range c.node.Nodes() {
 		if m.Member.State != ring.Removed {

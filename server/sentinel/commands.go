@@ -256,7 +256,7 @@ func (c *conn) about(sub, name string) {
 		c.list(split(m.Master))
 	case sub == "master":
 		c.describe(name)
-	case sub == "ckquorum" && !s.standing.Serves:
+	case sub == "ckquorum" && !s.outlook.Serves:
 		c.fail(fmt.Sprintf("NOQUORUM %d usable Sentinels", 1+len(s.peers)))
 	case sub == "ckquorum":
 		c.out = redcon.AppendString(c.out, fmt.Sprintf("OK %d usable Sentinels", 1+len(s.peers)))

@@ -55,7 +55,7 @@ func (s *Server) replicas(name string) []member {
 // ask the next Sentinel.
 func (s *Server) named(name string) (_ member, ok bool) {
 	m, ok := s.masters[name]
-	return m, ok && (m.ID != s.self.ID || s.standing.Serves)
+	return m, ok && (m.ID != s.self.ID || s.outlook.Serves)
 }
 
 // isDown reports whether the last answer for a name is a node that cannot serve, as far as this one knows.
@@ -78,8 +78,8 @@ func (s *Server) forget(id uint64) {
 // isLossConfirmed reports whether the peer that was lost last has failed, and not this node's own links.
 // Those end one after another, and until the last one does, the node still takes itself for ready.
 func (s *Server) isLossConfirmed() bool {
-	isMajority := 2*(len(s.witnesses)+1) > s.standing.Members
-	areAll := !slices.ContainsFunc(s.standing.Peers, func(id uint64) bool { return !s.witnesses[id] })
+	isMajority := 2*(len(s.witnesses)+1) > s.outlook.Members
+	areAll := !slices.ContainsFunc(s.outlook.Peers, func(id uint64) bool { return !s.witnesses[id] })
 	return isMajority || areAll || s.lastTick.Sub(s.lastLoss) > silence
 }
 
@@ -94,7 +94,7 @@ func (s *Server) next(name string) (_ member, ok bool) {
 	if m, ok := s.master(name); ok {
 		return m, true
 	}
-	return s.self, isLost && s.standing.Serves && !s.leaving // its levels need no majority
+	return s.self, isLost && s.outlook.Serves && !s.leaving // its levels need no majority
 }
 
 // announce publishes the answers that have changed.

@@ -33,8 +33,8 @@ const (
 	maxClients = 10_000
 )
 
-// Standing is the place of a node in its cluster.
-type Standing struct {
+// Outlook is how a node sees its cluster.
+type Outlook struct {
 	Peers   []uint64 // the other members that it reaches
 	Members int
 	Serves  bool // clients may come to it
@@ -43,11 +43,11 @@ type Standing struct {
 
 // isReady reports whether other nodes may name this one. So a node that was in a minority begins its
 // probation again.
-func (s Standing) isReady() bool { return s.Serves && !s.Full && 2*(len(s.Peers)+1) >= s.Members }
+func (s Outlook) isReady() bool { return s.Serves && !s.Full && 2*(len(s.Peers)+1) >= s.Members }
 
 // Cluster is the node as the server needs it.
 type Cluster interface {
-	Standing() Standing
+	Outlook() Outlook
 	// Greet passes a greeting to Server.Greeted of a member, and returns the result.
 	Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error)
 }
@@ -101,7 +101,7 @@ type Server struct {
 	conns    map[*conn]bool
 	lastConn int64
 
-	standing  Standing            // at the last tick
+	outlook   Outlook             // at the last tick
 	lastReady time.Time           // the last tick at which it was ready
 	since     int64               // self.ReadySince at that tick
 	listed    map[string][]string // the replicas that were announced for each name
@@ -144,7 +144,7 @@ func (s *Server) Leave() {
 	ctx, cancel := context.WithTimeout(s.ctx, greetInterval)
 	defer cancel()
 	var all sync.WaitGroup
-	for _, id := range s.o.Cluster.Standing().Peers {
+	for _, id := range s.o.Cluster.Outlook().Peers {
 		all.Go(func() { s.greet(ctx, id) })
 	}
 	all.Wait()
@@ -183,12 +183,12 @@ func (s *Server) hurry() {
 
 // tick renews this node's greeting, and sends it to each peer that has answered the last one.
 func (s *Server) tick() {
-	standing := s.o.Cluster.Standing()
+	outlook := s.o.Cluster.Outlook()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	s.standing, s.self.ReadySince = standing, 0
-	if standing.isReady() && !s.leaving {
+	s.outlook, s.self.ReadySince = outlook, 0
+	if outlook.isReady() && !s.leaving {
 		if now.Sub(s.lastReady) > silence { // a shorter gap, as when the second node joins, costs no rank
 			s.since = now.UnixMilli()
 		}
@@ -196,11 +196,11 @@ func (s *Server) tick() {
 	}
 	s.lastTick, s.self.Proven = now, now.Sub(time.UnixMilli(s.self.ReadySince)) >= probation
 	for id := range s.peers {
-		if !slices.Contains(standing.Peers, id) {
+		if !slices.Contains(outlook.Peers, id) {
 			s.forget(id)
 		}
 	}
-	for _, id := range standing.Peers {
+	for _, id := range outlook.Peers {
 		if s.greeting[id] {
 			continue
 		}

@@ -30,7 +30,7 @@ type view struct {
 	id int
 }
 
-func (v view) Standing() Standing {
+func (v view) Outlook() Outlook {
 	var ids []uint64
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -39,7 +39,7 @@ func (v view) Standing() Standing {
 			ids = append(ids, uint64(id))
 		}
 	}
-	return Standing{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0}
+	return Outlook{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0}
 }
 
 func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {

@@ -47,7 +47,7 @@ func (w *World) checkStrict(m *machine, name string, o *vclock.Object, encoded [
 	}
 	w.strict.heads[v] = encoded
 	if node := m.up(); node != nil {
-		if s := node.Terms().Of(ring.TokenOf(0, []byte(name))); s.Standing() == term.Votes && s.Promised() < o.Term {
+		if s := node.Terms().Of(ring.TokenOf(0, []byte(name))); s.Role() == term.Votes && s.Promised() < o.Term {
 			w.fail("terms", "%s holds version %v, and has promised only term %d", m.name(), v, s.Promised())
 		}
 	}
@@ -62,7 +62,7 @@ func (w *World) checkPromises() {
 		node := m.up()
 		for p := ring.Partition(0); node != nil && int(p) < node.Ring().Q; p++ {
 			s, who := node.Terms().At(p), voter{m.id(), p}
-			if s.Standing() != term.Votes {
+			if s.Role() != term.Votes {
 				delete(w.strict.promises, who)
 				continue
 			}

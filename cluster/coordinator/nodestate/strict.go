@@ -28,7 +28,7 @@ func (n *Node) MakesStrict(v *quorum.View, p ring.Partition, l op.Levels) bool {
 
 // Votes reports whether the records of the local copy count for strict requests.
 func (n *Node) Votes(p ring.Partition) bool {
-	return n.Options.Terms == nil || n.Options.Terms.At(p).Standing() == term.Votes
+	return n.Options.Terms == nil || n.Options.Terms.At(p).Role() == term.Votes
 }
 
 // Vouches is term.State.Vouches for an object that was just read.

@@ -150,7 +150,7 @@ func (c *Coordinator) ServeElements(_ context.Context, _ ring.NodeID, request []
 	if v == nil || use == replica.AsTarget && !v.Stores(v.Ring.PartitionOf(k.Token)) {
 		return nil, op.ErrNotReady
 	}
-	answer, err := c.node.Options.Replica.ServeElements(request, replica.Trust{})
+	answer, err := c.node.Options.Replica.ServeElements(request, replica.MergeRule{})
 	if use == replica.AsSource && !c.node.Filled(k.Token) {
 		return nil, op.ErrNotReady
 	}

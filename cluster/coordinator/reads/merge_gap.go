@@ -86,7 +86,7 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name messag
 		if t.pulls > pulls {
 			pulls = t.pulls
 			c.node.Metrics.Repairs.Add(1)
-			if err := c.Pull(ctx, key, t.from, replica.Trust{}); err != nil {
+			if err := c.Pull(ctx, key, t.from, replica.MergeRule{}); err != nil {
 				c.node.Options.Logger.Debug().Bytes("key", key.Name).Err(err).Msg("a strict collection cannot be fetched from its leader")
 			}
 		}
@@ -101,7 +101,7 @@ func (c *Coordinator) closeGap(ctx context.Context, key replica.Key, name messag
 
 // Pull is replica.Pull for a collection that may be strict. Such a pull stores nothing before its end, so
 // it goes on when ctx ends, and the next caller finds less to do. A key has one pull at a time.
-func (c *Coordinator) Pull(ctx context.Context, key replica.Key, from ring.NodeID, trust replica.Trust) error {
+func (c *Coordinator) Pull(ctx context.Context, key replica.Key, from ring.NodeID, trust replica.MergeRule) error {
 	key.Name = bytes.Clone(key.Name)
 	name, ended := message.KeyName{DB: key.DB, Name: string(key.Name)}, make(chan struct{})
 	peer := func(ctx context.Context, request []byte) ([]byte, error) {

@@ -17,7 +17,7 @@ func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error
 		return nil, nil
 	}
 	if t.decided {
-		return r.MergeStrict(s, t.key, replica.Trust{}, nil)
+		return r.MergeStrict(s, t.key, replica.MergeRule{}, nil)
 	}
 	err := t.obey(sent.Term)
 	wouldReturn := r.Forgotten(t.key, sent) && sent.Follows(held) && !r.Gone(t.key, sent)
@@ -31,18 +31,18 @@ func (t *mergeTask) mergeStrict(s *replica.Scratch, flushed bool) ([]byte, error
 		t.uncounted, s.InOrder = true, false
 	}
 	if flushed {
-		return r.MergeStrict(s, t.key, replica.Trust{}, nil)
+		return r.MergeStrict(s, t.key, replica.MergeRule{}, nil)
 	}
-	return r.MergeStrict(s, t.key, replica.Trust{}, t.object)
+	return r.MergeStrict(s, t.key, replica.MergeRule{}, t.object)
 }
 
 // obey checks a leader's term against the promise, and notes whether this node's answer counts. The
-// partner of a replica counts only together with that one, and so needs no standing.
+// partner of a replica counts only together with that one, and so needs no role.
 func (t *mergeTask) obey(of vclock.Term) error {
 	v := t.c.node.View()
 	p := v.Ring.PartitionOf(t.key.Token)
 	state := t.c.node.Options.Terms.At(p)
-	abstains := v.Local[p] >= 0 && state.Standing() < term.Accepts
+	abstains := v.Local[p] >= 0 && state.Role() < term.Accepts
 	mayHaveEntered := v.Local[p] < 0 && t.epoch > v.Epoch
 	if abstains || mayHaveEntered {
 		t.uncounted = true

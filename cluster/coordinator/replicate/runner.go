@@ -114,11 +114,11 @@ func (r *Runner) timestamp(seen hlc.Timestamp) (hlc.Timestamp, error) {
 	return r.c.node.Options.Clock.AfterAt(seen, r.cmd.Began)
 }
 
-// Standing implements collection.Writer.
-func (r *Runner) Standing() collection.Standing {
+// Situation implements collection.Writer.
+func (r *Runner) Situation() collection.Situation {
 	c, v, partition := r.c, r.to.View, r.to.Partition
 	sole, settled := r.call.Strict() || r.Alone(), v.Local[partition] >= 0 && !c.node.IsUnsettled(partition)
-	return collection.Standing{
+	return collection.Situation{
 		Self:      c.node.Incarnation(v, partition),
 		Sole:      sole,
 		Filled:    v.Local[partition] >= 0 && c.node.Owner.Lacks(partition) == 0,

@@ -241,7 +241,7 @@ func (w *journalWrite) mergeHere() error {
 			return op.ErrNoQuorum
 		}
 		if from := w.to.View.PeerAt(w.to.Partition, pos); from.ID != w.to.View.Self && from.Reach() == quorum.Up {
-			_ = c.reads.Pull(c.node.Tasks.Context(), gap, from.ID, replica.Trust{}) // the next merge shows whether that has helped
+			_ = c.reads.Pull(c.node.Tasks.Context(), gap, from.ID, replica.MergeRule{}) // the next merge shows whether that has helped
 		}
 	}
 }

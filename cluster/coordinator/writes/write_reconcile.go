@@ -78,16 +78,16 @@ func (w *writeOp) exchange(ctx context.Context, with []reads.Holder) error {
 
 // trustIn says how the elements of a node are merged. A copy that is being filled treats the key as
 // the fill will: its old values yield to those of a replica that answers reads.
-func (w *writeOp) trustIn(h reads.Holder, peer replica.Peer) (replica.Trust, error) {
+func (w *writeOp) trustIn(h reads.Holder, peer replica.Peer) (replica.MergeRule, error) {
 	switch {
 	case h.Fallback:
 	case w.To.View.Local[w.To.Partition] < 0:
-		return replica.Trust{}, errors.New("a fallback does not copy a replica's collection")
+		return replica.MergeRule{}, errors.New("a fallback does not copy a replica's collection")
 	case w.c.node.Owner.Lacks(w.To.Partition)&owner.LacksPast != 0:
 		horizon, err := replica.HorizonAt(w.To.Key, peer)
-		return replica.Trust{Whole: true, ReplaceUpTo: horizon}, err
+		return replica.MergeRule{Whole: true, ReplaceUpTo: horizon}, err
 	}
-	return replica.Trust{}, nil
+	return replica.MergeRule{}, nil
 }
 
 // leavesGaps reports whether a write that has pulled a collection need not push it. A strict leader

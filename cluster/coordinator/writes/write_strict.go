@@ -167,7 +167,7 @@ func (w *writeOp) skipsConfirmation(o *vclock.Object) bool {
 func (w *writeOp) overruled(s *replica.Scratch) ([]byte, error) {
 	w.outcome = runBeaten
 	s.Other.Set(w.seen)
-	return w.c.node.Options.Replica.MergeStrict(s, w.To.Key, replica.Trust{}, nil)
+	return w.c.node.Options.Replica.MergeStrict(s, w.To.Key, replica.MergeRule{}, nil)
 }
 
 // strictError returns what a client is told of a strict write that has failed. Unless an effect was

@@ -26,7 +26,7 @@
 // # Replicas that do not vote
 //
 // A replica may lose promises and records: with the power, with its disk, or by damage. A node that
-// enters a list has never had them. Standing has the steps by which both come to vote.
+// enters a list has never had them. Role has the steps by which both come to vote.
 //
 // All methods may be called concurrently.
 package term

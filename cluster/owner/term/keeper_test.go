@@ -81,14 +81,14 @@ func (n *node) lead() vclock.Term {
 	return 0
 }
 
-// catchUp runs the background work, and returns the standing.
-func (n *node) catchUp() Standing {
+// catchUp runs the background work, and returns the role.
+func (n *node) catchUp() Role {
 	for range 2 {
 		n.recallAll(n.ring)
 		n.compareAll(n.ring)
 		synctest.Wait()
 	}
-	return n.Standing()
+	return n.Role()
 }
 
 // withNodes runs a test on the replicas of a partition, followed by one more member.
@@ -205,16 +205,16 @@ func TestASyncedLogKeepsItsVote(t *testing.T) {
 			n[0].options.Synced = true
 			n[0].start(1)
 			n[0].start(2)
-			expect(t, "after a loss of power", n[0].Standing(), Votes)
+			expect(t, "after a loss of power", n[0].Role(), Votes)
 			change(n[0])
 			n[0].start(3)
-			expect(t, name, n[0].Standing(), Abstains)
+			expect(t, name, n[0].Role(), Abstains)
 		})
 	}
 }
 
 func TestAnEntrantInheritsOnlyFromAVoter(t *testing.T) {
-	for _, want := range []Standing{Votes, Abstains} {
+	for _, want := range []Role{Votes, Abstains} {
 		withNodes(t, 3, func(t *testing.T, n []*node) {
 			from, to := n[2], n[3]
 			n[0].lead()

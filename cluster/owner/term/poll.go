@@ -29,7 +29,7 @@ type (
 	answer struct {
 		Valid    bool // both nodes have the same list
 		Granted  bool // to the candidate
-		Standing Standing
+		Role     Role
 		Promised vclock.Term
 		Edition  uint32
 	}
@@ -89,10 +89,10 @@ func (k *Keeper) answer(epoch ring.Epoch, questions []question) []answer {
 			continue
 		}
 		s.mu.Lock()
-		a.Standing, a.Promised, a.Edition = s.Standing(), s.Promised(), s.edition
+		a.Role, a.Promised, a.Edition = s.Role(), s.Promised(), s.edition
 		s.mu.Unlock()
 		if !k.host.Complete(q.Partition) {
-			a.Standing = min(a.Standing, Accepts)
+			a.Role = min(a.Role, Accepts)
 		}
 		a.Valid = !k.changed(q.Partition, epoch) // again, or a successor could miss the promise
 	}
@@ -125,7 +125,7 @@ func (p *poll) highest() (t vclock.Term) {
 
 // carried reports whether a majority with this node has answered, and has granted a candidate its term.
 func (p *poll) carried() bool {
-	agrees := func(a answer) bool { return a.Standing >= Accepts && a.Granted == p.Candidate }
+	agrees := func(a answer) bool { return a.Role >= Accepts && a.Granted == p.Candidate }
 	return agrees(p.own) && p.count(func(id ring.NodeID) bool { return agrees(p.answers[id]) }) >= p.majority()
 }
 

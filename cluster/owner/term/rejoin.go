@@ -6,11 +6,11 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// others returns the other replicas that have answered a poll with at least a standing.
-func (k *Keeper) others(p *poll, least Standing) []ring.NodeID {
+// others returns the other replicas that have answered a poll with at least a role.
+func (k *Keeper) others(p *poll, least Role) []ring.NodeID {
 	return slices.DeleteFunc(slices.Clone(p.replicas), func(id ring.NodeID) bool {
 		a := p.answers[id]
-		return id == k.self || !a.Valid || a.Standing < least && k.table.Keeps(One)
+		return id == k.self || !a.Valid || a.Role < least && k.table.Keeps(One)
 	})
 }
 
@@ -24,7 +24,7 @@ func unanimous(r *ring.Ring, p *poll) bool {
 }
 
 func (k *Keeper) recallAll(r *ring.Ring) (idle bool) {
-	ps := k.table.replicated(func(s *State) bool { return s.Standing() < Accepts })
+	ps := k.table.replicated(func(s *State) bool { return s.Role() < Accepts })
 	k.recall(r, ps)
 	return len(ps) == 0
 }
@@ -32,12 +32,12 @@ func (k *Keeper) recallAll(r *ring.Ring) (idle bool) {
 // recall finds out what this node, or the one before it at its position, may have promised.
 func (k *Keeper) recall(r *ring.Ring, ps []ring.Partition) {
 	ps = slices.DeleteFunc(slices.Clone(ps), func(p ring.Partition) bool {
-		return k.table.At(p).Standing() >= Accepts || !r.Holds(p, k.self)
+		return k.table.At(p).Role() >= Accepts || !r.Holds(p, k.self)
 	})
 	// The records of a predecessor come with the transfer.
 	inherits := func(p *poll) bool {
 		a := p.answers[p.predecessor()]
-		return p.paired == k.self && a.Valid && (a.Standing == Replaced || !k.table.Keeps(One))
+		return p.paired == k.self && a.Valid && (a.Role == Replaced || !k.table.Keeps(One))
 	}
 	for _, p := range k.survey(r, ps, inherits) {
 		to := Accepts
@@ -69,7 +69,7 @@ func never(*poll) bool { return false }
 
 // compareAll gets the records that copies need for their votes, and then those that tenures need.
 func (k *Keeper) compareAll(r *ring.Ring) (idle bool) {
-	lacking := k.table.replicated(func(s *State) bool { return s.Standing() == Accepts })
+	lacking := k.table.replicated(func(s *State) bool { return s.Role() == Accepts })
 	k.rejoin(r, lacking)
 	unswept := k.table.replicated(func(s *State) bool {
 		t := s.tenure.Load()
@@ -120,13 +120,13 @@ func (k *Keeper) rejoin(r *ring.Ring, ps []ring.Partition) {
 func (k *Keeper) sweep(r *ring.Ring, ps []ring.Partition) {
 	var polls []*poll
 	for _, p := range ps {
-		if s := k.table.At(p); s.Standing() == Votes && k.host.Complete(p) {
+		if s := k.table.At(p); s.Role() == Votes && k.host.Complete(p) {
 			polls = append(polls, newPoll(r, question{Partition: p, Term: s.Promised()}))
 		}
 	}
 	sources := func(p *poll) ([]ring.NodeID, bool) {
 		voters, need := k.others(p, Votes), p.majority()-1
-		return voters[:min(need, len(voters))], len(voters) >= need && p.own.Standing == Votes
+		return voters[:min(need, len(voters))], len(voters) >= need && p.own.Role == Votes
 	}
 	k.ask(r, polls, func(p *poll) bool {
 		_, enough := sources(p)

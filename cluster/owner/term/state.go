@@ -14,22 +14,22 @@ import (
 // ErrSuperseded refuses a leader: a later term is promised. Nothing was stored.
 var ErrSuperseded = errors.New("the partition has a later leader")
 
-// Standing says for what a replica counts. The numbers are stored and sent.
-type Standing uint8
+// Role says for what a replica counts. The numbers are stored and sent.
+type Role uint8
 
-// The standings. A replica goes from Abstains over Accepts to Votes.
+// The roles. A replica goes from Abstains over Accepts to Votes.
 const (
-	Abstains Standing = iota // it may have forgotten promises, and counts for nothing
-	Replaced                 // it voted until another node took its position, which inherits its promise
-	Accepts                  // its promises and acknowledgements count, but it may lack earlier records
-	Votes                    // its records count too
+	Abstains Role = iota // it may have forgotten promises, and counts for nothing
+	Replaced             // it voted until another node took its position, which inherits its promise
+	Accepts              // its promises and acknowledgements count, but it may lack earlier records
+	Votes                // its records count too
 )
 
 // State is a node's part in the terms of one partition.
 type State struct {
 	// These change under mu, after the store has them.
 	promised atomic.Uint32
-	standing atomic.Uint32
+	role     atomic.Uint32
 	lateFrom atomic.Uint64 // time of the earliest late record; 0 if there is none
 
 	tenure atomic.Pointer[Tenure] // changes under mu; nil if this node does not lead
@@ -47,7 +47,7 @@ type State struct {
 // durable is what the store has of a State.
 type durable struct {
 	Promised vclock.Term
-	Standing Standing
+	Role     Role
 	LateFrom hlc.Timestamp
 }
 
@@ -57,20 +57,20 @@ const allLate = 1
 // Promised returns the term below which the replica refuses leaders.
 func (s *State) Promised() vclock.Term { return vclock.Term(s.promised.Load()) }
 
-// Standing returns for what the replica counts.
-func (s *State) Standing() Standing { return Standing(s.standing.Load()) }
+// Role returns for what the replica counts.
+func (s *State) Role() Role { return Role(s.role.Load()) }
 
 func (s *State) load() durable {
-	return durable{s.Promised(), s.Standing(), hlc.Timestamp(s.lateFrom.Load())}
+	return durable{s.Promised(), s.Role(), hlc.Timestamp(s.lateFrom.Load())}
 }
 
 func (s *State) publish(d durable) {
 	s.lateFrom.Store(uint64(d.LateFrom))
 	s.promised.Store(uint32(d.Promised))
-	s.standing.Store(uint32(d.Standing))
+	s.role.Store(uint32(d.Role))
 }
 
-// change runs fn under mu, and stores its result. If that fails, only a lower standing takes effect.
+// change runs fn under mu, and stores its result. If that fails, only a lower role takes effect.
 func (s *State) change(fn func(d *durable)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,7 +80,7 @@ func (s *State) change(fn func(d *durable)) error {
 		return nil
 	}
 	if err := s.table.save(s.part, d); err != nil {
-		s.standing.Store(uint32(min(d.Standing, before.Standing)))
+		s.role.Store(uint32(min(d.Role, before.Role)))
 		return err
 	}
 	s.publish(d)
@@ -162,17 +162,17 @@ func (s *State) Lose() {
 }
 
 // demote ends the replica's vote, and its tenure. The caller holds mu.
-func (s *State) demote(d *durable, to Standing) {
-	d.Standing, s.fence = to, 0
+func (s *State) demote(d *durable, to Role) {
+	d.Role, s.fence = to, 0
 	s.edition++
 	s.tenure.Store(nil)
 }
 
-// promote raises standing and promise, unless the copy has changed its edition.
-func (s *State) promote(edition uint32, to Standing, promised vclock.Term) {
+// promote raises role and promise, unless the copy has changed its edition.
+func (s *State) promote(edition uint32, to Role, promised vclock.Term) {
 	_ = s.change(func(d *durable) { // after an error the keeper tries again
-		if s.edition == edition && to > d.Standing {
-			d.Standing, d.Promised = to, max(d.Promised, promised)
+		if s.edition == edition && to > d.Role {
+			d.Role, d.Promised = to, max(d.Promised, promised)
 			s.noteLate(d, allLate)
 		}
 	})

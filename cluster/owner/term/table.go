@@ -36,7 +36,7 @@ type TableOptions struct {
 	Without Rule
 }
 
-// record is a stored State. Its fields are big endian, 30 bytes in all. The standing holds for the
+// record is a stored State. Its fields are big endian, 30 bytes in all. The role holds for the
 // incarnation that has stored it, and for later ones if nothing can have been lost. A cluster that is
 // restored from backups has a new id.
 type record struct {
@@ -109,7 +109,7 @@ func (t *Table) replicated(matches func(*State) bool) (ps []ring.Partition) {
 
 // Abstaining returns the number of partitions that this node replicates without a full vote.
 func (t *Table) Abstaining() int {
-	return len(t.replicated(func(s *State) bool { return s.Standing() != Votes }))
+	return len(t.replicated(func(s *State) bool { return s.Role() != Votes }))
 }
 
 func (t *Table) notify() {
@@ -184,15 +184,15 @@ func (t *Table) open(r *ring.Ring) []State {
 		d := was.State
 		switch whole := was.Incarnation == t.o.Incarnation() || was.Synced && t.o.Original && was.Cluster == t.cluster; {
 		case err == nil && stored == nil && t.o.Unused, !whole && !t.Keeps(Rejoin):
-			d.Standing = Votes
+			d.Role = Votes
 		case err != nil || !whole:
-			d.Standing = Abstains
+			d.Role = Abstains
 		}
 		if !r.Holds(p, t.o.Self) {
-			d.Standing = outside(d.Standing, listOf(r, p), t.o.Self)
+			d.Role = outside(d.Role, listOf(r, p), t.o.Self)
 		}
 		if was != (record{d, t.cluster, t.o.Incarnation(), t.o.Synced}) && t.save(p, d) != nil && was.Synced {
-			d.Standing = Abstains
+			d.Role = Abstains
 		}
 		if s.publish(d); d.Promised != 0 {
 			t.used.Store(true)
@@ -205,8 +205,8 @@ func (t *Table) open(r *ring.Ring) []State {
 	return states
 }
 
-// outside returns the standing of a node that is not in a list.
-func outside(was Standing, l list, self ring.NodeID) Standing {
+// outside returns the role of a node that is not in a list.
+func outside(was Role, l list, self ring.NodeID) Role {
 	if l.predecessor() == self && (was == Votes || was == Replaced) {
 		return Replaced
 	}
@@ -234,7 +234,7 @@ func (s *State) follow(d *durable, before, r *ring.Ring, empty bool) {
 	s.edition++
 	switch {
 	case !slices.Contains(is.replicas, self):
-		s.demote(d, outside(d.Standing, is, self))
+		s.demote(d, outside(d.Role, is, self))
 	case slices.Contains(was.replicas, self):
 		if t := s.tenure.Load(); t != nil && (moved || moves) {
 			t.surveyed.Store(0)
@@ -245,7 +245,7 @@ func (s *State) follow(d *durable, before, r *ring.Ring, empty bool) {
 			s.noteLate(d, allLate) // a minority may have become a majority
 		}
 	case empty && !moved && !moves, !s.table.Keeps(Enter):
-		d.Standing = Votes // only a cluster without data changes lists without a transfer
+		d.Role = Votes // only a cluster without data changes lists without a transfer
 	default:
 		s.demote(d, Abstains)
 	}

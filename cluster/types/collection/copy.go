@@ -22,8 +22,8 @@ type Writer interface {
 	// Alone reports whether no other node can hold elements of the key, so that a removal needs no
 	// tombstone.
 	Alone() bool
-	// Standing returns what the rules of streams depend on.
-	Standing() Standing
+	// Situation returns what the rules of streams depend on.
+	Situation() Situation
 }
 
 // Env is what a working copy needs beside its object.

@@ -45,7 +45,7 @@ func (s *stored) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 
 func (s *stored) Alone() bool { return s.alone }
 
-func (s *stored) Standing() Standing { return Standing{Self: s.node} }
+func (s *stored) Situation() Situation { return Situation{Self: s.node} }
 
 func (s *stored) open() *Copy {
 	if s.head != nil {

@@ -13,12 +13,12 @@ import (
 func (c *Copy) mayReturn(key, held []byte) bool {
 	t := vclock.Type(key[0])
 	switch {
-	case !t.IsCumulative(), !c.Standing().Unsettled:
+	case !t.IsCumulative(), !c.Situation().Unsettled:
 		return false
 	case vclock.InSection(key, vclock.StreamPending):
 		// Acked cannot replace tombstones that hide. So a stream gets none for what this node has delivered
 		// since another one last wrote.
-		self := c.Standing().Self
+		self := c.Situation().Self
 		oldest, _ := vclock.Ages(held)
 		return slices.ContainsFunc(c.object.Context.Entries, func(d vclock.Dot) bool { return d.Node != self && d.Time >= oldest })
 	}

@@ -14,8 +14,8 @@ import (
 // WriterSize is the length of the name of a writer, which follows the section in the key of an entry.
 const WriterSize = stepSize
 
-// Standing is what the node that runs a command knows about its part in the key's partition.
-type Standing struct {
+// Situation is what the node that runs a command knows about its part in the key's partition.
+type Situation struct {
 	Self   vclock.Incarnation
 	Sole   bool // no other node writes the key at the same time: the key is strict, or the node is alone
 	Filled bool // the node is a replica that lacks nothing from before the horizon
@@ -24,12 +24,12 @@ type Standing struct {
 	Unsettled bool
 }
 
-// Standing returns that of the copy's writer.
-func (c *Copy) Standing() Standing { return c.env.Writer.Standing() }
+// Situation returns that of the copy's writer.
+func (c *Copy) Situation() Situation { return c.env.Writer.Situation() }
 
 // IsComplete reports whether no event of an incarnation up to a dot can still arrive at this copy.
 func (c *Copy) IsComplete(dot vclock.Dot) bool {
-	s := c.Standing()
+	s := c.Situation()
 	isBehindHorizon := s.Filled && dot.Time <= c.env.Collected
 	return s.Sole || dot.Node == s.Self || isBehindHorizon
 }
@@ -57,7 +57,7 @@ const fewIncarnations = 8
 // element lives that the context applies to.
 func (c *Copy) raise(removed *vclock.Context, dot vclock.Dot, oldest func() hlc.Timestamp) bool {
 	known := removed.Covers(vclock.Dot{Node: dot.Node, Time: removed.Floor + 1})
-	if !known && len(removed.Entries) >= fewIncarnations && c.Standing().Filled {
+	if !known && len(removed.Entries) >= fewIncarnations && c.Situation().Filled {
 		removed.Join(&vclock.Context{Floor: min(c.env.Collected, oldest()-1)})
 	}
 	if !known && len(removed.Entries) >= maxCleared {
@@ -129,7 +129,7 @@ func (c *Copy) prunePending() {
 func (c *Copy) ForgetAcks(before hlc.Timestamp) {
 	// Every replica passes the tombstones that stay. So many of those must be worth many that go.
 	const most, fewStay, manyGo = 4096, 256, 1024
-	upTo, going, staying, r := vclock.Dot{Node: c.Standing().Self}, 0, 0, pendingRange()
+	upTo, going, staying, r := vclock.Dot{Node: c.Situation().Self}, 0, 0, pendingRange()
 	matches := func(w weight) bool { return w.removed != 0 && w.removed <= vclock.Second(before) }
 	c.search(&c.elements, r.From, matches, func(key, object []byte) bool {
 		if !r.reaches(key) {

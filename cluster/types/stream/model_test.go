@@ -63,14 +63,14 @@ func (w *world) heal(collect bool) {
 	newest := w.nodes[0].load().Context.Newest()
 	for i, n := range w.nodes {
 		n.merge(all)
-		n.standing.First, w.floor[i], w.side[i] = i == first, top, 0
-		if n.standing.Filled = i < 3; collect {
+		n.situation.First, w.floor[i], w.side[i] = i == first, top, 0
+		if n.situation.Filled = i < 3; collect {
 			n.collect(newest)
 			w.sent = nil
 		}
 		if i >= 3 && !w.calm {
 			w.incarnations++
-			n.head, n.standing.Self, w.floor[i] = nil, vclock.Incarnation(w.incarnations), ID{}
+			n.head, n.situation.Self, w.floor[i] = nil, vclock.Incarnation(w.incarnations), ID{}
 			clear(n.pages)
 		}
 	}
@@ -179,10 +179,10 @@ func (w *world) fault() {
 	switch n, r := w.nodes[i], w.IntN(16); {
 	case r < 3:
 		for j, m := range w.nodes {
-			w.side[j], m.standing.First = w.IntN(2), false
+			w.side[j], m.situation.First = w.IntN(2), false
 		}
-	case r < 4 && i < 3 && !slices.ContainsFunc(w.nodes, func(m *node) bool { return m.standing.First }):
-		n.standing.First, w.now = true, w.now+1000 // a new ring, of which the former first replica knows nothing
+	case r < 4 && i < 3 && !slices.ContainsFunc(w.nodes, func(m *node) bool { return m.situation.First }):
+		n.situation.First, w.now = true, w.now+1000 // a new ring, of which the former first replica knows nothing
 	case r < 6:
 		w.now += 1000 * w.Int64N(2)
 		w.heal(r == 5)

@@ -15,7 +15,7 @@ import (
 // can leave it with.
 type node struct {
 	testing.TB
-	standing       collection.Standing
+	situation      collection.Situation
 	clock, horizon hlc.Timestamp
 	head           []byte
 	pages          map[[2]uint64][]byte
@@ -25,7 +25,7 @@ type node struct {
 }
 
 func newNode(t testing.TB, self vclock.Incarnation) *node {
-	return &node{TB: t, standing: collection.Standing{Self: self}, clock: hlc.FromMillis(1e12), pages: map[[2]uint64][]byte{}}
+	return &node{TB: t, situation: collection.Situation{Self: self}, clock: hlc.FromMillis(1e12), pages: map[[2]uint64][]byte{}}
 }
 
 func (n *node) AppendPage(dst []byte, tree, number uint64) ([]byte, error) {
@@ -35,11 +35,11 @@ func (n *node) AppendPage(dst []byte, tree, number uint64) ([]byte, error) {
 
 func (n *node) NextDot(seen hlc.Timestamp) (vclock.Dot, error) {
 	n.clock = max(n.clock, seen) + 1
-	return vclock.Dot{Node: n.standing.Self, Time: n.clock}, nil
+	return vclock.Dot{Node: n.situation.Self, Time: n.clock}, nil
 }
 
-func (n *node) Alone() bool                   { return false }
-func (n *node) Standing() collection.Standing { return n.standing }
+func (n *node) Alone() bool                     { return false }
+func (n *node) Situation() collection.Situation { return n.situation }
 
 func (n *node) must(err error) {
 	if n.Helper(); err != nil {

@@ -305,7 +305,7 @@ const forgetEvery = 64
 // forgetAcks replaces the tombstones of pending entries by a context if a random number is low. That walks all
 // pending entries, so it happens less often the more there are.
 func (s Stream) forgetAcks(draw uint64) {
-	if draw > math.MaxUint64/forgetEvery || s.c.Standing().Sole {
+	if draw > math.MaxUint64/forgetEvery || s.c.Situation().Sole {
 		return
 	}
 	from := s.rankOfSection(vclock.StreamPending)

@@ -87,7 +87,7 @@ func (s Stream) Tip() Tip { return s.joinTips(s.appendTips(make([]tip, 0, fewTip
 // ownTip returns the tip of this incarnation, which the caller must write. It takes over the tips of
 // incarnations that have long been silent, so that tips do not pile up.
 func (s Stream) ownTip(tips []tip) (own tip) {
-	self := s.c.Standing().Self
+	self := s.c.Situation().Self
 	if i := slices.IndexFunc(tips, func(t tip) bool { return t.dot.Node == self }); i >= 0 {
 		own = tips[i]
 	} else {
@@ -107,14 +107,14 @@ func (s Stream) Create() { s.writeTip(s.ownTip(nil)) }
 
 // NextID returns the ID that * stands for at a Unix time in milliseconds. last is not MaxID.
 func (s Stream) NextID(last ID, now int64) ID {
-	switch standing := s.c.Standing(); {
-	case standing.Sole && uint64(now) <= last.Ms:
+	switch situation := s.c.Situation(); {
+	case situation.Sole && uint64(now) <= last.Ms:
 		next, _ := last.Next()
 		return next
-	case standing.Sole, standing.First:
+	case situation.Sole, situation.First:
 		return nextInLane(last, uint64(now), 0)
 	default:
-		return nextInLane(last, uint64(now), 1+uint64(standing.Self)%(lanes-1))
+		return nextInLane(last, uint64(now), 1+uint64(situation.Self)%(lanes-1))
 	}
 }
 

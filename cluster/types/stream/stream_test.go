@@ -87,10 +87,10 @@ func TestAckedSparesWhatAClaimHasReplaced(t *testing.T) {
 // A stream that many incarnations have written keeps a short head, and is still trimmed without tombstones.
 func TestManyIncarnations(t *testing.T) {
 	n := newNode(t, 1)
-	n.standing.Filled = true
+	n.situation.Filled = true
 	n.run(func(s Stream) { s.CreateGroup([]byte(theGroup), ID{}, 0) })
 	for ms := range uint64(200) {
-		n.standing.Self = vclock.Incarnation(ms + 1)
+		n.situation.Self = vclock.Incarnation(ms + 1)
 		n.collect(n.clock)
 		n.run(func(s Stream) {
 			addAt(s, ID{Ms: ms + 1})

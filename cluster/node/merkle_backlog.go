@@ -42,7 +42,7 @@ func (b backlog) HorizonWithout(ctx context.Context, p ring.Partition, id ring.N
 		return 0
 	case !r.Holds(p, n.id.Node):
 		return b.beforeForeign(ctx, r, p)
-	case n.strict.table.At(p).Standing() != term.Votes: // it may have lost writes that only the absent member has
+	case n.strict.table.At(p).Role() != term.Votes: // it may have lost writes that only the absent member has
 		return 0
 	}
 	return math.MaxUint64
