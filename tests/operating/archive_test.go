@@ -70,7 +70,7 @@ func TestArchiveOfCluster(t *testing.T) {
 		return said, err
 	}
 	flipped := bytes.Clone(whole)
-	flipped[bytes.LastIndex(whole, []byte(`"incarnation"`))]++
+	flipped[bytes.LastIndex(whole, []byte(`"history"`))]++
 	newVolume(t, nodes[2])
 	for _, bad := range []struct {
 		name, want string
