@@ -14,8 +14,9 @@
 // The requests that wait, for other nodes or for the disk, are bounded in number and bytes; more are refused
 // with ErrOverloaded. Requests of this node's clients are refused earlier, while many are under way and late,
 // before they would end in timeouts (table.go). Each request has a deadline, which counts from its
-// sending. It does nothing after that, or once its sender may have given up (quorum/contact.go). Objects of other nodes are merged however late they are: their writes may
-// have been acknowledged. Buffers that have grown beyond 64 KiB are not kept.
+// sending. It does nothing after that, or once its sender may have given up (quorum/contact.go). Objects of
+// other nodes are merged however late they are: their writes may have been acknowledged. Buffers that have
+// grown beyond 64 KiB are not kept.
 //
 // # Invariants
 //

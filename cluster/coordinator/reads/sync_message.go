@@ -68,16 +68,7 @@ type syncMessage struct {
 func (c *Coordinator) sendSync(s *syncMessage) {
 	c.node.ReportBypasses(s.to.ID, func(v *quorum.View, since, count uint64, bypassed []ring.Partition) (sent bool) {
 		m := &c.syncer.msg
-		body := appendBypasses(m.Body[:0], since, count, bypassed)
-		if s.kind == wire.Sync {
-			body = append(body, s.partitions...)
-		} else {
-			for p := range s.partitions.in(v) {
-				if !c.validates(v, p) {
-					body = body.with(p)
-				}
-			}
-		}
+		body := c.withPartitions(appendBypasses(m.Body[:0], since, count, bypassed), v, s)
 		*m = wire.Message{Kind: s.kind, ID: s.id, Body: body}
 		sent = c.node.Options.Syncs && c.node.Send(s.to.ID, v, m) == nil
 		if !sent && s.kind == wire.Sync && s.id != 0 {
@@ -85,6 +76,19 @@ func (c *Coordinator) sendSync(s *syncMessage) {
 		}
 		return sent
 	})
+}
+
+// withPartitions completes the body of a message.
+func (c *Coordinator) withPartitions(body partitionList, v *quorum.View, s *syncMessage) partitionList {
+	if s.kind == wire.Sync {
+		return append(body, s.partitions...)
+	}
+	for p := range s.partitions.in(v) {
+		if !c.validates(v, p) {
+			body = body.with(p)
+		}
+	}
+	return body
 }
 
 // validates reports whether this node's answer to a Sync validates reads of a partition.

@@ -176,7 +176,7 @@ func (r *Replication) SufficesWith(pos int) bool {
 // the nodes for its present levels are chosen.
 func (r *Replication) BecomeStrict(isChosen bool) error {
 	r.to.Strict = true
-	if !r.to.Levels.W.IsMajority(r.to.View.Placements[r.to.Partition].N) {
+	if !r.to.IsMajority() {
 		r.to.OriginPos = -1
 	} else if r.to.Levels.Mode == op.Strict && isChosen {
 		return nil

@@ -28,7 +28,7 @@ func StrictIntent(depends bool, held *vclock.Object) owner.Intent {
 // trouble. Below a majority it would need more nodes than its level does.
 func (r *Replication) isOrdered() bool {
 	c, v := r.c, r.to.View
-	if !r.to.Levels.W.IsMajority(v.Placements[r.to.Partition].N) || c.node.RefusedLastWrite() || c.node.View().Leaving {
+	if !r.to.IsMajority() || c.node.RefusedLastWrite() || c.node.View().Leaving {
 		return false
 	}
 	passesOver := false // the client's node has not chosen the replica that this one would
@@ -50,5 +50,5 @@ func (r *Replication) isOrdered() bool {
 // report that. The caller holds the key's lock.
 func (r *Replication) EndsExpired(s *replica.Scratch, k replica.Key, ranAt int64) bool {
 	// Below a majority, the acknowledgements do not show what this copy has missed.
-	return r.c.node.Options.Replica.OwesExpiry(s, k, ranAt) && (r.to.Levels.W.IsMajority(r.to.View.Placements[r.to.Partition].N) || !r.c.node.IsUnsettled(r.to.Partition))
+	return r.c.node.Options.Replica.OwesExpiry(s, k, ranAt) && (r.to.IsMajority() || !r.c.node.IsUnsettled(r.to.Partition))
 }

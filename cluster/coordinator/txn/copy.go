@@ -257,7 +257,7 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	if !c.IsImplied() {
 		b.noteEvents(k, c)
 	}
-	b.effects++
+	b.writingSteps++
 	b.longestKey, b.effect = max(b.longestKey, len(k.key.Name)), max(b.effect, plainEffect)
 	if k.strict {
 		b.effect = strictEffect

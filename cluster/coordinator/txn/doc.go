@@ -5,7 +5,7 @@
 //
 // # Transactions
 //
-// A request with the operation Transaction runs a program (Programs) at the soft primary of its key. The
+// A request with the operation op.Transaction runs a program (op.Programs) at the soft primary of its key. The
 // program's steps change working copies; those at one soft primary are a branch. The first run holds the
 // locks of its keys. If it would have to wait, a goroutine runs the program again, under claims:
 //
@@ -13,7 +13,7 @@
 //     is taken only if it is free. Otherwise the run is dropped, and the next one claims that key, too.
 //   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them. The
 //     branch keeps the grant until it commits, and until what it has only read is confirmed. If a lead is refused
-//     meanwhile, the run gives way (givesWay).
+//     meanwhile, the run gives way (message.ErrGaveWay).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //     Scripts that wait behind an expired claim run without a claim, too.
 //   - A flush takes effect during the run, under its claims (flush.go).
@@ -35,7 +35,7 @@
 //   - After a failure any node finishes the run from its entries (journal_finish.go, journal_watch.go).
 //   - Short transactions that wait for keys of one slot share a run (group_commit.go).
 //
-// A program that only reads one slot can run at R replicas instead; see Snapshot.
+// A program that only reads one slot can run at R replicas instead; see op.Snapshot.
 //
 // # Invariants
 //

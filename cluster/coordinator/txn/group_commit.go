@@ -151,7 +151,7 @@ type sharedProgram struct {
 	txns  []*groupedTxn
 }
 
-// commit runs the program like a detached transaction. Its transactions keep half of their time, in case they have
+// commit runs the program like a detached transaction. Those in it keep half of their time, in case they have
 // to run by themselves.
 func (p *sharedProgram) commit(t *txn) error {
 	j := p.first.ForGroup()
@@ -197,12 +197,12 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		if m.leaves = m.leaves || !t.slow.isStrict || m.isLate(); m.leaves {
 			continue
 		}
-		effects, after := b.effects, len(t.after)
+		written, after := b.writingSteps, len(t.after)
 		m.txn, m.steps, m.discarded, t.job = t, 0, false, m.own.job
 		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
 		if m.leaves || m.discarded {
 			t.after = t.after[:after]
-			if b.effects != effects {
+			if b.writingSteps != written {
 				m.leaves, t.err = true, message.ErrConflict
 			}
 		}

@@ -24,9 +24,9 @@ const (
 
 // branchVotes is a branch's part in the journals of its partitions.
 type branchVotes struct {
-	run     journal.Run
-	effects int  // steps that have had one
-	barred  bool // guarded by journals.mu: a partition has answered that it lacks the entry
+	run          journal.Run
+	writingSteps int  // steps that have had an effect
+	barred       bool // guarded by journals.mu: a partition has answered that it lacks the entry
 }
 
 func (b *branch) isAllStrict() bool {

@@ -43,7 +43,8 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		return
 	}
 	r.Submitted = c.node.UptimeAt(now)
-	c.route(r, r.Key, r.Args, route{v: v, token: token, partition: partition, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}, op.ErrNoQuorum)
+	way := route{v: v, token: token, partition: partition, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}
+	c.route(r, r.Key, r.Args, way, op.ErrNoQuorum)
 }
 
 // route is a client's write on its way to a soft primary.

@@ -68,7 +68,7 @@ func (w *writeOp) Need(v *quorum.View) (op.Level, quorum.Tally) {
 // holds for collections at a W below a majority, which would otherwise be less available than a quorum.
 // Their elements merge, so a missed write is not lost.
 func (w *writeOp) skipsDownReplicas() bool {
-	isMinority := w.To.Levels.W > 0 && !w.To.Levels.W.IsMajority(w.To.View.Placements[w.To.Partition].N)
+	isMinority := w.To.Levels.W > 0 && !w.To.IsMajority()
 	isSloppy := w.To.Levels.Mode == op.Sloppy && !w.To.Strict
 	return isMinority && isSloppy && w.Cmd.Op.Elements
 }
