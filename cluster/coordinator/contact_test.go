@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -76,5 +78,31 @@ func TestWriteRefusedAsGivenUpIsSentAgain(t *testing.T) {
 		if again := list[4].node.Metrics.Rerouted.Load(); r.Err != nil || again != 1 {
 			t.Errorf("%v after it was routed again %d times", r.Err, again)
 		}
+	})
+}
+
+// A pause may come in the middle of a write, after the check of the lead. Old pongs arrive afterwards.
+func TestLeaderIsOutOfTouchAfterAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, list := newFiveNodes(t, op.Sloppy, "k")
+		leader, v := list[0].node, list[0].node.View()
+		partition := v.Ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		expect := func(when string, out bool) {
+			if v.IsOutOfTouch(partition, leader.Uptime()-replicate.TouchWithin) != out {
+				t.Errorf("%s, the leader is out of touch: %v", when, !out)
+			}
+		}
+		time.Sleep(time.Minute)
+		expect("before the first pong", false)
+		leader.Pong(list[1].id, 0, 1)
+		leader.Pong(list[2].id, 0, 1)
+		time.Sleep(time.Minute)
+		expect("after a pause", true)
+		leader.Pong(list[1].id, time.Minute, 1)
+		expect("after an old pong", true)
+		leader.Pong(list[3].id, 0, 1)
+		expect("after the pong of a fallback", true)
+		leader.Pong(list[2].id, 0, 1)
+		expect("after the pong of a replica", false)
 	})
 }

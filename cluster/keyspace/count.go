@@ -149,6 +149,9 @@ func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) (
 		if err != nil {
 			return nil, err
 		}
+		if k.o.Outdated(first) {
+			c = replica.Keys{} // so the counts of the other replicas apply
+		}
 		out = binary.BigEndian.AppendUint64(out, uint64(c.Living))
 		out = binary.BigEndian.AppendUint64(out, uint64(c.Expiring))
 		out = binary.BigEndian.AppendUint64(out, math.Float64bits(c.Left))

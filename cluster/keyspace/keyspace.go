@@ -57,6 +57,8 @@ type Options struct {
 	// AwaitRing waits until this node goes by a ring of an epoch (see quorum.EpochOf) that
 	// another node has.
 	AwaitRing func(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error)
+	// Outdated reports whether the local copy of a slot may hold many keys that are gone.
+	Outdated func(ring.Slot) bool
 	// Dead reports whether a node is known to be dead.
 	Dead func(ring.NodeID) bool
 	// Flushed is called after databases were emptied.

@@ -262,8 +262,13 @@ func (k *Keeper) learnHorizon(n ring.Partition, from ring.NodeID, collected hlc.
 	}
 	p := &k.parts[n]
 	p.reported = max(p.reported, collected)
-	old := !p.filling && p.agreed < collected
+	behind := p.agreed < collected
+	old := behind && !p.filling
 	k.mu.Unlock()
+	if r := k.o.Ring(); behind && r.Holds(n, k.o.Self) { // writes have to know it before the fill has its turn
+		first, last := r.SlotRange(n)
+		k.o.Store.SetTakenHorizon(first, last, collected)
+	}
 	switch {
 	case !concerns(k.o.Ring(), n, k.o.Self):
 		k.o.Requests.SetCollected(n, collected)

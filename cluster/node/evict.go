@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 )
 
 // withOwnOps returns the operations of clients and those of the node itself.
@@ -39,6 +40,19 @@ func (n *Node) reclaim(live int64) bool {
 	}
 	n.db.Reclaim()
 	return true
+}
+
+// fillsCache reports whether this node is being filled as a member of a cache, as after it was abandoned.
+func (n *Node) fillsCache() bool { return n.evictor.IsActive() && n.keeper.Metrics.Filling.Load() > 0 }
+
+// mayHoldEvicted reports whether such a fill has not reached a slot yet.
+func (n *Node) mayHoldEvicted(s ring.Slot) bool {
+	if !n.fillsCache() {
+		return false
+	}
+	r := n.ring.Load()
+	first, _ := r.TokenRange(r.OfSlot(s))
+	return !n.state.Filled(first)
 }
 
 // Cache returns the part that bounds the data of the node.

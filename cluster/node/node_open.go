@@ -80,7 +80,7 @@ func (n *Node) open() error {
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
-		Outdated:  func() bool { return n.evictor.IsActive() && n.keeper.Metrics.Filling.Load() > 0 },
+		Outdated:  n.fillsCache,
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
 	if err := errors.Join(n.openUsers(), n.openFunctions()); err != nil {
@@ -218,7 +218,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.keyspace = keyspace.New(keyspace.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.state, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
 		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == gossip.Dead },
-		Calls: n.calls, Work: n.work, Logger: n.log,
+		Outdated: n.mayHoldEvicted, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return n.keyspace.LoadHorizons()
 }

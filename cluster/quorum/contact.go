@@ -3,6 +3,8 @@ package quorum
 import (
 	"sync/atomic"
 	"time"
+
+	"kvstore/cluster/ring"
 )
 
 // A node must not run a request that its sender has given up: the client may have written something
@@ -106,3 +108,13 @@ func (p *Peer) IsInTouch(since int64) bool {
 // RoundTrips is about what a transaction on two nodes needs if it has to get a lead and a term first.
 // Every lease and timeout of a branch has so many round trips on top.
 const RoundTrips = 12
+
+// IsOutOfTouch reports whether a partition has other replicas, and none was in touch since an uptime of this node.
+func (v *View) IsOutOfTouch(partition ring.Partition, since time.Duration) bool {
+	for _, member := range v.Lists[partition] {
+		if p := v.Peers[member]; p.ID != v.Self && p.IsInTouch(int64(since)) {
+			return false
+		}
+	}
+	return v.Placements[partition].N > 1
+}

@@ -1,7 +1,8 @@
 package sim
 
 import (
-	"bytes"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -73,25 +74,46 @@ func (s *cacheScene) awaitsJob(killed, reader *machine) {
 	s.checkKeys(reader.index, "")
 }
 
-// A leader wakes up, and runs a command before it notices that it was abandoned. The key was deleted
-// meanwhile, and its tombstone is gone.
-func TestAbandonedLeaderRestoresNothing(t *testing.T) {
+// The evicted keys of a node that waits for its fill do not count, and no command finds them.
+func TestCacheDuringASlowFill(t *testing.T) {
 	runCacheScene(t, func(*Config) {}, func(s *cacheScene) {
-		leader, _, third := s.replicasOfJob()
-		s.must("quorum strict set job done")
-		s.net.Pause(leader.index)
-		s.runFor(3 * time.Second)
-		s.must("del job")
-		s.browse(15)
-		leader.up().Submit(&op.Request{
-			Op: s.ops["append"], Proto: 2, Key: []byte("job"), Args: bytes.Fields([]byte("append job twice")), Owner: &sceneRequest{s: s.scene},
-		})
-		leader.up().EndTurn()
-		s.runFor(time.Millisecond)
-		s.net.Resume(leader.index)
-		s.awaitFilled(leader)
-		if got := s.listen(third.index).do("quorum strict get job").String(); got != "" && got != "twice" {
-			t.Errorf("the deleted key holds %q", got)
+		m, _, _ := s.replicasOfJob()
+		before := s.must("dbsize").Int()
+		s.isolate(m.index)
+		s.browse(10)
+		m.up().SetRepair(s.c.Period, s.c.Delay, 1000)
+		s.heal()
+		s.browse(4)
+		keys, filling := s.must("dbsize").Int(), m.up().Entropy().Filling.Load()
+		if keys < before*8/10 || keys > before*12/10 || filling == 0 {
+			t.Errorf("%d keys of %d, while %d partitions are being filled", keys, before, filling)
 		}
+		for _, each := range s.machines { // without a limit the node is not avoided, and runs writes
+			each.up().Cache().SetLimit(evict.Limit{})
+		}
+		s.runFor(2 * time.Second)
+		s.useEvicted(m, 200)
+		m.up().SetRepair(s.c.Period, s.c.Delay, 1<<20)
+		s.awaitFilled(m)
+		s.checkKeys(m.index, "")
 	})
+}
+
+// useEvicted runs commands that depend on the value at a machine, on the evicted ones of the first pages.
+func (s *cacheScene) useEvicted(m *machine, pages int) {
+	s.mu.Lock()
+	evicted := slices.Clone(s.evicted)
+	s.mu.Unlock()
+	l, commands := s.listen(m.index), []string{"getex %s persist", "set %s v xx get", "quorum strict getex %s persist",
+		`eval "return redis.call('getex', KEYS[1], 'persist')" 1 %s`}
+	for i := pages; i > 0 && !s.t.Failed(); i-- {
+		key := fmt.Sprint("page:", i)
+		if !slices.ContainsFunc(evicted, func(e Eviction) bool { return e.Key == key }) {
+			continue
+		}
+		command := fmt.Sprintf(commands[i%len(commands)], key)
+		if got := l.do(command).String(); got != "" {
+			s.t.Errorf("%s: %q", command, brief(got))
+		}
+	}
 }

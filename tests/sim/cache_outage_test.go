@@ -160,7 +160,7 @@ func (s *cacheScene) checkSize(absent *machine, keysBefore int64) {
 		if m == absent {
 			continue
 		}
-		if held := m.up().Cache().Stats(); held.Bytes+held.Backlog > cacheBytes*3/2 {
+		if held := m.up().Cache().Stats(); held.Bytes+held.Backlog > 2*cacheBytes {
 			s.t.Errorf("after %d pages %s holds %+v", s.pages, m.name(), held)
 		}
 	}

@@ -28,7 +28,7 @@ func TestPrefixSparesEarlierKeys(t *testing.T) {
 			s.awaitWhole("to be whole again")
 		}
 		s.client = s.listen(0)
-		s.browse(8)
+		s.browse(12)
 		s.checkKeys(0, "")
 	})
 }

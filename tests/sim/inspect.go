@@ -152,7 +152,8 @@ func (w *World) checkCollected(before, now *inspection) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for m, objects := range before.objects {
-		if w.lostSince(m, before.at) || now.encoded[m] == nil {
+		// An abandoned machine also forgets its writes that no other node has taken.
+		if w.lostSince(m, before.at) || slices.Contains(w.abandoned, w.machines[m].nodeID) || now.encoded[m] == nil {
 			continue
 		}
 		for name, o := range objects {

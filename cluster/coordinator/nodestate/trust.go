@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 )
 
 // Package owner knows how far the local copies can be relied on. This file brings it the events of
@@ -102,6 +103,15 @@ func (n *Node) Lacks(v *quorum.View, p ring.Partition) owner.Lack {
 		return 0
 	}
 	return lacks
+}
+
+// MayBeCollected reports whether a record of the local copy may have values whose tombstones are gone, so
+// that a write has to reconcile it first. A strict string yields to the majority that its leader reads instead.
+func (n *Node) MayBeCollected(p ring.Partition, t ring.Token, record []byte) bool {
+	if len(record) == 0 || n.Owner.Lacks(p)&owner.LacksPast == 0 {
+		return false
+	}
+	return vclock.HasCollection(record) || !vclock.IsStrict(record) && n.Options.Replica.Collected(t) != 0
 }
 
 // CaughtUp says that this node's copy of a partition holds everything that readers may have seen at

@@ -7,7 +7,6 @@ import (
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -50,11 +49,10 @@ func (o *readOp) ran(object *vclock.Object, err error) {
 }
 
 // comparesHeads reports whether the answers cannot simply be merged: one is only the head of a
-// collection. Or the read serves a write on a copy that is being filled, whose elements may have
+// collection. Or the read serves a write on a copy that is being filled, whose values may have
 // been removed long ago. The caller holds mu.
 func (o *readOp) comparesHeads() bool {
-	isFilling := vclock.HasCollection(o.saw) && o.c.node.Owner.Lacks(o.partition)&owner.LacksPast != 0
-	if vclock.IsPaged(o.saw) || len(o.unequal) > 0 || isFilling {
+	if vclock.IsPaged(o.saw) || len(o.unequal) > 0 || o.c.node.MayBeCollected(o.partition, o.key.Token, o.saw) {
 		return true
 	}
 	for set := o.tally.OK | o.spent; set != 0; set &= set - 1 {

@@ -113,13 +113,7 @@ const TouchWithin = 2500 * time.Millisecond
 // isOutOfTouch reports whether the other replicas may have abandoned this node, as during a pause. They may
 // then have collected the tombstone that would replace its version. The version has its time already.
 func (r *Runner) isOutOfTouch() bool {
-	since, list := int64(r.c.node.Uptime()-TouchWithin), r.to.View.Lists[r.to.Partition]
-	for _, member := range list {
-		if p := r.to.View.Peers[member]; p.ID != r.to.View.Self && p.IsInTouch(since) {
-			return false
-		}
-	}
-	return r.to.View.Placements[r.to.Partition].N > 1
+	return r.to.View.IsOutOfTouch(r.to.Partition, r.c.node.Uptime()-TouchWithin)
 }
 
 // A transaction is all or nothing only on strict keys, so one strict key makes the others strict too. Their

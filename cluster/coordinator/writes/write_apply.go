@@ -62,7 +62,8 @@ func (w *writeOp) admit(s *replica.Scratch) error {
 		return nil
 	}
 	if err == errReadFirst {
-		if w.enc = w.enc[:0]; s.Object.Collection.Used && !w.c.node.IgnoreForeign(w.To.View, w.To.Partition, s) {
+		isCompared := s.Object.Collection.Used || w.c.node.MayBeCollected(w.To.Partition, w.Key().Token, s.Stored())
+		if w.enc = w.enc[:0]; isCompared && !w.c.node.IgnoreForeign(w.To.View, w.To.Partition, s) {
 			w.enc = append(w.enc, message.Record(s)...) // the answers are compared with it
 		}
 	}

@@ -3,6 +3,7 @@ package evict
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	sampleKeys, takeOneOf = 64, 4
 	// sampleBytes ends a sample of at least minSample keys early, because the hand reads their values.
 	sampleBytes, minSample = 16 << 20, 8
+	// usualOver is about the number of samples that make up hand.usualAge.
+	usualOver = 32
 	// maxWalk bounds the work between looks at the reports.
 	maxWalk = reportEvery / 4
 	// Tombstones are collected early, at most each hurryEvery, when they are a deadShare-th of the bytes.
@@ -31,6 +34,8 @@ type hand struct {
 	// seen and dead are the bytes of all records and of tombstones since the last look at their ratio.
 	seen, dead int64
 	hurried    time.Time
+	// usualAge is the mean age at which the oldest quarter of recent samples began, in milliseconds.
+	usualAge float64
 }
 
 // candidate is a key that the policy allows to evict.
@@ -49,9 +54,8 @@ func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool
 		for whole := false; want > 0 && len(chosen) < maxInFlight && !whole; {
 			var sample []candidate
 			sample, whole = e.sample(r, policies, chosen)
-			slices.SortFunc(sample, func(a, b candidate) int { return cmp.Compare(a.lastUse, b.lastUse) })
-			for i, c := range sample {
-				if want > 0 && (i*takeOneOf < len(sample) || c.lastUse == 0) {
+			for _, c := range e.hand.take(sample, e.o.Now().UnixMilli()) {
+				if want > 0 {
 					chosen, want = append(chosen, c), want-c.frees
 				}
 			}
@@ -59,13 +63,38 @@ func (e *Evictor) evict(r *ring.Ring, policies []Policy, want int64) (found bool
 		if len(chosen) == 0 {
 			return found
 		}
-		if err := e.submitEvictions(chosen); err != nil {
+		err := e.submitEvictions(chosen, op.LevelDefault)
+		// Below a majority an eviction reads more replicas than a quorum, and one of them may be down.
+		if errors.Is(err, op.ErrNoQuorum) && !e.o.Requests.State().Defaults().W.IsMajority(r.EffectiveN()) {
+			err = e.submitEvictions(chosen, op.Quorum)
+		}
+		if err != nil {
 			e.o.Logger.Debug().Err(err).Msg("keys cannot be evicted yet")
-			return found
+			return true
 		}
 		found = true
 	}
 	return found
+}
+
+// take returns the keys of a sample to evict: expired values, and the oldest quarter as far as it has the
+// usual age, but at least one key. So partitions keep equal sizes although the hand visits some more often,
+// as it does those that an absent member does not hold.
+func (h *hand) take(sample []candidate, now int64) []candidate {
+	if len(sample) == 0 {
+		return nil
+	}
+	slices.SortFunc(sample, func(a, b candidate) int { return cmp.Compare(a.lastUse, b.lastUse) })
+	last := (len(sample) - 1) / takeOneOf
+	if at := sample[last].lastUse; at != 0 {
+		h.usualAge += (float64(now-at) - h.usualAge) / usualOver
+	}
+	isDue := func(i int) bool { return i <= last && float64(now-sample[i].lastUse) >= h.usualAge }
+	n := 1
+	for n < len(sample) && (isDue(n) || sample[n].lastUse == 0) {
+		n++
+	}
+	return sample[:n]
 }
 
 // sample returns the next candidates that are not chosen yet. whole says that there are no further ones.
@@ -128,12 +157,12 @@ func candidateOf(k *replica.Head, u *uses, now int64) candidate {
 	return c
 }
 
-func (e *Evictor) submitEvictions(chosen []candidate) error {
+func (e *Evictor) submitEvictions(chosen []candidate, w op.Level) error {
 	requests := make([]op.Request, len(chosen))
 	for i, c := range chosen {
 		q := &requests[i]
 		q.Op, q.DB, q.Key, q.Args = e.o.Ops[evictName], c.key.DB, c.key.Name, [][]byte{[]byte(evictName), appendDot(nil, c.newest)}
-		q.Levels.Mode = op.Sloppy // strict mode would make the key strict
+		q.Levels = op.Levels{W: w, Mode: op.Sloppy} // strict mode would make the key strict
 	}
 	err := e.submit(requests)
 	for i, c := range chosen {
