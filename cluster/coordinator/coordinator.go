@@ -32,6 +32,7 @@ func New(o Options) *Coordinator {
 	c.reads = reads.New(c.node)
 	c.writes = writes.New(c.node, c.replicas, c.reads)
 	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes)
+	c.node.OnLoopback(c.Receive)
 	c.reads.Connect(c.writes, c.txns)
 	c.writes.Connect(c.txns)
 	return c

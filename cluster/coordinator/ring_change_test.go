@@ -300,3 +300,21 @@ func TestRecountedWriteKeepsItsDeadline(t *testing.T) {
 		}
 	})
 }
+
+// A soft primary loses a partition while its write waits, and gets it back. It may have dropped its copy in
+// between, so it has to store the object again before it counts.
+func TestWriteOfANodeThatGetsItsPartitionBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newTransferTest(t, 0)
+		j.adoptRing(j.rings[3], j.all()...)
+		j.to.node.PeerOf(j.to.id).SetReach(quorum.Unknown) // as in a real node
+		w := j.to.submitAt(op.Levels{W: op.All, Mode: op.Strict}, "set", j.key, "v")
+		for _, r := range j.rings[:2] {
+			r.Epoch += j.rings[3].Epoch
+			j.adoptRing(r, j.all()...)
+		}
+		if j.deliverUntil(w); w.Err != nil || !j.to.hasRecord(j.key) {
+			t.Errorf("the write ends with %v, and its node has %q", w.Err, j.to.values(j.key))
+		}
+	})
+}

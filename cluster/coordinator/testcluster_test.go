@@ -47,6 +47,9 @@ type testNode struct {
 var errTestFull = errors.New("queue full")
 
 func (n *testNode) Send(to ring.NodeID, m *wire.Message) error {
+	if to == n.id {
+		return errors.New("a node has no connection to itself")
+	}
 	if n.onSend != nil {
 		if err := n.onSend(m); err != nil {
 			return err

@@ -56,6 +56,8 @@ type Node struct {
 	// Every request writes to these, so they lie apart from what it only reads.
 	Waiters inflight.Table
 	Metrics Metrics
+
+	receive func(from ring.NodeID, m *wire.Message) // see OnLoopback
 }
 
 // copyState is what a node knows of its copy of a partition, beside the lead and the trust.

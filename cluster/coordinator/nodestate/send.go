@@ -31,6 +31,9 @@ func (n *Node) Send(to ring.NodeID, v *quorum.View, m *wire.Message) error {
 		m.Flags |= wire.Refuses
 	}
 	err := n.Options.Transport.Send(to, m)
+	if err != nil && to == v.Self && n.loopback(m) {
+		return nil
+	}
 	if carriesObjects(m) && (err != nil || wire.Bound(m) > op.Large) {
 		n.NoteBypassOf(m.Token)
 	}
@@ -101,4 +104,21 @@ func (n *Node) MisplacedStatus(v *quorum.View, m *wire.Message) wire.Status {
 // not known in advance, so a request waits for it as long as more of it arrives.
 func (n *Node) IsArriving(id ring.NodeID) bool {
 	return n.Options.Arriving != nil && n.Options.Arriving(id)
+}
+
+// OnLoopback sets the function that receives what this node sends to itself. It comes before the first request.
+func (n *Node) OnLoopback(receive func(from ring.NodeID, m *wire.Message)) { n.receive = receive }
+
+// loopback delivers an object or its acknowledgement to this node, and reports whether it will arrive. A node can
+// lose a partition and get it back while its write waits. It may have dropped its copy in between, so it gets the
+// object like any other replica.
+func (n *Node) loopback(m *wire.Message) bool {
+	if !m.Kind.Replicates() && m.Kind != wire.ReplicateAck {
+		return false
+	}
+	encoded, own := wire.Append(nil, m), new(wire.Message)
+	if _, err := own.Decode(encoded); err != nil {
+		return false
+	}
+	return n.Tasks.Go(len(encoded), func() { n.receive(n.Options.Self, own) })
 }
