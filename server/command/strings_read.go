@@ -43,7 +43,7 @@ func replyBool(c *op.Call, yes bool) {
 
 func runGet(c *op.Call) { replyValue(c) }
 
-var opStrlen = &op.Op{Name: "strlen", Type: op.String, Outline: true, Run: runStrlen}
+var opStrlen = &op.Op{Name: "strlen", Type: op.String, WrongType: replyWrongType, Outline: true, Run: runStrlen}
 
 func runStrlen(c *op.Call) { replyInt(c, int64(textOf(c).size+c.Object.Omitted)) }
 

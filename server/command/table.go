@@ -144,7 +144,7 @@ func (t *Table) addOp(operation *op.Op) {
 			panic("two operations are named " + operation.Name)
 		}
 	}
-	if operation.Type != op.None {
+	if operation.Type != op.None && operation.WrongType == nil { // one that tables share has it already
 		operation.WrongType = replyWrongType
 	}
 	t.ops = append(t.ops, operation)
