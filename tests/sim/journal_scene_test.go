@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -197,4 +198,18 @@ func TestFailedNodeKeepsNoKey(t *testing.T) {
 			}).report(t)
 		})
 	}
+}
+
+// A second replica takes the lead for a branch, and inherits an entry that holds its key. The first replica could
+// finish that entry only with the lead, which the waiting branch keeps.
+func TestLeaderFinishesTheEntriesThatItInherits(t *testing.T) {
+	playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+		s.cut(s.a, s.c)
+		s.runFor(time.Second)
+		s.finish(s.add(s.a, s.x, s.x2))
+		next := s.add(s.c, s.z, s.x)
+		if s.finish(next); next.Outcome != Acknowledged || next.Done-next.At >= owner.Patience/2 {
+			s.fail("available", "%v", next)
+		}
+	}).report(t)
 }

@@ -112,6 +112,10 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 // leaderOf returns the replica that has the lead of a partition, or else its soft primary; 0 if there is none.
 func (c *Coordinator) leaderOf(r journalRequest) ring.NodeID {
 	v, p := c.node.View(), r.partition
+	// Operations that wait here for an entry keep the lead, so no other node could finish it.
+	if j := c.journalStates.At(v, p).open.Load(); j != nil && j.leads() && r.refusing != v.Self {
+		return v.Self
+	}
 	pos, refusing := c.node.LeadHolder(v, p, op.Quorum), v.ReplicaPosition(p, r.refusing)
 	if pos < 0 || pos == refusing {
 		usable, prompt, unknown := v.Survey(p)
