@@ -241,3 +241,27 @@ func TestJournalRules(t *testing.T) {
 		})
 	}
 }
+
+// A context removes an element that the same transaction has added. The entry has that element among its edits,
+// and is all that the next leader has.
+func TestEntryThatRemovesItsOwnElements(t *testing.T) {
+	long := strings.Repeat("x", 2000)
+	for length, commands := range map[string][][]string{
+		"hlen": {{"hset", "{x}k", "a", long, "b", long, "c", long}, {"hdel", "{x}k", "a"}},
+		"llen": {{"rpush", "{x}k", long, long, long}, {"lpop", "{x}k"}},
+		"xlen": slices.Repeat([][]string{{"xadd", "{x}k", "maxlen", "2", "*", "f", long}}, 3),
+	} {
+		t.Run(length, func(t *testing.T) {
+			playJournalScene(t, *fromSeed, 0, func(s *journalScene) {
+				s.holdVoteAnswer(func(int, *wire.Message) bool { return false })
+				s.pipelineAt(s.a, multi(append(commands, []string{"incrby", s.z, "0"})...)...)
+				s.runFor(noticed)
+				s.kill(s.a)
+				read := s.command(s.c, length, "{x}k")
+				if s.finish(read); read.Reply != ":2\r\n" {
+					s.fail("available", "%v", read)
+				}
+			}).report(t)
+		})
+	}
+}

@@ -10,12 +10,20 @@ func (c *Copy) Replay(edits vclock.Elements) {
 	c.load()
 	for len(edits) > 0 {
 		var key, object []byte
-		if key, object, edits = edits.Cut(); lives(object) {
+		if key, object, edits = edits.Cut(); lives(object) && !c.isPruned(key, object) {
 			c.store(key, object)
 		} else if c.find(&c.elements, key) != nil {
 			c.store(key, nil)
 		}
 	}
+}
+
+// isPruned reports whether a context of the head has removed an element. A part has such an edit if one
+// transaction has added the element and removed it.
+func (c *Copy) isPruned(key, object []byte) bool {
+	c.decode(&c.merged, object)
+	c.object.Collection.Prune(key, &c.merged)
+	return len(c.merged.Siblings) == 0
 }
 
 // Overwrite replaces all elements in some ranges by those that another replica has there.
