@@ -40,6 +40,13 @@ var fullOps = map[string]*op.Op{
 	"pop":   {Name: "pop", Write: true, Run: func(c *op.Call) { c.Collection(op.List).RemoveRange(0, 1) }},
 	"del":   {Name: "del", Write: true, Run: (*op.Call).Remove},
 	"get":   {Name: "get", Run: func(*op.Call) {}},
+	// hsetex makes a hash with one lasting field, and more expiring ones than one sweep removes.
+	"hsetex": {Name: "hsetex", Write: true, Run: func(c *op.Call) {
+		c.Collection(op.Hash).Put(nil, nil)
+		for i := range 60 {
+			c.Collection(op.Hash).PutUntil([]byte{byte(i)}, noise(fullValue), c.Now+1)
+		}
+	}},
 }
 
 func withReserve(disk *vfs.Mem) func(*Options) {

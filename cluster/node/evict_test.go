@@ -8,7 +8,7 @@ import (
 	"kvstore/storage/vfs"
 )
 
-// Expired values go although the disk has room, on one node and on several.
+// Expired values and fields go although the disk has room, on one node and on several.
 func TestExpiredValuesAreDropped(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(*testing.T) []*Node{
@@ -18,13 +18,16 @@ func TestExpiredValuesAreDropped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			nodes := open(t)
+			soon(t, "a hash", func() bool { _, err := nodes[0].runAtAll(t, "hsetex", "hash"); return err == nil })
 			nodes[0].eachKey(t, "setex")
 			soon(t, "a living key", func() bool { _, err := nodes[0].runAtAll(t, "set", "living"); return err == nil })
 			for _, n := range nodes {
 				soon(t, "the values to go", func() bool { return n.Cache().Stats().Bytes < 2*fullValue })
 			}
-			if found, err := nodes[0].runAtAll(t, "get", "living"); !found {
-				t.Errorf("the living key is not found: %v", err)
+			for _, key := range []string{"living", "hash"} {
+				if found, err := nodes[0].runAtAll(t, "get", key); !found {
+					t.Errorf("the key %q is not found: %v", key, err)
+				}
 			}
 		})
 	}

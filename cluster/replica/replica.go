@@ -325,8 +325,8 @@ func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 		r.deaths.noteRemovals(k.Token.Slot(), write)
 		if after != forever {
 			r.deaths.note(k.Token.Slot(), dot, kind, deadline)
-			r.space.noteDeadline(k.Token.Slot(), write, after)
 		}
+		r.space.noteDeadline(k.Token.Slot(), write, after)
 	}
 	if !repaired { // a damaged record counts as before
 		r.space.replace(k.Token.Slot(), s.key, s.raw, write)

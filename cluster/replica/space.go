@@ -55,8 +55,11 @@ func sizeOfDeleted(k, record []byte) int64 {
 	return sizeOfRecord(k, record)
 }
 
-// noteDeadline notes the end of a record's value.
+// noteDeadline notes the end of a record's value, or of its first field.
 func (p *space) noteDeadline(slot ring.Slot, record []byte, e expiry) {
+	if first := vclock.PeekFieldDeadline(record); first != 0 {
+		p.lower(slot, first)
+	}
 	if ends(e) && len(record) >= worthDropping {
 		p.lower(slot, max(int64(e), 1))
 	}
@@ -148,8 +151,8 @@ func (r *Replica) EndExpiredPass() {
 type ExpiredScan struct{ Read, Found int64 }
 
 // EachExpired passes fn batches of the keys of some slots that had expired at a time, and whose tombstones
-// would take less space. It reads only slots in which a value had expired at due. After an error it stops,
-// and the next call finds the same keys.
+// would take less space, and of the hashes with a field that had. It reads only slots in which a value had
+// expired at due. After an error it stops, and the next call finds the same keys.
 func (r *Replica) EachExpired(first, last ring.Slot, due, at hlc.Timestamp, sum *ExpiredScan, fn func([]Key) error) (err error) {
 	var batch []Key
 	var unfinished []ring.Slot // those of the batch
@@ -194,9 +197,13 @@ func (r *Replica) appendExpired(batch []Key, slot ring.Slot, from []byte, at hlc
 		}
 		sum.Read += int64(len(stored) + len(record))
 		_, kind, deadline, err := vclock.PeekNewest(record)
-		e := expiryOf(kind, deadline)
+		e, field := expiryOf(kind, deadline), vclock.PeekFieldDeadline(record)
+		mayExpire := ends(e) || field != 0
 		switch {
-		case err != nil || !ends(e) || len(record) < worthDropping:
+		case err != nil || !mayExpire || len(record) < worthDropping:
+		case vclock.Expired(field, at.Millis()):
+			r.space.lower(slot, at.Millis()) // a hash that ends just now gets no write that would note it again
+			fallthrough
 		case deadline < at.Millis() && o.Decode(record) == nil && Expired(&o, at):
 			if k, err := KeyOf(bytes.Clone(stored)); err == nil {
 				batch, sum.Found = append(batch, k), sum.Found+sizeOfRecord(stored, record)

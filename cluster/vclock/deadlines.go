@@ -86,3 +86,21 @@ func (o *Object) ElementsEnd() int64 {
 	}
 	return end
 }
+
+// PeekFieldDeadline returns the first deadline among the fields of an encoded object that shows a hash, or 0.
+// It needs only the Head.
+func PeekFieldDeadline(b []byte) int64 {
+	if len(b) <= headStart || b[0] != formExtended || Type(b[headStart]) != TypeHash {
+		return 0
+	}
+	f := fields{rest: b}
+	f.front()
+	f.take(8) // cleared
+	f.take(f.uvarint() * dotSize)
+	for range 4 { // expiry and replaced
+		f.uvarint()
+	}
+	var c Collection
+	c.decodeExtension(&f)
+	return c.Summary.Deadlines.First
+}

@@ -30,7 +30,8 @@
 // # Expired values
 //
 // A pass over the slots that have expired values replaces them by tombstones (expired.go). It needs all
-// members, because a tombstone would hide a write that only an absent node has.
+// members, because a tombstone would hide a write that only an absent node has. The same pass removes the
+// expired fields of hashes.
 //
 // All methods may be called concurrently.
 package evict

@@ -19,6 +19,10 @@ const (
 	// cheapPass bytes, and found less than a poorYield-th of them expired.
 	passRest, idleRest   = 2, 50
 	cheapPass, poorYield = 1 << 30, 16
+	// In a crowded cache, these replace expiredFor and the pause; see isCrowded.
+	crowdedFor, crowdedRest = 2 * time.Second, 20
+	// dropRounds bounds the writes of one pass to one hash, so that the pass reaches the other keys.
+	dropRounds = 256
 )
 
 // dropExpired replaces expired values by tombstones. It returns when the node ends.
@@ -36,6 +40,8 @@ func (e *Evictor) dropExpired() {
 			rest = min(passRest*took, time.Minute)
 		} else if last.Read > cheapPass && last.Found < last.Read/poorYield {
 			rest = idleRest * took
+		} else if e.isCrowded() {
+			rest = min(rest, crowdedRest*took)
 		}
 		if began := time.Now(); began.Sub(ended) >= rest {
 			last = e.pass(r, now, short)
@@ -48,11 +54,15 @@ func (e *Evictor) dropExpired() {
 func (e *Evictor) pass(r *ring.Ring, now time.Time, short bool) (sum replica.ExpiredScan) {
 	defer e.o.Replica.EndExpiredPass()
 	ago := func(d time.Duration) hlc.Timestamp { return hlc.FromTime(now.Add(-d)) }
+	leftFor := expiredFor
+	if e.isCrowded() {
+		leftFor = crowdedFor
+	}
 	for p := ring.Partition(0); int(p) < r.Q && e.o.Work.Err() == nil; p++ {
 		if !r.Holds(p, e.o.Self) {
 			continue
 		}
-		due, at := ago(lateFor), ago(expiredFor)
+		due, at := ago(lateFor), ago(leftFor)
 		if short {
 			due, at = ago(expiryMargin), ago(expiryMargin)
 		} else if e.isPrimary(r, p) {
@@ -72,10 +82,30 @@ func (e *Evictor) drop(r *ring.Ring, p ring.Partition, keys []replica.Key) error
 	if !e.o.Comparisons.OnlyAtReplicas(e.o.Work.Context(), r, p) {
 		return op.ErrNoQuorum
 	}
-	requests, args := make([]op.Request, len(keys)), [][]byte{[]byte(dropName)}
-	for i, k := range keys {
-		q := &requests[i]
-		q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, op.Levels{R: op.All, W: op.All}
+	args := [][]byte{[]byte(dropName)}
+	for round := 0; round < dropRounds && len(keys) > 0; round++ {
+		requests := make([]op.Request, len(keys))
+		for i, k := range keys {
+			q := &requests[i]
+			q.Op, q.DB, q.Key, q.Args, q.Levels = e.o.Ops[dropName], k.DB, k.Name, args, op.Levels{R: op.All, W: op.All}
+		}
+		if err := e.submit(requests); err != nil {
+			return err
+		}
+		var left []replica.Key
+		for i, k := range keys {
+			if string(requests[i].Out) == unfinished {
+				left = append(left, k)
+			}
+		}
+		keys = left
 	}
-	return e.submit(requests)
+	return nil
+}
+
+// isCrowded reports whether this node is a cache that is more than half full. What has expired must then go
+// before it makes the node evict living keys.
+func (e *Evictor) isCrowded() bool {
+	limit := e.own().Bytes
+	return limit > 0 && e.size().keys > limit/2
 }

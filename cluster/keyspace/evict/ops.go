@@ -22,6 +22,8 @@ const (
 	expiryMargin = time.Second
 	// evicted is the reply of an eviction that has deleted a living key.
 	evicted = ":1\r\n"
+	// unfinished is the reply of a drop that has left expired fields.
+	unfinished = "+more\r\n"
 )
 
 // Ops returns the operations that this package submits. Both depend on the value, so they spare a key that
@@ -29,11 +31,17 @@ const (
 func Ops() []*op.Op {
 	return []*op.Op{
 		{Name: evictName, Write: true, Protocol: since, Run: runEvict},
-		{Name: dropName, Write: true, Protocol: since, Run: func(c *op.Call) {
-			if hasExpired(c) {
-				c.Remove()
-			}
-		}},
+		{Name: dropName, Write: true, Protocol: since, Run: runDrop},
+	}
+}
+
+// runDrop removes an expired value, or some expired fields.
+func runDrop(c *op.Call) {
+	switch {
+	case hasExpired(c):
+		c.Remove()
+	case c.Type() == op.Hash && c.SweepFields(c.Now-expiryMargin.Milliseconds()):
+		c.Out = append(c.Out, unfinished...)
 	}
 }
 

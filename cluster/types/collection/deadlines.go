@@ -9,7 +9,7 @@ import (
 )
 
 // expiry is what a copy knows about the fields whose deadlines have passed. Commands do not see them. They
-// stay in the tree until RemoveExpired, so that replicas remain equal although their clocks differ.
+// stay in the tree until RemoveExpired or Sweep, so that replicas remain equal although their clocks differ.
 type expiry struct {
 	now     int64 // Unix milliseconds; 0 shows all fields
 	counted bool  // expired is up to date
@@ -199,10 +199,27 @@ func (c *Copy) RemoveExpired() bool {
 		c.Clear()
 		return true
 	}
+	c.removeEarliest(min(c.hidden(), removedPerWrite))
+	return true
+}
+
+// One sweep removes about so many fields or bytes, which holds the key for a few milliseconds.
+const sweptFields, sweptBytes = 1024, 1 << 20
+
+// Sweep is an edit that only removes expired fields. It reports whether it has left some.
+func (c *Copy) Sweep() (more bool) {
+	if c.hidden() == 0 || c.superseded.Time != 0 {
+		return false
+	}
+	c.removeEarliest(min(c.hidden(), sweptFields, 1+sweptBytes*c.summary.Len()/c.summary.Bytes))
+	return c.hidden() > 0
+}
+
+// removeEarliest removes the n fields with the earliest deadlines.
+func (c *Copy) removeEarliest(n int) {
 	names := make([][]byte, 0, removedPerWrite)
-	c.byDeadline(0, min(c.hidden(), removedPerWrite), func(_ int64, name []byte) { names = append(names, c.keep(name)) })
+	c.byDeadline(0, n, func(_ int64, name []byte) { names = append(names, c.keep(name)) })
 	for _, name := range names {
 		c.remove(c.lookUp(name))
 	}
-	return true
 }
