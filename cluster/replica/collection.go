@@ -126,7 +126,7 @@ func (r *Replica) Collection(s *Scratch, k Key, o *vclock.Object, w collection.W
 	}
 	if s.opened != o {
 		s.opened, s.work.pages = o, pageReader{r: r, token: k.Token, from: s.snapshot, block: s.MayBlock, key: s.work.pages.key}
-		env := collection.Env{Pages: &s.work.pages, Writer: w, Flushed: r.flushed.of(k.DB), Collected: r.collected(k.Token)}
+		env := collection.Env{Pages: &s.work.pages, Writer: w, Tallies: &r.tallies, Flushed: r.flushed.of(k.DB), Collected: r.collected(k.Token)}
 		if r.observed.stores.Load() {
 			s.work.key, env.Watcher = k, s.work
 		}

@@ -10,6 +10,7 @@ import (
 
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 )
@@ -139,6 +140,7 @@ type Replica struct {
 	format     Format           // may be nil
 	terms      *term.Table      // may be nil
 	sessions   sessions
+	tallies    collection.Tallies
 	broken     broken
 	swept      atomic.Bool                      // no tree is obsolete
 	onBypass   func(ring.Token) (stored func()) // may be nil

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"math"
 	"slices"
 	"strconv"
@@ -22,7 +21,7 @@ func (f streamFamily) groupCommands() []*Command {
 		),
 		f.op("xack key group id ...", "5.0.0", fastWrite, keyUpdated, runXAck, "Acknowledges pending entries."),
 		f.op("xpending key group [[IDLE milliseconds] first last count [consumer]]", "5.0.0", ReadOnly, keyRead, runXPending,
-			"Returns the pending entries of a group, or a summary, for which it reads them all.").random(),
+			"Returns the pending entries of a group, or a summary.").random(),
 		f.op("xclaim key group consumer min-idle-time id ... [IDLE milliseconds] [TIME unix-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]",
 			"5.0.0", fastWrite, keyUpdated, runXClaim, "Gives pending entries to another consumer.").random(),
 		f.op("xautoclaim key group consumer min-idle-time first [COUNT count] [JUSTID]", "6.2.0", fastWrite, keyReduced, runXAutoClaim,
@@ -209,13 +208,18 @@ func runXPending(c streamCall) {
 		return
 	}
 	var found []stream.Pending
-	for p := range g.Pending(first) {
+	var wanted stream.Filter
+	if len(rest) > 3 {
+		wanted = stream.OwnedBy(rest[3])
+	}
+	if idle > 0 {
+		wanted = wanted.Until(c.Now - int64(idle))
+	}
+	for p := range g.PendingWhere(first, wanted) {
 		if len(found) >= count || last.Less(p.ID) {
 			break
 		}
-		if c.hasWaited(p, idle) && (len(rest) == 3 || bytes.Equal(p.Consumer, rest[3])) {
-			found = append(found, p)
-		}
+		found = append(found, p)
 	}
 	c.array(len(found))
 	for _, p := range found {
@@ -391,7 +395,7 @@ func runXAutoClaim(call streamCall) {
 	}
 	var next stream.ID
 	attempts, last := attemptsEach*min(count, replyBudget(count).Entries), stream.ID{}
-	for p := range c.group.PendingWhileEditing(from) {
+	for p := range c.group.PendingWhileEditing(from, nil) {
 		if isOver := attempts <= 0 || len(c.claimed)+len(c.removed) >= count || !c.hasRoom(); isOver && p.ID != last {
 			next = p.ID
 			break

@@ -1,9 +1,7 @@
 package command
 
 import (
-	"bytes"
 	"math"
-	"slices"
 
 	"github.com/tidwall/redcon"
 
@@ -108,24 +106,22 @@ func describeFully(c streamCall, s stream.Stream, count int) {
 		c.beginNamed(7, g.Name)
 		describeProgress(c, g)
 		consumers := g.Consumers()
-		first, owned := []stream.Pending(nil), make([][]stream.Pending, len(consumers))
-		for p := range g.Pending(stream.ID{}) {
-			if len(first) < count {
-				first = append(first, p)
+		first := func(wanted stream.Filter) (some []stream.Pending) {
+			for p := range g.PendingWhere(stream.ID{}, wanted) {
+				if some = append(some, p); len(some) == count {
+					break
+				}
 			}
-			i, _ := slices.BinarySearchFunc(consumers, p.Consumer, func(o stream.Consumer, name []byte) int { return bytes.Compare(o.Name, name) })
-			if len(owned[i]) < count {
-				owned[i] = append(owned[i], p)
-			}
+			return some
 		}
-		describePending(c, g.PendingLen(), first, true)
+		describePending(c, g.PendingLen(), first(nil), true)
 		c.label("consumers")
 		c.array(len(consumers))
-		for i, o := range consumers {
+		for _, o := range consumers {
 			c.beginNamed(5, o.Name)
 			c.namedNumber("seen-time", o.Seen)
 			c.namedNumber("active-time", o.Active)
-			describePending(c, o.Pending, owned[i], false)
+			describePending(c, o.Pending, first(stream.OwnedBy(o.Name)), false)
 		}
 	}
 }

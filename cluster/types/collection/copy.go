@@ -31,6 +31,7 @@ type Env struct {
 	Pages     Pages         // may be nil if the object is not paged
 	Writer    Writer        // may be nil if no command edits the copy
 	Watcher   Watcher       // may be nil
+	Tallies   *Tallies      // may be nil
 	Flushed   hlc.Timestamp // elements from at or before this time do not exist
 	Collected hlc.Timestamp // the horizon: removals from at or before it are forgotten
 }

@@ -132,7 +132,7 @@ func (g *Group) yieldItems(after Item, yield func(Item) bool) bool {
 	if after.Kind < PendingItem {
 		consumers := g.Consumers()
 		if len(late) > 0 {
-			consumers = withConsumer(consumers, []byte(Unassigned), 0)
+			consumers = withConsumer(consumers, []byte(Unassigned), 0, len(late))
 		}
 		for _, c := range consumers {
 			isNew := after.Kind < ConsumerItem || bytes.Compare(c.Name, after.Consumer) > 0

@@ -113,7 +113,7 @@ func (w *world) claim(s Stream, crashes bool) {
 		return
 	}
 	var got []Entry
-	for p := range g.PendingWhileEditing(ID{}) {
+	for p := range g.PendingWhileEditing(ID{}, nil) {
 		switch e, fate := g.Entry(p); fate {
 		case Present:
 			g.PutPending(p)

@@ -20,6 +20,7 @@ type node struct {
 	head           []byte
 	pages          map[[2]uint64][]byte
 	reads          int // of pages
+	tallies        collection.Tallies
 	copy           collection.Copy
 	object         vclock.Object
 }
@@ -56,7 +57,7 @@ func (n *node) load() *vclock.Object {
 
 // with runs fn on the working copy of o, and stores that if fn returns true.
 func (n *node) with(o *vclock.Object, fn func(c *collection.Copy) bool) {
-	n.copy.Open(o, collection.Env{Pages: n, Writer: n, Collected: n.horizon})
+	n.copy.Open(o, collection.Env{Pages: n, Writer: n, Tallies: &n.tallies, Collected: n.horizon})
 	n.must(collection.Try(func() {
 		if !fn(&n.copy) {
 			return

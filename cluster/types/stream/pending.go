@@ -67,35 +67,33 @@ func (g *Group) PutConsumer(c Consumer) {
 	g.s.c.Write(key, appendNumbers(key[len(key):], c.Seen, c.Active))
 }
 
-// Consumers returns the consumers in the order of their names. It walks the pending entries. The owner of one
-// is a consumer, even if another node has removed it at the same time.
+// Consumers returns the consumers in the order of their names. The owner of a pending entry is a consumer, even
+// if another node has removed it at the same time.
 func (g *Group) Consumers() (all []Consumer) {
 	for e := range g.elements(vclock.StreamConsumers, nil) {
 		all = append(all, consumerOf(e))
 	}
-	for p := range g.Pending(ID{}) {
-		all = withConsumer(all, p.Consumer, p.Time)
+	for owner, share := range g.s.c.Tally(g.labeled(nil)) {
+		all = withConsumer(all, []byte(owner), share.Least, share.Count)
 	}
 	return all
 }
 
-// withConsumer counts a pending entry for one of the sorted consumers, which it adds if necessary.
-func withConsumer(all []Consumer, name []byte, seen int64) []Consumer {
+// withConsumer counts pending entries for one of the sorted consumers, which it adds if necessary.
+func withConsumer(all []Consumer, name []byte, seen int64, pending int) []Consumer {
 	i, found := slices.BinarySearchFunc(all, name, func(c Consumer, name []byte) int { return bytes.Compare(c.Name, name) })
 	if !found {
 		all = slices.Insert(all, i, Consumer{Name: name, Seen: seen, Active: seen})
 	}
-	all[i].Pending++
+	all[i].Pending += pending
 	return all
 }
 
 // DeleteConsumer removes a consumer. It returns the number of its pending entries, which go with it.
 func (g *Group) DeleteConsumer(name []byte) (pending int) {
 	var keys [][]byte
-	for p := range g.Pending(ID{}) {
-		if bytes.Equal(p.Consumer, name) {
-			keys = append(keys, p.key)
-		}
+	for p := range g.PendingWhere(ID{}, OwnedBy(name)) {
+		keys = append(keys, p.key)
 	}
 	for _, key := range keys {
 		g.s.c.Delete(key)
@@ -140,24 +138,21 @@ func (g *Group) pendingKey(id ID) []byte {
 }
 
 // Pending yields the pending entries from an ID on. The loop must not edit the stream.
-func (g *Group) Pending(from ID) iter.Seq[Pending] {
-	return func(yield func(Pending) bool) {
-		for e := range g.elements(vclock.StreamPending, appendID(nil, from)) {
-			if !yield(pendingOf(e)) {
-				return
-			}
-		}
-	}
+func (g *Group) Pending(from ID) iter.Seq[Pending] { return g.PendingWhere(from, nil) }
+
+// PendingWhere is Pending for the entries that a filter wants.
+func (g *Group) PendingWhere(from ID, f Filter) iter.Seq[Pending] {
+	return g.filtered(appendID(nil, from), f)
 }
 
-// PendingWhileEditing is Pending for a loop that edits the entries which it has got.
-func (g *Group) PendingWhileEditing(from ID) iter.Seq[Pending] {
+// PendingWhileEditing is PendingWhere for a loop that edits the entries which it has got.
+func (g *Group) PendingWhileEditing(from ID, f Filter) iter.Seq[Pending] {
 	const few = 32
 	return func(yield func(Pending) bool) {
 		batch := make([]Pending, 0, few)
 		for next := appendID(nil, from); ; batch = batch[:0] {
-			for e := range g.elements(vclock.StreamPending, next) {
-				if batch = append(batch, pendingOf(e)); len(batch) == few {
+			for p := range g.filtered(next, f) {
+				if batch = append(batch, p); len(batch) == few {
 					break
 				}
 			}
@@ -263,8 +258,8 @@ func (g *Group) Entry(p Pending) (Entry, Fate) {
 // Redeliver returns a consumer's pending entries after an ID, and counts the deliveries. An entry that was
 // removed has no fields.
 func (g *Group) Redeliver(consumer []byte, after ID, now int64, b Budget) (entries []Entry) {
-	for p := range g.PendingWhileEditing(after) {
-		if p.ID == after || !bytes.Equal(p.Consumer, consumer) {
+	for p := range g.PendingWhileEditing(after, OwnedBy(consumer)) {
+		if p.ID == after {
 			continue
 		}
 		e, fate := g.Entry(p)
