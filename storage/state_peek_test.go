@@ -40,3 +40,31 @@ func TestPeek(t *testing.T) {
 	step("long again", set('c'), 'c')
 	step("in a deleted range", db.DropRange(key, []byte("l")), 0)
 }
+
+func TestPeekAt(t *testing.T) {
+	db, err := Open("/db", Options{FS: vfs.NewMem(), MemtableSize: 8 << 20, CacheSize: 8 << 20})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	values := map[string][]byte{"a": bytes.Repeat([]byte("1234567"), 50_000), "b": bytes.Repeat([]byte("abcde"), 60_000)}
+	step := func(what string, found bool, do func(key, value []byte) error) {
+		t.Helper()
+		for key, value := range values {
+			if err := do([]byte(key), value); err != nil {
+				t.Fatal(err)
+			}
+			for _, from := range []int{0, cachedPart - 5, len(value) - 10} {
+				got, length := db.PeekAt(nil, []byte(key), len(value)-from, 10)
+				if found != (length > 0) || found && !bytes.Equal(got[peekSize:], value[from:from+10]) {
+					t.Errorf("%s: %s has %q at %d", what, key, got[min(len(got), peekSize):], from)
+				}
+			}
+		}
+	}
+	read := func(key, _ []byte) error { _, _, err := db.Get(nil, key); return err }
+	step("in the memtable", true, func(key, value []byte) error { _, err := db.Set(key, value); return err })
+	step("in a table", false, func(_, _ []byte) error { return db.Flush() })
+	step("after a read", false, read)
+	step("after a miss and a read", true, read)
+}

@@ -42,7 +42,8 @@ type Call struct {
 	delta       int64
 	context     *vclock.Context
 
-	shown  Type // of a key that holds a collection, else None
+	shown  Type  // of a key that holds a collection, else None
+	sliced int32 // bytes that Slice has fetched
 	opener Opener
 	copy   *collection.Copy // nil until the operation asks for it
 	rest   *Emission        // takes what Emit leaves; nil if the reply has to be whole

@@ -31,7 +31,8 @@ type Op struct {
 	WrongType func(c *Call)
 	// Elements says that the operation works on the elements of a collection, which merge one by one.
 	Elements bool
-	// Outline says that a read needs no bytes of a string. Value may then lack Object.Omitted of them.
+	// Outline says that a read needs few bytes of a string, or none. Value may then lack Object.Omitted of them;
+	// see Call.Slice.
 	Outline bool
 }
 

@@ -1,8 +1,13 @@
 package replica
 
-// Peeker is a Store that has the beginnings of some long records in memory; see storage.DB.Peek.
+import (
+	"kvstore/cluster/vclock"
+	"kvstore/storage/key"
+)
+
+// Peeker is a Store that has the beginnings of some long records in memory; see storage.DB.PeekAt.
 type Peeker interface {
-	Peek(dst, key []byte) (first []byte, length int)
+	PeekAt(dst, key []byte, beforeEnd, n int) (both []byte, length int)
 }
 
 // TryOutline follows a TryRead that was not ready. It reports whether the key holds one long string, and s now
@@ -13,8 +18,19 @@ func (r *Replica) TryOutline(s *Scratch, k Key) bool {
 		return false
 	}
 	var length int
-	if s.stored, length = store.Peek(s.stored[:0], s.key); length == 0 || !s.Object.DecodeOutline(s.stored, length) {
+	if s.stored, length = store.PeekAt(s.stored[:0], s.key, 0, 0); length == 0 || !s.Object.DecodeOutline(s.stored, length) {
 		return false
 	}
 	return s.Object.NewestDot().Time > r.flushed.of(k.DB) && !r.deadHere(k.Token, &s.Object)
+}
+
+// ReadOmitted returns n bytes of the string of an outline, which begin so far before its end. It returns a *Wait
+// if memory lacks them, or if the key has changed.
+func (r *Replica) ReadOmitted(k Key, outline *vclock.Object, beforeEnd, n int) ([]byte, error) {
+	both, length := r.store.(Peeker).PeekAt(nil, key.AppendUser(nil, uint64(k.Token), k.DB, k.Name), beforeEnd, n)
+	var now vclock.Object
+	if length == 0 || !now.DecodeOutline(both[:len(both)-n], length) || now.NewestDot() != outline.NewestDot() {
+		return nil, new(Wait)
+	}
+	return both[len(both)-n:], nil
 }

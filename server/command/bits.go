@@ -23,7 +23,7 @@ func bitCommands() []*Command {
 	combine := ranges.atomic("bitop AND|OR|XOR|NOT destination key ...", "2.6.0", grows, []KeySpec{keyAt(2, keyReplaced), keysFrom(3, keyRead)}, runBitOp,
 		"Combines strings bit by bit, and stores the result.")
 	combine.WaitOps = []*op.Op{opPackBits, opStoreBits}
-	return []*Command{
+	commands := []*Command{
 		f.op("setbit key offset value", "2.2.0", grows, keyUpdated|KeyAccess, runSetBit, "Changes a bit, and returns its old value. Bits that are set concurrently all hold."),
 		f.op("getbit key offset", "2.2.0", fastRead, keyRead, runGetBit, "Returns a bit."),
 		ranges.op("bitcount key [start end [BYTE|BIT]]", "2.6.0", ReadOnly, keyRead, runBitCount, "Counts the bits that are 1."),
@@ -31,6 +31,12 @@ func bitCommands() []*Command {
 		f.op("bitfield_ro key ["+get+"] ...", "6.0.0", fastRead, keyRead, bitFields(false), "Is `BITFIELD` with only `GET`."),
 		fields, combine,
 	}
+	for _, c := range commands {
+		if !c.Writes() {
+			c.Op.Outline = true
+		}
+	}
+	return commands
 }
 
 const textBitOffset = "ERR bit offset is not an integer or out of range"

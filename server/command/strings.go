@@ -17,7 +17,7 @@ func stringCommands() []*Command {
 
 // readCommands returns the commands that return a value or a part of it.
 func readCommands() []*Command {
-	getRange := &op.Op{Name: "getrange", Run: runGetRange}
+	getRange := &op.Op{Name: "getrange", Outline: true, Run: runGetRange}
 	return []*Command{
 		oneKey(KeyRO|KeyAccess, &Command{
 			Name: "get", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",

@@ -45,7 +45,7 @@ func runGet(c *op.Call) { replyValue(c) }
 
 var opStrlen = &op.Op{Name: "strlen", Type: op.String, WrongType: replyWrongType, Outline: true, Run: runStrlen}
 
-func runStrlen(c *op.Call) { replyInt(c, int64(textOf(c).size+c.Object.Omitted)) }
+func runStrlen(c *op.Call) { replyInt(c, int64(textOf(c).size)) }
 
 func runGetDel(c *op.Call) {
 	replyValue(c)

@@ -37,7 +37,7 @@ func textOf(c *op.Call) text {
 	if col := c.Chunked(); col != nil {
 		return text{c: c, chunks: col, size: col.TextLen()}
 	}
-	return text{c: c, plain: c.Value, size: len(c.Value)}
+	return text{c: c, plain: c.Value, size: c.ValueLen()}
 }
 
 // pieces iterates over the bytes from one offset up to another, each piece with its offset. The bytes between
@@ -47,10 +47,19 @@ func (t *text) pieces(from, to int) iter.Seq2[int, []byte] {
 		return t.chunks.Pieces(from, to)
 	}
 	return func(yield func(int, []byte) bool) {
-		if to = min(to, t.size); from < to {
-			yield(from, t.plain[from:to])
+		const step = 16 * collection.ChunkSize // so that a search fetches little more than it needs
+		for to = min(to, t.size); from < to && yield(from, t.slice(from, min(from+step, to))); {
+			from += step
 		}
 	}
+}
+
+// slice returns bytes of a plain string.
+func (t *text) slice(from, to int) []byte {
+	if t.copied {
+		return t.plain[from:to]
+	}
+	return t.c.Slice(from, to)
 }
 
 // read fills a buffer of zeros with the bytes from an offset on.
@@ -63,7 +72,7 @@ func (t *text) read(at int, into []byte) {
 // reply replies with the bytes from one offset up to another. Nothing may follow it.
 func (t *text) reply(from, to int) {
 	if t.chunks == nil {
-		t.c.Out = resp.AppendBulk(t.c.Out, t.plain[from:to])
+		t.c.Out = resp.AppendBulk(t.c.Out, t.slice(from, to))
 		return
 	}
 	t.c.Out = append(strconv.AppendInt(append(t.c.Out, '$'), int64(to-from), 10), "\r\n"...)

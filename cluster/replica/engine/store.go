@@ -40,8 +40,10 @@ func (s Store) TryGet(dst, key []byte) (value []byte, found, ready bool, err err
 	return value, found, ready, Error(err)
 }
 
-// Peek implements replica.Peeker.
-func (s Store) Peek(dst, key []byte) ([]byte, int) { return s.DB.Peek(dst, key) }
+// PeekAt implements replica.Peeker.
+func (s Store) PeekAt(dst, key []byte, beforeEnd, n int) ([]byte, int) {
+	return s.DB.PeekAt(dst, key, beforeEnd, n)
+}
 
 // Prefetch implements replica.Prefetcher.
 func (s Store) Prefetch(tokens []uint64) { s.DB.Prefetch(tokens) }
