@@ -242,7 +242,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 		r.Err = s.client.OpenMulti(s.server.table).Watch(r.Out, r.Err)
 		r.Out = redcon.AppendOK(r.Out[:0])
 	case t.cmd.Isolated && t.runsKeyByKey(args):
-		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.client.Single, Sender: &s.presence}) {
+		if t.onWorker(t.cmd, copyArgs(args), command.Session{DB: t.header[0], Proto: t.header[1], Single: s.client.Single, Sender: &s.presence, InBatches: true}) {
 			return false
 		}
 	}
@@ -263,10 +263,10 @@ func (t *transaction) mayRepeat(args [][]byte) bool {
 // runsKeyByKey reports whether an Isolated command runs again without a transaction. Other replicas can
 // answer a read where the soft primary has failed, but they may show a part of a transaction.
 func (t *transaction) runsKeyByKey(args [][]byte) bool {
-	if t.request.Err == nil {
-		return command.NeedsBatches(t.request.Out)
+	if t.cmd.Writes() {
+		return t.cmd.NeedsBatches(t.request.Out, t.request.Err)
 	}
-	return !t.cmd.Writes() && !t.session.isLinearizable(t.cmd, args, t.request.Levels)
+	return t.request.Err != nil && !t.session.isLinearizable(t.cmd, args, t.request.Levels)
 }
 
 // onWorker has a worker run a command, with a copy of the session. It returns false if too many wait.

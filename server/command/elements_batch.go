@@ -57,14 +57,15 @@ func parseIntPair(pair []byte) (a, b int) {
 var opPackBatch = &op.Op{Name: "elements-batch", Run: packBatch}
 
 func packBatch(c *op.Call) {
-	if !c.Type().IsCollection() {
+	kind := copiedType(c)
+	if !kind.IsCollection() {
 		return
 	}
 	from, n := parseIntPair(c.Args[0])
-	col := c.Collection(c.Type())
+	col := c.Collection(kind)
 	col.SetTime(0) // a field that expires between two batches must not shift the others
-	p := packedFor(c.Type(), col)
-	for e := range copied(c.Type(), col, from, min(n, batchElements), c.Args[len(c.Args)-1]) {
+	p := packedFor(kind, col)
+	for e := range copied(kind, col, from, min(n, batchElements), c.Args[len(c.Args)-1]) {
 		if p = p.add(e); len(p) >= batchBytes {
 			break
 		}

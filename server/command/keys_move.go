@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/resp"
+	"kvstore/storage/budget"
 	"kvstore/storage/pieces"
 )
 
@@ -22,7 +23,7 @@ import (
 // the rename. If the node fails in between, both keys exist. A value is never lost.
 type mover struct {
 	// fetch returns the value and deadline of a key. It is declared as a write, though it writes
-	// nothing, so that it runs on the key's soft primary.
+	// nothing, so that it runs on the key's soft primary. A second argument asks for batches.
 	fetch *op.Op
 	// store writes a value with a deadline: event value deadline [nx].
 	store *op.Op
@@ -61,7 +62,11 @@ func appendFetched(dst []byte, c *op.Call) []byte {
 	}
 	if t := copiedType(c); t.IsCollection() {
 		head := binary.BigEndian.AppendUint64(nil, uint64(c.Deadline)|fetchedElements)
-		packRange(c, t, 0, c.Collection(t).Len())
+		if len(c.Args) > 1 && isWorthBatches(c.Collection(t)) {
+			replyError(c, textResultTooLarge)
+		} else {
+			packRange(c, t, 0, c.Collection(t).Len())
+		}
 		return pieces.Append(binary.BigEndian.AppendUint64(head, c.Object.Digest()), c.Out)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Deadline))
@@ -92,8 +97,15 @@ func runFetch(c *op.Call) {
 
 // fetchSource returns the data of the key Args[1].
 func (m *mover) fetchSource(ctx context.Context, c *Ctx) ([]byte, error) {
-	fetched, err := c.Do(ctx, m.fetch, c.Session.DB, c.Args[1], []byte(m.fetch.Name))
-	return fetched, cmp.Or(err, copyRefusal(fetched))
+	args := [][]byte{[]byte(m.fetch.Name)}
+	if c.Session.InBatches {
+		args = append(args, []byte("batches"))
+	}
+	fetched, err := c.Do(ctx, m.fetch, c.Session.DB, c.Args[1], args...)
+	if err = cmp.Or(err, copyRefusal(fetched)); c.Session.InBatches && len(fetched) > 0 && !isTooLarge(fetched) {
+		err = cmp.Or(err, budget.ErrShort)
+	}
+	return fetched, err
 }
 
 func putElements(c *op.Call, elements []byte, deadline int64) {

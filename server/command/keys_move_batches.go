@@ -7,8 +7,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/types/collection"
+	"kvstore/storage/budget"
 )
 
 // A collection that is too large for a transaction is copied in batches, each a write of its own. Other
@@ -19,12 +22,30 @@ const textNeedsBatches = "a collection above 128 MiB cannot be copied within a t
 
 var (
 	errNeedsBatches     = errors.New(textNeedsBatches)
-	errLargeDestination = errors.New("a collection above 128 MiB cannot replace a key; delete the destination first")
+	errLargeDestination = errors.New("a collection above 128 MiB cannot replace a key, nor can one that exceeds the memory budget; delete the destination first")
 	errCopyDisturbed    = errors.New("one of the keys has changed")
 )
 
-// NeedsBatches reports whether the reply of an Isolated command asks to run it without a transaction.
-func NeedsBatches(reply []byte) bool { return string(reply) == "-ERR "+textNeedsBatches+"\r\n" }
+// NeedsBatches reports whether the outcome of an Isolated command asks to run it without a transaction, with
+// Session.InBatches. What fits into memory depends on the elements and on each node, so only an attempt tells.
+func (c *Command) NeedsBatches(reply []byte, err error) bool {
+	if !slices.Contains(c.WaitOps, opFetchBatch) {
+		return false
+	}
+	if err != nil {
+		reply = AppendError(nil, err)
+	}
+	says := func(why error) bool { return bytes.Contains(reply, []byte(why.Error())) }
+	isTooMuch := says(errNeedsBatches) || says(budget.ErrShort) || says(budget.ErrTooLarge)
+	return isTooMuch && !bytes.HasPrefix(reply, []byte("-TIMEOUT"))
+}
+
+// isWorthBatches reports whether a lack of memory may be due to the size of a collection. The copy of a smaller
+// one stays atomic, and fails until other requests have ended.
+func isWorthBatches(col *collection.Copy) bool {
+	const share = 32
+	return col.Len() > 1 && int64(col.Bytes()) > budget.Room()/share
+}
 
 // isTooLarge reports whether fetched data has an error in place of its elements.
 func isTooLarge(fetched []byte) bool {
@@ -47,7 +68,7 @@ var opStoreBatch = &op.Op{Name: "move-store-batch", Write: true, Run: func(c *op
 	switch {
 	case !c.Exists && (length == 0 || batch.hasDeadlines()): // fields that expire change the length
 		batch.replace(c)
-	case c.Type() == batch.kind() && (c.Collection(batch.kind()).Len() == length || length > 0 && batch.hasDeadlines()):
+	case copiedType(c) == batch.kind() && (c.Collection(batch.kind()).Len() == length || length > 0 && batch.hasDeadlines()):
 		batch.addTo(c.Collection(batch.kind()))
 	default:
 		replyBool(c, false)

@@ -2,11 +2,13 @@ package command
 
 import (
 	"errors"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 
 	"kvstore/cluster/op"
+	"kvstore/storage/budget"
 )
 
 func TestCopyInBatches(t *testing.T) {
@@ -56,4 +58,31 @@ func TestCopyInBatchesWhileFieldsExpire(t *testing.T) {
 	if copied, err := putBatches(t.Context(), ctx, "copy_to", 0, []byte("to"), fetched, false); !copied || c.do("HGETALL", "to") != c.do("HGETALL", "from") {
 		t.Errorf("copied: %v, %v; %s fields", copied, err, c.do("HLEN", "to"))
 	}
+}
+
+// A copy that lacks memory goes on in batches, but a small one never gives up its transaction.
+func TestCopyBeyondTheBudget(t *testing.T) {
+	c := newFakeClient(t)
+	for _, name := range []string{"rename", "renamenx", "copy", "move", "msetnx"} {
+		cmd, want := c.env.Table.Lookup([]byte(name)), name != "msetnx"
+		if cmd.NeedsBatches(nil, budget.ErrShort) != want || cmd.NeedsBatches(AppendError(nil, budget.ErrTooLarge), nil) != want {
+			t.Errorf("%s: want batches: %v", name, want)
+		}
+		if cmd.NeedsBatches(appendPartial(nil, budget.ErrShort), nil) {
+			t.Errorf("%s runs again although it may have written", name)
+		}
+	}
+	runtime.GC()
+	used, _ := budget.Heap()
+	room := used + 100<<20
+	long := strings.Repeat("x", int(room/60))
+	c.do("RPUSH", "large", long, long)
+	c.do("RPUSH", "small", "a", "b")
+	budget.Set(func() int64 { return room })
+	defer budget.Set(nil)
+	c.session.InBatches = true
+	c.script(`
+		RENAME large to => +OK
+		LLEN to => :2
+		RENAME small other => ` + oneLine(string(AppendError(nil, budget.ErrShort))))
 }
