@@ -102,6 +102,16 @@ func (c *Command) replacedBy(since, other string) *Command {
 	return c
 }
 
+// Complexities beside the usual one. TestCostsAreAsDocumented holds each command to its own.
+const (
+	costOfAll     = "O(N) in the number of elements"
+	costOfSorting = "O(N log N) in the number of elements"
+	costOfSearch  = "O(N) in the items up to the last match"
+	costOfValue   = "O(N) in the length of the value"
+)
+
+func (c *Command) costing(complexity string) *Command { c.Complexity = complexity; return c }
+
 func (c *Command) unordered() *Command { c.Tips = []string{"nondeterministic_output_order"}; return c }
 func (c *Command) random() *Command    { c.Tips = []string{"nondeterministic_output"}; return c }
 

@@ -28,6 +28,7 @@ type fakeNode struct {
 	writes  int // number of changes
 	fail    func(r *op.Request) error
 	scanErr error
+	records *countedRecords // replaces objects if it is set
 }
 
 type fakeKey struct {
@@ -59,6 +60,9 @@ func (n *fakeNode) run(r *op.Request) []byte {
 	}
 	key, args := sent(r)
 	c := op.Call{Args: args, Key: key, DB: r.DB, Proto: r.Proto, MaxValue: op.DefaultMaxValue}
+	if n.records != nil {
+		return n.records.run(r.Op, k, &op.Run{Call: c})
+	}
 	before := n.clock
 	if err := op.RunOn(r.Op, &c, o, n.now, n.nextDot); err != nil {
 		panic(err)
@@ -90,6 +94,7 @@ func (x fakeTx) Do(steps []op.Step) error {
 
 func (fakeTx) Detached() bool           { return true }
 func (fakeTx) Detach() error            { return nil }
+func (fakeTx) CommitLast(uint8, []byte) {}
 func (fakeTx) Discard()                 {}
 func (fakeTx) Context() context.Context { return context.Background() }
 

@@ -27,9 +27,9 @@ func hashCommands() []*Command {
 		f.op("hexists key field", "2.0.0", fastRead, KeyRO, lookUpOne(replyHasName), "Returns 1 if a field exists."),
 		f.op("hstrlen key field", "3.2.0", fastRead, KeyRO, lookUpOne(replyFieldLength), "Returns the bytes in the value of a field."),
 		f.op("hlen key", "2.0.0", fastRead, KeyRO, runLength, "Counts the fields."),
-		f.op("hgetall key", "2.0.0", ReadOnly, keyRead, runHGetAll, "Returns each field with its value.").unordered(),
-		f.op("hkeys key", "2.0.0", ReadOnly, keyRead, listFields(asName), "Returns the name of each field.").unordered(),
-		f.op("hvals key", "2.0.0", ReadOnly, keyRead, listFields(asValue), "Returns the value of each field.").unordered(),
+		f.op("hgetall key", "2.0.0", ReadOnly, keyRead, runHGetAll, "Returns each field with its value.").costing(costOfAll).unordered(),
+		f.op("hkeys key", "2.0.0", ReadOnly, keyRead, listFields(asName), "Returns the name of each field.").costing(costOfAll).unordered(),
+		f.op("hvals key", "2.0.0", ReadOnly, keyRead, listFields(asValue), "Returns the value of each field.").costing(costOfAll).unordered(),
 		f.op("hrandfield key [count [WITHVALUES]]", "6.2.0", ReadOnly, keyRead, pickRandom("withvalues"), "Picks fields at random. A negative count, down to -1048576, allows repetitions.").random(),
 		f.op("hscan key cursor [MATCH pattern] [COUNT count] [NOVALUES]", "2.8.0", ReadOnly, keyRead, runElementScan, "Returns some fields and the next cursor, which is valid on every node.").random(),
 	)

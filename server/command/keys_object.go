@@ -18,7 +18,7 @@ func objectCommand() *Command {
 			Summary:  summary,
 			FirstKey: 2, LastKey: 2, Step: 1, KeyUse: KeyRO,
 			Args: []Arg{keyArg("key")},
-			Op:   &op.Op{Name: "object|" + name, Run: ifExists(run)},
+			Op:   &op.Op{Name: "object|" + name, Outline: true, Run: ifExists(run)},
 		}
 	}
 	freq := sub("freq", "4.0.0", "Returns the estimated requests per second for one of the busiest keys, and 0 for others.", nil)
@@ -82,12 +82,15 @@ func stringEncoding(c *op.Call) string {
 // allOf reports whether the key has at most so many elements, and ok holds for each.
 func allOf(c *op.Call, most int, ok func(e collection.Element) bool) bool {
 	col := c.Collection(c.Type())
+	if col.Len() > most {
+		return false
+	}
 	for e := range col.Range(0, most, false) {
 		if !ok(e) {
 			return false
 		}
 	}
-	return col.Len() <= most
+	return true
 }
 
 // compactOr returns the encoding of a type that has another one for large collections.

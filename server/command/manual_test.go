@@ -38,6 +38,8 @@ Replies and errors are those of Redis 7.2, except where a description says other
 change keys. Commands on several keys work across slots on any node. [transactions.md](transactions.md#several-keys) says which of them are atomic.
 Commands on a whole database cover all nodes. With [redirects](cluster-clients.md#counting-and-listing-keys) they cover only one node.
 
+A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](types.md#bits-and-long-strings).
+
 A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
 2,000 times in a row. [types.md](types.md#limits) has all limits.
 `

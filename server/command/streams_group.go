@@ -15,7 +15,7 @@ func (f streamFamily) groupCommands() []*Command {
 			f.sub("xgroup create key group id [MKSTREAM] [ENTRIESREAD count]", "5.0.0", grows, keyInserted, createGroup,
 				"Creates a group that gets the entries after an ID, or after the last one for `$`."),
 			f.sub("xgroup setid key group id [ENTRIESREAD count]", "5.0.0", Write, keyUpdated, moveGroup, "Makes a group get the entries after an ID."),
-			f.sub("xgroup destroy key group", "5.0.0", Write, keyReduced, destroyGroup, "Removes a group with its consumers and pending entries."),
+			f.sub("xgroup destroy key group", "5.0.0", Write, keyReduced, destroyGroup, "Removes a group with its consumers and pending entries.").costing("O(N log N) in the pending entries of the group"),
 			f.sub("xgroup createconsumer key group consumer", "6.2.0", grows, keyInserted, createConsumer, "Creates a consumer."),
 			f.sub("xgroup delconsumer key group consumer", "5.0.0", Write, keyReduced, deleteConsumer, "Removes a consumer and its pending entries."),
 		),

@@ -22,7 +22,7 @@ func (f streamFamily) itemCommands() []*Command {
 	f.group = GroupKvstore
 	return []*Command{
 		f.op("xexport key", "0.2.0", ReadOnly, keyRead, runXExport,
-			"Returns a stream with its groups as pairs of opaque strings, from one snapshot. `kvstore import` and `move` compare streams by it."),
+			"Returns a stream with its groups as pairs of opaque strings, from one snapshot. `kvstore import` and `move` compare streams by it.").costing(costOfAll),
 		f.op("ximport key (item value) ...", "0.2.0", grows, keyUpdated, runXImport,
 			"Adds pairs of `XEXPORT` to a stream, in their order. `kvstore import` and `move` write streams by it."),
 	}

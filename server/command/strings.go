@@ -20,7 +20,7 @@ func readCommands() []*Command {
 	getRange := &op.Op{Name: "getrange", Outline: true, Run: runGetRange}
 	return []*Command{
 		oneKey(KeyRO|KeyAccess, &Command{
-			Name: "get", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "get", Arity: 2, Flags: ReadOnly | Fast, Since: "1.0.0", Complexity: costOfValue,
 			Summary: "Returns the value of a key, or nil.",
 			Args:    []Arg{keyArg("key")},
 			Op:      &op.Op{Name: "get", Type: op.String, Run: runGet},
@@ -47,14 +47,14 @@ func readCommands() []*Command {
 			Op:      getRange,
 		}),
 		oneKey(KeyRW|KeyAccess|KeyDelete, &Command{
-			Name: "getdel", Arity: 2, Flags: Write | Fast, Since: "6.2.0", Complexity: "O(1)",
+			Name: "getdel", Arity: 2, Flags: Write | Fast, Since: "6.2.0", Complexity: costOfValue,
 			Summary:      "Returns the value of a key, then deletes the key.",
 			Args:         []Arg{keyArg("key")},
 			Op:           &op.Op{Name: "getdel", Type: op.String, Write: true, Run: runGetDel},
 			ReturnsValue: always,
 		}),
 		oneKey(KeyRW|KeyAccess|KeyUpdate, &Command{
-			Name: "getex", Arity: -2, Flags: Write | Fast, Since: "6.2.0", Complexity: "O(1)",
+			Name: "getex", Arity: -2, Flags: Write | Fast, Since: "6.2.0", Complexity: costOfValue,
 			KeyNote: "RW and UPDATE because it changes the TTL",
 			Summary: "Returns the value of a key, and optionally sets or removes its expiration time.",
 			Args: []Arg{keyArg("key"), oneOf("expiration",
@@ -120,7 +120,7 @@ func setCommands() []*Command {
 			Op:      &op.Op{Name: "psetex", Write: true, Run: runPSetEx, Depends: op.Never},
 		}),
 		oneKey(KeyRW|KeyAccess|KeyUpdate, &Command{
-			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: "O(1)",
+			Name: "getset", Arity: 3, Flags: Write | DenyOOM | Fast, Since: "1.0.0", Complexity: costOfValue,
 			Deprecated: "6.2.0", ReplacedBy: "`SET` with the `GET` argument",
 			Summary:      "Sets a key and returns its old value.",
 			Args:         []Arg{keyArg("key"), stringArg("value")},

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/vclock"
 )
 
 func TestStrings(t *testing.T) {
@@ -289,7 +290,7 @@ func TestLongestValue(t *testing.T) {
 		"setrange k 9 x": true, "setrange k 10 x": false, "setrange k 8 xx": true, "setrange k 9 xx": false,
 		"setrange k 0 12345678901": false, "setrange k 9223372036854775807 x": false,
 	} {
-		c := op.Call{Exists: true, Value: []byte("12"), MaxValue: limit}
+		c := op.Call{Object: new(vclock.Object), Exists: true, Value: []byte("12"), MaxValue: limit}
 		for word := range strings.FieldsSeq(call) {
 			c.Args = append(c.Args, []byte(word))
 		}
