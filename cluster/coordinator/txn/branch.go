@@ -45,7 +45,6 @@ type branchUse struct {
 	levels      op.Levels
 	client      ring.NodeID       // its data centre is the local one
 	now         time.Time         // the time that all steps see
-	anyCopy     bool              // the program only reads, at a level for which one replica suffices
 	txn         *txn              // nil if the program runs at another node
 	sending     nodestate.Sending // of the transaction, or of the request to commit
 	claim       *writes.Claim     // nil if the branch holds locks
@@ -61,12 +60,11 @@ type branchUse struct {
 	runs        content
 	company     company
 	obstacle    obstacle
+	trust       trust
 	replies     []replicate.ReplyList // of a batch, if they may travel with the effects
-	sole        bool                  // no other branch commits on what this one shows; see detached.probeAll
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written
-	moves       bool                  // the program has called CommitLast
-	source      ring.Token            // with this key
+	source      ring.Token            // of CommitLast, or noSource
 	then        committer
 	branchChanges
 	branchVotes
@@ -81,7 +79,7 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 	if b.large {
 		b.keys, b.partitions, b.ofSteps = nil, nil, nil
 	}
-	b.branchUse = branchUse{v: v, levels: l, client: client, now: now}
+	b.branchUse = branchUse{v: v, levels: l, client: client, now: now, source: noSource}
 	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
 	if lease > 0 {
 		b.roundTrip = v.RoundTrip()

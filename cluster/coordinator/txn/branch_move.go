@@ -7,17 +7,21 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 )
 
 // A strict move cannot use the journal if it exceeds maxEntries. The
 // next term may then drop the effect on one key and adopt that on the other. So such a move commits its source
 // only after the destination is acknowledged. A failure in between leaves the data in both keys.
 
-func (k *workingCopy) isSource() bool { return k.p.b.moves && k.key.Token == k.p.b.source }
+// noSource is the source of a run that moves nothing. No key has this token.
+const noSource = ^ring.Token(0)
+
+func (k *workingCopy) isSource() bool { return k.key.Token == k.p.b.source }
 
 // movesWithin reports whether the branch moves data between its own keys.
 func (b *branch) movesWithin() bool {
-	isMove := b.moves && b.wrote() && len(b.keys) > 1
+	isMove := b.source != noSource && b.wrote() && len(b.keys) > 1
 	return isMove && slices.ContainsFunc(b.keys, (*workingCopy).isSource)
 }
 
@@ -31,12 +35,12 @@ func (b *branch) commitInOrder() error {
 		others.end()
 		return err
 	}
-	held := b.held
-	b.held, others.held = true, true
+	before := b.reporting
+	b.reporting, others.reporting = whenTold, whenTold
 	defer func() { // the events keep the order of the steps
 		b.changes = append(b.changes, others.changes...)
 		slices.SortFunc(b.changes, func(x, y stepEvents) int { return x.index - y.index })
-		if b.held = held; !held {
+		if b.reporting = before; before == atCommit {
 			b.releaseChanges(allRounds)
 		}
 	}()

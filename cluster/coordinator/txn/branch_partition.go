@@ -54,7 +54,7 @@ func (p *partitionWrite) begin(b *branch, token ring.Token) error {
 	p.rep.Reset()
 	p.to, p.enc, p.keys, p.partitionUse = replicate.Target{Origin: b.client}, p.enc[:0], p.keys[:0], partitionUse{b: b}
 	p.to.Aim(b.v, replica.Key{Token: token}, b.levels)
-	p.asksStrict = !b.anyCopy && b.c.node.MakesStrict(b.v, p.to.Partition, b.levels)
+	p.asksStrict = b.trust != trustAnyCopy && b.c.node.MakesStrict(b.v, p.to.Partition, b.levels)
 	p.to.Strict = p.asksStrict
 	if err := b.checkPlace(b.v, p.to.Partition); err != nil {
 		return err

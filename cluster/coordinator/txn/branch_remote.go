@@ -40,29 +40,19 @@ const (
 	branchForgetRun   = 13 // neither does this
 )
 
-// The values of trust: on what the branch may rely without a probe.
-const (
-	trustAnyCopy = 1 // see branchUse.anyCopy
-	trustLeader  = 2 // see branchUse.sole; a commit is not shared then
-)
-
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
 
 func endsBranch(method uint8) bool { return method == branchCommit || method == branchCommitAlone }
 
-// trust returns the field of that name.
-func (d *detached) trust(method uint8) int {
-	sole := d.local.sole
-	if isCommit(method) {
-		sole = len(d.remotes) == 1 && len(d.local.keys) == 0
-	}
+// trust returns the field of that name. In a commit, trustLeader says that the run has no other branch.
+func (d *detached) trust(method uint8) trust {
 	switch {
-	case d.anyCopy:
-		return trustAnyCopy
-	case sole:
+	case d.anyCopy || !isCommit(method):
+		return d.local.trust
+	case len(d.remotes) == 1 && len(d.local.keys) == 0:
 		return trustLeader
 	}
-	return 0
+	return trustNothing
 }
 
 // remote is a branch at another node, as the node that runs the program sees it. It has at most one
@@ -97,7 +87,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	d, l := r.d, r.d.job.To.Levels
 	if by := d.job.Writer(); isCommit(method) {
 		payload = binary.AppendUvarint(binary.AppendUvarint(nil, by.Client), by.Request)
-		if d.local.moves {
+		if d.local.source != noSource {
 			payload = binary.LittleEndian.AppendUint64(payload, uint64(d.local.source))
 		}
 	}
@@ -108,7 +98,7 @@ func (r *remote) send(method uint8, payload []byte) {
 	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
 		Kind: wire.Branch, Method: method, ID: id, Timeout: l.Timeout, Digest: r.name,
-		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(message.AppendNumber(body, d.trust(method)), payload),
+		Origin: uint64(d.client()), R: int16(l.R), W: int16(l.W), Mode: d.c.node.ModeOf(l), Body: pieces.Append(message.AppendNumber(body, int(d.trust(method))), payload),
 	}
 	d.c.node.Stamp(m, d.c.node.PeerIn(d.local.v, r.node), r.sent)
 	switch {

@@ -38,7 +38,7 @@ type served struct {
 
 type branchRequest struct {
 	method  uint8
-	sole    bool
+	trust   trust
 	number  uint64
 	sending nodestate.Sending
 	arrived time.Time
@@ -57,7 +57,7 @@ func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Mes
 	}
 	body, id := codec.NewReader(m.Body), branchID{from, m.Digest}
 	number, lease := body.Uvarint(), min(time.Duration(body.Uvarint())*time.Microsecond, writes.CommitLease)
-	trust := body.Uvarint()
+	trusts := trust(body.Uvarint())
 	if !m.Lasting {
 		body = codec.NewReader(bytes.Clone(body.Rest()))
 	}
@@ -78,7 +78,7 @@ func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Mes
 		_ = c.node.Send(from, v, &wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: message.StatusOf(message.ErrMoved), Body: []byte(message.ErrMoved.Error())})
 		return
 	default:
-		if s = c.openBranch(v, id, m, lease, trust == trustAnyCopy); s == nil {
+		if s = c.openBranch(v, id, m, lease); s == nil {
 			c.node.Reject(from, m, wire.Overloaded, "")
 			return
 		}
@@ -86,19 +86,18 @@ func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Mes
 	now := time.Now()
 	sending, _ := c.node.SendingOf(c.node.PeerIn(v, from), m, now, 0)
 	select {
-	case s.requests <- branchRequest{m.Method, trust == trustLeader, number, sending, now, body}:
+	case s.requests <- branchRequest{m.Method, trusts, number, sending, now, body}:
 	default:
 		s.stop()
 	}
 }
 
 // openBranch starts a branch. It returns nil if this node is overloaded.
-func (c *Coordinator) openBranch(v *quorum.View, id branchID, m *wire.Message, lease time.Duration, anyCopy bool) *served {
+func (c *Coordinator) openBranch(v *quorum.View, id branchID, m *wire.Message, lease time.Duration) *served {
 	ctx, stop := context.WithCancel(c.node.Tasks.Context())
 	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
 	levels, _ := c.node.LevelsAndTimeout(nodestate.LevelsOf(m), true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
-	s.anyCopy = anyCopy
 	c.open.Add(1)
 	c.servedMu.Lock()
 	c.served[id] = s
@@ -146,7 +145,7 @@ func (s *served) serve(ctx context.Context) {
 				return
 			}
 			s.c.node.Options.EndTurn()
-			if s.held { // later changes of the keys wait for these
+			if s.reporting == whenTold { // later changes of the keys wait for these
 				idle.Reset(s.timeout())
 			} else {
 				idle.Reset(branchIdle)
@@ -172,7 +171,7 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 			return nil, s.claim.Await(tokens, s.timeout())
 		}
 	case branchRun:
-		s.sole = r.sole
+		s.trust = r.trust
 		return s.runSteps(&r.payload)
 	case branchForget:
 		return nil, s.forget(int(r.payload.Uvarint()) - 1)
@@ -185,13 +184,15 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		s.sending = r.sending
 		return nil, s.voteFor(&r.payload)
 	case branchCommit, branchCommitHeld, branchCommitAlone:
-		s.held = r.method == branchCommitHeld
+		if r.method == branchCommitHeld {
+			s.reporting = whenTold
+		}
 		if s.c.node.Uptime()-time.Duration(r.sending.At) > s.timeout() {
 			return nil, message.ErrExpired
 		}
 		s.sending = r.sending
 		s.writer = nodestate.Writer{Node: s.client, Client: r.payload.Uvarint(), Request: r.payload.Uvarint()}
-		if s.moves = r.payload.More(); s.moves {
+		if r.payload.More() {
 			s.source = ring.Token(r.payload.LittleUint64())
 		}
 		return nil, s.commitAsTold(r)
@@ -213,7 +214,7 @@ func (s *served) commitAsTold(r *branchRequest) error {
 	case orderedHere:
 		return s.commitInOrder()
 	}
-	if r.sole {
+	if r.trust == trustLeader {
 		return s.commit(nil, alone)
 	}
 	return s.commit(nil, together)

@@ -73,3 +73,20 @@ const (
 	heldKey               // a write or a claim holds a key
 	journalEntry          // it has to wait for an entry, or for the base of its own
 )
+
+// trust says on what a branch may rely without a probe. Its values travel in the requests to a branch.
+type trust uint8
+
+const (
+	trustNothing trust = iota // other branches may commit on what this one shows
+	trustAnyCopy              // the program only reads, at a level for which one replica suffices
+	trustLeader               // its own commit confirms what it shows; see detached.probeAll
+)
+
+// reporting says when a branch reports the events of its effects.
+type reporting uint8
+
+const (
+	atCommit reporting = iota
+	whenTold           // by releaseChanges; see change_order.go
+)

@@ -10,12 +10,12 @@ import (
 
 // branchChanges is what a branch reports of its effects; see nodestate.Change.
 type branchChanges struct {
-	ranAt   int64            // Call.Now of the steps
-	writer  nodestate.Writer // of a branch whose program runs at another node
-	events  []stepEvents     // in the order of the steps
-	changes []stepEvents     // those that are stored, and not reported yet
-	rounds  int              // calls of runClaimed with steps
-	held    bool             // the events wait for releaseChanges
+	ranAt     int64            // Call.Now of the steps
+	writer    nodestate.Writer // of a branch whose program runs at another node
+	events    []stepEvents     // in the order of the steps
+	changes   []stepEvents     // those that are stored, and not reported yet
+	rounds    int              // calls of runClaimed with steps
+	reporting reporting
 }
 
 type stepEvents struct {
@@ -89,7 +89,7 @@ func (b *branch) reportChanges() {
 	if !b.reports() {
 		return
 	}
-	if !b.held {
+	if b.reporting == atCommit {
 		b.releaseChanges(allRounds)
 	}
 	for _, k := range b.keys {

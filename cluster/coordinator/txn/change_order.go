@@ -53,9 +53,14 @@ func (d *detached) noteOrder(steps []op.Step) {
 	o.batches += min(len(nodes), 1)
 }
 
-// holdsEvents reports whether the branches of the run report one after the other.
-func (d *detached) holdsEvents() bool {
-	return d.order.batches > 1 && len(d.order.stretches) > 1
+// chooseReporting decides whether the branches of the run report one after the other. It returns the method
+// that commits them so.
+func (d *detached) chooseReporting() (method uint8) {
+	if d.order.batches > 1 && len(d.order.stretches) > 1 {
+		d.local.reporting = whenTold
+		return branchCommitHeld
+	}
+	return branchCommit
 }
 
 // reportInOrder lets the branches report their events, after all have committed.

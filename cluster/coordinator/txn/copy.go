@@ -68,7 +68,7 @@ func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 // branch probes first, the answer for a strict key depends on its record, and is final only once that is loaded.
 func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 	p, b := k.p, k.p.b
-	if b.anyCopy && b.v.Local[p.to.Partition] >= 0 && b.c.node.Owner.Lacks(p.to.Partition) == 0 {
+	if b.trust == trustAnyCopy && b.v.Local[p.to.Partition] >= 0 && b.c.node.Owner.Lacks(p.to.Partition) == 0 {
 		return false, nil
 	}
 	depends := !k.read && !k.replaced && s.Op.DependsOnValue(s.Args)
@@ -174,7 +174,7 @@ func (k *workingCopy) ready(s *op.Step) error {
 	case err != nil:
 	case k.strict:
 		err = k.checkStrict()
-	case !b.anyCopy && (k.s.Object.Term != 0 || b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token)):
+	case b.trust != trustAnyCopy && (k.s.Object.Term != 0 || b.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token)):
 		err = k.becomeStrict(s)
 	}
 	return err

@@ -33,7 +33,7 @@ type detached struct {
 	*txn
 	tokens      []ring.Token  // of the keys that are claimed before a run
 	lease       time.Duration // of these claims
-	anyCopy     bool          // see branchUse
+	anyCopy     bool          // see trustAnyCopy
 	refusing    []ring.NodeID // nodes whose disks refuse writes
 	refusal     error         // the reason of the last of them
 	remotes     []*remote     // the branches of this run at other nodes
@@ -140,7 +140,7 @@ func (d *detached) refusedBy(node ring.NodeID, err error) {
 func (d *detached) attempt(v *quorum.View) error {
 	began := time.Now()
 	d.reset(v, began, d.lease)
-	d.primaries, d.local.anyCopy, d.last = make(map[ring.Partition]ring.NodeID), d.anyCopy, 0
+	d.primaries, d.last = make(map[ring.Partition]ring.NodeID), 0
 	d.redoing, d.order, d.stepped = redoing{}, eventOrder{}, false
 	d.beginVotes(v)
 	defer d.endBranches()
@@ -195,7 +195,12 @@ func (d *detached) claim() error {
 		byNode[node] = append(byNode[node], token)
 	}
 	isOneBranch := len(byNode) == 1 && d.job.To.Levels.Mode == op.Strict
-	d.local.sole = (d.isStrict || isOneBranch) && !d.probesFirst
+	switch {
+	case d.anyCopy:
+		d.local.trust = trustAnyCopy
+	case (d.isStrict || isOneBranch) && !d.probesFirst:
+		d.local.trust = trustLeader
+	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
 		left, err := d.claimAt(node, byNode[node])
 		if err != nil {

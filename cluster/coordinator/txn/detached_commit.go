@@ -80,17 +80,17 @@ func (d *detached) commitAll() error {
 	if d.last == d.c.node.Options.Self && !d.local.claim.Pin() {
 		return message.ErrConflict
 	}
-	d.local.held = d.holdsEvents()
-	stored, err := d.commitRound(false)
+	method := d.chooseReporting()
+	stored, err := d.commitRound(method, false)
 	if err == nil && d.last != 0 {
 		var also bool
-		also, err = d.commitRound(true)
+		also, err = d.commitRound(method, true)
 		stored = stored || also
 	}
 	if err != nil && stored {
 		return op.ErrTimeout
 	}
-	if err == nil && d.local.held {
+	if err == nil && d.local.reporting == whenTold {
 		d.reportInOrder()
 	}
 	return err
@@ -98,12 +98,8 @@ func (d *detached) commitAll() error {
 
 // commitRound commits the branch at d.last, or all others at the same time. stored says that one of them
 // may have stored effects.
-func (d *detached) commitRound(last bool) (stored bool, failure error) {
+func (d *detached) commitRound(method uint8, last bool) (stored bool, failure error) {
 	isDue := func(node ring.NodeID) bool { return (node == d.last) == last }
-	method := uint8(branchCommit)
-	if d.local.held {
-		method = branchCommitHeld
-	}
 	for _, r := range d.remotes {
 		if isDue(r.node) {
 			r.send(method, nil)

@@ -93,17 +93,13 @@ func (d *detached) commitVoters(run journal.Run, voters []*remote) error {
 	}
 	isCommitted := !unsure
 	if isCommitted {
-		method := uint8(branchCommit)
-		if b.held = d.holdsEvents(); b.held {
-			method = branchCommitHeld
-		}
-		refusal, unsure = d.poll(voters, method, nil, b.apply)
+		refusal, unsure = d.poll(voters, d.chooseReporting(), nil, b.apply)
 	}
 	if unsure || refusal != nil {
 		b.end() // its grants would delay the next leader
 		return d.c.recoverRun(run, isCommitted, d.job.To.Levels.W)
 	}
-	if d.forgetAt(voters, run); b.held {
+	if d.forgetAt(voters, run); b.reporting == whenTold {
 		d.reportInOrder()
 	}
 	return nil

@@ -68,13 +68,17 @@ func (d *detached) isOverdue() bool {
 // probesFirst reports whether a probe confirms every strict key before a step reads it, because other branches
 // may commit on what it shows. The claim lasts for that round trip. Any other branch confirms what it has
 // read when it replicates, after it has released its keys.
-func (b *branch) probesFirst() bool { return b.claim != nil && !b.sole }
+func (b *branch) probesFirst() bool { return b.claim != nil && b.trust != trustLeader }
 
 // probeAll makes the branches probe first, for a run that does more than commit one branch. It returns message.ErrConflict
 // if it comes too late for this run.
 func (d *detached) probeAll() error {
-	wasSole := d.local.sole
-	if d.probesFirst, d.local.sole = true, false; wasSole && d.stepped {
+	d.probesFirst = true
+	if d.local.trust != trustLeader {
+		return nil
+	}
+	d.local.trust = trustNothing
+	if d.stepped {
 		return message.ErrConflict
 	}
 	return nil
@@ -83,7 +87,7 @@ func (d *detached) probeAll() error {
 // obeyPrefix makes a key strict that a program has not declared.
 func (k *workingCopy) obeyPrefix() error {
 	b := k.p.b
-	if k.strict || b.anyCopy || !b.c.node.HasStrictPrefix(k.key.Name) {
+	if k.strict || b.trust == trustAnyCopy || !b.c.node.HasStrictPrefix(k.key.Name) {
 		return nil
 	}
 	k.strict = true

@@ -239,7 +239,7 @@ func (t *txn) Discard() { t.discarded = true }
 // CommitLast implements Tx.
 func (t *txn) CommitLast(db uint8, key []byte) {
 	b := t.local
-	b.moves, b.source = true, ring.TokenOf(db, key)
+	b.source = ring.TokenOf(db, key)
 	if d := t.slow; d != nil && t.err == nil && !d.isStrict {
 		if t.err = d.probeAll(); t.err != nil {
 			return
