@@ -196,6 +196,16 @@ groups:
           description: "{{ $labels.instance }} dropped hints for {{ $labels.node }}"
           guide: docs/failures.md#hints-pile-up
 
+      - alert: KvstoreScriptsWait
+        expr: rate(kvstore_spread_scripts_total[5m]) > 10 and 2 * rate(kvstore_spread_scripts_total[5m]) > rate(kvstore_transactions_total[5m])
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: Scripts wait for other nodes
+          description: "most scripts of {{ $labels.instance }} use keys of other primaries"
+          guide: docs/failures.md#scripts-wait-for-other-nodes
+
       - alert: KvstoreHintsWaiting
         expr: sum by (job, node) (kvstore_hints) > 0
         for: 15m

@@ -57,7 +57,16 @@ func (n *Node) Expired() int64 { return n.keyspace.Expired() }
 // ring. Its errors are those of f, consensus.NoMajority, which names the voters that do not answer,
 // and the end of ctx. Requests on keys go on whatever it returns.
 func (n *Node) Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error) {
-	return n.member.Change(ctx, f)
+	return n.member.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
+		next, err := f(r)
+		if err != nil {
+			return next, err
+		}
+		if isFirst := len(r.Preferred) == 0 && len(next.Preferred) > 0; isFirst && n.gate.Allows(ring.PreferProtocol) != nil {
+			return nil, errors.New("prefer: the upgrade is not final; upgrade all nodes, then run kvstore cluster finalize")
+		}
+		return next, nil
+	})
 }
 
 // NoMajority is how Change fails when too few voters answer.

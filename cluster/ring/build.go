@@ -41,6 +41,9 @@ func Build(prev *Ring, members []Member, o Options) (*Ring, *Plan, error) {
 	if err := r.assemble(); err != nil {
 		return nil, nil, err
 	}
+	if r, err = r.withPreferred(prev); err != nil {
+		return nil, nil, err
+	}
 	plan := c.plan(r, prev)
 	plan.Transfers = movesOf(r, prev)
 	return r, plan, nil

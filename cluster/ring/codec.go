@@ -11,11 +11,11 @@ import (
 
 // A ring is encoded with big-endian integers. A text is a length byte and its bytes.
 //
-//	"kvring" | version 2 to 6, 1 byte | cluster id 8 | cluster name |
+//	"kvring" | version 2 to 7, 1 byte | cluster id 8 | cluster name |
 //	generation 8 | epoch 8 | planned 8 | paused 1 | Q 2 | N 1 |
 //	DC count 1 | DCs | member count 2 | members | voter count 2 | former voters |
 //	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | flags |
-//	xxhash64 8
+//	preferred | xxhash64 8
 //	DC        name, replicas 1
 //	member    id 8 | incarnation 8 | weight 8 (IEEE 754) | state 1 |
 //	          name, DC, rack, RPC, gossip, client
@@ -27,6 +27,7 @@ import (
 //	          full weight: member index 2 | full weight 8
 //	former    absent before version 4; then FormerN 1 | DC count 1 | DCs
 //	flags     absent before version 6; then Protected 1 | Auto 1 of each member, then of each gone
+//	preferred absent before version 7; then count 2 | ids of 8 bytes
 //
 // Append writes the lowest version that can hold the ring:
 //
@@ -35,17 +36,18 @@ import (
 //	4  if a change of the replica count is not done
 //	5  if the cluster is protected; the layout is that of version 4, and FormerN may be 0
 //	6  if a member or a former one was removed automatically
+//	7  if primaries are preferred
 //
 // Members are sorted by id, so equal rings have equal encodings.
 const (
 	codecMagic   = "kvring"
-	codecVersion = 6
+	codecVersion = 7
 	noMember     = 0xffff
 
 	// MaxEncoded is the size of the largest possible encoding.
 	MaxEncoded = 128 + MaxText + MaxReplicas*(2+MaxText) + MaxMembers*(25+6*(1+MaxText)) + MaxMembers*8 + MaxGone*(10+MaxText) +
 		MaxPartitions*(1+MaxReplicas*2) + MaxPartitions*(1+MaxReplicas)*transferSize + 2 + MaxMembers*relievedSize +
-		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone
+		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8
 	transferSize = 7
 	relievedSize = 10
 )
@@ -63,6 +65,8 @@ func (r *Ring) Append(dst []byte) []byte {
 	relieved := r.relieved()
 	version := byte(2)
 	switch {
+	case len(r.Preferred) > 0:
+		version = 7
 	case r.hasAuto():
 		version = 6
 	case r.Protected:
@@ -108,6 +112,12 @@ func (r *Ring) Append(dst []byte) []byte {
 	if version > 5 {
 		for _, flag := range r.flags() {
 			dst = appendBool(dst, *flag)
+		}
+	}
+	if version > 6 {
+		dst = binary.BigEndian.AppendUint16(dst, uint16(len(r.Preferred)))
+		for _, id := range r.Preferred {
+			dst = binary.BigEndian.AppendUint64(dst, uint64(id))
 		}
 	}
 	return binary.BigEndian.AppendUint64(dst, xxhash.Sum64(dst[start:]))

@@ -46,9 +46,12 @@ func Decode(b []byte) (*Ring, error) {
 		for _, flag := range r.flags() {
 			*flag = d.bool()
 		}
-		if !r.hasAuto() {
+		if version == 6 && !r.hasAuto() {
 			d.Fail()
 		}
+	}
+	if version > 6 {
+		d.preferred(r)
 	}
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
@@ -113,6 +116,16 @@ func (d *decoder) relieved(r *Ring) {
 			return
 		}
 		r.Members[at].Full, before = full, at
+	}
+}
+
+// preferred reads the preferred primaries, of which version 7 has at least one.
+func (d *decoder) preferred(r *Ring) {
+	for range d.count(int(d.Uint16()), 8) {
+		r.Preferred = append(r.Preferred, NodeID(d.Uint64()))
+	}
+	if len(r.Preferred) == 0 {
+		d.Fail()
 	}
 }
 

@@ -86,6 +86,7 @@
 //  5. Primaries. One node of each list is put first, so that primaries too are
 //     divided by weight. This moves no data, and happens when no transfer is left.
 //     Until then a node that takes over a position of a list keeps it, also the first.
+//     A list with a preferred member is sorted by PrimaryOrder instead (Prefer).
 //
 // Shares are rounded up first for nodes that already hold as much, so that a replica moves only if
 // it must. A new node gets its share even when no other node has a whole replica too many, because

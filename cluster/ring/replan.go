@@ -20,6 +20,7 @@ func Replan(r *Ring, changes ...Change) (*Ring, *Plan, error) {
 		return r, plan, nil
 	}
 	d.Planned = d.Epoch
+	d.notePreferred(r, plan)
 	next, err := d.seal()
 	return next, plan, err
 }
@@ -35,6 +36,9 @@ func (d *draft) replan(r *Ring, changes []Change) (*Plan, error) {
 		if err := check(); err != nil {
 			return nil, err
 		}
+	}
+	if onlyPrefers(changes) {
+		return planPrimaries(r), nil
 	}
 	return d.plan(r, d.replacements)
 }
@@ -151,16 +155,16 @@ func (d *draft) nearest(id NodeID, nodes []NodeID) int {
 // balancePrimaries puts one node first in each list, so that primaries are divided by weight. It
 // moves no data, and runs only when no transfer is left. Until then a node that replaces a primary
 // is primary itself.
-func (d *draft) balancePrimaries() {
+func (d *draft) balancePrimaries(lists [][]NodeID) {
 	weights := 0.0
-	c := &claim{q: d.Q, members: d.Members}
+	c := &claim{q: len(lists), members: d.Members}
 	number := make(map[NodeID]int)
 	for i := range d.Members {
 		number[d.Members[i].ID] = len(c.nodes)
 		c.nodes = append(c.nodes, claimNode{member: i, weight: d.Members[i].Weight})
 	}
 	c.sets = make([][]int, c.q)
-	for p, list := range d.lists {
+	for p, list := range lists {
 		for _, id := range list {
 			c.sets[p] = append(c.sets[p], number[id])
 			c.nodes[number[id]].held++
@@ -175,7 +179,7 @@ func (d *draft) balancePrimaries() {
 		return
 	}
 	c.choosePrimaries(c.shuffled())
-	for p := range d.lists {
-		d.lists[p] = c.idsOf(p)
+	for p := range lists {
+		copy(lists[p], c.idsOf(p))
 	}
 }

@@ -18,6 +18,7 @@ func (r *Ring) draft() *draft {
 			ClusterID: r.ClusterID, ClusterName: r.ClusterName, Generation: r.Generation, Epoch: r.Epoch + 1, Planned: r.Planned,
 			Q: r.Q, N: r.N, PerDC: slices.Clone(r.PerDC), FormerN: r.FormerN, FormerPerDC: slices.Clone(r.FormerPerDC), Paused: r.Paused, Protected: r.Protected,
 			Members: slices.Clone(r.Members), Prev: r.Voters(), Gone: slices.Clone(r.Gone), Transfers: slices.Clone(r.Transfers),
+			Preferred: slices.Clone(r.Preferred),
 		},
 	}
 	ids := slices.Clone(r.ids)
@@ -30,8 +31,9 @@ func (r *Ring) draft() *draft {
 
 // seal turns the draft into a ring.
 func (d *draft) seal() (*Ring, error) {
+	d.Preferred = slices.DeleteFunc(d.Preferred, func(id NodeID) bool { return d.Member(id) == nil })
 	if len(d.Transfers) == 0 {
-		d.balancePrimaries()
+		d.balancePrimaries(d.sortPreferred())
 	}
 	if d.FormerN != 0 && (d.numbersDone() || d.FormerN == d.N && slices.Equal(d.FormerPerDC, d.PerDC)) {
 		d.FormerN, d.FormerPerDC = 0, nil
@@ -118,6 +120,9 @@ func (d *draft) equal(r *Ring) bool {
 		if !slices.Equal(d.lists[p], r.Replicas(Partition(p))) {
 			return false
 		}
+	}
+	if !slices.Equal(d.Preferred, r.Preferred) {
+		return false
 	}
 	return d.N == r.N && d.FormerN == r.FormerN && slices.Equal(d.FormerPerDC, r.FormerPerDC) && d.Paused == r.Paused && slices.Equal(d.PerDC, r.PerDC) && slices.Equal(d.Members, r.Members) &&
 		slices.Equal(d.Gone, r.Gone) && slices.Equal(d.Transfers, r.Transfers)

@@ -45,6 +45,7 @@ type Ring struct {
 	// Releases before this field created only unprotected clusters.
 	Protected bool
 	Members   []Member // sorted by id
+	Preferred []NodeID // members that come first in their lists, in this order; see Prefer
 	// Prev lists the voters of the previous ring, sorted; it is empty in the first ring of a
 	// generation. Nothing reads it, because the voters for the next ring are in this one. It is
 	// still encoded, and so part of the hash by which nodes of two releases recognize the same
@@ -118,7 +119,7 @@ func (r *Ring) assemble() error {
 		return err
 	}
 	r.Members = sorted
-	if err := r.checkPast(); err != nil {
+	if err := cmp.Or(r.checkPast(), r.checkPreferred()); err != nil {
 		return err
 	}
 	r.shift = slotBits - uint(bits.TrailingZeros(uint(r.Q)))

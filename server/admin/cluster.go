@@ -39,6 +39,8 @@ type Change struct {
 	Replace      []Replacement `json:"replace,omitempty"`
 	Weight       []NodeWeight  `json:"weight,omitempty"`
 	Replication  *Replication  `json:"replication,omitempty"`
+	// Prefer names the preferred primaries in order. An empty list divides primaries by weight again.
+	Prefer []string `json:"prefer,omitzero"`
 }
 
 // Replication is the number of replicas of each partition: either N in all, or a number for each
@@ -123,7 +125,8 @@ type Cluster struct {
 	Copying    int             `json:"copying"`
 	Switched   int             `json:"switched"`
 	Members    []ClusterMember `json:"members"`
-	Upgrade    string          `json:"upgrade,omitempty"` // as in NodeList
+	Upgrade    string          `json:"upgrade,omitempty"`   // as in NodeList
+	Preferred  []string        `json:"preferred,omitempty"` // names of the preferred primaries, in order
 }
 
 // ClusterMember is a member with the progress of its transfers.

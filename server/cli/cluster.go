@@ -2,12 +2,14 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +41,7 @@ func clusterVerbs() []clusterVerb {
 		{"replace", "OLD NEW", false, (*clusterCall).commit},
 		{"weight", "NODE W", false, (*clusterCall).commit},
 		{"replication", "N|DC=N,...", false, (*clusterCall).commit},
+		{"prefer", "NODE,...|none", false, (*clusterCall).commit},
 		{"move-pause", "", false, (*clusterCall).changeWithoutPlan},
 		{"move-resume", "", false, (*clusterCall).changeWithoutPlan},
 		{"recover", "", false, (*clusterCall).recover},
@@ -93,6 +96,7 @@ func runCluster(s *shell, args []string) error {
 		return c.addWeight(node, w)
 	})
 	v.Func("replication", "", c.setReplication)
+	v.Func("prefer", "", c.setPreferred)
 	const most = 3
 	if err := v.parseUpTo(s, args, most); err != nil {
 		return err
@@ -144,6 +148,10 @@ func (c *clusterCall) addChange(args []string) error {
 		if err := c.addWeight(args[0], args[1]); err != nil {
 			return usageError("cluster: " + err.Error())
 		}
+	case "prefer":
+		if err := c.setPreferred(args[0]); err != nil {
+			return usageError("cluster: " + err.Error())
+		}
 	case "replication":
 		if err := c.setReplication(args[0]); err != nil {
 			return usageError("cluster: " + err.Error())
@@ -158,6 +166,20 @@ func (c *clusterCall) addWeight(node, text string) error {
 		return fmt.Errorf("weight %q of %s: want 0 for a node without data, or a number from %s to %s", text, node, decimal(ring.MinWeight), decimal(ring.MaxWeight))
 	}
 	c.change.Weight = append(c.change.Weight, admin.NodeWeight{Node: node, Weight: w})
+	return nil
+}
+
+// noneWord stands for an empty list of preferred primaries. A node of that name is given by its ID.
+const noneWord = "none"
+
+func (c *clusterCall) setPreferred(text string) error {
+	c.change.Prefer = []string{}
+	if text != noneWord {
+		c.change.Prefer = strings.Split(text, ",")
+	}
+	if slices.Contains(c.change.Prefer, "") {
+		return fmt.Errorf("prefer %q: want nodes in order, as in n1,n2,n3, or none", text)
+	}
 	return nil
 }
 
@@ -185,7 +207,7 @@ func (c *clusterCall) setReplication(text string) error {
 func (c *clusterCall) checkFlags(v *invocation, verb clusterVerb) (err error) {
 	heeds := map[string]bool{"config": true, "json": true, "yes": true, "watch": verb.name == "status", "force": verb.name == "recover",
 		"lose": verb.changes || verb.name == "remove", "epoch": verb.name == "commit"}
-	for _, name := range []string{"decommission", "remove", "replace", "weight", "replication", "joining"} {
+	for _, name := range []string{"decommission", "remove", "replace", "weight", "replication", "prefer", "joining"} {
 		heeds[name] = verb.changes
 	}
 	v.Visit(func(f *flag.Flag) {
@@ -251,6 +273,9 @@ func flagsOf(c admin.Change) string {
 	}
 	if c.Replication != nil {
 		b.WriteString(" --replication=" + shellWord(replicationText(c.Replication)))
+	}
+	if c.Prefer != nil {
+		b.WriteString(" --prefer=" + shellWord(cmp.Or(strings.Join(c.Prefer, ","), noneWord)))
 	}
 	if c.Commit {
 		b.WriteString(" --joining")

@@ -79,6 +79,7 @@ func (w watched) Sample() console.Sample {
 			Overloaded: m.Overloaded.Load(), Damage: uint64(n.Storage().DamageFound)},
 		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
 	}
+	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
 	s.Clients, _ = w.env.Clients.Count()
 	s.Unsettled = n.Unsettled()
 	memory := w.env.Memory()
@@ -100,6 +101,25 @@ func (w watched) Sample() console.Sample {
 		s.Total.HintsDropped += h.Dropped
 	}
 	return s
+}
+
+// toPrefer returns console.Sample.ToPrefer: the member with the most partitions. All nodes name the same one.
+func toPrefer(r *ring.Ring) (name string) {
+	if r == nil || len(r.Preferred) > 0 {
+		return ""
+	}
+	held, most := make([]int, len(r.Members)), 0
+	for p := range ring.Partition(r.Q) {
+		for _, i := range r.ReplicaIndexes(p) {
+			held[i]++
+		}
+	}
+	for i, m := range r.Members {
+		if isBetter := held[i] > most || held[i] == most && m.Name < name; isBetter && m.State == ring.Active {
+			name, most = m.Name, held[i]
+		}
+	}
+	return name
 }
 
 // Activity implements console.Source.

@@ -105,7 +105,8 @@ does not serve requests, the command prints the reason, and the exit code is 1.
                       repeats this until all transfers are done
   plan                shows the effect of a commit of the joining nodes. With
                       --decommission NODE, --remove NODE [--lose],
-                      --replace OLD=NEW, --weight NODE=W, --replication N|DC=N,...
+                      --replace OLD=NEW, --weight NODE=W, --prefer NODE,...,
+                      --replication N|DC=N,...
                       it shows the effect of these changes together; --joining
                       includes the joining nodes. No data moves
   commit              makes the changes that plan shows, with the same flags.
@@ -121,6 +122,9 @@ does not serve requests, the command prints the reason, and the exit code is 1.
   weight NODE W       changes the share of a node relative to others; 0 is none
   replication N       changes the number of replicas. DC=N,DC=N,... sets it for
                       each data centre; other data centres then hold no data
+  prefer NODE,...     makes the first living node of this order the primary of all
+                      its partitions, which speeds up scripts. No data moves.
+                      prefer none divides the primaries by weight again
   move-pause          pauses all transfers
   move-resume         continues them
   recover --force     forms a new cluster of the nodes that this one can reach,

@@ -27,6 +27,8 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			{"stale_writes_total", "Writes repeated because a replica had a value that the coordinator had not seen.", m.StaleWrites.Load()},
 			{"transactions_total", "Transactions, scripts and atomic commands on several keys that this node has run.", m.Transactions.Load()},
 			{"transaction_waits_total", "Transactions that claimed their keys because they could not run at once.", m.TransactionWaits.Load()},
+			{"spread_scripts_total", "Scripts that used keys of other primaries, and so waited for other nodes.", m.SpreadScripts.Load()},
+			{"wrong_guesses_total", "Runs of scripts repeated because a primary replied otherwise than the local replica.", m.WrongGuesses.Load()},
 			{"gathered_writes_total", "Writes that shared one record and one message with other writes of their key.", m.Gathered.Load()},
 			{"transaction_redos_total", "Transactions that succeeded although a soft primary was lost during their commit.", m.TransactionRedos.Load()},
 			{"journal_votes_total", "Parts of strict transactions that this node has written to journals.", m.JournalVotes.Load()},

@@ -48,6 +48,9 @@ func (o operator) Cluster(ctx context.Context) (admin.Cluster, error) {
 		}
 		out.PerDC[dc.DC] = dc.N
 	}
+	for _, id := range r.Preferred {
+		out.Preferred = append(out.Preferred, r.Member(id).Name)
+	}
 	members := make(map[ring.NodeID]*admin.ClusterMember, len(r.Members))
 	out.Members = make([]admin.ClusterMember, len(r.Members))
 	reports := o.node.Reports(ctx, false)
@@ -287,7 +290,8 @@ func changesOf(r *ring.Ring, c admin.Change) (changes []ring.Change, err error) 
 	if c.Epoch != 0 {
 		changes = append(changes, ring.AsOf{Epoch: ring.Epoch(c.Epoch)})
 	}
-	if c.Commit || len(c.Decommission)+len(c.Remove)+len(c.Replace)+len(c.Weight) == 0 && c.Replication == nil {
+	isEmpty := len(c.Decommission)+len(c.Remove)+len(c.Replace)+len(c.Weight) == 0 && c.Replication == nil && c.Prefer == nil
+	if c.Commit || isEmpty {
 		changes = append(changes, ring.Commit{})
 	}
 	if c.Replication != nil {
@@ -297,6 +301,13 @@ func changesOf(r *ring.Ring, c admin.Change) (changes []ring.Change, err error) 
 		m, e := memberNamed(r, name)
 		err = cmp.Or(err, e)
 		return m.ID
+	}
+	if c.Prefer != nil {
+		var prefer ring.Prefer
+		for _, name := range c.Prefer {
+			prefer.IDs = append(prefer.IDs, id(name))
+		}
+		changes = append(changes, prefer)
 	}
 	for _, w := range c.Weight {
 		changes = append(changes, ring.Weight{ID: id(w.Node), W: w.Weight})

@@ -28,6 +28,11 @@ func (c sentinelCluster) Outlook() (s sentinel.Outlook) {
 			s.Peers = append(s.Peers, uint64(m.ID))
 		}
 	}
+	if r := c.node.Ring(); r != nil {
+		for _, id := range r.PrimaryOrder() {
+			s.Preferred = append(s.Preferred, uint64(id))
+		}
+	}
 	err := c.node.Ready() // CutOff decides about missing replicas
 	s.Serves = (err == nil || errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrFull)) && c.node.CutOff() == nil
 	s.Full = errors.Is(err, op.ErrFull)

@@ -45,12 +45,13 @@ var (
 	damage       = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
 	hintsDropped = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
 	hintsWaiting = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
+	scriptsWait  = Condition{"ScriptsWait", Info, "Scripts wait for other nodes", "failures.md#scripts-wait-for-other-nodes"}
 )
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
-		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting}
+		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting, scriptsWait}
 }
 
 // Finding is one case of a condition.
@@ -119,8 +120,14 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	rose(s.Total.Overloaded, before.Overloaded, overloaded, "%s answered %s with OVERLOADED", "request")
 	rose(s.Total.Damage, before.Damage, damage, "%s found %s", "damaged file")
 	rose(s.Total.HintsDropped, before.HintsDropped, hintsDropped, "%s dropped %s", "hint")
+	all, spread := s.Total.Transactions-before.Transactions, s.Total.SpreadScripts-before.SpreadScripts
+	f.addIf(s.ToPrefer != "" && spread >= manyScripts && 2*spread > all, scriptsWait,
+		"%s ran %d scripts with keys of other primaries in the last minute; they are faster after: kvstore cluster prefer %s", name, spread, s.ToPrefer)
 	return f
 }
+
+// manyScripts is the number of scripts in a minute from which their speed is worth advice.
+const manyScripts = 600
 
 // memberFindings returns the problems that follow from the states of the members.
 func memberFindings(v *View) (f findings) {

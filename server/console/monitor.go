@@ -38,11 +38,13 @@ type Sample struct {
 	NotReady, ClockSkew    string            // the reason, or ""
 	Strained, SlowDisk     bool
 	CacheFull, MemoryShort bool
+	ToPrefer               string // the best member to prefer as primary; "" if one is preferred
 }
 
 // Counters count from the start of a node.
 type Counters struct {
 	Reads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
+	Transactions, SpreadScripts                                         uint64 // all, and the scripts with keys of other primaries
 }
 
 // reading is the counters at one time.

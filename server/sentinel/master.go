@@ -22,7 +22,7 @@ func (s *Server) ready() []member {
 //
 // The first name of the alphabet goes to the node that has been ready longest, so it moves only when that
 // node fails. Other names spread the load by a hash. A node takes part in that after its probation, or at
-// once if it has started together with the oldest one.
+// once if it has started together with the oldest one. With preferred primaries, all names follow those.
 func (s *Server) master(name string) (_ member, ok bool) {
 	ready := s.ready()
 	if len(ready) == 0 || !slices.Contains(s.o.Names, name) {
@@ -31,6 +31,11 @@ func (s *Server) master(name string) (_ member, ok bool) {
 	steady := !slices.ContainsFunc(ready, func(m member) bool { return !m.Steady })
 	if steady && slices.ContainsFunc(ready, func(m member) bool { return !m.NoMaster }) {
 		ready = slices.DeleteFunc(ready, func(m member) bool { return m.NoMaster })
+	}
+	for _, id := range s.outlook.Preferred {
+		if i := slices.IndexFunc(ready, func(m member) bool { return m.ID == id }); i >= 0 {
+			return ready[i], true
+		}
 	}
 	oldest := slices.MinFunc(ready, func(a, b member) int { return cmp.Compare(a.ReadySince, b.ReadySince) })
 	if steady && name == slices.Min(s.o.Names) {

@@ -39,6 +39,8 @@ type Outlook struct {
 	Members int
 	Serves  bool // clients may come to it
 	Full    bool // its disk is full, so other nodes are better; if all are, clients still have to read and delete
+	// Preferred has the members in the order in which they are preferred as primaries. It is empty by default.
+	Preferred []uint64
 }
 
 // isReady reports whether other nodes may name this one. So a node that was in a minority begins its

@@ -17,12 +17,13 @@ import (
 
 // world is three servers. A node that is cut off reaches nobody, and a paused one answers nobody.
 type world struct {
-	servers []*Server
-	mu      sync.Mutex
-	cut     int
-	paused  int
-	mute    int    // its greetings are lost, although its connections stand
-	name    string // whose master the test follows
+	servers   []*Server
+	mu        sync.Mutex
+	cut       int
+	paused    int
+	mute      int    // its greetings are lost, although its connections stand
+	name      string // whose master the test follows
+	preferred []uint64
 }
 
 type view struct {
@@ -39,7 +40,7 @@ func (v view) Outlook() Outlook {
 			ids = append(ids, uint64(id))
 		}
 	}
-	return Outlook{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0}
+	return Outlook{Peers: ids, Members: len(v.servers), Serves: len(ids) > 0, Preferred: v.preferred}
 }
 
 func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {
@@ -205,6 +206,19 @@ func TestCutOffNodeNeverNamesItself(t *testing.T) {
 			w.after(t, 3*silence, 1, -1)
 			if m, _ := s.named("a"); int(m.ID) != master || len(client.unsent)+len(s.replicas("a")) > 0 {
 				t.Errorf("%s: it names %d and the replicas %v, after %d switches", name, m.ID, s.replicas("a"), len(client.unsent))
+			}
+		})
+	}
+}
+
+func TestAllNamesFollowThePreferredPrimary(t *testing.T) {
+	for _, name := range []string{"a", "z"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.name, w.preferred = name, []uint64{2, 1, 0}
+			got := []int{w.after(t, 2*silence, -1, -1), w.after(t, 2*silence, 2, -1), w.after(t, 2*silence, -1, -1)}
+			if !slices.Equal(got, []int{2, 1, 2}) {
+				t.Errorf("%s before, during and after the failure: %v", name, got)
 			}
 		})
 	}

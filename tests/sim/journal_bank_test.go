@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -61,11 +62,16 @@ const (
 		if job then redis.call('rpush', ARGV[2], job) redis.call('pexpire', ARGV[2], 3600000) end`
 )
 
+var alwaysPrefer = flag.Bool("prefer", false, "give every run of the bank preferred primaries, instead of a third")
+
 // bankConfig is strictConfig with more partitions, and with clients that keep their connections for WATCH.
 func bankConfig(seed uint64) Config {
 	c := strictConfig(seed)
 	c.Partitions, c.Longest, c.Roam, c.Unrecorded = 1<<(seed/9%4), 1, false, true
 	c.Delay = max(c.Delay, time.Second) // the least that operators can set
+	if c.mayPrefer(); *alwaysPrefer {
+		c.Preferred = drawPreferred(seed, c.Machines)
+	}
 	return c
 }
 

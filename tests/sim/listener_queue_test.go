@@ -17,6 +17,14 @@ func TestBlockedClientsGetEveryItem(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			listenerScenes(t, func(s *scene, random *rand.Rand) { runQueues(s, random, mode) })
 		})
+		t.Run("preferred "+mode, func(t *testing.T) {
+			listenerScenes(t, func(s *scene, random *rand.Rand) {
+				s.c.Preferred = []int{2 + random.IntN(3)} // one of those that fail
+				if s.awaitPreferred() {
+					runQueues(s, random, mode)
+				}
+			})
+		})
 	}
 }
 

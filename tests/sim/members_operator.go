@@ -119,12 +119,18 @@ func (w *World) drawnChange(s Strike, m *machine) ringChange {
 	if s.Fault == Decommission {
 		return replan(ring.Decommission{ID: m.nodeID})
 	}
+	if order, ok := w.reorders(s); ok {
+		return w.preferring(order)
+	}
 	return replan(ring.Weight{ID: m.nodeID, W: float64(1+s.Draw>>8%8) / 4})
 }
 
 func (w *World) describeChange(s Strike, m *machine) string {
 	if s.Fault == Decommission {
 		return "decommission " + m.name()
+	}
+	if order, ok := w.reorders(s); ok {
+		return fmt.Sprint("prefer ", order)
 	}
 	return fmt.Sprintf("weight of %s %v", m.name(), float64(1+s.Draw>>8%8)/4)
 }

@@ -340,6 +340,7 @@ func FromSeed(seed uint64) Config {
 		}
 		c.Earlier[0] = max(c.Earlier[0], 1) // or it would found a cluster that refuses the earlier protocol
 	}
+	c.mayPrefer()
 	return c
 }
 

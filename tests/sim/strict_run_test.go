@@ -50,7 +50,7 @@ func (s *strictRun) form() bool {
 	}
 	s.formed = s.await(time.Minute, "the ring to form", s.whole)
 	s.runFor(100 * time.Millisecond)
-	return s.formed
+	return s.formed && s.awaitPreferred()
 }
 
 // runPlan strikes the faults. Clients send a trickle of commands, and bursts where an error is

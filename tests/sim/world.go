@@ -59,6 +59,7 @@ type Config struct {
 	Timeout       time.Duration    // of reads and writes; 0: the server's defaults
 	Without       term.Rule        // a rule of strict keys that the nodes leave out
 	Earlier       []int            // by machine, how many of its first processes speak only the earlier protocol
+	Preferred     []int            // machines that are preferred as primaries, in order
 	Cache         evict.Limit      // of each machine
 	Plan          Plan
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
@@ -252,7 +253,7 @@ func (w *World) awaitFormed() bool {
 			m.start()
 		}
 	}
-	w.formed = w.awaitWhole("to form")
+	w.formed = w.awaitWhole("to form") && w.awaitPreferred()
 	if w.formed && !w.dynamicMembership() {
 		r := w.machines[0].up().Ring()
 		if err := CheckRing(r); err != nil {

@@ -1,0 +1,122 @@
+package ring
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// PreferProtocol is the first protocol version whose nodes can decode a ring with preferred primaries.
+const PreferProtocol = 10
+
+// Prefer names the members that are preferred as primaries, in order. Without members, primaries are
+// divided by weight again. The change moves no data.
+type Prefer struct{ IDs []NodeID }
+
+func (c Prefer) apply(d *draft) error {
+	for i, id := range c.IDs {
+		m, err := d.liveMember(id)
+		if err != nil {
+			return fmt.Errorf("prefer: %w", err)
+		}
+		if slices.Contains(c.IDs[:i], id) {
+			return fmt.Errorf("prefer: %s is named twice", m.title())
+		}
+	}
+	d.Preferred = slices.Clone(c.IDs)
+	return nil
+}
+
+// onlyPrefers reports whether changes choose primaries and nothing else, so that no transfer is planned.
+func onlyPrefers(changes []Change) (only bool) {
+	for _, c := range changes {
+		switch c.(type) {
+		case AsOf:
+		case Prefer:
+			only = true
+		default:
+			return false
+		}
+	}
+	return only
+}
+
+// PrimaryOrder returns all members in the order in which they are preferred, or nil if none is. The members
+// that Preferred does not name follow by id, so that a single node takes over from the last named one.
+func (r *Ring) PrimaryOrder() []NodeID {
+	if len(r.Preferred) == 0 {
+		return nil
+	}
+	order := slices.Clone(r.Preferred)
+	for i := range r.Members {
+		if id := r.Members[i].ID; !slices.Contains(r.Preferred, id) {
+			order = append(order, id)
+		}
+	}
+	return order
+}
+
+// sortPreferred sorts the lists that have a preferred member by PrimaryOrder, and returns the others.
+func (d *draft) sortPreferred() (others [][]NodeID) {
+	rank := make(map[NodeID]int)
+	for i, id := range d.PrimaryOrder() {
+		rank[id] = i
+	}
+	for _, list := range d.lists {
+		if slices.ContainsFunc(list, func(id NodeID) bool { return rank[id] < len(d.Preferred) }) {
+			slices.SortFunc(list, func(a, b NodeID) int { return cmp.Compare(rank[a], rank[b]) })
+		} else {
+			others = append(others, list)
+		}
+	}
+	return others
+}
+
+// planPrimaries returns the plan of a change that keeps all replicas and transfers of r.
+func planPrimaries(r *Ring) *Plan {
+	plan := &Plan{Epoch: r.Epoch}
+	for _, m := range r.Members {
+		held := r.holdings(m.ID)
+		part := float64(held) / float64(len(r.table))
+		plan.PerNode = append(plan.PerNode, Share{ID: m.ID, Weight: m.Weight, Before: held, After: held, BeforePart: part, AfterPart: part})
+	}
+	return plan
+}
+
+// notePreferred says in a plan what has become of the preferred primaries of r.
+func (d *draft) notePreferred(r *Ring, plan *Plan) {
+	if slices.Equal(d.Preferred, r.Preferred) {
+		return
+	}
+	note := "primaries are divided by weight"
+	if len(d.Preferred) > 0 {
+		first := d.Member(d.Preferred[0])
+		held := slices.DeleteFunc(d.listsAfter(), func(list []NodeID) bool { return !slices.Contains(list, first.ID) })
+		note = fmt.Sprintf("%s becomes the primary of all partitions that it holds, %d of %d", first.title(), len(held), d.Q)
+	}
+	if len(d.Transfers) > 0 {
+		note += ", once the transfers are done"
+	}
+	plan.Notes = append(plan.Notes, note)
+}
+
+// checkPreferred checks Preferred.
+func (r *Ring) checkPreferred() error {
+	for i, id := range r.Preferred {
+		if r.Member(id) == nil || slices.Contains(r.Preferred[:i], id) {
+			return errors.New("a preferred primary is no member, or is named twice")
+		}
+	}
+	return nil
+}
+
+// withPreferred returns r, in the same epoch, with the preferred primaries of prev.
+func (r *Ring) withPreferred(prev *Ring) (*Ring, error) {
+	if prev == nil || len(prev.Preferred) == 0 {
+		return r, nil
+	}
+	d := r.draft()
+	d.Epoch, d.Prev, d.Preferred = r.Epoch, r.Prev, slices.Clone(prev.Preferred)
+	return d.seal()
+}
