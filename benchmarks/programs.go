@@ -53,6 +53,8 @@ var (
 		"XADD":           {replies: 1, request: request("XADD", "stream", "*", "field", payload)},
 		"XADD MAXLEN ~":  {replies: 1, request: request("XADD", "trimmed", "MAXLEN", "~", "1000", "*", "field", payload)},
 		"queue":          {replies: 2, request: request("LPUSH", "jobs", noise(300)) + request("BRPOP", "jobs", "10")},
+		"jobs":           jobQueue("mail:"),
+		"jobs, hash tag": jobQueue("{mail}:"),
 		"leaderboard":    {replies: 1, keys: 100_000, request: request("ZINCRBY", "board", "17", "player:"+keyDigits)},
 		"top 10":         {replies: 1, request: request("ZREVRANGE", "board", "0", "9", "WITHSCORES")},
 		"SET 4 KiB":      {replies: 1, keys: 50_000, request: request("SET", "page:"+keyDigits, noise(4096))},
