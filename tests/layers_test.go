@@ -32,7 +32,7 @@ cluster/merkle
 cluster/coordinator/lead
 cluster/coordinator
 cluster/coordinator/txn
-cluster/coordinator/writes
+cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
 cluster/coordinator/inflight

@@ -1,11 +1,13 @@
 package coordinator
 
 import (
+	"bytes"
 	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
@@ -52,6 +54,16 @@ func (pinnedHost) Compare(context.Context, ring.Partition, ring.NodeID) error {
 	return context.Canceled
 }
 
+// withScriptLease puts the leases that the release chose for a script in place of that of a group. A node of
+// any release accepts all three.
+func withScriptLease(name string, body []byte) []byte {
+	micros := 150_000
+	if strings.Contains(name, "branch 11") {
+		micros = 160_000
+	}
+	return bytes.Replace(body, message.AppendNumber(nil, 500_000), message.AppendNumber(nil, micros), 1)
+}
+
 // The bodies of strict transactions. Package journal pins their records.
 func TestPinned020Journals(t *testing.T) {
 	p := pinned.Open(t)
@@ -74,7 +86,7 @@ func TestPinned020Journals(t *testing.T) {
 			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
 			s.a.Submit(&r.Request)
 			s.expect(r, "OK,OK,")
-		})
+		}, withScriptLease)
 		s.pinBodies(p, "recovery", func() {
 			s.a.txns.FinishLater(journal.Run{ID: journal.ID{Node: 3, Number: 4}, Partitions: []ring.Partition{tc.ring.PartitionOf(ring.TokenOf(0, []byte("{2}")))}})
 			s.flow()

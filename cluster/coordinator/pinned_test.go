@@ -34,7 +34,7 @@ func TestPinnedBodies(t *testing.T) {
 }
 
 // pinBodies pins the first message of each kind and method. Objects have the times of events, so they are left out.
-func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func()) {
+func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...func(name string, body []byte) []byte) {
 	var mu sync.Mutex
 	first := map[string][]byte{}
 	for _, n := range tc.nodes {
@@ -49,6 +49,9 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func()) {
 	}
 	run()
 	for _, name := range slices.Sorted(maps.Keys(first)) {
+		for _, change := range as {
+			first[name] = change(name, first[name])
+		}
 		p.Check(name, first[name])
 	}
 }

@@ -64,11 +64,10 @@ func TestLongReplyIsThatOfTheLastRun(t *testing.T) {
 
 func TestFailedTransactionLeavesNoPages(t *testing.T) {
 	inLongScene(t, func(s *txnScene, _ *longPrograms) {
-		r := s.run(s.a, "get A1; sleep 1s")
-		for ; !r.finished(); time.Sleep(300 * time.Millisecond) {
-			s.expect(s.plain(s.a, "set A1 y"), "OK")
+		for _, n := range s.nodes {
+			n.store.failWrites(op.ErrFull)
 		}
-		s.expect(r, op.ErrContended)
+		s.expect(s.run(s.a, "set A1 x; sleep 1ms"), op.ErrFull)
 	})
 }
 

@@ -22,7 +22,7 @@ import (
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
 // undeclared key, "last key" for CommitLast, "flush first|later", or "sleep duration". The reply has the
-// replies of the operations, each with a comma.
+// replies of the operations, each with a comma. After an operation, "~" allows a guess and "!" ignores the reply.
 type testPrograms struct {
 	ops   map[string]*op.Op
 	flush func() error
@@ -56,7 +56,9 @@ func (p testPrograms) Run(tx op.Tx, _ op.Levels, lines [][]byte, out []byte) []b
 			tx.CommitLast(0, words[1])
 			continue
 		}
-		steps := []op.Step{{Op: p.ops[string(words[0])], Key: words[1], Args: words, Out: out}}
+		name := strings.TrimRight(string(words[0]), "~!")
+		needs := map[string]op.Need{"~": op.LikelyReply, "!": op.OnlySuccess}[string(words[0][len(name):])]
+		steps := []op.Step{{Op: p.ops[name], Key: words[1], Args: words, Out: out, Needs: needs}}
 		if tx.Do(steps) != nil {
 			return out
 		}
@@ -78,6 +80,7 @@ func inTxnScene(t *testing.T, test func(s *txnScene)) {
 		tc := newTestCluster(t, 3, func(o *Options) {
 			o.Defaults.Mode = op.Sloppy
 			o.Ops["slow"] = &op.Op{Name: "slow", Run: func(*op.Call) { time.Sleep(3 * time.Second) }}
+			o.Ops["fail"] = &op.Op{Name: "fail", Write: true, Run: func(c *op.Call) { c.Out = append(c.Out, "-ERR"...) }}
 			o.Ops["del"] = &op.Op{Name: "del", Write: true, Run: (*op.Call).Remove}
 			o.Ops["push"] = &op.Op{Name: "push", Write: true, Run: func(c *op.Call) {
 				n, _ := strconv.Atoi(string(c.Args[2]))
@@ -299,17 +302,6 @@ func TestLongScriptOverSeveralNodes(t *testing.T) {
 		s.flow()
 		s.expect(s.plain(s.c, "incr B1"), "1")
 		s.expect(r, "1,2,1,")
-	})
-}
-
-func TestScriptThatAlwaysLosesIsRefused(t *testing.T) {
-	inTxnScene(t, func(s *txnScene) {
-		r := s.run(s.a, "get A1; set A2 x; sleep 1s")
-		for ; !r.finished(); time.Sleep(300 * time.Millisecond) {
-			s.expect(s.plain(s.a, "set A1 y"), "OK")
-		}
-		s.expect(r, op.ErrContended)
-		s.holds(s.a, "A2")
 	})
 }
 

@@ -15,9 +15,25 @@ type Step struct {
 	Args  [][]byte
 	Out   []byte // the reply is appended
 	Found bool   // the key existed before the step
+	Needs Need
 	// Reserve, if set, reserves the memory of a step that runs on this node; see Call.Reserve.
 	Reserve func(bytes int) error
 }
+
+// Need says what a program needs of a step before it goes on. Less than the real reply can spare it a round trip.
+// The run is repeated if the real reply turns out to differ, unless the program has called Discard.
+type Need uint8
+
+// The needs.
+const (
+	RealReply   Need = iota
+	LikelyReply      // a replica with the same value would give the same reply
+	OnlySuccess      // any reply but an error will do; Out may stay as it is, and Found is unknown then
+	AllFound         // RealReply, and the program relies on Found of all earlier steps
+)
+
+// IsError reports whether the reply of a step is an error.
+func IsError(reply []byte) bool { return len(reply) > 0 && reply[0] == '-' }
 
 // Tx is one run of a transaction, as its program sees it. After a method has returned an error, the
 // run is void: the program must return, and neither its reply nor its effects count.
@@ -28,7 +44,8 @@ type Tx interface {
 	// Detached reports whether the run has a goroutine of its own. Otherwise it holds locks on an
 	// event loop, and must be short.
 	Detached() bool
-	// Detach returns an error unless the run is detached. The next run is detached then.
+	// Detach returns an error unless the run is detached. The next run is detached then. A program that
+	// computes for long calls it now and then, and so learns of a wrong guess; see Need.
 	Detach() error
 	// Flush calls flush, which empties a database at all nodes, or all databases if db is negative. The run
 	// keeps its keys, and loses its effects there. From then on the only error of the transaction is

@@ -2,9 +2,11 @@ package command
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/tidwall/redcon"
 
+	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
@@ -104,7 +106,8 @@ type scriptHost struct {
 	*Tx
 	running  bool
 	readOnly bool
-	wrote    bool // known only while a cache is bounded
+	wrote    bool    // known only while a cache is bounded
+	needs    op.Need // of the steps of the present call
 	work     int
 	reading  int // see lua.Engine.AwaitReading
 	// stopped is why a script did not reach its end. It replaces the reply of the whole
@@ -139,7 +142,7 @@ func (h *scriptHost) Work(steps int) error {
 }
 
 // Call implements lua.Host.
-func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte) ([]byte, error) {
+func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) ([]byte, error) {
 	cmd, refusal := h.resolve(args)
 	if refusal == "" {
 		refusal = h.permit(cmd, args)
@@ -156,8 +159,21 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte) ([]byte, error
 	if cmd, out = h.env.Table.Resolve(out, args); cmd == nil {
 		return out, nil
 	}
-	h.session.Proto = proto
-	return h.Run(out, cmd, args)
+	h.session.Proto, h.needs = proto, cmd.needs(ignored)
+	out, err := h.Run(out, cmd, args)
+	h.needs = op.RealReply
+	return out, err
+}
+
+// needs returns what a script needs of the steps of a command. ignored says that it does not read the reply.
+func (c *Command) needs(ignored bool) op.Need {
+	switch readsOwnSteps := c.InTx != nil || c.Atomic != nil || c.Op == nil && c.Scatter == nil; {
+	case ignored && c.Writes() && !readsOwnSteps:
+		return op.OnlySuccess
+	case slices.Contains(c.Tips, "nondeterministic_output"):
+		return op.RealReply
+	}
+	return op.LikelyReply
 }
 
 // resolve returns the command that args name, or nil, and the error if the script may not run it.

@@ -149,7 +149,7 @@ func (t *Tx) do(steps []op.Step) error {
 		t.reserver = t.reserve
 	}
 	for i := range steps {
-		steps[i].Reserve = t.reserver
+		steps[i].Reserve, steps[i].Needs = t.reserver, t.script.needs
 	}
 	err := t.run.Do(steps)
 	if err == nil {
@@ -274,6 +274,12 @@ func (t *Tx) appendReply(out []byte, cmd *Command, steps []op.Step) []byte {
 		if t.countLookup(steps[i].Found); !steps[i].Found {
 			t.noteMiss(&steps[i])
 		}
+	}
+	if t.script.needs == op.OnlySuccess {
+		if i := slices.IndexFunc(steps, func(s op.Step) bool { return op.IsError(s.Out) }); i >= 0 {
+			return append(out, steps[i].Out...)
+		}
+		return redcon.AppendInt(out, 0) // nothing reads it
 	}
 	if cmd.Op != nil {
 		return pieces.Append(out, steps[0].Out)

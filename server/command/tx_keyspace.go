@@ -63,7 +63,7 @@ func (t *Tx) written() (map[storedKey]ownWrite, error) {
 	o, operation := &t.own, t.env.Table.Lookup([]byte("type")).Op
 	steps := make([]op.Step, len(o.changed))
 	for i, key := range o.changed {
-		steps[i] = op.Step{Op: operation, DB: key.db, Key: []byte(key.name)}
+		steps[i] = op.Step{Op: operation, DB: key.db, Key: []byte(key.name), Needs: op.AllFound}
 	}
 	if err := t.run.Do(steps); err != nil {
 		return nil, err

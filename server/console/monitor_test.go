@@ -165,3 +165,16 @@ func TestGuidesExist(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceToPreferANode(t *testing.T) {
+	for _, c := range []struct {
+		all, spread uint64
+		toPrefer    string
+		advised     bool
+	}{{1000, 900, "a", true}, {2000, 900, "a", false}, {10, 10, "a", false}, {1000, 900, "", false}} {
+		s := &Sample{Total: Counters{Transactions: c.all, SpreadScripts: c.spread}, ToPrefer: c.toPrefer}
+		if found := nodeFindings("b", s, Counters{}); found.has(scriptsWait) != c.advised {
+			t.Errorf("%+v: %v", c, found)
+		}
+	}
+}

@@ -13,7 +13,7 @@ type fakeHost struct {
 	calls  []string
 }
 
-func (h *fakeHost) Call(out []byte, _ uint8, args [][]byte) ([]byte, error) {
+func (h *fakeHost) Call(out []byte, _ uint8, args [][]byte, _ bool) ([]byte, error) {
 	h.calls = append(h.calls, string(bytes.Join(args[:len(args)-1], []byte(" "))))
 	return append(out, args[len(args)-1]...), h.err
 }

@@ -64,10 +64,12 @@ type bodyHost struct {
 	steps int
 }
 
-func (*bodyHost) Call([]byte, uint8, [][]byte) ([]byte, error) { return nil, errors.ErrUnsupported }
-func (*bodyHost) Permits([][]byte) (known, permitted bool)     { return false, false }
-func (*bodyHost) Detached() bool                               { return true }
-func (*bodyHost) Detach() error                                { return nil }
+func (*bodyHost) Call([]byte, uint8, [][]byte, bool) ([]byte, error) {
+	return nil, errors.ErrUnsupported
+}
+func (*bodyHost) Permits([][]byte) (known, permitted bool) { return false, false }
+func (*bodyHost) Detached() bool                           { return true }
+func (*bodyHost) Detach() error                            { return nil }
 
 func (h *bodyHost) Work(steps int) error {
 	if h.steps += steps; h.steps > maxBodySteps {

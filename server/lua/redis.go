@@ -76,7 +76,7 @@ func (r *runner) command(s *vm.State) (failed bool) {
 	s.Spend(commandSteps)
 	err := r.checkTime() // a command may take much longer than its steps
 	if err == nil {
-		r.reply, err = r.host.Call(r.reply[:0], r.proto, r.args)
+		r.reply, err = r.host.Call(r.reply[:0], r.proto, r.args, s.DropsResults())
 	}
 	if err != nil {
 		s.Abort(err)

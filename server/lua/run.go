@@ -13,7 +13,8 @@ import (
 // script cannot catch it.
 type Host interface {
 	// Call runs a command and appends its reply, in the given protocol. It must not keep args.
-	Call(out []byte, proto uint8, args [][]byte) ([]byte, error)
+	// ignored says that the script sees only whether the reply is an error.
+	Call(out []byte, proto uint8, args [][]byte, ignored bool) ([]byte, error)
 	// Permits reports whether a command exists, and whether the client may run it.
 	Permits(args [][]byte) (known, permitted bool)
 	// Work announces steps of computation, which take a few nanoseconds each.

@@ -59,7 +59,7 @@ func TestLog(t *testing.T) {
 // constantHost answers all commands with the same string.
 type constantHost struct{ fakeHost }
 
-func (*constantHost) Call(out []byte, _ uint8, _ [][]byte) ([]byte, error) {
+func (*constantHost) Call(out []byte, _ uint8, _ [][]byte, _ bool) ([]byte, error) {
 	return append(out, "$5\r\ntoken\r\n"...), nil
 }
 

@@ -39,6 +39,7 @@ func TestScripts(t *testing.T) {
 			nodes := process.Cluster(t, size, append(tolerantTimeouts(), "server.loops=4", "script.time_limit=1h")...)
 			t.Run("like Redis", func(t *testing.T) { compareScripts(t, nodes) })
 			t.Run("isolated", func(t *testing.T) { transferByScript(t, nodes) })
+			t.Run("own keys", func(t *testing.T) { countOwnKeys(t, nodes[0]) })
 			t.Run("effects", func(t *testing.T) { replicateRandomValue(t, nodes) })
 			t.Run("kill", func(t *testing.T) { killEndlessScript(t, nodes) })
 			t.Run("programs", func(t *testing.T) { runPrograms(t, nodes) })
@@ -62,7 +63,7 @@ func randomScript(g *commands.Generator) []string {
 		args = append(args, g.Fill(g.Any(forms))...)
 		lines = append(lines, fmt.Sprintf(g.Any([]string{
 			"out[#out + 1] = redis.call(%s)", "out[#out + 1] = redis.pcall(%s)", "out[#out + 1] = {pcall(redis.call, %s)}",
-			"if out[#out] then out[#out + 1] = type(redis.pcall(%s)) end",
+			"if out[#out] then out[#out + 1] = type(redis.pcall(%s)) end", "redis.call(%s)", "redis.pcall(%s)",
 		}), fmt.Sprintf("unpack(ARGV, %d, %d)", first, len(args))))
 	}
 	eval := g.Any([]string{"EVAL", "EVAL", "EVAL", "EVAL_RO"})
@@ -141,6 +142,16 @@ func transferByScript(t *testing.T, nodes []*process.Node) {
 	process.Dial(t, nodes[0].Client).Expect("GET to", strconv.Itoa(clients*each))
 }
 
+// countOwnKeys checks that DBSIZE knows which keys have existed before writes whose replies a script ignores.
+func countOwnKeys(t *testing.T, n *process.Node) {
+	const script = `redis.call("select", 9) for i = 1, 20 do redis.call("set", i, 1) end return redis.call("dbsize")`
+	c := process.Dial(t, n.Client)
+	c.Expect("QUORUM SET W all", "OK")
+	for range 2 {
+		expectCall(t, c, "20", "EVAL", script, "0")
+	}
+}
+
 // replicateRandomValue checks that replicas get the effect of a script instead of running it.
 func replicateRandomValue(t *testing.T, nodes []*process.Node) {
 	want := lastReply(dialNode(t, nodes[0]), "QUORUM SET W all; EVAL return(redis.call('incrby','drawn',math.random(1e9))) 0").Text
@@ -172,7 +183,7 @@ func killEndlessScript(t *testing.T, nodes []*process.Node) {
 func exceedScriptLimits(t *testing.T, nodes []*process.Node) {
 	const write = `redis.call("set", "limited", 1) `
 	c := process.Dial(t, nodes[0].Client) // a script without keys runs at the client's node
-	if len(nodes) == 1 {                  // elsewhere each key is a round trip, and the time limit comes first
+	if len(nodes) == 1 {                  // the limit is for each node
 		expectCall(t, c, "-ERR a transaction or script may use", "EVAL", write+`for i = 1, 1e6 do redis.pcall("set", i, 1) end`, "0")
 	}
 	c.Expect("CONFIG SET script.memory_limit 4MiB", "OK")

@@ -268,6 +268,7 @@ func (b *branch) partitionOf(token ring.Token) (*partitionWrite, error) {
 	}
 	if b.claim == nil {
 		if node, _ := b.txn.primaryOf(partition); node != b.v.Self {
+			b.obstacle = otherPrimary
 			return nil, errDetach
 		}
 	}

@@ -81,14 +81,14 @@ func (b *branch) storeClaimed() error {
 
 // lockClaimed pins the claim and locks the keys. It claims them again if the lease is over.
 func (b *branch) lockClaimed() (unbroken bool, err error) {
-	if unbroken = b.claim.Pin(); !unbroken {
+	if unbroken = b.claim.Pin(b.timeout()); !unbroken {
 		tokens := make([]ring.Token, len(b.keys))
 		for i, k := range b.keys {
 			tokens[i] = k.key.Token
 		}
 		slices.Sort(tokens)
 		b.claim = b.newClaim(writes.CommitLease)
-		if err := b.claim.Await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.Pin() {
+		if err := b.claim.Await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.Pin(b.timeout()) {
 			return false, cmp.Or(err, message.ErrConflict)
 		}
 	}

@@ -27,7 +27,7 @@ func (b *branch) movesWithin() bool {
 
 // commitInOrder is commit for the plan orderedHere.
 func (b *branch) commitInOrder() error {
-	if err := b.renew(); err != nil || !b.claim.Pin() {
+	if err := b.renew(); err != nil || !b.claim.Pin(b.timeout()) {
 		return cmp.Or(err, message.ErrConflict)
 	}
 	others, err := b.splitOff()

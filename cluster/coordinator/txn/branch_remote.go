@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"kvstore/cluster/coordinator/guess"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
@@ -38,6 +39,8 @@ const (
 	branchCommitAlone = 11 // branchCommit by journal, for the only branch of a run
 	branchJournal     = 12 // opens no branch; see journal_finish.go
 	branchForgetRun   = 13 // neither does this
+
+	branchProlong = 16 // has no body and no answer, and may come during another request; see prolonger
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
@@ -71,7 +74,17 @@ type remote struct {
 	until    time.Time     // the claim lasts at least so long
 	effect   effect
 	ended    bool
-	steps    []*op.Step // that wait to be sent, or for their results
+
+	steps   []sentStep // that wait to be sent, or for their results
+	unsent  []byte     // their encoding
+	guessed int        // bytes of their guesses
+	isDue   bool       // they are sent in the present call of Do
+}
+
+// sentStep is a step at another node. Either the program waits for its result, or it has gone on with a guess.
+type sentStep struct {
+	waits *op.Step
+	guess guess.Guess
 }
 
 func newRemote(d *detached, node ring.NodeID) *remote {
@@ -156,34 +169,40 @@ func (r *remote) claim(tokens []ring.Token) error {
 	return err
 }
 
-// sendSteps sends the waiting steps, if there are any.
-func (r *remote) sendSteps() {
-	if len(r.steps) == 0 {
-		return
+// sendSteps sends the waiting steps if they are due, and reports that.
+func (r *remote) sendSteps() bool {
+	if r.isDue {
+		r.rounds++
+		r.send(branchRun, r.unsent)
 	}
-	var payload []byte
-	for _, s := range r.steps {
-		payload = message.AppendStep(payload, s)
-	}
-	r.rounds++
-	r.send(branchRun, payload)
+	return r.isDue
 }
 
-// awaitSteps gives the steps that were sent their results.
+// awaitSteps gives the steps that were sent their results, or compares these with the guesses.
 func (r *remote) awaitSteps() error {
-	steps := r.steps
-	if r.steps = steps[:0]; len(steps) == 0 {
+	if !r.isDue {
 		return nil
 	}
+	steps := r.steps
+	r.steps, r.unsent, r.guessed, r.isDue = steps[:0], nil, 0, false
 	body, err := r.await()
+	if err != nil {
+		return err
+	}
 	for _, s := range steps {
-		s.Found = body.Uvarint() != 0
-		s.Out = pieces.Append(s.Out, body.Bytes())
+		switch found, reply := body.Uvarint() != 0, body.Bytes(); {
+		case body.Failed():
+			return wire.ErrMalformed
+		case s.waits != nil:
+			s.waits.Found, s.waits.Out = found, pieces.Append(s.waits.Out, reply)
+		case s.guess.Matches(found, reply):
+		case s.guess.IsExact():
+			return r.d.refute(guessHeld)
+		default:
+			return r.d.refute(askEach)
+		}
 	}
-	if err == nil && body.Failed() {
-		return wire.ErrMalformed
-	}
-	return err
+	return nil
 }
 
 // release ends the branch, unless a commit has.

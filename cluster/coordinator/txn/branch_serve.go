@@ -34,6 +34,7 @@ type served struct {
 	requests chan branchRequest // the other node sends one at a time
 	stop     context.CancelFunc
 	voting   atomic.Bool // see bar
+	prolong  func()      // its first claim
 }
 
 type branchRequest struct {
@@ -70,6 +71,11 @@ func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Mes
 			s.stop()
 		}
 		return
+	case m.Method == branchProlong:
+		if s != nil {
+			s.prolong()
+		}
+		return
 	case s != nil:
 	case number != 1 || lease <= 0:
 		c.node.Reject(from, m, wire.Failed, message.ErrConflict.Error())
@@ -98,6 +104,7 @@ func (c *Coordinator) openBranch(v *quorum.View, id branchID, m *wire.Message, l
 	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
 	levels, _ := c.node.LevelsAndTimeout(nodestate.LevelsOf(m), true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
+	s.prolong = s.claim.Prolong
 	c.open.Add(1)
 	c.servedMu.Lock()
 	c.served[id] = s

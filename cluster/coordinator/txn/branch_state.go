@@ -72,6 +72,7 @@ const (
 	noObstacle   obstacle = iota
 	heldKey               // a write or a claim holds a key
 	journalEntry          // it has to wait for an entry, or for the base of its own
+	otherPrimary          // a key belongs to another node
 )
 
 // trust says on what a branch may rely without a probe. Its values travel in the requests to a branch.

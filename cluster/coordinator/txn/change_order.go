@@ -28,10 +28,15 @@ type eventOrder struct {
 	batches   int // calls of Do that may have had an effect
 }
 
+// ordersEvents reports whether subscribers want the events of steps.
+func (d *detached) ordersEvents() bool {
+	return d.c.node.Notifies()&^(op.EventChange|op.EventExpired|op.EventEvicted) != 0
+}
+
 // noteOrder adds a call of Do that has succeeded. Its steps ran at the same time, so they need no order
 // among the nodes. The order therefore costs no more messages than the steps did.
 func (d *detached) noteOrder(steps []op.Step) {
-	if d.c.node.Notifies()&^op.EventChange == 0 {
+	if d.guesser != nil || !d.ordersEvents() {
 		return
 	}
 	o := &d.order

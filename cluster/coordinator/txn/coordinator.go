@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvstore/cluster/coordinator/guess"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
@@ -28,6 +29,7 @@ type Coordinator struct {
 	pool      sync.Pool // *txn
 	batches   sync.Pool // *writeBatch
 	snapshots sync.Pool // *snapshotRun
+	guessers  sync.Pool // *guess.Guesser
 
 	journals journals
 	copies   atomic.Int64 // working copies under claims
@@ -43,6 +45,7 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
 	c.batches.New = func() any { return newWriteBatch(c) }
 	c.snapshots.New = func() any { return &snapshotRun{c: c, group: node.Options.Replica.NewGroup()} }
+	c.guessers.New = func() any { return guess.New(node, replicas) }
 	c.journals.init()
 	return c
 }

@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -14,25 +13,25 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// minLease is the lease of a script that has waited for its keys for most of that time.
-const minLease = 10 * time.Millisecond
-
-// rerunLease is the lease of a script whose last run has ended in time, but could not commit. No other
-// script ends or shortens it.
-const rerunLease = writes.ScriptLease + minLease
-
 // commitMargin is the least time that each claim must have left when a commit on several nodes begins.
 const commitMargin = 80 * time.Millisecond
 
 // minRuns is how often a transaction runs before conflicts end it, even if one run takes all its time.
 const minRuns = 3
 
+// maxRuns bounds the runs that cost a transaction no time, because each has made the next one more likely to commit.
+const maxRuns = 64
+
 // detached is a transaction on a goroutine of its own. It claims its keys, and may wait for the disk and
 // for other nodes.
 type detached struct {
 	*txn
 	tokens      []ring.Token  // of the keys that are claimed before a run
-	lease       time.Duration // of these claims
+	missed      []ring.Token  // of the steps at which this run has ended in a conflict
+	lease       time.Duration // of these claims in this run
+	leases      leasing
+	boldness    boldness
+	excused     time.Duration // that has not counted towards the timeout
 	anyCopy     bool          // see trustAnyCopy
 	refusing    []ring.NodeID // nodes whose disks refuse writes
 	refusal     error         // the reason of the last of them
@@ -50,6 +49,9 @@ type detached struct {
 
 	primaries map[ring.Partition]ring.NodeID // of this run
 	order     eventOrder                     // of this run
+	prolonger *prolonger                     // of this run, or nil
+	needed    time.Duration                  // by this run, if its claims may have been too short for it; else -1
+	guessing                                 // of this run
 	redoing                                  // of this run
 	runVotes                                 // of this run
 }
@@ -58,7 +60,7 @@ type detached struct {
 func (t *txn) detach() {
 	t.job.Keep()
 	t.c.node.Metrics.TransactionWaits.Add(1)
-	d := &detached{txn: t, lease: writes.CommitLease}
+	d := &detached{txn: t}
 	open := &t.c.open
 	open.Add(1)
 	finish := func(err error) { t.finish(err); open.Add(-1) }
@@ -83,7 +85,8 @@ func (d *detached) runAll() (err error) {
 	}
 	open, readOnly := d.programs.Keys(d.job.Cmd.Args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
 	if d.anyCopy = readOnly && (d.job.To.Levels.W == op.One || d.job.To.Levels.W == op.LocalOne); open {
-		d.lease = writes.ScriptLease
+		d.leases.mayBeEndless, d.boldness = true, guessHeld
+		defer func() { d.c.node.Metrics.SpreadScripts.Add(uint64(min(d.awaySteps, 1))) }()
 	}
 	refusals := d.c.node.HeldRefusals()
 	for runs := 1; ; runs++ {
@@ -91,7 +94,12 @@ func (d *detached) runAll() (err error) {
 		if d.belongsElsewhere() {
 			return message.ErrMoved
 		}
+		ran := d.ran
 		err := d.attempt(v)
+		hasLearnt := err == message.ErrConflict && runs < maxRuns && d.learn()
+		if hasLearnt {
+			d.excuse(d.ran - ran)
+		}
 		if err == message.ErrMoved || isVoid(err) && d.c.node.HasHandedOver(d.job.To.Levels.Timeout) {
 			d.allowForHandover()
 		}
@@ -106,7 +114,7 @@ func (d *detached) runAll() (err error) {
 			return d.redo()
 		case err == message.ErrConflict, err == message.ErrGaveWay:
 			d.gaveWay = d.gaveWay || err == message.ErrGaveWay
-			if d.c.node.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns {
+			if d.c.node.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns && !hasLearnt {
 				return op.ErrContended
 			}
 		case message.IsDiskRefusal(err) && len(d.refusing) > refusing:
@@ -127,6 +135,34 @@ func (d *detached) runAll() (err error) {
 	}
 }
 
+// learn draws the consequences from a run that has ended in a conflict. It reports whether the next run has more
+// keys, more time or fewer guesses.
+func (d *detached) learn() bool {
+	wasFree, claimed := d.boldness == guessFree, len(d.tokens)
+	d.boldness = min(d.boldness, guessHeld)
+	used := slices.AppendSeq(d.missed, maps.Keys(d.away))
+	for _, k := range d.local.keys {
+		used = append(used, k.key.Token)
+	}
+	if d.tokens = sortedSet(append(d.tokens, used...)); len(d.tokens) > op.MaxTxnKeys {
+		d.tokens = used // each run may use other keys
+	}
+	hasMoreTime := d.needed >= 0 && d.leases.allow(d.needed)
+	guessesLess := wasFree || d.wrong
+	return hasMoreTime || guessesLess || len(d.tokens) > claimed
+}
+
+func sortedSet(tokens []ring.Token) []ring.Token {
+	slices.Sort(tokens)
+	return slices.Compact(tokens)
+}
+
+// excuse takes time that no failure has cost out of the timeout.
+func (d *detached) excuse(spent time.Duration) {
+	d.excused += spent
+	d.job.Excuse(spent)
+}
+
 func (d *detached) allowForHandover() { d.job.AllowForHandover(&d.allowed) }
 
 // refusedBy notes a node whose disk refuses writes. Later runs take the next replica.
@@ -139,38 +175,59 @@ func (d *detached) refusedBy(node ring.NodeID, err error) {
 // attempt claims the keys, runs the program once and commits it.
 func (d *detached) attempt(v *quorum.View) error {
 	began := time.Now()
+	d.lease, d.needed, d.missed = d.leases.lease(began.Sub(d.job.Cmd.Began)), -1, nil
 	d.reset(v, began, d.lease)
 	d.primaries, d.last = make(map[ring.Partition]ring.NodeID), 0
 	d.redoing, d.order, d.stepped = redoing{}, eventOrder{}, false
 	d.beginVotes(v)
+	d.beginGuesses()
+	if d.leases.hold > 0 {
+		d.prolonger = d.c.startProlonger(d.local.claim, d.id.Number)
+	}
 	defer d.endBranches()
 	if err := d.claim(); err != nil {
 		return err
 	}
+	d.excuse(time.Since(began))
 	if d.c.node.HasHandedOver(time.Since(began)) {
 		d.allowForHandover()
 	}
 	if d.belongsElsewhere() || d.hasOtherPrimaries() {
 		return message.ErrMoved
 	}
-	if waited := time.Since(began); d.lease == writes.ScriptLease && waited > minLease && len(d.remotes) == 0 {
+	if waited := time.Since(began); d.lease <= writes.ScriptLease && waited > minLease && len(d.remotes) == 0 {
 		// Writes behind this script may have waited as long as it has.
-		d.local.claim.Extend(max(writes.ScriptLease-waited, minLease))
+		d.lease = max(d.lease-waited, minLease)
+		d.local.claim.Extend(d.lease)
 	}
-	began = time.Now()
-	if d.run(); d.lease != writes.CommitLease {
-		if d.lease = writes.ScriptLease; d.err == nil && time.Since(began) < writes.ScriptLease {
-			d.lease = rerunLease
-		}
-	}
-	d.ran += time.Since(began)
-	if d.err != nil {
+	if d.runProgram(); d.err != nil {
 		return d.err
 	}
 	return d.commit(planCommit(d.shape()))
 }
 
+// runProgram runs the program once, and checks its guesses.
+func (d *detached) runProgram() {
+	began, before := time.Now(), d.ran
+	d.prolonger.endAfter(d.leases.hold)
+	d.run()
+	hasEnded := d.err == nil && !d.discarded // a script that was stopped may be endless
+	if hasEnded {
+		d.err = d.checkGuesses()
+	}
+	d.ran += time.Since(began)
+	hasLapsed := d.ran-before > d.lease || len(d.local.keys) > 0 && d.local.claim.Left() == 0
+	// Without its claims a run can be cut short, because a collection changes while it is read.
+	isCutShort := d.err != nil && !d.wrong && hasLapsed
+	if hasEnded || isCutShort {
+		d.needed = d.ran - before
+	}
+}
+
 func (d *detached) endBranches() {
+	d.prolonger.stop()
+	d.prolonger = nil
+	d.endGuesses()
 	d.local.end()
 	d.local.releaseChanges(allRounds)
 	for _, r := range d.remotes {
@@ -182,8 +239,7 @@ func (d *detached) endBranches() {
 // claim claims the keys node after node, in the order of their ids. A run waits for no other claims, so
 // there is no deadlock, even if nodes disagree about soft primaries.
 func (d *detached) claim() error {
-	slices.Sort(d.tokens)
-	if d.tokens = slices.Compact(d.tokens); len(d.tokens) > op.MaxTxnKeys {
+	if d.tokens = sortedSet(d.tokens); len(d.tokens) > op.MaxTxnKeys {
 		return op.ErrTxnTooLarge
 	}
 	byNode := make(map[ring.NodeID][]ring.Token)
@@ -202,11 +258,14 @@ func (d *detached) claim() error {
 		d.local.trust = trustLeader
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		if d.boldness == guessFree && node != d.c.node.Options.Self {
+			continue
+		}
 		left, err := d.claimAt(node, byNode[node])
 		if err != nil {
 			return err
 		}
-		if left <= 0 && d.lease == writes.ScriptLease { // evicted; other commands have waited long enough
+		if left <= 0 && d.lease <= writes.ScriptLease { // evicted; other commands have waited long enough
 			d.lease = minLease
 		}
 	}
@@ -234,6 +293,7 @@ func (d *detached) remoteAt(node ring.NodeID) *remote {
 		}
 	}
 	r := newRemote(d, node)
+	d.prolonger.add(node)
 	d.remotes = append(d.remotes, r)
 	return r
 }
@@ -243,6 +303,9 @@ func (d *detached) do(steps []op.Step) error {
 	var here []*op.Step
 	for i := range steps {
 		s := &steps[i]
+		if s.Needs == op.AllFound && d.skipped {
+			return d.refute(askEach)
+		}
 		token := ring.TokenOf(s.DB, s.Key)
 		partition := d.local.v.Ring.PartitionOf(token)
 		node, err := d.primaryOf(partition)
@@ -252,8 +315,7 @@ func (d *detached) do(steps []op.Step) error {
 		if d.noteStep(partition, token); node == d.c.node.Options.Self {
 			here = append(here, s)
 		} else {
-			r := d.remoteAt(node)
-			r.steps = append(r.steps, s)
+			d.sendLater(d.remoteAt(node), s, token)
 		}
 	}
 	if branches := len(d.remotes) + min(len(here)+len(d.local.keys), 1); branches > 1 && !d.isStrict {
@@ -263,16 +325,7 @@ func (d *detached) do(steps []op.Step) error {
 		}
 	}
 	d.stepped = true
-	for _, r := range d.remotes {
-		r.sendSteps()
-	}
-	if len(here) < len(steps) {
-		d.c.node.Options.EndTurn()
-	}
-	err := d.local.runClaimed(here)
-	for _, r := range d.remotes {
-		err = cmp.Or(err, r.awaitSteps())
-	}
+	err := d.exchange(here)
 	if err == nil {
 		d.noteOrder(steps)
 	}
@@ -285,7 +338,7 @@ func (d *detached) do(steps []op.Step) error {
 // claimNext makes the next run wait for the keys of some steps.
 func (d *detached) claimNext(steps []op.Step) {
 	for i := range steps {
-		d.tokens = append(d.tokens, ring.TokenOf(steps[i].DB, steps[i].Key))
+		d.missed = append(d.missed, ring.TokenOf(steps[i].DB, steps[i].Key))
 	}
 }
 

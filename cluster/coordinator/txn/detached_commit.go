@@ -49,7 +49,8 @@ func (d *detached) prepare() error {
 		return err
 	}
 	rtt := d.local.roundTrip
-	if slices.ContainsFunc(d.remotes, func(r *remote) bool { return time.Until(r.until) < max(d.lease, writes.ScriptLease)*2/3+3*rtt }) {
+	isShort := func(r *remote) bool { return time.Until(r.until) < max(d.lease, writes.ScriptLease)*2/3+3*rtt }
+	if slices.ContainsFunc(d.remotes, isShort) || d.prolonger.wasUsed() { // Yield waits for only one lease
 		for _, r := range d.remotes {
 			r.send(branchRenew, nil)
 		}
@@ -77,7 +78,7 @@ func (d *detached) prepare() error {
 // commitAll commits all branches. If one of them fails, the error is ErrTimeout, unless none has stored
 // anything.
 func (d *detached) commitAll() error {
-	if d.last == d.c.node.Options.Self && !d.local.claim.Pin() {
+	if d.last == d.c.node.Options.Self && !d.local.claim.Pin(d.local.timeout()) {
 		return message.ErrConflict
 	}
 	method := d.chooseReporting()

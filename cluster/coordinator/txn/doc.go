@@ -10,12 +10,16 @@
 // locks of its keys. If it would have to wait, a goroutine runs the program again, under claims:
 //
 //   - Declared keys are claimed before the run, node after node in the order of their ids. An undeclared key
-//     is taken only if it is free. Otherwise the run is dropped, and the next one claims that key, too.
+//     is taken only if no other claim wants it. Otherwise the run is dropped, and the next one claims all keys
+//     that it has used.
+//   - A script guesses the replies of other nodes, which check them later in one round (detached_guess.go).
+//   - Short scripts with the same first key share a run (group_commit.go).
 //   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them. The
 //     branch keeps the grant until it commits, and until what it has only read is confirmed. If a lead is refused
 //     meanwhile, the run gives way (message.ErrGaveWay).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
-//     Scripts that wait behind an expired claim run without a claim, too.
+//     Scripts that wait behind an expired claim run without a claim, too. After a conflict the claims are
+//     prolonged for as long as the program needs (detached_lease.go).
 //   - A flush takes effect during the run, under its claims (flush.go).
 //   - Several branches commit at the same time, and only while all claims have time left. Each then stores
 //     its effects even if another node has written meanwhile; the client gets ErrTimeout. A program that

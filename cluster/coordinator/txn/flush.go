@@ -21,6 +21,10 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 	if d.keepalive.missed() || d.c.node.IsAbandoned(d.job.Sending) {
 		return op.ErrTimeout
 	}
+	if err := d.checkGuesses(); err != nil {
+		return err
+	}
+	d.endGuesses() // their copies would outlast the flush
 	if err := d.probeAll(); err != nil {
 		return err
 	}

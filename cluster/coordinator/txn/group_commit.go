@@ -11,12 +11,17 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 )
 
-// An entry holds its keys for a round trip, so a busy queue would get one transaction in that time. Instead,
-// short strict transactions of one slot that find a key held wait in a group. A goroutine runs all that wait
-// as one program, so they share a claim, an entry and their outcome.
+// An entry of a journal holds its keys for a round trip, and a script on several nodes for more. So a busy queue
+// would get one transaction in that time. Instead, short scripts, and short strict transactions of one slot, wait in
+// a group if they cannot run at once. A goroutine runs all that wait as one program, so they share their claims,
+// their messages and their outcome.
+//
+// A run begins when the last one is acknowledged. So its keys are mostly free and the local replicas current, and
+// it need not claim the keys of other nodes in advance.
 
 // groupCommits has the groups of a node.
 type groupCommits struct {
@@ -27,8 +32,10 @@ type groupCommits struct {
 
 // groupCommit is the transactions that wait for keys of a slot.
 type groupCommit struct {
-	waiting []*groupedTxn // guarded by groupCommits.mu
-	keys    []ring.Token  // guarded by groupCommits.mu: first keys of transactions; later transactions on them join at once
+	slot    ring.Slot
+	running *sharedProgram // guarded by groupCommits.mu: the run for which the next one waits
+	waiting []*groupedTxn  // guarded by groupCommits.mu
+	keys    []ring.Token   // guarded by groupCommits.mu: first keys of transactions; later transactions on them join at once
 }
 
 const (
@@ -37,6 +44,8 @@ const (
 	maxWaiting = 16 * maxGrouped
 	// minPause is the shortest pause between two runs that a timer can keep.
 	minPause = 250 * time.Microsecond
+	// maxShare is the time after which a transaction leaves a run, and after which the run takes no further one.
+	maxShare = writes.ScriptLease / 2
 )
 
 // errLeaves voids the run of a transaction that needs a run of its own.
@@ -47,6 +56,10 @@ type groupedTxn struct {
 	*txn           // the shared one; nil while the transaction waits
 	own       *txn // answers the client
 	keepalive *keepalive
+	joined    time.Time
+	began     time.Time // of its part of the run
+	isScript  bool
+	isSpread  bool // it has had steps at other nodes
 	steps     int
 	discarded bool
 	leaves    bool
@@ -64,21 +77,32 @@ func (t *txn) hasGroup() bool {
 	return g != nil && slices.Contains(g.keys, token)
 }
 
-// mayJoinGroup reports whether a transaction is strict, small, and declares keys of one slot.
-func (t *txn) mayJoinGroup() bool {
+// mayJoinGroup reports whether a transaction is small, and either a script or strict with keys of one slot.
+func (t *txn) mayJoinGroup() (may, isScript bool) {
 	j := t.job
-	isStrict := t.routed && !j.To.IsAlone() && t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels)
-	if !isStrict || j.Size() > inflight.MaxKept || !t.c.usesJournals() {
-		return false
+	hasQuorum := !j.To.IsAlone() && j.To.IsMajority() && !j.To.Levels.W.IsLocal()
+	isPlain := t.routed && j.Size() <= inflight.MaxKept
+	if !hasQuorum || !isPlain || !t.c.usesJournals() {
+		return false, false
 	}
 	oneSlot := true
-	t.programs.Keys(j.Cmd.Args, func(_ uint8, key []byte) { oneSlot = oneSlot && ring.SlotOf(key) == j.To.Key.Token.Slot() })
-	return oneSlot
+	isScript, _ = t.programs.Keys(j.Cmd.Args, func(_ uint8, key []byte) { oneSlot = oneSlot && ring.SlotOf(key) == j.To.Key.Token.Slot() })
+	if oneSlot {
+		return isScript || t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels), isScript
+	}
+	return t.c.maySpread(isScript), isScript
+}
+
+// maySpread reports whether a transaction in a group may use several slots. Caches have to know the writer of each
+// change, and a branch at another node knows only one.
+func (c *Coordinator) maySpread(isScript bool) bool {
+	return isScript && c.node.Notifies()&op.EventChange == 0
 }
 
 // joinGroup lets a transaction wait in the group of its slot. It returns false if it cannot.
 func (t *txn) joinGroup() bool {
-	if !t.mayJoinGroup() {
+	may, isScript := t.mayJoinGroup()
+	if !may {
 		return false
 	}
 	c, j, s := t.c, t.job, &t.c.journals.groups
@@ -88,13 +112,12 @@ func (t *txn) joinGroup() bool {
 	defer s.mu.Unlock()
 	g := s.bySlot[slot]
 	if g == nil {
-		g = new(groupCommit)
-		if !c.node.Tasks.Go(0, func() { c.runGroup(slot, g) }) {
+		g = &groupCommit{slot: slot}
+		if !c.startGroup(g) {
 			return false
 		}
 		s.bySlot[slot] = g
 		s.open.Add(1)
-		c.open.Add(1)
 	}
 	if len(g.waiting) == maxWaiting {
 		return false
@@ -102,7 +125,7 @@ func (t *txn) joinGroup() bool {
 	if len(g.keys) < maxGrouped && !slices.Contains(g.keys, j.To.Key.Token) {
 		g.keys = append(g.keys, j.To.Key.Token)
 	}
-	m := &groupedTxn{own: t}
+	m := &groupedTxn{own: t, joined: time.Now(), isScript: isScript}
 	if !j.HasLocalClient() {
 		m.keepalive = c.startKeepalive(j.To.Origin, j.To.OriginID, j.To.Deadline)
 	}
@@ -111,16 +134,16 @@ func (t *txn) joinGroup() bool {
 	return true
 }
 
-// runGroup runs the transactions of a group until none waits.
-func (c *Coordinator) runGroup(slot ring.Slot, g *groupCommit) {
+// runGroup runs the transactions of a group until none waits, or another goroutine has taken over.
+func (c *Coordinator) runGroup(g *groupCommit) {
 	shared := c.pool.Get().(*txn)
-	for first := c.firstOf(slot, g); first != nil; first = c.firstOf(slot, g) {
-		p := &sharedProgram{c: c, group: g, first: first.job}
-		began := time.Now()
+	for p := c.nextRun(g, nil); p != nil; p = c.nextRun(g, p) {
+		overdue := time.AfterFunc(writes.CommitLease+quorum.RoundTrips*c.node.View().RoundTrip(), p.giveWay)
 		p.finish(p.commit(shared))
+		overdue.Stop()
 		c.node.Options.EndTurn()
 		// Clients answer a reply with their next transaction, which would just miss the next run.
-		if pause := min(time.Since(began), c.node.View().RoundTrip()) / 8; pause >= minPause {
+		if pause := min(time.Since(p.began), c.node.View().RoundTrip()) / 8; pause >= minPause {
 			time.Sleep(pause)
 		}
 	}
@@ -130,17 +153,46 @@ func (c *Coordinator) runGroup(slot ring.Slot, g *groupCommit) {
 	c.open.Add(-1)
 }
 
-// firstOf returns the first transaction of a group. If there is none, it ends the group.
-func (c *Coordinator) firstOf(slot ring.Slot, g *groupCommit) *txn {
+// startGroup gives a group a goroutine, if the node has room for one.
+func (c *Coordinator) startGroup(g *groupCommit) bool {
+	c.open.Add(1)
+	started := c.node.Tasks.Go(0, func() { c.runGroup(g) })
+	if !started {
+		c.open.Add(-1)
+	}
+	return started
+}
+
+// nextRun takes the transactions for the run after last from a group. If there are none, it ends the group.
+func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgram {
 	s := &c.journals.groups
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(g.waiting) > 0 {
-		return g.waiting[0].own
+	if g.running != last {
+		return nil
 	}
-	delete(s.bySlot, slot)
-	s.open.Add(-1)
-	return nil
+	if len(g.waiting) == 0 {
+		g.running = nil
+		delete(s.bySlot, g.slot)
+		s.open.Add(-1)
+		return nil
+	}
+	p, n := &sharedProgram{c: c, group: g, first: g.waiting[0].own.job, began: time.Now()}, 1
+	for n < min(len(g.waiting), maxGrouped) && p.fits(g.waiting[n].own.job) {
+		n++
+	}
+	p.txns, g.waiting, g.running = g.waiting[:n:n], g.waiting[n:], p
+	return p
+}
+
+// giveWay lets the next run begin beside this one, which may be waiting for a dead node.
+func (p *sharedProgram) giveWay() {
+	s := &p.c.journals.groups
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.group.running == p && p.c.startGroup(p.group) {
+		p.group.running = nil
+	}
 }
 
 // sharedProgram runs transactions one after the other. It implements Programs.
@@ -149,6 +201,8 @@ type sharedProgram struct {
 	group *groupCommit
 	first *writes.Job
 	txns  []*groupedTxn
+	began time.Time
+	lost  time.Duration // to a failure
 }
 
 // commit runs the program like a detached transaction. Those in it keep half of their time, in case they have
@@ -156,8 +210,11 @@ type sharedProgram struct {
 func (p *sharedProgram) commit(t *txn) error {
 	j := p.first.ForGroup()
 	defer j.Release()
-	t.job, t.routed, t.programs, t.slow = j, true, p, &detached{txn: t, lease: writes.CommitLease}
+	t.job, t.routed, t.programs, t.slow = j, true, p, &detached{txn: t, boldness: guessFree}
 	err := t.slow.runAll()
+	if err != nil {
+		p.lost = time.Since(p.began) - t.slow.excused
+	}
 	for _, fn := range t.after {
 		if err == nil {
 			fn()
@@ -167,16 +224,8 @@ func (p *sharedProgram) commit(t *txn) error {
 	return err
 }
 
-// Keys implements Programs. It takes the transactions from the group.
+// Keys implements Programs.
 func (p *sharedProgram) Keys(_ [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
-	s, g := &p.c.journals.groups, p.group
-	s.mu.Lock()
-	n := 1
-	for n < min(len(g.waiting), maxGrouped) && p.fits(g.waiting[n].own.job) {
-		n++
-	}
-	p.txns, g.waiting = g.waiting[:n:n], g.waiting[n:]
-	s.mu.Unlock()
 	for _, m := range p.txns {
 		m.own.programs.Keys(m.own.job.Cmd.Args, fn)
 	}
@@ -184,7 +233,11 @@ func (p *sharedProgram) Keys(_ [][]byte, fn func(db uint8, key []byte)) (open, r
 }
 
 func (p *sharedProgram) fits(j *writes.Job) bool {
-	return j.To.View == p.first.To.View && j.To.Levels.W == p.first.To.Levels.W
+	return j.To.View == p.first.To.View && isSameQuorum(j.To.Levels, p.first.To.Levels)
+}
+
+func isSameQuorum(a, b op.Levels) bool {
+	return a.W == b.W && a.Mode == b.Mode && a.Raised == b.Raised
 }
 
 // Run implements Programs. Each transaction keeps its own reply and events.
@@ -193,13 +246,21 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	b, j := t.local, t.job
 	defer func() { t.job = j }()
 	b.runs = groupOfTxns
-	for _, m := range p.txns {
-		if m.leaves = m.leaves || !t.slow.isStrict || m.isLate(); m.leaves {
+	d, began := t.slow, time.Now()
+	// What one transaction needs must not change the mode of the others, or cost them their journal.
+	isAsAsked := isSameQuorum(j.To.Levels, p.first.To.Levels) && !d.direct
+	for i, m := range p.txns {
+		if m.began = time.Now(); i > 0 && b.exceedsShare(began) {
+			p.putBack(i)
+			break
+		}
+		if m.leaves = m.leaves || !isAsAsked || m.isLate(); m.leaves {
 			continue
 		}
-		written, after := b.writingSteps, len(t.after)
+		written, away, after := b.writingSteps, d.awaySteps, len(t.after)
 		m.txn, m.steps, m.discarded, t.job = t, 0, false, m.own.job
 		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
+		m.isSpread = d.awaySteps != away
 		if m.leaves || m.discarded {
 			t.after = t.after[:after]
 			if b.writingSteps != written {
@@ -210,14 +271,39 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 			break
 		}
 	}
+	if t.err == nil {
+		t.err = d.checkGuesses()
+	}
+	if t.err == nil && slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return !m.leaves && m.isLate() }) {
+		t.err = message.ErrConflict
+	}
 	return out
+}
+
+// exceedsShare reports whether maxShare has passed since a time.
+func (b *branch) exceedsShare(since time.Time) bool {
+	return time.Since(since) > maxShare+quorum.RoundTrips*b.roundTrip
+}
+
+// putBack leaves the transactions from an index on to the next run.
+func (p *sharedProgram) putBack(from int) {
+	s := &p.c.journals.groups
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.group.running != p { // the group may have ended
+		for _, m := range p.txns[from:] {
+			m.leaves = true
+		}
+		return
+	}
+	p.txns, p.group.waiting = p.txns[:from], slices.Concat(p.txns[from:], p.group.waiting)
 }
 
 // isLate reports whether the transaction's client, or its node, may have given up.
 func (m *groupedTxn) isLate() bool {
 	j := m.own.job
-	if j.HasLocalClient() {
-		return m.own.c.node.IsAbandoned(j.Sending)
+	if j.MayWait() {
+		return m.keepalive.missed() || m.own.c.node.IsAbandoned(j.Sending)
 	}
 	return j.IsGivenUp()
 }
@@ -229,10 +315,18 @@ func (p *sharedProgram) finish(err error) {
 		if m.keepalive != nil {
 			m.keepalive.stop()
 		}
-		switch t := m.own; {
+		t := m.own
+		t.job.Excuse(time.Since(m.joined) - p.lost)
+		isOver := m.keepalive.missed() || t.job.IsGivenUp() && !p.c.node.HasHandedOver(time.Since(t.job.Cmd.Began))
+		switch {
 		case !m.leaves && (err == nil || errors.Is(err, op.ErrTimeout)):
+			if m.isSpread {
+				p.c.node.Metrics.SpreadScripts.Add(1)
+			}
 			t.finish(err)
-		case m.isLate() && !p.c.node.HasHandedOver(time.Since(t.job.Cmd.Began)):
+		case isOver && errors.Is(err, op.ErrNoQuorum):
+			t.finish(op.ErrNoQuorum)
+		case isOver && err != message.ErrMoved:
 			t.finish(op.ErrContended)
 		default:
 			t.detach()
@@ -244,7 +338,10 @@ func (p *sharedProgram) finish(err error) {
 func (m *groupedTxn) Do(steps []op.Step) error {
 	slot := m.own.job.To.Key.Token.Slot()
 	isElsewhere := func(s op.Step) bool { return ring.SlotOf(s.Key) != slot }
-	if m.steps += len(steps); m.leaves || m.steps > maxInlineSteps || slices.ContainsFunc(steps, isElsewhere) {
+	m.steps += len(steps)
+	isLong := m.steps > maxInlineSteps || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
+	strays := !m.c.maySpread(m.isScript) && slices.ContainsFunc(steps, isElsewhere)
+	if m.leaves || isLong || strays {
 		return m.Detach()
 	}
 	return m.txn.Do(steps)
@@ -265,7 +362,7 @@ func (m *groupedTxn) Flush(int, bool, func() error) error { return m.Detach() }
 // Discard implements Tx.
 func (m *groupedTxn) Discard() { m.discarded = true }
 
-// Redo implements Tx. The journal needs none.
+// Redo implements Tx. The journal needs none, and a script has none.
 func (m *groupedTxn) Redo(op.Step) {}
 
 // Continue implements Tx.

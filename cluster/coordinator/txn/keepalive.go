@@ -4,13 +4,11 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
-
-// keepaliveEvery is well below quorum.SilentAfter, so that a node with a long script does not count as silent.
-const keepaliveEvery = 100 * time.Millisecond
 
 // keepalive tells the node that has sent a transaction, or a request to a branch, that it still runs. That
 // node then waits beyond the request's timeout.
@@ -28,7 +26,7 @@ func (c *Coordinator) startKeepalive(to ring.NodeID, id uint64, deadline time.Ti
 	p := &keepalive{c: c, to: to, id: id, until: deadline}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.timer = time.AfterFunc(min(keepaliveEvery, time.Until(deadline)/2), p.beat)
+	p.timer = time.AfterFunc(min(writes.KeepaliveEvery, time.Until(deadline)/2), p.beat)
 	return p
 }
 
@@ -45,7 +43,7 @@ func (p *keepalive) beat() {
 	if until := now.Add(quorum.AbandonAfter); until.After(p.until) {
 		p.until = until
 	}
-	p.timer.Reset(keepaliveEvery)
+	p.timer.Reset(writes.KeepaliveEvery)
 	p.c.node.Tasks.Go(0, func() {}) // ends the turn, unless the node has stopped
 }
 

@@ -70,9 +70,9 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 	t.local.replicate(t.shortcut(), t)
 }
 
-// isHeldUp reports whether a run on several keys has found one of them in use.
+// isHeldUp reports whether a run on several keys has found one of them in use, or at another node.
 func (t *txn) isHeldUp() bool {
-	return t.local.obstacle == journalEntry || t.local.obstacle == heldKey && !t.job.UsesOneKey()
+	return t.local.obstacle != noObstacle && (t.local.obstacle != heldKey || !t.job.UsesOneKey())
 }
 
 // runLocked runs the program under the locks of its keys, and stores its effects.
@@ -227,8 +227,12 @@ func (t *txn) Detached() bool { return t.slow != nil }
 
 // Detach implements Tx.
 func (t *txn) Detach() error {
-	if t.err == nil && t.slow == nil {
+	switch {
+	case t.err != nil:
+	case t.slow == nil:
 		t.err = errDetach
+	default:
+		t.err = t.slow.checkOldGuesses()
 	}
 	return t.err
 }

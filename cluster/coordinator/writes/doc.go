@@ -44,7 +44,8 @@
 //
 // Writes of one client to one key take effect in the order in which it sent them. On the way to the soft
 // primary a write may follow another one only on the same path (route_order.go). At the soft primary a
-// write that needs more than one run holds its key, and later writes wait in a queue (queue.go).
+// write that needs more than one run holds its key, and later writes wait in a queue (queue.go). The time behind
+// the claim of a transaction does not count towards their timeouts (queue_wait.go).
 //
 // # Hot keys
 //

@@ -328,12 +328,16 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	return true
 }
 
-// noteKeepalive notes that the forwarded transaction still runs.
+// noteKeepalive notes that the forwarded request still runs, or waits behind a transaction.
 func (f *forwardOp) noteKeepalive(id uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.id == id {
 		f.aliveAt = time.Now()
+		// After a long wait the write may still have to go to another node.
+		if until := f.aliveAt.Add(min(f.way.levels.Timeout, quorum.AbandonAfter)); until.After(f.way.deadline) {
+			f.way.deadline = until
+		}
 	}
 }
 

@@ -39,13 +39,12 @@ func (j *Job) transact(from Arrival) {
 	j.c.txns.Transact(j, from)
 }
 
-// ForGroup returns the job of a run that j shares with other transactions. It has half of j's timeout, and no
-// client. The caller releases it.
+// ForGroup returns the job of a run that j shares with other transactions. It has no client, and begins no run
+// after half of j's timeout. The caller releases it.
 func (j *Job) ForGroup() *Job {
 	shared := j.c.getJob(j.To.View, j.To.Key, op.Transaction, nil, j.To.Levels)
-	shared.To.Levels.Timeout /= 2
 	shared.req, shared.Cmd.Began = new(op.Request), time.Now()
-	shared.RestartTimeout()
+	shared.To.Deadline = shared.Cmd.Began.Add(j.To.Levels.Timeout / 2)
 	return shared
 }
 

@@ -66,6 +66,10 @@ type keyQueue struct {
 	levels     op.Levels   // of the write that has read the quorum
 	grant      owner.Grant // under which it has read
 	agreed     *vclock.Object
+
+	holder     *Claim    // that holds the key, if a claim does
+	claimEnded time.Time // when the last one has released it
+	watched    bool      // see watchLocked
 }
 
 // Queued waits in the queue of a key: a job, or the claim of a transaction.
@@ -108,6 +112,7 @@ func (q *queues) join(j *Job) error {
 	}
 	j.Keep()
 	k.waiting = append(k.waiting, Queued{Job: j})
+	j.c.watchLocked(k, j.To.Key.Token)
 	return errQueued
 }
 
@@ -186,10 +191,14 @@ func (c *Coordinator) release(t ring.Token) {
 	st := c.queues.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if invariant.Enabled && !st.keys[t].held {
+	k := st.keys[t]
+	if invariant.Enabled && !k.held {
 		panic("writes: a key is released that nothing holds")
 	}
-	st.keys[t].held = false
+	if k.holder != nil && len(k.waiting) > 0 {
+		k.claimEnded = time.Now()
+	}
+	k.held, k.holder = false, nil
 	c.runQueue(st, t)
 }
 
@@ -219,7 +228,10 @@ func (c *Coordinator) runQueue(st *queueStripe, t ring.Token) {
 		switch first, waiting := k.waiting[0], k.waiting; {
 		case first.claim != nil:
 			k.pop(1)
-			k.held = first.claim.grant(t)
+			if first.claim.grant(t) {
+				k.held, k.holder = true, first.claim
+				c.watchLocked(k, t)
+			}
 		case c.node.Options.Batches && k.covered == 0 && first.Job.MayBatch():
 			st.mu.Unlock()
 			n := c.txns.RunBatch(waiting)

@@ -191,6 +191,7 @@ func (c *Coordinator) awaitTurn(j *Job) (length int) {
 		j.write.state = writeApplying
 	}
 	k.waiting = append(k.waiting, Queued{Job: j})
+	c.watchLocked(k, t)
 	return len(k.waiting)
 }
 

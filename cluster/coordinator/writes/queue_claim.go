@@ -22,6 +22,8 @@ const (
 	CommitLease = owner.Patience
 	// handoverTimeouts is how many timeouts a transaction may wait for handovers. One can follow another.
 	handoverTimeouts = 2
+	// addWait is how long a run waits for the writes of a key that it has not claimed. They may need its grants.
+	addWait = 20 * time.Millisecond
 )
 
 // Claim holds keys for a transaction in the way in which a write holds one: later writes and claims wait
@@ -37,6 +39,7 @@ type Claim struct {
 	held    map[ring.Token]struct{} // guarded by mu; nil once the claim has ended
 	missing int                     // guarded by mu: keys in whose queues it waits
 	until   time.Time               // guarded by mu; zero while no lease runs
+	stuckAt time.Time               // guarded by mu: when a pinned claim should have ended
 	timer   *time.Timer             // guarded by mu
 }
 
@@ -54,12 +57,12 @@ func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
 	l.missing = len(tokens)
 	l.c.claiming.Lock()
 	for _, t := range tokens {
-		l.join(t, true)
+		l.join(t, func(*keyQueue) bool { return true })
 	}
 	l.c.claiming.Unlock()
 	if len(tokens) > 0 && len(l.granted) == 0 {
 		l.c.node.Options.EndTurn() // an earlier run may have left messages
-		if err := l.awaitGranted(timeout); err != nil {
+		if err := l.awaitGranted(tokens, timeout); err != nil {
 			return err
 		}
 	}
@@ -70,25 +73,30 @@ func (l *Claim) Await(tokens []ring.Token, timeout time.Duration) error {
 	return nil
 }
 
-// awaitGranted waits for the last key. A handover delays each holder before it, which no client should
-// notice. So the wait then lasts for up to handoverTimeouts more timeouts.
-func (l *Claim) awaitGranted(timeout time.Duration) error {
-	for more := handoverTimeouts; ; more-- {
+// awaitGranted waits for the last key, for as long as all queues move. A handover delays each holder before it,
+// which no client should notice. So a queue may then stand for up to handoverTimeouts more timeouts.
+func (l *Claim) awaitGranted(tokens []ring.Token, timeout time.Duration) error {
+	stands := func(t ring.Token) bool { return !l.c.queues.isMoving(t, timeout) }
+	for more := handoverTimeouts; ; {
 		select {
 		case <-l.granted:
 			return nil
 		case <-l.c.node.Tasks.Context().Done():
 			return op.ErrChanging
 		case <-time.After(timeout):
-			if more == 0 || !l.c.node.HasHandedOver(timeout) {
-				return op.ErrContended
-			}
+		}
+		switch {
+		case !slices.ContainsFunc(tokens, stands):
+		case more > 0 && l.c.node.HasHandedOver(timeout):
+			more--
+		default:
+			return op.ErrContended
 		}
 	}
 }
 
-// Add claims one more key without waiting. It returns false if the key is in use. After the end of the
-// claim it takes nothing, and returns true.
+// Add claims one more key if it is free, or if only writes use it and soon end. It never waits for another claim.
+// After false the claim must end. After the end of the claim it takes nothing, and returns true.
 func (l *Claim) Add(t ring.Token) bool {
 	l.mu.Lock()
 	_, has := l.held[t]
@@ -97,12 +105,40 @@ func (l *Claim) Add(t ring.Token) bool {
 	if first {
 		l.Extend(l.lease)
 	}
-	return has || ended || l.join(t, false)
+	queued := false
+	if has || ended || l.join(t, func(k *keyQueue) bool { queued = l.followsWrites(k); return queued }) {
+		return true
+	}
+	if !queued {
+		return false
+	}
+	l.c.node.Options.EndTurn()
+	select {
+	case <-l.granted:
+		return true
+	case <-time.After(addWait + l.travel):
+		return false
+	}
+}
+
+// followsWrites prepares the wait for one more key, unless its queue has a claim. The caller holds the stripe's mu.
+func (l *Claim) followsWrites(k *keyQueue) bool {
+	if k.holder != nil || k.hasWaitingClaim() {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.missing, l.granted = 1, make(chan struct{}, 1)
+	return true
+}
+
+func (k *keyQueue) hasWaitingClaim() bool {
+	return slices.ContainsFunc(k.waiting, func(e Queued) bool { return e.claim != nil })
 }
 
 // join takes a key if it is free, and reports whether it is. Otherwise the claim joins the key's queue
 // if it waits.
-func (l *Claim) join(t ring.Token, waits bool) (free bool) {
+func (l *Claim) join(t ring.Token, waits func(*keyQueue) bool) (free bool) {
 	l.locks.Lock(1, func(int) ring.Token { return t }, true)
 	defer l.locks.Unlock()
 	q := &l.c.queues
@@ -112,8 +148,8 @@ func (l *Claim) join(t ring.Token, waits bool) (free bool) {
 	k := st.keys[t]
 	switch {
 	case k == nil && l.grant(t):
-		q.openLocked(st, t)
-	case k != nil && waits:
+		q.openLocked(st, t).holder = l
+	case k != nil && waits(k):
 		k.waiting = append(k.waiting, Queued{claim: l})
 	}
 	return k == nil
@@ -149,12 +185,29 @@ func (l *Claim) Extend(d time.Duration) bool {
 	return true
 }
 
-// Pin lets the claim last until End is called. It returns false if the claim has ended.
-func (l *Claim) Pin() bool {
+// Pin lets the claim last until End is called, which is due within a time. It returns false if the claim has ended.
+func (l *Claim) Pin(within time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.until = time.Time{}
+	l.until, l.stuckAt = time.Time{}, time.Now().Add(within)
 	return l.held != nil
+}
+
+// isStuck reports whether a pinned claim is overdue. Any other claim ends by itself.
+func (l *Claim) isStuck() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.until.IsZero() && !l.stuckAt.IsZero() && time.Now().After(l.stuckAt)
+}
+
+// Prolong lets a lease that runs last for at least CommitLease from now. Any goroutine may call it.
+func (l *Claim) Prolong() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if d := CommitLease + l.travel; l.held != nil && !l.until.IsZero() && time.Until(l.until) < d {
+		l.until = time.Now().Add(d)
+		l.timer.Reset(d)
+	}
 }
 
 // Left returns the rest of the lease.
@@ -221,7 +274,7 @@ func (q *queues) writesFirst(t ring.Token) (claims []Queued) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	k := st.keys[t]
-	if !slices.ContainsFunc(k.waiting, func(e Queued) bool { return e.claim != nil }) {
+	if !k.hasWaitingClaim() {
 		return nil
 	}
 	var writes []Queued

@@ -140,6 +140,12 @@ func (s *State) call(at int, from *site) {
 	}
 }
 
+// DropsResults reports whether the Native that runs was called by a statement, which ignores its results.
+func (s *State) DropsResults() bool {
+	from := s.frames[len(s.frames)-1]
+	return from != nil && from.isStatement
+}
+
 // callHandler inserts the metamethod __call before a value that is not a function.
 func (s *State) callHandler(at int, from *site) *Function {
 	handler := s.Metafield(s.stack[at], "__call")

@@ -75,6 +75,7 @@ func (p *parser) statement() statement {
 		return p.assignment(o)
 	}
 	call := o.eval
+	o.site.isStatement = true
 	return func(s *State) flow {
 		call(s)
 		return flowNext

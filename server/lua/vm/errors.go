@@ -13,9 +13,10 @@ func (e *Error) Error() string { return e.Value.String() }
 
 // site is an operation in the text of a program, as error messages describe it.
 type site struct {
-	program  *Program
-	line     int
-	operands []label
+	program     *Program
+	line        int
+	operands    []label
+	isStatement bool // of a call: nothing takes its results
 }
 
 // label names the variable that an operand comes from. It is zero for other operands.
