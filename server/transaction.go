@@ -177,7 +177,7 @@ func (t *transaction) submitAs(operation *op.Op, args [][]byte) (done bool) {
 	t.args = append(append(t.args[:0], t.header), args...)
 	r.Op, r.Owner, r.Key, r.Args, r.Err = operation, t, t.key, t.args, nil
 	r.Lasting = t.multi.Size() > op.Large // then its memory is not reused
-	r.Client, r.Sender = s.client.ID, &s.presence
+	r.Client, r.Sender, r.Repeats = s.client.ID, &s.presence, t.cmd.Assigns()
 	t.refs.Store(2)
 	s.server.cluster.Submit(r)
 	return t.refs.Add(-1) == 0

@@ -37,7 +37,6 @@ type waiter struct {
 	ahead   int          // the clients before this one at that key
 
 	grouping
-	settling
 	delivery delivery
 
 	place *pubsub.Waiter // nil during the first pass
@@ -206,7 +205,7 @@ func (w *waiter) isPermitted() bool {
 // taken takes the outcome of the transaction.
 //
 // After a timeout the elements may have been removed. In sloppy mode the client gets them, at the
-// risk that another one does too. A strict pop that could not be settled gets the error, and so does
+// risk that another one does too. A strict pop that could not be retried gets the error, and so does
 // a move, whose element is in one of its lists anyway.
 func (w *waiter) taken(reply []byte, err error) bool {
 	if w.HasRemoved(reply) && (err == nil || errors.Is(err, op.ErrTimeout) && w.delivery.sloppy) {

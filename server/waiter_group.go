@@ -14,8 +14,6 @@ import (
 // holds the list for several round trips, so a busy queue would be slow otherwise. While one is under
 // way, further waiters gather. It takes items for all that have gathered until it has the list. The first
 // of the others leads the next one.
-//
-// Strict pops that cannot share form groups of one; see settling.
 type popGroups struct {
 	leaders sync.Map // the *waiter of each transaction under way, by the ID of its client
 
@@ -149,7 +147,7 @@ func (w *waiter) shares() bool { return w.CanShare(w.delivery.sloppy) && !w.alon
 
 // take takes from the present key, alone or in a group.
 func (w *waiter) take() bool {
-	if w.state = waiterTaking; w.shares() || w.marks() {
+	if w.state = waiterTaking; w.shares() {
 		w.kind = w.kindOfKey()
 		if w.session.server.popGroups.gather(w) {
 			return false
@@ -172,7 +170,7 @@ func (w *waiter) isOver() bool {
 
 // formGroup decides for which waiters a run takes.
 func (w *waiter) formGroup() {
-	if w.unsettled != nil || !w.shares() { // the reply of an earlier attempt may count
+	if !w.shares() {
 		return
 	}
 	w.session.server.popGroups.follow(w)
@@ -190,9 +188,6 @@ func (w *waiter) formGroup() {
 func (s *Server) Take(c *command.Ctx, pop func(*command.Ctx)) {
 	leader, _ := s.popGroups.leaders.Load(c.Session.ID)
 	w, before := leader.(*waiter), len(c.Out)
-	if w.marks() && !w.markKey(c) {
-		return
-	}
 	if w.formGroup(); len(w.followers) == 0 {
 		pop(c)
 	} else {
@@ -200,7 +195,7 @@ func (s *Server) Take(c *command.Ctx, pop func(*command.Ctx)) {
 	}
 	switch {
 	case c.Err != nil:
-	case w.unsettled == nil && w.isOver():
+	case w.isOver():
 		c.Tx.Discard()
 		c.Out = c.Out[:before]
 		c.Null()
@@ -221,10 +216,7 @@ func (p *leadWork) Run() {
 // shareOut takes the outcome of a transaction, and starts the next group.
 func (w *waiter) shareOut() bool {
 	w.session.server.popGroups.leaders.Delete(w.session.client.ID)
-	reply, final, err := w.outcome()
-	if !final {
-		return false
-	}
+	reply, err := command.SplitOutput(w.request.Out).Reply, w.request.Err
 	groups, followers := &w.session.server.popGroups, w.followers
 	replies := w.Shares(reply, w.key, 1+len(followers))
 	if len(followers) > 0 && replies[len(followers)] != nil {

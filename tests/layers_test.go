@@ -31,12 +31,13 @@ cluster/hints
 cluster/merkle
 cluster/coordinator/lead
 cluster/coordinator
-cluster/coordinator/txn
+cluster/coordinator/txn cluster/coordinator/retry
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
 cluster/coordinator/inflight
 cluster/coordinator/hot cluster/coordinator/message
+cluster/coordinator/lineage
 cluster/gossip/reach
 cluster/gossip
 cluster/gossip/memberkey

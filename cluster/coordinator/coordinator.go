@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/replicate"
+	"kvstore/cluster/coordinator/retry"
 	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/internal/invariant"
@@ -22,6 +23,7 @@ type Coordinator struct {
 	reads    *reads.Coordinator
 	writes   *writes.Coordinator
 	txns     *txn.Coordinator
+	retries  *retry.Coordinator
 	setsRing atomic.Bool // only where invariants are checked
 }
 
@@ -32,9 +34,10 @@ func New(o Options) *Coordinator {
 	c.reads = reads.New(c.node)
 	c.writes = writes.New(c.node, c.replicas, c.reads)
 	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes)
+	c.retries = retry.New(c.node, c.writes, c.Submit)
 	c.node.OnLoopback(c.Receive)
 	c.reads.Connect(c.writes, c.txns)
-	c.writes.Connect(c.txns)
+	c.writes.Connect(c.txns, c.retries)
 	return c
 }
 
@@ -90,6 +93,7 @@ func (c *Coordinator) Lost(id ring.NodeID) {
 func (c *Coordinator) Heartbeat() {
 	c.node.Step(owner.Event{Kind: owner.Beat})
 	c.txns.WatchJournals()
+	c.node.ForgetLinks()
 	if c.reads.Beat() {
 		c.node.Options.EndTurn()
 	}

@@ -56,3 +56,13 @@ func (c *Coordinator) ServeQuery(ctx context.Context, from ring.NodeID, request 
 
 // Yield waits for the transactions in partitions that the next ring takes from this node.
 func (c *Coordinator) Yield(epoch ring.Epoch, ps []ring.Partition) { c.txns.Yield(epoch, ps) }
+
+// ServeLinks serves another node that retries a write.
+func (c *Coordinator) ServeLinks(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
+	return c.retries.ServeLinks(ctx, from, request)
+}
+
+// ServeWaiver serves another node that runs a transaction which cannot be retried.
+func (c *Coordinator) ServeWaiver(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
+	return c.writes.ServeWaiver(ctx, from, request)
+}

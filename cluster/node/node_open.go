@@ -187,7 +187,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Self: n.id.Node, Incarnation: vclock.Incarnation(n.id.Incarnation),
 		NewIncarnation: func() vclock.Incarnation { return vclock.Incarnation(datadir.Random64()) },
 		Collections:    &n.collections,
-		Retired:        partitions, OnRetired: lost.note,
+		Lineage:        retryCalls{n.calls}, LinkBytes: linkBytes(),
+		Retired: partitions, OnRetired: lost.note,
 		Changed: n.notices.Written, SyncChanges: n.notices.Sync,
 		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
@@ -204,6 +205,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.calls.Handle(call.Terms, n.strict.Serve)
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
+	n.calls.Handle(call.Links, n.coord.ServeLinks)
+	n.calls.Handle(call.Waive, n.coord.ServeWaiver)
 	n.commits.before = func() {
 		n.coord.TryRunBatches()
 		n.coord.SendSyncs()

@@ -101,7 +101,7 @@ func (c *Call) Fence() uint64 { return uint64(c.Object.NewestDot().Time) }
 // Digest returns a hash of all versions of the key, which every write changes. It is equal on equal
 // replicas, and 0 if nothing is stored. It uses Buf.
 func (c *Call) Digest() uint64 {
-	if c.Object.Empty() {
+	if c.Object.Empty() || c.Object.NewestDot().Node == vclock.Blank {
 		return 0
 	}
 	o := *c.Object

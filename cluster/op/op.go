@@ -22,6 +22,10 @@ type Op struct {
 	// always. Such a write reads a quorum first if another node may have written to the key. Any
 	// other write must not open a collection.
 	Depends func(args [][]byte) bool
+	// Repeats reports whether the write is an assignment: a second run leaves what one run does. It is then retried in
+	// the default mode too, and has to write even an element that has its value; see collection.Copy.Repeats. Nil
+	// means never.
+	Repeats func(args [][]byte) bool
 	// Protocol is the first protocol version whose nodes know this write; 0 means all. It is refused
 	// with ErrOldMember until the upgrade to it is final.
 	Protocol uint16
@@ -52,6 +56,9 @@ const (
 
 // Never is the Depends of an operation that replaces whatever is there.
 func Never([][]byte) bool { return false }
+
+// Always is the Repeats of an assignment without options.
+func Always([][]byte) bool { return true }
 
 // DefaultMaxValue is the default of Redis's proto-max-bulk-len.
 const DefaultMaxValue = 512 << 20

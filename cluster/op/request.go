@@ -3,6 +3,9 @@ package op
 import (
 	"errors"
 	"unsafe"
+
+	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Completer takes back a completed request. Complete is called exactly once, on any goroutine. It
@@ -42,6 +45,10 @@ type Request struct {
 	Lasting bool
 	// Paged says that the owner reads More.
 	Paged bool
+	// Repeats is Op.Repeats for a transaction. It writes all its keys, which have one slot.
+	Repeats bool
+	// Rerun is set on the second attempt of a write; see package retry.
+	Rerun *Rerun
 
 	// The coordinator keeps these while it has the request.
 	Effective Levels // Levels, or those that its keys need
@@ -54,6 +61,18 @@ type Request struct {
 	Found bool   // for reads: the key exists
 	More  Pages  // the rest of a long reply, nil if Out is all
 }
+
+// Rerun is what the second attempt of a write knows about the first. It is empty in strict mode.
+type Rerun struct {
+	After hlc.Timestamp  // no effect of the first attempt is later
+	Seen  vclock.Context // events of the key that are no such effect
+}
+
+// Hides reports whether the first attempt may still come back. r may be nil.
+func (r *Rerun) Hides() bool { return r != nil && r.After != 0 }
+
+// CanRepeat reports whether a second run of the write leaves what one run does.
+func (r *Request) CanRepeat() bool { return r.Repeats || r.Op.Repeats != nil && r.Op.Repeats(r.Args) }
 
 // WireName returns the name of an operation as messages carry it.
 func (o *Op) WireName() []byte { return unsafe.Slice(unsafe.StringData(o.Name), len(o.Name)) }

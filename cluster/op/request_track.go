@@ -80,6 +80,13 @@ func (r *Request) Proceed(path uint64) bool {
 	return true
 }
 
+// Retreat takes back Proceed, because nothing was sent.
+func (r *Request) Retreat() {
+	if r.After != nil {
+		r.After.Track.state.And(^uint64(followed))
+	}
+}
+
 // Blocked reports whether the write before this one is still under way.
 func (r *Request) Blocked() bool {
 	if r.After == nil {

@@ -12,6 +12,7 @@ import "fmt"
 //
 // New in 10:
 //   - The calls Release and Prefixes, and the requests of package merkle that abandon a member.
+//   - Names, links and inquiries, and the bar in strict records; see lineage.Protocol.
 //   - The mark of incidental strict records, and of their requests; see vclock.IncidentalProtocol.
 //   - The flag wire.Pending, and its counterpart in queries. Protocol 9 ignores both.
 const (

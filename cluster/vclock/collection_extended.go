@@ -63,7 +63,7 @@ func (c *Collection) contextOf(tag byte) *Context {
 // Protocol returns the first protocol version whose nodes can store the object, if it has a collection or
 // is strict.
 func (o *Object) Protocol() uint16 {
-	if o.Incidental {
+	if o.Incidental || o.Barred != 0 {
 		return IncidentalProtocol
 	}
 	if o.Collection.Extended {

@@ -21,9 +21,14 @@ type Strict struct {
 	Incidental bool
 	// Carried is the time at which a leader wrote the object again without an event, or 0.
 	Carried hlc.Timestamp
+	// Barred is the time up to which writes were given up by their clients' nodes, and must not run; or 0.
+	Barred hlc.Timestamp
 }
 
-// IncidentalProtocol is the first protocol version with Strict.Incidental.
+// Blank is the incarnation of a tombstone that has removed nothing. It lets an absent key have a term.
+const Blank Incarnation = math.MaxUint64
+
+// IncidentalProtocol is the first protocol version with Strict.Incidental and Strict.Barred.
 const IncidentalProtocol = 10
 
 // Time returns when the object was last written.
@@ -37,12 +42,13 @@ func (o *Object) Follows(p *Object) bool {
 // The strict form is a prefix of the plain, the full or the dotted form. In an object with a
 // collection, it is a prefix of the siblings.
 //
-//	strict  tag | term, a varint | [carried 8] | siblings and context in another form
+//	strict  tag | term, a varint | [carried 8] | [barred 8] | siblings and context in another form
 const (
 	formStrict    = 0x50
 	carriedBit    = 0x01
 	inheritedBit  = 0x02
 	incidentalBit = 0x04
+	barredBit     = 0x08
 )
 
 func (s *Strict) appendPrefix(dst []byte) []byte {
@@ -58,6 +64,10 @@ func (s *Strict) appendPrefix(dst []byte) []byte {
 		dst[tag] |= carriedBit
 		dst = binary.BigEndian.AppendUint64(dst, uint64(s.Carried))
 	}
+	if s.Barred != 0 {
+		dst[tag] |= barredBit
+		dst = binary.BigEndian.AppendUint64(dst, uint64(s.Barred))
+	}
 	return dst
 }
 
@@ -70,10 +80,12 @@ func cutStrict(b []byte) (s Strict, rest []byte, err error) {
 	if carried && len(rest) >= 8 {
 		s.Carried, rest = hlc.Timestamp(binary.BigEndian.Uint64(rest)), rest[8:]
 	}
+	barred := tag&barredBit != 0
+	if barred && len(rest) >= 8 {
+		s.Barred, rest = hlc.Timestamp(binary.BigEndian.Uint64(rest)), rest[8:]
+	}
 	switch {
-	case tag&^(carriedBit|inheritedBit|incidentalBit) != formStrict:
-		return s, nil, ErrNewer
-	case err != nil, term == 0, term > math.MaxUint32, carried && s.Carried == 0, len(rest) == 0, rest[0] >= formCollection:
+	case err != nil, term == 0, term > math.MaxUint32, carried && s.Carried == 0, barred && s.Barred == 0, len(rest) == 0, rest[0] >= formCollection:
 		return s, nil, corrupt("strict prefix")
 	}
 	return s, rest, nil

@@ -210,3 +210,9 @@ func requiredArgs(args []Arg) (n int) {
 
 // spaceBrackets makes the brackets of a synopsis words of their own.
 var spaceBrackets = strings.NewReplacer("[", "[ ", "]", " ]", "(", "( ", ")", " )")
+
+// repeating declares an assignment; see op.Op.Repeats.
+func (c *Command) repeating() *Command {
+	c.Op.Repeats = op.Always
+	return c
+}

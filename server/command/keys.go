@@ -20,7 +20,7 @@ func keyCommands() []*Command {
 
 // presenceCommands returns the commands that look keys up or delete them.
 func presenceCommands() []*Command {
-	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel}, Reply: GatherSum}
+	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel, Repeats: op.Always}, Reply: GatherSum}
 	exists := &Scatter{Op: &op.Op{Name: "exists", Outline: true, Run: runExists}, Reply: GatherSum}
 	tips := []string{"request_policy:multi_shard", "response_policy:agg_sum"}
 	return []*Command{
@@ -111,7 +111,7 @@ func expireCommands() []*Command {
 			Args: []Arg{keyArg("key"), time, oneOf("condition",
 				tokenArg("nx", "NX"), tokenArg("xx", "XX"), tokenArg("gt", "GT"), tokenArg("lt", "LT"),
 			).since("7.0.0").optional()},
-			Op: &op.Op{Name: name, Write: true, Run: run},
+			Op: &op.Op{Name: name, Write: true, Run: run, Repeats: func(args [][]byte) bool { return len(args) == 3 }},
 		})
 	}
 	return []*Command{

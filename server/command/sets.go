@@ -16,7 +16,7 @@ func setFamily() []*Command {
 	f := familyOf(op.Set)
 	read, stored := []KeySpec{keysFrom(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), keysFrom(2, keyRead)}
 	return []*Command{
-		f.naming(2, 1, f.op("sadd key member ...", "1.0.0", fastGrows, keyInserted, runSAdd, "Adds members, and returns how many are new.")),
+		f.naming(2, 1, f.op("sadd key member ...", "1.0.0", fastGrows, keyInserted, runSAdd, "Adds members, and returns how many are new.").repeating()),
 		f.naming(2, 1, f.op("srem key member ...", "1.0.0", fastWrite, keyReduced, removeNames("srem"), "Removes members, and returns how many existed.")),
 		f.op("spop key [count]", "1.0.0", fastWrite, keyTaken, runSPop, "Takes members out at random.").random(),
 		f.op("scard key", "1.0.0", fastRead, KeyRO, runLength, "Counts the members."),
@@ -44,7 +44,7 @@ func runSAdd(c elementCall) {
 		return
 	}
 	before := col.Len()
-	if slices.ContainsFunc(c.Args[2:], func(name []byte) bool { _, ok := col.Get(name); return !ok }) {
+	if col.Repeats() || slices.ContainsFunc(c.Args[2:], func(name []byte) bool { _, ok := col.Get(name); return !ok }) {
 		for _, name := range c.Args[2:] {
 			col.Put(name, nil)
 		}

@@ -242,6 +242,8 @@ func setValue(c *op.Call, value []byte, deadline int64) {
 	}
 }
 
+func setRepeats(args [][]byte) bool { return !setDepends(args) }
+
 // setDepends reports whether the effect of a SET depends on the old value. It may take the number
 // after an option for another option, but such a command is a syntax error anyway.
 func setDepends(args [][]byte) bool {

@@ -177,6 +177,11 @@ func (c *Command) UsesSeveral(args [][]byte) bool {
 	return 1 < n && n <= op.MaxTxnKeys
 }
 
+// Assigns reports whether the command gives each of its keys a value, whatever they hold; see op.Request.Repeats.
+func (c *Command) Assigns() bool {
+	return c.Scatter != nil && c.Scatter.Op.Repeats != nil && !c.Scatter.Op.DependsOnValue(nil)
+}
+
 // CanIsolate reports whether a call of an Isolated command runs as a transaction.
 func (c *Command) CanIsolate(args [][]byte) bool {
 	n, first, step := c.Keys(args)

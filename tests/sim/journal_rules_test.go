@@ -227,7 +227,7 @@ func TestJournalRoundTrips(t *testing.T) {
 func TestJournalRules(t *testing.T) {
 	const maxSeeds = 10
 	limitGC(t)
-	for rule := term.Journal; rule <= term.Rules; rule++ {
+	for rule := term.Journal; rule < term.Force; rule++ {
 		t.Run(rule.String(), func(t *testing.T) {
 			var s *journalScene
 			for seed := *fromSeed; seed < *fromSeed+maxSeeds; seed++ {

@@ -25,6 +25,7 @@ type journalScene struct {
 	y, z    string // b and c are their first replicas
 	adds    []addition
 	holds   func(to int, m *wire.Message) bool // see hold
+	sender  ring.NodeID                        // of the message that holds gets
 	held    []func()
 }
 
@@ -121,7 +122,7 @@ type sceneTap struct {
 }
 
 func (t *sceneTap) Receive(from ring.NodeID, m *wire.Message) {
-	if t.s.holds == nil || !t.s.holds(t.machine, m) {
+	if t.s.sender = from; t.s.holds == nil || !t.s.holds(t.machine, m) {
 		t.Handler.Receive(from, m)
 		return
 	}

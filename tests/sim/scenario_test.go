@@ -57,7 +57,7 @@ func TestPausedNodeRunsNothingThatWasGivenUp(t *testing.T) {
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, 5 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {
 			runScene(t, func(c *Config) { c.Pipeliners, c.Loops, c.Mode, c.Timeout = 1, 1, op.Sloppy, timeout }, func(s *scene) {
-				order, givenUp := s.preferenceList("k"), 0
+				order := s.preferenceList("k")
 				s.machines[order[1]].setClock(300 * time.Millisecond)
 				for pause := 100 * time.Millisecond; pause <= 3*time.Second; pause += 100 * time.Millisecond {
 					s.awaitSettled()
@@ -74,12 +74,13 @@ func TestPausedNodeRunsNothingThatWasGivenUp(t *testing.T) {
 					s.net.Resume(order[0])
 					s.awaitWhole("to be whole again")
 					for _, key := range deleted {
-						if givenUp++; s.listen(order[2]).do("quorum call all - exists "+key).Int() != 0 {
+						if s.listen(order[2]).do("quorum call all - exists "+key).Int() != 0 {
 							t.Errorf("a pause of %v has brought %s back", pause, key)
 						}
 					}
 				}
-				if givenUp < 50 {
+				counts := s.machines[order[1]].up().Requests()
+				if givenUp := counts.Timeouts.Load() + counts.RetriesRun.Load(); givenUp < 50 {
 					t.Errorf("only %d writes were given up", givenUp)
 				}
 			})
@@ -87,7 +88,8 @@ func TestPausedNodeRunsNothingThatWasGivenUp(t *testing.T) {
 	}
 }
 
-// writeThenDelete sends commands. If the last one times out, it deletes a key until that is acknowledged.
+// writeThenDelete sends commands. After the last reply, which may be that of a retry or TIMEOUT, it deletes
+// a key until that is acknowledged.
 func (l *listener) writeThenDelete(commands, key string, deleted func()) {
 	var remove func()
 	remove = func() {
@@ -103,9 +105,5 @@ func (l *listener) writeThenDelete(commands, key string, deleted func()) {
 	for _, command := range all[:len(all)-1] {
 		l.send(command, nil)
 	}
-	l.send(all[len(all)-1], func(r redcon.RESP) {
-		if strings.HasPrefix(r.String(), "TIMEOUT") {
-			remove()
-		}
-	})
+	l.send(all[len(all)-1], func(redcon.RESP) { remove() })
 }

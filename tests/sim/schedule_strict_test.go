@@ -161,8 +161,11 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 				t.Errorf("%s, cut off after %d deliveries: the lists begin with %q", move, i/2, got)
 			}
 		}
+		for _, m := range s.machines {
+			unknown += int(m.up().Requests().RetriesRun.Load())
+		}
 		if unknown < enough {
-			t.Errorf("%d moves have timed out", unknown)
+			t.Errorf("%d moves have timed out or run again", unknown)
 		}
 	})
 }

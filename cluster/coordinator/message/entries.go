@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -63,9 +64,22 @@ func ReadEntry(r *codec.Reader) (flags wire.Flags, key replica.Key, object []byt
 	return flags, key, r.Bytes()
 }
 
+// OpNamed returns one of the operations of commands or of the request path, or nil.
+func OpNamed(name []byte, ops map[string]*op.Op, own ...*op.Op) *op.Op {
+	if o := ops[string(name)]; o != nil {
+		return o
+	}
+	for _, o := range own {
+		if o.Name == string(name) {
+			return o
+		}
+	}
+	return nil
+}
+
 // ReadStep reads what AppendStep has appended. It fails for an operation that is not in ops.
 func ReadStep(r *codec.Reader, ops map[string]*op.Op) *op.Step {
-	s := &op.Step{Op: ops[string(r.Bytes())], DB: readDB(r), Proto: uint8(r.Uvarint()), Key: r.Bytes()}
+	s := &op.Step{Op: OpNamed(r.Bytes(), ops, lineage.Sign), DB: readDB(r), Proto: uint8(r.Uvarint()), Key: r.Bytes()}
 	for n := r.Uvarint(); n > 0 && !r.Failed(); n-- {
 		s.Args = append(s.Args, r.Bytes())
 	}

@@ -16,11 +16,17 @@ import (
 // Nothing was done.
 var ErrExpired = fmt.Errorf("the request has waited too long: %w", op.ErrTimeout)
 
+// ErrLost ends an attempt of a write about which its client's node has to inquire; see package retry. Clients never
+// get it.
+var ErrLost = errors.New("the write was given up")
+
 // StatusOf returns the status that stands for an error in a message.
 func StatusOf(err error) wire.Status {
 	switch {
 	case err == nil:
 		return wire.OK
+	case err == ErrLost:
+		return wire.Lost
 	case errors.Is(err, ErrExpired):
 		return wire.Expired
 	case errors.Is(err, op.ErrTimeout):
@@ -53,6 +59,8 @@ func ErrorOf(m *wire.Message) error {
 		return nil
 	case wire.Timeout, wire.Expired:
 		return op.ErrTimeout
+	case wire.Lost:
+		return ErrLost
 	case wire.NoQuorum:
 		return op.ErrNoQuorum
 	case wire.Overloaded:

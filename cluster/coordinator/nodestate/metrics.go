@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 )
 
@@ -35,6 +36,8 @@ type Metrics struct {
 	Held              atomic.Uint64 // requests that waited until the reach of a node was known
 	Recounted         atomic.Uint64 // stored writes that were counted again because the ring had changed
 	AbandonedForwards atomic.Uint64 // forwarded writes given up because their soft primary was silent
+	RetriesFound      atomic.Uint64 // lost writes that had run, and have got their reply
+	RetriesRun        atomic.Uint64 // lost writes that have had a second attempt
 	FallbackReads     atomic.Uint64 // reads sent to a fallback in place of a replica
 	SpreadReads       atomic.Uint64 // reads of hot keys that were spread over the replicas
 
@@ -58,7 +61,7 @@ type Metrics struct {
 // Count counts the outcome of a request.
 func (m *Metrics) Count(err error) {
 	switch {
-	case err == nil:
+	case err == nil, err == message.ErrLost:
 	case errors.Is(err, op.ErrTimeout):
 		m.Timeouts.Add(1)
 	case errors.Is(err, op.ErrNoQuorum):

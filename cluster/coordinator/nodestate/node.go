@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/journal"
@@ -24,6 +25,7 @@ type Node struct {
 	Owner   *owner.Table // the lead and the trust of the partitions; events with actions have to pass Step
 	Timers  *inflight.Timers
 	Tasks   *inflight.Tasks
+	Links   *lineage.Log // that other nodes have sent
 	created time.Time
 	hot     *hot.Tracker // the keys that this node's clients request most
 
@@ -74,6 +76,7 @@ func New(o Options) *Node {
 	o.setDefaults()
 	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
 	n.Owner = owner.New(owner.Options{Self: o.Self, Leads: o.LeadsDue != nil, Terms: o.Terms})
+	n.Links = lineage.NewLog(o.LinkBytes)
 	n.SetDefaults(o.Defaults)
 	n.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
 	n.Timers, n.Tasks = inflight.StartTimers(&n.Waiters, o.EndTurn, o.Stopped), inflight.NewTasks(o.EndTurn)

@@ -42,6 +42,9 @@ type Options struct {
 	Hints Hints
 	// Collections may be nil if no operation uses collections.
 	Collections Collections
+	// Lineage may be nil; then no write is retried. LinkBytes bounds the links that the node keeps.
+	Lineage   Lineage
+	LinkBytes int
 	// Ops are the operations that other nodes may request, by name.
 	Ops map[string]*op.Op
 	// Defaults are the configured levels. They apply where a request sets none.

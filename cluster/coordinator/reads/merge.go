@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -30,6 +31,7 @@ type mergeTask struct {
 	origin    uint64
 	epoch     ring.Epoch // of the sender's ring
 	body      []byte
+	links     []byte
 	kept      bool
 	mem       []byte
 	stale     bool
@@ -56,7 +58,7 @@ func (c *Coordinator) AcceptReplicate(v *quorum.View, from ring.NodeID, m *wire.
 	t := c.merges.Get().(*mergeTask)
 	t.v, t.from, t.id, t.flags = v, from, m.ID, m.Flags
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
-	t.object, t.origin, t.epoch, t.body = m.Object, m.Origin, m.Epoch, m.Body
+	t.object, t.origin, t.epoch, t.body, t.links = m.Object, m.Origin, m.Epoch, m.Body, m.Lineage
 	t.kept, t.stale, t.repaired, t.finished, t.target = m.Lasting, false, false, nil, m.Target
 	t.holder = holderOf(v, from, m)
 	k := t.key
@@ -109,9 +111,9 @@ func (t *mergeTask) Keep() {
 		return
 	}
 	t.kept = true
-	parts := [2][]byte{t.object, t.body}
+	parts := [3][]byte{t.object, t.body, t.links}
 	t.mem, t.key.Name, _ = inflight.Keep(t.mem, t.key.Name, parts[:])
-	t.object, t.body = parts[0], parts[1]
+	t.object, t.body, t.links = parts[0], parts[1], parts[2]
 }
 
 // Apply implements replica.Task. A fallback stores the object together with a hint for its replica,
@@ -221,6 +223,10 @@ func (t *mergeTask) Done(err error) {
 	if err == replica.ErrGap && t.awaitGap() {
 		return
 	}
+	// A refused part of a collection may be missing under a later one. Strict versions have no such holes.
+	if len(t.links) > 0 && (err == nil || err == replica.ErrGap || errors.Is(err, term.ErrSuperseded)) {
+		c.node.Links.Add(t.links, c.node.Options.Clock.Last())
+	}
 	t.end(c, t.key.Token, err)
 	c.node.NoteRefusal(err)
 	// The sender may not wait for the answer, so comparing replicas has to find what is missing.
@@ -275,7 +281,7 @@ func (c *Coordinator) putMerge(t *mergeTask) {
 		return
 	}
 	t.v, t.object, t.body, t.key.Name, t.finished = nil, nil, nil, nil, nil
-	t.msg, t.differs = wire.Message{}, false
+	t.msg, t.differs, t.links = wire.Message{}, false, nil
 	t.uncounted, t.pulls = false, 0
 	c.merges.Put(t)
 }

@@ -4,7 +4,10 @@ import (
 	"errors"
 	"time"
 
+	"kvstore/cluster/coordinator/lineage"
+	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
@@ -30,6 +33,7 @@ type Command struct {
 	Began   time.Time       // the time that the operation sees
 	Reserve func(int) error // of the step that runs, or nil
 	Dot     vclock.Dot      // of the event that the last run has made
+	Attempt lineage.Attempt
 	Proto   uint8
 	Kept    bool // the key and Args are copies or last, and the operation may have waited
 }
@@ -43,6 +47,19 @@ func (r *Runner) Init(c *Coordinator, to *Target, cmd *Command, call *op.Run) {
 func (r *Runner) Reset() {
 	r.call.Reset()
 	r.scratch = nil
+}
+
+// Admit returns message.ErrLost if an attempt must not take effect on an object.
+func (r *Runner) Admit(a lineage.Attempt, o *vclock.Object) error {
+	if a.MayRunOn(o) || !r.c.node.KeepsRule(term.Bar) {
+		return nil
+	}
+	return message.ErrLost
+}
+
+// hides reports whether the run has to hide a first attempt.
+func (r *Runner) hides() bool {
+	return r.cmd.Attempt.Rerun.Hides() && !r.call.Strict() && r.c.node.KeepsRule(term.Hide)
 }
 
 // Run runs the operation on the object of s, or on a merge into it.
@@ -65,7 +82,11 @@ func (r *Runner) newCall(s *replica.Scratch) *op.Run {
 
 // Collection implements op.Opener.
 func (r *Runner) Collection(o *vclock.Object) *collection.Copy {
-	return r.c.node.Options.Replica.Collection(r.scratch, r.to.Key, o, r)
+	c := r.c.node.Options.Replica.Collection(r.scratch, r.to.Key, o, r)
+	if r.hides() {
+		c.Repeat(r.cmd.Attempt.Rerun.After)
+	}
+	return c
 }
 
 // NextDot implements collection.Writer.
@@ -83,6 +104,9 @@ func (r *Runner) Vanished() hlc.Timestamp { return r.c.node.Options.Replica.Vani
 // MakeEvent makes the event that the call has decided on, and adds it to the object.
 func (r *Runner) MakeEvent(o *vclock.Object) error {
 	c := r.call
+	if r.hides() {
+		o.Hide(r.cmd.Attempt.Rerun.After + 1)
+	}
 	if c.Does() == op.Edits {
 		return collection.Try(func() { r.cmd.Dot = c.Opened().Seal() })
 	}

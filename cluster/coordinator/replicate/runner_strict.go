@@ -78,7 +78,7 @@ func (r *Runner) MakeVersion(o *vclock.Object, inherited int64) error {
 	if r.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	if o.Strict = (vclock.Strict{Term: r.to.Grant.Tenure.Term, Incidental: r.incidental}); inherited != 0 {
+	if o.Strict = (vclock.Strict{Term: r.to.Grant.Tenure.Term, Incidental: r.incidental, Barred: recentBar(o)}); inherited != 0 {
 		_, deadline := o.Shown()
 		o.Inherited = deadline == inherited
 	}
@@ -95,15 +95,28 @@ func (r *Runner) MakeVersion(o *vclock.Object, inherited int64) error {
 	return nil
 }
 
-// Carry makes an object a version of the present term. It stays the same event for clients.
+// Carry makes an object a version of the present term. It stays the same event for clients, and an absent key stays
+// absent.
 func (r *Runner) Carry(o *vclock.Object, inherited int64) error {
 	at, err := r.timestamp(o.Time())
 	if r.isOutOfTouch() {
 		return op.ErrNoQuorum
 	}
-	o.Strict = vclock.Strict{Term: r.to.Grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental, Carried: at}
+	if err == nil && o.Empty() {
+		_, err = o.Update(vclock.Dot{Node: vclock.Blank, Time: at}, nil, vclock.Sibling{Kind: vclock.Tombstone})
+	}
+	o.Strict = vclock.Strict{Term: r.to.Grant.Tenure.Term, Inherited: inherited != 0, Incidental: o.Incidental || o.Term == 0, Carried: at, Barred: recentBar(o)}
+	r.cmd.Dot = vclock.Dot{Node: r.c.node.Incarnation(r.to.View, r.to.Partition), Time: at}
 	r.c.node.Metrics.StrictCarries.Add(1)
 	return err
+}
+
+// recentBar returns the bar that the next version of an object keeps.
+func recentBar(o *vclock.Object) hlc.Timestamp {
+	if o.Barred == 0 || o.Time().Millis()-o.Barred.Millis() > nodestate.RetryWithin.Milliseconds() {
+		return 0
+	}
+	return o.Barred
 }
 
 // TouchWithin is how long a leader makes versions after another replica has last heard from it. It exceeds

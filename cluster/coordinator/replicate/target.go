@@ -53,6 +53,7 @@ func (t *Target) AllowTransfer(size int) {
 // Payload is what a replication sends. Its memory is borrowed until the Outcome.
 type Payload struct {
 	Object   []byte      // the encoded object, or a list of entries
+	Links    []byte      // of the versions in Object; see package lineage
 	Reply    []byte      // see Target.OriginPos
 	Replies  []ReplyList // of a batch; nil if they must not travel with the object
 	Early    int         // so many bytes at the end of Object are early effects of a journal

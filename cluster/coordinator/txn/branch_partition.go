@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/writes"
@@ -26,6 +27,7 @@ type partitionWrite struct {
 	runner replicate.Runner
 	rep    replicate.Replication
 	enc    []byte // the entries
+	links  []byte // of the effects, unless a journal has taken them
 	keys   []*workingCopy
 	partitionUse
 }
@@ -53,6 +55,7 @@ func (p *partitionWrite) begin(b *branch, token ring.Token) error {
 	}
 	p.rep.Reset()
 	p.to, p.enc, p.keys, p.partitionUse = replicate.Target{Origin: b.client}, p.enc[:0], p.keys[:0], partitionUse{b: b}
+	p.links, p.cmd.Attempt = p.links[:0], lineage.Attempt{}
 	p.to.Aim(b.v, replica.Key{Token: token}, b.levels)
 	p.asksStrict = b.trust != trustAnyCopy && b.c.node.MakesStrict(b.v, p.to.Partition, b.levels)
 	p.to.Strict = p.asksStrict
@@ -109,7 +112,7 @@ func (p *partitionWrite) replicate(shortcut *writes.Job) {
 	if p.to.IsAlone() || p.isSpread {
 		return
 	}
-	m := replicate.Payload{IsList: true, Fenced: p.asksStrict, Depends: p.depends}
+	m := replicate.Payload{Links: p.links, IsList: true, Fenced: p.asksStrict, Depends: p.depends}
 	for _, k := range p.keys {
 		switch {
 		case k.wrote() && k.covering:

@@ -54,7 +54,7 @@ func (b *branch) noteExpired() {
 	for _, k := range b.keys {
 		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
 		current := k.read || !b.c.node.IsUnsettled(k.p.to.Partition)
-		if k.wrote() && current && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt) {
+		if isReplaced := k.wrote() && !k.carried; isReplaced && current && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt) {
 			expired = append(expired, stepEvents{key: k, by: b.writtenBy(), index: -1, expired: true})
 		}
 	}
@@ -93,7 +93,7 @@ func (b *branch) reportChanges() {
 		b.releaseChanges(allRounds)
 	}
 	for _, k := range b.keys {
-		if k.wrote() && !k.hasEvents {
+		if k.wrote() && !k.carried && !k.hasEvents {
 			b.c.node.Options.Changed(&nodestate.Change{Key: k.key, Writer: b.writtenBy()})
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
@@ -27,6 +28,8 @@ type workingCopy struct {
 	s      replica.Scratch
 	values [2][]byte // the last string that a step has put, and memory for the next
 	effect []byte    // what replicas merge; set by stage
+
+	link, signatures []byte // the parts of its link
 }
 
 // copyUse is what a run has done with a key.
@@ -42,6 +45,7 @@ type copyUse struct {
 	newest   vclock.Dot    // of the base
 	read     bool          // a step has depended on the base
 	replaced bool          // a step has replaced the base
+	carried  bool          // it is written only for its signatures
 	covering bool          // see wire.Covering
 	dot      vclock.Dot    // of the last effect
 	record   []byte        // replaces the base; nil until it is encoded
@@ -58,7 +62,7 @@ type copyUse struct {
 
 func (k *workingCopy) begin(p *partitionWrite, key replica.Key) {
 	key.Name = append(k.key.Name[:0], key.Name...)
-	k.copyUse, k.key, k.effect = copyUse{p: p, strict: p.asksStrict}, key, k.effect[:0]
+	k.copyUse, k.key, k.effect, k.signatures = copyUse{p: p, strict: p.asksStrict}, key, k.effect[:0], k.signatures[:0]
 }
 
 func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
@@ -154,7 +158,7 @@ func (k *workingCopy) open() error {
 	if b.claim != nil || k.read && !k.p.to.IsAlone() {
 		k.base, k.newest = message.RecordDigest(&k.s), k.s.Object.NewestDot()
 	}
-	return nil
+	return k.beginLink()
 }
 
 // ready admits a step, and loads the base for it.
@@ -201,6 +205,9 @@ func (k *workingCopy) run(s *op.Step) error {
 	}
 	if s.Found = p.call.Exists; err == nil && p.call.Does() != op.NoEffect {
 		err = k.takeEffect(inherited)
+	}
+	if err == nil && s.Op == lineage.Sign {
+		err = k.sign(s, inherited)
 	}
 	if err != nil {
 		return k.failure(err)
@@ -262,7 +269,7 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 	if k.strict {
 		b.effect = strictEffect
 	}
-	k.dot, k.size, b.written = p.cmd.Dot, size, b.written+size-k.size
+	k.dot, k.carried, k.size, b.written = p.cmd.Dot, false, size, b.written+size-k.size
 	if c.Covers() {
 		k.covering, k.replaced = true, k.replaced || c.Does() != op.Edits
 	}
@@ -282,7 +289,7 @@ func (k *workingCopy) check() (same bool, err error) {
 
 // encode sets effect, and returns the record that replaces the base.
 func (k *workingCopy) encode() (write []byte, err error) {
-	if !k.s.Object.Collection.Used {
+	if k.endLink(); !k.s.Object.Collection.Used {
 		k.effect = k.s.Object.Append(k.effect)
 		return k.effect, nil
 	}

@@ -25,6 +25,9 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 		return err
 	}
 	d.endGuesses() // their copies would outlast the flush
+	if err := d.job.Waive(); err != nil {
+		return err
+	}
 	if err := d.probeAll(); err != nil {
 		return err
 	}

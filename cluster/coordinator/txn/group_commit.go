@@ -261,6 +261,9 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		m.txn, m.steps, m.discarded, t.job = t, 0, false, m.own.job
 		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
 		m.isSpread = d.awaySteps != away
+		if !m.leaves && !m.discarded && b.writingSteps != written {
+			m.signOrLeave()
+		}
 		if m.leaves || m.discarded {
 			t.after = t.after[:after]
 			if b.writingSteps != written {

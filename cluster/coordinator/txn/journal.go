@@ -56,6 +56,7 @@ type openJournal struct {
 	closed  bool
 	parked  map[ring.Token][]uint64  // writes that wait for held keys
 	busy    map[journal.ID]time.Time // large entries that are being applied, and until when no other node may
+	links   []byte                   // of the entries that no write has had yet
 	next    []confirmation           // wait for the next write of the record
 	writing int                      // writes under way
 }

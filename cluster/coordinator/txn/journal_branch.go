@@ -159,6 +159,7 @@ func (b *branch) addEntries() error {
 	}
 	for _, p := range b.partitions {
 		p.journal.book.Add(p.entry, false)
+		p.journal.links, p.links = append(p.journal.links, p.links...), p.links[:0]
 		if p.journal.count(); b.isSlow() {
 			p.journal.busy[b.run.ID] = until
 		}

@@ -40,6 +40,7 @@ type journalWrite struct {
 	to      replicate.Target
 	rep     replicate.Replication
 	enc     []byte // the entries of the message
+	links   []byte // of the effects in the journal that are sent for the first time
 	early   int    // so many bytes at their end are early effects
 	j       *openJournal
 	waiting []confirmation
@@ -121,6 +122,7 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	c.journals.mu.Lock()
 	entries, current := j.book.Entries()
 	size, closed := j.book.Size(), j.closed
+	w.links, j.links = append(j.links, w.links...), nil
 	c.journals.mu.Unlock()
 	if closed || !j.leads() {
 		return nil, term.ErrSuperseded
@@ -174,7 +176,7 @@ func (w *journalWrite) Done(err error) {
 func (w *journalWrite) begin() {
 	w.to.Key.Name = nil
 	w.to.AllowTransfer(len(w.enc))
-	w.rep.Start(&replicate.Payload{Object: w.enc, Early: w.early, IsList: true, Fenced: true}, time.Now())
+	w.rep.Start(&replicate.Payload{Object: w.enc, Links: w.links, Early: w.early, IsList: true, Fenced: true}, time.Now())
 }
 
 // Replicated implements replicate.Write.

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
 
@@ -28,6 +29,7 @@ type txn struct {
 	// Of the present run:
 	err       error // why it is void
 	steps     int
+	first     replica.Key // of the first step, if the transaction is not routed
 	discarded bool
 	after     []func()
 	rest      uint64 // the number of the ticket that Continue has returned, or 0
@@ -64,8 +66,9 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 		t.local.commitAlone(t)
 		return
 	}
-	if !t.local.wrote() && len(j.To.View.Peers) > 1 {
-		j.Keep() // it runs again if what it has read is not confirmed
+	mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet()
+	if mayRetry || !t.local.wrote() && len(j.To.View.Peers) > 1 {
+		j.Keep() // it also runs again if what it has read is not confirmed
 	}
 	t.local.replicate(t.shortcut(), t)
 }
@@ -130,6 +133,9 @@ func (t *txn) client() ring.NodeID {
 // run runs the program once.
 func (t *txn) run() {
 	t.job.SetReply(t.programs.Run(t, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
+	if t.local.runs != batchOfWrites {
+		t.signOrWaive()
+	}
 }
 
 // shortcut returns the request if the node that has forwarded it may answer its client as soon as it
@@ -209,6 +215,9 @@ func (t *txn) primaryOf(partition ring.Partition) (ring.NodeID, error) {
 
 // Do implements Tx.
 func (t *txn) Do(steps []op.Step) error {
+	if !t.routed && t.steps == 0 && len(steps) > 0 {
+		t.noteFirst(&steps[0])
+	}
 	t.steps += len(steps)
 	switch {
 	case t.err != nil || len(steps) == 0:

@@ -104,7 +104,8 @@ func (g *writeBatch) add(j *writes.Job) (fits bool) {
 		fits = g.local.runLocked(g.step[:]) == nil && !g.needsOwnRun(j)
 		j.SetReply(g.step[0].Out)
 	}
-	return fits && len(j.Reply()) <= inflight.MaxKept
+	isSmall := fits && len(j.Reply()) <= inflight.MaxKept
+	return isSmall && (len(g.local.keys) == 0 || g.local.keys[0].signFor(j) == nil)
 }
 
 func (g *writeBatch) addProgram() (fits bool) {

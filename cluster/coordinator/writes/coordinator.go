@@ -22,6 +22,7 @@ type Coordinator struct {
 	replicas *replicate.Coordinator
 	reads    *reads.Coordinator
 	txns     Transactions
+	retries  Retries
 	programs atomic.Pointer[op.Programs]
 
 	writeOps, jobs, aloneWrites, forwards sync.Pool
@@ -57,8 +58,8 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	return c
 }
 
-// Connect sets the layer above. It comes before the first request.
-func (c *Coordinator) Connect(t Transactions) { c.txns = t }
+// Connect sets the layers above. It comes before the first request.
+func (c *Coordinator) Connect(t Transactions, r Retries) { c.txns, c.retries = t, r }
 
 // SetPrograms sets the interpreter of transactions. Until then this node runs none.
 func (c *Coordinator) SetPrograms(p op.Programs) { c.programs.Store(&p) }

@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/storage/pieces"
@@ -41,6 +43,7 @@ type forwardOp struct {
 	args    [][]byte
 	mem     []byte // has the bytes of key and args
 	room    commandRoom
+	name    [lineage.NameSize]byte // memory for the message
 }
 
 func newForwardOp(c *Coordinator) *forwardOp {
@@ -49,8 +52,8 @@ func newForwardOp(c *Coordinator) *forwardOp {
 	return f
 }
 
-// forward sends a write to a member; see MemberAt. The write is never sent twice, so its outcome is
-// unknown if no answer comes. forward returns false if the member cannot be reached; then nothing
+// forward sends a write to a member; see MemberAt. Its outcome is unknown if no answer comes.
+// forward returns false if the member cannot be reached; then nothing
 // was sent, and the caller keeps the request.
 func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way route, member int) bool {
 	f := c.forwards.Get().(*forwardOp)
@@ -75,6 +78,7 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	c.node.Stamp(m, f.peer, way.now)
 	m.Token, m.DB, m.Key, m.Op, m.Args = way.token, r.DB, key, r.Op.WireName(), args
 	m.Proto, m.R, m.W, m.Mode = r.Proto, int16(l.R), int16(l.W), c.node.ModeOf(l)
+	m.Lineage = way.attempt.Append(f.name[:0])
 	if v.Local[way.partition] >= 0 && c.node.ExpectsRefusal(way.now) {
 		m.Flags |= wire.Refuses
 	}
@@ -138,11 +142,28 @@ func (f *forwardOp) take(id uint64) bool {
 // complete ends the request of a write that the caller owns.
 func (f *forwardOp) complete(out []byte, err error) {
 	c, r := f.c, f.req
+	if err != nil && !f.way.once {
+		home := replica.Key{Token: f.way.token, DB: r.DB, Name: f.key}
+		lost := Lost{Request: r, Name: f.way.attempt.Name, Levels: f.way.levels, Home: home, Key: f.key, Args: f.args}
+		if err = c.retry(lost, f.way.deadline, err); err == nil {
+			c.putForward(f)
+			return
+		}
+	}
 	r.Out, r.Err = pieces.Append(r.Out[:0], out), err
 	c.node.Metrics.Count(err)
 	c.putForward(f)
 	r.Track.End()
 	r.Owner.Complete(r)
+}
+
+// abandon ends a write that the caller owns, because its node has failed.
+func (f *forwardOp) abandon() {
+	if f.way.attempt.Name.IsSet() {
+		f.complete(nil, message.ErrLost)
+	} else {
+		f.complete(nil, op.ErrTimeout)
+	}
 }
 
 // putForward returns a write for its next use. It must not be registered any more.
@@ -166,6 +187,10 @@ func (f *forwardOp) Receive(id uint64, _ ring.NodeID, m *wire.Message) {
 	}
 	isDelayed := m.Status == wire.WrongEpoch && f.awaitRing(id) || f.awaitReach(id, m)
 	if isDelayed || !f.take(id) {
+		return
+	}
+	if m.Status == wire.Expired {
+		f.abandon()
 		return
 	}
 	err := message.ErrorOf(m)
@@ -192,7 +217,7 @@ func (f *forwardOp) Lost(id uint64, node ring.NodeID) {
 	ours := f.id == id && f.to == node && f.state == forwardSent
 	f.mu.Unlock()
 	if ours && f.take(id) {
-		f.complete(nil, op.ErrTimeout)
+		f.abandon()
 	}
 }
 
@@ -280,7 +305,7 @@ func (f *forwardOp) silent(id uint64) {
 	}
 	if f.take(id) {
 		f.c.node.Metrics.AbandonedForwards.Add(1)
-		f.complete(nil, op.ErrTimeout)
+		f.abandon()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/replicate"
@@ -34,15 +35,16 @@ type Job struct {
 
 // jobState is the state of a job that is not reused.
 type jobState struct {
-	req       *op.Request // of a client of this node, or nil
-	refused   uint64      // members whose disks have refused the job before; see MemberAt
-	depends   bool        // the reply or the effect depends on the value
-	undecided bool        // it is not known yet which nodes can acknowledge
-	repeats   bool        // the key was written lately
-	single    bool        // no batch takes the job
-	wrote     bool        // a run before this one is stored, here and maybe elsewhere
-	holds     bool        // later jobs of the key wait for this one; see queues
-	replySent bool        // with an object, unless To.OriginPos is -1
+	req       *op.Request  // of a client of this node, or nil
+	home      *replica.Key // of a keyless transaction, else nil; see SetHome
+	refused   uint64       // members whose disks have refused the job before; see MemberAt
+	depends   bool         // the reply or the effect depends on the value
+	undecided bool         // it is not known yet which nodes can acknowledge
+	repeats   bool         // the key was written lately
+	single    bool         // no batch takes the job
+	wrote     bool         // a run before this one is stored, here and maybe elsewhere
+	holds     bool         // later jobs of the key wait for this one; see queues
+	replySent bool         // with an object, unless To.OriginPos is -1
 }
 
 // getJob returns the job of a client's command.
@@ -71,6 +73,7 @@ func (j *Job) begin(hasArrived bool) {
 		return
 	}
 	j.c.node.NoticePause(j.Cmd.Began)
+	j.single = j.Cmd.Op == lineage.Inquire || j.Cmd.Attempt.Rerun.Hides()
 	switch {
 	case hasArrived && j.c.joinBatch(j):
 	case j.write == nil:
@@ -155,6 +158,11 @@ func (j *Job) answer(err error) {
 		way.refused = j.refused | 1<<uint(j.To.View.MemberHere(j.To.Partition))
 		c.reroute(r, j.To.Key.Name, j.Cmd.Args, way, err)
 	default:
+		if err != nil {
+			if err = j.retry(err); err == nil {
+				break
+			}
+		}
 		c.node.Metrics.Count(err)
 		r.Err = err
 		r.Out = pieces.Append(r.Out[:0], j.call.Out)
@@ -168,7 +176,7 @@ func (j *Job) answer(err error) {
 
 // routeBy returns the way of a client's write that goes to another node.
 func (j *Job) routeBy(v *quorum.View) route {
-	return route{v: v, token: j.To.Key.Token, partition: j.To.Partition, levels: j.To.Levels, now: time.Now(), deadline: j.To.Deadline}
+	return route{v: v, token: j.To.Key.Token, partition: j.To.Partition, levels: j.To.Levels, now: time.Now(), deadline: j.To.Deadline, attempt: j.Cmd.Attempt}
 }
 
 // answerOrigin sends the outcome to the node that has forwarded the write, unless that node's own
@@ -207,7 +215,7 @@ func (j *Job) Release() {
 		return
 	}
 	j.To, j.Sending, j.jobState = replicate.Target{}, nodestate.Sending{}, jobState{}
-	j.Cmd.Op, j.Cmd.Kept, j.call.Out = nil, false, j.call.Out[:0]
+	j.Cmd.Op, j.Cmd.Attempt, j.Cmd.Kept, j.call.Out = nil, lineage.Attempt{}, false, j.call.Out[:0]
 	if j.write != nil {
 		c.putWrite(j.write)
 	} else {

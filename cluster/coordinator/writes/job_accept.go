@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/replicate"
@@ -19,14 +20,11 @@ import (
 // primary. A fallback runs it only if the message says that it is one.
 func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	levels := nodestate.LevelsOf(m).Or(c.node.Defaults())
-	o := c.node.Options.Ops[string(m.Op)]
-	if o == nil && string(m.Op) == op.Transaction.Name {
-		o = op.Transaction
-	}
+	o := message.OpNamed(m.Op, c.node.Options.Ops, op.Transaction, lineage.Inquire)
 	j, now := c.getJob(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, o, m.Args, levels), time.Now()
 	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, message.TransferTime(inflight.SizeOf(m.Key, m.Args))+message.ElementTime(len(m.Args)))
 	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
-	j.To.Origin, j.To.OriginID, j.Sending = from, m.ID, sending
+	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
 	if status, text := j.accept(m); status != wire.OK {
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}
 		_ = c.node.Send(from, v, &reply)

@@ -25,6 +25,7 @@ func (c *Coordinator) submitKeyless(v *quorum.View, r *op.Request) {
 	j.req, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = r, r.Lasting, now, now.Add(timeout)
 	r.Submitted = c.node.UptimeAt(now)
 	j.Sending = nodestate.SendingOfClient(r)
+	j.Cmd.Attempt, j.home = c.attemptOf(v, r, levels, now), new(replica.Key)
 	r.Track.Pin()
 	c.node.NoticePause(now)
 	j.transact(Keyless)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
@@ -44,6 +45,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	}
 	r.Submitted = c.node.UptimeAt(now)
 	way := route{v: v, token: token, partition: partition, levels: levels, now: now, deadline: now.Add(timeout), large: size > op.Large}
+	way.attempt = c.attemptOf(v, r, levels, now)
 	c.route(r, r.Key, r.Args, way, op.ErrNoQuorum)
 }
 
@@ -56,6 +58,7 @@ type route struct {
 	now       time.Time
 	deadline  time.Time
 	allowed   Allowance
+	attempt   lineage.Attempt
 	// refused are the members (see MemberAt) whose disks have refused the write. Nothing was written
 	// there, so the write may go to another member. It comes to each member once.
 	refused uint64
@@ -104,10 +107,11 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 		}
 		// Its connection has just gone, and nothing was sent: the next one is asked.
 		gone |= 1 << uint(primary)
+		r.Retreat()
 	}
 	j := c.getJob(v, replica.Key{Token: way.token, DB: r.DB, Name: key}, r.Op, args, way.levels)
 	j.req, j.Cmd.Proto, j.Cmd.Began, j.To.Deadline, j.refused = r, r.Proto, way.now, way.deadline, way.refused
-	j.Cmd.Kept, j.Sending = r.Lends(args), nodestate.SendingOfClient(r)
+	j.Cmd.Kept, j.Cmd.Attempt, j.Sending = r.Lends(args), way.attempt, nodestate.SendingOfClient(r)
 	if j.write != nil { // a transaction chooses for each of its partitions
 		j.write.rep.ChooseBy(&t, usable, unknown)
 	}

@@ -68,11 +68,13 @@ type writeOp struct {
 	state writeState
 	err   error  // the outcome, once done
 	enc   []byte // the object that the last run has made or seen
+	link  []byte // of the version that the last run has made
 	// room has the first buffers. A small write then lies in one piece of memory, which is prefetched.
 	room struct {
 		commandRoom
-		enc [128]byte
-		out [16]byte
+		enc  [128]byte
+		out  [16]byte
+		link [56]byte
 	}
 }
 
@@ -88,6 +90,7 @@ func newWriteOp(c *Coordinator) *writeOp {
 	w.rep.Init(c.replicas, w, &w.To)
 	w.runner.Init(c.replicas, &w.To, &w.Cmd, &w.call)
 	w.Cmd.Args, w.mem, w.enc, w.call.Out = w.room.args[:0], w.room.mem[:0], w.room.enc[:0], w.room.out[:0]
+	w.link = w.room.link[:0]
 	return w
 }
 
@@ -264,7 +267,7 @@ func (w *writeOp) replicate() {
 	if w.seen != nil || w.read {
 		now = time.Now()
 	}
-	w.rep.Start(&replicate.Payload{Object: w.enc, Reply: w.call.Out, Covering: w.call.Covers(), Fenced: w.To.Strict, Depends: w.depends}, now)
+	w.rep.Start(&replicate.Payload{Object: w.enc, Links: w.link, Reply: w.call.Out, Covering: w.call.Covers(), Fenced: w.To.Strict, Depends: w.depends}, now)
 }
 
 // Replicated implements replicate.Write: it is the step of the state replicating.
@@ -305,7 +308,7 @@ func (c *Coordinator) putWrite(w *writeOp) {
 	}
 	w.rep.Reset()
 	w.runner.Reset()
-	w.state, w.err, w.enc, w.purpose = writeIdle, nil, w.enc[:0], nil
+	w.state, w.err, w.enc, w.link, w.purpose = writeIdle, nil, w.enc[:0], w.link[:0], nil
 	w.writeRules, w.writeRun, w.writeReads = writeRules{}, writeRun{before: w.before[:0]}, writeReads{}
 	c.writeOps.Put(w)
 }

@@ -3,6 +3,7 @@ package writes
 import (
 	"errors"
 
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/replicate"
@@ -139,9 +140,15 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		} else if stands {
 			return w.store(s, o)
 		}
+	} else if err := w.runner.Admit(w.Cmd.Attempt, o); err != nil {
+		return nil, err
 	}
+	w.beginLink(o)
 	if err := w.runner.Run(s, o); err != nil {
 		return nil, err
+	}
+	if w.Cmd.Op == lineage.Inquire {
+		w.answerInquiry(o)
 	}
 	if w.call.Does() == op.NoEffect && !w.wrote {
 		return w.keepMerged(s, o, merged)
@@ -157,7 +164,7 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 		w.call.Object = o
 		w.Cmd.Op.After(&w.call.Call)
 	}
-	if w.call.Notifies != 0 {
+	if w.endLink(o); w.call.Notifies != 0 {
 		w.noteChange(!merged && !w.wrote && w.rep.EndsExpired(s, w.To.Key, w.call.Now))
 	}
 	w.outcome, s.Reported = runStored, true

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
@@ -71,14 +72,24 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	o, replaces := w.base(s)
+	if err := w.runner.Admit(w.Cmd.Attempt, o); err != nil {
+		return nil, err
+	}
+	w.beginLink(o)
 	inherited, err := w.runner.RunStrict(s, o, replaces)
 	if err != nil {
 		return nil, err
+	}
+	inquires := w.Cmd.Op == lineage.Inquire
+	if inquires {
+		w.answerInquiry(o)
 	}
 	w.idle = w.call.Does() == op.NoEffect || w.call.IsImplied()
 	switch {
 	case w.call.Does() != op.NoEffect:
 		err = w.runner.MakeVersion(o, inherited)
+	case inquires && w.c.node.KeepsRule(term.Force):
+		err = w.runner.Carry(o, inherited)
 	case w.skipsConfirmation(o):
 		w.outcome = runConfirmed
 		return nil, nil
@@ -96,7 +107,10 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if w.call.Notifies != 0 {
+	if inquires {
+		o.Barred = max(o.Barred, lineage.BarredBy(w.Cmd.Args))
+	}
+	if w.endLink(o); w.call.Notifies != 0 {
 		expired := o == &s.Object && !w.call.Exists && w.rep.EndsExpired(s, w.To.Key, w.call.Now)
 		if expired || !w.idle {
 			w.noteChange(expired)
@@ -142,7 +156,7 @@ func (w *writeOp) base(s *replica.Scratch) (o *vclock.Object, replaces bool) {
 // repeat has the replicas acknowledge a record of the present term once more. That confirms both the
 // record and the term.
 func (w *writeOp) repeat(s *replica.Scratch) {
-	switch w.outcome = runStored; {
+	switch w.outcome, w.link = runStored, w.link[:0]; {
 	case w.To.IsAlone():
 	case s.Object.Paged():
 		w.enc = s.Object.AppendPart(w.enc[:0], nil)

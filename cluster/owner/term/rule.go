@@ -43,8 +43,16 @@ const (
 	Proof        // a program runs again only if a leader proves that its entry was never applied
 	Pending      // a read turns to the leader if the journal of a replica has an effect that its record lacks
 
+	// The rules of package retry:
+	Force  // an inquiry writes its key in the present term, even an absent one
+	Bar    // a first attempt does not run after an inquiry about it
+	Chain  // a write counts as not run only if no link is missing
+	Home   // a transaction with effects writes its home
+	Behind // a write does not run again after a later one of its pipeline
+	Hide   // in the default mode, a second attempt hides the first
+
 	// Rules is the number of rules, and the last of them.
-	Rules = Pending
+	Rules = Hide
 )
 
 func (r Rule) String() string {
@@ -52,6 +60,6 @@ func (r Rule) String() string {
 		"none", "promise", "holder", "collect", "order", "majority", "carry", "confirm", "fresh", "finish", "merge", "rejoin",
 		"horizon", "list", "enter", "one", "resume", "unknown", "deadline", "expiry", "margin", "later",
 		"journal", "base", "claim", "hold", "confirm-yes", "confirm-no", "all", "keep", "inherit", "carry-journal", "recover", "proof",
-		"pending",
+		"pending", "force", "bar", "chain", "home", "behind", "hide",
 	}[r]
 }

@@ -92,4 +92,8 @@ const (
 	Backup Method = 81
 	// Release says how far the caller is with an upgrade, and so does its answer; see package release.
 	Release Method = 100
+	// Links asks for the recent links of a key; see package retry.
+	Links Method = 110
+	// Waive asks the node of a client not to retry a transaction; see package writes.
+	Waive Method = 111
 )

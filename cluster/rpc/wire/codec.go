@@ -15,10 +15,12 @@ const (
 	MaxArgs = 1 << 20
 	// headBound bounds the size of everything except arguments and the bytes of slices: seven varints
 	// of at most 10 bytes (id, epoch, timeout, r, w, origin, sent), four 8-byte words, seven single
-	// bytes, and six lengths.
+	// bytes, and seven lengths.
 	headBound = 192
 	// lengthBound is the longest encoding of a length.
 	lengthBound = 10
+	// withLineage in the byte of the kind says that the message ends with Lineage.
+	withLineage = 0x80
 )
 
 // ErrMalformed is wrapped by every error of Decode.
@@ -84,7 +86,7 @@ func layout(k Kind) field {
 
 // Bound returns an upper bound of the encoded size. It is cheap, and close for large messages.
 func Bound(m *Message) int {
-	n := headBound + len(m.Key) + len(m.Object) + len(m.Op) + len(m.Body) + len(m.Relay)
+	n := headBound + len(m.Key) + len(m.Object) + len(m.Op) + len(m.Body) + len(m.Relay) + len(m.Lineage)
 	for _, a := range m.Args {
 		n += lengthBound + len(a)
 	}
@@ -97,6 +99,7 @@ func Append(dst []byte, m *Message) []byte {
 	if f == 0 {
 		panic(fmt.Sprintf("wire: message of unknown kind %d", m.Kind))
 	}
+	head := len(dst)
 	dst = append(dst, byte(m.Kind), byte(m.Flags))
 	dst = binary.AppendUvarint(dst, m.ID)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(m.Now))
@@ -147,6 +150,10 @@ func Append(dst []byte, m *Message) []byte {
 	}
 	if m.isTimed() {
 		dst = binary.AppendUvarint(dst, microseconds(m.Sent))
+	}
+	if len(m.Lineage) > 0 {
+		dst[head] |= withLineage
+		dst = appendBytes(dst, m.Lineage)
 	}
 	return dst
 }

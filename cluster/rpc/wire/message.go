@@ -144,6 +144,8 @@ const (
 	Running Status = 14
 	// Superseded: the replica has promised a later term, which the object names; nothing was done.
 	Superseded Status = 15
+	// Lost: the client's node has to inquire about the write; see package retry. Since protocol 10.
+	Lost Status = 16
 )
 
 // String returns the status's name for logs and errors.
@@ -181,6 +183,8 @@ func (s Status) String() string {
 		return "running"
 	case Superseded:
 		return "superseded"
+	case Lost:
+		return "lost"
 	}
 	return "unknown"
 }
@@ -272,6 +276,8 @@ type Message struct {
 	Args   [][]byte // the command, its name first; Decode reuses the backing array
 	Body   []byte
 	Relay  []byte // node ids, 8 bytes each, little endian
+	// Lineage is the attempt of a Write, or the links of a Replicate; see package lineage. Since protocol 10.
+	Lineage []byte
 
 	// Lasting means that the memory of the slices is never reused. It is not sent; the receiver
 	// sets it.

@@ -66,7 +66,8 @@ type Copy struct {
 	fresh  bool        // the key does not exist for clients, so the first edit clears what is left
 	edited bool        // since the last Seal
 
-	superseded vclock.Dot // see Supersede; zero for none
+	superseded vclock.Dot    // see Supersede; zero for none
+	repeated   hlc.Timestamp // see Repeat; 0 for none
 
 	log      vclock.Elements // the edited elements, in the order of the edits
 	edits    []int           // their offsets in log
@@ -85,7 +86,7 @@ type Copy struct {
 func (c *Copy) Open(o *vclock.Object, env Env) {
 	c.object, c.env, c.source, c.now, c.work = o, env, env.Pages, 0, 0
 	c.used, c.arena, c.elements.lent, c.scores.lent = 0, c.arena[:0], false, false
-	c.ends[0].lent, c.ends[1].lent = false, false
+	c.ends[0].lent, c.ends[1].lent, c.repeated = false, false, 0
 	c.Reload()
 }
 

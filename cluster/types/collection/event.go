@@ -101,6 +101,7 @@ func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling,
 	var err error
 	c.decode(&c.one, held)
 	c.one.Context.Add(c.superseded)
+	c.one.Hide(c.repeated + 1)
 	if s.Kind == vclock.Counter && c.shows(held) {
 		_, err = c.one.Increment(dot, s.Delta, s.Deadline)
 	} else {

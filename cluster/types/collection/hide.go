@@ -53,3 +53,10 @@ func clearsBits(old, written []byte) bool {
 	}
 	return false
 }
+
+// Repeat says that the command may have run at a failed node, no later than a time. Each element that it writes hides
+// the events up to then, so that a later removal holds.
+func (c *Copy) Repeat(upTo hlc.Timestamp) { c.repeated = upTo }
+
+// Repeats reports whether Repeat was called.
+func (c *Copy) Repeats() bool { return c.repeated != 0 }

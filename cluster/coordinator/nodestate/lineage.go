@@ -1,0 +1,30 @@
+package nodestate
+
+import (
+	"context"
+	"time"
+
+	"kvstore/cluster/coordinator/lineage"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// Lineage brings the requests that retries need to ServeLinks and ServeWaiver of another node.
+type Lineage interface {
+	AskLinks(ctx context.Context, to ring.NodeID, request []byte) ([]byte, error)
+	AskWaiver(ctx context.Context, to ring.NodeID, request []byte) error
+}
+
+// RetryWithin is how long nodes keep what the retry of a write needs: links, and the bar in a strict record. A node
+// notices much sooner that the sender of a write has given it up.
+const RetryWithin = 30 * time.Second
+
+// SendsLinks reports whether all members can read names and links.
+func (n *Node) SendsLinks() bool {
+	return n.Options.Lineage != nil && (n.Options.Protocols == nil || n.Options.Protocols.Allows(lineage.Protocol) == nil)
+}
+
+// ForgetLinks frees the links that no retry needs any more.
+func (n *Node) ForgetLinks() {
+	n.Links.Forget(hlc.FromMillis(n.Millis(time.Now()) - RetryWithin.Milliseconds()))
+}

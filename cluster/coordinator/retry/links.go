@@ -1,0 +1,47 @@
+package retry
+
+import (
+	"context"
+	"encoding/binary"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock/hlc"
+)
+
+// A request for links is a token and a time, 8 bytes each, big endian. The answer is that of lineage.Log.Find.
+
+// links returns the links of a key after a time, from all its replicas that answer.
+func (c *Coordinator) links(t ring.Token, after hlc.Timestamp) []byte {
+	v := c.node.View()
+	ctx, cancel := c.within(quorum.SilentAfter + 2*v.RoundTrip())
+	defer cancel()
+	request := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(t)), uint64(after))
+	answers, asked := make(chan []byte), 0
+	for _, member := range v.Lists[v.Ring.PartitionOf(t)] {
+		if p := v.Peers[member]; p.ID != v.Self && p.Reach() >= quorum.Slow && c.node.Options.Silent(p.ID) < quorum.AbandonAfter {
+			asked++
+			go func() {
+				links, _ := c.node.Options.Lineage.AskLinks(ctx, p.ID, request) // another replica may have them
+				answers <- links
+			}()
+		}
+	}
+	all := c.node.Links.Find(t, after)
+	for range asked {
+		all = append(all, <-answers...)
+	}
+	return all
+}
+
+// ServeLinks answers another node's request for links.
+func (c *Coordinator) ServeLinks(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+	r := codec.NewReader(request)
+	t, after := ring.Token(r.Uint64()), hlc.Timestamp(r.Uint64())
+	if r.Failed() {
+		return nil, wire.ErrMalformed
+	}
+	return c.node.Links.Find(t, after), nil
+}

@@ -1,0 +1,128 @@
+package writes
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/lineage"
+	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+)
+
+// Retries is all that this package needs of package retry.
+type Retries interface {
+	// Take takes over the request of a write, unless it returns false. It must not block.
+	Take(Lost) bool
+}
+
+// Lost is a named write of this node's client whose outcome is unknown. It has its own memory.
+type Lost struct {
+	Request *op.Request
+	Name    lineage.Name
+	Levels  op.Levels
+	Home    replica.Key // the links of this key tell whether the write has run
+	Key     []byte
+	Args    [][]byte
+	Reply   []byte // of a transaction whose program has run at this node
+}
+
+// attemptOf names a write if it can be retried. An inquiry proves that a majority has an effect, so the level has
+// to ask for just that.
+func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now time.Time) lineage.Attempt {
+	n := v.Ring.EffectiveN()
+	switch isQuorum := l.W == op.Quorum || int(l.W) == n/2+1; {
+	case r.Rerun != nil:
+		return lineage.Attempt{Rerun: r.Rerun}
+	case n == 1, !isQuorum, r.Op == lineage.Inquire, !c.node.SendsLinks():
+	case l.Mode == op.Strict, r.CanRepeat():
+		if at, err := c.node.Options.Clock.AfterAt(0, now); err == nil {
+			return lineage.Attempt{Name: lineage.NewName(v.Self, at)}
+		}
+	}
+	return lineage.Attempt{}
+}
+
+// retry hands a client's write that has failed to package retry, and returns nil. Otherwise it returns the error
+// of the request. The memory of w is borrowed.
+func (c *Coordinator) retry(w Lost, deadline time.Time, err error) error {
+	if w.Name.IsSet() && w.isFailover(deadline, err) {
+		isKeyless := w.Key == nil
+		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
+		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
+			w.Key = nil
+		}
+		if c.retries.Take(w) {
+			return nil
+		}
+	}
+	if err == message.ErrLost && w.Request.Rerun == nil {
+		return op.ErrTimeout
+	}
+	return err
+}
+
+// isFailover reports whether an error comes from the failure of a node. A write that has used up its time is not
+// retried, because that would add work to a cluster that has too much. In the default mode, a timeout may also say
+// that a concurrent write has won.
+func (w *Lost) isFailover(deadline time.Time, err error) bool {
+	mayRunLong := w.Request.Op == op.Transaction && w.Request.Levels.Timeout == 0
+	isUnknown := err == message.ErrLost || w.Levels.Mode == op.Strict && errors.Is(err, op.ErrTimeout)
+	return isUnknown && (mayRunLong || time.Now().Before(deadline))
+}
+
+// retry is Coordinator.retry for the job of a client of this node.
+func (j *Job) retry(err error) error {
+	w := Lost{Request: j.req, Name: j.Cmd.Attempt.Name, Levels: j.To.Levels, Home: j.To.Key, Key: j.To.Key.Name, Args: j.Cmd.Args}
+	if j.write == nil {
+		w.Reply = j.call.Out
+	}
+	if j.home != nil {
+		if w.Home, w.Key = *j.home, nil; w.Home.Name == nil { // no run has had an effect
+			w.Name = lineage.Name{}
+		}
+	}
+	return j.c.retry(w, j.To.Deadline, err)
+}
+
+// SetHome says which key the last run of a keyless transaction has signed.
+func (j *Job) SetHome(db uint8, key []byte) {
+	*j.home = replica.Key{Token: ring.TokenOf(db, key), DB: db, Name: append([]byte{}, key...)}
+}
+
+// Waive makes sure that a transaction is not retried. It may wait, unless the client is local. After an error the
+// transaction must not take effect.
+func (j *Job) Waive() error {
+	if j.Cmd.Attempt.Name.IsSet() && !j.HasLocalClient() {
+		ctx, cancel := context.WithTimeout(j.c.node.Tasks.Context(), j.To.Levels.Timeout)
+		defer cancel()
+		if j.c.node.Options.Lineage.AskWaiver(ctx, j.To.Origin, binary.BigEndian.AppendUint64(nil, j.To.OriginID)) != nil {
+			return message.ErrLost
+		}
+	}
+	j.Cmd.Attempt.Name = lineage.Name{}
+	return nil
+}
+
+// ServeWaiver answers Job.Waive of another node. The request is the id of the write, in 8 bytes, big endian.
+func (c *Coordinator) ServeWaiver(_ context.Context, _ ring.NodeID, request []byte) ([]byte, error) {
+	r := codec.NewReader(request)
+	id := r.Uint64()
+	if f, ok := c.node.Waiters.Find(id).(*forwardOp); ok {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.id == id {
+			f.way.attempt.Name = lineage.Name{}
+			return nil, nil
+		}
+	}
+	return nil, message.ErrLost
+}
