@@ -113,8 +113,9 @@ type Config struct {
 		ScrubPeriod             time.Duration
 	}
 	Cache struct {
-		MaxSize ByteSize
-		Policy  string
+		MaxSize     ByteSize
+		Policy      string
+		EvictStrict bool
 	}
 	Admin struct {
 		Listen string

@@ -336,6 +336,9 @@ func Fields() []Field {
 			at: func(c *Config) value {
 				return choice{&c.Cache.Policy, []string{"noeviction", "allkeys-lru", "volatile-lru"}}
 			}},
+		{Key: "cache.evict_strict", Default: "false", Runtime: true,
+			Doc: "If it is true, cache.policy also applies to strict keys, except those of replication.strict_prefixes. A cache in strict mode needs it on all nodes.",
+			at:  func(c *Config) value { return boolean{&c.Cache.EvictStrict} }},
 
 		{Key: "admin.listen", Default: "127.0.0.1:9121",
 			Doc: "Address of the HTTP server with the console. It asks for a password only once users exist, so keep the address private until then. Empty disables the server.",

@@ -12,7 +12,7 @@ import (
 )
 
 func cacheLimit(c *config.Config) evict.Limit {
-	return evict.Limit{Bytes: int64(c.Cache.MaxSize), Policy: evict.ParsePolicy(c.Cache.Policy)}
+	return evict.Limit{Bytes: int64(c.Cache.MaxSize), Policy: evict.ParsePolicy(c.Cache.Policy), Strict: c.Cache.EvictStrict}
 }
 
 // checkCacheDisk refuses a cache whose disk has no room for obsolete values and compactions.

@@ -137,7 +137,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 			}
 		})
 	}
-	for _, key := range []string{"cache.max_size", "cache.policy"} {
+	for _, key := range []string{"cache.max_size", "cache.policy", "cache.evict_strict"} {
 		live.Subscribe(key, func(c *config.Config) { n.cluster.Cache().SetLimit(cacheLimit(c)) })
 	}
 	configureBroker(live, env.Broker)

@@ -101,3 +101,19 @@ func TestPrefixHoldsForTheCluster(t *testing.T) {
 		}
 	})
 }
+
+// With Limit.Strict a cache in strict mode keeps only the keys of its prefixes, also while a node is down.
+func TestStrictClusterEvicts(t *testing.T) {
+	strict := func(c *Config) { c.Mode, c.Cache.Strict, c.StrictPrefixes = op.Strict, true, []string{"lock:"} }
+	runCacheScene(t, strict, func(s *cacheScene) {
+		s.keep("", "lock:a", "mine")
+		s.must("set old v")
+		s.browse(12)
+		s.machines[2].kill()
+		s.browse(30)
+		s.machines[2].start()
+		s.awaitWhole("to be whole again")
+		s.want["exists old"] = "0"
+		s.checkKeys(2, "")
+	})
+}

@@ -44,6 +44,7 @@ type candidate struct {
 	newest  vclock.Dot
 	frees   int64 // bytes
 	lastUse int64 // Unix milliseconds; 0 for an expired value
+	strict  bool
 }
 
 // evict evicts about so many bytes in the partitions that have a policy. It reports whether it has found any key.
@@ -143,13 +144,13 @@ func (p Policy) allows(k *replica.Head) bool {
 	return !k.Deleted && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
 }
 
-// isProtected reports whether a user has made a key strict. A key from before its prefix has no strict record.
+// isProtected reports whether a key stays because it is strict. A key from before its prefix has no strict record.
 func (e *Evictor) isProtected(k *replica.Head) bool {
-	return k.Strict || e.o.Requests.State().HasStrictPrefix(k.Key.Name)
+	return k.Strict && !e.own().Strict || e.o.Requests.State().HasStrictPrefix(k.Key.Name)
 }
 
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {
-	c := candidate{key: k.Key, newest: k.Newest, frees: max(k.Bytes-int64(len(k.Key.Name))-tombstoneSize, tombstoneSize)}
+	c := candidate{key: k.Key, newest: k.Newest, strict: k.Strict, frees: max(k.Bytes-int64(len(k.Key.Name))-tombstoneSize, tombstoneSize)}
 	c.key.Name = bytes.Clone(k.Key.Name)
 	if !vclock.Expired(k.Deadline, now-expiryMargin.Milliseconds()) {
 		c.lastUse = max(k.Newest.Time.Millis(), u.last(k.Key.Token, now))
@@ -162,6 +163,9 @@ func (e *Evictor) submitEvictions(chosen []candidate, w op.Level) error {
 	for i, c := range chosen {
 		q := &requests[i]
 		q.Op, q.DB, q.Key, q.Args = e.o.Ops[evictName], c.key.DB, c.key.Name, [][]byte{[]byte(evictName), appendDot(nil, c.newest)}
+		if c.strict {
+			q.Args = append(q.Args, []byte("strict"))
+		}
 		q.Levels = op.Levels{W: w, Mode: op.Sloppy} // strict mode would make the key strict
 	}
 	err := e.submit(requests)

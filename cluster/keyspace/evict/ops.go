@@ -49,11 +49,13 @@ func hasExpired(c *op.Call) bool {
 	return replica.Expired(c.Object, hlc.FromMillis(c.Now-expiryMargin.Milliseconds()))
 }
 
-// runEvict deletes a key whose newest version is that of the argument: node 8, time 8, big endian.
+// runEvict deletes a key whose newest version is that of the argument: node 8, time 8, big endian. A key that a
+// user has made strict needs a further argument, with which release 0.2.0 deletes nothing.
 func runEvict(c *op.Call) {
-	isChosen := len(c.Args) == 2 && slices.Equal(c.Args[1], appendDot(nil, c.Object.NewestDot()))
+	isProtected := c.Strict() && !c.Object.Incidental && len(c.Args) == 2
+	isChosen := len(c.Args) >= 2 && slices.Equal(c.Args[1], appendDot(nil, c.Object.NewestDot()))
 	switch {
-	case !isChosen || c.Strict() && !c.Object.Incidental:
+	case !isChosen || isProtected:
 	case c.Exists:
 		c.Remove()
 		c.Notify(op.EventEvicted, "evicted")

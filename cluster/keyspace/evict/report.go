@@ -30,6 +30,8 @@ func ParsePolicy(name string) Policy {
 type Limit struct {
 	Bytes  int64
 	Policy Policy
+	// Strict lets this node choose strict keys too, except those of a strict prefix. Reports do not have it.
+	Strict bool
 }
 
 // Room says what happens to a write that adds data. Its values travel between nodes.
@@ -82,7 +84,7 @@ func (e *Evictor) serve(_ context.Context, from ring.NodeID, body []byte) ([]byt
 		return nil, errors.New("malformed report of a cache")
 	}
 	r := report{
-		Limit:  Limit{int64(binary.BigEndian.Uint64(body)), Policy(body[16])},
+		Limit:  Limit{Bytes: int64(binary.BigEndian.Uint64(body)), Policy: Policy(body[16])},
 		excess: int64(binary.BigEndian.Uint64(body[8:])), room: min(Room(body[17]), Full), at: time.Now(),
 	}
 	e.mu.Lock()
