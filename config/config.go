@@ -48,6 +48,7 @@ type Config struct {
 
 		ACLLog      int
 		SlowCommand time.Duration
+		RetryCodes  bool
 		SlowLog     int
 		Loops       int
 		TLSCert     string

@@ -138,7 +138,7 @@ func (s *session) appendCallReply(c *call, mute bool) {
 	out := s.output.buffer()
 	from := len(out.b)
 	if c.Err != nil {
-		out.b = command.AppendError(out.b, c.Err)
+		out.b = command.AppendError(out.b, s.server.refusal(c.Err))
 	} else if from == 0 && len(c.Out) > maxPooledBuffer {
 		out.b, c.Out = c.Out, nil
 	} else {

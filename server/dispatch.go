@@ -76,7 +76,7 @@ func (s *session) awaitsUpgrade(cmd *command.Command) bool {
 		return false
 	}
 	s.countStarted(cmd)
-	s.reject(command.AppendError(nil, op.ErrOldMember))
+	s.reject(command.AppendError(nil, s.server.refusal(op.ErrOldMember)))
 	return true
 }
 
@@ -202,7 +202,7 @@ func (s *session) runLocal(cmd *command.Command, args [][]byte, levels op.Levels
 	cmd.Local(c)
 	dst.b = c.Out
 	if c.Err != nil {
-		dst.b = command.AppendError(dst.b[:from], c.Err)
+		dst.b = command.AppendError(dst.b[:from], s.server.refusal(c.Err))
 	}
 	c.Args, c.Out = nil, nil
 	took := time.Since(began)

@@ -100,7 +100,7 @@ func (s *session) reserveFor(cmd *command.Command, args [][]byte) (decided, bega
 		need += (transactionCopies - commandCopies) * s.parser.size
 	}
 	if cmd.Local == nil && s.parser.size+s.client.Multi.Size() > bufferAllowance && s.server.full() {
-		s.refuse(cmd, []byte(overloadedReply))
+		s.refuse(cmd, s.server.overloaded())
 		return true, true
 	}
 	var err error
@@ -116,7 +116,7 @@ func (s *session) waitOrRefuse(cmd *command.Command, err error, patience time.Du
 		return true, false
 	}
 	if err != nil {
-		s.refuse(cmd, command.AppendError(nil, err))
+		s.refuse(cmd, command.AppendError(nil, s.server.refusal(err)))
 	}
 	return err != nil, true
 }
@@ -135,13 +135,13 @@ func (s *session) makeRoomForInput() bool {
 	if s.flow.isClosing() || s.input.pending() <= bufferAllowance {
 		return true
 	}
-	text := []byte(overloadedReply)
+	text := s.server.overloaded()
 	if !s.server.full() {
 		err := s.growInput()
 		if waits := s.memory.keepsWaiting(err, inputPatience); waits || err == nil {
 			return !waits
 		}
-		text = command.AppendError(nil, err)
+		text = command.AppendError(nil, s.server.refusal(err))
 	}
 	s.reject(text)
 	s.closeAfterReplies()

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
@@ -55,6 +56,27 @@ func TestRedirects(t *testing.T) {
 		_, p := open(t, newFake(), Options{Redirect: elsewhere, Env: &command.Env{}})
 		if got := p.send(c.send); got != c.want {
 			t.Errorf("%q: %q, want %q", c.send, got, c.want)
+		}
+	}
+}
+
+func TestRetryCodes(t *testing.T) {
+	for err, want := range map[error][2]string{
+		op.ErrNoQuorum:   {"-NOQUORUM ", "-CLUSTERDOWN NOQUORUM "},
+		op.ErrOverloaded: {"-OVERLOADED ", "-TRYAGAIN OVERLOADED "},
+		op.ErrLevel:      {"-NOQUORUM ", "-NOQUORUM "},
+		op.ErrTimeout:    {"-TIMEOUT ", "-TIMEOUT "},
+	} {
+		cluster := newFake()
+		cluster.fails = func() error { return err }
+		s, p := open(t, cluster, Options{})
+		for on, begins := range want {
+			s.SetRetryCodes(on == 1)
+			for _, request := range []string{cmd("SET", "k", "v"), cmd("GET", "k"), cmd("DEL", "a", "b")} {
+				if got := p.send(request); !strings.HasPrefix(got, begins) {
+					t.Errorf("%q: %q, want %q", request, got, begins)
+				}
+			}
 		}
 	}
 }

@@ -4,13 +4,18 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"kvstore/cluster/op"
+	"kvstore/resp"
+	"kvstore/server/command"
 )
 
 // runtimeLimits holds the limits that can change at run time.
 type runtimeLimits struct {
 	maxClients  atomic.Int64
 	outputLimit atomic.Int64
-	idle        atomic.Int64  // nanoseconds, 0 for none
+	idle        atomic.Int64 // nanoseconds, 0 for none
+	retryCodes  atomic.Bool
 	idleChanged chan struct{} // a token after idle has changed; sent by SetIdleTimeout, never closed
 }
 
@@ -35,6 +40,33 @@ func (s *Server) SetIdleTimeout(d time.Duration) {
 	case s.limits.idleChanged <- struct{}{}:
 	default:
 	}
+}
+
+// SetRetryCodes says whether the refusal of a command begins with its command.RetryCode.
+func (s *Server) SetRetryCodes(on bool) { s.limits.retryCodes.Store(on) }
+
+// refusal returns the error of a whole command as its client is to see it. err may be nil. An error inside the reply
+// of EXEC or of a script does not pass here, because other commands have run.
+func (s *Server) refusal(err error) error {
+	if err != nil && s.limits.retryCodes.Load() {
+		return command.Retryable(err)
+	}
+	return err
+}
+
+// markRefusals is refusal for the parts of a command.
+func (s *Server) markRefusals(parts []*op.Request) {
+	for _, r := range parts {
+		r.Err = s.refusal(r.Err)
+	}
+}
+
+// overloaded returns the reply to a command that finds a queue of the server full.
+func (s *Server) overloaded() []byte {
+	if s.limits.retryCodes.Load() {
+		return []byte("-" + command.RetryCode(resp.ErrTextOverloaded) + overloadedReply[1:])
+	}
+	return []byte(overloadedReply)
 }
 
 // closeIdle closes the connections of idle clients.

@@ -161,6 +161,7 @@ func (s *session) appendScatterReply(g *gather, mute bool) {
 		out.b = appendOrTake(out.b, g.page)
 		s.counters.complete(g.cmd, nil, time.Since(g.began))
 	} else {
+		s.server.markRefusals(g.parts)
 		out.b = g.cmd.Scatter.Gather(out.b, g.parts)
 		s.counters.complete(g.cmd, out.b[from:], time.Since(g.began))
 		for _, c := range g.calls {

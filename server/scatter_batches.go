@@ -48,6 +48,9 @@ func (j *job) runBatches() {
 			break
 		}
 		s.countLookups(b.parts)
+		if j.txn == nil {
+			s.markRefusals(b.parts)
+		}
 		size := replyBytes(b.parts)
 		// The reply within a transaction has to be whole.
 		mayPage := cmd.Scatter.Reply == command.GatherArray && j.txn == nil && size > 0

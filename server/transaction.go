@@ -233,7 +233,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 	s, r := t.session, &t.request
 	switch {
 	case t.multi != nil:
-		t.out = t.multi.Ran(t.out, r.Out, r.Err, t.header[1])
+		t.out = t.multi.Ran(t.out, r.Out, s.server.refusal(r.Err), t.header[1])
 		return t.continueExec()
 	case r.Err == op.ErrNoSnapshot, t.mayRepeat(args):
 		t.key, t.repeated = args[t.cmd.FirstKey], r.Err != op.ErrNoSnapshot
@@ -247,7 +247,7 @@ func (t *transaction) ran(args [][]byte) (done bool) {
 		}
 	}
 	if t.out, r.Out = r.Out, t.out; r.Err != nil {
-		t.out = command.AppendError(t.out[:0], r.Err)
+		t.out = command.AppendError(t.out[:0], s.server.refusal(r.Err))
 	}
 	return true
 }
@@ -286,6 +286,9 @@ func (t *transaction) onWorker(cmd *command.Command, args [][]byte, session comm
 
 // workerDone takes the outcome of onWorker on the session's loop.
 func (t *transaction) workerDone(j *job) {
+	if t.multi == nil {
+		j.ctx.Err = t.session.server.refusal(j.ctx.Err)
+	}
 	if t.out = append(t.out, replyOf(&j.ctx)...); t.multi != nil {
 		t.session.counters.complete(j.cmd, j.ctx.Out, time.Since(j.began))
 	}

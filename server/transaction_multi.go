@@ -102,7 +102,7 @@ func (t *transaction) continueExec() (done bool) {
 			if !t.submit(args) {
 				return false
 			}
-			t.out = t.multi.Ran(t.out, t.request.Out, t.request.Err, s.client.Proto)
+			t.out = t.multi.Ran(t.out, t.request.Out, s.server.refusal(t.request.Err), s.client.Proto)
 		case cmd.Local == nil:
 			if t.onWorker(cmd, args, s.client) {
 				return false

@@ -171,7 +171,7 @@ func (w *waiter) look() bool {
 func (w *waiter) looked() bool {
 	s, r := w.session, &w.request
 	if r.Err != nil {
-		r.Out = command.AppendError(r.Out[:0], r.Err)
+		r.Out = command.AppendError(r.Out[:0], w.session.server.refusal(r.Err))
 	}
 	switch length, isNumber := lengthIn(r); {
 	case !isNumber && w.place == nil && !errors.Is(r.Err, op.ErrTimeout):
@@ -219,7 +219,7 @@ func (w *waiter) taken(reply []byte, err error) bool {
 		w.key++
 		return w.look()
 	default:
-		reply = command.AppendError(nil, err)
+		reply = command.AppendError(nil, w.session.server.refusal(err))
 	}
 	w.finish(reply)
 	return false

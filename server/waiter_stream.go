@@ -55,7 +55,7 @@ func (w *waiter) streamAnswered() bool {
 	r, waits := &w.request, w.place != nil
 	reply := r.Out
 	if r.Err != nil {
-		reply = command.AppendError(nil, r.Err)
+		reply = command.AppendError(nil, w.session.server.refusal(r.Err))
 	} else if r.Op == op.Transaction {
 		reply = command.SplitOutput(reply).Reply
 	}

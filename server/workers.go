@@ -116,7 +116,7 @@ func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels)
 		j.cancel()
 		s.flow.leaveWorker()
 		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-		s.reject([]byte(overloadedReply))
+		s.reject(s.server.overloaded())
 		return true
 	}
 	s.pipeline.push(slot{noReply: mute, job: j})
@@ -138,7 +138,7 @@ func (s *session) appendJobReply(j *job, mute bool) {
 	out := s.output.buffer()
 	from := len(out.b)
 	if j.ctx.Err != nil {
-		out.b = command.AppendError(out.b, j.ctx.Err)
+		out.b = command.AppendError(out.b, s.server.refusal(j.ctx.Err))
 	} else if from == 0 && len(j.ctx.Out) > maxPooledBuffer {
 		out.b, j.ctx.Out = j.ctx.Out, nil
 	} else {

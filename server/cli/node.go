@@ -143,6 +143,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	configureBroker(live, env.Broker)
 	live.Subscribe("transfer.rate", func(c *config.Config) { n.cluster.SetTransferRate(int64(c.Transfer.Rate)) })
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
+	live.Subscribe("server.retry_codes", func(c *config.Config) { n.server.SetRetryCodes(c.Server.RetryCodes) })
 	live.Subscribe("server.acl_log", func(c *config.Config) { env.Users.Log.SetLimit(c.Server.ACLLog) })
 	live.Subscribe("server.timeout", func(c *config.Config) { n.server.SetIdleTimeout(c.Server.Timeout) })
 	live.Subscribe("server.slow_log", func(c *config.Config) { env.Slow.SetSize(c.Server.SlowLog) })

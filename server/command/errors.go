@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -39,11 +40,34 @@ var clusterErrors = [...]struct {
 	{op.ErrTooManySiblings, "ERR "},
 }
 
+// RetryCode returns the code that makes client libraries retry after an error, with a space. It is "" unless the
+// text says that the command has not run, in a word that they do not know.
+func RetryCode(text string) string {
+	switch code, _, _ := strings.Cut(text, " "); code {
+	case "NOQUORUM":
+		return "CLUSTERDOWN "
+	case "OVERLOADED":
+		return "TRYAGAIN "
+	}
+	return ""
+}
+
+type retryable struct{ error }
+
+func (r retryable) Unwrap() error { return r.error }
+
+// Retryable returns an error whose reply begins with its RetryCode.
+func Retryable(err error) error { return retryable{err} }
+
 // AppendError appends the error reply for a failed request. Unknown errors get the code ERR.
 func AppendError(out []byte, err error) []byte {
 	for _, e := range clusterErrors {
 		if errors.Is(err, e.err) {
-			return redcon.AppendError(out, printable([]byte(e.text+err.Error())))
+			code := ""
+			if _, isMarked := err.(retryable); isMarked && e.err != op.ErrLevel { // no retry can meet that level
+				code = RetryCode(e.text)
+			}
+			return redcon.AppendError(out, printable([]byte(code+e.text+err.Error())))
 		}
 	}
 	return redcon.AppendError(out, printable([]byte("ERR "+err.Error())))

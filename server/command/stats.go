@@ -36,7 +36,7 @@ func (s *Stats) CountLookup(found bool) {
 // codes become labels of metrics and field names of INFO. So the last one counts all other words.
 var errorCodes = [...]string{
 	"ERR", "MOVED", "WRONGTYPE", "BUSYGROUP", "BUSYKEY", "CLUSTERDOWN", "CORRUPT", "CROSSSLOT", "DENIED", "EXECABORT", "INVALIDOBJ", "MISCONF", "NOAUTH", "NOGROUP", "NOPERM",
-	"NOPROTO", "NOQUORUM", "NOSCRIPT", "NOTBUSY", "OOM", "OVERLOADED", "TIMEOUT", "UNBLOCKED", "WRONGPASS", "OTHER",
+	"NOPROTO", "NOQUORUM", "NOSCRIPT", "NOTBUSY", "OOM", "OVERLOADED", "TIMEOUT", "TRYAGAIN", "UNBLOCKED", "WRONGPASS", "OTHER",
 }
 
 // CountError counts an error reply. reply begins with "-" and the error code.
