@@ -18,13 +18,18 @@ import (
 // file system does not support links, it copies them. After an error, or if ctx ends, dir may hold
 // files but no CURRENT.
 func (d *DB) Checkpoint(ctx context.Context, dir string) error {
-	if err := d.checkpoint(ctx, dir); err != nil {
+	return d.CheckpointThen(ctx, dir, func() {})
+}
+
+// CheckpointThen is Checkpoint. It calls fixed as soon as no later write can be part of the result.
+func (d *DB) CheckpointThen(ctx context.Context, dir string, fixed func()) error {
+	if err := d.checkpoint(ctx, dir, fixed); err != nil {
 		return fmt.Errorf("checkpoint to %s: %w", dir, err)
 	}
 	return nil
 }
 
-func (d *DB) checkpoint(ctx context.Context, dir string) error {
+func (d *DB) checkpoint(ctx context.Context, dir string, fixed func()) error {
 	if err := d.fs.MkdirAll(dir); err != nil {
 		return err
 	}
@@ -49,6 +54,7 @@ func (d *DB) checkpoint(ctx context.Context, dir string) error {
 		}
 		sum, whole = d.manifestState()
 	}
+	fixed()
 	for _, t := range sum.Tables {
 		from, to := d.name(tableName(t.Number)), filepath.Join(dir, tableName(t.Number))
 		if err := vfs.LinkOrCopy(ctx, d.fs, from, to); err != nil && !errors.Is(err, fs.ErrExist) {

@@ -66,3 +66,14 @@ func (c *Coordinator) ServeLinks(ctx context.Context, from ring.NodeID, request 
 func (c *Coordinator) ServeWaiver(ctx context.Context, from ring.NodeID, request []byte) ([]byte, error) {
 	return c.writes.ServeWaiver(ctx, from, request)
 }
+
+// Lulls are the steps that keep strict transactions out of the backups of a cluster.
+type Lulls interface {
+	BeginLull(id uint64) error
+	AwaitJournals(id uint64) error
+	CheckLull(id uint64) error
+	EndLull(id uint64)
+}
+
+// Lulls returns this node's part in them.
+func (c *Coordinator) Lulls() Lulls { return c.txns }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/coordinator"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
@@ -45,6 +46,7 @@ type backups struct {
 	cluster string            // the name of the cluster
 	ring    *member.View
 	db      *storage.DB
+	lulls   coordinator.Lulls
 	filling func() int64 // partitions that other replicas are filling
 	now     func() time.Time
 	work    *work.Group
@@ -68,15 +70,15 @@ func (b *backups) start(dir string) error {
 	if err != nil {
 		return explainBackup(dir, err)
 	}
-	if _, _, err := b.begin(dir, claim); err != nil {
+	if _, _, err := b.begin(dir, claim, func() {}); err != nil {
 		return errors.Join(err, claim.Discard())
 	}
 	return nil
 }
 
 // begin writes a backup to a directory that is claimed for it, unless another backup is under way.
-// written is closed when its state is final.
-func (b *backups) begin(dir string, claim *backup.Claim) (state *Backup, written chan struct{}, err error) {
+// written is closed when its state is final. fixed is as in storage.DB.CheckpointThen.
+func (b *backups) begin(dir string, claim *backup.Claim, fixed func()) (state *Backup, written chan struct{}, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -90,7 +92,7 @@ func (b *backups) begin(dir string, claim *backup.Claim) (state *Backup, written
 	written = make(chan struct{})
 	b.work.Go(func() {
 		defer close(written)
-		m, err := b.write(dir)
+		m, err := b.write(dir, fixed)
 		if err == nil {
 			left := claim.Keep()
 			b.log.Info().AnErr("left", left).Str("dir", dir).Int("files", len(m.Files)).Int64("bytes", m.Bytes()).Msg("the backup is written")
@@ -157,10 +159,10 @@ func explainBackup(dir string, err error) error {
 }
 
 // write writes the engine as it is now, and then the files that say which node it belongs to.
-func (b *backups) write(dir string) (*backup.Manifest, error) {
+func (b *backups) write(dir string, fixed func()) (*backup.Manifest, error) {
 	m := &backup.Manifest{Cluster: b.cluster, Node: b.name, NodeID: b.id.Node.String(), Began: b.now().UTC()}
 	r := b.ring.Load()
-	if err := b.db.Checkpoint(b.work.Context(), dir); err != nil {
+	if err := b.db.CheckpointThen(b.work.Context(), dir, fixed); err != nil {
 		return nil, err
 	}
 	m.Ended = b.now().UTC()

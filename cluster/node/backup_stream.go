@@ -33,8 +33,8 @@ const (
 
 // stagedRequest is the body of call.Backup, as JSON.
 type stagedRequest struct {
-	// Step is "begin", "state", "read" or "end". The answer to "state" is the manifest, or empty while
-	// the backup is being written.
+	// Step is "begin", "fixed", "state", "read", "end", or one of serveLull. "fixed" waits until the content is
+	// chosen. The answer to "state" is the manifest, or empty while the backup is being written.
 	Step   string `json:"step"`
 	ID     uint64 `json:"id"` // chosen by the caller
 	File   string `json:"file,omitempty"`
@@ -43,10 +43,11 @@ type stagedRequest struct {
 
 // staged is a backup that waits to be read.
 type staged struct {
-	id    uint64
-	state *Backup // guarded by backups.mu
-	lease *time.Timer
-	gone  chan struct{} // closed when its files are removed
+	id             uint64
+	state          *Backup // guarded by backups.mu
+	lease          *time.Timer
+	fixed, written chan struct{} // see backups.begin
+	gone           chan struct{} // closed when its files are removed
 }
 
 func (b *backups) stagedDir() string { return filepath.Join(b.dir.Path, stagedName) }
@@ -72,11 +73,12 @@ func (b *backups) stage(id uint64) error {
 	if err != nil {
 		return explainBackup(b.dir.Path, err)
 	}
-	state, written, err := b.begin(b.stagedDir(), claim)
+	fixed := make(chan struct{})
+	state, written, err := b.begin(b.stagedDir(), claim, func() { close(fixed) })
 	if err != nil {
 		return errors.Join(err, claim.Discard())
 	}
-	s := &staged{id: id, state: state, lease: time.NewTimer(stagedLease), gone: make(chan struct{})}
+	s := &staged{id: id, state: state, lease: time.NewTimer(stagedLease), fixed: fixed, written: written, gone: make(chan struct{})}
 	b.staged.Store(s)
 	b.work.Go(func() {
 		select {
@@ -102,6 +104,9 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 	case q.Step == "begin":
 		return nil, b.stage(q.ID)
 	}
+	if known, err := b.serveLull(q); known {
+		return nil, err
+	}
 	s := b.staged.Load()
 	if s == nil || s.id != q.ID {
 		return nil, errors.New("the node has restarted, or has given up the backup: do it again")
@@ -114,7 +119,13 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 		}
 		return nil, nil
 	}
-	s.lease.Reset(stagedLease)
+	if s.lease.Reset(stagedLease); q.Step == "fixed" {
+		select {
+		case <-s.fixed:
+		case <-s.written: // "state" has its error
+		}
+		return nil, nil
+	}
 	b.mu.Lock()
 	m, err := s.state.Manifest, s.state.Err
 	b.mu.Unlock()
@@ -213,17 +224,13 @@ func (f *stagedFile) Read(p []byte) (int, error) {
 	return f.piece.Read(p)
 }
 
-// StreamBackup writes a backup of this node, or of all members, as an archive of package backup. Once the
-// parts are complete and fit together, it calls open for the writer.
-func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*backup.Manifest) io.Writer) error {
+// StreamBackup writes a backup of this node, or of all members that are up, as an archive of package backup.
+// Once the parts are complete and fit together, it calls open for the writer.
+func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*backup.Manifest) io.Writer) (err error) {
 	r, members := backupReader{n.calls, datadir.Random64(), []ring.NodeID{n.id.Node}}, n.ring.Load()
-	for i := 0; all && members != nil && i < len(members.Members); i++ {
-		switch m := &members.Members[i]; {
-		case m.ID == n.id.Node || m.State == ring.Removed:
-		case !n.calls.Connected(m.ID):
-			return fmt.Errorf("node %s cannot be reached, and a backup of the cluster needs all members: start it or remove it, or back up single nodes", m.Name)
-		default:
-			r.nodes = append(r.nodes, m.ID)
+	if all && members != nil {
+		if r.nodes, err = n.membersToBackUp(members); err != nil {
+			return err
 		}
 	}
 	var leases sync.WaitGroup
@@ -233,7 +240,7 @@ func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*ba
 		leases.Wait()
 		_, _ = r.askAll(context.WithoutCancel(ctx), "end") // otherwise the lease ends it
 	}()
-	if _, err := r.askAll(ctx, "begin"); err != nil {
+	if err := n.beginBackups(ctx, &r); err != nil {
 		return err
 	}
 	parts, err := r.manifests(ctx)

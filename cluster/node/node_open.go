@@ -265,7 +265,8 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		self: self, every: n.o.weighEvery, ring: n.ring, change: n.Change, reporter: n.reporter, driver: n.driver, load: n.load, work: n.work, log: n.log,
 	}
 	n.backups = &backups{
-		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
+		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, lulls: n.coord.Lulls(),
+		filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
 	}
 	n.backups.discardStaged()
 	n.calls.Handle(call.Backup, n.backups.serve)

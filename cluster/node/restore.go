@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -43,6 +44,9 @@ type Restored struct {
 	ClusterID uint64 // of the restored cluster: the same at every node that belongs to it
 	Cluster   string
 	Members   []string // of a cluster that is restored as a whole
+	// Absent are the members that an archive of the cluster lacks. Single says that the backup is of one node.
+	Absent []string
+	Single bool
 }
 
 // Restore makes a data directory of a backup.
@@ -80,7 +84,13 @@ func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, no
 		return nil, o.undo(err)
 	}
 	o.Backup = o.Dir
-	return o.restore(m, func() error { return nil })
+	out, err := o.restore(m, func() error { return nil })
+	if err == nil && len(a.Parts) > 1 {
+		out.Single, out.Absent = false, slices.DeleteFunc(slices.Clone(out.Members), func(name string) bool {
+			return slices.ContainsFunc(a.Parts, func(part *backup.Manifest) bool { return part.Node == name })
+		})
+	}
+	return out, err
 }
 
 // restore checks the backup, calls unpack to bring its files to o.Dir, and completes that directory.
@@ -99,7 +109,7 @@ func (o *RestoreOptions) restore(m *backup.Manifest, unpack func() error) (_ *Re
 	if err != nil {
 		return nil, err
 	}
-	out := &Restored{Manifest: m, Whole: o.All != "", Cluster: r.ClusterName, ClusterID: r.ClusterID}
+	out := &Restored{Manifest: m, Single: true, Whole: o.All != "", Cluster: r.ClusterName, ClusterID: r.ClusterID}
 	if len(r.Voters()) == 1 && o.All == "" {
 		// No other replica could fill the node, so the cluster is restored as a whole. Nodes that
 		// wait to be added belong to the old cluster. They would not be let in, so the operator has

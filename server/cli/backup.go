@@ -55,6 +55,7 @@ func runBackup(s *shell, args []string) error {
 			return writeJSON(s.stderr, b)
 		}
 		_, err = fmt.Fprint(s.stderr, backupText(b))
+		s.noteSingle(b.Single)
 		return err
 	}
 	shown := false
@@ -77,6 +78,7 @@ func runBackup(s *shell, args []string) error {
 		err = writeJSON(s.stdout, b)
 	case b.Error == "":
 		_, err = fmt.Fprint(s.stdout, backupText(b))
+		s.noteSingle(b.Single)
 	}
 	if b.Error != "" {
 		err = errors.New(b.Error)
@@ -90,7 +92,20 @@ func backupText(b admin.Backup) string {
 	if b.Transfers > 0 {
 		text += fmt.Sprintf("note: %s running or planned, so backups of other nodes will have other rings; to restore all nodes together, take all backups without transfers\n", plural(b.Transfers, "transfer"))
 	}
+	if len(b.Absent) > 0 {
+		text += fmt.Sprintf("note: the archive lacks %s; the other nodes have every write that a quorum has acknowledged\n", strings.Join(b.Absent, ", "))
+	}
 	return text
+}
+
+// singlesTear is the note on a backup of one node of several.
+const singlesTear = "note: a cluster that is restored from backups of single nodes can have half of a transaction, in strict mode too; back it up with kvstore backup --cluster -\n"
+
+// noteSingle prints singlesTear beside the messages, because scripts read the output.
+func (s *shell) noteSingle(isSingle bool) {
+	if isSingle {
+		fmt.Fprint(s.stderr, singlesTear)
+	}
 }
 
 func runRestore(s *shell, args []string) error {
@@ -125,8 +140,12 @@ func runRestore(s *shell, args []string) error {
 	case len(out.Members) == 1:
 		fmt.Fprintln(s.stdout, "the backup is a complete cluster of one node")
 	default:
+		present := slices.DeleteFunc(out.Members, func(name string) bool { return slices.Contains(out.Absent, name) })
 		fmt.Fprintf(s.stdout, "a new life of cluster %s, with the id %v: restore %s with the same word, and start them; each must have said this id\n",
-			out.Cluster, ring.NodeID(out.ClusterID), strings.Join(out.Members, ", "))
+			out.Cluster, ring.NodeID(out.ClusterID), strings.Join(present, ", "))
+		if s.noteSingle(out.Single); len(out.Absent) > 0 {
+			fmt.Fprintf(s.stdout, "the archive lacks %s: start each with its name and an empty directory, or remove it; strict keys wait for that\n", strings.Join(out.Absent, ", "))
+		}
 	}
 	return nil
 }
@@ -171,7 +190,7 @@ func (b backer) LastBackup() admin.Backup {
 		return admin.Backup{}
 	}
 	out := admin.Backup{Known: true, Running: last.Ended.IsZero(), Dir: last.Dir, Node: b.node.Self().Name, Began: last.Began,
-		Bytes: last.Bytes, TotalBytes: last.Total, Transfers: last.Transfers}
+		Bytes: last.Bytes, TotalBytes: last.Total, Transfers: last.Transfers, Single: len(b.without(b.node.Self().Name)) > 0}
 	end := last.Ended
 	if out.Running {
 		end = time.Now()
@@ -196,10 +215,22 @@ func (b backer) archive(ctx context.Context, all bool, open func() io.Writer) (a
 		}
 		slices.Sort(names)
 		if out.Node, out.Epoch, out.RingHash = strings.Join(names, ", "), parts[0].Epoch, parts[0].RingHash; !all {
-			out.Transfers = b.node.LastBackup().Transfers
+			out.Transfers, out.Single = b.node.LastBackup().Transfers, len(b.without(names...)) > 0
+		} else {
+			out.Absent = b.without(names...)
 		}
 		return open()
 	})
 	out.Bytes, out.Seconds = out.TotalBytes, time.Since(out.Began).Seconds()
 	return out, err
+}
+
+// without returns the names of all members but some.
+func (b backer) without(names ...string) (others []string) {
+	for _, m := range b.node.Ring().Members {
+		if m.State != ring.Removed && !slices.Contains(names, m.Name) {
+			others = append(others, m.Name)
+		}
+	}
+	return others
 }

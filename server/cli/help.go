@@ -143,7 +143,8 @@ So copy it elsewhere. The output has the epoch and the hash of the ring. Backups
 can restore a whole cluster only if both are equal. --json prints JSON.
   -          writes a tar archive to standard output instead, and the summary to
              standard error
-  --cluster  with -: puts all members into the archive, and checks that they fit
+  --cluster  with -: puts all members that are up into the archive. Use it to
+             restore a cluster: backups of single nodes can tear transactions
 `
 	case "restore":
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all

@@ -60,9 +60,10 @@ func TestArchiveOfCluster(t *testing.T) {
 			t.Errorf("%s keeps its backup", n.Name)
 		}
 	}
+	destroy(t, nodes[1])
 	destroy(t, nodes[2])
 	if err := backUpAll(); err == nil || !strings.Contains(said, "n3") || len(archive) > 0 {
-		t.Errorf("a backup without n3: %v, %d bytes, %s", err, len(archive), said)
+		t.Errorf("a backup without a majority: %v, %d bytes, %s", err, len(archive), said)
 	}
 
 	restore := func(n *process.Node, name string, archive []byte) (string, error) {
@@ -82,7 +83,6 @@ func TestArchiveOfCluster(t *testing.T) {
 		expectOnly(t, nodes[2].Data(), "lost+found")
 	}
 	destroy(t, nodes[0])
-	destroy(t, nodes[1])
 	for _, n := range nodes {
 		newVolume(t, n)
 		if said, err := restore(n, n.Name, whole); err != nil {
@@ -116,4 +116,56 @@ func TestArchiveOfNode(t *testing.T) {
 	destroy(t, n)
 	mustRun(t, "restore", file, "--storage.dir="+n.Data())
 	process.Dial(t, n.Start().Client).Expect("GET k", "v")
+}
+
+// A cluster is backed up during strict transactions, while one node is down. That node begins empty after the restore.
+func TestArchiveWithoutOneNode(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, append([]string{"replication.mode=strict"}, tolerantTimeouts...)...)
+	awaitLevel(t, nodes)
+	if said := mustRun(t, "backup", filepath.Join(t.TempDir(), "one"), "--admin.listen="+nodes[0].Admin); !strings.Contains(said, "backup --cluster") {
+		t.Errorf("a backup of one node says %s", said)
+	}
+	destroy(t, nodes[2])
+	c, keys := process.Dial(t, nodes[1].Client), strings.Fields("a b c d e f")
+	add := append([]string{"EVAL", "for _, k in ipairs(KEYS) do redis.call('incr', k) end return 1", "6"}, keys...)
+	var archive []byte
+	var said string
+	done := make(chan error, 1)
+	for began := false; len(done) == 0; began = true {
+		if reply := c.Do(add...); reply != "1" {
+			t.Fatalf("during the backup: %s", reply)
+		}
+		if !began {
+			go func() {
+				var err error
+				archive, said, err = piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+nodes[0].Admin)
+				done <- err
+			}()
+		}
+	}
+	if <-done != nil || !strings.Contains(said, "the archive lacks n3") {
+		t.Fatalf("the backup says %s", said)
+	}
+	for _, n := range nodes[:2] {
+		destroy(t, n)
+		out, said, err := piped(t, archive, "restore", "-", "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())
+		if err != nil || !bytes.Contains(out, []byte("the archive lacks n3")) {
+			t.Fatalf("the restore: %v, %s%s", err, out, said)
+		}
+	}
+	for _, n := range nodes {
+		n.Launch()
+	}
+	process.AwaitAll(t, nodes)
+	awaitLevel(t, nodes)
+	c = process.Dial(t, nodes[2].Client)
+	var first string
+	process.Await(t, func() bool { first = c.Do(add...); return first == "1" }, func() string { return first })
+	if first = c.Do("GET", keys[0]); first == "1" {
+		t.Error("the restored cluster is empty")
+	}
+	for _, key := range keys {
+		c.Expect("GET "+key, first)
+	}
 }

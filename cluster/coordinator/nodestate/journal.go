@@ -35,8 +35,14 @@ func (n *Node) storedStrict(k replica.Key, record []byte) {
 	if v := n.View(); v != nil && o.Decode(record) == nil {
 		entries, _ := entriesOf(&o) // no leader can take a malformed journal over, so it commits nothing
 		pending.NoteJournal(v.Ring.PartitionOf(k.Token), entries, eachEffect)
+		if slices.ContainsFunc(entries, journal.HasEffects) {
+			n.withEffects.Add(1)
+		}
 	}
 }
+
+// JournalsWithEffects counts the versions of journals with effects that the replica has stored.
+func (n *Node) JournalsWithEffects() uint64 { return n.withEffects.Load() }
 
 // loadPending reads the journals that an earlier process has stored. It comes before the first request.
 func (n *Node) loadPending(v *quorum.View) {

@@ -52,6 +52,7 @@ type Node struct {
 	incarnations   incarnations
 	reachWaiters   reachWaiters
 	pendingEffects journal.Pending
+	withEffects    atomic.Uint64 // see JournalsWithEffects
 	changes        changes
 	bypasses       bypasses
 

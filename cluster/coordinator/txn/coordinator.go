@@ -32,6 +32,7 @@ type Coordinator struct {
 	guessers  sync.Pool // *guess.Guesser
 
 	journals journals
+	lulls    lulls
 	copies   atomic.Int64 // working copies under claims
 	open     atomic.Int64 // transactions on goroutines, and branches of other nodes
 

@@ -110,6 +110,8 @@ func (d *detached) runAll() (err error) {
 		switch {
 		case d.lastRun:
 			return err
+		case err == errLull:
+			d.awaitLull()
 		case err == op.ErrTimeout:
 			return d.redo()
 		case err == message.ErrConflict, err == message.ErrGaveWay:
@@ -203,7 +205,11 @@ func (d *detached) attempt(v *quorum.View) error {
 	if d.runProgram(); d.err != nil {
 		return d.err
 	}
-	return d.commit(planCommit(d.shape()))
+	s := d.shape()
+	if s.effect == strictEffect && s.severalKeys {
+		return d.commitUnlessLull(planCommit(s))
+	}
+	return d.commit(planCommit(s))
 }
 
 // runProgram runs the program once, and checks its guesses.

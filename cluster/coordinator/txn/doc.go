@@ -36,8 +36,11 @@
 //   - Its branches vote and apply (journal_branch.go), as the node of the program tells them (journal_run.go).
 //   - A leader takes over the journal before any strict operation. Operations on the keys of its entries
 //     wait in the state electing (journal.go).
+//   - No run commits while the cluster begins a backup (lull.go).
 //   - After a failure any node finishes the run from its entries (journal_finish.go, journal_watch.go).
 //   - Short transactions that wait for keys of one slot share a run (group_commit.go).
+//
+// A transaction that may be retried signs one of its keys (sign.go).
 //
 // A program that only reads one slot can run at R replicas instead; see op.Snapshot.
 //

@@ -104,7 +104,7 @@ func (t *txn) commitLocked() error {
 	case directHere:
 		return b.store(t.job.To.Deadline, false)
 	case journalHere:
-		if b.vote(b.runAlone(t.c.newRunID())) == nil {
+		if !t.c.lulls.isOn() && b.vote(b.runAlone(t.c.newRunID())) == nil {
 			return nil
 		}
 		b.obstacle = journalEntry

@@ -32,6 +32,9 @@ type Entry struct {
 	Effects []byte // the objects, as replicas get them
 }
 
+// HasEffects reports whether some replica may still lack what the entry writes.
+func HasEffects(e Entry) bool { return len(e.Effects) > 0 }
+
 // Name returns the name of a partition's journal: the first two bytes that hash into the partition.
 func Name(r *ring.Ring, p ring.Partition) []byte {
 	first, last := r.SlotRange(p)
