@@ -56,6 +56,9 @@ const (
 // pollEvery bounds the delay that a lost notice or a silent node causes.
 const pollEvery = time.Second
 
+// retryWithin bounds the retry of a strict pop, whose item is lost if that fails. It covers the restart of a node.
+const retryWithin = 10 * time.Second
+
 // halfCloseWithin is how soon after a command a client closes its half of the connection if it still
 // reads the reply. A client that closes later has given up.
 const halfCloseWithin = 500 * time.Millisecond
@@ -81,7 +84,7 @@ func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string,
 	if text == "" {
 		levels = s.server.levelsOfPop(pop, levels)
 	}
-	w.request = op.Request{DB: s.client.DB, Proto: s.client.Proto, Levels: levels, Owner: w, Client: s.client.ID}
+	w.request = op.Request{DB: s.client.DB, Proto: s.client.Proto, Levels: levels, Owner: w, Client: s.client.ID, Patience: retryWithin}
 	if text == "" && pop.Read != nil { // a pop may take for other clients too, and asks isOver instead
 		w.request.Sender = &s.presence
 	}

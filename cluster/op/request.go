@@ -2,6 +2,7 @@ package op
 
 import (
 	"errors"
+	"time"
 	"unsafe"
 
 	"kvstore/cluster/vclock"
@@ -47,6 +48,8 @@ type Request struct {
 	Paged bool
 	// Repeats is Op.Repeats for a transaction. It writes all its keys, which have one slot.
 	Repeats bool
+	// Patience lets a retry go on for longer than the timeout.
+	Patience time.Duration
 	// Rerun is set on the second attempt of a write; see package retry.
 	Rerun *Rerun
 

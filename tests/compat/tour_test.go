@@ -21,7 +21,7 @@ var tour = [][]string{
 	{"quorum", "OK", "hi"},
 	{"pears", "apples"},
 	{"apples,pears"},
-	{"101\n101", "n3"},
+	{"requests per second", "101\n101", "n3"},
 	{"NOQUORUM"},
 	{"101", "3 nodes, all alive"},
 	{"blue\nred", "purple"},

@@ -135,7 +135,7 @@ func (s *failover) failDuring(send func()) {
 	for _, pipeline := range s.sent {
 		s.finish(pipeline[len(pipeline)-1])
 		for _, c := range pipeline {
-			if s.note("%v", c); c.Outcome != Acknowledged {
+			if c.Outcome != Acknowledged {
 				s.fail("served", "%v", c)
 			}
 		}

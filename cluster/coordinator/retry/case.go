@@ -257,7 +257,7 @@ func isPassing(err error) bool {
 func (k *keyCase) expire() {
 	stops := k.c.node.Tasks.Context().Err() != nil
 	for _, w := range k.writes {
-		if w.state != done && (stops || time.Since(w.since) > w.lost.Levels.Timeout) {
+		if w.state != done && (stops || time.Since(w.since) > max(w.lost.Levels.Timeout, w.lost.Request.Patience)) {
 			k.giveUp(w)
 		}
 	}

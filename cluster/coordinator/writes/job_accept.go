@@ -21,6 +21,9 @@ import (
 func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	levels := nodestate.LevelsOf(m).Or(c.node.Defaults())
 	o := message.OpNamed(m.Op, c.node.Options.Ops, op.Transaction, lineage.Inquire)
+	if o == lineage.Inquire {
+		c.suspectSilent(v, v.Ring.PartitionOf(m.Token))
+	}
 	j, now := c.getJob(v, replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}, o, m.Args, levels), time.Now()
 	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, message.TransferTime(inflight.SizeOf(m.Key, m.Args))+message.ElementTime(len(m.Args)))
 	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)

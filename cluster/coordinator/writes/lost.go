@@ -74,7 +74,7 @@ func (c *Coordinator) retry(w Lost, deadline time.Time, err error) error {
 // retried, because that would add work to a cluster that has too much. In the default mode, a timeout may also say
 // that a concurrent write has won.
 func (w *Lost) isFailover(deadline time.Time, err error) bool {
-	mayRunLong := w.Request.Op == op.Transaction && w.Request.Levels.Timeout == 0
+	mayRunLong := w.Request.Op == op.Transaction && w.Request.Levels.Timeout == 0 || w.Request.Patience > 0
 	isUnknown := err == message.ErrLost || w.Levels.Mode == op.Strict && errors.Is(err, op.ErrTimeout)
 	return isUnknown && (mayRunLong || time.Now().Before(deadline))
 }
@@ -91,6 +91,16 @@ func (j *Job) retry(err error) error {
 		}
 	}
 	return j.c.retry(w, j.To.Deadline, err)
+}
+
+// suspectSilent follows the inquiry of another node, which has waited for a replica in vain. This node may have had
+// no request there, and would wait as long again.
+func (c *Coordinator) suspectSilent(v *quorum.View, p ring.Partition) {
+	for _, member := range v.Lists[p] {
+		if id := v.Peers[member].ID; id != v.Self && c.node.Options.Silent(id) >= quorum.SilentAfter {
+			c.node.ReportSilent(id)
+		}
+	}
 }
 
 // SetHome says which key the last run of a keyless transaction has signed.
