@@ -20,7 +20,7 @@ func bitCommands() []*Command {
 	fields := f.op("bitfield key ["+get+" | "+change+"] ...", "3.2.0", grows, keyUpdated|KeyAccess|KeyVariable, bitFields(true),
 		"Reads and changes integers of any width in a string.")
 	fields.KeyNote, fields.keyUseOf = "Only SET and INCRBY change the key.", bitFieldKeyUse
-	combine := ranges.atomic("bitop AND|OR|XOR|NOT destination key ...", "2.6.0", grows, []KeySpec{keyAt(2, keyReplaced), keysFrom(3, keyRead)}, runBitOp,
+	combine := ranges.atomic("bitop AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destination key ...", "2.6.0", grows, []KeySpec{keyAt(2, keyReplaced), keysFrom(3, keyRead)}, runBitOp,
 		"Combines strings bit by bit, and stores the result.")
 	combine.WaitOps = []*op.Op{opPackBits, opStoreBits}
 	commands := []*Command{

@@ -66,19 +66,27 @@ const (
 	bitOr
 	bitXor
 	bitNot
+	bitDiff  // in the first key, and in no other
+	bitDiff1 // in another key, and not in the first
+	bitAndOr // in the first key, and in another
+	bitOne   // in exactly one key
 )
 
-// combine applies AND, OR or XOR. It takes over the chunks of other.
+// combine applies AND, OR, XOR or DIFF. With OR and XOR it takes over the chunks of other.
 func (s *sparseBits) combine(how int, other sparseBits) {
 	if s.size = max(s.size, other.size); how == bitAnd {
 		maps.DeleteFunc(s.chunks, func(at int, _ []byte) bool { return other.chunks[at] == nil })
 	}
 	for at, theirs := range other.chunks {
 		switch own := s.chunks[at]; {
-		case own == nil && how != bitAnd:
+		case own == nil && (how == bitOr || how == bitXor):
 			s.chunks[at] = theirs
 		case how == bitXor:
 			subtle.XORBytes(own, own, theirs)
+		case how == bitDiff:
+			for i := range own {
+				own[i] &^= theirs[i]
+			}
 		case how == bitOr:
 			for i := range own {
 				own[i] |= theirs[i]
@@ -122,16 +130,49 @@ var opStoreBits = &op.Op{Name: "bits-store", Write: true, Protocol: vclock.Exten
 	c.Notify(op.EventString, "set")
 }}
 
-func runBitOp(c *keysCall) {
-	const inline = 256 << 10 // bytes that take well under a millisecond
-	how := keywordIndex(c.Args[1], "and", "or", "xor", "not")
-	c.syntax(how >= 0)
-	c.require(how != bitNot || len(c.Args) == 4, "ERR BITOP NOT must be called with a single source key.")
-	result := c.sparseBits(c.Args[3])
-	for _, key := range c.Args[4:] {
-		result.combine(how, c.sparseBits(key))
+// combineBits returns the result of any operation but NOT.
+func (c *keysCall) combineBits(how int, keys [][]byte) sparseBits {
+	if how >= bitDiff && how <= bitAndOr {
+		return c.compareBits(how, keys)
+	}
+	result, repeated := c.sparseBits(keys[0]), sparseBits{chunks: map[int][]byte{}}
+	for _, key := range keys[1:] {
+		if how == bitOne {
+			both := c.sparseBits(key)
+			both.combine(bitAnd, result)
+			repeated.combine(bitOr, both)
+			result.combine(bitOr, c.sparseBits(key))
+		} else {
+			result.combine(how, c.sparseBits(key))
+		}
 		c.require(!result.isTooLarge(), textBitOpTooLarge)
 	}
+	result.combine(bitDiff, repeated)
+	return result
+}
+
+// compareBits combines the first key with the OR of the others.
+func (c *keysCall) compareBits(how int, keys [][]byte) sparseBits {
+	if !c.require(len(keys) > 1, "ERR BITOP "+upper(string(c.Args[1]))+" must be called with at least two source keys.") {
+		return sparseBits{}
+	}
+	first, others := c.sparseBits(keys[0]), c.combineBits(bitOr, keys[1:])
+	switch how {
+	case bitDiff1:
+		first, others, how = others, first, bitDiff
+	case bitAndOr:
+		how = bitAnd
+	}
+	first.combine(how, others)
+	return first
+}
+
+func runBitOp(c *keysCall) {
+	const inline = 256 << 10 // bytes that take well under a millisecond
+	how := keywordIndex(c.Args[1], "and", "or", "xor", "not", "diff", "diff1", "andor", "one")
+	c.syntax(how >= 0)
+	c.require(how != bitNot || len(c.Args) == 4, "ERR BITOP NOT must be called with a single source key.")
+	result := c.combineBits(how, c.Args[3:])
 	if how == bitNot && (result.size <= inline || c.succeeds(c.ctx.Tx.Detach()) && c.succeeds(budget.Await(c.ctx.Tx.Context(), 3*min(result.size, collection.MaxChunked)))) {
 		result.invert()
 	}

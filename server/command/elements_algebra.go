@@ -28,6 +28,15 @@ type operand struct {
 	extent
 	key    []byte
 	weight float64
+	counts bool // all its members have the score 1, for AGGREGATE COUNT
+}
+
+// weigh returns what a score of the key contributes. That may be NaN.
+func (k operand) weigh(score float64) float64 {
+	if k.counts {
+		return k.weight
+	}
+	return score * k.weight
 }
 
 // operands checks the types of keys.
@@ -92,7 +101,7 @@ func (how algebra) filter(c *keysCall, keys []operand, aggregate func(a, b float
 	return func(yield func([]collection.Element) bool) {
 		for members := range c.batches(keys[0].key, 0, keys[0].length) {
 			for i := range members {
-				members[i].Score = orZero(members[i].Score * keys[0].weight)
+				members[i].Score = orZero(keys[0].weigh(members[i].Score))
 			}
 			for i := 1; i < len(keys) && len(members) > 0; i++ {
 				members = how.keep(c, members, keys[i], aggregate)
@@ -110,7 +119,7 @@ func (how algebra) keep(c *keysCall, members []collection.Element, k operand, ag
 	for _, e := range members {
 		has := len(found) > 0 && bytes.Equal(found[0].Name, e.Name)
 		if has {
-			e.Score, found = aggregate(e.Score, found[0].Score*k.weight), found[1:]
+			e.Score, found = aggregate(e.Score, k.weigh(found[0].Score)), found[1:]
 		}
 		if has == (how == intersection) {
 			kept = append(kept, e)
@@ -152,7 +161,7 @@ func (c *keysCall) weighted(keys []operand) result {
 		for n, k := range keys {
 			number := binary.BigEndian.AppendUint32(nil, uint32(n))
 			for e := range oneByOne(c.batches(k.key, 0, k.length)) {
-				if e.Score, e.Value = orZero(e.Score*k.weight), number; !yield(e) {
+				if e.Score, e.Value = orZero(k.weigh(e.Score)), number; !yield(e) {
 					return
 				}
 			}
@@ -173,7 +182,7 @@ func (c *keysCall) countedOperands(args [][]byte) (keys []operand, options [][]b
 // combineSorted parses the arguments from numkeys on, and returns the members in any order.
 func (how algebra) combineSorted(c *keysCall, args [][]byte, stores bool) (members result, scored bool) {
 	keys, args := c.countedOperands(args)
-	aggregate := sumScores
+	aggregate, counts := sumScores, false
 	for ; len(args) > 0; args = args[1:] {
 		switch {
 		case how != difference && equalFold(args[0], "weights") && len(args) > len(keys):
@@ -182,7 +191,7 @@ func (how algebra) combineSorted(c *keysCall, args [][]byte, stores bool) (membe
 				keys[i].weight = c.float(args[0], "ERR weight value is not a float")
 			}
 		case how != difference && equalFold(args[0], "aggregate") && len(args) > 1:
-			if args, aggregate = args[1:], maxScore; equalFold(args[0], "sum") {
+			if args, aggregate, counts = args[1:], maxScore, equalFold(args[1], "count"); counts || equalFold(args[0], "sum") {
 				aggregate = sumScores
 			} else if c.either(args[0], "min", "max") {
 				aggregate = minScore
@@ -190,6 +199,9 @@ func (how algebra) combineSorted(c *keysCall, args [][]byte, stores bool) (membe
 		default:
 			scored = c.syntax(!stores && equalFold(args[0], "withscores"))
 		}
+	}
+	for i := range keys {
+		keys[i].counts = counts
 	}
 	return how.combine(c, keys, aggregate), scored
 }

@@ -76,7 +76,7 @@ func (c *keysCall) operand(key []byte) operand {
 	if e.kind != op.None && e.kind != c.kind && e.kind != op.Set {
 		replyWrongType(c.Call)
 	}
-	return operand{e, key, 1}
+	return operand{extent: e, key: key, weight: 1}
 }
 
 func (c *keysCall) storePacked(key []byte, event string, p packed) {

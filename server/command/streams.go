@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/tidwall/redcon"
@@ -55,9 +56,9 @@ func streamCommands() []*Command {
 	f := streamFamily{familyOf(op.Stream)}
 	f.protocol = vclock.ExtendedProtocol
 	all := []*Command{
-		f.op("xadd key [NOMKSTREAM] ["+trimming+"] id (field value) ...", "5.0.0", fastGrows, keyUpdated, runXAdd,
+		f.op("xadd key [NOMKSTREAM] "+referencesSyntax+" ["+trimming+"] id (field value) ...", "5.0.0", fastGrows, keyUpdated, runXAdd,
 			"Adds an entry with an ID, or with a new one for `*`, and returns the ID.").random(),
-		f.op("xtrim key "+trimming, "5.0.0", Write, keyReduced, runXTrim, "Removes the first entries. With `~` it removes them in hundreds.").random(),
+		f.op("xtrim key "+trimming+" "+referencesSyntax, "5.0.0", Write, keyReduced, runXTrim, "Removes the first entries. With `~` it removes them in hundreds.").random(),
 		f.op("xdel key id ...", "5.0.0", fastWrite, keyReduced, runXDel, "Removes entries."),
 		f.op("xlen key", "5.0.0", fastRead, KeyRO, runXLen, "Returns the number of entries."),
 		f.op("xrange key first last [COUNT count]", "5.0.0", ReadOnly, keyRead, rangeOfEntries(false), "Returns the entries in a range of IDs."),
@@ -66,7 +67,7 @@ func streamCommands() []*Command {
 		f.infoCommand(),
 	}
 	all[3].Complexity = "O(log N)"
-	return append(append(append(all, f.readCommands()...), f.groupCommands()...), f.itemCommands()...)
+	return slices.Concat(all, f.readCommands(), f.groupCommands(), f.releaseCommands(), f.itemCommands())
 }
 
 // stream returns the stream of the key, which may be absent. ok is false if the call has failed.
@@ -130,7 +131,11 @@ func appendStreamID(out []byte, id stream.ID) []byte {
 }
 
 func appendEntry(out []byte, e stream.Entry) []byte {
-	out = redcon.AppendArray(appendStreamID(redcon.AppendArray(out, 2), e.ID), e.Fields.Len())
+	return appendIDAndFields(redcon.AppendArray(out, 2), e)
+}
+
+func appendIDAndFields(out []byte, e stream.Entry) []byte {
+	out = redcon.AppendArray(appendStreamID(out, e.ID), e.Fields.Len())
 	for word := range e.Fields.All() {
 		out = resp.AppendBulk(out, word)
 	}
@@ -177,7 +182,7 @@ const roughLimit = 10_000
 
 // trimOptions parses options, and returns the arguments from the first other word on. Only XADD has some.
 func (c streamCall) trimOptions(adds bool) (o trimOptions, rest [][]byte) {
-	limited := false
+	limited, refers := false, false
 	for rest = c.Args[2:]; len(rest) > 0 && !c.failed(); rest = rest[1:] {
 		byID, more := equalFold(rest[0], "minid"), len(rest) > 1
 		if more && (byID || equalFold(rest[0], "maxlen")) {
@@ -195,6 +200,8 @@ func (c streamCall) trimOptions(adds bool) (o trimOptions, rest [][]byte) {
 			rest, limited = rest[1:], true
 			o.Limit = c.integer(rest[0])
 			c.require(o.Limit >= 0, "ERR The LIMIT argument must be >= 0.")
+		} else if choice, ok := parseReferences(rest[0]); ok && !refers {
+			o.References, refers = choice, true
 		} else if adds && equalFold(rest[0], "nomkstream") {
 			o.mustExist = true
 		} else {

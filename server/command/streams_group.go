@@ -225,15 +225,18 @@ func runXPending(c streamCall) {
 	for _, p := range found {
 		c.array(4)
 		c.replyID(p.ID)
-		c.bulk(p.Consumer)
-		c.number(int(max(c.Now-p.Time, 0)))
+		if c.owner(p); p.Released {
+			c.number(-1)
+		} else {
+			c.number(int(max(c.Now-p.Time, 0)))
+		}
 		c.number(int(p.Count))
 	}
 }
 
 // hasWaited reports whether the last delivery of an entry was some milliseconds ago or more.
 func (c streamCall) hasWaited(p stream.Pending, idle int) bool {
-	return idle <= 0 || c.Now-p.Time >= int64(idle)
+	return idle <= 0 || p.Released || c.Now-p.Time >= int64(idle)
 }
 
 func (c streamCall) summarizePending() {
@@ -287,7 +290,7 @@ func (c *claim) take(p stream.Pending, isNew bool) {
 		} else if !c.onlyIDs {
 			p.Count = max(p.Count, p.Count+1)
 		}
-		p.Consumer, p.Time = c.Args[3], c.time
+		p.Consumer, p.Time, p.Released = c.Args[3], c.time, false
 		c.group.PutPending(p)
 		if c.onlyIDs {
 			e.Fields = nil

@@ -134,7 +134,7 @@ func describePending(c streamCall, total int, some []stream.Pending, withOwners 
 		if withOwners {
 			c.array(4)
 			c.replyID(p.ID)
-			c.bulk(p.Consumer)
+			c.owner(p)
 		} else {
 			c.array(3)
 			c.replyID(p.ID)

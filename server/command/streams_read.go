@@ -36,8 +36,8 @@ func (f streamFamily) readCommands() []*Command {
 	return []*Command{
 		read("xread [COUNT count] [BLOCK milliseconds] "+rest, ReadOnly, 1, keyRead,
 			"Returns the entries of streams after given IDs, or waits for them. `$` is the last ID, and `+` asks for the last entry."),
-		read("xreadgroup (GROUP group consumer) [COUNT count] [BLOCK milliseconds] [NOACK] "+rest, Write, 4, keyRead,
-			"Gives a consumer the entries that its group has not got yet (`>`), or waits for them. With an ID it returns the consumer's pending entries."),
+		read("xreadgroup (GROUP group consumer) [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] "+rest, Write, 4, keyRead,
+			"Gives a consumer the entries that its group has not got yet (`>`), or waits for them. With an ID it returns the consumer's pending entries. `CLAIM` first takes those that have waited for a time."),
 	}
 }
 
@@ -48,6 +48,7 @@ type StreamRead struct {
 
 	name, consumer []byte
 	count          []byte // nil for no limit
+	claim          []byte // nil without CLAIM
 	noAck          bool
 	timeout        time.Duration
 	keys, ids      [][]byte
@@ -60,7 +61,7 @@ func streamKeys(args [][]byte) (first, n int) {
 		switch rest := len(args) - i - 1; {
 		case equalFold(args[i], "streams") && rest%2 == 0:
 			return i + 1, rest / 2
-		case equalFold(args[i], "block"), equalFold(args[i], "count"):
+		case equalFold(args[i], "block"), equalFold(args[i], "count"), equalFold(args[i], "claim"):
 			i++
 		case equalFold(args[i], "group"):
 			i += 2
@@ -98,7 +99,9 @@ func parseStreamRead(args [][]byte) (r StreamRead, text string) {
 			}
 		case equalFold(word, "noack") && grouped:
 			r.noAck = true
-		case equalFold(word, "group") && len(rest) > 1, equalFold(word, "noack"):
+		case equalFold(word, "claim") && len(rest) > 0 && grouped:
+			text, rest = r.parseClaim(rest[0]), rest[1:]
+		case equalFold(word, "group") && len(rest) > 1, equalFold(word, "noack"), equalFold(word, "claim") && len(rest) > 0:
 			text = "ERR The " + upper(string(word)) + " option is only supported by XREADGROUP. You called XREAD instead."
 		default:
 			text = resp.ErrTextSyntax
@@ -112,6 +115,17 @@ func parseStreamRead(args [][]byte) (r StreamRead, text string) {
 		text = "ERR Missing GROUP option for XREADGROUP"
 	}
 	return r, text
+}
+
+func (r *StreamRead) parseClaim(arg []byte) (text string) {
+	switch millis, ok := resp.ParseInt64(arg); {
+	case !ok:
+		return "ERR min-idle-time is not an integer or out of range"
+	case millis < 0:
+		return "ERR min-idle-time must be a positive integer"
+	}
+	r.claim = arg
+	return ""
 }
 
 func (r *StreamRead) parseTimeout(arg []byte) (text string) {
@@ -138,6 +152,9 @@ func (r *StreamRead) call(keys, ids [][]byte) [][]byte {
 	}
 	if r.count != nil {
 		args = append(args, []byte("count"), r.count)
+	}
+	if r.claim != nil {
+		args = append(args, []byte("claim"), r.claim)
 	}
 	if r.noAck {
 		args = append(args, []byte("noack"))
@@ -178,7 +195,7 @@ func answerQuestion(c streamCall) {
 	switch {
 	case c.failed():
 		c.Out = slices.Insert(c.Out, 0, refusal)
-	case g != nil && (after != stream.MaxID() || g.Lag() > 0), g == nil && entriesAfter(s, after, 1).Len() > 0:
+	case g != nil && (after != stream.MaxID() || g.Lag() > 0), g == nil && entriesAfter(s, after, 1).Len() > 0, len(c.claimable(&r, g, 1)) > 0:
 		c.Out = after.AppendText(append(c.Out, news))
 	default:
 		c.Out = after.AppendText(append(c.Out, noNews))
@@ -239,6 +256,10 @@ func readStream(c streamCall) {
 	if n, _ := resp.ParseInt64(r.count); n > 0 {
 		count = int(n)
 	}
+	if r.claim != nil && after == stream.MaxID() {
+		c.readClaiming(&r, g, replyBudget(count))
+		return
+	}
 	var entries []stream.Entry
 	var cursor *stream.Cursor
 	if g != nil {
@@ -250,14 +271,20 @@ func readStream(c streamCall) {
 		c.nullArray()
 		return
 	}
-	if c.Out = appendStreamsHeader(c.Out, c.Proto, 1); c.Proto < 3 {
-		c.array(2)
-	}
-	if c.bulk(r.keys[0]); cursor != nil {
+	if c.beginStream(r.keys[0]); cursor != nil {
 		c.emit(cursor)
 	} else {
 		c.entries(entries)
 	}
+}
+
+// beginStream begins a reply with the entries of one key.
+func (c streamCall) beginStream(key []byte) {
+	c.Out = appendStreamsHeader(c.Out, c.Proto, 1)
+	if c.Proto < 3 {
+		c.array(2)
+	}
+	c.bulk(key)
 }
 
 func appendStreamsHeader(out []byte, proto uint8, n int) []byte {

@@ -83,3 +83,29 @@ func TestStreamIsCopiedInBatches(t *testing.T) {
 		t.Errorf("the copy differs: %.200q", got)
 	}
 }
+
+func TestOptionsOfRedis8(t *testing.T) {
+	newFakeClient(t).script(`
+		XADD k 1 f v                               => $3 1-0
+		XADD k 2 f v                               => $3 2-0
+		XGROUP CREATE k g 0                        => +OK
+		XREADGROUP GROUP g c CLAIM 5 STREAMS k >   => *1 *2 $1 k *2 *4 $3 1-0 *2 $1 f $1 v :0 :0 *4 $3 2-0 *2 $1 f $1 v :0 :0
+		@ 4
+		XREADGROUP GROUP g d CLAIM 5 STREAMS k >   => *-1
+		@ 1
+		XNACK k g SILENT IDS 2 2 9                 => :1
+		COPY k copy                                => :1
+		XPENDING copy g - + 9                      => *2 *4 $3 1-0 $1 c :5 :1 *4 $3 2-0 $0  :-1 :0
+		XPENDING copy g                            => *4 :2 $3 1-0 $3 2-0 *1 *2 $1 c $1 1
+		XREADGROUP GROUP g d CLAIM 5 STREAMS k >   => *1 *2 $1 k *2 *4 $3 2-0 *2 $1 f $1 v :1700000000005 :0 *4 $3 1-0 *2 $1 f $1 v :5 :1
+		XTRIM k MAXLEN 0 ACKED                     => :0
+		XDELEX k ACKED IDS 1 1                     => *1 :2
+		XACKDEL k g ACKED IDS 2 1 1                => *2 :1 :-1
+		XADD k DELREF MAXLEN 1 3 f v               => $3 3-0
+		XPENDING k g - + 9                         => *0
+		MSET a a b c c d                           => +OK
+		BITOP ONE to a b c                         => :1
+		BITFIELD_RO to GET u8 0                    => *1 :6
+		ZADD z 7 m                                 => :1
+		ZINTER 2 z z AGGREGATE COUNT WITHSCORES    => *2 $1 m $1 2`)
+}

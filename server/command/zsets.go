@@ -12,7 +12,7 @@ func sortedSetCommands() []*Command {
 	const (
 		limit    = " [LIMIT offset count]"
 		ranges   = " min max [BYSCORE|BYLEX] [REV]" + limit
-		operands = " numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX]"
+		operands = " numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX|COUNT]"
 	)
 	f := familyOf(op.SortedSet)
 	read, stored := []KeySpec{countedKeys(1, keyRead)}, []KeySpec{keyAt(1, keyReplaced), countedKeys(2, keyRead)}

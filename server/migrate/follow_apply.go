@@ -196,9 +196,6 @@ func (a *applier) take(unit []command) error {
 		if a.watching.Load() {
 			continue
 		}
-		if c.asSent != nil {
-			a.misfits.inspect(c.asSent)
-		}
 		switch a.doubt(c); {
 		case c.refused != nil:
 			a.misfits.refuse([]command{c}, c.refused)

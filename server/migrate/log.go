@@ -28,12 +28,11 @@ type command struct {
 	db            int
 	args          [][]byte
 	reach         reach
-	keys          []key    // that it writes
-	reads         []key    // further keys on which the result depends
-	deadline      int      // the index of an argument that is a deadline in Unix milliseconds, or 0
-	fieldDeadline int      // the same for deadlines of fields, or of a payload that has some
-	refused       error    // why kvstore cannot run it, or nil
-	asSent        [][]byte // the call with an option of the application that args leaves out, or nil
+	keys          []key // that it writes
+	reads         []key // further keys on which the result depends
+	deadline      int   // the index of an argument that is a deadline in Unix milliseconds, or 0
+	fieldDeadline int   // the same for deadlines of fields, or of a payload that has some
+	refused       error // why kvstore cannot run it, or nil
 }
 
 // subject returns what a message names for a command: its first key, or else its name.

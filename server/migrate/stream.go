@@ -34,22 +34,19 @@ func dumpedItems(c *client.Conn, name string, fn func(rdb.Element)) error {
 	return err
 }
 
-// translateTrimming drops two options of XADD and XTRIM. Redis logs the exact threshold at which it has stopped,
-// beside a LIMIT that only its replicas accept there. KEEPREF is what Redis 8 calls the default.
+// translateTrimming drops an option of XADD and XTRIM. Redis logs the exact threshold at which it has stopped,
+// beside a LIMIT that only its replicas accept there.
 func (c *command) translateTrimming() {
 	for i := 2; i+1 < len(c.args) || i < len(c.args) && c.name == "xtrim"; {
 		switch lowerCase(c.args[i]) {
 		case "limit":
 			c.args = slices.Delete(c.args, i, min(i+2, len(c.args)))
-		case "keepref":
-			c.asSent = slices.Clone(c.args)
-			c.args = slices.Delete(c.args, i, i+1)
 		case "maxlen", "minid":
 			if i++; i < len(c.args) && (string(c.args[i]) == "=" || string(c.args[i]) == "~") {
 				i++
 			}
 			i++
-		case "nomkstream":
+		case "nomkstream", "keepref", "delref", "acked":
 			i++
 		default:
 			return

@@ -133,11 +133,11 @@ func (d *decoder) group(encoding Type, in stream.Info) {
 		pending = append(pending, p)
 	}
 	owned := 0
-	own := func(consumer []byte) {
+	own := func(consumer []byte, mark int64) {
 		for range d.count {
 			i, found := slices.BinarySearchFunc(pending, d.rawID(), func(p stream.Item, id stream.ID) int { return p.ID.Compare(id) })
 			if d.require(found && pending[i].Consumer == nil) {
-				pending[i].Consumer, owned = consumer, owned+1
+				pending[i].Consumer, pending[i].Active, owned = consumer, mark, owned+1
 			}
 		}
 	}
@@ -147,10 +147,10 @@ func (d *decoder) group(encoding Type, in stream.Info) {
 			c.Active = int64(d.unsigned(8))
 		}
 		d.emitItem(c)
-		own(c.Consumer)
+		own(c.Consumer, 0)
 	}
 	if encoding >= stream5 { // entries that XNACK has released
-		own([]byte(stream.Unassigned))
+		own([]byte(stream.Unassigned), stream.ReleasedItem)
 	}
 	d.require(owned == len(pending))
 	for _, p := range pending {

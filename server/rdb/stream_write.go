@@ -74,6 +74,10 @@ func (w *StreamWriter) End(b []byte) []byte {
 	b = AppendLength(appendID(AppendLength(b, int(w.head.Len)), w.head.ID), len(w.groups))
 	for _, g := range w.groups {
 		b = append(AppendLength(appendID(AppendString(b, g.Group), g.ID), g.count), g.pending...)
+		isUnassigned := func(c stream.Item) bool { return string(c.Consumer) == stream.Unassigned }
+		if g.owned[stream.Unassigned] != nil && !slices.ContainsFunc(g.consumers, isUnassigned) { // it has released entries
+			g.consumers = append(g.consumers, stream.Item{Consumer: []byte(stream.Unassigned)})
+		}
 		b = AppendLength(b, len(g.consumers))
 		for _, c := range g.consumers {
 			ids := g.owned[string(c.Consumer)]

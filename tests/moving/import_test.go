@@ -120,9 +120,6 @@ func TestImportRefusals(t *testing.T) {
 		}
 		kvstore(t, "", "import", file, "--to", node.Client, "--skip").expect(t, 0, want...)
 		removeRefused(source)
-		if source.has("xnack") {
-			source.do("XCLAIM", "released", "g", "unassigned", 0, "1-0")
-		}
 		source.do("DEL", longKey, "wide")
 		expectEqual(t, target, source.conn)
 	})

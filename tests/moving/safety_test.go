@@ -202,11 +202,12 @@ func TestCallsThatKvstoreLacks(t *testing.T) {
 		}
 		s.source.do("XADD", "jobs", "ACKED", "MAXLEN", 9, "*", "a", "b")
 		s.source.do("XTRIM", "jobs", "MAXLEN", 1, "KEEPREF")
-		s.finish().expect(s, 1, "ACKED", "KEEPREF", "--ignore 'xadd,xtrim'")
+		s.source.do("XADD", "jobs", "IDMP", "producer", "1", "*", "a", "b")
+		s.finish().expect(s, 1, "IDMP", "--ignore 'xadd'")
 		s.move.Kill()
 		s.follow()
-		s.move.await(s, "DELREF", 1) // which it may use too
-		s.finish("--ignore=xtrim").expect(s, 1, "ACKED")
+		s.move.await(s, "IDMPAUTO", 1) // which it may use too
+		s.finish("--ignore=xtrim").expect(s, 1, "IDMP")
 		s.finish("--ignore=xadd,xtrim").expect(s, 0)
 		expectEqual(s, s.target, s.source.conn)
 	}, "an option of a read": func(s *scene) {

@@ -25,6 +25,11 @@ func writeStreams(c conn) {
 	if c.has("function") { // Redis 6 leaves a deleted entry pending
 		c.do("XCLAIM", "events", "g", "b", 0, ids[3])
 	}
+	if c.has("xnack") {
+		c.do("XACKDEL", "events", "g", "ACKED", "IDS", 1, ids[4])
+		c.do("XDELEX", "events", "DELREF", "IDS", 1, ids[0])
+		c.do("XTRIM", "events", "ACKED", "MAXLEN", "~", 5, "LIMIT", 500)
+	}
 	c.do("XSETID", "events", far)
 }
 

@@ -8,7 +8,7 @@
 //	tip       0 | writer                last ID, entries added, highest deleted ID
 //	group     1 | group                 start, last delivered ID, entries read, spans
 //	consumer  2 | group | name          when it was seen, and when it last got an entry
-//	pending   3 | group | ID | writer   consumer, time and count of deliveries, dot of the entry
+//	pending   3 | group | ID | writer   consumer, time and count of deliveries, dot of the entry, 1 if released
 //	entry     4 | writer | ID | prev    the fields
 //
 // A writer is one incarnation's series of entries, in which IDs and dots rise together. Its name is a dot in

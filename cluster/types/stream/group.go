@@ -142,8 +142,8 @@ func (g *Group) Lag() (n int) {
 // Budget bounds the entries of one reply. The first entry is always within it.
 type Budget struct{ Entries, Bytes int }
 
-// spend counts an entry, and reports whether another one may follow.
-func (b *Budget) spend(e Entry) bool {
+// Spend counts an entry, and reports whether another one may follow.
+func (b *Budget) Spend(e Entry) bool {
 	b.Entries, b.Bytes = b.Entries-1, b.Bytes-len(e.Fields)
 	return b.Entries > 0 && b.Bytes > 0
 }
@@ -151,7 +151,7 @@ func (b *Budget) spend(e Entry) bool {
 // Take returns the next entries of a cursor that are within a budget.
 func (c *Cursor) Take(b Budget) (entries []Entry) {
 	for e := range c.All() {
-		if entries = append(entries, e); !b.spend(e) {
+		if entries = append(entries, e); !b.Spend(e) {
 			break
 		}
 	}

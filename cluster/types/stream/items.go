@@ -19,7 +19,7 @@ const (
 	EntryItem                    // ID; Fields
 	GroupItem                    // Group; ID: the last delivered one; Count: entries read
 	ConsumerItem                 // Group; Consumer; Time: when it was seen; Active
-	PendingItem                  // Group; ID; Consumer; Time and Count of deliveries
+	PendingItem                  // Group; ID; Consumer; Time and Count of deliveries; Active: ReleasedItem or 0
 )
 
 // Item is a piece of a stream in the shape of Redis. Loading it makes one element.
@@ -35,6 +35,9 @@ type Item struct {
 // Unassigned is the consumer that a copy gives the entries which are due to a group, but to none of its
 // consumers.
 const Unassigned = "unassigned"
+
+// ReleasedItem is the field Active of a pending item that is Pending.Released.
+const ReleasedItem = 1
 
 // Encode returns what identifies the item, and the rest of it.
 func (it Item) Encode() (name, value []byte) {
@@ -145,7 +148,11 @@ func (g *Group) yieldItems(after Item, yield func(Item) bool) bool {
 	emit := func(p Pending) bool { // once for each ID
 		isNew := after.ID.Less(p.ID)
 		after.ID = later(after.ID, p.ID)
-		return !isNew || yield(Item{Kind: PendingItem, Group: g.Name, ID: p.ID, Consumer: p.Consumer, Time: p.Time, Count: p.Count})
+		it := Item{Kind: PendingItem, Group: g.Name, ID: p.ID, Consumer: p.Consumer, Time: p.Time, Count: p.Count}
+		if p.Released {
+			it.Active = ReleasedItem
+		}
+		return !isNew || yield(it)
 	}
 	emitLate := func(upTo ID) (wanted bool) {
 		for wanted = true; wanted && len(late) > 0 && !upTo.Less(late[0]); late = late[1:] {
@@ -222,6 +229,6 @@ func (g *Group) loadPending(it Item, entries []Entry) {
 	} else if len(entries) > 0 {
 		p.writer, p.entry = entries[0].writer, entries[0].dot
 	}
-	p.ID, p.Consumer, p.Time, p.Count = it.ID, it.Consumer, it.Time, it.Count
+	p.ID, p.Consumer, p.Time, p.Count, p.Released = it.ID, it.Consumer, it.Time, it.Count, it.Active == ReleasedItem
 	g.PutPending(p)
 }

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -73,8 +74,10 @@ func (g *Group) Consumers() (all []Consumer) {
 	for e := range g.elements(vclock.StreamConsumers, nil) {
 		all = append(all, consumerOf(e))
 	}
-	for owner, share := range g.s.c.Tally(g.labeled(nil)) {
-		all = withConsumer(all, []byte(owner), share.Least, share.Count)
+	for label, share := range g.s.c.Tally(g.labeled(nil)) {
+		if owner, isOwned := strings.CutPrefix(label, ownedLabel); isOwned {
+			all = withConsumer(all, []byte(owner), share.Least, share.Count)
+		}
 	}
 	return all
 }
@@ -108,11 +111,14 @@ type Pending struct {
 	Consumer []byte
 	Time     int64 // of the last delivery, in Unix milliseconds
 	Count    int64 // of deliveries
+	// Released says that no consumer has the entry, and any may claim it at once; see Release.
+	Released bool
 
-	key    []byte // nil if the element does not exist yet
-	writer writerName
-	entry  vclock.Dot    // zero if the entry was removed before a copy
-	since  hlc.Timestamp // of the earliest value that this one has replaced, or its own
+	key     []byte // nil if the element does not exist yet
+	writer  writerName
+	entry   vclock.Dot    // zero if the entry was removed before a copy
+	since   hlc.Timestamp // of the earliest value that this one has replaced, or its own
+	written hlc.Timestamp
 }
 
 func pendingOf(e collection.Keyed) Pending {
@@ -131,6 +137,7 @@ func (p *Pending) decode(value []byte, at hlc.Timestamp) {
 	r := reader{codec.NewReader(value)}
 	p.Consumer, p.Time, p.Count, p.entry = r.Bytes(), r.number(), r.number(), r.dot()
 	p.since = vclock.Earlier(vclock.Earlier(p.since, at), hlc.Timestamp(r.number()))
+	p.Released, p.written = r.More(), at
 }
 
 func (g *Group) pendingKey(id ID) []byte {
@@ -231,7 +238,16 @@ func (g *Group) Deliver(e Entry, consumer []byte, now int64) {
 func (g *Group) PutPending(p Pending) {
 	key := append(g.pendingKey(p.ID), p.writer[:]...)
 	value := vclock.AppendDot(appendNumbers(appendText(key[len(key):], p.Consumer), p.Time, p.Count), p.entry)
-	g.s.c.Write(key, appendNumbers(value, int64(p.since)))
+	if value = appendNumbers(value, int64(p.since)); p.Released {
+		value = append(value, 1)
+	}
+	g.s.c.Write(key, value)
+}
+
+// Release takes a pending entry from its consumer. Formats that lack this state see an entry of Unassigned.
+func (g *Group) Release(p Pending) {
+	p.Consumer, p.Time, p.Released = []byte(Unassigned), 0, true
+	g.PutPending(p)
 }
 
 // Fate says what has become of the entry of a Pending.
@@ -268,7 +284,7 @@ func (g *Group) Redeliver(consumer []byte, after ID, now int64, b Budget) (entri
 			g.PutPending(p)
 		}
 		if fate != Absent {
-			if entries = append(entries, e); !b.spend(e) {
+			if entries = append(entries, e); !b.Spend(e) {
 				break
 			}
 		}

@@ -39,15 +39,19 @@ func (s Stream) Delete(ids []ID) (found int) {
 
 // Trimming says which of the first entries of a stream go.
 type Trimming struct {
-	ByID    bool
-	MinID   ID   // with ByID, the lowest ID that stays
-	MaxLen  int  // without ByID, the number of entries that stay
-	Roughly bool // remove only whole blocks of entries
-	Limit   int  // the most entries to remove; 0 for no limit
+	ByID       bool
+	MinID      ID   // with ByID, the lowest ID that stays
+	MaxLen     int  // without ByID, the number of entries that stay
+	Roughly    bool // remove only whole blocks of entries
+	Limit      int  // the most entries to remove; 0 for no limit
+	References References
 }
 
 // A block of Redis has up to these sizes.
 const blockEntries, blockBytes = 100, 4096
+
+// trimBatch is the number of entries that a trim holds in memory.
+const trimBatch = 512
 
 // Trim removes entries, and returns their number.
 func (s Stream) Trim(t Trimming) (removed int) {
@@ -59,15 +63,17 @@ func (s Stream) Trim(t Trimming) (removed int) {
 	if t.Limit > 0 {
 		n = min(n, t.Limit)
 	}
-	if t.Roughly && n > 0 && n < length {
+	if inBlocks := t.Roughly && t.References == Keep; inBlocks && n > 0 && n < length {
 		size := len(s.entryAt(s.c.Len() - 1).Fields)
 		end := max(s.Tip().Added-int64(length), 0) + int64(n) // blocks count from the first entry ever
 		n -= int(end % int64(min(max(blockBytes/max(size, 1), 1), blockEntries)))
 	}
-	const batch = 512 // entries in memory
-	for ; removed < n; removed += min(n-removed, batch) {
+	if t.References != Keep {
+		return s.trimReferenced(t, n)
+	}
+	for ; removed < n; removed += min(n-removed, trimBatch) {
 		writers := s.writers()
-		s.remove(writers, slices.Collect(s.trimmable(writers, t, min(n-removed, batch)).All()))
+		s.remove(writers, slices.Collect(s.trimmable(writers, t, min(n-removed, trimBatch)).All()))
 	}
 	return removed
 }
@@ -83,10 +89,14 @@ func (s Stream) trimmable(writers []writer, t Trimming, limit int) *Cursor {
 			runs = append(runs, s.between(w, ID{}, upTo))
 		}
 	}
-	if t.ByID && len(runs) > 0 {
+	if (t.ByID || t.References == Spare) && len(runs) > 0 {
 		for _, g := range s.Groups() {
-			for _, late := range g.unread(writers, g.Delivered) {
-				runs = without(runs, late)
+			spared := g.Delivered
+			if t.References == Spare {
+				spared = MaxID()
+			}
+			for _, unread := range g.unread(writers, spared) {
+				runs = without(runs, unread)
 			}
 		}
 	}
