@@ -64,7 +64,7 @@ func (s *session) dispatch(args [][]byte) bool {
 	} else {
 		began = s.run(cmd, args, s.client.Levels)
 	}
-	if began && s.server.monitors.list.Load() != nil {
+	if began && s.server.monitors.list.Load() != nil && !cmd.RunsScript() { // runTransaction shows a script
 		s.server.monitors.broadcast(cmd, db, s.client.Addr, args)
 	}
 	return began

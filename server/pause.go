@@ -70,7 +70,8 @@ func (w *unpauseWork) Run() {
 func (s *session) postpones(cmd *command.Command, args [][]byte) (waits bool) {
 	switch s.server.paused.state.Load() {
 	case pausedWrites:
-		waits = s.server.env.MayWrite(cmd, args) || s.client.InMulti && s.client.Multi.Writes && cmd.Has(command.Executes)
+		executesWrites := s.client.InMulti && s.client.Multi.Writes && cmd.Has(command.Executes)
+		waits = s.server.env.MayWrite(cmd, args) || cmd.Has(command.WritesInRedis) || executesWrites
 	case pausedAll:
 		waits = !cmd.Has(command.Unpauses)
 	}

@@ -42,9 +42,10 @@ type transaction struct {
 	hashes    []uint64 // of the keys, unless it is exclusive
 	calls     []*call  // stand for these keys among the parked calls
 	header    []byte
-	args      [][]byte // storage of request.Args
-	kept      [][]byte // the arguments of a parked Isolated command
-	out       []byte   // the reply
+	args      [][]byte         // storage of request.Args
+	kept      [][]byte         // the arguments of a parked Isolated command
+	out       []byte           // the reply
+	monitored command.Messages // the calls of its scripts, while a client monitors
 	slot      uint64
 	began     time.Time
 	slowInfo  slowInfo
@@ -96,7 +97,9 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.
 		t.free()
 		return false
 	}
-	s.countStarted(cmd)
+	if s.countStarted(cmd); cmd.RunsScript() { // it precedes its calls, even if it ends at once
+		s.server.monitors.broadcast(cmd, s.client.DB, s.client.Addr, args)
+	}
 	if cmd.Flags&command.ReadOnly != 0 || multi != nil && multi.OnlyReads() {
 		_, configured := s.server.transactor.Replication()
 		levels.W = levels.Or(configured).R // so many replicas must hold what it has read
@@ -163,6 +166,9 @@ func (t *transaction) findKeys(args [][]byte) bool {
 // submit passes a program to the cluster, and reports whether it is complete.
 func (t *transaction) submit(args [][]byte) (done bool) {
 	t.header = command.AppendHeader(t.header[:0], &t.session.client)
+	if s := t.session.server; s.monitors.list.Load() != nil && s.env.Cluster.AllSpeak(command.MonitorProtocol) {
+		command.MarkMonitored(t.header)
+	}
 	if t.repeated = false; t.isPlainRead() && t.cmd.CanIsolate(args) {
 		return t.submitAs(op.Snapshot, args)
 	}
@@ -203,6 +209,9 @@ func (t *transaction) Complete(*op.Request) {
 	if r := &t.request; r.Err == nil {
 		out := command.SplitOutput(r.Out)
 		out.Messages.Publish(t.session.server.hub)
+		if t.session.server.monitors.list.Load() != nil {
+			t.monitored = append(t.monitored, out.Messages...)
+		}
 		r.Out, t.hits, t.misses = out.Reply, t.hits+out.Hits, t.misses+out.Misses
 		if out.Rest.Number != 0 {
 			r.More = t.session.server.transactor.Rest(out.Rest)
@@ -307,7 +316,10 @@ func (s *session) appendTransactionReply(t *transaction, mute bool) time.Duratio
 	took, ranLocals := time.Since(t.began), t.multi != nil && t.exclusive
 	s.counters.complete(t.cmd, t.out, took)
 	s.counters.addLookups(t.hits, t.misses)
-	t.hits, t.misses = 0, 0
+	t.monitored.EachCall(s.server.table, func(cmd *command.Command, db uint8, args [][]byte) {
+		s.server.monitors.broadcast(cmd, db, "lua", args)
+	})
+	t.hits, t.misses, t.monitored = 0, 0, nil
 	s.slowLog.addParked(t.cmd, &t.slowInfo)
 	switch out := s.output.buffer(); {
 	case mute:

@@ -20,7 +20,7 @@ func (s *session) queue(cmd *command.Command, args [][]byte) bool {
 		text := s.client.Multi.Queue(cmd, args)
 		if text == "" {
 			s.client.Queued++
-			s.client.Multi.Writes = s.client.Multi.Writes || s.server.env.MayWrite(cmd, args)
+			s.client.Multi.Writes = s.client.Multi.Writes || s.server.env.MayWrite(cmd, args) || cmd.Has(command.WritesInRedis)
 			if queued := []byte("+QUEUED\r\n"); s.client.Reply != command.ReplyOn || !s.pipeline.extendLast(queued) {
 				s.reply(queued)
 			}
@@ -110,7 +110,7 @@ func (t *transaction) continueExec() (done bool) {
 			t.out = append(t.out, overloadedReply...)
 		case !s.flow.isClosed() && !s.presence.isGone():
 			c := s.ctx
-			c.Args, c.Levels, c.Out, c.Err = args, s.client.Levels, nil, nil
+			c.Args, c.Levels, c.Out, c.Err, c.InExec = args, s.client.Levels, nil, nil, true
 			cmd.Local(&c)
 			t.out = append(t.out, replyOf(&c)...)
 			s.counters.complete(cmd, t.out[len(out):], 0)

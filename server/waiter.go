@@ -27,6 +27,7 @@ type waiter struct {
 	*command.Pop
 	session *session
 	cmd     *command.Command
+	args    [][]byte // for the slow log
 	mute    bool
 	began   time.Time
 
@@ -71,16 +72,17 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	if s.refusesTransaction(cmd, nil, args) {
 		return true
 	}
-	pop, text := cmd.Blocks(s.keepArgs(args))
-	s.beginWait(cmd, pop, text, levels)
+	args = s.keepArgs(args)
+	pop, text := cmd.Blocks(args)
+	s.beginWait(cmd, args, pop, text, levels)
 	return true
 }
 
 // beginWait starts the waiter of a call, or replies with the error text unless that is "".
-func (s *session) beginWait(cmd *command.Command, pop *command.Pop, text string, levels op.Levels) {
+func (s *session) beginWait(cmd *command.Command, args [][]byte, pop *command.Pop, text string, levels op.Levels) {
 	s.countStarted(cmd)
 	s.client.Asking = false
-	w := &waiter{Pop: pop, session: s, cmd: cmd, began: time.Now(), mute: s.skipsReply()}
+	w := &waiter{Pop: pop, session: s, cmd: cmd, args: args, began: time.Now(), mute: s.skipsReply()}
 	if text == "" {
 		levels = s.server.levelsOfPop(pop, levels)
 	}
@@ -349,6 +351,7 @@ func (w *waiter) finish(reply []byte) {
 	if w.place == nil {
 		took = time.Since(w.began)
 	}
+	s.slowLog.add(w.cmd, w.args, max(took, time.Microsecond))
 	if s.counters.complete(w.cmd, reply, took); w.place != nil {
 		w.timer.Stop()
 		s.server.hub.Leave(w.place)

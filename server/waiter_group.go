@@ -139,7 +139,7 @@ func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Leve
 	if !busy || last.client == s.client.ID {
 		return false
 	}
-	s.beginWait(cmd, pop, "", levels)
+	s.beginWait(cmd, copyArgs(args), pop, "", levels)
 	return true
 }
 

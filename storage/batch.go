@@ -100,7 +100,7 @@ func (b *Batch) add(kind wal.OpKind, key, value []byte, delta uint64) {
 
 func checkSize(key, value []byte) error {
 	if len(key) > MaxKeySize {
-		return fmt.Errorf("key of %d bytes: %w", len(key), ErrTooLarge)
+		return longKeyError(key)
 	}
 	if len(value) > MaxValueSize {
 		return fmt.Errorf("value of %d bytes: %w", len(value), ErrTooLarge)

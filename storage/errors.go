@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kvstore/storage/corrupt"
+	"kvstore/storage/key"
 	"kvstore/storage/vfs"
 )
 
@@ -49,4 +50,13 @@ func refusal(err error) error {
 		return fmt.Errorf("%w: %w", ErrShortage, err)
 	}
 	return fmt.Errorf("%w: %w", ErrReadOnly, err)
+}
+
+// longKeyError refuses a key above MaxKeySize. Of a user's key it counts only the bytes that the user knows.
+func longKeyError(k []byte) error {
+	limit := MaxKeySize
+	if _, _, name, err := key.ParseUser(k); err == nil {
+		k, limit = name, maxUserKey
+	}
+	return fmt.Errorf("key of %d bytes: %w; the limit is %d", len(k), ErrTooLarge, limit)
 }

@@ -41,7 +41,8 @@ func (p SyncPolicy) String() string {
 const (
 	// MaxKeySize is the maximum length of a key: 64 KiB for the user key and 64 bytes for the
 	// layout around it.
-	MaxKeySize = 64<<10 + 64
+	MaxKeySize = maxUserKey + 64
+	maxUserKey = 64 << 10
 	// MaxValueSize is the maximum length of a value: the limit of a Redis string and 1 MiB for the
 	// metadata stored with it.
 	MaxValueSize = 512<<20 + 1<<20

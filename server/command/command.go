@@ -207,7 +207,7 @@ type KeySpec struct {
 	// Counted says that the argument at First is the number of keys, which follow it.
 	Counted bool
 	// Find replaces the positions if only the command's parser knows them. It returns the position of
-	// one key, or 0.
+	// one key, or 0. With a negative Last, further keys follow it.
 	Find func(args [][]byte) int
 	// Streams says that the keys are the first half of the arguments after the word STREAMS, which is at
 	// First or later.

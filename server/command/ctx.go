@@ -21,6 +21,7 @@ type Ctx struct {
 	Err     error
 	More    op.Pages // a Wait command may set it to the rest of a long reply
 	Tx      *Tx      // nil outside of transactions
+	InExec  bool     // the reply of a Local command is part of that of EXEC, so it must not be empty
 }
 
 // levels returns the consistency levels of this run.

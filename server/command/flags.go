@@ -47,6 +47,7 @@ const (
 	KeyPatterns                        // its options BY and GET name keys by patterns
 	ChannelNames                       // its arguments are channels to which it subscribes
 	ChannelPatterns                    // its arguments are patterns to which it subscribes
+	WritesInRedis                      // it only reads here, but CLIENT PAUSE WRITE holds it as Redis does
 )
 
 // Has reports whether the command has one of the traits.

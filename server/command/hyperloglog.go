@@ -12,7 +12,7 @@ import (
 func hyperLogLogCommands() []*Command {
 	f := elementFamily{kind: op.String, group: GroupHyperLogLog, category: CatHyperLogLog, complexity: "O(N) in the number of arguments", protocol: 9}
 	count := f.atomic("pfcount key ...", "2.8.9", ReadOnly, []KeySpec{keysFrom(1, KeyRW|KeyAccess)}, runPFCountOfSeveral,
-		"Estimates the number of distinct elements in all keys together. It never writes.")
+		"Estimates the number of distinct elements in all keys together. It never writes.").with(WritesInRedis)
 	count.Variant = f.variant("pfcount", false, runPFCount, func(args [][]byte) bool { return len(args) == 2 })
 	merge := f.atomic("pfmerge destination [source] ...", "2.8.9", grows, []KeySpec{keyAt(1, keyInserted|KeyAccess), keysFrom(2, keyRead)}, runPFMerge,
 		"Adds the elements of other HyperLogLogs to one.")

@@ -37,7 +37,7 @@ func dumpCommands() []*Command {
 	valkey.Name, valkey.Since, valkey.Protocol = "dump-valkey", "7.4.0", deadlinesProtocol
 	valkey.Summary = "Is `DUMP` for Valkey, which has a format of its own for hashes with expiring fields."
 	valkey.Op = &op.Op{Name: valkey.Name, Protocol: valkey.Protocol, Run: dumpFor(rdb.Valkey)}
-	return append(all, &asking, &valkey)
+	return append(all, &asking, &valkey, migrateCommand())
 }
 
 // restoreTimeout gives a payload the time that SADD would get for its bytes and elements.

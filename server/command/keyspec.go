@@ -22,6 +22,9 @@ func (s *KeySpec) positions(args [][]byte) (first, last, step int) {
 	switch {
 	case s.Find != nil:
 		at := s.Find(args)
+		if at > 0 && s.Last < 0 {
+			return at, len(args) + s.Last, 1
+		}
 		return max(at, 1), at, 1
 	case s.Streams:
 		first, n := streamKeys(args)

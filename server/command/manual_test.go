@@ -7,7 +7,7 @@ import (
 )
 
 // Manual returns the content of docs/commands.md: the commands of each group, and a table that
-// compares them with Redis 7.2.
+// compares them with Redis 8.8.
 func (t *Table) Manual() string {
 	var b strings.Builder
 	b.WriteString(manualIntro)
@@ -34,7 +34,7 @@ const manualIntro = `# Commands
 
 This page is generated from the command table of the server: ` + "`go test ./server/command -run TestDocs -update`" + `.
 
-Replies and errors are those of Redis 7.2, except where a description says otherwise. *Write* marks commands that
+Replies and errors are those of Redis 7.2, and for later commands and options those of Redis 8.8, except where a description says otherwise. *Write* marks commands that
 change keys. Commands on several keys work across slots on any node. [transactions.md](transactions.md#several-keys) says which of them are atomic.
 Commands on a whole database cover all nodes. With [redirects](cluster-clients.md#counting-and-listing-keys) they cover only one node.
 
@@ -91,8 +91,9 @@ func (t *Table) writeCompatibility(b *strings.Builder) {
 		}
 		fmt.Fprintf(&rows, "| %s | %s | %s |\n", g.group, strings.Join(have, " "), strings.Join(lack, " "))
 	}
-	fmt.Fprintf(b, "\n## Compatibility with Redis 7.2\n\nkvstore has %d of the %d commands and subcommands of Redis 7.2. "+
+	fmt.Fprintf(b, "\n## Compatibility with Redis 8.8\n\nkvstore has %d of the %d commands and subcommands of Redis 8.8. "+
 		"The others return `ERR unknown command` or `ERR unknown subcommand`.\n\n"+
+		"Of its modules kvstore has [JSON](json.md). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
 		"| group | supported | not supported |\n|---|---|---|\n%s", known, total, rows.String())
 	var own []string
 	for _, c := range t.all {
@@ -102,7 +103,7 @@ func (t *Table) writeCompatibility(b *strings.Builder) {
 	}
 	slices.Sort(own)
 	if len(own) > 0 {
-		fmt.Fprintf(b, "\nNot in Redis 7.2: %s.\n", strings.Join(own, " "))
+		fmt.Fprintf(b, "\nNot in Redis 8.8 without its modules: %s.\n", strings.Join(own, " "))
 	}
 }
 

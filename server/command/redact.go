@@ -14,6 +14,10 @@ func Redact(c *Command, args [][]byte) [][]byte {
 		hide = func(i int) bool {
 			return i > 1 && equalFold(args[i-1], "auth") || i > 2 && equalFold(args[i-2], "auth")
 		}
+	case "migrate":
+		hide = func(i int) bool {
+			return i > 2 && (keywordIndex(args[i-1], "auth", "auth2") >= 0 || equalFold(args[i-2], "auth2"))
+		}
 	case "config|set":
 		hide = func(i int) bool {
 			return i > 2 && i%2 == 1 && isSecret(strings.ToLower(string(args[i-1])))

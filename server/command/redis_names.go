@@ -8,12 +8,12 @@ type redisGroup struct {
 	names []string // in the notation of COMMAND LIST
 }
 
-// redisCommands returns the commands and subcommands of Redis 7.2, except those of Sentinel.
+// redisCommands returns the commands and subcommands of Redis 8.8, except those of Sentinel and of loadable modules.
 func redisCommands() []redisGroup {
 	return []redisGroup{
 		{"string", strings.Fields(`
-			append decr decrby get getdel getex getrange getset incr incrby incrbyfloat lcs mget mset msetnx
-			psetex set setex setnx setrange strlen substr`)},
+			append decr decrby delex digest get getdel getex getrange getset incr incrby incrbyfloat increx lcs
+			mget mset msetex msetnx psetex set setex setnx setrange strlen substr`)},
 		{"generic", strings.Fields(`
 			copy del dump exists expire expireat expiretime keys migrate move object object|encoding object|freq
 			object|help object|idletime object|refcount persist pexpire pexpireat pexpiretime pttl randomkey
@@ -27,19 +27,21 @@ func redisCommands() []redisGroup {
 			acl acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|help acl|list acl|load acl|log
 			acl|save acl|setuser acl|users acl|whoami bgrewriteaof bgsave command command|count command|docs
 			command|getkeys command|getkeysandflags command|help command|info command|list config config|get
-			config|help config|resetstat config|rewrite config|set dbsize debug failover flushall flushdb info
-			lastsave latency latency|doctor latency|graph latency|help latency|histogram latency|history
-			latency|latest latency|reset lolwut memory memory|doctor memory|help memory|malloc-stats
-			memory|purge memory|stats memory|usage module module|help module|list module|load module|loadex
-			module|unload monitor psync replconf replicaof restore-asking role save shutdown slaveof slowlog
-			slowlog|get slowlog|help slowlog|len slowlog|reset swapdb sync time`)},
+			config|help config|resetstat config|rewrite config|set dbsize debug failover flushall flushdb
+			hotkeys hotkeys|get hotkeys|help hotkeys|reset hotkeys|start hotkeys|stop info lastsave latency
+			latency|doctor latency|graph latency|help latency|histogram latency|history latency|latest
+			latency|reset lolwut memory memory|doctor memory|help memory|malloc-stats memory|purge memory|stats
+			memory|usage module module|help module|list module|load module|loadex module|unload monitor psync
+			replconf replicaof restore-asking role save shutdown slaveof slowlog slowlog|get slowlog|help
+			slowlog|len slowlog|reset swapdb sync time trimslots`)},
 		{"cluster", strings.Fields(`
 			asking cluster cluster|addslots cluster|addslotsrange cluster|bumpepoch
 			cluster|count-failure-reports cluster|countkeysinslot cluster|delslots cluster|delslotsrange
 			cluster|failover cluster|flushslots cluster|forget cluster|getkeysinslot cluster|help cluster|info
-			cluster|keyslot cluster|links cluster|meet cluster|myid cluster|myshardid cluster|nodes
-			cluster|replicas cluster|replicate cluster|reset cluster|saveconfig cluster|set-config-epoch
-			cluster|setslot cluster|shards cluster|slaves cluster|slots readonly readwrite`)},
+			cluster|keyslot cluster|links cluster|meet cluster|migration cluster|myid cluster|myshardid
+			cluster|nodes cluster|replicas cluster|replicate cluster|reset cluster|saveconfig
+			cluster|set-config-epoch cluster|setslot cluster|shards cluster|slaves cluster|slot-stats
+			cluster|slots cluster|syncslots readonly readwrite`)},
 		{"transactions", strings.Fields(`
 			discard exec multi unwatch watch`)},
 		{"pubsub", strings.Fields(`
@@ -47,8 +49,9 @@ func redisCommands() []redisGroup {
 			pubsub|shardchannels pubsub|shardnumsub punsubscribe spublish ssubscribe subscribe sunsubscribe
 			unsubscribe`)},
 		{"hash", strings.Fields(`
-			hdel hexists hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx
-			hstrlen hvals`)},
+			hdel hexists hexpire hexpireat hexpiretime hget hgetall hgetdel hgetex hincrby hincrbyfloat hkeys
+			hlen hmget hmset hpersist hpexpire hpexpireat hpexpiretime hpttl hrandfield hscan hset hsetex hsetnx
+			hstrlen httl hvals`)},
 		{"list", strings.Fields(`
 			blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange
 			lrem lset ltrim rpop rpoplpush rpush rpushx`)},
@@ -61,9 +64,10 @@ func redisCommands() []redisGroup {
 			zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore
 			zrevrank zscan zscore zunion zunionstore`)},
 		{"stream", strings.Fields(`
-			xack xadd xautoclaim xclaim xdel xgroup xgroup|create xgroup|createconsumer xgroup|delconsumer
-			xgroup|destroy xgroup|help xgroup|setid xinfo xinfo|consumers xinfo|groups xinfo|help xinfo|stream
-			xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim`)},
+			xack xackdel xadd xautoclaim xcfgset xclaim xdel xdelex xgroup xgroup|create xgroup|createconsumer
+			xgroup|delconsumer xgroup|destroy xgroup|help xgroup|setid xidmprecord xinfo xinfo|consumers
+			xinfo|groups xinfo|help xinfo|stream xlen xnack xpending xrange xread xreadgroup xrevrange xsetid
+			xtrim`)},
 		{"bitmap", strings.Fields(`
 			bitcount bitfield bitfield_ro bitop bitpos getbit setbit`)},
 		{"hyperloglog", strings.Fields(`
@@ -75,5 +79,10 @@ func redisCommands() []redisGroup {
 			eval eval_ro evalsha evalsha_ro fcall fcall_ro function function|delete function|dump function|flush
 			function|help function|kill function|list function|load function|restore function|stats script
 			script|debug script|exists script|flush script|help script|kill script|load`)},
+		{"vector-set", strings.Fields(`
+			vadd vcard vdim vemb vgetattr vinfo vismember vlinks vrandmember vrange vrem vsetattr vsim`)},
+		{"array", strings.Fields(`
+			arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
+			arnext arop arring arscan arseek arset`)},
 	}
 }

@@ -308,7 +308,7 @@ const newerRedis = "8.4.0"
 // collections and those that tools use.
 func comparedCommands(t *Table) (names []string) {
 	for _, c := range t.all {
-		if c.Since >= "7.2" || c.Group == GroupKvstore {
+		if c.Since >= "7.2" || c.Group == GroupKvstore || c.Name == "migrate" { // which runs in no script here
 			continue
 		}
 		container, _, _ := strings.Cut(c.fullName, "|")
@@ -332,7 +332,7 @@ func TestDocsAgainstRedis(t *testing.T) {
 		c.session.Proto = 2 + proto
 		redis.do("HELLO", strconv.Itoa(int(c.session.Proto)))
 		for _, cmd := range slices.Concat(stringCommands(), keyCommands()) {
-			if cmd.Since >= "7.2" || cmd.Flags&Asking != 0 {
+			if cmd.Since >= "7.2" || cmd.Flags&Asking != 0 || cmd.Name == "migrate" {
 				continue
 			}
 			got := c.docs(parseReply(t, c.do("COMMAND", "DOCS", cmd.Name)))

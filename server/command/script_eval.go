@@ -110,6 +110,9 @@ type scriptHost struct {
 	needs    op.Need // of the steps of the present call
 	work     int
 	reading  int // see lua.Engine.AwaitReading
+	// calls has the calls so far if the client's node has monitors; see noteCall.
+	calls     callList
+	monitored bool
 	// stopped is why a script did not reach its end. It replaces the reply of the whole
 	// transaction, because the commands of an EXEC around the script are discarded too.
 	stopped lua.Failure
@@ -158,6 +161,9 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) 
 	}
 	if cmd, out = h.env.Table.Resolve(out, args); cmd == nil {
 		return out, nil
+	}
+	if h.monitored {
+		h.noteCall(args)
 	}
 	h.session.Proto, h.needs = proto, cmd.needs(ignored)
 	out, err := h.Run(out, cmd, args)

@@ -19,7 +19,7 @@ func TestServer(t *testing.T) {
 		flushdb => +OK
 		flushdb SYNC => +OK
 		flushall async => +OK
-		bgsave => -ERR unknown command 'bgsave', with args beginning with:
+		bgsave now => -ERR syntax error
 		debug sleep 0 => -ERR unknown command 'debug', with args beginning with: 'sleep' '0'
 	`
 	both(t, same, same)

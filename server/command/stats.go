@@ -17,6 +17,7 @@ type Stats struct {
 	Hits        atomic.Int64 // lookups of existing keys
 	Misses      atomic.Int64 // lookups of missing keys
 	Rate        atomic.Int64 // commands per second
+	Saved       atomic.Int64 // the Unix second of the last SAVE
 	// ExpiredAtReset is the number of expired keys at the last reset of the counters.
 	ExpiredAtReset atomic.Int64
 

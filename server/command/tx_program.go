@@ -92,7 +92,8 @@ func (p *Programs) Run(run op.Tx, levels op.Levels, args [][]byte, out []byte) [
 	t.user, t.program = nil, cmd
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
 	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
-	t.script = scriptHost{Tx: t}
+	t.script = scriptHost{Tx: t, monitored: t.session.ID&monitoredClient != 0}
+	t.session.ID &^= monitoredClient
 	if cmd.moves() {
 		run.CommitLast(t.session.DB, args[1+cmd.KeySpecs[0].First])
 	}
@@ -114,6 +115,7 @@ func (p *Programs) Run(run op.Tx, levels op.Levels, args [][]byte, out []byte) [
 	if err == nil {
 		t.publishCounts()
 	}
+	t.messages, t.script.calls = append(t.messages, t.script.calls...), nil
 	if out = t.appendTrailer(out); t.reset() {
 		p.pool.Put(t)
 	}
