@@ -26,6 +26,9 @@ const (
 	types
 )
 
+// laterTypes has the first protocol version of each type that ExtendedProtocol lacks.
+var laterTypes = [types]uint16{}
+
 // Seen returns the type that clients see for a stored one.
 func (t Type) Seen() Type {
 	if t == TypeChunks {

@@ -63,13 +63,22 @@ func (c *Collection) contextOf(tag byte) *Context {
 // Protocol returns the first protocol version whose nodes can store the object, if it has a collection or
 // is strict.
 func (o *Object) Protocol() uint16 {
+	protocol := uint16(Protocol)
 	if o.Incidental || o.Barred != 0 {
-		return IncidentalProtocol
+		protocol = IncidentalProtocol
 	}
 	if o.Collection.Extended {
-		return ExtendedProtocol
+		protocol = max(protocol, ExtendedProtocol)
+		for t, n := range o.Collection.Summary.Counts {
+			if n > 0 {
+				protocol = max(protocol, laterTypes[t])
+			}
+		}
+		for i := range o.Siblings { // a merge brings them before the elements
+			protocol = max(protocol, laterTypes[o.Siblings[i].Edited()])
+		}
 	}
-	return Protocol
+	return protocol
 }
 
 // IsExtended reports whether elements of the type need Collection.Extended.

@@ -148,8 +148,8 @@ func (p packed) replace(c *op.Call) int {
 
 // addTo adds the elements to a collection of their type, and returns its length.
 func (p packed) addTo(col *collection.Copy) int {
-	if p.kind() == op.Stream {
-		_ = loadItems(col, p.all()) // they come from a stream
+	if load := typeOf(p.kind()).load; load != nil {
+		_ = load(col, p.all()) // they come from a key of the type
 		return col.Len()
 	}
 	for e := range p.all() {
@@ -176,8 +176,8 @@ func packRange(c *op.Call, kind op.Type, from, n int) {
 // copied yields n elements from an index on. Of a stream it yields all items that follow the
 // one with the name after.
 func copied(kind op.Type, col *collection.Copy, from, n int, after []byte) iter.Seq[collection.Element] {
-	if kind == op.Stream {
-		return streamItems(col, after)
+	if items := typeOf(kind).items; items != nil {
+		return items(col, after)
 	}
 	return col.Range(from, n, false)
 }

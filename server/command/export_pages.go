@@ -139,7 +139,7 @@ func (f *exportFile) writeKeys(ctx context.Context, db uint8, keys [][]byte) err
 func isIncomplete(record, key []byte) bool {
 	t, deadline := rdb.PeekKey(record)
 	if t != rdb.String {
-		return len(record) > exportPage
+		return len(record) > exportPage && t != rdb.Module // which is written whole
 	}
 	return len(record) == len(rdb.AppendKey(nil, t, key, deadline))
 }
@@ -195,8 +195,8 @@ func (f *exportFile) writeLarge(ctx context.Context, db uint8, key []byte, dump 
 	if pairs {
 		n /= 2
 	}
-	if n > 0 && dump == rdb.Stream {
-		return f.writeStream(&in, n, key, deadline)
+	if n > 0 && t.exported != nil {
+		return t.exported(f, &in, n, key, deadline)
 	}
 	if n > 0 {
 		f.part = rdb.AppendLength(rdb.AppendKey(f.part, t.dump, key, deadline), n)

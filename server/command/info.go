@@ -46,7 +46,7 @@ func infoSections() []infoSection {
 		{name: "stats", write: infoStats},
 		{name: "replication", write: infoReplication},
 		{name: "cpu", write: infoCPU},
-		{name: "modules", write: func(context.Context, *Ctx, *infoWriter) {}},
+		{name: "modules", write: writeModules},
 		{name: "commandstats", verbose: true, write: infoCommandStats},
 		{name: "errorstats", write: infoErrorStats},
 		{name: "cluster", write: infoCluster},

@@ -131,7 +131,8 @@ func listFilter(args [][]byte) (keep func(*Command) bool, ok bool) {
 	}
 	switch by, what := args[1], strings.ToLower(string(args[2])); {
 	case equalFold(by, "module"):
-		return func(*Command) bool { return false }, true
+		t := typeOf(findType(func(t valueType) bool { return what != "" && strings.EqualFold(t.module.name, what) }))
+		return func(c *Command) bool { return c.Categories&t.category != 0 }, true
 	case equalFold(by, "aclcat"):
 		category := categoryNamed(what)
 		return func(c *Command) bool { return c.Categories&category != 0 }, true

@@ -88,8 +88,8 @@ func appendDumpedValue(b []byte, c *op.Call, d rdb.Dialect, limit int) []byte {
 		return rdb.AppendString(b, c.Text())
 	}
 	col := c.Collection(c.Type())
-	if c.Type() == op.Stream {
-		return appendDumpedStream(b, col, limit)
+	if dumped := typeOf(c.Type()).dumped; dumped != nil {
+		return dumped(b, col, limit)
 	}
 	b = rdb.AppendLength(b, col.Len())
 	for e := range col.Range(0, col.Len(), false) {
@@ -196,8 +196,8 @@ func runRestore(c *op.Call) {
 func restoreCollection(c *op.Call, dump rdb.Type, elements []collection.Element) {
 	kind := findType(func(t valueType) bool { return t.dump == dump })
 	t, col := typeOf(kind), c.Replace(kind)
-	if kind == op.Stream {
-		_ = loadItems(col, slices.Values(elements)) // package rdb has checked them
+	if t.load != nil {
+		_ = t.load(col, slices.Values(elements)) // package rdb has checked them
 		return
 	}
 	if t.named {

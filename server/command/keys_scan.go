@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strconv"
+	"strings"
 
 	"github.com/tidwall/redcon"
 
@@ -56,7 +57,7 @@ func (o *scanOptions) parse(args [][]byte) (text string) {
 			}
 			o.count = int(min(n, maxScanCount))
 		case equalFold(args[i], "type"):
-			o.typed, o.kind = true, findType(func(t valueType) bool { return equalFold(value, t.name) })
+			o.typed, o.kind = true, findType(func(t valueType) bool { return strings.EqualFold(string(value), t.name) })
 		default:
 			return resp.ErrTextSyntax
 		}

@@ -8,7 +8,7 @@ import (
 )
 
 // toolCommands returns commands that monitoring tools expect. Most reply like a Redis without
-// modules, snapshots and latency monitoring.
+// snapshots and latency monitoring.
 func toolCommands() []*Command {
 	const flags = Admin | NoScript | Loading | Stale
 	return []*Command{
@@ -44,12 +44,12 @@ func toolCommands() []*Command {
 		slowlogCommand(),
 		{
 			Name: "module", Arity: -2, Since: "4.0.0", Complexity: "Depends on subcommand.",
-			Summary: "A container for module commands. There are no modules.",
+			Summary: "A container for module commands. No module can be loaded.",
 			Sub: []*Command{{
 				Name: "list", Arity: 2, Flags: Admin | NoScript, Since: "4.0.0", Complexity: "O(1)", Tips: []string{"nondeterministic_output_order"},
-				Summary: "Returns no modules.",
-				Local:   func(c *Ctx) { c.Array(0) },
-			}, helpSubcommand("MODULE", "5.0.0", "LIST", "    Returns no modules.")},
+				Summary: "Returns the modules of Redis whose commands are built in.",
+				Local:   runModuleList,
+			}, helpSubcommand("MODULE", "5.0.0", "LIST", "    Returns the built-in modules.")},
 		},
 		{
 			Name: "latency", Arity: -2, Since: "2.8.13", Complexity: "Depends on subcommand.",

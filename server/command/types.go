@@ -1,6 +1,9 @@
 package command
 
 import (
+	"context"
+	"fmt"
+	"iter"
 	"slices"
 
 	"kvstore/cluster/op"
@@ -23,7 +26,43 @@ type valueType struct {
 	named, valued, scored bool
 	put                   func(col *collection.Copy, e collection.Element)
 	sortable              bool
-	readAll               string // the command that returns all elements in pages, without its key
+	readAll               string // the command that returns all elements in pages, without its key; "" if they are few
+
+	// Each of these replaces the usual way, element by element. All may be nil.
+	items    func(col *collection.Copy, after []byte) iter.Seq[collection.Element]        // what a copy takes
+	load     func(col *collection.Copy, items iter.Seq[collection.Element]) error         // adds those, in place of put
+	dumped   func(b []byte, col *collection.Copy, limit int) []byte                       // see appendDumpedValue
+	exported func(f *exportFile, in *pagedReply, n int, key []byte, deadline int64) error // converts the reply of readAll
+	versions func(col *collection.Copy) [][]byte                                          // for VCLOCK GET, newest first
+
+	module module // zero for a type of Redis itself
+}
+
+// module is the module of Redis that has a type. Libraries ask for it before they use the type.
+type module struct {
+	name    string
+	version int64
+}
+
+// moduleTypes returns the types that have a module.
+func moduleTypes() []valueType {
+	return slices.DeleteFunc(slices.Clone(valueTypes[:]), func(t valueType) bool { return t.module == module{} })
+}
+
+func runModuleList(c *Ctx) {
+	c.Array(len(moduleTypes()))
+	for _, t := range moduleTypes() {
+		c.Map(4)
+		c.Out = appendPair(appendNumber(appendPair(c.Out, "name", t.module.name), "ver", int(t.module.version)), "path", "")
+		c.BulkString("args")
+		c.Array(0)
+	}
+}
+
+func writeModules(_ context.Context, _ *Ctx, w *infoWriter) {
+	for _, t := range moduleTypes() {
+		w.line("module", fmt.Sprintf("name=%s,ver=%d,api=1,filters=0,usedby=[],using=[],options=[]", t.module.name, t.module.version))
+	}
 }
 
 var valueTypes = [...]valueType{
@@ -39,7 +78,8 @@ var valueTypes = [...]valueType{
 	op.List: {name: "list", title: "Lists", group: "list", category: CatList, events: op.EventList, dump: rdb.List,
 		encoding: listEncoding, valued: true, put: putLast, sortable: true, readAll: "lrange 0 -1"},
 	op.Stream: {name: "stream", title: "Streams", group: "stream", category: CatStream, events: op.EventStream, dump: rdb.Stream,
-		encoding: func(*op.Call) string { return "stream" }, named: true, valued: true, readAll: "xexport"},
+		encoding: func(*op.Call) string { return "stream" }, named: true, valued: true, readAll: "xexport",
+		items: streamItems, load: loadItems, dumped: appendDumpedStream, exported: (*exportFile).writeStream},
 	op.Chunks: {name: "string", valued: true, put: putChunk}, // only copies see this form of a string
 }
 

@@ -16,7 +16,7 @@ func TestEveryTypeHasItsRow(t *testing.T) {
 		if row.title == "" || row.group == "" || row.category == 0 || row.events == 0 || row.encoding == nil {
 			t.Errorf("type %d: %+v", kind, row)
 		}
-		if kind.IsCollection() != ((row.put != nil || kind == op.Stream) && row.readAll != "" && (row.named || row.valued)) {
+		if kind.IsCollection() != ((row.put != nil || row.load != nil) && (row.readAll != "" || row.dumped != nil) && (row.named || row.valued)) {
 			t.Errorf("%s: the row does not say how to copy an element", row.name)
 		}
 		if findType(func(other valueType) bool { return other.name == row.name || other.dump == row.dump }) != kind {

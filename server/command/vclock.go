@@ -87,7 +87,7 @@ func runVClockHelp(c *Ctx) {
 		"COMPARE <context> <context>", "    Return equal, before, after or concurrent.")
 }
 
-// runVClockGet replies with [context, [value ...]]. A collection has a context and no values.
+// runVClockGet replies with [context, [value ...]]. Most collections have a context and no values.
 func runVClockGet(c *op.Call) {
 	values := siblingValues(nil, c)
 	c.Out = redcon.AppendArray(c.Out, 2)
@@ -109,6 +109,10 @@ func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 	base := -1 // index of the sibling that the counters count from
 	if c.Chunked() != nil {
 		dst = append(dst, c.Text())
+	}
+	if versions := typeOf(c.Type()).versions; versions != nil {
+		c.ReserveReply(c.Collection(c.Type()).Bytes())
+		dst = append(dst, versions(c.Collection(c.Type()))...)
 	}
 	if c.Counter {
 		dst = append(dst, c.Value)

@@ -26,10 +26,11 @@ var (
 // inspection is what the elements of a key have shown.
 type inspection struct {
 	longest int
+	refused error
 }
 
 func (in *inspection) look(e rdb.Element) {
-	in.longest = max(in.longest, len(e.Text), len(e.Value))
+	in.longest, in.refused = max(in.longest, len(e.Text), len(e.Value)), e.Refusal
 }
 
 // refusal returns why a target with a server.max_value cannot hold a key, or nil. 0 means no limit.
@@ -42,7 +43,7 @@ func (in inspection) refusal(r rdb.Record, maxValue int) error {
 	case maxValue > 0 && max(in.longest, len(r.Key)) > maxValue:
 		return errLongValue
 	}
-	return rdb.Unsupported(r.Type)
+	return in.refused
 }
 
 // isRefusal reports whether an error of rdb.Decode is about a value that is well formed.
@@ -128,7 +129,7 @@ func loadLibrary(l library) []string { return []string{"FUNCTION", "LOAD", "REPL
 
 // census is what a file holds.
 type census struct {
-	keys      [databases][rdb.Stream + 1]int64 // by type
+	keys      [databases]map[rdb.Type]int64
 	total     int64
 	expiring  int64
 	libraries []library
@@ -172,6 +173,9 @@ func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
 			refused(key{int(r.DB), string(r.Key)}, why)
 			continue
 		}
+		if c.keys[r.DB] == nil {
+			c.keys[r.DB] = map[rdb.Type]int64{}
+		}
 		c.keys[r.DB][r.Type]++
 		if c.total++; r.Deadline != 0 {
 			c.expiring++
@@ -199,13 +203,20 @@ func (c *census) refuseLibraries(t *target) {
 
 func (c *census) print(out io.Writer) {
 	kinds := []rdb.Type{rdb.String, rdb.Hash, rdb.List, rdb.Set, rdb.SortedSet, rdb.Stream}
+	for _, keys := range c.keys { // other types get a column where they occur
+		for _, kind := range slices.Sorted(maps.Keys(keys)) {
+			if !slices.Contains(kinds, kind) {
+				kinds = append(kinds, kind)
+			}
+		}
+	}
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(table, "database\t")
 	for _, kind := range kinds {
-		fmt.Fprintf(table, "%s\t", cmp.Or(collections[kind].name, "string"))
+		fmt.Fprintf(table, "%s\t", cmp.Or(collections[kind].name, wholeTypes[kind].name))
 	}
 	for db, keys := range c.keys {
-		if slices.Max(keys[:]) > 0 {
+		if len(keys) > 0 {
 			fmt.Fprintf(table, "\n%d\t", db)
 			for _, kind := range kinds {
 				fmt.Fprintf(table, "%d\t", keys[kind])

@@ -74,7 +74,7 @@ func (d digest) exists() bool { return d.elements > 0 || d.kind == rdb.Stream }
 
 // isLarge reports whether a collection exceeds a batch.
 func (d digest) isLarge() bool {
-	return d.kind != rdb.String && (d.elements > batchElements || d.bytes > batchBytes)
+	return (d.elements > batchElements || d.bytes > batchBytes) && !isWhole(d.kind)
 }
 
 // value is what a key of the source holds.
@@ -82,7 +82,7 @@ type value struct {
 	name     []byte
 	deadline int64
 	digest
-	text     []byte // of a string
+	text     []byte // of one of wholeTypes
 	expiring bool   // some fields have deadlines
 	// A collection has either elements, or each, which reads them again at every call.
 	elements []rdb.Element
@@ -93,7 +93,7 @@ type value struct {
 func (v *value) collect(kind rdb.Type, e rdb.Element) {
 	v.expiring = v.expiring || e.Deadline != 0
 	switch v.add(kind, e); {
-	case kind == rdb.String:
+	case isWhole(kind):
 		v.text = e.Text
 	case v.isLarge():
 		v.elements = nil
@@ -126,7 +126,11 @@ func (v *value) appendWrite(c *client.Commands) {
 		c.Begin("DEL", 1).Arg(v.name)
 	case v.kind != rdb.String:
 		c.Begin("DEL", 1).Arg(v.name)
-		v.appendElements(c, v.elements)
+		if of, ok := wholeTypes[v.kind]; ok {
+			c.Begin(of.write, 3).Arg(v.name).Word(of.place).Arg(v.text)
+		} else {
+			v.appendElements(c, v.elements)
+		}
 		v.appendDeadline(c)
 	case v.deadline == 0:
 		c.Begin("SET", 2).Arg(v.name).Arg(v.text)
@@ -140,6 +144,15 @@ func (v *value) appendDeadline(c *client.Commands) {
 		c.Begin("PEXPIREAT", 2).Arg(v.name).Int(v.deadline)
 	}
 }
+
+// whole names the commands of a type whose value is one text. The arguments of write are key, place and text.
+type whole struct{ name, read, write, place string }
+
+var wholeTypes = map[rdb.Type]whole{
+	rdb.String: {name: "string", read: "GET"},
+}
+
+func isWhole(kind rdb.Type) bool { return kind == rdb.String || wholeTypes[kind].name != "" }
 
 // collection names the commands of a type of collection.
 type collection struct {
@@ -281,8 +294,8 @@ func (v *value) appendRead(c *client.Commands) {
 	switch of := collections[v.kind]; {
 	case !v.exists():
 		c.Begin("EXISTS", 1).Arg(v.name)
-	case v.kind == rdb.String:
-		c.Begin("GET", 1).Arg(v.name)
+	case isWhole(v.kind):
+		c.Begin(wholeTypes[v.kind].read, 1).Arg(v.name)
 	default:
 		c.Begin(of.length, 1).Arg(v.name)
 	}
@@ -320,7 +333,7 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 		case second:
 			f.deadline, f.missing = max(r.Int, 0), r.Int == -2
 		case r.Kind == '$':
-			f.same = v.exists() && v.kind == rdb.String && bytes.Equal(r.Text, v.text)
+			f.same = v.exists() && isWhole(v.kind) && bytes.Equal(r.Text, v.text)
 		default:
 			f.sameType = r.Kind == ':'
 			f.same = f.sameType && r.Int == v.digest.elements
@@ -345,7 +358,7 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 			differ = append(differ, *v)
 		case v.kind == rdb.Hash && !how.justSet:
 			hashes = append(hashes, *v)
-		case v.exists() && v.kind != rdb.String:
+		case v.exists() && !isWhole(v.kind):
 			candidates = append(candidates, *v)
 		}
 	}

@@ -26,17 +26,7 @@ type Element struct {
 	Text, Value []byte
 	Score       float64
 	Deadline    int64 // of a field, in Unix milliseconds, or 0
-}
-
-// Unsupported returns why kvstore cannot hold a value, or nil. It is the only place that knows.
-func Unsupported(t Type) error {
-	switch {
-	case t == Array:
-		return ErrArray
-	case t == Module:
-		return ErrModule
-	}
-	return nil
+	Refusal     error // why kvstore cannot hold the value, which then has only this element
 }
 
 // Decode calls fn for each element of a payload, and returns its plain type. A string is one element.
@@ -52,9 +42,8 @@ func Decode(payload []byte, limit int, fn func(Element)) (Type, error) {
 		return 0, ErrFormat
 	}
 	d.value(payloadEncoding(payload))
-	unsupported := Unsupported(t)
-	d.require((d.elements > 0 || unsupported != nil) && len(d.rest) == 0)
-	return t, cmp.Or(d.err, unsupported)
+	d.require(d.elements > 0 && len(d.rest) == 0)
+	return t, cmp.Or(d.err, d.refusal)
 }
 
 // TypeOf returns the plain type of a payload.
@@ -62,7 +51,7 @@ func TypeOf(payload []byte) (_ Type, known bool) {
 	if len(payload) <= trailerSize {
 		return 0, false
 	}
-	return payloadEncoding(payload).plain()
+	return (&reader{rest: payload[1:]}).peekType(payloadEncoding(payload))
 }
 
 func payloadEncoding(payload []byte) Type {
@@ -157,6 +146,7 @@ type decoder struct {
 	limit    int
 	fn       func(Element)
 	elements int
+	refusal  error
 	names    map[string]bool // nil: names may repeat
 	sizeOnly bool            // estimate the elements of compact encodings, and do not read them
 }
@@ -215,6 +205,8 @@ func (d *decoder) value(encoding Type) {
 		d.listpack(encoding)
 	case Stream, stream2, stream3, stream4, stream5:
 		d.stream(encoding)
+	case Module:
+		d.module()
 	default:
 		d.skip(encoding)
 	}

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +39,7 @@ var malformed = map[string]error{
 func TestMalformedValues(t *testing.T) {
 	for value, want := range malformed {
 		payload := Seal([]byte(value))
-		if _, err := Decode(payload, 1000, func(Element) {}); err != want {
+		if _, err := Decode(payload, 1000, func(Element) {}); !errors.Is(err, want) {
 			t.Errorf("%q: %v, want %v", value, err, want)
 		}
 		if _, err := Decode(payload[:len(payload)-1], 1000, nil); err != ErrChecksum {

@@ -162,7 +162,8 @@ func (f *File) Next() (r Record, err error) {
 		case recordIdle:
 			d.length()
 		case recordModule:
-			d.skipModule()
+			d.length()
+			d.skipModuleItems()
 		case recordSlot:
 			d.skipLengths(3)
 		case recordLibrary:
@@ -185,6 +186,7 @@ func (f *File) key(r Record, code byte) (Record, error) {
 		return r, &FileError{f.Offset() - 1, fmt.Errorf("unknown type or opcode %d", code)}
 	}
 	r.DB, r.Key = f.db, f.d.text()
+	r.Type, _ = f.d.peekType(r.encoding)
 	r.at, f.unread, f.last = f.Offset(), true, r.encoding
 	return r, f.err()
 }

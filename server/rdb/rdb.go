@@ -4,7 +4,7 @@
 //
 // It writes the plain encodings, which Redis reads since version 5. It also reads the compact
 // encodings of Redis 6 to 8 and of Valkey: listpacks, ziplists, sets of integers, and compressed strings.
-// Each count and length must agree with the data. It reads past the values that Unsupported names.
+// Each count and length must agree with the data. It reads past the values that kvstore cannot hold.
 //
 // A File reads a file with many keys, with little memory. An Output writes one that Redis can load.
 //
@@ -30,7 +30,7 @@ const (
 	Stream    Type = 15 // see stream.go
 )
 
-// The types whose elements the package does not decode.
+// The types whose elements the package does not decode. Some of modules have types of their own.
 const (
 	Module Type = 7
 	Array  Type = 28

@@ -5,8 +5,7 @@ func (d *decoder) skip(encoding Type) {
 	switch t, _ := encoding.plain(); t {
 	case Array:
 		d.skipArray()
-	case Module:
-		d.skipModule()
+		d.refuse(ErrArray)
 	default:
 		d.require(false)
 	}
@@ -37,12 +36,18 @@ func (d *decoder) skipArray() {
 	}
 }
 
-// skipModule reads the ID of a module, and items that each begin with their kind.
-func (d *decoder) skipModule() {
-	const end, signed, unsigned, float, double, text = 0, 1, 2, 3, 4, 5
-	for d.length(); d.err == nil; {
+// refuse stands for the elements of a value that kvstore cannot hold.
+func (d *decoder) refuse(why error) {
+	d.refusal = why
+	d.emit(String, Element{Refusal: why})
+}
+
+// skipModuleItems reads what follows the ID of a module.
+func (d *decoder) skipModuleItems() {
+	const signed, unsigned, float, double = 1, 2, 3, 4
+	for d.err == nil {
 		switch d.length() {
-		case end:
+		case moduleEnd:
 			return
 		case signed, unsigned:
 			d.length()
@@ -50,7 +55,7 @@ func (d *decoder) skipModule() {
 			d.take(4)
 		case double:
 			d.take(8)
-		case text:
+		case moduleText:
 			d.text()
 		default:
 			d.require(false)

@@ -111,8 +111,8 @@ type Payer interface {
 	Pay(bytes int) error
 }
 
-// pay ends the attempt unless it may produce so many bytes.
-func (c *Copy) pay(bytes int) {
+// Pay ends the attempt unless it may produce so many bytes.
+func (c *Copy) Pay(bytes int) {
 	if p, ok := c.source.(Payer); ok {
 		Require(p.Pay(bytes))
 	}
@@ -120,7 +120,7 @@ func (c *Copy) pay(bytes int) {
 
 // AppendText appends the bytes of a chunked string from one offset up to another.
 func (c *Copy) AppendText(dst []byte, from, to int) []byte {
-	c.pay(to - from) // a few chunks can stand for 512 MiB of zeros
+	c.Pay(to - from) // a few chunks can stand for 512 MiB of zeros
 	start := len(dst) - from
 	dst = append(dst, make([]byte, to-from)...)
 	for at, piece := range c.Pieces(from, to) {

@@ -228,7 +228,7 @@ func contextHash(cleared *vclock.Context) uint64 {
 func (c *Copy) store(key, object []byte) {
 	const editCost = 128 // the bytes of pages that take as long to read as an edit takes
 	if c.work += editCost + len(key) + len(object); c.work > budget.Large {
-		c.pay(c.work)
+		c.Pay(c.work)
 	}
 	switch t := vclock.Type(key[0]); {
 	case t == vclock.TypeSortedSet && c.indexed:

@@ -125,7 +125,7 @@ func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling,
 	c.edits, c.log = append(c.edits, len(c.log)), c.log.Append(key, c.enc)
 	c.largest = max(c.largest, len(key)+len(c.enc))
 	if len(c.log)/budget.Large > (len(c.log)-len(key)-len(c.enc))/budget.Large {
-		c.pay(len(c.log)) // the reservation may sleep
+		c.Pay(len(c.log)) // the reservation may sleep
 		Require(budget.Reserve(editCopies*max(budget.Large, len(c.enc)) + len(c.log)/4))
 	}
 	if len(c.log)-c.largest > MaxEdit || c.elements.living == MaxLen && !lives(held) {
