@@ -35,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "one, three, strict, programs, jobs, hot, pipeline, suite, steady, memory, overload, scale"
+const allParts = "one, three, strict, programs, jobs, json, hot, pipeline, suite, steady, memory, overload, scale"
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -137,11 +137,11 @@ func (o options) parts() []string {
 	case o.publish:
 		return []string{"results"}
 	case o.memory:
-		return []string{"one", "three", "programs", "jobs", "suite", "memory"}
+		return []string{"one", "three", "programs", "jobs", "json", "suite", "memory"}
 	case o.against != "":
 		return []string{"one", "three"}
 	}
-	return []string{"one", "three", "programs", "jobs", "suite"}
+	return []string{"one", "three", "programs", "jobs", "json", "suite"}
 }
 
 func run(ctx context.Context, args []string, out, progress io.Writer) error {
@@ -182,6 +182,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "programs", b.startSizes, programStages())
 		case part == "jobs":
 			err = b.partOf(ctx, "job queue", b.startPrimaries, []stage{{workloads: []workload{{"jobs", 1}, {"jobs, hash tag", 1}}}})
+		case part == "json":
+			err = b.partOf(ctx, "json", b.startWithJSON, documentStages())
 		case part == "hot":
 			err = b.hotKeys(ctx)
 		case part == "strict":

@@ -47,7 +47,7 @@ cluster/replica
 cluster/op
 cluster/owner cluster/owner/journal
 cluster/owner/term
-cluster/types/stream
+cluster/types/document cluster/types/stream
 cluster/types/collection
 cluster/rpc/call
 cluster/rpc

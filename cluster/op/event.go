@@ -16,6 +16,7 @@ const (
 	EventNew     // a key was created
 	EventChange  // no event: all changes are wanted, for caches in clients
 	EventEvicted // a bounded cache has deleted the key
+	EventModule  // of the types that Redis has in modules
 )
 
 // Notify names the keyspace event of the call's effect, such as "set" or "lpush". A call may name

@@ -22,7 +22,7 @@ var eventLetters = map[rune]Events{
 	'g': Events(op.EventGeneric), '$': Events(op.EventString), 'l': Events(op.EventList),
 	's': Events(op.EventSet), 'h': Events(op.EventHash), 'z': Events(op.EventSortedSet),
 	't': Events(op.EventStream), 'x': Events(op.EventExpired), 'n': Events(op.EventNew),
-	'e': Events(op.EventEvicted), 'A': Events(op.EventNew - 1 | op.EventEvicted),
+	'e': Events(op.EventEvicted), 'd': Events(op.EventModule), 'A': Events(op.EventNew - 1 | op.EventEvicted | op.EventModule),
 }
 
 // ParseEvents returns the events that a setting names. It ignores the letters of events that never

@@ -23,11 +23,15 @@ const (
 	TypeList
 	TypeStream
 	TypeChunks // a string in parts, which clients see as TypeString
+	TypeJSON   // its only element is the document
 	types
 )
 
+// JSONProtocol is the first protocol version with TypeJSON.
+const JSONProtocol = 10
+
 // laterTypes has the first protocol version of each type that ExtendedProtocol lacks.
-var laterTypes = [types]uint16{}
+var laterTypes = [types]uint16{TypeJSON: JSONProtocol}
 
 // Seen returns the type that clients see for a stored one.
 func (t Type) Seen() Type {

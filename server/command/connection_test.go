@@ -247,7 +247,7 @@ func TestConnectionAgainstRedis(t *testing.T) {
 		"dbsize x", "shutdown what", "shutdown save nosave", "shutdown abort", "flushdb what", "flushall a b", "flushall async x", "config",
 		"config what", "config get", "config get save", "config get appendonly x", "config get databases", "config get maxmemory",
 		"config get nosuch", "config set x", "config set a b c", "config set nosuch x", "config set timeout x", "config set timeout -1", "config set maxmemory 0 maxmemory 0", "config resetstat x",
-		"config resetstat", "config get proto-max-bulk-len", "info nosuch", "info modules", "readonly x", "quit x",
+		"config resetstat", "config get proto-max-bulk-len", "info nosuch", "readonly x", "quit x",
 	} {
 		words := strings.Fields(call)
 		if call == "config get appendonly x" { // the defaults differ

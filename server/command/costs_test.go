@@ -95,7 +95,7 @@ func newSizedClient(t *testing.T, n int) *fakeClient {
 	}
 	for call := range strings.SplitSeq(fmt.Sprintf(`SET plain %[1]s; SET bits %[1]s; SETBIT bits 0 1; SET number 1; SADD few 1 2; PFADD sketch a;
 		HEXPIRE hash 100 FIELDS 1 7; XGROUP CREATE stream g 0; XREADGROUP GROUP g busy COUNT %[2]d STREAMS stream >;
-		XREADGROUP GROUP g last COUNT 2 STREAMS stream >`, strings.Repeat("x", 64*n), n-5), ";") {
+		JSON.SET doc $ {"a":[1],"s":"%[1]s"}; XREADGROUP GROUP g last COUNT 2 STREAMS stream >`, strings.Repeat("x", 64*n), n-5), ";") {
 		c.do(strings.Fields(call)...)
 	}
 	return c

@@ -8,7 +8,7 @@ const (
 	Write           Flags = 1 << iota // may change keys
 	ReadOnly                          // reads keys and does not change them
 	DenyOOM                           // rejected if the node has no space for data
-	Module                            // never set, because there are no modules
+	Module                            // never set, because no module is loaded
 	Admin                             // an administrative command
 	PubSub                            // belongs to publish/subscribe
 	NoScript                          // not allowed in scripts
@@ -81,11 +81,12 @@ const (
 	CatConnection
 	CatTransaction
 	CatScripting
+	CatJSON
 )
 
 var categoryNames = [...]string{"keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
 	"hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection",
-	"transaction", "scripting"}
+	"transaction", "scripting", "json"}
 
 // implied returns the categories that follow from the flags.
 func (f Flags) implied() Categories {

@@ -88,7 +88,7 @@ func TestCommand(t *testing.T) {
 		COMMAND GETKEYSANDFLAGS set a get => *1 *2 $1 a *2 +OW +update
 		COMMAND GETKEYSANDFLAGS set a 1 nx GET => *1 *2 $1 a *3 +RW +access +update
 		COMMAND GETKEYSANDFLAGS rename a b => *2 *2 $1 a *3 +RW +access +delete *2 $1 b *2 +OW +update
-		COMMAND LIST FILTERBY PATTERN *incrby* => *5 $7 hincrby $12 hincrbyfloat $6 incrby $11 incrbyfloat $7 zincrby
+		COMMAND LIST FILTERBY PATTERN *incrby* => *6 $7 hincrby $12 hincrbyfloat $6 incrby $11 incrbyfloat $14 json.numincrby $7 zincrby
 		COMMAND LIST FILTERBY PATTERN COMMAND|GETKEYS => *1 $15 command|getkeys
 		COMMAND LIST FILTERBY MODULE json => *0
 		COMMAND LIST FILTERBY ACLCAT nosuch => *0

@@ -81,12 +81,15 @@ var valueTypes = [...]valueType{
 		encoding: func(*op.Call) string { return "stream" }, named: true, valued: true, readAll: "xexport",
 		items: streamItems, load: loadItems, dumped: appendDumpedStream, exported: (*exportFile).writeStream},
 	op.Chunks: {name: "string", valued: true, put: putChunk}, // only copies see this form of a string
+	typeJSON: {name: "ReJSON-RL", title: "JSON", group: "json", category: CatJSON, events: op.EventModule, dump: rdb.JSON,
+		encoding: func(*op.Call) string { return "raw" }, valued: true, put: putDocument, dumped: appendDumpedDocument,
+		versions: documentVersions, module: module{"ReJSON", 20800}},
 }
 
 // typeCommands returns the families of all types.
 func typeCommands() []*Command {
 	return slices.Concat(stringCommands(), hashCommands(), setFamily(), sortedSetCommands(), listCommands(),
-		bitCommands(), hyperLogLogCommands(), geoCommands(), streamCommands())
+		bitCommands(), hyperLogLogCommands(), geoCommands(), streamCommands(), jsonCommands())
 }
 
 func putNamed(col *collection.Copy, e collection.Element)  { col.Put(e.Name, e.Value) }

@@ -93,6 +93,8 @@ func translate(unit []command, c command) []command {
 		c.reach, c.keys = opaque, nil
 	case "xadd", "xtrim":
 		c.translateTrimming()
+	case "json.mset":
+		c.reach, c.keys = combines, c.keysAt(1, all, 3) // it fails for all keys if one differs
 	case "xgroup":
 		c.keys = c.keysAt(2, 3, 1)
 	default:

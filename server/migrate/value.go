@@ -150,6 +150,7 @@ type whole struct{ name, read, write, place string }
 
 var wholeTypes = map[rdb.Type]whole{
 	rdb.String: {name: "string", read: "GET"},
+	rdb.JSON:   {"json", "JSON.GET", "JSON.SET", "$"},
 }
 
 func isWhole(kind rdb.Type) bool { return kind == rdb.String || wholeTypes[kind].name != "" }

@@ -21,12 +21,15 @@ type moduleEncoding struct {
 	plain   Type // its lower byte is Module
 	name    string
 	version uint64
-	// decode returns the text of the only Element. An error that is no ErrFormat becomes its Refusal.
+	// decode returns the text of the only Element. An error becomes its Refusal.
 	decode func(stored []byte) ([]byte, error)
 }
 
 // moduleEncodings are those that the package reads. It writes the first one of each type.
-var moduleEncodings = []moduleEncoding{}
+var moduleEncodings = []moduleEncoding{
+	{JSON, "ReJSON-RL", 3, documentFromText}, // Redis up to 8.6, and Valkey
+	{JSON, "ReJSON-RL", 4, documentFromCBOR}, // Redis 8.8
+}
 
 func (m moduleEncoding) id() (id uint64) {
 	for _, letter := range m.name {
@@ -71,12 +74,9 @@ func (d *decoder) module() {
 	if !d.require(d.length() == moduleEnd) || d.sizeOnly {
 		return
 	}
-	switch text, err := m.decode(stored); err {
-	case nil:
+	if text, err := m.decode(stored); err == nil {
 		d.emit(String, Element{Text: text})
-	case ErrFormat:
-		d.fail(err)
-	default:
+	} else {
 		d.refuse(err)
 	}
 }

@@ -273,7 +273,7 @@ func content(step int64, all ...conn) map[string]string {
 
 func elements(c conn, kind, name string) (list []string) {
 	read := map[string][]any{"string": {"MGET", name}, "list": {"LRANGE", name, 0, -1}, "set": {"SMEMBERS", name}, "hash": {"HGETALL", name},
-		"zset": {"ZRANGE", name, 0, -1, "WITHSCORES"}}[kind]
+		"zset": {"ZRANGE", name, 0, -1, "WITHSCORES"}, "ReJSON-RL": {"JSON.MGET", name, "."}}[kind]
 	if kind == "stream" {
 		return streamContent(c, name)
 	}

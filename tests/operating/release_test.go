@@ -150,12 +150,14 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	}
 	if program != process.Binary() {
 		expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
+		writeDocuments(t, nodes[1], "not available until")
 		restart(nodes[0], program)
 		expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
 		restart(nodes[0], "")
 		expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	}
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
+	writeDocuments(t, nodes[1], "OK")
 	progress()
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()

@@ -30,6 +30,7 @@ var resets = []struct{ before, late, reset, read string }{
 	{"setrange K 20000 old;append K er", "append K !", "del K|del K;append K new", "strlen K"},
 	{"STREAM", "xclaim K g other 0 1-0", "xack K g 1-0|xgroup delconsumer K g c", "xpending K g - + 9"},
 	{"STREAM", "xreadgroup group g c noack streams K >", "xgroup destroy K g|xgroup setid K g 0|del K;xadd K 5 f v", "xinfo groups K"},
+	{`json.set K $ [1,"LONG"]`, "json.numincrby K [0] 1|expire K 9000", "del K|json.del K|json.set K $ 0|json.del K [0]|del K;json.set K $ 0", "json.get K"},
 	{"sadd K a b LONG", "sadd K c|expire K 9000", "srem K a|del K", "sismember K a"},
 	{"rpush K a b LONG", "rpush K c|lset K 1 c", "lpop K|del K", "lpos K a"},
 }

@@ -187,7 +187,7 @@ func (c *Copy) loadRoots() (pending vclock.Elements, obeyed uint64) {
 		c.setEnds(front, back)
 		c.scores.reweigh()
 		pending = h.Elements
-	case len(h.Elements) > pageSize:
+	case len(h.Elements) > pageSize && !isSingle(h.Elements):
 		c.elements.setRoot(0, nil)
 		pending, c.summary = h.Elements, vclock.Summary{}
 	default:
@@ -196,6 +196,12 @@ func (c *Copy) loadRoots() (pending vclock.Elements, obeyed uint64) {
 	s := &c.summary
 	c.elements.weight = weight{c.countBefore(vclock.Type(len(s.Counts))), s.Digest, s.Oldest, s.Removed}
 	return pending, obeyed
+}
+
+// isSingle reports whether there is only one element, which no split could move to a page.
+func isSingle(e vclock.Elements) bool {
+	_, _, rest := e.Cut()
+	return len(rest) == 0
 }
 
 // countBefore returns the number of living elements of lower types than t. There are some only

@@ -1,0 +1,28 @@
+package moving
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvstore/tests/process"
+)
+
+// Documents pass through an export, an import, a log, and DUMP.
+func TestDocumentsMove(t *testing.T) {
+	first, second := process.Single(t), process.Single(t)
+	from, to, dir := dial(t, first.Client), dial(t, second.Client), t.TempDir()
+	from.do("JSON.MSET", "small", "$", `{"b":1.0,"a":[]}`, "large", "$", `["`+strings.Repeat("x", 5<<20)+`"]`)
+	from.do("RESTORE", "restored", far, string(from.do("DUMP", "small").Text), "ABSTTL")
+	file := filepath.Join(dir, "dump.rdb")
+	kvstore(t, "", "export", "--from", first.Client, file).expect(t, 0)
+	log := ""
+	for _, call := range [][]string{{"JSON.ARRAPPEND", "small", "a", "1"}, {"JSON.MSET", "new", "$", "1", "restored", "b", "2"}} {
+		if _, err := from.Do(call...); err != nil {
+			t.Fatal(err)
+		}
+		log += process.Encode(call...)
+	}
+	kvstore(t, "", "import", writeFile(t, file, string(readFile(t, file))+log), "--to", second.Client).expect(t, 0, "json")
+	expectEqual(t, to, from)
+}
