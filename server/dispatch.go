@@ -18,6 +18,9 @@ const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
 // parked one.
 func (s *session) dispatch(args [][]byte) bool {
 	cmd, text := s.server.table.Resolve(nil, args)
+	if s.series != nil && !s.series.takes(cmd, args) {
+		return false
+	}
 	if cmd == nil && s.client.InMulti {
 		cmd = s.server.table.Unpaired(args)
 	}

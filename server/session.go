@@ -30,6 +30,7 @@ type session struct {
 	parser    parser
 	router    router
 	deferrals deferrals
+	series    *series // that gathers; nil outside of pump
 	pipeline  pipeline
 	output    output
 	pushes    pushes
@@ -170,7 +171,7 @@ func (s *session) pump(in []byte) (used int) {
 		if n == 0 {
 			break
 		}
-		s.parser.begin(args, n)
+		s.parser.begin(args, n, used+n < len(in))
 		largest = max(largest, len(args))
 		if len(args) > 0 && !s.dispatch(args) {
 			s.flow.stall()
@@ -180,6 +181,9 @@ func (s *session) pump(in []byte) (used int) {
 			s.endIncoming()
 		}
 		used += n
+	}
+	if s.series != nil {
+		s.startSeries()
 	}
 	s.endPacket()
 	s.parser.dropArgs(largest)

@@ -11,9 +11,10 @@ const maxKeptArgs = 16
 
 // parser cuts a client's input into commands, and knows the current one.
 type parser struct {
-	guard resp.Guard
-	args  [][]byte // of the current command; the next one reuses the storage
-	size  int      // bytes of the current command
+	guard   resp.Guard
+	args    [][]byte // of the current command; the next one reuses the storage
+	size    int      // bytes of the current command
+	hasMore bool     // input follows it
 }
 
 // next returns the first command of in. Its size is 0 if it is partial.
@@ -22,7 +23,9 @@ func (p *parser) next(in []byte) (args [][]byte, size int, err error) {
 }
 
 // begin makes a result of next the current command.
-func (p *parser) begin(args [][]byte, size int) { p.args, p.size = args, size }
+func (p *parser) begin(args [][]byte, size int, hasMore bool) {
+	p.args, p.size, p.hasMore = args, size, hasMore
+}
 
 // isExec reports whether the current command is EXEC, even one with wrong arguments.
 func (p *parser) isExec() bool { return len(p.args) > 0 && bytes.EqualFold(p.args[0], []byte("exec")) }

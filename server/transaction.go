@@ -92,10 +92,14 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.
 	}
 	t := s.server.pools.transaction()
 	t.session, t.cmd, t.multi = s, cmd, multi
-	if !t.findKeys(args) {
+	if s.series == nil && !t.findKeys(args) {
 		t.multi = nil
 		t.free()
 		return false
+	}
+	if s.series != nil || t.exclusive && s.beginsSeries(cmd, args, levels) {
+		s.joinSeries(t, args)
+		return true
 	}
 	if s.countStarted(cmd); cmd.RunsScript() { // it precedes its calls, even if it ends at once
 		s.server.monitors.broadcast(cmd, s.client.DB, s.client.Addr, args)
@@ -206,6 +210,13 @@ func (t *transaction) park(args int, mute bool) {
 
 // Complete implements op.Completer.
 func (t *transaction) Complete(*op.Request) {
+	if t.splitOutput(); t.refs.Add(-1) == 0 {
+		t.session.post(t)
+	}
+}
+
+// splitOutput leaves only the reply in the request, and acts on the rest of the program's output.
+func (t *transaction) splitOutput() {
 	if r := &t.request; r.Err == nil {
 		out := command.SplitOutput(r.Out)
 		out.Messages.Publish(t.session.server.hub)
@@ -216,9 +227,6 @@ func (t *transaction) Complete(*op.Request) {
 		if out.Rest.Number != 0 {
 			r.More = t.session.server.transactor.Rest(out.Rest)
 		}
-	}
-	if t.refs.Add(-1) == 0 {
-		t.session.post(t)
 	}
 }
 

@@ -56,6 +56,10 @@ func (p *Programs) resolve(args [][]byte) *Command {
 
 // Keys implements op.Programs.
 func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, readOnly bool) {
+	if isSeries(args) {
+		p.seriesKeys(args, fn)
+		return true, false
+	}
 	cmd := p.resolve(args)
 	if cmd == nil {
 		return false, false
@@ -79,6 +83,13 @@ func (p *Programs) Keys(args [][]byte, fn func(db uint8, key []byte)) (open, rea
 
 // Run implements op.Programs.
 func (p *Programs) Run(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
+	if isSeries(args) {
+		return p.runSeries(run, levels, args, out)
+	}
+	return p.runCommand(run, levels, args, out)
+}
+
+func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []byte) []byte {
 	cmd := p.resolve(args)
 	if cmd == nil {
 		return new(Tx).appendTrailer(AppendError(out, errUnknownProgram))

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -39,6 +40,7 @@ func TestScripts(t *testing.T) {
 			nodes := process.Cluster(t, size, append(tolerantTimeouts(), "server.loops=4", "script.time_limit=1h")...)
 			t.Run("like Redis", func(t *testing.T) { compareScripts(t, nodes) })
 			t.Run("isolated", func(t *testing.T) { transferByScript(t, nodes) })
+			t.Run("pipeline", func(t *testing.T) { pipelineScripts(t, nodes[0]) })
 			t.Run("own keys", func(t *testing.T) { countOwnKeys(t, nodes[0]) })
 			t.Run("effects", func(t *testing.T) { replicateRandomValue(t, nodes) })
 			t.Run("kill", func(t *testing.T) { killEndlessScript(t, nodes) })
@@ -142,6 +144,29 @@ func transferByScript(t *testing.T, nodes []*process.Node) {
 	process.Dial(t, nodes[0].Client).Expect("GET to", strconv.Itoa(clients*each))
 }
 
+// pipelineScripts sends scripts that share their runs. Those that fail or take long must not affect the others.
+func pipelineScripts(t *testing.T, n *process.Node) {
+	const script = `local n = redis.call("incr", "piped" .. KEYS[1])
+		if ARGV[1] == "40" then return redis.error_reply("OWN error") end
+		if ARGV[1] == "70" then for _ = 1, 1e6 do end end
+		if ARGV[1] == "100" then string.rep("x", 1e9) end
+		return n`
+	c, pipeline := process.Dial(t, n.Client), ""
+	for i := 1; i <= 110; i++ {
+		pipeline += process.Encode("EVAL", script, "1", "k", strconv.Itoa(i))
+	}
+	if err := c.Raw(pipeline + process.Encode("GET", "pipedk")); err != nil {
+		t.Fatal(err)
+	}
+	for i := 1; i <= 110; i++ {
+		want := cmp.Or(map[int]string{40: "-OWN", 100: "-OOM"}[i], strconv.Itoa(i-i/100))
+		if got, _, _ := strings.Cut(c.Next(), " "); got != want {
+			t.Fatalf("script %d: %s, want %s", i, got, want)
+		}
+	}
+	c.ExpectNext("109")
+}
+
 // countOwnKeys checks that DBSIZE knows which keys have existed before writes whose replies a script ignores.
 func countOwnKeys(t *testing.T, n *process.Node) {
 	const script = `redis.call("select", 9) for i = 1, 20 do redis.call("set", i, 1) end return redis.call("dbsize")`
@@ -165,6 +190,9 @@ func killEndlessScript(t *testing.T, nodes []*process.Node) {
 	const script = `redis.call("set", KEYS[1], "script") while true do pcall(function() while true do end end) end`
 	victim := process.Dial(t, nodes[0].Client)
 	for i, n := range nodes {
+		if i == 2 {
+			victim.Expect("QUORUM SET strict", "OK")
+		}
 		if err := victim.Raw(process.Encode("EVAL", script, "1", "endless")); err != nil {
 			t.Fatal(err)
 		}
