@@ -43,6 +43,7 @@ type waiter struct {
 	place *pubsub.Waiter // nil during the first pass
 	timer *time.Timer
 	woken atomic.Bool // another pass is due
+	polls bool        // the timer has asked for this pass or the next
 }
 
 type waiterState uint8
@@ -163,12 +164,26 @@ func (w *waiter) look() bool {
 			if w.guesses() {
 				return w.take()
 			}
+			w.request.Glance = w.glance()
 			op := s.server.table.Length(w.Sorted)
 			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
 		}
 	}
 	w.endPass()
 	return false
+}
+
+// glance says how far a look may trust the local copy. A push that this copy still lacks wakes the first client
+// when it arrives. A poll asks a quorum, in case it never does.
+func (w *waiter) glance() op.Glance {
+	isFirstLook := w.place == nil && w.ahead == 0 // it has to tell a missing quorum
+	switch {
+	case isFirstLook, w.polls:
+		return op.NoGlance
+	case len(w.Keys) > 1: // an earlier key comes first
+		return op.GlanceAtLead
+	}
+	return op.GlanceAlways
 }
 
 // looked takes the length of a key. Once a client waits, errors and other types only make it go on.
@@ -244,7 +259,7 @@ func isPassing(err error) bool {
 // endPass ends a pass in vain.
 func (w *waiter) endPass() {
 	s := w.session
-	w.state = waiterIdle
+	w.state, w.polls = waiterIdle, w.polls && w.woken.Load()
 	if s.input.ended {
 		s.flow.beginClosing()
 		s.blocking.markGone()
@@ -311,6 +326,7 @@ func (p *pollWork) Run() {
 	} else {
 		w.session.blocking.interrupt(waitExpired)
 	}
+	w.polls = true
 	w.woken.Store(true)
 	(*wakeWork)(w).Run()
 }

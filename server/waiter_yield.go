@@ -25,6 +25,7 @@ type yield struct {
 
 	request op.Request
 	reading bool
+	latest  uint64       // see pubsub.Barrier.Latest; 0 before the first look at the key
 	refs    atomic.Int32 // as in call
 }
 
@@ -77,7 +78,7 @@ func (y *yield) proceed() {
 
 func (y *yield) pass() {
 	y.barrier.Close()
-	y.barrier, y.keys = nil, y.keys[:len(y.keys)-1]
+	y.barrier, y.latest, y.keys = nil, 0, y.keys[:len(y.keys)-1]
 }
 
 // read asks for the length of a key, and reports whether the answer is there.
@@ -85,6 +86,12 @@ func (y *yield) read(key pubsub.Awaited) bool {
 	r := &y.request
 	r.Op, r.DB, r.Key = y.session.server.table.Length(key.Sorted), key.DB, []byte(key.Key)
 	r.Args, r.Out, r.Err, y.reading = [][]byte{[]byte(r.Op.Name), r.Key}, r.Out[:0], nil, true
+	// The first look brings the local copy up to date, and the pop wakes the yield when it arrives there.
+	r.Glance = op.GlanceAtLead
+	if y.latest != 0 && time.Until(y.until) > maxYield-yieldPoll {
+		r.Glance = op.GlanceAlways
+	}
+	y.latest = y.barrier.Latest()
 	y.refs.Store(2)
 	y.session.server.cluster.Submit(r)
 	return y.refs.Add(-1) == 0
@@ -93,7 +100,10 @@ func (y *yield) read(key pubsub.Awaited) bool {
 // hasRead takes the length of the present key, and reports whether the yield can proceed at once.
 func (y *yield) hasRead() bool {
 	y.reading = false
-	if length, _ := lengthIn(&y.request); length == 0 {
+	if length, ok := lengthIn(&y.request); length == 0 {
+		if ok {
+			y.barrier.FoundEmpty(y.latest)
+		}
 		y.pass()
 		return true
 	}

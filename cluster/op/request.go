@@ -53,6 +53,9 @@ type Request struct {
 	// Rerun is set on the second attempt of a write; see package retry.
 	Rerun *Rerun
 
+	// Glance lets a read do without its quorum.
+	Glance Glance
+
 	// The coordinator keeps these while it has the request.
 	Effective Levels // Levels, or those that its keys need
 	Submitted int64  // of a write, as the uptime of the node
@@ -76,6 +79,17 @@ func (r *Rerun) Hides() bool { return r != nil && r.After != 0 }
 
 // CanRepeat reports whether a second run of the write leaves what one run does.
 func (r *Request) CanRepeat() bool { return r.Repeats || r.Op.Repeats != nil && r.Op.Repeats(r.Args) }
+
+// Glance says when the local copy alone may answer a read whose reply no client sees. In any case that copy has
+// missed no write so far, and has or gets those under way.
+type Glance uint8
+
+// The glances.
+const (
+	NoGlance     Glance = iota
+	GlanceAtLead        // if this node runs the writes of the key
+	GlanceAlways
+)
 
 // WireName returns the name of an operation as messages carry it.
 func (o *Op) WireName() []byte { return unsafe.Slice(unsafe.StringData(o.Name), len(o.Name)) }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"kvstore/cluster/internal/codec"
 )
@@ -35,6 +36,8 @@ type topic struct {
 	subscriptions []*Subscription // of this node
 	queue         list.List       // of this node's *Waiter, the oldest first
 	barriers      []*Barrier
+
+	lastBarrier, emptyFor atomic.Uint64 // numbers of barriers; see Barrier.FoundEmpty
 }
 
 // interest is what one node says about a topic.

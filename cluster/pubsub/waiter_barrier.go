@@ -72,10 +72,11 @@ func (h *Hub) indexMove(t *topic, added bool) {
 // Barrier is a place behind the present clients of a queue. It delays no later client, and other
 // nodes do not know of it.
 type Barrier struct {
-	hub   *Hub
-	topic *topic
-	since uint64
-	wake  func()
+	hub    *Hub
+	topic  *topic
+	since  uint64
+	wake   func()
+	number uint64 // rises with each barrier of the topic
 }
 
 // NewBarrier returns a barrier that must be closed. wake is called when the key is written or the
@@ -84,16 +85,28 @@ func (h *Hub) NewBarrier(a Awaited, wake func()) *Barrier {
 	q := a.queue()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	b := &Barrier{h, h.topics[waiters][string(q[:])], h.lastSince + 1, wake}
+	b := &Barrier{hub: h, topic: h.topics[waiters][string(q[:])], since: h.lastSince + 1, wake: wake}
 	if b.topic == nil {
 		b.topic = new(topic)
 	}
+	b.number = b.topic.lastBarrier.Add(1)
 	b.topic.barriers = append(b.topic.barriers, b)
 	return b
 }
 
-// Reached reports whether all clients before the barrier have left, except those of silent nodes.
+// Latest comes before a look at the key, and names the barriers that exist by then.
+func (b *Barrier) Latest() uint64 { return b.topic.lastBarrier.Load() }
+
+// FoundEmpty says that a look has found the key empty, which ends the wait at the barriers up to latest. Otherwise
+// the first command to go on could refill the key, and the others would pass one for each pop.
+func (b *Barrier) FoundEmpty(latest uint64) { b.topic.emptyFor.Store(latest) }
+
+// Reached reports whether the key has been empty, or all clients before the barrier have left, except those of
+// silent nodes.
 func (b *Barrier) Reached() bool {
+	if b.number <= b.topic.emptyFor.Load() {
+		return true
+	}
 	b.hub.mu.RLock()
 	defer b.hub.mu.RUnlock()
 	own := b.topic.local

@@ -36,6 +36,9 @@ func (e Elements) Cut() (key, object []byte, rest Elements) {
 			return e[2:mid:mid], e[mid:end:end], e[end:]
 		}
 	}
+	if len(e) == 0 { // as in each new collection, which should not pay for an error
+		return nil, nil, nil
+	}
 	f := fields{rest: e}
 	keySize, objectSize := f.uvarint(), f.uvarint()
 	if key, object = f.take(keySize), f.take(objectSize); f.err != nil {

@@ -162,6 +162,9 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		if alone && c.readHere(v, partition, r, key) {
 			return
 		}
+		if r.Glance != op.NoGlance && c.mayGlance(partition, r.Glance) && c.readHere(v, partition, r, key) {
+			return
+		}
 		asksAll := levels.R == op.All || levels.R == op.EachQuorum
 		if !alone && !asksAll && c.readBySync(v, partition, r, key, &t, timeout) {
 			return

@@ -28,6 +28,15 @@ func (c *Coordinator) readHere(v *quorum.View, partition ring.Partition, r *op.R
 	return true
 }
 
+// mayGlance reports whether the local copy of a partition suffices for a glance.
+func (c *Coordinator) mayGlance(partition ring.Partition, g op.Glance) bool {
+	now := time.Now()
+	c.node.NoticePause(now)
+	_, leads := c.node.Owner.Lead(partition)
+	isCurrent := !c.node.IsUnsettled(partition) && !c.node.ExpectsRefusal(now)
+	return isCurrent && (leads || g == op.GlanceAlways)
+}
+
 // runHere runs a read on the local copy, if memory has it, and leaves the reply in r. at is the time of
 // the read, zero for now.
 func (c *Coordinator) runHere(v *quorum.View, partition ring.Partition, r *op.Request, key replica.Key, args [][]byte, at time.Time) bool {

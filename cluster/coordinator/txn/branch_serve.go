@@ -101,7 +101,7 @@ func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Mes
 // openBranch starts a branch. It returns nil if this node is overloaded.
 func (c *Coordinator) openBranch(v *quorum.View, id branchID, m *wire.Message, lease time.Duration) *served {
 	ctx, stop := context.WithCancel(c.node.Tasks.Context())
-	s := &served{branch: newBranch(c), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
+	s := &served{branch: c.branches.Get().(*branch), id: id, replyTo: m.ID, requests: make(chan branchRequest, 1), stop: stop}
 	levels, _ := c.node.LevelsAndTimeout(nodestate.LevelsOf(m), true)
 	s.begin(v, levels, ring.NodeID(m.Origin), time.Now(), lease)
 	s.prolong = s.claim.Prolong
@@ -134,7 +134,9 @@ func (s *served) close() {
 	s.c.servedMu.Lock()
 	defer s.c.servedMu.Unlock()
 	delete(s.c.served, s.id)
-	s.c.open.Add(-1)
+	if s.c.open.Add(-1); !s.large {
+		s.c.branches.Put(s.branch)
+	}
 }
 
 // serve answers requests until the branch ends.

@@ -29,6 +29,7 @@ type Coordinator struct {
 	pool      sync.Pool // *txn
 	batches   sync.Pool // *writeBatch
 	snapshots sync.Pool // *snapshotRun
+	branches  sync.Pool // *branch, for other nodes
 	guessers  sync.Pool // *guess.Guesser
 
 	journals journals
@@ -46,6 +47,7 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
 	c.batches.New = func() any { return newWriteBatch(c) }
 	c.snapshots.New = func() any { return &snapshotRun{c: c, group: node.Options.Replica.NewGroup()} }
+	c.branches.New = func() any { return newBranch(c) }
 	c.guessers.New = func() any { return guess.New(node, replicas) }
 	c.journals.init()
 	return c

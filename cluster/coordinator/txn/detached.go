@@ -88,6 +88,9 @@ func (d *detached) runAll() (err error) {
 		d.leases.mayBeEndless, d.boldness = true, guessHeld
 		defer func() { d.c.node.Metrics.SpreadScripts.Add(uint64(min(d.awaySteps, 1))) }()
 	}
+	if !open && !d.routed && len(d.tokens) == 1 { // a blocking pop, which has no second key to wait for
+		d.boldness = guessFree
+	}
 	refusals := d.c.node.HeldRefusals()
 	for runs := 1; ; runs++ {
 		v, refusing := d.c.node.View(), len(d.refusing)
