@@ -53,6 +53,8 @@ type Tx interface {
 	Flush(db int, repeatable bool, flush func() error) error
 	// Discard drops all effects of the run. Its reply counts.
 	Discard()
+	// Abort is Discard for a run whose reply tells nothing of its keys. No further run confirms what it has read.
+	Abort()
 	// CommitLast has the soft primary of a key commit only after all other nodes have. A failure then
 	// cannot lose what the run moves out of that key.
 	CommitLast(db uint8, key []byte)

@@ -120,7 +120,8 @@ type scriptHost struct {
 
 // stop discards the transaction.
 func (h *scriptHost) stop(err error) {
-	h.Discard()
+	h.messages = nil
+	h.run.Abort()
 	if errors.Is(err, budget.ErrShort) || errors.Is(err, budget.ErrTooLarge) {
 		h.short = err
 	}

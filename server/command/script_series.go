@@ -67,7 +67,7 @@ func (p *Programs) runSeries(run op.Tx, levels op.Levels, args [][]byte, out []b
 		}
 	}
 	if short.err != nil {
-		run.Discard()
+		run.Abort()
 		return out[:from]
 	}
 	return out
@@ -96,6 +96,8 @@ func (r *shortRun) Detach() error {
 }
 
 func (r *shortRun) Discard() { r.err = errNotShort }
+
+func (r *shortRun) Abort() { r.Discard() }
 
 func (r *shortRun) Flush(int, bool, func() error) error { return r.Detach() }
 

@@ -142,6 +142,7 @@ func (noKeys) Detached() bool                       { return true }
 func (noKeys) Detach() error                        { return nil }
 func (noKeys) Flush(int, bool, func() error) error  { return nil }
 func (noKeys) Discard()                             {}
+func (noKeys) Abort()                               {}
 func (noKeys) CommitLast(uint8, []byte)             {}
 func (noKeys) Redo(op.Step)                         {}
 func (noKeys) AfterCommit(func())                   {}

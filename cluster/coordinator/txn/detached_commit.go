@@ -13,6 +13,9 @@ import (
 
 // commit carries out a plan.
 func (d *detached) commit(plan commitPlan) error {
+	if d.aborted {
+		return nil
+	}
 	if plan == confirmDiscarded {
 		return d.probeAll()
 	}

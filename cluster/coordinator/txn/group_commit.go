@@ -365,6 +365,9 @@ func (m *groupedTxn) Flush(int, bool, func() error) error { return m.Detach() }
 // Discard implements Tx.
 func (m *groupedTxn) Discard() { m.discarded = true }
 
+// Abort implements Tx.
+func (m *groupedTxn) Abort() { m.Discard() }
+
 // Redo implements Tx. The journal needs none, and a script has none.
 func (m *groupedTxn) Redo(op.Step) {}
 

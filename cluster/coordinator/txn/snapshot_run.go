@@ -187,3 +187,6 @@ func (r *snapshotRun) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}
 
 // Context implements Tx.
 func (r *snapshotRun) Context() context.Context { return r.c.node.Tasks.Context() }
+
+// Abort implements Tx.
+func (r *snapshotRun) Abort() { r.Discard() }

@@ -31,6 +31,7 @@ type txn struct {
 	steps     int
 	first     replica.Key // of the first step, if the transaction is not routed
 	discarded bool
+	aborted   bool
 	after     []func()
 	rest      uint64 // the number of the ticket that Continue has returned, or 0
 }
@@ -118,6 +119,7 @@ func (t *txn) commitLocked() error {
 func (t *txn) reset(v *quorum.View, now time.Time, lease time.Duration) {
 	t.dropRest()
 	t.err, t.steps, t.discarded, t.after = nil, 0, false, nil
+	t.aborted = false
 	t.local.begin(v, t.job.To.Levels, t.client(), now, lease)
 	t.local.txn, t.local.sending = t, t.job.Sending
 }
@@ -248,6 +250,9 @@ func (t *txn) Detach() error {
 
 // Discard implements Tx.
 func (t *txn) Discard() { t.discarded = true }
+
+// Abort implements Tx.
+func (t *txn) Abort() { t.discarded, t.aborted = true, true }
 
 // CommitLast implements Tx.
 func (t *txn) CommitLast(db uint8, key []byte) {
