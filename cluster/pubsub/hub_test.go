@@ -198,3 +198,18 @@ func FuzzNotice(f *testing.F) {
 		}
 	})
 }
+
+func TestEmptyKeyPassesOnlyEarlierBarriers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, key := newNetwork(t, 1).hubs[0], Awaited{Key: "q"}
+		if _, err := h.Wait([]Queue{key.queue()}, func() {}); err != nil {
+			t.Fatal(err)
+		}
+		looking, earlier := h.NewBarrier(key, func() {}), h.NewBarrier(key, func() {})
+		latest := looking.Latest()
+		later := h.NewBarrier(key, func() {})
+		if looking.FoundEmpty(latest); !earlier.Reached() || later.Reached() {
+			t.Errorf("reached: the earlier one %v, the later one %v", earlier.Reached(), later.Reached())
+		}
+	})
+}

@@ -57,6 +57,8 @@ const (
 	transferScript = `local a, b = redis.call('get', KEYS[1]) or 0, redis.call('get', KEYS[2]) or 0
 		redis.call('set', KEYS[1], a - ARGV[1]) redis.call('set', KEYS[2], b + ARGV[1])
 		return redis.call('set', '{b}lease', 1, 'nx', 'px', 40)`
+	// payScript makes a payment, whose receipt it has not declared.
+	payScript = `redis.call('decr', KEYS[1]) return redis.call('incr', ARGV[1])`
 	// moveScript moves a job between lists that it has not declared.
 	moveScript = `local job = redis.call('lpop', ARGV[1])
 		if job then redis.call('rpush', ARGV[2], job) redis.call('pexpire', ARGV[2], 3600000) end`
@@ -157,7 +159,13 @@ func (b *bank) drawRequest(c *pipeliner, first int) (commands [][]string) {
 	case 2, 3:
 		b.watching[c.id] = watchedTransfer{from, to, c.conn, first + 2}
 		return [][]string{{"watch", from, to}, {"get", from}, {"get", to}}
-	case 4, 5, 6:
+	case 4: // these run as a series
+		for i := range 1 + first%3 {
+			receipt := fmt.Sprint("receipt", len(b.payments))
+			b.payments, commands = append(b.payments, payment{receipt, first + i}), append(commands, []string{"eval", payScript, "1", "{b}cash", receipt})
+		}
+		return commands
+	case 5, 6:
 		receipt := fmt.Sprint([]string{"{b}receipt", "receipt"}[r.IntN(2)], len(b.payments))
 		b.payments = append(b.payments, payment{receipt, first + 3})
 		return multi([]string{"decr", "{b}cash"}, []string{"incr", receipt})

@@ -10,7 +10,7 @@ import (
 func TestPinned020Branches(t *testing.T) {
 	p := pinned.Open(t)
 	p.Check("methods", []byte{branchCommitHeld, branchReport, branchVote, branchCommitAlone, branchJournal, branchForgetRun})
-	p.Check("trust", []byte{trustAnyCopy, trustLeader})
+	p.Check("trust", []byte{byte(trustAnyCopy), byte(trustLeader)})
 	g := newWriteBatch(newLoneCoordinator(t))
 	for id := range uint64(2) {
 		j := new(writes.Job)
