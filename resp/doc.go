@@ -3,7 +3,7 @@
 // # One request
 //
 // A socket implementation reads a client's input and passes it to the connection's Session. On
-// Linux that is an event loop; with TLS, Options.Portable or another system it is a pair of
+// Linux that is an event loop; with Options.Portable or another system it is a pair of
 // goroutines. The session buffers a partial command and asks its Guard for the next complete one.
 // The guard never reads a byte twice. It rejects malformed commands and those over a limit, with
 // the error texts of Redis.

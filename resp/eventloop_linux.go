@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/resp/listen"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -44,6 +46,8 @@ type eventLoop struct {
 	stopping    bool          // the goroutine shall end after this turn
 	sockets     []socket      // by file descriptor
 	buffer      []byte        // the input of one read
+	plain       []byte        // that input, decrypted
+	encrypted   []byte        // the output of one write
 	clientLimit int           // limit of one read from a client in this turn
 	bytesMoved  int           // bytes moved in this turn: all reads, and writes from buffers of unsent replies
 	dontExtend  int           // number of turns that must not be extended
@@ -209,6 +213,15 @@ func (e *eventLoop) wait() int {
 		panic("resp: epoll_wait: " + err.Error()) // other code has closed the loop's epoll descriptor
 	}
 	return max(n, 0)
+}
+
+// decrypt returns the contents of a read, which last until the next one. t is nil for plain TCP.
+func (e *eventLoop) decrypt(t *listen.TLS, in []byte) (_ []byte, err error) {
+	if t == nil {
+		return in, nil
+	}
+	e.plain, err = t.Decrypt(e.plain[:0], in)
+	return e.plain, err
 }
 
 func (e *eventLoop) socketOf(fd int32) socket {

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"kvstore/resp/listen"
 	"kvstore/storage/pieces"
 )
 
@@ -19,7 +21,9 @@ type loopConn struct {
 	fd            int
 	session       Session
 	local, remote net.Addr
-	probing       sync.Mutex // held by Probe, and while closed is set: the descriptor's number is reused afterwards
+	probing       sync.Mutex  // held by Probe, and while closed is set: the descriptor's number is reused afterwards
+	tls           *listen.TLS // nil for plain TCP
+	records       []byte      // encrypted replies that the socket did not accept; they precede unsent
 
 	unsent        []byte // replies that the socket did not accept at once; unsent[:sent] has been sent since
 	sent          int
@@ -44,11 +48,14 @@ func (c *loopConn) descriptor() int { return c.fd }
 func (c *loopConn) open() {
 	c.epollMask = unix.EPOLLIN
 	c.session = c.loop.events.Open(c)
+	if c.tls != nil {
+		c.receive(nil) // what has arrived with the handshake
+	}
 }
 
 func (c *loopConn) LocalAddr() net.Addr     { return c.local }
 func (c *loopConn) RemoteAddr() net.Addr    { return c.remote }
-func (c *loopConn) Pending() int            { return len(c.unsent) - c.sent }
+func (c *loopConn) Pending() int            { return len(c.records) + len(c.unsent) - c.sent }
 func (c *loopConn) Post(w Work)             { c.loop.post(w) }
 func (c *loopConn) PostIn(b *Batch, w Work) { c.loop.postIn(b, w) }
 func (c *loopConn) Abort()                  { c.loop.post((*abortConn)(c)) }
@@ -115,19 +122,36 @@ func (c *loopConn) read() {
 	switch {
 	case n > 0:
 		c.loop.bytesMoved += n
-		c.session.Receive(c.loop.buffer[:n])
-		c.Touch()
+		c.receive(c.loop.buffer[:n])
 	case err == unix.EAGAIN || err == unix.EINTR:
 	case err != nil:
 		c.end(os.NewSyscallError("read", err))
 	default:
-		// The client may have closed only its half of the connection and still read replies.
-		c.inputClosed = true
-		c.updateEpollMask()
-		c.startTimeout()
-		c.session.Ended()
+		c.endInput()
+	}
+}
+
+// receive passes input to the session. No complete record stays behind, because epoll would not report it.
+func (c *loopConn) receive(in []byte) {
+	in, err := c.loop.decrypt(c.tls, in)
+	if len(in) > 0 {
+		c.session.Receive(in)
 		c.Touch()
 	}
+	if err == io.EOF {
+		c.endInput()
+	} else if err != nil {
+		c.end(err)
+	}
+}
+
+// endInput notes the end of the input. The client may have closed only its half and still read replies.
+func (c *loopConn) endInput() {
+	c.inputClosed = true
+	c.updateEpollMask()
+	c.startTimeout()
+	c.session.Ended()
+	c.Touch()
 }
 
 // updateEpollMask updates the events that epoll reports.
@@ -167,14 +191,14 @@ func (c *loopConn) send(b []byte, mayKeep bool) {
 		if c.inputClosed { // a reply counts as progress
 			c.lastProgress = time.Now()
 		}
-		if b = b[c.write(b):]; len(b) == 0 || c.writeErr != nil {
+		if b = b[c.write(b):]; len(b)+len(c.records) == 0 || c.writeErr != nil {
 			return
 		}
 		if c.closing || c.inputClosed {
 			c.startTimeout()
 		}
 	}
-	if mayKeep && c.Pending() == 0 {
+	if mayKeep && c.sent == len(c.unsent) {
 		c.unsent, c.sent, c.adopted = b, 0, true
 	} else {
 		c.unsent = pieces.Append(c.unsent, b)
@@ -182,8 +206,28 @@ func (c *loopConn) send(b []byte, mayKeep bool) {
 	c.updateEpollMask()
 }
 
-// write writes b without blocking and returns how many bytes the socket accepted.
+// maxEncrypted bounds what is encrypted before the socket has accepted it.
+const maxEncrypted = 64 << 10
+
+// write writes b without blocking and returns how many bytes it has taken.
 func (c *loopConn) write(b []byte) (taken int) {
+	if c.tls == nil {
+		return c.writeSocket(b)
+	}
+	if c.records = c.records[c.writeSocket(c.records):]; len(c.records) == 0 {
+		c.records = nil
+	}
+	for e := c.loop; taken < len(b) && len(c.records) == 0 && c.writeErr == nil; {
+		piece := b[taken:min(len(b), taken+maxEncrypted)]
+		taken += len(piece)
+		e.encrypted, c.writeErr = c.tls.Encrypt(e.encrypted[:0], piece)
+		c.records = bytes.Clone(e.encrypted[c.writeSocket(e.encrypted):])
+	}
+	return taken
+}
+
+// writeSocket returns how many bytes the socket accepted.
+func (c *loopConn) writeSocket(b []byte) (taken int) {
 	for taken < len(b) {
 		n, err := writeNow(c.fd, b[taken:])
 		switch {
@@ -302,8 +346,11 @@ func (c *loopConn) end(err error) {
 	c.probing.Lock()
 	c.closed = true
 	c.probing.Unlock()
+	if c.tls != nil && c.Pending() == 0 {
+		c.writeSocket(c.tls.Goodbye())
+	}
 	c.loop.closeFD(c.fd)
-	c.unsent = nil
+	c.unsent, c.records = nil, nil
 	c.sent = 0
 	c.session.Closed(err)
 }

@@ -1,6 +1,8 @@
 package resp
 
 import (
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvstore/resp/listen"
 )
 
 // Loops is a set of event loops that several owners share. They serve the connections that Listen
@@ -63,6 +67,9 @@ func (l *Loops) pick() *eventLoop { return l.all[l.next.Add(1)%uint32(len(l.all)
 // call it while it also serves clients: then Events.EndTurn ends the batch.
 func (l *Loops) Watch(nc net.Conn, s Stream) error {
 	c := &streamConn{loop: l.pick(), stream: s}
+	if c.tls, _ = nc.(*listen.TLS); c.tls != nil {
+		nc = c.tls.Detach()
+	}
 	var err error
 	if c.fd, err = descriptorOf(nc); err != nil {
 		return err
@@ -76,10 +83,15 @@ type loopEngine struct {
 	events    Events
 	linger    time.Duration // Options.Linger
 	ownsLoops bool          // the engine started the loops and closes them
+
+	tlsConfig  *tls.Config // nil for plain TCP
+	handshakes sync.WaitGroup
+	open       context.Context // ends the handshakes
+	cancel     context.CancelFunc
 }
 
 func newEngine(o Options, events Events) (engine, error) {
-	l := &loopEngine{Loops: o.EventLoops, events: events, linger: o.Linger}
+	l := &loopEngine{Loops: o.EventLoops, events: events, linger: o.Linger, tlsConfig: o.TLS}
 	if l.Loops == nil {
 		var err error
 		if l.Loops, err = NewLoops(o.Loops); err != nil {
@@ -87,6 +99,7 @@ func newEngine(o Options, events Events) (engine, error) {
 		}
 		l.ownsLoops = true
 	}
+	l.open, l.cancel = context.WithCancel(context.Background())
 	l.each(func(e *eventLoop) { e.events, e.linger = l.events, l.linger })
 	return l, nil
 }
@@ -115,7 +128,22 @@ func (w *loopCall) Run() {
 }
 
 func (l *loopEngine) adopt(nc net.Conn) error {
-	c := &loopConn{loop: l.pick(), local: nc.LocalAddr(), remote: nc.RemoteAddr()}
+	if l.tlsConfig == nil || nc.LocalAddr().Network() == "unix" {
+		return l.serve(nc, nil)
+	}
+	l.handshakes.Go(func() {
+		t := listen.NewTLS(tls.Server, nc, l.tlsConfig)
+		nc.SetDeadline(time.Now().Add(handshakeTimeout))
+		if t.HandshakeContext(l.open) != nil || l.serve(t.Detach(), t) != nil {
+			nc.Close()
+		}
+	})
+	return nil
+}
+
+// serve passes a connection to a loop.
+func (l *loopEngine) serve(nc net.Conn, t *listen.TLS) error {
+	c := &loopConn{loop: l.pick(), tls: t, local: nc.LocalAddr(), remote: nc.RemoteAddr()}
 	var err error
 	if c.fd, err = descriptorOf(nc); err != nil {
 		return err
@@ -124,6 +152,8 @@ func (l *loopEngine) adopt(nc net.Conn) error {
 }
 
 func (l *loopEngine) close() error {
+	l.cancel()
+	l.handshakes.Wait()
 	if l.ownsLoops {
 		l.Close()
 		return nil

@@ -14,8 +14,8 @@ import (
 )
 
 // portable runs connections on package net, with two goroutines each. One goroutine reads; the
-// other writes and runs posted work. It serves TLS connections, and all connections where event
-// loops do not exist. Each connection has a turn of its own.
+// other writes and runs posted work. It serves all connections where event loops do not exist.
+// Each connection has a turn of its own.
 type portable struct {
 	events    Events
 	tlsConfig *tls.Config

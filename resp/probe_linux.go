@@ -15,5 +15,7 @@ func (c *loopConn) Probe() Peer {
 	if c.closed {
 		return Peer{Closed: true}
 	}
-	return probe(c.fd)
+	p := probe(c.fd)
+	p.Opaque = p.Opaque || c.tls != nil
+	return p
 }

@@ -148,7 +148,7 @@ func Listen(o Options, events Events) (*Sockets, error) {
 		o.Linger = defaultLinger
 	}
 	s := &Sockets{listener: listener, events: events, logger: o.Logger, accepted: make(chan struct{})}
-	if o.TLS != nil || o.Portable {
+	if o.Portable {
 		s.engine = newPortable(o, events)
 	} else if s.engine, err = newEngine(o, events); err != nil {
 		listener.Close()

@@ -176,7 +176,7 @@ func contractWithin(t *testing.T, linger time.Duration, test func(t *testing.T, 
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := newEcho()
-			e.watches = !o.Portable && o.TLS == nil && runtime.GOOS == "linux"
+			e.watches = !o.Portable && runtime.GOOS == "linux"
 			o.Addr, o.Linger = "127.0.0.1:0", linger
 			s, err := Listen(o, e)
 			if err != nil {

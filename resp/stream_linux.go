@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"kvstore/resp/listen"
 )
 
 // streamConn is a connection on an event loop whose input goes to a Stream.
@@ -12,6 +14,7 @@ type streamConn struct {
 	loop   *eventLoop
 	fd     int
 	stream Stream
+	tls    *listen.TLS // nil for plain TCP
 	closed bool
 }
 
@@ -19,6 +22,17 @@ func (c *streamConn) descriptor() int { return c.fd }
 
 func (c *streamConn) open() {
 	c.handleResult(c.stream.Open(c))
+	if c.tls != nil && !c.closed {
+		c.receive(nil) // what has arrived with the handshake
+	}
+}
+
+func (c *streamConn) receive(in []byte) {
+	in, err := c.loop.decrypt(c.tls, in)
+	if len(in) > 0 {
+		c.handleResult(c.stream.Receive(in))
+	}
+	c.handleResult(false, err)
 }
 
 // handleResult handles the result of Stream.Open and Stream.Receive.
@@ -36,7 +50,7 @@ func (c *streamConn) ready(uint32) {
 	switch {
 	case n > 0:
 		c.loop.bytesMoved += n
-		c.handleResult(c.stream.Receive(c.loop.buffer[:n]))
+		c.receive(c.loop.buffer[:n])
 	case err == unix.EAGAIN || err == unix.EINTR:
 	case err != nil:
 		c.end(os.NewSyscallError("read", err))
@@ -45,7 +59,12 @@ func (c *streamConn) ready(uint32) {
 	}
 }
 
-func (c *streamConn) Send(b []byte) error {
+func (c *streamConn) Send(b []byte) (err error) {
+	if c.tls != nil {
+		if b, err = c.tls.Encrypt(nil, b); err != nil {
+			return err
+		}
+	}
 	for len(b) > 0 && !c.closed {
 		n, err := writeNow(c.fd, b)
 		switch {

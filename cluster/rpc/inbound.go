@@ -167,7 +167,7 @@ func (t *Transport) serveInbound(conn net.Conn) error {
 	if p := (*t.peers.Load())[in.id]; p != nil {
 		p.wakeUp() // a peer that dials this node is running
 	}
-	if t.o.Loops != nil && t.o.TLS == nil {
+	if t.o.Loops != nil {
 		err = t.watch(in)
 	} else {
 		err = t.readMessages(in, nil)

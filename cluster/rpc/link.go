@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/rpc/wire"
+	"kvstore/resp/listen"
 	"kvstore/storage/budget"
 )
 
@@ -35,7 +36,8 @@ const (
 // on work.
 type link struct {
 	conn        net.Conn
-	raw         syscall.RawConn // nil if non-blocking writes are impossible (TLS)
+	raw         syscall.RawConn // nil if non-blocking writes are impossible
+	tls         *listen.TLS     // nil for plain TCP
 	beforeFlush func() error
 	maxBytes    int
 	maxMessages int
@@ -61,10 +63,12 @@ type link struct {
 	lost            error
 
 	// The owner uses the fields below.
-	out    wire.Builder
-	rest   []byte // the part of out that is not written yet
-	try    func(fd uintptr) bool
-	tryErr error
+	out     wire.Builder
+	rest    []byte // the part of out that is not written yet
+	plain   []byte // with TLS: the part of out that is not encrypted yet; rest is then in records
+	records []byte
+	try     func(fd uintptr) bool
+	tryErr  error
 }
 
 func newLink(conn net.Conn, o *Options) *link {
@@ -73,7 +77,10 @@ func newLink(conn net.Conn, o *Options) *link {
 		work: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	l.try = l.tryWrite
-	if c, ok := conn.(syscall.Conn); ok && canTryWrite {
+	if l.tls, _ = conn.(*listen.TLS); l.tls != nil {
+		l.conn = l.tls.Detach()
+	}
+	if c, ok := l.conn.(syscall.Conn); ok && canTryWrite {
 		if raw, err := c.SyscallConn(); err == nil {
 			l.raw = raw
 		}
@@ -172,7 +179,7 @@ func (l *link) release() bool {
 // meanwhile. The caller then owns those messages, and must call BeforeFlush again before it writes
 // them.
 func (l *link) flush() bool {
-	l.rest = l.out.Seal()
+	l.seal()
 	if l.raw != nil {
 		if err := l.raw.Write(l.try); err != nil {
 			l.tryErr = err
@@ -181,12 +188,33 @@ func (l *link) flush() bool {
 			l.fail(fmt.Errorf("write: %w", l.tryErr))
 			return false
 		}
-		if len(l.rest) == 0 {
+		if !l.hasRest() {
 			return l.release()
 		}
 	}
 	l.handOver()
 	return false
+}
+
+// seal makes the claimed messages the rest.
+func (l *link) seal() {
+	if l.rest = l.out.Seal(); l.tls != nil {
+		l.rest, l.plain = nil, l.rest
+		l.hasRest()
+	}
+}
+
+// hasRest reports whether there is more to write. It encrypts the next chunk when that is due.
+func (l *link) hasRest() bool {
+	if len(l.rest) == 0 && len(l.plain) > 0 {
+		n := min(len(l.plain), writeChunk)
+		var err error
+		if l.records, err = l.tls.Encrypt(l.records[:0], l.plain[:n]); err != nil {
+			l.fail(fmt.Errorf("encrypt: %w", err))
+		}
+		l.rest, l.plain = l.records, l.plain[n:]
+	}
+	return len(l.rest) > 0
 }
 
 // handOver passes the ownership to the writer goroutine. The part of out that is not in rest has
@@ -210,7 +238,7 @@ func (l *link) writer() {
 					l.fail(fmt.Errorf("commit before sending: %w", err))
 					return
 				}
-				l.rest = l.out.Seal()
+				l.seal()
 			}
 			if err := l.writeRest(); err != nil {
 				l.fail(fmt.Errorf("write: %w", err))
@@ -225,7 +253,7 @@ func (l *link) writer() {
 
 // writeRest writes everything with blocking writes, and records the progress.
 func (l *link) writeRest() error {
-	for len(l.rest) > 0 {
+	for l.hasRest() {
 		n, err := l.conn.Write(l.rest[:min(len(l.rest), writeChunk)])
 		if err != nil {
 			return err

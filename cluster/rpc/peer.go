@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/resp/listen"
 )
 
 // peer is a node to which the transport keeps connections. For each class a goroutine dials, serves
@@ -148,7 +149,7 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 		if c.ServerName == "" {
 			c.ServerName, _, _ = net.SplitHostPort(addr) // the address was dialed, so it splits
 		}
-		conn = tls.Client(conn, c)
+		conn = listen.NewTLS(tls.Client, conn, c)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	r := wire.NewReader(conn, handshakePacketLimit, handshakePacketLimit)

@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"syscall"
 	"time"
+
+	"kvstore/resp/listen"
 )
 
 // Plain lets a node with TLS meet peers with which TLS fails. Any goroutine may call its methods.
@@ -29,7 +32,7 @@ func (t *Transport) allowsPlain() bool {
 
 // greetWithTLS makes the handshake of TLS, if a dialed connection has it.
 func greetWithTLS(conn net.Conn) error {
-	if secure, ok := conn.(*tls.Conn); ok {
+	if secure, ok := conn.(*listen.TLS); ok {
 		if err := secure.Handshake(); err != nil {
 			return fmt.Errorf("%w: %w", errTLS, err)
 		}
@@ -60,7 +63,7 @@ func (t *Transport) secure(conn net.Conn) (_ net.Conn, isException bool, _ error
 			return conn, true, nil
 		}
 	}
-	return tls.Server(conn, t.o.TLS()), false, nil
+	return listen.NewTLS(tls.Server, conn, t.o.TLS()), false, nil
 }
 
 // peekedConn is a connection whose first bytes are in a buffer.
@@ -70,6 +73,11 @@ type peekedConn struct {
 }
 
 func (c peekedConn) Read(b []byte) (int, error) { return c.r.Read(b) }
+
+// SyscallConn gives a loop the socket. The handshake has emptied the buffer by then.
+func (c peekedConn) SyscallConn() (syscall.RawConn, error) {
+	return c.Conn.(syscall.Conn).SyscallConn()
+}
 
 // countedConn is a dialed connection that Plain counts.
 type countedConn struct {
