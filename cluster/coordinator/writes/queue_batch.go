@@ -1,6 +1,7 @@
 package writes
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,11 +22,12 @@ type batcher struct {
 	mu  sync.Mutex
 	due []ring.Token // guarded by mu: their queues wait for the end of a turn
 
-	// run is held while queues run, so a turn ends only after all writes that were batched before.
-	// A client could otherwise pop a job, and miss the data that its producer had sent before it.
-	run     sync.Mutex
-	running []ring.Token // guarded by run
-	again   atomic.Bool  // a goroutine could not get run, so its holder has to look at due once more
+	// The queues of different keys run at the same time, but a turn ends only after all writes that were batched
+	// before. A client could otherwise pop a job, and miss the data that its producer had sent before it.
+	begun   uint64    // guarded by mu: counts the tokens that were taken from due
+	running []uint64  // guarded by mu: the numbers of those that have not ended, ascending
+	again   bool      // guarded by mu: a turn has left due to the goroutines that run queues
+	ended   sync.Cond // on mu
 }
 
 const (
@@ -88,11 +90,15 @@ func (c *Coordinator) runAfterDelay(t ring.Token) {
 // RunBatches runs the writes that wait for the end of the turn, and waits for those that other goroutines
 // run. It has to be called before the commit of a turn with replies, and never from a Completer.
 func (c *Coordinator) RunBatches() {
-	if g := &c.batcher; g.open.Load() != 0 {
-		g.run.Lock()
-		if c.runDue(); g.again.Load() {
-			c.TryRunBatches()
-		}
+	g := &c.batcher
+	if g.open.Load() == 0 {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c.runDue()
+	for last := g.begun; len(g.running) > 0 && g.running[0] <= last; {
+		g.ended.Wait()
 	}
 }
 
@@ -103,24 +109,31 @@ func (c *Coordinator) TryRunBatches() (ran bool) {
 	if g.open.Load() == 0 {
 		return false
 	}
-	for g.again.Store(true); g.again.Load() && g.run.TryLock(); ran = true {
-		c.runDue()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.again = len(g.running) > 0; g.again {
+		return false
 	}
-	return ran
+	c.runDue()
+	return true
 }
 
-// runDue runs the queues that are due. The caller holds batcher.run; runDue unlocks it.
+// runDue runs the queues that are due, unless other goroutines take them first. The caller holds batcher.mu,
+// which is unlocked while a queue runs.
 func (c *Coordinator) runDue() {
 	g := &c.batcher
-	defer g.run.Unlock()
-	g.again.Store(false)
-	g.mu.Lock()
-	g.due, g.running = g.running[:0], g.due
-	g.mu.Unlock()
-	for _, t := range g.running {
+	for last := g.begun + uint64(len(g.due)); g.begun < last; {
+		t, n := g.due[0], g.begun+1
+		g.due, g.begun, g.running = slices.Delete(g.due, 0, 1), n, append(g.running, n)
+		g.mu.Unlock()
 		c.endTurnOf(t)
+		g.mu.Lock()
+		g.running = slices.DeleteFunc(g.running, func(m uint64) bool { return m == n })
+		g.open.Add(-1)
+		if g.ended.Broadcast(); g.again {
+			g.again, last = false, g.begun+uint64(len(g.due))
+		}
 	}
-	g.open.Add(-int32(len(g.running)))
 }
 
 // joinBatch adds a write that has just arrived to the queue of its key, if the key is hot. After true, another
@@ -135,7 +148,9 @@ func (c *Coordinator) joinBatch(j *Job) bool {
 	}
 	c.node.Options.Replica.Unparked(t, func() { length = c.awaitTurn(j) })
 	if length >= MaxBatch {
-		c.TryRunBatches()
+		c.batcher.mu.Lock()
+		defer c.batcher.mu.Unlock()
+		c.runDue()
 	}
 	return length > 0
 }
