@@ -21,9 +21,10 @@ import (
 // accepts with Options.EventLoops, and those passed to Watch. One turn, and so one commit, covers
 // all of them.
 type Loops struct {
-	all  []*eventLoop
-	next atomic.Uint32 // counts connections, to spread them round-robin
-	wg   sync.WaitGroup
+	all    []*eventLoop
+	next   atomic.Uint32 // counts connections, to spread them round-robin
+	helper atomic.Uint32 // the same for the loops that Share asks
+	wg     sync.WaitGroup
 }
 
 // NewLoops starts n event loops, or one per two processors if n is 0. On systems without event

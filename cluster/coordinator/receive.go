@@ -61,6 +61,22 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 	}
 }
 
+// Strand says which messages of a node Receive needs in their order; see rpc.Sorter. Objects need it within their
+// partition. Writes keep it among themselves, because a client sends the data of a job before the job. All the
+// rest keeps its place, as Sync needs.
+func (c *Coordinator) Strand(m *wire.Message) (strand uint64, ok bool) {
+	switch v := c.node.View(); {
+	case v == nil, m.Epoch != v.Epoch, m.Status != wire.OK:
+	case m.Kind.Replicates():
+		return uint64(v.Ring.PartitionOf(m.Token)), true
+	case m.Kind == wire.ReplicateAck:
+		return m.ID, true
+	case m.Kind == wire.Write:
+		return 0, true
+	}
+	return 0, false
+}
+
 // turnedAwayBy notes why a node has answered WrongEpoch: it may have a newer ring, or be about to stop.
 func (c *Coordinator) turnedAwayBy(from ring.NodeID, m *wire.Message) {
 	if v := c.node.View(); v != nil && m.Epoch > v.Epoch {

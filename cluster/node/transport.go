@@ -39,6 +39,14 @@ func (e events) Prefetch(tokens, ids []uint64) {
 	}
 }
 
+// Strand implements rpc.Sorter.
+func (e events) Strand(m *wire.Message) (strand uint64, ok bool) {
+	if !e.n.wired.isOpen.Load() {
+		return 0, false
+	}
+	return e.n.coord.Strand(m)
+}
+
 // EndBatch implements rpc.Handler.
 func (e events) EndBatch() { e.n.EndTurn() }
 

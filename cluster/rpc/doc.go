@@ -48,7 +48,8 @@
 //
 // With loops, a large message, which has its own packet, is handled by a separate goroutine, and
 // others may overtake it. A handler that implements Prefetcher gets the tokens of the next few
-// messages before the first of them.
+// messages before the first of them. One that implements Sorter gets those of a long packet on several
+// loops.
 //
 // # Bounds
 //

@@ -272,7 +272,12 @@ func certificate(t *testing.T) *tls.Config {
 
 func TestContractOverTLS(t *testing.T) {
 	config := certificate(t)
-	rpctest.Run(t, maker(func(o *rpc.Options) { o.TLS = func() *tls.Config { return config } }))
+	forms(t, func(t *testing.T, with func(*rpc.Options)) {
+		rpctest.Run(t, maker(func(o *rpc.Options) {
+			with(o)
+			o.TLS = func() *tls.Config { return config }
+		}))
+	})
 }
 
 // TestAdmitRefuses makes node 2 refuse the life of node 1, although it knows the secret. Node 1

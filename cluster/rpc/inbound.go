@@ -25,11 +25,12 @@ const (
 
 // inbound is an accepted and authenticated connection of a peer or a caller.
 type inbound struct {
-	id     ring.NodeID
-	role   uint8
-	conn   net.Conn
-	reader *wire.Reader
-	reads  atomic.Uint64 // number of reads with data
+	id      ring.NodeID
+	role    uint8
+	conn    net.Conn
+	reader  *wire.Reader
+	strands strands
+	reads   atomic.Uint64 // number of reads with data
 	// arriving is the time of the last data of an incomplete large packet, in nanoseconds of
 	// monotonic; else 0.
 	arriving atomic.Int64
@@ -283,22 +284,33 @@ func (t *Transport) receiveBatch(in *inbound, b *batch, allowed func(wire.Kind) 
 		if len(messages) > largePacket && in.loop != nil && t.receiveLarge(in, messages) {
 			continue
 		}
-		for len(messages) > 0 {
-			count, rest, damage := b.decode(messages)
-			messages = rest
-			t.prefetch(b, count)
-			for i := range count {
-				got, err := t.receive(in, &b.messages[i], allowed)
-				if err != nil {
-					return n, err
-				}
-				n += got
-			}
-			if damage != nil {
-				return n, damage
-			}
+		var got int
+		if count := t.strandsFor(in, messages); count > 1 {
+			got, err = t.receiveInStrands(in, messages, count)
+		} else {
+			got, err = t.receiveMessages(in, b, messages, allowed)
+		}
+		if n += got; err != nil {
+			return n, err
 		}
 	}
+}
+
+// receiveMessages handles the messages of a packet in their order.
+func (t *Transport) receiveMessages(in *inbound, b *batch, messages []byte, allowed func(wire.Kind) bool) (n int, damage error) {
+	for len(messages) > 0 && damage == nil {
+		var count int
+		count, messages, damage = b.decode(messages)
+		t.prefetch(b, count)
+		for i := range count {
+			got, err := t.receive(in, &b.messages[i], allowed)
+			if err != nil {
+				return n, err
+			}
+			n += got
+		}
+	}
+	return n, damage
 }
 
 // receive handles one message, and returns 1 if the handler got it.

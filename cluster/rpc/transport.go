@@ -23,6 +23,8 @@ type Transport struct {
 	log        zerolog.Logger
 	listener   net.Listener
 	prefetcher Prefetcher      // the handler, if it implements Prefetcher
+	sorter     Sorter          // likewise
+	sharer     Sharer          // the loops, if they implement Sharer
 	ctx        context.Context // ends with Close; parent of all contexts of the transport
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
@@ -65,6 +67,8 @@ func New(o Options) (*Transport, error) {
 	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.prefetcher, _ = o.Handler.(Prefetcher)
+	t.sorter, _ = o.Handler.(Sorter)
+	t.sharer, _ = o.Loops.(Sharer)
 	t.peers.Store(new(map[ring.NodeID]*peer))
 	t.links.Store(new([]*link))
 	t.stateChanges.wake = make(chan struct{}, 1)

@@ -7,12 +7,12 @@ import (
 	"kvstore/resp"
 )
 
-// peerLoops adapts the front end's event loops to cluster.Loops.
-type peerLoops struct{ loops *resp.Loops }
+// peerLoops adapts the front end's event loops to cluster.Loops. They are an rpc.Sharer too.
+type peerLoops struct{ *resp.Loops }
 
 // Watch implements cluster.Loops.
 func (l peerLoops) Watch(conn net.Conn, s cluster.Stream) error {
-	return l.loops.Watch(conn, peerStream{s})
+	return l.Loops.Watch(conn, peerStream{s})
 }
 
 // peerStream adapts a cluster.Stream to resp.Stream.
