@@ -37,6 +37,8 @@ func (w *World) awaitPreferred() bool {
 	if w.c.Preferred == nil {
 		return true
 	}
+	defer func(commands int) { w.c.OnChange = commands }(w.c.OnChange)
+	w.c.OnChange = 0 // the run has not begun
 	done := false
 	w.operate(w.machines[0], fmt.Sprint("prefer ", w.c.Preferred), w.preferring(w.c.Preferred), func(err error) {
 		if done = true; err != nil {
