@@ -160,6 +160,7 @@ func TestEndpoints(t *testing.T) {
 		{"GET", "/v1/nodes", "", 200, `"heartbeat": "1970-01-01T00:00:01Z"`},
 		{"GET", "/v1/ring", "", 200, `"last_slot": 4095`},
 		{"GET", "/debug/pprof/", "", 200, "goroutine"},
+		{"GET", "/debug/pprof/mutex?debug=1", "", 200, "sampling period=100"},
 		{"GET", "/v2", "", 404, ""},
 		{"DELETE", "/v1/nodes", "", 405, ""},
 		{"POST", "/v1/nodes", "{", 400, "read the node list"},

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -165,6 +166,7 @@ func routes(o Options) http.Handler {
 	if o.Archiver != nil {
 		archiveRoute(mux, o.Archiver)
 	}
+	runtime.SetMutexProfileFraction(mutexSample)
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 	mux.HandleFunc("GET /debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -221,3 +223,6 @@ func reply(w http.ResponseWriter, status int, body any) {
 	w.WriteHeader(status)
 	_, _ = w.Write(append(text, '\n'))
 }
+
+// mutexSample says of how many waits for a mutex the profile has one. A lock that is free costs nothing.
+const mutexSample = 100
