@@ -35,6 +35,8 @@ type comparison struct {
 	part       string
 	workload   workload
 	operations int // in each run
+	clients    int
+	elements   string // of its collection after the last run, if it has one
 	targets    []string
 	runs       [][]measurement // by target and round
 }
@@ -63,7 +65,7 @@ func (b *bench) partOf(ctx context.Context, name string, start topology, stages 
 	if len(b.comparisons) == before {
 		return nil
 	}
-	fmt.Fprintf(b.out, "\n%s: %d B values, %d clients, %d keys, %d rounds\n\n", name, valueSize, clients, b.keys, b.rounds)
+	fmt.Fprintf(b.out, "\n%s: %d B values, %d clients, %d keys, %d rounds\n\n", name, valueSize, b.comparisons[before].clients, b.keys, b.rounds)
 	return writeTable(b.out, b.comparisons[before:])
 }
 
@@ -122,7 +124,7 @@ func (b *bench) compare(ctx context.Context, part string, targets []target, w wo
 	if err != nil {
 		return err
 	}
-	c := &comparison{part: part, workload: w, operations: count, runs: make([][]measurement, len(targets))}
+	c := &comparison{part: part, workload: w, operations: count, clients: targets[0].connections(), runs: make([][]measurement, len(targets))}
 	for _, t := range targets {
 		c.targets = append(c.targets, t.name)
 	}
@@ -137,8 +139,8 @@ func (b *bench) compare(ctx context.Context, part string, targets []target, w wo
 			c.runs[i] = append(c.runs[i], m)
 		}
 	}
-	if b.profiles == "" {
-		return nil
+	if err := c.noteLength(targets[len(targets)-1]); err != nil || b.profiles == "" {
+		return err
 	}
 	for i, t := range targets {
 		if err := b.profile(ctx, part, t, w, c.runs[i][b.rounds-1][opsPerSecond]); err != nil {

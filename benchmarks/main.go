@@ -35,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "one, three, strict, programs, jobs, json, hot, pipeline, suite, steady, memory, overload, scale"
+const allParts = "one, three, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, memory, overload, scale"
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -137,11 +137,11 @@ func (o options) parts() []string {
 	case o.publish:
 		return []string{"results"}
 	case o.memory:
-		return []string{"one", "three", "programs", "jobs", "json", "suite", "memory"}
+		return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "fsync", "suite", "memory"}
 	case o.against != "":
 		return []string{"one", "three"}
 	}
-	return []string{"one", "three", "programs", "jobs", "json", "suite"}
+	return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "fsync", "suite"}
 }
 
 func run(ctx context.Context, args []string, out, progress io.Writer) error {
@@ -184,6 +184,8 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.partOf(ctx, "job queue", b.startPrimaries, []stage{{workloads: []workload{{"jobs", 1}, {"jobs, hash tag", 1}}}})
 		case part == "json":
 			err = b.partOf(ctx, "json", b.startWithJSON, documentStages())
+		case part == "loops", part == "tls", part == "client", part == "fsync":
+			err = b.setups(ctx, part)
 		case part == "hot":
 			err = b.hotKeys(ctx)
 		case part == "strict":

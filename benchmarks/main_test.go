@@ -16,13 +16,13 @@ func TestParse(t *testing.T) {
 		parts  string
 		err    string
 	}{
-		{"", 5, "one three programs suite", ""},
-		{"-short", 2, "one three programs suite", ""},
-		{"-short -rounds 4", 4, "one three programs suite", ""},
-		{"-memory", 5, "one three programs suite memory", ""},
+		{"", 5, "one three programs jobs json loops tls client fsync suite", ""},
+		{"-short", 2, "one three programs jobs json loops tls client fsync suite", ""},
+		{"-short -rounds 4", 4, "one three programs jobs json loops tls client fsync suite", ""},
+		{"-memory", 5, "one three programs jobs json loops tls client fsync suite memory", ""},
 		{"-only memory", 5, "memory", ""},
 		{"-only three -memory", 5, "three", ""},
-		{"-only two", 0, "", `-only = "two": allowed are one, three, strict, programs, hot, pipeline, suite, steady, memory, overload, scale`},
+		{"-only two", 0, "", `-only = "two": allowed are ` + allParts},
 		{"-publish", 5, "results", ""},
 		{"-publish -only scale", 5, "scale", ""},
 		{"-publish -short", 0, "", "-publish goes with"},

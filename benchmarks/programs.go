@@ -31,11 +31,15 @@ type program struct {
 	subscribers int    // of channel
 	keys        int    // that the numbers are drawn from, unless it is 0
 	before      string // one command, sent before each run
+	// packets says after how many round trips a client sends the same bytes again; 0 for never. It then leaves the
+	// processors to the server.
+	packets int
 }
 
 const (
-	keyDigits = "########"
-	channel   = "news"
+	keyDigits    = "########"
+	clientDigits = "@@"
+	channel      = "news"
 
 	unlockScript  = `if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return 0`
 	limiterScript = `local n = redis.call("incr", KEYS[1]) if n == 1 then redis.call("pexpire", KEYS[1], ARGV[1]) end return n`
@@ -69,6 +73,10 @@ var (
 		"PUBLISH to 1":   publish(1),
 		"PUBLISH to 10":  publish(10),
 		"PUBLISH to 100": publish(100),
+
+		"SET, long packets": {replies: 1, packets: 6, request: request("SET", "k:"+keyDigits, "xxx")},
+		"GET, long packets": {replies: 1, packets: 6, request: request("GET", "k:"+keyDigits)},
+		"HSET, 16 hashes":   {replies: 1, packets: 1, keys: 1000, request: request("HSET", "hash:"+clientDigits, keyDigits, "xxx")},
 	}
 )
 
@@ -152,13 +160,12 @@ func (c connection) readReplies(replies int) error {
 	return nil
 }
 
-// send makes a round trip for each element of took, and stores its time there.
-func (p program) send(c connection, pipeline, keys int, took []time.Duration) error {
+// filler returns a function that appends the operations of one round trip.
+func (p program) filler(pipeline, keys int) func([]byte) []byte {
 	parts := strings.Split(p.request, keyDigits)
 	noiseAt, noiseSize := strings.Index(p.request, "~~"), strings.Count(p.request, "~")
-	var batch, number []byte
-	for i := range took {
-		batch = batch[:0]
+	var number []byte
+	return func(batch []byte) []byte {
 		for range pipeline {
 			batch, number = append(batch, parts[0]...), fmt.Appendf(number[:0], "%0*d", len(keyDigits), rand.IntN(cmp.Or(p.keys, keys)))
 			for _, part := range parts[1:] {
@@ -169,8 +176,20 @@ func (p program) send(c connection, pipeline, keys int, took []time.Duration) er
 				copy(batch[len(batch)-len(p.request)+noiseAt:], noiseText()[from:from+noiseSize])
 			}
 		}
+		return batch
+	}
+}
+
+// send makes a round trip for each element of took, and stores its time there.
+func (p program) send(c connection, pipeline, keys int, took []time.Duration) error {
+	packets, fill := make([][]byte, max(p.packets, 1)), p.filler(pipeline, keys)
+	for i := range took {
+		packet := &packets[i%len(packets)]
+		if p.packets == 0 || i < p.packets {
+			*packet = fill((*packet)[:0])
+		}
 		began := time.Now()
-		if err := c.exchange(batch, pipeline*p.replies); err != nil {
+		if err := c.exchange(*packet, pipeline*p.replies); err != nil {
 			return err
 		}
 		took[i] = time.Since(began)
@@ -200,12 +219,14 @@ func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, t
 			return err
 		})
 	}
-	for own := range slices.Chunk(took, (len(took)+clients-1)/clients) {
+	for own := range slices.Chunk(took, (len(took)-1)/t.connections()+1) {
 		c, err := connect(ctx, t.address, request("SCRIPT", "LOAD", p.script), 1)
 		if err != nil {
 			return nil, err
 		}
-		work = append(work, func() error { return p.send(c, pipeline, keys, own) })
+		client := p
+		client.request = strings.ReplaceAll(p.request, clientDigits, fmt.Sprintf("%0*d", len(clientDigits), len(work)))
+		work = append(work, func() error { return client.send(c, pipeline, keys, own) })
 	}
 	return work, nil
 }

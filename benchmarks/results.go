@@ -68,7 +68,7 @@ func resultTables(comparisons []*comparison) string {
 	costs.Add(append([]string{"CPU µs per operation (p99 ms)"}, comparisons[0].targets...)...)
 	for _, c := range comparisons {
 		rate, cpu, late := c.medians(opsPerSecond), c.medians(cpuPerOp), c.medians(p99)
-		rateRow, costRow := []string{c.workload.String()}, []string{c.workload.String()}
+		rateRow, costRow := []string{c.title()}, []string{c.title()}
 		for i, runs := range c.runs {
 			all := column(runs, opsPerSecond)
 			rateRow = append(rateRow, fmt.Sprintf("%s (%.0f–%.0f)",

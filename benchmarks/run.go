@@ -19,7 +19,7 @@ import (
 	"kvstore/tests/lab"
 )
 
-// clients is the number of connections of every run.
+// clients is the number of connections of most runs.
 const clients = 50
 
 // workload is one test of redis-benchmark with one length of pipelines.
@@ -112,7 +112,7 @@ func redisBenchmark(ctx context.Context, t target, w workload, count, keys int) 
 	if err != nil {
 		return m, err
 	}
-	args := []string{"-h", host, "-p", port, "-t", strings.ToLower(w.test), "-n", strconv.Itoa(count), "-c", strconv.Itoa(clients),
+	args := []string{"-h", host, "-p", port, "-t", strings.ToLower(w.test), "-n", strconv.Itoa(count), "-c", strconv.Itoa(t.connections()),
 		"-P", strconv.Itoa(w.pipeline), "--csv", "--precision", "3"}
 	if !t.defaultValues {
 		args = append(args, "-d", strconv.Itoa(valueSize))
@@ -122,6 +122,9 @@ func redisBenchmark(ctx context.Context, t target, w workload, count, keys int) 
 	}
 	if t.routed {
 		args = append(args, "--cluster")
+	}
+	if t.secure {
+		args = append(args, "--tls", "--insecure")
 	}
 	var stdout, stderr bytes.Buffer
 	command := exec.CommandContext(ctx, "redis-benchmark", args...)

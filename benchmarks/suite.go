@@ -66,6 +66,9 @@ func (b *bench) runSuite(ctx context.Context, targets []target, keys, pipeline i
 				}
 				c.runs[i] = append(c.runs[i], m)
 			}
+			if err := c.noteLength(targets[len(targets)-1]); err != nil {
+				return err
+			}
 		}
 	}
 	fmt.Fprintf(b.out, "\n%s: %d clients, %d rounds\n\n", part, clients, rounds)

@@ -36,7 +36,7 @@ func writeTable(w io.Writer, comparisons []*comparison) error {
 	table := harness.Table{Text: 2, Groups: []string{"", "", "operations/s", "", "latency ms", "", "", "server/op", "", "", "ratio to the first", "", ""}}
 	table.Add("workload", "server", "median", "min-max", "p50", "p99", "max", "CPU µs", "disk B", "allocs", "ops/s", "p99", "CPU")
 	for _, c := range comparisons {
-		name := c.workload.String()
+		name := c.title()
 		for i, runs := range c.runs {
 			median := func(figure, decimals int) string {
 				return harness.Decimals(harness.Median(column(runs, figure)), decimals)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 
@@ -19,8 +20,12 @@ type target struct {
 	nodes   []*lab.Node // none for Redis and Kvrocks
 	close   func()
 
+	clients       int  // 0 for the usual number
+	secure        bool // clients use TLS
 	defaultValues bool // values have the 3 bytes of redis-benchmark instead of valueSize
 }
+
+func (t *target) connections() int { return cmp.Or(t.clients, clients) }
 
 const kvrocksName = "kvrocks"
 
@@ -30,7 +35,7 @@ type topology func(ctx context.Context, dir string) ([]target, error)
 
 // startNodes starts a cluster of kvstore. Its nodes sync their logs as often as Redis does.
 func (b *bench) startNodes(ctx context.Context, program, dir string, count int, settings ...string) (*harness.Kvstore, error) {
-	return harness.StartDistant(ctx, program, dir, count, b.delay, append(settings, "storage.fsync=everysec")...)
+	return harness.StartDistant(ctx, program, dir, count, b.delay, append([]string{"storage.fsync=everysec"}, settings...)...)
 }
 
 func redisTarget(name string, r *harness.Redis) target {

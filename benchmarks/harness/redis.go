@@ -35,8 +35,8 @@ type Redis struct {
 func Loopback() (*lab.Host, error) { return &lab.Host{}, nil }
 
 // StartRedis starts one redis-server on the loopback interface.
-func StartRedis(ctx context.Context, dir string) (*Redis, error) {
-	r := &Redis{dir: dir, newHost: Loopback}
+func StartRedis(ctx context.Context, dir string, settings ...string) (*Redis, error) {
+	r := &Redis{dir: dir, newHost: Loopback, settings: settings}
 	if err := r.Add(ctx); err != nil {
 		r.Close()
 		return nil, err
