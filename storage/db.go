@@ -48,7 +48,7 @@ type DB struct {
 	nextFile atomic.Uint64
 
 	// mu serialises writers. It is held for memory operations only, never across I/O.
-	mu sync.Mutex
+	mu writeMutex
 	// stallCond wakes writers that wait in makeRoomForWrite and callers that wait for a flush. It
 	// is signalled when a log is prepared, when a flush ends, and when writes are refused.
 	stallCond sync.Cond
@@ -165,7 +165,9 @@ func Open(dir string, o Options) (*DB, error) {
 		flushDelay:   diskTimer{epoch: opened},
 		quit:         make(chan struct{}),
 	}
-	d.stallCond.L = &d.mu
+	if d.stallCond.L = &d.mu; runtime.GOMAXPROCS(0) > 1 {
+		d.mu.spins = maxSpins
+	}
 	d.cleaner.signal = newSignal()
 	d.preparer = newSignal()
 	d.populator = newSignal()
