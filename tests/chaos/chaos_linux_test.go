@@ -51,7 +51,7 @@ func defaultRoles() []role {
 func TestChaos(t *testing.T) {
 	tr := newTrial(t, defaultRoles(), *duration/4)
 	tr.w.smallDisk = diskNode
-	tr.startCluster(nodeCount)
+	tr.startCluster(nodeCount, tlsOfOddSeeds(t, tr.seed)...)
 	faults := plan(tr.seed, *duration/4)
 	tr.runClients(func() { tr.w.runFaults(t.Context(), faults) })
 	tr.verify()
@@ -67,4 +67,16 @@ func TestChaos(t *testing.T) {
 	}
 	t.Logf("%d faults:%s", len(faults), strings.TrimSuffix(text.String(), ","))
 	tr.report()
+}
+
+// tlsOfOddSeeds returns the settings that encrypt the connections between nodes, for half of the seeds.
+func tlsOfOddSeeds(t *testing.T, seed uint64) []string {
+	if seed%2 == 0 {
+		return nil
+	}
+	cert, key, err := lab.WriteCertificate(t.TempDir(), lab.FirstIP())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []string{"cluster.tls_cert=" + cert, "cluster.tls_key=" + key, "cluster.tls_ca=" + cert}
 }

@@ -115,6 +115,9 @@ func (h *Host) configure() error {
 	return nil
 }
 
+// FirstIP returns the first address of every Net. The others differ in their last byte.
+func FirstIP() string { return ipOf(0) }
+
 // ipOf returns the address of a host. It adds 1, because an address that ends in 0 is invalid.
 func ipOf(index int) string { return fmt.Sprintf("10.99.0.%d", index+1) }
 
