@@ -1,6 +1,7 @@
 package nodestate
 
 import (
+	"slices"
 	"time"
 
 	"kvstore/cluster/op"
@@ -78,3 +79,9 @@ func (n *Node) HasLeft(s Sending, now time.Time) bool {
 
 // NotePeerPause says that a peer stands still, or has just done so.
 func (n *Node) NotePeerPause() { n.peerPaused.Store(int64(n.Uptime())) }
+
+// HasPeerPausedSince reports whether a peer is suspect, or has stood still after an Uptime.
+func (n *Node) HasPeerPausedSince(uptime int64) bool {
+	isSuspect := func(p *quorum.Peer) bool { return p.Reach() == quorum.Suspect }
+	return n.peerPaused.Load() > uptime || slices.ContainsFunc(n.View().Peers, isSuspect)
+}

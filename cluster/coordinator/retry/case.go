@@ -43,6 +43,7 @@ type write struct {
 	followed bool // a later write of its client has taken the same path
 	state    state
 	doubts   int
+	overdue  bool      // it has had its time, and gets one more round
 	rerun    *op.Rerun // in the state notRun
 }
 
@@ -80,7 +81,7 @@ func (k *keyCase) inquire() {
 	for _, w := range k.writes {
 		switch {
 		case w.state != inDoubt:
-		case k.onlyReads(w):
+		case w.lost.Refusal != nil, k.onlyReads(w):
 			w.state, w.rerun = notRun, new(op.Rerun)
 		default:
 			asked = append(asked, w)
@@ -237,6 +238,8 @@ func (k *keyCase) runAgain(ws []*write) (ended bool) {
 		case second.Err == nil:
 			k.c.node.Metrics.RetriesRun.Add(1)
 			k.finish(w, second.Out, nil)
+		case w.lost.Refusal != nil:
+			k.finish(w, second.Out, second.Err)
 		case isPassing(second.Err):
 			w.state, ended = inDoubt, false
 		case w.lost.Levels.Mode == op.Strict:
@@ -253,19 +256,22 @@ func isPassing(err error) bool {
 	return err == message.ErrLost || errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrChanging)
 }
 
-// expire gives up the writes that have had their timeout once more.
+// expire gives up the writes that have had their timeout once more, and one further round. The first inquiry may
+// have waited for the failed node itself.
 func (k *keyCase) expire() {
 	stops := k.c.node.Tasks.Context().Err() != nil
 	for _, w := range k.writes {
-		if w.state != done && (stops || time.Since(w.since) > max(w.lost.Levels.Timeout, w.lost.Request.Patience)) {
+		if w.state != done && (stops || w.overdue) {
 			k.giveUp(w)
 		}
+		w.overdue = time.Since(w.since) > max(w.lost.Levels.Timeout, w.lost.Request.Patience)
 	}
 }
 
 func (k *keyCase) giveUp(w *write) {
-	k.c.node.Metrics.Count(op.ErrTimeout)
-	k.finish(w, w.lost.Reply, op.ErrTimeout)
+	err := cmp.Or(w.lost.Refusal, op.ErrTimeout)
+	k.c.node.Metrics.Count(err)
+	k.finish(w, w.lost.Reply, err)
 }
 
 func (k *keyCase) finish(w *write, reply []byte, err error) {

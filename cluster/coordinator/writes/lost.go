@@ -24,7 +24,7 @@ type Retries interface {
 	Take(Lost) bool
 }
 
-// Lost is a named write of this node's client whose outcome is unknown. It has its own memory.
+// Lost is a named write of this node's client that a failure has ended. It has its own memory.
 type Lost struct {
 	Request *op.Request
 	Name    lineage.Name
@@ -33,6 +33,7 @@ type Lost struct {
 	Key     []byte
 	Args    [][]byte
 	Reply   []byte // of a transaction whose program has run at this node
+	Refusal error  // says that the write has not run, or is nil
 }
 
 // attemptOf names a write if it can be retried. An inquiry proves that a majority has an effect, so the level has
@@ -54,7 +55,10 @@ func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now 
 // retry hands a client's write that has failed to package retry, and returns nil. Otherwise it returns the error
 // of the request. The memory of w is borrowed.
 func (c *Coordinator) retry(w Lost, deadline time.Time, err error) error {
-	if w.Name.IsSet() && w.isFailover(deadline, err) {
+	if c.hasWaitedInVain(&w, err) {
+		w.Refusal = err
+	}
+	if w.Name.IsSet() && (w.Refusal != nil || w.isFailover(deadline, err)) {
 		isKeyless := w.Key == nil
 		_, w.Key, w.Args = inflight.Keep(nil, w.Key, slices.Clone(w.Args))
 		if w.Home.Name, w.Reply = bytes.Clone(w.Home.Name), append([]byte(nil), w.Reply...); isKeyless {
@@ -68,6 +72,15 @@ func (c *Coordinator) retry(w Lost, deadline time.Time, err error) error {
 		return op.ErrTimeout
 	}
 	return err
+}
+
+// hasWaitedInVain reports whether a transaction was refused because it has spent its time on a silent node.
+func (c *Coordinator) hasWaitedInVain(w *Lost, err error) bool {
+	r, isLate := w.Request, errors.Is(err, op.ErrContended) || errors.Is(err, op.ErrNoQuorum)
+	if !isLate || r.Op != op.Transaction || r.Levels.Timeout != 0 {
+		return false
+	}
+	return c.node.Uptime()-time.Duration(r.Submitted) > quorum.AbandonAfter && c.node.HasPeerPausedSince(r.Submitted)
 }
 
 // isFailover reports whether an error comes from the failure of a node. A write that has used up its time is not
