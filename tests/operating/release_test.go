@@ -150,22 +150,16 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	}
 	if program != process.Binary() {
 		expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
-<<<<<<< Updated upstream
 		writeDocuments(t, nodes[1], "not available until")
-=======
 		expectOutput(t, nodes[1], "cluster prefer n2 --yes", "the upgrade is not final")
->>>>>>> Stashed changes
 		restart(nodes[0], program)
 		expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
 		restart(nodes[0], "")
 		expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	}
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
-<<<<<<< Updated upstream
 	writeDocuments(t, nodes[1], "OK")
-=======
 	expectOutput(t, nodes[1], "cluster prefer n2 --yes", "prefer: done")
->>>>>>> Stashed changes
 	progress()
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()
