@@ -34,7 +34,13 @@ func runElementScan(c elementCall) {
 	if o.cursor == 0 && col.Len() <= compactLength {
 		c.ReserveElements(col.Len())
 		found = slices.Collect(col.Range(0, col.Len(), false))
-	} else {
+	}
+	// Redis ignores COUNT only for a collection that it keeps compact, and BullMQ relies on the pages of others.
+	isLong := func(e collection.Element) bool { return max(len(e.Name), len(e.Value)) > compactElement }
+	if len(found) > o.count && slices.ContainsFunc(found, isLong) {
+		found = nil
+	}
+	if found == nil {
 		o.cursor = col.Scan(o.cursor, o.count, func(e collection.Element) { found = append(found, e) })
 	}
 	found = slices.DeleteFunc(found, func(e collection.Element) bool { return o.pattern != nil && !resp.Match(o.pattern, e.Name) })

@@ -51,6 +51,16 @@ func TestRepeatedLookupsCannotOutgrowAReply(t *testing.T) {
 }
 
 // With quadratic time this would move terabytes.
+func TestHScanPagesLongFields(t *testing.T) {
+	for size, isWhole := range map[int]bool{compactElement: true, compactElement + 1: false} {
+		c := newFakeClient(t)
+		c.do("HSET", "h", "a", "v", "b", "v", strings.Repeat("c", size), "v")
+		if page := c.do("HSCAN", "h", "0", "COUNT", "1"); (strings.Count(page, "v") == 3) != isWhole {
+			t.Errorf("a field of %d bytes: %q", size, page)
+		}
+	}
+}
+
 func TestHScanTakesAMillionOptions(t *testing.T) {
 	newFakeClient(t).script("HSET h f v => :1\nHSCAN h 0" + strings.Repeat(" NOVALUES", 1_000_000) + " => *2 $1 0 *1 $1 f")
 }
