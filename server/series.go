@@ -3,20 +3,22 @@ package server
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
 )
 
-// series is scripts of one pipeline with the same first key. A script that may use any key runs alone on its
+// series is scripts of one pipeline that declare a key of the first one. A script that may use any key runs alone on its
 // connection, so each would wait until other nodes have acknowledged the one before. A series waits once; see
 // command.Series. It gathers until another command or the end of the input comes, and then runs alone.
 type series struct {
 	session *session
 	request op.Request
 	header  []byte
-	key     []byte
+	keys    [][]byte  // of the first script
+	levels  op.Levels // that those keys need
 	calls   command.Series
 	scripts []*transaction // that have no reply yet
 	singly  bool
@@ -32,7 +34,7 @@ const (
 func (s *session) beginsSeries(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	hasRoom := s.parser.hasMore && s.parser.size <= maxSeriesBytes/2
 	isPlain := levels == s.client.Levels && !s.pushes.inbox.Active() && s.server.monitors.list.Load() == nil
-	if !hasRoom || !isPlain || cmd.SeriesKey(args) == nil {
+	if !hasRoom || !isPlain || cmd.SeriesKeys(args) == nil {
 		return false
 	}
 	return s.server.hub.HasPeers() && s.server.env.Cluster.AllSpeak(command.SeriesProtocol)
@@ -43,18 +45,32 @@ func (g *series) takes(cmd *command.Command, args [][]byte) bool {
 	if cmd == nil || len(g.scripts) == maxSeries || g.calls.Size()+g.session.parser.size > maxSeriesBytes {
 		return false
 	}
-	key := cmd.SeriesKey(args)
-	return key != nil && bytes.Equal(key, g.key)
+	keys := cmd.SeriesKeys(args)
+	isShared := func(key []byte) bool {
+		return slices.ContainsFunc(g.keys, func(own []byte) bool { return bytes.Equal(own, key) })
+	}
+	return slices.ContainsFunc(keys, isShared) && g.session.levelsFor(keys) == g.levels
+}
+
+// levelsFor returns the levels of the client, or the strict ones if a key is always strict.
+func (s *session) levelsFor(keys [][]byte) op.Levels {
+	levels := s.client.Levels
+	for _, key := range keys {
+		levels = s.server.transactor.LevelsFor(key, levels)
+	}
+	return levels
 }
 
 // joinSeries adds a script to the series that gathers, or begins one.
 func (s *session) joinSeries(t *transaction, args [][]byte) {
+	keys := t.cmd.SeriesKeys(args)
 	if s.series == nil {
-		s.series = &series{session: s, header: command.AppendHeader(nil, &s.client), key: bytes.Clone(t.key)}
+		s.series = &series{session: s, header: command.AppendHeader(nil, &s.client), levels: s.levelsFor(keys)}
+		s.series.keys = copyArgs(keys[:min(len(keys), maxOrderedKeys)])
 	}
 	g := s.series
 	s.countStarted(t.cmd)
-	t.key, t.exclusive, t.began, s.client.Asking = g.key, false, time.Now(), false
+	t.key, t.exclusive, t.began, s.client.Asking = bytes.Clone(keys[0]), false, time.Now(), false
 	t.park(len(args), s.skipsReply())
 	g.calls.Add(args)
 	g.scripts = append(g.scripts, t)
@@ -74,7 +90,7 @@ func (g *series) submit() {
 	if r.Args = g.calls.Program(g.header); g.singly {
 		r.Args = g.calls.Take(g.header)
 	}
-	r.Op, r.Owner, r.DB, r.Key, r.Levels, r.Err = op.Transaction, g, s.client.DB, g.key, s.client.Levels, nil
+	r.Op, r.Owner, r.DB, r.Key, r.Levels, r.Err = op.Transaction, g, s.client.DB, g.scripts[0].key, s.client.Levels, nil
 	r.Lasting, r.Client, r.Sender = true, s.client.ID, &s.presence
 	s.server.cluster.Submit(r)
 }

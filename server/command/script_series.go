@@ -103,13 +103,13 @@ func (r *shortRun) Flush(int, bool, func() error) error { return r.Detach() }
 
 func (r *shortRun) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, r.Detach() }
 
-// SeriesKey returns the first key of a call that may be part of a series, or nil.
-func (c *Command) SeriesKey(args [][]byte) (first []byte) {
+// SeriesKeys returns the declared keys of a call that may be part of a series, else none.
+func (c *Command) SeriesKeys(args [][]byte) [][]byte {
 	if !c.RunsScript() || c.Flags&ReadOnly != 0 {
 		return nil
 	}
 	if at, last, _ := c.KeySpecs[0].positions(args); at <= last {
-		return args[at]
+		return args[at : last+1]
 	}
 	return nil
 }

@@ -146,14 +146,14 @@ func transferByScript(t *testing.T, nodes []*process.Node) {
 
 // pipelineScripts sends scripts that share their runs. Those that fail or take long must not affect the others.
 func pipelineScripts(t *testing.T, n *process.Node) {
-	const script = `local n = redis.call("incr", "piped" .. KEYS[1])
+	const script = `local n = redis.call("incr", "piped" .. KEYS[2])
 		if ARGV[1] == "40" then return redis.error_reply("OWN error") end
 		if ARGV[1] == "70" then for _ = 1, 1e6 do end end
 		if ARGV[1] == "100" then string.rep("x", 1e9) end
 		return n`
 	c, pipeline := process.Dial(t, n.Client), ""
 	for i := 1; i <= 110; i++ {
-		pipeline += process.Encode("EVAL", script, "1", "k", strconv.Itoa(i))
+		pipeline += process.Encode("EVAL", script, "2", fmt.Sprint("own", i), "k", strconv.Itoa(i))
 	}
 	if err := c.Raw(pipeline + process.Encode("GET", "pipedk")); err != nil {
 		t.Fatal(err)
