@@ -294,7 +294,7 @@ func Fields() []Field {
 			at:  func(c *Config) value { return size{&c.Repair.Rate, 64 * KiB, 64 * GiB} }},
 
 		{Key: "transfer.rate", Default: "256MiB", Runtime: true,
-			Doc: "Limit for partitions that move to or from this node, in bytes per second. The rate is lower while clients need the node.",
+			Doc: "Limit for partitions that move to or from this node or are filled, in bytes per second. The rate falls to a third while clients need the node.",
 			at:  func(c *Config) value { return size{&c.Transfer.Rate, 64 * KiB, 64 * GiB} }},
 		{Key: "transfer.moves", Default: "16",
 			Doc: "Number of partitions that move to this node at the same time.",
@@ -325,7 +325,7 @@ func Fields() []Field {
 			Doc: "Size of the writes that are collected in memory before they become a table. Up to four memtables are in memory: an active one, two that wait for the disk, and the pages of the next one. The default shrinks with a server.memory_budget below 1GiB.",
 			at:  func(c *Config) value { return size{&c.Storage.MemtableSize, 1 * MiB, 512 * MiB} }},
 		{Key: "storage.cache_size", Default: "256MiB",
-			Doc: "Size of the cache for blocks of tables. The default shrinks with a server.memory_budget below 1GiB.",
+			Doc: "Size of the cache for blocks of tables. The default shrinks with a server.memory_budget below 1GiB. It is a quarter of a larger budget that is set, or that follows from a container's limit.",
 			at:  func(c *Config) value { return size{&c.Storage.CacheSize, 1 * MiB, 1 * TiB} }},
 		{Key: "storage.scrub_period", Default: "168h",
 			Doc: "Interval in which all data on disk is read and verified, so that damage is found while other replicas can repair it. 0 verifies data only when it is read for another reason.",

@@ -53,6 +53,11 @@ func (c *Config) FitMemory(limit MemoryLimit) error {
 		c.shrink("storage.memtable_size", &c.Storage.MemtableSize, engine/2/Memtables)
 		c.shrink("script.cache_size", &c.Script.CacheSize, *budget/16)
 	}
+	isOwn := isSet || limit.IsContainer // otherwise other programs share the memory
+	if _, isSized := c.origins["storage.cache_size"]; !isSized && isOwn && *budget > fullBudget {
+		spare := *budget - c.FixedMemory() // large memtables that are set must leave as much for requests
+		c.Storage.CacheSize = min(*budget/4, c.Storage.CacheSize+max(spare-*budget/4, 0), TiB) / MiB * MiB
+	}
 	least := c.FixedMemory() + minRoom
 	switch {
 	case isSet:

@@ -152,6 +152,7 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 func (c *compactor) pickerLevels(v *version, damaged map[uint64]bool) compaction.Levels {
 	l := make(compaction.Levels, levels)
 	for level, tables := range v.levels {
+		l[level] = make([]compaction.File, 0, len(tables))
 		for _, t := range tables {
 			l[level] = append(l[level], compaction.File{
 				Num: t.Number, Size: t.Size, Smallest: t.Smallest, Largest: t.Largest, MaxSeq: t.MaxSeq,
@@ -180,7 +181,7 @@ func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
 	l = slices.Clone(l)
 	for {
-		p, ok := compaction.Pick(l, d.pickOptions())
+		p, ok := compaction.Pick(l, d.pickOptions(s.version))
 		if !ok {
 			return nil
 		}
@@ -200,21 +201,21 @@ func (d *DB) chooseAll(s *readState, l compaction.Levels) (*job, bool) {
 	if j, ok := d.chooseCovered(s, l); ok {
 		return j, true
 	}
-	if p, ok := compaction.PickAll(l, d.pickOptions()); ok {
+	if p, ok := compaction.PickAll(l, d.pickOptions(s.version)); ok {
 		return d.newJob(s.version, &p), true
 	}
 	return d.chooseRewrite(s, l)
 }
 
-func (d *DB) pickOptions() compaction.Options {
+func (d *DB) pickOptions(v *version) compaction.Options {
 	o := &d.options
-	return compaction.Options{L0Trigger: o.L0Trigger, BaseBytes: o.LevelSize, TableBytes: o.TableSize, Ratio: int64(o.LevelRatio)}
+	return compaction.Options{L0Trigger: o.L0Trigger, BaseBytes: o.LevelSize, TableBytes: d.tableSize(v.size), Ratio: int64(o.LevelRatio)}
 }
 
 func (d *DB) newJob(v *version, p *compaction.Plan) *job {
 	j := &job{
 		level: p.Level, upper: len(p.Inputs), output: p.Output, bottom: p.Bottom, move: p.Move,
-		cutter: compaction.NewCutter(p, d.options.TableSize),
+		cutter: compaction.NewCutter(p, d.tableSize(v.sizes[p.Output])),
 	}
 	j.inputs = append(tablesOf(v.levels[p.Level], p.Inputs), tablesOf(v.levels[p.Output], p.Overlaps)...)
 	return j

@@ -18,6 +18,7 @@ import (
 	"kvstore/storage/cache"
 	"kvstore/storage/manifest"
 	"kvstore/storage/memtable"
+	"kvstore/storage/sstable"
 	"kvstore/storage/vfs"
 	"kvstore/storage/wal"
 )
@@ -29,6 +30,9 @@ type DB struct {
 	fs      vfs.FS
 	logger  zerolog.Logger
 	cache   *cache.Cache
+	// files and decoder serve all tables.
+	files   *vfs.Pool
+	decoder sstable.Decoder
 	// pages holds the memory of freed memtables for reuse.
 	pages *memtable.Pool
 	lock  io.Closer
@@ -154,6 +158,7 @@ func Open(dir string, o Options) (*DB, error) {
 	d := &DB{
 		dir: dir, options: o, fs: o.FS, logger: o.Logger, lock: lock,
 		cache:        cache.New(o.CacheSize),
+		files:        vfs.NewPool(o.FS, o.MaxOpenTables),
 		pages:        memtable.NewPool(int(o.MemtableSize)),
 		snapshots:    map[uint64]int{},
 		backpressure: newBackpressure(&o),
@@ -179,6 +184,7 @@ func Open(dir string, o Options) (*DB, error) {
 		d.closeFiles()
 		return nil, fmt.Errorf("open engine in %s: %w", dir, err)
 	}
+	d.reclaimer.firstTable, d.reclaimer.firstSeq = d.nextFile.Load(), d.seq
 	d.startFull()
 	d.start()
 	return d, nil
@@ -276,6 +282,7 @@ func (d *DB) closeFiles() {
 		}
 	}
 	d.cache.Close()
+	d.decoder.Close()
 }
 
 // openLogs returns all open logs. Segments that a failed disk rejected may belong to logs that were

@@ -26,9 +26,7 @@ func (d *DB) freeSpace() int64 {
 // or less than an eighth of the tables' size.
 func (d *DB) lowOnSpace(s *readState) bool {
 	const memtables, share = 4, 8
-	size := int64(0)
-	s.version.eachTable(func(t *table) { size += t.Size })
-	return d.freeSpace() < max(memtables*d.options.MemtableSize, size/share)
+	return d.freeSpace() < max(memtables*d.options.MemtableSize, s.version.size/share)
 }
 
 // nextFlushSize returns the space that the flush of the oldest immutable memtable may need. Without
@@ -43,6 +41,17 @@ func (d *DB) nextFlushSize() int64 {
 
 // minFreeSpace returns the space that reclaiming must leave on the disk, for its manifest edits.
 func (d *DB) minFreeSpace() int64 { return min(openSpace, d.options.MemtableSize/16) }
+
+// tableSize returns the size of new tables in a level of some bytes. A full disk must be able to rewrite
+// each table with the reclaimer's part of the reserve.
+func (d *DB) tableSize(level int64) int64 {
+	const leastTables = 8
+	size := min(level/leastTables, d.options.MaxTableSize)
+	if reserve := d.reserve.reclaiming.size; reserve > 0 {
+		size = min(size, reserve*2/3)
+	}
+	return max(size, d.options.TableSize)
+}
 
 // smallTableCutter returns a cutter for tables that are small enough to be rewritten with the
 // reclaimer's part of the reserve. A flush adds at most three such tables to level 0, because a

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"time"
@@ -88,14 +89,20 @@ type Options struct {
 	// when flushes or compactions fall behind.
 	SelfPaced bool
 
+	// MaxOpenTables is the number of tables whose files stay open; default 16,384.
+	MaxOpenTables int
+
 	// MaxImmutable is the number of full memtables that may wait for a flush before writers block;
 	// default 2.
 	MaxImmutable int
 	// BlockSize is the size of a table block before compression, in bytes; default 4 KiB.
 	BlockSize int
-	// TableSize is the approximate maximum size of a table in level 1 and below, in bytes. The
-	// default is half a memtable, but at least 4 and at most 32 MiB.
+	// TableSize is the approximate size of a table in a small level below 0, in bytes. The default is half
+	// a memtable, but at least 4 and at most 32 MiB.
 	TableSize int64
+	// MaxTableSize is the size up to which tables grow with their level. The default is TableSize if that is
+	// set, and 32 MiB otherwise.
+	MaxTableSize int64
 	// LevelSize is the target size in bytes of the first level below level 0 that has data. Each
 	// further level is LevelRatio times larger. The default is four memtables, or two tables if
 	// that is more. A merge of level 0 then rewrites about as much data as it adds.
@@ -130,6 +137,8 @@ func (o *Options) EnsureDefaults() {
 	orDefault(&o.stageFrom, defaultStageFrom)
 	orDefault(&o.MaxImmutable, 2)
 	orDefault(&o.BlockSize, 4<<10)
+	orDefault(&o.MaxOpenTables, 16384)
+	orDefault(&o.MaxTableSize, cmp.Or(o.TableSize, 32<<20))
 	orDefault(&o.TableSize, min(32<<20, max(4<<20, o.MemtableSize/2)))
 	orDefault(&o.LevelSize, max(4*o.MemtableSize, 2*o.TableSize))
 	orDefault(&o.LevelRatio, 10)
@@ -161,6 +170,8 @@ func (o *Options) Validate() error {
 		{"MaxImmutable", int64(o.MaxImmutable), 1, 64},
 		{"BlockSize", int64(o.BlockSize), 128, 1 << 20},
 		{"TableSize", o.TableSize, 1 << 10, 1 << 40},
+		{"MaxTableSize", o.MaxTableSize, 1 << 10, 1 << 40},
+		{"MaxOpenTables", int64(o.MaxOpenTables), 1, 1 << 30},
 		{"LevelSize", o.LevelSize, 1 << 10, 1 << 50},
 		{"LevelRatio", int64(o.LevelRatio), 2, 100},
 		{"L0Trigger", int64(o.L0Trigger), 1, 1000},

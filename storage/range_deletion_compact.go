@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"errors"
-	"slices"
 
 	"kvstore/storage/compaction"
 	"kvstore/storage/manifest"
@@ -67,9 +66,7 @@ func (d *DB) chooseCovered(s *readState, l compaction.Levels) (*job, bool) {
 		if len(j.inputs) > 0 {
 			return &j, true
 		}
-		if !slices.ContainsFunc(slices.Concat(l...), func(f compaction.File) bool {
-			return f.Busy || s.version.tableByNumber(f.Num).holdsOlder(r)
-		}) {
+		if !s.version.holdsOlder(r) && !l.AnyBusy() {
 			done = append(done, r.Seq)
 		}
 	}
@@ -84,9 +81,9 @@ func (d *DB) chooseRewrite(s *readState, l compaction.Levels) (*job, bool) {
 			continue
 		}
 		for level, files := range l {
-			for _, f := range files {
-				if t := s.version.tableByNumber(f.Num); !f.Busy && t.holdsOlder(r) {
-					cutter := compaction.NewCutter(&compaction.Plan{}, d.options.TableSize)
+			for i, f := range files {
+				if t := s.version.levels[level][i]; !f.Busy && t.holdsOlder(r) {
+					cutter := compaction.NewCutter(&compaction.Plan{}, d.tableSize(s.version.sizes[level]))
 					return &job{inputs: []*table{t}, level: level, upper: 1, output: level, cutter: cutter}, true
 				}
 			}
@@ -108,6 +105,12 @@ func droppable(s *readState, r manifest.Range, snapshots []uint64) bool {
 // holdsOlder reports whether the table may hold records that r hides.
 func (t *table) holdsOlder(r manifest.Range) bool {
 	return t.MinSeq < r.Seq && t.appliedRange < r.Seq && t.overlapsRange(r.Lo, r.Hi)
+}
+
+// holdsOlder reports whether any table may hold records that r hides.
+func (v *version) holdsOlder(r manifest.Range) (holds bool) {
+	v.eachTable(func(t *table) { holds = holds || t.holdsOlder(r) })
+	return holds
 }
 
 // tableByNumber returns the version's table with that number, or nil.

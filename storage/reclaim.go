@@ -15,8 +15,8 @@ import (
 // compaction merges a newer record with the older one only when a level is full, which never
 // happens on a quiet node.
 //
-// The reclaimer estimates how much of each table newer records hide. It keeps the keys of a few
-// records of every table (sstable.Reader.Sample) and looks them up in the overlay of the table. If
+// The reclaimer estimates how much of each table newer records hide. It takes the keys of a few
+// records of a table (reclaim_sample.go) and looks them up in the overlay of the table. If
 // enough is hidden, it rewrites the table in place without the hidden records (job.overlay). The
 // newer records stay where they are. The rewrite needs space only for the remaining records, and
 // none if all were deleted, so it works on a full disk.
@@ -29,6 +29,8 @@ type reclaimer struct {
 	// flushAllowed lets the flusher write the oldest memtable on a full disk, because its remaining
 	// records fit.
 	flushAllowed atomic.Bool
+	// firstTable and firstSeq are the next file number and the last operation at the start.
+	firstTable, firstSeq uint64
 	// last describes the last estimate. Only the reclaimer's goroutine uses it.
 	last struct {
 		durable, written uint64
@@ -57,8 +59,6 @@ const (
 const (
 	// reclaimInterval is the time between estimates, unless the disk becomes full.
 	reclaimInterval = time.Second
-	// sampleSize is the number of sampled records per table.
-	sampleSize = 64
 	// idleRate is the number of writes per second up to which clients count as idle.
 	idleRate = 100
 	// patience is how long a table waits for a compaction on a busy engine. Many small writes keep the
@@ -172,20 +172,18 @@ func (d *DB) findGarbage() []garbage {
 	l.unfinished = len(d.openSnapshots()) > 0 // records that snapshots see are not hidden yet
 	var found []garbage
 	sum := int64(0)
-	for level, tables := range s.version.levels {
-		for _, t := range tables {
-			g, err := d.estimateGarbage(s, t, level, urgency)
-			if err != nil {
-				d.noticeDamage(err)
-				d.logger.Debug().Err(err).Uint64("table", t.Number).Msg("cannot estimate the obsolete part of a table")
-				continue
-			}
-			if g.hidden > 0 {
-				found = append(found, g)
-				sum += g.hidden
-			}
+	p := newSampler(s, urgency, durable)
+	for _, t := range p.inTurn() {
+		g, err := d.estimateGarbage(p, t)
+		if err != nil {
+			d.noticeDamage(err)
+			d.logger.Debug().Err(err).Uint64("table", t.Number).Msg("cannot estimate the obsolete part of a table")
+		} else if g.hidden > 0 {
+			found = append(found, g)
+			sum += g.hidden
 		}
 	}
+	l.unfinished = l.unfinished || p.deferred
 	if urgency <= urgencyIdle && sum < d.options.MemtableSize/minDropShare {
 		return nil
 	}
@@ -194,25 +192,22 @@ func (d *DB) findGarbage() []garbage {
 }
 
 // estimateGarbage looks up the samples of a table. hidden is 0 if the table is not worth rewriting.
-func (d *DB) estimateGarbage(s *readState, t *table, level int, urgency urgency) (garbage, error) {
-	g := garbage{table: t}
-	if t.firstEstimate.IsZero() {
-		t.firstEstimate = time.Now()
+func (d *DB) estimateGarbage(p *sampler, t placedTable) (garbage, error) {
+	g, s, level, urgency := garbage{table: t.table}, p.state, t.level, p.urgency
+	if t.sampling.first.IsZero() {
+		t.sampling.first = time.Now()
 	}
-	awaitsCompaction := urgency == urgencyNone && time.Since(t.firstEstimate) < patience
+	awaitsCompaction := urgency == urgencyNone && time.Since(t.sampling.first) < patience
 	if awaitsCompaction && !s.version.hasTablesAbove(level) {
 		return g, nil
 	}
-	if t.samples == nil {
-		samples, err := t.reader.Sample(sampleSize)
-		if err != nil {
-			return g, err
-		}
-		t.samples = samples
+	samples, isGlance, err := p.samples(t)
+	if len(samples) == 0 {
+		return g, err
 	}
-	above := d.overlayOf(s, t, level)
+	above := d.overlayOf(s, t.table, level)
 	hidden := 0
-	for _, r := range t.samples {
+	for _, r := range samples {
 		by, size, err := above.hidingLayer(r.Key, r.Seq)
 		if err != nil {
 			return g, err
@@ -223,7 +218,10 @@ func (d *DB) estimateGarbage(s *readState, t *table, level int, urgency urgency)
 			hidden++
 		}
 	}
-	if n := len(t.samples); hidden*sampleSize >= urgency.minHidden()*n && hidden > 0 {
+	if n := len(samples); isGlance {
+		t.sampling.isSuspect = 2*hidden >= n
+	} else if hidden*sampleSize >= urgency.minHidden()*n {
+		t.sampling.isSuspect = true
 		g.hidden = t.Size * int64(hidden) / int64(n)
 		g.rest = t.Size - g.hidden
 	}
@@ -312,7 +310,11 @@ func (d *DB) rewrite(t *table) (ran bool, err error) {
 		}
 		s.retain()
 		above = d.overlayOf(s, now, level)
-		return &job{inputs: []*table{now}, level: level, upper: 1, output: level, cutter: d.smallTableCutter(), overlay: above, paced: !d.isFull()}, true
+		cutter := compaction.NewCutter(&compaction.Plan{}, max(now.Size, d.options.TableSize))
+		if d.lowOnSpace(s) {
+			cutter = d.smallTableCutter()
+		}
+		return &job{inputs: []*table{now}, level: level, upper: 1, output: level, cutter: cutter, overlay: above, paced: !d.isFull()}, true
 	})
 	if above != nil {
 		above.state.release()

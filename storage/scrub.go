@@ -132,12 +132,15 @@ func (d *DB) scrubTable(number uint64, pace func(int) error) error {
 	if s == nil {
 		return ErrClosed
 	}
-	s = s.withoutMemtables()
-	defer s.release()
 	t := s.version.tableByNumber(number)
 	if t == nil {
+		s.release()
 		return nil
 	}
+	// This may take hours, and the state would keep the files of all tables that are replaced meanwhile.
+	t.refs.Add(1)
+	defer d.releaseTable(t)
+	s.release()
 	err := t.reader.VerifyAt(pace)
 	if IsCorrupt(err) {
 		d.noticeDamage(err)

@@ -40,17 +40,16 @@ func (t *table) get(dst, key []byte, seq, deleted uint64, io bool) (value []byte
 // openTable opens a table of the manifest.
 func (d *DB) openTable(m manifest.Table) (*table, error) {
 	name := d.name(tableName(m.Number))
-	f, err := d.fs.Open(name)
+	f, size, err := d.files.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	size, err := f.Size()
-	if err == nil && size != m.Size {
+	if size != m.Size {
 		err = corrupt.New(name, size, "the table has %d bytes, but the manifest says %d", size, m.Size)
 	}
 	var r *sstable.Reader
 	if err == nil {
-		r, err = sstable.Open(f, size, sstable.ReaderOptions{Cache: d.cache, FileNum: m.Number, Name: name, Hot: m.Level <= 1})
+		r, err = sstable.Open(f, size, sstable.ReaderOptions{Cache: d.cache, Decoder: &d.decoder, FileNum: m.Number, Name: name, Hot: m.Level <= 1})
 	}
 	if err != nil {
 		f.Close()

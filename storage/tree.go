@@ -99,14 +99,10 @@ func (d *DB) applyHeld(c *change) error {
 
 // install publishes the read state after a change.
 func (d *DB) install(c *change) {
+	// Only the holder of the tree's mutex replaces the version, so writers need not wait for this.
+	v := d.state.Load().version.edited(c)
 	d.mu.Lock()
 	s := d.state.Load()
-	for _, number := range c.edit.Removed {
-		if t := s.version.tableByNumber(number); t != c.moved {
-			t.obsolete.Store(true)
-		}
-	}
-	v := s.version.edited(c)
 	immutable := s.immutable
 	if c.flushed == nil {
 		for _, r := range c.edit.Inexact {

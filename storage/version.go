@@ -6,7 +6,6 @@ import (
 	"iter"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"kvstore/storage/manifest"
 	"kvstore/storage/sstable"
@@ -26,11 +25,9 @@ type table struct {
 	// appliedRange is the sequence number of the newest range deletion up to which the table has no
 	// deleted records left.
 	appliedRange uint64
-	// samples holds sampled records of the table, or nil. Only the reclaimer uses it.
-	samples []sstable.Sampled
-	// firstEstimate is when the reclaimer first saw the table.
-	firstEstimate time.Time
-	long          beginnings
+	// sampling belongs to the reclaimer.
+	sampling sampling
+	long     beginnings
 }
 
 // mayHold reports whether key is within the table's bounds.
@@ -47,6 +44,10 @@ type version struct {
 	levels [levels][]*table
 	// bounds holds the key bounds of the tables of each level below 0.
 	bounds [levels]bounds
+	// sizes holds the bytes of each level. size and entries are the bytes and the records of all.
+	sizes   [levels]int64
+	size    int64
+	entries uint64
 	// flushed is the last sequence number in the tables.
 	flushed uint64
 	// lost holds the key ranges that lost records to damage, or is nil.
@@ -67,18 +68,22 @@ func newVersion(byLevel [levels][]*table, flushed uint64) *version {
 		}
 		for _, t := range tables {
 			t.refs.Add(1)
+			v.sizes[level], v.size, v.entries = v.sizes[level]+t.Size, v.size+t.Size, v.entries+t.Entries
 		}
 	}
 	return v
 }
 
-// edited returns the version after a change.
+// edited returns the version after a change, and marks the tables that it removes as obsolete.
 func (v *version) edited(c *change) *version {
 	var byLevel [levels][]*table
+	removed := slices.Sorted(slices.Values(c.edit.Removed))
 	for level, tables := range v.levels {
 		for _, t := range tables {
-			if !slices.Contains(c.edit.Removed, t.Number) {
+			if _, isRemoved := slices.BinarySearch(removed, t.Number); !isRemoved {
 				byLevel[level] = append(byLevel[level], t)
+			} else if t != c.moved {
+				t.obsolete.Store(true)
 			}
 		}
 	}

@@ -1,10 +1,12 @@
 package keyspace
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -29,8 +31,31 @@ func (k *Keyspace) Count(ctx context.Context, db uint8, slots []ring.SlotRange) 
 	return total, err
 }
 
-// countPieces counts runs of slots, each of which lies in one partition.
+// errCounting is the answer of a node that has not counted its keys within countWithin. Other nodes match its text.
+var errCounting = errors.New("the node still counts its keys")
+
+const countWithin = 50 * time.Millisecond
+
+func isCounting(err error) bool {
+	return err != nil && strings.Contains(err.Error(), errCounting.Error())
+}
+
+// countPieces counts runs of slots, each of which lies in one partition. It waits only if all replicas of a
+// piece still count.
 func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, pieces []ring.SlotRange) ([]replica.Keys, error) {
+	for began := time.Now(); ; {
+		counts, err := k.askCounts(ctx, r, db, pieces)
+		if !isCounting(err) {
+			return counts, err
+		}
+		if ctx.Err() != nil || time.Since(began) >= call.Patience {
+			return nil, fmt.Errorf("%w: %w", op.ErrTimeout, err)
+		}
+	}
+}
+
+// askCounts is one attempt of countPieces.
+func (k *Keyspace) askCounts(ctx context.Context, r *ring.Ring, db uint8, pieces []ring.SlotRange) ([]replica.Keys, error) {
 	sheets := make(map[ring.NodeID]*countSheet)
 	tallies := make([]tally, len(pieces))
 	for i := range pieces {
@@ -45,7 +70,9 @@ func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, piec
 	wg.Wait()
 	var failed error // a node that fails, as one that stops does, counts as not asked
 	for id, s := range sheets {
-		failed = cmp.Or(failed, s.err)
+		if failed == nil || isCounting(s.err) {
+			failed = s.err
+		}
 		for i, c := range s.counts {
 			s.pieces[i].add(id, c)
 		}
@@ -139,6 +166,8 @@ func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) (
 	if len(body)%4 != 1 {
 		return nil, call.ErrMalformed
 	}
+	ctx, cancel := context.WithTimeout(ctx, countWithin)
+	defer cancel()
 	var out []byte
 	for b := body[1:]; len(b) > 0; b = b[4:] {
 		first, last := ring.Slot(binary.BigEndian.Uint16(b)), ring.Slot(binary.BigEndian.Uint16(b[2:]))
@@ -147,7 +176,7 @@ func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) (
 		}
 		c, err := k.o.Replica.Count(ctx, body[0], first, last)
 		if err != nil {
-			return nil, err
+			return nil, errCounting
 		}
 		if k.o.Outdated(first) {
 			c = replica.Keys{} // so the counts of the other replicas apply

@@ -367,7 +367,7 @@ func TestEnterFewKeys(t *testing.T) {
 	})
 }
 
-// A partition of several pages is copied completely while there are clients, too, in smaller pages.
+// A partition of several pages is copied completely while there are clients, too.
 // An error between two pages is reported.
 func TestPageSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -400,10 +400,8 @@ func TestPageSize(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.same(names, a, out)
-			if least := 2 + 1000*1000/pageBytes; !clients && pages > least+3 {
+			if least := 2 + 1000*1000/pageBytes; pages > least+3 {
 				t.Errorf("%d pages, want %d", pages, least)
-			} else if least := 2 + 800*1000/sliceBytes; clients && pages < least {
-				t.Errorf("%d pages with clients, want %d at least", pages, least)
 			}
 		}
 	})

@@ -178,8 +178,8 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 	}
 	c := k.newPair(f.n, id, s)
 	c.deathHorizon, c.replaceUpTo, c.skipRecheck, c.moved = f.horizon, replaceUpTo, true, k.addCopied
+	c.pace = k.movePace
 	if f.moved != nil {
-		c.pace = k.movePace
 		c.moved = func(keys int, bytes int64) {
 			k.addCopied(keys, bytes)
 			f.moved(keys, bytes)

@@ -22,6 +22,11 @@ func (r *FillProgress) Left(now time.Time) time.Duration {
 	return now.Sub(r.Began) / time.Duration(r.Done) * time.Duration(r.Partitions-r.Done)
 }
 
+// Rate returns the bytes a second of a running fill.
+func (r *FillProgress) Rate(now time.Time) float64 {
+	return float64(r.Bytes) / max(now.Sub(r.Began), time.Second).Seconds()
+}
+
 // fillProgress contains the running Refill, or the last one.
 type fillProgress struct {
 	mu  sync.Mutex

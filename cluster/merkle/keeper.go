@@ -115,7 +115,7 @@ type Options struct {
 	Delay time.Duration
 	// Rate limits repair traffic and collection, in bytes a second; 0 selects 32 MiB.
 	Rate int64
-	// MoveRate limits the traffic of partitions that enter or leave this node, in bytes a second; 0
+	// MoveRate limits the traffic of partitions that enter, leave or are filled, in bytes a second; 0
 	// selects 256 MiB.
 	MoveRate int64
 	// Recheck is the time that writes in progress have to arrive, before a difference counts; 0
@@ -128,12 +128,12 @@ type Options struct {
 type Keeper struct {
 	o    Options
 	pace *pacer
-	// movePace is the pacer of partitions that enter or leave.
-	movePace     *pacer
-	lane         *lane
-	Metrics      Metrics
-	fillProgress fillProgress
-	absences     absences
+	// movePace is the pacer of partitions that enter, leave or are filled, and collectPace that of collection.
+	movePace, collectPace *pacer
+	lane                  *lane
+	Metrics               Metrics
+	fillProgress          fillProgress
+	absences              absences
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -190,6 +190,7 @@ func New(o Options) *Keeper {
 	k.absences.began, k.absences.lost = time.Now(), make(map[ring.NodeID]time.Time)
 	k.SetTimes(o.Period, o.Delay)
 	k.pace, k.movePace = newPacer(o.Rate, o.Requests.Busy), newPacer(o.MoveRate, o.Requests.Busy)
+	k.collectPace, k.movePace.floor = newPacer(o.Rate, o.Requests.Busy), slowestCopy
 	k.lane = newLane(o.Requests.Clients, o.Requests.Busy)
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	for i := range k.wakeups {
@@ -212,7 +213,10 @@ func (k *Keeper) SetTimes(period, delay time.Duration) {
 }
 
 // SetRate changes Rate.
-func (k *Keeper) SetRate(rate int64) { k.pace.setFull(rate) }
+func (k *Keeper) SetRate(rate int64) {
+	k.pace.setFull(rate)
+	k.collectPace.setFull(rate)
+}
 
 // SetMoveRate changes MoveRate.
 func (k *Keeper) SetMoveRate(rate int64) { k.movePace.setFull(rate) }

@@ -2,6 +2,7 @@ package merkle
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"time"
 )
@@ -19,15 +20,15 @@ type lane struct {
 }
 
 const (
-	// pauseFactor and pauseFactorBusy leave a quarter and a tenth of one processor to the lane.
-	pauseFactor, pauseFactorBusy = 3, 9
+	// pauseFactor and pauseFactorBusy leave a half and a third of one processor to the lane.
+	pauseFactor, pauseFactorBusy = 1, 2
 	// maxPause bounds a pause. A slice that takes a millisecond was delayed by other programs,
 	// against which longer pauses do not help.
 	maxPause = pauseFactorBusy * time.Millisecond
 	// sliceKeys is the number of keys that are merged in about a third of a millisecond.
 	sliceKeys = 256
-	// sliceBytes is the size that is read in that time. It bounds a page when there are clients.
-	sliceBytes = 64 << 10
+	// pageKeys is the number of keys that are read in that time. It bounds a page when there are clients.
+	pageKeys = 1024
 )
 
 func newLane(clients, busy func() bool) *lane {
@@ -68,10 +69,10 @@ func (l *lane) run(ctx context.Context, fn func() error) error {
 	return err
 }
 
-// page returns the present limit for the size of a page.
+// page returns the present limit for the keys of a page.
 func (l *lane) page() int {
 	if l.clients() {
-		return sliceBytes
+		return pageKeys
 	}
-	return pageBytes
+	return math.MaxInt
 }

@@ -2,7 +2,6 @@ package merkle
 
 import (
 	"bytes"
-	"cmp"
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -107,16 +106,15 @@ func (k *Keeper) sums(s span, parts int, below hlc.Timestamp) ([]uint64, error) 
 	return out, err
 }
 
-// page collects records up to a limit, by default pageBytes.
+// page collects records up to pageBytes.
 type page struct {
-	out   []byte
-	limit int
-	full  bool
+	out  []byte
+	full bool
 }
 
 // add appends a record. It returns false if the page has no room for it.
 func (p *page) add(name, value []byte) bool {
-	if len(p.out) > 0 && len(p.out)+len(name)+len(value) > cmp.Or(p.limit, pageBytes) {
+	if len(p.out) > 0 && len(p.out)+len(name)+len(value) > pageBytes {
 		p.full = true
 		return false
 	}

@@ -9,8 +9,8 @@ import (
 // pacer limits work to a rate in bytes a second. The rate halves while clients need the node and
 // after failures, and grows again afterwards.
 type pacer struct {
-	busy func() bool
-
+	busy    func() bool
+	floor   float64 // the divisor of the full rate below which clients cannot push it
 	mu      sync.Mutex
 	full    float64   // guarded by mu: greatest rate, in bytes a second
 	rate    float64   // guarded by mu: present rate, in bytes a second
@@ -24,12 +24,14 @@ const (
 	// slowest is the divisor of the full rate that gives the lowest one. Without a lowest rate, a
 	// cluster that is never idle would never be repaired.
 	slowest = 64
+	// slowestCopy is that divisor for a missing copy beside clients. The data has a replica less meanwhile.
+	slowestCopy = 3
 	// paceBurst is how far work may be ahead of the rate.
 	paceBurst = 50 * time.Millisecond
 )
 
 func newPacer(rate int64, busy func() bool) *pacer {
-	return &pacer{busy: busy, full: float64(rate), rate: float64(rate)}
+	return &pacer{busy: busy, floor: slowest, full: float64(rate), rate: float64(rate)}
 }
 
 func (p *pacer) setFull(rate int64) {
@@ -66,7 +68,7 @@ func (p *pacer) take(ctx context.Context, bytes int) bool {
 	p.mu.Lock()
 	switch {
 	case busy:
-		p.rate = max(p.rate/2, p.full/slowest)
+		p.rate = max(p.rate/2, p.full/p.floor)
 	case check:
 		p.rate = min(p.rate+p.full/16, p.full)
 	}

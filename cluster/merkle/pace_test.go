@@ -89,3 +89,22 @@ func TestRequestsArePaced(t *testing.T) {
 		}
 	})
 }
+
+// Clients cannot push a missing copy below its share.
+func TestACopyKeepsItsShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := New(Options{Requests: alwaysBusy{}})
+		defer k.Close()
+		began := time.Now()
+		for range 1000 {
+			k.movePace.take(t.Context(), pageBytes)
+		}
+		if rate := 1000 * pageBytes / time.Since(began).Seconds(); rate < float64(k.MoveRate())/4 {
+			t.Errorf("%.0f of %d bytes a second", rate, k.MoveRate())
+		}
+	})
+}
+
+type alwaysBusy struct{ Requests }
+
+func (alwaysBusy) Busy() bool { return true }

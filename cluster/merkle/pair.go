@@ -2,6 +2,7 @@ package merkle
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -312,7 +313,7 @@ func (c *pair) exchange(ctx context.Context, spans []span) error {
 			return err
 		}
 		c.skipped = c.skipped || hidden || flags&flagHidden != 0
-		if !c.k.pace.take(ctx, 16*len(mine)) {
+		if !cmp.Or(c.pace, c.k.pace).take(ctx, 16*len(mine)) {
 			return ctx.Err()
 		}
 		if err := c.exchangeRecords(ctx, mine, theirs); err != nil {

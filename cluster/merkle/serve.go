@@ -243,14 +243,14 @@ func (k *Keeper) servePull(ctx context.Context, m *reader) ([]byte, ring.Token, 
 	if lo > to {
 		return nil, 0, errMalformed
 	}
-	p := page{limit: k.lane.page()}
+	p, keys := page{}, k.lane.page()
 	var next []byte
 	err := k.lane.run(ctx, func() error {
 		_, err := k.walk(span{lo, to}, from, below, func(_ ring.Token, name, value []byte) bool {
 			if p.out == nil {
-				p.out = make([]byte, 0, p.limit+len(name)+len(value)+maxHead)
+				p.out = make([]byte, 0, pageBytes+len(name)+len(value)+maxHead)
 			}
-			if p.add(name, value) {
+			if keys--; keys >= 0 && p.add(name, value) {
 				return true
 			}
 			next = slices.Clone(name)

@@ -16,6 +16,7 @@ type NodeList struct {
 	Open       []string      `json:"open,omitempty"`    // what other machines may do unauthenticated
 	Filling    int           `json:"filling,omitempty"` // number of partitions that other nodes are filling
 	Refill     *FillProgress `json:"refill,omitempty"`  // progress of filling; absent if there is none
+	Moves      *Moves        `json:"moves,omitempty"`   // progress of the node's transfers; absent if there are none
 	Unsettled  int           `json:"unsettled"`         // partitions that others may have written without this node
 	Epoch      uint64        `json:"epoch"`
 	Partitions int           `json:"partitions"`
@@ -24,13 +25,14 @@ type NodeList struct {
 
 // FillProgress is the progress of filling the node's partitions from other replicas.
 type FillProgress struct {
-	Partitions  int     `json:"partitions"` // started
-	Done        int     `json:"done"`       // finished
-	Percent     int     `json:"percent"`
-	Keys        int64   `json:"keys"` // copied
-	Bytes       int64   `json:"bytes"`
-	Seconds     float64 `json:"seconds"`      // since the start
-	SecondsLeft float64 `json:"seconds_left"` // estimate; 0 if unknown
+	Partitions   int     `json:"partitions"` // started
+	Done         int     `json:"done"`       // finished
+	Percent      int     `json:"percent"`
+	Keys         int64   `json:"keys"` // copied
+	Bytes        int64   `json:"bytes"`
+	BytesASecond float64 `json:"bytes_a_second"` // since the start
+	Seconds      float64 `json:"seconds"`        // since the start
+	SecondsLeft  float64 `json:"seconds_left"`   // estimate; 0 if unknown
 }
 
 // Node is a node as the answering node sees it.

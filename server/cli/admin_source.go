@@ -44,6 +44,9 @@ func (s *source) Ready() error { return s.routable() }
 // Nodes implements admin.Source.
 func (s *source) Nodes() admin.NodeList {
 	list := admin.NodeList{Cluster: s.clusterName, Self: s.node.Self().ID.String(), Process: os.Getpid(), Version: Version, Clock: s.clock(), Refill: s.filling(), Nodes: []admin.Node{}}
+	if s.moves != nil {
+		list.Moves = s.moves()
+	}
 	if s.openings != nil {
 		list.Open = s.openings()
 	}

@@ -16,6 +16,12 @@ import (
 // each. If the limit is too low for that, clients and node get half of the rest each.
 const reservedDescriptors = 256
 
+// maxOpenTables returns how many tables may keep their files open: a quarter of the limit, or 0 if that is unknown.
+func maxOpenTables() int {
+	limit, _, _ := descriptors()
+	return limit / 4
+}
+
 // maxClientsFor returns the maximum number of clients for a limit of open files, given the number
 // of files already open.
 func maxClientsFor(limit, open int) int {

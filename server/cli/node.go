@@ -243,7 +243,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		Storage: storage.Options{
 			Fsync: syncPolicy(c.Storage.Fsync), Compression: c.Storage.Compression,
 			MemtableSize: int64(c.Storage.MemtableSize), CacheSize: int64(c.Storage.CacheSize),
-			ScrubPeriod: c.Storage.ScrubPeriod, Reserve: diskReserve, Nice: nice, Logger: log,
+			ScrubPeriod: c.Storage.ScrubPeriod, Reserve: diskReserve, MaxOpenTables: maxOpenTables(), Nice: nice, Logger: log,
 		},
 		Name: c.Node.Name, DC: c.Node.DC, Rack: c.Node.Rack, Weight: c.Node.Weight,
 		ClusterName: c.Cluster.Name, Gossip: c.Cluster.Gossip, RPC: c.Cluster.RPC,

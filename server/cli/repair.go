@@ -129,17 +129,25 @@ func fillProgressOf(n *cluster.Node) *admin.FillProgress {
 	}
 	return &admin.FillProgress{
 		Partitions: f.Partitions, Done: f.Done, Percent: 100 * f.Done / max(f.Partitions, 1), Keys: f.Keys, Bytes: f.Bytes,
-		Seconds: now.Sub(f.Began).Seconds(), SecondsLeft: f.Left(now).Seconds(),
+		Seconds: now.Sub(f.Began).Seconds(), SecondsLeft: f.Left(now).Seconds(), BytesASecond: f.Rate(now),
 	}
 }
 
 // fillProgressText formats that progress.
 func fillProgressText(f *admin.FillProgress) string {
 	line := fmt.Sprintf("%s to go, %d%% done, %s and %v taken over", plural(f.Partitions-f.Done, "partition"), f.Percent, plural(int(f.Keys), "key"), config.ByteSize(f.Bytes))
-	if f.SecondsLeft > 0 {
-		line += fmt.Sprintf(", about %v left", time.Duration(f.SecondsLeft*float64(time.Second)).Round(time.Second))
+	return line + paceText(f.BytesASecond, f.SecondsLeft)
+}
+
+// paceText continues a line with the rate of a copy and the time left, as far as they are known.
+func paceText(bytesASecond, secondsLeft float64) (text string) {
+	if bytesASecond > 0 {
+		text = fmt.Sprintf(", %v a second", approxSize(int64(bytesASecond)))
 	}
-	return line
+	if secondsLeft > 0 {
+		text += fmt.Sprintf(", about %v left", time.Duration(secondsLeft*float64(time.Second)).Round(time.Second))
+	}
+	return text
 }
 
 // repairLines returns the lines of INFO's section repair.

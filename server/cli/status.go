@@ -151,6 +151,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	for _, what := range list.Open {
 		fmt.Fprintf(out, "%s: %s\n", self, what)
 	}
+	if m := list.Moves; m != nil && m.Waiting+m.Moving > 0 {
+		fmt.Fprintf(out, "%s moves partitions: %d to go%s\n", self, m.Waiting+m.Moving, paceText(m.BytesASecond, m.SecondsLeft))
+	}
 	if list.Refill != nil {
 		fmt.Fprintf(out, "%s is being filled by the others: %s\n", self, fillProgressText(list.Refill))
 	}

@@ -1,12 +1,11 @@
 package cache
 
 const (
-	// At most 1/pinShare of a cache may be pinned, so that most of it stays evictable. Cold blocks
-	// may be pinned only up to 1/coldShare. With the default settings that is enough for the
-	// filters and indexes of about 4 GiB of data. The difference is reserved for the hot blocks of
-	// the upper levels.
-	pinShare  = 4
-	coldShare = 6
+	// At most 1/pinShare of a cache may be pinned, so that the rest stays evictable. Cold blocks may be
+	// pinned only up to 1/coldShare. With the default settings that is enough for the filters and indexes of
+	// about 8 GiB of data. The difference is reserved for the hot blocks of the upper levels.
+	pinShare  = 2
+	coldShare = 3
 )
 
 // Pin turns a handle into a long-term one, for a block that its reader uses without a lookup. It

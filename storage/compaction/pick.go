@@ -37,6 +37,9 @@ type File struct {
 // level by key. There are at least two levels.
 type Levels [][]File
 
+// AnyBusy reports whether a compaction is running.
+func (l Levels) AnyBusy() bool { return slices.ContainsFunc(l, anyBusy) }
+
 // Options are the parameters of Pick. A zero field means the default.
 type Options struct {
 	L0Trigger  int

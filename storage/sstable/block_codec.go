@@ -169,6 +169,7 @@ type Decoder struct {
 	err  error
 
 	transients sync.Pool // of *transient
+	scratch    sync.Pool // of *[]byte, for blocks as stored in the file
 }
 
 // Close frees the decoder's memory. No reader may use the decoder afterwards.

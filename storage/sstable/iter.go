@@ -187,7 +187,7 @@ func (i *Iter) loadPartition(at int) bool {
 	}
 	var contents []byte
 	if i.scan != nil {
-		contents, err = i.scan.block(h, &i.scan.part)
+		contents, err = i.scan.aside(h, &i.scan.part)
 	} else if i.partHeld, err = i.r.block(h, i.cachedOnly); err == nil {
 		contents = i.partHeld.Data()
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
 
 	"kvstore/storage/budget"
 	"kvstore/storage/cache"
@@ -30,30 +29,33 @@ type ReaderOptions struct {
 	Hot bool
 }
 
+// File is the file of a table.
+type File interface {
+	io.ReaderAt
+	io.Closer
+}
+
 // Reader reads one table.
 type Reader struct {
-	file    vfs.File
+	file    File
 	size    uint64
 	options ReaderOptions
 	decoder *Decoder
-	own     Decoder
-	scratch sync.Pool // of *[]byte, for blocks as stored in the file
-
-	info   Info
-	footer footer
-	ranges []RangeDel
-	held   cache.Handle // the memory of top
-	top    block
-	parts  []part // the partitions, by their row in top
-	bounds bounds // the key bounds of parts
+	info    Info
+	footer  footer
+	ranges  []RangeDel
+	held    cache.Handle // the memory of top
+	top     block
+	parts   []part // the partitions, by their row in top
+	bounds  bounds // the key bounds of parts
 }
 
 // Open reads the footer and the top index of a table of size bytes. On success the reader owns the
 // file; after an error the caller still does.
-func Open(f vfs.File, size int64, o ReaderOptions) (*Reader, error) {
+func Open(f File, size int64, o ReaderOptions) (*Reader, error) {
 	r := &Reader{file: f, size: uint64(size), options: o, decoder: o.Decoder}
 	if r.decoder == nil {
-		r.decoder = &r.own
+		r.decoder = new(Decoder)
 	}
 	if err := r.open(); err != nil {
 		r.held.Release()
@@ -157,7 +159,9 @@ func (r *Reader) Ranges() []RangeDel { return r.ranges }
 func (r *Reader) Close() error {
 	r.unpin()
 	r.held.Release()
-	r.own.Close()
+	if r.options.Decoder == nil {
+		r.decoder.Close()
+	}
 	if err := r.file.Close(); err != nil {
 		return fmt.Errorf("close table %s: %w", r.options.Name, err)
 	}
@@ -231,7 +235,7 @@ func (r *Reader) readBlock(h handle, c *cache.Cache, residentOnly bool, reserve 
 			return cache.Handle{}, err
 		}
 	}
-	buf, _ := r.scratch.Get().(*[]byte)
+	buf, _ := r.decoder.scratch.Get().(*[]byte)
 	if buf == nil {
 		buf = new([]byte)
 	}
@@ -285,7 +289,7 @@ func (r *Reader) decode(h handle, dst, stored []byte, kind byte) error {
 
 func (r *Reader) recycle(buf *[]byte) {
 	if cap(*buf) <= keepBuffer {
-		r.scratch.Put(buf)
+		r.decoder.scratch.Put(buf)
 	}
 }
 

@@ -62,18 +62,27 @@ func TestPinnedPartitionsAnswerWithoutTheCache(t *testing.T) {
 func TestPinsStayWithinTheirLimit(t *testing.T) {
 	const size = 64 << 10
 	table, c, model := pinTable(t, size)
+	var others [8]cache.Handle // of other tables
+	for i := range others {
+		if others[i] = c.Alloc(99, uint64(i), 1<<10); !c.Pin(&others[i], false) {
+			t.Fatal("nothing can be pinned")
+		}
+	}
 	var wg sync.WaitGroup
 	for worker := range uint64(4) {
 		wg.Go(func() { checkGetsQuietly(t, rand.New(rand.NewPCG(worker, 7)), table, model) })
 	}
 	wg.Wait()
+	for i := range others {
+		c.Unpin(&others[i])
+	}
 	pinned := 0
 	for i := range table.parts {
 		if table.parts[i].pinned.Load() != nil {
 			pinned++
 		}
 	}
-	if m := c.Metrics(); pinned == 0 || pinned == len(table.parts) || m.Pinned == 0 || m.Pinned > size/4 {
+	if m := c.Metrics(); pinned == 0 || pinned == len(table.parts) || m.Pinned == 0 || m.Pinned > size/2 {
 		t.Errorf("%d of %d partitions are pinned: %+v", pinned, len(table.parts), m)
 	}
 	if err := table.Close(); err != nil {

@@ -21,6 +21,7 @@ type scan struct {
 	window      []byte
 	start       uint64 // of the window in the file
 	part, data  []byte
+	spare       []byte // the window of aside
 }
 
 // longWindows lends scans the memory for a stored block that is longer than scanWindow. A merge has a scan for
@@ -66,6 +67,14 @@ func (s *scan) block(h handle, buf *[]byte) ([]byte, error) {
 		return nil, err
 	}
 	return *buf, nil
+}
+
+// aside is block for one that lies ahead of the data that it describes. It keeps the window.
+func (s *scan) aside(h handle, buf *[]byte) ([]byte, error) {
+	one := scan{r: s.r, noReadAhead: true, window: s.spare[:0]}
+	contents, err := one.block(h, buf)
+	s.spare = one.window
+	return contents, err
 }
 
 // Verify reads the whole table. It checks every block, the order of the records, that the indexes

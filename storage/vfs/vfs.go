@@ -94,7 +94,7 @@ func StartWriteback(f File, offset, length int64) {
 // ReadResident fills p with the bytes at offset if all of them are in the page cache, so that the
 // caller never waits for the disk. It returns false if they are not, if the system has no such
 // call, and after any error; ReadAt reports the error.
-func ReadResident(f File, p []byte, offset int64) bool {
+func ReadResident(f io.ReaderAt, p []byte, offset int64) bool {
 	r, ok := f.(interface {
 		ReadResident(p []byte, offset int64) bool
 	})
