@@ -48,6 +48,8 @@ type DB struct {
 	// operation cannot be read; see checkLogged. The flag is set together with refused and cleared
 	// when the log has everything.
 	unlogged atomic.Bool
+	// upgraded is set by Upgrade.
+	upgraded atomic.Bool
 	// nextFile is the next unused file number.
 	nextFile atomic.Uint64
 

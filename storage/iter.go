@@ -5,6 +5,7 @@ import (
 
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
+	"kvstore/storage/sstable"
 )
 
 // IterOptions are the bounds of an iterator. It returns the keys from Lower up to and excluding
@@ -56,7 +57,10 @@ const (
 )
 
 // NewIter returns an iterator over the current content.
-func (d *DB) NewIter(o IterOptions) (*Iter, error) {
+func (d *DB) NewIter(o IterOptions) (*Iter, error) { return d.newIter(o, nil) }
+
+// newIter is NewIter for values, or for heads if these are not nil.
+func (d *DB) newIter(o IterOptions, heads *sstable.HeadScan) (*Iter, error) {
 	d.mu.Lock()
 	s, seq := d.acquire(), d.seq
 	d.patcher.pinned = seq
@@ -64,12 +68,13 @@ func (d *DB) NewIter(o IterOptions) (*Iter, error) {
 	if s == nil {
 		return nil, ErrClosed
 	}
-	return newIter(s, seq, o), nil
+	return newIter(s, seq, o, heads), nil
 }
 
 // newIter returns an iterator that owns the caller's reference to the state.
-func newIter(s *readState, seq uint64, o IterOptions) *Iter {
+func newIter(s *readState, seq uint64, o IterOptions, heads *sstable.HeadScan) *Iter {
 	w := s.db.iterBuffers.take()
+	w.heads = heads
 	w.open(s, o)
 	i := &Iter{state: s, seq: seq, buffers: w, inner: &w.merge, lower: w.lower, upper: w.upper, key: w.key, value: w.value}
 	if !o.Left {

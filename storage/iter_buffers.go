@@ -6,6 +6,7 @@ import (
 	"kvstore/storage/compaction"
 	"kvstore/storage/entry"
 	"kvstore/storage/memtable"
+	"kvstore/storage/sstable"
 )
 
 // iterBuffers is the reusable memory of an Iter: the iterators that it merges, and its buffers. It
@@ -13,6 +14,7 @@ import (
 type iterBuffers struct {
 	merge    compaction.Merge
 	children []entry.Iterator
+	heads    *sstable.HeadScan // nil for values
 	// memories and levels hold allocated iterators. The first ones of each are in use.
 	memories []*memtable.Iter
 	levels   []*levelIter
@@ -61,6 +63,10 @@ func (w *iterBuffers) addMemory(m *memoryTable) {
 	it := w.memories[w.memoriesUsed]
 	w.memoriesUsed++
 	it.Reset(m.table)
+	if w.heads != nil {
+		w.children = append(w.children, memoryHeads{it, w.heads})
+		return
+	}
 	w.children = append(w.children, it)
 }
 
@@ -74,13 +80,13 @@ func (w *iterBuffers) addTables(tables []*table) {
 	}
 	l := w.levels[w.levelsUsed]
 	w.levelsUsed++
-	if len(tables) == 1 {
+	if len(tables) == 1 && w.heads == nil {
 		// A single table needs no levelIter.
 		l.own.Reset(tables[0].reader)
 		w.children = append(w.children, &l.own)
 		return
 	}
-	l.tables = tables
+	l.tables, l.heads = tables, w.heads
 	w.children = append(w.children, l)
 }
 

@@ -12,6 +12,8 @@ type levelIter struct {
 	tables []*table
 	// scan is set if the tables are read once and without the cache.
 	scan bool
+	// heads is set if the iterator returns heads.
+	heads *sstable.HeadScan
 	// at is the index of the open table. it is nil if no table is open.
 	at  int
 	it  entry.Iterator
@@ -31,9 +33,12 @@ func (l *levelIter) open(i int) bool {
 		return false
 	}
 	l.at = i
-	if l.scan {
+	switch {
+	case l.heads != nil:
+		l.it = l.tables[i].reader.NewHeadIter(l.heads)
+	case l.scan:
 		l.it = l.tables[i].reader.NewScanIter()
-	} else {
+	default:
 		l.own.Reset(l.tables[i].reader)
 		l.it = &l.own
 	}

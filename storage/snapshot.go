@@ -1,6 +1,10 @@
 package storage
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"kvstore/storage/sstable"
+)
 
 // Snapshot is the engine's content at one moment. While it is open, the engine keeps all records
 // that it sees, so it should be closed soon.
@@ -45,7 +49,9 @@ func (s *Snapshot) Get(dst, key []byte) (value []byte, found bool, err error) {
 }
 
 // NewIter returns an iterator over the snapshot. It stays valid after the snapshot is closed.
-func (s *Snapshot) NewIter(o IterOptions) (*Iter, error) {
+func (s *Snapshot) NewIter(o IterOptions) (*Iter, error) { return s.newIter(o, nil) }
+
+func (s *Snapshot) newIter(o IterOptions, heads *sstable.HeadScan) (*Iter, error) {
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
@@ -53,7 +59,7 @@ func (s *Snapshot) NewIter(o IterOptions) (*Iter, error) {
 	if state == nil {
 		return nil, ErrClosed
 	}
-	return newIter(state, s.seq, o), nil
+	return newIter(state, s.seq, o, heads), nil
 }
 
 // Close releases the records that only this snapshot sees. A second call does nothing.

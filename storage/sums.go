@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"kvstore/storage/sstable"
 	"kvstore/storage/sum"
 )
 
@@ -146,9 +147,18 @@ func (d *DB) SumsExact(lo, hi uint32) bool {
 // records. hash returns the hash of a record. Writes may continue, but must pass their changes. The
 // result is durable after the next flush of the memtable; a crash before that undoes it.
 func (d *DB) RebuildSums(ctx context.Context, lo, hi uint32, hash func(key, value []byte) uint64) error {
+	return d.rebuildSums(ctx, lo, hi, nil, hash)
+}
+
+// RebuildSumsFromHeads is RebuildSums for heads that contain the hash; see NewHeadIter.
+func (d *DB) RebuildSumsFromHeads(ctx context.Context, lo, hi uint32, heads Heads, hash func(key, head []byte) uint64) error {
+	return d.rebuildSums(ctx, lo, hi, &sstable.HeadScan{Heads: heads, OnDamage: d.noticeDamage}, hash)
+}
+
+func (d *DB) rebuildSums(ctx context.Context, lo, hi uint32, heads *sstable.HeadScan, hash func(key, value []byte) uint64) error {
 	for lo, hi = min(lo, SumLeaves), min(hi, SumLeaves); lo < hi; {
 		n := min(hi-lo, sum.PageLeaves-lo%sum.PageLeaves)
-		done, err := d.rebuildPage(ctx, sum.Range{Lo: lo, Hi: lo + n}, hash)
+		done, err := d.rebuildPage(ctx, sum.Range{Lo: lo, Hi: lo + n}, heads, hash)
 		if err != nil {
 			return err
 		}
@@ -161,13 +171,13 @@ func (d *DB) RebuildSums(ctx context.Context, lo, hi uint32, hash func(key, valu
 
 // rebuildPage rebuilds the sums of leaves in one page. done is false if a range deletion happened
 // meanwhile, because range deletions do not pass a change.
-func (d *DB) rebuildPage(ctx context.Context, r sum.Range, hash func(key, value []byte) uint64) (done bool, err error) {
+func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadScan, hash func(key, value []byte) uint64) (done bool, err error) {
 	wrong := make([]uint64, r.Hi-r.Lo)
 	s, drops := d.snapshotSums(wrong, r.Lo)
 	defer s.Close()
 	// In a range that lost records, the sums of the remaining ones are still useful: a comparison
 	// with other replicas finds the missing ones.
-	it, err := s.NewIter(IterOptions{Lower: leafKey(r.Lo), Upper: leafKey(r.Hi), Left: true})
+	it, err := s.newIter(IterOptions{Lower: leafKey(r.Lo), Upper: leafKey(r.Hi), Left: true}, heads)
 	if err != nil {
 		return false, err
 	}

@@ -184,6 +184,9 @@ func (b *builder) begin() error {
 		// matters more than the space.
 		o.Compression = "none"
 	}
+	if b.db.Upgraded() {
+		o.Heads = b.db.options.Heads
+	}
 	if b.cacheBlocks {
 		o.Cache, o.FileNum = b.db.cache, b.number
 	}

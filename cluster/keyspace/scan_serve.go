@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -100,9 +101,9 @@ func decodeFound(b []byte) (l foundList, err error) {
 // errUnfilled refuses to list keys of a copy that is incomplete.
 var errUnfilled = errors.New("the node is being filled by other replicas")
 
-// checkEvery is the number of records after which a scan checks whether its caller still waits.
-// Most records may be of other databases.
-const checkEvery = 1024
+// maxScanBytes ends an answer when so much of the tables is read, and maxWalked when so many records are
+// passed. Most of them may be flushed, or of other databases. A page takes maxHops answers at most.
+const maxScanBytes, maxWalked = 128 << 10, 2 * maxPage
 
 // A scan holds a block of each table that it crosses, which may be a large value. So the memory budget
 // decides how many run at once.
@@ -127,47 +128,44 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	out := []byte{0}
-	now := k.o.Now().UnixMilli()
-	walked, count, last := 0, 0, ring.Token(0)
-	lower, upper := key.AppendToken(nil, uint64(q.lo)), key.AppendToken(nil, uint64(q.hi))
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return k.list(q)
+}
+
+// list returns the foundList for a request.
+func (k *Keyspace) list(q scanRequest) ([]byte, error) {
+	out, now := []byte{0}, k.o.Now().UnixMilli()
+	var walked, count int
+	var last, listed ring.Token // of the last record, and of the last one in out
+	scan := replica.HeadScan{Lower: key.AppendToken(nil, uint64(q.lo)), Upper: key.AppendToken(nil, uint64(q.hi)), Tags: replica.TagOf(q.db)}
 	var bad error
-	err = k.o.Store.Scan(lower, upper, func(at, value []byte) bool {
-		if walked++; walked%checkEvery == 0 && ctx.Err() != nil {
-			bad = ctx.Err()
-			return false
-		}
-		token, db, name, err := key.ParseUser(at)
-		if err != nil {
-			bad = err
-			return false
-		}
-		if db != q.db {
-			return true
-		}
-		if count >= q.limit && ring.Token(token) != last {
+	err := k.o.Replica.Heads(&scan, func(_ []byte, h *replica.Head) bool {
+		mayEnd := walked > 0 && h.Key.Token != last
+		if mayEnd && (scan.Read >= maxScanBytes || walked >= maxWalked) {
+			// A dead key without a time loses against every real one, and says where to go on.
+			out = appendFound(out, last, vclock.Dot{}, vclock.TypeNone, nil)
 			out[0] = 1
 			return false
 		}
-		dot, kind, deadline, err := vclock.PeekNewest(value)
-		if err != nil {
-			bad = fmt.Errorf("object of key %q: %w", name, err)
-			if engine.IsDamage(err) {
-				bad = fmt.Errorf("%w: %w", op.ErrCorrupt, bad)
-			}
+		if h.Key.DB == q.db && count >= q.limit && h.Key.Token != listed {
+			out[0] = 1
 			return false
 		}
-		if dot.Time <= k.o.Replica.Horizon(db) {
-			return true
+		switch walked, last = walked+1, h.Key.Token; {
+		case h.Key.DB != q.db:
+		case h.Unreadable:
+			if _, bad = k.o.Replica.Load(h.Key); engine.IsDamage(bad) {
+				bad = fmt.Errorf("%w: %w", op.ErrCorrupt, bad)
+			}
+		case h.Newest.Time > k.o.Replica.Horizon(q.db):
+			if h.Deleted || vclock.Expired(h.Deadline, now) {
+				h.Type = vclock.TypeNone
+			}
+			out, count, listed = appendFound(out, last, h.Newest, h.Type, h.Key.Name), count+1, last
 		}
-		shown := vclock.TypeNone
-		if kind != vclock.Tombstone && !vclock.Expired(deadline, now) {
-			shown = vclock.PeekType(value)
-		}
-		last = ring.Token(token)
-		count++
-		out = appendFound(out, last, dot, shown, name)
-		return true
+		return bad == nil
 	})
 	return out, errors.Join(err, bad)
 }

@@ -288,7 +288,7 @@ func (s side) Rebuild(_ context.Context, lo, hi uint32) error {
 	defer s.mu.Unlock()
 	s.rebuilt += int(hi - lo)
 	for k, v := range s.records {
-		s.SumAnew([]byte(k), v)
+		s.SumAnew([]byte(k), replica.Describer{}.AppendHead(nil, []byte(k), v))
 	}
 	s.resum(lo, hi)
 	maps.DeleteFunc(s.inexact, func(l uint32, _ bool) bool { return l >= lo && l < hi })

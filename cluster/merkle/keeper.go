@@ -25,7 +25,9 @@ type Store interface {
 	// Scan calls fn with the records from lower up to, but not including, upper, in order, until fn
 	// returns false. The slices are valid only during the call.
 	Scan(lower, upper []byte, fn func(key, value []byte) bool) error
-	// Seen, CleanUp, Repair and DropOld are those of replica.Replica.
+	// Heads, Horizon, Seen, CleanUp, Repair and DropOld are those of replica.Replica.
+	Heads(q *replica.HeadScan, fn func(key []byte, h *replica.Head) bool) error
+	Horizon(db uint8) hlc.Timestamp
 	Seen(key, value []byte) (seen []byte, ok bool)
 	CleanUp(key []byte) error
 	Repair(records []replica.Record, replaceUpTo hlc.Timestamp) error

@@ -2,6 +2,7 @@ package merkle
 
 import (
 	"bytes"
+	"cmp"
 
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -54,6 +55,38 @@ func (k *Keeper) walk(s span, from []byte, below hlc.Timestamp, fn func(t ring.T
 	return hidden, err
 }
 
+// walkSums is walk for the sums of the records. It reads only the values that may be flushed or dead.
+func (k *Keeper) walkSums(s span, from []byte, below hlc.Timestamp, fn func(t ring.Token, key []byte, sum uint64) bool) (hidden bool, err error) {
+	var q replica.HeadScan
+	if q.Lower, q.Upper = s.bounds(); bytes.Compare(from, q.Lower) > 0 {
+		q.Lower = from
+	}
+	if bytes.Compare(q.Lower, q.Upper) >= 0 {
+		return false, nil
+	}
+	var unread error
+	err = k.o.Store.Heads(&q, func(name []byte, h *replica.Head) bool {
+		t := h.Key.Token
+		if h.Oldest > k.o.Store.Horizon(h.Key.DB) && !mayBeDead(h, below) {
+			return fn(t, name, h.Sum)
+		}
+		more, hid := true, false
+		hid, unread = k.walk(span{t, t + 1}, name, below, func(_ ring.Token, found, value []byte) bool {
+			more = !bytes.Equal(found, name) || fn(t, name, replica.Sum(name, value))
+			return false
+		})
+		hidden = hidden || hid
+		return more && unread == nil
+	})
+	return hidden, cmp.Or(err, unread)
+}
+
+// mayBeDead is false for a head if dead is false for its record.
+func mayBeDead(h *replica.Head, below hlc.Timestamp) bool {
+	mayHaveExpired := h.Deadline != 0 && (h.Collection || vclock.Expired(h.Deadline, below.Millis()))
+	return h.Newest.Time <= below && (h.Deleted || mayHaveExpired)
+}
+
 // dead reports whether a record counts as absent at a horizon. o is reusable memory.
 func dead(o *vclock.Object, value []byte, below hlc.Timestamp) bool {
 	if below == 0 {
@@ -71,7 +104,7 @@ func dead(o *vclock.Object, value []byte, below hlc.Timestamp) bool {
 func (k *Keeper) list(spans []span, from, upTo []byte, below hlc.Timestamp, limit int) (entries []entry, next []byte, hidden bool, err error) {
 	for _, s := range spans {
 		over := false
-		hid, err := k.walk(s, from, below, func(t ring.Token, name, value []byte) bool {
+		hid, err := k.walkSums(s, from, below, func(t ring.Token, name []byte, sum uint64) bool {
 			if len(upTo) > 0 && bytes.Compare(name, upTo) >= 0 {
 				over = true
 				return false
@@ -80,7 +113,7 @@ func (k *Keeper) list(spans []span, from, upTo []byte, below hlc.Timestamp, limi
 				next, over = bytes.Clone(name), true
 				return false
 			}
-			entries = append(entries, entry{t, replica.Sum(name, value)})
+			entries = append(entries, entry{t, sum})
 			return true
 		})
 		hidden = hidden || hid
@@ -96,11 +129,11 @@ func (k *Keeper) sums(s span, parts int, below hlc.Timestamp) ([]uint64, error) 
 	pieces := s.split(parts)
 	out := make([]uint64, len(pieces))
 	i := 0
-	_, err := k.walk(s, nil, below, func(t ring.Token, name, value []byte) bool {
+	_, err := k.walkSums(s, nil, below, func(t ring.Token, _ []byte, sum uint64) bool {
 		for t >= pieces[i].hi {
 			i++
 		}
-		out[i] ^= replica.Sum(name, value)
+		out[i] ^= sum
 		return true
 	})
 	return out, err

@@ -245,7 +245,7 @@ func (c *pair) exchangeLeaves(ctx context.Context, leaves []uint32) error {
 
 // countUpTo counts the records of a span, up to limit.
 func (c *pair) countUpTo(s span, limit int) (n int, err error) {
-	_, err = c.k.walk(s, nil, c.deathHorizon, func(ring.Token, []byte, []byte) bool {
+	_, err = c.k.walkSums(s, nil, c.deathHorizon, func(ring.Token, []byte, uint64) bool {
 		n++
 		return n < limit
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"kvstore/cluster/node/release"
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
@@ -15,7 +16,7 @@ import (
 // openGate connects package release to the node.
 func (n *Node) openGate() {
 	n.gate = release.New(n.work.Context(), release.Options{
-		Self: n.id.Node, Ring: n.ring.Load, Newest: n.newestProtocol(), Format: n.id.Format, Save: n.dir.AdoptFormat,
+		Self: n.id.Node, Ring: n.ring.Load, Newest: n.newestProtocol(), Format: n.id.Format, Save: n.adoptFormat,
 		Upgraded: n.id.Upgraded.Time(), WayBack: cmp.Or(n.o.WayBack, release.WayBack), Now: n.o.Now, Logger: n.log,
 		Speaks: func(id ring.NodeID) uint16 {
 			if !n.wired.isOpen.Load() || !n.calls.Connected(id) {
@@ -27,9 +28,21 @@ func (n *Node) openGate() {
 			return n.calls.Ask(ctx, id, call.Release, body)
 		},
 	})
+	if n.id.Format >= datadir.FormatHeads {
+		n.db.Upgrade()
+	}
 	n.db.PatchIf(func(k, value []byte) bool {
 		return (vclock.HasCollection(value) || key.IsPage(k)) && n.gate.Adopted(vclock.ExtendedProtocol)
 	})
+}
+
+// adoptFormat raises the format of the directory, and then that of the engine.
+func (n *Node) adoptFormat(format int) error {
+	err := n.dir.AdoptFormat(format)
+	if err == nil && format >= datadir.FormatHeads {
+		n.db.Upgrade()
+	}
+	return err
 }
 
 func (n *Node) newestProtocol() uint16 {

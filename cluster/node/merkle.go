@@ -59,8 +59,8 @@ func (s comparedStore) Rebuild(ctx context.Context, lo, hi uint32) error {
 }
 
 // rebuildSums sums the records of some leaves again.
-func rebuildSums(ctx context.Context, s engine.Store, lo, hi uint32, sum func(key, value []byte) uint64) error {
-	if err := s.DB.RebuildSums(ctx, lo, hi, sum); err != nil {
+func rebuildSums(ctx context.Context, s engine.Store, lo, hi uint32, sum func(key, head []byte) uint64) error {
+	if err := s.DB.RebuildSumsFromHeads(ctx, lo, hi, replica.Describer{}, sum); err != nil {
 		return fmt.Errorf("sum records anew: %w", engine.Error(err))
 	}
 	return nil

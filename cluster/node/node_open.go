@@ -34,6 +34,7 @@ func (n *Node) open() error {
 	n.dir, n.o.Ops = n.dir.Shared(), withOwnOps(n.o.Ops)
 	n.damage = &damage{ring: n.ring, work: n.work, log: n.log, found: make(chan struct{}, 1)}
 	n.o.Storage.OnDamage = n.damage.notify
+	n.o.Storage.Heads = replica.Describer{}
 	n.o.Storage.SelfPaced = true // the replica rests
 	if err := n.dir.CheckRestored(); err != nil {
 		return err

@@ -106,7 +106,7 @@ func (c copies) Clean(r *ring.Ring) bool {
 func (c copies) Mark(ctx context.Context, p ring.Partition) (uint64, error) {
 	lo, hi := leavesOf(c.ring.Load(), p)
 	if !c.store.DB.SumsExact(lo, hi) {
-		if err := rebuildSums(ctx, c.store, lo, hi, replica.Sum); err != nil {
+		if err := rebuildSums(ctx, c.store, lo, hi, c.replica.SumAnew); err != nil {
 			return 0, err
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
-	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
 
@@ -94,22 +93,6 @@ func (r *Replica) deleteAll(lower, upper []byte, pace func() bool, first func(k 
 			return false, nil
 		}
 	}
-}
-
-// noteRemovals records when the oldest tombstone among the elements of a record may be collected.
-func (d *deaths) noteRemovals(slot ring.Slot, value []byte) {
-	if !vclock.HasCollection(value) {
-		return
-	}
-	if second := vclock.PeekRemoved(value); second != 0 {
-		d.note(slot, vclock.Dot{Time: hlc.FromMillis(int64(second) * 1000)}, vclock.Tombstone, 0)
-	}
-}
-
-// hasCollectable reports whether a horizon may have passed a tombstone among the elements of a record.
-func hasCollectable(value []byte, h hlc.Timestamp) bool {
-	second := vclock.PeekRemoved(value)
-	return second != 0 && second <= vclock.Second(h)
 }
 
 // collectElements deletes the tombstones of a collection's elements that the horizon has passed, a

@@ -162,14 +162,11 @@ func (r *Replica) StartCount() (record func(key, value []byte)) {
 		defer st.mu.Unlock()
 		slot := ring.Token(token).Slot()
 		r.space.replace(slot, k, nil, value)
-		dot, kind, deadline, err := vclock.PeekNewest(value)
-		if err != nil || dot.Time <= r.flushed.of(db) {
-			return
+		var h Head
+		if h.peek(k, value); h.Newest.Time > r.flushed.of(db) {
+			r.noteEnd(slot, &h)
+			r.counts.change(db, slot, notKey, h.expiry())
 		}
-		r.space.noteDeadline(slot, value, expiryOf(kind, deadline))
-		r.counts.change(db, slot, notKey, expiryOf(kind, deadline))
-		r.deaths.note(slot, dot, kind, deadline)
-		r.deaths.noteRemovals(slot, value)
 	}
 }
 

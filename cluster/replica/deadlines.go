@@ -11,7 +11,6 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
-	"kvstore/storage/key"
 )
 
 // deadlines finds the keys that expire, without an index on disk and without memory for each key.
@@ -276,16 +275,10 @@ func (r *Replica) scanDue(d *deadlines, slot ring.Slot, now expiry) error {
 	found := dueList{bound: moment{at: forever}}
 	// Writes during the scan add their keys themselves.
 	d.edit(slot, func(l *dueList) { found.reported, l.bound = l.reported, found.bound })
-	lower, upper := key.AppendToken(nil, uint64(slot)<<slotShift), key.AppendToken(nil, (uint64(slot)+1)<<slotShift)
-	err := r.store.Scan(lower, upper, func(k, value []byte) bool {
-		token, db, name, err := key.ParseUser(k)
-		if err != nil {
-			return true
-		}
-		_, kind, deadline, err := vclock.PeekNewest(value)
-		m := moment{expiryOf(kind, deadline), ring.Token(token)}
-		if err == nil && m.compare(found.reported) > 0 && m.compare(found.bound) < 0 {
-			if found.keys = append(found.keys, dueKey{m, db, string(name)}); len(found.keys) == 2*maxDue {
+	err := r.Heads(scanOf(slot, tagDeadline), func(_ []byte, h *Head) bool {
+		m := moment{h.expiry(), h.Key.Token}
+		if m.compare(found.reported) > 0 && m.compare(found.bound) < 0 {
+			if found.keys = append(found.keys, dueKey{m, h.Key.DB, string(h.Key.Name)}); len(found.keys) == 2*maxDue {
 				found.trim(now)
 			}
 		}

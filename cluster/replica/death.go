@@ -119,29 +119,39 @@ func (r *Replica) DropOutdated(k Key, o, held *vclock.Object) (some bool) {
 	return some
 }
 
-// note records the time at which a written record may become dead, if ever.
-func (d *deaths) note(slot ring.Slot, dot vclock.Dot, kind vclock.Kind, deadline int64) {
-	at := dot.Time.Millis()
-	if kind != vclock.Tombstone {
-		if deadline == 0 {
-			return
-		}
-		at = max(at, deadline)
+// note records the time at which a written record, or one of its elements, may become dead.
+func (d *deaths) note(slot ring.Slot, h *Head) {
+	if h.Deleted {
+		d.noteAt(slot, h.Newest.Time.Millis())
+	} else if h.Deadline != 0 {
+		d.noteAt(slot, max(h.Newest.Time.Millis(), h.Deadline))
 	}
-	lowerTo(&d.soonest[slot], max(at, 1))
+	if h.Removed != 0 {
+		d.noteAt(slot, int64(h.Removed)*1000)
+	}
 }
 
-// SumAnew is Sum for recomputing the sums of a damaged store. It also records when the record may
-// become dead, because the damage may have uncovered older records.
-func (r *Replica) SumAnew(k, value []byte) uint64 {
-	token, _, _, err := key.ParseUser(k)
-	if err == nil {
-		if dot, kind, deadline, err := vclock.PeekNewest(value); err == nil {
-			r.deaths.note(ring.Token(token).Slot(), dot, kind, deadline)
-			r.deaths.noteRemovals(ring.Token(token).Slot(), value)
+// noteAt makes Collect read a slot when its horizon reaches a Unix millisecond.
+func (d *deaths) noteAt(slot ring.Slot, at int64) { lowerTo(&d.soonest[slot], max(at, 1)) }
+
+// MayHaveDeadlines reports whether the slots from first to last may have a key with a deadline.
+func (r *Replica) MayHaveDeadlines(first, last ring.Slot) bool {
+	for s := int(first); s <= int(last); s++ {
+		if r.deaths.soonest[s].Load() != 0 {
+			return true
 		}
 	}
-	return Sum(k, value)
+	return false
+}
+
+// SumAnew returns the sum in an encoded head, for a damaged store. It also records when the record may
+// become dead, because the damage may have uncovered older records.
+func (r *Replica) SumAnew(k, head []byte) uint64 {
+	var h Head
+	if h.decode(k, head) {
+		r.deaths.note(h.Key.Token.Slot(), &h)
+	}
+	return h.Sum
 }
 
 // Collect removes the dead records of the slots from first to last, each at its slot's horizon, and
@@ -163,7 +173,7 @@ func (r *Replica) Collect(first, last ring.Slot, pace func(bytes int) bool) (rem
 		n, bytes, err := r.collectSlot(slot, h, pace)
 		removed += n
 		if err != nil {
-			r.deaths.note(slot, vclock.Dot{Time: hlc.FromMillis(soonest)}, vclock.Tombstone, 0)
+			r.deaths.noteAt(slot, soonest)
 			return removed, err
 		}
 		if !pace(bytes) {
@@ -178,33 +188,25 @@ const slotShift = key.TokenBits - 14
 
 // collectSlot removes a slot's dead records in batches, and the dead elements of its collections.
 func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes int) bool) (removed, read int, err error) {
-	next := key.AppendToken(nil, uint64(slot)<<slotShift)
-	end := key.AppendToken(nil, (uint64(slot)+1)<<slotShift)
-	for {
+	for q := scanOf(slot, tagDeadline|tagRemoval); ; {
 		var batch [][]byte
-		err := r.store.Scan(next, end, func(k, value []byte) bool {
-			read += len(k) + len(value)
-			dot, kind, deadline, err := vclock.PeekNewest(value)
-			if err != nil {
-				return true
-			}
-			if dot.Time > h || kind != vclock.Tombstone && !vclock.Expired(deadline, h.Millis()) {
-				r.deaths.note(slot, dot, kind, deadline)
-				if r.deaths.noteRemovals(slot, value); !hasCollectable(value, h) {
+		err := r.Heads(q, func(k []byte, head *Head) bool {
+			if head.Newest.Time > h || !head.Deleted && !vclock.Expired(head.Deadline, h.Millis()) {
+				if r.deaths.note(slot, head); head.Removed == 0 || head.Removed > vclock.Second(h) {
 					return true
 				}
 			}
 			batch = append(batch, append([]byte(nil), k...))
 			return len(batch) < purgeBatch
 		})
-		if err != nil {
+		if read = q.Read; err != nil {
 			return removed, read, fmt.Errorf("scan for dead records: %w", err)
 		}
 		for _, k := range batch {
 			gone, err := r.removeIf(k, false, func(o *vclock.Object) bool {
 				dead := Dead(o, h)
 				if !dead && o.Term != 0 { // it dies later than its newest sibling says
-					r.deaths.note(slot, vclock.Dot{Time: h}, vclock.Tombstone, 0)
+					r.deaths.noteAt(slot, h.Millis())
 				}
 				return dead
 			})
@@ -221,7 +223,7 @@ func (r *Replica) collectSlot(slot ring.Slot, h hlc.Timestamp, pace func(bytes i
 		if len(batch) < purgeBatch {
 			return removed, read, nil
 		}
-		next = append(batch[len(batch)-1], 0)
+		q.Lower = append(batch[len(batch)-1], 0)
 		r.endTurn()
 	}
 }

@@ -89,18 +89,30 @@ func keepAfter(o *vclock.Object, horizon hlc.Timestamp) (dropped bool) {
 // purgeBatch bounds the number of keys that Purge collects before it removes them.
 const purgeBatch = 1024
 
-// Purge removes the records that flushes cover. It calls stop between batches.
+// Purged returns the horizon of the last flush of a database whose records are all removed.
+func (r *Replica) Purged(db uint8) hlc.Timestamp { return r.purged.of(db) }
+
+// SetPurged sets what Purged returns.
+func (r *Replica) SetPurged(db uint8, h hlc.Timestamp) { r.purged[db%Databases].Store(uint64(h)) }
+
+// Unpurged returns the tags of the databases that may have flushed records.
+func (r *Replica) Unpurged() (tags Tags) {
+	for db := range uint8(Databases) {
+		if r.purged.of(db) < r.flushed.of(db) {
+			tags |= TagOf(db)
+		}
+	}
+	return tags
+}
+
+// Purge removes the flushed records of these databases. It calls stop between batches.
 func (r *Replica) Purge(stop func() bool) (removed int, err error) {
-	next := key.AppendToken(nil, 0)
-	end := key.AppendToken(nil, uint64(ring.TokenEnd))
-	for !stop() {
+	q := HeadScan{Lower: key.AppendToken(nil, 0), Upper: key.AppendToken(nil, uint64(ring.TokenEnd)), Tags: r.Unpurged()}
+	for q.Tags != 0 && !stop() {
 		var batch [][]byte
-		err := r.store.Scan(next, end, func(k, value []byte) bool {
-			_, db, _, err := key.ParseUser(k)
-			if err != nil {
-				return true
-			}
-			if dot, _, _, err := vclock.PeekNewest(value); err == nil && (dot.Time <= r.flushed.of(db) || hasElementsUpTo(value, r.flushed.of(db))) {
+		err := r.Heads(&q, func(k []byte, h *Head) bool {
+			horizon := r.flushed.of(h.Key.DB)
+			if covers := h.Newest.Time <= horizon || h.Collection && h.Oldest <= horizon; covers && h.Oldest != 0 {
 				batch = append(batch, append([]byte(nil), k...))
 			}
 			return len(batch) < purgeBatch
@@ -117,7 +129,7 @@ func (r *Replica) Purge(stop func() bool) (removed int, err error) {
 		if len(batch) < purgeBatch {
 			return removed, nil
 		}
-		next = append(batch[len(batch)-1], 0)
+		q.Lower = append(batch[len(batch)-1], 0)
 		r.endTurn()
 	}
 	return removed, nil
@@ -139,13 +151,4 @@ func (r *Replica) purge(k []byte) error {
 		return err
 	}
 	return r.collectElements(k, func(int) bool { return false }) // any edit prunes the collection
-}
-
-// hasElementsUpTo reports whether a record has a living element from at or before a time.
-func hasElementsUpTo(value []byte, h hlc.Timestamp) bool {
-	if h == 0 || !vclock.HasCollection(value) {
-		return false
-	}
-	var o vclock.Object
-	return o.Decode(value) == nil && o.Collection.Summary.Oldest != 0 && o.Collection.Summary.Oldest <= h
 }

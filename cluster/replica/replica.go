@@ -157,6 +157,7 @@ type Replica struct {
 	// These large arrays are last, because the garbage collector does not scan past the last
 	// pointer.
 	flushed  horizons
+	purged   horizons
 	deaths   deaths
 	vanished vanished
 	space    space
@@ -316,25 +317,27 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 	after := notKey
 	if write != nil {
-		dot, kind, deadline, err := vclock.PeekNewest(write)
-		if err != nil {
+		var h Head
+		if h.peek(s.key, write); h.Unreadable {
 			return // no task writes such a record; the next reader reports it
 		}
 		if r.onStrict != nil && vclock.IsStrict(write) {
 			r.onStrict(k, write)
 		}
-		after = expiryOf(kind, deadline)
-		r.deaths.noteRemovals(k.Token.Slot(), write)
-		if after != forever {
-			r.deaths.note(k.Token.Slot(), dot, kind, deadline)
-		}
-		r.space.noteDeadline(k.Token.Slot(), write, after)
+		after = h.expiry()
+		r.noteEnd(k.Token.Slot(), &h)
 	}
 	if !repaired { // a damaged record counts as before
 		r.space.replace(k.Token.Slot(), s.key, s.raw, write)
 		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
 	}
 	r.observe(s, k, after)
+}
+
+// noteEnd notes when a stored record may expire or become dead.
+func (r *Replica) noteEnd(slot ring.Slot, h *Head) {
+	r.deaths.note(slot, h)
+	r.space.noteDeadline(slot, h)
 }
 
 // Try is Do for a write that does not wait. If it returns false, nothing was stored.

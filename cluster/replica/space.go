@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"sync/atomic"
 
@@ -56,11 +57,11 @@ func sizeOfDeleted(k, record []byte) int64 {
 }
 
 // noteDeadline notes the end of a record's value, or of its first field.
-func (p *space) noteDeadline(slot ring.Slot, record []byte, e expiry) {
-	if first := vclock.PeekFieldDeadline(record); first != 0 {
-		p.lower(slot, first)
+func (p *space) noteDeadline(slot ring.Slot, h *Head) {
+	if h.FieldEnd != 0 {
+		p.lower(slot, h.FieldEnd)
 	}
-	if ends(e) && len(record) >= worthDropping {
+	if e := h.expiry(); ends(e) && !h.Short {
 		p.lower(slot, max(int64(e), 1))
 	}
 }
@@ -86,16 +87,6 @@ func (r *Replica) Bytes(first, last ring.Slot) (all, deleted int64) {
 	return all, deleted
 }
 
-// Head describes a stored key without its value.
-type Head struct {
-	Key      Key        // valid during the call
-	Newest   vclock.Dot // changes with each write
-	Deadline int64      // Unix milliseconds, 0 for none
-	Bytes    int64      // its part of Replica.Bytes
-	Deleted  bool
-	Strict   bool // and not incidentally
-}
-
 // EachHead calls fn with the records of the tokens from lower up to, but not including, upper, until fn
 // returns false. It skips records that it cannot decode.
 func (r *Replica) EachHead(lower, upper ring.Token, fn func(*Head) bool) error {
@@ -110,18 +101,9 @@ func (r *Replica) EachHead(lower, upper ring.Token, fn func(*Head) bool) error {
 
 // ScanHeads is EachHead that also finds the records which are not counted yet.
 func (r *Replica) ScanHeads(lower, upper ring.Token, fn func(*Head) bool) error {
-	var h Head
-	return r.store.Scan(key.AppendToken(nil, uint64(lower)), key.AppendToken(nil, uint64(upper)), func(stored, record []byte) bool {
-		k, err := KeyOf(stored)
-		if err != nil {
-			return true
-		}
-		dot, kind, deadline, err := vclock.PeekNewest(record)
-		if err != nil || dot.Time <= r.flushed.of(k.DB) {
-			return true
-		}
-		h = Head{k, dot, deadline, sizeOfRecord(stored, record), kind == vclock.Tombstone, vclock.IsStrictOnPurpose(record)}
-		return fn(&h)
+	q := HeadScan{Lower: key.AppendToken(nil, uint64(lower)), Upper: key.AppendToken(nil, uint64(upper))}
+	return r.Heads(&q, func(_ []byte, h *Head) bool {
+		return h.Newest.Time <= r.flushed.of(h.Key.DB) || fn(h)
 	})
 }
 
@@ -190,30 +172,40 @@ func (r *Replica) EachExpired(first, last ring.Slot, due, at hlc.Timestamp, sum 
 // appendExpired fills a batch from an engine key on. next is where to continue, nil at the end of the slot.
 func (r *Replica) appendExpired(batch []Key, slot ring.Slot, from []byte, at hlc.Timestamp, sum *ExpiredScan) (_ []Key, next []byte, err error) {
 	var o vclock.Object
-	err = r.store.Scan(from, key.AppendToken(nil, (uint64(slot)+1)<<slotShift), func(stored, record []byte) bool {
+	var record []byte
+	var unread error
+	q := scanOf(slot, tagDeadline)
+	q.Lower = from
+	err = r.Heads(q, func(stored []byte, h *Head) bool {
 		if len(batch) == purgeBatch {
 			next = bytes.Clone(stored)
 			return false
 		}
-		sum.Read += int64(len(stored) + len(record))
-		_, kind, deadline, err := vclock.PeekNewest(record)
-		e, field := expiryOf(kind, deadline), vclock.PeekFieldDeadline(record)
-		mayExpire := ends(e) || field != 0
-		switch {
-		case err != nil || !mayExpire || len(record) < worthDropping:
-		case vclock.Expired(field, at.Millis()):
-			r.space.lower(slot, at.Millis()) // a hash that ends just now gets no write that would note it again
-			fallthrough
-		case deadline < at.Millis() && o.Decode(record) == nil && Expired(&o, at):
-			if k, err := KeyOf(bytes.Clone(stored)); err == nil {
-				batch, sum.Found = append(batch, k), sum.Found+sizeOfRecord(stored, record)
+		if !h.Short && (vclock.Expired(h.Deadline, at.Millis()) || vclock.Expired(h.FieldEnd, at.Millis())) {
+			// The head may be that of a replaced record.
+			if record, _, unread = r.store.Get(record[:0], stored); unread != nil {
+				return false
 			}
-		default:
-			r.space.noteDeadline(slot, record, max(e, expiry(at.Millis())))
+			k := Key{h.Key.Token, h.Key.DB, bytes.Clone(h.Key.Name)}
+			h.peek(stored, record)
+			sum.Read += int64(len(record))
+			hasField := vclock.Expired(h.FieldEnd, at.Millis())
+			if hasField {
+				r.space.lower(slot, at.Millis()) // a hash that ends just now gets no write that would note it again
+			}
+			if hasField || o.Decode(record) == nil && Expired(&o, at) {
+				batch, sum.Found = append(batch, k), sum.Found+h.Bytes
+				return true
+			}
 		}
+		if h.Deadline != 0 {
+			h.Deadline = max(h.Deadline, at.Millis())
+		}
+		r.space.noteDeadline(slot, h)
 		return true
 	})
-	if err != nil {
+	sum.Read += int64(q.Read)
+	if err = cmp.Or(err, unread); err != nil {
 		err = fmt.Errorf("scan for expired records: %w", err)
 	}
 	return batch, next, err

@@ -74,6 +74,14 @@ func ParseUser(k []byte) (token uint64, db uint8, key []byte, err error) {
 	return binary.BigEndian.Uint64(k), k[tokenSize], k[tokenSize+1 : last : last], nil
 }
 
+// Database returns the database of a user's object. ok is false for all other keys.
+func Database(k []byte) (db uint8, ok bool) {
+	if len(k) < userOverhead || k[0] >= FirstSpace || k[len(k)-1] != KindObject {
+		return 0, false
+	}
+	return k[tokenSize], true
+}
+
 // AppendToken appends a token in the form in which user keys begin. The result is the lower bound
 // of the token's keys. The limit 1<<62 is not a token; its encoding is the upper bound of all user
 // keys.

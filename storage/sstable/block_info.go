@@ -8,7 +8,7 @@ import (
 
 // BlockInfo describes a block of a table for offline inspection.
 type BlockInfo struct {
-	// Kind is "data" or "partition".
+	// Kind is "data", "heads" or "partition".
 	Kind   string
 	Offset uint64
 	// Stored is the block's size in the file, trailer included. Length is the size of its
@@ -24,7 +24,7 @@ type BlockInfo struct {
 	Damage *corrupt.Error
 }
 
-// Blocks calls fn with each partition, followed by its data blocks. It stops at the first error of
+// Blocks calls fn with each partition, followed by its other blocks. It stops at the first error of
 // fn, and at a read error that is not damage.
 func (r *Reader) Blocks(fn func(*BlockInfo) error) error {
 	s := &scan{r: r}
@@ -48,6 +48,11 @@ func (r *Reader) Blocks(fn func(*BlockInfo) error) error {
 		if info.Damage != nil {
 			continue
 		}
+		if h := r.parts[i].heads(); h.length > 0 {
+			if err := r.describeRows(s, h, "heads", fn); err != nil {
+				return err
+			}
+		}
 		for j := range p.index.n {
 			if err := r.describeData(s, &p, at, j, fn); err != nil {
 				return err
@@ -62,7 +67,11 @@ func (r *Reader) describeData(s *scan, p *partition, at handle, j int, fn func(*
 	if err != nil {
 		return err
 	}
-	info, contents, err := s.describe(h, "data", &s.data)
+	return r.describeRows(s, h, "data", fn)
+}
+
+func (r *Reader) describeRows(s *scan, h handle, kind string, fn func(*BlockInfo) error) error {
+	info, contents, err := s.describe(h, kind, &s.data)
 	if err != nil {
 		return err
 	}

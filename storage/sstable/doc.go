@@ -71,6 +71,13 @@
 //	40  CRC-32C of the bytes before, u32
 //	44  "kvstable"
 //
+// # Heads
+//
+// In format 2 a head block may lie directly before a partition. It has the rows of the partition's data
+// blocks, each with a head (see Heads) in place of its value. It is left out where values are short. In the
+// top index the handle is followed by the length of the head block or 0 (u32), and the tags of all records of
+// the partition (u32). A head follows from its record, so damage to a head block loses nothing.
+//
 // # Damage
 //
 // A read of a damaged table returns either the correct result or a *corrupt.Error with file and

@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	formatVersion = 1
-	magic         = "kvstable"
-	footerSize    = 52
+	// formatPlain is the format of all releases. formatHeads adds head blocks and tags, from 0.3.0 on.
+	formatPlain, formatHeads = 1, 2
+
+	magic      = "kvstable"
+	footerSize = 52
 )
 
 // handle is the offset and length of a block, trailer included.
@@ -46,6 +48,7 @@ func (h handle) within(end uint64) bool {
 
 type footer struct {
 	properties, top, ranges handle
+	format                  uint32
 }
 
 func (f *footer) append(dst []byte) []byte {
@@ -54,10 +57,12 @@ func (f *footer) append(dst []byte) []byte {
 		dst = binary.LittleEndian.AppendUint64(dst, h.offset)
 		dst = binary.LittleEndian.AppendUint32(dst, h.length)
 	}
-	dst = binary.LittleEndian.AppendUint32(dst, formatVersion)
+	dst = binary.LittleEndian.AppendUint32(dst, f.format)
 	dst = binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli()))
 	return append(dst, magic...)
 }
+
+func (f *footer) isKnown() bool { return f.format == formatPlain || f.format == formatHeads }
 
 // version returns the format version in a footer. Every version keeps the last 16 bytes of the
 // footer, including the checksum.
@@ -72,7 +77,7 @@ func (f *footer) parse(data []byte, end uint64) string {
 	if binary.LittleEndian.Uint32(data[40:]) != crc32.Checksum(data[:40], castagnoli()) {
 		return "the footer's checksum does not match"
 	}
-	if version(data) != formatVersion {
+	if f.format = version(data); !f.isKnown() {
 		return ""
 	}
 	for i, h := range []*handle{&f.properties, &f.top, &f.ranges} {

@@ -181,10 +181,8 @@ func (i *Iter) loadPartition(at int) bool {
 	i.partHeld.Release()
 	i.dataHeld.Release()
 	i.inTop, i.inPart = -1, -1
-	h, err := i.r.child(&i.r.top, at, i.r.footer.top)
-	if err != nil {
-		return i.fail(err)
-	}
+	h := i.r.parts[at].at
+	var err error
 	var contents []byte
 	if i.scan != nil {
 		contents, err = i.scan.aside(h, &i.scan.part)

@@ -105,8 +105,8 @@ func (r *Reader) readFooter() (f footer, err error) {
 	if reason := f.parse(tail[:], end); reason != "" {
 		return f, r.damage(end, reason)
 	}
-	if v := version(tail[:]); v != formatVersion {
-		return f, corrupt.Newer(r.options.Name, "table format %d", v)
+	if !f.isKnown() {
+		return f, corrupt.Newer(r.options.Name, "table format %d", f.format)
 	}
 	return f, nil
 }
@@ -116,11 +116,10 @@ func (r *Reader) decodeTopIndex() error {
 	r.parts = make([]part, r.top.n)
 	largest := make([]uint64, r.top.n)
 	for i := range r.parts {
-		var err error
-		if r.parts[i].at, err = r.child(&r.top, i, r.footer.top); err != nil {
-			return err
+		v, ok := r.top.row(i)
+		if !ok || !r.parts[i].parse(v.value, r.footer.format, r.size-footerSize) {
+			return r.damage(r.footer.top.offset, "a row of the top index cannot be read")
 		}
-		v, _ := r.top.row(i)
 		largest[i] = Prefix(slices.Concat(r.top.prefix, v.suffix))
 	}
 	r.bounds = newBounds(Prefix(r.info.Smallest), largest)

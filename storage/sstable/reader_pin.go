@@ -9,6 +9,8 @@ import (
 // part is the reader's state of one partition.
 type part struct {
 	at handle
+	// headsLength is that of the head block before it, or 0. tags are those of all its records.
+	headsLength, tags uint32
 	// pinned is set when the partition is pinned, and stays until Close.
 	pinned atomic.Pointer[pinned]
 }

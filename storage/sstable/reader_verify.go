@@ -78,7 +78,7 @@ func (s *scan) aside(h handle, buf *[]byte) ([]byte, error) {
 }
 
 // Verify reads the whole table. It checks every block, the order of the records, that the indexes
-// and the filter lead to each record, and the properties.
+// and the filter lead to each record, the heads, and the properties.
 func (r *Reader) Verify() error { return r.VerifyAt(nil) }
 
 // VerifyAt is Verify at the caller's pace. If pace is not nil, it is called after each data block
@@ -103,6 +103,7 @@ func (r *Reader) VerifyAt(pace func(bytes int) error) error {
 	var last []byte
 	lastSeq := uint64(0)
 	verified := handle{}
+	var heads headCheck
 	for ok := i.First(); ok; ok = i.Next() {
 		if pace != nil && verified != i.dataAt {
 			verified = i.dataAt
@@ -121,6 +122,9 @@ func (r *Reader) VerifyAt(pace func(bytes int) error) error {
 		}
 		if !i.underSeparator() {
 			return r.damage(i.partAt.offset, "a key is outside the bounds of its separator")
+		}
+		if err := heads.next(i); err != nil {
+			return err
 		}
 		last, lastSeq = append(last[:0], i.key...), i.row.seq
 		entries++

@@ -42,6 +42,8 @@ type WriterOptions struct {
 	// in the cache.
 	Cache   *cache.Cache
 	FileNum uint64
+	// Heads, if not nil, makes it a table of format 2.
+	Heads Heads
 }
 
 // Writer writes one table. After an error of any method the file is unusable.
@@ -55,6 +57,7 @@ type Writer struct {
 	anySeq  bool // info.MinSeq and info.MaxSeq are set
 
 	data, index, top blockBuilder
+	heads            headBuilder
 	last             []byte // the last key added
 	// pending is the last finished data block. It is not in the index yet, because its separator
 	// depends on the next key.
@@ -81,7 +84,7 @@ func NewWriter(f vfs.File, o WriterOptions) *Writer {
 	if o.BloomBitsPerKey == 0 {
 		o.BloomBitsPerKey = DefaultBloomBits
 	}
-	w := &Writer{file: f, options: o}
+	w := &Writer{file: f, options: o, heads: headBuilder{heads: o.Heads}}
 	w.encoder, w.err = newEncoder(o.Compression)
 	return w
 }
@@ -114,6 +117,9 @@ func (w *Writer) Add(key []byte, seq uint64, kind entry.Kind, value []byte) erro
 		w.hashes = append(w.hashes, keyHash(key))
 	}
 	w.data.add(key, seq, kind, value)
+	if w.options.Heads != nil {
+		w.heads.add(key, seq, kind, value)
+	}
 	if w.info.Entries == 0 {
 		w.info.Smallest = bytes.Clone(key)
 	}
@@ -152,7 +158,10 @@ func (w *Writer) Finish() (Info, error) {
 	if len(w.index.rows) > 0 {
 		w.finishPartition()
 	}
-	var f footer
+	f := footer{format: formatPlain}
+	if w.options.Heads != nil {
+		f.format = formatHeads
+	}
 	f.top = w.seal(w.top.finish(w.out))
 	f.ranges = w.writeRanges()
 	f.properties = w.seal(w.info.appendTo(w.out))
@@ -226,11 +235,12 @@ func (w *Writer) indexPending(next []byte) {
 }
 
 func (w *Writer) finishPartition() {
+	suffix := w.finishHeads(make([]byte, 0, headsSuffix))
 	h := w.seal(w.index.finish(appendFilter(w.out, w.hashes, max(w.options.BloomBitsPerKey, 0))))
 	w.hashes = w.hashes[:0]
 	last := w.index.key(len(w.index.rows) - 1)
 	var value [20]byte
-	w.top.add(last, 0, entry.KindSet, appendHandle(value[:0], h))
+	w.top.add(last, 0, entry.KindSet, append(appendHandle(value[:0], h), suffix...))
 	w.index.reset()
 }
 

@@ -16,7 +16,7 @@ import (
 const (
 	// The hand evicts at most one in takeOneOf of each sample of sampleKeys.
 	sampleKeys, takeOneOf = 64, 4
-	// sampleBytes ends a sample of at least minSample keys early, because the hand reads their values.
+	// sampleBytes ends a sample of at least minSample keys early, because the hand may have to read their values.
 	sampleBytes, minSample = 16 << 20, 8
 	// usualOver is about the number of samples that make up hand.usualAge.
 	usualOver = 32
@@ -114,7 +114,7 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 			end = start
 		}
 		h.next = end % ring.TokenEnd
-		if policies[p] == NoEviction {
+		if policies[p] == NoEviction || policies[p] == VolatileLRU && !e.o.Replica.MayHaveDeadlines(r.SlotRange(p)) {
 			continue
 		}
 		err := e.o.Replica.EachHead(from, end, func(k *replica.Head) bool {

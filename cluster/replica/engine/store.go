@@ -171,9 +171,33 @@ func (s Store) ScanAll(lower, upper []byte, fn func(key, value []byte) bool) err
 	return s.scan(storage.IterOptions{Lower: lower, Upper: upper, Left: true}, true, fn)
 }
 
+// ScanEncodedHeads implements replica.HeadStore.
+func (s Store) ScanEncodedHeads(q *replica.HeadScan, fn func(key, head []byte) bool) error {
+	it, err := s.DB.NewHeadIter(storage.IterOptions{Lower: q.Lower, Upper: q.Upper, Left: q.Left}, replica.Describer{}, uint32(q.Tags))
+	if q.Opened != nil {
+		q.Opened()
+	}
+	if err != nil {
+		return Error(err)
+	}
+	before := q.Read
+	for ok := it.First(); SkipPages(it, ok); ok = it.Next() {
+		if q.Read = before + it.Bytes(); !fn(it.Key(), it.Head()) {
+			break
+		}
+	}
+	return Error(it.Close())
+}
+
+// seeker is an iterator of the engine.
+type seeker interface {
+	Key() []byte
+	SeekGE(key []byte) bool
+}
+
 // SkipPages moves an iterator on to the next record that is no page of a collection. ok is the result
 // of its last move.
-func SkipPages(it *storage.Iter, ok bool) bool {
+func SkipPages(it seeker, ok bool) bool {
 	for ok && key.IsPage(it.Key()) {
 		token, _ := key.ParsePage(it.Key())
 		ok = it.SeekGE(key.AppendToken(nil, token+1))

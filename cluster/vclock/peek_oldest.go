@@ -1,0 +1,21 @@
+package vclock
+
+import (
+	"cmp"
+
+	"kvstore/cluster/vclock/hlc"
+)
+
+// PeekOldest returns the earliest time among the siblings, the deadline and the living elements of an encoded
+// object. It returns 0 if it cannot read them.
+func PeekOldest(b []byte) hlc.Timestamp {
+	if len(b) >= plainSize && b[0]&formMask == formPlain {
+		return DecodeDot(b[1:]).Time
+	}
+	var o Object
+	if o.Decode(b) != nil || len(o.Siblings) == 0 {
+		return 0
+	}
+	oldest := o.Siblings[0].Time
+	return min(oldest, cmp.Or(o.Collection.Expiry.Time, oldest), cmp.Or(o.Collection.Summary.Oldest, oldest))
+}
