@@ -11,7 +11,8 @@ import (
 // Heads describes records without their values; see Options.Heads.
 type Heads = sstable.Heads
 
-// Upgrade lets the engine write the formats of release 0.3.0, which earlier ones cannot read.
+// Upgrade lets the engine write the formats of release 0.3.0, which earlier ones cannot read. An engine that
+// has tallies stays upgraded.
 func (d *DB) Upgrade() { d.upgraded.Store(true) }
 
 // Upgraded reports whether the engine writes these formats.

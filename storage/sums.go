@@ -8,6 +8,7 @@ import (
 
 	"kvstore/storage/sstable"
 	"kvstore/storage/sum"
+	"kvstore/storage/tally"
 )
 
 const (
@@ -25,6 +26,8 @@ const (
 type sums struct {
 	// flushed holds the sums of the records in tables.
 	flushed sum.Leaves
+	// tallies is the same for the tallies.
+	tallies tally.Table
 	// layers holds the changes that are not in flushed, one layer for each memtable, the active one
 	// last. A page of a layer may move to flushed at any time; the total stays the same.
 	layers []*sumLayer
@@ -36,7 +39,8 @@ type sums struct {
 
 // sumLayer holds the changes of the sums by the operations of one memtable.
 type sumLayer struct {
-	delta sum.Leaves
+	delta   sum.Leaves
+	tallies tally.Table
 	// recent holds the last changes, which are not in delta yet. Leaves are far apart in memory.
 	// Applying many changes together lets the cache misses overlap, instead of one wait for each
 	// write.
@@ -203,6 +207,9 @@ func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadSc
 	}
 	m := d.active.sums
 	for i, delta := range wrong {
+		if leaf := r.Lo + uint32(i); delta != 0 || !d.sums.exact.Has(sum.Range{Lo: leaf, Hi: leaf + 1}) {
+			d.sums.spoilTally(m, int(leaf/tally.SlotLeaves), d.seq)
+		}
 		if delta != 0 {
 			m.delta.Xor(r.Lo+uint32(i), delta)
 		}
@@ -248,9 +255,10 @@ func (s *sums) mark(m *sumLayer, r sum.Range, exact bool) {
 
 // deleteRange sets the sums of all leaves within a deleted range to zero, by changes in m. A leaf
 // that is only partly in the range becomes inexact. A replay of the log has the same effect.
-func (s *sums) deleteRange(m *sumLayer, lo, hi []byte) {
+func (s *sums) deleteRange(m *sumLayer, lo, hi []byte, seq uint64) {
 	s.rangeDeletions++
 	whole, ends := sum.Covered(lo, hi)
+	s.deleteTallies(m, whole, sum.Touched(lo, hi), seq)
 	var part [sum.PageLeaves]uint64
 	for at := whole.Lo; at < whole.Hi; {
 		n := min(whole.Hi-at, sum.PageLeaves-at%sum.PageLeaves)

@@ -14,6 +14,7 @@ func (s *sums) load(state *manifest.State) {
 		state.Exact = state.Exact.Without(sum.Touched(m.Lo, m.Hi))
 	}
 	s.flushed.Add(state.Sums)
+	s.tallies.Add(&state.Tallies)
 	s.exact = state.Exact
 }
 
@@ -31,6 +32,9 @@ func (m *sumLayer) addTo(e *manifest.Edit) {
 	if !m.delta.Empty() {
 		e.Sums = &m.delta
 	}
+	if !m.tallies.Empty() {
+		e.Tallies = &m.tallies
+	}
 	e.Exact, e.Inexact = m.exact, m.inexact
 }
 
@@ -45,6 +49,7 @@ func (d *DB) foldSums(m *sumLayer) {
 		}
 	}
 	d.mu.Lock()
+	d.sums.tallies.Add(&m.tallies)
 	d.sums.layers = slices.DeleteFunc(d.sums.layers, func(o *sumLayer) bool { return o == m })
 	d.mu.Unlock()
 }
@@ -56,9 +61,14 @@ func (d *DB) flushCorrections() error {
 	defer d.tree.mu.unlock()
 	var corrections sumLayer
 	d.mu.Lock()
+	if d.active.last != 0 { // the log has changes of the layer by now, so only a flush may store it
+		d.mu.Unlock()
+		return nil
+	}
 	m := d.active.sums
 	m.applyRecent()
 	corrections.delta.Add(&m.delta)
+	corrections.tallies.Add(&m.tallies)
 	corrections.exact, corrections.inexact = m.exact, m.inexact
 	m.corrected = false
 	d.mu.Unlock()
@@ -76,5 +86,7 @@ func (d *DB) flushCorrections() error {
 	// needs the tree's mutex.
 	m.delta.Add(&corrections.delta)
 	d.sums.flushed.Add(&corrections.delta)
+	m.tallies.Add(&corrections.tallies) // corrections change only checks, so this takes them out
+	d.sums.tallies.Add(&corrections.tallies)
 	return nil
 }

@@ -31,30 +31,31 @@ const segmentSize = 64 << 20
 // Set sets key to value. The write is visible at once. It survives the death of the process after
 // the next Commit.
 func (d *DB) Set(key, value []byte) (LSN, error) {
-	return d.write(wal.OpSet, entry.KindSet, key, value, 0)
+	return d.write(wal.OpSet, entry.KindSet, key, value, 0, nil)
 }
 
 // Delete deletes key. Deleting an absent key is not an error.
 func (d *DB) Delete(key []byte) (LSN, error) {
-	return d.write(wal.OpDelete, entry.KindDelete, key, nil, 0)
+	return d.write(wal.OpDelete, entry.KindDelete, key, nil, 0, nil)
 }
 
 // SetSum is Set for a user key, with the change of its leaf's sum.
 func (d *DB) SetSum(key, value []byte, delta uint64) (LSN, error) {
-	return d.write(wal.OpSet, entry.KindSet, key, value, delta)
+	return d.write(wal.OpSet, entry.KindSet, key, value, delta, nil)
 }
 
 // DeleteSum is Delete for a user key, with the change of its leaf's sum.
 func (d *DB) DeleteSum(key []byte, delta uint64) (LSN, error) {
-	return d.write(wal.OpDelete, entry.KindDelete, key, nil, delta)
+	return d.write(wal.OpDelete, entry.KindDelete, key, nil, delta, nil)
 }
 
-func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint64) (LSN, error) {
+func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint64, tallies []byte) (LSN, error) {
 	if len(key) > MaxKeySize || len(value) >= d.options.stageFrom {
 		var b Batch // it checks the limits too
 		if b.add(op, key, value, delta); b.err != nil {
 			return 0, b.err
 		}
+		b.Tally(tallies)
 		return d.Apply(&b)
 	}
 	leaf := uint32(0)
@@ -69,6 +70,7 @@ func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint
 	seq := d.seq + 1
 	if d.patcher.takes(key, value) {
 		d.patch(key, value, delta, seq)
+		seq = d.logTally(seq, tallies)
 		d.publishWrites(seq)
 		d.mu.Unlock()
 		return LSN(seq), nil
@@ -80,6 +82,7 @@ func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint
 		d.active.sums.add(leaf, delta)
 	}
 	d.active.table.Set(key, seq, kind, value)
+	seq = d.logTally(seq, tallies)
 	d.publishWrites(seq)
 	d.mu.Unlock()
 	return LSN(seq), nil
@@ -166,12 +169,19 @@ func (d *DB) applyOps(m *memoryTable, seq uint64, ops []byte) (uint64, error) {
 			if err := d.replayPatch(m, op, seq); err != nil {
 				return 0, err
 			}
+		case wal.OpTally:
+			if !m.sums.tallies.Apply(op.Value) {
+				return 0, fmt.Errorf("operation %d: %w", seq, errTally)
+			}
+			if !d.Upgraded() {
+				d.Upgrade()
+			}
 		case wal.OpDeleteRange:
 			if bytes.Compare(op.Key, op.Value) >= 0 {
 				return 0, fmt.Errorf("operation %d deletes an empty range", seq)
 			}
 			ranges = ranges.with(manifest.Range{Seq: seq, Lo: bytes.Clone(op.Key), Hi: bytes.Clone(op.Value)})
-			d.sums.deleteRange(m.sums, op.Key, op.Value)
+			d.sums.deleteRange(m.sums, op.Key, op.Value, seq)
 		}
 	}
 	if ranges != s.ranges {

@@ -16,7 +16,7 @@ const (
 	defaultStageFrom = 32 << 20
 	// maxStagedOps bounds the work under DB.mu. A batch of more operations also holds so many of its
 	// caller's locks that it should not wait for flushes.
-	maxStagedOps = 1024
+	maxStagedOps = 2048
 	// provisional is the first sequence number in a staged memtable. It is above all real ones.
 	provisional = 1 << 55
 )
@@ -110,6 +110,9 @@ func (d *DB) stage(p prepared, ops []byte) (record []byte, err error) {
 	for seq := uint64(provisional); len(ops) > 0 && err == nil; seq++ {
 		var op wal.Op
 		op, ops, _ = wal.NextOp(ops) // Batch.add has encoded them
+		if op.Kind == wal.OpTally {
+			continue
+		}
 		kind := entry.KindDelete
 		if op.IsSet() {
 			kind = entry.KindSet
@@ -124,11 +127,14 @@ func (d *DB) stage(p prepared, ops []byte) (record []byte, err error) {
 func (d *DB) publishStaged(record, ops []byte) uint64 {
 	table, seq := d.next[0].table, d.seq
 	var changes []sumChange
+	var tallies []byte
 	for was := uint64(provisional); len(ops) > 0; was++ {
 		var op wal.Op
 		op, ops, _ = wal.NextOp(ops)
 		seq++
-		if table.Renumber(op.Key, was, seq); op.Delta != 0 {
+		if op.Kind == wal.OpTally {
+			tallies = append(tallies, op.Value...)
+		} else if table.Renumber(op.Key, was, seq); op.Delta != 0 {
 			changes = append(changes, sumChange{op.Delta, leafOf(op.Key)})
 		}
 	}
@@ -140,6 +146,7 @@ func (d *DB) publishStaged(record, ops []byte) uint64 {
 	for _, c := range changes {
 		d.active.sums.add(c.leaf, c.delta)
 	}
+	d.active.sums.tallies.Apply(tallies)
 	d.pending.record = record
 	d.publishWrites(seq)
 	if d.sealPending(); len(d.next) > 0 {

@@ -67,7 +67,7 @@ storage
 storage/compaction storage/manifest storage/memtable
 storage/sstable storage/wal
 storage/cache
-storage/budget storage/corrupt storage/entry storage/key storage/pieces storage/prefetch storage/sum storage/vfs
+storage/budget storage/corrupt storage/entry storage/key storage/pieces storage/prefetch storage/sum storage/tally storage/vfs
 `
 
 func TestOrderOfPackages(t *testing.T) {

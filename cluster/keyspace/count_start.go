@@ -1,53 +1,64 @@
 package keyspace
 
 import (
-	"errors"
+	"time"
 
-	"kvstore/cluster/replica/engine"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
-	"kvstore/storage"
-	"kvstore/storage/key"
 )
 
-// StartCount counts, in the background, the keys that the node starts with. It also finds a purge that
-// the last run has not finished; see ResumePurge.
+// unpacedCount is how many bytes a count reads at full speed. After that it rests as long as it works.
+const unpacedCount = 64 << 20
+
+// StartCount takes the counts of the keys that the node starts with from the engine. Where those do not
+// suffice, it counts in the background.
 func (k *Keyspace) StartCount() {
+	k.unpurged.Store(k.o.Replica.Unpurged() != 0)
 	holds, err := k.o.Store.HoldsUserKeys()
 	if err == nil && !holds {
 		return
 	}
 	k.o.Replica.MarkHoldsData()
-	snapshot := k.o.Store.DB.NewSnapshot()
-	record := k.o.Replica.StartCount()
+	pending, end := k.o.Replica.StartCount()
+	if len(pending) == 0 {
+		end()
+		return
+	}
 	k.o.Work.Go(func() {
-		defer snapshot.Close()
-		next, flushed := key.AppendToken(nil, 0), false
-		if err := k.o.Store.RetryDamaged(k.o.Work.Context(), func() (err error) {
-			next, err = k.countFrom(snapshot, next, func(stored, value []byte) {
-				flushed = flushed || k.isFlushed(stored, value)
-				record(stored, value)
-			})
-			return err
-		}); err != nil {
+		if err := k.countSlots(pending); err != nil {
 			k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted")
 			return
 		}
-		record(nil, nil)
-		k.unpurged.Store(flushed)
+		end()
 	})
 }
 
-// countFrom counts the records from a key on, without those that are lost to damage. When it meets
-// a damaged table it returns the key from which to continue once the engine has salvaged the table.
-func (k *Keyspace) countFrom(snapshot *storage.Snapshot, from []byte, record func(key, value []byte)) (next []byte, err error) {
-	it, err := snapshot.NewIter(storage.IterOptions{Lower: from, Upper: key.AppendToken(nil, uint64(ring.TokenEnd)), Left: true})
-	if err != nil {
-		return from, err
+// countSlots counts one slot after the other, without the records that are lost to damage.
+func (k *Keyspace) countSlots(slots []ring.Slot) error {
+	const workFor = 10 * time.Millisecond
+	total, flushed, rested := 0, replica.Tags(0), time.Now()
+	for _, slot := range slots {
+		if err := k.o.Store.RetryDamaged(k.o.Work.Context(), func() error {
+			read, found, err := k.o.Replica.CountSlot(slot)
+			total, flushed = total+read, flushed|found
+			return err
+		}); err != nil || k.o.Work.Err() != nil {
+			return err
+		}
+		if total < unpacedCount {
+			rested = time.Now()
+		} else if worked := time.Since(rested); worked >= workFor {
+			select {
+			case <-k.o.Work.Done():
+			case rested = <-time.After(worked):
+			}
+		}
 	}
-	next = append(next, from...)
-	for ok := it.First(); engine.SkipPages(it, ok) && k.o.Work.Err() == nil; ok = it.Next() {
-		record(it.Key(), it.Value())
-		next = append(append(next[:0], it.Key()...), 0)
+	for db := range uint8(replica.Databases) {
+		if flushed&replica.TagOf(db) != 0 { // damage may have uncovered them after their purge
+			k.o.Replica.SetPurged(db, 0)
+			k.unpurged.Store(true)
+		}
 	}
-	return next, errors.Join(it.Err(), it.Close())
+	return nil
 }

@@ -13,7 +13,6 @@ import (
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/key"
 )
@@ -194,6 +193,9 @@ func (k *Keyspace) LoadHorizons() error {
 			k.o.Replica.Flush(db, at)
 			k.o.Replica.NoteVanished(at)
 		}
+		if b, _, err = k.o.Store.DB.Get(nil, purgedKey(db)); err == nil && len(b) == 8 { // otherwise it is purged again
+			k.o.Replica.SetPurged(db, hlc.Timestamp(binary.BigEndian.Uint64(b)))
+		}
 	}
 	return nil
 }
@@ -264,7 +266,7 @@ func (k *Keyspace) startPurge() {
 	}
 	k.o.Work.TryGo(func() {
 		for wanted := k.purges.Load(); wanted > 0 && k.o.Work.Err() == nil; {
-			removed, err := k.o.Replica.Purge(func() bool { return k.o.Work.Err() != nil })
+			removed, err := k.purge()
 			switch {
 			case errors.Is(err, op.ErrFull):
 				select {
@@ -282,22 +284,36 @@ func (k *Keyspace) startPurge() {
 	})
 }
 
-// ResumePurge removes the flushed records that StartCount has found.
+// ResumePurge removes the flushed records that the last run has left.
 func (k *Keyspace) ResumePurge() {
 	if k.unpurged.Swap(false) {
 		k.startPurge()
 	}
 }
 
-// isFlushed reports whether a flush covers all of a record.
-func (k *Keyspace) isFlushed(stored, value []byte) bool {
-	_, db, _, err := key.ParseUser(stored)
-	if err != nil || k.o.Replica.Horizon(db) == 0 {
-		return false
+// purge removes flushed records, and stores for which horizons that is done.
+func (k *Keyspace) purge() (removed int, err error) {
+	var horizons [replica.Databases]hlc.Timestamp
+	for db := range uint8(replica.Databases) {
+		if at := k.o.Replica.Horizon(db); at > k.o.Replica.Purged(db) {
+			horizons[db] = at
+		}
 	}
-	dot, _, _, err := vclock.PeekNewest(value)
-	return err == nil && dot.Time <= k.o.Replica.Horizon(db)
+	removed, err = k.o.Replica.Purge(func() bool { return k.o.Work.Err() != nil })
+	for db, at := range horizons {
+		if at == 0 || err != nil || k.o.Work.Err() != nil {
+			continue
+		}
+		if err = k.o.Store.SetOwn(purgedKey(uint8(db)), binary.BigEndian.AppendUint64(nil, uint64(at))); err == nil {
+			k.o.Replica.SetPurged(uint8(db), at)
+		}
+	}
+	return removed, err
 }
+
+// purgedKey returns the key of the last horizon of a database whose records are all removed. Releases before
+// 0.3.0 ignore it.
+func purgedKey(db uint8) []byte { return key.AppendSystem(nil, SpaceFlushed, []byte{db, 'p'}) }
 
 // Purging reports whether flushed records are being removed.
 func (k *Keyspace) Purging() bool { return k.purges.Load() > 0 }

@@ -98,11 +98,9 @@ func (n *node) open(emptied bool) {
 	n.clock = hlc.New(hlc.Options{Now: time.Now, Reserve: func(hlc.Timestamp) error { return nil }})
 	n.replica = replica.New(n.engine, replica.Options{Workers: 1, Corrupt: func(err error) bool { return errors.Is(err, errUnreadable) }})
 	n.replica.MarkHoldsData()
-	count := n.replica.StartCount()
-	for k, v := range n.engine.image().records {
-		count([]byte(k), v)
+	for k, v := range n.engine.image().records { // so that dead records are collected
+		n.replica.SumAnew([]byte(k), replica.Describer{}.AppendHead(nil, []byte(k), v))
 	}
-	count(nil, nil)
 	n.keeper = New(Options{
 		Self: n.id, Ring: n.ring, Now: n.clock.Now,
 		Store: side{n.replica, n.engine}, Peers: n, Requests: n, Logger: zerolog.Nop(),

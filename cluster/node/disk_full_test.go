@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvstore/cluster/hints"
+	"kvstore/cluster/keyspace"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -243,6 +244,9 @@ func TestPurgeContinuesAfterARestart(t *testing.T) {
 				t.Fatal(err)
 			}
 			n.put(t, 0, "k", flushed.Append(nil))
+			if _, err := n.db.Delete([]byte{keyspace.SpaceFlushed, 0, 'p'}); err != nil { // the mark of a finished purge
+				t.Fatal(err)
+			}
 		} else {
 			soon(t, "the purge", func() bool { holds, err := engine.Store{DB: n.db}.HoldsUserKeys(); return !holds && err == nil })
 		}

@@ -7,6 +7,7 @@ type Change struct {
 	Key, Value []byte // a nil Value keeps the present record
 	Remove     bool   // remove the record
 	Delta      uint64 // change of the sum of the key's leaf
+	Tally      []byte // changes of the counters; see Tallier
 	Frees      bool   // it frees space, although its records do not show that; see Frees
 	// Borrows lets the change use a part of the reserve of a full disk. A large collection can only be
 	// deleted or shortened after its replicas have become equal.

@@ -34,12 +34,12 @@ func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {
 
 // deleteRecord deletes a record, and makes its tree obsolete. The caller holds the key's lock.
 func (r *Replica) deleteRecord(t ring.Token, k, value []byte) (err error) {
+	c := Change{Key: k, Remove: true, Delta: Sum(k, value)}
+	c.Tally = appendTally(nil, k, value, nil, c.Delta)
 	if tree := collection.TreeOf(value); tree != 0 {
-		err = r.store.Apply(&Change{Key: k, Remove: true, Delta: Sum(k, value), Beside: []Record{r.obsolete(t, tree)}})
-	} else {
-		err = r.store.Delete(k, Sum(k, value))
+		c.Beside = []Record{r.obsolete(t, tree)}
 	}
-	if err == nil {
+	if err = r.store.Apply(&c); err == nil {
 		r.space.replace(t.Slot(), k, value, nil)
 	}
 	return err

@@ -8,7 +8,6 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
-	"kvstore/storage/key"
 )
 
 // Databases is the number of databases, as SELECT offers them.
@@ -22,8 +21,7 @@ const Journals = Databases + 1
 func IsDatabase(db uint8) bool { return db < Databases || db == Journals }
 
 // counts contains the number of keys of this replica, by database and slot. Every write updates it.
-// Keys that were stored before the start are counted in one pass over a snapshot, after which the
-// counts are complete.
+// The counts are complete when the keys from before the start are counted; see StartCount.
 type counts struct {
 	dbs      [Databases]atomic.Pointer[tables]
 	complete atomic.Pointer[chan struct{}]
@@ -137,35 +135,6 @@ func (c *counts) clearSlot(s ring.Slot) {
 		t.living[s].Store(0)
 		if e := t.existing(s); e != nil {
 			e.clear()
-		}
-	}
-}
-
-// StartCount begins to count the keys that are stored already. It must be called before the first
-// write. The caller passes the records of a snapshot of that moment to the returned function, and a
-// nil key at the end.
-func (r *Replica) StartCount() (record func(key, value []byte)) {
-	done := make(chan struct{})
-	r.counts.complete.Store(&done)
-	return func(k, value []byte) {
-		if k == nil {
-			close(done)
-			return
-		}
-		token, db, _, err := key.ParseUser(k)
-		if err != nil {
-			return
-		}
-		// A flush resets the counts while it holds all locks.
-		st := r.stripeOf(ring.Token(token))
-		st.mu.Lock()
-		defer st.mu.Unlock()
-		slot := ring.Token(token).Slot()
-		r.space.replace(slot, k, nil, value)
-		var h Head
-		if h.peek(k, value); h.Newest.Time > r.flushed.of(db) {
-			r.noteEnd(slot, &h)
-			r.counts.change(db, slot, notKey, h.expiry())
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (e *expiring) noteNext() {
 }
 
 // row counts the keys that expire in the seconds from first to last. The count is negative while
-// replaced keys are not counted yet: see StartCount.
+// replaced keys are not counted yet: see CountSlot.
 type row struct {
 	first, last uint32
 	keys        int32

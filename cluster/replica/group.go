@@ -147,6 +147,7 @@ func (g *Group) Stage(s *Scratch, k Key, write []byte) {
 	if write != nil {
 		g.r.retireTree(s, k, write)
 		c.Delta, c.Beside = s.delta(write), s.Beside
+		c.Tally = s.tallyOf(write, c.Delta)
 	}
 	g.staged, g.changes = append(g.staged, staged{s, k}), append(g.changes, c)
 }

@@ -179,5 +179,9 @@ func (r *Replica) CleanUp(k []byte) error {
 	case bytes.Equal(seen, value):
 		return nil
 	}
-	return r.store.Set(k, seen, Sum(k, value)^Sum(k, seen))
+	delta := Sum(k, value) ^ Sum(k, seen)
+	if err = r.set(k, seen, delta, appendTally(nil, k, value, seen, delta)); err == nil {
+		r.space.replace(ring.Token(token).Slot(), k, value, seen)
+	}
+	return err
 }

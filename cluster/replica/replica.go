@@ -122,6 +122,7 @@ type Options struct {
 type Replica struct {
 	store      Store
 	prefetcher Prefetcher // the store, if it implements Prefetcher
+	tallier    Tallier    // the same for Tallier
 	endTurn    func()
 	stripes    [stripes]stripe
 	scratch    sync.Pool
@@ -202,6 +203,7 @@ func New(store Store, o Options) *Replica {
 	r.format, r.broken.notify, r.broken.tokens = o.Format, o.OnBroken, make(map[ring.Token]bool)
 	r.terms, r.sessions.byID = o.Terms, make(map[uint64]*session)
 	r.startThrottle()
+	r.tallier, _ = store.(Tallier)
 	r.prefetcher, _ = store.(Prefetcher)
 	r.scratch.New = func() any { return new(Scratch) }
 	for range o.Workers {
@@ -289,16 +291,18 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 		return true, ErrFrozen
 	}
 	delta, touched := uint64(0), write != nil || s.Remove
+	var changes []byte
 	if touched {
 		delta = s.delta(write)
+		changes = s.tallyOf(write, delta)
 		if !s.InOrder && r.onBypass != nil {
 			defer r.onBypass(k.Token)()
 		}
 	}
 	if more || s.Frees || s.Borrows {
-		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Frees: s.Frees, Borrows: s.Borrows, Beside: s.Beside})
+		err = r.store.Apply(&Change{Key: s.key, Value: write, Remove: s.Remove, Delta: delta, Tally: changes, Frees: s.Frees, Borrows: s.Borrows, Beside: s.Beside})
 	} else {
-		err = r.store.Set(s.key, write, delta)
+		err = r.set(s.key, write, delta, changes)
 	}
 	if takeBack(); err != nil {
 		return true, err

@@ -397,8 +397,7 @@ func TestCountIncludesStoredKeys(t *testing.T) {
 	before.Close()
 	r := New(d, Options{Workers: 1})
 	defer r.Close()
-	record := r.StartCount()
-	snapshot := maps.Clone(d.records)
+	pending, end := r.StartCount()
 	if err := apply(t, r, named("new", 3<<48), 3, "x"); err != nil {
 		t.Fatal(err)
 	}
@@ -410,10 +409,12 @@ func TestCountIncludesStoredKeys(t *testing.T) {
 	if _, err := r.Count(ctx, 0, 0, ring.Slots-1); err == nil {
 		t.Error("Count returned before the count was complete")
 	}
-	for k, v := range snapshot {
-		record([]byte(k), []byte(v))
+	for _, slot := range pending {
+		if _, _, err := r.CountSlot(slot); err != nil {
+			t.Fatal(err)
+		}
 	}
-	record(nil, nil)
+	end()
 	for _, c := range []struct {
 		first, last ring.Slot
 		want        int64

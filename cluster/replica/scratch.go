@@ -28,6 +28,7 @@ type Scratch struct {
 	collectionUse
 	work     *workspace // nil before the first collection
 	snapshot Snapshot   // of a View; else nil
+	tallied  []byte     // memory of tallyOf
 }
 
 // Stored returns the record as it was read. It is empty when nothing is stored, or when a flush

@@ -23,6 +23,7 @@
 //	8 sums      the change of the leaves' sums: length, encoding of package sum
 //	9 exact     first leaf, and the leaf after the last, whose sums become exact
 //	10 inexact  first leaf, and the leaf after the last, whose sums become inexact
+//	11 tallies  the change of the slots' counters: length, list of package tally
 //	16 mark     id, sequence number, lower bound, upper bound of keys that lost records
 //	17 unmark   id
 //	18 repaired 1: repaired, writes may be lost; 2: acknowledged by the user
@@ -37,6 +38,7 @@ import (
 	"slices"
 
 	"kvstore/storage/sum"
+	"kvstore/storage/tally"
 )
 
 // Levels is the number of levels of the tree.
@@ -75,6 +77,8 @@ type Edit struct {
 	Repair             Repair
 	// Sums is the change of the leaves' sums, or nil for no change.
 	Sums *sum.Leaves
+	// Tallies is the change of the slots' counters, or nil.
+	Tallies *tally.Table
 	// Exact and Inexact are the leaves whose sums become exact or inexact with this edit.
 	Exact, Inexact sum.Set
 }
@@ -90,6 +94,7 @@ const (
 	tagSums
 	tagExact
 	tagInexact
+	tagTallies
 )
 
 // Append appends the edit's encoding to dst.
@@ -116,6 +121,9 @@ func (e *Edit) Append(dst []byte) []byte {
 		size := e.Sums.Size()
 		dst = binary.AppendUvarint(append(dst, tagSums), uint64(size))
 		dst = e.Sums.Append(slices.Grow(dst, size))
+	}
+	if e.Tallies != nil {
+		dst = appendBytes(append(dst, tagTallies), e.Tallies.Append(nil))
 	}
 	dst = appendLeaves(appendLeaves(dst, tagExact, e.Exact), tagInexact, e.Inexact)
 	return e.appendDamage(dst)
@@ -170,6 +178,10 @@ func Decode(payload []byte) (Edit, error) {
 			e.Unranged = append(e.Unranged, d.uvarint())
 		case tagSums:
 			e.Sums = d.sums()
+		case tagTallies:
+			if e.Tallies = new(tally.Table); !e.Tallies.Apply(d.bytes()) {
+				d.failed = true
+			}
 		case tagExact:
 			e.Exact = append(e.Exact, d.leaves())
 		case tagInexact:

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvstore/storage/sum"
+	"kvstore/storage/tally"
 )
 
 // State is the result of a manifest's edits.
@@ -29,6 +30,8 @@ type State struct {
 	// exact.
 	Sums  *sum.Leaves
 	Exact sum.Set
+	// Tallies are the counters of the records in the tables.
+	Tallies tally.Table
 }
 
 // NewState returns the state of an empty tree. Exact is empty; a caller that knows that the sums
@@ -72,6 +75,9 @@ func (s *State) Apply(e *Edit) error {
 	if e.Repair != 0 {
 		s.Repaired = e.Repair == Mended
 	}
+	if e.Tallies != nil {
+		s.Tallies.Add(e.Tallies)
+	}
 	if e.Sums != nil {
 		s.Sums.Add(e.Sums)
 	}
@@ -95,6 +101,9 @@ func (s *State) Edit() *Edit {
 	}
 	if s.Repaired {
 		e.Repair = Mended
+	}
+	if !s.Tallies.Empty() {
+		e.Tallies = &s.Tallies
 	}
 	if !s.Sums.Empty() {
 		e.Sums = s.Sums

@@ -132,6 +132,9 @@ func describeEdit(e *manifest.Edit) string {
 	if e.Flushed != 0 {
 		add("operations flushed up to %d", e.Flushed)
 	}
+	if e.Tallies != nil {
+		add("changes tallies")
+	}
 	if e.Sums != nil {
 		add("changes sums")
 	}
@@ -200,6 +203,8 @@ func (i *inspector) operations(seq uint64, payload []byte) {
 		}
 		payload = rest
 		switch op.Kind {
+		case wal.OpTally:
+			i.line("    %d change tallies", seq)
 		case wal.OpDeleteRange:
 			i.line("    %d delete from %s to %s", seq, Key(op.Key), Key(op.Value))
 		case wal.OpDelete, wal.OpDeleteSum:

@@ -5,6 +5,7 @@ import (
 
 	"kvstore/storage/corrupt"
 	"kvstore/storage/pieces"
+	"kvstore/storage/tally"
 )
 
 // OpKind is the kind of an operation in the engine's log. The values are written to files and must
@@ -25,7 +26,10 @@ const (
 	OpPatch    OpKind = 5
 	OpPatchSum OpKind = 6
 
-	lastOp = OpPatchSum
+	// OpTally has no key. Its Value is a list of changes of package tally.
+	OpTally OpKind = 7
+
+	lastOp = OpTally
 )
 
 // FormatOps is the record format whose payload is a sequence of operations. Each operation has the
@@ -109,7 +113,7 @@ func NextOp(ops []byte) (op Op, rest []byte, ok bool) {
 		}
 		ops = ops[n:]
 	}
-	if op.Kind >= OpSetSum && op.Kind != OpPatch {
+	if op.Kind >= OpSetSum && op.Kind != OpPatch && op.Kind != OpTally {
 		if len(ops) < 8 {
 			return Op{}, nil, false
 		}
@@ -137,8 +141,8 @@ func CheckOps(r *Record, name string, offset int64) error {
 		if ops[0] > byte(lastOp) {
 			return corrupt.Newer(name, "operation kind %d in the record at offset %d", ops[0], offset)
 		}
-		_, rest, ok := NextOp(ops)
-		if !ok {
+		op, rest, ok := NextOp(ops)
+		if !ok || op.Kind == OpTally && !tally.Valid(op.Value) {
 			return corrupt.New(name, offset, "the record holds operations that do not decode")
 		}
 		ops = rest

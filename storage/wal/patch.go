@@ -113,7 +113,7 @@ func (b Bases) Apply(op Op) (value []byte, err error) {
 	}
 	if value != nil {
 		b[string(op.Key)] = value
-	} else if op.Kind != OpDeleteRange {
+	} else if op.Kind != OpDeleteRange && op.Kind != OpTally {
 		delete(b, string(op.Key))
 	}
 	return value, err

@@ -23,6 +23,7 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
+	"kvstore/storage/tally"
 )
 
 // Store is the storage engine of a node. It may be used concurrently.
@@ -59,12 +60,28 @@ func (s Store) GetRemaining(dst, key []byte) ([]byte, bool, error) {
 
 // Set stores an object. delta is how it changes the sum of its leaf.
 func (s Store) Set(key, value []byte, delta uint64) error {
-	_, err := s.DB.SetSum(key, value, delta)
-	if errors.Is(err, storage.ErrFull) && s.frees(key, value) {
-		_, err = s.DB.SetUrgent(key, value, delta)
+	return s.SetTallied(key, value, delta, nil)
+}
+
+// SetTallied implements replica.Tallier.
+func (s Store) SetTallied(key, value []byte, delta uint64, changes []byte) error {
+	_, err := s.DB.SetTallied(key, value, delta, s.gated(changes))
+	if errors.Is(err, storage.ErrFull) {
+		return s.Apply(&replica.Change{Key: key, Value: value, Delta: delta, Tally: changes})
 	}
 	return Error(err)
 }
+
+// gated drops changes of tallies while the previous release must be able to read the engine.
+func (s Store) gated(changes []byte) []byte {
+	if !s.DB.Upgraded() {
+		return nil
+	}
+	return changes
+}
+
+// Tally implements replica.Tallier.
+func (s Store) Tally(slot ring.Slot) (tally.Row, bool) { return s.DB.Tally(int(slot)) }
 
 // Delete removes an object. delta is how that changes the sum of its leaf.
 func (s Store) Delete(key []byte, delta uint64) error {
@@ -105,7 +122,7 @@ func (s Store) Apply(c *replica.Change) error {
 	defer s.DB.ReleaseBatch(b)
 	size := 0
 	for c := c; c != nil; c = c.Next {
-		size += len(c.Key) + len(c.Value) + 16
+		size += len(c.Key) + len(c.Value) + len(c.Tally) + 20
 		for _, r := range c.Beside {
 			size += len(r.Key) + len(r.Value) + 8
 		}
@@ -113,6 +130,7 @@ func (s Store) Apply(c *replica.Change) error {
 	b.Grow(size)
 	for c := c; c != nil; c = c.Next {
 		addChange(b, c)
+		b.Tally(s.gated(c.Tally))
 	}
 	_, err := s.DB.Apply(b)
 	if errors.Is(err, storage.ErrFull) && (s.makesRoom(c) || c.Borrows && s.DB.Borrow(size)) {
@@ -181,7 +199,7 @@ func (s Store) ScanEncodedHeads(q *replica.HeadScan, fn func(key, head []byte) b
 		return Error(err)
 	}
 	before := q.Read
-	for ok := it.First(); SkipPages(it, ok); ok = it.Next() {
+	for ok := it.First(); skipPages(it, ok); ok = it.Next() {
 		if q.Read = before + it.Bytes(); !fn(it.Key(), it.Head()) {
 			break
 		}
@@ -195,9 +213,9 @@ type seeker interface {
 	SeekGE(key []byte) bool
 }
 
-// SkipPages moves an iterator on to the next record that is no page of a collection. ok is the result
+// skipPages moves an iterator on to the next record that is no page of a collection. ok is the result
 // of its last move.
-func SkipPages(it seeker, ok bool) bool {
+func skipPages(it seeker, ok bool) bool {
 	for ok && key.IsPage(it.Key()) {
 		token, _ := key.ParsePage(it.Key())
 		ok = it.SeekGE(key.AppendToken(nil, token+1))
@@ -220,7 +238,7 @@ func (s Store) scan(o storage.IterOptions, pages bool, fn func(key, value []byte
 	if err != nil {
 		return Error(err)
 	}
-	for ok := it.First(); ok && (pages || SkipPages(it, ok)) && fn(it.Key(), it.Value()); ok = it.Next() {
+	for ok := it.First(); ok && (pages || skipPages(it, ok)) && fn(it.Key(), it.Value()); ok = it.Next() {
 	}
 	return Error(errors.Join(it.Err(), it.Close()))
 }
@@ -228,7 +246,7 @@ func (s Store) scan(o storage.IterOptions, pages bool, fn func(key, value []byte
 // IsEmpty reports whether there is no record from lower up to, and without, upper.
 func (s Store) IsEmpty(lower, upper []byte) (empty bool, err error) {
 	empty = true
-	err = s.Scan(lower, upper, func([]byte, []byte) bool {
+	err = s.ScanEncodedHeads(&replica.HeadScan{Lower: lower, Upper: upper}, func([]byte, []byte) bool {
 		empty = false
 		return false
 	})
