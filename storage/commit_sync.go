@@ -116,7 +116,7 @@ func (d *DB) serveCommits() {
 	s.queue, s.serving = s.serving[:0], s.queue
 	s.mu.Unlock()
 	s.lastServed = len(s.serving)
-	err := d.syncLog(s.flushRequested.Swap(false) || d.options.Fsync != SyncNever)
+	err := d.syncLog(s.flushRequested.Swap(false) || d.options.Fsync != SyncNever || len(s.serving) > 0)
 	for i := range s.serving {
 		r := s.serving[i]
 		s.serving[i] = syncRequest{}

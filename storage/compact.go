@@ -23,7 +23,13 @@ type compactor struct {
 	// busy holds the numbers of the tables that are inputs of a running job. It is guarded by mu. A
 	// job publishes its result before it removes its tables from busy.
 	busy map[uint64]bool
-	// idle is signalled when tables are removed from busy.
+	// running holds the running jobs, and ingests the open Ingests. While paused is set no job is chosen, and
+	// until keepLastUntil no merge into the last level. All are guarded by mu.
+	running       []*job
+	ingests       []*Ingest
+	paused        bool
+	keepLastUntil time.Time
+	// idle is signalled when tables are removed from busy, and when a pause ends.
 	idle sync.Cond
 	// failed reports that the last compaction failed, so that flushes do not wait for the next one.
 	failed atomic.Bool
@@ -109,6 +115,9 @@ func (d *DB) compactOnce() bool {
 func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	c := &d.compactor
 	c.mu.Lock()
+	for c.paused {
+		c.idle.Wait()
+	}
 	// The state is acquired under the mutex, so that it includes the result of every job whose
 	// tables are no longer busy.
 	s := d.acquire()
@@ -118,6 +127,7 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	}
 	j, ok := choose(s, c.pickerLevels(s.version, d.salvager.pending()))
 	if ok {
+		c.running = append(c.running, j)
 		for _, t := range j.inputs {
 			c.busy[t.Number] = true
 		}
@@ -135,6 +145,7 @@ func (d *DB) runJob(choose chooser) (ran bool, err error) {
 	for _, t := range j.inputs {
 		delete(c.busy, t.Number)
 	}
+	c.running = slices.DeleteFunc(c.running, func(o *job) bool { return o == j })
 	c.idle.Broadcast()
 	c.mu.Unlock()
 	if err == nil {
@@ -180,12 +191,17 @@ func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 // it takes only the oldest tables. On a small disk the reclaimer has usually made those small.
 func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
 	l = slices.Clone(l)
+	keepsLast := time.Now().Before(d.compactor.keepLastUntil)
+	if keepsLast {
+		l = l[:levels-1]
+	}
 	for {
 		p, ok := compaction.Pick(l, d.pickOptions(s.version))
 		if !ok {
 			return nil
 		}
 		j := d.newJob(s.version, &p)
+		j.bottom = j.bottom && !keepsLast
 		if p.Level > 0 || len(l[0]) <= d.options.L0Trigger {
 			return j
 		}

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -36,6 +37,7 @@ func draw(r *rand.Rand, fs vfs.FS) Options {
 		LevelRatio:   []int{2, 3, 10}[r.IntN(3)],
 		L0Trigger:    1 + r.IntN(6), CompactionWorkers: 1 + r.IntN(3),
 	}
+	o.Heads, o.MaxOpenTables = testHeads{}, []int{1, 4, 0}[r.IntN(3)]
 	o.L0Stop = o.L0Trigger + 1 + r.IntN(10)
 	return o
 }
@@ -51,7 +53,9 @@ func (e *engine) open() {
 	e.options = draw(e.r, e.disk.View())
 	db, err := Open("/db", e.options)
 	e.check(err)
-	e.db = db
+	if e.db = db; e.r.IntN(3) > 0 {
+		db.Upgrade()
+	}
 }
 
 func (e *engine) apply(ops []modelOp, alone bool) {
@@ -99,6 +103,7 @@ func (e *engine) iter(snapshot int, lower, upper string) {
 	if upper != "" {
 		o.Upper = []byte(upper)
 	}
+	e.checkHeads(o)
 	open := e.db.NewIter
 	if snapshot >= 0 {
 		open = e.snapshots[snapshot].NewIter
@@ -106,6 +111,20 @@ func (e *engine) iter(snapshot int, lower, upper string) {
 	it, err := open(o)
 	e.check(err)
 	e.iters = append(e.iters, it)
+}
+
+// checkHeads compares the heads within some bounds with the records.
+func (e *engine) checkHeads(o IterOptions) {
+	want := map[string]uint64{}
+	it, err := e.db.NewIter(o)
+	e.check(err)
+	for ok := it.First(); ok; ok = it.Next() {
+		want[string(it.Key())] = hashOf(it.Key(), it.Value())
+	}
+	e.check(it.Close())
+	if got := headsOf(e.t, e.db, o, 0); !maps.Equal(got, want) {
+		e.t.Fatalf("%d heads differ from %d records", len(got), len(want))
+	}
 }
 
 func (e *engine) move(iter int, m move) string {

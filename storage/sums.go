@@ -35,6 +35,8 @@ type sums struct {
 	exact sum.Set
 	// rangeDeletions counts the range deletions.
 	rangeDeletions uint64
+	// ingests counts the ingested tables of each page.
+	ingests [sum.Pages]uint64
 }
 
 // sumLayer holds the changes of the sums by the operations of one memtable.
@@ -173,8 +175,8 @@ func (d *DB) rebuildSums(ctx context.Context, lo, hi uint32, heads *sstable.Head
 	return nil
 }
 
-// rebuildPage rebuilds the sums of leaves in one page. done is false if a range deletion happened
-// meanwhile, because range deletions do not pass a change.
+// rebuildPage rebuilds the sums of leaves in one page. done is false if a range deletion or an Ingest
+// happened meanwhile.
 func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadScan, hash func(key, value []byte) uint64) (done bool, err error) {
 	wrong := make([]uint64, r.Hi-r.Lo)
 	s, drops := d.snapshotSums(wrong, r.Lo)
@@ -202,7 +204,7 @@ func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadSc
 	if d.closed {
 		return false, ErrClosed
 	}
-	if d.sums.rangeDeletions != drops {
+	if d.sums.upheavals(r.Lo) != drops {
 		return false, nil
 	}
 	m := d.active.sums
@@ -220,12 +222,17 @@ func (d *DB) rebuildPage(ctx context.Context, r sum.Range, heads *sstable.HeadSc
 }
 
 // snapshotSums returns a snapshot, and fills dst with the sums at exactly that moment. It also
-// returns the number of earlier range deletions.
+// returns the number of earlier upheavals.
 func (d *DB) snapshotSums(dst []uint64, lo uint32) (*Snapshot, uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sums.xorInto(dst, lo)
-	return d.newSnapshot(), d.sums.rangeDeletions
+	return d.newSnapshot(), d.sums.upheavals(lo)
+}
+
+// upheavals counts the events in the page of a leaf that a rebuild cannot follow.
+func (s *sums) upheavals(leaf uint32) uint64 {
+	return s.rangeDeletions + s.ingests[leaf/sum.PageLeaves]
 }
 
 // leafOf returns the leaf of a user key. It panics for other keys.

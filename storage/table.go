@@ -88,7 +88,11 @@ type builder struct {
 // build writes the records that filter keeps to tables, and returns them open and durable. After an
 // error it removes them.
 func (b *builder) build(it entry.Iterator, filter recordFilter, stop <-chan struct{}) ([]*table, error) {
-	err := b.run(it, filter, stop)
+	return b.end(b.run(it, filter, stop))
+}
+
+// end is the rest of build, after the records were written with the result err.
+func (b *builder) end(err error) ([]*table, error) {
 	if err == nil {
 		err = b.finish()
 	}

@@ -55,6 +55,16 @@ func (d *DB) applyBuilt(make func() change) error {
 
 // applyHeld is apply for a caller that holds the tree's mutex.
 func (d *DB) applyHeld(c *change) error {
+	if err := d.record(c); err != nil {
+		return err
+	}
+	d.install(c)
+	d.renewGrownManifest()
+	return nil
+}
+
+// record is the part of applyHeld that changes the manifest.
+func (d *DB) record(c *change) error {
 	if d.tree.unknown != nil {
 		d.dropTables(c.added)
 		return d.tree.unknown
@@ -90,10 +100,6 @@ func (d *DB) applyHeld(c *change) error {
 		panic(err)
 	}
 	d.tree.consistentAt = max(d.tree.consistentAt, c.consistentAt)
-	d.install(c)
-	if d.tree.manifest.Grown() > manifestGrowth {
-		d.renewManifest()
-	}
 	return nil
 }
 
@@ -128,6 +134,12 @@ func (d *DB) dropTables(tables []*table) {
 	for _, t := range tables {
 		t.obsolete.Store(true)
 		d.releaseTable(t)
+	}
+}
+
+func (d *DB) renewGrownManifest() {
+	if d.tree.manifest.Grown() > manifestGrowth {
+		d.renewManifest()
 	}
 }
 

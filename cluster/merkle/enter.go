@@ -189,16 +189,40 @@ func (c *pair) copyRange(ctx context.Context, l leafRange) error {
 	}
 	own := c.k.o.Store.AppendSums(nil, l.lo, l.hi)
 	nothing := func(leaf uint32) bool { return own[leaf-l.lo] == 0 }
-	for _, run := range runsAcrossEmpty(leaves, nothing) {
+	stretches := runsAcrossEmpty(leaves, nothing)
+	if len(stretches) > fewStretches && isMostlyMissing(leaves, nothing) {
+		stretches = []leafRange{{leaves[0], leaves[len(leaves)-1] + 1}}
+	}
+	for _, run := range stretches {
 		if run.hi-run.lo < bulkLeaves && run != l && !run.all(nothing) {
 			continue
 		}
-		if err := c.pull(ctx, run.tokens()); err != nil {
+		if err := c.pullAs(ctx, run.tokens(), true); err != nil {
 			return err
 		}
 	}
 	return c.repair(ctx, l)
 }
+
+// isMostlyMissing reports whether the leaves that differ and are empty here are many beside the equal ones
+// between them. Those then hold only what clients have just written, and are not worth a request each to skip.
+func isMostlyMissing(differing []uint32, nothing func(leaf uint32) bool) bool {
+	missing, equal := 0, 0
+	for i, leaf := range differing {
+		if nothing(leaf) {
+			missing++
+		}
+		for between := leaf + 1; i+1 < len(differing) && between < differing[i+1]; between++ {
+			if !nothing(between) {
+				equal++
+			}
+		}
+	}
+	return missing >= bulkLeaves && 4*missing >= equal
+}
+
+// fewStretches is the number of stretches of a partition that are always pulled one by one.
+const fewStretches = 4
 
 // bulkLeaves is the number of adjacent differing leaves that are pulled without a comparison of
 // lists. On a node with millions of keys they have a few hundred.

@@ -32,7 +32,8 @@ type Store interface {
 	CleanUp(key []byte) error
 	Repair(records []replica.Record, replaceUpTo hlc.Timestamp) error
 	DropOld(key []byte, upTo hlc.Timestamp) (yielded bool, err error)
-	// Pull, Push, ServeElements and SalvageCollections are those of replica.Replica, too.
+	// NewArrival, Pull, Push, ServeElements and SalvageCollections are those of replica.Replica, too.
+	NewArrival(end ring.Token, size int) *replica.Arrival
 	Pull(k replica.Key, from replica.Peer, trust replica.MergeRule) error
 	Push(k replica.Key, to replica.Peer, after hlc.Timestamp) error
 	ServeElements(request []byte, trust replica.MergeRule) ([]byte, error)

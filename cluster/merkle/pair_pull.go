@@ -23,15 +23,26 @@ type pulledPage struct {
 
 // pull copies all records of a span from the other replica. It is used where this copy has nothing,
 // or too little to be worth a comparison. It reads the next page while it merges one.
-func (c *pair) pull(ctx context.Context, s span) error {
+func (c *pair) pull(ctx context.Context, s span) error { return c.pullAs(ctx, s, false) }
+
+// pullAs is pull that may store records as tables. A comparison must follow then; see replica.Arrival.
+func (c *pair) pullAs(ctx context.Context, s span, tables bool) error {
 	from, _ := s.bounds()
 	page := c.page(ctx, s, from)
+	var arrival *replica.Arrival
+	if size := page.size; tables {
+		if len(page.next) > 0 {
+			size = pageBytes
+		}
+		arrival = c.k.o.Store.NewArrival(s.hi, size)
+		defer arrival.Close()
+	}
 	for {
 		if page.err != nil {
 			return page.err
 		}
 		if len(page.next) == 0 {
-			if err := c.merge(ctx, s, page); err != nil {
+			if err := c.merge(ctx, s, page, arrival); err != nil {
 				return err
 			}
 			return c.pullElements(ctx, page.records)
@@ -42,7 +53,7 @@ func (c *pair) pull(ctx context.Context, s span) error {
 		)
 		reading, stop := context.WithCancel(ctx)
 		wg.Go(func() { ahead = c.page(reading, s, page.next) })
-		err := c.merge(ctx, s, page)
+		err := c.merge(ctx, s, page, arrival)
 		if err != nil {
 			stop()
 		}
@@ -75,7 +86,7 @@ func (c *pair) page(ctx context.Context, s span, from []byte) (p pulledPage) {
 }
 
 // merge merges a page of a span in slices.
-func (c *pair) merge(ctx context.Context, s span, p pulledPage) error {
+func (c *pair) merge(ctx context.Context, s span, p pulledPage, arrival *replica.Arrival) error {
 	c.count(len(p.records), len(p.records))
 	c.reportMoved(len(p.records), p.size)
 	for _, r := range p.records {
@@ -84,10 +95,11 @@ func (c *pair) merge(ctx context.Context, s span, p pulledPage) error {
 		}
 	}
 	for slice := range slices.Chunk(p.records, sliceKeys) {
-		if err := c.k.lane.run(ctx, func() error { return c.k.o.Store.Repair(slice, c.replaceUpTo) }); err != nil {
+		if err := c.k.lane.run(ctx, func() error { return c.k.o.Store.Repair(arrival.Take(slice), c.replaceUpTo) }); err != nil {
 			return fmt.Errorf("merge records: %w", err)
 		}
 	}
+	arrival.Store(len(p.next) == 0)
 	if !c.replaceMissing {
 		return nil
 	}

@@ -102,6 +102,14 @@ func (s Store) frees(key, object []byte) bool {
 	return replica.Frees(record, &o)
 }
 
+// WorthIngesting implements replica.Ingester.
+func (s Store) WorthIngesting(size int) bool { return s.DB.WorthIngesting(size) }
+
+// NewIngest implements replica.Ingester.
+func (s Store) NewIngest(lower, upper []byte) (*storage.Ingest, error) {
+	return s.DB.NewIngest(lower, upper)
+}
+
 // WriteDelay implements replica.Throttler.
 func (s Store) WriteDelay() time.Duration { return s.DB.WriteDelay() }
 
