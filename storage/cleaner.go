@@ -24,6 +24,8 @@ type cleaner struct {
 	memtables []*memtable.Table
 	// holds counts the running checkpoints. No file is removed meanwhile. It is guarded by mu.
 	holds int
+	// sweeping is set while files are being removed.
+	sweeping atomic.Bool
 	// dropPending reports that a range deletion waits for a flush before it can free much space.
 	dropPending atomic.Bool
 }
@@ -178,8 +180,17 @@ func (d *DB) probe(size int64) error {
 	return err
 }
 
+// isDone reports whether no file is about to be removed.
+func (k *cleaner) isDone() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return !k.sweeping.Load() && (k.holds > 0 || len(k.tables)+len(k.files) == 0)
+}
+
 // sweep closes discarded tables and removes files.
 func (k *cleaner) sweep(d *DB) {
+	k.sweeping.Store(true)
+	defer k.sweeping.Store(false)
 	k.freeMemtables()
 	k.mu.Lock()
 	tables, files := k.tables, k.files

@@ -408,6 +408,12 @@ func (d *DB) Compact() error {
 	}
 }
 
+func (c *compactor) isRunning() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.running) > 0
+}
+
 // waitForOthers waits until a running job ends. It returns false if none is running.
 func (c *compactor) waitForOthers() bool {
 	c.mu.Lock()

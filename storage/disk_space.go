@@ -99,3 +99,26 @@ func (d *DB) fitsOnDisk(size int64) bool {
 	free := d.freeSpace()
 	return free >= size+d.mergeMargin() || size <= s.size-s.size/8 || free > s.free+s.free/8
 }
+
+// A flush waits for space for at most spaceWithin, and looks at the disk each spaceEvery.
+const spaceWithin, spaceEvery = 2 * time.Second, 2 * time.Millisecond
+
+// awaitSpace holds a flush back while the disk is nearly full and space is about to come back. Backpressure
+// then slows the writers. Otherwise they could outrun the reclaimer, or fill the disk together with a merge,
+// and be refused.
+func (d *DB) awaitSpace() {
+	isShort := func() bool { return d.freeSpace() < d.mergeMargin() && d.logError() == nil && !d.closing() }
+	if !isShort() || d.awaitDurable(d.visible.Load()) != nil { // only durable writes make records obsolete
+		return
+	}
+	r := &d.reclaimer
+	round := r.rounds.Load()
+	r.notify()
+	for began := time.Now(); isShort() && time.Since(began) < spaceWithin; time.Sleep(spaceEvery) {
+		if r.fruitless.Load() <= round {
+			r.notify()
+		} else if !d.compactor.isRunning() && d.cleaner.isDone() {
+			return
+		}
+	}
+}

@@ -42,6 +42,7 @@ func (d *DB) flushOldest() bool {
 		d.compactor.notify()
 		return false
 	}
+	d.awaitSpace()
 	err := d.flush(s.immutable[len(s.immutable)-1])
 	if !d.noteShortage(&d.shortage.flushing, err) && err != nil && !errors.Is(err, ErrClosed) {
 		d.refuse(fmt.Errorf("flush memtable: %w", err))

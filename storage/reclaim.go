@@ -29,6 +29,8 @@ type reclaimer struct {
 	// flushAllowed lets the flusher write the oldest memtable on a full disk, because its remaining
 	// records fit.
 	flushAllowed atomic.Bool
+	// rounds counts the estimates that have begun. fruitless is the last one that freed nothing.
+	rounds, fruitless atomic.Uint64
 	// firstTable and firstSeq are the next file number and the last operation at the start.
 	firstTable, firstSeq uint64
 	// last describes the last estimate. Only the reclaimer's goroutine uses it.
@@ -107,10 +109,12 @@ func (d *DB) runReclaimer() {
 		case <-d.quit:
 			return
 		}
-		began := time.Now()
+		began, round := time.Now(), d.reclaimer.rounds.Add(1)
 		found := d.findGarbage()
 		took := time.Since(began)
-		d.reclaim(found)
+		if !d.reclaim(found) {
+			d.reclaimer.fruitless.Store(round)
+		}
 		if d.isFull() {
 			d.dropCovered()
 			d.flushLiveRecords()
@@ -228,8 +232,8 @@ func (d *DB) estimateGarbage(p *sampler, t placedTable) (garbage, error) {
 	return g, nil
 }
 
-// reclaim rewrites tables without their hidden records.
-func (d *DB) reclaim(found []garbage) {
+// reclaim rewrites tables without their hidden records, and reports whether it has rewritten any.
+func (d *DB) reclaim(found []garbage) (some bool) {
 	l, lend := &d.reclaimer.last, false
 	defer func() {
 		if d.reserve.lend.Swap(lend) != lend {
@@ -238,7 +242,7 @@ func (d *DB) reclaim(found []garbage) {
 	}()
 	for _, g := range found {
 		if d.closing() {
-			return
+			break
 		}
 		if free := d.freeSpace() - d.minFreeSpace(); g.rest > free {
 			l.unfinished = true
@@ -251,11 +255,14 @@ func (d *DB) reclaim(found []garbage) {
 		}
 		if !ran || err != nil {
 			l.unfinished = true
+		} else {
+			some = true
 		}
 		if err != nil && !vfs.IsFull(err) && !IsCorrupt(err) {
-			return
+			break
 		}
 	}
+	return some
 }
 
 // hasTablesAbove reports whether a level between 0 and this one, both exclusive, has tables.
