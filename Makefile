@@ -12,7 +12,7 @@ ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build cross package quick test test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos fuzz lint bench bench-results bench-scale bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
@@ -99,6 +99,9 @@ bench-results: ## measure the tables and the chart of benchmarks/README.md, and 
 bench-scale: ## measure 3, 10 and 30 nodes, write the table of docs/scale.md, and count at 100 simulated nodes
 	go run ./benchmarks -publish -only scale
 	go test ./tests/sim -run '^TestScale$$' -count=1 -v -timeout 0 -scale=100
+
+bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvrocks and in a cluster; needs root
+	go run ./benchmarks/big -gb $(or $(GB),4) $(FLAGS)
 
 bench-moving: ## print the time of an import beside redis-cli --pipe, and the lag of a live move
 	tests/install

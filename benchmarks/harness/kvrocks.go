@@ -23,7 +23,8 @@ func KvrocksVersion(ctx context.Context) string {
 }
 
 // StartKvrocks starts one Kvrocks on the loopback interface, with a block cache as large as that of a node.
-func StartKvrocks(ctx context.Context, dir string) (s *lab.Server, address string, err error) {
+// Further arguments override its settings.
+func StartKvrocks(ctx context.Context, dir string, args ...string) (s *lab.Server, address string, err error) {
 	s = &lab.Server{Name: "kvrocks", Host: &lab.Host{}, Dir: filepath.Join(dir, "kvrocks")}
 	addresses, err := lab.FreeAddresses(s.Host, 1)
 	if err != nil {
@@ -32,6 +33,7 @@ func StartKvrocks(ctx context.Context, dir string) (s *lab.Server, address strin
 	ip, port, _ := net.SplitHostPort(addresses[0])
 	s.Command = []string{"kvrocks", "--bind", ip, "--port", port, "--dir", s.Dir, "--pidfile", filepath.Join(s.Dir, "pid"),
 		"--workers", "2", "--rocksdb.block_cache_size", "256"}
+	s.Command = append(s.Command, args...)
 	if err := s.Start(); err != nil {
 		return nil, "", err
 	}

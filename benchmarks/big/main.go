@@ -1,0 +1,87 @@
+//go:build linux
+
+// Command big measures nodes that hold ten times as much data as they have memory, the page cache included.
+// It compares one node with Kvrocks, and takes a cluster through the events of its life. docs/scale.md has
+// the results.
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"kvstore/benchmarks/harness"
+	"kvstore/storage/vfs"
+)
+
+func main() { harness.Main("big", run) }
+
+// bench is one run.
+type bench struct {
+	program, dir, group string
+	data, memory        int64 // of each server, in bytes
+	out                 io.Writer
+}
+
+const gigabyte, megabyte = 1e9, 1e6
+
+func run(ctx context.Context, args []string, out, progress io.Writer) error {
+	b, flags := &bench{out: out}, flag.NewFlagSet("big", flag.ContinueOnError)
+	flags.SetOutput(progress)
+	size := flags.Float64("gb", 4, "data of each server, in GB")
+	ratio := flags.Float64("ratio", 10, "data over memory")
+	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
+	only := flags.String("only", "", "run one part: kvstore, kvrocks or cluster")
+	parent := flags.String("dir", "", "directory for the data, which takes five times -gb")
+	flags.StringVar(&b.program, "kvstore", "", "the program; the default builds it")
+	flags.StringVar(&b.group, "cgroup", ownGroup(), "a control group with the memory controller, in which the run may create groups")
+	if err := flags.Parse(args); err != nil {
+		return err
+	}
+	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "cluster"}, *only) {
+		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks and cluster")
+	}
+	b.data, b.memory = int64(*size*gigabyte), int64(*size*gigabyte / *ratio)
+	return harness.WithDir(ctx, *parent, func(dir string) (err error) {
+		if b.dir = dir; b.program == "" {
+			if b.program, err = harness.Build(ctx, dir); err != nil {
+				return err
+			}
+		}
+		ctx, stop := context.WithCancelCause(ctx)
+		defer stop(nil)
+		go func() { stop(watchDisk(ctx, dir, int64(*spare*gigabyte))) }()
+		harness.DescribeMachine(ctx, out, dir, harness.KvrocksVersion(ctx))
+		fmt.Fprintf(out, "%g GB of values of 1 to 4 KiB, and %.0f MB of memory, for each server\n", *size, float64(b.memory)/megabyte)
+		for _, part := range []struct {
+			name string
+			run  func(context.Context) error
+		}{{"kvstore", b.kvstore}, {"kvrocks", b.kvrocks}, {"cluster", b.cluster}} {
+			if err == nil && cmp.Or(*only, part.name) == part.name {
+				fmt.Fprintf(out, "\n%s\n", part.name)
+				err = part.run(ctx)
+			}
+		}
+		return cmp.Or(context.Cause(ctx), err)
+	})
+}
+
+// watchDisk returns when ctx ends, or when the disk has too little space.
+func watchDisk(ctx context.Context, dir string, spare int64) error {
+	for harness.Sleep(ctx, 200*time.Millisecond) == nil {
+		if free, err := (vfs.OS{}).Free(dir); err == nil && free < spare {
+			return fmt.Errorf("the disk has only %.1f GB left; use a smaller -gb", float64(free)/gigabyte)
+		}
+	}
+	return nil
+}
+
+// report prints a line of the results.
+func (b *bench) report(what, format string, args ...any) {
+	fmt.Fprintf(b.out, "  %-22s %s\n", what, fmt.Sprintf(format, args...))
+}

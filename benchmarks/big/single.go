@@ -1,0 +1,88 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"kvstore/benchmarks/harness"
+	"kvstore/config"
+	"kvstore/tests/lab"
+)
+
+// overwritten is the share of the keys that are written a second time.
+const overwritten = 0.25
+
+// measureFor is the length of a measurement that has no end of its own.
+const measureFor = 5 * time.Second
+
+// start starts nodes with the budget that they would take in a container of their size.
+func (b *bench) start(ctx context.Context, count int) (*harness.Kvstore, error) {
+	return harness.StartKvstore(ctx, b.program, b.dir, count, fmt.Sprintf("server.memory_budget=%dMiB", b.memory/4*3>>20))
+}
+
+func (b *bench) kvstore(ctx context.Context) error {
+	k, err := b.start(ctx, 1)
+	if err != nil {
+		return err
+	}
+	return b.single(ctx, k.Servers()[0], k.Nodes[0].Client)
+}
+
+// kvrocks gives Kvrocks a cache and memtables of the sizes that a node takes.
+func (b *bench) kvrocks(ctx context.Context) error {
+	c := config.Default()
+	if err := c.FitMemory(config.MemoryLimit{Bytes: config.ByteSize(b.memory), IsContainer: true}); err != nil {
+		return err
+	}
+	s, address, err := harness.StartKvrocks(ctx, b.dir, "--rocksdb.block_cache_size", fmt.Sprint(int64(c.Storage.CacheSize>>20)),
+		"--rocksdb.write_buffer_size", fmt.Sprint(int64(c.Storage.MemtableSize>>20)))
+	if err != nil {
+		return err
+	}
+	return b.single(ctx, s, address)
+}
+
+// single measures one server, and removes it.
+func (b *bench) single(ctx context.Context, s *lab.Server, address string) error {
+	defer b.remove(s)
+	d := newDataset(b.data, address)
+	if err := b.load(ctx, d, s); err != nil {
+		return err
+	}
+	for _, w := range []struct {
+		name      string
+		count     int
+		operation func(*lab.Conn, []int) error
+	}{{"cold GET", connections, d.get}, {"one overwriting client", 1, d.set}} {
+		limited, cancel := context.WithTimeout(ctx, measureFor)
+		since, read := d.begin(), ioOf("read_bytes", s)
+		err := d.work(limited, w.count, w.operation)
+		if cancel(); err != nil {
+			return err
+		}
+		b.report(w.name, "%v; %.1f KB from the disk for each", since, (ioOf("read_bytes", s)-read)/since.commands()/1000)
+	}
+	return nil
+}
+
+// load limits new servers, writes all keys, and overwrites some.
+func (b *bench) load(ctx context.Context, d *dataset, servers ...*lab.Server) error {
+	for _, s := range servers {
+		if err := b.limit(s); err != nil {
+			return err
+		}
+	}
+	for i, share := range []float64{1, overwritten} {
+		since, before := d.begin(), ioOf("write_bytes", servers...)
+		if err := d.write(ctx, share); err != nil {
+			return err
+		}
+		text, written := since.String(), rest(ctx, servers...)-before
+		b.report([]string{"load", "overwrite"}[i], "%s; at rest after %.0f s, each byte written %.2f times", text, since.seconds(),
+			written/share/float64(b.data)/float64(len(servers)))
+	}
+	return nil
+}
