@@ -31,6 +31,8 @@ type compactor struct {
 	keepLastUntil time.Time
 	// idle is signalled when tables are removed from busy, and when a pause ends.
 	idle sync.Cond
+	// workedBelow is the time of the merges since the last one of level 0, in nanoseconds.
+	workedBelow atomic.Int64
 	// failed reports that the last compaction failed, so that flushes do not wait for the next one.
 	failed atomic.Bool
 	// backoff delays merges after one found too little disk space. It is nil otherwise.
@@ -191,12 +193,14 @@ func (d *DB) chooseUrgent(s *readState, l compaction.Levels) (*job, bool) {
 // it takes only the oldest tables. On a small disk the reclaimer has usually made those small.
 func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
 	l = slices.Clone(l)
+	o := d.pickOptions(s.version)
+	o.L0Most = min(3*o.L0Trigger-2, d.options.L0Stop/2)
 	keepsLast := time.Now().Before(d.compactor.keepLastUntil)
 	if keepsLast {
 		l = l[:levels-1]
 	}
 	for {
-		p, ok := compaction.Pick(l, d.pickOptions(s.version))
+		p, ok := compaction.Pick(l, o)
 		if !ok {
 			return nil
 		}
@@ -208,6 +212,7 @@ func (d *DB) pickMerge(s *readState, l compaction.Levels) *job {
 		if j.size()+d.mergeMargin() <= d.freeSpace() && j.memory() <= budget.Room()/4 {
 			return j
 		}
+		o.L0Most = 0 // the merge is due
 		l[0] = l[0][min(len(l[0])/2, len(l[0])-d.options.L0Trigger):]
 	}
 }
@@ -225,7 +230,7 @@ func (d *DB) chooseAll(s *readState, l compaction.Levels) (*job, bool) {
 
 func (d *DB) pickOptions(v *version) compaction.Options {
 	o := &d.options
-	return compaction.Options{L0Trigger: o.L0Trigger, BaseBytes: o.LevelSize, TableBytes: d.tableSize(v.size), Ratio: int64(o.LevelRatio)}
+	return compaction.Options{L0Trigger: o.L0Trigger, BaseBytes: d.baseSize(v), TableBytes: d.tableSize(v.size), Ratio: int64(o.LevelRatio)}
 }
 
 func (d *DB) newJob(v *version, p *compaction.Plan) *job {
@@ -292,8 +297,13 @@ func (d *DB) perform(j *job, s *readState) error {
 	if err := d.apply(c); err != nil {
 		return err
 	}
-	if len(c.added) > 0 && j.level == 0 && j.output > 0 {
-		d.noteCompactionRate(j.inputs[:j.upper], time.Since(began)-b.pacer.rested())
+	// Level 0 empties only as fast as the levels below it make room, so their merges count too.
+	switch worked := time.Since(began) - b.pacer.rested(); {
+	case len(c.added) == 0 || j.output == j.level:
+	case j.level > 0:
+		d.compactor.workedBelow.Add(int64(worked) / int64(d.options.CompactionWorkers))
+	default:
+		d.noteCompactionRate(j.inputs[:j.upper], worked+time.Duration(d.compactor.workedBelow.Swap(0)))
 	}
 	d.metrics.compactions.Add(1)
 	d.logger.Debug().Int("level", j.level).Int("output", j.output).Int("tables", len(j.inputs)).

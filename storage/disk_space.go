@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"syscall"
 	"time"
 
@@ -41,6 +42,22 @@ func (d *DB) nextFlushSize() int64 {
 
 // minFreeSpace returns the space that reclaiming must leave on the disk, for its manifest edits.
 func (d *DB) minFreeSpace() int64 { return min(openSpace, d.options.MemtableSize/16) }
+
+// baseSize returns the target size of the first level below 0. A larger one saves a level, and so a rewrite
+// of each byte. But a merge of level 0 needs as much free space.
+func (d *DB) baseSize(v *version) int64 {
+	const freeShare = 8
+	o := &d.options
+	size := slices.Max(v.sizes[1:]) / int64(o.LevelRatio)
+	if o.MaxLevelSize <= o.LevelSize {
+		return o.LevelSize
+	}
+	most := max(min(o.MaxLevelSize, d.freeSpace()/freeShare), o.LevelSize)
+	for size > most {
+		size /= int64(o.LevelRatio)
+	}
+	return max(min(2*size, most), most/2, o.LevelSize)
+}
 
 // tableSize returns the size of new tables in a level of some bytes. A full disk must be able to rewrite
 // each table with the reclaimer's part of the reserve.

@@ -109,11 +109,15 @@ type Options struct {
 	// further level is LevelRatio times larger. The default is four memtables, or two tables if
 	// that is more. A merge of level 0 then rewrites about as much data as it adds.
 	LevelSize int64
+	// MaxLevelSize is the size up to which that level grows with the tree, if the disk has room. The default
+	// is LevelSize if that is set, and 32 memtables otherwise.
+	MaxLevelSize int64
 	// LevelRatio is the size ratio of two adjacent levels; default 10.
 	LevelRatio int
-	// L0Trigger is the number of tables in level 0 that starts a compaction; default 4.
+	// L0Trigger is the number of tables in level 0 that starts a compaction; default 4. A merge that would
+	// rewrite more than it adds waits for twice as many.
 	L0Trigger int
-	// L0Stop is the number of tables in level 0 at which flushes wait for a compaction; default 24.
+	// L0Stop is the number of tables in level 0 at which flushes wait for a compaction; default 48.
 	L0Stop int
 	// CompactionWorkers is the number of concurrent compactions; default half the processors, at
 	// most 4.
@@ -142,10 +146,11 @@ func (o *Options) EnsureDefaults() {
 	orDefault(&o.MaxOpenTables, 16384)
 	orDefault(&o.MaxTableSize, cmp.Or(o.TableSize, 32<<20))
 	orDefault(&o.TableSize, min(32<<20, max(4<<20, o.MemtableSize/2)))
+	orDefault(&o.MaxLevelSize, cmp.Or(o.LevelSize, 32*o.MemtableSize))
 	orDefault(&o.LevelSize, max(4*o.MemtableSize, 2*o.TableSize))
 	orDefault(&o.LevelRatio, 10)
 	orDefault(&o.L0Trigger, 4)
-	orDefault(&o.L0Stop, 24)
+	orDefault(&o.L0Stop, 48)
 	orDefault(&o.CompactionWorkers, min(4, max(1, runtime.GOMAXPROCS(0)/2)))
 }
 

@@ -60,6 +60,9 @@ func (d *DB) openTable(m manifest.Table) (*table, error) {
 	return t, nil
 }
 
+// level0BloomBits gives a tenth of the usual false positives, because a read asks all tables of level 0.
+const level0BloomBits = 16
+
 // builder writes the records of a flush or compaction to tables of one level.
 type builder struct {
 	db    *DB
@@ -190,6 +193,9 @@ func (b *builder) begin() error {
 	}
 	if b.db.Upgraded() {
 		o.Heads = b.db.options.Heads
+		if b.level == 0 {
+			o.BloomBitsPerKey = level0BloomBits
+		}
 	}
 	if b.cacheBlocks {
 		o.Cache, o.FileNum = b.db.cache, b.number

@@ -46,6 +46,9 @@ type Options struct {
 	BaseBytes  int64
 	TableBytes int64
 	Ratio      int64
+	// L0Most is the number of tables up to which level 0 may wait for a merge that pays; see level0Waits.
+	// With 0 it waits for nothing.
+	L0Most int
 }
 
 func (o *Options) ensureDefaults() {
@@ -94,7 +97,10 @@ func Pick(levels Levels, o Options) (Plan, bool) {
 	var due []candidate
 	for l := range levels[:len(levels)-1] {
 		score := levelScore(levels, l, targets, o)
-		if score >= 1 {
+		if l == 0 && o.L0Most > 0 {
+			score = min(score, maxLevel0Score)
+		}
+		if score >= 1 && !(l == 0 && level0Waits(levels, base, o)) {
 			due = append(due, candidate{l, score})
 		}
 	}
@@ -122,6 +128,23 @@ func Pick(levels Levels, o Options) (Plan, bool) {
 		}
 	}
 	return Plan{}, false
+}
+
+// maxLevel0Score lets other levels go first when they are that far above their targets. Otherwise steady writes
+// would keep the base level from emptying, and each merge of level 0 would rewrite more of it.
+const maxLevel0Score = 1.25
+
+// level0Waits reports whether a merge of level 0 would rewrite more than it adds, and can wait for more
+// tables. Tiny tables, as a start leaves them, count only towards L0Most.
+func level0Waits(levels Levels, base int, o Options) bool {
+	const tinyShare = 256
+	below, large := totalSize(levels[base]), 0
+	for i := range levels[0] {
+		if levels[0][i].Size >= below/tinyShare {
+			large++
+		}
+	}
+	return len(levels[0]) < o.L0Most && large < 2*o.L0Trigger && totalSize(levels[0]) < below
 }
 
 // PickAll returns a compaction that merges data towards the last level that has any. A manual
