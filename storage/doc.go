@@ -36,6 +36,12 @@
 // records exactly, and no data is read to compute them. SumsExact reports whether the sums of a
 // range are exact, and RebuildSums makes them exact.
 //
+// # Large data
+//
+// Three parts keep work from following the size of the data. Tallies count the records of each slot, and
+// are stored like sums (tallies.go). Tables have the heads of their records apart from the values
+// (iter_heads.go). An Ingest adds sorted records as a table (ingest.go). The first two wait for Upgrade.
+//
 // # Files
 //
 //	LOCK             locked while the engine is open; holds the process id
@@ -55,7 +61,7 @@
 //
 // # Invariants
 //
-//   - Each operation gets the next sequence number. Newer records of a key are found before older
+//   - Each operation gets the next sequence number; ingested records share an old one. Newer records of a key are found before older
 //     ones, in memory, in the logs and across the levels.
 //   - Recovery keeps exactly the operations up to some sequence number, and never a part of a
 //     batch. After the death of the process that number is at least that of the last Commit. Under

@@ -35,6 +35,11 @@
 // instead of deleting the pages, which Sweep does later. Pull and Push exchange elements with another
 // replica, and a View serves long reads.
 //
+// # Work on many keys
+//
+// Expiry, collection, purges and scans read heads instead of records (head.go). A start takes its counts from
+// the engine (tally.go), and a new copy arrives as tables (arrival.go).
+//
 // # Invariants
 //
 //   - The key's lock is held from reading an object until its successor is stored, so no task works

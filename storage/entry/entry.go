@@ -3,7 +3,7 @@
 //
 // A record is (key, sequence number, kind, value). Records are ordered by key ascending and, within
 // one key, by sequence number descending, so that the newest record of a key comes first. Sequence
-// numbers are unique within an engine, so the order is total. The memtable, the tables and the
+// numbers are unique within a key, so the order is total. The memtable, the tables and the
 // merging iterator all present this order through Iterator.
 package entry
 
