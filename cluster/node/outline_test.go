@@ -3,32 +3,55 @@ package node
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+	"kvstore/storage/key"
 )
 
-// A read of a few bytes loads no long string, neither from the memtable nor from a table.
+// A read of a few bytes loads no long string, neither from the memtable nor from a table. It still notices and
+// repairs a replica that is behind.
 func TestSliceOfALongString(t *testing.T) {
 	t.Parallel()
 	const from, to = 700_000, 700_010
-	value, loaded := noise(1<<20), 0
-	set := &op.Op{Name: "set", Write: true, Run: func(c *op.Call) { c.Put(value, 0) }}
-	slice := &op.Op{Name: "slice", Outline: true, Run: func(c *op.Call) { c.Out, loaded = append(c.Out, c.Slice(from, to)...), len(c.Value) }}
-	n := openAlone(t, func(o *Options) {
-		o.Ops, o.Storage.CacheSize = map[string]*op.Op{"set": set, "slice": slice}, 8<<20
-	})
-	request := func(o *op.Op) *op.Request { return &op.Request{Op: o, Key: []byte("k"), Args: [][]byte{nil}} }
-	soon(t, "the write", func() bool { return n.Do(t.Context(), request(set)) == nil })
-	for range 2 {
-		soon(t, "a read of the outline", func() bool {
-			r := request(slice)
-			if n.Do(t.Context(), r) == nil && !bytes.Equal(r.Out, value[from:to]) {
-				t.Fatalf("got %q, want %q", r.Out, value[from:to])
-			}
-			return r.Err == nil && loaded < from
-		})
-		if err := n.db.Flush(); err != nil {
+	set := &op.Op{Name: "set", Write: true, Run: func(c *op.Call) { c.Put(c.Args[1], 0) }}
+	slice := &op.Op{Name: "slice", Outline: true, Run: func(c *op.Call) {
+		c.Out = append(append(c.Out, byte(min(c.Object.Omitted, 1))), c.Slice(from, to)...)
+	}}
+	options := func(o *Options) { o.Ops, o.Storage.CacheSize = map[string]*op.Op{"set": set, "slice": slice}, 8<<20 }
+	n := openAlone(t, options)
+	other := openBeside(t, n, options, func(o *Options) { o.Name = "other" })
+	soon(t, "one ring", func() bool { return n.ring.Epoch() == other.ring.Epoch() && len(n.Ring().Transfers) == 0 })
+	name, value := []byte("k"), noise(1<<20)
+	do := func(o *op.Op, level op.Level, arg []byte) ([]byte, bool) {
+		r := &op.Request{Op: o, Key: name, Args: [][]byte{nil, arg}, Levels: op.Levels{R: level, W: op.All, Timeout: time.Minute}}
+		err := n.Do(t.Context(), r)
+		return r.Out, err == nil
+	}
+	write := func() { soon(t, "the write", func() bool { _, ok := do(set, op.All, value); return ok }) }
+	readAfter := func(err error) {
+		if err != nil {
 			t.Fatal(err)
 		}
+		for _, level := range []op.Level{op.All, 1} {
+			soon(t, "a read of the outline", func() bool {
+				out, ok := do(slice, level, nil)
+				if ok && !bytes.Equal(out[1:], value[from:to]) {
+					t.Fatalf("got %q, want %q", out[1:], value[from:to])
+				}
+				return ok && out[0] == 1
+			})
+		}
 	}
+	write()
+	stored := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
+	old, _, err := n.db.Get(nil, stored)
+	readAfter(err)
+	readAfter(n.db.Flush())
+	readAfter(other.db.Flush())
+	value = noise(1 << 20)
+	write()
+	_, err = n.db.Set(stored, old)
+	readAfter(err)
 }

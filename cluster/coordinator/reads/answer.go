@@ -56,7 +56,7 @@ func (c *Coordinator) AcceptRead(v *quorum.View, from ring.NodeID, m *wire.Messa
 	t.key = replica.Key{Token: m.Token, DB: m.DB, Name: m.Key}
 	t.timeout, t.deadline = m.Timeout, time.Time{}
 	t.votes, t.pending = c.node.Votes(partition), c.node.HasPendingEffect(m.Token)
-	c.node.Options.Replica.Read(t)
+	t.read()
 }
 
 // Key implements replica.Reader.

@@ -71,6 +71,7 @@ type readOp struct {
 	readRepair
 	readPages
 	readStrict
+	readOutline
 
 	call    op.Run
 	msg     wire.Message     // the message being sent; here, because it would escape to the heap
@@ -178,7 +179,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 
 // start begins a read of so many replicas as t says.
 func (o *readOp) start(v *quorum.View, partition ring.Partition, key replica.Key, t quorum.Tally, l op.Levels, timeout time.Duration) {
-	o.key, o.partition, o.kept, o.extended = key, partition, false, false
+	o.key, o.partition, o.kept, o.extended, o.isWhole = key, partition, false, false, false
 	o.began = time.Now()
 	o.deadline = o.began.Add(timeout)
 	o.mu.Lock()
@@ -191,7 +192,7 @@ func (o *readOp) choose(v *quorum.View, t quorum.Tally, l op.Levels) readState {
 	o.v, o.levels = v, l
 	o.tally, o.fresh, o.asked, o.late, o.spent, o.short = t, t, 0, 0, 0, 0
 	o.failure, o.damaged, o.loading, o.outdated, o.overdue = nil, false, false, false, false
-	o.unequal = nil
+	o.unequal, o.outlined = nil, 0
 	o.count = o.c.node.ReachChanges()
 	place := &v.Placements[o.partition]
 	o.blocking = place.Overlap(l.R, l.W)

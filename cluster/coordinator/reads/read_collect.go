@@ -268,6 +268,9 @@ func (o *readOp) join(pos int, m *wire.Message) {
 
 // conclude merges the answers, and brings the replicas that are behind up to date. The caller holds mu.
 func (o *readOp) conclude() readState {
+	if o.outlined > 0 {
+		return o.concludeOutline()
+	}
 	if o.comparesHeads() {
 		return o.compareHeads()
 	}

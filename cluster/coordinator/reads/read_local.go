@@ -72,7 +72,7 @@ func (o *readOp) readLocal(pos int) readState {
 	o.notePending(o.c.node.HasPendingEffect(o.key.Token))
 	s, ready, err := r.TryRead(o.key)
 	defer r.Release(s)
-	if ready {
+	if ready || o.tryOutline(pos, s) {
 		return o.loaded(pos, s, err)
 	}
 	if !o.register() {
