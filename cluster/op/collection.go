@@ -5,6 +5,7 @@ import (
 
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // Opener gives a call the working copy of its object.
@@ -28,9 +29,30 @@ func (c *Call) Collection(t Type) *collection.Copy {
 // checkShown makes sure that the collection that shows is not empty. Its head may count elements that
 // a flush or a deadline has removed while another node wrote.
 func (c *Call) checkShown() {
-	if c.Collection(c.shown).Len() == 0 {
+	if _, isSole := c.Sole(); !isSole && c.Collection(c.shown).Len() == 0 {
 		c.shown, c.Exists, c.Deadline = None, false, 0
 	}
+}
+
+// Flusher is an Opener of reads that knows up to which time the key's database was flushed.
+type Flusher interface {
+	Flushed() hlc.Timestamp
+}
+
+// Sole returns the value of the only element of the key, without the cost of a working copy. ok is false if
+// only a working copy could tell.
+func (c *Call) Sole() (value []byte, ok bool) {
+	h := &c.Object.Collection
+	if h.Summary.Counts[c.shown] != 1 || c.Object.Paged() || c.Object.Outlives() {
+		return nil, false
+	}
+	_, object, rest := h.Elements.Cut()
+	dot, value, isPlain := vclock.PeekString(object)
+	from, isRead := c.opener.(Flusher)
+	if !isRead || !isPlain || len(rest) > 0 {
+		return nil, false
+	}
+	return value, dot.Time > from.Flushed() && !h.Cleared.Covers(dot)
 }
 
 // Replace drops whatever the key holds, with its deadline, and returns an empty collection.

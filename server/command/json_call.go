@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"kvstore/cluster/op"
-	"kvstore/cluster/types/collection"
 	"kvstore/cluster/types/document"
 	"kvstore/resp"
 )
@@ -14,7 +13,6 @@ import (
 type jsonCall struct {
 	elementCall
 	work document.Work
-	col  *collection.Copy
 
 	name    string
 	text    []byte // the document, or nil
@@ -28,12 +26,16 @@ type jsonCall struct {
 var jsonCalls = sync.Pool{New: func() any { return new(jsonCall) }}
 
 func runOnDocument(call *op.Call, name string, run func(*jsonCall)) {
-	col := elementCall{call, typeJSON}.open()
-	if col == nil {
+	if call.Exists && call.Type() != typeJSON {
+		replyWrongType(call)
 		return
 	}
+	text, isSole := call.Sole()
+	if !isSole {
+		text = documentOf(call.Collection(typeJSON)).Value
+	}
 	c := jsonCalls.Get().(*jsonCall)
-	c.elementCall, c.col, c.name, c.text, c.work.Host = elementCall{call, typeJSON}, col, name, documentOf(col).Value, c
+	c.elementCall, c.name, c.text, c.work.Host = elementCall{call, typeJSON}, name, text, c
 	c.work.Open(c.text)
 	switch err := document.Try(func() { run(c); c.apply() }); {
 	case err != nil:
@@ -44,7 +46,7 @@ func runOnDocument(call *op.Call, name string, run func(*jsonCall)) {
 		c.Remove()
 		c.Notify(op.EventModule, c.name)
 	default:
-		col.Write(documentKey, c.text)
+		c.Collection(typeJSON).Write(documentKey, c.text)
 		c.Notify(op.EventModule, c.name)
 	}
 	*c = jsonCall{}
@@ -52,7 +54,7 @@ func runOnDocument(call *op.Call, name string, run func(*jsonCall)) {
 }
 
 // Pay implements document.Host. It sends a long call from an event loop to a worker.
-func (c *jsonCall) Pay(steps int) { c.col.Pay(steps) }
+func (c *jsonCall) Pay(steps int) { c.Collection(typeJSON).Pay(steps) }
 
 // must aborts the call unless ok is true. The text has no error code.
 func must(ok bool, text string) {

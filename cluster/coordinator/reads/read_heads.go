@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 )
 
 // ErrHeadsDiffer ends a read whose answers are heads of a collection that differ. Only the elements can
@@ -38,6 +39,9 @@ func (o *readOp) Collection(object *vclock.Object) *collection.Copy {
 	o.scratch = o.c.node.Options.Replica.Borrow()
 	return o.c.node.Options.Replica.Collection(o.scratch, o.key, object, nil)
 }
+
+// Flushed implements op.Flusher.
+func (o *readOp) Flushed() hlc.Timestamp { return o.c.node.Options.Replica.Horizon(o.key.DB) }
 
 // ran ends a run of the operation that has opened a collection.
 func (o *readOp) ran(object *vclock.Object, err error) {
