@@ -319,9 +319,9 @@ func TestDeadlinesOfAReplay(t *testing.T) {
 		process.Dial(s, node.Client).Expect("HPEXPIRETIME h FIELDS 2 soon distant", fmt.Sprint([]int64{soon, distantField}))
 	}
 	t.Run("unknown option", func(t *testing.T) {
-		option := process.Encode(strings.Fields("XADD jobs ACKED MAXLEN = 9 1-0 a b")...)
+		option := process.Encode(strings.Fields("XADD jobs IDMPAUTO p MAXLEN = 9 1-0 a b")...)
 		s, load := begin(t, option)
-		load.expect(t, 1, "ACKED", `"jobs"`, "--skip")
+		load.expect(t, 1, "IDMPAUTO", `"jobs"`, "--skip")
 		s.expectInt(0, "DBSIZE")
 		s, load = begin(t, option, "--skip")
 		load.expect(t, 0)
