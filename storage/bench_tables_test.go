@@ -6,7 +6,21 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+
+	"kvstore/storage/vfs"
 )
+
+// unsyncedFS saves the syncs of thousands of tables.
+type unsyncedFS struct{ vfs.OS }
+
+type unsyncedFile struct{ vfs.File }
+
+func (fs unsyncedFS) Create(name string) (vfs.File, error) {
+	f, err := fs.OS.Create(name)
+	return unsyncedFile{f}, err
+}
+
+func (unsyncedFile) Sync() error { return nil }
 
 // BenchmarkGetAmongTables reads the same data from few tables, and from as many as a node of 500 GB has.
 func BenchmarkGetAmongTables(b *testing.B) {
@@ -25,7 +39,7 @@ func BenchmarkGetAmongTables(b *testing.B) {
 	for _, tables := range []int64{16, 16_000} {
 		b.Run(fmt.Sprint(tables), func(b *testing.B) {
 			before, r := heap(), rand.New(rand.NewPCG(1, 2))
-			db, err := Open(b.TempDir(), Options{TableSize: keys * size / tables, MemtableSize: 160 << 20, CacheSize: 16 << 20})
+			db, err := Open(b.TempDir(), Options{FS: unsyncedFS{}, TableSize: keys * size / tables, MemtableSize: 160 << 20, CacheSize: 16 << 20})
 			check(err)
 			defer db.Close()
 			value := noise(r, size)
