@@ -9,7 +9,7 @@ import (
 func TestBacklogIsBounded(t *testing.T) {
 	const percent = 10 << 20
 	var g gauge
-	l, now := Limit{100 * percent, AllKeysLRU}, time.Now()
+	l, now := Limit{Bytes: 100 * percent, Policy: AllKeysLRU}, time.Now()
 	for i, step := range []struct {
 		after   time.Duration
 		backlog int64
