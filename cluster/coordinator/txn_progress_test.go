@@ -120,3 +120,15 @@ func TestWrongGuessLeavesNoTrace(t *testing.T) {
 		})
 	}
 }
+
+func TestBusyScriptsOfOneNodeShareTheirRecords(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		var last *clientRequest
+		for range 30 {
+			last = s.run(s.a, "incr A1; ?incr A2")
+		}
+		if s.expect(last, "30,30,"); s.b.store.batches > 10 {
+			s.t.Errorf("a replica has stored %d batches", s.b.store.batches)
+		}
+	})
+}

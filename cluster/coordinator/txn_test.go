@@ -279,7 +279,7 @@ func TestQueuedScriptsDelayTransactionsOnce(t *testing.T) {
 		inTxnScene(t, func(s *txnScene) {
 			var scripts []*clientRequest
 			for range 30 {
-				scripts = append(scripts, s.run(s.b, keys+"; sleep 1s"))
+				scripts = append(scripts, s.run(s.b, strings.ReplaceAll(keys, "get", "get~")+"; sleep 1s"))
 				s.flow()
 			}
 			want := strings.Repeat(",", strings.Count(keys, "get"))

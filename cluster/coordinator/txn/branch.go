@@ -112,7 +112,11 @@ func (b *branch) end() {
 
 // isSmall reports whether the memory of the branch is worth keeping.
 func (b *branch) isSmall() bool {
-	return len(b.keys) <= 4*inflight.FewKeys && b.loaded+b.written <= inflight.MaxKept && !slices.ContainsFunc(b.keys, func(k *workingCopy) bool {
+	keys, bytes := 4*inflight.FewKeys, inflight.MaxKept
+	if b.runs == groupOfTxns { // the next run is as large, and follows at once
+		keys, bytes = 4*keys, 4*bytes
+	}
+	return len(b.keys) <= keys && b.loaded+b.written <= bytes && !slices.ContainsFunc(b.keys, func(k *workingCopy) bool {
 		return k.s.Oversized() || cap(k.values[0])+cap(k.values[1]) > inflight.MaxKept
 	})
 }

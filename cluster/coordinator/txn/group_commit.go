@@ -28,6 +28,9 @@ type groupCommits struct {
 	open   atomic.Int32
 	mu     sync.Mutex
 	bySlot map[ring.Slot]*groupCommit // guarded by mu
+
+	// unacked counts the transactions on several keys that have run at once and wait for replicas, by a hash of their first key.
+	unacked [4096]atomic.Int32
 }
 
 // groupCommit is the transactions that wait for keys of a slot.
@@ -44,6 +47,8 @@ const (
 	maxWaiting = 16 * maxGrouped
 	// minPause is the shortest pause between two runs that a timer can keep.
 	minPause = 250 * time.Microsecond
+	// distant is the round trip above which a run waits for the acknowledgements of the last only if its keys do.
+	distant = 2 * time.Millisecond
 	// maxShare is the time after which a transaction leaves a run, and after which the run takes no further one.
 	maxShare = writes.ScriptLease / 2
 )
@@ -65,9 +70,20 @@ type groupedTxn struct {
 	leaves    bool
 }
 
-// hasGroup reports whether other transactions with the same first key are in a group.
+// busyFrom is the number of unacknowledged transactions from which those behind them gain by sharing their
+// records and messages, although they could run at once.
+const busyFrom = 4
+
+func (s *groupCommits) unackedOf(t ring.Token) *atomic.Int32 {
+	return &s.unacked[uint64(t)%uint64(len(s.unacked))]
+}
+
+// hasGroup reports whether other transactions with the same first key are in a group, or should be.
 func (t *txn) hasGroup() bool {
 	s, token := &t.c.journals.groups, t.job.To.Key.Token
+	if s.unackedOf(token).Load() >= busyFrom {
+		return true
+	}
 	if s.open.Load() == 0 {
 		return false
 	}
@@ -185,7 +201,7 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	return p
 }
 
-// giveWay lets the next run begin beside this one, which may be waiting for a dead node.
+// giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.
 func (p *sharedProgram) giveWay() {
 	s := &p.c.journals.groups
 	s.mu.Lock()
@@ -279,6 +295,9 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	}
 	if t.err == nil && slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return !m.leaves && m.isLate() }) {
 		t.err = message.ErrConflict
+	}
+	if holdsBriefly := len(d.remotes) == 0 && !d.isStrict; holdsBriefly && b.roundTrip > distant {
+		p.giveWay()
 	}
 	return out
 }

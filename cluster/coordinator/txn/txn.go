@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/coordinator/message"
@@ -24,7 +25,8 @@ type txn struct {
 	routed   bool        // this node was chosen as the soft primary of w.part
 	programs op.Programs
 	local    *branch
-	slow     *detached // nil while the transaction runs on the goroutine that has submitted it
+	unacked  *atomic.Int32 // the counter in groupCommits that has the transaction, or nil
+	slow     *detached     // nil while the transaction runs on the goroutine that has submitted it
 
 	// Of the present run:
 	err       error // why it is void
@@ -70,6 +72,10 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 	mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet()
 	if mayRetry || !t.local.wrote() && len(j.To.View.Peers) > 1 {
 		j.Keep() // it also runs again if what it has read is not confirmed
+	}
+	if len(t.local.keys) > 1 && !j.To.IsAlone() {
+		t.unacked = c.journals.groups.unackedOf(j.To.Key.Token)
+		t.unacked.Add(1)
 	}
 	t.local.replicate(t.shortcut(), t)
 }
@@ -154,6 +160,10 @@ func (t *txn) shortcut() *writes.Job {
 
 // committed implements committer for a transaction that is not detached.
 func (t *txn) committed(err error) {
+	if t.unacked != nil {
+		t.unacked.Add(-1)
+		t.unacked = nil
+	}
 	if isVoid(err) || !t.routed && message.IsDiskRefusal(err) {
 		t.detach()
 		return

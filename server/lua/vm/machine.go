@@ -16,8 +16,8 @@ const (
 	pollSteps    = 4096
 	bytesPerStep = 8
 
-	// keptStack is the largest stack that a machine keeps for its next run.
-	keptStack = 128
+	// keptStack is the largest stack that a machine keeps for its next run. The scripts of BullMQ fit.
+	keptStack = 512
 )
 
 // Machine runs one program after another with the same globals.
