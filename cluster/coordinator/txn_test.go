@@ -155,9 +155,11 @@ func (s *txnScene) exchange(requests int) {
 func (s *txnScene) expect(r *clientRequest, want any) time.Duration {
 	s.t.Helper()
 	began := time.Now()
-	s.flow()
-	s.deliverUntil(r)
-	s.flow()
+	for s.flow(); !r.finished(); s.flow() { // messages take no time
+		if time.Sleep(time.Millisecond); time.Since(began) > time.Minute {
+			s.t.Fatal("the request has not ended")
+		}
+	}
 	if err, _ := want.(error); !errors.Is(r.Err, err) || err == nil && string(r.Out) != want {
 		s.t.Fatalf("%q, %v; want %v", r.Out, r.Err, want)
 	}
@@ -279,7 +281,7 @@ func TestQueuedScriptsDelayTransactionsOnce(t *testing.T) {
 		inTxnScene(t, func(s *txnScene) {
 			var scripts []*clientRequest
 			for range 30 {
-				scripts = append(scripts, s.run(s.b, strings.ReplaceAll(keys, "get", "get~")+"; sleep 1s"))
+				scripts = append(scripts, s.run(s.b, keys+"; sleep 1s"))
 				s.flow()
 			}
 			want := strings.Repeat(",", strings.Count(keys, "get"))
