@@ -81,7 +81,7 @@ func TestCacheDuringASlowFill(t *testing.T) {
 		before := s.must("dbsize").Int()
 		s.isolate(m.index)
 		s.browse(10)
-		m.up().SetRepair(s.c.Period, s.c.Delay, 1000)
+		m.up().SetTransferRate(1000)
 		s.heal()
 		s.browse(4)
 		keys, filling := s.must("dbsize").Int(), m.up().Entropy().Filling.Load()
@@ -93,7 +93,7 @@ func TestCacheDuringASlowFill(t *testing.T) {
 		}
 		s.runFor(2 * time.Second)
 		s.useEvicted(m, 200)
-		m.up().SetRepair(s.c.Period, s.c.Delay, 1<<20)
+		m.up().SetTransferRate(1 << 20)
 		s.awaitFilled(m)
 		s.checkKeys(m.index, "")
 	})

@@ -22,7 +22,7 @@ type model struct{ table *command.Table }
 type entry struct {
 	exists   bool
 	value    string
-	dumped   bool  // the key holds a collection, and value is its DUMP
+	dumped   bool  // the key holds no string, and value is its DUMP
 	deadline int64 // Unix time in milliseconds; 0: none
 }
 
@@ -51,7 +51,7 @@ func (e entry) run(p *part) (reply []byte, next entry) {
 	c := o.run(p)
 	put, removed, added, expired, value, deadline, delta := c.Effect()
 	switch {
-	case put:
+	case put && string(o.run(p.model.part("type", p.key)).Out) == "+string\r\n":
 		e = entry{exists: true, value: string(value), deadline: deadline}
 	case removed:
 		e = entry{}
@@ -60,7 +60,7 @@ func (e entry) run(p *part) (reply []byte, next entry) {
 		e.exists, e.value = true, strconv.FormatInt(n+delta, 10)
 	case expired:
 		e.deadline = deadline
-	case o.dots != before: // a collection has changed
+	case o.dots != before: // a collection or a document has changed
 		dump := o.run(p.model.part("dump", p.key))
 		e.value, e.exists = parseBulk(string(dump.Out))
 		e.dumped, e.deadline = e.exists, dump.Deadline

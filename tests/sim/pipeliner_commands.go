@@ -12,7 +12,7 @@ import (
 // Commands are drawn from patterns. K is the key, L another key of the client, V a new value and N
 // a number. S and M are durations in seconds and milliseconds; T and U are points in time in the
 // same units. E is one of a few elements, and D the DUMP of a new value. B is a new value so long
-// that its collection is stored in pages.
+// that its collection is stored in pages, and J a document of that length.
 var (
 	writePatterns = []string{
 		"set K V", "set K V", "set K V", "set K N", "set K V nx", "set K V xx", "set K V get", "set K N xx get", "set K V nx get",
@@ -62,6 +62,13 @@ var typePatterns = [][]string{
 		"rpush K E E V", "rpush K E B", "lpush K E", "lpushx K V", "rpushx K V", "lpop K", "rpop K 2", "linsert K before E V", "lset K 0 V",
 		"lrem K 1 E", "ltrim K 1 4", "llen K", "lindex K -1", "lpos K E", "lrange K 0 -1",
 	},
+	{
+		`json.set K $ {"n":1,"s":"","t":true,"a":[1]}`, "json.set K $ J", `json.merge K $ {"t":false}`, "json.del K $.t", "json.forget K",
+		"json.clear K $.a", "json.toggle K $.t", "json.numincrby K $.n N", "json.nummultby K $.n -1", `json.strappend K $.s "s"`,
+		"json.arrappend K $.a N", "json.arrinsert K $.a 0 N", "json.arrpop K $.a", "json.arrtrim K $.a 1 4",
+		"json.get K", "json.resp K", "json.type K $.t", "json.strlen K $.s", "json.objkeys K", "json.objlen K",
+		"json.arrlen K $.a", "json.arrindex K $.a 1",
+	},
 }
 
 // anyTypePatterns apply to keys of every type.
@@ -82,6 +89,8 @@ func fillPattern(pattern, key, other, value string, r *rand.Rand) []string {
 			list[i] = value
 		case "B":
 			list[i] = value + strings.Repeat(".", 1100)
+		case "J":
+			list[i] = fmt.Sprintf(`{"n":1,"s":"%1100s","t":true,"a":[]}`, value)
 		case "D":
 			list[i] = string(rdb.Seal(rdb.AppendString([]byte{byte(rdb.String)}, []byte(value))))
 		case "E":
