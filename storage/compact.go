@@ -408,12 +408,16 @@ func (d *DB) Compact() error {
 	}
 	defer d.background.Done()
 	for {
-		ran, err := d.runJob(d.chooseAll)
-		if err != nil {
+		alone := false // at the time of the choice: a job that ends after it may leave more to do
+		ran, err := d.runJob(func(s *readState, l compaction.Levels) (*job, bool) {
+			alone = len(d.compactor.busy) == 0
+			return d.chooseAll(s, l)
+		})
+		if err != nil || !ran && alone {
 			return err
 		}
-		if !ran && !d.compactor.waitForOthers() {
-			return nil
+		if !ran {
+			d.compactor.waitForOthers()
 		}
 	}
 }
