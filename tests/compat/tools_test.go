@@ -39,7 +39,7 @@ var session = []struct{ command, want string }{
 	{"SET greeting again XX GET", `"hello!"`},
 	{"INCR greeting", `(error) ERR value is not an integer or out of range`},
 	{"GET", `(error) ERR wrong number of arguments for 'get' command`},
-	{"JSON.SET greeting x", "(error) ERR unknown command 'JSON.SET', with args beginning with: 'greeting' 'x' "},
+	{"FT.SEARCH greeting x", "(error) ERR unknown command 'FT.SEARCH', with args beginning with: 'greeting' 'x' "},
 	{"SELECT 3", `OK`},
 	{"GET greeting", `(nil)`},
 	{"SELECT 0", `OK`},

@@ -202,7 +202,7 @@ func (s *scenario) errors() {
 			fail("the error is %v, want %s", e.err, e.want)
 		}
 	}
-	if err := c.Do(s.ctx, "JSON.SET", s.key("x"), "y").Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR unknown command 'JSON.SET'") {
-		fail("JSON.SET: %v", err)
+	if err := c.Do(s.ctx, "FT.SEARCH", s.key("x"), "y").Err(); err == nil || !strings.HasPrefix(err.Error(), "ERR unknown command 'FT.SEARCH'") {
+		fail("FT.SEARCH: %v", err)
 	}
 }

@@ -80,7 +80,7 @@ export async function scenario(client, prefix) {
   await refused(call(key('text'), 'INCR'), 'ERR value is not an integer or out of range');
   await refused(call(key('x'), 'SET', 'y', 'EX', '0'), "ERR invalid expire time in 'set' command");
   await refused(client.call(conflict, 'VCLOCK', 'SET', conflict, 'no-context', 'y'), 'ERR ');
-  await refused(call(key('x'), 'JSON.SET', 'y'), "ERR unknown command 'JSON.SET'");
+  await refused(call(key('x'), 'FT.SEARCH', 'y'), "ERR unknown command 'FT.SEARCH'");
   await client.close();
 }
 

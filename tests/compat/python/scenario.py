@@ -92,7 +92,7 @@ def scenario(c, cluster, prefix):
     refused("INCR", lambda: c.incr(key("bytes")), "value is not an integer or out of range")
     refused("SET EX 0", lambda: c.execute_command("SET", key("x"), "y", "EX", "0"), "invalid expire time in 'set' command")
     refused("VCLOCK SET", lambda: other("VCLOCK", "SET", conflict, "no-context", "y"), "")
-    refused("JSON.SET", lambda: other("JSON.SET", key("x"), "y"), "unknown command 'JSON.SET'")
+    refused("FT.SEARCH", lambda: other("FT.SEARCH", key("x"), "y"), "unknown command 'FT.SEARCH'")
 
 
 def main():
