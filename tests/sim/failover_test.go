@@ -35,6 +35,13 @@ func TestFailover(t *testing.T) {
 	}
 }
 
+// In these seeds a script waits for a paused node, to which the node of its client has sent nothing.
+func TestFailoverThatOthersNotice(t *testing.T) {
+	for _, seed := range []uint64{112, 1124} {
+		playFailover(t, seed, 0, (*failover).random).report(t)
+	}
+}
+
 // failover is a scene in which the machine a fails. Two of three seeds are strict, and one of four has five machines.
 type failover struct {
 	journalScene
@@ -60,6 +67,7 @@ func playFailover(t *testing.T, seed uint64, without term.Rule, schedule func(*f
 			return
 		}
 		s.prepare()
+		s.net.EndAtGaps()
 		for m := range s.machines {
 			if m != s.a {
 				s.others = append(s.others, m)

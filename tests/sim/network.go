@@ -48,6 +48,7 @@ type Network struct {
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	stall           time.Duration              // guarded by mu: see Stall
+	gapless         bool                       // see EndAtGaps
 	killDuringBatch map[int]func()             // guarded by mu: called in the middle of a machine's next batch
 	paused          map[int]*pause             // guarded by mu: by machine
 	incarnations    map[peerKey]rpc.Life       // guarded by mu: see checkIncarnation
@@ -147,6 +148,14 @@ func (n *Network) KillDuringBatch(machine int, kill func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.killDuringBatch[machine] = kill
+}
+
+// EndAtGaps makes a broken connection deliver nothing behind a lost message, as TCP does. Otherwise it loses any of
+// its last messages, which may cost a timeout but no data.
+func (n *Network) EndAtGaps() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.gapless = true
 }
 
 // Block drops all messages from one machine to another, until Unblock.

@@ -107,6 +107,7 @@ func (n *Network) deliver(s *session, from, to *Transport, batch [][]byte) {
 	end := slices.Index(s.ends[:], to)
 	if s.gap[end] = s.gap[end] || lost; s.gap[end] {
 		batch = slices.DeleteFunc(batch, isSync) // TCP delivers nothing behind a gap
+		lost = lost || s.over && n.gapless
 	}
 	kill := n.killDuringBatch[to.machine]
 	if !lost {

@@ -80,8 +80,12 @@ func (n *Node) HasLeft(s Sending, now time.Time) bool {
 // NotePeerPause says that a peer stands still, or has just done so.
 func (n *Node) NotePeerPause() { n.peerPaused.Store(int64(n.Uptime())) }
 
-// HasPeerPausedSince reports whether a peer is suspect, or has stood still after an Uptime.
+// HasPeerPausedSince reports whether a peer stands still, or has done so after an Uptime.
 func (n *Node) HasPeerPausedSince(uptime int64) bool {
-	isSuspect := func(p *quorum.Peer) bool { return p.Reach() == quorum.Suspect }
-	return n.peerPaused.Load() > uptime || slices.ContainsFunc(n.View().Peers, isSuspect)
+	v := n.View()
+	standsStill := func(p *quorum.Peer) bool { // only a node that has waited for the peer itself suspects it
+		isUsed := p.ID != v.Self && p.Reach() >= quorum.Slow
+		return p.Reach() == quorum.Suspect || isUsed && n.Options.Silent(p.ID) >= quorum.AbandonAfter
+	}
+	return n.peerPaused.Load() > uptime || slices.ContainsFunc(v.Peers, standsStill)
 }
