@@ -122,6 +122,10 @@ func (d *detached) runAll() (err error) {
 			if d.c.node.Metrics.TransactionConflicts.Add(1); late && runs >= minRuns && !hasLearnt {
 				return op.ErrContended
 			}
+			if runs >= maxRuns { // the conflict ends with time, and a run may not wait for anything
+				d.c.node.Options.EndTurn()
+				time.Sleep(inflight.Tick)
+			}
 		case message.IsDiskRefusal(err) && len(d.refusing) > refusing:
 		case d.refusal != nil && (err == message.ErrMoved || err == op.ErrNoQuorum):
 			return d.refusal
