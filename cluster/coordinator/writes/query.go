@@ -163,10 +163,13 @@ func (c *Coordinator) queryWithMemory(ctx context.Context, r *op.Request, q *wir
 		hasTried = true
 		c.queries.running <- struct{}{}
 		defer func() { <-c.queries.running }()
-		if r.Out = r.Out[:0]; strict {
-			return c.queryLeader(ctx, r, q)
+		if r.Out = r.Out[:0]; !strict {
+			// A strict read whose replicas agreed needs the leader after all, if the key has changed since.
+			if err := c.query(ctx, r, q); q.Mode != uint8(op.Strict) || !errors.Is(err, op.ErrChanging) {
+				return err
+			}
 		}
-		return c.query(ctx, r, q)
+		return c.queryLeader(ctx, r, q)
 	})
 }
 
