@@ -35,9 +35,10 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// In these seeds a script waits for a paused node, to which the node of its client has sent nothing.
-func TestFailoverThatOthersNotice(t *testing.T) {
-	for _, seed := range []uint64{112, 1124} {
+// In the first two seeds a script waits for a paused node, to which the node of its client has sent nothing. In the
+// third a read of a long list finds no leader yet.
+func TestRareFailovers(t *testing.T) {
+	for _, seed := range []uint64{112, 1124, 3929} {
 		playFailover(t, seed, 0, (*failover).random).report(t)
 	}
 }

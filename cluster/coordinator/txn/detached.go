@@ -99,7 +99,7 @@ func (d *detached) runAll() (err error) {
 		}
 		ran := d.ran
 		err := d.attempt(v)
-		hasLearnt := err == message.ErrConflict && runs < maxRuns && d.learn()
+		hasLearnt := err == message.ErrConflict && d.learn() && runs < maxRuns
 		if hasLearnt {
 			d.excuse(d.ran - ran)
 		}
