@@ -224,7 +224,8 @@ func (t *mergeTask) Done(err error) {
 		return
 	}
 	// A refused part of a collection may be missing under a later one. Strict versions have no such holes.
-	if len(t.links) > 0 && (err == nil || err == replica.ErrGap || errors.Is(err, term.ErrSuperseded)) {
+	leavesNoHole := err == nil || err == replica.ErrGap || errors.Is(err, term.ErrSuperseded)
+	if leavesNoHole && len(t.links) > 0 {
 		c.node.Links.Add(t.links, c.node.Options.Clock.Last())
 	}
 	t.end(c, t.key.Token, err)

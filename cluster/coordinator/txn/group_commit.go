@@ -263,7 +263,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 	defer func() { t.job = j }()
 	b.runs = groupOfTxns
 	d, began := t.slow, time.Now()
-	// What one transaction needs must not change the mode of the others, or cost them their journal.
+	// One transaction must not change the mode of the others, or cost them their journal.
 	isAsAsked := isSameQuorum(j.To.Levels, p.first.To.Levels) && !d.direct
 	for i, m := range p.txns {
 		if m.began = time.Now(); i > 0 && b.exceedsShare(began) {

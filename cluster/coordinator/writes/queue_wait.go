@@ -34,7 +34,10 @@ func (q *queues) isMoving(t ring.Token, within time.Duration) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	k := st.keys[t]
-	return k == nil || k.holder != nil && !k.holder.isStuck() || time.Since(k.claimEnded) < within
+	if k == nil {
+		return true
+	}
+	return k.holder != nil && !k.holder.isStuck() || time.Since(k.claimEnded) < within
 }
 
 // watchLocked has extendWaiting called while jobs may wait behind a claim. The caller holds the stripe's mu.

@@ -246,7 +246,10 @@ func (s Store) scan(o storage.IterOptions, pages bool, fn func(key, value []byte
 	if err != nil {
 		return Error(err)
 	}
-	for ok := it.First(); ok && (pages || skipPages(it, ok)) && fn(it.Key(), it.Value()); ok = it.Next() {
+	for ok := it.First(); ok && (pages || skipPages(it, ok)); ok = it.Next() {
+		if !fn(it.Key(), it.Value()) {
+			break
+		}
 	}
 	return Error(errors.Join(it.Err(), it.Close()))
 }
