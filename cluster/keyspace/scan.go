@@ -128,10 +128,10 @@ func (k *Keyspace) sameReplicas(r *ring.Ring, t ring.Token) ring.Token {
 	all := !slices.ContainsFunc(set, func(id ring.NodeID) bool {
 		return id != k.o.Self && k.o.Requests.ReachOf(id) < quorum.Slow
 	})
-	for all && int(p)+1 < r.Q && sameNodes(r.Replicas(p+1), set) {
-		p++
-	}
 	_, hi := r.TokenRange(p)
+	for all && hi < ring.TokenEnd && sameNodes(r.Replicas(r.PartitionOf(hi)), set) {
+		_, hi = r.TokenRange(r.PartitionOf(hi))
+	}
 	return hi
 }
 

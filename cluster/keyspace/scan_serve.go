@@ -115,9 +115,9 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 	if err != nil {
 		return nil, err
 	}
-	if r := k.o.Ring(); r != nil && q.lo < q.hi {
-		for p := r.PartitionOf(q.lo); p <= r.PartitionOf(q.hi-1); p++ {
-			if lo, _ := r.TokenRange(p); !k.o.Requests.Filled(lo) {
+	if r := k.o.Ring(); r != nil {
+		for t := q.lo; t < q.hi; _, t = r.TokenRange(r.PartitionOf(t)) {
+			if !k.o.Requests.Filled(t) {
 				return nil, errUnfilled
 			}
 		}

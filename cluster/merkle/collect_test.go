@@ -68,7 +68,7 @@ func TestCollectWaitsForReplicasAndHints(t *testing.T) {
 		},
 		"inexact": func(w *world, on bool) {
 			for p := range partitions {
-				if l := leavesOf(partitions, ring.Partition(p)).lo; on {
+				if l := testLeaves(ring.Partition(p)).lo; on {
 					w.nodes[1].engine.inexact[l] = true
 				} else {
 					delete(w.nodes[1].engine.inexact, l)

@@ -22,7 +22,7 @@ func (n *node) uncover(old image) {
 	p := n.w.ring.PartitionOf(ring.TokenOf(0, []byte("gone")))
 	n.engine.left = old.records
 	n.engine.lose(p)
-	l := leavesOf(partitions, p)
+	l := testLeaves(p)
 	store := side{n.replica, n.engine}
 	if err := errors.Join(n.keeper.startFill(p, 0), store.ClearLost(l.tokens().bounds()), store.Rebuild(n.w.t.Context(), l.lo, l.hi)); err != nil {
 		n.w.t.Error(err)

@@ -225,7 +225,7 @@ func (e *engine) at(name string) []byte {
 }
 
 // lose makes damage cost all records of a partition.
-func (e *engine) lose(p ring.Partition) { e.loseLeaves(leavesOf(partitions, p)) }
+func (e *engine) lose(p ring.Partition) { e.loseLeaves(testLeaves(p)) }
 
 func (e *engine) loseLeaves(l leafRange) {
 	lower, upper := l.tokens().bounds()
@@ -350,3 +350,9 @@ func (s side) Commit(bool) error {
 }
 
 var errFull = errors.New("the disk is full")
+
+// testLeaves returns the leaves of a partition in the ring with which each test begins.
+func testLeaves(p ring.Partition) leafRange {
+	const each = Leaves / partitions
+	return leafRange{uint32(p) * each, (uint32(p) + 1) * each}
+}

@@ -49,7 +49,7 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 		if i == 0 {
 			c.replaceUpTo = best.collected
 		}
-		err := c.copyRange(ctx, leavesOf(r.Q, n))
+		err := c.copyRange(ctx, leavesOf(r, n))
 		if err == nil {
 			// If the source has turned out to be old, its data may be from before the horizon.
 			now, asked := k.stateAt(ctx, s.id, n)
@@ -125,7 +125,7 @@ func (k *Keeper) ready(ctx context.Context, r *ring.Ring, n ring.Partition) erro
 	if _, err := k.GiveUp(n); err != nil {
 		return err
 	}
-	return k.makeExact(ctx, leavesOf(r.Q, n))
+	return k.makeExact(ctx, leavesOf(r, n))
 }
 
 // makeExact sums the records of a range again, if its sums are not exact.
@@ -284,14 +284,14 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 	if own := k.partitionState(n); own.cleanUpTo() < s.collected {
 		c.sendAfter = s.collected
 	}
-	return c.repair(ctx, leavesOf(r.Q, n))
+	return c.repair(ctx, leavesOf(r, n))
 }
 
 // Compare gives this node's copy of a partition and that of another replica what either had at the
 // call. Both must be whole.
 func (k *Keeper) Compare(ctx context.Context, n ring.Partition, with ring.NodeID) error {
 	r := k.o.Ring()
-	l := leavesOf(r.Q, n)
+	l := leavesOf(r, n)
 	if err := k.makeExact(ctx, l); err != nil {
 		return err
 	}

@@ -300,7 +300,7 @@ func TestRebuildSumsOfPartner(t *testing.T) {
 			t.Fatal("it is no partner")
 		}
 		n := w.nodes[0]
-		l := leavesOf(partitions, moved.Partition)
+		l := testLeaves(moved.Partition)
 		n.engine.inexact[l.lo] = true
 		n.keeper.Start()
 		time.Sleep(time.Minute)

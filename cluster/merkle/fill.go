@@ -185,7 +185,7 @@ func (f *filling) copyFrom(ctx context.Context, id ring.NodeID, replaceUpTo hlc.
 			f.moved(keys, bytes)
 		}
 	}
-	if err := c.copyRange(ctx, leavesOf(k.o.Ring().Q, f.n)); err != nil {
+	if err := c.copyRange(ctx, leavesOf(k.o.Ring(), f.n)); err != nil {
 		return err
 	}
 	k.Metrics.Keys.Add(uint64(c.tally.Keys))

@@ -411,7 +411,7 @@ func TestLostInAllCopies(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, replicas)
 			const p = ring.Partition(0)
-			l := leavesOf(partitions, p)
+			l := testLeaves(p)
 			names := w.names(p, 200)
 			for _, name := range names {
 				w.set(name, "v", []int{0, 1, 2}[:replicas]...)

@@ -39,7 +39,7 @@ func (k *Keeper) Damaged() { k.wakeUp(wakeFill) }
 
 // lost returns the spans of a partition in which records are lost, extended to whole tokens.
 func (k *Keeper) lost(r *ring.Ring, n ring.Partition) (spans []span) {
-	whole := leavesOf(r.Q, n).tokens()
+	whole := leavesOf(r, n).tokens()
 	for _, l := range k.o.Store.Lost(whole.bounds()) {
 		s := whole
 		if len(l[0]) >= 8 {
@@ -86,7 +86,7 @@ func (k *Keeper) restoreLost(ctx context.Context, r *ring.Ring, n ring.Partition
 			}
 		}
 	}
-	l := leavesOf(r.Q, n)
+	l := leavesOf(r, n)
 	if k.o.Store.Exact(l.lo, l.hi) {
 		return nil
 	}

@@ -23,10 +23,10 @@ const (
 // leafRange is the range of leaves from lo up to, but not including, hi.
 type leafRange struct{ lo, hi uint32 }
 
-// leavesOf returns the leaves of a partition in a ring of q partitions.
-func leavesOf(q int, p ring.Partition) leafRange {
-	each := uint32(Leaves / q)
-	return leafRange{uint32(p) * each, (uint32(p) + 1) * each}
+// leavesOf returns the leaves of a partition.
+func leavesOf(r *ring.Ring, p ring.Partition) leafRange {
+	lo, hi := r.TokenRange(p)
+	return leafRange{leafOf(lo), leafOf(hi)}
 }
 
 func leafOf(t ring.Token) uint32 { return uint32(t >> LeafShift) }

@@ -211,7 +211,7 @@ func (k *Keeper) stateOf(r *ring.Ring, n ring.Partition) state {
 	if int(n) >= r.Q || !concerns(r, n, k.o.Self) {
 		return state{flags: flagNotReplica, known: p.known()}
 	}
-	l := leavesOf(r.Q, n)
+	l := leavesOf(r, n)
 	s := state{clean: p.cleanUpTo(), collected: p.collected, known: p.known(), edition: p.edition, disturbances: k.o.Requests.Disturbances(n), sum: k.o.Store.Sum(l.lo, l.hi)}
 	if !k.o.Store.Exact(l.lo, l.hi) || k.o.Requests.Purging() {
 		s.flags |= flagInexact

@@ -344,7 +344,7 @@ func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, trie
 		jobs = append(jobs, func() {
 			var did Tally
 			c := pair{k: k, p: t.p, own: own.edition, peer: id, edition: s.edition, deathHorizon: own.collected, tally: &did}
-			err := c.repair(ctx, leavesOf(r.Q, t.p))
+			err := c.repair(ctx, leavesOf(r, t.p))
 			t.mu.Lock()
 			t.tally.add(&did)
 			t.mu.Unlock()

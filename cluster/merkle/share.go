@@ -21,7 +21,7 @@ func (k *Keeper) Share(ctx context.Context, r *ring.Ring, n ring.Partition, to r
 	if len(k.lost(r, n)) > 0 {
 		return ErrNotWhole
 	}
-	l := leavesOf(r.Q, n)
+	l := leavesOf(r, n)
 	if err := k.makeExact(ctx, l); err != nil {
 		return err
 	}

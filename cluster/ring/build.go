@@ -11,7 +11,7 @@ import (
 type Options struct {
 	ClusterID   uint64
 	ClusterName string
-	Partitions  int // Q, fixed once the cluster is created; default DefaultPartitions
+	Partitions  int // Q of a new cluster; default DefaultPartitions
 	N           int // replicas per partition; default 3, or the sum of PerDC
 	PerDC       []DCReplicas
 	Protected   bool // only for a new cluster
@@ -59,7 +59,7 @@ func successor(prev *Ring, o Options) (*Ring, error) {
 		if o.ClusterID != 0 && o.ClusterID != prev.ClusterID {
 			return nil, fmt.Errorf("cluster id %x: the ring is of %x", o.ClusterID, prev.ClusterID)
 		}
-		r.ClusterID, r.Epoch, r.Q = prev.ClusterID, prev.Epoch+1, prev.Q
+		r.ClusterID, r.Epoch, r.Q, r.Doublings = prev.ClusterID, prev.Epoch+1, prev.Q, prev.Doublings
 		r.Generation, r.Paused, r.Protected = prev.Generation, prev.Paused, prev.Protected
 		r.Prev, r.Gone = prev.Voters(), slices.Clone(prev.Gone)
 		if r.ClusterName == "" {

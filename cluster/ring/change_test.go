@@ -41,7 +41,7 @@ func TestRefusals(t *testing.T) {
 		{"removed member joins", join(dead, cluster(4, 1)[3]), "n4 was removed from the cluster as dead, and its places are being refilled; start it with an empty data directory"},
 		{"retired member joins", join(buried, cluster(4, 1)[3]), "n4 was removed from the cluster as dead; start it with an empty data directory to join as a new node"},
 		{"no id", join(three, Member{Name: "x", Weight: 1}), `member "x" has no id`},
-		{"partitions", three.CheckPartitions(512), "the cluster has 256 partitions and the node is configured for 512; their number never changes: set it to 256"},
+		{"partitions", three.CheckPartitions(512), "the cluster has 256 partitions and the node is configured for 512; the setting does not change their number: set it to 256"},
 		{"unknown node", three.Refusal(77, "box"), "box is no member of the cluster; it has to join first"},
 		{"below n", change(three, Decommission{ID: 3}), "decommission n3: 2 members would be left for 3 replicas; add a node first, or ask for fewer replicas: kvstore cluster replication 2"},
 		{"below n by weight", change(three, Weight{ID: 3, W: 0}), "weight n3 0: 2 members would be left for 3 replicas; add a node first, or ask for fewer replicas: kvstore cluster replication 2"},

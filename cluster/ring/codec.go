@@ -11,11 +11,11 @@ import (
 
 // A ring is encoded with big-endian integers. A text is a length byte and its bytes.
 //
-//	"kvring" | version 2 to 7, 1 byte | cluster id 8 | cluster name |
+//	"kvring" | version 2 to 8, 1 byte | cluster id 8 | cluster name |
 //	generation 8 | epoch 8 | planned 8 | paused 1 | Q 2 | N 1 |
 //	DC count 1 | DCs | member count 2 | members | voter count 2 | former voters |
 //	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | flags |
-//	preferred | xxhash64 8
+//	preferred | doubled | xxhash64 8
 //	DC        name, replicas 1
 //	member    id 8 | incarnation 8 | weight 8 (IEEE 754) | state 1 |
 //	          name, DC, rack, RPC, gossip, client
@@ -28,6 +28,7 @@ import (
 //	former    absent before version 4; then FormerN 1 | DC count 1 | DCs
 //	flags     absent before version 6; then Protected 1 | Auto 1 of each member, then of each gone
 //	preferred absent before version 7; then count 2 | ids of 8 bytes
+//	doubled   absent before version 8; then Doublings 1 | Preparing 1
 //
 // Append writes the lowest version that can hold the ring:
 //
@@ -37,17 +38,18 @@ import (
 //	5  if the cluster is protected; the layout is that of version 4, and FormerN may be 0
 //	6  if a member or a former one was removed automatically
 //	7  if primaries are preferred
+//	8  if the partitions were doubled, or that is being prepared
 //
 // Members are sorted by id, so equal rings have equal encodings.
 const (
 	codecMagic   = "kvring"
-	codecVersion = 7
+	codecVersion = 8
 	noMember     = 0xffff
 
 	// MaxEncoded is the size of the largest possible encoding.
 	MaxEncoded = 128 + MaxText + MaxReplicas*(2+MaxText) + MaxMembers*(25+6*(1+MaxText)) + MaxMembers*8 + MaxGone*(10+MaxText) +
 		MaxPartitions*(1+MaxReplicas*2) + MaxPartitions*(1+MaxReplicas)*transferSize + 2 + MaxMembers*relievedSize +
-		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8
+		2 + MaxReplicas*(2+MaxText) + 1 + MaxMembers + MaxGone + 2 + MaxMembers*8 + 2
 	transferSize = 7
 	relievedSize = 10
 )
@@ -65,6 +67,8 @@ func (r *Ring) Append(dst []byte) []byte {
 	relieved := r.relieved()
 	version := byte(2)
 	switch {
+	case r.Doublings > 0 || r.Preparing:
+		version = 8
 	case len(r.Preferred) > 0:
 		version = 7
 	case r.hasAuto():
@@ -119,6 +123,9 @@ func (r *Ring) Append(dst []byte) []byte {
 		for _, id := range r.Preferred {
 			dst = binary.BigEndian.AppendUint64(dst, uint64(id))
 		}
+	}
+	if version > 7 {
+		dst = appendBool(append(dst, byte(r.Doublings)), r.Preparing)
 	}
 	return binary.BigEndian.AppendUint64(dst, xxhash.Sum64(dst[start:]))
 }

@@ -51,7 +51,15 @@ func Decode(b []byte) (*Ring, error) {
 		}
 	}
 	if version > 6 {
-		d.preferred(r)
+		if d.preferred(r); version == 7 && len(r.Preferred) == 0 {
+			d.Fail()
+		}
+	}
+	if version > 7 {
+		r.Doublings, r.Preparing = int(d.Byte()), d.bool()
+		if r.Doublings == 0 && !r.Preparing {
+			d.Fail()
+		}
 	}
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
@@ -119,13 +127,10 @@ func (d *decoder) relieved(r *Ring) {
 	}
 }
 
-// preferred reads the preferred primaries, of which version 7 has at least one.
+// preferred reads the preferred primaries.
 func (d *decoder) preferred(r *Ring) {
 	for range d.count(int(d.Uint16()), 8) {
 		r.Preferred = append(r.Preferred, NodeID(d.Uint64()))
-	}
-	if len(r.Preferred) == 0 {
-		d.Fail()
 	}
 }
 

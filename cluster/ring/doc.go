@@ -64,6 +64,8 @@
 // AsOf refuses a reviewed plan if another one was committed since. Steps of transfers do not count,
 // because they do not change the final table.
 //
+// The number of partitions changes only by Prepare and then Double; package doubling has the steps.
+//
 // # The claim
 //
 // The claim divides Q×n replicas among the members by weight, in five steps:

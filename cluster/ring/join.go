@@ -91,10 +91,10 @@ func (r *Ring) Refusal(id NodeID, name string) error {
 // CheckPartitions returns why a node that is configured for q partitions cannot join, or nil if it
 // can. Zero accepts the cluster's number.
 func (r *Ring) CheckPartitions(q int) error {
-	if q == 0 || q == r.Q {
+	if q == 0 || r.FirstQ() <= q && q <= r.Q {
 		return nil
 	}
-	return fmt.Errorf("the cluster has %d partitions and the node is configured for %d; their number never changes: set it to %d", r.Q, q, r.Q)
+	return fmt.Errorf("the cluster has %d partitions and the node is configured for %d; the setting does not change their number: set it to %d", r.Q, q, r.Q)
 }
 
 // Retire returns the ring without a Leaving or Removed member that holds nothing. Gone remembers

@@ -19,7 +19,8 @@ const (
 	MaxReplicas = 16
 )
 
-// Partition is a run of consecutive slots, the unit of placement.
+// Partition is a run of consecutive slots, the unit of placement. After a doubling the numbers are not in
+// the order of the slots; see InOrder.
 type Partition uint16
 
 // Epoch counts the rings of a cluster. Every change increments it.
@@ -34,6 +35,8 @@ type Ring struct {
 	Epoch       Epoch
 	Planned     Epoch // the last epoch in which transfers were planned or aborted
 	Q           int   // partitions, a power of two
+	Doublings   int   // how often Q was doubled; see Double
+	Preparing   bool  // for a doubling, so no journal gets an entry; the next ring ends that
 	N           int   // replicas per partition as configured; with PerDC their sum
 	PerDC       []DCReplicas
 	// FormerN and FormerPerDC are the configured replica counts before a change of N or PerDC that
@@ -54,7 +57,7 @@ type Ring struct {
 	Gone      []Gone     // members that left or were removed, the newest MaxGone, oldest first
 	Transfers []Transfer // sorted by partition; those of one partition in the order in which they happen
 
-	shift    uint     // slot >> shift is the partition
+	shift    uint     // slot >> shift is the rank of the partition
 	starts   []uint32 // index in table at which each preference list starts, and the end of the last one
 	table    []uint16 // Q preference lists of member indexes, end to end
 	ids      []NodeID // table as ids
@@ -119,7 +122,7 @@ func (r *Ring) assemble() error {
 		return err
 	}
 	r.Members = sorted
-	if err := cmp.Or(r.checkPast(), r.checkPreferred()); err != nil {
+	if err := cmp.Or(r.checkPast(), r.checkPreferred(), r.checkDoublings()); err != nil {
 		return err
 	}
 	r.shift = slotBits - uint(bits.TrailingZeros(uint(r.Q)))
@@ -249,11 +252,12 @@ func (r *Ring) EffectiveN() int { return r.longest }
 func (r *Ring) PartitionOf(t Token) Partition { return r.OfSlot(t.Slot()) }
 
 // OfSlot returns the partition of a slot.
-func (r *Ring) OfSlot(s Slot) Partition { return Partition(s >> r.shift) }
+func (r *Ring) OfSlot(s Slot) Partition { return r.atRank(int(s >> r.shift)) }
 
 // SlotRange returns the first and the last slot of a partition.
 func (r *Ring) SlotRange(p Partition) (first, last Slot) {
-	return Slot(int(p) << r.shift), Slot((int(p)+1)<<r.shift - 1)
+	rank := r.rankOf(p)
+	return Slot(rank << r.shift), Slot((rank+1)<<r.shift - 1)
 }
 
 // TokenRange returns the half-open range [lo, hi) of a partition's tokens.

@@ -98,10 +98,10 @@ const (
 // setRanges sets the ranges and the nodes' slots from the ring. It merges adjacent partitions with
 // the same holders and omits nodes that do not serve.
 func (v *clusterView) setRanges(r *ring.Ring, cutOff bool) {
-	for p := range r.Q {
-		first, last := r.SlotRange(ring.Partition(p))
+	for p := range r.InOrder() {
+		first, last := r.SlotRange(p)
 		var holders []int
-		for _, i := range r.ReplicaIndexes(ring.Partition(p)) {
+		for _, i := range r.ReplicaIndexes(p) {
 			if v.nodes[i].serves {
 				holders = append(holders, int(i))
 			}
@@ -112,7 +112,7 @@ func (v *clusterView) setRanges(r *ring.Ring, cutOff bool) {
 			}
 		}
 		slots := int(last-first) + 1
-		if all := r.ReplicaIndexes(ring.Partition(p)); len(holders) > 0 {
+		if all := r.ReplicaIndexes(p); len(holders) > 0 {
 			v.served += slots
 		} else if len(all) > 0 {
 			holders = []int{int(all[0])}

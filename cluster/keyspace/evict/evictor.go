@@ -138,7 +138,8 @@ func (e *Evictor) Touch(db uint8, key []byte) {
 // Admit returns the state of the fullest replica of a key.
 func (e *Evictor) Admit(db uint8, key []byte) Room {
 	if rooms := e.rooms.Load(); rooms != nil {
-		return (*rooms)[e.o.Ring().PartitionOf(ring.TokenOf(db, key))]
+		p := e.o.Ring().PartitionOf(ring.TokenOf(db, key))
+		return (*rooms)[int(p)%len(*rooms)] // they may be from before a doubling
 	}
 	return Free
 }
