@@ -279,11 +279,14 @@ func (d *delegate) NotifyConflict(_, other *memberlist.Node) {
 	}
 }
 
-// AckPayload implements memberlist.PingDelegate.
-func (d *delegate) AckPayload() []byte { return nil }
+// AckPayload implements memberlist.PingDelegate: the answer to a probe says which ring this node has.
+func (d *delegate) AckPayload() []byte {
+	self := d.local()
+	return self.appendRing(nil)
+}
 
 // NotifyPingComplete implements memberlist.PingDelegate: the node has answered a probe.
-func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []byte) {
+func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, payload []byte) {
 	id, err := ring.ParseNodeID(n.Name)
 	if err != nil {
 		return // such a node was never accepted
@@ -292,6 +295,9 @@ func (d *delegate) NotifyPingComplete(n *memberlist.Node, _ time.Duration, _ []b
 	defer d.mu.Unlock()
 	if m, ok := d.known[id]; ok {
 		m.Heartbeat = time.Now()
+		if m.takeRing(payload) && m.Alive {
+			d.queueChange(change{what: changeUpdated, meta: m.Meta})
+		}
 		d.known[id] = m
 	}
 }

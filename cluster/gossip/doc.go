@@ -4,7 +4,9 @@
 //
 // Members wraps hashicorp/memberlist. A node's memberlist name is its NodeID in hexadecimal, and
 // the label of every packet is the cluster's name. A node describes itself by its Meta: addresses,
-// weight, and the ring that it has (cluster id, epoch, hash). This is how news of a ring spreads.
+// weight, and the ring that it has (cluster id, epoch, hash). All nodes repeat a new Meta, so n nodes
+// that announce a ring would send a multiple of n² messages. The epoch therefore travels in the answers
+// to probes (SetEpoch). A node that has missed a ring hears of it within about one probeInterval.
 //
 // Nodes of other clusters are refused: NotifyAlive ignores them, and a Join with them fails. A node
 // without a cluster has ClusterID 0, which every cluster accepts. A stream with another label is

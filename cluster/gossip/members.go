@@ -30,12 +30,12 @@ const (
 	// unconfirmedMult stretches a suspicion that no other node shares. An isolated node suspects
 	// all others, and is wrong.
 	unconfirmedMult = 2
-	gossipInterval  = 100 * time.Millisecond
+	gossipInterval  = 200 * time.Millisecond
 	// retransmitMult is how often each node repeats a message, times the logarithm of the number of
-	// nodes. Among three nodes the repetition lasts 800 ms, so that a node which was unreachable
-	// for a moment still hears that it is suspected. With memberlist's default of 4 it lasts 200
-	// ms.
-	retransmitMult = 16
+	// nodes. The repetition lasts 800 ms among three nodes and a second among thirty, so that a node
+	// which was unreachable for a moment still hears that it is suspected. With 3, most outages of
+	// 900 ms end as deaths; see TestRefutations.
+	retransmitMult = 8
 	// syncInterval is the time between full exchanges with one node, which repair the effects of
 	// lost packets.
 	syncInterval = 10 * time.Second
@@ -251,6 +251,14 @@ func (m *Members) UpdateMeta(self Meta) error {
 		m.log.Warn().Err(err).Msg("the new description of this node was not sent to its peers in time")
 	}
 	return nil
+}
+
+// SetEpoch changes the ring in the description of this node, and sends nothing. Another node learns
+// of it with its next probe of this one.
+func (m *Members) SetEpoch(epoch ring.Epoch, hash uint64) error {
+	self := m.Self()
+	self.Epoch, self.RingHash = epoch, hash
+	return m.delegate.setSelf(self)
 }
 
 // listed reports whether the node is alive in its own list, as memberlist assumes without a check.

@@ -91,6 +91,26 @@ func (m *Meta) Decode(b []byte) error {
 	return nil
 }
 
+// appendRing appends what changes with each ring: cluster id ‖ generation and epoch ‖ ring hash, as
+// in Append.
+func (m *Meta) appendRing(dst []byte) []byte {
+	for _, v := range [...]uint64{m.ClusterID, m.Generation<<epochBits | uint64(m.Epoch), m.RingHash} {
+		dst = binary.LittleEndian.AppendUint64(dst, v)
+	}
+	return dst
+}
+
+// takeRing takes the output of appendRing if it is of the same cluster, and reports whether m has
+// changed. Nodes of release 0.2.0 send nothing.
+func (m *Meta) takeRing(b []byte) (changed bool) {
+	if len(b) < 3*8 || binary.LittleEndian.Uint64(b) != m.ClusterID {
+		return false
+	}
+	before, word := *m, binary.LittleEndian.Uint64(b[8:])
+	m.Generation, m.Epoch, m.RingHash = word>>epochBits, ring.Epoch(word&(1<<epochBits-1)), binary.LittleEndian.Uint64(b[16:])
+	return *m != before
+}
+
 // texts returns the text fields in the order of their encoding.
 func (m *Meta) texts() [6]*string {
 	return [...]*string{&m.Name, &m.DC, &m.Rack, &m.RPC, &m.Client, &m.Gossip}

@@ -97,12 +97,28 @@ func (f *fetcher) run(peers *gossip.Members) {
 		if f.work.Err() != nil {
 			return // the node is leaving, and gossip must forget it
 		}
-		if self := f.meta(); peers.Self().Epoch != self.Epoch || peers.Self().Generation != self.Generation {
-			if err := peers.UpdateMeta(self); err != nil {
-				f.log.Error().Err(err).Msg("gossip does not take the node's description")
-			}
+		if err := f.describe(peers); err != nil {
+			f.log.Error().Err(err).Msg("gossip does not take the node's description")
 		}
 	}
+}
+
+// probedSince is the first protocol version whose nodes learn of rings by their probes.
+const probedSince = 10
+
+// describe tells gossip which ring this node has. Only a new cluster or generation is announced to
+// all nodes, and every ring while members may run the previous release.
+func (f *fetcher) describe(peers *gossip.Members) error {
+	self, said := f.meta(), peers.Self()
+	switch {
+	case self.ClusterID != said.ClusterID || self.Generation != said.Generation:
+		return peers.UpdateMeta(self)
+	case self.Epoch == said.Epoch:
+		return nil
+	case f.o.AllSpeak(probedSince):
+		return peers.SetEpoch(self.Epoch, self.RingHash)
+	}
+	return peers.UpdateMeta(self)
 }
 
 // sync fetches the ring of a node that has a newer one, as gossip or its messages say.
