@@ -158,7 +158,7 @@ func TestOldDiskAfterCollection(t *testing.T) {
 			t.Fatal("the old copy is not one")
 		}
 		n.down.Store(false)
-		if err := n.keeper.Introduce(t.Context(), 1); err != nil {
+		if err := n.keeper.NewIntroduction(1).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if n.answers() {

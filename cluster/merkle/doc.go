@@ -57,8 +57,8 @@
 // was deleted. It may have values whose tombstones are gone.
 //
 // Nodes exchange the horizons that they know when they connect, before requests use the connection
-// (Introduce), and in every round. That includes nodes without a copy, which may reach two replicas
-// that do not reach each other.
+// (Introduction), and in every round. That includes nodes without a copy, which may reach two replicas
+// that do not reach each other. Introductions that wait for the same node share a request.
 //
 // # An abandoned member
 //

@@ -35,7 +35,7 @@ func TestRoundRefusesNewEditionOfPeer(t *testing.T) {
 	for name, fault := range map[string]func(w *world, n *node, old image){
 		"damaged": func(w *world, n *node, old image) {
 			n.uncover(old)
-			if err := w.nodes[0].keeper.Introduce(w.t.Context(), n.id); err != nil {
+			if err := w.nodes[0].keeper.NewIntroduction(n.id).Run(w.t.Context()); err != nil {
 				w.t.Error(err)
 			}
 		},

@@ -41,7 +41,7 @@ func TestEnterFromOldDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p, a, b, out := outsider(t)
 		gone, old := w.deleteAndCollect(p, a, b)
-		if err := w.nodes[b].keeper.Introduce(t.Context(), w.nodes[out].id); err != nil {
+		if err := w.nodes[b].keeper.NewIntroduction(w.nodes[out].id).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		w.nodes[b].away(true)

@@ -144,7 +144,7 @@ func (f *faults) back(n *node) {
 	n.down.Store(false)
 	for _, o := range f.nodes {
 		if o != n && !o.down.Load() {
-			_ = n.keeper.Introduce(f.t.Context(), o.id)
+			_ = n.keeper.NewIntroduction(o.id).Run(f.t.Context())
 			n.keeper.PeerUp(o.id)
 			o.keeper.PeerUp(n.id)
 		}

@@ -70,7 +70,7 @@ func TestFillWaitsForWholeCopy(t *testing.T) {
 				n.engine.lose(p)
 			}
 			for _, b := range behind {
-				if err := b.keeper.Introduce(t.Context(), whole.id); err != nil {
+				if err := b.keeper.NewIntroduction(whole.id).Run(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -106,7 +106,7 @@ func TestDamagedCopyIsNoSource(t *testing.T) {
 		damaged.engine.lose(p)
 		damaged.keeper.Damaged()
 		n.begin(&old)
-		if err := n.keeper.Introduce(t.Context(), damaged.id); err != nil {
+		if err := n.keeper.NewIntroduction(damaged.id).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute) // the sums of the remaining data are recomputed
@@ -178,7 +178,7 @@ func TestDamageDuringRound(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, p, old := buried(t, 3)
 				damaged := w.nodes[2]
-				if err := errors.Join(damaged.keeper.startFill(p, 0), w.nodes[0].keeper.Introduce(t.Context(), damaged.id)); err != nil {
+				if err := errors.Join(damaged.keeper.startFill(p, 0), w.nodes[0].keeper.NewIntroduction(damaged.id).Run(t.Context())); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Minute) // it was told once that it is not clean, and now it is clean again
@@ -281,7 +281,7 @@ func TestSourceTurnsOutOld(t *testing.T) {
 					}
 					if asked++; asked == 2 { // everything was copied from it
 						whole.down.Store(false)
-						if err := told.keeper.Introduce(t.Context(), whole.id); err != nil {
+						if err := told.keeper.NewIntroduction(whole.id).Run(t.Context()); err != nil {
 							t.Error(err)
 						}
 					}
@@ -353,7 +353,7 @@ func TestOldDataYieldsToLaterSource(t *testing.T) {
 		unaware.begin(&old)
 		told.begin(&old)
 		unaware.away(true)
-		if err := told.keeper.Introduce(t.Context(), whole.id); err != nil {
+		if err := told.keeper.NewIntroduction(whole.id).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		unaware.away(false)

@@ -121,11 +121,11 @@ func TestOldCopyIsNotSound(t *testing.T) {
 			w.round(int(b.id) - 1) // all agree, and only b learns that all have
 			w.meet = nil
 			c.away(false)
-			if err := c.keeper.Introduce(t.Context(), b.id); err != nil {
+			if err := c.keeper.NewIntroduction(b.id).Run(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			b.begin(&old)
-			if err := c.keeper.Introduce(t.Context(), b.id); err != nil || !b.keeper.partitionState(0).filling {
+			if err := c.keeper.NewIntroduction(b.id).Run(t.Context()); err != nil || !b.keeper.partitionState(0).filling {
 				t.Fatal("the old copy is trusted", err)
 			}
 			a.away(false)

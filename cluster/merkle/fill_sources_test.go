@@ -23,7 +23,7 @@ func TestCleanUpToSource(t *testing.T) {
 		unaware.begin(&old)
 		behind.begin(&old)
 		unaware.away(true)
-		if err := behind.keeper.Introduce(t.Context(), whole.id); err != nil {
+		if err := behind.keeper.NewIntroduction(whole.id).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		unaware.away(false)
@@ -131,7 +131,7 @@ func TestAgreedHorizonAfterFill(t *testing.T) {
 		}
 		whole.away(false)
 		for _, n := range w.nodes[1:] {
-			if err := n.keeper.Introduce(t.Context(), whole.id); err != nil {
+			if err := n.keeper.NewIntroduction(whole.id).Run(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -199,7 +199,7 @@ func TestOldSiblingIsNotSent(t *testing.T) {
 			t.Fatalf("%d siblings", got)
 		}
 		other.away(true)
-		if err := n.keeper.Introduce(t.Context(), source.id); err != nil {
+		if err := n.keeper.NewIntroduction(source.id).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.keeper.fill(t.Context(), p); err == nil {

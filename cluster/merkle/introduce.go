@@ -5,10 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 
-	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -17,111 +16,133 @@ var (
 	// ErrRefused is wrapped by errors of Peers.Ask when a node refuses this one because of clock
 	// skew. It then refuses requests on keys, too.
 	ErrRefused = errors.New("the clocks are apart")
-	// ErrNotNotified is wrapped by errors of Introduce when only other nodes have not got the new node's
-	// horizons.
+	// ErrNotNotified is wrapped by errors of Introduction.Run when only other nodes have not got the
+	// new node's horizons.
 	ErrNotNotified = errors.New("a node was not told what is collected")
 )
 
-// contact is a node with which collected horizons are exchanged.
-type contact struct {
-	id    ring.NodeID
-	ps    []ring.Partition                 // the partitions whose horizons it must know
-	knows map[ring.Partition]hlc.Timestamp // the horizons that it knows
-	err   error
+// Introduction exchanges the collected horizons of all partitions between a newly connected node
+// and those connected before. Of two replicas that this node reaches, one may have an old disk and
+// not reach the other. One goroutine uses an Introduction.
+type Introduction struct {
+	k        *Keeper
+	id       ring.NodeID
+	contacts map[ring.NodeID]*contact
 }
 
-// Introduce exchanges the collected horizons of all partitions between a newly connected node and
-// those connected before. Of two replicas that this node reaches, one may have an old disk and not
-// reach the other. When Introduce returns nil, none of these nodes trusts an older copy, and none
-// keeps outdated foreign records.
-func (k *Keeper) Introduce(ctx context.Context, id ring.NodeID) error {
-	r := k.o.Ring()
-	if r == nil || !k.loaded() {
+// contact is a node with which an introduction exchanges horizons.
+type contact struct {
+	id      ring.NodeID
+	ps      []ring.Partition                 // the partitions whose horizons it must know
+	knows   map[ring.Partition]hlc.Timestamp // the horizons that it knows
+	awaited *exchange                        // nil while it is not asked
+}
+
+// NewIntroduction returns the introduction of a node whose connection has just been made.
+func (k *Keeper) NewIntroduction(id ring.NodeID) *Introduction {
+	return &Introduction{k: k, id: id, contacts: make(map[ring.NodeID]*contact)}
+}
+
+// Run returns nil when none of the nodes trusts an older copy, and none keeps outdated foreign
+// records. After an error, the next call asks only the nodes that have not answered.
+func (in *Introduction) Run(ctx context.Context) error {
+	r := in.k.o.Ring()
+	if r == nil || !in.k.loaded() {
 		return errNoRing
 	}
-	all := k.contacts(r, id)
-	if err := k.exchangeKnown(ctx, all[0]); err != nil {
-		return err
-	}
-	for range 2 { // in the second pass, the first nodes get the horizons of the others
-		var wg sync.WaitGroup
-		for _, a := range all {
-			wg.Go(func() { a.err = k.exchangeKnown(ctx, a) })
+	all := in.contactsBy(r)
+	// The new node comes first. In the last pass, each node gets the horizons of the others.
+	for _, pass := range [][]*contact{all[:1], all, all} {
+		for _, a := range pass {
+			in.ask(a)
 		}
-		wg.Wait()
-		for _, a := range all {
-			switch {
-			case a.err == nil:
-			case a.id == id:
-				return a.err
-			case !errors.Is(a.err, ErrRefused) && k.o.Peers.Connected(a.id): // otherwise it is introduced itself later
-				return fmt.Errorf("%w: node %s: %w", ErrNotNotified, k.o.Peers.Name(a.id), a.err)
+		var failure error
+		for _, a := range pass {
+			switch err := a.await(ctx); {
+			case err == nil:
+			case a.id == in.id:
+				return err
+			case !errors.Is(err, ErrRefused) && in.k.o.Peers.Connected(a.id): // otherwise it is introduced itself later
+				failure = fmt.Errorf("%w: node %s: %w", ErrNotNotified, in.k.o.Peers.Name(a.id), err)
 			}
+		}
+		if failure != nil {
+			return failure
 		}
 	}
 	return nil
 }
 
-// contacts returns the nodes for Introduce. The first is the new node, with all partitions that it
-// or this node has. Then follow the other connected nodes, with the partitions that they share with
-// it.
-func (k *Keeper) contacts(r *ring.Ring, id ring.NodeID) []*contact {
-	met := &contact{id: id, knows: make(map[ring.Partition]hlc.Timestamp)}
-	all := []*contact{met}
-	others := make(map[ring.NodeID]*contact)
+// contactsBy returns the nodes to ask. The first is the new node, with all partitions that it or
+// this node has. Then follow the other connected nodes, with the partitions that they share with it.
+func (in *Introduction) contactsBy(r *ring.Ring) (all []*contact) {
+	self := in.k.o.Self
+	contactOf := func(id ring.NodeID) *contact {
+		a := in.contacts[id]
+		if a == nil {
+			a = &contact{id: id, knows: make(map[ring.Partition]hlc.Timestamp)}
+			in.contacts[id] = a
+		}
+		if !slices.Contains(all, a) {
+			a.ps, all = nil, append(all, a)
+		}
+		return a
+	}
+	met := contactOf(in.id)
 	for n := range ring.Partition(r.Q) {
-		theirs := concerns(r, n, id)
-		if theirs || concerns(r, n, k.o.Self) {
+		theirs := concerns(r, n, in.id)
+		if theirs || concerns(r, n, self) {
 			met.ps = append(met.ps, n)
+		}
+		if !theirs {
+			continue
 		}
 		holders := r.Replicas(n)
 		if _, partner, ok := r.Partner(n); ok {
 			holders = append(slices.Clip(holders), partner)
 		}
 		for _, other := range holders {
-			if !theirs || other == id || other == k.o.Self || !k.o.Peers.Connected(other) {
-				continue
+			if other != in.id && other != self && in.k.o.Peers.Connected(other) {
+				a := contactOf(other)
+				a.ps = append(a.ps, n)
 			}
-			if others[other] == nil {
-				others[other] = &contact{id: other, knows: make(map[ring.Partition]hlc.Timestamp)}
-				all = append(all, others[other])
-			}
-			others[other].ps = append(others[other].ps, n)
 		}
 	}
 	return all
 }
 
-// exchangeKnown sends a node the horizons that it does not know, and processes its answer, which
-// may show that copies here are outdated. The first request covers all partitions.
-func (k *Keeper) exchangeKnown(ctx context.Context, a *contact) error {
+// ask has a node sent the horizons that it does not know, unless its answer is still awaited. The
+// first request covers all partitions.
+func (in *Introduction) ask(a *contact) {
+	if a.awaited != nil {
+		return
+	}
 	var ps []ring.Partition
 	for _, p := range a.ps {
-		own := k.partitionState(p)
+		own := in.k.partitionState(p)
 		if said, asked := a.knows[p]; !asked || said < own.known() {
 			ps = append(ps, p)
 		}
 	}
-	if len(ps) == 0 {
+	if len(ps) > 0 {
+		a.awaited = in.k.nextExchange(a.id, ps)
+	}
+}
+
+// await waits for the answer of a node that was asked. If ctx ends first, the answer stays awaited.
+func (a *contact) await(ctx context.Context) error {
+	e := a.awaited
+	if e == nil {
 		return nil
 	}
-	var t Tally
-	answer, err := k.askNow(ctx, k.pace, a.id, k.appendKnown([]byte{opKnown}, ps), &t)
-	if err != nil {
-		return err
+	select {
+	case <-e.done:
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	m := &reader{codec.NewReader(answer)}
-	for _, p := range ps {
-		horizon := m.horizon()
-		if m.Failed() {
-			return errMalformed
-		}
-		if err := k.learnHorizon(p, a.id, horizon); err != nil {
-			return err
-		}
-		a.knows[p] = horizon
-	}
-	return nil
+	a.awaited = nil
+	maps.Copy(a.knows, e.knows)
+	return e.err
 }
 
 // serveKnown answers exchangeKnown.

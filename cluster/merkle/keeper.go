@@ -137,6 +137,7 @@ type Keeper struct {
 	Metrics               Metrics
 	fillProgress          fillProgress
 	absences              absences
+	exchanges             exchanges
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -191,6 +192,7 @@ func New(o Options) *Keeper {
 	}
 	k := &Keeper{o: o, inexact: make(map[leafRange]int), fills: make(map[ring.Partition]chan struct{}), saving: make(chan struct{}, 1)}
 	k.absences.began, k.absences.lost = time.Now(), make(map[ring.NodeID]time.Time)
+	k.exchanges.next = make(map[ring.NodeID]*exchange)
 	k.SetTimes(o.Period, o.Delay)
 	k.pace, k.movePace = newPacer(o.Rate, o.Requests.Busy), newPacer(o.MoveRate, o.Requests.Busy)
 	k.collectPace, k.movePace.floor = newPacer(o.Rate, o.Requests.Busy), slowestCopy
@@ -238,6 +240,7 @@ func (k *Keeper) Start() {
 // Close stops the work and waits for it.
 func (k *Keeper) Close() {
 	k.cancel()
+	k.exchanges.close()
 	k.wg.Wait()
 }
 

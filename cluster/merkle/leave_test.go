@@ -81,7 +81,7 @@ func TestIntroduceWithoutCopy(t *testing.T) {
 		w.nodes[a].keeper.Start()
 		w.nodes[b].keeper.Start()
 		time.Sleep(5 * time.Hour)
-		if err := w.nodes[b].keeper.Introduce(t.Context(), w.nodes[out].id); err != nil {
+		if err := w.nodes[b].keeper.NewIntroduction(w.nodes[out].id).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := w.nodes[out].collected[p], w.nodes[b].keeper.partitionState(p).collected; want == 0 || got != want {

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -197,60 +196,4 @@ func writeQuorum(r *ring.Ring, w op.Level, replicas int) int {
 		}
 	}
 	return w.Count(replicas, local)
-}
-
-// introduceWithin bounds an introduction. It also bounds how long another node, which is connected
-// and does not answer, keeps a new connection from being used.
-const introduceWithin = 5 * time.Second
-
-// introduceAgain is the time between attempts.
-const introduceAgain = 100 * time.Millisecond
-
-// introduce lets requests use a node that has just been connected, once both nodes have the same
-// users and functions, and know up to when each partition is collected; see merkle.Keeper.Introduce.
-func (n *Node) introduce(id ring.NodeID, connection uint64) {
-	n.work.TryGo(func() {
-		began, compared := time.Now(), false
-		for n.rpc.Connected(id) && n.work.Err() == nil {
-			ctx, cancel := context.WithTimeout(n.work.Context(), introduceWithin)
-			err := n.remover.Greet(ctx, id)
-			if err == nil {
-				err = n.gate.Meet(ctx, id)
-			}
-			if err == nil {
-				err = n.exchangeRegistries(id)
-			}
-			if err == nil {
-				err = n.member.Recall(ctx, id)
-			}
-			if err == nil || call.IsClockRefusal(err) {
-				n.notices.awaitMet(ctx)
-				err = errors.Join(err, n.keeper.Introduce(ctx, id))
-			}
-			cancel()
-			enough := err == nil || errors.Is(err, merkle.ErrNotNotified) && time.Since(began) >= introduceWithin
-			// A refusal for clock skew applies to requests as well. They have to be refused too, so
-			// that the node with the wrong clock notices.
-			if (enough || errors.Is(err, merkle.ErrRefused)) && !n.reach.Introduced(id, connection) {
-				return
-			}
-			if enough && !compared {
-				n.keeper.PeerUp(id)
-				n.strict.Wake()
-				compared = true
-			}
-			if err == nil {
-				return
-			}
-			joined := n.ring.Joined()
-			if n.ring.Load() != nil {
-				joined = nil
-			}
-			select {
-			case <-n.work.Done():
-			case <-joined:
-			case <-time.After(introduceAgain):
-			}
-		}
-	})
 }
