@@ -19,8 +19,8 @@ import (
 // of the new ring holds at once (freeze). Otherwise partitions move to the new node one by one
 // (package transfer).
 //
-// Each change of the ring costs all members a promise, a vote and a round of gossip. So one change
-// of a ring without data adds all nodes that wait.
+// Each change of the ring costs all members a vote and a flush, and each plan moves partitions. So
+// one change adds all nodes that wait.
 type adder struct {
 	*shared
 	freeze    *freeze
@@ -28,8 +28,9 @@ type adder struct {
 	change    func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
 	adding    chan struct{} // holds a token while a node is added
 
-	mu      sync.Mutex
-	waiting []*ring.Member // guarded by mu: the nodes in add that want their share at once
+	mu       sync.Mutex
+	waiting  []*ring.Member // guarded by mu: the nodes in add that want their share at once
+	lastCame time.Time      // guarded by mu: when the last of them asked
 }
 
 // handle registers the handlers.
@@ -105,6 +106,9 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 	if isIn(r, m.ID) {
 		return r.Encode(), nil
 	}
+	if auto {
+		a.gather(ctx)
+	}
 	var err error
 	empty := auto && !a.o.Replica.HoldsData()
 	if empty {
@@ -112,7 +116,13 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 		empty = !errors.Is(err, errHoldsData)
 	}
 	if !empty {
-		r, err = a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) { return refuse(ring.Join(r, m, auto)) })
+		r, err = a.change(ctx, func(r *ring.Ring) (*ring.Ring, error) {
+			next, err := ring.Join(r, m, false)
+			if err == nil && auto {
+				next, err = ring.JoinAll(r, a.withWaiting(r, m))
+			}
+			return refuse(next, err)
+		})
 	}
 	if e, ok := errors.AsType[*consensus.NoMajority](err); ok && e.Chosen {
 		err = nil // the node is added, and asks another member for the ring
@@ -121,6 +131,23 @@ func (a *adder) add(ctx context.Context, m ring.Member, auto bool) ([]byte, erro
 		return nil, err
 	}
 	return r.Encode(), nil
+}
+
+// Nodes that start together ask within a short time. A change waits until no further one has come
+// for gatherQuiet, and at most for gatherLongest.
+const gatherQuiet, gatherLongest = 100 * time.Millisecond, time.Second
+
+// gather waits for further nodes that the next change can add.
+func (a *adder) gather(ctx context.Context) {
+	for end := time.Now().Add(gatherLongest); time.Now().Before(end) && ctx.Err() == nil; {
+		a.mu.Lock()
+		left := gatherQuiet - time.Since(a.lastCame)
+		a.mu.Unlock()
+		if left <= 0 {
+			return
+		}
+		time.Sleep(left)
+	}
 }
 
 // isIn reports whether a node is a member that has not been removed.
@@ -133,7 +160,7 @@ func isIn(r *ring.Ring, id ring.NodeID) bool {
 func (a *adder) enqueue(m *ring.Member) (dequeue func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.waiting = append(a.waiting, m)
+	a.waiting, a.lastCame = append(a.waiting, m), time.Now()
 	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -141,13 +168,12 @@ func (a *adder) enqueue(m *ring.Member) (dequeue func()) {
 	}
 }
 
-// withWaiting returns the members of r, m, and the waiting nodes that the ring admits. A node that
-// is left out gets its refusal from its own call of add.
-func (a *adder) withWaiting(r *ring.Ring, m ring.Member) []ring.Member {
+// withWaiting returns m and the waiting nodes, as far as r admits and lacks them. A node that is
+// left out gets its refusal from its own call of add.
+func (a *adder) withWaiting(r *ring.Ring, m ring.Member) (members []ring.Member) {
 	a.mu.Lock()
 	nodes := append([]*ring.Member{&m}, a.waiting...)
 	a.mu.Unlock()
-	members := slices.Clone(r.Members)
 	for _, n := range nodes {
 		if next, err := ring.Join(r, *n, false); err == nil && r.Member(n.ID) == nil {
 			r, members = next, append(members, *n)
@@ -160,13 +186,17 @@ func (a *adder) withWaiting(r *ring.Ring, m ring.Member) []ring.Member {
 func (a *adder) addFrozen(ctx context.Context, m ring.Member) (*ring.Ring, error) {
 	var proposed ring.Epoch // the ring whose successor may still be this change
 	for {
-		began, base := time.Now(), a.ring.Load()
+		base := a.ring.Load()
 		if base.Member(m.ID) != nil {
 			return base, nil
 		}
 		if _, err := refuse(ring.Join(base, m, false)); err != nil {
 			return nil, err // without a promise, which would stop writes for nothing
 		}
+		if err := a.freeze.awaitMembers(ctx, base); err != nil {
+			return nil, err
+		}
+		useBy := time.Now().Add(a.freeze.lasts(base) / 2)
 		err := a.freeze.ask(ctx, base, call.Freeze)
 		var r *ring.Ring
 		if err == nil {
@@ -177,10 +207,10 @@ func (a *adder) addFrozen(ctx context.Context, m ring.Member) (*ring.Ring, error
 				if quorum.EpochOf(r) != quorum.EpochOf(base) {
 					return nil, errThawed
 				}
-				if time.Since(began) > freezeUse {
+				if time.Now().After(useBy) {
 					return nil, errTooSlow
 				}
-				next, _, err := ring.Build(r, a.withWaiting(r, m), ring.Options{})
+				next, _, err := ring.Build(r, slices.Concat(r.Members, a.withWaiting(r, m)), ring.Options{})
 				if err == nil {
 					proposed = quorum.EpochOf(r)
 				}

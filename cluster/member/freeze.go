@@ -22,33 +22,39 @@ import (
 //
 //   - with a newer ring than the one for which it was made,
 //   - or when all nodes that asked for it give it back,
-//   - or after freezeFor. Then this member has the register decide on some successor of the ring.
-//     The change that was proposed because of the promise is that successor, or can never be chosen
-//     any more.
+//   - or when its time is over (isOver). Then this member has the register decide on some successor
+//     of the ring. The change that was proposed because of the promise is that successor, or can
+//     never be chosen any more. So no time limit matters for safety.
 //
 // A process that starts keeps what the one before it has promised.
 type freeze struct {
 	*shared
 	change func(context.Context, func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
+	await  func(ctx context.Context, from ring.NodeID, epoch ring.Epoch) (*ring.Ring, error)
+	made   chan struct{} // holds a token after a promise was made
 
-	mu       sync.Mutex           // held while the promise is stored
-	frozen   bool                 // guarded by mu
-	epoch    ring.Epoch           // guarded by mu: of the ring for which the promise was made; see quorum.EpochOf
-	deadline time.Time            // guarded by mu: when the promise ends by itself
-	asked    map[ring.NodeID]bool // guarded by mu: the nodes that have the promise
-	adopted  time.Time            // guarded by mu: when the ring last changed
+	mu      sync.Mutex           // held while the promise is stored
+	frozen  bool                 // guarded by mu
+	epoch   ring.Epoch           // guarded by mu: of the ring for which the promise was made; see quorum.EpochOf
+	renewed time.Time            // guarded by mu: when the promise was last asked for
+	asked   map[ring.NodeID]bool // guarded by mu: the nodes that have the promise
+	adopted time.Time            // guarded by mu: when the ring last changed
 }
 
 const (
-	// freezeFor is how long a member keeps its promise without news.
+	// freezeFor is how long a member keeps its promise in any case. Members of the previous release
+	// keep it no longer.
 	freezeFor = 3 * time.Second
-	// freezeUse is how long a promise may be used, from before it was asked for.
-	freezeUse = freezeFor / 2
+	// freezeLongest is how long it keeps the promise while it is connected to a node that has it.
+	// Many nodes on few processors need seconds to answer, and partitions that move cost them more.
+	freezeLongest = 20 * time.Second
+	// patientSince is the first protocol version with freezeLongest.
+	patientSince = 10
 	// awayAfter is how long the ring has to stay the same before a member that counts as dead is
 	// not waited for.
 	awayAfter = 5 * time.Second
-	// freezeWithin bounds the wait for the promises, because members refuse writes meanwhile.
-	freezeWithin = time.Second
+	// connectWithin bounds the wait for the connections with members that have just been added.
+	connectWithin = time.Second
 )
 
 // errHoldsData says that a member holds data, so that partitions have to move. Other members match
@@ -63,13 +69,49 @@ var errThawed = errors.New("the ring has changed while its members were asked to
 
 // handle registers the handlers.
 func (f *freeze) handle() {
+	f.made = make(chan struct{}, 1)
 	f.calls.Handle(call.Freeze, f.serveFreeze)
 	f.calls.Handle(call.Thaw, f.serveThaw)
 }
 
-// ask asks all members for the promise, or gives it back, this member first.
+// lasts returns how long the members of a ring keep the promise for this node.
+func (f *freeze) lasts(r *ring.Ring) time.Duration {
+	for i := range r.Members {
+		if id := r.Members[i].ID; id != f.self && f.calls.Speaks(id) < patientSince {
+			return freezeFor
+		}
+	}
+	return freezeLongest
+}
+
+// awaitMembers waits until all members of a ring can be asked. A promise of only some of them would
+// cost each a flush of its disk for nothing.
+func (f *freeze) awaitMembers(ctx context.Context, r *ring.Ring) error {
+	late := time.After(connectWithin)
+	for i := range r.Members {
+		for m := &r.Members[i]; m.ID != f.self; {
+			if m.State == ring.Removed || f.isAway(m.ID) {
+				return errHoldsData // it may hold data
+			}
+			if f.calls.Connected(m.ID) {
+				break
+			}
+			select {
+			case <-time.After(adoptAgain):
+			case <-ctx.Done():
+				return ctx.Err()
+			case <-late:
+				return fmt.Errorf("%s is alive and cannot be reached yet", m.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// ask asks all members for the promise, or gives it back, this member first. It waits for a third of
+// the promise's time, which leaves the rest for the change of the ring.
 func (f *freeze) ask(ctx context.Context, r *ring.Ring, method call.Method) error {
-	ctx, cancel := context.WithTimeout(ctx, freezeWithin)
+	ctx, cancel := context.WithTimeout(ctx, f.lasts(r)/3)
 	defer cancel()
 	body := binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(r)))
 	if _, err := f.calls.Ask(ctx, f.self, method, body); err != nil {
@@ -78,14 +120,7 @@ func (f *freeze) ask(ctx context.Context, r *ring.Ring, method call.Method) erro
 	errs := make([]error, len(r.Members))
 	var wg sync.WaitGroup
 	for i := range r.Members {
-		id := r.Members[i].ID
-		switch {
-		case id == f.self:
-		case r.Members[i].State == ring.Removed || f.isAway(id):
-			errs[i] = errHoldsData // it may hold data
-		case !f.calls.Connected(id):
-			errs[i] = fmt.Errorf("%s is alive and cannot be reached yet", r.Members[i].Name)
-		default:
+		if id := r.Members[i].ID; id != f.self {
 			wg.Go(func() { _, errs[i] = f.calls.Ask(ctx, id, method, body) })
 		}
 	}
@@ -122,9 +157,13 @@ func decodeEpoch(body []byte) (ring.Epoch, error) {
 	return ring.Epoch(binary.BigEndian.Uint64(body)), nil
 }
 
-// serveFreeze makes the promise.
-func (f *freeze) serveFreeze(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+// serveFreeze makes the promise. It waits for a ring that is on its way, because a refusal would
+// make all members promise again.
+func (f *freeze) serveFreeze(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	epoch, err := decodeEpoch(body)
+	if err == nil && f.ring.Load() != nil {
+		_, err = f.await(ctx, from, epoch)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +188,11 @@ func (f *freeze) serveFreeze(_ context.Context, from ring.NodeID, body []byte) (
 		f.asked = make(map[ring.NodeID]bool)
 	}
 	f.asked[from] = true
-	f.frozen, f.epoch, f.deadline = true, epoch, time.Now().Add(freezeFor)
+	f.frozen, f.epoch, f.renewed = true, epoch, time.Now()
+	select {
+	case f.made <- struct{}{}:
+	default:
+	}
 	return nil, nil
 }
 
@@ -223,19 +266,38 @@ func (f *freeze) resume(r *ring.Ring) error {
 	return nil
 }
 
+// isOver reports whether the time of the promise is over. The caller holds mu.
+func (f *freeze) isOver() bool {
+	age := time.Since(f.renewed)
+	if age < freezeFor {
+		return false
+	}
+	for id := range f.asked {
+		if id == f.self || f.calls.Connected(id) {
+			return age >= freezeLongest
+		}
+	}
+	return true
+}
+
 // run ends promises whose time is over. It returns when the node ends.
 func (f *freeze) run() {
-	every := time.NewTicker(freezeFor / 6)
-	defer every.Stop()
-	for {
+	for frozen := true; ; { // the process before this one may have promised
+		var look <-chan time.Time
+		if frozen {
+			look = time.After(freezeFor / 6)
+		}
 		select {
 		case <-f.work.Done():
 			return
-		case <-every.C:
+		case <-f.made:
+			frozen = true
+			continue
+		case <-look:
 		}
 		f.mu.Lock()
-		over := f.frozen && time.Now().After(f.deadline)
-		epoch := f.epoch
+		frozen = f.frozen
+		over, epoch := frozen && f.isOver(), f.epoch
 		f.mu.Unlock()
 		if !over {
 			continue
@@ -250,7 +312,7 @@ func (f *freeze) run() {
 		})
 		f.log.Warn().Err(err).Uint64("epoch", uint64(f.ring.Epoch())).Msg("join did not finish; writes are refused until the next ring change commits")
 		f.mu.Lock()
-		f.deadline = time.Now().Add(freezeFor) // where there is no majority
+		f.renewed = time.Now() // where there is no majority
 		f.mu.Unlock()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"testing"
+	"time"
 
 	"kvstore/cluster/ring"
 )
@@ -125,5 +126,24 @@ func TestAFreezeEndsWithTheGeneration(t *testing.T) {
 	}
 	if _, err := n.freeze.serveFreeze(t.Context(), 1, binary.BigEndian.AppendUint64(nil, uint64(n.View.Epoch()))); !errors.Is(err, errThawed) {
 		t.Fatalf("promised by the ring of another generation: %v", err)
+	}
+}
+
+// A promise lasts longer for a node that is still there, which may wait for slow members.
+func TestAFreezeWaitsForANodeThatIsThere(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	for _, c := range []struct {
+		by   ring.NodeID
+		age  time.Duration
+		over bool
+	}{
+		{1, freezeFor / 2, false}, {1, freezeFor, true},
+		{n.ID.Node, 2 * freezeFor, false}, {n.ID.Node, freezeLongest, true},
+	} {
+		f := &freeze{shared: n.shared, asked: map[ring.NodeID]bool{c.by: true}, renewed: time.Now().Add(-c.age)}
+		if f.isOver() != c.over {
+			t.Errorf("%+v", c)
+		}
 	}
 }

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
@@ -16,8 +18,9 @@ import (
 )
 
 const (
-	// joinAgain is the time between attempts.
-	joinAgain = 100 * time.Millisecond
+	// joinAgain is the time between attempts. It grows to joinSeldom while members fail to add the
+	// node, because each attempt costs them work.
+	joinAgain, joinSeldom = 100 * time.Millisecond, 2 * time.Second
 	// repeatEvery is the time after which the log repeats what the node waits for.
 	repeatEvery = 5 * time.Second
 )
@@ -34,6 +37,7 @@ type joiner struct {
 	adopt     func(*ring.Ring) error
 
 	gossip   *gossip.Members        // set by run
+	failures int                    // of members that were asked
 	obstacle atomic.Pointer[string] // why the node has no ring yet; nil when that is not known
 }
 
@@ -41,9 +45,11 @@ type joiner struct {
 func (j *joiner) run(peers *gossip.Members) {
 	j.gossip = peers
 	said, last := "", time.Time{}
+	backoff := work.Backoff{Least: joinAgain, Most: joinSeldom}
 	for {
 		err := j.ask()
 		if errors.Is(err, errNoMember) {
+			backoff.Reset()
 			err = j.founder.found(j.work.Context(), j.gossip)
 		}
 		switch {
@@ -66,12 +72,13 @@ func (j *joiner) run(peers *gossip.Members) {
 			return
 		case <-j.ring.joined:
 			return
-		case <-time.After(joinAgain):
+		case <-time.After(backoff.Next()):
 		}
 	}
 }
 
-// ask asks the members that gossip knows, until one answers.
+// ask asks the members that gossip knows, until one answers. After a failure there, the next call
+// begins with another member.
 func (j *joiner) ask() error {
 	ctx, self := j.work.Context(), j.meta()
 	body, err := self.Append(nil)
@@ -83,11 +90,12 @@ func (j *joiner) ask() error {
 		method = call.JoinLater
 	}
 	err = errNoMember
-	for _, m := range j.gossip.Members() {
+	members := slices.DeleteFunc(j.gossip.Members(), func(m gossip.Member) bool {
 		isMember := m.NodeID != j.self && m.ClusterID != 0 && m.Alive
-		if !isMember || !j.founder.promised().Admits(m.ClusterID) {
-			continue
-		}
+		return !isMember || !j.founder.promised().Admits(m.ClusterID)
+	})
+	for i := range members {
+		m := members[(j.failures+i)%len(members)]
 		var reply *wire.Message
 		if reply, err = j.askMember(ctx, m.Meta, method, body); err != nil {
 			if errors.Is(err, ErrRefused) {
@@ -108,7 +116,8 @@ func (j *joiner) ask() error {
 		case wire.Refused:
 			return refusal(string(reply.Body))
 		}
-		err = &call.Error{Node: m.Name, Status: reply.Status, Text: string(reply.Body)}
+		j.failures += i + 1
+		return &call.Error{Node: m.Name, Status: reply.Status, Text: string(reply.Body)}
 	}
 	return err
 }

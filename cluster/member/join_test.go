@@ -1,9 +1,11 @@
 package member
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -83,5 +85,36 @@ func TestAnotherVersionIsRefused(t *testing.T) {
 	_, err = n.joiner.askMember(t.Context(), gossip.Meta{Name: "n9", RPC: member.Addr().String()}, call.Join, nil)
 	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "node n9: ") || !strings.Contains(err.Error(), "protocol version 4, this node speaks 9; run releases") {
 		t.Errorf("it is told %v", err)
+	}
+}
+
+// Where partitions have to move, one plan adds all nodes that wait.
+func TestOnePlanAddsAllWaitingNodes(t *testing.T) {
+	t.Parallel()
+	n := openAlone(t)
+	n.Replica.MarkHoldsData()
+	a := &adder{shared: n.shared, freeze: n.freeze, change: n.register.change, adding: make(chan struct{}, 1)}
+	named := func(id ring.NodeID, name string) ring.Member {
+		m := n.Member.Self()
+		m.ID, m.Name = id, name
+		return m
+	}
+	for _, m := range []ring.Member{named(2, "second"), named(3, "third"), named(4, "second")} {
+		a.enqueue(&m)
+	}
+	var next *ring.Ring
+	a.change = func(_ context.Context, f func(*ring.Ring) (*ring.Ring, error)) (_ *ring.Ring, err error) {
+		next, err = f(n.View.Load())
+		return next, err
+	}
+	_, err := a.add(t.Context(), named(1, "first"), true)
+	must(t, err)
+	if next.Epoch != n.View.Epoch()+1 || len(next.Voters()) != 4 || next.Member(4) != nil {
+		t.Fatalf("epoch %d has the members %v", next.Epoch, next.Members)
+	}
+	for id := ring.NodeID(1); id <= 3; id++ {
+		if !slices.ContainsFunc(next.Transfers, func(t ring.Transfer) bool { return t.To == id }) {
+			t.Errorf("node %v gets no partition", id)
+		}
 	}
 }

@@ -77,7 +77,7 @@ func Open(o Options, found Found) (*Member, error) {
 	if err := m.register.open(found.Ring, m.now()); err != nil {
 		return nil, err
 	}
-	m.freeze = &freeze{shared: s, change: m.register.change}
+	m.freeze = &freeze{shared: s, change: m.register.change, await: m.fetcher.await}
 	m.freeze.handle()
 	reclaimer := &reclaimer{shared: s, abandon: func() error { return m.data.Abandon() }, fence: m.fence, founder: m.founder}
 	reclaimer.handle()

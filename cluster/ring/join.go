@@ -29,19 +29,35 @@ func Join(r *Ring, m Member, auto bool) (*Ring, error) {
 	if len(r.Members) == MaxMembers {
 		return nil, fmt.Errorf("the ring has %d members, which is the most", MaxMembers)
 	}
-	d := r.draft()
-	d.Planned = d.Epoch
-	m.State = Joining
-	at, _ := r.Index(m.ID)
-	d.Members = slices.Insert(d.Members, at, m)
-	if !auto {
-		return d.seal()
+	if auto {
+		return JoinAll(r, []Member{m})
 	}
-	d.Members[at].State = Active
+	d := r.draft()
+	d.insert(m, Joining)
+	return d.seal()
+}
+
+// JoinAll returns the ring with further Active members, and one plan for all of them. Join must
+// admit each of them. Without any, JoinAll returns r.
+func JoinAll(r *Ring, members []Member) (*Ring, error) {
+	if len(members) == 0 {
+		return r, nil
+	}
+	d := r.draft()
+	for _, m := range members {
+		d.insert(m, Active)
+	}
 	if _, err := d.plan(r, nil); err != nil {
 		return nil, err
 	}
 	return d.seal()
+}
+
+// insert adds a member.
+func (d *draft) insert(m Member, state State) {
+	d.Planned, m.State = d.Epoch, state
+	at, _ := d.Index(m.ID)
+	d.Members = slices.Insert(d.Members, at, m)
 }
 
 // GoneAs returns the ring's record of a former member.

@@ -167,7 +167,7 @@ func (m *machine) start() {
 		m.w.fail("available", "machine %s: %v", m.name(), err)
 		return
 	}
-	p.gossip = &gossipEnd{Transport: end, sent: &m.w.gossiped}
+	p.gossip = &gossipEnd{Transport: end, sent: &m.w.gossiped, count: func() { m.w.net.traffic.count(sending{machine: m.index}) }}
 	o := m.options(p)
 	m.w.note("%s starts", m.name())
 	m.w.background.Go(func() {

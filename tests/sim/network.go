@@ -35,8 +35,9 @@ const (
 // Network connects transports. Two transports that know each other have a session unless a fault
 // separates them.
 type Network struct {
-	loop *loop
-	seed uint64
+	loop    *loop
+	seed    uint64
+	traffic traffic
 
 	mu              sync.Mutex
 	messageFaults   MessageFaults              // guarded by mu

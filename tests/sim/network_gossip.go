@@ -17,6 +17,8 @@ type gossipEnd struct {
 	*gossiptest.Transport
 	dead atomic.Bool
 	sent *atomic.Int64 // bytes sent by all processes
+	// count is called for each packet and stream.
+	count func()
 }
 
 var errDead = errors.New("the process is gone")
@@ -25,6 +27,7 @@ func (g *gossipEnd) WriteTo(b []byte, addr string) (time.Time, error) {
 	if g.dead.Load() {
 		return time.Time{}, errDead
 	}
+	g.count()
 	g.sent.Add(int64(len(b)))
 	return g.Transport.WriteTo(b, addr)
 }
@@ -33,6 +36,7 @@ func (g *gossipEnd) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 	if g.dead.Load() {
 		return nil, errDead
 	}
+	g.count()
 	conn, err := g.Transport.DialTimeout(addr, timeout)
 	if err != nil {
 		return nil, err

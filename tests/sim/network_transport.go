@@ -137,6 +137,7 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	if m.Kind == wire.Control && calls.Method(m.Method) == calls.Release && t.speaks[to] < release.Protocol {
 		n.fail("protocol", "n%d sends a call of protocol %d to a peer that speaks %d", t.machine, release.Protocol, t.speaks[to])
 	}
+	n.traffic.count(sendingOf(t.machine, m))
 	out.bytes = wire.Append(nil, m)
 	t.queue = append(t.queue, out)
 	return nil
@@ -202,6 +203,7 @@ func (t *Transport) Call(ctx context.Context, addr string, m *wire.Message) (*wi
 	if deadline, ok := ctx.Deadline(); ok && asked.Timeout == 0 {
 		asked.Timeout = max(time.Until(deadline), 1)
 	}
+	t.net.traffic.count(sendingOf(t.machine, m))
 	bytes := wire.Append(nil, &asked)
 	answer := make(chan *wire.Message, 1)
 	n := t.net

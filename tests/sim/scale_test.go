@@ -2,60 +2,139 @@ package sim
 
 import (
 	"flag"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
-var scaleMachines = flag.Int("scale", 16, "how many machines TestScale starts together")
+var scaleMachines = flag.Int("scale", 16, "how many machines the tests of scale start together")
 
-// TestScale starts many machines together, and counts what grows with their number. Each change of
-// the ring costs every member work, so machines have to share changes.
-func TestScale(t *testing.T) {
+// runAtScale runs a scene on -scale machines that have started together, with gossip at the speed of
+// a server. Further machines may join; change may adapt the configuration.
+func runAtScale(t *testing.T, further int, change func(c *Config), act func(s *scene)) {
+	t.Helper()
 	n := *scaleMachines
 	c := FromSeed(8)
-	c.Machines, c.Members, c.MaxDown, c.Racks = n+1, n, n, 10
+	c.Machines, c.Members, c.MaxDown, c.Racks, c.Earlier, c.Preferred = n+further, n, n, 10, nil, nil
 	c.Partitions, c.GossipStretch, c.Skew, c.MessageFaults = 256, 0, 0, MessageFaults{}
-	c.Keys, c.Clients = elements("e", 24, Strictly), 1
+	c.Keys, c.Clients, c.Period, c.Delay = elements("e", 24, Strictly), 1, time.Hour, time.Hour
+	if change != nil {
+		change(&c)
+	}
 	runUnformed(t, c, func(s *scene) {
 		began := time.Now()
 		for _, m := range s.machines[:n] {
 			m.start()
 		}
-		if s.formed = s.await(5*time.Minute, "the ring to form", s.whole); !s.formed {
-			return
+		if s.formed = s.await(5*time.Minute, "the ring to form", s.whole); s.formed {
+			t.Logf("%d machines form a ring in %v, with %d changes", n, time.Since(began), s.newest.Epoch)
+			act(s)
 		}
-		changes := int(s.newest.Epoch)
-		t.Logf("%d machines form a ring in %v, with %d changes and %d bytes of gossip each",
-			n, time.Since(began), changes, s.gossiped.Load()/int64(n))
-		if changes >= n { // how many ask at the same moment depends on the schedule
-			t.Errorf("%d machines needed %d changes of the ring", n, changes)
-		}
+	})
+}
 
-		s.runFor(time.Duration(n) * time.Second / 2) // gossip repeats the news of each machine
-		const seconds = 10
-		before, peers := s.gossiped.Load(), 0
-		s.runFor(seconds * time.Second)
-		for _, m := range s.machines[1:n] {
-			if s.machines[0].process.rpc.Connected(m.nodeID) {
-				peers++
-			}
+// sentCounts sums the traffic of some time.
+type sentCounts struct {
+	calls     int
+	byMachine map[int]int
+	byClass   map[string]int
+}
+
+// askKnown is the class of the requests for collected horizons.
+const askKnown = "call 13.17"
+
+// sent returns what was sent since the last call.
+func (s *scene) sent() sentCounts {
+	c := sentCounts{byMachine: map[int]int{}, byClass: map[string]int{}}
+	for what, count := range s.net.traffic.take() {
+		class := what.kind.String()
+		switch what.kind {
+		case 0:
+			class = "gossip"
+		case wire.Control:
+			class, c.calls = fmt.Sprintf("call %d.%d", what.method, what.op), c.calls+count
 		}
-		t.Logf("an idle machine has %d peers, and gossips %d bytes a second", peers, (s.gossiped.Load()-before)/seconds/int64(n))
+		c.byMachine[what.machine] += count
+		c.byClass[class] += count
+	}
+	return c
+}
+
+// limitMessages lets time pass, in which no machine may send more than so many messages a second
+// beside its pings.
+func (s *scene) limitMessages(when string, limit float64, pass func()) {
+	s.t.Helper()
+	s.sent()
+	began := time.Now()
+	pass()
+	sent, most := s.sent(), 0
+	for _, count := range sent.byMachine {
+		most = max(most, count)
+	}
+	rate := float64(most) / time.Since(began).Seconds()
+	s.t.Logf("%s, a machine sends up to %.1f messages a second; all of them in %v: %v", when, rate, time.Since(began), sent.byClass)
+	if rate > limit {
+		s.t.Errorf("that is over %v", limit)
+	}
+}
+
+// TestScale starts many machines together, and counts what grows with their number. Each change of
+// the ring costs every member work, so machines have to share changes.
+func TestScale(t *testing.T) {
+	const joining = 5
+	n := *scaleMachines
+	runAtScale(t, joining, nil, func(s *scene) {
+		if s.newest.Epoch > 5 {
+			t.Errorf("%d machines needed %d rings", n, s.newest.Epoch)
+		}
+		s.runFor(20*time.Second + time.Duration(n)*time.Second/4) // gossip repeats the news of each machine
+		sent := s.sent()
+		each := float64(sent.calls) / float64(n*(n-1))
+		t.Logf("that took %.1f calls for each connection: %v", each, sent.byClass)
+		if asked := sent.byClass[askKnown]; asked > 5*n*(n-1) {
+			t.Errorf("introductions asked %d times for horizons", asked)
+		}
+		s.limitMessages("idle", 10, func() { s.runFor(30 * time.Second) })
 
 		s.writeAll()
-		began = time.Now()
-		if keys := s.countKeys(0); keys != int64(len(c.Keys)) {
-			t.Errorf("DBSIZE counts %d of %d keys", keys, len(c.Keys))
+		began := time.Now()
+		if keys := s.countKeys(0); keys != int64(len(s.c.Keys)) {
+			t.Errorf("DBSIZE counts %d of %d keys", keys, len(s.c.Keys))
 		}
 		t.Logf("DBSIZE takes %v", time.Since(began))
 
-		began, changes = time.Now(), int(s.newest.Epoch)
-		s.machines[n].join()
+		began, before := time.Now(), s.newest.Epoch
+		for _, m := range s.machines[n:] {
+			m.join()
+		}
+		plans := map[ring.Epoch]bool{s.newest.Planned: true}
+		s.await(time.Minute, "the ring to be whole", func() bool {
+			plans[s.newest.Planned] = true
+			return s.whole()
+		})
 		s.awaitQuiet()
-		s.await(time.Minute, "the ring to be whole", s.whole)
-		t.Logf("another machine has its partitions after %v, with %d changes", time.Since(began), int(s.newest.Epoch)-changes)
+		t.Logf("%d further machines have their partitions after %v, with %d plans and %d changes",
+			joining, time.Since(began), len(plans)-1, s.newest.Epoch-before)
+		if len(plans)-1 > 2 {
+			t.Error("they were not added together")
+		}
+	})
+}
+
+// Members that need seconds to promise that they hold no data still get a node without transfers.
+func TestSlowPromisesMoveNoPartition(t *testing.T) {
+	runScene(t, func(c *Config) { c.Machines, c.Members, c.Earlier, c.MessageFaults = 4, 3, nil, MessageFaults{} }, func(s *scene) {
+		before := s.newest.Epoch
+		s.net.Slow(slices.IndexFunc(s.machines, func(m *machine) bool { return m.nodeID == s.newest.Voters()[2] }), 700*time.Millisecond)
+		s.machines[3].join()
+		s.await(time.Minute, "the next ring", func() bool { return s.newest.Epoch > before })
+		if len(s.newest.Members) != 4 || len(s.newest.Transfers) > 0 {
+			t.Errorf("it has %d members and %d transfers", len(s.newest.Members), len(s.newest.Transfers))
+		}
 	})
 }
 
