@@ -7,12 +7,11 @@ SHELL := bash
 SEEDS    ?= 300# of the simulated cluster
 FROM     ?= 1# the first of them
 FUZZTIME ?= 10s# for each fuzz target
-FOR      ?= 10m# of faults in a real cluster
 ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
-.PHONY: build cross package quick test test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore
 	go build -o kvstore .
@@ -77,7 +76,11 @@ hit-rate: ## compare the hits of a bounded cache of three nodes with those of Re
 
 chaos: ## break a real cluster, its nodes in network namespaces, under real clients; FOR=10m says how long
 	tests/install
-	go test ./tests/chaos -run Chaos -count=1 -v -timeout 0 -for=$(FOR)
+	go test ./tests/chaos -run Chaos -count=1 -v -timeout 0 -for=$(or $(FOR),10m)
+
+# The directory keeps all samples, and two profiles of the heap for `go tool pprof -diff_base`.
+soak: ## keep three nodes under load and restarts for FOR=1h; check the data, and that nothing grows
+	go test ./tests/soak -run Soak -count=1 -v -timeout 0 -artifacts -outputdir "$$(mktemp -d)" -for=$(or $(FOR),1h)
 
 fuzz: ## run every fuzz target for FUZZTIME=10s
 	grep -rno --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file _ func; do \
