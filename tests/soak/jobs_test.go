@@ -15,7 +15,7 @@ const (
 	// longestBacklog is far more than a collection keeps in one record.
 	longestBacklog = 40
 	// streamLength is the MAXLEN of the streams. Trimming with ~ may leave a hundred more.
-	streamLength = 300
+	streamLength = 100
 	// strictPrefix begins the keys that are strict.
 	strictPrefix = "strict:"
 )

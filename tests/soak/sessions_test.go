@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	sessionSize = 1000
+	sessionSize = 2000
 	// clockMargin is how far the clock of a node may differ from that of the test.
 	clockMargin = 50 * time.Millisecond
 )

@@ -37,16 +37,19 @@ func newLoads(t *testing.T, nodes []*process.Node) (loads []load) {
 	for _, n := range nodes {
 		addresses = append(addresses, n.Client)
 	}
+	visitEvery := 50 * time.Millisecond
+	if *length < time.Minute {
+		visitEvery /= 5 // so that commands meet the restarts
+	}
 	// A user comes back after two thirds of a session's life on average, so a fifth of the visits find it expired.
-	const visitEvery = 20 * time.Millisecond
 	life := min(*length/4, 30*time.Second)
 	c := newClient(t, "sessions", addresses)
 	loads = append(loads, load{&sessions{client: c, life: life, users: make([]session, 1+life*2/3/visitEvery)}, c, visitEvery})
 	for _, prefix := range []string{"", strictPrefix} {
 		c = newClient(t, prefix+"queue", addresses)
-		loads = append(loads, load{newQueue(c, prefix+"{jobs}"), c, 100 * time.Millisecond})
+		loads = append(loads, load{newQueue(c, prefix+"{jobs}"), c, 6 * visitEvery})
 		c = newClient(t, prefix+"stream", addresses)
-		loads = append(loads, load{newStream(c, prefix+"events"), c, 150 * time.Millisecond})
+		loads = append(loads, load{newStream(c, prefix+"events"), c, 8 * visitEvery})
 	}
 	return loads
 }
