@@ -18,7 +18,7 @@ import (
 const (
 	resultsPage = "benchmarks/README.md"
 	chartFile   = "benchmarks/ratios.svg"
-	scalePage   = "docs/scale.md"
+	scalePage   = "docs/internals/scale.md"
 )
 
 // A page has its measured text between these lines.

@@ -3,7 +3,7 @@
 // Each setting is a [Field] in the table of fields.go: its key ("section.key"), type, default,
 // allowed values and documentation, and whether it can be changed at run time. Everything else
 // derives from the table: the keys of the file, the flags, the environment variables, CONFIG GET
-// and CONFIG SET, kvstore.toml.example and docs/configuration.md.
+// and CONFIG SET, kvstore.toml.example and docs/reference/configuration.md.
 //
 // # The life of a setting
 //

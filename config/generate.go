@@ -42,7 +42,7 @@ func comment(text string) string {
 	return b.String()
 }
 
-// Reference returns the content of docs/configuration.md.
+// Reference returns the content of docs/reference/configuration.md.
 func Reference() string {
 	c := Default()
 	var b strings.Builder
@@ -51,7 +51,7 @@ func Reference() string {
 		"A node reads `kvstore.toml` in its working directory, or the file given by `--config` or `KVSTORE_CONFIG`. " +
 		"Each setting `section.key` is also a flag `--section.key=value` and an environment variable `KVSTORE_SECTION_KEY`. " +
 		"A flag overrides a variable, and a variable overrides the file. The node does not start with an unknown key or an invalid value, and prints an error for each. " +
-		"It also takes [a `redis.conf` and the flags of `redis-server`](moving.md#redisconf-and-flags).\n\n" +
+		"It also takes [a `redis.conf` and the flags of `redis-server`](../start/moving.md#redisconf-and-flags).\n\n" +
 		"Sizes are whole numbers with `B`, `KiB`, `MiB`, `GiB`, `TiB` (powers of 1024) or `KB`, `MB`, `GB`, `TB` (powers of 1000). " +
 		"Durations are written `500ms`, `1s`, `1h30m`. A list is an array in the file, and comma-separated in a flag or a variable.\n\n" +
 		"Settings marked *live* can be changed while the node runs: `CONFIG SET section.key value`. The change lasts until the node stops.\n")

@@ -8,12 +8,12 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write kvstore.toml.example and docs/configuration.md")
+var update = flag.Bool("update", false, "write kvstore.toml.example and docs/reference/configuration.md")
 
 func TestGeneratedFilesAreCurrent(t *testing.T) {
 	for name, want := range map[string]string{
-		"../kvstore.toml.example":  Example(),
-		"../docs/configuration.md": Reference(),
+		"../kvstore.toml.example":            Example(),
+		"../docs/reference/configuration.md": Reference(),
 	} {
 		if *update {
 			if err := os.WriteFile(name, []byte(want), 0o644); err != nil {

@@ -1,5 +1,5 @@
 # Three nodes on one host, at the ports 7001 to 7003. At 7101 to 7103 they appear as a single Redis.
-# docs/installing.md has the commands.
+# docs/start/installing.md has the commands.
 name: kvstore
 
 x-node: &node

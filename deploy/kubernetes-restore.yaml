@@ -1,5 +1,5 @@
 # Restores the volume of the pod kvstore-0 from an archive on its standard input, while that pod is
-# stopped. docs/installing.md has the commands, which replace kvstore-0 and WORD.
+# stopped. docs/start/installing.md has the commands, which replace kvstore-0 and WORD.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

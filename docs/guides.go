@@ -1,9 +1,70 @@
-// Package docs embeds the guides, so that the console can show them without a network.
+// Package docs embeds the manual, so that the console can show it without a network.
+//
+// A guide is asked for by its file name alone, so no two pages share one. Nodes send such names to each
+// other's consoles, also across releases. A name that a release has served therefore works for good.
 package docs
 
-import "embed"
+import (
+	"embed"
+	"io/fs"
+	"path"
+)
 
-// Guides holds the pages of the manual.
-//
-//go:embed *.md
-var Guides embed.FS
+//go:embed *.md */*.md
+var pages embed.FS
+
+// joined has the names that no page has any more, with the pages that took their sections.
+var joined = map[string][]string{
+	"blocking.md":        {"use/queues.md"},
+	"cluster-clients.md": {"use/clients.md"},
+	"data-centres.md":    {"use/consistency.md"},
+	"disks.md":           {"operate/sizing.md"},
+	"fallbacks.md":       {"use/consistency.md"},
+	"hot-keys.md":        {"operate/monitoring.md"},
+	"json.md":            {"use/types.md"},
+	"locks.md":           {"use/strict.md"},
+	"memory.md":          {"operate/sizing.md"},
+	"networks.md":        {"start/cluster.md"},
+	"operating.md":       {"start/cluster.md", "operate/sizing.md", "operate/nodes.md", "operate/monitoring.md"},
+	"primaries.md":       {"use/transactions.md"},
+	"rebalancing.md":     {"operate/nodes.md"},
+	"repair.md":          {"operate/nodes.md"},
+	"streams.md":         {"use/types.md"},
+	"users.md":           {"operate/security.md"},
+}
+
+// Guide returns the text for a file name such as "backup.md", and the path of its page below docs/.
+// For a name that was split, it returns the text of all its pages and the path of the first.
+func Guide(name string) (text []byte, page string, found bool) {
+	paths := joined[name]
+	if paths == nil {
+		paths = named(name)
+	}
+	for _, p := range paths {
+		content, err := pages.ReadFile(p)
+		if err != nil {
+			return nil, "", false
+		}
+		if text != nil {
+			text = append(text, '\n')
+		}
+		text = append(text, content...)
+	}
+	if text == nil {
+		return nil, "", false
+	}
+	return text, paths[0], true
+}
+
+// named returns the paths of the pages with a file name.
+func named(name string) (paths []string) {
+	for _, pattern := range []string{"*.md", "*/*.md"} {
+		all, _ := fs.Glob(pages, pattern) // fails only for a bad pattern
+		for _, p := range all {
+			if path.Base(p) == name {
+				paths = append(paths, p)
+			}
+		}
+	}
+	return paths
+}

@@ -19,10 +19,10 @@ func text(t *testing.T, name string) string {
 	return string(b)
 }
 
-// TestEveryKeyIsDocumented checks that docs/configuration.md describes every configuration key. It
+// TestEveryKeyIsDocumented checks that docs/reference/configuration.md describes every configuration key. It
 // takes the keys from kvstore.toml.example, which package config keeps equal to its own.
 func TestEveryKeyIsDocumented(t *testing.T) {
-	manual := text(t, "docs/configuration.md")
+	reference := text(t, "docs/reference/configuration.md")
 	section, keys := "", 0
 	for lines := bufio.NewScanner(strings.NewReader(text(t, "kvstore.toml.example"))); lines.Scan(); {
 		line := lines.Text()
@@ -30,8 +30,8 @@ func TestEveryKeyIsDocumented(t *testing.T) {
 			section = strings.TrimSuffix(name, "]")
 		} else if name, _, ok := strings.Cut(line, " = "); ok && !strings.HasPrefix(line, "#") {
 			keys++
-			if !strings.Contains(manual, section+"."+name) {
-				t.Errorf("docs/configuration.md does not have %s.%s", section, name)
+			if !strings.Contains(reference, section+"."+name) {
+				t.Errorf("docs/reference/configuration.md does not have %s.%s", section, name)
 			}
 		}
 	}
@@ -50,19 +50,11 @@ var (
 // TestDocumentedCommandsExist checks the commands that the documents tell readers to type: make
 // targets, kvstore commands, and commands that redis-cli sends.
 func TestDocumentedCommandsExist(t *testing.T) {
-	makefile, commands := text(t, "Makefile"), text(t, "docs/commands.md")
+	makefile, commands := text(t, "Makefile"), text(t, "docs/reference/commands.md")
 	own := map[string]bool{"server": true, "demo": true, "status": true, "health": true, "ring": true, "cluster": true, "repair": true, "backup": true, "import": true, "move": true, "export": true, "restore": true, "storage": true, "config": true, "version": true, "help": true}
-	documents, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	found := 0
-	for _, name := range append(documents, filepath.Join(root, "README.md")) {
-		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, block := range codeBlock.FindAllStringSubmatch(string(b), -1) {
+	for _, name := range append(manual(t), "README.md") {
+		for _, block := range codeBlock.FindAllStringSubmatch(text(t, name), -1) {
 			for line := range strings.Lines(block[1]) {
 				line = strings.TrimSpace(line)
 				switch {

@@ -39,7 +39,7 @@ var longFiles = map[string]int{}
 // packageVariables lists package variables that change after their declaration, with the reason.
 var packageVariables = map[string]string{
 	"storage/budget.process": "the budget is that of the one heap of the process",
-	"docs.Guides":            "the compiler embeds its files",
+	"docs.pages":             "the compiler embeds its files",
 	"server/console.page":    "the compiler embeds its files",
 }
 

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command big measures nodes that hold ten times as much data as they have memory, the page cache included.
-// It compares one node with Kvrocks, and takes a cluster through the events of its life. docs/scale.md has
+// It compares one node with Kvrocks, and takes a cluster through the events of its life. docs/internals/scale.md has
 // the results.
 package main
 

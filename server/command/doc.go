@@ -3,7 +3,7 @@
 //
 // A Command has a declaration and an implementation. The declaration provides arity errors, COMMAND
 // INFO, DOCS, LIST and GETKEYS, ACL categories, the slot that a client routes by, metrics per
-// command and docs/commands.md. The implementation is exactly one of five kinds:
+// command and docs/reference/commands.md. The implementation is exactly one of five kinds:
 //
 //   - Op: one operation on one key. The server turns it into a op.Request for the key
 //     Args[FirstKey], and the reply is the request's Out. The operation is a pure function of its

@@ -9,11 +9,11 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/commands.md anew")
+var update = flag.Bool("update", false, "write docs/reference/commands.md anew")
 
-// TestDocs checks that docs/commands.md matches the table. With -update it writes the file.
+// TestDocs checks that docs/reference/commands.md matches the table. With -update it writes the file.
 func TestDocs(t *testing.T) {
-	path := filepath.Join("..", "..", "docs", "commands.md")
+	path := filepath.Join("..", "..", "docs", "reference", "commands.md")
 	want := NewTable().Manual()
 	if *update {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Manual returns the content of docs/commands.md: the commands of each group, and a table that
+// Manual returns the content of docs/reference/commands.md: the commands of each group, and a table that
 // compares them with Redis 8.8.
 func (t *Table) Manual() string {
 	var b strings.Builder
@@ -35,13 +35,13 @@ const manualIntro = `# Commands
 This page is generated from the command table of the server: ` + "`go test ./server/command -run TestDocs -update`" + `.
 
 Replies and errors are those of Redis 7.2, and for later commands and options those of Redis 8.8, except where a description says otherwise. *Write* marks commands that
-change keys. Commands on several keys work across slots on any node. [transactions.md](transactions.md#several-keys) says which of them are atomic.
-Commands on a whole database cover all nodes. With [redirects](cluster-clients.md#counting-and-listing-keys) they cover only one node.
+change keys. Commands on several keys work across slots on any node. [Transactions](../use/transactions.md#several-keys) says which of them are atomic.
+Commands on a whole database cover all nodes. With [redirects](../use/clients.md#counting-and-listing-keys) they cover only one node.
 
-A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](types.md#bits-and-long-strings).
+A complexity counts the records that a command reads. A plain string is one record, which [each write to it reads whole](../use/types.md#bits-and-long-strings).
 
 A key has at most 64 KiB, and a reply that can repeat an element 512 MiB. LINSERT between the two latest insertions works about
-2,000 times in a row. [types.md](types.md#limits) has all limits.
+2,000 times in a row. [Data types](../use/types.md#limits) has all limits.
 `
 
 func (t *Table) writeGroup(b *strings.Builder, g Group, title string) {
@@ -93,7 +93,7 @@ func (t *Table) writeCompatibility(b *strings.Builder) {
 	}
 	fmt.Fprintf(b, "\n## Compatibility with Redis 8.8\n\nkvstore has %d of the %d commands and subcommands of Redis 8.8. "+
 		"The others return `ERR unknown command` or `ERR unknown subcommand`.\n\n"+
-		"Of its modules kvstore has [JSON](json.md). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
+		"Of its modules kvstore has [JSON](../use/types.md#json-documents). Search, time series, Bloom filters and the other probabilistic types, and vector sets are missing.\n\n"+
 		"| group | supported | not supported |\n|---|---|---|\n%s", known, total, rows.String())
 	var own []string
 	for _, c := range t.all {

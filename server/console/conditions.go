@@ -21,7 +21,7 @@ type Condition struct {
 	Name     string   `json:"name"` // its alert is "Kvstore" + Name
 	Severity Severity `json:"severity"`
 	Title    string   `json:"title"`
-	Guide    string   `json:"guide"` // a file of docs/ and a heading
+	Guide    string   `json:"guide"` // a name for docs.Guide, and a heading
 }
 
 var (

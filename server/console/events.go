@@ -14,7 +14,7 @@ type Event struct {
 	Guide    string    `json:"guide"`
 }
 
-// The guides of events and of Work.
+// The guides of events and of Work. Consoles of the previous release show them too, so they keep its names.
 const (
 	GuideMoving   = "rebalancing.md#moving-data"
 	GuideRepair   = "repair.md#repair"

@@ -5,15 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"kvstore/docs"
 )
 
 // fake is node a of a cluster. A member without vitals hangs, and the member "refuses" has none.
@@ -145,25 +141,6 @@ func TestManyPagesShareRequests(t *testing.T) {
 			t.Errorf("a hanging member delays the next overview by %v", time.Since(began))
 		}
 	})
-}
-
-func TestGuidesExist(t *testing.T) {
-	index, err := page.ReadFile("page/index.html")
-	if err != nil {
-		t.Fatal(err)
-	}
-	guides := regexp.MustCompile(`[\w-]+\.md#[\w-]+`).FindAllString(string(index), -1)
-	guides = append(guides, GuideMoving, GuideRepair, GuideFilling, guideAdding, guideRemoving, guideReturn)
-	for _, c := range Conditions() {
-		guides = append(guides, c.Guide)
-	}
-	for _, guide := range guides {
-		file, anchor, _ := strings.Cut(guide, "#")
-		text, err := docs.Guides.ReadFile(file)
-		if err != nil || !strings.Contains(strings.ToLower(string(text)), "# "+strings.ReplaceAll(anchor, "-", " ")+"\n") {
-			t.Errorf("there is no guide %s (%v)", guide, err)
-		}
-	}
 }
 
 func TestAdviceToPreferANode(t *testing.T) {

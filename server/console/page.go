@@ -1,8 +1,10 @@
 package console
 
 import (
+	"bytes"
 	"embed"
 	"net/http"
+	"time"
 
 	"kvstore/docs"
 )
@@ -17,13 +19,26 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // HandlePage registers the page at /, with its files and the guides.
 func HandlePage(mux *http.ServeMux) {
-	serve := func(pattern string, files embed.FS, prefix string) {
+	serve := func(pattern, prefix string) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Security-Policy", policy)
-			http.ServeFileFS(w, r, files, prefix+r.PathValue("file"))
+			http.ServeFileFS(w, r, page, prefix+r.PathValue("file"))
 		})
 	}
-	serve("GET /{$}", page, "page/index.html")
-	serve("GET /console/{file}", page, "page/")
-	serve("GET /console/guides/{file}", docs.Guides, "")
+	serve("GET /{$}", "page/index.html")
+	serve("GET /console/{file}", "page/")
+	mux.HandleFunc("GET /console/guides/{file}", serveGuide)
+}
+
+// serveGuide answers with the Markdown of a guide. Guide-Page says where the manual has it.
+func serveGuide(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Security-Policy", policy)
+	name := r.PathValue("file")
+	text, path, found := docs.Guide(name)
+	if !found {
+		http.NotFound(w, r)
+		return
+	}
+	w.Header().Set("Guide-Page", "docs/"+path)
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(text))
 }

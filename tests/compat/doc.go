@@ -58,7 +58,7 @@
 //
 // # The tour
 //
-// A test runs the commands of docs/tour.md against the demo, with other ports.
+// A test runs the commands of docs/start/tour.md against the demo, with other ports.
 //
 // A test fails if its client is not installed, and names the package. `make test` installs missing
 // clients first.

@@ -15,7 +15,7 @@ import (
 	"kvstore/tests/process"
 )
 
-// tour lists the output that each code block of docs/tour.md must contain, in this order.
+// tour lists the output that each code block of docs/start/tour.md must contain, in this order.
 var tour = [][]string{
 	{"OK", "hello", "slot"},
 	{"quorum", "OK", "hi"},
@@ -33,7 +33,7 @@ var tour = [][]string{
 // demoLine matches the commands that the demo prints, each on its own line.
 var demoLine = regexp.MustCompile(`^  (\S.*)$`)
 
-// TestTour runs the commands of docs/tour.md. It changes only the ports, and answers questions
+// TestTour runs the commands of docs/start/tour.md. It changes only the ports, and answers questions
 // by --yes. It also runs the commands that the demo prints.
 func TestTour(t *testing.T) {
 	program(t, "redis-cli", "Debian's redis-tools")
@@ -93,7 +93,7 @@ func TestTour(t *testing.T) {
 // blocksOfTour returns the code blocks of the tour.
 func blocksOfTour(t *testing.T) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/tour.md")
+	page, err := os.ReadFile("../../docs/start/tour.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,7 +3,8 @@
 import { get } from './api.js';
 import { $, html, render, table } from './dom.js';
 
-const embedded = /^[\w-]+\.md(#|$)/;
+// A link within the manual. The node finds a guide by its file name, in whichever folder.
+const embedded = /^(?:\.\.\/)?(?:(?:start|use|operate|reference|internals)\/)?([\w-]+\.md(?:#.*)?)$/;
 const dialog = $('#guide');
 
 // A link to a section, such as "failures.md#overload".
@@ -28,8 +29,8 @@ function inline(text, file) {
     if (part.startsWith('**')) return html('strong', {}, part.slice(2, -2));
     if (part.startsWith('*')) return html('em', {}, part.slice(1, -1));
     const [, words, target] = part.match(/\[(.+)\]\((.+)\)/s);
-    const guide = target.startsWith('#') ? file + target : target;
-    return embedded.test(guide) ? guideLink(guide, inline(words, file)) : inline(words, file);
+    const guide = target.startsWith('#') ? file + target : target.match(embedded)?.[1];
+    return guide ? guideLink(guide, inline(words, file)) : inline(words, file);
   });
 }
 
@@ -45,15 +46,20 @@ function block(text, file) {
   return table(head, rows.map((row) => ({ cells: row.map((cell) => inline(cell, file)) })));
 }
 
+// The path of a section in the manual, and its blocks.
+async function load(file, name) {
+  const response = await get(`console/guides/${file}`, 3000);
+  const blocks = section(await response.text(), name).map((part) => block(part, file));
+  return [html('small', {}, response.headers.get('Guide-Page') + (name ? `#${name}` : '')), ...blocks];
+}
+
 document.addEventListener('click', async (event) => {
   if (event.target.matches('#guide, #guide > button')) dialog.close();
   const guide = event.target.closest('[data-guide]')?.dataset.guide;
   if (!guide) return;
   event.preventDefault();
   const [file, name] = guide.split('#');
-  const content = await get(`console/guides/${file}`, 3000).then((response) => response.text())
-    .then((text) => section(text, name).map((part) => block(part, file)), (error) => html('p', {}, error.message));
-  render($('#guide article'), html('small', {}, `docs/${guide}`), content);
+  render($('#guide article'), await load(file, name).catch((error) => html('p', {}, error.message)));
   if (!dialog.open) dialog.showModal();
   $('#guide > button').focus();
 });
