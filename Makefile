@@ -11,6 +11,10 @@ ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
+# All tests share one compilation. With the profile, go would compile all that the main package imports
+# once more. `make lint` runs vet.
+TEST := go test -tags invariants -pgo=off -vet=off
+
 .PHONY: build cross package quick test test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore
@@ -27,11 +31,16 @@ package: ## build a .deb, a .tar.gz and a container image in dist/, for ARCHS="a
 NOT_QUICK := ^kvstore/(benchmarks|tests|cluster/node$$|storage$$|server/cli$$|cluster/merkle$$)
 
 quick: ## run the unit tests, in a minute and a half on two cores once compiled; installs nothing
-	go test -tags invariants -vet=off $$(go list ./... | grep -vE '$(NOT_QUICK)')
+	$(TEST) $$(go list ./... | grep -vE '$(NOT_QUICK)')
 
-test: ## run all tests, real clients too; installs what they need and is missing
+# The longest packages begin first, so that none runs alone at the end. The simulator fills the time in
+# which real nodes wait, so there is one process more than there are processors.
+LONGEST := ./tests/sim ./tests/compat ./tests/operating ./tests/moving ./cluster/node ./tests/chaos ./tests/script ./server/cli
+
+test: ## run all tests, real clients too; says what they need and is missing, and installs it
 	tests/install
-	go test -tags invariants ./...
+	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; go build -ldflags=-w -o "$$dir/kvstore" .; \
+	KVTEST_BINARY=$$dir/kvstore $(TEST) -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) ./tests $(LONGEST) ./...
 
 test-alerts: ## check deploy/alerts.yml against made-up series; needs promtool, of Prometheus
 	promtool check rules deploy/alerts.yml
@@ -53,7 +62,7 @@ NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIs
 	NoObjectPerEntry|PickKeepsLevelsWhole
 
 race: ## run the tests of PACKAGES=./... under the race detector
-	CGO_ENABLED=1 go test -race -tags invariants -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
+	CGO_ENABLED=1 $(TEST) -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
 
 # Two processes, each with one processor, take every other seed. Each says once a minute how far it is; what was
 # stopped goes on with the seed after that as FROM.
@@ -76,11 +85,11 @@ hit-rate: ## compare the hits of a bounded cache of three nodes with those of Re
 
 chaos: ## break a real cluster, its nodes in network namespaces, under real clients; FOR=10m says how long
 	tests/install
-	go test ./tests/chaos -run Chaos -count=1 -v -timeout 0 -for=$(or $(FOR),10m)
+	$(TEST) ./tests/chaos -run Chaos -count=1 -v -timeout 0 -for=$(or $(FOR),10m)
 
 # The directory keeps all samples, and two profiles of the heap for `go tool pprof -diff_base`.
 soak: ## keep three nodes under load and restarts for FOR=1h; check the data, and that nothing grows
-	go test ./tests/soak -run Soak -count=1 -v -timeout 0 -artifacts -outputdir "$$(mktemp -d)" -for=$(or $(FOR),1h)
+	$(TEST) ./tests/soak -run Soak -count=1 -v -timeout 0 -artifacts -outputdir "$$(mktemp -d)" -for=$(or $(FOR),1h)
 
 fuzz: ## run every fuzz target for FUZZTIME=10s
 	grep -rno --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' . | sort | while IFS=: read -r file _ func; do \
@@ -111,7 +120,7 @@ bench-moving: ## print the time of an import beside redis-cli --pipe, and the la
 	go test ./tests/moving -run '^$$' -bench . -benchtime 1x -count 3
 
 bench-once: ## run each Go benchmark of PACKAGES=./... once, to see that it works
-	go test -run '^$$' -bench . -benchtime 1x $(PACKAGES)
+	$(TEST) -run '^$$' -bench . -benchtime 1x $(PACKAGES)
 
 profile: ## renew default.pgo, by which the compiler knows what is called most, from short runs of the benchmarks
 	tests/install
@@ -119,7 +128,7 @@ profile: ## renew default.pgo, by which the compiler knows what is called most, 
 	go tool pprof -proto "$$dir"/*.cpu.pprof > "$$dir"/merged; mv "$$dir"/merged default.pgo
 
 cover: ## write coverage.out and print the total
-	go test -tags invariants -coverpkg=./... -coverprofile=coverage.out ./...
+	$(TEST) -coverpkg=./... -coverprofile=coverage.out ./...
 	go tool cover -func=coverage.out | tail -1
 
 check: lint test race sim replay ## everything that must hold before a change is merged

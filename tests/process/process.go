@@ -49,7 +49,7 @@ func Main(m *testing.M) {
 	}
 	binary := filepath.Join(dir, "kvstore")
 	code := 1
-	if out, err := exec.Command("go", "build", "-o", binary, "kvstore").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-w", "-o", binary, "kvstore").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build kvstore: %v\n%s", err, out)
 	} else if err := os.Setenv(binaryVariable, binary); err != nil {
 		fmt.Fprintln(os.Stderr, err)
