@@ -16,7 +16,7 @@
 //
 // The targets take turns in each round, so that other work on the machine disturbs all of them. The
 // table (summary.go) has the medians of the ratios within the rounds. With -publish the program
-// writes its results into README.md (results.go) and draws them (chart.go).
+// writes its results into the pages (results.go) and draws them (chart.go).
 package main
 
 import (
@@ -35,7 +35,9 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "one, three, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, memory, overload, scale"
+const allParts = "headline, types, one, three, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, memory, overload, scale"
+
+const usualRounds = 5
 
 // options are the flags, and the sizes that follow from them.
 type options struct {
@@ -83,7 +85,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.DurationVar(&o.delay, "delay", 0, "`time` that a message takes between two kvstore nodes (default 10ms with -only hot)")
 	f.BoolVar(&o.memory, "memory", false, "also load 10 million keys, and show resident memory and the start after kill -9")
 	f.StringVar(&o.against, "against", "", "compare with another build of kvstore, the executable `file`, instead of Redis")
-	f.BoolVar(&o.publish, "publish", false, "measure the results of "+resultsPage+", or with -only scale those of "+scalePage+", and write them there")
+	f.BoolVar(&o.publish, "publish", false, "write the results into the pages; the parts are "+strings.Join(publishedParts, ", ")+", or with -only one of them or scale")
 	f.StringVar(&o.csv, "csv", "", "write every run to `file`")
 	f.StringVar(&o.profiles, "profile", "", "write profiles of the kvstore nodes, one run of each workload, to `directory`")
 	f.StringVar(&o.dir, "dir", "", "put the data into a temporary directory under `directory`")
@@ -100,7 +102,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		o.delay = 10 * time.Millisecond
 	}
 	if o.rounds == 0 {
-		o.rounds = 5
+		o.rounds = usualRounds
 		if o.short {
 			o.rounds = 2
 		}
@@ -115,7 +117,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
 		return o, fmt.Errorf("-only = %q: allowed are %s", o.only, allParts)
 	case o.publish && !o.isPublishable():
-		return o, errors.New("-publish goes with -only scale, but not with other parts, -against, -delay, -match or -short")
+		return o, errors.New("-publish goes with -only headline, types, three, memory or scale, but not with other parts, -against, -delay, -match or -short")
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	}
@@ -124,7 +126,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 
 // isPublishable reports whether the options measure what the pages describe.
 func (o options) isPublishable() bool {
-	whole := (o.only == "" || o.only == "scale") && o.match.String() == ""
+	whole := (o.only == "" || o.only == "scale" || slices.Contains(publishedParts, o.only)) && o.match.String() == ""
 	usual := o.against == "" && o.delay == 0
 	return whole && usual && !o.short
 }
@@ -135,7 +137,7 @@ func (o options) parts() []string {
 	case o.only != "":
 		return []string{o.only}
 	case o.publish:
-		return []string{"results"}
+		return publishedParts
 	case o.memory:
 		return []string{"one", "three", "programs", "jobs", "json", "loops", "tls", "client", "fsync", "suite", "memory"}
 	case o.against != "":
@@ -167,13 +169,24 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 func (b *bench) all(ctx context.Context) (err error) {
 	b.kvrocks = harness.KvrocksVersion(ctx)
 	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &b.machine), b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
+	if b.publish {
+		if err := b.checkPublishable(); err != nil {
+			return err
+		}
+	}
 	if b.program, err = harness.Build(ctx, b.dir); err != nil {
 		return err
 	}
+	var output strings.Builder // of the present part
+	b.out = io.MultiWriter(b.out, &output)
 	for _, part := range b.parts() {
+		output.Reset()
+		earlier := len(b.comparisons)
 		switch {
-		case part == "results":
-			err = b.results(ctx)
+		case part == "headline":
+			err = b.part(ctx, "strings", b.startSizes)
+		case part == "types":
+			err = b.partOf(ctx, "types", b.startSizes, typeStages())
 		case part == "scale":
 			err = b.scale(ctx)
 		case part == "memory":
@@ -208,6 +221,9 @@ func (b *bench) all(ctx context.Context) (err error) {
 			if err = b.part(ctx, "three nodes, all clients at one", b.startBuilds(3, false)); err == nil {
 				err = b.part(ctx, "three nodes, routed", b.startBuilds(3, true))
 			}
+		}
+		if err == nil && b.publish {
+			err = b.writePages(part, b.comparisons[earlier:], output.String())
 		}
 		if err != nil {
 			return err

@@ -70,9 +70,9 @@ var (
 		"JSON.GET":       onDocuments("JSON.GET", "order:"),
 		"JSON.GET path":  onDocuments("JSON.GET", "order:", "$.views"),
 		"JSON.NUMINCRBY": onDocuments("JSON.NUMINCRBY", "order:", "$.views", "1"),
-		"PUBLISH to 1":   publish(1),
-		"PUBLISH to 10":  publish(10),
-		"PUBLISH to 100": publish(100),
+		"PUBLISH to 1":   publisher(1),
+		"PUBLISH to 10":  publisher(10),
+		"PUBLISH to 100": publisher(100),
 
 		"SET, long packets": {replies: 1, packets: 6, request: request("SET", "k:"+keyDigits, "xxx")},
 		"GET, long packets": {replies: 1, packets: 6, request: request("GET", "k:"+keyDigits)},
@@ -111,7 +111,7 @@ func multi(sets int) program {
 	return p
 }
 
-func publish(subscribers int) program {
+func publisher(subscribers int) program {
 	return program{request: request("PUBLISH", channel, payload), replies: 1, subscribers: subscribers}
 }
 

@@ -3,66 +3,83 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
 )
 
-// The files that -publish writes, from the root of the repository.
+// The files that -publish writes beside the README, from the root of the repository.
 const (
 	resultsPage = "benchmarks/README.md"
 	chartFile   = "benchmarks/ratios.svg"
-	scalePage   = "docs/internals/scale.md"
 )
 
-// A page has its measured text between these lines.
-const beginMark, endMark = "<!-- measured -->\n", "<!-- end of measured -->\n"
+var (
+	headlineBlock = publish.Block{Page: publish.Readme, Name: "throughput"}
+	stringsBlock  = publish.Block{Page: resultsPage, Name: "strings"}
+	typesBlock    = publish.Block{Page: resultsPage, Name: "types"}
+	clusterBlock  = publish.Block{Page: resultsPage, Name: "three"}
+	memoryBlock   = publish.Block{Page: resultsPage, Name: "memory"}
+	scaleBlock    = publish.Block{Page: publish.ScalePage, Name: "nodes"}
+	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, memoryBlock, scaleBlock}
+)
 
-// resultStages has the strings, a write to each kind of collection, a stream and a script.
-func resultStages() []stage {
-	list := slices.Clone(stages[:])
+// publishedParts are the parts that -publish measures without -only.
+var publishedParts = []string{"headline", "types", "three", "memory"}
+
+// typeStages has a write to each kind of collection, a stream and a script.
+func typeStages() (list []stage) {
 	for _, test := range []string{"LPUSH", "HSET", "ZADD", "XADD", "rate limiter"} {
 		list = append(list, stage{workloads: []workload{{test, 1}, {test, 16}}})
 	}
 	return list
 }
 
-// results measures the tables of resultsPage, and writes them and the chart.
-func (b *bench) results(ctx context.Context) error {
-	if b.kvrocks == "" {
+// checkPublishable returns an error if the run could not write its blocks.
+func (b *bench) checkPublishable() error {
+	if parts := b.parts(); b.kvrocks == "" && (slices.Contains(parts, "headline") || slices.Contains(parts, "types")) {
 		return errors.New("-publish needs the program kvrocks in the path")
 	}
-	if _, _, err := readPage(resultsPage); err != nil {
-		return err
+	return publish.Check(allBlocks...)
+}
+
+// published describes the run of one part.
+func (b *bench) published(part string) publish.Run {
+	command := "go run ./benchmarks -publish -only " + part
+	if b.rounds != usualRounds {
+		command += fmt.Sprint(" -rounds ", b.rounds)
 	}
-	if err := b.partOf(ctx, "sizes", b.startSizes, resultStages()); err != nil {
-		return err
+	return publish.Run{Command: command, Machine: b.machine.String()}
+}
+
+// writePages replaces the blocks of a part, which has made comparisons and printed output. The part
+// scale writes its own.
+func (b *bench) writePages(part string, comparisons []*comparison, output string) error {
+	run := b.published(part)
+	switch part {
+	case "headline":
+		rates, costs := resultTables(comparisons)
+		return errors.Join(run.Write(headlineBlock, rates), run.Write(stringsBlock, costs))
+	case "types":
+		rates, costs := resultTables(comparisons)
+		return errors.Join(run.Write(typesBlock, rates+"\n"+costs), os.WriteFile(chartFile, []byte(chart(comparisons)), 0o644))
+	case "three":
+		rates, costs := resultTables(comparisons)
+		return run.Write(clusterBlock, rates+"\n"+costs)
+	case "memory":
+		return run.Write(memoryBlock, indented(output))
 	}
-	sizes := b.comparisons
-	if err := b.part(ctx, "three nodes", b.startClusters); err != nil {
-		return err
-	}
-	var memory strings.Builder
-	b.out = io.MultiWriter(b.out, &memory)
-	if err := b.memory(ctx); err != nil {
-		return err
-	}
-	text := indented(b.machine.String()) +
-		"\n### Beside one Redis and one Kvrocks\n\n" + resultTables(sizes) +
-		"\n### Three nodes beside Redis Cluster\n\n" + resultTables(b.comparisons[len(sizes):]) +
-		"\n### Memory\n\n" + indented(memory.String())
-	return errors.Join(writePage(resultsPage, text), os.WriteFile(chartFile, []byte(chart(sizes)), 0o644))
+	return nil
 }
 
 // resultTables returns two tables with a column for each target: the rates, and the costs. The best
 // rate and the least processor time of a row are bold.
-func resultTables(comparisons []*comparison) string {
+func resultTables(comparisons []*comparison) (ofRates, ofCosts string) {
 	rates, costs := harness.Table{Text: 1}, harness.Table{Text: 1}
 	rates.Add(append([]string{"thousand operations/s (min–max)"}, comparisons[0].targets...)...)
 	costs.Add(append([]string{"CPU µs per operation (p99 ms)"}, comparisons[0].targets...)...)
@@ -78,7 +95,7 @@ func resultTables(comparisons []*comparison) string {
 		rates.Add(rateRow...)
 		costs.Add(costRow...)
 	}
-	return rates.Markdown() + "\n" + costs.Markdown()
+	return rates.Markdown(), costs.Markdown()
 }
 
 // medians returns the median of a figure for each target.
@@ -103,27 +120,4 @@ func indented(text string) string {
 		block.WriteString(strings.TrimRight("    "+line, " ") + "\n")
 	}
 	return block.String()
-}
-
-// readPage returns the text of a page before and after its marks.
-func readPage(name string) (before, after string, err error) {
-	page, err := os.ReadFile(name)
-	if err != nil {
-		return "", "", fmt.Errorf("-publish runs in the root of the repository: %w", err)
-	}
-	before, rest, _ := strings.Cut(string(page), beginMark)
-	_, after, found := strings.Cut(rest, endMark)
-	if !found {
-		return "", "", fmt.Errorf("%s lacks the lines %q and %q", name, beginMark, endMark)
-	}
-	return before, after, nil
-}
-
-// writePage replaces the text between the marks of a page.
-func writePage(name, text string) error {
-	before, after, err := readPage(name)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(name, []byte(before+beginMark+"\n"+text+"\n"+endMark+after), 0o644)
 }

@@ -5,9 +5,11 @@ package main
 import (
 	"encoding/xml"
 	"os"
-	"path/filepath"
 	"slices"
 	"testing"
+
+	"kvstore/benchmarks/publish"
+	"kvstore/benchmarks/publish/publishtest"
 )
 
 func fourTargets() []*comparison {
@@ -15,34 +17,40 @@ func fourTargets() []*comparison {
 		runs: [][]measurement{runs(100_000, 120_000), runs(25_000, 30_000), runs(200_000, 240_000), runs(50_000, 60_000)}}}
 }
 
-func TestResultsReplaceTheMeasuredText(t *testing.T) {
-	page := filepath.Join(t.TempDir(), "page.md")
-	if err := os.WriteFile(page, []byte("before\n"+beginMark+"old\n"+endMark+"after\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := writePage(page, resultTables(fourTargets())); err != nil {
-		t.Fatal(err)
-	}
-	const want = "before\n" + beginMark + `
-| thousand operations/s (min–max) | redis | kvrocks | one | three |
-|---|---:|---:|---:|---:|
-| A<B -P 16 | 110 (100–120) | 28 (25–30) | **220** (200–240) | 55 (50–60) |
-
-| CPU µs per operation (p99 ms) | redis | kvrocks | one | three |
-|---|---:|---:|---:|---:|
-| A<B -P 16 | **8.0** (1.5) | **8.0** (1.5) | **8.0** (1.5) | **8.0** (1.5) |
-
-` + endMark + "after\n"
-	if got, err := os.ReadFile(page); err != nil || string(got) != want {
-		t.Errorf("got %v\n%s\nwant\n%s", err, got, want)
-	}
-}
-
-func TestPagesHaveTheirMarks(t *testing.T) {
-	for page, has := range map[string]bool{resultsPage: true, scalePage: true, "README.md": false} {
-		if _, _, err := readPage(filepath.Join("..", page)); (err == nil) != has {
-			t.Errorf("%s: %v", page, err)
-		}
+func TestEachPartWritesItsBlocks(t *testing.T) {
+	const rates = "| thousand operations/s (min–max) | redis | kvrocks | one | three |\n|---|---:|---:|---:|---:|\n" +
+		"| A<B -P 16 | 110 (100–120) | 28 (25–30) | **220** (200–240) | 55 (50–60) |\n\n"
+	const costs = "| CPU µs per operation (p99 ms) | redis | kvrocks | one | three |\n|---|---:|---:|---:|---:|\n" +
+		"| A<B -P 16 | **8.0** (1.5) | **8.0** (1.5) | **8.0** (1.5) | **8.0** (1.5) |\n\n"
+	for part, written := range map[string]map[publish.Block]string{
+		"headline": {headlineBlock: rates, stringsBlock: costs},
+		"types":    {typesBlock: rates + costs},
+		"three":    {clusterBlock: rates + costs},
+		"memory":   {memoryBlock: "keys\n\n"},
+	} {
+		t.Run(part, func(t *testing.T) {
+			publishtest.Enter(t, "..", allBlocks...)
+			want := map[publish.Block]string{}
+			for _, block := range allBlocks {
+				want[block] = publishtest.Text(t, block)
+			}
+			for block, text := range written {
+				want[block] = text + "<sub>`go run ./benchmarks -publish -only " + part + " -rounds 2` on a machine</sub>"
+			}
+			b := &bench{options: options{rounds: 2}}
+			b.machine.WriteString("a machine\n")
+			if err := b.writePages(part, fourTargets(), "\nkeys\n"); err != nil {
+				t.Fatal(err)
+			}
+			for block, text := range want {
+				if got := publishtest.Text(t, block); got != text {
+					t.Errorf("%v: got\n%s\nwant\n%s", block, got, text)
+				}
+			}
+			if _, err := os.Stat(chartFile); (err == nil) != (part == "types") {
+				t.Errorf("the chart: %v", err)
+			}
+		})
 	}
 }
 

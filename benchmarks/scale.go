@@ -50,7 +50,7 @@ func (b *bench) scale(ctx context.Context) error {
 	if err := table.Write(b.out); err != nil || !b.publish {
 		return err
 	}
-	return writePage(scalePage, indented(b.machine.String())+"\n"+table.Markdown())
+	return b.published("scale").Write(scaleBlock, table.Markdown())
 }
 
 // measureCluster returns a column of the table of scale.

@@ -92,7 +92,7 @@ func (b *bench) startClusters(ctx context.Context, dir string) ([]target, error)
 	if err != nil {
 		return targets, err
 	}
-	return append(targets, kvstoreTarget("kvstore, one node", kvstore, false), kvstoreTarget("kvstore, routed", kvstore, true)), nil
+	return append(targets, kvstoreTarget("kvstore, not routed", kvstore, false), kvstoreTarget("kvstore, routed", kvstore, true)), nil
 }
 
 // startModes starts three nodes in the default mode and three in strict mode, with all clients at one.

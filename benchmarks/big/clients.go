@@ -189,15 +189,23 @@ type span struct {
 
 func (d *dataset) begin() span { return span{d, time.Now(), d.done.Load(), d.refused.Load()} }
 
-func (s span) seconds() float64 { return time.Since(s.began).Seconds() }
+// totals is a span that has ended.
+type totals struct {
+	seconds, commands float64
+	refused           int64
+	lastRefusal       any
+}
 
-func (s span) commands() float64 { return float64(s.d.done.Load() - s.done) }
+func (s span) end() totals {
+	return totals{time.Since(s.began).Seconds(), float64(s.d.done.Load() - s.done), s.d.refused.Load() - s.refused, s.d.lastRefusal.Load()}
+}
 
-func (s span) String() string {
-	refused := s.d.refused.Load() - s.refused
-	text := fmt.Sprintf("%.1f s, %.0f commands/s, %d refused", s.seconds(), s.commands()/s.seconds(), refused)
-	if refused > 0 {
-		text += fmt.Sprintf(" (%.60s)", s.d.lastRefusal.Load())
+func (t totals) rate() float64 { return t.commands / t.seconds }
+
+func (t totals) String() string {
+	text := fmt.Sprintf("%.1f s, %.0f commands/s, %d refused", t.seconds, t.rate(), t.refused)
+	if t.refused > 0 {
+		text += fmt.Sprintf(" (%.60s)", t.lastRefusal)
 	}
 	return text
 }

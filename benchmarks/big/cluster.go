@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
+	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
@@ -38,21 +39,22 @@ func (b *bench) cluster(ctx context.Context) error {
 	for _, event := range []struct {
 		name string
 		run  func(context.Context) (string, error)
-	}{{"clients alone", l.wait}, {"kill", l.kill}, {"wipe", l.wipe}, {"join", l.join}, {"backup", l.backup}} {
+	}{{"clients alone", l.wait}, {"kill and start", l.kill}, {"a lost disk", l.wipe}, {"a node joins", l.join}, {"backup", l.backup}} {
 		if err := l.underClients(ctx, event.name, event.run); err != nil {
 			return fmt.Errorf("%s: %w", event.name, err)
 		}
 	}
 	var repaired bytes.Buffer
+	since := l.d.begin()
 	if err := l.command(ctx, &repaired, "repair"); err != nil {
 		return err
 	}
-	b.report("repair", "%s", bytes.TrimSpace(repaired.Bytes()))
-	since := l.d.begin()
+	b.report(step{name: "repair", totals: since.end(), result: strings.Join(strings.Fields(repaired.String()), " ")})
+	since = l.d.begin()
 	if err := l.d.check(ctx); err != nil {
 		return err
 	}
-	b.report("check", "%v; all %d values are right", since, len(l.d.versions))
+	b.report(step{name: "check", totals: since.end(), result: fmt.Sprintf("all %d values are right", len(l.d.versions))})
 	return nil
 }
 
@@ -67,7 +69,7 @@ func (l life) underClients(ctx context.Context, name string, event func(context.
 	result, err := event(ctx)
 	stop()
 	if err = cmp.Or(<-failed, err); err == nil {
-		l.report(name, "%v; %s", since, result)
+		l.report(step{name: name, totals: since.end(), result: result})
 	}
 	return err
 }

@@ -1,8 +1,8 @@
 //go:build linux
 
 // Command big measures nodes that hold ten times as much data as they have memory, the page cache included.
-// It compares one node with Kvrocks, and takes a cluster through the events of its life. docs/internals/scale.md has
-// the results.
+// It compares one node with Kvrocks, and takes a cluster through the events of its life. With -publish it
+// writes its results into README.md and docs/internals/scale.md.
 package main
 
 import (
@@ -13,9 +13,11 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
 	"kvstore/storage/vfs"
 )
 
@@ -26,7 +28,12 @@ type bench struct {
 	program, dir, group string
 	data, memory        int64 // of each server, in bytes
 	out                 io.Writer
+	part                string // the one that runs
+	steps               []step
 }
+
+// usualRatio is the data over the memory in the published figures.
+const usualRatio = 10
 
 const gigabyte, megabyte = 1e9, 1e6
 
@@ -34,17 +41,23 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	b, flags := &bench{out: out}, flag.NewFlagSet("big", flag.ContinueOnError)
 	flags.SetOutput(progress)
 	size := flags.Float64("gb", 4, "data of each server, in GB")
-	ratio := flags.Float64("ratio", 10, "data over memory")
+	ratio := flags.Float64("ratio", usualRatio, "data over memory")
 	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
-	only := flags.String("only", "", "run one part: kvstore, kvrocks or cluster")
+	only := flags.String("only", "", "run one part: kvstore, kvrocks, single for both, or cluster")
+	publishes := flags.Bool("publish", false, "write the results into "+publish.Readme+" and "+publish.ScalePage)
 	parent := flags.String("dir", "", "directory for the data, which takes five times -gb")
 	flags.StringVar(&b.program, "kvstore", "", "the program; the default builds it")
 	flags.StringVar(&b.group, "cgroup", ownGroup(), "a control group with the memory controller, in which the run may create groups")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "cluster"}, *only) {
-		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks and cluster")
+	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "single", "cluster"}, *only) {
+		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks, single and cluster")
+	}
+	if *publishes {
+		if err := checkPublishable(ctx, *only, *ratio); err != nil {
+			return err
+		}
 	}
 	b.data, b.memory = int64(*size*gigabyte), int64(*size*gigabyte / *ratio)
 	return harness.WithDir(ctx, *parent, func(dir string) (err error) {
@@ -56,18 +69,23 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
 		go func() { stop(watchDisk(ctx, dir, int64(*spare*gigabyte))) }()
-		harness.DescribeMachine(ctx, out, dir, harness.KvrocksVersion(ctx))
+		var machine strings.Builder
+		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, harness.KvrocksVersion(ctx))
 		fmt.Fprintf(out, "%g GB of values of 1 to 4 KiB, and %.0f MB of memory, for each server\n", *size, float64(b.memory)/megabyte)
 		for _, part := range []struct {
-			name string
-			run  func(context.Context) error
-		}{{"kvstore", b.kvstore}, {"kvrocks", b.kvrocks}, {"cluster", b.cluster}} {
-			if err == nil && cmp.Or(*only, part.name) == part.name {
+			name, group string
+			run         func(context.Context) error
+		}{{"kvstore", "single", b.kvstore}, {"kvrocks", "single", b.kvrocks}, {"cluster", "", b.cluster}} {
+			if err == nil && slices.Contains([]string{"", part.name, part.group}, *only) {
+				b.part = part.name
 				fmt.Fprintf(out, "\n%s\n", part.name)
 				err = part.run(ctx)
 			}
 		}
-		return cmp.Or(context.Cause(ctx), err)
+		if err = cmp.Or(context.Cause(ctx), err); err != nil || !*publishes {
+			return err
+		}
+		return b.writePages(machine.String())
 	})
 }
 
@@ -81,7 +99,9 @@ func watchDisk(ctx context.Context, dir string, spare int64) error {
 	return nil
 }
 
-// report prints a line of the results.
-func (b *bench) report(what, format string, args ...any) {
-	fmt.Fprintf(b.out, "  %-22s %s\n", what, fmt.Sprintf(format, args...))
+// report prints a line of the results, and keeps it for the pages.
+func (b *bench) report(s step) {
+	s.part = b.part
+	b.steps = append(b.steps, s)
+	fmt.Fprintf(b.out, "  %-22s %v; %s\n", s.name, s.totals, s.result)
 }

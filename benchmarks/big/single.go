@@ -63,7 +63,10 @@ func (b *bench) single(ctx context.Context, s *lab.Server, address string) error
 		if cancel(); err != nil {
 			return err
 		}
-		b.report(w.name, "%v; %.1f KB from the disk for each", since, (ioOf("read_bytes", s)-read)/since.commands()/1000)
+		done := step{name: w.name, totals: since.end(), disk: (ioOf("read_bytes", s) - read) / 1000}
+		done.disk /= done.commands
+		done.result = fmt.Sprintf("%.1f KB from the disk for each", done.disk)
+		b.report(done)
 	}
 	return nil
 }
@@ -80,9 +83,10 @@ func (b *bench) load(ctx context.Context, d *dataset, servers ...*lab.Server) er
 		if err := d.write(ctx, share); err != nil {
 			return err
 		}
-		text, written := since.String(), rest(ctx, servers...)-before
-		b.report([]string{"load", "overwrite"}[i], "%s; at rest after %.0f s, each byte written %.2f times", text, since.seconds(),
-			written/share/float64(b.data)/float64(len(servers)))
+		done := step{name: []string{"load", "overwrite"}[i], totals: since.end()}
+		done.disk = (rest(ctx, servers...) - before) / share / float64(b.data) / float64(len(servers))
+		done.result = fmt.Sprintf("at rest after %.0f s, each byte written %.2f times", since.end().seconds, done.disk)
+		b.report(done)
 	}
 	return nil
 }

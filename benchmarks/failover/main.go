@@ -3,7 +3,7 @@
 // Command failover measures what clients notice when a node is lost, beside Redis Cluster on the
 // same machine.
 //
-//	go run ./benchmarks/failover [-faults kill,pause,blackhole,restart] [-systems NAMES] [-dir DIR] [-v]
+//	go run ./benchmarks/failover [-faults kill,pause,blackhole,restart] [-systems NAMES] [-dir DIR] [-v] [-publish]
 //
 // Each server is a process on a host of its own (package lab), and the clients are on another host.
 // Three systems do the same work:
@@ -66,38 +66,46 @@ const (
 	afterwards = 3 * time.Second // the work continues after the system has recovered
 )
 
+var (
+	allFaults  = []string{"kill", "pause", "blackhole", "restart"}
+	allSystems = []string{"kvstore", "redis", "redis-1s"}
+)
+
 // bench is one run of the program.
 type bench struct {
-	faults, systems []string
-	dir, program    string
-	verbose         bool
-	out, progress   io.Writer
+	faults, systems  []string
+	dir, program     string
+	verbose, publish bool
+	out, progress    io.Writer
 }
 
 func main() { harness.Main("failover", run) }
 
 func parse(args []string, stderr io.Writer) (*bench, error) {
 	b := &bench{}
-	faults := []string{"kill", "pause", "blackhole", "restart"}
 	f := flag.NewFlagSet("failover", flag.ContinueOnError)
 	f.SetOutput(stderr)
-	only := f.String("faults", strings.Join(faults, ","), "the `faults` to measure")
-	which := f.String("systems", "kvstore,redis,redis-1s", "the `systems` to measure")
+	only := f.String("faults", strings.Join(allFaults, ","), "the `faults` to measure")
+	which := f.String("systems", strings.Join(allSystems, ","), "the `systems` to measure")
 	f.BoolVar(&b.verbose, "v", false, "also print the requests that failed or took over 100 ms, by the time since the fault")
+	f.BoolVar(&b.publish, "publish", false, "write the results into "+killBlock.Page+" and "+faultsBlock.Page)
 	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
 	if err := f.Parse(args); err != nil {
 		return nil, err
 	}
 	b.faults, b.systems = strings.Split(*only, ","), strings.Split(*which, ",")
 	for _, name := range b.faults {
-		if !slices.Contains(faults, name) {
-			return nil, fmt.Errorf("-faults: %q is none of %s", name, strings.Join(faults, ", "))
+		if !slices.Contains(allFaults, name) {
+			return nil, fmt.Errorf("-faults: %q is none of %s", name, strings.Join(allFaults, ", "))
 		}
 	}
 	for _, name := range b.systems {
-		if !slices.ContainsFunc(systems[:], func(s systemType) bool { return s.name == name }) {
+		if !slices.Contains(allSystems, name) {
 			return nil, fmt.Errorf("-systems: %q is none of kvstore, redis, redis-1s", name)
 		}
+	}
+	if b.publish {
+		return b, b.checkPublishable()
 	}
 	return b, nil
 }
@@ -124,7 +132,9 @@ func (b *bench) all(ctx context.Context) (err error) {
 	if b.program, err = harness.Build(ctx, b.dir); err != nil {
 		return err
 	}
-	harness.DescribeMachine(ctx, b.out, b.dir, harness.RedisVersion(ctx))
+	var machine strings.Builder
+	var outcomes []outcome
+	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, harness.RedisVersion(ctx))
 	table := harness.Table{Text: 2}
 	table.Add("fault", "system", "gap before", "gap in writes", "gap in reads", "over 100 ms", "errors", "acknowledged", "lost", "requests")
 	for _, fault := range b.faults {
@@ -137,6 +147,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 			if err != nil {
 				return fmt.Errorf("%s of %s: %w", fault, s.name, err)
 			}
+			outcomes = append(outcomes, outcome{fault, s.name, r})
 			row := []string{fault, s.name}
 			for _, gap := range []time.Duration{r.quietGap, r.writeGap, r.readGap} {
 				row = append(row, gap.Round(time.Millisecond).String())
@@ -148,7 +159,10 @@ func (b *bench) all(ctx context.Context) (err error) {
 			fmt.Fprintf(b.progress, "  gaps %s, %d over 100 ms, %d lost; errors: %v\n", strings.Join(row[2:5], ", "), r.slow, r.lost, r.kinds)
 		}
 	}
-	return table.Write(b.out)
+	if err := table.Write(b.out); err != nil || !b.publish {
+		return err
+	}
+	return writePages(machine.String(), outcomes)
 }
 
 // one measures one fault in a new cluster.

@@ -1,0 +1,93 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
+)
+
+// The README has the rates of one server. The page on scale has what they cost the disk, and the cluster.
+var (
+	ratesBlock   = publish.Block{Page: publish.Readme, Name: "beyond memory"}
+	diskBlock    = publish.Block{Page: publish.ScalePage, Name: "disk"}
+	clusterBlock = publish.Block{Page: publish.ScalePage, Name: "events"}
+)
+
+// step is one line of the results.
+type step struct {
+	part, name string
+	totals
+	disk   float64 // bytes written for each byte of a load, or KB read for each command
+	result string
+}
+
+// checkPublishable returns an error unless the run measures whole blocks.
+func checkPublishable(ctx context.Context, only string, ratio float64) error {
+	switch {
+	case only == "kvstore" || only == "kvrocks" || ratio != usualRatio:
+		return errors.New("-publish goes with -only single or cluster, but not with other parts or -ratio")
+	case only != "cluster" && harness.KvrocksVersion(ctx) == "":
+		return errors.New("-publish needs the program kvrocks in the path")
+	}
+	return publish.Check(ratesBlock, diskBlock, clusterBlock)
+}
+
+// find returns a step of the run.
+func (b *bench) find(part, name string) (step, bool) {
+	i := slices.IndexFunc(b.steps, func(s step) bool { return s.part == part && s.name == name })
+	if i < 0 {
+		return step{}, false
+	}
+	return b.steps[i], true
+}
+
+// writePages replaces the blocks of the parts that have run.
+func (b *bench) writePages(machine string) (err error) {
+	size := fmt.Sprintf("%g GB in %s MB of memory", float64(b.data)/gigabyte, publish.Count(float64(b.memory)/megabyte))
+	run := func(only string) publish.Run {
+		command := fmt.Sprintf("go run ./benchmarks/big -publish -gb %g -only %s", float64(b.data)/gigabyte, only)
+		return publish.Run{Command: command, Machine: machine}
+	}
+	if _, ran := b.find("kvrocks", "load"); ran {
+		rates, disk := b.singleTables(size)
+		err = errors.Join(run("single").Write(ratesBlock, rates.Markdown()), run("single").Write(diskBlock, disk.Markdown()))
+	}
+	if _, ran := b.find("cluster", "load"); ran {
+		events := harness.Table{Text: 2}
+		events.Add("each node with "+size, "result", "seconds", "commands/s", "refused")
+		for _, s := range b.steps {
+			if s.part == "cluster" {
+				events.Add(s.name, s.result, harness.Decimals(s.seconds, 1), publish.Count(s.rate()), publish.Count(s.refused))
+			}
+		}
+		err = errors.Join(err, run("cluster").Write(clusterBlock, events.Markdown()))
+	}
+	return err
+}
+
+// singleTables returns the tables of one node beside Kvrocks.
+func (b *bench) singleTables(size string) (rates, disk harness.Table) {
+	rates.Text, disk.Text = 1, 1
+	rates.Add(size+", commands/s", "Kvrocks", "kvstore, one node")
+	disk.Add(size, "Kvrocks", "kvstore, one node")
+	for _, row := range []struct{ name, rate, disk string }{
+		{"load", "`SET` of new keys", "bytes written for each byte loaded"},
+		{"overwrite", "`SET` of existing keys", "bytes written for each byte overwritten"},
+		{"one overwriting client", "the same, one client", ""},
+		{"cold GET", "`GET` of random keys", "KB from the disk for each `GET`"},
+	} {
+		theirs, _ := b.find("kvrocks", row.name)
+		ours, _ := b.find("kvstore", row.name)
+		rates.Add(row.rate, publish.Count(theirs.rate()), publish.Count(ours.rate()))
+		if row.disk != "" {
+			disk.Add(row.disk, harness.Decimals(theirs.disk, 1), harness.Decimals(ours.disk, 1))
+		}
+	}
+	return rates, disk
+}

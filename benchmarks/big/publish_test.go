@@ -1,0 +1,43 @@
+//go:build linux
+
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"kvstore/benchmarks/publish"
+	"kvstore/benchmarks/publish/publishtest"
+)
+
+func TestPublish(t *testing.T) {
+	publishtest.Enter(t, "../..", ratesBlock, diskBlock, clusterBlock)
+	b := &bench{data: 2 * gigabyte, memory: 200 * megabyte, out: io.Discard}
+	expect := func(block publish.Block, parts ...string) {
+		t.Helper()
+		if err := b.writePages("a machine\n"); err != nil {
+			t.Fatal(err)
+		}
+		for _, part := range parts {
+			if got := publishtest.Text(t, block); !strings.Contains(got, part) {
+				t.Errorf("%q is not in\n%s", part, got)
+			}
+		}
+	}
+	for i, part := range []string{"kvstore", "kvrocks"} {
+		b.part = part
+		for j, name := range []string{"load", "overwrite", "cold GET", "one overwriting client"} {
+			b.report(step{name: name, totals: totals{seconds: 2, commands: float64(2000*(j+1) + 2*i)}, disk: float64(10*j + i)})
+		}
+	}
+	expect(clusterBlock, publishtest.Text(t, clusterBlock)) // that part has not run
+	expect(ratesBlock, "| 2 GB in 200 MB of memory, commands/s | Kvrocks | kvstore, one node |", "of new keys | 1,001 | 1,000 |",
+		"of existing keys | 2,001 | 2,000 |", "of random keys | 3,001 | 3,000 |", "one client | 4,001 | 4,000 |", "-gb 2 -only single` on a machine")
+	expect(diskBlock, "overwritten | 11.0 | 10.0 |", "`GET` | 21.0 | 20.0 |")
+
+	b.part, b.steps = "cluster", nil
+	b.report(step{name: "load", totals: totals{seconds: 4, commands: 8000, refused: 3}, result: "done"})
+	expect(ratesBlock, "1,001")
+	expect(clusterBlock, "| load | done | 4.0 | 2,000 | 3 |", "-gb 2 -only cluster` on a machine")
+}
