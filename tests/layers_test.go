@@ -28,6 +28,7 @@ cluster/keyspace cluster/keyspace/evict
 cluster/pubsub
 cluster/hints/handoff
 cluster/hints
+cluster/merkle/clearance
 cluster/merkle
 cluster/coordinator/lead
 cluster/coordinator

@@ -93,8 +93,10 @@ func (k *Keeper) abandoned(r *ring.Ring) ring.NodeID {
 func (k *Keeper) Shed(ctx context.Context) {
 	r := k.o.Ring()
 	k.shed(r)
-	if k.o.Backlog.MayAbandon() {
-		k.askMembers(ctx, r, []byte{opShed}, func([]byte, error) {})
+	for i := range r.Members {
+		if id := r.Members[i].ID; id != k.o.Self && k.o.Backlog.MayAbandon() && k.o.Peers.Connected(id) {
+			_, _ = k.ask(ctx, id, []byte{opShed}, new(Tally))
+		}
 	}
 }
 

@@ -43,8 +43,8 @@
 //
 // A tombstone may be removed when no replica, and no message or hint on its way to one, has an
 // older value that it has to cover. The horizon of a round is its start less Options.Delay. There
-// is none if any node of the ring had hints for the partition at the start. When the round is
-// complete
+// is none if any node had hints for the partition at the start, or might have had some and did not
+// answer (Options.Holders). When the round is complete
 //
 //  1. every replica gets the horizon, and durably stores that it agrees. That also makes everything
 //     durable that it has written before, including tombstones;

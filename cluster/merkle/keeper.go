@@ -112,6 +112,9 @@ type Options struct {
 	Peers    Peers
 	Requests Requests
 	Backlog  Backlog // nil if Shed is never called
+	// Holders returns the members that may keep hints or foreign records of a partition, and its
+	// replicas; see package clearance.
+	Holders func(r *ring.Ring, p ring.Partition) []ring.NodeID
 	// Period is the time within which every partition is compared; 0 selects one hour.
 	Period time.Duration
 	// Delay is the shortest time for which tombstones are kept; 0 selects one hour.

@@ -207,61 +207,6 @@ func (s *state) checkEdition(edition uint32) error {
 	return nil
 }
 
-// checkSteady asks every member of the ring for hints. It must run before the comparison, because a
-// hint that is delivered during a round may reach a replica after its comparison.
-func (k *Keeper) checkSteady(ctx context.Context, r *ring.Ring, tries []*attempt) {
-	if id := k.abandoned(r); id != 0 {
-		k.checkSteadyWithout(ctx, r, tries, id)
-		return
-	}
-	body := []byte{opHints}
-	for _, t := range tries {
-		t.steady = !k.o.Requests.Unsteady(t.p)
-		body = binary.BigEndian.AppendUint16(body, uint16(t.p))
-	}
-	k.askMembers(ctx, r, body, func(answer []byte, err error) {
-		for j, t := range tries {
-			t.steady = t.steady && err == nil && len(answer) == len(tries) && answer[j] == 0
-		}
-	})
-}
-
-// OnlyAtReplicas reports whether all members can be reached, and no fallback has writes of a partition
-// that its replicas may lack.
-func (k *Keeper) OnlyAtReplicas(ctx context.Context, r *ring.Ring, p ring.Partition) bool {
-	var none Tally
-	for i := range r.Members {
-		switch id := r.Members[i].ID; {
-		case id == k.o.Self:
-		case !k.o.Peers.Connected(id):
-			return false
-		case !r.Holds(p, id):
-			answer, err := k.ask(ctx, id, binary.BigEndian.AppendUint16([]byte{opHints}, uint16(p)), &none)
-			if err != nil || len(answer) != 1 || answer[0] != 0 {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// askMembers sends a request to every other member of the ring, and passes each answer to take.
-func (k *Keeper) askMembers(ctx context.Context, r *ring.Ring, body []byte, take func(answer []byte, err error)) {
-	var none Tally
-	for i := range r.Members {
-		id := r.Members[i].ID
-		if id == k.o.Self {
-			continue
-		}
-		var answer []byte
-		err := errUnreachable
-		if k.o.Peers.Connected(id) {
-			answer, err = k.ask(ctx, id, body, &none)
-		}
-		take(answer, err)
-	}
-}
-
 // pass compares this node with every other replica once.
 func (k *Keeper) pass(ctx context.Context, r *ring.Ring, tries []*attempt, opens bool) {
 	var jobs []func()

@@ -66,9 +66,10 @@ func (k *Keeper) PeerUp(id ring.NodeID) {
 	if r == nil {
 		return
 	}
+	after := hintDelay + rand.N(hintDelay/4) // one for all, so that they share a round
 	for p := range r.Q {
 		if n := ring.Partition(p); r.Holds(n, id) && r.Holds(n, k.o.Self) {
-			k.markHere(n, hintDelay+rand.N(hintDelay/4))
+			k.markHere(n, after)
 		}
 	}
 	k.wakeUp(wakeFill)
@@ -107,23 +108,10 @@ func (k *Keeper) afterHints(due []ring.Partition) []ring.Partition {
 	if r == nil || len(due) == 0 {
 		return due
 	}
-	handing := make([]bool, len(due))
-	body := []byte{opHanding}
-	for i, p := range due {
-		handing[i] = k.o.Requests.ReplayingHints(p)
-		body = binary.BigEndian.AppendUint16(body, uint16(p))
-	}
-	k.askMembers(k.ctx, r, body, func(answer []byte, err error) {
-		if err != nil || len(answer) != len(due) {
-			return // unreachable: the round finds the differences
-		}
-		for j := range due {
-			handing[j] = handing[j] || answer[j] != 0
-		}
-	})
+	handing, _ := k.askHolders(k.ctx, r, opHanding, due, nil) // for a node that does not answer, the round finds the differences
 	now := make([]ring.Partition, 0, len(due))
 	for i, p := range due {
-		if !k.postpone(p, handing[i]) {
+		if !k.postpone(p, handing[i] || k.o.Requests.ReplayingHints(p)) {
 			now = append(now, p)
 		}
 	}

@@ -103,11 +103,19 @@ func (n *node) open(emptied bool) {
 	}
 	n.keeper = New(Options{
 		Self: n.id, Ring: n.ring, Now: n.clock.Now,
-		Store: side{n.replica, n.engine}, Peers: n, Requests: n, Logger: zerolog.Nop(),
+		Store: side{n.replica, n.engine}, Peers: n, Requests: n, Holders: n.w.holders, Logger: zerolog.Nop(),
 	})
 	if err := n.keeper.Load(emptied); err != nil {
 		n.w.t.Fatal(err)
 	}
+}
+
+// holders returns all members.
+func (w *world) holders(r *ring.Ring, _ ring.Partition) (ids []ring.NodeID) {
+	for _, m := range r.Members {
+		ids = append(ids, m.ID)
+	}
+	return ids
 }
 
 func (n *node) ring() *ring.Ring {

@@ -21,6 +21,7 @@ import (
 	"kvstore/cluster/member"
 	"kvstore/cluster/member/removal"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/merkle/clearance"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
@@ -76,6 +77,7 @@ type Node struct {
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
 	keeper   *merkle.Keeper
+	cleared  *clearance.Book
 	driver   *transfer.Driver
 	damage   *damage
 	load     *load.Meter

@@ -31,6 +31,7 @@ func (n *Node) connect() error {
 	}
 	n.notices.start()
 	n.keeper.Start()
+	n.work.Go(n.cleared.Run)
 	n.driver.Start()
 	n.strict.Start()
 	n.member.Start()

@@ -99,7 +99,7 @@ func (n *Node) open() error {
 	}
 	n.openData(store, lost)
 	n.openEvictor()
-	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, driver: n.driver}
+	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, cleared: n.cleared, driver: n.driver}
 	if err := data.resume(found.Ring); err != nil {
 		return err
 	}
@@ -238,9 +238,10 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		PeerStrained: func(id ring.NodeID) { n.reach.Observe(id, gossip.TooBusy) },
 		Calls:        n.calls, Work: n.work, Logger: n.log,
 	})
+	n.openClearances(store)
 	n.keeper = merkle.New(merkle.Options{
 		Self: self, Ring: n.ring.Load, Now: n.clock.Now,
-		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n},
+		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n}, Holders: n.cleared.Holders,
 		Requests: comparedRequests{Node: n.state, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
 		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,
 		Logger: n.log,

@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
+	"kvstore/cluster/merkle/clearance"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -38,6 +39,7 @@ type ringData struct {
 	requests *coordinator.Coordinator
 	handoff  *handoff.Handoff
 	keeper   *merkle.Keeper
+	cleared  *clearance.Book
 	driver   *transfer.Driver
 }
 
@@ -61,6 +63,7 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 	// A node that founds a ring alone has missed no write. A node that is in a ring with others may
 	// have, although it holds nothing.
 	d.requests.SetRing(r, before == nil && len(r.Members) == 1 && !d.replica.HoldsData())
+	d.cleared.Follow(r)
 	d.ring.Store(r)
 	if err := d.keeper.Load(lost); err != nil {
 		return err
@@ -78,6 +81,7 @@ func (d *ringData) resume(known *ring.Ring) error {
 	}
 	d.ring.Store(known)
 	d.requests.SetRing(known, false)
+	d.cleared.Follow(known)
 	if d.owner.emptied {
 		d.replica.MarkHoldsData()
 	}

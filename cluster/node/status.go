@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"kvstore/cluster/gossip"
@@ -91,6 +92,14 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 			row.For, away = away[0], away[1:]
 		}
 		if acts || row.Hints > 0 {
+			info.Replicas = append(info.Replicas, row)
+		}
+	}
+	neighbours := r.Neighbours(p)
+	for i := range r.Members { // fallbacks of an earlier ring
+		if id := r.Members[i].ID; hints[id] > 0 && !slices.Contains(neighbours, id) {
+			row := n.replicaInfo(r, id, hints[id])
+			row.Role = "fallback"
 			info.Replicas = append(info.Replicas, row)
 		}
 	}

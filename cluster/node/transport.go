@@ -63,6 +63,7 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.keyspace.CatchUp(id)
 	n.greetScripts(id)
 	n.handoff.PeerUp(id)
+	n.cleared.PeerUp(id)
 	n.log.Info().Str("node", n.ring.Name(id)).Msg("connected")
 }
 
@@ -76,6 +77,7 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.notices.PeerDown(id)
 	n.handoff.MarkShared(id)
 	n.keeper.PeerDown(id)
+	n.cleared.PeerDown(id)
 	n.member.Disconnected(id)
 	if s := n.sentinel.Load(); s != nil {
 		(*s).Lost(uint64(id))

@@ -10,7 +10,7 @@
 // # Fallbacks
 //
 // In sloppy mode, fallbacks take the positions of replicas that are down (Assignment). Fallbacks are the
-// nodes that continue the preference list. With B down in the list B, C, A, and D, E behind it:
+// first few nodes that continue the preference list (ring.Fallbacks). With B down in the list B, C, A, and D, E behind it:
 //
 //	A  C is the first replica that can be reached, so it is the soft primary
 //	C  stores, and sends to A; to D it sends the object and "for B" (wire.Fallback)

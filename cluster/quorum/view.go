@@ -123,10 +123,18 @@ func sameSet(a, b []ring.NodeID) bool {
 	return true
 }
 
-// Changed reports whether a partition has another list or another move than in an older view.
+// Changed reports whether a partition has another list or another move than in an older view, or this
+// node has ceased to be its fallback. A former fallback must store nothing more, because replicas
+// stop asking it before they collect tombstones.
 func (v *View) Changed(p ring.Partition, older *View) bool {
-	return v != older && v.Since[p] > older.Epoch
+	if v == older {
+		return false
+	}
+	return v.Since[p] > older.Epoch || !v.isNeighbour(p) && (older.Ring.Q != v.Ring.Q || older.isNeighbour(p))
 }
+
+// isNeighbour reports whether this node may store writes of a partition.
+func (v *View) isNeighbour(p ring.Partition) bool { return v.Stores(p) || v.FallbackAt(p, v.Self) >= 0 }
 
 // placementOf derives the placement of a preference list.
 func (v *View) placementOf(members []uint16, home string) (p Placement) {
@@ -245,7 +253,7 @@ func (v *View) Syncable(p ring.Partition, positions uint64) uint64 {
 
 // OrdersLike reports whether the objects of a partition take the same ways as by an older view.
 func (v *View) OrdersLike(before *View, p ring.Partition) bool {
-	return !v.Changed(p, before) && before.Placements[p].Ordered == v.Placements[p].Ordered && slices.Equal(before.Ring.Replicas(p), v.Ring.Replicas(p))
+	return v.Since[p] <= before.Epoch && before.Placements[p].Ordered == v.Placements[p].Ordered && slices.Equal(before.Ring.Replicas(p), v.Ring.Replicas(p))
 }
 
 // TakesAnyEpoch reports whether an object is merged by whichever ring it was sent: no node counts on the answer.

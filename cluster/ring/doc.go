@@ -7,7 +7,7 @@
 //	token      slot ‖ 48 bits of a hash of (db, key)     the sort order of all stored data
 //	partition  slot >> 6 with 256 partitions           = 43
 //	replicas   the preference list of partition 43     = the nodes that hold it, primary first
-//	fallbacks  the replicas of partitions 44, 45, ...    other racks first
+//	fallbacks  the replicas of partitions 44, 45, ...    the first few, other racks first
 //
 // A partition, a slot and the keys of one hash tag are each one contiguous range of tokens. All
 // lookups are array indexing and allocate nothing.

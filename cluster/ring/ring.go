@@ -285,8 +285,10 @@ func (r *Ring) Holds(p Partition, id NodeID) bool { return slices.Contains(r.Rep
 
 // Fallbacks appends the fallbacks of a partition to dst: the replicas of the following partitions,
 // clockwise, each once. Nodes in racks without a replica come first. Removed members and partners
-// of replicas are left out.
+// of replicas are left out. Their number is bounded (fallbackRoom), because no tombstone of the
+// partition is collected while one of them is down.
 func (r *Ring) Fallbacks(p Partition, dst []NodeID) []NodeID {
+	room := r.fallbackRoomOf(p)
 	var named, crowded [MaxMembers / 64]uint64
 	for _, m := range r.ReplicaIndexes(p) {
 		named[m/64] |= 1 << (m % 64)
@@ -312,7 +314,7 @@ func (r *Ring) Fallbacks(p Partition, dst []NodeID) []NodeID {
 			seen[m/64] |= 1 << (m % 64)
 			left--
 			rack := r.racks[m]
-			if (crowded[rack/64]>>(rack%64)&1 == 0) == other {
+			if (crowded[rack/64]>>(rack%64)&1 == 0) == other && room.take(r.Members[m].DC) {
 				dst = append(dst, r.Members[m].ID)
 			}
 		}

@@ -84,7 +84,8 @@ func naiveFallbacks(r *Ring, p Partition) []NodeID {
 			}
 		}
 	}
-	return append(far, near...)
+	all := append(far, near...)
+	return all[:min(len(all), len(replicas)+1)] // the model has one data centre
 }
 
 func TestFallbacksAgainstModel(t *testing.T) {

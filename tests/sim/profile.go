@@ -323,7 +323,11 @@ func storm(c *Config, r *rand.Rand) {
 // FromSeed returns the configuration of a seed.
 func FromSeed(seed uint64) Config {
 	all := profiles()
-	c := all[seed%uint64(len(all))].config(seed)
+	p := all[seed%uint64(len(all))]
+	if isLarge(seed) {
+		p = p.enlarged()
+	}
+	c := p.config(seed)
 	pauses := c.Scenario == (repeatingClients{})
 	if pauses && seed/uint64(len(all))%4 == 3 {
 		c = leavingProfile().config(seed)

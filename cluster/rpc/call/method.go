@@ -96,4 +96,6 @@ const (
 	Links Method = 110
 	// Waive asks the node of a client not to retry a transaction; see package writes.
 	Waive Method = 111
+	// Cleared asks of which partitions a member keeps nothing; see package clearance.
+	Cleared Method = 121
 )
