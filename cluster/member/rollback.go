@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,15 +23,16 @@ const spaceTrace = 0x49
 // volume was put back. Nothing in such a directory says so, but the other members remember how far
 // the node was.
 //
-// About once a second, if there were writes, a node tells the others its trace: a timestamp that
-// every later state of its directory is beyond, by the file clock. When nodes connect, each asks
-// the other for the trace that it remembers, before requests use the connection. A trace that is
-// later than what the directory had at its start proves a loss. The node then starts again, and
-// treats its directory as any old copy. A loss of less than the clock reserves ahead,
-// two seconds, is not noticed.
+// About once a second, if there were writes, a node tells its witnesses and one further member its
+// trace: a timestamp that every later state of its directory is beyond, by the file clock. When
+// nodes connect, each asks the other for the trace that it remembers, before requests use the
+// connection. A trace that is later than what the directory had at its start proves a loss. The node
+// then starts again, and treats its directory as any old copy. A loss of less than the clock reserves
+// ahead, two seconds, is not noticed.
 //
-// The start is proven when most voters have been asked. Until then a directory that was remounted
-// casts no vote and replays no hint, because its promises and its hints may be out of date.
+// The start is proven when most voters have been asked, and a witness among them. Until then a
+// directory that was remounted casts no vote and replays no hint, because its promises and its hints
+// may be out of date.
 type rollback struct {
 	*shared
 	proved func() // called when a remounted directory is proven to be up to date
@@ -46,6 +48,7 @@ type rollback struct {
 	asked  map[ring.NodeID]bool  // guarded by mu: nodes that remember nothing later than start
 	proven bool                  // guarded by mu
 	told   hlc.Timestamp         // guarded by mu: the last trace that was told
+	turn   int                   // guarded by mu: counts the traces that were told
 	heard  map[ring.NodeID]trace // guarded by mu: the traces of others
 }
 
@@ -62,6 +65,8 @@ const (
 	// traceEvery is how often the trace of a connected node is stored. It is also stored when the
 	// connection is lost.
 	traceEvery = time.Minute
+	// leastWitnesses is the number of witnesses of a node with few partitions, or none.
+	leastWitnesses = 8
 )
 
 func (t trace) append(dst []byte) []byte {
@@ -178,7 +183,7 @@ func (b *rollback) prove(by ring.NodeID) {
 			asked++
 		}
 	}
-	if asked <= len(voters)/2 {
+	if asked <= len(voters)/2 || !b.hasAskedWitness(r) {
 		return
 	}
 	// The file is written first. Otherwise a later start would take a trace that was told since for
@@ -196,7 +201,26 @@ func (b *rollback) prove(by ring.NodeID) {
 	}
 }
 
-// tell tells the other members how far this node is, if that is news.
+// witnesses returns the members that get every trace of a node. Its co-replicas are among them, because
+// an old directory would harm their data first. The voters that follow it fill up to leastWitnesses.
+func witnesses(r *ring.Ring, self ring.NodeID) []ring.NodeID {
+	ids, voters := r.CoReplicas(self), r.Voters()
+	at, _ := slices.BinarySearch(voters, self)
+	for _, id := range slices.Concat(voters[at:], voters[:at]) {
+		if len(ids) < leastWitnesses && id != self && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// hasAskedWitness is also true for the only voter. The caller holds mu.
+func (b *rollback) hasAskedWitness(r *ring.Ring) bool {
+	return len(r.Voters()) == 1 || slices.ContainsFunc(witnesses(r, b.id.Node), func(id ring.NodeID) bool { return b.asked[id] })
+}
+
+// tell tells how far this node is, if that is news. All members hear it in turn, so that the witnesses
+// by an old ring know an old directory too.
 func (b *rollback) tell() {
 	r := b.ring.Load()
 	if r == nil {
@@ -207,12 +231,18 @@ func (b *rollback) tell() {
 	b.mu.Lock()
 	news := b.proven && at > b.told
 	if news {
-		b.told = at
+		b.told, b.turn = at, b.turn+1
 	}
+	next := r.Members[b.turn%len(r.Members)].ID
 	b.mu.Unlock()
-	if news {
-		b.calls.TellAll(r, call.Trace, trace{run: b.run, at: at}.append(nil))
+	if !news {
+		return
 	}
+	to := witnesses(r, b.id.Node)
+	if !slices.Contains(to, next) {
+		to = append(to, next)
+	}
+	b.calls.TellAll(to, call.Trace, trace{run: b.run, at: at}.append(nil))
 }
 
 // serveTrace remembers how far another node is.

@@ -1,9 +1,12 @@
 package member
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/vfs"
 )
@@ -34,5 +37,21 @@ func TestAnUnprovenStartIsRemembered(t *testing.T) {
 			t.Errorf("start %d: the identity says %d, %v", i, saved.Unproven, err)
 		}
 		id.Unproven = saved.Unproven
+	}
+}
+
+func TestWitnessesAreFewAndNeverNone(t *testing.T) {
+	var members []ring.Member
+	for id := range ring.NodeID(100) {
+		members = append(members, ring.Member{ID: id + 1, Name: fmt.Sprint("n", id), Weight: 1, DC: "dc", Rack: "rack"})
+	}
+	r, _, err := ring.Build(nil, members, ring.Options{ClusterID: 1, Partitions: 16, N: 3}) // half of them hold nothing
+	must(t, err)
+	for _, m := range members {
+		ids := witnesses(r, m.ID)
+		lacks := slices.ContainsFunc(r.CoReplicas(m.ID), func(id ring.NodeID) bool { return !slices.Contains(ids, id) })
+		if len(ids) != leastWitnesses || lacks || slices.Contains(ids, m.ID) {
+			t.Errorf("node %v has the witnesses %v", m.ID, ids)
+		}
 	}
 }

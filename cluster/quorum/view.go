@@ -23,6 +23,7 @@ type View struct {
 	Epoch      ring.Epoch // see EpochOf
 	Self       ring.NodeID
 	Peers      []*Peer       // by member index
+	CoReplicas []*Peer       // those that share a partition with this node
 	Placements []Placement   // by partition
 	Local      []int8        // by partition: this node's position in the preference list, -1 if none
 	Firsts     []ring.NodeID // by partition: the first replica
@@ -51,6 +52,9 @@ func NewView(before *View, r *ring.Ring, self ring.NodeID, starting *atomic.Bool
 	}
 	for i := range r.Members {
 		v.Peers[i] = get(r.Members[i].ID)
+	}
+	for _, id := range r.CoReplicas(self) {
+		v.CoReplicas = append(v.CoReplicas, get(id))
 	}
 	home := ""
 	if m := r.Member(self); m != nil {

@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"kvstore/cluster"
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
@@ -24,7 +25,7 @@ func (c sentinelCluster) Outlook() (s sentinel.Outlook) {
 		if m.Member.State != ring.Removed {
 			s.Members++
 		}
-		if m.Connected && m.ID != self {
+		if m.Connected && m.State != gossip.Dead.String() && m.ID != self {
 			s.Peers = append(s.Peers, uint64(m.ID))
 		}
 	}

@@ -1,10 +1,11 @@
 // Package sentinel answers clients that are set up for Redis Sentinel.
 //
 // There is no election, because every node is a correct master. The nodes only have to name the same one,
-// since some clients follow the last message of any Sentinel. So each node exchanges a greeting with all
-// members twice a second, and ranks them by a rule that depends only on what they say of themselves
-// (master). When its answer changes, it tells its subscribers. A node that loses the master first makes sure
-// that it still reaches the others.
+// since some clients follow the last message of any Sentinel. So the nodes exchange greetings, and rank each
+// other by a rule that depends only on what they say of themselves (master). A node greets all members when
+// its greeting changes, and otherwise a few in turn (greetings.go). Gossip and the connections tell which
+// members have failed. When the answer of a node changes, it tells its subscribers. A node that loses the
+// master first makes sure that it still reaches the others.
 //
 // Each connection has a goroutine that reads and one that writes. Any goroutine may call the
 // methods of Server.
@@ -35,7 +36,7 @@ const (
 
 // Outlook is how a node sees its cluster.
 type Outlook struct {
-	Peers   []uint64 // the other members that it reaches
+	Peers   []uint64 // the other members that it reaches, and that gossip does not take for dead
 	Members int
 	Serves  bool // clients may come to it
 	Full    bool // its disk is full, so other nodes are better; if all are, clients still have to read and delete
@@ -99,6 +100,9 @@ type Server struct {
 	lastTick time.Time
 	peers    map[uint64]member
 	greeting map[uint64]bool   // peers with a greeting under way
+	greeted  map[uint64]int    // how often each peer was sent the present greeting
+	said     member            // that greeting
+	turn     int               // counts the ticks
 	masters  map[string]member // the last answer for each name
 	conns    map[*conn]bool
 	lastConn int64
@@ -115,7 +119,7 @@ type Server struct {
 func newServer(o Options) *Server {
 	s := &Server{o: o, self: member{ID: o.ID, Master: o.Master, Sentinel: o.Sentinel, Steady: true, NoMaster: o.NoMaster, NoReplica: o.NoReplica},
 		urgent: make(chan struct{}, 1), listed: map[string][]string{}, witnesses: map[uint64]bool{},
-		peers: map[uint64]member{}, greeting: map[uint64]bool{}, masters: map[string]member{}, conns: map[*conn]bool{}}
+		peers: map[uint64]member{}, greeting: map[uint64]bool{}, greeted: map[uint64]int{}, masters: map[string]member{}, conns: map[*conn]bool{}}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
 }
@@ -183,7 +187,7 @@ func (s *Server) hurry() {
 	}
 }
 
-// tick renews this node's greeting, and sends it to each peer that has answered the last one.
+// tick renews this node's greeting, and sends it to the peers that are due.
 func (s *Server) tick() {
 	outlook := s.o.Cluster.Outlook()
 	s.mu.Lock()
@@ -202,11 +206,9 @@ func (s *Server) tick() {
 			s.forget(id)
 		}
 	}
-	for _, id := range outlook.Peers {
-		if s.greeting[id] {
-			continue
-		}
+	for _, id := range s.due() {
 		s.greeting[id] = true
+		s.greeted[id]++
 		s.wg.Go(func() {
 			ctx, cancel := context.WithTimeout(s.ctx, silence)
 			defer cancel()
@@ -263,6 +265,7 @@ func (s *Server) Greeted(greeting []byte) ([]byte, error) {
 func (s *Server) Lost(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	delete(s.greeted, id)
 	s.forget(id)
 	s.announce()
 }

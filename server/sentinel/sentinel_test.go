@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// world is three servers. A node that is cut off reaches nobody, and a paused one answers nobody.
+// world is some servers. A node that is cut off reaches nobody, and a paused one answers nobody.
 type world struct {
 	servers   []*Server
 	mu        sync.Mutex
@@ -24,6 +24,7 @@ type world struct {
 	mute      int    // its greetings are lost, although its connections stand
 	name      string // whose master the test follows
 	preferred []uint64
+	greetings int
 }
 
 type view struct {
@@ -45,6 +46,7 @@ func (v view) Outlook() Outlook {
 
 func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, error) {
 	v.mu.Lock()
+	v.greetings++
 	paused := v.paused == int(id) || v.mute == v.id || v.mute == int(id)
 	v.mu.Unlock()
 	if paused {
@@ -54,9 +56,11 @@ func (v view) Greet(ctx context.Context, id uint64, greeting []byte) ([]byte, er
 	return v.servers[id].Greeted(greeting)
 }
 
-func newWorld(t *testing.T) *world {
+func newWorld(t *testing.T) *world { return newWorldOf(t, 3) }
+
+func newWorldOf(t *testing.T, count int) *world {
 	w := &world{cut: -1, paused: -1, mute: -1, name: "a"}
-	for id := range 3 {
+	for id := range count {
 		s := newServer(Options{Names: []string{"a", "z"}, Cluster: view{w, id}, ID: uint64(id), Refuse: func(net.Addr) string { return "" },
 			Master: fmt.Sprint("m:", id), Sentinel: fmt.Sprint("s:", id)})
 		w.servers = append(w.servers, s)

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -150,4 +152,25 @@ func (s *scene) countKeys(m int) (living int64) {
 	}()
 	s.await(time.Minute, "the count", func() bool { return done })
 	return living
+}
+
+// A cache reports its size every second, and a node its hints for a dead one. Neither goes to all members.
+func TestReportsDoNotGoToAllMachines(t *testing.T) {
+	n := *scaleMachines
+	runAtScale(t, 0, func(c *Config) {
+		c.Partitions, c.Keys = 16, elements("e", 64, Sloppily)
+		c.Cache.Bytes, c.Cache.Policy = 1<<30, evict.AllKeysLRU
+	}, func(s *scene) {
+		dead := s.machineOf(s.newest.Replicas(0)[0])
+		dead.kill()
+		dead.shouldRun = false
+		s.runFor(10 * time.Second)
+		for _, k := range s.c.Keys {
+			s.do(s.anyUp(0).index, op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, "set", k.Name)
+		}
+		if s.runFor(20*time.Second + time.Duration(n)*time.Second/4); s.pendingHints() == 0 {
+			t.Error("no machine has hints")
+		}
+		s.limitMessages("with a cache and hints", 20, func() { s.runFor(10 * time.Second) })
+	})
 }

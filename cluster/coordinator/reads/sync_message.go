@@ -165,15 +165,15 @@ func (c *Coordinator) noteBypasses(v *quorum.View, from *quorum.Peer, body *sync
 	from.SetBypassCount(body.count)
 }
 
-// TellBypasses sends a Sync to the peers that have not heard of the latest bypass, and reports whether
+// TellBypasses sends a Sync to the co-replicas that have not heard of the latest bypass, and reports whether
 // there were any. They can then compare the replicas before the next read comes.
 func (c *Coordinator) TellBypasses() (told bool) {
 	v := c.node.View()
 	if v == nil {
 		return false
 	}
-	for _, to := range v.Peers {
-		if to.ID == v.Self || to.Reach() != quorum.Up || !c.node.Options.Syncs {
+	for _, to := range v.CoReplicas {
+		if to.Reach() != quorum.Up || !c.node.Options.Syncs {
 			continue
 		}
 		if c.node.OwesBypasses(to.ID) {

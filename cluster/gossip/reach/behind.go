@@ -13,18 +13,26 @@ import (
 // would have to fetch the missing elements first. So requests avoid it. All nodes have to agree in that, the
 // node itself too, or they would take the leads from each other. So each node tells the others whom it owes
 // hints. The body of that call is a list of node ids, of 8 bytes each, big endian.
+//
+// A list may stay the same for as long as a node is down. So all members hear only of its changes, and are
+// reminded of it in turn.
 
 const (
-	// owedEvery is how often a node repeats a list that is not empty.
+	// owedEvery is how often a node repeats a list that is not empty: to the nodes in it, to those of an
+	// older release, and to one further member. A change is repeated once to all.
 	owedEvery = 250 * time.Millisecond
-	// owedFor is how long a list counts.
+	// owedFor is how long a list counts at a node that is in it, or whose connection is lost.
 	owedFor = 4 * owedEvery
+	// remindedSince is the first protocol version in which other nodes keep it for two rounds of reminders.
+	remindedSince = 10
 )
 
 // debts is a list of the nodes that one node owes hints.
 type debts struct {
 	to []ring.NodeID
 	at time.Time // when it was sent or heard
+	// turn counts how often the list was repeated.
+	turn int
 }
 
 // isOwed reports whether another node has lately said that it owes a node hints. The caller holds mu.
@@ -68,16 +76,12 @@ func (m *Monitor) hear(from ring.NodeID, d debts) {
 	}
 	m.requests.SetBehind(m.isBehind())
 	m.mu.Unlock()
-	for _, id := range changed {
-		if id != m.o.Self {
-			m.Update(id)
-		}
-	}
+	m.updateOthers(changed)
 }
 
 // shareDebts tells the members this node's list if that is due, and forgets the lists that are too old.
 func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
-	var owed, old []ring.NodeID
+	var owed []ring.NodeID
 	hasGaps, isOutdated := m.requests.HasGaps(), m.o.Outdated != nil && m.o.Outdated()
 	m.mu.Lock()
 	for i := range r.Members {
@@ -92,23 +96,56 @@ func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
 	if hasGaps && m.isBehind() || isOutdated {
 		owed = append(owed, m.o.Self)
 	}
-	isDue := !slices.Equal(owed, m.told.to) || len(owed) > 0 && now.Sub(m.told.at) >= owedEvery
+	isNew, turn := !slices.Equal(owed, m.told.to), 0
+	if !isNew {
+		turn = m.told.turn + 1
+	}
+	isRepeated := len(owed) > 0 || turn == 1 && !m.told.at.IsZero()
+	isDue := isNew || isRepeated && now.Sub(m.told.at) >= owedEvery
 	if isDue {
-		m.told = debts{owed, now}
+		m.told = debts{owed, now, turn}
 		m.requests.SetBehind(m.isBehind())
 	}
-	for from, d := range m.heard {
-		if now.Sub(d.at) > owedFor {
-			old = append(old, from)
-		}
-	}
 	m.mu.Unlock()
-	for _, from := range old {
-		m.hear(from, debts{})
+	m.expireDebts(now, 2*time.Duration(len(r.Members))*owedEvery)
+	if !isDue {
+		return
 	}
 	for i := range r.Members {
-		if id := r.Members[i].ID; isDue && id != m.o.Self {
+		id := r.Members[i].ID
+		isReminded := turn <= 1 || turn%len(r.Members) == i || slices.Contains(owed, id)
+		if id != m.o.Self && (isReminded || m.o.Speaks(id) < remindedSince) {
 			m.tell(id, owed)
+		}
+	}
+}
+
+// expireDebts forgets what other nodes have not repeated in time.
+func (m *Monitor) expireDebts(now time.Time, lasts time.Duration) {
+	var changed []ring.NodeID
+	m.mu.Lock()
+	for from, d := range m.heard {
+		switch age := now.Sub(d.at); {
+		case age <= owedFor:
+		case age > lasts || !m.o.Connected(from):
+			changed = append(changed, d.to...)
+			delete(m.heard, from)
+		case slices.Contains(d.to, m.o.Self): // as after greet
+			d.to = slices.DeleteFunc(slices.Clone(d.to), func(id ring.NodeID) bool { return id == m.o.Self })
+			m.heard[from], changed = d, append(changed, m.o.Self)
+		}
+	}
+	if len(changed) > 0 {
+		m.requests.SetBehind(m.isBehind())
+	}
+	m.mu.Unlock()
+	m.updateOthers(changed)
+}
+
+func (m *Monitor) updateOthers(ids []ring.NodeID) {
+	for _, id := range ids {
+		if id != m.o.Self {
+			m.Update(id)
 		}
 	}
 }

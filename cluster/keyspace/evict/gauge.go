@@ -1,7 +1,7 @@
 package evict
 
 import (
-	"maps"
+	"slices"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -64,6 +64,7 @@ func (e *Evictor) watch() {
 	var g gauge
 	var told report
 	var drained time.Time
+	turn := 0
 	for e.pause(lookEvery) {
 		r, limit := e.o.Ring(), e.own().Limit
 		if r == nil {
@@ -75,20 +76,24 @@ func (e *Evictor) watch() {
 			notify(e.burdened)
 		}
 		own := g.measure(limit, size, e.IsActive() && e.o.LowOnSpace() && e.o.Reclaim(size.total()), time.Now())
-		u := e.takeOwn(own)
+		u := e.takeOwn(own, len(r.Members))
 		used := map[ring.NodeID][]ring.Token{}
 		if u != nil && own.at.Sub(drained) >= min(usesEvery*time.Duration(1+len(r.Members)/8), reportEvery) {
 			used, drained = e.drainUses(r, u), own.at
 		}
 		hasChanged := own.Limit != told.Limit || own.room != told.room || own.excess != told.excess
 		isDue := hasChanged || own.matters() && own.at.Sub(told.at) >= reportEvery
-		for _, m := range r.Members {
-			if m.ID != e.o.Self && (isDue || len(used[m.ID]) > 0) {
-				e.tell(m.ID, own, used[m.ID])
-			}
-		}
 		if isDue {
-			told = own
+			for _, id := range audience(r, e.o.Self, own, told, turn) {
+				used[id] = slices.Clip(used[id])
+			}
+			told, turn = own, turn+1
+		}
+		for i := range r.Members {
+			id := r.Members[i].ID
+			if tokens, isTold := used[id]; isTold && id != e.o.Self {
+				e.tell(id, own, tokens)
+			}
 		}
 		if u == nil {
 			g = gauge{}
@@ -97,16 +102,37 @@ func (e *Evictor) watch() {
 	}
 }
 
+// audience returns the members that get a report. The co-replicas evict for this node, and get each one.
+// Any node admits writes and notes uses, so all hear of a lack of room and of a new limit. Otherwise
+// they are reminded in turn.
+func audience(r *ring.Ring, self ring.NodeID, own, told report, turn int) (ids []ring.NodeID) {
+	if own.Limit == told.Limit && own.room == Free && told.room == Free {
+		return append(r.CoReplicas(self), r.Members[turn%len(r.Members)].ID)
+	}
+	for i := range r.Members {
+		ids = append(ids, r.Members[i].ID)
+	}
+	return ids
+}
+
 // matters reports whether a report differs from none.
 func (r report) matters() bool { return r.Bytes > 0 || r.room != Free }
 
 // takeOwn stores the report of this node, and forgets old ones. It returns the uses of keys, or nil if no
 // member has a limit.
-func (e *Evictor) takeOwn(own report) *uses {
+func (e *Evictor) takeOwn(own report, members int) *uses {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.reports[e.o.Self] = own
-	maps.DeleteFunc(e.reports, func(_ ring.NodeID, r report) bool { return !r.matters() || own.at.Sub(r.at) > reportLasts })
+	for id, r := range e.reports {
+		age := own.at.Sub(r.at)
+		if age > reportLasts { // its limit counts until its next turn is overdue
+			r.excess, r.room = 0, Free
+		}
+		if e.reports[id] = r; !r.matters() || age > reportLasts+2*time.Duration(members)*reportEvery {
+			delete(e.reports, id)
+		}
+	}
 	largest := int64(0)
 	for _, r := range e.reports {
 		largest = max(largest, r.Bytes)

@@ -13,7 +13,7 @@ const (
 	slowAlways = 250 * time.Millisecond
 )
 
-// MeasureDisk measures the delay of the disk. While the disk is slow it tells the other members
+// MeasureDisk measures the delay of the disk. While the disk is slow it tells the members that use it
 // with every measurement, because they forget what they heard after a while.
 func (m *Meter) MeasureDisk() {
 	write, flush := m.o.DB.DiskDelay()
@@ -21,9 +21,10 @@ func (m *Meter) MeasureDisk() {
 	if slow != m.o.Requests.SlowDisk() {
 		m.o.Requests.SetSlowDisk(slow)
 		if slow {
+			m.troubled.Store(true)
 			m.o.Logger.Warn().Dur("write_ms", write).Dur("flush_ms", flush).Msg("the disk is slow: others are preferred to this node for a while")
 		} else {
-			m.o.Recovered()
+			m.recover()
 			m.o.Logger.Info().Dur("write_ms", write).Dur("flush_ms", flush).Msg("the disk is no longer slow")
 		}
 	}

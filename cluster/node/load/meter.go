@@ -11,14 +11,18 @@
 // One goroutine of the node calls Measure and MeasureDisk every Interval. All other methods may be
 // called concurrently.
 //
-// A node that is strained, or whose disk is slow, tells all other members (call.Strained, whose
-// body is the node's id, 8 bytes, big endian). They make another node the soft primary, and ask
-// this one last.
+// A node that is strained, or whose disk is slow, tells the members that use it (call.Strained, whose
+// body is the node's id, 8 bytes, big endian): its co-replicas, and others in reply to their first
+// request (Asked). They make another node the soft primary, and ask this one last. A node without
+// requests tells no node of its strain, because a cluster that is short of processor time would only
+// get more work.
 package load
 
 import (
 	"context"
 	"encoding/binary"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -88,6 +92,8 @@ type Meter struct {
 	waiting  atomic.Int64 // requests that waited for other nodes at the last measurement
 	pressed  atomic.Bool  // writes had to wait for the disk at the last measurement
 	telling  atomic.Bool  // other nodes are being told that the disk is slow
+	troubled atomic.Bool  // the node is strained, or its disk is slow
+	askers   sync.Map     // the ids of the nodes that have sent requests since then
 
 	// The goroutine that measures has these.
 	until time.Time // when the node stops being strained
@@ -139,10 +145,12 @@ func (m *Meter) Measure() {
 		if !was {
 			m.o.Logger.Warn().Dur("late_ms", late).Msg("the node gets too little processor time: others are preferred to it for a while")
 		}
-		m.tell()
+		if m.troubled.Store(true); m.requests.Load() > 0 {
+			m.tell()
+		}
 	} else if !was && m.o.Requests.Strained() {
 		m.o.Requests.SetStrained(false)
-		m.o.Recovered()
+		m.recover()
 		m.o.Logger.Info().Msg("the node gets enough processor time again")
 	}
 }
@@ -161,12 +169,42 @@ func (m *Meter) note(now time.Time, total uint64) (late time.Duration) {
 	return late
 }
 
-// tell tells all other members that the node is strained. A member that does not hear it finds out
-// from late answers.
-func (m *Meter) tell() {
-	if r := m.o.Ring(); r != nil {
-		m.o.Calls.TellAll(r, call.Strained, binary.BigEndian.AppendUint64(nil, uint64(m.o.Self)))
+// recover is called when strain or a slow disk has ended.
+func (m *Meter) recover() {
+	m.troubled.Store(m.Strained() || m.SlowDisk())
+	m.askers.Clear()
+	m.o.Recovered()
+}
+
+// Asked notes a message of another node about a key. It does not block.
+func (m *Meter) Asked(from ring.NodeID) {
+	if !m.troubled.Load() {
+		return
 	}
+	if _, known := m.askers.Load(from); !known {
+		m.askers.Store(from, true)
+		m.o.Work.TryGo(func() { m.tellTo([]ring.NodeID{from}) })
+	}
+}
+
+// tell tells the members that use the node that it is strained. A member that does not hear it finds
+// out from late answers.
+func (m *Meter) tell() {
+	r := m.o.Ring()
+	if r == nil {
+		return
+	}
+	to := r.CoReplicas(m.o.Self)
+	for i := range r.Members {
+		if _, asked := m.askers.Load(r.Members[i].ID); asked && !slices.Contains(to, r.Members[i].ID) {
+			to = append(to, r.Members[i].ID)
+		}
+	}
+	m.tellTo(to)
+}
+
+func (m *Meter) tellTo(ids []ring.NodeID) {
+	m.o.Calls.TellAll(ids, call.Strained, binary.BigEndian.AppendUint64(nil, uint64(m.o.Self)))
 }
 
 // serveStrained takes what tell sends.

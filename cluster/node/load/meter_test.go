@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -40,9 +41,16 @@ func (r *requests) SetStrained(yes bool) { r.strained = yes }
 func (r *requests) SlowDisk() bool       { return r.slow }
 func (r *requests) SetSlowDisk(yes bool) { r.slow = yes }
 
-// newMeter returns the meter of node 1 of three.
+// newMeter returns the meter of node 1 of four, which has one co-replica.
 func newMeter(t *testing.T) (m *Meter, others *told, recovered *int) {
-	r := &ring.Ring{Epoch: 1, Members: []ring.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
+	var members []ring.Member
+	for id := ring.NodeID(1); id <= 4; id++ {
+		members = append(members, ring.Member{ID: id, Name: id.String(), Weight: 1, DC: "dc", Rack: "rack"})
+	}
+	r, _, err := ring.Build(nil, members, ring.Options{ClusterID: 1, Partitions: 2, N: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
 	current := func() *ring.Ring { return r }
 	w := work.NewGroup(func() {})
 	t.Cleanup(func() { w.Cancel(); w.Wait() })
@@ -79,18 +87,32 @@ func TestALateMeasurementIsNoticed(t *testing.T) {
 	}
 }
 
-// A node that measures much too late tells all other members, until measurements are in time.
+// A node that measures much too late tells the members that use it, until measurements are in time.
 func TestAStrainedNodeSaysSo(t *testing.T) {
 	m, others, recovered := newMeter(t)
 	m.last = time.Now().Add(-time.Hour)
 	if m.Measure(); !m.Strained() {
 		t.Error("it goes on as before")
 	}
-	for id := ring.NodeID(1); id <= 3; id++ {
-		if method, told := others.methods.Load(id); told != (id != 1) || told && method != call.Strained {
-			t.Errorf("node %d was told: %v, by method %v", id, told, method)
+	expectTold := func(when string, want ...ring.NodeID) {
+		t.Helper()
+		for id := ring.NodeID(1); id <= 4; id++ {
+			if method, told := others.methods.LoadAndDelete(id); told != slices.Contains(want, id) || told && method != call.Strained {
+				t.Errorf("%s, node %d was told: %v, by method %v", when, id, told, method)
+			}
 		}
 	}
+	expectTold("without requests")
+	near, asker := m.o.Ring().CoReplicas(1)[0], ring.NodeID(2)
+	if near == asker {
+		asker++
+	}
+	m.Asked(asker)
+	m.o.Work.Wait()
+	expectTold("after a request", asker)
+	m.last, m.o.Total = time.Now().Add(-time.Minute), func() uint64 { return 1000 }
+	m.Measure()
+	expectTold("with requests", near, asker)
 	m.last = time.Now().Add(time.Hour) // the next measurement is in time, however busy the machine
 	if m.Measure(); !m.Strained() {
 		t.Error("it recovers at once")

@@ -239,13 +239,11 @@ func (c *Calls) CallAt(ctx context.Context, addr string, method Method, body []b
 	return c.transport.Call(ctx, addr, &wire.Message{Kind: wire.Control, Method: uint8(method), Body: body, Now: int64(now)})
 }
 
-// TellAll calls all other members of a ring and waits for no answer. A member that cannot be
-// reached is not told.
-func (c *Calls) TellAll(r *ring.Ring, method Method, body []byte) {
+// TellAll calls other members and waits for no answer. A member that cannot be reached is not told.
+func (c *Calls) TellAll(to []ring.NodeID, method Method, body []byte) {
 	m := c.message(method, body)
-	m.Epoch = r.Epoch
-	for i := range r.Members {
-		if id := r.Members[i].ID; id != c.o.Self {
+	for _, id := range to {
+		if id != c.o.Self {
 			_ = c.transport.Send(id, rpc.Bulk, &m)
 		}
 	}
@@ -335,6 +333,9 @@ func (c *Calls) Receive(from ring.NodeID, m *wire.Message) {
 		ctx, cancel := context.WithTimeout(c.o.Work.Context(), timeout)
 		defer cancel()
 		out, err := c.serve(ctx, from, method, body)
+		if reply.ID == 0 && !rpc.IsCaller(from) {
+			return // the call was told, and no node waits for its answer
+		}
 		if err != nil {
 			reply.Status, reply.Body = wire.Failed, []byte(err.Error())
 			if errors.Is(err, ErrRefused) {

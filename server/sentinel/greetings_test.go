@@ -1,0 +1,24 @@
+package sentinel
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestManyNodesGreetFewAndStillAgree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nodes, seconds = 20, 10
+		w := newWorldOf(t, nodes)
+		first := w.after(t, probation+silence, -1, -1)
+		w.greetings = 0
+		w.after(t, seconds*time.Second, -1, -1)
+		if each := w.greetings / nodes / seconds; each > 2*inTurn {
+			t.Errorf("an idle node sends %d greetings a second", each)
+		}
+		second := w.after(t, 3*greetInterval, first, -1)
+		if back := w.after(t, silence, -1, -1); second == first || len(w.servers[second].peers) != nodes-1 {
+			t.Errorf("the master is %d, then %d and %d, and knows %d peers", first, second, back, len(w.servers[second].peers))
+		}
+	})
+}
