@@ -52,7 +52,7 @@ cluster/types/document cluster/types/stream
 cluster/types/collection
 cluster/rpc/call
 cluster/rpc
-cluster/rpc/wire
+cluster/rpc/ping cluster/rpc/wire
 cluster/vclock
 cluster/vclock/hlc cluster/vclock/hll
 cluster/ring/consensus cluster/ring/forming cluster/ring/transfer

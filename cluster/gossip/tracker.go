@@ -57,6 +57,8 @@ const (
 	// Parting: it reported that it leaves. It closes its connections after the requests in
 	// progress.
 	Parting
+	// Silent is TimedOut for a peer that has not answered a ping either.
+	Silent
 )
 
 // Change is a change of a peer's state.
@@ -74,10 +76,6 @@ type TrackerOptions struct {
 	// Timeouts is the number of consecutive unanswered requests that makes a connected peer
 	// suspect. Default: 3.
 	Timeouts int
-	// Quiet is the time without any sign of life, neither an answer nor a Pong, after which a
-	// single unanswered request makes a peer suspect. Default: 200 ms, twice the time between Pings
-	// (rpc's PingEvery).
-	Quiet time.Duration
 	// HoldMin is how long a peer stays suspect after its second loss. Each further loss doubles the
 	// time, up to HoldMax. Defaults: 250 ms, 4 s.
 	HoldMin, HoldMax time.Duration
@@ -93,7 +91,7 @@ func (o *TrackerOptions) EnsureDefaults() {
 	for _, d := range []struct {
 		v *time.Duration
 		d time.Duration
-	}{{&o.DeadAfter, 5 * time.Second}, {&o.Quiet, 200 * time.Millisecond}, {&o.HoldMin, 250 * time.Millisecond}, {&o.HoldMax, 4 * time.Second}, {&o.StableAfter, time.Minute},
+	}{{&o.DeadAfter, 5 * time.Second}, {&o.HoldMin, 250 * time.Millisecond}, {&o.HoldMax, 4 * time.Second}, {&o.StableAfter, time.Minute},
 		{&o.StrainedFor, 2 * time.Second}} {
 		if *d.v == 0 {
 			*d.v = d.d
@@ -115,7 +113,7 @@ func (o *TrackerOptions) EnsureDefaults() {
 //	reported to be too busy within StrainedFor        strained
 //	on hold after repeated losses                     suspect
 //	Timeouts consecutive requests unanswered          suspect
-//	one unanswered, and nothing heard for Quiet       suspect
+//	one unanswered, and a ping too                    suspect
 //	otherwise                                         alive
 //
 // A new connection, an answer over an existing one, and gossip itself are newer evidence against a
@@ -175,8 +173,8 @@ func (t *Tracker) P95(id ring.NodeID) time.Duration {
 	return 0
 }
 
-// Silent returns the time since the last sign of life of a peer, or 0 for an unknown peer.
-func (t *Tracker) Silent(now time.Time, id ring.NodeID) time.Duration {
+// SinceHeard returns the time since the last sign of life of a peer, or 0 for an unknown peer.
+func (t *Tracker) SinceHeard(now time.Time, id ring.NodeID) time.Duration {
 	if p := (*t.peers.Load())[id]; p != nil {
 		return now.Sub(time.Unix(0, p.heard.Load()))
 	}
@@ -238,13 +236,9 @@ func (t *Tracker) apply(p *peerState, now time.Time, e Event) {
 		}
 		p.gossipDead = true
 	case TimedOut:
-		switch n := p.timeouts.Load(); {
-		case now.UnixNano()-p.heard.Load() >= int64(t.o.Quiet):
-			// The problem is not a slow request: there is no sign of life at all.
-			p.timeouts.Store(int32(t.o.Timeouts))
-		case n < int32(t.o.Timeouts):
-			p.timeouts.Add(1)
-		}
+		p.timeouts.Store(min(p.timeouts.Load()+1, int32(t.o.Timeouts)))
+	case Silent:
+		p.timeouts.Store(int32(t.o.Timeouts))
 	case Answered:
 		p.timeouts.Store(0)
 		p.heard.Store(now.UnixNano())

@@ -67,12 +67,12 @@ func TestTrackerScripts(t *testing.T) {
 			1s   timed-out    -> suspect
 			9s   tick         -> suspect
 			9s   answered     -> alive`,
-		"one timeout without any sign of life": `
+		"one timeout without an answer to a ping": `
 			0s    connected    -> alive
 			0.19s timed-out    -> alive
 			0.4s  answered     -> alive
 			0.59s timed-out    -> alive
-			0.6s  timed-out    -> suspect
+			0.6s  silent       -> suspect
 			0.61s timed-out    -> suspect
 			0.8s  answered     -> alive`,
 		"flapping holds longer each time, until it is stable": `
@@ -117,7 +117,7 @@ func play(t *testing.T, tracker *gossip.Tracker, words []string) {
 	now := time.Unix(1000, 0).Add(at)
 	before := tracker.State(1)
 	events := map[string]gossip.Event{"connected": gossip.Connected, "disconnected": gossip.Disconnected, "gossip-alive": gossip.GossipAlive,
-		"gossip-dead": gossip.GossipDead, "timed-out": gossip.TimedOut, "answered": gossip.Answered,
+		"gossip-dead": gossip.GossipDead, "timed-out": gossip.TimedOut, "answered": gossip.Answered, "silent": gossip.Silent,
 		"parting": gossip.Parting}
 	switch e, known := events[words[1]]; {
 	case words[1] == "tick":

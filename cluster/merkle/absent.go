@@ -8,6 +8,7 @@ import (
 
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/vclock/hlc"
 )
 
@@ -22,16 +23,13 @@ type Backlog interface {
 	HorizonWithout(ctx context.Context, p ring.Partition, id ring.NodeID) hlc.Timestamp
 }
 
-const (
-	// ShedSince is the first protocol version in which members are abandoned.
-	ShedSince = 10
-	// LastWriteWithin bounds the times of the strict records that a member makes after it has lost its
-	// connections. A horizon without that member lies beyond them, so its fill drops those that no other
-	// replica has. Otherwise they would take effect once the tombstone of a later term is gone.
-	LastWriteWithin = 3 * time.Second
-	// absentAfter is the time without a connection after which such a horizon can exist.
-	absentAfter = LastWriteWithin + hurriedDelay
-)
+// ShedSince is the first protocol version in which members are abandoned.
+const ShedSince = 10
+
+// LastWriteWithin bounds the times of the strict records that a member makes after it has lost its connections. A
+// horizon without that member lies beyond them, so its fill drops those that no other replica has. Otherwise they
+// would take effect once the tombstone of a later term is gone. The member's own ring may be larger than this one.
+func LastWriteWithin(members int) time.Duration { return ping.IdleEvery(2*members) + 2*time.Second }
 
 // absences knows since when members have no connection, and which of them is abandoned.
 type absences struct {
@@ -71,7 +69,7 @@ func (k *Keeper) absent(r *ring.Ring) (id ring.NodeID, away time.Duration) {
 	a := &k.absences
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if away = min(time.Since(a.began), time.Since(a.lost[id])); away < absentAfter {
+	if away = min(time.Since(a.began), time.Since(a.lost[id])); away < LastWriteWithin(len(r.Members))+hurriedDelay { // no horizon can exist yet
 		return 0, 0
 	}
 	return id, away
@@ -150,7 +148,7 @@ func (k *Keeper) serveWithout(ctx context.Context, r *ring.Ring, m *reader) ([]b
 	}
 	id, away := k.absent(r)
 	agrees := ring.NodeID(m.Uint64()) == id && id != 0
-	out := binary.BigEndian.AppendUint64(nil, uint64(before(now, away-LastWriteWithin)))
+	out := binary.BigEndian.AppendUint64(nil, uint64(before(now, away-LastWriteWithin(len(r.Members)))))
 	for m.More() {
 		var most hlc.Timestamp
 		if p := ring.Partition(m.Uint16()); agrees && int(p) < r.Q {

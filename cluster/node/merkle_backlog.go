@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/owner/term"
@@ -13,9 +12,6 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
 )
-
-// A leader that is cut off stops in time, even by a clock that is ahead.
-const _ = uint64(merkle.LastWriteWithin - replicate.TouchWithin - hlc.DefaultMaxAhead)
 
 // backlog is what a node keeps for an absent member; see merkle.Backlog.
 type backlog struct{ n *Node }

@@ -76,6 +76,7 @@ func (n *Node) listen() error {
 	}
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
 	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
+	o.MaxIdle = n.o.RemoveAfter / 4 // see removal.Remover.MayBeRemoved
 	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error
 	if n.o.Transport != nil {
@@ -98,6 +99,13 @@ func (n *Node) listen() error {
 	n.member.SetTransport(n.rpc, announced)
 	n.wired.open()
 	return nil
+}
+
+// ping says that an answer of a node is overdue.
+func (n *Node) ping(id ring.NodeID) {
+	if n.wired.isOpen.Load() {
+		n.rpc.Ping(id)
+	}
 }
 
 // portIsZero reports whether an address leaves the port to the system.

@@ -24,6 +24,7 @@ import (
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
@@ -75,10 +76,12 @@ func (n *Node) open() error {
 		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage, Terms: n.strict.table,
 	})
 	n.notices = newNotices(n)
-	n.calls = call.New(call.Options{Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
+	n.calls = call.New(call.Options{Ping: n.ping, Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
+		Ping: n.ping, Unanswered: func(id ring.NodeID) time.Duration { return n.rpc.Silent(id) },
+		TellWatch: func(id ring.NodeID, body []byte) { n.calls.Tell(id, ping.OnDemandSince, call.Watch, body) },
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		Speaks:    func(id ring.NodeID) uint16 { return n.calls.Speaks(id) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
@@ -194,7 +197,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Changed: n.notices.Written, SyncChanges: n.notices.Sync,
 		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
-		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent,
+		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent, Ping: n.ping, Warn: n.reach.Warn,
 		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
 		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
@@ -215,6 +218,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	}
 	n.handoff.SetRequests(requestPath{n.coord, n.state})
 	n.reach.SetRequests(requestPath{n.coord, n.state})
+	n.calls.Handle(call.Watch, n.reach.ServeWatch)
 	n.calls.Handle(call.Owed, n.reach.ServeOwed)
 	n.leads = lead.New(lead.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Clock: n.clock, Requests: n.coord, Silent: n.reach.Silent, NewerRing: n.member.NewerRing,

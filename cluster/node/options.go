@@ -166,6 +166,8 @@ type Transport interface {
 	Arriving(id ring.NodeID) bool
 	Speaks(id ring.NodeID) uint16
 	Kick(id ring.NodeID)
+	Ping(id ring.NodeID)
+	Silent(id ring.NodeID) time.Duration
 	Addr() net.Addr
 	Close() error
 }

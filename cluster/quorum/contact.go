@@ -1,10 +1,12 @@
 package quorum
 
 import (
+	"math"
 	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 )
 
 // A node must not run a request that its sender has given up: the client may have written something
@@ -12,18 +14,27 @@ import (
 //
 //	the sender gives up                          the receiver refuses
 //	after the timeout                            after the timeout, counted from the sending
-//	after SilentAfter, if the receiver has been  after half of that, if the contact has had a gap of
-//	silent for AbandonAfter                      LapseAfter since the sending
-//	when the connection ends                     after its end, or a gap of breakAfter
+//	after AbandonAfter, if the receiver has      after LapseAfter, if the contact has had a gap of
+//	been silent for as long                      LapseAfter since the sending
+//	when the connection ends                     after its end, or a gap of breakAfter since the sending
 //
-// Pings measure the gaps, so it does not matter whether a process or the network has stood still. They
-// also tell each node the Uptime of its peers, in which it states when it sends a request.
+// So a request is a lease, which contact prolongs. A sender that waits pings the receiver, which pings back. These
+// pings measure the gaps, so it does not matter whether a process or the network has paused. They also tell each
+// node the Uptime of its peers, in which it states when it sends a request.
+//
+// A sender of protocol 9 gives no lease, and may give up after SilentAfter. It is pinged all the time, and a gap
+// counts even if it has begun before the sending.
 const (
 	// LapseAfter is below AbandonAfter by more than the time between two pings.
 	LapseAfter = AbandonAfter - 150*time.Millisecond
 	// breakAfter is well below the silence after which a peer closes its connections.
 	breakAfter = 1500 * time.Millisecond
+	// maxDrift is the inverse of the greatest difference between the rates of two clocks.
+	maxDrift = 1000
 )
+
+// A connection is not closed for silence while its receiver may begin a request.
+const _, _ = uint64(ping.Lease - AbandonAfter), uint64(ping.LongLease - breakAfter)
 
 // contact is what the answers to pings tell about a peer. All times are this node's Uptime.
 type contact struct {
@@ -31,7 +42,8 @@ type contact struct {
 	heard  atomic.Int64 // the peer has heard from this node at this time or later; 0 without a connection
 	touch  atomic.Int64 // like heard, but it outlasts the connection
 	lapsed atomic.Int64 // the end of the last gap of LapseAfter
-	broken atomic.Int64 // the end of the last gap of breakAfter, or of the last connection
+	broken atomic.Int64 // the end of the last gap of breakAfter
+	ended  atomic.Int64 // the end of the last connection
 	rtt    atomic.Int64 // of pings. It falls at once and rises slowly, so it shows distance rather than load.
 }
 
@@ -47,11 +59,10 @@ func (v *View) RoundTrip() (longest time.Duration) {
 }
 
 // Pong takes the answer to a ping that was sent rtt ago. uptime is that of the peer when it answered, or 0
-// if it is not known. It calls lapsed after a gap of LapseAfter. Calls for one peer must not overlap.
-func (p *Peer) Pong(now, rtt, uptime time.Duration, lapsed func()) {
+// if it is not known. Calls for one peer must not overlap.
+func (p *Peer) Pong(now, rtt, uptime time.Duration) {
 	c := &p.contact
 	if heard := time.Duration(c.heard.Load()); heard != 0 && now-heard > LapseAfter {
-		lapsed()
 		if c.lapsed.Store(int64(now)); now-heard > breakAfter {
 			c.broken.Store(int64(now))
 		}
@@ -79,24 +90,39 @@ func (p *Peer) Pong(now, rtt, uptime time.Duration, lapsed func()) {
 
 // EndContact notes the end of the connection. The next one may reach another process.
 func (p *Peer) EndContact(now time.Duration) {
-	p.contact.broken.Store(int64(now))
+	p.contact.ended.Store(int64(now))
 	p.contact.heard.Store(0)
 	p.contact.ahead.Store(0)
 }
 
-// UptimeAhead returns the peer's uptime minus this node's, or 0 if that is not known.
-func (p *Peer) UptimeAhead() int64 { return p.contact.ahead.Load() }
+// UptimeAt returns a lower bound of the peer's uptime at an uptime of this node, if one is known.
+func (p *Peer) UptimeAt(now int64) (uptime int64, ok bool) {
+	ahead := p.contact.ahead.Load()
+	return now + ahead - max(now-p.contact.touch.Load(), 0)/maxDrift, ahead != 0
+}
 
-// MayHaveGivenUp reports whether the peer may have given up a request before its timeout. The peer waits even for
-// a silent node from sent to until. All times are uptimes of this node.
-func (p *Peer) MayHaveGivenUp(now, sent, until int64) bool {
-	c, gap := &p.contact, time.Duration(0)
-	if heard := c.heard.Load(); heard != 0 {
-		gap = time.Duration(now - heard)
+// Lease says how long the sender of a request waits even for a silent node. Its times are uptimes of this node.
+type Lease struct {
+	sent, until int64
+	gapsFrom    int64 // the part of a gap before this time does not count
+}
+
+// NewLease returns the lease of a request. extra is the time that its size adds to the patience of the sender.
+func NewLease(sent int64, extra time.Duration, isLeased bool) Lease {
+	if !isLeased {
+		return Lease{sent, sent + int64(SilentAfter/2+extra), math.MinInt64 / 2}
 	}
-	broken := gap > breakAfter || c.broken.Load() > sent
-	lapsed := gap > LapseAfter || c.lapsed.Load() > sent
-	return broken || lapsed && now > until
+	return Lease{sent, sent + int64(LapseAfter+extra), sent}
+}
+
+// MayHaveGivenUp reports whether the peer may have given up a request before its timeout.
+func (p *Peer) MayHaveGivenUp(now int64, l Lease) bool {
+	c := &p.contact
+	hadGap := func(length time.Duration, lastEnd int64) bool {
+		since := max(c.heard.Load(), l.gapsFrom)
+		return since > 0 && now-since > int64(length) || lastEnd > max(l.sent, l.gapsFrom+int64(length))
+	}
+	return c.ended.Load() > l.sent || hadGap(breakAfter, c.broken.Load()) || now > l.until && hadGap(LapseAfter, c.lapsed.Load())
 }
 
 // IsInTouch reports whether the peer has heard from this node since an uptime, or has only just connected.

@@ -59,7 +59,7 @@ func (t *Transport) callError(ctx context.Context, addr string, err error) error
 // serveCaller serves an accepted connection of a caller. Answers are sent by Send and Flush like
 // all messages.
 func (t *Transport) serveCaller(in *inbound) {
-	l := newLink(in.conn, &t.o)
+	l := t.newLink(in.conn)
 	t.mu.Lock()
 	for in.id == 0 || t.callers[in.id] != nil || (*t.peers.Load())[in.id] != nil {
 		t.lastID++

@@ -32,7 +32,7 @@
 //	Send ─┘                  └─ if the socket is full: the connection's goroutine
 //
 // A message with the flag wire.Later does not cause a write. It is sent with the next message that
-// does, with the next Ping, or when maxLater such messages are pending.
+// does, after laterWithin, or when maxLater such messages are pending.
 //
 // No message is sent before a BeforeFlush that began after its Send. So if the caller applies a
 // write before it sends a message about it, no peer hears of a write that is not in the log. When
@@ -62,10 +62,10 @@
 //
 // # Keepalive
 //
-// A Ping is sent on every dialed foreground connection each Options.PingEvery, and on bulk
-// connections at every fourth interval. A connection without a Pong for Options.Silence is closed,
-// unless its socket is full and still draining: then a large message is in front of the Ping. An
-// accepted connection without any data for that time is closed too.
+// Package ping decides when a dialed connection gets a Ping: rarely while it is idle, and at once
+// after Transport.Ping. An idle bulk connection gets none. A Ping without a Pong for Options.Silence
+// closes its connection, and the one of that class which the peer has dialed. Shortly before that,
+// Send refuses a Write or Branch with ErrUnreachable.
 //
 // # Handshake
 //

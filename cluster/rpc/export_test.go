@@ -27,6 +27,15 @@ func HoldBulk(t *Transport, id ring.NodeID, d time.Duration) (lost <-chan struct
 	l := (*t.peers.Load())[id].sending[Bulk].Load()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	t.Ping(id)
 	time.Sleep(d)
 	return l.done
+}
+
+// Pending returns the number of messages to a peer that no flush has taken.
+func Pending(t *Transport, id ring.NodeID) int {
+	l := (*t.peers.Load())[id].sending[Foreground].Load()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pending.Count()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -30,7 +31,6 @@ type inbound struct {
 	conn    net.Conn
 	reader  *wire.Reader
 	strands strands
-	reads   atomic.Uint64 // number of reads with data
 	// arriving is the time of the last data of an incomplete large packet, in nanoseconds of
 	// monotonic; else 0.
 	arriving atomic.Int64
@@ -168,6 +168,7 @@ func (t *Transport) serveInbound(conn net.Conn) error {
 	if p := (*t.peers.Load())[in.id]; p != nil {
 		p.wakeUp() // a peer that dials this node is running
 	}
+	t.want(in.id, h.class, ping.Once) // its machine may have restarted, and lost this node's connection
 	if t.o.Loops != nil {
 		err = t.watch(in)
 	} else {
@@ -260,7 +261,6 @@ func (t *Transport) readMessages(in *inbound, allowed func(wire.Kind) bool) erro
 		if err := in.reader.Fill(); err != nil {
 			return err
 		}
-		in.reads.Add(1)
 		n, err := t.receiveBatch(in, &b, allowed)
 		if n > 0 {
 			t.o.Handler.EndBatch()
@@ -353,33 +353,20 @@ func (t *Transport) answerPing(in *inbound, m *wire.Message) error {
 	if in.role != rolePeer {
 		return errors.New("ping from a caller")
 	}
+	if m.Flags&wire.PingBack != 0 {
+		t.want(in.id, Foreground, ping.Once)
+	}
 	var b wire.Builder
 	b.Add(&wire.Message{Kind: wire.Pong, ID: m.ID, Now: int64(t.o.Uptime()), Epoch: t.o.Epoch()})
 	return in.send(b.Seal(), t.o.Silence)
 }
 
-// sweep closes accepted connections of peers on which not even a Ping arrives.
-func (t *Transport) sweep() {
-	seen := make(map[*inbound]uint64)
-	tick := time.NewTicker(t.o.Silence)
-	defer tick.Stop()
-	for {
-		select {
-		case <-t.ctx.Done():
-			return
-		case <-tick.C:
-		}
-		now := make(map[*inbound]uint64)
-		t.mu.Lock()
-		for _, in := range t.accepted {
-			now[in] = in.reads.Load()
-		}
-		t.mu.Unlock()
-		for in, reads := range now {
-			if before, ok := seen[in]; ok && before == reads {
-				in.close()
-			}
-		}
-		seen = now
+// closeInbound closes the connection that a silent peer has dialed. Nothing else would show that it is lost too.
+func (t *Transport) closeInbound(id ring.NodeID, class Class) {
+	t.mu.Lock()
+	in := t.accepted[acceptedKey{id, class}]
+	t.mu.Unlock()
+	if in != nil {
+		in.close()
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/resp/listen"
 	"kvstore/storage/budget"
@@ -42,8 +43,11 @@ type link struct {
 	maxBytes    int
 	maxMessages int
 
-	// dirty means that messages are pending, so that Flush skips idle links without their lock.
-	dirty atomic.Bool
+	dirty *dirtyLinks
+	// nextDirty belongs to the list of dirty links while isListed.
+	nextDirty *link
+	// later fires when messages with the flag Later have waited long enough.
+	later *time.Timer
 	// lastProgress is the time at which a full socket last accepted bytes, in nanoseconds of
 	// monotonic; 0 while the socket is not full.
 	lastProgress atomic.Int64
@@ -58,6 +62,8 @@ type link struct {
 	claimedMessages int
 	pendingLong     int // the bytes of pending in messages above shortMessage
 	claimedLong     int // the same of claimedBytes
+	isListed        bool
+	waitsForLater   bool // later is set
 	owned           bool
 	again           bool // there was another flush while the link was owned
 	lost            error
@@ -71,11 +77,32 @@ type link struct {
 	tryErr  error
 }
 
-func newLink(conn net.Conn, o *Options) *link {
+// dirtyLinks lists the links that the next Flush writes, so that it does not look at idle ones.
+type dirtyLinks struct{ first atomic.Pointer[link] }
+
+func (d *dirtyLinks) add(l *link) {
+	for {
+		if l.nextDirty = d.first.Load(); d.first.CompareAndSwap(l.nextDirty, l) {
+			return
+		}
+	}
+}
+
+// take empties the list, and returns its first link.
+func (d *dirtyLinks) take() *link {
+	if d.first.Load() == nil { // a swap would wait for the cache line
+		return nil
+	}
+	return d.first.Swap(nil)
+}
+
+func (t *Transport) newLink(conn net.Conn) *link {
+	o := &t.o
 	l := &link{
 		conn: conn, beforeFlush: o.BeforeFlush, maxBytes: int(min(int64(o.MaxPendingBytes), budget.Room()/roomShare)), maxMessages: o.MaxPendingMessages,
-		work: make(chan struct{}, 1), done: make(chan struct{}),
+		work: make(chan struct{}, 1), done: make(chan struct{}), dirty: &t.dirty, later: time.NewTimer(laterWithin),
 	}
+	l.later.Stop()
 	l.try = l.tryWrite
 	if l.tls, _ = conn.(*listen.TLS); l.tls != nil {
 		l.conn = l.tls.Detach()
@@ -107,12 +134,32 @@ func (l *link) send(m *wire.Message) error {
 	if l.pending.AddBound(m, size); size > shortMessage {
 		l.pendingLong += l.pending.Len() - before
 	}
-	// An unconditional store would wait for the cache line.
-	if (m.Flags&wire.Later == 0 || m.Kind.Replicates() || l.pending.Count() >= maxLater) && !l.dirty.Load() {
-		l.dirty.Store(true)
+	switch mayWait := m.Flags&wire.Later != 0 && !m.Kind.Replicates(); {
+	case !mayWait || l.pending.Count() >= maxLater:
+		l.list()
+	case !l.waitsForLater:
+		l.waitsForLater = true
+		l.later.Reset(laterWithin)
 	}
 	l.mu.Unlock()
 	return nil
+}
+
+// list has the next Flush write the pending messages. The caller holds mu.
+func (l *link) list() {
+	if !l.isListed {
+		l.isListed = true
+		l.dirty.add(l)
+	}
+}
+
+// hurry ends the wait of the messages with the flag Later.
+func (l *link) hurry() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waitsForLater = false; l.pending.Count() > 0 {
+		l.list()
+	}
 }
 
 // hasRoom reports whether the queue takes a message. Long messages never fill it for short ones. The reply
@@ -130,16 +177,20 @@ func (l *link) hasRoom(kind wire.Kind, size int) bool {
 	return queued+size <= most && l.pending.Count()+l.claimedMessages < l.maxMessages
 }
 
-// maxLater is the number of pending messages with the flag Later that causes a write. Fewer are
-// sent with the next other message, at the latest with the next Ping.
-const maxLater = 64
+const (
+	// maxLater is the number of pending messages with the flag Later that causes a write. Fewer are
+	// sent with the next other message, or after laterWithin.
+	maxLater = 64
+	// laterWithin is short enough that no answer becomes overdue by it.
+	laterWithin = ping.Every / 2
+)
 
 // claim makes the caller the owner of the link and of the pending messages. It returns false if
 // there are none, or if the present owner will write them.
 func (l *link) claim() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.owned {
+	if l.isListed, l.nextDirty = false, nil; l.owned {
 		l.again = true
 		return false
 	}
@@ -157,7 +208,6 @@ func (l *link) take() bool {
 	l.out, l.pending = l.pending, l.out
 	l.claimedBytes, l.claimedMessages = l.out.Len(), l.out.Count()
 	l.claimedLong, l.pendingLong = l.pendingLong, 0
-	l.dirty.Store(false)
 	return true
 }
 
@@ -289,9 +339,9 @@ func (l *link) reason() error {
 
 // stalledSince returns when a full socket last accepted bytes. Ok is false if the socket is not
 // full.
-func (l *link) stalledSince() (at time.Duration, ok bool) {
+func (l *link) stalledSince() (at time.Time, ok bool) {
 	ns := l.lastProgress.Load()
-	return time.Duration(ns), ns != 0
+	return processStart.Add(time.Duration(ns)), ns != 0
 }
 
 // isClosed reports whether an error means that this side closed the connection.

@@ -59,7 +59,6 @@ func (s *stream) Receive(in []byte) (began bool, err error) {
 }
 
 func (s *stream) batch() (began bool, err error) {
-	s.in.reads.Add(1)
 	n, err := s.t.receiveBatch(s.in, &s.b, nil)
 	s.in.reader.Keep()
 	s.b.trim()

@@ -4,12 +4,14 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -154,11 +156,12 @@ type Options struct {
 	MaxPendingMessages int
 	// PacketLimit bounds received packets with several messages. Default: wire.DefaultPacketLimit.
 	PacketLimit int
-	// PingEvery is the time between Pings on a foreground connection, and so the greatest age of
-	// RTT. Bulk connections use four times that. Default: 100 ms, so that several Pings are
-	// answered before a peer's silence means a failure.
+	// PingEvery is the least time between Pings on a foreground connection; see package ping. Bulk
+	// connections use four times that. Default: ping.Every.
 	PingEvery time.Duration
-	// Silence is how long a connection may be silent before it counts as lost. The default, 2 s,
+	// MaxIdle bounds the time between the Pings of an idle foreground connection. Default: no bound.
+	MaxIdle time.Duration
+	// Silence is how long a Ping may wait before its connection counts as lost. The default, 2 s,
 	// tolerates a long pause of a busy machine. Request timeouts handle peers that merely answer
 	// slowly.
 	Silence time.Duration
@@ -220,7 +223,8 @@ func (o *Options) EnsureDefaults() {
 			*v = d
 		}
 	}
-	durations(&o.PingEvery, 100*time.Millisecond)
+	durations(&o.PingEvery, ping.Every)
+	durations(&o.MaxIdle, math.MaxInt64)
 	durations(&o.Silence, 2*time.Second)
 	durations(&o.HandshakeTimeout, 3*time.Second)
 	durations(&o.BackoffMin, 20*time.Millisecond)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/resp/listen"
 )
@@ -25,6 +26,7 @@ type peer struct {
 	// sending is the link that Send uses. For Foreground, the goroutine that calls PeerUp stores it
 	// just before the call.
 	sending [classes]atomic.Pointer[link]
+	pinger  [classes]atomic.Pointer[ping.Pinger] // of the present connections
 	rtt     atomic.Int64
 	version [classes]atomic.Uint32 // protocol version of the last connection
 	kick    [classes]chan struct{} // of capacity 1: skips the wait for the next attempt
@@ -167,88 +169,6 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 		return nil, nil, 0, fmt.Errorf("handshake with %s: %w", addr, err)
 	}
 	return conn, r, version, nil
-}
-
-// bulkPings is the ping interval of bulk connections, as a multiple of PingEvery. Their Pings only
-// detect lost connections.
-const bulkPings = 4
-
-// untilPing returns the time until the clock shows the next multiple of an interval. So a node sends
-// all its Pings together, and gets those of peers with the same time together too. Waking the
-// process is most of what a Ping costs.
-func untilPing(every time.Duration) time.Duration {
-	now := time.Now()
-	return now.Truncate(every).Add(every).Sub(now)
-}
-
-// serve uses a connection until it is lost, and returns the reason.
-func (p *peer) serve(ctx context.Context, class Class, conn net.Conn, r *wire.Reader) error {
-	l := newLink(conn, &p.t.o)
-	stop := context.AfterFunc(ctx, func() { l.fail(ErrClosed) })
-	defer stop()
-	var lastPong, pinged atomic.Int64
-	lastPong.Store(monotonic())
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	wg.Go(l.writer)
-	wg.Go(func() { l.fail(p.readPongs(class, r, &lastPong, &pinged)) })
-	p.t.addLink(l)
-	defer p.t.removeLink(l)
-	p.connected(class, l)
-	defer p.disconnected(class, l)
-	every := p.t.o.PingEvery
-	if class == Bulk {
-		every *= bulkPings
-	}
-	tick := time.NewTimer(every)
-	defer tick.Stop()
-	for {
-		// The Ping queues behind all pending messages. If the queue is full, so is the socket, and
-		// its progress proves that the peer is alive. The next tick tries again.
-		now := monotonic() // as the id, it comes back with the Pong
-		first := pinged.CompareAndSwap(0, now)
-		if err := l.send(&wire.Message{Kind: wire.Ping, ID: uint64(now), Epoch: p.t.o.Epoch()}); err != nil && first {
-			pinged.Store(0)
-		}
-		// A sender of a large message holds the link while it copies. That is no silence of the peer.
-		if queued := monotonic(); time.Duration(queued-now) > every {
-			lastPong.Store(queued)
-		}
-		p.t.Flush()
-		tick.Reset(untilPing(every))
-		select {
-		case <-l.done:
-			return l.reason()
-		case <-tick.C:
-		}
-		heard := time.Duration(lastPong.Load())
-		if at, stalled := l.stalledSince(); stalled {
-			heard = max(heard, at)
-		}
-		if silent := time.Duration(monotonic()) - heard; silent > p.t.o.Silence {
-			l.fail(fmt.Errorf("nothing heard for %v", silent.Round(time.Millisecond)))
-		}
-	}
-}
-
-// readPongs reads the Pongs, the only messages that come back on a dialed connection.
-func (p *peer) readPongs(class Class, r *wire.Reader, lastPong, pinged *atomic.Int64) error {
-	for {
-		m, err := receiveOne(r, wire.Pong)
-		if err != nil {
-			return fmt.Errorf("read: %w", err)
-		}
-		now := monotonic()
-		lastPong.Store(now)
-		if class == Foreground {
-			p.t.o.Pong(p.id, time.Duration(now-int64(m.ID)), time.Duration(m.Now))
-		}
-		// pinged is the time of the oldest unanswered Ping, to which this is the Pong.
-		if at := pinged.Swap(0); at != 0 && class == Foreground {
-			p.rtt.Store(now - at)
-			p.t.o.RTT(p.id, time.Duration(now-at))
-		}
-	}
 }
 
 // connected and disconnected record the present connections. A bulk connection is usable at once, a

@@ -1,6 +1,7 @@
 package rpc_test
 
 import (
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -8,25 +9,56 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/rpctest"
+	"kvstore/cluster/rpc/wire"
 )
 
-// A connection that began in the middle of an interval sends its Pings at the start of the next
-// ones, as all others do.
-func TestPingsShareTheirTicks(t *testing.T) {
-	const every = 100 * time.Millisecond
-	phase := func(at time.Time) time.Duration { return at.Sub(at.Truncate(every)) }
+// The peer of a large cluster gets no idle ping within this test, so each one is an answer to Ping.
+func TestOverdueAnswerIsPingedFromBothSides(t *testing.T) {
 	var a, b rpctest.Recorder
-	var onTick atomic.Int64
-	one := start(t, 1, &a, func(o *rpc.Options) {
-		o.PingEvery = every
-		o.Pong = func(_ ring.NodeID, rtt, _ time.Duration) {
-			if phase(time.Now().Add(-rtt)) < every/4 {
-				onTick.Add(1)
-			}
-		}
+	var pongs atomic.Int64
+	one := start(t, 1, &a, nil)
+	two := start(t, 2, &b, func(o *rpc.Options) {
+		o.PingEvery, o.Pong = time.Millisecond, func(ring.NodeID, time.Duration, time.Duration) { pongs.Add(1) }
 	})
-	two := start(t, 2, &b, nil)
-	time.Sleep(every*3/2 - phase(time.Now()))
-	one.SetPeers([]rpc.Peer{{ID: 2, Addr: two.Addr().String()}})
-	await(t, "five Pings on the tick", func() bool { return onTick.Load() >= 5 })
+	acquaint(one, two)
+	await(t, "ten pings of the other side in less than the time of two idle ones", func() bool {
+		before := pongs.Load()
+		for range 15 {
+			one.Ping(2)
+			time.Sleep(110 * time.Millisecond)
+		}
+		return pongs.Load()-before >= 10
+	})
+}
+
+func TestOlderPeersArePingedAllTheTime(t *testing.T) {
+	o := rpc.Options{}
+	o.EnsureDefaults()
+	members := func() int { return 30 }
+	for _, c := range []struct {
+		class   rpc.Class
+		version uint16
+		want    time.Duration
+	}{{rpc.Foreground, 9, 100 * time.Millisecond}, {rpc.Bulk, 9, 400 * time.Millisecond}, {rpc.Foreground, 10, 3 * time.Second}, {rpc.Bulk, 10, 0}} {
+		if got := o.PingRule(c.class, c.version, members).Idle(); got != c.want {
+			t.Errorf("class %d of protocol %d: every %v", c.class, c.version, got)
+		}
+	}
+}
+
+func TestNoWriteIsSentShortlyBeforeSilenceEndsTheConnection(t *testing.T) {
+	t.Parallel()
+	var a, b rpctest.Recorder
+	one, two := start(t, 1, &a, func(o *rpc.Options) { o.Silence = 2 * time.Second }), start(t, 2, &b, nil)
+	p := newProxy(t, two.Addr().String())
+	one.SetPeers([]rpc.Peer{{ID: 2, Addr: p.addr()}})
+	two.SetPeers([]rpc.Peer{{ID: 1, Addr: one.Addr().String()}})
+	await(t, "the peer to be up", func() bool { return one.Connected(2) })
+	p.frozen.Store(true)
+	one.Ping(2)
+	await(t, "a long silence", func() bool { return one.Silent(2) > 1300*time.Millisecond })
+	write, read := one.Send(2, rpc.Foreground, &wire.Message{Kind: wire.Write}), one.Send(2, rpc.Foreground, &wire.Message{Kind: wire.Read})
+	if !errors.Is(write, rpc.ErrUnreachable) || read != nil && one.Connected(2) {
+		t.Errorf("a write: %v; a read: %v", write, read)
+	}
 }

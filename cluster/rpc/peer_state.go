@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 )
 
 // stateQueue is the set of peers whose state may have changed.
@@ -72,6 +73,7 @@ func (t *Transport) reportStates() {
 			if now.up() && was != now && whole {
 				reported[id] = now
 				t.enable(p, now)
+				t.want(id, Foreground, ping.Once) // the handler has forgotten the earlier Pongs
 				t.o.Handler.PeerUp(id)
 			}
 		}

@@ -29,10 +29,11 @@ type Transport struct {
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
 
-	// peers and links are replaced, never modified, so that Send and Flush read them without a
-	// lock. links contains all connections that a flush writes, to peers and to callers.
+	// peers and links are replaced, never modified, so that readers need no lock. links contains
+	// all connections that a flush writes, to peers and to callers.
 	peers         atomic.Pointer[map[ring.NodeID]*peer]
 	links         atomic.Pointer[[]*link]
+	dirty         dirtyLinks
 	stateChanges  stateQueue
 	largeHandlers chan struct{} // a token for each goroutine of receiveLarge
 
@@ -74,7 +75,6 @@ func New(o Options) (*Transport, error) {
 	t.stateChanges.wake = make(chan struct{}, 1)
 	t.wg.Go(t.accept)
 	t.wg.Go(t.reportStates)
-	t.wg.Go(t.sweep)
 	return t, nil
 }
 
@@ -124,7 +124,7 @@ func (t *Transport) SetPeers(peers []Peer) {
 // once. Errors wrap ErrUnreachable, ErrOverloaded or ErrTooLarge.
 func (t *Transport) Send(to ring.NodeID, class Class, m *wire.Message) error {
 	if p := (*t.peers.Load())[to]; p != nil {
-		if l := p.sending[class].Load(); l != nil {
+		if l := p.sending[class].Load(); l != nil && MaySend(p.pinger[Foreground].Load(), m) {
 			return l.send(m)
 		}
 		return ErrUnreachable
@@ -155,8 +155,9 @@ func (t *Transport) Queued() (bytes int64) {
 func (t *Transport) Flush() {
 	var few [16]*link
 	claimed := few[:0]
-	for _, l := range *t.links.Load() {
-		if l.dirty.Load() && l.claim() {
+	for next := t.dirty.take(); next != nil; {
+		l := next
+		if next = l.nextDirty; l.claim() { // after claim, the link may enter the list again
 			claimed = append(claimed, l)
 		}
 	}
@@ -259,7 +260,7 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-// addLink and removeLink replace the list that Flush reads.
+// addLink and removeLink replace the list of links.
 func (t *Transport) addLink(l *link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

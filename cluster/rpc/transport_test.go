@@ -139,29 +139,37 @@ func largeMessages(t *testing.T, with func(*rpc.Options)) {
 }
 
 // TestLaterMessages checks messages with the flag Later. They are sent in order with another
-// message, or when there are enough of them, but not alone.
+// message, when there are enough of them, or after a while.
 func TestLaterMessages(t *testing.T) {
 	var a, b rpctest.Recorder
 	ta, _ := pairOf(t, &a, &b, func(o *rpc.Options) { o.PingEvery, o.Silence = time.Hour, 5*time.Hour })
 	await(t, "the first Ping to have left", func() bool { return ta.RTT(2) > 0 }) // it takes pending messages along
-	send := func(id uint64, f wire.Flags) {
+	send := func(id uint64, f wire.Flags) (waits bool) {
 		t.Helper()
 		if err := ta.Send(2, rpc.Foreground, &wire.Message{Kind: wire.ReplicateAck, ID: id, Flags: f}); err != nil {
 			t.Fatal(err)
 		}
 		ta.Flush()
+		return rpc.Pending(ta, 2) > 0
 	}
-	send(1, wire.Later)
+	sent := 0
+	await(t, "a message that waits", func() bool { sent++; return send(1, wire.Later) })
+	b.Await(t, "it to leave by itself", func() bool { return len(b.Events("receive")) == sent })
 	send(2, wire.Later)
-	if got := b.Events("receive"); len(got) != 0 {
-		t.Errorf("%d messages left though they could wait", len(got))
-	}
 	send(3, 0)
-	b.Await(t, "all three", func() bool { return len(b.Events("receive")) == 3 })
-	for id := range uint64(200) {
-		send(id, wire.Later)
+	b.Await(t, "both", func() bool { return len(b.Events("receive")) == sent+2 })
+	if got := b.Events("receive")[sent:]; got[0].ID != 2 || got[1].ID != 3 {
+		t.Errorf("they arrived as %+v", got)
 	}
-	b.Await(t, "most of many", func() bool { return len(b.Events("receive")) > 3+100 })
+	waited := 0
+	for id := range uint64(200) {
+		if send(id, wire.Later) {
+			waited++
+		}
+	}
+	if waited == 0 || waited == 200 {
+		t.Errorf("%d of many messages waited", waited)
+	}
 }
 
 // TestCommitFails checks that no pending message is sent after a failed commit, and that the peer

@@ -15,6 +15,7 @@ import "fmt"
 //   - Names, links and inquiries, and the bar in strict records; see lineage.Protocol.
 //   - The mark of incidental strict records, and of their requests; see vclock.IncidentalProtocol.
 //   - The flag wire.Pending, and its counterpart in queries. Protocol 9 ignores both.
+//   - Pings on demand, with the flags wire.PingBack and wire.Leased and the call Watch; see package ping.
 const (
 	Newest = 10
 	Oldest = 9

@@ -255,7 +255,7 @@ func (m *machine) endAfterPowerLoss() {
 	m.boots++
 	m.w.lost++
 	m.lostAt = time.Now()
-	m.terminate(silenceTimeout)
+	m.terminate(unnoticed)
 }
 
 // terminate marks the process as killed, disconnects it and closes its node.

@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/ping"
 )
 
 // MessageFaults sets the probabilities of faults that strike single messages. TCP has none of these
@@ -24,8 +25,8 @@ type MessageFaults struct {
 }
 
 const (
-	// silenceTimeout is how long a connection without incoming data is kept.
-	silenceTimeout = 2 * time.Second
+	// unnoticed is the time after which peers hear of a machine without power. Their pings tell them earlier.
+	unnoticed = time.Hour
 	// maxLateness is the maximum extra delay of a late message.
 	maxLateness = 3 * time.Second
 	// stallEvery is the mean number of batches between two stalls of a connection.
@@ -46,6 +47,8 @@ type Network struct {
 	pairs           map[[2]ring.NodeID]*pair   // guarded by mu
 	links           map[linkKey]*link          // guarded by mu
 	blocked         map[[2]int]bool            // guarded by mu: by machine, from and to
+	unacknowledged  map[[2]int][]func()        // guarded by mu: see carry
+	pings           int                        // guarded by mu: see Pings
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	stall           time.Duration              // guarded by mu: see Stall
@@ -83,11 +86,12 @@ type pair struct {
 
 // session is one connection between two transports.
 type session struct {
-	ends [2]*Transport
-	up   [2]bool // this end was told that the session is up
-	gap  [2]bool // a batch for this end was lost
-	over bool    // no new messages arrive
-	told [2]bool // this end was told that the session is over, or need not be told
+	ends   [2]*Transport
+	up     [2]bool         // this end was told that the session is up
+	gap    [2]bool         // a batch for this end was lost
+	over   bool            // no new messages arrive
+	told   [2]bool         // this end was told that the session is over, or need not be told
+	pinger [2]*ping.Pinger // of an end that is up
 }
 
 func newNetwork(l *loop, seed uint64) *Network {
@@ -95,7 +99,8 @@ func newNetwork(l *loop, seed uint64) *Network {
 		loop: l, seed: seed,
 		transports: make(map[ring.NodeID]*Transport), listening: make(map[string]*Transport),
 		pairs: make(map[[2]ring.NodeID]*pair), links: make(map[linkKey]*link),
-		blocked: make(map[[2]int]bool), slow: make(map[int]time.Duration), killDuringBatch: make(map[int]func()),
+		blocked: make(map[[2]int]bool), unacknowledged: make(map[[2]int][]func()),
+		slow: make(map[int]time.Duration), killDuringBatch: make(map[int]func()),
 		paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
 		fail: func(invariant, format string, args ...any) { panic(invariant + ": " + fmt.Sprintf(format, args...)) },
 	}
@@ -163,16 +168,7 @@ func (n *Network) EndAtGaps() {
 func (n *Network) Block(from, to int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.blocked[[2]int{from, to}] {
-		return
-	}
 	n.blocked[[2]int{from, to}] = true
-	// Both ends notice this, because acknowledgements are lost too.
-	for _, p := range n.pairs {
-		if s := p.session; s != nil && s.connects(from, to) {
-			n.loop.after(silenceTimeout+n.jitter(from, to, 250*time.Millisecond), func() { n.endSilent(s, from, to) })
-		}
-	}
 }
 
 // Unblock lets messages pass again. The two machines reconnect after a while.
@@ -180,6 +176,7 @@ func (n *Network) Unblock(from, to int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.blocked, [2]int{from, to})
+	n.retransmit(from, to)
 	for _, t := range n.sorted() {
 		n.reconnect(t, 700*time.Millisecond)
 	}
@@ -196,15 +193,6 @@ func (n *Network) Blocked(from, to int) bool {
 func (s *session) connects(a, b int) bool {
 	x, y := s.ends[0].machine, s.ends[1].machine
 	return x == a && y == b || x == b && y == a
-}
-
-// endSilent ends a session if its link is still blocked.
-func (n *Network) endSilent(s *session, from, to int) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.blocked[[2]int{from, to}] {
-		n.end(s, errors.New("nothing heard for 2s"), 300*time.Millisecond)
-	}
 }
 
 // sorted returns the open transports, ordered by machine. The caller holds mu.
@@ -318,9 +306,8 @@ func (n *Network) notifyUp(s *session, end int) {
 	s.up[end] = true
 	t.sending[other.id] = s
 	t.speaks[other.id], _ = t.o.Versions.Common(other.o.Versions)
-	first := n.pong(t, other)
+	n.startPinger(s, end)
 	n.mu.Unlock()
-	first()
 	t.o.Handler.PeerUp(other.id)
 }
 

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"errors"
 	"time"
 )
 
@@ -22,21 +21,7 @@ func (n *Network) Pause(machine int) {
 	if n.paused[machine] != nil {
 		return
 	}
-	p := &pause{}
-	n.paused[machine] = p
-	for _, pair := range n.pairs {
-		s := pair.session
-		if s == nil || s.ends[0].machine != machine && s.ends[1].machine != machine {
-			continue
-		}
-		n.loop.after(silenceTimeout+n.jitter(s.ends[0].machine, s.ends[1].machine, 250*time.Millisecond), func() {
-			n.mu.Lock()
-			defer n.mu.Unlock()
-			if n.paused[machine] == p && !s.over {
-				n.end(s, errors.New("nothing heard for 2s"), 300*time.Millisecond)
-			}
-		})
-	}
+	n.paused[machine] = &pause{}
 }
 
 // Resume continues the process of a machine and runs all events that were held.
@@ -86,39 +71,4 @@ func (n *Network) Hold(machine int, do func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.hold(machine, do)
-}
-
-// pingEvery is the time between pings on a connection; see package rpc.
-const pingEvery = 100 * time.Millisecond
-
-// Ping reports the round-trip time to both ends of each connection, every pingEvery until over
-// returns true.
-func (n *Network) Ping(over func() bool) {
-	if over() {
-		return
-	}
-	var pongs []func()
-	n.mu.Lock()
-	all := n.sorted()
-	for _, t := range all {
-		for _, other := range all {
-			if s := t.sending[other.id]; s != nil && !s.over && n.connectable(t, other) {
-				pongs = append(pongs, n.pong(t, other))
-			}
-		}
-	}
-	n.mu.Unlock()
-	for _, deliver := range pongs {
-		deliver()
-	}
-	n.loop.after(pingEvery, func() { n.Ping(over) })
-}
-
-// pong returns a function that gives t the answer to a ping. The caller holds mu, and calls it without.
-func (n *Network) pong(t, other *Transport) (deliver func()) {
-	took := 600*time.Microsecond + 2*(n.slow[t.machine]+n.slow[other.machine])
-	return func() {
-		t.o.Pong(other.id, took, max(other.o.Uptime()-took/2, 1))
-		t.o.RTT(other.id, took)
-	}
 }

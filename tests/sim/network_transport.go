@@ -131,7 +131,7 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	if out.session == nil {
 		out.caller = t.callers[to]
 	}
-	if t.closed || out.session == nil && out.caller == nil {
+	if t.closed || out.session == nil && out.caller == nil || !rpc.MaySend(t.pinger(to), m) {
 		return rpc.ErrUnreachable
 	}
 	if m.Kind == wire.Control && calls.Method(m.Method) == calls.Release && t.speaks[to] < release.Protocol {

@@ -56,7 +56,7 @@ func (s *strictRun) holdBack(f Strike) {
 	r := rand.New(rand.NewPCG(f.Draw, 0))
 	for other := range s.machines {
 		for _, way := range [][2]int{{f.Machine, other}, {other, f.Machine}} {
-			length := min(f.Length<<r.IntN(2), silenceTimeout)
+			length := min(f.Length<<r.IntN(2), 2*time.Second)
 			l, until := s.net.link(way[0], way[1], rpc.Foreground), s.loop.instant(time.Now().Add(length))
 			if other != f.Machine && r.IntN(3) > 0 && until.After(l.last) {
 				s.note("fault: messages from n%d to n%d wait, for %v", way[0], way[1], length)

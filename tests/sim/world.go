@@ -167,7 +167,6 @@ func newWorld(c Config) *World {
 	w.net = newNetwork(w.loop, c.Seed)
 	w.net.fail = w.fail
 	w.gossip.SetFate(w.fate)
-	w.net.Ping(func() bool { return w.ended })
 	w.recordVersions()
 	for i := range c.Machines {
 		m := &machine{w: w, index: i, rand: rand.New(rand.NewPCG(c.Seed, 1000+uint64(i)))}

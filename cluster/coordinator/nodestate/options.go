@@ -56,8 +56,11 @@ type Options struct {
 	MaxValue int
 	// Answered is called with the time that a peer took to answer a read.
 	Answered func(id ring.NodeID, d time.Duration)
-	// TimedOut is called when a peer has not answered in time. It returns how long the peer has
-	// been silent, counting every message and sign of life.
+	// Ping is called while an answer of a peer is overdue. It must not block.
+	Ping func(id ring.NodeID)
+	// Warn tells a peer that another one is silent. It is called outside of locks.
+	Warn func(id, silent ring.NodeID)
+	// TimedOut is called when a peer has not answered in time. It includes Ping, and returns Silent.
 	TimedOut func(id ring.NodeID) (silent time.Duration)
 	// OnClockSkew is called when the clock of a peer is too far ahead of this node's clock, or
 	// behind it.
@@ -74,7 +77,7 @@ type Options struct {
 	// Stopped reports whether the process counts as stopped by a signal. Timers do not fire while
 	// it does. Simulations set it, because they cannot stop the timers otherwise.
 	Stopped func() bool
-	// Silent returns how long a peer has been silent, counting every message and sign of life.
+	// Silent returns how long a peer has shown no sign of life although it was pinged.
 	Silent func(id ring.NodeID) time.Duration
 	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
 	// about its key.
@@ -131,6 +134,12 @@ func (o *Options) setDefaults() {
 	}
 	if o.Answered == nil {
 		o.Answered = func(ring.NodeID, time.Duration) {}
+	}
+	if o.Ping == nil {
+		o.Ping = func(ring.NodeID) {}
+	}
+	if o.Warn == nil {
+		o.Warn = func(_, _ ring.NodeID) {}
 	}
 	if o.TimedOut == nil {
 		o.TimedOut = func(ring.NodeID) time.Duration { return 0 }

@@ -8,21 +8,25 @@ import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
 )
 
 // Pong takes the answer of a node to a ping; see quorum.Peer.Pong.
 func (n *Node) Pong(id ring.NodeID, rtt, uptime time.Duration) {
-	n.PeerOf(id).Pong(n.Uptime(), rtt, uptime, n.NotePeerPause)
+	if rtt > quorum.LapseAfter-ping.Every {
+		n.NotePeerPause()
+	}
+	n.PeerOf(id).Pong(n.Uptime(), rtt, uptime)
 }
 
 // Stamp says in a request to a peer that it is sent now.
 func (n *Node) Stamp(m *wire.Message, to *quorum.Peer, now time.Time) {
 	m.Now = int64(n.Options.Clock.Present(now))
-	if ahead := to.UptimeAhead(); ahead != 0 {
-		m.Flags |= wire.Timed
-		m.Sent = time.Duration(n.UptimeAt(now) + ahead)
+	if sent, ok := to.UptimeAt(n.UptimeAt(now)); ok {
+		m.Flags |= wire.Timed | wire.Leased
+		m.Sent = time.Duration(sent)
 	}
 }
 
@@ -31,7 +35,7 @@ type Sending struct {
 	client op.Sender
 	by     *quorum.Peer
 	At     int64 // Uptime
-	until  int64 // the sender waits so long even for a silent node
+	lease  quorum.Lease
 }
 
 // SendingOfClient returns the sending of a request of this node's client.
@@ -53,7 +57,7 @@ func (n *Node) SendingOf(from *quorum.Peer, m *wire.Message, now time.Time, extr
 		age = 0
 	}
 	at := uptime - int64(age)
-	return Sending{by: from, At: at, until: at + int64(quorum.SilentAfter/2+extra)}, age
+	return Sending{by: from, At: at, lease: quorum.NewLease(at, extra, m.Flags&wire.Leased != 0)}, age
 }
 
 // IsAbandoned reports whether the sender of a request may have given it up before its timeout.
@@ -61,7 +65,7 @@ func (n *Node) IsAbandoned(s Sending) bool {
 	if s.client != nil {
 		return n.HasLeft(s, time.Now())
 	}
-	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.At, s.until)
+	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.lease)
 }
 
 // HasLeft reports whether a client of this node has given up during a pause before now. That is a pause of this

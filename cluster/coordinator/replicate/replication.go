@@ -377,6 +377,9 @@ func (r *Replication) late(silent *quorum.NodeList) error {
 	r.refusing = 0
 	switch r.patience {
 	case untilReported:
+		for set := late; set != 0; set &= set - 1 {
+			r.c.node.Options.Ping(r.to.View.NodeAt(r.to.Partition, bits.TrailingZeros64(set), &r.assigned).ID)
+		}
 		if !r.tally.Met() && !r.outdated {
 			r.askFallbacks(late)
 		}

@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 )
@@ -119,14 +120,14 @@ func recentBar(o *vclock.Object) hlc.Timestamp {
 	return o.Barred
 }
 
-// TouchWithin is how long a leader makes versions after another replica has last heard from it. It exceeds
-// the silence that ends a connection, so it stops only a leader that has not noticed that end yet.
-const TouchWithin = 2500 * time.Millisecond
+// TouchWithin returns how long a leader makes versions after another replica has last heard from it. It leaves the
+// answer to an idle ping more time than a write has.
+func TouchWithin(members int) time.Duration { return ping.IdleEvery(members) + 1500*time.Millisecond }
 
 // isOutOfTouch reports whether the other replicas may have abandoned this node, as during a pause. They may
 // then have collected the tombstone that would replace its version. The version has its time already.
 func (r *Runner) isOutOfTouch() bool {
-	return r.to.View.IsOutOfTouch(r.to.Partition, r.c.node.Uptime()-TouchWithin)
+	return r.to.View.IsOutOfTouch(r.to.Partition, r.c.node.Uptime()-TouchWithin(len(r.to.View.Peers)))
 }
 
 // A transaction is all or nothing only on strict keys, so one strict key makes the others strict too. Their

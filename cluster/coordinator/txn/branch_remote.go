@@ -7,6 +7,8 @@ import (
 	"kvstore/cluster/coordinator/guess"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -67,11 +69,12 @@ type remote struct {
 	name uint64        // of the branch at the other node
 
 	requests int
-	rounds   int           // requests with steps
-	sent     time.Time     // when the last request left
-	timeout  time.Duration // of that request, without a keepalive
-	patience time.Duration // after which the node is reported as silent
-	until    time.Time     // the claim lasts at least so long
+	rounds   int            // requests with steps
+	sent     time.Time      // when the last request left
+	timeout  time.Duration  // of that request, without a keepalive
+	extra    time.Duration  // what its size adds
+	part     ring.Partition // one that the branch uses
+	until    time.Time      // the claim lasts at least so long
 	effect   effect
 	ended    bool
 
@@ -106,7 +109,8 @@ func (r *remote) send(method uint8, payload []byte) {
 	}
 	r.requests++
 	r.sent, r.ended = time.Now(), endsBranch(method) || method == branchRelease
-	r.timeout, r.patience = l.Timeout+l.Timeout/8+message.TransferTime(len(payload)), quorum.SilentAfter+message.TransferTime(len(payload))
+	r.extra = message.TransferTime(len(payload))
+	r.timeout = l.Timeout + l.Timeout/8 + r.extra
 	id := r.call.Expect(uint64(r.requests))
 	body := message.AppendNumber(message.AppendNumber(make([]byte, 0, 16+len(payload)), r.requests), int(d.lease/time.Microsecond))
 	m := &wire.Message{
@@ -126,15 +130,15 @@ func (r *remote) send(method uint8, payload []byte) {
 // forwarded write does, which leaves time for another run. The caller has ended the turn.
 func (r *remote) await() (codec.Reader, error) {
 	deadline := r.sent.Add(r.timeout)
-	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, r.patience))), func() time.Duration {
-		switch left := time.Until(deadline); {
-		case r.call.IsRunning() || r.d.c.node.IsArriving(r.node):
-			deadline = time.Now().Add(max(left, quorum.AbandonAfter))
-			return quorum.SilentAfter
-		case r.d.c.node.ReportSilent(r.node) < quorum.AbandonAfter:
-			return min(left, quorum.SilentAgainAfter)
+	node, awaited := r.d.c.node, nodestate.Awaited{To: r.node, Partition: r.part, Since: r.sent.Add(r.extra)}
+	answer, err := r.call.Await(time.Until(r.sent.Add(min(r.timeout, nodestate.OverdueAfter))), func() time.Duration {
+		left := time.Until(deadline)
+		if !r.call.IsRunning() && !node.IsArriving(r.node) {
+			return min(left, node.Overdue(awaited))
 		}
-		return 0
+		deadline = time.Now().Add(max(left, quorum.AbandonAfter))
+		node.Options.Ping(r.node)
+		return 2 * writes.KeepaliveEvery
 	})
 	if message.IsDiskRefusal(err) {
 		r.d.refusedBy(r.node, err)

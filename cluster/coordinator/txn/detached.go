@@ -289,6 +289,7 @@ func (d *detached) claim() error {
 func (d *detached) claimAt(node ring.NodeID, tokens []ring.Token) (time.Duration, error) {
 	if node != d.c.node.Options.Self {
 		r := d.remoteAt(node)
+		r.part = d.local.v.Ring.PartitionOf(tokens[0])
 		err := r.claim(tokens)
 		return time.Until(r.until), err
 	}
@@ -328,7 +329,9 @@ func (d *detached) do(steps []op.Step) error {
 		if d.noteStep(partition, token); node == d.c.node.Options.Self {
 			here = append(here, s)
 		} else {
-			d.sendLater(d.remoteAt(node), s, token)
+			r := d.remoteAt(node)
+			r.part = partition
+			d.sendLater(r, s, token)
 		}
 	}
 	if branches := len(d.remotes) + min(len(here)+len(d.local.keys), 1); branches > 1 && !d.isStrict {

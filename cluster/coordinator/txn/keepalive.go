@@ -44,6 +44,7 @@ func (p *keepalive) beat() {
 		p.until = until
 	}
 	p.timer.Reset(writes.KeepaliveEvery)
+	p.c.node.Options.Ping(p.to)     // it may be waiting for another node first, and the request needs contact
 	p.c.node.Tasks.Go(0, func() {}) // ends the turn, unless the node has stopped
 }
 

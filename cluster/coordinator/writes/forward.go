@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -38,6 +39,7 @@ type forwardOp struct {
 
 	state   forwardState
 	way     route
+	since   time.Time // see nodestate.Awaited
 	aliveAt time.Time // when a transaction was last known to run; see txn.keepalive
 	key     []byte    // nil if the write cannot be routed again; else kept, like args
 	args    [][]byte
@@ -65,6 +67,8 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	f.to, f.peer, f.req, f.way = to, v.Peers[index], r, way
 	f.way.refused |= 1 << uint(member) // if the write comes back, the member has refused it
 	size := inflight.SizeOf(key, args) // key and args may be in use for another request once the write is sent
+	extra := message.TransferTime(size) + message.ElementTime(len(args))
+	f.since = way.now.Add(extra)
 	id, ok := c.node.Waiters.Add(f, size)
 	f.id = id
 	if !ok {
@@ -99,11 +103,10 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	switch {
 	case err == nil:
 		c.node.Metrics.Forwards.Add(1)
-		if wait := quorum.SilentAfter + message.TransferTime(size) + message.ElementTime(len(args)); timeout > wait {
-			c.node.Timers.Set(id, inflight.WakeSilent, wait) // which sets the other one
+		if timeout > nodestate.OverdueAfter {
+			c.node.Timers.Set(id, inflight.WakeSilent, nodestate.OverdueAfter) // which sets the other one
 		} else {
-			// The deadline of the soft primary comes first. The rest is for its answer to arrive.
-			c.node.Timers.Set(id, inflight.WakeDeadline, timeout+timeout/8)
+			c.node.Timers.Set(id, inflight.WakeDeadline, timeout+timeout/8) // see giveUpAt
 		}
 		return true
 	case c.node.SendError(err) == op.ErrOverloaded:
@@ -281,32 +284,40 @@ func (f *forwardOp) Wake(id uint64, why inflight.Reason) {
 	}
 }
 
-// silent reports that the soft primary has not answered yet. It ends the request if that node shows
-// no sign of life.
+// silent acts on an overdue answer of the soft primary. It ends the request if that node shows no sign of life.
 func (f *forwardOp) silent(id uint64) {
 	f.mu.Lock()
 	if f.id != id {
 		f.mu.Unlock()
 		return
 	}
-	to, deadline, delayed := f.to, f.way.deadline, f.state == forwardDelayed
+	awaited := nodestate.Awaited{To: f.to, Partition: f.c.node.View().Ring.PartitionOf(f.way.token), Since: f.since}
+	end, delayed := f.giveUpAt(), f.state == forwardDelayed
 	f.mu.Unlock()
 	if delayed {
-		f.c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(deadline))
+		f.c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(end))
 		return
 	}
-	if f.c.node.ReportSilent(to) < quorum.AbandonAfter {
-		// The node is reported again as long as it is silent. Where few clients make few requests,
-		// all of them may be waiting for it.
-		f.c.node.Timers.Set(id, inflight.WakeSilent, quorum.SilentAgainAfter)
-		// A silent node will not report a timeout, so the request ends at its deadline.
-		f.c.node.Timers.Set(id, inflight.WakeDeadline, time.Until(deadline))
-		return
+	switch again, left := f.c.node.Overdue(awaited), time.Until(end); {
+	case again == 0:
+		if f.take(id) {
+			f.c.node.Metrics.AbandonedForwards.Add(1)
+			f.abandon()
+		}
+	case again < left:
+		f.c.node.Timers.Set(id, inflight.WakeSilent, again)
+	default:
+		f.c.node.Timers.Set(id, inflight.WakeDeadline, left)
 	}
-	if f.take(id) {
-		f.c.node.Metrics.AbandonedForwards.Add(1)
-		f.abandon()
+}
+
+// giveUpAt returns when the write ends without an answer. A silent node will not report a timeout, so that is the
+// deadline. If the time is too short to tell silence, the soft primary's own answer gets some more. The caller holds mu.
+func (f *forwardOp) giveUpAt() time.Time {
+	if f.state == forwardSent && f.way.deadline.Sub(f.since) <= quorum.SilentAfter {
+		return f.way.deadline.Add(f.way.deadline.Sub(f.way.now) / 8)
 	}
+	return f.way.deadline
 }
 
 // expired ends the request at its deadline, unless a large answer is arriving.
@@ -376,6 +387,9 @@ func (f *forwardOp) postpone(id uint64, why inflight.Reason) bool {
 	left := quorum.AbandonAfter - time.Since(f.aliveAt)
 	if f.state == forwardDelayed {
 		left = time.Until(f.way.deadline)
+	} else if why == inflight.WakeSilent {
+		f.c.node.Options.Ping(f.to)
+		left = min(left, quorum.SilentAgainAfter)
 	}
 	return left > 0 && f.c.node.Timers.Set(id, why, left)
 }

@@ -65,6 +65,11 @@ type Options struct {
 	// Connected reports whether a connection with a node stands. Kick has the node dialed at once.
 	Connected func(ring.NodeID) bool
 	Kick      func(ring.NodeID)
+	// Ping has a node pinged. Unanswered returns for how long a ping has waited, or 0. Neither blocks.
+	Ping       func(ring.NodeID)
+	Unanswered func(ring.NodeID) time.Duration
+	// TellWatch brings a body to ServeWatch of another node, if it can. It does not block.
+	TellWatch func(id ring.NodeID, body []byte)
 	// Name returns a node's name for the log.
 	Name func(ring.NodeID) string
 	// OwesHints reports whether this node keeps hints for another one, which then knows less than
@@ -106,6 +111,7 @@ type Monitor struct {
 	pauses uint64                // guarded by mu: of this process, when it last looked
 	told   debts                 // guarded by mu
 	heard  map[ring.NodeID]debts // guarded by mu
+	warned warnings              // guarded by mu
 }
 
 // New returns a monitor that knows nothing.
@@ -128,9 +134,6 @@ func (m *Monitor) State(id ring.NodeID) gossip.State {
 func (m *Monitor) Prompt(id ring.NodeID) bool {
 	return id == m.o.Self || m.o.Connected(id) && m.o.Tracker.State(id) == gossip.Alive
 }
-
-// Silent returns for how long a node has shown no sign of life.
-func (m *Monitor) Silent(id ring.NodeID) time.Duration { return m.o.Tracker.Silent(time.Now(), id) }
 
 // Usable reports whether requests may use another node.
 func (m *Monitor) Usable(id ring.NodeID) bool {

@@ -13,12 +13,14 @@ import (
 
 // told is what the coordinator was told, and which nodes are connected.
 type told struct {
-	reach        map[ring.NodeID]quorum.Reach
-	up           map[ring.NodeID]bool
-	owes         bool
-	behind, gaps bool
-	pauses       uint64
-	back         int // how often Returned was called
+	reach           map[ring.NodeID]quorum.Reach
+	up              map[ring.NodeID]bool
+	owes            bool
+	behind, gaps    bool
+	pauses          uint64
+	pings, warnings int
+	unanswered      time.Duration
+	back            int // how often Returned was called
 }
 
 func (t *told) ReachOf(id ring.NodeID) quorum.Reach     { return t.reach[id] }
@@ -35,7 +37,8 @@ func newMonitor(began time.Time) (*Monitor, *told) {
 		Self: 1, Began: began, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: func(id ring.NodeID) bool { return c.up[id] }, Kick: func(ring.NodeID) {}, Name: ring.NodeID.String,
 		OwesHints: func(ring.NodeID) bool { return c.owes }, Returned: func(ring.NodeID) { c.back++ }, Alive: func(ring.NodeID) {},
-		Logger: zerolog.Nop(),
+		Ping: func(ring.NodeID) { c.pings++ }, Unanswered: func(ring.NodeID) time.Duration { return c.unanswered },
+		TellWatch: func(ring.NodeID, []byte) { c.warnings++ }, Logger: zerolog.Nop(),
 	})
 	m.SetRequests(c)
 	return m, c

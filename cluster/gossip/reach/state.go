@@ -17,13 +17,6 @@ func (m *Monitor) Observe(id ring.NodeID, e gossip.Event) {
 	}
 }
 
-// TimedOut notes that a node did not answer in time. It returns for how long the node has shown no
-// sign of life.
-func (m *Monitor) TimedOut(id ring.NodeID) time.Duration {
-	m.Observe(id, gossip.TimedOut)
-	return m.Silent(id)
-}
-
 // Answered notes how long a node took to answer.
 func (m *Monitor) Answered(id ring.NodeID, d time.Duration) {
 	if c, changed := m.o.Tracker.Answered(time.Now(), id, d); changed {
@@ -44,6 +37,7 @@ func (m *Monitor) changed(c gossip.Change) {
 		m.o.Logger.Info().Str("node", m.o.Name(c.ID)).Stringer("from", c.From).Stringer("to", c.To).Msg("a node's state has changed")
 	}
 	if c.To == gossip.Dead {
+		m.o.Ping(c.ID) // its answer refutes gossip, and its silence ends an idle connection
 		m.Away(c.ID, time.Now())
 	}
 	m.Update(c.ID)

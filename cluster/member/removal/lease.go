@@ -25,8 +25,8 @@ func (m *Remover) MayBeRemoved() bool {
 	}
 	voters, silences := r.Voters(), []time.Duration{0} // this node comes first
 	for _, id := range voters {
-		// Silent is also 0 for a node that was never seen.
-		if d := m.o.Reach.Silent(id); id != m.o.Self && d < m.o.After && (d > 0 || m.o.Calls.Connected(id)) {
+		// SinceHeard is also 0 for a node that was never seen.
+		if d := m.o.Reach.SinceHeard(id); id != m.o.Self && d < m.o.After && (d > 0 || m.o.Calls.Connected(id)) {
 			silences = append(silences, max(d, 0))
 		}
 	}

@@ -13,9 +13,10 @@
 //
 // # How long a call waits
 //
-// Package rpc closes the connection of a node that is silent, which ends its calls. So a call needs
-// no short deadline to notice a dead node, and such a deadline would fail at a slow disk or a far
-// node each time. A caller sets one only if it goes on without the answer. Otherwise Patience applies.
+// A call that waits has its node pinged, and package rpc closes the connection of a silent node, which
+// ends its calls. So a call needs no short deadline to notice a dead node, and such a deadline would
+// fail at a slow disk or a far node each time. A caller sets one only if it goes on without the answer.
+// Otherwise Patience applies.
 //
 // # What a callee refuses
 //
@@ -38,6 +39,7 @@ import (
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage/pieces"
@@ -55,7 +57,7 @@ type Transport interface {
 	Speaks(id ring.NodeID) uint16
 }
 
-// Options configure Calls. All fields are required.
+// Options configure Calls. All fields but Ping are required.
 type Options struct {
 	Self  ring.NodeID
 	Clock *hlc.Clock
@@ -65,7 +67,9 @@ type Options struct {
 	Name func(ring.NodeID) string
 	// EndTurn commits the log and sends what is queued for other nodes.
 	EndTurn func()
-	Work    *work.Group
+	// Ping is called while an answer is overdue. It may be nil.
+	Ping func(ring.NodeID)
+	Work *work.Group
 }
 
 const (
@@ -74,6 +78,8 @@ const (
 	// Patience bounds a call without a deadline. It is for a callee whose disk hangs. The longest
 	// handler, which adds a node, flushes about fifteen times.
 	Patience = 30 * time.Second
+	// bulkOverdue is when the answer is overdue of a call for which no write waits.
+	bulkOverdue = 250 * time.Millisecond
 	// UpWithin is how much later than its caller a node may learn that the connections between them
 	// stand.
 	UpWithin = 500 * time.Millisecond
@@ -183,16 +189,35 @@ func (c *Calls) ask(ctx context.Context, to ring.NodeID, method Method, body []b
 	if !c.transport.Connected(to) {
 		return reply, ErrLost
 	}
-	select {
-	case reply, ok := <-answer:
-		if !ok {
-			return reply, ErrLost
+	return c.await(ctx, to, classOf(&m), answer)
+}
+
+// await waits for the answer to a call. Its pings become rarer, because a busy node needs no more work.
+func (c *Calls) await(ctx context.Context, to ring.NodeID, class rpc.Class, answer <-chan wire.Message) (none wire.Message, err error) {
+	wait := ping.Every
+	if class == rpc.Bulk {
+		wait = bulkOverdue
+	}
+	overdue := time.NewTimer(wait)
+	defer overdue.Stop()
+	for {
+		select {
+		case reply, ok := <-answer:
+			if !ok {
+				return none, ErrLost
+			}
+			return reply, nil
+		case <-overdue.C:
+			if c.o.Ping != nil {
+				c.o.Ping(to)
+			}
+			wait *= 2
+			overdue.Reset(wait)
+		case <-ctx.Done():
+			return none, ctx.Err()
+		case <-c.o.Work.Done():
+			return none, c.o.Work.Err()
 		}
-		return reply, nil
-	case <-ctx.Done():
-		return reply, ctx.Err()
-	case <-c.o.Work.Done():
-		return reply, c.o.Work.Err()
 	}
 }
 

@@ -96,6 +96,8 @@ const (
 	Links Method = 110
 	// Waive asks the node of a client not to retry a transaction; see package writes.
 	Waive Method = 111
+	// Watch asks the callee to ping a silent node. The caller does not wait for the answer. See package reach.
+	Watch Method = 120
 	// Cleared asks of which partitions a member keeps nothing; see package clearance.
 	Cleared Method = 121
 )

@@ -200,6 +200,11 @@ const (
 	// Unvouched on a ReadReply or a ReplicateAck: the replica has not accepted the strict object under
 	// its promise.
 	Unvouched Flags = 1 << 0
+	// PingBack on a Ping: the sender waits for an answer, and asks for a Ping. Since protocol 10.
+	PingBack Flags = 1 << 0
+	// Leased on a Write or Branch: its sender waits for a lease even if the receiver is silent; see package quorum.
+	// Protocol 9 ignores it.
+	Leased Flags = 1 << 0
 	// Abstains on a ReadReply: the replica may have lost strict records.
 	Abstains Flags = 1 << 1
 	// Pending on a ReadReply: the record may lack an effect that the replica's journal has. Protocol 9 ignores it.
