@@ -56,11 +56,11 @@ func newGroup(t *testing.T) *group {
 // report makes a member report to all, and lets each look at what it has.
 func (g *group) report(from ring.NodeID, policy Policy, excess int64, room Room) {
 	r := report{Limit: Limit{Bytes: 1 << 20, Policy: policy}, excess: excess, room: room, at: time.Now()}
-	g.nodes[from].takeOwn(r)
+	g.nodes[from].takeOwn(r, len(g.nodes))
 	for id, e := range g.nodes {
 		if id != from {
 			g.nodes[from].tell(id, r, nil)
-			e.takeOwn(report{at: r.at})
+			e.takeOwn(report{at: r.at}, len(g.nodes))
 		}
 	}
 }
@@ -82,8 +82,11 @@ func TestFullMemberHoldsUpOnlyItsKeys(t *testing.T) {
 	if !e.IsActive() {
 		t.Error("a member without a limit ignores those of the others")
 	}
-	if e.takeOwn(report{at: time.Now().Add(2 * reportLasts)}); e.IsActive() || e.Admit(0, []byte("0")) != Free {
-		t.Error("the reports of silent members still count")
+	if e.takeOwn(report{at: time.Now().Add(2 * reportLasts)}, len(g.nodes)); e.Admit(0, []byte("0")) != Free {
+		t.Error("a silent member still counts as full")
+	}
+	if e.takeOwn(report{at: time.Now().Add(time.Minute)}, len(g.nodes)); e.IsActive() {
+		t.Error("the limits of silent members still count")
 	}
 }
 
