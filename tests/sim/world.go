@@ -448,18 +448,6 @@ func (w *World) collectDisks() (disks []map[string][]byte) {
 	return w.inspected.encoded
 }
 
-// addMetrics adds the request counters of a machine to the metrics of the run.
-func (w *World) addMetrics(m *machine) {
-	c := m.up().Requests()
-	for name, v := range map[string]uint64{
-		"timeouts": c.Timeouts.Load(), "noquorum": c.NoQuorum.Load(), "failed": c.Failed.Load(), "stale": c.StaleWrites.Load(),
-		"quorumfirst": c.QuorumFirst.Load(), "repairs": c.Repairs.Load(), "hedges": c.Hedges.Load(), "ahead": c.ClocksAhead.Load(),
-		"synced": c.ReadsSynced.Load(), "fellback": c.ReadsFellBack.Load(), "gathered": c.Gathered.Load(), "rerun": c.RetriesRun.Load(),
-	} {
-		w.metrics[name] += v
-	}
-}
-
 // close ends every goroutine of the bubble.
 func (w *World) close() {
 	w.ended = true
