@@ -21,7 +21,7 @@ server/lua/vm
 
 cluster
 cluster/node
-cluster/node/backup cluster/node/load cluster/node/prefix cluster/node/release
+cluster/node/backup cluster/node/doubling cluster/node/load cluster/node/prefix cluster/node/release
 cluster/node/registry
 cluster/member cluster/member/removal
 cluster/keyspace cluster/keyspace/evict

@@ -72,6 +72,7 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 	c.node.NoteHandover()
 	c.txns.DrainBranches(r)
 	c.node.AdoptRing(r, settled)
+	c.txns.Adopted(r)
 }
 
 // Busy reports whether so many requests wait, for other nodes or for their keys, that further concurrent

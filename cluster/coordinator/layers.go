@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
@@ -74,6 +75,15 @@ type Lulls interface {
 	CheckLull(id uint64) error
 	EndLull(id uint64)
 }
+
+// Journals are the journals of strict transactions, as package doubling needs them.
+type Journals interface {
+	Journaled() []ring.Partition
+	EmptyJournal(prepared *ring.Ring, p ring.Partition, deadline time.Time) error
+}
+
+// Journals returns this node's part in them.
+func (c *Coordinator) Journals() Journals { return c.txns }
 
 // Lulls returns this node's part in them.
 func (c *Coordinator) Lulls() Lulls { return c.txns }

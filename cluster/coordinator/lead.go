@@ -26,9 +26,11 @@ func (c *Coordinator) travel() time.Duration {
 func (c *Coordinator) GiveLead(to ring.NodeID, r *owner.Request) (answers []owner.Answer, unfinished []replicate.UnfinishedWrite, err error) {
 	c.node.Expect(c.node.PeerOf(to))
 	answers = c.node.Step(owner.Event{Kind: owner.Asked, Node: to, Request: r, Travel: c.travel()}).Answers
-	given := make(map[ring.Partition]bool)
+	given, v := make(map[ring.Partition]bool), c.node.View()
 	for i, p := range r.Partitions {
-		given[p] = answers[i] != owner.Later
+		if v != nil && answers[i] != owner.Later {
+			given[v.Ring.Enclosing(p)] = true
+		}
 	}
 	if unfinished, err = c.replicas.HandOver(given, r.Stamp); err != nil {
 		return nil, nil, err

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 	"kvstore/cluster/vclock/hlc"
@@ -91,11 +92,12 @@ func (c *Coordinator) turnedAwayBy(from ring.NodeID, m *wire.Message) {
 // its partition has changed since. A request made by a newer ring is served if this node stores the
 // partition by its own ring; see cluster/DESIGN.md.
 func (c *Coordinator) wrongEpoch(v *quorum.View, from ring.NodeID, m *wire.Message) bool {
+	p := v.Ring.PartitionOf(m.Token)
 	if m.Epoch > v.Epoch {
 		c.node.Options.NewerRing(from, m.Epoch)
-		return false
+		// After a restart this node would not find the journal of a half, and the effects that its records lack.
+		return m.Kind.Replicates() && m.DB == replica.Journals && m.Token != c.node.JournalKey(v, p).Token
 	}
-	p := v.Ring.PartitionOf(m.Token)
 	isOutdated := c.node.KeepsRule(term.List) && m.Kind.HasKey() && v.Since[p] > m.Epoch
 	return isOutdated && (!m.Kind.Replicates() || !v.TakesAnyEpoch(p, m.Flags))
 }

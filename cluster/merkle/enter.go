@@ -24,6 +24,7 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 	if r == nil || int(n) >= r.Q {
 		return errNoRing
 	}
+	ctx = byRing(ctx, r)
 	if enough == 0 {
 		enough = min(k.sources(len(r.Replicas(n))), len(from))
 	}
@@ -272,6 +273,7 @@ func (k *Keeper) Give(ctx context.Context, n ring.Partition, to ring.NodeID, mov
 
 // give is Give for a copy whose sums are exact.
 func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ring.NodeID, moved func(keys int, bytes int64)) error {
+	ctx = byRing(ctx, r)
 	s, err := k.stateAt(ctx, to, n)
 	switch {
 	case err != nil:
@@ -291,6 +293,7 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 // call. Both must be whole.
 func (k *Keeper) Compare(ctx context.Context, n ring.Partition, with ring.NodeID) error {
 	r := k.o.Ring()
+	ctx = byRing(ctx, r)
 	l := leavesOf(r, n)
 	if err := k.makeExact(ctx, l); err != nil {
 		return err

@@ -77,8 +77,8 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	}
 	defer end()
 	r := k.o.Ring()
-	switch {
-	case r == nil || !concerns(r, n, k.o.Self):
+	switch ctx = byRing(ctx, r); {
+	case r == nil || int(n) >= r.Q || !concerns(r, n, k.o.Self):
 		return errNotReplica
 	case !k.partitionState(n).filling:
 		return nil // another call has filled it

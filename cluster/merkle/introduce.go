@@ -70,7 +70,7 @@ func (in *Introduction) Run(ctx context.Context) error {
 			return failure
 		}
 	}
-	return nil
+	return in.k.checkSize(r)
 }
 
 // contactsBy returns the nodes to ask. The first is the new node, with all partitions that it or

@@ -115,6 +115,8 @@ type Options struct {
 	// Holders returns the members that may keep hints or foreign records of a partition, and its
 	// replicas; see package clearance.
 	Holders func(r *ring.Ring, p ring.Partition) []ring.NodeID
+	// NewerRing says that a node goes by a doubled ring that this one lacks; see quorum.EpochOf.
+	NewerRing func(id ring.NodeID, epoch ring.Epoch)
 	// Period is the time within which every partition is compared; 0 selects one hour.
 	Period time.Duration
 	// Delay is the shortest time for which tombstones are kept; 0 selects one hour.

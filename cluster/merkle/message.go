@@ -77,6 +77,9 @@ const (
 	opWithout byte = 20
 	// opAgreeWithout is opAgree after such a round. It settles nothing.
 	opAgreeWithout byte = 21
+	// opDoubled precedes every request of a cluster whose partitions were doubled. It has how often that was (1),
+	// and the epoch of the ring (8).
+	opDoubled byte = 30
 )
 
 // Flags of a state.

@@ -94,7 +94,7 @@ func (k *Keeper) askAt(ctx context.Context, pace *pacer, to ring.NodeID, body []
 func (k *Keeper) askNow(ctx context.Context, pace *pacer, to ring.NodeID, body []byte, t *Tally) ([]byte, error) {
 	asking, cancel := context.WithTimeout(ctx, askWithin+time.Duration(len(body)>>20)*time.Second)
 	defer cancel()
-	answer, err := k.o.Peers.Ask(asking, to, body)
+	answer, err := k.send(asking, to, body)
 	moved := len(body) + len(answer)
 	k.Metrics.Moved.Add(uint64(moved))
 	t.Moved += int64(moved)

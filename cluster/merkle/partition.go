@@ -91,18 +91,26 @@ func (k *Keeper) Load(emptied bool) error {
 	if known {
 		return nil
 	}
-	parts := make([]partition, r.Q)
+	parts, stored := make([]partition, r.Q), make([][]byte, r.Q)
 	changed := make(map[ring.Partition][]byte)
 	now := time.Now()
 	for i := range parts {
 		p := &parts[i]
 		p.renew() // the disk may be an old copy, or have lost the end of its log
 		b, err := k.o.Store.Marks(ring.Partition(i))
-		if err == nil && b != nil {
+		origin, isHalf := r.Origin(ring.Partition(i))
+		inherits := isHalf && b == nil // the node is new, or has stopped before Double
+		if inherits {
+			b = stored[origin]
+		}
+		if stored[i] = b; err == nil && b != nil {
 			err = p.setMarks(b)
 		}
 		if err != nil {
 			return fmt.Errorf("marks of partition %d: %w", i, err)
+		}
+		if inherits { // now, because the origin goes its own way
+			changed[ring.Partition(i)] = p.marks()
 		}
 		// Without a known round, the first one starts at a random time within the period.
 		if p.ended == 0 {

@@ -80,7 +80,7 @@ func (k *Keeper) repair(r *ring.Ring, first, last ring.Partition, forget bool) {
 }
 
 func (k *Keeper) repairOne(r *ring.Ring, p ring.Partition, forget bool) Tally {
-	ctx, cancel := context.WithTimeout(k.ctx, repairWithin)
+	ctx, cancel := context.WithTimeout(byRing(k.ctx, r), repairWithin)
 	defer cancel()
 	if forget {
 		if err := k.forget(ctx, r, p); err != nil {
@@ -94,7 +94,7 @@ func (k *Keeper) repairOne(r *ring.Ring, p ring.Partition, forget bool) Tally {
 		return k.Round(ctx, []ring.Partition{p})[0]
 	default:
 		defer k.whileConnected(who, cancel)()
-		answer, err := k.o.Peers.Ask(ctx, who, binary.BigEndian.AppendUint16([]byte{opRepair}, uint16(p)))
+		answer, err := k.send(ctx, who, binary.BigEndian.AppendUint16([]byte{opRepair}, uint16(p)))
 		m := &reader{codec.NewReader(answer)}
 		t := Tally{Keys: int64(m.Uint64()), Differing: int64(m.Uint64()), Moved: int64(m.Uint64()), Complete: m.Byte() == 1, Reason: string(m.Rest())}
 		if err == nil {

@@ -123,7 +123,8 @@ func (k *Keeper) Round(ctx context.Context, ps []ring.Partition) []Tally {
 }
 
 func (k *Keeper) round(ctx context.Context, ps []ring.Partition) []Tally {
-	r := k.o.Ring()
+	r := k.ringFor(ctx)
+	ctx = byRing(ctx, r)
 	tries := make([]*attempt, len(ps))
 	for i, p := range ps {
 		tries[i] = &attempt{p: p, most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}

@@ -80,7 +80,7 @@ func (k *Keeper) tellAll(ctx context.Context, r *ring.Ring, tries []*attempt, co
 // askAny is ask for a member that may be this node.
 func (k *Keeper) askAny(ctx context.Context, id ring.NodeID, body []byte, t *Tally) ([]byte, error) {
 	if id == k.o.Self {
-		return k.Serve(ctx, id, body)
+		return k.send(ctx, id, body)
 	}
 	return k.ask(ctx, id, body, t)
 }

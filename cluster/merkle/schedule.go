@@ -165,7 +165,7 @@ func (k *Keeper) due() (own []ring.Partition, pass map[ring.Partition]ring.NodeI
 	pass = make(map[ring.Partition]ring.NodeID)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for i := range k.parts {
+	for i := range min(len(k.parts), r.Q) {
 		p, n := &k.parts[i], ring.Partition(i)
 		urgent := !p.requested.IsZero() && !now.Before(p.requested)
 		late := now.UnixMilli()-p.ended >= period.Milliseconds() && now.Sub(p.lastTry) >= retry

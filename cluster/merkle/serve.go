@@ -18,10 +18,9 @@ const (
 	maxAsked = 16384
 )
 
-// Serve answers another node's request.
-func (k *Keeper) Serve(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+// serve answers a request by a ring, which may be nil.
+func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body []byte) ([]byte, error) {
 	m := &reader{codec.NewReader(body)}
-	r := k.o.Ring()
 	op := m.Byte()
 	if m.Failed() {
 		return nil, errMalformed

@@ -63,8 +63,8 @@ func (s *settler) settle(now time.Time, known map[ring.Partition]unsettled) map[
 		return left
 	}
 	for _, p := range s.requests.Settleable() {
-		if isMoving(r, p) {
-			continue // it becomes unsettled again when the transfer ends
+		if int(p) >= r.Q || isMoving(r, p) {
+			continue // it becomes unsettled again when the transfer ends; a half is due with the next look
 		}
 		u, found := known[p]
 		switch {

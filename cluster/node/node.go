@@ -22,6 +22,7 @@ import (
 	"kvstore/cluster/member/removal"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/merkle/clearance"
+	"kvstore/cluster/node/doubling"
 	"kvstore/cluster/node/load"
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
@@ -52,6 +53,7 @@ type Node struct {
 	coord   *coordinator.Coordinator
 	state   *nodestate.Node // that of coord
 	leads   *lead.Keeper
+	doubler *doubling.Doubler
 	strict  strictKeys
 	notices *notices
 

@@ -103,7 +103,9 @@ func (n *Node) open() error {
 	}
 	n.openData(store, lost)
 	n.openEvictor()
-	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff, keeper: n.keeper, cleared: n.cleared, driver: n.driver}
+	n.openDoubler()
+	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff,
+		keeper: n.keeper, cleared: n.cleared, driver: n.driver, doubler: n.doubler}
 	if err := data.resume(found.Ring); err != nil {
 		return err
 	}
@@ -245,7 +247,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	})
 	n.openClearances(store)
 	n.keeper = merkle.New(merkle.Options{
-		Self: self, Ring: n.ring.Load, Now: n.clock.Now,
+		Self: self, Ring: n.ring.Load, Now: n.clock.Now, NewerRing: n.member.NewerRing,
 		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n}, Holders: n.cleared.Holders,
 		Requests: comparedRequests{Node: n.state, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
 		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,

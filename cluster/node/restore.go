@@ -201,6 +201,8 @@ func rebirth(o *RestoreOptions, r *ring.Ring, id ring.NodeID, name string) (*rin
 			return nil, fmt.Errorf("the ring of %s, of epoch %d, is older than that of this backup, of epoch %d: take the newest of all backups", o.Ring, newest.Epoch, r.Epoch)
 		case m == nil || m.State == ring.Removed:
 			return nil, fmt.Errorf("node %s is no member any more by the ring of %s: leave it out", name, o.Ring)
+		case newest.Q != r.Q:
+			return nil, fmt.Errorf("the ring of %s has %d partitions, and this backup %d: take backups from the same side of kvstore cluster double", o.Ring, newest.Q, r.Q)
 		case len(missing) > 0:
 			return nil, fmt.Errorf("by the ring of %s, node %s holds %d partitions that it did not have when it was backed up: take backups that were made while nothing moved", o.Ring, name, len(missing))
 		}

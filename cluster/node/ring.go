@@ -1,12 +1,15 @@
 package node
 
 import (
+	"fmt"
+
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints/handoff"
 	"kvstore/cluster/member"
 	"kvstore/cluster/merkle"
 	"kvstore/cluster/merkle/clearance"
+	"kvstore/cluster/node/doubling"
 	"kvstore/cluster/pubsub"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/engine"
@@ -41,12 +44,16 @@ type ringData struct {
 	keeper   *merkle.Keeper
 	cleared  *clearance.Book
 	driver   *transfer.Driver
+	doubler  *doubling.Doubler
 }
 
 // Appoint implements member.Data.
 func (d *ringData) Appoint(before, r *ring.Ring) error {
 	if before == nil {
 		return nil
+	}
+	if r.Q < before.Q {
+		return fmt.Errorf("the cluster was recovered with %d partitions, and this node has %d: start it with an empty data directory", r.Q, before.Q)
 	}
 	return d.keeper.Appoint(appointed(before, r, d.self, d.requests.State().IsCatchingUp))
 }
@@ -64,6 +71,9 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 	// have, although it holds nothing.
 	d.requests.SetRing(r, before == nil && len(r.Members) == 1 && !d.replica.HoldsData())
 	d.cleared.Follow(r)
+	if err := d.keeper.Double(r); err != nil {
+		return err
+	}
 	d.ring.Store(r)
 	if err := d.keeper.Load(lost); err != nil {
 		return err
@@ -92,6 +102,7 @@ func (d *ringData) resume(known *ring.Ring) error {
 func (d *ringData) Move() {
 	d.driver.Wake()
 	d.keeper.Appointed()
+	d.doubler.Adopted()
 }
 
 // Abandon implements member.Data. The engine then counts as emptied.
@@ -113,13 +124,14 @@ func (d *ringData) Proven() { d.handoff.Wake() }
 //     have told a reader of writes that only other replicas have now: writes that were not
 //     acknowledged, or that a repair brought there.
 //
-// lags reports whether this node's copy still lacks writes of the replica whose place it takes.
+// lags reports whether this node's copy still lacks writes of the replica whose place it takes. The
+// partitions are those of before, which may have missed a doubling.
 func appointed(before, r *ring.Ring, self ring.NodeID, lags func(ring.Partition) bool) (ps []ring.Partition) {
 	for _, t := range r.Transfers {
 		place, unfilled := r.Unfilled(t.Partition)
 		takesPlace := t.To == self && unfilled && r.Replicas(t.Partition)[place] == t.To
-		if takesPlace && !before.Holds(t.Partition, t.To) {
-			ps = append(ps, t.Partition)
+		if p := before.Enclosing(t.Partition); takesPlace && !before.Holds(p, t.To) {
+			ps = append(ps, p)
 		}
 	}
 	isDead := func(id ring.NodeID) bool {

@@ -129,7 +129,7 @@ func (c copies) Drop(ctx context.Context, r *ring.Ring, p ring.Partition, mark u
 	}
 	return c.ring.Hold(func() error {
 		now := c.ring.Load()
-		if transfer.Concerns(now, p, c.self) || !slices.Equal(now.Replicas(p), r.Replicas(p)) {
+		if now.Q != r.Q || transfer.Concerns(now, p, c.self) || !slices.Equal(now.Replicas(p), r.Replicas(p)) {
 			return errRingMoved
 		}
 		lo, hi := leavesOf(r, p)

@@ -44,8 +44,9 @@ type Grant struct {
 	Lead   uint32       // how often the lead had come or gone
 	era    uint32
 	part   ring.Partition
-	led    bool // the operation relies on the lead
-	held   bool // the next holder of the lead waits for Release
+	size   uint16 // see partition.size
+	led    bool   // the operation relies on the lead
+	held   bool   // the next holder of the lead waits for Release
 }
 
 // Standing says what has become of the lead on which a grant relies.
@@ -62,13 +63,16 @@ const (
 // needs the lead is held from then on, until Release. It stays good meanwhile, unless it is Lost.
 func (t *Table) Admit(g *Grant, p ring.Partition, i Intent) Need {
 	s := t.at(p)
+	if g.size != s.size {
+		t.Release(g) // it is from before a doubling
+	}
 	for {
 		era, word := uint32(s.holds.Load()>>32), s.word.Load() // in this order: a lead ends before its era does
 		if g.held && g.era != era {
 			g.held = false
 		}
 		if !g.held {
-			g.renew(p, word/leadUnit, era, i.needsLead(word))
+			g.renew(p, s.size, word/leadUnit, era, i.needsLead(word))
 			if g.led && word&leads == 0 {
 				return GetLead
 			}
@@ -92,11 +96,11 @@ func (t *Table) Admit(g *Grant, p ring.Partition, i Intent) Need {
 	}
 }
 
-func (g *Grant) renew(p ring.Partition, lead, era uint32, led bool) {
+func (g *Grant) renew(p ring.Partition, size uint16, lead, era uint32, led bool) {
 	if lead != g.Lead {
 		g.Tenure = nil
 	}
-	g.part, g.Lead, g.era, g.led = p, lead, era, led
+	g.part, g.size, g.Lead, g.era, g.led = p, size, lead, era, led
 }
 
 func (i Intent) needsLead(word uint32) bool {
@@ -145,7 +149,7 @@ func (t *Table) Check(g *Grant) Standing {
 	if !g.led {
 		return Held
 	}
-	switch s := t.at(g.part); {
+	switch s := t.of(g); {
 	case uint32(s.holds.Load()>>32) != g.era:
 		return Lost
 	case s.word.Load()/leadUnit != g.Lead:
@@ -157,7 +161,7 @@ func (t *Table) Check(g *Grant) Standing {
 // Hold makes the next holder of the lead wait for a grant again. It returns false if the grant is Lost.
 func (t *Table) Hold(g *Grant) bool {
 	if g.led && !g.held {
-		g.held = t.at(g.part).addHolds(g.era, 1)
+		g.held = t.of(g).addHolds(g.era, 1)
 	}
 	return g.held || !g.led
 }
@@ -166,7 +170,7 @@ func (t *Table) Hold(g *Grant) bool {
 func (t *Table) Release(g *Grant) {
 	if g.held {
 		g.held = false
-		t.at(g.part).addHolds(g.era, -1)
+		t.of(g).addHolds(g.era, -1)
 	}
 }
 
@@ -217,8 +221,10 @@ func (s *partition) endEra(force bool) bool {
 // HasHolds reports whether any grant is held.
 func (t *Table) HasHolds() bool {
 	for _, s := range t.all {
-		if uint32(s.holds.Load()) != 0 {
-			return true
+		for ; s != nil; s = s.whole {
+			if uint32(s.holds.Load()) != 0 {
+				return true
+			}
 		}
 	}
 	return false

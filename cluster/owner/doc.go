@@ -34,6 +34,7 @@
 //	Ring      the partition has other replicas              stays  unsettled
 //	Ring      this node is no replica any more              ends   unsettled
 //	Ring      this node takes the place of a replica        stays  lacking
+//	Ring      the partitions are doubled                    ends   unsettled
 //	PeerLost  a replica cannot be reached                   ends   unsettled
 //	PeerBack  it can be reached again                       ends   unsettled
 //	Avoided   other nodes write in place of a replica       stays  unsettled

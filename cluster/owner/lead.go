@@ -250,11 +250,18 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 	a.Answers = make([]Answer, len(r.Partitions))
 	for i, p := range r.Partitions {
 		s := t.at(p)
+		size := len(*t.parts.Load())
+		isHalf := s == &t.none && r.Epoch > t.epoch && size > 0 // of a doubling that this node has missed
+		if isHalf {
+			s = t.at(p % ring.Partition(size))
+		}
 		isFresh := s.state == holding && now.Sub(s.changed) < minHold
 		switch {
 		case s == &t.none:
 		case s.place.Since > r.Epoch, isFresh, contests(p):
 			a.Answers[i] = Later
+		case isHalf: // the other node has to hear of the operations again when it asks for the other half
+			a.Answers[i], s.informed = max(s.giveUp(now, from, r.Epoch, Patience+e.Travel, a), Used), nil
 		default:
 			a.Answers[i] = s.giveUp(now, from, r.Epoch, Patience+e.Travel, a)
 		}
@@ -284,7 +291,7 @@ func (s *partition) giveUp(now time.Time, to ring.NodeID, epoch ring.Epoch, pati
 	}
 	s.abandon(now, a)
 	s.holder, s.holderEpoch, s.notBefore = to, epoch, notBefore
-	if !s.endEra(now.Sub(s.changed) >= patience) {
+	if !s.endEras(now, patience) {
 		return Later
 	}
 	if soon := now.Add(minHold); soon.Before(notBefore) {

@@ -132,7 +132,7 @@ func (t *Table) stepOne(now time.Time, s *partition, e Event, a *Actions) {
 func (t *Table) follow(now time.Time, l *Layout, a *Actions) {
 	parts, members := *t.parts.Load(), t.members
 	if len(parts) != len(l.Partitions) {
-		parts = make([]partition, len(l.Partitions))
+		parts = halve(now, parts, len(l.Partitions), a)
 		defer t.parts.Store(&parts)
 	}
 	t.epoch, t.members = l.Epoch, l.Members
@@ -182,7 +182,9 @@ func (t *Table) beat(now time.Time, a *Actions) {
 		t.unsettleShared(t.o.Self)
 		for _, s := range t.all {
 			s.end(now)
-			s.endEra(true)
+			for w := s; w != nil; w = w.whole {
+				w.endEra(true)
+			}
 			t.askAgain(now, s, a)
 		}
 	}

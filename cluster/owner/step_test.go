@@ -73,6 +73,7 @@ var rows = map[string]func(s *scene){
 	"Ring: the partition has other replicas":             placed(Placement{Replicas: []ring.NodeID{1, 2, 4}, Since: 2}),
 	"Ring: this node is no replica any more":             placed(Placement{Replicas: []ring.NodeID{4, 2, 3}, Since: 2}),
 	"Ring: this node takes the place of a replica":       placed(Placement{Replicas: []ring.NodeID{1, 2, 3}, Partner: 4, Since: 2, Replacing: true}),
+	"Ring: the partitions are doubled":                   only(ringOfSize(2)),
 	"PeerLost: a replica cannot be reached":              only(Event{Kind: PeerLost, Node: 2}),
 	"PeerBack: it can be reached again":                  only(Event{Kind: PeerBack, Node: 2}),
 	"Avoided: other nodes write in place of a replica":   only(Event{Kind: Avoided, Node: 2}),

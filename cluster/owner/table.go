@@ -40,7 +40,7 @@ type Table struct {
 // partition is the state of one partition.
 type partition struct {
 	word atomic.Uint32 // flags and the lead count; changes under Table.mu
-	// arriving counts the objects of other nodes that wait, and the bypasses that are being stored.
+	// arriving counts the objects of other nodes that wait, and the bypasses that are being stored; see oldest.
 	arriving atomic.Int32
 	// holds has the era in its upper half, and the grants of that era that are held in its lower half. A
 	// new era makes all earlier grants Lost.
@@ -48,6 +48,9 @@ type partition struct {
 	// disturbances counts how often the partition became unsettled or had a bypass. syncedAt is the count
 	// before the last comparison. They change under Table.mu.
 	disturbances, syncedAt atomic.Uint64
+
+	size  uint16     // the number of partitions of its ring
+	whole *partition // the state before the last doubling, or nil
 
 	// Table.mu guards the rest.
 	unsettledAt uint64 // the count of disturbances after the partition last became unsettled

@@ -53,12 +53,12 @@ func (t *Table) Lacks(p ring.Partition) Lack {
 func (t *Table) Disturbances(p ring.Partition) uint64 { return t.at(p).disturbances.Load() }
 
 // AddArriving changes the number of objects that have reached the node, and that its copy has not stored.
-func (t *Table) AddArriving(p ring.Partition, n int32) { t.at(p).arriving.Add(n) }
+func (t *Table) AddArriving(p ring.Partition, n int32) { t.at(p).oldest().arriving.Add(n) }
 
 // IsWhole reports whether the copy lacks nothing, and has stored every object that has reached it.
 func (t *Table) IsWhole(p ring.Partition) bool {
 	s := t.at(p)
-	return s.arriving.Load() == 0 && !s.has(lacksPast|lacksLatest)
+	return s.oldest().arriving.Load() == 0 && !s.has(lacksPast|lacksLatest)
 }
 
 // IsUndisturbed reports whether the copy is whole, and Disturbances is still count. The order matters: a

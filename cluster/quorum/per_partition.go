@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"iter"
 	"sync/atomic"
 
 	"kvstore/cluster/ring"
@@ -27,6 +28,17 @@ func (s *PerPartition[T]) At(v *View, p ring.Partition) *T {
 			}
 		}
 		s.latest.CompareAndSwap(latest, &partitionValues[T]{make([]T, len(v.Local)), latest})
+	}
+}
+
+// Lineage iterates over the values for a partition, and for those that it was a part of before doublings.
+func (s *PerPartition[T]) Lineage(v *View, p ring.Partition) iter.Seq[*T] {
+	return func(yield func(*T) bool) {
+		for l := s.latest.Load(); l != nil; l = l.earlier {
+			if len(l.values) <= len(v.Local) && !yield(&l.values[int(p)%len(l.values)]) {
+				return
+			}
+		}
 	}
 }
 

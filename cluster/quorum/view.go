@@ -103,7 +103,7 @@ func (v *View) AsLeaving() *View {
 
 // compareWith finds out which partitions have changed since the view before, which may be nil.
 func (v *View) compareWith(before *View) {
-	if before == nil || before.Ring.Q != v.Ring.Q {
+	if before == nil || before.Ring.Q != v.Ring.Q || v.Ring.Preparing { // both steps of a doubling fence older rings
 		before = nil
 	}
 	for i := range v.Since {
@@ -139,6 +139,16 @@ func (v *View) Changed(p ring.Partition, older *View) bool {
 
 // isNeighbour reports whether this node may store writes of a partition.
 func (v *View) isNeighbour(p ring.Partition) bool { return v.Stores(p) || v.FallbackAt(p, v.Self) >= 0 }
+
+// Together reports whether one write may have keys of two partitions: they are the same, or halves that have had
+// the same nodes since their doubling. A write that has begun before it can have keys of both.
+func (v *View) Together(p, q ring.Partition) bool {
+	if p == q {
+		return true
+	}
+	areHalves, rests := int(p^q)%v.Ring.FirstQ() == 0, v.MoveOf(p) == Move{} && v.MoveOf(q) == Move{}
+	return areHalves && rests && v.Since[p] == v.Since[q] && sameSet(v.Ring.Replicas(p), v.Ring.Replicas(q))
+}
 
 // placementOf derives the placement of a preference list.
 func (v *View) placementOf(members []uint16, home string) (p Placement) {

@@ -88,6 +88,9 @@
 // In a quarter of the seeds, some machines speak the earlier protocol until they have restarted once or
 // twice (Config.Earlier). The last of them finalizes the upgrade.
 //
+// In a quarter of the seeds, an operator doubles the partitions once or twice (members_double.go). The flag
+// -double does that in all.
+//
 // A request to run an operation is never duplicated. Connections guarantee that it runs at most
 // once.
 //

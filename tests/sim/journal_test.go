@@ -22,6 +22,7 @@ func TestBank(t *testing.T) {
 	var outcomes [3]int
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		c := bankConfig(seed)
+		c.mayDouble(*doubles)
 		c.Without = term.Rule(*bankWithout)
 		ok := t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-bank=1 -seed=", seed))

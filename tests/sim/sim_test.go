@@ -23,6 +23,7 @@ var (
 	stride   = flag.Uint64("stride", 1, "distance between seeds; lets several processes share them")
 	only     = flag.String("profile", "", "run only seeds of this profile")
 	logFile  = flag.String("log", "", "a file for the logs of the nodes")
+	doubles  = flag.Bool("double", false, "double the partitions in every run, instead of a quarter")
 	shrinks  = flag.Int("shrink", 40, "how many runs may be used to shrink a failure")
 
 	// These flags select what a shrunk run keeps of its seed's run.
@@ -36,6 +37,7 @@ var (
 // configured returns the configuration of a seed, as shortened by the flags.
 func configured(t *testing.T, seed uint64) Config {
 	c := FromSeed(seed)
+	c.mayDouble(*doubles)
 	c.GatherFor = [...]time.Duration{0, 2, 6, 10, 20}[seed%5] * time.Millisecond
 	if *strikes != "" {
 		var numbers []int

@@ -70,6 +70,10 @@ func (s *strictRun) runPlan() bool {
 			s.allow(f.At+f.Length*(i+1)/6-time.Millisecond, 1+s.c.Longest)
 		}
 	}
+	s.planDoublings()
+	for _, at := range s.c.Doublings {
+		s.allow(at-time.Millisecond, 12)
+	}
 	s.runFor(s.c.Plan.Length)
 	s.inspect()
 	for _, m := range s.machines {

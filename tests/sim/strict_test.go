@@ -51,6 +51,7 @@ func TestStrict(t *testing.T) {
 	var outcomes [3]int
 	for seed := *fromSeed; p.done < p.seeds; seed += *stride {
 		c := strictConfig(seed)
+		c.mayDouble(*doubles)
 		ok := t.Run(fmt.Sprint(seed, " ", c.Profile), func(t *testing.T) {
 			repeatWith(t, fmt.Sprint("-strict=1 -seed=", seed))
 			s := simulateStrict(t, c, (*strictRun).run)

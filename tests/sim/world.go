@@ -59,6 +59,7 @@ type Config struct {
 	Timeout       time.Duration    // of reads and writes; 0: the server's defaults
 	Without       term.Rule        // a rule of strict keys that the nodes leave out
 	Earlier       []int            // by machine, how many of its first processes speak only the earlier protocol
+	Doublings     []time.Duration  // when an operator begins to double the partitions
 	Preferred     []int            // machines that are preferred as primaries, in order
 	Cache         evict.Limit      // of each machine
 	Plan          Plan
@@ -314,6 +315,7 @@ func (w *World) runPlan() bool {
 	for _, s := range p.Strikes {
 		w.loop.after(s.At, func() { w.strike(s) })
 	}
+	w.planDoublings()
 	w.inspectPeriodically()
 	w.runFor(p.Length)
 	return !w.failed()

@@ -17,13 +17,13 @@ import (
 //
 //	epoch of the present ring, see quorum.EpochOf (8) ‖ a partition (2), ...
 
-// Prepare has the replicas that the next ring takes partitions from finish their transactions in them. A
-// node that does not answer finishes them when it adopts the ring, if it still can.
+// Prepare has the replicas that the next ring takes partitions from, or doubles, finish their transactions
+// in them. A node that does not answer finishes them when it adopts the ring, if it still can.
 func (k *Keeper) Prepare(ctx context.Context, r, next *ring.Ring) {
 	bodies := make(map[ring.NodeID][]byte)
 	for p := range ring.Partition(r.Q) {
 		for _, id := range r.Replicas(p) {
-			if next.Holds(p, id) {
+			if next.Holds(p, id) && next.Q == r.Q {
 				continue
 			}
 			if bodies[id] == nil {

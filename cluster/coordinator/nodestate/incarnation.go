@@ -53,9 +53,8 @@ func (n *Node) Incarnation(v *quorum.View, p ring.Partition) vclock.Incarnation 
 	return in
 }
 
-// lostRecord is called before a damaged record is replaced by what other replicas hold. The caller
-// holds the key's lock.
-func (n *Node) lostRecord(t ring.Token) {
+// NoteLostRecord is NoteLostRecords for the partition of a key, whose lock the caller holds.
+func (n *Node) NoteLostRecord(t ring.Token) {
 	if v := n.View(); v != nil {
 		n.NoteLostRecords(v.Ring.PartitionOf(t))
 	}

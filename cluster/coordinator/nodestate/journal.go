@@ -32,9 +32,9 @@ func (n *Node) storedStrict(k replica.Key, record []byte) {
 		return
 	}
 	var o vclock.Object
-	if v := n.View(); v != nil && o.Decode(record) == nil {
+	if n.View() != nil && o.Decode(record) == nil {
 		entries, _ := entriesOf(&o) // no leader can take a malformed journal over, so it commits nothing
-		pending.NoteJournal(v.Ring.PartitionOf(k.Token), entries, eachEffect)
+		pending.NoteJournal(k.Token, entries, eachEffect)
 		if slices.ContainsFunc(entries, journal.HasEffects) {
 			n.withEffects.Add(1)
 		}
@@ -48,7 +48,7 @@ func (n *Node) JournalsWithEffects() uint64 { return n.withEffects.Load() }
 func (n *Node) loadPending(v *quorum.View) {
 	for p := range ring.Partition(v.Ring.Q) {
 		if entries, _ := n.StoredEntries(v, p); len(entries) > 0 { // a damaged copy loses its vote
-			n.pendingEffects.NoteJournal(p, entries, eachEffect)
+			n.pendingEffects.NoteJournal(n.JournalKey(v, p).Token, entries, eachEffect)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func stampOf(record []byte) (s journal.Stamp) {
 
 // ExpirePending forgets the pending effects that no read can meet any more.
 func (n *Node) ExpirePending(v *quorum.View, now time.Time) {
-	n.pendingEffects.Expire(now, 2*time.Duration(n.readTimeout.Load()), v.Stores)
+	n.pendingEffects.Expire(now, 2*time.Duration(n.readTimeout.Load()), func(t ring.Token) bool { return v.Stores(v.Ring.PartitionOf(t)) })
 }
 
 // JournalKey returns the key of the record that has a partition's journal.

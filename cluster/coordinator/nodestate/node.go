@@ -86,7 +86,7 @@ func New(o Options) *Node {
 	if o.Replica != nil {
 		o.Replica.OnBypass(n.storeBypass)
 		o.Replica.OnStrict(n.storedStrict)
-		o.Replica.OnLost(n.lostRecord)
+		o.Replica.OnLost(n.NoteLostRecord)
 	}
 	return n
 }

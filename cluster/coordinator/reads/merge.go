@@ -125,7 +125,7 @@ func (t *mergeTask) Apply(s *replica.Scratch) ([]byte, error) {
 	}
 	s.InOrder = t.inOrder(v, v.Ring.PartitionOf(t.key.Token))
 	if p := t.v.Ring.PartitionOf(t.key.Token); t.target != 0 && t.c.node.IgnoreForeign(t.v, p, s) {
-		t.c.node.NoteLostRecords(p)
+		t.c.node.NoteLostRecord(t.key.Token)
 	}
 	s.Reported = t.reported()
 	write, err := t.merge(s)

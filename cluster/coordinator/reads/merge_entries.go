@@ -127,7 +127,7 @@ func (g *groupMerge) decode() error {
 		e.c, e.v, e.from, e.target, e.stale = g.c, t.v, t.from, t.target, false
 		e.holder, e.epoch, e.uncounted = t.holder, t.epoch, false
 		e.flags |= t.flags &^ wire.Covering
-		if r.Failed() || t.v.Ring.PartitionOf(e.key.Token) != partition {
+		if r.Failed() || !t.v.Together(partition, t.v.Ring.PartitionOf(e.key.Token)) {
 			return wire.ErrMalformed
 		}
 		first := g.entries[0]
@@ -155,7 +155,9 @@ func (g *groupMerge) apply(e *entryMerge) error {
 		digest := codec.NewReader(e.object)
 		t.differs = digest.LittleUint64() != message.RecordDigest(&e.s) || t.differs
 		if digest.More() {
-			return t.obey(vclock.Term(digest.Uvarint()))
+			err := e.obey(vclock.Term(digest.Uvarint()))
+			t.uncounted = t.uncounted || e.uncounted
+			return err
 		}
 		return nil
 	}

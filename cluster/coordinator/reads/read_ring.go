@@ -53,6 +53,7 @@ func (o *readOp) restart() readState {
 	}
 	o.release()
 	v := o.c.node.View()
+	o.partition = v.Ring.PartitionOf(o.key.Token)
 	t, possible := quorum.Tally{}, true
 	if o.next != nil {
 		o.levels.R, t = o.next.Need(v)

@@ -48,7 +48,11 @@ func (c *Coordinator) HandOver(given map[ring.Partition]bool, asked hlc.Timestam
 func (r *Replication) handOver(given map[ring.Partition]bool, asked hlc.Timestamp, writes []UnfinishedWrite, size int) ([]UnfinishedWrite, int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.id == 0 || !given[r.to.Partition] || !r.outlivesLead() {
+	if r.id == 0 {
+		return writes, size
+	}
+	// A write from before a doubling may have keys of both halves.
+	if isGiven := given[r.to.Partition] || r.c.node.Owner.Predates(&r.to.Grant); !isGiven || !r.outlivesLead() {
 		return writes, size
 	}
 	if size += len(r.to.Key.Name) + len(r.payload.Object); size > maxUnfinished {

@@ -83,7 +83,8 @@ func (r *Replication) recount(v *quorum.View) error {
 	defer r.c.node.Waiters.Remove(r.id) // a node that asks for the lead meanwhile must find the write
 	r.id, r.payload.Replies = 0, nil
 	r.payload.Object, r.payload.Early = r.payload.Object[:len(r.payload.Object)-r.payload.Early], 0 // one replica may not complete a majority any more
-	r.to.View, r.recounts, r.relays, r.patience = v, true, 0, untilFallbacks
+	r.to.Follow(v)
+	r.recounts, r.relays, r.patience = true, 0, untilFallbacks
 	r.behind, r.refusing, r.outdated = 0, 0, false
 	r.left = time.Until(r.to.Deadline)
 	r.Reassign()

@@ -33,6 +33,9 @@ func (t *Target) Aim(v *quorum.View, key replica.Key, l op.Levels) {
 	t.View, t.Key, t.Partition, t.Levels, t.OriginPos = v, key, v.Ring.PartitionOf(key.Token), l, -1
 }
 
+// Follow makes the target go by a newer view, in which the key may belong to the other half of its partition.
+func (t *Target) Follow(v *quorum.View) { t.View, t.Partition = v, v.Ring.PartitionOf(t.Key.Token) }
+
 // IsAlone reports whether no other node gets the write.
 func (t *Target) IsAlone() bool {
 	return len(t.View.Lists[t.Partition]) == 1 && t.View.Local[t.Partition] == 0

@@ -25,10 +25,10 @@ func (r *Replication) BeginUnacked(k replica.Key) {
 
 // EndUnacked reverses all calls of BeginUnacked. failed says that a record is stored which a majority may lack.
 func (r *Replication) EndUnacked(failed bool) {
-	if failed && len(r.unacked) > 0 {
-		quorum.StoreMax(r.c.doubted.At(r.to.View, r.to.Partition), uint64(r.to.Grant.Tenure.Term))
-	}
 	for _, t := range r.unacked {
+		if v := r.to.View; failed {
+			quorum.StoreMax(r.c.doubted.At(v, v.Ring.PartitionOf(t)), uint64(r.to.Grant.Tenure.Term))
+		}
 		if left := r.c.unacked.of(t).Add(-1); invariant.Enabled && left < 0 {
 			panic("replicate: a strict record is acknowledged twice")
 		}
@@ -41,5 +41,10 @@ func (c *Coordinator) MayBeUnacked(t ring.Token) bool { return c.unacked.of(t).L
 
 // HasFailedIn reports whether a term of a partition has stored a strict record here that a majority may lack.
 func (c *Coordinator) HasFailedIn(v *quorum.View, p ring.Partition, t vclock.Term) bool {
-	return c.doubted.At(v, p).Load() == uint64(t)
+	for doubted := range c.doubted.Lineage(v, p) { // a term outlasts a doubling
+		if doubted.Load() == uint64(t) {
+			return true
+		}
+	}
+	return false
 }

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
@@ -87,7 +88,8 @@ func (p *partitionWrite) validate(force bool) error {
 		return message.ErrMoved
 	}
 	if v := p.c.node.View(); v.Changed(p.to.Partition, p.to.View) {
-		if p.b.company == alone || !v.Stores(p.to.Partition) {
+		isApart := func(k *workingCopy) bool { return !v.Together(p.to.Partition, v.Ring.PartitionOf(k.key.Token)) }
+		if p.b.company == alone || !v.Stores(p.to.Partition) || slices.ContainsFunc(p.keys, isApart) {
 			return message.ErrMoved
 		}
 		p.to.View = v

@@ -139,7 +139,7 @@ func (k *workingCopy) load(s *replica.Scratch) error {
 		return message.StoreError(err)
 	}
 	if b.c.node.IgnoreForeign(b.v, k.p.to.Partition, s) && !k.loaded {
-		b.c.node.NoteLostRecords(k.p.to.Partition)
+		b.c.node.NoteLostRecord(k.key.Token)
 	}
 	return nil
 }

@@ -44,6 +44,7 @@ type journalState struct {
 type openJournal struct {
 	c         *Coordinator
 	partition ring.Partition
+	of        int // partitions that the ring had
 	key       replica.Key
 	tenure    *term.Tenure
 	held      atomic.Int32 // Book.Held
@@ -97,7 +98,9 @@ func (j *openJournal) holds(t ring.Token) bool {
 	return j.book.Holds(t)
 }
 
-func (j *openJournal) leads() bool { return j.c.node.Options.Terms.At(j.partition).Holds(j.tenure) }
+func (j *openJournal) leads() bool {
+	return j.c.node.Options.Terms.At(j.partition).Holds(j.tenure) && j.c.node.View().Ring.Q == j.of
+}
 
 // change runs fn under journals.mu, and wakes the writes whose keys are free afterwards. The caller holds no
 // lock.
@@ -200,7 +203,7 @@ func (c *Coordinator) openJournal(v *quorum.View, p ring.Partition, tenure *term
 	if before := s.open.Load(); before != nil {
 		before.close()
 	}
-	j := &openJournal{c: c, partition: p, key: c.node.JournalKey(v, p), tenure: tenure}
+	j := &openJournal{c: c, partition: p, of: v.Ring.Q, key: c.node.JournalKey(v, p), tenure: tenure}
 	j.parked, j.busy = make(map[ring.Token][]uint64), make(map[journal.ID]time.Time)
 	j.exists.Store(len(reply) > 0)
 	j.change(func() {

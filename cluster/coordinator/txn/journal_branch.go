@@ -152,6 +152,9 @@ func (b *branch) addEntries() error {
 	until := time.Now().Add(b.timeout() + b.workTime())
 	b.c.journals.mu.Lock()
 	defer b.c.journals.mu.Unlock()
+	if !b.mayVote() {
+		return message.ErrConflict
+	}
 	for _, p := range b.partitions {
 		if j := p.journal; j.closed || b.barred || j.book.Size()+p.entry.Size() > maxJournal {
 			return message.ErrConflict

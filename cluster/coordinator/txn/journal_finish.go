@@ -199,6 +199,8 @@ func (c *Coordinator) serveJournal(r journalRequest) (yes bool, err error) {
 	case journal.Drop:
 		j.change(func() { yes = j.book.Drop(r.id) })
 		return yes, j.confirmNow()
+	case journal.Empty:
+		return true, j.confirmEmpty(ring.Epoch(r.id.Number))
 	}
 	return false, wire.ErrMalformed
 }

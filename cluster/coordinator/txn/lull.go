@@ -86,11 +86,15 @@ func (c *Coordinator) commits() uint64 { return c.lulls.begun.Load() + c.node.Jo
 
 // BeginLull begins a lull with an id, in place of any other.
 func (c *Coordinator) BeginLull(id uint64) error {
+	c.startLull(id)
+	return c.duringLull(id, func(*lull) bool { return c.lulls.committing.Load() == 0 && c.journals.held.Load() == 0 })
+}
+
+func (c *Coordinator) startLull(id uint64) {
 	ctx, end := context.WithTimeout(c.node.Tasks.Context(), maxLull)
 	if before := c.lulls.present.Swap(&lull{id: id, over: ctx.Done(), end: end}); before != nil {
 		before.end()
 	}
-	return c.duringLull(id, func(*lull) bool { return c.lulls.committing.Load() == 0 && c.journals.held.Load() == 0 })
 }
 
 // AwaitJournals is the second step of a lull.

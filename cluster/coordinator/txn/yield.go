@@ -48,19 +48,29 @@ func (c *Coordinator) Yield(epoch ring.Epoch, ps []ring.Partition) {
 	yield(lease)
 }
 
-// DrainBranches is Yield for a ring that is chosen already.
+// DrainBranches is Yield for a ring that is chosen already. No branch outlasts a doubling.
 func (c *Coordinator) DrainBranches(r *ring.Ring) {
 	v := c.node.View()
-	if v == nil || v.Ring.Q != r.Q {
+	if r.Preparing {
+		c.startLull(doublingLull)
+	}
+	if v == nil {
 		return
 	}
 	var lost []ring.Partition
-	for p := range ring.Partition(r.Q) {
-		if v.Stores(p) && c.loses(r, p) {
+	for p := range ring.Partition(v.Ring.Q) {
+		if v.Ring.Q != r.Q || v.Stores(p) && c.loses(r, p) {
 			lost = append(lost, p)
 		}
 	}
 	c.Yield(v.Epoch, lost)
+}
+
+// Adopted follows DrainBranches once requests go by r.
+func (c *Coordinator) Adopted(r *ring.Ring) {
+	if !r.Preparing {
+		c.EndLull(doublingLull)
+	}
 }
 
 // loses reports whether a branch in a partition that this node stores could not commit by r.

@@ -261,7 +261,7 @@ func (f *forwardOp) resume(id uint64) {
 		return
 	}
 	if v := f.c.node.View(); v != f.way.v {
-		f.way.v, f.way.refused = v, 0
+		f.way.v, f.way.partition, f.way.refused = v, v.Ring.PartitionOf(f.way.token), 0
 	}
 	f.way.now = time.Now()
 	f.c.node.Metrics.Rerouted.Add(1)

@@ -242,7 +242,7 @@ func (w *writeOp) moved() writeState {
 	if !w.wrote {
 		return w.end(message.ErrMoved)
 	}
-	w.To.View = w.c.node.View()
+	w.To.Follow(w.c.node.View())
 	if !w.To.View.Stores(w.To.Partition) {
 		return w.end(op.ErrTimeout)
 	}

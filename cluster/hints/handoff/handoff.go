@@ -53,7 +53,7 @@ import (
 type Requests interface {
 	Merge(k replica.Key, object []byte, done func(error))
 	Filled(t ring.Token) bool
-	NoteLostRecords(p ring.Partition)
+	NoteLostRecord(t ring.Token)
 }
 
 // Options configure a Handoff. All fields are required but MaxBytes and MaxAge.

@@ -128,7 +128,7 @@ func (t *endTask) Apply(s *replica.Scratch) ([]byte, error) {
 		}
 	}
 	if s.Remove = foreign && (s.Found || t.done.Lost); s.Remove {
-		t.h.requests.NoteLostRecords(r.PartitionOf(t.done.Key.Token))
+		t.h.requests.NoteLostRecord(t.done.Key.Token)
 	}
 	s.Beside = t.h.hints.End(s.Beside, &t.done.Hint, !t.done.Gone)
 	t.counts = true

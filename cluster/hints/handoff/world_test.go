@@ -94,8 +94,8 @@ func (w *world) Merge(k replica.Key, object []byte, done func(error)) {
 // Filled implements Requests.
 func (w *world) Filled(ring.Token) bool { return !w.filling }
 
-// NoteLostRecords implements Requests.
-func (w *world) NoteLostRecords(ring.Partition) {}
+// NoteLostRecord implements Requests.
+func (w *world) NoteLostRecord(ring.Token) {}
 
 // Send implements call.Transport. Nothing arrives.
 func (w *world) Send(_ ring.NodeID, _ rpc.Class, m *wire.Message) error {

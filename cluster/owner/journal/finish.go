@@ -11,6 +11,7 @@ const (
 	Ask   Method = 1 // has the journal the entry? After "no" it never gets it
 	Apply Method = 2 // stores the effects at a majority, if the entry has any
 	Drop  Method = 3 // removes the entry; "yes" proves that no leader has applied it
+	Empty Method = 4 // has a majority store an empty journal; the number of the ID is the epoch of a preparing ring
 )
 
 // Outcome is what Finish has found out.

@@ -20,8 +20,8 @@ type Pending struct {
 	keys   atomic.Int32 // of all shards, so that most nodes never look at one
 	shards [64]pendingShard
 
-	mu   sync.Mutex              // comes before that of a shard
-	runs map[ring.Partition][]ID // guarded by mu: those with effects in each stored journal
+	mu   sync.Mutex          // comes before that of a shard
+	runs map[ring.Token][]ID // guarded by mu: those with effects in each stored journal, by its token
 }
 
 type pendingShard struct {
@@ -32,9 +32,9 @@ type pendingShard struct {
 
 type pendingEffect struct {
 	Stamp
-	run       ID
-	partition ring.Partition
-	orphaned  time.Time // when Expire first missed its entry
+	run      ID
+	journal  ring.Token
+	orphaned time.Time // when Expire first missed its entry
 }
 
 // Stamp is the place of a strict record in the order of its key's records.
@@ -71,22 +71,22 @@ func (s *pendingShard) has(t ring.Token) bool {
 
 // NoteJournal takes the entries of a journal that the replica has stored, and not acknowledged yet. each calls
 // its second argument for the effects of an entry.
-func (p *Pending) NoteJournal(partition ring.Partition, entries []Entry, each func(effects []byte, add func(ring.Token, Stamp))) {
+func (p *Pending) NoteJournal(journal ring.Token, entries []Entry, each func(effects []byte, add func(ring.Token, Stamp))) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.runs == nil {
-		p.runs = make(map[ring.Partition][]ID)
+		p.runs = make(map[ring.Token][]ID)
 	}
 	var runs []ID
 	for _, e := range entries {
 		if len(e.Effects) == 0 {
 			continue
 		}
-		if runs = append(runs, e.ID); !slices.Contains(p.runs[partition], e.ID) {
-			each(e.Effects, func(t ring.Token, at Stamp) { p.add(t, pendingEffect{Stamp: at, run: e.ID, partition: partition}) })
+		if runs = append(runs, e.ID); !slices.Contains(p.runs[journal], e.ID) {
+			each(e.Effects, func(t ring.Token, at Stamp) { p.add(t, pendingEffect{Stamp: at, run: e.ID, journal: journal}) })
 		}
 	}
-	p.runs[partition] = runs
+	p.runs[journal] = runs
 }
 
 func (p *Pending) add(t ring.Token, e pendingEffect) {
@@ -114,13 +114,13 @@ func (p *Pending) NoteRecord(t ring.Token, at Stamp) {
 
 // Expire forgets the effects whose entries have been gone for longer than a read takes. Such a run was aborted,
 // or a majority has its effects. But a read may have asked the replicas of that majority before they had them.
-// stores reports whether the node still has a copy of a partition.
-func (p *Pending) Expire(now time.Time, longestRead time.Duration, stores func(ring.Partition) bool) {
+// stores reports whether the node still has a copy of a journal.
+func (p *Pending) Expire(now time.Time, longestRead time.Duration, stores func(ring.Token) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for partition := range p.runs {
-		if !stores(partition) {
-			delete(p.runs, partition)
+	for journal := range p.runs {
+		if !stores(journal) {
+			delete(p.runs, journal)
 		}
 	}
 	for i := 0; i < len(p.shards) && p.keys.Load() != 0; i++ {
@@ -128,7 +128,7 @@ func (p *Pending) Expire(now time.Time, longestRead time.Duration, stores func(r
 		s.mu.Lock()
 		for t, e := range s.effects {
 			switch {
-			case slices.Contains(p.runs[e.partition], e.run):
+			case slices.Contains(p.runs[e.journal], e.run):
 			case e.orphaned.IsZero():
 				e.orphaned = now
 				s.effects[t] = e

@@ -17,7 +17,7 @@ func TestPending(t *testing.T) {
 	}
 	pass := func(d time.Duration) {
 		for _, now = range []time.Time{now, now.Add(d)} {
-			p.Expire(now, time.Second, func(ring.Partition) bool { return stores })
+			p.Expire(now, time.Second, func(ring.Token) bool { return stores })
 		}
 	}
 	expect := func(when string, first, second bool) {

@@ -158,6 +158,9 @@ func (k *Keeper) resume(ps ...ring.Partition) {
 func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition) {
 	leads := make(map[ring.Partition]uint32)
 	for _, p := range ps {
+		if int(p) >= r.Q {
+			continue // the node is adopting a doubled ring
+		}
 		if count, held := k.host.Lead(p); held && r.Holds(p, k.self) && !k.table.At(p).yields(count) {
 			leads[p] = count
 		}

@@ -52,11 +52,14 @@ func decode[T any](b []byte) (h header, items []T, err error) {
 func (k *Keeper) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	h, questions, err := decode[question](body)
 	r := k.host.Ring()
-	if err != nil || r == nil || slices.ContainsFunc(questions, func(q question) bool { return int(q.Partition) >= r.Q }) {
+	if err != nil || r == nil {
 		return nil, errMalformed
 	}
 	if err := k.hear(r, from, h); err != nil {
 		return nil, err
+	}
+	if slices.ContainsFunc(questions, func(q question) bool { return int(q.Partition) >= r.Q }) {
+		return nil, errMalformed // or of a doubled ring, which this node fetches now
 	}
 	return encode(encode(nil, k.header(r)), k.answer(h.Epoch, questions)), nil
 }
@@ -100,7 +103,7 @@ func (k *Keeper) answer(epoch ring.Epoch, questions []question) []answer {
 }
 
 func (k *Keeper) changed(p ring.Partition, since ring.Epoch) bool {
-	return k.host.ChangedSince(p, since) && k.table.Keeps(List)
+	return k.table.isHalving(k.host.Ring()) || k.host.ChangedSince(p, since) && k.table.Keeps(List)
 }
 
 // poll is a question about one partition, and the answers of the nodes that get its writes.

@@ -24,7 +24,7 @@ func unanimous(r *ring.Ring, p *poll) bool {
 }
 
 func (k *Keeper) recallAll(r *ring.Ring) (idle bool) {
-	ps := k.table.replicated(func(s *State) bool { return s.Role() < Accepts })
+	ps := k.table.replicated(r, func(s *State) bool { return s.Role() < Accepts })
 	k.recall(r, ps)
 	return len(ps) == 0
 }
@@ -69,9 +69,9 @@ func never(*poll) bool { return false }
 
 // compareAll gets the records that copies need for their votes, and then those that tenures need.
 func (k *Keeper) compareAll(r *ring.Ring) (idle bool) {
-	lacking := k.table.replicated(func(s *State) bool { return s.Role() == Accepts })
+	lacking := k.table.replicated(r, func(s *State) bool { return s.Role() == Accepts })
 	k.rejoin(r, lacking)
-	unswept := k.table.replicated(func(s *State) bool {
+	unswept := k.table.replicated(r, func(s *State) bool {
 		t := s.tenure.Load()
 		return t != nil && !t.Swept() && s.Holds(t)
 	})

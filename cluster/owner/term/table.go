@@ -54,6 +54,7 @@ type Table struct {
 	o       TableOptions
 	now     atomic.Pointer[layout]
 	used    atomic.Bool
+	size    atomic.Int32     // the number of partitions, from before a doubling begins; 0 until the first
 	due     [2]chan struct{} // each holds a token when a loop of the keeper may have work
 	cluster uint64           // set with the first ring
 	opened  time.Time
@@ -62,7 +63,7 @@ type Table struct {
 
 type layout struct {
 	ring   *ring.Ring
-	states []State // shared by successive layouts
+	states []*State // shared by successive layouts
 }
 
 // NewTable returns a table without partitions.
@@ -80,27 +81,27 @@ func (t *Table) Keeps(r Rule) bool { return !invariant.Enabled || t == nil || t.
 func (t *Table) Used() bool { return t.used.Load() }
 
 // At returns the state of a partition of the ring.
-func (t *Table) At(p ring.Partition) *State { return &t.now.Load().states[p] }
+func (t *Table) At(p ring.Partition) *State { return t.now.Load().states[p] }
 
 // Of returns the state of a token's partition.
 func (t *Table) Of(token ring.Token) *State {
 	l := t.now.Load()
-	return &l.states[l.ring.PartitionOf(token)]
+	return l.states[l.ring.PartitionOf(token)]
 }
 
 func (t *Table) all(yield func(ring.Partition, *State) bool) {
 	states := t.now.Load().states
 	for p := range states {
-		if !yield(ring.Partition(p), &states[p]) {
+		if !yield(ring.Partition(p), states[p]) {
 			return
 		}
 	}
 }
 
-// replicated returns the partitions that this node replicates, and whose state matches.
-func (t *Table) replicated(matches func(*State) bool) (ps []ring.Partition) {
+// replicated returns the partitions of r that this node replicates, and whose state matches.
+func (t *Table) replicated(r *ring.Ring, matches func(*State) bool) (ps []ring.Partition) {
 	for p, s := range t.all {
-		if t.now.Load().ring.Holds(p, t.o.Self) && matches(s) {
+		if int(p) < r.Q && t.now.Load().ring.Holds(p, t.o.Self) && matches(s) {
 			ps = append(ps, p)
 		}
 	}
@@ -109,7 +110,11 @@ func (t *Table) replicated(matches func(*State) bool) (ps []ring.Partition) {
 
 // Abstaining returns the number of partitions that this node replicates without a full vote.
 func (t *Table) Abstaining() int {
-	return len(t.replicated(func(s *State) bool { return s.Role() != Votes }))
+	r := t.now.Load().ring
+	if r == nil {
+		return 0
+	}
+	return len(t.replicated(r, func(s *State) bool { return s.Role() != Votes }))
 }
 
 func (t *Table) notify() {
@@ -156,28 +161,37 @@ func (t *Table) SaveAll() (err error) {
 func (t *Table) SetRing(r *ring.Ring, empty bool) {
 	defer t.notify()
 	before := t.now.Load()
-	if len(before.states) != r.Q {
+	states := before.states
+	if before.ring == nil {
 		t.now.Store(&layout{r, t.open(r)})
 		return
 	}
-	for p, s := range t.all {
-		if !listOf(before.ring, p).equal(listOf(r, p)) {
+	if len(states) < r.Q {
+		states = t.halve(states, r.Q)
+	}
+	for _, s := range states {
+		if !listOf(before.ring, before.ring.Enclosing(s.part)).equal(listOf(r, s.part)) {
 			// After an error the node abstains, or the next start demotes it.
 			_ = s.change(func(d *durable) { s.follow(d, before.ring, r, empty) })
 		}
 	}
-	t.now.Store(&layout{r, before.states})
+	t.now.Store(&layout{r, states})
 }
 
 // open reads the states. A replica abstains if its record cannot be read or renewed.
-func (t *Table) open(r *ring.Ring) []State {
+func (t *Table) open(r *ring.Ring) []*State {
 	t.cluster = r.ClusterID
-	states, sync := make([]State, r.Q), false
-	for i := range states {
-		s, p := &states[i], ring.Partition(i)
-		s.table, s.part, s.edition = t, p, rand.Uint32()
+	states, records, sync := make([]*State, r.Q), make([][]byte, r.Q), false
+	for p := range ring.Partition(r.Q) {
+		s := &State{table: t, part: p, edition: rand.Uint32()}
 		var was record
 		stored, err := t.o.Store.Load(p)
+		origin, isHalf := r.Origin(p)
+		inherits := isHalf && err == nil && stored == nil // the node has stopped before it stored the halves
+		if inherits {
+			stored = records[origin]
+		}
+		states[p], records[p] = s, stored
 		if err == nil && stored != nil {
 			_, err = binary.Decode(stored, binary.BigEndian, &was)
 		}
@@ -191,7 +205,8 @@ func (t *Table) open(r *ring.Ring) []State {
 		if !r.Holds(p, t.o.Self) {
 			d.Role = outside(d.Role, listOf(r, p), t.o.Self)
 		}
-		if was != (record{d, t.cluster, t.o.Incarnation(), t.o.Synced}) && t.save(p, d) != nil && was.Synced {
+		isNews := inherits || was != record{d, t.cluster, t.o.Incarnation(), t.o.Synced}
+		if isNews && t.save(p, d) != nil && was.Synced {
 			d.Role = Abstains
 		}
 		if s.publish(d); d.Promised != 0 {
@@ -228,8 +243,8 @@ func (t *Table) EndsTenure(r *ring.Ring, p ring.Partition) bool {
 
 // follow applies a change of the partition's list. The caller holds mu.
 func (s *State) follow(d *durable, before, r *ring.Ring, empty bool) {
-	self, was, is := s.table.o.Self, listOf(before, s.part), listOf(r, s.part)
-	_, moved := before.TransferOf(s.part)
+	self, was, is := s.table.o.Self, listOf(before, before.Enclosing(s.part)), listOf(r, s.part)
+	_, moved := before.TransferOf(before.Enclosing(s.part))
 	_, moves := r.TransferOf(s.part)
 	s.edition++
 	switch {

@@ -100,4 +100,6 @@ const (
 	Watch Method = 120
 	// Cleared asks of which partitions a member keeps nothing; see package clearance.
 	Cleared Method = 121
+	// Journaled asks which partitions have a journal; see package doubling.
+	Journaled Method = 122
 )

@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+)
+
+// mayDouble gives a quarter of the seeds, or all, one or two doublings of the partitions. Each begins shortly
+// before or after a fault or a round of the clients.
+func (c *Config) mayDouble(always bool) {
+	r := rand.New(rand.NewPCG(c.Seed, 11))
+	if r.IntN(4) > 0 && !always {
+		return
+	}
+	moments := append([]time.Duration{c.Plan.Length / 4}, c.Plan.Rounds[:len(c.Plan.Rounds)/2]...)
+	for _, s := range c.Plan.Strikes {
+		moments = append(moments, s.At)
+	}
+	for range 1 + r.IntN(2) {
+		c.Doublings = append(c.Doublings, max(moments[r.IntN(len(moments))]+time.Duration(r.IntN(80)-30)*time.Millisecond, 0))
+	}
+}
+
+// planDoublings schedules Config.Doublings.
+func (w *World) planDoublings() {
+	for _, at := range w.c.Doublings {
+		w.loop.after(at, func() { w.double(w.rand.Uint64()) })
+	}
+}
+
+// double has the partitions doubled, and tries again after a refusal. If members come and go in the run, half
+// of the doublings are followed by a plan that spreads the halves.
+func (w *World) double(draw uint64) {
+	if w.ending || w.failed() {
+		return
+	}
+	again := func() { w.loop.after(300*time.Millisecond, func() { w.double(draw + 1) }) }
+	at := w.anyUp(draw)
+	if at == nil || at.up().Ring() == nil {
+		again()
+		return
+	}
+	w.doubleAt(at, func(err error) {
+		switch {
+		case err != nil:
+			again()
+		case w.dynamicMembership() && draw>>8%2 == 0 && at.up() != nil && !w.ending:
+			w.operate(at, "spread", replan(), nil)
+		}
+	})
+	if victim := w.anyUp(draw >> 16); slices.Contains(w.c.Faults, KillMidWrite) && draw>>24%3 == 0 {
+		w.takeDown(Strike{Fault: KillMidWrite, Length: time.Second, Draw: draw >> 32}, victim) // often while it adopts a ring
+	}
+}
+
+// doubleAt requests one doubling at the node of a machine.
+func (w *World) doubleAt(m *machine, done func(error)) {
+	node := m.up()
+	q := node.Ring().Q
+	w.note("operator at %s: double %d partitions", m.name(), q)
+	w.background.Go(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), operatorWaits)
+		defer cancel()
+		_, err := node.Double(ctx, q)
+		w.loop.after(0, func() {
+			if w.checkRings(); err == nil {
+				w.metrics["doublings"]++
+			}
+			w.note("operator at %s: double: error %v", m.name(), err)
+			done(err)
+		})
+	})
+}
