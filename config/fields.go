@@ -230,7 +230,7 @@ func Fields() []Field {
 			Doc: "Remove a node that has been dead for this time, at least 1s, if enough nodes are left and they have all its acknowledged writes. If it returns, it deletes its data and joins as a new node. 0 removes no node. Use the same value on all nodes.",
 			at:  func(c *Config) value { return duration{&c.Cluster.RemoveAfter, 0, maxIdle} }},
 		{Key: "cluster.partitions", Default: "256",
-			Doc: "Number of partitions of the ring. It is fixed when the cluster is created. Joining nodes must have the same value.",
+			Doc: "Number of partitions of a new cluster. Later only kvstore cluster double changes it. A joining node must have a number that the cluster has, or has had.",
 			at:  func(c *Config) value { return integer{p: &c.Cluster.Partitions, min: 1, max: 16384, powerOfTwo: true} }},
 		{Key: "cluster.secret", Default: "", Runtime: true, Secret: true,
 			Doc: "Key that encrypts gossip and authenticates nodes to each other. It does not encrypt requests between nodes; use cluster.tls_cert for that. Without a secret, only nodes on this machine can connect (see server.protected_mode), and they need the password if clients do.",

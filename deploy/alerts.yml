@@ -196,6 +196,16 @@ groups:
           description: "{{ $labels.instance }} dropped hints for {{ $labels.node }}"
           guide: docs/failures.md#hints-pile-up
 
+      - alert: KvstoreFewPartitions
+        expr: max by (job) (kvstore_few_partitions) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node has few partitions
+          description: "a node has fewer than eight partition replicas; kvstore status names it"
+          guide: docs/failures.md#a-node-has-few-partitions
+
       - alert: KvstoreScriptsWait
         expr: rate(kvstore_spread_scripts_total[5m]) > 10 and 2 * rate(kvstore_spread_scripts_total[5m]) > rate(kvstore_transactions_total[5m])
         for: 15m

@@ -93,7 +93,7 @@ func TestRequestsArePaced(t *testing.T) {
 // Clients cannot push a missing copy below its share.
 func TestACopyKeepsItsShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := New(Options{Requests: alwaysBusy{}})
+		k := New(Options{Ring: func() *ring.Ring { return nil }, Requests: alwaysBusy{}})
 		defer k.Close()
 		began := time.Now()
 		for range 1000 {

@@ -73,6 +73,8 @@ func (f *fakeOperator) Pause(_ context.Context, paused bool) (Changed, error) {
 }
 func (f *fakeOperator) Recover(context.Context) (Changed, error) { return f.do("recover") }
 
+func (f *fakeOperator) Double(context.Context, int) (Changed, error) { return f.do("double") }
+
 func (f *fakeOperator) Finalize(context.Context) (Changed, error) { return f.do("finalize") }
 
 func (f *fake) Ready() error   { return f.ready }
@@ -187,6 +189,7 @@ func TestEndpoints(t *testing.T) {
 		{"GET", "/v1/cluster/plan", "", 405, ""},
 		{"POST", "/v1/cluster/commit", `{"epoch": 8}`, 200, `"transfers": 2`},
 		{"POST", "/v1/cluster/abort", "", 200, `"changed": true`},
+		{"POST", "/v1/cluster/double", "{}", 400, "want the present number of partitions"},
 		{"POST", "/v1/cluster/pause", "", 200, `"changed": true`},
 		{"POST", "/v1/cluster/recover", "{}", 400, "if they will not return, confirm with --force"},
 		{"POST", "/v1/cluster/recover", `{"force": true}`, 200, `"changed": true`},

@@ -24,6 +24,14 @@ type Operator interface {
 	Recover(ctx context.Context) (Changed, error)
 	// Finalize ends an upgrade: the cluster writes new formats, and cannot go back.
 	Finalize(ctx context.Context) (Changed, error)
+	// Double doubles the partitions, of which the cluster must have so many.
+	Double(ctx context.Context, partitions int) (Changed, error)
+}
+
+// Doubling is the body of POST /v1/cluster/double.
+type Doubling struct {
+	// Partitions is their present number, so that a repeated request doubles them only once.
+	Partitions int `json:"partitions"`
 }
 
 // Change is the body of POST /v1/cluster/plan and commit. Nodes are given by name or ID. An empty
@@ -112,21 +120,22 @@ type Changed struct {
 
 // Cluster is the response of GET /v1/cluster.
 type Cluster struct {
-	ClusterID  string          `json:"cluster_id"`
-	Self       string          `json:"self"`
-	Generation uint64          `json:"generation"`
-	Epoch      uint64          `json:"epoch"`
-	Planned    uint64          `json:"planned"` // epoch of the last plan
-	Partitions int             `json:"partitions"`
-	Replicas   int             `json:"replicas"`         // configured replicas of each partition
-	PerDC      map[string]int  `json:"per_dc,omitempty"` // configured replicas by data centre, if configured so
-	Paused     bool            `json:"paused"`
-	Waiting    int             `json:"waiting"` // number of transfers in this step, as the next two
-	Copying    int             `json:"copying"`
-	Switched   int             `json:"switched"`
-	Members    []ClusterMember `json:"members"`
-	Upgrade    string          `json:"upgrade,omitempty"`   // as in NodeList
-	Preferred  []string        `json:"preferred,omitempty"` // names of the preferred primaries, in order
+	ClusterID     string          `json:"cluster_id"`
+	Self          string          `json:"self"`
+	Generation    uint64          `json:"generation"`
+	Epoch         uint64          `json:"epoch"`
+	Planned       uint64          `json:"planned"` // epoch of the last plan
+	Partitions    int             `json:"partitions"`
+	Replicas      int             `json:"replicas"`         // configured replicas of each partition
+	PerDC         map[string]int  `json:"per_dc,omitempty"` // configured replicas by data centre, if configured so
+	Paused        bool            `json:"paused"`
+	Waiting       int             `json:"waiting"` // number of transfers in this step, as the next two
+	Copying       int             `json:"copying"`
+	Switched      int             `json:"switched"`
+	Members       []ClusterMember `json:"members"`
+	Upgrade       string          `json:"upgrade,omitempty"`        // as in NodeList
+	FewPartitions string          `json:"few_partitions,omitempty"` // as in NodeList
+	Preferred     []string        `json:"preferred,omitempty"`      // names of the preferred primaries, in order
 }
 
 // ClusterMember is a member with the progress of its transfers.
@@ -206,6 +215,18 @@ func clusterRoutes(mux *http.ServeMux, o Operator) {
 		changed, err := o.Finalize(ctx)
 		answer(w, changed, err)
 	})
+	handle("POST /v1/cluster/double", func(ctx context.Context, w http.ResponseWriter, r *http.Request) {
+		var body Doubling
+		if !readBody(w, r, &body) {
+			return
+		}
+		if body.Partitions < 1 {
+			reply(w, http.StatusBadRequest, problem{`want the present number of partitions, as in {"partitions": 256}`})
+			return
+		}
+		changed, err := o.Double(ctx, body.Partitions)
+		answer(w, changed, err)
+	})
 	for path, paused := range map[string]bool{"pause": true, "resume": false} {
 		handle("POST /v1/cluster/"+path, func(ctx context.Context, w http.ResponseWriter, _ *http.Request) {
 			changed, err := o.Pause(ctx, paused)
@@ -270,6 +291,12 @@ func (c *Client) Plan(ctx context.Context, change Change) (Plan, error) {
 func (c *Client) Commit(ctx context.Context, change Change) (Changed, error) {
 	var out Changed
 	return out, c.forChange().post(ctx, "/v1/cluster/commit", change, &out)
+}
+
+// Double sends POST /v1/cluster/double.
+func (c *Client) Double(ctx context.Context, partitions int) (Changed, error) {
+	var out Changed
+	return out, c.forChange().post(ctx, "/v1/cluster/double", Doubling{partitions}, &out)
 }
 
 // ChangeCluster sends POST /v1/cluster/WHAT. WHAT is abort, pause, resume, finalize or recover, which

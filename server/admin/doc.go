@@ -23,6 +23,7 @@
 //	POST /v1/cluster/plan     Change: returns its Plan without making the change
 //	POST /v1/cluster/commit   Change: makes the change; returns Changed, or 409
 //	POST /v1/cluster/abort | pause | resume | finalize   return Changed
+//	POST /v1/cluster/double   Doubling: returns Changed, or 409
 //	POST /v1/cluster/recover  {"force": true}: returns Changed
 //	GET  /debug/pprof/   profiles
 //

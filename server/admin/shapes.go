@@ -4,23 +4,24 @@ import "time"
 
 // NodeList is the response of GET and POST /v1/nodes.
 type NodeList struct {
-	Cluster    string        `json:"cluster"`
-	ClusterID  string        `json:"cluster_id"`
-	Self       string        `json:"self"`
-	Process    int           `json:"process"`
-	Version    string        `json:"version"`
-	Ready      bool          `json:"ready"`
-	Reason     string        `json:"reason,omitempty"`
-	Clock      string        `json:"clock,omitempty"`   // why the node's clock is probably wrong
-	Upgrade    string        `json:"upgrade,omitempty"` // what an upgrade waits for; absent once it is final
-	Open       []string      `json:"open,omitempty"`    // what other machines may do unauthenticated
-	Filling    int           `json:"filling,omitempty"` // number of partitions that other nodes are filling
-	Refill     *FillProgress `json:"refill,omitempty"`  // progress of filling; absent if there is none
-	Moves      *Moves        `json:"moves,omitempty"`   // progress of the node's transfers; absent if there are none
-	Unsettled  int           `json:"unsettled"`         // partitions that others may have written without this node
-	Epoch      uint64        `json:"epoch"`
-	Partitions int           `json:"partitions"`
-	Nodes      []Node        `json:"nodes"`
+	Cluster       string        `json:"cluster"`
+	ClusterID     string        `json:"cluster_id"`
+	Self          string        `json:"self"`
+	Process       int           `json:"process"`
+	Version       string        `json:"version"`
+	Ready         bool          `json:"ready"`
+	Reason        string        `json:"reason,omitempty"`
+	Clock         string        `json:"clock,omitempty"`          // why the node's clock is probably wrong
+	Upgrade       string        `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
+	FewPartitions string        `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
+	Open          []string      `json:"open,omitempty"`           // what other machines may do unauthenticated
+	Filling       int           `json:"filling,omitempty"`        // number of partitions that other nodes are filling
+	Refill        *FillProgress `json:"refill,omitempty"`         // progress of filling; absent if there is none
+	Moves         *Moves        `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
+	Unsettled     int           `json:"unsettled"`                // partitions that others may have written without this node
+	Epoch         uint64        `json:"epoch"`
+	Partitions    int           `json:"partitions"`
+	Nodes         []Node        `json:"nodes"`
 }
 
 // FillProgress is the progress of filling the node's partitions from other replicas.

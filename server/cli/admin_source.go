@@ -53,6 +53,7 @@ func (s *source) Nodes() admin.NodeList {
 	if s.upgrade != nil {
 		list.Upgrade = s.upgrade()
 	}
+	list.FewPartitions = fewPartitions(s.node.Ring())
 	if s.unsettled != nil {
 		list.Unsettled = s.unsettled()
 	}

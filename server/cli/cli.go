@@ -46,7 +46,7 @@ func commands() []subcommand {
 		{"health", "[--config FILE]", "check that a node serves requests", runHealth},
 		{"ring", "[--partitions] [--json]", "show the partitions of each node", runRing},
 		{"repair", "[--partition P] [--forget-lost] [--json]", "compare and repair replicas now", runRepair},
-		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | prefer NODE,...|none | move-pause | move-resume | recover --force | finalize [flags]", "manage the members and the placement of data", runCluster},
+		{"cluster", "status | plan | commit | abort | decommission NODE | remove NODE | replace OLD NEW | weight NODE W | replication N|DC=N,... | prefer NODE,...|none | double | move-pause | move-resume | recover --force | finalize [flags]", "manage the members and the placement of data", runCluster},
 		{"backup", "DIR | - [--cluster] [--json]", "back up a running node or cluster", runBackup},
 		{"restore", "BACKUP | - [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
 		{"import", "PATH --to HOST:PORT [--check] [--replace] [--skip]", "load an RDB file or an append-only file of Redis", runImport},

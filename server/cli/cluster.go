@@ -42,6 +42,7 @@ func clusterVerbs() []clusterVerb {
 		{"weight", "NODE W", false, (*clusterCall).commit},
 		{"replication", "N|DC=N,...", false, (*clusterCall).commit},
 		{"prefer", "NODE,...|none", false, (*clusterCall).commit},
+		{"double", "", false, (*clusterCall).double},
 		{"move-pause", "", false, (*clusterCall).changeWithoutPlan},
 		{"move-resume", "", false, (*clusterCall).changeWithoutPlan},
 		{"recover", "", false, (*clusterCall).recover},

@@ -114,6 +114,9 @@ func writeCluster(out io.Writer, c admin.Cluster) error {
 	if c.Upgrade != "" {
 		fmt.Fprintln(out, c.Upgrade)
 	}
+	if c.FewPartitions != "" {
+		fmt.Fprintln(out, c.FewPartitions)
+	}
 	if len(c.Preferred) > 0 {
 		fmt.Fprintln(out, "preferred primaries:", strings.Join(c.Preferred, ", "))
 	}

@@ -29,6 +29,7 @@ func (w watched) View(table bool) console.View {
 	}
 	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
 	v.Overdue, _ = w.node.Removals()
+	v.FewPartitions = fewPartitions(r)
 	states := map[string]int{}
 	for _, m := range r.Members {
 		state := w.node.State(m.ID)
@@ -37,15 +38,14 @@ func (w watched) View(table bool) console.View {
 			Self: m.ID == self.ID, State: state, Role: m.State.String()})
 	}
 	v.Summary, v.Moves = inStates(states, len(r.Members)), movesBetween(r)
-	if table {
-		v.Table = make([][]int, r.Q)
-	}
-	for p := range r.Q {
-		for _, i := range r.ReplicaIndexes(ring.Partition(p)) {
+	for p := range r.InOrder() {
+		var list []int
+		for _, i := range r.ReplicaIndexes(p) {
 			v.Members[i].Share += 1 / float64(r.Q)
-			if table {
-				v.Table[p] = append(v.Table[p], int(i))
-			}
+			list = append(list, int(i))
+		}
+		if table {
+			v.Table = append(v.Table, list)
 		}
 	}
 	return v

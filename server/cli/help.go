@@ -125,6 +125,9 @@ does not serve requests, the command prints the reason, and the exit code is 1.
   prefer NODE,...     makes the first living node of this order the primary of all
                       its partitions, which speeds up scripts. No data moves.
                       prefer none divides the primaries by weight again
+  double              divides each partition into two halves with the same replicas,
+                      so that more nodes can share them. No data moves until the
+                      next commit. This cannot be undone
   move-pause          pauses all transfers
   move-resume         continues them
   recover --force     forms a new cluster of the nodes that this one can reach,

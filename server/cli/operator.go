@@ -22,6 +22,7 @@ type operatorNode interface {
 	Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error)) (*ring.Ring, error)
 	Recover(ctx context.Context) error
 	Finalize(ctx context.Context) (changed bool, err error)
+	Double(ctx context.Context, q int) (*ring.Ring, error)
 	Upgrade() string
 	Reports(ctx context.Context, holds bool) map[ring.NodeID]*cluster.Report
 }
@@ -41,7 +42,7 @@ func (o operator) Cluster(ctx context.Context) (admin.Cluster, error) {
 		return admin.Cluster{}, errNoRing
 	}
 	out := admin.Cluster{ClusterID: clusterID(r), Self: o.node.Self().ID.String(), Generation: r.Generation, Epoch: uint64(r.Epoch),
-		Planned: uint64(r.Planned), Partitions: r.Q, Replicas: r.N, Paused: r.Paused, Upgrade: o.node.Upgrade()}
+		Planned: uint64(r.Planned), Partitions: r.Q, Replicas: r.N, Paused: r.Paused, Upgrade: o.node.Upgrade(), FewPartitions: fewPartitions(r)}
 	for _, dc := range r.PerDC {
 		if out.PerDC == nil {
 			out.PerDC = make(map[string]int)
@@ -265,6 +266,11 @@ func (o operator) change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, er
 		changed = changed || err == nil && next != r
 		return next, err
 	})
+	return outcomeOf(r, changed, err)
+}
+
+// outcomeOf returns the answer to a change of the ring.
+func outcomeOf(r *ring.Ring, changed bool, err error) (admin.Changed, error) {
 	missing, ok := errors.AsType[*cluster.NoMajority](err)
 	switch {
 	case ok && missing.Left:

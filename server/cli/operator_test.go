@@ -41,6 +41,13 @@ func (f *fakeOperatorNode) Change(_ context.Context, change func(*ring.Ring) (*r
 	}
 	return f.ring, err
 }
+func (f *fakeOperatorNode) Double(ctx context.Context, _ int) (*ring.Ring, error) {
+	prepared, err := f.Change(ctx, ring.Prepare)
+	if err != nil {
+		return nil, err
+	}
+	return f.Change(ctx, func(r *ring.Ring) (*ring.Ring, error) { return ring.Double(r, prepared) })
+}
 func (f *fakeOperatorNode) Recover(context.Context) error          { return f.recovers }
 func (f *fakeOperatorNode) Finalize(context.Context) (bool, error) { return false, nil }
 func (f *fakeOperatorNode) Upgrade() string                        { return "" }
@@ -113,8 +120,8 @@ func TestClusterRefusals(t *testing.T) {
 		args string
 		want string
 	}{
-		{"", "cluster: want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, prefer, move-pause, move-resume, recover, finalize; see kvstore help cluster"},
-		{"shrink", `cluster: unknown command "shrink"; want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, prefer, move-pause, move-resume, recover, finalize`},
+		{"", "cluster: want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, prefer, double, move-pause, move-resume, recover, finalize; see kvstore help cluster"},
+		{"shrink", `cluster: unknown command "shrink"; want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, prefer, double, move-pause, move-resume, recover, finalize`},
 		{"decommission", "cluster: want kvstore cluster decommission NODE; see kvstore help cluster"},
 		{"replace n1", "cluster: want kvstore cluster replace OLD NEW; see kvstore help cluster"},
 		{"prefer n1,", `cluster: prefer "n1,": want nodes in order, as in n1,n2,n3, or none`},

@@ -145,6 +145,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if list.Upgrade != "" {
 		fmt.Fprintln(out, list.Upgrade)
 	}
+	if list.FewPartitions != "" {
+		fmt.Fprintln(out, list.FewPartitions)
+	}
 	if list.Clock != "" {
 		fmt.Fprintf(out, "%s: %s\n", self, list.Clock)
 	}

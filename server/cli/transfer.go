@@ -97,6 +97,11 @@ func transferSampler(n *cluster.Node) admin.Sampler {
 		} {
 			emit(admin.Sample{Name: "kvstore_transfer_" + g.name, Help: g.help, Kind: admin.Gauge, Value: g.value})
 		}
+		sparse := 0.0
+		if fewPartitions(n.Ring()) != "" {
+			sparse = 1
+		}
+		emit(admin.Sample{Name: "kvstore_few_partitions", Help: "1 if a member has so few partition replicas that the shares are uneven.", Kind: admin.Gauge, Value: sparse})
 		overdue, removed := n.Removals()
 		emit(admin.Sample{Name: "kvstore_removal_overdue_nodes", Help: "Members that are dead for longer than cluster.remove_after.", Kind: admin.Gauge, Value: float64(overdue)})
 		emit(admin.Sample{Name: "kvstore_removals_total", Help: "Dead members that this node has removed automatically.", Value: float64(removed)})

@@ -25,33 +25,34 @@ type Condition struct {
 }
 
 var (
-	allDown      = Condition{"AllDown", Critical, "All nodes are down", "failures.md#all-nodes-are-down"} // only Prometheus can see it
-	majorityLost = Condition{"MajorityLost", Critical, "Half of the nodes or more are unreachable", "failures.md#the-cluster-is-split"}
-	notReady     = Condition{"NotReady", Critical, "A node is not ready", "failures.md#a-node-is-not-ready"}
-	noQuorum     = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
-	clockWrong   = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
-	cacheFull    = Condition{"CacheFull", Critical, "A cache is full", "failures.md#a-cache-is-full"}
-	nodeDead     = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
-	notRemoved   = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
-	nodeSuspect  = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
-	nodeSilent   = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
-	linkCut      = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
-	timeouts     = Condition{"Timeouts", Warning, "Requests time out", "failures.md#a-node-or-its-network-is-slow"}
-	overloaded   = Condition{"Overloaded", Warning, "A node is overloaded", "failures.md#overload"}
-	memoryShort  = Condition{"MemoryShort", Warning, "A node is short of memory", "failures.md#the-memory-budget-is-used-up"}
-	strained     = Condition{"Strained", Warning, "A node lacks processor time", "failures.md#a-node-or-its-network-is-slow"}
-	diskLow      = Condition{"DiskLow", Warning, "A disk is short of space", "failures.md#a-disk-is-full"}
-	diskSlow     = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
-	damage       = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
-	hintsDropped = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
-	hintsWaiting = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
-	scriptsWait  = Condition{"ScriptsWait", Info, "Scripts wait for other nodes", "failures.md#scripts-wait-for-other-nodes"}
+	allDown       = Condition{"AllDown", Critical, "All nodes are down", "failures.md#all-nodes-are-down"} // only Prometheus can see it
+	majorityLost  = Condition{"MajorityLost", Critical, "Half of the nodes or more are unreachable", "failures.md#the-cluster-is-split"}
+	notReady      = Condition{"NotReady", Critical, "A node is not ready", "failures.md#a-node-is-not-ready"}
+	noQuorum      = Condition{"NoQuorum", Critical, "Requests find too few replicas", "failures.md#too-few-replicas-answer"}
+	clockWrong    = Condition{"ClockWrong", Critical, "A clock is wrong", "failures.md#a-clock-is-wrong"}
+	cacheFull     = Condition{"CacheFull", Critical, "A cache is full", "failures.md#a-cache-is-full"}
+	nodeDead      = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
+	notRemoved    = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
+	nodeSuspect   = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
+	nodeSilent    = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
+	linkCut       = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
+	timeouts      = Condition{"Timeouts", Warning, "Requests time out", "failures.md#a-node-or-its-network-is-slow"}
+	overloaded    = Condition{"Overloaded", Warning, "A node is overloaded", "failures.md#overload"}
+	memoryShort   = Condition{"MemoryShort", Warning, "A node is short of memory", "failures.md#the-memory-budget-is-used-up"}
+	strained      = Condition{"Strained", Warning, "A node lacks processor time", "failures.md#a-node-or-its-network-is-slow"}
+	diskLow       = Condition{"DiskLow", Warning, "A disk is short of space", "failures.md#a-disk-is-full"}
+	diskSlow      = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
+	damage        = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
+	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
+	fewPartitions = Condition{"FewPartitions", Warning, "A node has few partitions", "failures.md#a-node-has-few-partitions"}
+	hintsWaiting  = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
+	scriptsWait   = Condition{"ScriptsWait", Info, "Scripts wait for other nodes", "failures.md#scripts-wait-for-other-nodes"}
 )
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
-		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, hintsWaiting, scriptsWait}
+		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, hintsWaiting, scriptsWait}
 }
 
 // Finding is one case of a condition.
@@ -144,6 +145,7 @@ func memberFindings(v *View) (f findings) {
 		f.addIf(m.State == suspect, nodeSuspect, "%s is suspect", m.Name)
 		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural(m.Owed, "hint"), m.Name)
 	}
+	f.addIf(v.FewPartitions != "", fewPartitions, "%s", v.FewPartitions)
 	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural(v.Overdue, "node"))
 	f.addIf(lost > 0 && 2*lost >= all, majorityLost, "%s cannot reach %d of %d nodes: they are down, or the cluster is split", v.Self, lost, all)
 	return f

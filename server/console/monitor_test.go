@@ -143,6 +143,12 @@ func TestManyPagesShareRequests(t *testing.T) {
 	})
 }
 
+func TestAdviceToDouble(t *testing.T) {
+	if memberFindings(&View{}).has(fewPartitions) || !memberFindings(&View{FewPartitions: "a has 3"}).has(fewPartitions) {
+		t.Error("the problem does not follow the advice")
+	}
+}
+
 func TestAdviceToPreferANode(t *testing.T) {
 	for _, c := range []struct {
 		all, spread uint64

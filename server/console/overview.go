@@ -50,7 +50,9 @@ type View struct {
 	Overdue    int      `json:"overdue"`  // members that wait for their automatic removal
 	Members    []Member `json:"members"`
 	Moves      []Move   `json:"moves"`
-	// Table has the preference list of each partition, as indexes of Members.
+	// FewPartitions is the advice to double the partitions, if a member has few.
+	FewPartitions string `json:"-"`
+	// Table has the preference list of each partition, in the order of slots, as indexes of Members.
 	Table [][]int `json:"table,omitempty"`
 }
 

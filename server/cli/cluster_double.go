@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+
+	"kvstore/cluster/ring"
+	"kvstore/server/admin"
+)
+
+// double asks for confirmation, and doubles the partitions.
+func (c *clusterCall) double() error {
+	ctx := context.Background()
+	now, err := c.client.Cluster(ctx)
+	if err != nil {
+		return requestError(c.addr, err)
+	}
+	if !c.asJSON && now.Partitions < ring.MaxPartitions {
+		fmt.Fprintf(c.stdout, "the cluster has %s, and would have %d; no data moves, and this cannot be undone\n", plural(now.Partitions, "partition"), 2*now.Partitions)
+	}
+	if err := c.confirm(c.verb); err != nil {
+		return err
+	}
+	changed, err := c.client.Double(ctx, now.Partitions)
+	if err != nil {
+		return requestError(c.addr, err)
+	}
+	return c.printResult(changed)
+}
+
+// Double implements admin.Operator.
+func (o operator) Double(ctx context.Context, partitions int) (admin.Changed, error) {
+	if o.node.Ring() == nil {
+		return admin.Changed{}, errNoRing
+	}
+	r, err := o.node.Double(ctx, partitions)
+	out, err := outcomeOf(r, true, err)
+	if err == nil && out.Note == "" {
+		out.Note = fmt.Sprintf("the cluster has %d partitions; to spread them: kvstore cluster commit", r.Q)
+	}
+	return out, err
+}
+
+// fewPartitions returns the advice to double the partitions of a ring, which may be nil, or "" if it needs none.
+func fewPartitions(r *ring.Ring) string {
+	if r == nil {
+		return ""
+	}
+	m, replicas := r.Sparse()
+	if m == nil {
+		return ""
+	}
+	weights, commands := 0.0, "kvstore cluster double, then kvstore cluster commit"
+	for _, other := range r.Members {
+		if other.State == ring.Active {
+			weights += other.Weight
+		}
+	}
+	if share := float64(r.Q) * min(float64(r.EffectiveN())*m.Weight/weights, 1); r.Doublings > 0 && share >= ring.FewReplicas {
+		commands = "kvstore cluster commit" // the halves of the last doubling are not spread yet
+	}
+	return fmt.Sprintf("%s has %s, and below %d the shares are uneven; to get more: %s", m.Name, plural(replicas, "partition replica"), ring.FewReplicas, commands)
+}
