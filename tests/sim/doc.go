@@ -8,7 +8,8 @@
 // with its sessions. These parts are simulated:
 //
 //   - the clock, by a testing/synctest bubble: time passes only while all goroutines wait
-//   - the transport of messages (Network), and that of gossip (package gossiptest)
+//   - the transport of messages (Network), whose pings follow the real rule of package ping
+//   - the transport of gossip (package gossiptest)
 //   - the file system (vfs.Mem), which loses unsynced data when the power fails
 //
 // The build tag invariants, which make test and ./replay set, turns on checks within the nodes; see

@@ -30,6 +30,7 @@ func TestBlockedClientsGetEveryItem(t *testing.T) {
 
 func runQueues(s *scene, random *rand.Rand, mode string) {
 	const queues = 6
+	s.net.EndAtGaps() // no pop may time out
 	connect := func(m int) *listener {
 		l := s.listen(m)
 		if r := l.do("quorum set " + mode); r.Type == redcon.Error {

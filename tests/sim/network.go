@@ -48,7 +48,6 @@ type Network struct {
 	links           map[linkKey]*link          // guarded by mu
 	blocked         map[[2]int]bool            // guarded by mu: by machine, from and to
 	unacknowledged  map[[2]int][]func()        // guarded by mu: see carry
-	pings           int                        // guarded by mu: see Pings
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	stall           time.Duration              // guarded by mu: see Stall

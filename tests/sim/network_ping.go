@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/ping"
+	"kvstore/cluster/rpc/wire"
 )
 
 // Each end of a session runs the rule of package ping, as the foreground connection of package rpc does. Nothing
@@ -35,7 +36,7 @@ func (n *Network) step(s *session, end int, isLast func() bool) {
 	}
 	switch sent := time.Now(); action {
 	case ping.Ping, ping.PingAndAsk:
-		n.pings++
+		n.traffic.count(sending{machine: t.machine, kind: wire.Ping})
 		n.carry(t, other, n.link(t.machine, other.machine, rpc.Foreground).last, func() { n.answerPing(s, 1-end, sent, action) })
 	case ping.Close:
 		s.over = true
@@ -58,7 +59,7 @@ func (n *Network) answerPing(s *session, end int, sent time.Time, asked ping.Act
 	if p := s.pinger[end]; p != nil && asked == ping.PingAndAsk {
 		p.Want(time.Now(), ping.Once)
 	}
-	n.pings++
+	n.traffic.count(sending{machine: t.machine, kind: wire.Pong})
 	uptime := t.o.Uptime()
 	n.carry(t, other, sent, func() { n.takePong(s, 1-end, time.Since(sent), uptime) })
 }
@@ -110,13 +111,6 @@ func (n *Network) retransmit(from, to int) {
 		n.loop.after(0, try)
 	}
 	delete(n.unacknowledged, [2]int{from, to})
-}
-
-// Pings returns how many pings and answers to them were sent.
-func (n *Network) Pings() int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.pings
 }
 
 // pinger returns the pinger of the session with a peer, or nil. The caller holds net.mu.

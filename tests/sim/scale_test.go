@@ -66,8 +66,7 @@ func (s *scene) sent() sentCounts {
 	return c
 }
 
-// limitMessages lets time pass, in which no machine may send more than so many messages a second
-// beside its pings.
+// limitMessages lets time pass, in which no machine may send more than so many messages a second.
 func (s *scene) limitMessages(when string, limit float64, pass func()) {
 	s.t.Helper()
 	s.sent()
@@ -100,7 +99,7 @@ func TestScale(t *testing.T) {
 		if asked := sent.byClass[askKnown]; asked > 5*n*(n-1) {
 			t.Errorf("introductions asked %d times for horizons", asked)
 		}
-		s.limitMessages("idle", 10, func() { s.runFor(30 * time.Second) })
+		s.limitMessages("idle", 35, func() { s.runFor(30 * time.Second) })
 
 		s.writeAll()
 		began := time.Now()
@@ -171,6 +170,6 @@ func TestReportsDoNotGoToAllMachines(t *testing.T) {
 		if s.runFor(20*time.Second + time.Duration(n)*time.Second/4); s.pendingHints() == 0 {
 			t.Error("no machine has hints")
 		}
-		s.limitMessages("with a cache and hints", 20, func() { s.runFor(10 * time.Second) })
+		s.limitMessages("with a cache and hints", 50, func() { s.runFor(10 * time.Second) })
 	})
 }

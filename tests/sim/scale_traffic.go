@@ -8,7 +8,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// traffic counts the messages of all machines, except pings. The zero value is ready.
+// traffic counts the messages of all machines, pings included. The zero value is ready.
 type traffic struct {
 	mu   sync.Mutex
 	sent map[sending]int // guarded by mu
