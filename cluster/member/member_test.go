@@ -68,7 +68,7 @@ func openOn(t *testing.T, disk vfs.FS) *lone {
 	n.Calls = call.New(call.Options{Self: n.ID.Node, Clock: n.Clock, Ring: n.View.Load, Name: n.View.Name, EndTurn: func() {}, Work: n.Work})
 	n.Reach = reach.New(reach.Options{
 		Self: n.ID.Node, Ring: n.View.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}), Connected: n.Calls.Connected,
-		Name: n.View.Name, Alive: func(ring.NodeID) {}, Work: n.Work, Logger: n.Logger,
+		Name: n.View.Name, Alive: func(ring.NodeID) {}, Ping: func(ring.NodeID) {}, Work: n.Work, Logger: n.Logger,
 	})
 	n.Reach.SetRequests(n)
 	known, err := n.View.Open(n.Dir, n.ID.Node, "kvstore", &n.Logger)

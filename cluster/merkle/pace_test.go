@@ -69,7 +69,7 @@ func TestRequestsArePaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const full = 64 << 10
 		other := &answering{}
-		k := &Keeper{o: Options{Peers: other}, pace: newPacer(full, func() bool { return false })}
+		k := &Keeper{o: Options{Ring: func() *ring.Ring { return nil }, Peers: other}, pace: newPacer(full, func() bool { return false })}
 		ask := func() error {
 			_, err := k.ask(t.Context(), 2, make([]byte, full), new(Tally))
 			return err
