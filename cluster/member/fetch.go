@@ -20,6 +20,7 @@ type fetcher struct {
 	adopt func(*ring.Ring) error
 
 	wake   chan struct{} // holds a token when there is a newer ring, here or elsewhere
+	news   chan struct{} // holds a token when gossip may have to be told
 	heard  atomic.Pointer[gossip.Meta]
 	newest atomic.Pointer[aheadNode]
 }
@@ -38,7 +39,7 @@ const (
 )
 
 func newFetcher(f *fetcher) *fetcher {
-	f.wake = make(chan struct{}, 1)
+	f.wake, f.news = make(chan struct{}, 1), make(chan struct{}, 1)
 	f.calls.Handle(call.Ring, f.serve)
 	return f
 }
@@ -51,11 +52,13 @@ func (f *fetcher) serve(context.Context, ring.NodeID, []byte) ([]byte, error) {
 	return nil, call.ErrNoRing
 }
 
-// notify has run look for a newer ring, and tell gossip of this node's.
+// notify has run look for a newer ring, and announce tell gossip of this node's.
 func (f *fetcher) notify() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
+	for _, c := range []chan struct{}{f.wake, f.news} {
+		select {
+		case c <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -79,7 +82,7 @@ func (f *fetcher) newerRing(id ring.NodeID, epoch ring.Epoch) {
 	f.notify()
 }
 
-// run fetches newer rings, and keeps gossip up to date. It returns when the node ends.
+// run fetches newer rings. It returns when the node ends.
 func (f *fetcher) run(peers *gossip.Members) {
 	again := time.NewTimer(time.Hour)
 	defer again.Stop()
@@ -93,6 +96,17 @@ func (f *fetcher) run(peers *gossip.Members) {
 		if err := f.sync(peers); err != nil {
 			f.log.Warn().Err(err).Msg("a newer ring cannot be fetched")
 			again.Reset(fetchAgain)
+		}
+	}
+}
+
+// announce keeps gossip up to date. It waits until news has been sent, which must not delay a fetch. It returns
+// when the node ends.
+func (f *fetcher) announce(peers *gossip.Members) {
+	for {
+		select {
+		case <-f.work.Done():
+		case <-f.news:
 		}
 		if f.work.Err() != nil {
 			return // the node is leaving, and gossip must forget it

@@ -72,6 +72,7 @@ func (m *Member) StartGossip() (err error) {
 func (m *Member) Start() {
 	announcer := &announcer{shared: m.shared, change: m.register.change}
 	m.work.Go(func() { m.fetcher.run(m.gossip) })
+	m.work.Go(func() { m.fetcher.announce(m.gossip) })
 	m.work.Go(func() { announcer.run(m.gossip) })
 	m.work.Go(m.freeze.run)
 }
