@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -45,7 +46,9 @@ func (w *World) awaitPreferred() bool {
 			w.fail("ring", "prefer: %v", err)
 		}
 	})
-	return w.await(time.Minute, "the preferred primaries", func() bool { return done && w.whole() })
+	// A disk may take longer to store the ring than a command may wait.
+	isBehind := func(m *machine) bool { return !m.out && m.up().Ring().Epoch < w.newest.Epoch }
+	return w.await(time.Minute, "the preferred primaries", func() bool { return done && w.whole() && !slices.ContainsFunc(w.machines, isBehind) })
 }
 
 // reorders returns the next preferred primaries, which may be none. In a run that has some, they take the place
