@@ -264,7 +264,7 @@ func Fields() []Field {
 			Doc: "Number of replicas that must store a write before it is acknowledged.",
 			at:  func(c *Config) value { return level{&c.Replication.W} }},
 		{Key: "replication.mode", Default: "sloppy", Runtime: true,
-			Doc: "sloppy lets other nodes (fallbacks) take writes for replicas that are down, and pass them on later: any N live nodes suffice. strict counts only the key's own replicas, and makes commands at a majority linearizable, as locks need.",
+			Doc: "sloppy lets other nodes (fallbacks) take writes for replicas that are down, and pass them on later. strict counts only the key's own replicas, and makes commands at a majority linearizable, as locks need.",
 			at:  func(c *Config) value { return choice{&c.Replication.Mode, []string{"sloppy", "strict"}} }},
 		{Key: "replication.strict_prefixes", Default: "",
 			Doc: "Keys that begin with one of these texts are always strict, such as \"bull:\" for the queues of BullMQ. Commands on them run in strict mode at a majority, whatever their connection says. A prefix holds for the whole cluster while any member has it.",

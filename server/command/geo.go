@@ -23,7 +23,7 @@ func geoCommands() []*Command {
 	f := familyOf(op.SortedSet)
 	f.group, f.category, f.protocol = GroupGeo, CatGeo, 9
 	all := []*Command{
-		f.op("geoadd key [NX|XX] [CH] (longitude latitude member) ...", "3.2.0", grows, keyUpdated, runGeoAdd, "Sets the places of members, and returns how many are new."),
+		f.op("geoadd key [NX|XX] [CH] (longitude latitude member) ...", "3.2.0", grows, keyUpdated, runGeoAdd, "Sets the positions of members, and returns how many are new."),
 		f.op("geopos key [member] ...", "3.2.0", ReadOnly, keyRead, lookUpEach(replyPosition), "Returns the longitude and latitude of each member, or nil."),
 		f.op("geohash key [member] ...", "3.2.0", ReadOnly, keyRead, lookUpEach(replyGeohash), "Returns the geohash of each member, or nil."),
 		f.op("geodist key member1 member2 ["+unit+"]", "3.2.0", ReadOnly, keyRead, runGeoDist, "Returns the distance between two members, or nil."),

@@ -18,7 +18,7 @@ func (t *Table) Manual() string {
 		group Group
 		title string
 	}{
-		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"}, {GroupGeo, "Places"},
+		{GroupBitmap, "Bits"}, {GroupHyperLogLog, "HyperLogLogs"}, {GroupGeo, "Geospatial indexes"},
 		{GroupGeneric, "Keys"}, {GroupConnection, "Connection"}, {GroupServer, "Server"},
 		{GroupTransactions, "Transactions"}, {GroupScripting, "Scripts"},
 		{GroupPubSub, "Publish/subscribe"},
