@@ -43,6 +43,23 @@ func TestRareFailovers(t *testing.T) {
 	}
 }
 
+// A write whose soft primary hangs is completed within a second, however long the nodes have been idle.
+func TestPauseDelaysWritesForUnderASecond(t *testing.T) {
+	for seed := range uint64(6) {
+		playFailover(t, seed, 0, func(s *failover) {
+			at := s.anyOther()
+			s.run(at, "set Kkey old")
+			s.runFor(time.Duration(seed) * 1100 * time.Millisecond)
+			s.net.Pause(s.a)
+			began := time.Now()
+			if reply := s.run(at, "set Kkey new"); reply != "OK" || time.Since(began) >= time.Second {
+				s.fail("served", "seed %d: %s after %v", seed, reply, time.Since(began))
+			}
+			s.comeBack()
+		}).report(t)
+	}
+}
+
 // failover is a scene in which the machine a fails. Two of three seeds are strict, and one of four has five machines.
 type failover struct {
 	journalScene

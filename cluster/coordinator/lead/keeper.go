@@ -124,7 +124,7 @@ func (k *Keeper) askNode(id ring.NodeID, q *owner.Request) []owner.Answer {
 	for repeated := false; k.awaitConnection(id); repeated = true {
 		answers := make(chan []owner.Answer, 1)
 		k.o.Work.Go(func() { answers <- k.askOnce(id, q) })
-		for began := time.Now(); ; {
+		for {
 			select {
 			case a := <-answers:
 				if a != nil && repeated { // an earlier answer, which was lost, may have said that operations ran
@@ -136,7 +136,7 @@ func (k *Keeper) askNode(id ring.NodeID, q *owner.Request) []owner.Answer {
 					return a
 				}
 			case <-time.After(owner.Silence / 8):
-				if now := time.Now(); now.Sub(began) < owner.Silence || k.o.Silent(id) < owner.Silence {
+				if k.o.Silent(id) < owner.Silence {
 					continue
 				}
 				return silent // when the node runs again, it finds the request and gives up the lead
