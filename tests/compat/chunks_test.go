@@ -10,6 +10,7 @@ import (
 
 // These reads see only the beginning of a long plain string.
 func TestOutlinesOfLongStrings(t *testing.T) {
+	t.Parallel()
 	c := process.Dial(t, process.Single(t, tolerantTimeouts()...).Client)
 	for _, mode := range []string{"sloppy", "strict"} {
 		c.Expect("QUORUM SET "+mode, "OK")
@@ -24,6 +25,7 @@ func TestOutlinesOfLongStrings(t *testing.T) {
 
 // Each node reads a string whose reply has several pages, after a replica has missed some of its chunks.
 func TestLongChunkedStrings(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 3, tolerantTimeouts()...)
 	c, block := process.Dial(t, nodes[0].Client), strings.Repeat("0123456789", 30_000)
 	c.Expect("SET k "+block, "OK")

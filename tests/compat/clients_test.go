@@ -44,7 +44,7 @@ func run(t *testing.T, stdin string, name string, args ...string) string {
 func goredis(t *testing.T) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "goredis")
-	cmd := exec.Command("go", "build", "-o", binary, ".")
+	cmd := exec.Command("go", "build", "-ldflags=-w", "-o", binary, ".")
 	cmd.Dir = "goredis"
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build goredis: %v\n%s", err, out)
@@ -67,6 +67,7 @@ func tolerantTimeouts() []string {
 }
 
 func TestClientLibraries(t *testing.T) {
+	t.Parallel()
 	alone := process.Single(t)
 	three := process.Cluster(t, 3, tolerantTimeouts()...)
 	for _, client := range []struct {

@@ -46,6 +46,7 @@ func (r eventReader) eventsOf(args []string) map[string]string {
 
 // TestEventsOfCollectionsMatchRedis compares the events that each key gets from random commands.
 func TestEventsOfCollectionsMatchRedis(t *testing.T) {
+	t.Parallel()
 	conn, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 
 // Commands on several keys give the replies of Redis for keys of several batches.
 func TestBatchedCommandsMatchRedis(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)
@@ -45,6 +46,7 @@ func TestBatchedCommandsMatchRedis(t *testing.T) {
 // Results that are sorted on the disk and come in pages are those of Redis, through the soft primary and
 // through another node. Later replies wait behind them.
 func TestLongResultsMatchRedis(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)
@@ -75,6 +77,7 @@ func TestLongResultsMatchRedis(t *testing.T) {
 }
 
 func TestSetAboveTheLimitOfATransaction(t *testing.T) {
+	t.Parallel()
 	conn := connect(t, process.Cluster(t, 1, tolerantTimeouts()...)[0].Client)
 	padding := strings.Repeat("x", 1<<20)
 	for i := range 129 {

@@ -15,6 +15,7 @@ import (
 // TestCollectionsMatchRedis compares the replies to random commands on collections with those of a
 // real redis-server. Stories differ in type, size and protocol.
 func TestCollectionsMatchRedis(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 4} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
 			redis, stop, err := lab.StartRedis()
@@ -161,6 +162,7 @@ func sortGroups(items []lab.Reply, n int) {
 
 // Replies that come in pages keep their place among the others, from a replica and from another node.
 func TestLongRepliesInAPipeline(t *testing.T) {
+	t.Parallel()
 	push := []string{"RPUSH", "list"}
 	for i := range 3000 {
 		push = append(push, fmt.Sprintf("%0300d", i))

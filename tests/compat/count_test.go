@@ -16,6 +16,7 @@ const countedKeys = 300
 // masters. With routing by redirection the sum is the number of keys, also after a join and a
 // death. With routing by proxy each master counts all keys.
 func TestCountsOverAllMasters(t *testing.T) {
+	t.Parallel()
 	clients := map[string][]string{
 		"go-redis":   {goredis(t), "count", "-"},
 		"ioredis":    append(node(t, "ioredis"), "counting", "-"),

@@ -13,6 +13,7 @@ import (
 
 // TestDumpAndRestore moves values of each encoding from Redis to a cluster and back.
 func TestDumpAndRestore(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)

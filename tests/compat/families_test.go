@@ -16,6 +16,7 @@ import (
 // TestFamiliesMatchRedis compares random commands of each of commands.Families with a real redis-server: their
 // replies in both modes, alone and in transactions, their replies to scripts, and their keyspace events.
 func TestFamiliesMatchRedis(t *testing.T) {
+	t.Parallel()
 	conn, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)
@@ -62,6 +63,7 @@ func TestFamiliesMatchRedis(t *testing.T) {
 
 // Each kind of read is tracked, at any level, and each kind of write invalidates it from another node.
 func TestFamiliesInvalidateCaches(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 2, tolerantTimeouts()...)
 	cache, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Do("FUNCTION", "LOAD", "#!lua name=l\nredis.register_function('bit', function(k, a) return redis.call(a[1], k[1], 0, a[2]) end)\n"+

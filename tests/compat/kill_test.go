@@ -14,6 +14,7 @@ import (
 // client must be able to continue, and no acknowledged write may be lost. That must hold while the
 // node is down, after it has caught up, at R=ALL, and after a kill of the whole cluster.
 func TestNodeKilledUnderLoad(t *testing.T) {
+	// Not parallel: it has short timeouts.
 	nodes := process.Cluster(t, 3)
 	binary, acknowledged := goredis(t), filepath.Join(t.TempDir(), "acknowledged")
 	l := startLoad(t, "go-redis", append([]string{binary, "workload", acknowledged}, addresses(nodes)...)...)

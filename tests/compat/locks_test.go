@@ -10,6 +10,7 @@ import (
 
 // TestLocks follows the guide on nodes in the default mode.
 func TestLocks(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
 			nodes := process.Cluster(t, size, tolerantTimeouts()...)

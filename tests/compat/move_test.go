@@ -185,6 +185,7 @@ func (x *toolRuns) awaitRuns(when string) {
 // and another one dies. No client may see an error during the join. After the death clients may see
 // only errors that they cannot hide, and must continue. No acknowledged write may be lost.
 func TestClientsWhileTheRingChanges(t *testing.T) {
+	// Not parallel: its clients take all processors, and have a time limit.
 	binary := goredis(t)
 	for _, routing := range []string{"proxy", "redirect"} {
 		t.Run(routing, func(t *testing.T) { ringChanges(t, binary, routing) })

@@ -136,6 +136,7 @@ func expiring() []string {
 // lists no difference for these commands, so no reply is excepted. Some stories run command by
 // command, which separates wrong replies from a wrong order.
 func TestRepliesMatchRedis(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)

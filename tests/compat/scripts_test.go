@@ -35,6 +35,7 @@ func awaitInfo(t *testing.T, nodes []*process.Node, section, line string) {
 }
 
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
 			nodes := process.Cluster(t, size, append(tolerantTimeouts(), "server.loops=4", "script.time_limit=1h")...)

@@ -36,6 +36,7 @@ func (c sentinelClient) await(t *testing.T, master func() *process.Node) {
 // TestSentinelClients takes clients through the kill and the restart of their node, and through an
 // orderly restart of the others, which leads them back to the first.
 func TestSentinelClients(t *testing.T) {
+	t.Parallel()
 	const password = "only for Sentinels"
 	var nodes []*process.Node
 	var ports []string

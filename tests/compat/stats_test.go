@@ -58,6 +58,7 @@ var lookupFields = regexp.MustCompile(`keyspace_(hits|misses):\d+`)
 // TestHitsAndMissesMatchRedis checks that each command counts as many hits and misses as in Redis.
 // The node to which the client is connected counts them, whichever nodes hold the key.
 func TestHitsAndMissesMatchRedis(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)

@@ -123,6 +123,7 @@ func canonicalOfStream(r lab.Reply) lab.Reply {
 // TestStreamsMatchRedis compares random commands on streams with a real redis-server: their replies in both
 // modes, alone and in transactions, and their keyspace events.
 func TestStreamsMatchRedis(t *testing.T) {
+	t.Parallel()
 	conn, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)
@@ -161,6 +162,7 @@ func TestStreamsMatchRedis(t *testing.T) {
 
 // A stream with groups goes from Redis to a cluster and back, by DUMP and in a file.
 func TestDumpAndRestoreOfStreams(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)
@@ -210,6 +212,7 @@ func TestDumpAndRestoreOfStreams(t *testing.T) {
 
 // Clients wait at one node, and are served by writes at another.
 func TestReadersOfStreamsWait(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 3, tolerantTimeouts()...)
 	writer, cache := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("XGROUP CREATE s g $ MKSTREAM", "OK")

@@ -52,6 +52,7 @@ var session = []struct{ command, want string }{
 }
 
 func TestRedisCLI(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
 			nodes := process.Cluster(t, size, tolerantTimeouts()...)
@@ -121,6 +122,7 @@ func TestRedisCLI(t *testing.T) {
 // TestRedirect checks routing by redirection: nodes answer MOVED, which redis-cli -c and cluster
 // clients follow. Keys have one replica, so that most are on other nodes.
 func TestRedirect(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 3, append(tolerantTimeouts(), "server.routing=redirect", "replication.n=1")...)
 	moved, held := 0, ""
 	for i, n := range nodes {
@@ -168,6 +170,7 @@ func TestRedirect(t *testing.T) {
 const benchmarkTries = 5
 
 func TestRedisBenchmark(t *testing.T) {
+	t.Parallel()
 	path := program(t, "redis-benchmark", "Debian's redis-tools")
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {

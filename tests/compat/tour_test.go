@@ -36,6 +36,7 @@ var demoLine = regexp.MustCompile(`^  (\S.*)$`)
 // TestTour runs the commands of docs/start/tour.md. It changes only the ports, and answers questions
 // by --yes. It also runs the commands that the demo prints.
 func TestTour(t *testing.T) {
+	// Not parallel: it has short timeouts.
 	program(t, "redis-cli", "Debian's redis-tools")
 	dir := t.TempDir()
 	demo := exec.CommandContext(t.Context(), process.Binary(), "demo", "--port=0", "--dir="+dir)

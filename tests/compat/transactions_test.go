@@ -46,6 +46,7 @@ func expectLast(t *testing.T, conn *lab.Conn, pipeline, prefix string) {
 }
 
 func TestTransactions(t *testing.T) {
+	t.Parallel()
 	for _, size := range []int{1, 4} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
 			nodes := process.Cluster(t, size, append(tolerantTimeouts(), "server.loops=4")...)
@@ -289,6 +290,7 @@ func watchThroughDeath(t *testing.T, nodes []*process.Node) {
 }
 
 func TestTransactionsWithRedirects(t *testing.T) {
+	t.Parallel()
 	moved := 0
 	for _, n := range process.Cluster(t, 2, append(tolerantTimeouts(), "server.routing=redirect", "replication.n=1")...) {
 		conn := dialNode(t, n)

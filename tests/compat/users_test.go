@@ -13,6 +13,7 @@ import (
 
 // TestRightsMatchRedis applies random rules here and in Redis, and compares what they allow.
 func TestRightsMatchRedis(t *testing.T) {
+	t.Parallel()
 	redis, stop, err := lab.StartRedis()
 	if err != nil {
 		t.Fatal(err)
@@ -56,6 +57,7 @@ func TestRightsMatchRedis(t *testing.T) {
 
 // TestRightsHoldOnEveryPath checks commands that run inside others, later, or on another node.
 func TestRightsHoldOnEveryPath(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 3, tolerantTimeouts()...)
 	root := process.Dial(t, nodes[0].Client)
 	change := func(rules string) {
@@ -151,6 +153,7 @@ func TestRightsHoldOnEveryPath(t *testing.T) {
 }
 
 func TestUsersInClientLibraries(t *testing.T) {
+	t.Parallel()
 	for _, command := range [][]string{{goredis(t), "users", "-"}, python(t, "users")} {
 		if out := run(t, "", command[0], append(command[1:], process.Single(t).Client)...); !strings.Contains(out, "passed") {
 			t.Errorf("%s: %s", command, out)

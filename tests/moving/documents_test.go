@@ -10,6 +10,7 @@ import (
 
 // Documents pass through an export, an import, a log, and DUMP.
 func TestDocumentsMove(t *testing.T) {
+	t.Parallel()
 	first, second := process.Single(t), process.Single(t)
 	from, to, dir := dial(t, first.Client), dial(t, second.Client), t.TempDir()
 	from.do("JSON.MSET", "small", "$", `{"b":1.0,"a":[]}`, "large", "$", `["`+strings.Repeat("x", 5<<20)+`"]`)

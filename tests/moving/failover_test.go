@@ -23,7 +23,7 @@ func (s *scene) addSentinel() *redis {
 	r.child = start(s, r.dir, s.program, writeFile(s, filepath.Join(r.dir, "conf"), fmt.Sprintf(
 		"bind 127.0.0.1\nport %s\nrequirepass own\nsentinel monitor m 127.0.0.1 %s 1\nsentinel down-after-milliseconds m 4000\n", r.port, s.source.port)), "--sentinel")
 	r.conn = dial(s, "redis://:own@"+r.address)
-	s.Setenv("KVSTORE_FROM_SENTINEL_PASSWORD", "own")
+	s.env = []string{"KVSTORE_FROM_SENTINEL_PASSWORD=own"}
 	s.await("Sentinel", func() bool {
 		return string(r.do("SENTINEL", "REPLICAS", "m").Item(0).Field("master-link-status").Text) == "ok"
 	})
@@ -48,6 +48,7 @@ func (s *scene) awaitPromotion(sentinel, replica *redis) {
 }
 
 func TestSourceFailsOver(t *testing.T) {
+	t.Parallel()
 	play(t, scenes{"the roles change": func(s *scene) {
 		replica := s.addReplica()
 		s.follow()
@@ -102,6 +103,7 @@ func TestSourceFailsOver(t *testing.T) {
 }
 
 func TestFinishHoldsAllServers(t *testing.T) {
+	t.Parallel()
 	play(t, scenes{"a promoted replica": func(s *scene) {
 		replica := s.addReplica()
 		s.follow()

@@ -40,6 +40,7 @@ func writeExpiringFields(c conn) {
 
 // With the system's Redis 7.0 only kvstore itself takes part.
 func TestExpiringFieldsMove(t *testing.T) {
+	t.Parallel()
 	first, second := process.Single(t, tolerant...), process.Single(t, tolerant...)
 	source, target := dial(t, first.Client), dial(t, second.Client)
 	addExpiringFields(source)
@@ -68,6 +69,7 @@ func TestExpiringFieldsMove(t *testing.T) {
 
 // A field whose first deadline has long passed must live until the command that extends it.
 func TestReplayOfExpiringFields(t *testing.T) {
+	t.Parallel()
 	var log strings.Builder
 	for _, command := range []string{"HSETEX h PXAT 5 FIELDS 3 gone 1 kept 2 extended 3", "HPERSIST h FIELDS 1 kept",
 		fmt.Sprint("HPEXPIREAT h ", far, " FIELDS 1 extended"), "HINCRBY h extended 1", "HSET g a 1", "HPEXPIREAT g 5 FIELDS 1 a"} {
@@ -115,6 +117,7 @@ func drawFieldCommand(r *rand.Rand) (args []string) {
 
 // Three nodes are compared with one, and with each Redis that has the commands. Valkey takes other options.
 func TestRandomCommandsOnExpiringFields(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 3, tolerant...)
 	compare := func(t *testing.T, address string) {
 		want, r := process.Dial(t, address), rand.New(rand.NewPCG(1, 0))
@@ -141,6 +144,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 }
 
 func TestExpiredFieldsReachListeners(t *testing.T) {
+	t.Parallel()
 	nodes := process.Cluster(t, 2, tolerant...)
 	cache, events, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("HSET h kept 1 a 2", "2")

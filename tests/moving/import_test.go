@@ -17,6 +17,7 @@ import (
 )
 
 func TestImportAndExport(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node := startRedis(t, program, ""), process.Single(t, tolerant...)
 		target := dial(t, node.Client)
@@ -78,6 +79,7 @@ func removeRefused(source *redis) {
 }
 
 func TestImportRefusals(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, append(tolerant, "server.max_value=100KiB")...)
 		target, longKey := dial(t, node.Client), strings.Repeat("k", 70_000)
@@ -171,6 +173,7 @@ func write(source *redis) {
 }
 
 func TestImportAppendOnlyFiles(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		for _, preamble := range []string{"yes", "no"} {
 			source := startRedis(t, program, "", "--appendonly", "yes", "--aof-use-rdb-preamble", preamble, "--databases", "20")
@@ -201,6 +204,7 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 
 // A value that the node has no memory for is listed before the first write.
 func TestImportKnowsTheMemoryBudget(t *testing.T) {
+	t.Parallel()
 	source, node := startRedis(t, firstServer(), ""), process.Single(t, append(tolerant, "server.memory_budget=256MiB")...)
 	source.do("SETRANGE", "long", 32<<20, "x")
 	source.do("SET", "short", "x")
@@ -210,6 +214,7 @@ func TestImportKnowsTheMemoryBudget(t *testing.T) {
 }
 
 func TestCacheAsTargetIsNamed(t *testing.T) {
+	t.Parallel()
 	source, node := startRedis(t, firstServer(), ""), process.Single(t, "cache.max_size=1GiB", "cache.policy=allkeys-lru")
 	const warning = "warning: kvstore is a cache of 1.00G"
 	kvstore(t, "", "import", source.save(), "--to", node.Client).expect(t, 0, warning)
@@ -218,6 +223,7 @@ func TestCacheAsTargetIsNamed(t *testing.T) {
 
 // Without a target, a check goes by the commands of the program.
 func TestCheckWithoutATarget(t *testing.T) {
+	t.Parallel()
 	log := filepath.Join(t.TempDir(), "appendonly.aof")
 	writeFile(t, log, process.Encode("XADD", "events", "1-0", "f", "v"))
 	kvstore(t, "", "import", log, "--check").expect(t, 0, "1 command to replay")
@@ -226,7 +232,8 @@ func TestCheckWithoutATarget(t *testing.T) {
 }
 
 func TestImportWhileItsNodeDies(t *testing.T) {
-	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3)
+	t.Parallel()
+	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3, tolerant...)
 	fill(source.conn)
 	grow(source.conn, "RPUSH", "list", sized(60_000, 1_100_000), 128) // above 128 MiB with -large
 	file, target := source.save(), dial(t, nodes[1].Client)
@@ -239,6 +246,7 @@ func TestImportWhileItsNodeDies(t *testing.T) {
 }
 
 func TestMigrateFromACluster(t *testing.T) {
+	// Not parallel: it has short timeouts.
 	source := startRedisCluster(t, firstServer(), 1)[0]
 	// The usual timeout is far too short for the elements, which compression makes a small payload.
 	nodes := process.Cluster(t, 3, "replication.write_timeout=100ms")
@@ -254,6 +262,7 @@ func TestMigrateFromACluster(t *testing.T) {
 }
 
 func TestExportStreams(t *testing.T) {
+	t.Parallel()
 	node, dir := process.Single(t, "storage.cache_size=8MiB", "replication.write_timeout=20s"), t.TempDir()
 	target, n := dial(t, node.Client), sized(5, 2048) // MiB
 	value := strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/", 1<<14)
@@ -299,6 +308,7 @@ func TestExportStreams(t *testing.T) {
 
 // A chunked string can be longer than any value that the node could hold in memory.
 func TestExportOfALongBitmap(t *testing.T) {
+	t.Parallel()
 	node, dir := process.Single(t, append(tolerant, "server.memory_budget=128MiB")...), t.TempDir()
 	const last = 80 << 23
 	target := dial(t, node.Client)

@@ -68,6 +68,7 @@ func keepSessions(c conn, tag string) {
 }
 
 func TestMoveWithFailures(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3), t.TempDir()
 		fill(source.conn)
@@ -115,6 +116,7 @@ func signal(t *testing.T, c *child, s syscall.Signal) {
 
 // TestCutOverUnderLoad finishes while the application writes, after a second snapshot.
 func TestCutOverUnderLoad(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		source, node, dir := startRedis(t, program, "", "--repl-diskless-sync", "no", "--repl-backlog-size", "16384"), process.Single(t, tolerant...), t.TempDir()
 		target := dial(t, node.Client)
@@ -158,6 +160,7 @@ func certificate(t *testing.T) (cert, key string) {
 }
 
 func TestMoveChecksAndScans(t *testing.T) {
+	t.Parallel()
 	cert, key := certificate(t)
 	secure, port := freeAddress(t)
 	source := startRedis(t, "redis-server", "", "--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-auth-clients", "no", "--databases", "20")
@@ -238,6 +241,7 @@ func joinRedisCluster(t *testing.T, program string, others []*redis) *redis {
 }
 
 func TestMoveFromACluster(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		masters, node, dir := startRedisCluster(t, program, 2), process.Single(t, tolerant...), t.TempDir()
 		replica := joinRedisCluster(t, program, masters)

@@ -20,6 +20,7 @@ func appearance(c conn) string {
 }
 
 func TestBothKindsOfClients(t *testing.T) {
+	t.Parallel()
 	single, nodes := appearance(startRedis(t, "redis-server", "").conn), []*process.Node{}
 	second, port := freeAddress(t)
 	for i, settings := range [][]string{{"server.routing=redirect", "server.listen_single=" + second}, {"server.appear=single"}} {
@@ -55,6 +56,7 @@ func TestBothKindsOfClients(t *testing.T) {
 }
 
 func TestStartLikeRedis(t *testing.T) {
+	t.Parallel()
 	source := startRedis(t, "redis-server", "")
 	source.do("SET", "k", "v")
 	source.save()
@@ -109,6 +111,7 @@ func TestStartLikeRedis(t *testing.T) {
 // TestUpstreamFiles takes the redis.conf that is installed beside a server, as CONFIG REWRITE leaves it,
 // and a file with all settings of that server.
 func TestUpstreamFiles(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		dir := t.TempDir()
 		address, port := freeAddress(t)

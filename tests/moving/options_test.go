@@ -41,6 +41,7 @@ ZUNIONSTORE|ZINTERSTORE p 2 p q AGGREGATE COUNT`
 
 // Random calls get the same replies here and from each server that has XNACK.
 func TestOptionsOfRedis8(t *testing.T) {
+	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
 		theirs := startRedis(t, program, "")
 		if !theirs.has("xnack") {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,6 +22,7 @@ type scene struct {
 	node         *process.Node
 	target       conn
 	move         *child
+	env          []string // further variables of the move
 }
 
 type scenes map[string]func(*scene)
@@ -41,7 +43,7 @@ func play(t *testing.T, quick, long scenes) {
 
 // start starts a move. A flag in more replaces the usual one.
 func (s *scene) start(more ...string) *child {
-	return kvstore(s, s.dir, append([]string{"move", "--from", s.source.address, "--to", s.node.Client}, more...)...)
+	return s.run(append([]string{"move", "--from", s.source.address, "--to", s.node.Client}, more...))
 }
 
 func (s *scene) follow(more ...string) {
@@ -50,7 +52,11 @@ func (s *scene) follow(more ...string) {
 }
 
 func (s *scene) finish(more ...string) *child {
-	return kvstore(s, s.dir, append([]string{"move", "finish"}, more...)...)
+	return s.run(append([]string{"move", "finish"}, more...))
+}
+
+func (s *scene) run(args []string) *child {
+	return start(s, s.dir, slices.Concat([]string{"env"}, s.env, []string{process.Binary()}, args)...)
 }
 
 func (s *scene) await(what string, holds func() bool) {
@@ -78,6 +84,7 @@ func (s *scene) restartSource() {
 }
 
 func TestFullSource(t *testing.T) {
+	t.Parallel()
 	fillUp := func(s *scene) {
 		fill(s.source.conn)
 		s.source.do("CONFIG", "SET", "maxmemory", 1)
@@ -104,6 +111,7 @@ func TestFullSource(t *testing.T) {
 }
 
 func TestSourceRestarts(t *testing.T) {
+	t.Parallel()
 	play(t, scenes{"empty": func(s *scene) {
 		s.source.do("MSET", "a", 1, "b", 2)
 		s.source.do("ACL", "SETUSER", "app", "on", ">secret")
@@ -141,6 +149,7 @@ func TestSourceRestarts(t *testing.T) {
 }
 
 func TestWritesAfterTheCutOver(t *testing.T) {
+	t.Parallel()
 	lost := func(stops bool, command ...any) func(*scene) {
 		return func(s *scene) {
 			s.source.do("HSET", "session", "a", 1, "b", 2)
@@ -180,6 +189,7 @@ func TestWritesAfterTheCutOver(t *testing.T) {
 }
 
 func TestCallsThatKvstoreLacks(t *testing.T) {
+	t.Parallel()
 	play(t, scenes{"a command after the start": func(s *scene) {
 		s.follow()
 		s.source.do("SCRIPT", "DEBUG", "NO")
@@ -222,6 +232,7 @@ func TestCallsThatKvstoreLacks(t *testing.T) {
 }
 
 func TestAccessFollowsTheSource(t *testing.T) {
+	t.Parallel()
 	logsIn := func(s *scene, user string) bool {
 		c, err := client.Dial(s.Context(), client.Address{Host: s.node.Client, User: user, Password: "secret"})
 		c.Close()
@@ -259,6 +270,7 @@ func TestAccessFollowsTheSource(t *testing.T) {
 }
 
 func TestLargeKeysAndThePause(t *testing.T) {
+	// Not parallel: it has short timeouts.
 	begin := func(s *scene) {
 		grow(s.source.conn, "HSET", "large", 9000, 8<<10)
 		s.follow()
@@ -300,6 +312,7 @@ func (s *scene) finishWithoutReading(name string) {
 }
 
 func TestDeadlinesOfAReplay(t *testing.T) {
+	t.Parallel()
 	node := process.Single(t, tolerant...)
 	soon, later, distant := time.Now().Add(100*time.Second).UnixMilli(), time.Now().Add(time.Hour).UnixMilli(), int64(1<<50+1000)
 	const distantField = 1<<45 + 1000

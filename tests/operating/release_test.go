@@ -3,10 +3,13 @@ package operating
 import (
 	"bytes"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"kvstore/tests/process"
@@ -19,11 +22,29 @@ const (
 	previous = "6c09e41" // protocol 9: its clusters are upgraded node by node
 )
 
-// buildReleased builds the program of a commit. If the history lacks that commit, as in a shallow
-// clone, it returns the current program.
+// building keeps parallel tests from building one release at the same time.
+var building sync.Mutex
+
+// buildReleased returns the program of a commit. A commit never changes, so the program stays in the
+// user's cache directory. If the history lacks that commit, as in a shallow clone, it returns the
+// current program.
 func buildReleased(t *testing.T, released string) (program string) {
 	t.Helper()
-	source := t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("build %s: %v", released, err)
+		}
+	}
+	building.Lock()
+	defer building.Unlock()
+	cache, err := os.UserCacheDir()
+	must(err)
+	cache = filepath.Join(cache, "kvstore-releases", runtime.Version()+"-"+runtime.GOARCH)
+	program = filepath.Join(cache, released)
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
 	git := exec.Command("git", "archive", released)
 	git.Dir = "../.." // otherwise the archive contains only this directory
 	archive, err := git.Output()
@@ -31,17 +52,19 @@ func buildReleased(t *testing.T, released string) (program string) {
 		t.Logf("the history has no %s: %v; the present program takes its place", released, err)
 		return process.Binary()
 	}
-	tar := exec.Command("tar", "-x", "-C", source)
+	must(os.MkdirAll(cache, 0o755))
+	source, err := os.MkdirTemp(cache, "source-")
+	must(err)
+	defer os.RemoveAll(source)
+	tar, build := exec.Command("tar", "-x"), exec.Command("go", "build", "-pgo=off", "-ldflags=-w", "-o", "released", ".")
 	tar.Stdin = bytes.NewReader(archive)
-	if out, err := tar.CombinedOutput(); err != nil {
-		t.Fatalf("unpack %s: %v\n%s", released, err, out)
+	for _, cmd := range []*exec.Cmd{tar, build} {
+		cmd.Dir = source
+		if out, err := cmd.CombinedOutput(); err != nil {
+			must(fmt.Errorf("%w\n%s", err, out))
+		}
 	}
-	program = filepath.Join(source, "released")
-	build := exec.Command("go", "build", "-pgo=off", "-o", program, ".")
-	build.Dir = source
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", released, err, out)
-	}
+	must(os.Rename(filepath.Join(source, "released"), program)) // other processes see it whole or not at all
 	return program
 }
 

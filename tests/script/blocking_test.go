@@ -10,6 +10,7 @@ import (
 )
 
 func TestBlockingOverAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := patientCluster(t)
 	t.Run("replies", func(t *testing.T) { testBlockingReplies(t, nodes) })
 	t.Run("ends", func(t *testing.T) { testEndsOfWaiting(t, nodes) })
@@ -101,6 +102,7 @@ func testSwappedDatabases(t *testing.T, nodes []*process.Node) {
 
 // On one node even a push lets the waiting clients take first.
 func TestEachPushServesABlockedClient(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t)
 	first, _ := block(t, n, "BLPOP k 0")
 	second, _ := block(t, n, "BLMPOP 0 1 k LEFT COUNT 5")

@@ -71,6 +71,7 @@ func checkAcknowledged(t *testing.T, n *process.Node, acknowledged []int) {
 // TestKilledAndRestarted kills the process during writes. Acknowledged writes must survive with
 // every fsync setting. The small memtable makes some kills strike flushes and compactions.
 func TestKilledAndRestarted(t *testing.T) {
+	t.Parallel()
 	for _, fsync := range []string{"always", "everysec", "never"} {
 		t.Run(fsync, func(t *testing.T) {
 			n := process.Single(t, "storage.fsync="+fsync, "storage.memtable_size=1MiB")
@@ -89,6 +90,7 @@ func TestKilledAndRestarted(t *testing.T) {
 // TestOrderlyStop checks that SIGTERM lets running commands finish and gives exit code 0. No
 // acknowledged write may be lost.
 func TestOrderlyStop(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t)
 	acknowledged := writeUntilGone(t, n, 2000, func() { n.Signal(syscall.SIGTERM) })
 	if err := n.Wait(); err != nil {
@@ -134,6 +136,7 @@ func killedWithLog(t *testing.T) *process.Node {
 // TestTruncatedLogTail cuts a log in its last record, as a crash does. All earlier records must be
 // recovered.
 func TestTruncatedLogTail(t *testing.T) {
+	t.Parallel()
 	n := killedWithLog(t)
 	name, content := newestLog(t, n)
 	last := bytes.LastIndex(content, []byte("log-value-of-99"))
@@ -158,6 +161,7 @@ func TestTruncatedLogTail(t *testing.T) {
 // TestDamagedLog damages a log in the middle, so that acknowledged writes are lost. The server must
 // refuse to start, name the file and change nothing.
 func TestDamagedLog(t *testing.T) {
+	t.Parallel()
 	n := killedWithLog(t)
 	name, content := newestLog(t, n)
 	middle := bytes.Index(content, []byte("log-value-of-50"))

@@ -24,6 +24,7 @@ const fullAfter = 2500 * time.Millisecond
 // The disk is a small tmpfs in the node's own mount namespace. It disappears with the node, and the
 // test accesses it through /proc.
 func TestFullDisk(t *testing.T) {
+	t.Parallel()
 	n := process.New(t, "n1", "storage.memtable_size=1MiB", "storage.compression=none")
 	namespace := []string{"unshare", "--mount"}
 	if os.Getuid() != 0 {

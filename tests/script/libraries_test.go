@@ -11,6 +11,7 @@ import (
 
 // TestProgramHasItsLibraries reads the built program, because go.mod also lists what only tests use.
 func TestProgramHasItsLibraries(t *testing.T) {
+	t.Parallel()
 	info, err := buildinfo.ReadFile(process.Binary())
 	if err != nil {
 		t.Fatal(err)

@@ -23,6 +23,7 @@ func awaitText(t *testing.T, name, text string) {
 // TestLogRotation checks rotation by rename and SIGHUP, and by copying and truncating the file.
 // SIGHUP must not affect clients.
 func TestLogRotation(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "kvstore.log")
 	n := process.Single(t, "log.file="+file)
 	client := process.Dial(t, n.Client)
@@ -66,6 +67,7 @@ func TestLogRotation(t *testing.T) {
 // TestHangupWhileStarting checks that SIGHUP does not end a starting node. A closing terminal sends
 // this signal.
 func TestHangupWhileStarting(t *testing.T) {
+	t.Parallel()
 	n := process.New(t, "n1", "cluster.join="+process.New(t, "absent").Gossip)
 	n.Launch()
 	awaitText(t, n.Log(), "not in the cluster yet")

@@ -18,6 +18,7 @@ const (
 // TestMalformedFrames checks that malformed requests get the errors of Redis, and that the
 // connection is closed. Before AUTH the limits are much lower.
 func TestMalformedFrames(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t, "server.requirepass="+password, "server.max_value=1MiB")
 	for _, c := range []struct{ name, in, before, after string }{
 		{"a billion arguments", "*1000000000\r\n", "unauthenticated multibulk length", "invalid multibulk length"},
@@ -58,6 +59,7 @@ func TestMalformedFrames(t *testing.T) {
 // TestHalfSentFrames checks that a request may arrive byte by byte, and that an incomplete request
 // does not affect other clients.
 func TestHalfSentFrames(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t)
 	half := process.Dial(t, n.Client)
 	if err := half.Raw("*3\r\n$3\r\nSET\r\n$4\r\nha"); err != nil {
@@ -86,6 +88,7 @@ func TestHalfSentFrames(t *testing.T) {
 // unauthenticated clients send as much as the limits allow, and 200 authenticated ones declare a
 // large value. The server must not allocate memory for data that has not arrived.
 func TestIncompleteFramesUseLittleMemory(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t, "server.requirepass="+password)
 	before := n.Memory()
 	endless := "*10\r\n" + strings.Repeat("$16384\r\n"+strings.Repeat("x", 16384)+"\r\n", 9) + "$16384\r\n"
@@ -110,6 +113,7 @@ func TestIncompleteFramesUseLittleMemory(t *testing.T) {
 }
 
 func TestValueOverLimit(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t, "server.max_value=1MiB")
 	c := process.Dial(t, n.Client)
 	if got := c.Do("SET", "k", strings.Repeat("x", mebi)); got != "OK" {

@@ -18,6 +18,7 @@ func patientCluster(t *testing.T) []*process.Node {
 }
 
 func TestMessagesOverAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := patientCluster(t)
 	t.Run("order", func(t *testing.T) { testMessageOrder(t, nodes) })
 	t.Run("slow subscriber", func(t *testing.T) { testSlowSubscriber(t, nodes) })

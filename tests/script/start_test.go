@@ -26,6 +26,7 @@ func wantRefusal(t *testing.T, n *process.Node, words ...string) {
 }
 
 func TestPortsInUse(t *testing.T) {
+	t.Parallel()
 	for _, key := range []string{"server.listen", "admin.listen", "cluster.gossip", "cluster.rpc"} {
 		t.Run(key, func(t *testing.T) {
 			n := process.New(t, "n1")
@@ -42,6 +43,7 @@ func TestPortsInUse(t *testing.T) {
 }
 
 func TestDirectoryInUse(t *testing.T) {
+	t.Parallel()
 	first := process.Single(t)
 	second := process.New(t, "second", "storage.dir="+first.Data())
 	wantRefusal(t, second, "storage.dir = ", first.Data(), "in use by process")
@@ -49,6 +51,7 @@ func TestDirectoryInUse(t *testing.T) {
 }
 
 func TestDirectoryOfAnotherCluster(t *testing.T) {
+	t.Parallel()
 	n := process.Single(t, "cluster.name=red")
 	process.Dial(t, n.Client).Expect("SET k v", "OK")
 	n.Stop()
@@ -60,6 +63,7 @@ func TestDirectoryOfAnotherCluster(t *testing.T) {
 }
 
 func TestUnwritableDirectory(t *testing.T) {
+	t.Parallel()
 	n := process.New(t, "n1")
 	file := filepath.Join(n.Dir, "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {

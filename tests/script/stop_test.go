@@ -14,6 +14,7 @@ import (
 // TestStopInTime checks that SIGTERM ends a node in order within server.drain_timeout, whatever
 // clients and other nodes do.
 func TestStopInTime(t *testing.T) {
+	// Not parallel: it has short timeouts.
 	const drain = 2 * time.Second
 	for name, prepare := range map[string]func(t *testing.T, n *process.Node){
 		"clients that do not read": func(t *testing.T, n *process.Node) {

@@ -9,6 +9,7 @@ import (
 )
 
 func TestFlushesAndCountsOverAllNodes(t *testing.T) {
+	t.Parallel()
 	nodes := patientCluster(t)
 	t.Run("WATCH", func(t *testing.T) {
 		c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)

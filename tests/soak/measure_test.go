@@ -60,7 +60,7 @@ func (r record) measureNode(t *testing.T, n *process.Node, at time.Duration) {
 		}
 		r.add(n.Name+" "+g.name, g.tolerance, at, value/g.unit)
 	}
-	r.add(n.Name+" disk MiB", Tolerance{Share: 0.2, Slack: 1}, at, float64(sizeOf(n.Data()))/mebibyte)
+	r.add(n.Name+" disk MiB", Tolerance{Share: 0.05, Slack: 1}, at, float64(sizeOf(n.Data()))/mebibyte)
 }
 
 // measureClient adds the latency of the commands since its last call.
