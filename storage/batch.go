@@ -18,6 +18,8 @@ type Batch struct {
 	// ranges counts the range deletions in the batch. They need a new read state.
 	ranges int
 	err    error
+	// patched is memory for Apply; see patcher.prepare.
+	patched []patchedOp
 	// Urgent allows the batch on a full disk, as long as the reserve lasts (Options.Reserve); see
 	// DB.SetUrgent.
 	Urgent bool
@@ -74,7 +76,7 @@ func (b *Batch) Len() int { return b.count }
 func (b *Batch) Size() int { return len(b.ops) }
 
 // Reset empties the batch but keeps its memory.
-func (b *Batch) Reset() { *b = Batch{ops: b.ops[:0]} }
+func (b *Batch) Reset() { *b = Batch{ops: b.ops[:0], patched: b.patched[:0]} }
 
 // add appends an operation. If the operation exceeds a limit, it is dropped and Apply returns the
 // error.

@@ -8,7 +8,6 @@ import (
 
 	"kvstore/storage/entry"
 	"kvstore/storage/manifest"
-	"kvstore/storage/pieces"
 	"kvstore/storage/sum"
 	"kvstore/storage/wal"
 )
@@ -62,14 +61,15 @@ func (d *DB) write(op wal.OpKind, kind entry.Kind, key, value []byte, delta uint
 	if delta != 0 {
 		leaf = leafOf(key)
 	}
+	checksum, isPatched := d.patcher.check(key, value)
 	d.mu.Lock()
 	if err := d.makeRoomForWrite(len(key)+len(value), op == wal.OpDelete); err != nil {
 		d.mu.Unlock()
 		return 0, err
 	}
 	seq := d.seq + 1
-	if d.patcher.takes(key, value) {
-		d.patch(key, value, delta, seq)
+	if isPatched {
+		d.patch(key, value, checksum, delta, seq)
 		seq = d.logTally(seq, tallies)
 		d.publishWrites(seq)
 		d.mu.Unlock()
@@ -99,6 +99,7 @@ func (d *DB) Apply(b *Batch) (LSN, error) {
 			return seq, nil
 		}
 	}
+	d.patcher.prepare(b)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if b.count == 0 {
@@ -107,14 +108,7 @@ func (d *DB) Apply(b *Batch) (LSN, error) {
 	if err := d.makeRoomForWrite(len(b.ops), b.Urgent || b.count == b.ranges); err != nil {
 		return 0, err
 	}
-	var seq uint64
-	var err error
-	if d.patcher.wanted != nil && len(b.ops) <= maxPatchedBatch {
-		seq, err = d.applyPatching(b.ops)
-	} else {
-		d.pending.record = pieces.Append(d.pending.record, b.ops)
-		seq, err = d.applyOps(d.active, d.seq, b.ops)
-	}
+	seq, err := d.applyBatch(b)
 	if err != nil {
 		// Batch.add has encoded the operations, so they decode.
 		panic(err)

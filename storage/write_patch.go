@@ -3,9 +3,11 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"kvstore/storage/entry"
 	"kvstore/storage/memtable"
+	"kvstore/storage/pieces"
 	"kvstore/storage/sum"
 	"kvstore/storage/wal"
 )
@@ -26,10 +28,10 @@ const (
 // errOverwritten ends a read whose version of the key is gone.
 var errOverwritten = errors.New("the record has been overwritten")
 
-// patcher is the state for patches. DB.mu guards it.
+// patcher is the state for patches. DB.mu guards it, except for wanted.
 type patcher struct {
-	wanted func(key, value []byte) bool // nil: no record is patched
-	pinned uint64                       // the last number at which a snapshot or an iterator has begun
+	wanted atomic.Pointer[func(key, value []byte) bool] // nil: no record is patched
+	pinned uint64                                       // the last number at which a snapshot or an iterator has begun
 	buf    []byte
 	// replayed says that the log that is being replayed has had a patch.
 	replayed bool
@@ -38,21 +40,51 @@ type patcher struct {
 // PatchIf selects the records that the engine logs as patches. wanted must be quick, and not call the engine.
 // Releases before 0.2.0 cannot read such a log.
 func (d *DB) PatchIf(wanted func(key, value []byte) bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.patcher.wanted = wanted
+	if wanted == nil {
+		d.patcher.wanted.Store(nil)
+	} else {
+		d.patcher.wanted.Store(&wanted)
+	}
 }
 
-// takes reports whether a value is written as a patch.
-func (p *patcher) takes(key, value []byte) bool {
-	return len(value) >= minPatched && len(value) <= wal.MaxPatched && p.wanted != nil && p.wanted(key, value)
+// check reports whether a value is written as a patch, and returns its checksum then. It needs no lock.
+func (p *patcher) check(key, value []byte) (checksum uint32, isTaken bool) {
+	if len(value) < minPatched || len(value) > wal.MaxPatched {
+		return 0, false
+	}
+	if wanted := p.wanted.Load(); wanted == nil || !(*wanted)(key, value) {
+		return 0, false
+	}
+	return wal.PatchChecksum(value), true
+}
+
+// patchedOp is an operation of a batch that is written as a patch.
+type patchedOp struct {
+	at       int // in Batch.ops
+	checksum uint32
+}
+
+// prepare finds the patched operations of a batch. It needs no lock.
+func (p *patcher) prepare(b *Batch) {
+	if b.patched = b.patched[:0]; p.wanted.Load() == nil || len(b.ops) > maxPatchedBatch {
+		return
+	}
+	for ops := b.ops; len(ops) > 0; {
+		op, rest, _ := wal.NextOp(ops) // Batch.add has encoded them
+		if op.IsSet() {
+			if checksum, isTaken := p.check(op.Key, op.Value); isTaken {
+				b.patched = append(b.patched, patchedOp{len(b.ops) - len(ops), checksum})
+			}
+		}
+		ops = rest
+	}
 }
 
 // patch logs and inserts a value. The caller holds mu.
-func (d *DB) patch(key, value []byte, delta, seq uint64) {
+func (d *DB) patch(key, value []byte, checksum uint32, delta, seq uint64) {
 	p, m, before := &d.patcher, d.active, len(d.pending.record)
 	slot, base := m.table.Slot(key)
-	if p.buf = wal.AppendPatch(p.buf[:0], base, value); delta == 0 {
+	if p.buf = wal.AppendCheckedPatch(p.buf[:0], base, value, checksum); delta == 0 {
 		d.pending.record = wal.AppendOp(d.pending.record, wal.OpPatch, key, p.buf)
 	} else {
 		d.pending.record = wal.AppendSumOp(d.pending.record, wal.OpPatch, key, p.buf, delta)
@@ -61,26 +93,23 @@ func (d *DB) patch(key, value []byte, delta, seq uint64) {
 	m.table.Edit(slot, key, seq, p.pinned, value, len(d.pending.record)-before)
 }
 
-// applyPatching logs and inserts the operations of a batch, and returns the last sequence number. The caller
-// holds mu.
-func (d *DB) applyPatching(ops []byte) (seq uint64, err error) {
-	seq, plain := d.seq, ops // plain begins with the operations that are not applied yet
-	flush := func(upTo []byte) {
-		if run := plain[:len(plain)-len(upTo)]; len(run) > 0 && err == nil {
-			d.pending.record = append(d.pending.record, run...)
+// applyBatch logs and inserts the operations of a prepared batch, and returns the last sequence number. The
+// caller holds mu.
+func (d *DB) applyBatch(b *Batch) (seq uint64, err error) {
+	seq, done := d.seq, 0
+	applyUpTo := func(end int) {
+		if run := b.ops[done:end]; len(run) > 0 && err == nil {
+			d.pending.record = pieces.Append(d.pending.record, run)
 			seq, err = d.applyOps(d.active, seq, run)
 		}
 	}
-	for len(ops) > 0 {
-		op, rest, _ := wal.NextOp(ops) // Batch.add has encoded them
-		if op.IsSet() && d.patcher.takes(op.Key, op.Value) {
-			flush(ops)
-			seq, plain = seq+1, rest
-			d.patch(op.Key, op.Value, op.Delta, seq)
-		}
-		ops = rest
+	for _, p := range b.patched {
+		applyUpTo(p.at)
+		op, rest, _ := wal.NextOp(b.ops[p.at:])
+		seq, done = seq+1, len(b.ops)-len(rest)
+		d.patch(op.Key, op.Value, p.checksum, op.Delta, seq)
 	}
-	flush(nil)
+	applyUpTo(len(b.ops))
 	return seq, err
 }
 

@@ -26,11 +26,19 @@ var ErrPatch = errors.New("the patch does not fit the previous value of its key"
 // word is the least number of bytes that a patch copies.
 const word = 8
 
+// PatchChecksum is the part of a patch that does not depend on its base.
+func PatchChecksum(value []byte) uint32 { return crc32.Checksum(value, castagnoli()) }
+
 // AppendPatch appends a patch that makes value from base, which may be nil. It copies bytes that have the same
 // distance from the start or from the end in both, or the same shift as the copy before.
 func AppendPatch(dst, base, value []byte) []byte {
+	return AppendCheckedPatch(dst, base, value, PatchChecksum(value))
+}
+
+// AppendCheckedPatch is AppendPatch for a value whose PatchChecksum is known.
+func AppendCheckedPatch(dst, base, value []byte, checksum uint32) []byte {
 	le := binary.LittleEndian
-	dst = le.AppendUint32(dst, crc32.Checksum(value, castagnoli()))
+	dst = le.AppendUint32(dst, checksum)
 	literal, shift := 0, 0
 	has := func(at int, w uint64) bool { return at >= 0 && at+word <= len(base) && le.Uint64(base[at:]) == w }
 	for at := 0; at+word <= len(value) && len(base) > 0; {
