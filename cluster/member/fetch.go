@@ -146,28 +146,16 @@ func (f *fetcher) sync(peers *gossip.Members) error {
 	if a == nil || r != nil && a.epoch <= quorum.EpochOf(r) {
 		return nil
 	}
-	m, isKnown := whereIs(a.id, peers.Members(), r)
-	if !isKnown {
-		return fmt.Errorf("node %s has a newer ring, and gossip does not know where it is", f.ring.Name(a.id))
-	}
-	err := f.fetch(m)
-	if err == nil {
-		f.newest.CompareAndSwap(a, nil) // if this node's ring is still what it was, that node's is no newer
-	}
-	return err
-}
-
-// whereIs returns the name and address of a node. The messages of a new member can arrive before the gossip about it.
-func whereIs(id ring.NodeID, heard []gossip.Member, r *ring.Ring) (m gossip.Meta, isKnown bool) {
-	for _, other := range heard {
-		if other.NodeID == id {
-			return other.Meta, true
+	for _, m := range peers.Members() {
+		if m.NodeID == a.id {
+			err := f.fetch(m.Meta)
+			if err == nil {
+				f.newest.CompareAndSwap(a, nil) // if this node's ring is still what it was, that node's is no newer
+			}
+			return err
 		}
 	}
-	if r == nil || r.Member(id) == nil {
-		return m, false
-	}
-	return gossip.Meta{Name: r.Member(id).Name, RPC: r.Member(id).RPC}, true
+	return fmt.Errorf("node %s has a newer ring, and gossip does not know where it is", f.ring.Name(a.id))
 }
 
 // isNewer reports whether a node says that it has a newer ring than r, which may be nil.
