@@ -34,11 +34,7 @@ func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
 		"old: a long gap, a new request": {old: true, gap: 1900 * ms, age: 50 * ms, extra: time.Minute, abandoned: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			_, list := newFiveNodes(t, op.Sloppy, "k")
-			from, to := list[0], list[1]
-			time.Sleep(time.Second)
-			from.node.Pong(to.id, 0, to.node.Uptime()-1)
-			to.node.Pong(from.id, 0, from.node.Uptime())
+			from, to := newPairInContact(t)
 			time.Sleep(c.gap - c.age)
 			m := &wire.Message{Kind: wire.Write}
 			if from.node.Stamp(m, from.node.PeerOf(to.id), time.Now()); c.old {
@@ -62,11 +58,7 @@ func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
 // Pings that begin only when the answer is overdue prolong a lease for as long as they go on.
 func TestContactProlongsALease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, list := newFiveNodes(t, op.Sloppy, "k")
-		from, to := list[0], list[1]
-		time.Sleep(time.Second)
-		from.node.Pong(to.id, 0, to.node.Uptime()-1)
-		to.node.Pong(from.id, 0, from.node.Uptime())
+		from, to := newPairInContact(t)
 		time.Sleep(5 * time.Second)
 		m := &wire.Message{Kind: wire.Write}
 		from.node.Stamp(m, from.node.PeerOf(to.id), time.Now())
@@ -163,4 +155,14 @@ func TestLeaderIsOutOfTouchAfterAPause(t *testing.T) {
 		leader.Pong(list[2].id, 0, 1)
 		expect("after the pong of a replica", false)
 	})
+}
+
+// newPairInContact returns two nodes that have just answered each other's pings.
+func newPairInContact(t *testing.T) (from, to *testNode) {
+	_, list := newFiveNodes(t, op.Sloppy, "k")
+	from, to = list[0], list[1]
+	time.Sleep(time.Second)
+	from.node.Pong(to.id, 0, to.node.Uptime()-1)
+	to.node.Pong(from.id, 0, from.node.Uptime())
+	return from, to
 }

@@ -122,7 +122,9 @@ func (p *Peer) MayHaveGivenUp(now int64, l Lease) bool {
 		since := max(c.heard.Load(), l.gapsFrom)
 		return since > 0 && now-since > int64(length) || lastEnd > max(l.sent, l.gapsFrom+int64(length))
 	}
-	return c.ended.Load() > l.sent || hadGap(breakAfter, c.broken.Load()) || now > l.until && hadGap(LapseAfter, c.lapsed.Load())
+	connectionMayHaveEnded := c.ended.Load() > l.sent || hadGap(breakAfter, c.broken.Load())
+	leaseHasLapsed := now > l.until && hadGap(LapseAfter, c.lapsed.Load())
+	return connectionMayHaveEnded || leaseHasLapsed
 }
 
 // IsInTouch reports whether the peer has heard from this node since an uptime, or has only just connected.

@@ -146,8 +146,13 @@ func (v *View) Together(p, q ring.Partition) bool {
 	if p == q {
 		return true
 	}
-	areHalves, rests := int(p^q)%v.Ring.FirstQ() == 0, v.MoveOf(p) == Move{} && v.MoveOf(q) == Move{}
-	return areHalves && rests && v.Since[p] == v.Since[q] && sameSet(v.Ring.Replicas(p), v.Ring.Replicas(q))
+	areHalves := int(p^q)%v.Ring.FirstQ() == 0
+	return areHalves && v.Since[p] == v.Since[q] && v.restOnSameNodes(p, q)
+}
+
+// restOnSameNodes reports whether two partitions have the same replicas, and neither moves.
+func (v *View) restOnSameNodes(p, q ring.Partition) bool {
+	return v.MoveOf(p) == Move{} && v.MoveOf(q) == Move{} && sameSet(v.Ring.Replicas(p), v.Ring.Replicas(q))
 }
 
 // placementOf derives the placement of a preference list.

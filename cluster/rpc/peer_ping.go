@@ -36,8 +36,11 @@ func (o *Options) PingRule(class Class, version uint16, members func() int) ping
 
 // MaySend reports whether the silence of the foreground connection allows a message; see ping.Pinger.MayLease.
 func MaySend(p *ping.Pinger, m *wire.Message) bool {
-	isLeased := m.Kind == wire.Write || m.Kind == wire.Branch
-	return !isLeased || p == nil || !p.IsDue() || p.MayLease(time.Now(), wire.Bound(m) > largePacket)
+	isLeased, isSilent := m.Kind == wire.Write || m.Kind == wire.Branch, p != nil && p.IsDue()
+	if isLeased && isSilent {
+		return p.MayLease(time.Now(), wire.Bound(m) > largePacket)
+	}
+	return true
 }
 
 // Ping says that an answer of the peer is overdue. Its connections get a Ping soon. It does not block.

@@ -43,10 +43,11 @@ func (w *World) double(draw uint64) {
 		return
 	}
 	w.doubleAt(at, func(err error) {
+		mayReplan := w.dynamicMembership() && at.up() != nil && !w.ending
 		switch {
 		case err != nil:
 			again()
-		case w.dynamicMembership() && draw>>8%2 == 0 && at.up() != nil && !w.ending:
+		case mayReplan && draw>>8%2 == 0:
 			w.operate(at, "spread", replan(), nil)
 		}
 	})

@@ -17,12 +17,16 @@ import (
 // doublingLull is the id of the lull that lasts while the ring prepares a doubling.
 const doublingLull = 0
 
-// mayVote reports whether the present ring lets the branch add its entries. The node of the program may have
-// listed the partitions of the run before a doubling. The caller holds journals.mu.
+// mayVote reports whether the present ring lets the branch add its entries. The caller holds journals.mu.
 func (b *branch) mayVote() bool {
 	r := b.c.node.View().Ring
+	return !r.Preparing && !b.predatesDoubling(r)
+}
+
+// predatesDoubling reports whether the branch, or the list of its run, has the partitions of a smaller ring than r.
+func (b *branch) predatesDoubling(r *ring.Ring) bool {
 	isUnlisted := func(p *partitionWrite) bool { return !slices.Contains(b.run.Partitions, p.to.Partition) }
-	return !r.Preparing && r.Q == b.v.Ring.Q && (r.Doublings == 0 || !slices.ContainsFunc(b.partitions, isUnlisted))
+	return r.Q != b.v.Ring.Q || r.Doublings > 0 && slices.ContainsFunc(b.partitions, isUnlisted)
 }
 
 // Journaled returns the partitions whose copies here have a journal, or may have lost one. It may wait for the disk.

@@ -25,8 +25,9 @@ func (m *Remover) MayBeRemoved() bool {
 	}
 	voters, silences := r.Voters(), []time.Duration{0} // this node comes first
 	for _, id := range voters {
-		// SinceHeard is also 0 for a node that was never seen.
-		if d := m.o.Reach.SinceHeard(id); id != m.o.Self && d < m.o.After && (d > 0 || m.o.Calls.Connected(id)) {
+		d := m.o.Reach.SinceHeard(id)
+		wasSeen := d > 0 || m.o.Calls.Connected(id) // d is also 0 for a node that was never seen
+		if id != m.o.Self && wasSeen && d < m.o.After {
 			silences = append(silences, max(d, 0))
 		}
 	}
