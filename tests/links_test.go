@@ -119,7 +119,7 @@ func TestLinks(t *testing.T) {
 // console, alerts, dashboard or messages have named. Alerts and `kvstore status` print the sections of
 // failures.md as paths, so that page also keeps its place in the repository and in the packages.
 func TestReleasedLinks(t *testing.T) {
-	for _, link := range strings.Fields(text(t, "tests/testdata/released_guides.txt")) {
+	for link := range strings.FieldsSeq(text(t, "tests/testdata/released_guides.txt")) {
 		if !consoleShows(link) {
 			t.Errorf("the console does not show %s", link)
 		}
