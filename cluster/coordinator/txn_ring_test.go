@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"context"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -106,5 +107,31 @@ func TestQueuedTransactionRunsAtThePresentPrimaries(t *testing.T) {
 		if s.b.node.Incarnation(s.b.node.View(), 0) == s.a.object(s.tags.Replace("B1")).NewestDot().Node {
 			s.t.Error("the avoided node has run the step")
 		}
+	})
+}
+
+// The scripts of another node's clients wait in a group when their node begins to stop.
+func TestGroupLeavesANodeThatStops(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		var all []*clientRequest
+		for range 3 {
+			all = append(all, s.run(s.c, "incr A1; ?incr~ B1"))
+			s.deliver(s.c, s.a, wire.Write)
+		}
+		var stopping sync.WaitGroup
+		defer stopping.Wait()
+		stopping.Go(func() {
+			ctx, cancel := context.WithTimeout(s.t.Context(), 100*time.Millisecond)
+			defer cancel()
+			if err := s.a.StopLeading(ctx); err != nil {
+				s.t.Errorf("the node keeps a script that it cannot run: %v", err)
+			}
+		})
+		synctest.Wait()
+		s.flowFor(100 * time.Millisecond)
+		s.takeDown(s.a)
+		s.flowFor(time.Second)
+		s.succeed(all...)
+		s.expect(s.plain(s.b, "incr B1"), "4")
 	})
 }

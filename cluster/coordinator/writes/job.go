@@ -41,6 +41,7 @@ type jobState struct {
 	depends   bool         // the reply or the effect depends on the value
 	undecided bool         // it is not known yet which nodes can acknowledge
 	repeats   bool         // the key was written lately
+	isShared  bool         // it stands for the transactions of a group; see ForGroup
 	single    bool         // no batch takes the job
 	wrote     bool         // a run before this one is stored, here and maybe elsewhere
 	holds     bool         // later jobs of the key wait for this one; see queues
@@ -121,7 +122,7 @@ func (j *Job) BelongsElsewhere() bool {
 	if v == j.To.View {
 		return false
 	}
-	isTurnedAway := v.Leaving && j.isForwarded()
+	isTurnedAway := v.Leaving && (j.isForwarded() || j.isShared)
 	return isTurnedAway || v.Changed(j.To.Partition, j.To.View)
 }
 

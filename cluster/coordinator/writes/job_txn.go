@@ -44,7 +44,7 @@ func (j *Job) transact(from Arrival) {
 // after half of j's timeout. The caller releases it.
 func (j *Job) ForGroup() *Job {
 	shared := j.c.getJob(j.To.View, j.To.Key, op.Transaction, nil, j.To.Levels)
-	shared.req, shared.Cmd.Began = new(op.Request), time.Now()
+	shared.req, shared.isShared, shared.Cmd.Began = new(op.Request), true, time.Now()
 	shared.To.Deadline = shared.Cmd.Began.Add(j.To.Levels.Timeout / 2)
 	return shared
 }
