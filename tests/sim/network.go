@@ -163,7 +163,8 @@ func (n *Network) EndAtGaps() {
 	n.gapless = true
 }
 
-// Block drops all messages from one machine to another, until Unblock.
+// Block drops the messages from one machine to another, until Unblock. Pings and bulk messages arrive then, if their
+// connection has lasted.
 func (n *Network) Block(from, to int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

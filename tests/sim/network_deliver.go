@@ -88,7 +88,36 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 		at = l.last
 	}
 	l.last = at
-	n.loop.at(at, func() { n.deliver(s, t, to, batch) })
+	if class == rpc.Bulk {
+		n.loop.at(at, func() { n.deliverBulk(s, t, to, batch) })
+	} else {
+		n.loop.at(at, func() { n.deliver(s, t, to, batch) })
+	}
+}
+
+// deliverBulk keeps a batch while its way is blocked, as TCP does. Calls between nodes rely on that: they are
+// repeated only after a lost connection, or after many seconds.
+func (n *Network) deliverBulk(s *session, from, to *Transport, batch [][]byte) {
+	n.mu.Lock()
+	way := [2]int{from.machine, to.machine}
+	waits := n.blocked[way] && !s.over
+	if waits {
+		n.unacknowledged[way] = append(n.unacknowledged[way], func() {
+			if !n.isOver(s) {
+				n.deliverBulk(s, from, to, batch)
+			}
+		})
+	}
+	n.mu.Unlock()
+	if !waits {
+		n.deliver(s, from, to, batch)
+	}
+}
+
+func (n *Network) isOver(s *session) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return s.over
 }
 
 // isSync reports whether an encoded message is a Sync or its answer.
