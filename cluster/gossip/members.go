@@ -41,6 +41,8 @@ const (
 	syncInterval = 10 * time.Second
 	// streamTimeout bounds such an exchange and a Join, for each node.
 	streamTimeout = 2 * time.Second
+	// patience is the further time that a stream gets while this node is short of processor time.
+	patience = 10 * time.Second
 	// reclaimAfter is how long a member must be dead before its id may come back at another
 	// address.
 	reclaimAfter = time.Second
@@ -78,6 +80,8 @@ type Options struct {
 	// Barred reports whether an address is refused regardless of the node: its packets are ignored,
 	// its streams refused. It must not block. nil: all addresses are allowed.
 	Barred func(from net.Addr) bool
+	// Starved reports whether this node is short of processor time. It must not block. nil: never.
+	Starved func() bool
 	// Label is the cluster's name. Packets with other labels are ignored.
 	Label string
 	// Secret is the encryption key of gossip: 16 or 24 bytes, or the first 32 bytes of a longer

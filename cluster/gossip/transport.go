@@ -19,6 +19,8 @@ import (
 //   - It carries the exchanges of package memberkey, and nothing else while the node is closed.
 //   - It records the answers of seeds, so that reply.obstacle can tell why a join failed.
 //     Memberlist returns errors as text.
+//   - It gives streams more time while the node is short of processor time. A probe ends with a stream, so
+//     the node then suspects no other that is merely late. Each suspicion is work for all nodes.
 //   - It delivers nothing before open. Memberlist listens before it adds the node to its own list.
 //     Gossip about a restarted node that arrives just then leaves the node dead in that list, and
 //     memberlist panics at a later update.
@@ -26,6 +28,7 @@ type transport struct {
 	memberlist.Transport
 	label     string
 	barred    func(from net.Addr) bool
+	starved   func() bool             // nil: never
 	closed    func() bool             // see Members.followKey; set before open
 	answerKey func(net.Conn)          // nil without Options.Key; set before open
 	lines     *logWriter              // logs each refused stream
@@ -53,7 +56,7 @@ const (
 const drainLimit = 1 << 20
 
 func newTransport(inner memberlist.Transport, o *Options, lines *logWriter) *transport {
-	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, lines: lines, closed: func() bool { return false },
+	t := &transport{Transport: inner, label: o.Label, barred: o.Barred, starved: o.Starved, lines: lines, closed: func() bool { return false },
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), replies: make(map[string]*reply)}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t
@@ -177,9 +180,16 @@ func (l *labelled) Read(b []byte) (int, error) {
 
 // DialTimeout implements memberlist.Transport.
 func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
-	conn, err := t.Transport.DialTimeout(addr, timeout)
+	var extra time.Duration
+	if t.starved != nil && t.starved() {
+		extra = patience
+	}
+	conn, err := t.Transport.DialTimeout(addr, timeout+extra)
 	if err != nil {
 		return nil, err
+	}
+	if extra > 0 {
+		conn = patient{conn}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -187,6 +197,16 @@ func (t *transport) DialTimeout(addr string, timeout time.Duration) (net.Conn, e
 		return &recorded{conn, r}, nil
 	}
 	return conn, nil
+}
+
+// patient is a stream whose deadlines come later by patience.
+type patient struct{ net.Conn }
+
+func (c patient) SetDeadline(t time.Time) error {
+	if !t.IsZero() {
+		t = t.Add(patience)
+	}
+	return c.Conn.SetDeadline(t)
 }
 
 // record records the answer of the seed at an address until stop is called.

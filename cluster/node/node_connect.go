@@ -77,6 +77,7 @@ func (n *Node) listen() error {
 	}
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
 	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
+	o.Starved = n.isStarved
 	o.MaxIdle = n.o.RemoveAfter / 4 // see removal.Remover.MayBeRemoved
 	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error
@@ -107,6 +108,23 @@ func (n *Node) ping(id ring.NodeID) {
 	if n.wired.isOpen.Load() {
 		n.rpc.Ping(id)
 	}
+}
+
+// pingForCall says that the answer to a call is overdue. Where all answers are late, pings would be most of the work.
+func (n *Node) pingForCall(id ring.NodeID) {
+	if !n.isStarved() {
+		n.ping(id)
+	}
+}
+
+// fewMembers is the size up to which lost connections and suspicions cost too little to cause further ones.
+const fewMembers = 10
+
+// isStarved reports whether the node is short of processor time, and its cluster may be large. It then waits longer
+// before it takes another node for failed. Requests on keys keep their timeouts.
+func (n *Node) isStarved() bool {
+	r := n.ring.Load()
+	return n.load.Starved() && (r == nil || len(r.Members) > fewMembers)
 }
 
 // portIsZero reports whether an address leaves the port to the system.

@@ -76,7 +76,7 @@ func (n *Node) open() error {
 		EndTurn: n.commits.endTurn, Corrupt: engine.IsDamage, Terms: n.strict.table,
 	})
 	n.notices = newNotices(n)
-	n.calls = call.New(call.Options{Ping: n.ping, Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
+	n.calls = call.New(call.Options{Ping: n.pingForCall, Self: n.id.Node, Clock: n.clock, Ring: n.ring.Load, Name: n.ring.Name, EndTurn: n.commits.endTurn, Work: n.work})
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,

@@ -23,7 +23,7 @@ func (n *Node) openMember(store engine.Store, found opened) (err error) {
 	n.member, err = member.Open(member.Options{
 		Self:   gossip.Meta{Name: o.Name, DC: o.DC, Rack: o.Rack, Weight: o.Weight, Client: o.Client, Gossip: o.AnnounceGossip},
 		Ring:   ring.Options{ClusterName: o.ClusterName, Partitions: o.Partitions, N: o.Replication.N, PerDC: o.Replication.PerDC},
-		Gossip: gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup},
+		Gossip: gossip.Options{Bind: o.Gossip, Transport: o.GossipTransport, Stretch: o.GossipStretch, Lookup: o.Lookup, Starved: n.isStarved},
 		Join:   o.Join, InitialSize: o.InitialSize, AwaitCommit: o.AwaitCommit, KeptOut: o.KeptOut, Prepare: n.prepareToJoin, Founding: n.gate.Found,
 		Key: n.key, Secrets: n.secrets, Unsecured: o.RejectUnauthenticated, AllSpeak: n.AllSpeak,
 		Dir: n.dir, ID: &n.id, View: n.ring, Began: n.began, Now: o.Now, Clock: n.clock, Store: store, Replica: n.replica,

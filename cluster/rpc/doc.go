@@ -65,7 +65,7 @@
 // Package ping decides when a dialed connection gets a Ping: rarely while it is idle, and at once
 // after Transport.Ping. An idle bulk connection gets none. A Ping without a Pong for Options.Silence
 // closes its connection, and the one of that class which the peer has dialed. Shortly before that,
-// Send refuses a Write or Branch with ErrUnreachable.
+// Send refuses a Write or Branch with ErrUnreachable. Options.Starved prolongs this timeout and that of handshakes.
 //
 // # Handshake
 //

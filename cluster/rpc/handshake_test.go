@@ -89,6 +89,22 @@ func TestSharedSecret(t *testing.T) {
 	pairOf(t, &a, &b, func(o *rpc.Options) { o.Secrets = secrets("the same secret") })
 }
 
+// A starved node waits longer for a handshake, and not for ever.
+func TestStarvedNodeWaitsForAHandshake(t *testing.T) {
+	t.Parallel()
+	const timeout = 50 * time.Millisecond
+	tr := start(t, 2, new(rpctest.Recorder), func(o *rpc.Options) { o.HandshakeTimeout, o.Starved = timeout, func() bool { return true } })
+	began := time.Now()
+	conn, err := net.Dial("tcp", tr.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	if _, err := io.ReadAll(conn); time.Since(began) < 8*timeout {
+		t.Errorf("the connection ended after %v: %v", time.Since(began), err)
+	}
+}
+
 // TestBadBytes sends invalid bytes. The connection must end, and the handler must not be called.
 func TestBadBytes(t *testing.T) {
 	var b rpctest.Recorder

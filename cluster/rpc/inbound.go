@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -181,10 +182,14 @@ func (t *Transport) serveInbound(conn net.Conn) error {
 }
 
 func (t *Transport) handshake(in *inbound) (hello, error) {
-	if err := in.conn.SetDeadline(time.Now().Add(t.o.HandshakeTimeout)); err != nil {
-		return hello{}, fmt.Errorf("set deadline: %w", err)
-	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	defer t.afterHandshakeTimeout(cancel)()
+	stop := context.AfterFunc(ctx, func() { _ = in.conn.SetDeadline(time.Unix(1, 0)) })
 	h, err := t.acceptHandshake(in.conn, in.reader)
+	if !stop() && err == nil {
+		err = context.DeadlineExceeded
+	}
 	if err != nil {
 		return h, err
 	}

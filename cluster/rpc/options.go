@@ -167,6 +167,8 @@ type Options struct {
 	Silence time.Duration
 	// HandshakeTimeout bounds dialing and the handshake together. Default: 3 s.
 	HandshakeTimeout time.Duration
+	// Starved reports whether this node is short of processor time; see ping.Patience. It must not block.
+	Starved func() bool
 	// BackoffMin and BackoffMax bound the time between attempts to connect. Defaults: 20 ms and 1
 	// s.
 	BackoffMin, BackoffMax time.Duration
@@ -191,6 +193,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Displaced == nil {
 		o.Displaced = func(ring.NodeID, error) {}
+	}
+	if o.Starved == nil {
+		o.Starved = func() bool { return false }
 	}
 	if o.DialFailed == nil {
 		o.DialFailed = func(ring.NodeID, time.Time) {}

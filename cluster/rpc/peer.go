@@ -139,10 +139,14 @@ func (t *Transport) dial(ctx context.Context, addr string, h hello) (_ net.Conn,
 
 // dialWith is one attempt of dial. secure is nil for plain text.
 func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure func() *tls.Config) (_ net.Conn, _ *wire.Reader, version uint16, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, t.o.HandshakeTimeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer t.afterHandshakeTimeout(func() { cancel(context.DeadlineExceeded) })()
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
+	if err != nil && ctx.Err() != nil {
+		return nil, nil, 0, fmt.Errorf("dial %s: %w", addr, context.Cause(ctx))
+	}
 	if err != nil {
 		return nil, nil, 0, err // the error contains operation and address already
 	}
@@ -159,7 +163,7 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 		version, err = t.dialHandshake(conn, r, h)
 	}
 	if !stop() {
-		err = ctx.Err() // also after success: the deadline is set already, or will be
+		err = context.Cause(ctx) // also after success: the deadline is set already, or will be
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -169,6 +173,17 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 		return nil, nil, 0, fmt.Errorf("handshake with %s: %w", addr, err)
 	}
 	return conn, r, version, nil
+}
+
+// afterHandshakeTimeout calls expire when a handshake that begins now has had its time, unless stop is called.
+func (t *Transport) afterHandshakeTimeout(expire func()) (stop func()) {
+	last := time.AfterFunc(ping.Patience*t.o.HandshakeTimeout, expire)
+	usual := time.AfterFunc(t.o.HandshakeTimeout, func() {
+		if !t.o.Starved() {
+			expire()
+		}
+	})
+	return func() { usual.Stop(); last.Stop() }
 }
 
 // connected and disconnected record the present connections. A bulk connection is usable at once, a

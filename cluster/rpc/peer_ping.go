@@ -18,7 +18,7 @@ const bulkPings = 4
 
 // PingRule returns the rule of a dialed connection with a protocol version. members counts this node and its peers.
 func (o *Options) PingRule(class Class, version uint16, members func() int) ping.Rule {
-	r := ping.Rule{Every: o.PingEvery, Silence: o.Silence}
+	r := ping.Rule{Every: o.PingEvery, Silence: o.Silence, Starved: o.Starved}
 	if class == Bulk {
 		r.Every *= bulkPings
 	}

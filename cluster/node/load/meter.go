@@ -78,6 +78,8 @@ const (
 	strainedAfter = 200 * time.Millisecond
 	// strainedFor is how long other nodes then prefer other replicas.
 	strainedFor = 2 * time.Second
+	// starvedFor is how long the node itself stays patient. It bridges the gaps between late measurements.
+	starvedFor = 30 * time.Second
 	// atStart is the rate of requests that a node assumes before the first measurement: it may just
 	// be back, with clients waiting.
 	atStart = 1000
@@ -92,6 +94,7 @@ type Meter struct {
 	waiting  atomic.Int64 // requests that waited for other nodes at the last measurement
 	pressed  atomic.Bool  // writes had to wait for the disk at the last measurement
 	telling  atomic.Bool  // other nodes are being told that the disk is slow
+	starved  atomic.Bool  // see Starved
 	troubled atomic.Bool  // the node is strained, or its disk is slow
 	askers   sync.Map     // the ids of the nodes that have sent requests since then
 
@@ -129,6 +132,9 @@ func (m *Meter) Saturated() bool { return m.o.Requests.Busy() }
 // Strained reports whether the node gets too little processor time.
 func (m *Meter) Strained() bool { return m.o.Requests.Strained() }
 
+// Starved reports whether the node was strained lately.
+func (m *Meter) Starved() bool { return m.starved.Load() }
+
 // SlowDisk reports whether the disk is slow.
 func (m *Meter) SlowDisk() bool { return m.o.Requests.SlowDisk() }
 
@@ -153,6 +159,7 @@ func (m *Meter) Measure() {
 		m.recover()
 		m.o.Logger.Info().Msg("the node gets enough processor time again")
 	}
+	m.starved.Store(now.Before(m.until.Add(starvedFor - strainedFor)))
 }
 
 // note takes the time of a measurement and the number of requests so far. It returns how late the

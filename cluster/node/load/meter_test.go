@@ -117,9 +117,13 @@ func TestAStrainedNodeSaysSo(t *testing.T) {
 	if m.Measure(); !m.Strained() {
 		t.Error("it recovers at once")
 	}
-	m.until = time.Time{}
-	if m.Measure(); m.Strained() || *recovered != 1 {
-		t.Errorf("strained: %v, and recovered %d times", m.Strained(), *recovered)
+	m.until, m.last = time.Now().Add(-time.Second), time.Now().Add(time.Hour)
+	if m.Measure(); m.Strained() || !m.Starved() || *recovered != 1 {
+		t.Errorf("strained: %v, starved: %v, and recovered %d times", m.Strained(), m.Starved(), *recovered)
+	}
+	m.until, m.last = time.Now().Add(-starvedFor), time.Now().Add(time.Hour)
+	if m.Measure(); m.Starved() {
+		t.Error("it stays starved")
 	}
 }
 

@@ -13,7 +13,8 @@
 // # Silence
 //
 // A peer is silent only while a ping has no answer. Time in which this process did not run is no silence. Neither
-// is time in which a full socket took more bytes. After Rule.Silence the connection is closed.
+// is time in which a full socket took more bytes. After Rule.Silence the connection is closed. A node that is short of
+// processor time waits Patience times as long: it may be the cause itself, and a new connection would be more work.
 //
 // The end of a connection makes a node give up its requests, of which the peer may know nothing. So MayLease stops
 // requests that the peer could still begin at that time.
@@ -30,6 +31,8 @@ import (
 const (
 	// Every is the usual Rule.Every. Several pings are answered before a silence means a failure.
 	Every = 100 * time.Millisecond
+	// Patience multiplies the timeouts of connections while this node is short of processor time.
+	Patience = 8
 	// OnDemandSince is the first version of the protocol whose nodes do not need a ping at each Every.
 	OnDemandSince = 10
 	// Lease is the least time from a request to the closing of its connection for silence. A receiver without
@@ -47,6 +50,16 @@ type Rule struct {
 	Every, Silence time.Duration
 	// Idle returns the time between pings that nobody has asked for, or 0 for none. It must not block.
 	Idle func() time.Duration
+	// Starved reports whether this node is short of processor time. It must not block. nil: never.
+	Starved func() bool
+}
+
+// limit returns the silence that closes the connection.
+func (r *Rule) limit() time.Duration {
+	if r.Starved != nil && r.Starved() {
+		return Patience * r.Silence
+	}
+	return r.Silence
 }
 
 // Want is a reason for a ping.
@@ -116,7 +129,7 @@ func (p *Pinger) Step(now time.Time) Action {
 	if late, silent := now.Sub(p.next), p.Silent(now); late > p.rule.Every && silent > 0 {
 		p.setDue(now.Add(-max(silent-late, 0)))
 	}
-	if p.Silent(now) >= p.rule.Silence {
+	if p.Silent(now) >= p.rule.limit() {
 		return Close
 	}
 	action := Wait
@@ -209,7 +222,7 @@ func (p *Pinger) nextPing() (at time.Time, ok bool) {
 // that a late one shows a pause of this process. The caller holds mu.
 func (p *Pinger) plan(now time.Time) {
 	at, ok := p.nextPing()
-	if check := now.Add(min(p.rule.Silence/8, p.rule.Silence-p.Silent(now))); p.IsDue() && (!ok || check.Before(at)) {
+	if check := now.Add(min(p.rule.Silence/8, p.rule.limit()-p.Silent(now))); p.IsDue() && (!ok || check.Before(at)) {
 		at, ok = check, true
 	}
 	if at.Before(now) {

@@ -98,6 +98,16 @@ func TestRule(t *testing.T) {
 	}
 }
 
+func TestAStarvedNodeKeepsItsConnectionLonger(t *testing.T) {
+	c := connect(0)
+	c.rule.Starved = func() bool { return true }
+	c.fail()
+	c.until(time.Minute)
+	if got := strings.Join(c.log[1:], ", "); got != "ask 400ms, close 16.4s" {
+		t.Error(got)
+	}
+}
+
 func TestNoLeaseOutlastsItsConnection(t *testing.T) {
 	for isLarge, lease := range map[bool]time.Duration{false: Lease, true: LongLease} {
 		c := connect(0)
