@@ -81,7 +81,9 @@ func TestSetAboveTheLimitOfATransaction(t *testing.T) {
 	conn := connect(t, process.Cluster(t, 1, tolerantTimeouts()...)[0].Client)
 	padding := strings.Repeat("x", 1<<20)
 	for i := range 129 {
-		exchange(t, conn, []string{"SADD", "large", strconv.Itoa(i) + padding})
+		if got := exchange(t, conn, []string{"SADD", "large", strconv.Itoa(i) + padding})[0]; got.Text != "1" {
+			t.Fatalf("SADD of member %d: %.200s", i, got.Text)
+		}
 	}
 	if got := exchange(t, conn, []string{"SUNION", "none", "large"})[0]; len(got.Items) != 129 {
 		t.Errorf("SUNION has %d members: %.200s", len(got.Items), got.Text)

@@ -134,7 +134,7 @@ func TestStrictMoveLosesNothing(t *testing.T) {
 // destination only, and learns of the source when that leader returns. The item must be in a list.
 func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 	runScene(t, func(c *Config) { c.Pipeliners, c.Loops = 1, 1 }, func(s *scene) {
-		const steps, enough = 32, 2
+		const moments, steps, enough = 16, 96, 2 // the order of goroutines decides whether a cut hits the commit
 		order, unknown := s.preferenceList("k"), 0
 		for i := range steps {
 			from, to := fmt.Sprint("{k}from", i), fmt.Sprint("{k}to", i)
@@ -149,7 +149,7 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 					unknown++
 				}
 			})
-			cutAfter := s.net.Delivered() + i/2 // not after a time, which random delays could make miss the commit
+			cutAfter := s.net.Delivered() + i/2%moments // not after a time, which random delays could make miss the commit
 			s.loop.run(50*time.Millisecond, func() bool { return s.net.Delivered() >= cutAfter })
 			s.net.Block(order[0], order[1])
 			s.net.Block(order[0], order[2])
@@ -158,7 +158,7 @@ func TestStrictMoveInOneSlotLosesNothing(t *testing.T) {
 			s.heal()
 			s.awaitSettled()
 			if got := s.say(order[0], quorums, from, "lpop") + s.say(order[0], quorums, to, "lpop"); !strings.Contains(got, "item") {
-				t.Errorf("%s, cut off after %d deliveries: the lists begin with %q", move, i/2, got)
+				t.Errorf("%s, cut off after %d deliveries: the lists begin with %q", move, i/2%moments, got)
 			}
 		}
 		for _, m := range s.machines {
