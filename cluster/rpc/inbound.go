@@ -182,9 +182,8 @@ func (t *Transport) serveInbound(conn net.Conn) error {
 }
 
 func (t *Transport) handshake(in *inbound) (hello, error) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := t.withHandshakeTimeout(context.Background())
 	defer cancel()
-	defer t.afterHandshakeTimeout(cancel)()
 	stop := context.AfterFunc(ctx, func() { _ = in.conn.SetDeadline(time.Unix(1, 0)) })
 	h, err := t.acceptHandshake(in.conn, in.reader)
 	if !stop() && err == nil {

@@ -139,9 +139,8 @@ func (t *Transport) dial(ctx context.Context, addr string, h hello) (_ net.Conn,
 
 // dialWith is one attempt of dial. secure is nil for plain text.
 func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure func() *tls.Config) (_ net.Conn, _ *wire.Reader, version uint16, _ error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer t.afterHandshakeTimeout(func() { cancel(context.DeadlineExceeded) })()
+	ctx, cancel := t.withHandshakeTimeout(ctx)
+	defer cancel()
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil && ctx.Err() != nil {
@@ -175,15 +174,16 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 	return conn, r, version, nil
 }
 
-// afterHandshakeTimeout calls expire when a handshake that begins now has had its time, unless stop is called.
-func (t *Transport) afterHandshakeTimeout(expire func()) (stop func()) {
-	last := time.AfterFunc(ping.Patience*t.o.HandshakeTimeout, expire)
+// withHandshakeTimeout returns a context that ends when a handshake that begins now has had its time.
+func (t *Transport) withHandshakeTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, ping.Patience*t.o.HandshakeTimeout)
+	ctx, expire := context.WithCancelCause(ctx)
 	usual := time.AfterFunc(t.o.HandshakeTimeout, func() {
 		if !t.o.Starved() {
-			expire()
+			expire(context.DeadlineExceeded)
 		}
 	})
-	return func() { usual.Stop(); last.Stop() }
+	return ctx, func() { usual.Stop(); cancel() }
 }
 
 // connected and disconnected record the present connections. A bulk connection is usable at once, a
