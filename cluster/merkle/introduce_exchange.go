@@ -13,9 +13,12 @@ import (
 
 // An exchange with a node is followed by a rest of restFactor times its duration, within these
 // bounds. So a node that answers slowly is asked less often, for more introductions at once.
+// Requests wait for introductions, and a small cluster has few that could share an exchange. So the
+// upper bound grows with the members.
 const (
 	restFactor          = 2
 	leastRest, mostRest = 5 * time.Millisecond, time.Second
+	mostRestPerMember   = 15 * time.Millisecond
 )
 
 var errClosed = errors.New("the node stops")
@@ -86,8 +89,13 @@ func (k *Keeper) runExchanges(id ring.NodeID) {
 		slices.Sort(e.ps)
 		e.knows, e.err = k.exchangeKnown(id, slices.Compact(e.ps))
 		close(e.done)
-		sleep(k.ctx, min(max(restFactor*time.Since(began), leastRest), mostRest))
+		sleep(k.ctx, restAfter(time.Since(began), len(k.o.Ring().Members)))
 	}
+}
+
+// restAfter returns the rest after an exchange.
+func restAfter(took time.Duration, members int) time.Duration {
+	return min(max(restFactor*took, leastRest), time.Duration(members)*mostRestPerMember, mostRest)
 }
 
 // exchangeKnown sends a node the horizons of partitions, and returns those that it knows. They may

@@ -78,3 +78,18 @@ func TestAnIntroductionJoinsNoRequestUnderWay(t *testing.T) {
 		}
 	})
 }
+
+// Requests wait for an introduction, and their timeout may be a quarter of a second.
+func TestOneSlowAnswerDelaysNoLaterIntroduction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 5)
+		var slow sync.Once
+		w.meet = func(_, _ *node, _ byte) { slow.Do(func() { time.Sleep(time.Second) }) }
+		k := w.nodes[0].keeper
+		<-k.nextExchange(2, all()).done
+		began := time.Now()
+		if err := k.NewIntroduction(3).Run(t.Context()); err != nil || time.Since(began) > 100*time.Millisecond {
+			t.Errorf("after %v: %v", time.Since(began), err)
+		}
+	})
+}
