@@ -4,9 +4,11 @@ package storage
 
 import (
 	"encoding/binary"
+	"math"
 	"math/rand/v2"
 	"runtime"
 	"testing"
+	"time"
 
 	"kvstore/storage/key"
 )
@@ -32,6 +34,20 @@ func fillNumbered(tb testing.TB, db *DB, from, n int) (bytes int) {
 	return bytes
 }
 
+// lastingHeap returns the least heap of several cycles of the garbage collector. Pools keep their
+// buffers for one cycle, and work in the background has some for a moment.
+func lastingHeap() (objects, bytes int64) {
+	objects, bytes = math.MaxInt64, math.MaxInt64
+	for range 10 {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		objects, bytes = min(objects, int64(m.HeapObjects)), min(bytes, int64(m.HeapAlloc))
+		time.Sleep(10 * time.Millisecond)
+	}
+	return objects, bytes
+}
+
 // TestNoObjectPerEntry fills an engine in two steps, through memtables, tables and the cache. The
 // second step adds hundreds of thousands of records, and hardly any objects for the garbage
 // collector to scan.
@@ -52,10 +68,7 @@ func TestNoObjectPerEntry(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapObjects), int64(m.HeapAlloc)
+		return lastingHeap()
 	}
 	fillNumbered(t, db, 0, step)
 	objectsBefore, bytesBefore := objects(step)
