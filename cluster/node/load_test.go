@@ -3,18 +3,22 @@ package node
 import (
 	"context"
 	"encoding/binary"
+	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/gossip"
+	"kvstore/cluster/node/load"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/storage/vfs"
 )
 
 // serve has a node serve a call of its own.
@@ -25,14 +29,16 @@ func (n *Node) serve(method call.Method, body []byte) ([]byte, error) {
 // mute is a transport over which no node answers.
 type mute struct {
 	Transport
-	up   []ring.NodeID // the connected nodes
-	told sync.Map      // by node: the method it was last called for
+	up     []ring.NodeID // the connected nodes
+	told   sync.Map      // by node: the method it was last called for
+	pinged sync.Map      // the nodes that were pinged
 }
 
 func (m *mute) Connected(id ring.NodeID) bool { return slices.Contains(m.up, id) }
 func (m *mute) Speaks(ring.NodeID) uint16     { return rpc.Newest }
 func (m *mute) Flush()                        {}
 func (m *mute) Kick(ring.NodeID)              {}
+func (m *mute) Ping(id ring.NodeID)           { m.pinged.Store(id, true) }
 func (m *mute) Addr() net.Addr                { return &net.TCPAddr{} }
 func (m *mute) Send(to ring.NodeID, _ rpc.Class, msg *wire.Message) error {
 	m.told.Store(to, msg.Method)
@@ -101,5 +107,33 @@ func TestANodeComparesItsCopiesAfterItWasStrained(t *testing.T) {
 			t.Errorf("%s: %d partitions are unsettled", name, n.Unsettled())
 		}
 		soon(t, name+": all to be compared", func() bool { return n.Unsettled() == 0 })
+	}
+}
+
+// A node that has run late spares the others its pings, but only in a large cluster. In a small one,
+// patience would only delay the detection of a failure.
+func TestOnlyALargeClusterIsPatient(t *testing.T) {
+	t.Parallel()
+	for members, wantPing := range map[int]bool{fewMembers: true, fewMembers + 1: false} {
+		n, others := openUnwatched(t, aloneOptions(vfs.NewMem()))
+		n.wired.open()
+		var all []ring.Member
+		for i := range members {
+			m := n.Self()
+			m.ID, m.Name = m.ID+ring.NodeID(i), fmt.Sprint("n", i)
+			all = append(all, m)
+		}
+		r, _, err := ring.Build(nil, all, ring.Options{ClusterID: 1, ClusterName: "kvstore", Partitions: 32, N: 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.ring.Store(r)
+		n.load.Measure()
+		time.Sleep(load.Interval + 300*time.Millisecond)
+		n.load.Measure()
+		n.pingForCall(all[1].ID)
+		if _, pinged := others.pinged.Load(all[1].ID); pinged != wantPing {
+			t.Errorf("%d members: pinged %v", members, pinged)
+		}
 	}
 }
