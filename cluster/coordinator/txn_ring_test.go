@@ -135,3 +135,31 @@ func TestGroupLeavesANodeThatStops(t *testing.T) {
 		s.expect(s.plain(s.b, "incr B1"), "4")
 	})
 }
+
+// The replicas answer only after a doubling, which has given the keys to a new partition. They hold a later version
+// of the key that was read, so that one is probed.
+func TestTransactionOutlastsADoubling(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		prepared, err := ring.Prepare(s.ring)
+		if err != nil {
+			t.Fatal(err)
+		}
+		doubled, err := ring.Double(prepared, prepared)
+		if err != nil {
+			t.Fatal(err)
+		}
+		key := "k"
+		for s.preferenceList(key)[0] != s.a || int(doubled.PartitionOf(ring.TokenOf(0, []byte(key)))) < s.ring.Q {
+			key += "k"
+		}
+		read, written := "{"+key+"}1", "{"+key+"}2"
+		s.expect(s.plain(s.a, "incr "+read), "1")
+		r := s.run(s.a, "get "+read+"; incr "+written)
+		s.takeAll()
+		s.expect(s.plain(s.a, "incr "+read), "2")
+		for _, n := range []*testNode{s.a, s.b, s.c} {
+			n.SetRing(doubled, false)
+		}
+		s.expect(r, "1,1,")
+	})
+}

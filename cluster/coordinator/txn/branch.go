@@ -263,7 +263,7 @@ func (b *branch) find(db uint8, name []byte) *workingCopy {
 func (b *branch) partitionOf(token ring.Token) (*partitionWrite, error) {
 	partition := b.v.Ring.PartitionOf(token)
 	for _, p := range b.partitions[:min(len(b.partitions), inflight.FewKeys)] {
-		if p.to.Partition == partition {
+		if p.partition == partition {
 			return p, nil
 		}
 	}

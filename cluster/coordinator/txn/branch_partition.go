@@ -36,14 +36,15 @@ type partitionWrite struct {
 // partitionUse is what a run has done with a partition.
 type partitionUse struct {
 	b          *branch
-	tenure     *term.Tenure // under which steps on strict keys have run; nil if none has
-	shortcut   *writes.Job  // the request whose reply travels with the effects
-	journal    *openJournal // has entry; nil before the vote
+	partition  ring.Partition // by the view of b; the replication takes to.Partition along into a doubled ring
+	pinned     *yieldState    // counts this write among its branches; nil if none does
+	tenure     *term.Tenure   // under which steps on strict keys have run; nil if none has
+	shortcut   *writes.Job    // the request whose reply travels with the effects
+	journal    *openJournal   // has entry; nil before the vote
 	entry      journal.Entry
 	depends    bool // a step has depended on a value
 	isSpread   bool // a majority has the effects already
 	asksStrict bool // the client asks for strict keys; else each record decides
-	pinned     bool // in yieldState.branches
 	sent       bool // the replication has started, and has the grant
 }
 
@@ -58,9 +59,10 @@ func (p *partitionWrite) begin(b *branch, token ring.Token) error {
 	p.to, p.enc, p.keys, p.partitionUse = replicate.Target{Origin: b.client}, p.enc[:0], p.keys[:0], partitionUse{b: b}
 	p.links, p.cmd.Attempt = p.links[:0], lineage.Attempt{}
 	p.to.Aim(b.v, replica.Key{Token: token}, b.levels)
-	p.asksStrict = b.trust != trustAnyCopy && b.c.node.MakesStrict(b.v, p.to.Partition, b.levels)
+	p.partition = p.to.Partition
+	p.asksStrict = b.trust != trustAnyCopy && b.c.node.MakesStrict(b.v, p.partition, b.levels)
 	p.to.Strict = p.asksStrict
-	if err := b.checkPlace(b.v, p.to.Partition); err != nil {
+	if err := b.checkPlace(b.v, p.partition); err != nil {
 		return err
 	}
 	return p.rep.Choose()
@@ -84,7 +86,7 @@ func (p *partitionWrite) end() {
 
 // validate is branch.validate for the ring and the lead.
 func (p *partitionWrite) validate(force bool) error {
-	if p.pinned && p.b.company == alone && p.isLost() {
+	if p.pinned != nil && p.b.company == alone && p.isLost() {
 		return message.ErrMoved
 	}
 	if v := p.c.node.View(); v.Changed(p.to.Partition, p.to.View) {

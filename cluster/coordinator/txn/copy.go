@@ -72,7 +72,7 @@ func (k *workingCopy) wrote() bool { return k.dot.Time != 0 }
 // branch probes first, the answer for a strict key depends on its record, and is final only once that is loaded.
 func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 	p, b := k.p, k.p.b
-	if b.trust == trustAnyCopy && b.v.Local[p.to.Partition] >= 0 && b.c.node.Owner.Lacks(p.to.Partition) == 0 {
+	if b.trust == trustAnyCopy && b.v.Local[p.partition] >= 0 && b.c.node.Owner.Lacks(p.partition) == 0 {
 		return false, nil
 	}
 	depends := !k.read && !k.replaced && s.Op.DependsOnValue(s.Args)
@@ -138,7 +138,7 @@ func (k *workingCopy) load(s *replica.Scratch) error {
 	case err != nil:
 		return message.StoreError(err)
 	}
-	if b.c.node.IgnoreForeign(b.v, k.p.to.Partition, s) && !k.loaded {
+	if b.c.node.IgnoreForeign(b.v, k.p.partition, s) && !k.loaded {
 		b.c.node.NoteLostRecord(k.key.Token)
 	}
 	return nil

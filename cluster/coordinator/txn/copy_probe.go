@@ -127,9 +127,9 @@ func (k *workingCopy) confirm() {
 	grant := b.c.node.Owner.Share(&k.p.to.Grant)
 	check := func(newest vclock.Dot, err error) {
 		b.c.node.Owner.Release(&grant)
-		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.node.Incarnation(b.v, k.p.to.Partition)
+		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.node.Incarnation(b.v, k.p.partition)
 		if err == nil && !isOwn {
-			b.c.node.Note(owner.Stale, k.p.to.Partition)
+			k.noteStale()
 			err = message.ErrConflict
 		}
 		b.arrive(err)
@@ -151,6 +151,13 @@ func (k *workingCopy) confirm() {
 	})
 }
 
+// noteStale says that the local copy of the key's partition has missed a write. After a doubling, the keys of one
+// partitionWrite may be in both halves.
+func (k *workingCopy) noteStale() {
+	node := k.p.c.node
+	node.Note(owner.Stale, node.View().Ring.PartitionOf(k.key.Token))
+}
+
 // cover gives a key that was replaced unread the second run of a single write.
 func (k *workingCopy) cover(unseen *vclock.Object) {
 	b := k.p.b
@@ -158,7 +165,7 @@ func (k *workingCopy) cover(unseen *vclock.Object) {
 	var o vclock.Object
 	replaces := !k.read && o.Decode(k.effect) == nil && len(o.Siblings) == 1
 	if !replaces || unseen == nil {
-		b.c.node.Note(owner.Stale, k.p.to.Partition)
+		k.noteStale()
 		b.arrive(op.ErrTimeout)
 		return
 	}

@@ -95,22 +95,22 @@ func (p *partitionWrite) pin() error {
 
 // pinAlways is pin for a branch that waits even if it has no claim. validate tells whether it comes too late.
 func (p *partitionWrite) pinAlways() {
-	if !p.pinned {
-		p.pinned = true
-		p.c.yields.At(p.b.v, p.to.Partition).branches.Add(1)
+	if p.pinned == nil {
+		p.pinned = p.c.yields.At(p.b.v, p.partition)
+		p.pinned.branches.Add(1)
 	}
 }
 
 func (p *partitionWrite) unpin() {
-	if p.pinned {
-		p.pinned = false
-		p.c.yields.At(p.b.v, p.to.Partition).branches.Add(-1)
+	if p.pinned != nil {
+		p.pinned.branches.Add(-1)
+		p.pinned = nil
 	}
 }
 
 // isLost reports whether a newer ring than that of the branch takes the partition from this node.
 func (p *partitionWrite) isLost() bool {
 	v := p.b.v
-	s := p.c.yields.At(v, p.to.Partition)
-	return uint64(v.Since[p.to.Partition]) <= s.yieldsBy.Load() && int64(p.c.node.Uptime()) < s.yieldsUntil.Load()
+	s := p.c.yields.At(v, p.partition)
+	return uint64(v.Since[p.partition]) <= s.yieldsBy.Load() && int64(p.c.node.Uptime()) < s.yieldsUntil.Load()
 }
