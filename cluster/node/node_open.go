@@ -64,7 +64,7 @@ func (n *Node) open() error {
 	}
 	n.clock = newClock(n.dir, found.Reserved, n.o.skewed)
 	n.commits = newCommitter(db, func() {
-		if n.rpc != nil {
+		if n.wired.isOpen.Load() {
 			n.rpc.Flush()
 		}
 	})
