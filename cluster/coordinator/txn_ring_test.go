@@ -14,25 +14,31 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
+// ringWithoutKeyOfB returns a key of b, and a ring in which b is no replica of it.
+func (s *txnScene) ringWithoutKeyOfB() (*ring.Ring, string) {
+	without, _, err := ring.Replan(s.ring, ring.Replication{N: 1})
+	for err == nil && len(without.Transfers) > 0 {
+		next, step := without.Transfers[0], ring.Finish
+		if next.Step == ring.Waiting {
+			step = ring.Begin
+		}
+		without, err = step(without, next.Driver(), []ring.Partition{next.Partition})
+	}
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	key := "k"
+	for s.preferenceList(key)[0] != s.b || without.Holds(without.PartitionOf(ring.TokenOf(0, []byte(key))), s.b.id) {
+		key += "k"
+	}
+	return without, key
+}
+
 // The node of a branch gets a ring without its partition after the claim, or after the steps.
 func TestRingChangeLeavesNoHalfTransaction(t *testing.T) {
 	for _, requests := range []int{1, 2} {
 		inTxnScene(t, func(s *txnScene) {
-			without, _, err := ring.Replan(s.ring, ring.Replication{N: 1})
-			for err == nil && len(without.Transfers) > 0 {
-				next, step := without.Transfers[0], ring.Finish
-				if next.Step == ring.Waiting {
-					step = ring.Begin
-				}
-				without, err = step(without, next.Driver(), []ring.Partition{next.Partition})
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-			key := "k"
-			for s.preferenceList(key)[0] != s.b || without.Holds(without.PartitionOf(ring.TokenOf(0, []byte(key))), s.b.id) {
-				key += "k"
-			}
+			without, key := s.ringWithoutKeyOfB()
 			r := s.run(s.a, "set A1 x; set "+key+" x")
 			s.exchange(requests)
 			var adopting sync.WaitGroup
@@ -159,6 +165,32 @@ func TestTransactionOutlastsADoubling(t *testing.T) {
 		s.expect(s.plain(s.a, "incr "+read), "2")
 		for _, n := range []*testNode{s.a, s.b, s.c} {
 			n.SetRing(doubled, false)
+		}
+		s.expect(r, "1,1,")
+	})
+}
+
+// The branch at b has only read, and loses its partition while it confirms that. The branch at a has stored already.
+func TestReadingBranchOutlastsItsPartition(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		without, key := s.ringWithoutKeyOfB()
+		s.expect(s.plain(s.b, "incr "+key), "1")
+		r := s.run(s.a, "incr A1; get "+key)
+		for {
+			synctest.Wait()
+			if _, confirms := s.take(s.b, nil, wire.ReplicateMany); confirms {
+				break
+			}
+			e, ok := s.take(nil, nil, 0)
+			if !ok {
+				t.Fatal("b does not confirm its read")
+			}
+			s.handle(e)
+		}
+		s.take(s.b, nil, wire.ReplicateMany)
+		s.expect(s.plain(s.b, "incr "+key), "2")
+		for _, n := range []*testNode{s.b, s.c, s.a} {
+			n.SetRing(without, false)
 		}
 		s.expect(r, "1,1,")
 	})

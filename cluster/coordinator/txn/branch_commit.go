@@ -237,6 +237,3 @@ func (b *branch) arrive(err error) {
 	}
 	b.then.committed(err)
 }
-
-// isFinal reports whether the steps cannot run again.
-func (b *branch) isFinal() bool { return b.wrote() || b.hasSeveralClients() }

@@ -136,7 +136,7 @@ func (k *workingCopy) confirm() {
 	}
 	k.probe(b.c.node.Owner.Share(&grant), func(newest vclock.Dot, err error) {
 		switch b.c.node.Owner.Release(&k.under); {
-		case err == message.ErrMoved && b.isFinal() && k.p.to.Levels.W == op.Quorum:
+		case err == message.ErrMoved && k.isFinal() && k.p.to.Levels.W == op.Quorum:
 			b.c.reads.ReadKey(k.key, op.Levels{R: op.Quorum, W: op.All, Mode: k.p.to.Levels.Mode, Timeout: b.timeout()}, func(o *vclock.Object, err error) {
 				if err == nil {
 					newest = o.NewestDot()
@@ -149,6 +149,14 @@ func (k *workingCopy) confirm() {
 			check(newest, err)
 		}
 	})
+}
+
+// isFinal reports whether the steps on the key cannot run again. Other branches may have stored their effects by
+// now, unless the key is strict: then they wait for the vote of its journal.
+func (k *workingCopy) isFinal() bool {
+	b := k.p.b
+	othersHaveStored := b.company != alone && !k.strict
+	return b.wrote() || b.hasSeveralClients() || othersHaveStored
 }
 
 // noteStale says that the local copy of the key's partition has missed a write. After a doubling, the keys of one
