@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -26,20 +27,25 @@ func (c *Config) mayDouble(always bool) {
 // planDoublings schedules Config.Doublings.
 func (w *World) planDoublings() {
 	for _, at := range w.c.Doublings {
-		w.loop.after(at, func() { w.double(w.rand.Uint64()) })
+		w.loop.after(at, func() { w.double(w.rand.Uint64(), 0) })
 	}
 }
 
-// double has the partitions doubled, and tries again after a refusal. If members come and go in the run, half
-// of the doublings are followed by a plan that spreads the halves.
-func (w *World) double(draw uint64) {
+// double has the partitions doubled, and tries again after an error, unless there are more by then than the
+// first attempt has found. If members come and go in the run, half of the doublings are followed by a plan that
+// spreads the halves.
+func (w *World) double(draw uint64, found int) {
 	if w.ending || w.failed() {
 		return
 	}
-	again := func() { w.loop.after(300*time.Millisecond, func() { w.double(draw + 1) }) }
+	again := func() { w.loop.after(300*time.Millisecond, func() { w.double(draw+1, found) }) }
 	at := w.anyUp(draw)
 	if at == nil || at.up().Ring() == nil {
 		again()
+		return
+	}
+	q := at.up().Ring().Q
+	if found = cmp.Or(found, q); q > found {
 		return
 	}
 	w.doubleAt(at, func(err error) {
