@@ -9,6 +9,8 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
 // During a pause other nodes may have written in place of this one. It reads a quorum for
@@ -110,4 +112,26 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A forwarded transaction waits at a healthy node while a third one pauses. It loses its key to a later write.
+func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
+	for leaves, want := range map[leavingSender]string{false: "3", true: "2"} {
+		inTxnScene(t, func(s *txnScene) {
+			key := s.tags.Replace("A1")
+			s.a.node.Note(owner.Stale, s.ring.PartitionOf(ring.TokenOf(0, []byte(key))))
+			r := &clientRequest{done: make(chan struct{})}
+			r.Op, r.Owner, r.Sender, r.Key, r.Args = op.Transaction, r, leaves, []byte(key), [][]byte{[]byte("incr " + key)}
+			s.c.Submit(&r.Request)
+			s.deliver(s.c, s.a, wire.Write)
+			for until := time.Now().Add(quorum.LapseAfter + inflight.Tick); time.Now().Before(until); time.Sleep(inflight.Tick) {
+				s.a.Heartbeat()
+			}
+			s.a.node.NotePeerPause()
+			later := s.plain(s.a, "incr A1")
+			s.expect(later, "1")
+			s.flowFor(time.Second)
+			s.expect(s.plain(s.a, "incr A1"), want)
+		})
+	}
 }

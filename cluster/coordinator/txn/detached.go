@@ -92,13 +92,18 @@ func (d *detached) runAll() (err error) {
 		d.boldness = guessFree
 	}
 	refusals := d.c.node.HeldRefusals()
+	var waited time.Duration // in the last run
 	for runs := 1; ; runs++ {
 		v, refusing := d.c.node.View(), len(d.refusing)
 		if d.belongsElsewhere() {
 			return message.ErrMoved
 		}
-		ran := d.ran
+		if d.job.MayHaveLostClient(waited) { // this run would come after what that client has written since
+			return message.ErrExpired
+		}
+		ran, began := d.ran, time.Now()
 		err := d.attempt(v)
+		waited = time.Since(began) - (d.ran - ran)
 		hasLearnt := err == message.ErrConflict && d.learn() && runs < maxRuns
 		if hasLearnt {
 			d.excuse(d.ran - ran)

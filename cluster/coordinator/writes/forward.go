@@ -354,6 +354,9 @@ func (f *forwardOp) awaitReach(id uint64, m *wire.Message) bool {
 	f.c.node.NotePeerPause()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.mayReroute(id) && f.req.Op == op.Transaction {
+		f.way.allowed.extend(&f.way.deadline, f.way.levels.Timeout)
+	}
 	// The soft primary has to answer once more before the deadline. Without that answer, the
 	// outcome would be unknown.
 	if !f.mayReroute(id) || time.Until(f.way.deadline) < 4*inflight.RingWait || f.req.Track.Leave() {
