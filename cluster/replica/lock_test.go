@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -144,4 +145,32 @@ func TestHugeTaskHoldsOnlyItsKey(t *testing.T) {
 	}
 	close(copied)
 	n.must(<-huge.done)
+}
+
+// chained is a huge task that starts another one at its end, as a client does that gets its reply.
+type chained struct {
+	sized
+	then func()
+}
+
+func (t chained) Done(error) { t.then() }
+
+// The next task is parked after the huge one has left the queue, but before the job of that has ended.
+func TestTaskAfterAHugeOneRunsOnce(t *testing.T) {
+	n := openNode(t, vfs.NewMem(), 1)
+	for range 20 {
+		var attempts atomic.Int32
+		next := step{func(*replica.Scratch) ([]byte, error) {
+			if attempts.Add(1) == 1 {
+				return nil, new(replica.Wait)
+			}
+			time.Sleep(5 * time.Millisecond)
+			return nil, nil
+		}, make(chan error, 2)}
+		huge := step{apply: func(*replica.Scratch) ([]byte, error) { return nil, nil }}
+		n.Do(chained{sized{huge}, func() { n.Do(next) }})
+		if n.must(<-next.done); attempts.Load() != 2 {
+			t.Fatalf("the task has run %d times", attempts.Load()-1)
+		}
+	}
 }

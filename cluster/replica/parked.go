@@ -8,7 +8,8 @@ import (
 	"kvstore/storage/budget"
 )
 
-// queue contains the tasks parked on one token, in order of arrival.
+// queue contains the tasks parked on one token, in order of arrival. It has one job, which ends with its last
+// task. A later task begins another queue, and would run twice if the old job went on beside the new one.
 type queue struct {
 	tasks []Task
 	next  int // index of the first task that was not taken yet
@@ -32,27 +33,21 @@ func (s *stripe) park(t ring.Token, task Task) {
 	q.tasks = append(q.tasks, task)
 }
 
-// first returns the first task parked on a token, or nil if there is none. The caller holds mu.
+// first returns the first task parked on a token. The caller is the job of the queue, and holds mu.
 func (s *stripe) first(t ring.Token) Task {
-	if q := s.parked[t]; q != nil {
-		return q.tasks[q.next]
-	}
-	return nil
+	q := s.parked[t]
+	return q.tasks[q.next]
 }
 
-// take removes and returns the first task parked on a token, or nil if there is none. The caller
-// holds mu.
-func (s *stripe) take(t ring.Token) Task {
+// take is first that removes the task. After the last one, the job has to end.
+func (s *stripe) take(t ring.Token) (task Task, isLast bool) {
 	q := s.parked[t]
-	if q == nil {
-		return nil
-	}
-	task := q.tasks[q.next]
-	q.tasks[q.next] = nil
-	if q.next++; q.next == len(q.tasks) {
+	task, q.tasks[q.next] = q.tasks[q.next], nil
+	q.next++
+	if isLast = q.next == len(q.tasks); isLast {
 		delete(s.parked, t)
 	}
-	return task
+	return task, isLast
 }
 
 // enqueue passes a job to the workers. It returns false when too many wait.
@@ -80,13 +75,11 @@ func (r *Replica) enqueue(j *job) bool {
 
 // refuse ends the tasks parked on a token when their job gets no worker, or no memory.
 func (r *Replica) refuse(st *stripe, t ring.Token) {
-	for {
+	for isLast := false; !isLast; {
+		var task Task
 		st.mu.lockKey(t)
-		task := st.take(t)
+		task, isLast = st.take(t)
 		st.mu.Unlock()
-		if task == nil {
-			return
-		}
 		r.leave(sizeOf(task))
 		task.Done(ErrBusy)
 	}
@@ -188,10 +181,6 @@ func (r *Replica) runParked(j *job) {
 			j.stripe.mu.lockUnparked()
 		}
 		t := j.stripe.first(j.token)
-		if t == nil {
-			j.stripe.mu.Unlock()
-			return
-		}
 		size := sizeOf(t)
 		var lent *stripeLock
 		if stored = max(stored, size); block == blockForPages || stored > huge {
@@ -210,11 +199,13 @@ func (r *Replica) runParked(j *job) {
 			}
 			continue
 		}
-		j.stripe.take(j.token)
+		_, isLast := j.stripe.take(j.token)
 		j.stripe.mu.Unlock()
 		r.leave(size)
 		block, prepared = blockForObject, 0
-		t.Done(err)
+		if t.Done(err); isLast {
+			return
+		}
 		if !j.since.IsZero() {
 			r.awaitStore(true)
 		}
