@@ -59,7 +59,7 @@ test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1
 # them. `make test` runs them.
 NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIsNotSound|TableAgainstModel|$\
 	BlocksKeepTheirBytes|EveryFlippedBitIsFound|ReclaimOnFullDisk|DeletionsFreeSpace|SpaceAmplification|$\
-	NoObjectPerEntry|PickKeepsLevelsWhole|ExpiredKeysAreNeitherCountedNorInTheWay
+	NoObjectPerEntry|PickKeepsLevelsWhole
 
 race: ## run the tests of PACKAGES=./... under the race detector
 	CGO_ENABLED=1 $(TEST) -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')
