@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -10,8 +11,10 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
+	"kvstore/cluster/vclock"
 )
 
 // ringWithoutKeyOfB returns a key of b, and a ring in which b is no replica of it.
@@ -170,11 +173,17 @@ func TestTransactionOutlastsADoubling(t *testing.T) {
 	})
 }
 
-// The branch at b has only read, and loses its partition while it confirms that. The branch at a has stored already.
 func TestReadingBranchOutlastsItsPartition(t *testing.T) {
+	t.Run("string", func(t *testing.T) { loseReadPartition(t, "incr %s", "1", "2", "1,1,") })
+	t.Run("large list", func(t *testing.T) { loseReadPartition(t, "push %s 2000", "2000", "4000", "1,,") })
+}
+
+// loseReadPartition has the branch at b read a key between two writes, and lose its partition while it confirms
+// that. The branch at a has stored already.
+func loseReadPartition(t *testing.T, write, first, second, reply string) {
 	inTxnScene(t, func(s *txnScene) {
 		without, key := s.ringWithoutKeyOfB()
-		s.expect(s.plain(s.b, "incr "+key), "1")
+		s.expect(s.plain(s.b, fmt.Sprintf(write, key)), first)
 		r := s.run(s.a, "incr A1; get "+key)
 		for {
 			synctest.Wait()
@@ -188,10 +197,38 @@ func TestReadingBranchOutlastsItsPartition(t *testing.T) {
 			s.handle(e)
 		}
 		s.take(s.b, nil, wire.ReplicateMany)
-		s.expect(s.plain(s.b, "incr "+key), "2")
+		s.expect(s.plain(s.b, fmt.Sprintf(write, key)), second)
 		for _, n := range []*testNode{s.b, s.c, s.a} {
 			n.SetRing(without, false)
 		}
-		s.expect(r, "1,1,")
+		s.expect(r, reply)
+	})
+}
+
+// A node reads a large list for itself, while a write has reached only one replica.
+func TestReadAgreedWaitsForEqualHeads(t *testing.T) {
+	inTxnScene(t, func(s *txnScene) {
+		s.expect(s.plain(s.a, "push A1 2000"), "2000")
+		write, name := s.plain(s.a, "push A1 1"), []byte(s.tags.Replace("A1"))
+		toB, _ := s.take(s.a, s.b, wire.Replicate)
+		toC, _ := s.take(s.a, s.c, wire.Replicate)
+		var newest vclock.Dot
+		read := &clientRequest{done: make(chan struct{})}
+		key, levels := replica.Key{Token: ring.TokenOf(0, name), Name: name}, op.Levels{R: op.All, W: op.All, Timeout: time.Second}
+		s.b.reads.ReadAgreed(key, levels, func(o *vclock.Object, err error) {
+			if read.Err = err; err == nil {
+				newest = o.NewestDot()
+			}
+			close(read.done)
+		})
+		if s.flowFor(100 * time.Millisecond); read.finished() {
+			t.Fatalf("the read has ended while the heads differ: %v", read.Err)
+		}
+		s.handle(toB)
+		s.handle(toC)
+		s.expect(write, "2001")
+		if s.expect(read, ""); newest != s.a.object(string(name)).NewestDot() {
+			t.Errorf("the read has seen %v, which is not the last write", newest)
+		}
 	})
 }

@@ -80,6 +80,9 @@ func (h *recordRepair) Need(v *quorum.View) (op.Level, quorum.Tally) {
 
 // ReadDone implements Reader.
 func (h *recordRepair) ReadDone(o *vclock.Object, err error) {
+	if err == ErrHeadsDiffer || err == nil && o.Paged() {
+		err = op.ErrCorrupt // only a fill replaces a damaged head
+	}
 	if err != nil {
 		h.then(err)
 		return

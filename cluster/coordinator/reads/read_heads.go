@@ -17,7 +17,8 @@ import (
 )
 
 // ErrHeadsDiffer ends a read whose answers are heads of a collection that differ. Only the elements can
-// tell what the merged collection is. A client's read goes on as a query, a write reconciles.
+// tell what the merged collection is. A client's read goes on as a query, a write reconciles, and any
+// other Reader gets this error.
 var ErrHeadsDiffer = errors.New("the replicas of a large collection differ")
 
 // readPages is what a read knows about a large collection.
@@ -72,8 +73,9 @@ func (o *readOp) comparesHeads() bool {
 func (o *readOp) ownHead() []byte {
 	replicas := o.tally.OK &^ o.assigned.ByFallbacks()
 	local := o.local >= 0 && replicas>>uint(o.local)&1 != 0
+	_, isWrite := o.next.(WriteReader)
 	switch {
-	case o.next != nil && (len(o.saw) > 0 || !local):
+	case isWrite && (len(o.saw) > 0 || !local):
 		return o.saw
 	case local:
 		return o.answered[o.local].object
@@ -160,7 +162,8 @@ func (o *readOp) handOver() bool {
 	case WriteReader:
 		next.Reconcile(o.unequal)
 	default:
-		next.ReadDone(nil, op.ErrCorrupt) // only a fill replaces a damaged head
+		o.c.node.Options.Missed(o.partition)
+		next.ReadDone(nil, ErrHeadsDiffer)
 	}
 	return true
 }

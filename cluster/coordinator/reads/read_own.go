@@ -29,13 +29,34 @@ func (c *Coordinator) ReadForWrite(w WriteReader, v *quorum.View, key replica.Ke
 }
 
 // ReadKey reads a key for this node itself. The key is borrowed until then is called, and the object is valid
-// during that call.
+// during that call. Of a large collection it is the head.
 func (c *Coordinator) ReadKey(k replica.Key, l op.Levels, then func(*vclock.Object, error)) {
 	v, own := c.node.View(), &ownRead{k.Token, l.R, then}
 	_, t := own.Need(v)
 	o := c.readOps.Get().(*readOp)
 	o.req, o.next, o.args = nil, own, o.args[:0]
 	o.start(v, v.Ring.PartitionOf(k.Token), k, t, l, l.Timeout)
+}
+
+// headsAgain is the time that writes get to reach all replicas, before ReadAgreed compares their heads again.
+const headsAgain = 5 * time.Millisecond
+
+// ReadAgreed is ReadKey, but waits until the replicas of a large collection agree. l.Timeout bounds that.
+func (c *Coordinator) ReadAgreed(k replica.Key, l op.Levels, then func(*vclock.Object, error)) {
+	deadline := time.Now().Add(l.Timeout)
+	c.ReadKey(k, l, func(o *vclock.Object, err error) {
+		switch l.Timeout = time.Until(deadline) - headsAgain; {
+		case err != ErrHeadsDiffer:
+			then(o, err)
+		case l.Timeout <= 0:
+			then(nil, op.ErrTimeout)
+		default:
+			time.AfterFunc(headsAgain, func() {
+				c.ReadAgreed(k, l, then)
+				c.node.Options.EndTurn()
+			})
+		}
+	})
 }
 
 // ownRead is the reader of ReadKey.
