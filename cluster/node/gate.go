@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"kvstore/cluster/gossip"
 	"kvstore/cluster/node/release"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
@@ -34,6 +35,19 @@ func (n *Node) openGate() {
 	n.db.PatchIf(func(k, value []byte) bool {
 		return (vclock.HasCollection(value) || key.IsPage(k)) && n.gate.Adopted(vclock.ExtendedProtocol)
 	})
+}
+
+// learnRelease asks a member whether the upgrade is final. A new node would otherwise refuse commands that its
+// cluster allows, until it has met a member.
+func (n *Node) learnRelease(ctx context.Context, m gossip.Meta) error {
+	if n.AllSpeak(n.newestProtocol()) {
+		return nil
+	}
+	err := n.gate.ExchangeBy(func(body []byte) ([]byte, error) { return n.calls.AskAt(ctx, m.Name, m.RPC, call.Release, body) })
+	if call.IsUnknownMethod(err) {
+		return nil // the member runs the previous release
+	}
+	return err
 }
 
 // adoptFormat raises the format of the directory, and then that of the engine.

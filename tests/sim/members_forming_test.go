@@ -3,8 +3,11 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
+
+	"kvstore/cluster/rpc"
 )
 
 // runUnformed runs a scene on machines that have not been started.
@@ -70,6 +73,26 @@ func TestConcurrentJoins(t *testing.T) {
 		if s.awaitFormed() {
 			t.Logf("12 machines are a ring after %v", time.Since(began))
 		}
+	})
+}
+
+// A node that has a ring takes commands, so it has to know by then that its cluster has no old members.
+func TestNewNodeAllowsAllCommandsWithItsFirstRing(t *testing.T) {
+	c := FromSeed(*fromSeed)
+	c.Machines, c.Members, c.Earlier = 5, 0, nil
+	runUnformed(t, c, func(s *scene) {
+		for _, m := range s.machines {
+			m.start()
+		}
+		s.await(time.Minute, "all to have a ring", func() bool {
+			for _, m := range s.machines {
+				if node := m.up(); node != nil && !node.AllSpeak(rpc.Newest) {
+					s.fail("available", "%s has a ring, and refuses the commands of this release", m.name())
+				}
+			}
+			return !slices.ContainsFunc(s.machines, func(m *machine) bool { return m.up() == nil })
+		})
+		s.awaitWhole("to form")
 	})
 }
 

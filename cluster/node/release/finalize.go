@@ -111,12 +111,17 @@ func (g *Gate) Meet(ctx context.Context, id ring.NodeID) error {
 	return g.exchange(ctx, id)
 }
 
-func (g *Gate) exchange(ctx context.Context, id ring.NodeID) error {
-	answer, err := g.o.Ask(ctx, id, g.state())
+// ExchangeBy exchanges states with the node whose Serve is called by ask. It needs no ring.
+func (g *Gate) ExchangeBy(ask func(body []byte) ([]byte, error)) error {
+	answer, err := ask(g.state())
 	if err != nil {
 		return err
 	}
 	return g.learn(answer)
+}
+
+func (g *Gate) exchange(ctx context.Context, id ring.NodeID) error {
+	return g.ExchangeBy(func(body []byte) ([]byte, error) { return g.o.Ask(ctx, id, body) })
 }
 
 // Serve takes the state of another node, and answers with that of this one.

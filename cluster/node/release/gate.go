@@ -6,7 +6,7 @@
 //   - when an operator asks (Finalize), or
 //   - WayBack after the last member was upgraded (Run).
 //
-// A new cluster is final from its start (Found).
+// A new cluster is final from its start (Found). A new node asks a member before it joins.
 //
 // A final node has the newest format in its directory, which the previous release refuses. It does not speak
 // that release's protocol any more. The decision is never taken back, so it needs no agreement: a node that
