@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -76,6 +77,25 @@ func TestDoubling(t *testing.T) {
 			s.runFor(5 * time.Second)
 			s.expectPartitions(s.b, 8)
 			s.mustAdd(s.b)
+		},
+		"writes without effect are confirmed across a doubling": func(s *journalScene) {
+			first := len(s.commands)
+			for range 5 {
+				done := false
+				s.doubleAt(s.machines[s.a], func(error) { done = true })
+				for i := 0; !done && !s.failed(); i++ {
+					key := fmt.Sprint("w", i%4)
+					idle := []string{"setnx", key, "1"}
+					s.pipelineAt(i%3, idle, idle, idle, []string{"set", key, "2"})
+					s.runFor(200 * time.Microsecond)
+				}
+				s.runFor(time.Second)
+			}
+			for _, c := range s.commands[first:] {
+				if c.Outcome != Acknowledged {
+					s.fail("available", "%v", c)
+				}
+			}
 		},
 		"a minority is refused": func(s *journalScene) {
 			s.cut(s.a, s.b, s.c)

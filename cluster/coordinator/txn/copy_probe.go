@@ -143,7 +143,7 @@ func (k *workingCopy) confirm() {
 				}
 				check(newest, err)
 			})
-		case err == nil && k.strict && k.under.Tenure != k.p.tenure:
+		case err == nil && k.strict && !k.under.Tenure.SameTerm(k.p.tenure): // a doubling renews the tenure
 			check(newest, message.ErrConflict)
 		default:
 			check(newest, err)

@@ -35,6 +35,11 @@ type Tenure struct {
 // Swept reports whether the local copy has all that earlier terms have decided.
 func (t *Tenure) Swept() bool { return t.swept.Load() }
 
+// SameTerm reports whether two tenures, which may be nil, are in one term. No other leader was between them then.
+func (t *Tenure) SameTerm(other *Tenure) bool {
+	return t != nil && other != nil && t.Term == other.Term
+}
+
 // Millis returns the Unix time in milliseconds by a clock that never steps. now is from time.Now.
 func (t *Tenure) Millis(now time.Time) int64 { return (t.wall + int64(now.Sub(t.began))) / 1e6 }
 
