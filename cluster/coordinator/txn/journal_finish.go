@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -81,7 +82,7 @@ type journalRequest struct {
 	method    journal.Method
 	partition ring.Partition
 	id        journal.ID
-	refusing  ring.NodeID // its disk has refused the request; 0 for none
+	passed    []ring.NodeID // could not become the leader, and are not asked while there are others
 }
 
 // askLeader repeats a request until a leader answers it.
@@ -93,7 +94,7 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 		node := c.leaderOf(r)
 		switch node {
 		case 0:
-			err = op.ErrNoQuorum
+			err, r.passed = op.ErrNoQuorum, nil
 		case c.node.Options.Self:
 			yes, err = c.serveJournal(r)
 		default:
@@ -102,8 +103,9 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 		if c.node.Options.EndTurn(); err == nil || time.Until(deadline) < inflight.RingWait || c.node.Tasks.Context().Err() != nil {
 			return yes, err
 		}
-		if message.IsDiskRefusal(err) {
-			r.refusing = node
+		// A node that keeps the lead can answer at once, and its operations may be waiting for this very run.
+		if gaveWay := err == message.ErrGaveWay || err == message.ErrConflict; gaveWay || message.IsDiskRefusal(err) {
+			r.passed = append(r.passed, node)
 		}
 		time.Sleep(inflight.RingWait)
 	}
@@ -113,14 +115,16 @@ func (c *Coordinator) askLeader(r journalRequest, deadline time.Time) (yes bool,
 func (c *Coordinator) leaderOf(r journalRequest) ring.NodeID {
 	v, p := c.node.View(), r.partition
 	// Operations that wait here for an entry keep the lead, so no other node could finish it.
-	if j := c.journalStates.At(v, p).open.Load(); j != nil && j.leads() && r.refusing != v.Self {
+	if j := c.journalStates.At(v, p).open.Load(); j != nil && j.leads() && !slices.Contains(r.passed, v.Self) {
 		return v.Self
 	}
-	pos, refusing := c.node.LeadHolder(v, p, op.Quorum), v.ReplicaPosition(p, r.refusing)
-	if pos < 0 || pos == refusing {
+	pos := c.node.LeadHolder(v, p, op.Quorum)
+	if pos < 0 || slices.Contains(r.passed, v.IDAt(p, pos)) {
 		usable, prompt, unknown := v.Survey(p)
-		if refusing >= 0 {
-			usable &^= 1 << uint(refusing)
+		for _, id := range r.passed {
+			if at := v.ReplicaPosition(p, id); at >= 0 {
+				usable &^= 1 << uint(at)
+			}
 		}
 		pos, _ = c.node.SoftPrimary(v, p, journalLevels, usable, prompt&usable&v.Placements[p].All(), unknown, 0)
 	}
@@ -133,7 +137,7 @@ func (c *Coordinator) leaderOf(r journalRequest) ring.NodeID {
 // callJournal sends a request to another node. It waits while that node is the one to ask.
 func (c *Coordinator) callJournal(node ring.NodeID, r journalRequest, deadline time.Time) (yes bool, err error) {
 	var call inflight.Call
-	call.Open(&c.node.Waiters, node, func(m *wire.Message) (uint64, []byte, error) { return 1, m.Body, message.ErrorOf(m) })
+	call.Open(&c.node.Waiters, node, func(m *wire.Message) (uint64, []byte, error) { return 1, m.Body, message.BranchError(m) })
 	defer call.Close()
 	m := runMessage(branchJournal, r.id, message.AppendNumber([]byte{byte(r.method)}, int(r.partition)))
 	if m.ID = call.Expect(1); call.IsBroken() || c.node.Send(node, c.node.View(), m) != nil {
