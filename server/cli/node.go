@@ -43,6 +43,7 @@ type node struct {
 	admin             *admin.Server      // nil if admin.listen is empty
 	sentinel          *sentinel.Server   // nil if sentinel.listen is empty
 	awaitsUsers       atomic.Bool        // server.users is not stored yet
+	running           atomic.Bool        // the start is over, so a signal begins server.stop_delay
 	leaving           atomic.Bool        // server.stop_delay has begun
 	stopUsers         context.CancelFunc // ends storeUsers
 	shutdownRequested chan struct{}      // receives a token from SHUTDOWN

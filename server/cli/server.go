@@ -105,6 +105,7 @@ func runServer(s *shell, args []string) (err error) {
 
 // await blocks until the node must stop, and returns the reason.
 func (n *node) await(signals <-chan os.Signal, service systemd, c *config.Config) (why string, refused error) {
+	n.running.Store(true)
 	joined := n.cluster.Joined()
 	for {
 		select {
@@ -145,6 +146,9 @@ func (n *node) linger(delay time.Duration, signals <-chan os.Signal) {
 
 // routable returns why no clients should be routed to the node, or nil.
 func (n *node) routable() error {
+	if !n.running.Load() {
+		return errors.New("the node is starting")
+	}
 	if n.leaving.Load() {
 		return errors.New("the node is about to stop")
 	}

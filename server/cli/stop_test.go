@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/config"
 	"kvstore/server/logging"
 )
 
@@ -39,6 +40,36 @@ func TestImpatience(t *testing.T) {
 		<-e.forced
 		log.Close(time.Minute)
 	})
+}
+
+// A signal during the start skips server.stop_delay, so no client may be routed to the node by then.
+func TestNotReadyWhileStarting(t *testing.T) {
+	c := config.Default()
+	c.Storage.Dir, c.Admin.Listen = t.TempDir(), ""
+	c.Server.Listen, c.Cluster.Gossip, c.Cluster.RPC = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	live := config.NewLive(c)
+	creds, err := followCredentials(live)
+	if err != nil {
+		t.Fatal(err)
+	}
+	log, _ := testLog(t)
+	defer log.Close(time.Minute)
+	n, err := startNode(live, "", creds, log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-n.cluster.Joined()
+	if n.routable() == nil {
+		t.Error("the node is ready before it waits for signals")
+	}
+	n.requestShutdown(false)
+	n.await(nil, systemd{}, c)
+	if err := n.routable(); err != nil {
+		t.Errorf("after the start: %v", err)
+	}
+	if err := n.stop(&shutdown{deadline: time.Now().Add(time.Minute)}); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestStopWhileStarting checks that a signal stops a node that is still starting.
