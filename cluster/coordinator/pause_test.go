@@ -114,6 +114,27 @@ func TestWriteOfAClientThatHasLeftIsNotSentAgain(t *testing.T) {
 	})
 }
 
+// A write has waited at a healthy node while a third one stands still, and is turned away there.
+func TestWriteOfAClientThatHasLeftIsNotRoutedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, leaves := range []leavingSender{false, true} {
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
+			primary, entry, r := list[0], list[1], &clientRequest{done: make(chan struct{})}
+			r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops["set"], []byte("k"), r, leaves, time.Minute
+			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
+			entry.Submit(&r.Request)
+			time.Sleep(quorum.LapseAfter/2 + inflight.Tick)
+			entry.node.SetReach(list[4].id, quorum.Suspect)
+			primary.node.Leave()
+			tc.deliverAll()
+			time.Sleep(inflight.RingWait + 2*inflight.Tick)
+			if tc.settle(); entry.hasRecord("k") == bool(leaves) {
+				t.Errorf("the client leaves: %v; the key has %q; %v", leaves, entry.values("k"), r.Err)
+			}
+		}
+	})
+}
+
 // A forwarded transaction waits at a healthy node while a third one pauses. It loses its key to a later write.
 func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 	for leaves, want := range map[leavingSender]string{false: "3", true: "2"} {

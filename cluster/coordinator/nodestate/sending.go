@@ -74,7 +74,8 @@ func (n *Node) HasLeft(s Sending, now time.Time) bool {
 	if s.client == nil {
 		return false
 	}
-	if n.peerPaused.Load()-s.At > int64(quorum.LapseAfter/2) && s.client.HasClosed() {
+	hasWaited := n.UptimeAt(now)-s.At > int64(quorum.LapseAfter/2)
+	if hasWaited && n.HasPeerPausedSince(s.At) && s.client.HasClosed() {
 		return true
 	}
 	pauses := n.Owner.PausesAt(now)
