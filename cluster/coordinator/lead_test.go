@@ -144,6 +144,27 @@ func TestNodesDoNotDelegateToEachOther(t *testing.T) {
 	})
 }
 
+// Each of the two nodes holds the key for a write of its own client.
+func TestDelegatedWritesDoNotWaitForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &leadExchange{t: t}
+		l.cluster = newTestCluster(t, 3, l.options)
+		list := l.cluster.preferenceList("k")
+		partition := l.cluster.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+		for i, other := range map[int]*testNode{1: list[2], 2: list[1]} {
+			list[i].node.SetReach(list[0].id, quorum.Slow)
+			list[i].node.Step(owner.Event{Kind: owner.Asked, Node: other.id, Request: &owner.Request{Epoch: quorum.EpochOf(l.cluster.ring), Partitions: []ring.Partition{partition}}})
+		}
+		list[2].node.SetReach(list[1].id, quorum.Slow)
+		a, b := list[1].submit("incr", "k"), list[2].submit("incr", "k")
+		l.await(a, b)
+		l.wg.Wait()
+		if a.Err != nil || b.Err != nil || string(a.Out) == string(b.Out) {
+			t.Errorf("replies %q, %v and %q, %v", a.Out, a.Err, b.Out, b.Err)
+		}
+	})
+}
+
 // A node that has just started may reach only the last replica, which does not know who has the lead.
 func TestLeadStaysWithThePrimaryThatOneNodePassesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

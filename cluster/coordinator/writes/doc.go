@@ -103,8 +103,8 @@
 // Package owner says whether a write or a step of a transaction may run on the local copy, or needs the lead,
 // a term or a quorum first. writeOp.getGrant and txn.workingCopy.getGrant ask it. The rest is carried out here:
 //
-//   - A write that needs the lead waits for it, and holds its key. At a replica that is not the first one it
-//     goes to the node that has the lead, as long as that node can be reached (write_wait.go).
+//   - A write that needs the lead waits for it, and holds its key. If a replica before this one has the lead
+//     and can be reached, the write goes there (write_wait.go).
 //   - A write holds its grant until its replication can be found. If the lead goes after that, the object moves
 //     with it, and the operation does not run again (replicate/handover.go).
 //   - A node that is about to stop gives up its leads, and finishes what it has begun, before it says so.

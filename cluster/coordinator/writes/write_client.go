@@ -14,12 +14,15 @@ type clientWrite struct{}
 
 func (clientWrite) isStrict(w *writeOp, found bool) bool { return found || w.isAskedStrict() }
 
+// withoutLead delegates the write towards the front of the preference list. The write holds its key meanwhile, so
+// two that crossed would wait for each other. The first replica only finds another leader if that has a newer ring.
 func (clientWrite) withoutLead(w *writeOp) bool {
-	pos := w.leader()
-	if pos >= 0 {
-		w.delegate(pos)
+	pos, here := w.leader(), int(w.To.View.Local[w.To.Partition])
+	if pos < 0 || 0 < here && here < pos {
+		return false
 	}
-	return pos >= 0
+	w.delegate(pos)
+	return true
 }
 
 func (clientWrite) finish(w *writeOp, err error) {
