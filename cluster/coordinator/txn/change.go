@@ -52,13 +52,20 @@ func (b *branch) noteExpired() {
 	}
 	var expired []stepEvents
 	for _, k := range b.keys {
-		// Stale answers do not reach these events, so a quorum must have confirmed a copy that may be behind.
-		current := k.read || !b.c.node.IsUnsettled(k.p.to.Partition)
-		if isReplaced := k.wrote() && !k.carried; isReplaced && current && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt) {
+		if b.replacesExpired(k) && b.isCurrent(k) {
 			expired = append(expired, stepEvents{key: k, by: b.writtenBy(), index: -1, expired: true})
 		}
 	}
 	b.events = slices.Insert(b.events, 0, expired...)
+}
+
+func (b *branch) replacesExpired(k *workingCopy) bool {
+	return k.wrote() && !k.carried && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt)
+}
+
+// isCurrent reports whether a copy cannot be behind. Stale answers do not reach the events of a branch.
+func (b *branch) isCurrent(k *workingCopy) bool {
+	return k.read || !b.c.node.IsUnsettled(k.p.to.Partition)
 }
 
 func (b *branch) writtenBy() nodestate.Writer {
