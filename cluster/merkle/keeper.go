@@ -160,6 +160,7 @@ type Keeper struct {
 	inexact map[leafRange]int                // guarded by mu: leaves whose sums must be recomputed
 	job     *Job                             // guarded by mu: the last requested repair
 	fills   map[ring.Partition]chan struct{} // guarded by mu: running fills; closed at their end
+	copies  map[ring.Partition]chan struct{} // guarded by mu: running calls of copyRange; closed at their end
 }
 
 // These constants are the goroutines that rouse can wake.
@@ -196,6 +197,7 @@ func New(o Options) *Keeper {
 		o.Recheck = 250 * time.Millisecond
 	}
 	k := &Keeper{o: o, inexact: make(map[leafRange]int), fills: make(map[ring.Partition]chan struct{}), saving: make(chan struct{}, 1)}
+	k.copies = make(map[ring.Partition]chan struct{})
 	k.absences.began, k.absences.lost = time.Now(), make(map[ring.NodeID]time.Time)
 	k.exchanges.next = make(map[ring.NodeID]*exchange)
 	k.SetTimes(o.Period, o.Delay)
