@@ -105,6 +105,7 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 func (m *mover) check(s *session) error {
 	out := m.notes
 	warnings, err := checkCommands(m.from, s, m.Ignore)
+	warnings += warnOfLibraries(m.from, s)
 	if m.Check {
 		if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
 			warnings += fmt.Sprintf("warning: the options of calls are not checked, because MONITOR fails: %v\n", err)

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -80,16 +81,38 @@ func librariesOf(r client.Reply) map[string]library {
 	return all
 }
 
-// copyLibraries makes the libraries of the target those of the source, or refuses them.
-func copyLibraries(from *source, to *session, refused refusals) error {
-	replies, err := from.askAll(to.ctx, "FUNCTION", "LIST", "WITHCODE")
+// libraries returns the libraries of all shards by name.
+func (s *source) libraries(ctx context.Context) (map[string]library, error) {
+	replies, err := s.askAll(ctx, "FUNCTION", "LIST", "WITHCODE")
 	if err != nil && strings.Contains(err.Error(), "unknown command") { // Redis 6
 		replies, err = nil, nil
 	}
-	want := map[string]library{}
+	all := map[string]library{}
 	for _, r := range replies {
-		maps.Copy(want, librariesOf(r))
+		maps.Copy(all, librariesOf(r))
 	}
+	return all, err
+}
+
+// warnOfLibraries returns a warning for each library that copyLibraries would delete. That function reports errors.
+func warnOfLibraries(from *source, to *session) (warnings string) {
+	r, _ := to.do("FUNCTION", "LIST", "WITHCODE")
+	have := librariesOf(r)
+	if len(have) == 0 {
+		return ""
+	}
+	want, err := from.libraries(to.ctx)
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		if err == nil && want[name] == "" {
+			warnings += fmt.Sprintf("warning: only kvstore has the library %q, so the end of the move deletes it; load it into the source to keep it\n", name)
+		}
+	}
+	return warnings
+}
+
+// copyLibraries makes the libraries of the target those of the source, or refuses them.
+func copyLibraries(from *source, to *session, refused refusals) error {
+	want, err := from.libraries(to.ctx)
 	if err != nil || !to.commands["function|load"] {
 		for _, l := range want {
 			refused.add(errLibraries, l)

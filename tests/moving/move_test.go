@@ -67,6 +67,15 @@ func keepSessions(c conn, tag string) {
 	}
 }
 
+func TestMoveWarnsOfLibrariesThatItDeletes(t *testing.T) {
+	t.Parallel()
+	eachServer(t, func(t *testing.T, program string) {
+		source, node := startRedis(t, program, ""), process.Single(t)
+		dial(t, node.Client).do("FUNCTION", "LOAD", library)
+		kvstore(t, t.TempDir(), "move", "--scan", "--from", source.address, "--to", node.Client).expect(t, 0, `only kvstore has the library "greetings"`)
+	})
+}
+
 func TestMoveWithFailures(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
