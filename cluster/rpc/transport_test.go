@@ -161,13 +161,19 @@ func TestLaterMessages(t *testing.T) {
 	if got := b.Events("receive")[sent:]; got[0].ID != 2 || got[1].ID != 3 {
 		t.Errorf("they arrived as %+v", got)
 	}
-	waited := 0
-	for id := range uint64(200) {
-		if send(id, wire.Later) {
-			waited++
+	// All of them wait while another goroutine is still writing, so that may take several rounds.
+	const many = 200
+	waited := many
+	for round := 1; round <= 10 && waited == many; round++ {
+		waited = 0
+		for id := range uint64(many) {
+			if send(id, wire.Later) {
+				waited++
+			}
 		}
+		b.Await(t, "all", func() bool { return len(b.Events("receive")) == sent+2+round*many })
 	}
-	if waited == 0 || waited == 200 {
+	if waited == 0 || waited == many {
 		t.Errorf("%d of many messages waited", waited)
 	}
 }
