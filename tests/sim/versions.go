@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/server/command"
 )
 
@@ -25,8 +26,8 @@ type Written struct {
 	// Op is the operation that made the version, or -1 if unknown.
 	Op int
 	// Over are the versions that it replaced when it was made. Later are the versions that it
-	// replaces wherever both meet: its client had seen them, or its node heard of them afterwards.
-	// Such a late replacement may never have been stored.
+	// replaces wherever both meet: its client had seen them, it hides them, or its node heard of them
+	// afterwards. Such a late replacement may never have been stored.
 	Over, Later []vclock.Dot
 
 	madeIn workingCopy
@@ -105,11 +106,17 @@ func (w *World) recording(operation *op.Op) *op.Op {
 	return &watched
 }
 
+// foundObject is what an operation has found.
+type foundObject struct {
+	dots  []vclock.Dot
+	floor hlc.Timestamp
+}
+
 // recordFound records the versions that an operation finds.
 func (w *World) recordFound(c *op.Call) {
-	var found []vclock.Dot
+	found := foundObject{floor: c.Object.Context.Floor}
 	for i := range c.Object.Siblings {
-		found = append(found, c.Object.Siblings[i].Dot)
+		found.dots = append(found.dots, c.Object.Siblings[i].Dot)
 	}
 	w.mu.Lock()
 	w.found[c] = found
@@ -123,7 +130,7 @@ func (w *World) recordVersion(c *op.Call) {
 	what.Strict, what.madeIn = c.Strict(), workingCopy{c, c.Now}
 	what.Empties = s.Kind == vclock.Edit && c.Object.Collection.Summary.Oldest == 0
 	w.mu.Lock()
-	for _, d := range w.found[c] {
+	for _, d := range w.found[c].dots {
 		if !c.Object.Has(d) {
 			what.Over = append(what.Over, d)
 			if earlier := w.dots[d]; earlier.madeIn != what.madeIn {
@@ -131,8 +138,8 @@ func (w *World) recordVersion(c *op.Call) {
 			}
 		}
 	}
+	what.Later = append(w.coveredBy(c), w.hiddenBy(c)...)
 	delete(w.found, c)
-	what.Later = w.coveredBy(c)
 	if what.Op >= 0 {
 		// The second run of an operation replaces the version that the first run made at the same
 		// node. Other nodes refused the operation and stored nothing.
@@ -163,6 +170,21 @@ func (w *World) coveredBy(c *op.Call) (dots []vclock.Dot) {
 	}
 	for d, what := range w.dots {
 		if what.Key == string(c.Key) && seen.Covers(d) {
+			dots = append(dots, d)
+		}
+	}
+	return dots
+}
+
+// hiddenBy returns the versions that an operation has hidden, as the second attempt of an assignment does. A floor
+// that the operation has found hides nothing. The caller holds mu.
+func (w *World) hiddenBy(c *op.Call) (dots []vclock.Dot) {
+	floor := c.Object.Context.Floor
+	if floor <= w.found[c].floor {
+		return nil
+	}
+	for d, what := range w.dots {
+		if what.Key == string(c.Key) && d.Time <= floor && !c.Object.Has(d) {
 			dots = append(dots, d)
 		}
 	}
