@@ -50,6 +50,9 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode op.Mode) (usa
 	if mode != op.Sloppy || unknown {
 		return usable, unknown
 	}
+	if v := k.o.Requests.View(); v != nil && int(p) < v.Ring.Q && v.LacksRestored(p) {
+		return usable, false
+	}
 	for _, id := range r.Fallbacks(p, nil) {
 		if len(usable) == len(replicas) {
 			break

@@ -74,6 +74,7 @@ type Node struct {
 	users     *registry.Registry
 	functions *registry.Registry
 	prefixes  *prefix.Set
+	restored  restoredMembers
 
 	// The data.
 	keyspace *keyspace.Keyspace

@@ -101,6 +101,8 @@ func (n *Node) open() error {
 	if err := n.openRequests(store, lost); err != nil {
 		return err
 	}
+	n.restored = restoredMembers{dir: n.dir, state: n.state}
+	n.restored.load(found.Ring)
 	n.openData(store, lost)
 	n.openEvictor()
 	n.openDoubler()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,7 +110,7 @@ func (n *Node) ready(tolerated error) error {
 		return engine.Error(err)
 	}
 	if k := n.state.Unserved(); k > 0 {
-		return fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k)
+		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k))
 	}
 	return nil
 }

@@ -29,6 +29,7 @@ func (n *Node) watch() {
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
 			n.prefixes.Refresh()
+			n.restored.save()
 			for _, p := range n.handoff.TakeMarked() {
 				n.keeper.Mark(p)
 			}

@@ -79,8 +79,11 @@ func (v *View) ReachOf(member uint16) Reach {
 // promptly, and among them those in the data centre of the replica. If local is true, it considers
 // no other data centre. It returns false if no fallback is left. It also returns false if the best
 // one is Unknown, because another one would lack what that one has stored for the replica. The next
-// call goes on with the fallback after it.
+// call goes on with the fallback after it. A partition that LacksRestored has no fallbacks.
 func (v *View) AssignFallback(p ring.Partition, pos int, a *Assignment, local bool) bool {
+	if v.LacksRestored(p) {
+		return false
+	}
 	home := v.Ring.Members[v.Lists[p][pos]].DC
 	best, rank := -1, 0
 	for i, m := range v.fallbacksOf(p) {

@@ -38,6 +38,7 @@ type Peer struct {
 	// expected is until when the peer counts as running although it cannot be used, as uptime.
 	expected atomic.Int64
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
+	met      atomic.Bool   // see WasMet
 	contact  contact
 }
 
@@ -46,10 +47,19 @@ func NewPeer(id ring.NodeID) *Peer { return &Peer{ID: id} }
 
 // SetReach changes the reach. Calls for one peer must not overlap.
 func (p *Peer) SetReach(r Reach) {
+	if r >= Slow {
+		p.NoteMet()
+	}
 	if before := Reach(p.reach.Swap(uint32(r))); before < Slow {
 		p.leaving.Store(false)
 	}
 }
+
+// NoteMet notes that the peer could be used at some time.
+func (p *Peer) NoteMet() { p.met.Store(true) }
+
+// WasMet reports whether the peer could be used at some time.
+func (p *Peer) WasMet() bool { return p.met.Load() }
 
 // SetLatency sets the 95th percentile of the peer's latency.
 func (p *Peer) SetLatency(p95 time.Duration) { p.p95.Store(int64(p95)) }

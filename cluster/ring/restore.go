@@ -22,13 +22,21 @@ func Restore(r *Ring, name, word string) (*Ring, error) {
 	d := r.draft()
 	d.ClusterID, d.ClusterName, d.Generation, d.Prev = id, name, r.Generation+1, nil
 	for i := range d.Members {
-		m := &d.Members[i]
-		var seed [16]byte
-		binary.BigEndian.PutUint64(seed[:], id)
-		binary.BigEndian.PutUint64(seed[8:], uint64(m.ID))
-		m.Incarnation = xxhash.Sum64(seed[:]) | 1<<32
+		d.Members[i].Incarnation = restoredIncarnation(id, d.Members[i].ID)
 	}
 	return d.seal()
+}
+
+func restoredIncarnation(cluster uint64, id NodeID) uint64 {
+	var seed [16]byte
+	binary.BigEndian.PutUint64(seed[:], cluster)
+	binary.BigEndian.PutUint64(seed[8:], uint64(id))
+	return xxhash.Sum64(seed[:]) | 1<<32
+}
+
+// IsRestored reports whether a member still has the incarnation that Restore gave it.
+func (r *Ring) IsRestored(m *Member) bool {
+	return m.Incarnation == restoredIncarnation(r.ClusterID, m.ID)
 }
 
 // Missing returns the partitions that a node holds by this ring but not by an earlier one. A data

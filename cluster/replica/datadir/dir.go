@@ -13,6 +13,7 @@
 //	revoked     the hashes of passwords in this node's configuration that a rule has removed
 //	functions   the libraries of FUNCTION LOAD
 //	key         what takes the place of cluster.secret; see package memberkey
+//	met         the members that the node has met since the cluster was restored
 //	restoring   there while Restore fills the directory
 //
 // A crash at any time leaves the old or the new content of a file. Numbers in the binary files are

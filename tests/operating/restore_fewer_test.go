@@ -1,0 +1,79 @@
+package operating
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvstore/tests/process"
+)
+
+// Six nodes are restored at other addresses. While only three run, no key reads as missing. Then the test
+// follows "Restore onto fewer machines" of the manual.
+func TestRestoreOntoFewerMachines(t *testing.T) {
+	t.Parallel()
+	const keys = 300
+	settings := append([]string{"cluster.partitions=32"}, tolerantTimeouts...)
+	old := process.Cluster(t, 6, settings...)
+	c := process.Dial(t, old[0].Client)
+	for i := range keys {
+		c.Expect("QUORUM CALL all all SET "+keyOf(i)+" "+keyOf(i), "OK")
+	}
+	var archive []byte
+	said, file := "", filepath.Join(t.TempDir(), "all.tar")
+	process.Await(t, func() bool {
+		var err error
+		archive, said, err = piped(t, nil, "backup", "--cluster", "-", "--admin.listen="+old[0].Admin)
+		return err == nil
+	}, func() string { return said })
+	if err := os.WriteFile(file, archive, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	lacking := strings.Join(slices.Sorted(slices.Values(regexp.MustCompile(`\bn\d\b`).FindAllString(c.Do("QUORUM", "KEY", keyOf(0)), -1))), ", ")
+	var first, rest []*process.Node
+	for _, n := range old {
+		destroy(t, n)
+		m := process.New(t, n.Name, settings...)
+		mustRun(t, "restore", file, "--all=monday", "--node.name="+m.Name, "--storage.dir="+m.Data())
+		if strings.Contains(lacking, m.Name) {
+			rest = append(rest, m)
+		} else {
+			first = append(first, m)
+		}
+	}
+	all := append(first[:3:3], rest...)
+	for _, n := range all[1:] {
+		n.Settings = append(n.Settings[:len(settings):len(settings)], "cluster.join="+first[0].Gossip)
+	}
+	for _, n := range first {
+		n.Launch()
+	}
+	process.Await(t, func() bool {
+		said, _ = kvstore(t, "status", "--admin.listen="+first[0].Admin)
+		return strings.Contains(said, "3 alive, 3 dead") && strings.Contains(said, "no restored replica: restore and start "+lacking+"\n")
+	}, func() string { return said })
+	if said, err := kvstore(t, "health", "--admin.listen="+first[0].Admin); err == nil {
+		t.Errorf("health says %s", said)
+	}
+	c = process.Dial(t, first[0].Client)
+	for _, command := range []string{"GET " + keyOf(0), "INCR " + keyOf(0), "SET " + keyOf(0) + " x", "DBSIZE", "KEYS *"} {
+		c.ExpectPrefix(command, "-NOQUORUM")
+	}
+
+	for _, n := range rest {
+		n.Launch()
+	}
+	process.AwaitAll(t, all)
+	mustRun(t, "cluster", "commit", "--decommission="+rest[0].Name, "--decommission="+rest[1].Name, "--decommission="+rest[2].Name, "--yes", "--admin.listen="+first[0].Admin)
+	for _, n := range rest {
+		if err := n.Wait(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := range keys {
+		c.Expect("QUORUM CALL all all GET "+keyOf(i), keyOf(i))
+	}
+}
