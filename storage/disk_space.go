@@ -77,10 +77,11 @@ func (d *DB) smallTableCutter() compaction.Cutter {
 	return compaction.NewCutter(&compaction.Plan{}, max(d.options.TableSize, d.options.MemtableSize/2))
 }
 
-// mergeMargin returns the space that a merge must leave free beside its next table: for the flushes that
-// may be waiting, and for the log that follows them.
+// mergeMargin returns the space that a merge must leave free before it begins a table. While it writes that
+// table, a flush may write one too, and writers may fill the logs of all memtables.
 func (d *DB) mergeMargin() int64 {
-	return int64(d.options.MaxImmutable+1)*d.options.MemtableSize + d.options.TableSize
+	logs := int64(d.options.MaxImmutable+1) * d.options.MemtableSize
+	return d.options.TableSize + d.options.MemtableSize + logs
 }
 
 // mergeBackoff prevents repeated merges while the disk has no space for their output. A nil backoff
