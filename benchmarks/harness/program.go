@@ -48,10 +48,15 @@ func WithDir(ctx context.Context, parent string, run func(dir string) error) err
 	return errors.Join(ctx.Err(), os.RemoveAll(dir))
 }
 
-// Build compiles the kvstore of the working tree into dir.
+// Build compiles the kvstore of the working tree into dir, with the profile as in a release.
 func Build(ctx context.Context, dir string) (program string, err error) {
+	root, err := exec.CommandContext(ctx, "go", "list", "-f", "{{.Dir}}", "kvstore").Output()
+	if err != nil {
+		return "", fmt.Errorf("find the source of kvstore: %w", err)
+	}
+	profile := filepath.Join(strings.TrimSpace(string(root)), "benchmarks", "cpu.pgo")
 	program = filepath.Join(dir, "kvstore")
-	if out, err := exec.CommandContext(ctx, "go", "build", "-o", program, "kvstore").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "go", "build", "-pgo="+profile, "-o", program, "kvstore").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build kvstore: %w: %s", err, out)
 	}
 	return program, nil
