@@ -11,36 +11,69 @@ ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
 TOOL     := go tool -modfile=tests/tools.mod
 
-# All tests share one compilation. With the profile, go would compile all that the main package imports
-# once more. `make lint` runs vet.
-TEST := go test -tags invariants -pgo=off -vet=off
+# All tests share one compilation. `make lint` runs vet.
+TEST := go test -tags invariants -vet=off
+# Tests wait much of their time, so there is one process more than there are processors.
+SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
+# The profile makes a build take much longer, so it has a name that go does not find by itself.
+PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
 
-build: ## build ./kvstore
-	go build -o kvstore .
+build: ## build ./kvstore, optimised by a profile
+	go build -pgo=$(PROFILE) -o kvstore .
 
 # Optimizations would only cost time here.
 cross: ## check that the program compiles and links for linux/arm64 and darwin/arm64
-	for os in linux darwin; do CGO_ENABLED=0 GOOS=$$os GOARCH=arm64 go build -pgo=off -gcflags='all=-N -l -dwarf=false' -o /dev/null .; done
+	for os in linux darwin; do CGO_ENABLED=0 GOOS=$$os GOARCH=arm64 go build -gcflags='all=-N -l -dwarf=false' -o /dev/null .; done
 
 package: ## build a .deb, a .tar.gz and a container image in dist/, for ARCHS="amd64 arm64"
 	deploy/package dist $(ARCHS)
 
+# Each test belongs to `make test` or to `make test-rest`. The second has these packages, which need other
+# programs, namespaces or the git history, or run real nodes for long. The longest begin first.
+REST := ./tests/compat ./tests/operating ./tests/moving ./tests/chaos ./tests/script ./tests/browser ./tests/lab ./tests/soak
+# It has these tests of the other packages too. The last one compiles for three other systems.
+NEEDS_REDIS := AgainstRedis|MatchRedis|ModelIsRedis|DumpsOfFunctionsMoveBothWays|HyperLogLogsHaveTheBytesOfRedis
+REST_TESTS  := ^Test.*($(NEEDS_REDIS)|OtherSystemsGetOneLine)$$
+REST_TESTED := ./server/command ./server/lua ./tests/commands ./tests
+# `make test` runs the first seed of each family of the simulator, and `make test-rest` these from the second on.
+FAMILIES   := ^Test(Sim|Bank|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|$\
+	RemovalUnderFaults|PipelineRaces)$$
+MORE_SEEDS := -seed=2 -seeds=19 -bank=8 -strict=17 -failovers=15 -elements=15 -streams=7 -reads=7 -evictions=5 -resets=5 $\
+	-documents=3 -outages=2 -removals=1 -races=2
+# The one test of REST that `make test` has: go-redis and three real nodes, through a kill.
+FIRST_CLUSTER := ^TestNodeKilledUnderLoad$$
+
 # These packages start whole nodes, or have long models. `make test` runs them.
 NOT_QUICK := ^kvstore/(benchmarks|tests|cluster/node$$|storage$$|server/cli$$|cluster/merkle$$)
 
-quick: ## run the unit tests, in a minute and a half on two cores once compiled; installs nothing
-	$(TEST) $$(go list ./... | grep -vE '$(NOT_QUICK)')
+quick: ## run the quicker half of the unit tests
+	$(TEST) -skip '$(REST_TESTS)' $$(go list ./... | grep -vE '$(NOT_QUICK)')
 
-# The longest packages begin first, so that none runs alone at the end. The simulator fills the time in
-# which real nodes wait, so there is one process more than there are processors.
-LONGEST := ./tests/sim ./tests/compat ./tests/operating ./tests/moving ./cluster/node ./tests/chaos ./tests/script ./server/cli
+# The simulator uses one processor, so it runs beside the others. Its report would hold up all that follow.
+test: ## run the unit tests, the simulator's scenes and one real cluster; needs only Go
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
+	echo "== compiling kvstore"; go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .; \
+	echo "== unit tests, a line for each package; the simulator runs beside them"; \
+	$(TEST) -timeout 30m ./tests/sim & \
+	$(TEST) $(SIDE_BY_SIDE) -skip '$(REST_TESTS)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+		grep -vxF "$$(printf 'kvstore/%s\n' tests/sim $(REST:./%=%))") || failed=1; \
+	wait $$! || failed=1; \
+	echo "== three real nodes and go-redis, through a kill"; \
+	KVTEST_BINARY=$$dir/kvstore $(TEST) ./tests/compat -run '$(FIRST_CLUSTER)' || failed=1; \
+	if [ $$failed = 0 ]; then echo "== passed in $$SECONDS s"; else echo "== FAILED; see the lines with FAIL above"; fi; exit $$failed
 
-test: ## run all tests, real clients too; says what they need and is missing, and installs it
+test-all: test ## run all tests: also real clients, a browser, upgrades and more seeds; installs what they need
+	$(MAKE) test-rest
+
+# The simulator comes last, because it would take the processors from real nodes under load.
+test-rest: ## run what test-all adds to test
 	tests/install
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; go build -ldflags=-w -o "$$dir/kvstore" .; \
-	KVTEST_BINARY=$$dir/kvstore $(TEST) -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) ./tests $(LONGEST) ./...
+	KVTEST_BINARY=$$dir/kvstore $(TEST) $(SIDE_BY_SIDE) -skip '$(FIRST_CLUSTER)' $(REST)
+	$(TEST) -timeout 30m ./tests/sim -run '$(FAMILIES)' $(MORE_SEEDS) & failed=0; \
+	$(TEST) -run '$(REST_TESTS)' $(REST_TESTED) || failed=1; wait $$! || failed=1; exit $$failed
 
 test-alerts: ## check deploy/alerts.yml against made-up series; needs promtool, of Prometheus
 	promtool check rules deploy/alerts.yml
@@ -122,16 +155,16 @@ bench-moving: ## print the time of an import beside redis-cli --pipe, and the la
 bench-once: ## run each Go benchmark of PACKAGES=./... once, to see that it works
 	$(TEST) -run '^$$' -bench . -benchtime 1x $(PACKAGES)
 
-profile: ## renew default.pgo, by which the compiler knows what is called most, from short runs of the benchmarks
+profile: ## renew benchmarks/cpu.pgo, by which the compiler knows what is called most, from short runs of the benchmarks
 	tests/install
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; GOFLAGS=-trimpath go run ./benchmarks -short -rounds 1 -profile "$$dir"; \
-	go tool pprof -proto "$$dir"/*.cpu.pprof > "$$dir"/merged; mv "$$dir"/merged default.pgo
+	go tool pprof -proto "$$dir"/*.cpu.pprof > "$$dir"/merged; mv "$$dir"/merged $(PROFILE)
 
 cover: ## write coverage.out and print the total
 	$(TEST) -coverpkg=./... -coverprofile=coverage.out ./...
 	go tool cover -func=coverage.out | tail -1
 
-check: lint test race sim replay ## everything that must hold before a change is merged
+check: lint test-all race sim replay ## everything that must hold before a change is merged
 
 help: ## print this
 	@grep -E '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "make %-13s %s\n", $$1, $$2 }'

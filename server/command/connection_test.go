@@ -231,9 +231,6 @@ func TestClientKill(t *testing.T) {
 // Redis.
 func TestConnectionAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	if redis == nil {
-		return
-	}
 	f := newFamily(t, 1)
 	for _, call := range []string{
 		"ping", "PING x", "ping a b", "echo x", "echo", "select 3", "select 16", "select -1", "select x", "select", "auth", "auth x", "auth a b",
@@ -268,9 +265,6 @@ func TestConnectionAgainstRedis(t *testing.T) {
 // here, because clients call it to find out whether the cluster is ready.
 func TestFamiliesAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	if redis == nil {
-		return
-	}
 	f := newFamily(t, 1)
 	// new in Redis 7.2, or of another kind in Redis
 	different := map[string]bool{"client|setinfo": true, "client|no-touch": true, "wait": true}

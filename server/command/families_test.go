@@ -16,9 +16,6 @@ import (
 // TestRandomCallsAgainstRedis runs random calls of each family, some of them invalid, here and on a real Redis.
 func TestRandomCallsAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	if redis == nil {
-		return
-	}
 	c := newFamily(t, 1)
 	c.node.now = time.Now().UnixMilli()
 	for family := range commands.Families() {

@@ -70,7 +70,7 @@ func functionCalls() (calls [][]string) {
 
 func TestFunctionsAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	for proto := 2; redis != nil && proto <= 3; proto++ {
+	for proto := 2; proto <= 3; proto++ {
 		c := newFamily(t, 1)
 		c.session.Proto = uint8(proto)
 		redis.do("HELLO", strconv.Itoa(proto))
@@ -84,9 +84,6 @@ func TestFunctionsAgainstRedis(t *testing.T) {
 
 func TestDumpsOfFunctionsMoveBothWays(t *testing.T) {
 	redis, c := startRedis(t), newFakeClient(t)
-	if redis == nil {
-		return
-	}
 	redis.do(loadCall("a", "redis.register_function('f', function() return 1 end) --"+strings.Repeat("compressible ", 100))...)
 	dump := redis.do("FUNCTION", "DUMP").text
 	c.do(loadCall("b", "redis.register_function('g', function() return 2 end)")...)

@@ -11,7 +11,7 @@ import (
 // The sizes cover the sparse encoding, its end, and the dense one.
 func TestHyperLogLogsHaveTheBytesOfRedis(t *testing.T) {
 	redis, c := startRedis(t), newFakeClient(t)
-	for n, next := 1, 0; redis != nil && n < 100_000; n += 1 + n/4 {
+	for n, next := 1, 0; n < 100_000; n += 1 + n/4 {
 		add := []string{"PFADD", "k"}
 		for ; next < n; next++ {
 			add = append(add, strings.Repeat("x", next%20)+strconv.Itoa(next))

@@ -2,7 +2,6 @@ package command
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -21,14 +20,9 @@ type realRedis struct {
 	conn *lab.Conn
 }
 
-// startRedis returns nil if redis-server is not installed. In continuous integration that is a
-// failure.
+// startRedis starts redis-server. A test that calls it belongs to NEEDS_REDIS of the Makefile.
 func startRedis(t *testing.T) *realRedis {
 	conn, stop, err := lab.StartRedis()
-	if errors.Is(err, lab.ErrNoRedis) && os.Getenv("CI") != "true" {
-		t.Log("redis-server is not installed: nothing to compare with")
-		return nil
-	}
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -242,9 +236,6 @@ func (g grammar) pattern() string {
 // compares the replies.
 func TestAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	if redis == nil {
-		return
-	}
 	seed := uint64(time.Now().UnixNano())
 	if s := os.Getenv("KVSTORE_TEST_SEED"); s != "" {
 		seed, _ = strconv.ParseUint(s, 10, 64)
@@ -275,9 +266,6 @@ func TestAgainstRedis(t *testing.T) {
 // between versions.
 func TestInfoAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	if redis == nil {
-		return
-	}
 	redis.do("HELLO", "3")
 	c := newFakeClient(t)
 	c.session.Proto = 3
@@ -324,9 +312,6 @@ func comparedCommands(t *Table) (names []string) {
 // TestDocsAgainstRedis checks that COMMAND DOCS describes the same arguments as Redis.
 func TestDocsAgainstRedis(t *testing.T) {
 	redis := startRedis(t)
-	if redis == nil {
-		return
-	}
 	c := newFakeClient(t)
 	for proto := range uint8(2) {
 		c.session.Proto = 2 + proto

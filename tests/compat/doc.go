@@ -60,6 +60,6 @@
 //
 // A test runs the commands of docs/start/tour.md against the demo, with other ports.
 //
-// A test fails if its client is not installed, and names the package. `make test` installs missing
+// A test fails if its client is not installed, and names the package. `make test-all` installs missing
 // clients first.
 package compat

@@ -12,7 +12,8 @@ import (
 
 // TestNodeKilledUnderLoad kills one of three nodes while a cluster client writes and reads. The
 // client must be able to continue, and no acknowledged write may be lost. That must hold while the
-// node is down, after it has caught up, at R=ALL, and after a kill of the whole cluster.
+// node is down, after it has caught up, at R=ALL, and after a kill of the whole cluster. The client also
+// uses QUORUM and VCLOCK through the node that has come back.
 func TestNodeKilledUnderLoad(t *testing.T) {
 	// Not parallel: it has short timeouts.
 	nodes := process.Cluster(t, 3)
@@ -37,6 +38,9 @@ func TestNodeKilledUnderLoad(t *testing.T) {
 		}
 	}
 	verify("with the node back")
+	if out := run(t, "", binary, "scenario", "single", "returned", nodes[2].Client); !strings.Contains(out, "passed") {
+		t.Errorf("the scenario at the node that is back: %s", out)
+	}
 	for _, n := range nodes {
 		n.Kill()
 	}

@@ -14,7 +14,7 @@ import (
 	"kvstore/cluster/op"
 )
 
-var outageSeeds = flag.Uint64("outages", 3, "how many seeds TestCacheOutage runs, from -seed on")
+var outageSeeds = flag.Uint64("outages", 1, "how many seeds TestCacheOutage runs, from -seed on")
 
 // cacheBytes is the limit of a cacheScene: about 140 pages.
 const cacheBytes = 20_000

@@ -12,7 +12,7 @@ import (
 	"kvstore/cluster/vclock"
 )
 
-var evictionSeeds = flag.Uint64("evictions", 6, "how many seeds TestEvictions runs, from -seed on")
+var evictionSeeds = flag.Uint64("evictions", 1, "how many seeds TestEvictions runs, from -seed on")
 
 // cacheConfig returns a short run of a cache that has room for a third of its keys.
 func cacheConfig(seed uint64) Config {

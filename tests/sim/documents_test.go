@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/op"
 )
 
-var documentSeeds = flag.Uint64("documents", 4, "how many seeds TestDocuments runs, from -seed on")
+var documentSeeds = flag.Uint64("documents", 1, "how many seeds TestDocuments runs, from -seed on")
 
 // documentLoad has clients write documents beside those of a seed. Each write gives two distant members the same
 // number, so a mixture or a fragment shows. The keys whose names begin with "log" are only appended to.

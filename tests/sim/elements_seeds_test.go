@@ -11,7 +11,7 @@ import (
 	"kvstore/storage"
 )
 
-var elementSeeds = flag.Uint64("elements", 16, "how many seeds TestElements runs, from -seed on")
+var elementSeeds = flag.Uint64("elements", 1, "how many seeds TestElements runs, from -seed on")
 
 // elementsConfig returns the run of a seed of TestElements. Most are dense. Every 50th is a short
 // run of a profile of TestSim, and every 1000th a long one.

@@ -16,7 +16,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-var failoverSeeds = flag.Uint64("failovers", 16, "how many seeds TestFailover runs")
+var failoverSeeds = flag.Uint64("failovers", 1, "how many seeds TestFailover runs")
 
 // TestFailover kills or pauses a soft primary while the clients of other nodes write to its keys: before it has
 // got their commands, after its log, and after any of its messages to each node. The invariants are

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	bankSeeds   = flag.Int("bank", 9, "how many seeds TestBank runs")
+	bankSeeds   = flag.Int("bank", 1, "how many seeds TestBank runs")
 	bankWithout = flag.Int("without", 0, "the number of a term.Rule that the nodes of TestBank leave out")
 )
 

@@ -11,7 +11,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-var removalSeeds = flag.Uint64("removals", 2, "how many seeds TestRemovalUnderFaults runs, from -seed on")
+var removalSeeds = flag.Uint64("removals", 1, "how many seeds TestRemovalUnderFaults runs, from -seed on")
 
 func TestRemovalUnderFaults(t *testing.T) {
 	limitGC(t)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -211,10 +212,13 @@ func allTypes(c *Config) {
 	p.Strikes = slices.DeleteFunc(p.Strikes, func(s Strike) bool { return s.At >= p.Length })
 }
 
+var raceSeeds = flag.Uint64("races", 1, "how many seeds TestPipelineRaces runs of each plan")
+
 func TestPipelineRaces(t *testing.T) {
 	limitGC(t)
 	for _, p := range pipelinePlans {
-		for seed := range uint64(3) {
+		for i := range *raceSeeds {
+			seed := *fromSeed - 1 + i
 			t.Run(fmt.Sprintf("%s %d", p.name, seed), func(t *testing.T) {
 				c := profileConfig(t, p.profile, seed)
 				p.change(&c)

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/op"
 )
 
-var readSeeds = flag.Uint64("reads", 8, "how many seeds TestSyncedReads runs")
+var readSeeds = flag.Uint64("reads", 1, "how many seeds TestSyncedReads runs")
 
 // readsConfig returns a short run on a few hot keys. Its rounds begin when partitions are synced, and
 // its faults strike in the middle of them: reads by Sync can go wrong only until all nodes have

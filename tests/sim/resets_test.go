@@ -13,7 +13,7 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-var resetSeeds = flag.Int("resets", 6, "the number of seeds of TestResets")
+var resetSeeds = flag.Int("resets", 1, "the number of seeds of TestResets")
 
 // resets has commands on the key K. One of late is stored only at a node that then fails. One of reset follows, and
 // the reply to read must be the same before and after that node has returned.

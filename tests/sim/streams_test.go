@@ -17,7 +17,7 @@ import (
 	"kvstore/cluster/types/stream"
 )
 
-var streamSeeds = flag.Uint64("streams", 8, "how many seeds TestStreams runs, from -seed on")
+var streamSeeds = flag.Uint64("streams", 1, "how many seeds TestStreams runs, from -seed on")
 
 // streamKey is a stream with the group g. An entry is known by its value, which is added once.
 type streamKey struct {

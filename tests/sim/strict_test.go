@@ -13,7 +13,7 @@ import (
 	"kvstore/tests/linear"
 )
 
-var strictSeeds = flag.Int("strict", 18, "how many seeds TestStrict runs")
+var strictSeeds = flag.Int("strict", 1, "how many seeds TestStrict runs")
 
 // simulateStrict runs a configuration in a synctest bubble, and checks the history that run returns.
 func simulateStrict(t *testing.T, c Config, run func(*strictRun) []*linear.Op) (s *strictRun) {
