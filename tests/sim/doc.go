@@ -108,6 +108,8 @@
 // them are unreachable. Once the faults have ended and the replicas are equal, each acknowledged
 // write is either a sibling of its key or was replaced. The node that made the replacing version
 // must have held the replaced one at that time, and the same must be true of the replacing version.
+// Only two kinds of writes may remove earlier ones that they have not seen: the second attempt of an
+// assignment, and a write that replaces a counter, a hash or their like (versions_removals.go).
 //
 // So two plain SETs on both sides of a network partition both remain. A GET returns the newer one,
 // and the next plain SET replaces both. A value that an acknowledged write has replaced or deleted

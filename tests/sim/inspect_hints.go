@@ -127,8 +127,7 @@ func (w *World) containsAll(name string, o, other *vclock.Object, now time.Time)
 	defer w.mu.Unlock()
 	by := w.dots.successors(name)
 	return !slices.ContainsFunc(other.Siblings, func(s vclock.Sibling) bool {
-		isHidden := s.Dot.Time <= o.Context.Floor // as the first attempt of a write is by the second
-		return !isHidden && !w.dots.kept(s.Dot, o, by, now.UnixMilli())
+		return !w.dots.kept(s.Dot, o, by, now.UnixMilli())
 	})
 }
 

@@ -36,9 +36,10 @@ const (
 // Network connects transports. Two transports that know each other have a session unless a fault
 // separates them.
 type Network struct {
-	loop    *loop
-	seed    uint64
-	traffic traffic
+	loop     *loop
+	seed     uint64
+	traffic  traffic
+	attempts attempts
 
 	mu              sync.Mutex
 	messageFaults   MessageFaults              // guarded by mu

@@ -138,6 +138,7 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 		n.fail("protocol", "n%d sends a call of protocol %d to a peer that speaks %d", t.machine, release.Protocol, t.speaks[to])
 	}
 	n.traffic.count(sendingOf(t.machine, m))
+	n.attempts.noteSent(m)
 	out.bytes = wire.Append(nil, m)
 	t.queue = append(t.queue, out)
 	return nil

@@ -23,11 +23,15 @@ type Written struct {
 	Kind     vclock.Kind
 	Payload  string
 	Deadline int64
+	// Again says that it is from the second attempt of an assignment, and Replaces that its command replaces
+	// the whole key. Cumulative says that it is a counter, a hash or their like. See versions.removers.
+	Again, Replaces, Cumulative bool
+	Floor                       hlc.Timestamp // of its context, when it was made
 	// Op is the operation that made the version, or -1 if unknown.
 	Op int
 	// Over are the versions that it replaced when it was made. Later are the versions that it
-	// replaces wherever both meet: its client had seen them, it hides them, or its node heard of them
-	// afterwards. Such a late replacement may never have been stored.
+	// replaces wherever both meet: its client had seen them, or its node heard of them afterwards.
+	// Such a late replacement may never have been stored.
 	Over, Later []vclock.Dot
 
 	madeIn workingCopy
@@ -64,14 +68,16 @@ type versions map[vclock.Dot]Written
 // recordVersions makes all operations of the command table report their versions.
 func (w *World) recordVersions() {
 	w.table = command.NewTable()
+	w.served = make(map[string]*op.Op)
 	for _, op := range w.table.Ops() {
-		w.ops[op.Name] = w.recording(new(*op))
+		w.served[op.Name] = w.recording(new(*op))
+		w.ops[op.Name] = w.net.attempts.counting(w.served[op.Name])
 		if op.Name == "elements-redo" { // it belongs to this table, and to no command
 			*op = *w.ops[op.Name]
 		}
 	}
 	for _, own := range evict.Ops() {
-		w.ops[own.Name] = w.recording(own)
+		w.served[own.Name] = w.recording(own)
 	}
 	for i := range w.table.Len() {
 		c := w.table.ByIndex(i)
@@ -101,22 +107,16 @@ func (w *World) recording(operation *op.Op) *op.Op {
 		if operation.After != nil {
 			operation.After(c)
 		}
-		w.recordVersion(c)
+		w.recordVersion(operation, c)
 	}
 	return &watched
 }
 
-// foundObject is what an operation has found.
-type foundObject struct {
-	dots  []vclock.Dot
-	floor hlc.Timestamp
-}
-
 // recordFound records the versions that an operation finds.
 func (w *World) recordFound(c *op.Call) {
-	found := foundObject{floor: c.Object.Context.Floor}
+	var found []vclock.Dot
 	for i := range c.Object.Siblings {
-		found.dots = append(found.dots, c.Object.Siblings[i].Dot)
+		found = append(found, c.Object.Siblings[i].Dot)
 	}
 	w.mu.Lock()
 	w.found[c] = found
@@ -124,13 +124,15 @@ func (w *World) recordFound(c *op.Call) {
 }
 
 // recordVersion records the version that an operation has made, which is the newest sibling.
-func (w *World) recordVersion(c *op.Call) {
+func (w *World) recordVersion(operation *op.Op, c *op.Call) {
 	s := c.Object.Newest()
 	what := Written{Key: string(c.Key), Kind: s.Kind, Payload: payload(s), Deadline: s.Deadline, Op: opOf(c.Args)}
 	what.Strict, what.madeIn = c.Strict(), workingCopy{c, c.Now}
 	what.Empties = s.Kind == vclock.Edit && c.Object.Collection.Summary.Oldest == 0
+	what.Again, what.Floor = w.net.attempts.isRepeated(operation.Name, c.Args), c.Object.Context.Floor
+	what.Replaces, what.Cumulative = replacesKey(operation, what), isCumulative(s)
 	w.mu.Lock()
-	for _, d := range w.found[c].dots {
+	for _, d := range w.found[c] {
 		if !c.Object.Has(d) {
 			what.Over = append(what.Over, d)
 			if earlier := w.dots[d]; earlier.madeIn != what.madeIn {
@@ -138,7 +140,7 @@ func (w *World) recordVersion(c *op.Call) {
 			}
 		}
 	}
-	what.Later = append(w.coveredBy(c), w.hiddenBy(c)...)
+	what.Later = w.coveredBy(c)
 	delete(w.found, c)
 	if what.Op >= 0 {
 		// The second run of an operation replaces the version that the first run made at the same
@@ -170,21 +172,6 @@ func (w *World) coveredBy(c *op.Call) (dots []vclock.Dot) {
 	}
 	for d, what := range w.dots {
 		if what.Key == string(c.Key) && seen.Covers(d) {
-			dots = append(dots, d)
-		}
-	}
-	return dots
-}
-
-// hiddenBy returns the versions that an operation has hidden, as the second attempt of an assignment does. A floor
-// that the operation has found hides nothing. The caller holds mu.
-func (w *World) hiddenBy(c *op.Call) (dots []vclock.Dot) {
-	floor := c.Object.Context.Floor
-	if floor <= w.found[c].floor {
-		return nil
-	}
-	for d, what := range w.dots {
-		if what.Key == string(c.Key) && d.Time <= floor && !c.Object.Has(d) {
 			dots = append(dots, d)
 		}
 	}
@@ -249,7 +236,7 @@ func (p versions) mayBeOverruled(d vclock.Dot) bool {
 	return false
 }
 
-// kept reports whether a version is held, or was replaced by a version that is itself kept.
+// kept reports whether a version is held, or was replaced or removed by a version that is itself kept.
 // Tombstones and expired versions may be gone.
 func (p versions) kept(d vclock.Dot, held *vclock.Object, by map[vclock.Dot][]vclock.Dot, now int64) bool {
 	seen := make(map[vclock.Dot]bool)
@@ -260,7 +247,8 @@ func (p versions) kept(d vclock.Dot, held *vclock.Object, by map[vclock.Dot][]vc
 		}
 		seen[d] = true
 		w := p[d]
-		return held.Has(d) || w.Kind == vclock.Tombstone || w.Empties || vclock.Expired(w.Deadline, now) || slices.ContainsFunc(by[d], search)
+		mayBeGone := w.Kind == vclock.Tombstone || w.Empties || vclock.Expired(w.Deadline, now)
+		return held.Has(d) || mayBeGone || slices.ContainsFunc(by[d], search) || slices.ContainsFunc(p.removers(d, held), search)
 	}
 	return search(d) || p.mayBeOverruled(d)
 }

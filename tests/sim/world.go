@@ -109,9 +109,10 @@ type World struct {
 	machines   []*machine
 	clients    []*client
 	pipeliners []*pipeliner
-	ops        map[string]*op.Op
-	table      *command.Table // its operations are those of ops
-	background sync.WaitGroup // opens and closes processes
+	ops        map[string]*op.Op // as clients submit them
+	served     map[string]*op.Op // as nodes run them for other nodes
+	table      *command.Table    // its operations are those of ops
+	background sync.WaitGroup    // opens and closes processes
 	began      time.Time
 
 	clock    int64 // logical time; orders calls and returns
@@ -125,14 +126,14 @@ type World struct {
 	ended    bool       // the run has ended
 
 	mu        sync.Mutex
-	abandoned []ring.NodeID            // guarded by mu
-	dots      versions                 // guarded by mu
-	stored    map[vclock.Dot]bool      // guarded by mu: versions that were on a disk, or were replaced
-	runs      map[int][]vclock.Dot     // guarded by mu: the versions that each operation made
-	found     map[*op.Call]foundObject // guarded by mu: the versions that running operations found
-	failures  []Violation              // guarded by mu
-	evicted   []Eviction               // guarded by mu
-	story     []string                 // guarded by mu
+	abandoned []ring.NodeID             // guarded by mu
+	dots      versions                  // guarded by mu
+	stored    map[vclock.Dot]bool       // guarded by mu: versions that were on a disk, or were replaced
+	runs      map[int][]vclock.Dot      // guarded by mu: the versions that each operation made
+	found     map[*op.Call][]vclock.Dot // guarded by mu: the versions that running operations found
+	failures  []Violation               // guarded by mu
+	evicted   []Eviction                // guarded by mu
+	story     []string                  // guarded by mu
 
 	holders   map[string][]int // the replicas of each key, once known
 	inspected *inspection      // the latest inspection of all disks
@@ -156,7 +157,7 @@ type World struct {
 func newWorld(c Config) *World {
 	w := &World{
 		c: c, rand: rand.New(rand.NewPCG(c.Seed, 1)), loop: newLoop(synctest.Wait), gossip: gossiptest.NewNetwork(),
-		ops: make(map[string]*op.Op), forgotten: make(map[string][]int64), holders: make(map[string][]int), dots: make(versions), stored: make(map[vclock.Dot]bool), runs: make(map[int][]vclock.Dot), found: make(map[*op.Call]foundObject), began: time.Now(),
+		ops: make(map[string]*op.Op), forgotten: make(map[string][]int64), holders: make(map[string][]int), dots: make(versions), stored: make(map[vclock.Dot]bool), runs: make(map[int][]vclock.Dot), found: make(map[*op.Call][]vclock.Dot), began: time.Now(),
 		replicas: make(map[string][]int), metrics: make(map[string]uint64), rings: make(map[ringVersion]uint64),
 	}
 	if w.dynamicMembership() {
