@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvstore/storage/key"
+	"kvstore/storage/tally"
 	"kvstore/storage/vfs"
 	"kvstore/tests/pinned"
 )
@@ -149,4 +150,50 @@ func TestPinned020Files(t *testing.T) {
 		}
 	}
 	pinned.Open(t).Check("sum", fmt.Append(nil, d.Sum(0, SumLeaves)))
+}
+
+// initials describes a record by its first byte. Other heads than the stored ones show that a table has none.
+type initials string
+
+func (initials) Tags(_, _ []byte) uint32 { return 1 }
+
+func (i initials) AppendHead(dst, _, value []byte) []byte { return append(append(dst, i...), value[0]) }
+
+// A table with heads, and tallies in the manifest and in the log.
+func TestPinned030Files(t *testing.T) {
+	d := openPinned(t, "heads.json", func() map[string][]byte {
+		disk := vfs.NewMem()
+		d, err := Open("db", Options{FS: disk, Compression: "s2", Heads: initials("stored ")})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		d.Upgrade()
+		set := func(i int) error {
+			var b Batch
+			b.SetSum(pinnedKey(0, i), bytes.Repeat(pinnedValue(i), 10), 5)
+			b.Tally((&tally.Row{tally.Check: 5, 1: int64(i + 1)}).Append(nil, 4*i)) // the slot of the key
+			_, err := d.Apply(&b)
+			return err
+		}
+		if err := errors.Join(set(0), set(1), d.Flush(), set(2), d.Commit()); err != nil {
+			t.Fatal(err)
+		}
+		return pinnedFiles(t, disk)
+	})
+	defer d.Close()
+	heads, err := d.NewHeadIter(IterOptions{}, initials("computed "), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer heads.Close()
+	if !heads.First() || string(heads.Head()) != "stored a" {
+		t.Error("the table has no head")
+	}
+	for i := range 3 {
+		got, _, err := d.Get(nil, pinnedKey(0, i))
+		if row, exact := d.Tally(4 * i); err != nil || !bytes.Equal(got, bytes.Repeat(pinnedValue(i), 10)) || !exact || row[1] != int64(i+1) {
+			t.Errorf("key %d is %.20q, %v; its tally is %v, exact: %v", i, got, err, row, exact)
+		}
+	}
 }

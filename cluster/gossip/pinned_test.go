@@ -14,3 +14,7 @@ func TestPinnedMeta(t *testing.T) {
 	}
 	pinned.Open(t).Check("meta", b)
 }
+
+func TestPinned030Probe(t *testing.T) {
+	pinned.Open(t).Check("ring", (&Meta{ClusterID: 3, Generation: 4, Epoch: 5, RingHash: 6}).appendRing(nil))
+}

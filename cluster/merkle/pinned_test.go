@@ -12,3 +12,7 @@ func TestPinnedMarks(t *testing.T) {
 	p.Check("marks", (&partition{agreed: 1, collected: 2, ended: 3, filling: true}).marks())
 	p.Check("flags of a state", []byte{flagInexact, flagFilling, flagNotReplica, flagDamaged, flagSound})
 }
+
+func TestPinned030Requests(t *testing.T) {
+	pinned.Open(t).Check("requests", []byte{opShed, opWithout, opAgreeWithout, opDoubled})
+}

@@ -223,3 +223,33 @@ func TestPinned020Calls(t *testing.T) {
 	p.Check("refusal of elements", []byte(op.ErrFull.Error()))
 	p.Check("database and name of a journal", append([]byte{replica.Journals}, journal.Name(n.Ring(), 5)...))
 }
+
+func TestPinned030Calls(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	ask := func(method call.Method, body []byte) []byte {
+		t.Helper()
+		answer, err := n.serve(method, body)
+		if err != nil {
+			t.Fatalf("method %d with %x: %v", method, body, err)
+		}
+		return answer
+	}
+	epoch, part := quorum.EpochOf(n.Ring()), ring.Partition(5)
+	state := ask(call.Release, bigEndian(uint16(10), uint64(1)))
+	p.Check("release", bigEndian(state[:2], len(state)))
+	p.Check("prefixes", ask(call.Prefixes, bigEndian(0, uint64(5))))
+	p.Check("watch", ask(call.Watch, bigEndian(uint64(7))))
+	p.Check("cleared", ask(call.Cleared, bigEndian(epoch, n.id.Node, part)))
+	soon(t, "the journals to be known as empty", func() bool { return len(ask(call.Journaled, bigEndian(epoch))) == 0 })
+	p.Check("shed", ask(call.AntiEntropy, bigEndian(19)))
+	p.Check("without", ask(call.AntiEntropy, bigEndian(20, uint64(7), part))[8:])
+	p.Check("hints by a doubled ring", bigEndian(len(ask(call.AntiEntropy, bigEndian(30, 0, epoch, 10, part)))))
+	p.Check("links", ask(call.Links, bigEndian(uint64(5), uint64(6))))
+	_, err := n.serve(call.Waive, bigEndian(uint64(5)))
+	p.Check("waiver of an unknown request is refused", fmt.Append(nil, err != nil))
+	for _, step := range []string{"flush", "lull", "journals", "check", "resume"} {
+		request, _ := json.Marshal(stagedRequest{Step: step, ID: 5})
+		p.Check("backup "+string(request), ask(call.Backup, request))
+	}
+}

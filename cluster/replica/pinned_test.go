@@ -1,10 +1,13 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
 	"kvstore/cluster/types/collection"
+	"kvstore/cluster/vclock"
+	"kvstore/storage/key"
 	"kvstore/tests/pinned"
 )
 
@@ -37,4 +40,27 @@ func TestPinned020Awaited(t *testing.T) {
 	echo := func(request []byte) ([]byte, error) { return request, nil }
 	request, _ := Awaited(echo)(appendRequest(opMerge, Key{Token: 2, DB: 1, Name: []byte("key")}, nil))
 	pinned.Open(t).Check("request", request)
+}
+
+// Tables keep the heads and tags of records, and the log and the manifest keep tallies.
+func TestPinned030Heads(t *testing.T) {
+	p, dot := pinned.Open(t), vclock.Dot{Node: 0xa1, Time: 0x018bcfe568000007}
+	stored := key.AppendUser(nil, 0x0102030405060708, 1, []byte("key"))
+	object := func(term vclock.Term, s vclock.Sibling) *vclock.Object {
+		s.Dot = dot
+		return &vclock.Object{Strict: vclock.Strict{Term: term}, Context: vclock.Context{Entries: []vclock.Dot{dot}}, Siblings: []vclock.Sibling{s}}
+	}
+	expiring := object(0, vclock.Sibling{Kind: vclock.String, Value: []byte("v"), Deadline: 4e12}).Append(nil)
+	deleted := object(0, vclock.Sibling{Kind: vclock.Tombstone}).Append(nil)
+	hash := object(0, vclock.Sibling{Kind: vclock.Edit, Value: []byte{byte(vclock.TypeHash)}})
+	hash.Collection.Used, hash.Collection.Extended = true, true
+	hash.Collection.SetElements(vclock.Elements(nil).Append([]byte{byte(vclock.TypeHash), 'a'}, expiring).Append([]byte{byte(vclock.TypeHash), 'b'}, deleted))
+	for name, record := range map[string][]byte{
+		"expiring": expiring, "deleted": deleted, "hash": hash.Append(nil), "unreadable": {0xff},
+		"strict": object(7, vclock.Sibling{Kind: vclock.String, Value: make([]byte, 300)}).Append(nil),
+	} {
+		p.Check("head, "+name, Describer{}.AppendHead(nil, stored, record))
+		p.Check("tags, "+name, fmt.Appendf(nil, "%x", Describer{}.Tags(stored, record)))
+		p.Check("tally, "+name, appendTally(nil, stored, nil, record, 5))
+	}
 }

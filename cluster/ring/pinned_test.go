@@ -29,3 +29,28 @@ func TestPinnedRings(t *testing.T) {
 	p.Check("hash", fmt.Append(nil, r.Hash()))
 	p.Check("tokens", fmt.Append(nil, TokenOf(0, []byte("key")), TokenOf(3, []byte("a{tag}b"))))
 }
+
+func TestPinned030Rings(t *testing.T) {
+	p := pinned.Open(t)
+	r := must(t)(Decode(pinned.File(t, "settled.ring", func() []byte {
+		var members []Member
+		for id := range NodeID(4) {
+			members = append(members, Member{ID: id + 1, Incarnation: 1, Name: fmt.Sprint("n", id), DC: "d", Rack: "r", Weight: 1})
+		}
+		r, _, err := Build(nil, members, Options{ClusterID: 3, ClusterName: "kvstore", Partitions: 32, N: 3})
+		return must(t)(r, err).Encode()
+	})))
+	check := func(name string) {
+		t.Helper()
+		b := r.Encode()
+		if p.Check(name, b); !bytes.Equal(must(t)(Decode(b)).Encode(), b) {
+			t.Errorf("the ring %q changes when it is read", name)
+		}
+	}
+	r.Preferred = []NodeID{2, 1}
+	check("preferred")
+	r.Preparing = true
+	check("preparing")
+	r.Preparing, r.Doublings = false, 1
+	check("doubled")
+}

@@ -93,3 +93,18 @@ func TestPinned020Records(t *testing.T) {
 	check("strict")
 	p.Check("sections of a stream", []byte{StreamTips, StreamGroups, StreamConsumers, StreamPending, StreamEntries})
 }
+
+func TestPinned030Records(t *testing.T) {
+	p, dot := pinned.Open(t), Dot{0xa1, 0x018bcfe568000007}
+	for name, s := range map[string]Strict{
+		"incidental": {Term: 7, Incidental: true},
+		"barred":     {Term: 7, Barred: 9},
+		"all marks":  {Term: 7, Inherited: true, Incidental: true, Carried: 8, Barred: 9},
+	} {
+		o, again := Object{Strict: s, Context: Context{Entries: []Dot{dot}}, Siblings: []Sibling{{Dot: dot, Kind: String, Value: []byte("v")}}}, Object{}
+		b := o.Append(nil)
+		if p.Check(name, b); again.Decode(b) != nil || again.Strict != s {
+			t.Errorf("%s is read as %+v", name, again)
+		}
+	}
+}

@@ -70,3 +70,25 @@ func TestPinned020Packed(t *testing.T) {
 	p.Check("field with a deadline", packed{byte(op.Hash) | packedDeadlines}.add(field))
 	p.Check("chunk", packed{byte(op.Chunks)}.add(collection.NewChunk(2048, []byte("bits"))))
 }
+
+func TestPinned030Programs(t *testing.T) {
+	p, f := pinned.Open(t), newFamily(t, 1)
+	f.session.DB, f.session.Proto, f.session.ID = 1, 3, 5
+	f.session.Account = acl.Fixed(&acl.User{Rights: "~* +get"})
+	header := AppendHeader(nil, f.session)
+	MarkMonitored(header)
+	var s Series
+	s.Add([][]byte{[]byte("eval"), []byte("return 1"), []byte("0")})
+	for i, name := range []string{"monitored header", "word of a series", "calls of a series"} {
+		p.Check(name, s.Program(header)[i])
+	}
+	p.Check("kind of a monitored call", []byte{monitoredCall})
+	o, c := new(vclock.Object), &op.Call{}
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v"), Deadline: 2e12}); err != nil {
+		t.Fatal(err)
+	}
+	if err := op.RunOn(opMigrateFetch, c, o, 1e12, nil); err != nil {
+		t.Fatal(err)
+	}
+	p.Check("key to migrate", c.Out)
+}

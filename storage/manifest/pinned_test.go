@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kvstore/storage/sum"
+	"kvstore/storage/tally"
 	"kvstore/tests/pinned"
 )
 
@@ -14,5 +15,12 @@ func TestPinnedEdit(t *testing.T) {
 		Ranges: []Range{{Seq: 13, Lo: []byte("b"), Hi: []byte("c")}}, Marks: []Mark{{ID: 14, Seq: 15, Lo: []byte("d"), Hi: []byte("e")}},
 		Exact: sum.Set{{Lo: 16, Hi: 17}}, Inexact: sum.Set{{Lo: 18, Hi: 19}},
 	}
+	pinned.Open(t).Check("edit", e.Append(nil))
+}
+
+func TestPinned030Tallies(t *testing.T) {
+	e := Edit{Next: 1, Tallies: new(tally.Table)}
+	e.Tallies.Change(300, tally.Check, 0x1122334455667788)
+	e.Tallies.Change(300, 2, -1)
 	pinned.Open(t).Check("edit", e.Append(nil))
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"kvstore/storage/tally"
 	"kvstore/storage/vfs"
 	"kvstore/tests/pinned"
 )
@@ -32,4 +33,8 @@ func TestPinned020Patches(t *testing.T) {
 	p, base := pinned.Open(t), []byte("the start of a page, and the end of it")
 	p.Check("first", AppendOp(nil, OpPatch, []byte("key"), AppendPatch(nil, nil, base)))
 	p.Check("next", AppendSumOp(nil, OpPatch, []byte("key"), AppendPatch(nil, base, []byte("the start of a longer page, and the end of it")), 5))
+}
+
+func TestPinned030Tally(t *testing.T) {
+	pinned.Open(t).Check("tally", AppendOp(nil, OpTally, nil, (&tally.Row{1: 3, 2: -1}).Append(nil, 5)))
 }

@@ -23,3 +23,7 @@ func TestPinned020Branches(t *testing.T) {
 	}
 	p.Check("list of replies", g.replies[0].Body)
 }
+
+func TestPinned030Branches(t *testing.T) {
+	pinned.Open(t).Check("methods", []byte{branchProlong})
+}

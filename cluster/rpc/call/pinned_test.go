@@ -22,3 +22,7 @@ func TestPinned020Methods(t *testing.T) {
 	p.Check("methods", fmt.Appendf(nil, "%d", []Method{Greet, Backup, Pressure, Functions, Yield, Owed}))
 	p.Check("refusal of a method", []byte(unknownMethod))
 }
+
+func TestPinned030Methods(t *testing.T) {
+	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Prefixes, Release, Links, Waive, Watch, Cleared, Journaled}))
+}

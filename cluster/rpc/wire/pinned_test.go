@@ -42,3 +42,13 @@ func TestPinned020Messages(t *testing.T) {
 	p.Check("refusal", Append(nil, &Message{Kind: WriteReply, Flags: Refuses, Status: Failed, ID: 300}))
 	p.Check("several replies", Append(nil, &Message{Kind: WriteReply, ID: Several, Body: []byte("list")}))
 }
+
+func TestPinned030Messages(t *testing.T) {
+	p := pinned.Open(t)
+	for _, kind := range []Kind{Write, Replicate, ReplicateMany} {
+		p.Check(fmt.Sprint(kind, " with a lineage"), Append(nil, &Message{
+			Kind: kind, ID: 300, Key: []byte("key"), Op: []byte("op"), Object: []byte("object"), Lineage: []byte("lineage"),
+		}))
+	}
+	p.Check("status and flags", []byte{byte(Lost), byte(PingBack), byte(Leased), byte(Pending)})
+}

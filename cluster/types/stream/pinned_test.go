@@ -34,3 +34,25 @@ func TestPinned020Stream(t *testing.T) {
 		}
 	})
 }
+
+func TestPinned030Released(t *testing.T) {
+	p, n := pinned.Open(t), newNode(t, 0xa1)
+	n.run(func(s Stream) {
+		s.Add(AppendFields(nil, [][]byte{[]byte("field"), []byte("value")}), func(ID) (ID, bool) { return ID{1e12, 0}, true })
+		s.CreateGroup([]byte("group"), ID{}, 0)
+	})
+	n.run(func(s Stream) {
+		g := s.Group([]byte("group"))
+		g.Deliver(g.Next(everything())[0], []byte("consumer"), 8)
+	})
+	p.Check("release", n.run(func(s Stream) {
+		g := s.Group([]byte("group"))
+		g.Release(g.PendingWithID(ID{1e12, 0})[0])
+	}))
+	n.run(func(s Stream) {
+		for item := range s.Items(Item{}) {
+			name, value := item.Encode()
+			p.Check(fmt.Sprintf("item %x", name), value)
+		}
+	})
+}
