@@ -24,7 +24,7 @@ spec:
     seccompProfile: {type: RuntimeDefault}
   containers:
     - name: restore
-      image: kvstore:0.3.0
+      image: kvstore:0.4.0
       command: [kvstore, restore, "-", --node.name=kvstore-0, --all=WORD]
       stdin: true
       stdinOnce: true

@@ -97,7 +97,7 @@ spec:
             matchLabels: {app: kvstore}
       containers:
         - name: kvstore
-          image: kvstore:0.3.0
+          image: kvstore:0.4.0
           env:
             - name: KVSTORE_CLUSTER_ANNOUNCE_RPC
               valueFrom:

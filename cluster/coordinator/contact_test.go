@@ -19,7 +19,7 @@ func TestContactTellsWhenASenderMayHaveGivenUp(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		gap, age, extra      time.Duration // the request was sent age before the end of a gap between two pongs
-		old, lost, abandoned bool          // old: the sender speaks protocol 9
+		old, lost, abandoned bool          // old: the request states no lease
 	}{
 		"pings are answered":             {gap: 100 * ms, age: 90 * ms},
 		"an idle connection":             {gap: 1900 * ms, age: 590 * ms},

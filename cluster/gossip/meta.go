@@ -101,7 +101,7 @@ func (m *Meta) appendRing(dst []byte) []byte {
 }
 
 // takeRing takes the output of appendRing if it is of the same cluster, and reports whether m has
-// changed. Nodes of release 0.2.0 send nothing.
+// changed.
 func (m *Meta) takeRing(b []byte) (changed bool) {
 	if len(b) < 3*8 || binary.LittleEndian.Uint64(b) != m.ClusterID {
 		return false

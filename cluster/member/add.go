@@ -196,7 +196,7 @@ func (a *adder) addFrozen(ctx context.Context, m ring.Member) (*ring.Ring, error
 		if err := a.freeze.awaitMembers(ctx, base); err != nil {
 			return nil, err
 		}
-		useBy := time.Now().Add(a.freeze.lasts(base) / 2)
+		useBy := time.Now().Add(freezeLongest / 2)
 		err := a.freeze.ask(ctx, base, call.Freeze)
 		var r *ring.Ring
 		if err == nil {

@@ -117,11 +117,8 @@ func (f *fetcher) announce(peers *gossip.Members) {
 	}
 }
 
-// probedSince is the first protocol version whose nodes learn of rings by their probes.
-const probedSince = 10
-
 // describe tells gossip which ring this node has. Only a new cluster or generation is announced to
-// all nodes, and every ring while members may run the previous release.
+// all nodes. They learn of other rings by their probes.
 func (f *fetcher) describe(peers *gossip.Members) error {
 	self, said := f.meta(), peers.Self()
 	switch {
@@ -129,10 +126,8 @@ func (f *fetcher) describe(peers *gossip.Members) error {
 		return peers.UpdateMeta(self)
 	case self.Epoch == said.Epoch:
 		return nil
-	case f.o.AllSpeak(probedSince):
-		return peers.SetEpoch(self.Epoch, self.RingHash)
 	}
-	return peers.UpdateMeta(self)
+	return peers.SetEpoch(self.Epoch, self.RingHash)
 }
 
 // sync fetches the ring of a node that has a newer one, as gossip or its messages say.

@@ -42,14 +42,11 @@ type freeze struct {
 }
 
 const (
-	// freezeFor is how long a member keeps its promise in any case. Members of the previous release
-	// keep it no longer.
+	// freezeFor is how long a member keeps its promise in any case.
 	freezeFor = 3 * time.Second
 	// freezeLongest is how long it keeps the promise while it is connected to a node that has it.
 	// Many nodes on few processors need seconds to answer, and partitions that move cost them more.
 	freezeLongest = 20 * time.Second
-	// patientSince is the first protocol version with freezeLongest.
-	patientSince = 10
 	// awayAfter is how long the ring has to stay the same before a member that counts as dead is
 	// not waited for.
 	awayAfter = 5 * time.Second
@@ -72,16 +69,6 @@ func (f *freeze) handle() {
 	f.made = make(chan struct{}, 1)
 	f.calls.Handle(call.Freeze, f.serveFreeze)
 	f.calls.Handle(call.Thaw, f.serveThaw)
-}
-
-// lasts returns how long the members of a ring keep the promise for this node.
-func (f *freeze) lasts(r *ring.Ring) time.Duration {
-	for i := range r.Members {
-		if id := r.Members[i].ID; id != f.self && f.calls.Speaks(id) < patientSince {
-			return freezeFor
-		}
-	}
-	return freezeLongest
 }
 
 // awaitMembers waits until all members of a ring can be asked. A promise of only some of them would
@@ -111,7 +98,7 @@ func (f *freeze) awaitMembers(ctx context.Context, r *ring.Ring) error {
 // ask asks all members for the promise, or gives it back, this member first. It waits for a third of
 // the promise's time, which leaves the rest for the change of the ring.
 func (f *freeze) ask(ctx context.Context, r *ring.Ring, method call.Method) error {
-	ctx, cancel := context.WithTimeout(ctx, f.lasts(r)/3)
+	ctx, cancel := context.WithTimeout(ctx, freezeLongest/3)
 	defer cancel()
 	body := binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(r)))
 	if _, err := f.calls.Ask(ctx, f.self, method, body); err != nil {

@@ -34,8 +34,6 @@ type Options struct {
 	Prepare func(context.Context, gossip.Meta) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
-	// AllSpeak reports whether no member can speak an older protocol version any more.
-	AllSpeak func(protocol uint16) bool
 
 	Key       *memberkey.Key                           // nil with a secret
 	Secrets   func() [][]byte                          // at least one, maybe empty

@@ -7,11 +7,10 @@ import (
 	"strings"
 
 	"kvstore/cluster/coordinator/txn"
-	"kvstore/cluster/node/release"
 	"kvstore/cluster/ring"
 )
 
-// serveLull answers the steps of call.Backup that surround "begin" since protocol 10.
+// serveLull answers the steps of call.Backup that surround "begin".
 func (b *backups) serveLull(q stagedRequest) (known bool, err error) {
 	switch q.Step {
 	case "flush": // what is flushed now does not lengthen the lull
@@ -57,7 +56,7 @@ func (n *Node) membersToBackUp(r *ring.Ring) ([]ring.NodeID, error) {
 
 // beginBackups begins the backups of the reader's nodes. Those of several nodes begin in a lull, once all know it.
 func (n *Node) beginBackups(ctx context.Context, r *backupReader) (err error) {
-	if len(r.nodes) == 1 || !n.AllSpeak(release.Protocol) {
+	if len(r.nodes) == 1 {
 		_, err = r.askAll(ctx, "begin")
 		return err
 	}

@@ -43,11 +43,7 @@ func (n *Node) learnRelease(ctx context.Context, m gossip.Meta) error {
 	if n.AllSpeak(n.newestProtocol()) {
 		return nil
 	}
-	err := n.gate.ExchangeBy(func(body []byte) ([]byte, error) { return n.calls.AskAt(ctx, m.Name, m.RPC, call.Release, body) })
-	if call.IsUnknownMethod(err) {
-		return nil // the member runs the previous release
-	}
-	return err
+	return n.gate.ExchangeBy(func(body []byte) ([]byte, error) { return n.calls.AskAt(ctx, m.Name, m.RPC, call.Release, body) })
 }
 
 // adoptFormat raises the format of the directory, and then that of the engine.

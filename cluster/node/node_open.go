@@ -24,7 +24,6 @@ import (
 	"kvstore/cluster/ring/transfer"
 	"kvstore/cluster/rpc"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
@@ -81,9 +80,8 @@ func (n *Node) open() error {
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
 		Ping: n.ping, Unanswered: func(id ring.NodeID) time.Duration { return n.rpc.Silent(id) },
-		TellWatch: func(id ring.NodeID, body []byte) { n.calls.Tell(id, ping.OnDemandSince, call.Watch, body) },
+		TellWatch: func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Watch, body) },
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
-		Speaks:    func(id ring.NodeID) uint16 { return n.calls.Speaks(id) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
 		Outdated:  n.fillsCache,
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,

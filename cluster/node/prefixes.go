@@ -17,7 +17,7 @@ func (n *Node) openPrefixes() error {
 	}
 	n.prefixes, err = prefix.Open(registry.Options{
 		What: "strict prefixes", Self: n.id.Node, Ring: n.ring.Load, Save: n.dir.SavePrefixes, Work: n.work, Logger: n.log,
-		Connected: n.sharesPrefixes, Outdated: func() {},
+		Connected: n.calls.Connected, Outdated: func() {},
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			return n.calls.Ask(ctx, to, call.Prefixes, body)
 		},
@@ -28,13 +28,9 @@ func (n *Node) openPrefixes() error {
 	return err
 }
 
-func (n *Node) sharesPrefixes(id ring.NodeID) bool {
-	return n.calls.Connected(id) && n.calls.Speaks(id) >= prefix.Protocol
-}
-
 // exchangePrefixes puts the prefixes into force that a member knows which has connected.
 func (n *Node) exchangePrefixes(id ring.NodeID) error {
-	if !n.sharesPrefixes(id) {
+	if !n.calls.Connected(id) {
 		return nil
 	}
 	defer n.prefixes.Refresh()

@@ -22,8 +22,8 @@ import (
 // pings measure the gaps, so it does not matter whether a process or the network has paused. They also tell each
 // node the Uptime of its peers, in which it states when it sends a request.
 //
-// A sender of protocol 9 gives no lease, and may give up after SilentAfter. It is pinged all the time, and a gap
-// counts even if it has begun before the sending.
+// A sender that does not know the receiver's Uptime yet states no lease. The receiver then assumes that it gives up
+// after SilentAfter, and a gap counts even if it has begun before the sending.
 const (
 	// LapseAfter is below AbandonAfter by more than the time between two pings.
 	LapseAfter = AbandonAfter - 150*time.Millisecond

@@ -129,6 +129,9 @@ type Options struct {
 	// Pong is called with each Pong on a foreground connection: how long ago its Ping was sent, and
 	// the peer's Uptime. It must not block. nil: no call.
 	Pong func(id ring.NodeID, rtt, uptime time.Duration)
+	// PingsAlways reports whether nobody calls Transport.Ping, so that idle connections need every ping. It must not
+	// block. nil: never.
+	PingsAlways func() bool
 	// Secrets returns the secrets by which nodes authenticate each other, at least one. As acceptor
 	// this node proves the first one. As dialer it accepts any of them, so nodes can change their
 	// secrets one after the other. Secrets is called for each handshake. nil, or an empty secret:

@@ -16,15 +16,15 @@ import (
 // detect lost connections.
 const bulkPings = 4
 
-// PingRule returns the rule of a dialed connection with a protocol version. members counts this node and its peers.
-func (o *Options) PingRule(class Class, version uint16, members func() int) ping.Rule {
+// PingRule returns the rule of a dialed connection. members counts this node and its peers.
+func (o *Options) PingRule(class Class, members func() int) ping.Rule {
 	r := ping.Rule{Every: o.PingEvery, Silence: o.Silence, Starved: o.Starved}
 	if class == Bulk {
 		r.Every *= bulkPings
 	}
 	r.Idle = func() time.Duration {
 		switch {
-		case version < ping.OnDemandSince:
+		case o.PingsAlways != nil && o.PingsAlways():
 			return r.Every
 		case class == Bulk:
 			return 0
@@ -78,7 +78,7 @@ func (p *peer) serve(ctx context.Context, class Class, conn net.Conn, r *wire.Re
 	defer stop()
 	step := time.NewTimer(0)
 	defer step.Stop()
-	rule := t.o.PingRule(class, uint16(p.version[class].Load()), func() int { return len(*t.peers.Load()) + 1 })
+	rule := t.o.PingRule(class, func() int { return len(*t.peers.Load()) + 1 })
 	pinger := ping.New(time.Now(), rule, func(after time.Duration) { step.Reset(after) })
 	p.pinger[class].Store(pinger)
 	defer p.pinger[class].Store(nil)

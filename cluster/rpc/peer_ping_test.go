@@ -31,17 +31,18 @@ func TestOverdueAnswerIsPingedFromBothSides(t *testing.T) {
 	})
 }
 
-func TestOlderPeersArePingedAllTheTime(t *testing.T) {
+func TestPingsOfIdleConnections(t *testing.T) {
 	o := rpc.Options{}
 	o.EnsureDefaults()
 	members := func() int { return 30 }
 	for _, c := range []struct {
-		class   rpc.Class
-		version uint16
-		want    time.Duration
-	}{{rpc.Foreground, 9, 100 * time.Millisecond}, {rpc.Bulk, 9, 400 * time.Millisecond}, {rpc.Foreground, 10, 3 * time.Second}, {rpc.Bulk, 10, 0}} {
-		if got := o.PingRule(c.class, c.version, members).Idle(); got != c.want {
-			t.Errorf("class %d of protocol %d: every %v", c.class, c.version, got)
+		class  rpc.Class
+		always bool
+		want   time.Duration
+	}{{rpc.Foreground, true, 100 * time.Millisecond}, {rpc.Bulk, true, 400 * time.Millisecond}, {rpc.Foreground, false, 3 * time.Second}, {rpc.Bulk, false, 0}} {
+		o.PingsAlways = func() bool { return c.always }
+		if got := o.PingRule(c.class, members).Idle(); got != c.want {
+			t.Errorf("class %d, always %v: every %v", c.class, c.always, got)
 		}
 	}
 }

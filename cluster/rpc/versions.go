@@ -10,15 +10,10 @@ import "fmt"
 //
 // Records and writes of the newer version wait until the upgrade is final; see package release.
 //
-// New in 10:
-//   - The calls Release and Prefixes, and the requests of package merkle that abandon a member.
-//   - Names, links and inquiries, and the bar in strict records; see lineage.Protocol.
-//   - The mark of incidental strict records, and of their requests; see vclock.IncidentalProtocol.
-//   - The flag wire.Pending, and its counterpart in queries. Protocol 9 ignores both.
-//   - Pings on demand, with the flags wire.PingBack and wire.Leased and the call Watch; see package ping.
+// New in 11: no message. The number tells the members that run this release from those that run the previous one.
 const (
-	Newest = 10
-	Oldest = 9
+	Newest = 11
+	Oldest = 10
 )
 
 // Versions is a range of protocol versions, both ends included.

@@ -61,7 +61,6 @@ func blocking(form popForm, kind op.Type, c *Command) *Command {
 		}
 	}
 	c.Atomic = func(ctx *Ctx) { ctx.Env.Clients.Take(ctx, c.InTx) }
-	c.WaitOps = []*op.Op{opMarkPop}
 	return c
 }
 

@@ -12,7 +12,7 @@ import (
 
 // Release 0.2.0 ignored tls-replication, so nothing has ever checked the certificates of its nodes.
 func TestUpgradeAdoptsTLS(t *testing.T) {
-	old, ours := buildReleased(t, "6c09e41"), newAuthority(t)
+	old, between, ours := buildReleased(t, third), buildReleased(t, previous), newAuthority(t)
 	var nodes []*process.Node
 	for _, a := range []*authority{ours, ours, newAuthority(t)} {
 		n := withRedisConf(t, tlsDirectives(a), nodes...)
@@ -28,10 +28,13 @@ func TestUpgradeAdoptsTLS(t *testing.T) {
 		process.AwaitAll(t, nodes)
 	}
 	for _, n := range nodes {
+		restart(n, between)
+	}
+	for _, n := range nodes {
 		restart(n, "")
 		awaitWarning(t, n, "plain text", true)
 	}
-	restart(nodes[0], old)
+	restart(nodes[0], between)
 	restart(nodes[0], "")
 	if out, err := kvstore(t, "cluster", "finalize", "--admin.listen="+nodes[0].Admin); err != nil {
 		t.Fatal(err, out)

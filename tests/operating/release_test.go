@@ -1,72 +1,15 @@
 package operating
 
 import (
-	"bytes"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"kvstore/tests/process"
 )
-
-// The released commits. Every later release opens their directories and backups.
-const (
-	first    = "15aa04e" // protocol 7: its clusters are stopped for an upgrade
-	second   = "6e3680c" // protocol 8: likewise
-	previous = "6c09e41" // protocol 9: its clusters are upgraded node by node
-)
-
-// building keeps parallel tests from building one release at the same time.
-var building sync.Mutex
-
-// buildReleased returns the program of a commit. A commit never changes, so the program stays in the
-// user's cache directory. If the history lacks that commit, as in a shallow clone, it returns the
-// current program.
-func buildReleased(t *testing.T, released string) (program string) {
-	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatalf("build %s: %v", released, err)
-		}
-	}
-	building.Lock()
-	defer building.Unlock()
-	cache, err := os.UserCacheDir()
-	must(err)
-	cache = filepath.Join(cache, "kvstore-releases", runtime.Version()+"-"+runtime.GOARCH)
-	program = filepath.Join(cache, released)
-	if _, err := os.Stat(program); err == nil {
-		return program
-	}
-	git := exec.Command("git", "archive", released)
-	git.Dir = "../.." // otherwise the archive contains only this directory
-	archive, err := git.Output()
-	if err != nil {
-		t.Logf("the history has no %s: %v; the present program takes its place", released, err)
-		return process.Binary()
-	}
-	must(os.MkdirAll(cache, 0o755))
-	source, err := os.MkdirTemp(cache, "source-")
-	must(err)
-	defer os.RemoveAll(source)
-	tar, build := exec.Command("tar", "-x"), exec.Command("go", "build", "-pgo=off", "-ldflags=-w", "-o", "released", ".")
-	tar.Stdin = bytes.NewReader(archive)
-	for _, cmd := range []*exec.Cmd{tar, build} {
-		cmd.Dir = source
-		if out, err := cmd.CombinedOutput(); err != nil {
-			must(fmt.Errorf("%w\n%s", err, out))
-		}
-	}
-	must(os.Rename(filepath.Join(source, "released"), program)) // other processes see it whole or not at all
-	return program
-}
 
 // startReleased starts a cluster of three nodes with the program of a commit.
 func startReleased(t *testing.T, released string, settings ...string) (nodes []*process.Node) {
@@ -167,22 +110,18 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 			process.Dial(t, at.Client).Expect("ACL SETUSER "+user+" on >p ~* +get", "OK")
 			login(t, n, user+" p").Expect("GET before", "x")
 			useSeveralKeys(t, at)
+			writeDocuments(t, at, "OK")
 			publishes(t, at, n)
 			publishes(t, n, at)
 		}
 	}
-	if program != process.Binary() {
-		expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
-		writeDocuments(t, nodes[1], "not available until")
-		expectOutput(t, nodes[1], "cluster prefer n2 --yes", "the upgrade is not final")
-		restart(nodes[0], program)
-		expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
-		restart(nodes[0], "")
-		expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
-	}
-	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
-	writeDocuments(t, nodes[1], "OK")
+	expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
 	expectOutput(t, nodes[1], "cluster prefer n2 --yes", "prefer: done")
+	restart(nodes[0], program)
+	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
+	restart(nodes[0], "")
+	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
+	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
 	progress()
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()
@@ -198,12 +137,52 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 		}
 	}
 	nodes[0].Stop()
-	if nodes[0].Program = program; program != process.Binary() {
-		if err := nodes[0].TryStart(); err == nil || !strings.Contains(nodes[0].Output(), "was written by a newer kvstore") {
-			t.Errorf("the previous release in a final directory: %v\n%s", err, nodes[0].Output())
-		}
+	nodes[0].Program = program
+	if err := nodes[0].TryStart(); err == nil || !strings.Contains(nodes[0].Output(), "was written by a newer kvstore") {
+		t.Errorf("the previous release in a final directory: %v\n%s", err, nodes[0].Output())
 	}
-	opensWhole(t, program, extendedWrites, extendedReads)
+	opensWhole(t, program, slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
+}
+
+func TestUpgradeFromTheThirdRelease(t *testing.T) {
+	t.Parallel()
+	opensWhole(t, buildReleased(t, third), extendedWrites, extendedReads)
+}
+
+// TestUpgradeWhileTheLastOneIsOpen begins with a cluster of the previous release that was never finalized. This
+// program must not take away its way back, and must follow when the previous release finalizes.
+func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
+	t.Parallel()
+	nodes := startReleased(t, third)
+	oldest, old := nodes[0].Program, buildReleased(t, previous)
+	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
+	restart := func(n *process.Node, program string) {
+		t.Helper()
+		n.Stop()
+		n.Program = program
+		n.Start()
+		awaitLevel(t, nodes)
+		useSeveralKeys(t, n)
+	}
+	// A release that is skipped by mistake is refused, and leaves the directory as it is.
+	nodes[0].Stop()
+	nodes[0].Program = ""
+	nodes[0].Launch()
+	process.Await(t, func() bool { return strings.Contains(nodes[0].Output(), "run releases that have one in common") }, nodes[0].Output)
+	for _, n := range nodes {
+		restart(n, old)
+	}
+	restart(nodes[0], "")
+	useExtendedTypes(t, nodes[0])
+	writeDocuments(t, nodes[0], "not available until")
+	expectOutput(t, nodes[0], "cluster prefer n2 --yes", "the upgrade is not final")
+	restart(nodes[0], oldest)
+	restart(nodes[0], "")
+	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
+	writeDocuments(t, nodes[0], "OK")
+	expectOutput(t, nodes[0], "status", "n2 runs the previous release")
+	restart(nodes[0], old)
+	process.Dial(t, nodes[0].Client).Expect("QUORUM CALL all all GET before", "x")
 }
 
 func TestUpgradeFromTheSecondRelease(t *testing.T) {
@@ -231,6 +210,12 @@ var (
 		{"BITPOS bits 1", "900000"}, {"GETRANGE long 50000 -1", "ab"}, {"PFCOUNT visitors", "2"}, {"HEXPIRETIME timed FIELDS 1 a", "[4000000000]"},
 		{"QUORUM STRICT MGET strict-1 strict-2", "[a b]"}, {"XPENDING events g", "[1 1-0 1-0 [[c 1]]]"},
 	}
+)
+
+// These commands store and read the records of directory format 4.
+var (
+	format4Writes = []exchange{{"JSON.SET document $ [1,2]", "OK"}}
+	format4Reads  = []exchange{{"JSON.GET document", "[1,2]"}}
 )
 
 func useExtendedTypes(t *testing.T, n *process.Node) {
@@ -309,7 +294,6 @@ func useSeveralKeys(t *testing.T, n *process.Node) {
 func TestUpgradeFromTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	nodes := startReleased(t, first, "replication.mode=strict")
-	program := nodes[0].Program
 	w, c := startWriter(t, nodes[:2]), process.Dial(t, nodes[0].Client)
 	c.Expect("SET deleted x", "OK")
 	w.awaitWrites(100)
@@ -339,10 +323,9 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		n.Program = ""
 		n.Launch()
 	}
-	if nodes[2].Launch(); program != process.Binary() {
-		const refusal = "protocol version 7, this node speaks 9"
-		process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
-	}
+	nodes[2].Launch()
+	const refusal = "protocol version 7, this node speaks 10 to 11"
+	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""
 	nodes[2].Start()

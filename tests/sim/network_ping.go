@@ -16,9 +16,9 @@ import (
 
 // startPinger starts the pings of one end. The caller holds mu.
 func (n *Network) startPinger(s *session, end int) {
-	t, other := s.ends[end], s.ends[1-end]
+	t := s.ends[end]
 	var wakes int // guarded by mu, like all calls of the pinger
-	rule := t.o.PingRule(rpc.Foreground, t.speaks[other.id], func() int { return len(t.peers) + 1 })
+	rule := t.o.PingRule(rpc.Foreground, func() int { return len(t.peers) + 1 })
 	s.pinger[end] = ping.New(time.Now(), rule, func(after time.Duration) {
 		wakes++
 		mine := wakes

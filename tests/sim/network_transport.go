@@ -6,10 +6,8 @@ import (
 	"net"
 	"time"
 
-	"kvstore/cluster/node/release"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
-	calls "kvstore/cluster/rpc/call"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -133,9 +131,6 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	}
 	if t.closed || out.session == nil && out.caller == nil || !rpc.MaySend(t.pinger(to), m) {
 		return rpc.ErrUnreachable
-	}
-	if m.Kind == wire.Control && calls.Method(m.Method) == calls.Release && t.speaks[to] < release.Protocol {
-		n.fail("protocol", "n%d sends a call of protocol %d to a peer that speaks %d", t.machine, release.Protocol, t.speaks[to])
 	}
 	n.traffic.count(sendingOf(t.machine, m))
 	n.attempts.noteSent(m)

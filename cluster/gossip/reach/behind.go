@@ -18,13 +18,11 @@ import (
 // reminded of it in turn.
 
 const (
-	// owedEvery is how often a node repeats a list that is not empty: to the nodes in it, to those of an
-	// older release, and to one further member. A change is repeated once to all.
+	// owedEvery is how often a node repeats a list that is not empty: to the nodes in it, and to one
+	// further member. A change is repeated once to all.
 	owedEvery = 250 * time.Millisecond
 	// owedFor is how long a list counts at a node that is in it, or whose connection is lost.
 	owedFor = 4 * owedEvery
-	// remindedSince is the first protocol version in which other nodes keep it for two rounds of reminders.
-	remindedSince = 10
 )
 
 // debts is a list of the nodes that one node owes hints.
@@ -114,7 +112,7 @@ func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
 	for i := range r.Members {
 		id := r.Members[i].ID
 		isReminded := turn <= 1 || turn%len(r.Members) == i || slices.Contains(owed, id)
-		if id != m.o.Self && (isReminded || m.o.Speaks(id) < remindedSince) {
+		if id != m.o.Self && isReminded {
 			m.tell(id, owed)
 		}
 	}

@@ -18,7 +18,6 @@ func TestAllNodesAvoidOneThatIsOwedHints(t *testing.T) {
 		m, c := newMonitor(now)
 		m.o.Self, monitors[member.ID], requests[member.ID] = member.ID, m, c
 		m.o.OwesHints = func(id ring.NodeID) bool { return c.owes && id == 2 }
-		m.o.Speaks = func(ring.NodeID) uint16 { return remindedSince }
 		m.o.TellOwed = func(to ring.NodeID, body []byte) {
 			if _, err := monitors[to].ServeOwed(t.Context(), member.ID, body); err != nil {
 				t.Error(err)
@@ -57,7 +56,7 @@ func TestAllNodesAvoidOneThatIsOwedHints(t *testing.T) {
 // While a node is down, the hints for it cost a constant number of messages, and all nodes go on avoiding it.
 func TestAListThatStaysIsRepeatedInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const members, dead, listener, older = 100, 2, 3, 4
+		const members, dead, listener = 100, 2, 3
 		r := new(ring.Ring)
 		for id := range ring.NodeID(members) {
 			r.Members = append(r.Members, ring.Member{ID: id + 1})
@@ -67,15 +66,9 @@ func TestAListThatStaysIsRepeatedInTurn(t *testing.T) {
 		teller.o.Self, other.o.Self = 1, listener
 		other.o.Connected = func(ring.NodeID) bool { return true }
 		teller.o.OwesHints = func(id ring.NodeID) bool { return id == dead }
-		teller.o.Speaks = func(id ring.NodeID) uint16 {
-			if id == older {
-				return remindedSince - 1
-			}
-			return remindedSince
-		}
-		sent, all := map[ring.NodeID]int{}, 0
+		all := 0
 		teller.o.TellOwed = func(to ring.NodeID, body []byte) {
-			if sent[to], all = sent[to]+1, all+1; to == listener {
+			if all++; to == listener {
 				_, _ = other.ServeOwed(t.Context(), 1, body) // it has no error
 			}
 		}
@@ -87,8 +80,8 @@ func TestAListThatStaysIsRepeatedInTurn(t *testing.T) {
 				t.Fatal("the list is forgotten")
 			}
 		}
-		if all > 2*members+3*turns || sent[older] != turns {
-			t.Errorf("%d messages in %d turns, %d of them to the older release", all, turns, sent[older])
+		if all > 2*members+2*turns {
+			t.Errorf("%d messages in %d turns", all, turns)
 		}
 	})
 }

@@ -79,8 +79,6 @@ type Options struct {
 	Outdated func() bool
 	// TellOwed brings a body to ServeOwed of another node, if it can. It does not block.
 	TellOwed func(id ring.NodeID, body []byte)
-	// Speaks returns the protocol version of the connection with a node.
-	Speaks func(ring.NodeID) uint16
 	// Returned is called when a node need not be avoided any more, Alive when its state becomes
 	// alive.
 	Returned, Alive func(ring.NodeID)

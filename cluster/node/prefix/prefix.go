@@ -22,9 +22,6 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// Protocol is the first protocol version with this registry.
-const Protocol = 10
-
 // Set is one node's view of the prefixes.
 type Set struct {
 	*registry.Registry

@@ -66,8 +66,8 @@ func (g *Gate) Status() string {
 	return fmt.Sprintf("%s until kvstore cluster finalize, or until %s", open, g.due().UTC().Format("2006-01-02 15:04 MST"))
 }
 
-// members returns the other members that can be asked, and an error that names the rest.
-func (g *Gate) members() (upgraded []ring.NodeID, missing error) {
+// members returns the other members that can be asked, and an error that names those that hold up the upgrade.
+func (g *Gate) members() (connected []ring.NodeID, missing error) {
 	r := g.o.Ring()
 	if r == nil {
 		return nil, op.ErrNotReady
@@ -80,23 +80,24 @@ func (g *Gate) members() (upgraded []ring.NodeID, missing error) {
 			reasons = append(reasons, m.Name+" cannot be reached")
 		case speaks < g.o.Newest:
 			reasons = append(reasons, m.Name+" runs the previous release")
+			fallthrough
 		default:
-			upgraded = append(upgraded, m.ID)
+			connected = append(connected, m.ID)
 		}
 	}
 	if len(reasons) > 0 {
 		slices.Sort(reasons)
 		missing = errors.New(strings.Join(reasons, ", "))
 	}
-	return upgraded, missing
+	return connected, missing
 }
 
 // survey exchanges states with the members. It returns nil if all run this release and have answered.
 func (g *Gate) survey(ctx context.Context) error {
-	upgraded, missing := g.members()
-	errs := make([]error, len(upgraded))
+	connected, missing := g.members()
+	errs := make([]error, len(connected))
 	var wg sync.WaitGroup
-	for i, id := range upgraded {
+	for i, id := range connected {
 		wg.Go(func() { errs[i] = g.exchange(ctx, id) })
 	}
 	wg.Wait()
@@ -105,7 +106,7 @@ func (g *Gate) survey(ctx context.Context) error {
 
 // Meet learns the state of a node that has connected, before requests use the connection.
 func (g *Gate) Meet(ctx context.Context, id ring.NodeID) error {
-	if g.isFinal() || g.o.Speaks(id) < g.o.Newest {
+	if g.isFinal() || g.o.Speaks(id) == 0 {
 		return nil
 	}
 	return g.exchange(ctx, id)
@@ -145,9 +146,9 @@ func (g *Gate) learn(state []byte) error {
 	if len(state) < stateSize {
 		return errors.New("malformed state of an upgrade")
 	}
-	if binary.BigEndian.Uint16(state) >= g.o.Newest && !g.isFinal() {
+	if final := min(binary.BigEndian.Uint16(state), g.o.Newest); final > g.Oldest() {
 		// A node with a full disk must still meet the others. Run tries again.
-		if err := g.raise(g.o.Newest); err != nil {
+		if err := g.raise(final); err != nil {
 			g.o.Logger.Warn().Err(err).Msg("the upgrade is final, but the directory cannot take the new format yet")
 		}
 	}

@@ -12,6 +12,9 @@
 // that release's protocol any more. The decision is never taken back, so it needs no agreement: a node that
 // meets a final one becomes final too.
 //
+// The upgrade before this one may be open too: a directory of 0.2.0, or one of 0.3.0 that was never finalized. The
+// gate then keeps the formats of 0.3.0 back as well, until a member of either release has finalized.
+//
 // All methods of Gate may be called concurrently.
 package release
 
@@ -25,15 +28,14 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
-	"kvstore/cluster/rpc"
 )
 
 const (
-	// Protocol is the first protocol version with the call of this package.
-	Protocol = 10
 	// WayBack is the time after which an upgrade becomes final by itself. It covers a service's weekly cycle.
 	WayBack = 7 * 24 * time.Hour
 
+	// ungated is the last protocol version whose records a directory takes without a final upgrade.
+	ungated = 9
 	// formatOffset is a protocol version minus the format of a directory that may hold its records.
 	formatOffset = 6
 )
@@ -76,8 +78,8 @@ func New(ctx context.Context, o Options) *Gate {
 	return g
 }
 
-// Oldest returns the oldest protocol version that a member may speak.
-func (g *Gate) Oldest() uint16 { return max(rpc.Oldest, uint16(g.adopted.Load())) }
+// Oldest returns the protocol version up to which upgrades are final. No member may speak an older one.
+func (g *Gate) Oldest() uint16 { return max(ungated, uint16(g.adopted.Load())) }
 
 func (g *Gate) isFinal() bool { return g.Oldest() >= g.o.Newest }
 

@@ -49,7 +49,7 @@ func upgraded(t *testing.T) []*node {
 func expectFinal(t *testing.T, want bool, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		got := [...]bool{n.Allows(rpc.Newest) == nil, n.format.Load() == 4, n.Oldest() == rpc.Newest, n.Status() == ""}
+		got := [...]bool{n.Allows(rpc.Newest) == nil, n.format.Load() == 5, n.Oldest() == rpc.Newest, n.Status() == ""}
 		if got != [...]bool{want, want, want, want} {
 			t.Fatalf("n%d: final by gate, format, protocol and status: %v, want %v", n.o.Self, got, want)
 		}
@@ -58,11 +58,13 @@ func expectFinal(t *testing.T, want bool, nodes ...*node) {
 
 func TestNoWriteEndsAnUpgrade(t *testing.T) {
 	nodes := upgraded(t)
-	if err := nodes[0].Adopt(rpc.Oldest); err != nil || nodes[0].format.Load() != 3 {
-		t.Errorf("a record of the previous release: format %d, %v", nodes[0].format.Load(), err)
+	if err := nodes[0].Adopt(ungated); err != nil || nodes[0].format.Load() != 3 {
+		t.Errorf("a record that needs no final upgrade: format %d, %v", nodes[0].format.Load(), err)
 	}
-	if err := nodes[0].Adopt(rpc.Newest); !errors.Is(err, op.ErrOldMember) {
-		t.Errorf("a record of this release: %v", err)
+	for _, protocol := range []uint16{rpc.Oldest, rpc.Newest} {
+		if err := nodes[0].Adopt(protocol); !errors.Is(err, op.ErrOldMember) {
+			t.Errorf("a record of protocol %d: %v", protocol, err)
+		}
 	}
 	expectFinal(t, false, nodes...)
 }
@@ -116,4 +118,20 @@ func TestNodesLearnFromAFinalOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectFinal(t, true, nodes[2])
+}
+
+// A member of the previous release may finalize its own upgrade. The others follow, and keep their way back to it.
+func TestTheEarlierUpgradeEndsByItself(t *testing.T) {
+	nodes := upgraded(t)
+	nodes[0].o.Newest = rpc.Oldest
+	nodes[0].speaks.Store(rpc.Oldest)
+	if err := errors.Join(nodes[0].Found(), nodes[1].Meet(t.Context(), 0), nodes[2].Adopt(rpc.Oldest)); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range nodes {
+		if n.Allows(rpc.Oldest) != nil || n.format.Load() != 4 {
+			t.Errorf("n%d has format %d, and is final up to protocol %d", n.o.Self, n.format.Load(), n.Oldest())
+		}
+	}
+	expectFinal(t, false, nodes[1:]...)
 }

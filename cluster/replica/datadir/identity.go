@@ -42,9 +42,9 @@ type Identity struct {
 	// Restored says that the directory was made from a backup, and that no node was started with it
 	// since.
 	Restored bool `json:"restored,omitempty"`
-	// Upgraded is when this release first ran in a directory that lacks its format. The previous release
-	// drops the field, so the time begins again after a node has gone back.
-	Upgraded hlc.Timestamp `json:"upgraded,omitempty"`
+	// Upgraded is when this release first ran in a directory that lacks its format. Each release has its own name
+	// for the field, and drops the others. So the time begins with each upgrade, also after a node has gone back.
+	Upgraded hlc.Timestamp `json:"upgraded_5,omitempty"`
 }
 
 // Renew begins a new incarnation: now, or right after the last one if the clock was set back.

@@ -47,3 +47,36 @@ func TestPinned020Files(t *testing.T) {
 		p.Check(name, b)
 	}
 }
+
+func TestPinned030Files(t *testing.T) {
+	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(FormatHeads),
+		d.SavePrefixes([]byte("prefixes")), d.SavePlainPeers(true)); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"node.json", "prefixes", "plain-peers"} {
+		b, err := vfs.ReadFile(d.FS, "data/"+name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Check(name, b)
+	}
+}
+
+// The way back to release 0.3.0 does not begin with the upgrade to it.
+func TestPinned030OpenUpgrade(t *testing.T) {
+	d := Dir{FS: vfs.NewMem(), Path: "data"}
+	written := pinned.File(t, "not-final.json", func() []byte {
+		if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Format: FormatExtended, Node: 1, Incarnation: 2, Upgraded: 3})); err != nil {
+			t.Fatal(err)
+		}
+		b, _ := vfs.ReadFile(d.FS, "data/node.json")
+		return b
+	})
+	if err := errors.Join(d.FS.MkdirAll("data"), vfs.WriteFile(d.FS, "data/node.json", written)); err != nil {
+		t.Fatal(err)
+	}
+	if id, _, err := d.Identity(); err != nil || id != (Identity{Format: FormatExtended, Node: 1, Incarnation: 2}) {
+		t.Errorf("%s is read as %+v, %v", written, id, err)
+	}
+}

@@ -33,8 +33,6 @@ const (
 	Every = 100 * time.Millisecond
 	// Patience multiplies the timeouts of connections while this node is short of processor time.
 	Patience = 8
-	// OnDemandSince is the first version of the protocol whose nodes do not need a ping at each Every.
-	OnDemandSince = 10
 	// Lease is the least time from a request to the closing of its connection for silence. A receiver without
 	// contact begins the request only for a shorter time; see package quorum. LongLease is that of a large request.
 	Lease, LongLease = 800 * time.Millisecond, 1600 * time.Millisecond

@@ -203,11 +203,10 @@ const (
 	// PingBack on a Ping: the sender waits for an answer, and asks for a Ping. Since protocol 10.
 	PingBack Flags = 1 << 0
 	// Leased on a Write or Branch: its sender waits for a lease even if the receiver is silent; see package quorum.
-	// Protocol 9 ignores it.
 	Leased Flags = 1 << 0
 	// Abstains on a ReadReply: the replica may have lost strict records.
 	Abstains Flags = 1 << 1
-	// Pending on a ReadReply: the record may lack an effect that the replica's journal has. Protocol 9 ignores it.
+	// Pending on a ReadReply: the record may lack an effect that the replica's journal has.
 	Pending Flags = 1 << 2
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1
