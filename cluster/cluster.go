@@ -19,6 +19,7 @@ type (
 	Node           = node.Node
 	NodeStatus     = node.NodeStatus
 	Options        = node.Options
+	Pinger         = node.Pinger
 	Progress       = node.Progress
 	Repair         = node.Repair
 	ReplicaInfo    = node.ReplicaInfo

@@ -19,7 +19,7 @@ server/lua server/rdb server/geo server/spool server/acl server/push
 server/lua/lib
 server/lua/vm
 
-cluster
+cluster cluster/wire
 cluster/node
 cluster/node/backup cluster/node/doubling cluster/node/load cluster/node/prefix cluster/node/release
 cluster/node/registry

@@ -77,7 +77,7 @@ func (n *Node) listen() error {
 	}
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
 	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
-	o.Starved = n.isStarved
+	o.Starved, o.PingsAlways = n.isStarved, n.pingsAlways
 	o.MaxIdle = n.o.RemoveAfter / 4 // see removal.Remover.MayBeRemoved
 	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error
@@ -105,9 +105,30 @@ func (n *Node) listen() error {
 
 // ping says that an answer of a node is overdue.
 func (n *Node) ping(id ring.NodeID) {
-	if n.wired.isOpen.Load() {
-		n.rpc.Ping(id)
+	if p, ok := n.pinger(); ok {
+		p.Ping(id)
 	}
+}
+
+// unanswered returns for how long a ping has had no answer. With constant pings, one is always due.
+func (n *Node) unanswered(id ring.NodeID) time.Duration {
+	if p, ok := n.rpc.(Pinger); ok {
+		return p.Silent(id)
+	}
+	return n.reach.SinceHeard(id)
+}
+
+// pinger returns the transport once it is there, if it is a Pinger.
+func (n *Node) pinger() (p Pinger, ok bool) {
+	if n.wired.isOpen.Load() {
+		p, ok = n.rpc.(Pinger)
+	}
+	return p, ok
+}
+
+func (n *Node) pingsAlways() bool {
+	_, onDemand := n.pinger()
+	return !onDemand
 }
 
 // pingForCall says that the answer to a call is overdue. Where all answers are late, pings would be most of the work.

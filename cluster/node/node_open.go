@@ -79,7 +79,7 @@ func (n *Node) open() error {
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
-		Ping: n.ping, Unanswered: func(id ring.NodeID) time.Duration { return n.rpc.Silent(id) },
+		Ping: n.ping, Unanswered: n.unanswered,
 		TellWatch: func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Watch, body) },
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },

@@ -29,6 +29,9 @@ type strictKeys struct {
 // Terms returns the node's part in the terms of all partitions.
 func (n *Node) Terms() *term.Table { return n.strict.table }
 
+// StrictKeys reports whether the mode strict makes keys linearizable. It does in every cluster that this release can join.
+func (n *Node) StrictKeys() bool { return n.AllSpeak(vclock.Protocol) }
+
 func (s *strictKeys) open(n *Node, found opened) {
 	complete := !found.Filled && !found.reborn
 	s.table = term.NewTable(term.TableOptions{

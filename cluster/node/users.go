@@ -36,6 +36,9 @@ func (u *Users) SaveRevoked(text string) {
 	}
 }
 
+// Users returns this node's copy of the users of the cluster.
+func (n *Node) Users() *registry.Registry { return n.users }
+
 // openUsers builds the registry of the users.
 func (n *Node) openUsers() error {
 	saved, err := n.dir.Users()

@@ -81,6 +81,9 @@ func Open(o Options, saved []byte) (*Registry, error) {
 	return r, nil
 }
 
+// InUse reports whether a name has a value.
+func (r *Registry) InUse() bool { return r.state.Load().size() > 0 }
+
 // Digest returns a number that changes with each entry.
 func (r *Registry) Digest() uint64 { return r.state.Load().digest }
 

@@ -259,6 +259,3 @@ func FuzzDecodeMessage(f *testing.F) {
 		}
 	})
 }
-
-// InUse reports whether a name has a value.
-func (r *Registry) InUse() bool { return r.state.Load().size() > 0 }
