@@ -63,9 +63,13 @@ func must(ok bool, text string) {
 	}
 }
 
-func (c *jsonCall) mustExist() {
-	must(c.text != nil, "could not perform this operation on a key that doesn't exist")
-}
+// The errors for a missing key.
+const (
+	textNoDocument = "could not perform this operation on a key that doesn't exist"
+	textNotAtRoot  = "new objects must be created at the root"
+)
+
+func (c *jsonCall) mustExist() { must(c.text != nil, textNoDocument) }
 
 // index returns the integer at a position, if the call has one.
 func (c *jsonCall) index(at, otherwise int) int {

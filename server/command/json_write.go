@@ -57,7 +57,7 @@ func (c *jsonCall) set(value []byte, adds, replaces bool) bool {
 // add puts a value where the path matches nothing. It returns false if no object is there to take it.
 func (c *jsonCall) add(value []byte) bool {
 	if c.text == nil {
-		must(c.path.IsRoot(), "new objects must be created at the root")
+		must(c.path.IsRoot(), textNotAtRoot)
 		c.replace(value)
 		return true
 	}

@@ -112,7 +112,8 @@ func hasOptions(args []Arg) bool {
 }
 
 func isAboutMissingKey(reply []byte) bool {
-	return bytes.Contains(reply, []byte(resp.ErrTextNoSuchKey)) || bytes.Contains(reply, []byte("requires the key to exist"))
+	return slices.ContainsFunc([]string{resp.ErrTextNoSuchKey, "requires the key to exist", textNoDocument, textNotAtRoot},
+		func(text string) bool { return bytes.Contains(reply, []byte(text)) })
 }
 
 // usualLimits is a configuration with the settings that commands on keys read.
