@@ -25,12 +25,15 @@ var (
 
 // inspection is what the elements of a key have shown.
 type inspection struct {
-	longest int
-	refused error
+	longest       int
+	refused, loss error
 }
 
 func (in *inspection) look(e rdb.Element) {
 	in.longest, in.refused = max(in.longest, len(e.Text), len(e.Value)), e.Refusal
+	if in.loss == nil {
+		in.loss = lossOf(e)
+	}
 }
 
 // refusal returns why a target with a server.max_value cannot hold a key, or nil. 0 means no limit.
@@ -134,6 +137,7 @@ type census struct {
 	expiring  int64
 	libraries []library
 	refused   refusals
+	losses    losses
 	end       int64 // the offset behind the checksum
 }
 
@@ -172,6 +176,9 @@ func (s snapshot) count(c *census, bar *bar, refused func(key, error)) error {
 		if why := seen.refusal(r, s.maxValue); why != nil {
 			refused(key{int(r.DB), string(r.Key)}, why)
 			continue
+		}
+		if seen.loss != nil {
+			c.losses[key{int(r.DB), string(r.Key)}] = seen.loss
 		}
 		if c.keys[r.DB] == nil {
 			c.keys[r.DB] = map[rdb.Type]int64{}

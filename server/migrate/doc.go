@@ -13,6 +13,9 @@
 // a whole transaction, translated to commands that kvstore has (log.go, log_translate.go). A unit
 // cannot be repeated after an unknown outcome. Import then begins again, and Move compares its keys.
 //
+// A write that succeeds may still leave another value than in the source. Only those of log_agree.go are trusted.
+// Move compares the keys of all others again, and Import reports them (losses.go).
+//
 // # A live move
 //
 // Each master of the source has a follower with two goroutines. The receiver writes snapshot and

@@ -285,7 +285,7 @@ func (f *follower) acknowledge(l link, asked, done <-chan struct{}) error {
 }
 
 // loadSnapshot replaces the shard's keys in the target by those of the snapshot.
-func (f *follower) loadSnapshot(s *session) error {
+func (f *follower) loadSnapshot(s *session, found losses) error {
 	f.show(func(s *Status) { s.Phase = PhaseLoading })
 	file, err := os.Open(f.spool.path("snapshot"))
 	if err != nil {
@@ -296,10 +296,11 @@ func (f *follower) loadSnapshot(s *session) error {
 	if err != nil {
 		return onDisk(err)
 	}
-	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.to.maxValue}, census{refused: refusals{}}
+	from, c := snapshot{"the snapshot of the source", file, info.Size(), f.AnyVersion, f.to.maxValue}, census{refused: refusals{}, losses: found}
 	err = from.count(&c, nil, func(k key, why error) { c.refused.add(why, k) })
 	c.refuseLibraries(f.to)
 	if err == nil {
+		fmt.Fprint(f.notes, found)
 		err = c.refused.check(f.notes, f.Skip)
 	}
 	if err != nil {

@@ -61,7 +61,7 @@ func (f *follower) apply(ctx context.Context) error {
 		}
 	}
 	for !p.Loaded {
-		if err := a.note(f.loadSnapshot(a.writer)); err != nil {
+		if err := a.note(f.loadSnapshot(a.writer, a.losses)); err != nil {
 			return err
 		}
 		p, _ = f.spool.state()

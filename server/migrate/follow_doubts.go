@@ -19,11 +19,13 @@ type keySet map[key]struct{}
 type doubts struct {
 	pass    pass
 	suspect keySet // a command on them has failed, or the target lacks it
-	// touched keys may have expired in the target before a command arrived, or may have got values from
-	// keys in doubt. That is rare, and they are touched again and again, so they wait for the cut-over.
+	// touched keys were written by a command that is not known to agree, may have expired in the target before a
+	// command arrived, or may have got values from keys in doubt. They rarely differ, and are touched again and
+	// again, so they wait for the cut-over.
 	touched keySet
 	large   keySet // too large for DUMP; a scan compares them at the cut-over
 	refused map[key]error
+	losses  losses // as of the last comparison of each key; a write of one touches it
 	// observed has the keys that are being read from the source, and whether the stream has written them meanwhile.
 	observed map[key]bool
 
@@ -47,13 +49,13 @@ type passStep struct {
 }
 
 func newDoubts() doubts {
-	return doubts{suspect: keySet{}, touched: keySet{}, large: keySet{}, refused: map[key]error{}, expiring: make([]uint64, filterBits/64)}
+	return doubts{suspect: keySet{}, touched: keySet{}, large: keySet{}, refused: map[key]error{}, losses: losses{}, expiring: make([]uint64, filterBits/64)}
 }
 
 // beginPass puts all keys in doubt.
 func (d *doubts) beginPass() {
 	d.pass, d.trustsLengths = pass{}, false
-	d.suspect, d.touched = keySet{}, keySet{}
+	d.suspect, d.touched, d.losses = keySet{}, keySet{}, losses{}
 }
 
 func (d *doubts) hasWork() bool {
@@ -96,6 +98,11 @@ func (d *doubts) doubt(c command) {
 	if c.reach == opaque || c.name == "swapdb" || len(d.suspect)+len(d.touched) > mostDoubts {
 		d.beginPass()
 	}
+	if c.reach == flushes {
+		for k := range d.losses {
+			d.touched[k] = struct{}{}
+		}
+	}
 	for _, k := range c.keys {
 		if c.deadline > 0 || c.fieldDeadline > 0 || c.reach == expires {
 			d.expires(k.name)
@@ -105,7 +112,8 @@ func (d *doubts) doubt(c command) {
 			d.suspect[k] = struct{}{}
 		case c.reach == replaces:
 			delete(d.touched, k)
-		case c.reach == combines || d.mayExpire(k.name):
+			delete(d.losses, k)
+		case !c.agrees(), c.reach == combines, d.mayExpire(k.name), d.losses[k] != nil:
 			d.touched[k] = struct{}{}
 		}
 	}

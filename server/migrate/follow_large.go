@@ -56,6 +56,7 @@ func (a *applier) verifyLarge(k key) error {
 	if err := a.catchUp(); err != nil || a.observed[k] {
 		return err
 	}
+	a.losses.set(k, v.loss)
 	delete(a.large, k)
 	delete(a.touched, k)
 	return nil

@@ -342,6 +342,7 @@ func (a *applier) equalize(db int, probes []probe) error {
 		}
 		if !p.byLength || p.refused != nil {
 			a.clear(k)
+			a.losses.set(k, p.loss)
 		}
 		if p.refused != nil {
 			a.refused[k] = p.refused

@@ -78,7 +78,7 @@ func (in *input) loadAndCompare(s *session, out Output) error {
 	if err := bar.end(s.compare(*in.base, bar)); err != nil {
 		return err
 	}
-	fmt.Fprintf(out.Text, "equal: %s\n", counted(in.total, "key"))
+	fmt.Fprintf(out.Text, "equal: %s\n", counted(in.total-int64(len(in.losses)), "key"))
 	if err := s.whole(); err != nil {
 		fmt.Fprintf(out.Text, "warning: a node is down (%v). If it died during the import, one of its last writes can show when it returns; "+
 			"run the import again then, with --replace\n", err)

@@ -38,7 +38,7 @@ type logFile struct {
 }
 
 func openInput(path string, anyVersion bool) (_ *input, err error) {
-	in := &input{census: census{refused: refusals{}}, leftFirst: leftOut{}}
+	in := &input{census: census{refused: refusals{}, losses: losses{}}, leftFirst: leftOut{}}
 	names, err := filesOf(path)
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = in.open(names[i], len(names) == 1, anyVersion)
@@ -168,6 +168,7 @@ func (in *input) count(t *target, bar *bar) error {
 	err := in.eachUnit(bar, func(unit []command) error {
 		for _, c := range unit {
 			in.commands++
+			in.losses.follow(c)
 			allFit = allFit && c.refused == nil
 			in.flushes = in.flushes || c.reach == flushes
 			if c.refused != nil && len(c.keys) == 0 && c.reach != flushes {
@@ -180,8 +181,9 @@ func (in *input) count(t *target, bar *bar) error {
 	if allFit {
 		in.takes.parse = nil // the later passes need not parse again
 	}
-	for _, k := range slices.SortedFunc(maps.Keys(left), func(a, b key) int { return strings.Compare(a.name, b.name) }) {
+	for _, k := range slices.SortedFunc(maps.Keys(left), compareKeys) {
 		in.refused.add(left[k], k)
+		delete(in.losses, k)
 	}
 	return err
 }
@@ -225,4 +227,5 @@ func (in *input) print(out io.Writer) {
 	if in.dropped != "" {
 		fmt.Fprintln(out, in.dropped)
 	}
+	fmt.Fprint(out, in.losses)
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"kvstore/resp/client"
+	"kvstore/server/rdb"
 )
 
 // reach says what a command does to its keys.
@@ -33,6 +34,7 @@ type command struct {
 	deadline      int   // the index of an argument that is a deadline in Unix milliseconds, or 0
 	fieldDeadline int   // the same for deadlines of fields, or of a payload that has some
 	refused       error // why kvstore cannot run it, or nil
+	loss          error // what kvstore does not keep of its arguments, or nil
 }
 
 // subject returns what a message names for a command: its first key, or else its name.
@@ -121,8 +123,12 @@ func (l *commandLog) check(c *command) {
 		c.refused = fmt.Errorf("keys written by %.40q, which kvstore lacks", c.args[0])
 	}
 	if c.fieldDeadline > 0 && c.name != "restore" {
-		c.mapDeadlines(func(deadline int64) int64 { return min(deadline, lastFieldDeadline) })
+		c.mapDeadlines(func(deadline int64) int64 {
+			c.loss = lossOf(rdb.Element{Deadline: deadline})
+			return min(deadline, lastFieldDeadline)
+		})
 	}
+	c.checkNumbers()
 	if c.refused == nil && l.parse != nil && c.name != "restore" { // translateRestore has checked that
 		if err := l.parse(c.args); err != nil {
 			c.refused = fmt.Errorf("keys written by %s, which kvstore refuses: %w", outline(c.args, c.keys...), err)

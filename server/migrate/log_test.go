@@ -10,6 +10,7 @@ import (
 
 	"kvstore/resp"
 	"kvstore/resp/client"
+	"kvstore/server/rdb"
 )
 
 // The tests of tests/moving use real servers.
@@ -67,12 +68,46 @@ func TestDoubts(t *testing.T) {
 		"INCR a; RPUSH b 1; SET c 1 PXAT 5":   "map[] map[]",
 		"SET a 1 PXAT 5; INCR a":              `map[] map["a":{}]`,
 		"PERSIST a; PEXPIREAT b 5; DEL b":     `map[] map["a":{}]`,
+		"JSON.SET a $ 1; JSON.SET b . 1 NX":   "map[] map[]",
+		"JSON.DEL a $.x; JSON.SET b $.x 1":    `map[] map["a":{} "b":{}]`,
+		"JSON.SET a $ [1.1] FPHA FP16":        `map[] map["a":{}]`,
+		"JSON.SET a $ 18446744073709551617":   `map[] map["a":{}]`,
+		"NEWCOMMAND a; XCLAIM b g c 0 1":      `map[] map["a":{} "b":{}]`,
 		"SUNIONSTORE a b c; PFADD d 1; DEL d": `map["d":{}] map["a":{}]`,
 	} {
 		d := newDoubts()
 		_ = eachCommand(encode(commands), func(unit []command) { d.doubt(unit[0]) })
 		if got := fmt.Sprint(d.suspect, d.touched); got != want {
 			t.Errorf("%s: suspect and touched are %s, want %s", commands, got, want)
+		}
+	}
+}
+
+func TestLossesOfALog(t *testing.T) {
+	const long, far = "0.12345678901234567890", "99999999999999999"
+	for commands, want := range map[string]string{
+		"INCR a; JSON.SET b $ [1.50,1E2]":              "map[]",
+		"JSON.CLEAR a; RENAME a b; SET a 1":            `map["b":keys written by JSON.CLEAR]`,
+		"JSON.SET a $ " + long + "; JSON.CLEAR a":      fmt.Sprintf(`map["a":%v]`, rdb.ErrRounded),
+		"HPEXPIREAT a " + far + " FIELDS 1 f":          fmt.Sprintf(`map["a":%v]`, errFarDeadline),
+		"HPEXPIREAT a " + far + " FIELDS 1 f; FLUSHDB": "map[]",
+	} {
+		l := losses{}
+		_ = eachCommand(encode(commands), func(unit []command) { l.follow(unit[0]) })
+		if got := fmt.Sprint(map[key]error(l)); got != want {
+			t.Errorf("%s: %s, want %s", commands, got, want)
+		}
+	}
+}
+
+// A move reports a loss as of its last comparison, so a later write must bring another one.
+func TestAWriteTouchesAKeyWithALoss(t *testing.T) {
+	for call, want := range map[string]bool{"HDEL a f": true, "FLUSHALL": true, "HDEL b f": false, "DEL a": false} {
+		d := newDoubts()
+		d.losses[key{0, "a"}] = errFarDeadline
+		_ = eachCommand(encode(call), func(unit []command) { d.doubt(unit[0]) })
+		if _, touched := d.touched[key{0, "a"}]; touched != want || (len(d.losses) == 0) != (call == "DEL a") {
+			t.Errorf("%s: touched %v, losses %d", call, d.touched, len(d.losses))
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -135,7 +136,8 @@ func (c *command) translateRestore() {
 		c.args, c.deadline = append(c.args, []byte("ABSTTL")), 2
 	}
 	expiring := false
-	if _, err := rdb.Decode(c.args[3], math.MaxInt32, func(e rdb.Element) { expiring = expiring || e.Deadline != 0 }); isRefusal(err) {
+	look := func(e rdb.Element) { expiring, c.loss = expiring || e.Deadline != 0, cmp.Or(c.loss, lossOf(e)) }
+	if _, err := rdb.Decode(c.args[3], math.MaxInt32, look); isRefusal(err) {
 		c.refused = err
 	} else if err == nil && expiring {
 		c.fieldDeadline = 3

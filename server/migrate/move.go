@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -105,7 +106,7 @@ func Move(ctx context.Context, o MoveOptions) (err error) {
 func (m *mover) check(s *session) error {
 	out := m.notes
 	warnings, err := checkCommands(m.from, s, m.Ignore)
-	warnings += warnOfLibraries(m.from, s)
+	warnings += warnOfLibraries(m.from, s) + warnOfAppearance(m.from, m.to)
 	if m.Check {
 		if err := m.misfits.sample(s.ctx, m.from, m.to); err != nil {
 			warnings += fmt.Sprintf("warning: the options of calls are not checked, because MONITOR fails: %v\n", err)
@@ -260,7 +261,7 @@ func (m *mover) begin(ctx context.Context, stop func(error), begun chan<- struct
 
 // scan copies a source that takes no writes. A second pass proves that it has taken none.
 func (m *mover) scan(s *session) error {
-	refused := refusals{}
+	refused, lost := refusals{}, losses{}
 	for shard := range m.from.shards {
 		m.followers = append(m.followers, &follower{mover: m, shard: shard})
 	}
@@ -277,13 +278,14 @@ func (m *mover) scan(s *session) error {
 				return err
 			}
 			a.listRefused(refused)
+			maps.Copy(lost, a.losses)
 		}
 	}
 	m.access.review(s, true)
 	if err := cmp.Or(copyLibraries(m.from, s, refused), refused.check(m.notes, m.Skip)); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(m.Text, PhaseSafe)
+	_, err := fmt.Fprintf(m.Text, "%s%s\n", lost, PhaseSafe)
 	return err
 }
 

@@ -198,7 +198,7 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 	if err != nil {
 		return err
 	}
-	result.Advice = refused + warnings + m.access.review(s, true) + hold.nextStep()
+	result.Advice = refused + warnings + warnOfAppearance(m.from, m.to) + m.access.review(s, true) + hold.nextStep()
 	if err := cmp.Or(hold.keep(ctx), m.onAll(ctx, (*applier).confirm), m.stillWanted(r)); err != nil {
 		return m.passing(err)
 	}
@@ -260,15 +260,16 @@ func forecast(took time.Duration, large *examples) string {
 	return ""
 }
 
-// settle makes keys and libraries equal, and lists what it leaves out.
+// settle makes keys and libraries equal, and lists what it leaves out or changes.
 func (m *mover) settle(s *session) (leftOut string, err error) {
 	var mu sync.Mutex
-	refused := refusals{}
+	refused, lost := refusals{}, losses{}
 	err = m.onAll(s.ctx, func(a *applier) error {
 		err := a.settle()
 		mu.Lock()
 		defer mu.Unlock()
 		a.listRefused(refused)
+		maps.Copy(lost, a.losses)
 		return err
 	})
 	if err == nil {
@@ -276,11 +277,11 @@ func (m *mover) settle(s *session) (leftOut string, err error) {
 	}
 	switch {
 	case err != nil || len(refused) == 0:
-		return "", err
+		return lost.String(), err
 	case !m.Skip:
 		return "", fatal{refused.check(nil, false)}
 	}
-	return "left out:\n" + refused.String(), nil
+	return "left out:\n" + refused.String() + lost.String(), nil
 }
 
 // passing turns an error that may pass into errNotNow, and shows it. That also delays the next attempt.

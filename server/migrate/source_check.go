@@ -68,6 +68,15 @@ func checkCommands(from *source, to *session, ignore []string) (warnings string,
 	return warnings, err
 }
 
+// warnOfAppearance warns if the target would turn a single server into a cluster.
+func warnOfAppearance(from *source, to *target) string {
+	if from.clustered || !to.clustered {
+		return ""
+	}
+	return fmt.Sprintf("warning: %s appears as a Redis Cluster, and the source does not. Software that asks can then use other names for its keys, "+
+		"as JuiceFS does; set server.appear = \"single\", or give the application the address of server.listen_single\n", to.address.Host)
+}
+
 // librariesOf reads the reply of FUNCTION LIST WITHCODE: the code by the name.
 func librariesOf(r client.Reply) map[string]library {
 	all := map[string]library{}

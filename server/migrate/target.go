@@ -33,6 +33,8 @@ type target struct {
 	commands map[string]bool // in the notation of COMMAND LIST
 	maxValue int             // 0 if it is unknown
 	settle   time.Duration   // after this time no node begins a command whose outcome is unknown
+	// clustered says that the address appears as a Redis Cluster.
+	clustered bool
 	// cacheLimit is the size near which the nodes evict keys, or "" if they never do.
 	cacheLimit string
 	// finishes says that a request goes on when its context ends, so that no key is cut off from its deadline.
@@ -70,6 +72,7 @@ func (t *target) learn(ctx context.Context) error {
 	}
 	timeout, _ := time.ParseDuration(info["quorum_write_timeout"])
 	t.id, t.settle = info["ring_cluster_id"], timeout+500*time.Millisecond
+	t.clustered = info["redis_mode"] == "cluster"
 	t.noteMembers(info)
 	if info["maxmemory"] != "0" && strings.HasSuffix(info["maxmemory_policy"], "-lru") {
 		t.cacheLimit = info["maxmemory_human"]

@@ -84,6 +84,7 @@ type value struct {
 	digest
 	text     []byte // of one of wholeTypes
 	expiring bool   // some fields have deadlines
+	loss     error  // what kvstore does not keep of it
 	// A collection has either elements, or each, which reads them again at every call.
 	elements []rdb.Element
 	each     func(fn func(rdb.Element)) error
@@ -91,7 +92,9 @@ type value struct {
 
 // collect adds an element. It keeps none of a large collection.
 func (v *value) collect(kind rdb.Type, e rdb.Element) {
-	v.expiring = v.expiring || e.Deadline != 0
+	if v.expiring = v.expiring || e.Deadline != 0; v.loss == nil {
+		v.loss = lossOf(e)
+	}
 	switch v.add(kind, e); {
 	case isWhole(kind):
 		v.text = e.Text

@@ -27,6 +27,7 @@ type Element struct {
 	Score       float64
 	Deadline    int64 // of a field, in Unix milliseconds, or 0
 	Refusal     error // why kvstore cannot hold the value, which then has only this element
+	Loss        error // what kvstore does not keep of the value; one of its elements has that
 }
 
 // Decode calls fn for each element of a payload, and returns its plain type. A string is one element.

@@ -21,8 +21,8 @@ type moduleEncoding struct {
 	plain   Type // its lower byte is Module
 	name    string
 	version uint64
-	// decode returns the text of the only Element. An error becomes its Refusal.
-	decode func(stored []byte) ([]byte, error)
+	// decode returns the only Element.
+	decode func(stored []byte) Element
 }
 
 // moduleEncodings are those that the package reads. It writes the first one of each type.
@@ -74,10 +74,10 @@ func (d *decoder) module() {
 	if !d.require(d.length() == moduleEnd) || d.sizeOnly {
 		return
 	}
-	if text, err := m.decode(stored); err == nil {
-		d.emit(String, Element{Text: text})
+	if e := m.decode(stored); e.Refusal == nil {
+		d.emit(String, e)
 	} else {
-		d.refuse(err)
+		d.refuse(e.Refusal)
 	}
 }
 

@@ -2,6 +2,7 @@ package rdb
 
 import (
 	"encoding/binary"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -52,6 +53,15 @@ func (d *decoder) emitItem(it stream.Item) {
 // stream emits the entries, the head, and then the items of each group.
 func (d *decoder) stream(encoding Type) {
 	var in stream.Info
+	var last Element // is held back, because only the end of the stream shows a loss
+	emit := d.fn
+	d.fn = func(e Element) {
+		if last.Text != nil {
+			emit(last)
+		}
+		last = e
+	}
+	defer func() { d.fn = emit }()
 	for range d.count {
 		base := reader{rest: d.text()}
 		if block, ok := d.compact(); ok && d.require(len(base.rest) == idSize) {
@@ -69,9 +79,10 @@ func (d *decoder) stream(encoding Type) {
 	for range d.count {
 		d.group(encoding, in)
 	}
-	if encoding >= stream4 {
-		d.skipProducers()
+	if encoding >= stream4 && d.skipProducers() {
+		last.Loss = ErrProducers
 	}
+	d.fn(Element{})
 }
 
 // block reads the listpack of a block. It counts the entries in seen, whose Last is the last one so far.
@@ -158,15 +169,21 @@ func (d *decoder) group(encoding Type, in stream.Info) {
 	}
 }
 
-// skipProducers reads what Redis 8 keeps for idempotent producers: limits, IDs and statistics.
-func (d *decoder) skipProducers() {
+// ErrProducers is the Loss of a stream that remembers entries of idempotent producers.
+var ErrProducers = errors.New("streams whose IDs of idempotent producers are dropped")
+
+// skipProducers reads what Redis 8 keeps for idempotent producers: limits, IDs and statistics. It reports whether
+// there are IDs.
+func (d *decoder) skipProducers() (found bool) {
 	d.skipLengths(2)
 	for range d.count {
 		d.text()
 		for range d.count {
 			d.text()
 			d.skipLengths(2)
+			found = true
 		}
 	}
 	d.skipLengths(2)
+	return found
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvstore/server/rdb"
 	"kvstore/tests/process"
 )
 
@@ -26,4 +27,16 @@ func TestDocumentsMove(t *testing.T) {
 	}
 	kvstore(t, "", "import", writeFile(t, file, string(readFile(t, file))+log), "--to", second.Client).expect(t, 0, "json")
 	expectEqual(t, to, from)
+}
+
+func TestImportReportsWhatItCannotKeep(t *testing.T) {
+	t.Parallel()
+	node, dir := process.Single(t), t.TempDir()
+	document := func(text string) string {
+		return string(rdb.Seal(rdb.AppendModule([]byte{byte(rdb.Module)}, rdb.JSON, []byte(text))))
+	}
+	log := process.Encode("RESTORE", "rounded", "0", document("[123456789012345678901234]")) + process.Encode("RESTORE", "exact", "0", document("[1.50]")) +
+		process.Encode("JSON.SET", "cleared", "$", "[1]") + process.Encode("JSON.CLEAR", "cleared")
+	done := kvstore(t, dir, "import", writeFile(t, filepath.Join(dir, "log.aof"), log), "--to", node.Client)
+	done.expect(t, 0, "rounded to 64 bits (1):\n    \"rounded\"", `keys written by JSON.CLEAR (1): "cleared"`)
 }

@@ -33,7 +33,7 @@ func play(t *testing.T, quick, long scenes) {
 		for name, fn := range some {
 			t.Run(name, func(t *testing.T) {
 				eachServer(t, func(t *testing.T, program string) {
-					node := process.Single(t, tolerant...)
+					node := process.Single(t, append([]string{"server.appear=single"}, tolerant...)...)
 					fn(&scene{T: t, program: program, dir: t.TempDir(), source: startRedis(t, program, ""), node: node, target: dial(t, node.Client)})
 				})
 			})

@@ -170,3 +170,14 @@ func FuzzPath(f *testing.F) {
 		}
 	})
 }
+
+func TestRounds(t *testing.T) {
+	for text, want := range map[string]bool{
+		`[1.50, 1E2, -0, 0.0e9, 100000000000000000000, 18446744073709551615, 0.1, "0.12345678901234567890"]`: false,
+		`{"a":[18446744073709551617]}`: true, `0.10000000000000001`: true, `1e-400`: true, `[1, `: false,
+	} {
+		if Rounds([]byte(text)) != want {
+			t.Errorf("%s: want %v", text, want)
+		}
+	}
+}

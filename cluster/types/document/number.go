@@ -6,6 +6,8 @@ import (
 	"math"
 	"math/big"
 	"strconv"
+
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // ErrNumber refuses a number that neither an integer of 64 bits nor a float can hold.
@@ -32,6 +34,32 @@ func appendNumber(dst, number []byte) []byte {
 		return append(dst, number...)
 	}
 	return appendFloat(dst, FloatOf(number), 64)
+}
+
+// Rounds reports whether Parse changes the value of a number in a JSON text, and not only its spelling.
+func Rounds(text []byte) (rounds bool) {
+	tokens := jsontext.NewDecoder(bytes.NewBuffer(text[:len(text):len(text)]), jsontext.AllowDuplicateNames(true))
+	_ = Try(func() { // Parse refuses what is out of range
+		for err := error(nil); err == nil && !rounds; {
+			if tokens.PeekKind() != '0' {
+				_, err = tokens.ReadToken()
+				continue
+			}
+			var number []byte
+			if number, err = tokens.ReadValue(); err == nil {
+				rounds = !bytes.Equal(digitsOf(number), digitsOf(appendNumber(nil, number)))
+			}
+		}
+	})
+	return rounds
+}
+
+// digitsOf returns the significant digits of a number.
+func digitsOf(number []byte) []byte {
+	if exponent := bytes.IndexAny(number, "eE"); exponent >= 0 {
+		number = number[:exponent]
+	}
+	return bytes.Trim(bytes.Replace(number, []byte("."), nil, 1), "-0")
 }
 
 // appendFloat appends the shortest text that stands for a float of some bits: 2.0, 0.00001, 1e-6, 1.5e16.
