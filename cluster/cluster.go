@@ -7,35 +7,37 @@ import (
 	"io"
 
 	"kvstore/cluster/node"
+	"kvstore/cluster/node/backup"
 )
 
 // The types of package node.
 type (
-	Backup         = node.Backup
-	KeyInfo        = node.KeyInfo
-	Keys           = node.Keys
-	Loops          = node.Loops
-	NoMajority     = node.NoMajority
-	Node           = node.Node
-	NodeStatus     = node.NodeStatus
-	Options        = node.Options
-	Pinger         = node.Pinger
-	Progress       = node.Progress
-	Repair         = node.Repair
-	ReplicaInfo    = node.ReplicaInfo
-	Replication    = node.Replication
-	Report         = node.Report
-	RestoreOptions = node.RestoreOptions
-	Restored       = node.Restored
-	ScanPage       = node.ScanPage
-	ScanQuery      = node.ScanQuery
-	Scripts        = node.Scripts
-	Sentinel       = node.Sentinel
-	Stream         = node.Stream
-	Transfer       = node.Transfer
-	Transport      = node.Transport
-	Users          = node.Users
-	Watched        = node.Watched
+	Backup           = node.Backup
+	KeyInfo          = node.KeyInfo
+	Keys             = node.Keys
+	Loops            = node.Loops
+	NoMajority       = node.NoMajority
+	Node             = node.Node
+	NodeStatus       = node.NodeStatus
+	Options          = node.Options
+	Pinger           = node.Pinger
+	Progress         = node.Progress
+	Repair           = node.Repair
+	ReplicaInfo      = node.ReplicaInfo
+	Replication      = node.Replication
+	Report           = node.Report
+	RepositoryBackup = node.RepositoryBackup
+	RestoreOptions   = node.RestoreOptions
+	Restored         = node.Restored
+	ScanPage         = node.ScanPage
+	ScanQuery        = node.ScanQuery
+	Scripts          = node.Scripts
+	Sentinel         = node.Sentinel
+	Stream           = node.Stream
+	Transfer         = node.Transfer
+	Transport        = node.Transport
+	Users            = node.Users
+	Watched          = node.Watched
 )
 
 // The errors of package node.
@@ -61,3 +63,11 @@ func Restore(ctx context.Context, o RestoreOptions) (*Restored, error) { return 
 func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, name string) (*Restored, error) {
 	return node.RestoreArchive(ctx, o, archive, name)
 }
+
+// RestoreSource is RestoreArchive for any source; see node.RestoreSource.
+func RestoreSource(ctx context.Context, o RestoreOptions, s backup.Source, name string) (*Restored, error) {
+	return node.RestoreSource(ctx, o, s, name)
+}
+
+// Verify fails whenever the restore of a part would; see node.Verify.
+func Verify(ctx context.Context, s backup.Source) error { return node.Verify(ctx, s) }

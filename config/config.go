@@ -113,6 +113,12 @@ type Config struct {
 		MemtableSize, CacheSize ByteSize
 		ScrubPeriod             time.Duration
 	}
+	Backup struct {
+		MaxAge                   time.Duration
+		S3Endpoint, S3Region     string
+		S3AccessKey, S3SecretKey string
+		S3UseRole                bool
+	}
 	Cache struct {
 		MaxSize     ByteSize
 		Policy      string

@@ -53,7 +53,7 @@ func TestExampleIsTheDefaults(t *testing.T) {
 func TestRegistry(t *testing.T) {
 	seen := map[string]bool{}
 	for _, f := range Fields() {
-		if !regexp.MustCompile(`^[a-z]+\.[a-z_]+$`).MatchString(f.Key) || seen[f.Key] || !isSection(f.Section()) {
+		if !regexp.MustCompile(`^[a-z]+\.[a-z0-9_]+$`).MatchString(f.Key) || seen[f.Key] || !isSection(f.Section()) {
 			t.Errorf("%s: not a key, not unique, or of no section", f.Key)
 		}
 		seen[f.Key] = true

@@ -236,3 +236,11 @@ func TestReplicasPerDataCentre(t *testing.T) {
 		t.Errorf("none: %v", err)
 	}
 }
+
+// Releases before the section backup ignored such a variable.
+func TestUnknownVariablesOfBackupsAreIgnored(t *testing.T) {
+	settings, err := FromEnv([]string{"KVSTORE_BACKUP_DIR=/mnt", "KVSTORE_BACKUP_S3_REGION=here"})
+	if err != nil || len(settings) != 1 || settings[0].Key != "backup.s3_region" {
+		t.Errorf("%v, %v", settings, err)
+	}
+}

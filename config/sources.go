@@ -195,7 +195,9 @@ func FromEnv(environ []string) ([]Setting, error) {
 		}
 		key = section + "." + key
 		if _, known := lookup(key); !known {
-			mistakes = append(mistakes, unknownKey(key, name))
+			if section != "backup" { // users' scripts had names such as KVSTORE_BACKUP_DIR before the section
+				mistakes = append(mistakes, unknownKey(key, name))
+			}
 			continue
 		}
 		settings = append(settings, Setting{Key: key, Value: value, Origin: name})

@@ -108,3 +108,6 @@ func formatDuration(d time.Duration) string {
 	}
 	return s
 }
+
+// ParseDuration parses a duration as settings have them, such as 90s or 14d.
+func ParseDuration(text string) (time.Duration, error) { return parseDuration(text) }

@@ -206,6 +206,15 @@ groups:
           description: "a node has fewer than eight partition replicas; kvstore status names it"
           guide: docs/failures.md#a-node-has-few-partitions
 
+      - alert: KvstoreBackupOld
+        expr: time() - (kvstore_backup_last_success_seconds > 0) > (kvstore_backup_max_age_seconds > 0)
+        labels:
+          severity: warning
+        annotations:
+          summary: The last backup is old
+          description: "the last good backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
+          guide: docs/failures.md#the-last-backup-is-old
+
       - alert: KvstoreScriptsWait
         expr: rate(kvstore_spread_scripts_total[5m]) > 10 and 2 * rate(kvstore_spread_scripts_total[5m]) > rate(kvstore_transactions_total[5m])
         for: 15m

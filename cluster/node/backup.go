@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,8 +18,10 @@ import (
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
+	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
 	"kvstore/storage"
 	"kvstore/storage/vfs"
 )
@@ -52,12 +55,52 @@ type backups struct {
 	work    *work.Group
 	log     zerolog.Logger
 
+	// For repositories.
+	openBucket func(location string) (repository.Store, error) // may be nil
+	clients    func() bool                                     // reports whether clients need the node
+	lower      func()                                          // lowers the priority of a goroutine
+	rate       atomic.Int64                                    // see uploadRate
+	pacer      backup.Pacer
+	sums       tableSums
+	leading    sync.Mutex // held while this node coordinates a backup to one
+
+	noting   sync.Mutex // held while lastGood changes
+	lastGood atomic.Pointer[time.Time]
+
 	mu    sync.Mutex
 	last  *Backup      // guarded by mu; nil before the first
 	bytes atomic.Int64 // that the backup under way has verified
 
 	staging sync.Mutex // held while a staged backup begins
 	staged  atomic.Pointer[staged]
+}
+
+// openBackups connects the backups to the node.
+func (n *Node) openBackups() {
+	b := &backups{
+		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, lulls: n.coord.Lulls(),
+		filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
+		openBucket: n.o.OpenBucket, clients: n.load.Clients, lower: n.o.Storage.Nice,
+		sums: tableSums{dir: n.dir, incarnation: n.id.Incarnation, log: n.log},
+	}
+	b.pacer.Rate = b.uploadRate
+	b.rate.Store(cmp.Or(n.o.Transfer.Rate, defaultUploadRate))
+	b.lastGood.Store(new(n.dir.BackedUp()))
+	b.discardStaged()
+	n.backups = b
+	n.calls.Handle(call.Backup, b.serve)
+	n.calls.Handle(call.Backups, b.serveBackups)
+}
+
+// backupJob says how a backup is written.
+type backupJob struct {
+	dir   string
+	claim *backup.Claim
+	fixed func() // as in storage.DB.CheckpointThen
+	// isStaged says that the backup is good only once it has left the node.
+	isStaged bool
+	// isIncremental says that tables are read only if their sums are not known.
+	isIncremental bool
 }
 
 // start begins to write a backup to a new directory of the node's machine; see Node.StartBackup.
@@ -70,15 +113,16 @@ func (b *backups) start(dir string) error {
 	if err != nil {
 		return explainBackup(dir, err)
 	}
-	if _, _, err := b.begin(dir, claim, func() {}); err != nil {
+	if _, _, err := b.begin(b.work.Context(), backupJob{dir: dir, claim: claim, fixed: func() {}}); err != nil {
 		return errors.Join(err, claim.Discard())
 	}
 	return nil
 }
 
 // begin writes a backup to a directory that is claimed for it, unless another backup is under way.
-// written is closed when its state is final. fixed is as in storage.DB.CheckpointThen.
-func (b *backups) begin(dir string, claim *backup.Claim, fixed func()) (state *Backup, written chan struct{}, err error) {
+// written is closed when its state is final.
+func (b *backups) begin(ctx context.Context, job backupJob) (state *Backup, written chan struct{}, err error) {
+	dir, claim := job.dir, job.claim
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
@@ -92,12 +136,17 @@ func (b *backups) begin(dir string, claim *backup.Claim, fixed func()) (state *B
 	written = make(chan struct{})
 	b.work.Go(func() {
 		defer close(written)
-		m, err := b.write(dir, fixed)
+		m, err := b.write(ctx, job)
+		if err == nil && !job.isStaged {
+			b.succeeded(m.Ended)
+		}
 		if err == nil {
 			left := claim.Keep()
 			b.log.Info().AnErr("left", left).Str("dir", dir).Int("files", len(m.Files)).Int64("bytes", m.Bytes()).Msg("the backup is written")
 		} else {
-			err = explainBackup(dir, err)
+			if err = explainBackup(dir, err); ctx.Err() != nil && b.work.Err() == nil {
+				err = errors.New("the backup was given up")
+			}
 			left := claim.Discard()
 			b.log.Error().Err(err).AnErr("left", left).Str("dir", dir).Msg("the backup failed")
 		}
@@ -122,6 +171,13 @@ func (b *backups) latest() *Backup {
 
 // check checks where a backup is to be, and whether the node can be backed up.
 func (b *backups) check(dir string) (clean string, err error) {
+	if clean, err = b.checkPlace(dir); err != nil {
+		return "", err
+	}
+	return clean, b.checkNode()
+}
+
+func (b *backups) checkPlace(dir string) (clean string, err error) {
 	if !filepath.IsAbs(dir) {
 		return "", fmt.Errorf("the backup's directory %q is on the node's machine and needs its whole path, such as /var/backups/kvstore/monday", dir)
 	}
@@ -133,7 +189,7 @@ func (b *backups) check(dir string) (clean string, err error) {
 	if rest, err := filepath.Rel(own, dir); err == nil && rest != ".." && !strings.HasPrefix(rest, ".."+string(filepath.Separator)) {
 		return "", fmt.Errorf("%s is in the node's own directory %s: name one beside it, or use kvstore backup - for standard output", dir, own)
 	}
-	return dir, b.checkNode()
+	return dir, nil
 }
 
 func (b *backups) checkNode() error {
@@ -159,10 +215,9 @@ func explainBackup(dir string, err error) error {
 }
 
 // write writes the engine as it is now, and then the files that say which node it belongs to.
-func (b *backups) write(dir string, fixed func()) (*backup.Manifest, error) {
-	m := &backup.Manifest{Cluster: b.cluster, Node: b.name, NodeID: b.id.Node.String(), Began: b.now().UTC()}
-	r := b.ring.Load()
-	if err := b.db.CheckpointThen(b.work.Context(), dir, fixed); err != nil {
+func (b *backups) write(ctx context.Context, job backupJob) (*backup.Manifest, error) {
+	m, r := &backup.Manifest{Began: b.now().UTC()}, b.ring.Load()
+	if err := b.db.CheckpointThen(ctx, job.dir, job.fixed); err != nil {
 		return nil, err
 	}
 	m.Ended = b.now().UTC()
@@ -171,42 +226,43 @@ func (b *backups) write(dir string, fixed func()) (*backup.Manifest, error) {
 		// in yet.
 		return nil, errors.New("the ring has changed meanwhile: do it again, and if partitions are moving, once kvstore cluster status shows none, or after kvstore cluster move-pause")
 	}
-	m.ClusterID, m.Generation, m.Epoch = ring.NodeID(r.ClusterID).String(), r.Generation, uint64(r.Epoch)
-	m.RingHash = fmt.Sprintf("%016x", r.Hash())
-	// The clock comes after the engine, so that its bound is beyond everything that the engine has.
-	to := datadir.Dir{FS: b.dir.FS, Path: dir}
-	if err := errors.Join(b.dir.CopyClock(to), b.dir.CopyUsers(to), b.dir.CopyFunctions(to), b.dir.CopyKey(to), to.SaveRing(r), to.SaveIdentity(b.dir.WithFormat(*b.id))); err != nil {
+	if err := b.describe(job.dir, m, r); err != nil {
 		return nil, err
 	}
-	if err := b.sum(dir, m); err != nil {
+	if err := b.sum(ctx, job, m); err != nil {
 		return nil, err
 	}
 	b.mu.Lock()
 	b.last.Transfers = len(r.Transfers)
 	b.mu.Unlock()
-	return m, m.Save(b.dir.FS, dir)
+	return m, m.Save(b.dir.FS, job.dir)
 }
 
-// sum reads all files once more, for their sums.
-func (b *backups) sum(dir string, m *backup.Manifest) (err error) {
-	names, err := b.dir.FS.List(dir)
-	if err != nil {
-		return err
+// describe adds the node's own files to a checkpoint of the engine, and fills in the manifest without sums.
+func (b *backups) describe(dir string, m *backup.Manifest, r *ring.Ring) error {
+	m.Cluster, m.Node, m.NodeID = b.cluster, b.name, b.id.Node.String()
+	m.ClusterID, m.Generation, m.Epoch = ring.NodeID(r.ClusterID).String(), r.Generation, uint64(r.Epoch)
+	m.RingHash = fmt.Sprintf("%016x", r.Hash())
+	// The clock comes after the engine, so that its bound is beyond everything that the engine has.
+	to := datadir.Dir{FS: b.dir.FS, Path: dir}
+	err := errors.Join(b.dir.CopyClock(to), b.dir.CopyUsers(to), b.dir.CopyFunctions(to), b.dir.CopyKey(to), to.SaveRing(r), to.SaveIdentity(b.dir.WithFormat(*b.id)))
+	if err == nil {
+		m.Files, err = backup.List(b.dir.FS, dir)
 	}
-	total := int64(0)
-	for _, name := range names {
-		if name == storage.LockName || name == "lost+found" {
-			continue // the claim, or the file system's
-		}
-		info, err := b.dir.FS.Stat(filepath.Join(dir, name))
-		if err != nil {
-			return err
-		}
-		total += info.Size
+	return err
+}
+
+// sum reads the files once more, for their sums.
+func (b *backups) sum(ctx context.Context, job backupJob, m *backup.Manifest) (err error) {
+	planned := func(total int64) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.last.Total = total
 	}
-	b.mu.Lock()
-	b.last.Total = total
-	b.mu.Unlock()
-	m.Files, err = backup.Sum(b.work.Context(), b.dir.FS, dir, func(read int64) { b.bytes.Add(read) })
+	if job.isIncremental {
+		return b.sums.fill(ctx, job.dir, m.Files, planned, b.paced(&b.bytes))
+	}
+	planned(m.Bytes())
+	m.Files, err = backup.Sum(ctx, b.dir.FS, job.dir, func(read int64) { b.bytes.Add(read) })
 	return err
 }

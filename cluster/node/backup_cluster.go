@@ -31,32 +31,68 @@ func (b *backups) serveLull(q stagedRequest) (known bool, err error) {
 	return true, err
 }
 
-// membersToBackUp returns the members that can be reached, if they are a majority of each partition. They then have
-// every write that a quorum has acknowledged.
-func (n *Node) membersToBackUp(r *ring.Ring) ([]ring.NodeID, error) {
-	present, absent := []ring.NodeID{n.id.Node}, []string(nil)
-	for i := range r.Members {
-		switch m := &r.Members[i]; {
-		case m.ID == n.id.Node || m.State == ring.Removed:
-		case n.calls.Connected(m.ID):
-			present = append(present, m.ID)
-		default:
-			absent = append(absent, m.Name)
+// backupMembers are the nodes of a backup of the cluster.
+type backupMembers struct {
+	reached []ring.NodeID
+	parts   []ring.NodeID // those of them that are backed up
+	resting []ring.NodeID // those of them that take part in a lull
+	absent  []string      // the members without a part
+	// isMinority says that the parts may lack strict writes, or have half of a transaction.
+	isMinority bool
+}
+
+func (n *Node) isConnected(id ring.NodeID) bool { return id == n.id.Node || n.calls.Connected(id) }
+
+// chooseMembers returns the members that can be reached, if they are a majority of each partition. They then have
+// every write that a quorum has acknowledged. With a dc, only the replicas in that data centre count.
+func chooseMembers(r *ring.Ring, dc string, isReached func(ring.NodeID) bool) (c backupMembers, err error) {
+	reached, wanted := make([]bool, len(r.Members)), make([]bool, len(r.Members))
+	var down []string
+	for i, m := range r.Members {
+		if wanted[i] = dc == "" || m.DC == dc; m.State == ring.Removed {
+			continue
+		}
+		if reached[i] = isReached(m.ID); reached[i] {
+			c.reached = append(c.reached, m.ID)
+		} else if wanted[i] {
+			down = append(down, m.Name)
+		}
+		if reached[i] && wanted[i] {
+			c.parts = append(c.parts, m.ID)
+		} else {
+			c.absent = append(c.absent, m.Name)
 		}
 	}
-	for p := ring.Partition(0); int(p) < r.Q && absent != nil; p++ {
-		replicas := r.Replicas(p)
-		missing := slices.DeleteFunc(slices.Clone(replicas), func(id ring.NodeID) bool { return slices.Contains(present, id) })
-		if 2*len(missing) >= len(replicas) {
-			return nil, fmt.Errorf("%s cannot be reached, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, or back up single nodes", strings.Join(absent, ", "))
+	slices.Sort(c.absent)
+	c.resting = c.reached
+	for p := range ring.Partition(r.Q) {
+		var all, up, here, parts int
+		for _, i := range r.ReplicaIndexes(p) {
+			all, up, here, parts = all+1, up+one(reached[i]), here+one(wanted[i]), parts+one(reached[i] && wanted[i])
 		}
+		switch {
+		case here == 0:
+			return c, fmt.Errorf("data centre %q has no replica of partition %d; kvstore status has the data centres, and replication.per_dc gives each all keys", dc, p)
+		case 2*parts <= here && down != nil:
+			return c, fmt.Errorf("%s cannot be reached, and a backup of the cluster needs a majority of the replicas of each partition: start or remove the nodes that are down, or back up single nodes", strings.Join(down, ", "))
+		case 2*up <= all && dc != "":
+			c.resting = nil // open transactions cannot end, and the check of a lull would prove nothing
+		}
+		c.isMinority = c.isMinority || c.resting == nil || 2*parts < all
 	}
-	return present, nil
+	return c, nil
+}
+
+func one(counts bool) int {
+	if counts {
+		return 1
+	}
+	return 0
 }
 
 // beginBackups begins the backups of the reader's nodes. Those of several nodes begin in a lull, once all know it.
 func (n *Node) beginBackups(ctx context.Context, r *backupReader) (err error) {
-	if len(r.nodes) == 1 {
+	if len(r.resting) <= 1 {
 		_, err = r.askAll(ctx, "begin")
 		return err
 	}
@@ -71,9 +107,13 @@ func (n *Node) beginBackups(ctx context.Context, r *backupReader) (err error) {
 }
 
 func (r *backupReader) beginInLull(ctx context.Context) error {
-	defer func() { _, _ = r.askAll(context.WithoutCancel(ctx), "resume") }() // otherwise the lull ends by itself
+	defer func() { _, _ = r.askEach(context.WithoutCancel(ctx), r.resting, "resume") }() // otherwise the lull ends by itself
 	for _, step := range []string{"flush", "lull", "journals", "begin", "fixed", "check"} {
-		if _, err := r.askAll(ctx, step); err != nil {
+		nodes := r.resting
+		if step == "flush" || step == "begin" || step == "fixed" {
+			nodes = r.nodes
+		}
+		if _, err := r.askEach(ctx, nodes, step); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -31,6 +30,8 @@ const (
 	stagedPoll = 50 * time.Millisecond
 )
 
+var errNotStaged = errors.New("the node has restarted, or has given up the backup: do it again")
+
 // stagedRequest is the body of call.Backup, as JSON.
 type stagedRequest struct {
 	// Step is "begin", "fixed", "state", "read", "end", or one of serveLull. "fixed" waits until the content is
@@ -39,6 +40,8 @@ type stagedRequest struct {
 	ID     uint64 `json:"id"` // chosen by the caller
 	File   string `json:"file,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
+	// Repository, with "begin", says that the backup is uploaded instead of read; see backupsRequest.
+	Repository string `json:"repository,omitempty"`
 }
 
 // staged is a backup that waits to be read.
@@ -48,6 +51,24 @@ type staged struct {
 	lease          *time.Timer
 	fixed, written chan struct{} // see backups.begin
 	gone           chan struct{} // closed when its files are removed
+	cancel         func()        // ends it before its lease does
+	upload         *upload       // nil unless it goes to a repository
+}
+
+// end removes the backup, and waits for that.
+func (s *staged) end(ctx context.Context) {
+	s.cancel()
+	select {
+	case <-s.gone:
+	case <-ctx.Done():
+	}
+}
+
+// outcome returns the manifest of a staged backup, or its error. Both are nil while it is being written.
+func (b *backups) outcome(s *staged) (*backup.Manifest, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return s.state.Manifest, s.state.Err
 }
 
 func (b *backups) stagedDir() string { return filepath.Join(b.dir.Path, stagedName) }
@@ -60,7 +81,7 @@ func (b *backups) discardStaged() {
 }
 
 // stage begins a backup, which is removed when its lease ends.
-func (b *backups) stage(id uint64) error {
+func (b *backups) stage(id uint64, repository string) error {
 	b.staging.Lock()
 	defer b.staging.Unlock()
 	if b.staged.Load() != nil {
@@ -73,19 +94,25 @@ func (b *backups) stage(id uint64) error {
 	if err != nil {
 		return explainBackup(b.dir.Path, err)
 	}
-	fixed := make(chan struct{})
-	state, written, err := b.begin(b.stagedDir(), claim, func() { close(fixed) })
-	if err != nil {
+	ctx, cancel := context.WithCancel(b.work.Context())
+	s := &staged{id: id, fixed: make(chan struct{}), gone: make(chan struct{}), cancel: cancel}
+	job := backupJob{dir: b.stagedDir(), claim: claim, fixed: func() { close(s.fixed) }, isStaged: true, isIncremental: repository != ""}
+	if s.state, s.written, err = b.begin(ctx, job); err != nil {
+		cancel()
 		return errors.Join(err, claim.Discard())
 	}
-	s := &staged{id: id, state: state, lease: time.NewTimer(stagedLease), fixed: fixed, written: written, gone: make(chan struct{})}
+	if s.lease = time.AfterFunc(stagedLease, cancel); repository != "" {
+		s.upload = newUpload(repository)
+	}
 	b.staged.Store(s)
 	b.work.Go(func() {
-		select {
-		case <-s.lease.C:
-		case <-b.work.Done():
+		if s.upload != nil {
+			s.upload.err = b.send(ctx, s)
+			close(s.upload.ended)
 		}
-		<-written
+		<-ctx.Done()
+		<-s.written
+		s.lease.Stop()
 		b.discardStaged()
 		b.staged.Store(nil)
 		close(s.gone)
@@ -102,21 +129,17 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 	case json.Unmarshal(body, &q) != nil:
 		return nil, call.ErrMalformed
 	case q.Step == "begin":
-		return nil, b.stage(q.ID)
+		return nil, b.stage(q.ID, q.Repository)
 	}
 	if known, err := b.serveLull(q); known {
 		return nil, err
 	}
 	s := b.staged.Load()
 	if s == nil || s.id != q.ID {
-		return nil, errors.New("the node has restarted, or has given up the backup: do it again")
+		return nil, errNotStaged
 	}
 	if q.Step == "end" {
-		s.lease.Reset(0)
-		select {
-		case <-s.gone:
-		case <-ctx.Done():
-		}
+		s.end(ctx)
 		return nil, nil
 	}
 	if s.lease.Reset(stagedLease); q.Step == "fixed" {
@@ -126,9 +149,7 @@ func (b *backups) serve(ctx context.Context, from ring.NodeID, body []byte) ([]b
 		}
 		return nil, nil
 	}
-	b.mu.Lock()
-	m, err := s.state.Manifest, s.state.Err
-	b.mu.Unlock()
+	m, err := b.outcome(s)
 	switch {
 	case m == nil || err != nil:
 		return nil, err
@@ -155,22 +176,29 @@ type backupReader struct {
 	calls *call.Calls
 	id    uint64
 	nodes []ring.NodeID
+	// resting are the nodes that take part in a lull; none if there is to be none.
+	resting    []ring.NodeID
+	repository string // where the backups go, if they are not read
 }
 
 func (r *backupReader) ask(ctx context.Context, node ring.NodeID, q stagedRequest) ([]byte, error) {
 	const patience = 30 * time.Second // the disk is busy with the backup
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	q.ID = r.id
+	q.ID, q.Repository = r.id, r.repository
 	body, _ := json.Marshal(q) // cannot fail for this type
 	return r.calls.Ask(ctx, node, call.Backup, body)
 }
 
 // askAll sends a step to all nodes at once.
 func (r *backupReader) askAll(ctx context.Context, step string) ([][]byte, error) {
+	return r.askEach(ctx, r.nodes, step)
+}
+
+func (r *backupReader) askEach(ctx context.Context, nodes []ring.NodeID, step string) ([][]byte, error) {
 	var wg sync.WaitGroup
-	answers, errs := make([][]byte, len(r.nodes)), make([]error, len(r.nodes))
-	for i, node := range r.nodes {
+	answers, errs := make([][]byte, len(nodes)), make([]error, len(nodes))
+	for i, node := range nodes {
 		wg.Go(func() { answers[i], errs[i] = r.ask(ctx, node, stagedRequest{Step: step}) })
 	}
 	wg.Wait()
@@ -205,58 +233,54 @@ func (r *backupReader) keepLeases(ctx context.Context) {
 	}
 }
 
-// stagedFile is a file of a staged backup.
-type stagedFile struct {
-	read         func(offset int64) ([]byte, error)
-	offset, size int64
-	piece        bytes.Reader
-}
-
-func (f *stagedFile) Read(p []byte) (int, error) {
-	if f.piece.Len() == 0 && f.offset < f.size {
-		piece, err := f.read(f.offset)
-		if err != nil {
-			return 0, err
-		}
-		f.piece.Reset(piece)
-		f.offset += int64(len(piece))
+// fitting returns the manifests once they are complete, if they have one ring. members, unless nil, is the ring
+// by which the nodes were chosen.
+func (r *backupReader) fitting(ctx context.Context, members *ring.Ring) ([]*backup.Manifest, error) {
+	parts, err := r.manifests(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return f.piece.Read(p)
+	if err = backup.Fit(parts); err == nil && members != nil && parts[0].RingHash != fmt.Sprintf("%016x", members.Hash()) {
+		err = errors.New("the ring has changed meanwhile")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w; do it again, and if partitions are moving, after kvstore cluster move-pause", err)
+	}
+	return parts, nil
 }
 
 // StreamBackup writes a backup of this node, or of all members that are up, as an archive of package backup.
 // Once the parts are complete and fit together, it calls open for the writer.
 func (n *Node) StreamBackup(ctx context.Context, all bool, open func(parts []*backup.Manifest) io.Writer) (err error) {
-	r, members := backupReader{n.calls, datadir.Random64(), []ring.NodeID{n.id.Node}}, n.ring.Load()
-	if all && members != nil {
-		if r.nodes, err = n.membersToBackUp(members); err != nil {
+	r, members := backupReader{calls: n.calls, id: datadir.Random64(), nodes: []ring.NodeID{n.id.Node}}, n.ring.Load()
+	if !all {
+		members = nil
+	} else if members != nil {
+		choice, err := chooseMembers(members, "", n.isConnected)
+		if err != nil {
 			return err
 		}
+		r.nodes, r.resting = choice.parts, choice.resting
 	}
-	var leases sync.WaitGroup
+	var helpers sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		leases.Wait()
+		helpers.Wait()
 		_, _ = r.askAll(context.WithoutCancel(ctx), "end") // otherwise the lease ends it
 	}()
 	if err := n.beginBackups(ctx, &r); err != nil {
 		return err
 	}
-	parts, err := r.manifests(ctx)
+	parts, err := r.fitting(ctx, members)
 	if err != nil {
 		return err
 	}
-	if err = backup.Fit(parts); err == nil && all && parts[0].RingHash != fmt.Sprintf("%016x", members.Hash()) {
-		err = errors.New("the ring has changed meanwhile")
+	helpers.Go(func() { r.keepLeases(ctx) })
+	pieces := r.readAhead(ctx, &helpers, parts)
+	if err := backup.WriteArchive(open(parts), parts, func(_ int, f backup.File) io.Reader { return io.LimitReader(pieces, f.Size) }); err != nil {
+		return err
 	}
-	if err != nil {
-		return fmt.Errorf("%w; do it again, and if partitions are moving, after kvstore cluster move-pause", err)
-	}
-	leases.Go(func() { r.keepLeases(ctx) })
-	return backup.WriteArchive(open(parts), parts, func(part int, f backup.File) io.Reader {
-		return &stagedFile{size: f.Size, read: func(offset int64) ([]byte, error) {
-			return r.ask(ctx, r.nodes[part], stagedRequest{Step: "read", File: f.Name, Offset: offset})
-		}}
-	})
+	n.tellBackedUp(ctx, r.nodes, parts[0].Ended)
+	return nil
 }

@@ -273,12 +273,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.weight = &autoWeight{
 		self: self, every: n.o.weighEvery, ring: n.ring, change: n.Change, reporter: n.reporter, driver: n.driver, load: n.load, work: n.work, log: n.log,
 	}
-	n.backups = &backups{
-		dir: n.dir, id: &n.id, name: n.o.Name, cluster: n.o.ClusterName, ring: n.ring, db: n.db, lulls: n.coord.Lulls(),
-		filling: n.keeper.Metrics.Filling.Load, now: n.o.Now, work: n.work, log: n.log,
-	}
-	n.backups.discardStaged()
-	n.calls.Handle(call.Backup, n.backups.serve)
+	n.openBackups()
 	n.calls.HandleBackground(call.AntiEntropy, n.serveAntiEntropy)
 	n.calls.Handle(call.Barrier, barriers.serve)
 	n.calls.Handle(call.Release, n.gate.Serve)

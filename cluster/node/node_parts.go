@@ -189,8 +189,11 @@ func (n *Node) Transfers() Progress { return n.driver.Progress() }
 // TransferMetrics returns the metrics of moving partitions.
 func (n *Node) TransferMetrics() *transfer.Metrics { return &n.driver.Metrics }
 
-// SetTransferRate changes how fast partitions move.
-func (n *Node) SetTransferRate(rate int64) { n.keeper.SetMoveRate(rate) }
+// SetTransferRate changes how fast partitions move, and how fast a backup goes to a repository.
+func (n *Node) SetTransferRate(rate int64) {
+	n.keeper.SetMoveRate(rate)
+	n.backups.rate.Store(cmp.Or(rate, defaultUploadRate))
+}
 
 // Reports asks all members that this node reaches how far they are, and what they hold if that is
 // asked for. It leaves out members that do not answer in time.

@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/keyspace/evict"
 	"kvstore/cluster/member"
+	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/replica"
@@ -84,6 +85,8 @@ type Options struct {
 	// MaxValue is the longest value in bytes that a write may build at this node. The default is
 	// op.DefaultMaxValue.
 	MaxValue int
+	// OpenBucket returns the store of a repository that is no directory. It may be nil.
+	OpenBucket func(location string) (repository.Store, error)
 	// Ops are the operations that other nodes may forward to this one, by name.
 	Ops map[string]*op.Op
 

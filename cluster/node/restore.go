@@ -76,6 +76,11 @@ func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, no
 	if err != nil {
 		return nil, err
 	}
+	return RestoreSource(ctx, o, a.Source, node)
+}
+
+// RestoreSource is RestoreArchive for any source.
+func RestoreSource(ctx context.Context, o RestoreOptions, a backup.Source, node string) (*Restored, error) {
 	m, err := a.Part(node)
 	if err != nil {
 		return nil, err
@@ -96,6 +101,31 @@ func RestoreArchive(ctx context.Context, o RestoreOptions, archive io.Reader, no
 // restore checks the backup, calls unpack to bring its files to o.Dir, and completes that directory.
 func (o *RestoreOptions) restore(m *backup.Manifest, unpack func() error) (_ *Restored, err error) {
 	defer func() { err = o.undo(err) }()
+	p, err := o.plan(m)
+	if err != nil {
+		return nil, err
+	}
+	if err := unpack(); err != nil {
+		return nil, err
+	}
+	if err := (datadir.Dir{FS: o.FS, Path: o.Dir}).SaveBackedUp(m.Ended); err != nil {
+		return nil, err
+	}
+	if err := o.complete(p.id, p.ring, p.out.Whole); err != nil {
+		return nil, err
+	}
+	return p.out, nil
+}
+
+// restorePlan is what a restored directory is to be.
+type restorePlan struct {
+	out  *Restored
+	id   datadir.Identity
+	ring *ring.Ring
+}
+
+// plan checks the backup in o.Backup, and changes no file.
+func (o *RestoreOptions) plan(m *backup.Manifest) (*restorePlan, error) {
 	if o.Check != nil {
 		if err := o.Check(o.Backup); err != nil {
 			return nil, err
@@ -135,13 +165,7 @@ func (o *RestoreOptions) restore(m *backup.Manifest, unpack func() error) (_ *Re
 			out.Members = append(out.Members, r.Members[i].Name)
 		}
 	}
-	if err := unpack(); err != nil {
-		return nil, err
-	}
-	if err := o.complete(id, r, out.Whole); err != nil {
-		return nil, err
-	}
-	return out, nil
+	return &restorePlan{out, id, r}, nil
 }
 
 // unpack marks o.Dir as incomplete, and calls write to fill it.

@@ -19,6 +19,8 @@
 //	POST /v1/backup      {"dir": "/absolute/path"}: starts a backup; returns Backup, or 409
 //	POST /v1/backup/archive   {} or {"cluster": true}: returns a tar archive, or 409. The trailer
 //	                     Kvstore-Backup has its Backup, with an error if it is incomplete
+//	POST /v1/backup/repository   {"repository": "s3://bucket/prefix", "dc": ""}: backs up the cluster.
+//	                     Returns an Upload on each line, the last one with "done" or "error"
 //	GET  /v1/cluster     Cluster: the members and the progress of transfers between them
 //	POST /v1/cluster/plan     Change: returns its Plan without making the change
 //	POST /v1/cluster/commit   Change: makes the change; returns Changed, or 409

@@ -53,6 +53,7 @@ type Options struct {
 	Console  Console     // nil: no page, and no /v1/overview
 	Backer   Backer      // nil: no /v1/backup
 	Archiver Archiver    // nil: no /v1/backup/archive
+	Uploader Uploader    // nil: no /v1/backup/repository
 	Guard    *Guard      // nil: all requests are accepted
 	Users    Users       // nil: no request needs a user
 	TLS      *tls.Config // nil: plain HTTP
@@ -156,6 +157,9 @@ func routes(o Options) http.Handler {
 	}
 	if o.Hot != nil {
 		hotRoute(mux, o.Hot)
+	}
+	if o.Uploader != nil {
+		uploadRoute(mux, o.Uploader)
 	}
 	if o.Console != nil {
 		consoleRoutes(mux, o.Console)

@@ -19,6 +19,7 @@ type NodeList struct {
 	Refill        *FillProgress `json:"refill,omitempty"`         // progress of filling; absent if there is none
 	Moves         *Moves        `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
 	Unsettled     int           `json:"unsettled"`                // partitions that others may have written without this node
+	BackedUp      time.Time     `json:"backed_up,omitzero"`       // the time of the last good backup
 	Epoch         uint64        `json:"epoch"`
 	Partitions    int           `json:"partitions"`
 	Nodes         []Node        `json:"nodes"`

@@ -33,6 +33,8 @@ type source struct {
 	moves func() *admin.Moves
 	// routable returns why no clients should be routed to the node.
 	routable func() error
+	// backups adds what the node knows of backups.
+	backups func(*admin.NodeList)
 }
 
 // Healthy implements admin.Source.
@@ -52,6 +54,9 @@ func (s *source) Nodes() admin.NodeList {
 	}
 	if s.upgrade != nil {
 		list.Upgrade = s.upgrade()
+	}
+	if s.backups != nil {
+		s.backups(&list)
 	}
 	list.FewPartitions = fewPartitions(s.node.Ring())
 	if s.unsettled != nil {

@@ -15,6 +15,7 @@ import (
 	"kvstore/cluster"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/ring"
+	"kvstore/config"
 	"kvstore/server/admin"
 	"kvstore/storage"
 	"kvstore/storage/offline"
@@ -22,8 +23,14 @@ import (
 )
 
 func runBackup(s *shell, args []string) error {
+	for _, c := range backupCommands() {
+		if len(args) > 0 && args[0] == c.name {
+			return c.run(s, args[1:])
+		}
+	}
 	v := newInvocation("backup")
 	file, asJSON, all := v.String("config", "", ""), v.Bool("json", false, ""), v.Bool("cluster", false, "")
+	dc := v.String("dc", "", "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
@@ -33,9 +40,9 @@ func runBackup(s *shell, args []string) error {
 	dir := v.Arg(0)
 	if out, isFile := s.stdout.(*os.File); dir == "-" && isFile && isTerminal(out) {
 		return usageError("backup: standard output is a terminal: redirect it, and use docker compose exec -T or kubectl exec without -t")
-	} else if dir != "-" && *all {
-		return usageError("backup: --cluster writes an archive: kvstore backup --cluster - > FILE")
-	} else if dir != "-" && !filepath.IsAbs(dir) {
+	} else if (isBucket(dir) || *dc != "") && (!*all || dir == "-") {
+		return usageError("backup: s3:// and --dc are for a repository: kvstore backup --cluster [--dc=NAME] REPOSITORY")
+	} else if dir != "-" && !filepath.IsAbs(dir) && !isBucket(dir) {
 		whole, err := filepath.Abs(dir)
 		if err != nil {
 			whole = "/var/backups/kvstore/monday"
@@ -47,6 +54,9 @@ func runBackup(s *shell, args []string) error {
 		return err
 	}
 	ctx := context.Background()
+	if *all && dir != "-" {
+		return s.upload(client, addr, admin.UploadRequest{Repository: dir, DC: *dc}, *asJSON)
+	}
 	if dir == "-" {
 		b, err := client.Archive(ctx, *all, s.stdout)
 		if err != nil {
@@ -111,6 +121,7 @@ func (s *shell) noteSingle(isSingle bool) {
 func runRestore(s *shell, args []string) error {
 	v := newInvocation("restore")
 	file, word, other := v.String("config", "", ""), v.String("all", "", ""), v.String("ring", "", "")
+	which := chooseFlags(v)
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
@@ -124,7 +135,7 @@ func runRestore(s *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	out, err := s.restoreFrom(c.Node.Name, cluster.RestoreOptions{
+	out, err := s.restoreFrom(c, which, cluster.RestoreOptions{
 		FS: vfs.OS{}, Backup: v.Arg(0), Dir: c.Storage.Dir, All: *word, ClusterName: c.Cluster.Name, Ring: *other, Now: time.Now,
 		Check: refuseNewer,
 	})
@@ -144,7 +155,11 @@ func runRestore(s *shell, args []string) error {
 		fmt.Fprintf(s.stdout, "a new life of cluster %s, with the id %v: restore %s with the same word, and start them; each must have said this id\n",
 			out.Cluster, ring.NodeID(out.ClusterID), strings.Join(present, ", "))
 		if s.noteSingle(out.Single); len(out.Absent) > 0 {
-			fmt.Fprintf(s.stdout, "the archive lacks %s: start each with its name and an empty directory, or remove it; strict keys wait for that\n", strings.Join(out.Absent, ", "))
+			kind := "archive"
+			if isRepository(v.Arg(0)) {
+				kind = "backup"
+			}
+			fmt.Fprintf(s.stdout, "the %s lacks %s: start each with its name and an empty directory, or remove it; strict keys wait for that\n", kind, strings.Join(out.Absent, ", "))
 		}
 	}
 	return nil
@@ -158,9 +173,14 @@ func refuseNewer(dir string) error {
 	return nil
 }
 
-// restoreFrom restores from a directory, an archive or standard input.
-func (s *shell) restoreFrom(node string, o cluster.RestoreOptions) (*cluster.Restored, error) {
-	ctx := context.Background()
+// restoreFrom restores from a repository, a directory, an archive or standard input.
+func (s *shell) restoreFrom(c *config.Config, which *choice, o cluster.RestoreOptions) (*cluster.Restored, error) {
+	ctx, node := context.Background(), c.Node.Name
+	if isRepository(o.Backup) {
+		return s.restoreRepository(c, which, o)
+	} else if which.isSet() {
+		return nil, notRepository(o.Backup)
+	}
 	if in, isFile := s.stdin.(*os.File); o.Backup == "-" && isFile && isTerminal(in) {
 		return nil, usageError("restore: standard input is a terminal: kvstore restore - < FILE")
 	} else if o.Backup == "-" {

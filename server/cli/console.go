@@ -5,9 +5,11 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"kvstore/cluster"
 	"kvstore/cluster/ring"
+	"kvstore/config"
 	"kvstore/server/admin"
 	"kvstore/server/command"
 	"kvstore/server/console"
@@ -18,6 +20,7 @@ type watched struct {
 	node        *cluster.Node
 	env         *command.Env
 	clusterName string
+	live        *config.Live
 }
 
 // View implements console.Source.
@@ -30,6 +33,9 @@ func (w watched) View(table bool) console.View {
 	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
 	v.Overdue, _ = w.node.Removals()
 	v.FewPartitions = fewPartitions(r)
+	var backups admin.NodeList
+	backer{w.node}.describe(&backups)
+	v.Backups = backupLines(backups, time.Now())
 	states := map[string]int{}
 	for _, m := range r.Members {
 		state := w.node.State(m.ID)
@@ -82,6 +88,9 @@ func (w watched) Sample() console.Sample {
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
 	s.Clients, _ = w.env.Clients.Count()
 	s.Unsettled = n.Unsettled()
+	if at := n.BackedUp(); isOverdue(at, w.live) {
+		s.OldBackup = age(time.Since(at))
+	}
 	memory := w.env.Memory()
 	s.MemoryBudget, s.MemoryShort, s.Memory = memory.Budget, memory.IsShort, map[string]int64{}
 	for _, p := range memory.Parts {

@@ -148,12 +148,28 @@ can restore a whole cluster only if both are equal. --json prints JSON.
              standard error
   --cluster  with -: puts all members that are up into the archive. Use it to
              restore a cluster: backups of single nodes can tear transactions
+A REPOSITORY is s3://BUCKET/PREFIX, or a directory that all nodes have. The
+settings backup.s3_* name the server and the keys.
+  --cluster REPOSITORY  each node uploads the files that the repository lacks.
+                        After an interruption the same command sends the rest
+    --dc=NAME           only the nodes of this data centre
+These need no running node:
+  list REPOSITORY       prints the backups; --json prints JSON
+  verify BACKUP         reads a repository, a directory, an archive or - (standard
+                        input), and fails if a restore would
+    --before=TIME, --dc=NAME  only the backup that restore would choose
+    --quick             only compares the names and sizes in a repository
+  prune REPOSITORY --keep=14d  deletes older backups, but never the newest one
 `
 	case "restore":
 		return `Copies a backup to storage.dir, which must be new or empty, and verifies all
 files. Without --all the node returns to its running cluster, which repairs its
 data. BACKUP is a directory or an archive, and - reads an archive from standard
 input. From an archive of several nodes it takes the part of node.name.
+From a REPOSITORY, s3://BUCKET/PREFIX or a directory, it takes the newest backup.
+  --before=TIME  the last backup before 14:03 (today), "2030-01-31 14:03" (both
+                 local time), or 2030-01-31T14:03:00Z
+  --dc=NAME      the last backup of this data centre alone
   --all=WORD     restores a cluster without any running node, from backups of all
                  nodes. Use the same word for all nodes, and another one for each
                  restore
@@ -164,7 +180,7 @@ storage.dir and cluster.name are those of the configuration (--config FILE, or
 `
 	case "storage":
 		return `  check [DIR]         verifies all data in a directory and lists the damage; the
-                      exit code is 1 if there is any
+                      exit code is 1 if there is any. It takes a backup too
   repair [DIR]        makes a damaged directory usable again and lists the losses.
                       It deletes nothing: damaged files move to DIR/quarantine.
                       Other replicas serve reads of the lost data until they have

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster"
+	"kvstore/cluster/node/backup/repository"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/config"
@@ -109,7 +110,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
-	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name})
+	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live})
 	n.cluster.ReportVitals(n.monitor.Report)
 	if err := n.administer(live, env, protect); err != nil {
 		n.monitor.Stop()
@@ -206,11 +207,12 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, CommandLine: config.MaskArgs(os.Args), Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
-			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable},
+			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, backups: backer{n.cluster}.describe},
 		Guard:    protect.guard(c, n.cluster.Protected),
 		Repairer: repairer{n.cluster},
 		Backer:   backer{n.cluster},
 		Archiver: backer{n.cluster}.archive,
+		Uploader: backer{n.cluster}.upload,
 		Operator: changes,
 		Console:  consoleData{n.monitor, changes, ownFlags(c, env.Info.ConfigFile)},
 		Hot:      func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
@@ -223,6 +225,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			cacheSampler(n.cluster.Cache()),
 			repairSampler(n.cluster),
 			transferSampler(n.cluster),
+			backupSampler(n.cluster.BackedUp, live),
 			scriptSampler(env.Scripts.Stats),
 			usersSampler(env.Users),
 			logSampler(n.log.Lost),
@@ -257,7 +260,8 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c),
 		AdoptTLS:  c.Cluster.TLSMode == "adopt",
 		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
-		MaxValue: int(c.Server.MaxValue), Ops: ops, Logger: log,
+		OpenBucket: func(location string) (repository.Store, error) { return openBucket(location, c, os.Getenv) },
+		MaxValue:   int(c.Server.MaxValue), Ops: ops, Logger: log,
 	}
 }
 

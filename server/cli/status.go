@@ -148,6 +148,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if list.FewPartitions != "" {
 		fmt.Fprintln(out, list.FewPartitions)
 	}
+	for _, line := range backupLines(list, now) {
+		fmt.Fprintln(out, line)
+	}
 	if list.Clock != "" {
 		fmt.Fprintf(out, "%s: %s\n", self, list.Clock)
 	}

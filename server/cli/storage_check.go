@@ -2,13 +2,17 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"text/tabwriter"
 
+	"kvstore/cluster/node/backup"
+	"kvstore/storage"
 	"kvstore/storage/offline"
 	"kvstore/storage/vfs"
 )
 
-// runStorageCheck verifies the checksums of all files. It fails if one is damaged.
+// runStorageCheck verifies the checksums of all files. It fails if one is damaged. It also verifies a backup.
 func runStorageCheck(s *shell, args []string) error {
 	v := newInvocation("storage")
 	file := v.String("config", "", "")
@@ -18,6 +22,9 @@ func runStorageCheck(s *shell, args []string) error {
 	dir, err := s.storageDir(v, *file)
 	if err != nil {
 		return err
+	}
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+		return s.verifyPlain(dir)
 	}
 	table := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
 	var findings []error
@@ -55,5 +62,15 @@ func runStorageCheck(s *shell, args []string) error {
 	if summary.Damaged > 0 {
 		return fmt.Errorf("%s in %s; kvstore storage repair %s makes the directory usable again", plural(summary.Damaged, "damaged file"), dir, dir)
 	}
+	if isUnusedBackup(dir) {
+		return s.verifyPlain(dir)
+	}
 	return nil
+}
+
+// isUnusedBackup reports whether a directory is a backup in which no node has run. A node leaves a log.
+func isUnusedBackup(dir string) bool {
+	files, err := storage.ListFiles(vfs.OS{}, dir)
+	_, missing := os.Stat(filepath.Join(dir, backup.Name))
+	return err == nil && missing == nil && len(files.Logs) == 0
 }

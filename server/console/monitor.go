@@ -38,6 +38,7 @@ type Sample struct {
 	NotReady, ClockSkew    string            // the reason, or ""
 	Strained, SlowDisk     bool
 	CacheFull, MemoryShort bool
+	OldBackup              string // the age of the last backup, if that is beyond backup.max_age
 	ToPrefer               string // the best member to prefer as primary; "" if one is preferred
 }
 

@@ -50,6 +50,8 @@ type View struct {
 	Overdue    int      `json:"overdue"`  // members that wait for their automatic removal
 	Members    []Member `json:"members"`
 	Moves      []Move   `json:"moves"`
+	// Backups has lines of text, such as "last backup: 3h ago".
+	Backups []string `json:"backups,omitempty"`
 	// FewPartitions is the advice to double the partitions, if a member has few.
 	FewPartitions string `json:"-"`
 	// Table has the preference list of each partition, in the order of slots, as indexes of Members.

@@ -7,12 +7,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"path/filepath"
-	"strings"
-
-	"github.com/cespare/xxhash/v2"
-
-	"kvstore/storage/vfs"
 )
 
 // maxManifest bounds the manifest in an archive. It has room for 100,000 files.
@@ -53,7 +47,7 @@ func WriteArchive(w io.Writer, parts []*Manifest, open func(part int, f File) io
 			if err := begin(m, f.Name, f.Size); err != nil {
 				return err
 			}
-			if err := f.pass(out, open(i, f)); err != nil {
+			if _, err := io.Copy(out, f.Checked(context.Background(), open(i, f))); err != nil {
 				return fmt.Errorf("node %s: %w", m.Node, err)
 			}
 		}
@@ -61,19 +55,9 @@ func WriteArchive(w io.Writer, parts []*Manifest, open func(part int, f File) io
 	return out.Close()
 }
 
-// pass copies the file's bytes, and verifies them.
-func (f File) pass(to io.Writer, from io.Reader) error {
-	digest := xxhash.New()
-	size, err := io.Copy(io.MultiWriter(to, digest), from)
-	if err != nil {
-		return err
-	}
-	return f.verify(size, fmt.Sprintf("%016x", digest.Sum64()))
-}
-
 // Archive reads an archive once, from its start to its end.
 type Archive struct {
-	Parts []*Manifest
+	Source
 
 	in   *tar.Reader
 	next *tar.Header // nil at the end
@@ -82,13 +66,14 @@ type Archive struct {
 // OpenArchive reads the manifests of an archive.
 func OpenArchive(r io.Reader) (*Archive, error) {
 	a := &Archive{in: tar.NewReader(r)}
+	a.Kind, a.Read = "archive", a.read
 	err := a.advance()
 	for ; err == nil && a.next != nil && path.Base(a.next.Name) == Name; err = a.advance() {
 		b, err := io.ReadAll(io.LimitReader(a.in, maxManifest))
 		if err != nil {
 			return nil, explainEnd(err)
 		}
-		m, err := decode(b, a.next.Name)
+		m, err := Decode(b, a.next.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -117,30 +102,19 @@ func explainEnd(err error) error {
 	return err
 }
 
-// Part returns the only backup of the archive, or else that of a node.
-func (a *Archive) Part(node string) (*Manifest, error) {
-	var names []string
-	for _, m := range a.Parts {
-		if names = append(names, m.Node); m.Node == node || len(a.Parts) == 1 {
-			return m, nil
-		}
-	}
-	return nil, fmt.Errorf("the archive has the nodes %s, but not %s: choose one with --node.name=NAME", strings.Join(names, ", "), node)
-}
-
-// Extract writes the files of a part to a directory, syncs them, and verifies them. It reads the other
-// parts too, so that the writer of a pipe can finish, and an incomplete archive fails at every node.
-func (a *Archive) Extract(ctx context.Context, fsys vfs.FS, part *Manifest, dir string) error {
+// read implements Source.Read. It reads the other parts too, so that the writer of a pipe can finish, and an
+// incomplete archive fails at every node.
+func (a *Archive) read(ctx context.Context, only *Manifest, sink Sink) error {
 	for _, m := range a.Parts {
 		for _, f := range m.Files {
 			if a.next == nil || a.next.Name != m.Node+"/"+f.Name {
 				return fmt.Errorf("the archive is cut short or damaged: it lacks %s/%s", m.Node, f.Name)
 			}
-			err := ctx.Err()
-			if err == nil && m == part {
-				err = f.save(fsys, dir, a.in)
-			} else if err == nil {
-				err = f.pass(io.Discard, a.in)
+			var err error
+			if content := f.Checked(ctx, a.in); only == nil || m == only {
+				err = sink(m, f, content)
+			} else {
+				_, err = io.Copy(io.Discard, content)
 			}
 			if err != nil {
 				return explainEnd(err)
@@ -150,16 +124,5 @@ func (a *Archive) Extract(ctx context.Context, fsys vfs.FS, part *Manifest, dir 
 			}
 		}
 	}
-	return fsys.SyncDir(dir)
-}
-
-func (f File) save(fsys vfs.FS, dir string, from io.Reader) error {
-	target, err := fsys.Create(filepath.Join(dir, f.Name))
-	if err != nil {
-		return err
-	}
-	if err = f.pass(target, from); err == nil {
-		err = target.Sync()
-	}
-	return errors.Join(err, target.Close())
+	return nil
 }

@@ -122,7 +122,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte(`{"format":1,"files":[{"name":"../a"}]}`))
 	f.Add([]byte(`{"format":2}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		m, err := decode(b, Name)
+		m, err := Decode(b, Name)
 		if err != nil {
 			return
 		}

@@ -22,84 +22,57 @@ const chunk = 1 << 20
 // long as it reads, so that other users of the disk get at least half of it. Progress, if not nil,
 // is called with the number of bytes read.
 func Sum(ctx context.Context, fsys vfs.FS, dir string, progress func(n int64)) ([]File, error) {
+	files, err := List(fsys, dir)
+	for i := 0; err == nil && i < len(files); i++ {
+		began := time.Now()
+		err = files[i].Compute(fsys, dir, func(n int) error {
+			if progress != nil {
+				progress(int64(n))
+			}
+			time.Sleep(time.Since(began))
+			began = time.Now()
+			return ctx.Err()
+		})
+	}
+	return files, err
+}
+
+// List returns the files of dir without checksums, except the lock file of a Claim.
+func List(fsys vfs.FS, dir string) (files []File, err error) {
 	names, err := list(fsys, dir)
 	if err != nil {
 		return nil, err
 	}
-	var files []File
 	for _, name := range names {
-		f := File{Name: name}
-		if f.Size, f.Sum, err = readFile(ctx, fsys, filepath.Join(dir, name), nil, true, progress); err != nil {
+		info, err := fsys.Stat(filepath.Join(dir, name))
+		if err != nil {
 			return nil, err
 		}
-		files = append(files, f)
+		files = append(files, File{Name: name, Size: info.Size})
 	}
 	return files, nil
+}
+
+// Compute reads the file in dir, and sets its size and its checksum. after is as in Metered.
+func (f *File) Compute(fsys vfs.FS, dir string, after func(n int) error) error {
+	source, err := fsys.Open(filepath.Join(dir, f.Name))
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	digest := xxhash.New()
+	size, err := io.CopyBuffer(digest, Metered(source, after), make([]byte, min(f.Size+1, chunk)))
+	if err != nil {
+		return fmt.Errorf("read %s: %w", filepath.Join(dir, f.Name), err)
+	}
+	f.Size, f.Sum = size, sumText(digest)
+	return nil
 }
 
 // Copy copies the files of a backup to a directory, syncs them, and verifies their checksums. It
 // stops at the first missing or damaged file.
 func Copy(ctx context.Context, fsys vfs.FS, m *Manifest, from, to string) error {
-	for _, f := range m.Files {
-		target, err := fsys.Create(filepath.Join(to, f.Name))
-		if err != nil {
-			return err
-		}
-		size, sum, err := readFile(ctx, fsys, filepath.Join(from, f.Name), target, false, nil)
-		if err == nil {
-			err = target.Sync()
-		}
-		if closed := target.Close(); err == nil {
-			err = closed
-		}
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return fmt.Errorf("the backup lacks its file %s", f.Name)
-		case err != nil:
-			return err
-		}
-		if err := f.verify(size, sum); err != nil {
-			return err
-		}
-	}
-	return fsys.SyncDir(to)
-}
-
-// readFile reads a file to its end, and writes it to w if that is not nil.
-func readFile(ctx context.Context, fsys vfs.FS, name string, w io.Writer, paced bool, progress func(n int64)) (size int64, sum string, err error) {
-	source, err := fsys.Open(name)
-	if err != nil {
-		return 0, "", err
-	}
-	defer source.Close()
-	digest := xxhash.New()
-	buffer := make([]byte, chunk)
-	for {
-		if err := ctx.Err(); err != nil {
-			return 0, "", err
-		}
-		began := time.Now()
-		n, err := io.ReadFull(source, buffer)
-		_, _ = digest.Write(buffer[:n]) // a hash never returns an error
-		size += int64(n)
-		if w != nil && n > 0 {
-			if _, err := w.Write(buffer[:n]); err != nil {
-				return 0, "", err
-			}
-		}
-		if progress != nil {
-			progress(int64(n))
-		}
-		switch {
-		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-			return size, fmt.Sprintf("%016x", digest.Sum64()), nil
-		case err != nil:
-			return 0, "", fmt.Errorf("read %s: %w", name, err)
-		}
-		if paced {
-			time.Sleep(time.Since(began))
-		}
-	}
+	return Directory(fsys, m, from).Extract(ctx, fsys, m, to)
 }
 
 // listOwn lists a directory without the one that a new file system has in its root.

@@ -41,10 +41,16 @@ type File struct {
 	Sum  string `json:"xxh64"`
 }
 
+// IsTable reports whether the file is a table of the engine. A table never changes.
+func (f File) IsTable() bool { return strings.HasSuffix(f.Name, ".sst") }
+
+// ErrDamaged is wrapped by the error for a file that differs from its entry.
+var ErrDamaged = errors.New("is damaged")
+
 // verify compares what was read of the file with its entry.
 func (f File) verify(size int64, sum string) error {
 	if size != f.Size || sum != f.Sum {
-		return fmt.Errorf("the backup's file %s is damaged: it has %d bytes that sum to %s, and had %d that sum to %s", f.Name, size, sum, f.Size, f.Sum)
+		return fmt.Errorf("the backup's file %s %w: it has %d bytes that sum to %s, and had %d that sum to %s", f.Name, ErrDamaged, size, sum, f.Size, f.Sum)
 	}
 	return nil
 }
@@ -88,11 +94,11 @@ func Load(fsys vfs.FS, dir string) (*Manifest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", name, err)
 	}
-	return decode(b, name)
+	return Decode(b, name)
 }
 
-// decode decodes a manifest. It refuses file names outside the backup's own directory.
-func decode(b []byte, name string) (*Manifest, error) {
+// Decode decodes a manifest. It refuses file names outside the backup's own directory.
+func Decode(b []byte, name string) (*Manifest, error) {
 	var version struct{ Format int } // first and alone, because a newer format may change the types of other fields
 	if err := json.Unmarshal(b, &version); err == nil && version.Format > format {
 		return nil, corrupt.Newer(name, "backup format %d", version.Format)

@@ -14,6 +14,8 @@
 //	functions   the libraries of FUNCTION LOAD
 //	key         what takes the place of cluster.secret; see package memberkey
 //	met         the members that the node has met since the cluster was restored
+//	sums        the checksums of tables, for backups
+//	backedup    the time of the last good backup
 //	restoring   there while Restore fills the directory
 //
 // A crash at any time leaves the old or the new content of a file. Numbers in the binary files are

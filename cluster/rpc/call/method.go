@@ -102,4 +102,6 @@ const (
 	Cleared Method = 121
 	// Journaled asks which partitions have a journal; see package doubling.
 	Journaled Method = 122
+	// Backups carries the steps of backups that release 0.4.0 has added; see package node.
+	Backups Method = 140
 )

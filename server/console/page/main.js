@@ -35,7 +35,7 @@ function show(o) {
   render($('#cluster'), o.cluster);
   render($('#summary'), o.summary);
   $('#summary').className = o.problems[0]?.severity ?? 'good';
-  render($('#facts'), o.epoch > 0 && `${plural(o.partitions, 'partition')} · replicas: ${o.replicas} · ring epoch ${o.epoch} · `, `as seen by ${o.self}`);
+  render($('#facts'), o.epoch > 0 && `${plural(o.partitions, 'partition')} · replicas: ${o.replicas} · ring epoch ${o.epoch} · `, (o.backups ?? []).map((line) => `${line} · `).join(''), `as seen by ${o.self}`);
   render($('#tiles'), tiles(o));
   render($('#problems'), problems(o));
   render($('#work'), work(o));

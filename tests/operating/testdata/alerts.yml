@@ -64,3 +64,22 @@ tests:
           - {labels: '{alertname="KvstoreNodeDead", job="kvstore", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreMemoryShort", job="kvstore", severity="warning"}', value: 1}
           - {labels: '{alertname="KvstoreCacheFull", job="kvstore", severity="critical"}', value: 1}
+
+  - name: of three nodes, one has an old backup, one has none, and one has no limit
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_ready{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="alive"}', values: 3+0x20}
+      - {series: 'kvstore_backup_last_success_seconds{job="kvstore", instance="n1"}', values: 60+0x20}
+      - {series: 'kvstore_backup_last_success_seconds{job="kvstore", instance="n2"}', values: 0+0x20}
+      - {series: 'kvstore_backup_last_success_seconds{job="kvstore", instance="n3"}', values: 60+0x20}
+      - {series: 'kvstore_backup_max_age_seconds{job="kvstore", instance="n1"}', values: 600+0x20}
+      - {series: 'kvstore_backup_max_age_seconds{job="kvstore", instance="n2"}', values: 600+0x20}
+      - {series: 'kvstore_backup_max_age_seconds{job="kvstore", instance="n3"}', values: 0+0x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="KvstoreBackupOld", job="kvstore", severity="warning"}', value: 1}

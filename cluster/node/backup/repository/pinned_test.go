@@ -1,0 +1,19 @@
+package repository
+
+import (
+	"testing"
+	"time"
+)
+
+// Release 0.4.0 has written these names and bytes. Every later release reads them.
+func TestPinnedRepository(t *testing.T) {
+	store := newMemory()
+	store.objects["backups/20300131T140300.000Z-05ded7fa2d7d8643.json"] = stored{content: []byte(`{"format":1,"dc":"east","absent":["w1"],"minority":true,` +
+		`"parts":[{"format":1,"cluster":"c","node":"n1","node_id":"0a","ended":"2030-01-31T14:03:00Z","files":[{"name":"a.sst","size":1,"xxh64":"d24ec4f1a98c6e5b"}]}]}`)}
+	store.objects["files/0a/a.sst-1-d24ec4f1a98c6e5b"] = stored{content: []byte("a")}
+	_, b, err := New(store).Last(t.Context(), time.Time{}, "east")
+	must(t, err)
+	if got := contents(t, New(store)); got != "a" || !b.Minority || len(b.Absent) != 1 {
+		t.Errorf("%q in %+v", got, b)
+	}
+}

@@ -1,0 +1,115 @@
+package s3
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+)
+
+// Scheme begins the location of a bucket: s3://BUCKET/PREFIX.
+const Scheme = "s3://"
+
+const (
+	amazon = "https://s3.amazonaws.com"
+	// maxPrefix leaves room for the longest name in a key of 1,024 bytes.
+	maxPrefix = 800
+	// stalledAfter is how long a connection may pass no byte.
+	stalledAfter = 20 * time.Second
+)
+
+// Options say where the server is, and how to log in. Empty fields are taken from the variables that Amazon's
+// tools use.
+type Options struct {
+	Endpoint, Region     string
+	AccessKey, SecretKey string
+	// UseRole takes the keys from the role of the machine or the pod, which asks a metadata address.
+	UseRole bool
+	Getenv  func(name string) string
+}
+
+// Open returns the store at a location. It sends no request.
+func Open(location string, o Options) (*Store, error) {
+	bucket, prefix, _ := strings.Cut(strings.TrimPrefix(location, Scheme), "/")
+	if prefix = strings.Trim(prefix, "/"); prefix != "" {
+		prefix += "/"
+	}
+	isOdd := func(segment string) bool { return segment == "" || segment == "." || segment == ".." }
+	segments := strings.Split(prefix, "/")
+	// Neither error repeats its input, in which some tools expect keys.
+	if strings.ContainsAny(bucket, ":@") || s3utils.CheckValidBucketName(bucket) != nil || len(prefix) > maxPrefix || slices.ContainsFunc(segments[:len(segments)-1], isOdd) {
+		return nil, fmt.Errorf("want s3://BUCKET/PREFIX, with a plain path of at most %d bytes", maxPrefix)
+	}
+	endpoint, err := url.Parse(cmp.Or(o.Endpoint, o.Getenv("AWS_ENDPOINT_URL_S3"), o.Getenv("AWS_ENDPOINT_URL"), amazon))
+	if err != nil || !isPlainServer(endpoint) {
+		return nil, errors.New("backup.s3_endpoint: want https://HOST[:PORT] or http://HOST[:PORT]")
+	}
+	keys, secrets, err := o.keys()
+	if err != nil {
+		return nil, err
+	}
+	secure := endpoint.Scheme == "https"
+	transport, err := minio.DefaultTransport(secure)
+	if err != nil {
+		return nil, err
+	}
+	transport.DialContext = dial
+	core, err := minio.NewCore(endpoint.Host, &minio.Options{
+		Creds: credentials.New(keys), Secure: secure, Transport: transport, Region: cmp.Or(o.Region, o.Getenv("AWS_REGION"), o.Getenv("AWS_DEFAULT_REGION")),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("backup.s3_endpoint: %w", err)
+	}
+	return &Store{core: *core, bucket: bucket, prefix: prefix, secrets: secrets}, nil
+}
+
+func isPlainServer(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	return isHTTP && u.Host != "" && strings.TrimSuffix(u.String(), "/") == u.Scheme+"://"+u.Host
+}
+
+// keys returns the source of the keys, and the texts that no error may contain.
+func (o *Options) keys() (credentials.Provider, []string, error) {
+	if o.UseRole {
+		return &credentials.IAM{}, nil, nil
+	}
+	v := credentials.Value{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SignerType: credentials.SignatureV4}
+	if o.AccessKey == "" && o.SecretKey == "" {
+		v.AccessKeyID, v.SecretAccessKey, v.SessionToken = o.Getenv("AWS_ACCESS_KEY_ID"), o.Getenv("AWS_SECRET_ACCESS_KEY"), o.Getenv("AWS_SESSION_TOKEN")
+	}
+	if v.AccessKeyID == "" || v.SecretAccessKey == "" {
+		return nil, nil, errors.New("S3 needs keys: set backup.s3_access_key and backup.s3_secret_key, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or backup.s3_use_role")
+	}
+	secrets := []string{v.SessionToken, v.SecretAccessKey, v.AccessKeyID}
+	return &credentials.Static{Value: v}, slices.DeleteFunc(secrets, func(s string) bool { return s == "" }), nil
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	c, err := (&net.Dialer{Timeout: stalledAfter}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return watchedConn{c}, nil
+}
+
+// watchedConn fails when no byte has passed for stalledAfter. A limit for a whole request would fail on a slow line.
+type watchedConn struct{ net.Conn }
+
+func (c watchedConn) Read(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stalledAfter)) // the read reports a closed connection
+	return c.Conn.Read(p)
+}
+
+func (c watchedConn) Write(p []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(stalledAfter)) // the write reports a closed connection
+	return c.Conn.Write(p)
+}

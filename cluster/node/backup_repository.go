@@ -1,0 +1,163 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvstore/cluster/node/backup/repository"
+	"kvstore/cluster/replica/datadir"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/storage/vfs"
+)
+
+// RepositoryBackup is a backup of the cluster to a repository.
+type RepositoryBackup struct {
+	// Location is an absolute path that all nodes have, or one for Options.OpenBucket.
+	Location string
+	// DC, unless empty, limits the backup to the members of a data centre.
+	DC string
+	// Progress is told the bytes of all nodes, first with the step "sum" and then with "send".
+	Progress func(step string, bytes, total int64)
+}
+
+// BackUpTo has all members that are up send their backups to a repository. It returns the backup, and how
+// many bytes the repository lacked. If ctx ends, the nodes stop, and the next call continues their work.
+func (n *Node) BackUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.Backup, sent int64, err error) {
+	if !n.backups.leading.TryLock() {
+		return nil, 0, ErrBackup
+	}
+	defer n.backups.leading.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(n.work.Context(), cancel)()
+	b, sent, err := n.backUpTo(ctx, o)
+	if err != nil {
+		n.log.Error().Err(err).Msg("the backup to a repository failed")
+		return nil, 0, err
+	}
+	n.log.Info().Str("repository", o.Location).Int64("bytes", b.Bytes()).Int64("sent", sent).Msg("the backup is in the repository")
+	return b, sent, nil
+}
+
+func (n *Node) backUpTo(ctx context.Context, o RepositoryBackup) (_ *repository.Backup, sent int64, err error) {
+	members := n.ring.Load()
+	if members == nil {
+		return nil, 0, n.backups.checkNode()
+	}
+	choice, err := chooseMembers(members, o.DC, n.isConnected)
+	if err != nil {
+		return nil, 0, err
+	}
+	// A process of this node that held the lock before is dead. Copies of the cluster have other ids.
+	holder := fmt.Sprintf("%016x-%v", members.ClusterID, n.id.Node)
+	lock, err := n.lockRepository(ctx, o.Location, holder)
+	if err != nil {
+		return nil, 0, err
+	}
+	defer lock.Release()
+	defer func() { err = lock.Explain(err) }()
+	ctx = lock.Context()
+	r := &backupReader{calls: n.calls, id: datadir.Random64(), nodes: choice.parts, resting: choice.resting, repository: o.Location}
+	if _, err := r.askUploads(ctx, backupsRequest{Step: "reach", Repository: o.Location, Holder: holder}); err != nil {
+		return nil, 0, err
+	}
+	defer func() { _, _ = r.askAll(context.WithoutCancel(ctx), "end") }() // otherwise the lease ends it
+	if err := n.beginBackups(ctx, r); err != nil {
+		return nil, 0, err
+	}
+	if _, err := r.await(ctx, "sum", o.Progress); err != nil {
+		return nil, 0, err
+	}
+	b := &repository.Backup{DC: o.DC, Absent: choice.absent, Minority: choice.isMinority}
+	if b.Parts, err = r.fitting(ctx, members); err != nil {
+		return nil, 0, err
+	}
+	if sent, err = r.await(ctx, "send", o.Progress); err != nil {
+		return nil, 0, err
+	}
+	if err := lock.Commit(b); err != nil {
+		return nil, 0, err
+	}
+	n.tellBackedUp(ctx, choice.reached, b.Time())
+	return b, sent, nil
+}
+
+func (n *Node) lockRepository(ctx context.Context, location, holder string) (*repository.Lock, error) {
+	r, err := n.backups.openRepository(location)
+	if err == nil && filepath.IsAbs(location) {
+		err = vfs.OS{}.MkdirAll(location)
+	}
+	if err != nil {
+		return nil, err
+	}
+	lock, err := r.Lock(ctx, holder, fmt.Sprintf("a backup that node %s began at %s", n.o.Name, n.o.Now().UTC().Format(time.RFC3339)))
+	if err != nil {
+		return nil, err
+	}
+	if err := r.Admits(lock.Context(), n.o.ClusterName); err != nil {
+		lock.Release()
+		return nil, err
+	}
+	return lock, nil
+}
+
+// askUploads sends a step of call.Backups to all nodes at once. The first error ends it.
+func (r *backupReader) askUploads(ctx context.Context, q backupsRequest) ([][]byte, error) {
+	q.ID = r.id
+	body, _ := json.Marshal(q) // cannot fail for this type
+	answers := make([][]byte, len(r.nodes))
+	group, ctx := errgroup.WithContext(ctx)
+	for i, node := range r.nodes {
+		group.Go(func() (err error) {
+			answers[i], err = r.calls.Ask(ctx, node, call.Backups, body)
+			if call.IsUnknownMethod(err) {
+				return fmt.Errorf("node %s runs a release before 0.4.0, which has no repositories: upgrade it, or use kvstore backup --cluster -", r.calls.Name(node))
+			}
+			return err
+		})
+	}
+	return answers, group.Wait()
+}
+
+// await follows a step until all nodes have done it, and returns its bytes.
+func (r *backupReader) await(ctx context.Context, step string, progress func(step string, bytes, total int64)) (int64, error) {
+	for {
+		answers, err := r.askUploads(ctx, backupsRequest{Step: step})
+		if err != nil {
+			return 0, err
+		}
+		all := uploadProgress{Done: true}
+		for _, answer := range answers {
+			var p uploadProgress
+			if err := json.Unmarshal(answer, &p); err != nil {
+				return 0, call.ErrMalformed
+			}
+			all = uploadProgress{all.Bytes + p.Bytes, all.Total + p.Total, all.Done && p.Done}
+		}
+		if progress(step, all.Bytes, all.Total); all.Done {
+			return all.Total, nil
+		}
+	}
+}
+
+// tellBackedUp tells some members of a good backup. One that does not hear it takes its last backup for older.
+func (n *Node) tellBackedUp(ctx context.Context, members []ring.NodeID, at time.Time) {
+	body, _ := json.Marshal(backupsRequest{Step: "succeeded", At: at}) // cannot fail for this type
+	var group errgroup.Group
+	for _, node := range members {
+		group.Go(func() error {
+			_, err := n.calls.Ask(context.WithoutCancel(ctx), node, call.Backups, body)
+			return err
+		})
+	}
+	_ = group.Wait()
+}
+
+// BackedUp returns the time up to which the last good backup has the writes. It is zero if none is known.
+func (n *Node) BackedUp() time.Time { return *n.backups.lastGood.Load() }

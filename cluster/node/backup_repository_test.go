@@ -1,0 +1,90 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"kvstore/cluster/node/backup/repository"
+	"kvstore/cluster/ring"
+	"kvstore/storage/key"
+)
+
+func TestMembersOfABackup(t *testing.T) {
+	var members []ring.Member
+	for i, name := range strings.Fields("e1 e2 e3 w1 w2 w3") {
+		members = append(members, ring.Member{ID: ring.NodeID(i + 1), Name: name, DC: name[:1], Rack: "r", Weight: 1, Incarnation: 1})
+	}
+	r, _, err := ring.Build(nil, members, ring.Options{ClusterID: 1, ClusterName: "c", Partitions: 8, PerDC: []ring.DCReplicas{{DC: "e", N: 3}, {DC: "w", N: 3}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range [][3]string{
+		{"", "", "6 parts, 6 rest, minority false"},
+		{"", "e1 w1", "4 parts, 4 rest, minority false"},
+		{"", "w1 w2 w3", "w1, w2, w3 cannot be reached"},
+		{"e", "", "3 parts, 6 rest, minority false"},
+		{"e", "e1", "2 parts, 5 rest, minority true"},
+		{"e", "w1 w2 w3", "3 parts, 0 rest, minority true"},
+		{"e", "e1 e2 w1", "e1, e2 cannot be reached"},
+		{"north", "", `data centre "north" has no replica`},
+	} {
+		chosen, err := chooseMembers(r, c[0], func(id ring.NodeID) bool { return !slices.Contains(strings.Fields(c[1]), r.Member(id).Name) })
+		got := fmt.Sprintf("%d parts, %d rest, minority %v", len(chosen.parts), len(chosen.resting), chosen.isMinority)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.HasPrefix(got, c[2]) {
+			t.Errorf("dc %q without %q: %s", c[0], c[1], got)
+		}
+	}
+}
+
+// hangingStore takes no table while it hangs.
+type hangingStore struct {
+	repository.Store
+	hangs atomic.Bool
+}
+
+func (s *hangingStore) Put(ctx context.Context, name string, content io.Reader, size int64) error {
+	if s.hangs.Load() && strings.Contains(name, ".sst") {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	return s.Store.Put(ctx, name, content, size)
+}
+
+// A backup reads and sends a table once, even if its first attempt is given up.
+func TestRepositoryGetsOnlyNewTables(t *testing.T) {
+	t.Parallel()
+	const size = 1 << 20
+	n, store := openAlone(t), &hangingStore{Store: repository.Dir(t.TempDir())}
+	n.backups.openBucket = func(string) (repository.Store, error) { return store, nil }
+	value := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
+	if _, err := n.db.Set(key.AppendUser(nil, 1, 0, []byte("k")), value); err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []struct{ reads, sends, ends bool }{{true, true, false}, {false, true, true}, {false, false, true}} {
+		ctx, cancel := context.WithCancel(t.Context())
+		totals := map[string]int64{}
+		store.hangs.Store(!want.ends)
+		_, _, err := n.BackUpTo(ctx, RepositoryBackup{Location: "bucket", Progress: func(step string, _, total int64) {
+			if totals[step] = total; step == "send" && total > 0 && !want.ends {
+				cancel()
+			}
+		}})
+		cancel()
+		if (totals["sum"] > size) != want.reads || (totals["send"] > size) != want.sends || (err == nil) != want.ends {
+			t.Fatalf("backup %d: %v, %v", i, totals, err)
+		}
+		if n.BackedUp().IsZero() == want.ends || !n.dir.BackedUp().Equal(n.BackedUp().Truncate(1e6)) {
+			t.Errorf("backup %d: the last good one is of %v, and on the disk %v", i, n.BackedUp(), n.dir.BackedUp())
+		}
+	}
+}

@@ -1,0 +1,219 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"text/tabwriter"
+	"time"
+
+	"kvstore/cluster"
+	"kvstore/cluster/node/backup"
+	"kvstore/cluster/node/backup/repository"
+	"kvstore/cluster/node/backup/repository/s3"
+	"kvstore/config"
+	"kvstore/server/admin"
+)
+
+// backupCommands returns the commands below kvstore backup. A directory for a backup is absolute, so none of
+// these names is one.
+func backupCommands() []subcommand {
+	return []subcommand{
+		{name: "list", run: runBackupList},
+		{name: "verify", run: runBackupVerify},
+		{name: "prune", run: runBackupPrune},
+	}
+}
+
+func isBucket(location string) bool { return strings.HasPrefix(location, s3.Scheme) }
+
+// isRepository tells a repository from a directory with one backup, and from an archive.
+func isRepository(location string) bool {
+	has := func(name string) bool { _, err := os.Stat(filepath.Join(location, name)); return err == nil }
+	return isBucket(location) || !has(backup.Name) && (has("backups") || has("locks"))
+}
+
+func notRepository(location string) error {
+	return fmt.Errorf("%s is no repository: want s3://BUCKET/PREFIX, or a directory of kvstore backup --cluster", location)
+}
+
+func openBucket(location string, c *config.Config, getenv func(string) string) (repository.Store, error) {
+	if !isBucket(location) {
+		return nil, errors.New("a repository is s3://BUCKET/PREFIX, or the whole path of a directory")
+	}
+	b := &c.Backup
+	return s3.Open(location, s3.Options{Endpoint: b.S3Endpoint, Region: b.S3Region, AccessKey: b.S3AccessKey, SecretKey: b.S3SecretKey, UseRole: b.S3UseRole, Getenv: getenv})
+}
+
+func (s *shell) openRepository(location string, c *config.Config) (*repository.Repository, error) {
+	if !isRepository(location) {
+		return nil, notRepository(location)
+	} else if !isBucket(location) {
+		return repository.New(repository.Dir(location)), nil
+	}
+	store, err := openBucket(location, c, s.getenv)
+	return repository.New(store), err
+}
+
+// parseWithBackup parses a command line whose argument is a location, and loads the settings.
+func (s *shell) parseWithBackup(v *invocation, args []string, usage string) (*config.Config, error) {
+	file := v.String("config", "", "")
+	if err := v.parseUpTo(s, args, 1); err != nil {
+		return nil, err
+	}
+	if v.NArg() != 1 {
+		return nil, usageError("backup: want kvstore backup " + usage)
+	}
+	c, _, err := s.load(*file, v.settings)
+	return c, err
+}
+
+// choice is the flags that choose a backup of a repository.
+type choice struct {
+	before time.Time
+	dc     string
+}
+
+func chooseFlags(v *invocation) *choice {
+	c := new(choice)
+	v.StringVar(&c.dc, "dc", "", "")
+	v.Func("before", "", func(text string) (err error) {
+		c.before, err = parseTime(text, time.Now())
+		return err
+	})
+	return c
+}
+
+func (c *choice) isSet() bool { return *c != choice{} }
+
+// parseTime parses a time as people write it. Without a zone it has that of now, and without a date its day.
+func parseTime(text string, now time.Time) (time.Time, error) {
+	dated := strings.Replace(strings.TrimSpace(text), " ", "T", 1)
+	isToday := strings.IndexAny(dated, "-:") == strings.IndexByte(dated, ':')
+	if isToday {
+		dated = now.Format("2006-01-02T") + dated
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		at, err := time.ParseInLocation(layout, dated, now.Location())
+		if err == nil && isToday && at.After(now) {
+			return at, errors.New("that time of today is still to come; add the date")
+		} else if err == nil && !at.IsZero() {
+			return at, nil
+		}
+	}
+	return time.Time{}, errors.New(`want 14:03, "2030-01-31 14:03" or 2030-01-31T14:03:00Z`)
+}
+
+func (s *shell) restoreRepository(c *config.Config, which *choice, o cluster.RestoreOptions) (*cluster.Restored, error) {
+	r, err := s.openRepository(o.Backup, c)
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := interruptible()
+	defer stop()
+	entry, b, err := r.Last(ctx, which.before, which.dc)
+	if err != nil {
+		return nil, err
+	}
+	source, p := r.Source(b), s.newMeter()
+	defer p.clear()
+	part, err := source.Part(c.Node.Name)
+	if err != nil {
+		return nil, err
+	}
+	if o.All != "" {
+		o.All += " " + entry.Name // hosts that have chosen different backups must not form one cluster
+	}
+	out, err := cluster.RestoreSource(ctx, o, source.Counting(p.counter("restored", part.Bytes())), c.Node.Name)
+	if err == nil {
+		out.Single, out.Absent = false, b.Absent
+		s.noteMinority(b.Minority && out.Whole)
+	}
+	return out, err
+}
+
+// interruptible returns a context that a signal ends, so that the command can clean up.
+func interruptible() (context.Context, context.CancelFunc) {
+	return signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+}
+
+func runBackupList(s *shell, args []string) error {
+	v := newInvocation("backup")
+	asJSON := v.Bool("json", false, "")
+	c, err := s.parseWithBackup(v, args, "list REPOSITORY")
+	if err != nil {
+		return err
+	}
+	r, err := s.openRepository(v.Arg(0), c)
+	if err != nil {
+		return err
+	}
+	entries, err := r.Entries(context.Background())
+	if err != nil {
+		return err
+	}
+	list, p := []*admin.StoredBackup{}, s.newMeter()
+	var failures error
+	for i, e := range entries {
+		p.showCount("read backups", i, len(entries))
+		if b, err := r.Load(context.Background(), e); err == nil {
+			list = append(list, storedOf(b))
+		} else if failures = errors.Join(failures, err); !errors.Is(err, backup.ErrDamaged) {
+			break
+		}
+	}
+	if p.clear(); *asJSON {
+		return errors.Join(failures, writeJSON(s.stdout, list))
+	}
+	table := tabwriter.NewWriter(s.stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "TIME\tAGE\tCLUSTER\tDC\tSIZE\tNODES\tLACKS")
+	for _, b := range list {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n", b.Time.Format(time.RFC3339), age(time.Since(b.Time)), b.Cluster, cmp.Or(b.DC, "all"),
+			approxSize(b.Bytes), len(b.Nodes), cmp.Or(strings.Join(b.Absent, ","), "-"))
+	}
+	return errors.Join(failures, table.Flush())
+}
+
+func runBackupPrune(s *shell, args []string) error {
+	const usage = "prune REPOSITORY --keep=14d"
+	v, keep := newInvocation("backup"), time.Duration(-1)
+	asJSON := v.Bool("json", false, "")
+	v.Func("keep", "", func(text string) (err error) {
+		keep, err = config.ParseDuration(text)
+		return err
+	})
+	c, err := s.parseWithBackup(v, args, usage)
+	if err != nil {
+		return err
+	} else if keep < 0 {
+		return usageError("backup: want the age of the backups to keep: kvstore backup " + usage)
+	}
+	r, err := s.openRepository(v.Arg(0), c)
+	if err != nil {
+		return err
+	}
+	ctx, stop := interruptible()
+	defer stop()
+	host, _ := os.Hostname() // it is only for people
+	lock, err := r.Lock(ctx, rand.Text(), fmt.Sprintf("a prune that process %d on %s began at %s", os.Getpid(), host, time.Now().UTC().Format(time.RFC3339)))
+	if err != nil {
+		return err
+	}
+	defer lock.Release()
+	p := s.newMeter()
+	done, err := lock.Prune(time.Now().Add(-keep), p.showCount)
+	if p.clear(); err != nil {
+		return err
+	} else if *asJSON {
+		return writeJSON(s.stdout, done)
+	}
+	_, err = fmt.Fprintf(s.stdout, "deleted %s, and %v in %s; kept %s\n", plural(done.Backups, "backup"), approxSize(done.Bytes), plural(done.Files, "file"), plural(done.Kept, "backup"))
+	return err
+}

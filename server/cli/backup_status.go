@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"kvstore/config"
+	"kvstore/server/admin"
+)
+
+// describe adds what the node knows of backups to its status.
+func (b backer) describe(list *admin.NodeList) {
+	list.BackedUp = b.node.BackedUp()
+}
+
+// backupLines returns what status and the console say of backups.
+func backupLines(list admin.NodeList, now time.Time) (lines []string) {
+	if !list.BackedUp.IsZero() {
+		lines = append(lines, "last backup: "+age(now.Sub(list.BackedUp))+" ago")
+	}
+	return lines
+}
+
+// age formats a time in its largest unit, rounded down.
+func age(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= 3*day:
+		return fmt.Sprintf("%dd", d/day)
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%dh", d/time.Hour)
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%dm", d/time.Minute)
+	}
+	return fmt.Sprintf("%ds", max(d, 0)/time.Second)
+}
+
+// isOverdue reports whether there was a backup, and it is older than backup.max_age.
+func isOverdue(backedUp time.Time, live *config.Live) bool {
+	most := live.Config().Backup.MaxAge
+	return !backedUp.IsZero() && most > 0 && time.Since(backedUp) > most
+}
+
+// backupSampler emits the metrics of backups.
+func backupSampler(backedUp func() time.Time, live *config.Live) admin.Sampler {
+	return func(emit func(admin.Sample)) {
+		gauge := func(name, help string, v float64) {
+			emit(admin.Sample{Name: "kvstore_backup_" + name, Help: help, Kind: admin.Gauge, Value: v})
+		}
+		at, last := backedUp(), 0.0
+		if !at.IsZero() {
+			last = float64(at.Unix())
+			gauge("age_seconds", "Age of the last good backup. It is absent before the first one.", time.Since(at).Seconds())
+		}
+		gauge("last_success_seconds", "Unix time of the last good backup, or 0.", last)
+		gauge("max_age_seconds", "The setting backup.max_age.", live.Config().Backup.MaxAge.Seconds())
+	}
+}

@@ -1,0 +1,63 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// The time between two lines of progress, at a terminal and in a log.
+const progressAtTerminal, progressInLog = 200 * time.Millisecond, 10 * time.Second
+
+// meter shows on standard error how far a long command is. Its methods may be called concurrently.
+type meter struct {
+	out        io.Writer
+	isTerminal bool
+
+	mu    sync.Mutex // guards the rest
+	step  string
+	shown time.Time
+}
+
+func (s *shell) newMeter() *meter {
+	out, isFile := s.stderr.(*os.File)
+	return &meter{out: s.stderr, isTerminal: isFile && isTerminal(out)}
+}
+
+// show prints the amount of a step if the step is new, or the last line is old.
+func (p *meter) show(step string, amount func() string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	every, format := progressInLog, "%s: %s\n"
+	if p.isTerminal {
+		every, format = progressAtTerminal, "\r%s: %s\x1b[K"
+	}
+	if step != p.step || time.Since(p.shown) >= every {
+		p.step, p.shown = step, time.Now()
+		fmt.Fprintf(p.out, format, step, amount())
+	}
+}
+
+func (p *meter) showCount(step string, done, total int) {
+	p.show(step, func() string { return fmt.Sprintf("%d of %d", done, total) })
+}
+
+func (p *meter) showBytes(step string, done, total int64) {
+	p.show(step, func() string { return approxSize(done) + " of " + approxSize(total) })
+}
+
+// counter returns a function that adds bytes to a step.
+func (p *meter) counter(step string, total int64) func(n int64) {
+	var done atomic.Int64
+	return func(n int64) { p.showBytes(step, done.Add(n), total) }
+}
+
+// clear removes the line from a terminal.
+func (p *meter) clear() {
+	if p.isTerminal {
+		fmt.Fprint(p.out, "\r\x1b[K")
+	}
+}
