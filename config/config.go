@@ -111,6 +111,7 @@ type Config struct {
 	Storage struct {
 		Dir, Fsync, Compression string
 		MemtableSize, CacheSize ByteSize
+		KeepFlushed             time.Duration
 		ScrubPeriod             time.Duration
 	}
 	Backup struct {

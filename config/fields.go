@@ -331,6 +331,9 @@ func Fields() []Field {
 		{Key: "storage.scrub_period", Default: "168h",
 			Doc: "Interval in which all data on disk is read and verified, so that damage is found while other replicas can repair it. 0 verifies data only when it is read for another reason.",
 			at:  func(c *Config) value { return duration{&c.Storage.ScrubPeriod, 0, maxIdle} }},
+		{Key: "storage.keep_flushed", Default: "24h", Runtime: true,
+			Doc: "How long the data from before FLUSHALL and FLUSHDB stays on the disk, so that a wrong flush can be undone. It goes earlier if the disk runs short. 0 keeps none, and neither does a cache.",
+			at:  func(c *Config) value { return duration{&c.Storage.KeepFlushed, 0, maxIdle} }},
 
 		{Key: "backup.max_age", Default: "48h", Runtime: true,
 			Doc: "Age of the last good backup from which status, the console and an alert report a problem. A node that was never backed up reports none. 0 turns it off.",

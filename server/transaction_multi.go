@@ -82,6 +82,7 @@ func (t *transaction) beginExec() (done bool) {
 			s.server.monitors.broadcast(cmd, db, s.client.Addr, args)
 		})
 	}
+	s.server.env.NoteFlushes(&s.client, t.multi)
 	t.out = t.multi.Begin(t.out, s.client.Proto)
 	return t.continueExec()
 }

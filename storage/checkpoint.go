@@ -30,15 +30,8 @@ func (d *DB) CheckpointThen(ctx context.Context, dir string, fixed func()) error
 }
 
 func (d *DB) checkpoint(ctx context.Context, dir string, fixed func()) error {
-	if err := d.fs.MkdirAll(dir); err != nil {
+	if err := d.prepareCheckpoint(dir); err != nil {
 		return err
-	}
-	names, err := d.fs.List(dir)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(names, func(name string) bool { return name != lockName && name != "lost+found" }) {
-		return &fs.PathError{Op: "checkpoint", Path: dir, Err: fs.ErrExist}
 	}
 	if err := d.enter(); err != nil {
 		return err
@@ -55,9 +48,29 @@ func (d *DB) checkpoint(ctx context.Context, dir string, fixed func()) error {
 		sum, whole = d.manifestState()
 	}
 	fixed()
+	return d.writeCheckpoint(dir, sum, func(from, to string) error { return vfs.LinkOrCopy(ctx, d.fs, from, to) })
+}
+
+// prepareCheckpoint makes the directory of a checkpoint, and checks that it is empty.
+func (d *DB) prepareCheckpoint(dir string) error {
+	if err := d.fs.MkdirAll(dir); err != nil {
+		return err
+	}
+	names, err := d.fs.List(dir)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return name != lockName && name != "lost+found" }) {
+		return &fs.PathError{Op: "checkpoint", Path: dir, Err: fs.ErrExist}
+	}
+	return nil
+}
+
+// writeCheckpoint brings the tables of a state to dir, and writes their manifest. The caller holds the files.
+func (d *DB) writeCheckpoint(dir string, sum *manifest.State, bring func(from, to string) error) error {
 	for _, t := range sum.Tables {
 		from, to := d.name(tableName(t.Number)), filepath.Join(dir, tableName(t.Number))
-		if err := vfs.LinkOrCopy(ctx, d.fs, from, to); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := bring(from, to); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
@@ -77,6 +90,11 @@ func (d *DB) checkpoint(ctx context.Context, dir string, fixed func()) error {
 func (d *DB) manifestState() (sum *manifest.State, whole bool) {
 	d.tree.mu.lock()
 	defer d.tree.mu.unlock()
+	return d.manifestStateHeld()
+}
+
+// manifestStateHeld is manifestState for a caller that holds the tree's mutex.
+func (d *DB) manifestStateHeld() (sum *manifest.State, whole bool) {
 	sum = manifest.NewState()
 	e := d.tree.state.Edit()
 	e.Log = 0

@@ -78,7 +78,9 @@ type DB struct {
 	owed atomic.Int64
 	// snapshots counts the open snapshots by sequence number.
 	snapshots map[uint64]int
-	patcher   patcher
+	// cuts holds the open cuts. It is guarded by mu.
+	cuts    []*Cut
+	patcher patcher
 
 	log         logWriter
 	syncer      syncer

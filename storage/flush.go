@@ -155,6 +155,14 @@ func (d *DB) Flush() error {
 			return err
 		}
 	}
+	if err := d.retireActive(); err != nil {
+		return err
+	}
+	return d.awaitFlush(d.lastImmutable())
+}
+
+// retireActive makes the active memtable immutable, unless it is empty. The caller holds mu.
+func (d *DB) retireActive() error {
 	if d.closed {
 		return ErrClosed
 	}
@@ -169,8 +177,12 @@ func (d *DB) Flush() error {
 			d.rotate()
 		}
 	}
-	last := d.lastImmutable()
-	for d.refused == nil && d.awaitsFlush(last) {
+	return d.refused
+}
+
+// awaitFlush waits until m, which may be nil, is flushed. The caller holds mu.
+func (d *DB) awaitFlush(m *memoryTable) error {
+	for d.refused == nil && d.awaitsFlush(m) {
 		if err := d.shortage.flushing; err != nil {
 			return err
 		}

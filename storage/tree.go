@@ -34,6 +34,8 @@ func (d *DB) apply(c change) error {
 	d.tree.mu.lock()
 	defer d.tree.mu.unlock()
 	if c.flushed != nil {
+		d.fixCuts(true)
+		defer d.fixCuts(false)
 		d.mu.Lock()
 		c.flushed.sums.addTo(&c.edit)
 		d.mu.Unlock()

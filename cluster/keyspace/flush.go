@@ -26,6 +26,8 @@ const (
 	connectWithin = 2 * time.Second
 	// catchUpAgain is the time between failed questions for the horizons of another node.
 	catchUpAgain = time.Second
+	// keysWithin is how long a flush waits for the count of the keys that it deletes.
+	keysWithin = 100 * time.Millisecond
 	// purgeAgain is the pause of a purge that a full disk has refused.
 	purgeAgain = time.Second
 )
@@ -141,10 +143,16 @@ func (k *Keyspace) flushHere(body []byte) error {
 	// Two flushes at once must not leave the earlier horizon on disk.
 	k.flushing.Lock()
 	defer k.flushing.Unlock()
+	var dbs []uint8
 	for db := body[0]; db <= body[1]; db++ {
-		if k.o.Replica.Horizon(db) >= at {
-			continue
+		if k.o.Replica.Horizon(db) < at {
+			dbs = append(dbs, db)
 		}
+	}
+	if dbs != nil {
+		k.o.BeforeFlush(at.Time(), func() int64 { return k.keysHere(dbs) })
+	}
+	for _, db := range dbs {
 		if err := k.saveHorizon(db, at); err != nil {
 			return err
 		}
@@ -161,6 +169,17 @@ func (k *Keyspace) flushHere(body []byte) error {
 	}
 	k.startPurge()
 	return nil
+}
+
+// keysHere returns the keys of some databases at this node. It is 0 while a node that has just started counts them.
+func (k *Keyspace) keysHere(dbs []uint8) (keys int64) {
+	ctx, cancel := context.WithTimeout(k.o.Work.Context(), keysWithin)
+	defer cancel()
+	for _, db := range dbs {
+		counted, _ := k.o.Replica.Count(ctx, db, 0, ring.Slots-1)
+		keys += counted.Living
+	}
+	return keys
 }
 
 func (k *Keyspace) saveHorizon(db uint8, at hlc.Timestamp) error {

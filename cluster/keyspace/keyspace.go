@@ -61,6 +61,8 @@ type Options struct {
 	Outdated func(ring.Slot) bool
 	// Dead reports whether a node is known to be dead.
 	Dead func(ring.NodeID) bool
+	// BeforeFlush is called before databases are emptied, one call at a time. keys counts those of this node.
+	BeforeFlush func(at time.Time, keys func() int64)
 	// Flushed is called after databases were emptied.
 	Flushed func()
 	Calls   *call.Calls

@@ -19,6 +19,7 @@ import (
 	"kvstore/cluster/member"
 	"kvstore/cluster/node/backup"
 	"kvstore/cluster/node/backup/repository"
+	"kvstore/cluster/node/flushed"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -63,6 +64,8 @@ type backups struct {
 	pacer      backup.Pacer
 	sums       tableSums
 	leading    sync.Mutex // held while this node coordinates a backup to one
+
+	flushed *flushed.Keeper
 
 	noting   sync.Mutex // held while lastGood changes
 	lastGood atomic.Pointer[time.Time]

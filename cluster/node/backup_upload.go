@@ -35,6 +35,7 @@ type backupsRequest struct {
 	//	reach      checks that the node sees the lock of Holder in Repository
 	//	sum, send  return the uploadProgress of the staged backup ID; "send" begins its upload
 	//	succeeded  notes a good backup of the time At
+	//	drop       removes the data from before flushes, and returns the number of checkpoints
 	Step       string    `json:"step"`
 	ID         uint64    `json:"id,omitempty"`
 	Repository string    `json:"repository,omitempty"`
@@ -137,6 +138,9 @@ func (b *backups) serveBackups(ctx context.Context, from ring.NodeID, body []byt
 	case "succeeded":
 		b.succeeded(q.At)
 		return nil, nil
+	case "drop":
+		dropped, err := b.flushed.Drop()
+		return fmt.Append(nil, dropped), err
 	}
 	return nil, call.ErrMalformed
 }

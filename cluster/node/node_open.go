@@ -102,6 +102,9 @@ func (n *Node) open() error {
 	n.restored = restoredMembers{dir: n.dir, state: n.state}
 	n.restored.load(found.Ring)
 	n.openData(store, lost)
+	if err := n.openFlushed(); err != nil {
+		return err
+	}
 	n.openEvictor()
 	n.openDoubler()
 	data := &ringData{self: n.id.Node, ring: n.ring, owner: owner, replica: n.replica, hub: n.notices.Hub, requests: n.coord, handoff: n.handoff,
@@ -228,7 +231,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	})
 	n.keyspace = keyspace.New(keyspace.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, Requests: n.state, Clock: n.clock, Now: n.o.Now, Commit: n.commits.Commit,
-		Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == gossip.Dead },
+		BeforeFlush: n.beforeFlush, Flushed: n.notices.Flushed, AwaitRing: n.member.Await, Dead: func(id ring.NodeID) bool { return n.reach.State(id) == gossip.Dead },
 		Outdated: n.mayHoldEvicted, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	return n.keyspace.LoadHorizons()

@@ -85,6 +85,8 @@ type Options struct {
 	// MaxValue is the longest value in bytes that a write may build at this node. The default is
 	// op.DefaultMaxValue.
 	MaxValue int
+	// KeepFlushed is how long the data from before a flush is kept; see package flushed. 0 keeps none.
+	KeepFlushed time.Duration
 	// OpenBucket returns the store of a repository that is no directory. It may be nil.
 	OpenBucket func(location string) (repository.Store, error)
 	// Ops are the operations that other nodes may forward to this one, by name.

@@ -149,6 +149,11 @@ func (o *RestoreOptions) plan(m *backup.Manifest) (*restorePlan, error) {
 		}
 		out.Whole, o.All, o.ClusterName = true, fmt.Sprintf("%x", datadir.Random64()), r.ClusterName
 	}
+	if m.Flush != nil && !out.Whole {
+		return nil, errors.New("a flush is undone at all nodes together, or the others would flush this one again: stop them all, and restore each with --all=WORD")
+	} else if m.Flush != nil {
+		o.All += " " + m.Ended.Format(time.RFC3339Nano) // the checkpoints of different flushes must not form one cluster
+	}
 	id, found, err := from.Identity()
 	if err == nil && !found {
 		err = fmt.Errorf("the backup lacks its file %s", datadir.IdentityName)
@@ -246,7 +251,7 @@ func makeRoom(o *RestoreOptions, m *backup.Manifest) (existed bool, err error) {
 	if err := o.FS.MkdirAll(o.Dir); err != nil {
 		return false, err
 	}
-	if free, err := o.FS.Free(o.Dir); err == nil && free < m.Bytes() {
+	if free, err := o.FS.Free(o.Dir); err == nil && free < m.Bytes() && m.Flush == nil { // its tables are linked
 		err := fmt.Errorf("the disk of %s has %d bytes free, and the backup takes %d", o.Dir, free, m.Bytes())
 		if !existed {
 			err = errors.Join(err, o.FS.Remove(o.Dir))

@@ -50,14 +50,16 @@ type Options struct {
 	Operator Operator // nil: no /v1/cluster
 	// Hot returns the top busiest keys and partitions; nil: no /v1/hot.
 	Hot      func(ctx context.Context, top int) Hot
-	Console  Console     // nil: no page, and no /v1/overview
-	Backer   Backer      // nil: no /v1/backup
-	Archiver Archiver    // nil: no /v1/backup/archive
-	Uploader Uploader    // nil: no /v1/backup/repository
-	Guard    *Guard      // nil: all requests are accepted
-	Users    Users       // nil: no request needs a user
-	TLS      *tls.Config // nil: plain HTTP
-	Samplers []Sampler   // metrics besides those of Go and the process
+	Console  Console  // nil: no page, and no /v1/overview
+	Backer   Backer   // nil: no /v1/backup
+	Archiver Archiver // nil: no /v1/backup/archive
+	Uploader Uploader // nil: no /v1/backup/repository
+	// DropFlushed removes the data from before flushes at all members; nil: no /v1/backup/drop-flushed.
+	DropFlushed func(context.Context) (int, error)
+	Guard       *Guard      // nil: all requests are accepted
+	Users       Users       // nil: no request needs a user
+	TLS         *tls.Config // nil: plain HTTP
+	Samplers    []Sampler   // metrics besides those of Go and the process
 	// CommandLine has the arguments of the process, with passwords and secrets masked.
 	CommandLine []string
 	Logger      zerolog.Logger
@@ -160,6 +162,9 @@ func routes(o Options) http.Handler {
 	}
 	if o.Uploader != nil {
 		uploadRoute(mux, o.Uploader)
+	}
+	if o.DropFlushed != nil {
+		dropRoute(mux, o.DropFlushed)
 	}
 	if o.Console != nil {
 		consoleRoutes(mux, o.Console)

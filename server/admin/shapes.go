@@ -20,6 +20,7 @@ type NodeList struct {
 	Moves         *Moves        `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
 	Unsettled     int           `json:"unsettled"`                // partitions that others may have written without this node
 	BackedUp      time.Time     `json:"backed_up,omitzero"`       // the time of the last good backup
+	Flushed       []Flushed     `json:"flushed,omitempty"`        // the data that the node keeps from before flushes
 	Epoch         uint64        `json:"epoch"`
 	Partitions    int           `json:"partitions"`
 	Nodes         []Node        `json:"nodes"`

@@ -143,8 +143,8 @@ func runRestore(s *shell, args []string) error {
 		return explainNewer(err)
 	}
 	m := out.Manifest
-	fmt.Fprintf(s.stdout, "%s: node %s of cluster %s as it was at %s, %v in %s, verified\n", c.Storage.Dir, m.Node, m.Cluster,
-		m.Ended.Format(time.RFC3339), approxSize(m.Bytes()), plural(len(m.Files), "file"))
+	fmt.Fprintf(s.stdout, "%s: node %s of cluster %s as it was at %s, %v in %s%s\n", c.Storage.Dir, m.Node, m.Cluster,
+		m.Ended.Format(time.RFC3339), approxSize(m.Bytes()), plural(len(m.Files), "file"), verdictOf(m))
 	switch {
 	case !out.Whole:
 		fmt.Fprintf(s.stdout, "start it with the name %s: the cluster accepts it and repairs its data before it serves reads\n", m.Node)
@@ -154,7 +154,7 @@ func runRestore(s *shell, args []string) error {
 		present := slices.DeleteFunc(out.Members, func(name string) bool { return slices.Contains(out.Absent, name) })
 		fmt.Fprintf(s.stdout, "a new life of cluster %s, with the id %v: restore %s with the same word, and start them; each must have said this id\n",
 			out.Cluster, ring.NodeID(out.ClusterID), strings.Join(present, ", "))
-		if s.noteSingle(out.Single); len(out.Absent) > 0 {
+		if s.noteSingle(out.Single && m.Flush == nil); len(out.Absent) > 0 {
 			kind := "archive"
 			if isRepository(v.Arg(0)) {
 				kind = "backup"
@@ -163,6 +163,14 @@ func runRestore(s *shell, args []string) error {
 		}
 	}
 	return nil
+}
+
+// verdictOf says how the files of a backup were checked.
+func verdictOf(m *backup.Manifest) string {
+	if m.Flush != nil {
+		return ", from before a flush"
+	}
+	return ", verified"
 }
 
 // refuseNewer returns an error if a newer release has written the engine in dir.

@@ -29,6 +29,7 @@ func backupCommands() []subcommand {
 		{name: "list", run: runBackupList},
 		{name: "verify", run: runBackupVerify},
 		{name: "prune", run: runBackupPrune},
+		{name: "drop-flushed", run: runDropFlushed},
 	}
 }
 

@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"kvstore/config"
@@ -11,12 +14,19 @@ import (
 // describe adds what the node knows of backups to its status.
 func (b backer) describe(list *admin.NodeList) {
 	list.BackedUp = b.node.BackedUp()
+	for _, c := range b.node.Flushed() {
+		dir, _ := filepath.Abs(c.Dir) // it is empty if the working directory is gone
+		list.Flushed = append(list.Flushed, admin.Flushed{Dir: cmp.Or(dir, c.Dir), At: c.At, Until: c.Until, Keys: c.Keys})
+	}
 }
 
 // backupLines returns what status and the console say of backups.
 func backupLines(list admin.NodeList, now time.Time) (lines []string) {
 	if !list.BackedUp.IsZero() {
 		lines = append(lines, "last backup: "+age(now.Sub(list.BackedUp))+" ago")
+	}
+	for _, c := range list.Flushed {
+		lines = append(lines, fmt.Sprintf("the flush of %s (%s here) can be undone for %s, from %s", c.At.Format(time.RFC3339), plural(int(c.Keys), "key"), age(c.Until.Sub(now)), c.Dir))
 	}
 	return lines
 }
@@ -55,4 +65,22 @@ func backupSampler(backedUp func() time.Time, live *config.Live) admin.Sampler {
 		gauge("last_success_seconds", "Unix time of the last good backup, or 0.", last)
 		gauge("max_age_seconds", "The setting backup.max_age.", live.Config().Backup.MaxAge.Seconds())
 	}
+}
+
+func runDropFlushed(s *shell, args []string) error {
+	v := newInvocation("backup")
+	file := v.String("config", "", "")
+	if err := v.parse(s, args); err != nil {
+		return err
+	}
+	client, addr, err := s.adminClient(*file, v.settings)
+	if err != nil {
+		return err
+	}
+	dropped, err := client.DropFlushed(context.Background())
+	if err != nil {
+		return requestError(addr, err)
+	}
+	_, err = fmt.Fprintf(s.stdout, "dropped %s\n", plural(dropped, "checkpoint"))
+	return err
 }

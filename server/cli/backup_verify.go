@@ -114,6 +114,6 @@ func (s *shell) verifySource(path string, source backup.Source) error {
 	if p.clear(); err != nil {
 		return explainNewer(err)
 	}
-	_, err = fmt.Fprintf(s.stdout, "%s: %s, verified\n", path, describeParts(source.Parts))
+	_, err = fmt.Fprintf(s.stdout, "%s: %s%s\n", path, describeParts(source.Parts), verdictOf(source.Parts[0]))
 	return err
 }

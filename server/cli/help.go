@@ -153,6 +153,7 @@ settings backup.s3_* name the server and the keys.
   --cluster REPOSITORY  each node uploads the files that the repository lacks.
                         After an interruption the same command sends the rest
     --dc=NAME           only the nodes of this data centre
+  drop-flushed          deletes what all nodes keep to undo FLUSHALL and FLUSHDB
 These need no running node:
   list REPOSITORY       prints the backups; --json prints JSON
   verify BACKUP         reads a repository, a directory, an archive or - (standard

@@ -92,6 +92,9 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
 		Storage:  storageLines(func() (storage.Metrics, error) { return n.cluster.Storage(), n.cluster.WriteError() }),
 	}
+	env.OnFlush = func(command string, db uint8, user, addr string) {
+		log.Info().Str("command", command).Uint8("db", db).Str("user", user).Str("client", addr).Msg("a client asks for a flush")
+	}
 	env.Memory = func() command.MemoryUses { return n.memoryUses(c, env) }
 	aclFile := &usersFile{c: c, users: protect.users}
 	if c.Server.UsersFile != "" {
@@ -144,6 +147,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	}
 	configureBroker(live, env.Broker)
 	live.Subscribe("transfer.rate", func(c *config.Config) { n.cluster.SetTransferRate(int64(c.Transfer.Rate)) })
+	live.Subscribe("storage.keep_flushed", func(c *config.Config) { n.cluster.SetKeepFlushed(c.Storage.KeepFlushed) })
 	live.Subscribe("server.maxclients", func(c *config.Config) { n.server.SetMaxClients(c.Server.Maxclients) })
 	live.Subscribe("server.retry_codes", func(c *config.Config) { n.server.SetRetryCodes(c.Server.RetryCodes) })
 	live.Subscribe("server.acl_log", func(c *config.Config) { env.Users.Log.SetLimit(c.Server.ACLLog) })
@@ -208,14 +212,15 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
 			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, backups: backer{n.cluster}.describe},
-		Guard:    protect.guard(c, n.cluster.Protected),
-		Repairer: repairer{n.cluster},
-		Backer:   backer{n.cluster},
-		Archiver: backer{n.cluster}.archive,
-		Uploader: backer{n.cluster}.upload,
-		Operator: changes,
-		Console:  consoleData{n.monitor, changes, ownFlags(c, env.Info.ConfigFile)},
-		Hot:      func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
+		Guard:       protect.guard(c, n.cluster.Protected),
+		Repairer:    repairer{n.cluster},
+		Backer:      backer{n.cluster},
+		Archiver:    backer{n.cluster}.archive,
+		Uploader:    backer{n.cluster}.upload,
+		DropFlushed: n.cluster.DropFlushed,
+		Operator:    changes,
+		Console:     consoleData{n.monitor, changes, ownFlags(c, env.Info.ConfigFile)},
+		Hot:         func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
 		Samplers: []admin.Sampler{
 			serverSampler(env.Table, env.Stats, n.server, n.server.SlowReaders),
 			brokerSampler(env.Broker),
@@ -260,8 +265,9 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		RemoveAfter: c.Cluster.RemoveAfter, Cache: cacheLimit(c),
 		AdoptTLS:  c.Cluster.TLSMode == "adopt",
 		HintBytes: int64(c.Hints.MaxBytes), HintAge: c.Hints.MaxAge,
-		OpenBucket: func(location string) (repository.Store, error) { return openBucket(location, c, os.Getenv) },
-		MaxValue:   int(c.Server.MaxValue), Ops: ops, Logger: log,
+		OpenBucket:  func(location string) (repository.Store, error) { return openBucket(location, c, os.Getenv) },
+		KeepFlushed: c.Storage.KeepFlushed,
+		MaxValue:    int(c.Server.MaxValue), Ops: ops, Logger: log,
 	}
 }
 

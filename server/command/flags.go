@@ -48,6 +48,7 @@ const (
 	ChannelNames                       // its arguments are channels to which it subscribes
 	ChannelPatterns                    // its arguments are patterns to which it subscribes
 	WritesInRedis                      // it only reads here, but CLIENT PAUSE WRITE holds it as Redis does
+	Flushes                            // FLUSHDB and FLUSHALL
 )
 
 // Has reports whether the command has one of the traits.

@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"strconv"
+	"strings"
 	"time"
 
 	"kvstore/resp"
@@ -46,14 +47,14 @@ func serverCommands() []*Command {
 		},
 		newMover().swapCommand(),
 		{
-			Name: "flushdb", Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
+			Name: "flushdb", Traits: Flushes, Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
 			Complexity: "O(N) where N is the number of partitions",
 			Summary:    "Deletes all keys of the database, on all nodes.",
 			Args:       flush,
 			Wait:       func(ctx context.Context, c *Ctx) { c.flush(ctx, int(c.Session.DB)) },
 		},
 		{
-			Name: "flushall", Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
+			Name: "flushall", Traits: Flushes, Arity: -1, Flags: Write, Since: "1.0.0", Categories: CatKeyspace | CatDangerous, Tips: flushTips,
 			Complexity: "O(N) where N is the number of partitions",
 			Summary:    "Deletes all keys of all databases, on all nodes.",
 			Args:       flush,
@@ -116,13 +117,32 @@ func (c *Ctx) flush(ctx context.Context, db int) {
 	}
 	flush := c.Env.Cluster.FlushDB
 	if c.Tx != nil {
-		flush = c.Tx.flush
+		flush = c.Tx.flush // the client's node has called NoteFlushes
+	} else {
+		c.Env.noteFlush(c.Session, c.Session.DB, c.Args)
 	}
 	if err := flush(ctx, db); err != nil {
 		c.Err = err
 		return
 	}
 	c.OK()
+}
+
+// NoteFlushes reports the flushes of a transaction that is about to run.
+func (e *Env) NoteFlushes(s *Session, m *Multi) {
+	if m.open {
+		m.EachCommand(func(cmd *Command, db uint8, args [][]byte) {
+			if cmd.Has(Flushes) {
+				e.noteFlush(s, db, args)
+			}
+		})
+	}
+}
+
+func (e *Env) noteFlush(s *Session, db uint8, args [][]byte) {
+	if e.OnFlush != nil {
+		e.OnFlush(strings.ToUpper(string(args[0])), db, s.Account.User().Name, s.Addr)
+	}
 }
 
 func runRole(c *Ctx) {

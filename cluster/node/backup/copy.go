@@ -70,9 +70,17 @@ func (f *File) Compute(fsys vfs.FS, dir string, after func(n int) error) error {
 }
 
 // Copy copies the files of a backup to a directory, syncs them, and verifies their checksums. It
-// stops at the first missing or damaged file.
+// stops at the first missing or damaged file. It links the tables from before a flush if it can, because
+// their disk may have no room for a copy.
 func Copy(ctx context.Context, fsys vfs.FS, m *Manifest, from, to string) error {
-	return Directory(fsys, m, from).Extract(ctx, fsys, m, to)
+	rest := &Manifest{Files: slices.DeleteFunc(slices.Clone(m.Files), func(f File) bool {
+		if m.Flush == nil || !f.IsTable() {
+			return false
+		}
+		info, err := fsys.Stat(filepath.Join(from, f.Name))
+		return err == nil && info.Size == f.Size && fsys.Link(filepath.Join(from, f.Name), filepath.Join(to, f.Name)) == nil
+	})}
+	return Directory(fsys, rest, from).Extract(ctx, fsys, rest, to)
 }
 
 // listOwn lists a directory without the one that a new file system has in its root.

@@ -16,8 +16,11 @@ import (
 // Name is the name of the manifest file.
 const Name = "backup.json"
 
-// format is the version of the manifest and of the files that it lists.
-const format = 1
+// The versions of the manifest and of the files that it lists. Release 0.4.0 has added the second.
+const (
+	format        = 1
+	formatOfFlush = 2 // has Flush, and no checksums
+)
 
 // Manifest describes a backup and its origin.
 type Manifest struct {
@@ -32,6 +35,13 @@ type Manifest struct {
 	Began      time.Time `json:"began"`     // the backup contains everything written before
 	Ended      time.Time `json:"ended"`     // end of the engine's part: later writes are not in it
 	Files      []File    `json:"files"`     // sorted by name
+	Flush      *Flush    `json:"flush,omitempty"`
+}
+
+// Flush marks the checkpoint from before a flush. Its files have no checksums, because it has to be usable at
+// once. Their blocks have those of the engine.
+type Flush struct {
+	Keys int64 `json:"keys"` // that the flush has deleted at the node
 }
 
 // File is one file of a backup.
@@ -49,7 +59,7 @@ var ErrDamaged = errors.New("is damaged")
 
 // verify compares what was read of the file with its entry.
 func (f File) verify(size int64, sum string) error {
-	if size != f.Size || sum != f.Sum {
+	if size != f.Size || sum != f.Sum && f.Sum != "" {
 		return fmt.Errorf("the backup's file %s %w: it has %d bytes that sum to %s, and had %d that sum to %s", f.Name, ErrDamaged, size, sum, f.Size, f.Sum)
 	}
 	return nil
@@ -65,7 +75,7 @@ func (m *Manifest) Bytes() (n int64) {
 
 // Save writes the manifest, which completes the backup in dir.
 func (m *Manifest) Save(fsys vfs.FS, dir string) error {
-	m.Format = format
+	m.Format = m.format()
 	b, err := m.encode()
 	if err != nil {
 		return err
@@ -74,6 +84,13 @@ func (m *Manifest) Save(fsys vfs.FS, dir string) error {
 		return fmt.Errorf("write %s: %w", filepath.Join(dir, Name), err)
 	}
 	return nil
+}
+
+func (m *Manifest) format() int {
+	if m.Flush != nil {
+		return formatOfFlush
+	}
+	return format
 }
 
 func (m *Manifest) encode() ([]byte, error) {
@@ -100,17 +117,20 @@ func Load(fsys vfs.FS, dir string) (*Manifest, error) {
 // Decode decodes a manifest. It refuses file names outside the backup's own directory.
 func Decode(b []byte, name string) (*Manifest, error) {
 	var version struct{ Format int } // first and alone, because a newer format may change the types of other fields
-	if err := json.Unmarshal(b, &version); err == nil && version.Format > format {
+	if err := json.Unmarshal(b, &version); err == nil && version.Format > formatOfFlush {
 		return nil, corrupt.Newer(name, "backup format %d", version.Format)
 	}
 	var m Manifest
 	if err := json.Unmarshal(b, &m); err != nil {
 		return nil, fmt.Errorf("%s is damaged: %w", name, err)
 	}
-	if m.Format != format {
+	if m.Format != m.format() {
 		return nil, fmt.Errorf("%s is damaged: it says format %d", name, m.Format)
 	}
 	for i, f := range m.Files {
+		if f.Sum == "" && m.Flush == nil {
+			return nil, fmt.Errorf("%s is damaged: it has no checksum of %q", name, f.Name)
+		}
 		if f.Name == "" || f.Name == "." || f.Name == ".." || f.Name == Name || strings.ContainsAny(f.Name, `/\`) || f.Size < 0 || i > 0 && m.Files[i-1].Name >= f.Name {
 			return nil, fmt.Errorf("%s is damaged: it lists %q", name, f.Name)
 		}
