@@ -154,6 +154,9 @@ func New(o Options) (*Server, error) {
 	if s.env.Scripts == nil {
 		s.env.Scripts = lua.NewEngine(lua.Options{Version: command.RedisVersion, Logger: o.Logger})
 	}
+	if s.env.Encodings == nil {
+		s.env.Encodings = new(command.Encodings)
+	}
 	if s.env.Slow == nil {
 		s.env.Slow = new(command.SlowLog)
 	}

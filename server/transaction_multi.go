@@ -92,7 +92,7 @@ func (t *transaction) beginExec() (done bool) {
 func (t *transaction) continueExec() (done bool) {
 	s := t.session
 	for {
-		out, cmd, args := t.multi.Next(t.out)
+		out, cmd, args := t.multi.Next(t.out, func(cmd *command.Command, reply []byte) { s.counters.complete(cmd, reply, 0) })
 		switch t.out = out; {
 		case cmd == nil:
 			if s.client.Reply == command.ReplySkipNext { // CLIENT REPLY SKIP applies to the command after EXEC

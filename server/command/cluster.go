@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/tidwall/redcon"
@@ -78,6 +79,16 @@ func clusterViewCommands() []*Command {
 			Summary:    "Returns the connections to other nodes.",
 			Local:      runClusterLinks,
 		},
+		{
+			Name: "replicas", Arity: 3, Flags: flags | Admin, Since: "5.0.0", Complexity: "O(N) where N is the number of partitions", Tips: tips,
+			Summary: "Returns no nodes, because each is a master. `CLUSTER SLOTS` has the replicas of each range of slots.",
+			Args:    []Arg{stringArg("node-id")}, Local: runClusterReplicas,
+		},
+		{
+			Name: "slaves", Arity: 3, Flags: flags | Admin, Since: "3.0.0", Complexity: "O(N) where N is the number of partitions", Tips: tips,
+			Summary: "Is `CLUSTER REPLICAS`.",
+			Args:    []Arg{stringArg("node-id")}, Local: runClusterReplicas,
+		},
 	}
 }
 
@@ -129,6 +140,8 @@ func runClusterHelp(c *Ctx) {
 		"MYID", "    Return the node id.",
 		"NODES", "    Return cluster configuration seen by node. Output format:",
 		"    <id> <ip:port@cport> <flags> <master> <pings> <pongs> <epoch> <link> <slot> ...",
+		"REPLICAS <node-id>", "    Return no nodes, because each is a master.",
+		"SLAVES <node-id>", "    The same as REPLICAS.",
 		"SLOTS", "    Return information about slots range mappings. Each range is made of:",
 		"    start, end, master and replicas IP addresses, ports and ids",
 		"SHARDS", "    Return information about slot range mappings and the nodes associated with them.",
@@ -257,6 +270,14 @@ func runClusterNodes(c *Ctx) {
 		text = view.nodes[i].appendLine(text, view.epoch)
 	}
 	c.Out = resp.AppendVerbatim(c.Out, c.Session.Proto, "txt", string(text))
+}
+
+func runClusterReplicas(c *Ctx) {
+	if slices.ContainsFunc(c.routingView().nodes, func(n viewNode) bool { return n.name == string(c.Args[2]) }) {
+		c.Array(0)
+	} else {
+		c.errorAbout("ERR Unknown node ", c.Args[2], "")
+	}
 }
 
 func runClusterSlots(c *Ctx) {

@@ -90,7 +90,10 @@ func runConfigGet(c *Ctx) {
 }
 
 // change is a new value for a setting. asked is the name that the client used, key our name for it.
-type change struct{ asked, key, value string }
+type change struct {
+	asked, key, value string
+	keep              func(c *Ctx, value string) // see redisOption
+}
 
 func runConfigSet(ctx context.Context, c *Ctx) {
 	if len(c.Args)%2 != 0 {
@@ -122,6 +125,11 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 		c.configRefused(names[at], err.Error())
 		return
 	}
+	for _, ch := range changes {
+		if ch.keep != nil {
+			ch.keep(c, ch.value)
+		}
+	}
 	if slices.ContainsFunc(changes, func(ch change) bool { return ch.key == "server.requirepass" }) {
 		if err := c.Env.Users.AdoptConfigured(ctx); err != nil {
 			c.Error("ERR the setting has changed, but the default user may still have the passwords of ACL SETUSER: " + err.Error())
@@ -133,26 +141,22 @@ func runConfigSet(ctx context.Context, c *Ctx) {
 }
 
 // planChange translates a setting to ours. If it cannot be changed, planChange replies with an
-// error. A change without a key has no effect: the setting always has that value.
+// error. A change without a key has no effect.
 func (c *Ctx) planChange(name, value string) (_ change, ok bool) {
 	ch := change{asked: name, key: name, value: value}
 	if s := redisSetting(name); s != nil {
-		current := s.get(c)
-		switch {
-		case s.key == "" && value != current:
-			c.configRefused(name, "can't set immutable config, it is always '"+current+"'")
-			return ch, false
-		case s.key == "":
-			ch.key = ""
-			return ch, true
+		why := ""
+		switch ch.key, ch.keep = s.key, s.keep; {
+		case s.from != nil:
+			ch.value, why = s.from(value)
+		case s.key == "" && value != s.get(c):
+			why = "can't set immutable config, it is always '" + s.get(c) + "'"
 		}
-		ch.key = s.key
-		if s.from != nil {
-			var why string
-			if ch.value, why = s.from(value); why != "" {
-				c.configRefused(name, why)
-				return ch, false
-			}
+		if why != "" {
+			c.configRefused(name, why)
+		}
+		if why != "" || ch.key == "" {
+			return ch, why == ""
 		}
 	}
 	if _, ok = c.setting(ch.key); !ok {

@@ -21,6 +21,8 @@ type redisOption struct {
 	// format, or returns why it cannot.
 	key  string
 	from func(value string) (ours, why string)
+	// keep, unless nil, takes the value of a setting that has no effect.
+	keep func(c *Ctx, value string)
 }
 
 // redisSettings returns the supported settings of Redis. It omits settings that would promise
@@ -28,10 +30,6 @@ type redisOption struct {
 func redisSettings() []redisOption {
 	constant := func(name, value string) redisOption {
 		return redisOption{name: name, get: func(*Ctx) string { return value }}
-	}
-	var limits []redisOption
-	for _, l := range encodingLimits {
-		limits = append(limits, constant(l.name, strconv.Itoa(l.value)))
 	}
 	return append([]redisOption{
 		constant("appendonly", "yes"), // there is always a log
@@ -74,22 +72,7 @@ func redisSettings() []redisOption {
 		{name: "tls-key-file", key: "server.tls_key", get: func(c *Ctx) string { return c.ownSetting("server.tls_key") }},
 		{name: "timeout", key: "server.timeout", get: func(c *Ctx) string { return secondsOf(c.ownSetting("server.timeout")) },
 			from: fromSeconds},
-	}, limits...)
-}
-
-// encodingLimits are the limits by which OBJECT ENCODING, trims with ~ and HyperLogLogs go. Tools read them to
-// estimate memory. -2 stands for compactList.
-var encodingLimits = []struct {
-	name  string
-	value int
-}{
-	{"hash-max-listpack-entries", compactLength}, {"hash-max-listpack-value", compactElement},
-	{"hash-max-ziplist-entries", compactLength}, {"hash-max-ziplist-value", compactElement},
-	{"zset-max-listpack-entries", compactLength}, {"zset-max-listpack-value", compactElement},
-	{"zset-max-ziplist-entries", compactLength}, {"zset-max-ziplist-value", compactElement},
-	{"set-max-listpack-entries", compactLength}, {"set-max-listpack-value", compactElement}, {"set-max-intset-entries", compactNumbers},
-	{"list-max-listpack-size", -2}, {"list-max-ziplist-size", -2}, {"list-compress-depth", 0},
-	{"stream-node-max-entries", 100}, {"stream-node-max-bytes", 4096}, {"hll-sparse-max-bytes", 3000},
+	}, encodingSettings()...)
 }
 
 func redisSetting(name string) *redisOption {

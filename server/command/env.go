@@ -14,21 +14,22 @@ import (
 
 // Env is the environment that all commands of a node share.
 type Env struct {
-	Table    *Table
-	Cluster  Cluster
-	Config   Config
-	Clients  Clients
-	Broker   *push.Broker
-	Stats    *Stats
-	Cache    *evict.Evictor // may be nil
-	Rates    *KeyRates      // may be nil
-	Slow     *SlowLog
-	Scripts  *lua.Engine
-	Spool    *spool.Dir      // for results that are too large for memory; nil refuses them
-	Shutdown func(save bool) // starts a graceful shutdown and returns immediately
-	SyncLog  func() error    // waits until the disk has all writes of this node
-	Info     Info
-	Users    *acl.Users
+	Table     *Table
+	Cluster   Cluster
+	Config    Config
+	Clients   Clients
+	Broker    *push.Broker
+	Stats     *Stats
+	Cache     *evict.Evictor // may be nil
+	Rates     *KeyRates      // may be nil
+	Slow      *SlowLog
+	Encodings *Encodings
+	Scripts   *lua.Engine
+	Spool     *spool.Dir      // for results that are too large for memory; nil refuses them
+	Shutdown  func(save bool) // starts a graceful shutdown and returns immediately
+	SyncLog   func() error    // waits until the disk has all writes of this node
+	Info      Info
+	Users     *acl.Users
 	// Passwords returns the configured passwords of the default user.
 	// Callers must not modify the slice.
 	Passwords func() []string

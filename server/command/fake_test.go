@@ -162,6 +162,7 @@ func newFamily(t testing.TB, members int) *family {
 	f.env.Passwords = func() []string { return f.passwords }
 	f.env.Users = acl.NewUsers(f.env.Table.Catalog(), nil, f.env.Passwords)
 	f.env.Shutdown = func(save bool) { f.shutdown = append(f.shutdown, save) }
+	f.env.Encodings = new(Encodings)
 	f.env.Info = Info{Version: "0.1.0", RunID: strings.Repeat("ab", 20), Started: now.Add(-100 * time.Second), Port: 7001, Dir: "/data"}
 	return f
 }

@@ -14,9 +14,12 @@ import (
 
 func infoMemory(_ context.Context, c *Ctx, w *infoWriter) {
 	usage := resources()
-	w.size("used_memory", usedMemory())
+	used := usedMemory()
+	peak := max(peakMemory(usage), used) // the runtime may not have touched all that it has
+	w.size("used_memory", used)
 	w.size("used_memory_rss", ResidentMemory())
-	w.size("used_memory_peak", peakMemory(usage))
+	w.size("used_memory_peak", peak)
+	w.line("used_memory_peak_perc", fmt.Sprintf("%.2f%%", 100*float64(used)/float64(max(peak, 1))))
 	w.number("used_memory_heap", memoryClass("/memory/classes/heap/objects:bytes"))
 	infoScriptMemory(c.Env.Scripts.Stats(), w)
 	if uses := c.Env.memoryUses(); uses.Budget > 0 {

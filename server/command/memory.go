@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -67,11 +68,18 @@ func memoryCommand() *Command {
 				Local:   runMemoryDoctor,
 			},
 			{
+				Name: "purge", Arity: 2, Since: "4.0.0", Complexity: "O(N) where N is the size of the heap",
+				Tips:    []string{"request_policy:all_shards", "response_policy:all_succeeded"},
+				Summary: "Collects the garbage of this node, and returns free memory to the system. Caches stay.",
+				Wait:    func(_ context.Context, c *Ctx) { debug.FreeOSMemory(); c.OK() },
+			},
+			{
 				Name: "help", Arity: 2, Flags: Loading | Stale, Since: "4.0.0", Complexity: "O(1)",
 				Summary: "Returns a description of the subcommands.",
 				Local: func(c *Ctx) {
 					c.help("MEMORY",
 						"DOCTOR", "    Return memory problems reports.",
+						"PURGE", "    Return free memory to the system.",
 						"STATS", "    Return information about the memory usage of the server.",
 						"USAGE <key> [SAMPLES <count>]", "    Return the bytes used by <key> and its value. <count> changes nothing.")
 				},

@@ -233,8 +233,8 @@ func (m *Multi) abort(reply []byte) []byte {
 
 // Next appends the replies that are known, and returns what has to run next: an outer command, or the
 // Atomic command EXEC with the arguments of the segment. The caller appends the reply of an outer command.
-// cmd is nil when the reply is complete.
-func (m *Multi) Next(out []byte) (_ []byte, cmd *Command, args [][]byte) {
+// cmd is nil when the reply is complete. ran gets each inner command with its reply.
+func (m *Multi) Next(out []byte, ran func(cmd *Command, reply []byte)) (_ []byte, cmd *Command, args [][]byte) {
 	for m.began || len(m.watches) == 0 {
 		if m.next == len(m.queued) {
 			return out, nil, nil
@@ -248,7 +248,10 @@ func (m *Multi) Next(out []byte) (_ []byte, cmd *Command, args [][]byte) {
 		if !m.began {
 			break
 		}
-		out, m.next = m.appendInnerReply(out), m.next+1
+		from := len(out)
+		out = m.appendInnerReply(out)
+		ran(m.queued[m.next].cmd, out[from:])
+		m.next++
 	}
 	m.began, m.args = true, append(m.args[:0], execName, m.watches, m.inner)
 	return out, m.table.exec, m.args

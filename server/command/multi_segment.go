@@ -123,7 +123,6 @@ func (t *Tx) runBatch(out []byte) ([]byte, error) {
 		}
 		at := len(out)
 		out, steps = t.appendReply(beginFrame(out), b.cmd, steps[:b.steps]), steps[b.steps:]
-		t.count(b.cmd, out[at+frameSize:])
 		endFrame(out, at)
 	}
 	return out, nil

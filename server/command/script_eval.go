@@ -167,7 +167,11 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) 
 		h.noteCall(args)
 	}
 	h.session.Proto, h.needs = proto, cmd.needs(ignored)
+	before := len(out)
 	out, err := h.Run(out, cmd, args)
+	if err == nil {
+		h.count(cmd, out[before:])
+	}
 	h.needs = op.RealReply
 	return out, err
 }

@@ -105,6 +105,11 @@ func TestConfigSet(t *testing.T) {
 		config set storage.fsync always => ` + refused + `'storage.fsync') - storage.fsync is fixed while the node runs
 		config set timeout 99 maxclients 99 replication.w bad => ` + refused + `'replication.w') - replication.w is not good
 		config get timeout maxclients => *4 $10 maxclients $2 50 $7 timeout $2 10
+		config set hash-max-ziplist-entries 7 zset-max-listpack-value 1kb list-max-listpack-size -5 => +OK
+		config set hash-max-listpack-entries 8 replication.w bad => ` + refused + `'replication.w') - replication.w is not good
+		config set set-max-intset-entries -1 => ` + refused + `'set-max-intset-entries') - argument must be between 0 and 9223372036854775807 inclusive
+		config set hll-sparse-max-bytes x => ` + refused + `'hll-sparse-max-bytes') - argument must be a memory value
+		config get hash-max-listpack-entries zset-max-ziplist-value => *4 $25 hash-max-listpack-entries $1 7 $22 zset-max-ziplist-value $4 1024
 		config nosuch => -ERR unknown subcommand 'nosuch'. Try CONFIG HELP.
 	`)
 	f.env.Stats.Processed.Store(5)

@@ -34,6 +34,11 @@ func toolCommands() []*Command {
 			Args:    []Arg{tokenArg("schedule", "SCHEDULE").since("3.2.2").optional()}, Wait: runSave,
 		},
 		{
+			Name: "bgrewriteaof", Arity: 1, Flags: Admin | NoScript | NoAsyncLoading, Since: "1.0.0", Complexity: "O(N) in the writes that are not on the disk yet",
+			Summary: "Is `SAVE`, and replies `OK`. There is nothing to rewrite: a node replaces its log by tables all the time.",
+			Wait:    runSave,
+		},
+		{
 			Name: "lolwut", Arity: -1, Flags: ReadOnly | Fast, Since: "5.0.0", Complexity: "O(1)",
 			Summary: "Returns the version of kvstore, and that of Redis which it reports.",
 			Args:    []Arg{integerArg("version").after("VERSION").optional()},

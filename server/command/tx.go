@@ -71,7 +71,7 @@ func (t *Tx) reset() (small bool) {
 	return size <= maxPooledTx
 }
 
-// count notes an inner command for the statistics.
+// count notes a call of a script for the statistics. The client's node counts the commands of MULTI; see Multi.Next.
 func (t *Tx) count(cmd *Command, reply []byte) {
 	i := slices.IndexFunc(t.counted, func(c countedCommand) bool { return c.cmd == cmd })
 	if i < 0 {
@@ -178,12 +178,7 @@ func (t *Tx) Run(out []byte, cmd *Command, args [][]byte) ([]byte, error) {
 	if t.trackedAt != 0 {
 		cmd.EachCachedKey(args, func(key []byte) { t.env.Broker.Hub.Read(t.trackedAt, t.session.ID, key) })
 	}
-	from := len(out)
-	out, err := t.dispatch(out, cmd, args)
-	if err == nil {
-		t.count(cmd, out[from:])
-	}
-	return out, err
+	return t.dispatch(out, cmd, args)
 }
 
 // dispatch runs a command by its kind.

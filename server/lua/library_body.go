@@ -99,8 +99,8 @@ func (r *runner) bodyGlobals(s *vm.State) *vm.Table {
 			redis.Set(s, name, v)
 		}
 	}
-	globals := s.NewTable(0, 1)
-	globals.SetField(s, "redis", redis.Value())
+	globals := s.NewTable(0, len(libraryNames))
+	setLibrary(s, globals, redis)
 	refuseUnknown(s, redis)
 	refuseUnknown(s, globals)
 	globals.Freeze()

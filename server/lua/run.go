@@ -56,7 +56,7 @@ func newRunner(e *Engine, functions bool) *runner {
 	r := &runner{}
 	r.machine = vm.New(func(s *vm.State) {
 		r.libraries = lib.Open(s)
-		s.Globals.SetField(s, "redis", r.library(s, e.options.Version).Value())
+		setLibrary(s, s.Globals, r.library(s, e.options.Version))
 		if functions {
 			r.libraryGlobals = r.bodyGlobals(s)
 		} else {
@@ -66,6 +66,15 @@ func newRunner(e *Engine, functions bool) *runner {
 		refuseUnknown(s, s.Globals)
 	})
 	return r
+}
+
+// libraryNames are the names of the library in Redis and in Valkey.
+var libraryNames = []string{"redis", "server"}
+
+func setLibrary(s *vm.State, globals, library *vm.Table) {
+	for _, name := range libraryNames {
+		globals.SetField(s, name, library.Value())
+	}
 }
 
 // refuseUnknown makes it an error to read a field that a table lacks.

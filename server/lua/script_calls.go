@@ -19,26 +19,26 @@ const MaxPlainText = 8 << 10
 // findCalls returns all calls of a text that compiles. plain is false unless the text proves that each has
 // a literal command, and no first argument but an element of KEYS.
 //
-// It strikes out the few forms that it knows. Any other use of redis, of KEYS, of a variable that holds a
+// It strikes out the few forms that it knows. Any other use of the library, of KEYS, of a variable that holds a
 // key, or of a way to reach the globals could hide a call or change a key.
 func findCalls(text string) (calls []Call, plain bool) {
 	if len(text) > MaxPlainText {
 		return nil, false
 	}
 	all := tokens(vm.Tokens(text))
-	guarded := []string{"redis", "KEYS", "_G", "_VERSION", "load", "loadstring"}
+	guarded := append([]string{"KEYS", "_G", "_VERSION", "load", "loadstring"}, libraryNames...)
 	var variables []string
 	for t := all; len(t) > 0; t = t[1:] {
-		switch {
+		switch isLibrary := slices.Contains(libraryNames, t[0]); {
 		case t.begin("local", "", "=", "KEYS", "[", "", "]", "") && endsExpression(t[7]) && !slices.Contains(guarded, t[1]):
 			variables, t[1], t[3] = append(variables, t[1]), "", ""
-		case t.begin("redis", ".", "call"), t.begin("redis", ".", "pcall"):
+		case isLibrary && (t.begin("", ".", "call") || t.begin("", ".", "pcall")):
 			call, ok := t[3:].strikeCall(variables)
 			if !ok {
 				return nil, false
 			}
 			calls, t[0] = append(calls, call), ""
-		case t.begin("redis", "."):
+		case isLibrary && t.begin("", "."):
 			t[0] = ""
 		case t.begin("#", "KEYS"):
 			t[1] = ""

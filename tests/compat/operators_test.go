@@ -21,6 +21,22 @@ func TestCommandsOfOperators(t *testing.T) {
 		}
 	}
 	c.Expect("BGSAVE SCHEDULE", "OK")
+	c.Expect("BGREWRITEAOF", "OK")
+	c.Expect("MEMORY PURGE", "OK")
+	c.Expect("CLUSTER REPLICAS "+c.Do("CLUSTER", "MYID"), "[]")
+	c.Expect("CLUSTER REPLICAS nobody", "-ERR Unknown node nobody")
+	contains(c.Do("INFO", "memory"), "used_memory_peak_perc:")
+	for i := range 12 { // keys of all nodes
+		c.Expect("MULTI", "OK")
+		c.Expect(fmt.Sprintf("APPEND m%d a", i), "QUEUED")
+		c.Expect(fmt.Sprintf("LLEN m%d", i), "QUEUED")
+		c.Do("EXEC")
+	}
+	contains(c.Do("INFO", "commandstats"), "cmdstat_append:calls=12,")
+	contains(c.Do("INFO", "errorstats"), "errorstat_WRONGTYPE:count=12")
+	if got := process.Dial(t, nodes[1].Client).Do("INFO", "commandstats"); strings.Contains(got, "append") {
+		t.Errorf("another node counts the commands too: %s", got)
+	}
 	contains(c.Do("LOLWUT"), "Redis ver. ")
 	contains(c.Do("CONFIG", "GET", "hash-max-listpack-entries"), "128")
 	contains(c.Do("SET", strings.Repeat("k", 70000), "v"), "key of 70000 bytes: too large; the limit is 65536")
@@ -84,4 +100,18 @@ func testMigrate(t *testing.T, c *process.Conn) {
 	migrate(address, "b 3 60000 AUTH keys", "NOPERM")
 	c.Expect("ACL SETUSER limited -@dangerous", "OK")
 	migrate(address, "a 3 60000", "NOPERM")
+}
+
+func TestScriptsOfValkey(t *testing.T) {
+	t.Parallel()
+	c := process.Dial(t, process.Single(t).Client)
+	for want, call := range map[string][]string{
+		"OK":  {"EVAL", "assert(server == redis) return server.call('SET', KEYS[1], 1)", "1", "k"},
+		"one": {"FUNCTION", "LOAD", "#!lua name=one\nserver.register_function('f', function() return server.call('ECHO', 'called') end)"},
+	} {
+		if got := c.Do(call...); got != want {
+			t.Errorf("%q: %s", call, got)
+		}
+	}
+	c.Expect("FCALL f 0", "called")
 }
