@@ -162,8 +162,26 @@ func (t *translator) deriveAnnounce() {
 	}
 }
 
-// bundledModules come with Redis 8, and packages load them whether or not they are used.
-var bundledModules = []string{"redisbloom.so", "redisearch.so", "rejson.so", "redistimeseries.so"}
+var (
+	// bundledModules come with Redis 8, and packages load them whether or not they are used.
+	bundledModules = []string{"redisbloom", "redisearch", "redistimeseries"}
+	// jsonModules are the names under which Redis and Valkey ship their JSON modules. Their commands are built in.
+	jsonModules = []string{"rejson", "librejson", "redisjson", "json", "libjson", "valkey-json", "libvalkeyjson"}
+)
+
+func (t *translator) readModule(d Directive) {
+	file := ""
+	if len(d.Args) > 0 {
+		file = filepath.Base(d.Args[0])
+	}
+	switch name, _, _ := strings.Cut(strings.ToLower(file), "."); {
+	case slices.Contains(jsonModules, name):
+	case slices.Contains(bundledModules, name):
+		t.warn(d, "kvstore lacks the commands of "+file)
+	default:
+		t.refuse(d, "kvstore has no modules, and no setting for them")
+	}
+}
 
 // readRepeated reads the directives of which every line counts, except for users.
 func (t *translator) readRepeated(directives []Directive) {
@@ -177,11 +195,7 @@ func (t *translator) readRepeated(directives []Directive) {
 			}
 			disabled = append(disabled, strings.ToLower(d.Args[0]))
 		case "loadmodule":
-			if len(d.Args) == 0 || !slices.Contains(bundledModules, filepath.Base(d.Args[0])) {
-				t.refuse(d, "kvstore has no modules, and no setting for them")
-				continue
-			}
-			t.warn(d, "kvstore lacks the commands of "+filepath.Base(d.Args[0]))
+			t.readModule(d)
 		}
 	}
 	if len(disabled) > 0 {

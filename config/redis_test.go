@@ -114,8 +114,9 @@ func FuzzSplitWords(f *testing.F) {
 func TestDirectivesWithoutTheirEffectWarn(t *testing.T) {
 	for file, want := range map[string]string{
 		"tls-replication yes": "plain text", "replica-announce-ip 0.0.0.0": "wildcard", "cluster-announce-port many": "server.announce",
-		"bind-source-addr 192.0.2.1": "bind-source-addr (redis.conf:1)", "loadmodule /m/rejson.so": "rejson.so", "replica-priority 10": "only 0",
-		"tls-cluster no\nreplica-priority 100\ncluster-port 0\naof-load-truncated yes": "",
+		"bind-source-addr 192.0.2.1": "bind-source-addr (redis.conf:1)", "loadmodule /m/redisearch.so": "redisearch.so", "replica-priority 10": "only 0",
+		"loadmodule /m/rejson.so\nloadmodule /usr/lib/valkey/libjson.so\nloadmodule librejson.dylib": "",
+		"tls-cluster no\nreplica-priority 100\ncluster-port 0\naof-load-truncated yes":               "",
 	} {
 		c, err := fromRedis(t, file, "")
 		if err != nil {

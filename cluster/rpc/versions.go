@@ -10,7 +10,8 @@ import "fmt"
 //
 // Records and writes of the newer version wait until the upgrade is final; see package release.
 //
-// New in 11: no message. The number tells the members that run this release from those that run the previous one.
+// New in 11:
+//   - The operations of JSON.NUMPOWBY, and of JSON.GET and JSON.ARRPOP with FORMAT.
 const (
 	Newest = 11
 	Oldest = 10

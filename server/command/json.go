@@ -57,21 +57,25 @@ func jsonCommands() []*Command {
 	write := func(synopsis string, flags Flags, run func(*jsonCall), summary string) *Command {
 		return declare(synopsis, flags, keyUpdated|KeyAccess, run, summary)
 	}
+	power := write("numpowby key path exponent", grows, calculating(document.Power), "Raises numbers to a power.")
+	power.Protocol, power.Op.Protocol = jsonFormatProtocol, jsonFormatProtocol
 	return append(jsonCommandsOnKeys(f), jsonDebugCommand(f),
-		write("set key path value [NX|XX] [FPHA FP16|BF16|FP32|FP64]", grows, runJSONSet, "Sets a document, replaces values in it, or adds a member. The key keeps its deadline. `FPHA` has no effect."),
-		write("merge key path value", grows, runJSONMerge, "Applies a patch of RFC 7396: objects merge, and `null` removes a member."),
-		write("del key [path]", Write, runJSONDel, "Removes values, or the key for the root, and returns their number."),
+		write("set key path value [NX|XX] [FORMAT JSON|STRING] [FPHA FP16|BF16|FP32|FP64]", grows, runJSONSet, "Sets a document, replaces values in it, or adds a member. The key keeps its deadline. `FPHA` has no effect."),
+		write("merge key path value [FORMAT JSON|STRING]", grows, runJSONMerge, "Applies a patch of RFC 7396 to each match: objects merge, and `null` in an object removes a member. Without a match it is `JSON.SET`."),
+		write("del key [path]", Write, runJSONDel, "Removes values, and returns their number. The key goes with the root, or with the last member or item of the root."),
 		write("forget key [path]", Write, runJSONDel, "Is `JSON.DEL`."),
 		write("clear key [path]", Write, runJSONClear, "Empties arrays and objects, and sets numbers to 0."),
 		write("toggle key path", grows, runJSONToggle, "Inverts booleans."),
 		write("numincrby key path amount", grows, calculating(document.Add), "Adds to numbers."),
 		write("nummultby key path amount", grows, calculating(document.Multiply), "Multiplies numbers."),
+		power,
 		write("strappend key [path] value", grows, runJSONStrAppend, "Appends to strings."),
 		write("arrappend key path value ...", grows, runJSONArrAppend, "Appends to arrays."),
 		write("arrinsert key path index value ...", grows, runJSONArrInsert, "Inserts into arrays before an index."),
-		write("arrpop key [path [index]]", Write, runJSONArrPop, "Removes and returns an item of arrays, by default the last."),
+		withFormat(write("arrpop key [FORMAT STRINGS|EXPAND1|EXPAND] [path [index]]", Write, runJSONArrPop, "Removes and returns an item of arrays, by default the last.")),
 		write("arrtrim key path start stop", Write, runJSONArrTrim, "Keeps only a range of arrays."),
-		read("get key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...]", runJSONGet, "Returns a document, or values in it, as JSON."),
+		withFormat(read("get key [INDENT indent] [NEWLINE newline] [SPACE space] [FORMAT STRING|EXPAND1|EXPAND] [path ...]", runJSONGet,
+			"Returns a document, or values in it, as JSON. With `FORMAT EXPAND` it uses the types of RESP3, and with `EXPAND1` only for numbers, booleans and null.")),
 		read("type key [path]", runJSONType, "Returns the types of values."),
 		read("strlen key [path]", measuring(document.String), "Returns the lengths of strings in bytes."),
 		read("arrlen key [path]", measuring(document.Array), "Returns the lengths of arrays."),

@@ -24,6 +24,9 @@ func fromStart(index, length int) int {
 	return index
 }
 
+// nearest is fromStart for the item that is nearest to an index.
+func nearest(index, length int) int { return min(max(fromStart(index, length), 0), length-1) }
+
 func runJSONArrAppend(c *jsonCall) {
 	c.usePath(c.Args[2])
 	list := c.parseList(c.Args[3:])
@@ -44,12 +47,18 @@ func runJSONArrInsert(c *jsonCall) {
 }
 
 func runJSONArrPop(c *jsonCall) {
-	c.optionalPath(2, 1)
-	index := c.index(3, -1)
+	at, format := 2, formatStrings
+	if f, found := formatAt(c.Args[at:]); found {
+		c.checkFormat(f, formatString)
+		at, format = at+2, f
+	}
+	c.optionalPath(at, 1)
+	must(format == formatStrings || !c.path.Dotted, "a dotted path takes only FORMAT STRINGS")
+	index := c.index(at+1, -1)
 	c.eachArray(func(n document.Node, length int) {
-		if item, exists := c.work.Item(n, min(max(fromStart(index, length), 0), length-1)); exists {
+		if item, exists := c.work.Item(n, nearest(index, length)); exists {
 			c.edit(document.Remove(item, item))
-			c.replyText(c.work.Value(item))
+			c.replyAs(format, c.work.Value(item), document.Layout{})
 		} else {
 			c.null()
 		}
@@ -60,7 +69,7 @@ func runJSONArrTrim(c *jsonCall) {
 	c.usePath(c.Args[2])
 	start, stop := c.index(3, 0), c.index(4, 0)
 	c.eachArray(func(n document.Node, length int) {
-		from, kept := indexRange(start, stop, length)
+		from, kept := indexRange(start, nearest(stop, length), length) // unlike in LTRIM, a stop before the first item keeps it
 		for _, gone := range [...][2]int{{0, from}, {from + kept, length}} {
 			if gone[0] < gone[1] {
 				first, _ := c.work.Item(n, gone[0])

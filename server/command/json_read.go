@@ -9,15 +9,24 @@ import (
 
 func runJSONGet(c *jsonCall) {
 	var layout document.Layout
-	paths := make([][]byte, 0, 4)
+	paths, format := make([][]byte, 0, 4), formatString
 	for rest := c.Args[2:]; len(rest) > 0; rest = rest[1:] {
 		if i := keywordIndex(rest[0], "indent", "newline", "space"); i >= 0 {
 			must(len(rest) > 1, "syntax error")
 			rest = rest[1:]
 			*[...]*[]byte{&layout.Indent, &layout.Newline, &layout.Space}[i] = rest[0]
+		} else if f, found := formatAt(rest); found {
+			if rest = rest[1:]; c.Proto >= 3 || len(paths) == 0 { // as in Redis, RESP2 ignores it behind a path
+				c.checkFormat(f, formatStrings)
+				format = f
+			}
 		} else if !equalFold(rest[0], "noescape") { // which old clients send
 			paths = append(paths, rest[0])
 		}
+	}
+	if format != formatString && c.text != nil {
+		c.expandPaths(paths, format, layout)
+		return
 	}
 	text := c.text
 	if len(paths) > 1 {

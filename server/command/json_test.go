@@ -1,6 +1,8 @@
 package command
 
 import (
+	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -61,18 +63,73 @@ func TestJSONWrites(t *testing.T) {
 		JSON.ARRPOP k $..a 99          => *2 $1 2 $1 2
 		JSON.ARRTRIM k $..a 1 1        => *2 :1 :1
 		JSON.MERGE k $ {"b":{"s":null,"n":5},"c":[null]} => +OK
-		JSON.MERGE k t null            => +OK
+		JSON.DEL k t                   => :1
 		JSON.CLEAR k $..['c','n']      => :2
 		JSON.GET k                     => $28 {"a":[1],"b":{"n":0},"c":[]}
-		JSON.DEL k $..*                => :3
+		JSON.DEL k $..['a','b','n']    => :2
 		RENAME k to                    => +OK
-		JSON.GET to                    => $2 {}
+		JSON.GET to                    => $8 {"c":[]}
 		TTL to                         => :9
 		@ 9001
 		JSON.SET to $ 1 NX             => +OK
 		TTL to                         => :-1
 		JSON.FORGET to                 => :1
 		EXISTS to                      => :0`)
+}
+
+func TestJSONLeavesWhatRedisLeaves(t *testing.T) {
+	for _, c := range [][3]string{ // the document, a write, and the document afterwards
+		{`{"a":1}`, `DEL k $.a`, ``},
+		{`[7]`, `FORGET k [0]`, ``},
+		{`{}`, `DEL k $.a`, `{}`},
+		{`[[7]]`, `DEL k $[0][0]`, `[[]]`},
+		{`[7]`, `ARRPOP k`, `[]`},
+		{``, `MERGE k $ {"a":null,"b":1}`, `{"a":null,"b":1}`},
+		{`{"b":2}`, `MERGE k $.a {"x":null}`, `{"b":2,"a":{"x":null}}`},
+		{`{"b":2}`, `MERGE k $ {"a":{"x":null}} FORMAT JSON`, `{"b":2,"a":{}}`},
+		{`{"a":1,"b":2}`, `MERGE k $.a null`, `{"a":null,"b":2}`},
+		{`[{},{"a":5,"b":5}]`, `DEL k $[?(@.a>=@.b)]`, `[{}]`},
+		{`[1,2,3]`, `ARRTRIM k $ 0 -9`, `[1]`},
+		{`[0.0,1.5]`, `CLEAR k $.*`, `[0.0,0]`},
+		{`[3,-1,4.0]`, `NUMPOWBY k $.* 3`, `[27,-1,64.0]`},
+		{`[4]`, `NUMPOWBY k $.* -0.5`, `[0.5]`},
+		{`[0,0,0]`, `MSET k [0] 1 k [1] 22 k [2] 333 k [0] 4`, `[4,22,333]`},
+	} {
+		client, want := newFakeClient(t), "$-1\r\n"
+		if c[0] != "" {
+			client.do("JSON.SET", "k", "$", c[0])
+		}
+		if c[2] != "" {
+			want = fmt.Sprintf("$%d\r\n%s\r\n", len(c[2]), c[2])
+		}
+		if reply, got := client.do(strings.Fields("JSON."+c[1])...), client.do("JSON.GET", "k"); got != want {
+			t.Errorf("%s on %s replies %q, and leaves %q", c[1], c[0], reply, got)
+		}
+	}
+}
+
+func TestJSONFormats(t *testing.T) {
+	const set = `JSON.SET k $ {"format":[1,0.5,true,null,"s",{"a":[]}]} FORMAT JSON => +OK
+		JSON.GET k format => $30 [1,0.5,true,null,"s",{"a":[]}]
+		`
+	both(t, set+`JSON.GET k FORMAT EXPAND $           => -ERR FORMAT argument is not supported on RESP2
+		JSON.GET k format[0] FORMAT EXPAND           => $1 1
+		JSON.ARRPOP k FORMAT STRINGS $.format        => -ERR FORMAT argument is not supported on RESP2`,
+		set+`JSON.GET k FORMAT EXPAND $.format.* $.x => *2 *6 :1 ,0.5 #t _ $1 s %1 $1 a *0 *0
+		JSON.GET k FORMAT EXPAND1 $.format[2:]       => *1 *4 #t _ $3 "s" $8 {"a":[]}
+		JSON.GET k FORMAT STRING $.format[0]         => $3 [1]
+		JSON.GET none FORMAT EXPAND                  => _
+		JSON.GET k FORMAT NEW                        => -ERR wrong reply format
+		JSON.GET k FORMAT STRINGS                    => -ERR wrong reply format
+		JSON.ARRPOP k FORMAT EXPAND format           => -ERR a dotted path takes only FORMAT STRINGS
+		JSON.ARRPOP k FORMAT EXPAND $.format         => *1 %1 $1 a *0
+		JSON.ARRPOP k FORMAT STRINGS $.format 0      => *1 $1 1`)
+	table := NewTable()
+	for call, want := range map[string]uint16{"JSON.GET k format": 10, "JSON.GET k FORMAT EXPAND": 11, "JSON.ARRPOP k FORMAT EXPAND $": 11, "JSON.NUMPOWBY k $ 1": 11} {
+		if cmd, _ := table.Resolve(nil, bytes.Fields([]byte(call))); cmd.Protocol != want || cmd.Op.Protocol != want {
+			t.Errorf("%s: protocol %d, of its operation %d", call, cmd.Protocol, cmd.Op.Protocol)
+		}
+	}
 }
 
 func TestRefusedJSONChangesNothing(t *testing.T) {
@@ -84,14 +141,18 @@ func TestRefusedJSONChangesNothing(t *testing.T) {
 		JSON.SET k $[1 1               => -ERR invalid JSON path at byte 3: expected ]
 		JSON.SET k $ 1 NX XX           => -ERR syntax error
 		JSON.SET k [9] 1               => -ERR array index out of range
-		JSON.NUMINCRBY k $.* 1         => -ERR the number is out of range
-		JSON.NUMMULTBY k $.* 1e300     => -ERR the number is out of range
+		JSON.NUMINCRBY k $.* 1         => -ERR the number is out of range: numeric overflow
+		JSON.NUMMULTBY k $.* 1e300     => -ERR the number is out of range: numeric overflow
+		JSON.NUMPOWBY k $.* 9999999999 => -ERR the number is out of range: numeric overflow
+		JSON.NUMPOWBY k $[0] -1        => -ERR the number is out of range: numeric overflow
+		JSON.MERGE k $ 1 NX            => -ERR syntax error
+		JSON.SET k $ 1 FORMAT BSON     => -ERR wrong format; kvstore takes JSON and STRING
 		JSON.ARRINSERT k $.* 1 0       => -ERR index out of bounds
 		JSON.MSET k $ 1 new a 1        => -ERR new objects must be created at the root
 		JSON.MSET k $ 1 new            => -ERR wrong number of arguments for 'json.mset' command
 		JSON.DEL k $ $                 => -ERR wrong number of arguments for 'json.del' command
 		JSON.CLEAR none                => -ERR could not perform this operation on a key that doesn't exist
-		JSON.ARRAPPEND k $ 1 ` + deep + ` => -ERR a JSON document may have 128 levels
+		JSON.ARRAPPEND k $ 1 ` + deep + ` => -ERR a JSON document may have 128 levels: recursion limit exceeded
 		JSON.SET k $.* "` + strings.Repeat("x", document.MaxSize/4) + `" => -ERR a JSON document may have 16 MiB
 		+ 0`)
 }

@@ -10,6 +10,10 @@ import (
 func runJSONSet(c *jsonCall) {
 	adds, replaces := true, true
 	for rest := c.Args[4:]; len(rest) > 0; rest = rest[1:] {
+		if isTextFormat(rest) {
+			rest = rest[1:]
+			continue
+		}
 		if len(rest) > 1 && equalFold(rest[0], "fpha") {
 			rest = rest[1:]
 			must(keywordIndex(rest[0], "fp16", "bf16", "fp32", "fp64") >= 0, "invalid FPHA type")
@@ -20,6 +24,15 @@ func runJSONSet(c *jsonCall) {
 	}
 	c.usePath(c.Args[2])
 	c.replyDone(c.set(c.work.Parse(c.Args[3]), adds, replaces))
+}
+
+// isTextFormat reports whether arguments begin with the FORMAT of a value. Both formats mean JSON.
+func isTextFormat(args [][]byte) bool {
+	if len(args) < 2 || !equalFold(args[0], "format") {
+		return false
+	}
+	must(keywordIndex(args[1], "json", "string") >= 0, "wrong format; kvstore takes JSON and STRING")
+	return true
 }
 
 func (c *jsonCall) replyDone(done bool) {
@@ -73,17 +86,13 @@ func (c *jsonCall) add(value []byte) bool {
 }
 
 func runJSONMerge(c *jsonCall) {
+	must(len(c.Args) == 4 || len(c.Args) == 6 && isTextFormat(c.Args[4:]), "syntax error")
 	c.usePath(c.Args[2])
 	patch, found := c.work.Parse(c.Args[3]), c.targets()
-	removes := document.KindOf(patch) == document.Null && !c.path.IsRoot() && c.text != nil
 	for _, n := range found {
-		if removes {
-			c.edit(document.Remove(n, n))
-		} else {
-			c.edit(c.work.Replace(n, c.work.Merge(c.work.Value(n), patch)))
-		}
+		c.edit(c.work.Replace(n, c.work.Merge(c.work.Value(n), patch)))
 	}
-	c.replyDone(len(found) > 0 || removes || c.add(c.work.Merge(nil, patch)))
+	c.replyDone(len(found) > 0 || c.add(patch))
 }
 
 func runJSONDel(c *jsonCall) {
@@ -97,7 +106,9 @@ func runJSONDel(c *jsonCall) {
 	for _, n := range c.targets() {
 		c.edit(document.Remove(n, n))
 	}
-	c.number(c.apply())
+	if c.number(c.apply()); c.changed && len(c.text) == len("{}") {
+		c.replace(nil)
+	}
 }
 
 var clearedValues = map[document.Kind]string{document.Array: "[]", document.Object: "{}", document.Integer: "0", document.Float: "0"}
@@ -106,7 +117,9 @@ func runJSONClear(c *jsonCall) {
 	c.optionalPath(2, 0)
 	c.mustExist()
 	for _, n := range c.targets() {
-		if empty, clears := clearedValues[c.kindOf(n)]; clears && empty != string(c.work.Value(n)) {
+		value := c.work.Value(n)
+		isZero := c.kindOf(n) == document.Float && document.FloatOf(value) == 0
+		if empty, clears := clearedValues[c.kindOf(n)]; clears && empty != string(value) && !isZero {
 			c.edit(c.work.Replace(n, []byte(empty)))
 		}
 	}
@@ -126,8 +139,8 @@ func runJSONToggle(c *jsonCall) {
 	})
 }
 
-// calculating returns JSON.NUMINCRBY or JSON.NUMMULTBY. RESP3 has an array for both kinds of paths, and RESP2 a
-// JSON text.
+// calculating returns JSON.NUMINCRBY or one of its relatives. RESP3 has an array for both kinds of paths, and RESP2
+// a JSON text.
 func calculating(operation func(a, b []byte) []byte) func(*jsonCall) {
 	return func(c *jsonCall) {
 		c.usePath(c.Args[2])

@@ -117,11 +117,13 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	}
 	expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
 	expectOutput(t, nodes[1], "cluster prefer n2 --yes", "prefer: done")
+	process.Dial(t, nodes[1].Client).ExpectPrefix("JSON.NUMPOWBY document $ 2", "-ERR this command is not available until")
 	restart(nodes[0], program)
 	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
 	restart(nodes[0], "")
 	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
+	process.Dial(t, nodes[1].Client).ExpectPrefix("JSON.NUMPOWBY document $ 2", "-ERR could not perform")
 	progress()
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()

@@ -10,8 +10,8 @@
 // # Paths
 //
 // A path that begins with $ is JSONPath (RFC 9535), with the additions that clients of Redis use: a dot before a
-// bracket, more characters in a name after a dot, and the operator =~. Any other path is dotted: it has the same
-// syntax without the $.
+// bracket, more characters in a name after a dot, and the operator =~. Comparisons and indexes follow Redis where it
+// differs from the RFC. Any other path is dotted: it has the same syntax without the $.
 //
 // # Limits and errors
 //

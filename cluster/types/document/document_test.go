@@ -37,14 +37,14 @@ var texts = map[string]string{
 	`"\u00e4\/\ud83d\ude00\u000a\u0001\\"`:                             `"ä/😀\n\u0001\\"`,
 	`[{"a":1,"b":2,"\u0061":{"c":3,"c":4}}]`:                           `[{"a":{"c":4},"b":2}]`,
 	nested(MaxDepth):                                                   nested(MaxDepth),
-	nested(MaxDepth + 1):                                               "a JSON document may have 128 levels, at byte 128",
+	nested(MaxDepth + 1):                                               "a JSON document may have 128 levels: recursion limit exceeded, at byte 128",
 	``:                                                                 "invalid JSON at byte 0",
 	`{"a":x}`:                                                          "invalid JSON at byte 5",
 	`[1}`:                                                              "invalid JSON at byte 2",
 	`[1`:                                                               "invalid JSON at byte 2",
 	`1 2`:                                                              "invalid JSON at byte 2",
 	"\"\xff\"":                                                         "invalid JSON at byte 1",
-	`[1e999]`:                                                          "the number is out of range, at byte 6",
+	`[1e999]`:                                                          "the number is out of range: numeric overflow, at byte 6",
 }
 
 func TestParse(t *testing.T) { expect(t, texts, (*Work).Parse) }
@@ -89,8 +89,15 @@ var paths = map[string]string{
 	`$.n[01]`:                                  "invalid JSON path at byte 6",
 	`$.n[`:                                     "invalid JSON path at byte 4",
 	`n.`:                                       "invalid JSON path at byte 2",
-	`$[?@.* == 1]`:                             "invalid JSON path at byte 10",
-	`$[?` + strings.Repeat("(", 200):           "invalid JSON path at byte 131: expected at most 128 levels",
+	`$.n[-9,99999999999999999999]`:             `[0]`,
+	`$.p[?@.o.* == 1].t`:                       `["cd"]`,
+	`$.p[?@.* != 1].t`:                         `["cd"]`,
+	`$.p[?@.* =~ '^c'].id`:                     `[2.0]`,
+	`$.p[?@.id >= $.n[2:]].t`:                  `["cd"]`,
+	`$.p[?@.x == @.y || @.x >= @.y || @.o <= @.o].t`:      `[]`,
+	`$.p[?@.x != @.y && false < true && null >= null].id`: `[1,2.0]`,
+	`$[?match(@,'a') == 1]`:                               "invalid JSON path at byte 19",
+	`$[?` + strings.Repeat("(", 200):                      "invalid JSON path at byte 131: expected at most 128 levels",
 }
 
 func selectIn(text string) func(*Work, []byte) []byte {
@@ -114,6 +121,14 @@ func TestLimitsOfPaths(t *testing.T) {
 		"$[?@=~'(a?){1000}b']":                 string(ErrWork),
 		"$[0" + strings.Repeat(",0", 64) + "]": string(ErrReply),
 	}, selectIn(`["`+strings.Repeat("a", 1<<20)+`"]`))
+}
+
+func TestLongQuestionsGetMoreWork(t *testing.T) {
+	record := `{"id":7,"name":"name 7","mail":"user7@example.com","a":{"x":1,"y":2}},`
+	expect(t, map[string]string{
+		"$[?" + strings.Repeat("@.id==1||", 50) + "@.id==0].id":             "[0]",
+		`$[?@.mail=~"^[a-z0-9._-]{1,64}@[a-z0-9.-]{1,255}$" && @.id==0].id`: "[]",
+	}, selectIn("["+strings.Repeat(record, 10_000)+`{"id":0}]`))
 }
 
 // FuzzParse compares with the standard library, which also takes invalid UTF-8.

@@ -59,8 +59,8 @@ func (w *Work) Insert(n Node, index int, list []byte) Edit {
 	return w.Append(n, list)
 }
 
-// Apply returns the document with some edits, in new memory, and how many of them count. An edit does not if it
-// repeats another one, or lies in a value that another one replaces.
+// Apply returns the document with some edits, and how many of them count. An edit does not if it repeats another
+// one, or lies in a value that another one replaces. The call after the next one reuses the memory of the result.
 func (w *Work) Apply(edits []Edit) (text []byte, applied int) {
 	slices.SortFunc(edits, func(a, b Edit) int { return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(b.to, a.to)) })
 	size, last := len(w.text), Edit{from: -1}
@@ -73,7 +73,7 @@ func (w *Work) Apply(edits []Edit) (text []byte, applied int) {
 	if size > MaxSize {
 		panic(ErrSize)
 	}
-	text, at := w.Grow(nil, size), int32(0)
+	text, at := w.Grow(w.spare[:0], size), int32(0)
 	for _, e := range edits[:applied] {
 		switch text, at = append(text, w.text[at:e.from]...), e.to; {
 		case e.with != nil:
@@ -84,7 +84,8 @@ func (w *Work) Apply(edits []Edit) (text []byte, applied int) {
 			text = bytes.TrimSuffix(text, []byte(","))
 		}
 	}
-	return append(text, w.text[at:]...), applied
+	w.spare, w.made = w.made, append(text, w.text[at:]...)
+	return w.made, applied
 }
 
 // Merge returns a value, which may be nil, with a patch of RFC 7396.

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNumber refuses a number that neither an integer of 64 bits nor a float can hold.
-const ErrNumber Error = "the number is out of range"
+const ErrNumber Error = "the number is out of range: numeric overflow"
 
 // FloatOf returns the value of a number.
 func FloatOf(number []byte) float64 {
@@ -99,6 +99,17 @@ func Multiply(a, b []byte) []byte {
 		return exactly((*big.Int).Mul, a, b)
 	}
 	return appendFloat(nil, FloatOf(a)*FloatOf(b), 64)
+}
+
+// Power is Add for a to the power of b. Two integers need an exponent that is not negative.
+func Power(a, b []byte) []byte {
+	if KindOf(a)|KindOf(b) != Integer {
+		return appendFloat(nil, math.Pow(FloatOf(a), FloatOf(b)), 64)
+	}
+	if b[0] == '-' || math.Abs(FloatOf(a)) > 1 && FloatOf(b) > 64 {
+		panic(ErrNumber)
+	}
+	return exactly(func(z, x, y *big.Int) *big.Int { return z.Exp(x, y, nil) }, a, b)
 }
 
 func exactly(operation func(z, x, y *big.Int) *big.Int, a, b []byte) []byte {

@@ -39,7 +39,7 @@ const (
 	all
 )
 
-// maxIndex is the greatest index that JSONPath allows.
+// maxIndex is beyond the end of every array.
 const maxIndex = 1<<53 - 1
 
 // IsRoot reports whether the path means the whole document.
@@ -76,6 +76,7 @@ func (w *Work) ParsePath(text []byte) Path {
 	}
 	w.spend(stepsEach * len(text))
 	w.reserve(memoryEach * len(text))
+	w.asked += len(text)
 	p, path := pathParser{w: w, text: text}, Path{Dotted: true}
 	switch {
 	case string(text) == ".":
@@ -198,9 +199,9 @@ func (p *pathParser) integer(otherwise int) int {
 	if digits == "" {
 		return otherwise
 	}
-	n, _ := strconv.Atoi(digits)
-	p.require(strconv.Itoa(n) == digits && n >= -maxIndex && n <= maxIndex, "an integer of 53 bits without leading zeros")
-	return n
+	p.require(jsontext.Value(digits).IsValid(), "an integer without leading zeros")
+	n, _ := strconv.Atoi(digits) // one that is out of range becomes the nearest
+	return min(max(n, -maxIndex), maxIndex)
 }
 
 // quoted parses a string in single or double quotes, and returns its compact spelling.

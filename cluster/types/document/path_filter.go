@@ -61,7 +61,7 @@ func (p *pathParser) condition() test {
 	}
 	for _, operator := range [...]string{"==", "!=", "<=", ">=", "<", ">", "=~"} {
 		if !negated && p.takeSpaced(operator) {
-			return p.w.comparison(operator, p.single(left), p.single(p.term()))
+			return p.comparison(operator, left)
 		}
 	}
 	p.require(left.test != nil, "a comparison")
@@ -73,39 +73,73 @@ func (p *pathParser) single(t term) single {
 	return t.single
 }
 
-func (w *Work) comparison(operator string, left, right single) test {
-	equal := func(a, b []byte) bool {
-		if a == nil || b == nil {
-			return a == nil && b == nil
+// comparison parses the right side of an operator. As in Redis, it holds if it does for any value of each side, and
+// so never for a side without a value. != is the opposite of ==.
+func (p *pathParser) comparison(operator string, left term) test {
+	w, holds := p.w, p.w.relation(operator)
+	p.require(left.single != nil || left.query != nil, "a value or a path before the operator")
+	right := p.term()
+	p.require(right.single != nil || right.query != nil, "a value or a path")
+	negated := operator == "!="
+	if left.single != nil && right.single != nil {
+		return func(n Node) bool {
+			a, b := left.single(n), right.single(n)
+			return (a != nil && b != nil && holds(a, b)) != negated
 		}
-		return w.Equal(a, b)
-	}
-	if operator[0] == '>' {
-		left, right = right, left
-	}
-	switch operator {
-	case "=~":
-		return w.matcher(left, right, asWritten)
-	case "==", "!=":
-		return func(n Node) bool { return equal(left(n), right(n)) == (operator == "==") }
 	}
 	return func(n Node) bool {
-		a, b := left(n), right(n)
-		return w.less(a, b) || len(operator) == 2 && equal(a, b)
+		others := w.valuesOf(right, n)
+		return slices.ContainsFunc(w.valuesOf(left, n), func(a []byte) bool {
+			w.spend(testSteps * len(others))
+			return slices.ContainsFunc(others, func(b []byte) bool { return holds(a, b) })
+		}) != negated
 	}
 }
 
-// less orders numbers among themselves, and strings.
-func (w *Work) less(a, b []byte) bool {
-	if a == nil || b == nil {
-		return false
+func (w *Work) valuesOf(t term, n Node) (values [][]byte) {
+	if t.query == nil {
+		if value := t.single(n); value != nil {
+			values = append(values, value)
+		}
+		return values
 	}
-	kinds := KindOf(a) | KindOf(b)
-	if kinds == String {
+	found := t.query(n)
+	w.spend(valueSteps * len(found))
+	for _, match := range found {
+		values = append(values, w.Value(match))
+	}
+	return values
+}
+
+// relation returns what an operator says of two values, and for != what == says.
+func (w *Work) relation(operator string) func(a, b []byte) bool {
+	switch operator {
+	case "=~":
+		return w.matcher(asWritten)
+	case "==", "!=":
+		return w.Equal
+	}
+	return func(a, b []byte) bool {
+		if operator[0] == '>' {
+			a, b = b, a
+		}
+		order, ordered := w.compare(a, b)
+		return ordered && (order < 0 || order == 0 && len(operator) == 2)
+	}
+}
+
+// compare orders numbers among themselves, and so strings, booleans and null.
+func (w *Work) compare(a, b []byte) (order int, ordered bool) {
+	switch kinds := KindOf(a) | KindOf(b); {
+	case kinds == String:
 		w.spend(len(a) + len(b))
-		return bytes.Compare(Unquote(a), Unquote(b)) < 0
+		return bytes.Compare(Unquote(a), Unquote(b)), true
+	case kinds == Boolean, kinds == Null:
+		return bytes.Compare(a, b), true
+	case kinds&^Number == 0:
+		return compareNumbers(a, b), true
 	}
-	return kinds&^Number == 0 && compareNumbers(a, b) < 0
+	return 0, false
 }
 
 func literal(value []byte) term { return term{single: func(Node) []byte { return value }} }
@@ -182,7 +216,8 @@ func (p *pathParser) function() term {
 	}
 	text := p.single(p.term())
 	p.require(p.takeSpaced(","), "a comma")
-	return term{test: w.matcher(text, p.single(p.term()), dialect)}
+	pattern, matches := p.single(p.term()), w.matcher(dialect)
+	return term{test: func(n Node) bool { return matches(text(n), pattern(n)) }}
 }
 
 func (p *pathParser) query() query {

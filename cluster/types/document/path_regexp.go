@@ -39,13 +39,12 @@ func anywhere(pattern string) string {
 }
 
 // matcher tests whether a text matches a pattern. An invalid pattern matches nothing, as the RFC demands.
-func (w *Work) matcher(text, pattern single, dialect func(string) string) test {
+func (w *Work) matcher(dialect func(string) string) func(text, pattern []byte) bool {
 	var last []byte
 	var compiled *regexp.Regexp
 	var size int
 	isString := func(value []byte) bool { return value != nil && KindOf(value) == String }
-	return func(n Node) bool {
-		t, p := text(n), pattern(n)
+	return func(t, p []byte) bool {
 		if !isString(t) || !isString(p) {
 			return false
 		}
@@ -70,6 +69,7 @@ func (w *Work) compile(pattern string) (_ *regexp.Regexp, size int) {
 		return nil, 0
 	}
 	size = instructions(tree)
+	w.asked += size
 	w.spend(instructionSteps * size)
 	w.reserve(instructionSteps * size)
 	compiled, _ := regexp.Compile(pattern)

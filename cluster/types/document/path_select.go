@@ -49,7 +49,7 @@ func (w *Work) appendSelected(found []Node, n Node, s *selector) []Node {
 			}
 		}
 	case s.by == byIndex && isArray:
-		if item, exists := w.Item(n, w.fromStart(n, s.start)); exists {
+		if item, exists := w.Item(n, max(w.fromStart(n, s.start), 0)); exists { // Redis stops at the first item
 			return w.appendMatch(found, item)
 		}
 	case s.by == bySlice && isArray && s.step != 0:

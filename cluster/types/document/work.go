@@ -19,6 +19,9 @@ const (
 	// A command may take baseSteps, and stepsPerByte for each byte of its document and values. A step is about
 	// the time to pass one byte.
 	baseSteps, stepsPerByte = 16 << 20, 64
+	// A command that asks much may take more: a pass of the document for each byte of its paths, and for each
+	// instruction of its patterns. mostAsked bounds these steps by those that the largest document has anyway.
+	mostAsked = stepsPerByte * MaxSize
 	// valueSteps is the cost of a value beside its bytes.
 	valueSteps = 8
 	// payEvery is the number of steps between two calls of Host.Pay.
@@ -32,7 +35,7 @@ func (e Error) Error() string { return string(e) }
 
 // The errors of the limits.
 const (
-	ErrDepth   Error = "a JSON document may have 128 levels"
+	ErrDepth   Error = "a JSON document may have 128 levels: recursion limit exceeded"
 	ErrSize    Error = "a JSON document may have 16 MiB"
 	ErrReply   Error = "the reply is larger than 64 MiB"
 	ErrMatches Error = "a JSON path may match 1048576 values"
@@ -70,7 +73,9 @@ type Work struct {
 	Host Host // may be nil
 
 	text                 []byte
+	made, spare          []byte // the results of the last two calls of Apply
 	steps, paid, allowed int
+	asked                int // passes of the document
 	unreserved           int
 }
 
@@ -87,7 +92,7 @@ func (w *Work) spend(steps int) {
 }
 
 func (w *Work) pay() {
-	if w.steps > baseSteps+w.allowed {
+	if w.steps > baseSteps+max(w.allowed, min((stepsPerByte+w.asked)*len(w.text), mostAsked)) {
 		panic(ErrWork)
 	}
 	w.paid = w.steps
