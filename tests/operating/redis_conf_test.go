@@ -41,13 +41,13 @@ func awaitWarning(t *testing.T, n *process.Node, text string, want bool) {
 func TestRedisConfOfAHelmChart(t *testing.T) {
 	t.Parallel()
 	const common = "rename-command FLUSHALL \"\"\nrename-command EXISTS \"\"\nrename-command DEBUG \"\"\nmin-replicas-to-write 1\n" +
-		"min-replicas-max-lag 5\nlua-time-limit 1\nloadmodule /modules/rejson.so\n"
+		"min-replicas-max-lag 5\nlua-time-limit 1\nloadmodule /modules/redisearch.so\n"
 	first, sentinel := withRedisConf(t, common+"replica-priority 0\nreplica-announced no\n"), process.FreeAddress(t)
 	second := withRedisConf(t, common+"replica-announce-ip localhost\nreplica-announce-port 7\n", first)
 	first.Settings = append(first.Settings, "sentinel.listen="+sentinel)
 	second.Settings = append(second.Settings, "sentinel.listen="+process.FreeAddress(t))
 	first.Launch()
-	awaitWarning(t, first, "lacks the commands of rejson.so", true)
+	awaitWarning(t, first, "lacks the commands of redisearch.so", true)
 	c := process.Dial(t, first.Client)
 	c.ExpectPrefix("SET k v", "-")
 	second.Start()
