@@ -26,6 +26,7 @@ type Config struct {
 	Server struct {
 		Listen         string
 		ListenSingle   string
+		ListenPlain    string
 		Appear         string
 		Unixsocket     string
 		UnixsocketMode fs.FileMode
@@ -53,6 +54,8 @@ type Config struct {
 		Loops       int
 		TLSCert     string
 		TLSKey      string
+
+		TLSCA, TLSAuthClients, TLSMinVersion string
 
 		RequirepassSecond, RequirepassFile string
 		UsersFile                          string

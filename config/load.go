@@ -87,6 +87,12 @@ func (c *Config) validate() Errors {
 	if (c.Server.TLSCert == "") != (c.Server.TLSKey == "") {
 		refuse("server.tls_cert", "server.tls_cert and server.tls_key go together", "both or neither")
 	}
+	if c.Server.TLSAuthClients != "no" && c.Server.TLSCA == "" {
+		refuse("server.tls_auth_clients", "certificates of clients need the authorities that sign them", "no, or together with server.tls_ca (tls-ca-cert-file)")
+	}
+	if c.Server.TLSAuthClients == "yes" && c.Server.TLSCert == "" {
+		refuse("server.tls_auth_clients", "without TLS no client shows a certificate", "no, or together with server.tls_cert")
+	}
 	if (c.Admin.TLSCert == "") != (c.Admin.TLSKey == "") {
 		refuse("admin.tls_cert", "admin.tls_cert and admin.tls_key go together", "both or neither")
 	}
@@ -117,7 +123,7 @@ func (c *Config) validate() Errors {
 
 // Listeners returns the keys of the settings that are TCP addresses to listen on.
 func Listeners() []string {
-	return []string{"server.listen", "server.listen_single", "sentinel.listen", "cluster.gossip", "cluster.rpc", "admin.listen"}
+	return []string{"server.listen", "server.listen_single", "server.listen_plain", "sentinel.listen", "cluster.gossip", "cluster.rpc", "admin.listen"}
 }
 
 // validateClients checks that each kind of client has an address that serves it.
@@ -132,10 +138,14 @@ func (c *Config) validateClients(refuse func(key, problem, allowed string)) {
 	if redirects && c.Sentinel.Listen != "" && c.Server.ListenSingle == "" {
 		refuse("sentinel.listen", "clients of Sentinel do not follow redirects", "together with server.listen_single, or with server.routing = proxy")
 	}
-	for _, addr := range listen.Split(c.Server.ListenSingle) {
-		if all := listen.Split(c.Server.Listen + "," + addr); len(all) <= len(listen.Split(c.Server.Listen)) {
-			refuse("server.listen_single", "a wildcard address has the same port", "a port of its own")
+	earlier := c.Server.Listen
+	for _, key := range []string{"server.listen_single", "server.listen_plain"} {
+		for _, addr := range listen.Split(c.Text(key)) {
+			if len(listen.Split(earlier+","+addr)) <= len(listen.Split(earlier)) {
+				refuse(key, "a wildcard address has the same port", "a port of its own")
+			}
 		}
+		earlier += "," + c.Text(key)
 	}
 }
 

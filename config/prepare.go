@@ -46,6 +46,17 @@ func (l *Live) Reload() (errs []error) {
 	return errs
 }
 
+// ReloadFor is Reload for the resources of one key.
+func (l *Live) ReloadFor(key string) error {
+	l.setMu.Lock()
+	defer l.setMu.Unlock()
+	uses, _, err := l.prepare(l.Config(), []string{key})
+	for _, use := range uses {
+		use()
+	}
+	return err
+}
+
 // prepare calls the preparers of the changed keys. After an error, at is the index of a key that it
 // concerns. The caller holds setMu.
 func (l *Live) prepare(next *Config, keys []string) (uses []func(), at int, err error) {

@@ -134,7 +134,7 @@ func (t *translator) listeners(own []Setting) {
 	at, name := t.last["bind"], "port"
 	if t.usesTLS() {
 		name = "tls-port"
-		t.checkTLS()
+		t.readTLS()
 	}
 	if d, given := t.last[name]; given {
 		port = t.value(name, "")
@@ -150,30 +150,31 @@ func (t *translator) listeners(own []Setting) {
 	} else if !hasOwn {
 		t.Defaults = append(t.Defaults, Setting{"server.protected_mode", "yes", "as Redis"})
 	}
+	if at.Origin != "" {
+		t.set(at, "server.listen", joinHosts(hosts, port))
+	} else if !hasOwn {
+		t.Defaults = append(t.Defaults, Setting{"server.listen", joinHosts(hosts, port), "as Redis"})
+	}
+	if plain := t.value("port", "6379"); t.usesTLS() && plain != "0" {
+		d, given := t.last["port"]
+		if !given {
+			d = t.last["tls-port"]
+		}
+		if t.set(d, "server.listen_plain", joinHosts(hosts, plain)); t.says("cluster-enabled", "yes") {
+			t.warn(t.last["cluster-enabled"], "on the port without TLS the node appears as a single Redis (server.listen_plain)")
+		}
+	}
+}
+
+// joinHosts returns a list of addresses. Port 0 means none.
+func joinHosts(hosts []string, port string) string {
 	var addrs []string
 	for _, host := range hosts {
 		if port != "0" {
 			addrs = append(addrs, net.JoinHostPort(host, port))
 		}
 	}
-	if at.Origin != "" {
-		t.set(at, "server.listen", strings.Join(addrs, ","))
-	} else if !hasOwn {
-		t.Defaults = append(t.Defaults, Setting{"server.listen", strings.Join(addrs, ","), "as Redis"})
-	}
-}
-
-func (t *translator) checkTLS() {
-	d := t.last["tls-port"]
-	if t.value("port", "6379") != "0" {
-		t.refuse(d, "server.listen speaks TLS or plain TCP, not both; set port 0")
-	}
-	if t.value("tls-cert-file", "") == "" {
-		t.refuse(d, "tls-cert-file is missing (server.tls_cert)")
-	}
-	if _, given := t.last["tls-auth-clients"]; !given {
-		t.refuse(d, "Redis then asks for certificates of clients, but "+whyNoCertificates)
-	}
+	return strings.Join(addrs, ",")
 }
 
 // bind returns the hosts of bind. A wildcard of kvstore means both IP versions, and one of Redis means one.

@@ -136,7 +136,7 @@ func ReadAuthorities(path string) (*x509.CertPool, error) {
 		found = pool.AppendCertsFromPEM(b) || found
 	}
 	if !found {
-		return nil, errors.New("it holds no certificate; use a PEM file with the authorities that sign the nodes' certificates")
+		return nil, errors.New("it holds no certificate; use a PEM file with the authorities that sign the certificates")
 	}
 	return pool, nil
 }

@@ -99,19 +99,14 @@ func refusals() map[string]refusal {
 		"sentinel":              {why: "a node answers as a Sentinel on sentinel.listen, for sentinel.names"},
 		"rdma-port":             {harmless: []string{"0"}, why: "kvstore has no RDMA; see server.listen"},
 		"gopher-enabled":        {harmless: []string{"no"}, why: "kvstore speaks only the protocol of Redis on server.listen"},
-		"tls-auth-clients":      {harmless: []string{"no", "optional"}, withTLS: true, why: whyNoCertificates},
-		"tls-auth-clients-user": {harmless: []string{"off"}, withTLS: true, why: whyNoCertificates},
+		"tls-auth-clients-user": {harmless: []string{"off"}, withTLS: true, why: "a certificate names no user; clients log in with a password (server.users)"},
 		"tls-key-file-pass":     {harmless: []string{""}, withTLS: true, why: "server.tls_key must not be encrypted"},
-		"tls-protocols": {harmless: []string{"", "tlsv1.2 tlsv1.3", "tlsv1.3 tlsv1.2", "tlsv1.1 tlsv1.2 tlsv1.3", "tlsv1 tlsv1.1 tlsv1.2 tlsv1.3"}, withTLS: true,
-			why: "with server.tls_cert kvstore accepts TLS 1.2 and 1.3"},
 	}
 }
 
-const whyNoCertificates = "kvstore does not check certificates of clients; set tls-auth-clients no, and require a password (server.requirepass)"
-
 // combined are the directives that FromRedis reads together with others.
 var combined = strings.Fields(`include port tls-port bind user acl-pubsub-default databases maxmemory maxmemory-policy
-	rename-command loadmodule min-replicas-to-write min-slaves-to-write`)
+	rename-command loadmodule min-replicas-to-write min-slaves-to-write tls-auth-clients tls-protocols`)
 
 // derivedFrom are the directives that deriveAll reads.
 var derivedFrom = strings.Fields(`
@@ -135,7 +130,6 @@ func lacking() map[string]refusal {
 		"aof-load-truncated":              unless("a node starts without the torn end of its log", "yes"),
 		"tls-client-cert-file":            unless("a node shows other nodes tls-cert-file (cluster.tls_cert)", ""),
 		"tls-session-caching":             {harmless: []string{"yes"}, withTLS: true, why: "clients can resume sessions by tickets"},
-		"tls-auto-reload-interval":        {harmless: []string{"0"}, withTLS: true, why: "SIGHUP reads the certificates again"},
 	}
 }
 

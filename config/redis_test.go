@@ -54,7 +54,12 @@ func TestDirectives(t *testing.T) {
 		{"maxmemory 1g\nmaxmemory-policy allkeys-LFU", "", "cache.policy=allkeys-lru"},
 		{"maxmemory 1mb", "--maxmemory 2gb --maxmemory-policy volatile-ttl", "cache.max_size=2GiB cache.policy=volatile-lru"},
 		{"maxmemory 0\nmaxmemory-policy allkeys-lru\ntls-cert-file c", "", "server.tls_cert="},
-		{withTLS + "tls-auth-clients no", "", "server.listen=0.0.0.0:6380 server.tls_cert=c"},
+		{withTLS + "tls-auth-clients no", "", "server.listen=0.0.0.0:6380 server.tls_cert=c server.listen_plain= server.tls_auth_clients=no server.tls_min_version=1.2"},
+		{withTLS + "tls-ca-cert-dir /a\ntls-protocols TLSv1.3", "", "server.tls_auth_clients=yes server.tls_ca=/a server.tls_min_version=1.3"},
+		{withTLS + "tls-auth-clients optional\ntls-ca-cert-file missing\ntls-protocols 'TLSv1.1 TLSv1.2'", "", "server.tls_auth_clients=no server.tls_ca= server.tls_min_version=1.2"},
+		{withTLS + "tls-auth-clients no\nport 1\nbind 127.0.0.1", "", "server.listen=127.0.0.1:6380 server.listen_plain=127.0.0.1:1"},
+		{withTLS[len("port 0\n"):] + "tls-auth-clients no", "", "server.listen_plain=0.0.0.0:6379"},
+		{"tls-auth-clients yes\ntls-protocols TLSv1", "", "server.tls_auth_clients=no"},
 	} {
 		got, err := fromRedis(t, c.file, c.flags)
 		if got == nil {
@@ -82,8 +87,8 @@ func TestRefusedDirectives(t *testing.T) {
 		"requirepas hunter2": "requirepas (redis.conf:1): unknown directive", "requirepass hunter2 # note": "one value", "requirepass \"hunter2": "redis.conf:1: a quote",
 		"port many": "server.listen", "maxclients 0": "redis.conf:1|server.maxclients", "appendfsync often": "storage.fsync",
 		"user u >hunter2\nuser u": "redis.conf:2", "include redis.conf": "each other", "\ninclude absent": "redis.conf:2: include absent",
-		withTLS: "certificates of clients", withTLS + "tls-auth-clients yes": "redis.conf:5", withTLS + "tls-auth-clients no\nport 1": "not both",
-		withTLS + "tls-auth-clients no\ntls-protocols TLSv1.3": "redis.conf:6",
+		withTLS: "certificates of clients|tls-ca-cert-file", withTLS + "tls-auth-clients yes": "redis.conf:5", withTLS + "tls-auth-clients often": "redis.conf:5",
+		withTLS + "tls-auth-clients no\ntls-protocols TLSv1.1": "redis.conf:6", withTLS + "tls-auth-clients no\nport 6380": "server.listen_plain",
 	} {
 		_, err := fromRedis(t, file, "")
 		for part := range strings.SplitSeq(want, "|") {

@@ -215,6 +215,15 @@ groups:
           description: "the last good backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old"
           guide: docs/failures.md#the-last-backup-is-old
 
+      - alert: KvstoreCertificateExpires
+        expr: (kvstore_tls_expiry_seconds - time()) and (time() > (kvstore_tls_renewal_due_seconds > 0))
+        labels:
+          severity: warning
+        annotations:
+          summary: A certificate expires
+          description: "{{ $labels.section }}.tls_cert of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
+          guide: docs/failures.md#a-certificate-expires
+
       - alert: KvstoreScriptsWait
         expr: rate(kvstore_spread_scripts_total[5m]) > 10 and 2 * rate(kvstore_spread_scripts_total[5m]) > rate(kvstore_transactions_total[5m])
         for: 15m

@@ -85,14 +85,14 @@ type loopEngine struct {
 	linger    time.Duration // Options.Linger
 	ownsLoops bool          // the engine started the loops and closes them
 
-	tlsConfig  *tls.Config // nil for plain TCP
+	security   *security
 	handshakes sync.WaitGroup
 	open       context.Context // ends the handshakes
 	cancel     context.CancelFunc
 }
 
-func newEngine(o Options, events Events) (engine, error) {
-	l := &loopEngine{Loops: o.EventLoops, events: events, linger: o.Linger, tlsConfig: o.TLS}
+func newEngine(o Options, events Events, security *security) (engine, error) {
+	l := &loopEngine{Loops: o.EventLoops, events: events, linger: o.Linger, security: security}
 	if l.Loops == nil {
 		var err error
 		if l.Loops, err = NewLoops(o.Loops); err != nil {
@@ -129,13 +129,13 @@ func (w *loopCall) Run() {
 }
 
 func (l *loopEngine) adopt(nc net.Conn) error {
-	if l.tlsConfig == nil || nc.LocalAddr().Network() == "unix" {
+	if !l.security.covers(nc) {
 		return l.serve(nc, nil)
 	}
 	l.handshakes.Go(func() {
-		t := listen.NewTLS(tls.Server, nc, l.tlsConfig)
+		t := listen.NewTLS(tls.Server, nc, l.security.config)
 		nc.SetDeadline(time.Now().Add(handshakeTimeout))
-		if t.HandshakeContext(l.open) != nil || l.serve(t.Detach(), t) != nil {
+		if l.security.note(t.Conn, t.HandshakeContext(l.open)) != nil || l.serve(t.Detach(), t) != nil {
 			nc.Close()
 		}
 	})

@@ -22,4 +22,6 @@ func (l *Loops) Watch(nc net.Conn, _ Stream) error {
 }
 
 // newEngine returns the portable engine, because this system has no epoll.
-func newEngine(o Options, events Events) (engine, error) { return newPortable(o, events), nil }
+func newEngine(o Options, events Events, security *security) (engine, error) {
+	return newPortable(o, events, security), nil
+}

@@ -17,9 +17,9 @@ import (
 // other writes and runs posted work. It serves all connections where event loops do not exist.
 // Each connection has a turn of its own.
 type portable struct {
-	events    Events
-	tlsConfig *tls.Config
-	linger    time.Duration // Options.Linger
+	events   Events
+	security *security
+	linger   time.Duration // Options.Linger
 
 	mu     sync.Mutex
 	conns  map[*portableConn]struct{} // guarded by mu
@@ -27,14 +27,14 @@ type portable struct {
 	wg     sync.WaitGroup
 }
 
-func newPortable(o Options, events Events) *portable {
-	return &portable{events: events, tlsConfig: o.TLS, linger: o.Linger, conns: map[*portableConn]struct{}{}}
+func newPortable(o Options, events Events, security *security) *portable {
+	return &portable{events: events, security: security, linger: o.Linger, conns: map[*portableConn]struct{}{}}
 }
 
 func (p *portable) adopt(nc net.Conn) error {
 	c := &portableConn{nc: nc, linger: p.linger, signal: make(chan struct{}, 1)}
-	if p.tlsConfig != nil && nc.LocalAddr().Network() != "unix" {
-		c.nc = tls.Server(nc, p.tlsConfig)
+	if p.security.covers(nc) {
+		c.nc = tls.Server(nc, p.security.config)
 	}
 	c.resumed.L = &c.mu
 	c.turn.events, c.turn.wake = p.events, c.wakeWriter
@@ -45,7 +45,7 @@ func (p *portable) adopt(nc net.Conn) error {
 	}
 	p.conns[c] = struct{}{}
 	p.wg.Go(func() {
-		c.serve()
+		c.serve(p.security)
 		p.mu.Lock()
 		delete(p.conns, c)
 		p.mu.Unlock()
@@ -87,10 +87,10 @@ type portableConn struct {
 }
 
 // serve reads until the connection ends.
-func (c *portableConn) serve() {
+func (c *portableConn) serve(s *security) {
 	if t, ok := c.nc.(*tls.Conn); ok {
 		t.SetDeadline(time.Now().Add(handshakeTimeout))
-		if t.Handshake() != nil { // the client does not speak TLS
+		if s.note(t, t.Handshake()) != nil { // the client does not speak TLS
 			c.nc.Close()
 			return
 		}

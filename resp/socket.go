@@ -95,6 +95,7 @@ type Options struct {
 	Unix       string // path of a Unix socket, which is never encrypted; with it, Addr may be empty
 	UnixMode   fs.FileMode
 	TLS        *tls.Config // nil for plain TCP
+	PlainAddr  string      // those addresses of Addr that are never encrypted
 	Portable   bool        // use a goroutine per connection even where event loops exist
 	Loops      int         // number of event loops; 0 for one per two processors
 	EventLoops *Loops      // use these event loops and do not close them; nil: start new ones
@@ -126,6 +127,7 @@ type Sockets struct {
 	listener net.Listener
 	events   Events
 	logger   zerolog.Logger
+	security *security
 	engine   engine
 	accepted chan struct{} // closed when the accepting goroutine ends
 }
@@ -147,10 +149,10 @@ func Listen(o Options, events Events) (*Sockets, error) {
 	if o.Linger <= 0 {
 		o.Linger = defaultLinger
 	}
-	s := &Sockets{listener: listener, events: events, logger: o.Logger, accepted: make(chan struct{})}
+	s := &Sockets{listener: listener, events: events, logger: o.Logger, security: newSecurity(o), accepted: make(chan struct{})}
 	if o.Portable {
-		s.engine = newPortable(o, events)
-	} else if s.engine, err = newEngine(o, events); err != nil {
+		s.engine = newPortable(o, events, s.security)
+	} else if s.engine, err = newEngine(o, events, s.security); err != nil {
 		listener.Close()
 		return nil, err
 	}

@@ -40,6 +40,7 @@ const (
 type Options struct {
 	Addr       string // host:port of the listener; default: any free port of 127.0.0.1
 	SingleAddr string // further addresses, whose clients see a standalone Redis
+	PlainAddr  string // like SingleAddr, and never encrypted
 	Unix       string // path of a Unix socket, which is never encrypted; with it, an empty Addr means none
 	UnixMode   fs.FileMode
 	TLS        *tls.Config // nil for plain TCP
@@ -176,7 +177,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.pauseCounter, _ = s.cluster.(pauseCounter)
 	s.returns.added = make(chan struct{}, 1)
-	s.isSingle = listen.Matcher(o.SingleAddr)
+	s.isSingle = listen.Matcher(o.SingleAddr + "," + o.PlainAddr)
 	s.pools.init()
 	s.limits.init(&o)
 	return s, nil
@@ -209,7 +210,8 @@ func (s *Server) Start() error {
 		c.AfterTurn(s.batch.End)
 	}
 	sockets, err := resp.Listen(resp.Options{
-		Addr: s.options.Addr + "," + s.options.SingleAddr, Unix: s.options.Unix, UnixMode: s.options.UnixMode,
+		Addr: s.options.Addr + "," + s.options.SingleAddr + "," + s.options.PlainAddr, PlainAddr: s.options.PlainAddr,
+		Unix: s.options.Unix, UnixMode: s.options.UnixMode,
 		TLS: s.options.TLS, Portable: s.options.Portable, Loops: s.options.Loops, EventLoops: s.options.EventLoops, Logger: s.options.Logger,
 	}, s.startWorkers())
 	if err != nil {
@@ -234,6 +236,9 @@ func (s *Server) startWorkers() resp.Events {
 
 // Addr returns the listener's address. It is valid after Start.
 func (s *Server) Addr() net.Addr { return s.sockets.Load().Addr() }
+
+// FailedHandshakes returns the number of TLS handshakes that have failed. It is valid after Start.
+func (s *Server) FailedHandshakes() int64 { return s.sockets.Load().FailedHandshakes() }
 
 // SlowReaders returns the number of connections closed because the client did not read its replies.
 func (s *Server) SlowReaders() int64 { return s.slowReaders.Load() }

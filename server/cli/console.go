@@ -21,6 +21,7 @@ type watched struct {
 	env         *command.Env
 	clusterName string
 	live        *config.Live
+	creds       *credentials
 }
 
 // View implements console.Source.
@@ -87,7 +88,7 @@ func (w watched) Sample() console.Sample {
 	}
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
 	s.Clients, _ = w.env.Clients.Count()
-	s.Unsettled = n.Unsettled()
+	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
 	if at := n.BackedUp(); isOverdue(at, w.live) {
 		s.OldBackup = age(time.Since(at))
 	}

@@ -33,7 +33,8 @@ func followCredentials(live *config.Live) (*credentials, error) {
 			return func() { s.passwords.Store(&list) }, err
 		}),
 		live.Prepare([]string{"cluster.secret", "cluster.secret_second"}, s.prepareSecrets),
-		live.Prepare([]string{"server.tls_cert", "server.tls_key"}, prepareTLS(&s.clients, "server", loadTLS)),
+		live.Prepare([]string{"server.tls_cert", "server.tls_key", "server.tls_ca", "server.tls_auth_clients", "server.tls_min_version"},
+			prepareTLS(&s.clients, "server", loadTLS)),
 		live.Prepare([]string{"admin.tls_cert", "admin.tls_key"}, prepareTLS(&s.admin, "admin", loadAdminTLS)),
 		live.Prepare([]string{"cluster.tls_cert", "cluster.tls_key", "cluster.tls_ca"}, prepareTLS(&s.peers, "cluster", loadPeerTLS)),
 	)

@@ -50,7 +50,7 @@ func runDemo(s *shell, args []string) error {
 	}
 	for _, setting := range v.settings {
 		switch setting.Key {
-		case "node.name", "server.listen", "server.listen_single", "server.unixsocket", "sentinel.listen", "cluster.gossip", "cluster.rpc", "cluster.join", "admin.listen", "storage.dir":
+		case "node.name", "server.listen", "server.listen_single", "server.listen_plain", "server.unixsocket", "sentinel.listen", "cluster.gossip", "cluster.rpc", "cluster.join", "admin.listen", "storage.dir":
 			return usageError("demo: " + setting.Origin + " differs between nodes, so the demo sets it")
 		}
 	}

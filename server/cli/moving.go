@@ -125,6 +125,9 @@ func runExport(s *shell, args []string) error {
 		}
 		if *from.text = ownClientAddress(c); c.Server.Listen != "" {
 			*from.ca = cmp.Or(*from.ca, c.Server.TLSCert)
+			if *from.cert == "" && c.Server.TLSAuthClients == "yes" {
+				*from.cert, *from.key = c.Server.TLSCert, c.Server.TLSKey
+			}
 		}
 		password, v.settings = c.Server.Requirepass, nil
 	}

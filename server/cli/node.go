@@ -113,7 +113,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	if err := n.serve(live.Config(), creds.Clients(), env, protect); err != nil {
 		return nil, errors.Join(err, n.cluster.Shutdown(context.Background()))
 	}
-	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live})
+	n.monitor = console.Start(watched{n.cluster, env, c.Cluster.Name, live, creds})
 	n.cluster.ReportVitals(n.monitor.Report)
 	if err := n.administer(live, env, protect); err != nil {
 		n.monitor.Stop()
@@ -185,7 +185,7 @@ func (n *node) serve(c *config.Config, secure *tls.Config, env *command.Env, pro
 		return err
 	}
 	o := server.Options{
-		Addr: c.Server.Listen, SingleAddr: c.Server.ListenSingle, Unix: c.Server.Unixsocket, UnixMode: c.Server.UnixsocketMode,
+		Addr: c.Server.Listen, SingleAddr: c.Server.ListenSingle, PlainAddr: c.Server.ListenPlain, Unix: c.Server.Unixsocket, UnixMode: c.Server.UnixsocketMode,
 		TLS: secure, EventLoops: n.loops, Env: env, Limits: resp.Limits{Bulk: int(c.Server.MaxValue)},
 		MaxClients: c.Server.Maxclients, OutputLimit: int(c.Server.OutputLimit), IdleTimeout: c.Server.Timeout, Logger: n.log.Logger,
 		RefuseAddr: refuse,
@@ -233,6 +233,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 			backupSampler(n.cluster.BackedUp, live),
 			scriptSampler(env.Scripts.Stats),
 			usersSampler(env.Users),
+			tlsSampler(protect.creds, n.server.FailedHandshakes),
 			logSampler(n.log.Lost),
 		},
 	})

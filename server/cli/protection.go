@@ -94,7 +94,7 @@ func (p *protection) openings(c *config.Config, asked, strangers bool) (list []s
 	if *p.mode.Load() != "auto" || asked {
 		return list
 	}
-	if p.users.Open() && isOpen(c.Server.Listen+","+c.Server.ListenSingle) {
+	if p.users.Open() && isOpen(c.Server.Listen+","+c.Server.ListenSingle+","+c.Server.ListenPlain) {
 		list = append(list, "clients on other machines need no password: set server.requirepass")
 	}
 	if len(p.creds.Secrets()[0]) == 0 && (isOpen(c.Cluster.RPC) || isOpen(c.Cluster.Gossip)) {

@@ -34,6 +34,7 @@ func runServer(s *shell, args []string) (err error) {
 		return err
 	}
 	live := config.NewLive(c)
+	renewal := newRenewal(live)
 	creds, err := followCredentials(live)
 	if err == nil {
 		err = live.Prepare([]string{"cache.max_size"}, checkCacheDisk)
@@ -53,7 +54,8 @@ func runServer(s *shell, args []string) (err error) {
 		}
 		log.Close(logTimeout)
 	}()
-	go reloadAt(hangups, live, log) // runs until the process ends
+	go reloadAt(hangups, live, log) // both run until the process ends
+	go renewal.run(log.Logger)
 	live.Subscribe("log.level", func(c *config.Config) { log.SetLevel(c.Log.Level) })
 	if ignored := c.IgnoredDirectives(); len(ignored) > 0 {
 		log.Info().Strs("directives", ignored).Msg("ignored, because kvstore stores and replicates in its own way")

@@ -10,7 +10,19 @@ import (
 
 // loadTLS returns the TLS configuration of the port for clients, or nil without TLS.
 func loadTLS(c *config.Config) (*tls.Config, error) {
-	return loadServerTLS("server", c.Server.TLSCert, c.Server.TLSKey)
+	secure, err := loadServerTLS("server", c.Server.TLSCert, c.Server.TLSKey)
+	if secure == nil {
+		return nil, err
+	}
+	secure.MinVersion = map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}[c.Server.TLSMinVersion]
+	secure.ClientAuth = map[string]tls.ClientAuthType{"optional": tls.VerifyClientCertIfGiven, "yes": tls.RequireAndVerifyClientCert}[c.Server.TLSAuthClients]
+	if secure.ClientAuth == tls.NoClientCert {
+		return secure, nil
+	}
+	if secure.ClientCAs, err = config.ReadAuthorities(c.Server.TLSCA); err != nil {
+		return nil, fmt.Errorf("server.tls_ca = %q: %w", c.Server.TLSCA, err)
+	}
+	return secure, nil
 }
 
 // loadAdminTLS returns the TLS configuration of the admin port, or nil without TLS.

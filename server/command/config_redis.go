@@ -70,6 +70,8 @@ func redisSettings() []redisOption {
 		{name: "requirepass", key: "server.requirepass", get: requirepass},
 		{name: "tls-cert-file", key: "server.tls_cert", get: func(c *Ctx) string { return c.ownSetting("server.tls_cert") }},
 		{name: "tls-key-file", key: "server.tls_key", get: func(c *Ctx) string { return c.ownSetting("server.tls_key") }},
+		{name: "tls-ca-cert-file", key: "server.tls_ca", get: func(c *Ctx) string { return c.ownSetting("server.tls_ca") }},
+		{name: "tls-auth-clients", key: "server.tls_auth_clients", get: func(c *Ctx) string { return c.ownSetting("server.tls_auth_clients") }},
 		{name: "timeout", key: "server.timeout", get: func(c *Ctx) string { return secondsOf(c.ownSetting("server.timeout")) },
 			from: fromSeconds},
 	}, encodingSettings()...)

@@ -46,6 +46,7 @@ var (
 	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
 	fewPartitions = Condition{"FewPartitions", Warning, "A node has few partitions", "failures.md#a-node-has-few-partitions"}
 	backupOld     = Condition{"BackupOld", Warning, "The last backup is old", "failures.md#the-last-backup-is-old"}
+	expiring      = Condition{"CertificateExpires", Warning, "A certificate expires", "failures.md#a-certificate-expires"}
 	hintsWaiting  = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
 	scriptsWait   = Condition{"ScriptsWait", Info, "Scripts wait for other nodes", "failures.md#scripts-wait-for-other-nodes"}
 )
@@ -53,7 +54,7 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
-		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, backupOld, hintsWaiting, scriptsWait}
+		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, backupOld, expiring, hintsWaiting, scriptsWait}
 }
 
 // Finding is one case of a condition.
@@ -115,6 +116,7 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	f.addIf(s.SlowDisk, diskSlow, "%s waits for its disk, so other nodes use it last", name)
 	f.addIf(s.DiskFree < s.DiskStored, diskLow, "%s has less free space than data", name)
 	f.addIf(s.OldBackup != "", backupOld, "the last good backup of %s is %s old", name, s.OldBackup)
+	f.addIf(s.Expiring != "", expiring, "at %s, %s", name, s.Expiring)
 	rose := func(now, then uint64, c Condition, format, thing string) {
 		f.addIf(now > then, c, format+" in the last minute", name, plural(now-then, thing))
 	}

@@ -83,3 +83,20 @@ tests:
         eval_time: 12m
         exp_samples:
           - {labels: '{alertname="KvstoreBackupOld", job="kvstore", severity="warning"}', value: 1}
+
+  - name: one certificate is not renewed in time, and one port has none
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_ready{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_nodes{job="kvstore", instance="n1", state="alive"}', values: 3+0x20}
+      - {series: 'kvstore_tls_expiry_seconds{job="kvstore", instance="n1", section="server"}', values: 900+0x20}
+      - {series: 'kvstore_tls_renewal_due_seconds{job="kvstore", instance="n1", section="server"}', values: 660+0x20}
+      - {series: 'kvstore_tls_expiry_seconds{job="kvstore", instance="n1", section="admin"}', values: 0+0x20}
+      - {series: 'kvstore_tls_renewal_due_seconds{job="kvstore", instance="n1", section="admin"}', values: 0+0x20}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 10m, exp_samples: []}
+      - expr: *firing
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="KvstoreCertificateExpires", job="kvstore", severity="warning"}', value: 1}

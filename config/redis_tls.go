@@ -1,0 +1,50 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// readTLS reads what the directives say about the TLS of clients, beside the certificate.
+func (t *translator) readTLS() {
+	if t.value("tls-cert-file", "") == "" {
+		t.refuse(t.last["tls-port"], "tls-cert-file is missing (server.tls_cert)")
+	}
+	t.readAuthClients()
+	if d, given := t.last["tls-protocols"]; given {
+		switch named := strings.Fields(strings.ToLower(t.value(d.Name, ""))); {
+		case len(named) == 0 || slices.Contains(named, "tlsv1.2"): // the default
+		case slices.Contains(named, "tlsv1.3"):
+			t.set(d, "server.tls_min_version", "1.3")
+		default:
+			t.refuse(d, "kvstore speaks TLS 1.2 and 1.3 (server.tls_min_version)")
+		}
+	}
+}
+
+// readAuthClients reads tls-auth-clients, which is yes by default.
+func (t *translator) readAuthClients() {
+	d, given := t.last["tls-auth-clients"]
+	from, ca := t.first("tls-ca-cert-file", "tls-ca-cert-dir")
+	if ca != "" {
+		ca = within(t.value("dir", ""), ca)
+	}
+	switch mode := strings.ToLower(t.value("tls-auth-clients", "yes")); {
+	case mode == "no":
+		return
+	case mode == "optional": // it keeps nobody out, so a node starts even without authorities
+		t.derive(d, "server.tls_ca", ca, "server.tls_auth_clients", mode)
+		if _, err := ReadAuthorities(ca); err != nil {
+			t.derived[len(t.derived)-1].problem = fmt.Errorf("certificates of clients are not checked without tls-ca-cert-file: %w", err)
+		}
+		return
+	case given:
+		t.set(d, "server.tls_auth_clients", mode)
+	default:
+		t.Defaults = append(t.Defaults, Setting{"server.tls_auth_clients", mode, "as Redis with tls-port"})
+	}
+	if ca != "" {
+		t.set(from, "server.tls_ca", ca)
+	}
+}
