@@ -134,6 +134,11 @@ func (c *reclaimer) reclaim(ctx context.Context, peers *gossip.Members, r *ring.
 		if err := c.abandon(); err != nil { // first, so that the data is filled after a crash too
 			return err
 		}
+		if r.IsRestored(old) {
+			if err := c.dir.SetUnrestored(true); err != nil {
+				return err
+			}
+		}
 		// The promises that the old member made as a voter are lost. The new incarnation votes once
 		// the ring has it.
 		if err := (datadir.Register{Dir: c.dir}).Remove(); err != nil {

@@ -98,6 +98,9 @@ func (k *Keeper) fillWith(ctx context.Context, n ring.Partition, moved func(keys
 	if err := f.makeClean(ctx); err != nil {
 		return err
 	}
+	if k.awaitsRestore(n, o) { // not earlier, because a replica that is restored late needs the others clean
+		return errUnrestored
+	}
 	if err := f.copyOthers(ctx); err != nil {
 		return err
 	}

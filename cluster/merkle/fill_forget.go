@@ -64,9 +64,10 @@ func (k *Keeper) serveLost(r *ring.Ring, op byte, m *reader) (out []byte, err er
 		return nil, errMalformed
 	}
 	lost := k.lost(r, n)
-	if op == opForget && len(lost) > 0 {
+	if op == opForget && (len(lost) > 0 || k.isUnrestored()) {
 		k.mu.Lock()
-		k.parts[n].forgetLost = true
+		p := &k.parts[n]
+		p.forgetLost, p.mayBeginEmpty = p.forgetLost || len(lost) > 0, p.filling
 		k.mu.Unlock()
 		k.wakeUp(wakeFill)
 	}
@@ -81,6 +82,7 @@ func (k *Keeper) serveLost(r *ring.Ring, op byte, m *reader) (out []byte, err er
 func (k *Keeper) forget(ctx context.Context, r *ring.Ring, n ring.Partition) error {
 	for damaged, again := false, true; again; {
 		again = false
+		anyWhole := false
 		for _, id := range r.Replicas(n) {
 			s, lost, err := k.stateOf(r, n), k.lost(r, n), error(nil)
 			if id == k.o.Self {
@@ -93,7 +95,9 @@ func (k *Keeper) forget(ctx context.Context, r *ring.Ring, n ring.Partition) err
 			}
 			damaged = damaged || len(lost) > 0
 			again = again || len(lost) > 0 || damaged && !s.whole()
+			anyWhole = anyWhole || s.whole()
 		}
+		damaged, again = damaged || !anyWhole, again || !anyWhole
 		if again && !sleep(ctx, fillAgain) {
 			return ctx.Err()
 		}

@@ -117,6 +117,8 @@ type Options struct {
 	Holders func(r *ring.Ring, p ring.Partition) []ring.NodeID
 	// NewerRing says that a node goes by a doubled ring that this one lacks; see quorum.EpochOf.
 	NewerRing func(id ring.NodeID, epoch ring.Epoch)
+	// IsUnrestored reports whether the node was started empty in the place of a restored member. It may be nil.
+	IsUnrestored func() bool
 	// Period is the time within which every partition is compared; 0 selects one hour.
 	Period time.Duration
 	// Delay is the shortest time for which tombstones are kept; 0 selects one hour.

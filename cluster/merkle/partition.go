@@ -33,6 +33,8 @@ type partition struct {
 	requested      time.Time     // time of a requested round
 	lastTry        time.Time     // start of the last round
 	reason         string        // why the last round did not end equal
+	unrestored     bool          // the last attempt to fill it has ended with errUnrestored
+	mayBeginEmpty  bool          // an operator has overruled errUnrestored
 	lostEverywhere bool          // all copies have lost records of the same keys
 	forgetLost     bool          // an operator has decided to go on without them
 	postponed      time.Time     // since when rounds have been postponed for hints; else zero
@@ -119,7 +121,8 @@ func (k *Keeper) Load(emptied bool) error {
 		if !concerns(r, ring.Partition(i), k.o.Self) {
 			continue
 		}
-		if emptied && len(r.Replicas(ring.Partition(i))) > 1 && (!p.filling || p.agreed != 0) {
+		hasSource := len(r.Replicas(ring.Partition(i))) > 1 || k.isUnrestored() // another replica, or a backup
+		if emptied && hasSource && (!p.filling || p.agreed != 0) {
 			p.filling, p.agreed = true, 0 // it has lost the data that it had confirmed
 			changed[ring.Partition(i)] = p.marks()
 		}

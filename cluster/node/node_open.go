@@ -99,8 +99,10 @@ func (n *Node) open() error {
 	if err := n.openRequests(store, lost); err != nil {
 		return err
 	}
-	n.restored = restoredMembers{dir: n.dir, state: n.state}
-	n.restored.load(found.Ring)
+	n.restored.dir, n.restored.state = n.dir, n.state
+	if err := n.restored.load(found.Ring); err != nil {
+		return err
+	}
 	n.openData(store, lost)
 	if err := n.openFlushed(); err != nil {
 		return err
@@ -254,7 +256,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n}, Holders: n.cleared.Holders,
 		Requests: comparedRequests{Node: n.state, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
 		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,
-		Logger: n.log,
+		IsUnrestored: n.restored.isEmpty.Load, Logger: n.log,
 	})
 	barriers := barriers{
 		Calls: n.calls, self: self, await: n.member.Await, replica: n.replica, keeper: n.keeper, keyspace: n.keyspace, load: n.load,

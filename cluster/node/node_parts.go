@@ -109,6 +109,9 @@ func (n *Node) ready(tolerated error) error {
 	if err := n.db.WriteError(); err != nil && !errors.Is(err, tolerated) {
 		return engine.Error(err)
 	}
+	if k := n.keeper.Unrestored(); k > 0 {
+		return fmt.Errorf("%w: %d partitions have no restored replica, because all were started empty: restore %s, or go on without their keys by kvstore repair --forget-lost", op.ErrNoQuorum, k, n.o.Name)
+	}
 	if k := n.state.Unserved(); k > 0 {
 		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k))
 	}

@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/merkle"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica/datadir"
@@ -14,20 +16,35 @@ import (
 )
 
 // restoredMembers remembers across restarts which members of a restored cluster this node has met. See
-// quorum.View.Awaits. One goroutine uses it.
+// quorum.View.Awaits. One goroutine calls its methods.
 type restoredMembers struct {
 	dir   datadir.Dir
 	state *nodestate.Node
 	saved []ring.NodeID
+	// isEmpty says that this node has taken a restored place without its data, and is not filled yet.
+	isEmpty atomic.Bool
 }
 
 // load reads what earlier runs have saved. r may be nil.
-func (m *restoredMembers) load(r *ring.Ring) {
+func (m *restoredMembers) load(r *ring.Ring) error {
 	if r != nil {
 		m.saved = m.dir.Met(r.ClusterID)
 	}
 	for _, id := range m.saved {
 		m.state.PeerOf(id).NoteMet()
+	}
+	isEmpty, err := m.dir.IsUnrestored()
+	m.isEmpty.Store(isEmpty)
+	return err
+}
+
+// noteFill removes the mark of an empty node once it is filled.
+func (m *restoredMembers) noteFill(progress func() merkle.FillProgress) {
+	if !m.isEmpty.Load() {
+		return
+	}
+	if f := progress(); f.Partitions > 0 && f.Done == f.Partitions && m.dir.SetUnrestored(false) == nil {
+		m.isEmpty.Store(false)
 	}
 }
 

@@ -30,6 +30,7 @@ func (n *Node) watch() {
 			n.reach.Tick(now)
 			n.prefixes.Refresh()
 			n.restored.save()
+			n.restored.noteFill(n.keeper.LastFill)
 			n.backups.flushed.Tick()
 			for _, p := range n.handoff.TakeMarked() {
 				n.keeper.Mark(p)

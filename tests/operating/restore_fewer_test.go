@@ -77,3 +77,43 @@ func TestRestoreOntoFewerMachines(t *testing.T) {
 		c.Expect("QUORUM CALL all all GET "+keyOf(i), keyOf(i))
 	}
 }
+
+// A partition whose only replica is started empty answers no reads, until the operator gives up its keys.
+func TestRestoreWithAnEmptyNode(t *testing.T) {
+	t.Parallel()
+	const keys = 100
+	nodes, dir := process.Cluster(t, 3, append([]string{"replication.n=1"}, tolerantTimeouts...)...), t.TempDir()
+	c := process.Dial(t, nodes[0].Client)
+	for i := range keys {
+		c.Expect("SET "+keyOf(i)+" v", "OK")
+	}
+	upload(t, nodes[0], dir)
+	for i, n := range nodes {
+		if destroy(t, n); i < 2 {
+			mustRun(t, "restore", dir, "--all=monday", "--node.name="+n.Name, "--storage.dir="+n.Data())
+		}
+	}
+	for _, n := range nodes {
+		n.Launch()
+	}
+	replies := func() (missing, refused int) {
+		c := process.Dial(t, nodes[0].Client)
+		for i := range keys {
+			if reply := c.Do("QUORUM", "CALL", "one", "one", "GET", keyOf(i)); reply == "(nil)" {
+				missing++
+			} else if reply != "v" {
+				refused++
+			}
+		}
+		return missing, refused
+	}
+	awaitStatus(t, nodes[0], "all were started empty: restore n3")
+	missing, lacking := replies()
+	if missing > 0 || lacking == 0 {
+		t.Errorf("%d keys read as missing, and %d get an error", missing, lacking)
+	}
+	mustRun(t, "repair", "--forget-lost", "--admin.listen="+nodes[0].Admin)
+	if missing, refused := replies(); missing != lacking || refused > 0 {
+		t.Errorf("afterwards %d of %d keys read as missing, and %d get an error", missing, lacking, refused)
+	}
+}

@@ -14,6 +14,7 @@
 //	functions   the libraries of FUNCTION LOAD
 //	key         what takes the place of cluster.secret; see package memberkey
 //	met         the members that the node has met since the cluster was restored
+//	unrestored  there while an empty node in the place of a restored member is being filled
 //	sums        the checksums of tables, for backups
 //	backedup    the time of the last good backup
 //	restoring   there while Restore fills the directory

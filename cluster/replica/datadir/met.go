@@ -30,3 +30,20 @@ func (d Dir) SaveMet(cluster uint64, members []ring.NodeID) error {
 	}
 	return d.writeSummed(metName, b)
 }
+
+// unrestoredName marks a directory that was empty when it took the place of a restored member, until it is filled.
+const unrestoredName = "unrestored"
+
+// IsUnrestored reports whether the directory has that mark.
+func (d Dir) IsUnrestored() (bool, error) {
+	_, found, err := d.read(unrestoredName)
+	return found, err
+}
+
+// SetUnrestored sets or removes that mark.
+func (d Dir) SetUnrestored(yes bool) error {
+	if yes {
+		return d.write(unrestoredName, nil)
+	}
+	return d.remove(unrestoredName)
+}
