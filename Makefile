@@ -18,7 +18,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-moving race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -87,6 +87,12 @@ test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1
 	tests/install
 	servers=$$(tests/moving/servers); go test ./tests/moving -count=1 -timeout 0 -large -servers="$$servers"
 	go test -tags moving ./tests/operating -count=1 -run UpgradeAdoptsTLS
+
+test-s3: ## back up three nodes with MB=8 each to SeaweedFS on loopback, and restore them; needs micromamba
+	weed=$$(tests/s3/server); $(TEST) -tags invariants,s3 ./tests/s3 -count=1 -v -timeout 0 -weed="$$weed" -mb=$(or $(MB),8)
+
+test-s3-large: ## the same with 2 GB at each node; needs 20 GB of disk
+	$(MAKE) test-s3 MB=2000
 
 # Long tests that the race detector leaves out: each runs one goroutine, or code that other tests run with more of
 # them. `make test` runs them.

@@ -21,7 +21,7 @@ import (
 	"kvstore/tests/process"
 )
 
-var megabytes = flag.Int("mb", 16, "megabytes of values at each node")
+var megabytes = flag.Int("mb", 8, "megabytes of values at each node")
 
 const (
 	location = "s3://" + bucket + "/prod"
