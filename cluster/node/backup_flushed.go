@@ -28,7 +28,7 @@ func (n *Node) openFlushed() (err error) {
 // sized for its limit alone.
 func (n *Node) beforeFlush(at time.Time, keys func() int64) {
 	if n.replica.HoldsData() && n.evictor.Stats().Limit == 0 {
-		n.backups.flushed.Before(at, keys())
+		n.backups.flushed.Before(at, keys)
 	}
 }
 

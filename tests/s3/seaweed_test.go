@@ -23,7 +23,8 @@ func TestMain(m *testing.M) { process.Main(m) }
 
 const bucket, accessKey, secretKey = "backups", "the-access-key", "the-secret-key"
 
-// startSeaweed starts a server with an empty bucket, and points the usual variables at it.
+// startSeaweed starts a server with an empty bucket, and points the usual variables at it. The server holds
+// back further writes for its first 15 seconds, which the first backup waits out.
 func startSeaweed(t *testing.T) (*lab.Server, minio.Core) {
 	dir := t.TempDir()
 	users := fmt.Sprintf(`{"identities":[{"name":"t","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","Write","List"]}]}`, accessKey, secretKey)
@@ -37,8 +38,13 @@ func startSeaweed(t *testing.T) (*lab.Server, minio.Core) {
 		"-filer.localSocket=" + filepath.Join(dir, "f"), "-s3.localSocket=" + filepath.Join(dir, "s"),
 		"-s3", "-s3.config=" + filepath.Join(dir, "users.json"), "-s3.port.iceberg=0", "-s3.port=" + port(address)}}
 	for name := range strings.FieldsSeq("master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc") {
-		server.Command = append(server.Command, "-"+name+"="+port(process.FreeAddress(t)))
+		number := port(process.FreeAddress(t))
+		server.Command = append(server.Command, "-"+name+"="+number)
+		if part, isGRPC := strings.CutSuffix(name, ".port.grpc"); isGRPC { // no flag moves these sockets
+			t.Cleanup(func() { _ = os.Remove("/tmp/seaweedfs-" + part + "-grpc-" + number + ".sock") })
+		}
 	}
+	t.Setenv("WEED_MASTER_VOLUME_GROWTH_COPY_1", "1") // volumes are added one at a time
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}

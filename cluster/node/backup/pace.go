@@ -11,28 +11,39 @@ type Pacer struct {
 	// Rate returns the present limit in bytes a second.
 	Rate func() int64
 
-	mu   sync.Mutex
-	paid time.Time // guarded by mu: when all bytes so far are paid for
+	mu             sync.Mutex // guards the rest
+	taken, allowed float64    // bytes since the start
+	last           time.Time  // of the last change of allowed
 }
 
-// burst is how far the readers may be ahead of the rate. It saves short sleeps.
-const burst = 20 * time.Millisecond
+const (
+	// burst is how long an unused rate is saved up. It spares short sleeps.
+	burst = 20 * time.Millisecond
+	// lookEvery is how soon a reader that waits notices a new rate.
+	lookEvery = 100 * time.Millisecond
+)
 
 // Take waits until n more bytes are within the rate, or ctx ends.
 func (p *Pacer) Take(ctx context.Context, n int) error {
-	now, cost := time.Now(), time.Duration(float64(n)/float64(p.Rate())*float64(time.Second))
 	p.mu.Lock()
-	if p.paid.Before(now) {
-		p.paid = now
+	defer p.mu.Unlock()
+	rate := p.advance()
+	p.taken += float64(n)
+	for own := p.taken; p.allowed < own && ctx.Err() == nil; rate = p.advance() {
+		wait := time.Duration((own - p.allowed) / rate * float64(time.Second))
+		p.mu.Unlock()
+		time.Sleep(min(wait+time.Millisecond, lookEvery))
+		p.mu.Lock()
 	}
-	p.paid = p.paid.Add(cost)
-	wait := p.paid.Sub(now) - burst
-	p.mu.Unlock()
-	if wait > 0 {
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
+	if ctx.Err() != nil {
+		p.allowed += float64(n) // the next backup does not pay for this one
 	}
 	return ctx.Err()
+}
+
+// advance allows the bytes of the time that has passed, and returns the rate. The caller holds mu.
+func (p *Pacer) advance() (rate float64) {
+	rate, now := float64(p.Rate()), time.Now()
+	p.allowed, p.last = min(p.allowed+rate*now.Sub(p.last).Seconds(), p.taken+rate*burst.Seconds()), now
+	return rate
 }

@@ -107,10 +107,17 @@ func (k *Keeper) SetTime(d time.Duration) {
 	k.keepFor = d
 }
 
-// Before begins the checkpoint for a flush, which follows whatever happens here. Calls must not overlap.
-func (k *Keeper) Before(at time.Time, keys int64) {
-	at = at.UTC().Truncate(time.Millisecond)
-	if !k.wants(at, keys) {
+// Before begins the checkpoint for a flush, which follows whatever happens here. count returns the keys that
+// it deletes. Calls must not overlap.
+func (k *Keeper) Before(at time.Time, count func() int64) {
+	k.mu.Lock()
+	list, keepFor := slices.Clone(k.list), k.keepFor
+	k.mu.Unlock()
+	if at = at.UTC().Truncate(time.Millisecond); keepFor == 0 || k.o.Now().Sub(at) >= keepFor {
+		return
+	}
+	keys := count()
+	if slices.ContainsFunc(list, func(c *kept) bool { return c.At.Equal(at) || at.Sub(c.At).Abs() < soon && keys <= larger*c.Keys }) {
 		return
 	}
 	if k.o.IsShort() {
@@ -129,14 +136,6 @@ func (k *Keeper) Before(at time.Time, keys int64) {
 	if finish := func() { k.finish(c, write) }; !k.o.Go(finish) {
 		finish()
 	}
-}
-
-func (k *Keeper) wants(at time.Time, keys int64) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.keepFor > 0 && k.o.Now().Sub(at) < k.keepFor && !slices.ContainsFunc(k.list, func(c *kept) bool {
-		return c.At.Equal(at) || at.Sub(c.At).Abs() < soon && keys <= larger*c.Keys
-	})
 }
 
 func (k *Keeper) finish(c *kept, write func(dir string) (*backup.Manifest, error)) {

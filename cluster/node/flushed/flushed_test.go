@@ -41,7 +41,7 @@ func (s *scene) open(o Options) {
 func (s *scene) flush(apart time.Duration, keys ...int64) {
 	for _, n := range keys {
 		s.now = s.now.Add(apart)
-		s.Before(s.now, n)
+		s.Before(s.now, func() int64 { return n })
 		s.Tick()
 	}
 }
