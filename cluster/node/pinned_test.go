@@ -180,7 +180,9 @@ func TestPinnedSystemRecords(t *testing.T) {
 	}
 	for _, space := range []byte{0x42, 0x46, 0x48} {
 		if err := store.Scan(key.AppendSystem(nil, space, nil), key.AppendSystem(nil, space+1, nil), func(k, value []byte) bool {
-			p.Check(fmt.Sprintf("%x", k), bytes.ReplaceAll(value, bigEndian(n.id.Incarnation), []byte("incarnation")))
+			if !bytes.HasSuffix(k, []byte{0x42, 2, 'p'}) { // the purge writes it in the background
+				p.Check(fmt.Sprintf("%x", k), bytes.ReplaceAll(value, bigEndian(n.id.Incarnation), []byte("incarnation")))
+			}
 			return true
 		}); err != nil {
 			t.Fatal(err)
