@@ -199,12 +199,13 @@ func (k *cleaner) sweep(d *DB) {
 		tables, files, k.tables, k.files = nil, nil, tables, files
 	}
 	k.mu.Unlock()
+	var obsolete []uint64
 	for _, t := range tables {
 		if err := t.reader.Close(); err != nil {
 			d.logger.Warn().Err(err).Uint64("table", t.Number).Msg("cannot close the table")
 		}
 		if t.obsolete.Load() {
-			d.cache.EvictFile(t.Number)
+			obsolete = append(obsolete, t.Number)
 			files = append(files, d.name(tableName(t.Number)))
 		}
 	}
@@ -214,4 +215,5 @@ func (k *cleaner) sweep(d *DB) {
 			d.logger.Warn().Err(err).Str("file", name).Msg("cannot remove a file")
 		}
 	}
+	d.cache.EvictFiles(obsolete...)
 }

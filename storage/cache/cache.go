@@ -3,6 +3,7 @@ package cache
 import (
 	"math/bits"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"unsafe"
 )
@@ -14,6 +15,8 @@ const (
 	minShardSize    = 1 << 20
 	processorShards = 4
 	maxShards       = 32
+	// A large cache has more, because the growth of an index holds the mutex of its shard.
+	maxShardSize = 128 << 20
 
 	// offHeapSize is the cache size from which the memory is allocated outside the Go heap. The
 	// many small caches of a simulation stay on the heap.
@@ -47,7 +50,7 @@ func New(size int64) *Cache {
 	size = max(size, 64<<10)
 	n := 1
 	most := min(maxShards, processorShards*runtime.GOMAXPROCS(0))
-	for n < most && size/int64(n*2) >= minShardSize {
+	for n < most && size/int64(n*2) >= minShardSize || size/int64(n) > maxShardSize {
 		n *= 2
 	}
 	c := &Cache{shards: make([]shard, n), shift: uint(64 - bits.TrailingZeros(uint(n))), size: size}
@@ -114,11 +117,17 @@ func (c *Cache) Put(file, offset uint64, block []byte) {
 	}
 }
 
-// EvictFile evicts all blocks of a file. File numbers are never reused, so this only frees the
-// space sooner.
-func (c *Cache) EvictFile(file uint64) {
+// EvictFiles evicts the blocks of some files. File numbers are never reused, so this only frees the space sooner.
+// It may miss a few blocks while others are added or removed.
+func (c *Cache) EvictFiles(files ...uint64) {
+	if len(files) == 0 {
+		return
+	}
+	files = slices.Sorted(slices.Values(files))
 	for i := range c.shards {
-		c.shards[i].evictFile(file)
+		for slot, more := 0, true; more; slot += evictStep {
+			more = c.shards[i].evictFrom(slot, files)
+		}
 	}
 }
 

@@ -65,7 +65,7 @@ func TestBlocksKeepTheirBytes(t *testing.T) {
 				pins = pins[:len(pins)-1]
 			}
 			if r.IntN(5000) == 0 {
-				c.EvictFile(file)
+				c.EvictFiles(file)
 				if _, ok := c.Get(file, offset); ok {
 					t.Fatalf("block %d/%d outlived its file", file, offset)
 				}
@@ -184,7 +184,7 @@ func TestConcurrentUse(t *testing.T) {
 				}
 				h.Release()
 				if r.IntN(1000) == 0 {
-					c.EvictFile(file)
+					c.EvictFiles(file)
 				}
 			}
 		})
@@ -306,7 +306,7 @@ func TestAheadFindsBlocks(t *testing.T) {
 	for n := range uint64(2000) {
 		c.Put(1+n%3, n*4096, make([]byte, 600))
 		if n == 1000 {
-			c.EvictFile(2)
+			c.EvictFiles(2)
 		}
 		file, offset := 1+(n/2)%3, n/2*4096
 		a := c.PrefetchIndex(file, offset)

@@ -1,6 +1,7 @@
 package cache
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -31,6 +32,9 @@ const (
 	// maxMoved limits the used records that one allocation moves, and so the time for which it
 	// holds the mutex.
 	maxMoved = 16
+
+	// evictStep is the same limit for the slots that EvictFiles visits.
+	evictStep = 256
 
 	// minBlock is the average block size for which the index is dimensioned. Smaller blocks cannot
 	// fill the whole ring.
@@ -193,20 +197,22 @@ func (s *shard) remove(r *record) {
 	s.bytes -= int64(r.size)
 }
 
-func (s *shard) evictFile(file uint64) {
+// evictFrom removes the blocks of sorted files from evictStep slots of the index, and reports whether more follow.
+func (s *shard) evictFrom(slot int, files []uint64) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var evicted []*record
-	for i := range s.index {
-		if w := s.index.word(i); w != 0 {
-			if r := s.at(place(w)); r.file == file {
-				evicted = append(evicted, r)
+	end := min(slot+evictStep, len(s.index))
+	for slot < end {
+		if w := s.index.word(slot); w != 0 {
+			r := s.at(place(w))
+			if _, found := slices.BinarySearch(files, r.file); found {
+				s.remove(r) // which may move another word into the slot
+				continue
 			}
 		}
+		slot++
 	}
-	for _, r := range evicted {
-		s.remove(r)
-	}
+	return end < len(s.index)
 }
 
 func (s *shard) addMetrics(m *Metrics) {
