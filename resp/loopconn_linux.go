@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"net"
@@ -20,6 +21,7 @@ type loopConn struct {
 	loop          *eventLoop
 	fd            int
 	session       Session
+	paced         Paced // the session, or nil
 	local, remote net.Addr
 	probing       sync.Mutex  // held by Probe, and while closed is set: the descriptor's number is reused afterwards
 	tls           *listen.TLS // nil for plain TCP
@@ -33,8 +35,10 @@ type loopConn struct {
 	inHolding     bool   // in loop.holding
 	mayHold       bool   // the last Seal called Hold, which returned true
 	inWithTimeout bool   // in loop.withTimeout
+	unwatched     bool   // epoll does not have the socket
 	paused        bool
 	inputClosed   bool // the client has closed its half of the connection
+	broken        bool // replies no longer reach the client; see Paced
 	closing       bool // Close was called
 	lastFlushed   bool // Close was called, and no reply is left outside unsent
 	closed        bool
@@ -48,6 +52,7 @@ func (c *loopConn) descriptor() int { return c.fd }
 func (c *loopConn) open() {
 	c.epollMask = unix.EPOLLIN
 	c.session = c.loop.events.Open(c)
+	c.paced, _ = c.session.(Paced)
 	if c.tls != nil {
 		c.receive(nil) // what has arrived with the handshake
 	}
@@ -98,8 +103,21 @@ func (c *loopConn) ready(events uint32) {
 	case c.epollMask&unix.EPOLLIN != 0 && events&(unix.EPOLLIN|unix.EPOLLHUP|unix.EPOLLERR) != 0:
 		c.read()
 	case events&(unix.EPOLLHUP|unix.EPOLLERR) != 0: // epoll always reports these two
-		c.end(c.socketError())
+		c.breakOff(c.socketError())
 	}
+}
+
+// breakOff notes that the socket takes no more replies. The kernel still has the input that has arrived.
+func (c *loopConn) breakOff(err error) {
+	if c.paced == nil {
+		c.end(err)
+	}
+	if c.closed || c.broken {
+		return
+	}
+	c.broken, c.writeErr, c.unsent, c.records, c.sent = true, err, nil, nil, 0
+	c.updateEpollMask()
+	c.paced.Broken()
 }
 
 // socketError returns the pending error of a socket.
@@ -118,14 +136,20 @@ func (c *loopConn) socketError() error {
 }
 
 func (c *loopConn) read() {
-	n, err := readNow(c.fd, c.loop.buffer[:c.loop.clientLimit])
+	limit := c.loop.clientLimit
+	if c.paced != nil {
+		limit = min(limit, cmp.Or(c.paced.MaxRead(), limit))
+	}
+	n, err := readNow(c.fd, c.loop.buffer[:limit])
 	switch {
 	case n > 0:
 		c.loop.bytesMoved += n
 		c.receive(c.loop.buffer[:n])
 	case err == unix.EAGAIN || err == unix.EINTR:
 	case err != nil:
-		c.end(os.NewSyscallError("read", err))
+		if c.breakOff(os.NewSyscallError("read", err)); !c.closed {
+			c.endInput()
+		}
 	default:
 		c.endInput()
 	}
@@ -163,10 +187,20 @@ func (c *loopConn) updateEpollMask() {
 	if c.Pending() > 0 {
 		wanted |= unix.EPOLLOUT
 	}
-	if wanted != c.epollMask && !c.closed {
-		c.epollMask = wanted
-		// EPOLL_CTL_MOD cannot fail for a watched descriptor.
-		_ = c.loop.epollCtl(unix.EPOLL_CTL_MOD, c.fd, wanted)
+	op := unix.EPOLL_CTL_MOD
+	switch isUnwanted := c.broken && wanted == 0; { // epoll would report a broken socket in every turn
+	case c.closed, isUnwanted && c.unwatched:
+		return
+	case isUnwanted:
+		op, c.unwatched = unix.EPOLL_CTL_DEL, true
+	case c.unwatched:
+		op, c.unwatched = unix.EPOLL_CTL_ADD, false
+	case wanted == c.epollMask:
+		return
+	}
+	c.epollMask = wanted
+	if c.loop.epollCtl(op, c.fd, wanted) != nil { // only adding can fail, if the kernel lacks memory
+		c.Abort()
 	}
 }
 
@@ -252,7 +286,7 @@ func (c *loopConn) sendUnsent() {
 	n := c.write(c.unsent[c.sent:])
 	c.loop.bytesMoved += n
 	if c.writeErr != nil {
-		c.end(c.writeErr)
+		c.breakOff(c.writeErr)
 		return
 	}
 	if n > 0 {
@@ -289,6 +323,9 @@ func (c *loopConn) checkTimeout(now time.Time) bool {
 		c.inWithTimeout = false
 	case now.Sub(c.lastProgress) <= c.loop.linger:
 		return true
+	case c.Pending() == 0 && c.paced != nil && c.paced.IsWorking():
+		c.lastProgress = now
+		return true
 	case c.Pending() == 0: // the client has closed the connection, and its last commands take too long
 		c.end(io.EOF)
 	default:
@@ -324,7 +361,10 @@ func (c *loopConn) flush(err error) {
 	}
 	c.session.Flush()
 	c.lastFlushed = c.closing && !c.touched
-	if c.writeErr != nil || c.lastFlushed && c.Pending() == 0 {
+	if c.writeErr != nil {
+		c.breakOff(c.writeErr)
+	}
+	if c.lastFlushed && c.Pending() == 0 {
 		c.end(c.closeReason())
 	}
 }

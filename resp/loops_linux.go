@@ -2,7 +2,6 @@ package resp
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -85,14 +84,14 @@ type loopEngine struct {
 	linger    time.Duration // Options.Linger
 	ownsLoops bool          // the engine started the loops and closes them
 
-	security   *security
+	lobby      *lobby
 	handshakes sync.WaitGroup
 	open       context.Context // ends the handshakes
 	cancel     context.CancelFunc
 }
 
-func newEngine(o Options, events Events, security *security) (engine, error) {
-	l := &loopEngine{Loops: o.EventLoops, events: events, linger: o.Linger, security: security}
+func newEngine(o Options, events Events, lobby *lobby) (engine, error) {
+	l := &loopEngine{Loops: o.EventLoops, events: events, linger: o.Linger, lobby: lobby}
 	if l.Loops == nil {
 		var err error
 		if l.Loops, err = NewLoops(o.Loops); err != nil {
@@ -129,13 +128,13 @@ func (w *loopCall) Run() {
 }
 
 func (l *loopEngine) adopt(nc net.Conn) error {
-	if !l.security.covers(nc) {
+	if !l.lobby.security.covers(nc) {
+		defer l.lobby.leave()
 		return l.serve(nc, nil)
 	}
 	l.handshakes.Go(func() {
-		t := listen.NewTLS(tls.Server, nc, l.security.config)
-		nc.SetDeadline(time.Now().Add(handshakeTimeout))
-		if l.security.note(t.Conn, t.HandshakeContext(l.open)) != nil || l.serve(t.Detach(), t) != nil {
+		defer l.lobby.leave()
+		if t, err := l.lobby.handshake(l.open, nc); err != nil || l.serve(t.Detach(), t) != nil {
 			nc.Close()
 		}
 	})

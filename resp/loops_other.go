@@ -13,6 +13,9 @@ type Loops struct{}
 // NewLoops returns nil, because this system has no event loops.
 func NewLoops(int) (*Loops, error) { return nil, nil }
 
+// Len returns 1: all connections count as one loop.
+func (l *Loops) Len() int { return 1 }
+
 // Close does nothing.
 func (l *Loops) Close() {}
 
@@ -22,6 +25,6 @@ func (l *Loops) Watch(nc net.Conn, _ Stream) error {
 }
 
 // newEngine returns the portable engine, because this system has no epoll.
-func newEngine(o Options, events Events, security *security) (engine, error) {
-	return newPortable(o, events, security), nil
+func newEngine(o Options, events Events, lobby *lobby) (engine, error) {
+	return newPortable(o, events, lobby), nil
 }

@@ -1,13 +1,14 @@
 package resp
 
 import (
-	"crypto/tls"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"kvstore/storage/pieces"
@@ -17,9 +18,9 @@ import (
 // other writes and runs posted work. It serves all connections where event loops do not exist.
 // Each connection has a turn of its own.
 type portable struct {
-	events   Events
-	security *security
-	linger   time.Duration // Options.Linger
+	events Events
+	lobby  *lobby
+	linger time.Duration // Options.Linger
 
 	mu     sync.Mutex
 	conns  map[*portableConn]struct{} // guarded by mu
@@ -27,25 +28,26 @@ type portable struct {
 	wg     sync.WaitGroup
 }
 
-func newPortable(o Options, events Events, security *security) *portable {
-	return &portable{events: events, security: security, linger: o.Linger, conns: map[*portableConn]struct{}{}}
+func newPortable(o Options, events Events, lobby *lobby) *portable {
+	return &portable{events: events, lobby: lobby, linger: o.Linger, conns: map[*portableConn]struct{}{}}
 }
 
 func (p *portable) adopt(nc net.Conn) error {
-	c := &portableConn{nc: nc, linger: p.linger, signal: make(chan struct{}, 1)}
-	if p.security.covers(nc) {
-		c.nc = tls.Server(nc, p.security.config)
-	}
+	c := &portableConn{socket: nc, nc: nc, linger: p.linger, signal: make(chan struct{}, 1)}
 	c.resumed.L = &c.mu
 	c.turn.events, c.turn.wake = p.events, c.wakeWriter
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
+		p.lobby.leave()
 		return nc.Close()
 	}
 	p.conns[c] = struct{}{}
 	p.wg.Go(func() {
-		c.serve(p.security)
+		isOpen := c.open(p.lobby)
+		if p.lobby.leave(); isOpen {
+			c.serve()
+		}
 		p.mu.Lock()
 		delete(p.conns, c)
 		p.mu.Unlock()
@@ -67,7 +69,8 @@ func (p *portable) close() error {
 // portableConn is a connection with its own turn. The goroutine that holds mu acts as the event
 // loop.
 type portableConn struct {
-	nc            net.Conn
+	socket        net.Conn
+	nc            net.Conn // the socket, or TLS on it; set before the session is opened
 	linger        time.Duration
 	writeDeadline atomic.Bool   // Close was called, so writes have a deadline
 	signal        chan struct{} // wakes the writer; sent by wakeWriter, never closed
@@ -76,39 +79,56 @@ type portableConn struct {
 	resumed     sync.Cond
 	turn        turn    // guarded by mu
 	session     Session // guarded by mu
+	paced       Paced   // the session, or nil
 	out         []byte  // replies to send
 	sending     int     // number of bytes that the writer is sending
 	touched     bool
 	paused      bool
+	broken      bool // see Paced
 	closing     bool // Close was called
 	lastFlushed bool // Close was called and all replies are in out: close once out is empty
 	closed      bool
 	reason      error
 }
 
-// serve reads until the connection ends.
-func (c *portableConn) serve(s *security) {
-	if t, ok := c.nc.(*tls.Conn); ok {
-		t.SetDeadline(time.Now().Add(handshakeTimeout))
-		if s.note(t, t.Handshake()) != nil { // the client does not speak TLS
-			c.nc.Close()
-			return
+// open makes the handshake and opens the session. It returns false if the client does not speak TLS.
+func (c *portableConn) open(l *lobby) bool {
+	if l.security.covers(c.socket) {
+		t, err := l.handshake(context.Background(), c.socket) // Abort ends it
+		if err != nil {
+			c.socket.Close()
+			return false
 		}
-		t.SetDeadline(time.Time{})
+		c.nc = t
 	}
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.session = c.turn.events.Open(c)
+	c.paced, _ = c.session.(Paced)
 	c.turn.run()
-	c.mu.Unlock()
+	return true
+}
+
+// serve reads until the connection ends.
+func (c *portableConn) serve() {
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 
 	err := c.read()
 
 	c.mu.Lock()
-	if errors.Is(err, io.EOF) && !c.closed {
+	if (errors.Is(err, io.EOF) || c.breakOff(err)) && !c.closed {
 		// The client may have closed only its half of the connection and still read replies.
-		late := time.AfterFunc(c.linger, c.Abort)
+		var late *time.Timer
+		late = time.AfterFunc(c.linger, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if !c.closed && c.Pending() == 0 && c.paced != nil && c.paced.IsWorking() {
+				late.Reset(c.linger)
+			} else {
+				c.Abort()
+			}
+		})
 		c.session.Ended()
 		c.Touch()
 		c.turn.run()
@@ -175,7 +195,7 @@ func (c *portableConn) write() {
 			if spare = batch; cap(spare) > 8*portableBuffer {
 				spare = nil
 			}
-			if err != nil {
+			if err != nil && !c.breakOff(err) {
 				c.end(err)
 			} else if len(c.out) == 0 {
 				if c.session.Drained(); c.touched {
@@ -211,6 +231,17 @@ func (c *portableConn) send(b []byte) error {
 		b = b[len(piece):]
 	}
 	return nil
+}
+
+// breakOff reports whether an error means only that the client has left, and the session goes on with the input
+// that has arrived. The caller holds mu.
+func (c *portableConn) breakOff(err error) bool {
+	hasLeft := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	if hasLeft && c.paced != nil && !c.broken && !c.closed {
+		c.broken, c.out = true, nil
+		c.paced.Broken()
+	}
+	return hasLeft && c.broken
 }
 
 // end makes both goroutines finish. The caller holds mu.
@@ -251,14 +282,14 @@ func (c *portableConn) Touch() {
 }
 
 func (c *portableConn) Send(b []byte) {
-	if !c.closed {
+	if !c.closed && !c.broken {
 		c.out = pieces.Append(c.out, b)
 		c.wakeWriter()
 	}
 }
 
 func (c *portableConn) SendAndKeep(b []byte) {
-	if c.closed || len(c.out) > 0 {
+	if c.closed || c.broken || len(c.out) > 0 {
 		c.Send(b)
 		return
 	}
@@ -280,7 +311,7 @@ func (c *portableConn) Close() {
 }
 
 func (c *portableConn) Abort() {
-	c.nc.Close()
+	c.socket.Close()
 	c.turn.post(abortPortable{c})
 }
 

@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"crypto/tls"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -36,12 +35,7 @@ func probe(fd int) Peer {
 
 // Probe implements Prober.
 func (c *portableConn) Probe() Peer {
-	nc := c.nc
-	secure, isSecure := nc.(*tls.Conn)
-	if isSecure {
-		nc = secure.NetConn()
-	}
-	socket, ok := nc.(syscall.Conn)
+	socket, ok := c.socket.(syscall.Conn)
 	if !ok {
 		return Peer{Opaque: true}
 	}
@@ -49,7 +43,7 @@ func (c *portableConn) Probe() Peer {
 	if raw, err := socket.SyscallConn(); err != nil || raw.Control(func(fd uintptr) { p = probe(int(fd)) }) != nil {
 		return Peer{Closed: true}
 	}
-	p.Opaque = p.Opaque || isSecure
+	p.Opaque = p.Opaque || c.nc != c.socket
 	return p
 }
 

@@ -46,4 +46,4 @@ func (s *security) note(c *tls.Conn, err error) error {
 }
 
 // FailedHandshakes returns the number of TLS handshakes that have failed.
-func (s *Sockets) FailedHandshakes() int64 { return s.security.failed.Load() }
+func (s *Sockets) FailedHandshakes() int64 { return s.lobby.security.failed.Load() }

@@ -33,6 +33,17 @@ type Session interface {
 	Closed(err error)
 }
 
+// Paced is a Session whose input may wait for long. It gets all input that has arrived, even if its client has
+// closed the connection without reading the replies.
+type Paced interface {
+	// MaxRead returns the most bytes that the next Receive should have, or 0 for no limit.
+	MaxRead() int
+	// Broken reports that replies no longer reach the client. Send drops them, and Ended follows the last input.
+	Broken()
+	// IsWorking reports whether the session gets on with its commands. Options.Linger does not run meanwhile.
+	IsWorking() bool
+}
+
 // Events is the interface between the sockets and the server.
 type Events interface {
 	// Refuse decides about a new connection. If text is not empty, the connection is closed after
@@ -127,14 +138,14 @@ type Sockets struct {
 	listener net.Listener
 	events   Events
 	logger   zerolog.Logger
-	security *security
 	engine   engine
+	lobby    *lobby
 	accepted chan struct{} // closed when the accepting goroutine ends
 }
 
 // engine runs connections.
 type engine interface {
-	// adopt takes over nc. It closes nc if it fails.
+	// adopt takes over nc, which is in the lobby. It closes nc if it fails.
 	adopt(nc net.Conn) error
 	// close closes all connections and waits for the engine's goroutines.
 	close() error
@@ -149,10 +160,10 @@ func Listen(o Options, events Events) (*Sockets, error) {
 	if o.Linger <= 0 {
 		o.Linger = defaultLinger
 	}
-	s := &Sockets{listener: listener, events: events, logger: o.Logger, security: newSecurity(o), accepted: make(chan struct{})}
+	s := &Sockets{listener: listener, events: events, logger: o.Logger, lobby: newLobby(newSecurity(o)), accepted: make(chan struct{})}
 	if o.Portable {
-		s.engine = newPortable(o, events, s.security)
-	} else if s.engine, err = newEngine(o, events, s.security); err != nil {
+		s.engine = newPortable(o, events, s.lobby)
+	} else if s.engine, err = newEngine(o, events, s.lobby); err != nil {
 		listener.Close()
 		return nil, err
 	}
@@ -193,6 +204,14 @@ func loopsFor(n int) int {
 // Addr returns the listener's address.
 func (s *Sockets) Addr() net.Addr { return s.listener.Addr() }
 
+// Opening returns the number of accepted connections that have no session yet. s may be nil.
+func (s *Sockets) Opening() int {
+	if s == nil {
+		return 0
+	}
+	return int(s.lobby.count.Load())
+}
+
 // StopAccepting closes the listener. Open connections continue.
 func (s *Sockets) StopAccepting() {
 	s.listener.Close()
@@ -227,6 +246,7 @@ func (s *Sockets) accept() {
 			refuse(nc, text)
 			continue
 		}
+		s.lobby.enter()
 		if err := s.engine.adopt(nc); err != nil {
 			s.logger.Warn().Err(err).Stringer("client", nc.RemoteAddr()).Msg("cannot take connection")
 		}

@@ -21,6 +21,9 @@ func NewTLS(side func(net.Conn, *tls.Config) *tls.Conn, socket net.Conn, c *tls.
 	return t
 }
 
+// SetSocket replaces a wrapper that NewTLS has got by its socket. No other goroutine may use t meanwhile.
+func (t *TLS) SetSocket(socket net.Conn) { t.below.Conn = socket }
+
 // Detach returns the socket. From then on the caller writes to it what Encrypt returns. It reads
 // either by Read or by Decrypt.
 func (t *TLS) Detach() net.Conn {
