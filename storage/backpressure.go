@@ -180,6 +180,9 @@ func (d *DB) WriteDelay() time.Duration {
 	return min(owed, maxDelay)
 }
 
+// Progress returns a number that grows while flushes and compactions write. It tells a slow disk from one that hangs.
+func (d *DB) Progress() uint64 { return d.metrics.progress.Load() }
+
 // NoteDelay records that a writer has waited as WriteDelay asked.
 func (d *DB) NoteDelay(took time.Duration) {
 	d.metrics.delays.Add(1)

@@ -10,6 +10,7 @@ import (
 // counters are the counters behind Metrics.
 type counters struct {
 	stalls, stallTime, longestStall               atomic.Int64
+	progress                                      atomic.Uint64 // see DB.Progress
 	delays, delayTime                             atomic.Int64
 	logWrites, logBytes, syncs                    atomic.Int64
 	flushes, flushBytes                           atomic.Int64

@@ -122,9 +122,10 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 	const (
 		restInterval  = 128
 		yieldInterval = 16 * restInterval
+		progressBytes = 4 << 10
 	)
 	b.appliedRange = filter.appliedRange
-	n := 0
+	n, written := 0, 0
 	for ok := it.First(); ok; ok = it.Next() {
 		if n++; n%restInterval == 0 {
 			select {
@@ -160,10 +161,15 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 				return err
 			}
 		}
-		if err := b.writer.Add(key, it.Seq(), it.Kind(), it.Value()); err != nil {
+		value := it.Value()
+		if err := b.writer.Add(key, it.Seq(), it.Kind(), value); err != nil {
 			return err
 		}
 		b.last = append(b.last[:0], key...)
+		if written += len(key) + len(value); written >= progressBytes {
+			written = 0
+			b.db.metrics.progress.Add(1)
+		}
 	}
 	return it.Err()
 }
@@ -176,6 +182,7 @@ func (b *builder) endsBefore(key []byte) bool {
 }
 
 func (b *builder) begin() error {
+	b.db.metrics.progress.Add(1)
 	if b.minFree > 0 && b.db.freeSpace() < b.minFree {
 		return errNoSpace
 	}

@@ -236,10 +236,12 @@ func (d *DB) makeRoomForWrite(size int, urgent bool) error {
 }
 
 // hasRoom reports whether the active memtable takes a write. It takes twice as much while a large
-// write keeps it from being replaced. The caller holds mu.
+// write keeps it from being replaced, or a flush does and writers pace themselves. Several of those may
+// find no delay at the same moment, and they hold locks that event loops need. The caller holds mu.
 func (d *DB) hasRoom(size int) bool {
 	room := d.options.MemtableSize
-	if d.staging {
+	awaitsFlush := len(d.state.Load().immutable) >= d.options.MaxImmutable && d.refused == nil && !d.shortage.blocksWriters()
+	if d.staging || d.options.SelfPaced && awaitsFlush {
 		room *= 2
 	}
 	return d.active.last == 0 || d.active.table.Bytes()+int64(size) <= room

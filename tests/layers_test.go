@@ -15,7 +15,7 @@ server/cli
 server/migrate
 server/migrate/group server/sentinel server
 server/command
-server/lua server/rdb server/geo server/spool server/acl server/push
+server/admission server/lua server/rdb server/geo server/spool server/acl server/push
 server/lua/lib
 server/lua/vm
 
@@ -38,7 +38,7 @@ cluster/coordinator/txn cluster/coordinator/retry
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
-cluster/coordinator/inflight
+cluster/coordinator/backlog cluster/coordinator/inflight
 cluster/coordinator/hot cluster/coordinator/message
 cluster/coordinator/lineage
 cluster/gossip/reach

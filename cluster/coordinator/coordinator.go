@@ -79,7 +79,7 @@ func (c *Coordinator) SetRing(r *ring.Ring, settled bool) {
 // requests would not raise the throughput.
 func (c *Coordinator) Busy() bool {
 	queued, _ := c.writes.QueuedJobs()
-	return c.node.Waiters.IsBusy() || queued > inflight.BusyAbove
+	return c.node.Waiting() > inflight.BusyAbove || queued > inflight.BusyAbove
 }
 
 // Lost tells all waiting requests that the connection to a node broke. The node becomes Down,

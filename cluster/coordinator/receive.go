@@ -15,6 +15,10 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		c.clockAhead(from, m, err)
 		return
 	}
+	v := c.node.View()
+	if v != nil {
+		c.node.PeerIn(v, from).NoteMessage(int64(c.node.Uptime()))
+	}
 	switch m.Kind {
 	case wire.Sync, wire.SyncReply:
 		c.reads.ReceiveSync(from, m)
@@ -30,6 +34,10 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		}
 		if m.Kind == wire.WriteReply && m.ID == wire.Several {
 			c.writes.CompleteForwarded(m.ID, m.Body, m.Epoch)
+		} else if m.ID == wire.Everything {
+			if c.node.NoteBacklog(from); m.Flags&wire.Follows == 0 && c.writes.HoldsKeys() {
+				c.node.Backlog.Follow()
+			}
 		} else if w := c.node.Waiters.Find(m.ID); w != nil {
 			w.Receive(m.ID, from, m)
 		}
@@ -38,7 +46,6 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 	if m.Flags&wire.Relay != 0 && m.Target != 0 && m.Kind.Replicates() {
 		from = m.Target // the soft primary, which gets the acknowledgement; the message came from a relay
 	}
-	v := c.node.View()
 	if v == nil {
 		c.node.Reject(from, m, wire.NotReplica, "")
 		return

@@ -21,10 +21,6 @@ func (c *Coordinator) Submit(r *op.Request) {
 		c.node.Refuse(r, errMayBeRemoved)
 		return
 	}
-	if c.node.Waiters.IsLate() {
-		c.node.Refuse(r, op.ErrOverloaded)
-		return
-	}
 	if r.Op.Write {
 		r.Track.Begin()
 		c.writes.Submit(v, r)

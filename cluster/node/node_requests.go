@@ -7,6 +7,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
+	"kvstore/storage"
 )
 
 // Submit starts a request on one key; see op.Request.
@@ -14,6 +15,27 @@ func (n *Node) Submit(r *op.Request) { n.coord.Submit(r) }
 
 // Busy reports whether so many requests are under way that more at once bring nothing.
 func (n *Node) Busy() bool { return n.load.Saturated() }
+
+// Distance returns the time of a round trip to the most distant member, with the sync of the log if every write
+// waits for one.
+func (n *Node) Distance() (d time.Duration) {
+	if v := n.state.View(); v != nil {
+		d = v.RoundTrip()
+	}
+	if n.o.Storage.Fsync == storage.SyncAlways {
+		_, flush := n.db.DiskDelay()
+		d += min(flush, maxUsualSync)
+	}
+	return d
+}
+
+// maxUsualSync is the longest sync of a disk that is well.
+const maxUsualSync = 50 * time.Millisecond
+
+// HasWaitedForPause reports whether a command that has waited since a time may have waited for a node that stood still.
+func (n *Node) HasWaitedForPause(since, now time.Time) bool {
+	return n.state.HasWaitedForPause(n.state.UptimeAt(since), now)
+}
 
 // EndTurn ends a turn. It returns false when replies have to wait for OnCommitted.
 func (n *Node) EndTurn() bool {

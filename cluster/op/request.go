@@ -62,10 +62,11 @@ type Request struct {
 	Track     Track
 	afterUse  uint64 // of After's Track, when this request was submitted
 
-	Out   []byte // the reply in RESP; its memory is reused
-	Err   error  // why there is no reply
-	Found bool   // for reads: the key exists
-	More  Pages  // the rest of a long reply, nil if Out is all
+	Out      []byte // the reply in RESP; its memory is reused
+	Err      error  // why there is no reply
+	Found    bool   // for reads: the key exists
+	Examined int    // for reads: the bytes of the value, if that is a string or a document
+	More     Pages  // the rest of a long reply, nil if Out is all
 }
 
 // Rerun is what the second attempt of a write knows about the first. It is empty in strict mode.

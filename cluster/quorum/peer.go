@@ -39,6 +39,8 @@ type Peer struct {
 	expected atomic.Int64
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
 	met      atomic.Bool   // see WasMet
+	backlog  atomic.Int64  // see BacklogAt
+	spoke    atomic.Int64  // see SpokeAt
 	contact  contact
 }
 
@@ -81,6 +83,18 @@ func (p *Peer) BypassCount() uint64 { return p.heard.Load() }
 
 // SetBypassCount sets what BypassCount returns.
 func (p *Peer) SetBypassCount(n uint64) { p.heard.Store(n) }
+
+// NoteMessage sets what SpokeAt returns.
+func (p *Peer) NoteMessage(uptime int64) { p.spoke.Store(uptime) }
+
+// SpokeAt returns the uptime of this node at the peer's last message on a key, or 0.
+func (p *Peer) SpokeAt() int64 { return p.spoke.Load() }
+
+// NoteBacklog sets what BacklogAt returns.
+func (p *Peer) NoteBacklog(uptime int64) { p.backlog.Store(uptime) }
+
+// BacklogAt returns the uptime of this node at which the peer has last told of a moving backlog, or 0.
+func (p *Peer) BacklogAt() int64 { return p.backlog.Load() }
 
 // NoteRefusal notes that the peer's disk has refused a write.
 func (p *Peer) NoteRefusal() { p.diskRefuses.Store(true) }

@@ -17,14 +17,6 @@ type Change struct {
 }
 
 // size returns the bytes of the values, without those of Next.
-func (c *Change) size() int {
-	size := len(c.Value)
-	for _, r := range c.Beside {
-		size += len(r.Value)
-	}
-	return size
-}
-
 // Record is a record of the engine. In Change.Beside it is a record of a system key, which is
 // stored with the object, or removed if Value is nil.
 type Record struct{ Key, Value []byte }

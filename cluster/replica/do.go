@@ -67,10 +67,7 @@ func (r *Replica) do(t Task, size, need int) {
 		return
 	}
 	k = t.Key() // the copy made by Keep
-	j := &job{stripe: st, token: k.Token, db: k.DB, name: slices.Clone(k.Name), need: need}
-	if delayed {
-		j.since = time.Now()
-	}
+	j := &job{stripe: st, token: k.Token, db: k.DB, name: slices.Clone(k.Name), need: need, since: time.Now(), isDelayed: delayed}
 	if !r.enqueue(j) {
 		r.refuse(st, k.Token)
 	}

@@ -17,11 +17,11 @@
 // deadlines: Apply does, if the task has one.
 //
 // When the store has fallen behind (Throttler), tasks are parked in the same way until it accepts
-// writes again. So no caller, no lock and no read waits for the store. Crowded reports when
-// clients' writes should be refused instead.
+// writes again. So no caller, no lock and no read waits for the store. They wait for as long as the store makes
+// progress. Crowded reports when it makes none, and clients' writes should be refused instead.
 //
-// A task with a huge object is always parked. Like one that reads or edits many pages, it is long: it leaves
-// the workers and its lock to the other keys.
+// A task with a huge object is always parked, and so is one that reads a value above CostlyRecord. Like one that
+// reads or edits many pages, it is long: it leaves the workers and its lock to the other keys.
 //
 // A Reader is a read of one key, which needs no lock. A caller that knows the tokens of several
 // tasks and reads in advance passes them to Prefetch.

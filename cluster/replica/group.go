@@ -175,20 +175,10 @@ func (g *Group) Store() error {
 	if !r.wrote.Load() {
 		r.wrote.Store(true)
 	}
-	size := 0
 	for i, e := range g.staged {
 		if write := g.changes[i].Value; write != nil {
 			r.account(e.s, e.key, write, false)
 		}
-		size += g.changes[i].size()
 	}
-	r.throttle.noteSize(size)
 	return nil
-}
-
-// AwaitStore blocks while the store has fallen behind. The caller must hold no lock.
-func (r *Replica) AwaitStore() {
-	if r.mustWait() {
-		r.awaitStore(false)
-	}
 }

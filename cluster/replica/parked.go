@@ -58,7 +58,7 @@ func (r *Replica) enqueue(j *job) bool {
 		return false
 	}
 	jobs := r.jobs
-	if !j.since.IsZero() {
+	if j.isDelayed {
 		jobs = r.throttle.jobs
 		r.throttle.count.Add(1)
 	}
@@ -66,7 +66,7 @@ func (r *Replica) enqueue(j *job) bool {
 	case jobs <- j:
 		return true
 	default:
-		if !j.since.IsZero() {
+		if j.isDelayed {
 			r.throttle.count.Add(-1)
 		}
 		return false
@@ -102,7 +102,9 @@ func (r *Replica) runReader(j *job) {
 	defer r.giveBack(s)
 	err := ErrLate
 	if !j.reader.Late() {
-		_, err = r.load(s, j.reader.Key(), true)
+		if _, err = r.load(s, j.reader.Key(), true); err == nil {
+			r.noteProgress(j.since)
+		}
 	}
 	if !r.awaitsMemory(j, err) {
 		r.leave(0)
@@ -124,7 +126,7 @@ func (r *Replica) awaitsMemory(j *job, err error) bool {
 	}
 	r.wg.Go(func() {
 		time.Sleep(budget.RetryAfter)
-		if j.since, j.isLong = (time.Time{}), false; r.enqueue(j) {
+		if j.isDelayed, j.isLong = false, false; r.enqueue(j) {
 			return
 		}
 		if j.short = time.Unix(0, 0); j.reader != nil { // this is its last attempt
@@ -183,7 +185,7 @@ func (r *Replica) runParked(j *job) {
 		t := j.stripe.first(j.token)
 		size := sizeOf(t)
 		var lent *stripeLock
-		if stored = max(stored, size); block == blockForPages || stored > huge {
+		if stored = max(stored, size); block == blockForPages || stored > huge || isCostly(t, stored) {
 			lent = &j.stripe.mu
 		}
 		if lent != nil && !j.isLong {
@@ -201,12 +203,17 @@ func (r *Replica) runParked(j *job) {
 		}
 		_, isLast := j.stripe.take(j.token)
 		j.stripe.mu.Unlock()
-		r.leave(size)
+		if r.leave(size); err == nil {
+			r.noteProgress(j.since)
+		}
 		block, prepared = blockForObject, 0
 		if t.Done(err); isLast {
 			return
 		}
-		if !j.since.IsZero() {
+		if lent != nil {
+			r.endTurn()
+		}
+		if j.isDelayed || j.isLong && r.mustWait() {
 			r.awaitStore(true)
 		}
 	}

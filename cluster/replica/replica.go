@@ -62,6 +62,22 @@ type Repairer interface {
 	Repairs(err error) bool
 }
 
+// ValueReader is a Task whose time may grow with the stored value.
+type ValueReader interface {
+	ReadsValue() bool
+}
+
+// CostlyRecord is the size above which such a task takes too long for an event loop, and for the lock of a stripe.
+const CostlyRecord = 32 << 10
+
+func isCostly(t Applier, stored int) bool {
+	if stored <= CostlyRecord {
+		return false
+	}
+	v, ok := t.(ValueReader)
+	return ok && v.ReadsValue()
+}
+
 // Reader is a read of one key.
 type Reader interface {
 	Key() Key
@@ -145,6 +161,8 @@ type Replica struct {
 	broken     broken
 	swept      atomic.Bool                      // no tree is obsolete
 	onBypass   func(ring.Token) (stored func()) // may be nil
+	onProgress func()                           // may be nil
+	longWait   time.Duration                    // see OnProgress
 	onStrict   func(Key, []byte)                // may be nil
 
 	wrote atomic.Bool // something is stored, or was
@@ -173,16 +191,17 @@ type stripe struct {
 
 // job is work for a worker: a reader, or the parked tasks of a key.
 type job struct {
-	reader Reader
-	stripe *stripe
-	token  ring.Token
-	db     uint8
-	name   []byte
-	since  time.Time // start of the wait, for tasks that the store delays; else zero
-	short  time.Time // when it first found memory short
-	need   int       // bytes to reserve before the tasks run
-	isLong bool      // it has a place in Replica.long
-	block  blocking  // for what its next task may wait
+	reader    Reader
+	stripe    *stripe
+	token     ring.Token
+	db        uint8
+	name      []byte
+	since     time.Time // start of the wait
+	isDelayed bool      // it waits for the store
+	short     time.Time // when it first found memory short
+	need      int       // bytes to reserve before the tasks run
+	isLong    bool      // it has a place in Replica.long
+	block     blocking  // for what its next task may wait
 }
 
 // New returns a replica over store.
@@ -260,7 +279,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 		defer takeBack()
 	}
 	ready, err = r.load(s, k, block != blockNever)
-	if !ready {
+	if !ready || block == blockNever && err == nil && isCostly(t, len(s.raw)) {
 		return false, err
 	}
 	repairs := false
@@ -373,7 +392,7 @@ func (r *Replica) Read(t Reader) {
 func (r *Replica) ReadLater(t Reader) {
 	t.Keep()
 	if r.enter(0) {
-		if r.enqueue(&job{reader: t}) {
+		if r.enqueue(&job{reader: t, since: time.Now()}) {
 			return
 		}
 		r.leave(0)

@@ -3,8 +3,6 @@ package replica
 import (
 	"sync/atomic"
 	"time"
-
-	"kvstore/storage/budget"
 )
 
 // Throttler is a Store that sometimes delays writes. The delayed tasks wait here, without a key's
@@ -15,6 +13,8 @@ type Throttler interface {
 	WriteDelay() time.Duration
 	// NoteDelay reports how long a writer has waited.
 	NoteDelay(took time.Duration)
+	// Progress returns a number that grows while the store catches up.
+	Progress() uint64
 }
 
 // Sizer is a Task that reports the number of bytes it holds while it waits. The number does not
@@ -32,33 +32,26 @@ const (
 	// throttleWorkers is the number of goroutines that run delayed tasks. Two suffice, because the
 	// store admits one writer at a time.
 	throttleWorkers = 2
-	// refuseAfter is how long a task may wait before new ones are refused. It is longer than a
-	// disk's usual hiccups, and a fraction of a request's time.
-	refuseAfter = 200 * time.Millisecond
-	// maxThrottled bounds the tasks that wait until then.
-	maxThrottled = 4096
-	// maxDelay ends a wait regardless of the store, which then accepts or refuses the write itself.
-	maxDelay = 2 * time.Second
-	// largeBacklog is how long after a larger task its bytes may still delay the store. Flushes and
-	// compactions yield to requests, so they take many seconds on a busy machine.
-	largeBacklog = 30 * time.Second
+	// stalledAfter is how long a store may make no progress before it counts as failed. A wait then ends, and the
+	// store accepts or refuses the write itself.
+	stalledAfter = 2 * time.Second
 )
 
 // throttle contains the tasks that wait until the store accepts writes, in order of arrival.
 type throttle struct {
-	store Throttler // nil if the store never delays writes
-	jobs  chan *job
-	quit  chan struct{} // closed by end
-	count atomic.Int64  // number of jobs that wait or run
-	last  atomic.Int64  // how long the last job has waited, in nanoseconds
-	// largeAt is when noteSize last got a size that is not small, in Unix nanoseconds.
-	largeAt atomic.Int64
+	store   Throttler // nil if the store never delays writes
+	jobs    chan *job
+	quit    chan struct{} // closed by end
+	count   atomic.Int64  // number of jobs that wait or run
+	turn    chan struct{} // has an element while a caller of AwaitStore is the next to write
+	movedAt atomic.Int64  // when a wait has last seen progress, in Unix nanoseconds
+	stalled atomic.Bool   // the last wait has ended without progress
 }
 
 func (r *Replica) startThrottle() {
 	q := &r.throttle
 	q.store, _ = r.store.(Throttler)
-	q.quit = make(chan struct{})
+	q.quit, q.turn = make(chan struct{}), make(chan struct{}, 1)
 	if q.store == nil {
 		return
 	}
@@ -76,13 +69,6 @@ func (q *throttle) end() {
 	}
 }
 
-// noteSize notes the size of a task that waits, or of the effects of a transaction.
-func (q *throttle) noteSize(size int) {
-	if size >= budget.Small {
-		q.largeAt.Store(time.Now().UnixNano())
-	}
-}
-
 // Pressed reports whether writes have to wait for the store. Background work should not write then.
 func (r *Replica) Pressed() bool { return r.mustWait() }
 
@@ -92,20 +78,22 @@ func (r *Replica) mustWait() bool {
 	return q.store != nil && (q.count.Load() > 0 || q.store.WriteDelay() > 0)
 }
 
-// Crowded reports whether clients' writes should be refused, because they would wait too long.
+// Crowded reports whether clients' writes should be refused: the store makes no progress, or the waiting tasks are
+// at their bound.
 func (r *Replica) Crowded() bool {
 	q := &r.throttle
-	if q.store != nil && q.count.Load() > 0 && (q.last.Load() > int64(refuseAfter) || r.waiting.Load() > maxThrottled) {
-		return true
-	}
-	return r.waiting.Load() >= maxWaiting || r.held.Load() >= maxWaitingBytes
+	return q.stalled.Load() && q.count.Load() > 0 || r.waiting.Load() >= maxWaiting || r.held.Load() >= maxWaitingBytes
 }
 
-// Spares reports whether a write of a size may wait although the replica is Crowded. If larger writes delay
-// the store, a refusal of small ones would gain nothing.
-func (r *Replica) Spares(size int) bool {
-	hasLarger := time.Now().UnixNano()-r.throttle.largeAt.Load() < int64(largeBacklog)
-	return size < budget.Small && hasLarger && r.waiting.Load() <= maxThrottled
+// OnProgress sets a function that is called while tasks or readers get on that have waited for long. It must not block.
+// OnProgress comes before the first task.
+func (r *Replica) OnProgress(long time.Duration, fn func()) { r.longWait, r.onProgress = long, fn }
+
+// noteProgress says that work gets on which has waited since a time.
+func (r *Replica) noteProgress(since time.Time) {
+	if r.onProgress != nil && time.Since(since) > r.longWait {
+		r.onProgress()
+	}
 }
 
 // runDelayed runs tasks after their wait.
@@ -115,11 +103,8 @@ func (r *Replica) runDelayed() {
 		j, ok := <-q.jobs
 		for n := 0; ok; n++ {
 			r.awaitStore(n > 0)
-			q.last.Store(int64(time.Since(j.since)))
 			r.runParked(j)
-			if q.count.Add(-1) == 0 {
-				q.last.Store(0)
-			}
+			q.count.Add(-1)
 			select {
 			case j, ok = <-q.jobs:
 				continue
@@ -134,22 +119,48 @@ func (r *Replica) runDelayed() {
 	}
 }
 
+// AwaitStore blocks while the store has fallen behind. The caller must hold no lock. Callers go on one after
+// another, so that the store can delay each for the write before.
+func (r *Replica) AwaitStore() {
+	if !r.mustWait() {
+		return
+	}
+	began := time.Now()
+	r.throttle.turn <- struct{}{}
+	r.awaitStoreSince(began)
+	if <-r.throttle.turn; !r.throttle.stalled.Load() {
+		r.noteProgress(began)
+	}
+}
+
 // awaitStore waits until the store accepts writes. Ran means that tasks have run since the last
 // EndTurn; their replies are sent before a wait.
 func (r *Replica) awaitStore(ran bool) {
-	q := &r.throttle
-	if ran && q.store.WriteDelay() > 0 {
+	if ran && r.throttle.store.WriteDelay() > 0 {
 		r.endTurn()
 	}
-	began := time.Now()
-	for {
-		owed := q.store.WriteDelay()
-		rested := time.Since(began)
-		if owed == 0 || rested >= maxDelay {
-			if rested >= time.Millisecond {
+	r.awaitStoreSince(time.Now())
+}
+
+// awaitStoreSince is awaitStore for a wait that has begun at a time.
+func (r *Replica) awaitStoreSince(began time.Time) {
+	q := &r.throttle
+	for progress := q.store.Progress(); ; {
+		owed, now := q.store.WriteDelay(), time.Now()
+		if latest := q.store.Progress(); latest != progress {
+			progress = latest
+			q.movedAt.Store(now.UnixNano())
+			q.stalled.Store(false)
+		}
+		if still := min(now.Sub(began), now.Sub(time.Unix(0, q.movedAt.Load()))); owed == 0 || still >= stalledAfter {
+			q.stalled.Store(owed != 0)
+			if rested := now.Sub(began); rested >= time.Millisecond {
 				q.store.NoteDelay(rested)
 			}
 			return
+		}
+		if !q.stalled.Load() {
+			r.noteProgress(began)
 		}
 		select {
 		case <-q.quit:
@@ -165,7 +176,6 @@ func (r *Replica) enter(size int) bool {
 		r.waiting.Add(-1)
 		return false
 	}
-	r.throttle.noteSize(size)
 	held, most := r.heldOf(size)
 	if held.Add(int64(size)) > most && size > 0 {
 		r.leave(size)

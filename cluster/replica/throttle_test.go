@@ -12,7 +12,6 @@ import (
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
-	"kvstore/storage/budget"
 )
 
 // slowDisk is a disk that delays writes while owed is not 0.
@@ -20,7 +19,10 @@ type slowDisk struct {
 	*disk
 	owed   atomic.Int64
 	rested atomic.Int64
+	moved  atomic.Uint64
 }
+
+func (d *slowDisk) Progress() uint64 { return d.moved.Load() }
 
 func (d *slowDisk) WriteDelay() time.Duration { return time.Duration(d.owed.Load()) }
 
@@ -55,7 +57,7 @@ func TestDelayedWritesDoNotBlock(t *testing.T) {
 		if got := value(r, k); got != "0" || !r.Pressed() || r.Crowded() {
 			t.Errorf("meanwhile: %q, pressed %v, crowded %v", got, r.Pressed(), r.Crowded())
 		}
-		time.Sleep(refuseAfter / 2)
+		time.Sleep(stalledAfter / 2)
 		d.owed.Store(0)
 		wg.Wait()
 		synctest.Wait()
@@ -68,34 +70,29 @@ func TestDelayedWritesDoNotBlock(t *testing.T) {
 	})
 }
 
-// After long delays new writes are refused, until none is delayed any more.
-func TestLongDelaysRefuseWrites(t *testing.T) {
+// However long a store delays writes, new ones are refused only while it makes no progress.
+func TestOnlyAStalledStoreRefusesWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := &slowDisk{disk: newDisk()}
 		r := New(d, Options{Workers: 1})
 		defer r.Close()
+		var reports atomic.Int64
+		r.OnProgress(time.Second/10, func() { reports.Add(1) })
 		d.owed.Store(int64(20 * time.Millisecond))
 		var wg sync.WaitGroup
 		for i := range 40 {
 			wg.Add(1)
 			r.Do(&change{key: named(fmt.Sprint(i), ring.Token(i)), at: 1, text: "1", done: func(error) { wg.Done() }})
 		}
-		time.Sleep(refuseAfter)
-		d.owed.Store(int64(time.Millisecond)) // otherwise maxDelay would end the wait
 		for range 10 {
-			time.Sleep(maxDelay / 10)
+			time.Sleep(stalledAfter / 2)
+			d.moved.Add(1)
 		}
-		synctest.Wait()
-		if !r.Crowded() {
-			t.Error("not crowded after a long rest")
+		if r.Crowded() || reports.Load() == 0 || r.waiting.Load() != 40 {
+			t.Errorf("while the store moves: crowded %v, %d reports, %d wait", r.Crowded(), reports.Load(), r.waiting.Load())
 		}
-		if r.Spares(1) {
-			t.Error("small writes are spared although they are the crowd")
-		}
-		wg.Add(1)
-		r.Do(&sized{change{key: named("larger", 99), at: 1, text: "1", done: func(error) { wg.Done() }}, budget.Small})
-		if !r.Spares(1) || r.Spares(budget.Small) {
-			t.Error("behind a larger write, only small ones must be spared")
+		if time.Sleep(stalledAfter + time.Second/10); !r.Crowded() {
+			t.Error("not crowded although the store stands still")
 		}
 		if err := r.Repair([]Record{{}}, 0); !errors.Is(err, ErrBusy) {
 			t.Errorf("a repair meanwhile: %v", err)
@@ -165,25 +162,30 @@ func TestWaitingTasksAreBoundedInBytes(t *testing.T) {
 	}
 }
 
-// The effects of a large transaction delay the store for a while, so small writes are spared behind them.
-func TestSmallWritesAreSparedBehindATransaction(t *testing.T) {
+// reading is a change that reads the value, and notes whether it was parked.
+type reading struct {
+	change
+	parked bool
+}
+
+func (*reading) ReadsValue() bool { return true }
+func (c *reading) Keep()          { c.parked = true }
+
+// A task that reads a large value does not run on its caller, which may be an event loop.
+func TestCostlyTaskRunsOnAWorker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(newDisk(), Options{Workers: 1})
 		defer r.Close()
-		large, s, g := &change{key: named("k", 5), at: 1, text: strings.Repeat("v", budget.Small)}, new(Scratch), r.NewGroup()
-		g.Lock(1, func(int) ring.Token { return large.key.Token }, true)
-		_, loadErr := g.Load(s, large.key, true)
-		write, applyErr := large.Apply(s)
-		g.Stage(s, large.key, write)
-		if err := errors.Join(loadErr, applyErr, g.Store()); err != nil {
-			t.Error(err)
-		}
-		g.Unlock()
-		if time.Sleep(15 * time.Second); !r.Spares(1) {
-			t.Error("not spared while a busy machine may still compact the effects")
-		}
-		if time.Sleep(largeBacklog); r.Spares(1) {
-			t.Error("spared for ever")
+		for size, isCostly := range map[int]bool{CostlyRecord / 2: false, CostlyRecord: true} {
+			k := named(fmt.Sprint(size), ring.Token(size))
+			if err := apply(t, r, k, 1, strings.Repeat("v", size)); err != nil {
+				t.Fatal(err)
+			}
+			task := &reading{change: change{key: k, at: 2, text: "w", done: func(error) {}}}
+			r.Do(task)
+			if synctest.Wait(); task.parked != isCostly || len(value(r, k)) != size+1 {
+				t.Errorf("%d bytes: parked %v, and %d bytes afterwards", size, task.parked, len(value(r, k)))
+			}
 		}
 	})
 }

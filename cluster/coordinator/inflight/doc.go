@@ -12,9 +12,9 @@
 // # Bounds
 //
 // The requests that wait, for other nodes or for the disk, are bounded in number and bytes; more are refused
-// with ErrOverloaded. Requests of this node's clients are refused earlier, while many are under way and late,
-// before they would end in timeouts (table.go). Each request has a deadline, which counts from its
-// sending. It does nothing after that, or once its sender may have given up (quorum/contact.go). Objects of
+// with ErrOverloaded. Package admission keeps the requests of clients far below these bounds. Each request has a
+// deadline, which counts from its sending, and which package backlog may extend. It does nothing after that, or
+// once its sender may have given up (quorum/contact.go). Objects of
 // other nodes are merged however late they are: their writes may have been acknowledged. Buffers that have
 // grown beyond 64 KiB are not kept.
 //

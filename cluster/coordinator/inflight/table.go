@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"kvstore/cluster/internal/invariant"
 	"kvstore/cluster/op"
@@ -35,47 +34,27 @@ const (
 	maxLargeBytes = 2 << 30
 )
 
-// While requests take longer than lateAfter and more than lateAbove of them are under way, this
-// node refuses new requests of its clients at once. More requests would delay all of them until
-// they time out. Writes forwarded by other nodes are not refused, because those nodes have admitted
-// them.
-//
-// lateAbove is tens of milliseconds of work; with fewer requests, their number is not what makes
-// them late. lateAfter is lower than the timeout of reads, because refusals need time to take
-// effect. One request in lateSample is timed.
-//
-// Above BusyAbove, connections with many commands stop submitting them, which costs nothing while
-// the commands wait in the socket. A refusal costs a third of a request. So refusals are for large
-// numbers of connections, not for a few that do not wait for their replies.
-const (
-	BusyAbove  = 512
-	lateAfter  = 350 * time.Millisecond
-	lateAbove  = 4096
-	lateSample = 64
-)
+// BusyAbove is the number of waiting requests from which more at once bring nothing.
+const BusyAbove = 512
 
 // Table finds waiters by the ids in their messages. It is a slab whose slots count their uses, so
 // that a late answer to an earlier user of a slot is recognised. The counts begin at random, because a
 // peer can answer a request of the process before this one over its new connection.
 type Table struct {
-	mu      sync.Mutex
-	slots   []slot        // guarded by mu
-	free    []uint32      // guarded by mu
-	bytes   int64         // guarded by mu: held by requests that are not large
-	large   int64         // guarded by mu: held by large requests
-	closed  bool          // guarded by mu: no more requests may wait
-	latency time.Duration // guarded by mu: moving average of the requests that were timed
-	// full says that no request may begin, late that no request of this node's clients may. busy
-	// says that many requests are under way. They change under mu.
-	full, late, busy atomic.Bool
+	mu     sync.Mutex
+	slots  []slot      // guarded by mu
+	free   []uint32    // guarded by mu
+	bytes  int64       // guarded by mu: held by requests that are not large
+	large  int64       // guarded by mu: held by large requests
+	closed bool        // guarded by mu: no more requests may wait
+	full   atomic.Bool // no request may begin; it changes under mu
 }
 
 type slot struct {
 	uses   uint32
 	size   int // in bytes
 	w      Waiter
-	memory any       // w, or the request in which it lies
-	since  time.Time // when the request began to wait, if it is timed
+	memory any // w, or the request in which it lies
 }
 
 // Add returns an id for w, which holds size bytes. ok is false if too many requests wait, and after
@@ -119,9 +98,6 @@ func (p *Table) addLocked(memory any, w Waiter, size int) (id uint64, ok bool) {
 		s.uses = 1 // an id is never zero
 	}
 	s.memory, s.w, s.size = memory, w, size
-	if i%lateSample == lateSample-1 {
-		s.since = time.Now()
-	}
 	p.resized(0, size)
 	return uint64(s.uses)<<32 | uint64(i), true
 }
@@ -172,9 +148,6 @@ func (p *Table) Remove(id uint64) bool {
 	}
 	s.memory, s.w = nil, nil
 	p.free = append(p.free, i)
-	if i%lateSample == lateSample-1 {
-		p.latency += (time.Since(s.since) - p.latency) / 4
-	}
 	p.resized(s.size, 0)
 	return true
 }
@@ -201,12 +174,6 @@ func (p *Table) resized(from, to int) {
 	full := p.bytes >= MaxBytes || n >= MaxRequests
 	if full != p.full.Load() {
 		p.full.Store(full)
-	}
-	if busy := n > BusyAbove; busy != p.busy.Load() {
-		p.busy.Store(busy)
-	}
-	if late := full || n > lateAbove && p.latency > lateAfter; late != p.late.Load() {
-		p.late.Store(late)
 	}
 }
 
@@ -247,12 +214,6 @@ func (p *Table) Count() int {
 
 // IsFull reports whether no request may begin.
 func (p *Table) IsFull() bool { return p.full.Load() }
-
-// IsLate reports whether no request of this node's clients may begin.
-func (p *Table) IsLate() bool { return p.late.Load() }
-
-// IsBusy reports whether more than BusyAbove requests wait.
-func (p *Table) IsBusy() bool { return p.busy.Load() }
 
 // Wake wakes a request, if it still waits.
 func (p *Table) Wake(id uint64, why Reason) {

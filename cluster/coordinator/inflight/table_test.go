@@ -2,8 +2,6 @@ package inflight
 
 import (
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"kvstore/cluster/op"
 )
@@ -56,51 +54,6 @@ func TestPendingCountsGrowingRequests(t *testing.T) {
 	if p.bytes != 0 || p.large != 0 || p.full.Load() {
 		t.Errorf("at the end: %d and %d bytes, full %v", p.bytes, p.large, p.full.Load())
 	}
-}
-
-// When many requests are under way and late, new requests of clients are refused at once. Requests
-// forwarded by other nodes are not. Refusals end when the load does.
-func TestNewRequestsAreRefusedWhileManyAreLate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var p Table
-		var ids []uint64
-		begin := func(n int) {
-			for range n {
-				id, ok := p.Add(new(parked), 10)
-				if !ok {
-					t.Fatal("refused")
-				}
-				ids = append(ids, id)
-			}
-		}
-		end := func(n int) {
-			for range n {
-				p.Remove(ids[0])
-				ids = ids[1:]
-			}
-		}
-		begin(4 * lateAbove)
-		if p.late.Load() {
-			t.Error("late with many requests that are not")
-		}
-		time.Sleep(4 * lateAfter)
-		end(lateAbove)
-		if !p.late.Load() || p.full.Load() {
-			t.Errorf("late requests: late %v, full %v", p.late.Load(), p.full.Load())
-		}
-		end(2 * lateAbove)
-		if p.late.Load() {
-			t.Error("still refusing with few requests")
-		}
-		for range 100 { // the load has ended
-			begin(lateAbove)
-			end(lateAbove)
-		}
-		begin(lateAbove)
-		if p.late.Load() {
-			t.Error("still refusing after the load has ended")
-		}
-	})
 }
 
 func TestAnswerToAnEarlierProcessFindsNoRequest(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"time"
 	"unsafe"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
@@ -26,6 +27,7 @@ type Node struct {
 	Timers  *inflight.Timers
 	Tasks   *inflight.Tasks
 	Links   *lineage.Log // that other nodes have sent
+	Backlog *backlog.Announcer
 	created time.Time
 	hot     *hot.Tracker // the keys that this node's clients request most
 
@@ -77,7 +79,7 @@ func New(o Options) *Node {
 	o.setDefaults()
 	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
 	n.Owner = owner.New(owner.Options{Self: o.Self, Leads: o.LeadsDue != nil, Terms: o.Terms})
-	n.Links = lineage.NewLog(o.LinkBytes)
+	n.Links, n.Backlog = lineage.NewLog(o.LinkBytes), backlog.NewAnnouncer(n.tellBacklog)
 	n.SetDefaults(o.Defaults)
 	n.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
 	n.Timers, n.Tasks = inflight.StartTimers(&n.Waiters, o.EndTurn, o.Stopped), inflight.NewTasks(o.EndTurn)
@@ -87,6 +89,7 @@ func New(o Options) *Node {
 		o.Replica.OnBypass(n.storeBypass)
 		o.Replica.OnStrict(n.storedStrict)
 		o.Replica.OnLost(n.NoteLostRecord)
+		o.Replica.OnProgress(backlog.Long, n.Backlog.Moved)
 	}
 	return n
 }
@@ -97,14 +100,9 @@ func (n *Node) Uptime() time.Duration { return time.Since(n.created) }
 // UptimeAt returns a time as Uptime.
 func (n *Node) UptimeAt(t time.Time) int64 { return int64(t.Sub(n.created)) }
 
-// IsCrowded reports whether new writes must be refused here, because too many requests wait for other
-// nodes or for the local disk.
+// IsCrowded reports whether new writes must be refused here: the requests that wait are at their bound, or the
+// store makes no progress.
 func (n *Node) IsCrowded() bool { return n.Options.Replica.Crowded() || n.Waiters.IsFull() }
-
-// Spares reports whether a client's write of a size may begin although the node is crowded.
-func (n *Node) Spares(size int) bool {
-	return !n.Waiters.IsFull() && n.Options.Replica.Spares(size)
-}
 
 // Waiting returns the number of requests that wait for other nodes.
 func (n *Node) Waiting() int { return n.Waiters.Count() }

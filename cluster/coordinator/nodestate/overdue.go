@@ -27,6 +27,10 @@ func (n *Node) Overdue(a Awaited) (again time.Duration) {
 		n.Options.Ping(a.To)
 		return min(quorum.SilentAfter-waited, quorum.SilentAgainAfter)
 	}
+	if n.answersPings(a.To) && time.Since(n.BacklogIn(n.View(), a.Partition)) < quorum.SilentAfter {
+		n.Options.Ping(a.To)
+		return quorum.SilentAgainAfter // it may be waiting for that replica
+	}
 	// The node is reported again as long as it is silent. Where few clients make few requests,
 	// all of them may be waiting for it.
 	silent := n.ReportSilent(a.To)

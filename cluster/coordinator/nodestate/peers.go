@@ -6,6 +6,7 @@ import (
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/ping"
 )
 
 // peerLocked returns the peer with an id, and creates it if necessary. The caller holds mu.
@@ -68,6 +69,7 @@ func (n *Node) ReachOf(id ring.NodeID) quorum.Reach { return n.PeerOf(id).Reach(
 // NoteLost notes that the connection to a node broke. The node becomes Down, unless its reach is Unknown.
 func (n *Node) NoteLost(id ring.NodeID) {
 	n.PeerOf(id).EndContact(n.Uptime())
+	n.Backlog.Lost(id)
 	n.bypassShared(id)
 	if n.ReachOf(id) != quorum.Unknown {
 		n.SetReach(id, quorum.Down)
@@ -85,11 +87,24 @@ func (n *Node) ReportSilent(id ring.NodeID) (silent time.Duration) {
 	if n.Timers.HasStalled() {
 		return 0
 	}
+	if n.IsOnlyBusy(n.PeerOf(id), quorum.SilentAfter) {
+		n.Options.Ping(id)
+		return 0
+	}
 	if silent = n.Options.TimedOut(id); silent > quorum.LapseAfter {
 		n.NotePeerPause()
 	}
 	return silent
 }
+
+// IsOnlyBusy reports whether a peer whose answer is late gets on with other work: it says so, or it answers pings
+// and has sent a message within a time. Those leave only behind its log, so its disk works too.
+func (n *Node) IsOnlyBusy(p *quorum.Peer, within time.Duration) bool {
+	hasSpoken := p.SpokeAt() > max(int64(n.Uptime()-within), 0)
+	return hasSpoken && n.answersPings(p.ID) || time.Since(n.BacklogAt(p)) < quorum.SilentAfter
+}
+
+func (n *Node) answersPings(id ring.NodeID) bool { return n.Options.Silent(id) < 2*ping.Every }
 
 // AnswersSoon reports whether a request for a lead would not wait long for a peer. A node that has just
 // come back is Suspect for some of its peers, and Up for others.

@@ -74,12 +74,16 @@ func (n *Node) HasLeft(s Sending, now time.Time) bool {
 	if s.client == nil {
 		return false
 	}
-	hasWaited := n.UptimeAt(now)-s.At > int64(quorum.LapseAfter/2)
-	if hasWaited && n.HasPeerPausedSince(s.At) && s.client.HasClosed() {
+	if n.HasWaitedForPause(s.At, now) && s.client.HasClosed() {
 		return true
 	}
 	pauses := n.Owner.PausesAt(now)
 	return pauses != 0 && s.client.HasLeft(pauses)
+}
+
+// HasWaitedForPause reports whether a command that has waited since an Uptime may have waited for a paused peer.
+func (n *Node) HasWaitedForPause(since int64, now time.Time) bool {
+	return n.UptimeAt(now)-since > int64(quorum.LapseAfter/2) && n.View() != nil && n.HasPeerPausedSince(since)
 }
 
 // NotePeerPause says that a peer stands still, or has just done so.

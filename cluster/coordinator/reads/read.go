@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/invariant"
@@ -326,6 +327,15 @@ func (o *readOp) Wake(id uint64, why inflight.Reason) {
 	}
 }
 
+// backlogEnd returns until when the read waits for nodes that work off a backlog. The caller holds mu.
+func (o *readOp) backlogEnd() time.Time {
+	awaited := o.asked &^ o.tally.OK &^ o.tally.Bad
+	if o.state == readRepairing {
+		awaited = o.asked &^ o.level.OK &^ o.level.Bad
+	}
+	return backlog.Await(o.began, o.c.node.BacklogAmong(o.v, o.partition, awaited, &o.assigned))
+}
+
 // timer acts on a timer. It adds the nodes to be reported to silent. The caller holds mu.
 func (o *readOp) timer(why inflight.Reason, silent *quorum.NodeList) readState {
 	switch why {
@@ -353,6 +363,7 @@ func (o *readOp) timer(why inflight.Reason, silent *quorum.NodeList) readState {
 	}
 	left := o.left()
 	stillLoads := o.loading && left > -loadingWait
+	left = max(left, o.backlogEnd().Sub(o.clock()))
 	waits := left > inflight.Tick || o.arrives() || stillLoads
 	if waits && o.c.node.Timers.Set(o.id, inflight.WakeDeadline, max(left, message.ArrivingWait)) {
 		return o.state

@@ -37,7 +37,7 @@ func (o *readOp) run(object *vclock.Object, buf []byte) {
 	} else if err != nil { // memory is short
 		o.aborted, o.agreed = true, object.Digest()
 	}
-	o.req.Out, o.req.Found = c.Out, c.Exists
+	o.req.Out, o.req.Found, o.req.Examined = c.Out, c.Exists, len(c.Value)
 	c.Out = nil
 }
 

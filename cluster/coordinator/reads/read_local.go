@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -149,7 +150,13 @@ func (t *localRead) Keep() {}
 func (t *localRead) Late() bool {
 	t.op.mu.Lock()
 	defer t.op.mu.Unlock()
-	return t.op.id != t.id || t.op.state == readRepairing || time.Now().After(t.deadline)
+	return t.op.id != t.id || t.op.state == readRepairing || t.op.c.isLate(t.deadline)
+}
+
+// isLate reports whether nobody waits any more for a read of the disk with a deadline.
+func (c *Coordinator) isLate(deadline time.Time) bool {
+	now := time.Now()
+	return now.After(deadline) && now.After(backlog.Await(deadline, c.node.Backlog.Last(c.node.Options.Self)))
 }
 
 // Loaded implements replica.Reader.

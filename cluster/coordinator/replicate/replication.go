@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/internal/invariant"
@@ -355,11 +356,16 @@ func (r *Replication) Wake(id uint64, why inflight.Reason) {
 	}
 }
 
-// expired ends the write because its time is over. The caller holds mu.
+// expired ends the write because its time is over, unless a node that has to answer works off a backlog.
+// The caller holds mu.
 func (r *Replication) expired() error {
 	if r.tally.Met() { // only the origin's own acknowledgement is missing: the origin gets an answer
 		r.to.OriginPos = -1
 		return nil
+	}
+	heard := r.c.node.BacklogAmong(r.to.View, r.to.Partition, r.unanswered(), &r.assigned)
+	if left := time.Until(backlog.Await(r.to.Deadline.Add(-r.left), heard)); left > 0 && r.c.node.Timers.Set(r.id, inflight.WakeDeadline, left) {
+		return errWaits
 	}
 	for set := r.unanswered(); set != 0; set &= set - 1 {
 		if pos := bits.TrailingZeros64(set); r.assigned.Fallback[pos] == 0 {
@@ -372,8 +378,13 @@ func (r *Replication) expired() error {
 // late is called each time that acknowledgements have been missing for longer; see patience. It adds
 // the nodes to be reported to silent. The caller holds mu.
 func (r *Replication) late(silent *quorum.NodeList) error {
-	r.patience = min(r.patience+1, overdue)
 	left, late := time.Until(r.to.Deadline), r.unanswered()&^r.refusing
+	busy := r.busyAmong(late, left)
+	if r.patience == untilFallbacks && late != 0 && busy == late {
+		r.c.node.Timers.Set(r.id, inflight.WakeSilent, quorum.FallbackAfter)
+		return errWaits
+	}
+	r.patience = min(r.patience+1, overdue)
 	r.refusing = 0
 	switch r.patience {
 	case untilReported:
@@ -381,7 +392,7 @@ func (r *Replication) late(silent *quorum.NodeList) error {
 			r.c.node.Options.Ping(r.to.View.NodeAt(r.to.Partition, bits.TrailingZeros64(set), &r.assigned).ID)
 		}
 		if !r.tally.Met() && !r.outdated {
-			r.askFallbacks(late)
+			r.askFallbacks(late &^ busy)
 		}
 		if left > quorum.SilentAfter {
 			r.c.node.Timers.Set(r.id, inflight.WakeSilent, quorum.SilentAfter-quorum.FallbackAfter)
@@ -400,6 +411,21 @@ func (r *Replication) late(silent *quorum.NodeList) error {
 		return errWaits
 	}
 	return r.decide()
+}
+
+// busyAmong returns the positions whose nodes are only busy, as long as the write may wait for them. A fallback would
+// add work, and its hints would make such a node give up its keys. The caller holds mu.
+func (r *Replication) busyAmong(positions uint64, left time.Duration) (busy uint64) {
+	n := r.c.node
+	for set := positions; set != 0; set &= set - 1 {
+		pos := bits.TrailingZeros64(set)
+		p := r.to.View.NodeAt(r.to.Partition, pos, &r.assigned)
+		extended := time.Until(backlog.Await(r.to.Deadline.Add(-r.left), n.BacklogAt(p)))
+		if max(left, extended) > 2*quorum.FallbackAfter && n.IsOnlyBusy(p, quorum.FallbackAfter/2) {
+			busy |= 1 << uint(pos)
+		}
+	}
+	return busy
 }
 
 // Reset prepares the next use. Late events of the last one read only mu and id.

@@ -109,7 +109,7 @@ func (c *Coordinator) openBranch(v *quorum.View, id branchID, m *wire.Message, l
 	c.servedMu.Lock()
 	c.served[id] = s
 	c.servedMu.Unlock()
-	if c.node.IsCrowded() && !c.node.Spares(len(m.Body)) || !c.node.Tasks.Go(0, func() { s.serve(ctx) }) {
+	if c.node.IsCrowded() || !c.node.Tasks.Go(0, func() { s.serve(ctx) }) {
 		s.close()
 		return nil
 	}

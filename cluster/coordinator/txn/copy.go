@@ -194,6 +194,9 @@ func (k *workingCopy) run(s *op.Step) error {
 	if err != nil {
 		return err
 	}
+	if b.runs == batchOfWrites && len(k.s.Stored()) > replica.CostlyRecord && s.Op.Write && s.Op.DependsOnValue(s.Args) {
+		return errDetach // a single write runs on a worker
+	}
 	o := &k.s.Object
 	p.cmd.Op, p.to.Key, p.cmd.Args, p.cmd.Proto, p.cmd.Began, p.cmd.Kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
 	p.cmd.Reserve = s.Reserve

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -91,7 +92,7 @@ func (d *detached) runAll() (err error) {
 	if !open && !d.routed && len(d.tokens) == 1 { // a blocking pop, which has no second key to wait for
 		d.boldness = guessFree
 	}
-	refusals := d.c.node.HeldRefusals()
+	refusals, sent := d.c.node.HeldRefusals(), time.Now()
 	var waited time.Duration // in the last run
 	for runs := 1; ; runs++ {
 		v, refusing := d.c.node.View(), len(d.refusing)
@@ -104,6 +105,7 @@ func (d *detached) runAll() (err error) {
 		ran, began := d.ran, time.Now()
 		err := d.attempt(v)
 		waited = time.Since(began) - (d.ran - ran)
+		err = d.excuseBacklog(err, sent, began)
 		hasLearnt := err == message.ErrConflict && d.learn() && runs < maxRuns
 		if hasLearnt {
 			d.excuse(d.ran - ran)
@@ -147,6 +149,20 @@ func (d *detached) runAll() (err error) {
 			return op.ErrNoQuorum
 		}
 	}
+}
+
+// excuseBacklog renews the timeout after a run that was refused because it has waited for a moving backlog. It
+// returns an error that allows another run then.
+func (d *detached) excuseBacklog(err error, sent, began time.Time) error {
+	isLate := d.refusal == nil && (errors.Is(err, op.ErrNoQuorum) || err == op.ErrContended)
+	mayPass := isLate || isVoid(err) || err == message.ErrPeerLost
+	if !mayPass || d.lastRun || !d.job.MayWait() || !d.c.node.MayTryAgain(sent, began) {
+		return err
+	}
+	if d.job.Excuse(max(d.job.To.Levels.Timeout-time.Until(d.job.To.Deadline), 0)); isLate {
+		return message.ErrUndecided
+	}
+	return err
 }
 
 // learn draws the consequences from a run that has ended in a conflict. It reports whether the next run has more

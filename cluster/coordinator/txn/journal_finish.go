@@ -60,10 +60,10 @@ func (c *Coordinator) finishRun(run journal.Run, isCommitted bool) journal.Outco
 	return journal.Finish(run, isCommitted, func(m journal.Method) (yes, no int) {
 		var mu sync.Mutex
 		var asks sync.WaitGroup
-		deadline := time.Now().Add(c.journalTimeout())
+		sent := time.Now()
 		for _, p := range run.Partitions {
 			asks.Go(func() {
-				answer, err := c.askLeader(journalRequest{method: m, partition: p, id: run.ID}, deadline)
+				answer, err := c.askPatiently(journalRequest{method: m, partition: p, id: run.ID}, sent)
 				mu.Lock()
 				defer mu.Unlock()
 				if err == nil && answer {
@@ -83,6 +83,15 @@ type journalRequest struct {
 	partition ring.Partition
 	id        journal.ID
 	passed    []ring.NodeID // could not become the leader, and are not asked while there are others
+}
+
+// askPatiently gives askLeader one timeout, and another while it waits for a moving backlog.
+func (c *Coordinator) askPatiently(r journalRequest, sent time.Time) (yes bool, err error) {
+	for began := sent; ; began = time.Now() {
+		if yes, err = c.askLeader(r, began.Add(c.journalTimeout())); err == nil || !c.node.MayTryAgain(sent, began) {
+			return yes, err
+		}
+	}
 }
 
 // askLeader repeats a request until a leader answers it.

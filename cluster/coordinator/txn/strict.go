@@ -61,6 +61,7 @@ func (b *branch) hasStrict() bool {
 // the strict keys since. Only the program's own time extends the deadline.
 func (d *detached) isOverdue() bool {
 	b := d.local
+	d.job.ExcuseBacklog(time.Now())
 	isLate := time.Since(d.job.To.Deadline) > d.ran+b.timeout()-b.levels.Timeout && d.c.node.KeepsRule(term.Deadline)
 	return isLate && !d.job.HasLocalClient() && b.hasStrict()
 }

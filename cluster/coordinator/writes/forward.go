@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -85,6 +86,9 @@ func (c *Coordinator) forward(r *op.Request, key []byte, args [][]byte, way rout
 	m.Lineage = way.attempt.Append(f.name[:0])
 	if v.Local[way.partition] >= 0 && c.node.ExpectsRefusal(way.now) {
 		m.Flags |= wire.Refuses
+	}
+	if way.isPatient() {
+		m.Flags |= wire.Patient
 	}
 	if member >= v.Placements[way.partition].N {
 		m.Flags |= wire.Fallback
@@ -274,6 +278,9 @@ func (f *forwardOp) Wake(id uint64, why inflight.Reason) {
 	if why != inflight.WakeRing && f.postpone(id, why) {
 		return
 	}
+	if why != inflight.WakeRing && f.awaitsBacklog(id) {
+		why = inflight.WakeSilent
+	}
 	switch why {
 	case inflight.WakeRing:
 		f.resume(id)
@@ -282,6 +289,22 @@ func (f *forwardOp) Wake(id uint64, why inflight.Reason) {
 	default:
 		f.expired(id)
 	}
+}
+
+// awaitsBacklog moves the deadline of a write whose replicas work off a backlog, and reports whether it has.
+func (f *forwardOp) awaitsBacklog(id uint64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.id != id || f.state != forwardSent || !f.way.isPatient() {
+		return false
+	}
+	n, before := f.c.node, f.way.deadline
+	for _, heard := range []time.Time{n.BacklogAt(f.peer), n.BacklogIn(f.way.v, f.way.partition)} {
+		if until := backlog.Await(f.way.now, heard); until.After(f.way.deadline) {
+			f.way.deadline = until
+		}
+	}
+	return f.way.deadline != before
 }
 
 // silent acts on an overdue answer of the soft primary. It ends the request if that node shows no sign of life.

@@ -38,6 +38,7 @@ type jobState struct {
 	req       *op.Request  // of a client of this node, or nil
 	home      *replica.Key // of a keyless transaction, else nil; see SetHome
 	refused   uint64       // members whose disks have refused the job before; see MemberAt
+	patient   bool         // the node that has forwarded it waits while the backlog of this one moves
 	depends   bool         // the reply or the effect depends on the value
 	undecided bool         // it is not known yet which nodes can acknowledge
 	repeats   bool         // the key was written lately
@@ -69,7 +70,7 @@ func (j *Job) set(v *quorum.View, key replica.Key, o *op.Op, args [][]byte, l op
 // begin starts a job. It copies what it has borrowed once it has to wait. hasArrived says that the caller has
 // just got the job, and will end its turn.
 func (j *Job) begin(hasArrived bool) {
-	if j.c.node.IsCrowded() && !j.c.node.Spares(j.Size()) {
+	if j.c.node.IsCrowded() {
 		j.Finish(op.ErrOverloaded)
 		return
 	}
@@ -111,8 +112,11 @@ func (j *Job) Keep() {
 }
 
 // IsGivenUp reports whether the job must not run any more, because its client may have a timeout.
+// It first excuses the time behind a moving backlog.
 func (j *Job) IsGivenUp() bool {
-	return time.Now().After(j.To.Deadline) && j.c.node.KeepsRule(term.Deadline) || j.c.node.IsAbandoned(j.Sending)
+	now := time.Now()
+	j.ExcuseBacklog(now)
+	return now.After(j.To.Deadline) && j.c.node.KeepsRule(term.Deadline) || j.c.node.IsAbandoned(j.Sending)
 }
 
 // MayHaveLostClient reports whether the job was forwarded, and has waited so long during the pause of a peer that its

@@ -28,6 +28,8 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 	sending, age := c.node.SendingOf(c.node.PeerIn(v, from), m, now, message.TransferTime(inflight.SizeOf(m.Key, m.Args))+message.ElementTime(len(m.Args)))
 	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
 	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
+	j.patient = m.Flags&wire.Patient != 0
+	j.ExcuseBacklog(now)
 	if status, text := j.accept(m); status != wire.OK {
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}
 		_ = c.node.Send(from, v, &reply)

@@ -73,8 +73,18 @@ func (c *Coordinator) StartQuery(r *op.Request, read reads.Query) {
 	if read.Large || !strict {
 		timeout += queryWithin
 	}
-	c.node.Options.Collections.Go(time.Now().Add(timeout), func(ctx context.Context) {
-		r.Err = c.queryWithMemory(ctx, r, q, strict)
+	c.runQuery(r, q, strict, time.Now(), timeout)
+}
+
+// runQuery gives a query that was sent at a time one timeout, and another while it waits for a moving backlog.
+func (c *Coordinator) runQuery(r *op.Request, q *wire.Message, strict bool, sent time.Time, timeout time.Duration) {
+	began, attempt := time.Now(), *q
+	c.node.Options.Collections.Go(began.Add(timeout), func(ctx context.Context) {
+		r.Err = c.queryWithMemory(ctx, r, &attempt, strict)
+		if isLate := errors.Is(r.Err, op.ErrTimeout) || errors.Is(r.Err, op.ErrNoQuorum); isLate && c.node.MayTryAgain(sent, began) {
+			c.runQuery(r, q, strict, sent, timeout)
+			return
+		}
 		c.queries.count.Add(-1)
 		c.node.Metrics.Count(r.Err)
 		r.Owner.Complete(r)

@@ -90,6 +90,9 @@ func (c *Coordinator) IsHeld(t ring.Token) bool {
 	return st.keys[t] != nil
 }
 
+// HoldsKeys reports whether any write or claim holds a key. It then waits for other nodes, mostly.
+func (c *Coordinator) HoldsKeys() bool { return c.queues.open.Load() > 0 }
+
 // QueuedJobs returns how many jobs wait for their keys, and the bytes of their keys and arguments.
 func (c *Coordinator) QueuedJobs() (jobs, bytes int64) {
 	return c.queues.waiting.Load(), c.queues.bytes.Load()

@@ -249,5 +249,8 @@ func (c *Coordinator) NoteBatch(t ring.Token, jobs []*Job) {
 	} else if c.node.Options.BatchFor == 0 {
 		c.batcher.cool(t)
 	}
+	if len(jobs) > 0 && jobs[0].hasWaitedLong(time.Now()) {
+		c.node.Backlog.Moved()
+	}
 	c.queues.uncount(jobs...)
 }

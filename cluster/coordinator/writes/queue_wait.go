@@ -3,6 +3,7 @@ package writes
 import (
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -26,6 +27,17 @@ func (j *Job) Excuse(waited time.Duration) {
 	if j.MayWait() {
 		j.To.Deadline = j.To.Deadline.Add(waited)
 	}
+}
+
+// ExcuseBacklog moves the deadline of a job that has waited behind work that gets on; see package backlog.
+func (j *Job) ExcuseBacklog(now time.Time) {
+	if n := j.c.node; (j.patient || j.HasLocalClient()) && j.hasWaitedLong(now) {
+		j.To.Deadline = n.Backlog.Extend(j.Writer().Node, n.TimeAt(j.Sending.At), j.To.Deadline)
+	}
+}
+
+func (j *Job) hasWaitedLong(now time.Time) bool {
+	return j.c.node.UptimeAt(now)-j.Sending.At > int64(backlog.Long)
 }
 
 // isMoving reports whether claims get on with a key, or have done so within a time.

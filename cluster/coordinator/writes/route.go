@@ -3,6 +3,7 @@ package writes
 import (
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
 	"kvstore/cluster/coordinator/message"
@@ -67,6 +68,9 @@ type route struct {
 	once    bool // the write goes to one node and no other
 	large   bool // its messages do not keep the order of others
 }
+
+// isPatient reports whether the write has enough time left to hear of a backlog at its soft primary.
+func (r *route) isPatient() bool { return r.deadline.Sub(r.now) >= backlog.LeastTimeout }
 
 // route brings a write to the first replica that can be reached and has not refused it. In sloppy mode
 // the first such fallback takes the write if there is no such replica. The client gets err when too few

@@ -233,6 +233,9 @@ func (w *writeOp) applied(err error) writeState {
 		return w.end(err)
 	}
 	c.node.NoteStored()
+	if w.holds && w.outcome == runStored && !w.nested && w.hasWaitedLong(time.Now()) {
+		c.node.Backlog.Moved() // the queue of its key does
+	}
 	if w.shares {
 		w.shares = false
 		c.queues.share(w, w.seen)

@@ -30,6 +30,9 @@ var (
 // Key implements replica.Task.
 func (w *writeOp) Key() replica.Key { return w.To.Key }
 
+// ReadsValue implements replica.ValueReader.
+func (w *writeOp) ReadsValue() bool { return !w.nested && w.Cmd.Op.DependsOnValue(w.Cmd.Args) }
+
 // Repairs implements replica.Repairer: Apply decides what happens to a write that finds a damaged record.
 func (w *writeOp) Repairs(err error) bool {
 	damaged := message.IsDamage(err)

@@ -20,7 +20,10 @@ func (w *writeOp) Reconcile(with []reads.Holder) {
 	c.node.Metrics.Repairs.Add(uint64(len(with)))
 	c.node.Options.Collections.Go(w.To.Deadline, func(ctx context.Context) {
 		defer c.node.Options.EndTurn()
-		if err := w.exchange(ctx, with); err != nil {
+		if err := w.exchange(ctx, with); err != nil && ctx.Err() == context.DeadlineExceeded && w.regainsTime() {
+			w.Reconcile(with)
+			return
+		} else if err != nil {
 			c.node.Options.Missed(w.To.Partition)
 			if w.wrote || w.state != writeReading || !errors.Is(err, op.ErrFull) { // else a replica that lacks less may run the write
 				err = fmt.Errorf("%w: %w: %s", op.ErrNoQuorum, reads.ErrHeadsDiffer, err.Error())

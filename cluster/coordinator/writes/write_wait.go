@@ -39,10 +39,11 @@ func (w *writeOp) park() (id uint64, ok bool) { return w.c.node.Waiters.ParkBegu
 
 // Resume implements inflight.Resumer: the lead, a term or a ring has come, or time is over.
 func (w *writeOp) Resume(why inflight.Reason) {
+	isOver := why == inflight.WakeDeadline && (w.state == writeAwaitingReach || !w.regainsTime())
 	switch {
-	case why == inflight.WakeDeadline && w.state != writeLeading:
+	case isOver && w.state != writeLeading:
 		w.enter(w.end(op.ErrNoQuorum))
-	case why == inflight.WakeDeadline:
+	case isOver:
 		w.enter(w.end(op.ErrChanging)) // nothing was done
 	case w.c.node.View().Changed(w.To.Partition, w.To.View):
 		w.enter(w.moved())
@@ -50,6 +51,13 @@ func (w *writeOp) Resume(why inflight.Reason) {
 		w.Cmd.Began = time.Now()
 		w.enter(writeApplying)
 	}
+}
+
+// regainsTime reports whether a write whose time is over gets more, because it has waited behind a backlog.
+func (w *writeOp) regainsTime() bool {
+	before := w.To.Deadline
+	w.ExcuseBacklog(time.Now())
+	return w.To.Deadline.After(before)
 }
 
 // leader returns the position of the node that is to run the write because it has the lead, -1 if this

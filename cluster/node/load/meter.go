@@ -3,7 +3,6 @@
 //	question                                                 asked by                        answer
 //	does work that no client waits for have to slow down?    hints.Granter, merkle       Now, Busy
 //	are there clients worth sparing?                         merkle, transfer           Clients
-//	do more requests at once bring nothing?                  the front end                   Saturated
 //	does the node get too little processor time?             other nodes, operators          Strained
 //	is the disk slow?                                        other nodes, operators          SlowDisk
 //	how much can the disk take?                              the plan of the ring, reports   Room

@@ -113,6 +113,9 @@ func (s Store) NewIngest(lower, upper []byte) (*storage.Ingest, error) {
 // WriteDelay implements replica.Throttler.
 func (s Store) WriteDelay() time.Duration { return s.DB.WriteDelay() }
 
+// Progress implements replica.Throttler.
+func (s Store) Progress() uint64 { return s.DB.Progress() }
+
 // NoteDelay implements replica.Throttler.
 func (s Store) NoteDelay(took time.Duration) { s.DB.NoteDelay(took) }
 

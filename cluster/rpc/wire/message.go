@@ -208,6 +208,10 @@ const (
 	Abstains Flags = 1 << 1
 	// Pending on a ReadReply: the record may lack an effect that the replica's journal has.
 	Pending Flags = 1 << 2
+	// Patient on a Write: its sender waits while the receiver tells of a moving backlog. Release 0.3.0 ignores it.
+	Patient Flags = 1 << 1
+	// Follows on a WriteReply for Everything: the backlog that moves is that of a third node.
+	Follows Flags = 1 << 1
 	// Repair on a Replicate: it repairs a replica that a read found outdated.
 	Repair Flags = 1 << 1
 	// NoAck on a Replicate: the sender wants no acknowledgement.
@@ -238,6 +242,10 @@ const (
 // Several is the ID of a WriteReply, or the Origin of a ReplicateMany, whose body answers several Writes:
 // for each, its ID ‖ the client's reply. No request has this ID. Since protocol 9.
 const Several = 1
+
+// Everything is the ID of a WriteReply with the status Running by which a node says that its backlog moves. No
+// request has this ID, so release 0.3.0 ignores the message.
+const Everything = 2
 
 // Message is one message of any kind. Append ignores the fields that the kind does not carry, and
 // Decode zeroes them.
