@@ -224,6 +224,16 @@ groups:
           description: "{{ $labels.section }}.tls_cert of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"
           guide: docs/failures.md#a-certificate-expires
 
+      - alert: KvstoreClientsWait
+        expr: rate(kvstore_client_wait_seconds_total[5m]) > 0.5
+        for: 10m
+        labels:
+          severity: info
+        annotations:
+          summary: Clients wait for their turn
+          description: 'On average {{ $value | printf "%.1f" }} clients of {{ $labels.instance }} wait for {{ $labels.for }}'
+          guide: docs/failures.md#overload
+
       - alert: KvstoreScriptsWait
         expr: rate(kvstore_spread_scripts_total[5m]) > 10 and 2 * rate(kvstore_spread_scripts_total[5m]) > rate(kvstore_transactions_total[5m])
         for: 15m

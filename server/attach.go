@@ -11,9 +11,6 @@ import (
 // package resp). Attach is for programs with their own sockets, such as the simulated cluster in
 // tests/sim.
 func (s *Server) Attach() resp.Events {
-	if c, ok := s.cluster.(busyReporter); ok {
-		s.busy = c.Busy
-	}
 	return s.startWorkers()
 }
 

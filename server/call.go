@@ -22,7 +22,6 @@ type call struct {
 	returnsValue bool   // the command returns the key's value, even if it writes
 	lookedUp     []byte // a copy of the key, if a miss is to be published
 	refs         atomic.Int32
-	elements     int32 // while it is parked; see maxParkedElements
 
 	deferral
 	prev, next *call // neighbours in parkedCalls
@@ -53,7 +52,6 @@ func (c *call) Complete(*op.Request) {
 func (c *call) Run() {
 	s := c.session
 	if s.flow.isClosed() {
-		c.elements = 0
 		s.server.pools.freeCall(c)
 		return
 	}
@@ -73,7 +71,7 @@ func (s *session) prepareCall(cmd *command.Command, op *op.Op, key []byte, args 
 	if s.server.hub.ReportsMisses() {
 		c.lookedUp = append([]byte{}, key...)
 	}
-	c.Out = c.Out[:0]
+	c.Out, c.Examined = c.Out[:0], 0
 	c.returnsValue = cmd.ReturnsValue != nil && cmd.ReturnsValue(args)
 	c.slowInfo.since = time.Time{}
 	return c
@@ -117,7 +115,6 @@ func (s *session) runOp(cmd *command.Command, args [][]byte, levels op.Levels) b
 			c.hash = s.hash(key)
 		}
 		s.slowLog.keep(&c.slowInfo, key, args, s.parser.size)
-		c.elements = int32(max(len(args)-fewArgs, 0))
 		c.slot = s.pipeline.push(slot{noReply: mute, call: c})
 		return true
 	}

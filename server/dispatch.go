@@ -90,10 +90,13 @@ func isHTTP(word []byte) bool {
 	return bytes.EqualFold(word, []byte("POST")) || bytes.EqualFold(word, []byte("Host:"))
 }
 
-// run runs a command by its kind.
+// run starts a command, unless it has to wait.
 func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if cmd.Op == nil && !s.checkPresence(time.Now(), 0) { // for an Op, the coordinator reads the clock and asks
 		return false
+	}
+	if s.output.isBroken && onlyReplies(cmd) {
+		return true
 	}
 	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
 		return false
@@ -103,6 +106,19 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 			return began
 		}
 	}
+	if cmd.Blocks == nil && (cmd.Op != nil || cmd.Scatter != nil || cmd.Atomic != nil) {
+		return s.runAdmitted(cmd, args, levels)
+	}
+	return s.start(cmd, args, levels)
+}
+
+// onlyReplies reports whether a command has no other effect than its reply. A script that only reads may publish.
+func onlyReplies(cmd *command.Command) bool {
+	return cmd.Flags&command.ReadOnly != 0 && !cmd.Has(command.Watches) && !cmd.RunsScript()
+}
+
+// start starts a command by its kind.
+func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.server.hub.HasWaiters() && !s.hasYielded(cmd, args, levels) {
 		return false
 	}

@@ -66,7 +66,7 @@ func (s *session) holdsTooMuch() bool {
 	}
 	unread := s.unreadOutput()
 	return unread > s.server.options.OutputPause ||
-		(unread > bufferAllowance || s.pipeline.pending >= busyParked) && budget.TryReserve(2*budget.Small) != nil
+		(unread > bufferAllowance || s.pipeline.pending >= fewParked) && budget.TryReserve(2*budget.Small) != nil
 }
 
 // hasRoomToPush reports whether a subscriber may move so many bytes from its inbox to its output.

@@ -30,8 +30,8 @@
 //
 //		input ─▶ parser ─▶ router ─▶ deferrals ─▶ pipeline ─▶ output ◀─ pushes
 //
-//	  - flow, presence, memoryShare and windowShare know whether the next command may start. retry
-//	    resumes a session that no event will wake.
+//	  - flow, turns, presence, memoryShare and windowShare know whether the next command may start.
+//	    retry resumes a session that no event will wake.
 //	  - blocking, yields and deliveries are the session's side of blocking commands.
 //	  - counters, slowLog and listing report on the session; turnClock gives it the time of a turn.
 //
@@ -54,9 +54,10 @@
 // Input over the guard's limits is a protocol error. The other limits create backpressure first,
 // and then close connections or refuse commands:
 //
-//   - A session stops dispatching while MaxParked commands are parked (busyParked while the
-//     cluster is busy) or these have maxParkedElements, while the client has not read OutputPause
-//     bytes of replies, or while deferred commands hold MaxDeferred bytes. It stops reading when
+//   - A command on keys begins when package admission allows it, and a pipeline gives way to other clients
+//     after loopShare (dispatch_admission.go).
+//   - A session stops dispatching while MaxParked commands are parked, while the client has not read
+//     OutputPause bytes of replies, or while deferred commands hold MaxDeferred bytes. It stops reading when
 //     input accumulates behind that.
 //   - Commands with many keys share a keyWindow, and wait for it on workers.
 //   - A client with more than OutputLimit bytes of unread replies is disconnected.
@@ -66,8 +67,8 @@
 //   - If all connections together buffer more than MaxBuffered bytes, large commands are refused with
 //     OVERLOADED, and a connection in the middle of one is closed. If that lasts too long, the
 //     connection that buffers most is closed.
-//   - Commands are refused with OVERLOADED when too many wait for a worker.
-//   - Connections over MaxClients are refused.
+//   - A command for a worker waits while their queue is full.
+//   - Connections over MaxClients are refused. Those in their TLS handshakes count.
 //
 // # Concurrency
 //

@@ -102,7 +102,9 @@ func (f *fakeCluster) run(r *op.Request) {
 	case added:
 		r.Err = errors.New("counters are not part of this fake")
 	}
-	r.Out, c.Out = c.Out, nil
+	if r.Out, c.Out = c.Out, nil; !r.Op.Write {
+		r.Examined = len(c.Value)
+	}
 }
 
 // release completes the i-th held request.

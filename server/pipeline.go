@@ -11,7 +11,8 @@ type slot struct {
 	job        *job    // of a Wait
 	reply      *buffer // the reply of a Local command, or an error
 
-	txn *transaction
+	txn  *transaction
+	pass pass // until it is done
 }
 
 // replySize returns the size of the reply. It is valid once the slot is done.
@@ -51,7 +52,8 @@ type pipeline struct {
 
 const (
 	// replyWindow bounds the bytes of the replies that a connection has under way. They pass the queues
-	// between the nodes and the turns of event loops, where small requests and pings wait behind them.
+	// between the nodes and the turns of event loops, where small requests and pings wait behind them. The value
+	// that a read examines counts like a reply, because all reads of a Sync run in one piece.
 	replyWindow = 512 << 10
 	// firstWindow is the number of commands that a new connection to a cluster may have under way.
 	firstWindow = 16
@@ -130,12 +132,22 @@ func (p *pipeline) grow() {
 
 func (p *pipeline) at(i uint64) *slot { return &p.ring[i&uint64(len(p.ring)-1)] }
 
+// isPending reports whether a slot exists, and is not done.
+func (p *pipeline) isPending(at uint64) bool { return at >= p.head && at < p.tail && !p.at(at).done }
+
+// hold gives a pending slot the pass of its command.
+func (p *pipeline) hold(at uint64, held pass) { p.at(at).pass = held }
+
 // markDone marks a slot as done.
 func (p *pipeline) markDone(at uint64) {
 	s := p.at(at)
 	s.done = true
+	s.pass.end()
 	size := s.replySize()
 	p.heldBytes += size
+	if s.call != nil {
+		size = max(size, s.call.Examined)
+	}
 	p.expected = max(size, p.expected-p.expected/8)
 	p.pending--
 	s.eachCall(p.parked.remove)
@@ -157,9 +169,19 @@ func (p *pipeline) pop() (s slot, ok bool) {
 	return s, true
 }
 
-// cancel cancels the commands that run on workers, and the rest of long replies.
+// mayWaitForEver reports whether the newest command runs on a worker, and has no timeout.
+func (p *pipeline) mayWaitForEver() bool {
+	if p.len() == 0 {
+		return false
+	}
+	last := p.at(p.tail - 1)
+	return last.job != nil && !last.done && last.job.cmd.Op == nil && last.job.cmd.Scatter == nil
+}
+
+// cancel cancels the commands that run on workers, and the rest of long replies. It gives all passes back.
 func (p *pipeline) cancel() {
 	for i := p.head; i != p.tail; i++ {
+		p.at(i).pass.end()
 		if j := p.at(i).job; j != nil {
 			j.cancel()
 		}

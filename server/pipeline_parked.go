@@ -5,17 +5,7 @@ package server
 type parkedCalls struct {
 	buckets []*call // its length is a power of two; nil if no call is parked
 	n       int
-	// elements is the sum of those of the calls.
-	elements int
 }
-
-// The timeouts of parked calls run while they wait for each other. A bulk load has hundreds of elements
-// in each command, so a connection may park only about a tenth of a second of such work.
-const (
-	maxParkedElements = 4096
-	// fewArgs arguments of each call do not count as elements.
-	fewArgs = 8
-)
 
 // minBuckets is the initial size of the table, maxIdleBuckets the largest size that an idle
 // connection keeps.
@@ -34,7 +24,6 @@ func (u *parkedCalls) add(c *call) {
 		u.grow()
 	}
 	u.n++
-	u.elements += int(c.elements)
 	u.link(c)
 }
 
@@ -73,7 +62,6 @@ func (u *parkedCalls) remove(c *call) {
 		c.prev.next = c.next
 	}
 	c.prev, c.next = nil, nil
-	u.elements, c.elements = u.elements-int(c.elements), 0
 	if u.n--; u.n == 0 && len(u.buckets) > maxIdleBuckets {
 		u.buckets = nil
 	}

@@ -11,8 +11,11 @@ import (
 // keyMemory is an answer and a reply just below the size from which a value reserves its memory in full.
 const keyMemory = 2 * budget.Large
 
+// fewParked is the number of requests of a connection whose memory need not be counted.
+const fewParked = 32
+
 // keyWindow bounds the keys that the wide commands of all connections have under way. A wide command has more
-// than busyParked keys. The sizes of their values are not known before they arrive, so each key counts as
+// than fewParked keys. The sizes of their values are not known before they arrive, so each key counts as
 // keyMemory bytes. Without the bound, some MGETs could fill the memory and the queues between the nodes.
 type keyWindow struct {
 	size int
@@ -20,7 +23,7 @@ type keyWindow struct {
 }
 
 func newKeyWindow() keyWindow {
-	size := max(budget.Room()/keyMemory, busyParked)
+	size := max(budget.Room()/keyMemory, fewParked)
 	return keyWindow{int(size), semaphore.NewWeighted(size)}
 }
 

@@ -13,7 +13,7 @@ import (
 // Wide commands wait for each other, and others pass them. A closed connection gives its keys back.
 func TestKeyWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const keys = busyParked + 1
+		const keys = fewParked + 1
 		f := newFake()
 		s, first := open(t, f, Options{})
 		budget.Set(func() int64 { return keys * keyMemory })

@@ -32,7 +32,7 @@ const (
 
 // beginsSeries reports whether an exclusive transaction waits for the commands behind it.
 func (s *session) beginsSeries(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	hasRoom := s.parser.hasMore && s.parser.size <= maxSeriesBytes/2
+	hasRoom := s.parser.rest > 0 && s.parser.size <= maxSeriesBytes/2
 	isPlain := levels == s.client.Levels && !s.pushes.inbox.Active() && s.server.monitors.list.Load() == nil
 	if !hasRoom || !isPlain || cmd.SeriesKeys(args) == nil {
 		return false

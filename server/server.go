@@ -27,7 +27,7 @@ import (
 const (
 	DefaultMaxClients  = 10_000 // as in Redis
 	DefaultMaxParked   = 1024   // about as many as one round trip between nodes needs
-	busyParked         = 32     // limit while the cluster is busy; still enough to keep it busy
+	DefaultMaxUnderWay = 1024   // more raise only the latency
 	DefaultMaxDeferred = 256 << 10
 	DefaultOutputPause = 1 << 20  // enough for a fast reader, and little memory for a slow one
 	DefaultOutputLimit = 32 << 20 // Redis's soft limit for replicas
@@ -49,7 +49,7 @@ type Options struct {
 	EventLoops *resp.Loops // use these event loops and do not close them; nil: start new ones
 
 	// Env is the environment of the commands. New sets its fields Table, Stats, Slow, Clients,
-	// Broker and Redirects.
+	// Waits, Broker and Redirects.
 	Env *command.Env
 
 	// RefuseAddr returns why a client at an address is refused, or "" to accept it. nil accepts
@@ -59,12 +59,13 @@ type Options struct {
 	Limits      resp.Limits   // of a client's input
 	MaxClients  int           // connections
 	MaxParked   int           // commands in flight per connection
+	MaxUnderWay int           // small writes of all connections in flight, per event loop, and as many reads; see package admission
 	MaxDeferred int           // bytes of a connection's deferred commands
 	OutputPause int           // bytes of unread replies at which a connection runs no new commands
 	OutputLimit int           // bytes of unread replies at which a connection is closed
 	IdleTimeout time.Duration // 0: none
 	Workers     int           // goroutines for blocking commands
-	WorkerQueue int           // length of the workers' queue
+	WorkerQueue int           // length of the workers' queue; further commands wait in their sockets
 	MaxBuffered int           // bytes that all connections together may buffer; those with up to 16 KiB do not count
 
 	// Redirect returns a key's slot and the address of the node that serves it. An empty addr means
@@ -82,7 +83,7 @@ func (o Options) withDefaults() Options {
 		{&o.MaxClients, DefaultMaxClients}, {&o.MaxParked, DefaultMaxParked}, {&o.MaxDeferred, DefaultMaxDeferred},
 		{&o.OutputPause, DefaultOutputPause}, {&o.OutputLimit, DefaultOutputLimit},
 		{&o.Workers, DefaultWorkers}, {&o.WorkerQueue, DefaultWorkerQueue},
-		{&o.MaxBuffered, DefaultMaxBuffered},
+		{&o.MaxBuffered, DefaultMaxBuffered}, {&o.MaxUnderWay, DefaultMaxUnderWay},
 	} {
 		if *d.field <= 0 {
 			*d.field = d.value
@@ -106,11 +107,12 @@ type Server struct {
 	hub          *pubsub.Hub
 	transactor   transactor                // the cluster; nil if it runs no transactions
 	pauseCounter pauseCounter              // the cluster, or nil
-	busy         func() bool               // the cluster's Busy
+	peerWatcher  peerWatcher               // the cluster, or nil
 	isSingle     func(local net.Addr) bool // whether an address is one of SingleAddr
 	seed         maphash.Seed              // for hashes of keys
 
 	sockets      atomic.Pointer[resp.Sockets] // nil before Start, and with Attach
+	gates        gates
 	workers      *workers
 	pools        pools
 	limits       runtimeLimits
@@ -129,6 +131,7 @@ type Server struct {
 	blocked        atomic.Int64 // clients that wait for elements, or for the end of a pause
 	held           heldBuffers
 	arrivals       arrivals
+	shortage       shortage
 	window         keyWindow
 	slowReaders    atomic.Int64 // connections closed because the client did not read its replies
 
@@ -144,7 +147,7 @@ func New(o Options) (*Server, error) {
 		return nil, errors.New("new server: Env.Cluster is nil")
 	}
 	o = o.withDefaults()
-	s := &Server{options: o, env: o.Env, cluster: o.Env.Cluster, busy: func() bool { return false }, seed: maphash.MakeSeed(), sessions: map[uint64]*session{}}
+	s := &Server{options: o, env: o.Env, cluster: o.Env.Cluster, gates: newGates(&o), seed: maphash.MakeSeed(), sessions: map[uint64]*session{}}
 	s.window, s.arrivals.room = newKeyWindow(), s.incomingRoom
 	if s.env.Table == nil {
 		s.env.Table = command.NewTable()
@@ -168,7 +171,7 @@ func New(o Options) (*Server, error) {
 		s.env.Users = acl.NewUsers(s.env.Table.Catalog(), nil, s.env.Passwords)
 	}
 	s.env.Users.OnChange(s.usersChanged)
-	s.env.Clients, s.env.Redirects = s, o.Redirect != nil
+	s.env.Clients, s.env.Waits, s.env.Redirects = s, s.Waits, o.Redirect != nil
 	s.table, s.stats = s.env.Table, s.env.Stats
 	s.hub = hubOf(s.cluster)
 	s.env.Broker = push.NewBroker(s.hub)
@@ -176,6 +179,7 @@ func New(o Options) (*Server, error) {
 		s.transactor.SetPrograms(&command.Programs{Env: s.env})
 	}
 	s.pauseCounter, _ = s.cluster.(pauseCounter)
+	s.peerWatcher, _ = s.cluster.(peerWatcher)
 	s.returns.added = make(chan struct{}, 1)
 	s.isSingle = listen.Matcher(o.SingleAddr + "," + o.PlainAddr)
 	s.pools.init()
@@ -196,15 +200,8 @@ func hubOf(cluster command.Keyspace) *pubsub.Hub {
 // event loop.
 type batchReporter interface{ AfterTurn(fn func()) }
 
-// busyReporter is an optional interface of the cluster. While Busy returns true, connections
-// dispatch fewer commands at once. A cluster without it is never busy.
-type busyReporter interface{ Busy() bool }
-
 // Start opens the listener and starts to serve clients.
 func (s *Server) Start() error {
-	if c, ok := s.cluster.(busyReporter); ok {
-		s.busy = c.Busy
-	}
 	if c, ok := s.cluster.(batchReporter); ok {
 		s.endsBatches = true
 		c.AfterTurn(s.batch.End)
@@ -260,7 +257,7 @@ func (s *Server) full() bool { return s.Buffered() >= int64(s.options.MaxBuffere
 
 // The methods below implement resp.Events.
 
-// Refuse rejects barred addresses, and all clients while there are too many.
+// Refuse rejects barred addresses, and all clients while there are too many. Those in their handshakes count.
 func (s *Server) Refuse(from net.Addr) string {
 	if s.options.RefuseAddr != nil {
 		if why := s.options.RefuseAddr(from); why != "" {
@@ -268,8 +265,9 @@ func (s *Server) Refuse(from net.Addr) string {
 			return why
 		}
 	}
+	opening := s.sockets.Load().Opening() // first, so that no connection is missed while it gets its session
 	s.mu.Lock()
-	full := int64(len(s.sessions)) >= s.limits.maxClients.Load()
+	full := int64(len(s.sessions)+opening) >= s.limits.maxClients.Load()
 	s.mu.Unlock()
 	if !full {
 		return ""

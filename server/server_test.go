@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -429,12 +430,16 @@ func TestWorkers(t *testing.T) {
 		if _, blocked := s.Count(); blocked != 0 {
 			t.Errorf("%d clients count as blocked while they wait for workers", blocked)
 		}
-		third.ask(cmd("RENAME", "a", "b")+"nope\r\n", "-OVERLOADED too many requests are waiting, try again later\r\n-ERR unknown command 'nope', with args beginning with: \r\n")
+		third.send(cmd("RENAME", "a", "b") + "PING\r\n") // it finds the queue full, and waits
+		await(t, "the third command", func() bool {
+			return slices.ContainsFunc(s.List(), func(c command.ClientInfo) bool { return c.Addr == third.LocalAddr().String() && c.QueryBytes > 0 })
+		})
 		f.mu.Lock()
 		f.hold = nil
 		f.mu.Unlock()
 		f.release(0)
 		first.expect("-ERR no such key\r\n$-1\r\n")
 		second.expect("-ERR no such key\r\n")
+		third.expect("-ERR no such key\r\n+PONG\r\n")
 	})
 }

@@ -37,6 +37,7 @@ type session struct {
 
 	// Whether the next command may start.
 	flow     flow
+	turns    turns
 	retry    retry
 	presence presence
 	memory   memoryShare
@@ -80,8 +81,9 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s.output = output{pools: &server.pools}
 	s.pushes = pushes{inbox: s.client.Push}
 	s.retry = retry{conn: c, work: (*resumeWork)(s)}
+	s.turns.init(&server.gates, func() { c.Post((*turnWork)(s)) })
 	s.presence.init(c, server, server.backlogCleared.Load())
-	s.memory = memoryShare{held: &server.held, arrivals: &server.arrivals, retry: &s.retry}
+	s.memory = memoryShare{held: &server.held, arrivals: &server.arrivals, shortage: &server.shortage, retry: &s.retry}
 	s.window = windowShare{all: &server.window}
 	s.deliveries = deliveries{output: &s.output}
 	s.counters = counters{stats: server.stats, hub: server.hub}
@@ -141,7 +143,11 @@ func (s *session) updateReading() {
 	listens := s.presence.isListening()
 	stalled := s.flow.stalled && !s.blocking.isWaiting() && !listens
 	lacksRoom := !stalled && !listens && !s.makeRoomForInput()
-	if lacksRoom || stalled && s.input.pending() > maxStalledInput {
+	limit := maxStalledInput
+	if s.turns.isDue { // any number of clients may wait so
+		limit = crowdedRead - 1
+	}
+	if lacksRoom || stalled && s.input.pending() > limit {
 		s.input.pause(s.conn)
 	} else if !stalled {
 		s.input.resume(s.conn)
@@ -151,9 +157,17 @@ func (s *session) updateReading() {
 // pump dispatches the commands in the input. It stops at one that must wait or is partial, and
 // returns the number of bytes used.
 func (s *session) pump(in []byte) (used int) {
-	s.flow.proceed()
-	largest := 0
-	for used < len(in) && !s.flow.isClosing() {
+	if s.flow.stalled && s.hasWaitedForPausedPeer() {
+		s.drop()
+	}
+	stalledAt := s.flow.proceed()
+	largest, began := 0, time.Time{}
+	for count := 0; used < len(in) && !s.flow.isClosing(); count++ {
+		if count == 1 {
+			began = time.Now()
+		} else if count%shareCommands == 2 && s.series == nil && time.Since(began) > loopShare {
+			s.turns.giveWay()
+		}
 		if s.mustWait() {
 			if s.pipelineFull() {
 				s.flow.stallUntilHalf(s.pipeline.len())
@@ -171,7 +185,7 @@ func (s *session) pump(in []byte) (used int) {
 		if n == 0 {
 			break
 		}
-		s.parser.begin(args, n, used+n < len(in))
+		s.parser.begin(args, n, len(in)-used-n)
 		largest = max(largest, len(args))
 		if len(args) > 0 && !s.dispatch(args) {
 			s.flow.stall()
@@ -184,6 +198,12 @@ func (s *session) pump(in []byte) (used int) {
 	}
 	if s.series != nil {
 		s.startSeries()
+	}
+	if s.flow.stalled {
+		if used > 0 || stalledAt.IsZero() {
+			stalledAt = s.clock.now()
+		}
+		s.flow.noteStall(stalledAt)
 	}
 	s.endPacket()
 	s.parser.dropArgs(largest)
@@ -202,19 +222,16 @@ func (s *session) endPacket() {
 
 // mustWait reports whether the next command must wait, whichever it is.
 func (s *session) mustWait() bool {
-	if s.pipeline.len() > 0 && (s.pipelineFull() || s.pipeline.parked.elements >= maxParkedElements) {
+	if s.turns.isDue || s.pipelineFull() {
 		return true
 	}
 	runsAlone := s.flow.isHeld(s.pipeline.pending) || s.blocking.isRunning() || s.yields.isRunning()
 	return runsAlone || s.holdsTooMuch() || s.presence.isListening()
 }
 
-// pipelineFull reports whether the pipeline is full. Its limit is lower while the cluster is busy.
-// A command that waits in the client's socket costs nothing yet; more commands in flight would only
-// delay the others until some are refused.
+// pipelineFull reports whether the pipeline has MaxParked commands.
 func (s *session) pipelineFull() bool {
-	n := s.pipeline.len() + s.pipeline.extended
-	return n >= min(busyParked, s.server.options.MaxParked) && (n >= s.server.options.MaxParked || s.server.busy())
+	return s.pipeline.len()+s.pipeline.extended >= s.server.options.MaxParked
 }
 
 // unreadOutput returns the number of bytes of replies that the client has not read, including those
@@ -265,7 +282,25 @@ func (s *session) closeAfterReplies() {
 	s.flow.beginClosing()
 	if s.blocking.abandon(s.conn); s.pipeline.len() == 0 && !s.blocking.isRunning() {
 		s.conn.Close()
+	} else if s.output.isBroken && !s.IsWorking() {
+		s.conn.Abort() // what is left would only make replies
 	}
+}
+
+// Broken implements resp.Paced. Elements that are on their way to the client return to their keys.
+func (s *session) Broken() {
+	s.output.breakOff()
+	s.blocking.abandon(s.conn)
+	if s.flow.isClosing() {
+		s.closeAfterReplies()
+	}
+	s.conn.Post((*resumeWork)(s))
+}
+
+// IsWorking implements resp.Paced: commands have to run or to end, and none of them waits without a timeout.
+func (s *session) IsWorking() bool {
+	mayWaitForEver := s.flow.postponed || s.blocking.isRunning() || s.pipeline.mayWaitForEver()
+	return (s.flow.stalled && !s.flow.isClosing() || s.pipeline.pending > 0) && !mayWaitForEver
 }
 
 // Seal marks the replies that Flush may send.
@@ -333,6 +368,7 @@ func (s *session) Closed(err error) {
 		s.server.slowReaders.Add(1)
 	}
 	s.counters.publish()
+	s.turns.close()
 	s.memory.close()
 	s.window.close()
 	s.pipeline.cancel()

@@ -107,19 +107,3 @@ func TestLargeRepliesDoNotWait(t *testing.T) {
 		t.Errorf("%q, want nil", out)
 	}
 }
-
-func TestBulkLoadParksFewCommands(t *testing.T) {
-	f, h := holding(t, Options{})
-	add := strings.Fields("HSET h" + strings.Repeat(" x", maxParkedElements/2+fewArgs+1)) // lacks a value: the fake has no hashes
-	out := h.send(strings.Repeat(cmd(add...), 5))
-	for left := 5; left > 0; left-- {
-		if n := f.waitingRequests(); n != min(left, 2) {
-			t.Fatalf("%d of %d commands are under way, replies %q", n, left, out)
-		}
-		f.release(0)
-		out += h.take()
-	}
-	if strings.Count(out, "\r\n") != 5 {
-		t.Errorf("replies %q", out)
-	}
-}

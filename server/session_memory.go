@@ -23,16 +23,26 @@ type arrivals struct {
 	first atomic.Pointer[memoryShare] // the one connection that goes on beyond room
 }
 
+// shortage is the clients that wait for memory.
+type shortage struct {
+	clients atomic.Int64
+	waited  atomic.Int64 // the sum of the waits that have ended, in nanoseconds
+	served  atomic.Int64 // the number of those that have ended with memory
+}
+
 // memoryShare is a session's share of the memory for clients. It keeps the server's sums up to
 // date, and knows how long the session has waited for memory.
 type memoryShare struct {
 	held     *heldBuffers
 	arrivals *arrivals
+	shortage *shortage
 	retry    *retry
 
 	counted    buffers      // its share of held
 	incoming   int          // its share of arrivals
 	shortSince time.Time    // since when the next command waits for memory, or zero
+	movedAt    time.Time    // when it has last seen that another client got memory
+	served     int64        // shortage.served at that time
 	short      atomic.Bool  // shortSince is set
 	pages      atomic.Int64 // bytes of long replies that wait in a replyPages
 }
@@ -79,20 +89,40 @@ func (m *memoryShare) releaseIncoming() {
 	m.incoming = 0
 }
 
-// keepsWaiting reports whether the next command waits after a reservation has failed.
+// keepsWaiting reports whether the next command waits after a reservation. Its patience runs only while no waiting
+// client gets memory.
 func (m *memoryShare) keepsWaiting(err error, patience time.Duration) bool {
-	if errors.Is(err, budget.ErrShort) && m.shortSince.IsZero() {
-		m.shortSince = time.Now()
-		m.short.Store(true)
-	}
-	if !errors.Is(err, budget.ErrShort) || time.Since(m.shortSince) > patience {
-		if !m.shortSince.IsZero() {
-			m.shortSince = time.Time{}
-			m.short.Store(false)
+	if !errors.Is(err, budget.ErrShort) {
+		if m.endWait() && err == nil {
+			m.shortage.served.Add(1)
 		}
 		return false
 	}
+	now, served := time.Now(), m.shortage.served.Load()
+	if m.shortSince.IsZero() {
+		m.shortSince, m.movedAt = now, now
+		m.short.Store(true)
+		m.shortage.clients.Add(1)
+	} else if served != m.served {
+		m.movedAt = now
+	}
+	if m.served = served; now.Sub(m.movedAt) > patience {
+		m.endWait()
+		return false
+	}
 	m.retry.after(budget.RetryAfter)
+	return true
+}
+
+// endWait ends the wait for memory, and reports whether there was one.
+func (m *memoryShare) endWait() bool {
+	if m.shortSince.IsZero() {
+		return false
+	}
+	m.shortage.waited.Add(int64(time.Since(m.shortSince)))
+	m.shortage.clients.Add(-1)
+	m.shortSince = time.Time{}
+	m.short.Store(false)
 	return true
 }
 
@@ -101,6 +131,7 @@ func (m *memoryShare) isShort() bool { return m.short.Load() }
 
 // close gives the share back.
 func (m *memoryShare) close() {
+	m.endWait()
 	m.count(buffers{})
 	m.releaseIncoming()
 }

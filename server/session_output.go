@@ -15,6 +15,7 @@ type output struct {
 	packetEnd int     // buf[:packetEnd] completes the replies to a packet
 	held      int     // number of bytes behind sealed that wait for the other replies to their packet
 	sent      uint64  // all bytes of the connection
+	isBroken  bool    // replies no longer reach the client
 }
 
 func (o *output) len() int {
@@ -46,6 +47,9 @@ func (o *output) endPacket() {
 	}
 }
 
+// breakOff notes that no further reply counts as sent.
+func (o *output) breakOff() { o.isBroken = true }
+
 // seal allows send to take all present replies.
 func (o *output) seal() { o.sealed, o.held = o.len(), 0 }
 
@@ -62,7 +66,9 @@ func (o *output) hold() { o.sealed, o.held = o.packetEnd, o.sealed-o.packetEnd }
 func (o *output) send(c resp.Conn) (hasMore bool) {
 	buf, n := o.buf, o.sealed
 	o.sealed, o.packetEnd = 0, max(o.packetEnd-n, 0)
-	o.sent += uint64(n)
+	if !o.isBroken {
+		o.sent += uint64(n)
+	}
 	if keeper := keeperFor(c, n); keeper != nil {
 		sealed := buf.b[:n:n]
 		buf.b = append([]byte(nil), buf.b[n:]...)

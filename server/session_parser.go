@@ -11,10 +11,10 @@ const maxKeptArgs = 16
 
 // parser cuts a client's input into commands, and knows the current one.
 type parser struct {
-	guard   resp.Guard
-	args    [][]byte // of the current command; the next one reuses the storage
-	size    int      // bytes of the current command
-	hasMore bool     // input follows it
+	guard resp.Guard
+	args  [][]byte // of the current command; the next one reuses the storage
+	size  int      // bytes of the current command
+	rest  int      // bytes of input behind it
 }
 
 // next returns the first command of in. Its size is 0 if it is partial.
@@ -23,8 +23,8 @@ func (p *parser) next(in []byte) (args [][]byte, size int, err error) {
 }
 
 // begin makes a result of next the current command.
-func (p *parser) begin(args [][]byte, size int, hasMore bool) {
-	p.args, p.size, p.hasMore = args, size, hasMore
+func (p *parser) begin(args [][]byte, size, rest int) {
+	p.args, p.size, p.rest = args, size, rest
 }
 
 // isExec reports whether the current command is EXEC, even one with wrong arguments.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"net"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -82,6 +81,9 @@ func open(t testing.TB, f *fakeCluster, o Options, extra ...*command.Command) (*
 		o.Env = &command.Env{}
 	}
 	o.Env.Cluster = f
+	if o.MaxUnderWay == 0 {
+		o.MaxUnderWay = 1 << 20 // the gates follow the clock, and have tests of their own
+	}
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -293,41 +295,6 @@ func TestEndedWhileParked(t *testing.T) {
 	_, idle := open(t, newFake(), Options{})
 	if idle.session.Ended(); !idle.closing {
 		t.Error("an idle connection stays open after the client closed its half")
-	}
-}
-
-// TestFewCommandsAreParkedWhileBusy checks that while the cluster is busy, a client that does not
-// wait for replies has few commands in flight. All commands get a reply in the end.
-func TestFewCommandsAreParkedWhileBusy(t *testing.T) {
-	f := newFake()
-	f.hold = func(*op.Request) bool { return true }
-	s, p := open(t, f, Options{})
-	busy := true
-	s.busy = func() bool { return busy }
-	const many = 300
-	var all, want string
-	for i := range many {
-		all += cmd("SET", "k"+strconv.Itoa(i), "v")
-		want += "+OK\r\n"
-	}
-	if got := p.send(all); got != "" || len(f.held) != busyParked {
-		t.Fatalf("%d requests in flight, replies %q", len(f.held), got)
-	}
-	var got string
-	for range busyParked / 2 {
-		f.release(0)
-		got += p.take()
-	}
-	if len(f.held) != busyParked {
-		t.Fatalf("%d requests in flight after half of them completed", len(f.held))
-	}
-	busy = false
-	for len(f.held) > 0 {
-		f.release(0)
-		got += p.take()
-	}
-	if got != want {
-		t.Fatalf("replies %q", got)
 	}
 }
 

@@ -8,7 +8,7 @@ type windowShare struct {
 
 // enter reports whether a command may submit so many keys now. Otherwise it has to wait on a worker.
 func (w *windowShare) enter(keys int) bool {
-	if keys <= busyParked {
+	if keys <= fewParked {
 		return true
 	}
 	if !w.all.free.TryAcquire(int64(keys)) {
@@ -20,7 +20,7 @@ func (w *windowShare) enter(keys int) bool {
 
 // leave reverses enter.
 func (w *windowShare) leave(keys int) {
-	if keys > busyParked {
+	if keys > fewParked {
 		w.keys -= keys
 		w.all.free.Release(int64(keys))
 	}

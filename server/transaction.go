@@ -289,16 +289,14 @@ func (t *transaction) runsKeyByKey(args [][]byte) bool {
 // onWorker has a worker run a command, with a copy of the session. It returns false if too many wait.
 func (t *transaction) onWorker(cmd *command.Command, args [][]byte, session command.Session) bool {
 	s := t.session
+	if !s.server.workers.reserve() {
+		return false
+	}
 	j := &job{session: s, cmd: cmd, began: time.Now(), txn: t}
 	j.context, j.cancel = context.WithCancel(s.server.workers.ctx)
 	j.ctx = command.Ctx{Session: &session, Env: s.server.env, Args: args, Levels: t.request.Levels}
-	select {
-	case s.server.workers.jobs <- j:
-		return true
-	default:
-		j.cancel()
-		return false
-	}
+	s.server.workers.jobs <- j
+	return true
 }
 
 // workerDone takes the outcome of onWorker on the session's loop.

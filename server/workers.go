@@ -4,22 +4,26 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
+	"kvstore/storage/budget"
 )
 
 // workers is a pool of goroutines for commands that may block.
 type workers struct {
 	ctx  context.Context // the parent context of all commands; ends with the server
 	stop context.CancelFunc
-	jobs chan *job // sent by the sessions' loops; never closed
+	jobs chan *job    // sent by the sessions' loops; never closed
+	free atomic.Int64 // places in jobs that are not reserved
 	wg   sync.WaitGroup
 }
 
 func newWorkers(ctx context.Context, n, queue int) *workers {
 	w := &workers{jobs: make(chan *job, queue)}
+	w.free.Store(int64(queue))
 	w.ctx, w.stop = context.WithCancel(ctx)
 	for range n {
 		w.wg.Go(w.run)
@@ -31,11 +35,21 @@ func (w *workers) run() {
 	for {
 		select {
 		case j := <-w.jobs:
+			w.free.Add(1)
 			j.do()
 		case <-w.ctx.Done():
 			return
 		}
 	}
+}
+
+// reserve reports whether the queue has a place. The caller then sends one job.
+func (w *workers) reserve() bool {
+	if w.free.Add(-1) < 0 {
+		w.free.Add(1)
+		return false
+	}
+	return true
 }
 
 // close cancels the running commands and waits for the workers.
@@ -93,15 +107,21 @@ func (j *job) Run() {
 	}
 }
 
-// runWait passes a command to a worker. It returns false until all earlier commands are complete.
+// runWait passes a command to a worker. It returns false until all earlier commands are complete, and the
+// workers' queue has a place.
 func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	if s.flow.awaitIdle(s.pipeline.pending) {
 		return false
 	}
-	s.countStarted(cmd)
 	if n, first, step := cmd.Keys(args); n > 0 && s.router.redirects() && s.redirected(args, n, first, step) {
+		s.countStarted(cmd)
 		return true
 	}
+	if !s.server.workers.reserve() {
+		s.retry.after(budget.RetryAfter)
+		return false
+	}
+	s.countStarted(cmd)
 	j := &job{session: s, cmd: cmd, began: time.Now()}
 	j.context, j.cancel = context.WithCancel(s.server.workers.ctx)
 	j.ctx = command.Ctx{Session: &s.client, Env: s.server.env, Args: s.keepArgs(args), Levels: levels}
@@ -110,15 +130,7 @@ func (s *session) runWait(cmd *command.Command, args [][]byte, levels op.Levels)
 	// From here on the worker owns s.client.
 	s.flow.enterWorker()
 	j.slot = s.pipeline.tail
-	select {
-	case s.server.workers.jobs <- j:
-	default:
-		j.cancel()
-		s.flow.leaveWorker()
-		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-		s.reject(s.server.overloaded())
-		return true
-	}
+	s.server.workers.jobs <- j
 	s.pipeline.push(slot{noReply: mute, job: j})
 	s.listing.markWorking()
 	return true

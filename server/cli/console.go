@@ -88,6 +88,10 @@ func (w watched) Sample() console.Sample {
 	}
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
 	s.Clients, _ = w.env.Clients.Count()
+	for _, wait := range w.env.Waits() {
+		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})
+	}
+	s.Total.DiskDelays = uint64(n.Storage().Delays)
 	s.Unsettled, s.Expiring = n.Unsettled(), w.creds.expiring(time.Now())
 	if at := n.BackedUp(); isOverdue(at, w.live) {
 		s.OldBackup = age(time.Since(at))

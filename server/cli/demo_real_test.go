@@ -43,8 +43,7 @@ func ask(t *testing.T, n *demoNode, command string) string {
 // second demo in the same directory must have the data.
 func TestDemoOfRealNodes(t *testing.T) {
 	dir := t.TempDir()
-	patient := []config.Setting{{Key: "replication.read_timeout", Value: "10s"}, {Key: "replication.write_timeout", Value: "10s"}} // for busy machines
-	r := startDemoOf(t, dir, roleVariable+"=kvstore", patient...)
+	r := startDemoOf(t, dir, roleVariable+"=kvstore")
 	r.await("3 nodes are ready")
 	r.await("Ctrl-C")
 	nodes := r.demo.nodes
@@ -81,7 +80,7 @@ func TestDemoOfRealNodes(t *testing.T) {
 	}
 	_ = byHand.Wait() // the tests of package cluster check how a node ends
 
-	r = startDemoOf(t, dir, roleVariable+"=kvstore", patient...)
+	r = startDemoOf(t, dir, roleVariable+"=kvstore")
 	r.await("Ctrl-C")
 	for i := range 100 {
 		if got := ask(t, r.demo.nodes[i%3], fmt.Sprintf("GET key:%d", i)); got != fmt.Sprint(i) {

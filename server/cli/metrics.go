@@ -82,6 +82,18 @@ func syncSample(h storage.Histogram) admin.Sample {
 	return s
 }
 
+// waitSampler emits for what clients wait.
+func waitSampler(waits func() []command.Wait) admin.Sampler {
+	return func(emit func(admin.Sample)) {
+		for _, w := range waits() {
+			labels := []string{"for", w.For}
+			emit(admin.Sample{Name: "kvstore_clients_waiting", Help: "Clients whose next command waits for the reads or writes of others, or for memory.",
+				Kind: admin.Gauge, Value: float64(w.Clients), Labels: labels})
+			emit(admin.Sample{Name: "kvstore_client_wait_seconds_total", Help: "Time that clients have waited so.", Value: w.Total.Seconds(), Labels: labels})
+		}
+	}
+}
+
 // serverSampler emits the metrics of the front end. It omits commands without calls.
 func serverSampler(table *command.Table, stats *command.Stats, clients command.Clients, slowReaders func() int64) admin.Sampler {
 	return func(emit func(admin.Sample)) {

@@ -222,7 +222,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Console:     consoleData{n.monitor, changes, ownFlags(c, env.Info.ConfigFile)},
 		Hot:         func(ctx context.Context, top int) admin.Hot { return hotOf(ctx, n.cluster, top) },
 		Samplers: []admin.Sampler{
-			serverSampler(env.Table, env.Stats, n.server, n.server.SlowReaders),
+			serverSampler(env.Table, env.Stats, n.server, n.server.SlowReaders), waitSampler(n.server.Waits),
 			brokerSampler(env.Broker),
 			storageSampler(n.cluster.Storage),
 			clusterSampler(n.cluster),

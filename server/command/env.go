@@ -18,6 +18,7 @@ type Env struct {
 	Cluster   Cluster
 	Config    Config
 	Clients   Clients
+	Waits     func() []Wait // may be nil
 	Broker    *push.Broker
 	Stats     *Stats
 	Cache     *evict.Evictor // may be nil

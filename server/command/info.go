@@ -153,6 +153,11 @@ func infoClients(_ context.Context, c *Ctx, w *infoWriter) {
 	w.line("maxclients", c.ownSetting("server.maxclients"))
 	w.number("blocked_clients", int64(blocked))
 	w.number("tracking_clients", int64(c.Env.Broker.TableStats().Clients))
+	if c.Env.Waits != nil {
+		for _, wait := range c.Env.Waits() {
+			w.number("clients_waiting_for_"+wait.For, int64(wait.Clients))
+		}
+	}
 }
 
 func connectedPeers(cluster Cluster) int {

@@ -73,6 +73,13 @@ type ClientInfo struct {
 	Working bool // a worker has a command
 }
 
+// Wait is the clients that wait for one thing, because the node is busy.
+type Wait struct {
+	For     string
+	Clients int
+	Total   time.Duration // of all waits that have ended
+}
+
 // Clients gives access to all connections of this node. Its methods never wait for other
 // connections, so any goroutine may call them, including event loops.
 type Clients interface {

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Severity says how urgent a condition or an event is.
@@ -48,13 +49,15 @@ var (
 	backupOld     = Condition{"BackupOld", Warning, "The last backup is old", "failures.md#the-last-backup-is-old"}
 	expiring      = Condition{"CertificateExpires", Warning, "A certificate expires", "failures.md#a-certificate-expires"}
 	hintsWaiting  = Condition{"HintsWaiting", Info, "A node has missed writes", "failures.md#hints-pile-up"}
+	clientsWait   = Condition{"ClientsWait", Info, "Clients wait for their turn", "failures.md#overload"}
 	scriptsWait   = Condition{"ScriptsWait", Info, "Scripts wait for other nodes", "failures.md#scripts-wait-for-other-nodes"}
 )
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
-		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, backupOld, expiring, hintsWaiting, scriptsWait}
+		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, backupOld, expiring, hintsWaiting, clientsWait,
+		scriptsWait}
 }
 
 // Finding is one case of a condition.
@@ -125,11 +128,24 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 	rose(s.Total.Overloaded, before.Overloaded, overloaded, "%s answered %s with OVERLOADED", "request")
 	rose(s.Total.Damage, before.Damage, damage, "%s found %s", "damaged file")
 	rose(s.Total.HintsDropped, before.HintsDropped, hintsDropped, "%s dropped %s", "hint")
+	for i, w := range s.Total.Waited {
+		waited, cause := w.Total, ""
+		if i < len(before.Waited) {
+			waited -= before.Waited[i].Total
+		}
+		if w.For == "writes" && s.Total.DiskDelays > before.DiskDelays {
+			cause = "; its disk is behind"
+		}
+		f.addIf(waited >= muchWaiting, clientsWait, "clients of %s waited for %s, %.0f s in all in the last minute%s", name, w.For, waited.Seconds(), cause)
+	}
 	all, spread := s.Total.Transactions-before.Transactions, s.Total.SpreadScripts-before.SpreadScripts
 	f.addIf(s.ToPrefer != "" && spread >= manyScripts && 2*spread > all, scriptsWait,
 		"%s ran %d scripts with keys of other primaries in the last minute; they are faster after: kvstore cluster prefer %s", name, spread, s.ToPrefer)
 	return f
 }
+
+// muchWaiting is the sum of the waits in a minute from which a node counts as busy. A short burst has less.
+const muchWaiting = 30 * time.Second
 
 // manyScripts is the number of scripts in a minute from which their speed is worth advice.
 const manyScripts = 600

@@ -46,7 +46,15 @@ type Sample struct {
 // Counters count from the start of a node.
 type Counters struct {
 	Reads, Writes, NoQuorum, Timeouts, Overloaded, Damage, HintsDropped uint64
-	Transactions, SpreadScripts                                         uint64 // all, and the scripts with keys of other primaries
+	Transactions, SpreadScripts                                         uint64   // all, and the scripts with keys of other primaries
+	Waited                                                              []Waited // always in the same order
+	DiskDelays                                                          uint64   // writes that have waited for flushes or compactions
+}
+
+// Waited is how long clients have waited for one thing.
+type Waited struct {
+	For   string
+	Total time.Duration
 }
 
 // reading is the counters at one time.

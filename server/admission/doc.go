@@ -1,0 +1,35 @@
+// Package admission decides when the commands of clients may begin. While a node makes progress, load that it
+// cannot finish in time waits in the clients' sockets, where it costs nothing and no timeout runs.
+//
+// A Gate counts the Cost of the commands under way, and keeps it within a window. Each connection has a Client:
+//
+//	Ask ── true ──▶ Begin ── the reply ──▶ End
+//	 │                ▲
+//	 false: it waits, wake is called, and it has credit until Pass
+//
+// The gate refuses nothing, and knows no cause of slowness. A slow disk, a slow peer and dear commands all show
+// as work that stays under way.
+//
+// # The window
+//
+// At the end of each period the gate looks at the work that has been under way for all of it, which is late:
+//
+//	if                                             the window
+//	an eighth of the window or more is late        shrinks by half of the late work
+//	clients waited, and a window of work ended     grows by half
+//	no late work has ended for a while             stays; that work does not count until it moves
+//
+// So a command takes about a period, however many clients there are. Work that does not move waits for a failed
+// node or a long script. It has its timeout, and must not hold up the commands on other keys.
+//
+// # Fairness
+//
+// Waiting clients get credit for a quantum of work each, by fair queueing. A client that wants little and has had
+// little comes first, so a light client passes all pipelines.
+//
+// # Invariants
+//
+// No client waits while the window has room. A gate without work and clients has no timer.
+//
+// All methods of a Gate may be called concurrently. A Client belongs to one goroutine at a time.
+package admission

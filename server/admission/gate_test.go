@@ -1,0 +1,193 @@
+package admission
+
+import (
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const most = 1024
+
+// backend finishes commands of cost 1 in their order: each after a delay, and no more than one for each step.
+type backend struct {
+	gate        *Gate
+	delay, step time.Duration
+
+	mu    sync.Mutex
+	free  time.Time       // from when it can take the next command
+	times []time.Duration // of all commands, from their beginning
+}
+
+func newBackend(delay, step, distance time.Duration) *backend {
+	return &backend{gate: New(most, func() time.Duration { return distance }), delay: delay, step: step}
+}
+
+// run sends a pipeline, and waits for its replies.
+func (b *backend) run(c *Client, commands int) {
+	woken, replies := make(chan struct{}, 1), new(sync.WaitGroup)
+	c.Wake = func() { woken <- struct{}{} }
+	for left := commands; left > 0; left-- {
+		for !b.gate.Ask(c, 1, left) {
+			<-woken
+		}
+		ticket, took := b.gate.Begin(c, 1), b.take()
+		replies.Go(func() { time.Sleep(took); b.gate.End(ticket) })
+	}
+	b.gate.Pass(c)
+	replies.Wait()
+}
+
+func (b *backend) take() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now := time.Now(); b.free.Before(now) {
+		b.free = now
+	}
+	b.free = b.free.Add(b.step)
+	b.times = append(b.times, time.Until(b.free)+b.delay)
+	return b.times[len(b.times)-1]
+}
+
+// load lets clients send pipelines for a time, and returns how many each has sent.
+func (b *backend) load(clients, depth int, d time.Duration) []int {
+	var all sync.WaitGroup
+	sent, end := make([]int, clients), time.Now().Add(d)
+	for i := range clients {
+		all.Go(func() {
+			for c := new(Client); time.Now().Before(end); sent[i]++ {
+				b.run(c, depth)
+			}
+		})
+	}
+	all.Wait()
+	return sent
+}
+
+func TestBackendStaysBusyAndPrompt(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct{ delay, step, distance, longest time.Duration }{
+		"quick":   {ms, ms / 10, 0, 250 * ms},
+		"slow":    {ms, 2 * ms, 0, 350 * ms},
+		"distant": {200 * ms, ms / 10, 100 * ms, 900 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b, began := newBackend(c.delay, c.step, c.distance), time.Now()
+				sent := b.load(100, 50, 30_000*c.step)
+				if busy := float64(len(b.times)) * float64(c.step) / float64(time.Since(began)); busy < 0.9 {
+					t.Errorf("the backend has worked for %.2f of the time", busy)
+				}
+				if longest := slices.Max(b.times); longest > c.longest {
+					t.Errorf("a command was under way for %v", longest)
+				}
+				if slices.Max(sent) > slices.Min(sent)+2 {
+					t.Errorf("clients have sent %d to %d pipelines", slices.Min(sent), slices.Max(sent))
+				}
+				if time.Sleep(time.Minute); b.gate.ticking || b.gate.granted != 0 || b.gate.window.used() != 0 {
+					t.Errorf("an idle gate has %+v, and has granted %d", b.gate.window, b.gate.granted)
+				}
+			})
+		})
+	}
+}
+
+func TestLightClientPassesPipelines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBackend(0, time.Millisecond/2, 0)
+		var heavy sync.WaitGroup
+		heavy.Go(func() { b.load(200, 100, time.Second) }) // a round of turns takes over three seconds
+		time.Sleep(4 * time.Second)
+		for c, i := new(Client), 0; i < 10; i++ {
+			began := time.Now()
+			if b.run(c, 1); time.Since(began) > 3*period {
+				t.Errorf("command %d has taken %v", i, time.Since(began))
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if s := b.gate.Stats(); s.Waiting < 100 || s.Waited == 0 {
+			t.Errorf("the heavy clients do not wait: %+v", s)
+		}
+		heavy.Wait()
+	})
+}
+
+func TestNewClientsStarveNoOldOne(t *testing.T) {
+	var q queue
+	old := &Client{credit: quantum}
+	q.join(old)
+	q.next()
+	q.join(old)
+	for turns := 0; old.place != 0; turns++ {
+		if q.join(&Client{credit: 1}); turns > 1000 {
+			t.Fatal("the old client gets no turn")
+		}
+		q.next()
+	}
+}
+
+func TestStuckWorkHoldsUpNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, c := newBackend(time.Millisecond, 0, 0), new(Client)
+		var stuck []Ticket
+		for !b.gate.IsShut() {
+			stuck = append(stuck, b.gate.Begin(c, 1))
+		}
+		began := time.Now()
+		if b.run(c, 100); time.Since(began) > 5*period {
+			t.Errorf("the other commands have taken %v", time.Since(began))
+		}
+		if b.gate.End(stuck[0]); b.gate.window.used() != len(stuck)-1 {
+			t.Error("work that moves again does not count")
+		}
+		for _, ticket := range stuck[1:] {
+			b.gate.End(ticket)
+		}
+		if b.gate.IsShut() {
+			t.Error("the gate stays shut")
+		}
+	})
+}
+
+// Whatever clients do, none waits while the window has room, and nothing is left in the end.
+func TestRandomUse(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			r, g := rand.New(rand.NewPCG(seed, 0)), New(128, func() time.Duration { return 0 })
+			clients := make([]Client, 20)
+			var tickets []Ticket
+			for range 2000 {
+				c, cost := &clients[r.IntN(len(clients))], 1+r.IntN(maxCost)
+				switch step := r.IntN(10); {
+				case step < 4 && c.place == 0:
+					if c.Wake = func() {}; g.Ask(c, cost, 1+r.IntN(50)) {
+						tickets = append(tickets, g.Begin(c, cost))
+					}
+				case step < 7 && len(tickets) > 0:
+					i := r.IntN(len(tickets))
+					g.End(tickets[i])
+					tickets = slices.Delete(tickets, i, i+1)
+				case step == 7:
+					g.Leave(c)
+				default:
+					time.Sleep(time.Duration(r.IntN(30)) * time.Millisecond)
+					synctest.Wait()
+				}
+				if w := &g.window; g.queue.Len() > 0 && w.used()+g.granted < w.size || w.used() < 0 || g.granted < 0 {
+					t.Fatalf("seed %d: %d wait, %d are granted: %+v", seed, g.queue.Len(), g.granted, *w)
+				}
+			}
+			for i := range clients {
+				g.Leave(&clients[i])
+			}
+			for _, ticket := range tickets {
+				g.End(ticket)
+			}
+			if g.IsShut() || g.granted != 0 || g.window.used() != 0 {
+				t.Errorf("seed %d: in the end %d are granted: %+v", seed, g.granted, g.window)
+			}
+		})
+	}
+}

@@ -1,0 +1,96 @@
+package admission
+
+import "time"
+
+const (
+	// period is far below the time after which a node counts as silent, and far above what a command takes.
+	period = 80 * time.Millisecond
+	// roundTrips is what the slower commands need. A period has room for them.
+	roundTrips = 4
+	// nearby is the round trip at which a cluster needs twice the work to be busy. maxStretch bounds that growth.
+	nearby, maxStretch = 4 * time.Millisecond, 16
+	// The first window and the least one are these parts of the largest.
+	firstShare, leastShare = 8, 32
+	// Late work matters from this part of the window on.
+	lateShare = 8
+	// stuckAfter is the number of periods in which no late work may end before it no longer counts.
+	stuckAfter = 2
+)
+
+// Ticket stands for a command under way. The zero Ticket stands for none.
+type Ticket struct {
+	period uint32
+	cost   int32
+}
+
+// window counts the work under way by its age, and decides how much there may be. It has no clock and no lock.
+type window struct {
+	most     int           // of size, without distance
+	distance time.Duration // a round trip without load
+	size     int
+
+	period     uint32 // the present one
+	young, old int    // the work of this period, and of the one before
+	late       int    // of all earlier ones
+	stuck      int    // the part of late that does not count, until any of it ends
+	done       int    // the work that has ended in this period
+	still      int    // periods since late work has ended
+	wanted     bool   // a client has waited in this period
+}
+
+func (w *window) used() int { return w.young + w.old + w.late - w.stuck }
+
+// length returns that of a period.
+func (w *window) length() time.Duration { return period + roundTrips*w.distance }
+
+func (w *window) bounds() (least, first, most int) {
+	most = int(float64(w.most) * min(1+float64(w.distance)/float64(nearby), maxStretch))
+	return max(most/leastShare, 1), max(most/firstShare, 1), most
+}
+
+// reset gives a window without work its first size.
+func (w *window) reset(distance time.Duration) {
+	w.distance = distance
+	_, w.size, _ = w.bounds()
+}
+
+func (w *window) begin(cost int) Ticket {
+	w.young += cost
+	return Ticket{w.period, int32(cost)}
+}
+
+func (w *window) end(t Ticket) {
+	w.done += int(t.cost)
+	switch w.period - t.period {
+	case 0:
+		w.young -= int(t.cost)
+	case 1:
+		w.old -= int(t.cost)
+	default:
+		w.late, w.stuck, w.still = w.late-int(t.cost), 0, 0
+	}
+}
+
+// endPeriod applies the table of the package comment. distance is the present round trip.
+func (w *window) endPeriod(distance time.Duration) {
+	if w.still++; w.late == w.stuck {
+		w.still = 0
+	}
+	w.late, w.old, w.young = w.late+w.old, w.young, 0
+	w.period++
+	if !w.wanted || distance < w.distance { // load lengthens round trips, and must not widen the window
+		w.distance = distance
+	}
+	least, first, most := w.bounds()
+	switch late := w.late - w.stuck; {
+	case w.still >= stuckAfter:
+		w.stuck, w.still = w.late, 0
+	case lateShare*late >= w.size:
+		w.size -= (late + 1) / 2
+	case w.wanted && w.done >= w.size, !w.wanted && w.size < first:
+		w.size += (w.size + 1) / 2
+	case firstShare*w.used() < w.size: // what is not used is not known to be safe
+		w.size = max(w.size-w.size/4, first)
+	}
+	w.size, w.done, w.wanted = min(max(w.size, least), most), 0, false
+}
