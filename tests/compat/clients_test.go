@@ -60,16 +60,10 @@ func addresses(nodes []*process.Node) []string {
 	return list
 }
 
-// tolerantTimeouts returns settings for nodes whose clients must see no errors. The long timeouts
-// allow for a busy machine.
-func tolerantTimeouts() []string {
-	return []string{"replication.read_timeout=15s", "replication.write_timeout=15s"}
-}
-
 func TestClientLibraries(t *testing.T) {
 	t.Parallel()
 	alone := process.Single(t)
-	three := process.Cluster(t, 3, tolerantTimeouts()...)
+	three := process.Cluster(t, 3)
 	for _, client := range []struct {
 		name    string
 		command func(t *testing.T) []string

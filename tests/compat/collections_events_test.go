@@ -53,7 +53,7 @@ func TestEventsOfCollectionsMatchRedis(t *testing.T) {
 	}
 	defer stop()
 	redis := newEventReader(t, exchange(t, conn, []string{"CONFIG", "GET", "unixsocket"})[0].Items[1].Text)
-	node := newEventReader(t, process.Cluster(t, 1, tolerantTimeouts()...)[0].Client)
+	node := newEventReader(t, process.Cluster(t, 1)[0].Client)
 	var wrong []string
 	for _, kind := range []string{"hash", "set", "zset", "lex", "list"} {
 		g := commands.Generator{Random: rand.New(rand.NewPCG(*seed, 0)), Keys: []string{"{a}1" + kind, "{a}2" + kind, kind}}

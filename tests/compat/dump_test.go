@@ -26,7 +26,7 @@ func TestDumpAndRestore(t *testing.T) {
 		}
 		return reply
 	}
-	nodes := process.Cluster(t, 3, tolerantTimeouts()...)
+	nodes := process.Cluster(t, 3)
 	in, out := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	numbers := strings.Fields("0 127 -1 4095 -4097 70000 -9000000 5000000000")
 	texts := []string{"", "a", strings.Repeat("ab", 100), strings.Repeat("c", 16378)}

@@ -64,7 +64,7 @@ func TestHitsAndMissesMatchRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stop()
-	here, err := lab.Dial(process.Cluster(t, 3, tolerantTimeouts()...)[1].Client, lab.Patience)
+	here, err := lab.Dial(process.Cluster(t, 3)[1].Client, lab.Patience)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,7 @@ func TestRedisCLI(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size, tolerantTimeouts()...)
+			nodes := process.Cluster(t, size)
 			t.Run("session", func(t *testing.T) {
 				var in, want strings.Builder
 				for _, s := range session {
@@ -123,7 +123,7 @@ func TestRedisCLI(t *testing.T) {
 // clients follow. Keys have one replica, so that most are on other nodes.
 func TestRedirect(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, append(tolerantTimeouts(), "server.routing=redirect", "replication.n=1")...)
+	nodes := process.Cluster(t, 3, "server.routing=redirect", "replication.n=1")
 	moved, held := 0, ""
 	for i, n := range nodes {
 		c := process.Dial(t, n.Client)
@@ -160,21 +160,12 @@ func TestRedirect(t *testing.T) {
 	}
 }
 
-// benchmarkTries is the maximum number of runs of redis-benchmark, which ends at the first error.
-// Only a TIMEOUT is retried.
-//
-// On a machine with ten times more work than processors, nodes suspect each other in turn. Keys
-// then change their soft primary during thousands of writes. If two soft primaries write a key
-// concurrently, the older write cannot be acknowledged. A machine that is not overloaded needs one
-// run.
-const benchmarkTries = 5
-
 func TestRedisBenchmark(t *testing.T) {
 	t.Parallel()
 	path := program(t, "redis-benchmark", "Debian's redis-tools")
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes", size), func(t *testing.T) {
-			nodes := process.Cluster(t, size, tolerantTimeouts()...)
+			nodes := process.Cluster(t, size)
 			host, port, err := net.SplitHostPort(nodes[0].Client)
 			if err != nil {
 				t.Fatal(err)
@@ -187,12 +178,7 @@ func TestRedisBenchmark(t *testing.T) {
 			}
 			for _, mode := range modes {
 				args := append([]string{"-h", host, "-p", port, "-n", "10000", "-r", "100000", "-d", "64", "-t", "set,get,incr,mset", "--csv"}, mode...)
-				out, err := "", error(nil)
-				for range benchmarkTries {
-					if out, err = output(t.Context(), "", path, args...); err == nil || !strings.Contains(out, "Error from server: TIMEOUT") {
-						break
-					}
-				}
+				out, err := output(t.Context(), "", path, args...)
 				if err != nil {
 					t.Error(err)
 				}

@@ -41,7 +41,7 @@ func writeExpiringFields(c conn) {
 // With the system's Redis 7.0 only kvstore itself takes part.
 func TestExpiringFieldsMove(t *testing.T) {
 	t.Parallel()
-	first, second := process.Single(t, tolerant...), process.Single(t, tolerant...)
+	first, second := process.Single(t), process.Single(t)
 	source, target := dial(t, first.Client), dial(t, second.Client)
 	addExpiringFields(source)
 	exports := map[bool]string{false: t.TempDir(), true: t.TempDir()}
@@ -75,7 +75,7 @@ func TestReplayOfExpiringFields(t *testing.T) {
 		fmt.Sprint("HPEXPIREAT h ", far, " FIELDS 1 extended"), "HINCRBY h extended 1", "HSET g a 1", "HPEXPIREAT g 5 FIELDS 1 a"} {
 		log.WriteString(process.Encode(strings.Fields(command)...))
 	}
-	node := process.Single(t, tolerant...)
+	node := process.Single(t)
 	kvstore(t, "", "import", writeFile(t, filepath.Join(t.TempDir(), "log.aof"), log.String()), "--to", node.Client).expect(t, 0)
 	c := process.Dial(t, node.Client)
 	c.Expect("HMGET h kept extended", "[2 4]")
@@ -118,7 +118,7 @@ func drawFieldCommand(r *rand.Rand) (args []string) {
 // Three nodes are compared with one, and with each Redis that has the commands. Valkey takes other options.
 func TestRandomCommandsOnExpiringFields(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, tolerant...)
+	nodes := process.Cluster(t, 3)
 	compare := func(t *testing.T, address string) {
 		want, r := process.Dial(t, address), rand.New(rand.NewPCG(1, 0))
 		for i, mode := range []string{"sloppy", "strict"} {
@@ -135,7 +135,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 			}
 		}
 	}
-	compare(t, process.Single(t, tolerant...).Client)
+	compare(t, process.Single(t).Client)
 	eachServer(t, func(t *testing.T, program string) {
 		if server := startRedis(t, program, ""); server.has("hsetex") && !strings.Contains(filepath.Base(program), "valkey") {
 			compare(t, server.address)
@@ -145,7 +145,7 @@ func TestRandomCommandsOnExpiringFields(t *testing.T) {
 
 func TestExpiredFieldsReachListeners(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 2, tolerant...)
+	nodes := process.Cluster(t, 2)
 	cache, events, writer := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 	writer.Expect("HSET h kept 1 a 2", "2")
 	writer.Expect("HPEXPIRE h 500 FIELDS 1 a", "[1]")

@@ -19,7 +19,7 @@ import (
 func TestImportAndExport(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
-		source, node := startRedis(t, program, ""), process.Single(t, tolerant...)
+		source, node := startRedis(t, program, ""), process.Single(t)
 		target := dial(t, node.Client)
 		fill(source.conn)
 		for _, command := range []string{"RPUSH", "SADD", "HSET", "ZADD", "XADD"} {
@@ -81,7 +81,7 @@ func removeRefused(source *redis) {
 func TestImportRefusals(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
-		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, append(tolerant, "server.max_value=100KiB")...)
+		source, node := startRedis(t, program, "", "--databases", "20"), process.Single(t, "server.max_value=100KiB")
 		target, longKey := dial(t, node.Client), strings.Repeat("k", 70_000)
 		source.do("MSET", "plain", "v", longKey, "v", "wide", strings.Repeat("v", 110_000))
 		source.do("HSET", "small", "a", 1)
@@ -177,7 +177,7 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 	eachServer(t, func(t *testing.T, program string) {
 		for _, preamble := range []string{"yes", "no"} {
 			source := startRedis(t, program, "", "--appendonly", "yes", "--aof-use-rdb-preamble", preamble, "--databases", "20")
-			node := process.Single(t, tolerant...)
+			node := process.Single(t)
 			target := dial(t, node.Client)
 			fill(source.conn)
 			source.do("BGREWRITEAOF")
@@ -205,7 +205,7 @@ func TestImportAppendOnlyFiles(t *testing.T) {
 // A value that the node has no memory for is listed before the first write.
 func TestImportKnowsTheMemoryBudget(t *testing.T) {
 	t.Parallel()
-	source, node := startRedis(t, firstServer(), ""), process.Single(t, append(tolerant, "server.memory_budget=256MiB")...)
+	source, node := startRedis(t, firstServer(), ""), process.Single(t, "server.memory_budget=256MiB")
 	source.do("SETRANGE", "long", 32<<20, "x")
 	source.do("SET", "short", "x")
 	file := source.save()
@@ -233,7 +233,7 @@ func TestCheckWithoutATarget(t *testing.T) {
 
 func TestImportWhileItsNodeDies(t *testing.T) {
 	t.Parallel()
-	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3, tolerant...)
+	source, nodes := startRedis(t, firstServer(), ""), process.Cluster(t, 3)
 	fill(source.conn)
 	grow(source.conn, "RPUSH", "list", sized(60_000, 1_100_000), 128) // above 128 MiB with -large
 	file, target := source.save(), dial(t, nodes[1].Client)
@@ -263,7 +263,7 @@ func TestMigrateFromACluster(t *testing.T) {
 
 func TestExportStreams(t *testing.T) {
 	t.Parallel()
-	node, dir := process.Single(t, "storage.cache_size=8MiB", "replication.write_timeout=20s"), t.TempDir()
+	node, dir := process.Single(t, "storage.cache_size=8MiB"), t.TempDir()
 	target, n := dial(t, node.Client), sized(5, 2048) // MiB
 	value := strings.Repeat("0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/", 1<<14)
 	for i := range n {
@@ -309,7 +309,7 @@ func TestExportStreams(t *testing.T) {
 // A chunked string can be longer than any value that the node could hold in memory.
 func TestExportOfALongBitmap(t *testing.T) {
 	t.Parallel()
-	node, dir := process.Single(t, append(tolerant, "server.memory_budget=128MiB")...), t.TempDir()
+	node, dir := process.Single(t, "server.memory_budget=128MiB"), t.TempDir()
 	const last = 80 << 23
 	target := dial(t, node.Client)
 	for _, bit := range []int{3, last / 2, last} {

@@ -127,7 +127,7 @@ func signal(t *testing.T, c *child, s syscall.Signal) {
 func TestCutOverUnderLoad(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
-		source, node, dir := startRedis(t, program, "", "--repl-diskless-sync", "no", "--repl-backlog-size", "16384"), process.Single(t, tolerant...), t.TempDir()
+		source, node, dir := startRedis(t, program, "", "--repl-diskless-sync", "no", "--repl-backlog-size", "16384"), process.Single(t), t.TempDir()
 		target := dial(t, node.Client)
 		source.do("SET", "early", 1)
 		grow(source.conn, "SADD", "large", sized(1, 70), 1<<20) // too large for DUMP with -large
@@ -173,7 +173,7 @@ func TestMoveChecksAndScans(t *testing.T) {
 	cert, key := certificate(t)
 	secure, port := freeAddress(t)
 	source := startRedis(t, "redis-server", "", "--tls-port", port, "--tls-cert-file", cert, "--tls-key-file", key, "--tls-auth-clients", "no", "--databases", "20")
-	node, dir := process.Single(t, append(tolerant, "server.requirepass=ours")...), t.TempDir()
+	node, dir := process.Single(t, "server.requirepass=ours"), t.TempDir()
 	fill(source.conn)
 	want := addRefused(source)
 	source.do("ACL", "SETUSER", "mover", "on", ">p@ss", "~*", "+@all", "-psync")
@@ -252,7 +252,7 @@ func joinRedisCluster(t *testing.T, program string, others []*redis) *redis {
 func TestMoveFromACluster(t *testing.T) {
 	t.Parallel()
 	eachServer(t, func(t *testing.T, program string) {
-		masters, node, dir := startRedisCluster(t, program, 2), process.Single(t, tolerant...), t.TempDir()
+		masters, node, dir := startRedisCluster(t, program, 2), process.Single(t), t.TempDir()
 		replica := joinRedisCluster(t, program, masters)
 		id := string(masters[1].do("CLUSTER", "MYID").Text)
 		process.Await(t, func() bool { _, err := replica.Do("CLUSTER", "REPLICATE", id); return err == nil }, replica.output)

@@ -27,7 +27,7 @@ func TestBothKindsOfClients(t *testing.T) {
 		if settings = append(settings, "replication.n=1"); i > 0 {
 			settings = append(settings, "cluster.join="+nodes[0].Gossip)
 		}
-		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), append(settings, tolerant...)...).Start())
+		nodes = append(nodes, process.New(t, fmt.Sprint("n", i), settings...).Start())
 	}
 	process.AwaitAll(t, nodes)
 	for address, want := range map[string]string{nodes[0].Client: "cluster 1 cluster yes <nil>", second: single, nodes[1].Client: single} {

@@ -346,7 +346,4 @@ func writeFile(t testing.TB, path, text string) string {
 	return path
 }
 
-// tolerant are settings for a busy machine.
-var tolerant = []string{"replication.read_timeout=10s", "replication.write_timeout=3s"}
-
 const library = "#!lua name=greetings\nredis.register_function('hello', function() return 'hello' end)"

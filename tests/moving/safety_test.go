@@ -33,7 +33,7 @@ func play(t *testing.T, quick, long scenes) {
 		for name, fn := range some {
 			t.Run(name, func(t *testing.T) {
 				eachServer(t, func(t *testing.T, program string) {
-					node := process.Single(t, append([]string{"server.appear=single"}, tolerant...)...)
+					node := process.Single(t, "server.appear=single")
 					fn(&scene{T: t, program: program, dir: t.TempDir(), source: startRedis(t, program, ""), node: node, target: dial(t, node.Client)})
 				})
 			})
@@ -313,7 +313,7 @@ func (s *scene) finishWithoutReading(name string) {
 
 func TestDeadlinesOfAReplay(t *testing.T) {
 	t.Parallel()
-	node := process.Single(t, tolerant...)
+	node := process.Single(t)
 	soon, later, distant := time.Now().Add(100*time.Second).UnixMilli(), time.Now().Add(time.Hour).UnixMilli(), int64(1<<50+1000)
 	const distantField = 1<<45 + 1000
 	begin := func(t *testing.T, tail string, flags ...string) (*scene, *child) {

@@ -28,13 +28,14 @@ func infoNumber(t *testing.T, c *process.Conn, name string) int {
 	return n
 }
 
+// patient are timeouts for released programs, which fail requests under load, and for nodes that lack memory.
 var patient = []string{"replication.read_timeout=30s", "replication.write_timeout=30s"}
 
 // Ten times the limit is written without an error. The limit of one node holds for all its partitions.
 func TestBoundedCache(t *testing.T) {
 	t.Parallel()
 	const limit, size = 2 << 20, 20_000
-	nodes := process.Cluster(t, 3, append(patient, "server.notify_keyspace_events=Ee", "cluster.partitions=16")...)
+	nodes := process.Cluster(t, 3, "server.notify_keyspace_events=Ee", "cluster.partitions=16")
 	c, listener, value := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client), strings.Repeat("v", size)
 	listener.Do("SUBSCRIBE", "__keyevent@0__:evicted")
 	c.Expect("CONFIG SET maxmemory 2mb maxmemory-policy volatile-lru", "OK")
@@ -65,7 +66,7 @@ func TestFullCache(t *testing.T) {
 	for _, policy := range []string{"noeviction", "volatile-lru"} {
 		t.Run(policy, func(t *testing.T) {
 			t.Parallel()
-			c := process.Dial(t, process.Single(t, append(patient, "cache.max_size=100k", "cache.policy="+policy)...).Client)
+			c := process.Dial(t, process.Single(t, "cache.max_size=100k", "cache.policy="+policy).Client)
 			c.Do("SET", "large", strings.Repeat("v", 100_000))
 			process.Await(t, func() bool { return strings.HasPrefix(c.Do("SET", "k", "1"), "-OOM") }, func() string { return "no OOM" })
 			if reply := c.Do("EVAL", "return redis.call('set', KEYS[1], 1)", "1", "k"); !strings.HasPrefix(reply, "-OOM") {
@@ -90,7 +91,7 @@ func TestHitRate(t *testing.T) {
 	if *hitRate > 0 {
 		room, requests, size = 5000, int(hitRate.Seconds()*4000), 3
 	}
-	nodes := process.Cluster(t, size, append(patient, fmt.Sprint("cache.max_size=", room*cachedSize), "cache.policy=allkeys-lru")...)
+	nodes := process.Cluster(t, size, fmt.Sprint("cache.max_size=", room*cachedSize), "cache.policy=allkeys-lru")
 	zipf, trace := rand.NewZipf(rand.New(rand.NewPCG(1, 2)), 1.01, 1, uint64(20*room)), make([]uint64, requests)
 	for i := range trace {
 		trace[i] = zipf.Uint64()

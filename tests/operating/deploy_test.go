@@ -14,7 +14,7 @@ import (
 // During server.stop_delay a node takes new connections, but is not ready. A second signal ends the delay.
 func TestStopDelay(t *testing.T) {
 	t.Parallel()
-	n := process.Single(t, append(patient, "server.stop_delay=10m")...)
+	n := process.Single(t, "server.stop_delay=10m")
 	n.Signal(syscall.SIGTERM)
 	var said string
 	process.Await(t, func() bool {

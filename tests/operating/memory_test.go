@@ -251,7 +251,7 @@ func TestMemoryBudget(t *testing.T) {
 // A single reply above server.output_limit closes a client that does not read it.
 func TestOutputLimitOfOneReply(t *testing.T) {
 	t.Parallel()
-	n := process.Single(t, append(patient, "server.output_limit=1Mi")...)
+	n := process.Single(t, "server.output_limit=1Mi")
 	c := process.Dial(t, n.Client)
 	c.Do("MSET", "a", text(60_000), "b", text(60_000))
 	for _, keys := range [][]string{times(400, "a"), times(200, "a", "b")} {

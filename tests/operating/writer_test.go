@@ -12,9 +12,8 @@ import (
 
 func TestMain(m *testing.M) { process.Main(m) }
 
-// tolerantTimeouts are settings for nodes whose clients must see no errors. The long timeouts allow
-// for a busy machine.
-var tolerantTimeouts = []string{"cluster.partitions=32", "replication.read_timeout=15s", "replication.write_timeout=15s"}
+// tolerantTimeouts are the usual settings.
+var tolerantTimeouts = []string{"cluster.partitions=32"}
 
 // writer writes unique keys one after another, and counts the acknowledged ones.
 type writer struct {

@@ -11,7 +11,7 @@ import (
 
 func TestBlockingOverAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := patientCluster(t)
+	nodes := clusterOfFour(t)
 	t.Run("replies", func(t *testing.T) { testBlockingReplies(t, nodes) })
 	t.Run("ends", func(t *testing.T) { testEndsOfWaiting(t, nodes) })
 	t.Run("busy queue", func(t *testing.T) { testBusyQueue(t, nodes) })

@@ -11,15 +11,14 @@ import (
 	"kvstore/tests/process"
 )
 
-// patientCluster starts nodes with several event loops, and with timeouts for a busy machine. Of
-// four nodes, one is no replica of each key.
-func patientCluster(t *testing.T) []*process.Node {
-	return process.Cluster(t, 4, "server.loops=4", "replication.read_timeout=15s", "replication.write_timeout=15s")
+// clusterOfFour starts nodes with several event loops. Of four nodes, one is no replica of each key.
+func clusterOfFour(t *testing.T) []*process.Node {
+	return process.Cluster(t, 4, "server.loops=4")
 }
 
 func TestMessagesOverAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := patientCluster(t)
+	nodes := clusterOfFour(t)
 	t.Run("order", func(t *testing.T) { testMessageOrder(t, nodes) })
 	t.Run("slow subscriber", func(t *testing.T) { testSlowSubscriber(t, nodes) })
 	t.Run("keyspace events", func(t *testing.T) { testKeyspaceEvents(t, nodes) })

@@ -10,7 +10,7 @@ import (
 
 func TestFlushesAndCountsOverAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := patientCluster(t)
+	nodes := clusterOfFour(t)
 	t.Run("WATCH", func(t *testing.T) {
 		c, other := process.Dial(t, nodes[0].Client), process.Dial(t, nodes[1].Client)
 		for i, w := range []struct{ before, between, want string }{

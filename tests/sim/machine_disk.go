@@ -35,6 +35,9 @@ func (p *process) inject(op vfs.Op, name string) error {
 	if op == vfs.OpSync && strings.HasPrefix(filepath.Base(name), datadir.RingName) {
 		p.syncRing()
 	}
+	if d := p.machine.w.c.TableWrite; d > 0 && op == vfs.OpWrite && strings.HasSuffix(name, ".sst") {
+		time.Sleep(d)
+	}
 	switch op {
 	case vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpCreate, vfs.OpRename, vfs.OpRemove, vfs.OpLink, vfs.OpTruncate:
 	default:

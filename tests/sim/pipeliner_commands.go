@@ -65,6 +65,7 @@ var typePatterns = [][]string{
 	{
 		`json.set K $ {"n":1,"s":"","t":true,"a":[1]}`, "json.set K $ J", `json.merge K $ {"t":false}`, "json.del K $.t", "json.forget K",
 		"json.clear K $.a", "json.toggle K $.t", "json.numincrby K $.n N", "json.nummultby K $.n -1", `json.strappend K $.s "s"`,
+		"json.numpowby K $.n 1",
 		"json.arrappend K $.a N", "json.arrinsert K $.a 0 N", "json.arrpop K $.a", "json.arrtrim K $.a 1 4",
 		"json.get K", "json.resp K", "json.type K $.t", "json.strlen K $.s", "json.objkeys K", "json.objlen K",
 		"json.arrlen K $.a", "json.arrindex K $.a 1",

@@ -26,7 +26,7 @@ type frontend struct {
 
 // serve starts the frontend of an open process.
 func (w *World) serve(p *process) *frontend {
-	s, err := server.New(server.Options{Env: &command.Env{Table: w.table, Cluster: p.node, Cache: p.node.Cache()}, Workers: 1})
+	s, err := server.New(server.Options{Env: &command.Env{Table: w.table, Cluster: p.node, Cache: p.node.Cache()}, Workers: 1, MaxUnderWay: w.c.MaxUnderWay})
 	if err != nil {
 		panic(err) // the options are valid
 	}

@@ -39,6 +39,7 @@ func configured(t *testing.T, seed uint64) Config {
 	c := FromSeed(seed)
 	c.mayDouble(*doubles)
 	c.GatherFor = [...]time.Duration{0, 2, 6, 10, 20}[seed%5] * time.Millisecond
+	c.MaxUnderWay = [...]int{0, 0, 256, 32}[seed/5%4] // so that clients wait for their turns under faults too
 	if *strikes != "" {
 		var numbers []int
 		for s := range strings.SplitSeq(*strikes, ",") {

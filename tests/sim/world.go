@@ -66,6 +66,9 @@ type Config struct {
 	Log           io.Writer // receives the logs of the nodes; nil: no logs
 	// GatherFor is how long the writes of a hot key wait for each other; 0 for the rest of their turn.
 	GatherFor time.Duration
+	// MaxUnderWay is the server's option of that name. TableWrite is how long each write to a table takes.
+	MaxUnderWay int
+	TableWrite  time.Duration
 	// StrictPrefixes is the setting of that name.
 	StrictPrefixes []string
 }

@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/gossip"
+	"kvstore/cluster/op"
+)
+
+var loadSeeds = flag.Uint64("loads", 2, "how many seeds TestLoadAloneFailsNothing runs, from -seed on")
+
+// Far more clients than slow disks can serve get no error at the default timeouts, and no node suspects another or gives up keys.
+func TestLoadAloneFailsNothing(t *testing.T) {
+	limitGC(t)
+	for seed := *fromSeed; seed < *fromSeed+*loadSeeds; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 1))
+			c := sceneConfig(seed)
+			c.Machines, c.Partitions, c.Timeout, c.HintBytes, c.Unrecorded = 3+2*r.IntN(2), 8, 0, 0, true
+			c.Members, c.Loops, c.Mode = c.Machines, 1+3*r.IntN(2), []op.Mode{op.Sloppy, op.Strict}[seed%2]
+			c.Period, c.Delay = time.Hour, time.Hour
+			c.Storage.MemtableSize, c.TableWrite = 96<<10, time.Duration(60+r.IntN(90))*time.Millisecond
+			repeatWith(t, fmt.Sprint("-loads=1 -seed=", seed))
+			inBubble(t, c, func(t *testing.T, c Config) {
+				s := &scene{newWorld(c), t}
+				defer s.close()
+				if !s.awaitFormed() {
+					t.Fatal("no cluster has formed")
+				}
+				s.awaitSettled()
+				s.flood(r)
+			})
+		})
+	}
+}
+
+// flood lets many clients send one deep pipeline each, and waits for all replies.
+func (s *scene) flood(r *rand.Rand) {
+	const clients, depth = 60, 40
+	left, failures, began := clients*depth, map[string]int{}, time.Now()
+	for i := range clients {
+		l := s.listen(i % len(s.machines))
+		for range depth {
+			key, value := fmt.Sprint("k", r.IntN(2000)), strings.Repeat(fmt.Sprintf("%016x", r.Uint64()), 1+r.IntN(64))
+			commands := []string{"set K V", "set K V", "set K V", "get K", "append K V", "incr nK", "mset K V aK V", "rpush list V", "hset hK f V"}
+			command := strings.NewReplacer("K", key, "V", value).Replace(commands[r.IntN(len(commands))])
+			l.send(command, func(reply redcon.RESP) {
+				if left--; reply.Type == redcon.Error {
+					failures[strings.Fields(command)[0]+": "+reply.String()]++
+				}
+			})
+		}
+	}
+	suspicions := 0
+	s.await(10*time.Minute, "all replies", func() bool {
+		for _, m := range s.machines {
+			for _, h := range m.up().Hints() { // a node that is owed hints is no primary
+				suspicions += int(h.Count)
+			}
+			for _, other := range s.machines {
+				if m != other && m.up().State(other.nodeID) != gossip.Alive.String() {
+					suspicions++
+				}
+			}
+		}
+		return left == 0
+	})
+	if len(failures) > 0 || left > 0 || suspicions > 0 {
+		s.t.Errorf("%d commands have no reply; %d times a node was suspect or owed hints; errors: %v", left, suspicions, failures)
+	}
+	if took := time.Since(began); took < time.Second {
+		s.t.Errorf("the load has taken only %v, so it proves nothing", took)
+	}
+}
