@@ -39,13 +39,14 @@ func newGates(o *Options) (g gates) {
 // runAdmitted is start for a command on keys. It returns false if the command has to wait for its turn.
 func (s *session) runAdmitted(cmd *command.Command, args [][]byte, levels op.Levels) bool {
 	l, cost := s.workOf(cmd, args)
-	if !s.turns.ask(l, cost, 1+s.parser.rest/s.parser.size) {
+	ready := 1 + s.parser.rest/s.parser.size
+	if !s.turns.ask(l, cost, ready) {
 		return false
 	}
 	at := s.pipeline.tail
 	began := s.start(cmd, args, levels)
 	if s.pipeline.isPending(at) {
-		s.pipeline.hold(at, s.turns.begin(l, cost))
+		s.pipeline.hold(at, s.turns.begin(l, cost, ready))
 	}
 	return began
 }

@@ -39,6 +39,7 @@ func (s *slot) replySize() (n int) {
 // pipeline is the queue of a connection's slots, in a ring buffer. It is empty while no command is
 // parked. A slot is identified by a sequence number, which never wraps in practice.
 type pipeline struct {
+	turns     *turns      // takes the passes back
 	ring      []slot      // its length is a power of two, or 0
 	head      uint64      // the oldest slot
 	tail      uint64      // the next slot to be taken
@@ -142,7 +143,7 @@ func (p *pipeline) hold(at uint64, held pass) { p.at(at).pass = held }
 func (p *pipeline) markDone(at uint64) {
 	s := p.at(at)
 	s.done = true
-	s.pass.end()
+	p.turns.end(&s.pass)
 	size := s.replySize()
 	p.heldBytes += size
 	if s.call != nil {
@@ -181,7 +182,7 @@ func (p *pipeline) mayWaitForEver() bool {
 // cancel cancels the commands that run on workers, and the rest of long replies. It gives all passes back.
 func (p *pipeline) cancel() {
 	for i := p.head; i != p.tail; i++ {
-		p.at(i).pass.end()
+		p.turns.end(&p.at(i).pass)
 		if j := p.at(i).job; j != nil {
 			j.cancel()
 		}

@@ -75,8 +75,8 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 		s.router = router{locate: server.options.Redirect, client: &s.client}
 	}
 	s.deferrals = deferrals{pools: &server.pools, limit: server.options.MaxDeferred}
-	if server.isClustered() {
-		s.pipeline = pipeline{expected: replyWindow / firstWindow}
+	if s.pipeline = (pipeline{turns: &s.turns}); server.isClustered() {
+		s.pipeline = pipeline{turns: &s.turns, expected: replyWindow / firstWindow}
 	}
 	s.output = output{pools: &server.pools}
 	s.pushes = pushes{inbox: s.client.Push}
@@ -205,6 +205,7 @@ func (s *session) pump(in []byte) (used int) {
 		}
 		s.flow.noteStall(stalledAt)
 	}
+	s.turns.pass()
 	s.endPacket()
 	s.parser.dropArgs(largest)
 	return used
@@ -310,6 +311,7 @@ func (s *session) IsWorking() bool {
 // same packet.
 func (s *session) Seal() {
 	s.clock.endTurn()
+	s.turns.report()
 	if s.output.seal(); s.output.canHold() && s.mayHold() && s.conn.Hold() {
 		s.output.hold()
 	}
@@ -368,10 +370,10 @@ func (s *session) Closed(err error) {
 		s.server.slowReaders.Add(1)
 	}
 	s.counters.publish()
-	s.turns.close()
 	s.memory.close()
 	s.window.close()
 	s.pipeline.cancel()
+	s.turns.close()
 	s.input.close()
 	s.parser.close()
 	s.output.close()

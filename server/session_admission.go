@@ -18,25 +18,18 @@ type gates [lanes]*admission.Gate
 
 func (g *gates) isAnyShut() bool { return g[readLane].IsShut() || g[writeLane].IsShut() }
 
-// pass is what a command under way holds of a gate.
+// pass is what a command under way holds of a gate. The zero pass holds nothing.
 type pass struct {
-	gate   *admission.Gate // nil if it holds nothing
 	ticket admission.Ticket
-}
-
-// end gives the pass back, once.
-func (p *pass) end() {
-	if p.gate != nil {
-		p.gate.End(p.ticket)
-		p.gate = nil
-	}
+	lane   lane
 }
 
 // turns is a session's side of the gates. It knows whether the session waits for other clients.
 type turns struct {
 	gates   *gates
 	clients [lanes]admission.Client
-	isDue   bool // the session waits for its turnWork
+	ended   [lanes]admission.Ticket // the work that has ended since the last report
+	isDue   bool                    // the session waits for its turnWork
 }
 
 // init takes the function that posts the session's turnWork.
@@ -56,8 +49,27 @@ func (t *turns) ask(l lane, cost, ready int) bool {
 	return !t.isDue
 }
 
-func (t *turns) begin(l lane, cost int) pass {
-	return pass{t.gates[l], t.gates[l].Begin(&t.clients[l], cost)}
+func (t *turns) begin(l lane, cost, ready int) pass {
+	return pass{t.gates[l].Begin(&t.clients[l], cost, ready), l}
+}
+
+// end takes a pass back, and empties it.
+func (t *turns) end(p *pass) {
+	if p.ticket != (admission.Ticket{}) && !t.ended[p.lane].Add(p.ticket) {
+		t.report()
+		t.ended[p.lane] = p.ticket
+	}
+	*p = pass{}
+}
+
+// report tells the gates what has ended. Once in a turn of the event loop suffices.
+func (t *turns) report() {
+	for l, ticket := range t.ended {
+		if ticket != (admission.Ticket{}) {
+			t.gates[l].End(ticket)
+			t.ended[l] = admission.Ticket{}
+		}
+	}
 }
 
 // giveWay lets the other clients of the event loop go first.
@@ -78,6 +90,7 @@ func (t *turns) pass() {
 }
 
 func (t *turns) close() {
+	t.report()
 	for l := range t.clients {
 		t.gates[l].Leave(&t.clients[l])
 	}

@@ -5,7 +5,9 @@
 //
 //	Ask ── true ──▶ Begin ── the reply ──▶ End
 //	 │                ▲
-//	 false: it waits, wake is called, and it has credit until Pass
+//	 false: it waits, and then Wake is called
+//
+// A client calls Pass when it has no more commands for now.
 //
 // The gate refuses nothing, and knows no cause of slowness. A slow disk, a slow peer and dear commands all show
 // as work that stays under way.

@@ -17,7 +17,6 @@ type Gate struct {
 	mu      sync.Mutex // guards the rest
 	window  window
 	queue   queue
-	granted int // the credit of all clients that have their turn
 	waited  time.Duration
 	timer   *time.Timer
 	ticking bool
@@ -37,31 +36,56 @@ func (g *Gate) IsShut() bool { return g.shut.Load() }
 // Ask reports whether a client may begin a command of a cost. ready is the number of such commands that it has.
 // After false the client waits, and may only Leave until its Wake.
 func (g *Gate) Ask(c *Client, cost, ready int) bool {
-	if c.credit > 0 || !g.shut.Load() {
-		return true
-	}
+	return c.credit.cost > 0 || !g.shut.Load() || g.askOrJoin(c, cost, ready)
+}
+
+func (g *Gate) askOrJoin(c *Client, cost, ready int) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.shut.Load() {
 		return true
 	}
-	c.credit, c.since, g.window.wanted = max(cost, min(cost*ready, quantum)), time.Now(), true
+	c.wants, c.since, g.window.wanted = share(cost, ready), time.Now(), true
 	g.queue.join(c)
 	return false
 }
 
-// Begin counts a command that Ask has allowed. A command that has ended at once need not be counted.
-func (g *Gate) Begin(c *Client, cost int) Ticket {
+// share returns the credit for so many commands of a cost.
+func share(cost, ready int) int { return max(cost, min(cost*ready, quantum)) }
+
+// Begin counts a command that Ask has allowed. A command that has ended at once need not be counted. While the gate
+// is open, the client gets credit for the commands behind it, which spares them the lock.
+func (g *Gate) Begin(c *Client, cost, ready int) Ticket {
+	if int(c.credit.cost) < cost {
+		g.renew(c, cost, ready)
+	}
+	c.credit.cost -= int32(cost)
+	return Ticket{c.credit.period, int32(cost)}
+}
+
+// renew gives a client credit for a command.
+func (g *Gate) renew(c *Client, cost, ready int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.ticking {
-		g.startTicking()
+		g.window.reset(g.distance())
 	}
-	paid := min(c.credit, cost)
-	c.credit, g.granted = c.credit-paid, g.granted-paid
-	t := g.window.begin(cost)
+	if g.window.refund(c.credit); !g.shut.Load() {
+		cost = max(cost, min(share(cost, ready), g.window.size-g.window.used()))
+	}
+	c.credit = g.begin(cost)
 	g.grant()
-	return t
+}
+
+// begin counts work, and starts the periods after an idle time. The caller holds mu.
+func (g *Gate) begin(cost int) Ticket {
+	if g.timer == nil {
+		g.timer = time.AfterFunc(g.window.length(), g.tick)
+	} else if !g.ticking {
+		g.timer.Reset(g.window.length())
+	}
+	g.ticking = true
+	return g.window.begin(cost)
 }
 
 // End reverses Begin.
@@ -74,7 +98,7 @@ func (g *Gate) End(t Ticket) {
 
 // Pass ends the turn of a client, and gives back the credit that it has not used.
 func (g *Gate) Pass(c *Client) {
-	if c.credit > 0 {
+	if c.credit.cost > 0 {
 		g.Leave(c)
 	}
 }
@@ -85,33 +109,22 @@ func (g *Gate) Leave(c *Client) {
 	defer g.mu.Unlock()
 	if c.place != 0 {
 		g.queue.remove(c)
-	} else {
-		g.granted -= c.credit
 	}
-	c.credit = 0
+	g.window.refund(c.credit)
+	c.credit.cost = 0
 	g.grant()
 }
 
 // grant gives turns while the window has room. The caller holds mu.
 func (g *Gate) grant() {
-	isFull := func() bool { return g.window.used()+g.granted >= g.window.size }
+	isFull := func() bool { return g.window.used() >= g.window.size }
 	for g.queue.Len() > 0 && !isFull() {
 		c := g.queue.next()
-		g.granted, g.waited = g.granted+c.credit, g.waited+time.Since(c.since)
+		c.credit, g.waited = g.begin(c.wants), g.waited+time.Since(c.since)
 		c.Wake()
 	}
 	if full := isFull(); full != g.shut.Load() {
 		g.shut.Store(full)
-	}
-}
-
-// startTicking begins the first period after an idle time. The caller holds mu.
-func (g *Gate) startTicking() {
-	g.window.reset(g.distance())
-	if g.ticking = true; g.timer == nil {
-		g.timer = time.AfterFunc(g.window.length(), g.tick)
-	} else {
-		g.timer.Reset(g.window.length())
 	}
 }
 

@@ -33,7 +33,7 @@ func (b *backend) run(c *Client, commands int) {
 		for !b.gate.Ask(c, 1, left) {
 			<-woken
 		}
-		ticket, took := b.gate.Begin(c, 1), b.take()
+		ticket, took := b.gate.Begin(c, 1, left), b.take()
 		replies.Go(func() { time.Sleep(took); b.gate.End(ticket) })
 	}
 	b.gate.Pass(c)
@@ -86,8 +86,8 @@ func TestBackendStaysBusyAndPrompt(t *testing.T) {
 				if slices.Max(sent) > slices.Min(sent)+2 {
 					t.Errorf("clients have sent %d to %d pipelines", slices.Min(sent), slices.Max(sent))
 				}
-				if time.Sleep(time.Minute); b.gate.ticking || b.gate.granted != 0 || b.gate.window.used() != 0 {
-					t.Errorf("an idle gate has %+v, and has granted %d", b.gate.window, b.gate.granted)
+				if time.Sleep(time.Minute); b.gate.ticking || b.gate.window.used() != 0 {
+					t.Errorf("an idle gate has %+v", b.gate.window)
 				}
 			})
 		})
@@ -116,12 +116,12 @@ func TestLightClientPassesPipelines(t *testing.T) {
 
 func TestNewClientsStarveNoOldOne(t *testing.T) {
 	var q queue
-	old := &Client{credit: quantum}
+	old := &Client{wants: quantum}
 	q.join(old)
 	q.next()
 	q.join(old)
 	for turns := 0; old.place != 0; turns++ {
-		if q.join(&Client{credit: 1}); turns > 1000 {
+		if q.join(&Client{wants: 1}); turns > 1000 {
 			t.Fatal("the old client gets no turn")
 		}
 		q.next()
@@ -133,7 +133,7 @@ func TestStuckWorkHoldsUpNobody(t *testing.T) {
 		b, c := newBackend(time.Millisecond, 0, 0), new(Client)
 		var stuck []Ticket
 		for !b.gate.IsShut() {
-			stuck = append(stuck, b.gate.Begin(c, 1))
+			stuck = append(stuck, b.gate.Begin(c, 1, 1))
 		}
 		began := time.Now()
 		if b.run(c, 100); time.Since(began) > 5*period {
@@ -163,7 +163,7 @@ func TestRandomUse(t *testing.T) {
 				switch step := r.IntN(10); {
 				case step < 4 && c.place == 0:
 					if c.Wake = func() {}; g.Ask(c, cost, 1+r.IntN(50)) {
-						tickets = append(tickets, g.Begin(c, cost))
+						tickets = append(tickets, g.Begin(c, cost, 1+r.IntN(50)))
 					}
 				case step < 7 && len(tickets) > 0:
 					i := r.IntN(len(tickets))
@@ -175,8 +175,8 @@ func TestRandomUse(t *testing.T) {
 					time.Sleep(time.Duration(r.IntN(30)) * time.Millisecond)
 					synctest.Wait()
 				}
-				if w := &g.window; g.queue.Len() > 0 && w.used()+g.granted < w.size || w.used() < 0 || g.granted < 0 {
-					t.Fatalf("seed %d: %d wait, %d are granted: %+v", seed, g.queue.Len(), g.granted, *w)
+				if w := &g.window; g.queue.Len() > 0 && w.used() < w.size || w.used() < 0 {
+					t.Fatalf("seed %d: %d wait: %+v", seed, g.queue.Len(), *w)
 				}
 			}
 			for i := range clients {
@@ -185,8 +185,8 @@ func TestRandomUse(t *testing.T) {
 			for _, ticket := range tickets {
 				g.End(ticket)
 			}
-			if g.IsShut() || g.granted != 0 || g.window.used() != 0 {
-				t.Errorf("seed %d: in the end %d are granted: %+v", seed, g.granted, g.window)
+			if g.IsShut() || g.window.used() != 0 {
+				t.Errorf("seed %d: in the end: %+v", seed, g.window)
 			}
 		})
 	}

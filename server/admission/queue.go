@@ -11,7 +11,8 @@ type Client struct {
 	// Wake is called when a wait is over, on any goroutine. It must not block, or call the gate.
 	Wake func()
 
-	credit int     // what it may begin in its turn; while it waits, what it has asked for
+	credit Ticket  // what it may begin without asking; the window counts that already
+	wants  int     // while it waits
 	start  float64 // the virtual time from which its next turn is due
 	number uint64  // orders clients with the same end
 	place  int     // in the queue, from 1; 0 if it does not wait
@@ -19,7 +20,7 @@ type Client struct {
 }
 
 // end returns the virtual time at which the turn of a waiting client would end.
-func (c *Client) end() float64 { return c.start + float64(c.credit) }
+func (c *Client) end() float64 { return c.start + float64(c.wants) }
 
 // queue has the waiting clients, in a heap by their end.
 type queue struct {
@@ -40,9 +41,9 @@ func (q *queue) next() *Client {
 	if c.start > q.now {
 		q.now = c.start
 	} else { // time passes even if new clients take all turns, so that the others get theirs
-		q.now += float64(c.credit) / float64(4*(q.Len()+1))
+		q.now += float64(c.wants) / float64(4*(q.Len()+1))
 	}
-	c.start = q.now + float64(c.credit)
+	c.start = q.now + float64(c.wants)
 	return c
 }
 

@@ -17,10 +17,19 @@ const (
 	stuckAfter = 2
 )
 
-// Ticket stands for a command under way. The zero Ticket stands for none.
+// Ticket stands for work under way. The zero Ticket stands for none.
 type Ticket struct {
 	period uint32
 	cost   int32
+}
+
+// Add makes t stand for the work of o too, so that one End serves both. It returns false if their ages differ.
+func (t *Ticket) Add(o Ticket) bool {
+	if t.cost != 0 && t.period != o.period {
+		return false
+	}
+	t.period, t.cost = o.period, t.cost+o.cost
+	return true
 }
 
 // window counts the work under way by its age, and decides how much there may be. It has no clock and no lock.
@@ -59,15 +68,24 @@ func (w *window) begin(cost int) Ticket {
 	return Ticket{w.period, int32(cost)}
 }
 
+// end reverses begin for work that is done.
 func (w *window) end(t Ticket) {
-	w.done += int(t.cost)
+	if w.done += int(t.cost); w.period-t.period > 1 {
+		w.stuck, w.still = 0, 0
+	}
+	w.refund(t)
+}
+
+// refund reverses begin for work that was not needed.
+func (w *window) refund(t Ticket) {
 	switch w.period - t.period {
 	case 0:
 		w.young -= int(t.cost)
 	case 1:
 		w.old -= int(t.cost)
 	default:
-		w.late, w.stuck, w.still = w.late-int(t.cost), 0, 0
+		w.late -= int(t.cost)
+		w.stuck = min(w.stuck, w.late)
 	}
 }
 

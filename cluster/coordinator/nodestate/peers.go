@@ -28,6 +28,11 @@ func (n *Node) PeerOf(id ring.NodeID) *quorum.Peer {
 
 // PeerIn is PeerOf without a lock, if the node is a member of the view.
 func (n *Node) PeerIn(v *quorum.View, id ring.NodeID) *quorum.Peer {
+	for _, p := range v.Peers[:min(len(v.Peers), 5)] { // in a small ring that is quicker than a search
+		if p.ID == id {
+			return p
+		}
+	}
 	if i, found := v.Ring.Index(id); found {
 		return v.Peers[i]
 	}
