@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"kvstore/config"
 )
 
 // ask sends an inline command to a node. It returns the first line of the reply, or the bulk

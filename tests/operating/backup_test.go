@@ -51,7 +51,7 @@ func destroy(t *testing.T, n *process.Node) {
 // have the keys deleted since.
 func TestRestoreOneNode(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, tolerantTimeouts...)
+	nodes := process.Cluster(t, 3, fewPartitions...)
 	w := startWriter(t, nodes[:2])
 	w.awaitWrites(200)
 	c := process.Dial(t, nodes[0].Client)
@@ -83,7 +83,7 @@ func TestRestoreOneNode(t *testing.T) {
 // all writes from before the first backup, and its ring must accept changes.
 func TestRestoreAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := process.Cluster(t, 3, tolerantTimeouts...)
+	nodes := process.Cluster(t, 3, fewPartitions...)
 	w := startWriter(t, nodes)
 	w.awaitWrites(200)
 	before := w.count()

@@ -16,7 +16,7 @@ func startReleased(t *testing.T, released string, settings ...string) (nodes []*
 	t.Helper()
 	program := buildReleased(t, released)
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := process.New(t, name, slices.Concat(tolerantTimeouts, patient, settings)...)
+		n := process.New(t, name, slices.Concat(fewPartitions, patient, settings)...)
 		n.Program = program
 		if len(nodes) > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
@@ -233,7 +233,7 @@ func useExtendedTypes(t *testing.T, n *process.Node) {
 func opensWhole(t *testing.T, program string, moreWrites, moreReads []exchange) {
 	t.Helper()
 	const rounds = 30
-	n := process.New(t, "single", slices.Concat(tolerantTimeouts, patient)...)
+	n := process.New(t, "single", slices.Concat(fewPartitions, patient)...)
 	n.Program = program
 	c := process.Dial(t, n.Start().Client)
 	c.Expect("ACL SETUSER app on >p ~* +@all", "OK")

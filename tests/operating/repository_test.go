@@ -46,7 +46,7 @@ func awaitStatus(t *testing.T, n *process.Node, want string) {
 // A repository in a directory outlives the kill of the node that leads a backup, and a damaged file.
 func TestRepositoryInADirectory(t *testing.T) {
 	t.Parallel()
-	nodes, dir := process.Cluster(t, 3, tolerantTimeouts...), filepath.Join(t.TempDir(), "repository")
+	nodes, dir := process.Cluster(t, 3, fewPartitions...), filepath.Join(t.TempDir(), "repository")
 	c := process.Dial(t, nodes[1].Client)
 	c.Expect("SET k old", "OK")
 	first := upload(t, nodes[0], dir)
@@ -118,7 +118,7 @@ func TestBackupOfOneDataCentre(t *testing.T) {
 	t.Parallel()
 	var nodes []*process.Node
 	for i, dc := range []string{"east", "east", "west", "west"} {
-		n := process.New(t, fmt.Sprint(dc, i%2+1), append([]string{"node.dc=" + dc, "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"}, tolerantTimeouts...)...)
+		n := process.New(t, fmt.Sprint(dc, i%2+1), append([]string{"node.dc=" + dc, "replication.per_dc=east=2,west=2", "replication.r=local_quorum", "replication.w=local_quorum"}, fewPartitions...)...)
 		if nodes = append(nodes, n); i > 0 {
 			n.Settings = append(n.Settings, "cluster.join="+nodes[0].Gossip)
 		}

@@ -84,7 +84,7 @@ func TestTLSBetweenNodes(t *testing.T) {
 	t.Parallel()
 	ours, others := newAuthority(t), newAuthority(t)
 	cert, key := ours.issue()
-	nodes := process.Cluster(t, 2, append([]string{"cluster.tls_cert=" + cert, "cluster.tls_key=" + key, "cluster.tls_ca=" + ours.file}, tolerantTimeouts...)...)
+	nodes := process.Cluster(t, 2, append([]string{"cluster.tls_cert=" + cert, "cluster.tls_key=" + key, "cluster.tls_ca=" + ours.file}, fewPartitions...)...)
 	process.Dial(t, nodes[0].Client).Expect("QUORUM CALL all all SET k v", "OK")
 	process.Dial(t, nodes[1].Client).Expect("QUORUM CALL all all GET k", "v")
 

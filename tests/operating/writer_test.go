@@ -12,8 +12,8 @@ import (
 
 func TestMain(m *testing.M) { process.Main(m) }
 
-// tolerantTimeouts are the usual settings.
-var tolerantTimeouts = []string{"cluster.partitions=32"}
+// fewPartitions are the settings of most clusters here. With them a change of the ring is soon done.
+var fewPartitions = []string{"cluster.partitions=32"}
 
 // writer writes unique keys one after another, and counts the acknowledged ones.
 type writer struct {
