@@ -95,7 +95,8 @@ func TestPauseDropsOnlyClientsThatHaveLeft(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // for its certificate
 	web.Close()
 	for name, o := range map[string]Options{
-		"loops": {Loops: 2}, "portable": {Portable: true}, "tls": {TLS: web.TLS}, "unix": {Unix: filepath.Join(t.TempDir(), "s")},
+		"loops": {Loops: 2}, "portable": {Portable: true}, "tls": {TLS: web.TLS},
+		"unix": {Unix: filepath.Join(t.TempDir(), "s"), UnixMode: 0o700},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
