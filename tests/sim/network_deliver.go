@@ -17,7 +17,10 @@ func (n *Network) transmit(t *Transport, flushed []outgoing) {
 		for size < len(flushed) && flushed[size].to == first.to && flushed[size].class == first.class {
 			size++
 		}
-		n.schedule(t, first.session, first.class, flushed[:size])
+		// A socket that the receiver has closed takes nothing more, even if the sender does not know that yet.
+		if s := first.session; first.class != rpc.Foreground || !s.told[1-slices.Index(s.ends[:], t)] {
+			n.schedule(t, s, first.class, flushed[:size])
+		}
 		flushed = flushed[size:]
 	}
 }

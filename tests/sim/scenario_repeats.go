@@ -28,7 +28,7 @@ type repeatingClients struct{}
 
 // begin connects most clients to the machine that is spared.
 func (repeatingClients) begin(w *World) bool {
-	for _, c := range w.pipeliners[2:] {
+	for _, c := range w.pipeliners[min(2, len(w.pipeliners)):] { // a shrunk run may have fewer
 		c.home = w.machines[0]
 	}
 	return true
