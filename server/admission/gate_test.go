@@ -151,7 +151,7 @@ func TestStuckWorkHoldsUpNobody(t *testing.T) {
 	})
 }
 
-// Whatever clients do, none waits while the window has room, and nothing is left in the end.
+// In random use, no client waits while the window has room, and no work is left in the end.
 func TestRandomUse(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
