@@ -420,8 +420,11 @@ func TestLostInAllCopies(t *testing.T) {
 			time.Sleep(time.Minute)
 			quarter := (l.hi - l.lo) / 4
 			lost := leafRange{l.lo + quarter, l.lo + 2*quarter}
+			synctest.Wait()             // a keeper that ran now would repair its copy from those that are still whole
 			for i, n := range w.nodes { // the second quarter on every node, and another one on each
 				n.engine.loseLeaves(leafRange{lost.lo - quarter*uint32(i%2), lost.hi + quarter*uint32((i+1)%2)})
+			}
+			for _, n := range w.nodes {
 				n.keeper.Damaged()
 			}
 			if replicas == 1 {
