@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/cluster/coordinator/backlog"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -31,6 +32,22 @@ func TestReadAsksOthersWhenDiskIsSlow(t *testing.T) {
 	})
 }
 
+func TestReadTimesOutOnHungDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tc := newTestCluster(t, 3)
+		primary := tc.preferenceList("k")[0]
+		primary.submit("set", "k", "v")
+		tc.deliverAll()
+		defer primary.hangDisk()()
+		read := primary.submitAt(op.Levels{R: op.All, Timeout: 20 * time.Millisecond}, "get", "k")
+		read.await(t)
+		if !errors.Is(read.Err, op.ErrTimeout) {
+			t.Errorf("the read: %v", read.Err)
+		}
+	})
+}
+
+// The disk answers before its work counts as a backlog, which would prolong the requests.
 func TestRequestsTimeOutOnSlowDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tc := newTestCluster(t, 3)
@@ -38,13 +55,8 @@ func TestRequestsTimeOutOnSlowDisk(t *testing.T) {
 		primary, entry := list[0], list[2]
 		primary.submit("set", "k", "before")
 		tc.deliverAll()
-		short := op.Levels{W: op.Two, R: op.All, Timeout: 20 * time.Millisecond}
+		short := op.Levels{W: op.Two, R: op.All, Timeout: backlog.Long / 5}
 		release := primary.hangDisk()
-		read := primary.submitAt(short, "get", "k")
-		read.await(t)
-		if !errors.Is(read.Err, op.ErrTimeout) {
-			t.Errorf("the read: %v", read.Err)
-		}
 		local := primary.submitAt(short, "set", "k", "own")
 		entry.submitAt(short, "set", "k", "forwarded")
 		tc.deliver(entry, primary, wire.Write)
