@@ -155,8 +155,9 @@ func (b *branch) runLocked(steps []op.Step) error {
 	return nil
 }
 
-// runClaimed runs steps under the claim. Keys that need the lead or a quorum get them at the same time.
-func (b *branch) runClaimed(steps []*op.Step) error {
+// runClaimed runs steps under the claim. Keys that need the lead or a quorum get them at the same time. tags has
+// one for each step, or none.
+func (b *branch) runClaimed(steps []*op.Step, tags []stepTag) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -164,7 +165,7 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 	if b.c.node.NoticePause(now); len(b.keys) == 0 {
 		b.now, b.v = now, b.c.node.View() // both may have changed during the wait for the claim
 	}
-	b.replied, b.rounds = 0, b.rounds+1
+	b.replied = 0
 	var unprepared []*workingCopy
 	for _, s := range steps {
 		k, err := b.copyOf(s)
@@ -186,7 +187,10 @@ func (b *branch) runClaimed(steps []*op.Step) error {
 	if err := b.prepare(unprepared); err != nil {
 		return err
 	}
-	for _, s := range steps {
+	for i, s := range steps {
+		if tags != nil {
+			b.takeTag(tags[i])
+		}
 		k, _ := b.copyOf(s)
 		err := k.run(s)
 		if err == errUnprepared {

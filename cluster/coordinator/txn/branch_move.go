@@ -41,7 +41,7 @@ func (b *branch) commitInOrder() error {
 		b.changes = append(b.changes, others.changes...)
 		slices.SortFunc(b.changes, func(x, y stepEvents) int { return x.index - y.index })
 		if b.reporting = before; before == atCommit {
-			b.releaseChanges(allRounds)
+			b.releaseChanges(allWaves)
 		}
 	}()
 	if err := others.commit(nil, alone); err != nil {

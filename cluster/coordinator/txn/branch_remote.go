@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -34,7 +35,7 @@ const (
 	branchSnapshot = 7 // opens no branch, and has other bodies; see snapshotQuery
 
 	branchCommitHeld = 8 // branchCommit, but the branch stays and holds its events; see change_order.go
-	branchReport     = 9 // a number of branchRun requests: reports their events
+	branchReport     = 9 // a wave: reports the events up to it
 
 	// After a vote, the two commits apply the entries.
 	branchVote        = 10 // all partitions of the run: adds the entries, and has a majority store them
@@ -42,7 +43,8 @@ const (
 	branchJournal     = 12 // opens no branch; see journal_finish.go
 	branchForgetRun   = 13 // neither does this
 
-	branchProlong = 16 // has no body and no answer, and may come during another request; see prolonger
+	branchProlong   = 16 // has no body and no answer, and may come during another request; see prolonger
+	branchRunTagged = 17 // branchRun, with a stepTag before each step
 )
 
 func isCommit(method uint8) bool { return endsBranch(method) || method == branchCommitHeld }
@@ -151,6 +153,15 @@ func (r *remote) await() (codec.Reader, error) {
 	return body, err
 }
 
+// awaitAll waits for the answers of several branches, and returns the first error.
+func awaitAll(remotes []*remote) (err error) {
+	for _, r := range remotes {
+		_, failure := r.await()
+		err = cmp.Or(err, failure)
+	}
+	return err
+}
+
 // decodeBranchAnswer is an inflight.Decoder.
 func decodeBranchAnswer(m *wire.Message) (number uint64, rest []byte, err error) {
 	if m.Status != wire.OK {
@@ -175,11 +186,15 @@ func (r *remote) claim(tokens []ring.Token) error {
 
 // sendSteps sends the waiting steps if they are due, and reports that.
 func (r *remote) sendSteps() bool {
-	if r.isDue {
-		r.rounds++
+	if !r.isDue {
+		return false
+	}
+	if r.rounds++; r.d.tagsSteps {
+		r.send(branchRunTagged, r.unsent)
+	} else {
 		r.send(branchRun, r.unsent)
 	}
-	return r.isDue
+	return true
 }
 
 // awaitSteps gives the steps that were sent their results, or compares these with the guesses.

@@ -130,7 +130,7 @@ func (c *Coordinator) DropBranches(node ring.NodeID) {
 func (s *served) close() {
 	s.stop()
 	s.end()
-	s.releaseChanges(allRounds)
+	s.releaseChanges(allWaves)
 	s.c.servedMu.Lock()
 	defer s.c.servedMu.Unlock()
 	delete(s.c.served, s.id)
@@ -179,9 +179,9 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		if r.number == 1 && !r.payload.Failed() {
 			return nil, s.claim.Await(tokens, s.timeout())
 		}
-	case branchRun:
+	case branchRun, branchRunTagged:
 		s.trust = r.trust
-		return s.runSteps(&r.payload)
+		return s.runSteps(&r.payload, r.method == branchRunTagged)
 	case branchForget:
 		return nil, s.forget(int(r.payload.Uvarint()) - 1)
 	case branchRenew:
@@ -229,15 +229,19 @@ func (s *served) commitAsTold(r *branchRequest) error {
 	return s.commit(nil, together)
 }
 
-func (s *served) runSteps(payload *codec.Reader) (results []byte, err error) {
+func (s *served) runSteps(payload *codec.Reader, areTagged bool) (results []byte, err error) {
 	var steps []*op.Step
-	for payload.More() {
+	var tags []stepTag
+	for s.wave++; payload.More(); {
+		if areTagged {
+			tags = append(tags, readStepTag(payload))
+		}
 		steps = append(steps, message.ReadStep(payload, s.c.node.Options.Ops))
 	}
 	if payload.Failed() {
 		return nil, wire.ErrMalformed
 	}
-	if err := s.runClaimed(steps); err != nil {
+	if err := s.runClaimed(steps, tags); err != nil {
 		return nil, err
 	}
 	for _, step := range steps {

@@ -1,35 +1,68 @@
 package txn
 
 import (
+	"encoding/binary"
 	"math"
 	"slices"
 
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 )
 
 // branchChanges is what a branch reports of its effects; see nodestate.Change.
 type branchChanges struct {
 	ranAt     int64            // Call.Now of the steps
-	writer    nodestate.Writer // of a branch whose program runs at another node
+	writer    nodestate.Writer // of the present step, if the program runs at another node
 	events    []stepEvents     // in the order of the steps
 	changes   []stepEvents     // those that are stored, and not reported yet
-	rounds    int              // calls of runClaimed with steps
+	wave      int              // of the present step; see eventOrder
 	reporting reporting
 }
 
 type stepEvents struct {
 	key     *workingCopy
 	events  []string
-	by      nodestate.Writer // in a batch
+	by      nodestate.Writer // if the branch has several clients
 	index   int              // among the events of the branch
-	round   int
+	wave    int
 	expired bool              // see nodestate.Change.Expired
 	change  *nodestate.Change // once the effect is stored
 }
 
-// allRounds lets releaseChanges report everything.
-const allRounds = math.MaxInt
+// stepTag is what a branch at another node has to know of a step to report it. It travels before the step:
+//
+//	wave ‖ node ‖ client ‖ request
+type stepTag struct {
+	wave int
+	by   nodestate.Writer // zero unless the run is that of a group
+}
+
+// tagProtocol is the first protocol version with branchRunTagged. Before it each request with steps is a wave, and
+// the writers of a group are unknown, so that a cache with NOLOOP hears of its own writes.
+const tagProtocol = 11
+
+func (t stepTag) append(dst []byte) []byte {
+	for _, n := range [...]uint64{uint64(t.wave), uint64(t.by.Node), t.by.Client, t.by.Request} {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}
+
+func readStepTag(r *codec.Reader) stepTag {
+	return stepTag{int(r.Uvarint()), nodestate.Writer{Node: ring.NodeID(r.Uvarint()), Client: r.Uvarint(), Request: r.Uvarint()}}
+}
+
+// takeTag precedes the step of a tag.
+func (b *branch) takeTag(t stepTag) {
+	if b.wave, b.writer = t.wave, t.by; t.by.Node != 0 {
+		b.runs = groupOfTxns
+	}
+}
+
+// allWaves lets releaseChanges report everything.
+const allWaves = math.MaxInt
 
 // changeSize is what a Change counts for among the effects of a transaction, besides its key.
 const changeSize = 256
@@ -39,7 +72,7 @@ func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
 	b.ranAt = c.Now
 	isOwnChange := b.hasSeveralClients() && c.Notifies&op.EventChange != 0 // each client must be known as its writer
 	if events := c.AllEvents(); len(events) > 0 || isOwnChange {
-		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, by: b.writtenBy(), index: len(b.events), round: b.rounds})
+		k.hasEvents, b.events = true, append(b.events, stepEvents{key: k, events: events, by: b.writtenBy(), index: len(b.events), wave: b.wave})
 		b.written += changeSize + len(k.key.Name)
 	}
 }
@@ -97,7 +130,7 @@ func (b *branch) reportChanges() {
 		return
 	}
 	if b.reporting == atCommit {
-		b.releaseChanges(allRounds)
+		b.releaseChanges(allWaves)
 	}
 	for _, k := range b.keys {
 		if k.wrote() && !k.carried && !k.hasEvents {
@@ -106,11 +139,14 @@ func (b *branch) reportChanges() {
 	}
 }
 
-// releaseChanges reports the events of the rounds up to one, and returns whether there were any.
-func (b *branch) releaseChanges(round int) (some bool) {
-	for ; len(b.changes) > 0 && b.changes[0].round <= round; b.changes = b.changes[1:] {
-		b.c.node.EndChange(b.changes[0].change, true)
-		some = true
-	}
+// releaseChanges reports the events of the waves up to one, and returns whether there were any.
+func (b *branch) releaseChanges(wave int) (some bool) {
+	b.changes = slices.DeleteFunc(b.changes, func(e stepEvents) bool {
+		if e.wave <= wave {
+			b.c.node.EndChange(e.change, true)
+			some = true
+		}
+		return e.wave <= wave
+	})
 	return some
 }

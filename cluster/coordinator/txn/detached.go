@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -40,6 +41,7 @@ type detached struct {
 	last        ring.NodeID   // the node that commits last in this run, or 0
 	probesFirst bool          // see probeAll
 	stepped     bool          // this run has had steps
+	tagsSteps   bool          // this run sends a stepTag with each step
 	direct      bool          // a run has ended with message.ErrNoJournal
 	gaveWay     bool          // a run has ended with message.ErrGaveWay
 	flushed     bool          // a run has flushed a database
@@ -182,9 +184,9 @@ func (d *detached) learn() bool {
 	return hasMoreTime || guessesLess || len(d.tokens) > claimed
 }
 
-func sortedSet(tokens []ring.Token) []ring.Token {
-	slices.Sort(tokens)
-	return slices.Compact(tokens)
+func sortedSet[T cmp.Ordered](all []T) []T {
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 // excuse takes time that no failure has cost out of the timeout.
@@ -209,6 +211,7 @@ func (d *detached) attempt(v *quorum.View) error {
 	d.reset(v, began, d.lease)
 	d.primaries, d.last = make(map[ring.Partition]ring.NodeID), 0
 	d.redoing, d.order, d.stepped = redoing{}, eventOrder{}, false
+	d.tagsSteps = d.c.node.Notifies() != 0 && d.c.allSpeak(tagProtocol)
 	d.beginVotes(v)
 	d.beginGuesses()
 	if d.leases.hold > 0 {
@@ -263,7 +266,7 @@ func (d *detached) endBranches() {
 	d.prolonger = nil
 	d.endGuesses()
 	d.local.end()
-	d.local.releaseChanges(allRounds)
+	d.local.releaseChanges(allWaves)
 	for _, r := range d.remotes {
 		r.release()
 	}
@@ -335,6 +338,7 @@ func (d *detached) remoteAt(node ring.NodeID) *remote {
 
 // do runs steps at the soft primaries of their keys, at all of them at the same time.
 func (d *detached) do(steps []op.Step) error {
+	d.noteOrder(steps)
 	var here []*op.Step
 	for i := range steps {
 		s := &steps[i]
@@ -363,9 +367,6 @@ func (d *detached) do(steps []op.Step) error {
 	}
 	d.stepped = true
 	err := d.exchange(here)
-	if err == nil {
-		d.noteOrder(steps)
-	}
 	if err == message.ErrConflict {
 		d.claimNext(steps)
 	}

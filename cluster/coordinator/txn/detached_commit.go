@@ -58,10 +58,8 @@ func (d *detached) prepare() error {
 			r.send(branchRenew, nil)
 		}
 		d.c.node.Options.EndTurn()
-		for _, r := range d.remotes {
-			if _, err := r.await(); err != nil {
-				return err
-			}
+		if err := awaitAll(d.remotes); err != nil {
+			return err
 		}
 	}
 	for _, r := range d.remotes {

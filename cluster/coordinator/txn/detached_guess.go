@@ -42,7 +42,8 @@ type guessing struct {
 }
 
 func (d *detached) beginGuesses() {
-	if d.guessing = (guessing{}); d.boldness > askEach && !d.ordersEvents() {
+	keepsOrder := d.tagsSteps || !d.ordersEvents()
+	if d.guessing = (guessing{}); d.boldness > askEach && keepsOrder {
 		d.guesser = d.c.guessers.Get().(*guess.Guesser)
 		d.guesser.Begin(d.local.v)
 	}
@@ -64,6 +65,13 @@ func (d *detached) sendLater(r *remote, s *op.Step, token ring.Token) {
 	if s.Op.Write { // it counts as an effect until the branch has answered
 		d.local.writingSteps++
 		r.effect = max(r.effect, plainEffect)
+	}
+	if d.tagsSteps {
+		tag := stepTag{wave: d.order.wave}
+		if d.local.hasSeveralClients() {
+			tag.by = d.job.Writer()
+		}
+		r.unsent = tag.append(r.unsent)
 	}
 	sent, from := sentStep{waits: s}, len(r.unsent)
 	r.unsent = message.AppendStep(r.unsent, s)
@@ -104,7 +112,7 @@ func (d *detached) exchange(here []*op.Step) error {
 	if sent {
 		d.c.node.Options.EndTurn()
 	}
-	err := d.local.runClaimed(here)
+	err := d.local.runClaimed(here, nil)
 	for _, r := range d.remotes {
 		err = cmp.Or(err, r.awaitSteps())
 	}

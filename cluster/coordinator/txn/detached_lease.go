@@ -95,7 +95,7 @@ func (p *prolonger) beat() {
 	p.used = true
 	p.timer.Reset(writes.KeepaliveEvery)
 	p.local.Prolong()
-	if gate := node.Options.Protocols; gate != nil && gate.Allows(prolongProtocol) != nil {
+	if !p.c.allSpeak(prolongProtocol) {
 		return
 	}
 	for _, to := range p.nodes {

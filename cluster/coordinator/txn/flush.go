@@ -42,12 +42,7 @@ func (d *detached) flush(db int, repeatable bool, flush func() error) error {
 		r.send(branchForget, message.AppendNumber(nil, db+1))
 	}
 	d.c.node.Options.EndTurn()
-	err := d.local.forget(db)
-	for _, r := range d.remotes {
-		_, failure := r.await()
-		err = cmp.Or(err, failure)
-	}
-	return err
+	return cmp.Or(d.local.forget(db), awaitAll(d.remotes))
 }
 
 // forget drops the effects on a database that was flushed, on all if db is negative. The keys stay claimed.

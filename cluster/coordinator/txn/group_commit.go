@@ -103,16 +103,7 @@ func (t *txn) mayJoinGroup() (may, isScript bool) {
 	}
 	oneSlot := true
 	isScript, _ = t.programs.Keys(j.Cmd.Args, func(_ uint8, key []byte) { oneSlot = oneSlot && ring.SlotOf(key) == j.To.Key.Token.Slot() })
-	if oneSlot {
-		return isScript || t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels), isScript
-	}
-	return t.c.maySpread(isScript), isScript
-}
-
-// maySpread reports whether a transaction in a group may use several slots. Caches have to know the writer of each
-// change, and a branch at another node knows only one.
-func (c *Coordinator) maySpread(isScript bool) bool {
-	return isScript && c.node.Notifies()&op.EventChange == 0
+	return isScript || oneSlot && t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels), isScript
 }
 
 // joinGroup lets a transaction wait in the group of its slot. It returns false if it cannot.
@@ -275,6 +266,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		}
 		written, away, after := b.writingSteps, d.awaySteps, len(t.after)
 		m.txn, m.steps, m.discarded, t.job = t, 0, false, m.own.job
+		d.restartOrder()
 		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
 		m.isSpread = d.awaySteps != away
 		if !m.leaves && !m.discarded && b.writingSteps != written {
@@ -362,7 +354,7 @@ func (m *groupedTxn) Do(steps []op.Step) error {
 	isElsewhere := func(s op.Step) bool { return ring.SlotOf(s.Key) != slot }
 	m.steps += len(steps)
 	isLong := m.steps > maxInlineSteps || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
-	strays := !m.c.maySpread(m.isScript) && slices.ContainsFunc(steps, isElsewhere)
+	strays := !m.isScript && slices.ContainsFunc(steps, isElsewhere)
 	if m.leaves || isLong || strays {
 		return m.Detach()
 	}

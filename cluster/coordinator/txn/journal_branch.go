@@ -291,7 +291,7 @@ func (b *branch) recoverAlone(isCommitted bool, then committer) {
 		err := c.recoverRun(b.run, isCommitted, b.levels.W)
 		if err == nil && b.state == voted {
 			b.beginChanges()
-			b.releaseChanges(allRounds)
+			b.releaseChanges(allWaves)
 		}
 		then.committed(err)
 	}) {
