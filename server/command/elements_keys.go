@@ -28,6 +28,14 @@ func (c *keysCall) command(name string, args ...[]byte) []byte {
 	return c.check(c.ctx.Tx.Call(nil, append([][]byte{[]byte(name)}, args...)...))
 }
 
+// write is command for a write whose reply matters only if it is an error.
+func (c *keysCall) write(name string, args ...[]byte) {
+	t := c.ctx.Tx
+	defer func(needs op.Need) { t.needs = needs }(t.needs)
+	t.needs = op.OnlySuccess
+	c.command(name, args...)
+}
+
 // get returns a copy of the string of a key.
 func (c *keysCall) get(key []byte) (value []byte, exists bool) {
 	reply := c.command("get", key)

@@ -221,8 +221,8 @@ func runLMove(c *keysCall) {
 	}
 	reply := c.command("lindex", from, []byte(index))
 	if _, item := redcon.ReadNextRESP(reply); item.Type == redcon.Bulk && item.Data != nil {
-		c.command(push, to, item.Data)
-		c.command(pop, from)
+		c.write(push, to, item.Data)
+		c.write(pop, from)
 	}
 	c.reply(reply)
 }

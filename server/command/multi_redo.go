@@ -105,6 +105,7 @@ func (m *Multi) IsRedoable() bool {
 
 // addStates adds the steps that note the states of the keys to the batch.
 func (t *Tx) addStates(keys []*redoKey, after bool) {
+	t.needs = op.RealReply
 	for _, k := range keys {
 		state := &k.before
 		if after {

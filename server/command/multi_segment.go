@@ -80,9 +80,11 @@ func runSegment(c *Ctx) {
 		t.session.DB, t.args = list.take(t.args)
 		args := t.args[from:len(t.args):len(t.args)]
 		cmd := t.env.Table.resolveSent(args)
-		switch {
-		case cmd == nil:
+		if cmd == nil {
 			c.Err = errUnknownProgram
+			break
+		}
+		switch t.needs = cmd.needs(false); {
 		case cmd.InTx == nil && (cmd.Op != nil || cmd.Scatter != nil):
 			if t.batch = append(t.batch, batched{cmd: cmd, steps: t.addSteps(cmd, args)}); len(list) == 0 {
 				t.addStates(redoKeys, true)

@@ -2,11 +2,9 @@ package command
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/tidwall/redcon"
 
-	"kvstore/cluster/op"
 	"kvstore/resp"
 	"kvstore/server/acl"
 	"kvstore/server/lua"
@@ -106,8 +104,7 @@ type scriptHost struct {
 	*Tx
 	running  bool
 	readOnly bool
-	wrote    bool    // known only while a cache is bounded
-	needs    op.Need // of the steps of the present call
+	wrote    bool // known only while a cache is bounded
 	work     int
 	reading  int // see lua.Engine.AwaitReading
 	// calls has the calls so far if the client's node has monitors; see noteCall.
@@ -172,19 +169,7 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) 
 	if err == nil {
 		h.count(cmd, out[before:])
 	}
-	h.needs = op.RealReply
 	return out, err
-}
-
-// needs returns what a script needs of the steps of a command. ignored says that it does not read the reply.
-func (c *Command) needs(ignored bool) op.Need {
-	switch readsOwnSteps := c.InTx != nil || c.Atomic != nil || c.Op == nil && c.Scatter == nil; {
-	case ignored && c.Writes() && !readsOwnSteps:
-		return op.OnlySuccess
-	case slices.Contains(c.Tips, "nondeterministic_output"):
-		return op.RealReply
-	}
-	return op.LikelyReply
 }
 
 // resolve returns the command that args name, or nil, and the error if the script may not run it.

@@ -27,6 +27,7 @@ type Tx struct {
 	env     *Env
 	session Session
 	levels  op.Levels
+	needs   op.Need // of the steps that the present command adds
 	script  scriptHost
 	own     ownWrites
 	txMemory
@@ -138,7 +139,7 @@ func (t *Tx) Context() context.Context { return t.run.Context() }
 // Do runs an operation of the table on a key, and appends its reply to out. If the key has another
 // soft primary than this node, that takes a round trip.
 func (t *Tx) Do(out []byte, operation *op.Op, db uint8, key []byte, args ...[]byte) ([]byte, error) {
-	t.step[0] = op.Step{Op: operation, DB: db, Proto: t.session.Proto, Key: key, Args: args, Out: out}
+	t.step[0] = op.Step{Op: operation, DB: db, Proto: t.session.Proto, Key: key, Args: args, Out: out, Needs: t.needs}
 	err := t.do(t.step[:])
 	return t.step[0].Out, err
 }
@@ -149,7 +150,7 @@ func (t *Tx) do(steps []op.Step) error {
 		t.reserver = t.reserve
 	}
 	for i := range steps {
-		steps[i].Reserve, steps[i].Needs = t.reserver, t.script.needs
+		steps[i].Reserve = t.reserver
 	}
 	err := t.run.Do(steps)
 	if err == nil {
@@ -161,6 +162,17 @@ func (t *Tx) do(steps []op.Step) error {
 		}
 	}
 	return err
+}
+
+// needs returns what a program needs of the steps of a command. ignored says that it does not read the reply.
+func (c *Command) needs(ignored bool) op.Need {
+	switch readsOwnSteps := c.InTx != nil || c.Atomic != nil || c.Op == nil && c.Scatter == nil; {
+	case ignored && c.Writes() && !readsOwnSteps:
+		return op.OnlySuccess
+	case slices.Contains(c.Tips, "nondeterministic_output"), c.Has(Watches | Executes): // a mark has a time of its node
+		return op.RealReply
+	}
+	return op.LikelyReply
 }
 
 // Call is Run for the command that args name. Statistics do not count it as a command.
@@ -240,6 +252,7 @@ func (t *Tx) addStep(op *op.Op, key []byte, args [][]byte) {
 	t.steps = slices.Grow(t.steps, 1)[:len(t.steps)+1]
 	s := &t.steps[len(t.steps)-1]
 	s.Op, s.DB, s.Proto, s.Key, s.Args, s.Out = op, t.session.DB, t.session.Proto, key, args, s.Out[:0]
+	s.Needs = t.needs
 }
 
 // addSteps adds the operations of an Op or Scatter command, and returns their number.
@@ -270,7 +283,7 @@ func (t *Tx) appendReply(out []byte, cmd *Command, steps []op.Step) []byte {
 			t.noteMiss(&steps[i])
 		}
 	}
-	if t.script.needs == op.OnlySuccess {
+	if t.needs == op.OnlySuccess {
 		if i := slices.IndexFunc(steps, func(s op.Step) bool { return op.IsError(s.Out) }); i >= 0 {
 			return append(out, steps[i].Out...)
 		}

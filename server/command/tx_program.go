@@ -100,7 +100,7 @@ func (p *Programs) runCommand(run op.Tx, levels op.Levels, args [][]byte, out []
 	}
 	header := args[0]
 	t.run, t.levels, t.User = run, levels, header[headerSize:]
-	t.user, t.program = nil, cmd
+	t.user, t.program, t.needs = nil, cmd, cmd.needs(false)
 	t.session = Session{DB: header[0], Proto: header[1], ID: binary.LittleEndian.Uint64(header[2:]), Levels: levels, Authenticated: true}
 	t.trackedAt = ring.NodeID(binary.LittleEndian.Uint64(header[10:]))
 	t.script = scriptHost{Tx: t, monitored: t.session.ID&monitoredClient != 0}

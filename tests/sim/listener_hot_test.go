@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,14 +12,94 @@ import (
 	"kvstore/cluster/op"
 )
 
-// No command holds a hot key for a round trip. Clients of all three machines take turns with the lines of a
-// case, one line at a time. The clock is simulated, so the counts depend on no machine. With journals they
-// depend on the order of goroutines: a strict transaction in one slot serves 18 to 31. Strict moves serve the fewest;
-// without groups they serve less than one.
+// crowd is clients of all machines that take turns with some lines, one line at a time. A line has commands with
+// newlines between them. OTHER stands for a key with another soft primary than q, NEAR for one with the same, and
+// JOB for the number of the turn.
+type crowd struct {
+	s               *scene
+	lines           []string
+	other, near     string
+	begun, answered int
+	ends            bool
+}
+
+const crowdRoundTrip = 20 * time.Millisecond
+
+// inCrowdScene runs a test in both modes, on three machines that are crowdRoundTrip apart.
+func inCrowdScene(t *testing.T, name string, test func(t *testing.T, c *crowd)) {
+	for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+		t.Run(fmt.Sprint(name, ", ", mode), func(t *testing.T) {
+			configure := func(c *Config) { c.Mode, c.Pipeliners, c.Loops, c.Unrecorded, c.Events = mode, 1, 2, true, "KA" }
+			runScene(t, configure, func(s *scene) {
+				s.awaitSettled()
+				c := &crowd{s: s, other: "other", near: "near"}
+				for s.preferenceList(c.other)[0] == s.preferenceList("q")[0] {
+					c.other += "+"
+				}
+				for s.preferenceList(c.near)[0] != s.preferenceList("q")[0] {
+					c.near += "+"
+				}
+				for _, m := range s.machines {
+					s.net.Slow(m.index, crowdRoundTrip/4)
+				}
+				test(t, c)
+			})
+		})
+	}
+}
+
+// prepare returns a client that has sent some commands.
+func (c *crowd) prepare(machine int, commands string, pushed func(redcon.RESP)) *listener {
+	l := c.s.listen(machine % len(c.s.machines))
+	l.pushed = pushed
+	for command := range strings.SplitSeq(strings.ReplaceAll(commands, "OTHER", c.other), "\n") {
+		l.do(command)
+	}
+	return l
+}
+
+func (c *crowd) start(clients int, lines ...string) {
+	c.lines = lines
+	for i := range clients {
+		c.work(c.s.listen(i % len(c.s.machines)))
+	}
+}
+
+func (c *crowd) work(l *listener) {
+	line := strings.NewReplacer("OTHER", c.other, "NEAR", c.near, "JOB", fmt.Sprint(c.begun)).Replace(c.lines[c.begun%len(c.lines)])
+	c.begun++
+	commands := strings.Split(line, "\n")
+	for _, command := range commands[:len(commands)-1] {
+		l.send(command, nil)
+	}
+	l.send(commands[len(commands)-1], func(r redcon.RESP) {
+		if r.Type == redcon.Error {
+			c.s.t.Errorf("%s: %s", commands, r.Raw)
+		}
+		if c.answered++; !c.ends {
+			c.work(l)
+		}
+	})
+}
+
+func (c *crowd) stop() {
+	c.ends = true
+	c.s.await(time.Minute, "the last replies", func() bool { return c.answered == c.begun })
+}
+
+const (
+	enqueueScript = `eval "redis.call('sadd', KEYS[1], 'default') return redis.call('lpush', KEYS[2], ARGV[1])" 2 q OTHER JOB`
+	tracks        = "hello 3\nclient tracking on\nget unrelated"
+	subscribes    = "psubscribe __keyspace@0__:*"
+)
+
+// No command holds a hot key for a round trip. The clock is simulated, so the counts depend on no machine. With
+// journals they depend on the order of goroutines: a strict transaction in one slot serves 18 to 31. Without groups
+// a transaction on two soft primaries serves less than one.
 func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
-	const clients, roundTrip, rounds = 50, 20 * time.Millisecond, 30
+	const clients, rounds = 50, 30
 	full := "rpush q" + strings.Repeat(" x", 2000)
-	for _, c := range []struct {
+	for _, row := range []struct {
 		name, before string
 		lines        []string
 		least        int
@@ -30,48 +111,76 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a move within a slot", full, []string{"lmove q {q}2 right left"}, 1},
 		{"a transaction in one slot", full, []string{"multi\nrpush q x\nincr {q}n\nexec"}, 10},
 		{"a blocking pop", full, []string{"brpop q 5"}, 5},
-		{"a move to another slot", full, []string{"lmove q other right left"}, 1},
+		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 1},
+		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
+		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 5},
+		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 0},
+		{"a script on two primaries", "ping", []string{enqueueScript}, 5},
+		{"that script beside a cache", tracks, []string{enqueueScript}, 5},
+		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 3},
 	} {
-		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
-			t.Run(fmt.Sprint(c.name, ", ", mode), func(t *testing.T) {
-				runScene(t, func(c *Config) { c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = mode, 1, 2, true }, func(s *scene) {
-					s.awaitSettled()
-					s.listen(0).do(c.before)
-					for _, m := range s.machines {
-						s.net.Slow(m.index, roundTrip/4)
-					}
-					begun, answered, ends := 0, 0, false
-					for i := range clients {
-						l := s.listen(i % len(s.machines))
-						var next func()
-						next = func() {
-							commands := strings.Split(c.lines[begun%len(c.lines)], "\n")
-							begun++
-							for _, command := range commands[:len(commands)-1] {
-								l.send(command, nil)
-							}
-							l.send(commands[len(commands)-1], func(r redcon.RESP) {
-								if r.Type == redcon.Error {
-									t.Errorf("%s: %s", commands, r.Raw)
-								}
-								if answered++; !ends {
-									next()
-								}
-							})
-						}
-						next()
-					}
-					s.runFor(rounds * roundTrip / 2)
-					before := answered
-					s.runFor(rounds * roundTrip)
-					got := (answered - before) / rounds
-					if t.Logf("%d commands in a round trip", got); got < c.least {
-						t.Errorf("want at least %d", c.least)
-					}
-					ends = true
-					s.await(time.Minute, "the last replies", func() bool { return answered == begun })
-				})
-			})
-		}
+		inCrowdScene(t, row.name, func(t *testing.T, c *crowd) {
+			c.prepare(0, row.before, func(redcon.RESP) {})
+			c.start(clients, row.lines...)
+			c.s.runFor(rounds * crowdRoundTrip / 2)
+			before := c.answered
+			c.s.runFor(rounds * crowdRoundTrip)
+			got := float64(c.answered-before) / rounds
+			if t.Logf("%.1f commands in a round trip", got); got < float64(row.least) {
+				t.Errorf("want at least %d", row.least)
+			}
+			c.stop()
+		})
 	}
+}
+
+// Each script writes two keys of its own, and q between them. Half of the scripts begin at the other node.
+func TestScriptsOfAGroupKeepTheOrderOfTheirEvents(t *testing.T) {
+	const script = `eval "redis.call('set', ARGV[1], 1) redis.call('incr', KEYS[1]) redis.call('set', ARGV[2], 1)" 1 q `
+	inCrowdScene(t, "events", func(t *testing.T, c *crowd) {
+		var events []string
+		c.prepare(0, subscribes, func(r redcon.RESP) {
+			if _, name, isOwn := strings.Cut(joined(r), "}"); isOwn {
+				events = append(events, strings.TrimSuffix(name, "set"))
+			}
+		})
+		c.s.runFor(time.Second)
+		c.start(12, script+"{q}firstJOB {OTHER}lastJOB", script+"{OTHER}firstJOB {q}lastJOB")
+		c.s.runFor(50 * crowdRoundTrip)
+		c.stop()
+		c.s.runFor(time.Second)
+		for job := range c.begun {
+			first, last := slices.Index(events, fmt.Sprint("first", job)), slices.Index(events, fmt.Sprint("last", job))
+			if first < 0 || last < first {
+				t.Errorf("script %d has the events %d and %d", job, first, last)
+			}
+		}
+	})
+}
+
+// Each cache follows one key at the other node, and writes it in runs that it shares with a crowd.
+func TestCachesKnowTheirOwnWritesInAGroup(t *testing.T) {
+	inCrowdScene(t, "caches", func(t *testing.T, c *crowd) {
+		var caches []*listener
+		var told [3]int
+		for i := range told {
+			follow := fmt.Sprintf("hello 3\nclient tracking on bcast noloop prefix {OTHER}%d", i)
+			caches = append(caches, c.prepare(i, follow, func(redcon.RESP) { told[i]++ }))
+		}
+		c.s.runFor(time.Second)
+		c.start(12, enqueueScript)
+		write := func(by, key int) {
+			caches[by].do(fmt.Sprintf(`eval "redis.call('incr', KEYS[2])" 2 q {%s}%d`, c.other, key))
+			c.s.runFor(5 * crowdRoundTrip)
+		}
+		for i := range caches {
+			if write(i, i); told[i] != 0 {
+				t.Errorf("cache %d has heard of its own write", i)
+			}
+			if write((i+1)%len(caches), i); told[i] == 0 {
+				t.Errorf("cache %d has not heard of another client's write", i)
+			}
+		}
+		c.stop()
+	})
 }

@@ -57,6 +57,10 @@ func (l *listener) receive(b []byte) {
 			l.pushed(lastOf(r))
 			continue
 		}
+		if strings.HasPrefix(string(r.Raw), "*4\r\n$8\r\npmessage") {
+			l.pushed(r)
+			continue
+		}
 		then := l.waiting[0]
 		if l.waiting = l.waiting[1:]; then != nil {
 			then(r)

@@ -59,9 +59,9 @@ type branchUse struct {
 	effect      effect
 	runs        content
 	company     company
-	obstacle    obstacle
 	trust       trust
 	replies     []replicate.ReplyList // of a batch, if they may travel with the effects
+	metHeldKey  bool                  // a write or a claim holds a key that the branch would lock
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written
 	source      ring.Token            // of CommitLast, or noSource
@@ -145,10 +145,12 @@ func (b *branch) runLocked(steps []op.Step) error {
 	}
 	b.group.Prefetch(len(b.keys)-known, func(i int) ring.Token { return b.keys[known+i].key.Token })
 	for i, k := range b.ofSteps {
-		err := k.run(&steps[i])
-		if err == errUnprepared || b.loaded+b.written+b.replied > 4*op.Large {
+		switch err := k.run(&steps[i]); {
+		case b.loaded+b.written+b.replied > 4*op.Large:
+			return b.txn.Detach()
+		case err == errUnprepared:
 			return errDetach
-		} else if err != nil {
+		case err != nil:
 			return err
 		}
 	}
@@ -229,7 +231,7 @@ func (b *branch) copyOf(s *op.Step) (*workingCopy, error) {
 	case b.hasSeveralClients() && !isOnKey(s, b.txn.job.To.Key), !b.group.TryLock(token):
 		return nil, errDetach
 	case !b.mayPass(token) && b.c.writes.IsHeld(token):
-		b.obstacle = heldKey
+		b.metHeldKey = true
 		return nil, errDetach
 	}
 	k := inflight.AppendReused(&b.keys)
@@ -276,7 +278,6 @@ func (b *branch) partitionOf(token ring.Token) (*partitionWrite, error) {
 	}
 	if b.claim == nil {
 		if node, _ := b.txn.primaryOf(partition); node != b.v.Self {
-			b.obstacle = otherPrimary
 			return nil, errDetach
 		}
 	}

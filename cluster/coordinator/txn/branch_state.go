@@ -65,16 +65,6 @@ const (
 	forced                  // and it has done so although another node may have written in between
 )
 
-// obstacle says what a run under locks has found in its way.
-type obstacle uint8
-
-const (
-	noObstacle   obstacle = iota
-	heldKey               // a write or a claim holds a key
-	journalEntry          // it has to wait for an entry, or for the base of its own
-	otherPrimary          // a key belongs to another node
-)
-
 // trust says on what a branch may rely without a probe. Its values travel in the requests to a branch.
 type trust uint8
 

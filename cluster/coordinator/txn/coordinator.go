@@ -12,7 +12,9 @@ import (
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
 )
 
 // Coordinator runs the transactions of a node, and the branches of those of other nodes. All methods may be
@@ -33,6 +35,7 @@ type Coordinator struct {
 	guessers  sync.Pool // *guess.Guesser
 
 	journals journals
+	groups   groupCommits
 	lulls    lulls
 	copies   atomic.Int64 // working copies under claims
 	open     atomic.Int64 // transactions on goroutines, and branches of other nodes
@@ -49,7 +52,7 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c.snapshots.New = func() any { return &snapshotRun{c: c, group: node.Options.Replica.NewGroup()} }
 	c.branches.New = func() any { return newBranch(c) }
 	c.guessers.New = func() any { return guess.New(node, replicas) }
-	c.journals.init()
+	c.journals.finishing, c.groups.bySlot = make(map[journal.ID]bool), make(map[ring.Slot]*groupCommit)
 	return c
 }
 

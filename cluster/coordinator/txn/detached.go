@@ -33,6 +33,7 @@ type detached struct {
 	lease       time.Duration // of these claims in this run
 	leases      leasing
 	boldness    boldness
+	mayGuess    bool          // further steps may follow each one: the program is a script, or that of a group
 	excused     time.Duration // that has not counted towards the timeout
 	anyCopy     bool          // see trustAnyCopy
 	refusing    []ring.NodeID // nodes whose disks refuse writes
@@ -88,7 +89,7 @@ func (d *detached) runAll() (err error) {
 	}
 	open, readOnly := d.programs.Keys(d.job.Cmd.Args, func(db uint8, key []byte) { d.tokens = append(d.tokens, ring.TokenOf(db, key)) })
 	if d.anyCopy = readOnly && (d.job.To.Levels.W == op.One || d.job.To.Levels.W == op.LocalOne); open {
-		d.leases.mayBeEndless, d.boldness = true, guessHeld
+		d.leases.mayBeEndless, d.mayGuess, d.boldness = true, true, guessHeld
 		defer func() { d.c.node.Metrics.SpreadScripts.Add(uint64(min(d.awaySteps, 1))) }()
 	}
 	if !open && !d.routed && len(d.tokens) == 1 { // a blocking pop, which has no second key to wait for
@@ -138,7 +139,7 @@ func (d *detached) runAll() (err error) {
 		case message.IsDiskRefusal(err) && len(d.refusing) > refusing:
 		case d.refusal != nil && (err == message.ErrMoved || err == op.ErrNoQuorum):
 			return d.refusal
-		case err != message.ErrMoved && err != message.ErrUndecided && err != message.ErrPeerLost:
+		case !mayPass(err):
 			return err
 		case !late:
 			d.c.node.Options.EndTurn()
@@ -153,12 +154,15 @@ func (d *detached) runAll() (err error) {
 	}
 }
 
+// mayPass reports whether another run may succeed after an error.
+func mayPass(err error) bool { return isVoid(err) || err == message.ErrPeerLost }
+
 // excuseBacklog renews the timeout after a run that was refused because it has waited for a moving backlog. It
 // returns an error that allows another run then.
 func (d *detached) excuseBacklog(err error, sent, began time.Time) error {
 	isLate := d.refusal == nil && (errors.Is(err, op.ErrNoQuorum) || err == op.ErrContended)
-	mayPass := isLate || isVoid(err) || err == message.ErrPeerLost
-	if !mayPass || d.lastRun || !d.job.MayWait() || !d.c.node.MayTryAgain(sent, began) {
+	mayRepeat := (isLate || mayPass(err)) && !d.lastRun
+	if !mayRepeat || !d.job.MayWait() || !d.c.node.MayTryAgain(sent, began) {
 		return err
 	}
 	if d.job.Excuse(max(d.job.To.Levels.Timeout-time.Until(d.job.To.Deadline), 0)); isLate {

@@ -10,7 +10,7 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// A script would wait a round trip for each step at another node. Instead it goes on with a guess of the reply, and
+// A script or a group would wait a round trip for each step at another node. Instead it goes on with a guess of the reply, and
 // the steps travel later, together. Their soft primaries run them like any others. The run is void unless every reply
 // is as guessed. So no result depends on the quality of a guess; only the speed does.
 
@@ -43,7 +43,7 @@ type guessing struct {
 
 func (d *detached) beginGuesses() {
 	keepsOrder := d.tagsSteps || !d.ordersEvents()
-	if d.guessing = (guessing{}); d.boldness > askEach && keepsOrder {
+	if d.guessing = (guessing{}); d.mayGuess && d.boldness > askEach && keepsOrder {
 		d.guesser = d.c.guessers.Get().(*guess.Guesser)
 		d.guesser.Begin(d.local.v)
 	}

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
@@ -15,10 +14,9 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// An entry of a journal holds its keys for a round trip, and a script on several nodes for more. So a busy queue
-// would get one transaction in that time. Instead, short scripts, and short strict transactions of one slot, wait in
-// a group if they cannot run at once. A goroutine runs all that wait as one program, so they share their claims,
-// their messages and their outcome.
+// An entry of a journal holds its keys for a round trip, and a transaction on several nodes for more. So a busy queue
+// would get one transaction in that time. Instead they wait in a group; see planStart. A goroutine runs all that wait
+// as one program, so they share their claims, their messages and their outcome.
 //
 // A run begins when the last one is acknowledged. So its keys are mostly free and the local replicas current, and
 // it need not claim the keys of other nodes in advance.
@@ -63,9 +61,7 @@ type groupedTxn struct {
 	keepalive *keepalive
 	joined    time.Time
 	began     time.Time // of its part of the run
-	isScript  bool
-	isSpread  bool // it has had steps at other nodes
-	steps     int
+	isSpread  bool      // it is a script, and has had steps at other nodes
 	discarded bool
 	leaves    bool
 }
@@ -78,9 +74,8 @@ func (s *groupCommits) unackedOf(t ring.Token) *atomic.Int32 {
 	return &s.unacked[uint64(t)%uint64(len(s.unacked))]
 }
 
-// hasGroup reports whether other transactions with the same first key are in a group, or should be.
-func (t *txn) hasGroup() bool {
-	s, token := &t.c.journals.groups, t.job.To.Key.Token
+// isBusy reports whether transactions with a first key are in a group, or should be.
+func (s *groupCommits) isBusy(token ring.Token) bool {
 	if s.unackedOf(token).Load() >= busyFrom {
 		return true
 	}
@@ -93,26 +88,9 @@ func (t *txn) hasGroup() bool {
 	return g != nil && slices.Contains(g.keys, token)
 }
 
-// mayJoinGroup reports whether a transaction is small, and either a script or strict with keys of one slot.
-func (t *txn) mayJoinGroup() (may, isScript bool) {
-	j := t.job
-	hasQuorum := !j.To.IsAlone() && j.To.IsMajority() && !j.To.Levels.W.IsLocal()
-	isPlain := t.routed && j.Size() <= inflight.MaxKept
-	if !hasQuorum || !isPlain || !t.c.usesJournals() {
-		return false, false
-	}
-	oneSlot := true
-	isScript, _ = t.programs.Keys(j.Cmd.Args, func(_ uint8, key []byte) { oneSlot = oneSlot && ring.SlotOf(key) == j.To.Key.Token.Slot() })
-	return isScript || oneSlot && t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels), isScript
-}
-
 // joinGroup lets a transaction wait in the group of its slot. It returns false if it cannot.
 func (t *txn) joinGroup() bool {
-	may, isScript := t.mayJoinGroup()
-	if !may {
-		return false
-	}
-	c, j, s := t.c, t.job, &t.c.journals.groups
+	c, j, s := t.c, t.job, &t.c.groups
 	j.Keep()
 	slot := j.To.Key.Token.Slot()
 	s.mu.Lock()
@@ -132,7 +110,7 @@ func (t *txn) joinGroup() bool {
 	if len(g.keys) < maxGrouped && !slices.Contains(g.keys, j.To.Key.Token) {
 		g.keys = append(g.keys, j.To.Key.Token)
 	}
-	m := &groupedTxn{own: t, joined: time.Now(), isScript: isScript}
+	m := &groupedTxn{own: t, joined: time.Now()}
 	if !j.HasLocalClient() {
 		m.keepalive = c.startKeepalive(j.To.Origin, j.To.OriginID, j.To.Deadline)
 	}
@@ -172,7 +150,7 @@ func (c *Coordinator) startGroup(g *groupCommit) bool {
 
 // nextRun takes the transactions for the run after last from a group. If there are none, it ends the group.
 func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgram {
-	s := &c.journals.groups
+	s := &c.groups
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if g.running != last {
@@ -194,7 +172,7 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 
 // giveWay lets the next run begin beside this one, which may be waiting for a dead or distant node.
 func (p *sharedProgram) giveWay() {
-	s := &p.c.journals.groups
+	s := &p.c.groups
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.group.running == p && p.c.startGroup(p.group) {
@@ -218,6 +196,7 @@ func (p *sharedProgram) commit(t *txn) error {
 	j := p.first.ForGroup()
 	defer j.Release()
 	t.job, t.routed, t.programs, t.slow = j, true, p, &detached{txn: t, boldness: guessFree}
+	t.slow.mayGuess = len(p.txns) > 1 || p.txns[0].own.isOpen
 	err := t.slow.runAll()
 	if err != nil {
 		p.lost = time.Since(p.began) - t.slow.excused
@@ -265,10 +244,10 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 			continue
 		}
 		written, away, after := b.writingSteps, d.awaySteps, len(t.after)
-		m.txn, m.steps, m.discarded, t.job = t, 0, false, m.own.job
+		m.txn, t.steps, m.discarded, t.job = t, 0, false, m.own.job
 		d.restartOrder()
 		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
-		m.isSpread = d.awaySteps != away
+		m.isSpread = m.own.isOpen && d.awaySteps != away
 		if !m.leaves && !m.discarded && b.writingSteps != written {
 			m.signOrLeave()
 		}
@@ -301,7 +280,7 @@ func (b *branch) exceedsShare(since time.Time) bool {
 
 // putBack leaves the transactions from an index on to the next run.
 func (p *sharedProgram) putBack(from int) {
-	s := &p.c.journals.groups
+	s := &p.c.groups
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.group.running != p { // the group may have ended
@@ -350,12 +329,8 @@ func (p *sharedProgram) finish(err error) {
 
 // Do implements Tx.
 func (m *groupedTxn) Do(steps []op.Step) error {
-	slot := m.own.job.To.Key.Token.Slot()
-	isElsewhere := func(s op.Step) bool { return ring.SlotOf(s.Key) != slot }
-	m.steps += len(steps)
-	isLong := m.steps > maxInlineSteps || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
-	strays := !m.isScript && slices.ContainsFunc(steps, isElsewhere)
-	if m.leaves || isLong || strays {
+	isLong := m.steps+len(steps) > maxInlineSteps || len(m.slow.remotes) > 0 && m.local.exceedsShare(m.began)
+	if m.leaves || isLong {
 		return m.Detach()
 	}
 	return m.txn.Do(steps)

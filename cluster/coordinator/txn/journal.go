@@ -27,11 +27,6 @@ type journals struct {
 	finishing map[journal.ID]bool // guarded by mu; see FinishLater
 	held      atomic.Int32        // keys that the entries of open journals hold
 	watch     journalWatch
-	groups    groupCommits
-}
-
-func (s *journals) init() {
-	s.finishing, s.groups.bySlot = make(map[journal.ID]bool), make(map[ring.Slot]*groupCommit)
 }
 
 // journalState is what a node knows of the journal of one partition.

@@ -20,12 +20,7 @@ func (k *workingCopy) checkStrict() error {
 		return err
 	}
 	isKnown := need == owner.Nothing || need == owner.ReadQuorum && k.isProbed()
-	if !p.c.JournalAdmits(&p.to, k.key) {
-		isKnown = false
-		if p.c.IsInJournal(p.to.View, p.to.Partition, k.key.Token) {
-			p.b.obstacle = journalEntry
-		}
-	}
+	isKnown = isKnown && p.c.JournalAdmits(&p.to, k.key)
 	isOrdered := p.b.claim != nil || p.b.mayPass(k.key.Token) || p.to.IsAlone() // replicas need the parts of a collection in order
 	needsClaim := o.Paged() && !isOrdered
 	if !isKnown || needsClaim || k.needsCarry(p.to.Grant.Tenure.Term) {

@@ -27,6 +27,8 @@ type txn struct {
 	local    *branch
 	unacked  *atomic.Int32 // the counter in groupCommits that has the transaction, or nil
 	slow     *detached     // nil while the transaction runs on the goroutine that has submitted it
+	isOpen   bool          // see op.Programs.Keys; known in a group
+	entrant
 
 	// Of the present run:
 	err       error // why it is void
@@ -36,53 +38,6 @@ type txn struct {
 	aborted   bool
 	after     []func()
 	rest      uint64 // the number of the ticket that Continue has returned, or 0
-}
-
-// Transact runs the program in a job's arguments. It first tries to do so at once, under the locks
-// of the keys.
-func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
-	c.node.Metrics.Transactions.Add(1)
-	t := c.pool.Get().(*txn)
-	t.job, t.routed, t.programs = j, from != writes.Keyless, c.writes.Programs()
-	if j.Size() > op.Large || c.node.Options.Replica.Pressed() {
-		t.detach()
-		return
-	}
-	if t.hasGroup() && t.joinGroup() {
-		return
-	}
-	if t.runLocked(from); t.local.obstacle == heldKey {
-		if t.local.end(); c.writes.TryRunBatches() {
-			t.runLocked(from)
-		}
-	}
-	if t.err != nil || t.discarded {
-		t.local.end()
-		if t.err == errDetach && t.isHeldUp() && t.joinGroup() {
-			return
-		}
-		t.committed(t.err)
-		return
-	}
-	if t.local.state == voted {
-		j.Keep() // it runs again if it is aborted
-		t.local.commitAlone(t)
-		return
-	}
-	mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet()
-	if mayRetry || !t.local.wrote() && len(j.To.View.Peers) > 1 {
-		j.Keep() // it also runs again if what it has read is not confirmed
-	}
-	if len(t.local.keys) > 1 && !j.To.IsAlone() {
-		t.unacked = c.journals.groups.unackedOf(j.To.Key.Token)
-		t.unacked.Add(1)
-	}
-	t.local.replicate(t.shortcut(), t)
-}
-
-// isHeldUp reports whether a run on several keys has found one of them in use, or at another node.
-func (t *txn) isHeldUp() bool {
-	return t.local.obstacle != noObstacle && (t.local.obstacle != heldKey || !t.job.UsesOneKey())
 }
 
 // runLocked runs the program under the locks of its keys, and stores its effects.
@@ -114,7 +69,6 @@ func (t *txn) commitLocked() error {
 		if !t.c.lulls.isOn() && b.vote(b.runAlone(t.c.newRunID())) == nil {
 			return nil
 		}
-		b.obstacle = journalEntry
 	case rerunStrict:
 		t.job.RaiseToStrict()
 	}
@@ -236,8 +190,9 @@ func (t *txn) Do(steps []op.Step) error {
 	case t.slow != nil:
 		t.err = t.slow.do(steps)
 	case t.steps > maxInlineSteps:
-		t.err = errDetach
+		return t.Detach()
 	default:
+		t.severalKeys = t.severalKeys || !isOnKey(&steps[0], t.job.To.Key)
 		t.err = t.local.runLocked(steps)
 	}
 	return t.err
@@ -251,7 +206,7 @@ func (t *txn) Detach() error {
 	switch {
 	case t.err != nil:
 	case t.slow == nil:
-		t.err = errDetach
+		t.err, t.isLong = errDetach, true
 	default:
 		t.err = t.slow.checkOldGuesses()
 	}

@@ -1,0 +1,116 @@
+package txn
+
+import (
+	"kvstore/cluster/coordinator/inflight"
+	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
+)
+
+// startPlan is a way in which a transaction gets its keys.
+type startPlan uint8
+
+const (
+	atOnce   startPlan = iota // under their locks, on the caller's goroutine
+	inGroup                   // in the next run of the group of its first key
+	byItself                  // under claims, on a goroutine of its own
+)
+
+// entrant is all that decides how a transaction starts. Neither its command counts, nor what has held it up.
+type entrant struct {
+	isLong      bool // it is large, or has asked for a goroutine
+	wasHeldUp   bool // it could not run at once
+	keyIsBusy   bool // others with its first key wait in a group, or should
+	severalKeys bool
+	// mayShare says that it needs no more than a shared run gives, and would hold its keys for a round trip. Other
+	// transactions are faster by themselves, because a group waits for the acknowledgements of its last run.
+	mayShare bool
+}
+
+// planStart decides how a transaction starts. The queue of writes batches the transactions on one key.
+func planStart(e entrant) startPlan {
+	switch {
+	case e.isLong:
+		return byItself
+	case e.mayShare && (e.keyIsBusy || e.wasHeldUp && e.severalKeys):
+		return inGroup
+	case e.wasHeldUp:
+		return byItself
+	}
+	return atOnce
+}
+
+// Transact runs the program in a job's arguments.
+func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
+	c.node.Metrics.Transactions.Add(1)
+	t := c.pool.Get().(*txn)
+	t.job, t.routed, t.programs = j, from != writes.Keyless, c.writes.Programs()
+	t.entrant = entrant{isLong: j.Size() > op.Large || c.node.Options.Replica.Pressed(), keyIsBusy: t.routed && c.groups.isBusy(j.To.Key.Token)}
+	plan := t.planStart()
+	if plan == atOnce {
+		if t.runAtOnce(from) {
+			return
+		}
+		t.wasHeldUp = true
+		plan = t.planStart()
+	}
+	if plan == byItself || !t.joinGroup() {
+		t.detach()
+	}
+}
+
+// planStart looks at the keys only if they can change the plan.
+func (t *txn) planStart() startPlan {
+	if !t.isLong && (t.keyIsBusy || t.wasHeldUp) && t.fitsGroup() {
+		j, isSpread := t.job, false
+		t.local.v = j.To.View
+		t.isOpen, _ = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) {
+			token := ring.TokenOf(db, key)
+			node, _ := t.primaryOf(j.To.View.Ring.PartitionOf(token))
+			t.severalKeys, isSpread = t.severalKeys || token != j.To.Key.Token, isSpread || node != j.To.View.Self
+		})
+		t.mayShare = t.isOpen || isSpread || t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels)
+	}
+	return planStart(t.entrant)
+}
+
+// fitsGroup reports whether a shared run can give the request all that it asks for. A second attempt that hides the
+// first has to be admitted when its key is loaded, which in a group another transaction may do.
+func (t *txn) fitsGroup() bool {
+	j := t.job
+	hasQuorum := !j.To.IsAlone() && j.To.IsMajority() && !j.To.Levels.W.IsLocal()
+	isPlain := t.routed && j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
+	return hasQuorum && isPlain && t.c.usesJournals()
+}
+
+// runAtOnce runs and commits the transaction under the locks of its keys. It returns false if it would have to wait.
+func (t *txn) runAtOnce(from writes.Arrival) bool {
+	j, b := t.job, t.local
+	if t.runLocked(from); b.metHeldKey {
+		if b.end(); t.c.writes.TryRunBatches() {
+			t.runLocked(from)
+		}
+	}
+	switch {
+	case t.err == errDetach:
+		b.end()
+		return false
+	case t.err != nil || t.discarded:
+		b.end()
+		t.committed(t.err)
+	case b.state == voted:
+		j.Keep() // it runs again if it is aborted
+		b.commitAlone(t)
+	default:
+		mayRetry := j.HasLocalClient() && j.Cmd.Attempt.Name.IsSet()
+		if mayRetry || !b.wrote() && len(j.To.View.Peers) > 1 {
+			j.Keep() // it also runs again if what it has read is not confirmed
+		}
+		if len(b.keys) > 1 && !j.To.IsAlone() {
+			t.unacked = t.c.groups.unackedOf(j.To.Key.Token)
+			t.unacked.Add(1)
+		}
+		b.replicate(t.shortcut(), t)
+	}
+	return true
+}
