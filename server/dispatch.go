@@ -128,8 +128,6 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 	switch {
 	case cmd.Blocks != nil:
 		return s.runBlocking(cmd, args, levels)
-	case cmd.Atomic != nil && s.sharesMove(cmd, args, levels):
-		return true
 	case cmd.Atomic != nil, cmd.Op == nil && s.isolates(cmd, args, levels):
 		return s.runTransaction(cmd, args, levels)
 	case cmd.Timeout != nil:

@@ -75,12 +75,6 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	}
 	args = s.keepArgs(args)
 	pop, text := cmd.Blocks(args)
-	s.beginWait(cmd, args, pop, text, levels)
-	return true
-}
-
-// beginWait starts the waiter of a call, or replies with the error text unless that is "".
-func (s *session) beginWait(cmd *command.Command, args [][]byte, pop *command.Pop, text string, levels op.Levels) {
 	s.countStarted(cmd)
 	s.client.Asking = false
 	w := &waiter{Pop: pop, session: s, cmd: cmd, args: args, began: time.Now(), mute: s.skipsReply()}
@@ -97,6 +91,7 @@ func (s *session) beginWait(cmd *command.Command, args [][]byte, pop *command.Po
 	} else {
 		w.proceed(w.look())
 	}
+	return true
 }
 
 // levelsOfPop returns the levels of a call: the strict ones if any of its keys is always strict.
@@ -155,15 +150,9 @@ func (w *waiter) look() bool {
 	if w.Read != nil {
 		return w.lookAtStreams()
 	}
-	if w.Once {
-		return w.take()
-	}
 	for s := w.session; w.key < len(w.Keys) && !s.blocking.isOver(); w.key++ {
 		key, behind := w.Keys[w.key], false
 		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, key, w.Sorted), w.place); !behind {
-			if w.guesses() {
-				return w.take()
-			}
 			w.request.Glance = w.glance()
 			op := s.server.table.Length(w.Sorted)
 			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
@@ -232,9 +221,8 @@ func (w *waiter) taken(reply []byte, err error) bool {
 		w.deliver(reply)
 		return false
 	}
-	w.isGuessing = false
 	switch w.delivery.receipt.Withdraw(); {
-	case err == nil && (w.Once || !command.IsNull(reply)):
+	case err == nil && !command.IsNull(reply):
 	case err == nil, w.place != nil && (isPassing(err) || timedOutEmpty(reply, err)):
 		w.key++
 		return w.look()

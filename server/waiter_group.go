@@ -1,10 +1,8 @@
 package server
 
 import (
-	"hash/crc32"
 	"slices"
 	"sync"
-	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/server/command"
@@ -19,18 +17,7 @@ type popGroups struct {
 
 	mu       sync.Mutex
 	gathered map[popKind][]*waiter // guarded by mu; has an entry while a transaction is under way
-	recent   [16]recentPop         // guarded by mu; by a hash of the key
 }
-
-// recentPop says when a list was last taken from.
-type recentPop struct {
-	kind   popKind
-	at     time.Time
-	client uint64 // 0 for a group in which every waiter has got an item
-}
-
-// busyFor is how long a list counts as busy after a recentPop.
-const busyFor = 100 * time.Millisecond
 
 // popKind is what the waiters of a group have in common.
 type popKind struct {
@@ -46,11 +33,9 @@ const maxGroup = 64
 
 // grouping is a waiter's part in a group.
 type grouping struct {
-	kind       popKind   // zero unless the waiter leads a group or has gathered
-	followers  []*waiter // of a leader, which owns their requests
-	hasGuessed bool      // it has once taken without a look
-	isGuessing bool      // and does so now
-	alone      bool      // a group has brought it nothing, so it joins no other
+	kind      popKind   // zero unless the waiter leads a group or has gathered
+	followers []*waiter // of a leader, which owns their requests
+	alone     bool      // a group has brought it nothing, so it joins no other
 }
 
 // gather adds a waiter to the next group. It returns false if the waiter may go ahead at once.
@@ -92,63 +77,12 @@ func (g *popGroups) follow(w *waiter) {
 	g.gathered[w.kind] = list
 }
 
-// last returns the latest pop of a kind, if its list is still busy. It notes another one unless that is nil.
-func (g *popGroups) last(kind popKind, next *recentPop) (last recentPop, busy bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	slot := &g.recent[crc32.ChecksumIEEE([]byte(kind.key))%uint32(len(g.recent))]
-	if last = *slot; next != nil {
-		*slot = *next
-	}
-	return last, last.kind == kind && time.Since(last.at) < busyFor
-}
-
-func (w *waiter) kindOfKey() popKind {
-	return popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.Target(), w.request.Levels}
-}
-
-// guesses reports whether the waiter takes without reading the length first. It does so once, from a list
-// that has just had items for a whole group.
-func (w *waiter) guesses() bool {
-	s := w.session.server
-	isFirst := w.ahead == 0 && w.place == nil && !w.hasGuessed
-	if !isFirst || !w.shares() || s.paused.state.Load() != 0 {
-		return false
-	}
-	last, busy := s.popGroups.last(w.kindOfKey(), nil)
-	w.hasGuessed = busy && last.client == 0
-	w.isGuessing = w.hasGuessed
-	return w.isGuessing
-}
-
-// sharesMove starts LMOVE as a waiter that does not wait, if other clients make the same move. It returns
-// false if the command has to run by itself.
-func (s *session) sharesMove(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	if s.pipeline.len() > 0 || s.router.redirects() || !s.server.hub.HasPeers() {
-		return false
-	}
-	pop := command.AsPop(cmd, args)
-	if pop == nil {
-		return false
-	}
-	if levels = s.server.levelsOfPop(pop, levels); !pop.CanShare(s.server.isSloppy(levels)) {
-		return false
-	}
-	kind := popKind{cmd, s.client.DB, string(pop.Keys[0]), pop.Target(), levels}
-	last, busy := s.server.popGroups.last(kind, &recentPop{kind, time.Now(), s.client.ID})
-	if !busy || last.client == s.client.ID {
-		return false
-	}
-	s.beginWait(cmd, copyArgs(args), pop, "", levels)
-	return true
-}
-
 func (w *waiter) shares() bool { return w.CanShare(w.delivery.sloppy) && !w.alone }
 
 // take takes from the present key, alone or in a group.
 func (w *waiter) take() bool {
 	if w.state = waiterTaking; w.shares() {
-		w.kind = w.kindOfKey()
+		w.kind = popKind{w.cmd, w.request.DB, string(w.Keys[w.key]), w.Target(), w.request.Levels}
 		if w.session.server.popGroups.gather(w) {
 			return false
 		}
@@ -165,7 +99,7 @@ func (w *waiter) lead() bool {
 
 // isOver reports whether the client does not want an element any more.
 func (w *waiter) isOver() bool {
-	return !w.Once && w.session.blocking.isOver() || w.session.presence.isGone()
+	return w.session.blocking.isOver() || w.session.presence.isGone()
 }
 
 // formGroup decides for which waiters a run takes.
@@ -219,9 +153,6 @@ func (w *waiter) shareOut() bool {
 	reply, err := command.SplitOutput(w.request.Out).Reply, w.request.Err
 	groups, followers := &w.session.server.popGroups, w.followers
 	replies := w.Shares(reply, w.key, 1+len(followers))
-	if len(followers) > 0 && replies[len(followers)] != nil {
-		groups.last(w.kind, &recentPop{kind: w.kind, at: time.Now()})
-	}
 	if w.kind.cmd != nil {
 		if next := groups.next(w.kind); next != nil {
 			next.session.conn.Post((*leadWork)(next))
@@ -252,7 +183,7 @@ func (s *share) Run() {
 func (s *share) accept() bool {
 	w := s.to
 	if w.kind = (popKind{}); s.reply == nil {
-		w.alone, w.isGuessing = !w.isGuessing, false
+		w.alone = true
 		w.delivery.receipt.Withdraw()
 		return w.look()
 	}

@@ -13,7 +13,6 @@ import (
 // Pop is a parsed call of a blocking command. The command without its first letter, such as LPOP,
 // takes the elements.
 type Pop struct {
-	Once    bool          // the call does not wait; see AsPop
 	Keys    [][]byte      // on which it waits, in the order of preference
 	Timeout time.Duration // 0: none
 	Sorted  bool          // the keys are sorted sets, not lists

@@ -10,23 +10,6 @@ import (
 	"kvstore/cluster/ring"
 )
 
-// AsPop returns a call of LMOVE or RPOPLPUSH as a Pop that does not wait, so that it can share a transaction.
-// It returns nil for all other calls.
-func AsPop(cmd *Command, args [][]byte) *Pop {
-	if cmd.Name != "lmove" && cmd.Name != "rpoplpush" {
-		return nil
-	}
-	blocking := [][]byte{[]byte("b" + cmd.Name)}
-	for _, a := range args[1:] {
-		blocking = append(blocking, bytes.Clone(a))
-	}
-	p := &Pop{Once: true, form: popMoves, args: append(blocking, []byte("0"))}
-	if p.parse() != "" {
-		return nil
-	}
-	return p
-}
-
 // CanShare reports whether one transaction can take for several clients. A sloppy move within a slot holds no
 // key for a round trip, and gains nothing.
 func (p *Pop) CanShare(sloppy bool) bool {
