@@ -56,7 +56,11 @@ func (h *Hub) Read(node ring.NodeID, client uint64, key []byte) {
 
 // Written reports a write that this node has run as the soft primary.
 func (h *Hub) Written(c *nodestate.Change) {
-	h.changed(c.Key.Name, c.Writer)
+	writer := c.Writer
+	if writer.Node == h.o.Self && writer.Request != 0 { // a transaction has gone to another node, and has a branch here
+		writer.Client = h.o.ClientOf(writer.Request)
+	}
+	h.changed(c.Key.Name, writer)
 	if c.Expired && h.ReportsExpired() {
 		h.publishEvent(c.Key.DB, c.Key.Name, "expired")
 	}
