@@ -21,7 +21,7 @@ type Step struct {
 }
 
 // Need says what a program needs of a step before it goes on. Less than the real reply can spare it a round trip.
-// The run is repeated if the real reply turns out to differ, unless the program has called Discard.
+// The run is repeated if the real reply turns out to differ, unless the program has called Abort.
 type Need uint8
 
 // The needs.

@@ -115,12 +115,13 @@ type scriptHost struct {
 	stopped lua.Failure
 }
 
-// stop discards the transaction.
+// stop discards the transaction. A lack of memory depends on what the script has read, so that has to be confirmed.
 func (h *scriptHost) stop(err error) {
-	h.messages = nil
-	h.run.Abort()
-	if errors.Is(err, budget.ErrShort) || errors.Is(err, budget.ErrTooLarge) {
+	switch h.Discard(); {
+	case errors.Is(err, budget.ErrShort), errors.Is(err, budget.ErrTooLarge):
 		h.short = err
+	case err != lua.ErrMemory:
+		h.run.Abort()
 	}
 	if h.stopped, _ = err.(lua.Failure); h.stopped == "" {
 		// After any other error of the host, the run is void and has no reply.

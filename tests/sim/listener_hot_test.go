@@ -88,7 +88,7 @@ func (c *crowd) stop() {
 }
 
 const (
-	enqueueScript = `eval "redis.call('sadd', KEYS[1], 'default') return redis.call('lpush', KEYS[2], ARGV[1])" 2 q OTHER JOB`
+	enqueueScript = `eval "redis.call('incr', KEYS[1]) return redis.call('lpush', KEYS[2], ARGV[1])" 2 q OTHER JOB`
 	tracks        = "hello 3\nclient tracking on\nget unrelated"
 	subscribes    = "psubscribe __keyspace@0__:*"
 )
@@ -97,8 +97,8 @@ const (
 // journals they depend on the order of goroutines: a strict transaction in one slot serves 18 to 31. Without groups
 // a transaction on two soft primaries serves less than one.
 func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
-	const clients, rounds = 50, 30
-	full := "rpush q" + strings.Repeat(" x", 2000)
+	const clients, rounds = 50, 50
+	full := "rpush q" + strings.Repeat(" x", 4000)
 	for _, row := range []struct {
 		name, before string
 		lines        []string
@@ -108,10 +108,10 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a list that is often empty", "ping", []string{"lpush q x", "rpop q", "rpop q"}, 20},
 		{"a script", "ping", []string{`eval "return redis.call('incr', KEYS[1])" 1 q`}, 20},
 		{"a transaction on a large list", full, []string{"multi\nrpush q x\nllen q\nexec"}, 20},
-		{"a move within a slot", full, []string{"lmove q {q}2 right left"}, 1},
+		{"a move within a slot", full, []string{"lmove q {q}2 right left"}, 10},
 		{"a transaction in one slot", full, []string{"multi\nrpush q x\nincr {q}n\nexec"}, 10},
 		{"a blocking pop", full, []string{"brpop q 5"}, 5},
-		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 1},
+		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 5},
 		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
 		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 5},
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 0},

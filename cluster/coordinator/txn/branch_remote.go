@@ -215,6 +215,7 @@ func (r *remote) awaitSteps() error {
 		case s.waits != nil:
 			s.waits.Found, s.waits.Out = found, pieces.Append(s.waits.Out, reply)
 		case s.guess.Matches(found, reply):
+			r.d.unchecked--
 		case s.guess.IsExact():
 			return r.d.refute(guessHeld)
 		default:

@@ -253,9 +253,7 @@ func (d *detached) runProgram() {
 	d.prolonger.endAfter(d.leases.hold)
 	d.run()
 	hasEnded := d.err == nil && !d.discarded // a script that was stopped may be endless
-	if hasEnded {
-		d.err = d.checkGuesses()
-	}
+	d.settleGuesses()
 	d.ran += time.Since(began)
 	hasLapsed := d.ran-before > d.lease || len(d.local.keys) > 0 && d.local.claim.Left() == 0
 	// Without its claims a run can be cut short, because a collection changes while it is read.

@@ -36,6 +36,7 @@ type guessing struct {
 	guesser   *guess.Guesser          // nil if the run guesses nothing
 	away      map[ring.Token]struct{} // the keys of its steps at other nodes
 	awaySteps int
+	unchecked int       // guesses
 	since     time.Time // of the oldest guess that is not checked; zero if there is none
 	skipped   bool      // a step has got no reply
 	wrong     bool
@@ -78,6 +79,7 @@ func (d *detached) sendLater(r *remote, s *op.Step, token ring.Token) {
 	if d.guesser != nil {
 		if g, ok := d.guesser.Guess(s, token, r.unsent[from:]); ok {
 			sent, d.skipped = sentStep{guess: g}, d.skipped || s.Needs == op.OnlySuccess
+			d.unchecked++
 			if r.guessed += g.Size(); d.since.IsZero() {
 				d.since = time.Now()
 			}
@@ -93,6 +95,18 @@ func (d *detached) checkGuesses() error {
 	}
 	d.since = time.Time{}
 	return d.exchange(nil)
+}
+
+// settleGuesses follows the program. No outcome may rest on a guess, so also a failure counts only without one. The
+// transactions of a failed group run by themselves anyway.
+func (d *detached) settleGuesses() {
+	if d.err == nil && !d.aborted {
+		d.err = d.checkGuesses()
+	}
+	isFinal := d.err != nil && !mayPass(d.err) && !d.local.hasSeveralClients()
+	if isFinal && d.unchecked > 0 {
+		d.err = d.refute(askEach)
+	}
 }
 
 // checkOldGuesses is checkGuesses for a program that goes on.

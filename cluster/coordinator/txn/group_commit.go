@@ -261,9 +261,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 			break
 		}
 	}
-	if t.err == nil {
-		t.err = d.checkGuesses()
-	}
+	d.settleGuesses()
 	if t.err == nil && slices.ContainsFunc(p.txns, func(m *groupedTxn) bool { return !m.leaves && m.isLate() }) {
 		t.err = message.ErrConflict
 	}
