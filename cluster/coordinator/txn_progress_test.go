@@ -1,11 +1,13 @@
 package coordinator
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"kvstore/cluster/op"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/rpc/wire"
@@ -117,6 +119,33 @@ func TestWrongGuessLeavesNoTrace(t *testing.T) {
 			if s.a.node.Metrics.WrongGuesses.Load() == 0 {
 				s.t.Error("no guess was wrong")
 			}
+		})
+	}
+}
+
+// pickyPrograms calls fail unless a program has read the value x.
+type pickyPrograms struct {
+	testPrograms
+	fail func(tx op.Tx, key []byte)
+}
+
+func (p pickyPrograms) Run(tx op.Tx, l op.Levels, lines [][]byte, out []byte) []byte {
+	if out = p.testPrograms.Run(tx, l, lines, out); string(out) != "1,x," && tx.Do(nil) == nil {
+		p.fail(tx, bytes.Fields(lines[0])[1])
+	}
+	return out
+}
+
+func TestWrongGuessCausesNoFailure(t *testing.T) {
+	for _, fail := range []func(op.Tx, []byte){
+		func(tx op.Tx, _ []byte) { tx.Discard() },
+		func(tx op.Tx, key []byte) { _ = tx.Do([]op.Step{{Op: &op.Op{Protocol: 99}, Key: key}}) }, // the run keeps the error
+	} {
+		inTxnScene(t, func(s *txnScene) {
+			s.a.node.Options.Protocols = speaking(11)
+			s.a.SetPrograms(pickyPrograms{testPrograms{ops: s.a.node.Options.Ops}, fail})
+			s.storeAtOne(s.b, s.tags.Replace("B1"), "x")
+			s.expect(s.run(s.a, "incr A1; ?get~ B1"), "1,x,")
 		})
 	}
 }

@@ -112,6 +112,8 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a transaction in one slot", full, []string{"multi\nrpush q x\nincr {q}n\nexec"}, 10},
 		{"a blocking pop", full, []string{"brpop q 5"}, 5},
 		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 5},
+		{"a blocking move", full, []string{"blmove q OTHER right left 5"}, 1},
+		{"blocking moves to many lists", full, []string{"blmove q listJOB right left 5"}, 0},
 		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
 		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 5},
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 0},
