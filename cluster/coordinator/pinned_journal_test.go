@@ -80,7 +80,7 @@ func TestPinned020Journals(t *testing.T) {
 		}
 		s := &txnScene{testCluster: tc, a: tc.nodes[1], tags: strings.NewReplacer("A", "{10}", "B", "{2}")}
 		s.expect(s.run(s.a, "set A1 x; set B1 y"), "OK,OK,") // gets the leads and the terms
-		s.pinBodies(p, "two leaders", func() { s.expect(s.run(s.a, "set A1 y; set B1 x"), "OK,OK,") })
+		s.pinBodies(p, "two leaders", func() { s.expect(s.run(s.a, "alone A1; set A1 y; set B1 x"), "OK,OK,") })
 		s.pinBodies(p, "one leader", func() {
 			r := &clientRequest{done: make(chan struct{})}
 			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}

@@ -51,7 +51,7 @@ func TestTombstoneIsCollectedDuringTheCommit(t *testing.T) {
 		s.expect(s.run(s.a, "set B1 old; del B1"), "OK,,")
 		time.Sleep(time.Second)
 		r := s.run(s.a, "incr A1; incr B1")
-		s.exchange(2)
+		s.exchange(1)
 		commit, _ := s.take(s.a, s.b, wire.Branch)
 		s.b.node.Options.Replica.SetDeathHorizon(0, ring.Slots-1, hlc.FromTime(time.Now().Add(-time.Second/2)))
 		s.handle(commit)

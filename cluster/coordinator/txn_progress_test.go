@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"kvstore/cluster/op"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/writes"
+	"kvstore/cluster/op"
 	"kvstore/cluster/rpc/wire"
 )
 

@@ -42,7 +42,7 @@ func TestRingChangeLeavesNoHalfTransaction(t *testing.T) {
 	for _, requests := range []int{1, 2} {
 		inTxnScene(t, func(s *txnScene) {
 			without, key := s.ringWithoutKeyOfB()
-			r := s.run(s.a, "set A1 x; set "+key+" x")
+			r := s.run(s.a, "alone A1; set A1 x; set "+key+" x")
 			s.exchange(requests)
 			var adopting sync.WaitGroup
 			defer adopting.Wait()

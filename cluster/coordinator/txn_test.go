@@ -21,8 +21,9 @@ import (
 )
 
 // testPrograms runs programs whose arguments are lines: "op key [value]", "?op key [value]" for an
-// undeclared key, "last key" for CommitLast, "flush first|later", or "sleep duration". The reply has the
-// replies of the operations, each with a comma. After an operation, "~" allows a guess and "!" ignores the reply.
+// undeclared key, "last key" for CommitLast, "flush first|later", "sleep duration", or "alone key", which
+// keeps a program out of groups. The reply has the replies of the operations, each with a comma.
+// After an operation, "~" allows a guess and "!" ignores the reply.
 type testPrograms struct {
 	ops   map[string]*op.Op
 	flush func() error
@@ -50,6 +51,10 @@ func (p testPrograms) Run(tx op.Tx, _ op.Levels, lines [][]byte, out []byte) []b
 		}
 		if string(words[0]) == "flush" {
 			_ = tx.Flush(0, string(words[1]) == "first", p.flush) // the next step has the error
+			continue
+		}
+		if string(words[0]) == "alone" {
+			_ = tx.Detach() // the next step has the error
 			continue
 		}
 		if string(words[0]) == "last" {
@@ -321,7 +326,7 @@ func TestClaimsEndWithoutTheirNode(t *testing.T) {
 	for lost, most := range map[bool]time.Duration{true: 0, false: writes.CommitLease + inflight.Tick} {
 		inTxnScene(t, func(s *txnScene) {
 			r := s.run(s.a, "incr A1; incr B1")
-			s.exchange(2)
+			s.exchange(1)
 			if s.drop(s.a, s.b, wire.Branch); lost {
 				s.b.Lost(s.a.id)
 			}
@@ -335,7 +340,7 @@ func TestClaimsEndWithoutTheirNode(t *testing.T) {
 
 func TestSoftPrimaryDiesBeforeTheCommit(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
-		r := s.run(s.a, "incr A1; incr B1")
+		r := s.run(s.a, "alone A1; incr A1; incr B1")
 		s.exchange(1)
 		s.takeDown(s.b)
 		s.expect(r, "1,1,")
@@ -346,7 +351,7 @@ func TestMovedValueOutlivesItsDestination(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.expect(s.run(s.a, "set A1 x; last C1; del C1"), "OK,,")
 		r := s.run(s.a, "last A1; set B1 x; del A1")
-		s.exchange(2)
+		s.exchange(1)
 		s.drop(s.a, s.b, wire.Branch)
 		s.takeDown(s.b)
 		s.expect(r, op.ErrTimeout)
@@ -358,7 +363,7 @@ func TestMovedValueOutlivesItsDestination(t *testing.T) {
 func TestWriteOfAnotherNodeDuringTheCommit(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		r := s.run(s.a, "append A1 x; append B1 x")
-		s.exchange(2)
+		s.exchange(1)
 		commit, _ := s.take(s.a, s.b, wire.Branch)
 		s.flow()
 		time.Sleep(inflight.Tick)
