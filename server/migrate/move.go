@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
-	"golang.org/x/sys/unix"
 
 	"kvstore/resp/client"
 )
@@ -51,14 +50,6 @@ type mover struct {
 	record    record
 	hasCopy   atomic.Bool // the target may have keys of the source
 	switched  atomic.Bool // the cut-over is complete
-}
-
-// record names the move to which a directory belongs. It is written before the first write.
-type record struct {
-	From, To string
-	Master   string `json:",omitempty"` // its name, if From is a Sentinel
-	Slots    uint64 // a hash of the source's shards
-	Finished bool
 }
 
 // Move follows a running Redis until ctx ends, or until the source stops after Finish.
@@ -132,24 +123,6 @@ func (m *mover) memory(name string, resumes bool) string {
 		_ = os.RemoveAll(m.path(name)) // its first write reports errors
 	}
 	return m.path(name)
-}
-
-func (m *mover) path(name string) string { return filepath.Join(m.Dir, name) }
-
-// lock takes the directory until the file is closed.
-func (m *mover) lock() (*os.File, error) {
-	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
-		return nil, onDisk(err)
-	}
-	f, err := os.OpenFile(m.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, onDisk(err)
-	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		f.Close()
-		return nil, fmt.Errorf("another move uses %s; give this one its own --dir: %w", m.Dir, err)
-	}
-	return f, nil
 }
 
 // readRecord reports whether the directory has this move already.

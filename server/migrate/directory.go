@@ -1,0 +1,171 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The files of a move's directory. A request counts while its process holds the
+// lock of its file.
+const (
+	lockFile    = "lock"
+	recordFile  = "move.json"
+	statusFile  = "status.json"
+	requestFile = "finish.json"
+	usersFile   = "users.json"
+	misfitsFile = "lacking.json"
+	spoolPrefix = "master."
+)
+
+// record names the move to which a directory belongs. It is written before the first write.
+type record struct {
+	From, To string
+	Master   string `json:",omitempty"` // its name, if From is a Sentinel
+	Slots    uint64 // a hash of the source's shards
+	Finished bool
+}
+
+func (m *mover) path(name string) string { return filepath.Join(m.Dir, name) }
+
+// lock takes the directory until the file is closed.
+func (m *mover) lock() (*os.File, error) {
+	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
+		return nil, onDisk(err)
+	}
+	f, err := os.OpenFile(m.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, onDisk(err)
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		f.Close()
+		return nil, fmt.Errorf("another move uses %s; give this one its own --dir: %w", m.Dir, err)
+	}
+	return f, nil
+}
+
+// request asks for the cut-over.
+type request struct {
+	Token  string
+	Pause  time.Duration
+	Ignore []string
+}
+
+// answer is the outcome of a request.
+type answer struct {
+	Token   string `json:"finish,omitempty"`
+	Failure string `json:"finish_failure,omitempty"`
+	LeftOut string `json:"finish_left_out,omitempty"`
+	Advice  string `json:"finish_advice,omitempty"` // warnings, and the next step
+	// Forecast comes before the outcome of the request with the token ForecastFor.
+	Forecast    string `json:"finish_forecast,omitempty"`
+	ForecastFor string `json:"finish_forecast_for,omitempty"`
+}
+
+// published is the content of statusFile.
+type published struct {
+	Status
+	answer
+}
+
+func isLocked(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) != nil
+}
+
+// Finish asks the move in a directory for the cut-over, and waits until both sides are equal. The source
+// then takes no writes for the time of pause. With 0 the source is not paused. ignore adds to that of the move.
+func Finish(ctx context.Context, dir string, pause time.Duration, ignore []string, out Output) error {
+	if !isLocked(filepath.Join(dir, lockFile)) {
+		return fmt.Errorf("no move runs in %s; start it, or name its directory with --dir", dir)
+	}
+	r := request{rand.Text(), pause, ignore}
+	f, err := os.CreateTemp(dir, requestFile)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if err := cmp.Or(json.NewEncoder(f).Encode(r), unix.Flock(int(f.Fd()), unix.LOCK_EX), os.Rename(f.Name(), filepath.Join(dir, requestFile))); err != nil {
+		return err
+	}
+	forecast := ""
+	for progress := (printer{Output: out}); sleep(ctx, statusInterval/2) == nil; {
+		runs := isLocked(filepath.Join(dir, lockFile))
+		var p published
+		var latest request
+		_ = cmp.Or(readJSON(filepath.Join(dir, statusFile), &p), readJSON(filepath.Join(dir, requestFile), &latest)) // the next round reads again
+		switch {
+		case !runs:
+			return errors.New("the move has ended, and its output says why; do not switch")
+		case p.Token == r.Token && p.Failure != "":
+			return errors.New("not safe to switch: " + p.Failure)
+		case p.Token == r.Token:
+			_, err := fmt.Fprintf(out.Text, "%s%s%s\n", p.LeftOut, p.Advice, PhaseSafe)
+			return err
+		case latest.Token != r.Token:
+			return errors.New("another kvstore move finish has taken over")
+		case p.ForecastFor == r.Token && p.Forecast != forecast:
+			forecast = p.Forecast
+			fmt.Fprintln(out.Progress, forecast)
+		case p.Phase != "" && p.Phase != PhaseSafe:
+			progress.print(p.Status)
+		}
+	}
+	return errors.New("interrupted; the move goes on")
+}
+
+// serveFinish answers requests until ctx ends.
+func (m *mover) serveFinish(ctx context.Context, stop func(error), answers chan<- answer) {
+	publish := func(a answer) {
+		select {
+		case answers <- a:
+		case <-ctx.Done():
+		}
+	}
+	for answered := ""; sleep(ctx, statusInterval) == nil; {
+		var r request
+		if readJSON(m.path(requestFile), &r) != nil || r.Token == answered || !isLocked(m.path(requestFile)) {
+			continue
+		}
+		a := answer{Token: r.Token}
+		var err error
+		if m.switched.Load() {
+			err = errors.New("the cut-over is done already")
+		} else {
+			err = m.cutOver(ctx, r, &a, publish)
+		}
+		if final, ok := errors.AsType[afterRecord](err); ok {
+			stop(final)
+		}
+		if errors.Is(err, errNotNow) {
+			continue
+		}
+		if answered = r.Token; err != nil {
+			a.Failure = err.Error()
+		}
+		publish(a)
+	}
+}
+
+// afterRecord is an error at a point of the cut-over from which there is no way back.
+type afterRecord struct{ error }
+
+func (m *mover) stillWanted(r request) error {
+	var latest request
+	if readJSON(m.path(requestFile), &latest) != nil || latest.Token != r.Token || !isLocked(m.path(requestFile)) {
+		return fatal{errors.New("interrupted")}
+	}
+	return nil
+}
