@@ -7,8 +7,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,20 +36,38 @@ type record struct {
 	Finished bool
 }
 
-func (m *mover) path(name string) string { return filepath.Join(m.Dir, name) }
+// directory belongs to one move, in either direction. It carries the exchange with Finish.
+type directory string
+
+func (d directory) path(name string) string { return filepath.Join(string(d), name) }
+
+// resumes reports whether the directory has a move already. isSame says whether a record is that of the caller.
+func (d directory) resumes(isSame func(record) bool) (old record, resumes bool, err error) {
+	switch err := readJSON(d.path(recordFile), &old); {
+	case errors.Is(err, fs.ErrNotExist):
+		return old, false, nil
+	case err != nil:
+		return old, false, onDisk(err)
+	case old.Finished:
+		return old, false, fmt.Errorf("the move in %s is finished, and would overwrite the application's writes now; delete the directory", d)
+	case !isSame(old):
+		return old, false, fmt.Errorf("%s belongs to another move, from %s; delete it, or use another --dir", d, old.From)
+	}
+	return old, true, nil
+}
 
 // lock takes the directory until the file is closed.
-func (m *mover) lock() (*os.File, error) {
-	if err := os.MkdirAll(m.Dir, 0o700); err != nil {
+func (d directory) lock() (*os.File, error) {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, onDisk(err)
 	}
-	f, err := os.OpenFile(m.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(d.path(lockFile), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, onDisk(err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("another move uses %s; give this one its own --dir: %w", m.Dir, err)
+		return nil, fmt.Errorf("another move uses %s; give this one its own --dir: %w", d, err)
 	}
 	return f, nil
 }
@@ -126,25 +146,49 @@ func Finish(ctx context.Context, dir string, pause time.Duration, ignore []strin
 	return errors.New("interrupted; the move goes on")
 }
 
+// cutOver makes both sides equal for a request, and fills in the result. errNotNow means that the move is not ready.
+type cutOver func(ctx context.Context, r request, result *answer, publish func(answer)) error
+
+// attend publishes the status and serves Finish until ctx ends.
+func (d directory) attend(ctx context.Context, stop func(error), out printer, status func() Status, finish cutOver) {
+	var server sync.WaitGroup
+	defer server.Wait()
+	answers := make(chan answer, 1)
+	server.Go(func() { d.serveFinish(ctx, stop, answers, finish) })
+	for a := (answer{}); ; {
+		select {
+		case a = <-answers:
+		case <-time.After(statusInterval):
+		}
+		s := status()
+		if ctx.Err() != nil { // its errors are only those of the end
+			return
+		}
+		if err := writeJSON(d.path(statusFile), published{s, a}, false); err != nil {
+			stop(onDisk(err))
+		}
+		out.print(s)
+	}
+}
+
 // serveFinish answers requests until ctx ends.
-func (m *mover) serveFinish(ctx context.Context, stop func(error), answers chan<- answer) {
+func (d directory) serveFinish(ctx context.Context, stop func(error), answers chan<- answer, finish cutOver) {
 	publish := func(a answer) {
 		select {
 		case answers <- a:
 		case <-ctx.Done():
 		}
 	}
-	for answered := ""; sleep(ctx, statusInterval) == nil; {
+	for answered, switched := "", false; sleep(ctx, statusInterval) == nil; {
 		var r request
-		if readJSON(m.path(requestFile), &r) != nil || r.Token == answered || !isLocked(m.path(requestFile)) {
+		if readJSON(d.path(requestFile), &r) != nil || r.Token == answered || !isLocked(d.path(requestFile)) {
 			continue
 		}
 		a := answer{Token: r.Token}
-		var err error
-		if m.switched.Load() {
-			err = errors.New("the cut-over is done already")
-		} else {
-			err = m.cutOver(ctx, r, &a, publish)
+		err := errors.New("the cut-over is done already")
+		if !switched {
+			err = finish(ctx, r, &a, publish)
+			switched = err == nil
 		}
 		if final, ok := errors.AsType[afterRecord](err); ok {
 			stop(final)
@@ -159,12 +203,22 @@ func (m *mover) serveFinish(ctx context.Context, stop func(error), answers chan<
 	}
 }
 
+// announce publishes a forecast of the pause, and leaves the time to cancel the request.
+func (d directory) announce(ctx context.Context, r request, forecast string, publish func(answer)) (err error) {
+	const timeToRead = 3 * time.Second
+	if forecast != "" && r.Pause > 0 {
+		publish(answer{ForecastFor: r.Token, Forecast: fmt.Sprintf("%s. The pause begins in %v; Ctrl-C cancels it", forecast, timeToRead)})
+		err = sleep(ctx, timeToRead)
+	}
+	return cmp.Or(err, d.stillWanted(r))
+}
+
 // afterRecord is an error at a point of the cut-over from which there is no way back.
 type afterRecord struct{ error }
 
-func (m *mover) stillWanted(r request) error {
+func (d directory) stillWanted(r request) error {
 	var latest request
-	if readJSON(m.path(requestFile), &latest) != nil || latest.Token != r.Token || !isLocked(m.path(requestFile)) {
+	if readJSON(d.path(requestFile), &latest) != nil || latest.Token != r.Token || !isLocked(d.path(requestFile)) {
 		return fatal{errors.New("interrupted")}
 	}
 	return nil

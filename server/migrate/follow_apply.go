@@ -25,12 +25,12 @@ type applier struct {
 	verifier *session
 	origin   *client.Conn // to the master; nil if it is closed
 
-	saved     time.Time // of the last checkpoint
-	calm      time.Time // until then a failed write may still begin, or an error is too recent
-	noExpiry  bool      // the source lacks PEXPIRETIME
-	written   examples  // keys that the source has written since the cut-over began
-	counting  bool      // of written
-	removals  []command // after the cut-over, until judgeRemovals
+	saved     time.Time      // of the last checkpoint
+	calm      time.Time      // until then a failed write may still begin, or an error is too recent
+	deadlines deadlineReader // of the source
+	written   examples       // keys that the source has written since the cut-over began
+	counting  bool           // of written
+	removals  []command      // after the cut-over, until judgeRemovals
 	atCutOver statistics
 	rehearsed keySet // the large keys that the forecast of the pause includes
 	repaired  int64

@@ -32,8 +32,8 @@ func (a *applier) atSource(fn func(c *client.Conn) error) (err error) {
 		a.mu.Lock()
 		a.reader = link{Conn: a.origin, host: host}
 		a.mu.Unlock()
-		r, _ := a.origin.Do("COMMAND", "INFO", "pexpiretime") // INFO meets an error of the link too
-		a.noExpiry = r.Item(0).Kind != '*'
+		a.deadlines = deadlinesOf(a.origin) // INFO meets an error of the link too
+		var r client.Reply
 		if r, err = a.origin.Do("INFO", "server"); err == nil {
 			err = a.checkProcess(r.Fields()["run_id"])
 		}
@@ -264,11 +264,7 @@ func (a *applier) appendReads(commands *client.Commands, probes []probe) {
 		} else {
 			commands.Begin("DUMP", 1).Arg(p.name)
 		}
-		if a.noExpiry {
-			commands.Begin("PTTL", 1).Arg(p.name).Begin("TIME", 0)
-		} else {
-			commands.Begin("PEXPIRETIME", 1).Arg(p.name)
-		}
+		a.deadlines.appendRead(commands, p.name)
 	}
 }
 
@@ -282,11 +278,11 @@ func (a *applier) offsetOf(r client.Reply) (int64, error) {
 }
 
 func (a *applier) decode(probes []probe, replies []client.Reply) (err error) {
-	const missing = -2
 	width := len(replies) / len(probes)
 	for i := range probes {
-		p, content, deadline := &probes[i], replies[width*i], replies[width*i+1]
-		if deadline.Int == missing { // it may have expired after its read, which a paused source does not log
+		p, content := &probes[i], replies[width*i]
+		deadline, exists := a.deadlines.decode(replies[width*i+1:])
+		if !exists { // it may have expired after its read, which a paused source does not log
 			*p = probe{value: value{name: p.name}}
 		} else if p.byLength {
 			p.digest.elements = content.Int
@@ -295,13 +291,7 @@ func (a *applier) decode(probes []probe, replies []client.Reply) (err error) {
 		} else if err != nil {
 			return fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
 		}
-		if p.deadline = max(deadline.Int, 0); a.noExpiry && deadline.Int >= 0 {
-			now := replies[width*i+2]
-			seconds, _ := strconv.ParseInt(string(now.Item(0).Text), 10, 64)
-			micros, _ := strconv.ParseInt(string(now.Item(1).Text), 10, 64)
-			p.deadline += 1000*seconds + micros/1000
-		}
-		if p.deadline != 0 || p.expiring {
+		if p.deadline = deadline; deadline != 0 || p.expiring {
 			a.expires(string(p.name))
 		}
 	}
@@ -356,10 +346,7 @@ func (a *applier) differing(db int, values []value) (differ []value, err error) 
 	if len(values) == 0 {
 		return nil, nil
 	}
-	how := comparison{}
-	if a.noExpiry {
-		how.tolerance = 50 // between PTTL and TIME
-	}
+	how := comparison{tolerance: a.deadlines.tolerance()}
 	err = a.verifier.once(func(c *client.Conn) (err error) {
 		differ, err = how.differing(c, db, values)
 		return err

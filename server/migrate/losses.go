@@ -43,8 +43,10 @@ func (l losses) follow(c command) {
 	}
 }
 
-// String returns warnings. They name each key that has changed, and examples of those that may have.
-func (l losses) String() string {
+func (l losses) String() string { return l.warnings("kvstore") }
+
+// warnings name each key that a server has changed, and examples of those that it may have.
+func (l losses) warnings(server string) string {
 	changed, unproven := map[string][]string{}, refusals{}
 	for _, k := range slices.SortedFunc(maps.Keys(l), compareKeys) {
 		if _, is := errors.AsType[unprovenWrite](l[k]); is {
@@ -55,7 +57,7 @@ func (l losses) String() string {
 	}
 	var b strings.Builder
 	if len(changed) > 0 {
-		b.WriteString("warning: kvstore cannot keep these values exactly:\n")
+		fmt.Fprintf(&b, "warning: %s cannot keep these values exactly:\n", server)
 	}
 	for _, why := range slices.Sorted(maps.Keys(changed)) {
 		fmt.Fprintf(&b, "  %s (%d):\n    %s\n", why, len(changed[why]), strings.Join(changed[why], "\n    "))

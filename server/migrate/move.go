@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -40,6 +39,7 @@ type MoveOptions struct {
 // mover is a running move.
 type mover struct {
 	MoveOptions
+	directory
 	from      *source
 	to        *target
 	notes     io.Writer // for warnings
@@ -54,11 +54,11 @@ type mover struct {
 
 // Move follows a running Redis until ctx ends, or until the source stops after Finish.
 func Move(ctx context.Context, o MoveOptions) (err error) {
-	m := &mover{MoveOptions: o, notes: o.Progress}
+	m := &mover{MoveOptions: o, directory: directory(o.Dir), notes: o.Progress}
 	if m.to, err = openTarget(ctx, o.To); err != nil {
 		return err
 	}
-	if m.from, err = openSource(ctx, o); err != nil {
+	if m.from, err = openSource(ctx, "the source", o.From, o); err != nil {
 		return err
 	}
 	m.to.warnOfEviction(m.notes)
@@ -132,20 +132,11 @@ func (m *mover) readRecord() (resumes bool, err error) {
 		fmt.Fprint(slots, s.slots)
 	}
 	m.record = record{From: m.From.Host, To: m.to.id, Master: m.from.name, Slots: slots.Sum64()}
-	var old record
-	switch err := readJSON(m.path(recordFile), &old); {
-	case errors.Is(err, fs.ErrNotExist):
-		return false, nil
-	case err != nil:
-		return false, onDisk(err)
-	case old.Finished:
-		return false, fmt.Errorf("the move in %s is finished, and would overwrite the application's writes now; delete the directory", m.Dir)
-	case old.To != m.record.To || !m.hasSourceOf(old):
-		return false, fmt.Errorf("%s belongs to another move, from %s; delete it, or use another --dir", m.Dir, old.From)
-	case old.Slots != m.record.Slots:
+	old, resumes, err := m.resumes(func(old record) bool { return old.To == m.record.To && m.hasSourceOf(old) })
+	if resumes && old.Slots != m.record.Slots {
 		return false, errSlotsMove
 	}
-	return true, nil
+	return resumes, err
 }
 
 // hasSourceOf reports whether the source is that of a record. After a failover it has another address.

@@ -35,7 +35,7 @@ func (m *mover) onAll(ctx context.Context, fn func(a *applier) error) error {
 	return cmp.Or(errs...)
 }
 
-// cutOver makes both sides equal while the source is paused. errNotNow means that the move is not ready.
+// cutOver makes both sides equal while the source is paused.
 func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish func(answer)) (err error) {
 	if s := m.present(); s.Phase != PhaseFollowing || s.Problem != "" {
 		return errNotNow
@@ -84,7 +84,6 @@ func (m *mover) cutOver(ctx context.Context, r request, result *answer, publish 
 
 // rehearse does the work of the pause before it. If much of that will come again, it says how long it takes.
 func (m *mover) rehearse(ctx context.Context, r request, publish func(answer)) error {
-	const timeToRead = 3 * time.Second
 	var mu sync.Mutex
 	var longest time.Duration
 	var large examples
@@ -101,11 +100,7 @@ func (m *mover) rehearse(ctx context.Context, r request, publish func(answer)) e
 	if _, lacking := m.misfits.check(r.Ignore); err != nil || lacking != nil {
 		return cmp.Or(lacking, err)
 	}
-	if text := forecast(longest, &large); text != "" && r.Pause > 0 {
-		publish(answer{ForecastFor: r.Token, Forecast: fmt.Sprintf("%s. The pause begins in %v; Ctrl-C cancels it", text, timeToRead)})
-		err = sleep(ctx, timeToRead)
-	}
-	return cmp.Or(err, m.stillWanted(r))
+	return m.announce(ctx, r, forecast(longest, &large), publish)
 }
 
 // shortHold is the time for which the last comparison may hold the source without a forecast.

@@ -126,8 +126,6 @@ func (p *printer) print(s Status) {
 // supervise reports the status and serves Finish until ctx ends.
 func (m *mover) supervise(ctx context.Context, stop func(error)) {
 	defer m.helpers.Wait()
-	answers := make(chan answer, 1)
-	m.helpers.Go(func() { m.serveFinish(ctx, stop, answers) })
 	m.helpers.Go(func() { m.trackServers(ctx, stop) })
 	m.helpers.Go(func() {
 		s := m.to.session(ctx)
@@ -138,28 +136,18 @@ func (m *mover) supervise(ctx context.Context, stop func(error)) {
 			}
 		}
 	})
-	out, arrivals := printer{Output: m.Output, json: m.JSON}, make([][]arrival, len(m.followers))
-	var a answer
+	arrivals := make([][]arrival, len(m.followers))
 	earlier, earlierAt := Status{}, time.Now()
-	for {
-		select {
-		case a = <-answers:
-		case <-time.After(statusInterval):
-		}
+	m.attend(ctx, stop, printer{Output: m.Output, json: m.JSON}, func() Status {
 		s := m.status(arrivals)
-		if ctx.Err() != nil { // its errors are only those of the end
-			return
-		}
-		if err := writeJSON(m.path(statusFile), published{s, a}, false); err != nil {
-			stop(onDisk(err))
-		}
-		if out.print(s); time.Since(earlierAt) > growthWindow {
+		if time.Since(earlierAt) > growthWindow {
 			if applies := slices.Index(phases, earlier.Phase) > slices.Index(phases, PhaseLoading); applies && s.Problem == "" && s.LagSeconds > earlier.LagSeconds+3 {
 				fmt.Fprintf(m.notes, "warning: the lag has grown from %.0f s to %.0f s; kvstore may be too slow for this load\n", earlier.LagSeconds, s.LagSeconds)
 			}
 			earlier, earlierAt = s, time.Now()
 		}
-	}
+		return s
+	}, m.cutOver)
 }
 
 // trackServers notices what no stream shows: moved slots, new replicas, and new masters.

@@ -50,11 +50,12 @@ type source struct {
 	hosts []string // of all known servers
 }
 
-func openSource(ctx context.Context, o MoveOptions) (*source, error) {
-	s := &source{address: o.From, hosts: []string{o.From.Host}}
-	sentinels, err := openSentinels(ctx, o)
+// openSource looks at the Redis or Sentinel at an address. role is its name in errors.
+func openSource(ctx context.Context, role string, a client.Address, o MoveOptions) (*source, error) {
+	s := &source{address: a, hosts: []string{a.Host}}
+	sentinels, err := openSentinels(ctx, a, o)
 	if sentinels != nil {
-		s.name, s.address.Host = sentinels.Name, cmp.Or(sentinels.Master(ctx), o.From.Host)
+		s.name, s.address.Host = sentinels.Name, cmp.Or(sentinels.Master(ctx), a.Host)
 	}
 	if err == nil {
 		err = s.learn(ctx, sentinels)
@@ -63,7 +64,7 @@ func openSource(ctx context.Context, o MoveOptions) (*source, error) {
 		err = errors.New("it is no Sentinel; leave out --master")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the source at %s: %w", s.address, err)
+		return nil, fmt.Errorf("%s at %s: %w", role, s.address, err)
 	}
 	return s, nil
 }
@@ -79,8 +80,7 @@ func infoOf(ctx context.Context, a client.Address) (map[string]string, error) {
 
 // openSentinels returns nil unless the address is that of a Sentinel. That may take the login of its master, one
 // of its own, or none.
-func openSentinels(ctx context.Context, o MoveOptions) (*group.Sentinels, error) {
-	a := o.From
+func openSentinels(ctx context.Context, a client.Address, o MoveOptions) (*group.Sentinels, error) {
 	info, err := infoOf(ctx, a)
 	if _, refused := errors.AsType[client.Error](err); refused {
 		a.User, a.Password = o.SentinelUser, o.SentinelPassword
@@ -98,7 +98,7 @@ func (s *source) learn(ctx context.Context, sentinels *group.Sentinels) error {
 	case err != nil:
 		return err
 	case info["kvstore_version"] != "":
-		return errors.New("it is kvstore; kvstore export takes its keys")
+		return errors.New("it is kvstore, not Redis; kvstore export takes the keys of a cluster")
 	case info["sentinel_masters"] != "":
 		return errors.New("this Sentinel does not name the master")
 	case s.clustered:

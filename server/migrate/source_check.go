@@ -37,9 +37,9 @@ func isExcused(name string, ignore []string) bool {
 	return slices.ContainsFunc(operatorCommands, excuses) || slices.ContainsFunc(ignore, excuses)
 }
 
-func lacks(what string, lines, commands []string) error {
-	return fatal{fmt.Errorf("kvstore lacks %s:\n%s\nif the application can do without them, add --ignore '%s'",
-		what, strings.Join(lines, "\n"), strings.Join(commands, ","))}
+func lacks(server, what string, lines, commands []string) error {
+	return fatal{fmt.Errorf("%s lacks %s:\n%s\nif the application can do without them, add --ignore '%s'",
+		server, what, strings.Join(lines, "\n"), strings.Join(commands, ","))}
 }
 
 // checkCommands returns an error if the source has run commands that the target lacks.
@@ -63,7 +63,7 @@ func checkCommands(from *source, to *session, ignore []string) (warnings string,
 		warnings += "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do\n"
 	}
 	if len(lacking) > 0 {
-		err = lacks("commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
+		err = lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
 	}
 	return warnings, err
 }
@@ -129,18 +129,24 @@ func copyLibraries(from *source, to *session, refused refusals) error {
 		return err
 	}
 	r, err := to.do("FUNCTION", "LIST", "WITHCODE")
-	have := librariesOf(r)
+	for _, command := range libraryChanges(librariesOf(r), want) {
+		_, failed := to.do(command...)
+		err = cmp.Or(err, failed)
+	}
+	return err
+}
+
+// libraryChanges returns the commands that turn some libraries into others.
+func libraryChanges(have, want map[string]library) (commands [][]string) {
 	for name := range have {
 		if want[name] == "" {
-			_, failed := to.do("FUNCTION", "DELETE", name)
-			err = cmp.Or(err, failed)
+			commands = append(commands, []string{"FUNCTION", "DELETE", name})
 		}
 	}
 	for name, l := range want {
 		if have[name] != l {
-			_, failed := to.do(loadLibrary(l)...)
-			err = cmp.Or(err, failed)
+			commands = append(commands, loadLibrary(l))
 		}
 	}
-	return err
+	return commands
 }

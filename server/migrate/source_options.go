@@ -144,7 +144,7 @@ func (m *misfits) check(ignore []string) (string, error) {
 	}
 	switch {
 	case len(names) > 0:
-		return "", lacks("options that the application uses", lines, names)
+		return "", lacks("kvstore", "options that the application uses", lines, names)
 	case len(m.refused) > 0:
 		return "kvstore has refused these writes, and their keys were compared afterwards:\n" + m.refused.String(), nil
 	}

@@ -107,17 +107,25 @@ func redirects(c *client.Conn, info map[string]string) bool {
 func (t *target) noteMembers(info map[string]string) (down []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i := 0; ; i++ {
-		node, ok := info["ring_node"+strconv.Itoa(i)]
-		if !ok {
-			return down
-		}
+	for _, node := range membersOf(info) {
 		if host := property(node, "addr"); !slices.Contains(t.hosts, host) {
 			t.hosts = append(t.hosts, host)
 		}
 		if property(node, "state") != "alive" {
 			down = append(down, property(node, "name"))
 		}
+	}
+	return down
+}
+
+// membersOf returns the lines of INFO ring about the members.
+func membersOf(info map[string]string) (nodes []string) {
+	for {
+		node, ok := info["ring_node"+strconv.Itoa(len(nodes))]
+		if !ok {
+			return nodes
+		}
+		nodes = append(nodes, node)
 	}
 }
 
@@ -133,7 +141,7 @@ func property(value, name string) string {
 
 // dial connects to the first node that answers. Behind NAT the address of a member can belong to
 // another server, so it checks the cluster's ID.
-func (t *target) dial(ctx context.Context) (_ *client.Conn, first error) {
+func (t *target) dial(ctx context.Context) (_ *client.Conn, host string, first error) {
 	t.mu.Lock()
 	hosts := slices.Clone(t.hosts)
 	t.mu.Unlock()
@@ -146,13 +154,13 @@ func (t *target) dial(ctx context.Context) (_ *client.Conn, first error) {
 			var r client.Reply
 			r, err = c.Do("INFO", "server", "ring")
 			if info := r.Fields(); err == nil && info["ring_cluster_id"] == t.id && !redirects(c, info) {
-				return c, nil
+				return c, host, nil
 			}
 			c.Close()
 		}
 		first = cmp.Or(first, err, fmt.Errorf("%s does not serve all keys of the cluster: %w", host, errNotNow))
 	}
-	return nil, first
+	return nil, "", first
 }
 
 // errNotNow is wrapped by errors that are expected to pass.
@@ -203,7 +211,7 @@ func (s *session) once(fn func(c *client.Conn) error) (err error) {
 		return context.Cause(s.ctx)
 	}
 	if s.conn == nil {
-		if s.conn, err = s.dial(s.ctx); err == nil && s.everyone {
+		if s.conn, _, err = s.dial(s.ctx); err == nil && s.everyone {
 			_, err = s.conn.Do("QUORUM", "SET", "R", "all")
 		}
 		if err != nil {
@@ -257,17 +265,17 @@ func run(c *client.Conn, commands *client.Commands) (failed error) {
 	return cmp.Or(err, failed)
 }
 
-// whole returns an error unless all members are up. A member that is down may hold a write that no
+// allUp returns an error unless all members are up. A member that is down may hold a write that no
 // other node has, which shows when it returns.
-func (s *session) whole() error {
-	return s.once(func(c *client.Conn) error {
-		info, err := c.Info("ring")
-		if down := s.noteMembers(info); len(down) > 0 {
-			return client.Error("NOQUORUM waiting for " + strings.Join(down, ", ") + " to return, or to be removed from the cluster")
-		}
-		return err
-	})
+func (t *target) allUp(c *client.Conn) error {
+	info, err := c.Info("ring")
+	if down := t.noteMembers(info); len(down) > 0 {
+		return client.Error("NOQUORUM waiting for " + strings.Join(down, ", ") + " to return, or to be removed from the cluster")
+	}
+	return err
 }
+
+func (s *session) whole() error { return s.once(s.allUp) }
 
 // usedDatabases returns the databases of a Redis that have keys, and the number of keys.
 func usedDatabases(c *client.Conn) (dbs []int, keys int64, err error) {
@@ -282,19 +290,26 @@ func usedDatabases(c *client.Conn) (dbs []int, keys int64, err error) {
 	return dbs, keys, err
 }
 
+// countKeys is usedDatabases for kvstore, whose INFO omits the databases that it cannot count at once.
+func countKeys(c *client.Conn) (dbs []int, keys int64, err error) {
+	var commands client.Commands
+	for db := range int64(databases) {
+		commands.Begin("SELECT", 1).Int(db).Begin("DBSIZE", 0)
+	}
+	replies, err := c.All(&commands)
+	for db := range databases {
+		if n := replies[2*db+1].Int; n > 0 {
+			dbs, keys = append(dbs, db), keys+n
+		}
+	}
+	return dbs, keys, cmp.Or(err, client.Reply{Items: replies}.Err())
+}
+
 // requireEmpty reports whether the target has no keys. Unless replace is set, keys are an error.
 func (s *session) requireEmpty(replace bool, effect string) (empty bool, err error) {
 	var keys int64
-	err = s.retry(func(c *client.Conn) error {
-		var commands client.Commands
-		for db := range int64(databases) { // INFO omits the databases that it cannot count at once
-			commands.Begin("SELECT", 1).Int(db).Begin("DBSIZE", 0)
-		}
-		replies, err := c.All(&commands)
-		keys = 0
-		for _, r := range replies {
-			keys, err = keys+r.Int, cmp.Or(err, r.Err())
-		}
+	err = s.retry(func(c *client.Conn) (err error) {
+		_, keys, err = countKeys(c)
 		return err
 	})
 	if err == nil && keys > 0 && !replace {

@@ -353,7 +353,7 @@ func (how comparison) differing(c *client.Conn, db int, values []value) (differ 
 	var hashes []value     // whose fields may have deadlines on either side
 	for i, f := range results {
 		v := &values[i]
-		near := f.deadline == v.deadline || f.deadline != 0 && v.deadline != 0 && max(f.deadline-v.deadline, v.deadline-f.deadline) <= how.tolerance
+		near := isNear(f.deadline, v.deadline, how.tolerance)
 		switch {
 		case v.hasExpired() && (f.missing || near), !v.exists() && isPast(f.deadline):
 		case v.expiring && (f.missing || near && f.sameType):
