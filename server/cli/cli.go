@@ -51,7 +51,7 @@ func commands() []subcommand {
 		{"restore", "BACKUP | - | REPOSITORY [--before=TIME] [--all=WORD [--ring=BACKUP]] [--storage.dir=DIR]", "restore a node's directory from a backup", runRestore},
 		{"import", "PATH --to HOST:PORT [--check] [--replace] [--skip]", "load an RDB file or an append-only file of Redis", runImport},
 		{"move", "--from URL --to HOST:PORT [--check | --scan] [flags] | finish [--pause 1m]", "follow a running Redis, and take its place", runMove},
-		{"export", "FILE [--from HOST:PORT] [--valkey]", "write all keys to an RDB file for Redis", runExport},
+		{"export", "FILE [--valkey] | --to URL [--follow] [--from HOST:PORT] [flags]", "write all keys to an RDB file, or to a running Redis", runExport},
 		{"storage", "check | repair | inspect [FILE | DIR] [flags]", "verify, repair or print a data directory", runStorage},
 		{"config", "check [--config FILE] [--section.key=value ...] | redis.conf", "validate the configuration and show the effective settings", runConfig},
 		{"version", "", "print the version", runVersion},

@@ -50,7 +50,8 @@ an interruption the same command continues. --from may name a Sentinel.
   --dir DIR        for the snapshot and the stream (default kvstore-move)
   --json           prints the progress as JSON
 kvstore move finish, with the same --dir, pauses the writes of the source and of
-its replicas, and prints "safe to switch" when both sides are equal.
+its replicas, and prints "safe to switch" when both sides are equal. It also
+finishes kvstore export --follow.
   --pause TIME     how long the pause lasts after that (default 1m); 0 for a
                    source whose writers are stopped
 ` + addressHelp + `For the source these are KVSTORE_FROM_USER and KVSTORE_FROM_PASSWORD. A Sentinel
@@ -61,7 +62,18 @@ KVSTORE_FROM_SENTINEL_PASSWORD.
 		return `Writes all keys to a file that Redis and Valkey load. It is a snapshot only if
 the writers are stopped. Without --from it asks the node of the configuration.
 With --valkey the file has expiring fields in the format of Valkey 9, not of Redis.
-` + addressHelp
+
+With --to it makes a running Redis, Valkey or Redis Cluster equal instead, and
+prints "safe to switch". --to may name a Sentinel.
+  --follow         keeps that server current while the application writes, until
+                   kvstore move finish. After an interruption the same command
+                   continues
+  --replace        accepts a target with keys, and overwrites or deletes them
+  --skip           leaves out the keys that the target cannot take
+--master, --ignore, --dir and --json are those of kvstore move.
+` + addressHelp + `For Redis these are KVSTORE_TO_USER and KVSTORE_TO_PASSWORD, and for a Sentinel
+KVSTORE_TO_SENTINEL_USER and KVSTORE_TO_SENTINEL_PASSWORD.
+`
 	case "demo":
 		return `Runs a real cluster on this machine until Ctrl-C. Each node is a process.
   --nodes N    number of nodes (default 3, at most 16)

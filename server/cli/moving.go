@@ -109,13 +109,20 @@ func runImport(s *shell, args []string) error {
 
 func runExport(s *shell, args []string) error {
 	v := newInvocation("export")
-	from, file := v.endpoint("from"), v.String("config", "", "")
-	valkey := v.Bool("valkey", false, "")
+	from, to, file := v.endpoint("from"), v.endpoint("to"), v.String("config", "", "")
+	valkey, follow := v.Bool("valkey", false, ""), v.Bool("follow", false, "")
+	o := v.moveOptions(s, "KVSTORE_TO_")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
-	if v.Arg(0) == "" {
-		return usageError("export: want kvstore export FILE [--from HOST:PORT] [--valkey]")
+	toRedis := *to.text != ""
+	switch {
+	case toRedis == (v.Arg(0) != ""):
+		return usageError("export: want kvstore export FILE [--valkey], or kvstore export --to URL [--follow]")
+	case toRedis && *valkey:
+		return usageError("export: --valkey is for a file; --to recognizes Valkey")
+	case !toRedis && *follow:
+		return usageError("export: --follow needs --to, because a file cannot follow")
 	}
 	password := ""
 	if *from.text == "" { // the node of the configuration, like the other commands
@@ -135,29 +142,43 @@ func runExport(s *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	a.Password = cmp.Or(a.Password, password)
+	if a.Password = cmp.Or(a.Password, password); !toRedis {
+		return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
+			return migrate.Export(ctx, a, v.Arg(0), *valkey, out)
+		})
+	}
+	if o.To, err = to.address(s, "KVSTORE_TO_"); err != nil {
+		return err
+	}
 	return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
-		return migrate.Export(ctx, a, v.Arg(0), *valkey, out)
+		o.From, o.Scan, o.Output = a, !*follow, out
+		return migrate.Back(ctx, *o)
 	})
 }
 
-func runMove(s *shell, args []string) (err error) {
-	v := newInvocation("move")
-	from, to := v.endpoint("from"), v.endpoint("to")
-	o := migrate.MoveOptions{Parse: command.NewChecker(command.NewTable()).Check,
-		SentinelUser: s.getenv("KVSTORE_FROM_SENTINEL_USER"), SentinelPassword: s.getenv("KVSTORE_FROM_SENTINEL_PASSWORD")}
+// moveOptions declares the flags of both directions of a move. prefix begins the variables for the login at Redis.
+func (v *invocation) moveOptions(s *shell, prefix string) *migrate.MoveOptions {
+	o := &migrate.MoveOptions{SentinelUser: s.getenv(prefix + "SENTINEL_USER"), SentinelPassword: s.getenv(prefix + "SENTINEL_PASSWORD")}
 	v.StringVar(&o.Master, "master", "", "")
 	v.StringVar(&o.Dir, "dir", defaultMoveDir, "")
-	v.BoolVar(&o.Check, "check", false, "")
-	v.BoolVar(&o.Scan, "scan", false, "")
 	v.BoolVar(&o.Replace, "replace", false, "")
 	v.BoolVar(&o.Skip, "skip", false, "")
-	v.BoolVar(&o.AnyVersion, "any-version", false, "")
 	v.BoolVar(&o.JSON, "json", false, "")
 	v.Func("ignore", "", func(names string) error {
 		o.Ignore = append(o.Ignore, strings.Split(names, ",")...)
 		return nil
 	})
+	return o
+}
+
+func runMove(s *shell, args []string) (err error) {
+	v := newInvocation("move")
+	from, to := v.endpoint("from"), v.endpoint("to")
+	o := v.moveOptions(s, "KVSTORE_FROM_")
+	o.Parse = command.NewChecker(command.NewTable()).Check
+	v.BoolVar(&o.Check, "check", false, "")
+	v.BoolVar(&o.Scan, "scan", false, "")
+	v.BoolVar(&o.AnyVersion, "any-version", false, "")
 	pause := v.Duration("pause", time.Minute, "")
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
@@ -180,6 +201,6 @@ func runMove(s *shell, args []string) (err error) {
 	}
 	return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
 		o.Output = out
-		return migrate.Move(ctx, o)
+		return migrate.Move(ctx, *o)
 	})
 }

@@ -74,11 +74,13 @@ func (e *examples) String() string {
 	return strings.Join(e.first, ", ")
 }
 
+// mostReasons bounds the reasons of refusals, because an error of the target can quote a key.
+const mostReasons = 50
+
 // refusals is what kvstore cannot take, by reason.
 type refusals map[string]*examples
 
 func (r refusals) add(why error, what fmt.Stringer) {
-	const mostReasons = 50 // an error of the target can quote a key
 	reason := why.Error()
 	if r[reason] == nil && len(r) >= mostReasons {
 		reason = "other reasons"

@@ -1,5 +1,6 @@
 // Package migrate moves data between Redis and kvstore: Import loads a file, Move follows a running
-// server, and Export writes a file. All three are ordinary clients, so the cluster knows nothing of them.
+// server, Export writes a file, and Back keeps a running server current. All are ordinary clients, so the
+// cluster knows nothing of them. The type source is Redis and target is kvstore, on the way back too.
 //
 // # Values
 //
@@ -31,4 +32,14 @@
 // cut-over the move is complete once all servers have stopped without another write (follow_watch.go).
 //
 // The directory of a move also carries the exchange with Finish, which runs in another process.
+//
+// # The way back
+//
+// The writes of a cluster have no single order, so Back copies keys and not commands. Each tracker turns on
+// CLIENT TRACKING, which names the keys that change on its side, or says that any may have (back_tracker.go).
+// The copier takes names, then reads the keys, writes those that differ, and reads them back. A reset or a
+// lost connection begins a pass over all keys (back_copy.go). Keyspace events cannot serve, because they are lost
+// with a node and nobody is told.
+//
+// The cut-over pauses all nodes, awaits their last notices, and copies those keys (back_finish.go).
 package migrate

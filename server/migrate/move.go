@@ -18,7 +18,7 @@ import (
 	"kvstore/resp/client"
 )
 
-// MoveOptions are the arguments of Move.
+// MoveOptions are the arguments of Move and of Back.
 type MoveOptions struct {
 	From, To   client.Address
 	Dir        string   // for the spool, and for the exchange with Finish
@@ -29,7 +29,7 @@ type MoveOptions struct {
 	Skip       bool     // leave out what kvstore cannot take
 	AnyVersion bool
 	JSON       bool // print each Status as JSON
-	// If From is a Sentinel: the name of the master, and a login for a Sentinel that refuses the one of From.
+	// If the address of Redis is a Sentinel: the name of the master, and a login for a Sentinel that refuses the master's.
 	Master, SentinelUser, SentinelPassword string
 	// Parse returns the error with which this program refuses the arguments of a call, or nil.
 	Parse func(args [][]byte) error

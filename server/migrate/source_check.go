@@ -90,10 +90,12 @@ func librariesOf(r client.Reply) map[string]library {
 	return all
 }
 
+func isUnknown(err error) bool { return err != nil && strings.Contains(err.Error(), "unknown command") }
+
 // libraries returns the libraries of all shards by name.
 func (s *source) libraries(ctx context.Context) (map[string]library, error) {
 	replies, err := s.askAll(ctx, "FUNCTION", "LIST", "WITHCODE")
-	if err != nil && strings.Contains(err.Error(), "unknown command") { // Redis 6
+	if isUnknown(err) { // Redis 6
 		replies, err = nil, nil
 	}
 	all := map[string]library{}

@@ -175,6 +175,12 @@ func passes(err error) bool {
 	return link || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, errNotNow)
 }
 
+// isReply reports whether an error is the reply of a server, after which the connection is still good.
+func isReply(err error) bool {
+	_, is := errors.AsType[client.Error](err)
+	return is
+}
+
 // isUncertain reports whether a failed write may still take effect.
 func isUncertain(err error) bool {
 	reply, ok := errors.AsType[client.Error](err)
@@ -220,7 +226,7 @@ func (s *session) once(fn func(c *client.Conn) error) (err error) {
 		}
 	}
 	err = fn(s.conn)
-	if _, isReply := errors.AsType[client.Error](err); err != nil && !isReply {
+	if err != nil && !isReply(err) {
 		s.close()
 	}
 	return err

@@ -1,0 +1,181 @@
+package migrate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvstore/cluster/types/stream"
+	"kvstore/resp/client"
+	"kvstore/server/rdb"
+)
+
+var (
+	errNoDatabase = errors.New("keys in a database that Redis lacks")
+	errLongDump   = errors.New("values above proto-max-bulk-len")
+	errChanged    = errors.New("keys that hold another value in Redis after their copy")
+	errUnassigned = errors.New(`streams with released or late entries, which become pending for the consumer "` + stream.Unassigned + `"`)
+)
+
+// dumped is a key as a tracker has read it. A key that cannot be read counts as missing.
+type dumped struct {
+	probe
+	payload []byte // of DUMP; nil for a collection that is read in pages
+}
+
+// readSome reads the first of some keys.
+func (l *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
+	probes, err := choose(l.Conn, db, names[:min(len(names), verifyKeys)])
+	if err != nil {
+		return nil, err
+	}
+	var commands client.Commands
+	for i := range probes {
+		p := &probes[i]
+		if p.byLength = p.byLength && p.kind != rdb.Stream; p.byLength { // only DUMP has all of a stream
+			commands.Begin("EXISTS", 1).Arg(p.name)
+		} else {
+			commands.Begin(l.dump, 1).Arg(p.name)
+		}
+		l.deadlines.appendRead(&commands, p.name)
+	}
+	replies, err := l.All(&commands)
+	keys, width := make([]dumped, len(probes)), len(replies)/len(probes)
+	for i := 0; i < len(keys) && err == nil; i++ {
+		keys[i], err = l.decode(probes[i], replies[width*i:width*(i+1)])
+	}
+	return keys, err
+}
+
+func (l *tracker) read(db int, names [][]byte) (keys []dumped, err error) {
+	for len(keys) < len(names) && err == nil {
+		var more []dumped
+		more, err = l.readSome(db, names[len(keys):])
+		keys = append(keys, more...)
+	}
+	return keys, err
+}
+
+// decode takes the replies about one key.
+func (l *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) {
+	missing := dumped{probe: probe{value: value{name: p.name}}}
+	deadline, exists := l.deadlines.decode(replies[1:])
+	switch err := (client.Reply{Items: replies}).Err(); {
+	case err != nil && len(p.name) > maxKey: // kvstore has no such key
+		return missing, nil
+	case isRejection(err):
+		missing.refused = err
+		return missing, nil
+	case err != nil || !exists:
+		return missing, err
+	}
+	if d = missing; p.byLength {
+		d.each = func(fn func(rdb.Element)) error { return scanElements(l.Conn, string(p.name), p.kind, fn) }
+		err = d.each(func(e rdb.Element) { d.collect(p.kind, e) })
+	} else if d.value, missing.refused = fromDump(p.name, replies[0], 0); missing.refused != nil {
+		return missing, nil
+	} else {
+		d.payload = replies[0].Text
+	}
+	if d.exists() {
+		d.deadline = deadline
+	}
+	return d, err
+}
+
+// isRejection reports whether a server has refused a command for its arguments.
+func isRejection(err error) bool {
+	reply, _ := errors.AsType[client.Error](err)
+	return reply.Code() == "ERR"
+}
+
+// restore writes keys to the selected database. It deletes those that the server refuses, and returns the reasons
+// by name.
+func (l *tracker) restore(db int, keys []dumped) (refused map[string]error, failed error) {
+	refused = map[string]error{}
+	note := func(d *dumped, err error) {
+		if isRejection(err) {
+			refused[string(d.name)] = fmt.Errorf("values of the type %s: %w", cmp.Or(collections[d.kind].name, wholeTypes[d.kind].name), err)
+		} else {
+			failed = cmp.Or(failed, err)
+		}
+	}
+	var commands client.Commands
+	var sent []*dumped
+	for i := range keys {
+		switch d := &keys[i]; {
+		case !d.exists():
+			commands.Begin("UNLINK", 1).Arg(d.name)
+			sent = append(sent, d)
+		case d.payload == nil:
+			_, err := write(l.Conn, db, []value{d.value})
+			note(d, err)
+		case l.maxValue > 0 && len(d.payload) > l.maxValue:
+			refused[string(d.name)] = errLongDump
+		default:
+			commands.Begin("RESTORE", 5).Arg(d.name).Int(d.deadline).Arg(d.payload).Word("REPLACE").Word("ABSTTL")
+			sent = append(sent, d)
+		}
+	}
+	err := l.Exchange(&commands, func(i int, r client.Reply) { note(sent[i], r.Err()) })
+	commands.Reset()
+	for name := range refused {
+		commands.Begin("UNLINK", 1).Word(name)
+	}
+	return refused, cmp.Or(failed, err, run(l.Conn, &commands))
+}
+
+// isCopyOf reports whether a key of Redis needs no write. A digest leaves out parts of a stream, such as the
+// counts of deliveries, so a stream always needs one.
+func (d *dumped) isCopyOf(want *dumped, tolerance int64) bool {
+	return d.refused == nil && d.kind != rdb.Stream && d.digest == want.digest && isNear(d.deadline, want.deadline, tolerance)
+}
+
+// resembles reports whether two keys are equal, apart from what may have expired between their reads.
+func (d *dumped) resembles(want *dumped, tolerance int64) (bool, error) {
+	empty := lastingFor(max(d.digest.elements, want.digest.elements))
+	a, aErr := d.lasting(empty)
+	b, bErr := want.lasting(empty)
+	sameEnd := !a.exists() || isNear(d.deadline, want.deadline, tolerance)
+	return d.refused == nil && a == b && sameEnd, cmp.Or(aErr, bErr)
+}
+
+// lasting returns the digest of a key without what is about to expire.
+func (d *dumped) lasting(l lasting) (digest, error) {
+	switch {
+	case d.hasExpired():
+		return digest{}, nil
+	case d.expiring:
+		err := d.eachElement(l.add)
+		return l.digest, err
+	}
+	return d.digest, nil
+}
+
+// lossInRedis returns what DUMP has changed in a value, or nil.
+func (d *dumped) lossInRedis() (loss error) {
+	if d.kind == rdb.Stream {
+		_ = d.eachElement(func(e rdb.Element) { // the payload has been decoded before
+			if stream.Kind(e.Text[0]) != stream.PendingItem {
+				return
+			}
+			if item, _ := stream.DecodeItem(e.Text, e.Value); string(item.Consumer) == stream.Unassigned {
+				loss = errUnassigned
+			}
+		})
+	}
+	return loss
+}
+
+func namesOf(keys []dumped) (names [][]byte) {
+	for i := range keys {
+		names = append(names, keys[i].name)
+	}
+	return names
+}
+
+// own returns the keys that belong to the shard of a tracker.
+func (l *tracker) own(keys []dumped) []dumped {
+	return slices.DeleteFunc(slices.Clone(keys), func(d dumped) bool { return !l.shard.has(d.name) })
+}
