@@ -92,11 +92,11 @@ func move(t *testing.T, pairs ...string) {
 }
 
 // issuedBy fails the test unless the server at an address has a certificate of the authority.
-func issuedBy(t *testing.T, a *authority, address string) *tls.Conn {
+func issuedBy(t *testing.T, a *process.Authority, address string) *tls.Conn {
 	t.Helper()
 	pool := x509.NewCertPool()
-	pool.AddCert(a.cert)
-	own, err := tls.LoadX509KeyPair(a.issue())
+	pool.AddCert(a.Cert)
+	own, err := tls.LoadX509KeyPair(a.Issue())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,8 +112,8 @@ func issuedBy(t *testing.T, a *authority, address string) *tls.Conn {
 // are connected.
 func TestChangeClientCertificate(t *testing.T) {
 	t.Parallel()
-	before, after := newAuthority(t), newAuthority(t)
-	cert, key := before.issue()
+	before, after := process.NewAuthority(t), process.NewAuthority(t)
+	cert, key := before.Issue()
 	n := process.Single(t, "server.tls_cert="+cert, "server.tls_key="+key)
 	ping := func(c net.Conn, command, want string) {
 		t.Helper()
@@ -127,7 +127,7 @@ func TestChangeClientCertificate(t *testing.T) {
 	}
 	standing := issuedBy(t, before, n.Client)
 	ping(standing, "PING", "+PONG\r\n")
-	newCert, newKey := after.issue()
+	newCert, newKey := after.Issue()
 
 	// The certificate does not match the old key.
 	move(t, newCert, cert)
@@ -139,7 +139,7 @@ func TestChangeClientCertificate(t *testing.T) {
 	ping(standing, "PING", "+PONG\r\n")
 
 	// CONFIG SET changes both files or none.
-	cert, key = before.issue()
+	cert, key = before.Issue()
 	ping(standing, "CONFIG SET server.tls_cert "+cert, "-ERR CONFIG SET failed (possibly related to argument 'server.tls_cert')")
 	issuedBy(t, after, n.Client)
 	c := issuedBy(t, after, n.Client)
@@ -152,12 +152,12 @@ func TestChangeClientCertificate(t *testing.T) {
 // after another, and stay connected.
 func TestChangeNodeAuthority(t *testing.T) {
 	t.Parallel()
-	before, after := newAuthority(t), newAuthority(t)
+	before, after := process.NewAuthority(t), process.NewAuthority(t)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	trust := func(authorities ...*authority) {
+	trust := func(authorities ...*process.Authority) {
 		var all []byte
 		for _, a := range authorities {
-			b, err := os.ReadFile(a.file)
+			b, err := os.ReadFile(a.File)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -166,14 +166,14 @@ func TestChangeNodeAuthority(t *testing.T) {
 		write(t, ca, string(all))
 	}
 	trust(before)
-	cert, key := before.issue()
+	cert, key := before.Issue()
 	nodes := process.Cluster(t, 2, append([]string{"cluster.tls_cert=" + cert, "cluster.tls_key=" + key, "cluster.tls_ca=" + ca}, fewPartitions...)...)
 	client := process.Dial(t, nodes[0].Client)
 	client.Expect("QUORUM CALL all all SET k 1", "OK")
 
 	trust(before, after)
 	reload(t, "reloaded passwords, certificates", nodes...)
-	newCert, newKey := after.issue()
+	newCert, newKey := after.Issue()
 	move(t, newCert, cert, newKey, key)
 	reload(t, "reloaded passwords, certificates", nodes...)
 	trust(after)

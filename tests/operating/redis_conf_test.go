@@ -97,21 +97,21 @@ func TestRedisConfWithACLFile(t *testing.T) {
 	c.Expect("AUTH saved p", "OK")
 }
 
-func tlsDirectives(a *authority) string {
-	cert, key := a.issue()
-	return fmt.Sprintf("tls-replication yes\ntls-cert-file %q\ntls-key-file %q\ntls-ca-cert-dir %q\n", cert, key, filepath.Dir(a.file))
+func tlsDirectives(a *process.Authority) string {
+	cert, key := a.Issue()
+	return fmt.Sprintf("tls-replication yes\ntls-cert-file %q\ntls-key-file %q\ntls-ca-cert-dir %q\n", cert, key, filepath.Dir(a.File))
 }
 
 func TestRedisConfWithTLSBetweenNodes(t *testing.T) {
 	t.Parallel()
-	ours := newAuthority(t)
+	ours := process.NewAuthority(t)
 	first := withRedisConf(t, tlsDirectives(ours)).Start()
 	second := withRedisConf(t, tlsDirectives(ours), first)
 	second.Settings = append(second.Settings, "cluster.announce_rpc=localhost") // which its certificate does not name
 	process.AwaitAll(t, []*process.Node{first, second.Start()})
 	awaitReply(t, process.Dial(t, second.Client), "QUORUM CALL all all SET k v", "OK")
 	awaitWarning(t, second, "plain text", false)
-	cert, key := newAuthority(t).issue()
+	cert, key := process.NewAuthority(t).Issue()
 	foreign := tlsDirectives(ours) + fmt.Sprintf("tls-cert-file %q\ntls-key-file %q\n", cert, key)
 	stranger := withRedisConf(t, foreign, first, second)
 	stranger.Launch()

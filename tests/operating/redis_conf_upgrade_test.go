@@ -12,9 +12,9 @@ import (
 
 // Release 0.2.0 ignored tls-replication, so nothing has ever checked the certificates of its nodes.
 func TestUpgradeAdoptsTLS(t *testing.T) {
-	old, between, ours := buildReleased(t, third), buildReleased(t, previous), newAuthority(t)
+	old, between, ours := buildReleased(t, third), buildReleased(t, previous), process.NewAuthority(t)
 	var nodes []*process.Node
-	for _, a := range []*authority{ours, ours, newAuthority(t)} {
+	for _, a := range []*process.Authority{ours, ours, process.NewAuthority(t)} {
 		n := withRedisConf(t, tlsDirectives(a), nodes...)
 		n.Program = old
 		nodes = append(nodes, n.Start())

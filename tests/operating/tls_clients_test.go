@@ -15,11 +15,11 @@ import (
 )
 
 // pings reports whether a client is served that trusts an authority. It shows a certificate of own, unless that is nil.
-func pings(t *testing.T, address string, trusted, own *authority, highest uint16) bool {
+func pings(t *testing.T, address string, trusted, own *process.Authority, highest uint16) bool {
 	t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), MaxVersion: highest}
-	if c.RootCAs.AddCert(trusted.cert); own != nil {
-		pair, err := tls.LoadX509KeyPair(own.issue())
+	if c.RootCAs.AddCert(trusted.Cert); own != nil {
+		pair, err := tls.LoadX509KeyPair(own.Issue())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -50,9 +50,9 @@ func awaitPage(t *testing.T, n *process.Node, path, want string) {
 
 func TestCertificatesOfClients(t *testing.T) {
 	t.Parallel()
-	ours, others, plain := newAuthority(t), newAuthority(t), process.FreeAddress(t)
-	cert, key := ours.issue()
-	n := process.Single(t, "server.tls_cert="+cert, "server.tls_key="+key, "server.tls_ca="+ours.file, "server.listen_plain="+plain)
+	ours, others, plain := process.NewAuthority(t), process.NewAuthority(t), process.FreeAddress(t)
+	cert, key := ours.Issue()
+	n := process.Single(t, "server.tls_cert="+cert, "server.tls_key="+key, "server.tls_ca="+ours.File, "server.listen_plain="+plain)
 	c, refused := process.Dial(t, plain), 0
 	for settings, want := range map[string]string{ // who is served: without a certificate, with ours, with another, and with ours by TLS 1.2
 		"no server.tls_min_version 1.2":       "true true true true",
@@ -80,13 +80,13 @@ func TestCertificatesOfClients(t *testing.T) {
 	}
 	c.Expect("CONFIG SET tls-auth-clients yes", "OK")
 	mustRun(t, "export", filepath.Join(t.TempDir(), "dump.rdb"), "--server.listen="+n.Client,
-		"--server.tls_cert="+cert, "--server.tls_key="+key, "--server.tls_ca="+ours.file, "--server.tls_auth_clients=yes")
+		"--server.tls_cert="+cert, "--server.tls_key="+key, "--server.tls_ca="+ours.File, "--server.tls_auth_clients=yes")
 }
 
 func TestRenewalNeedsNoSignal(t *testing.T) {
 	t.Parallel()
-	before, after := newAuthority(t), newAuthority(t)
-	cert, key := before.issue()
+	before, after := process.NewAuthority(t), process.NewAuthority(t)
+	cert, key := before.Issue()
 	n := process.Single(t, "server.tls_cert="+cert, "server.tls_key="+key)
 	awaitPage(t, n, "/v1/overview", "server.tls_cert is valid until") // it has an hour left
 	pair, err := tls.LoadX509KeyPair(cert, key)
@@ -94,7 +94,7 @@ func TestRenewalNeedsNoSignal(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitPage(t, n, "/metrics", fmt.Sprintf(`kvstore_tls_expiry_seconds{section="server"} %g`, float64(pair.Leaf.NotAfter.Unix())))
-	newCert, newKey := after.issue()
+	newCert, newKey := after.Issue()
 	move(t, newCert, cert)
 	process.Await(t, func() bool { return strings.Contains(n.Output(), "cannot be used; the old one remains") }, n.Output)
 	if !pings(t, n.Client, before, nil, 0) {

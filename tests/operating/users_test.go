@@ -81,9 +81,9 @@ func TestBackupHasUsers(t *testing.T) {
 
 func TestAdminPortAsksForUsers(t *testing.T) {
 	t.Parallel()
-	ca, pool := newAuthority(t), x509.NewCertPool()
-	pool.AddCert(ca.cert)
-	cert, key := ca.issue()
+	ca, pool := process.NewAuthority(t), x509.NewCertPool()
+	pool.AddCert(ca.Cert)
+	cert, key := ca.Issue()
 	n := process.New(t, "n1", "admin.tls_cert="+cert, "admin.tls_key="+key, "server.requirepass=p", "server.slow_command=1ns", "server.protected_mode=no")
 	n.Launch()
 	tool := func(user, args string) string {
@@ -94,7 +94,7 @@ func TestAdminPortAsksForUsers(t *testing.T) {
 		out, _ := cmd.CombinedOutput()
 		return string(out)
 	}
-	trust := " --admin.tls_ca=" + ca.file
+	trust := " --admin.tls_ca=" + ca.File
 	process.Await(t, func() bool { return tool("", "health"+trust) == "ready\n" }, func() string { return tool("", "health"+trust) })
 	web := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool}, DisableKeepAlives: true}}
 	host := n.Admin
@@ -152,7 +152,7 @@ func TestAdminPortAsksForUsers(t *testing.T) {
 		{"viewer", "health" + trust, "ready"},
 		{"viewer", "repair" + trust, "needs the rule +config|set"},
 		{"viewer", "status", "--admin.tls_ca"},
-		{"viewer", "status --admin.tls_ca=" + newAuthority(t).file, "unknown authority"},
+		{"viewer", "status --admin.tls_ca=" + process.NewAuthority(t).File, "unknown authority"},
 		{"", "status" + trust, "KVSTORE_USER"},
 		{"", "status --server.requirepass=p --admin.tls_cert=" + cert + " --admin.tls_key=" + key, "all alive"},
 	} {
