@@ -6,6 +6,7 @@
 //	goredis workload FILE ADDRESS...       writes until standard input ends
 //	goredis verify FILE ADDRESS...         reads the keys of the workload
 //	goredis sentinel PASSWORD ADDRESS...   prints the port of the master for each line of standard input
+//	goredis tls CA ADDRESS [CERT KEY]      prints the reply to PING, or the error
 //	goredis users - ADDRESS                makes all ACL calls
 //	goredis count - ADDRESS...             prints the number of keys of all masters
 //	goredis moving PREFIX ADDRESS...       writes until standard input ends, and reads all keys
@@ -36,6 +37,8 @@ func main() {
 		workload(ctx, os.Args[2], connect(true, os.Args[3:]))
 	case "sentinel":
 		followSentinels(ctx, os.Args[2], os.Args[3:])
+	case "tls":
+		pingByTLS(ctx, os.Args[2], os.Args[3], os.Args[4:])
 	case "users":
 		users(ctx, os.Args[3])
 	case "verify":
