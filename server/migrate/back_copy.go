@@ -170,7 +170,7 @@ func (c *copier) addToPass(db int) {
 	}
 }
 
-// step copies a batch of noticed keys and a page of the pass. It reports whether more work waits.
+// step copies a batch of noticed keys and a batch of the pass. It reports whether more work waits.
 func (c *copier) step(ctx context.Context) (busy bool, err error) {
 	if c.kvstore == nil {
 		err = c.connect(ctx)
@@ -184,7 +184,7 @@ func (c *copier) step(ctx context.Context) (busy bool, err error) {
 	if err == nil {
 		err = c.continueQueue()
 	}
-	if err == nil && len(c.pass) > 0 {
+	if err == nil {
 		err = c.continuePass()
 	}
 	return len(c.queue)+len(c.pass) > 0, err
@@ -226,26 +226,37 @@ func (c *copier) continueQueue() error {
 	return nil
 }
 
-// continuePass copies the next page of keys. Of those of Redis it takes only the ones that kvstore lacks.
-func (c *copier) continuePass() error {
-	s := &c.pass[0]
+// continuePass copies the next pages of the pass, until they have had a batch of keys.
+func (c *copier) continuePass() (err error) {
+	const perPage = batchKeys / 50 // so that empty pages end it too
+	for done := 0; err == nil && done < batchKeys && len(c.pass) > 0; {
+		var keys int
+		keys, err = c.copyPage(&c.pass[0])
+		done += perPage + keys
+	}
+	return err
+}
+
+// copyPage copies the next page of a scan, and returns its length. Of the keys of Redis it takes only those that
+// kvstore lacks.
+func (c *copier) copyPage(s *scan) (keys int, err error) {
 	names, next, err := scanPage(s.at.Conn, s.db, s.cursor)
-	if err == nil && s.at != c.kvstore {
+	if keys = len(names); err == nil && s.at != c.kvstore {
 		names, err = c.lacking(s.db, names)
 	}
 	if err == nil {
 		err = c.copy(s.db, names)
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if s.at == c.kvstore {
-		c.keys += int64(len(names))
+		c.keys += int64(keys)
 	}
 	if s.cursor = next; next == "0" {
 		c.pass = c.pass[1:]
 	}
-	return nil
+	return keys, nil
 }
 
 // lacking returns the names of the keys that kvstore may lack.

@@ -45,7 +45,7 @@ func (a *application) connect(hosts ...string) {
 			for at := w; ctx.Err() == nil; at++ {
 				if c, err := client.Dial(ctx, client.Address{Host: hosts[at%len(hosts)]}); err == nil {
 					for a.round(c) {
-						if a.commands.Load() >= a.goal.Load() {
+						if !a.rushes() {
 							time.Sleep(200 * time.Millisecond)
 						}
 					}
@@ -77,7 +77,7 @@ func (a *application) round(c *client.Conn) bool {
 		commands = append(commands, []string{"HSETEX", key(brief + "devices"), "PX", "500", "FIELDS", "1", n, receipt},
 			[]string{"HSETEX", key("devices"), "PXAT", fmt.Sprint(far), "FIELDS", "1", n, receipt})
 	}
-	if rand.IntN(2000) == 0 {
+	if a.rushes() && rand.IntN(1000) == 0 {
 		commands = append(commands, []string{"FLUSHDB"})
 	}
 	for _, command := range commands {
@@ -102,6 +102,8 @@ func (a *application) rush() {
 	a.goal.Store(a.commands.Load() + int64(sized(600, 20_000)))
 	a.await(a.commands.Load() + 100)
 }
+
+func (a *application) rushes() bool { return a.commands.Load() < a.goal.Load() }
 
 // during runs fn within a burst.
 func (a *application) during(fn func()) {

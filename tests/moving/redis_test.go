@@ -263,7 +263,9 @@ func content(step int64, all ...conn) map[string]string {
 				if exact && step > 0 {
 					deadline = fmt.Sprint(c.do("PEXPIRETIME", name).Int / step)
 				}
-				found[fmt.Sprint(db, " ", name)] = fmt.Sprintf("%s %s %.6x", kind, deadline, sha256.Sum256([]byte(strings.Join(elements(c, kind, name), "|"))))
+				if list := elements(c, kind, name); kind != "hash" || len(list) > 0 { // a paused Redis lists a hash whose fields have all expired
+					found[fmt.Sprint(db, " ", name)] = fmt.Sprintf("%s %s %.6x", kind, deadline, sha256.Sum256([]byte(strings.Join(list, "|"))))
+				}
 			}
 		}
 		c.do("SELECT", 0)
