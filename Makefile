@@ -18,7 +18,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -27,7 +27,7 @@ build: ## build ./kvstore, optimised by a profile
 cross: ## check that the program compiles and links for linux/arm64 and darwin/arm64
 	for os in linux darwin; do CGO_ENABLED=0 GOOS=$$os GOARCH=arm64 go build -gcflags='all=-N -l -dwarf=false' -o /dev/null .; done
 
-package: ## build a .deb, a .tar.gz and a container image in dist/, for ARCHS="amd64 arm64"
+package: ## build a .deb, a .tar.gz, a container image and the Helm chart in dist/, for ARCHS="amd64 arm64"
 	deploy/package dist $(ARCHS)
 
 # Each test belongs to `make test` or to `make test-rest`. The second has these packages, which need other
@@ -82,6 +82,13 @@ test-alerts: ## check deploy/alerts.yml against made-up series; needs promtool, 
 test-packages: ## install and use the packages of this machine's architecture; needs Debian, and root or sudo
 	tests/install
 	tests/packages/run
+
+test-helm: ## the same, and render the chart with Helm and run its pods; needs micromamba too
+	tests/install
+	helm=$$(tests/packages/helm); tests/packages/run -helm="$$helm"
+
+manifests: ## generate deploy/kubernetes*.yaml from the chart; needs micromamba
+	helm=$$(tests/packages/helm); deploy/manifests "$$helm" deploy
 
 test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1 too, and large data; needs micromamba
 	tests/install

@@ -3,6 +3,8 @@
 #
 # Each kubectl apply of kubernetes.yaml sets "replicas" back to 3. To avoid that, delete the line
 # there and run: kubectl apply set-last-applied -f kubernetes.yaml
+#
+# make manifests generates this file from deploy/helm.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

@@ -1,9 +1,13 @@
 # Restores the volume of the pod kvstore-0 from an archive on its standard input, while that pod is
-# stopped. docs/start/installing.md has the commands, which replace kvstore-0 and WORD.
+# stopped. docs/start/kubernetes.md has the commands, which replace kvstore-0 and WORD.
+#
+# make manifests generates this file from deploy/helm.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: data-kvstore-0
+  labels: {app: kvstore} # as the StatefulSet gives it
+  annotations: {helm.sh/resource-policy: keep}
 spec:
   accessModes: [ReadWriteOnce]
   resources:
@@ -13,8 +17,16 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: restore-kvstore-0
+  labels: {app: kvstore-restore}
 spec:
   restartPolicy: Never
+  # A volume can be bound to the machine or the zone of its first pod.
+  topologySpreadConstraints:
+    - topologyKey: kubernetes.io/hostname
+      maxSkew: 1
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels: {app: kvstore-restore}
   automountServiceAccountToken: false
   enableServiceLinks: false
   securityContext:
@@ -22,14 +34,21 @@ spec:
     fsGroup: 65532
     fsGroupChangePolicy: OnRootMismatch
     seccompProfile: {type: RuntimeDefault}
+  volumes:
+    - name: config
+      configMap: {name: kvstore}
+    - name: data
+      persistentVolumeClaim: {claimName: data-kvstore-0}
   containers:
     - name: restore
-      image: kvstore:0.4.0
-      command: [kvstore, restore, "-", --node.name=kvstore-0, --all=WORD]
+      args:
+        - restore
+        - "-"
+        - --node.name=kvstore-0
+        - "--all=WORD"
       stdin: true
       stdinOnce: true
-      resources:
-        limits: {memory: 256Mi}
+      image: kvstore:0.4.0
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -37,8 +56,5 @@ spec:
       volumeMounts:
         - {name: config, mountPath: /etc/kvstore}
         - {name: data, mountPath: /data}
-  volumes:
-    - name: config
-      configMap: {name: kvstore}
-    - name: data
-      persistentVolumeClaim: {claimName: data-kvstore-0}
+      resources:
+        limits: {memory: 256Mi}

@@ -3,35 +3,44 @@
 #
 #   kubectl create secret generic kvstore --from-literal=password=PASSWORD \
 #     --from-literal=secret="$(head -c 32 /dev/urandom | base64)"
+#
+# make manifests generates this file from deploy/helm.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: kvstore
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: kvstore}
+---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: kvstore
 data:
   kvstore.toml: |
-    [server]
-    listen = "0.0.0.0:6379"
-    listen_single = "0.0.0.0:6380"
-    drain_timeout = "100s"
-    # The service sends connections to a stopping pod for a few more seconds.
-    stop_delay = "10s"
-
-    [cluster]
-    gossip = "0.0.0.0:7946"
-    rpc = "0.0.0.0:7947"
-    # Only these three pods can create the cluster. Further pods join it.
-    join = ["kvstore-0.kvstore-nodes:7946", "kvstore-1.kvstore-nodes:7946", "kvstore-2.kvstore-nodes:7946"]
-    # Lets the StatefulSet shrink again, but never below three nodes.
-    remove_after = "5m"
-
-    [storage]
-    dir = "/data"
-
     [admin]
     listen = "0.0.0.0:9121"
 
+    [cluster]
+    gossip = "0.0.0.0:7946"
+    join = ["kvstore-0.kvstore-nodes:7946","kvstore-1.kvstore-nodes:7946","kvstore-2.kvstore-nodes:7946"]
+    name = "kvstore"
+    remove_after = "5m"
+    rpc = "0.0.0.0:7947"
+
     [log]
     format = "json"
+
+    [server]
+    drain_timeout = "100s"
+    listen = "0.0.0.0:6379"
+    listen_single = "0.0.0.0:6380"
+    stop_delay = "10s"
+
+    [storage]
+    dir = "/data"
 ---
 apiVersion: v1
 kind: Service
@@ -55,15 +64,6 @@ spec:
   ports:
     - {name: admin, port: 9121}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: kvstore
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app: kvstore}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -82,6 +82,12 @@ spec:
       labels: {app: kvstore}
     spec:
       terminationGracePeriodSeconds: 120 # more than server.stop_delay and server.drain_timeout
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: kvstore}
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
@@ -89,19 +95,23 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app: kvstore}
+      volumes:
+        - name: config
+          configMap: {name: kvstore}
       containers:
         - name: kvstore
           image: kvstore:0.4.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: config, mountPath: /etc/kvstore}
+            - {name: data, mountPath: /data}
           env:
             - name: KVSTORE_CLUSTER_ANNOUNCE_RPC
               valueFrom:
-                fieldRef: {fieldPath: status.podIP}
+                fieldRef: {fieldPath: "status.podIP"}
             - name: KVSTORE_SERVER_REQUIREPASS
               valueFrom:
                 secretKeyRef: {name: kvstore, key: password}
@@ -127,19 +137,13 @@ spec:
             httpGet: {path: /readyz, port: 9121}
             periodSeconds: 2
             timeoutSeconds: 2
+          # server.memory_budget follows the limit.
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 1Gi} # server.memory_budget follows it
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: config, mountPath: /etc/kvstore}
-            - {name: data, mountPath: /data}
-      volumes:
-        - name: config
-          configMap: {name: kvstore}
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
   volumeClaimTemplates:
     - metadata:
         name: data

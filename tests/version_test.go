@@ -21,6 +21,7 @@ func TestAllNameOneVersion(t *testing.T) {
 	version := first("server/cli/version.go", `const Version = "`+versionPattern)
 	for name, pattern := range map[string]string{
 		"README.md":                 `This is kvstore ` + versionPattern,
+		"deploy/helm/Chart.yaml":    `(?m)^version: ` + versionPattern,
 		"CHANGELOG.md":              `(?m)^## (.*)`,
 		"docs/operate/upgrading.md": `(?m)^\| ` + versionPattern + ` \|`,
 	} {

@@ -13,7 +13,7 @@ import (
 )
 
 // maxHosts is the maximum number of hosts in a network, including the program's own.
-const maxHosts = 24
+const maxHosts = 64
 
 // frameSize is the size of the largest frame: mtu and its header.
 const (

@@ -48,6 +48,9 @@ func testCompose(t *testing.T, network *lab.Net) {
 		}
 		containers = append(containers, c)
 	}
+	if len(containers) != 3 {
+		t.Fatalf("%d services, want 3", len(containers))
+	}
 	useCluster(t, network, containers, func(c *container) bool {
 		_, err := try(c.health()...)
 		return err == nil

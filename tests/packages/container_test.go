@@ -5,6 +5,7 @@ package packages
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -55,7 +56,9 @@ func (im *image) volume(t *testing.T, path string) string {
 type container struct {
 	image    *image
 	hostname string
-	dnsName  string            // by which the other containers find it
+	dnsName  string            // by which the other containers find it; spaces separate several
+	args     []string          // instead of the command of the image
+	tls      []string          // the flags of redis-cli, if it has TLS
 	env      []string          // ownAddress stands for its address
 	mounts   map[string]string // directories by their path in the container
 	server   *lab.Server
@@ -63,23 +66,56 @@ type container struct {
 
 const ownAddress = "<address>"
 
-// startAll starts containers at the same time, each at a new address.
+// startAll starts containers at the same time, each at a new address. They replace all earlier ones in the DNS.
 func startAll(t *testing.T, network *lab.Net, containers ...*container) {
 	hosts := "127.0.0.1 localhost\n"
 	for _, c := range containers {
-		c.server = &lab.Server{Name: c.hostname, Host: addHost(t, network), Namespaces: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS}
-		hosts += c.server.Host.IP + " " + c.dnsName + "\n"
+		hosts += c.place(t, network).IP + " " + c.dnsName + "\n"
 	}
 	write(t, containers[0].image.root+"/etc/hosts", hosts)
 	for _, c := range containers {
-		im := c.image
-		script := fmt.Sprintf("hostname %q; mount --bind -o ro %[2]q %[2]q; mount -t proc proc %[2]q/proc; ", c.hostname, im.root)
-		for path, dir := range c.mounts {
-			script += fmt.Sprintf("mount --bind %q %q; ", dir, im.root+path)
-		}
-		c.server.Command = slices.Concat([]string{"sh", "-ec", script + `exec "$@"`, "sh"}, c.enter(), im.Config.Entrypoint, im.Config.Cmd)
-		start(t, c.server)
+		c.start(t)
 	}
+}
+
+// place gives the container a new address.
+func (c *container) place(t *testing.T, network *lab.Net) *lab.Host {
+	c.server = &lab.Server{Name: c.hostname, Host: addHost(t, network), Namespaces: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | syscall.CLONE_NEWUTS}
+	return c.server.Host
+}
+
+func (c *container) start(t *testing.T) {
+	im, args := c.image, c.args
+	script := fmt.Sprintf("hostname %q; mount --bind -o ro %[2]q %[2]q; mount -t proc proc %[2]q/proc; ", c.hostname, im.root)
+	for path, dir := range c.mounts {
+		check(t, os.MkdirAll(im.root+path, 0o755))
+		script += fmt.Sprintf("mount --bind %q %q; ", dir, im.root+path)
+	}
+	if args == nil {
+		args = im.Config.Cmd
+	}
+	c.server.Command = slices.Concat([]string{"sh", "-ec", script + `exec "$@"`, "sh"}, c.enter(), im.Config.Entrypoint, args)
+	start(t, c.server)
+}
+
+// succeeds runs a container that has a place to its end.
+func (c *container) succeeds(t *testing.T) bool {
+	c.start(t)
+	<-c.server.Done()
+	return c.server.ExitCode() == 0
+}
+
+// complete runs a container that must end well.
+func (c *container) complete(t *testing.T, network *lab.Net) {
+	t.Helper()
+	if c.place(t, network); !c.succeeds(t) {
+		t.Fatalf("%q has failed", c.args)
+	}
+}
+
+// client returns the command line of a redis-cli that knows the password.
+func (c *container) client(args ...string) []string {
+	return redisCLI(c.server.Host, slices.Concat(c.tls, args)...)
 }
 
 // enter returns the prefix of a command line that sets the environment, the root and the user.
@@ -118,29 +154,34 @@ func testImage(t *testing.T, network *lab.Net) {
 	}
 }
 
-// useCluster starts three containers, writes to them, and replaces all of them by containers with
-// new addresses. ready reports whether a container passes its checks.
-func useCluster(t *testing.T, network *lab.Net, containers []*container, ready func(*container) bool) {
-	if len(containers) != 3 {
-		t.Fatalf("%d containers, want 3", len(containers))
+// startCluster starts containers, and waits until they are one cluster. ready reports whether a container passes
+// its checks.
+func startCluster(t *testing.T, network *lab.Net, containers []*container, ready func(*container) bool) {
+	whole := fmt.Sprint(len(containers), " nodes, all alive")
+	if len(containers) == 1 {
+		whole = "1 node"
 	}
-	up := func() {
-		startAll(t, network, containers...)
-		for _, c := range containers {
-			await(t, "3 nodes, all alive", c.exec("kvstore", "status")...)
-			process.Await(t, func() bool { return ready(c) }, func() string { return c.hostname + " is not ready" })
-		}
-	}
-	up()
-	await(t, "NOAUTH", "redis-cli", "-h", containers[0].server.Host.IP, "get", "greeting")
-	await(t, "OK", redisCLI(containers[0].server.Host, "set", "greeting", "hello")...)
-	await(t, "archive: ", containers[0].exec("kvstore", "backup", "--cluster", "-")...)
-	check(t, containers[0].server.Stop(t.Context()))
-	containers[1].server.Kill()
-	containers[2].server.Kill()
-	up()
+	startAll(t, network, containers...)
 	for _, c := range containers {
-		await(t, "hello", redisCLI(c.server.Host, "quorum", "call", "all", "-", "get", "greeting")...)
-		await(t, "OK", redisCLI(c.server.Host, "quorum", "call", "-", "all", "set", "name", c.hostname)...)
+		await(t, whole, c.exec("kvstore", "status")...)
+		process.Await(t, func() bool { return ready(c) }, func() string { return c.hostname + " is not ready" })
+	}
+}
+
+// useCluster starts containers, writes to them, and replaces all of them by containers with new addresses.
+func useCluster(t *testing.T, network *lab.Net, containers []*container, ready func(*container) bool) {
+	first := containers[0]
+	startCluster(t, network, containers, ready)
+	await(t, "NOAUTH", slices.Concat([]string{"redis-cli", "-h", first.server.Host.IP}, first.tls, []string{"get", "greeting"})...)
+	await(t, "OK", first.client("set", "greeting", "hello")...)
+	await(t, "archive: ", first.exec("kvstore", "backup", "--cluster", "-")...)
+	check(t, first.server.Stop(t.Context()))
+	for _, c := range containers[1:] {
+		c.server.Kill()
+	}
+	startCluster(t, network, containers, ready)
+	for _, c := range containers {
+		await(t, "hello", c.client("quorum", "call", "all", "-", "get", "greeting")...)
+		await(t, "OK", c.client("quorum", "call", "-", "all", "set", "name", c.hostname)...)
 	}
 }

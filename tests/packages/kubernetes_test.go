@@ -15,6 +15,7 @@ import (
 
 	"kvstore/config"
 	"kvstore/tests/lab"
+	"kvstore/tests/process"
 )
 
 // object is a part of a manifest.
@@ -47,9 +48,9 @@ func (o object) list(path string) (items []object) {
 // manifest holds the objects of a file by "kind/name".
 type manifest map[string]object
 
-func readManifest(t *testing.T, name string) manifest {
+func parseManifest(t *testing.T, text string) manifest {
 	m := manifest{}
-	for document := range strings.SplitSeq(read(t, "../../deploy/"+name), "\n---\n") {
+	for document := range strings.SplitSeq(text, "\n---\n") {
 		var o object
 		check(t, yaml.Unmarshal([]byte(document), &o.value))
 		m[o.text("kind")+"/"+o.text("metadata.name")] = o
@@ -57,95 +58,166 @@ func readManifest(t *testing.T, name string) manifest {
 	return m
 }
 
+// release plays Kubernetes for the objects of one cluster.
+type release struct {
+	manifest
+	t         *testing.T
+	name      string
+	image     *image
+	claims    map[string]string // the directories of the volumes
+	authority *process.Authority
+}
+
+func newRelease(t *testing.T, name string, m manifest) *release {
+	return &release{manifest: m, t: t, name: name, image: unpack(t), claims: map[string]string{}, authority: process.NewAuthority(t)}
+}
+
+func (r *release) set() object { return r.manifest["StatefulSet/"+r.name].at("spec") }
+
 // config returns the configuration of the nodes.
-func (m manifest) config(t *testing.T) *config.Config {
-	files := m["ConfigMap/kvstore"].at("data").value.(map[string]any)
+func (r *release) config() *config.Config {
+	files := r.manifest["ConfigMap/"+r.name].at("data").value.(map[string]any)
 	settings, err := config.FromTOML("kvstore.toml", files["kvstore.toml"].(string))
-	check(t, err)
+	check(r.t, err)
 	c, err := config.Load(settings)
-	check(t, err)
+	check(r.t, err)
 	return c
 }
 
-// pod returns the container of the pod with a number.
-func (m manifest) pod(t *testing.T, im *image, number int) *container {
-	set := m["StatefulSet/kvstore"]
-	pod := set.at("spec.template.spec")
-	name := fmt.Sprint(set.text("metadata.name"), "-", number)
-	c := &container{image: im, hostname: name, dnsName: name + "." + set.text("spec.serviceName"), mounts: map[string]string{}}
+// claim returns the directory of a volume. A new one is like a new file system, which belongs to root.
+func (r *release) claim(name string, pod object) string {
+	if r.claims[name] == "" {
+		r.claims[name] = r.t.TempDir()
+		run(r.t, "install", "-d", "-m", "2775", "-g", pod.text("securityContext.fsGroup"), r.claims[name])
+		check(r.t, os.Mkdir(r.claims[name]+"/lost+found", 0o700))
+	}
+	return r.claims[name]
+}
 
-	volumes := map[string]string{}
+// volume returns the directory of a volume of a pod.
+func (r *release) volume(v, pod object) string {
+	if v.at("persistentVolumeClaim").value != nil {
+		return r.claim(v.text("persistentVolumeClaim.claimName"), pod)
+	}
+	dir := r.t.TempDir()
+	files, _ := r.manifest["ConfigMap/"+v.text("configMap.name")].at("data").value.(map[string]any)
+	if v.at("secret").value != nil {
+		cert, key := r.authority.Issue("*." + r.name + "-nodes.default.svc")
+		files = map[string]any{"tls.crt": read(r.t, cert), "tls.key": read(r.t, key), "ca.crt": read(r.t, r.authority.File)}
+	}
+	for file, text := range files {
+		write(r.t, dir+"/"+file, text.(string))
+	}
+	return dir
+}
+
+// container returns a container of a pod. The pod with the number n runs on the machine n, in one of three zones.
+func (r *release) container(name string, pod, spec object) *container {
+	c, volumes := &container{image: r.image, hostname: name, mounts: map[string]string{}}, map[string]string{}
 	for _, v := range pod.list("volumes") {
-		dir := t.TempDir()
-		for file, text := range m["ConfigMap/"+v.text("configMap.name")].at("data").value.(map[string]any) {
-			write(t, dir+"/"+file, text.(string))
-		}
-		volumes[v.text("name")] = dir
+		volumes[v.text("name")] = r.volume(v, pod)
 	}
-	for _, claim := range set.list("spec.volumeClaimTemplates") {
-		dir := t.TempDir() // like a new file system, which belongs to root
-		run(t, "install", "-d", "-m", "2775", "-g", pod.text("securityContext.fsGroup"), dir)
-		check(t, os.Mkdir(dir+"/lost+found", 0o700))
-		volumes[claim.text("metadata.name")] = dir
-	}
-	spec := pod.list("containers")[0]
 	for _, mount := range spec.list("volumeMounts") {
-		c.mounts[mount.text("mountPath")] = volumes[mount.text("name")]
-	}
-	fields, secrets := map[string]string{"status.podIP": ownAddress}, map[string]string{"password": password, "secret": secret}
-	for _, v := range spec.list("env") {
-		value := fields[v.text("valueFrom.fieldRef.fieldPath")] + secrets[v.text("valueFrom.secretKeyRef.key")]
-		if value == "" {
-			t.Fatalf("the test does not know the value of %v", v)
+		dir := volumes[mount.text("name")]
+		if dir == "" { // from volumeClaimTemplates
+			dir = r.claim(mount.text("name")+"-"+name, pod)
 		}
-		c.env = append(c.env, v.text("name")+"="+value)
+		c.mounts[mount.text("mountPath")] = dir
+	}
+	for _, arg := range spec.list("args") {
+		c.args = append(c.args, fmt.Sprint(arg.value))
+	}
+	number, _ := strconv.Atoi(name[strings.LastIndex(name, "-")+1:])
+	fields := map[string]string{"status.podIP": ownAddress, "metadata.name": name, "spec.nodeName": fmt.Sprint("machine", number),
+		"metadata.labels['topology.kubernetes.io/zone']": fmt.Sprint(number % 3)}
+	secrets, earlier := map[string]string{"password": password, "secret": secret}, []string{}
+	for _, v := range spec.list("env") {
+		value, _ := v.at("value").value.(string)
+		value = strings.NewReplacer(earlier...).Replace(value) + fields[v.text("valueFrom.fieldRef.fieldPath")] + secrets[v.text("valueFrom.secretKeyRef.key")]
+		if value == "" {
+			r.t.Fatalf("the test does not know the value of %v", v)
+		}
+		c.env, earlier = append(c.env, v.text("name")+"="+value), append(earlier, "$("+v.text("name")+")", value)
 	}
 	return c
 }
 
-// testKubernetes runs the pods of deploy/kubernetes.yaml, which share one configuration file.
-func testKubernetes(t *testing.T, network *lab.Net) {
-	m, im := readManifest(t, "kubernetes.yaml"), unpack(t)
-	set, budget := m["StatefulSet/kvstore"].at("spec"), m["PodDisruptionBudget/kvstore"].at("spec")
-	headless, labels := m["Service/"+set.text("serviceName")].at("spec"), set.text("template.metadata.labels")
-	spec := set.list("template.spec.containers")[0]
-	grace := time.Duration(set.number("template.spec.terminationGracePeriodSeconds")) * time.Second
-	scaler, removeAfter := readManifest(t, "kubernetes-autoscaler.yaml")["HorizontalPodAutoscaler/kvstore"].at("spec"), m.config(t).Cluster.RemoveAfter
-	step := time.Duration(scaler.list("behavior.scaleDown.policies")[0].number("periodSeconds")) * time.Second
-	for what, holds := range map[string]bool{
-		"the autoscaler has a target":          m[scaler.text("scaleTargetRef.kind")+"/"+scaler.text("scaleTargetRef.name")].value != nil,
-		"the autoscaler keeps all replicas":    scaler.number("minReplicas") >= m.config(t).Replication.N,
-		"the autoscaler waits for a removal":   removeAfter > 0 && step > grace+removeAfter,
-		"pods use the image that was built":    spec.text("image") == im.name,
-		"pods start in parallel":               set.text("podManagementPolicy") == "Parallel",
-		"pods have names":                      headless.text("clusterIP") == "None" && headless.text("selector") == labels,
-		"pods are found before they are ready": headless.text("publishNotReadyAddresses") == "true",
-		"clients reach the pods":               m["Service/kvstore"].text("spec.selector") == labels,
-		"one pod is evicted at a time":         budget.number("maxUnavailable") == 1 && budget.text("selector.matchLabels") == labels,
-		"pods have the time to stop in order":  grace > m.config(t).Server.StopDelay+m.config(t).Server.DrainTimeout,
-		"pods serve until the probe fails":     m.config(t).Server.StopDelay > 3*time.Duration(spec.number("readinessProbe.periodSeconds"))*time.Second,
-		"pods have a memory limit":             spec.text("resources.limits.memory") == spec.text("resources.requests.memory"),
-	} {
+// pods returns the containers of the StatefulSet. The service for clients leads to the first.
+func (r *release) pods() (pods []*container) {
+	pod := r.set().at("template.spec")
+	for i := range r.set().number("replicas") {
+		c := r.container(fmt.Sprint(r.name, "-", i), pod, pod.list("containers")[0])
+		short := c.hostname + "." + r.set().text("serviceName")
+		if c.dnsName = short + " " + short + ".default.svc"; r.config().Server.TLSCert != "" {
+			c.tls = []string{"--tls", "--cacert", r.authority.File}
+		}
+		pods = append(pods, c)
+	}
+	pods[0].dnsName += " " + r.name
+	return pods
+}
+
+// passesProbes reports whether the kubelet would take a pod for ready.
+func (r *release) passesProbes(c *container) bool {
+	kubelet := http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // without a proxy
+	for _, probe := range []string{"startupProbe", "livenessProbe", "readinessProbe"} {
+		get := r.set().list("template.spec.containers")[0].at(probe + ".httpGet")
+		response, err := kubelet.Get("http://" + c.server.Host.IP + ":" + get.text("port") + get.text("path"))
+		if err != nil {
+			return false
+		}
+		if response.Body.Close(); response.StatusCode != http.StatusOK {
+			return false
+		}
+	}
+	return true
+}
+
+func expectAll(t *testing.T, claims map[string]bool) {
+	t.Helper()
+	for what, holds := range claims {
 		if !holds {
 			t.Errorf("not true: %s", what)
 		}
 	}
-	var pods []*container
-	for i := range set.number("replicas") {
-		pods = append(pods, m.pod(t, im, i))
-	}
-	kubelet := http.Client{Transport: &http.Transport{DisableKeepAlives: true}} // without a proxy
-	useCluster(t, network, pods, func(c *container) bool {
-		for _, probe := range []string{"startupProbe", "livenessProbe", "readinessProbe"} {
-			get := spec.at(probe + ".httpGet")
-			response, err := kubelet.Get("http://" + c.server.Host.IP + ":" + get.text("port") + get.text("path"))
-			if err != nil {
-				return false
-			}
-			if response.Body.Close(); response.StatusCode != http.StatusOK {
-				return false
-			}
-		}
-		return true
+}
+
+func (r *release) grace() time.Duration {
+	return time.Duration(r.set().number("template.spec.terminationGracePeriodSeconds")) * time.Second
+}
+
+// use checks that the objects fit each other, and runs the pods.
+func (r *release) use(network *lab.Net) []*container {
+	set, budget, server := r.set(), r.manifest["PodDisruptionBudget/"+r.name].at("spec"), r.config().Server
+	headless, labels := r.manifest["Service/"+set.text("serviceName")].at("spec"), set.text("template.metadata.labels")
+	spec := set.list("template.spec.containers")[0]
+	expectAll(r.t, map[string]bool{
+		"pods use the image that was built":    spec.text("image") == r.image.name,
+		"pods start in parallel":               set.text("podManagementPolicy") == "Parallel",
+		"pods have names":                      headless.text("clusterIP") == "None" && headless.text("selector") == labels,
+		"pods are found before they are ready": headless.text("publishNotReadyAddresses") == "true",
+		"clients reach the pods":               r.manifest["Service/"+r.name].text("spec.selector") == labels,
+		"one pod is evicted at a time":         budget.number("maxUnavailable") == 1 && budget.text("selector.matchLabels") == labels,
+		"pods have the time to stop in order":  r.grace() > server.StopDelay+server.DrainTimeout,
+		"pods serve until the probe fails":     server.StopDelay > 3*time.Duration(spec.number("readinessProbe.periodSeconds"))*time.Second,
+		"pods have a memory limit":             spec.text("resources.limits.memory") == spec.text("resources.requests.memory"),
 	})
+	pods := r.pods()
+	useCluster(r.t, network, pods, r.passesProbes)
+	return pods
+}
+
+// testKubernetes runs the pods of deploy/kubernetes.yaml.
+func testKubernetes(t *testing.T, network *lab.Net) {
+	r := newRelease(t, "kvstore", parseManifest(t, read(t, "../../deploy/kubernetes.yaml")))
+	scaler := parseManifest(t, read(t, "../../deploy/kubernetes-autoscaler.yaml"))["HorizontalPodAutoscaler/kvstore"].at("spec")
+	step, c := time.Duration(scaler.list("behavior.scaleDown.policies")[0].number("periodSeconds"))*time.Second, r.config()
+	expectAll(t, map[string]bool{
+		"there are three pods":               r.set().number("replicas") == 3,
+		"the mode is that of its users":      c.Replication.Mode == config.Default().Replication.Mode,
+		"the autoscaler has a target":        r.manifest[scaler.text("scaleTargetRef.kind")+"/"+scaler.text("scaleTargetRef.name")].value != nil,
+		"the autoscaler keeps all replicas":  scaler.number("minReplicas") >= c.Replication.N,
+		"the autoscaler waits for a removal": c.Cluster.RemoveAfter > 0 && step > r.grace()+c.Cluster.RemoveAfter,
+	})
+	r.use(network)
 }

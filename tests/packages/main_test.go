@@ -16,7 +16,10 @@ import (
 	"kvstore/tests/process"
 )
 
-var dist = flag.String("dist", "", "the directory with the packages")
+var (
+	dist = flag.String("dist", "", "the directory with the packages")
+	helm = flag.String("helm", "", "the program of Helm; it adds the tests of the chart")
+)
 
 const (
 	password = "a long password"
@@ -40,10 +43,14 @@ func TestPackages(t *testing.T) {
 	network, err := lab.New()
 	check(t, err)
 	t.Cleanup(network.Close)
-	for name, test := range map[string]func(*testing.T, *lab.Net){
+	tests := map[string]func(*testing.T, *lab.Net){
 		"archive": testArchive, "go install": testGoInstall, "deb": testDeb, "program of deb": testDebProgram,
 		"image": testImage, "compose": testCompose, "kubernetes": testKubernetes,
-	} {
+	}
+	if *helm != "" {
+		tests["chart values"], tests["chart of one pod"], tests["chart with TLS and backups"] = testChartValues, testChartOfOnePod, testChartWithBackups
+	}
+	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, network)

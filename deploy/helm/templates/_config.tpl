@@ -1,0 +1,52 @@
+{{/* Not empty if the release has one pod, which creates the cluster by itself. */}}
+{{- define "kvstore.alone" -}}
+{{- if and (eq (int .Values.replicas) 1) (not .Values.autoscaler.enabled) }}yes{{ end -}}
+{{- end }}
+
+{{/* kvstore.toml: the settings that the other templates rely on, overridden by config. */}}
+{{- define "kvstore.toml" -}}
+{{- $name := .Release.Name -}}
+{{- $join := list -}}
+{{- range until 3 -}}
+  {{- $join = append $join (printf "%s-%d.%s-nodes:7946" $name . $name) -}}
+{{- end -}}
+{{- $server := dict "listen" "0.0.0.0:6379" "listen_single" "0.0.0.0:6380" -}}
+{{- $cluster := dict "name" $name "gossip" "0.0.0.0:7946" "rpc" "0.0.0.0:7947" -}}
+{{- $admin := dict "listen" "0.0.0.0:9121" -}}
+{{- if not (include "kvstore.alone" .) -}}
+  {{- /* Only these three pods can create the cluster. Further pods join it. */ -}}
+  {{- $_ := set $cluster "join" $join -}}
+{{- end -}}
+{{- if .Values.tls.secret -}}
+  {{- range list $server $cluster -}}
+    {{- $_ := merge . (dict "tls_cert" "/tls/tls.crt" "tls_key" "/tls/tls.key" "tls_ca" "/tls/ca.crt") -}}
+  {{- end -}}
+{{- end -}}
+{{- if .Values.backup.schedule -}}
+  {{- /* The job has an address of the pods. Any user, even one that is off, makes the port ask for a login. */ -}}
+  {{- $_ := set $admin "allow" (list "10.0.0.0/8" "100.64.0.0/10" "172.16.0.0/12" "192.168.0.0/16" "fc00::/7") -}}
+  {{- $_ := set $admin "names" (list $name) -}}
+  {{- $_ := set $server "users" "nobody off" -}}
+{{- end -}}
+{{- $own := dict "server" $server "cluster" $cluster "admin" $admin "storage" (dict "dir" "/data") -}}
+{{- range $section, $settings := mergeOverwrite $own (deepCopy .Values.config) }}
+
+[{{ $section }}]
+  {{- range $key, $value := $settings }}
+{{ $key }} = {{ include "kvstore.value" $value }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A value in TOML. toToml would write the whole numbers of a values file as 3.0. */}}
+{{- define "kvstore.value" -}}
+{{- if kindIs "map" . -}}
+  {{- $pairs := list -}}
+  {{- range $key, $value := . -}}
+    {{- $pairs = append $pairs (printf "%q = %s" $key (toRawJson $value)) -}}
+  {{- end -}}
+  { {{ join ", " $pairs }} }
+{{- else -}}
+  {{ toRawJson . }}
+{{- end -}}
+{{- end }}

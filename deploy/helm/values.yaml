@@ -1,0 +1,85 @@
+# docs/start/kubernetes.md describes the chart.
+
+# 1, or at least 3. The autoscaler replaces it.
+replicas: 3
+autoscaler:
+  enabled: false
+  maxReplicas: 5
+
+# Empty means kvstore with the version of the chart.
+image: ""
+imagePullSecrets: []
+
+# The name of a secret with the keys "password" and "secret". It is required.
+existingSecret: ""
+
+tls:
+  # The name of a secret with tls.crt, tls.key and ca.crt. It turns on TLS for clients and between nodes.
+  secret: ""
+
+# The sections of kvstore.toml. The templates add the addresses, the directory and the files of TLS.
+config:
+  server:
+    drain_timeout: 100s
+    # The service sends connections to a stopping pod for a few more seconds.
+    stop_delay: 10s
+  cluster:
+    # Lets the StatefulSet shrink again, but never below three nodes.
+    remove_after: 5m
+  replication:
+    mode: strict
+  log:
+    format: json
+# Whether a change of config restarts the pods.
+restartOnChange: true
+# More than server.stop_delay and server.drain_timeout together.
+terminationGracePeriodSeconds: 120
+
+# server.memory_budget follows the limit.
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi}
+persistence:
+  size: 10Gi
+  storageClass: ""
+
+placement:
+  # One pod on each machine: required or preferred.
+  machines: required
+  # Even numbers of pods in the zones: required, preferred or ignored.
+  zones: required
+  # What node.rack names: zone, machine or none. auto is zone from Kubernetes 1.35 on, and machine before.
+  rack: auto
+
+podAnnotations: {}
+# These apply to the pods of nodes, backups and restores.
+nodeSelector: {}
+tolerations: []
+serviceAccountName: ""
+env: []
+envFrom: []
+volumes: []
+volumeMounts: []
+
+# Objects for the Prometheus Operator, and for the sidecar of Grafana.
+metrics:
+  serviceMonitor: false
+  alerts: false
+  dashboard: false
+  # Labels by which Prometheus selects the first two.
+  labels: {}
+
+backup:
+  # As in a CronJob, such as "0 3 * * *". Empty schedules no backups.
+  schedule: ""
+  # s3://BUCKET/PREFIX, or the path of a shared volume.
+  repository: ""
+  keep: 14d
+
+restore:
+  # A word stops the nodes, and fills a volume for each of the replicas. Choose a new one for each restore.
+  word: ""
+  # A repository, or "-" for an archive on standard input. Empty means backup.repository.
+  from: ""
+  # A time such as 2030-01-31T14:03:00Z. Empty means the newest backup.
+  before: ""

@@ -1,0 +1,151 @@
+//go:build packages && linux
+
+package packages
+
+import (
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"kvstore/tests/lab"
+	"kvstore/tests/process"
+)
+
+// tryHelm runs a command of Helm on the archive of the chart. It knows no cluster.
+func tryHelm(t *testing.T, command []string, values string, flags ...string) (string, error) {
+	file := filepath.Join(t.TempDir(), "values.yaml")
+	write(t, file, values)
+	return try(slices.Concat([]string{"env", "KUBECONFIG=/dev/null", *helm}, command, []string{find(t, *dist, "*-chart.tgz"), "--values", file}, flags)...)
+}
+
+// render returns the objects of a release.
+func render(t *testing.T, name, values string, flags ...string) manifest {
+	t.Helper()
+	out, err := tryHelm(t, []string{"template", name}, "existingSecret: logins\n"+values, flags...)
+	if err != nil {
+		t.Fatal(out)
+	}
+	return parseManifest(t, out)
+}
+
+const allValues = `
+autoscaler: {enabled: true}
+tls: {secret: certificates}
+config:
+  node: {weight: 1.5}
+  replication: {per_dc: {dc1: 3}, strict_prefixes: ["bull:"]}
+  server: {maxclients: 1000000, stop_delay: 20s}
+persistence: {storageClass: fast}
+podAnnotations: {team: shop}
+tolerations: [{key: storage, operator: Exists}]
+metrics: {serviceMonitor: true, alerts: true, dashboard: true}
+backup: {schedule: "0 3 * * *", repository: "s3://backups/shop"}
+`
+
+func testChartValues(t *testing.T, network *lab.Net) {
+	generated := t.TempDir()
+	run(t, "env", "KUBECONFIG=/dev/null", "../../deploy/manifests", *helm, generated)
+	for _, name := range []string{"kubernetes.yaml", "kubernetes-autoscaler.yaml", "kubernetes-restore.yaml"} {
+		if read(t, filepath.Join(generated, name)) != read(t, "../../deploy/"+name) {
+			t.Errorf("deploy/%s differs from the chart: run make manifests", name)
+		}
+	}
+	if out, err := tryHelm(t, []string{"lint", "--strict"}, "existingSecret: logins"+allValues); err != nil {
+		t.Error(out)
+	}
+	for values, want := range map[string]string{
+		"":                                 "existingSecret must name",
+		"{existingSecret: s, replicas: 2}": "at least 3",
+		"{existingSecret: s, replica: 5}":  "replica",
+		"{existingSecret: s, backup: {schedule: '@daily'}}": "needs backup.repository",
+	} {
+		if out, err := tryHelm(t, []string{"template", "shop"}, values); err == nil || !strings.Contains(out, want) {
+			t.Errorf("the values %q: %.200s; want %q", values, out, want)
+		}
+	}
+
+	all := newRelease(t, "shop", render(t, "shop", allValues))
+	pod, c := all.set().at("template.spec"), all.config()
+	checker := all.container("shop-0", pod, pod.list("containers")[0])
+	checker.args = []string{"config", "check"}
+	checker.complete(t, network)
+	usual := render(t, "shop", "")["StatefulSet/shop"].at("spec.template")
+	var alerts any
+	check(t, yaml.Unmarshal([]byte(read(t, "../../deploy/alerts.yml")), &alerts))
+	dashboard := all.manifest["ConfigMap/shop-dashboard"].at("data").value.(map[string]any)["kvstore.json"]
+	expectAll(t, map[string]bool{
+		"the autoscaler sets the replicas": all.set().at("replicas").value == nil && all.manifest["HorizontalPodAutoscaler/shop"].text("spec.scaleTargetRef.name") == "shop",
+		"config is merged":                 c.Server.StopDelay.Seconds() == 20 && c.Cluster.RemoveAfter > 0 && c.Cluster.Name == "shop",
+		"config restarts the pods":         usual.text("metadata.annotations.checksum/config") != all.set().text("template.metadata.annotations.checksum/config"),
+		"pods have their own machines":     strings.Contains(usual.text("spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution"), "kubernetes.io/hostname"),
+		"pods are spread over zones":       strings.Contains(usual.text("spec.topologySpreadConstraints"), "topology.kubernetes.io/zone whenUnsatisfiable:DoNotSchedule"),
+		"the monitor finds the pods":       all.manifest["ServiceMonitor/shop"].text("spec.selector.matchLabels") == all.manifest["Service/shop-nodes"].text("metadata.labels"),
+		"the alerts are unchanged":         reflect.DeepEqual(all.manifest["PrometheusRule/shop"].at("spec").value, alerts),
+		"the dashboard is unchanged":       strings.TrimSpace(fmt.Sprint(dashboard)) == strings.TrimSpace(read(t, "../../deploy/grafana.json")),
+	})
+}
+
+func testChartOfOnePod(t *testing.T, network *lab.Net) {
+	r := newRelease(t, "solo", render(t, "solo", "replicas: 1", "--kube-version=1.34"))
+	await(t, "rack=machine0", r.use(network)[0].client("info", "ring")...)
+	pod := r.set().at("template.spec")
+	second := r.container("solo-1", pod, pod.list("containers")[0])
+	second.args = []string{"config", "check"}
+	if second.place(t, network); second.succeeds(t) {
+		t.Error("a pod of kubectl scale would create a second cluster")
+	}
+}
+
+// testChartWithBackups runs four pods with TLS, the job that backs them up, and the pods that restore them.
+func testChartWithBackups(t *testing.T, network *lab.Net) {
+	const values = `
+replicas: 4
+tls: {secret: certificates}
+config: {cluster: {partitions: 16}}
+backup: {schedule: "@daily", repository: /backups/shop}
+volumes: [{name: backups, persistentVolumeClaim: {claimName: backups}}]
+volumeMounts: [{name: backups, mountPath: /backups}]
+`
+	r := newRelease(t, "shop", render(t, "shop", values, "--kube-version=1.35"))
+	pods := r.use(network)
+	await(t, "rack=zone-2", pods[0].client("info", "ring")...)
+	await(t, "quorum_mode:strict", pods[0].client("info", "quorum")...)
+	await(t, "level: ", pods[0].exec("kvstore", "status", "--level")...)
+	stranger := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := stranger.Post("http://"+pods[0].server.Host.IP+":9121/v1/cluster/double", "application/json", strings.NewReader(`{"partitions": 16}`))
+	check(t, err)
+	if response.Body.Close(); response.StatusCode != http.StatusUnauthorized {
+		t.Errorf("a change of the cluster without a login gets %s", response.Status)
+	}
+
+	job := r.manifest["CronJob/shop-backup"].at("spec.jobTemplate.spec.template.spec")
+	for _, spec := range slices.Concat(job.list("initContainers"), job.list("containers")) {
+		c := r.container("shop-backup", job, spec)
+		c.place(t, network)
+		// A job repeats a backup that meets a change of the ring, as the new addresses of the pods cause one.
+		process.Await(t, func() bool { return c.succeeds(t) }, func() string { return "the job fails" })
+	}
+	await(t, "OK", pods[0].client("set", "greeting", "a mistake")...)
+	for _, c := range pods {
+		c.server.Kill()
+		delete(r.claims, "data-"+c.hostname)
+	}
+
+	restoring := render(t, "shop", values+"restore: {word: tuesday}")
+	if restoring["StatefulSet/shop"].text("spec.replicas") != "0" || restoring["CronJob/shop-backup"].value != nil {
+		t.Error("nodes or backups run during a restore")
+	}
+	for _, c := range pods {
+		pod := restoring["Pod/restore-"+c.hostname].at("spec")
+		r.container("restore-"+c.hostname, pod, pod.list("containers")[0]).complete(t, network)
+	}
+	pods = r.pods()
+	startCluster(t, network, pods, r.passesProbes)
+	await(t, "hello", pods[3].client("get", "greeting")...)
+}
