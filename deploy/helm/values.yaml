@@ -30,7 +30,7 @@ config:
     mode: strict
   log:
     format: json
-# Whether a change of config restarts the pods.
+# If it is true, a change of config restarts the pods.
 restartOnChange: true
 # More than server.stop_delay and server.drain_timeout together.
 terminationGracePeriodSeconds: 120
@@ -48,7 +48,7 @@ placement:
   machines: required
   # Even numbers of pods in the zones: required, preferred or ignored.
   zones: required
-  # What node.rack names: zone, machine or none. auto is zone from Kubernetes 1.35 on, and machine before.
+  # The source of node.rack: zone, machine or none. auto is zone from Kubernetes 1.35 on, and machine before.
   rack: auto
 
 podAnnotations: {}

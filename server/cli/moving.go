@@ -6,9 +6,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -115,14 +117,19 @@ func runExport(s *shell, args []string) error {
 	if err := v.parseUpTo(s, args, 1); err != nil {
 		return err
 	}
-	toRedis := *to.text != ""
+	toRedis, ofServer := *to.text != "", ""
+	v.Visit(func(f *flag.Flag) {
+		if slices.Contains(strings.Fields("follow master dir replace skip json ignore"), f.Name) {
+			ofServer = f.Name
+		}
+	})
 	switch {
 	case toRedis == (v.Arg(0) != ""):
 		return usageError("export: want kvstore export FILE [--valkey], or kvstore export --to URL [--follow]")
 	case toRedis && *valkey:
 		return usageError("export: --valkey is for a file; --to recognizes Valkey")
-	case !toRedis && *follow:
-		return usageError("export: --follow needs --to, because a file cannot follow")
+	case !toRedis && ofServer != "":
+		return usageError("export: --" + ofServer + " needs --to; it has no meaning for a file")
 	}
 	password := ""
 	if *from.text == "" { // the node of the configuration, like the other commands
@@ -142,7 +149,8 @@ func runExport(s *shell, args []string) error {
 	if err != nil {
 		return err
 	}
-	if a.Password = cmp.Or(a.Password, password); !toRedis {
+	a.Password = cmp.Or(a.Password, password)
+	if !toRedis {
 		return s.runClient(v, func(ctx context.Context, out migrate.Output) error {
 			return migrate.Export(ctx, a, v.Arg(0), *valkey, out)
 		})

@@ -92,7 +92,8 @@ func (c *copier) connect(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		if redis.shard, c.redis = shard, append(c.redis, redis); redis.valkey {
+		redis.shard, c.redis = shard, append(c.redis, redis)
+		if redis.valkey {
 			c.kvstore.dump = "DUMP-VALKEY"
 		}
 	}
@@ -105,8 +106,8 @@ func (c *copier) connect(ctx context.Context) (err error) {
 }
 
 func (c *copier) disconnect() {
-	for _, l := range c.trackers() {
-		l.close()
+	for _, t := range c.trackers() {
+		t.close()
 	}
 	c.kvstore, c.redis = nil, nil
 }
@@ -114,7 +115,8 @@ func (c *copier) disconnect() {
 // recoverFrom ends the trackers after an error that may have cost notices or writes. A key whose type changes while it
 // is read in pages answers WRONGTYPE.
 func (c *copier) recoverFrom(err error) {
-	if c.surveyed = (time.Time{}); !isReply(err) || !passes(err) && !isWrongType(err) {
+	c.surveyed = time.Time{}
+	if !isReply(err) || !passes(err) && !isWrongType(err) {
 		c.disconnect()
 	}
 }
@@ -123,10 +125,11 @@ func (c *copier) recoverFrom(err error) {
 // majority has it. While a member is down they ask a majority, so its return needs a pass.
 func (c *copier) survey() error {
 	absent, level := c.from.allUp(c.kvstore.Conn), "all"
-	if absent != nil {
-		if level = "quorum"; !isReply(absent) || !passes(absent) {
-			return absent
-		}
+	switch {
+	case isReply(absent) && passes(absent):
+		level = "quorum"
+	case absent != nil:
+		return absent
 	}
 	if _, err := c.kvstore.Do("QUORUM", "SET", "R", level); err != nil {
 		return err
@@ -163,9 +166,9 @@ func (c *copier) beginPass() {
 }
 
 func (c *copier) addToPass(db int) {
-	for _, l := range c.trackers() {
-		if db < l.databases {
-			c.pass = append(c.pass, scan{l, db, "0"})
+	for _, t := range c.trackers() {
+		if db < t.databases {
+			c.pass = append(c.pass, scan{t, db, "0"})
 		}
 	}
 }
@@ -193,11 +196,12 @@ func (c *copier) step(ctx context.Context) (busy bool, err error) {
 // takeNotices adds the noticed names to the queue.
 func (c *copier) takeNotices() (err error) {
 	names, since, all := c.noticed.take()
-	if c.queue, c.queuedSince = append(c.queue, names...), since; all {
+	c.queue, c.queuedSince = append(c.queue, names...), since
+	if all {
 		c.beginPass()
 	}
-	for _, l := range c.trackers() {
-		err = cmp.Or(err, l.hears())
+	for _, t := range c.trackers() {
+		err = cmp.Or(err, t.hears())
 	}
 	return err
 }
@@ -253,7 +257,8 @@ func (c *copier) copyPage(s *scan) (keys int, err error) {
 	if s.at == c.kvstore {
 		c.keys += int64(keys)
 	}
-	if s.cursor = next; next == "0" {
+	s.cursor = next
+	if next == "0" {
 		c.pass = c.pass[1:]
 	}
 	return keys, nil
@@ -314,7 +319,8 @@ func (c *copier) copyTo(redis *tracker, db int, keys []dumped) error {
 	for i := range keys {
 		want, k := &keys[i], key{db, string(keys[i].name)}
 		c.refuse(k, want.refused)
-		if c.losses.set(k, want.lossInRedis()); held[i].isCopyOf(want, redis.deadlines.tolerance()) {
+		c.losses.set(k, want.lossInRedis())
+		if held[i].isCopyOf(want, redis.deadlines.tolerance()) {
 			continue
 		}
 		same, err := held[i].resembles(want, redis.deadlines.tolerance())
@@ -351,7 +357,8 @@ func (c *copier) refuse(k key, why error) {
 	if delete(c.refused, k); why == nil {
 		return
 	}
-	if c.refused[k] = why; !c.warned[why.Error()] && len(c.warned) < mostReasons {
+	c.refused[k] = why
+	if !c.warned[why.Error()] && len(c.warned) < mostReasons {
 		c.warned[why.Error()] = true
 		fmt.Fprintf(c.notes, "warning: Redis cannot take %s: %v\n", k, why)
 	}

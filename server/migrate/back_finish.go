@@ -115,11 +115,11 @@ func (c *copier) catchUp(ctx context.Context, all members) error {
 		err = cmp.Or(err, redis.awaitNotices())
 	}
 	if err == nil {
-		err = cmp.Or(c.survey(), c.absent, c.takeNotices())
+		err = cmp.Or(c.survey(), c.takeNotices())
 	}
 	switch {
-	case err != nil:
-		return err
+	case err != nil || c.absent != nil:
+		return cmp.Or(err, c.absent)
 	case len(c.pass) > 0:
 		return waitingFor("another comparison of all keys")
 	}
@@ -137,6 +137,12 @@ func (c *copier) rehearse(ctx context.Context, all members) (took time.Duration,
 	}
 	began := time.Now()
 	err = c.catchUp(ctx, all)
+	for k, why := range c.refused {
+		if why == errChanged { // only the pause can judge a key that is read in pages
+			delete(c.refused, k)
+			c.noticed.add(k.name)
+		}
+	}
 	return time.Since(began), err
 }
 
@@ -163,8 +169,8 @@ func (c *copier) settle(ctx context.Context, all members, paused bool) error {
 // haveSameCounts compares the numbers of keys without deadlines. Each side counts expired keys for some time.
 func (c *copier) haveSameCounts() (bool, error) {
 	var surplus, excused [databases]int64
-	for _, l := range c.trackers() {
-		info, err := l.Info("keyspace")
+	for _, t := range c.trackers() {
+		info, err := t.Info("keyspace")
 		if err != nil {
 			return false, err
 		}
@@ -173,7 +179,7 @@ func (c *copier) haveSameCounts() (bool, error) {
 			keys, _ := strconv.ParseInt(property(line, "keys"), 10, 64)
 			expiring, _ := strconv.ParseInt(property(line, "expires"), 10, 64)
 			fields, _ := strconv.ParseInt(cmp.Or(property(line, "subexpiry"), property(line, "keys_with_volatile_items")), 10, 64)
-			if l == c.kvstore {
+			if t == c.kvstore {
 				surplus[db] += keys - expiring
 			} else { // kvstore counts a hash as expiring if all its fields do
 				surplus[db], excused[db] = surplus[db]-(keys-expiring-fields), excused[db]+fields
@@ -197,7 +203,7 @@ func (c *copier) confirm(ctx context.Context, all members) error {
 	if err != nil {
 		return err
 	}
-	if !slices.EqualFunc(shards, c.redis, func(s *shard, l *tracker) bool { return *s == *l.shard }) {
+	if !slices.EqualFunc(shards, c.redis, func(s *shard, t *tracker) bool { return *s == *t.shard }) {
 		return errors.New("the masters of Redis have changed")
 	}
 	if err := c.catchUp(ctx, all); err != nil || c.changed.n == 0 {

@@ -77,7 +77,7 @@ func (all members) awaitScripts(ctx context.Context) (err error) {
 // awaitNotices waits until a tracker has the notices that all nodes have sent. A node announces a subscription behind
 // its earlier notices, so this subscribes at each. The confirmation of one subscription would not suffice: it does
 // not wait for a slow node.
-func (all members) awaitNotices(ctx context.Context, l *tracker) error {
+func (all members) awaitNotices(ctx context.Context, t *tracker) error {
 	channel := "kvstore:export:" + rand.Text()
 	for _, a := range all {
 		c, err := client.Dial(ctx, a)
@@ -90,13 +90,13 @@ func (all members) awaitNotices(ctx context.Context, l *tracker) error {
 		}
 	}
 	err := poll(ctx, "the notices of all nodes", func() (bool, error) {
-		r, err := l.Do("PUBSUB", "NUMSUB", channel)
+		r, err := t.Do("PUBSUB", "NUMSUB", channel)
 		return r.Item(1).Int == int64(len(all)), err
 	})
 	if err != nil {
 		return err
 	}
-	return l.awaitNotices()
+	return t.awaitNotices()
 }
 
 // statistics returns the calls that the running nodes have counted.

@@ -86,51 +86,52 @@ type tracker struct {
 
 // openTracker turns a connection to an address into a tracker. After an error it closes the connection.
 func openTracker(ctx context.Context, c *client.Conn, a client.Address, to *notices) (*tracker, error) {
-	l := &tracker{Conn: c, deadlines: deadlinesOf(c), dump: "DUMP", pongs: make(chan struct{}, 1), deaf: make(chan struct{})}
-	if err := l.track(ctx, a); err != nil {
-		l.close()
+	t := &tracker{Conn: c, deadlines: deadlinesOf(c), dump: "DUMP", pongs: make(chan struct{}, 1), deaf: make(chan struct{})}
+	if err := t.track(ctx, a); err != nil {
+		t.close()
 		return nil, fmt.Errorf("track the keys of %s: %w", a, err)
 	}
-	l.running.Go(func() { l.listen(to) })
-	l.running.Go(l.ping)
-	return l, nil
+	t.running.Go(func() { t.listen(to) })
+	t.running.Go(t.ping)
+	return t, nil
 }
 
-func (l *tracker) track(ctx context.Context, a client.Address) (err error) {
-	if l.listener, err = client.Dial(ctx, a); err != nil {
+func (t *tracker) track(ctx context.Context, a client.Address) (err error) {
+	if t.listener, err = client.Dial(ctx, a); err != nil {
 		return err
 	}
-	here, hereErr := l.Info("server")
-	there, thereErr := l.listener.Info("server")
-	id, err := l.listener.Do("CLIENT", "ID")
+	here, hereErr := t.Info("server")
+	there, thereErr := t.listener.Info("server")
+	id, err := t.listener.Do("CLIENT", "ID")
 	switch err := cmp.Or(hereErr, thereErr, err); {
 	case err != nil:
 		return err
 	case here["run_id"] != there["run_id"]:
 		return fmt.Errorf("two connections have reached different servers: %w", errNotNow)
 	}
-	limit, _ := l.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
-	l.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
-	for l.valkey = here["valkey_version"] != ""; l.databases < databases && l.use(l.databases) == nil; {
-		l.databases++
+	limit, _ := t.Do("CONFIG", "GET", "proto-max-bulk-len") // a user may lack the right
+	t.maxValue, _ = strconv.Atoi(string(limit.Item(1).Text))
+	t.valkey = here["valkey_version"] != ""
+	for t.databases < databases && t.use(t.databases) == nil {
+		t.databases++
 	}
-	if _, err := l.listener.Do("SUBSCRIBE", "__redis__:invalidate"); err != nil {
+	if _, err := t.listener.Do("SUBSCRIBE", "__redis__:invalidate"); err != nil {
 		return err
 	}
-	_, err = l.Do("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP", "REDIRECT", strconv.FormatInt(id.Int, 10))
+	_, err = t.Do("CLIENT", "TRACKING", "ON", "BCAST", "NOLOOP", "REDIRECT", strconv.FormatInt(id.Int, 10))
 	return err
 }
 
-func (l *tracker) use(db int) error {
-	_, err := l.Do("SELECT", strconv.Itoa(db))
+func (t *tracker) use(db int) error {
+	_, err := t.Do("SELECT", strconv.Itoa(db))
 	return err
 }
 
 // listen does nothing but collect names, because servers close slow readers.
-func (l *tracker) listen(to *notices) {
-	defer close(l.deaf)
+func (t *tracker) listen(to *notices) {
+	defer close(t.deaf)
 	for {
-		switch r, err := l.listener.Reply(); {
+		switch r, err := t.listener.Reply(); {
 		case err != nil || r.Kind != '*':
 			return
 		case string(r.Item(0).Text) == "message" && r.Item(2).Kind == '*':
@@ -140,17 +141,17 @@ func (l *tracker) listen(to *notices) {
 		case string(r.Item(0).Text) == "message":
 			to.reset()
 		case len(r.Item(1).Text) > 0:
-			l.pongs <- struct{}{}
+			t.pongs <- struct{}{}
 		}
 	}
 }
 
-func (l *tracker) ping() {
+func (t *tracker) ping() {
 	for {
 		select {
 		case <-time.After(keepAlive):
-			_ = l.listener.Send("PING") // listen fails too
-		case <-l.deaf:
+			_ = t.listener.Send("PING") // listen fails too
+		case <-t.deaf:
 			return
 		}
 	}
@@ -159,9 +160,9 @@ func (l *tracker) ping() {
 var errDeaf = errors.New("the connection for notices of changed keys is lost")
 
 // hears returns an error if notices may have been missed.
-func (l *tracker) hears() error {
+func (t *tracker) hears() error {
 	select {
-	case <-l.deaf:
+	case <-t.deaf:
 		return errDeaf
 	default:
 		return nil
@@ -169,28 +170,28 @@ func (l *tracker) hears() error {
 }
 
 // awaitNotices waits for the notices that the server has now. They precede the reply to a later command.
-func (l *tracker) awaitNotices() error {
-	_ = l.listener.Send("PING", "notices") // listen fails too
+func (t *tracker) awaitNotices() error {
+	_ = t.listener.Send("PING", "notices") // listen fails too
 	select {
-	case <-l.pongs:
+	case <-t.pongs:
 		return nil
-	case <-l.deaf:
+	case <-t.deaf:
 		return errDeaf
 	}
 }
 
-// close ends both connections. l may be nil.
-func (l *tracker) close() {
-	if l != nil {
-		l.Close()
-		l.listener.Close()
-		l.running.Wait()
+// close ends both connections. t may be nil.
+func (t *tracker) close() {
+	if t != nil {
+		t.Close()
+		t.listener.Close()
+		t.running.Wait()
 	}
 }
 
 // libraries returns the libraries of the server by name.
-func (l *tracker) libraries() (map[string]library, error) {
-	r, err := l.Do("FUNCTION", "LIST", "WITHCODE")
+func (t *tracker) libraries() (map[string]library, error) {
+	r, err := t.Do("FUNCTION", "LIST", "WITHCODE")
 	if isUnknown(err) { // Redis 6
 		return nil, nil
 	}

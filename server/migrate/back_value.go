@@ -25,42 +25,43 @@ type dumped struct {
 }
 
 // readSome reads the first of some keys.
-func (l *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
-	probes, err := choose(l.Conn, db, names[:min(len(names), verifyKeys)])
+func (t *tracker) readSome(db int, names [][]byte) ([]dumped, error) {
+	probes, err := choose(t.Conn, db, names[:min(len(names), verifyKeys)])
 	if err != nil {
 		return nil, err
 	}
 	var commands client.Commands
 	for i := range probes {
 		p := &probes[i]
-		if p.byLength = p.byLength && p.kind != rdb.Stream; p.byLength { // only DUMP has all of a stream
+		p.byLength = p.byLength && p.kind != rdb.Stream // only DUMP has all of a stream
+		if p.byLength {
 			commands.Begin("EXISTS", 1).Arg(p.name)
 		} else {
-			commands.Begin(l.dump, 1).Arg(p.name)
+			commands.Begin(t.dump, 1).Arg(p.name)
 		}
-		l.deadlines.appendRead(&commands, p.name)
+		t.deadlines.appendRead(&commands, p.name)
 	}
-	replies, err := l.All(&commands)
+	replies, err := t.All(&commands)
 	keys, width := make([]dumped, len(probes)), len(replies)/len(probes)
 	for i := 0; i < len(keys) && err == nil; i++ {
-		keys[i], err = l.decode(probes[i], replies[width*i:width*(i+1)])
+		keys[i], err = t.decode(probes[i], replies[width*i:width*(i+1)])
 	}
 	return keys, err
 }
 
-func (l *tracker) read(db int, names [][]byte) (keys []dumped, err error) {
+func (t *tracker) read(db int, names [][]byte) (keys []dumped, err error) {
 	for len(keys) < len(names) && err == nil {
 		var more []dumped
-		more, err = l.readSome(db, names[len(keys):])
+		more, err = t.readSome(db, names[len(keys):])
 		keys = append(keys, more...)
 	}
 	return keys, err
 }
 
 // decode takes the replies about one key.
-func (l *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) {
+func (t *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) {
 	missing := dumped{probe: probe{value: value{name: p.name}}}
-	deadline, exists := l.deadlines.decode(replies[1:])
+	deadline, exists := t.deadlines.decode(replies[1:])
 	switch err := (client.Reply{Items: replies}).Err(); {
 	case err != nil && len(p.name) > maxKey: // kvstore has no such key
 		return missing, nil
@@ -71,12 +72,12 @@ func (l *tracker) decode(p probe, replies []client.Reply) (d dumped, err error) 
 		return missing, err
 	}
 	if d = missing; p.byLength {
-		d.each = func(fn func(rdb.Element)) error { return scanElements(l.Conn, string(p.name), p.kind, fn) }
+		d.each = func(fn func(rdb.Element)) error { return scanElements(t.Conn, string(p.name), p.kind, fn) }
 		err = d.each(func(e rdb.Element) { d.collect(p.kind, e) })
-	} else if d.value, missing.refused = fromDump(p.name, replies[0], 0); missing.refused != nil {
-		return missing, nil
+	} else if v, why := fromDump(p.name, replies[0], 0); why == nil {
+		d.value, d.payload = v, replies[0].Text
 	} else {
-		d.payload = replies[0].Text
+		d.refused = why
 	}
 	if d.exists() {
 		d.deadline = deadline
@@ -92,7 +93,7 @@ func isRejection(err error) bool {
 
 // restore writes keys to the selected database. It deletes those that the server refuses, and returns the reasons
 // by name.
-func (l *tracker) restore(db int, keys []dumped) (refused map[string]error, failed error) {
+func (t *tracker) restore(db int, keys []dumped) (refused map[string]error, failed error) {
 	refused = map[string]error{}
 	note := func(d *dumped, err error) {
 		if isRejection(err) {
@@ -109,21 +110,21 @@ func (l *tracker) restore(db int, keys []dumped) (refused map[string]error, fail
 			commands.Begin("UNLINK", 1).Arg(d.name)
 			sent = append(sent, d)
 		case d.payload == nil:
-			_, err := write(l.Conn, db, []value{d.value})
+			_, err := write(t.Conn, db, []value{d.value})
 			note(d, err)
-		case l.maxValue > 0 && len(d.payload) > l.maxValue:
+		case t.maxValue > 0 && len(d.payload) > t.maxValue:
 			refused[string(d.name)] = errLongDump
 		default:
 			commands.Begin("RESTORE", 5).Arg(d.name).Int(d.deadline).Arg(d.payload).Word("REPLACE").Word("ABSTTL")
 			sent = append(sent, d)
 		}
 	}
-	err := l.Exchange(&commands, func(i int, r client.Reply) { note(sent[i], r.Err()) })
+	err := t.Exchange(&commands, func(i int, r client.Reply) { note(sent[i], r.Err()) })
 	commands.Reset()
 	for name := range refused {
 		commands.Begin("UNLINK", 1).Word(name)
 	}
-	return refused, cmp.Or(failed, err, run(l.Conn, &commands))
+	return refused, cmp.Or(failed, err, run(t.Conn, &commands))
 }
 
 // isCopyOf reports whether a key of Redis needs no write. A digest leaves out parts of a stream, such as the
@@ -176,6 +177,6 @@ func namesOf(keys []dumped) (names [][]byte) {
 }
 
 // own returns the keys that belong to the shard of a tracker.
-func (l *tracker) own(keys []dumped) []dumped {
-	return slices.DeleteFunc(slices.Clone(keys), func(d dumped) bool { return !l.shard.has(d.name) })
+func (t *tracker) own(keys []dumped) []dumped {
+	return slices.DeleteFunc(slices.Clone(keys), func(d dumped) bool { return !t.shard.has(d.name) })
 }

@@ -291,7 +291,8 @@ func (a *applier) decode(probes []probe, replies []client.Reply) (err error) {
 		} else if err != nil {
 			return fatal{fmt.Errorf("read %q from the source: %w", p.name, err)}
 		}
-		if p.deadline = deadline; deadline != 0 || p.expiring {
+		p.deadline = deadline
+		if deadline != 0 || p.expiring {
 			a.expires(string(p.name))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"kvstore/tests/process"
 )
@@ -40,6 +41,7 @@ func TestExportToAServer(t *testing.T) {
 		s.target.do("ACL", "SETUSER", "app", "on", ">secret")
 		s.source.do("SET", "stale", 1)
 		s.export().expect(s, 1, "has 1 key", "--replace")
+		s.run([]string{"export", "dump.rdb", "--follow"}).expect(s, 2, "--follow needs --to")
 		s.export("--to", s.node.Client).expect(s, 1, "it is kvstore")
 		s.export("--replace", "--ignore", "xackdel,xdelex").expect(s, 0, `the user "app"`, "safe to switch")
 		expectEqual(s, s.source.conn, s.target)
@@ -55,8 +57,14 @@ func TestExportToAServer(t *testing.T) {
 			}
 		}
 		s.followBack()
-		s.target.do("SADD", "SADD", "more")
-		s.finish().expect(s, 0, "safe to switch")
+		writer := dial(s, s.node.Client)
+		go func() { // until the end of the test closes its connection
+			for i, err := 0, error(nil); err == nil; i++ {
+				_, err = writer.Do("SADD", "SADD", fmt.Sprint(i))
+				time.Sleep(10 * time.Millisecond)
+			}
+		}()
+		s.finish("--pause", "1h").expect(s, 0, `These large keys keep changing, and take longer if they must be copied again: "SADD"`, "safe to switch")
 		expectEqual(s, s.source.conn, s.target)
 	}, "Redis Cluster": func(s *scene) {
 		masters := startRedisCluster(s.T, s.program, 2)

@@ -1,4 +1,4 @@
-{{/* Not empty if the release has one pod, which creates the cluster by itself. */}}
+{{/* This is not empty if the release has one pod, which creates the cluster by itself. */}}
 {{- define "kvstore.alone" -}}
 {{- if and (eq (int .Values.replicas) 1) (not .Values.autoscaler.enabled) }}yes{{ end -}}
 {{- end }}
