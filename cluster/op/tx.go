@@ -16,6 +16,8 @@ type Step struct {
 	Out   []byte // the reply is appended
 	Found bool   // the key existed before the step
 	Needs Need
+	// Later, if set, takes the reply in place of Out, some time before the run commits. The step must not write.
+	Later *[]byte
 	// Reserve, if set, reserves the memory of a step that runs on this node; see Call.Reserve.
 	Reserve func(bytes int) error
 }
@@ -58,6 +60,8 @@ type Tx interface {
 	// CommitLast has the soft primary of a key commit only after all other nodes have. A failure then
 	// cannot lose what the run moves out of that key.
 	CommitLast(db uint8, key []byte)
+	// MayRedo reports whether the run has a use for Redo.
+	MayRedo() bool
 	// Redo gives a key a step that runs if the commit leaves it unknown whether the key has its effects.
 	// The step must reply only if the key has them afterwards, exactly once. A program calls Redo for
 	// all its keys or for none. Key and arguments must stay valid.

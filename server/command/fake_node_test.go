@@ -95,6 +95,7 @@ func (x fakeTx) Do(steps []op.Step) error {
 func (fakeTx) Detached() bool           { return true }
 func (fakeTx) Detach() error            { return nil }
 func (fakeTx) CommitLast(uint8, []byte) {}
+func (fakeTx) MayRedo() bool            { return false }
 func (fakeTx) Abort()                   {}
 func (fakeTx) Discard()                 {}
 func (fakeTx) Context() context.Context { return context.Background() }

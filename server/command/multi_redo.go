@@ -48,11 +48,11 @@ func (c *Command) isRedoable(args [][]byte) bool {
 
 // redoKey is a key of a transaction that can be redone.
 type redoKey struct {
-	db            uint8
-	name          []byte
-	kind          op.Type
-	calls         callList
-	before, after []byte // states; see appendState
+	db    uint8
+	name  []byte
+	kind  op.Type
+	calls callList
+	args  [3][]byte // of its redo: the calls, and the states before and after them
 }
 
 // calls iterates over the calls of a list, up to one that is unknown.
@@ -103,27 +103,27 @@ func (m *Multi) IsRedoable() bool {
 		m.table.redoKeys(m.watches, m.inner) != nil
 }
 
-// addStates adds the steps that note the states of the keys to the batch.
-func (t *Tx) addStates(keys []*redoKey, after bool) {
+// The places of the states among the arguments of a redo.
+const (
+	stateBefore = 1
+	stateAfter  = 2
+)
+
+// addStates adds the steps that note one of the states of each key to the batch. No command waits for them.
+func (t *Tx) addStates(keys []*redoKey, state int) {
 	t.needs = op.RealReply
 	for _, k := range keys {
-		state := &k.before
-		if after {
-			state = &k.after
-		}
-		t.session.DB = k.db
-		t.addStep(t.env.Table.elementState, k.name, [][]byte{k.calls})
-		t.batch = append(t.batch, batched{steps: 1, state: state})
+		t.session.DB, k.args[0] = k.db, k.calls
+		t.addStep(t.env.Table.elementState, k.name, k.args[:1])
+		t.steps[len(t.steps)-1].Later = &k.args[state]
+		t.batch = append(t.batch, batched{steps: 1})
 	}
 }
 
-// addRedos gives each key its redo, unless one of them has no state.
+// addRedos gives each key its redo.
 func (t *Tx) addRedos(keys []*redoKey) {
-	if slices.ContainsFunc(keys, func(k *redoKey) bool { return len(k.before) != stateSize || len(k.after) != stateSize }) {
-		return
-	}
 	for _, k := range keys {
-		t.run.Redo(op.Step{Op: t.env.Table.elementRedo, DB: k.db, Proto: 2, Key: k.name, Args: [][]byte{k.calls, k.before, k.after}})
+		t.run.Redo(op.Step{Op: t.env.Table.elementRedo, DB: k.db, Proto: 2, Key: k.name, Args: k.args[:]})
 	}
 }
 
@@ -171,7 +171,7 @@ func (t *Table) redo(c *op.Call) {
 	if len(c.Args) != 3 || len(now) != stateSize || len(c.Args[1]) != stateSize || len(c.Args[2]) != stateSize {
 		return
 	}
-	calls, before, after := c.Args[0], c.Args[1], c.Args[2]
+	calls, before, after := c.Args[0], c.Args[stateBefore], c.Args[stateAfter]
 	switch event := vclock.DecodeDot(after[stateDigest:]); {
 	case bytes.Equal(before, after) || c.Object.Context.Covers(event):
 		if !bytes.Equal(now[:stateDigest], after[:stateDigest]) {

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"encoding/binary"
 
 	"kvstore/cluster/op"
@@ -58,9 +57,8 @@ const maxBatch = 1024
 
 // batched is a command of a segment whose steps wait in Tx.steps.
 type batched struct {
-	cmd   *Command
+	cmd   *Command // nil for a step of addStates
 	steps int
-	state *[]byte // takes the reply in the place of a command; see addStates
 }
 
 // runSegment runs the inner commands of a transaction: exec watches commands.
@@ -71,10 +69,10 @@ func runSegment(c *Ctx) {
 	}
 	c.Out = append(c.Out, segmentRan)
 	var redoKeys []*redoKey
-	if t.Detached() && t.levels.Mode == op.Sloppy {
+	if t.run.MayRedo() && t.levels.Mode == op.Sloppy {
 		redoKeys = t.env.Table.redoKeys(c.Args[1], c.Args[2])
 	}
-	t.addStates(redoKeys, false)
+	t.addStates(redoKeys, stateBefore)
 	for list := callList(c.Args[2]); len(list) > 0 && c.Err == nil; {
 		from := len(t.args)
 		t.session.DB, t.args = list.take(t.args)
@@ -87,7 +85,7 @@ func runSegment(c *Ctx) {
 		switch t.needs = cmd.needs(false); {
 		case cmd.InTx == nil && (cmd.Op != nil || cmd.Scatter != nil):
 			if t.batch = append(t.batch, batched{cmd: cmd, steps: t.addSteps(cmd, args)}); len(list) == 0 {
-				t.addStates(redoKeys, true)
+				t.addStates(redoKeys, stateAfter)
 			}
 			if len(t.batch) == maxBatch || len(list) == 0 {
 				c.Out, c.Err = t.runBatch(c.Out)
@@ -119,8 +117,8 @@ func (t *Tx) runBatch(out []byte) ([]byte, error) {
 		return out, err
 	}
 	for _, b := range batch {
-		if b.state != nil {
-			*b.state, steps = bytes.Clone(steps[0].Out), steps[1:]
+		if b.cmd == nil {
+			steps = steps[b.steps:]
 			continue
 		}
 		at := len(out)

@@ -145,6 +145,7 @@ func (noKeys) Flush(int, bool, func() error) error  { return nil }
 func (noKeys) Discard()                             {}
 func (noKeys) Abort()                               {}
 func (noKeys) CommitLast(uint8, []byte)             {}
+func (noKeys) MayRedo() bool                        { return false }
 func (noKeys) Redo(op.Step)                         {}
 func (noKeys) AfterCommit(func())                   {}
 func (noKeys) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, errors.ErrUnsupported }

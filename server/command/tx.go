@@ -62,7 +62,7 @@ func (t *Tx) reset() (small bool) {
 	size := 24 * cap(t.args)
 	for i := range t.steps[:cap(t.steps)] {
 		s := &t.steps[:i+1][i]
-		s.Key, s.Args, size = nil, nil, size+512+cap(s.Out)
+		s.Key, s.Args, s.Later, size = nil, nil, nil, size+512+cap(s.Out)
 	}
 	t.short = nil
 	t.messages, t.missBytes, t.own, t.rest = nil, 0, ownWrites{}, op.Ticket{}
@@ -252,7 +252,7 @@ func (t *Tx) addStep(op *op.Op, key []byte, args [][]byte) {
 	t.steps = slices.Grow(t.steps, 1)[:len(t.steps)+1]
 	s := &t.steps[len(t.steps)-1]
 	s.Op, s.DB, s.Proto, s.Key, s.Args, s.Out = op, t.session.DB, t.session.Proto, key, args, s.Out[:0]
-	s.Needs = t.needs
+	s.Needs, s.Later = t.needs, nil
 }
 
 // addSteps adds the operations of an Op or Scatter command, and returns their number.

@@ -116,7 +116,7 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"blocking moves to many lists", full, []string{"blmove q listJOB right left 5"}, 0},
 		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
 		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 5},
-		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 0},
+		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 5},
 		{"a script on two primaries", "ping", []string{enqueueScript}, 5},
 		{"that script beside a cache", tracks, []string{enqueueScript}, 5},
 		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 3},

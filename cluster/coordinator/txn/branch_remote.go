@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"time"
@@ -86,9 +87,10 @@ type remote struct {
 	isDue   bool       // they are sent in the present call of Do
 }
 
-// sentStep is a step at another node. Either the program waits for its result, or it has gone on with a guess.
+// sentStep is a step at another node. The program waits for its result, takes it later, or has a guess.
 type sentStep struct {
 	waits *op.Step
+	later *[]byte // see op.Step
 	guess guess.Guess
 }
 
@@ -214,6 +216,8 @@ func (r *remote) awaitSteps() error {
 			return wire.ErrMalformed
 		case s.waits != nil:
 			s.waits.Found, s.waits.Out = found, pieces.Append(s.waits.Out, reply)
+		case s.later != nil:
+			*s.later = bytes.Clone(reply)
 		case s.guess.Matches(found, reply):
 			r.d.unchecked--
 		case s.guess.IsExact():

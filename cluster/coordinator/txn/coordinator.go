@@ -14,7 +14,6 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
 	"kvstore/cluster/quorum"
-	"kvstore/cluster/ring"
 )
 
 // Coordinator runs the transactions of a node, and the branches of those of other nodes. All methods may be
@@ -52,7 +51,7 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c.snapshots.New = func() any { return &snapshotRun{c: c, group: node.Options.Replica.NewGroup()} }
 	c.branches.New = func() any { return newBranch(c) }
 	c.guessers.New = func() any { return guess.New(node, replicas) }
-	c.journals.finishing, c.groups.bySlot = make(map[journal.ID]bool), make(map[ring.Slot]*groupCommit)
+	c.journals.finishing, c.groups.byName = make(map[journal.ID]bool), make(map[groupName]*groupCommit)
 	return c
 }
 

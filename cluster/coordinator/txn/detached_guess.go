@@ -76,7 +76,9 @@ func (d *detached) sendLater(r *remote, s *op.Step, token ring.Token) {
 	}
 	sent, from := sentStep{waits: s}, len(r.unsent)
 	r.unsent = message.AppendStep(r.unsent, s)
-	if d.guesser != nil {
+	if s.Later != nil && d.guesser != nil {
+		sent = sentStep{later: s.Later}
+	} else if d.guesser != nil {
 		if g, ok := d.guesser.Guess(s, token, r.unsent[from:]); ok {
 			sent, d.skipped = sentStep{guess: g}, d.skipped || s.Needs == op.OnlySuccess
 			d.unchecked++

@@ -13,18 +13,21 @@ import (
 // A branch whose node is lost during the commit may or may not have stored its effects. A program can
 // give each of its keys a redo: a step that finds out which, at the next soft primary, and stores the
 // effects if they are missing. The redos of such branches run as a second transaction. If that commits,
-// the client gets the reply of the first.
+// the client gets the reply of the first. The redos of a group run in the order of its transactions.
 
 // redoing is what a run knows about its redos.
 type redoing struct {
-	redos   []op.Step
-	unsure  []ring.NodeID // whose branches may have stored their effects
-	refused bool          // a branch has stored nothing
+	redos     []op.Step
+	unsure    []ring.NodeID // whose branches may have stored their effects
+	isPartial bool          // redos cannot complete the run: a branch has stored nothing, or a transaction has given none
 }
 
-// Redo implements Tx. A forwarded transaction has none, because its client may have given up.
+// MayRedo implements Tx. A forwarded transaction has no redos, because its client may have given up.
+func (t *txn) MayRedo() bool { return t.slow != nil && t.job.HasLocalClient() }
+
+// Redo implements Tx.
 func (t *txn) Redo(s op.Step) {
-	if t.slow != nil && t.job.HasLocalClient() {
+	if t.MayRedo() {
 		t.slow.redos = append(t.slow.redos, s)
 	}
 }
@@ -35,7 +38,7 @@ func (r *redoing) noteCommit(node ring.NodeID, err error) bool {
 	case err == message.ErrPeerLost || errors.Is(err, op.ErrTimeout):
 		r.unsure = append(r.unsure, node)
 	case err != nil:
-		r.refused = true
+		r.isPartial = true
 		return false
 	}
 	return true
@@ -48,7 +51,7 @@ func (d *detached) redo() error {
 		node, _ := d.primaryOf(d.local.v.Ring.PartitionOf(ring.TokenOf(s.DB, s.Key)))
 		return !slices.Contains(d.unsure, node)
 	})
-	if len(steps) == 0 || d.refused {
+	if len(steps) == 0 || d.isPartial {
 		return op.ErrTimeout
 	}
 	d.programs, d.tokens = redoProgram{steps, bytes.Clone(d.job.Reply())}, nil

@@ -25,15 +25,21 @@ import (
 type groupCommits struct {
 	open   atomic.Int32
 	mu     sync.Mutex
-	bySlot map[ring.Slot]*groupCommit // guarded by mu
+	byName map[groupName]*groupCommit // guarded by mu
 
 	// unacked counts the transactions on several keys that have run at once and wait for replicas, by a hash of their first key.
 	unacked [4096]atomic.Int32
 }
 
+// groupName says which transactions wait together.
+type groupName struct {
+	slot   ring.Slot // of their first keys
+	routed bool      // else they stay at the node of their clients
+}
+
 // groupCommit is the transactions that wait for keys of a slot.
 type groupCommit struct {
-	slot    ring.Slot
+	name    groupName
 	running *sharedProgram // guarded by groupCommits.mu: the run for which the next one waits
 	waiting []*groupedTxn  // guarded by groupCommits.mu
 	keys    []ring.Token   // guarded by groupCommits.mu: first keys of transactions; later transactions on them join at once
@@ -84,7 +90,7 @@ func (s *groupCommits) isBusy(token ring.Token) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g := s.bySlot[token.Slot()]
+	g := s.byName[groupName{token.Slot(), true}]
 	return g != nil && slices.Contains(g.keys, token)
 }
 
@@ -92,23 +98,23 @@ func (s *groupCommits) isBusy(token ring.Token) bool {
 func (t *txn) joinGroup() bool {
 	c, j, s := t.c, t.job, &t.c.groups
 	j.Keep()
-	slot := j.To.Key.Token.Slot()
+	name := groupName{t.token.Slot(), t.routed}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	g := s.bySlot[slot]
+	g := s.byName[name]
 	if g == nil {
-		g = &groupCommit{slot: slot}
+		g = &groupCommit{name: name}
 		if !c.startGroup(g) {
 			return false
 		}
-		s.bySlot[slot] = g
+		s.byName[name] = g
 		s.open.Add(1)
 	}
 	if len(g.waiting) == maxWaiting {
 		return false
 	}
-	if len(g.keys) < maxGrouped && !slices.Contains(g.keys, j.To.Key.Token) {
-		g.keys = append(g.keys, j.To.Key.Token)
+	if len(g.keys) < maxGrouped && !slices.Contains(g.keys, t.token) {
+		g.keys = append(g.keys, t.token)
 	}
 	m := &groupedTxn{own: t, joined: time.Now()}
 	if !j.HasLocalClient() {
@@ -158,7 +164,7 @@ func (c *Coordinator) nextRun(g *groupCommit, last *sharedProgram) *sharedProgra
 	}
 	if len(g.waiting) == 0 {
 		g.running = nil
-		delete(s.bySlot, g.slot)
+		delete(s.byName, g.name)
 		s.open.Add(-1)
 		return nil
 	}
@@ -195,8 +201,10 @@ type sharedProgram struct {
 func (p *sharedProgram) commit(t *txn) error {
 	j := p.first.ForGroup()
 	defer j.Release()
-	t.job, t.routed, t.programs, t.slow = j, true, p, &detached{txn: t, boldness: guessFree}
-	t.slow.mayGuess = len(p.txns) > 1 || p.txns[0].own.isOpen
+	t.job, t.routed, t.programs, t.slow = j, p.group.name.routed, p, &detached{txn: t, boldness: guessFree}
+	if t.slow.mayGuess = len(p.txns) > 1 || p.txns[0].own.isOpen; !t.routed {
+		t.slow.boldness = guessHeld // the groups of other nodes want the same keys
+	}
 	err := t.slow.runAll()
 	if err != nil {
 		p.lost = time.Since(p.began) - t.slow.excused
@@ -243,21 +251,7 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		if m.leaves = m.leaves || !isAsAsked || m.isLate(); m.leaves {
 			continue
 		}
-		written, away, after := b.writingSteps, d.awaySteps, len(t.after)
-		m.txn, t.steps, m.discarded, t.job = t, 0, false, m.own.job
-		d.restartOrder()
-		t.job.SetReply(m.own.programs.Run(m, t.job.To.Levels, t.job.Cmd.Args, t.job.Reply()[:0]))
-		m.isSpread = m.own.isOpen && d.awaySteps != away
-		if !m.leaves && !m.discarded && b.writingSteps != written {
-			m.signOrLeave()
-		}
-		if m.leaves || m.discarded {
-			t.after = t.after[:after]
-			if b.writingSteps != written {
-				m.leaves, t.err = true, message.ErrConflict
-			}
-		}
-		if t.err != nil {
+		if m.runIn(t); t.err != nil {
 			break
 		}
 	}
@@ -269,6 +263,26 @@ func (p *sharedProgram) Run(tx op.Tx, _ op.Levels, _ [][]byte, out []byte) []byt
 		p.giveWay()
 	}
 	return out
+}
+
+// runIn runs the transaction as a part of a shared run. If it leaves with effects, the run is void.
+func (m *groupedTxn) runIn(t *txn) {
+	b, d, j := t.local, t.slow, m.own.job
+	written, away, after, redos := b.writingSteps, d.awaySteps, len(t.after), len(d.redos)
+	m.txn, m.discarded, t.steps, t.job = t, false, 0, j
+	d.restartOrder()
+	j.SetReply(m.own.programs.Run(m, j.To.Levels, j.Cmd.Args, j.Reply()[:0]))
+	m.isSpread = m.own.isOpen && d.awaySteps != away
+	if !m.leaves && !m.discarded && b.writingSteps != written {
+		m.signOrLeave()
+	}
+	if m.leaves || m.discarded {
+		t.after, d.redos = t.after[:after], d.redos[:redos]
+		if b.writingSteps != written {
+			m.leaves, t.err = true, message.ErrConflict
+		}
+	}
+	d.isPartial = d.isPartial || !m.leaves && len(d.redos) == redos
 }
 
 // exceedsShare reports whether maxShare has passed since a time.
@@ -351,9 +365,6 @@ func (m *groupedTxn) Discard() { m.discarded = true }
 
 // Abort implements Tx.
 func (m *groupedTxn) Abort() { m.Discard() }
-
-// Redo implements Tx. The journal needs none, and a script has none.
-func (m *groupedTxn) Redo(op.Step) {}
 
 // Continue implements Tx.
 func (m *groupedTxn) Continue(op.Pages) (op.Ticket, error) { return op.Ticket{}, m.Detach() }

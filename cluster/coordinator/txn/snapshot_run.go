@@ -176,6 +176,9 @@ func (r *snapshotRun) Discard() { r.err = op.ErrNoSnapshot }
 // CommitLast implements Tx.
 func (r *snapshotRun) CommitLast(uint8, []byte) { r.err = op.ErrNoSnapshot }
 
+// MayRedo implements Tx.
+func (r *snapshotRun) MayRedo() bool { return false }
+
 // Redo implements Tx.
 func (r *snapshotRun) Redo(op.Step) { r.err = op.ErrNoSnapshot }
 

@@ -62,12 +62,15 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 // planStart looks at the keys only if they can change the plan.
 func (t *txn) planStart() startPlan {
 	if !t.isLong && (t.keyIsBusy || t.wasHeldUp) && t.fitsGroup() {
-		j, isSpread := t.job, false
-		t.local.v = j.To.View
+		j, keys, isSpread := t.job, 0, false
+		t.local.v, t.token = j.To.View, j.To.Key.Token
 		t.isOpen, _ = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) {
 			token := ring.TokenOf(db, key)
+			if keys++; keys == 1 && !t.routed {
+				t.token = token
+			}
 			node, _ := t.primaryOf(j.To.View.Ring.PartitionOf(token))
-			t.severalKeys, isSpread = t.severalKeys || token != j.To.Key.Token, isSpread || node != j.To.View.Self
+			t.severalKeys, isSpread = t.severalKeys || token != t.token, isSpread || node != j.To.View.Self
 		})
 		t.mayShare = t.isOpen || isSpread || t.c.node.MakesStrict(j.To.View, j.To.Partition, j.To.Levels)
 	}
@@ -79,7 +82,7 @@ func (t *txn) planStart() startPlan {
 func (t *txn) fitsGroup() bool {
 	j := t.job
 	hasQuorum := !j.To.IsAlone() && j.To.IsMajority() && !j.To.Levels.W.IsLocal()
-	isPlain := t.routed && j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
+	isPlain := j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
 	return hasQuorum && isPlain && t.c.usesJournals()
 }
 

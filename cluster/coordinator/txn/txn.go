@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -28,6 +29,7 @@ type txn struct {
 	unacked  *atomic.Int32 // the counter in groupCommits that has the transaction, or nil
 	slow     *detached     // nil while the transaction runs on the goroutine that has submitted it
 	isOpen   bool          // see op.Programs.Keys; known in a group
+	token    ring.Token    // of its first key; likewise
 	entrant
 
 	// Of the present run:
@@ -192,8 +194,13 @@ func (t *txn) Do(steps []op.Step) error {
 	case t.steps > maxInlineSteps:
 		return t.Detach()
 	default:
-		t.severalKeys = t.severalKeys || !isOnKey(&steps[0], t.job.To.Key)
+		t.severalKeys = t.severalKeys || t.routed && !isOnKey(&steps[0], t.job.To.Key)
 		t.err = t.local.runLocked(steps)
+	}
+	for i := range steps {
+		if s := &steps[i]; s.Later != nil && len(s.Out) > 0 {
+			*s.Later = bytes.Clone(s.Out)
+		}
 	}
 	return t.err
 }
