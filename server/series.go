@@ -49,12 +49,11 @@ func (g *series) takes(cmd *command.Command, args [][]byte) bool {
 	isShared := func(key []byte) bool {
 		return slices.ContainsFunc(g.keys, func(own []byte) bool { return bytes.Equal(own, key) })
 	}
-	return slices.ContainsFunc(keys, isShared) && g.session.levelsFor(keys) == g.levels
+	return slices.ContainsFunc(keys, isShared) && g.session.levelsFor(keys, g.session.client.Levels) == g.levels
 }
 
-// levelsFor returns the levels of the client, or the strict ones if a key is always strict.
-func (s *session) levelsFor(keys [][]byte) op.Levels {
-	levels := s.client.Levels
+// levelsFor returns some levels, or the strict ones if a key is always strict.
+func (s *session) levelsFor(keys [][]byte, levels op.Levels) op.Levels {
 	for _, key := range keys {
 		levels = s.server.transactor.LevelsFor(key, levels)
 	}
@@ -65,7 +64,7 @@ func (s *session) levelsFor(keys [][]byte) op.Levels {
 func (s *session) joinSeries(t *transaction, args [][]byte) {
 	keys := t.cmd.SeriesKeys(args)
 	if s.series == nil {
-		s.series = &series{session: s, header: command.AppendHeader(nil, &s.client), levels: s.levelsFor(keys)}
+		s.series = &series{session: s, header: command.AppendHeader(nil, &s.client), levels: s.levelsFor(keys, s.client.Levels)}
 		s.series.keys = copyArgs(keys[:min(len(keys), maxOrderedKeys)])
 	}
 	g := s.series

@@ -46,6 +46,7 @@ type transaction struct {
 	kept      [][]byte         // the arguments of a parked Isolated command
 	out       []byte           // the reply
 	monitored command.Messages // the calls of its scripts, while a client monitors
+	reread    reread
 	slot      uint64
 	began     time.Time
 	slowInfo  slowInfo
@@ -173,8 +174,12 @@ func (t *transaction) submit(args [][]byte) (done bool) {
 	if s := t.session.server; s.monitors.list.Load() != nil && s.env.Cluster.AllSpeak(command.MonitorProtocol) {
 		command.MarkMonitored(t.header)
 	}
-	if t.repeated = false; t.isPlainRead() && t.cmd.CanIsolate(args) {
+	switch t.repeated = false; {
+	case !t.isPlainRead():
+	case t.cmd.CanIsolate(args):
 		return t.submitAs(op.Snapshot, args)
+	case t.mayReread(args):
+		return t.readStamps(args)
 	}
 	return t.submitAs(op.Transaction, args)
 }
@@ -249,6 +254,8 @@ func (t *transaction) endIf(done bool) {
 func (t *transaction) ran(args [][]byte) (done bool) {
 	s, r := t.session, &t.request
 	switch {
+	case t.reread.round != noReread:
+		return t.hasRead(args)
 	case t.multi != nil:
 		t.out = t.multi.Ran(t.out, r.Out, s.server.refusal(r.Err), t.header[1])
 		return t.continueExec()
@@ -353,7 +360,7 @@ func (t *transaction) free() {
 		p.freeCall(c)
 	}
 	t.multi.Free()
-	if cap(t.out)+cap(t.request.Out)+argumentCost*cap(t.args) > maxPooledBuffer {
+	if cap(t.out)+cap(t.request.Out)+argumentCost*cap(t.args)+t.reread.reset() > maxPooledBuffer {
 		return
 	}
 	clear(t.args)

@@ -37,6 +37,7 @@ type waiter struct {
 	key     int          // index of the key of the request
 	ahead   int          // the clients before this one at that key
 
+	early []earlyLook // at Keys[1:], until the first pass takes or ends
 	grouping
 	delivery delivery
 
@@ -79,7 +80,7 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	s.client.Asking = false
 	w := &waiter{Pop: pop, session: s, cmd: cmd, args: args, began: time.Now(), mute: s.skipsReply()}
 	if text == "" {
-		levels = s.server.levelsOfPop(pop, levels)
+		levels = s.levelsOfPop(pop, levels)
 	}
 	w.request = op.Request{DB: s.client.DB, Proto: s.client.Proto, Levels: levels, Owner: w, Client: s.client.ID, Patience: retryWithin}
 	if text == "" && pop.Read != nil { // a pop may take for other clients too, and asks isOver instead
@@ -88,21 +89,21 @@ func (s *session) runBlocking(cmd *command.Command, args [][]byte, levels op.Lev
 	w.delivery.sloppy, w.delivery.raised = s.server.isSloppy(levels), levels.Raised
 	if s.blocking.begin(w); text != "" {
 		w.finish([]byte("-" + text + "\r\n"))
-	} else {
-		w.proceed(w.look())
+		return true
 	}
+	if pop.Read == nil && s.server.hub.HasPeers() {
+		w.lookEarly()
+	}
+	w.proceed(w.look())
 	return true
 }
 
 // levelsOfPop returns the levels of a call: the strict ones if any of its keys is always strict.
-func (s *Server) levelsOfPop(pop *command.Pop, levels op.Levels) op.Levels {
-	for _, key := range pop.Keys {
-		levels = s.transactor.LevelsFor(key, levels)
-	}
+func (s *session) levelsOfPop(pop *command.Pop, levels op.Levels) op.Levels {
 	if to, moves := pop.Destination(); moves {
-		levels = s.transactor.LevelsFor(to, levels)
+		levels = s.server.transactor.LevelsFor(to, levels)
 	}
-	return levels
+	return s.levelsFor(pop.Keys, levels)
 }
 
 // proceed goes on while requests complete at once. Like the steps below, it takes or returns
@@ -153,6 +154,9 @@ func (w *waiter) look() bool {
 	for s := w.session; w.key < len(w.Keys) && !s.blocking.isOver(); w.key++ {
 		key, behind := w.Keys[w.key], false
 		if w.ahead, behind = s.server.hub.Ahead(pubsub.QueueOf(s.client.DB, key, w.Sorted), w.place); !behind {
+			if 0 < w.key && w.key <= len(w.early) {
+				return w.early[w.key-1].await()
+			}
 			w.request.Glance = w.glance()
 			op := s.server.table.Length(w.Sorted)
 			return w.submit(waiterLooking, op, key, [][]byte{[]byte(op.Name), key})
@@ -247,7 +251,7 @@ func isPassing(err error) bool {
 // endPass ends a pass in vain.
 func (w *waiter) endPass() {
 	s := w.session
-	w.state, w.polls = waiterIdle, w.polls && w.woken.Load()
+	w.state, w.polls, w.early = waiterIdle, w.polls && w.woken.Load(), nil
 	if s.input.ended {
 		s.flow.beginClosing()
 		s.blocking.markGone()

@@ -198,7 +198,7 @@ func batchCommands() []*Command {
 			Tips:       []string{"request_policy:multi_shard"},
 			Summary:    "Returns the values of several keys, and nil for keys that do not exist.",
 			Args:       []Arg{keyArg("key").multiple()},
-			Scatter:    &Scatter{Op: &op.Op{Name: "mget", Run: runGet}, Reply: GatherArray},
+			Scatter:    reading(&op.Op{Name: "mget", Run: runGet}, GatherArray),
 			Isolated:   true,
 		}),
 		manyKeys(KeyOW|KeyUpdate, 2, &Command{

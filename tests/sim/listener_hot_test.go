@@ -66,9 +66,17 @@ func (c *crowd) start(clients int, lines ...string) {
 }
 
 func (c *crowd) work(l *listener) {
-	line := strings.NewReplacer("OTHER", c.other, "NEAR", c.near, "JOB", fmt.Sprint(c.begun)).Replace(c.lines[c.begun%len(c.lines)])
+	c.send(l, c.lines[c.begun%len(c.lines)], func(redcon.RESP) {
+		if c.answered++; !c.ends {
+			c.work(l)
+		}
+	})
 	c.begun++
-	commands := strings.Split(line, "\n")
+}
+
+// send sends a line. then takes its last reply, which must be no error.
+func (c *crowd) send(l *listener, line string, then func(redcon.RESP)) {
+	commands := strings.Split(strings.NewReplacer("OTHER", c.other, "NEAR", c.near, "JOB", fmt.Sprint(c.begun)).Replace(line), "\n")
 	for _, command := range commands[:len(commands)-1] {
 		l.send(command, nil)
 	}
@@ -76,9 +84,7 @@ func (c *crowd) work(l *listener) {
 		if r.Type == redcon.Error {
 			c.s.t.Errorf("%s: %s", commands, r.Raw)
 		}
-		if c.answered++; !c.ends {
-			c.work(l)
-		}
+		then(r)
 	})
 }
 
@@ -112,8 +118,7 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a transaction in one slot", full, []string{"multi\nrpush q x\nincr {q}n\nexec"}, 10},
 		{"a blocking pop", full, []string{"brpop q 5"}, 5},
 		{"a move to another primary", full, []string{"lmove q OTHER right left"}, 5},
-		{"a blocking move", full, []string{"blmove q OTHER right left 5"}, 1},
-		{"blocking moves to many lists", full, []string{"blmove q listJOB right left 5"}, 0},
+		{"a blocking move", full, []string{"blmove q OTHER right left 5"}, 2},
 		{"a transaction in two slots of one primary", "ping", []string{"multi\nsadd q default\nlpush NEAR JOB\nexec"}, 10},
 		{"a transaction on two primaries", "ping", []string{"multi\nsadd q default\nlpush OTHER JOB\nexec"}, 5},
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 5},
