@@ -194,7 +194,7 @@ func (k *workingCopy) run(s *op.Step) error {
 	if err != nil {
 		return err
 	}
-	if b.runs == batchOfWrites && len(k.s.Stored()) > replica.CostlyRecord && s.Op.Write && s.Op.DependsOnValue(s.Args) {
+	if b.runs == batchOfWrites && k.isCostly(s) {
 		return errDetach // a single write runs on a worker
 	}
 	o := &k.s.Object
@@ -220,6 +220,11 @@ func (k *workingCopy) run(s *op.Step) error {
 		return op.ErrTxnTooLarge
 	}
 	return nil
+}
+
+// isCostly reports whether a step makes a new version from a large record.
+func (k *workingCopy) isCostly(s *op.Step) bool {
+	return len(k.s.Stored()) > replica.CostlyRecord && s.Op.Write && s.Op.DependsOnValue(s.Args)
 }
 
 // failure returns the error of a run in which the key could not be read or edited.

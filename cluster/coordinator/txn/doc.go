@@ -1,51 +1,46 @@
-// Package txn runs transactions and scripts, and the batches of writes of hot keys.
+// Package txn runs transactions: EXEC, scripts, and commands on several keys.
 //
-// It gets a writes.Job, runs its program, and finishes the job. planCommit decides how each run commits (plan.go).
-// The states of a branch are in branch_state.go.
+// A transaction is a program (op.Programs) in a writes.Job. It runs at the soft primary of its first key, and may
+// run several times. The steps of a run change working copies (copy.go). The copies at one soft primary are a branch.
 //
-// # Transactions
+// # Start
 //
-// A request with the operation op.Transaction runs a program (op.Programs) at the soft primary of its key. The
-// program's steps change working copies; those at one soft primary are a branch. The first run holds the
-// locks of its keys. If it would have to wait, a goroutine runs the program again, under claims:
+// planStart (start.go) chooses one of three ways:
 //
-//   - Declared keys are claimed before the run, node after node in the order of their ids. An undeclared key
-//     is taken only if no other claim wants it. Otherwise the run is dropped, and the next one claims all keys
-//     that it has used.
-//   - A script guesses the replies of other nodes, which check them later in one round (detached_guess.go).
-//   - Short scripts with the same first key share a run (group_commit.go).
-//   - A step that depends on the value needs the lead and a quorum like any write. A probe gets them. The
-//     branch keeps the grant until it commits, and until what it has only read is confirmed. If a lead is refused
-//     meanwhile, the run gives way (message.ErrGaveWay).
+//	atOnce    The program runs under the locks of its keys. If it would have to wait, the run is dropped.
+//	inGroup   A short transaction on several keys then waits with all others of its first key. They run as
+//	          one program, and share their messages and their outcome (group_commit.go).
+//	byItself  Any other transaction gets a goroutine of its own. So does one that leaves its group.
+//
+// The queue of a hot key also runs its writes as one transaction, at once (write_batch.go).
+//
+// # Wait
+//
+// Groups and single transactions wait in the same loop (detached.go). It repeats the run until one commits.
+//
+//   - A run holds its keys by claims. It waits for claims only before the program, in the order of node ids,
+//     so no two runs wait for each other. A step takes any other key if that is free. Otherwise the run is
+//     dropped, and the next one claims that key first. A group begins without the claims of other nodes.
+//   - Steps travel to the branch of their key (branch_remote.go, branch_serve.go). Scripts and groups go on with
+//     a guess of each reply, and check all guesses in one round (detached_guess.go).
+//   - A step that depends on a value needs the lead and a quorum, like any write. A probe gets them (copy_probe.go).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
-//     Scripts that wait behind an expired claim run without a claim, too. After a conflict the claims are
-//     prolonged for as long as the program needs (detached_lease.go).
-//   - A flush takes effect during the run, under its claims (flush.go).
-//   - Several branches commit at the same time, and only while all claims have time left. Each then stores
-//     its effects even if another node has written meanwhile; the client gets ErrTimeout. A program that
-//     moves data has its source commit last.
-//   - The effects of a partition replicate as one write, with the digests of keys that were only read. If
-//     too few replicas have the same digests, probes confirm these keys before the reply.
-//   - A stored transaction never runs again. After Stale, keys that it has replaced unread get the second
-//     run of a single write. For other keys the client gets ErrTimeout.
-//   - If it is unknown whether a branch has committed, the client gets ErrTimeout, unless the program has
-//     given its keys redos (detached_redo.go).
+//     After a conflict, a long script gets a longer hold (detached_lease.go).
 //
-// A run that writes a strict key and uses another key commits by journal instead (package journal):
+// # Commit
 //
-//   - Its branches vote and apply (journal_branch.go), as the node of the program tells them (journal_run.go).
-//   - A leader takes over the journal before any strict operation. Operations on the keys of its entries
-//     wait in the state electing (journal.go).
-//   - No run commits while the cluster begins a backup (lull.go).
-//   - After a failure any node finishes the run from its entries (journal_finish.go, journal_watch.go).
-//   - Short transactions that wait for keys of one slot share a run (group_commit.go).
+// planCommit (plan.go) chooses one of two ways:
 //
-// A transaction that may be retried signs one of its keys (sign.go).
+//	directly    All branches store and replicate their effects at the same time, one write for each partition
+//	            (branch_commit.go). The source of a move commits last. If a branch is lost, the client gets
+//	            ErrTimeout, unless redos complete the run (detached_redo.go).
+//	by journal  A run that writes a strict key and uses another key votes first, and then applies (journal_run.go,
+//	            package journal). After a failure any node finishes it. No such run commits in a lull (lull.go).
 //
-// A program that only reads one slot can run at R replicas instead; see op.Snapshot.
+// A transaction that may be retried signs one of its keys (sign.go). Events follow the commit (change.go).
 //
 // # Invariants
 //
-// A branch passes its states in order, gets each outcome that it waits for once, and gives its working copies
-// back once.
+// No reply or error rests on a guess. A run that has stored effects is never repeated. A branch passes its states
+// in order (branch_state.go), gets each outcome that it waits for once, and gives its working copies back once.
 package txn
