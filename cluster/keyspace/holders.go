@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
@@ -106,4 +107,18 @@ func (k *Keyspace) scanAt(ctx context.Context, holders, replicas []ring.NodeID, 
 		return nil, op.ErrNoQuorum
 	}
 	return lists, nil
+}
+
+// scanEach scans a range at all replicas that answer in time. A doubtful list needs that, since any of them may
+// be the only one with a key.
+func (k *Keyspace) scanEach(ctx context.Context, replicas []ring.NodeID, q scanRequest) (lists []foundList) {
+	ctx, cancel := context.WithTimeout(ctx, owner.Silence)
+	defer cancel()
+	answers := make([][]foundList, len(replicas))
+	var wg sync.WaitGroup
+	for i := range replicas {
+		wg.Go(func() { answers[i], _ = k.scanAt(ctx, replicas[i:i+1], replicas, 1, q) }) // the other lists stand without it
+	}
+	wg.Wait()
+	return slices.Concat(answers...)
 }

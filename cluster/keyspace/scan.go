@@ -146,9 +146,13 @@ func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi 
 	replicas := r.Replicas(r.PartitionOf(lo))
 	levels := q.Levels.Or(k.o.Requests.Defaults())
 	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
-	lists, err := k.scanAt(ctx, k.holders(ctx, r, r.PartitionOf(lo), levels.Mode, need), replicas, need, scanRequest{q.DB, lo, hi, limit})
+	p, request := r.PartitionOf(lo), scanRequest{q.DB, lo, hi, limit}
+	lists, err := k.scanAt(ctx, k.holders(ctx, r, p, levels.Mode, need), replicas, need, request)
 	if err != nil {
 		return nil, 0, err
+	}
+	if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
+		lists = append(lists, k.scanEach(ctx, k.holders(ctx, r, p, op.Strict, len(replicas)), request)...)
 	}
 	next = hi
 	var all []found

@@ -55,11 +55,15 @@ type found struct {
 
 // foundList answers a scan:
 //
-//	more (1) ‖ for each key: token (8) ‖ node (8) and time (8) of its dot ‖ type (1) ‖ size (uvarint) ‖ name
+//	flags (1) ‖ for each key: token (8) ‖ node (8) and time (8) of its dot ‖ type (1) ‖ size (uvarint) ‖ name
 type foundList struct {
-	more  bool // the range has more keys than the limit
-	items []found
+	more     bool // the range has more keys than the limit
+	doubtful bool // the node is a replica that may have lost writes of the range
+	items    []found
 }
+
+// The flags of a foundList. A node gets flagDoubtful only if it speaks the protocol doubtfulSince.
+const flagMore, flagDoubtful, doubtfulSince = 1, 2, 11
 
 func appendFound(out []byte, t ring.Token, d vclock.Dot, shown vclock.Type, name []byte) []byte {
 	out = binary.BigEndian.AppendUint64(out, uint64(t))
@@ -74,7 +78,7 @@ func decodeFound(b []byte) (l foundList, err error) {
 	if len(b) == 0 {
 		return l, call.ErrMalformed
 	}
-	l.more = b[0] == 1
+	l.more, l.doubtful = b[0]&flagMore != 0, b[0]&flagDoubtful != 0
 	for b = b[1:]; len(b) > 0; {
 		if len(b) < 26 {
 			return l, call.ErrMalformed
@@ -110,16 +114,19 @@ const maxScanBytes, maxWalked = 128 << 10, 2 * maxPage
 const roomPerScan, maxScans = 128 << 20, 1024
 
 // serveScan lists what this node holds of a range.
-func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+func (k *Keyspace) serveScan(ctx context.Context, from ring.NodeID, body []byte) ([]byte, error) {
 	q, err := decodeScan(body)
 	if err != nil {
 		return nil, err
 	}
+	doubtful := false
 	if r := k.o.Ring(); r != nil {
 		for t := q.lo; t < q.hi; _, t = r.TokenRange(r.PartitionOf(t)) {
 			if !k.o.Requests.Filled(t) {
 				return nil, errUnfilled
 			}
+			p := r.PartitionOf(t)
+			doubtful = doubtful || r.Holds(p, k.o.Self) && !k.o.Requests.Votes(p)
 		}
 	}
 	select {
@@ -131,7 +138,11 @@ func (k *Keyspace) serveScan(ctx context.Context, _ ring.NodeID, body []byte) ([
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return k.list(q)
+	answer, err := k.list(q)
+	if doubtful && (from == k.o.Self || k.o.Calls.Speaks(from) >= doubtfulSince) {
+		answer[0] |= flagDoubtful
+	}
+	return answer, err
 }
 
 // list returns the foundList for a request.
@@ -146,11 +157,11 @@ func (k *Keyspace) list(q scanRequest) ([]byte, error) {
 		if mayEnd && (scan.Read >= maxScanBytes || walked >= maxWalked) {
 			// A dead key without a time loses against every real one, and says where to go on.
 			out = appendFound(out, last, vclock.Dot{}, vclock.TypeNone, nil)
-			out[0] = 1
+			out[0] = flagMore
 			return false
 		}
 		if h.Key.DB == q.db && count >= q.limit && h.Key.Token != listed {
-			out[0] = 1
+			out[0] = flagMore
 			return false
 		}
 		switch walked, last = walked+1, h.Key.Token; {

@@ -94,7 +94,7 @@ func TestPinnedCalls(t *testing.T) {
 	k, part, epoch := replica.Key{Token: token, DB: 1, Name: []byte("key")}, n.Ring().PartitionOf(token), quorum.EpochOf(n.Ring())
 	stored, leaf := key.AppendUser(nil, uint64(token), k.DB, k.Name), uint32(token>>storage.SumShift)
 	soon(t, "the copies to be whole", func() bool {
-		return n.state.Owner.Lacks(part) == 0 && n.keeper.Round(t.Context(), []ring.Partition{part})[0].Complete
+		return n.state.Owner.Lacks(part) == 0 && n.state.Votes(part) && n.keeper.Round(t.Context(), []ring.Partition{part})[0].Complete
 	})
 	soon(t, "the hints to be counted", func() bool {
 		answer, _ := n.serve(call.AntiEntropy, bigEndian(10, part))

@@ -81,6 +81,9 @@ func (t *Table) Admit(g *Grant, p ring.Partition, i Intent) Need {
 			}
 		}
 		if !i.Strict {
+			if word&unsettled != 0 && t.abstains(p) {
+				word |= inherited
+			}
 			return i.need(word)
 		}
 		if g.Tenure = t.o.Terms.At(p).Tenure(g.Lead); g.Tenure != nil {

@@ -262,6 +262,8 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 			a.Answers[i] = Later
 		case isHalf: // the other node has to hear of the operations again when it asks for the other half
 			a.Answers[i], s.informed = max(s.giveUp(now, from, r.Epoch, Patience+e.Travel, a), Used), nil
+		case s.isAt(t.o.Self) && t.abstains(p):
+			a.Answers[i] = max(s.giveUp(now, from, r.Epoch, Patience+e.Travel, a), Used)
 		default:
 			a.Answers[i] = s.giveUp(now, from, r.Epoch, Patience+e.Travel, a)
 		}

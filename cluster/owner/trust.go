@@ -3,6 +3,7 @@ package owner
 import (
 	"slices"
 
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/ring"
 )
 
@@ -32,6 +33,12 @@ func (t *Table) Trust(p ring.Partition) Trust {
 		return Settled
 	}
 	return Synced
+}
+
+// abstains reports whether the local copy may have lost writes. Its node may have forgotten a lead with them, so the
+// next holder counts as having inherited one.
+func (t *Table) abstains(p ring.Partition) bool {
+	return t.o.Terms != nil && t.o.Terms.At(p).Role() != term.Votes
 }
 
 // Lack is a set of reasons for which a copy answers no reads. It still takes writes.

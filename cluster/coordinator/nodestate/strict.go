@@ -26,7 +26,7 @@ func (n *Node) MakesStrict(v *quorum.View, p ring.Partition, l op.Levels) bool {
 	return n.IsLinearizable(v, p, l.Mode, l.W)
 }
 
-// Votes reports whether the records of the local copy count for strict requests.
+// Votes reports whether the local copy has all that it has acknowledged, so that its records count for reads.
 func (n *Node) Votes(p ring.Partition) bool {
 	return n.Options.Terms == nil || n.Options.Terms.At(p).Role() == term.Votes
 }

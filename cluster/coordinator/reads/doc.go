@@ -21,7 +21,8 @@
 //
 // A replica may have got something since it answered. It says so when it is repaired, and the answers are
 // merged again (mergeAgain). If a replica is late, one more is asked, within a budget (hedge). The local
-// copy is a replica like the others when it is on a slow disk. If it is damaged, other replicas answer.
+// copy is a replica like the others when it is on a slow disk. If it is damaged, other replicas answer. A
+// replica that may have lost writes counts only if no better copy can be reached (read_doubt.go).
 //
 // Replicas are asked in the order of the preference list, so that the last of them keep their memory for
 // other keys. Reads of a hot key rotate over its replicas (read_hot.go). Where two reads need not meet,

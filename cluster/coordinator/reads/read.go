@@ -72,6 +72,7 @@ type readOp struct {
 	readRepair
 	readPages
 	readStrict
+	readDoubts
 	readOutline
 
 	call    op.Run
@@ -161,7 +162,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}
 	if here := v.Local[partition]; here >= 0 && c.node.Owner.Lacks(partition) == 0 {
 		alone := t.MetBy(1 << uint(here))
-		if alone && c.readHere(v, partition, r, key) {
+		if alone && c.node.Votes(partition) && c.readHere(v, partition, r, key) {
 			return
 		}
 		if r.Glance != op.NoGlance && c.mayGlance(partition, r.Glance) && c.readHere(v, partition, r, key) {
@@ -193,7 +194,7 @@ func (o *readOp) choose(v *quorum.View, t quorum.Tally, l op.Levels) readState {
 	o.v, o.levels = v, l
 	o.tally, o.fresh, o.asked, o.late, o.spent, o.short = t, t, 0, 0, 0, 0
 	o.failure, o.damaged, o.loading, o.outdated, o.overdue = nil, false, false, false, false
-	o.unequal, o.outlined = nil, 0
+	o.unequal, o.outlined, o.readDoubts = nil, 0, readDoubts{}
 	o.count = o.c.node.ReachChanges()
 	place := &v.Placements[o.partition]
 	o.blocking = place.Overlap(l.R, l.W)
@@ -297,6 +298,10 @@ func (o *readOp) setNextTimer(last inflight.Reason) {
 	left, wait := o.left(), quorum.SilentAfter-o.clock().Sub(o.since)
 	if last == inflight.WakeHedge && wait < left {
 		o.c.node.Timers.Set(o.id, inflight.WakeSilent, wait)
+		return
+	}
+	if o.state == readCollecting && o.doubtful != 0 && quorum.SilentAfter < left { // see awaitsBetterCopy
+		o.c.node.Timers.Set(o.id, inflight.WakeSilent, quorum.SilentAfter)
 		return
 	}
 	o.c.node.Timers.Set(o.id, inflight.WakeDeadline, left)

@@ -21,7 +21,7 @@ func (o *readOp) ask() readState {
 		return o.end(op.ErrOverloaded)
 	}
 	for {
-		more, from := o.tally.Missing(o.asked)
+		more, from := o.missing()
 		if more == 0 && (o.awaited() != 0 || !o.tally.Met()) {
 			return readCollecting
 		}
@@ -40,6 +40,9 @@ func (o *readOp) ask() readState {
 		case pos >= 0:
 			o.send(pos)
 			continue
+		case o.tally.Met() && o.doubtful != 0: // the better copies have just gone
+			o.tally.Bad |= from
+			return o.proceed()
 		// A replica that refused for its ring is up, and holds what no fallback does: the read waits
 		// for it.
 		case !o.outdated && o.replaceBad():
@@ -158,6 +161,9 @@ func (o *readOp) answer(pos int, m *wire.Message) readState {
 		o.fail(pos, message.ErrorOf(m))
 		return o.proceed()
 	}
+	if m.Flags&wire.Abstains != 0 && o.assigned.Fallback[pos] == 0 {
+		o.doubtful |= 1 << uint(pos)
+	}
 	o.tally.OK |= 1 << uint(pos)
 	return o.proceed()
 }
@@ -167,6 +173,9 @@ func (o *readOp) fail(pos int, err error) {
 	o.tally.Bad |= 1 << uint(pos)
 	if errors.Is(err, budget.ErrShort) || errors.Is(err, budget.ErrTooLarge) {
 		o.short |= 1 << uint(pos)
+	}
+	if o.short>>uint(pos)&1 != 0 || errors.Is(err, op.ErrOverloaded) {
+		o.deferred |= 1 << uint(pos)
 	}
 	if o.failure == nil {
 		o.failure = err
@@ -200,7 +209,7 @@ func (o *readOp) Lost(id uint64, node ring.NodeID) {
 // met reports whether enough nodes have answered. A fallback knows only what was written since its replica
 // went down, so it does not count in place of a replica that may still answer. The caller holds mu.
 func (o *readOp) met() bool {
-	if !o.tally.Met() {
+	if !o.tally.Met() || o.awaitsBetterCopy() {
 		return false
 	}
 	fallbacks := o.assigned.ByFallbacks()

@@ -18,8 +18,12 @@ func (o *readOp) assign(place *quorum.Placement) {
 	lacking := place.Filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
 		lacks := o.c.node.Lacks(v, o.partition)
-		if o.linearizable && !o.c.node.Votes(o.partition) {
+		switch {
+		case o.c.node.Votes(o.partition):
+		case o.linearizable:
 			lacks |= owner.LacksLatest
+		case lacks == 0:
+			o.doubtful = 1 << uint(o.local)
 		}
 		if o.outdated = lacks == owner.LacksLatest && lacking == 0; lacks != 0 {
 			lacking |= 1 << uint(o.local)

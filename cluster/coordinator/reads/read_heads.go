@@ -100,8 +100,8 @@ func (o *readOp) compareHeads() readState {
 			differ |= 1 << uint(pos)
 		}
 	}
-	switch {
-	case differ == 0:
+	switch isOutvoted := len(o.unequal) == 0 || o.fresh.MetBy(o.tally.OK&^o.doubtful); {
+	case differ == 0 && isOutvoted:
 		return o.reply()
 	case len(o.unequal) > 0:
 		return o.end(ErrHeadsDiffer)
@@ -117,7 +117,8 @@ func (o *readOp) compareHeads() readState {
 // So a write does not wait until a replica that is far behind has caught up. The caller holds mu.
 func (o *readOp) askOthers(differ uint64) readState {
 	_, prompt := o.v.Reachable(o.partition)
-	if o.next == nil || differ>>uint(o.local)&1 != 0 || !o.fresh.MetBy(prompt&^differ&^o.tally.Bad&^o.assigned.ByFallbacks()) {
+	others := prompt &^ differ &^ o.tally.Bad &^ o.doubtful &^ o.assigned.ByFallbacks()
+	if o.next == nil || differ>>uint(o.local)&1 != 0 || !o.fresh.MetBy(others) {
 		return o.end(ErrHeadsDiffer)
 	}
 	o.levels.Mode = op.Strict // a fallback cannot outvote a replica

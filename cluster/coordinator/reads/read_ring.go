@@ -10,6 +10,7 @@ import (
 // node's. The caller holds mu.
 func (o *readOp) wrongRing(pos int) {
 	o.tally.Bad |= 1 << uint(pos)
+	o.deferred |= 1 << uint(pos)
 	o.outdated = true
 }
 

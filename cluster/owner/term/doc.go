@@ -26,7 +26,8 @@
 // # Replicas that do not vote
 //
 // A replica may lose promises and records: with the power, with its disk, or by damage. A node that
-// enters a list has never had them. Role has the steps by which both come to vote.
+// enters a list has never had them. Role has the steps by which both come to vote. That holds for
+// partitions without strict keys too, because reads of the default mode prefer replicas that vote.
 //
 // All methods may be called concurrently.
 package term

@@ -46,8 +46,6 @@ func (k *Keeper) recall(r *ring.Ring, ps []ring.Partition) {
 			to = Votes
 		case !unanimous(r, p) && len(k.others(p, Accepts)) < p.witnesses():
 			continue
-		case p.highest() == 0:
-			to = Votes // the partition has no strict keys
 		}
 		k.table.At(p.Partition).promote(p.own.Edition, to, p.highest())
 		signal(k.table.due[1])
@@ -99,6 +97,8 @@ func (k *Keeper) rejoin(r *ring.Ring, ps []ring.Partition) {
 			return k.others(p, Abstains), true
 		case len(voters) < p.witnesses(), p.differs && p.Term == 0: // a fence would fail the writes of a leader that is only late
 			return nil, false
+		case p.highest() == 0: // the partition has had no leader
+			return voters, true
 		case p.Term == 0:
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -106,7 +106,7 @@ func (k *Keeper) rejoin(r *ring.Ring, ps []ring.Partition) {
 		}
 		return voters, p.Term != 0
 	}, func(p *poll) {
-		if len(k.others(p, Votes)) < p.witnesses() {
+		if p.highest() != 0 && len(k.others(p, Votes)) < p.witnesses() {
 			unsure++
 		}
 		k.table.At(p.Partition).promote(p.own.Edition, Votes, p.highest())
