@@ -28,6 +28,8 @@ type admission struct {
 	fence *fence
 	// newerRing is called when another node has a newer ring.
 	newerRing func(id ring.NodeID, epoch ring.Epoch)
+	// isDispensable is that of Data.
+	isDispensable func(*ring.Ring) bool
 
 	mu   sync.Mutex
 	held map[ring.NodeID]holding // guarded by mu: members that refuse this node because its place is held
@@ -139,6 +141,7 @@ func (a *admission) refused(by ring.NodeID, err error) {
 		return
 	}
 	if errors.Is(err, rpc.ErrHeld) {
+		a.o.Reach.Refuses(by)
 		a.mu.Lock()
 		h := a.held[by]
 		long := h.lasts(time.Now())
@@ -163,6 +166,9 @@ func (a *admission) admitted(by ring.NodeID) {
 
 // excluded has the process end because the node is no member any more, as its ring or another
 // member says. If the node was to leave, it has left, and the directory says so from then on.
+//
+// A node that the cluster has never known was added by members that a recovery has removed. It joins again, unless
+// it has data that would be lost by that.
 func (a *admission) excluded(says, why string) {
 	r := a.ring.Load()
 	if r != nil && strings.Contains(why, ring.HasLeft) {
@@ -170,6 +176,10 @@ func (a *admission) excluded(says, why string) {
 			a.ending.leave(fmt.Errorf("%w: %w", ErrNoPart, ErrLeft))
 			return
 		}
+	}
+	if r != nil && strings.HasSuffix(why, ring.NeverJoined) && a.isDispensable(r) {
+		a.ending.giveUp(joinedRemoved{})
+		return
 	}
 	a.ending.giveUp(fmt.Errorf("%w%s: %s", ErrNoPart, says, why))
 }

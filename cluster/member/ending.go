@@ -18,8 +18,8 @@ var (
 	// emptied or is an old state of itself. The directory is now that member's. A node that is
 	// started with it runs in a new incarnation, and the other replicas fill it.
 	ErrOldPlace = errors.New("the node takes its old place in the ring")
-	// ErrRejoin is no refusal either. The node was removed automatically. A node that is started with
-	// its directory deletes the data there, and joins as a new one.
+	// ErrRejoin is no refusal either. The node was removed automatically, or has joined removed members.
+	// A node that is started with its directory deletes the data there, and joins as a new one.
 	ErrRejoin = errors.New("the node " + ring.AutoRemoved)
 	// ErrPlaceTaken: the node's place in the ring is that of another directory; the text says what
 	// to do.
@@ -33,12 +33,19 @@ var (
 	ErrRefused = call.ErrRefused
 )
 
+// joinedRemoved is the ErrRejoin of a node that only removed members have added.
+type joinedRemoved struct{}
+
+func (joinedRemoved) Error() string { return "the node has joined members that a recovery had removed" }
+
+func (joinedRemoved) Unwrap() error { return ErrRejoin }
+
 // ending is the reason for which the process has to end, and the identity of the directory
 // afterwards.
 type ending struct {
 	reasons   chan error  // takes the first reason; see Member.Refused
 	rejected  atomic.Bool // there is a reason
-	rejoins   atomic.Bool // the node was removed automatically
+	rejoins   atomic.Bool // the reason is ErrRejoin
 	left      atomic.Bool // the node was decommissioned, and has left
 	successor atomic.Pointer[datadir.Identity]
 }
@@ -49,8 +56,10 @@ func newEnding() *ending { return &ending{reasons: make(chan error, 1)} }
 func (e *ending) giveUp(why error) {
 	// Other nodes give their reasons as text, by handshake or in the answer to a join.
 	if strings.HasSuffix(why.Error(), ring.AutoRemoved) {
-		e.rejoins.Store(true)
 		why = ErrRejoin
+	}
+	if errors.Is(why, ErrRejoin) {
+		e.rejoins.Store(true)
 	}
 	e.rejected.Store(true)
 	select {

@@ -63,7 +63,7 @@ func Open(o Options, found Found) (*Member, error) {
 	s := &shared{o: o, self: o.ID.Node, id: o.ID, dir: o.Dir, ring: o.View, calls: o.Calls, work: o.Work, log: o.Logger, ending: newEnding()}
 	m := &Member{shared: s, addresses: newAddresses(), fence: newFence(s), planned: &planned{shared: s}}
 	m.fetcher = newFetcher(&fetcher{shared: s, adopt: m.adopt})
-	m.admission = &admission{shared: s, fence: m.fence, newerRing: m.fetcher.newerRing}
+	m.admission = &admission{shared: s, isDispensable: func(r *ring.Ring) bool { return m.data.IsDispensable(r) }, fence: m.fence, newerRing: m.fetcher.newerRing}
 	m.rollback = &rollback{shared: s, proved: func() { m.data.Proven() }}
 	if err := m.rollback.open(found.Reserved, found.How, found.Filled); err != nil {
 		return nil, err

@@ -36,6 +36,7 @@ func (*lone) Appoint(_, _ *ring.Ring) error      { return nil }
 func (n *lone) Follow(_, r *ring.Ring) error     { n.View.Store(r); return nil }
 func (*lone) Move()                              {}
 func (*lone) Abandon() error                     { return nil }
+func (*lone) IsDispensable(*ring.Ring) bool      { return true }
 func (*lone) Proven()                            {}
 func (*lone) ReachOf(ring.NodeID) quorum.Reach   { return quorum.Unknown }
 func (*lone) SetReach(ring.NodeID, quorum.Reach) {}

@@ -71,6 +71,8 @@ type Data interface {
 	Move()
 	// Abandon has the next process fill all copies.
 	Abandon() error
+	// IsDispensable reports whether other nodes have everything that this one holds by r.
+	IsDispensable(r *ring.Ring) bool
 	// Proven reports that Member.OutOfDate has become false.
 	Proven()
 }

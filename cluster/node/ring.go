@@ -113,6 +113,19 @@ func (d *ringData) Abandon() error {
 	return engine.Error(d.owner.store.DB.Sync())
 }
 
+// IsDispensable implements member.Data. A node without partitions has only copies of transfers, and is no fallback.
+func (d *ringData) IsDispensable(r *ring.Ring) bool {
+	if !d.replica.HoldsData() {
+		return true
+	}
+	for p := range ring.Partition(r.Q) {
+		if r.Holds(p, d.self) {
+			return false
+		}
+	}
+	return true
+}
+
 // Proven implements member.Data.
 func (d *ringData) Proven() { d.handoff.Wake() }
 

@@ -101,8 +101,11 @@ func (r *Ring) Refusal(id NodeID, name string) error {
 	if g, gone := r.GoneAs(id); gone {
 		return g.refusal()
 	}
-	return fmt.Errorf("%s is no member of the cluster; it has to join first", cmp.Or(name, "node "+id.String()))
+	return fmt.Errorf("%s %s", cmp.Or(name, "node "+id.String()), NeverJoined)
 }
+
+// NeverJoined ends the refusal of a node that the ring does not know. Nodes recognize it, so it never changes.
+const NeverJoined = "is no member of the cluster; it has to join first"
 
 // CheckPartitions returns why a node that is configured for q partitions cannot join, or nil if it
 // can. Zero accepts the cluster's number.

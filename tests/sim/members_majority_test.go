@@ -126,3 +126,23 @@ func TestRemovedNodeLearnsOfItsRemoval(t *testing.T) {
 		s.await(time.Minute, "the lost nodes to end", func() bool { return s.clusterSize() == 2 })
 	})
 }
+
+// TestANodeThatRemovedOnesHaveAddedJoinsAgain lets the removed majority return while the survivor is separated.
+func TestANodeThatRemovedOnesHaveAddedJoinsAgain(t *testing.T) {
+	runScene(t, func(c *Config) { c.Machines, c.Members, c.AwaitCommit = 4, 3, true }, func(s *scene) {
+		value := s.set(0, quorums, Acknowledged)
+		s.await(5*time.Minute, "all to be level", func() bool { return s.inspect() && s.replicasEqual() })
+		s.loseMajority(Strike{Length: 5 * time.Second}, time.Now().Add(time.Minute))
+		s.await(time.Minute, "the cluster to be recovered", func() bool { return s.newest.Generation == 1 })
+		survivor, added := s.anyUp(0).index, s.machines[3]
+		s.split(1<<uint(survivor), time.Hour)
+		added.join()
+		s.await(time.Minute, "the removed nodes to add one", func() bool { return added.up() != nil })
+		if generation := added.up().Ring().Generation; generation != 0 {
+			t.Errorf("the new node has joined generation %d", generation)
+		}
+		s.heal()
+		s.await(time.Minute, "the new node to join again", func() bool { return s.newest.Member(added.id()) != nil })
+		s.get(survivor, quorums, value)
+	})
+}

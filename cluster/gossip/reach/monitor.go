@@ -94,6 +94,7 @@ type peer struct {
 	introduced bool      // requests may use the connection
 	away       bool      // the node is known to be away
 	since      time.Time // what was found out before proves nothing
+	upUntil    time.Time // see Refuses
 	until      time.Time // when the node stops being Unknown; zero while that is not decided
 }
 
@@ -195,7 +196,7 @@ func (m *Monitor) introduce(id ring.NodeID, connection uint64) bool {
 	for other := range m.peers {
 		first = first && !m.usable(other)
 	}
-	p.introduced, p.away = true, false
+	p.introduced, p.away, p.upUntil = true, false, time.Time{}
 	m.peers[id] = p
 	if first {
 		m.forget(time.Now(), false)
@@ -206,10 +207,21 @@ func (m *Monitor) introduce(id ring.NodeID, connection uint64) bool {
 // Away notes that a node is away, by a finding that began at a time.
 func (m *Monitor) Away(id ring.NodeID, began time.Time) {
 	m.mu.Lock()
-	if p := m.peers[id]; !m.usable(id) && !began.Before(p.since) {
+	if p := m.peers[id]; !m.usable(id) && !began.Before(p.since) && !began.Before(p.upUntil) {
 		p.away = true
 		m.peers[id] = p
 	}
+	m.mu.Unlock()
+	m.Update(id)
+}
+
+// Refuses notes that a node is up, but does not let this one in yet. It is Unknown for a while, whatever gossip says.
+// After a loss of power it may have the only copy of the last writes.
+func (m *Monitor) Refuses(id ring.NodeID) {
+	m.mu.Lock()
+	p := m.peers[id]
+	p.away, p.upUntil = false, time.Now().Add(startUnknown)
+	m.peers[id] = p
 	m.mu.Unlock()
 	m.Update(id)
 }

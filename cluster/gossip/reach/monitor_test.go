@@ -68,6 +68,16 @@ func TestReach(t *testing.T) {
 			m.endUnknown(it, now.Add(startUnknown/2))
 		}, quorum.Unknown},
 		{"it does not answer", func(m *Monitor, _ *told, now time.Time) { m.Away(it, now) }, quorum.Down},
+		{"it refuses this node, and gossip takes it for dead", func(m *Monitor, _ *told, now time.Time) {
+			m.Away(it, now)
+			m.Refuses(it)
+			m.Observe(it, gossip.GossipDead)
+			m.Away(it, time.Now())
+		}, quorum.Unknown},
+		{"it refused this node long ago", func(m *Monitor, _ *told, _ time.Time) {
+			m.Refuses(it)
+			m.Away(it, time.Now().Add(startUnknown))
+		}, quorum.Down},
 		{"it is connected", func(m *Monitor, c *told, _ time.Time) { up(m, c, it) }, quorum.Up},
 		{"it is connected, whatever was found out", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
