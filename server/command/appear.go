@@ -4,6 +4,8 @@ import (
 	"context"
 	"net"
 	"strconv"
+
+	"kvstore/cluster/op"
 )
 
 // single reports whether the client sees a standalone Redis, and not a node of Redis Cluster.
@@ -54,6 +56,14 @@ func onlyAsCluster(cmd *Command) *Command {
 		onlyAsCluster(sub)
 	}
 	return cmd
+}
+
+// noMaster returns why clients that look for a master must not take this node, or nil.
+func (c *Ctx) noMaster() error {
+	if c.Env.Cluster.Ring() == nil {
+		return op.ErrNotReady
+	}
+	return c.cutOff()
 }
 
 // cutOff returns why the node must not offer itself to clients, or nil.

@@ -1,0 +1,85 @@
+package operating
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvstore/tests/process"
+)
+
+// startHAProxy runs the example of the manual in front of three nodes, and returns its address.
+func startHAProxy(t *testing.T, nodes []*process.Node) string {
+	t.Helper()
+	_, example, _ := strings.Cut(projectFile(t, "docs/use/clients.md"), "```haproxy\n")
+	example, _, _ = strings.Cut(example, "```")
+	address := process.FreeAddress(t)
+	example = strings.Replace(example, "bind :6379", "bind "+address, 1)
+	for i, n := range nodes {
+		example = strings.Replace(example, fmt.Sprintf("10.0.0.%d:6379", i+1), n.Client, 1)
+	}
+	if !strings.Contains(example, address) || strings.Contains(example, "10.0.0.") {
+		t.Fatalf("the example has other addresses than the test replaces:\n%s", example)
+	}
+	file := filepath.Join(t.TempDir(), "haproxy.cfg")
+	if err := os.WriteFile(file, []byte(example), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	program, _ := exec.LookPath("haproxy") // Debian's is not in the path of ordinary users
+	cmd := exec.CommandContext(t.Context(), cmp.Or(program, "/usr/sbin/haproxy"), "-db", "-n", "100", "-f", file)
+	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
+	if err := cmd.Start(); err != nil {
+		t.Fatalf("%v; tests/install installs it", err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test kills it
+	return address
+}
+
+// awaitServers waits until several connections in a row can all write, and reach a number of nodes.
+func awaitServers(t *testing.T, address string, want int) {
+	t.Helper()
+	var why string
+	process.Await(t, func() bool {
+		ids := make(map[string]bool)
+		for range 6 {
+			c, err := process.TryDial(t, address)
+			if err != nil {
+				why = err.Error()
+				return false
+			}
+			defer c.Close()
+			if reply, err := c.Try("SET", "k", "v"); reply != "OK" {
+				why = fmt.Sprint("SET: ", reply, err)
+				return false
+			}
+			id, _ := c.Try("CLUSTER", "MYID")
+			ids[id] = true
+		}
+		why = fmt.Sprintf("clients reach %d nodes, want %d", len(ids), want)
+		return len(ids) == want
+	}, func() string { return why })
+}
+
+// The third node can join only through the second, which starts late.
+func TestHAProxySendsClientsToNodesWithARing(t *testing.T) {
+	t.Parallel()
+	first := process.New(t, "n1").Start()
+	second := process.New(t, "n2", "cluster.join="+first.Gossip)
+	third := process.New(t, "n3", "cluster.join="+second.Gossip)
+	third.Launch()
+	var c *process.Conn
+	var err error
+	process.Await(t, func() bool { c, err = process.TryDial(t, third.Client); return err == nil }, func() string { return err.Error() })
+	awaitReply(t, c, "PING", "-LOADING")
+	awaitReply(t, c, "ROLE", "-CLUSTERDOWN")
+	awaitReply(t, c, "INFO replication", "role:unavailable")
+
+	address := startHAProxy(t, []*process.Node{first, second, third})
+	awaitServers(t, address, 1)
+	second.Start()
+	awaitServers(t, address, 3)
+}
