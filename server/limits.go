@@ -48,6 +48,7 @@ func (s *Server) SetRetryCodes(on bool) { s.limits.retryCodes.Store(on) }
 // refusal returns the error of a whole command as its client is to see it. err may be nil. An error inside the reply
 // of EXEC or of a script does not pass here, because other commands have run.
 func (s *Server) refusal(err error) error {
+	err = s.env.Explain(err)
 	if err != nil && s.limits.retryCodes.Load() {
 		return command.Retryable(err)
 	}

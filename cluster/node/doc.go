@@ -36,10 +36,10 @@
 // others reports clock skew of its own (clock_skew.go).
 //
 // A node begins a new incarnation when its directory may have lost writes that other nodes have seen.
-// replica/datadir notices a power failure and a copied directory. member/rollback.go asks the other members
-// whether the directory is an old state of itself. member/admission_fence.go refuses old incarnations. After
-// a node has dropped or lost its copy of one partition, it writes there under a separate incarnation
-// (nodestate/incarnation.go).
+// replica/datadir notices a power failure, a volume that has dropped out, and a copied directory.
+// member/rollback.go asks the other members whether the directory is an old state of itself.
+// member/admission_fence.go refuses old incarnations. After a node has dropped or lost its copy of one
+// partition, it writes there under a separate incarnation (nodestate/incarnation.go).
 //
 // # Background work
 //

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -27,6 +28,7 @@ import (
 	"kvstore/cluster/node/prefix"
 	"kvstore/cluster/node/registry"
 	"kvstore/cluster/node/release"
+	"kvstore/cluster/node/votes"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring/transfer"
@@ -43,6 +45,7 @@ type Node struct {
 	began time.Time // when the process was started
 	dir   datadir.Dir
 	id    datadir.Identity // does not change once the node is open
+	cache datadir.PageCache
 	work  *work.Group
 
 	// Requests on keys.
@@ -55,6 +58,7 @@ type Node struct {
 	leads   *lead.Keeper
 	doubler *doubling.Doubler
 	strict  strictKeys
+	votes   *votes.Census
 	notices *notices
 
 	// Other nodes.
@@ -118,5 +122,6 @@ func newNode(o Options) *Node {
 	return &Node{
 		o: o, log: o.Logger, began: time.Now(), dir: datadir.Dir{FS: o.Storage.FS, Path: o.Dir},
 		work: work.NewGroup(o.Storage.Nice), wired: newLatch(), ring: member.NewView(),
+		cache: cmp.Or[datadir.PageCache](o.PageCache, datadir.Unwatched{}),
 	}
 }

@@ -154,8 +154,9 @@ type opened struct {
 func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	boot, at := n.o.BootID, n.o.location
 	if boot == "" {
-		boot, at = datadir.BootID(), datadir.Locate(n.o.Dir)
+		boot, at, n.cache = datadir.BootID(), datadir.Locate(n.o.Dir), datadir.CacheOf(n.o.Dir)
 	}
+	at.CacheLost = n.cache.Lost()
 	if found.Reserved, err = n.dir.Clock(); err != nil {
 		return found, err
 	}
@@ -166,6 +167,10 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	if n.id, fresh, reborn, err = n.dir.Start(boot, at, max(found.Reserved, hlc.FromTime(n.o.Now()))); err != nil {
 		return found, err
 	}
+	// The mark comes after the new incarnation, or a crash between the two would hide a loss.
+	if err := n.cache.Mark(); err != nil {
+		n.log.Warn().Err(err).Msg("the next start cannot tell a killed process from a volume that has dropped out")
+	}
 	if n.id.Left {
 		return found, fmt.Errorf("%w: %s %s; start it with an empty data directory to join as a new node", ErrNoPart, n.o.Name, ring.HasLeft)
 	}
@@ -174,7 +179,7 @@ func (n *Node) openDirectory(owner *engineOwner) (found opened, err error) {
 	case found.How == datadir.Remounted:
 		n.log.Info().Msg("the volume was mounted again: the node continues under a new incarnation, and there is nothing to do")
 	default:
-		n.log.Warn().Msg("the machine has restarted without an orderly stop of the node, so its last writes may be lost: other replicas bring them back by themselves; on a single node, storage.fsync = \"always\" prevents the loss")
+		n.log.Warn().Msg("the machine has restarted, or the volume was mounted again, without an orderly stop of the node, so its last writes may be lost: other replicas bring them back by themselves; on a single node, storage.fsync = \"always\" prevents the loss")
 	}
 	if owner.emptied, err = owner.check(fresh, hlc.FromTime(n.o.Now())); err != nil {
 		return found, err
@@ -215,6 +220,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.state = n.coord.State()
 	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.state, n}, n.clock, n.work, n.log)
 	n.calls.Handle(call.Terms, n.strict.Serve)
+	n.openVotes()
 	n.calls.Handle(call.Elements, n.coord.ServeElements)
 	n.calls.Handle(call.Query, n.coord.ServeQuery)
 	n.calls.Handle(call.Links, n.coord.ServeLinks)

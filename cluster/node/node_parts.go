@@ -115,7 +115,7 @@ func (n *Node) ready(tolerated error) error {
 	if k := n.state.Unserved(); k > 0 {
 		return cmp.Or(checkRestored(n.state.View()), fmt.Errorf("%w: %d partitions take no writes", op.ErrNoQuorum, k))
 	}
-	return nil
+	return n.checkVotes()
 }
 
 // Healthy returns nil, or why the process has to be started again: the disk failed to keep what was

@@ -110,6 +110,8 @@ type Options struct {
 	// BootID, when set, replaces that of the operating system. A new one after a process that did
 	// not shut down in order means that writes which were not flushed are lost.
 	BootID string
+	// PageCache, with BootID, replaces that of the operating system. It may be nil.
+	PageCache datadir.PageCache
 	// location is where the directory is on its disk, with BootID.
 	location datadir.Location
 	// Now, when set, is the node's physical clock.

@@ -93,7 +93,7 @@ func (n *Node) stop(ctx context.Context) error {
 	if healthy {
 		errs = append(errs, n.db.Commit())
 	}
-	errs = append(errs, n.db.Close())
+	errs = append(errs, n.db.Close(), n.cache.Close())
 	if n.member.Rejoins() { // the state of the engine does not matter any more
 		errs, healthy = nil, true
 	}
@@ -126,7 +126,7 @@ func (n *Node) abandon() error {
 		n.commits.stop()
 	}
 	if n.db != nil {
-		return n.db.Close()
+		return errors.Join(n.db.Close(), n.cache.Close())
 	}
 	return nil
 }

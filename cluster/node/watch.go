@@ -28,6 +28,7 @@ func (n *Node) watch() {
 			n.state.TickHot(now)
 			n.strict.table.CheckClock(n.clock)
 			n.reach.Tick(now)
+			n.votes.Tick(now)
 			n.prefixes.Refresh()
 			n.restored.save()
 			n.restored.noteFill(n.keeper.LastFill)

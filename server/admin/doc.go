@@ -60,6 +60,8 @@
 //   - "filling" counts the partitions that other nodes are still filling, and "refill" is the
 //     progress.
 //   - "unsettled" counts the partitions that other nodes may have written without this node.
+//   - "abstains" counts the partitions in which a node has no vote, and "missing_votes" says why strict
+//     keys fail for that.
 //   - "state" is alive, suspect or dead.
 //   - "member" is true if the node has partitions in the ring.
 //   - "heartbeat" is the time of the last message from the node. It is absent if there was none.

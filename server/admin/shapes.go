@@ -19,6 +19,7 @@ type NodeList struct {
 	Refill        *FillProgress `json:"refill,omitempty"`         // progress of filling; absent if there is none
 	Moves         *Moves        `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
 	Unsettled     int           `json:"unsettled"`                // partitions that others may have written without this node
+	MissingVotes  string        `json:"missing_votes,omitempty"`  // why strict keys fail although enough replicas are up
 	BackedUp      time.Time     `json:"backed_up,omitzero"`       // the time of the last good backup
 	Flushed       []Flushed     `json:"flushed,omitempty"`        // the data that the node keeps from before flushes
 	Epoch         uint64        `json:"epoch"`
@@ -59,6 +60,7 @@ type Node struct {
 	Hints        int64  `json:"hints"`
 	HintBytes    int64  `json:"hint_bytes"`
 	HintsDropped uint64 `json:"hints_dropped"`
+	Abstains     int    `json:"abstains,omitempty"` // partitions in which it may have lost writes, and has not compared yet
 }
 
 // Ring is the response of GET /v1/ring.

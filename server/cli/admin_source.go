@@ -29,6 +29,9 @@ type source struct {
 	// unsettled returns the number of partitions that other nodes may have written without this
 	// node.
 	unsettled func() int
+	// abstaining and missingVotes are those of cluster.Node.
+	abstaining   func() map[ring.NodeID]int
+	missingVotes func() string
 	// moves returns the progress of the node's transfers, or nil if there are none.
 	moves func() *admin.Moves
 	// routable returns why no clients should be routed to the node.
@@ -74,8 +77,13 @@ func (s *source) Nodes() admin.NodeList {
 	if r != nil {
 		list.ClusterID, list.Epoch, list.Partitions = clusterID(r), uint64(r.Epoch), r.Q
 	}
+	var abstaining map[ring.NodeID]int
+	if s.abstaining != nil {
+		abstaining, list.MissingVotes = s.abstaining(), s.missingVotes()
+	}
 	for _, n := range s.node.Nodes() {
 		view := member(n.Member, r)
+		view.Abstains = abstaining[n.ID]
 		view.State, view.Connected, view.Heartbeat = n.State, n.Connected, n.Heartbeat
 		view.Epoch, view.Replicas, view.Primaries = uint64(n.Epoch), n.Partitions, n.PrimaryPartitions
 		view.Hints, view.HintBytes, view.HintsDropped = n.Hints, n.HintBytes, n.HintsDropped

@@ -86,7 +86,7 @@ func startNode(live *config.Live, file string, creds *credentials, log *logging.
 	env := &command.Env{
 		Table: table, Cluster: n.cluster, Config: live, Stats: command.NewStats(table), Shutdown: n.requestShutdown, SyncLog: n.cluster.SyncLog,
 		Scripts: newScripts(live, n.cluster, log.Logger), Rates: &command.KeyRates{Node: n.cluster}, Cache: n.cluster.Cache(),
-		Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff,
+		Single: c.Server.Appear == "single", CutOff: n.cluster.CutOff, MissingVotes: n.cluster.MissingVotes,
 		Users: protect.users, Passwords: creds.Passwords, Info: info(c, file), Spool: spool.NewDir(vfs.OS{}, c.Storage.Dir),
 		Repair:   func() [][2]string { return repairLines(n.cluster) },
 		Transfer: func() [][2]string { return transferLines(n.cluster) },
@@ -211,7 +211,7 @@ func (n *node) administer(live *config.Live, env *command.Env, protect *protecti
 		Listen: c.Admin.Listen, TLS: protect.creds.Admin(), Users: adminUsers{env, live}, CommandLine: config.MaskArgs(os.Args), Logger: n.log.Logger,
 		Source: &source{node: n.cluster, clusterName: c.Cluster.Name, join: n.cluster.MergeNodes, clock: n.cluster.ClockSkew, openings: n.openings, healthy: n.cluster.Healthy,
 			filling: func() *admin.FillProgress { return fillProgressOf(n.cluster) }, unsettled: n.cluster.Unsettled, upgrade: n.cluster.Upgrade,
-			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, backups: backer{n.cluster}.describe},
+			moves: func() *admin.Moves { return movesOf(n.cluster) }, routable: n.routable, abstaining: n.cluster.Abstaining, missingVotes: n.cluster.MissingVotes, backups: backer{n.cluster}.describe},
 		Guard:       protect.guard(c, n.cluster.Protected),
 		Repairer:    repairer{n.cluster},
 		Backer:      backer{n.cluster},

@@ -92,7 +92,14 @@ func restartObstacle(list admin.NodeList) string {
 	case list.Unsettled > 0:
 		return plural(list.Unsettled, "partition") + " may lack writes of other nodes"
 	}
+	if i := slices.IndexFunc(list.Nodes, func(n admin.Node) bool { return n.Abstains > 0 }); i >= 0 {
+		return abstentionText(list.Nodes[i])
+	}
 	return ""
+}
+
+func abstentionText(n admin.Node) string {
+	return fmt.Sprintf("%s has no vote in %s until it has compared them with the other replicas", n.Name, plural(n.Abstains, "partition"))
 }
 
 // requestError adds the address and a remedy to the error of a request, unless the node returned
@@ -141,6 +148,8 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 		plural(list.Partitions, "partition"), list.Epoch)
 	if !list.Ready {
 		fmt.Fprintf(out, "%s is not ready: %s\n", self, list.Reason)
+	} else if list.MissingVotes != "" {
+		fmt.Fprintln(out, list.MissingVotes)
 	}
 	if list.Upgrade != "" {
 		fmt.Fprintln(out, list.Upgrade)
@@ -182,6 +191,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	for _, n := range list.Nodes {
 		if n.Hints > 0 {
 			kept += fmt.Sprintf("\n%s stores %s for %s", self, plural(int(n.Hints), "hint"), n.Name)
+		}
+		if n.Abstains > 0 {
+			kept += "\n" + abstentionText(n)
 		}
 	}
 	if kept != "" {

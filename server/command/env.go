@@ -51,6 +51,8 @@ type Env struct {
 
 	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
 	CutOff func() error
+	// MissingVotes explains why strict requests fail; see cluster.Node.MissingVotes. It may be nil.
+	MissingVotes func() string
 	// OnFlush is told who has sent FLUSHDB or FLUSHALL, before it runs. It must not block, and may be nil.
 	OnFlush func(command string, db uint8, user, addr string)
 	// UsersFile is nil if the node has none.

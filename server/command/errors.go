@@ -59,6 +59,29 @@ func (r retryable) Unwrap() error { return r.error }
 // Retryable returns an error whose reply begins with its RetryCode.
 func Retryable(err error) error { return retryable{err} }
 
+// explained is an error with the state of the cluster that is its likely cause.
+type explained struct {
+	error
+	cause string
+}
+
+func (e explained) Error() string { return e.error.Error() + "; " + e.cause }
+
+func (e explained) Unwrap() error { return e.error }
+
+// Explain adds the missing votes to the error of a request that has found too few replicas.
+func (e *Env) Explain(err error) error {
+	lacksReplicas := errors.Is(err, op.ErrNoQuorum) || errors.Is(err, op.ErrTimeout)
+	if !lacksReplicas || e.MissingVotes == nil {
+		return err
+	}
+	_, isExplained := errors.AsType[explained](err)
+	if cause := e.MissingVotes(); cause != "" && !isExplained {
+		return explained{err, cause}
+	}
+	return err
+}
+
 // AppendError appends the error reply for a failed request. Unknown errors get the code ERR.
 func AppendError(out []byte, err error) []byte {
 	for _, e := range clusterErrors {

@@ -406,7 +406,7 @@ const votesWithin = 5 * time.Second
 
 // allVote reports whether every replica answers strict reads.
 func (w *World) allVote() bool {
-	return !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.up() != nil && m.up().Terms().Abstaining() > 0 })
+	return !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.up() != nil && len(m.up().Terms().Abstaining()) > 0 })
 }
 
 // readAll reads every key once more from all its replicas.

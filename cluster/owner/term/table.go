@@ -108,13 +108,13 @@ func (t *Table) replicated(r *ring.Ring, matches func(*State) bool) (ps []ring.P
 	return ps
 }
 
-// Abstaining returns the number of partitions that this node replicates without a full vote.
-func (t *Table) Abstaining() int {
+// Abstaining returns the partitions that this node replicates without a full vote.
+func (t *Table) Abstaining() []ring.Partition {
 	r := t.now.Load().ring
 	if r == nil {
-		return 0
+		return nil
 	}
-	return len(t.replicated(r, func(s *State) bool { return s.Role() != Votes }))
+	return t.replicated(r, func(s *State) bool { return s.Role() != Votes })
 }
 
 func (t *Table) notify() {

@@ -17,3 +17,6 @@ func BootID() string {
 
 // Locate returns where a directory is on its disk. Here it is not known.
 func Locate(string) Location { return Location{} }
+
+// CacheOf returns the page cache of a directory. Here BootID already takes it for lost at every start.
+func CacheOf(string) PageCache { return Unwatched{} }

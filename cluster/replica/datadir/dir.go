@@ -1,6 +1,7 @@
 // Package datadir reads and writes the small files that a node keeps beside its engine.
 //
 //	node.json   the id of the node and of its incarnation: Identity
+//	cached      marks the page cache in which the node has run; see PageCache
 //	clock       the time up to which the node may have issued timestamps
 //	ring        the ring that the node goes by
 //	member      there since the node first had a ring

@@ -17,8 +17,8 @@ import (
 //
 // The node id names the directory for as long as it lives. The incarnation names a history of
 // writes, and versions carry it. It changes whenever the node may have lost writes that other nodes
-// have seen: after a loss of power without an orderly shutdown, and in a directory that is a copy
-// of another one.
+// have seen: after a loss of power or of the volume without an orderly shutdown, and in a directory
+// that is a copy of another one.
 type Identity struct {
 	Format      int         `json:"format,omitempty"` // 0, or FormatCollections to newestFormat
 	Node        ring.NodeID `json:"node"`
@@ -60,6 +60,8 @@ type Location struct {
 	Born string `json:"born,omitempty"`
 	// Layered says that the directory is on an overlay, which numbers its directories anew at each mount.
 	Layered bool `json:"-"`
+	// CacheLost is PageCache.Lost.
+	CacheLost bool `json:"-"`
 }
 
 // Move is how a directory came from one location to another.
@@ -148,7 +150,7 @@ func (d Dir) Start(boot string, at Location, now hlc.Timestamp) (id Identity, fr
 		id = Identity{Node: ring.NodeID(Random64() >> 1)}
 		id.Renew(now)
 		fresh = true
-	case !id.Clean && id.Boot != boot, id.Restored, at.Since(id.Location) != Stayed:
+	case !id.Clean && (id.Boot != boot || at.CacheLost), id.Restored, at.Since(id.Location) != Stayed:
 		id.Renew(now)
 		reborn = true
 	}

@@ -98,6 +98,8 @@ const (
 	Waive Method = 111
 	// Watch asks the callee to ping a silent node. The caller does not wait for the answer. See package reach.
 	Watch Method = 120
+	// Abstains lists the partitions in which the caller has no vote. It does not wait for the answer. See package votes.
+	Abstains Method = 61
 	// Cleared asks of which partitions a member keeps nothing; see package clearance.
 	Cleared Method = 121
 	// Journaled asks which partitions have a journal; see package doubling.

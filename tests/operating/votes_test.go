@@ -1,0 +1,52 @@
+package operating
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvstore/tests/process"
+)
+
+func awaitLevel(t *testing.T, n *process.Node) {
+	t.Helper()
+	var said string
+	process.Await(t, func() bool {
+		said, _ = kvstore(t, "status", "--level", "--admin.listen="+n.Admin)
+		return strings.HasPrefix(said, "level: ")
+	}, func() string { return said })
+}
+
+// The test follows "A machine loses power" of the manual.
+func TestAMissingVoteIsNamed(t *testing.T) {
+	t.Parallel()
+	nodes := process.Cluster(t, 3, "replication.mode=strict", "cluster.partitions=8")
+	c := process.Dial(t, nodes[1].Client)
+	awaitReply(t, c, "SET k kept", "OK")
+	nodes[2].Stop()
+	nodes[0].Kill()
+	// A new mount has none of the file's pages in memory.
+	if err := os.Truncate(filepath.Join(nodes[0].Data(), "cached"), 0); err != nil {
+		t.Fatal(err)
+	}
+	nodes[0].Launch()
+
+	const reason = "n1 may have lost writes, and cannot compare with n3; start n3"
+	for _, n := range nodes[:2] {
+		awaitStatus(t, n, reason)
+		awaitStatus(t, n, "n1 has no vote in 8 partitions")
+		ready, err := http.Get("http://" + n.Admin + "/readyz")
+		if err != nil || ready.StatusCode != http.StatusServiceUnavailable {
+			t.Fatalf("/readyz of %s: %v, %v", n.Name, ready, err)
+		}
+		ready.Body.Close()
+	}
+	awaitReply(t, c, "GET k", reason)
+
+	nodes[2].Start()
+	awaitLevel(t, nodes[0])
+	nodes[2].Stop()
+	awaitReply(t, c, "GET k", "kept")
+}
