@@ -59,6 +59,7 @@
 //   - Network partitions separate two machines or two groups, in one direction or both.
 //   - Processes are paused, stopped or killed: between any two disk operations, in the middle of a
 //     turn, or by a power failure. After that, each unsynced page may be present or lost.
+//   - A machine loses its power or its volume while another one is restarted (faults_lost_writes.go).
 //   - Disks are full, or have flipped bits in tables, logs and manifests. A disk is replaced by an
 //     older image or by an empty one, and the replaced disk may return.
 //   - Most copies are damaged at once after tombstones were collected, while the undamaged machines

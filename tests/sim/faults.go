@@ -34,6 +34,8 @@ const (
 	Power
 	// PowerMidWrite cuts the power at one of the disk operations.
 	PowerMidWrite
+	// LoseBesideRestart is Power, or the loss of a volume, while another machine is restarted in order.
+	LoseBesideRestart
 	// Restart shuts a process down in order and starts it again.
 	Restart
 	// Slow delays all messages from and to a machine.
@@ -99,7 +101,7 @@ const (
 // String names the fault.
 func (f Fault) String() string {
 	return [...]string{
-		"split", "one way", "isolate", "between", "pause", "kill", "kill mid turn", "kill mid write", "power", "power mid write",
+		"split", "one way", "isolate", "between", "pause", "kill", "kill mid turn", "kill mid write", "power", "power mid write", "loss beside restart",
 		"restart", "slow", "cut", "full disk", "clock ahead", "clock behind", "bit rot", "restore image", "delete data", "replace disk", "return disk", "bit rot in log", "bit rot in manifest",
 		"join", "decommission", "remove", "take over", "change weight", "abort", "pause transfers", "concurrent plans", "kill planner", "kill during transfer", "commit", "isolate data centre", "kill data centre", "lost majority", "replication", "ruin", "last replica",
 	}[f]
@@ -141,6 +143,8 @@ func (w *World) strike(s Strike) {
 		w.loop.after(s.Length, func() { m.disk.SetCapacity(-1) })
 	case Ahead, Behind:
 		w.setClockWrong(s, m)
+	case LoseBesideRestart:
+		w.loseBesideRestart(s, m, w.machines[b])
 	case Rot:
 		if w.mayLose(m, true) && m.flipBit(s.Fault, s.Draw) {
 			m.lostData = true

@@ -25,6 +25,7 @@ type machine struct {
 	w          *World
 	index      int
 	disk       *vfs.Mem
+	cache      pageCache
 	boots      int           // number of power losses; part of the boot ID
 	offset     atomic.Int64  // see skew
 	normalSkew time.Duration // the skew while no fault affects the clock
@@ -98,6 +99,7 @@ func (m *machine) options(p *process) cluster.Options {
 		GossipTransport: p.gossip,
 		GossipStretch:   w.c.GossipStretch,
 		BootID:          fmt.Sprintf("boot-%d", m.boots),
+		PageCache:       &m.cache,
 		Now:             func() time.Time { return time.Now().Add(m.skew()) },
 		Cache:           w.c.Cache,
 		OnEvicted:       w.recordEviction,

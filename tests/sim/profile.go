@@ -143,10 +143,7 @@ func profiles() []profile {
 			c.Faults = []Fault{Power, Power, PowerMidWrite, PowerMidWrite, KillMidWrite}
 			c.MaxDown = 3
 		}},
-		{"power, one at a time", func(c *Config, _ *rand.Rand) {
-			c.Faults = []Fault{Power, PowerMidWrite}
-			tolerateLostWrites(c)
-		}},
+		{"power, one at a time", loseWrites},
 		{"unreliable network", func(c *Config, _ *rand.Rand) {
 			c.MessageFaults = MessageFaults{Drop: 0.03, Duplicate: 0.05, Reorder: 0.1, Late: 0.03}
 			c.Faults = []Fault{Slow, Cut}
