@@ -58,9 +58,11 @@ func onlyAsCluster(cmd *Command) *Command {
 	return cmd
 }
 
+func (c *Ctx) lacksRing() bool { return c.Env.HasRing != nil && !c.Env.HasRing() }
+
 // noMaster returns why clients that look for a master must not take this node, or nil.
 func (c *Ctx) noMaster() error {
-	if c.Env.Cluster.Ring() == nil {
+	if c.lacksRing() {
 		return op.ErrNotReady
 	}
 	return c.cutOff()

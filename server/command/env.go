@@ -49,6 +49,8 @@ type Env struct {
 	// block. nil means no lines.
 	Storage func() [][2]string
 
+	// HasRing reports whether the node has joined a cluster. nil means that it has.
+	HasRing func() bool
 	// CutOff returns why clients should go to other nodes; see cluster.Node.CutOff. It may be nil.
 	CutOff func() error
 	// MissingVotes explains why strict requests fail; see cluster.Node.MissingVotes. It may be nil.
