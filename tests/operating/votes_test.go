@@ -4,20 +4,10 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"kvstore/tests/process"
 )
-
-func awaitLevel(t *testing.T, n *process.Node) {
-	t.Helper()
-	var said string
-	process.Await(t, func() bool {
-		said, _ = kvstore(t, "status", "--level", "--admin.listen="+n.Admin)
-		return strings.HasPrefix(said, "level: ")
-	}, func() string { return said })
-}
 
 // The test follows "A machine loses power" of the manual.
 func TestAMissingVoteIsNamed(t *testing.T) {
@@ -46,7 +36,7 @@ func TestAMissingVoteIsNamed(t *testing.T) {
 	awaitReply(t, c, "GET k", reason)
 
 	nodes[2].Start()
-	awaitLevel(t, nodes[0])
+	awaitLevel(t, nodes)
 	nodes[2].Stop()
 	awaitReply(t, c, "GET k", "kept")
 }
