@@ -105,6 +105,7 @@ type Server struct {
 	stats        *command.Stats
 	cluster      command.Keyspace
 	hub          *pubsub.Hub
+	sharedKeys   sharedKeys
 	transactor   transactor                // the cluster; nil if it runs no transactions
 	pauseCounter pauseCounter              // the cluster, or nil
 	peerWatcher  peerWatcher               // the cluster, or nil

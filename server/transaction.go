@@ -32,25 +32,26 @@ func (s *Server) isSloppy(levels op.Levels) bool {
 // It begins when no earlier command uses its keys, and later commands on them wait for it. If its keys
 // are not known, or it affects the session, it is exclusive: it runs alone.
 type transaction struct {
-	request   op.Request
-	session   *session
-	cmd       *command.Command
-	multi     *command.Multi // of EXEC
-	exclusive bool
-	repeated  bool     // see mayRepeat
-	key       []byte   // the first key; the command runs at its soft primary
-	hashes    []uint64 // of the keys, unless it is exclusive
-	calls     []*call  // stand for these keys among the parked calls
-	header    []byte
-	args      [][]byte         // storage of request.Args
-	kept      [][]byte         // the arguments of a parked Isolated command
-	out       []byte           // the reply
-	monitored command.Messages // the calls of its scripts, while a client monitors
-	reread    reread
-	slot      uint64
-	began     time.Time
-	slowInfo  slowInfo
-	refs      atomic.Int32 // as in call
+	request    op.Request
+	session    *session
+	cmd        *command.Command
+	multi      *command.Multi // of EXEC
+	exclusive  bool
+	repeated   bool     // see mayRepeat
+	sharesKeys bool     // its requests count in sharedKeys
+	key        []byte   // mostly the first key; the command runs at its soft primary
+	hashes     []uint64 // of the keys, unless it is exclusive
+	calls      []*call  // stand for these keys among the parked calls
+	header     []byte
+	args       [][]byte         // storage of request.Args
+	kept       [][]byte         // the arguments of a parked Isolated command
+	out        []byte           // the reply
+	monitored  command.Messages // the calls of its scripts, while a client monitors
+	reread     reread
+	slot       uint64
+	began      time.Time
+	slowInfo   slowInfo
+	refs       atomic.Int32 // as in call
 
 	hits, misses int64
 }
@@ -109,8 +110,12 @@ func (s *session) runTransaction(cmd *command.Command, args [][]byte, levels op.
 		_, configured := s.server.transactor.Replication()
 		levels.W = levels.Or(configured).R // so many replicas must hold what it has read
 	}
-	if multi != nil && s.server.hub.HasPeers() && multi.IsRedoable() && s.server.isSloppy(levels) {
+	switch t.sharesKeys = multi != nil && s.server.hub.HasPeers(); {
+	case !t.sharesKeys:
+	case multi.IsRedoable() && s.server.isSloppy(levels):
 		t.key = nil // its program runs here, and so outlives the soft primaries
+	default:
+		t.chooseBusiestKey()
 	}
 	t.began, t.request.Levels, s.client.Asking = time.Now(), levels, false
 	mute := s.client.Reply != command.ReplyOn && s.skipsReply()
@@ -175,6 +180,8 @@ func (t *transaction) submit(args [][]byte) (done bool) {
 		command.MarkMonitored(t.header)
 	}
 	switch t.repeated = false; {
+	case t.sharesKeys:
+		t.session.server.sharedKeys.add(t.hashes, 1)
 	case !t.isPlainRead():
 	case t.cmd.CanIsolate(args):
 		return t.submitAs(op.Snapshot, args)
@@ -215,6 +222,9 @@ func (t *transaction) park(args int, mute bool) {
 
 // Complete implements op.Completer.
 func (t *transaction) Complete(*op.Request) {
+	if t.sharesKeys {
+		t.session.server.sharedKeys.add(t.hashes, -1)
+	}
 	if t.splitOutput(); t.refs.Add(-1) == 0 {
 		t.session.post(t)
 	}

@@ -3,6 +3,7 @@ package command
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"kvstore/cluster/op"
 )
@@ -14,11 +15,26 @@ import (
 // A key that is written and then flushed has no digest, as if it had never been written. So a time
 // precedes the mark if the step has an argument. For WATCH it is a time before all later writes. For EXEC
 // it is that of the last write that has vanished.
-const markSize = 9
+//
+// EXEC adds the watched mark as a second argument. The reply is then only whether the key is unchanged, which a
+// replica can guess. Nodes before verdictProtocol ignore that argument.
+const (
+	markSize        = 9
+	verdictProtocol = 11
+)
 
-var markOfWatch, markOfExec = [][]byte{[]byte("watch")}, [][]byte{[]byte("exec")}
+var markOfWatch, wordOfExec = [][]byte{[]byte("watch")}, []byte("exec")
 
 var opMark = &op.Op{Name: "watch", Run: func(c *op.Call) {
+	from := len(c.Out)
+	if appendMark(c); len(c.Args) == 2 {
+		isSame := sameMark(c.Args[1], c.Out[from:])
+		c.Out = c.Out[:from]
+		replyBool(c, isSame)
+	}
+}}
+
+func appendMark(c *op.Call) {
 	if len(c.Args) > 0 {
 		at := c.Vanished()
 		if bytes.Equal(c.Args[0], markOfWatch[0]) {
@@ -30,7 +46,7 @@ var opMark = &op.Op{Name: "watch", Run: func(c *op.Call) {
 	if c.Exists {
 		c.Out[len(c.Out)-1] = 1
 	}
-}}
+}
 
 // sameMark reports whether a key is unchanged. The removal of its tombstone is no change.
 func sameMark(before, now []byte) bool {
@@ -97,16 +113,23 @@ func (m *Multi) EachWatched(fn func(db uint8, key []byte)) { m.watches.eachWatch
 
 // unchanged reports whether all watched keys still have their marks.
 func (t *Tx) unchanged(watches callList) bool {
-	watches.eachWatched(func(db uint8, key []byte) {
-		t.session.DB = db
-		t.addStep(opMark, key, markOfExec)
-	})
-	steps, err := t.runSteps()
-	var room [2][]byte
-	for i := range steps {
-		if _, args := watches.take(room[:0]); len(args) != 2 || !sameMark(args[1], steps[i].Out) {
+	if t.needs = op.RealReply; len(watches) > 0 && t.env.Cluster.AllSpeak(verdictProtocol) {
+		t.needs = op.LikelyReply
+	}
+	for len(watches) > 0 {
+		var args [][]byte
+		if t.session.DB, args = watches.take(nil); len(args) != 2 {
 			return false
 		}
+		key := args[0]
+		args[0] = wordOfExec
+		t.addStep(opMark, key, args)
 	}
-	return err == nil
+	steps, err := t.runSteps()
+	return err == nil && !slices.ContainsFunc(steps, func(s op.Step) bool {
+		if len(s.Out) < markSize {
+			return string(s.Out) != ":1\r\n"
+		}
+		return !sameMark(s.Args[1], s.Out)
+	})
 }

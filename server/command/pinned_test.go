@@ -55,7 +55,7 @@ func TestPinned020Marks(t *testing.T) {
 	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][][]byte{markOfWatch, markOfExec} {
+	for _, args := range [][][]byte{markOfWatch, {wordOfExec}} {
 		c := &op.Call{Args: args}
 		if err := op.RunOn(opMark, c, o, 1e12, nil); err != nil {
 			t.Fatal(err)

@@ -169,7 +169,7 @@ func (c *Command) needs(ignored bool) op.Need {
 	switch readsOwnSteps := c.InTx != nil || c.Atomic != nil || c.Op == nil && c.Scatter == nil; {
 	case ignored && c.Writes() && !readsOwnSteps:
 		return op.OnlySuccess
-	case slices.Contains(c.Tips, "nondeterministic_output"), c.Has(Watches | Executes): // a mark has a time of its node
+	case slices.Contains(c.Tips, "nondeterministic_output"), c.Has(Watches): // a mark has a time of its node
 		return op.RealReply
 	}
 	return op.LikelyReply
