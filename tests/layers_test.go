@@ -34,7 +34,7 @@ cluster/merkle/clearance
 cluster/merkle
 cluster/coordinator/lead
 cluster/coordinator
-cluster/coordinator/txn cluster/coordinator/retry
+cluster/coordinator/txn cluster/coordinator/retry cluster/coordinator/snapshot
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate

@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/retry"
+	"kvstore/cluster/coordinator/snapshot"
 	"kvstore/cluster/coordinator/txn"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/internal/invariant"
@@ -18,13 +19,14 @@ import (
 // Coordinator runs requests: it passes each request, message and event to its layer. All methods may be called
 // concurrently.
 type Coordinator struct {
-	node     *nodestate.Node
-	replicas *replicate.Coordinator
-	reads    *reads.Coordinator
-	writes   *writes.Coordinator
-	txns     *txn.Coordinator
-	retries  *retry.Coordinator
-	setsRing atomic.Bool // only where invariants are checked
+	node      *nodestate.Node
+	replicas  *replicate.Coordinator
+	reads     *reads.Coordinator
+	writes    *writes.Coordinator
+	txns      *txn.Coordinator
+	snapshots *snapshot.Coordinator
+	retries   *retry.Coordinator
+	setsRing  atomic.Bool // only where invariants are checked
 }
 
 // New returns a coordinator without a ring. It refuses every request until SetRing.
@@ -34,9 +36,10 @@ func New(o Options) *Coordinator {
 	c.reads = reads.New(c.node)
 	c.writes = writes.New(c.node, c.replicas, c.reads)
 	c.txns = txn.New(c.node, c.replicas, c.reads, c.writes)
+	c.snapshots = snapshot.New(c.node, c.reads, c.writes)
 	c.retries = retry.New(c.node, c.writes, c.Submit)
 	c.node.OnLoopback(c.Receive)
-	c.reads.Connect(c.writes, c.txns)
+	c.reads.Connect(c.writes, c.txns, c.snapshots)
 	c.writes.Connect(c.txns, c.retries)
 	return c
 }

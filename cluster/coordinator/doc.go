@@ -3,7 +3,8 @@
 // below it:
 //
 //	coordinator  passes requests, messages and events to their layer
-//	txn          transactions, journals and snapshots
+//	txn          transactions and journals
+//	snapshot     reads several keys of one slot at one moment
 //	writes       routes, queues and runs the writes of single keys
 //	reads        reads R replicas and repairs them; answers and merges as a replica
 //	replicate    makes a version and brings it to W replicas; it and reads do not know each other

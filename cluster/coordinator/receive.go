@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"kvstore/cluster/coordinator/snapshot"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
@@ -59,7 +60,11 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 	case wire.Write:
 		c.writes.Accept(v, from, m)
 	case wire.Branch:
-		c.txns.AcceptBranch(v, from, m)
+		if m.Method == snapshot.Method {
+			c.snapshots.Accept(v, from, m)
+		} else {
+			c.txns.AcceptBranch(v, from, m)
+		}
 	case wire.Replicate, wire.ReplicateMany:
 		c.reads.AcceptReplicate(v, from, m)
 	case wire.Read:

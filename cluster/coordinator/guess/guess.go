@@ -1,6 +1,6 @@
-// Package guess predicts what the soft primaries of other nodes will reply to the steps of a script.
+// Package guess predicts what the soft primaries of other nodes will reply to the steps of a program.
 //
-// A step whose reply the script ignores is expected to succeed. Any other step runs on a private copy of this node's
+// A step whose reply the program ignores is expected to succeed. Any other step runs on a private copy of this node's
 // replica of its key, after the earlier writes of the run. The copies take no lock, may be out of date, and are never
 // stored or sent. So the caller has to compare each Guess with the real reply before the run counts.
 //

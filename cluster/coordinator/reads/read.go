@@ -156,7 +156,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 	}
 	c.node.CountRead(r, token, partition)
 	if r.Op == op.Snapshot {
-		c.txns.SubmitSnapshot(v, token, r, t, levels)
+		c.snapshots.Submit(v, token, r, t, levels)
 		return
 	}
 	key := replica.Key{Token: token, DB: r.DB, Name: r.Key}

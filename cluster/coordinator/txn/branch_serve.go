@@ -48,11 +48,7 @@ type branchRequest struct {
 
 // AcceptBranch passes a request to its branch.
 func (c *Coordinator) AcceptBranch(v *quorum.View, from ring.NodeID, m *wire.Message) {
-	switch m.Method {
-	case branchSnapshot:
-		c.acceptSnapshot(v, from, m)
-		return
-	case branchJournal, branchForgetRun:
+	if m.Method == branchJournal || m.Method == branchForgetRun {
 		c.acceptJournal(v, from, m)
 		return
 	}

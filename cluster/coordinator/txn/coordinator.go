@@ -27,11 +27,10 @@ type Coordinator struct {
 	yields        quorum.PerPartition[yieldState]
 	journalStates quorum.PerPartition[journalState]
 
-	pool      sync.Pool // *txn
-	batches   sync.Pool // *writeBatch
-	snapshots sync.Pool // *snapshotRun
-	branches  sync.Pool // *branch, for other nodes
-	guessers  sync.Pool // *guess.Guesser
+	pool     sync.Pool // *txn
+	batches  sync.Pool // *writeBatch
+	branches sync.Pool // *branch, for other nodes
+	guessers sync.Pool // *guess.Guesser
 
 	journals journals
 	groups   groupCommits
@@ -48,7 +47,6 @@ func New(node *nodestate.Node, replicas *replicate.Coordinator, r *reads.Coordin
 	c := &Coordinator{node: node, replicas: replicas, reads: r, writes: w, served: make(map[branchID]*served)}
 	c.pool.New = func() any { return &txn{c: c, local: newBranch(c)} }
 	c.batches.New = func() any { return newWriteBatch(c) }
-	c.snapshots.New = func() any { return &snapshotRun{c: c, group: node.Options.Replica.NewGroup()} }
 	c.branches.New = func() any { return newBranch(c) }
 	c.guessers.New = func() any { return guess.New(node, replicas) }
 	c.journals.finishing, c.groups.byName = make(map[journal.ID]bool), make(map[groupName]*groupCommit)

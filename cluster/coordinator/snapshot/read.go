@@ -1,4 +1,4 @@
-package txn
+package snapshot
 
 import (
 	"math/bits"
@@ -33,12 +33,12 @@ type snapshotRead struct {
 	msg       wire.Message // the question
 }
 
-// SubmitSnapshot begins a Snapshot that the replicas of t have to answer.
-func (c *Coordinator) SubmitSnapshot(v *quorum.View, token ring.Token, r *op.Request, t quorum.Tally, l op.Levels) {
+// Submit begins a Snapshot that the replicas of t have to answer.
+func (c *Coordinator) Submit(v *quorum.View, token ring.Token, r *op.Request, t quorum.Tally, l op.Levels) {
 	partition, size := v.Ring.PartitionOf(token), inflight.SizeOf(nil, r.Args)
 	usable, prompt, _ := v.Survey(partition)
 	t.Bad = ^usable
-	if t.Hopeless() || size > inflight.MaxKept || len(r.Args) > maxInlineSteps {
+	if t.Hopeless() || size > inflight.MaxKept || len(r.Args) > maxArgs {
 		endSnapshot(r, op.ErrNoSnapshot)
 		return
 	}
@@ -58,7 +58,7 @@ func (c *Coordinator) SubmitSnapshot(v *quorum.View, token ring.Token, r *op.Req
 		}
 	}
 	s := &snapshotRead{c: c, req: r, v: v, partition: partition, tally: t, asked: local, digest: digest}
-	s.msg = wire.Message{Kind: wire.Branch, Method: branchSnapshot, R: int16(l.R), Digest: uint64(token), Body: make([]byte, 0, size+3*len(r.Args))}
+	s.msg = wire.Message{Kind: wire.Branch, Method: Method, R: int16(l.R), Digest: uint64(token), Body: make([]byte, 0, size+3*len(r.Args))}
 	for _, a := range r.Args {
 		s.msg.Body = message.AppendString(s.msg.Body, a)
 	}

@@ -1,4 +1,4 @@
-package txn
+package snapshot
 
 import (
 	"bytes"
@@ -27,8 +27,8 @@ type snapshotQuery struct {
 	args  [][]byte
 }
 
-// acceptSnapshot answers the Snapshot of another node.
-func (c *Coordinator) acceptSnapshot(v *quorum.View, from ring.NodeID, m *wire.Message) {
+// Accept answers the Snapshot of another node.
+func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) {
 	reply := func(answer *wire.Message) { _ = c.node.Send(from, v, answer) } // the other node notices a lost connection
 	if answer := c.serveSnapshot(v, m, false); answer != nil {
 		reply(answer)
@@ -49,7 +49,7 @@ func (c *Coordinator) serveSnapshot(v *quorum.View, m *wire.Message, block bool)
 	const digestSize = 8
 	answer := &wire.Message{Kind: wire.WriteReply, ID: m.ID, Epoch: v.Epoch, Status: wire.Failed}
 	q, body := snapshotQuery{v: v, token: ring.Token(m.Digest), level: op.Level(m.R), args: make([][]byte, 0, 16)}, codec.NewReader(m.Body)
-	for body.More() && len(q.args) < maxInlineSteps {
+	for body.More() && len(q.args) < maxArgs {
 		q.args = append(q.args, body.Bytes())
 	}
 	if body.Failed() || body.More() || q.token >= ring.TokenEnd {
@@ -57,7 +57,7 @@ func (c *Coordinator) serveSnapshot(v *quorum.View, m *wire.Message, block bool)
 	}
 	out, digest, err := c.readSnapshot(&q, make([]byte, digestSize, 1024), block)
 	switch {
-	case err == errDetach:
+	case err == errWouldWait:
 		return nil
 	case err != nil:
 		return answer
@@ -70,13 +70,13 @@ func (c *Coordinator) serveSnapshot(v *quorum.View, m *wire.Message, block bool)
 }
 
 // readSnapshot runs a query on the local copy. It appends the reply to out, and returns a digest of the
-// records. The error is ErrNoSnapshot, or errDetach if it would have to wait and block is false.
+// records. The error is ErrNoSnapshot, or errWouldWait if it would have to wait and block is false.
 func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ []byte, digest uint64, err error) {
 	programs, partition := c.writes.Programs(), q.v.Ring.PartitionOf(q.token)
 	if programs == nil || q.v.Local[partition] < 0 || c.node.Owner.Lacks(partition) != 0 {
 		return out, 0, op.ErrNoSnapshot
 	}
-	r := c.snapshots.Get().(*snapshotRun)
+	r := c.runs.Get().(*snapshotRun)
 	if r.query, r.block = *q, block; block {
 		r.run(programs, out) // fills the cache, without the lock
 	}
@@ -84,13 +84,13 @@ func (c *Coordinator) readSnapshot(q *snapshotQuery, out []byte, block bool) (_ 
 		out = r.run(programs, out)
 		r.group.Unlock()
 	} else {
-		r.err = errDetach
+		r.err = errWouldWait
 	}
 	if digest, err = r.digest, r.err; c.node.View() != q.v {
 		err = op.ErrNoSnapshot
 	}
 	if r.query, r.call = (snapshotQuery{}), (op.Run{}); !r.s.Oversized() {
-		c.snapshots.Put(r)
+		c.runs.Put(r)
 	}
 	return out, digest, err
 }
@@ -133,7 +133,7 @@ func (r *snapshotRun) read(s *op.Step) error {
 	}
 	ready, err := r.group.Load(&r.s, key, r.block)
 	if !ready {
-		return errDetach
+		return errWouldWait
 	}
 	if r.loaded += len(r.s.Stored()); err != nil || r.s.Object.Collection.Used || r.loaded > 4*op.Large {
 		return op.ErrNoSnapshot
