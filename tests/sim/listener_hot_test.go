@@ -125,7 +125,7 @@ func TestHotKeysServeManyCommandsInARoundTrip(t *testing.T) {
 		{"a transaction with redos", "ping", []string{"multi\nzadd q 1 JOB\nhset OTHER JOB x\nexec"}, 5},
 		{"a script on two primaries", "ping", []string{enqueueScript}, 5},
 		{"that script beside a cache", tracks, []string{enqueueScript}, 5},
-		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 3},
+		{"that script beside a subscriber", subscribes, []string{enqueueScript}, 2},
 	} {
 		inCrowdScene(t, row.name, func(t *testing.T, c *crowd) {
 			c.prepare(0, row.before, func(redcon.RESP) {})
