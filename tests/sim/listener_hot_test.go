@@ -192,3 +192,34 @@ func TestCachesKnowTheirOwnWritesInAGroup(t *testing.T) {
 		c.stop()
 	})
 }
+
+// The calls of EXEC share their runs at q, and all watch one key at another node.
+func TestWatchLetsOneOfAGroupWin(t *testing.T) {
+	inCrowdScene(t, "increments", func(t *testing.T, c *crowd) {
+		const attempts = 4
+		won, lost := 0, 0
+		var attempt func(l *listener, left int)
+		attempt = func(l *listener, left int) {
+			c.send(l, "watch OTHER\nget OTHER", func(value redcon.RESP) {
+				c.send(l, fmt.Sprint("multi\nincr q\nset OTHER ", value.Int()+1, "\nexec"), func(r redcon.RESP) {
+					if r.Count == 2 {
+						won++
+					} else {
+						lost++
+					}
+					if left > 1 {
+						attempt(l, left-1)
+					}
+				})
+			})
+		}
+		const clients = 12
+		for i := range clients {
+			attempt(c.s.listen(i%len(c.s.machines)), attempts)
+		}
+		c.s.await(time.Minute, "all attempts", func() bool { return won+lost == clients*attempts })
+		if got, want := joined(c.s.listen(0).do("mget q "+c.other)), fmt.Sprintf("%d%[1]d", won); got != want || lost == 0 {
+			t.Errorf("the keys are %s after %d increments and %d conflicts", got, won, lost)
+		}
+	})
+}
