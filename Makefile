@@ -9,6 +9,7 @@ FROM     ?= 1# the first of them
 FUZZTIME ?= 10s# for each fuzz target
 ARCHS    ?= amd64 arm64# of the packages
 PACKAGES ?= ./...# for race and bench-once
+HELM     := tests/conda kubernetes-helm=4.2 helm
 TOOL     := go tool -modfile=tests/tools.mod
 
 # All tests share one compilation. `make lint` runs vet.
@@ -85,10 +86,10 @@ test-packages: ## install and use the packages of this machine's architecture; n
 
 test-helm: ## the same, and render the chart with Helm and run its pods; needs micromamba too
 	tests/install
-	helm=$$(tests/packages/helm); tests/packages/run -helm="$$helm"
+	helm=$$($(HELM)); tests/packages/run -helm="$$helm"
 
 manifests: ## generate deploy/kubernetes*.yaml from the chart; needs micromamba
-	helm=$$(tests/packages/helm); deploy/manifests "$$helm" deploy
+	helm=$$($(HELM)); deploy/manifests "$$helm" deploy
 
 test-moving: ## import, move and export with Redis 6.2, Redis 8.8 and Valkey 9.1 too, and large data; needs micromamba
 	tests/install
