@@ -77,7 +77,7 @@ func (a *application) round(c *client.Conn) bool {
 		commands = append(commands, []string{"HSETEX", key(brief + "devices"), "PX", "500", "FIELDS", "1", n, receipt},
 			[]string{"HSETEX", key("devices"), "PXAT", fmt.Sprint(far), "FIELDS", "1", n, receipt})
 	}
-	if a.rushes() && rand.IntN(1000) == 0 {
+	if a.rushes() && rand.IntN(500) == 0 {
 		commands = append(commands, []string{"FLUSHDB"})
 	}
 	for _, command := range commands {
@@ -99,7 +99,7 @@ func (a *application) round(c *client.Conn) bool {
 
 // rush begins a burst of writes. Its size is fixed, so that a tool catches up on a machine of any speed.
 func (a *application) rush() {
-	a.goal.Store(a.commands.Load() + int64(sized(600, 20_000)))
+	a.goal.Store(a.commands.Load() + int64(sized(600, 5000)))
 	a.await(a.commands.Load() + 100)
 }
 

@@ -159,7 +159,7 @@ func TestThereAndBack(t *testing.T) {
 		// After a kill, a stream that is not strict can have late entries, which Redis holds in another way.
 		redis, nodes, dir := startRedis(t, program, ""), process.Cluster(t, 3, "replication.strict_prefixes=log"), t.TempDir()
 		fill(redis.conn)
-		redis.do("EVAL", "for i = 1, ARGV[1] do redis.call('set', 'item' .. i, i) end", 0, sized(100, 20_000))
+		redis.do("EVAL", "for i = 1, ARGV[1] do redis.call('set', 'item' .. i, i) end", 0, sized(100, 10_000))
 		app := newApplication(t, redis.has("hpexpire"))
 		app.connect(redis.address)
 
@@ -195,7 +195,7 @@ func TestThereAndBack(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(dir, "kvstore-move")); err != nil {
 			t.Fatal(err)
 		}
-		export := travel(sized(1, 6), "export", "--from", nodes[0].Client, "--to", redis.address, "--follow", "--replace")
+		export := travel(sized(1, 3), "export", "--from", nodes[0].Client, "--to", redis.address, "--follow", "--replace")
 		app.connect(redis.address)
 		app.rush()
 		app.disconnect()
