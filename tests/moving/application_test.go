@@ -22,7 +22,7 @@ type application struct {
 	fields     bool // may expire
 	disconnect func()
 	commands   atomic.Int64 // that have succeeded
-	goal       atomic.Int64 // up to this number of commands it writes at full speed, and then slowly
+	goal       atomic.Int64 // up to this number of commands it writes at full speed, and then a round a second
 
 	mu       sync.Mutex
 	receipts []string
@@ -45,8 +45,8 @@ func (a *application) connect(hosts ...string) {
 			for at := w; ctx.Err() == nil; at++ {
 				if c, err := client.Dial(ctx, client.Address{Host: hosts[at%len(hosts)]}); err == nil {
 					for a.round(c) {
-						if !a.rushes() {
-							time.Sleep(200 * time.Millisecond)
+						for waits := 0; waits < 100 && !a.rushes() && ctx.Err() == nil; waits++ {
+							time.Sleep(10 * time.Millisecond)
 						}
 					}
 					c.Close()

@@ -49,6 +49,7 @@ func TestExportToAServer(t *testing.T) {
 			s.Error("Redis keeps a library that kvstore lacks")
 		}
 	}}, scenes{"large keys": func(s *scene) {
+		s.target.do("QUORUM", "SET", "TIMEOUT", 20_000)
 		for _, command := range []string{"SADD", "HSET", "RPUSH", "ZADD", "XADD"} {
 			for i := range 70 { // too large for DUMP
 				element := fmt.Sprint(i, strings.Repeat("x", 1<<20))

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"kvstore/resp/client"
 	"kvstore/tests/lab"
@@ -92,6 +93,9 @@ func (c *child) hasEnded() bool { return !c.Running() }
 func (c *child) await(t testing.TB, text string, n int) {
 	t.Helper()
 	has := func() bool { return strings.Count(c.output(), text) >= n }
+	for *large && !c.hasEnded() && !has() { // as in expect, large data has no limit of time
+		time.Sleep(100 * time.Millisecond)
+	}
 	process.Await(t, func() bool { return c.hasEnded() || has() }, func() string { return "no " + text })
 	if !has() {
 		t.Fatalf("ended without %q", text)
