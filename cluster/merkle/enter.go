@@ -399,6 +399,6 @@ func (k *Keeper) Forget(n ring.Partition) error {
 // Steady returns when no round moves a horizon of this node's copies any more that began before
 // Requests.Moving reported a transfer.
 func (k *Keeper) Steady() {
-	k.collecting.Lock()
-	defer k.collecting.Unlock()
+	k.collecting <- struct{}{}
+	defer func() { <-k.collecting }()
 }

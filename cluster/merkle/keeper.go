@@ -154,7 +154,7 @@ type Keeper struct {
 	period, delay atomic.Int64 // nanoseconds
 	hurryUntil    atomic.Int64 // Unix nanoseconds; see Hurry
 
-	collecting sync.Mutex    // held while horizons move
+	collecting chan struct{} // holds a token while horizons move
 	saving     chan struct{} // full from a change of marks until they are stored, so that older ones cannot overwrite them
 
 	mu      sync.Mutex
@@ -198,7 +198,7 @@ func New(o Options) *Keeper {
 	if o.Recheck == 0 {
 		o.Recheck = 250 * time.Millisecond
 	}
-	k := &Keeper{o: o, inexact: make(map[leafRange]int), fills: make(map[ring.Partition]chan struct{}), saving: make(chan struct{}, 1)}
+	k := &Keeper{o: o, inexact: make(map[leafRange]int), fills: make(map[ring.Partition]chan struct{}), collecting: make(chan struct{}, 1), saving: make(chan struct{}, 1)}
 	k.copies = make(map[ring.Partition]chan struct{})
 	k.absences.began, k.absences.lost = time.Now(), make(map[ring.NodeID]time.Time)
 	k.exchanges.next = make(map[ring.NodeID]*exchange)

@@ -299,8 +299,8 @@ func (k *Keeper) serveAgree(m *reader, complete bool) error {
 }
 
 func (k *Keeper) agree(ps []ring.Partition, editions, disturbances []uint32, horizons []hlc.Timestamp, complete bool) error {
-	k.collecting.Lock()
-	defer k.collecting.Unlock()
+	k.collecting <- struct{}{}
+	defer func() { <-k.collecting }()
 	sync := false
 	for i, p := range ps {
 		if horizons[i] != 0 && k.o.Requests.Moving(p) {
@@ -347,8 +347,8 @@ func (k *Keeper) serveCollect(r *ring.Ring, m *reader) error {
 }
 
 func (k *Keeper) allAgreed(r *ring.Ring, ps []ring.Partition, horizons []hlc.Timestamp) error {
-	k.collecting.Lock()
-	defer k.collecting.Unlock()
+	k.collecting <- struct{}{}
+	defer func() { <-k.collecting }()
 	for i, p := range ps {
 		if k.o.Requests.Moving(p) {
 			return errMoving
