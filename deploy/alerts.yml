@@ -49,13 +49,13 @@ groups:
           guide: docs/failures.md#too-few-replicas-answer
 
       - alert: KvstoreClockWrong
-        expr: rate(kvstore_clocks_ahead_total[2m]) > 0
+        expr: rate(kvstore_clocks_ahead_total[2m]) > 0 or max without (node, cause) (kvstore_node_ill{cause="clock"})
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: A clock is wrong
-          description: "{{ $labels.instance }} rejects messages of a node whose clock is ahead"
+          description: "{{ $labels.instance }} rejects messages of a node whose clock differs"
           guide: docs/failures.md#a-clock-is-wrong
 
       - alert: KvstoreCacheFull
@@ -87,6 +87,16 @@ groups:
           summary: A dead node is not removed
           description: "cluster.remove_after has passed; the log of one node has the reason"
           guide: docs/failures.md#a-dead-node-is-not-removed
+
+      - alert: KvstoreNodeIll
+        expr: max by (job, node, cause) (max_over_time(kvstore_node_ill[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node is ill
+          description: "{{ $labels.node }} is ill, and the cause is: {{ $labels.cause }}"
+          guide: docs/failures.md#a-node-or-its-network-is-slow
 
       - alert: KvstoreNodeSuspect
         expr: max by (job) (avg_over_time(kvstore_nodes{state="suspect"}[5m])) > 0.25

@@ -45,9 +45,12 @@ const rememberFor = 5 * time.Second
 
 // current returns the duration of the running operation so far, or of the last one, whichever is
 // longer.
-func (w *diskTimer) current() (d time.Duration) {
+func (w *diskTimer) current() time.Duration { return w.longest(rememberFor) }
+
+// longest is current, for which the last operation counts only if it has ended within a time.
+func (w *diskTimer) longest(within time.Duration) (d time.Duration) {
 	now := w.clock()
-	if now-w.ended.Load() < int64(rememberFor) {
+	if now-w.ended.Load() < int64(within) {
 		d = time.Duration(w.last.Load())
 	}
 	if began := w.began.Load(); began != 0 {
@@ -61,4 +64,13 @@ func (w *diskTimer) current() (d time.Duration) {
 // and under SyncAlways for both.
 func (d *DB) DiskDelay() (write, flush time.Duration) {
 	return d.writeDelay.current(), d.flushDelay.current()
+}
+
+// CommitDelay returns how long the disk delays a commit, by the operations that run or have ended within a time.
+func (d *DB) CommitDelay(within time.Duration) time.Duration {
+	delay := d.writeDelay.longest(within)
+	if d.options.Fsync == SyncAlways {
+		delay = max(delay, d.flushDelay.longest(within))
+	}
+	return delay
 }

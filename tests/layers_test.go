@@ -41,7 +41,7 @@ cluster/coordinator/nodestate
 cluster/coordinator/backlog cluster/coordinator/inflight
 cluster/coordinator/hot cluster/coordinator/message
 cluster/coordinator/lineage
-cluster/gossip/reach
+cluster/gossip/reach cluster/gossip/health
 cluster/gossip
 cluster/gossip/memberkey
 cluster/quorum

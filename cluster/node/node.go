@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/coordinator/lead"
 	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/gossip/health"
 	"kvstore/cluster/gossip/memberkey"
 	"kvstore/cluster/gossip/reach"
 	"kvstore/cluster/hints/handoff"
@@ -62,11 +63,12 @@ type Node struct {
 	notices *notices
 
 	// Other nodes.
-	rpc   Transport // set by connect
-	wired *latch    // opens once rpc is set
-	calls *call.Calls
-	reach *reach.Monitor
-	skew  clockSkew
+	rpc    Transport // set by connect
+	wired  *latch    // opens once rpc is set
+	calls  *call.Calls
+	reach  *reach.Monitor
+	health *health.Monitor
+	skew   clockSkew
 
 	scripts scriptRelay
 

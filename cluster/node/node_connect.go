@@ -38,6 +38,7 @@ func (n *Node) connect() error {
 	n.remover.Start()
 	n.state.SetStarting(true)
 	n.work.Go(n.reach.Run)
+	n.work.Go(func() { n.health.Run(n.work.Done()) })
 	n.work.Go(n.watch)
 	n.work.Go(n.gate.Run)
 	n.work.Go(n.doubler.Run)
@@ -78,6 +79,7 @@ func (n *Node) listen() error {
 	o.Handler, o.BeforeFlush, o.Loops = events{n}, n.commits.Commit, n.o.Loops
 	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
 	o.Starved, o.PingsAlways = n.isStarved, n.pingsAlways
+	n.reportHealth(&o)
 	o.MaxIdle = n.o.RemoveAfter / 4 // see removal.Remover.MayBeRemoved
 	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error

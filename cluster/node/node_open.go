@@ -86,6 +86,7 @@ func (n *Node) open() error {
 		Outdated:  n.fillsCache,
 		Returned:  n.returned, Alive: func(ring.NodeID) { n.handoff.Wake() }, Stopped: n.o.Stopped, Work: n.work, Logger: n.log,
 	})
+	n.openHealth()
 	if err := errors.Join(n.openUsers(), n.openFunctions()); err != nil {
 		return err
 	}
@@ -209,9 +210,12 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Changed: n.notices.Written, SyncChanges: n.notices.Sync,
 		Clock: n.clock, Replica: n.replica, Transport: foreground(func() Transport { return n.rpc }), Hints: n.handoff.Hints(), Ops: n.o.Ops,
 		Defaults: n.o.Replication.Levels, ReadTimeout: n.o.Replication.ReadTimeout, WriteTimeout: n.o.Replication.WriteTimeout, MaxValue: n.o.MaxValue,
-		Answered: n.reach.Answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent, Ping: n.ping, Warn: n.reach.Warn,
-		OnClockSkew: func(id ring.NodeID, ahead bool) { n.skew.note(id, ahead, time.Now()) },
-		OnCovered:   n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
+		Answered: n.answered, TimedOut: n.reach.TimedOut, Silent: n.reach.Silent, Ping: n.overdue, Warn: n.reach.Warn,
+		OnClockSkew: func(id ring.NodeID, ahead bool) {
+			n.skew.note(id, ahead, time.Now())
+			n.ping(id) // for its report
+		},
+		OnCovered: n.o.OnCovered, HotReads: n.o.HotReads, NewerRing: n.member.NewerRing, EndTurn: n.commits.endTurn,
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: !n.o.LossyTransport, Batches: n.o.Without == 0, BatchFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
 		Protocols: n.gate, Terms: n.strict.table, Elections: &n.strict,
@@ -251,6 +255,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.load = load.New(load.Options{
 		Self: self, Ring: n.ring.Load, Requests: requestPath{n.coord, n.state}, Total: func() uint64 { return m.Reads.Load() + m.Writes.Load() + m.Served.Load() },
 		Pressed: n.replica.Pressed, DB: n.db, SyncAlways: n.o.Storage.Fsync == storage.SyncAlways,
+		CPUTime:      n.o.CPUTime,
 		Free:         func() (int64, error) { return n.dir.FS.Free(n.dir.Path) },
 		Recovered:    func() { n.keeper.PeerUp(self) },
 		PeerStrained: func(id ring.NodeID) { n.reach.Observe(id, gossip.TooBusy) },
@@ -295,6 +300,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	n.calls.Handle(call.Greet, n.serveGreeting)
 	n.calls.Handle(call.Parting, func(_ context.Context, from ring.NodeID, _ []byte) ([]byte, error) {
 		n.reach.Observe(from, gossip.Parting)
+		n.health.Parting(from)
 		return nil, nil
 	})
 }

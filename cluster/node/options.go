@@ -97,6 +97,9 @@ type Options struct {
 	// turns.
 	Loops Loops
 
+	// CPUTime, when set, returns the processor time that the process has used. It tells a busy node from an ill one.
+	CPUTime func() time.Duration
+
 	Logger zerolog.Logger
 
 	// The rest is for simulation.

@@ -111,9 +111,13 @@ func (n *Node) replicaInfo(r *ring.Ring, id ring.NodeID, hints int) ReplicaInfo 
 	return ReplicaInfo{ID: id, Name: m.Name, Addr: m.Client, DC: m.DC, Rack: m.Rack, State: n.State(id), Hints: hints}
 }
 
-// State returns how this node sees another one: alive, suspect or dead.
+// State returns how this node sees another one: alive, suspect or dead. An ill node is suspect.
 func (n *Node) State(id ring.NodeID) string {
-	return n.reach.State(id).String()
+	state := n.reach.State(id)
+	if state == gossip.Alive && n.reach.IsIll(id) {
+		state = gossip.Suspect
+	}
+	return state.String()
 }
 
 // Nodes returns the members of the ring, and what this node sees of them.

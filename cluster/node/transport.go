@@ -55,6 +55,7 @@ func (e events) EndBatch() { e.n.EndTurn() }
 func (e events) PeerUp(id ring.NodeID) {
 	n := e.n
 	n.reach.Observe(id, gossip.Connected)
+	n.health.Connected()
 	n.notices.peerUp(id)
 	n.member.Connected(id)
 	n.users.PeerUp(id)
@@ -71,6 +72,7 @@ func (e events) PeerUp(id ring.NodeID) {
 // PeerDown implements rpc.Handler.
 func (e events) PeerDown(id ring.NodeID, reason error) {
 	n := e.n
+	n.health.Lost(id)
 	n.reach.Observe(id, gossip.Disconnected)
 	n.reach.Disconnected(id)
 	n.coord.Lost(id)

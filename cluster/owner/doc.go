@@ -21,6 +21,9 @@
 // while it comes first itself, or while operations hold grants. The other node then asks again. A node
 // that cannot be reached is not asked, so both sides of a network partition may have the lead.
 //
+// All nodes agree on outliers (package health), which lead nothing and may answer late. So while a healthy node has a
+// lead, an outlier is refused it, and is not asked for it.
+//
 // A lead that ends admits nothing new, but the operations that hold a grant finish. A transaction could not
 // run again once another of its nodes has committed. A grant is lost only if its operation outlasts
 // Patience, or if the process has paused.
@@ -36,7 +39,11 @@
 //	Ring      this node takes the place of a replica        stays  lacking
 //	Ring      the partitions are doubled                    ends   unsettled
 //	PeerLost  a replica cannot be reached                   ends   unsettled
-//	PeerBack  it can be reached again                       ends   unsettled
+//	PeerLost  an outlier cannot be reached                  stays  inherited
+//	PeerBack  a replica can be reached again                ends   unsettled
+//	Outlier   another replica is to lead nothing            stays  synced
+//	Outlier   this node is to lead nothing                  ends   synced
+//	Well      it is no outlier any more                     stays  synced
 //	Avoided   other nodes write in place of a replica       stays  unsettled
 //	Prompt    a replica answers promptly                    stays  synced
 //	Beat      this process runs                             stays  synced

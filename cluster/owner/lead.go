@@ -17,12 +17,13 @@ type lead struct {
 	waiters   []uint64
 
 	// Of the latest request:
-	round     uint64
-	stamp     hlc.Timestamp
-	missing   []ring.NodeID // have not answered
-	refused   bool          // a node has answered Later
-	repeats   bool          // a node has answered Later to the request before
-	othersRan bool          // operations may have run elsewhere; each node says that only once
+	round        uint64
+	stamp        hlc.Timestamp
+	missing      []ring.NodeID // have not answered
+	refused      bool          // a node has answered Later
+	repeats      bool          // a node has answered Later to the request before
+	othersRan    bool          // operations may have run elsewhere; each node says that only once
+	skipsOutlier bool          // see isInGoodHands
 
 	ran         bool          // operations may have run here
 	informed    []ring.NodeID // know that
@@ -94,11 +95,11 @@ func (t *Table) Lead(p ring.Partition) (count uint32, held bool) {
 
 // Holder returns the node that had better run the operations of a partition because it has the lead, or 0.
 // The first replica takes the lead back. Others do not, because each node judges for itself which nodes
-// answer promptly, and the lead would go to and fro.
+// answer promptly, and the lead would go to and fro. All nodes agree on outliers, so those are left out.
 func (t *Table) Holder(p ring.Partition) ring.NodeID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if s := t.at(p); s.state == idle && !t.takesBack(s) {
+	if s := t.at(p); s.state == idle && !t.takesBack(s) && !t.outliers[s.holder] {
 		return s.holder
 	}
 	return 0
@@ -113,7 +114,14 @@ func (t *Table) IsRefused(p ring.Partition) bool {
 }
 
 func (t *Table) takesBack(s *partition) bool {
-	return s.beginsWith(t.o.Self) && t.epoch >= s.holderEpoch
+	first := slices.IndexFunc(s.place.Replicas, func(id ring.NodeID) bool { return !t.outliers[id] })
+	return first >= 0 && s.place.Replicas[first] == t.o.Self && t.epoch >= s.holderEpoch
+}
+
+// isInGoodHands reports whether a node that is no outlier has the lead, or has last asked for it. That node has told
+// the outlier to give it up.
+func (t *Table) isInGoodHands(s *partition) bool {
+	return s.state == holding || s.holder != 0 && !t.outliers[s.holder]
 }
 
 // rivals returns the members that may have the lead, without this node.
@@ -184,10 +192,10 @@ func (t *Table) ask(now time.Time, stamp hlc.Timestamp, a *Actions) {
 		case early:
 		case s.awaitsTimer(), isNext && anyDue && t.prompt[t.o.Self]:
 			if s.repeats = s.state == asking; !s.repeats { // a request that is repeated keeps its place before later ones
-				s.stamp = stamp
+				s.stamp, s.skipsOutlier = stamp, t.isInGoodHands(s)
 			}
 			s.state, s.round, s.refused, s.holder = asking, t.rounds, false, 0
-			s.missing = s.rivals(t.o.Self, t.members)
+			s.missing = slices.DeleteFunc(s.rivals(t.o.Self, t.members), func(id ring.NodeID) bool { return s.skipsOutlier && t.outliers[id] })
 			for _, id := range s.missing {
 				a.ask(id, p, Request{Stamp: s.stamp, Epoch: t.epoch, round: t.rounds})
 			}
@@ -259,6 +267,8 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 		switch {
 		case s == &t.none:
 		case s.place.Since > r.Epoch, isFresh, contests(p):
+			a.Answers[i] = Later
+		case t.outliers[from] && t.isInGoodHands(s): // it has not heard yet that it is an outlier
 			a.Answers[i] = Later
 		case isHalf: // the other node has to hear of the operations again when it asks for the other half
 			a.Answers[i], s.informed = max(s.giveUp(now, from, r.Epoch, Patience+e.Travel, a), Used), nil

@@ -18,6 +18,8 @@ const (
 	PeerBack             // Node, which counts as avoided until Prompt
 	Avoided              // Node, which may be this one
 	Prompt               // Node, which may be this one
+	Outlier              // Node, which may be this one
+	Well                 // Node, which may be this one
 	Beat                 // comes well within PauseAfter
 	Stale                // Partition
 	Bypass               // Partition
@@ -85,6 +87,10 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 		if t.prompt[e.Node] = e.Kind == Prompt; e.Kind == Avoided || e.Node == t.o.Self {
 			t.unsettleShared(e.Node)
 		}
+	case Outlier, Well:
+		if t.outliers[e.Node] = e.Kind == Outlier; e.Kind == Outlier && e.Node == t.o.Self {
+			t.abandonAll(now, &a)
+		}
 	case Beat:
 		t.beat(now, &a)
 	case Timer:
@@ -95,15 +101,19 @@ func (t *Table) Step(now time.Time, e Event) (a Actions) {
 		t.answered(now, e, &a)
 	case Stop:
 		t.stopped = true
-		for _, s := range t.all {
-			s.abandon(now, &a)
-		}
+		t.abandonAll(now, &a)
 	default:
 		if s := t.at(e.Partition); s != &t.none {
 			t.stepOne(now, s, e, &a)
 		}
 	}
 	return a
+}
+
+func (t *Table) abandonAll(now time.Time, a *Actions) {
+	for _, s := range t.all {
+		s.abandon(now, a)
+	}
 }
 
 // stepOne applies an event of one partition.
@@ -161,12 +171,17 @@ func (t *Table) follow(now time.Time, l *Layout, a *Actions) {
 }
 
 // reconnect handles a node that is lost or back. Each of the two nodes may have taken leads without asking
-// the other one, and may have written without it.
+// the other one, and may have written without it. An outlier ends its own leads then, so those of others can
+// stay. To get them again, they would have to wait for the outlier.
 func (t *Table) reconnect(now time.Time, id ring.NodeID, a *Actions) {
 	t.prompt[id] = false
 	t.unsettleShared(id)
 	for _, s := range t.all {
-		if slices.Contains(s.writers(), id) || slices.Contains(s.former, id) {
+		switch {
+		case !slices.Contains(s.writers(), id) && !slices.Contains(s.former, id):
+		case t.outliers[id] && t.isInGoodHands(s):
+			s.unsettle(inherited)
+		default:
 			s.end(now)
 			t.askAgain(now, s, a)
 		}

@@ -70,12 +70,19 @@ func placed(p Placement) func(*scene) { return func(s *scene) { s.place(p) } }
 
 // rows has what the rows of the tables in the package comment describe.
 var rows = map[string]func(s *scene){
+	"Outlier: this node is to lead nothing":       only(Event{Kind: Outlier, Node: 1}),
+	"Outlier: another replica is to lead nothing": only(Event{Kind: Outlier, Node: 2}),
+	"Well: it is no outlier any more":             only(Event{Kind: Well, Node: 2}),
+	"PeerLost: an outlier cannot be reached": func(s *scene) {
+		s.step(Event{Kind: Outlier, Node: 2})
+		s.step(Event{Kind: PeerLost, Node: 2})
+	},
 	"Ring: the partition has other replicas":             placed(Placement{Replicas: []ring.NodeID{1, 2, 4}, Since: 2}),
 	"Ring: this node is no replica any more":             placed(Placement{Replicas: []ring.NodeID{4, 2, 3}, Since: 2}),
 	"Ring: this node takes the place of a replica":       placed(Placement{Replicas: []ring.NodeID{1, 2, 3}, Partner: 4, Since: 2, Replacing: true}),
 	"Ring: the partitions are doubled":                   only(ringOfSize(2)),
 	"PeerLost: a replica cannot be reached":              only(Event{Kind: PeerLost, Node: 2}),
-	"PeerBack: it can be reached again":                  only(Event{Kind: PeerBack, Node: 2}),
+	"PeerBack: a replica can be reached again":                  only(Event{Kind: PeerBack, Node: 2}),
 	"Avoided: other nodes write in place of a replica":   only(Event{Kind: Avoided, Node: 2}),
 	"Prompt: a replica answers promptly":                 only(Event{Kind: Prompt, Node: 2}),
 	"Beat: this process runs":                            func(s *scene) { s.pass(PauseAfter - minHold); s.step(Event{Kind: Beat}) },

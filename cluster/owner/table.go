@@ -32,6 +32,7 @@ type Table struct {
 	epoch    ring.Epoch
 	members  []ring.NodeID
 	prompt   map[ring.NodeID]bool
+	outliers map[ring.NodeID]bool
 	lastBeat time.Time
 	rounds   uint64 // requests for leads so far
 	stopped  bool
@@ -81,7 +82,7 @@ type Placement struct {
 
 // New returns a table without partitions.
 func New(o Options) *Table {
-	t := &Table{o: o, prompt: map[ring.NodeID]bool{o.Self: true}}
+	t := &Table{o: o, prompt: map[ring.NodeID]bool{o.Self: true}, outliers: map[ring.NodeID]bool{}}
 	t.parts.Store(new([]partition))
 	return t
 }

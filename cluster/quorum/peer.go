@@ -13,7 +13,7 @@ type Reach uint32
 // An Unknown node is not connected, and may be up. It gets no requests, and no fallback serves for
 // it, because it may hold what no fallback does. A Down node is known to be down. It gets no
 // requests, and fallbacks serve for it. Up nodes are asked first. Slow and Suspect nodes are asked
-// last. A Slow node has reported itself as slow, so it knows that other replicas run writes that it
+// last. A Slow node has reported itself as slow or is an outlier, so it knows that other replicas run writes that it
 // would run otherwise. A Suspect node does not know.
 const (
 	Unknown Reach = iota
@@ -37,6 +37,7 @@ type Peer struct {
 	leaving atomic.Bool
 	// expected is until when the peer counts as running although it cannot be used, as uptime.
 	expected atomic.Int64
+	outlier  atomic.Bool   // see IsOutlier
 	heard    atomic.Uint64 // the peer's bypass count, as it last told this node
 	met      atomic.Bool   // see WasMet
 	backlog  atomic.Int64  // see BacklogAt
@@ -62,6 +63,12 @@ func (p *Peer) NoteMet() { p.met.Store(true) }
 
 // WasMet reports whether the peer could be used at some time.
 func (p *Peer) WasMet() bool { return p.met.Load() }
+
+// SetOutlier sets what IsOutlier returns.
+func (p *Peer) SetOutlier(yes bool) { p.outlier.Store(yes) }
+
+// IsOutlier reports whether the peer runs writes only if no other replica can; see package health.
+func (p *Peer) IsOutlier() bool { return p.outlier.Load() }
 
 // SetLatency sets the 95th percentile of the peer's latency.
 func (p *Peer) SetLatency(p95 time.Duration) { p.p95.Store(int64(p95)) }

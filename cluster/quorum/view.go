@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -209,6 +210,17 @@ func (v *View) Survey(p ring.Partition) (usable, prompt, unknown uint64) {
 		unknown = v.Placements[p].Writers()
 	}
 	return usable, prompt, unknown
+}
+
+// WithoutOutliers takes the outliers out of a set of positions, unless it has no others.
+func (v *View) WithoutOutliers(p ring.Partition, positions uint64) uint64 {
+	others := positions
+	for set := positions; set != 0; set &= set - 1 {
+		if pos := bits.TrailingZeros64(set); v.PeerAt(p, pos).IsOutlier() {
+			others &^= 1 << uint(pos)
+		}
+	}
+	return cmp.Or(others, positions)
 }
 
 // PlacementFor returns a partition's placement for another coordinator, whose data centre is the

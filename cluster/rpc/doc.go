@@ -66,6 +66,7 @@
 // after Transport.Ping. An idle bulk connection gets none. A Ping without a Pong for Options.Silence
 // closes its connection, and the one of that class which the peer has dialed. Shortly before that,
 // Send refuses a Write or Branch with ErrUnreachable. Options.Starved prolongs this timeout and that of handshakes.
+// A Pong has the report of its node (Options.Report). A node whose messages wait for a hung disk sends none (Options.Hangs).
 //
 // # Handshake
 //

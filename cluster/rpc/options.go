@@ -129,6 +129,13 @@ type Options struct {
 	// Pong is called with each Pong on a foreground connection: how long ago its Ping was sent, and
 	// the peer's Uptime. It must not block. nil: no call.
 	Pong func(id ring.NodeID, rtt, uptime time.Duration)
+	// Report returns what this node's Pongs say of its health. It must not block. nil: nothing.
+	Report func() []byte
+	// Reported is called like RTT, with the peer's Report, or nil. It must not block. nil: no call.
+	Reported func(id ring.NodeID, rtt time.Duration, report []byte)
+	// Hangs reports whether BeforeFlush has blocked for long. Pings get no answer meanwhile, so a Pong promises that
+	// other messages could leave too. It must not block. nil: never.
+	Hangs func() bool
 	// PingsAlways reports whether nobody calls Transport.Ping, so that idle connections need every ping. It must not
 	// block. nil: never.
 	PingsAlways func() bool
@@ -211,6 +218,12 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Uptime == nil {
 		o.Uptime = func() time.Duration { return 0 }
+	}
+	if o.Reported == nil {
+		o.Reported = func(ring.NodeID, time.Duration, []byte) {}
+	}
+	if o.Hangs == nil {
+		o.Hangs = func() bool { return false }
 	}
 	if o.Pong == nil {
 		o.Pong = func(ring.NodeID, time.Duration, time.Duration) {}

@@ -122,6 +122,9 @@ func (p *peer) step(class Class, l *link, pinger *ping.Pinger) {
 	case ping.PingAndAsk:
 		m.Flags = wire.PingBack
 	}
+	if class == Foreground {
+		m.Flags |= wire.Reports
+	}
 	if l.send(&m) != nil {
 		pinger.Unsent(now)
 	}
@@ -146,6 +149,7 @@ func (p *peer) readPongs(class Class, r *wire.Reader, pinger *ping.Pinger) error
 		if p.t.o.Pong(p.id, rtt, time.Duration(m.Now)); isNew {
 			p.rtt.Store(int64(rtt))
 			p.t.o.RTT(p.id, rtt)
+			p.t.o.Reported(p.id, rtt, m.Body)
 		}
 	}
 }

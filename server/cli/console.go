@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvstore/cluster"
+	"kvstore/cluster/gossip/health"
 	"kvstore/cluster/ring"
 	"kvstore/config"
 	"kvstore/server/admin"
@@ -44,6 +45,11 @@ func (w watched) View(table bool) console.View {
 		v.Members = append(v.Members, console.Member{ID: m.ID.String(), Name: m.Name, Address: m.Client, DC: m.DC, Rack: m.Rack,
 			Self: m.ID == self.ID, State: state, Role: m.State.String()})
 	}
+	for _, f := range w.node.Illnesses() {
+		if i, isMember := r.Index(f.Node); isMember {
+			v.Members[i].Illness = illnessText(f, self.Name)
+		}
+	}
 	v.Summary, v.Moves = inStates(states, len(r.Members)), movesBetween(r)
 	for p := range r.InOrder() {
 		var list []int
@@ -56,6 +62,28 @@ func (w watched) View(table bool) console.View {
 		}
 	}
 	return v
+}
+
+// illnessText returns console.Member.Illness. observer is the name of this node.
+func illnessText(f health.Finding, observer string) string {
+	const stepsBack = ", so other nodes lead its keys"
+	switch f.Cause {
+	case health.Clock:
+		direction := "ahead of"
+		if f.Skew < 0 {
+			direction = "behind"
+		}
+		return fmt.Sprintf("has a clock that is %v %s that of %s, which does not use it", f.Skew.Abs().Round(100*time.Millisecond), direction, observer)
+	case health.HungDisk:
+		return "fell silent while its disk hung"
+	case health.Disk:
+		return "answers late because of its disk" + stepsBack
+	case health.Processor:
+		return "answers late for lack of processor time" + stepsBack
+	case health.Unsteady:
+		return "comes and goes: it loses packets, pauses or restarts" + stepsBack
+	}
+	return "answers late because of its network" + stepsBack
 }
 
 // movesBetween counts the transfers of a ring by pair of members.

@@ -81,6 +81,9 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			slow = 1
 		}
 		gauge("disk_slow", "1 while the node's disk is slow. Other nodes are preferred then.", slow)
+		for _, f := range n.Illnesses() {
+			gauge("node_ill", "1 for a member that runs but is ill, according to this node.", 1, "node", n.NameOf(f.Node), "cause", f.Cause.String())
+		}
 		free, stored := n.DiskRoom()
 		gauge("disk_free_bytes", "Free space on the node's disk.", float64(free))
 		gauge("disk_stored_bytes", "Size of the node's data on its disk.", float64(stored))

@@ -67,6 +67,12 @@ func resources() (usage syscall.Rusage) {
 	return usage
 }
 
+// CPUTime returns the processor time that this process has used.
+func CPUTime() time.Duration {
+	usage := resources()
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
 func seconds(t syscall.Timeval) string {
 	return fmt.Sprintf("%.6f", time.Duration(t.Nano()).Seconds())
 }

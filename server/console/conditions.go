@@ -34,6 +34,7 @@ var (
 	cacheFull     = Condition{"CacheFull", Critical, "A cache is full", "failures.md#a-cache-is-full"}
 	nodeDead      = Condition{"NodeDead", Warning, "A node is dead", "failures.md#a-node-is-killed"}
 	notRemoved    = Condition{"NotRemoved", Warning, "A dead node is not removed", "failures.md#a-dead-node-is-not-removed"}
+	nodeIll       = Condition{"NodeIll", Warning, "A node is ill", "failures.md#a-node-or-its-network-is-slow"}
 	nodeSuspect   = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
 	nodeSilent    = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
 	linkCut       = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
@@ -55,7 +56,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeIll, nodeSuspect, nodeSilent, linkCut,
 		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
@@ -162,7 +163,8 @@ func memberFindings(v *View) (f findings) {
 			lost++
 		}
 		f.addIf(m.State == dead, nodeDead, "%s is dead", m.Name)
-		f.addIf(m.State == suspect, nodeSuspect, "%s is suspect", m.Name)
+		f.addIf(m.Illness != "", nodeIll, "%s %s", m.Name, m.Illness)
+		f.addIf(m.State == suspect && m.Illness == "", nodeSuspect, "%s is suspect", m.Name)
 		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural(m.Owed, "hint"), m.Name)
 	}
 	f.addIf(v.FewPartitions != "", fewPartitions, "%s", v.FewPartitions)

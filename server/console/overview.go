@@ -62,6 +62,7 @@ type View struct {
 type Member struct {
 	ID      string  `json:"id"`
 	Name    string  `json:"name"`
+	Illness string  `json:"illness,omitempty"` // the rest of a sentence that begins with its name
 	Address string  `json:"address"`
 	DC      string  `json:"dc"`
 	Rack    string  `json:"rack"`

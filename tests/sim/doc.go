@@ -68,6 +68,9 @@
 //   - Single connections stand still for a moment, and disks take long to store a ring
 //     (Pipelines.Stall, Pipelines.RingSync). Nodes then serve by different rings.
 //
+// Scenes of their own make one machine ill (ill_test.go): its link is slow or loses packets, its disk is slow or
+// hangs, its clock is wrong, its process is throttled, or it comes and goes. They check the progress of the others.
+//
 // The simulator also plays the operator or the service manager. It reacts when a node reports that
 // it has to end, or does not start and names a repair (faults_disks.go, faults_bitrot.go).
 //

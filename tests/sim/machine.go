@@ -26,10 +26,11 @@ type machine struct {
 	index      int
 	disk       *vfs.Mem
 	cache      pageCache
-	boots      int           // number of power losses; part of the boot ID
-	offset     atomic.Int64  // see skew
-	normalSkew time.Duration // the skew while no fault affects the clock
-	rand       *rand.Rand    // draws the unsynced writes that a power loss destroys
+	boots      int                      // number of power losses; part of the boot ID
+	offset     atomic.Int64             // see skew
+	slowSyncs  atomic.Pointer[slowness] // nil while the disk has never been ill
+	normalSkew time.Duration            // the skew while no fault affects the clock
+	rand       *rand.Rand               // draws the unsynced writes that a power loss destroys
 
 	process   *process    // nil while the machine is down
 	nodeID    ring.NodeID // ID of its node, once the node has opened

@@ -30,6 +30,12 @@ type trap struct {
 	rand  *rand.Rand // used once
 }
 
+// slowness is the time that each operation takes, until an illness ends.
+type slowness struct {
+	each  time.Duration
+	until time.Time
+}
+
 // inject is called before each disk operation of a process.
 func (p *process) inject(op vfs.Op, name string) error {
 	if op == vfs.OpSync && strings.HasPrefix(filepath.Base(name), datadir.RingName) {
@@ -37,6 +43,9 @@ func (p *process) inject(op vfs.Op, name string) error {
 	}
 	if d := p.machine.w.c.TableWrite; d > 0 && op == vfs.OpWrite && strings.HasSuffix(name, ".sst") {
 		time.Sleep(d)
+	}
+	if s := p.machine.slowSyncs.Load(); s != nil && op == vfs.OpSync {
+		time.Sleep(min(s.each, time.Until(s.until)))
 	}
 	switch op {
 	case vfs.OpWrite, vfs.OpSync, vfs.OpSyncDir, vfs.OpCreate, vfs.OpRename, vfs.OpRemove, vfs.OpLink, vfs.OpTruncate:

@@ -50,6 +50,7 @@ type Network struct {
 	blocked         map[[2]int]bool            // guarded by mu: by machine, from and to
 	unacknowledged  map[[2]int][]func()        // guarded by mu: see carry
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
+	loss            map[int]float64            // guarded by mu: see Lose
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	stall           time.Duration              // guarded by mu: see Stall
 	gapless         bool                       // see EndAtGaps
@@ -92,6 +93,8 @@ type session struct {
 	over   bool            // no new messages arrive
 	told   [2]bool         // this end was told that the session is over, or need not be told
 	pinger [2]*ping.Pinger // of an end that is up
+	// unanswered has the times of the pings that an end has got while it hung.
+	unanswered [2][]time.Time
 }
 
 func newNetwork(l *loop, seed uint64) *Network {
@@ -100,7 +103,7 @@ func newNetwork(l *loop, seed uint64) *Network {
 		transports: make(map[ring.NodeID]*Transport), listening: make(map[string]*Transport),
 		pairs: make(map[[2]ring.NodeID]*pair), links: make(map[linkKey]*link),
 		blocked: make(map[[2]int]bool), unacknowledged: make(map[[2]int][]func()),
-		slow: make(map[int]time.Duration), killDuringBatch: make(map[int]func()),
+		slow: make(map[int]time.Duration), loss: make(map[int]float64), killDuringBatch: make(map[int]func()),
 		paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
 		fail: func(invariant, format string, args ...any) { panic(invariant + ": " + fmt.Sprintf(format, args...)) },
 	}
@@ -116,6 +119,7 @@ func (n *Network) EndFaults(machines int) {
 	n.messageFaults = MessageFaults{}
 	n.busy, n.stall = 0, 0
 	clear(n.slow)
+	clear(n.loss)
 	clear(n.killDuringBatch)
 }
 

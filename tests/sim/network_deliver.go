@@ -46,7 +46,7 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 	if class == rpc.Bulk {
 		busy *= 20 // goroutines handle bulk messages, and wait longer than event loops
 	}
-	delay := 50*time.Microsecond + time.Duration(l.rand.ExpFloat64()*float64(300*time.Microsecond+busy)) + n.slow[t.machine] + n.slow[to.machine]
+	delay := 50*time.Microsecond + time.Duration(l.rand.ExpFloat64()*float64(300*time.Microsecond+busy)) + n.delay(t.machine, to.machine)
 	if n.stall > 0 && class == rpc.Foreground && l.rand.IntN(stallEvery) == 0 {
 		delay += time.Duration(l.rand.Int64N(int64(n.stall)))
 	}

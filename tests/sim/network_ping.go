@@ -59,13 +59,22 @@ func (n *Network) answerPing(s *session, end int, sent time.Time, asked ping.Act
 	if p := s.pinger[end]; p != nil && asked == ping.PingAndAsk {
 		p.Want(time.Now(), ping.Once)
 	}
-	n.traffic.count(sending{machine: t.machine, kind: wire.Pong})
-	uptime := t.o.Uptime()
-	n.carry(t, other, sent, func() { n.takePong(s, 1-end, time.Since(sent), uptime) })
+	if s.unanswered[end] = append(s.unanswered[end], sent); t.o.Hangs() {
+		return
+	}
+	uptime, report := t.o.Uptime(), []byte(nil)
+	if t.o.Report != nil {
+		report = t.o.Report()
+	}
+	for _, sent := range s.unanswered[end] {
+		n.traffic.count(sending{machine: t.machine, kind: wire.Pong})
+		n.carry(t, other, sent, func() { n.takePong(s, 1-end, time.Since(sent), uptime, report) })
+	}
+	s.unanswered[end] = nil
 }
 
 // takePong handles the answer to a ping of an end.
-func (n *Network) takePong(s *session, end int, rtt, uptime time.Duration) {
+func (n *Network) takePong(s *session, end int, rtt, uptime time.Duration, report []byte) {
 	t, other := s.ends[end], s.ends[1-end]
 	n.mu.Lock()
 	isOpen := s.isOpenAt(end)
@@ -76,6 +85,7 @@ func (n *Network) takePong(s *session, end int, rtt, uptime time.Duration) {
 	}
 	if isNew {
 		t.o.RTT(other.id, rtt)
+		t.o.Reported(other.id, rtt, report)
 	}
 }
 
@@ -98,7 +108,7 @@ func (n *Network) carry(from, to *Transport, notBefore time.Time, arrive func())
 			arrive()
 		}
 	}
-	at := n.loop.instant(time.Now().Add(300*time.Microsecond + n.slow[from.machine] + n.slow[to.machine]))
+	at := n.loop.instant(time.Now().Add(300*time.Microsecond + n.delay(from.machine, to.machine)))
 	if at.Before(notBefore) {
 		at = notBefore
 	}

@@ -5,7 +5,8 @@
 // answer becomes the event owner.Answered, after the unfinished writes in it are merged.
 //
 // A node that is known to be away is not asked. A node that shows no sign of life for owner.Silence is not
-// waited for: its clients' requests go to other nodes by then. Both count as having used the lead.
+// waited for: its clients' requests go to other nodes by then. An outlier is waited for no longer than that. All of
+// them count as having used the lead.
 //
 // All methods may be called concurrently.
 package lead
@@ -120,7 +121,7 @@ func (k *Keeper) Run() {
 // askNode asks one node until it has answered or need not be waited for. Of a node that does not
 // answer it assumes that operations have run there, because the node may go on for a moment.
 func (k *Keeper) askNode(id ring.NodeID, q *owner.Request) []owner.Answer {
-	silent := slices.Repeat([]owner.Answer{owner.Used}, len(q.Partitions))
+	silent, began := allUsed(q), time.Now()
 	for repeated := false; k.awaitConnection(id); repeated = true {
 		answers := make(chan []owner.Answer, 1)
 		k.o.Work.Go(func() { answers <- k.askOnce(id, q) })
@@ -136,7 +137,7 @@ func (k *Keeper) askNode(id ring.NodeID, q *owner.Request) []owner.Answer {
 					return a
 				}
 			case <-time.After(owner.Silence / 8):
-				if k.o.Silent(id) < owner.Silence {
+				if k.isAwaited(id, began) {
 					continue
 				}
 				return silent // when the node runs again, it finds the request and gives up the lead
@@ -152,11 +153,25 @@ func (k *Keeper) askNode(id ring.NodeID, q *owner.Request) []owner.Answer {
 	return silent
 }
 
+// isAwaited reports whether a request that began at a time still waits for a node. An outlier may show signs of life
+// for seconds before its answer arrives.
+func (k *Keeper) isAwaited(id ring.NodeID, began time.Time) bool {
+	isLate := time.Since(began) >= owner.Silence && k.o.Requests.State().PeerOf(id).IsOutlier()
+	return k.o.Silent(id) < owner.Silence && !isLate
+}
+
+func allUsed(q *owner.Request) []owner.Answer {
+	return slices.Repeat([]owner.Answer{owner.Used}, len(q.Partitions))
+}
+
 // askOnce sends one request. It returns nil when the node has to be asked again.
 func (k *Keeper) askOnce(id ring.NodeID, q *owner.Request) []owner.Answer {
 	ctx, cancel := context.WithTimeout(k.o.Work.Context(), within)
 	defer cancel()
 	b, err := k.o.Calls.Ask(ctx, id, call.Lead, appendRequest(nil, q))
+	if call.IsClockRefusal(err) {
+		return allUsed(q) // it refuses the writes of this node too, like one that is cut off
+	}
 	if err != nil || len(b) < 8+len(q.Partitions) {
 		return nil
 	}

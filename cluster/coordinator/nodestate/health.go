@@ -6,6 +6,7 @@ import (
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/ring"
 )
 
 // SetSlowDisk says whether this node's disk is slow. While it is, other replicas are preferred as
@@ -26,6 +27,18 @@ func (n *Node) Strained() bool { return n.strained.Load() }
 // soft primaries.
 func (n *Node) SetBehind(yes bool) { n.setAvoided(&n.behind, yes) }
 
+// SetOutlier says whether a node, which may be this one, is an outlier. Other replicas take its leads.
+func (n *Node) SetOutlier(id ring.NodeID, yes bool) {
+	if n.PeerOf(id).SetOutlier(yes); id == n.Options.Self {
+		n.setAvoided(&n.outlier, yes)
+	}
+	e := owner.Event{Kind: owner.Well, Node: id}
+	if yes {
+		e.Kind = owner.Outlier
+	}
+	n.Step(e) // the writes that it wakes look for another node
+}
+
 // setAvoided sets or clears a reason for which other replicas run this node's writes.
 func (n *Node) setAvoided(why *atomic.Bool, yes bool) {
 	if why.Load() == yes {
@@ -43,7 +56,8 @@ func (n *Node) setAvoided(why *atomic.Bool, yes bool) {
 
 // avoided reports whether other replicas run this node's writes.
 func (n *Node) avoided() bool {
-	return n.strained.Load() || n.slowDisk.Load() || n.behind.Load()
+	isSlow := n.strained.Load() || n.slowDisk.Load() || n.outlier.Load()
+	return isSlow || n.behind.Load()
 }
 
 // refusesFor is how long after a refusal this node's disk is expected to refuse the next writes.

@@ -40,6 +40,7 @@ type Node struct {
 
 	slowDisk    atomic.Bool  // this node's disk is slow
 	strained    atomic.Bool  // this node is short of processor time
+	outlier     atomic.Bool  // see SetOutlier
 	behind      atomic.Bool  // other nodes owe this one hints
 	starting    atomic.Bool  // see SetStarting
 	diskRefuses atomic.Bool  // the store refused the last write

@@ -12,7 +12,10 @@ import (
 // no node can acknowledge.
 func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels, usable, prompt, unknown, gone uint64) (member int, bad uint64) {
 	place := &v.Placements[partition]
-	member, bad = quorum.First(usable&place.All(), n.WithoutAvoided(v, partition, prompt)), place.Writers()&^usable
+	if prompt = n.WithoutAvoided(v, partition, prompt); prompt == 0 {
+		prompt = v.WithoutOutliers(partition, usable&place.All())
+	}
+	member, bad = quorum.First(0, prompt), place.Writers()&^usable
 	if bad == 0 || l.Mode != op.Sloppy {
 		return member, bad
 	}
@@ -44,7 +47,13 @@ func (n *Node) IsFirst(token ring.Token) bool {
 }
 
 // LeadHolder returns the position of another replica that has the lead and can run writes at a level, or -1.
+// An outlier leaves the lead to the soft primary, wherever it is now.
 func (n *Node) LeadHolder(v *quorum.View, p ring.Partition, l op.Level) (pos int) {
+	if place := &v.Placements[p]; n.outlier.Load() && !isBoundHere(place, l) {
+		usable, prompt := v.Reachable(p)
+		others := n.WithoutAvoided(v, p, place.All())
+		return quorum.First(usable&others, prompt&others)
+	}
 	pos = v.ReplicaPosition(p, n.Owner.Holder(p))
 	if pos < 0 || pos >= v.Placements[p].N || !n.CanRun(v, p, pos, l) {
 		return -1
@@ -54,9 +63,12 @@ func (n *Node) LeadHolder(v *quorum.View, p ring.Partition, l op.Level) (pos int
 
 // CanRun reports whether another replica would run a write at a level soon, although it is not the soft primary.
 func (n *Node) CanRun(v *quorum.View, p ring.Partition, pos int, l op.Level) bool {
-	if l.IsLocal() && v.Placements[p].NumDCs > 1 {
+	if isBoundHere(&v.Placements[p], l) {
 		return false
 	}
 	at := v.PeerAt(p, pos)
 	return at.Reach() >= quorum.Slow && !at.IsLeaving() && n.Options.Silent(at.ID) < quorum.SilentAfter
 }
+
+// isBoundHere reports whether a level would mean other replicas at another node.
+func isBoundHere(place *quorum.Placement, l op.Level) bool { return l.IsLocal() && place.NumDCs > 1 }

@@ -91,6 +91,9 @@ func (o *readOp) pick(from uint64) int {
 	if fallbacks := o.assigned.ByFallbacks(); usable&^fallbacks != 0 {
 		usable, prompt = usable&^fallbacks, prompt&^fallbacks
 	}
+	if prompt == 0 {
+		usable = o.v.WithoutOutliers(o.partition, usable)
+	}
 	if o.rotation != 0 {
 		return o.rotation.pick(usable, prompt, o.v.Placements[o.partition].Local)
 	}

@@ -33,10 +33,11 @@ type debts struct {
 	turn int
 }
 
-// isOwed reports whether another node has lately said that it owes a node hints. The caller holds mu.
+// isOwed reports whether another node has lately said that it owes a node hints. An ill node does not count, because
+// it owes them to all healthy ones. The caller holds mu.
 func (m *Monitor) isOwed(id ring.NodeID) bool {
-	for _, d := range m.heard {
-		if slices.Contains(d.to, id) {
+	for from, d := range m.heard {
+		if slices.Contains(d.to, id) && m.ill[from] == (illness{}) {
 			return true
 		}
 	}

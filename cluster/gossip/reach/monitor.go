@@ -1,6 +1,6 @@
 // Package reach finds out which other nodes can be used, and tells the coordinator.
 //
-//	connected and introduced         quorum.Up, Suspect or Slow
+//	connected and introduced         quorum.Up, Suspect or Slow; Down while the clocks disagree
 //	otherwise, and known to be away  quorum.Down
 //	otherwise                        quorum.Unknown
 //
@@ -105,17 +105,20 @@ type Monitor struct {
 
 	// mu makes it one step to find out how a node can be used and to tell the coordinator.
 	mu     sync.Mutex
-	peers  map[ring.NodeID]peer  // guarded by mu
-	blind  time.Time             // guarded by mu: when this node last knew nothing of the others
-	pauses uint64                // guarded by mu: of this process, when it last looked
-	told   debts                 // guarded by mu
-	heard  map[ring.NodeID]debts // guarded by mu
-	warned warnings              // guarded by mu
+	peers  map[ring.NodeID]peer    // guarded by mu
+	blind  time.Time               // guarded by mu: when this node last knew nothing of the others
+	pauses uint64                  // guarded by mu: of this process, when it last looked
+	told   debts                   // guarded by mu
+	heard  map[ring.NodeID]debts   // guarded by mu
+	warned warnings                // guarded by mu
+	ill    map[ring.NodeID]illness // guarded by mu
 }
 
 // New returns a monitor that knows nothing.
 func New(o Options) *Monitor {
-	return &Monitor{o: o, peers: make(map[ring.NodeID]peer), heard: make(map[ring.NodeID]debts), blind: o.Began}
+	return &Monitor{
+		o: o, peers: make(map[ring.NodeID]peer), heard: make(map[ring.NodeID]debts), ill: make(map[ring.NodeID]illness), blind: o.Began,
+	}
 }
 
 // SetRequests sets what hears how nodes can be used. It comes before the first event.
@@ -131,14 +134,15 @@ func (m *Monitor) State(id ring.NodeID) gossip.State {
 
 // Prompt reports whether a node answers as it should.
 func (m *Monitor) Prompt(id ring.NodeID) bool {
-	return id == m.o.Self || m.o.Connected(id) && m.o.Tracker.State(id) == gossip.Alive
+	isAlive := m.o.Connected(id) && m.o.Tracker.State(id) == gossip.Alive
+	return id == m.o.Self || isAlive && !m.illnessOf(id).isSkewed
 }
 
 // Usable reports whether requests may use another node.
 func (m *Monitor) Usable(id ring.NodeID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.usable(id)
+	return m.usable(id) && !m.ill[id].isSkewed
 }
 
 // usable reports whether a node is connected and introduced. The caller holds mu.
@@ -331,7 +335,9 @@ func (m *Monitor) update(id ring.NodeID) (returned bool) {
 	case m.usable(id):
 		reach = quorum.Up
 		switch state := m.o.Tracker.State(id); {
-		case state == gossip.Strained:
+		case m.ill[id].isSkewed:
+			reach = quorum.Down
+		case state == gossip.Strained, m.ill[id].isOutlier:
 			reach = quorum.Slow
 		case state != gossip.Alive, m.o.OwesHints(id), m.isOwed(id):
 			reach = quorum.Suspect

@@ -79,6 +79,18 @@ func TestReach(t *testing.T) {
 			m.Away(it, time.Now().Add(startUnknown))
 		}, quorum.Down},
 		{"it is connected", func(m *Monitor, c *told, _ time.Time) { up(m, c, it) }, quorum.Up},
+		{"it is an outlier", func(m *Monitor, c *told, _ time.Time) { m.SetOutlier(it, true); up(m, c, it) }, quorum.Slow},
+		{"its clock is wrong", func(m *Monitor, c *told, _ time.Time) { up(m, c, it); m.SetSkewed(it, true) }, quorum.Down},
+		{"its clock is right again", func(m *Monitor, c *told, _ time.Time) {
+			up(m, c, it)
+			m.SetSkewed(it, true)
+			m.SetSkewed(it, false)
+		}, quorum.Up},
+		{"only an outlier owes it hints", func(m *Monitor, c *told, now time.Time) {
+			up(m, c, it)
+			m.hear(other, debts{to: []ring.NodeID{it}, at: now})
+			m.SetOutlier(other, true)
+		}, quorum.Up},
 		{"it is connected, whatever was found out", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			m.Away(it, now)

@@ -39,6 +39,14 @@ func (m *Meter) MeasureDisk() {
 	}
 }
 
+// DiskWait returns how long an answer waits for the disk. A flush that no write waits for counts once it is slow.
+func (m *Meter) DiskWait() time.Duration {
+	if _, flush := m.o.DB.DiskDelay(); flush >= slowFlush && !m.o.SyncAlways {
+		return flush
+	}
+	return m.o.DB.CommitDelay(Interval)
+}
+
 // Room is what a node's disk can hold, in bytes. The files of other programs on the same disk do
 // not count, because the node cannot move them away.
 type Room struct {

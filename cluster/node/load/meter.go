@@ -5,6 +5,7 @@
 //	are there clients worth sparing?                         merkle, transfer           Clients
 //	does the node get too little processor time?             other nodes, operators          Strained
 //	is the disk slow?                                        other nodes, operators          SlowDisk
+//	why does the node answer late?                           health                          DiskWait, Work
 //	how much can the disk take?                              the plan of the ring, reports   Room
 //
 // One goroutine of the node calls Measure and MeasureDisk every Interval. All other methods may be
@@ -44,7 +45,7 @@ type Requests interface {
 	SetSlowDisk(yes bool)
 }
 
-// Options configure a Meter. All fields are required but SyncAlways.
+// Options configure a Meter. All fields are required but SyncAlways and CPUTime.
 type Options struct {
 	Self     ring.NodeID
 	Ring     func() *ring.Ring
@@ -56,6 +57,8 @@ type Options struct {
 	DB      *storage.DB
 	// SyncAlways says that every write waits for a flush of the log.
 	SyncAlways bool
+	// CPUTime returns the processor time that the process has used.
+	CPUTime func() time.Duration
 	// Free returns how many bytes are free on the disk.
 	Free func() (int64, error)
 	// Recovered is called when the node was strained, or its disk slow, and is not any more. Other
@@ -91,6 +94,7 @@ type Meter struct {
 	requests atomic.Int64 // on keys, of clients and of other nodes, a second
 	late     atomic.Int64 // how late the last measurements came, in nanoseconds; the last one counts most
 	waiting  atomic.Int64 // requests that waited for other nodes at the last measurement
+	work     atomic.Int64 // see Work
 	pressed  atomic.Bool  // writes had to wait for the disk at the last measurement
 	telling  atomic.Bool  // other nodes are being told that the disk is slow
 	starved  atomic.Bool  // see Starved
@@ -98,9 +102,10 @@ type Meter struct {
 	askers   sync.Map     // the ids of the nodes that have sent requests since then
 
 	// The goroutine that measures has these.
-	until time.Time // when the node stops being strained
-	total uint64    // Options.Total at the last measurement
-	last  time.Time // when that was
+	until time.Time     // when the node stops being strained
+	total uint64        // Options.Total at the last measurement
+	used  time.Duration // Options.CPUTime then
+	last  time.Time     // when that was
 }
 
 // New returns a meter and registers its handler.
@@ -140,6 +145,7 @@ func (m *Meter) SlowDisk() bool { return m.o.Requests.SlowDisk() }
 // Measure measures requests and processor time.
 func (m *Meter) Measure() {
 	now := time.Now()
+	m.measureWork(now)
 	late := m.note(now, m.o.Total())
 	m.waiting.Store(int64(m.o.Requests.Waiting()))
 	m.pressed.Store(m.o.Pressed())
@@ -159,6 +165,20 @@ func (m *Meter) Measure() {
 		m.o.Logger.Info().Msg("the node gets enough processor time again")
 	}
 	m.starved.Store(now.Before(m.until.Add(starvedFor - strainedFor)))
+}
+
+// Work returns the processor time that the process uses in a second, over about the last second.
+func (m *Meter) Work() time.Duration { return time.Duration(m.work.Load()) }
+
+func (m *Meter) measureWork(now time.Time) {
+	if m.o.CPUTime == nil {
+		return
+	}
+	used := m.o.CPUTime()
+	if passed := now.Sub(m.last); !m.last.IsZero() && passed > 0 {
+		m.work.Store((m.work.Load() + int64(float64(used-m.used)/passed.Seconds())) / 2)
+	}
+	m.used = used
 }
 
 // note takes the time of a measurement and the number of requests so far. It returns how late the

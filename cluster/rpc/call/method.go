@@ -104,6 +104,8 @@ const (
 	Cleared Method = 121
 	// Journaled asks which partitions have a journal; see package doubling.
 	Journaled Method = 122
+	// Opinions lists the nodes that the caller finds ill. It does not wait for the answer. See package health.
+	Opinions Method = 123
 	// Backups carries the steps of backups that release 0.4.0 has added; see package node.
 	Backups Method = 140
 )

@@ -139,7 +139,7 @@ func Append(dst []byte, m *Message) []byte {
 			dst = appendBytes(dst, a)
 		}
 	}
-	if f&fBody != 0 {
+	if f&fBody != 0 || m.hasReport() {
 		dst = appendBytes(dst, m.Body)
 	}
 	if m.Kind.Replicates() && m.Flags&(Fallback|Relay) != 0 {
@@ -157,6 +157,8 @@ func Append(dst []byte, m *Message) []byte {
 	}
 	return dst
 }
+
+func (m *Message) hasReport() bool { return m.Kind == Pong && m.Flags&Reports != 0 }
 
 // microseconds rounds up, and returns 1 for a negative duration, so that an expired deadline is
 // never sent as no deadline.

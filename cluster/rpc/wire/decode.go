@@ -57,7 +57,7 @@ func (m *Message) Decode(b []byte) (n int, err error) {
 		m.Op = d.bytes()
 		m.Args = d.args(m.Args)
 	}
-	if f&fBody != 0 {
+	if f&fBody != 0 || m.hasReport() {
 		m.Body = d.bytes()
 	}
 	if m.Kind.Replicates() && m.Flags&(Fallback|Relay) != 0 {

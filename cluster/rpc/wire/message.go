@@ -202,6 +202,8 @@ const (
 	Unvouched Flags = 1 << 0
 	// PingBack on a Ping: the sender waits for an answer, and asks for a Ping. Since protocol 10.
 	PingBack Flags = 1 << 0
+	// Reports on a Ping asks for the receiver's report. On a Pong it says that Body has it. Since protocol 11.
+	Reports Flags = 1 << 1
 	// Leased on a Write or Branch: its sender waits for a lease even if the receiver is silent; see package quorum.
 	Leased Flags = 1 << 0
 	// Abstains on a ReadReply: the replica may have lost writes.

@@ -63,6 +63,10 @@ func carried(m wire.Message) wire.Message {
 		out.Method, out.Body = m.Method, m.Body
 	case wire.Sync:
 		out.Body = m.Body
+	case wire.Pong:
+		if m.Flags&wire.Reports != 0 {
+			out.Body = m.Body
+		}
 	case wire.HelloAck, wire.WriteReply, wire.SyncReply:
 		out.Status, out.Body = m.Status, m.Body
 	case wire.Write:

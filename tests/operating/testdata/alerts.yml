@@ -100,3 +100,15 @@ tests:
         eval_time: 18m
         exp_samples:
           - {labels: '{alertname="KvstoreCertificateExpires", job="kvstore", severity="warning"}', value: 1}
+
+  - name: two nodes find a third one ill
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_node_ill{job="kvstore", instance="n1", node="n3", cause="link"}', values: 1+0x20}
+      - {series: 'kvstore_node_ill{job="kvstore", instance="n2", node="n3", cause="link"}', values: 1+0x20}
+    promql_expr_test:
+      - expr: count by (alertname, node, cause) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="KvstoreNodeIll", node="n3", cause="link"}', value: 1}

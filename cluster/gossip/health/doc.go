@@ -1,0 +1,27 @@
+// Package health finds the nodes that run but are ill. A quorum hides a slow replica, but not a slow primary. So
+// a node that cannot serve looks dead, and a node that serves slowly leads nothing.
+//
+//	illness                             found by                          consequence
+//	its clock is wrong                  each peer, by a Report            it is down for that peer
+//	its disk hangs                      the node, which answers no ping   it is silent, like a paused process
+//	its link, disk or processor is slow most of its judges                it is an outlier for all nodes
+//	it stalls or restarts repeatedly    most of its judges                it is an outlier for all nodes
+//
+// # Outliers
+//
+// The judges of a node are its co-replicas in its data centre, so distance makes no outlier. A judge compares
+// the node's answers to pings with those of the other nodes that it judges (record.go). Each answer has a Report,
+// which adds the wait for the disk, and excuses a node that has more work than its judge. Idle pings are few, so a
+// late answer starts quick ones.
+//
+// A judge tells all members which nodes it finds slow, and goes on for a while after the last evidence. Every node
+// derives the same outliers from these opinions (opinion.go). So the healthy nodes agree without the ill one.
+//
+// # Invariants
+//
+//   - An outlier changes the choice among replicas, and no quorum.
+//   - A partition has at most one outlier among its replicas.
+//   - One slow link between two nodes makes no outlier, because only one judge sees it.
+//
+// All methods may be called concurrently.
+package health

@@ -1,0 +1,252 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock/hlc"
+)
+
+const fast = 300 * time.Microsecond
+
+func ringOf(t *testing.T, dcs ...string) *ring.Ring {
+	t.Helper()
+	var members []ring.Member
+	for i, dc := range dcs {
+		name := fmt.Sprint("n", i+1)
+		members = append(members, ring.Member{ID: ring.NodeID(i + 1), Name: name, DC: dc, Rack: name, Weight: 1})
+	}
+	r, _, err := ring.Build(nil, members, ring.Options{ClusterID: 1, Partitions: 64, N: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+// ward is a cluster of monitors. Each of them gets an answer from every other one in each round.
+type ward struct {
+	monitors map[ring.NodeID]*Monitor
+	reports  map[ring.NodeID]Report
+	// rtt returns the round trip of a ping.
+	rtt func(from, to ring.NodeID) time.Duration
+}
+
+func inWard(t *testing.T, dcs []string, act func(t *testing.T, w *ward)) {
+	r := ringOf(t, dcs...)
+	synctest.Test(t, func(t *testing.T) {
+		w := &ward{map[ring.NodeID]*Monitor{}, map[ring.NodeID]Report{}, slowTo(0, 0)}
+		for _, member := range r.Members {
+			self := member.ID
+			w.monitors[self] = New(Options{
+				Self: self, Ring: func() *ring.Ring { return r }, Own: func() Report { return w.report(self) },
+				Ping: func(ring.NodeID) {}, Unanswered: func(ring.NodeID) time.Duration { return 0 },
+				Tell:    func(id ring.NodeID, body []byte) { _, _ = w.monitors[id].Serve(t.Context(), self, body) },
+				SetSkew: func(ring.NodeID, time.Duration) {}, SetOutlier: func(ring.NodeID, bool) {}, Name: ring.NodeID.String,
+			})
+		}
+		w.pass(2 * time.Second)
+		act(t, w)
+	})
+}
+
+func (w *ward) report(id ring.NodeID) Report {
+	r := w.reports[id]
+	r.Clock = hlc.FromTime(time.Now())
+	return r
+}
+
+// pass plays rounds for some time.
+func (w *ward) pass(d time.Duration) {
+	ids := slices.Sorted(maps.Keys(w.monitors))
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(quickEvery) {
+		for _, from := range ids {
+			m := w.monitors[from]
+			for _, to := range ids {
+				if to != from {
+					m.Reported(to, w.rtt(from, to), w.report(to).Append(nil))
+				}
+			}
+			m.act(m.decide(time.Now()))
+		}
+	}
+}
+
+// lose ends the connections of a node.
+func (w *ward) lose(id ring.NodeID) {
+	for other, m := range w.monitors {
+		if other != id {
+			m.Lost(id)
+			w.monitors[id].Lost(other)
+		}
+	}
+}
+
+func (w *ward) expect(t *testing.T, when string, want ...Finding) {
+	t.Helper()
+	for id, m := range w.monitors {
+		if got := m.Findings(); !slices.Equal(got, want) {
+			t.Errorf("%s, node %v finds %v, want %v", when, id, got, want)
+		}
+	}
+}
+
+func slowTo(id ring.NodeID, d time.Duration) func(from, to ring.NodeID) time.Duration {
+	return func(from, to ring.NodeID) time.Duration {
+		if from == id || to == id {
+			return d
+		}
+		return fast
+	}
+}
+
+var three = []string{"a", "a", "a"}
+
+func TestWhatMakesAnOutlier(t *testing.T) {
+	const slow = 50 * time.Millisecond
+	between := func(isSlow func(from, to ring.NodeID) bool) func(from, to ring.NodeID) time.Duration {
+		return func(from, to ring.NodeID) time.Duration {
+			if isSlow(from, to) {
+				return slow
+			}
+			return fast
+		}
+	}
+	for _, c := range []struct {
+		name   string
+		dcs    []string
+		rtt    func(from, to ring.NodeID) time.Duration
+		report Report // of node 3
+		want   Cause  // at node 3
+	}{
+		{"its link", three, slowTo(3, slow), Report{}, Link},
+		{"its disk", three, slowTo(3, fast), Report{Disk: slow}, Disk},
+		{"its processor", three, slowTo(3, slow), Report{Late: slow}, Processor},
+		{"its link among five", []string{"a", "a", "a", "a", "a"}, slowTo(3, slow), Report{}, Link},
+		{"a delay that clients hardly notice", three, slowTo(3, leastLate), Report{}, None},
+		{"more work than others", three, slowTo(3, slow), Report{Late: slow, Work: time.Second}, None},
+		{"more work and a very slow link", three, slowTo(3, busyLate+slow), Report{Work: time.Second}, Link},
+		{"even load", three, between(func(_, _ ring.NodeID) bool { return true }), Report{}, None},
+		{"one link of two nodes", three, between(func(from, to ring.NodeID) bool { return from+to == 4 }), Report{}, None},
+		{"distance", []string{"a", "a", "b"}, slowTo(3, slow), Report{}, None},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWard(t, c.dcs, func(t *testing.T, w *ward) {
+				w.rtt, w.reports[3] = c.rtt, c.report
+				if w.pass(3 * time.Second); c.want == None {
+					w.expect(t, "after 3 s")
+				} else {
+					w.expect(t, "after 3 s", Finding{Node: 3, Cause: c.want})
+				}
+			})
+		})
+	}
+}
+
+func TestOutlierStaysBackLongerAfterARelapse(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		for _, hold := range []time.Duration{leastHold, 2 * leastHold, 4 * leastHold} {
+			w.rtt = slowTo(3, 50*time.Millisecond)
+			w.pass(3 * time.Second)
+			w.rtt = slowTo(0, 0)
+			w.pass(hold - time.Second)
+			w.expect(t, fmt.Sprint("before ", hold), Finding{Node: 3, Cause: Link})
+			w.pass(2 * time.Second)
+			w.expect(t, fmt.Sprint("after ", hold))
+		}
+	})
+}
+
+func TestNodeThatIsIllNowComesBeforeOneThatWas(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		for _, id := range []ring.NodeID{1, 3} {
+			w.rtt = slowTo(id, 50*time.Millisecond)
+			w.pass(5 * time.Second)
+			w.expect(t, "after 5 s", Finding{Node: id, Cause: Link})
+		}
+	})
+}
+
+func TestOnlyRepeatedFailuresMakeANodeUnsteady(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		for range 3 {
+			w.monitors[1].Parting(3)
+			w.monitors[2].Parting(3)
+			w.lose(3)
+			w.pass(time.Second)
+		}
+		w.expect(t, "after orderly restarts")
+		w.rtt = slowTo(3, time.Minute)
+		w.pass(quickEvery)
+		w.rtt = slowTo(0, 0)
+		w.pass(stallsWithin)
+		w.expect(t, "after one pause")
+		w.lose(3)
+		w.pass(time.Second)
+		w.expect(t, "after one kill")
+		w.lose(3)
+		w.pass(time.Second)
+		w.expect(t, "after two kills", Finding{Node: 3, Cause: Unsteady})
+	})
+}
+
+func TestEarlierReleaseIsNoOutlier(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		m := w.monitors[1]
+		for range window {
+			m.Reported(3, time.Second, nil)
+		}
+		if a := m.decide(time.Now()); len(a.body) > 0 {
+			t.Errorf("it tells %x", a.body)
+		}
+	})
+}
+
+func TestSilenceAfterALongCommitIsAHungDisk(t *testing.T) {
+	inWard(t, three, func(t *testing.T, w *ward) {
+		w.reports[3] = Report{Disk: HangsAfter - quickEvery}
+		w.pass(quickEvery)
+		w.lose(3)
+		if got, want := w.monitors[1].Findings(), []Finding{{Node: 3, Cause: HungDisk}}; !slices.Equal(got, want) {
+			t.Errorf("%v, want %v", got, want)
+		}
+	})
+}
+
+func TestSkew(t *testing.T) {
+	const ms, unchanged = time.Millisecond, time.Hour
+	now := time.UnixMilli(1e12)
+	for _, c := range []struct{ reported, rtt, want time.Duration }{
+		{0, 0, 0}, {500 * ms, 0, 0}, {-500 * ms, 0, 0}, {501 * ms, 0, 501 * ms}, {-501 * ms, 0, -501 * ms},
+		{-2000 * ms, 100 * ms, -1900 * ms},
+		{-550 * ms, 100 * ms, unchanged}, {450 * ms, 100 * ms, unchanged}, {-3000 * ms, 3000 * ms, unchanged},
+	} {
+		r := Report{Clock: hlc.FromTime(now.Add(c.reported))}
+		if got := r.skewAfter(unchanged, hlc.FromTime(now), c.rtt); got != c.want {
+			t.Errorf("%v ahead after %v: %v, want %v", c.reported, c.rtt, got, c.want)
+		}
+	}
+}
+
+func TestBytes(t *testing.T) {
+	r := Report{Clock: 300, Disk: time.Microsecond, Late: 2 * time.Microsecond, Work: 3 * time.Microsecond}
+	if b := r.Append(nil); string(b) != "\xac\x02\x01\x02\x03" {
+		t.Errorf("report %x", b)
+	} else if got, ok := decodeReport(append(b, 9)); !ok || got != r {
+		t.Errorf("with a later field it reads as %v, %v", got, ok)
+	} else if _, ok := decodeReport(b[:4]); ok {
+		t.Error("a short report is taken")
+	}
+	all := opinions{2: {Disk, true}}
+	if b := all.encode(); string(b) != "\x00\x00\x00\x00\x00\x00\x00\x02\x02\x01" {
+		t.Errorf("opinions %x", b)
+	} else if got, ok := decodeOpinions(b); !ok || !maps.Equal(got, all) {
+		t.Errorf("they read as %v, %v", got, ok)
+	} else if _, ok := decodeOpinions(b[1:]); ok {
+		t.Error("short opinions are taken")
+	}
+}

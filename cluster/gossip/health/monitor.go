@@ -1,0 +1,371 @@
+package health
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+)
+
+const (
+	// HangsAfter is how long a write waits for the disk before its node answers no ping.
+	HangsAfter = 500 * time.Millisecond
+
+	// quickEvery is the time between the pings that follow a late answer, for quickFor. It is no divisor or multiple
+	// of 100 ms, the period in which Linux throttles a process.
+	quickEvery, quickFor = 110 * time.Millisecond, 3 * time.Second
+	// tellEvery is how often a judge repeats its opinions. They count for heardFor, which outlasts a bad link.
+	tellEvery, heardFor = 2 * time.Second, 10 * time.Second
+)
+
+// Options configure a Monitor. All fields are required but Stopped. No function may block.
+type Options struct {
+	Self ring.NodeID
+	Ring func() *ring.Ring
+	// Own returns the report of this node.
+	Own func() Report
+	// Ping has a node pinged. Unanswered returns for how long a ping has waited, or 0.
+	Ping       func(ring.NodeID)
+	Unanswered func(ring.NodeID) time.Duration
+	// Tell brings a body to Serve of another node, if it can.
+	Tell func(id ring.NodeID, body []byte)
+	// SetSkew says how far the clock of a node is ahead, with each report of a wrong clock. It says 0 once when the
+	// clocks agree again.
+	SetSkew func(id ring.NodeID, skew time.Duration)
+	// SetOutlier is called when a node, which may be this one, becomes an outlier or ends to be one.
+	SetOutlier func(id ring.NodeID, yes bool)
+	// Name returns a node's name for the log.
+	Name func(ring.NodeID) string
+	// Stopped reports whether a simulation has stopped the process; nil when there is none.
+	Stopped func() bool
+	Logger  zerolog.Logger
+}
+
+// peer is what this node knows of another one.
+type peer struct {
+	record
+	last        Report
+	hasReported bool // on its present connection
+	isParting   bool
+	skew        time.Duration // see Options.SetSkew
+	toldSkew    time.Duration
+}
+
+// Monitor judges other nodes, and knows the outliers.
+type Monitor struct {
+	o    Options
+	wake chan struct{} // holds a token when Run has something to do
+
+	mu         sync.Mutex // guards all below
+	ring       *ring.Ring
+	judged     []ring.NodeID // by that ring
+	peers      map[ring.NodeID]*peer
+	quickUntil time.Time
+	opinions   map[ring.NodeID]opinions // by judge, without empty ones
+	heardAt    map[ring.NodeID]time.Time
+	tellAt     time.Time // when this node's opinions are repeated; zero for never
+	outliers   map[ring.NodeID]Cause
+}
+
+// New returns a monitor that knows of no illness.
+func New(o Options) *Monitor {
+	return &Monitor{
+		o: o, wake: make(chan struct{}, 1), peers: make(map[ring.NodeID]*peer),
+		opinions: make(map[ring.NodeID]opinions), heardAt: make(map[ring.NodeID]time.Time),
+	}
+}
+
+// peerOf returns the peer with an id, and creates it if necessary. The caller holds mu.
+func (m *Monitor) peerOf(id ring.NodeID) *peer {
+	if m.peers[id] == nil {
+		m.peers[id] = &peer{}
+	}
+	return m.peers[id]
+}
+
+// normFor returns what a node is compared with, if this node judges it. The caller holds mu.
+func (m *Monitor) normFor(id ring.NodeID, now time.Time) (n norm, ok bool) {
+	if r := m.o.Ring(); r != m.ring {
+		m.ring, m.judged = r, judgesOf(r, m.o.Self)
+		maps.DeleteFunc(m.peers, func(other ring.NodeID, _ *peer) bool { return r.Member(other) == nil })
+	}
+	var others []*record
+	for _, other := range m.judged {
+		if other != id {
+			others = append(others, &m.peerOf(other).record)
+		}
+	}
+	n, ok = normOf(others, now)
+	return n, ok && len(others) < len(m.judged)
+}
+
+// Reported takes the answer to a ping that was sent rtt ago. Pings that have waited together count as one. Earlier
+// releases send no report, and could not step back.
+func (m *Monitor) Reported(id ring.NodeID, rtt time.Duration, body []byte) {
+	now, own := time.Now(), m.o.Own()
+	report, ok := decodeReport(body)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	others, isJudged := m.normFor(id, now)
+	p := m.peerOf(id)
+	if p.last, p.hasReported = report, ok; ok {
+		p.skew = report.skewAfter(p.skew, own.Clock, rtt)
+	} else {
+		p.skew = 0
+	}
+	a := answer{Report: report, rtt: rtt}
+	a.isLate = ok && isJudged && a.took() > others.limit(report.isBusierThan(own))
+	if p.answered(now, a, others); a.isLate {
+		m.quicken(now)
+	}
+	if (p.skew == 0) != (p.toldSkew == 0) {
+		m.wakeUp()
+	}
+}
+
+// Waited takes the time for which a request has waited for a node. A long one starts quick pings.
+func (m *Monitor) Waited(id ring.NodeID, took time.Duration) {
+	if took <= leastLate || !m.mu.TryLock() { // event loops call this
+		return
+	}
+	defer m.mu.Unlock()
+	if now := time.Now(); now.After(m.quickUntil) {
+		if others, isJudged := m.normFor(id, now); isJudged && took > others.limit(false) {
+			m.quicken(now)
+		}
+	}
+}
+
+// quicken starts or prolongs the quick pings. The caller holds mu.
+func (m *Monitor) quicken(now time.Time) {
+	if now.After(m.quickUntil) {
+		m.wakeUp()
+	}
+	m.quickUntil = now.Add(quickFor)
+}
+
+func (m *Monitor) wakeUp() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Parting notes that a node stops in order. The end of its connection is no illness.
+func (m *Monitor) Parting(id ring.NodeID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.peerOf(id).isParting = true
+}
+
+// Lost notes that a connection has ended.
+func (m *Monitor) Lost(id ring.NodeID) {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	others, isJudged := m.normFor(id, now)
+	p := m.peerOf(id)
+	if p.hasReported && isJudged && !p.isParting {
+		p.lost(now, others)
+		m.quicken(now)
+	}
+	p.hasReported, p.isParting = false, false
+}
+
+// Connected notes a new connection. Its node may not have heard this node's opinions.
+func (m *Monitor) Connected() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.tellAt.IsZero() {
+		m.tellAt = time.Now()
+		m.wakeUp()
+	}
+}
+
+// Serve takes the opinions of another node.
+func (m *Monitor) Serve(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	all, ok := decodeOpinions(body)
+	if !ok {
+		return nil, call.ErrMalformed
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.opinions[from], m.heardAt[from] = all, time.Now()
+	m.wakeUp()
+	return nil, nil
+}
+
+// Findings returns the ill nodes in the order of their ids, each with its gravest cause.
+func (m *Monitor) Findings() (all []Finding) {
+	r := m.o.Ring()
+	if r == nil {
+		return nil
+	}
+	for i := range r.Members {
+		id := r.Members[i].ID
+		isSilent := id != m.o.Self && m.o.Unanswered(id) >= HangsAfter
+		if f := m.findingOf(id, isSilent); f.Cause != None && r.Members[i].State != ring.Removed {
+			all = append(all, f)
+		}
+	}
+	return all
+}
+
+func (m *Monitor) findingOf(id ring.NodeID, isSilent bool) Finding {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	switch p := m.peerOf(id); {
+	case p.last.Disk >= HangsAfter/2 && (isSilent || !p.hasReported):
+		return Finding{Node: id, Cause: HungDisk}
+	case p.skew != 0 && p.hasReported:
+		return Finding{id, Clock, p.skew}
+	}
+	return Finding{Node: id, Cause: m.outliers[id]}
+}
+
+// Run acts on what the other methods have noted, until done is closed. It sleeps while all nodes are well.
+func (m *Monitor) Run(done <-chan struct{}) {
+	var due <-chan time.Time
+	for {
+		select {
+		case <-done:
+			return
+		case <-m.wake:
+		case <-due:
+		}
+		again := quickEvery
+		if m.o.Stopped == nil || !m.o.Stopped() {
+			m.noteSilences()
+			a := m.decide(time.Now())
+			m.act(a)
+			again = a.again
+		}
+		if due = nil; again > 0 {
+			due = time.After(again)
+		}
+	}
+}
+
+// noteSilences counts stalls before they end, because an ill link may take seconds to answer.
+func (m *Monitor) noteSilences() {
+	m.mu.Lock()
+	judged := m.judged
+	m.mu.Unlock()
+	for _, id := range judged {
+		if d := m.o.Unanswered(id); d >= stallAfter {
+			m.noteSilence(id, d)
+		}
+	}
+}
+
+func (m *Monitor) noteSilence(id ring.NodeID, d time.Duration) {
+	now, own := time.Now(), m.o.Own()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	others, isJudged := m.normFor(id, now)
+	if p := m.peerOf(id); isJudged && p.hasReported && d > others.limit(p.last.isBusierThan(own)) {
+		p.silent(now, d, others)
+	}
+}
+
+// actions are what Run has to do.
+type actions struct {
+	ping, tell []ring.NodeID
+	body       []byte
+	skews      []Finding
+	outliers   []Finding // the changes; one without a cause has ended
+	again      time.Duration
+}
+
+func (m *Monitor) decide(now time.Time) (a actions) {
+	r := m.o.Ring()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	own := make(opinions)
+	for _, id := range slices.Sorted(maps.Keys(m.peers)) {
+		p := m.peers[id]
+		if o, isIll := p.opinion(now); isIll {
+			own[id] = o
+		}
+		if p.skew != 0 || p.toldSkew != 0 {
+			a.skews, p.toldSkew = append(a.skews, Finding{id, Clock, p.skew}), p.skew
+		}
+	}
+	if r != nil {
+		m.share(r, own, now, &a)
+		m.elect(r, now, &a)
+	}
+	switch {
+	case now.Before(m.quickUntil):
+		a.ping, a.again = m.judged, quickEvery
+	case len(m.opinions)+len(a.skews) > 0:
+		a.again = time.Second
+	}
+	return a
+}
+
+// share has the members told this node's opinions, if they are new or due. The caller holds mu.
+func (m *Monitor) share(r *ring.Ring, own opinions, now time.Time, a *actions) {
+	isNew := !maps.Equal(own, m.opinions[m.o.Self])
+	m.opinions[m.o.Self], m.heardAt[m.o.Self] = own, now
+	if !isNew && (m.tellAt.IsZero() || now.Before(m.tellAt)) {
+		return
+	}
+	if m.tellAt = now.Add(tellEvery); len(own) == 0 {
+		m.tellAt = time.Time{}
+	}
+	for i := range r.Members {
+		if id := r.Members[i].ID; id != m.o.Self {
+			a.tell = append(a.tell, id)
+		}
+	}
+	a.body = own.encode()
+}
+
+// elect forgets old opinions, and derives the outliers from the rest. The caller holds mu.
+func (m *Monitor) elect(r *ring.Ring, now time.Time, a *actions) {
+	for judge, at := range m.heardAt {
+		if len(m.opinions[judge]) == 0 || now.Sub(at) > heardFor {
+			delete(m.opinions, judge)
+			delete(m.heardAt, judge)
+		}
+	}
+	before := m.outliers
+	m.outliers = outliersOf(r, m.opinions)
+	for _, id := range slices.Sorted(maps.Keys(before)) {
+		if m.outliers[id] == None {
+			a.outliers = append(a.outliers, Finding{Node: id})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(m.outliers)) {
+		if before[id] == None {
+			a.outliers = append(a.outliers, Finding{Node: id, Cause: m.outliers[id]})
+		}
+	}
+}
+
+func (m *Monitor) act(a actions) {
+	for _, f := range a.skews {
+		m.o.SetSkew(f.Node, f.Skew)
+		m.o.Ping(f.Node) // nothing else is sent to it
+	}
+	for _, f := range a.outliers {
+		if m.o.SetOutlier(f.Node, f.Cause != None); f.Cause == None {
+			m.o.Logger.Info().Str("node", m.o.Name(f.Node)).Msg("a node is well again, and takes its share")
+		} else {
+			m.o.Logger.Warn().Str("node", m.o.Name(f.Node)).Stringer("cause", f.Cause).Msg("a node is ill: others lead its keys")
+		}
+	}
+	for _, id := range a.ping {
+		m.o.Ping(id)
+	}
+	for _, id := range a.tell {
+		m.o.Tell(id, a.body)
+	}
+}

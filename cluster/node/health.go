@@ -1,0 +1,64 @@
+package node
+
+import (
+	"time"
+
+	"kvstore/cluster/coordinator/nodestate"
+	"kvstore/cluster/gossip/health"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
+	"kvstore/cluster/rpc/call"
+)
+
+// healthProtocol is the first protocol with reports and opinions.
+const healthProtocol = 11
+
+// openHealth builds the part that finds ill nodes.
+func (n *Node) openHealth() {
+	n.health = health.New(health.Options{
+		Self: n.id.Node, Ring: n.ring.Load, Own: n.report, Ping: n.ping, Unanswered: n.unanswered,
+		Tell: func(id ring.NodeID, body []byte) { n.calls.Tell(id, healthProtocol, call.Opinions, body) },
+		SetSkew: func(id ring.NodeID, skew time.Duration) {
+			if n.reach.SetSkewed(id, skew != 0); skew != 0 {
+				n.skew.note(id, skew > 0, time.Now())
+			}
+		},
+		SetOutlier: n.setOutlier, Name: n.ring.Name, Stopped: n.o.Stopped, Logger: n.log,
+	})
+	n.calls.Handle(call.Opinions, n.health.Serve)
+}
+
+// reportHealth has the transport carry reports, and fall silent while the disk hangs.
+func (n *Node) reportHealth(o *rpc.Options) {
+	o.Hangs = func() bool { return n.db.CommitDelay(0) >= health.HangsAfter }
+	if n.newestProtocol() >= healthProtocol {
+		o.Report = func() []byte { return n.report().Append(nil) }
+		o.Reported = n.health.Reported
+	}
+}
+
+func (n *Node) report() health.Report {
+	return health.Report{Clock: n.clock.Present(time.Now()), Disk: n.load.DiskWait(), Late: n.load.Now().Late, Work: n.load.Work()}
+}
+
+// answered notes how long a node took to answer a read.
+func (n *Node) answered(id ring.NodeID, took time.Duration) {
+	n.reach.Answered(id, took)
+	n.health.Waited(id, took)
+}
+
+// overdue notes that the answer to a request on a key is overdue.
+func (n *Node) overdue(id ring.NodeID) {
+	n.ping(id)
+	n.health.Waited(id, nodestate.OverdueAfter)
+}
+
+func (n *Node) setOutlier(id ring.NodeID, yes bool) {
+	n.state.SetOutlier(id, yes)
+	if n.reach.SetOutlier(id, yes); id == n.id.Node && !yes {
+		n.keeper.PeerUp(id) // other nodes have taken writes in its place
+	}
+}
+
+// Illnesses returns the members that run but are ill, as this node knows them.
+func (n *Node) Illnesses() []health.Finding { return n.health.Findings() }

@@ -1,0 +1,47 @@
+package owner
+
+import (
+	"testing"
+
+	"kvstore/cluster/ring"
+)
+
+// secondOf returns a scene in which node 3 is the first replica, and this node the second.
+func secondOf() *scene {
+	s := newScene()
+	s.place(Placement{Replicas: []ring.NodeID{3, 1, 2}, Since: 2})
+	return s
+}
+
+func TestNextReplicaTakesTheLeadOfAnOutlier(t *testing.T) {
+	s := secondOf()
+	if s.askedBy(3); s.Holder(0) != 3 {
+		t.Fatalf("the holder is %v", s.Holder(0))
+	}
+	if s.step(Event{Kind: Outlier, Node: 3}); s.Holder(0) != 0 {
+		t.Errorf("writes follow the lead to %v", s.Holder(0))
+	}
+	s.pass(minHold)
+	asks := s.ask()
+	if len(asks) != 2 {
+		t.Errorf("the outlier has the lead, and the requests are %v", asks)
+	}
+	s.answer(asks, Used)
+	if s.pass(minHold); s.askedBy(3) != Later {
+		t.Error("the outlier gets the lead back")
+	}
+	if s.step(Event{Kind: Well, Node: 3}); s.askedBy(3) == Later {
+		t.Error("it is well, and does not get the lead back")
+	}
+}
+
+func TestLeadPassesBetweenHealthyNodesWithoutTheOutlier(t *testing.T) {
+	s := secondOf()
+	s.step(Event{Kind: Outlier, Node: 3})
+	s.askedBy(2)
+	s.step(Event{Kind: PeerLost, Node: 3})
+	s.pass(minHold)
+	if asks := s.ask(); len(asks) != 1 || asks[0].Node != 2 {
+		t.Errorf("the requests are %v", asks)
+	}
+}
