@@ -4,6 +4,7 @@
 // same machine.
 //
 //	go run ./benchmarks/failover [-faults kill,pause,blackhole,restart] [-systems NAMES] [-dir DIR] [-v] [-publish]
+//	go run ./benchmarks/failover -ill [-dir DIR] [-v] [-publish]
 //
 // Each server is a process on a host of its own (package lab), and the clients are on another host.
 // Three systems do the same work:
@@ -41,6 +42,11 @@
 // fault: if it is much more, other work on the machine disturbs all figures. Requests over 100 ms
 // count whether they succeeded or not. A write is lost if it was acknowledged and is missing after
 // the fault.
+//
+// # Illnesses
+//
+// With -ill, one of three nodes of kvstore falls ill, and the clients use only the other two. After 11 s the ill
+// node is killed. The table compares the last 6 s of the illness with the same span after the kill.
 package main
 
 import (
@@ -73,10 +79,10 @@ var (
 
 // bench is one run of the program.
 type bench struct {
-	faults, systems  []string
-	dir, program     string
-	verbose, publish bool
-	out, progress    io.Writer
+	faults, systems       []string
+	dir, program          string
+	verbose, publish, ill bool
+	out, progress         io.Writer
 }
 
 func main() { harness.Main("failover", run) }
@@ -87,6 +93,7 @@ func parse(args []string, stderr io.Writer) (*bench, error) {
 	f.SetOutput(stderr)
 	only := f.String("faults", strings.Join(allFaults, ","), "the `faults` to measure")
 	which := f.String("systems", strings.Join(allSystems, ","), "the `systems` to measure")
+	f.BoolVar(&b.ill, "ill", false, "measure illnesses of a node instead; needs root")
 	f.BoolVar(&b.verbose, "v", false, "also print the requests that failed or took over 100 ms, by the time since the fault")
 	f.BoolVar(&b.publish, "publish", false, "write the results into "+killBlock.Page+" and "+faultsBlock.Page)
 	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
@@ -124,6 +131,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	}
 	return harness.WithDir(ctx, b.dir, func(dir string) error {
 		b.dir, b.out, b.progress = dir, out, progress
+		if b.ill {
+			return b.allIllnesses(ctx)
+		}
 		return b.all(ctx)
 	})
 }

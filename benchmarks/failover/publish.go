@@ -13,8 +13,9 @@ import (
 
 // The README has the kill, and this program's page the other faults.
 var (
-	killBlock   = publish.Block{Page: publish.Readme, Name: "failover"}
-	faultsBlock = publish.Block{Page: "benchmarks/failover/README.md", Name: "faults"}
+	killBlock    = publish.Block{Page: publish.Readme, Name: "failover"}
+	faultsBlock  = publish.Block{Page: "benchmarks/failover/README.md", Name: "faults"}
+	illnessBlock = publish.Block{Page: faultsBlock.Page, Name: "illnesses"}
 )
 
 // titles are the names of faults and systems in the pages.
@@ -35,7 +36,7 @@ func (b *bench) checkPublishable() error {
 	if !wholeFaults || !slices.Equal(b.systems, allSystems) {
 		return errors.New("-publish goes with -faults kill, but not with other choices of faults or systems")
 	}
-	return publish.Check(killBlock, faultsBlock)
+	return publish.Check(killBlock, faultsBlock, illnessBlock)
 }
 
 // writePages replaces the blocks that have outcomes.

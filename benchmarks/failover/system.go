@@ -54,14 +54,19 @@ func startKvstore(ctx context.Context, n *lab.Net, program, dir string) (*system
 		return nil, err
 	}
 	return &system{
-		victim: &nodes[1].Server,
-		newClient: func(number int) harness.Client {
-			return &lab.Client{Addresses: lab.Addresses(nodes), At: number, DialWithin: dialWithin, ReplyWithin: replyWithin}
-		},
+		victim:     &nodes[1].Server,
+		newClient:  clientsOf(nodes),
 		prepare:    func(context.Context) error { return nil },
 		awaitWhole: func(ctx context.Context) error { return lab.AwaitWhole(ctx, nodes) },
 		close:      kill,
 	}, nil
+}
+
+// clientsOf returns a function that makes clients of some nodes.
+func clientsOf(nodes []*lab.Node) func(number int) harness.Client {
+	return func(number int) harness.Client {
+		return &lab.Client{Addresses: lab.Addresses(nodes), At: number, DialWithin: dialWithin, ReplyWithin: replyWithin}
+	}
 }
 
 // redisWith returns a function that starts a Redis Cluster with a cluster-node-timeout.

@@ -82,7 +82,7 @@ var rows = map[string]func(s *scene){
 	"Ring: this node takes the place of a replica":       placed(Placement{Replicas: []ring.NodeID{1, 2, 3}, Partner: 4, Since: 2, Replacing: true}),
 	"Ring: the partitions are doubled":                   only(ringOfSize(2)),
 	"PeerLost: a replica cannot be reached":              only(Event{Kind: PeerLost, Node: 2}),
-	"PeerBack: a replica can be reached again":                  only(Event{Kind: PeerBack, Node: 2}),
+	"PeerBack: a replica can be reached again":           only(Event{Kind: PeerBack, Node: 2}),
 	"Avoided: other nodes write in place of a replica":   only(Event{Kind: Avoided, Node: 2}),
 	"Prompt: a replica answers promptly":                 only(Event{Kind: Prompt, Node: 2}),
 	"Beat: this process runs":                            func(s *scene) { s.pass(PauseAfter - minHold); s.step(Event{Kind: Beat}) },

@@ -250,7 +250,7 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 		ops[operation.Name] = operation
 	}
 	return cluster.Options{
-		Dir: c.Storage.Dir, CPUTime: command.CPUTime,
+		Dir: c.Storage.Dir, CPUTime: command.CPUTime, Now: wallClock(),
 		Storage: storage.Options{
 			Fsync: syncPolicy(c.Storage.Fsync), Compression: c.Storage.Compression,
 			MemtableSize: int64(c.Storage.MemtableSize), CacheSize: int64(c.Storage.CacheSize),
