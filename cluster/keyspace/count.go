@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,12 +24,45 @@ func (k *Keyspace) Count(ctx context.Context, db uint8, slots []ring.SlotRange) 
 		return total, op.ErrNotReady
 	}
 	counts, err := k.countPieces(ctx, r, db, piecesOf(r, slots))
+	return sumOf(counts), err
+}
+
+// CountAll is Count for each database, with one call to each node.
+func (k *Keyspace) CountAll(ctx context.Context, slots []ring.SlotRange) (totals []replica.Keys, err error) {
+	r := k.o.Ring()
+	if r == nil {
+		return nil, op.ErrNotReady
+	}
+	pieces := piecesOf(r, slots)
+	counts, err := k.countPieces(ctx, r, allDatabases, pieces)
+	for db := 0; db < replica.Databases && err == nil; db++ {
+		totals = append(totals, sumOf(counts[db*len(pieces):][:len(pieces)]))
+	}
+	return totals, err
+}
+
+func sumOf(counts []replica.Keys) (total replica.Keys) {
 	for _, c := range counts {
 		total.Living += c.Living
 		total.Expiring += c.Expiring
 		total.Left += c.Left
 	}
-	return total, err
+	return total
+}
+
+const (
+	// allDatabases in place of a database counts each of them. The counts of one database follow each other.
+	allDatabases = 0xff
+	// allProtocol is the first protocol whose nodes know allDatabases.
+	allProtocol = 11
+)
+
+// databasesOf returns how many databases a count has.
+func databasesOf(db uint8) int {
+	if db == allDatabases {
+		return replica.Databases
+	}
+	return 1
 }
 
 // errCounting is the answer of a node that has not counted its keys within countWithin. Other nodes match its text.
@@ -59,13 +93,21 @@ func (k *Keyspace) askCounts(ctx context.Context, r *ring.Ring, db uint8, pieces
 	sheets := make(map[ring.NodeID]*countSheet)
 	tallies := make([]tally, len(pieces))
 	for i := range pieces {
-		if !k.addToSheets(ctx, sheets, r, pieces[i], &tallies[i], db) {
+		asked := k.counters(ctx, r, r.OfSlot(pieces[i].First), &tallies[i])
+		if len(asked) == 0 {
 			return nil, op.ErrNoQuorum
 		}
+		for _, id := range asked {
+			if sheets[id] == nil {
+				sheets[id] = &countSheet{}
+			}
+			sheets[id].add(i, pieces[i])
+		}
 	}
+	tallies = slices.Repeat(tallies, databasesOf(db))
 	var wg sync.WaitGroup
 	for id, s := range sheets {
-		wg.Go(func() { s.counts, s.err = k.countAt(ctx, id, s) })
+		wg.Go(func() { s.counts, s.err = k.countAt(ctx, id, db, s) })
 	}
 	wg.Wait()
 	var failed error // a node that fails, as one that stops does, counts as not asked
@@ -74,10 +116,10 @@ func (k *Keyspace) askCounts(ctx context.Context, r *ring.Ring, db uint8, pieces
 			failed = s.err
 		}
 		for i, c := range s.counts {
-			s.pieces[i].add(id, c)
+			tallies[i/len(s.pieces)*len(pieces)+s.pieces[i%len(s.pieces)]].add(id, c)
 		}
 	}
-	counts := make([]replica.Keys, len(pieces))
+	counts := make([]replica.Keys, len(tallies))
 	for i := range tallies {
 		if len(tallies[i].counts) == 0 {
 			return nil, failed
@@ -102,55 +144,74 @@ func piecesOf(r *ring.Ring, slots []ring.SlotRange) (pieces []ring.SlotRange) {
 
 // countSheet is what one node is asked to count, and its answer.
 type countSheet struct {
-	body   []byte
-	pieces []*tally
+	slots   []byte // as in the request
+	pieces []int // their indexes among all pieces
 	counts []replica.Keys
 	err    error
 }
 
-// addToSheets asks all usable replicas of a piece. Where there is none it asks their fallbacks, in
-// sloppy mode. It returns false when no node can be asked.
-func (k *Keyspace) addToSheets(ctx context.Context, sheets map[ring.NodeID]*countSheet, r *ring.Ring, piece ring.SlotRange, t *tally, db uint8) bool {
-	p := r.OfSlot(piece.First)
+func (s *countSheet) add(index int, piece ring.SlotRange) {
+	s.pieces = append(s.pieces, index)
+	s.slots = binary.BigEndian.AppendUint16(s.slots, uint16(piece.First))
+	s.slots = binary.BigEndian.AppendUint16(s.slots, uint16(piece.Last))
+}
+
+// counters returns the usable replicas of a partition, and prepares their tally. Where there is none it returns
+// their fallbacks, in sloppy mode.
+func (k *Keyspace) counters(ctx context.Context, r *ring.Ring, p ring.Partition, t *tally) []ring.NodeID {
 	usable := k.holders(ctx, r, p, op.Strict, 1)
 	if levels, replicas := k.o.Requests.Defaults(), r.Replicas(p); len(usable) == 0 {
 		usable = k.holders(ctx, r, p, levels.Mode, 1)
 	} else if levels.W.IsMajority(len(replicas)) {
 		t.first, t.majority = replicas[0], len(replicas)/2+1
 	}
-	for _, id := range usable {
-		s := sheets[id]
-		if s == nil {
-			s = &countSheet{body: []byte{db}}
-			sheets[id] = s
-		}
-		s.pieces = append(s.pieces, t)
-		s.body = binary.BigEndian.AppendUint16(s.body, uint16(piece.First))
-		s.body = binary.BigEndian.AppendUint16(s.body, uint16(piece.Last))
-	}
-	return len(usable) > 0
+	return usable
 }
 
 // keysSize is the length of the count of one piece.
 const keysSize = 24
 
 // countAt asks one node.
-func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, s *countSheet) ([]replica.Keys, error) {
-	answer, err := k.o.Calls.Ask(ctx, id, call.Count, s.body)
-	if err == nil && len(answer) != keysSize*len(s.pieces) {
-		err = call.ErrMalformed
+func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, db uint8, s *countSheet) ([]replica.Keys, error) {
+	if db == allDatabases && id != k.o.Self && k.o.Calls.Speaks(id) < allProtocol {
+		return k.countEachAt(ctx, id, s)
 	}
+	answer, err := k.o.Calls.Ask(ctx, id, call.Count, append([]byte{db}, s.slots...))
 	if err != nil {
 		return nil, err
 	}
-	counts := make([]replica.Keys, len(s.pieces))
+	if db != allDatabases {
+		answer = append([]byte{0}, answer...)
+	}
+	counts, size := make([]replica.Keys, databasesOf(db)*len(s.pieces)), 1+keysSize*len(s.pieces)
+	for b := range slices.Chunk(answer, size) {
+		if len(b) < size || int(b[0]) >= databasesOf(db) {
+			return nil, call.ErrMalformed
+		}
+		decodeCounts(counts[int(b[0])*len(s.pieces):][:len(s.pieces)], b[1:])
+	}
+	return counts, nil
+}
+
+// countEachAt asks a node of an earlier release for one database after another.
+func (k *Keyspace) countEachAt(ctx context.Context, id ring.NodeID, s *countSheet) (all []replica.Keys, err error) {
+	for db := range uint8(replica.Databases) {
+		counts, err := k.countAt(ctx, id, db, s)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, counts...)
+	}
+	return all, nil
+}
+
+func decodeCounts(counts []replica.Keys, answer []byte) {
 	for i := range counts {
 		b := answer[keysSize*i:]
 		counts[i].Living = int64(binary.BigEndian.Uint64(b))
 		counts[i].Expiring = int64(binary.BigEndian.Uint64(b[8:]))
 		counts[i].Left = math.Float64frombits(binary.BigEndian.Uint64(b[16:]))
 	}
-	return counts, nil
 }
 
 // serveCount counts what this node holds. The body is
@@ -161,20 +222,36 @@ func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, s *countSheet) (
 //
 //	keys (8) ‖ keys with a deadline (8) ‖ the milliseconds that these have left together, a float (8)
 //
-// Numbers are big endian.
-func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+// Numbers are big endian. For allDatabases, each database with keys has its number (1), and then such an answer.
+func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) (out []byte, err error) {
 	if len(body)%4 != 1 {
 		return nil, call.ErrMalformed
 	}
 	ctx, cancel := context.WithTimeout(ctx, countWithin)
 	defer cancel()
-	var out []byte
-	for b := body[1:]; len(b) > 0; b = b[4:] {
+	if body[0] != allDatabases {
+		return k.countHere(ctx, body[0], body[1:])
+	}
+	for db := range uint8(replica.Databases) {
+		counts, err := k.countHere(ctx, db, body[1:])
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(counts, func(b byte) bool { return b != 0 }) {
+			out = append(append(out, db), counts...)
+		}
+	}
+	return out, nil
+}
+
+// countHere returns the answer for one database.
+func (k *Keyspace) countHere(ctx context.Context, db uint8, slots []byte) (out []byte, err error) {
+	for b := range slices.Chunk(slots, 4) {
 		first, last := ring.Slot(binary.BigEndian.Uint16(b)), ring.Slot(binary.BigEndian.Uint16(b[2:]))
 		if first > last || last >= ring.Slots {
 			return nil, call.ErrMalformed
 		}
-		c, err := k.o.Replica.Count(ctx, body[0], first, last)
+		c, err := k.o.Replica.Count(ctx, db, first, last)
 		if err != nil {
 			return nil, errCounting
 		}

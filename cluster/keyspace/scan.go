@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -30,9 +31,9 @@ type Page struct {
 const (
 	// maxPage bounds the keys of a page.
 	maxPage = 10000
-	// maxHops bounds the ranges that are read for one page. So a page of a nearly empty database
-	// returns with a cursor, and does not read everything.
-	maxHops = 64
+	// maxWaves bounds the round trips of one page. So a page of a nearly empty database returns with a
+	// cursor, and does not read everything. A wave reads up to maxWave ranges at once.
+	maxWaves, maxWave = 9, 16
 )
 
 // Scan reads a page of living keys in the order of their tokens. It returns each key once, because
@@ -44,18 +45,19 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	if r == nil {
 		return Page{}, op.ErrNotReady
 	}
-	from, end, ok := q.rest(tokenAt(q.Cursor))
+	from, _, ok := q.rest(tokenAt(q.Cursor))
 	begin := from
 	count := min(max(q.Count, 1), maxPage-1) + 1 // the last group is mostly left for the next page
 	var page []found
-	for hops := 0; ok && hops < maxHops && len(page) < count; hops++ {
-		hi := min(k.sameReplicas(r, from), end)
-		more, next, err := k.scanRange(ctx, r, q, from, hi, count-len(page))
-		if err != nil {
-			return Page{}, err
+	for waves, read, width := 0, 0, 1; ok && waves < maxWaves && len(page) < count; waves++ {
+		wave := k.scanWave(ctx, r, q, from, width, count-len(page))
+		if wave.err != nil {
+			return Page{}, wave.err
 		}
-		page = append(page, more...)
-		from, end, ok = q.rest(next)
+		page, read, width = append(page, wave.live...), read+width, 1
+		if from, _, ok = q.rest(wave.next); wave.next == wave.end { // otherwise ranges are too long for one answer
+			width = min(max((count-len(page))*read/(len(page)+1), 1), maxWave) // as many as are likely to fill the page
+		}
 	}
 	if ok {
 		var err error
@@ -71,6 +73,35 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		return Page{Keys: names(page)}, nil
 	}
 	return Page{Cursor: cursorAt(from), Keys: names(page)}, nil
+}
+
+// scanned is the result of reading up to a token.
+type scanned struct {
+	live      []found
+	next, end ring.Token // where to go on, and where the last range that was read ends
+	err       error
+}
+
+// scanWave reads up to about limit keys of some consecutive ranges, all at once.
+func (k *Keyspace) scanWave(ctx context.Context, r *ring.Ring, q Query, at ring.Token, width, limit int) scanned {
+	ranges, each := make([]scanned, 0, width), min(2*limit/width+1, limit)
+	var wg sync.WaitGroup
+	for from, end, ok := q.rest(at); ok && len(ranges) < width; from, end, ok = q.rest(at) {
+		at = min(k.sameReplicas(r, from), end)
+		ranges = append(ranges, scanned{end: at})
+		s := &ranges[len(ranges)-1]
+		wg.Go(func() { s.live, s.next, s.err = k.scanRange(ctx, r, q, from, s.end, each) })
+	}
+	wg.Wait()
+	all := ranges[0]
+	for _, s := range ranges[1:] {
+		isUseful := s.err == nil && len(all.live)+len(s.live) <= limit
+		if all.next < all.end || !isUseful {
+			break // the next wave or page goes on here
+		}
+		all.live, all.next, all.end = append(all.live, s.live...), s.next, s.end
+	}
+	return all
 }
 
 // rest returns the first run of tokens that the query asks for at or behind a place. ok is false

@@ -106,7 +106,7 @@ func decodeFound(b []byte) (l foundList, err error) {
 var errUnfilled = errors.New("the node is being filled by other replicas")
 
 // maxScanBytes ends an answer when so much of the tables is read, and maxWalked when so many records are
-// passed. Most of them may be flushed, or of other databases. A page takes maxHops answers at most.
+// passed. Most of them may be flushed, or of other databases. A page waits for maxWaves answers at most.
 const maxScanBytes, maxWalked = 128 << 10, 2 * maxPage
 
 // A scan holds a block of each table that it crosses, which may be a large value. So the memory budget

@@ -41,6 +41,11 @@ func (n *Node) CountKeys(ctx context.Context, db uint8, slots []ring.SlotRange) 
 	return n.keyspace.Count(ctx, db, slots)
 }
 
+// CountAllKeys is CountKeys for each database.
+func (n *Node) CountAllKeys(ctx context.Context, slots []ring.SlotRange) ([]Keys, error) {
+	return n.keyspace.CountAll(ctx, slots)
+}
+
 // RandomKey returns any living key of those that q asks for, nil when there is none.
 func (n *Node) RandomKey(ctx context.Context, q ScanQuery) ([]byte, error) {
 	return n.keyspace.RandomKey(ctx, q)

@@ -14,6 +14,7 @@ import "fmt"
 //   - The operations of JSON.NUMPOWBY, and of JSON.GET and JSON.ARRPOP with FORMAT.
 //   - wire.Everything with wire.Follows, and wire.Patient. Nodes of 10 get them too, and ignore them.
 //   - A Pong has a report if its Ping asks for one (wire.Reports), which nodes of 10 ignore. call.Opinions.
+//   - call.Count for all databases at once.
 const (
 	Newest = 11
 	Oldest = 10

@@ -56,6 +56,17 @@ func (f *fakeCluster) CountKeys(_ context.Context, db uint8, slots []ring.SlotRa
 	return f.counts[db], nil
 }
 
+func (f *fakeCluster) CountAllKeys(ctx context.Context, slots []ring.SlotRange) (all []Keys, err error) {
+	for db := range uint8(Databases) {
+		n, err := f.CountKeys(ctx, db, slots)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, n)
+	}
+	return all, nil
+}
+
 func (f *fakeCluster) KeyInfo(_ context.Context, _ uint8, key []byte) (KeyInfo, error) {
 	slot := ring.SlotOf(key)
 	p := f.ring.OfSlot(slot)

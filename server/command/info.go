@@ -315,12 +315,8 @@ const keyspaceTimeout = 200 * time.Millisecond
 func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
 	defer cancel()
-	slots := c.slots()
-	for db := range Databases {
-		n, err := c.Env.Cluster.CountKeys(ctx, uint8(db), slots)
-		if err != nil {
-			return
-		}
+	counts, _ := c.Env.Cluster.CountAllKeys(ctx, c.slots()) // after an error the section is empty
+	for db, n := range counts {
 		if n.Living > 0 {
 			w.line("db"+strconv.Itoa(db), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))
 		}

@@ -116,13 +116,13 @@ func runMemoryUsage(c *op.Call) {
 }
 
 func runMemoryStats(ctx context.Context, c *Ctx) {
+	counts, err := c.Env.Cluster.CountAllKeys(ctx, c.slots())
+	if err != nil {
+		c.Err = err
+		return
+	}
 	keys := int64(0)
-	for db := range Databases {
-		n, err := c.Env.Cluster.CountKeys(ctx, uint8(db), c.slots())
-		if err != nil {
-			c.Err = err
-			return
-		}
+	for _, n := range counts {
 		keys += n.Living
 	}
 	fields := []MemoryUse{

@@ -16,6 +16,8 @@ type Topology interface {
 	RandomKey(ctx context.Context, q ScanQuery) ([]byte, error)
 	// CountKeys counts the keys of a database in some slots.
 	CountKeys(ctx context.Context, db uint8, slots []ring.SlotRange) (Keys, error)
+	// CountAllKeys is CountKeys for each database.
+	CountAllKeys(ctx context.Context, slots []ring.SlotRange) ([]Keys, error)
 	// Expired returns the number of keys that have expired on this node since it started.
 	Expired() int64
 	// FlushDB deletes all keys of a database, or of all databases if db is negative.
