@@ -206,6 +206,16 @@ groups:
           description: "{{ $labels.instance }} dropped hints for {{ $labels.node }}"
           guide: docs/failures.md#hints-pile-up
 
+      - alert: KvstoreModesDiffer
+        expr: count by (job) (count by (job, mode) (kvstore_mode)) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Nodes have different modes
+          description: "replication.mode differs between nodes; kvstore status names them"
+          guide: docs/failures.md#nodes-have-different-modes
+
       - alert: KvstoreFewPartitions
         expr: max by (job) (kvstore_few_partitions) > 0
         for: 15m

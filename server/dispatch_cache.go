@@ -23,7 +23,7 @@ func (s *session) useCache(cmd *command.Command, args [][]byte) (decided, began 
 		s.retry.after(roomRetry)
 		return true, false
 	case room == evict.Full && adds:
-		s.refuse(cmd, []byte("-"+command.TextOOM+"\r\n"))
+		s.refuse(cmd, []byte("-"+env.TextOOM()+"\r\n"))
 		return true, true
 	case !s.client.NoTouch || cmd.Name == "touch":
 		cmd.EachStoredKey(s.client.DB, args, env.Cache.Touch)

@@ -144,8 +144,8 @@ func piecesOf(r *ring.Ring, slots []ring.SlotRange) (pieces []ring.SlotRange) {
 
 // countSheet is what one node is asked to count, and its answer.
 type countSheet struct {
-	slots   []byte // as in the request
-	pieces []int // their indexes among all pieces
+	slots  []byte // as in the request
+	pieces []int  // their indexes among all pieces
 	counts []replica.Keys
 	err    error
 }

@@ -115,6 +115,8 @@ func (w watched) Sample() console.Sample {
 		Delivered: map[string]uint64{}, ClockSkew: n.ClockSkew(), Strained: n.Strained(), SlowDisk: n.SlowDisk(),
 	}
 	s.Total.Transactions, s.Total.SpreadScripts, s.ToPrefer = m.Transactions.Load(), m.SpreadScripts.Load(), toPrefer(n.Ring())
+	_, levels := n.Replication()
+	s.Mode = levels.Mode.String()
 	s.Clients, _ = w.env.Clients.Count()
 	for _, wait := range w.env.Waits() {
 		s.Total.Waited = append(s.Total.Waited, console.Waited{For: wait.For, Total: wait.Total})

@@ -203,6 +203,9 @@ func (d *demo) welcome(took time.Duration) {
 		fmt.Fprint(d.out, " ", n.config.Server.ListenSingle)
 	}
 	fmt.Fprintln(d.out)
+	if first.config.Replication.Mode != "strict" {
+		fmt.Fprintln(d.out, "The mode is sloppy, as in Dynamo. To replace a Redis, choose --replication.mode=strict.")
+	}
 	fmt.Fprintf(d.out, "\nIn another terminal:\n\n"+
 		"  redis-cli -p %d set greeting hello\n"+
 		"  redis-cli -p %d get greeting\n"+

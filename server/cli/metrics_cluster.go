@@ -81,8 +81,12 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			slow = 1
 		}
 		gauge("disk_slow", "1 while the node's disk is slow. Other nodes are preferred then.", slow)
+		_, levels := n.Replication()
+		gauge("mode", "1 for the node's replication.mode.", 1, "mode", levels.Mode.String())
+		const ill = "1 for each member that runs but is ill, according to this node. The series without labels is always 0."
+		gauge("node_ill", ill, 0)
 		for _, f := range n.Illnesses() {
-			gauge("node_ill", "1 for a member that runs but is ill, according to this node.", 1, "node", n.NameOf(f.Node), "cause", f.Cause.String())
+			gauge("node_ill", ill, 1, "node", n.NameOf(f.Node), "cause", f.Cause.String())
 		}
 		free, stored := n.DiskRoom()
 		gauge("disk_free_bytes", "Free space on the node's disk.", float64(free))

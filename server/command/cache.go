@@ -2,8 +2,15 @@ package command
 
 import "kvstore/cluster/keyspace/evict"
 
-// TextOOM refuses a write that adds data to a full cache. Clients know the text of Redis.
-const TextOOM = "OOM command not allowed when used memory > 'maxmemory'."
+// TextOOM returns the error for a write that adds data to a full cache. It begins with the text of Redis, which
+// clients know.
+func (e *Env) TextOOM() string {
+	const text = "OOM command not allowed when used memory > 'maxmemory'."
+	if e.Cache.SparesStrictKeys() {
+		return text + " Strict keys are evicted only with cache.evict_strict = true."
+	}
+	return text
+}
 
 // Room returns the state of the fullest replica of the keys of a call.
 func (e *Env) Room(cmd *Command, db uint8, args [][]byte) (room evict.Room) {
@@ -23,7 +30,7 @@ func (e *Env) cacheStats() evict.Stats {
 func (h *scriptHost) useCache(cmd *Command, args [][]byte) (refusal string) {
 	cmd.EachStoredKey(h.session.DB, args, h.env.Cache.Touch)
 	if cmd.Flags&DenyOOM != 0 && !h.wrote && h.env.Room(cmd, h.session.DB, args) == evict.Full {
-		return TextOOM
+		return h.env.TextOOM()
 	}
 	h.wrote = h.wrote || cmd.Writes()
 	return ""

@@ -46,6 +46,7 @@ var (
 	diskSlow      = Condition{"DiskSlow", Warning, "A disk is slow", "failures.md#a-disk-is-slow"}
 	damage        = Condition{"Damage", Warning, "Data is damaged", "failures.md#a-bit-flips"}
 	hintsDropped  = Condition{"HintsDropped", Warning, "Hints are dropped", "failures.md#hints-pile-up"}
+	modesDiffer   = Condition{"ModesDiffer", Warning, "Nodes have different modes", "failures.md#nodes-have-different-modes"}
 	fewPartitions = Condition{"FewPartitions", Warning, "A node has few partitions", "failures.md#a-node-has-few-partitions"}
 	backupOld     = Condition{"BackupOld", Warning, "The last backup is old", "failures.md#the-last-backup-is-old"}
 	expiring      = Condition{"CertificateExpires", Warning, "A certificate expires", "failures.md#a-certificate-expires"}
@@ -57,7 +58,7 @@ var (
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
 	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeIll, nodeSuspect, nodeSilent, linkCut,
-		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, fewPartitions, backupOld, expiring, hintsWaiting, clientsWait,
+		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, modesDiffer, fewPartitions, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
 

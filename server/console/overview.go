@@ -87,6 +87,7 @@ type Move struct {
 // Figures are the measurements of one node.
 type Figures struct {
 	Version      string           `json:"version"`
+	Mode         string           `json:"mode,omitempty"` // replication.mode
 	Reads        float64          `json:"reads_a_second"`
 	Writes       float64          `json:"writes_a_second"`
 	Clients      int              `json:"clients"`

@@ -62,10 +62,24 @@ func checkCommands(from *source, to *session, ignore []string) (warnings string,
 	if warnings = warnOfOptions(from, to, used); calls["evalsha"]+calls["evalsha_ro"] > 0 {
 		warnings += "warning: cached scripts do not move; the application must send a script again after NOSCRIPT, as most clients do\n"
 	}
+	warnings += warnOfMode(to, used)
 	if len(lacking) > 0 {
 		err = lacks("kvstore", "commands that the source has run since its start or CONFIG RESETSTAT", lines, lacking)
 	}
 	return warnings, err
+}
+
+// warnOfMode warns if the source has run transactions or scripts, and the target may tear them.
+func warnOfMode(to *session, used []string) string {
+	isAtomic := func(name string) bool { return slices.Contains([]string{"exec", "eval", "evalsha", "fcall"}, name) }
+	if !slices.ContainsFunc(used, isAtomic) {
+		return ""
+	}
+	if r, _ := to.do("CONFIG", "GET", "replication.mode"); string(r.Item(1).Text) == "strict" {
+		return ""
+	}
+	return "warning: the source runs transactions or scripts, and kvstore does not report strict mode. When a node fails, they can then take effect " +
+		"in part or twice; set replication.mode = \"strict\" on all nodes\n"
 }
 
 // warnOfAppearance warns if the target would turn a single server into a cluster.

@@ -52,3 +52,20 @@ func TestMoveWarnsOfAnotherAppearance(t *testing.T) {
 		}
 	}
 }
+
+func TestMoveWarnsOfTransactionsOnASloppyTarget(t *testing.T) {
+	t.Parallel()
+	source := startRedis(t, firstServer(), "")
+	sloppy, strict := process.Single(t), process.Single(t, "replication.mode=strict")
+	expect := func(target *process.Node, warns bool) {
+		t.Helper()
+		check := kvstore(t, t.TempDir(), "move", "--check", "--from", source.address, "--to", target.Client)
+		if check.expect(t, 0); strings.Contains(check.output(), "replication.mode") != warns {
+			t.Errorf("a warning is due: %v; got %s", warns, check.output())
+		}
+	}
+	expect(sloppy, false)
+	process.Dial(t, source.address).Do("EVAL", "return 1", "0")
+	expect(sloppy, true)
+	expect(strict, false)
+}

@@ -80,6 +80,15 @@ func TestFullCache(t *testing.T) {
 	}
 }
 
+func TestFullCacheOfStrictKeysNamesTheSetting(t *testing.T) {
+	t.Parallel()
+	c := process.Dial(t, process.Single(t, "cache.max_size=100k", "cache.policy=allkeys-lru").Client)
+	c.Do("QUORUM", "STRICT", "SET", "large", strings.Repeat("v", 100_000))
+	awaitReply(t, c, "SET k 1", "'maxmemory'. Strict keys are evicted only with cache.evict_strict")
+	c.Expect("CONFIG SET cache.evict_strict true", "OK")
+	awaitReply(t, c, "SET k 1", "OK")
+}
+
 // cachedSize is the length of the values in TestHitRate.
 const cachedSize = 4000
 

@@ -19,8 +19,7 @@
 //     primary with their reports (uses.go). Losing them costs only hits.
 //  5. At 100 %, writes that add data wait. If the node gets no emptier, they are refused (Admit).
 //
-// Keys that a user has made strict are evicted only with Limit.Strict, and those of a strict prefix never
-// (isProtected).
+// Keys that a user has made strict are evicted only with Limit.Strict, and those of a strict prefix never.
 //
 // # The backlog
 //

@@ -63,6 +63,7 @@ type Evictor struct {
 	uses     atomic.Pointer[uses]   // nil while no member has a limit
 	rooms    atomic.Pointer[[]Room] // by partition; nil if all are Free
 	evicted  atomic.Int64
+	spared   atomic.Bool // the last sample has passed over a key that Limit.Strict would allow
 
 	mu      sync.Mutex
 	limit   Limit                  // guarded by mu
@@ -124,6 +125,13 @@ func (e *Evictor) own() report {
 
 // Policy returns the policy of this node.
 func (e *Evictor) Policy() Policy { return e.own().Policy }
+
+// SparesStrictKeys reports whether Limit.Strict would let this node evict further keys.
+func (e *Evictor) SparesStrictKeys() bool {
+	own := e.own()
+	hasStrictKeys := e.spared.Load() || e.o.Requests.State().Defaults().Mode == op.Strict
+	return hasStrictKeys && !own.Strict && own.Policy != NoEviction
+}
 
 // IsActive reports whether any member has a limit. Otherwise Touch and Admit need not be called. e may be nil.
 func (e *Evictor) IsActive() bool { return e != nil && e.uses.Load() != nil }

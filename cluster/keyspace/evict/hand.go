@@ -104,7 +104,8 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 	if u == nil {
 		return nil, true // the limit was lifted
 	}
-	start, size := h.next, int64(0)
+	start, size, spared := h.next, int64(0), false
+	defer func() { e.spared.Store(spared) }()
 	isComplete := func() bool { return len(sample) == sampleKeys || len(sample) >= minSample && size >= sampleBytes }
 	for step := 0; step <= r.Q && e.o.Work.Err() == nil; step++ {
 		p := r.PartitionOf(h.next)
@@ -125,7 +126,12 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 			if h.seen += k.Bytes; k.Deleted {
 				h.dead += k.Bytes
 			}
-			if policies[p].allows(k) && !e.isProtected(k) && !slices.ContainsFunc(chosen, func(c candidate) bool { return c.key.Token == k.Key.Token }) {
+			switch {
+			case !policies[p].allows(k):
+			case e.o.Requests.State().HasStrictPrefix(k.Key.Name): // a key from before its prefix has no strict record
+			case k.Strict && !e.own().Strict:
+				spared = true
+			case !slices.ContainsFunc(chosen, func(c candidate) bool { return c.key.Token == k.Key.Token }):
 				sample, size = append(sample, candidateOf(k, u, now)), size+k.Bytes
 			}
 			return true
@@ -142,11 +148,6 @@ func (e *Evictor) sample(r *ring.Ring, policies []Policy, chosen []candidate) (s
 
 func (p Policy) allows(k *replica.Head) bool {
 	return !k.Deleted && (p == AllKeysLRU || p == VolatileLRU && k.Deadline != 0)
-}
-
-// isProtected reports whether a key stays because it is strict. A key from before its prefix has no strict record.
-func (e *Evictor) isProtected(k *replica.Head) bool {
-	return k.Strict && !e.own().Strict || e.o.Requests.State().HasStrictPrefix(k.Key.Name)
 }
 
 func candidateOf(k *replica.Head, u *uses, now int64) candidate {
