@@ -122,7 +122,8 @@ func (k *Keeper) Load(emptied bool) error {
 			continue
 		}
 		hasSource := len(r.Replicas(ring.Partition(i))) > 1 || k.isUnrestored() // another replica, or a backup
-		if emptied && hasSource && (!p.filling || p.agreed != 0) {
+		isMarkedEmpty := p.filling && p.agreed == 0
+		if emptied && hasSource && !isMarkedEmpty {
 			p.filling, p.agreed = true, 0 // it has lost the data that it had confirmed
 			changed[ring.Partition(i)] = p.marks()
 		}

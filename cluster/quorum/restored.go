@@ -9,7 +9,8 @@ import "kvstore/cluster/ring"
 // Awaits reports whether a member has a place from a restore, and this node has not met it since.
 func (v *View) Awaits(member uint16) bool {
 	m := &v.Ring.Members[member]
-	return !v.Peers[member].WasMet() && m.ID != v.Self && m.State != ring.Removed && v.Ring.IsRestored(m)
+	isOtherMember := m.ID != v.Self && m.State != ring.Removed
+	return isOtherMember && !v.Peers[member].WasMet() && v.Ring.IsRestored(m)
 }
 
 // LacksRestored reports whether no replica of a partition can be used, and one of them is awaited.

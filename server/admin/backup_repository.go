@@ -50,9 +50,7 @@ func uploadRoute(mux *http.ServeMux, upload Uploader) {
 		if refusesAnonymous(w, r) || !readBody(w, r, &body) {
 			return
 		}
-		// A backup takes as long as it takes. A client that has gone ends the request's context.
-		control, began := http.NewResponseController(w), false
-		_, _ = control.SetReadDeadline(time.Time{}), control.SetWriteDeadline(time.Time{})
+		control, began := withoutDeadlines(w), false
 		line := func(u Upload) {
 			began = true
 			w.Header().Set("Content-Type", "application/x-ndjson")

@@ -34,15 +34,22 @@ func (w patientWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
+// withoutDeadlines lets a backup take as long as it takes. A client that has gone ends the request's context. If the
+// deadlines cannot be lifted, the backup ends with an error at the first of them.
+func withoutDeadlines(w http.ResponseWriter) *http.ResponseController {
+	control := http.NewResponseController(w)
+	_, _ = control.SetReadDeadline(time.Time{}), control.SetWriteDeadline(time.Time{})
+	return control
+}
+
 func archiveRoute(mux *http.ServeMux, archive Archiver) {
 	mux.HandleFunc("POST /v1/backup/archive", func(w http.ResponseWriter, r *http.Request) {
 		var body ArchiveRequest
 		if refusesAnonymous(w, r) || !readBody(w, r, &body) {
 			return
 		}
-		// A backup takes as long as it takes. If these calls fail, it ends with an error at the deadline.
-		control, began := http.NewResponseController(w), false
-		_, _ = control.SetReadDeadline(time.Time{}), control.SetWriteDeadline(time.Time{})
+		withoutDeadlines(w)
+		began := false
 		b, err := archive(r.Context(), body.Cluster, func() io.Writer {
 			began = true
 			w.Header().Set("Content-Type", "application/x-tar")

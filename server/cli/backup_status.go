@@ -68,12 +68,7 @@ func backupSampler(backedUp func() time.Time, live *config.Live) admin.Sampler {
 }
 
 func runDropFlushed(s *shell, args []string) error {
-	v := newInvocation("backup")
-	file := v.String("config", "", "")
-	if err := v.parse(s, args); err != nil {
-		return err
-	}
-	client, addr, err := s.adminClient(*file, v.settings)
+	client, addr, err := s.adminClientFor("backup", args)
 	if err != nil {
 		return err
 	}

@@ -233,8 +233,8 @@ func (w *writeOp) applied(err error) writeState {
 		return w.end(err)
 	}
 	c.node.NoteStored()
-	if w.holds && w.outcome == runStored && !w.nested && w.hasWaitedLong(time.Now()) {
-		c.node.Backlog.Moved() // the queue of its key does
+	if advancesQueue := w.holds && w.outcome == runStored && !w.nested; advancesQueue && w.hasWaitedLong(time.Now()) {
+		c.node.Backlog.Moved()
 	}
 	if w.shares {
 		w.shares = false

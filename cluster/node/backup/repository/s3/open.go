@@ -45,8 +45,10 @@ func Open(location string, o Options) (*Store, error) {
 	}
 	isOdd := func(segment string) bool { return segment == "" || segment == "." || segment == ".." }
 	segments := strings.Split(prefix, "/")
+	isBucket := !strings.ContainsAny(bucket, ":@") && s3utils.CheckValidBucketName(bucket) == nil
+	isPlainPath := len(prefix) <= maxPrefix && !slices.ContainsFunc(segments[:len(segments)-1], isOdd)
 	// Neither error repeats its input, in which some tools expect keys.
-	if strings.ContainsAny(bucket, ":@") || s3utils.CheckValidBucketName(bucket) != nil || len(prefix) > maxPrefix || slices.ContainsFunc(segments[:len(segments)-1], isOdd) {
+	if !isBucket || !isPlainPath {
 		return nil, fmt.Errorf("want s3://BUCKET/PREFIX, with a plain path of at most %d bytes", maxPrefix)
 	}
 	endpoint, err := url.Parse(cmp.Or(o.Endpoint, o.Getenv("AWS_ENDPOINT_URL_S3"), o.Getenv("AWS_ENDPOINT_URL"), amazon))
