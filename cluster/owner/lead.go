@@ -268,8 +268,6 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 		case s == &t.none:
 		case s.place.Since > r.Epoch, isFresh, contests(p):
 			a.Answers[i] = Later
-		case t.outliers[from] && t.isInGoodHands(s): // it has not heard yet that it is an outlier
-			a.Answers[i] = Later
 		case isHalf: // the other node has to hear of the operations again when it asks for the other half
 			a.Answers[i], s.informed = max(s.giveUp(now, from, r.Epoch, Patience+e.Travel, a), Used), nil
 		case s.isAt(t.o.Self) && t.abstains(p):

@@ -27,11 +27,11 @@ func TestNextReplicaTakesTheLeadOfAnOutlier(t *testing.T) {
 		t.Errorf("the outlier has the lead, and the requests are %v", asks)
 	}
 	s.answer(asks, Used)
-	if s.pass(minHold); s.askedBy(3) != Later {
-		t.Error("the outlier gets the lead back")
+	if s.pass(minHold); s.askedBy(3) == Later {
+		t.Error("a write that waits at the outlier does not get the lead")
 	}
-	if s.step(Event{Kind: Well, Node: 3}); s.askedBy(3) == Later {
-		t.Error("it is well, and does not get the lead back")
+	if s.pass(minHold); len(s.ask()) != 2 {
+		t.Error("the outlier is not asked to give it back")
 	}
 }
 

@@ -94,7 +94,8 @@ func (n *Node) HasPeerPausedSince(uptime int64) bool {
 	v := n.View()
 	standsStill := func(p *quorum.Peer) bool { // only a node that has waited for the peer itself suspects it
 		isUsed := p.ID != v.Self && p.Reach() >= quorum.Slow
-		return p.Reach() == quorum.Suspect || isUsed && n.Options.Silent(p.ID) >= quorum.AbandonAfter
+		isSuspect := p.Reach() == quorum.Suspect || isUsed && p.IsOutlier()
+		return isSuspect || isUsed && n.Options.Silent(p.ID) >= quorum.AbandonAfter
 	}
 	return n.peerPaused.Load() > uptime || slices.ContainsFunc(v.Peers, standsStill)
 }
