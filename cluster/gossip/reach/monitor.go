@@ -34,6 +34,9 @@ const (
 	// answers nothing, and writes need a fallback for it. After the same time a write uses a
 	// fallback for a silent replica.
 	lossUnknown = 100 * time.Millisecond
+	// introduceUnknown is how long a node that has connected may be Unknown. It runs, and its introduction may need
+	// several attempts while the ring changes.
+	introduceUnknown = 500 * time.Millisecond
 	// startUnknown is how long a node may be Unknown after a start, a pause or a time without
 	// connections. To take a living node for away costs data then, because all connections are
 	// missing together. A dial ends sooner.
@@ -154,7 +157,7 @@ func (m *Monitor) Connected(id ring.NodeID) (connection uint64) {
 	m.mu.Lock()
 	p := m.peers[id]
 	p.connection++
-	p.introduced = false
+	p.introduced, p.until = false, time.Now().Add(introduceUnknown)
 	m.peers[id] = p
 	m.mu.Unlock()
 	m.Update(id)

@@ -91,6 +91,12 @@ func TestReach(t *testing.T) {
 			m.hear(other, debts{to: []ring.NodeID{it}, at: now})
 			m.SetOutlier(other, true)
 		}, quorum.Up},
+		{"its introduction needs a second attempt", func(m *Monitor, c *told, now time.Time) {
+			m.blind, c.up[it] = now.Add(-time.Hour), true
+			m.endUnknown(it, now)
+			m.Connected(it)
+			m.endUnknown(it, now.Add(2*lossUnknown))
+		}, quorum.Unknown},
 		{"it is connected, whatever was found out", func(m *Monitor, c *told, now time.Time) {
 			up(m, c, it)
 			m.Away(it, now)
