@@ -65,7 +65,7 @@ func (r *Result) CheckResurrected(key string) error {
 			continue // the write of a version that was never stored ran again elsewhere
 		}
 		for i := range final.Siblings {
-			if s := &final.Siblings[i]; r.Dots.replaces(d, s.Dot) && !r.Dots.mayBeOverruled(d) {
+			if s := &final.Siblings[i]; r.Dots.replaces(d, s.Dot) && !r.Dots.mayBeOverruled(d) && !r.Dots.wasBarred(d) {
 				return fmt.Errorf("key %s: %v %q has returned after operation %d (%v) replaced it", key, s.Dot, brief(payload(s)), w.Op, w.Kind)
 			}
 		}

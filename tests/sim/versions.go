@@ -236,6 +236,19 @@ func (p versions) mayBeOverruled(d vclock.Dot) bool {
 	return false
 }
 
+// wasBarred reports whether the operation of a strict version ran again at another node. The earlier attempt never
+// takes effect, even if its node has stored it.
+func (p versions) wasBarred(d vclock.Dot) bool {
+	own := p[d]
+	for other, w := range p {
+		isRetry := w.Op == own.Op && other.Node != d.Node && other.Time > d.Time
+		if own.Strict && isRetry {
+			return true
+		}
+	}
+	return false
+}
+
 // kept reports whether a version is held, or was replaced or removed by a version that is itself kept.
 // Tombstones and expired versions may be gone.
 func (p versions) kept(d vclock.Dot, held *vclock.Object, by map[vclock.Dot][]vclock.Dot, now int64) bool {
