@@ -66,6 +66,8 @@ func (d *ringData) Follow(before, r *ring.Ring) error {
 	}
 	if before == nil {
 		d.hub.Meet(r.Members)
+	} else {
+		d.hub.MeetOnly(r.Members)
 	}
 	// A node that founds a ring alone has missed no write. A node that is in a ring with others may
 	// have, although it holds nothing.

@@ -57,6 +57,17 @@ func (h *Hub) Meet(members []ring.Member) {
 	h.excuse(h.o.Self)
 }
 
+// MeetOnly stops waiting for the nodes that a later ring has lost. Nobody dials them, so they would never be away.
+func (h *Hub) MeetOnly(members []ring.Member) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for id := range h.meeting.missing {
+		if !slices.ContainsFunc(members, func(m ring.Member) bool { return m.ID == id && m.State != ring.Removed }) {
+			h.excuse(id)
+		}
+	}
+}
+
 // PeerAway notes that a node does not answer a dial.
 func (h *Hub) PeerAway(id ring.NodeID) {
 	h.mu.Lock()

@@ -12,6 +12,7 @@ func TestMeeting(t *testing.T) {
 	for name, end := range map[string]func(n *network){
 		"heard":  func(n *network) { n.hubs[2].PeerUp(1); n.settle() },
 		"away":   func(n *network) { n.hubs[0].PeerAway(3) },
+		"left":   func(n *network) { n.hubs[0].MeetOnly(members[:2]) },
 		"silent": func(n *network) { n.pass(checkEvery) },
 		"slow": func(n *network) {
 			n.hubs[0].o.Living = func() []ring.NodeID { return []ring.NodeID{3} }
