@@ -68,7 +68,7 @@ func (b *bench) allIllnesses(ctx context.Context) error {
 		return fmt.Errorf("build kvstore: %w: %s", err, out)
 	}
 	var machine strings.Builder
-	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, "")
+	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, "no other program")
 	table := harness.Table{Text: 2}
 	table.Add("one node has", "mode", "errors in 5 s", "errors later", "p99 later", "over p99 with a dead node", "acknowledged writes", "of those lost")
 	for i, ill := range illnesses {
