@@ -72,6 +72,7 @@ func TestPinned020Journals(t *testing.T) {
 		defer func() { group.Cancel(); group.Wait(); leads.wg.Wait() }()
 		tc := newTestCluster(t, 3, leads.options, func(o *Options) {
 			o.Terms = term.NewTable(term.TableOptions{Self: o.Self, Store: pinnedHost{}, Incarnation: func() uint64 { return 1 }, Original: true, Unused: true})
+			o.Protocols = speaking(10)
 			o.Elections = term.NewKeeper(o.Terms, pinnedHost{n: o.Transport.(*testNode)}, o.Clock, group, o.Logger)
 		})
 		leads.cluster = tc

@@ -24,6 +24,7 @@ func TestPinnedBodies(t *testing.T) {
 	p.Check("levels", fmt.Appendf(nil, "%d %d", []op.Level{op.One, op.Two, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum}, []op.Mode{op.Sloppy, op.Strict}))
 	p.Check("operations", fmt.Appendln(nil, op.Transaction.Name, op.Snapshot.Name))
 	inTxnScene(t, func(s *txnScene) {
+		s.b.node.Options.Protocols = speaking(10)
 		s.pinBodies(p, "two slots", func() { s.expect(s.run(s.a, "alone A1; set A1 x; set B1 y; get B1"), "OK,OK,y,") })
 		s.pinBodies(p, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })
 		s.pinBodies(p, "snapshot", func() { s.expect(s.snapshot(s.c, op.All, "get A3; get A4"), ",,") })

@@ -15,6 +15,7 @@ import "fmt"
 //   - wire.Everything with wire.Follows, and wire.Patient. Nodes of 10 get them too, and ignore them.
 //   - A Pong has a report if its Ping asks for one (wire.Reports), which nodes of 10 ignore. call.Opinions.
 //   - call.Count for all databases at once.
+//   - Steps of a transaction with their writers, and riders among the replies of wire.Several.
 const (
 	Newest = 11
 	Oldest = 10

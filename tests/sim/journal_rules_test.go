@@ -193,11 +193,14 @@ func (s *journalScene) holdVoteAnswer(matches func(int, *wire.Message) bool) {
 		if vote == 0 && isMethod(m, methodVote) {
 			vote = m.ID
 		}
+		if m.Kind == wire.ReplicateMany {
+			m.Origin = 0 // a rider would answer the vote too
+		}
 		return m.Kind == wire.WriteReply && m.ID == vote || matches(to, m)
 	})
 }
 
-// In one slot the journal costs no round trip, and over several slots one at most.
+// With three replicas the journal costs no round trip.
 func TestJournalRoundTrips(t *testing.T) {
 	const delay = 20 * time.Millisecond // of each machine, so a round trip takes four of them
 	trips := make(map[term.Rule][]time.Duration)
@@ -216,8 +219,8 @@ func TestJournalRoundTrips(t *testing.T) {
 	}
 	with, without := trips[0], trips[term.Journal]
 	t.Logf("one key, one slot, two nodes, three nodes: %v; without the journal %v", with, without)
-	for i, more := range []time.Duration{0, 0, 1, 1} {
-		if trip := without[0]; with[i] > without[i]+more*trip+trip/2 {
+	for i := range with {
+		if trip := without[0]; with[i] > without[i]+trip/2 {
 			t.Errorf("transaction %d takes %v, and %v without the journal", i, with[i], without[i])
 		}
 	}

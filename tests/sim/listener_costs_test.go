@@ -28,9 +28,9 @@ func TestRoundTripsOnSeveralKeys(t *testing.T) {
 		}{
 			{"mget" + strings.Repeat(" K", 10), 1, 2},
 			{"exists K K absentTURN", 1, 2},
-			{"mset" + strings.Repeat(" K 1", 10), 1, 6},
-			{"multi\nincr K\nincr K\nincr K\nexec", 4, 6},
-			{"blpop firstTURN secondTURN listTURN 5", 5, 5},
+			{"mset" + strings.Repeat(" K 1", 10), 1, 4},
+			{"multi\nincr K\nincr K\nincr K\nexec", 3, 4},
+			{"blpop firstTURN secondTURN listTURN 5", 4, 3},
 		} {
 			var trips []int
 			for turn := range turns {

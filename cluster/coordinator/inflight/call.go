@@ -21,6 +21,7 @@ type Call struct {
 	broken  atomic.Bool
 	running atomic.Bool   // see IsRunning
 	awaited atomic.Uint64 // the number of the request under way; 0 for none
+	got     riders
 }
 
 // Decoder returns the number of the request that a message answers, and the rest of its body. An error answers
@@ -52,7 +53,7 @@ func (c *Call) Expect(number uint64) (id uint64) {
 }
 
 // Fail ends a request that could not be sent. Await returns the error.
-func (c *Call) Fail(err error) { c.answer(nil, err) }
+func (c *Call) Fail(err error) { c.answer(c.awaited.Load(), nil, err) }
 
 // IsBroken reports whether the node was lost or given up.
 func (c *Call) IsBroken() bool { return c.broken.Load() }
@@ -79,9 +80,9 @@ func (c *Call) Await(wait time.Duration, longer func() time.Duration) (body []by
 	}
 }
 
-// answer ends the request under way, if there is one.
-func (c *Call) answer(body []byte, err error) {
-	if c.awaited.Swap(0) != 0 {
+// answer ends a request, if it is under way.
+func (c *Call) answer(number uint64, body []byte, err error) {
+	if number != 0 && c.awaited.CompareAndSwap(number, 0) {
 		select {
 		case c.answers <- callAnswer{body, err}:
 		default: // the caller has gone on without taking the answer before
@@ -93,8 +94,10 @@ func (c *Call) answer(body []byte, err error) {
 func (c *Call) Receive(_ uint64, _ ring.NodeID, m *wire.Message) {
 	if m.Status == wire.Running {
 		c.running.Store(true)
-	} else if number, body, err := c.decode(m); err != nil || number == c.awaited.Load() {
-		c.answer(bytes.Clone(body), err)
+	} else if number, body, err := c.decode(m); err != nil {
+		c.Fail(err)
+	} else if number == c.awaited.Load() {
+		c.answer(number, bytes.Clone(body), nil)
 	}
 }
 

@@ -5,7 +5,7 @@
 //
 //   - A Waiter is a state machine that takes each of these events.
 //   - A parked request waits for no message, and is resumed once (Table.Park).
-//   - A goroutine of Tasks blocks in a Call, until one node answers.
+//   - A goroutine of Tasks blocks in a Call, until one node answers, or its writes bring the answer (Rider).
 //
 // Table, Timers and Tasks may be used concurrently.
 //

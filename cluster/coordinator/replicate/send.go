@@ -1,6 +1,9 @@
 package replicate
 
 import (
+	"slices"
+
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -81,6 +84,20 @@ type ReplyList struct {
 
 	sent      bool // with the object
 	Delivered bool // the node has acknowledged that message, and answered its clients
+}
+
+// AddRider adds a rider to the lists for Start, if the copy of its node completes the quorum.
+func (r *Replication) AddRider(lists []ReplyList, rider inflight.Rider) []ReplyList {
+	pos := r.to.View.ReplicaPosition(r.to.Partition, rider.Node)
+	if rider.Node == 0 || !r.SufficesWith(pos) {
+		return lists
+	}
+	i := slices.IndexFunc(lists, func(l ReplyList) bool { return l.Pos == pos })
+	if i < 0 {
+		i, lists = len(lists), append(lists, ReplyList{Node: rider.Node, Pos: pos})
+	}
+	lists[i].Body = rider.Append(lists[i].Body)
+	return lists
 }
 
 // attachReplies adds to a message the replies that the node at a position may give. The caller holds mu.

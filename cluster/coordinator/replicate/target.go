@@ -58,7 +58,7 @@ type Payload struct {
 	Object   []byte      // the encoded object, or a list of entries
 	Links    []byte      // of the versions in Object; see package lineage
 	Reply    []byte      // see Target.OriginPos
-	Replies  []ReplyList // of a batch; nil if they must not travel with the object
+	Replies  []ReplyList // of a batch, or riders; nil if they must not travel with the object
 	Early    int         // so many bytes at the end of Object are early effects of a journal
 	IsList   bool        // Object is a list of entries
 	Fenced   bool        // all keys are strict, so a term refuses a replica that was passed over

@@ -61,6 +61,7 @@ type branchUse struct {
 	company     company
 	trust       trust
 	replies     []replicate.ReplyList // of a batch, if they may travel with the effects
+	rider       inflight.Rider        // answers the present request of another node
 	metHeldKey  bool                  // a write or a claim holds a key that the branch would lock
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written

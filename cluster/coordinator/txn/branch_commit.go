@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/internal/invariant"
@@ -194,11 +195,20 @@ func (b *branch) storeEffects(deadline time.Time) (err error) {
 // replicate sends the stored effects to the other replicas, and releases the keys. then gets the outcome.
 // shortcut is nil, or the request whose reply travels with the effects.
 func (b *branch) replicate(shortcut *writes.Job, then committer) {
-	if b.expectAll(then); b.reports() {
-		shortcut, b.replies = nil, nil
+	if b.expectAll(then); b.reports() || b.company == forced {
+		shortcut, b.replies, b.rider = nil, nil, inflight.Rider{}
+	}
+	writes, begun := 0, 0
+	for _, p := range b.partitions {
+		if p.listEntries(); len(p.enc) > 0 {
+			writes++
+		}
 	}
 	for _, p := range b.partitions {
-		p.replicate(shortcut)
+		if len(p.enc) > 0 {
+			p.replicate(shortcut, b.rider.For(begun, writes))
+			begun++
+		}
 	}
 	b.end()
 	b.arrive(nil)

@@ -43,6 +43,7 @@ type partitionUse struct {
 	journal    *openJournal   // has entry; nil before the vote
 	entry      journal.Entry
 	depends    bool // a step has depended on a value
+	confirms   bool // the entries have digests
 	isSpread   bool // a majority has the effects already
 	asksStrict bool // the client asks for strict keys; else each record decides
 	sent       bool // the replication has started, and has the grant
@@ -111,12 +112,11 @@ func (p *partitionWrite) validate(force bool) error {
 	return nil
 }
 
-// replicate starts the write, unless other nodes have nothing to store or to confirm.
-func (p *partitionWrite) replicate(shortcut *writes.Job) {
+// listEntries encodes what other nodes have to store or to confirm.
+func (p *partitionWrite) listEntries() {
 	if p.to.IsAlone() || p.isSpread {
 		return
 	}
-	m := replicate.Payload{Links: p.links, IsList: true, Fenced: p.asksStrict, Depends: p.depends}
 	for _, k := range p.keys {
 		switch {
 		case k.wrote() && k.covering:
@@ -128,19 +128,21 @@ func (p *partitionWrite) replicate(shortcut *writes.Job) {
 			if k.strict {
 				digest = binary.AppendUvarint(digest, uint64(p.tenure.Term))
 			}
-			p.enc, m.Confirms = message.AppendEntry(p.enc, wire.DigestOnly, k.key, digest), true
+			p.enc, p.confirms = message.AppendEntry(p.enc, wire.DigestOnly, k.key, digest), true
 		}
 	}
-	if len(p.enc) == 0 {
-		return
-	}
+}
+
+// replicate starts the write of the entries.
+func (p *partitionWrite) replicate(shortcut *writes.Job, rider inflight.Rider) {
+	m := replicate.Payload{Links: p.links, IsList: true, Fenced: p.asksStrict, Depends: p.depends, Confirms: p.confirms}
 	if p.shortcut = shortcut; shortcut != nil && p.to.Levels.W == shortcut.To.Levels.W { // a strict key may have raised it
 		p.to.OriginID, p.to.OriginPos, m.Reply = shortcut.To.OriginID, shortcut.To.OriginPos, shortcut.Reply()
 	}
 	if p.to.Levels.W == p.b.levels.W {
 		m.Replies = p.b.replies
 	}
-	p.to.Key.Name, p.sent, m.Object = nil, true, p.enc
+	p.to.Key.Name, p.sent, m.Object, m.Replies = nil, true, p.enc, p.rep.AddRider(m.Replies, rider)
 	p.to.AllowTransfer(len(p.enc))
 	p.b.expect()
 	p.rep.Start(&m, p.b.now)

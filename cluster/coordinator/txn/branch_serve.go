@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/writes"
@@ -19,6 +20,9 @@ import (
 // branchIdle is how long a branch keeps its working copies without a request. Its claim ends much
 // earlier, so it holds only memory.
 const branchIdle = time.Minute
+
+// riderProtocol is the first protocol version with riders.
+const riderProtocol = 11
 
 // branchID names a branch of a transaction that runs at another node.
 type branchID struct {
@@ -186,7 +190,7 @@ func (s *served) handle(r *branchRequest) (results []byte, err error) {
 		s.report(int(r.payload.Uvarint()))
 		return nil, nil
 	case branchVote:
-		s.sending = r.sending
+		s.sending, s.rider = r.sending, s.riderOf(r)
 		return nil, s.voteFor(&r.payload)
 	case branchCommit, branchCommitHeld, branchCommitAlone:
 		if r.method == branchCommitHeld {
@@ -211,18 +215,35 @@ func (s *served) commitAsTold(r *branchRequest) error {
 	if r.method == branchCommitAlone {
 		place = toldToJournal
 	}
-	switch planCommit(s.shape(place)) {
+	plan := planCommit(s.shape(place))
+	switch plan {
 	case journalHere:
 		return s.commitWhole()
-	case applyVoted:
-		return s.await(s.apply)
 	case orderedHere:
 		return s.commitInOrder()
 	}
-	if r.trust == trustLeader {
+	switch s.rider = s.riderOf(r); {
+	case plan == applyVoted:
+		return s.await(s.apply)
+	case r.trust == trustLeader:
 		return s.commit(nil, alone)
 	}
 	return s.commit(nil, together)
+}
+
+// riderOf returns the rider for a request that ends with one round of writes. So the next request may arrive
+// before this one has ended here.
+func (s *served) riderOf(r *branchRequest) inflight.Rider {
+	if !s.c.allSpeak(riderProtocol) {
+		return inflight.Rider{}
+	}
+	return inflight.Rider{Node: s.id.from, Call: s.replyTo, Answer: s.answer(r, 0)}
+}
+
+// answer returns the body of an answer without its payload.
+func (s *served) answer(r *branchRequest, lasts time.Duration) []byte {
+	body := message.AppendNumber(message.AppendNumber(nil, int(r.number)), int(lasts/time.Microsecond))
+	return message.AppendNumber(body, int(s.effect))
 }
 
 func (s *served) runSteps(payload *codec.Reader, areTagged bool) (results []byte, err error) {
@@ -255,9 +276,7 @@ func (s *served) reply(r *branchRequest, results []byte, err error) {
 			m.Flags = wire.Refuses
 		}
 	} else {
-		lasts := time.Since(r.arrived) + s.claim.Left()
-		m.Body = message.AppendNumber(message.AppendNumber(nil, int(r.number)), int(lasts/time.Microsecond))
-		m.Body = append(message.AppendNumber(m.Body, int(s.effect)), results...)
+		m.Body = append(s.answer(r, time.Since(r.arrived)+s.claim.Left()), results...)
 	}
 	// When it cannot be sent the connection is gone, and the other node knows.
 	_ = s.c.node.Send(s.id.from, s.c.node.View(), m)

@@ -33,7 +33,7 @@ type detached struct {
 	lease       time.Duration // of these claims in this run
 	leases      leasing
 	boldness    boldness
-	mayGuess    bool          // further steps may follow each one: the program is a script, or that of a group
+	mayGuess    bool          // further steps may follow each one: the program is a script, a group or a strict pop
 	excused     time.Duration // that has not counted towards the timeout
 	anyCopy     bool          // see trustAnyCopy
 	refusing    []ring.NodeID // nodes whose disks refuse writes
@@ -92,8 +92,9 @@ func (d *detached) runAll() (err error) {
 		d.leases.mayBeEndless, d.mayGuess, d.boldness = true, true, guessHeld
 		defer func() { d.c.node.Metrics.SpreadScripts.Add(uint64(min(d.awaySteps, 1))) }()
 	}
-	if !open && !d.routed && len(d.tokens) == 1 { // a blocking pop, which has no second key to wait for
-		d.boldness = guessFree
+	if !open && !d.routed && len(d.tokens) == 1 {
+		// A blocking pop has no second key to wait for. A strict one guesses, so that its signature travels with it.
+		d.boldness, d.mayGuess = guessFree, d.job.To.Levels.Mode == op.Strict
 	}
 	refusals, sent := d.c.node.HeldRefusals(), time.Now()
 	var waited time.Duration // in the last run

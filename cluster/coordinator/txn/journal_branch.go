@@ -180,8 +180,8 @@ func (f commitFunc) committed(err error) { f(err) }
 // confirmVote has a majority store the entries of the branch. The only error is ErrTimeout.
 func (b *branch) confirmVote(then committer) {
 	b.expectAll(then)
-	for _, p := range b.partitions {
-		c := confirmation{then: p.voteConfirmed, within: b.timeout()}
+	for i, p := range b.partitions {
+		c := confirmation{then: p.voteConfirmed, within: b.timeout(), rider: b.rider.For(i, len(b.partitions))}
 		if len(b.run.Partitions) == 1 && p.to.Levels.W == op.Quorum && len(p.entry.Effects) <= op.Large {
 			c.early = p.entry.Effects
 		}

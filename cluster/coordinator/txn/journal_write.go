@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/coordinator/reads"
 	"kvstore/cluster/coordinator/replicate"
@@ -30,6 +31,7 @@ const maxJournalWrites = 2
 type confirmation struct {
 	within time.Duration // how long the write may take, if that is more than usual
 	early  []byte        // the effects of a run in this partition alone, or nil
+	rider  inflight.Rider
 	// then must not block. stored says that the replica which has completed the majority has those effects.
 	then func(stored bool, err error)
 }
@@ -176,7 +178,11 @@ func (w *journalWrite) Done(err error) {
 func (w *journalWrite) begin() {
 	w.to.Key.Name = nil
 	w.to.AllowTransfer(len(w.enc))
-	w.rep.Start(&replicate.Payload{Object: w.enc, Links: w.links, Early: w.early, IsList: true, Fenced: true}, time.Now())
+	m := replicate.Payload{Object: w.enc, Links: w.links, Early: w.early, IsList: true, Fenced: true}
+	for _, c := range w.waiting {
+		m.Replies = w.rep.AddRider(m.Replies, c.rider)
+	}
+	w.rep.Start(&m, time.Now())
 }
 
 // Replicated implements replicate.Write.

@@ -18,7 +18,7 @@ import (
 // sign follows a run of the program that has had effects. It returns false if the retry has to be waived.
 func (t *txn) sign() bool {
 	j, d := t.job, t.slow
-	home := op.Step{Op: lineage.Sign, DB: j.To.Key.DB, Key: j.To.Key.Name}
+	home := op.Step{Op: lineage.Sign, DB: j.To.Key.DB, Key: j.To.Key.Name, Needs: op.LikelyReply}
 	if !t.routed {
 		home.DB, home.Key = t.first.DB, t.first.Name
 		j.SetHome(home.DB, home.Key)

@@ -420,12 +420,18 @@ func (f *forwardOp) postpone(id uint64, why inflight.Reason) bool {
 	return left > 0 && f.c.node.Timers.Set(id, why, left)
 }
 
-// CompleteForwarded answers the clients of writes that this node has forwarded. id may be wire.Several.
+// CompleteForwarded answers the clients of writes that this node has forwarded, and passes riders to their calls.
+// id may be wire.Several.
 func (c *Coordinator) CompleteForwarded(id uint64, body []byte, epoch ring.Epoch) {
 	complete := func(id uint64, reply []byte) {
-		if f, ok := c.node.Waiters.Find(id).(*forwardOp); ok && f.take(id) {
-			f.peer.NoteRing(epoch)
-			f.complete(reply, nil)
+		switch w := c.node.Waiters.Find(id).(type) {
+		case *forwardOp:
+			if w.take(id) {
+				w.peer.NoteRing(epoch)
+				w.complete(reply, nil)
+			}
+		case *inflight.Call:
+			w.TakeRider(reply)
 		}
 	}
 	if id != wire.Several {

@@ -242,7 +242,8 @@ const (
 )
 
 // Several is the ID of a WriteReply, or the Origin of a ReplicateMany, whose body answers several Writes:
-// for each, its ID ‖ the client's reply. No request has this ID. Since protocol 9.
+// for each, its ID ‖ the client's reply. No request has this ID. Since protocol 9. Since 11 the ID may also be that
+// of a Branch; see inflight.Rider.
 const Several = 1
 
 // Everything is the ID of a WriteReply with the status Running by which a node says that its backlog moves. No
