@@ -246,11 +246,9 @@ func TestImportWhileItsNodeDies(t *testing.T) {
 }
 
 func TestMigrateFromACluster(t *testing.T) {
-	// Not parallel: it has short timeouts.
-	source := startRedisCluster(t, firstServer(), 1)[0]
-	// The usual timeout is far too short for the elements, which compression makes a small payload.
-	nodes := process.Cluster(t, 3, "replication.write_timeout=100ms")
-	n := sized(60_000, 1_000_000)
+	t.Parallel()
+	source, nodes := startRedisCluster(t, firstServer(), 1)[0], process.Cluster(t, 3)
+	n := sized(1000, 1_000_000) // package server checks the time that a large payload gets
 	grow(source.conn, "RPUSH", "list", n, 0)
 	grow(source.conn, "SADD", "set", n, 0)
 	target := dial(t, nodes[0].Client)
