@@ -39,10 +39,10 @@ NEEDS_REDIS := AgainstRedis|MatchRedis|ModelIsRedis|DumpsOfFunctionsMoveBothWays
 REST_TESTS  := ^Test.*($(NEEDS_REDIS)|OtherSystemsGetOneLine)$$
 REST_TESTED := ./server/command ./server/lua ./tests/commands ./tests
 # `make test` runs the first seed of each family of the simulator, and `make test-rest` these from the second on.
-FAMILIES   := ^Test(Sim|Bank|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|$\
+FAMILIES   := ^Test(Sim|Bank|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|Centres|$\
 	RemovalUnderFaults|PipelineRaces)$$
 MORE_SEEDS := -seed=2 -seeds=19 -bank=8 -strict=17 -failovers=15 -elements=15 -streams=7 -reads=7 -evictions=5 -resets=5 $\
-	-documents=3 -outages=2 -removals=1 -races=2
+	-documents=3 -centres=4 -outages=2 -removals=1 -races=2
 # The one test of REST that `make test` has: go-redis and three real nodes, through a kill.
 FIRST_CLUSTER := ^TestNodeKilledUnderLoad$$
 

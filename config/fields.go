@@ -105,7 +105,7 @@ func Fields() []Field {
 			Doc: "File with the password in its first line. It replaces server.requirepass. The second line may contain a second valid password. SIGHUP reads the file again.",
 			at:  func(c *Config) value { return filePath(&c.Server.RequirepassFile) }},
 		{Key: "server.users", Default: "", Secret: true,
-			Doc: "Users that the node sets at each start, one on each line, with the arguments of ACL SETUSER. It refuses clients until a majority of the members has stored them. Removing a line deletes no user.",
+			Doc: "Users that the node sets at each start, one on each line, with the arguments of ACL SETUSER. If it does not have them yet, it refuses clients until a majority of the members has stored them. Removing a line deletes no user.",
 			at:  func(c *Config) value { return userLines{&c.Server.Users} }},
 		{Key: "server.users_file", Default: "",
 			Doc: "File with further such users, in the format of the aclfile of Redis. ACL LOAD reads it again and deletes the users that it lacks. ACL SAVE writes it.",

@@ -6,8 +6,13 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/server/command"
 	"kvstore/server/rdb"
 )
+
+type noSettings struct{ command.Config }
+
+func (noSettings) Get(string) [][2]string { return nil }
 
 // A payload of RESTORE may be small, and still have too many elements for the usual timeout.
 func TestRestoreGetsTimeForItsElements(t *testing.T) {
@@ -17,7 +22,7 @@ func TestRestoreGetsTimeForItsElements(t *testing.T) {
 		r.Op = &op.Op{Run: func(c *op.Call) { c.Out = append(c.Out, "+OK\r\n"...) }} // the fake has no collections
 		return false
 	}
-	c := dial(t, serve(t, f, Options{}))
+	c := dial(t, serve(t, f, Options{Env: &command.Env{Config: noSettings{}}}))
 	for elements, least := range map[int]time.Duration{10: 0, 40_000: 2 * time.Second} {
 		payload := rdb.AppendLength([]byte{byte(rdb.Set)}, elements)
 		for i := range elements {

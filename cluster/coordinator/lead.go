@@ -29,7 +29,7 @@ func (c *Coordinator) GiveLead(to ring.NodeID, r *owner.Request) (answers []owne
 	given, v := make(map[ring.Partition]bool), c.node.View()
 	for i, p := range r.Partitions {
 		if v != nil && answers[i] != owner.Later {
-			given[v.Ring.Enclosing(p)] = true
+			given[v.Ring.Enclosing(owner.PartitionOf(p))] = true
 		}
 	}
 	if unfinished, err = c.replicas.HandOver(given, r.Stamp); err != nil {

@@ -17,24 +17,25 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
-// Count counts the keys of a database in some slots. It asks all replicas; see tally.
-func (k *Keyspace) Count(ctx context.Context, db uint8, slots []ring.SlotRange) (total replica.Keys, err error) {
+// Count counts the keys of a query's database in its slots. It asks all replicas that its level counts; see tally.
+func (k *Keyspace) Count(ctx context.Context, q Query) (total replica.Keys, err error) {
 	r := k.o.Ring()
 	if r == nil {
 		return total, op.ErrNotReady
 	}
-	counts, err := k.countPieces(ctx, r, db, piecesOf(r, slots))
+	counts, err := k.countPieces(ctx, r, q, piecesOf(r, q.Slots))
 	return sumOf(counts), err
 }
 
 // CountAll is Count for each database, with one call to each node.
-func (k *Keyspace) CountAll(ctx context.Context, slots []ring.SlotRange) (totals []replica.Keys, err error) {
+func (k *Keyspace) CountAll(ctx context.Context, q Query) (totals []replica.Keys, err error) {
 	r := k.o.Ring()
 	if r == nil {
 		return nil, op.ErrNotReady
 	}
-	pieces := piecesOf(r, slots)
-	counts, err := k.countPieces(ctx, r, allDatabases, pieces)
+	pieces := piecesOf(r, q.Slots)
+	q.DB = allDatabases
+	counts, err := k.countPieces(ctx, r, q, pieces)
 	for db := 0; db < replica.Databases && err == nil; db++ {
 		totals = append(totals, sumOf(counts[db*len(pieces):][:len(pieces)]))
 	}
@@ -76,9 +77,9 @@ func isCounting(err error) bool {
 
 // countPieces counts runs of slots, each of which lies in one partition. It waits only if all replicas of a
 // piece still count.
-func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, pieces []ring.SlotRange) ([]replica.Keys, error) {
+func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, q Query, pieces []ring.SlotRange) ([]replica.Keys, error) {
 	for began := time.Now(); ; {
-		counts, err := k.askCounts(ctx, r, db, pieces)
+		counts, err := k.askCounts(ctx, r, q.DB, q.Levels.Or(k.o.Requests.Defaults()).R, pieces)
 		if !isCounting(err) {
 			return counts, err
 		}
@@ -89,11 +90,11 @@ func (k *Keyspace) countPieces(ctx context.Context, r *ring.Ring, db uint8, piec
 }
 
 // askCounts is one attempt of countPieces.
-func (k *Keyspace) askCounts(ctx context.Context, r *ring.Ring, db uint8, pieces []ring.SlotRange) ([]replica.Keys, error) {
+func (k *Keyspace) askCounts(ctx context.Context, r *ring.Ring, db uint8, l op.Level, pieces []ring.SlotRange) ([]replica.Keys, error) {
 	sheets := make(map[ring.NodeID]*countSheet)
 	tallies := make([]tally, len(pieces))
 	for i := range pieces {
-		asked := k.counters(ctx, r, r.OfSlot(pieces[i].First), &tallies[i])
+		asked := k.counters(ctx, r, r.OfSlot(pieces[i].First), l, &tallies[i])
 		if len(asked) == 0 {
 			return nil, op.ErrNoQuorum
 		}
@@ -158,14 +159,22 @@ func (s *countSheet) add(index int, piece ring.SlotRange) {
 
 // counters returns the usable replicas of a partition, and prepares their tally. Where there is none it returns
 // their fallbacks, in sloppy mode.
-func (k *Keyspace) counters(ctx context.Context, r *ring.Ring, p ring.Partition, t *tally) []ring.NodeID {
-	usable := k.holders(ctx, r, p, op.Strict, 1)
-	if levels, replicas := k.o.Requests.Defaults(), r.Replicas(p); len(usable) == 0 {
-		usable = k.holders(ctx, r, p, levels.Mode, 1)
-	} else if levels.W.IsMajority(len(replicas)) {
+func (k *Keyspace) counters(ctx context.Context, r *ring.Ring, p ring.Partition, l op.Level, t *tally) []ring.NodeID {
+	usable := k.holders(ctx, r, p, l, op.Strict, 1)
+	if levels, replicas := k.o.Requests.Defaults(), k.replicas(r, p, l); len(usable) == 0 {
+		usable = k.holders(ctx, r, p, l, levels.Mode, 1)
+	} else if reachesMajority(levels.W, l, len(replicas)) {
 		t.first, t.majority = replicas[0], len(replicas)/2+1
 	}
 	return usable
+}
+
+// reachesMajority reports whether a write at level w reaches a majority of the n replicas that level r counts.
+func reachesMajority(w, r op.Level, n int) bool {
+	if r.IsNearby() && w == op.LocalQuorum {
+		return true
+	}
+	return w.IsMajority(n)
 }
 
 // keysSize is the length of the count of one piece.

@@ -14,15 +14,34 @@ import (
 	"kvstore/cluster/rpc/call"
 )
 
+// within returns those of some nodes that a level counts: at local_one and local_quorum the ones in this node's data
+// centre, if a partition has replicas there.
+func (k *Keyspace) within(r *ring.Ring, p ring.Partition, l op.Level, ids []ring.NodeID) []ring.NodeID {
+	self := r.Member(k.o.Self)
+	if !l.IsNearby() || self == nil {
+		return ids
+	}
+	isNear := func(id ring.NodeID) bool { return r.Member(id).DC == self.DC }
+	if !slices.ContainsFunc(r.Replicas(p), isNear) {
+		return ids
+	}
+	return slices.DeleteFunc(slices.Clone(ids), func(id ring.NodeID) bool { return !isNear(id) })
+}
+
+// replicas returns the replicas of a partition that a level counts.
+func (k *Keyspace) replicas(r *ring.Ring, p ring.Partition, l op.Level) []ring.NodeID {
+	return k.within(r, p, l, r.Replicas(p))
+}
+
 // holders returns the nodes that can be asked for the keys of a partition: this node first, if it
 // is a replica, then the other replicas that can be used, in the order of the preference list. In
 // sloppy mode the next fallback follows for each replica that is away, because it has what was
 // written since. When there are fewer than need, and other nodes may be alive, holders waits until
 // that is known.
-func (k *Keyspace) holders(ctx context.Context, r *ring.Ring, p ring.Partition, mode op.Mode, need int) []ring.NodeID {
+func (k *Keyspace) holders(ctx context.Context, r *ring.Ring, p ring.Partition, l op.Level, mode op.Mode, need int) []ring.NodeID {
 	for {
 		changed := k.o.Requests.ReachChanged()
-		usable, unknown := k.holdersNow(r, p, mode)
+		usable, unknown := k.holdersNow(r, p, l, mode)
 		if len(usable) >= need || !unknown {
 			return usable
 		}
@@ -35,8 +54,8 @@ func (k *Keyspace) holders(ctx context.Context, r *ring.Ring, p ring.Partition, 
 }
 
 // holdersNow is holders without waiting; unknown says that there may be more.
-func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode op.Mode) (usable []ring.NodeID, unknown bool) {
-	replicas := r.Replicas(p)
+func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, l op.Level, mode op.Mode) (usable []ring.NodeID, unknown bool) {
+	replicas := k.replicas(r, p, l)
 	for _, id := range replicas {
 		switch reach := k.o.Requests.ReachOf(id); {
 		case id == k.o.Self:
@@ -54,7 +73,7 @@ func (k *Keyspace) holdersNow(r *ring.Ring, p ring.Partition, mode op.Mode) (usa
 	if v := k.o.Requests.View(); v != nil && int(p) < v.Ring.Q && v.LacksRestored(p) {
 		return usable, false
 	}
-	for _, id := range r.Fallbacks(p, nil) {
+	for _, id := range k.within(r, p, l, r.Fallbacks(p, nil)) {
 		if len(usable) == len(replicas) {
 			break
 		}

@@ -36,11 +36,11 @@ func (k *Keyspace) RandomKey(ctx context.Context, q Query) ([]byte, error) {
 		return nameOfFirst(live), err
 	}
 	for range randomTries {
-		piece, err := k.drawPiece(ctx, r, q.DB, pieces)
+		piece, err := k.drawPiece(ctx, r, q, pieces)
 		if piece == nil || err != nil {
 			return nil, err
 		}
-		slot, err := k.drawPiece(ctx, r, q.DB, slotsOf(*piece))
+		slot, err := k.drawPiece(ctx, r, q, slotsOf(*piece))
 		if err != nil {
 			return nil, err
 		}
@@ -82,8 +82,8 @@ func nameOfFirst(live []found) []byte {
 
 // drawPiece draws a piece with a chance by the number of its keys. It returns nil when there are no
 // keys.
-func (k *Keyspace) drawPiece(ctx context.Context, r *ring.Ring, db uint8, pieces []ring.SlotRange) (*ring.SlotRange, error) {
-	counts, err := k.countPieces(ctx, r, db, pieces)
+func (k *Keyspace) drawPiece(ctx context.Context, r *ring.Ring, q Query, pieces []ring.SlotRange) (*ring.SlotRange, error) {
+	counts, err := k.countPieces(ctx, r, q, pieces)
 	if err != nil {
 		return nil, err
 	}

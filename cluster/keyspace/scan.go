@@ -45,6 +45,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	if r == nil {
 		return Page{}, op.ErrNotReady
 	}
+	q.Levels = q.Levels.Or(k.o.Requests.Defaults())
 	from, _, ok := q.rest(tokenAt(q.Cursor))
 	begin := from
 	count := min(max(q.Count, 1), maxPage-1) + 1 // the last group is mostly left for the next page
@@ -87,7 +88,7 @@ func (k *Keyspace) scanWave(ctx context.Context, r *ring.Ring, q Query, at ring.
 	ranges, each := make([]scanned, 0, width), min(2*limit/width+1, limit)
 	var wg sync.WaitGroup
 	for from, end, ok := q.rest(at); ok && len(ranges) < width; from, end, ok = q.rest(at) {
-		at = min(k.sameReplicas(r, from), end)
+		at = min(k.sameReplicas(r, from, q.Levels.R), end)
 		ranges = append(ranges, scanned{end: at})
 		s := &ranges[len(ranges)-1]
 		wg.Go(func() { s.live, s.next, s.err = k.scanRange(ctx, r, q, from, s.end, each) })
@@ -153,14 +154,14 @@ func names(page []found) [][]byte {
 // sameReplicas returns the end of the run of partitions, from that of a token on, that the same
 // nodes hold. While a replica is away each partition is read by itself, because each has its own
 // fallbacks.
-func (k *Keyspace) sameReplicas(r *ring.Ring, t ring.Token) ring.Token {
+func (k *Keyspace) sameReplicas(r *ring.Ring, t ring.Token, l op.Level) ring.Token {
 	p := r.PartitionOf(t)
-	set := r.Replicas(p)
+	set := k.replicas(r, p, l)
 	all := !slices.ContainsFunc(set, func(id ring.NodeID) bool {
 		return id != k.o.Self && k.o.Requests.ReachOf(id) < quorum.Slow
 	})
 	_, hi := r.TokenRange(p)
-	for all && hi < ring.TokenEnd && sameNodes(r.Replicas(r.PartitionOf(hi)), set) {
+	for all && hi < ring.TokenEnd && sameNodes(k.replicas(r, r.PartitionOf(hi), l), set) {
 		_, hi = r.TokenRange(r.PartitionOf(hi))
 	}
 	return hi
@@ -174,16 +175,16 @@ func sameNodes(a, b []ring.NodeID) bool {
 // scanRange reads up to about limit keys of a range that the same nodes hold. It returns where to
 // go on.
 func (k *Keyspace) scanRange(ctx context.Context, r *ring.Ring, q Query, lo, hi ring.Token, limit int) (live []found, next ring.Token, err error) {
-	replicas := r.Replicas(r.PartitionOf(lo))
 	levels := q.Levels.Or(k.o.Requests.Defaults())
+	replicas := k.replicas(r, r.PartitionOf(lo), levels.R)
 	need := min(max(levels.R.Count(len(replicas), len(replicas)), 1), len(replicas))
 	p, request := r.PartitionOf(lo), scanRequest{q.DB, lo, hi, limit}
-	lists, err := k.scanAt(ctx, k.holders(ctx, r, p, levels.Mode, need), replicas, need, request)
+	lists, err := k.scanAt(ctx, k.holders(ctx, r, p, levels.R, levels.Mode, need), replicas, need, request)
 	if err != nil {
 		return nil, 0, err
 	}
 	if slices.ContainsFunc(lists, func(l foundList) bool { return l.doubtful }) {
-		lists = append(lists, k.scanEach(ctx, k.holders(ctx, r, p, op.Strict, len(replicas)), request)...)
+		lists = append(lists, k.scanEach(ctx, k.holders(ctx, r, p, levels.R, op.Strict, len(replicas)), request)...)
 	}
 	next = hi
 	var all []found

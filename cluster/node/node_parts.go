@@ -38,12 +38,15 @@ func (n *Node) Scan(ctx context.Context, q ScanQuery) (ScanPage, error) {
 
 // CountKeys counts the keys of a database in some slots.
 func (n *Node) CountKeys(ctx context.Context, db uint8, slots []ring.SlotRange) (Keys, error) {
-	return n.keyspace.Count(ctx, db, slots)
+	return n.Count(ctx, ScanQuery{DB: db, Slots: slots})
 }
 
-// CountAllKeys is CountKeys for each database.
-func (n *Node) CountAllKeys(ctx context.Context, slots []ring.SlotRange) ([]Keys, error) {
-	return n.keyspace.CountAll(ctx, slots)
+// Count is CountKeys at the levels of a query.
+func (n *Node) Count(ctx context.Context, q ScanQuery) (Keys, error) { return n.keyspace.Count(ctx, q) }
+
+// CountAll is Count for each database.
+func (n *Node) CountAll(ctx context.Context, q ScanQuery) ([]Keys, error) {
+	return n.keyspace.CountAll(ctx, q)
 }
 
 // RandomKey returns any living key of those that q asks for, nil when there is none.
@@ -68,7 +71,14 @@ func (n *Node) Change(ctx context.Context, f func(*ring.Ring) (*ring.Ring, error
 		if err != nil {
 			return next, err
 		}
-		if isFirst := len(r.Preferred) == 0 && len(next.Preferred) > 0; isFirst && n.gate.Allows(ring.PreferProtocol) != nil {
+		var needs uint16
+		switch {
+		case next.LocalPrimaries && !r.LocalPrimaries:
+			needs = ring.LocalProtocol
+		case len(next.Preferred) > 0 && len(r.Preferred) == 0:
+			needs = ring.PreferProtocol
+		}
+		if needs != 0 && n.gate.Allows(needs) != nil {
 			return nil, errors.New("prefer: the upgrade is not final; upgrade all nodes, then run kvstore cluster finalize")
 		}
 		return next, nil

@@ -34,6 +34,10 @@ func newNotices(n *Node) *notices {
 		Send: func(to ring.NodeID, m *wire.Message) error {
 			return n.rpc.Send(to, rpc.Foreground, m)
 		},
+		IsApart: func(id ring.NodeID) bool {
+			r := n.ring.Load()
+			return r != nil && r.AreApart(n.id.Node, id)
+		},
 		ClientOf: func(request uint64) uint64 { return n.coord.ClientOf(request) },
 	})
 	n.replica.SetObserver(s)

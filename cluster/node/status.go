@@ -73,7 +73,8 @@ func (n *Node) KeyInfo(ctx context.Context, db uint8, key []byte) (KeyInfo, erro
 	for _, id := range r.Replicas(p) {
 		row := n.replicaInfo(r, id, hints[id])
 		row.Role = "replica"
-		if !primary && row.State == gossip.Alive.String() {
+		isApart := r.AreApart(n.id.Node, id) && n.state.Defaults().W.IsNearby()
+		if !primary && !isApart && row.State == gossip.Alive.String() {
 			row.Role, primary = "primary", true
 		}
 		if id != n.id.Node && !n.rpc.Connected(id) {

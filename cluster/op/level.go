@@ -147,6 +147,9 @@ func (l Level) IsMajority(n int) bool {
 // IsLocal reports whether the level counts only replicas of certain data centres.
 func (l Level) IsLocal() bool { return l == LocalOne || l == LocalQuorum || l == EachQuorum }
 
+// IsNearby reports whether the level counts only replicas in the data centre of the client's node.
+func (l Level) IsNearby() bool { return l == LocalOne || l == LocalQuorum }
+
 // Prefixes names keys by their beginnings.
 type Prefixes []string
 

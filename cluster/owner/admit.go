@@ -63,8 +63,11 @@ const (
 // needs the lead is held from then on, until Release. It stays good meanwhile, unless it is Lost.
 func (t *Table) Admit(g *Grant, p ring.Partition, i Intent) Need {
 	s := t.at(p)
-	if g.size != s.size {
-		t.Release(g) // it is from before a doubling
+	if invariant.Enabled && i.Strict && p != PartitionOf(p) {
+		panic("a strict key uses a local lead")
+	}
+	if g.size != s.size || (g.part^p)&localBit != 0 {
+		t.Release(g) // it is from before a doubling, or of the partition's other lead
 	}
 	for {
 		era, word := uint32(s.holds.Load()>>32), s.word.Load() // in this order: a lead ends before its era does

@@ -28,6 +28,9 @@
 // run again once another of its nodes has committed. A grant is lost only if its operation outlasts
 // Patience, or if the process has paused.
 //
+// Where each data centre has its own primaries, its replicas of a partition also have a lead among themselves, for
+// operations at local levels (local.go). Strict keys never use it.
+//
 // # Events
 //
 // The table shows the effect of each event on a synced partition whose lead this node has. A trust only

@@ -261,7 +261,7 @@ func (t *Table) asked(now time.Time, e Event, a *Actions) {
 		size := len(*t.parts.Load())
 		isHalf := s == &t.none && r.Epoch > t.epoch && size > 0 // of a doubling that this node has missed
 		if isHalf {
-			s = t.at(p % ring.Partition(size))
+			s = t.at(p&localBit | PartitionOf(p)%ring.Partition(size))
 		}
 		isFresh := s.state == holding && now.Sub(s.changed) < minHold
 		switch {

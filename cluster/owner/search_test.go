@@ -23,8 +23,8 @@ const (
 
 // layouts are the two rings. The second one takes a replica from partition 0, and reorders partition 1.
 var layouts = []*Layout{
-	{1, []ring.NodeID{1, 2, 3}, []Placement{{Replicas: []ring.NodeID{1, 2, 3}, Since: 1}, {Replicas: []ring.NodeID{2, 1}, Since: 1}}},
-	{2, []ring.NodeID{1, 2, 3}, []Placement{{Replicas: []ring.NodeID{3, 2}, Since: 2}, {Replicas: []ring.NodeID{1, 2}, Since: 1}}},
+	{Epoch: 1, Members: []ring.NodeID{1, 2, 3}, Partitions: []Placement{{Replicas: []ring.NodeID{1, 2, 3}, Since: 1}, {Replicas: []ring.NodeID{2, 1}, Since: 1}}},
+	{Epoch: 2, Members: []ring.NodeID{1, 2, 3}, Partitions: []Placement{{Replicas: []ring.NodeID{3, 2}, Since: 2}, {Replicas: []ring.NodeID{1, 2}, Since: 1}}},
 }
 
 // want is an operation that needs a lead once.

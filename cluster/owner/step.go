@@ -55,6 +55,9 @@ type Layout struct {
 	Epoch      ring.Epoch
 	Members    []ring.NodeID // without those that are removed
 	Partitions []Placement
+	// Locals has, by partition, the replicas in this node's data centre if they have a lead of their own. It is nil
+	// if none have. Replacing is not set.
+	Locals []Placement
 }
 
 // Actions are what the caller of Step has to do.
@@ -120,17 +123,18 @@ func (t *Table) abandonAll(now time.Time, a *Actions) {
 func (t *Table) stepOne(now time.Time, s *partition, e Event, a *Actions) {
 	switch e.Kind {
 	case Stale:
-		s.unsettle(0)
+		t.withLocal(e.Partition, func(s *partition) { s.unsettle(0) })
 	case Bypass:
 		s.disturbances.Add(1)
 	case Emptied:
-		s.unsettle(lacksPast)
+		t.withLocal(e.Partition, func(s *partition) { s.unsettle(0) })
+		s.set(lacksPast, true)
 	case Filled:
 		s.set(lacksPast, false)
 	case CaughtUp:
 		s.set(lacksLatest, false)
 	case Compared:
-		t.compared(s, e.Count)
+		t.compared(e.Partition, e.Count)
 	case Equal:
 		s.equal(e.Count)
 	case Wanted:
@@ -147,26 +151,31 @@ func (t *Table) follow(now time.Time, l *Layout, a *Actions) {
 	}
 	t.epoch, t.members = l.Epoch, l.Members
 	for p, is := range l.Partitions {
-		s := &parts[p]
-		was, rivals := s.place, s.rivals(t.o.Self, members)
-		s.place = is
-		switch isNew := was.Replicas == nil || was.Since != is.Since; {
-		case isNew && is.Replacing:
-			s.unsettle(lacksLatest)
-		case isNew:
-			s.set(lacksLatest, false)
-		}
-		if was.Replicas == nil || !slices.Equal(was.Replicas, is.Replicas) {
-			s.unsettle(0) // another node may have been the soft primary
-		}
-		s.set(hasCopies, len(is.Replicas) > 1)
-		s.noteFormer(was)
-		switch {
-		case !s.isAt(t.o.Self): // no node asks this one any more, and it may become a replica again
-			s.abandon(now, a)
-		case !slices.Equal(rivals, t.noteRivals(s)):
-			t.askAgain(now, s, a)
-		}
+		t.place(now, &parts[p], is, members, a)
+	}
+	t.followLocals(now, l, parts, members, a)
+}
+
+// place gives a partition the replicas of a new ring. members are those of the ring before.
+func (t *Table) place(now time.Time, s *partition, is Placement, members []ring.NodeID, a *Actions) {
+	was, rivals := s.place, s.rivals(t.o.Self, members)
+	s.place = is
+	switch isNew := was.Replicas == nil || was.Since != is.Since; {
+	case isNew && is.Replacing:
+		s.unsettle(lacksLatest)
+	case isNew:
+		s.set(lacksLatest, false)
+	}
+	if was.Replicas == nil || !slices.Equal(was.Replicas, is.Replicas) {
+		s.unsettle(0) // another node may have been the soft primary
+	}
+	s.set(hasCopies, len(is.Replicas) > 1)
+	s.noteFormer(was)
+	switch {
+	case !s.isAt(t.o.Self): // no node asks this one any more, and it may become a replica again
+		s.abandon(now, a)
+	case !slices.Equal(rivals, t.noteRivals(s)):
+		t.askAgain(now, s, a)
 	}
 }
 

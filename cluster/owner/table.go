@@ -23,10 +23,11 @@ type Options struct {
 type Table struct {
 	o      Options
 	parts  atomic.Pointer[[]partition]
-	beatAt atomic.Int64  // of the last Beat, in Unix nanoseconds; 0 before the first
-	pauses atomic.Uint64 // see Pauses
-	broken rule          // see breaks
-	none   partition     // stands for partitions that the ring does not have
+	locals atomic.Pointer[[]partition] // see Local; empty until a ring has local leads
+	beatAt atomic.Int64                // of the last Beat, in Unix nanoseconds; 0 before the first
+	pauses atomic.Uint64               // see Pauses
+	broken rule                        // see breaks
+	none   partition                   // stands for partitions that the ring does not have
 
 	mu       sync.Mutex // guards all below, and is held by Step
 	epoch    ring.Epoch
@@ -52,6 +53,8 @@ type partition struct {
 
 	size  uint16     // the number of partitions of its ring
 	whole *partition // the state before the last doubling, or nil
+	// global is the state of the partition itself if this one is that of a local lead, else nil. Table.mu guards it.
+	global *partition
 
 	// Table.mu guards the rest.
 	unsettledAt uint64 // the count of disturbances after the partition last became unsettled
@@ -84,6 +87,7 @@ type Placement struct {
 func New(o Options) *Table {
 	t := &Table{o: o, prompt: map[ring.NodeID]bool{o.Self: true}, outliers: map[ring.NodeID]bool{}}
 	t.parts.Store(new([]partition))
+	t.locals.Store(new([]partition))
 	return t
 }
 
@@ -91,15 +95,19 @@ func (t *Table) at(p ring.Partition) *partition {
 	if parts := *t.parts.Load(); int(p) < len(parts) {
 		return &parts[p]
 	}
+	if locals := *t.locals.Load(); int(p^localBit) < len(locals) {
+		return &locals[p^localBit]
+	}
 	return &t.none
 }
 
-// all iterates over the partitions.
+// all iterates over the partitions, and then over their local leads.
 func (t *Table) all(yield func(ring.Partition, *partition) bool) {
-	parts := *t.parts.Load()
-	for p := range parts {
-		if !yield(ring.Partition(p), &parts[p]) {
-			return
+	for i, parts := range [][]partition{*t.parts.Load(), *t.locals.Load()} {
+		for p := range parts {
+			if !yield(ring.Partition(i*localBit+p), &parts[p]) {
+				return
+			}
 		}
 	}
 }

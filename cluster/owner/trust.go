@@ -38,7 +38,7 @@ func (t *Table) Trust(p ring.Partition) Trust {
 // abstains reports whether the local copy may have lost writes. Its node may have forgotten a lead with them, so the
 // next holder counts as having inherited one.
 func (t *Table) abstains(p ring.Partition) bool {
-	return t.o.Terms != nil && t.o.Terms.At(p).Role() != term.Votes
+	return t.o.Terms != nil && t.o.Terms.At(PartitionOf(p)).Role() != term.Votes
 }
 
 // Lack is a set of reasons for which a copy answers no reads. It still takes writes.
@@ -91,6 +91,9 @@ func (t *Table) isComparable(s *partition) bool {
 func (s *partition) unsettle(more uint32) {
 	s.unsettledAt = s.disturbances.Add(1)
 	s.set(unsettled|more, true)
+	if s.global != nil { // its comparison settles both
+		s.global.unsettle(0)
+	}
 }
 
 // unsettleShared unsettles the partitions that this node shares with a node, which may be itself.
@@ -104,10 +107,11 @@ func (t *Table) unsettleShared(id ring.NodeID) {
 
 // compared settles a partition, unless it became unsettled after the comparison began. Peers carry only the
 // low bits of the count.
-func (t *Table) compared(s *partition, count uint32) {
+func (t *Table) compared(p ring.Partition, count uint32) {
+	s := t.at(p)
 	now := s.disturbances.Load()
 	if began := now - uint64(uint32(now)-count); t.isComparable(s) && s.unsettledAt <= began {
-		s.set(unsettled|inherited, false)
+		t.withLocal(p, func(s *partition) { s.set(unsettled|inherited, false) })
 	}
 }
 

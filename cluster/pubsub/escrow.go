@@ -27,13 +27,15 @@ type Receipt struct {
 	number uint64
 }
 
-// nearest returns the node that answers soonest, or nil if none does.
+// nearest returns the node that answers soonest, or nil if none does. It is not apart.
 func (h *Hub) nearest() (best *peer) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	var least time.Duration
 	for id, p := range h.peers {
-		if d, ok := p.out.delay(); ok && (best == nil || d < least || d == least && id < best.out.to) {
+		d, answers := p.out.delay()
+		isNearer := best == nil || d < least || d == least && id < best.out.to
+		if answers && isNearer && !h.o.IsApart(id) {
 			best, least = p, d
 		}
 	}

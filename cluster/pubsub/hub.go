@@ -22,6 +22,9 @@ type Options struct {
 	Demand func(Demand)
 	// Living returns the nodes that gossip knows as alive.
 	Living func() []ring.NodeID
+	// IsApart reports whether a node is in another data centre with primaries of its own. No client waits for such a
+	// node, nor behind its clients. It may be nil.
+	IsApart func(ring.NodeID) bool
 	// ClientOf returns the client of a request that this node has forwarded, or 0.
 	ClientOf func(request uint64) uint64
 }
@@ -62,6 +65,9 @@ type Metrics struct {
 
 // New returns a hub without interest.
 func New(o Options) *Hub {
+	if o.IsApart == nil {
+		o.IsApart = func(ring.NodeID) bool { return false }
+	}
 	h := &Hub{o: o, peers: make(map[ring.NodeID]*peer), sources: make(map[Queue][]string), started: uint64(time.Now().UnixNano())}
 	h.lastDeposit.Store(h.started)
 	if h.meeting.over = make(chan struct{}); o.Send != nil {
@@ -109,7 +115,7 @@ func (h *Hub) updateDemand() {
 func (h *Hub) Congested() bool { return h.congested.Load() > 0 }
 
 // Sync calls done once the other nodes know the present interest of this node. It does not wait for
-// silent nodes, so done is called within about silentAfter, maybe before Sync returns.
+// nodes that are silent or apart, so done is called within about silentAfter, maybe before Sync returns.
 func (h *Hub) Sync(done func()) {
 	var left atomic.Int32
 	arrive := func() {
@@ -119,8 +125,12 @@ func (h *Hub) Sync(done func()) {
 	}
 	h.mu.RLock()
 	left.Store(int32(len(h.peers)) + 1)
-	for _, p := range h.peers {
-		p.out.sync(arrive)
+	for id, p := range h.peers {
+		if h.o.IsApart(id) {
+			arrive()
+		} else {
+			p.out.sync(arrive)
+		}
 	}
 	h.mu.RUnlock()
 	arrive()

@@ -205,7 +205,7 @@ func (s *stream) settle() {
 		s.syncs[0] = pendingSync{}
 		s.syncs = s.syncs[1:]
 	}
-	congested := awaited && s.sent-s.acked > window
+	congested := awaited && s.sent-s.acked > window && !s.hub.o.IsApart(s.to)
 	switch {
 	case congested && !s.congested:
 		s.hub.congested.Add(1)

@@ -114,10 +114,11 @@ func (h *Hub) Ahead(q Queue, w *Waiter) (clients int, behind bool) {
 }
 
 // aheadElsewhere counts the waiters of the nodes whose oldest waiter came before since. It skips
-// silent nodes. The caller holds mu.
+// nodes that are silent or apart. The caller holds mu.
 func (h *Hub) aheadElsewhere(t *topic, since uint64) (clients int) {
 	for _, r := range t.remote {
-		if (r.since < since || r.since == since && r.peer.out.to < h.o.Self) && !r.peer.out.silent.Load() {
+		isEarlier := r.since < since || r.since == since && r.peer.out.to < h.o.Self
+		if isEarlier && !r.peer.out.silent.Load() && !h.o.IsApart(r.peer.out.to) {
 			clients += r.clients
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/cluster/op"
+
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/ping"
 )
@@ -51,9 +53,15 @@ type contact struct {
 const maxRoundTrip = 300 * time.Millisecond
 
 // RoundTrip returns the time of a round trip to the most distant member.
-func (v *View) RoundTrip() (longest time.Duration) {
-	for _, p := range v.Peers {
-		longest = max(longest, time.Duration(p.contact.rtt.Load()))
+func (v *View) RoundTrip() time.Duration { return v.RoundTripAt(op.All) }
+
+// RoundTripAt is RoundTrip for the members that a request at a level may wait for.
+func (v *View) RoundTripAt(l op.Level) (longest time.Duration) {
+	isApart := v.Ring.LocalPrimaries && l.IsNearby()
+	for i, p := range v.Peers {
+		if !isApart || v.Ring.Members[i].DC == v.home {
+			longest = max(longest, time.Duration(p.contact.rtt.Load()))
+		}
 	}
 	return min(longest, maxRoundTrip)
 }

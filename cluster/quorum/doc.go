@@ -63,6 +63,11 @@
 // In strict mode, and where there is no fallback, the soft primary keeps the hints itself. They count for
 // nothing. An object that was on its way when a connection broke has no hint; comparing replicas finds it.
 //
+// # A primary in each data centre
+//
+// If the ring asks for it, a request at local_one or local_quorum has the replicas of its data centre as its scope
+// (local.go). All rules above then apply within that scope. The other replicas get the object or a hint.
+//
 // # While a partition moves
 //
 // One position of its list then has a partner (ring.Partner), which gets all writes beside the replica. The

@@ -76,19 +76,19 @@ func (v *View) ReachOf(member uint16) Reach {
 }
 
 // AssignFallback assigns the next fallback to a position. It prefers fallbacks that answer
-// promptly, and among them those in the data centre of the replica. If local is true, it considers
-// no other data centre. It returns false if no fallback is left. It also returns false if the best
+// promptly, and among them those in the data centre of the replica. At a local level it considers
+// no other data centre, and outside the scope of the level none. It returns false if no fallback is left. It also returns false if the best
 // one is Unknown, because another one would lack what that one has stored for the replica. The next
 // call goes on with the fallback after it. A partition that LacksRestored has no fallbacks.
-func (v *View) AssignFallback(p ring.Partition, pos int, a *Assignment, local bool) bool {
-	if v.LacksRestored(p) {
+func (v *View) AssignFallback(p ring.Partition, pos int, a *Assignment, l op.Level) bool {
+	if v.LacksRestored(p) || v.Placements[p].Scope(l)>>uint(pos)&1 == 0 {
 		return false
 	}
 	home := v.Ring.Members[v.Lists[p][pos]].DC
 	best, rank := -1, 0
 	for i, m := range v.fallbacksOf(p) {
 		reach, near := v.ReachOf(m), v.Ring.Members[m].DC == home
-		tooFar := local && !near
+		tooFar := l.IsLocal() && !near
 		if a.Tried>>uint(i)&1 != 0 || reach == Down || tooFar {
 			continue
 		}
@@ -122,13 +122,13 @@ func (v *View) AssignFallback(p ring.Partition, pos int, a *Assignment, local bo
 // AssignFallbacks assigns fallbacks to the positions in away, as far as there are any, and returns
 // the positions that it has filled. It assigns none while a replica is Unknown: that replica may
 // hold writes that a fallback lacks, and may make the others enough.
-func (v *View) AssignFallbacks(p ring.Partition, away, unknown uint64, a *Assignment, local bool) (filled uint64) {
-	if unknown != 0 {
+func (v *View) AssignFallbacks(p ring.Partition, away, unknown uint64, a *Assignment, l op.Level) (filled uint64) {
+	if unknown&v.Placements[p].Scope(l) != 0 {
 		return 0
 	}
 	for set := away; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
-		if v.AssignFallback(p, pos, a, local) {
+		if v.AssignFallback(p, pos, a, l) {
 			filled |= 1 << uint(pos)
 		}
 	}
@@ -189,11 +189,11 @@ func (v *View) IsFallbackFor(p ring.Partition, m *wire.Message) bool {
 
 // Undecided reports whether a replica or the next fallback of a partition is Unknown, so that more
 // nodes may be able to serve the partition than can be used now.
-func (v *View) Undecided(p ring.Partition, mode op.Mode, local bool) bool {
+func (v *View) Undecided(p ring.Partition, mode op.Mode, l op.Level) bool {
 	var c Assignment
-	usable, _, unknown := v.Survey(p)
+	usable, _, unknown := v.SurveyAt(p, l)
 	if unknown == 0 && mode == op.Sloppy {
-		v.AssignFallbacks(p, v.Placements[p].Writers()&^usable, 0, &c, local)
+		v.AssignFallbacks(p, v.Placements[p].Writers()&^usable, 0, &c, l)
 	}
 	return unknown != 0 || c.Undecided
 }

@@ -17,6 +17,7 @@ type Placement struct {
 	Pair    Pair   // the replica with a partner, which gets all writes, too
 	Ordered uint64 // see orderedPositions
 	Filling uint64 // replicas that are being filled: they take writes, and answer no reads
+	Apart   uint64 // writers that requests at local levels do without; see Scope
 	// DCs has the replicas in each data centre. It is last, so that the rest fits a cache line.
 	DCs [MaxGroups]uint64
 }

@@ -40,7 +40,7 @@ func TestFallbacksWaitForARestoredReplica(t *testing.T) {
 				v.PeerAt(0, pos).SetReach(reach)
 			}
 		}
-		if got := v.AssignFallback(0, 0, new(Assignment), false); got != c.want {
+		if got := v.AssignFallback(0, 0, new(Assignment), 0); got != c.want {
 			t.Errorf("%s: a fallback serves: %v", c.name, got)
 		}
 	}

@@ -33,6 +33,7 @@ type View struct {
 	// Lists has, by partition, the members that get writes: its preference list, followed by the
 	// partner of a replica that moves.
 	Lists    [][]uint16
+	home     string       // this node's data centre
 	starting *atomic.Bool // see nodestate.Node.SetStarting
 	// fallbacks is a cache, by partition; see fallbacksOf.
 	fallbacks []atomic.Pointer[[]uint16]
@@ -57,14 +58,13 @@ func NewView(before *View, r *ring.Ring, self ring.NodeID, starting *atomic.Bool
 	for _, id := range r.CoReplicas(self) {
 		v.CoReplicas = append(v.CoReplicas, get(id))
 	}
-	home := ""
 	if m := r.Member(self); m != nil {
-		home = m.DC
+		v.home = m.DC
 	}
 	for p := range v.Placements {
 		v.Local[p] = -1
 		v.Lists[p] = r.ReplicaIndexes(ring.Partition(p))
-		v.Placements[p] = v.placementOf(v.Lists[p], home)
+		v.Placements[p] = v.placementOf(v.Lists[p])
 		for i, id := range r.Replicas(ring.Partition(p)) {
 			if i == 0 {
 				v.Firsts[p] = id
@@ -75,6 +75,7 @@ func NewView(before *View, r *ring.Ring, self ring.NodeID, starting *atomic.Bool
 		}
 	}
 	v.addPartners()
+	v.setApart()
 	if v.compareWith(before); before != nil {
 		v.Serial, v.Leaving = before.Serial+1, before.Leaving
 	}
@@ -104,7 +105,7 @@ func (v *View) AsLeaving() *View {
 
 // compareWith finds out which partitions have changed since the view before, which may be nil.
 func (v *View) compareWith(before *View) {
-	if before == nil || before.Ring.Q != v.Ring.Q || v.Ring.Preparing { // both steps of a doubling fence older rings
+	if before != nil && fences(v.Ring, before.Ring) {
 		before = nil
 	}
 	for i := range v.Since {
@@ -114,6 +115,12 @@ func (v *View) compareWith(before *View) {
 			v.Since[p] = before.Since[p]
 		}
 	}
+}
+
+// fences reports whether a ring changes all partitions of the one before, although it may keep their replicas. Both
+// steps of a doubling do, and so does the choice of other leads.
+func fences(r, before *ring.Ring) bool {
+	return r.Q != before.Q || r.Preparing || r.LocalPrimaries != before.LocalPrimaries
 }
 
 func sameSet(a, b []ring.NodeID) bool {
@@ -157,12 +164,12 @@ func (v *View) restOnSameNodes(p, q ring.Partition) bool {
 }
 
 // placementOf derives the placement of a preference list.
-func (v *View) placementOf(members []uint16, home string) (p Placement) {
+func (v *View) placementOf(members []uint16) (p Placement) {
 	p.N = len(members)
 	var names [MaxGroups]string
 	for i, m := range members {
 		dc := v.Ring.Members[m].DC
-		if dc == home {
+		if dc == v.home {
 			p.Local |= 1 << uint(i)
 		}
 		g := 0

@@ -85,5 +85,6 @@ func (v *View) Layout() *owner.Layout {
 			Replicas: v.Ring.Replicas(p), Partner: m.partner, Since: v.Since[p], Replacing: (m.Switched || m.Filling) && v.Local[p] == m.Pos,
 		}
 	}
+	l.Locals = v.localLayout(l.Partitions)
 	return l
 }

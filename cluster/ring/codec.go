@@ -11,7 +11,7 @@ import (
 
 // A ring is encoded with big-endian integers. A text is a length byte and its bytes.
 //
-//	"kvring" | version 2 to 8, 1 byte | cluster id 8 | cluster name |
+//	"kvring" | version 2 to 9, 1 byte | cluster id 8 | cluster name |
 //	generation 8 | epoch 8 | planned 8 | paused 1 | Q 2 | N 1 |
 //	DC count 1 | DCs | member count 2 | members | voter count 2 | former voters |
 //	gone count 2 | gone | Q lists | transfer count 4 | transfers | relieved | former | flags |
@@ -39,11 +39,12 @@ import (
 //	6  if a member or a former one was removed automatically
 //	7  if primaries are preferred
 //	8  if the partitions were doubled, or that is being prepared
+//	9  if each data centre has its own primaries; the layout is that of version 8
 //
 // Members are sorted by id, so equal rings have equal encodings.
 const (
 	codecMagic   = "kvring"
-	codecVersion = 8
+	codecVersion = 9
 	noMember     = 0xffff
 
 	// MaxEncoded is the size of the largest possible encoding.
@@ -67,6 +68,8 @@ func (r *Ring) Append(dst []byte) []byte {
 	relieved := r.relieved()
 	version := byte(2)
 	switch {
+	case r.LocalPrimaries:
+		version = 9
 	case r.Doublings > 0 || r.Preparing:
 		version = 8
 	case len(r.Preferred) > 0:

@@ -57,10 +57,11 @@ func Decode(b []byte) (*Ring, error) {
 	}
 	if version > 7 {
 		r.Doublings, r.Preparing = int(d.Byte()), d.bool()
-		if r.Doublings == 0 && !r.Preparing {
+		if isPlain := r.Doublings == 0 && !r.Preparing; isPlain && version == 8 {
 			d.Fail()
 		}
 	}
+	r.LocalPrimaries = version == 9
 	if d.Failed() || d.More() {
 		return nil, fmt.Errorf("%w: wrong length", ErrCorrupt)
 	}

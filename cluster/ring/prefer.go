@@ -10,9 +10,14 @@ import (
 // PreferProtocol is the first protocol version whose nodes can decode a ring with preferred primaries.
 const PreferProtocol = 10
 
-// Prefer names the members that are preferred as primaries, in order. Without members, primaries are
-// divided by weight again. The change moves no data.
-type Prefer struct{ IDs []NodeID }
+// LocalProtocol is the first protocol version whose nodes know Ring.LocalPrimaries.
+const LocalProtocol = 11
+
+// Prefer replaces the choice of primaries. The zero value divides them by weight again. The change moves no data.
+type Prefer struct {
+	IDs   []NodeID // the members that come first in their lists, in this order
+	Local bool     // at local levels, the first replica in the client's data centre is the primary
+}
 
 func (c Prefer) apply(d *draft) error {
 	for i, id := range c.IDs {
@@ -24,7 +29,7 @@ func (c Prefer) apply(d *draft) error {
 			return fmt.Errorf("prefer: %s is named twice", m.title())
 		}
 	}
-	d.Preferred = slices.Clone(c.IDs)
+	d.Preferred, d.LocalPrimaries = slices.Clone(c.IDs), c.Local
 	return nil
 }
 
@@ -86,6 +91,13 @@ func planPrimaries(r *Ring) *Plan {
 
 // notePreferred says in a plan what has become of the preferred primaries of r.
 func (d *draft) notePreferred(r *Ring, plan *Plan) {
+	switch {
+	case d.LocalPrimaries == r.LocalPrimaries:
+	case d.LocalPrimaries:
+		plan.Notes = append(plan.Notes, "each data centre gets its own primaries for writes at local_quorum and local_one")
+	default:
+		plan.Notes = append(plan.Notes, "all data centres share one primary for each key again")
+	}
 	if slices.Equal(d.Preferred, r.Preferred) {
 		return
 	}
@@ -113,10 +125,19 @@ func (r *Ring) checkPreferred() error {
 
 // withPreferred returns r, in the same epoch, with the preferred primaries of prev.
 func (r *Ring) withPreferred(prev *Ring) (*Ring, error) {
-	if prev == nil || len(prev.Preferred) == 0 {
+	if prev == nil || len(prev.Preferred) == 0 && !prev.LocalPrimaries {
 		return r, nil
 	}
 	d := r.draft()
-	d.Epoch, d.Prev, d.Preferred = r.Epoch, r.Prev, slices.Clone(prev.Preferred)
+	d.Epoch, d.Prev, d.Preferred, d.LocalPrimaries = r.Epoch, r.Prev, slices.Clone(prev.Preferred), prev.LocalPrimaries
 	return d.seal()
+}
+
+// AreApart reports whether two members take writes without each other, because each has its own primaries.
+func (r *Ring) AreApart(a, b NodeID) bool {
+	if !r.LocalPrimaries {
+		return false
+	}
+	one, other := r.Member(a), r.Member(b)
+	return one != nil && other != nil && one.DC != other.DC
 }

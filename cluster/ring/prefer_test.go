@@ -23,7 +23,7 @@ func TestPreferMovesNoData(t *testing.T) {
 	for _, members := range []int{1, 3, 4, 9} {
 		before := founded(t, members, Options{})
 		id := before.Members[members-1].ID
-		r, plan := mustReplan(t, before, Prefer{[]NodeID{id}})
+		r, plan := mustReplan(t, before, Prefer{IDs: []NodeID{id}})
 		checkPreferredFirst(t, r, id)
 		if len(r.Transfers) > 0 || len(plan.Notes) != 1 {
 			t.Errorf("%d transfers, notes %q", len(r.Transfers), plan.Notes)
@@ -33,7 +33,7 @@ func TestPreferMovesNoData(t *testing.T) {
 				t.Fatalf("partition %d: %v after %v", p, r.Replicas(p), before.Replicas(p))
 			}
 		}
-		if again, _ := mustReplan(t, r, Prefer{[]NodeID{id}}); again != r {
+		if again, _ := mustReplan(t, r, Prefer{IDs: []NodeID{id}}); again != r {
 			t.Error("the same order is a change")
 		}
 		r, _ = mustReplan(t, r, Prefer{})
@@ -44,7 +44,7 @@ func TestPreferMovesNoData(t *testing.T) {
 func TestPreferenceOutlastsOtherChanges(t *testing.T) {
 	r := founded(t, 5, Options{})
 	one, two := r.Members[3].ID, r.Members[1].ID
-	r, _ = mustReplan(t, r, Prefer{[]NodeID{one, two}}, Weight{two, 3})
+	r, _ = mustReplan(t, r, Prefer{IDs: []NodeID{one, two}}, Weight{two, 3})
 	r = finishAll(t, r)
 	checkPreferredFirst(t, r, one)
 	built := first(Build(r, slices.Delete(slices.Clone(r.Members), 3, 4), Options{}))
@@ -56,8 +56,23 @@ func TestPreferenceOutlastsOtherChanges(t *testing.T) {
 func TestPreferRefuses(t *testing.T) {
 	r := founded(t, 3, Options{})
 	for _, ids := range [][]NodeID{{999}, {r.Members[0].ID, r.Members[0].ID}} {
-		if _, _, err := Replan(r, Prefer{ids}); err == nil {
+		if _, _, err := Replan(r, Prefer{IDs: ids}); err == nil {
 			t.Errorf("%v is accepted", ids)
 		}
+	}
+}
+
+func TestLocalPrimariesOutlastOtherChanges(t *testing.T) {
+	before := founded(t, 4, Options{})
+	r, plan := mustReplan(t, before, Prefer{Local: true})
+	if len(r.Transfers) > 0 || len(plan.Notes) != 1 || !slices.Equal(r.ids, before.ids) {
+		t.Errorf("%d transfers, notes %q", len(r.Transfers), plan.Notes)
+	}
+	r, _ = mustReplan(t, must(t)(Decode(r.Encode())), Decommission{r.Members[0].ID})
+	if r = finishAll(t, r); !r.LocalPrimaries || !first(Build(r, r.Members, Options{})).LocalPrimaries {
+		t.Error("the choice is lost")
+	}
+	if r, _ = mustReplan(t, r, Prefer{}); r.LocalPrimaries || r.Encode()[len(codecMagic)] == 9 {
+		t.Error("the choice stays")
 	}
 }

@@ -18,7 +18,7 @@ func (r *Ring) draft() *draft {
 			ClusterID: r.ClusterID, ClusterName: r.ClusterName, Generation: r.Generation, Epoch: r.Epoch + 1, Planned: r.Planned,
 			Q: r.Q, N: r.N, PerDC: slices.Clone(r.PerDC), FormerN: r.FormerN, FormerPerDC: slices.Clone(r.FormerPerDC), Paused: r.Paused, Protected: r.Protected,
 			Members: slices.Clone(r.Members), Prev: r.Voters(), Gone: slices.Clone(r.Gone), Transfers: slices.Clone(r.Transfers),
-			Preferred: slices.Clone(r.Preferred), Doublings: r.Doublings,
+			Preferred: slices.Clone(r.Preferred), LocalPrimaries: r.LocalPrimaries, Doublings: r.Doublings,
 		},
 	}
 	ids := slices.Clone(r.ids)
@@ -121,7 +121,7 @@ func (d *draft) equal(r *Ring) bool {
 			return false
 		}
 	}
-	if !slices.Equal(d.Preferred, r.Preferred) {
+	if !slices.Equal(d.Preferred, r.Preferred) || d.LocalPrimaries != r.LocalPrimaries {
 		return false
 	}
 	return d.N == r.N && d.FormerN == r.FormerN && slices.Equal(d.FormerPerDC, r.FormerPerDC) && d.Paused == r.Paused && slices.Equal(d.PerDC, r.PerDC) && slices.Equal(d.Members, r.Members) &&

@@ -49,6 +49,8 @@ type Ring struct {
 	Protected bool
 	Members   []Member // sorted by id
 	Preferred []NodeID // members that come first in their lists, in this order; see Prefer
+	// LocalPrimaries gives each data centre a primary of its own for requests at local levels; see Prefer.
+	LocalPrimaries bool
 	// Prev lists the voters of the previous ring, sorted; it is empty in the first ring of a
 	// generation. Nothing reads it, because the voters for the next ring are in this one. It is
 	// still encoded, and so part of the hash by which nodes of two releases recognize the same

@@ -214,6 +214,17 @@ func (u *Users) Set(ctx context.Context, name string, rules []string) error {
 	})
 }
 
+// Has reports whether Set would leave a user as this node has it.
+func (u *Users) Has(name string, rules []string) bool {
+	a := (*u.accounts.Load())[name]
+	if a == nil {
+		return false
+	}
+	stored := a.User().encode()
+	next, err := u.catalog.edit(name, stored, rules, u.configuredHashes(name), a.User().reset)
+	return err == nil && next == stored
+}
+
 // Delete deletes users on all nodes, and returns how many of them existed.
 func (u *Users) Delete(ctx context.Context, names []string) (deleted int, err error) {
 	if slices.Contains(names, Default) {

@@ -141,3 +141,16 @@ func FuzzStoredUser(f *testing.F) {
 		}
 	})
 }
+
+func TestHasComparesWithWhatIsStored(t *testing.T) {
+	u, _ := newUsers("configured")
+	for _, name := range []string{"app", Default} {
+		const rules = "reset on >secret ~* +get"
+		if u.Has(name, strings.Fields(rules)) {
+			t.Errorf("%s is there before it is set", name)
+		}
+		if set(t, u, name, rules); !u.Has(name, strings.Fields(rules)) || u.Has(name, strings.Fields("reset on >other ~* +get")) {
+			t.Errorf("%s is not what was set", name)
+		}
+	}
+}

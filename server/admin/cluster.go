@@ -47,7 +47,8 @@ type Change struct {
 	Replace      []Replacement `json:"replace,omitempty"`
 	Weight       []NodeWeight  `json:"weight,omitempty"`
 	Replication  *Replication  `json:"replication,omitempty"`
-	// Prefer names the preferred primaries in order. An empty list divides primaries by weight again.
+	// Prefer names the preferred primaries in order. An empty list divides primaries by weight again. The word
+	// "local" gives each data centre its own primaries, unless a node has that name.
 	Prefer []string `json:"prefer,omitzero"`
 }
 
@@ -120,22 +121,23 @@ type Changed struct {
 
 // Cluster is the response of GET /v1/cluster.
 type Cluster struct {
-	ClusterID     string          `json:"cluster_id"`
-	Self          string          `json:"self"`
-	Generation    uint64          `json:"generation"`
-	Epoch         uint64          `json:"epoch"`
-	Planned       uint64          `json:"planned"` // epoch of the last plan
-	Partitions    int             `json:"partitions"`
-	Replicas      int             `json:"replicas"`         // configured replicas of each partition
-	PerDC         map[string]int  `json:"per_dc,omitempty"` // configured replicas by data centre, if configured so
-	Paused        bool            `json:"paused"`
-	Waiting       int             `json:"waiting"` // number of transfers in this step, as the next two
-	Copying       int             `json:"copying"`
-	Switched      int             `json:"switched"`
-	Members       []ClusterMember `json:"members"`
-	Upgrade       string          `json:"upgrade,omitempty"`        // as in NodeList
-	FewPartitions string          `json:"few_partitions,omitempty"` // as in NodeList
-	Preferred     []string        `json:"preferred,omitempty"`      // names of the preferred primaries, in order
+	ClusterID      string          `json:"cluster_id"`
+	Self           string          `json:"self"`
+	Generation     uint64          `json:"generation"`
+	Epoch          uint64          `json:"epoch"`
+	Planned        uint64          `json:"planned"` // epoch of the last plan
+	Partitions     int             `json:"partitions"`
+	Replicas       int             `json:"replicas"`         // configured replicas of each partition
+	PerDC          map[string]int  `json:"per_dc,omitempty"` // configured replicas by data centre, if configured so
+	Paused         bool            `json:"paused"`
+	Waiting        int             `json:"waiting"` // number of transfers in this step, as the next two
+	Copying        int             `json:"copying"`
+	Switched       int             `json:"switched"`
+	Members        []ClusterMember `json:"members"`
+	Upgrade        string          `json:"upgrade,omitempty"`         // as in NodeList
+	FewPartitions  string          `json:"few_partitions,omitempty"`  // as in NodeList
+	Preferred      []string        `json:"preferred,omitempty"`       // names of the preferred primaries, in order
+	LocalPrimaries bool            `json:"local_primaries,omitempty"` // each data centre has its own
 }
 
 // ClusterMember is a member with the progress of its transfers.

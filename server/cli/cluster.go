@@ -173,13 +173,16 @@ func (c *clusterCall) addWeight(node, text string) error {
 // noneWord stands for an empty list of preferred primaries. A node of that name is given by its ID.
 const noneWord = "none"
 
+// localWord among preferred primaries gives each data centre its own, unless a node has that name.
+const localWord = "local"
+
 func (c *clusterCall) setPreferred(text string) error {
 	c.change.Prefer = []string{}
 	if text != noneWord {
 		c.change.Prefer = strings.Split(text, ",")
 	}
 	if slices.Contains(c.change.Prefer, "") {
-		return fmt.Errorf("prefer %q: want nodes in order, as in n1,n2,n3, or none", text)
+		return fmt.Errorf("prefer %q: want nodes in order, as in n1,n2,n3, or local, or none", text)
 	}
 	return nil
 }

@@ -117,6 +117,9 @@ func writeCluster(out io.Writer, c admin.Cluster) error {
 	if c.FewPartitions != "" {
 		fmt.Fprintln(out, c.FewPartitions)
 	}
+	if c.LocalPrimaries {
+		fmt.Fprintln(out, "each data centre has its own primaries")
+	}
 	if len(c.Preferred) > 0 {
 		fmt.Fprintln(out, "preferred primaries:", strings.Join(c.Preferred, ", "))
 	}

@@ -136,6 +136,8 @@ does not serve requests, the command prints the reason, and the exit code is 1.
                       each data centre; other data centres then hold no data
   prefer NODE,...     makes the first living node of this order the primary of all
                       its partitions, which speeds up scripts. No data moves.
+                      prefer local gives each data centre its own primaries for
+                      writes at local levels; nodes may follow, as in local,e1,w1.
                       prefer none divides the primaries by weight again
   double              divides each partition into two halves with the same replicas,
                       so that more nodes can share them. No data moves until the

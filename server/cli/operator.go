@@ -42,7 +42,7 @@ func (o operator) Cluster(ctx context.Context) (admin.Cluster, error) {
 		return admin.Cluster{}, errNoRing
 	}
 	out := admin.Cluster{ClusterID: clusterID(r), Self: o.node.Self().ID.String(), Generation: r.Generation, Epoch: uint64(r.Epoch),
-		Planned: uint64(r.Planned), Partitions: r.Q, Replicas: r.N, Paused: r.Paused, Upgrade: o.node.Upgrade(), FewPartitions: fewPartitions(r)}
+		Planned: uint64(r.Planned), Partitions: r.Q, Replicas: r.N, Paused: r.Paused, LocalPrimaries: r.LocalPrimaries, Upgrade: o.node.Upgrade(), FewPartitions: fewPartitions(r)}
 	for _, dc := range r.PerDC {
 		if out.PerDC == nil {
 			out.PerDC = make(map[string]int)
@@ -311,7 +311,11 @@ func changesOf(r *ring.Ring, c admin.Change) (changes []ring.Change, err error) 
 	if c.Prefer != nil {
 		var prefer ring.Prefer
 		for _, name := range c.Prefer {
-			prefer.IDs = append(prefer.IDs, id(name))
+			if _, unknown := memberNamed(r, name); name == localWord && unknown != nil {
+				prefer.Local = true
+			} else {
+				prefer.IDs = append(prefer.IDs, id(name))
+			}
 		}
 		changes = append(changes, prefer)
 	}

@@ -124,7 +124,7 @@ func TestClusterRefusals(t *testing.T) {
 		{"shrink", `cluster: unknown command "shrink"; want one of status, plan, commit, abort, decommission, remove, replace, weight, replication, prefer, double, move-pause, move-resume, recover, finalize`},
 		{"decommission", "cluster: want kvstore cluster decommission NODE; see kvstore help cluster"},
 		{"replace n1", "cluster: want kvstore cluster replace OLD NEW; see kvstore help cluster"},
-		{"prefer n1,", `cluster: prefer "n1,": want nodes in order, as in n1,n2,n3, or none`},
+		{"prefer n1,", `cluster: prefer "n1,": want nodes in order, as in n1,n2,n3, or local, or none`},
 		{"prefer n1,n1 --yes", "prefer: n1 is named twice"},
 		{"abort n1", "cluster: want kvstore cluster abort; see kvstore help cluster"},
 		{"weight n1 heavy", `cluster: weight "heavy" of n1: want 0 for a node without data, or a number from 0.000001 to 1000000`},

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 	"kvstore/server/command"
 )
@@ -11,6 +12,7 @@ type router interface {
 	Self() ring.Member
 	State(id ring.NodeID) string
 	CutOff() error
+	Replication() (n int, l op.Levels)
 	// Located returns a member with its current addresses.
 	Located(m ring.Member) ring.Member
 }
@@ -18,7 +20,8 @@ type router interface {
 // redirect returns a function for server.Options.Redirect. A key is served here if this node holds
 // a replica. Otherwise the client is sent to the first replica that is not dead, as in CLUSTER
 // SLOTS. If all replicas are dead, this node replies with the error itself. So does a node that is cut
-// off, because the replicas that it reaches are cut off too.
+// off, because the replicas that it reaches are cut off too. A node that writes at a local level
+// sends no client to another data centre.
 func redirect(n router) func(key []byte) (slot int, addr string) {
 	return func(key []byte) (int, string) {
 		slot := ring.SlotOf(key)
@@ -30,8 +33,10 @@ func redirect(n router) func(key []byte) (slot int, addr string) {
 		if r.Holds(p, n.Self().ID) || n.CutOff() != nil {
 			return int(slot), ""
 		}
+		_, levels := n.Replication()
 		for _, id := range r.Replicas(p) {
-			if n.State(id) != "dead" {
+			isDistant := levels.W.IsNearby() && r.Member(id).DC != n.Self().DC
+			if !isDistant && n.State(id) != "dead" {
 				m := n.Located(*r.Member(id))
 				return int(slot), command.ClientAddress(&m)
 			}

@@ -23,6 +23,8 @@ func (f fakeRouter) State(id ring.NodeID) string {
 
 func (fakeRouter) CutOff() error { return nil }
 
+func (fakeRouter) Replication() (int, op.Levels) { return 0, op.Levels{} }
+
 type cutOffRouter struct{ fakeRouter }
 
 func (cutOffRouter) CutOff() error { return op.ErrNoQuorum }

@@ -94,8 +94,8 @@ func (n *node) warnings(c *config.Config, protect *protection, file *usersFile) 
 	}
 }
 
-// beginStoringUsers starts storeUsers. It waits a moment, so that the first clients of a node with a
-// majority are not refused.
+// beginStoringUsers starts storeUsers. A node that has these users already serves at once. Any other one waits a
+// moment, so that its first clients are not refused if it has a majority.
 func (n *node) beginStoringUsers(list []config.User, users *acl.Users) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stored := make(chan struct{})
@@ -103,11 +103,15 @@ func (n *node) beginStoringUsers(list []config.User, users *acl.Users) {
 		cancel()
 		<-stored
 	}
-	n.awaitsUsers.Store(true)
+	lacksSome := slices.ContainsFunc(list, func(u config.User) bool { return !users.Has(u.Name, u.Rules) })
+	n.awaitsUsers.Store(lacksSome)
 	go func() {
 		defer close(stored)
 		n.storeUsers(ctx, list, users)
 	}()
+	if !lacksSome {
+		return
+	}
 	select {
 	case <-stored:
 	case <-time.After(time.Second):
@@ -122,7 +126,7 @@ func (n *node) storeUsers(ctx context.Context, list []config.User, users *acl.Us
 			list = list[1:]
 			continue
 		}
-		if failures++; failures%100 == 50 {
+		if failures++; failures%100 == 50 && n.awaitsUsers.Load() {
 			n.log.Warn().Err(err).Msg("clients are refused until a majority of the members has stored server.users")
 		}
 		select {

@@ -19,13 +19,18 @@ import (
 // sentinelCluster implements sentinel.Cluster.
 type sentinelCluster struct{ node *cluster.Node }
 
+// Outlook has only the node's own data centre if writes are at a local level, so each has its own masters.
 func (c sentinelCluster) Outlook() (s sentinel.Outlook) {
-	self := c.node.Self().ID
+	self := c.node.Self()
+	_, levels := c.node.Replication()
 	for _, m := range c.node.Nodes() {
+		if levels.W.IsNearby() && m.Member.DC != self.DC {
+			continue
+		}
 		if m.Member.State != ring.Removed {
 			s.Members++
 		}
-		if m.Connected && m.State != gossip.Dead.String() && m.ID != self {
+		if m.Connected && m.State != gossip.Dead.String() && m.ID != self.ID {
 			s.Peers = append(s.Peers, uint64(m.ID))
 		}
 	}

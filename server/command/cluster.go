@@ -172,7 +172,7 @@ func runCountKeysInSlot(ctx context.Context, c *Ctx) {
 	if !ok {
 		return
 	}
-	n, err := c.Env.Cluster.CountKeys(ctx, 0, oneSlot(slot))
+	n, err := c.Env.Cluster.Count(ctx, ScanQuery{Slots: oneSlot(slot), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return

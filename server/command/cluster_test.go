@@ -292,3 +292,20 @@ func TestNodeNames(t *testing.T) {
 		}
 	}
 }
+
+func TestSlotsStayInTheDataCentreAtLocalLevels(t *testing.T) {
+	f := newFamily(t, 4)
+	var members []ring.Member
+	for i := range f.cluster.nodes {
+		f.cluster.nodes[i].Member.DC = fmt.Sprint("dc", 1+i/2)
+		members = append(members, f.cluster.nodes[i].Member)
+	}
+	f.cluster.ring, _, _ = ring.Build(nil, members, ring.Options{ClusterID: 1, Partitions: 64, PerDC: []ring.DCReplicas{{DC: "dc1", N: 2}, {DC: "dc2", N: 2}}})
+	for level, want := range map[op.Level]int{op.Quorum: 4, op.LocalQuorum: 2} {
+		f.cluster.levels.W = level
+		nodes, holders := readSlots(t, parseReply(t, f.do("cluster", "slots")))
+		if _, hasOwn := nodes[nodeName(1, 1)]; len(nodes) != want || len(holders) != ring.Slots || !hasOwn {
+			t.Errorf("at %v, %d nodes have %d slots", level, len(nodes), len(holders))
+		}
+	}
+}

@@ -12,7 +12,7 @@ import (
 //
 // Every node is a master, because each accepts any command for any key. The slots of a partition
 // are listed under its soft primary, the first node of its preference list. The other holders
-// follow as replicas.
+// follow as replicas. A node that writes at a local level names only those of its data centre, if one of them serves.
 //
 // A suspect node keeps its slots. Otherwise clients would move their connections back and forth,
 // although any other node can serve them meanwhile. A dead node loses its slots, as in Redis.
@@ -44,6 +44,7 @@ type viewNode struct {
 	myself    bool
 	connected bool
 	serves    bool             // clients are sent to it
+	isDistant bool             // it is in another data centre, and this node writes at a local level
 	heartbeat int64            // Unix milliseconds, 0 for none
 	slots     []ring.SlotRange // the slots whose soft primary the node is
 }
@@ -64,9 +65,11 @@ func (c *Ctx) viewOf(cutOff bool) *clusterView {
 		alone.setAddress(self, local, c.Env.Info.Port)
 		return &clusterView{nodes: []viewNode{alone}}
 	}
-	v := &clusterView{epoch: r.Epoch}
+	_, configured := c.Env.Cluster.Replication()
+	v, staysNearby := &clusterView{epoch: r.Epoch}, configured.W.IsNearby()
 	for _, m := range r.Members {
 		n := viewNode{id: m.ID, name: nodeName(m.ID, r.ClusterID), state: stateAlive, myself: m.ID == self.ID}
+		n.isDistant = staysNearby && m.DC != self.DC
 		for i := range statuses {
 			if s := &statuses[i]; s.ID == m.ID {
 				n.state, n.connected = s.State, s.Connected
@@ -105,6 +108,10 @@ func (v *clusterView) setRanges(r *ring.Ring, cutOff bool) {
 			if v.nodes[i].serves {
 				holders = append(holders, int(i))
 			}
+		}
+		isDistant := func(i int) bool { return v.nodes[i].isDistant }
+		if near := slices.DeleteFunc(slices.Clone(holders), isDistant); len(near) > 0 {
+			holders = near
 		}
 		if cutOff && len(holders) == 0 { // clients refuse a list with gaps, and any node can use fallbacks
 			if i := slices.IndexFunc(v.nodes, func(n viewNode) bool { return n.serves }); i >= 0 {

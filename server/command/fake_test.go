@@ -27,7 +27,7 @@ type fakeCluster struct {
 	ready   error
 	counts  map[uint8]Keys
 	flushed []int
-	asked   []ring.SlotRange // the slots of the last CountKeys
+	asked   []ring.SlotRange // the slots of the last Count
 }
 
 func (f *fakeCluster) Ring() *ring.Ring    { return f.ring }
@@ -46,7 +46,8 @@ func (f *fakeCluster) FlushDB(_ context.Context, db int) error {
 	return nil
 }
 
-func (f *fakeCluster) CountKeys(_ context.Context, db uint8, slots []ring.SlotRange) (Keys, error) {
+func (f *fakeCluster) Count(_ context.Context, q ScanQuery) (Keys, error) {
+	db, slots := q.DB, q.Slots
 	if f.ready != nil {
 		return Keys{}, op.ErrNoQuorum
 	}
@@ -56,9 +57,9 @@ func (f *fakeCluster) CountKeys(_ context.Context, db uint8, slots []ring.SlotRa
 	return f.counts[db], nil
 }
 
-func (f *fakeCluster) CountAllKeys(ctx context.Context, slots []ring.SlotRange) (all []Keys, err error) {
+func (f *fakeCluster) CountAll(ctx context.Context, q ScanQuery) (all []Keys, err error) {
 	for db := range uint8(Databases) {
-		n, err := f.CountKeys(ctx, db, slots)
+		n, err := f.Count(ctx, ScanQuery{DB: db, Slots: q.Slots})
 		if err != nil {
 			return nil, err
 		}

@@ -315,7 +315,7 @@ const keyspaceTimeout = 200 * time.Millisecond
 func infoKeyspace(ctx context.Context, c *Ctx, w *infoWriter) {
 	ctx, cancel := context.WithTimeout(ctx, keyspaceTimeout)
 	defer cancel()
-	counts, _ := c.Env.Cluster.CountAllKeys(ctx, c.slots()) // after an error the section is empty
+	counts, _ := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: c.slots(), Levels: c.levels()}) // after an error the section is empty
 	for db, n := range counts {
 		if n.Living > 0 {
 			w.line("db"+strconv.Itoa(db), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%.0f", n.Living, n.Expiring, n.Left/float64(max(n.Expiring, 1))))

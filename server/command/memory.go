@@ -116,7 +116,7 @@ func runMemoryUsage(c *op.Call) {
 }
 
 func runMemoryStats(ctx context.Context, c *Ctx) {
-	counts, err := c.Env.Cluster.CountAllKeys(ctx, c.slots())
+	counts, err := c.Env.Cluster.CountAll(ctx, ScanQuery{Slots: c.slots(), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return

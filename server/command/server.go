@@ -99,7 +99,7 @@ func runTime(c *Ctx) {
 }
 
 func runDBSize(ctx context.Context, c *Ctx) {
-	n, err := c.Env.Cluster.CountKeys(ctx, c.Session.DB, c.slots())
+	n, err := c.Env.Cluster.Count(ctx, ScanQuery{DB: c.Session.DB, Slots: c.slots(), Levels: c.levels()})
 	if err != nil {
 		c.Err = err
 		return

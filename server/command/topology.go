@@ -14,10 +14,10 @@ type Topology interface {
 	Scan(ctx context.Context, q ScanQuery) (ScanPage, error)
 	// RandomKey returns a random live key in the scope of q, or nil if there is none.
 	RandomKey(ctx context.Context, q ScanQuery) ([]byte, error)
-	// CountKeys counts the keys of a database in some slots.
-	CountKeys(ctx context.Context, db uint8, slots []ring.SlotRange) (Keys, error)
-	// CountAllKeys is CountKeys for each database.
-	CountAllKeys(ctx context.Context, slots []ring.SlotRange) ([]Keys, error)
+	// Count counts the keys in the scope of q.
+	Count(ctx context.Context, q ScanQuery) (Keys, error)
+	// CountAll is Count for each database.
+	CountAll(ctx context.Context, q ScanQuery) ([]Keys, error)
 	// Expired returns the number of keys that have expired on this node since it started.
 	Expired() int64
 	// FlushDB deletes all keys of a database, or of all databases if db is negative.

@@ -71,6 +71,7 @@ func (r *Result) Verify() []Violation {
 		}
 	}
 	r.verifyPipelines(note)
+	note("nearby", r.CheckNearby())
 	note("evicted", r.CheckEvictions())
 	note("refused", r.CheckRefused())
 	if v := r.CheckDots(); v != nil {

@@ -88,7 +88,8 @@
 // When the faults end, the simulator also resumes paused transfers and commits waiting nodes.
 //
 // Machines may be distributed over data centres (Config.Centres, faults_centres.go). Faults then
-// separate or kill whole data centres.
+// separate or kill whole data centres. In TestCentres they are distant and have their own primaries, which an
+// operator switches off and on (apart.go). Pipeliners that stay in one of them keep all their guarantees.
 //
 // In a quarter of the seeds, some machines speak the earlier protocol until they have restarted once or
 // twice (Config.Earlier). The last of them finalizes the upgrade.
@@ -160,6 +161,7 @@
 //   - removal: the nodes remove one dead member at a time, and leave a member for each replica
 //   - departed: a node that has left the ring holds no data
 //   - protocol: no node gets a call that its protocol lacks
+//   - nearby: while only the lines between data centres fail, no operation at local levels fails or waits for them
 //   - available: every machine restarts, and every operation ends
 //
 // For pipeliners (check_own.go, check_shared.go), the replies are compared with those of a model

@@ -82,7 +82,7 @@ func (m *machine) options(p *process) cluster.Options {
 		Partitions: w.c.Partitions, Ops: w.served, Logger: zerolog.Nop(),
 		Replication: cluster.Replication{StrictPrefixes: w.c.StrictPrefixes,
 			N: w.c.N, ReadTimeout: w.c.Timeout, WriteTimeout: w.c.Timeout,
-			Levels: op.Levels{R: op.Quorum, W: op.Quorum, Mode: cmp.Or(w.c.Mode, op.Strict)},
+			Levels: op.Levels{R: w.c.defaultLevel(), W: w.c.defaultLevel(), Mode: cmp.Or(w.c.Mode, op.Strict)},
 		},
 		Transport: func(_ rpc.Handler, o rpc.Options) (cluster.Transport, error) {
 			if p.killed {

@@ -24,7 +24,7 @@ func (c *Config) mayPrefer() {
 
 // preferring returns the change that prefers those of some machines that are members.
 func (w *World) preferring(machines []int) ringChange {
-	var change ring.Prefer
+	change := ring.Prefer{Local: w.c.LocalPrimaries}
 	for _, i := range machines {
 		if m := w.machines[i]; !m.out && m.up() != nil {
 			change.IDs = append(change.IDs, m.up().Self().ID)
@@ -35,7 +35,7 @@ func (w *World) preferring(machines []int) ringChange {
 
 // awaitPreferred gives a ring that has just formed the primaries of Config.Preferred.
 func (w *World) awaitPreferred() bool {
-	if w.c.Preferred == nil {
+	if w.c.Preferred == nil && !w.c.LocalPrimaries {
 		return true
 	}
 	defer func(commands int) { w.c.OnChange = commands }(w.c.OnChange)

@@ -50,6 +50,8 @@ type Network struct {
 	blocked         map[[2]int]bool            // guarded by mu: by machine, from and to
 	unacknowledged  map[[2]int][]func()        // guarded by mu: see carry
 	slow            map[int]time.Duration      // guarded by mu: extra delay of a machine's messages
+	centres         int                        // the machines belong to so many data centres in turn
+	distance        time.Duration              // guarded by mu: see SetDistance
 	loss            map[int]float64            // guarded by mu: see Lose
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	stall           time.Duration              // guarded by mu: see Stall

@@ -23,9 +23,30 @@ func (n *Network) IsLossy(machine int) bool {
 	return n.loss[machine] > 0
 }
 
-// delay draws the time that illnesses add to a packet between two machines. The caller holds mu.
+// SetDistance gives a round trip between data centres a time.
+func (n *Network) SetDistance(roundTrip time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.distance = roundTrip
+}
+
+// Way returns the time that distance adds to a packet between two machines.
+func (n *Network) Way(from, to int) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.way(from, to)
+}
+
+func (n *Network) way(from, to int) time.Duration {
+	if n.distance == 0 || (from-to)%n.centres == 0 {
+		return 0
+	}
+	return n.distance / 2
+}
+
+// delay draws the time that distance and illnesses add to a packet between two machines. The caller holds mu.
 func (n *Network) delay(from, to int) time.Duration {
-	d := n.slow[from] + n.slow[to]
+	d := n.way(from, to) + n.slow[from] + n.slow[to]
 	if share := max(n.loss[from], n.loss[to]); share > 0 {
 		for wait := resendAfter; d < closedAfter && n.jitter(from, to, time.Second).Seconds() < share; wait *= 2 {
 			d += wait

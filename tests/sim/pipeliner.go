@@ -102,7 +102,7 @@ func (w *World) reconnectTo(m *machine) {
 // of a run no client waits, because its home may have left for good.
 func (c *pipeliner) connect() bool {
 	w := c.w
-	if c.home == nil || !c.home.serves() && c.rand.IntN(200) == 0 {
+	if c.home == nil || !c.home.serves() && (w.c.OneSide || c.rand.IntN(200) == 0) {
 		c.home = w.machines[c.rand.IntN(len(w.machines))]
 	}
 	m := c.home
@@ -120,7 +120,10 @@ func (c *pipeliner) connect() bool {
 }
 
 // serves reports whether a machine accepts connections of pipeliners.
-func (m *machine) serves() bool { return m.up() != nil && !m.out && m.process.frontend != nil }
+func (m *machine) serves() bool {
+	isUsed := !m.w.c.OneSide || m.centre() == centre(0)
+	return isUsed && m.up() != nil && !m.out && m.process.frontend != nil
+}
 
 // draw creates the next pipeline.
 func (c *pipeliner) draw() (pipeline [][]string) {

@@ -23,6 +23,7 @@ import (
 // Config decides everything about a run.
 type Config struct {
 	Pipelines          // clients that pipeline
+	Apart              // data centres with primaries of their own
 	AllTypes      bool // pipeliners draw the commands on their own keys from typePatterns
 	Seed          uint64
 	Profile       string // shown in reports
@@ -170,7 +171,7 @@ func newWorld(c Config) *World {
 		}
 	}
 	w.net = newNetwork(w.loop, c.Seed)
-	w.net.fail = w.fail
+	w.net.fail, w.net.centres = w.fail, max(c.Centres, 1)
 	w.gossip.SetFate(w.fate)
 	w.recordVersions()
 	for i := range c.Machines {
@@ -201,7 +202,8 @@ const grain = 100 * time.Microsecond
 
 // fate decides whether gossip between two addresses is lost, and how long it takes.
 func (w *World) fate(from, to string) (time.Duration, bool) {
-	return 500 * time.Microsecond, w.net.Blocked(w.machineAt(from), w.machineAt(to))
+	a, b := w.machineAt(from), w.machineAt(to)
+	return 500*time.Microsecond + w.net.Way(a, b), w.net.Blocked(a, b)
 }
 
 func (w *World) machineAt(addr string) int {
@@ -258,6 +260,9 @@ func (w *World) awaitFormed() bool {
 		}
 	}
 	w.formed = w.awaitWhole("to form") && w.awaitPreferred()
+	if w.formed {
+		w.moveApart()
+	}
 	if w.formed && !w.dynamicMembership() {
 		r := w.machines[0].up().Ring()
 		if err := CheckRing(r); err != nil {

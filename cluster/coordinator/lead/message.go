@@ -20,7 +20,7 @@ import (
 //
 //	epoch (8) ‖ an owner.Answer (1), ... ‖ database (1) ‖ size (uvarint) ‖ key ‖ size (uvarint) ‖ object, ...
 //
-// Numbers are big endian.
+// Numbers are big endian. A partition may be the name of its local lead; see owner.Local.
 func appendRequest(b []byte, q *owner.Request) []byte {
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(q.Stamp)), uint64(q.Epoch))
 	for _, p := range q.Partitions {

@@ -45,7 +45,7 @@ func (n *Node) Incarnation(v *quorum.View, p ring.Partition) vclock.Incarnation 
 	if s.byPartition == nil {
 		s.byPartition = make(map[ring.Partition]vclock.Incarnation)
 	}
-	in := n.Options.NewIncarnation()
+	in := v.Mark(n.Options.NewIncarnation())
 	if invariant.Enabled && in == n.Options.Incarnation {
 		panic("nodestate: a retired incarnation is used again")
 	}

@@ -12,15 +12,16 @@ import (
 // no node can acknowledge.
 func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels, usable, prompt, unknown, gone uint64) (member int, bad uint64) {
 	place := &v.Placements[partition]
-	if prompt = n.WithoutAvoided(v, partition, prompt); prompt == 0 {
-		prompt = v.WithoutOutliers(partition, usable&place.All())
+	candidates := place.All() & place.Scope(l.W)
+	if prompt = n.WithoutAvoided(v, partition, prompt&candidates); prompt == 0 {
+		prompt = v.WithoutOutliers(partition, usable&candidates)
 	}
 	member, bad = quorum.First(0, prompt), place.Writers()&^usable
 	if bad == 0 || l.Mode != op.Sloppy {
 		return member, bad
 	}
 	assigned := quorum.Assignment{Tried: gone >> uint(place.N)}
-	filled := v.AssignFallbacks(partition, bad, unknown, &assigned, l.W.IsLocal())
+	filled := v.AssignFallbacks(partition, bad, unknown, &assigned, l.W)
 	if filled := filled & place.All(); member < 0 && filled != 0 {
 		member = place.N + int(assigned.Fallback[bits.TrailingZeros64(filled)]) - 1
 	}
@@ -51,10 +52,10 @@ func (n *Node) IsFirst(token ring.Token) bool {
 func (n *Node) LeadHolder(v *quorum.View, p ring.Partition, l op.Level) (pos int) {
 	if place := &v.Placements[p]; n.outlier.Load() && !isBoundHere(place, l) {
 		usable, prompt := v.Reachable(p)
-		others := n.WithoutAvoided(v, p, place.All())
+		others := n.WithoutAvoided(v, p, place.All()&place.Scope(l))
 		return quorum.First(usable&others, prompt&others)
 	}
-	pos = v.ReplicaPosition(p, n.Owner.Holder(p))
+	pos = v.ReplicaPosition(p, n.Owner.Holder(v.LeadOf(p, l)))
 	if pos < 0 || pos >= v.Placements[p].N || !n.CanRun(v, p, pos, l) {
 		return -1
 	}
@@ -71,4 +72,6 @@ func (n *Node) CanRun(v *quorum.View, p ring.Partition, pos int, l op.Level) boo
 }
 
 // isBoundHere reports whether a level would mean other replicas at another node.
-func isBoundHere(place *quorum.Placement, l op.Level) bool { return l.IsLocal() && place.NumDCs > 1 }
+func isBoundHere(place *quorum.Placement, l op.Level) bool {
+	return place.DependsOnOrigin(l) && place.NumDCs > 1
+}

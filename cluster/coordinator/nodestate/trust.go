@@ -17,7 +17,7 @@ func (n *Node) Note(k owner.Kind, p ring.Partition) {
 	n.Owner.Step(time.Time{}, owner.Event{Kind: k, Partition: p}) // such events need no time, and have no actions
 }
 
-// IsUnsettled reports whether the local copy of a partition may have missed writes.
+// IsUnsettled reports whether the local copy may have missed writes of a partition, or of its local lead.
 func (n *Node) IsUnsettled(p ring.Partition) bool { return n.Owner.Trust(p) < owner.Settled }
 
 // Disturbances returns the count with which a comparison of all replicas begins.

@@ -97,9 +97,9 @@ func (n *Node) Unserved() (count int) {
 	l := n.Defaults()
 	for p := range v.Placements {
 		t, possible := quorum.NewWriteTally(l.W, &v.Placements[p])
-		usable, _, unknown := v.Survey(ring.Partition(p))
+		usable, _, unknown := v.SurveyAt(ring.Partition(p), l.W)
 		if t.Bad = v.Placements[p].Writers() &^ usable; t.Bad != 0 && l.Mode == op.Sloppy {
-			t.Bad &^= v.AssignFallbacks(ring.Partition(p), t.Bad, unknown, new(quorum.Assignment), l.W.IsLocal())
+			t.Bad &^= v.AssignFallbacks(ring.Partition(p), t.Bad, unknown, new(quorum.Assignment), l.W)
 		}
 		if !possible || t.Hopeless() {
 			count++

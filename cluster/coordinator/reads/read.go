@@ -165,7 +165,7 @@ func (c *Coordinator) Submit(v *quorum.View, r *op.Request) {
 		if alone && c.node.Votes(partition) && c.readHere(v, partition, r, key) {
 			return
 		}
-		if r.Glance != op.NoGlance && c.mayGlance(partition, r.Glance) && c.readHere(v, partition, r, key) {
+		if r.Glance != op.NoGlance && c.mayGlance(v.LeadOf(partition, levels.W), r.Glance) && c.readHere(v, partition, r, key) {
 			return
 		}
 		asksAll := levels.R == op.All || levels.R == op.EachQuorum

@@ -13,7 +13,7 @@ import (
 func (o *readOp) assign(place *quorum.Placement) {
 	v, l := o.v, o.levels
 	o.local, o.assigned = int(v.Local[o.partition]), quorum.Assignment{}
-	usable, _, unknown := v.Survey(o.partition)
+	usable, _, unknown := v.SurveyAt(o.partition, l.R)
 	o.unknown = unknown
 	lacking := place.Filling // a fallback lacks what these copies lack, too
 	if o.local >= 0 {
@@ -36,7 +36,7 @@ func (o *readOp) assign(place *quorum.Placement) {
 	if o.tally.Bad = place.All() &^ usable; o.tally.Bad == 0 || l.Mode != op.Sloppy {
 		return
 	}
-	o.tally.Bad &^= v.AssignFallbacks(o.partition, o.tally.Bad&^lacking, unknown, &o.assigned, l.R.IsLocal())
+	o.tally.Bad &^= v.AssignFallbacks(o.partition, o.tally.Bad&^lacking, unknown, &o.assigned, l.R)
 }
 
 // assignFallback assigns a fallback to the position of a replica that will not answer, or has not yet;
@@ -49,11 +49,11 @@ func (o *readOp) assignFallback(pos int, self bool) bool {
 	if i := o.v.FallbackAt(o.partition, o.v.Self); !self && i >= 0 {
 		o.assigned.Tried |= 1 << uint(i)
 	}
-	if _, _, unknown := o.v.Survey(o.partition); unknown != 0 || o.unknown>>uint(pos)&1 != 0 {
+	if _, _, unknown := o.v.SurveyAt(o.partition, o.levels.R); unknown != 0 || o.unknown>>uint(pos)&1 != 0 {
 		o.unknown |= unknown
 		return false
 	}
-	if pos == o.local || !o.v.AssignFallback(o.partition, pos, &o.assigned, o.levels.R.IsLocal()) {
+	if pos == o.local || !o.v.AssignFallback(o.partition, pos, &o.assigned, o.levels.R) {
 		return false
 	}
 	bit := uint64(1) << uint(pos)

@@ -29,12 +29,12 @@ func (c *Coordinator) readHere(v *quorum.View, partition ring.Partition, r *op.R
 	return true
 }
 
-// mayGlance reports whether the local copy of a partition suffices for a glance.
-func (c *Coordinator) mayGlance(partition ring.Partition, g op.Glance) bool {
+// mayGlance reports whether the local copy suffices for a glance at what is written under a lead.
+func (c *Coordinator) mayGlance(lead ring.Partition, g op.Glance) bool {
 	now := time.Now()
 	c.node.NoticePause(now)
-	_, leads := c.node.Owner.Lead(partition)
-	isCurrent := !c.node.IsUnsettled(partition) && !c.node.ExpectsRefusal(now)
+	_, leads := c.node.Owner.Lead(lead)
+	isCurrent := !c.node.IsUnsettled(lead) && !c.node.ExpectsRefusal(now)
 	return isCurrent && (leads || g == op.GlanceAlways)
 }
 

@@ -34,7 +34,7 @@ func (o *readOp) awaitRing() readState {
 // awaitReach waits until the reach of another node is known. The read ends with err if no more nodes may
 // be up. The caller holds mu.
 func (o *readOp) awaitReach(err error) readState {
-	mayChange := o.unknown != 0 || o.assigned.Undecided || o.v.Undecided(o.partition, o.levels.Mode, o.levels.R.IsLocal())
+	mayChange := o.unknown != 0 || o.assigned.Undecided || o.v.Undecided(o.partition, o.levels.Mode, o.levels.R)
 	if o.left() <= 0 || !mayChange {
 		return o.end(err)
 	}

@@ -25,15 +25,15 @@ func (r *Replication) assign(usable, unknown uint64) (can uint64) {
 	}
 	if r.local < 0 {
 		r.assigned.Tried = 1 << uint(v.FallbackAt(r.to.Partition, v.Self))
-		if away != 0 {
-			r.local = bits.TrailingZeros64(away)
-			away &= away - 1
+		if near := away & r.to.Scope(); near != 0 {
+			r.local = bits.TrailingZeros64(near)
+			away &^= 1 << uint(r.local)
 			usable |= 1 << uint(r.local)
 		} else {
-			r.hinted |= 1 // a foreign record is dropped together with its last hint
+			r.hinted |= 1 << uint(r.to.Place().First(r.to.Levels.W)) // a foreign record is dropped together with its last hint
 		}
 	}
-	filled := v.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W.IsLocal())
+	filled := v.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W)
 	r.c.node.Metrics.FallbackWrites.Add(uint64(bits.OnesCount64(filled)))
 	r.hinted &^= filled
 	return usable | filled
@@ -41,11 +41,11 @@ func (r *Replication) assign(usable, unknown uint64) (can uint64) {
 
 // Reassign is assign for a write that is stored here already, by a ring that has come since.
 func (r *Replication) Reassign() {
-	usable, _, unknown := r.to.View.Survey(r.to.Partition)
+	usable, unknown := r.to.survey()
 	r.local, r.hinted, r.assigned = r.to.View.ReplicaPosition(r.to.Partition, r.c.node.Options.Self), 0, quorum.Assignment{}
 	r.tally, _ = r.tallyBy(r.to.View)
 	if away := r.to.View.Placements[r.to.Partition].Writers() &^ usable; away != 0 && r.to.Levels.Mode == op.Sloppy {
-		r.to.View.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W.IsLocal())
+		r.to.View.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W)
 	}
 }
 
@@ -71,7 +71,7 @@ func (r *Replication) replace(pos int) {
 func (r *Replication) askFallback(pos int) bool {
 	for r.to.Levels.Mode == op.Sloppy {
 		r.assigned.Undecided = false
-		if !r.to.View.AssignFallback(r.to.Partition, pos, &r.assigned, r.to.Levels.W.IsLocal()) {
+		if !r.to.View.AssignFallback(r.to.Partition, pos, &r.assigned, r.to.Levels.W) {
 			if r.assigned.Undecided {
 				continue
 			}
@@ -142,18 +142,18 @@ func (r *Replication) Choose() error {
 	v, partition := r.to.View, r.to.Partition
 	here := int(v.Local[partition])
 	t, possible := r.tallyBy(v)
-	usable, _, unknown := v.Survey(partition)
+	usable, unknown := r.to.survey()
 	t.Bad = v.Placements[partition].Writers() &^ r.assign(usable, unknown)
 	switch lacks := t.Hopeless() || here < 0 && unknown != 0; {
 	case !possible:
 		return op.ErrNoQuorum
-	case lacks && (unknown != 0 || v.Undecided(partition, r.to.Levels.Mode, r.to.Levels.W.IsLocal())):
+	case lacks && (unknown != 0 || v.Undecided(partition, r.to.Levels.Mode, r.to.Levels.W)):
 		return message.ErrUndecided
 	case lacks:
 		return op.ErrNoQuorum
 	}
 	// Replicas before this one in the preference list may still run writes.
-	if r.tally = t; here >= 0 && quorum.First(usable, usable) != here {
+	if r.tally = t; here >= 0 && quorum.First(0, usable&r.to.Scope()) != here {
 		r.c.node.Note(owner.Stale, partition)
 	}
 	return nil
@@ -175,7 +175,10 @@ func (r *Replication) SufficesWith(pos int) bool {
 // BecomeStrict raises the write to a majority of the replicas themselves. isChosen says that
 // the nodes for its present levels are chosen.
 func (r *Replication) BecomeStrict(isChosen bool) error {
-	r.to.Strict = true
+	if r.to.Strict = true; r.to.Grant.IsLocal() {
+		r.c.node.Owner.Release(&r.to.Grant)
+		r.to.Grant = owner.Grant{}
+	}
 	if !r.to.IsMajority() {
 		r.to.OriginPos = -1
 	} else if r.to.Levels.Mode == op.Strict && isChosen {
@@ -190,7 +193,7 @@ func (r *Replication) FindMajority() error {
 	if r.to.View.Local[r.to.Partition] < 0 {
 		return op.ErrNoQuorum
 	}
-	usable, _, unknown := r.to.View.Survey(r.to.Partition)
+	usable, unknown := r.to.survey()
 	r.tally, _ = r.tallyBy(r.to.View)
 	if r.tally.Bad = r.to.View.Placements[r.to.Partition].Writers() &^ r.assign(usable, unknown) &^ unknown; r.tally.Hopeless() {
 		return op.ErrNoQuorum

@@ -76,15 +76,24 @@ func (r *Replication) objects(yield func(replica.Key, []byte) bool) {
 	message.ObjectsIn(r.to.Key, r.payload.Object, r.payload.IsList)(yield)
 }
 
-// isContinuedBy reports whether the answer of a stale replica shows only what later holders of the lead
-// have made of the write. The caller holds mu.
-func (r *Replication) isContinuedBy(answer []byte) bool {
+// isExcused reports whether the answer of a stale replica shows only what the write could not have seen. That is
+// what later holders of the lead have made of it, and what other data centres write under leads of their own.
+// The caller holds mu.
+func (r *Replication) isExcused(answer []byte) bool {
+	if r.handedAt == 0 && !r.to.IsApart() {
+		return false
+	}
 	sent := make(map[message.KeyName][]byte)
 	for key, object := range r.objects {
 		sent[message.KeyName{DB: key.DB, Name: string(key.Name)}] = object
 	}
-	for key, held := range message.ObjectsIn(r.to.Key, answer, r.payload.IsList) {
-		if !continues(held, sent[message.KeyName{DB: key.DB, Name: string(key.Name)}], r.handedAt) {
+	for key, heldBytes := range message.ObjectsIn(r.to.Key, answer, r.payload.IsList) {
+		var held, own vclock.Object
+		if held.Decode(heldBytes) != nil || own.Decode(sent[message.KeyName{DB: key.DB, Name: string(key.Name)}]) != nil {
+			return false
+		}
+		isDistant := r.to.IsApart() && r.dropDistant(&held, &own)
+		if isContinued := r.handedAt != 0 && continues(&held, &own, r.handedAt); !isDistant && !isContinued {
 			return false
 		}
 	}
@@ -93,9 +102,8 @@ func (r *Replication) isContinuedBy(answer []byte) bool {
 
 // continues reports whether all that a held object has beyond a sent one was written after it and after
 // a time, one write on top of the other: increments, and a value if that has replaced the sent one.
-func continues(heldBytes, sentBytes []byte, after hlc.Timestamp) bool {
-	var held, sent vclock.Object
-	if held.Decode(heldBytes) != nil || sent.Decode(sentBytes) != nil || sent.Newest() == nil {
+func continues(held, sent *vclock.Object, after hlc.Timestamp) bool {
+	if sent.Newest() == nil {
 		return false
 	}
 	own := sent.Newest().Dot

@@ -12,28 +12,27 @@ func TestContinues(t *testing.T) {
 	event := func(kind vclock.Kind, node vclock.Incarnation, at hlc.Timestamp) vclock.Sibling {
 		return vclock.Sibling{Kind: kind, Dot: vclock.Dot{Node: node, Time: at}}
 	}
-	encode := func(siblings ...vclock.Sibling) []byte {
+	object := func(siblings ...vclock.Sibling) *vclock.Object {
 		o := vclock.Object{Siblings: siblings}
 		for _, s := range siblings {
 			o.Context.Add(s.Dot)
 		}
-		return o.Append(nil)
+		return &o
 	}
 	own := event(vclock.String, 1, sentAt)
 	for _, c := range []struct {
 		name string
-		held []byte
+		held *vclock.Object
 		want bool
 	}{
-		{"an increment", encode(own, event(vclock.Counter, 2, 21)), true},
-		{"increments of both holders", encode(own, event(vclock.Counter, 1, 11), event(vclock.Counter, 2, 21)), true},
-		{"an increment on a later value", encode(event(vclock.String, 2, 21), event(vclock.Counter, 2, 22)), true},
-		{"an increment from before the request", encode(own, event(vclock.Counter, 2, 19)), false},
-		{"a value beside it", encode(own, event(vclock.String, 2, 21)), false},
-		{"two later values", encode(event(vclock.String, 2, 21), event(vclock.String, 3, 22)), false},
-		{"no object", []byte{0xff}, false},
+		{"an increment", object(own, event(vclock.Counter, 2, 21)), true},
+		{"increments of both holders", object(own, event(vclock.Counter, 1, 11), event(vclock.Counter, 2, 21)), true},
+		{"an increment on a later value", object(event(vclock.String, 2, 21), event(vclock.Counter, 2, 22)), true},
+		{"an increment from before the request", object(own, event(vclock.Counter, 2, 19)), false},
+		{"a value beside it", object(own, event(vclock.String, 2, 21)), false},
+		{"two later values", object(event(vclock.String, 2, 21), event(vclock.String, 3, 22)), false},
 	} {
-		if got := continues(c.held, encode(own), askedAt); got != c.want {
+		if got := continues(c.held, object(own), askedAt); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}

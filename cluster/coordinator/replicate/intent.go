@@ -28,13 +28,13 @@ func StrictIntent(depends bool, held *vclock.Object) owner.Intent {
 // trouble. Below a majority it would need more nodes than its level does.
 func (r *Replication) isOrdered() bool {
 	c, v := r.c, r.to.View
-	if !r.to.IsMajority() || c.node.RefusedLastWrite() || c.node.View().Leaving {
+	if !r.to.IsQuorum() || c.node.RefusedLastWrite() || c.node.View().Leaving {
 		return false
 	}
 	passesOver := false // the client's node has not chosen the replica that this one would
 	for pos, m := range v.Lists[r.to.Partition] {
 		switch p := v.Peers[m]; {
-		case p.ID == v.Self:
+		case p.ID == v.Self, r.to.Scope()>>uint(pos)&1 == 0:
 		case c.node.AnswersSoon(p):
 			passesOver = passesOver || pos < int(v.Local[r.to.Partition])
 		case p.Reach() != quorum.Down: // a node that is down is not asked for the lead
@@ -50,5 +50,5 @@ func (r *Replication) isOrdered() bool {
 // report that. The caller holds the key's lock.
 func (r *Replication) EndsExpired(s *replica.Scratch, k replica.Key, ranAt int64) bool {
 	// Below a majority, the acknowledgements do not show what this copy has missed.
-	return r.c.node.Options.Replica.OwesExpiry(s, k, ranAt) && (r.to.IsMajority() || !r.c.node.IsUnsettled(r.to.Partition))
+	return r.c.node.Options.Replica.OwesExpiry(s, k, ranAt) && (r.to.IsQuorum() || !r.c.node.IsUnsettled(r.to.Lead()))
 }

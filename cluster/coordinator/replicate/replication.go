@@ -216,7 +216,7 @@ func (r *Replication) acknowledged(from ring.NodeID, m *wire.Message) error {
 	}
 	bit := uint64(1) << uint(pos)
 	status := m.Status
-	if status == wire.Stale && r.handedAt != 0 && r.isContinuedBy(m.Object) {
+	if status == wire.Stale && r.isExcused(m.Object) {
 		status = wire.Differs
 	}
 	switch status {
@@ -321,11 +321,10 @@ func (r *Replication) met() bool {
 // that depend on the value on its own copy. One that has been silent for owner.Silence finds out by
 // itself.
 func (r *Replication) passedOver() (positions uint64) {
-	here := r.to.View.Local[r.to.Partition]
-	if here <= 0 || r.patience == overdue || r.payload.Fenced {
+	if r.patience == overdue || r.payload.Fenced {
 		return 0
 	}
-	for set := (1<<uint(here) - 1) &^ (r.tally.OK | r.tally.Bad); set != 0; set &= set - 1 {
+	for set := r.otherPrimaries() &^ (r.tally.OK | r.tally.Bad); set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		if p := r.to.View.PeerAt(r.to.Partition, pos); p.Reach() > quorum.Slow && r.c.node.Options.Silent(p.ID) < owner.Silence {
 			positions |= 1 << uint(pos)
@@ -334,9 +333,9 @@ func (r *Replication) passedOver() (positions uint64) {
 	return positions
 }
 
-// unanswered returns the positions from which no answer has come. The caller holds mu.
+// unanswered returns the positions from which an answer is to come. The caller holds mu.
 func (r *Replication) unanswered() uint64 {
-	return r.to.View.Placements[r.to.Partition].Writers() &^ r.tally.OK &^ r.tally.Bad
+	return r.to.Place().Writers() & r.to.Scope() &^ r.tally.OK &^ r.tally.Bad
 }
 
 // Wake implements inflight.Waiter.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"kvstore/cluster/coordinator/inflight"
-	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -14,7 +13,7 @@ import (
 // tallyBy returns the tally of the write's level by a view.
 func (r *Replication) tallyBy(v *quorum.View) (t quorum.Tally, possible bool) {
 	place := v.Placements[r.to.Partition]
-	if r.to.Origin != 0 && (r.to.Levels.W == op.LocalOne || r.to.Levels.W == op.LocalQuorum) {
+	if r.to.Origin != 0 && r.to.Levels.W.IsNearby() {
 		place = v.PlacementFor(r.to.Partition, r.to.Origin)
 	}
 	return quorum.NewWriteTally(r.to.Levels.W, &place)

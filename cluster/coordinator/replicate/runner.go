@@ -141,7 +141,7 @@ func (r *Runner) timestamp(seen hlc.Timestamp) (hlc.Timestamp, error) {
 // Situation implements collection.Writer.
 func (r *Runner) Situation() collection.Situation {
 	c, v, partition := r.c, r.to.View, r.to.Partition
-	sole, settled := r.call.Strict() || r.Alone(), v.Local[partition] >= 0 && !c.node.IsUnsettled(partition)
+	sole, settled := r.call.Strict() || r.Alone(), v.Local[partition] >= 0 && !c.node.IsUnsettled(r.to.Lead())
 	return collection.Situation{
 		Self:      c.node.Incarnation(v, partition),
 		Sole:      sole,

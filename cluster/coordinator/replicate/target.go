@@ -46,6 +46,30 @@ func (t *Target) IsMajority() bool {
 	return t.Levels.W.IsMajority(t.View.Placements[t.Partition].N)
 }
 
+// Place returns the placement of the write's partition.
+func (t *Target) Place() *quorum.Placement { return &t.View.Placements[t.Partition] }
+
+// IsApart reports whether the write runs without other data centres; see quorum.Placement.Scope.
+func (t *Target) IsApart() bool { return t.Place().IsApart(t.Levels.W) }
+
+// Scope returns the positions that the write may wait for.
+func (t *Target) Scope() uint64 { return t.Place().Scope(t.Levels.W) }
+
+// IsQuorum is IsMajority for the replicas in the write's scope.
+func (t *Target) IsQuorum() bool { return t.Place().IsQuorum(t.Levels.W) }
+
+// DependsOnOrigin reports whether the same level may mean other replicas for a write of another node.
+func (t *Target) DependsOnOrigin() bool { return t.Place().DependsOnOrigin(t.Levels.W) }
+
+// Lead returns the name of the lead under which the write runs; see owner.Local.
+func (t *Target) Lead() ring.Partition { return t.View.LeadOf(t.Partition, t.Levels.W) }
+
+// survey is quorum.View.SurveyAt for the write.
+func (t *Target) survey() (usable, unknown uint64) {
+	usable, _, unknown = t.View.SurveyAt(t.Partition, t.Levels.W)
+	return usable, unknown
+}
+
 // AllowTransfer gives a large object the time that it takes.
 func (t *Target) AllowTransfer(size int) {
 	if more := message.TransferTime(size); more > 0 && time.Until(t.Deadline) < more {

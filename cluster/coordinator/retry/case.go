@@ -108,7 +108,7 @@ func (k *keyCase) inquire() {
 	}
 	var links []byte
 	if rerun.Seen = found.Context; !found.IsOlderThan(names[0].Time) {
-		links = k.c.links(k.key.Token, names[0].Time)
+		links = k.c.links(k.key.Token, levels.W, names[0].Time)
 	}
 	for i, v := range lineage.Judge(&found, links, names) {
 		k.decide(asked[i], v, rerun)

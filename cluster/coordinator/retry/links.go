@@ -3,8 +3,10 @@ package retry
 import (
 	"context"
 	"encoding/binary"
+	"math/bits"
 
 	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
@@ -13,15 +15,17 @@ import (
 
 // A request for links is a token and a time, 8 bytes each, big endian. The answer is that of lineage.Log.Find.
 
-// links returns the links of a key after a time, from all its replicas that answer.
-func (c *Coordinator) links(t ring.Token, after hlc.Timestamp) []byte {
+// links returns the links of a key after a time, from all replicas in the scope of a level that answer.
+func (c *Coordinator) links(t ring.Token, l op.Level, after hlc.Timestamp) []byte {
 	v := c.node.View()
-	ctx, cancel := c.within(quorum.SilentAfter + 2*v.RoundTrip())
+	partition := v.Ring.PartitionOf(t)
+	ctx, cancel := c.within(quorum.SilentAfter + 2*v.RoundTripAt(l))
 	defer cancel()
 	request := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(t)), uint64(after))
 	answers, asked := make(chan []byte), 0
-	for _, member := range v.Lists[v.Ring.PartitionOf(t)] {
-		if p := v.Peers[member]; p.ID != v.Self && p.Reach() >= quorum.Slow && c.node.Options.Silent(p.ID) < quorum.AbandonAfter {
+	usable, _ := v.Reachable(partition)
+	for set := usable & v.Placements[partition].Scope(l); set != 0; set &= set - 1 {
+		if p := v.PeerAt(partition, bits.TrailingZeros64(set)); p.ID != v.Self && c.node.Options.Silent(p.ID) < quorum.AbandonAfter {
 			asked++
 			go func() {
 				links, _ := c.node.Options.Lineage.AskLinks(ctx, p.ID, request) // another replica may have them

@@ -62,6 +62,7 @@ type branchUse struct {
 	trust       trust
 	replies     []replicate.ReplyList // of a batch, if they may travel with the effects
 	rider       inflight.Rider        // answers the present request of another node
+	reclaimed   bool                  // its first claim has ended, so other writes may have run
 	metHeldKey  bool                  // a write or a claim holds a key that the branch would lock
 	large       bool                  // set by end; see isSmall
 	longestKey  int                   // of those that were written
@@ -83,7 +84,7 @@ func (b *branch) begin(v *quorum.View, l op.Levels, client ring.NodeID, now time
 	b.branchUse = branchUse{v: v, levels: l, client: client, now: now, source: noSource}
 	b.keys, b.partitions = b.keys[:0], b.partitions[:0]
 	if lease > 0 {
-		b.roundTrip = v.RoundTrip()
+		b.roundTrip = v.RoundTripAt(l.W)
 		b.claim = b.newClaim(lease)
 	}
 }
@@ -301,7 +302,7 @@ func (b *branch) checkPlace(v *quorum.View, partition ring.Partition) error {
 	if v.Local[partition] < 0 {
 		usable, _ := v.Reachable(partition)
 		isHome := b.txn != nil && b.txn.isHome(partition) && !v.Changed(partition, b.txn.job.To.View) // a former replica is no fallback
-		isChosen := isHome || usable == 0 && b.levels.Mode == op.Sloppy
+		isChosen := isHome || usable&v.Placements[partition].Scope(b.levels.W) == 0 && b.levels.Mode == op.Sloppy
 		if !isChosen || v.FallbackAt(partition, v.Self) < 0 {
 			return message.ErrMoved
 		}

@@ -44,7 +44,7 @@ func (b *branch) refusal() error {
 func (b *branch) renew() error {
 	lease := writes.CommitLease + time.Duration(len(b.keys))*message.TimePerKey
 	if !b.claim.Extend(lease) {
-		b.claim = b.newClaim(lease)
+		b.claim, b.reclaimed = b.newClaim(lease), true
 		b.claim.Extend(lease)
 		for _, k := range b.keys {
 			if !b.claim.Add(k.key.Token) {
@@ -88,7 +88,7 @@ func (b *branch) lockClaimed() (unbroken bool, err error) {
 			tokens[i] = k.key.Token
 		}
 		slices.Sort(tokens)
-		b.claim = b.newClaim(writes.CommitLease)
+		b.claim, b.reclaimed = b.newClaim(writes.CommitLease), true
 		if err := b.claim.Await(slices.Compact(tokens), b.timeout()); err != nil || !b.claim.Pin(b.timeout()) {
 			return false, cmp.Or(err, message.ErrConflict)
 		}
@@ -128,6 +128,9 @@ func (b *branch) validate(force bool) error {
 	for _, k := range b.keys {
 		same, err := k.check()
 		baseIsGone := k.changed && k.wrote() && !k.isPurged()
+		if k.changed && k.isChangedFromAfar() {
+			same, baseIsGone = true, false
+		}
 		mayMerge := force && !k.strict
 		switch {
 		case err != nil:

@@ -98,7 +98,7 @@ func (b *branch) replacesExpired(k *workingCopy) bool {
 
 // isCurrent reports whether a copy cannot be behind. Stale answers do not reach the events of a branch.
 func (b *branch) isCurrent(k *workingCopy) bool {
-	return k.read || !b.c.node.IsUnsettled(k.p.to.Partition)
+	return k.read || !b.c.node.IsUnsettled(k.p.to.Lead())
 }
 
 func (b *branch) writtenBy() nodestate.Writer {

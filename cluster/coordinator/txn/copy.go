@@ -99,7 +99,7 @@ func (k *workingCopy) admit(s *op.Step) (reads bool, err error) {
 func (k *workingCopy) getGrant(i owner.Intent) (owner.Need, error) {
 	p := k.p
 	was := p.to.Grant
-	need := p.c.node.Owner.Admit(&p.to.Grant, p.to.Partition, i)
+	need := p.c.node.Owner.Admit(&p.to.Grant, p.to.Lead(), i)
 	otherLead := was.IsHeld() && p.to.Grant.Lead != was.Lead
 	if otherLead || p.tenure != nil && p.to.Grant.Tenure != p.tenure {
 		return need, message.ErrConflict
@@ -293,6 +293,14 @@ func (k *workingCopy) check() (same bool, err error) {
 	k.changed = b.group.Stamp(&b.stored, k.key) != k.stamp
 	isCollected := k.isDead && b.stored.Object.Empty()
 	return !k.changed || isCollected || message.RecordDigest(&b.stored) == k.base, nil
+}
+
+// isChangedFromAfar reports whether the change that check has found is a concurrent write of another data centre.
+// The writes of this one have waited for the claim, or for the lead.
+func (k *workingCopy) isChangedFromAfar() bool {
+	b, stored := k.p.b, &k.p.b.stored.Object
+	isPlain := stored.Term == 0 && !stored.Empty() && k.horizon == b.c.node.Options.Replica.Horizon(k.key.DB)
+	return k.p.to.IsApart() && !b.reclaimed && isPlain
 }
 
 // encode sets effect, and returns the record that replaces the base.

@@ -37,7 +37,8 @@ const maxProbes = 256
 func (k *workingCopy) newProbe(g owner.Grant) (writes.Probe, error) {
 	b := k.p.b
 	p := writes.Probe{View: b.c.node.View(), Key: k.key, Levels: b.levels, Client: b.client, Timeout: b.timeout(), Grant: g}
-	if k.strict { // its record may not say so yet
+	p.Levels.W = k.p.to.Levels.W // a strict key may have raised it, and so chosen another lead
+	if k.strict {                // its record may not say so yet
 		p.Levels = k.p.to.Levels
 	}
 	return p, b.checkPlace(p.View, p.View.Ring.PartitionOf(k.key.Token))
@@ -128,7 +129,8 @@ func (k *workingCopy) confirm() {
 	check := func(newest vclock.Dot, err error) {
 		b.c.node.Owner.Release(&grant)
 		isOwn := newest == k.newest || newest.Time == 0 || newest.Node == b.c.node.Incarnation(b.v, k.p.partition)
-		if err == nil && !isOwn {
+		isConcurrent := k.p.to.IsApart() && b.v.IsDistant(newest.Node)
+		if err == nil && !isOwn && !isConcurrent {
 			k.noteStale()
 			err = message.ErrConflict
 		}

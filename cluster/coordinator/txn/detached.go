@@ -416,11 +416,12 @@ func (d *detached) hasOtherPrimaries() bool {
 // besideLead returns the node that takes the place of a soft primary which would have to fight for the lead.
 // Nodes may disagree about the soft primary, and a probe cannot go to the lead as a write does.
 func (d *detached) besideLead(v *quorum.View, partition ring.Partition, primary ring.NodeID) ring.NodeID {
-	pos := d.c.node.LeadHolder(v, partition, d.job.To.Levels.W)
-	_, leads := d.c.node.Owner.Lead(partition)
+	l := d.job.To.Levels.W
+	pos, first := d.c.node.LeadHolder(v, partition, l), v.Placements[partition].First(l)
+	_, leads := d.c.node.Owner.Lead(v.LeadOf(partition, l))
 	holderIsUnknown := pos < 0 && (!leads || v.Local[partition] < 0)
-	if holderIsUnknown && d.gaveWay && d.c.node.CanRun(v, partition, 0, d.job.To.Levels.W) {
-		pos = 0 // it comes first in every contest
+	if holderIsUnknown && d.gaveWay && d.c.node.CanRun(v, partition, first, l) {
+		pos = first // it comes first in every contest
 	}
 	isBetter := pos >= 0 && (d.gaveWay || pos < v.ReplicaPosition(partition, primary))
 	if isBetter && !slices.Contains(d.refusing, v.IDAt(partition, pos)) {

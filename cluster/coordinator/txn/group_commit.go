@@ -129,12 +129,13 @@ func (t *txn) joinGroup() bool {
 func (c *Coordinator) runGroup(g *groupCommit) {
 	shared := c.pool.Get().(*txn)
 	for p := c.nextRun(g, nil); p != nil; p = c.nextRun(g, p) {
-		overdue := time.AfterFunc(writes.CommitLease+quorum.RoundTrips*c.node.View().RoundTrip(), p.giveWay)
+		roundTrip := c.node.View().RoundTripAt(p.first.To.Levels.W)
+		overdue := time.AfterFunc(writes.CommitLease+quorum.RoundTrips*roundTrip, p.giveWay)
 		p.finish(p.commit(shared))
 		overdue.Stop()
 		c.node.Options.EndTurn()
 		// Clients answer a reply with their next transaction, which would just miss the next run.
-		if pause := min(time.Since(p.began), c.node.View().RoundTrip()) / 8; pause >= minPause {
+		if pause := min(time.Since(p.began), roundTrip) / 8; pause >= minPause {
 			time.Sleep(pause)
 		}
 	}

@@ -81,7 +81,7 @@ func (t *txn) planStart() startPlan {
 // first has to be admitted when its key is loaded, which in a group another transaction may do.
 func (t *txn) fitsGroup() bool {
 	j := t.job
-	hasQuorum := !j.To.IsAlone() && j.To.IsMajority() && !j.To.Levels.W.IsLocal()
+	hasQuorum := !j.To.IsAlone() && j.To.IsQuorum() && !j.To.DependsOnOrigin()
 	isPlain := j.Size() <= inflight.MaxKept && !j.Cmd.Attempt.Rerun.Hides()
 	return hasQuorum && isPlain && t.c.usesJournals()
 }

@@ -163,7 +163,7 @@ func (t *txn) primaryOf(partition ring.Partition) (ring.NodeID, error) {
 	if t.isHome(partition) {
 		return v.Self, nil
 	}
-	usable, prompt, unknown := v.Survey(partition)
+	usable, prompt, unknown := v.SurveyAt(partition, t.job.To.Levels.W)
 	if t.slow != nil {
 		for _, id := range t.slow.refusing {
 			if pos := v.ReplicaPosition(partition, id); pos >= 0 {

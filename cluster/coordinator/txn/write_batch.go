@@ -126,7 +126,7 @@ func (g *writeBatch) needsOwnRun(j *writes.Job) bool {
 	case k.p.to.IsAlone(), k.strict, effect == op.Adds:
 		return false
 	case effect == op.NoEffect:
-		return !k.p.to.IsMajority()
+		return !k.p.to.IsQuorum()
 	}
 	return j.Cmd.Op.DependsOnValue(j.Cmd.Args) && !k.s.Object.Collection.Used
 }

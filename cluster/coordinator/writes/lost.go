@@ -40,7 +40,8 @@ type Lost struct {
 // to ask for just that.
 func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now time.Time) lineage.Attempt {
 	n := v.Ring.EffectiveN()
-	switch isQuorum := l.W == op.Quorum || int(l.W) == n/2+1; {
+	isLocalQuorum := l.W == op.LocalQuorum && v.Ring.LocalPrimaries
+	switch isQuorum := l.W == op.Quorum || int(l.W) == n/2+1 || isLocalQuorum; {
 	case r.Rerun != nil:
 		return lineage.Attempt{Rerun: r.Rerun}
 	case n == 1, !isQuorum, r.Op == lineage.Inquire, !c.node.SendsLinks():

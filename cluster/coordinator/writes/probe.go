@@ -96,8 +96,9 @@ func (ProbeDone) withoutLead(w *writeOp) bool {
 // that only one of the two gives way.
 func (w *writeOp) givesWay() bool {
 	w.leadWaits++
-	hasWaited := w.leadWaits > 2 || w.leadWaits > 1 && w.To.View.Local[w.To.Partition] > 0
-	return hasWaited && w.c.node.Owner.IsRefused(w.To.Partition)
+	isBehind := int(w.To.View.Local[w.To.Partition]) > w.To.Place().First(w.To.Levels.W)
+	hasWaited := w.leadWaits > 2 || w.leadWaits > 1 && isBehind
+	return hasWaited && w.c.node.Owner.IsRefused(w.To.Lead())
 }
 
 func (done ProbeDone) finish(w *writeOp, err error) {

@@ -103,8 +103,8 @@ func (c *Coordinator) query(ctx context.Context, r *op.Request, q *wire.Message)
 		}
 	}
 	usable, prompt := v.Reachable(partition)
-	prompt = c.node.WithoutAvoided(v, partition, prompt)
-	for usable &= v.Placements[partition].All(); usable != 0; {
+	prompt, place := c.node.WithoutAvoided(v, partition, prompt), &v.Placements[partition]
+	for usable &= place.All() & place.Scope(op.Level(q.R)); usable != 0; {
 		pos := quorum.First(usable, prompt&usable)
 		usable &^= 1 << uint(pos)
 		if err = c.queryAt(ctx, v.IDAt(partition, pos), r, q); err == nil || errors.Is(err, op.ErrTimeout) {

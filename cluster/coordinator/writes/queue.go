@@ -181,7 +181,7 @@ func (q *queues) share(w *writeOp, agreed *vclock.Object) {
 	st := q.stripe(t)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if k := st.keys[t]; len(k.waiting) > 0 && !w.To.Levels.W.IsLocal() && w.readsLikeWrite() {
+	if k := st.keys[t]; len(k.waiting) > 0 && !w.To.DependsOnOrigin() && w.readsLikeWrite() {
 		k.covered, k.levels, k.grant, k.agreed = k.beforeRead, op.Levels{R: w.leastRead(), W: w.To.Levels.W}, w.To.Grant.Copy(), agreed.Clone()
 		if !w.To.Strict {
 			k.grant.Tenure = nil

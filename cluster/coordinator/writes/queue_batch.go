@@ -214,7 +214,7 @@ func (c *Coordinator) awaitTurn(j *Job) (length int) {
 // without holding the key. It returns false if the write has to read a quorum. The caller holds the key's lock.
 func (w *writeOp) batchUnconfirmed() bool {
 	isFresh := w.repeats && !w.holds && w.seen == nil
-	if !isFresh || !w.MayBatch() || !w.To.IsMajority() {
+	if !isFresh || !w.MayBatch() || !w.To.IsQuorum() {
 		return false
 	}
 	strict := w.To.Strict
@@ -231,7 +231,7 @@ func (j *Job) FitsBatchOf(o *Job) bool {
 	j.depends = j.Cmd.Op == op.Transaction || j.Cmd.Op.DependsOnValue(j.Cmd.Args)
 	sameKey := j.To.Key.DB == o.To.Key.DB && string(j.To.Key.Name) == string(o.To.Key.Name)
 	sameLevels := j.To.Levels.W == o.To.Levels.W && j.To.Levels.Mode == o.To.Levels.Mode && j.To.Levels.Raised == o.To.Levels.Raised
-	sameNodes := j.To.View == o.To.View && (j.To.Origin == o.To.Origin || !j.To.Levels.W.IsLocal())
+	sameNodes := j.To.View == o.To.View && (j.To.Origin == o.To.Origin || !j.To.DependsOnOrigin())
 	// A failure has different consequences for the three kinds; see txn.txn.writeBatch.
 	sameKind := j.depends == o.depends && (j.Cmd.Op == op.Transaction) == (o.Cmd.Op == op.Transaction)
 	sameTime := j.To.Deadline.Sub(o.To.Deadline).Abs() <= o.To.Levels.Timeout/8

@@ -90,7 +90,7 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 		var primary int
 		var prompt uint64
 		count := c.node.ReachChanges()
-		usable, prompt, unknown = v.Survey(partition)
+		usable, prompt, unknown = v.SurveyAt(partition, way.levels.W)
 		usable, prompt = usable&^(gone&all), prompt&^gone&all
 		if primary, t.Bad = c.node.SoftPrimary(v, partition, way.levels, usable, prompt, unknown, gone); primary < 0 || t.Hopeless() {
 			if !c.holdRoute(r, key, args, way, gone, unknown, count, err) {
@@ -129,7 +129,7 @@ func (c *Coordinator) route(r *op.Request, key []byte, args [][]byte, way route,
 // others may be up. It copies key and args.
 func (c *Coordinator) holdRoute(r *op.Request, key []byte, args [][]byte, way route, gone, unknown, count uint64, err error) bool {
 	// The reach of a node whose connection has just broken is about to change.
-	mayChange := gone != way.refused || unknown != 0 || way.v.Undecided(way.partition, way.levels.Mode, way.levels.W.IsLocal())
+	mayChange := gone != way.refused || unknown != 0 || way.v.Undecided(way.partition, way.levels.Mode, way.levels.W)
 	if time.Until(way.deadline) <= 0 || !mayChange {
 		return false
 	}

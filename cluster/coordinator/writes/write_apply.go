@@ -90,7 +90,7 @@ func (w *writeOp) getGrant(held *vclock.Object) error {
 		intent = w.rep.Intent(w.depends)
 	}
 	was := w.To.Grant
-	need := w.c.node.Owner.Admit(&w.To.Grant, w.To.Partition, intent)
+	need := w.c.node.Owner.Admit(&w.To.Grant, w.To.Lead(), intent)
 	if w.To.Strict && w.To.Grant.Tenure != was.Tenure {
 		w.writeReads = writeReads{}
 	} else if w.To.Grant.Lead != was.Lead {

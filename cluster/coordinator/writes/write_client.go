@@ -18,7 +18,7 @@ func (clientWrite) isStrict(w *writeOp, found bool) bool { return found || w.isA
 // two that crossed would wait for each other. The first replica only finds another leader if that has a newer ring.
 func (clientWrite) withoutLead(w *writeOp) bool {
 	pos, here := w.leader(), int(w.To.View.Local[w.To.Partition])
-	if pos < 0 || 0 < here && here < pos {
+	if first := w.To.Place().First(w.To.Levels.W); pos < 0 || first < here && here < pos {
 		return false
 	}
 	w.delegate(pos)

@@ -13,7 +13,7 @@ import (
 // awaitLead enters the state leading: it gets the lead, or has the node that leads run the write.
 func (w *writeOp) awaitLead() {
 	w.Keep()
-	c, partition, left := w.c, w.To.Partition, time.Until(w.To.Deadline)
+	c, lead, left := w.c, w.To.Lead(), time.Until(w.To.Deadline)
 	if c.node.View().Leaving {
 		w.enter(w.end(w.turnedAway()))
 		return
@@ -30,7 +30,7 @@ func (w *writeOp) awaitLead() {
 	c.node.Timers.Set(id, inflight.WakeRing, quorum.FallbackAfter) // a replica may be in trouble by then
 	c.node.Timers.Set(id, inflight.WakeDeadline, left)
 	if !c.node.Options.Replica.IsFrozen() {
-		c.node.Step(owner.Event{Kind: owner.Wanted, Partition: partition, Waiter: id})
+		c.node.Step(owner.Event{Kind: owner.Wanted, Partition: lead, Waiter: id})
 	}
 }
 
@@ -79,8 +79,8 @@ func (w *writeOp) leader() (pos int) {
 // passedPrimary returns the position of the soft primary if the client's node has passed over it, else -1. That
 // node may have just started, and have no connection to it yet. The lead then stays where it is.
 func (w *writeOp) passedPrimary() (pos int) {
-	_, prompt := w.To.View.Reachable(w.To.Partition)
-	if pos = quorum.First(0, prompt); pos >= int(w.To.View.Local[w.To.Partition]) || !w.c.node.CanRun(w.To.View, w.To.Partition, pos, w.To.Levels.W) {
+	_, prompt, _ := w.To.View.SurveyAt(w.To.Partition, w.To.Levels.W)
+	if pos = quorum.First(0, prompt); pos < 0 || pos >= int(w.To.View.Local[w.To.Partition]) || !w.c.node.CanRun(w.To.View, w.To.Partition, pos, w.To.Levels.W) {
 		return -1
 	}
 	return pos

@@ -14,6 +14,8 @@ import (
 // node itself too, or they would take the leads from each other. So each node tells the others whom it owes
 // hints. The body of that call is a list of node ids, of 8 bytes each, big endian.
 //
+// Hints for a data centre with its own primaries do not count. Its nodes would all be avoided while the line is full.
+//
 // A list may stay the same for as long as a node is down. So all members hear only of its changes, and are
 // reminded of it in turn.
 
@@ -87,7 +89,7 @@ func (m *Monitor) shareDebts(r *ring.Ring, now time.Time) {
 		id := r.Members[i].ID
 		// Hints are replayed before requests use a connection, and new ones come until then.
 		stillMisses := id != m.o.Self && slices.Contains(m.told.to, id) && !m.usable(id)
-		if stillMisses || m.o.OwesHints(id) {
+		if (stillMisses || m.o.OwesHints(id)) && !r.AreApart(m.o.Self, id) {
 			owed = append(owed, id)
 		}
 	}
