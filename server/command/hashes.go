@@ -98,12 +98,17 @@ func runHIncrByFloat(c elementCall) {
 		c.require(!math.IsInf(c.float(c.Args[3], textNotFloat), 0), "ERR value is NaN or Infinity")
 	}
 	if col := c.open(); col != nil {
-		sum, err := resp.AddFloat(c.Buf[:0], fieldOrZero(col, c.Args[2]), c.Args[3])
+		value := fieldOrZero(col, c.Args[2])
+		sum, err := resp.AddFloat(c.Buf[:0], value, c.Args[3])
 		if errors.Is(err, resp.ErrNotFinite) {
 			replyError(c.Call, "ERR "+err.Error())
 		} else if c.require(err == nil, "ERR hash value is not a float") {
-			deadline, _ := col.Deadline(c.Args[2])
-			col.PutUntil(c.Args[2], sum, deadline)
+			if delta, ok := wholeStep(value, sum); ok {
+				col.Add(c.Args[2], delta)
+			} else {
+				deadline, _ := col.Deadline(c.Args[2])
+				col.PutUntil(c.Args[2], sum, deadline)
+			}
 			c.notify("hincrbyfloat")
 			c.bulk(sum)
 		}

@@ -99,7 +99,19 @@ func runIncrByFloat(c *op.Call) {
 		return
 	}
 	c.Buf = sum
-	c.Put(sum, currentDeadline(c))
+	if delta, ok := wholeStep(value, sum); ok && c.Chunked() == nil && fitsCounter(c.Object, delta) {
+		c.Add(delta)
+	} else {
+		c.Put(sum, currentDeadline(c))
+	}
 	c.Notify(op.EventString, "incrbyfloat")
 	c.Out = redcon.AppendBulk(c.Out, sum)
+}
+
+// wholeStep returns the difference of two numbers, if both are integers. Such an increment by a float merges as a
+// counter. One with a fraction cannot, because the order of additions changes its digits.
+func wholeStep(from, to []byte) (delta int64, ok bool) {
+	a, isWhole := resp.ParseInt64(from)
+	b, staysWhole := resp.ParseInt64(to)
+	return b - a, isWhole && staysWhole && a != math.MinInt64 && !overflows(b, -a)
 }
