@@ -59,10 +59,20 @@ func (c *Call) Sole() (value []byte, ok bool) {
 func (c *Call) Replace(t Type) *collection.Copy {
 	c.Collection(t).Select(t, false)
 	if c.mayMissEvents() {
-		c.hide(c.Object, c.copy.NewDot().Time, t.IsCumulative())
+		c.hide(collection.RulesOf(c.opener), c.Object, c.copy.NewDot().Time, t.IsCumulative())
 	}
 	c.copy.Clear()
 	return c.copy
+}
+
+// Delete is Remove for a client's command. It leaves the sums of counters in elements behind, where
+// another node may continue them; see collection.Copy.Clear.
+func (c *Call) Delete() {
+	if c.shown.IsCounting() && c.Collection(c.shown).HasSums() {
+		c.Replace(c.shown)
+		return
+	}
+	c.Remove()
 }
 
 // ReplyPage is the size of the pages of a long reply. The client's node holds two or three at most.

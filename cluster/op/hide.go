@@ -16,22 +16,22 @@ func (c *Call) Extend(sketch []byte, deadline int64) {
 }
 
 // hideReplaced comes before the event of an effect on a string.
-func (c *Run) hideReplaced(o *vclock.Object, at hlc.Timestamp) {
+func (c *Run) hideReplaced(rules vclock.Rules, o *vclock.Object, at hlc.Timestamp) {
 	switch {
 	case c.context != nil, c.extends:
 	case c.effect == Puts:
-		c.hide(o, at, hll.Looks(c.newValue))
+		c.hide(rules, o, at, hll.Looks(c.newValue))
 	case c.effect == Removes:
-		c.hide(o, at, false)
+		c.hide(rules, o, at, false)
 	case c.effect == Adds && !c.Exists:
-		c.hide(o, at, true)
+		c.hide(rules, o, at, !rules.Distant)
 	}
 }
 
 // hide comes before an event that replaces the whole object. joins says that the new value is cumulative.
-func (c *Call) hide(o *vclock.Object, at hlc.Timestamp, joins bool) {
-	if (joins || o.IsCumulative()) && c.mayMissEvents() {
-		o.Hide(min(c.hiddenBefore(o, at), at))
+func (c *Call) hide(rules vclock.Rules, o *vclock.Object, at hlc.Timestamp, joins bool) {
+	if (joins || rules.MustHide(o)) && c.mayMissEvents() {
+		o.Hide(min(c.hiddenBefore(rules, o, at), at))
 	}
 }
 
@@ -41,12 +41,12 @@ func (c *Call) mayMissEvents() bool {
 }
 
 // hiddenBefore returns the time at which the key has lost, or now loses, what older events could repeat.
-func (c *Call) hiddenBefore(o *vclock.Object, at hlc.Timestamp) hlc.Timestamp {
+func (c *Call) hiddenBefore(rules vclock.Rules, o *vclock.Object, at hlc.Timestamp) hlc.Timestamp {
 	last := o.Newest()
 	switch {
 	case last == nil:
 		return 0
-	case c.Exists && o.IsCumulative():
+	case c.Exists && rules.MustHide(o):
 		return at
 	case vclock.Expired(last.Deadline, c.Now):
 		return max(last.Time, hlc.FromMillis(last.Deadline))

@@ -130,43 +130,45 @@ func (c *Run) AllEvents() []string {
 
 // Apply adds an effect on a string to the object; see vclock.Object.Update.
 func (c *Run) Apply(o *vclock.Object, dot vclock.Dot) (dropped int, err error) {
-	switch c.hideReplaced(o, dot.Time); c.effect {
+	rules := collection.RulesOf(c.opener)
+	switch c.hideReplaced(rules, o, dot.Time); c.effect {
 	case Puts:
-		dropped, err = o.Update(dot, c.context, vclock.Sibling{Kind: vclock.String, Value: c.newValue, Deadline: c.newDeadline})
+		s := vclock.Sibling{Kind: vclock.String, Value: c.newValue, Deadline: c.newDeadline}
+		dropped, err = rules.Put(o, dot, c.context, s, !c.Exists || c.newDeadline != c.Deadline)
 	case Removes:
-		dropped, err = o.Update(dot, c.context, vclock.Sibling{Kind: vclock.Tombstone})
+		dropped, err = rules.Put(o, dot, c.context, vclock.Sibling{Kind: vclock.Tombstone}, false)
 	case Adds:
 		if c.Exists {
-			dropped, err = o.Increment(dot, c.delta, c.Deadline)
+			dropped, err = rules.Increment(o, dot, c.delta, c.Deadline, false)
 		} else {
-			dropped, err = o.Update(dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: c.delta})
+			dropped, err = rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.Counter, Delta: c.delta}, false)
 		}
 	case Expires:
-		dropped, err = c.expire(o, dot)
+		dropped, err = c.expire(rules, o, dot)
 	case NoEffect:
 		// A second run has found that the operation should not have had an effect. The value that
 		// was there is written again, over the effect of the first run.
-		dropped, err = c.restore(o, dot)
+		dropped, err = c.restore(rules, o, dot)
 	}
 	return dropped, err
 }
 
 // expire gives the key another deadline. A counter stays the sum of its siblings: an increment by
 // zero carries the deadline.
-func (c *Run) expire(o *vclock.Object, dot vclock.Dot) (int, error) {
+func (c *Run) expire(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int, error) {
 	if c.Counter {
-		return o.Increment(dot, 0, c.newDeadline)
+		return rules.Increment(o, dot, 0, c.newDeadline, true)
 	}
-	return o.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Value: c.Value, Deadline: c.newDeadline})
+	return rules.Expire(o, dot, c.Value, c.newDeadline)
 }
 
 // restore writes the value that the call saw once more.
-func (c *Run) restore(o *vclock.Object, dot vclock.Dot) (int, error) {
+func (c *Run) restore(rules vclock.Rules, o *vclock.Object, dot vclock.Dot) (int, error) {
 	switch {
 	case !c.Exists:
-		return o.Update(dot, nil, vclock.Sibling{Kind: vclock.Tombstone})
+		return rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.Tombstone}, false)
 	case c.Counter:
-		return o.Increment(dot, 0, c.Deadline)
+		return rules.Increment(o, dot, 0, c.Deadline, false)
 	}
-	return o.Update(dot, nil, vclock.Sibling{Kind: vclock.String, Value: c.Value, Deadline: c.Deadline})
+	return rules.Put(o, dot, nil, vclock.Sibling{Kind: vclock.String, Value: c.Value, Deadline: c.Deadline}, false)
 }

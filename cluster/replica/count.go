@@ -58,7 +58,7 @@ func expiryOf(kind vclock.Kind, deadline int64) expiry {
 	return expiry(deadline)
 }
 
-// expiryOfObject returns the expiry of an object's newest sibling, or of what its collection shows.
+// expiryOfObject returns the expiry of what an object's siblings or its collection show.
 func expiryOfObject(o *vclock.Object) expiry {
 	if o.Collection.Used {
 		if t, deadline := o.Shown(); t != vclock.TypeNone {
@@ -66,10 +66,7 @@ func expiryOfObject(o *vclock.Object) expiry {
 		}
 		return notKey
 	}
-	if newest := o.Newest(); newest != nil {
-		return expiryOf(newest.Kind, newest.Deadline)
-	}
-	return notKey
+	return expiryOf(o.Front())
 }
 
 // change updates the counts after a record was replaced.

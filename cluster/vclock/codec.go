@@ -18,7 +18,7 @@ import (
 //	full    tag | floor 8 | entry count | entries | sibling count | siblings
 //	dotted  tag | floor 8 | entry count | entries | dot count | dots | sibling count | siblings
 //	entry   node 8 | time 8, as is a dot
-//	sibling node 8 | time 8 | [deadline 8] | payload
+//	sibling node 8 | time 8 | [deadline 8] | [notes] | payload
 //	payload value (plain: to the end; full: length, bytes) | delta 8 | nothing
 //
 // The dotted form is the full form of a context with exact dots. In both, the tag carries no kind,
@@ -29,7 +29,7 @@ import (
 //	form 1, String; node a1; 1700000000000.7; "v"
 //
 // Every object has exactly one encoding: equal objects have equal bytes. The form of collections is
-// in collection_codec.go, and that of strict keys in strict.go.
+// in collection_codec.go, that of strict keys in strict.go, and notes are in notes_codec.go.
 const (
 	formMask    = 0xf0
 	formPlain   = 0x10
@@ -71,7 +71,11 @@ func corrupt(what string) error { return fmt.Errorf("%w: %s", ErrCorrupt, what) 
 // plain reports whether o is encoded in the plain form.
 func (o *Object) plain() bool {
 	return len(o.Siblings) == 1 && len(o.Context.Entries) == 1 && o.Context.Floor == 0 &&
-		len(o.Context.Dots) == 0 && o.Context.Entries[0] == o.Siblings[0].Dot
+		len(o.Context.Dots) == 0 && o.Context.Entries[0] == o.Siblings[0].Dot && o.Siblings[0].mayBePlain()
+}
+
+func (s *Sibling) mayBePlain() bool {
+	return s.Kind != Tombstone || s.Notes == Notes{}
 }
 
 // Append appends o's encoding to dst.
@@ -111,10 +115,14 @@ func (o *Object) appendSiblings(dst []byte) []byte {
 
 // tag returns the kind and the deadline bit of a sibling.
 func (s *Sibling) tag() byte {
-	if s.Deadline != 0 {
-		return byte(s.Kind) | deadlineBit
+	tag := byte(s.Kind)
+	if s.Notes != (Notes{}) {
+		tag = kindNoted
 	}
-	return byte(s.Kind)
+	if s.Deadline != 0 {
+		tag |= deadlineBit
+	}
+	return tag
 }
 
 // appendHead appends a sibling without its tag and value.
@@ -122,6 +130,9 @@ func (s *Sibling) appendHead(dst []byte) []byte {
 	dst = AppendDot(dst, s.Dot)
 	if s.Deadline != 0 {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(s.Deadline))
+	}
+	if s.Notes != (Notes{}) {
+		dst = s.appendNotes(dst)
 	}
 	if s.Kind == Counter {
 		dst = binary.BigEndian.AppendUint64(dst, uint64(s.Delta))
@@ -197,7 +208,7 @@ func (o *Object) decodePlain(b []byte) error {
 	}
 	if s.Kind.hasValue() {
 		s.Value = rest
-	} else if len(rest) > 0 {
+	} else if len(rest) > 0 || !s.mayBePlain() {
 		return corrupt("bytes after the sibling")
 	}
 	o.Context.Entries = append(o.Context.Entries, s.Dot)
@@ -262,7 +273,7 @@ func (s *Sibling) decodeHead(tag byte, b []byte) (rest []byte, err error) {
 	if tag&^(kindMask|deadlineBit) != 0 || s.Kind < String {
 		return nil, corrupt("kind")
 	}
-	if s.Kind > Edit {
+	if s.Kind > kindNoted {
 		return nil, ErrNewer
 	}
 	if len(b) < dotSize {
@@ -278,10 +289,15 @@ func (s *Sibling) decodeHead(tag byte, b []byte) (rest []byte, err error) {
 			return nil, corrupt("deadline cut short")
 		}
 		s.Deadline = int64(binary.BigEndian.Uint64(b))
-		if s.Deadline <= 0 || s.Kind == Tombstone {
-			return nil, corrupt("deadline")
-		}
 		b = b[8:]
+	}
+	if s.Kind == kindNoted {
+		if b, err = s.decodeNotes(b); err != nil {
+			return nil, err
+		}
+	}
+	if tag&deadlineBit != 0 && (s.Deadline <= 0 || s.Kind == Tombstone) {
+		return nil, corrupt("deadline")
 	}
 	if s.Kind == Counter {
 		if len(b) < 8 {

@@ -58,7 +58,7 @@ type Collection struct {
 	Trimmed Context
 	// Acked removes only the pending elements of a stream, and those of their tombstones that it covers.
 	Acked Context
-	// Expiry is the deadline of all elements.
+	// Expiry is the last deadline that all elements were given; see Object.Expiry.
 	Expiry Expiry
 	// Replaced is the time of the last event that gave an existing element another value.
 	Replaced hlc.Timestamp
@@ -136,8 +136,8 @@ func (o *Object) Paged() bool { return len(o.Collection.Tree) > 0 }
 // Shown returns the type that clients see, and the deadline after which they see none. A string
 // shows if it is the newest sibling. Otherwise elements show, those of the last edited type first.
 func (o *Object) Shown() (t Type, deadline int64) {
-	if s := o.Newest(); s != nil && (s.Kind == String || s.Kind == Counter) {
-		return TypeString, s.Deadline
+	if kind, deadline := o.Front(); kind == String || kind == Counter {
+		return TypeString, deadline
 	}
 	counts := &o.Collection.Summary.Counts
 	for u := TypeHash; u < types; u++ {
@@ -159,7 +159,7 @@ func (o *Object) Shown() (t Type, deadline int64) {
 // Outlives reports whether a node that did not know the collection's deadline has edited it after
 // that deadline. The elements from after Expiry.Floor then form a new collection.
 func (o *Object) Outlives() bool {
-	e := o.Collection.Expiry
+	e := o.Expiry()
 	for i := range o.Siblings {
 		if s := &o.Siblings[i]; e.At != 0 && s.Kind == Edit && s.Deadline != e.At && s.Time > e.Floor() {
 			return true

@@ -38,7 +38,7 @@ func (d *Deadlines) decode(f *fields) {
 	}
 }
 
-// FieldDeadline returns the deadline of an encoded element: that of its newest value, or 0. Only the fields
+// FieldDeadline returns the deadline of an encoded element: that of its values, or 0. Only the fields
 // of a hash have one.
 func FieldDeadline(object []byte) (deadline int64) {
 	if len(object) < plainSize {
@@ -51,11 +51,18 @@ func FieldDeadline(object []byte) (deadline int64) {
 		return int64(binary.BigEndian.Uint64(object[plainSize:]))
 	}
 	count, b, err := skipContext(object[1:], object[0] == formDotted)
+	hasTimer, several := false, count > 1
 	for ; count > 0 && err == nil; count-- {
 		var s Sibling
 		if b, err = s.decode(b); err == nil && s.Kind != Tombstone {
-			deadline = s.Deadline
+			deadline, hasTimer = s.Deadline, hasTimer || s.Timer != Dot{}
 		}
+	}
+	if hasTimer && several {
+		var o Object
+		_ = o.Decode(object) // a malformed element counts as empty
+		o.DropTombstones()
+		_, deadline = o.Front()
 	}
 	return deadline
 }
@@ -73,7 +80,7 @@ func (o *Object) OwnDeadline() int64 {
 	if o.Outlives() {
 		return 0
 	}
-	return o.Collection.Expiry.At
+	return o.Expiry().At
 }
 
 // ElementsEnd returns the time after which no element shows, or 0. That is the key's own deadline, or the

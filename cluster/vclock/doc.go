@@ -48,8 +48,27 @@
 // # Counters
 //
 // Each node's increments of a key are one sibling of kind Counter, which the node's next increment
-// replaces. Value adds the counters to the newest sibling that is not a counter. Increments at
-// different nodes never replace each other. A SET replaces all counters that it has seen.
+// replaces. Value adds the counters to the last value that is not a counter. Increments at different
+// nodes never replace each other.
+//
+// A SET replaces all counters that it has seen. But their nodes may go on, and so repeat their sums.
+// The SET therefore notes those sums as spent (Notes), and Value subtracts them:
+//
+//	A: INCRBY k 1000       (A,10) +1000 since 10
+//	B: SET k 0             (B,20) "0" spent (A,10) 1000
+//	A: INCR k              (A,21) +1001 since 10
+//	merged anywhere        0 + 1001 - 1000
+//
+// Once A has seen the SET, its next counter has a later beginning, and nothing is subtracted. So a
+// value is the last reset, plus the increments that no reset has seen. An event inherits the spent sums
+// of the siblings that it has seen, until the horizon passes them and no counter continues them.
+//
+// # Deadlines
+//
+// The deadline of the newest sibling holds, unless the siblings have timers (Rules.Distant). A timer is
+// the event that has set a deadline. An event notes its timer and those that it has replaced, so a
+// reader can tell a shortened deadline from a concurrent one. The latest deadline that nobody has
+// replaced holds. A value that was written after it, without knowing it, begins anew.
 //
 // # Hiding
 //
@@ -65,7 +84,7 @@
 //	merged anywhere        context floor 19 {B:20}   siblings (B,20) "0"
 //
 // That is the result of the two writes in the order of their times. Merge and the encoding know nothing
-// of it. A node that goes on incrementing after such a SET, without having seen it, keeps its whole sum.
+// of it. If the node goes on incrementing after such a SET, all that the SET has not seen counts again.
 //
 // # Collections
 //

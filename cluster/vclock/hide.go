@@ -11,6 +11,9 @@ import (
 // Increments, deadlines of fields, chunks and consumer groups do. Members of sets and items of lists do not.
 func (t Type) IsCumulative() bool { return t.IsCollection() && t != TypeSet && t != TypeList }
 
+// IsCounting reports whether the elements of the type can be counters.
+func (t Type) IsCounting() bool { return t == TypeHash || t == TypeSortedSet }
+
 // IsCumulative reports whether a later version of the sibling would repeat its content, and would show beside a
 // newer concurrent one.
 func (s *Sibling) IsCumulative() bool {
@@ -20,10 +23,11 @@ func (s *Sibling) IsCumulative() bool {
 	return s.Kind == Counter || s.Edited().IsCumulative()
 }
 
-// IsCumulative reports whether one of the siblings is.
-func (o *Object) IsCumulative() bool {
+// MustHide reports whether an event that replaces o has to hide unseen ones, because a sibling is cumulative.
+// Between data centres, the unseen increments of a counter count instead.
+func (r Rules) MustHide(o *Object) bool {
 	for i := range o.Siblings {
-		if o.Siblings[i].IsCumulative() {
+		if s := &o.Siblings[i]; s.IsCumulative() && (s.Kind != Counter || !r.Distant) {
 			return true
 		}
 	}

@@ -42,16 +42,18 @@ type Sibling struct {
 	Deadline int64 // expiry in Unix milliseconds, 0 for never
 	Value    []byte
 	Delta    int64
+	Notes
 }
 
 // comparePayload orders the payloads of two siblings. Siblings with the same dot have the same
-// payload, unless a replica is faulty. Then all replicas choose the same one.
+// payload, unless a replica is faulty or Spend has added to it. Then all replicas choose the same one.
 func (s *Sibling) comparePayload(t *Sibling) int {
 	return cmp.Or(
 		cmp.Compare(s.Kind, t.Kind),
 		cmp.Compare(s.Deadline, t.Deadline),
 		cmp.Compare(s.Delta, t.Delta),
 		bytes.Compare(s.Value, t.Value),
+		s.Notes.compare(&t.Notes),
 	)
 }
 
@@ -144,6 +146,13 @@ func (o *Object) CoversSiblings(p *Object) bool {
 	for i := range o.Siblings {
 		if d := o.Siblings[i].Dot; p.Context.Covers(d) && !p.Has(d) {
 			return false
+		}
+	}
+	for i := range p.Siblings {
+		if s := &p.Siblings[i]; s.Past != nil {
+			if j, found := o.find(s.Dot); found && o.Siblings[j].Notes.compare(&s.Notes) < 0 {
+				return false
+			}
 		}
 	}
 	return true

@@ -11,8 +11,8 @@ import (
 )
 
 // PeekNewest returns dot, kind and deadline of the newest sibling of an encoded object, without
-// decoding the rest. It checks only the bytes that it reads. With a collection, kind and
-// deadline are those of Object.Shown: Edit if elements show, and Tombstone if nothing does.
+// decoding the rest. It checks only the bytes that it reads. Kind and deadline are those of
+// Object.Front, and with a collection those of Object.Shown: Edit if elements show, and Tombstone if nothing does.
 func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 	var s Sibling
 	if len(b) == 0 {
@@ -22,7 +22,7 @@ func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 	case formPlain:
 		_, err = s.decodeHead(b[0]&^formMask, b[1:])
 	case formFull, formDotted:
-		err = s.decodeLast(b[1:], b[0]&formMask == formDotted)
+		err = s.decodeFront(b[1:], b[0]&formMask == formDotted)
 	case formCollection:
 		return peekCollection(b)
 	case formStrict:
@@ -100,22 +100,29 @@ func PeekStrict(b []byte) (Term, hlc.Timestamp) {
 	return s.Term, max(s.Carried, newest.Time)
 }
 
-// decodeLast reads the last sibling of the full or the dotted form.
-func (s *Sibling) decodeLast(b []byte, dotted bool) error {
-	count, b, err := skipContext(b, dotted)
+// decodeFront reads the last sibling of the full or the dotted form, with the kind and the deadline of Object.Front.
+func (s *Sibling) decodeFront(b []byte, dotted bool) error {
+	count, rest, err := skipContext(b, dotted)
 	if err != nil {
 		return err
 	}
 	if count == 0 {
 		return corrupt("no siblings")
 	}
+	hasNotes := false
 	for range count {
 		*s = Sibling{}
-		if b, err = s.decode(b); err != nil {
+		if rest, err = s.decode(rest); err != nil {
 			return err
 		}
+		hasNotes = hasNotes || s.Notes != Notes{}
 	}
-	return nil
+	if hasNotes && count > 1 {
+		var o Object
+		err = o.decodeFull(b, dotted)
+		s.Kind, s.Deadline = o.Front()
+	}
+	return err
 }
 
 // skipContext returns the number of siblings of the full or the dotted form, and their bytes.

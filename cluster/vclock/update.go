@@ -81,37 +81,9 @@ func (o *Object) Update(dot Dot, ctx *Context, s Sibling) (dropped int, err erro
 	return dropped, nil
 }
 
-// Increment adds delta to the increments of dot's node. They form one counter sibling, which only
-// increments of this node and writes that have seen it replace. The key's deadline becomes the
-// given one. After an error o is unchanged.
-//
-// The first increment of an absent or expired key must be an Update with a Counter instead, because
-// it replaces the old siblings.
+// Increment is Rules.Increment of the zero Rules. The key's deadline becomes the given one.
 func (o *Object) Increment(dot Dot, delta, deadline int64) (dropped int, err error) {
-	if err := o.checkDot(dot, nil); err != nil {
-		return 0, err
-	}
-	s := Sibling{Dot: dot, Kind: Counter, Delta: delta, Deadline: deadline}
-	if err := s.normalize(); err != nil {
-		return 0, err
-	}
-	own := -1
-	for i := range o.Siblings {
-		if o.Siblings[i].Kind == Counter && o.Siblings[i].Node == dot.Node {
-			own = i
-		}
-	}
-	if own >= 0 {
-		sum, ok := addInt64(o.Siblings[own].Delta, delta)
-		if !ok {
-			return 0, ErrOverflow
-		}
-		s.Delta = sum
-		copy(o.Siblings[own:], o.Siblings[own+1:])
-		o.Siblings = o.Siblings[:len(o.Siblings)-1]
-	}
-	o.Siblings = append(o.Siblings, s)
-	return o.addEvent(dot), nil
+	return Rules{}.Increment(o, dot, delta, deadline, true)
 }
 
 // addEvent adds the event to the context, and bounds the context.

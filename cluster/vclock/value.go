@@ -18,43 +18,39 @@ type Value struct {
 	Int      int64
 }
 
-// Value returns the result of a plain GET at the given Unix time in milliseconds: the newest
-// sibling in last-writer order. Counters are added to the newest sibling that is not a counter, if
-// that is an integer. If it is another string, it is returned without the counters. The key's
-// deadline is that of the newest sibling of all.
+// Value returns the result of a plain GET at the given Unix time in milliseconds: the value that
+// was written last. Counters are added to it, if it is an integer or a tombstone. If it is another
+// string, it is returned without the counters. The package comment says which deadline holds.
 //
 // Data is a sibling's value, or the digits of a counter appended to buf[:0]. A sum beyond 64 bits
 // is clamped to the range; only increments on both sides of a network partition can make one.
 func (o *Object) Value(nowMillis int64, buf []byte) Value {
 	newest := o.Newest()
-	if newest == nil || newest.Kind == Edit || Expired(newest.Deadline, nowMillis) {
+	if newest == nil || newest.Kind == Edit {
 		return Value{}
 	}
 	if len(o.Siblings) == 1 && newest.Kind != Counter {
+		if Expired(newest.Deadline, nowMillis) {
+			return Value{}
+		}
 		return newest.value(newest.Deadline)
 	}
-	var base *Sibling
-	var sum int128
-	counters := 0
-	for i := range o.Siblings {
-		if s := &o.Siblings[i]; s.Kind == Counter {
-			sum.add(s.Delta)
-			counters++
-		} else if s.Kind != Edit {
-			base = s
-		}
+	r := o.read()
+	switch {
+	case Expired(r.expiry.At, nowMillis):
+		return Value{}
+	case !r.counts:
+		return r.base.value(r.expiry.At)
 	}
-	if counters == 0 {
-		return base.value(newest.Deadline)
-	}
-	if base != nil && base.Kind == String {
-		n, ok := ParseInt(base.Value)
+	sum := o.count(&r)
+	if r.base != nil && r.base.Kind == String {
+		n, ok := ParseInt(r.base.Value)
 		if !ok {
-			return base.value(newest.Deadline)
+			return r.base.value(r.expiry.At)
 		}
 		sum.add(n)
 	}
-	v := Value{Exists: true, Counter: true, Int: sum.clamp(), Deadline: newest.Deadline}
+	v := Value{Exists: true, Counter: true, Int: sum.clamp(), Deadline: r.expiry.At}
 	v.Data = strconv.AppendInt(buf[:0], v.Int, 10)
 	return v
 }

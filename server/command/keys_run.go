@@ -135,7 +135,7 @@ func expire(c *op.Call, command string, relative, seconds bool) {
 
 // deleteKey removes the key.
 func deleteKey(c *op.Call) {
-	c.Remove()
+	c.Delete()
 	c.Notify(op.EventGeneric, "del")
 }
 

@@ -106,7 +106,6 @@ func runVClockGet(c *op.Call) {
 // with the sibling that they count from, form one value. That is the value that GET returns.
 func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 	siblings := c.Object.Siblings
-	base := -1 // index of the sibling that the counters count from
 	if c.Chunked() != nil {
 		dst = append(dst, c.Text())
 	}
@@ -114,16 +113,16 @@ func siblingValues(dst [][]byte, c *op.Call) [][]byte {
 		c.ReserveReply(c.Collection(c.Type()).Bytes())
 		dst = append(dst, versions(c.Collection(c.Type()))...)
 	}
-	if c.Counter {
-		dst = append(dst, c.Value)
-		for i := range siblings {
-			if siblings[i].Kind != vclock.Counter {
-				base = i
-			}
+	var base *vclock.Sibling // of the value that GET returns
+	if c.Type() == op.String && c.Chunked() == nil {
+		if base, _ = c.Object.Counted(); c.Counter {
+			dst = append(dst, c.Value)
+		} else {
+			dst = append(dst, base.Value)
 		}
 	}
 	for i := len(siblings) - 1; i >= 0; i-- {
-		if s := &siblings[i]; s.Kind == vclock.String && i != base && !vclock.Expired(s.Deadline, c.Now) {
+		if s := &siblings[i]; s.Kind == vclock.String && s != base && !vclock.Expired(s.Deadline, c.Now) {
 			dst = append(dst, s.Value)
 		}
 	}
@@ -181,7 +180,8 @@ func runVClockDel(c *op.Call) {
 	if !ok {
 		return
 	}
-	deleteKey(c)
+	c.Remove()
+	c.Notify(op.EventGeneric, "del")
 	c.WithContext(ctx)
 }
 

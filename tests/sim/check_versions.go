@@ -73,6 +73,39 @@ func (r *Result) CheckResurrected(key string) error {
 	return nil
 }
 
+// CheckSpent checks that a counter includes no increment that an acknowledged operation has replaced, although the
+// later increments of its node repeat it.
+func (r *Result) CheckSpent(key string) error {
+	final, err := r.object(r.Replicas[key][0], key)
+	if err != nil {
+		return err
+	}
+	made, by := r.Dots.made(), r.Dots.successors(key)
+	isReset := func(d vclock.Dot) bool {
+		w := r.Dots[d]
+		ranOnce := len(made[w.Op]) == 1 // else this attempt may be lost
+		return w.Kind == vclock.Tombstone && ranOnce && r.History[w.Op].Outcome == Acknowledged
+	}
+	var most int64
+	for _, s := range final.Siblings {
+		if n, isNumber := vclock.ParseInt(s.Value); isNumber {
+			most += n
+		}
+		isOwnCounter := func(d vclock.Dot) bool { return d.Node == s.Node && r.Dots[d].Kind == vclock.Counter }
+		for sum := []vclock.Dot{s.Dot}; ; most++ {
+			i := slices.IndexFunc(sum, isOwnCounter)
+			if i < 0 || slices.ContainsFunc(by[sum[i]], isReset) {
+				break
+			}
+			sum = r.Dots[sum[i]].Over
+		}
+	}
+	if n := final.Value(0, nil).Int; n > most {
+		return fmt.Errorf("counter %s is %d, but only %d increments follow its resets: %s", key, n, most, describe(final.Append(nil)))
+	}
+	return nil
+}
+
 // CheckWritten checks that every value read was written to the key before, by an operation that was
 // not refused. Every number read must be reachable by increments.
 func (r *Result) CheckWritten(key string) error {
@@ -152,6 +185,9 @@ func (r *Result) CheckExpired(key string) error {
 			}
 		}
 	}
+	if r.Config.Centres > 1 {
+		r.Dots.prolong(key, deadlines)
+	}
 	for _, read := range r.ops(key) {
 		if read.Command != "get" || read.Outcome != Acknowledged || read.Reply.Nil {
 			continue
@@ -163,6 +199,23 @@ func (r *Result) CheckExpired(key string) error {
 		}
 	}
 	return nil
+}
+
+// prolong gives each string of a key the deadlines of those that are concurrent with it, if they are longer.
+func (p versions) prolong(key string, deadlines map[string]int64) {
+	var timed []vclock.Dot
+	for d, w := range p {
+		if w.Key == key && w.Kind == vclock.String && w.Deadline != 0 && !w.Strict {
+			timed = append(timed, d)
+		}
+	}
+	for _, d := range timed {
+		for _, e := range timed {
+			if value := p[d].Payload; deadlines[value] != 0 && p[e].Deadline > deadlines[value] && !p.replaces(d, e) && !p.replaces(e, d) {
+				deadlines[value] = p[e].Deadline
+			}
+		}
+	}
 }
 
 // CheckContexts checks that a write with a context replaces only versions that its client had seen.

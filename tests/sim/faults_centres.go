@@ -26,6 +26,7 @@ func centreKeys() []KeySpec {
 		{Name: "l4", Commands: register3, R: localQuorum, W: localQuorum},
 		{Name: "l2", Commands: []string{"incr", "incr", "get"}, R: localQuorum, W: localQuorum, Check: Counted},
 		{Name: "l3", Commands: register3, R: localQuorum, W: localQuorum, Mode: Sloppily},
+		{Name: "l5", Commands: []string{"incr", "incr", "incr", "del", "get"}, R: localQuorum, W: localQuorum},
 		{Name: "n1", Commands: []string{"incr", "incr", "get"}, R: crossCentre, W: crossCentre, Check: Counted},
 		{Name: "v1", Commands: []string{"vget", "vget", "vset", "vset", "vdel"}, R: localQuorum, W: localQuorum, Mode: Mixed},
 		{Name: "x1", Commands: []string{"setpx", "get", "setpx", "get", "del"}, R: localLevels, W: localQuorum},

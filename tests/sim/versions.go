@@ -24,7 +24,8 @@ type Written struct {
 	Payload  string
 	Deadline int64
 	// Again says that it is from the second attempt of an assignment, and Replaces that its command replaces
-	// the whole key. Cumulative says that it is a counter, a hash or their like. See versions.removers.
+	// the whole key. Cumulative says that it is a hash, a counter within one data centre, or their like. See
+	// versions.removers.
 	Again, Replaces, Cumulative bool
 	Floor                       hlc.Timestamp // of its context, when it was made
 	// Op is the operation that made the version, or -1 if unknown.
@@ -130,7 +131,7 @@ func (w *World) recordVersion(operation *op.Op, c *op.Call) {
 	what.Strict, what.madeIn = c.Strict(), workingCopy{c, c.Now}
 	what.Empties = s.Kind == vclock.Edit && c.Object.Collection.Summary.Oldest == 0
 	what.Again, what.Floor = w.net.attempts.isRepeated(operation.Name, c.Args), c.Object.Context.Floor
-	what.Replaces, what.Cumulative = replacesKey(operation, what), isCumulative(s)
+	what.Replaces, what.Cumulative = replacesKey(operation, what), isCumulative(s) && (s.Kind != vclock.Counter || w.c.Centres < 2)
 	w.mu.Lock()
 	for _, d := range w.found[c] {
 		if !c.Object.Has(d) {

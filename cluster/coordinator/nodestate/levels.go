@@ -75,6 +75,11 @@ func (n *Node) LevelsFor(key []byte, asked op.Levels) op.Levels {
 	return raised
 }
 
+// KnowsNotes reports whether all members can read the notes of a sibling.
+func (n *Node) KnowsNotes() bool {
+	return n.Options.Protocols == nil || n.Options.Protocols.Allows(vclock.NotesProtocol) == nil
+}
+
 // KnowsIncidental reports whether all members can read that a strict record is incidental.
 func (n *Node) KnowsIncidental() bool {
 	return n.Options.Protocols == nil || n.Options.Protocols.Allows(vclock.IncidentalProtocol) == nil

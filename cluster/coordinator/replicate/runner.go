@@ -151,6 +151,15 @@ func (r *Runner) Situation() collection.Situation {
 	}
 }
 
+// Rules returns how the events of the run are made; see collection.RulesOf.
+func (r *Runner) Rules() vclock.Rules {
+	if r.call.Strict() || r.Alone() || !r.c.node.KnowsNotes() {
+		return vclock.Rules{}
+	}
+	isDistant := r.to.View.Placements[r.to.Partition].NumDCs > 1
+	return vclock.Rules{Sums: true, Distant: isDistant, Horizon: r.c.node.Options.Replica.Collected(r.to.Key.Token)}
+}
+
 // Reserve implements op.Reserver. A write that finds memory short sleeps only on a worker, without the lock
 // of its key. On an event loop it would hold up all other requests.
 func (r *Runner) Reserve(bytes int) error {

@@ -228,11 +228,11 @@ func (w *writeOp) noteNoEffect(o *vclock.Object) error {
 }
 
 // keepBefore keeps the object as it was before the run, if a second run may need it: the effect of an
-// operation on a number cannot be taken out of a counter otherwise.
+// operation on a number cannot be taken out of a counter otherwise, and spent sums would count again.
 func (w *writeOp) keepBefore(o *vclock.Object) {
 	w.before = w.before[:0]
 	if w.call.Does() != op.Adds && w.depends && !w.To.IsAlone() {
-		if _, isNumber := vclock.ParseInt(w.call.Value); isNumber {
+		if _, isNumber := vclock.ParseInt(w.call.Value); isNumber || o.HasSums(0) {
 			w.before = o.Append(w.before)
 		}
 	}

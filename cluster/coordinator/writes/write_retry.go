@@ -72,12 +72,18 @@ func (w *writeOp) cover(o *vclock.Object, replaced bool) {
 	if w.outcome == runBeaten || replaced {
 		return
 	}
-	if w.seen.IsCumulative() { // the first run would have hidden its successors
+	rules := w.runner.Rules()
+	if rules.MustHide(w.seen) { // the first run would have hidden its successors
 		w.seen.Hide(w.Cmd.Dot.Time)
 		o.Hide(w.Cmd.Dot.Time)
 	}
 	if w.seen.Collection.Used {
 		o.Clear(w.Cmd.Dot, &w.seen.Context)
+	}
+	for i := range w.seen.Siblings {
+		if s := &w.seen.Siblings[i]; rules.Sums && s.Dot != w.Cmd.Dot && o.Has(s.Dot) {
+			o.Spend(w.Cmd.Dot, s)
+		}
 	}
 	o.Siblings = slices.DeleteFunc(o.Siblings, func(s vclock.Sibling) bool {
 		unseen := s.Dot != w.Cmd.Dot && w.seen.Has(s.Dot)

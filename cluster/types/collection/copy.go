@@ -26,6 +26,14 @@ type Writer interface {
 	Situation() Situation
 }
 
+// RulesOf returns the rules of a writer that has any. Others write what every release can read.
+func RulesOf(writer any) vclock.Rules {
+	if w, ok := writer.(interface{ Rules() vclock.Rules }); ok {
+		return w.Rules()
+	}
+	return vclock.Rules{}
+}
+
 // Env is what a working copy needs beside its object.
 type Env struct {
 	Pages     Pages         // may be nil if the object is not paged
@@ -67,6 +75,7 @@ type Copy struct {
 	edited bool        // since the last Seal
 
 	superseded vclock.Dot    // see Supersede; zero for none
+	timer      vclock.Dot    // of the last call of Expire
 	repeated   hlc.Timestamp // see Repeat; 0 for none
 
 	log      vclock.Elements // the edited elements, in the order of the edits

@@ -182,7 +182,8 @@ func (c *Copy) SetDeadline(name []byte, deadline int64) {
 	if v := c.values(held).Value(0, nil); !v.Counter {
 		s.Kind, s.Value = vclock.String, v.Data
 	}
-	c.write(key, held, c.nextDot(), s)
+	s.Timer = c.nextDot()
+	c.write(key, held, s.Timer, s)
 }
 
 // removedPerWrite bounds the expired fields that one write removes beside its own work.

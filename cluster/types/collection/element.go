@@ -142,6 +142,6 @@ func (c *Copy) element(key, object []byte) (e Element) {
 func (c *Copy) values(object []byte) *vclock.Object {
 	o := &c.other
 	c.decode(o, object)
-	o.Siblings = slices.DeleteFunc(o.Siblings, func(s vclock.Sibling) bool { return s.Kind == vclock.Tombstone })
+	o.DropTombstones()
 	return o
 }

@@ -13,25 +13,27 @@ func (c *Copy) Select(t vclock.Type, exists bool) {
 	}
 	c.load()
 	if h := &c.object.Collection; c.object.Outlives() {
-		h.Cleared.Join(&vclock.Context{Floor: h.Expiry.Floor()})
+		h.Cleared.Join(&vclock.Context{Floor: c.object.Expiry().Floor()})
 		c.prune()
 	}
 }
 
-// Clear removes whatever the key holds, and its deadline, in constant time.
+// Clear removes whatever the key holds, and its deadline. It takes constant time, and that of
+// removing the elements whose sums it has to note.
 func (c *Copy) Clear() {
 	c.noteHorizon()
-	o := c.object
+	o, counting := c.object, c.withSums()
 	seen := &c.other.Context
 	seen.Set(&o.Context)
 	dot := c.nextDot()
-	if e := o.Collection.Expiry; e.At != 0 && e.Floor() < dot.Time {
+	if e := o.Expiry(); e.At != 0 && e.Floor() < dot.Time {
 		seen.Join(&vclock.Context{Floor: e.Floor()}) // unseen elements have expired too
 	}
 	o.Clear(dot, seen)
 	c.Reload()
 	c.load()
 	c.edited = true
+	c.spend(counting)
 }
 
 // beginEdit comes before each edit.
@@ -60,7 +62,8 @@ func (c *Copy) noteHorizon() {
 // Expire sets the deadline in Unix milliseconds; 0 removes it.
 func (c *Copy) Expire(deadline int64) {
 	c.beginEdit()
-	c.object.Collection.Expiry = vclock.Expiry{Dot: c.nextDot(), At: deadline}
+	c.timer = c.nextDot()
+	c.object.Collection.Expiry = vclock.Expiry{Dot: c.timer, At: deadline}
 }
 
 // Edited reports whether there are edits that Seal has to conclude.
@@ -73,8 +76,7 @@ func (c *Copy) Seal() vclock.Dot {
 	if c.elements.living == 0 && h.Expiry.At != 0 {
 		h.Expiry = vclock.Expiry{Dot: dot}
 	}
-	edit := vclock.Sibling{Kind: vclock.Edit, Value: c.keep([]byte{byte(c.kind)}), Deadline: h.Expiry.At}
-	if _, err := c.object.Update(dot, nil, edit); err != nil {
+	if _, err := RulesOf(c.env.Writer).Edit(c.object, dot, c.keep([]byte{byte(c.kind)}), c.timer); err != nil {
 		abort(err)
 	}
 	c.edited, c.superseded = false, vclock.Dot{}
@@ -98,18 +100,10 @@ func (c *Copy) write(key, held []byte, dot vclock.Dot, s vclock.Sibling) bool {
 
 // replaceValues is write. takesAway says that an older concurrent value would show beside the new one.
 func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling, takesAway bool) bool {
-	var err error
 	c.decode(&c.one, held)
 	c.one.Context.Add(c.superseded)
 	c.one.Hide(c.repeated + 1)
-	if s.Kind == vclock.Counter && c.shows(held) {
-		_, err = c.one.Increment(dot, s.Delta, s.Deadline)
-	} else {
-		if takesAway || c.one.HasCounter() {
-			c.hideReplaced(key, held, dot.Time)
-		}
-		_, err = c.one.Update(dot, nil, s)
-	}
+	err := c.addEvent(key, held, dot, s, takesAway)
 	switch {
 	case err == vclock.ErrOverflow:
 		return false
@@ -137,6 +131,30 @@ func (c *Copy) replaceValues(key, held []byte, dot vclock.Dot, s vclock.Sibling,
 	}
 	c.store(key, c.enc)
 	return true
+}
+
+// addEvent adds a sibling to the element in c.one. A sibling with a timer only changes the deadline.
+func (c *Copy) addEvent(key, held []byte, dot vclock.Dot, s vclock.Sibling, takesAway bool) (err error) {
+	var rules vclock.Rules
+	if vclock.Type(key[0]).IsCounting() {
+		rules = RulesOf(c.env.Writer)
+	}
+	retimes := s.Timer == dot
+	if s.Kind == vclock.Counter && c.shows(held) {
+		_, err = rules.Increment(&c.one, dot, s.Delta, s.Deadline, retimes)
+		return err
+	}
+	isCounted := s.Kind == vclock.Counter || c.one.HasCounter()
+	if isCounted && !rules.Distant || !isCounted && takesAway {
+		c.hideReplaced(key, held, dot.Time)
+	}
+	if retimes {
+		c.one.DropTombstones()
+		_, err = rules.Expire(&c.one, dot, s.Value, s.Deadline)
+	} else {
+		_, err = rules.Put(&c.one, dot, nil, s, s.Deadline != 0 && s.Deadline != vclock.FieldDeadline(held))
+	}
+	return err
 }
 
 // remove removes a living element.

@@ -45,13 +45,11 @@ func (c *Copy) scoreOf(object []byte) float64 {
 	if _, value, plain := vclock.PeekString(object); plain {
 		return decodeScore(value)
 	}
-	var base, sum float64
-	for _, s := range c.values(object).Siblings {
-		if sum += float64(s.Delta); s.Kind == vclock.String {
-			base = decodeScore(s.Value)
-		}
+	base, sum := c.values(object).Counted()
+	if base == nil {
+		return float64(sum)
 	}
-	return base + sum
+	return decodeScore(base.Value) + float64(sum)
 }
 
 // Score returns the score of a member, and whether it exists.

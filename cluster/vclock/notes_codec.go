@@ -1,0 +1,132 @@
+package vclock
+
+import (
+	"encoding/binary"
+
+	"kvstore/cluster/vclock/hlc"
+)
+
+// A sibling with notes has kindNoted in its tag. The notes follow its deadline. Fields without a size are
+// unsigned varints.
+//
+//	notes  kind and flags 1 | [time of the dot - since] | [timer 16] | [past]
+//	past   count | spent sums | count | expiring sums | count | timers 16
+//	sum    dot 16 | delta 8 | seen - time of the dot
+//
+// A tombstone with notes never has the plain form, so that the first byte of that form tells whether it lives.
+const (
+	kindNoted   = 5
+	sinceBit    = 0x08
+	ownTimerBit = 0x10 // the timer is the sibling's dot
+	timerBit    = 0x20
+	pastBit     = 0x40
+	sumSize     = dotSize + 8 + 1 // at least
+)
+
+func (s *Sibling) appendNotes(dst []byte) []byte {
+	flags := len(dst)
+	dst = append(dst, byte(s.Kind))
+	if s.Since != 0 {
+		dst[flags] |= sinceBit
+		dst = binary.AppendUvarint(dst, uint64(s.Time-s.Since))
+	}
+	if s.Timer == s.Dot {
+		dst[flags] |= ownTimerBit
+	} else if s.Timer != (Dot{}) {
+		dst[flags] |= timerBit
+		dst = AppendDot(dst, s.Timer)
+	}
+	if p := s.Past; p != nil {
+		dst[flags] |= pastBit
+		dst = appendDots(appendSums(appendSums(dst, p.Spent), p.Expiring), p.Timers)
+	}
+	return dst
+}
+
+func appendSums(dst []byte, sums []Sum) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(sums)))
+	for _, s := range sums {
+		dst = binary.BigEndian.AppendUint64(AppendDot(dst, s.Dot), uint64(s.Delta))
+		dst = binary.AppendUvarint(dst, uint64(s.Seen-s.Time))
+	}
+	return dst
+}
+
+// decodeNotes reads the output of appendNotes, with the kind.
+func (s *Sibling) decodeNotes(b []byte) (rest []byte, err error) {
+	f := fields{rest: b}
+	flags := byte(f.fixed(1))
+	if s.Kind = Kind(flags & kindMask); s.Kind > Edit || flags >= pastBit<<1 {
+		return nil, ErrNewer
+	}
+	if flags&sinceBit != 0 {
+		age := hlc.Timestamp(f.uvarint())
+		if s.Since = s.Time - age; age >= s.Time {
+			f.fail("beginning of a sibling")
+		}
+	}
+	if flags&timerBit != 0 {
+		if s.Timer = f.dot(); s.Timer.Time == 0 || s.Timer == s.Dot || flags&ownTimerBit != 0 {
+			f.fail("timer")
+		}
+	} else if flags&ownTimerBit != 0 {
+		s.Timer = s.Dot
+	}
+	if flags&pastBit != 0 {
+		if s.setPast(Past{f.sums(), f.sums(), f.timers()}); s.Past == nil {
+			f.fail("empty past")
+		}
+	}
+	if s.Kind < String || s.Notes == (Notes{}) {
+		f.fail("notes")
+	}
+	return f.rest, f.err
+}
+
+func (f *fields) dot() Dot { return Dot{Incarnation(f.fixed(8)), hlc.Timestamp(f.fixed(8))} }
+
+// count reads the length of a list whose items take at least size bytes each.
+func (f *fields) count(size int) (n int) {
+	if f.err == nil {
+		n, f.rest, f.err = decodeCount(f.rest, MaxDecodeEntries, size)
+	}
+	return n
+}
+
+func (f *fields) sums() (sums []Sum) {
+	for i := range f.count(sumSize) {
+		s := Sum{Dot: f.dot(), Delta: int64(f.fixed(8))}
+		if s.Seen = s.Time + hlc.Timestamp(f.uvarint()); i > 0 && sums[i-1].Node >= s.Node {
+			f.fail("sums out of order")
+		}
+		sums = append(sums, s)
+	}
+	return sums
+}
+
+func (f *fields) timers() (timers []Dot) {
+	for i := range f.count(dotSize) {
+		if timers = append(timers, f.dot()); i > 0 && timers[i-1].Node >= timers[i].Node {
+			f.fail("timers out of order")
+		}
+	}
+	return timers
+}
+
+// PeekNotes reports whether an encoded object, or one of the elements in its record, has notes.
+func PeekNotes(b []byte) bool {
+	if len(b) > 0 && b[0]&formMask == formPlain {
+		return b[0]&kindMask == kindNoted
+	}
+	var o Object
+	if o.Decode(b) != nil {
+		return false
+	}
+	for rest := o.Collection.Elements; len(rest) > 0; {
+		var element []byte
+		if _, element, rest = rest.Cut(); PeekNotes(element) {
+			return true
+		}
+	}
+	return o.HasNotes()
+}

@@ -1,0 +1,171 @@
+package vclock
+
+import (
+	"cmp"
+	"slices"
+
+	"kvstore/cluster/vclock/hlc"
+)
+
+// reading is what the siblings of a string or an element amount to, apart from the sum of its counters.
+type reading struct {
+	base   *Sibling // the value or tombstone that was written last, or nil
+	counts bool     // there are counters
+	expiry Expiry   // the deadline, and its timer if it has one
+	// lapsed is a deadline that a writer has passed without knowing it, or zero. The siblings from before it have
+	// expired, and the later ones form a new value.
+	lapsed Expiry
+}
+
+// read returns the reading of an object with siblings.
+func (o *Object) read() (r reading) {
+	last := o.Newest()
+	r.expiry = Expiry{last.Timer, last.Deadline}
+	// A value without a timer is a plain SET, which removes the deadline, or its writer makes no notes.
+	if last.Timer != (Dot{}) || last.Kind != String && last.Deadline == 0 {
+		r.expiry, r.lapsed = o.agreedExpiry(r.expiry)
+	}
+	for i := range o.Siblings {
+		switch s := &o.Siblings[i]; {
+		case s.Kind == Edit, r.hasLapsed(s):
+		case s.Kind == Counter:
+			r.counts = true
+		case r.base == nil || s.written() >= r.base.written():
+			r.base = s
+		}
+	}
+	return r
+}
+
+// agreedExpiry returns the latest deadline whose timer no sibling has replaced, or otherwise if there is none.
+func (o *Object) agreedExpiry(otherwise Expiry) (agreed, lapsed Expiry) {
+	longest, found := o.longestTimer(false)
+	if !found {
+		return otherwise, Expiry{}
+	}
+	for i := len(o.Siblings) - 1; i >= 0 && longest.At != 0 && o.Siblings[i].Time > longest.Floor(); i-- {
+		if s := &o.Siblings[i]; s.isValue() && s.Timer != longest.Dot {
+			return Expiry{s.Timer, s.Deadline}, longest
+		}
+	}
+	return longest, Expiry{}
+}
+
+// longestTimer returns the latest deadline among the edits or the values whose timer no sibling has replaced.
+func (o *Object) longestTimer(ofEdits bool) (longest Expiry, found bool) {
+	for i := range o.Siblings {
+		s := &o.Siblings[i]
+		if s.Timer == (Dot{}) || (s.Kind == Edit) != ofEdits || o.hasReplacedTimer(s.Timer) {
+			continue
+		}
+		if e := (Expiry{s.Timer, s.Deadline}); !found || e.outlasts(longest) {
+			longest, found = e, true
+		}
+	}
+	return longest, found
+}
+
+// hasRivalTimers reports whether there are several timers that no sibling has replaced. An event keeps only one
+// deadline, so it then has to set that anew. Else a timer that replaces the longest one would end the others too.
+func (o *Object) hasRivalTimers() bool {
+	var first Dot
+	for i := range o.Siblings {
+		if timer := o.Siblings[i].Timer; timer != (Dot{}) && timer != first && !o.hasReplacedTimer(timer) {
+			if first != (Dot{}) {
+				return true
+			}
+			first = timer
+		}
+	}
+	return false
+}
+
+func (o *Object) hasReplacedTimer(timer Dot) bool {
+	for i := range o.Siblings {
+		s := &o.Siblings[i]
+		covers := func(d Dot) bool { return d.Node == timer.Node && d.Time >= timer.Time }
+		if s.Timer != timer && covers(s.Timer) || slices.ContainsFunc(s.past().Timers, covers) {
+			return true
+		}
+	}
+	return false
+}
+
+// outlasts orders deadlines. None is the latest.
+func (e Expiry) outlasts(f Expiry) bool {
+	return cmp.Or(cmp.Compare(uint64(e.At)-1, uint64(f.At)-1), e.Compare(f.Dot)) > 0
+}
+
+func (r *reading) hasLapsed(s *Sibling) bool { return r.lapsed.At != 0 && s.Time <= r.lapsed.Floor() }
+
+func (s *Sibling) isValue() bool { return s.Kind == String || s.Kind == Counter }
+
+// written returns the time at which a client has written the content of a string or a tombstone.
+func (s *Sibling) written() hlc.Timestamp { return cmp.Or(s.Since, s.Time) }
+
+// count returns the sum of the increments that nothing has replaced or ended.
+func (o *Object) count(r *reading) (total int128) {
+	for i := range o.Siblings {
+		s := &o.Siblings[i]
+		if s.Kind != Counter || r.hasLapsed(s) {
+			continue
+		}
+		var spent Sum
+		consider := func(sums []Sum) {
+			for _, sum := range sums {
+				if s.continues(sum) && sum.Time > spent.Time {
+					spent = sum
+				}
+			}
+		}
+		for j := range o.Siblings {
+			t := &o.Siblings[j]
+			if consider(t.past().Spent); r.hasLapsed(t) {
+				consider(t.past().Expiring)
+			}
+		}
+		total.add(s.Delta)
+		total.add(^spent.Delta) // with the 1 its negative, which may not fit 64 bits
+		total.add(1)
+	}
+	return total
+}
+
+// Counted returns the value from which the counters of an object with siblings count, or nil, and their sum.
+func (o *Object) Counted() (base *Sibling, sum int64) {
+	r := o.read()
+	total := o.count(&r)
+	return r.base, total.clamp()
+}
+
+// Front returns the kind and the deadline of what the siblings show. Without notes they are those of the newest
+// sibling: replicas have stored counts of keys by that rule.
+func (o *Object) Front() (kind Kind, deadline int64) {
+	last := o.Newest()
+	switch {
+	case last == nil:
+		return Tombstone, 0
+	case len(o.Siblings) == 1, last.Kind == Edit, !o.HasNotes():
+		return last.Kind, last.Deadline
+	}
+	switch r := o.read(); {
+	case r.counts:
+		return Counter, r.expiry.At
+	case r.base.Kind == String:
+		return String, r.expiry.At
+	}
+	return Tombstone, 0
+}
+
+// Expiry returns the deadline of the collection. That is Collection.Expiry, unless its event has not seen a later
+// deadline.
+func (o *Object) Expiry() Expiry {
+	e := o.Collection.Expiry
+	if e.At == 0 || e.Time > o.NewestDot().Time { // the latter during an edit, which has seen all
+		return e
+	}
+	if longest, found := o.longestTimer(true); found && longest.outlasts(e) {
+		return longest
+	}
+	return e
+}
