@@ -33,6 +33,8 @@ func (pinnedHost) Adopt() error { return nil }
 
 func (pinnedHost) AwaitWrites() {}
 
+func (pinnedHost) ElectionAdvanced() {}
+
 func (pinnedHost) Complete(ring.Partition) bool { return true }
 
 func (pinnedHost) ChangedSince(ring.Partition, ring.Epoch) bool { return false }

@@ -35,6 +35,14 @@ func (n *Node) tellBacklog(isOwn bool) (told []ring.NodeID) {
 // NoteBacklog takes that message of another node.
 func (n *Node) NoteBacklog(from ring.NodeID) { n.PeerOf(from).NoteBacklog(int64(n.Uptime())) }
 
+// ElectionAdvanced implements term.Host. Between distant nodes an election may outlast a timeout, although nothing has
+// failed. So the operations that wait for it are a moving backlog.
+func (n *Node) ElectionAdvanced() {
+	if quorum.RoundTrips*n.View().RoundTrip() > n.WriteTimeout() {
+		n.Backlog.Moved()
+	}
+}
+
 // BacklogAt returns when a node has last told of a moving backlog, or the zero time.
 func (n *Node) BacklogAt(p *quorum.Peer) time.Time {
 	if p.ID == n.Options.Self {

@@ -39,6 +39,8 @@ type Host interface {
 	Adopt() error
 	// Resume continues the operations that were passed to Keeper.Want.
 	Resume(waiters []uint64)
+	// ElectionAdvanced says that those operations have got a lead or a term. It must not block.
+	ElectionAdvanced()
 }
 
 const (
@@ -123,6 +125,7 @@ func (k *Keeper) electWanted() {
 			}
 		}
 		if len(failed) < len(ps) {
+			k.host.ElectionAdvanced()
 			signal(k.table.due[1])
 		}
 		if len(failed) > 0 {
@@ -162,7 +165,9 @@ func (k *Keeper) elect(r *ring.Ring, ps []ring.Partition) {
 			continue // the node is adopting a doubled ring
 		}
 		if count, held := k.host.Lead(p); held && r.Holds(p, k.self) && !k.table.At(p).yields(count) {
-			leads[p] = count
+			if leads[p] = count; k.table.At(p).tried.Swap(count+1) != count+1 {
+				k.host.ElectionAdvanced()
+			}
 		}
 	}
 	ps = slices.Sorted(maps.Keys(leads))

@@ -29,6 +29,7 @@ type node struct {
 	down     bool
 	skew     time.Duration
 	compared []ring.NodeID
+	advances int
 }
 
 func (n *node) Ring() *ring.Ring                                 { return n.ring }
@@ -40,6 +41,7 @@ func (n *node) Complete(ring.Partition) bool                     { return true }
 func (n *node) AwaitWrites()                                     {}
 func (n *node) Adopt() error                                     { return nil }
 func (n *node) Resume([]uint64)                                  {}
+func (n *node) ElectionAdvanced()                                { n.advances++ }
 func (n *node) Load(ring.Partition) ([]byte, error)              { return n.record, nil }
 func (n *node) Sync() error                                      { return nil }
 
@@ -287,4 +289,15 @@ func TestEndsTenureForetellsSetRing(t *testing.T) {
 			expect(t, "rings that end the tenure", ends, wantEnds)
 		})
 	}
+}
+
+// Otherwise the writes that wait for it would never be refused.
+func TestElectionThatFailsAgainHasNotAdvanced(t *testing.T) {
+	withNodes(t, 3, func(t *testing.T, n []*node) {
+		n[1].down, n[2].down = true, true
+		for range 3 {
+			expect(t, "term", n[0].lead(), 0)
+		}
+		expect(t, "advances", n[0].advances, 1)
+	})
 }

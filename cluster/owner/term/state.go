@@ -33,6 +33,7 @@ type State struct {
 	lateFrom atomic.Uint64 // time of the earliest late record; 0 if there is none
 
 	tenure atomic.Pointer[Tenure] // changes under mu; nil if this node does not lead
+	tried  atomic.Uint32          // 1 more than the count of the lead under which this node has last asked for a term
 
 	table *Table
 	part  ring.Partition
