@@ -73,6 +73,7 @@ type bigNode struct {
 	mem  *vfs.Mem
 	disk *meteredDisk
 	keys int
+	term vclock.Term // of the records that store writes
 }
 
 const bigValue, bigOpenTables = 4000, 4
@@ -112,6 +113,7 @@ func (b *bigNode) store(db uint8, i int, s vclock.Sibling) {
 	}
 	_, err = o.Update(vclock.Dot{Node: 1, Time: b.now()}, nil, s)
 	b.must(err)
+	o.Term = b.term
 	b.must(b.replica.Repair([]replica.Record{{Key: key.AppendUser(nil, uint64(k.Token), db, name), Value: o.Append(nil)}}, 0))
 }
 
@@ -210,7 +212,8 @@ func (b *bigNode) expireOne() {
 	}
 }
 
-func (b *bigNode) joinAndRepair() {
+// join returns a new node that has got a copy of the keys.
+func (b *bigNode) join() (*Node, ring.Partition) {
 	disk := &meteredDisk{FS: vfs.NewMem()}
 	m := openBeside(b.t, b.Node, bigOptions(disk))
 	p := b.Ring().PartitionOf(ring.TokenOf(0, []byte("{a}")))
@@ -220,6 +223,24 @@ func (b *bigNode) joinAndRepair() {
 	b.must(m.db.Flush())
 	b.within("written by a joining node", disk.written.Load(), 1.5*float64(b.keys*bigValue))
 	b.hasKeys(m, 0, b.keys)
+	return m, p
+}
+
+func TestStrictKeysFillANodeAsTables(t *testing.T) {
+	t.Parallel()
+	b := &bigNode{t: t, mem: vfs.NewMem(), keys: 1500}
+	b.start()
+	for i := range b.keys {
+		b.term = vclock.Term(3 + i%2)
+		b.store(0, i, bigString(0))
+	}
+	if m, p := b.join(); m.Terms().At(p).Promised() < 4 {
+		t.Errorf("the copy has records of the term 4, and has promised %d", m.Terms().At(p).Promised())
+	}
+}
+
+func (b *bigNode) joinAndRepair() {
+	m, p := b.join()
 	before := b.disk.read.Load()
 	const changed = 10
 	for i := range changed {

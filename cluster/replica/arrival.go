@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"time"
 
 	"kvstore/cluster/ring"
@@ -20,8 +21,8 @@ type Ingester interface {
 // Arrival stores the sorted records of a new copy as tables, which writes their bytes only once. It takes the
 // records that Repair would store unchanged, because their keys are absent.
 //
-// A record that it has taken may yet be left out: if its key is written meanwhile, or if the store refuses the
-// table. So the copy must be compared with its source afterwards, and answer no reads until then.
+// A record that it has taken may yet be left out: if its key is written meanwhile, a term begins, or the store
+// refuses the table. So the copy must be compared with its source afterwards, and answer no reads until then.
 //
 // A nil Arrival takes nothing. An Arrival must not be used concurrently.
 type Arrival struct {
@@ -32,8 +33,21 @@ type Arrival struct {
 	table       *storage.Ingest // nil between tables
 	first, last ring.Token      // of the table
 	flushes     hlc.Timestamp   // Replica.flushes at its beginning
+	strict      strictRange     // of the table
 	scratch     Scratch
 	buf         []byte
+}
+
+// strictRange describes strict records. It is zero if there are none.
+type strictRange struct {
+	lowest, highest vclock.Term
+	earliest        hlc.Timestamp
+}
+
+func (s *strictRange) add(o *vclock.Object) {
+	if o.Term != 0 {
+		*s = strictRange{min(cmp.Or(s.lowest, o.Term), o.Term), max(s.highest, o.Term), vclock.Earlier(s.earliest, o.Time())}
+	}
 }
 
 // NewArrival returns an Arrival of about size bytes, for tokens of one partition below end. It returns nil if
@@ -69,7 +83,7 @@ func (a *Arrival) Take(records []Record) (rest []Record) {
 
 func (a *Arrival) take(rec Record) (taken bool) {
 	if a.table == nil {
-		a.flushes = a.r.flushes()
+		a.flushes, a.strict = a.r.flushes(), strictRange{}
 	}
 	k, err := KeyOf(rec.Key)
 	if err != nil || !a.isPlain(k, rec.Value) {
@@ -80,6 +94,7 @@ func (a *Arrival) take(rec Record) (taken bool) {
 		a.table, err = a.store.NewIngest(rec.Key, a.upper)
 	}
 	if err == nil {
+		a.strict.add(&a.scratch.Other)
 		a.buf = Describer{}.AppendHead(a.buf[:0], rec.Key, rec.Value)
 		taken, err = a.table.Add(rec.Key, rec.Value, a.buf)
 	}
@@ -89,14 +104,16 @@ func (a *Arrival) take(rec Record) (taken bool) {
 	return taken
 }
 
-// isPlain reports whether Repair would store a record as it is, and nothing else, if its key is absent.
+// isPlain reports whether Repair would store a record as it is, and no other, if its key is absent.
 func (a *Arrival) isPlain(k Key, record []byte) bool {
 	o := &a.scratch.Other
 	if vclock.HasCollection(record) || k.DB >= Databases || o.Decode(record) != nil {
 		return false
 	}
-	isSloppy := o.Term == 0 && len(o.Siblings) > 0
-	return isSloppy && !a.r.Forget(k.DB, o) && !a.r.Gone(k, o)
+	if o.Term != 0 && a.r.CheckFormat(o.Protocol(), false) != nil {
+		return false
+	}
+	return len(o.Siblings) > 0 && !a.r.Forget(k.DB, o) && !a.r.Gone(k, o)
 }
 
 // Store stores the records that were taken if they fill a table, or if they are the last. It waits for the disk.
@@ -105,12 +122,24 @@ func (a *Arrival) Store(isLast bool) {
 		return
 	}
 	if isLast || a.table.IsFull() {
-		if a.table.Commit(publisher{a}) != nil {
+		if isLearnt, err := a.learn(); err != nil || a.table.Commit(publisher{a, isLearnt}) != nil {
 			a.store = nil
 		}
 		a.table.Close()
 		a.table = nil
 	}
+}
+
+// learn is Replica.Learn for the strict records of the table; see term.State.LearnAhead. They skip OnStrict, so a
+// read of a key with a pending effect goes to the leader for a little longer.
+func (a *Arrival) learn() (isValid func() bool, err error) {
+	terms, s := a.r.terms, a.strict
+	if terms == nil || s.highest == 0 {
+		return func() bool { return true }, nil
+	}
+	state := terms.Of(a.first)
+	isLearnt, err := state.LearnAhead(s.lowest, s.highest, s.earliest)
+	return func() bool { return terms.Of(a.first) == state && terms.Of(a.last) == state && isLearnt() }, err
 }
 
 // Close drops the records that are not stored.
@@ -125,7 +154,10 @@ func (a *Arrival) Close() {
 }
 
 // publisher implements storage.Publisher.
-type publisher struct{ *Arrival }
+type publisher struct {
+	*Arrival
+	isLearnt func() bool
+}
 
 // A table gets lockTries attempts to lock its slots, one each lockAgain.
 const lockTries, lockAgain = 200, time.Millisecond
@@ -141,7 +173,7 @@ func (p publisher) Exclusively(fn func()) bool {
 		time.Sleep(lockAgain)
 	}
 	defer g.Unlock()
-	if r.frozen.Load() || r.flushes() != p.flushes {
+	if r.frozen.Load() || r.flushes() != p.flushes || !p.isLearnt() {
 		return false
 	}
 	if r.onBypass != nil {

@@ -301,3 +301,25 @@ func TestElectionThatFailsAgainHasNotAdvanced(t *testing.T) {
 		expect(t, "advances", n[0].advances, 1)
 	})
 }
+
+func TestRecordsThatAreLearntAhead(t *testing.T) {
+	withNodes(t, 3, func(t *testing.T, n []*node) {
+		s := n[0].State
+		learn := func(lowest, highest vclock.Term) func() bool {
+			isValid, err := s.LearnAhead(lowest, highest, 7)
+			expect(t, "error", err, nil)
+			expect(t, "valid at first", isValid(), true)
+			return isValid
+		}
+		isValid := learn(2, 2)
+		expect(t, "promise", s.Promised(), 2)
+		expect(t, "late records", s.HasLate(), false)
+		expect(t, "error", s.Raise(3), nil)
+		expect(t, "valid after a promise", isValid(), false)
+
+		isValid = learn(2, 3)
+		expect(t, "late records", s.HasLate(), true)
+		s.Compared()
+		expect(t, "valid after a comparison", isValid(), false)
+	})
+}

@@ -123,6 +123,29 @@ func (s *State) Learn(o *vclock.Object) error {
 	return s.change(func(d *durable) { s.noteLate(d, o.Time()) })
 }
 
+// LearnAhead is Learn for objects of the terms from lowest to highest that are stored later, all at once. earliest is
+// the least of their times. They may be stored if isValid says so under the locks of their keys; it does not block.
+func (s *State) LearnAhead(lowest, highest vclock.Term, earliest hlc.Timestamp) (isValid func() bool, err error) {
+	var promised vclock.Term
+	var rounds int
+	err = s.change(func(d *durable) {
+		if d.Promised = max(d.Promised, highest); lowest < d.Promised {
+			s.noteLate(d, earliest)
+		}
+		promised, rounds = d.Promised, s.rounds
+	})
+	if err == nil {
+		err = s.table.o.Store.Sync() // the objects do not follow in the log
+	}
+	return func() bool {
+		if !s.mu.TryLock() {
+			return false
+		}
+		defer s.mu.Unlock()
+		return s.Promised() == promised && (lowest == promised || s.rounds == rounds)
+	}, err
+}
+
 // noteLate notes that records from a time on may be late. The caller holds mu.
 func (s *State) noteLate(d *durable, from hlc.Timestamp) {
 	if d.Promised != 0 {
