@@ -66,14 +66,14 @@ func (a *addresses) note(r *ring.Ring, m gossip.Meta) bool {
 }
 
 // peers returns the members of a ring that are not removed, and where to connect to them.
-func (a *addresses) peers(r *ring.Ring) []rpc.Peer {
+func (a *addresses) peers(r *ring.Ring, self ring.NodeID) []rpc.Peer {
 	peers := make([]rpc.Peer, 0, len(r.Members))
 	for i := range r.Members {
 		if r.Members[i].State == ring.Removed {
 			continue
 		}
 		m := a.of(r.Members[i])
-		peers = append(peers, rpc.Peer{ID: m.ID, Addr: m.RPC})
+		peers = append(peers, rpc.Peer{ID: m.ID, Addr: m.RPC, Distance: r.Distance(self, m.ID)})
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -104,7 +104,7 @@ func (m *Member) seeOff(before, r *ring.Ring) {
 			a.mu.Lock()
 			a.departing = slices.DeleteFunc(a.departing, func(other rpc.Peer) bool { return other == p })
 			a.mu.Unlock()
-			_ = m.ring.Hold(func() error { m.rpc.SetPeers(a.peers(m.ring.Load())); return nil })
+			_ = m.ring.Hold(func() error { m.rpc.SetPeers(a.peers(m.ring.Load(), m.self)); return nil })
 		})
 	}
 }

@@ -24,7 +24,7 @@ func TestAMemberStartedAtAnotherAddressIsFollowed(t *testing.T) {
 		NodeID: other, Incarnation: 1, ClusterID: r.ClusterID, Epoch: r.Epoch, Name: "another", DC: "dc1", Rack: "rack1", Weight: 1,
 		RPC: "127.0.0.1:9", Client: "127.0.0.1:10", Gossip: "127.0.0.1:11",
 	})
-	for _, p := range n.addresses.peers(r) {
+	for _, p := range n.addresses.peers(r, 0) {
 		if p.ID == other && p.Addr != "127.0.0.1:9" {
 			t.Errorf("connects to %s", p.Addr)
 		}

@@ -38,7 +38,7 @@ func (m *Member) adopt(r *ring.Ring) error {
 		if before != nil {
 			m.seeOff(before, r)
 		}
-		m.rpc.SetPeers(m.addresses.peers(r))
+		m.rpc.SetPeers(m.addresses.peers(r, m.self))
 		m.freeze.changed()
 		m.freeze.thaw(r)
 		for i := range r.Members {

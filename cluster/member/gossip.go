@@ -65,5 +65,5 @@ func (m *Member) followAddress(other gossip.Meta) {
 		return
 	}
 	m.log.Info().Str("node", other.Name).Str("rpc", other.RPC).Str("client", other.Client).Msg("a member has other addresses than it joined with")
-	m.rpc.SetPeers(m.addresses.peers(r))
+	m.rpc.SetPeers(m.addresses.peers(r, m.self))
 }

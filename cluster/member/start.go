@@ -58,7 +58,7 @@ func (m *Member) StartGossip() (err error) {
 		}
 	}
 	if r := m.ring.Load(); r != nil {
-		m.rpc.SetPeers(m.addresses.peers(r))
+		m.rpc.SetPeers(m.addresses.peers(r, m.self))
 	}
 	g := m.o.Gossip
 	g.Self, g.Label, g.Advertise, g.Seeds, g.Complete = m.meta(), m.o.Ring.ClusterName, m.o.Self.Gossip, seeds, m.ring.seesAll

@@ -68,6 +68,11 @@
 // Send refuses a Write or Branch with ErrUnreachable. Options.Starved prolongs this timeout and that of handshakes.
 // A Pong has the report of its node (Options.Report). A node whose messages wait for a hung disk sends none (Options.Hangs).
 //
+// # Distance
+//
+// From Options.CompressFrom on, a peer gets compressed packets. The bulk connection to another data centre may be
+// full for long, so its Pings have ping.Patience times as long. It ends with a silent foreground connection.
+//
 // # Handshake
 //
 // Each step is a packet with one message. All numbers are little endian.

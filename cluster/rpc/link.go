@@ -29,6 +29,8 @@ const (
 	// flushRounds bounds how often one Flush also writes what concurrent flushes have added. Then
 	// it leaves the work to the writer goroutine, so that its turn ends.
 	flushRounds = 4
+	// compressInTurn is the most that a Flush compresses itself. That takes about a millisecond.
+	compressInTurn = 512 << 10
 )
 
 // link is the sending half of a connection, with its pending messages. Only one flush at a time
@@ -42,6 +44,8 @@ type link struct {
 	beforeFlush func() error
 	maxBytes    int
 	maxMessages int
+	to          *peer // nil for a caller
+	mayCompress bool  // the protocol version of the connection allows it
 
 	dirty *dirtyLinks
 	// nextDirty belongs to the list of dirty links while isListed.
@@ -73,6 +77,7 @@ type link struct {
 	rest    []byte // the part of out that is not written yet
 	plain   []byte // with TLS: the part of out that is not encrypted yet; rest is then in records
 	records []byte
+	packed  []byte // out with compressed packets
 	try     func(fd uintptr) bool
 	tryErr  error
 }
@@ -214,7 +219,9 @@ func (l *link) take() bool {
 // release ends the ownership of written messages. It returns true if there was another flush
 // meanwhile; the caller then owns those messages.
 func (l *link) release() bool {
-	l.out.Reset(keepBuffer)
+	if l.out.Reset(keepBuffer); cap(l.packed) > keepBuffer {
+		l.packed = nil
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.claimedBytes, l.claimedMessages, l.claimedLong = 0, 0, 0
@@ -229,6 +236,10 @@ func (l *link) release() bool {
 // meanwhile. The caller then owns those messages, and must call BeforeFlush again before it writes
 // them.
 func (l *link) flush() bool {
+	if l.out.Len() > compressInTurn && l.compresses() {
+		l.handOver()
+		return false
+	}
 	l.seal()
 	if l.raw != nil {
 		if err := l.raw.Write(l.try); err != nil {
@@ -248,10 +259,26 @@ func (l *link) flush() bool {
 
 // seal makes the claimed messages the rest.
 func (l *link) seal() {
-	if l.rest = l.out.Seal(); l.tls != nil {
+	if l.rest = l.out.Seal(); l.compresses() {
+		l.packed = wire.AppendCompressed(l.packed[:0], l.rest)
+		l.rest = l.packed
+	}
+	if l.to != nil {
+		l.to.sent.Add(uint64(len(l.rest)))
+	}
+	if l.tls != nil {
 		l.rest, l.plain = nil, l.rest
 		l.hasRest()
 	}
+}
+
+func (l *link) compresses() bool { return l.mayCompress && l.to.isAtLeast(l.to.t.o.CompressFrom) }
+
+// queued returns the bytes of the messages that are not written yet.
+func (l *link) queued() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return int64(l.pending.Len() + l.claimedBytes)
 }
 
 // hasRest reports whether there is more to write. It encrypts the next chunk when that is due.

@@ -79,8 +79,9 @@ type Prefetcher interface {
 
 // Peer is a node to which the transport keeps connections.
 type Peer struct {
-	ID   ring.NodeID
-	Addr string // host:port of the peer's transport
+	ID       ring.NodeID
+	Addr     string // host:port of the peer's transport
+	Distance ring.Distance
 }
 
 // Life identifies one incarnation of a node in its place in the ring. Since is the start of the
@@ -160,6 +161,8 @@ type Options struct {
 	Loops  Loops
 	Logger zerolog.Logger
 
+	// CompressFrom is the least distance of peers that get compressed packets. Default: ring.OtherDC.
+	CompressFrom ring.Distance
 	// MaxPendingBytes and MaxPendingMessages bound the pending messages for one peer in one class.
 	// Defaults: 64 MiB and 1,000,000. A small memory budget lowers the first.
 	MaxPendingBytes    int
@@ -230,6 +233,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.RTT == nil {
 		o.RTT = func(ring.NodeID, time.Duration) {}
+	}
+	if o.CompressFrom == ring.SameRack {
+		o.CompressFrom = ring.OtherDC
 	}
 	defaults := func(v *int, d int) {
 		if *v == 0 {

@@ -25,11 +25,13 @@ type peer struct {
 	cancel context.CancelFunc
 	// sending is the link that Send uses. For Foreground, the goroutine that calls PeerUp stores it
 	// just before the call.
-	sending [classes]atomic.Pointer[link]
-	pinger  [classes]atomic.Pointer[ping.Pinger] // of the present connections
-	rtt     atomic.Int64
-	version [classes]atomic.Uint32 // protocol version of the last connection
-	kick    [classes]chan struct{} // of capacity 1: skips the wait for the next attempt
+	sending  [classes]atomic.Pointer[link]
+	pinger   [classes]atomic.Pointer[ping.Pinger] // of the present connections
+	rtt      atomic.Int64
+	distance atomic.Uint32          // a ring.Distance
+	sent     atomic.Uint64          // bytes of packets
+	version  [classes]atomic.Uint32 // protocol version of the last connection
+	kick     [classes]chan struct{} // of capacity 1: skips the wait for the next attempt
 
 	mu     sync.Mutex
 	addr   string
@@ -40,6 +42,7 @@ type peer struct {
 // startPeer creates a peer and starts its goroutines. The caller holds t.mu.
 func (t *Transport) startPeer(want Peer) *peer {
 	p := &peer{t: t, id: want.ID, addr: want.Addr}
+	p.distance.Store(uint32(want.Distance))
 	var ctx context.Context
 	ctx, p.cancel = context.WithCancel(t.ctx)
 	for c := range Class(classes) {
@@ -48,6 +51,8 @@ func (t *Transport) startPeer(want Peer) *peer {
 	}
 	return p
 }
+
+func (p *peer) isAtLeast(d ring.Distance) bool { return ring.Distance(p.distance.Load()) >= d }
 
 func (p *peer) address() string {
 	p.mu.Lock()

@@ -74,11 +74,15 @@ func (t *Transport) pinger(id ring.NodeID, class Class) *ping.Pinger {
 func (p *peer) serve(ctx context.Context, class Class, conn net.Conn, r *wire.Reader) error {
 	t := p.t
 	l := t.newLink(conn)
+	l.to, l.mayCompress = p, p.version[class].Load() >= wire.CompressSince
 	stop := context.AfterFunc(ctx, func() { l.fail(ErrClosed) })
 	defer stop()
 	step := time.NewTimer(0)
 	defer step.Stop()
 	rule := t.o.PingRule(class, func() int { return len(*t.peers.Load()) + 1 })
+	if class == Bulk { // on a full line its Pings wait behind seconds of data
+		rule.Starved = func() bool { return p.isAtLeast(ring.OtherDC) || t.o.Starved() }
+	}
 	pinger := ping.New(time.Now(), rule, func(after time.Duration) { step.Reset(after) })
 	p.pinger[class].Store(pinger)
 	defer p.pinger[class].Store(nil)
@@ -118,6 +122,10 @@ func (p *peer) step(class Class, l *link, pinger *ping.Pinger) {
 		l.fail(fmt.Errorf("nothing heard for %v", pinger.Silent(now).Round(time.Millisecond)))
 		p.t.closeInbound(p.id, class)
 		p.t.want(p.id, Bulk, ping.Once)
+		if bulk := p.sending[Bulk].Load(); bulk != nil && p.isAtLeast(ring.OtherDC) { // it would wait for long
+			bulk.fail(l.reason())
+			p.t.closeInbound(p.id, Bulk)
+		}
 		return
 	case ping.PingAndAsk:
 		m.Flags = wire.PingBack

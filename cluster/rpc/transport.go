@@ -102,6 +102,7 @@ func (t *Transport) SetPeers(peers []Peer) {
 		} else if p.setAddr(want.Addr) {
 			moved = append(moved, p)
 		}
+		p.distance.Store(uint32(want.Distance))
 		now[want.ID] = p
 	}
 	t.peers.Store(&now)
@@ -143,11 +144,23 @@ func (t *Transport) Send(to ring.NodeID, class Class, m *wire.Message) error {
 // Queued returns the bytes of the messages that are not sent yet.
 func (t *Transport) Queued() (bytes int64) {
 	for _, l := range *t.links.Load() {
-		l.mu.Lock()
-		bytes += int64(l.pending.Len() + l.claimedBytes)
-		l.mu.Unlock()
+		bytes += l.queued()
 	}
 	return bytes
+}
+
+// Traffic returns the bytes of the packets that were sent to a peer, and of the messages that are not sent yet.
+func (t *Transport) Traffic(id ring.NodeID) (sent uint64, queued int64) {
+	p := (*t.peers.Load())[id]
+	if p == nil {
+		return 0, 0
+	}
+	for class := range p.sending {
+		if l := p.sending[class].Load(); l != nil {
+			queued += l.queued()
+		}
+	}
+	return p.sent.Load(), queued
 }
 
 // Flush writes all messages that were sent before the call, or leaves them to a goroutine that

@@ -106,6 +106,10 @@ const (
 	Journaled Method = 122
 	// Opinions lists the nodes that the caller finds ill. It does not wait for the answer. See package health.
 	Opinions Method = 123
+	// Lag asks how far the data centres are behind; see package lag.
+	Lag Method = 130
+	// HandoffNearby is Handoff for all replicas in the data centre of the callee.
+	HandoffNearby Method = 131
 	// Backups carries the steps of backups that release 0.4.0 has added; see package node.
 	Backups Method = 140
 )

@@ -46,6 +46,9 @@
 // one checksum and one system call per peer. A packet that has grown past PacketTarget is closed
 // early, so that the receiver can begin.
 //
+// Since protocol 11 the highest bit of the length may be set. The messages are then one block of s2, to which
+// length and checksum refer. The limits apply to both forms.
+//
 // A packet longer than the reader's limit must hold exactly one message, and never exceeds
 // MaxMessage: a large value is a packet of its own. Reader finds packets in a stream and verifies
 // them. It grows its buffer only by the bytes that have arrived, whatever a length claims. After

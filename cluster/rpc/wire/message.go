@@ -297,6 +297,8 @@ type Message struct {
 	// Lasting means that the memory of the slices is never reused. It is not sent; the receiver
 	// sets it.
 	Lasting bool
+	// Background means that nothing waits for the message, and that others may overtake it. It is not sent.
+	Background bool
 }
 
 // isTimed reports whether the message has the field Sent.

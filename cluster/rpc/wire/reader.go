@@ -38,6 +38,8 @@ type Reader struct {
 	full           bool // the last read filled the buffer
 	lent           bool // buf belongs to the caller until Keep
 	spare          []byte
+	plain          []byte // memory for the messages of a compressed packet
+	isUnpacked     bool   // the last packet was compressed
 }
 
 // NewReader returns a reader of src. A packet of more than limit bytes must hold exactly one
@@ -89,7 +91,7 @@ func (r *Reader) growth(n int) int {
 	if have < PacketHeader || len(r.buf)-r.at < PacketHeader || cap(r.buf)-len(r.buf) >= n {
 		return n
 	}
-	size := int64(binary.LittleEndian.Uint32(r.buf[r.at:])) + PacketHeader
+	size := int64(binary.LittleEndian.Uint32(r.buf[r.at:])&^compressed) + PacketHeader
 	return n + int(max(0, min(size-int64(have), 3*int64(have))))
 }
 
@@ -98,6 +100,10 @@ func (r *Reader) Partial() int { return len(r.buf) - r.at }
 
 // Own lets the caller keep the messages that Next returned last.
 func (r *Reader) Own(messages []byte) []byte {
+	if r.isUnpacked {
+		r.plain = nil
+		return messages
+	}
 	if r.lent {
 		return pieces.Clone(messages)
 	}
@@ -140,13 +146,14 @@ func (r *Reader) makeRoom() {
 }
 
 // Next returns the verified messages of the next packet, or nil if the packet is incomplete. They
-// are valid until the next Fill. Errors wrap ErrDamaged or ErrTooLong.
+// are valid until the next call of Next or Fill. Errors wrap ErrDamaged or ErrTooLong.
 func (r *Reader) Next() (messages []byte, err error) {
 	rest := r.buf[r.at:]
 	if len(rest) < PacketHeader {
 		return nil, nil
 	}
-	size := int64(binary.LittleEndian.Uint32(rest))
+	length := binary.LittleEndian.Uint32(rest)
+	size := int64(length &^ compressed)
 	if size == 0 {
 		return nil, fmt.Errorf("%w: it holds nothing", ErrDamaged)
 	}
@@ -160,10 +167,15 @@ func (r *Reader) Next() (messages []byte, err error) {
 	if pieces.Update(0, castagnoli, messages) != binary.LittleEndian.Uint32(rest[4:]) {
 		return nil, fmt.Errorf("%w: its checksum does not match", ErrDamaged)
 	}
-	if size > r.limit {
+	if r.isUnpacked = length&compressed != 0; r.isUnpacked {
+		if messages, err = r.decompress(messages); err != nil {
+			return nil, err
+		}
+	}
+	if int64(len(messages)) > r.limit {
 		var m Message
 		if n, err := m.Decode(messages); err != nil || n != len(messages) {
-			return nil, fmt.Errorf("%w: %d bytes that are not one message", ErrTooLong, size)
+			return nil, fmt.Errorf("%w: %d bytes that are not one message", ErrTooLong, len(messages))
 		}
 	}
 	r.at += PacketHeader + int(size)
