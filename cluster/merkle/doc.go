@@ -134,6 +134,12 @@
 //
 // A node that replaces a dead member is appointed: its copy is filled from the other replicas.
 //
+// # Data centres
+//
+// A record crosses to another data centre once. Fills and entering nodes begin with the nearest source. A round
+// repairs the pairs of a partition one after the other, the near ones first. Before each distant pair, that replica
+// takes what the others of its data centre have (distant.go).
+//
 // # Pace
 //
 // Repair, collection and missing copies each have a pacer for their bytes. Its rate halves while clients

@@ -32,7 +32,7 @@ func (k *Keeper) Enter(ctx context.Context, n ring.Partition, from []ring.NodeID
 		return err
 	}
 	edition := k.partitionState(n).edition
-	whole, failure := k.wholeCopies(ctx, n, from)
+	whole, failure := k.wholeCopies(ctx, n, r.NearestFirst(k.o.Self, from))
 	if len(whole) < enough {
 		return fmt.Errorf("too few replicas to copy from: %w", failure)
 	}
@@ -322,7 +322,10 @@ func (k *Keeper) give(ctx context.Context, r *ring.Ring, n ring.Partition, to ri
 // Compare gives this node's copy of a partition and that of another replica what either had at the
 // call. Both must be whole.
 func (k *Keeper) Compare(ctx context.Context, n ring.Partition, with ring.NodeID) error {
-	r := k.o.Ring()
+	return k.compareBy(ctx, k.o.Ring(), n, with)
+}
+
+func (k *Keeper) compareBy(ctx context.Context, r *ring.Ring, n ring.Partition, with ring.NodeID) error {
 	ctx = byRing(ctx, r)
 	l := leavesOf(r, n)
 	if err := k.makeExact(ctx, l); err != nil {

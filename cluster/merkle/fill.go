@@ -146,7 +146,7 @@ func (f *filling) makeClean(ctx context.Context) error {
 func (f *filling) copyOthers(ctx context.Context) error {
 	k, failure := f.k, f.failure
 	got := slices.Clone(k.partitionState(f.n).sources)
-	for id, s := range f.states {
+	for id, s := range f.nearestFirst {
 		if slices.Contains(got, id) {
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock/hlc"
@@ -12,6 +13,7 @@ import (
 // sources contains the states of the other replicas of a copy that is to be filled.
 type sources struct {
 	states map[ring.NodeID]state // of the reachable replicas
+	order  []ring.NodeID         // the replicas, nearest first
 	living int                   // number of replicas that are not declared dead
 	// need is the number of whole replicas from which a copy must be filled. One of them has any
 	// write that the lost copy helped to acknowledge. Dead replicas cannot contribute, so need
@@ -26,6 +28,7 @@ type sources struct {
 func (k *Keeper) findSources(ctx context.Context, r *ring.Ring, n ring.Partition) *sources {
 	o := &sources{states: make(map[ring.NodeID]state)}
 	list := r.Replicas(n)
+	o.order = r.NearestFirst(k.o.Self, slices.Sorted(slices.Values(list)))
 	for _, id := range list {
 		if m := r.Member(id); id == k.o.Self || m == nil || m.State == ring.Removed {
 			continue
@@ -88,15 +91,24 @@ func (o *sources) usableNow() (n int) {
 // too, because together they have all that is left.
 func (o *sources) all() bool { return len(o.states) == o.living }
 
+// nearestFirst iterates over the reachable replicas. Later sources only add what the earlier ones lack.
+func (o *sources) nearestFirst(yield func(ring.NodeID, state) bool) {
+	for _, id := range o.order {
+		if s, ok := o.states[id]; ok && !yield(id, s) {
+			return
+		}
+	}
+}
+
 // firstSource returns the source by which a copy becomes clean. That is the whole replica with the
-// highest collected horizon, preferably one that can be used now. If there is none, it is a sound
+// highest collected horizon, preferably one that can be used now, and the nearest among equals. If there is none, it is a sound
 // copy, or else any copy. In both of these cases it may be this node itself.
 func (o *sources) firstSource(self ring.NodeID, own *partition) (source ring.NodeID) {
 	source, most, best := self, own.collected, 0
 	if own.sound() {
 		best = 1
 	}
-	for id, s := range o.states {
+	for id, s := range o.nearestFirst {
 		rank := 0
 		switch {
 		case unfit(s) == nil:
@@ -106,7 +118,7 @@ func (o *sources) firstSource(self ring.NodeID, own *partition) (source ring.Nod
 		case s.sound():
 			rank = 1
 		}
-		if rank > best || rank == best && (s.collected > most || s.collected == most && id < source) {
+		if rank > best || rank == best && (s.collected > most || s.collected == most && source == self && id < self) {
 			source, most, best = id, s.collected, rank
 		}
 	}

@@ -77,6 +77,11 @@ const (
 	opWithout byte = 20
 	// opAgreeWithout is opAgree after such a round. It settles nothing.
 	opAgreeWithout byte = 21
+	// opNearby asks a replica to exchange the records of a partition (2) with the others of its data centre.
+	opNearby byte = 22
+	// opCompared asks for complete rounds: partitions (2), each with the time in nanoseconds within which one has to
+	// have begun (8). The answer: 1 if it has, else 0 (1) each.
+	opCompared byte = 23
 	// opDoubled precedes every request of a cluster whose partitions were doubled. It has how often that was (1),
 	// and the epoch of the ring (8).
 	opDoubled byte = 30

@@ -32,6 +32,7 @@ type partition struct {
 	sources        []ring.NodeID // while filling: the whole replicas whose data was copied, first the one that made it clean
 	requested      time.Time     // time of a requested round
 	lastTry        time.Time     // start of the last round
+	equalFrom      time.Time     // start of the last complete round that this node has led
 	reason         string        // why the last round did not end equal
 	unrestored     bool          // the last attempt to fill it has ended with errUnrestored
 	mayBeginEmpty  bool          // an operator has overruled errUnrestored

@@ -58,6 +58,7 @@ func (t *Tally) add(u *Tally) {
 type attempt struct {
 	p            ring.Partition
 	begun        hlc.Timestamp
+	at           time.Time              // the same by the monotonic clock
 	steady       bool                   // no node had hints for it
 	disturbances map[ring.NodeID]uint32 // of the replicas, at the start of the round
 
@@ -123,11 +124,13 @@ func (k *Keeper) Round(ctx context.Context, ps []ring.Partition) []Tally {
 }
 
 func (k *Keeper) round(ctx context.Context, ps []ring.Partition) []Tally {
+	k.rounds.Add(1)
+	defer k.rounds.Add(-1)
 	r := k.ringFor(ctx)
 	ctx = byRing(ctx, r)
 	tries := make([]*attempt, len(ps))
 	for i, p := range ps {
-		tries[i] = &attempt{p: p, most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
+		tries[i] = &attempt{p: p, at: time.Now(), most: math.MaxUint64, disturbances: make(map[ring.NodeID]uint32), editions: make(map[ring.NodeID]uint32)}
 		if r == nil || int(p) >= r.Q || !r.Holds(p, k.o.Self) {
 			tries[i].stop(errNotReplica)
 		}
@@ -211,17 +214,28 @@ func (s *state) checkEdition(edition uint32) error {
 // pass compares this node with every other replica once.
 func (k *Keeper) pass(ctx context.Context, r *ring.Ring, tries []*attempt, opens bool) {
 	var jobs []func()
-	for _, id := range k.others(r, tries) {
+	ids, concurrent, repairs := k.others(r, tries), maxConcurrentPairs, make(map[*attempt][]func())
+	add := func(_ *attempt, job func()) { jobs = append(jobs, job) }
+	if r.SpansDCs() {
+		ids, concurrent = r.NearestFirst(k.o.Self, ids), maxDistantPairs
+		add = func(t *attempt, job func()) { repairs[t] = append(repairs[t], job) }
+	}
+	for _, id := range ids {
 		var with []*attempt
 		for _, t := range tries {
 			if t.includes(id) && r.Holds(t.p, id) {
 				with = append(with, t)
 			}
 		}
-		jobs = append(jobs, k.compare(ctx, r, id, with, opens)...)
+		k.compare(ctx, r, id, with, opens, add)
+	}
+	for _, t := range tries {
+		if len(repairs[t]) > 0 {
+			jobs = append(jobs, inTurn(repairs[t]))
+		}
 	}
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, maxConcurrentPairs)
+	slots := make(chan struct{}, concurrent)
 	for _, job := range jobs {
 		slots <- struct{}{}
 		wg.Go(func() {
@@ -246,11 +260,11 @@ func (k *Keeper) others(r *ring.Ring, tries []*attempt) (ids []ring.NodeID) {
 	return ids
 }
 
-// compare requests the states of partitions from another replica, and returns functions that repair
+// compare requests the states of partitions from another replica, and adds functions that repair
 // those that differ.
-func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, tries []*attempt, opens bool) (jobs []func()) {
+func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, tries []*attempt, opens bool, add func(*attempt, func())) {
 	if len(tries) == 0 {
-		return nil
+		return
 	}
 	ps := make([]ring.Partition, len(tries))
 	for i, t := range tries {
@@ -287,7 +301,8 @@ func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, trie
 		if own.sum == s.sum {
 			continue
 		}
-		jobs = append(jobs, func() {
+		add(t, func() {
+			k.repairNearby(ctx, r, t.p, id)
 			var did Tally
 			c := pair{k: k, p: t.p, own: own.edition, peer: id, edition: s.edition, deathHorizon: own.collected, tally: &did}
 			err := c.repair(ctx, leavesOf(r, t.p))
@@ -299,7 +314,6 @@ func (k *Keeper) compare(ctx context.Context, r *ring.Ring, id ring.NodeID, trie
 			}
 		})
 	}
-	return jobs
 }
 
 // states requests the states of partitions from another node. The horizons in the answer may show
@@ -359,7 +373,10 @@ func (k *Keeper) report(ctx context.Context, tries []*attempt) []Tally {
 		}
 		k.mu.Lock()
 		if int(t.p) < len(k.parts) {
-			k.parts[t.p].reason = out[i].Reason
+			p := &k.parts[t.p]
+			if p.reason = out[i].Reason; out[i].Complete && t.at.After(p.equalFrom) {
+				p.equalFrom = t.at
+			}
 		}
 		k.mu.Unlock()
 	}

@@ -79,6 +79,10 @@ func (k *Keeper) serve(ctx context.Context, r *ring.Ring, from ring.NodeID, body
 		return nil, m.err()
 	case opRepair:
 		return k.serveRepair(ctx, r, m)
+	case opNearby:
+		return nil, k.serveNearby(ctx, r, m)
+	case opCompared:
+		return k.serveCompared(r, m)
 	case opMark:
 		if p := ring.Partition(m.Uint16()); !m.Failed() {
 			k.markHere(p, 0)
