@@ -13,6 +13,7 @@ import (
 // The types of package node.
 type (
 	Backup           = node.Backup
+	DataCentre       = node.DataCentre
 	KeyInfo          = node.KeyInfo
 	Keys             = node.Keys
 	Loops            = node.Loops

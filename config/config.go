@@ -81,6 +81,7 @@ type Config struct {
 		AutoJoin          bool
 		RemoveAfter       time.Duration
 		AutoWeight        bool
+		CompressRacks     bool
 		Partitions        int
 		Secret            string
 		SecretSecond      string

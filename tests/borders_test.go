@@ -22,7 +22,7 @@ var layers = regexp.MustCompile(`^kvstore/cluster/(quorum|coordinator(/\w+)?)$`)
 // plainValues are the structs of layers that only carry values from one to another, as package.Type.
 var plainValues = []string{
 	"quorum.Assignment", "quorum.Group", "quorum.Tally",
-	"lineage.Attempt", "lineage.Verdict", "nodestate.Change",
+	"lineage.Attempt", "lineage.Verdict", "nodestate.Change", "outbox.Shipment",
 	"replicate.Command", "replicate.Payload", "replicate.ReplyList", "replicate.Target", "replicate.UnfinishedWrite",
 	"writes.Probe",
 }

@@ -28,6 +28,7 @@ cluster/node/registry
 cluster/member cluster/member/removal
 cluster/keyspace cluster/keyspace/evict
 cluster/pubsub
+cluster/lag
 cluster/hints/handoff
 cluster/hints
 cluster/merkle/clearance
@@ -38,7 +39,7 @@ cluster/coordinator/txn cluster/coordinator/retry cluster/coordinator/snapshot
 cluster/coordinator/guess cluster/coordinator/writes
 cluster/coordinator/reads cluster/coordinator/replicate
 cluster/coordinator/nodestate
-cluster/coordinator/backlog cluster/coordinator/inflight
+cluster/coordinator/backlog cluster/coordinator/inflight cluster/coordinator/outbox
 cluster/coordinator/hot cluster/coordinator/message
 cluster/coordinator/lineage
 cluster/gossip/reach cluster/gossip/health

@@ -98,6 +98,7 @@ func (c *Coordinator) Heartbeat() {
 	c.node.Step(owner.Event{Kind: owner.Beat})
 	c.txns.WatchJournals()
 	c.node.ForgetLinks()
+	c.node.Outbox.Expire()
 	if c.reads.Beat() {
 		c.node.Options.EndTurn()
 	}

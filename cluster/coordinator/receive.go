@@ -33,6 +33,9 @@ func (c *Coordinator) Receive(from ring.NodeID, m *wire.Message) {
 		case wire.WrongEpoch:
 			c.turnedAwayBy(from, m)
 		}
+		if m.Kind == wire.ReplicateAck && c.node.Outbox.IsUsed() {
+			c.node.NoteAck(from, m)
+		}
 		if m.Kind == wire.WriteReply && m.ID == wire.Several {
 			c.writes.CompleteForwarded(m.ID, m.Body, m.Epoch)
 		} else if m.ID == wire.Everything {

@@ -99,13 +99,28 @@ type Pacer struct {
 	grant    Grant
 	share    float64 // part of the granted window that is used, in (0, 1]
 	failures int     // in a row
+	parts    float64 // batches for each granted one
 }
 
 // NewPacer returns a Pacer that starts slowly, until the first grant.
-func NewPacer() *Pacer { return &Pacer{grant: Grant{Window: busyWindow}, share: 1} }
+func NewPacer() *Pacer { return &Pacer{grant: Grant{Window: busyWindow}, share: 1, parts: 1} }
+
+// newDistantPacer returns a Pacer for the smaller batches of another data centre.
+func newDistantPacer() *Pacer {
+	return &Pacer{grant: Grant{Window: busyWindow}, share: 1.0 / distantParts, parts: distantParts}
+}
+
+// queuedAfter is the time of a batch which shows that the line to another data centre is full.
+const queuedAfter = time.Second
+
+// queued records an answer that has waited for a full line.
+func (p *Pacer) queued(g Grant) {
+	p.grant, p.failures = g, 0
+	p.share = max(p.share/2, 1.0/64)
+}
 
 // Window returns the allowed number of batches in flight.
-func (p *Pacer) Window() int { return max(1, int(float64(p.grant.Window)*p.share)) }
+func (p *Pacer) Window() int { return max(1, int(float64(p.grant.Window)*p.parts*p.share)) }
 
 // Pause returns the time to wait before the next batch.
 func (p *Pacer) Pause() time.Duration {
@@ -123,7 +138,7 @@ const (
 // Succeeded records an answer and its grant.
 func (p *Pacer) Succeeded(g Grant) {
 	p.grant, p.failures = g, 0
-	p.share = min(1, p.share+0.125)
+	p.share = min(1, p.share+0.125/p.parts)
 }
 
 // Failed records that a batch was not accepted.

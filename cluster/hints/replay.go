@@ -48,6 +48,9 @@ const (
 	// commit, and small enough to be merged in a few milliseconds.
 	maxItems = 256
 	maxBatch = 128 << 10
+	// distantParts divides the batches for another data centre, and multiplies their number. So a narrow line can
+	// have little under way.
+	distantParts = 4
 )
 
 // Replayer replays the hints of one target. It runs one pass at a time, and each continues where
@@ -56,20 +59,26 @@ type Replayer struct {
 	store  *Store
 	host   Host
 	target ring.NodeID
-	after  []byte // engine key of the last processed hint; nil at the start
+	after  []byte    // engine key of the last processed hint; nil at the start
+	began  time.Time // of the pass that began at the first hint
+	parts  int       // 1, or distantParts
 
 	mu         sync.Mutex
 	pacer      *Pacer    // guarded by mu
 	fails      int       // guarded by mu: number of failed batches in a row
 	oldestKept time.Time // guarded by mu: lower bound for the creation times of the hints that stay
+	hasSkipped bool      // guarded by mu: an object was not delivered since began
 	ended      int       // guarded by mu
 	err        error     // guarded by mu: the last error
 }
 
 // NewReplayer returns a Replayer of a target's hints.
 func NewReplayer(s *Store, h Host, target ring.NodeID) *Replayer {
-	return &Replayer{store: s, host: h, target: target}
+	return &Replayer{store: s, host: h, target: target, parts: 1}
 }
+
+// SetDistant says that the target is in another data centre. It comes before the first pass.
+func (r *Replayer) SetDistant() { r.parts = distantParts }
 
 // giveUpAfter is the number of failed batches in a row that ends a pass.
 const giveUpAfter = 5
@@ -80,7 +89,11 @@ const giveUpAfter = 5
 func (r *Replayer) Pass(ctx context.Context) (ended int, err error) {
 	r.mu.Lock()
 	r.ended, r.fails, r.err, r.pacer = 0, 0, nil, NewPacer()
+	if r.parts > 1 {
+		r.pacer = newDistantPacer()
+	}
 	if r.after == nil {
+		r.began, r.hasSkipped = time.Now(), false
 		r.oldestKept = r.store.o.Now() // hints that are added during the pass may be missed
 	}
 	r.mu.Unlock()
@@ -93,6 +106,9 @@ func (r *Replayer) Pass(ctx context.Context) (ended int, err error) {
 	if whole {
 		r.store.Passed(r.target, r.oldestKept)
 	}
+	if whole && !r.hasSkipped {
+		r.store.setDelivered(r.target, r.began)
+	}
 	return r.ended, cmp.Or(err, r.err)
 }
 
@@ -101,7 +117,7 @@ func (r *Replayer) Pass(ctx context.Context) (ended int, err error) {
 func (r *Replayer) walk(ctx context.Context) (whole bool, err error) {
 	var inFlight sync.WaitGroup
 	defer inFlight.Wait()
-	slots := make(chan struct{}, maxWindow)
+	slots := make(chan struct{}, maxWindow*r.parts)
 	for {
 		page, last, err := r.store.Page(r.target, r.after, maxItems)
 		if err != nil || len(page) == 0 {
@@ -151,7 +167,7 @@ const itemOverhead = 16
 func (r *Replayer) fill(b *batch, page []Hint) []Hint {
 	b.done = make([]Done, 0, len(page))
 	var objects []byte
-	for len(page) > 0 && len(b.body) < maxBatch {
+	for len(page) > 0 && len(b.body) < maxBatch/r.parts {
 		h := page[0]
 		to, gone, ok := r.host.Holders(&h)
 		if ok && len(b.done) > 0 && !slices.Equal(to, b.to) {
@@ -177,7 +193,7 @@ func (r *Replayer) fill(b *batch, page []Hint) []Hint {
 			r.keepHint(h.Made, err)
 			continue
 		}
-		if len(b.done) > 0 && len(b.body)+len(object) > maxBatch {
+		if len(b.done) > 0 && len(b.body)+len(object) > maxBatch/r.parts {
 			return append([]Hint{h}, page...) // a large object is sent alone
 		}
 		objects = all
@@ -190,10 +206,16 @@ func (r *Replayer) fill(b *batch, page []Hint) []Hint {
 	return page
 }
 
-// keepHint records a hint that remains after this pass.
+// keepHint records a hint whose object is not delivered in this pass.
 func (r *Replayer) keepHint(made time.Time, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.hasSkipped = true
+	r.noteRemaining(made, err)
+}
+
+// noteRemaining records a hint that remains after this pass. The caller holds mu.
+func (r *Replayer) noteRemaining(made time.Time, err error) {
 	if made.Before(r.oldestKept) {
 		r.oldestKept = made
 	}
@@ -202,7 +224,7 @@ func (r *Replayer) keepHint(made time.Time, err error) {
 	}
 }
 
-// keepHints records that some of these hints remain.
+// keepHints is keepHint for several.
 func (r *Replayer) keepHints(some []Done, err error) {
 	for i := range some {
 		r.keepHint(some[i].Made, err)
@@ -239,6 +261,7 @@ func (r *Replayer) pause(ctx context.Context, slots chan struct{}) bool {
 func (r *Replayer) sendBatch(ctx context.Context, b *batch) {
 	held := b.done
 	if len(b.body) > 0 {
+		sent := time.Now()
 		a, err := r.sendToAll(ctx, b)
 		if err != nil {
 			r.mu.Lock()
@@ -248,15 +271,16 @@ func (r *Replayer) sendBatch(ctx context.Context, b *batch) {
 			r.keepHints(b.done, err)
 			return
 		}
-		held = r.acceptedHints(b, a)
+		held = r.acceptedHints(b, a, time.Since(sent))
 	}
 	ended, err := r.host.End(held)
-	if ended < len(held) {
-		r.keepHints(held, err) // it does not matter which of them
-	}
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.ended += ended
-	r.mu.Unlock()
+	for i := 0; ended < len(held) && i < len(held); i++ { // it does not matter which of them
+		r.noteRemaining(held[i].Made, err)
+		r.hasSkipped = r.hasSkipped || held[i].Gone
+	}
 }
 
 // sendToAll sends a batch to all its nodes. The result marks the objects that every one of them
@@ -286,7 +310,7 @@ func (r *Replayer) sendToAll(ctx context.Context, b *batch) (all Answer, err err
 }
 
 // acceptedHints returns the hints of a batch whose objects the receivers hold.
-func (r *Replayer) acceptedHints(b *batch, a Answer) (held []Done) {
+func (r *Replayer) acceptedHints(b *batch, a Answer, took time.Duration) (held []Done) {
 	held = make([]Done, 0, len(b.done))
 	next, refused := 0, false
 	for i := range b.done {
@@ -302,9 +326,12 @@ func (r *Replayer) acceptedHints(b *batch, a Answer) (held []Done) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if refused {
+	switch {
+	case refused:
 		r.pacer.Failed()
-	} else {
+	case r.parts > 1 && took > queuedAfter:
+		r.pacer.queued(a.Grant)
+	default:
 		r.pacer.Succeeded(a.Grant)
 	}
 	if r.fails++; len(held) > 0 {

@@ -68,10 +68,11 @@ func (t *tally) add(count, bytes int64) {
 // target is the state of one node's hints.
 type target struct {
 	tally
-	oldest  time.Time // lower bound for the creation times; zero if there never was a hint
-	dropped uint64
-	sent    uint64
-	adds    uint64 // calls of Add
+	oldest    time.Time // lower bound for the creation times; zero if there never was a hint
+	delivered time.Time // see DeliveredUpTo
+	dropped   uint64
+	sent      uint64
+	adds      uint64 // calls of Add
 	// uncertain is the number of changes that may have been counted wrongly.
 	uncertain int
 	recent    *tally // changes since the snapshot of a running recount; else nil
@@ -199,6 +200,9 @@ func (s *Store) Has(id ring.NodeID, k replica.Key) (found, ready bool, err error
 // End counts the end of a hint and appends its removal to beside; see Add. Delivered means that the
 // target has the object. Otherwise the hint is dropped.
 func (s *Store) End(beside []replica.Record, h *Hint, delivered bool) []replica.Record {
+	if !delivered {
+		s.o.Dropped(h.Target, h.Key.Token) // first, so that the missed write is on record at all times
+	}
 	s.mu.Lock()
 	t := s.of(h.Target)
 	t.change(-1, -h.Size)
@@ -208,9 +212,6 @@ func (s *Store) End(beside []replica.Record, h *Hint, delivered bool) []replica.
 		t.dropped++
 	}
 	s.mu.Unlock()
-	if !delivered {
-		s.o.Dropped(h.Target, h.Key.Token)
-	}
 	return append(beside, replica.Record{Key: AppendKey(nil, h.Target, h.Key)})
 }
 
@@ -367,4 +368,18 @@ func (s *Store) Passed(id ring.NodeID, oldest time.Time) {
 	if t.recent == nil {
 		t.counted = time.Time{} // few hints are left, mostly
 	}
+}
+
+// DeliveredUpTo returns when the last pass began that has delivered or dropped every object, or the zero time. A
+// hint that it has left stands only for later writes.
+func (s *Store) DeliveredUpTo(id ring.NodeID) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.of(id).delivered
+}
+
+func (s *Store) setDelivered(id ring.NodeID, upTo time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.of(id).delivered = upTo
 }

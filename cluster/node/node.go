@@ -20,6 +20,7 @@ import (
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/keyspace"
 	"kvstore/cluster/keyspace/evict"
+	"kvstore/cluster/lag"
 	"kvstore/cluster/member"
 	"kvstore/cluster/member/removal"
 	"kvstore/cluster/merkle"
@@ -85,6 +86,7 @@ type Node struct {
 	// The data.
 	keyspace *keyspace.Keyspace
 	handoff  *handoff.Handoff
+	lag      *lag.Meter
 	keeper   *merkle.Keeper
 	cleared  *clearance.Book
 	driver   *transfer.Driver

@@ -46,6 +46,7 @@ func (n *Node) connect() error {
 	n.work.Go(n.functions.Run)
 	n.work.Go(n.prefixes.Run)
 	n.work.Go(n.handoff.Run)
+	n.work.Go(n.lag.Run)
 	n.work.Go(n.collections.sweep)
 	n.evictor.Start()
 	n.work.Go(n.leads.Run)
@@ -80,6 +81,9 @@ func (n *Node) listen() error {
 	o.Oldest, o.Uptime, o.Pong = n.gate.Oldest, n.state.Uptime, n.state.Pong
 	o.Starved, o.PingsAlways = n.isStarved, n.pingsAlways
 	n.reportHealth(&o)
+	if n.o.CompressRacks {
+		o.CompressFrom = ring.OtherRack
+	}
 	o.MaxIdle = n.o.RemoveAfter / 4 // see removal.Remover.MayBeRemoved
 	o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: n.newestProtocol()}
 	var err error
@@ -119,6 +123,9 @@ func (n *Node) unanswered(id ring.NodeID) time.Duration {
 	}
 	return n.reach.SinceHeard(id)
 }
+
+// roundTrip returns the usual time of a ping.
+func (n *Node) roundTrip(id ring.NodeID) time.Duration { return n.state.PeerOf(id).RoundTrip() }
 
 // pinger returns the transport once it is there, if it is a Pinger.
 func (n *Node) pinger() (p Pinger, ok bool) {

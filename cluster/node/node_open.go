@@ -79,7 +79,7 @@ func (n *Node) open() error {
 	n.reach = reach.New(reach.Options{
 		Self: n.id.Node, Began: n.began, Ring: n.ring.Load, Tracker: gossip.NewTracker(gossip.TrackerOptions{}),
 		Connected: n.calls.Connected, Kick: func(id ring.NodeID) { n.rpc.Kick(id) }, Name: n.ring.Name,
-		Ping: n.ping, Unanswered: n.unanswered,
+		Ping: n.ping, Unanswered: n.unanswered, RoundTrip: n.roundTrip,
 		TellWatch: func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Watch, body) },
 		TellOwed:  func(id ring.NodeID, body []byte) { n.calls.Tell(id, rpc.Oldest, call.Owed, body) },
 		OwesHints: func(id ring.NodeID) bool { return n.handoff.Hints().HasHints(id) },
@@ -96,6 +96,7 @@ func (n *Node) open() error {
 	if err := n.openMember(store, found); err != nil {
 		return err
 	}
+	n.openLag(found)
 	lost := &lostWrites{incarnation: n.id.Incarnation, store: store, log: n.log}
 	if err := n.openRequests(store, lost); err != nil {
 		return err
@@ -195,7 +196,8 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 	n.handoff = handoff.New(handoff.Options{
 		Self: n.id.Node, Ring: n.ring.Load, Store: store, Replica: n.replica, MaxBytes: n.o.HintBytes, MaxAge: n.o.HintAge, Now: n.o.Now,
 		Commit: n.commits.Commit, EndTurn: n.commits.endTurn, Load: func() hints.Load { return n.load.Now() },
-		Prompt: n.reach.Prompt, OutOfDate: n.member.OutOfDate, Updated: n.reach.Update, Calls: n.calls, Work: n.work, Logger: n.log,
+		Prompt: n.reach.Prompt, OutOfDate: n.member.OutOfDate, Updated: n.reach.Update,
+		Dropped: n.doubtHint, Forgot: n.lag.DoubtAll, Calls: n.calls, Work: n.work, Logger: n.log,
 	})
 	partitions, err := lost.load()
 	if err != nil {
@@ -219,7 +221,7 @@ func (n *Node) openRequests(store engine.Store, lost *lostWrites) error {
 		Overloaded: rpc.ErrOverloaded, Arriving: func(id ring.NodeID) bool { return n.rpc.Arriving(id) },
 		Syncs: !n.o.LossyTransport, Batches: n.o.Without == 0, BatchFor: n.o.GatherFor, MayBeRemoved: n.mayBeRemoved(),
 		Protocols: n.gate, Terms: n.strict.table, Elections: &n.strict,
-		Missed: n.handoff.Mark, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
+		Missed: n.handoff.Mark, Unshipped: n.lag.Doubt, LeadsDue: func() { n.leads.Due() }, Stopped: n.o.Stopped, Logger: n.log,
 	})
 	n.state = n.coord.State()
 	n.strict.Keeper = term.NewKeeper(n.strict.table, termHost{n.state, n}, n.clock, n.work, n.log)
@@ -267,7 +269,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 		Store: comparedStore{n.replica, store, n.commits.Commit}, Peers: comparedPeers{n.calls}, Backlog: backlog{n}, Holders: n.cleared.Holders,
 		Requests: comparedRequests{Node: n.state, self: self, ring: n.ring, store: store, load: n.load, keyspace: n.keyspace, handoff: n.handoff},
 		Period:   n.o.Repair.Period, Delay: n.o.Repair.Delay, Rate: n.o.Repair.Rate, MoveRate: n.o.Transfer.Rate, Recheck: n.o.Repair.Recheck,
-		IsUnrestored: n.restored.isEmpty.Load, Logger: n.log,
+		IsUnrestored: n.restored.isEmpty.Load, Speaks: n.calls.Speaks, Logger: n.log,
 	})
 	barriers := barriers{
 		Calls: n.calls, self: self, await: n.member.Await, replica: n.replica, keeper: n.keeper, keyspace: n.keyspace, load: n.load,

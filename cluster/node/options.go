@@ -55,6 +55,8 @@ type Options struct {
 	// RemoveAfter is how long a member may be dead before it is removed; see package removal. 0 means
 	// for ever.
 	RemoveAfter time.Duration
+	// CompressRacks compresses the packets for other racks, like those for other data centres.
+	CompressRacks bool
 	// AutoWeight has the node take a smaller part of its share while its disk is low.
 	AutoWeight bool
 	Partitions int // of a cluster that is founded; of the one that is joined, or 0

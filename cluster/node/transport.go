@@ -93,9 +93,9 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 // made last.
 type foreground func() Transport
 
-// Send uses the bulk connection for large messages, so that small ones do not wait behind them.
+// Send uses the bulk connection for large messages and those of the background, so that others do not wait behind them.
 func (f foreground) Send(to ring.NodeID, m *wire.Message) error {
-	if isLarge(m) {
+	if m.Background || isLarge(m) {
 		if err := f().Send(to, rpc.Bulk, m); !errors.Is(err, rpc.ErrUnreachable) {
 			return err
 		}

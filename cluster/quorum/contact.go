@@ -66,6 +66,9 @@ func (v *View) RoundTripAt(l op.Level) (longest time.Duration) {
 	return min(longest, maxRoundTrip)
 }
 
+// RoundTrip returns the usual time of a ping, or 0 before the first.
+func (p *Peer) RoundTrip() time.Duration { return time.Duration(p.contact.rtt.Load()) }
+
 // Pong takes the answer to a ping that was sent rtt ago. uptime is that of the peer when it answered, or 0
 // if it is not known. Calls for one peer must not overlap.
 func (p *Peer) Pong(now, rtt, uptime time.Duration) {

@@ -113,6 +113,7 @@ func (w *World) strike(s Strike) {
 		return
 	}
 	w.struck[s.Fault]++
+	w.watchLag(s)
 	m := w.machines[s.Machine]
 	b := (s.Machine + 1 + int(s.Draw%uint64(max(len(w.machines)-1, 1)))) % len(w.machines)
 	switch s.Fault {

@@ -93,12 +93,23 @@ func (w *World) checkDelivered(before, now *inspection) {
 			if has == nil {
 				has = new(vclock.Object)
 			}
-			if !w.containsAll(h.name, has, owes, now.at) && !now.collectedEverywhere(h.name, owes) {
+			if !w.containsAll(h.name, has, owes, now.at) && !now.collectedEverywhere(h.name, owes) && !w.isTakenOver(now, m, h, owes) {
 				w.fail("hints", "key %s: %s no longer keeps a hint for %s, which holds %s of %s", h.name,
 					w.machines[m].name(), w.machines[target].name(), describe(now.encoded[target][h.name]), describe(before.encoded[m][h.name]))
 			}
 		}
 	}
+}
+
+// isTakenOver reports whether the hint of a machine has gone to another replica in the distant data centre of its
+// target. That one has the object, and owes it to the target from then on.
+func (w *World) isTakenOver(now *inspection, m int, h hintKey, owes *vclock.Object) bool {
+	there := w.machineOf(h.target).centre()
+	return there != w.machines[m].centre() && slices.ContainsFunc(w.machines, func(o *machine) bool {
+		has := now.objects[o.index][h.name]
+		isUnknown := now.encoded[o.index] == nil || w.lostSince(o.index, w.inspected.at)
+		return o.centre() == there && (isUnknown || has != nil && w.containsAll(h.name, has, owes, now.at))
+	})
 }
 
 // collectedEverywhere reports whether no machine knows the last edit of a collection any more.

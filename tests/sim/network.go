@@ -53,6 +53,7 @@ type Network struct {
 	centres         int                        // the machines belong to so many data centres in turn
 	distance        time.Duration              // guarded by mu: see SetDistance
 	loss            map[int]float64            // guarded by mu: see Lose
+	bytes           map[[2]int]int             // guarded by mu: see Bytes
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
 	stall           time.Duration              // guarded by mu: see Stall
 	gapless         bool                       // see EndAtGaps
@@ -106,7 +107,7 @@ func newNetwork(l *loop, seed uint64) *Network {
 		pairs: make(map[[2]ring.NodeID]*pair), links: make(map[linkKey]*link),
 		blocked: make(map[[2]int]bool), unacknowledged: make(map[[2]int][]func()),
 		slow: make(map[int]time.Duration), loss: make(map[int]float64), killDuringBatch: make(map[int]func()),
-		paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
+		bytes: make(map[[2]int]int), paused: make(map[int]*pause), incarnations: make(map[peerKey]rpc.Life), rejections: make(map[[2]int]int),
 		fail: func(invariant, format string, args ...any) { panic(invariant + ": " + fmt.Sprintf(format, args...)) },
 	}
 }

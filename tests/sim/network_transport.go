@@ -135,6 +135,7 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	n.traffic.count(sendingOf(t.machine, m))
 	n.attempts.noteSent(m)
 	out.bytes = wire.Append(nil, m)
+	n.countBytes(t, &out)
 	t.queue = append(t.queue, out)
 	return nil
 }

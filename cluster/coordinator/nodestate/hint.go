@@ -4,19 +4,20 @@ import (
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/wire"
 )
 
 // HintObject keeps a hint of an object, or of each effect if the object is a list of entries.
 func (n *Node) HintObject(target ring.NodeID, k replica.Key, object []byte, many bool) {
 	for key, effect := range message.ObjectsIn(k, object, many) {
-		n.hintLater(target, key, len(effect))
+		n.Hint(target, key, len(effect), nil)
 	}
 }
 
-// hintLater keeps a hint for a replica that has not taken an object stored here.
-func (n *Node) hintLater(target ring.NodeID, k replica.Key, size int) {
+// Hint keeps a hint for a replica that has not taken an object stored here. Then it calls done, unless that is nil.
+func (n *Node) Hint(target ring.NodeID, k replica.Key, size int, done func(isKept bool)) {
 	k.Name = append([]byte(nil), k.Name...)
-	n.Options.Replica.Do(&hintTask{c: n, target: target, key: k, size: size})
+	n.Options.Replica.Do(&hintTask{c: n, target: target, key: k, size: size, done: done})
 }
 
 // hintTask keeps a hint of an object that is stored already.
@@ -26,6 +27,7 @@ type hintTask struct {
 	key    replica.Key
 	size   int
 	added  bool
+	done   func(isKept bool)
 }
 
 // Key implements replica.Task.
@@ -50,5 +52,22 @@ func (t *hintTask) Done(err error) {
 	}
 	if err != nil || !t.added {
 		t.c.Options.Missed(t.c.View().Ring.PartitionOf(t.key.Token))
+	}
+	if t.done != nil {
+		t.done(err == nil && t.added)
+	}
+}
+
+// NoteAck passes the acknowledgement of an object to the outbox, if it comes from another data centre.
+func (n *Node) NoteAck(from ring.NodeID, m *wire.Message) {
+	v := n.View()
+	if v == nil || !v.Ring.AreDistant(v.Self, from) {
+		return
+	}
+	switch dc := v.Ring.Member(from).DC; m.Status {
+	case wire.OK, wire.Differs, wire.Stale:
+		n.Outbox.Arrived(dc, m.ID)
+	default:
+		n.Outbox.Refused(dc, m.ID)
 	}
 }

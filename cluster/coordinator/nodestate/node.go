@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/coordinator/hot"
 	"kvstore/cluster/coordinator/inflight"
 	"kvstore/cluster/coordinator/lineage"
+	"kvstore/cluster/coordinator/outbox"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/owner/journal"
@@ -28,6 +29,7 @@ type Node struct {
 	Tasks   *inflight.Tasks
 	Links   *lineage.Log // that other nodes have sent
 	Backlog *backlog.Announcer
+	Outbox  *outbox.Box
 	created time.Time
 	hot     *hot.Tracker // the keys that this node's clients request most
 
@@ -81,6 +83,7 @@ func New(o Options) *Node {
 	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
 	n.Owner = owner.New(owner.Options{Self: o.Self, Leads: o.LeadsDue != nil, Terms: o.Terms})
 	n.Links, n.Backlog = lineage.NewLog(o.LinkBytes), backlog.NewAnnouncer(n.tellBacklog)
+	n.Outbox = outbox.New(outbox.Options{Hint: n.Hint, Lost: o.Unshipped})
 	n.SetDefaults(o.Defaults)
 	n.SetTimeouts(o.ReadTimeout, o.WriteTimeout)
 	n.Timers, n.Tasks = inflight.StartTimers(&n.Waiters, o.EndTurn, o.Stopped), inflight.NewTasks(o.EndTurn)

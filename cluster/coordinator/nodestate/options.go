@@ -103,6 +103,8 @@ type Options struct {
 	// Missed is called with the partition of an object that this node has not stored because too
 	// many requests waited, or that it could keep no hint for.
 	Missed func(p ring.Partition)
+	// Unshipped is called with a write that a data centre may lack, and that has no hint. It must not block.
+	Unshipped func(dc string, t ring.Token)
 	// Changed is called with the writes that SetNotifies asks for. It must not block.
 	Changed func(*Change)
 	// SyncChanges calls done once other nodes have what Changed has sent them. It must not block.
@@ -155,6 +157,9 @@ func (o *Options) setDefaults() {
 	}
 	if o.Missed == nil {
 		o.Missed = func(ring.Partition) {}
+	}
+	if o.Unshipped == nil {
+		o.Unshipped = func(string, ring.Token) {}
 	}
 	if o.EndTurn == nil {
 		o.EndTurn = func() {}

@@ -75,6 +75,7 @@ func (n *Node) ReachOf(id ring.NodeID) quorum.Reach { return n.PeerOf(id).Reach(
 func (n *Node) NoteLost(id ring.NodeID) {
 	n.PeerOf(id).EndContact(n.Uptime())
 	n.Backlog.Lost(id)
+	n.Outbox.Disconnected(id)
 	n.bypassShared(id)
 	if n.ReachOf(id) != quorum.Unknown {
 		n.SetReach(id, quorum.Down)

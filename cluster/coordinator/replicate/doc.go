@@ -12,11 +12,13 @@
 //
 // # Data centres
 //
-// An object crosses a link once for each data centre. Where several replicas of another data centre answer
-// promptly, the first of them is the relay, which passes the object on. All of them acknowledge to the soft
-// primary. The others get the object directly when the relay refuses, is lost, or is late by quorum.FallbackAfter.
-// local_one and local_quorum count the data centre of the client's node, each_quorum every one. Replicas
-// that a level does not count get the object all the same.
+// An object crosses a link once for each data centre. One replica there is the relay, which passes the object on,
+// and keeps hints for the others. All of them acknowledge to the soft primary. local_one and local_quorum count the
+// data centre of the client's node, each_quorum every one.
+//
+// If the write waits for a data centre, its other replicas get the object directly when the relay refuses, is lost,
+// or is late. If not, the write neither counts those replicas nor asks fallbacks for them, and a full line gives it
+// a hint. In both cases package outbox watches that the object arrives. One hint stands for a whole data centre.
 //
 // # Invariants
 //

@@ -20,6 +20,9 @@ import (
 func (r *Replication) assign(usable, unknown uint64) (can uint64) {
 	v, away := r.to.View, r.to.View.Placements[r.to.Partition].Writers()&^usable
 	r.local, r.hinted, r.assigned = int(v.Local[r.to.Partition]), away, quorum.Assignment{}
+	if away != 0 {
+		defer r.shareHints(usable)
+	}
 	if r.local >= 0 && (away == 0 || r.to.Levels.Mode != op.Sloppy) {
 		return usable
 	}
@@ -33,7 +36,7 @@ func (r *Replication) assign(usable, unknown uint64) (can uint64) {
 			r.hinted |= 1 << uint(r.to.Place().First(r.to.Levels.W)) // a foreign record is dropped together with its last hint
 		}
 	}
-	filled := v.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W)
+	filled := v.AssignFallbacks(r.to.Partition, away&^r.uncounted(), unknown&^r.uncounted(), &r.assigned, r.to.Levels.W)
 	r.c.node.Metrics.FallbackWrites.Add(uint64(bits.OnesCount64(filled)))
 	r.hinted &^= filled
 	return usable | filled
@@ -45,7 +48,7 @@ func (r *Replication) Reassign() {
 	r.local, r.hinted, r.assigned = r.to.View.ReplicaPosition(r.to.Partition, r.c.node.Options.Self), 0, quorum.Assignment{}
 	r.tally, _ = r.tallyBy(r.to.View)
 	if away := r.to.View.Placements[r.to.Partition].Writers() &^ usable; away != 0 && r.to.Levels.Mode == op.Sloppy {
-		r.to.View.AssignFallbacks(r.to.Partition, away, unknown, &r.assigned, r.to.Levels.W)
+		r.to.View.AssignFallbacks(r.to.Partition, away&^r.uncounted(), unknown&^r.uncounted(), &r.assigned, r.to.Levels.W)
 	}
 }
 

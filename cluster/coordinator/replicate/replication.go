@@ -195,7 +195,7 @@ func (r *Replication) distribute() error {
 	case r.tally.Hopeless():
 		return op.ErrTimeout
 	}
-	if wait := quorum.FallbackAfter + message.TransferTime(len(r.payload.Object)); r.left > wait {
+	if wait := quorum.FallbackAfter + message.TransferTime(len(r.payload.Object)) + r.distance(); r.left > wait {
 		r.c.node.Timers.Set(r.id, inflight.WakeSilent, wait) // which sets the other one
 	} else {
 		r.c.node.Timers.Set(r.id, inflight.WakeDeadline, r.left)

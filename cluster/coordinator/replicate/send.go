@@ -38,8 +38,8 @@ func (r *Replication) sendAll() {
 	m := r.message()
 	r.tally.Bad, r.relays = 0, 0
 	served := r.tally.OK // this node, and the nodes that have the object already
-	if r.to.View.Placements[r.to.Partition].NumDCs > 1 {
-		served |= r.relay(m)
+	if place := &r.to.View.Placements[r.to.Partition]; place.Local != place.All() {
+		served |= r.sendDistant(m)
 	}
 	for i := range r.to.View.Lists[r.to.Partition] {
 		if served>>uint(i)&1 != 0 {

@@ -71,6 +71,8 @@ type Options struct {
 	// Ping has a node pinged. Unanswered returns for how long a ping has waited, or 0. Neither blocks.
 	Ping       func(ring.NodeID)
 	Unanswered func(ring.NodeID) time.Duration
+	// RoundTrip returns the usual time of a ping to another data centre.
+	RoundTrip func(ring.NodeID) time.Duration
 	// TellWatch brings a body to ServeWatch of another node, if it can. It does not block.
 	TellWatch func(id ring.NodeID, body []byte)
 	// Name returns a node's name for the log.

@@ -38,7 +38,7 @@ func newMonitor(began time.Time) (*Monitor, *told) {
 		Connected: func(id ring.NodeID) bool { return c.up[id] }, Kick: func(ring.NodeID) {}, Name: ring.NodeID.String,
 		OwesHints: func(ring.NodeID) bool { return c.owes }, Returned: func(ring.NodeID) { c.back++ }, Alive: func(ring.NodeID) {},
 		Ping: func(ring.NodeID) { c.pings++ }, Unanswered: func(ring.NodeID) time.Duration { return c.unanswered },
-		TellWatch: func(ring.NodeID, []byte) { c.warnings++ }, Logger: zerolog.Nop(),
+		Ring: func() *ring.Ring { return nil }, TellWatch: func(ring.NodeID, []byte) { c.warnings++ }, Logger: zerolog.Nop(),
 	})
 	m.SetRequests(c)
 	return m, c

@@ -14,6 +14,8 @@ import (
 const (
 	// quiet is the silence after which a single unanswered request makes a node suspect.
 	quiet = 2 * ping.Every
+	// lostPacket is the round trips in which TCP notices a lost packet and repeats it, with some to spare.
+	lostPacket = 4
 	// warnEvery is how often one node is told that another one is silent. Its first ping suffices, since that stays due.
 	warnEvery = 500 * time.Millisecond
 )
@@ -38,9 +40,17 @@ func (m *Monitor) TimedOut(id ring.NodeID) time.Duration {
 	if silent >= quiet {
 		e = gossip.Silent
 	}
-	m.Observe(id, e)
+	if !m.isOnlyDistant(id, silent) {
+		m.Observe(id, e)
+	}
 	m.o.Ping(id)
 	return silent
+}
+
+// isOnlyDistant reports whether the line to another data centre explains a late answer. The times of requests are
+// made for one data centre, so only the pings of such a node count.
+func (m *Monitor) isOnlyDistant(id ring.NodeID, silent time.Duration) bool {
+	return m.o.Ring().AreDistant(m.o.Self, id) && silent < quiet+lostPacket*m.o.RoundTrip(id)
 }
 
 // warnings has the pairs of a told node and a silent one since a time.

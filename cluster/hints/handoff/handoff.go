@@ -12,6 +12,11 @@
 // once its log has it (serveBatch). Then the hint ends (hint_end.go), and with the last hint of a
 // key its foreign record goes: a fallback holds the object only for the replicas.
 //
+// # Other data centres
+//
+// A replica passes the hints of another data centre on to the replicas beside it, and keeps hints for those that
+// do not take them (nearby.go). So one hint stands for a whole data centre, and any of its replicas may get it.
+//
 // # Writes that no hint stands for
 //
 // A hint may be dropped, for its age or for want of room, and a connection may break with objects
@@ -52,6 +57,7 @@ import (
 // Requests is what serves the requests on keys; see coordinator.Coordinator and its State.
 type Requests interface {
 	Merge(k replica.Key, object []byte, done func(error))
+	Hint(target ring.NodeID, k replica.Key, size int, done func(isKept bool))
 	Filled(t ring.Token) bool
 	NoteLostRecord(t ring.Token)
 }
@@ -78,6 +84,9 @@ type Options struct {
 	OutOfDate func() bool
 	// Updated is called when a node may be owed nothing any more.
 	Updated func(ring.NodeID)
+	// Dropped is called before a hint is dropped, and Forgot if any may be lost. They must not block, and may be nil.
+	Dropped func(target ring.NodeID, t ring.Token)
+	Forgot  func()
 	Calls   *call.Calls
 	Work    *work.Group
 	Logger  zerolog.Logger
@@ -93,6 +102,8 @@ const (
 	// batchWithin bounds the time of a batch. There is a second more for each MiB of it, or a large
 	// value would never arrive over a slow link.
 	batchWithin = 5 * time.Second
+	// distantFactor multiplies that time for another data centre. A repeated batch would only fill its line further.
+	distantFactor = 12
 )
 
 // Handoff replays the hints that a node keeps, and takes the hints that others keep for it.
@@ -130,7 +141,11 @@ func New(o Options) *Handoff {
 		targets: make(map[ring.NodeID]*target), marked: make(map[ring.Partition]bool),
 	}
 	h.hints = hints.New(o.Store, hints.Options{MaxBytes: o.MaxBytes, MaxAge: o.MaxAge, Now: o.Now, Dropped: h.noteDropped, Go: o.Work.Background})
-	o.Calls.HandleBackground(call.Handoff, h.serveBatch)
+	for method, passesOn := range map[call.Method]bool{call.Handoff: false, call.HandoffNearby: true} {
+		o.Calls.HandleBackground(method, func(ctx context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+			return h.serveBatch(ctx, body, passesOn)
+		})
+	}
 	o.Calls.Handle(call.HintsOf, h.serveHintsOf)
 	snapshot := o.Store.DB.NewSnapshot()
 	o.Work.Go(func() {
@@ -209,7 +224,7 @@ func (h *Handoff) begin(id ring.NodeID) bool {
 		return false
 	}
 	// A pass for a node that is away only ends hints that are too old, which is not urgent.
-	away := r.Member(id) != nil && !h.o.Prompt(id) && !h.isAbandoned(id)
+	away := r.Member(id) != nil && !h.canReceive(r, id) && !h.isAbandoned(id)
 	if away && !h.expired(id) {
 		return false
 	}
@@ -268,7 +283,9 @@ func (h *Handoff) replayer(id ring.NodeID) *hints.Replayer {
 	defer h.mu.Unlock()
 	t := h.target(id)
 	if t.replayer == nil {
-		t.replayer = hints.NewReplayer(h.hints, host{h}, id)
+		if t.replayer = hints.NewReplayer(h.hints, host{h}, id); h.isDistant(id) {
+			t.replayer.SetDistant()
+		}
 	}
 	return t.replayer
 }
@@ -368,7 +385,8 @@ func (h *Handoff) Delivering(p ring.Partition) bool {
 		return false
 	}
 	for _, id := range h.hints.Targets() {
-		if !transfer.Concerns(r, p, id) || !h.o.Prompt(id) {
+		isBack := h.o.Prompt(h.receiverIn(r, p, id)) || h.isDistant(id) && h.o.Calls.Connected(id)
+		if !transfer.Concerns(r, p, id) || !isBack {
 			continue
 		}
 		h.mu.Lock()
@@ -381,9 +399,13 @@ func (h *Handoff) Delivering(p ring.Partition) bool {
 	return false
 }
 
-// send brings a batch to a node.
-func (h *Handoff) send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, batchWithin+time.Duration(len(batch)>>20)*time.Second)
+// ask brings a batch, or a part of a collection, to a node.
+func (h *Handoff) ask(ctx context.Context, to ring.NodeID, method call.Method, body []byte) ([]byte, error) {
+	within := batchWithin + time.Duration(len(body)>>20)*time.Second
+	if h.isDistant(to) {
+		within *= distantFactor
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	return h.o.Calls.Ask(ctx, to, call.Handoff, batch)
+	return h.o.Calls.Ask(ctx, to, method, body)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"kvstore/cluster/hints"
 	"kvstore/cluster/ring"
@@ -36,9 +35,10 @@ func (h host) Holders(of *hints.Hint) (to []ring.NodeID, gone, ok bool) {
 	if transfer.Concerns(r, p, h.o.Self) && !h.requests.Filled(of.Key.Token) {
 		return nil, false, false // the copy is no source
 	}
-	isAwaited := h.o.Prompt(of.Target) || !h.hints.Expired(of) && !h.isAbandoned(of.Target)
+	receiver := h.receiverIn(r, p, of.Target)
+	isAwaited := h.o.Prompt(receiver) || !h.hints.Expired(of) && !h.isAbandoned(of.Target)
 	if transfer.Concerns(r, p, of.Target) && isAwaited {
-		return []ring.NodeID{of.Target}, false, h.o.Prompt(of.Target)
+		return []ring.NodeID{receiver}, false, h.o.Prompt(receiver)
 	}
 	if r.Holds(p, h.o.Self) {
 		return nil, true, true
@@ -70,14 +70,15 @@ func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, e
 	for i := 0; i < len(items) && err == nil; i++ {
 		if vclock.IsPaged(items[i].Object) {
 			err = h.o.Replica.Push(items[i].Key, func(request []byte) ([]byte, error) {
-				ctx, cancel := context.WithTimeout(ctx, batchWithin+time.Duration(len(request)>>20)*time.Second)
-				defer cancel()
-				return h.o.Calls.Ask(ctx, to, call.Elements, request)
+				return h.ask(ctx, to, call.Elements, request)
 			}, 0)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return h.send(ctx, to, batch)
+	if h.passesOn(to) {
+		return h.ask(ctx, to, call.HandoffNearby, batch)
+	}
+	return h.ask(ctx, to, call.Handoff, batch)
 }

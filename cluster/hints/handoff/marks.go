@@ -4,6 +4,9 @@ import "kvstore/cluster/ring"
 
 // noteDropped marks the partition of a hint that was dropped. It may be called under a key's lock.
 func (h *Handoff) noteDropped(id ring.NodeID, t ring.Token) {
+	if h.o.Dropped != nil {
+		h.o.Dropped(id, t)
+	}
 	r := h.o.Ring()
 	if r == nil || h.isAbandoned(id) { // its return has the replicas compared
 		return
@@ -75,6 +78,9 @@ func (h *Handoff) WatchDisk(refused bool) (refuses bool) {
 // Damaged is called when damage may have cost hints, or brought back hints whose end is lost. The
 // hints are counted again, and the replicas that the lost hints stood for are compared.
 func (h *Handoff) Damaged() {
+	if h.o.Forgot != nil {
+		h.o.Forgot()
+	}
 	for _, id := range h.hints.Targets() {
 		h.MarkShared(id)
 	}

@@ -17,7 +17,7 @@ import (
 
 // serveBatch merges what this node missed. The answer says what the node holds once its log has it,
 // and how much more it takes.
-func (h *Handoff) serveBatch(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
+func (h *Handoff) serveBatch(ctx context.Context, body []byte, passesOn bool) ([]byte, error) {
 	r := h.o.Ring()
 	if r == nil {
 		return nil, op.ErrNotReady
@@ -38,7 +38,9 @@ func (h *Handoff) serveBatch(_ context.Context, _ ring.NodeID, body []byte) ([]b
 			merged.Done()
 		})
 	}
-	merged.Wait()
+	if merged.Wait(); passesOn {
+		h.passOn(ctx, r, items, a.Held)
+	}
 	if err := h.o.Commit(); err != nil {
 		return nil, err
 	}

@@ -21,7 +21,7 @@ func TestOnlyMergedObjectsCountAsHeld(t *testing.T) {
 	for i := range items {
 		batch = hints.AppendItem(batch, &items[i])
 	}
-	answer, err := w.serveBatch(t.Context(), 2, batch)
+	answer, err := w.serveBatch(t.Context(), batch, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestNothingIsHeldBeforeTheLogHasIt(t *testing.T) {
 	failure := errors.New("the log has failed")
 	w := newWorld(t, func(o *Options) { o.Commit = func() error { return failure } })
 	batch := hints.AppendItem(nil, &hints.Item{Key: w.key("key", true), Object: object(t, "v")})
-	if answer, err := w.serveBatch(t.Context(), 2, batch); !errors.Is(err, failure) {
+	if answer, err := w.serveBatch(t.Context(), batch, false); !errors.Is(err, failure) {
 		t.Errorf("answer %x, %v", answer, err)
 	}
 }

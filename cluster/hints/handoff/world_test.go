@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,7 +37,8 @@ type world struct {
 	replica *replica.Replica
 	prompt  map[ring.NodeID]bool // the nodes that answer promptly
 	filling bool                 // the copies of node 1 are being filled
-	within  []time.Duration      // the time that each batch was given
+	hinting sync.Mutex
+	within  []time.Duration // the time that each batch was given
 }
 
 func newWorld(t *testing.T, change ...func(*Options)) *world {
@@ -89,6 +91,14 @@ func (w *world) Merge(k replica.Key, object []byte, done func(error)) {
 	}
 	w.store(k, object)
 	done(nil)
+}
+
+// Hint implements Requests.
+func (w *world) Hint(target ring.NodeID, k replica.Key, _ int, done func(bool)) {
+	w.hinting.Lock()
+	defer w.hinting.Unlock()
+	w.missed(k, target)
+	done(true)
 }
 
 // Filled implements Requests.
