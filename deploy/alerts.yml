@@ -128,6 +128,16 @@ groups:
           description: "a node is alive for only some of the others; kvstore status names them"
           guide: docs/failures.md#a-link-is-cut-one-way
 
+      - alert: KvstoreDatacenterBehind
+        expr: max by (job, datacenter) (kvstore_datacenter_lag_seconds) >= 10
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: A data centre is behind
+          description: "{{ $labels.datacenter }} may lack the writes of the last {{ $value | humanizeDuration }}"
+          guide: docs/failures.md#a-data-centre-is-behind
+
       - alert: KvstoreTimeouts
         expr: rate(kvstore_requests_timeout_total[2m]) > 0
         for: 5m

@@ -25,6 +25,21 @@ type NodeList struct {
 	Epoch         uint64        `json:"epoch"`
 	Partitions    int           `json:"partitions"`
 	Nodes         []Node        `json:"nodes"`
+	DataCentres   []DataCentre  `json:"datacenters,omitempty"` // absent if there is only one
+	NeedsBoth     string        `json:"needs_both,omitempty"`  // the warning that two data centres run at quorum
+}
+
+// DataCentre is a data centre as the node sees it.
+type DataCentre struct {
+	Name string `json:"name"`
+	// Lag is the age in seconds of the oldest write that it may lack; null while that is not known.
+	Lag *float64 `json:"lag_seconds"`
+	// WaitsFor is the node whose writes set the lag; absent while the data centre does not hold all partitions.
+	WaitsFor  string  `json:"waits_for,omitempty"`
+	RoundTrip float64 `json:"round_trip_seconds"` // 0 without a connection
+	Sent      uint64  `json:"sent_bytes"`         // by the node, since its start
+	Queued    int64   `json:"queued_bytes"`
+	HintBytes int64   `json:"hint_bytes"`
 }
 
 // FillProgress is the progress of filling the node's partitions from other replicas.

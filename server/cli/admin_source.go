@@ -38,6 +38,8 @@ type source struct {
 	routable func() error
 	// backups adds what the node knows of backups.
 	backups func(*admin.NodeList)
+	// centres adds the data centres.
+	centres func(*admin.NodeList)
 }
 
 // Healthy implements admin.Source.
@@ -60,6 +62,9 @@ func (s *source) Nodes() admin.NodeList {
 	}
 	if s.backups != nil {
 		s.backups(&list)
+	}
+	if s.centres != nil {
+		s.centres(&list)
 	}
 	list.FewPartitions = fewPartitions(s.node.Ring())
 	if s.unsettled != nil {

@@ -34,7 +34,7 @@ func (w watched) View(table bool) console.View {
 	}
 	v.Epoch, v.Partitions, v.Replicas, v.Paused = uint64(r.Epoch), r.Q, ring.ReplicationText(r.N, r.PerDC), r.Paused
 	v.Overdue, _ = w.node.Removals()
-	v.FewPartitions = fewPartitions(r)
+	v.FewPartitions, v.DataCentres = fewPartitions(r), dataCentres(w.node)
 	var backups admin.NodeList
 	backer{w.node}.describe(&backups)
 	v.Backups = backupLines(backups, time.Now())

@@ -65,6 +65,7 @@ func clusterSampler(n *cluster.Node) admin.Sampler {
 			emit(admin.Sample{Name: "kvstore_" + c.name, Help: c.help, Value: float64(c.value)})
 		}
 		hotGauges(n, gauge)
+		centreMetrics(n, emit)
 		gauge("requests_waiting", "Requests waiting for other nodes.", float64(n.Waiting()))
 		strained := 0.0
 		if n.Strained() {

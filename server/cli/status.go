@@ -157,6 +157,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 	if list.FewPartitions != "" {
 		fmt.Fprintln(out, list.FewPartitions)
 	}
+	if list.NeedsBoth != "" {
+		fmt.Fprintln(out, list.NeedsBoth)
+	}
 	for _, line := range backupLines(list, now) {
 		fmt.Fprintln(out, line)
 	}
@@ -185,6 +188,9 @@ func writeStatus(out io.Writer, list admin.NodeList, now time.Time) error {
 			share(n.Replicas, list.Partitions), share(n.Primaries, list.Partitions), n.DC, n.Rack, n.ID)
 	}
 	if err := table.Flush(); err != nil {
+		return err
+	}
+	if err := writeCentres(out, list.DataCentres); err != nil {
 		return err
 	}
 	kept := ""

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -38,6 +39,7 @@ var (
 	nodeSuspect   = Condition{"NodeSuspect", Warning, "A node is suspect", "failures.md#a-node-hangs"}
 	nodeSilent    = Condition{"NodeSilent", Warning, "A node does not answer", "failures.md#a-node-cannot-be-reached"}
 	linkCut       = Condition{"LinkCut", Warning, "Nodes disagree about which nodes are alive", "failures.md#a-link-is-cut-one-way"}
+	dcBehind      = Condition{"DatacenterBehind", Warning, "A data centre is behind", "failures.md#a-data-centre-is-behind"}
 	timeouts      = Condition{"Timeouts", Warning, "Requests time out", "failures.md#a-node-or-its-network-is-slow"}
 	overloaded    = Condition{"Overloaded", Warning, "A node is overloaded", "failures.md#overload"}
 	memoryShort   = Condition{"MemoryShort", Warning, "A node is short of memory", "failures.md#the-memory-budget-is-used-up"}
@@ -57,7 +59,7 @@ var (
 
 // Conditions returns all conditions, the most severe first.
 func Conditions() []Condition {
-	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeIll, nodeSuspect, nodeSilent, linkCut,
+	return []Condition{allDown, majorityLost, notReady, noQuorum, clockWrong, cacheFull, nodeDead, notRemoved, nodeIll, nodeSuspect, nodeSilent, linkCut, dcBehind,
 		timeouts, overloaded, memoryShort, strained, diskLow, diskSlow, damage, hintsDropped, modesDiffer, fewPartitions, backupOld, expiring, hintsWaiting, clientsWait,
 		scriptsWait}
 }
@@ -149,6 +151,9 @@ func nodeFindings(name string, s *Sample, before Counters) (f findings) {
 // muchWaiting is the sum of the waits in a minute from which a node counts as busy. A short burst has less.
 const muchWaiting = 30 * time.Second
 
+// muchLag is the lag from which a data centre counts as behind. Lost packets and bursts cause less.
+const muchLag = 10 * time.Second
+
 // manyScripts is the number of scripts in a minute from which their speed is worth advice.
 const manyScripts = 600
 
@@ -167,6 +172,13 @@ func memberFindings(v *View) (f findings) {
 		f.addIf(m.Illness != "", nodeIll, "%s %s", m.Name, m.Illness)
 		f.addIf(m.State == suspect && m.Illness == "", nodeSuspect, "%s is suspect", m.Name)
 		f.addIf(m.Owed > 0, hintsWaiting, "other nodes store %s for %s", plural(m.Owed, "hint"), m.Name)
+	}
+	for _, dc := range v.DataCentres {
+		if dc.Lag == nil {
+			f.addIf(dc.WaitsFor != "", dcBehind, "it is not known yet which writes of %s have reached %s", dc.WaitsFor, dc.Name)
+		} else {
+			f.addIf(*dc.Lag >= muchLag.Seconds(), dcBehind, "%s may lack the writes of the last %.0f s, such as those of %s", dc.Name, math.Ceil(*dc.Lag), dc.WaitsFor)
+		}
 	}
 	f.addIf(v.FewPartitions != "", fewPartitions, "%s", v.FewPartitions)
 	f.addIf(v.Overdue > 0, notRemoved, "cluster.remove_after has passed for %s", plural(v.Overdue, "node"))

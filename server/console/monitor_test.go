@@ -161,3 +161,17 @@ func TestAdviceToPreferANode(t *testing.T) {
 		}
 	}
 }
+
+func TestLagIsAProblemWhenLongOrUnknown(t *testing.T) {
+	short, long := 0.4, 61.5
+	got := memberFindings(&View{DataCentres: []DataCentre{
+		{Name: "a", Lag: &short, WaitsFor: "b1"}, {Name: "b", Lag: &long, WaitsFor: "a1"}, {Name: "c", WaitsFor: "a2"}, {Name: "new"},
+	}})
+	want := findings{
+		{dcBehind, "b may lack the writes of the last 62 s, such as those of a1"},
+		{dcBehind, "it is not known yet which writes of a2 have reached c"},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("%v", got)
+	}
+}

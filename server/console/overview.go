@@ -50,12 +50,27 @@ type View struct {
 	Overdue    int      `json:"overdue"`  // members that wait for their automatic removal
 	Members    []Member `json:"members"`
 	Moves      []Move   `json:"moves"`
+	// DataCentres is absent if there is only one.
+	DataCentres []DataCentre `json:"datacenters,omitempty"`
 	// Backups has lines of text, such as "last backup: 3h ago".
 	Backups []string `json:"backups,omitempty"`
 	// FewPartitions is the advice to double the partitions, if a member has few.
 	FewPartitions string `json:"-"`
 	// Table has the preference list of each partition, in the order of slots, as indexes of Members.
 	Table [][]int `json:"table,omitempty"`
+}
+
+// DataCentre is a data centre as one node sees it.
+type DataCentre struct {
+	Name string `json:"name"`
+	// Lag is the age in seconds of the oldest write that it may lack; null while that is not known.
+	Lag *float64 `json:"lag_seconds"`
+	// WaitsFor is the node whose writes set the lag; absent while the data centre does not hold all partitions.
+	WaitsFor  string  `json:"waits_for,omitempty"`
+	RoundTrip float64 `json:"round_trip_seconds"` // 0 without a connection
+	Sent      uint64  `json:"sent_bytes"`         // by the node, since its start
+	Queued    int64   `json:"queued_bytes"`
+	HintBytes int64   `json:"hint_bytes"`
 }
 
 // Member is a node of the ring.

@@ -4,7 +4,7 @@ import { get } from './api.js';
 import { $, render } from './dom.js';
 import { byText, clock, plural } from './format.js';
 import './guide.js';
-import { events, hotKeys, nodes, problems, slowCommands, work } from './panels.js';
+import { centres, events, hotKeys, nodes, problems, slowCommands, work } from './panels.js';
 import { offerMembers } from './plan.js';
 import { ring } from './ring.js';
 import { remember, tiles } from './tiles.js';
@@ -38,6 +38,8 @@ function show(o) {
   render($('#facts'), o.epoch > 0 && `${plural(o.partitions, 'partition')} · replicas: ${o.replicas} · ring epoch ${o.epoch} · `, (o.backups ?? []).map((line) => `${line} · `).join(''), `as seen by ${o.self}`);
   render($('#tiles'), tiles(o));
   render($('#problems'), problems(o));
+  $('#centres-card').hidden = !o.datacenters;
+  render($('#centres'), o.datacenters && centres(o));
   render($('#work'), work(o));
   render($('#events'), events(o));
   render($('#hot'), hotKeys(o));

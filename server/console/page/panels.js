@@ -32,6 +32,15 @@ export function work(o) {
 export const events = (o) =>
   o.events.map((e) => html('li', { class: e.severity }, guideLink(e.guide, e.text), html('time', { datetime: e.at }, clock(e.at))));
 
+// The lag of each data centre, and the line from the serving node to it.
+export const centres = (o) =>
+  table(['Data centre', 'Lag', 'Round trip', `Sent by ${o.self}`, 'Queued', 'Hints'], o.datacenters.map((dc) => ({ cells: [
+    html('strong', {}, dc.name),
+    dc.lag_seconds === null ? 'unknown' : `${(Math.ceil(10 * dc.lag_seconds) / 10).toFixed(1)} s`,
+    dc.round_trip_seconds > 0 ? duration(dc.round_trip_seconds) : '–',
+    size(dc.sent_bytes), size(dc.queued_bytes), size(dc.hint_bytes),
+  ] })));
+
 // The used memory of a node. Its tooltip has the parts, the largest first.
 function memory(f) {
   const parts = Object.entries(f.memory).sort((a, b) => b[1] - a[1]);

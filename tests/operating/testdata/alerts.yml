@@ -101,6 +101,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="KvstoreCertificateExpires", job="kvstore", severity="warning"}', value: 1}
 
+  - name: one data centre falls behind
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kvstore", instance="n1"}', values: 1+0x20}
+      - {series: 'kvstore_datacenter_lag_seconds{job="kvstore", instance="n1", datacenter="east"}', values: 0.4+0x20}
+      - {series: 'kvstore_datacenter_lag_seconds{job="kvstore", instance="n1", datacenter="west"}', values: 0+60x20}
+    promql_expr_test:
+      - expr: count by (alertname, datacenter) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="KvstoreDatacenterBehind", datacenter="west"}', value: 1}
+
   - name: two nodes find a third one ill
     interval: 1m
     input_series:
