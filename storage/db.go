@@ -50,6 +50,7 @@ type DB struct {
 	unlogged atomic.Bool
 	// upgraded is set by Upgrade.
 	upgraded atomic.Bool
+	headsPay atomic.Bool // see GetHead
 	// nextFile is the next unused file number.
 	nextFile atomic.Uint64
 

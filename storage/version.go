@@ -48,6 +48,8 @@ type version struct {
 	sizes   [levels]int64
 	size    int64
 	entries uint64
+	// headBytes is the size of all head blocks.
+	headBytes int64
 	// flushed is the last sequence number in the tables.
 	flushed uint64
 	// lost holds the key ranges that lost records to damage, or is nil.
@@ -69,6 +71,7 @@ func newVersion(byLevel [levels][]*table, flushed uint64) *version {
 		for _, t := range tables {
 			t.refs.Add(1)
 			v.sizes[level], v.size, v.entries = v.sizes[level]+t.Size, v.size+t.Size, v.entries+t.Entries
+			v.headBytes += t.reader.HeadBytes()
 		}
 	}
 	return v

@@ -36,9 +36,12 @@ type Op struct {
 	// Elements says that the operation works on the elements of a collection, which merge one by one.
 	Elements bool
 	// Outline says that a read needs few bytes of a string, or none. Value may then lack Object.Omitted of them;
-	// see Call.Slice.
+	// see Call.Slice. A write with Outline needs none of them, although it depends on the key.
 	Outline bool
 }
+
+// MayReplace reports whether a write can run on the bare outline of a string; see Run.Do.
+func (o *Op) MayReplace(args [][]byte) bool { return o.Outline || !o.DependsOnValue(args) }
 
 // Type is the type of the value that a key holds, as clients see it.
 type Type = vclock.Type

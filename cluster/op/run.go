@@ -69,8 +69,20 @@ func (c *Run) MarkStrict(forced bool) { c.strict, c.forced = true, forced }
 func (c *Run) IsForced() bool { return c.forced }
 
 // Do runs an operation, if the key holds a value of the type that it needs. Only an access to a
-// collection and a reservation of memory can fail.
+// collection and a reservation of memory can fail. A write on an outline fails with vclock.ErrOutline unless it
+// replaces the key.
 func (c *Run) Do(o *Op) error {
+	err := c.do(o)
+	if o.Write && c.Object.Omitted != 0 && !c.Replaces() {
+		return vclock.ErrOutline
+	}
+	return err
+}
+
+// Replaces reports whether the effect leaves nothing of the key's value.
+func (c *Run) Replaces() bool { return c.context == nil && (c.effect == Puts || c.effect == Removes) }
+
+func (c *Run) do(o *Op) error {
 	return collection.Try(func() {
 		if c.shown != None {
 			c.checkShown()

@@ -66,7 +66,8 @@ func BenchmarkDo(b *testing.B) {
 		scratch := Scratch{key: append(make([]byte, 10), name...), raw: s.record}
 		var sum uint64
 		for b.Loop() {
-			sum ^= scratch.delta(t.buf)
+			delta, _ := scratch.replace(t.buf)
+			sum ^= delta
 		}
 		s.sum ^= sum
 	})

@@ -34,13 +34,13 @@ func (r *Replica) retireTree(s *Scratch, k Key, write []byte) {
 
 // deleteRecord deletes a record, and makes its tree obsolete. The caller holds the key's lock.
 func (r *Replica) deleteRecord(t ring.Token, k, value []byte) (err error) {
-	c := Change{Key: k, Remove: true, Delta: Sum(k, value)}
-	c.Tally = appendTally(nil, k, value, nil, c.Delta)
+	s, c := Scratch{key: k, raw: value}, Change{Key: k, Remove: true}
+	c.Delta, c.Tally = s.replace(nil)
 	if tree := collection.TreeOf(value); tree != 0 {
 		c.Beside = []Record{r.obsolete(t, tree)}
 	}
 	if err = r.store.Apply(&c); err == nil {
-		r.space.replace(t.Slot(), k, value, nil)
+		r.space.replace(t.Slot(), &s.before, &s.after)
 	}
 	return err
 }

@@ -49,7 +49,7 @@ func (r *Replica) do(t Task, size, need int) {
 	delayed := prompt && r.mustWait()
 	ready, err := false, error(nil)
 	if prompt && !delayed && need == 0 {
-		ready, err = r.attempt(t, k, blockNever, nil)
+		ready, err = r.attemptAtOnce(t, k)
 	}
 	if !ready && !r.enter(size) {
 		ready, err = true, ErrBusy

@@ -123,7 +123,12 @@ func (g *Group) Unlock() {
 // Load reads a key into s. ready is false if that needs the disk and block is false. block also applies
 // to the pages of a collection. Unless the key is locked, s may be staged only if its Stamp still holds.
 func (g *Group) Load(s *Scratch, k Key, block bool) (ready bool, err error) {
-	ready, err = g.r.load(s, k, block)
+	return g.LoadFor(s, k, block, true)
+}
+
+// LoadFor is Load that may give an outline, unless whole is set; see Replacer. An outline has no Stamp.
+func (g *Group) LoadFor(s *Scratch, k Key, block, whole bool) (ready bool, err error) {
+	ready, err = g.r.loadFor(s, k, block, whole)
 	s.MayBlock = block
 	return ready, err
 }
@@ -146,8 +151,8 @@ func (g *Group) Stage(s *Scratch, k Key, write []byte) {
 	c := Change{Key: s.key, Value: write, Borrows: s.Borrows, Beside: s.Beside}
 	if write != nil {
 		g.r.retireTree(s, k, write)
-		c.Delta, c.Beside = s.delta(write), s.Beside
-		c.Tally = s.tallyOf(write, c.Delta)
+		c.Beside = s.Beside
+		c.Delta, c.Tally = s.replace(write)
 	}
 	g.staged, g.changes = append(g.staged, staged{s, k}), append(g.changes, c)
 }

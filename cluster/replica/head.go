@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"encoding/binary"
 
 	"kvstore/cluster/ring"
@@ -27,6 +28,8 @@ type Head struct {
 	Collection bool // it has or had elements
 	Short      bool // a tombstone would take about as much space
 	Unreadable bool // only Key, Bytes and Sum are known
+
+	outline []byte // as it is stored; valid during the call
 }
 
 // Tags select the records of a scan of heads. 0 selects all.
@@ -64,9 +67,10 @@ func (h *Head) expiry() expiry {
 
 // Describer implements storage.Heads. Pages and system records have an empty head. That of an object is
 //
-//	flags 1 | type 1 | dot 16 | sum 8 | uvarints: bytes, deadline, time of the dot - oldest, removed, field end
+//	flags 1 | type 1 | dot 16 | sum 8 | uvarints: bytes, deadline, time of the dot - oldest, removed, field end | outline
 //
-// The flags are, from the lowest bit on: deleted, strict, collection, short, unreadable.
+// The flags are, from the lowest bit on: deleted, strict, collection, short, unreadable. From release 0.4.0 on, a long
+// string has its vclock.BareOutline, or the byte 0 if the dot and the deadline say all of it. Earlier releases ignore that.
 type Describer struct{}
 
 const headFixed = 26
@@ -99,6 +103,20 @@ func (Describer) AppendHead(dst, stored, record []byte) []byte {
 		return dst
 	}
 	var h Head
+	dst = h.describe(dst, stored, record)
+	var room [32]byte
+	outline := vclock.BareOutline(record)
+	if outline != nil && bytes.Equal(outline, vclock.AppendPlainOutline(room[:0], h.Newest, h.Deadline)) {
+		return append(dst, plainOutline)
+	}
+	return append(dst, outline...)
+}
+
+// plainOutline is no first byte of an object.
+const plainOutline = 0
+
+// describe sets the head of a record, and appends it without the outline.
+func (h *Head) describe(dst, stored, record []byte) []byte {
 	if h.peek(stored, record); !h.Unreadable {
 		h.Type, h.Strict, h.Oldest = vclock.PeekType(record), vclock.IsStrictOnPurpose(record), vclock.PeekOldest(record)
 	}
@@ -122,13 +140,14 @@ func (h *Head) decode(stored, b []byte) bool {
 		return false
 	}
 	var n [5]uint64
-	for i, rest := 0, b[headFixed:]; i < len(n); i++ {
+	rest := b[headFixed:]
+	for i := range n {
 		v, size := binary.Uvarint(rest)
 		n[i], rest = v, rest[max(size, 0):]
 	}
 	*h = Head{Key: k, Type: vclock.Type(b[1]), Newest: vclock.DecodeDot(b[2:]), Sum: binary.BigEndian.Uint64(b[18:])}
 	h.Bytes, h.Deadline, h.Oldest, h.Removed = int64(n[0]), int64(n[1]), h.Newest.Time-hlc.Timestamp(n[2]), uint32(n[3])
-	h.FieldEnd = int64(n[4])
+	h.FieldEnd, h.outline = int64(n[4]), rest
 	for i, set := range h.flags() {
 		*set = b[0]>>i&1 != 0
 	}

@@ -24,7 +24,7 @@ func TestTheBytesOfHeadsAndTallies(t *testing.T) {
 		o := vclock.Object{Siblings: []vclock.Sibling{c.sibling}, Context: vclock.Context{Entries: []vclock.Dot{c.sibling.Dot}}}
 		record := o.Append(nil)
 		head := Describer{}.AppendHead(nil, stored, record)
-		got := fmt.Sprintf("%x %x %x %x", Describer{}.Tags(stored, record), head[:1], head[headFixed:], appendTally(nil, stored, nil, record, 0))
+		got := fmt.Sprintf("%x %x %x %x", Describer{}.Tags(stored, record), head[:1], head[headFixed:], tallyOfNew(stored, record, 0))
 		if want := fmt.Sprintf("%x %s %s", c.tags, c.head, c.tally); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
@@ -33,4 +33,12 @@ func TestTheBytesOfHeadsAndTallies(t *testing.T) {
 			t.Errorf("decoded: %+v", h)
 		}
 	}
+}
+
+// tallyOfNew returns the change of the counters by a new record with a sum.
+func tallyOfNew(stored, record []byte, sum uint64) []byte {
+	var h Head
+	h.peek(stored, record)
+	h.Sum = sum
+	return appendTally(nil, stored, new(Head), &h)
 }

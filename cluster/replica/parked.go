@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/storage/budget"
 )
 
@@ -168,8 +169,11 @@ func (r *Replica) runParked(j *job) {
 			return
 		}
 	}
+	j.stripe.mu.lockUnparked()
+	whole := j.needsValue || !mayReplace(j.stripe.first(j.token))
+	j.stripe.mu.Unlock()
 	s := r.borrow()
-	_, err := r.load(s, Key{j.token, j.db, j.name}, true)
+	_, err := r.loadFor(s, Key{j.token, j.db, j.name}, true, whole)
 	stored := len(s.raw)
 	if r.giveBack(s); r.awaitsMemory(j, err) {
 		return
@@ -193,7 +197,16 @@ func (r *Replica) runParked(j *job) {
 			r.goOnLong(j, block)
 			return
 		}
-		ready, err := r.attempt(t, t.Key(), block, lent)
+		ready, err := false, vclock.ErrOutline
+		if whole || mayReplace(t) {
+			ready, err = r.attempt(t, t.Key(), block, lent, whole)
+		}
+		if err == vclock.ErrOutline { // the value is loaded without the lock too
+			j.stripe.mu.Unlock()
+			j.needsValue = true
+			r.runParked(j)
+			return
+		}
 		if !ready {
 			j.stripe.mu.Unlock()
 			if prepared++; !err.(*Wait).Prepare() || prepared == maxPrepared {

@@ -59,8 +59,8 @@ func TestPinned030Heads(t *testing.T) {
 		"expiring": expiring, "deleted": deleted, "hash": hash.Append(nil), "unreadable": {0xff},
 		"strict": object(7, vclock.Sibling{Kind: vclock.String, Value: make([]byte, 300)}).Append(nil),
 	} {
-		p.Check("head, "+name, Describer{}.AppendHead(nil, stored, record))
+		p.Check("head, "+name, new(Head).describe(nil, stored, record)) // an outline may follow
 		p.Check("tags, "+name, fmt.Appendf(nil, "%x", Describer{}.Tags(stored, record)))
-		p.Check("tally, "+name, appendTally(nil, stored, nil, record, 5))
+		p.Check("tally, "+name, tallyOfNew(stored, record, 5))
 	}
 }

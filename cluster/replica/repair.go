@@ -179,9 +179,10 @@ func (r *Replica) CleanUp(k []byte) error {
 	case bytes.Equal(seen, value):
 		return nil
 	}
-	delta := Sum(k, value) ^ Sum(k, seen)
-	if err = r.set(k, seen, delta, appendTally(nil, k, value, seen, delta)); err == nil {
-		r.space.replace(ring.Token(token).Slot(), k, value, seen)
+	s := Scratch{key: k, raw: value}
+	delta, changes := s.replace(seen)
+	if err = r.set(k, seen, delta, changes); err == nil {
+		r.space.replace(ring.Token(token).Slot(), &s.before, &s.after)
 	}
 	return err
 }

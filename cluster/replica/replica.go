@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -12,7 +11,6 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/types/collection"
 	"kvstore/cluster/vclock"
-	"kvstore/storage/key"
 )
 
 // Store is the engine as a replica uses it. A Set is visible at once and in the buffer of the log.
@@ -139,6 +137,7 @@ type Replica struct {
 	store      Store
 	prefetcher Prefetcher // the store, if it implements Prefetcher
 	tallier    Tallier    // the same for Tallier
+	headGetter HeadGetter // and for HeadGetter
 	endTurn    func()
 	stripes    [stripes]stripe
 	scratch    sync.Pool
@@ -191,17 +190,18 @@ type stripe struct {
 
 // job is work for a worker: a reader, or the parked tasks of a key.
 type job struct {
-	reader    Reader
-	stripe    *stripe
-	token     ring.Token
-	db        uint8
-	name      []byte
-	since     time.Time // start of the wait
-	isDelayed bool      // it waits for the store
-	short     time.Time // when it first found memory short
-	need      int       // bytes to reserve before the tasks run
-	isLong    bool      // it has a place in Replica.long
-	block     blocking  // for what its next task may wait
+	reader     Reader
+	stripe     *stripe
+	token      ring.Token
+	db         uint8
+	name       []byte
+	since      time.Time // start of the wait
+	isDelayed  bool      // it waits for the store
+	short      time.Time // when it first found memory short
+	need       int       // bytes to reserve before the tasks run
+	isLong     bool      // it has a place in Replica.long
+	needsValue bool      // an outline has not sufficed for one of its tasks
+	block      blocking  // for what its next task may wait
 }
 
 // New returns a replica over store.
@@ -223,6 +223,7 @@ func New(store Store, o Options) *Replica {
 	r.terms, r.sessions.byID = o.Terms, make(map[uint64]*session)
 	r.startThrottle()
 	r.tallier, _ = store.(Tallier)
+	r.headGetter, _ = store.(HeadGetter)
 	r.prefetcher, _ = store.(Prefetcher)
 	r.scratch.New = func() any { return new(Scratch) }
 	for range o.Workers {
@@ -261,10 +262,18 @@ const (
 // suffices for a few elements. A task that needs more reads them while it lends the lock out.
 const maxPrepared = 24
 
+// attemptAtOnce is attempt for a caller that cannot wait.
+func (r *Replica) attemptAtOnce(t Applier, k Key) (ready bool, err error) {
+	if ready, err = r.attempt(t, k, blockNever, nil, !mayReplace(t)); err == vclock.ErrOutline {
+		return r.attempt(t, k, blockNever, nil, true)
+	}
+	return ready, err
+}
+
 // attempt runs a task under its stripe's lock. Ready is false when it would have to block for more
 // than it may. If that is for pages, the error is a *Wait. If lent is that lock, others may use it
-// until the write is stored.
-func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (ready bool, err error) {
+// until the write is stored. Unless whole is set, the task may get an outline.
+func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock, whole bool) (ready bool, err error) {
 	r.counts.prefetch(k)
 	s := r.borrow()
 	defer r.giveBack(s)
@@ -278,7 +287,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 		lent.lend(k.Token)
 		defer takeBack()
 	}
-	ready, err = r.load(s, k, block != blockNever)
+	ready, err = r.loadFor(s, k, block != blockNever, whole)
 	if !ready || block == blockNever && err == nil && isCostly(t, len(s.raw)) {
 		return false, err
 	}
@@ -315,8 +324,7 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 	delta, touched := uint64(0), write != nil || s.Remove
 	var changes []byte
 	if touched {
-		delta = s.delta(write)
-		changes = s.tallyOf(write, delta)
+		delta, changes = s.replace(write)
 		if !s.InOrder && r.onBypass != nil {
 			defer r.onBypass(k.Token)()
 		}
@@ -339,22 +347,21 @@ func (r *Replica) attempt(t Applier, k Key, block blocking, lent *stripeLock) (r
 }
 
 // account updates the key counts after a write, and notes when the record may become dead. A nil
-// write is a removal.
+// write is a removal. Scratch.replace has described it.
 func (r *Replica) account(s *Scratch, k Key, write []byte, repaired bool) {
 	after := notKey
-	if write != nil {
-		var h Head
-		if h.peek(s.key, write); h.Unreadable {
+	if h := &s.after; write != nil {
+		if h.Unreadable {
 			return // no task writes such a record; the next reader reports it
 		}
 		if r.onStrict != nil && vclock.IsStrict(write) {
 			r.onStrict(k, write)
 		}
 		after = h.expiry()
-		r.noteEnd(k.Token.Slot(), &h)
+		r.noteEnd(k.Token.Slot(), h)
 	}
 	if !repaired { // a damaged record counts as before
-		r.space.replace(k.Token.Slot(), s.key, s.raw, write)
+		r.space.replace(k.Token.Slot(), &s.before, &s.after)
 		r.counts.change(k.DB, k.Token.Slot(), s.expiry, after)
 	}
 	r.observe(s, k, after)
@@ -374,7 +381,7 @@ func (r *Replica) Try(a Applier, k Key) bool {
 	if len(st.parked) > 0 || r.mustWait() {
 		return false
 	}
-	ready, err := r.attempt(a, k, blockNever, nil)
+	ready, err := r.attemptAtOnce(a, k)
 	return ready && err == nil
 }
 
@@ -415,51 +422,6 @@ func (r *Replica) TryRead(k Key) (s *Scratch, ready bool, err error) {
 
 // Release returns a scratch of TryRead.
 func (r *Replica) Release(s *Scratch) { r.giveBack(s) }
-
-// load reads and decodes a key's object.
-func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
-	s.key = key.AppendUser(s.key[:0], uint64(k.Token), k.DB, k.Name)
-	s.Object.Reset()
-	if s.Remove || len(s.Beside) > 0 { // from the previous task
-		clear(s.Beside)
-		s.Beside, s.Remove = s.Beside[:0], false
-	}
-	s.raw, s.expiry, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, collectionUse{}
-	s.Frees, s.Borrows = false, k.DB == Journals // a transaction may be what frees a full disk
-	var value []byte
-	var found bool
-	if ready = s.snapshot != nil; ready {
-		value, found, err = s.snapshot.Get(s.stored[:0], s.key)
-	} else if value, found, ready, err = r.store.TryGet(s.stored[:0], s.key); err == nil && !ready && block {
-		value, found, err = r.store.Get(s.stored[:0], s.key)
-		ready = true
-	}
-	if err != nil {
-		return true, err
-	}
-	if !ready {
-		return false, nil
-	}
-	s.stored = value[:len(value):cap(value)]
-	s.Found = found
-	if !found {
-		s.stored = s.stored[:0]
-		return true, nil
-	}
-	s.raw = s.stored
-	if err := s.Object.Decode(s.stored); err != nil {
-		return true, fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
-	}
-	if h := r.flushed.of(k.DB); h != 0 {
-		r.forget(s, k.Token, h)
-	}
-	s.expiry = expiryOfObject(&s.Object)
-	if r.deadHere(k.Token, &s.Object) {
-		r.vanished.note(k.Token, &s.Object)
-		s.Ignore()
-	}
-	return true, nil
-}
 
 // Exclusively runs fn while no task is between reading and storing. Fn must be short, and must not
 // use the replica.

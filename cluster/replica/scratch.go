@@ -24,15 +24,18 @@ type Scratch struct {
 	stored []byte
 	raw    []byte // the record as stored, even if it counts as absent
 	expiry expiry // expiry of the record as it is counted
+	// isOutline says that only the head was read, which before has. raw and stored are empty then.
+	isOutline     bool
+	before, after Head // of the loaded record and of its successor; see replace
 
 	collectionUse
 	work     *workspace // nil before the first collection
 	snapshot Snapshot   // of a View; else nil
-	tallied  []byte     // memory of tallyOf
+	tallied  []byte     // memory of replace
 }
 
-// Stored returns the record as it was read. It is empty when nothing is stored, or when a flush
-// covers a part of it.
+// Stored returns the record as it was read. It is empty when nothing is stored, when a flush
+// covers a part of it, or when Object is an outline.
 func (s *Scratch) Stored() []byte { return s.stored }
 
 // maxKept bounds the buffers that a scratch keeps between uses.

@@ -39,21 +39,21 @@ func sizeOfRecord(k, record []byte) int64 {
 }
 
 // replace notes that a record has replaced another one.
-func (p *space) replace(slot ring.Slot, k, before, after []byte) {
-	if more := sizeOfRecord(k, after) - sizeOfRecord(k, before); more != 0 {
+func (p *space) replace(slot ring.Slot, before, after *Head) {
+	if more := after.Bytes - before.Bytes; more != 0 {
 		p.bytes[slot].Add(more)
 	}
-	if more := sizeOfDeleted(k, after) - sizeOfDeleted(k, before); more != 0 {
+	if more := after.deletedBytes() - before.deletedBytes(); more != 0 {
 		p.deleted[slot].Add(more)
 	}
 }
 
-// sizeOfDeleted is sizeOfRecord for the record of a deleted key, and 0 for others.
-func sizeOfDeleted(k, record []byte) int64 {
-	if !vclock.IsDeleted(record) {
+// deletedBytes is Bytes for the record of a deleted key, and 0 for others.
+func (h *Head) deletedBytes() int64 {
+	if !h.Deleted {
 		return 0
 	}
-	return sizeOfRecord(k, record)
+	return h.Bytes
 }
 
 // noteDeadline notes the end of a record's value, or of its first field.

@@ -34,16 +34,3 @@ func sumOf(keyHash uint64, value []byte) uint64 {
 	}
 	return x
 }
-
-// delta returns how replacing the loaded record with write changes the sum of its leaf. An empty
-// write is a removal.
-func (s *Scratch) delta(write []byte) (d uint64) {
-	k := xxhash.Sum64(s.key)
-	if len(s.raw) > 0 {
-		d = sumOf(k, s.raw)
-	}
-	if len(write) > 0 {
-		d ^= sumOf(k, write)
-	}
-	return d
-}

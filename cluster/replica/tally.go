@@ -3,6 +3,8 @@ package replica
 import (
 	"encoding/binary"
 
+	"github.com/cespare/xxhash/v2"
+
 	"kvstore/cluster/ring"
 	"kvstore/storage/key"
 	"kvstore/storage/tally"
@@ -48,26 +50,49 @@ func (h *Head) addTo(row *tally.Row, db uint8, n int64) {
 	}
 }
 
-// appendTally appends how the replacement of a record changes the counters. An empty record is none.
-func appendTally(dst, stored, before, after []byte, delta uint64) []byte {
-	var h Head
-	row := tally.Row{tally.Check: int64(delta)}
+// appendTally appends how the replacement of a record changes the counters. A head without bytes is no record.
+func appendTally(dst, stored []byte, before, after *Head) []byte {
+	slot, check := int(binary.BigEndian.Uint64(stored)>>slotShift), int64(before.Sum^after.Sum)
+	if before.isPlainKey() && after.isPlainKey() && (before.Deadline == 0) == (after.Deadline == 0) {
+		return tally.AppendColumns(dst, slot, check, after.Bytes-before.Bytes) // most writes
+	}
+	row := tally.Row{tally.Check: check}
 	db, _ := key.Database(stored)
-	if len(before) > 0 {
-		h.peek(stored, before)
-		h.addTo(&row, db, -1)
+	if before.Bytes > 0 {
+		before.addTo(&row, db, -1)
 	}
-	if len(after) > 0 {
-		h.peek(stored, after)
-		h.addTo(&row, db, 1)
+	if after.Bytes > 0 {
+		after.addTo(&row, db, 1)
 	}
-	return row.Append(dst, int(binary.BigEndian.Uint64(stored)>>slotShift))
+	return row.Append(dst, slot)
 }
 
-// tallyOf returns the change of the counters if write replaces the loaded record.
-func (s *Scratch) tallyOf(write []byte, delta uint64) []byte {
-	s.tallied = appendTally(s.tallied[:0], s.key, s.raw, write, delta)
-	return s.tallied
+// isPlainKey reports whether the record is a key that counts only with its bytes and its deadline.
+func (h *Head) isPlainKey() bool {
+	isKey := h.Bytes > 0 && !h.Deleted && !h.Unreadable
+	return isKey && h.FieldEnd == 0 && h.Removed == 0
+}
+
+// peekSum is peek with the sum. An empty record gives the zero head.
+func (h *Head) peekSum(stored, record []byte, keyHash uint64) {
+	if len(record) == 0 {
+		*h = Head{}
+		return
+	}
+	h.peek(stored, record)
+	h.Sum = sumOf(keyHash, record)
+}
+
+// replace describes the loaded record and the write that replaces it, each once for all counts. An empty write is a
+// removal. It returns the changes of the leaf's sum and of the counters.
+func (s *Scratch) replace(write []byte) (delta uint64, changes []byte) {
+	keyHash := xxhash.Sum64(s.key)
+	if !s.isOutline {
+		s.before.peekSum(s.key, s.raw, keyHash)
+	}
+	s.after.peekSum(s.key, write, keyHash)
+	s.tallied = appendTally(s.tallied[:0], s.key, &s.before, &s.after)
+	return s.before.Sum ^ s.after.Sum, s.tallied
 }
 
 // set stores an object with its changes of the sum and the counters.

@@ -80,6 +80,9 @@ func (s *Sibling) mayBePlain() bool {
 
 // Append appends o's encoding to dst.
 func (o *Object) Append(dst []byte) []byte {
+	if o.Omitted != 0 {
+		panic("vclock: an outline is encoded")
+	}
 	if o.Collection.Used {
 		return o.appendCollection(dst)
 	}

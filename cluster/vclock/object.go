@@ -87,7 +87,7 @@ func (o *Object) Reset() {
 // Set makes o a copy of p that shares the values of p.
 func (o *Object) Set(p *Object) {
 	o.Context.Set(&p.Context)
-	o.Strict = p.Strict
+	o.Strict, o.Omitted = p.Strict, p.Omitted
 	o.Siblings = append(o.Siblings[:0], p.Siblings...)
 	if o.Collection.Used || p.Collection.Used {
 		o.Collection.set(&p.Collection)

@@ -1,5 +1,61 @@
 package vclock
 
+import (
+	"errors"
+
+	"kvstore/cluster/vclock/hll"
+)
+
+// ErrOutline ends a write that has found an outline, and needs the value after all.
+var ErrOutline = errors.New("the write needs the value that it has not read")
+
+// minOutlined is the length from which a string has a bare outline. No number is that long.
+const minOutlined = 128
+
+// BareOutline returns the bytes of an encoded object before its value, if that is one long string whose content does
+// not matter to the write that replaces it. Otherwise it returns nil.
+func BareOutline(b []byte) []byte {
+	rest, err := b, error(nil)
+	if len(b) < minOutlined {
+		return nil
+	}
+	if b[0]&formMask == formStrict {
+		if _, rest, err = cutStrict(b); err != nil || len(rest) == 0 {
+			return nil
+		}
+	}
+	var s Sibling
+	switch tag := rest[0]; {
+	case tag&formMask == formPlain:
+		s.Value, err = s.decodeHead(tag&^formMask, rest[1:])
+	case tag == formFull, tag == formDotted:
+		if count, siblings, bad := skipContext(rest[1:], tag == formDotted); bad == nil && count == 1 {
+			if rest, err = s.decode(siblings); len(rest) > 0 {
+				return nil
+			}
+		}
+	}
+	isLongString := err == nil && s.Kind == String && len(s.Value) >= minOutlined
+	if !isLongString || hll.Looks(s.Value) {
+		return nil
+	}
+	return b[:len(b)-len(s.Value)]
+}
+
+// AppendPlainOutline appends the bare outline of an object that has nothing but a string with a dot and a deadline.
+func AppendPlainOutline(dst []byte, dot Dot, deadline int64) []byte {
+	s := Sibling{Dot: dot, Kind: String, Deadline: deadline}
+	return s.appendHead(append(dst, formPlain|s.tag()))
+}
+
+// Replaces reports whether merging o into an outline leaves nothing of that one's value.
+func (o *Object) Replaces(outline *Object) bool {
+	if o.Term|outline.Term != 0 {
+		return !o.Collection.Used && o.Follows(outline)
+	}
+	return !o.Collection.Used && o.Covers(outline) && !o.Has(outline.NewestDot())
+}
+
 // DecodeOutline decodes the first bytes of an encoded object of some length into o, and reports whether that
 // is one string. The sibling then has the beginning of its value, and Omitted counts the rest.
 func (o *Object) DecodeOutline(first []byte, length int) bool {

@@ -41,6 +41,9 @@ var (
 //
 // Update returns the number of entries that it dropped to bound the context, for a metric.
 func (o *Object) Update(dot Dot, ctx *Context, s Sibling) (dropped int, err error) {
+	if ctx == nil {
+		o.Omitted = 0 // the event replaces that value
+	}
 	if err := o.checkDot(dot, ctx); err != nil {
 		return 0, err
 	}

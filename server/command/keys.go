@@ -20,7 +20,7 @@ func keyCommands() []*Command {
 
 // presenceCommands returns the commands that look keys up or delete them.
 func presenceCommands() []*Command {
-	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel, Repeats: op.Always}, Reply: GatherSum}
+	del := &Scatter{Op: &op.Op{Name: "del", Write: true, Run: runDel, Repeats: op.Always, Outline: true}, Reply: GatherSum}
 	exists := reading(&op.Op{Name: "exists", Outline: true, Run: runExists}, GatherSum)
 	tips := []string{"request_policy:multi_shard", "response_policy:agg_sum"}
 	return []*Command{

@@ -48,6 +48,8 @@ type Reader struct {
 	top     block
 	parts   []part // the partitions, by their row in top
 	bounds  bounds // the key bounds of parts
+
+	headBytes int64
 }
 
 // Open reads the footer and the top index of a table of size bytes. On success the reader owns the
@@ -120,6 +122,7 @@ func (r *Reader) decodeTopIndex() error {
 		if !ok || !r.parts[i].parse(v.value, r.footer.format, r.size-footerSize) {
 			return r.damage(r.footer.top.offset, "a row of the top index cannot be read")
 		}
+		r.headBytes += int64(r.parts[i].headsLength)
 		largest[i] = Prefix(slices.Concat(r.top.prefix, v.suffix))
 	}
 	r.bounds = newBounds(Prefix(r.info.Smallest), largest)

@@ -28,29 +28,33 @@ func (r *Reader) TryGet(dst, key []byte, seq uint64) (value []byte, kind entry.K
 	return value, kind, entrySeq, found, true, err
 }
 
-func (r *Reader) get(dst, key []byte, seq uint64, cachedOnly bool) ([]byte, entry.Kind, uint64, bool, error) {
+// locate returns the partition and the data block that hold the key if the table has it, or the zero handle.
+// more is as for searchIndex.
+func (r *Reader) locate(key []byte, cachedOnly bool) (in *part, data handle, more bool, err error) {
 	at, sure := r.bounds.find(Prefix(key))
 	if at < 0 {
-		return dst, 0, 0, false, nil
+		return nil, data, false, nil
 	}
 	if !sure {
 		var ok bool
 		if at, ok = r.top.search(key, entry.MaxSeq); !ok {
-			return dst, 0, 0, false, r.damage(r.footer.top.offset, "a row of the top index cannot be read")
+			return nil, data, false, r.damage(r.footer.top.offset, "a row of the top index cannot be read")
 		}
 		if at == r.top.n {
-			return dst, 0, 0, false, nil
+			return nil, data, false, nil
 		}
 	}
-	part := &r.parts[at]
-	var data handle
-	var more bool
-	var err error
-	if p := part.pinned.Load(); p == nil {
-		data, more, err = r.searchUnpinned(part, key, cachedOnly)
+	in = &r.parts[at]
+	if p := in.pinned.Load(); p == nil {
+		data, more, err = r.searchUnpinned(in, key, cachedOnly)
 	} else if p.mayHave(keyHash(key)) {
-		data, more, err = r.searchIndex(&p.index, part.at, key)
+		data, more, err = r.searchIndex(&p.index, in.at, key)
 	}
+	return in, data, more, err
+}
+
+func (r *Reader) get(dst, key []byte, seq uint64, cachedOnly bool) ([]byte, entry.Kind, uint64, bool, error) {
+	_, data, more, err := r.locate(key, cachedOnly)
 	if err != nil || data.length == 0 {
 		return dst, 0, 0, false, err
 	}

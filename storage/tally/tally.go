@@ -44,7 +44,10 @@ func (r *Row) Subtract(o *Row) {
 }
 
 // Append appends r as a change of a slot to dst. It appends nothing if r is zero.
-func (r *Row) Append(dst []byte, slot int) []byte {
+func (r *Row) Append(dst []byte, slot int) []byte { return AppendColumns(dst, slot, r[:]...) }
+
+// AppendColumns is Append for the first columns of a row whose others are zero.
+func AppendColumns(dst []byte, slot int, r ...int64) []byte {
 	set := uint64(0)
 	for c := range r {
 		if r[c] != 0 {

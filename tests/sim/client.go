@@ -113,7 +113,7 @@ func (c *client) submit(m *machine, command, key string, levels op.Levels) *Op {
 	w.history = append(w.history, o)
 	args := []string{command, key}
 	value := func() string {
-		o.Value = fmt.Sprintf("v%d|%s", o.ID, strings.Repeat("x", c.rand.IntN(300)))
+		o.Value = fmt.Sprintf("v%d|%s", o.ID, strings.Repeat("x", c.rand.IntN(cmp.Or(w.c.LongestValue, 300))))
 		return o.Value
 	}
 	switch command {

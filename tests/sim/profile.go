@@ -341,6 +341,9 @@ func FromSeed(seed uint64) Config {
 		}
 		c.Earlier[0] = max(c.Earlier[0], 1) // or it would found a cluster that refuses the earlier protocol
 	}
+	if rand.New(rand.NewPCG(seed, 13)).IntN(3) == 0 {
+		c.LongestValue = 1500
+	}
 	c.mayPrefer()
 	return c
 }

@@ -40,6 +40,7 @@ type Config struct {
 	Keys          []KeySpec
 	Clients       int
 	Ops           int           // total number of operations
+	LongestValue  int           // of clients; 0: so short that tables have few heads
 	BurstEvery    int           // one in this many bursts of a client has three operations; 0: ten
 	ThinkTime     time.Duration // mean time between a client's operations
 	MessageFaults MessageFaults

@@ -102,6 +102,11 @@ func (t *mergeTask) Key() replica.Key { return t.key }
 // Size implements replica.Sizer.
 func (t *mergeTask) Size() int { return len(t.key.Name) + len(t.object) + len(t.body) }
 
+// MayReplace implements replica.Replacer.
+func (t *mergeTask) MayReplace() bool {
+	return t.flags&wire.DigestOnly == 0 && !vclock.HasCollection(t.object)
+}
+
 // Keep implements replica.Task.
 func (t *mergeTask) Keep() {
 	if t.v != nil {
@@ -152,6 +157,9 @@ func (t *mergeTask) merge(s *replica.Scratch) ([]byte, error) {
 		return nil, err
 	}
 	trimmed := t.c.node.Options.Replica.Forget(t.key.DB, &s.Other)
+	if s.Object.Omitted != 0 && !s.Other.Replaces(&s.Object) {
+		return nil, vclock.ErrOutline
+	}
 	if s.Object.Term|s.Other.Term != 0 {
 		return t.mergeStrict(s, trimmed)
 	}

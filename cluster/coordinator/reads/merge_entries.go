@@ -81,7 +81,7 @@ func (g *groupMerge) merge(block bool) error {
 	}
 	defer g.group.Unlock()
 	for _, e := range g.entries {
-		ready, err := g.group.Load(&e.s, e.key, block)
+		ready, err := g.group.LoadFor(&e.s, e.key, block, block || !e.MayReplace())
 		if g.loaded += len(e.s.Stored()); !ready {
 			return errWouldBlock
 		} else if err != nil {
@@ -95,7 +95,7 @@ func (g *groupMerge) merge(block bool) error {
 			break
 		}
 		err := g.apply(e)
-		if _, waits := err.(*replica.Wait); waits {
+		if _, waits := err.(*replica.Wait); waits || err == vclock.ErrOutline {
 			if e.target != 0 {
 				g.c.node.Options.Hints.Undo(e.target)
 			}

@@ -128,10 +128,10 @@ func (k *workingCopy) isUnconfirmed() bool {
 // isAgreed reports whether the key's probe has found the base at a quorum.
 func (k *workingCopy) isAgreed() bool { return k.probed && k.agreed == k.base }
 
-// load reads the stored record.
-func (k *workingCopy) load(s *replica.Scratch) error {
+// load reads the stored record. Unless whole is set, it may leave the value out; see replica.Replacer.
+func (k *workingCopy) load(s *replica.Scratch, whole bool) error {
 	b := k.p.b
-	ready, err := b.group.Load(s, k.key, b.claim != nil)
+	ready, err := b.group.LoadFor(s, k.key, b.claim != nil, whole)
 	switch {
 	case !ready, message.IsDamage(err) && !k.probed && !k.loaded:
 		return errUnprepared
@@ -144,18 +144,20 @@ func (k *workingCopy) load(s *replica.Scratch) error {
 	return nil
 }
 
-// open loads the base.
-func (k *workingCopy) open() error {
+// open loads the base. A step that replaces it under its lock needs no value, unless replicas have to confirm what
+// it has read.
+func (k *workingCopy) open(replaces bool) error {
 	b := k.p.b
 	k.horizon = b.c.node.Options.Replica.Horizon(k.key.DB)
-	if err := k.load(&k.s); err != nil {
+	needsDigest := b.claim != nil || k.read && !k.p.to.IsAlone()
+	if err := k.load(&k.s, needsDigest || !replaces); err != nil {
 		return err
 	}
 	k.loaded, b.loaded = true, b.loaded+len(k.key.Name)+len(k.s.Stored())
 	if b.claim != nil {
 		k.stamp, k.isDead = b.group.Stamp(&k.s, k.key), replica.Dead(&k.s.Object, hlc.FromTime(b.now))
 	}
-	if b.claim != nil || k.read && !k.p.to.IsAlone() {
+	if needsDigest {
 		k.base, k.newest = message.RecordDigest(&k.s), k.s.Object.NewestDot()
 	}
 	return k.beginLink()
@@ -174,7 +176,7 @@ func (k *workingCopy) ready(s *op.Step) error {
 	if k.loaded {
 		return nil
 	}
-	switch err = k.open(); {
+	switch err = k.open(s.Op.Write && s.Op.MayReplace(s.Args)); {
 	case err != nil:
 	case k.strict:
 		err = k.checkStrict()
@@ -230,7 +232,7 @@ func (k *workingCopy) isCostly(s *op.Step) bool {
 // failure returns the error of a run in which the key could not be read or edited.
 func (k *workingCopy) failure(err error) error {
 	b := k.p.b
-	if _, waits := err.(*replica.Wait); waits {
+	if _, waits := err.(*replica.Wait); waits || err == vclock.ErrOutline {
 		return errDetach
 	}
 	if b.claim != nil && errors.Is(err, collection.ErrPage) { // pages are read without the lock
@@ -287,7 +289,7 @@ func (k *workingCopy) takeEffect(inherited int64) (err error) {
 // check reads the stored record again. It sets changed, and reports whether clients would see no change.
 func (k *workingCopy) check() (same bool, err error) {
 	b := k.p.b
-	if err := k.load(&b.stored); err != nil {
+	if err := k.load(&b.stored, true); err != nil {
 		return false, err
 	}
 	k.changed = b.group.Stamp(&b.stored, k.key) != k.stamp
@@ -323,7 +325,7 @@ func (k *workingCopy) stage() (err error) {
 		write, err = k.encode()
 	}
 	if err == nil && k.changed {
-		if err = k.load(&k.s); err == nil {
+		if err = k.load(&k.s, true); err == nil {
 			write, err = b.c.reads.MergeLoaded(&k.s, k.key, k.effect)
 		}
 	}

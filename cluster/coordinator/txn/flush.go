@@ -53,7 +53,7 @@ func (b *branch) forget(db int) error {
 		}
 		b.written -= k.size
 		k.copyUse = copyUse{p: k.p, hasEvents: k.hasEvents, strict: k.strict}
-		if err := k.open(); err != nil {
+		if err := k.open(false); err != nil {
 			return err
 		}
 	}

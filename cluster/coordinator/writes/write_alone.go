@@ -50,6 +50,9 @@ func (c *Coordinator) writeAlone(v *quorum.View, partition ring.Partition, token
 	return stored
 }
 
+// MayReplace implements replica.Replacer.
+func (*aloneWrite) MayReplace() bool { return true }
+
 // Apply implements replica.Applier.
 func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	c, call, o := w.c, &w.call, &s.Object

@@ -33,6 +33,12 @@ func (w *writeOp) Key() replica.Key { return w.To.Key }
 // ReadsValue implements replica.ValueReader.
 func (w *writeOp) ReadsValue() bool { return !w.nested && w.Cmd.Op.DependsOnValue(w.Cmd.Args) }
 
+// MayReplace implements replica.Replacer. Only a first run on a complete copy leaves the record alone.
+func (w *writeOp) MayReplace() bool {
+	isFirstRun := !w.wrote && w.seen == nil && !w.nested
+	return isFirstRun && w.Cmd.Op.MayReplace(w.Cmd.Args) && w.c.node.Owner.Lacks(w.To.Partition) == 0
+}
+
 // Repairs implements replica.Repairer: Apply decides what happens to a write that finds a damaged record.
 func (w *writeOp) Repairs(err error) bool {
 	damaged := message.IsDamage(err)

@@ -46,6 +46,12 @@ func (s Store) PeekAt(dst, key []byte, beforeEnd, n int) ([]byte, int) {
 	return s.DB.PeekAt(dst, key, beforeEnd, n)
 }
 
+// GetHead implements replica.HeadGetter.
+func (s Store) GetHead(dst, key []byte, wait bool) (head []byte, known, ready bool) {
+	head, result := s.DB.GetHead(dst, key, wait)
+	return head, result == storage.HeadFound || result == storage.HeadAbsent, result != storage.HeadWaits
+}
+
 // Prefetch implements replica.Prefetcher.
 func (s Store) Prefetch(tokens []uint64) { s.DB.Prefetch(tokens) }
 

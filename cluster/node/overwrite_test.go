@@ -1,0 +1,149 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"kvstore/cluster/op"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
+	"kvstore/storage/key"
+	"kvstore/storage/tally"
+	"kvstore/storage/vfs"
+)
+
+// These writes take a key and a value. opRefuse has no effect, like a SET with a wrong deadline.
+var (
+	opReplace  = &op.Op{Name: "replace", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[1], 0) }}
+	opExpiring = &op.Op{Name: "expiring", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[1], 4e12) }}
+	opRemove   = &op.Op{Name: "remove", Write: true, Outline: true, Run: func(c *op.Call) {
+		if c.Exists {
+			c.Remove()
+		}
+	}}
+	opRefuse = &op.Op{Name: "refuse", Write: true, Depends: op.Never, Run: func(*op.Call) {}}
+)
+
+// coldFleet has keys with long values, none of which is in memory when a round of writes begins.
+type coldFleet struct {
+	*fleet
+	t     *testing.T
+	disks []*meteredDisk
+	mode  op.Mode
+}
+
+const coldKeys = 200
+
+func openCold(t *testing.T, size int, mode op.Mode) *coldFleet {
+	c := &coldFleet{t: t, mode: mode}
+	c.fleet = openFleet(t, size, func(int) vfs.FS {
+		c.disks = append(c.disks, &meteredDisk{FS: vfs.NewMem()})
+		return c.disks[len(c.disks)-1]
+	})
+	for i := range c.nodes {
+		for _, o := range []*op.Op{opReplace, opExpiring, opRemove, opRefuse} {
+			c.o[i].Ops[o.Name] = o
+		}
+	}
+	return c
+}
+
+// round writes all keys, and returns the share of the values that the nodes have read for it.
+func (c *coldFleet) round(o *op.Op) float64 {
+	var read int64
+	for i, n := range c.nodes {
+		if o == opRemove { // it depends on the key, and would read a quorum
+			soon(c.t, "the partitions to settle", func() bool { return n.state.Unsettled() == 0 })
+		}
+		if err := n.db.Compact(); err != nil {
+			c.t.Fatal(err)
+		}
+		read -= c.disks[i].read.Load()
+	}
+	for i := range coldKeys {
+		name := fmt.Appendf(nil, "{a}%d", i)
+		r := op.Request{Op: o, Key: name, Args: [][]byte{name, bigString(0).Value}, Levels: op.Levels{R: op.All, W: op.All, Mode: c.mode}}
+		if err := c.nodes[0].Do(c.t.Context(), &r); err != nil {
+			c.t.Fatal(o.Name, err)
+		}
+	}
+	for _, d := range c.disks {
+		read += d.read.Load()
+	}
+	return float64(read) / float64(len(c.nodes)*coldKeys*bigValue)
+}
+
+// records returns the records of a node, after it has compared their sum and size with what the writes have counted.
+func (c *coldFleet) records(n *Node) (all [][]byte) {
+	slot, want := ring.TokenOf(0, []byte("{a}")).Slot(), tally.Row{}
+	for i := range coldKeys {
+		name := fmt.Appendf(nil, "{a}%d", i)
+		stored := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
+		record, _, err := n.db.Get(nil, stored)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		want[tally.Check] ^= int64(replica.Sum(stored, record))
+		all, want[1] = append(all, record), want[1]+int64(len(stored)+len(record))
+	}
+	size, _ := n.replica.Bytes(slot, slot)
+	if got, exact := n.db.Tally(int(slot)); got[tally.Check] != want[tally.Check] || got[1] != want[1] || size != want[1] || !exact {
+		c.t.Errorf("the tally is %v and the size %d, want %v", got[:2], size, want[:2])
+	}
+	return all
+}
+
+// failOver gives all keys the context of another writer.
+func (c *coldFleet) failOver() {
+	for _, n := range c.nodes {
+		for i, record := range c.records(n) {
+			var o vclock.Object
+			if err := o.Decode(record); err != nil {
+				c.t.Fatal(err)
+			}
+			o.Context.Add(vclock.Dot{Node: 1, Time: 1})
+			name := fmt.Appendf(nil, "{a}%d", i)
+			stored := key.AppendUser(nil, uint64(ring.TokenOf(0, name)), 0, name)
+			if err := n.replica.Repair([]replica.Record{{Key: stored, Value: o.Append(nil)}}, 0); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+	}
+}
+
+func TestOverwritesReadNoValues(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
+			t.Run(fmt.Sprint(size, " ", mode), func(t *testing.T) {
+				c := openCold(t, size, mode)
+				c.round(opExpiring)
+				if mode == op.Sloppy {
+					c.failOver()
+				}
+				before := c.records(c.nodes[0])
+				if share := c.round(opRefuse); share < 0.3 {
+					t.Errorf("writes that need the values have read %.2f of them", share)
+				}
+				for _, n := range c.nodes {
+					for i, record := range c.records(n) {
+						if !bytes.HasSuffix(record, before[i][len(before[i])-bigValue:]) {
+							t.Fatalf("a write without effect has changed key %d", i)
+						}
+					}
+				}
+				c.round(opReplace)
+				for _, o := range []*op.Op{opExpiring, opReplace, opRemove} {
+					if share := c.round(o); share > 0.1 {
+						t.Errorf("%s has read %.2f of the values", o.Name, share)
+					}
+				}
+				for _, n := range c.nodes {
+					c.records(n)
+				}
+			})
+		}
+	}
+}

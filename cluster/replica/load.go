@@ -1,0 +1,64 @@
+package replica
+
+import (
+	"fmt"
+
+	"kvstore/storage/key"
+)
+
+// load reads and decodes a key's object.
+func (r *Replica) load(s *Scratch, k Key, block bool) (ready bool, err error) {
+	s.begin(k)
+	return r.read(s, k, block)
+}
+
+// begin prepares the scratch for a key.
+func (s *Scratch) begin(k Key) {
+	s.key = key.AppendUser(s.key[:0], uint64(k.Token), k.DB, k.Name)
+	s.Object.Reset()
+	if s.Remove || len(s.Beside) > 0 { // from the previous task
+		clear(s.Beside)
+		s.Beside, s.Remove = s.Beside[:0], false
+	}
+	s.raw, s.expiry, s.Reported, s.InOrder, s.collectionUse = nil, notKey, false, false, collectionUse{}
+	s.Frees, s.Borrows = false, k.DB == Journals // a transaction may be what frees a full disk
+	s.Found, s.isOutline = false, false
+}
+
+// read is load after begin.
+func (r *Replica) read(s *Scratch, k Key, block bool) (ready bool, err error) {
+	var value []byte
+	switch ready = true; {
+	case s.snapshot != nil:
+		value, s.Found, err = s.snapshot.Get(s.stored[:0], s.key)
+	case block:
+		value, s.Found, err = r.store.Get(s.stored[:0], s.key)
+	default:
+		value, s.Found, ready, err = r.store.TryGet(s.stored[:0], s.key)
+	}
+	if err != nil || !ready {
+		return err != nil, err
+	}
+	if s.stored = value; !s.Found {
+		s.stored = s.stored[:0]
+		return true, nil
+	}
+	s.raw = s.stored
+	if err := s.Object.Decode(s.stored); err != nil {
+		return true, fmt.Errorf("object of key %q in database %d: %w", k.Name, k.DB, err)
+	}
+	r.applyHorizons(s, k)
+	return true, nil
+}
+
+// applyHorizons takes out of a loaded object what is flushed or dead.
+func (r *Replica) applyHorizons(s *Scratch, k Key) {
+	if h := r.flushed.of(k.DB); h != 0 {
+		r.forget(s, k.Token, h)
+	}
+	s.expiry = expiryOfObject(&s.Object)
+	if r.deadHere(k.Token, &s.Object) {
+		r.vanished.note(k.Token, &s.Object)
+		s.Ignore()
+	}
+}

@@ -1,0 +1,46 @@
+package sstable
+
+import "kvstore/storage/entry"
+
+// HeadResult is the outcome of a lookup of a head.
+type HeadResult uint8
+
+// The outcomes.
+const (
+	HeadUnknown HeadResult = iota // only the record can tell
+	HeadWaits                     // a block is not in memory
+	HeadAbsent                    // the key has no record
+	HeadFound
+)
+
+// GetHead is Get for the head of a record, and reads no data block. It reports no errors: Get finds those that matter.
+func (r *Reader) GetHead(dst, key []byte, seq uint64, wait bool) (head []byte, kind entry.Kind, entrySeq uint64, _ HeadResult) {
+	failed := func(err error) ([]byte, entry.Kind, uint64, HeadResult) {
+		if err == errNotReady {
+			return dst, 0, 0, HeadWaits
+		}
+		return dst, 0, 0, HeadUnknown
+	}
+	in, data, more, err := r.locate(key, !wait)
+	switch {
+	case err == nil && data.length == 0:
+		return dst, 0, 0, HeadAbsent
+	case err != nil || in.headsLength == 0:
+		return failed(err)
+	}
+	held, err := r.block(in.heads(), !wait)
+	if err != nil {
+		return failed(err)
+	}
+	defer held.Release()
+	switch v, where, err := r.searchData(held.Data(), in.heads(), key, seq); {
+	case err != nil, where == afterBlock && more:
+		return failed(err)
+	case where == inBlock:
+		return append(dst, v.value...), v.kind, v.seq, HeadFound
+	}
+	return dst, 0, 0, HeadAbsent
+}
+
+// HeadBytes returns the size of all head blocks.
+func (r *Reader) HeadBytes() int64 { return r.headBytes }

@@ -1,0 +1,58 @@
+package storage
+
+import (
+	"kvstore/storage/entry"
+	"kvstore/storage/sstable"
+)
+
+// HeadResult is the outcome of GetHead.
+type HeadResult = sstable.HeadResult
+
+// The outcomes.
+const (
+	HeadUnknown = sstable.HeadUnknown // the caller has to use Get
+	HeadWaits   = sstable.HeadWaits   // the disk is needed, and wait is false
+	HeadAbsent  = sstable.HeadAbsent
+	HeadFound   = sstable.HeadFound
+)
+
+// GetHead appends the head of a key's record to dst, if a table has that record. It reads no value.
+//
+// A block of heads is larger than most records, so it pays only if it stays in memory. The result is HeadUnknown
+// while all of them together exceed the cache.
+func (d *DB) GetHead(dst, key []byte, wait bool) ([]byte, HeadResult) {
+	if !d.headsPay.Load() {
+		return dst, HeadUnknown
+	}
+	s := d.acquire()
+	if s == nil {
+		return dst, HeadUnknown
+	}
+	defer s.release()
+	seq := d.visible.Load()
+	if s.version.lost != nil || d.unlogged.Load() || s.isInMemory(key, seq) {
+		return dst, HeadUnknown
+	}
+	probe, deleted := sstable.NewProbe(key), s.ranges.newest(key, seq)
+	for t := range s.version.tablesFor(key) {
+		if t.MaxSeq < deleted || t.reader.Excludes(probe) {
+			continue
+		}
+		switch head, kind, at, result := t.reader.GetHead(dst, key, seq, wait); {
+		case result == HeadFound && (kind != entry.KindSet || at < deleted):
+			return dst, HeadAbsent
+		case result != HeadAbsent:
+			return head, result
+		}
+	}
+	return dst, HeadAbsent
+}
+
+// isInMemory reports whether a memtable has a record of a key.
+func (s *readState) isInMemory(key []byte, seq uint64) bool {
+	_, _, _, has := s.active.table.Get(key, seq)
+	for i := 0; !has && i < len(s.immutable); i++ {
+		_, _, _, has = s.immutable[i].table.Get(key, seq)
+	}
+	return has
+}
