@@ -62,7 +62,7 @@ cluster/ring/consensus cluster/ring/forming cluster/ring/transfer
 cluster/ring
 cluster/internal/codec cluster/internal/invariant cluster/internal/work
 
-config resp/client server/admin server/logging
+config resp/client server/admin server/logging server/relay
 server/console resp
 docs resp/listen
 

@@ -240,6 +240,17 @@ func receiveAck(r *wire.Reader, known ...error) (wire.Message, error) {
 	return m, nil
 }
 
+// ReadDialer reads the first bytes of a connection without TLS, and returns the node that they name. Nothing
+// proves that name.
+func ReadDialer(first io.Reader) (ring.NodeID, error) {
+	var h hello
+	m, err := receiveOne(wire.NewReader(first, handshakePacketLimit, handshakePacketLimit), wire.Hello)
+	if err == nil {
+		err = h.parse(m.Body, Versions{Oldest: Oldest, Newest: Newest})
+	}
+	return h.node, err
+}
+
 // acceptHandshake makes the acceptor's half of the handshake. It sends the reason of a refusal to
 // the dialer.
 func (t *Transport) acceptHandshake(conn net.Conn, r *wire.Reader) (h hello, err error) {

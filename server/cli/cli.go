@@ -41,7 +41,7 @@ type subcommand struct {
 func commands() []subcommand {
 	return []subcommand{
 		{"server", "[--config FILE | redis.conf] [--section.key=value ...] [--directive value ...]", "run a node", runServer},
-		{"demo", "[--nodes 3] [--port 7001] [--dir DIR] [--section.key=value ...]", "run a whole cluster on this machine", runDemo},
+		{"demo", "[--nodes 3] [--wan 100ms] [--port 7001] [--dir DIR] [--section.key=value ...]", "run a whole cluster on this machine", runDemo},
 		{"status", "[--level | --hot [--top N]] [--json]", "show the nodes, or the busiest keys", runStatus},
 		{"health", "[--config FILE]", "check that a node serves requests", runHealth},
 		{"ring", "[--partitions] [--json]", "show the partitions of each node", runRing},

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -40,21 +41,38 @@ type demo struct {
 	temporary  bool // delete dir at the end
 	nodes      []*demoNode
 	children   []*child
+	wan        *wan // nil with one data centre
 }
 
 func runDemo(s *shell, args []string) error {
 	v := newInvocation("demo")
 	count, port, dir := v.Int("nodes", 3, ""), v.Int("port", 7001, ""), v.String("dir", "", "")
+	var link *wan
+	v.Func("wan", "", func(text string) (err error) {
+		link = new(wan)
+		if link.roundTrip, err = time.ParseDuration(text); err != nil {
+			return errors.New("want a round trip, as in 100ms")
+		}
+		return nil
+	})
 	if err := v.parse(s, args); err != nil {
 		return err
+	}
+	isCounted := false
+	if v.Visit(func(f *flag.Flag) { isCounted = isCounted || f.Name == "nodes" }); link != nil && !isCounted {
+		*count = wanNodes
 	}
 	for _, setting := range v.settings {
 		switch setting.Key {
 		case "node.name", "server.listen", "server.listen_single", "server.listen_plain", "server.unixsocket", "sentinel.listen", "cluster.gossip", "cluster.rpc", "cluster.join", "admin.listen", "storage.dir":
 			return usageError("demo: " + setting.Origin + " differs between nodes, so the demo sets it")
+		case "node.dc", "cluster.announce_rpc", "cluster.tls_cert":
+			if link != nil {
+				return usageError("demo: " + setting.Origin + " does not go with --wan")
+			}
 		}
 	}
-	d, err := newDemo(s, *count, *port, *dir, v.settings)
+	d, err := newDemo(s, *count, *port, *dir, link, v.settings)
 	if err != nil {
 		return err
 	}
@@ -66,8 +84,8 @@ func runDemo(s *shell, args []string) error {
 }
 
 // newDemo creates the directories and configuration files of a demo.
-func newDemo(s *shell, count, port int, dir string, settings []config.Setting) (*demo, error) {
-	d := &demo{out: s.stdout, dir: dir}
+func newDemo(s *shell, count, port int, dir string, link *wan, settings []config.Setting) (*demo, error) {
+	d := &demo{out: s.stdout, dir: dir, wan: link}
 	fromEnv, err := config.FromEnv(s.environ)
 	if err != nil {
 		return nil, err
@@ -87,7 +105,7 @@ func newDemo(s *shell, count, port int, dir string, settings []config.Setting) (
 		d.temporary = true
 	}
 	if d.dir, err = filepath.Abs(d.dir); err == nil {
-		d.nodes, err = planNodes(d.dir, count, port, slices.Concat(fromEnv, settings))
+		d.nodes, err = planNodes(d.dir, count, port, link, slices.Concat(link.defaults(count), fromEnv, settings))
 	}
 	for i := 0; err == nil && i < len(d.nodes); i++ {
 		err = d.nodes[i].write()
@@ -100,6 +118,9 @@ func newDemo(s *shell, count, port int, dir string, settings []config.Setting) (
 }
 
 func (d *demo) remove() {
+	if d.wan != nil {
+		d.wan.close()
+	}
 	if d.temporary {
 		_ = os.RemoveAll(d.dir) // leftovers are in the system's temporary directory
 	}
@@ -112,6 +133,9 @@ func (d *demo) run(signals <-chan os.Signal) error {
 	defer runtime.UnlockOSThread()
 	defer d.stop(signals)
 	started := time.Now()
+	if d.wan != nil {
+		d.wan.start(d.nodes)
+	}
 	for _, n := range d.nodes {
 		c, err := startChild(n, d.executable, []string{"server", "--config=" + n.file()}, d.environ)
 		if err != nil {
@@ -122,6 +146,11 @@ func (d *demo) run(signals <-chan os.Signal) error {
 	interrupted, err := d.awaitReady(signals)
 	if err != nil || interrupted {
 		return err
+	}
+	if d.wan != nil {
+		if err := d.preferLocal(); err != nil {
+			return err
+		}
 	}
 	d.welcome(time.Since(started))
 	d.watch(signals)
@@ -202,7 +231,10 @@ func (d *demo) welcome(took time.Duration) {
 	for _, n := range d.nodes {
 		fmt.Fprint(d.out, " ", n.config.Server.ListenSingle)
 	}
-	fmt.Fprintln(d.out)
+	if fmt.Fprintln(d.out); d.wan != nil {
+		d.welcomeToWAN()
+		return
+	}
 	if first.config.Replication.Mode != "strict" {
 		fmt.Fprintln(d.out, "The mode is sloppy, as in Dynamo. To replace a Redis, choose --replication.mode=strict.")
 	}

@@ -31,22 +31,47 @@ type demoNode struct {
 func (n *demoNode) file() string { return filepath.Join(n.dir, "kvstore.toml") }
 func (n *demoNode) log() string  { return filepath.Join(n.dir, "log") }
 
+// demoNodeIn returns the node with an index, without its ports.
+func demoNodeIn(dir string, i int) *demoNode {
+	name := "n" + strconv.Itoa(i+1)
+	return &demoNode{name: name, dir: filepath.Join(dir, name)}
+}
+
+// stored returns the configuration that an earlier demo has written, or nil.
+func (n *demoNode) stored() (*config.Config, error) {
+	if _, err := os.Stat(n.file()); err != nil {
+		return nil, nil // if the directory is not accessible, writing there reports it
+	}
+	settings, err := config.ReadFile(n.file())
+	if err != nil {
+		return nil, err
+	}
+	c, err := config.Load(settings)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", n.file(), err)
+	}
+	return c, nil
+}
+
 // planNodes plans a demo with count nodes in dir.
-func planNodes(dir string, count, port int, settings []config.Setting) ([]*demoNode, error) {
+func planNodes(dir string, count, port int, link *wan, settings []config.Setting) ([]*demoNode, error) {
+	if err := link.check(dir, count); err != nil {
+		return nil, err
+	}
 	ports, err := portsOf(dir, count, port)
 	if err != nil {
 		return nil, err
 	}
-	return planDemo(dir, ports, settings)
+	return planDemo(dir, ports, link, settings)
 }
 
 // planDemo plans one node for each element of ports, with the given settings and its own. It checks
 // that all ports are free.
-func planDemo(dir string, ports [][5]int, settings []config.Setting) ([]*demoNode, error) {
+func planDemo(dir string, ports [][5]int, link *wan, settings []config.Setting) ([]*demoNode, error) {
 	nodes := make([]*demoNode, len(ports))
 	for i, p := range ports {
-		n := &demoNode{name: "n" + strconv.Itoa(i+1), port: p[0]}
-		n.dir = filepath.Join(dir, n.name)
+		n := demoNodeIn(dir, i)
+		n.port = p[0]
 		own := []config.Setting{
 			{Key: "node.name", Value: n.name},
 			{Key: "server.listen", Value: local(p[0])},
@@ -56,7 +81,13 @@ func planDemo(dir string, ports [][5]int, settings []config.Setting) ([]*demoNod
 			{Key: "admin.listen", Value: local(p[3])},
 			{Key: "storage.dir", Value: filepath.Join(n.dir, "data")},
 		}
-		if i > 0 { // the first starts the cluster, the others join it
+		if link != nil {
+			placed, err := link.place(n, ports)
+			if err != nil {
+				return nil, err
+			}
+			own = append(own, placed...)
+		} else if i > 0 { // the first starts the cluster, the others join it
 			own = append(own, config.Setting{Key: "cluster.join", Value: local(ports[0][1])})
 		}
 		var err error
@@ -93,17 +124,9 @@ func portsOf(dir string, count, port int) ([][5]int, error) {
 // existingPorts reads the ports from the configuration files in dir.
 func existingPorts(dir string) (ports [][5]int, err error) {
 	for i := range maxDemoNodes {
-		n := &demoNode{dir: filepath.Join(dir, "n"+strconv.Itoa(i+1))}
-		if _, err := os.Stat(n.file()); err != nil {
-			break // if dir is not accessible, writing there reports it
-		}
-		settings, err := config.ReadFile(n.file())
-		if err != nil {
-			return nil, err
-		}
-		c, err := config.Load(settings)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", n.file(), err)
+		c, err := demoNodeIn(dir, i).stored()
+		if c == nil {
+			return ports, err
 		}
 		var p [5]int
 		for j, addr := range []string{c.Server.Listen, c.Cluster.Gossip, c.Cluster.RPC, c.Admin.Listen, c.Server.ListenSingle} {

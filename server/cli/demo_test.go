@@ -38,7 +38,7 @@ func startDemo(t *testing.T, dir string, settings ...config.Setting) *running {
 func startDemoOf(t *testing.T, dir, variables string, settings ...config.Setting) *running {
 	t.Helper()
 	s := &shell{environ: append(os.Environ(), strings.Fields(variables)...)}
-	d, err := newDemo(s, 3, 0, dir, settings)
+	d, err := newDemo(s, 3, 0, dir, nil, settings)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func zombie(pid int) bool {
 func TestDemoFilesReadBack(t *testing.T) {
 	dir := t.TempDir()
 	s := &shell{environ: []string{"KVSTORE_SERVER_LISTEN=127.0.0.1:1", "KVSTORE_REPLICATION_W=all"}}
-	d, err := newDemo(s, 3, 0, dir, []config.Setting{{Key: "replication.r", Value: "one", Origin: "--replication.r"}})
+	d, err := newDemo(s, 3, 0, dir, nil, []config.Setting{{Key: "replication.r", Value: "one", Origin: "--replication.r"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func TestDemoDirectoryWithoutPermission(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := fmt.Sprintf("--dir = %q: mkdir %s: not a directory; use a writable directory with free space", file, file)
-	if _, err := newDemo(&shell{}, 3, 0, file, nil); err == nil || err.Error() != want {
+	if _, err := newDemo(&shell{}, 3, 0, file, nil, nil); err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }
@@ -273,13 +273,13 @@ func TestDemoPorts(t *testing.T) {
 func TestDemoDirectoryKeepsItsLayout(t *testing.T) {
 	dir := t.TempDir()
 	s := &shell{}
-	first, err := newDemo(s, 2, 0, dir, nil)
+	first, err := newDemo(s, 2, 0, dir, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	port := first.nodes[0].port
 	for _, asked := range []int{0, port} {
-		again, err := newDemo(s, 2, asked, dir, nil)
+		again, err := newDemo(s, 2, asked, dir, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -290,11 +290,11 @@ func TestDemoDirectoryKeepsItsLayout(t *testing.T) {
 		}
 	}
 	want := fmt.Sprintf("--nodes = 3: %s has a demo of 2 nodes; use --nodes=2, or another directory with --dir", dir)
-	if _, err := newDemo(s, 3, 0, dir, nil); err == nil || err.Error() != want {
+	if _, err := newDemo(s, 3, 0, dir, nil, nil); err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 	want = fmt.Sprintf("--port = %d: %s has a demo on port %d; use --port=%d, or another directory with --dir", port+1, dir, port, port)
-	if _, err := newDemo(s, 2, port+1, dir, nil); err == nil || err.Error() != want {
+	if _, err := newDemo(s, 2, port+1, dir, nil, nil); err == nil || err.Error() != want {
 		t.Errorf("got  %v\nwant %s", err, want)
 	}
 }

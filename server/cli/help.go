@@ -77,6 +77,9 @@ KVSTORE_TO_SENTINEL_USER and KVSTORE_TO_SENTINEL_PASSWORD.
 	case "demo":
 		return `Runs a real cluster on this machine until Ctrl-C. Each node is a process.
   --nodes N    number of nodes (default 3, at most 16)
+  --wan TIME   two data centres with this round trip between them, up to 400ms.
+               Each has three nodes and writes at local_quorum with primaries
+               of its own
   --port P     port of the first node (default 7001); the others follow. Other
                ports are at +10000 (gossip), +11000 (RPC) and +12000 (admin).
                At +100 each node appears as a single Redis. 0 uses free ports
