@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"kvstore/server/admin"
+	"kvstore/server/relay"
 	"kvstore/tests/lab"
 )
 
@@ -28,7 +30,7 @@ type Kvstore struct {
 	program, dir string
 	settings     []string
 	delay        time.Duration // between nodes, in each direction
-	relays       []*relay
+	relays       []*relay.Relay
 	join         string // gossip address of the first node
 }
 
@@ -75,10 +77,11 @@ func (k *Kvstore) Add(count int) error {
 			own = append(own, "cluster.join="+k.join)
 		}
 		if k.delay > 0 {
-			r, err := startRelay(at[4], at[3], k.delay)
+			l, err := net.Listen("tcp", at[4])
 			if err != nil {
 				return err
 			}
+			r := relay.Start(l, at[3], func(io.Reader) time.Duration { return k.delay })
 			k.relays, own = append(k.relays, r), append(own, "cluster.announce_rpc="+at[4])
 		}
 		n.Configure(k.program, at[2], at[3], append(own, k.settings...)...)
@@ -102,7 +105,7 @@ func (k *Kvstore) Servers() (servers []*lab.Server) {
 func (k *Kvstore) Close() {
 	Kill(k.Servers())
 	for _, r := range k.relays {
-		r.close()
+		r.Close()
 	}
 }
 
