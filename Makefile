@@ -19,7 +19,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -161,6 +161,9 @@ bench-scale: ## measure 3, 10 and 30 nodes, write the table of docs/internals/sc
 
 bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvrocks and in a cluster; needs root
 	go run ./benchmarks/big -gb $(or $(GB),4) $(FLAGS)
+
+bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FLAGS=-publish writes the table; needs root
+	go run ./benchmarks/datacenters $(FLAGS)
 
 bench-moving: ## print the time of an import beside redis-cli --pipe, and the lag of a live move
 	tests/install

@@ -1,0 +1,195 @@
+//go:build linux
+
+// Command datacenters measures two active data centres on a slow, lossy and cut link.
+//
+//	go run ./benchmarks/datacenters [-for 30s] [-cut 1m] [-dir DIR] [-publish]
+//
+// Six nodes run on hosts of their own (package lab), three in each data centre, at local_quorum and with
+// kvstore cluster prefer local. Clients of all nodes together set 1,000 new keys a second, to 100 bytes each. A write
+// that begins late counts from when it was due.
+//
+// # The table
+//
+// The p99 of writes is measured twice: without a rule on the link, and with a round trip of 100 ms and 1 % loss in
+// each direction. All further figures are those of that link.
+//
+// The lag is the time from the acknowledgement of a write until a read in the other data centre returns it. A probe
+// measures that up to ten times a second in each direction.
+//
+// The link is then cut, and the load goes on. Data is equal when each data centre has returned every key that the
+// other one has acknowledged before the link came back. That includes the time of these reads.
+//
+// The bytes on the link are those of all frames in both directions, with headers, gossip and lost frames. They are
+// measured on their own, with values of 16 KiB that cannot be compressed: once with the link up, and once for values
+// that were written during a cut.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
+	"kvstore/tests/lab"
+)
+
+const (
+	defaultLength = 30 * time.Second
+	defaultCut    = time.Minute
+	warmUp        = 5 * time.Second
+)
+
+var (
+	distant = lab.Rule{Delay: 50 * time.Millisecond, Loss: 0.01}
+	block   = publish.Block{Page: "docs/operate/active-active.md", Name: "datacenters"}
+	usual   = work{perSecond: 1000, size: 100}
+	large   = work{perSecond: 48, size: 16 << 10}
+)
+
+// bench is one run of the program.
+type bench struct {
+	length, cut time.Duration
+	dir         string
+	publish     bool
+	progress    io.Writer
+
+	*regions
+	table harness.Table
+}
+
+func main() { harness.Main("datacenters", run) }
+
+func parse(args []string, stderr io.Writer) (*bench, error) {
+	b := &bench{progress: stderr, table: harness.Table{Text: 1}}
+	f := flag.NewFlagSet("datacenters", flag.ContinueOnError)
+	f.SetOutput(stderr)
+	f.DurationVar(&b.length, "for", defaultLength, "the `time` of each measurement with the link up")
+	f.DurationVar(&b.cut, "cut", defaultCut, "the `time` of the cut")
+	f.BoolVar(&b.publish, "publish", false, "write the results into "+block.Page)
+	f.StringVar(&b.dir, "dir", "", "put the data into a temporary directory under `directory`")
+	switch err := f.Parse(args); {
+	case err != nil:
+		return nil, err
+	case b.length < time.Second || b.cut < time.Second:
+		return nil, errors.New("-for and -cut need a second or more")
+	case !b.publish:
+		return b, nil
+	case b.length != defaultLength || b.cut != defaultCut:
+		return nil, errors.New("-publish does not go with -for or -cut")
+	}
+	return b, publish.Check(block)
+}
+
+func run(ctx context.Context, args []string, out, progress io.Writer) error {
+	b, err := parse(args, progress)
+	if err != nil {
+		return err
+	}
+	inside, code, err := lab.Enter()
+	if err != nil {
+		return err
+	}
+	if !inside { // the program has run inside, and printed its errors
+		os.Exit(code)
+	}
+	return harness.WithDir(ctx, b.dir, func(dir string) error {
+		program, err := harness.Build(ctx, dir)
+		if err != nil {
+			return err
+		}
+		var machine strings.Builder
+		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, "no other program")
+		if b.regions, err = startRegions(ctx, program, dir); err != nil {
+			return err
+		}
+		defer b.close()
+		b.table.Add("figure", "measured", "aim")
+		for _, measure := range []func(context.Context) error{b.measureWrites, b.measureCut, b.measureBytes} {
+			if err := measure(ctx); err != nil {
+				return err
+			}
+		}
+		if err := b.table.Write(out); err != nil || !b.publish {
+			return err
+		}
+		return publish.Run{Command: "make bench-datacenters FLAGS=-publish", Machine: machine.String()}.Write(block, b.table.Markdown())
+	})
+}
+
+func (b *bench) add(figure, measured, aim string) {
+	b.table.Add(figure, measured, aim)
+	fmt.Fprintf(b.progress, "%s: %s\n", figure, measured)
+}
+
+func milliseconds(d time.Duration) string { return fmt.Sprintf("%.1f ms", harness.Milliseconds(d)) }
+
+func (b *bench) measureWrites(ctx context.Context) error {
+	var near, far written
+	var lags []time.Duration
+	var err error
+	b.write(ctx, usual, warmUp)
+	near = b.write(ctx, usual, b.length)
+	b.link(distant)
+	b.write(ctx, usual, warmUp)
+	probed := make(chan struct{})
+	go func() {
+		defer close(probed)
+		lags, err = b.probe(ctx, b.length)
+	}()
+	far = b.write(ctx, usual, b.length)
+	if <-probed; err != nil {
+		return err
+	}
+	b.add("p99 of writes, without the delay", milliseconds(p99(near.took)), "")
+	b.add("p99 of writes", milliseconds(p99(far.took)), "")
+	b.add("their ratio", fmt.Sprintf("%.2f", float64(p99(far.took))/float64(p99(near.took))), "at most 2")
+	b.add("writes that failed", publish.Count(near.failed+far.failed), "0")
+	b.add("lag, median", milliseconds(quantile(lags, 0.5)), "")
+	b.add("lag, longest", milliseconds(quantile(lags, 1)), "below 1 s")
+	return ctx.Err()
+}
+
+func (b *bench) measureCut(ctx context.Context) error {
+	b.link(lab.Rule{Cut: true})
+	apart := b.write(ctx, usual, b.cut)
+	b.link(distant)
+	healed, after := time.Now(), make(chan written)
+	meanwhile, stop := context.WithCancel(ctx)
+	go func() { after <- b.write(meanwhile, usual, giveUpAfter) }()
+	err := b.awaitKeys(ctx, apart)
+	took := time.Since(healed)
+	stop()
+	later := <-after
+	b.add(fmt.Sprintf("equal data after a cut of %.0f s", b.cut.Seconds()), fmt.Sprintf("%.1f s", took.Seconds()), "within 15 s")
+	b.add("writes that failed in and after the cut", publish.Count(apart.failed+later.failed), "0")
+	return errors.Join(err, b.awaitKeys(ctx, later))
+}
+
+func (b *bench) measureBytes(ctx context.Context) error {
+	for _, c := range []struct {
+		figure string
+		rule   lab.Rule
+	}{{"bytes on the link over bytes of values", distant}, {"the same after a cut", lab.Rule{Cut: true}}} {
+		if err := b.awaitHanded(ctx); err != nil {
+			return err
+		}
+		b.link(c.rule)
+		before := b.crossed()
+		w := b.write(ctx, large, b.length)
+		if b.link(distant); c.rule.Cut { // what was sent into the cut has not crossed
+			before = b.crossed()
+		}
+		if err := errors.Join(b.awaitHanded(ctx), b.awaitKeys(ctx, w)); err != nil {
+			return err
+		}
+		values := (len(w.keys[0]) + len(w.keys[1])) * large.size
+		b.add(c.figure, fmt.Sprintf("%.2f", float64(b.crossed()-before)/float64(values)), "at most 1.2")
+	}
+	return nil
+}
