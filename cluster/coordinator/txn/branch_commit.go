@@ -20,9 +20,17 @@ type committer interface {
 	committed(err error)
 }
 
-type commitWait chan error
+type commitFunc func(error)
 
-func (c commitWait) committed(err error) { c <- err }
+func (f commitFunc) committed(err error) { f(err) }
+
+// await begins something that does not wait, ends the turn, and returns the outcome.
+func (c *Coordinator) await(begin func(then committer)) error {
+	done := make(chan error, 1)
+	begin(commitFunc(func(err error) { done <- err }))
+	c.node.Options.EndTurn()
+	return <-done
+}
 
 // refusal returns why the store will refuse the effects, as far as that is known in advance.
 func (b *branch) refusal() error {
@@ -58,16 +66,13 @@ func (b *branch) renew() error {
 // commit stores the effects of a branch with a claim, and waits for their acknowledgements.
 // After any error but ErrTimeout nothing is stored.
 func (b *branch) commit(shortcut *writes.Job, with company) error {
-	done := make(commitWait, 1)
 	b.company = with
 	if err := b.storeClaimed(); err != nil {
 		b.end()
-		done <- err
-	} else {
-		b.replicate(shortcut, done)
+		b.c.node.Options.EndTurn()
+		return err
 	}
-	b.c.node.Options.EndTurn()
-	return <-done
+	return b.c.await(func(then committer) { b.replicate(shortcut, then) })
 }
 
 // storeClaimed locks the keys and stores the effects.

@@ -224,7 +224,7 @@ func (s *served) commitAsTold(r *branchRequest) error {
 	}
 	switch s.rider = s.riderOf(r); {
 	case plan == applyVoted:
-		return s.await(s.apply)
+		return s.c.await(s.apply)
 	case r.trust == trustLeader:
 		return s.commit(nil, alone)
 	}

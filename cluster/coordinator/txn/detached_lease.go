@@ -18,8 +18,6 @@ const (
 	minLease = 5 * time.Millisecond
 	// holdFactor is how much longer than the last run the next one may take.
 	holdFactor = 4
-	// prolongProtocol is the first protocol version with branchProlong.
-	prolongProtocol = 10
 )
 
 // leasing is what the runs of a transaction have learnt about the time that they need.
@@ -95,9 +93,6 @@ func (p *prolonger) beat() {
 	p.used = true
 	p.timer.Reset(writes.KeepaliveEvery)
 	p.local.Prolong()
-	if !p.c.allSpeak(prolongProtocol) {
-		return
-	}
 	for _, to := range p.nodes {
 		v, m := node.View(), &wire.Message{Kind: wire.Branch, Method: branchProlong, Digest: p.name}
 		node.Stamp(m, node.PeerIn(v, to), time.Now())

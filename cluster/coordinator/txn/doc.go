@@ -21,8 +21,8 @@
 //   - A run holds its keys by claims. It waits for claims only before the program, in the order of node ids,
 //     so no two runs wait for each other. A step takes any other key if that is free. Otherwise the run is
 //     dropped, and the next one claims that key first. A group begins without the claims of other nodes.
-//   - Steps travel to the branch of their key (branch_remote.go, branch_serve.go). Scripts and groups go on with
-//     a guess of each reply, and check all guesses in one round (detached_guess.go).
+//   - Steps travel to the branch of their key (branch_remote.go, branch_serve.go). Scripts, groups and strict pops go
+//     on with a guess of each reply, and check all guesses in one round (detached_guess.go).
 //   - A step that depends on a value needs the lead and a quorum, like any write. A probe gets them (copy_probe.go).
 //   - A claim ends with its lease or its connection. The run goes on, and commits if its keys are unchanged.
 //     After a conflict, a long script gets a longer hold (detached_lease.go).
@@ -37,6 +37,7 @@
 //	by journal  A run that writes a strict key and uses another key votes first, and then applies (journal_run.go,
 //	            package journal). After a failure any node finishes it. No such run commits in a lull (lull.go).
 //
+// Where the program's node completes their quorums, a vote and a commit take one round trip each (inflight.Rider).
 // A transaction that may be retried signs one of its keys (sign.go). Events follow the commit (change.go).
 //
 // # Invariants

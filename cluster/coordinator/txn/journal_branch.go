@@ -172,11 +172,6 @@ func (b *branch) addEntries() error {
 	return nil
 }
 
-// commitFunc is a committer.
-type commitFunc func(error)
-
-func (f commitFunc) committed(err error) { f(err) }
-
 // confirmVote has a majority store the entries of the branch. The only error is ErrTimeout.
 func (b *branch) confirmVote(then committer) {
 	b.expectAll(then)
@@ -297,12 +292,4 @@ func (b *branch) recoverAlone(isCommitted bool, then committer) {
 	}) {
 		then.committed(op.ErrTimeout)
 	}
-}
-
-// await calls one of the methods above, and waits for its outcome.
-func (b *branch) await(method func(committer)) error {
-	done := make(commitWait, 1)
-	method(done)
-	b.c.node.Options.EndTurn()
-	return <-done
 }

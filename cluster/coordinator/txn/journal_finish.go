@@ -265,10 +265,7 @@ func (c *Coordinator) leadJournal(p ring.Partition) (*openJournal, error) {
 	if j := s.open.Load(); j != nil && j.leads() {
 		return j, nil
 	}
-	done := make(commitWait, 1)
-	c.takeOver(p, owner.Grant{}, done.committed)
-	c.node.Options.EndTurn()
-	if err := <-done; err != nil {
+	if err := c.await(func(then committer) { c.takeOver(p, owner.Grant{}, then.committed) }); err != nil {
 		return nil, err
 	}
 	if j := s.open.Load(); j != nil {

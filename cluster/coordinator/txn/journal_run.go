@@ -61,7 +61,7 @@ func (d *detached) commitByJournal(plan commitPlan) (err error) {
 	switch plan {
 	case journalHere:
 		if err = d.local.voteClaimed(run); err == nil {
-			err = d.local.await(d.local.commitAlone)
+			err = d.c.await(d.local.commitAlone)
 		}
 	case journalThere:
 		voters[0].send(branchCommitAlone, nil)
@@ -112,7 +112,7 @@ func (d *detached) poll(voters []*remote, method uint8, payload []byte, local fu
 		r.send(method, payload)
 	}
 	if len(d.local.keys) > 0 {
-		unsure = d.local.await(local) != nil
+		unsure = d.c.await(local) != nil
 	} else {
 		d.c.node.Options.EndTurn()
 	}
@@ -145,7 +145,7 @@ func (s *served) voteFor(partitions *codec.Reader) error {
 	if s.voting.Store(false); err != nil {
 		return err
 	}
-	return s.await(s.confirmVote)
+	return s.c.await(s.confirmVote)
 }
 
 // commitWhole serves branchCommitAlone.
@@ -153,7 +153,7 @@ func (s *served) commitWhole() error {
 	if err := s.voteClaimed(s.runAlone(s.id.run())); err != nil {
 		return err
 	}
-	return s.await(s.commitAlone)
+	return s.c.await(s.commitAlone)
 }
 
 // run returns the run of a branch. All its branches have its number as their name.

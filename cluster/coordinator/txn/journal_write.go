@@ -61,10 +61,7 @@ func (j *openJournal) confirm(c confirmation) {
 
 // confirmNow is confirm, and waits.
 func (j *openJournal) confirmNow() error {
-	done := make(commitWait, 1)
-	j.confirm(confirmation{then: func(_ bool, err error) { done <- err }})
-	j.c.node.Options.EndTurn()
-	return <-done
+	return j.c.await(func(then committer) { j.confirm(confirmation{then: func(_ bool, err error) { then.committed(err) }}) })
 }
 
 // writeNext begins a write for the confirmations that wait, unless too many are under way.
@@ -222,14 +219,13 @@ func (j *openJournal) spread(effects []byte, sent func()) error {
 	if err := w.mergeHere(); err != nil {
 		return err
 	}
-	done := make(commitWait, 1)
 	w.to.Deadline = time.Now().Add(j.c.journalTimeout() + 2*message.TransferTime(len(effects))) // the merge may have taken long
-	w.ended = done.committed
 	w.rep.DeferHints()
-	w.begin()
-	sent()
-	j.c.node.Options.EndTurn()
-	return <-done
+	return j.c.await(func(then committer) {
+		w.ended = then.committed
+		w.begin()
+		sent()
+	})
 }
 
 // mergeHere merges the message into the local copy. A part of a collection builds on a version that a

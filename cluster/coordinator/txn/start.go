@@ -27,14 +27,19 @@ type entrant struct {
 	mayShare bool
 }
 
-// planStart decides how a transaction starts. The queue of writes batches the transactions on one key.
+// mayWaitInGroup reports whether a short transaction has to wait: for something, or behind those that do.
+func (e entrant) mayWaitInGroup() bool { return !e.isLong && (e.wasHeldUp || e.keyIsBusy) }
+
+// needsGroup reports whether only a group lets the transaction share a run. The queue of writes batches those on one
+// key, unless a group keeps that key busy.
+func (e entrant) needsGroup() bool { return e.severalKeys || e.keyIsBusy }
+
+// planStart decides how a transaction starts.
 func planStart(e entrant) startPlan {
 	switch {
-	case e.isLong:
-		return byItself
-	case e.mayShare && (e.keyIsBusy || e.wasHeldUp && e.severalKeys):
+	case e.mayWaitInGroup() && e.mayShare && e.needsGroup():
 		return inGroup
-	case e.wasHeldUp:
+	case e.isLong, e.wasHeldUp:
 		return byItself
 	}
 	return atOnce
@@ -61,7 +66,7 @@ func (c *Coordinator) Transact(j *writes.Job, from writes.Arrival) {
 
 // planStart looks at the keys only if they can change the plan.
 func (t *txn) planStart() startPlan {
-	if !t.isLong && (t.keyIsBusy || t.wasHeldUp) && t.fitsGroup() {
+	if t.mayWaitInGroup() && t.fitsGroup() {
 		j, keys, isSpread := t.job, 0, false
 		t.local.v, t.token = j.To.View, j.To.Key.Token
 		t.isOpen, _ = t.programs.Keys(j.Cmd.Args, func(db uint8, key []byte) {
