@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -189,15 +190,40 @@ func (k *Keyspace) countAt(ctx context.Context, id ring.NodeID, db uint8, s *cou
 	if err != nil {
 		return nil, err
 	}
-	if db != allDatabases {
-		answer = append([]byte{0}, answer...)
+	if db == allDatabases {
+		return decodeAll(answer, len(s.pieces))
 	}
-	counts, size := make([]replica.Keys, databasesOf(db)*len(s.pieces)), 1+keysSize*len(s.pieces)
-	for b := range slices.Chunk(answer, size) {
-		if len(b) < size || int(b[0]) >= databasesOf(db) {
+	if len(answer) != keysSize*len(s.pieces) {
+		return nil, call.ErrMalformed
+	}
+	return decodeCounts(answer), nil
+}
+
+// appendBriefly appends the counts of one among allDatabases.
+func appendBriefly(out []byte, db uint8, counts []replica.Keys) []byte {
+	out = append(out, db)
+	for _, c := range counts {
+		if out = binary.AppendUvarint(binary.AppendUvarint(out, uint64(c.Living)), uint64(c.Expiring)); c.Expiring != 0 {
+			out = binary.LittleEndian.AppendUint64(out, math.Float64bits(c.Left))
+		}
+	}
+	return out
+}
+
+// decodeAll decodes the answer for allDatabases.
+func decodeAll(answer []byte, pieces int) ([]replica.Keys, error) {
+	counts := make([]replica.Keys, replica.Databases*pieces)
+	for r := codec.NewReader(answer); r.More(); {
+		db := r.Uvarint()
+		for i := 0; i < pieces && db < replica.Databases; i++ {
+			c := &counts[int(db)*pieces+i]
+			if c.Living, c.Expiring = int64(r.Uvarint()), int64(r.Uvarint()); c.Expiring != 0 {
+				c.Left = math.Float64frombits(r.LittleUint64())
+			}
+		}
+		if r.Failed() || db >= replica.Databases {
 			return nil, call.ErrMalformed
 		}
-		decodeCounts(counts[int(b[0])*len(s.pieces):][:len(s.pieces)], b[1:])
 	}
 	return counts, nil
 }
@@ -214,13 +240,15 @@ func (k *Keyspace) countEachAt(ctx context.Context, id ring.NodeID, s *countShee
 	return all, nil
 }
 
-func decodeCounts(counts []replica.Keys, answer []byte) {
+func decodeCounts(answer []byte) []replica.Keys {
+	counts := make([]replica.Keys, len(answer)/keysSize)
 	for i := range counts {
 		b := answer[keysSize*i:]
 		counts[i].Living = int64(binary.BigEndian.Uint64(b))
 		counts[i].Expiring = int64(binary.BigEndian.Uint64(b[8:]))
 		counts[i].Left = math.Float64frombits(binary.BigEndian.Uint64(b[16:]))
 	}
+	return counts
 }
 
 // serveCount counts what this node holds. The body is
@@ -231,7 +259,8 @@ func decodeCounts(counts []replica.Keys, answer []byte) {
 //
 //	keys (8) ‖ keys with a deadline (8) ‖ the milliseconds that these have left together, a float (8)
 //
-// Numbers are big endian. For allDatabases, each database with keys has its number (1), and then such an answer.
+// Numbers are big endian. For allDatabases, each database with keys has its number (1), and then its pieces briefly:
+// two uvarints, and the float in little endian if keys have a deadline.
 func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) (out []byte, err error) {
 	if len(body)%4 != 1 {
 		return nil, call.ErrMalformed
@@ -247,7 +276,7 @@ func (k *Keyspace) serveCount(ctx context.Context, _ ring.NodeID, body []byte) (
 			return nil, err
 		}
 		if slices.ContainsFunc(counts, func(b byte) bool { return b != 0 }) {
-			out = append(append(out, db), counts...)
+			out = appendBriefly(out, db, decodeCounts(counts))
 		}
 	}
 	return out, nil
