@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"kvstore/cluster/ring"
 )
 
@@ -21,7 +23,7 @@ const maxConcurrentJoins = 16
 func (m *Members) search() {
 	wait := time.NewTimer(0)
 	defer wait.Stop()
-	warnings := warnLimiter{}
+	warnings, began := warnLimiter{}, time.Now()
 	for {
 		select {
 		case <-m.stop:
@@ -32,7 +34,7 @@ func (m *Members) search() {
 		if len(m.o.Seeds) > 0 && !m.isComplete() {
 			if errs := m.askSeeds(); m.isAlone() {
 				every = probeInterval
-				m.recordRefusal(errs, warnings)
+				m.recordRefusal(errs, warnings, began)
 			}
 		}
 		if !m.isAlone() {
@@ -54,7 +56,7 @@ func (m *Members) askSeeds() []error {
 }
 
 // recordRefusal records why no seed accepts this node, and logs it from time to time.
-func (m *Members) recordRefusal(errs []error, warnings warnLimiter) {
+func (m *Members) recordRefusal(errs []error, warnings warnLimiter, began time.Time) {
 	if len(errs) == 0 {
 		errs = []error{&seedError{absent, errors.New("nobody but this node is there yet")}}
 	}
@@ -62,8 +64,19 @@ func (m *Members) recordRefusal(errs []error, warnings warnLimiter) {
 	text := explain(why, m.o.Self.Name, m.o.Label, err)
 	m.refusal.Store(m.refusal.Load().next(why, text, m.o.Seeds, now))
 	if warnings.due(why, now) {
-		m.log.Warn().Err(err).Msg("not in the cluster yet: " + m.Obstacle())
+		m.log.WithLevel(why.levelAfter(now.Sub(began))).Err(err).Msg("not in the cluster yet: " + m.Obstacle())
 	}
+}
+
+// startWindow is how far apart an operator may start the nodes of a new cluster without a warning.
+const startWindow = 5 * time.Minute
+
+// levelAfter returns the level at which a node logs an obstacle, after it has searched for some time.
+func (o obstacle) levelAfter(search time.Duration) zerolog.Level {
+	if o <= absent && search < startWindow {
+		return zerolog.InfoLevel
+	}
+	return zerolog.WarnLevel
 }
 
 // alive returns the ids of the other living members.

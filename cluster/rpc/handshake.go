@@ -13,6 +13,8 @@ import (
 	"net"
 	"slices"
 
+	"github.com/rs/zerolog"
+
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
@@ -175,7 +177,7 @@ func (t *Transport) dialHandshake(conn net.Conn, r *wire.Reader, h hello) (versi
 	if err := sendOne(conn, &wire.Message{Kind: wire.Hello, Method: h.role, Epoch: t.o.Epoch(), Body: sent}); err != nil {
 		return 0, fmt.Errorf("greet: %w", err)
 	}
-	m, err := receiveAck(r, ErrVersion)
+	m, err := receiveAck(r, ErrVersion, errNoCluster)
 	if err != nil {
 		return 0, err
 	}
@@ -230,12 +232,7 @@ func receiveAck(r *wire.Reader, known ...error) (wire.Message, error) {
 		return m, fmt.Errorf("read greeting: %w", err)
 	}
 	if m.Status != wire.OK {
-		for _, reason := range known {
-			if rest, ok := bytes.CutPrefix(m.Body, []byte(reason.Error())); ok {
-				return m, fmt.Errorf("%w: %w%s", ErrRefused, reason, rest)
-			}
-		}
-		return m, fmt.Errorf("%w: %s", ErrRefused, m.Body)
+		return m, refusal(m.Body, known...)
 	}
 	return m, nil
 }
@@ -308,7 +305,7 @@ func (t *Transport) reasonToRefuse(h *hello) string {
 	case h.role != rolePeer && h.role != roleCaller:
 		return fmt.Sprintf("unknown role %d", h.role)
 	case own == 0 && h.role == rolePeer:
-		return "this node belongs to no cluster yet"
+		return errNoCluster.Error()
 	case h.cluster != own:
 		return fmt.Sprintf("cluster %016x, this node belongs to %016x", h.cluster, own)
 	case h.role == rolePeer && h.node == t.o.Self:
@@ -323,5 +320,23 @@ func (t *Transport) reasonToRefuse(h *hello) string {
 func (t *Transport) refuse(conn net.Conn, reason string) error {
 	// The dialer may be gone already. The error still reaches this node's log.
 	_ = sendOne(conn, &wire.Message{Kind: wire.HelloAck, Status: wire.Refused, Epoch: t.o.Epoch(), Body: []byte(reason)})
+	return refusal([]byte(reason), errNoCluster)
+}
+
+// refusal returns the error for the reason of a refusal. It wraps that one of known with which the reason begins.
+func refusal(reason []byte, known ...error) error {
+	for _, err := range known {
+		if rest, ok := bytes.CutPrefix(reason, []byte(err.Error())); ok {
+			return fmt.Errorf("%w: %w%s", ErrRefused, err, rest)
+		}
+	}
 	return fmt.Errorf("%w: %s", ErrRefused, reason)
+}
+
+// levelOf returns the level at which a failed connection is logged.
+func levelOf(err error) zerolog.Level {
+	if errors.Is(err, errNoCluster) {
+		return zerolog.DebugLevel
+	}
+	return zerolog.WarnLevel
 }

@@ -110,7 +110,7 @@ func (t *Transport) accept() {
 		t.wg.Go(func() {
 			defer t.forget(conn)
 			if err := t.serveInbound(conn); err != nil && t.ctx.Err() == nil {
-				refusals.Warn().Stringer("from", conn.RemoteAddr()).Err(err).Msg("connection not taken")
+				refusals.WithLevel(levelOf(err)).Stringer("from", conn.RemoteAddr()).Err(err).Msg("connection not taken")
 			}
 		})
 	}

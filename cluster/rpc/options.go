@@ -47,6 +47,9 @@ var (
 	// ErrNoPart begins errors of Options.Admit when the node is not, or no longer, a member of the
 	// cluster.
 	ErrNoPart = errors.New("it has no part in the cluster")
+	// errNoCluster means that the acceptor has no ring yet. Nodes get their first ring one after another, so that
+	// refusal is no fault.
+	errNoCluster = errors.New("this node belongs to no cluster yet")
 	// ErrVersion means that the two sides have no common protocol version.
 	ErrVersion = errors.New("protocol version")
 	// errReached begins the error of a dialer that itself refuses the peer that it has reached.

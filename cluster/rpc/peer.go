@@ -118,7 +118,7 @@ func (p *peer) run(ctx context.Context, class Class) {
 		// Repeated failures with the same text are logged once.
 		if text := err.Error(); text != lastError {
 			lastError = text
-			log.Warn().Uint8("class", uint8(class)).Str("addr", p.address()).Err(err).Msg("no connection to peer")
+			log.WithLevel(levelOf(err)).Uint8("class", uint8(class)).Str("addr", p.address()).Err(err).Msg("no connection to peer")
 		}
 		select {
 		case <-time.After(backoff/2 + rand.N(backoff/2+1)):

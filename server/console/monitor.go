@@ -17,6 +17,8 @@ const (
 	rateSamples = int(time.Second / sampleEvery)
 	// agreeWithin is how long other members may take to find a node that has returned.
 	agreeWithin = 6 * time.Second
+	// startTime is how long a new process may be not ready without an event.
+	startTime = 10 * time.Second
 )
 
 // Source is the node that a Monitor watches.
@@ -70,6 +72,7 @@ type Monitor struct {
 	peers  *peers
 	stop   context.CancelFunc
 	work   sync.WaitGroup
+	began  time.Time
 
 	mu            sync.Mutex // guards the fields below
 	view          View
@@ -77,7 +80,8 @@ type Monitor struct {
 	history       []reading            // oldest first
 	reads, writes float64              // per second
 	findings      findings
-	seen, own     journal // events of the view, and of this node
+	recorded      findings // those of which own tells
+	seen, own     journal  // events of the view, and of this node
 	repaired      burst
 	delivered     map[string]burst
 }
@@ -85,9 +89,9 @@ type Monitor struct {
 // Start returns a running Monitor.
 func Start(source Source) *Monitor {
 	ctx, stop := context.WithCancel(context.Background())
-	m := &Monitor{source: source, stop: stop, peers: newPeers(ctx, source.Ask), seen: journal{limit: maxEvents}, own: journal{limit: maxOwnEvents}}
+	m := &Monitor{source: source, stop: stop, began: time.Now(), peers: newPeers(ctx, source.Ask), seen: journal{limit: maxEvents}, own: journal{limit: maxOwnEvents}}
 	m.view = source.View(false)
-	m.history = []reading{{at: time.Now()}}
+	m.history = []reading{{at: m.began}}
 	m.own.add(Info, guideReturn, "%s started", m.view.Self)
 	m.work.Go(func() {
 		for tick := time.Tick(sampleEvery); ; {
@@ -141,8 +145,12 @@ func (m *Monitor) sample() {
 	seconds := max(now.Sub(recent.at), sampleEvery).Seconds()
 	m.reads, m.writes = float64(s.Total.Reads-recent.Reads)/seconds, float64(s.Total.Writes-recent.Writes)/seconds
 	found := nodeFindings(name, &s, m.history[0].Counters)
-	m.own.compareFindings(name, m.findings, found)
 	m.findings = found
+	if now.Sub(m.began) < startTime {
+		found = slices.DeleteFunc(slices.Clone(found), func(f Finding) bool { return f.Condition == notReady })
+	}
+	m.own.compareFindings(name, m.recorded, found)
+	m.recorded = found
 	m.history = append(m.history[max(0, len(m.history)+1-keptSamples):], reading{s.Total, now})
 
 	if n := m.repaired.ended(s.Repaired); n > 0 {

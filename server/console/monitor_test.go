@@ -101,6 +101,17 @@ func TestEventsAreRecordedWhileNobodyWatches(t *testing.T) {
 	})
 }
 
+func TestNodeHasTimeToGetReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, m := watch(t, nil, "a")
+		latest := func() []string { return []string{m.Overview(t.Context(), 0).Events[0].Text} }
+		f.change(func() { f.sample.NotReady = "no ring" })
+		equal(t, latest(), "a started")
+		time.Sleep(startTime)
+		equal(t, latest(), "a is not ready: no ring")
+	})
+}
+
 func TestOverviewCombinesMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, m := watch(t, map[string]Vitals{"b": {
