@@ -151,12 +151,24 @@ func (n *Node) Nodes() []NodeStatus {
 		}
 	}
 	for p := range r.Q {
-		for place, m := range r.ReplicaIndexes(ring.Partition(p)) {
-			nodes[m].Partitions++
-			if place == 0 {
-				nodes[m].PrimaryPartitions++
-			}
-		}
+		countPartition(nodes, r.ReplicaIndexes(ring.Partition(p)), r.LocalPrimaries)
 	}
 	return nodes
 }
+
+// countPartition counts a partition for its replicas, and as primary for the first that is not dead. With local
+// primaries, each data centre has a first one.
+func countPartition(nodes []NodeStatus, replicas []uint16, hasLocalPrimaries bool) {
+	for place, m := range replicas {
+		node := &nodes[m]
+		node.Partitions++
+		precedes := func(other uint16) bool {
+			return !nodes[other].isDead() && (!hasLocalPrimaries || nodes[other].DC == node.DC)
+		}
+		if !node.isDead() && !slices.ContainsFunc(replicas[:place], precedes) {
+			node.PrimaryPartitions++
+		}
+	}
+}
+
+func (s *NodeStatus) isDead() bool { return s.State == gossip.Dead.String() }

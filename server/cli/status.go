@@ -109,7 +109,7 @@ func requestError(addr string, err error) error {
 		return err
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		return fmt.Errorf("admin.listen = %q: no node is running there; start one, or use --admin.listen=HOST:PORT", addr)
+		return fmt.Errorf("admin.listen = %q: no node is running there, or its admin.listen is a loopback address; start one, run this on its host, or use --admin.listen=HOST:PORT", addr)
 	}
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("admin.listen = %q: %w; check the host name and --admin.tls_ca", addr, untrusted)

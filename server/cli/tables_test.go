@@ -140,7 +140,7 @@ func TestUnanswered(t *testing.T) {
 		err  error
 		want string
 	}{
-		{&url.Error{Op: "Get", URL: "http://x", Err: syscall.ECONNREFUSED}, `admin.listen = "127.0.0.1:7001": no node is running there; start one, or use --admin.listen=HOST:PORT`},
+		{&url.Error{Op: "Get", URL: "http://x", Err: syscall.ECONNREFUSED}, `admin.listen = "127.0.0.1:7001": no node is running there, or its admin.listen is a loopback address; start one, run this on its host, or use --admin.listen=HOST:PORT`},
 		{&url.Error{Op: "Get", URL: "http://x", Err: errors.New("malformed")}, `admin.listen = "127.0.0.1:7001": not the HTTP server of a node (malformed); use --admin.listen=HOST:PORT`},
 		{errors.New("busy"), `admin.listen = "127.0.0.1:7001": busy`},
 	} {
