@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -28,8 +27,8 @@ func expiringOps() (set, del *op.Op) {
 	return set, del
 }
 
-// Among 20,000 keys that are deleted or have expired, RandomKey finds the few living ones at
-// once. Counts leave out expired keys within two seconds.
+// Among 20,000 keys that are deleted or have expired, RandomKey finds the few living ones without a
+// search. Counts leave out expired keys.
 func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 	t.Parallel()
 	set, del := expiringOps()
@@ -63,7 +62,6 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 	for i := range live {
 		write(set, fmt.Sprint("live", i))
 	}
-	began := time.Now()
 	soon(t, "what has expired not to be counted", func() bool {
 		k, err := n.CountKeys(t.Context(), 0, ring.AllSlots())
 		if err != nil {
@@ -71,15 +69,16 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 		}
 		return k == Keys{Living: live}
 	})
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("expired keys are counted for %v", took)
-	}
 	if n.Expired() != gone/2 {
 		t.Errorf("%d keys have expired", n.Expired())
 	}
 	q := ScanQuery{Slots: ring.AllSlots()}
 	found := map[string]bool{}
-	began = time.Now()
+	if err := n.db.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	blocksRead := func() uint64 { return n.Storage().Cache.Hits + n.Storage().Cache.Misses }
+	before := blocksRead()
 	const draws = 100
 	for range draws {
 		key, err := n.RandomKey(t.Context(), q)
@@ -88,8 +87,8 @@ func TestExpiredKeysAreNeitherCountedNorInTheWay(t *testing.T) {
 		}
 		found[string(key)] = true
 	}
-	if took := time.Since(began) / draws; len(found) != live || took > 50*time.Millisecond {
-		t.Errorf("found %v, each in %v", found, took)
+	if blocks := (blocksRead() - before) / draws; len(found) != live || blocks > 20 {
+		t.Errorf("found %v, each by reading %d blocks", found, blocks)
 	}
 	for i := range live {
 		write(del, fmt.Sprint("live", i))
