@@ -16,6 +16,7 @@
 //
 // A replica passes the hints of another data centre on to the replicas beside it, and keeps hints for those that
 // do not take them (nearby.go). So one hint stands for a whole data centre, and any of its replicas may get it.
+// A long object is sent only if that replica lacks it (offer.go).
 //
 // # Writes that no hint stands for
 //
@@ -146,6 +147,7 @@ func New(o Options) *Handoff {
 			return h.serveBatch(ctx, body, passesOn)
 		})
 	}
+	o.Calls.HandleBackground(call.HandoffOffer, h.serveOffer)
 	o.Calls.Handle(call.HintsOf, h.serveHintsOf)
 	snapshot := o.Store.DB.NewSnapshot()
 	o.Work.Go(func() {

@@ -78,7 +78,7 @@ func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, e
 		return nil, err
 	}
 	if h.passesOn(to) {
-		return h.ask(ctx, to, call.HandoffNearby, batch)
+		return h.sendLacking(ctx, to, items)
 	}
 	return h.ask(ctx, to, call.Handoff, batch)
 }

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// nearbySince is the first protocol with call.HandoffNearby.
+	// nearbySince is the first protocol with call.HandoffNearby and call.HandoffOffer.
 	nearbySince = 11
 	// passOnWithin bounds how long a batch waits for another replica of this data centre.
 	passOnWithin = time.Second
@@ -69,7 +69,7 @@ func (h *Handoff) passOn(ctx context.Context, r *ring.Ring, items []hints.Item, 
 	for i := range r.Members {
 		if id := r.Members[i].ID; len(due[id]) > 0 {
 			wg.Go(func() {
-				for _, it := range h.offer(ctx, id, due[id]) {
+				for _, it := range h.bring(ctx, id, due[id]) {
 					wg.Add(1)
 					h.requests.Hint(id, it.Key, len(it.Object), func(bool) { wg.Done() }) // else the partition is marked
 				}
@@ -79,8 +79,8 @@ func (h *Handoff) passOn(ctx context.Context, r *ring.Ring, items []hints.Item, 
 	wg.Wait()
 }
 
-// offer sends objects to a node of this data centre, and returns those that it may still lack.
-func (h *Handoff) offer(ctx context.Context, to ring.NodeID, items []hints.Item) (left []hints.Item) {
+// bring sends objects to a node of this data centre, and returns those that it may still lack.
+func (h *Handoff) bring(ctx context.Context, to ring.NodeID, items []hints.Item) (left []hints.Item) {
 	var batch []byte
 	for i := range items {
 		// The elements of a large collection would come from the copy here.

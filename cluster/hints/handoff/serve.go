@@ -26,7 +26,7 @@ func (h *Handoff) serveBatch(ctx context.Context, body []byte, passesOn bool) ([
 	if err != nil {
 		return nil, err
 	}
-	a := hints.Answer{Held: make([]bool, len(items))}
+	held := make([]bool, len(items))
 	var merged sync.WaitGroup
 	for i, it := range items {
 		if !transfer.Concerns(r, r.PartitionOf(it.Key.Token), h.o.Self) {
@@ -34,17 +34,22 @@ func (h *Handoff) serveBatch(ctx context.Context, body []byte, passesOn bool) ([
 		}
 		merged.Add(1)
 		h.requests.Merge(it.Key, it.Object, func(err error) {
-			a.Held[i] = err == nil
+			held[i] = err == nil
 			merged.Done()
 		})
 	}
 	if merged.Wait(); passesOn {
-		h.passOn(ctx, r, items, a.Held)
+		h.passOn(ctx, r, items, held)
 	}
+	return h.answer(held)
+}
+
+// answer answers a batch, once the log has what this node holds.
+func (h *Handoff) answer(held []bool) ([]byte, error) {
 	if err := h.o.Commit(); err != nil {
 		return nil, err
 	}
-	a.Grant = h.grants.Grant(time.Now(), h.o.Load(), len(items))
+	a := hints.Answer{Held: held, Grant: h.grants.Grant(time.Now(), h.o.Load(), len(held))}
 	return a.Append(nil), nil
 }
 

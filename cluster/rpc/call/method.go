@@ -110,6 +110,8 @@ const (
 	Lag Method = 130
 	// HandoffNearby is Handoff for all replicas in the data centre of the callee.
 	HandoffNearby Method = 131
+	// HandoffOffer is HandoffNearby with digests in place of the objects.
+	HandoffOffer Method = 132
 	// Backups carries the steps of backups that release 0.4.0 has added; see package node.
 	Backups Method = 140
 )
