@@ -2,10 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"kvstore/cluster"
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
 )
@@ -119,6 +121,22 @@ func TestValuesCrossOnce(t *testing.T) {
 		{name: "writes that wait for both", most: 1.2, act: func(l *line) { l.write(0, eachOne, lineValues) }},
 		{name: "hints", most: 1.2, before: (*line).cut},
 		{name: "repair", most: 1.2, change: func(c *Config) { c.HintBytes = 1 }, before: (*line).cut},
+		{name: "lost acknowledgements", most: 1.2, act: func(l *line) {
+			l.across(func(from, to int) {
+				if from%2 == 1 {
+					l.net.Block(from, to)
+				}
+			})
+			l.write(0, nearby, lineValues)
+			l.runFor(10 * time.Second)
+			l.across(l.net.Unblock)
+		}},
+		{name: "read repair", most: 1.2, before: func(l *line) {
+			l.across(l.net.Block)
+			l.write(0, nearby, lineValues)
+			l.runFor(10 * time.Second)
+			l.across(l.net.Unblock)
+		}, change: func(c *Config) { c.HintBytes = 1 }, act: (*line).readFirst},
 		{name: "a distant replica is down", most: 1.2, act: func(l *line) {
 			l.whileDown(1, func() { l.write(0, nearby, lineValues/2); l.write(0, eachOne, lineValues/2) })
 		}},
@@ -151,6 +169,21 @@ func TestValuesCrossOnce(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// readFirst reads all keys from both data centres, before a comparison has found them.
+func (l *line) readFirst() {
+	reader := l.machines[0].up()
+	l.await(time.Minute, "the line", func() bool {
+		return !slices.ContainsFunc(reader.Nodes(), func(n cluster.NodeStatus) bool { return !n.Connected })
+	})
+	for _, key := range l.keys {
+		reader.Submit(&op.Request{Op: l.ops["get"], Proto: 2, Key: []byte(key), Args: [][]byte{[]byte("get"), []byte(key)}, Levels: eachOne, Owner: &sceneRequest{s: l.scene}})
+	}
+	reader.EndTurn()
+	if l.runFor(time.Second); reader.Requests().Repairs.Load() < lineValues {
+		l.t.Errorf("reads have made only %d repairs", reader.Requests().Repairs.Load())
 	}
 }
 

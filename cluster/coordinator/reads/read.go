@@ -127,6 +127,7 @@ type readRepair struct {
 	enc      []byte       // merged, encoded
 	level    quorum.Tally // which positions hold it
 	blocking bool         // repairs come before the answer
+	relayed  uint64       // positions that get the repair by way of another replica
 	spent    uint64       // positions that have answered and could not be repaired
 	short    uint64       // positions whose replicas lack the memory to answer; no fallback knows better
 }
@@ -356,6 +357,9 @@ func (o *readOp) timer(why inflight.Reason, silent *quorum.NodeList) readState {
 		return o.state
 	case inflight.WakeHedge, inflight.WakeSilent:
 		o.setNextTimer(why)
+		if o.state == readRepairing && why == inflight.WakeSilent {
+			o.unrelayRepair()
+		}
 		if o.state == readAwaitingReach || o.state == readRepairing {
 			return o.state
 		}

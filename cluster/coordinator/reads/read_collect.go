@@ -197,6 +197,7 @@ func (o *readOp) Lost(id uint64, node ring.NodeID) {
 			return o.state
 		case o.state == readRepairing:
 			o.level.Bad |= bit &^ o.level.OK
+			o.unrelayRepair()
 			return o.checkRepair()
 		case o.asked&bit != 0 && o.tally.OK&bit == 0:
 			o.tally.Bad |= bit

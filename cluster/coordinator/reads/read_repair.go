@@ -69,29 +69,48 @@ func (o *readOp) repairAll(behind uint64) readState {
 	if least := o.clock().Add(message.TransferTime(len(o.enc))); o.deadline.Before(least) {
 		o.deadline = least
 	}
-	flags := wire.Repair
-	if o.blocking {
+	m := o.repairMessage()
+	o.relayed = 0
+	o.sendRepair(m, behind&^o.relayRepair(m, behind))
+	if !o.blocking {
+		return o.reply()
+	}
+	return o.checkRepair()
+}
+
+// repairFlags returns the flags of a repair, and whether the first replica holds the object. The caller holds mu.
+func (o *readOp) repairFlags() (flags wire.Flags, known bool) {
+	if flags = wire.Repair; o.blocking {
 		flags |= wire.Covering
 	}
-	known := o.level.OK&1 != 0 && o.assigned.Fallback[0] == 0 // the first replica holds the object
-	m := wire.Message{
+	return flags, o.level.OK&1 != 0 && o.assigned.Fallback[0] == 0
+}
+
+// repairMessage returns the message with the merged object. The caller holds mu.
+func (o *readOp) repairMessage() wire.Message {
+	flags, known := o.repairFlags()
+	if !o.blocking {
+		flags |= wire.NoAck
+	}
+	if known && o.c.node.Options.Syncs {
+		flags |= wire.Known
+	}
+	return wire.Message{
 		Kind: wire.Replicate, Flags: flags, ID: o.id, Timeout: o.left(),
 		Token: o.key.Token, DB: o.key.DB, Key: o.key.Name, Object: o.enc,
 	}
-	if !o.blocking {
-		m.Flags |= wire.NoAck
-	}
-	for set := behind; set != 0; set &= set - 1 {
+}
+
+// sendRepair brings the merged object to some positions. The caller holds mu.
+func (o *readOp) sendRepair(m wire.Message, positions uint64) {
+	for set := positions; set != 0; set &= set - 1 {
 		pos := bits.TrailingZeros64(set)
 		if pos == o.local {
+			flags, known := o.repairFlags()
 			o.repairHere(pos, flags, known)
 			continue
 		}
-		m.Flags &^= wire.Fallback | wire.Known
-		if known && o.c.node.Options.Syncs {
-			m.Flags |= wire.Known
-		}
-		if o.assigned.Fallback[pos] != 0 {
+		if m.Flags &^= wire.Fallback; o.assigned.Fallback[pos] != 0 {
 			m.Flags |= wire.Fallback
 			m.Target = o.v.IDAt(o.partition, pos)
 		}
@@ -99,10 +118,6 @@ func (o *readOp) repairAll(behind uint64) readState {
 			o.level.Bad |= 1 << uint(pos)
 		}
 	}
-	if !o.blocking {
-		return o.reply()
-	}
-	return o.checkRepair()
 }
 
 // repairHere has the local copy brought up to date once the step is over. The caller holds mu.
@@ -147,6 +162,7 @@ func (o *readOp) repaired(pos int, m *wire.Message) readState {
 	case message.ErrorOf(m) != nil:
 		o.level.Bad |= 1 << uint(pos)
 		o.outdated = o.outdated || m.Status == wire.WrongEpoch
+		o.unrelayRepair()
 	case m.Status == wire.Stale && o.unseen(m.Object):
 		return o.mergeAgain(pos, m.Object)
 	default:
