@@ -43,7 +43,7 @@ func Dead(o *vclock.Object, horizon hlc.Timestamp) bool {
 	}
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if s.Time > horizon || s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && !vclock.Expired(s.Deadline, now) {
+		if s.Time > horizon || s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && !vclock.Expired(o.DeadlineOf(s), now) {
 			return false
 		}
 	}
@@ -87,7 +87,7 @@ func raise(horizon *atomic.Uint64, h hlc.Timestamp) {
 // deadHere reports whether an object counts as absent under the horizon of its slot.
 func (r *Replica) deadHere(t ring.Token, o *vclock.Object) bool {
 	for i := range o.Siblings {
-		if s := &o.Siblings[i]; s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && s.Deadline == 0 {
+		if s := &o.Siblings[i]; s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && o.DeadlineOf(s) == 0 {
 			return false // the common case, which needs no look at the horizon
 		}
 	}

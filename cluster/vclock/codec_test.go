@@ -177,6 +177,9 @@ func FuzzObject(f *testing.F) {
 	for _, o := range boundedObjects(rand.New(rand.NewPCG(1, 1))) {
 		f.Add(o.Append(nil))
 	}
+	for _, o := range notedObjects() {
+		f.Add(o.Append(nil))
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, _, _, _ = PeekNewest(b)
 		var o Object

@@ -98,10 +98,10 @@ func (o *Object) HasNotes() bool {
 	return false
 }
 
-// HasSums reports whether an event of a node that replaces o would have to note a sum.
+// HasSums reports whether an event of a node that replaces o may have to note a sum.
 func (o *Object) HasSums(self Incarnation) bool {
 	for i := range o.Siblings {
-		if s := &o.Siblings[i]; s.Kind == Counter && s.Node != self || len(s.past().Spent) > 0 {
+		if s := &o.Siblings[i]; s.Kind == Counter && s.Node != self || s.Past != nil && len(s.Past.Spent)+len(s.Past.Expiring) > 0 {
 			return true
 		}
 	}

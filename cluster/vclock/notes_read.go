@@ -157,6 +157,25 @@ func (o *Object) Front() (kind Kind, deadline int64) {
 	return Tombstone, 0
 }
 
+// DeadlineOf returns the time at which a sibling ends, or 0. The parts of a counter with timers end together.
+func (o *Object) DeadlineOf(s *Sibling) int64 {
+	if len(o.Siblings) > 1 && o.hasTimers() {
+		if kind, deadline := o.Front(); kind == Counter {
+			return deadline
+		}
+	}
+	return s.Deadline
+}
+
+func (o *Object) hasTimers() bool {
+	for i := range o.Siblings {
+		if o.Siblings[i].Timer != (Dot{}) {
+			return true
+		}
+	}
+	return false
+}
+
 // Expiry returns the deadline of the collection. That is Collection.Expiry, unless its event has not seen a later
 // deadline.
 func (o *Object) Expiry() Expiry {

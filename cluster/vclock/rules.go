@@ -111,14 +111,7 @@ func (r Rules) Increment(o *Object, dot Dot, delta, deadline int64, sets bool) (
 }
 
 // notesTimers reports whether the next event has to. One that did not could not replace the timers of o.
-func (r Rules) notesTimers(o *Object) bool {
-	for i := range o.Siblings {
-		if o.Siblings[i].Timer != (Dot{}) {
-			return true
-		}
-	}
-	return r.Distant
-}
+func (r Rules) notesTimers(o *Object) bool { return r.Distant || o.hasTimers() }
 
 // timer returns the timer of the next event of a string or an element.
 func (r Rules) timer(o *Object, dot Dot, sets bool) Dot {
@@ -138,10 +131,10 @@ func (r Rules) timer(o *Object, dot Dot, sets bool) Dot {
 // notePast gives the next event of o its Past. stays says which siblings it does not replace.
 func (r Rules) notePast(o *Object, s *Sibling, stays func(*Sibling) bool) {
 	var p Past
-	if r.Sums {
+	if r.Sums && o.HasSums(s.Node) {
 		p.Spent = r.spent(o, s, stays)
 	}
-	if s.Timer != (Dot{}) || s.Kind == Counter {
+	if s.Timer != (Dot{}) || s.Kind == Counter && o.hasTimers() {
 		p.Timers = replacedTimers(o, s, stays)
 	}
 	if s.Kind == Counter && s.Timer != (Dot{}) && s.Deadline != 0 {

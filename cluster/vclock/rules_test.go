@@ -285,3 +285,34 @@ func TestZeroRulesMakeNoNotes(t *testing.T) {
 		}
 	}
 }
+
+// notedObjects returns a counter with a deadline, the tombstone and the long string of concurrent resets, and a merge.
+func notedObjects() []*Object {
+	rules, counter := Rules{Sums: true, Distant: true}, new(Object)
+	_, _ = rules.Put(counter, Dot{1, 1}, nil, Sibling{Kind: Counter, Delta: 1000, Deadline: 5}, true)
+	deleted, set := counter.Clone(), counter.Clone()
+	_, _ = rules.Put(deleted, Dot{2, 2}, nil, Sibling{Kind: Tombstone}, false)
+	_, _ = rules.Put(set, Dot{3, 3}, nil, Sibling{Kind: String, Value: make([]byte, 4096), Deadline: 7}, true)
+	_, _ = rules.Increment(counter, Dot{4, 4}, 1, 9, true)
+	return []*Object{counter, deleted, set, merged(merged(counter, deleted), set)}
+}
+
+// A write that reads only the outline of a string inherits its notes.
+func TestOutlineKeepsNotes(t *testing.T) {
+	set, outline := notedObjects()[2], new(Object)
+	record := set.Append(nil)
+	if !outline.DecodeOutline(BareOutline(record), len(record)) || outline.Newest().Notes.compare(&set.Newest().Notes) != 0 {
+		t.Errorf("the outline of %+v is %+v", set.Newest().Notes, outline)
+	}
+}
+
+func BenchmarkPut(b *testing.B) {
+	for name, rules := range map[string]Rules{"zero": {}, "sums": {Sums: true}} {
+		b.Run(name, func(b *testing.B) {
+			var o Object
+			for at := hlc.Timestamp(1); b.Loop(); at++ {
+				_, _ = rules.Put(&o, Dot{1, at}, nil, Sibling{Kind: String}, false)
+			}
+		})
+	}
+}
