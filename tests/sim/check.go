@@ -65,7 +65,6 @@ func (r *Result) Verify() []Violation {
 			note("converged", r.CheckConverged(k.Name))
 			note("acknowledged", r.CheckAcknowledged(k.Name))
 			note("resurrected", r.CheckResurrected(k.Name))
-			note("resurrected", r.CheckSpent(k.Name))
 			if k.Check == Counted {
 				note("acknowledged", r.CheckCounted(k.Name))
 			}

@@ -73,39 +73,6 @@ func (r *Result) CheckResurrected(key string) error {
 	return nil
 }
 
-// CheckSpent checks that a counter includes no increment that an acknowledged operation has replaced, although the
-// later increments of its node repeat it.
-func (r *Result) CheckSpent(key string) error {
-	final, err := r.object(r.Replicas[key][0], key)
-	if err != nil {
-		return err
-	}
-	made, by := r.Dots.made(), r.Dots.successors(key)
-	isReset := func(d vclock.Dot) bool {
-		w := r.Dots[d]
-		ranOnce := len(made[w.Op]) == 1 // else this attempt may be lost
-		return w.Kind == vclock.Tombstone && ranOnce && r.History[w.Op].Outcome == Acknowledged
-	}
-	var most int64
-	for _, s := range final.Siblings {
-		if n, isNumber := vclock.ParseInt(s.Value); isNumber {
-			most += n
-		}
-		isOwnCounter := func(d vclock.Dot) bool { return d.Node == s.Node && r.Dots[d].Kind == vclock.Counter }
-		for sum := []vclock.Dot{s.Dot}; ; most++ {
-			i := slices.IndexFunc(sum, isOwnCounter)
-			if i < 0 || slices.ContainsFunc(by[sum[i]], isReset) {
-				break
-			}
-			sum = r.Dots[sum[i]].Over
-		}
-	}
-	if n := final.Value(0, nil).Int; n > most {
-		return fmt.Errorf("counter %s is %d, but only %d increments follow its resets: %s", key, n, most, describe(final.Append(nil)))
-	}
-	return nil
-}
-
 // CheckWritten checks that every value read was written to the key before, by an operation that was
 // not refused. Every number read must be reachable by increments.
 func (r *Result) CheckWritten(key string) error {

@@ -135,7 +135,8 @@
 //   - linearizable: see above; also if faults make outcomes unknown
 //   - fresh: with only R+W>N, no read returns a value that was certainly overwritten
 //   - acknowledged: see above; every increment counts exactly once
-//   - resurrected: no version is present at the end that an acknowledged write has replaced
+//   - resurrected: no version is present at the end that an acknowledged write has replaced, and no write finds
+//     a counter with increments that a deletion has seen
 //   - written: every value that is read was written to that key before
 //   - expired: no read returns a value after its deadline
 //   - evicted: only a bounded cache evicts, and only keys that its policy allows; no evicted version is

@@ -11,6 +11,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/vclock"
 	"kvstore/docs"
 )
 
@@ -162,4 +163,25 @@ func isResult(command, got, want string) bool {
 		return left <= given && left > given-300
 	}
 	return got == want
+}
+
+// The checker finds a counter that has got its old sum back, as it does without notes.
+func TestCheckSpent(t *testing.T) {
+	first, reset, next := vclock.Dot{Node: 1, Time: 1}, vclock.Dot{Node: 2, Time: 2}, vclock.Dot{Node: 1, Time: 3}
+	made := versions{
+		first: {Kind: vclock.Counter, Payload: "1000"},
+		reset: {Kind: vclock.Tombstone, Over: []vclock.Dot{first}},
+		next:  {Kind: vclock.Counter, Payload: "1001", Over: []vclock.Dot{first}},
+	}
+	for _, rules := range []vclock.Rules{{}, {Sums: true}} {
+		var west, both vclock.Object
+		_, _ = rules.Increment(&west, first, 1000, 0, false)
+		east := west.Clone()
+		_, _ = rules.Put(east, reset, nil, vclock.Sibling{Kind: vclock.Tombstone}, false)
+		_, _ = rules.Increment(&west, next, 1, 0, false)
+		vclock.Merge(&both, east, &west)
+		if found := made.checkSpent("k", &both); (found == nil) != rules.Sums {
+			t.Errorf("%+v: %v", rules, found)
+		}
+	}
 }

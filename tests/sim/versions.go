@@ -121,7 +121,51 @@ func (w *World) recordFound(c *op.Call) {
 	}
 	w.mu.Lock()
 	w.found[c] = found
+	err := w.dots.checkSpent(string(c.Key), c.Object)
 	w.mu.Unlock()
+	if err != nil && w.c.Earlier == nil { // a reset notes no sums before the upgrade is final
+		w.fail(err.Invariant, "%s", err.Text)
+	}
+}
+
+// checkSpent checks that a counter does not include what a tombstone beside it has replaced, although the later
+// increments of a node repeat that. It judges only counters that have never fallen.
+func (p versions) checkSpent(name string, o *vclock.Object) *Violation {
+	var replaced []vclock.Dot
+	for _, s := range o.Siblings {
+		if s.Kind == vclock.Tombstone {
+			replaced = append(replaced, p[s.Dot].Over...)
+		} else if s.Kind != vclock.Counter {
+			return nil
+		}
+	}
+	var most int64
+	for _, s := range o.Siblings {
+		if s.Kind != vclock.Counter || replaced == nil {
+			continue
+		}
+		most += s.Delta
+		isEarlier := func(d vclock.Dot) bool { return d.Node == s.Node && p[d].Kind == vclock.Counter }
+		for d, later := s.Dot, s.Delta; ; {
+			i := slices.IndexFunc(p[d].Over, isEarlier)
+			if i < 0 {
+				break
+			}
+			d = p[d].Over[i]
+			sum, _ := vclock.ParseInt([]byte(p[d].Payload))
+			if sum >= later || sum < 0 {
+				return nil
+			}
+			if later = sum; slices.Contains(replaced, d) {
+				most -= sum
+				break
+			}
+		}
+	}
+	if n := o.Value(0, nil).Int; replaced != nil && n > most {
+		return &Violation{"resurrected", fmt.Sprintf("counter %s is %d, but only %d follow its resets: %s", name, n, most, describe(o.Append(nil)))}
+	}
+	return nil
 }
 
 // recordVersion records the version that an operation has made, which is the newest sibling.
