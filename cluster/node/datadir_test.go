@@ -44,7 +44,7 @@ func TestNewerFilesAreLeftAlone(t *testing.T) {
 	}{
 		{datadir.IdentityName, func(b []byte) []byte { return []byte(strings.Replace(string(b), `"format": 5`, `"format": 6`, 1)) }, "format 6"},
 		{datadir.ClockName, func(b []byte) []byte { return resum(append(b, make([]byte, 8)...)) }, "a form of 24 bytes"},
-		{datadir.RingName, func(b []byte) []byte { b[len("kvring")] = 9; return resum(b) }, "ring of a newer version: 9"},
+		{datadir.RingName, func(b []byte) []byte { b[len("kvring")] = 99; return resum(b) }, "ring of a newer version: 99"},
 		{datadir.RegisterName, func(b []byte) []byte { b[0] = 2; return resum(b) }, "acceptor state of a newer version: 2"},
 	} {
 		t.Run(c.file, func(t *testing.T) {
