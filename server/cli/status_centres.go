@@ -78,6 +78,10 @@ func writeCentres(out io.Writer, all []admin.DataCentre) error {
 
 // centreMetrics emits the metrics of the data centres.
 func centreMetrics(n *cluster.Node, emit func(admin.Sample)) {
+	const lagHelp = "Age of the oldest write that the data centre may lack. It is never too low, and +Inf while it is not known. With one data centre it is 0, without a label."
+	if r := n.Ring(); r != nil && !r.SpansDCs() {
+		emit(admin.Sample{Name: "kvstore_datacenter_lag_seconds", Help: lagHelp, Kind: admin.Gauge})
+	}
 	for _, dc := range dataCentres(n) {
 		lag, labels := math.Inf(1), []string{"datacenter", dc.Name}
 		if dc.Lag != nil {
@@ -86,7 +90,7 @@ func centreMetrics(n *cluster.Node, emit func(admin.Sample)) {
 		gauge := func(name, help string, v float64) {
 			emit(admin.Sample{Name: "kvstore_datacenter_" + name, Help: help, Kind: admin.Gauge, Value: v, Labels: labels})
 		}
-		gauge("lag_seconds", "Age of the oldest write that the data centre may lack. It is never too low, and +Inf while it is not known.", lag)
+		gauge("lag_seconds", lagHelp, lag)
 		gauge("round_trip_seconds", "Round trip from this node to the data centre; 0 without a connection.", dc.RoundTrip)
 		gauge("queued_bytes", "Bytes that wait at this node for the connections to the data centre.", float64(dc.Queued))
 		emit(admin.Sample{Name: "kvstore_datacenter_sent_bytes_total", Help: "Bytes that this node has sent to the data centre, after compression.", Value: float64(dc.Sent), Labels: labels})
