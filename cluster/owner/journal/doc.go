@@ -19,6 +19,8 @@
 // No effect shows before a majority of each partition has the entry. So a later read of any key of the run meets
 // a replica that has the effect, or knows that it lacks it (Pending). The read then waits at the leader.
 //
+// The node of the program may see a majority before the leader does, if its own copy completes it. It then goes on.
+//
 // With one partition and at most three replicas, any replica that accepts the entry completes a majority.
 // So it stores the effects in the same batch, and the leader stores them after the first acknowledgement.
 //
