@@ -61,6 +61,14 @@ func startRegions(ctx context.Context, program, dir string) (_ *regions, err err
 	if out, err := prefer.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("kvstore cluster prefer local: %w: %s", err, strings.TrimSpace(string(out)))
 	}
+	for _, n := range r.nodes() { // the comparisons of a new cluster would slow the writes without the delay
+		isLevel := func() bool {
+			return exec.CommandContext(ctx, program, "status", "--level", "--admin.listen="+n.Admin).Run() == nil
+		}
+		if err := n.Await(ctx, "it is level", isLevel); err != nil {
+			return nil, err
+		}
+	}
 	return r, nil
 }
 
