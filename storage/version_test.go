@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"kvstore/storage/sstable"
 )
 
 // TestFindTable compares the search by prefixes with a linear search. The tables' bounds often
@@ -27,7 +29,7 @@ func TestFindTable(t *testing.T) {
 		}
 		var byLevel [levels][]*table
 		for pair := range slices.Chunk(bound, 2) {
-			t := &table{}
+			t := &table{reader: new(sstable.Reader)}
 			t.Smallest, t.Largest = pair[0], pair[1]
 			byLevel[1] = append(byLevel[1], t)
 		}

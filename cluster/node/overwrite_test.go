@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"kvstore/cluster/op"
@@ -11,7 +12,6 @@ import (
 	"kvstore/cluster/vclock"
 	"kvstore/storage/key"
 	"kvstore/storage/tally"
-	"kvstore/storage/vfs"
 )
 
 // These writes take a key and a value. opRefuse has no effect, like a SET with a wrong deadline.
@@ -29,38 +29,37 @@ var (
 // coldFleet has keys with long values, none of which is in memory when a round of writes begins.
 type coldFleet struct {
 	*fleet
-	t     *testing.T
-	disks []*meteredDisk
-	mode  op.Mode
+	t    *testing.T
+	mode op.Mode
 }
 
 const coldKeys = 200
 
 func openCold(t *testing.T, size int, mode op.Mode) *coldFleet {
-	c := &coldFleet{t: t, mode: mode}
-	c.fleet = openFleet(t, size, func(int) vfs.FS {
-		c.disks = append(c.disks, &meteredDisk{FS: vfs.NewMem()})
-		return c.disks[len(c.disks)-1]
-	})
+	c := &coldFleet{fleet: openFleet(t, size, inMemory), t: t, mode: mode}
 	for i := range c.nodes {
 		for _, o := range []*op.Op{opReplace, opExpiring, opRemove, opRefuse} {
 			c.o[i].Ops[o.Name] = o
 		}
 	}
+	soon(t, "the joins to end", func() bool {
+		return !slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.replica.IsFrozen() || n.state.Unsettled() > 0 })
+	})
 	return c
 }
 
-// round writes all keys, and returns the share of the values that the nodes have read for it.
+// round writes all keys, and returns the misses of the cache for each copy of a value. A value fills a block, and
+// only requests read through the cache.
 func (c *coldFleet) round(o *op.Op) float64 {
-	var read int64
-	for i, n := range c.nodes {
+	var read uint64
+	for _, n := range c.nodes {
 		if o == opRemove { // it depends on the key, and would read a quorum
 			soon(c.t, "the partitions to settle", func() bool { return n.state.Unsettled() == 0 })
 		}
 		if err := n.db.Compact(); err != nil {
 			c.t.Fatal(err)
 		}
-		read -= c.disks[i].read.Load()
+		read -= n.Storage().Cache.Misses
 	}
 	for i := range coldKeys {
 		name := fmt.Appendf(nil, "{a}%d", i)
@@ -69,10 +68,10 @@ func (c *coldFleet) round(o *op.Op) float64 {
 			c.t.Fatal(o.Name, err)
 		}
 	}
-	for _, d := range c.disks {
-		read += d.read.Load()
+	for _, n := range c.nodes {
+		read += n.Storage().Cache.Misses
 	}
-	return float64(read) / float64(len(c.nodes)*coldKeys*bigValue)
+	return float64(read) / float64(len(c.nodes)*coldKeys)
 }
 
 // records returns the records of a node, after it has compared their sum and size with what the writes have counted.
@@ -118,6 +117,7 @@ func TestOverwritesReadNoValues(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		for _, mode := range []op.Mode{op.Sloppy, op.Strict} {
 			t.Run(fmt.Sprint(size, " ", mode), func(t *testing.T) {
+				t.Parallel()
 				c := openCold(t, size, mode)
 				c.round(opExpiring)
 				if mode == op.Sloppy {
@@ -125,7 +125,7 @@ func TestOverwritesReadNoValues(t *testing.T) {
 				}
 				before := c.records(c.nodes[0])
 				if share := c.round(opRefuse); share < 0.3 {
-					t.Errorf("writes that need the values have read %.2f of them", share)
+					t.Errorf("writes that need the values missed the cache %.2f times each", share)
 				}
 				for _, n := range c.nodes {
 					for i, record := range c.records(n) {
@@ -137,7 +137,7 @@ func TestOverwritesReadNoValues(t *testing.T) {
 				c.round(opReplace)
 				for _, o := range []*op.Op{opExpiring, opReplace, opRemove} {
 					if share := c.round(o); share > 0.1 {
-						t.Errorf("%s has read %.2f of the values", o.Name, share)
+						t.Errorf("%s missed the cache %.2f times for each value", o.Name, share)
 					}
 				}
 				for _, n := range c.nodes {

@@ -67,6 +67,7 @@ func (t *Table) clone() *Table {
 		d.waiters, d.missing, d.informed, d.former = slices.Clip(s.waiters), slices.Clone(s.missing), slices.Clip(s.informed), slices.Clone(s.former)
 	}
 	c.parts.Store(&parts)
+	c.locals.Store(t.locals.Load()) // the plots have none
 	return c
 }
 
