@@ -107,10 +107,13 @@ func (m *Meter) ask(ctx context.Context, id ring.NodeID) {
 	m.follow()
 	for _, r := range reports {
 		c := m.centres[r.dc]
-		if c != nil && r.hasLeft {
+		if c == nil {
+			continue
+		}
+		if r.hasLeft {
 			m.noteIfDeparted(r.member)
 		}
-		if c != nil && (m.isMember(r.member) || r.hasLeft && !m.departed[r.member]) {
+		if m.isMember(r.member) || r.hasLeft && !m.departed[r.member] {
 			c.marks.raise(r.member, asked.Add(-r.age))
 		}
 	}

@@ -118,7 +118,9 @@ func (o *sources) firstSource(self ring.NodeID, own *partition) (source ring.Nod
 		case s.sound():
 			rank = 1
 		}
-		if rank > best || rank == best && (s.collected > most || s.collected == most && source == self && id < self) {
+		winsTie := source == self && id < self
+		isFurther := s.collected > most || s.collected == most && winsTie
+		if rank > best || rank == best && isFurther {
 			source, most, best = id, s.collected, rank
 		}
 	}

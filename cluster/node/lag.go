@@ -50,7 +50,8 @@ func (n *Node) addLine(dc *DataCentre, id ring.NodeID) {
 		sent, queued := t.Traffic(id)
 		dc.Sent, dc.Queued, rtt = dc.Sent+sent, dc.Queued+queued, t.RTT(id)
 	}
-	if n.rpc.Connected(id) && rtt > 0 && (dc.RoundTrip == 0 || rtt < dc.RoundTrip) {
+	isShortest := dc.RoundTrip == 0 || rtt < dc.RoundTrip
+	if n.rpc.Connected(id) && rtt > 0 && isShortest {
 		dc.RoundTrip = rtt
 	}
 }

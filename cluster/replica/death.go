@@ -43,7 +43,8 @@ func Dead(o *vclock.Object, horizon hlc.Timestamp) bool {
 	}
 	for i := range o.Siblings {
 		s := &o.Siblings[i]
-		if s.Time > horizon || s.Kind != vclock.Tombstone && s.Kind != vclock.Edit && !vclock.Expired(o.DeadlineOf(s), now) {
+		hasValue := s.Kind != vclock.Tombstone && s.Kind != vclock.Edit
+		if s.Time > horizon || hasValue && !vclock.Expired(o.DeadlineOf(s), now) {
 			return false
 		}
 	}

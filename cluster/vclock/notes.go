@@ -101,7 +101,9 @@ func (o *Object) HasNotes() bool {
 // HasSums reports whether an event of a node that replaces o may have to note a sum.
 func (o *Object) HasSums(self Incarnation) bool {
 	for i := range o.Siblings {
-		if s := &o.Siblings[i]; s.Kind == Counter && s.Node != self || s.Past != nil && len(s.Past.Spent)+len(s.Past.Expiring) > 0 {
+		s := &o.Siblings[i]
+		hasNoted := s.Past != nil && len(s.Past.Spent)+len(s.Past.Expiring) > 0
+		if hasNoted || s.Kind == Counter && s.Node != self {
 			return true
 		}
 	}

@@ -1,45 +1,36 @@
 package admin
 
-import "time"
+import (
+	"time"
+
+	"kvstore/server/console"
+)
 
 // NodeList is the response of GET and POST /v1/nodes.
 type NodeList struct {
-	Cluster       string        `json:"cluster"`
-	ClusterID     string        `json:"cluster_id"`
-	Self          string        `json:"self"`
-	Process       int           `json:"process"`
-	Version       string        `json:"version"`
-	Ready         bool          `json:"ready"`
-	Reason        string        `json:"reason,omitempty"`
-	Clock         string        `json:"clock,omitempty"`          // why the node's clock is probably wrong
-	Upgrade       string        `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
-	FewPartitions string        `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
-	Open          []string      `json:"open,omitempty"`           // what other machines may do unauthenticated
-	Filling       int           `json:"filling,omitempty"`        // number of partitions that other nodes are filling
-	Refill        *FillProgress `json:"refill,omitempty"`         // progress of filling; absent if there is none
-	Moves         *Moves        `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
-	Unsettled     int           `json:"unsettled"`                // partitions that others may have written without this node
-	MissingVotes  string        `json:"missing_votes,omitempty"`  // why strict keys fail although enough replicas are up
-	BackedUp      time.Time     `json:"backed_up,omitzero"`       // the time of the last good backup
-	Flushed       []Flushed     `json:"flushed,omitempty"`        // the data that the node keeps from before flushes
-	Epoch         uint64        `json:"epoch"`
-	Partitions    int           `json:"partitions"`
-	Nodes         []Node        `json:"nodes"`
-	DataCentres   []DataCentre  `json:"datacenters,omitempty"` // absent if there is only one
-	NeedsBoth     string        `json:"needs_both,omitempty"`  // the warning that two data centres run at quorum
-}
-
-// DataCentre is a data centre as the node sees it.
-type DataCentre struct {
-	Name string `json:"name"`
-	// Lag is the age in seconds of the oldest write that it may lack; null while that is not known.
-	Lag *float64 `json:"lag_seconds"`
-	// WaitsFor is the node whose writes set the lag; absent while the data centre does not hold all partitions.
-	WaitsFor  string  `json:"waits_for,omitempty"`
-	RoundTrip float64 `json:"round_trip_seconds"` // 0 without a connection
-	Sent      uint64  `json:"sent_bytes"`         // by the node, since its start
-	Queued    int64   `json:"queued_bytes"`
-	HintBytes int64   `json:"hint_bytes"`
+	Cluster       string               `json:"cluster"`
+	ClusterID     string               `json:"cluster_id"`
+	Self          string               `json:"self"`
+	Process       int                  `json:"process"`
+	Version       string               `json:"version"`
+	Ready         bool                 `json:"ready"`
+	Reason        string               `json:"reason,omitempty"`
+	Clock         string               `json:"clock,omitempty"`          // why the node's clock is probably wrong
+	Upgrade       string               `json:"upgrade,omitempty"`        // what an upgrade waits for; absent once it is final
+	FewPartitions string               `json:"few_partitions,omitempty"` // the advice to double the partitions, if a node has few
+	Open          []string             `json:"open,omitempty"`           // what other machines may do unauthenticated
+	Filling       int                  `json:"filling,omitempty"`        // number of partitions that other nodes are filling
+	Refill        *FillProgress        `json:"refill,omitempty"`         // progress of filling; absent if there is none
+	Moves         *Moves               `json:"moves,omitempty"`          // progress of the node's transfers; absent if there are none
+	Unsettled     int                  `json:"unsettled"`                // partitions that others may have written without this node
+	MissingVotes  string               `json:"missing_votes,omitempty"`  // why strict keys fail although enough replicas are up
+	BackedUp      time.Time            `json:"backed_up,omitzero"`       // the time of the last good backup
+	Flushed       []Flushed            `json:"flushed,omitempty"`        // the data that the node keeps from before flushes
+	Epoch         uint64               `json:"epoch"`
+	Partitions    int                  `json:"partitions"`
+	Nodes         []Node               `json:"nodes"`
+	DataCentres   []console.DataCentre `json:"datacenters,omitempty"` // absent if there is only one
+	NeedsBoth     string               `json:"needs_both,omitempty"`  // the warning that two data centres run at quorum
 }
 
 // FillProgress is the progress of filling the node's partitions from other replicas.

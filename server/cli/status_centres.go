@@ -31,9 +31,7 @@ func dataCentres(n *cluster.Node) (all []console.DataCentre) {
 
 // describeCentres adds the data centres to a list of nodes.
 func describeCentres(n *cluster.Node, list *admin.NodeList) {
-	for _, dc := range dataCentres(n) {
-		list.DataCentres = append(list.DataCentres, admin.DataCentre(dc))
-	}
+	list.DataCentres = dataCentres(n)
 	_, levels := n.Replication()
 	list.NeedsBoth = needsBoth(n.Ring(), levels)
 }
@@ -57,7 +55,7 @@ func needsBoth(r *ring.Ring, l op.Levels) string {
 }
 
 // writeCentres prints the table of data centres, if there are several.
-func writeCentres(out io.Writer, all []admin.DataCentre) error {
+func writeCentres(out io.Writer, all []console.DataCentre) error {
 	if len(all) == 0 {
 		return nil
 	}

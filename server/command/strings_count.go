@@ -113,5 +113,6 @@ func runIncrByFloat(c *op.Call) {
 func wholeStep(from, to []byte) (delta int64, ok bool) {
 	a, isWhole := resp.ParseInt64(from)
 	b, staysWhole := resp.ParseInt64(to)
-	return b - a, isWhole && staysWhole && a != math.MinInt64 && !overflows(b, -a)
+	fits := a != math.MinInt64 && !overflows(b, -a)
+	return b - a, isWhole && staysWhole && fits
 }

@@ -144,8 +144,11 @@ func (c *Copy) addEvent(key, held []byte, dot vclock.Dot, s vclock.Sibling, take
 		_, err = rules.Increment(&c.one, dot, s.Delta, s.Deadline, retimes)
 		return err
 	}
-	isCounted := s.Kind == vclock.Counter || c.one.HasCounter()
-	if isCounted && !rules.Distant || !isCounted && takesAway {
+	hides := takesAway
+	if s.Kind == vclock.Counter || c.one.HasCounter() {
+		hides = !rules.Distant
+	}
+	if hides {
 		c.hideReplaced(key, held, dot.Time)
 	}
 	if retimes {
