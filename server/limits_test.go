@@ -25,6 +25,7 @@ func TestLimitsChangeWhileServing(t *testing.T) {
 		a.expectClosed()
 		b.expectClosed()
 		s.SetIdleTimeout(0)
+		s.SetMaxClients(3) // a socket is closed before its session ends, so a and b may still count
 		c := dial(t, s)
 		c.ask(cmd("GET", "a"), "$-1\r\n")
 	})
