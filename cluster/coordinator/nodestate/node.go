@@ -40,15 +40,16 @@ type Node struct {
 	// readTimeout and writeTimeout apply to requests without a timeout, in nanoseconds.
 	readTimeout, writeTimeout atomic.Int64
 
-	slowDisk    atomic.Bool  // this node's disk is slow
-	strained    atomic.Bool  // this node is short of processor time
-	outlier     atomic.Bool  // see SetOutlier
-	behind      atomic.Bool  // other nodes owe this one hints
-	starting    atomic.Bool  // see SetStarting
-	diskRefuses atomic.Bool  // the store refused the last write
-	refused     atomic.Int64 // when the store last refused a write, in Unix nanoseconds
-	handedOver  atomic.Int64 // the Uptime of NoteHandover
-	peerPaused  atomic.Int64 // the Uptime of the last NotePeerPause
+	slowDisk    atomic.Bool   // this node's disk is slow
+	strained    atomic.Bool   // this node is short of processor time
+	outlier     atomic.Bool   // see SetOutlier
+	behind      atomic.Bool   // other nodes owe this one hints
+	starting    atomic.Bool   // see SetStarting
+	diskRefuses atomic.Bool   // the store refused the last write
+	refused     atomic.Int64  // when the store last refused a write, in Unix nanoseconds
+	handedOver  atomic.Int64  // the Uptime of NoteHandover
+	peerPaused  atomic.Int64  // the Uptime of the last NotePeerPause
+	rival       atomic.Uint64 // the ID of the hidden rival, or 0; see rival.go
 	messages    sync.Pool
 
 	mu    sync.Mutex

@@ -30,7 +30,8 @@ func (n *Node) SoftPrimary(v *quorum.View, partition ring.Partition, l op.Levels
 
 // WithoutAvoided takes this node out of a set of positions while other replicas are preferred to it.
 func (n *Node) WithoutAvoided(v *quorum.View, p ring.Partition, prompt uint64) uint64 {
-	if here := v.Local[p]; here >= 0 && (n.avoided() || v.Leaving) {
+	isAvoided := n.avoided() || v.Leaving || n.yieldsToRival(v, p)
+	if here := v.Local[p]; here >= 0 && isAvoided {
 		return prompt &^ (1 << uint(here))
 	}
 	return prompt

@@ -65,7 +65,9 @@ func (n *Node) PromiseFor(err error, t ring.Token) []byte {
 // NoteSuperseded ends the tenure that a replica has refused, even if its request needed no more answers.
 func (n *Node) NoteSuperseded(m *wire.Message) {
 	if v := n.View(); v != nil && len(m.Object) == 6 && int(binary.BigEndian.Uint16(m.Object)) < v.Ring.Q {
+		p := ring.Partition(binary.BigEndian.Uint16(m.Object))
 		// After an error the replica refuses the next request too.
-		_ = n.Options.Terms.At(ring.Partition(binary.BigEndian.Uint16(m.Object))).Raise(vclock.Term(binary.BigEndian.Uint32(m.Object[2:])))
+		_ = n.Options.Terms.At(p).Raise(vclock.Term(binary.BigEndian.Uint32(m.Object[2:])))
+		n.noteRival(v, p)
 	}
 }

@@ -29,6 +29,7 @@ func (c *Coordinator) Accept(v *quorum.View, from ring.NodeID, m *wire.Message) 
 	j.Cmd.Proto, j.Cmd.Kept, j.Cmd.Began, j.To.Deadline = m.Proto, m.Lasting, now, now.Add(m.Timeout-age)
 	j.To.Origin, j.To.OriginID, j.Sending, j.Cmd.Attempt = from, m.ID, sending, lineage.ReadAttempt(m.Lineage)
 	j.patient = m.Flags&wire.Patient != 0
+	c.node.NoteForwarded(v, j.To.Partition)
 	j.ExcuseBacklog(now)
 	if status, text := j.accept(m); status != wire.OK {
 		reply := wire.Message{Kind: wire.WriteReply, ID: m.ID, Status: status, Body: []byte(text)}

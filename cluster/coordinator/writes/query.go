@@ -35,6 +35,9 @@ const (
 	queryClose
 	// queryPending on a query: a transaction may be about to make the key strict, so the leader has to answer.
 	queryPending
+	// queryInsists on a query: no replica that the sender can reach has the lead, so the receiver is to get it.
+	// Release 0.3.0 ignores it.
+	queryInsists
 )
 
 const (
@@ -191,7 +194,7 @@ func (c *Coordinator) queryLeader(ctx context.Context, r *op.Request, q *wire.Me
 	for deadline := time.Now().Add(q.Timeout); ; time.Sleep(inflight.RingWait) {
 		err := c.query(ctx, r, q)
 		if errors.Is(err, op.ErrChanging) { // the last replica does not lead
-			err = op.ErrNoQuorum
+			err, q.Flags = op.ErrNoQuorum, q.Flags|queryInsists
 		}
 		if q.Timeout = time.Until(deadline); !errors.Is(err, op.ErrNoQuorum) || q.Timeout <= 2*inflight.RingWait || ctx.Err() != nil {
 			return err

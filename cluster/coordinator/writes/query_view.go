@@ -28,7 +28,7 @@ func (c *Coordinator) confirmView(v *quorum.View, r *reply, key replica.Key, q *
 	w := c.getWrite(queryView(done))
 	w.set(v, key, operation, nil, l)
 	w.Cmd.Kept, w.Cmd.Began, w.To.Deadline = true, now, now.Add(l.Timeout)
-	w.onlyReads, w.single = true, true
+	w.onlyReads, w.single, w.takesLead = true, true, q.Flags&queryInsists != 0
 	next := writeApplying
 	if q.Flags&queryPending != 0 {
 		if err := w.rep.BecomeStrict(false); err != nil {
@@ -52,9 +52,9 @@ func (queryView) isStrict(w *writeOp, found bool) bool {
 	return found && w.c.node.IsLinearizable(w.To.View, w.To.Partition, w.To.Levels.Mode, w.To.Levels.R)
 }
 
-// withoutLead leaves the lead where it is. The client's node asks the next replica.
+// withoutLead leaves the lead where it is, unless the query insists. The client's node asks the next replica.
 func (queryView) withoutLead(w *writeOp) bool {
-	if w.leader() < 0 {
+	if w.takesLead || w.leader() < 0 {
 		return false
 	}
 	w.enter(w.end(op.ErrChanging))

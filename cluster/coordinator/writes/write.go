@@ -111,6 +111,8 @@ type writeRules struct {
 	nested bool
 	// onlyReads says that the write stands for a read. It reads R replicas, and needs the lead only if it is strict.
 	onlyReads bool
+	// takesLead says that such a write gets the lead although another replica has it.
+	takesLead bool
 }
 
 // writeRun is what has come of the runs of the operation.

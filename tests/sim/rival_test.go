@@ -1,0 +1,55 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"kvstore/cluster/op"
+)
+
+// Two of three replicas cannot reach each other. Clients of all nodes use the same strict keys, until one of the two
+// dies as well.
+func TestCutLinkEndsInOneLeader(t *testing.T) {
+	const settles = 4 * time.Second
+	runScene(t, func(c *Config) {
+		c.Machines, c.N, c.Earlier, c.Preferred = 3, 3, nil, nil
+		c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = op.Strict, 1, 2, true
+	}, func(s *scene) {
+		sent, answered, isJudged, ends := 0, 0, false, false
+		var work func(l *listener)
+		work = func(l *listener) {
+			sent++
+			command := []string{"incr n%d", "set lock%d mine nx", "get n%d", "mset n%d 0 other 0"}[sent%4]
+			l.send(fmt.Sprintf(command, sent/4%12), func(r redcon.RESP) {
+				if isJudged && r.Type == redcon.Error {
+					t.Errorf("%s: %.60q", command, r.Raw)
+				}
+				if answered++; !ends && !t.Failed() {
+					s.loop.after(20*time.Millisecond, func() { work(l) })
+				}
+			})
+		}
+		judge := func(clients int) {
+			s.runFor(settles)
+			isJudged, answered = true, 0
+			s.runFor(3 * time.Second)
+			if isJudged = false; answered < 90*clients { // of 150 without any wait
+				t.Errorf("%d requests are answered", answered)
+			}
+		}
+		s.runFor(time.Second)
+		for m := range s.machines {
+			work(s.listen(m))
+		}
+		s.net.Block(0, 1)
+		s.net.Block(1, 0)
+		judge(3)
+		s.machines[0].kill()
+		judge(2)
+		ends = true
+		s.runFor(time.Second)
+	})
+}
