@@ -46,13 +46,19 @@ func TestClosedCoordinatorRefusesRequests(t *testing.T) {
 // No timer fires after Close. So it must end even the requests that would go on after their deadline.
 func TestCloseEndsWaitingRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, arriving := range []bool{false, true} {
-			tc := newTestCluster(t, 3, func(o *Options) { o.Arriving = func(ring.NodeID) bool { return arriving } })
+		for _, why := range []string{"nothing", "an arriving answer", "a backlog"} {
+			tc := newTestCluster(t, 3, func(o *Options) { o.Arriving = func(ring.NodeID) bool { return why == "an arriving answer" } })
 			for i, n := range tc.preferenceList("k") {
 				read, write := n.submit("get", "k"), n.submit("set", "k", "v")
+				if why == "a backlog" {
+					time.Sleep(time.Millisecond)
+					for _, p := range n.node.View().Peers {
+						n.node.NoteBacklog(p.ID)
+					}
+				}
 				n.stop()
 				if !read.finished() || read.Err != op.ErrTimeout || !write.finished() || write.Err != op.ErrTimeout {
-					t.Errorf("node %d, answers arriving: %v: GET ended with %v, SET with %v", i, arriving, read.Err, write.Err)
+					t.Errorf("node %d, waiting for %s: GET ended with %v, SET with %v", i, why, read.Err, write.Err)
 				}
 			}
 		}

@@ -80,6 +80,13 @@ func (t *Timers) Close() {
 	t.wg.Wait()
 }
 
+// IsRunning reports whether timers still fire; see Set.
+func (t *Timers) IsRunning() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.closed
+}
+
 // Set sets a timer that fires after d, or as soon as possible if d is negative. It returns false after
 // Close, when no timer fires. Only a waiter that lives on after its deadline has to look: Close wakes
 // all the others.

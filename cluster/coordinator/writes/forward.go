@@ -278,7 +278,7 @@ func (f *forwardOp) Wake(id uint64, why inflight.Reason) {
 	if why != inflight.WakeRing && f.postpone(id, why) {
 		return
 	}
-	if why != inflight.WakeRing && f.awaitsBacklog(id) {
+	if why != inflight.WakeRing && f.awaitsBacklog(id) && f.c.node.Timers.IsRunning() {
 		why = inflight.WakeSilent
 	}
 	switch why {
