@@ -16,6 +16,7 @@ type Coordinator struct {
 	doubted   quorum.PerPartition[atomic.Uint64] // the latest term in which a strict write has failed
 	lingering sync.Map                           // has the message.KeyName of each timer of Runner.reportEnd
 	unacked   unacked
+	unsent    unsentLinks
 }
 
 // New returns the coordinator of a node's replications.

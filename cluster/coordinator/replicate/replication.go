@@ -33,8 +33,10 @@ type Replication struct {
 	to      *Target
 	payload Payload
 	acks
-	unacked []ring.Token // see BeginUnacked
-	others  []byte       // memory for the nodes that a relay passes the object on to
+	unacked   []ring.Token // see BeginUnacked
+	offered   []byte       // the links of those records, until they are sent
+	overtaken []byte       // links of earlier versions that may not be sent yet
+	others    []byte       // memory for the nodes that a relay passes the object on to
 }
 
 // Write is what a replication belongs to.
@@ -144,7 +146,9 @@ func (r *Replication) Start(p *Payload, now time.Time) {
 	if invariant.Enabled && r.id != 0 {
 		panic("replicate: a replication starts while it waits")
 	}
-	r.payload = *p
+	if r.payload = *p; r.overtaken != nil {
+		r.payload.Links = append(r.overtaken, p.Links...)
+	}
 	r.left, r.patience, r.stale, r.unseen = r.to.Deadline.Sub(now), untilFallbacks, 0, nil
 	if r.tally.OK = 0; r.local >= 0 {
 		r.tally.OK = 1 << uint(r.local)
@@ -189,6 +193,7 @@ func (r *Replication) distribute() error {
 		r.c.node.Owner.Release(&r.to.Grant)
 	}
 	r.sendAll()
+	r.withdrawLinks()
 	switch {
 	case done:
 		return nil

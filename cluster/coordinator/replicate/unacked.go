@@ -16,15 +16,18 @@ type unacked [4096]atomic.Int32
 func (f *unacked) of(t ring.Token) *atomic.Int32 { return &f[uint64(t)%uint64(len(f))] }
 
 // BeginUnacked is called under the key's lock, when a write stores a strict record that no journal has.
-func (r *Replication) BeginUnacked(k replica.Key) {
+// link is that of the record, and is borrowed.
+func (r *Replication) BeginUnacked(k replica.Key, link []byte) {
 	if !r.to.IsAlone() && k.DB != replica.Journals {
 		r.unacked = append(r.unacked, k.Token)
 		r.c.unacked.of(k.Token).Add(1)
+		r.offerLink(k.Token, link)
 	}
 }
 
 // EndUnacked reverses all calls of BeginUnacked. failed says that a record is stored which a majority may lack.
 func (r *Replication) EndUnacked(failed bool) {
+	r.withdrawLinks()
 	for _, t := range r.unacked {
 		if v := r.to.View; failed {
 			quorum.StoreMax(r.c.doubted.At(v, v.Ring.PartitionOf(t)), uint64(r.to.Grant.Tenure.Term))

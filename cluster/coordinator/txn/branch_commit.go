@@ -192,7 +192,7 @@ func (b *branch) storeEffects(deadline time.Time) (err error) {
 		b.enter(stored)
 		for _, k := range b.keys {
 			if k.strict && k.wrote() {
-				k.p.rep.BeginUnacked(k.key)
+				k.p.rep.BeginUnacked(k.key, k.wholeLink)
 			}
 		}
 	}

@@ -30,6 +30,7 @@ type workingCopy struct {
 	effect []byte    // what replicas merge; set by stage
 
 	link, signatures []byte // the parts of its link
+	wholeLink        []byte // lies in partitionWrite.links; nil if no later write can overtake it
 }
 
 // copyUse is what a run has done with a key.

@@ -113,8 +113,12 @@ func (k *workingCopy) beginLink() error {
 
 // endLink adds the key's link to those that travel with its partition.
 func (k *workingCopy) endLink() {
+	from := len(k.p.links)
 	if len(k.link) > 0 {
 		k.p.links = lineage.EndLink(append(k.p.links, k.link...), &k.s.Object, k.signatures)
+	}
+	if k.wholeLink = nil; k.p.b.claim == nil {
+		k.wholeLink = k.p.links[from:]
 	}
 }
 

@@ -122,7 +122,7 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		w.c.queues.hold(w) // until it is sent: replicas need the parts in order
 	}
 	if err == nil {
-		w.rep.BeginUnacked(w.To.Key)
+		w.rep.BeginUnacked(w.To.Key, w.link)
 	}
 	s.InOrder = err == nil && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
 	return write, err
