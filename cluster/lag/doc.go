@@ -14,7 +14,8 @@
 //
 // Sometimes a write has neither: a hint was dropped, or a process has ended with its outbox. A new data centre has
 // not been sent the old writes at all. The mark then stands still until the partitions in doubt have had a
-// complete comparison. The marks of a member that has left the ring count until then, too.
+// complete comparison. The marks of a member that has left the ring count until then, too. It
+// has taken its copies along, so the lag of its own data centre is not known meanwhile.
 //
 // # Invariant
 //

@@ -54,6 +54,8 @@ type Meter struct {
 	doubts  map[ring.Partition]time.Time // guarded by mu: since when
 	// departed has the members that have left. It is true once their writes are everywhere. Guarded by mu.
 	departed map[ring.NodeID]bool
+	// formerDC has the data centres of those that this node has seen leave. Guarded by mu.
+	formerDC map[ring.NodeID]string
 	asking   map[ring.NodeID]bool // guarded by mu
 }
 
@@ -68,7 +70,7 @@ type centre struct {
 func New(o Options) *Meter {
 	return &Meter{
 		o: o, centres: make(map[string]*centre), doubts: make(map[ring.Partition]time.Time),
-		departed: make(map[ring.NodeID]bool), asking: make(map[ring.NodeID]bool),
+		departed: make(map[ring.NodeID]bool), formerDC: make(map[ring.NodeID]string), asking: make(map[ring.NodeID]bool),
 	}
 }
 
@@ -105,9 +107,13 @@ func (m *Meter) lagOf(dc string) Lag {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.departed)) {
-		if !m.departed[id] {
-			writers = append(writers, id)
+		if m.departed[id] {
+			continue
 		}
+		if from, isSeen := m.formerDC[id]; from == dc || !isSeen { // it may have had the only copies there
+			return Lag{DC: dc, Member: id}
+		}
+		writers = append(writers, id)
 	}
 	for _, id := range writers {
 		mark, isKnown := c.marks[id]
@@ -175,10 +181,12 @@ func (m *Meter) follow() *ring.Ring {
 	if len(whole) == 0 {
 		clear(m.doubts)
 		clear(m.departed)
+		clear(m.formerDC)
 		return r
 	}
 	for i := 0; before != nil && i < len(before.Members); i++ {
-		if was := &before.Members[i]; was.State != ring.Removed {
+		if was := &before.Members[i]; was.State != ring.Removed && !m.isMember(was.ID) {
+			m.formerDC[was.ID] = was.DC
 			m.noteIfDeparted(was.ID)
 		}
 	}

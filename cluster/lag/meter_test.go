@@ -113,9 +113,22 @@ func TestMarksOutliveTheirNode(t *testing.T) {
 		expect(t, "after its removal", one.after(time.Second), 3)
 		three := newNode(3, one.ring, true)
 		three.learnFrom(one)
-		expect(t, "at a node that never knew it", three.after(0), 4)
+		expect(t, "at a node that never knew its data centre", three.after(0), -1)
 		one.isCompared = true
 		expect(t, "after a comparison", one.after(0), 0)
+	})
+}
+
+func TestLeavingNodeTakesItsCopiesAlong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := ringOf(t, 1, 3, 4)
+		n := newNode(1, r, true)
+		n.learnFrom(newNode(4, r, true))
+		expect(t, "before", n.after(0), 0)
+		n.ring = ringOf(t, 1, 3)
+		expect(t, "after a removal in the west", n.after(0), -1)
+		n.isCompared = true
+		expect(t, "after a comparison", n.after(0), 0)
 	})
 }
 
