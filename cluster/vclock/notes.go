@@ -38,7 +38,8 @@ type Sum struct {
 
 // continues reports whether s is a later version of a counter, and so repeats its sum.
 func (s *Sibling) continues(sum Sum) bool {
-	return s.Kind == Counter && s.Node == sum.Node && s.Since <= sum.Time && sum.Time < s.Time
+	spans := s.Since <= sum.Time && sum.Time < s.Time
+	return s.Kind == Counter && s.Node == sum.Node && spans
 }
 
 func (a Sum) compare(b Sum) int {

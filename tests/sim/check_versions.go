@@ -172,13 +172,16 @@ func (r *Result) CheckExpired(key string) error {
 func (p versions) prolong(key string, deadlines map[string]int64) {
 	var timed []vclock.Dot
 	for d, w := range p {
-		if w.Key == key && w.Kind == vclock.String && w.Deadline != 0 && !w.Strict {
+		isTimed := w.Kind == vclock.String && w.Deadline != 0
+		if w.Key == key && isTimed && !w.Strict {
 			timed = append(timed, d)
 		}
 	}
 	for _, d := range timed {
 		for _, e := range timed {
-			if value := p[d].Payload; deadlines[value] != 0 && p[e].Deadline > deadlines[value] && !p.replaces(d, e) && !p.replaces(e, d) {
+			value := p[d].Payload
+			isLonger := deadlines[value] != 0 && p[e].Deadline > deadlines[value]
+			if isLonger && !p.replaces(d, e) && !p.replaces(e, d) {
 				deadlines[value] = p[e].Deadline
 			}
 		}

@@ -108,7 +108,10 @@ func (w *World) isTakenOver(now *inspection, m int, h hintKey, owes *vclock.Obje
 	return there != w.machines[m].centre() && slices.ContainsFunc(w.machines, func(o *machine) bool {
 		has := now.objects[o.index][h.name]
 		isUnknown := now.encoded[o.index] == nil || w.lostSince(o.index, w.inspected.at)
-		return o.centre() == there && (isUnknown || has != nil && w.containsAll(h.name, has, owes, now.at))
+		if o.centre() != there {
+			return false
+		}
+		return isUnknown || has != nil && w.containsAll(h.name, has, owes, now.at)
 	})
 }
 

@@ -77,7 +77,8 @@ func (w *World) holderOutside(dc string, o *Op, disks []*contents, successors ma
 	}
 	for i, m := range w.machines {
 		isThere, held := m.centre() == dc, new(vclock.Object)
-		if isThere && (w.lostSince(i, w.began.Add(o.At)) || disks[i] == nil && !m.out) {
+		isUnreadable := disks[i] == nil && !m.out
+		if isThere && (w.lostSince(i, w.began.Add(o.At)) || isUnreadable) {
 			return nil
 		}
 		if disks[i] == nil || disks[i].objects[o.Key] != nil && held.Decode(disks[i].objects[o.Key]) != nil {

@@ -102,7 +102,8 @@ func (w *World) reconnectTo(m *machine) {
 // of a run no client waits, because its home may have left for good.
 func (c *pipeliner) connect() bool {
 	w := c.w
-	if c.home == nil || !c.home.serves() && (w.c.OneSide || c.rand.IntN(200) == 0) {
+	movesOn := func() bool { return w.c.OneSide || c.rand.IntN(200) == 0 }
+	if c.home == nil || !c.home.serves() && movesOn() {
 		c.home = w.machines[c.rand.IntN(len(w.machines))]
 	}
 	m := c.home
