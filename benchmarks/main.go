@@ -35,7 +35,7 @@ import (
 )
 
 // allParts are the values of -only.
-const allParts = "headline, types, one, three, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, memory, overload, scale"
+const allParts = "headline, types, one, three, copies, tail, strict, programs, jobs, json, loops, tls, client, fsync, hot, pipeline, suite, steady, memory, overload, scale"
 
 const usualRounds = 5
 
@@ -117,7 +117,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
 		return o, fmt.Errorf("-only = %q: allowed are %s", o.only, allParts)
 	case o.publish && !o.isPublishable():
-		return o, errors.New("-publish goes with -only headline, types, three, memory or scale, but not with other parts, -against, -delay, -match or -short")
+		return o, errors.New("-publish goes with -only headline, types, three, copies, tail, memory or scale, but not with other parts, -against, -delay, -match or -short")
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	}
@@ -168,15 +168,18 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 
 func (b *bench) all(ctx context.Context) (err error) {
 	b.kvrocks = harness.KvrocksVersion(ctx)
-	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &b.machine), b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
 	if b.publish {
 		if err := b.checkPublishable(); err != nil {
 			return err
 		}
 	}
-	if b.program, err = harness.Build(ctx, b.dir); err != nil {
+	if b.program, err = harness.Build(ctx, b.dir); err == nil && b.publish {
+		err = harness.AwaitIdle(ctx, b.progress)
+	}
+	if err != nil {
 		return err
 	}
+	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &b.machine), b.dir, harness.RedisVersion(ctx)+", "+cmp.Or(b.kvrocks, "no Kvrocks"))
 	var output strings.Builder // of the present part
 	b.out = io.MultiWriter(b.out, &output)
 	for _, part := range b.parts() {
@@ -187,6 +190,10 @@ func (b *bench) all(ctx context.Context) (err error) {
 			err = b.part(ctx, "strings", b.startSizes)
 		case part == "types":
 			err = b.partOf(ctx, "types", b.startSizes, typeStages())
+		case part == "copies":
+			err = b.partOf(ctx, "three copies", b.startCopies, copyStages())
+		case part == "tail":
+			err = b.tail(ctx)
 		case part == "scale":
 			err = b.scale(ctx)
 		case part == "memory":

@@ -34,6 +34,8 @@ type program struct {
 	// packets says after how many round trips a client sends the same bytes again; 0 for never. It then leaves the
 	// processors to the server.
 	packets int
+	// writes says that each round trip ends with awaitReplica at a target that asks for it.
+	writes bool
 }
 
 const (
@@ -52,6 +54,8 @@ var (
 			request: request("SET", "lock:"+keyDigits, "token", "NX", "PX", "30000") + evalsha(unlockScript, "lock:"+keyDigits, "token")},
 		"rate limiter":   {script: limiterScript, replies: 1, request: evalsha(limiterScript, "rate:"+keyDigits, "60000")},
 		"MULTI 10 SETs":  multi(10),
+		"write":          {replies: 1, writes: true, keys: 100_000, request: request("SET", "key:"+keyDigits, payload)},
+		"read":           {replies: 1, keys: 100_000, request: request("GET", "key:"+keyDigits)},
 		"SET of 10x":     {replies: 1, request: request("SET", "one:"+keyDigits, strings.Repeat(payload, 10))},
 		"HSET, one hash": {replies: 1, request: request("HSET", "hash", "field:"+keyDigits, payload)},
 		"XADD":           {replies: 1, request: request("XADD", "stream", "*", "field", payload)},
@@ -183,13 +187,19 @@ func (p program) filler(pipeline, keys int) func([]byte) []byte {
 // send makes a round trip for each element of took, and stores its time there.
 func (p program) send(c connection, pipeline, keys int, took []time.Duration) error {
 	packets, fill := make([][]byte, max(p.packets, 1)), p.filler(pipeline, keys)
+	replies := pipeline * p.replies
+	if p.writes {
+		replies++
+	}
 	for i := range took {
 		packet := &packets[i%len(packets)]
 		if p.packets == 0 || i < p.packets {
-			*packet = fill((*packet)[:0])
+			if *packet = fill((*packet)[:0]); p.writes {
+				*packet = append(*packet, request(awaitReplica...)...)
+			}
 		}
 		began := time.Now()
-		if err := c.exchange(*packet, pipeline*p.replies); err != nil {
+		if err := c.exchange(*packet, replies); err != nil {
 			return err
 		}
 		took[i] = time.Since(began)
@@ -225,6 +235,7 @@ func (p program) connectAll(ctx context.Context, t target, pipeline, keys int, t
 			return nil, err
 		}
 		client := p
+		client.writes = p.writes && t.waits
 		client.request = strings.ReplaceAll(p.request, clientDigits, fmt.Sprintf("%0*d", len(clientDigits), len(work)))
 		work = append(work, func() error { return client.send(c, pipeline, keys, own) })
 	}

@@ -24,13 +24,15 @@ var (
 	stringsBlock  = publish.Block{Page: resultsPage, Name: "strings"}
 	typesBlock    = publish.Block{Page: resultsPage, Name: "types"}
 	clusterBlock  = publish.Block{Page: resultsPage, Name: "three"}
+	copiesBlock   = publish.Block{Page: resultsPage, Name: "copies"}
+	tailBlock     = publish.Block{Page: resultsPage, Name: "tail"}
 	memoryBlock   = publish.Block{Page: resultsPage, Name: "memory"}
 	scaleBlock    = publish.Block{Page: publish.ScalePage, Name: "nodes"}
-	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, memoryBlock, scaleBlock}
+	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, scaleBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
-var publishedParts = []string{"headline", "types", "three", "memory"}
+var publishedParts = []string{"headline", "types", "three", "copies", "tail", "memory"}
 
 // typeStages has a write to each kind of collection, a stream and a script.
 func typeStages() (list []stage) {
@@ -42,7 +44,8 @@ func typeStages() (list []stage) {
 
 // checkPublishable returns an error if the run could not write its blocks.
 func (b *bench) checkPublishable() error {
-	if parts := b.parts(); b.kvrocks == "" && (slices.Contains(parts, "headline") || slices.Contains(parts, "types")) {
+	hasKvrocks := func(part string) bool { return slices.Contains([]string{"headline", "types", "copies", "tail"}, part) }
+	if b.kvrocks == "" && slices.ContainsFunc(b.parts(), hasKvrocks) {
 		return errors.New("-publish needs the program kvrocks in the path")
 	}
 	return publish.Check(allBlocks...)
@@ -57,8 +60,8 @@ func (b *bench) published(part string) publish.Run {
 	return publish.Run{Command: command, Machine: b.machine.String()}
 }
 
-// writePages replaces the blocks of a part, which has made comparisons and printed output. The part
-// scale writes its own.
+// writePages replaces the blocks of a part, which has made comparisons and printed output. The parts
+// scale and tail write their own.
 func (b *bench) writePages(part string, comparisons []*comparison, output string) error {
 	run := b.published(part)
 	switch part {
@@ -71,6 +74,9 @@ func (b *bench) writePages(part string, comparisons []*comparison, output string
 	case "three":
 		rates, costs := resultTables(comparisons)
 		return run.Write(clusterBlock, rates+"\n"+costs)
+	case "copies":
+		rates, costs := resultTables(comparisons)
+		return run.Write(copiesBlock, rates+"\n"+costs)
 	case "memory":
 		return run.Write(memoryBlock, indented(output))
 	}

@@ -26,6 +26,7 @@ func TestEachPartWritesItsBlocks(t *testing.T) {
 		"headline": {headlineBlock: rates, stringsBlock: costs},
 		"types":    {typesBlock: rates + costs},
 		"three":    {clusterBlock: rates + costs},
+		"copies":   {copiesBlock: rates + costs},
 		"memory":   {memoryBlock: "keys\n\n"},
 	} {
 		t.Run(part, func(t *testing.T) {

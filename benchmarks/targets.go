@@ -22,6 +22,7 @@ type target struct {
 
 	clients       int  // 0 for the usual number
 	secure        bool // clients use TLS
+	waits         bool // they follow their writes by awaitReplica
 	defaultValues bool // values have the 3 bytes of redis-benchmark instead of valueSize
 }
 

@@ -32,6 +32,15 @@ type bench struct {
 	steps               []step
 }
 
+// part is what -only selects, by its name or its group.
+type part struct {
+	name, group string
+	run         func(context.Context) error
+}
+
+// usualRounds is how often one node and Kvrocks are measured, in turns.
+const usualRounds = 3
+
 // usualRatio is the data over the memory in the published figures.
 const usualRatio = 10
 
@@ -44,6 +53,7 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	ratio := flags.Float64("ratio", usualRatio, "data over memory")
 	spare := flags.Float64("spare", 8, "stop when the disk has less free space, in GB")
 	only := flags.String("only", "", "run one part: kvstore, kvrocks, single for both, or cluster")
+	rounds := flags.Int("rounds", usualRounds, "runs of one node and of Kvrocks")
 	publishes := flags.Bool("publish", false, "write the results into "+publish.Readme+" and "+publish.ScalePage)
 	parent := flags.String("dir", "", "directory for the data, which takes five times -gb")
 	flags.StringVar(&b.program, "kvstore", "", "the program; the default builds it")
@@ -53,6 +63,9 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 	}
 	if *size < 0.01 || *ratio <= 0 || !slices.Contains([]string{"", "kvstore", "kvrocks", "single", "cluster"}, *only) {
 		return errors.New("-gb must be at least 0.01, -ratio above 0, and -only one of kvstore, kvrocks, single and cluster")
+	}
+	if *rounds < 1 || *publishes && *rounds != usualRounds {
+		return errors.New("-rounds must be at least 1, and does not go with -publish")
 	}
 	if *publishes {
 		if err := checkPublishable(ctx, *only, *ratio); err != nil {
@@ -66,16 +79,19 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 				return err
 			}
 		}
+		if *publishes {
+			if err := harness.AwaitIdle(ctx, progress); err != nil {
+				return err
+			}
+		}
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
 		go func() { stop(watchDisk(ctx, dir, int64(*spare*gigabyte))) }()
 		var machine strings.Builder
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, harness.KvrocksVersion(ctx))
 		fmt.Fprintf(out, "%g GB of values of 1 to 4 KiB, and %.0f MB of memory, for each server\n", *size, float64(b.memory)/megabyte)
-		for _, part := range []struct {
-			name, group string
-			run         func(context.Context) error
-		}{{"kvstore", "single", b.kvstore}, {"kvrocks", "single", b.kvrocks}, {"cluster", "", b.cluster}} {
+		single := []part{{"kvstore", "single", b.kvstore}, {"kvrocks", "single", b.kvrocks}}
+		for _, part := range append(slices.Repeat(single, *rounds), part{"cluster", "", b.cluster}) {
 			if err == nil && slices.Contains([]string{"", part.name, part.group}, *only) {
 				b.part = part.name
 				fmt.Fprintf(out, "\n%s\n", part.name)

@@ -38,13 +38,23 @@ func checkPublishable(ctx context.Context, only string, ratio float64) error {
 	return publish.Check(ratesBlock, diskBlock, clusterBlock)
 }
 
-// find returns a step of the run.
-func (b *bench) find(part, name string) (step, bool) {
-	i := slices.IndexFunc(b.steps, func(s step) bool { return s.part == part && s.name == name })
-	if i < 0 {
-		return step{}, false
+// figures returns the rates of a step in all rounds, and its costs on the disk.
+func (b *bench) figures(part, name string) (rates, disk []float64) {
+	for _, s := range b.steps {
+		if s.part == part && s.name == name {
+			rates, disk = append(rates, s.rate()), append(disk, s.disk)
+		}
 	}
-	return b.steps[i], true
+	return rates, disk
+}
+
+func (b *bench) hasRun(part string) bool {
+	return slices.ContainsFunc(b.steps, func(s step) bool { return s.part == part })
+}
+
+// withRange formats the median of rates, with the least and the greatest.
+func withRange(rates []float64) string {
+	return fmt.Sprintf("%s (%s–%s)", publish.Count(harness.Median(rates)), publish.Count(slices.Min(rates)), publish.Count(slices.Max(rates)))
 }
 
 // writePages replaces the blocks of the parts that have run.
@@ -54,11 +64,11 @@ func (b *bench) writePages(machine string) (err error) {
 		command := fmt.Sprintf("go run ./benchmarks/big -publish -gb %g -only %s", float64(b.data)/gigabyte, only)
 		return publish.Run{Command: command, Machine: machine}
 	}
-	if _, ran := b.find("kvrocks", "load"); ran {
+	if b.hasRun("kvrocks") {
 		rates, disk := b.singleTables(size)
 		err = errors.Join(run("single").Write(ratesBlock, rates.Markdown()), run("single").Write(diskBlock, disk.Markdown()))
 	}
-	if _, ran := b.find("cluster", "load"); ran {
+	if b.hasRun("cluster") {
 		events := harness.Table{Text: 2}
 		events.Add("each node with "+size, "result", "seconds", "commands/s", "refused")
 		for _, s := range b.steps {
@@ -74,7 +84,7 @@ func (b *bench) writePages(machine string) (err error) {
 // singleTables returns the tables of one node beside Kvrocks.
 func (b *bench) singleTables(size string) (rates, disk harness.Table) {
 	rates.Text, disk.Text = 1, 1
-	rates.Add(size+", commands/s", "Kvrocks", "kvstore, one node")
+	rates.Add(size+", commands/s (min–max)", "Kvrocks", "kvstore, one node")
 	disk.Add(size, "Kvrocks", "kvstore, one node")
 	for _, row := range []struct{ name, rate, disk string }{
 		{"load", "`SET` of new keys", "bytes written for each byte loaded"},
@@ -82,11 +92,11 @@ func (b *bench) singleTables(size string) (rates, disk harness.Table) {
 		{"one overwriting client", "the same, one client", ""},
 		{"cold GET", "`GET` of random keys", "KB from the disk for each `GET`"},
 	} {
-		theirs, _ := b.find("kvrocks", row.name)
-		ours, _ := b.find("kvstore", row.name)
-		rates.Add(row.rate, publish.Count(theirs.rate()), publish.Count(ours.rate()))
+		theirs, theirDisk := b.figures("kvrocks", row.name)
+		ours, ourDisk := b.figures("kvstore", row.name)
+		rates.Add(row.rate, withRange(theirs), withRange(ours))
 		if row.disk != "" {
-			disk.Add(row.disk, harness.Decimals(theirs.disk, 1), harness.Decimals(ours.disk, 1))
+			disk.Add(row.disk, harness.Decimals(harness.Median(theirDisk), 1), harness.Decimals(harness.Median(ourDisk), 1))
 		}
 	}
 	return rates, disk

@@ -28,12 +28,14 @@ func TestPublish(t *testing.T) {
 	for i, part := range []string{"kvstore", "kvrocks"} {
 		b.part = part
 		for j, name := range []string{"load", "overwrite", "cold GET", "one overwriting client"} {
-			b.report(step{name: name, totals: totals{seconds: 2, commands: float64(2000*(j+1) + 2*i)}, disk: float64(10*j + i)})
+			for _, more := range []int{0, 20, -10} {
+				b.report(step{name: name, totals: totals{seconds: 2, commands: float64(2000*(j+1) + 2*i + more)}, disk: float64(10*j + i)})
+			}
 		}
 	}
 	expect(clusterBlock, publishtest.Text(t, clusterBlock)) // that part has not run
-	expect(ratesBlock, "| 2 GB in 200 MB of memory, commands/s | Kvrocks | kvstore, one node |", "of new keys | 1,001 | 1,000 |",
-		"of existing keys | 2,001 | 2,000 |", "of random keys | 3,001 | 3,000 |", "one client | 4,001 | 4,000 |", "-gb 2 -only single` on a machine")
+	expect(ratesBlock, "| 2 GB in 200 MB of memory, commands/s (min–max) | Kvrocks | kvstore, one node |", "of new keys | 1,001 (996–1,011) | 1,000 (995–1,010) |",
+		"of existing keys | 2,001 (", "of random keys | 3,001 (", "one client | 4,001 (", "-gb 2 -only single` on a machine")
 	expect(diskBlock, "overwritten | 11.0 | 10.0 |", "`GET` | 21.0 | 20.0 |")
 
 	b.part, b.steps = "cluster", nil

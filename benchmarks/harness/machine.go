@@ -36,6 +36,29 @@ func DescribeMachine(ctx context.Context, w io.Writer, dir, rivals string) {
 	}
 }
 
+// AwaitIdle returns once the machine has been idle for some seconds, and its load average has fallen. Figures for the
+// pages need that.
+func AwaitIdle(ctx context.Context, progress io.Writer) error {
+	const calm, patience = 5 * time.Second, 15 * time.Minute
+	for began := time.Now(); time.Since(began) < patience; {
+		before := contents("/proc/stat")
+		if err := Sleep(ctx, calm); err != nil {
+			return err
+		}
+		share := busyShare(before, contents("/proc/stat"))
+		load, _ := strconv.ParseFloat(firstWord(contents("/proc/loadavg")), 64) // 0 where it is unknown
+		if isIdle(share, load, runtime.NumCPU()) {
+			return nil
+		}
+		fmt.Fprintf(progress, "# waiting for an idle machine: %.0f %% of the processors are busy, the load average is %.2f\n", 100*share, load)
+	}
+	return fmt.Errorf("-publish needs an idle machine, and this one has been busy for %v", patience)
+}
+
+func isIdle(busy, load float64, processors int) bool {
+	return busy <= idleBelow && load <= float64(processors)/2
+}
+
 // idleBelow is the share of the processors' time that an idle machine uses at most.
 const idleBelow = 0.1
 

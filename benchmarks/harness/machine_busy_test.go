@@ -8,3 +8,9 @@ func TestBusyShare(t *testing.T) {
 		t.Errorf("got %v, want 0.25", got)
 	}
 }
+
+func TestIsIdle(t *testing.T) {
+	if !isIdle(0.05, 0.9, 2) || isIdle(0.5, 0.9, 2) || isIdle(0.05, 9.88, 2) {
+		t.Error("an idle machine has free processors, and has had them for a while")
+	}
+}
