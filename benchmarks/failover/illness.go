@@ -67,6 +67,9 @@ func (b *bench) allIllnesses(ctx context.Context) error {
 	if out, err := exec.CommandContext(ctx, "go", "build", "-tags", "clockstep", "-o", b.program, "kvstore").CombinedOutput(); err != nil {
 		return fmt.Errorf("build kvstore: %w: %s", err, out)
 	}
+	if err := b.awaitIdle(ctx); err != nil {
+		return err
+	}
 	var machine strings.Builder
 	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, "no other program")
 	table := harness.Table{Text: 2}

@@ -142,6 +142,9 @@ func (b *bench) all(ctx context.Context) (err error) {
 	if b.program, err = harness.Build(ctx, b.dir); err != nil {
 		return err
 	}
+	if err := b.awaitIdle(ctx); err != nil {
+		return err
+	}
 	var machine strings.Builder
 	var outcomes []outcome
 	harness.DescribeMachine(ctx, io.MultiWriter(b.out, &machine), b.dir, harness.RedisVersion(ctx))

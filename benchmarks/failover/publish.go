@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -62,4 +63,12 @@ func writePages(machine string, outcomes []outcome) error {
 		return err
 	}
 	return publish.Run{Command: command, Machine: machine}.Write(faultsBlock, others.Markdown())
+}
+
+// awaitIdle waits for an idle machine if the figures go into the pages.
+func (b *bench) awaitIdle(ctx context.Context) error {
+	if !b.publish {
+		return nil
+	}
+	return harness.AwaitIdle(ctx, b.progress)
 }
