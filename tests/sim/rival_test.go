@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,4 +53,40 @@ func TestCutLinkEndsInOneLeader(t *testing.T) {
 		ends = true
 		s.runFor(time.Second)
 	})
+}
+
+// While two leaders depose each other, every node reaches a majority. So a write without effect is not refused
+// before its time is over, alone or in a batch.
+func TestDeposedWriteWithoutEffectRunsAgain(t *testing.T) {
+	for _, locks := range []int{1, 60} {
+		runScene(t, func(c *Config) {
+			c.Machines, c.N, c.Earlier, c.Preferred = 3, 3, nil, nil
+			c.Mode, c.Pipeliners, c.Loops, c.Unrecorded = op.Strict, 1, 2, true
+		}, func(s *scene) {
+			sent, ends := 0, false
+			var ask func(l *listener)
+			ask = func(l *listener) {
+				began := time.Now()
+				sent++
+				l.send(fmt.Sprintf("set lock%d mine nx", sent%locks), func(r redcon.RESP) {
+					if took := time.Since(began); strings.HasPrefix(r.String(), "NOQUORUM") && took < 500*time.Millisecond {
+						t.Errorf("%d locks: %.8s after %v", locks, r.String(), took)
+					}
+					if !ends {
+						s.loop.after(10*time.Millisecond, func() { ask(l) })
+					}
+				})
+			}
+			s.runFor(time.Second)
+			for i := range 12 {
+				ask(s.listen(i % 3))
+			}
+			s.runFor(time.Second)
+			s.net.Block(0, 1)
+			s.net.Block(1, 0)
+			s.runFor(4 * time.Second)
+			ends = true
+			s.runFor(2 * time.Second)
+		})
+	}
 }

@@ -137,11 +137,11 @@ func (g *writeBatch) mayRunAgain() bool { return g.job.Cmd.Op == op.Transaction 
 
 // committed implements committer.
 func (g *writeBatch) committed(err error) {
-	again := isVoid(err) && g.mayRunAgain()
+	again, isUnconfirmed := isVoid(err) && g.mayRunAgain(), false
 	switch isUnanswered := isVoid(err) || errors.Is(err, op.ErrTimeout); {
 	case again, !isUnanswered:
 	case !g.local.wrote() && g.local.hasStrict():
-		err = op.ErrNoQuorum
+		isUnconfirmed = true
 	default:
 		err = op.ErrTimeout
 	}
@@ -154,6 +154,8 @@ func (g *writeBatch) committed(err error) {
 			g.c.Transact(j, writes.Routed)
 		case err == nil && !j.HasLocalClient() && len(g.replies) > 0:
 			j.Release()
+		case isUnconfirmed:
+			j.Finish(j.Unconfirmed(g.local.partitions[0].tenure))
 		default:
 			j.Finish(err)
 		}

@@ -118,7 +118,7 @@
 //   - Its object has the term. A replica that has promised a later one answers Superseded. No write has a
 //     second run, so the client gets ErrTimeout if too few acknowledge.
 //   - A run without effect replicates too: it carries a record of an earlier term into its own, or
-//     repeats the record. Only a key that is not strict is confirmed by a read.
+//     repeats the record. Only a key that is not strict is confirmed by a read. Job.Unconfirmed has its errors.
 //   - The leader decides by its own clock that a key has expired, and writes a tombstone.
 //   - A replica that has missed a part of a collection pulls it from the leader (gaps).
 //

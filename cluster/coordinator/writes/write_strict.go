@@ -188,9 +188,20 @@ func (w *writeOp) overruled(s *replica.Scratch) ([]byte, error) {
 // stored, the outcome is known.
 func (w *writeOp) strictError(err error) error {
 	if !w.nested && errors.Is(err, op.ErrTimeout) && !w.hasUnknownOutcome() {
-		return op.ErrNoQuorum
+		return w.Unconfirmed(w.To.Grant.Tenure)
 	}
 	return err
+}
+
+// Unconfirmed returns the error of a strict job that has stored no effect, and that no majority has confirmed. If
+// that is because another node has ended the tenure, a majority may well be there. The job then ends like one that has
+// had an effect, so that package retry brings it to the next leader.
+func (j *Job) Unconfirmed(t *term.Tenure) error {
+	isRetried := j.Cmd.Attempt.Name.IsSet() && j.To.Levels.Mode == op.Strict && time.Now().Before(j.To.Deadline)
+	if isRetried && t != nil && t.Term < j.c.node.Options.Terms.Of(j.To.Key.Token).Promised() {
+		return op.ErrTimeout
+	}
+	return op.ErrNoQuorum
 }
 
 // hasUnknownOutcome reports whether a write may have had an effect, here or at the node that has the lead.
