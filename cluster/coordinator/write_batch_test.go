@@ -8,12 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/op"
-	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
-	"kvstore/cluster/replica"
-	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/wire"
 )
 
@@ -137,41 +133,22 @@ func TestGatheringNoticesAMissedWrite(t *testing.T) {
 	}
 }
 
-// expiryCounter counts the expired values that the writes of a node report.
-type expiryCounter struct{ reported int }
-
-func (*expiryCounter) Stored(replica.Key, bool)  {}
-func (*expiryCounter) Expired(replica.Key, bool) {}
-
-func (e *expiryCounter) changed(c *nodestate.Change) {
-	if c.Expired {
-		e.reported++
-	}
-}
-
 // After a change of the ring the local copy may be behind. An expired value is still reported, once.
 func TestGatheringReportsExpiryOfUnsettledCopy(t *testing.T) {
 	inBatchScene(t, func(s *txnScene) {
-		var seen expiryCounter
-		o := &s.a.node.Options
-		o.Changed = seen.changed
-		o.Replica.SetObserver(&seen)
-		o.Replica.ObserveDeadlines(true)
-		s.a.node.SetNotifies(op.EventExpired)
-		o.Ops["brief"] = &op.Op{Name: "brief", Write: true, Depends: op.Never, Run: func(c *op.Call) { c.Put(c.Args[2], c.Now+1) }}
+		seen := s.observeExpiries()
 		key, sloppy := s.tags.Replace("Ak"), op.Levels{Mode: op.Sloppy}
 		for range 2 { // so that the key stays hot
 			s.a.submitAt(sloppy, "brief", key, "1")
 		}
 		s.turn()
 		s.flow()
-		time.Sleep(2 * time.Millisecond)
-		s.a.node.Note(owner.Stale, s.ring.PartitionOf(ring.TokenOf(0, []byte(key))))
+		s.expireUnsettled()
 		first, second := s.b.submitAt(sloppy, "set", key, "2"), s.b.submitAt(sloppy, "set", key, "3")
 		s.turn()
 		s.flow()
-		if replies(t, first, second); seen.reported != 1 {
-			t.Errorf("the expiry is reported %d times", seen.reported)
+		if replies(t, first, second); len(seen.keys) != 1 {
+			t.Errorf("the expiry is reported %d times", len(seen.keys))
 		}
 	})
 }

@@ -155,6 +155,12 @@ func (p *partitionWrite) Replicated(o replicate.Outcome) {
 	defer func() { p.b.arrive(err) }()
 	defer p.c.node.Owner.Release(&p.to.Grant)
 	p.rep.EndUnacked(!o.Met)
+	unseen := p.unseenByKey(o.Unseen)
+	if err != nil {
+		for _, k := range p.keys {
+			k.mayBeBehind = !o.StoredStale || unseen[k] != nil
+		}
+	}
 	switch {
 	case o.LeadLost:
 		err = message.ErrConflict
@@ -167,13 +173,6 @@ func (p *partitionWrite) Replicated(o replicate.Outcome) {
 	case err != nil && !o.StoredStale:
 		return
 	}
-	unseen := make(map[*workingCopy][][]byte)
-	for _, answer := range o.Unseen {
-		for key, held := range message.ObjectsIn(p.to.Key, answer, true) {
-			k := p.b.find(key.DB, key.Name)
-			unseen[k] = append(unseen[k], held)
-		}
-	}
 	for _, k := range p.keys {
 		if k.isUnconfirmed() {
 			k.confirm()
@@ -182,4 +181,19 @@ func (p *partitionWrite) Replicated(o replicate.Outcome) {
 		}
 	}
 	err = nil
+}
+
+// unseenByKey returns the objects in the answers of stale replicas.
+func (p *partitionWrite) unseenByKey(answers [][]byte) map[*workingCopy][][]byte {
+	if len(answers) == 0 {
+		return nil
+	}
+	unseen := make(map[*workingCopy][][]byte)
+	for _, answer := range answers {
+		for key, held := range message.ObjectsIn(p.to.Key, answer, true) {
+			k := p.b.find(key.DB, key.Name)
+			unseen[k] = append(unseen[k], held)
+		}
+	}
+	return unseen
 }

@@ -77,28 +77,20 @@ func (b *branch) noteEvents(k *workingCopy, c *op.Run) {
 	}
 }
 
-// noteExpired puts the keys whose expired values the effects replace before all other events. The caller
-// holds the locks of the keys.
+// noteExpired puts the keys whose expired values the effects replace before all other events. The local
+// copy may have missed a later deadline, so releaseChanges reports only what the replicas have acknowledged.
+// The caller holds the locks of the keys.
 func (b *branch) noteExpired() {
 	if b.c.node.Notifies()&op.EventExpired == 0 {
 		return
 	}
 	var expired []stepEvents
 	for _, k := range b.keys {
-		if b.replacesExpired(k) && b.isCurrent(k) {
+		if k.wrote() && !k.carried && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt) {
 			expired = append(expired, stepEvents{key: k, by: b.writtenBy(), index: -1, expired: true})
 		}
 	}
 	b.events = slices.Insert(b.events, 0, expired...)
-}
-
-func (b *branch) replacesExpired(k *workingCopy) bool {
-	return k.wrote() && !k.carried && k.p.rep.EndsExpired(&k.s, k.key, b.ranAt)
-}
-
-// isCurrent reports whether a copy cannot be behind. Stale answers do not reach the events of a branch.
-func (b *branch) isCurrent(k *workingCopy) bool {
-	return k.read || !b.c.node.IsUnsettled(k.p.to.Lead())
 }
 
 func (b *branch) writtenBy() nodestate.Writer {
@@ -115,7 +107,7 @@ func (b *branch) beginChanges() {
 			e.by = b.writtenBy()
 		}
 		e.change = b.c.node.BeginChange(e.key.key, e.by)
-		e.change.Events, e.change.Expired, b.changes = e.events, e.expired, append(b.changes, e)
+		e.change.Events, b.changes = e.events, append(b.changes, e)
 	}
 }
 
@@ -143,6 +135,7 @@ func (b *branch) reportChanges() {
 func (b *branch) releaseChanges(wave int) (some bool) {
 	b.changes = slices.DeleteFunc(b.changes, func(e stepEvents) bool {
 		if e.wave <= wave {
+			e.change.Expired = e.expired && !e.key.mayBeBehind
 			b.c.node.EndChange(e.change, true)
 			some = true
 		}

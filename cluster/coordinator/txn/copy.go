@@ -54,6 +54,8 @@ type copyUse struct {
 	elements  bool // the first step is on a collection
 	hasEvents bool // in branchChanges
 
+	mayBeBehind bool // too few replicas have acknowledged that the effect covers what they hold
+
 	strict bool
 
 	probed bool        // a quorum was asked, and held

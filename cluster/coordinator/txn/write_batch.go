@@ -116,13 +116,10 @@ func (g *writeBatch) addProgram() (fits bool) {
 }
 
 // needsOwnRun reports whether a single write gives more than the step that has just run. Below a majority it
-// confirms a run without effect by a read. It runs again if a replica has a string that it has missed. And its
-// acknowledgements tell whether a value has expired, if the local copy may be behind.
+// confirms a run without effect by a read. And it runs again if a replica has a string that it has missed.
 func (g *writeBatch) needsOwnRun(j *writes.Job) bool {
 	k := g.local.keys[0]
 	switch effect := k.p.call.Does(); {
-	case g.c.node.Notifies()&op.EventExpired != 0 && !g.local.isCurrent(k) && g.local.replacesExpired(k):
-		return true
 	case k.p.to.IsAlone(), k.strict, effect == op.Adds:
 		return false
 	case effect == op.NoEffect:
