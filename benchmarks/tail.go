@@ -89,7 +89,7 @@ func (b *bench) tailOf(ctx context.Context, c contender, dir string) (rows [][]s
 
 // backgroundWork returns how many flushes and compactions the nodes of a target have done.
 func backgroundWork(ctx context.Context, t target) (counts [2]float64) {
-	for i, name := range []string{"kvstore_flushes_total", "kvstore_compactions_total"} {
+	for i, name := range []string{"kvstore_storage_flushes_total", "kvstore_storage_compactions_total"} {
 		counts[i], _ = harness.Metric(ctx, t.nodes, name) // a node that does not answer fails the load too
 	}
 	return counts
