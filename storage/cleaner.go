@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvstore/storage/compaction"
 	"kvstore/storage/memtable"
 	"kvstore/storage/vfs"
 )
@@ -209,11 +210,32 @@ func (k *cleaner) sweep(d *DB) {
 			files = append(files, d.name(tableName(t.Number)))
 		}
 	}
-	for _, name := range files {
+	for i, name := range files {
+		pause := func(took time.Duration) bool { return k.pause(d, took, len(files)-i) }
 		// A file that cannot be removed only costs space, until the next Open removes it.
-		if err := d.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := vfs.RemoveInSteps(d.fs, name, pause); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			d.logger.Warn().Err(err).Str("file", name).Msg("cannot remove a file")
 		}
 	}
 	d.cache.EvictFiles(obsolete...)
+}
+
+// fewFiles is the backlog up to which the cleaner pauses between the steps of a removal.
+const fewFiles = 32
+
+// pause leaves the disk to clients after a step of a removal, and reports whether there is time for that. left is
+// the number of files that the sweep still has to remove.
+func (k *cleaner) pause(d *DB, took time.Duration, left int) bool {
+	k.freeMemtables()
+	k.mu.Lock()
+	left += len(k.tables) + len(k.files)
+	k.mu.Unlock()
+	if left > fewFiles || d.closing() {
+		return false
+	}
+	if d.logError() != nil || d.lowOnSpace(d.state.Load()) {
+		return false
+	}
+	time.Sleep(compaction.Pause(took, 1))
+	return true
 }

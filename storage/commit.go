@@ -198,8 +198,12 @@ func (d *DB) writeSegment(s *segment) error {
 		return err
 	}
 	d.metrics.logWrites.Add(1)
-	d.metrics.logBytes.Add(int64(len(s.record)))
+	size := int64(len(s.record))
+	logged := d.metrics.logBytes.Add(size)
 	d.written.Store(s.last)
+	if d.options.Fsync == SyncEverySecond && logged%syncBytes < size {
+		d.syncer.notify()
+	}
 	if cap(s.record) <= maxKeptBuffer {
 		t.spare = s.record
 	}

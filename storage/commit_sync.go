@@ -16,6 +16,10 @@ import (
 // SyncEverySecond, synced.
 const syncInterval = time.Second
 
+// syncBytes is the amount of log after which SyncEverySecond syncs earlier. Reads wait at the disk behind all that one
+// sync writes.
+const syncBytes = 1 << 20
+
 // syncer is the queue of commits that wait for a sync, and the signal for its goroutine.
 type syncer struct {
 	signal

@@ -17,8 +17,8 @@ import (
 type SyncPolicy uint8
 
 const (
-	// SyncEverySecond syncs in the background once per second. A loss of power loses the writes of
-	// about the last second.
+	// SyncEverySecond syncs in the background once per second, and after each MiB. A loss of power
+	// loses the writes of at most about the last second.
 	SyncEverySecond SyncPolicy = iota
 	// SyncAlways syncs before Commit returns. Concurrent commits share one sync.
 	SyncAlways

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvstore/storage/compaction"
+	"kvstore/storage/vfs"
 )
 
 // pacer makes one flush or compaction pause while clients write.
@@ -68,25 +69,32 @@ func (d *DB) flushHeadroom(m *memoryTable) func(records int) float64 {
 
 // rest pauses as long as necessary after the given number of records, or until stop is closed. A
 // nil pacer never pauses.
-func (p *pacer) rest(records int, stop <-chan struct{}) {
+//
+// Before a pause it waits for the disk to take what was written to out, which may be nil. That time counts as work,
+// so the pauses leave the disk to the reads of clients, as they leave them the processor.
+func (p *pacer) rest(records int, out vfs.File, stop <-chan struct{}) error {
 	if p == nil {
-		return
+		return nil
 	}
 	now := time.Now()
 	worked := now.Sub(p.resumed)
 	if worked < paceInterval {
-		return
+		return nil
 	}
 	seq := p.db.visible.Load()
 	writes := seq - p.seq
 	if p.always {
 		writes = math.MaxUint64
 	}
-	length := compaction.Rest(worked, now.Sub(p.restBegan), writes, p.headroom(records))
+	elapsed, headroom := now.Sub(p.restBegan), p.headroom(records)
 	p.restBegan, p.resumed, p.seq = now, now, seq
-	if length == 0 {
-		return
+	if compaction.Rest(worked, elapsed, writes, headroom) == 0 {
+		return nil
 	}
+	if err := vfs.AwaitWriteback(out); err != nil {
+		return err
+	}
+	length := compaction.Pause(worked+time.Since(now), headroom)
 	if p.timer == nil {
 		p.timer = time.NewTimer(length)
 	} else {
@@ -99,6 +107,7 @@ func (p *pacer) rest(records int, stop <-chan struct{}) {
 	}
 	p.resumed = time.Now()
 	p.restTime += p.resumed.Sub(now)
+	return nil
 }
 
 // rested returns the total time of all pauses.

@@ -1,8 +1,11 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"kvstore/storage/vfs"
 )
@@ -43,4 +46,65 @@ func TestFlushPauses(t *testing.T) {
 		t.Error("it pauses although a caller waits for it")
 	}
 	d.flushWaiters.Add(-1)
+}
+
+// slowDisk is a file whose writeback takes some time, and may fail.
+type slowDisk struct {
+	vfs.File
+	takes time.Duration
+	err   error
+}
+
+func (f slowDisk) AwaitWriteback() error {
+	time.Sleep(f.takes)
+	return f.err
+}
+
+// Work that pauses leaves the disk to clients too, and urgent work does not wait for it.
+func TestPauseFollowsTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failed := errors.New("the disk has failed")
+		for _, c := range []struct {
+			headroom float64
+			disk     slowDisk
+			want     time.Duration
+			err      error
+		}{
+			{1, slowDisk{}, 3 * time.Millisecond, nil},
+			{1, slowDisk{takes: 4 * time.Millisecond}, (4 + 15) * time.Millisecond, nil},
+			{0, slowDisk{takes: time.Second, err: failed}, 0, nil},
+			{1, slowDisk{err: failed}, 0, failed},
+		} {
+			p := newPacer(new(DB), func(int) float64 { return c.headroom })
+			p.always = true
+			time.Sleep(time.Millisecond)
+			began := time.Now()
+			if err := p.rest(1, c.disk, nil); err != c.err || time.Since(began) != c.want {
+				t.Errorf("%+v: rests for %v: %v", c, time.Since(began), err)
+			}
+		}
+	})
+}
+
+// The log of a busy second reaches the disk in parts.
+func TestLogIsSyncedInParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, err := Open("db", Options{FS: vfs.NewMem(), MemtableSize: 16 << 20, Fsync: SyncEverySecond})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer d.Close()
+		for i := range 45 {
+			if _, err := d.Set(fmt.Append(nil, i), make([]byte, syncBytes/10)); err != nil {
+				t.Fatal(err)
+			}
+			if err := d.Commit(); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		if got := d.metrics.syncs.Load(); got != 4 {
+			t.Errorf("4.5 parts have had %d syncs", got)
+		}
+	})
 }

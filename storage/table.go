@@ -115,26 +115,28 @@ func (b *builder) end(err error) ([]*table, error) {
 }
 
 func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct{}) error {
-	// Every restInterval records, which take about 50 µs, the work may stop or pause. Every
-	// yieldInterval records it yields the processor, because the Go scheduler alone would let an
-	// event loop wait for up to ten milliseconds. The yield costs two thread switches if this
-	// goroutine has a thread of its own.
+	// After each step, which takes about 50 µs, the work may stop or pause. Every yieldSteps steps
+	// it yields the processor, because the Go scheduler alone would let an event loop wait for up
+	// to ten milliseconds. The yield costs two thread switches if this goroutine has a thread of
+	// its own.
 	const (
-		restInterval  = 128
-		yieldInterval = 16 * restInterval
-		progressBytes = 4 << 10
+		stepRecords, stepBytes = 128, 64 << 10
+		yieldSteps             = 16
+		progressBytes          = 4 << 10
 	)
 	b.appliedRange = filter.appliedRange
-	n, written := 0, 0
+	n, written, steps, inStep := 0, 0, 0, 0
 	for ok := it.First(); ok; ok = it.Next() {
-		if n++; n%restInterval == 0 {
+		if n++; n%stepRecords == 0 || inStep >= stepBytes {
 			select {
 			case <-stop:
 				return ErrClosed
 			default:
 			}
-			b.pacer.rest(n, stop)
-			if n%yieldInterval == 0 {
+			if err := b.pacer.rest(n, b.file, stop); err != nil {
+				return err
+			}
+			if steps, inStep = steps+1, 0; steps%yieldSteps == 0 {
 				runtime.Gosched()
 			}
 		}
@@ -166,6 +168,7 @@ func (b *builder) run(it entry.Iterator, filter recordFilter, stop <-chan struct
 			return err
 		}
 		b.last = append(b.last[:0], key...)
+		inStep += len(value)
 		if written += len(key) + len(value); written >= progressBytes {
 			written = 0
 			b.db.metrics.progress.Add(1)
@@ -221,7 +224,7 @@ func (b *builder) finish() error {
 	if closed := b.file.Close(); err == nil {
 		err = closed
 	}
-	if err == nil {
+	if b.file = nil; err == nil {
 		var t *table
 		t, err = b.db.openTable(manifest.Table{
 			Number: b.number, Level: b.level, Size: info.Size, MinSeq: info.MinSeq, MaxSeq: info.MaxSeq,

@@ -26,6 +26,11 @@ func Rest(worked, elapsed time.Duration, writes uint64, headroom float64) time.D
 	if headroom <= 0 || float64(writes) < busyRate*elapsed.Seconds() {
 		return 0
 	}
+	return Pause(worked, headroom)
+}
+
+// Pause is Rest for work that pauses whether clients write or not.
+func Pause(worked time.Duration, headroom float64) time.Duration {
 	return min(time.Duration(restRatio*min(headroom, 1)*float64(worked)), maxRest)
 }
 

@@ -25,6 +25,15 @@ func (f *osFile) startWriteback(offset, length int64) {
 	_ = unix.SyncFileRange(int(f.Fd()), offset, length, unix.SYNC_FILE_RANGE_WRITE)
 }
 
+// AwaitWriteback implements the function AwaitWriteback.
+func (f *osFile) AwaitWriteback() error {
+	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE)
+	if isUnable := errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EINTR) || errors.Is(err, unix.EPERM); err == nil || isUnable {
+		return nil
+	}
+	return &SyncError{&os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}}
+}
+
 // ReadResident implements the function ReadResident. RWF_NOWAIT reads from the page cache only and
 // does not wait.
 func (f *osFile) ReadResident(p []byte, offset int64) bool {

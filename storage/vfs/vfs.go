@@ -91,6 +91,15 @@ func StartWriteback(f File, offset, length int64) {
 	}
 }
 
+// AwaitWriteback waits until the disk has taken what StartWriteback has sent to it. That makes nothing durable. An
+// error is a *SyncError, which a later Sync does not report again. A File may do this by a method of the same name.
+func AwaitWriteback(f File) error {
+	if w, ok := f.(interface{ AwaitWriteback() error }); ok {
+		return w.AwaitWriteback()
+	}
+	return nil
+}
+
 // ReadResident fills p with the bytes at offset if all of them are in the page cache, so that the
 // caller never waits for the disk. It returns false if they are not, if the system has no such
 // call, and after any error; ReadAt reports the error.

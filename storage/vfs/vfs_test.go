@@ -317,7 +317,7 @@ func TestStartWriteback(t *testing.T) {
 		}
 		StartWriteback(f, 0, 7)
 		StartWriteback(f, 5, 1<<20)
-		if err := errors.Join(f.Sync(), f.Close()); err != nil {
+		if err := errors.Join(AwaitWriteback(f), f.Sync(), f.Close()); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := ReadFile(fsys, name); err != nil || string(got) != "content" {
