@@ -48,6 +48,8 @@ type sumLayer struct {
 	// write.
 	recent [256]sumChange
 	n      int
+	// recentTallies is the same for tallies: a list of changes.
+	recentTallies []byte
 	// exact and inexact are the leaves that became exact or inexact.
 	exact, inexact sum.Set
 	// corrected reports that delta or exact has a change that a replay of the log does not restore.
@@ -67,12 +69,21 @@ func (m *sumLayer) add(leaf uint32, delta uint64) {
 	}
 }
 
-// applyRecent applies the recent changes to delta. The caller holds DB.mu.
+// tally adds a valid list of changes of the tallies. The caller holds DB.mu.
+func (m *sumLayer) tally(changes []byte) {
+	const most = 8 << 10
+	if m.recentTallies = append(m.recentTallies, changes...); len(m.recentTallies) > most {
+		m.applyRecent()
+	}
+}
+
+// applyRecent applies the recent changes. The caller holds DB.mu.
 func (m *sumLayer) applyRecent() {
 	for _, c := range m.recent[:m.n] {
 		m.delta.Xor(c.leaf, c.delta)
 	}
-	m.n = 0
+	m.tallies.Apply(m.recentTallies)
+	m.n, m.recentTallies = 0, m.recentTallies[:0]
 }
 
 // AppendSums appends the sums of the leaves from lo up to and excluding hi to dst. Each sum covers

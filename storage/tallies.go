@@ -39,7 +39,7 @@ func (d *DB) logTally(seq uint64, changes []byte) uint64 {
 		return seq
 	}
 	d.pending.record = wal.AppendOp(d.pending.record, wal.OpTally, nil, changes)
-	d.active.sums.tallies.Apply(changes)
+	d.active.sums.tally(changes)
 	return seq + 1
 }
 
@@ -66,6 +66,7 @@ func leavesOfSlot(slot int) sum.Range {
 func (s *sums) tallyOf(slot int) (row tally.Row) {
 	s.tallies.AddTo(&row, slot)
 	for _, m := range s.layers {
+		m.applyRecent()
 		m.tallies.AddTo(&row, slot)
 	}
 	return row
