@@ -123,7 +123,7 @@ func (d *DB) publish(active *memoryTable, immutable []*memoryTable, v *version, 
 	s := &readState{db: d, active: active, immutable: immutable, version: v, ranges: ranges}
 	s.refs.Store(1)
 	d.backpressure.update(s)
-	d.headsPay.Store(0 < v.headBytes && v.headBytes <= d.options.CacheSize)
+	d.headsPay.Store(headsPay(v.headBytes, v.size, d.options.CacheSize))
 	d.publishOwed(float64(len(immutable)))
 	if old := d.state.Swap(s); old != nil {
 		old.release()

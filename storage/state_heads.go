@@ -16,10 +16,22 @@ const (
 	HeadFound   = sstable.HeadFound
 )
 
-// GetHead appends the head of a key's record to dst, if a table has that record. It reads no value.
-//
-// A block of heads is larger than most records, so it pays only if it stays in memory. The result is HeadUnknown
-// while all of them together exceed the cache.
+// headsPay reports whether a head is cheaper to read than its record, from the sizes of all heads, of all tables and
+// of the cache. A block of heads is larger than most records, so it has to be in memory. That may be the page cache,
+// unless the records are short: their blocks of heads are too long to copy for each lookup.
+func headsPay(heads, tables, cache int64) bool {
+	const (
+		cachesInMemory = 4  // the cache is at most a quarter of a node's memory
+		longRecord     = 16 // in heads
+	)
+	if heads*longRecord <= tables {
+		cache *= cachesInMemory
+	}
+	return 0 < heads && heads <= cache
+}
+
+// GetHead appends the head of a key's record to dst, if a table has that record. It reads no value. The result is
+// HeadUnknown unless headsPay.
 func (d *DB) GetHead(dst, key []byte, wait bool) ([]byte, HeadResult) {
 	if !d.headsPay.Load() {
 		return dst, HeadUnknown

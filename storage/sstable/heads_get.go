@@ -28,12 +28,12 @@ func (r *Reader) GetHead(dst, key []byte, seq uint64, wait bool) (head []byte, k
 	case err != nil || in.headsLength == 0:
 		return failed(err)
 	}
-	held, err := r.block(in.heads(), !wait)
+	held, err := r.dataBlock(in.heads(), !wait)
+	defer r.releaseData(&held)
 	if err != nil {
 		return failed(err)
 	}
-	defer held.Release()
-	switch v, where, err := r.searchData(held.Data(), in.heads(), key, seq); {
+	switch v, where, err := r.searchData(held.data, in.heads(), key, seq); {
 	case err != nil, where == afterBlock && more:
 		return failed(err)
 	case where == inBlock:
