@@ -17,8 +17,8 @@ import (
 // testCompose runs the services of deploy/compose.yaml, which have only environment variables.
 func testCompose(t *testing.T, network *lab.Net) {
 	text := os.Expand(read(t, "../../deploy/compose.yaml"), func(variable string) string {
-		name, _, _ := strings.Cut(variable, ":?")
-		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret}[name]
+		name, _, _ := strings.Cut(variable, ":")
+		return map[string]string{"KVSTORE_PASSWORD": password, "KVSTORE_SECRET": secret, "KVSTORE_MODE": "strict"}[name]
 	})
 	var file struct {
 		Services map[string]struct {
