@@ -11,8 +11,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"regexp"
 	"strconv"
-	"strings"
 	"time"
 
 	"kvstore/benchmarks/harness"
@@ -25,6 +25,8 @@ type life struct {
 	*harness.Kvstore
 	d *dataset
 }
+
+var keysDiffered = regexp.MustCompile(`\S+ keys? differed`)
 
 func (b *bench) cluster(ctx context.Context) error {
 	k, err := b.start(ctx, 3)
@@ -49,12 +51,16 @@ func (b *bench) cluster(ctx context.Context) error {
 	if err := l.command(ctx, &repaired, "repair"); err != nil {
 		return err
 	}
-	b.report(step{name: "repair", totals: since.end(), result: strings.Join(strings.Fields(repaired.String()), " ")})
+	differed := keysDiffered.FindString(repaired.String())
+	if differed == "" {
+		return fmt.Errorf("the repair prints %q", &repaired)
+	}
+	b.report(step{name: "repair", totals: since.end(), result: differed})
 	since = l.d.begin()
 	if err := l.d.check(ctx); err != nil {
 		return err
 	}
-	b.report(step{name: "check", totals: since.end(), result: fmt.Sprintf("all %d values are right", len(l.d.versions))})
+	b.report(step{name: "check", totals: since.end(), result: "all values are right"})
 	return nil
 }
 

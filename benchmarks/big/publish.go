@@ -72,8 +72,12 @@ func (b *bench) writePages(machine string) (err error) {
 		events := harness.Table{Text: 2}
 		events.Add("each node with "+size, "result", "seconds", "commands/s", "refused")
 		for _, s := range b.steps {
+			row := []string{s.name, s.result, harness.Decimals(s.seconds, 1), "", ""}
+			if s.commands > 0 {
+				row[3], row[4] = publish.Count(s.rate()), publish.Count(s.refused)
+			}
 			if s.part == "cluster" {
-				events.Add(s.name, s.result, harness.Decimals(s.seconds, 1), publish.Count(s.rate()), publish.Count(s.refused))
+				events.Add(row...)
 			}
 		}
 		err = errors.Join(err, run("cluster").Write(clusterBlock, events.Markdown()))

@@ -85,7 +85,7 @@ func (b *bench) load(ctx context.Context, d *dataset, servers ...*lab.Server) er
 		}
 		done := step{name: []string{"load", "overwrite"}[i], totals: since.end()}
 		done.disk = (rest(ctx, servers...) - before) / share / float64(b.data) / float64(len(servers))
-		done.result = fmt.Sprintf("at rest after %.0f s, each byte written %.2f times", since.end().seconds, done.disk)
+		done.result = fmt.Sprintf("%.0f MB/s; each byte written %.1f times", share*float64(b.data)/megabyte/done.seconds, done.disk)
 		b.report(done)
 	}
 	return nil
