@@ -165,9 +165,9 @@ bench-big: ## measure GB=4 of data a node in a tenth as much memory, beside Kvro
 bench-datacenters: ## measure two data centres on a slow, lossy and cut link; FLAGS=-publish writes the table; needs root
 	go run ./benchmarks/datacenters $(FLAGS)
 
-bench-moving: ## print the time of an import beside redis-cli --pipe, and the lag of a live move
+bench-moving: ## time an import beside redis-cli --pipe, and the lag of a live move; FLAGS=-publish writes the table
 	tests/install
-	go test ./tests/moving -run '^$$' -bench . -benchtime 1x -count 3
+	go test ./tests/moving -run '^$$' -bench . -benchtime 1x -timeout 0 -v $(FLAGS)
 
 bench-once: ## run each Go benchmark of PACKAGES=./... once, to see that it works
 	$(TEST) -run '^$$' -bench . -benchtime 1x $(PACKAGES)

@@ -117,7 +117,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case o.only != "" && !slices.Contains(strings.Split(allParts, ", "), o.only):
 		return o, fmt.Errorf("-only = %q: allowed are %s", o.only, allParts)
 	case o.publish && !o.isPublishable():
-		return o, errors.New("-publish goes with -only headline, types, three, copies, tail, memory or scale, but not with other parts, -against, -delay, -match or -short")
+		return o, fmt.Errorf("-publish goes with -only %s or scale, but not with other parts, -against, -delay, -match or -short", strings.Join(publishedParts, ", "))
 	case o.against != "" && (o.memory || o.only != "" && o.only != "one" && o.only != "three"):
 		return o, errors.New("-against compares the parts one and three only")
 	}
@@ -203,7 +203,7 @@ func (b *bench) all(ctx context.Context) (err error) {
 		case part == "jobs":
 			err = b.partOf(ctx, "job queue", b.startPrimaries, []stage{{workloads: []workload{{"jobs", 1}, {"jobs, hash tag", 1}}}})
 		case part == "json":
-			err = b.partOf(ctx, "json", b.startWithJSON, documentStages())
+			err = b.partOf(ctx, "json", b.startWithJSON, documentStages(b.publish))
 		case part == "loops", part == "tls", part == "client", part == "fsync":
 			err = b.setups(ctx, part)
 		case part == "hot":

@@ -27,12 +27,14 @@ var (
 	copiesBlock   = publish.Block{Page: resultsPage, Name: "copies"}
 	tailBlock     = publish.Block{Page: resultsPage, Name: "tail"}
 	memoryBlock   = publish.Block{Page: resultsPage, Name: "memory"}
+	jobsBlock     = publish.Block{Page: "docs/use/queues.md", Name: "jobs"}
+	jsonBlock     = publish.Block{Page: "docs/use/types.md", Name: "json"}
 	scaleBlock    = publish.Block{Page: publish.ScalePage, Name: "nodes"}
-	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, scaleBlock}
+	allBlocks     = []publish.Block{headlineBlock, stringsBlock, typesBlock, clusterBlock, copiesBlock, tailBlock, memoryBlock, jobsBlock, jsonBlock, scaleBlock}
 )
 
 // publishedParts are the parts that -publish measures without -only.
-var publishedParts = []string{"headline", "types", "three", "copies", "tail", "memory"}
+var publishedParts = []string{"headline", "types", "three", "copies", "tail", "memory", "jobs", "json"}
 
 // typeStages has a write to each kind of collection, a stream and a script.
 func typeStages() (list []stage) {
@@ -44,7 +46,7 @@ func typeStages() (list []stage) {
 
 // checkPublishable returns an error if the run could not write its blocks.
 func (b *bench) checkPublishable() error {
-	hasKvrocks := func(part string) bool { return slices.Contains([]string{"headline", "types", "copies", "tail"}, part) }
+	hasKvrocks := func(part string) bool { return slices.Contains([]string{"headline", "types", "copies", "tail", "json"}, part) }
 	if b.kvrocks == "" && slices.ContainsFunc(b.parts(), hasKvrocks) {
 		return errors.New("-publish needs the program kvrocks in the path")
 	}
@@ -77,6 +79,12 @@ func (b *bench) writePages(part string, comparisons []*comparison, output string
 	case "copies":
 		rates, costs := resultTables(comparisons)
 		return run.Write(copiesBlock, rates+"\n"+costs)
+	case "jobs":
+		rates, _ := resultTables(comparisons)
+		return run.Write(jobsBlock, rates)
+	case "json":
+		_, costs := resultTables(comparisons)
+		return run.Write(jsonBlock, costs)
 	case "memory":
 		return run.Write(memoryBlock, indented(output))
 	}
@@ -94,14 +102,22 @@ func resultTables(comparisons []*comparison) (ofRates, ofCosts string) {
 		rateRow, costRow := []string{c.title()}, []string{c.title()}
 		for i, runs := range c.runs {
 			all := column(runs, opsPerSecond)
-			rateRow = append(rateRow, fmt.Sprintf("%s (%.0f–%.0f)",
-				bold(harness.Decimals(rate[i]/1000, 0), rate[i] == slices.Max(rate)), slices.Min(all)/1000, slices.Max(all)/1000))
+			rateRow = append(rateRow, fmt.Sprintf("%s (%s–%s)",
+				bold(thousands(rate[i]), rate[i] == slices.Max(rate)), thousands(slices.Min(all)), thousands(slices.Max(all))))
 			costRow = append(costRow, fmt.Sprintf("%s (%.1f)", bold(harness.Decimals(cpu[i], 1), cpu[i] == slices.Min(cpu)), late[i]))
 		}
 		rates.Add(rateRow...)
 		costs.Add(costRow...)
 	}
 	return rates.Markdown(), costs.Markdown()
+}
+
+// thousands formats a rate in thousands, with two digits at least.
+func thousands(rate float64) string {
+	if rate < 9950 {
+		return harness.Decimals(rate/1000, 1)
+	}
+	return harness.Decimals(rate/1000, 0)
 }
 
 // medians returns the median of a figure for each target.

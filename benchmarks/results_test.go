@@ -27,6 +27,8 @@ func TestEachPartWritesItsBlocks(t *testing.T) {
 		"types":    {typesBlock: rates + costs},
 		"three":    {clusterBlock: rates + costs},
 		"copies":   {copiesBlock: rates + costs},
+		"jobs":     {jobsBlock: rates},
+		"json":     {jsonBlock: costs},
 		"memory":   {memoryBlock: "keys\n\n"},
 	} {
 		t.Run(part, func(t *testing.T) {

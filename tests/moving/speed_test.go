@@ -1,17 +1,26 @@
+//go:build linux
+
 package moving
 
 import (
+	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"kvstore/benchmarks/harness"
+	"kvstore/benchmarks/publish"
 	"kvstore/resp/client"
 	"kvstore/tests/process"
 )
+
+var publishes = flag.Bool("publish", false, "write the figures of BenchmarkSpeed into the manual")
 
 const speedKeys = 1_000_000
 
@@ -38,31 +47,53 @@ func pipe(b *testing.B, address string) time.Duration {
 	return time.Since(began)
 }
 
-// BenchmarkImport compares the whole import of a million small keys with redis-cli --pipe into Redis.
-func BenchmarkImport(b *testing.B) {
-	var theirs, ours time.Duration
-	for range b.N {
-		source, node := startRedis(b, firstServer(), ""), process.Single(b)
-		theirs += pipe(b, source.address)
-		file, began := source.save(), time.Now()
-		importing := kvstore(b, "", "import", file, "--to", node.Client)
-		importing.expect(b, 0, "equal: 1000000 keys")
-		ours += time.Since(began)
-		b.Log(strings.Join(strings.Fields(strings.NewReplacer("#", "", "[", "", "]", "", "100%", "").Replace(importing.output())), " "))
-		source.Kill()
-		node.Kill()
+// BenchmarkSpeed times imports and moves.
+func BenchmarkSpeed(b *testing.B) {
+	block := publish.Block{Page: "../../docs/start/moving.md", Name: "moving"}
+	if *publishes {
+		if err := errors.Join(publish.Check(block), harness.AwaitIdle(b.Context(), os.Stderr)); err != nil {
+			b.Fatal(err)
+		}
 	}
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(theirs.Seconds()/float64(b.N), "s-pipe")
-	b.ReportMetric(ours.Seconds()/float64(b.N), "s-import")
-	b.ReportMetric(ours.Seconds()/theirs.Seconds(), "ratio")
+	var machine strings.Builder
+	harness.DescribeMachine(b.Context(), &machine, b.TempDir(), harness.RedisVersion(b.Context()))
+	var ratios, rates, lags []float64
+	for range 3 {
+		ratios = append(ratios, timeImport(b))
+		rate, lag := timeMove(b)
+		rates, lags = append(rates, rate), append(lags, lag.Seconds())
+	}
+	table := harness.Table{Text: 2}
+	table.Add("", "")
+	table.Add("import of a million small keys into one node",
+		fmt.Sprintf("%.1f to %.1f times as long as `redis-cli --pipe` into Redis, with the comparison", slices.Min(ratios), slices.Max(ratios)))
+	table.Add(fmt.Sprintf("move, while the source takes half of the writes that the node can (%.0f to %.0f thousand a second)", slices.Min(rates)/1000, slices.Max(rates)/1000),
+		fmt.Sprintf("%.1f to %.1f s behind after ten seconds", slices.Min(lags), slices.Max(lags)))
+	if b.Log("\n", table.Markdown()); *publishes {
+		if err := (publish.Run{Command: "make bench-moving FLAGS=-publish", Machine: machine.String()}).Write(block, table.Markdown()); err != nil {
+			b.Fatal(err)
+		}
+	}
 }
 
-// BenchmarkMove gives a source half the writes that a node takes from redis-cli --pipe, for ten seconds.
-// It reports how long the move needs after the last one.
-func BenchmarkMove(b *testing.B) {
+// timeImport returns the time of the whole import of a million small keys over that of redis-cli --pipe into Redis.
+func timeImport(b *testing.B) float64 {
+	source, node := startRedis(b, firstServer(), ""), process.Single(b)
+	defer source.Kill()
+	defer node.Kill()
+	theirs := pipe(b, source.address)
+	file, began := source.save(), time.Now()
+	kvstore(b, "", "import", file, "--to", node.Client).expect(b, 0, "equal: 1000000 keys")
+	return time.Since(began).Seconds() / theirs.Seconds()
+}
+
+// timeMove gives a source half the writes that a node takes from redis-cli --pipe, for ten seconds.
+// It returns that rate, and how long the move needs after the last one.
+func timeMove(b *testing.B) (written float64, lag time.Duration) {
 	const length, steps = 10 * time.Second, 1000
 	source, node, dir := startRedis(b, firstServer(), ""), process.Single(b), b.TempDir()
+	defer source.Kill()
+	defer node.Kill()
 	rate := speedKeys / pipe(b, node.Client).Seconds() / 2
 	target, each := dial(b, node.Client), int(rate*length.Seconds()/steps)
 	var batches []*client.Commands
@@ -70,7 +101,9 @@ func BenchmarkMove(b *testing.B) {
 		batches = append(batches, sets(i*each, each))
 	}
 	target.do("FLUSHALL")
-	kvstore(b, dir, "move", "--from", source.address, "--to", node.Client).await(b, "following", 1)
+	moving := kvstore(b, dir, "move", "--from", source.address, "--to", node.Client)
+	defer moving.Kill()
+	moving.await(b, "following", 1)
 	began := time.Now()
 	for i, batch := range batches {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * length / steps)))
@@ -81,8 +114,5 @@ func BenchmarkMove(b *testing.B) {
 	ended := time.Now()
 	source.do("SET", "last", 1)
 	process.Await(b, func() bool { return target.do("EXISTS", "last").Int == 1 }, func() string { return "the last write does not arrive" })
-	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(2*rate, "target-writes/s")
-	b.ReportMetric(float64(steps*each)/ended.Sub(began).Seconds(), "source-writes/s")
-	b.ReportMetric(time.Since(ended).Seconds(), "s-lag")
+	return float64(steps*each) / ended.Sub(began).Seconds(), time.Since(ended)
 }
