@@ -81,7 +81,8 @@ func (k *Keeper) Start() {
 // Wake says that work which has failed may succeed now.
 func (k *Keeper) Wake() { k.table.notify() }
 
-// repeat runs a step whenever it is due, and until it finds nothing to do.
+// repeat runs a step whenever it is due, and until it finds nothing to do. The table follows a ring before the host
+// does, so a step may not have seen all partitions.
 func (k *Keeper) repeat(due <-chan struct{}, step func(*ring.Ring) (idle bool)) {
 	var retry <-chan time.Time
 	for pause := again; ; pause = min(2*pause, seldom) {
@@ -92,7 +93,7 @@ func (k *Keeper) repeat(due <-chan struct{}, step func(*ring.Ring) (idle bool)) 
 			pause = again
 		case <-retry:
 		}
-		if r := k.host.Ring(); r == nil || !step(r) {
+		if r := k.host.Ring(); r == nil || !step(r) || k.table.isHalving(r) {
 			retry = time.After(pause)
 		}
 	}

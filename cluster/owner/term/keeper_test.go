@@ -323,3 +323,29 @@ func TestRecordsThatAreLearntAhead(t *testing.T) {
 		expect(t, "valid after a comparison", isValid(), false)
 	})
 }
+
+// A full disk keeps the upper half from its vote, and the host from the doubled ring. Nothing wakes the keeper when
+// that ends.
+func TestAnUpperHalfRejoinsAfterAFullDisk(t *testing.T) {
+	withNodes(t, 3, func(t *testing.T, n []*node) {
+		prepared, err := ring.Prepare(n[0].ring)
+		expect(t, "error", err, nil)
+		doubled, err := ring.Double(prepared, prepared)
+		expect(t, "error", err, nil)
+		n[0].full = true
+		for _, each := range n {
+			each.Keeper.table.SetRing(doubled, false)
+		}
+		n[0].Start()
+		defer n[0].work.Wait()
+		defer n[0].work.Cancel()
+		synctest.Wait()
+		expect(t, "role on the full disk", n[0].Keeper.table.At(1).Role(), Abstains)
+		for _, each := range n {
+			each.ring, each.full = doubled, false
+		}
+		time.Sleep(2 * seldom)
+		synctest.Wait()
+		expect(t, "role", n[0].Keeper.table.At(1).Role(), Votes)
+	})
+}
