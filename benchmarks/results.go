@@ -46,7 +46,9 @@ func typeStages() (list []stage) {
 
 // checkPublishable returns an error if the run could not write its blocks.
 func (b *bench) checkPublishable() error {
-	hasKvrocks := func(part string) bool { return slices.Contains([]string{"headline", "types", "copies", "tail", "json"}, part) }
+	hasKvrocks := func(part string) bool {
+		return slices.Contains([]string{"headline", "types", "copies", "tail", "json"}, part)
+	}
 	if b.kvrocks == "" && slices.ContainsFunc(b.parts(), hasKvrocks) {
 		return errors.New("-publish needs the program kvrocks in the path")
 	}
