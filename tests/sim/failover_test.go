@@ -36,9 +36,9 @@ func TestFailover(t *testing.T) {
 }
 
 // In the first two seeds a script waits for a paused node, to which the node of its client has sent nothing. In the
-// third a read of a long list finds no leader yet.
+// third a read of a long list finds no leader yet. In the last two, a write of the default mode overtakes another.
 func TestRareFailovers(t *testing.T) {
-	for _, seed := range []uint64{112, 1124, 3929} {
+	for _, seed := range []uint64{112, 1124, 3929, 10001016, 10002507} {
 		playFailover(t, seed, 0, (*failover).random).report(t)
 	}
 }

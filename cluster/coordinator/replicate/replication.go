@@ -33,10 +33,11 @@ type Replication struct {
 	to      *Target
 	payload Payload
 	acks
-	unacked   []ring.Token // see BeginUnacked
-	offered   []byte       // the links of those records, until they are sent
-	overtaken []byte       // links of earlier versions that may not be sent yet
-	others    []byte       // memory for the nodes that a relay passes the object on to
+	unacked    []ring.Token // see BeginUnacked
+	offered    []byte       // see OfferLink
+	offeredFor []ring.Token // the keys of those links
+	overtaken  []byte       // links of earlier versions that may not be sent yet
+	others     []byte       // memory for the nodes that a relay passes the object on to
 }
 
 // Write is what a replication belongs to.
@@ -434,8 +435,8 @@ func (r *Replication) busyAmong(positions uint64, left time.Duration) (busy uint
 
 // Reset prepares the next use. Late events of the last one read only mu and id.
 func (r *Replication) Reset() {
-	if invariant.Enabled && len(r.unacked) > 0 {
-		panic("replicate: a write ends while its strict records count as unacknowledged")
+	if invariant.Enabled && len(r.unacked)+len(r.offered) > 0 {
+		panic("replicate: a write ends while its records count as unacknowledged or unsent")
 	}
 	r.payload, r.progress, r.hinted = Payload{}, progress{}, 0
 }

@@ -16,12 +16,10 @@ type unacked [4096]atomic.Int32
 func (f *unacked) of(t ring.Token) *atomic.Int32 { return &f[uint64(t)%uint64(len(f))] }
 
 // BeginUnacked is called under the key's lock, when a write stores a strict record that no journal has.
-// link is that of the record, and is borrowed.
-func (r *Replication) BeginUnacked(k replica.Key, link []byte) {
+func (r *Replication) BeginUnacked(k replica.Key) {
 	if !r.to.IsAlone() && k.DB != replica.Journals {
 		r.unacked = append(r.unacked, k.Token)
 		r.c.unacked.of(k.Token).Add(1)
-		r.offerLink(k.Token, link)
 	}
 }
 

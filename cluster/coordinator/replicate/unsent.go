@@ -9,7 +9,7 @@ import (
 
 // A write sends its version after it has unlocked its key, so the next write of the key can overtake it. If this node
 // fails between the two messages, the replicas lack a link, and cannot tell whether any earlier write has run. So a
-// strict write also sends the links of the key's earlier versions that have not left yet.
+// write also sends the links of the key's earlier versions that have not left yet.
 
 // unsentLinks has those links, for each class of tokens.
 type unsentLinks [256]linkStripe
@@ -27,12 +27,13 @@ type unsentLink struct {
 
 func (u *unsentLinks) of(t ring.Token) *linkStripe { return &u[uint64(t)%uint64(len(u))] }
 
-// offerLink takes the unsent links of a key, and offers that of the next version. The caller holds the key's lock.
-func (r *Replication) offerLink(t ring.Token, link []byte) {
+// OfferLink takes the unsent links of a key, and offers that of the next version, which is borrowed. The caller holds
+// the key's lock. Start or EndUnacked must follow.
+func (r *Replication) OfferLink(t ring.Token, link []byte) {
 	if len(link) == 0 {
 		return
 	}
-	r.offered = append(r.offered, link...)
+	r.offered, r.offeredFor = append(r.offered, link...), append(r.offeredFor, t)
 	s := r.c.unsent.of(t)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -44,16 +45,13 @@ func (r *Replication) offerLink(t ring.Token, link []byte) {
 	s.links = append(s.links, unsentLink{r, t, r.offered[len(r.offered)-len(link):]})
 }
 
-// withdrawLinks reverses all calls of offerLink, once the messages have left or none will.
+// withdrawLinks reverses all calls of OfferLink, once the messages have left or none will.
 func (r *Replication) withdrawLinks() {
-	if len(r.offered) == 0 {
-		return
-	}
-	for _, t := range r.unacked {
+	for _, t := range r.offeredFor {
 		s := r.c.unsent.of(t)
 		s.mu.Lock()
 		s.links = slices.DeleteFunc(s.links, func(l unsentLink) bool { return l.of == r })
 		s.mu.Unlock()
 	}
-	r.offered, r.overtaken = r.offered[:0], nil
+	r.offered, r.offeredFor, r.overtaken = r.offered[:0], r.offeredFor[:0], nil
 }

@@ -10,8 +10,8 @@ func TestWriteTakesTheUnsentLinksOfItsKey(t *testing.T) {
 	c := new(Coordinator)
 	store := func(token ring.Token, link, want string) *Replication {
 		t.Helper()
-		r, borrowed := &Replication{c: c, unacked: []ring.Token{token}}, []byte(link)
-		r.offerLink(token, borrowed)
+		r, borrowed := &Replication{c: c}, []byte(link)
+		r.OfferLink(token, borrowed)
 		if clear(borrowed); string(r.overtaken) != want {
 			t.Errorf("the write of %q sends %q too, want %q", link, r.overtaken, want)
 		}

@@ -191,8 +191,11 @@ func (b *branch) storeEffects(deadline time.Time) (err error) {
 	if b.state != voted {
 		b.enter(stored)
 		for _, k := range b.keys {
-			if k.strict && k.wrote() {
-				k.p.rep.BeginUnacked(k.key, k.wholeLink)
+			if !k.wrote() {
+				continue
+			}
+			if k.p.rep.OfferLink(k.key.Token, k.wholeLink); k.strict {
+				k.p.rep.BeginUnacked(k.key)
 			}
 		}
 	}

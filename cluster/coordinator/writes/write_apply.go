@@ -178,6 +178,9 @@ func (w *writeOp) Apply(s *replica.Scratch) ([]byte, error) {
 	}
 	w.outcome, s.Reported = runStored, true
 	write, err := w.store(s, o) // after an error the write may wait for the disk, outside the barrier
+	if err == nil {
+		w.rep.OfferLink(w.To.Key.Token, w.link)
+	}
 	s.InOrder = err == nil && !merged && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
 	return write, err
 }

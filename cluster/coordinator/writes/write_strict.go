@@ -122,7 +122,8 @@ func (w *writeOp) applyStrict(s *replica.Scratch) ([]byte, error) {
 		w.c.queues.hold(w) // until it is sent: replicas need the parts in order
 	}
 	if err == nil {
-		w.rep.BeginUnacked(w.To.Key, w.link)
+		w.rep.BeginUnacked(w.To.Key)
+		w.rep.OfferLink(w.To.Key.Token, w.link)
 	}
 	s.InOrder = err == nil && w.c.reads.EnterBarrier(w.To.View, w.To.Partition, &w.pass)
 	return write, err
