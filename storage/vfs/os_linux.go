@@ -27,11 +27,12 @@ func (f *osFile) startWriteback(offset, length int64) {
 
 // AwaitWriteback implements the function AwaitWriteback.
 func (f *osFile) AwaitWriteback() error {
-	err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE)
-	if isUnable := errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EINTR) || errors.Is(err, unix.EPERM); err == nil || isUnable {
+	switch err := unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WAIT_BEFORE); err {
+	case nil, unix.ENOSYS, unix.EPERM, unix.EINTR: // a call that has not waited says nothing about the disk
 		return nil
+	default:
+		return &SyncError{&os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}}
 	}
-	return &SyncError{&os.PathError{Op: "sync_file_range", Path: f.Name(), Err: err}}
 }
 
 // ReadResident implements the function ReadResident. RWF_NOWAIT reads from the page cache only and
