@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvstore/storage/entry"
 	"kvstore/storage/vfs"
 )
 
@@ -86,14 +87,67 @@ func TestPauseFollowsTheDisk(t *testing.T) {
 	})
 }
 
+// slowRecords yields each record of an iterator after some time.
+type slowRecords struct {
+	entry.Iterator
+	takes time.Duration
+}
+
+func (it slowRecords) Next() bool {
+	time.Sleep(it.takes)
+	return it.Iterator.Next()
+}
+
+// A few long values are as much work as many short ones.
+func TestBuildPausesBetweenLongValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := openForPauses(t)
+		const records = 10
+		for i := range records {
+			if _, err := d.Set(fmt.Append(nil, i), make([]byte, 100<<10)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		asked := 0
+		b := builder{db: d, pacer: newPacer(d, func(int) float64 { asked++; return 0 })}
+		s := d.state.Load()
+		err := b.run(slowRecords{s.active.table.NewIter(), paceInterval}, d.newRecordFilter(s, 0, false), nil)
+		if b.abandon(); err != nil || asked != records-1 {
+			t.Errorf("%d chances to pause between %d records: %v", asked, records, err)
+		}
+	})
+}
+
+// The cleaner leaves the disk to clients, unless files pile up or writes may need their space.
+func TestCleanerPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := openForPauses(t)
+		check := func(scene string, left int, want time.Duration) {
+			began := time.Now()
+			if goesOn := d.cleaner.pause(d, time.Millisecond, left); goesOn != (want > 0) || time.Since(began) != want {
+				t.Errorf("%s: pauses for %v, and goes on in steps: %v", scene, time.Since(began), goesOn)
+			}
+		}
+		check("few files", fewFiles, 3*time.Millisecond)
+		check("many files", fewFiles+1, 0)
+		_ = d.refusePermanently(errors.New("the disk has failed")) // it returns the error of later writes
+		check("refused writes", 1, 0)
+	})
+}
+
+func openForPauses(t *testing.T) *DB {
+	d, err := Open("db", Options{FS: vfs.NewMem(), MemtableSize: 16 << 20, Fsync: SyncEverySecond})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = d.Close() }) // it fails where a test has made it refuse writes
+	return d
+}
+
 // The log of a busy second reaches the disk in parts.
 func TestLogIsSyncedInParts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, err := Open("db", Options{FS: vfs.NewMem(), MemtableSize: 16 << 20, Fsync: SyncEverySecond})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.Close()
+		d := openForPauses(t)
 		for i := range 45 {
 			if _, err := d.Set(fmt.Append(nil, i), make([]byte, syncBytes/10)); err != nil {
 				t.Fatal(err)
