@@ -32,7 +32,7 @@ var tailWrites = []int{50, 5}
 // due, so a stall counts for all requests that it holds up. The servers run one after the other.
 func (b *bench) tail(ctx context.Context) error {
 	table := harness.Table{Text: 2}
-	table.Add("server", "copies", "writes", "p50 ms", "p99 ms", "p99.9 ms (min–max)", "flushes, compactions")
+	table.Add("server", "copies", "writes", "p50 ms", "p99 ms", "p99.9 ms (min–max)", "withheld", "flushes, compactions")
 	for _, c := range slices.Concat(b.contenders(1), b.contenders(3)) {
 		if !b.match.MatchString(c.name) {
 			continue
@@ -70,12 +70,13 @@ func (b *bench) tailOf(ctx context.Context, c contender, dir string) (rows [][]s
 		if err := settle(ctx, t.servers); err != nil {
 			return nil, err
 		}
-		before := backgroundWork(ctx, t)
+		before, withheld := backgroundWork(ctx, t), harness.WatchHost()
 		took, err := load.run(ctx)
 		if err != nil {
 			return nil, err
 		}
 		row := append([]string{c.name, fmt.Sprint(c.copies), fmt.Sprint(load.writes, " %")}, percentiles(took, b.rounds)...)
+		row = append(row, fmt.Sprintf("%.1f %%", 100*withheld()))
 		if after := backgroundWork(ctx, t); t.nodes == nil {
 			row = append(row, "")
 		} else {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -62,23 +63,47 @@ func isIdle(busy, load float64, processors int) bool {
 // idleBelow is the share of the processors' time that an idle machine uses at most.
 const idleBelow = 0.1
 
+// WatchHost returns a function that tells which share of the processors' time the host of a virtual machine has
+// withheld since this call. An idle machine does not show that its host is busy.
+func WatchHost() (withheld func() float64) {
+	before := contents("/proc/stat")
+	return func() float64 { return shareOf(before, contents("/proc/stat"), stolenColumn) }
+}
+
+// The columns of the first line of /proc/stat. Those from guestColumn on are counted twice.
+const (
+	userColumn = iota + 1
+	niceColumn
+	systemColumn
+	_ // idle
+	_ // waiting for a disk
+	interruptColumn
+	softInterruptColumn
+	stolenColumn
+	guestColumn
+)
+
 // busyShare returns the share of their time that the processors have worked between two reads of /proc/stat.
 func busyShare(before, after []byte) float64 {
-	const idle, waiting, guest = 4, 5, 9 // columns of the first line; those from guest on are counted twice
-	var all, unused float64
+	return shareOf(before, after, userColumn, niceColumn, systemColumn, interruptColumn, softInterruptColumn, stolenColumn)
+}
+
+// shareOf returns the share of the processors' time that some columns have got between two reads of /proc/stat.
+func shareOf(before, after []byte, columns ...int) float64 {
+	var all, part float64
 	for sign, text := range map[float64][]byte{-1: before, 1: after} {
 		line, _, _ := strings.Cut(string(text), "\n")
 		for i, word := range strings.Fields(line) {
 			ticks, _ := strconv.ParseFloat(word, 64) // 0 for the name
-			if i < guest {
+			if i < guestColumn {
 				all += sign * ticks
 			}
-			if i == idle || i == waiting {
-				unused += sign * ticks
+			if slices.Contains(columns, i) {
+				part += sign * ticks
 			}
 		}
 	}
-	return (all - unused) / max(all, 1)
+	return part / max(all, 1)
 }
 
 // RedisVersion returns for example "Redis 7.0.15".

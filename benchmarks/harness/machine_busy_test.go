@@ -7,6 +7,9 @@ func TestBusyShare(t *testing.T) {
 	if got := busyShare([]byte(before), []byte(after)); got != 0.25 {
 		t.Errorf("got %v, want 0.25", got)
 	}
+	if got := shareOf([]byte(before), []byte(after), stolenColumn); got != 0.025 {
+		t.Errorf("the host has withheld %v, want 0.025", got)
+	}
 }
 
 func TestIsIdle(t *testing.T) {
