@@ -114,7 +114,7 @@ func (l life) join(ctx context.Context) (string, error) {
 	if err := l.Add(1); err != nil {
 		return "", err
 	}
-	if err := l.limit(l.Servers()[3]); err != nil {
+	if err := l.confine(l.Servers()[3]); err != nil {
 		return "", err
 	}
 	return l.awaitCopy(ctx, l.Nodes[3], 0.75)

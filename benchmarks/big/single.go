@@ -18,9 +18,36 @@ const overwritten = 0.25
 // measureFor is the length of a measurement that has no end of its own.
 const measureFor = 5 * time.Second
 
-// start starts nodes with the budget that they would take in a container of their size.
+// start starts nodes, each within its memory.
 func (b *bench) start(ctx context.Context, count int) (*harness.Kvstore, error) {
-	return harness.StartKvstore(ctx, b.program, b.dir, count, fmt.Sprintf("server.memory_budget=%dMiB", b.memory/4*3>>20))
+	k, err := harness.StartKvstore(ctx, b.program, b.dir, count)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, lab.Patience)
+	defer cancel()
+	if err = b.confine(k.Servers()...); err == nil {
+		err = lab.AwaitWhole(ctx, k.Nodes)
+	}
+	if err != nil {
+		b.remove(k.Servers()...)
+		return nil, err
+	}
+	return k, nil
+}
+
+// confine limits new nodes, and starts them again. So they see their limit, as in a container.
+func (b *bench) confine(nodes ...*lab.Server) error {
+	for _, s := range nodes {
+		if err := b.limit(s); err != nil {
+			return err
+		}
+		s.Kill()
+		if err := s.Start(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b *bench) kvstore(ctx context.Context) error {
@@ -40,6 +67,10 @@ func (b *bench) kvrocks(ctx context.Context) error {
 	s, address, err := harness.StartKvrocks(ctx, b.dir, "--rocksdb.block_cache_size", fmt.Sprint(int64(c.Storage.CacheSize>>20)),
 		"--rocksdb.write_buffer_size", fmt.Sprint(int64(c.Storage.MemtableSize>>20)))
 	if err != nil {
+		return err
+	}
+	if err := b.limit(s); err != nil {
+		b.remove(s)
 		return err
 	}
 	return b.single(ctx, s, address)
@@ -71,13 +102,8 @@ func (b *bench) single(ctx context.Context, s *lab.Server, address string) error
 	return nil
 }
 
-// load limits new servers, writes all keys, and overwrites some.
+// load writes all keys, and overwrites some.
 func (b *bench) load(ctx context.Context, d *dataset, servers ...*lab.Server) error {
-	for _, s := range servers {
-		if err := b.limit(s); err != nil {
-			return err
-		}
-	}
 	for i, share := range []float64{1, overwritten} {
 		since, before := d.begin(), ioOf("write_bytes", servers...)
 		if err := d.write(ctx, share); err != nil {
