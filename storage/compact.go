@@ -267,7 +267,7 @@ func (d *DB) perform(j *job, s *readState) error {
 	if len(j.inputs) > 0 && !j.move && !j.discard {
 		filter := d.newRecordFilter(s, s.version.flushed, j.bottom)
 		filter.overlay = j.overlay
-		it := compaction.NewMerge(j.iterators()...)
+		it := compaction.NewMerge(j.iterators(b.uncached)...)
 		tables, err := b.build(it, filter, d.quit)
 		d.metrics.compactionRest.Add(int64(b.pacer.rested()))
 		if closed := it.Close(); err == nil && closed != nil {
@@ -313,7 +313,7 @@ func (d *DB) perform(j *job, s *readState) error {
 
 // builderOf returns the builder for a job's outputs.
 func (d *DB) builderOf(j *job, s *readState) builder {
-	b := builder{db: d, level: j.output, cutter: j.cutter}
+	b := builder{db: d, level: j.output, cutter: j.cutter, uncached: s.version.exceeds(d.options.Memory, j.output)}
 	if j.paced {
 		b.pacer = newPacer(d, d.compactionHeadroom)
 	}
@@ -351,7 +351,7 @@ func (c *compactor) blocked() bool { return c.failed.Load() || c.backoff.Load() 
 
 // iterators returns iterators over the inputs: one for each table of level 0, and one for each
 // other level.
-func (j *job) iterators() []entry.Iterator {
+func (j *job) iterators(uncached bool) []entry.Iterator {
 	var all []entry.Iterator
 	upper, lower := j.inputs[:j.upper], j.inputs[j.upper:]
 	if j.level == 0 {
@@ -359,10 +359,10 @@ func (j *job) iterators() []entry.Iterator {
 			all = append(all, t.reader.NewScanIter())
 		}
 	} else {
-		all = append(all, &levelIter{tables: upper, scan: true})
+		all = append(all, &levelIter{tables: upper, scan: true, uncached: uncached})
 	}
 	if len(lower) > 0 {
-		all = append(all, &levelIter{tables: lower, scan: true})
+		all = append(all, &levelIter{tables: lower, scan: true, uncached: uncached})
 	}
 	return all
 }

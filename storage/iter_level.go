@@ -12,6 +12,8 @@ type levelIter struct {
 	tables []*table
 	// scan is set if the tables are read once and without the cache.
 	scan bool
+	// uncached is set if each table leaves the page cache when Next has passed it.
+	uncached bool
 	// heads is set if the iterator returns heads.
 	heads *sstable.HeadScan
 	// at is the index of the open table. it is nil if no table is open.
@@ -75,6 +77,9 @@ func (l *levelIter) Prev() bool { return l.skipBackward(l.it.Prev()) }
 // open table has.
 func (l *levelIter) skipForward(ok bool) bool {
 	for !ok {
+		if l.uncached {
+			l.tables[l.at].reader.Uncache()
+		}
 		if l.err = l.it.Err(); l.err != nil || !l.open(l.at+1) {
 			return false
 		}

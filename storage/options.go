@@ -65,6 +65,9 @@ type Options struct {
 	MemtableSize int64
 	// CacheSize is the size of the block cache in bytes; default 256 MiB.
 	CacheSize int64
+	// Memory is that of the machine or the container in bytes, or 0 if it is unknown. Merges into levels that
+	// do not fit into it leave the page cache to lookups.
+	Memory int64
 	// Logger receives the engine's log messages; the default discards them.
 	Logger zerolog.Logger
 	// ScrubPeriod is the period in which the scrubber verifies all data once. 0 disables the

@@ -74,6 +74,8 @@ type builder struct {
 	splitLevel0 bool
 	// cacheBlocks puts the blocks into the cache when they are written.
 	cacheBlocks bool
+	// uncached drops each finished table from the page cache.
+	uncached bool
 	// pacer makes the work pause in favour of clients. It is nil if a caller waits for the work.
 	pacer *pacer
 	// minFree is the free disk space required to start a table, or 0 for no check.
@@ -234,7 +236,10 @@ func (b *builder) finish() error {
 			t.appliedRange = b.appliedRange
 			b.done = append(b.done, t)
 			b.bytes += info.Size
-			return t.reader.Warm()
+			if err = t.reader.Warm(); b.uncached {
+				t.reader.Uncache()
+			}
+			return err
 		}
 	}
 	b.db.cleaner.remove(b.db.name(tableName(b.number)))

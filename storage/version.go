@@ -162,6 +162,15 @@ func (v *version) eachTable(do func(*table)) {
 	}
 }
 
+// exceeds reports whether a level and those above it are larger than memory, which is 0 if it is unknown.
+func (v *version) exceeds(memory int64, level int) bool {
+	var size int64
+	for _, bytes := range v.sizes[:level+1] {
+		size += bytes
+	}
+	return 0 < memory && memory < size
+}
+
 // tablesFor iterates over the tables whose bounds include a key, newest first.
 func (v *version) tablesFor(key []byte) iter.Seq[*table] {
 	return func(yield func(*table) bool) {

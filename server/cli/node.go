@@ -250,11 +250,12 @@ func clusterOptions(c *config.Config, table *command.Table, creds *credentials, 
 	for _, operation := range table.Ops() {
 		ops[operation.Name] = operation
 	}
+	memory, _ := memoryLimits(os.DirFS("/"))
 	return cluster.Options{
 		Dir: c.Storage.Dir, CPUTime: command.CPUTime, Now: wallClock(),
 		Storage: storage.Options{
 			Fsync: syncPolicy(c.Storage.Fsync), Compression: c.Storage.Compression,
-			MemtableSize: int64(c.Storage.MemtableSize), CacheSize: int64(c.Storage.CacheSize),
+			MemtableSize: int64(c.Storage.MemtableSize), CacheSize: int64(c.Storage.CacheSize), Memory: int64(memory.Bytes),
 			ScrubPeriod: c.Storage.ScrubPeriod, Reserve: diskReserve, MaxOpenTables: maxOpenTables(), Nice: nice, Logger: log,
 		},
 		Name: c.Node.Name, DC: c.Node.DC, Rack: c.Node.Rack, Weight: c.Node.Weight,

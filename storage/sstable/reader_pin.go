@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"kvstore/storage/cache"
+	"kvstore/storage/vfs"
 )
 
 // part is the reader's state of one partition.
@@ -76,6 +77,9 @@ func (r *Reader) Warm() error {
 	}
 	return nil
 }
+
+// Uncache drops the table from the page cache of the system. The block cache keeps its blocks.
+func (r *Reader) Uncache() { vfs.Uncache(r.file) }
 
 // unpin unpins all partitions.
 func (r *Reader) unpin() {

@@ -42,6 +42,11 @@ func (f *osFile) ReadResident(p []byte, offset int64) bool {
 	return err == nil && n == len(p)
 }
 
+// Uncache implements the function Uncache.
+func (f *osFile) Uncache() {
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) // a hint
+}
+
 // Preallocate implements File with fallocate. It keeps the file size, so that a reader's end of
 // file stays the last byte written.
 func (f *osFile) Preallocate(size int64) error {

@@ -28,6 +28,10 @@ func TestReadResident(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() { ReadResident(f, p, 7) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
+	Uncache(f)
+	if _, err := f.ReadAt(p, 0); err != nil || string(p) != "hello" {
+		t.Errorf("after it has left the page cache: %q, %v", p, err)
+	}
 	mem, err := NewMem().Create("x")
 	must(t, err)
 	if ReadResident(mem, nil, 0) {

@@ -143,6 +143,15 @@ func (f *PooledFile) ReadResident(p []byte, offset int64) bool {
 	return ok
 }
 
+// Uncache implements the function Uncache. It does not open the file.
+func (f *PooledFile) Uncache() {
+	d := f.retain()
+	if d != nil {
+		Uncache(d.File)
+	}
+	_ = d.release() // the file was only read
+}
+
 // Close closes the file for good. No read may be running.
 func (f *PooledFile) Close() error {
 	f.pool.mu.Lock()

@@ -110,6 +110,14 @@ func ReadResident(f io.ReaderAt, p []byte, offset int64) bool {
 	return ok && r.ReadResident(p, offset)
 }
 
+// Uncache asks the system to drop a file from the page cache. It is only a hint, and loses no write. A File may
+// do this by a method of the same name.
+func Uncache(f io.ReaderAt) {
+	if u, ok := f.(interface{ Uncache() }); ok {
+		u.Uncache()
+	}
+}
+
 // Info describes a file or directory.
 type Info struct {
 	Size int64
