@@ -103,6 +103,11 @@ func run(ctx context.Context, args []string, out, progress io.Writer) error {
 		if err != nil {
 			return err
 		}
+		if b.publish {
+			if err := harness.AwaitIdle(ctx, os.Stderr); err != nil {
+				return err
+			}
+		}
 		var machine strings.Builder
 		harness.DescribeMachine(ctx, io.MultiWriter(out, &machine), dir, "no other program")
 		if b.regions, err = startRegions(ctx, program, dir); err != nil {

@@ -23,7 +23,7 @@ func DescribeMachine(ctx context.Context, w io.Writer, dir, rivals string) {
 		float64(kilobytes(memory, "MemTotal"))/(1<<20), firstWord(contents("/proc/sys/kernel/osrelease")), fileSystem(dir))
 	revision, _ := exec.CommandContext(ctx, "git", "describe", "--always").Output() // a source archive has no history
 	// The pages that an earlier run has written do not change the program.
-	if changes, _ := exec.CommandContext(ctx, "git", "diff", "--name-only", "HEAD", "--", ":!*.md", ":!*.svg").Output(); len(changes) > 0 {
+	if changes, _ := exec.CommandContext(ctx, "git", "diff", "--name-only", "HEAD", "--", ":/", ":/!*.md", ":/!*.svg").Output(); len(changes) > 0 {
 		revision = []byte(firstWord(revision) + "-dirty")
 	}
 	fmt.Fprintf(w, "%s, kvstore %s, %s; load average at the start %s\n", runtime.Version(), firstWord(revision), rivals,
