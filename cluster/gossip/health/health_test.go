@@ -250,3 +250,23 @@ func TestBytes(t *testing.T) {
 		t.Error("short opinions are taken")
 	}
 }
+
+// What a late answer costs does not grow with the cluster.
+func TestQuickPingsGoToFewNodes(t *testing.T) {
+	inWard(t, slices.Repeat([]string{"a"}, 12), func(t *testing.T, w *ward) {
+		m := w.monitors[1]
+		if len(m.judged) <= witnesses+1 {
+			t.Fatalf("it judges only %v", m.judged)
+		}
+		for _, late := range m.judged {
+			m.Waited(late, time.Second)
+			if got := m.decide(time.Now()).ping; !slices.Contains(got, late) || len(got) < witnesses || len(got) > witnesses+1 {
+				t.Errorf("after a late answer of node %v it pings %v", late, got)
+			}
+			time.Sleep(quickFor + time.Millisecond)
+			if got := m.decide(time.Now()).ping; len(got) > 0 {
+				t.Errorf("later it still pings %v", got)
+			}
+		}
+	})
+}

@@ -20,6 +20,8 @@ const (
 	// quickEvery is the time between the pings that follow a late answer, for quickFor. It is no divisor or multiple
 	// of 100 ms, the period in which Linux throttles a process.
 	quickEvery, quickFor = 110 * time.Millisecond, 3 * time.Second
+	// witnesses is the number of nodes that get quick pings whichever node is late.
+	witnesses = 4
 	// tellEvery is how often a judge repeats its opinions. They count for heardFor, which outlasts a bad link.
 	tellEvery, heardFor = 2 * time.Second, 10 * time.Second
 )
@@ -53,6 +55,7 @@ type peer struct {
 	last        Report
 	hasReported bool // on its present connection
 	isParting   bool
+	quickUntil  time.Time
 	skew        time.Duration // see Options.SetSkew
 	toldSkew    time.Duration
 }
@@ -66,7 +69,7 @@ type Monitor struct {
 	ring       *ring.Ring
 	judged     []ring.NodeID // by that ring
 	peers      map[ring.NodeID]*peer
-	quickUntil time.Time
+	quickUntil time.Time                // the latest of the peers
 	opinions   map[ring.NodeID]opinions // by judge, without empty ones
 	heardAt    map[ring.NodeID]time.Time
 	tellAt     time.Time // when this node's opinions are repeated; zero for never
@@ -122,7 +125,7 @@ func (m *Monitor) Reported(id ring.NodeID, rtt time.Duration, body []byte) {
 	a := answer{Report: report, rtt: rtt}
 	a.isLate = ok && isJudged && a.took() > others.limit(report.isBusierThan(own))
 	if p.answered(now, a, others); a.isLate {
-		m.quicken(now)
+		m.quicken(p, now)
 	}
 	if (p.skew == 0) != (p.toldSkew == 0) {
 		m.wakeUp()
@@ -135,19 +138,33 @@ func (m *Monitor) Waited(id ring.NodeID, took time.Duration) {
 		return
 	}
 	defer m.mu.Unlock()
-	if now := time.Now(); now.After(m.quickUntil) {
+	if p, now := m.peers[id], time.Now(); p == nil || now.After(p.quickUntil) {
 		if others, isJudged := m.normFor(id, now); isJudged && took > others.limit(false) {
-			m.quicken(now)
+			m.quicken(m.peerOf(id), now)
 		}
 	}
 }
 
-// quicken starts or prolongs the quick pings. The caller holds mu.
-func (m *Monitor) quicken(now time.Time) {
+// quicken starts or prolongs the quick pings of a late node. The caller holds mu.
+func (m *Monitor) quicken(p *peer, now time.Time) {
 	if now.After(m.quickUntil) {
 		m.wakeUp()
 	}
 	m.quickUntil = now.Add(quickFor)
+	p.quickUntil = m.quickUntil
+}
+
+// quickOnes returns the late nodes, and a few others to compare them with. Pings to all would make answers late in a
+// large cluster that is short of processor time, and so prolong themselves. The caller holds mu.
+func (m *Monitor) quickOnes(now time.Time) (ids []ring.NodeID) {
+	count := uint64(len(m.judged))
+	for i, id := range m.judged {
+		isWitness := (uint64(i)+uint64(m.o.Self)%count)%count < witnesses // judges choose different ones
+		if isWitness || now.Before(m.peerOf(id).quickUntil) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 func (m *Monitor) wakeUp() {
@@ -173,7 +190,7 @@ func (m *Monitor) Lost(id ring.NodeID) {
 	p := m.peerOf(id)
 	if p.hasReported && isJudged && !p.isParting {
 		p.lost(now, others)
-		m.quicken(now)
+		m.quicken(p, now)
 	}
 	p.hasReported, p.isParting = false, false
 }
@@ -303,7 +320,7 @@ func (m *Monitor) decide(now time.Time) (a actions) {
 	}
 	switch {
 	case now.Before(m.quickUntil):
-		a.ping, a.again = m.judged, quickEvery
+		a.ping, a.again = m.quickOnes(now), quickEvery
 	case len(m.opinions)+len(a.skews) > 0:
 		a.again = time.Second
 	}
