@@ -251,7 +251,7 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-// What a late answer costs does not grow with the cluster.
+// The cost of a late answer does not grow with the cluster.
 func TestQuickPingsGoToFewNodes(t *testing.T) {
 	inWard(t, slices.Repeat([]string{"a"}, 12), func(t *testing.T, w *ward) {
 		m := w.monitors[1]
