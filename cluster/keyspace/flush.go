@@ -35,7 +35,7 @@ const (
 // Flush deletes all keys of a database, of all databases when db is negative. It needs every
 // member: a member that missed it would bring the keys back until it has caught up.
 func (k *Keyspace) Flush(ctx context.Context, db int) error {
-	at, err := k.o.Clock.Now()
+	at, err := k.o.Replica.AwaitTimestamp(k.o.Clock, 0)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func BenchmarkCollection(b *testing.B) {
 						}
 						n.Submit(r)
 						n.EndTurn()
-						if <-done; r.Err != nil && r.Err != op.ErrSlow {
+						if <-done; r.Err != nil {
 							b.Fatal(r.Err)
 						}
 					})

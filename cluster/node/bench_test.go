@@ -3,7 +3,9 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -38,13 +40,13 @@ func aloneAt(t testing.TB, gossip string) *cluster.Node {
 	return n
 }
 
-// finished is a request that ends inside Submit.
+// finished is a request that ends inside Submit, unless the disk holds up the clock.
 type finished struct {
 	op.Request
-	ended bool
+	ended atomic.Bool
 }
 
-func (f *finished) Complete(*op.Request) { f.ended = true }
+func (f *finished) Complete(*op.Request) { f.ended.Store(true) }
 
 // run runs a command again and again on a few keys that are in memory.
 func run(t testing.TB, n *cluster.Node, name string, words ...string) (again func()) {
@@ -64,13 +66,13 @@ func run(t testing.TB, n *cluster.Node, name string, words ...string) (again fun
 		args := commands[i%keys]
 		i++
 		f.Key, f.Args = args[1], args
-		for slow := true; slow; slow = f.Err == op.ErrSlow { // it is when the process stood still
-			f.ended, f.Err = false, nil
-			n.Submit(&f.Request)
-			n.EndTurn()
+		n.Submit(&f.Request)
+		n.EndTurn()
+		for !f.ended.Swap(false) {
+			time.Sleep(time.Millisecond)
 		}
-		if !f.ended || f.Err != nil {
-			t.Fatalf("%s: ended %v, %v", name, f.ended, f.Err)
+		if f.Err != nil {
+			t.Fatalf("%s: %v", name, f.Err)
 		}
 	}
 }

@@ -256,7 +256,7 @@ func (n *Node) openData(store engine.Store, lost *lostWrites) {
 	self, m := n.id.Node, &n.state.Metrics
 	n.load = load.New(load.Options{
 		Self: self, Ring: n.ring.Load, Requests: requestPath{n.coord, n.state}, Total: func() uint64 { return m.Reads.Load() + m.Writes.Load() + m.Served.Load() },
-		Pressed: n.replica.Pressed, DB: n.db, SyncAlways: n.o.Storage.Fsync == storage.SyncAlways,
+		Pressed: n.replica.Pressed, DB: n.db, Clock: n.clock, SyncAlways: n.o.Storage.Fsync == storage.SyncAlways,
 		CPUTime:      n.o.CPUTime,
 		Free:         func() (int64, error) { return n.dir.FS.Free(n.dir.Path) },
 		Recovered:    func() { n.keeper.PeerUp(self) },

@@ -12,10 +12,11 @@ import (
 )
 
 // Wait is the error that aborts work on a collection that needs the disk, or too many pages for an
-// event loop, and work that has to wait for memory. A task whose Apply returns it is parked, and runs
+// event loop, and work that has to wait for memory or for the clock. A task whose Apply returns it is parked, and runs
 // again on a worker.
 type Wait struct {
 	prepare func() error // blocks until the next attempt can get further; nil if it has to block itself
+	isLong  bool         // prepare may take seconds
 }
 
 func (*Wait) Error() string { return "work on a collection has to wait for the disk" }
@@ -40,7 +41,7 @@ func (r *Replica) CheckFormat(protocol uint16, mayBlock bool) error {
 	case mayBlock:
 		return r.format.Adopt(protocol)
 	}
-	return &Wait{func() error { return r.format.Adopt(protocol) }}
+	return &Wait{prepare: func() error { return r.format.Adopt(protocol) }}
 }
 
 // CheckNotes is CheckFormat for a record that may have notes. A final node can send one before its word arrives.
@@ -82,7 +83,7 @@ func (p *pageReader) AppendPage(dst []byte, tree, number uint64) (page []byte, e
 	}
 	if !ready {
 		store, k := p.r.store, bytes.Clone(p.key)
-		return dst, &Wait{func() error {
+		return dst, &Wait{prepare: func() error {
 			_, _, err := store.Get(nil, k)
 			return err
 		}}

@@ -20,7 +20,8 @@
 //
 // When the store has fallen behind (Throttler), tasks are parked in the same way until it accepts
 // writes again. So no caller, no lock and no read waits for the store. They wait for as long as the store makes
-// progress. Crowded reports when it makes none, and clients' writes should be refused instead.
+// progress. Crowded reports when it makes none, and clients' writes should be refused instead. A task that
+// needs a timestamp waits likewise while the disk is slow to take the clock's bound (clock.go).
 //
 // A task with a huge object is always parked, and so is one that reads a value above CostlyRecord. Like one that
 // reads or edits many pages, it is long: it leaves the workers and its lock to the other keys.

@@ -209,7 +209,12 @@ func (r *Replica) runParked(j *job) {
 		}
 		if !ready {
 			j.stripe.mu.Unlock()
-			if prepared++; !err.(*Wait).Prepare() || prepared == maxPrepared {
+			wait := err.(*Wait)
+			if wait.isLong && !j.isLong {
+				r.goOnLong(j, block)
+				return
+			}
+			if prepared++; !wait.Prepare() || prepared == maxPrepared {
 				block = blockForPages
 			}
 			continue

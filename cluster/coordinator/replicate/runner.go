@@ -36,6 +36,7 @@ type Command struct {
 	Attempt lineage.Attempt
 	Proto   uint8
 	Kept    bool // the key and Args are copies or last, and the operation may have waited
+	Blocks  bool // the run has a goroutine and no lock, and what it saw is checked afterwards
 }
 
 // Init ties the runner to a write, for all its uses. Each run leaves its reply and its effect in call.
@@ -131,11 +132,20 @@ func (r *Runner) MakeEvent(o *vclock.Object) error {
 
 // timestamp returns a timestamp after seen. A write that has not waited began just now, which spares
 // a look at the clock.
-func (r *Runner) timestamp(seen hlc.Timestamp) (hlc.Timestamp, error) {
-	if r.cmd.Kept {
-		return r.c.node.Options.Clock.After(seen)
+func (r *Runner) timestamp(seen hlc.Timestamp) (at hlc.Timestamp, err error) {
+	o := &r.c.node.Options
+	switch {
+	case r.cmd.Blocks:
+		return o.Replica.AwaitTimestamp(o.Clock, seen)
+	case r.cmd.Kept:
+		at, err = o.Clock.After(seen)
+	default:
+		at, err = o.Clock.AfterAt(seen, r.cmd.Began)
 	}
-	return r.c.node.Options.Clock.AfterAt(seen, r.cmd.Began)
+	if err != nil {
+		return 0, o.Replica.WaitForClock(o.Clock, err)
+	}
+	return at, nil
 }
 
 // Situation implements collection.Writer.

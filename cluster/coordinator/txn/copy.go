@@ -204,7 +204,7 @@ func (k *workingCopy) run(s *op.Step) error {
 	}
 	o := &k.s.Object
 	p.cmd.Op, p.to.Key, p.cmd.Args, p.cmd.Proto, p.cmd.Began, p.cmd.Kept = s.Op, k.key, s.Args, s.Proto, b.now, b.claim != nil
-	p.cmd.Reserve = s.Reserve
+	p.cmd.Reserve, p.cmd.Blocks = s.Reserve, b.claim != nil
 	var inherited int64
 	if k.strict {
 		inherited, err = p.runner.RunStrict(&k.s, o, false)

@@ -128,7 +128,7 @@ func (w *journalWrite) Apply(s *replica.Scratch) ([]byte, error) {
 	}
 	at, err := c.node.Options.Clock.After(max(s.Object.Time(), c.node.Options.Replica.Collected(w.to.Key.Token)))
 	if err != nil {
-		return nil, err
+		return nil, c.node.Options.Replica.WaitForClock(c.node.Options.Clock, err)
 	}
 	value := slices.Grow(s.Buf[:0], size)
 	for i := range entries {

@@ -11,13 +11,18 @@ const (
 	slowFlush = 2 * time.Second
 	// slowAlways is the same for a flush that every write waits for.
 	slowAlways = 250 * time.Millisecond
+	// clockWarning is how long before the clock stops other nodes must hear of it, so that they can take its writes.
+	clockWarning = 2 * Interval
 )
 
 // MeasureDisk measures the delay of the disk. While the disk is slow it tells the members that use it
 // with every measurement, because they forget what they heard after a while.
 func (m *Meter) MeasureDisk() {
 	write, flush := m.o.DB.DiskDelay()
-	slow := write >= slowWrite || flush >= slowFlush || m.o.SyncAlways && flush >= slowAlways
+	slowLog := write >= slowWrite || flush >= slowFlush || m.o.SyncAlways && flush >= slowAlways
+	bound, left := m.o.Clock.Reserving()
+	slow := slowLog || bound >= slowAlways && left < clockWarning
+	flush = max(flush, bound)
 	if slow != m.o.Requests.SlowDisk() {
 		m.o.Requests.SetSlowDisk(slow)
 		if slow {

@@ -32,6 +32,7 @@ import (
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
 	"kvstore/storage"
 )
 
@@ -55,6 +56,7 @@ type Options struct {
 	// Pressed reports whether writes have to wait for the disk.
 	Pressed func() bool
 	DB      *storage.DB
+	Clock   *hlc.Clock
 	// SyncAlways says that every write waits for a flush of the log.
 	SyncAlways bool
 	// CPUTime returns the processor time that the process has used.

@@ -3,6 +3,7 @@ package hlc
 import (
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -82,7 +83,8 @@ type Clock struct {
 	// extending holds one token while a bound is written. It is a channel and not a mutex because
 	// Reserve waits for the disk.
 	extending chan struct{}
-	slack     atomic.Int64 // added to the window for the duration of Reserve; decays
+	slack     atomic.Int64              // added to the window for the duration of Reserve; decays
+	reserving atomic.Pointer[time.Time] // since when Reserve runs, or nil
 
 	kept      bool
 	abandoned chan struct{} // closed by Abandon
@@ -261,6 +263,30 @@ func (c *Clock) awaitBound(next uint64) error {
 	}
 }
 
+// Late returns for how long callers of Now have waited for a bound, or 0. It is endless after Abandon.
+func (c *Clock) Late() time.Duration {
+	select {
+	case <-c.abandoned:
+		return math.MaxInt64
+	default:
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.awaited == nil {
+		return 0
+	}
+	return time.Since(c.awaited.began)
+}
+
+// Reserving returns for how long the next bound has been on its way to the disk, or 0, and the time left until the
+// present one.
+func (c *Clock) Reserving() (took, left time.Duration) {
+	if began := c.reserving.Load(); began != nil {
+		took = time.Since(*began)
+	}
+	return took, Timestamp(c.bound.Load()).Time().Sub(c.ahead(0).Time())
+}
+
 // Abandon tells the clock that its owner will not call Extend any more, so that Now does not wait.
 // It is called once.
 func (c *Clock) Abandon() { close(c.abandoned) }
@@ -306,6 +332,8 @@ func (c *Clock) extend(need uint64) error {
 	}
 	upTo := max(c.ahead(c.currentWindow()), Timestamp(need))
 	began := time.Now()
+	c.reserving.Store(&began)
+	defer c.reserving.Store(nil)
 	err := c.reserve(upTo)
 	c.slack.Store(max(2*int64(time.Since(began)), c.slack.Load()*3/4))
 	if err != nil {

@@ -25,7 +25,7 @@
 // The owner of a clock extends the bound in the background, long before it is reached: a ticker
 // asks UntilLow and calls Extend. Where the disk is slow, the bound is further ahead. If the bound is
 // reached all the same, Now writes a new one itself. With Options.Kept it must not wait for the
-// disk: it wakes the owner, and soon gives up with ErrReserving.
+// disk: it wakes the owner, and soon gives up with ErrReserving. A caller that can wait then watches Late.
 //
 // After a restart the clock may be ahead of the physical clock; Lead returns by how much. Peers
 // refuse timestamps more than MaxAhead ahead, so the owner waits until Lead is below that before it

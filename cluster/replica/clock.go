@@ -1,0 +1,38 @@
+package replica
+
+import (
+	"errors"
+	"time"
+
+	"kvstore/cluster/vclock/hlc"
+)
+
+// clockPoll is how often a waiting task looks at the clock.
+const clockPoll = 5 * time.Millisecond
+
+// WaitForClock turns hlc.ErrReserving into a *Wait, so that a write outlasts a pause of the disk like one that the store
+// delays. It returns other errors unchanged, and this one too once the disk has stood still for stalledAfter.
+func (r *Replica) WaitForClock(clock *hlc.Clock, err error) error {
+	if !errors.Is(err, hlc.ErrReserving) || clock.Late() >= stalledAfter {
+		return err
+	}
+	return &Wait{isLong: true, prepare: func() error {
+		for late := clock.Late(); 0 < late && late < stalledAfter; late = clock.Late() {
+			r.noteProgress(time.Now().Add(-late))
+			time.Sleep(clockPoll)
+		}
+		return nil
+	}}
+}
+
+// AwaitTimestamp is Clock.After for a caller that may block, and holds no lock.
+func (r *Replica) AwaitTimestamp(clock *hlc.Clock, seen hlc.Timestamp) (hlc.Timestamp, error) {
+	for {
+		at, err := clock.After(seen)
+		wait, waits := r.WaitForClock(clock, err).(*Wait)
+		if !waits {
+			return at, err
+		}
+		wait.Prepare()
+	}
+}
