@@ -21,6 +21,9 @@
 //	clients waited, and a window of work ended     grows by half
 //	no late work has ended for a while             stays; that work does not count until it moves
 //
+// While clients wait and little is late, the window also grows within a period, to half of the work that has begun
+// and ended in it.
+//
 // So a command takes about a period, however many clients there are. Work that does not move waits for a failed
 // node or a long script. It has its timeout, and must not hold up the commands on other keys.
 //

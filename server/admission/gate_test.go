@@ -94,6 +94,31 @@ func TestBackendStaysBusyAndPrompt(t *testing.T) {
 	}
 }
 
+func TestBurstOfPromptCommandsGetsTheWholeWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const delay, windows = 2 * time.Millisecond, 16
+		b, began := newBackend(delay, 0, 0), time.Now()
+		if b.load(windows, most, delay); time.Since(began) > 2*windows*delay {
+			t.Errorf("%d windows of commands have taken %v", windows, time.Since(began))
+		}
+	})
+}
+
+func TestPromptWorkWidensNoWindowWithLateWork(t *testing.T) {
+	w := window{most: most}
+	w.reset(0)
+	w.begin(w.size / 2)
+	w.endPeriod(0)
+	w.endPeriod(0)
+	before := w.size
+	for w.wanted = true; w.prompt < 4*most; {
+		w.end(w.begin(1))
+	}
+	if w.size != before {
+		t.Errorf("the window has grown from %d to %d", before, w.size)
+	}
+}
+
 func TestLightClientPassesPipelines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBackend(0, time.Millisecond/2, 0)

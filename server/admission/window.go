@@ -13,6 +13,8 @@ const (
 	firstShare, leastShare = 8, 32
 	// Late work matters from this part of the window on.
 	lateShare = 8
+	// promptWindows is how many windows of prompt work a period must have held to widen the window at once.
+	promptWindows = 2
 	// stuckAfter is the number of periods in which no late work may end before it no longer counts.
 	stuckAfter = 2
 )
@@ -43,6 +45,7 @@ type window struct {
 	late       int    // of all earlier ones
 	stuck      int    // the part of late that does not count, until any of it ends
 	done       int    // the work that has ended in this period
+	prompt     int    // the part of done that has also begun in it
 	still      int    // periods since late work has ended
 	wanted     bool   // a client has waited in this period
 }
@@ -73,8 +76,23 @@ func (w *window) end(t Ticket) {
 	if w.done += int(t.cost); w.period-t.period > 1 {
 		w.stuck, w.still = 0, 0
 	}
-	w.refund(t)
+	if w.refund(t); t.period == w.period {
+		w.notePrompt(int(t.cost))
+	}
 }
+
+// notePrompt widens the window for work that has ended in the period in which it began. A burst of cheap commands
+// would be over before the ends of periods had made room for it, and would leave event loops idle.
+func (w *window) notePrompt(cost int) {
+	w.prompt += cost
+	if proven := w.prompt / promptWindows; proven > w.size && w.wanted && !w.isLate() {
+		_, _, most := w.bounds()
+		w.size = min(proven, most)
+	}
+}
+
+// isLate reports whether so much work is late that it matters.
+func (w *window) isLate() bool { return lateShare*(w.late-w.stuck) >= w.size }
 
 // refund reverses begin for work that was not needed.
 func (w *window) refund(t Ticket) {
@@ -100,15 +118,15 @@ func (w *window) endPeriod(distance time.Duration) {
 		w.distance = distance
 	}
 	least, first, most := w.bounds()
-	switch late := w.late - w.stuck; {
+	switch {
 	case w.still >= stuckAfter:
 		w.stuck, w.still = w.late, 0
-	case lateShare*late >= w.size:
-		w.size -= (late + 1) / 2
+	case w.isLate():
+		w.size -= (w.late - w.stuck + 1) / 2
 	case w.wanted && w.done >= w.size, !w.wanted && w.size < first:
 		w.size += (w.size + 1) / 2
 	case firstShare*w.used() < w.size: // what is not used is not known to be safe
 		w.size = max(w.size-w.size/4, first)
 	}
-	w.size, w.done, w.wanted = min(max(w.size, least), most), 0, false
+	w.size, w.done, w.prompt, w.wanted = min(max(w.size, least), most), 0, 0, false
 }
