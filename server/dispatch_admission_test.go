@@ -44,7 +44,7 @@ func TestLoadWaitsForItsTurn(t *testing.T) {
 			t.Errorf("a reader gets %q", got)
 		}
 		for f.waitingRequests() > 0 {
-			if n := f.waitingRequests(); n > 8+32 {
+			if n := f.waitingRequests(); n > 64+32 { // the writes end promptly, so the window grows to its largest
 				t.Fatalf("%d writes are under way", n)
 			}
 			f.release(0)
