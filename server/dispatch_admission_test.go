@@ -43,9 +43,9 @@ func TestLoadWaitsForItsTurn(t *testing.T) {
 		if got := reader.send(cmd("GET", "other") + cmd("PING")); got != "$-1\r\n+PONG\r\n" {
 			t.Errorf("a reader gets %q", got)
 		}
-		for f.waitingRequests() > 0 {
-			if n := f.waitingRequests(); n > 64+32 { // the writes end promptly, so the window grows to its largest
-				t.Fatalf("%d writes are under way", n)
+		for ended := 0; f.waitingRequests() > 0; ended++ {
+			if n, window := f.waitingRequests(), min(max(8, ended/2), 64); n > window+32 {
+				t.Fatalf("%d writes are under way after %d have ended", n, ended)
 			}
 			f.release(0)
 			replies += first.take() + second.take()
