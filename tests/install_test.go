@@ -18,7 +18,7 @@ func madeUpMachine() map[string]string {
 		"npm":     `echo "ran npm $*"`,
 		"apt-get": `echo "ran apt-get $*"; [ "$1" = update ] || for p in umoci shellcheck; do ln -s ruby "$PATH/$p"; done`,
 	}
-	for name := range strings.FieldsSeq("redis-cli redis-benchmark redis-server chromium ruby ip systemd-analyze") {
+	for name := range strings.FieldsSeq("redis-cli redis-benchmark redis-server python3 chromium ruby ip haproxy systemd-analyze") {
 		programs[name] = ""
 	}
 	return programs
@@ -34,7 +34,9 @@ func install(t *testing.T, programs map[string]string, env ...string) (string, e
 	}
 	dir, bin := t.TempDir(), t.TempDir()
 	must(os.MkdirAll(filepath.Join(dir, "compat/node"), 0o755))
-	must(os.WriteFile(filepath.Join(dir, "install"), []byte(strings.ReplaceAll(text(t, "tests/install"), "/usr/bin/python3", "true")), 0o644))
+	// Programs that the script names by their paths are those of the made-up machine too.
+	script := regexp.MustCompile(`\s/usr/s?bin/`).ReplaceAllLiteralString(text(t, "tests/install"), " "+bin+"/")
+	must(os.WriteFile(filepath.Join(dir, "install"), []byte(script), 0o644))
 	for name, script := range programs {
 		must(os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 	}
