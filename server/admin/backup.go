@@ -41,7 +41,7 @@ type BackupRequest struct {
 }
 
 // backupRoutes registers /v1/backup.
-func backupRoutes(mux *http.ServeMux, b Backer) {
+func backupRoutes(mux router, b Backer) {
 	mux.HandleFunc("GET /v1/backup", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, b.LastBackup()) })
 	mux.HandleFunc("POST /v1/backup", func(w http.ResponseWriter, r *http.Request) {
 		var body BackupRequest

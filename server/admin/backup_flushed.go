@@ -19,7 +19,7 @@ type dropped struct {
 	Checkpoints int `json:"dropped"`
 }
 
-func dropRoute(mux *http.ServeMux, drop func(context.Context) (int, error)) {
+func dropRoute(mux router, drop func(context.Context) (int, error)) {
 	mux.HandleFunc("POST /v1/backup/drop-flushed", func(w http.ResponseWriter, r *http.Request) {
 		if refusesAnonymous(w, r) || !readBody(w, r, new(struct{})) {
 			return

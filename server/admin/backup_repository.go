@@ -44,7 +44,7 @@ type StoredBackup struct {
 	Bytes    int64 `json:"bytes"`
 }
 
-func uploadRoute(mux *http.ServeMux, upload Uploader) {
+func uploadRoute(mux router, upload Uploader) {
 	mux.HandleFunc("POST /v1/backup/repository", func(w http.ResponseWriter, r *http.Request) {
 		var body UploadRequest
 		if refusesAnonymous(w, r) || !readBody(w, r, &body) {

@@ -42,7 +42,7 @@ func withoutDeadlines(w http.ResponseWriter) *http.ResponseController {
 	return control
 }
 
-func archiveRoute(mux *http.ServeMux, archive Archiver) {
+func archiveRoute(mux router, archive Archiver) {
 	mux.HandleFunc("POST /v1/backup/archive", func(w http.ResponseWriter, r *http.Request) {
 		var body ArchiveRequest
 		if refusesAnonymous(w, r) || !readBody(w, r, &body) {

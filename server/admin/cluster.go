@@ -178,7 +178,7 @@ type NodeMoving struct {
 const changeTimeout = 20 * time.Second
 
 // clusterRoutes registers /v1/cluster.
-func clusterRoutes(mux *http.ServeMux, o Operator) {
+func clusterRoutes(mux router, o Operator) {
 	answer := func(w http.ResponseWriter, body any, err error) {
 		if err != nil {
 			reply(w, http.StatusConflict, problem{err.Error()})

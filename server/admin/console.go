@@ -27,7 +27,7 @@ type Trial struct {
 const overviewPath = "/v1/overview"
 
 // consoleRoutes registers the page and its data.
-func consoleRoutes(mux *http.ServeMux, c Console) {
+func consoleRoutes(mux router, c Console) {
 	console.HandlePage(mux)
 	mux.HandleFunc("GET "+loginPath, func(w http.ResponseWriter, r *http.Request) {
 		if !refusesAnonymous(w, r) {

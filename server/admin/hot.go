@@ -52,7 +52,7 @@ const (
 )
 
 // hotRoute registers /v1/hot.
-func hotRoute(mux *http.ServeMux, hot func(ctx context.Context, top int) Hot) {
+func hotRoute(mux router, hot func(ctx context.Context, top int) Hot) {
 	mux.HandleFunc("GET /v1/hot", func(w http.ResponseWriter, r *http.Request) {
 		top := DefaultTop
 		if text := r.URL.Query().Get("top"); text != "" {

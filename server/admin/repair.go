@@ -43,7 +43,7 @@ type RepairRequest struct {
 }
 
 // repairRoutes registers /v1/repair.
-func repairRoutes(mux *http.ServeMux, r Repairer) {
+func repairRoutes(mux router, r Repairer) {
 	quoted := regexp.MustCompile(`"(\\.|[^"\\])*"`) // errors quote the names of keys
 	last := func(w http.ResponseWriter, request *http.Request) {
 		repair := r.LastRepair()

@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/resp/listen"
+	"kvstore/server/console"
 )
 
 const (
@@ -127,8 +128,16 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
+// router is an http.ServeMux, or the list by which a test checks the login of every route.
+type router = console.Router
+
 func routes(o Options) http.Handler {
 	mux := http.NewServeMux()
+	addRoutes(mux, o)
+	return mux
+}
+
+func addRoutes(mux router, o Options) {
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := o.Source.Healthy(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
@@ -143,7 +152,7 @@ func routes(o Options) http.Handler {
 		}
 		fmt.Fprintln(w, "ready")
 	})
-	mux.Handle("GET "+metricsPath, metrics(o))
+	mux.HandleFunc("GET "+metricsPath, metrics(o).ServeHTTP)
 	mux.HandleFunc("GET /v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
 		reply(w, http.StatusOK, o.Source.Nodes())
 	})
@@ -184,7 +193,6 @@ func routes(o Options) http.Handler {
 	mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
-	return mux
 }
 
 // merge handles POST /v1/nodes.
