@@ -66,7 +66,7 @@ func (d Dir) makeFolder(name string) error {
 func (d Dir) Put(_ context.Context, name string, content io.Reader, size int64) error {
 	err := d.makeFolder(name)
 	if err == nil {
-		err = write(d.path(name), content, size)
+		err = write(vfs.OS{}, d.path(name), content, size)
 	}
 	if vfs.IsFull(err) {
 		return fmt.Errorf("the disk of %s is full: %w", d, err)
@@ -74,9 +74,10 @@ func (d Dir) Put(_ context.Context, name string, content io.Reader, size int64) 
 	return err
 }
 
-func write(path string, content io.Reader, size int64) error {
+// write replaces a file durably, and at once.
+func write(disk vfs.FS, path string, content io.Reader, size int64) error {
 	temporary := fmt.Sprintf("%s.%x%s", path, rand.Uint64(), unfinished)
-	f, err := vfs.OS{}.Create(temporary)
+	f, err := disk.Create(temporary)
 	if err != nil {
 		return err
 	}
@@ -84,13 +85,13 @@ func write(path string, content io.Reader, size int64) error {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(temporary, path)
+		err = disk.Rename(temporary, path)
 	}
 	if err != nil {
-		_ = os.Remove(temporary) // otherwise Sweep removes it
+		_ = disk.Remove(temporary) // otherwise Sweep removes it
 		return err
 	}
-	return vfs.OS{}.SyncDir(filepath.Dir(path))
+	return disk.SyncDir(filepath.Dir(path))
 }
 
 // Get implements Store.
