@@ -65,3 +65,25 @@ func TestSnapshotLeavesTheRestToTransactions(t *testing.T) {
 		s.expect(s.snapshot(s.b, op.One, "get Adamaged"), op.ErrNoSnapshot)
 	})
 }
+
+// A transaction has committed, and clients see its effect on B. The leader of A fails before its effects have
+// left it. The other replicas of A have them only in the journal, so their equal records are no answer.
+func TestSnapshotMeetsPendingEffects(t *testing.T) {
+	inStrictScene(t, func(s *txnScene) {
+		s.expect(s.run(s.a, "set A1 old; set A2 old; set B1 old"), "OK,OK,OK,")
+		s.run(s.a, "set A1 new; set A2 new; set B1 new")
+		key := s.tags.Replace("A1")
+		for e, ok := s.take(nil, nil, 0); ok; e, ok = s.take(nil, nil, 0) {
+			if isEffect := e.from == s.a.id && e.kind == wire.ReplicateMany && s.a.values(key)[0] == "new"; !isEffect {
+				s.handle(e)
+				synctest.Wait()
+			}
+		}
+		s.takeDown(s.a)
+		for _, n := range s.preferenceList(key)[1:] {
+			s.holds(n, "A1", "old")
+			s.holds(n, "B1", "new")
+			s.expect(s.snapshot(n, op.Quorum, "get A1; get A2"), op.ErrNoSnapshot)
+		}
+	})
+}
