@@ -43,6 +43,8 @@ type node struct {
 	keeper  *Keeper
 	clock   *hlc.Clock
 	down    atomic.Bool
+	// unrestored is the result of Options.IsUnrestored.
+	unrestored atomic.Bool
 
 	mu           sync.Mutex
 	disturbances uint32
@@ -103,7 +105,7 @@ func (n *node) open(emptied bool) {
 	}
 	n.keeper = New(Options{
 		Self: n.id, Ring: n.ring, Now: n.clock.Now,
-		Store: side{n.replica, n.engine}, Peers: n, Requests: n, Holders: n.w.holders, Logger: zerolog.Nop(),
+		Store: side{n.replica, n.engine}, Peers: n, Requests: n, Holders: n.w.holders, IsUnrestored: n.unrestored.Load, Logger: zerolog.Nop(),
 	})
 	if err := n.keeper.Load(emptied); err != nil {
 		n.w.t.Fatal(err)
