@@ -67,14 +67,13 @@ func withScriptLease(name string, body []byte) []byte {
 }
 
 // The bodies of strict transactions. Package journal pins their records.
-func TestPinned020Journals(t *testing.T) {
+func TestPinned040Journals(t *testing.T) {
 	p := pinned.Open(t)
 	synctest.Test(t, func(t *testing.T) {
 		leads, group := &leadExchange{t: t}, work.NewGroup(func() {})
 		defer func() { group.Cancel(); group.Wait(); leads.wg.Wait() }()
 		tc := newTestCluster(t, 3, leads.options, func(o *Options) {
 			o.Terms = term.NewTable(term.TableOptions{Self: o.Self, Store: pinnedHost{}, Incarnation: func() uint64 { return 1 }, Original: true, Unused: true})
-			o.Protocols = speaking(10)
 			o.Elections = term.NewKeeper(o.Terms, pinnedHost{n: o.Transport.(*testNode)}, o.Clock, group, o.Logger)
 		})
 		leads.cluster = tc

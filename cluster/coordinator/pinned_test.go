@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,14 +18,13 @@ import (
 )
 
 // The bodies of transactions and of shared reads. Package wire pins the fields around them.
-func TestPinnedBodies(t *testing.T) {
+func TestPinned040Bodies(t *testing.T) {
 	p := pinned.Open(t)
 	k := replica.Key{DB: 1, Name: []byte("key")}
 	p.Check("entry", message.AppendEntry(nil, wire.Covering, k, []byte("object")))
 	p.Check("levels", fmt.Appendf(nil, "%d %d", []op.Level{op.One, op.Two, op.Quorum, op.All, op.LocalOne, op.LocalQuorum, op.EachQuorum}, []op.Mode{op.Sloppy, op.Strict}))
 	p.Check("operations", fmt.Appendln(nil, op.Transaction.Name, op.Snapshot.Name))
 	inTxnScene(t, func(s *txnScene) {
-		s.b.node.Options.Protocols = speaking(10)
 		s.pinBodies(p, "two slots", func() { s.expect(s.run(s.a, "alone A1; set A1 x; set B1 y; get B1"), "OK,OK,y,") })
 		s.pinBodies(p, "one slot", func() { s.expect(s.run(s.b, "set A1 x; incr A2"), "OK,1,") })
 		s.pinBodies(p, "snapshot", func() { s.expect(s.snapshot(s.c, op.All, "get A3; get A4"), ",,") })
@@ -43,7 +43,12 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...
 			mu.Lock()
 			defer mu.Unlock()
 			if name := fmt.Sprintf("%s, %v %d from %d", scene, m.Kind, m.Method, n.id); first[name] == nil && len(m.Body)+len(m.Args) > 0 {
-				first[name] = bytes.Join(append(slices.Clone(m.Args), m.Body), []byte(" "))
+				body := m.Body
+				if m.Kind == wire.ReplicateMany && m.Origin == wire.Several {
+					_, size := binary.Uvarint(body) // the ID of the rider's call is random
+					body = body[size:]
+				}
+				first[name] = bytes.Join(append(slices.Clone(m.Args), body), []byte(" "))
 			}
 			return nil
 		}
@@ -57,15 +62,13 @@ func (tc *testCluster) pinBodies(p *pinned.Set, scene string, run func(), as ...
 	}
 }
 
-func TestPinned020Bodies(t *testing.T) {
+func TestPinned040Events(t *testing.T) {
 	p := pinned.Open(t)
-
 	inTxnScene(t, func(s *txnScene) {
 		for _, n := range s.nodes {
-			n.node.Options.Changed, n.node.Options.Protocols = func(*nodestate.Change) {}, speaking(10)
+			n.node.Options.Changed = func(*nodestate.Change) {}
 			n.node.SetNotifies(op.EventString)
 		}
 		s.pinBodies(p, "held events", func() { s.expect(s.run(s.a, "alone A1; set A1 x; set B1 y"), "OK,OK,") })
 	})
-
 }

@@ -16,3 +16,7 @@ func TestPinnedMarks(t *testing.T) {
 func TestPinned030Requests(t *testing.T) {
 	pinned.Open(t).Check("requests", []byte{opShed, opWithout, opAgreeWithout, opDoubled})
 }
+
+func TestPinned040Requests(t *testing.T) {
+	pinned.Open(t).Check("requests", []byte{opNearby, opCompared})
+}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"kvstore/cluster/gossip"
 	"kvstore/cluster/hints"
 	"kvstore/cluster/node/backup"
@@ -253,5 +255,50 @@ func TestPinned030Calls(t *testing.T) {
 	for _, step := range []string{"flush", "lull", "journals", "check", "resume"} {
 		request, _ := json.Marshal(stagedRequest{Step: step, ID: 5})
 		p.Check("backup "+string(request), ask(call.Backup, request))
+	}
+}
+
+func TestPinned040Calls(t *testing.T) {
+	t.Parallel()
+	p, n := pinned.Open(t), pinnedNode(t)
+	ask := func(method call.Method, body []byte) []byte {
+		t.Helper()
+		answer, err := n.serve(method, body)
+		if err != nil {
+			t.Fatalf("method %d with %x: %v", method, body, err)
+		}
+		return answer
+	}
+	token, part := ring.TokenOf(1, []byte("key")), ring.Partition(5)
+	soon(t, "the copies to be whole", func() bool { return n.state.Owner.Lacks(n.Ring().PartitionOf(token)) == 0 })
+	var o vclock.Object
+	if _, err := o.Update(vclock.Dot{Node: 9, Time: 7}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("value")}); err != nil {
+		t.Fatal(err)
+	}
+	item := hints.Item{Key: replica.Key{Token: token, DB: 1, Name: []byte("key")}, Object: o.Append(nil)}
+	hand := func(name string, method call.Method) {
+		a, err := hints.DecodeAnswer(ask(method, hints.AppendItem(nil, &item)), 1)
+		p.Check(name, fmt.Append(nil, a.Held, err))
+	}
+	hand("nearby", call.HandoffNearby)
+	item.Object = bigEndian(xxhash.Sum64(item.Object))
+	hand("offer", call.HandoffOffer)
+	count := bigEndian(0xff, uint16(0), uint16(ring.Slots-1))
+	soon(t, "the keys to be counted", func() bool { _, err := n.serve(call.Count, count); return err == nil })
+	p.Check("count of all databases", ask(call.Count, count))
+	p.Check("repair nearby", ask(call.AntiEntropy, bigEndian(22, part)))
+	p.Check("compared", ask(call.AntiEntropy, bigEndian(23, part, uint64(0))))
+	p.Check("lag", ask(call.Lag, nil))
+	for _, q := range []backupsRequest{{Step: "succeeded", At: time.Unix(1e9, 0).UTC()}, {Step: "drop"}} {
+		request, _ := json.Marshal(q)
+		p.Check("backups "+string(request), ask(call.Backups, request))
+	}
+	for name, body := range map[string]any{
+		"begin an upload": stagedRequest{Step: "begin", ID: 5, Repository: "/r"},
+		"reach":           backupsRequest{Step: "reach", ID: 5, Repository: "/r", Holder: "h"},
+		"progress":        uploadProgress{Bytes: 1, Total: 2, Done: true},
+	} {
+		b, _ := json.Marshal(body)
+		p.Check(name, b)
 	}
 }

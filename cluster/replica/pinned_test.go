@@ -64,3 +64,14 @@ func TestPinned030Heads(t *testing.T) {
 		p.Check("tally, "+name, tallyOfNew(stored, record, 5))
 	}
 }
+
+// The head of a long string ends with its outline.
+func TestPinned040Heads(t *testing.T) {
+	p, dot := pinned.Open(t), vclock.Dot{Node: 0xa1, Time: 0x018bcfe568000007}
+	stored := key.AppendUser(nil, 0x0102030405060708, 1, []byte("key"))
+	for name, term := range map[string]vclock.Term{"plain": 0, "strict": 7} {
+		o := vclock.Object{Strict: vclock.Strict{Term: term}, Context: vclock.Context{Entries: []vclock.Dot{dot}},
+			Siblings: []vclock.Sibling{{Dot: dot, Kind: vclock.String, Value: make([]byte, 4000), Deadline: 4e12}}}
+		p.Check(name, Describer{}.AppendHead(nil, stored, o.Append(nil)))
+	}
+}

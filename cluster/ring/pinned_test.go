@@ -54,3 +54,19 @@ func TestPinned030Rings(t *testing.T) {
 	r.Preparing, r.Doublings = false, 1
 	check("doubled")
 }
+
+func TestPinned040Rings(t *testing.T) {
+	r := must(t)(Decode(pinned.File(t, "centres.ring", func() []byte {
+		var members []Member
+		for id := range NodeID(4) {
+			members = append(members, Member{ID: id + 1, Incarnation: 1, Name: fmt.Sprint("n", id), DC: fmt.Sprint("d", id%2), Rack: "r", Weight: 1})
+		}
+		r, _, err := Build(nil, members, Options{ClusterID: 3, ClusterName: "kvstore", Partitions: 32, N: 2})
+		return must(t)(r, err).Encode()
+	})))
+	r.LocalPrimaries = true
+	b := r.Encode()
+	if pinned.Open(t).Check("local primaries", b); !must(t)(Decode(b)).LocalPrimaries {
+		t.Error("the ring changes when it is read")
+	}
+}

@@ -45,3 +45,7 @@ func TestPinned020Pong(t *testing.T) {
 	b, _ := io.ReadAll(dialer)
 	pinned.Open(t).Check("pong", b)
 }
+
+func TestPinned040Reasons(t *testing.T) {
+	pinned.Open(t).Check("no cluster", []byte(errNoCluster.Error()))
+}

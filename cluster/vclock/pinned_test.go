@@ -108,3 +108,22 @@ func TestPinned030Records(t *testing.T) {
 		}
 	}
 }
+
+func TestPinned040Notes(t *testing.T) {
+	p := pinned.Open(t)
+	a, b := Dot{0xa0, 0x018bcfe568000001}, Dot{0xa1, 0x018bcfe568000007}
+	past := &Past{Spent: []Sum{{a, -3, b.Time}}, Expiring: []Sum{{Dot{0xa2, 5}, 4, 6}}, Timers: []Dot{a}}
+	for name, s := range map[string]Sibling{
+		"counter":     {Kind: Counter, Delta: 5, Notes: Notes{Since: a.Time}},
+		"own timer":   {Kind: String, Value: []byte("v"), Deadline: 2e12, Notes: Notes{Timer: b}},
+		"other timer": {Kind: String, Value: []byte("v"), Deadline: 2e12, Notes: Notes{Since: a.Time, Timer: a}},
+		"past":        {Kind: String, Value: []byte("v"), Notes: Notes{Past: past}},
+		"tombstone":   {Kind: Tombstone, Notes: Notes{Past: past}},
+	} {
+		s.Dot = b
+		record, again := (&Object{Context: Context{Entries: []Dot{b}}, Siblings: []Sibling{s}}).Append(nil), new(Object)
+		if p.Check(name, record); again.Decode(record) != nil || !bytes.Equal(again.Append(nil), record) {
+			t.Errorf("%s is read as %+v", name, again)
+		}
+	}
+}

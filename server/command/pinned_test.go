@@ -92,3 +92,24 @@ func TestPinned030Programs(t *testing.T) {
 	}
 	p.Check("key to migrate", c.Out)
 }
+
+func TestPinned040Operations(t *testing.T) {
+	p, o := pinned.Open(t), new(vclock.Object)
+	run := func(read *op.Op, args ...[]byte) []byte {
+		c := &op.Call{Args: args}
+		if err := op.RunOn(read, c, o, 1e12, nil); err != nil {
+			t.Fatal(err)
+		}
+		return c.Out
+	}
+	p.Check("stamp, missing", run(Stamp))
+	missing := run(opMark, markOfWatch...)
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
+		t.Fatal(err)
+	}
+	p.Check("stamp, sloppy", run(Stamp))
+	p.Check("verdict, changed", run(opMark, wordOfExec, missing))
+	p.Check("verdict, unchanged", run(opMark, wordOfExec, run(opMark, markOfWatch...)))
+	o.Term = 7
+	p.Check("stamp, strict", run(Stamp))
+}

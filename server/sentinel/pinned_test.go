@@ -9,7 +9,7 @@ import (
 
 // A greeting may gain fields, and has to keep those of the release.
 func TestPinned020Greeting(t *testing.T) {
-	s := &Server{self: member{ID: 1, Master: "h:2", Sentinel: "h:3", ReadySince: 4, Proven: true}}
+	s := &Server{self: member{ID: 1, Master: "h:2", Sentinel: "h:3", ReadySince: 4, Proven: true, Steady: true, NoMaster: true}}
 	var released, present map[string]any
 	if json.Unmarshal(pinned.File(t, "greeting.json", s.ownGreeting), &released) != nil || json.Unmarshal(s.ownGreeting(), &present) != nil {
 		t.Fatal("a greeting is not JSON")

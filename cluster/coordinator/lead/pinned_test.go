@@ -2,6 +2,7 @@ package lead
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"kvstore/cluster/coordinator/replicate"
@@ -33,4 +34,8 @@ func TestPinned020Yield(t *testing.T) {
 		return nil, nil
 	})
 	k.Prepare(t.Context(), ringOf(1), ringOf(2))
+}
+
+func TestPinned040LocalLead(t *testing.T) {
+	pinned.Open(t).Check("name", fmt.Appendf(nil, "%d", owner.Local(5)))
 }

@@ -3,6 +3,7 @@ package txn
 import (
 	"testing"
 
+	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/tests/pinned"
 )
@@ -26,4 +27,10 @@ func TestPinned020Branches(t *testing.T) {
 
 func TestPinned030Branches(t *testing.T) {
 	pinned.Open(t).Check("methods", []byte{branchProlong})
+}
+
+func TestPinned040Branches(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("methods", []byte{branchRunTagged})
+	p.Check("tag", stepTag{wave: 300, by: nodestate.Writer{Node: 2, Client: 3, Request: 4}}.append(nil))
 }

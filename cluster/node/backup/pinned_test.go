@@ -54,3 +54,16 @@ func TestPinned020Archive(t *testing.T) {
 		t.Errorf("node %s has %q, %v", part.NodeID, b, err)
 	}
 }
+
+func TestPinned040Checkpoint(t *testing.T) {
+	disk, at := vfs.NewMem(), time.Unix(1e9, 0).UTC()
+	m := Manifest{Cluster: "c", ClusterID: "1", Node: "n", NodeID: "2", Began: at, Ended: at, Files: []File{{Name: "ring", Size: 6}}, Flush: &Flush{Keys: 7}}
+	if err := errors.Join(disk.MkdirAll("b"), m.Save(disk, "b")); err != nil {
+		t.Fatal(err)
+	}
+	b, _ := vfs.ReadFile(disk, "b/"+Name)
+	pinned.Open(t).Check(Name, b)
+	if again, err := Load(disk, "b"); err != nil || *again.Flush != *m.Flush {
+		t.Errorf("it is read as %+v, %v", again, err)
+	}
+}

@@ -3,7 +3,9 @@ package datadir
 import (
 	"errors"
 	"testing"
+	"time"
 
+	"kvstore/cluster/ring"
 	"kvstore/cluster/ring/forming"
 	"kvstore/storage/vfs"
 	"kvstore/tests/pinned"
@@ -78,5 +80,20 @@ func TestPinned030OpenUpgrade(t *testing.T) {
 	}
 	if id, _, err := d.Identity(); err != nil || id != (Identity{Format: FormatExtended, Node: 1, Incarnation: 2}) {
 		t.Errorf("%s is read as %+v, %v", written, id, err)
+	}
+}
+
+func TestPinned040Files(t *testing.T) {
+	p, d := pinned.Open(t), Dir{FS: vfs.NewMem(), Path: "data"}.Shared()
+	if err := errors.Join(d.FS.MkdirAll("data"), d.SaveIdentity(Identity{Node: 1, Incarnation: 2, Since: 3, Boot: "boot"}), d.AdoptFormat(5),
+		d.SaveMet(4, []ring.NodeID{5, 6}), d.SetUnrestored(true), d.SaveSums(2, []byte("sums")), d.SaveBackedUp(time.Unix(1e9, 0))); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"node.json", "met", "unrestored", "sums", "backedup"} {
+		b, err := vfs.ReadFile(d.FS, "data/"+name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.Check(name, b)
 	}
 }

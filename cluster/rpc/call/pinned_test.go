@@ -26,3 +26,7 @@ func TestPinned020Methods(t *testing.T) {
 func TestPinned030Methods(t *testing.T) {
 	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Prefixes, Release, Links, Waive, Watch, Cleared, Journaled}))
 }
+
+func TestPinned040Methods(t *testing.T) {
+	pinned.Open(t).Check("methods", fmt.Appendf(nil, "%d", []Method{Abstains, Opinions, Lag, HandoffNearby, HandoffOffer, Backups}))
+}

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 	"time"
@@ -51,4 +52,27 @@ func TestPinned030Messages(t *testing.T) {
 		}))
 	}
 	p.Check("status and flags", []byte{byte(Lost), byte(PingBack), byte(Leased), byte(Pending)})
+}
+
+func TestPinned040Messages(t *testing.T) {
+	p := pinned.Open(t)
+	p.Check("ping for a report", Append(nil, &Message{Kind: Ping, Flags: Reports, ID: 300}))
+	p.Check("pong with a report", Append(nil, &Message{Kind: Pong, Flags: Reports, ID: 300, Body: []byte("report")}))
+	p.Check("moving backlog", Append(nil, &Message{Kind: WriteReply, Flags: Follows, Status: Running, ID: Everything}))
+	p.Check("flags", []byte{byte(Patient)})
+}
+
+// The bytes of a compressed packet depend on the version of the compressor, so it is only read.
+func TestPinned040Compression(t *testing.T) {
+	var b Builder
+	b.Add(&Message{Kind: Replicate, Key: []byte("key"), Object: bytes.Repeat([]byte("object"), 500)})
+	plain := b.Seal()
+	packet := pinned.File(t, "compressed.packet", func() []byte { return AppendCompressed(nil, plain) })
+	r := NewReader(bytes.NewReader(packet), len(plain), len(plain))
+	if err := r.Fill(); err != nil {
+		t.Fatal(err)
+	}
+	if messages, err := r.Next(); len(packet) >= len(plain) || !bytes.Equal(messages, plain[PacketHeader:]) {
+		t.Errorf("a packet of %d bytes is read as %.100q, %v", len(packet), messages, err)
+	}
 }

@@ -2,7 +2,11 @@ package repository
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"kvstore/cluster/node/backup"
+	"kvstore/tests/pinned"
 )
 
 // Release 0.4.0 has written these names and bytes. Every later release reads them.
@@ -16,4 +20,21 @@ func TestPinnedRepository(t *testing.T) {
 	if got := contents(t, New(store)); got != "a" || !b.Minority || len(b.Absent) != 1 {
 		t.Errorf("%q in %+v", got, b)
 	}
+}
+
+// Nodes of two releases share a repository during an upgrade, so they write the same names and bytes.
+func TestPinned040Objects(t *testing.T) {
+	p := pinned.Open(t)
+	synctest.Test(t, func(t *testing.T) {
+		store, u := newMemory(), uploadOf(t, "ab")
+		u.Manifest.Ended = u.Manifest.Ended.UTC()
+		l, err := New(store).Lock(t.Context(), "n1", "a backup")
+		must(t, err)
+		defer l.Release()
+		must(t, New(store).Upload(l.Context(), u))
+		must(t, l.Commit(&Backup{DC: "east", Absent: []string{"w1"}, Minority: true, Parts: []*backup.Manifest{u.Manifest}}))
+		for _, name := range store.names("") {
+			p.Check(name, store.objects[name].content)
+		}
+	})
 }
