@@ -19,6 +19,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # The profile makes a build take much longer, so it has a name that go does not find by itself.
 PROFILE := benchmarks/cpu.pgo
 
+.PHONY: costs
 .PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
@@ -147,6 +148,11 @@ fuzz: ## run every fuzz target for FUZZTIME=10s
 lint: ## gofmt, vet, modernizers, staticcheck, govulncheck; ShellCheck and ESLint on new files
 	tests/install
 	tests/lint
+
+costs: ## check and print the pinned costs of common operations; compare their statements with the last release
+	$(TEST) ./tests/sim -run '^TestCosts$$'
+	@cat tests/costs/costs.txt; echo
+	go run ./tests/costs/statements
 
 bench: ## compare with redis-server, side by side, and print the table
 	tests/install

@@ -1,7 +1,6 @@
 package operating
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kvstore/tests/lab"
 )
 
 // The released commits. Every later release opens their directories and backups.
@@ -46,12 +47,6 @@ func releasedProgram(released string) (program string, err error) {
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
-	git := exec.Command("git", "archive", released)
-	git.Dir = "../.." // otherwise the archive contains only this directory
-	archive, err := git.Output()
-	if err != nil {
-		return "", fmt.Errorf("the git history lacks the release %s (%w); use a clone, and in a shallow one run git fetch --unshallow", released, err)
-	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", err
 	}
@@ -60,18 +55,18 @@ func releasedProgram(released string) (program string, err error) {
 		return "", err
 	}
 	defer os.RemoveAll(source)
+	if err := lab.CheckOut(released, source); err != nil {
+		return "", err
+	}
 	// Without paths, the packages that have not changed since a release come from the build cache.
 	flags := []string{"build", "-trimpath", "-buildvcs=false", "-pgo=off", "-ldflags=-w", "-o", "released"}
 	if released != previous { // the others run only briefly, so optimizing costs more than it saves
 		flags = append(flags, "-gcflags=kvstore/...=-N -l -dwarf=false")
 	}
-	tar := exec.Command("tar", "-x")
-	tar.Stdin = bytes.NewReader(archive)
-	for _, cmd := range []*exec.Cmd{tar, exec.Command("go", flags...)} {
-		cmd.Dir = source
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return "", fmt.Errorf("build %s: %w\n%s", released, err, out)
-		}
+	build := exec.Command("go", flags...)
+	build.Dir = source
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", released, err, out)
 	}
 	return program, os.Rename(filepath.Join(source, "released"), program) // other processes see it whole or not at all
 }

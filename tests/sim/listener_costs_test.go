@@ -13,6 +13,7 @@ import (
 )
 
 // Each K is another key. The medians are those of a client of one machine, whose keys have their leaders.
+// TestCosts has the writes.
 func TestRoundTripsOnSeveralKeys(t *testing.T) {
 	const keys, turns = 90, 9
 	inCrowdScene(t, "one client", func(t *testing.T, c *crowd) {
@@ -28,8 +29,6 @@ func TestRoundTripsOnSeveralKeys(t *testing.T) {
 		}{
 			{"mget" + strings.Repeat(" K", 10), 1, 2},
 			{"exists K K absentTURN", 1, 2},
-			{"mset" + strings.Repeat(" K 1", 10), 1, 4},
-			{"multi\nincr K\nincr K\nincr K\nexec", 3, 4},
 			{"blpop firstTURN secondTURN listTURN 5", 4, 3},
 		} {
 			var trips []int

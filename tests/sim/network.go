@@ -55,6 +55,7 @@ type Network struct {
 	loss            map[int]float64            // guarded by mu: see Lose
 	bytes           map[[2]int]int             // guarded by mu: see Bytes
 	busy            time.Duration              // guarded by mu: mean extra delay of messages that are sent together
+	steady          time.Duration              // guarded by mu: see Steady
 	stall           time.Duration              // guarded by mu: see Stall
 	gapless         bool                       // see EndAtGaps
 	killDuringBatch map[int]func()             // guarded by mu: called in the middle of a machine's next batch
@@ -145,6 +146,13 @@ func (n *Network) Busy(d time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.busy = d
+}
+
+// Steady makes every message take exactly d.
+func (n *Network) Steady(d time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.steady = d
 }
 
 // Stall makes single foreground connections stand still for up to d, as TCP does after a lost

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -50,6 +51,7 @@ func (n *Network) schedule(t *Transport, s *session, class rpc.Class, messages [
 	if n.stall > 0 && class == rpc.Foreground && l.rand.IntN(stallEvery) == 0 {
 		delay += time.Duration(l.rand.Int64N(int64(n.stall)))
 	}
+	delay = cmp.Or(n.steady, delay)
 	var batch [][]byte
 	for _, m := range messages {
 		if isSync(m.bytes) && !l.last.After(l.stray) {

@@ -134,7 +134,7 @@ func (t *Transport) Send(to ring.NodeID, class rpc.Class, m *wire.Message) error
 	}
 	n.traffic.count(sendingOf(t.machine, m))
 	n.attempts.noteSent(m)
-	out.bytes = wire.Append(nil, m)
+	out.bytes = wire.Append(make([]byte, 0, 64), m) // no small objects; see TestCosts
 	n.countBytes(t, &out)
 	t.queue = append(t.queue, out)
 	return nil

@@ -18,6 +18,7 @@ import (
 type frontend struct {
 	w      *World
 	server *server.Server
+	env    *command.Env
 	events resp.Events
 	loops  *eventLoops
 	conns  []*clientConn // open connections
@@ -26,11 +27,12 @@ type frontend struct {
 
 // serve starts the frontend of an open process.
 func (w *World) serve(p *process) *frontend {
-	s, err := server.New(server.Options{Env: &command.Env{Table: w.table, Cluster: p.node, Cache: p.node.Cache()}, Workers: 1, MaxUnderWay: w.c.MaxUnderWay})
+	env := &command.Env{Table: w.table, Cluster: p.node, Cache: p.node.Cache()}
+	s, err := server.New(server.Options{Env: env, Workers: 1, MaxUnderWay: w.c.MaxUnderWay})
 	if err != nil {
 		panic(err) // the options are valid
 	}
-	f := &frontend{w: w, server: s, events: s.Attach(), loops: p.rpc.loops}
+	f := &frontend{w: w, server: s, env: env, events: s.Attach(), loops: p.rpc.loops}
 	f.loops.serve(f.events)
 	if w.c.Events != "" {
 		p.node.Hub().SetEvents(w.c.Events)

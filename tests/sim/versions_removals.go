@@ -78,6 +78,8 @@ func isAssignment(name string, args [][]byte) bool {
 // attempts counts how often each assignment was begun: the node of its client runs it, or sends it to another
 // node. The commands of a client differ in their tags. Equal commands of pipeliners count as one.
 type attempts struct {
+	unused bool // no checker asks, so messages are not noted
+
 	mu    sync.Mutex
 	begun map[string]int // guarded by mu
 }
@@ -104,7 +106,7 @@ func (a *attempts) isRepeated(name string, args [][]byte) bool { return a.add(0,
 // Its steps count again where they run, so it passes for a second attempt.
 func (a *attempts) noteSent(m *wire.Message) {
 	switch {
-	case m.Kind != wire.Write:
+	case m.Kind != wire.Write, a.unused:
 	case string(m.Op) != op.Transaction.Name:
 		a.add(1, string(m.Op), m.Args)
 	case len(m.Args) > 1 && string(m.Args[1]) == "mset":
