@@ -48,7 +48,7 @@ spec:
         - "--all=WORD"
       stdin: true
       stdinOnce: true
-      image: kvstore:0.4.0
+      image: kvstore:0.5.0
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true

@@ -100,7 +100,7 @@ spec:
           configMap: {name: kvstore}
       containers:
         - name: kvstore
-          image: kvstore:0.4.0
+          image: kvstore:0.5.0
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

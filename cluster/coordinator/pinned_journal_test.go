@@ -29,8 +29,6 @@ func (pinnedHost) Save(ring.Partition, []byte) error { return nil }
 
 func (pinnedHost) Sync() error { return nil }
 
-func (pinnedHost) Adopt() error { return nil }
-
 func (pinnedHost) AwaitWrites() {}
 
 func (pinnedHost) ElectionAdvanced() {}

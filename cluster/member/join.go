@@ -138,7 +138,7 @@ func (j *joiner) askMember(ctx context.Context, m gossip.Meta, method call.Metho
 	if err := r.CheckPartitions(j.o.Ring.Partitions); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if err := j.o.Prepare(ctx, m); err != nil {
+	if err := j.o.Prepare(ctx, m, r); err != nil {
 		return nil, err
 	}
 	now, err := j.o.Clock.Now() // the physical time, so that the member notices a wrong clock

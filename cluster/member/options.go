@@ -30,8 +30,8 @@ type Options struct {
 	InitialSize int
 	AwaitCommit bool
 	KeptOut     time.Duration
-	// Prepare gets from a member what the node needs before it joins.
-	Prepare func(context.Context, gossip.Meta) error
+	// Prepare gets from a member what the node needs before it joins that member's ring.
+	Prepare func(context.Context, gossip.Meta, *ring.Ring) error
 	// Founding comes before the first ring of a cluster that this node founds.
 	Founding func() error
 

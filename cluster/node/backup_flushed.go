@@ -83,8 +83,8 @@ func (n *Node) DropFlushed(ctx context.Context) (dropped int, err error) {
 	}
 	asking.Wait()
 	for i, failure := range errs {
-		count, _ := strconv.Atoi(string(answers[i]))                            // 0 without an answer
-		if dropped += count; failure != nil && !call.IsUnknownMethod(failure) { // an earlier release keeps none
+		count, _ := strconv.Atoi(string(answers[i])) // 0 without an answer
+		if dropped += count; failure != nil {
 			err = errors.Join(err, fmt.Errorf("%s may still have flushed data: %w", r.Members[i].Name, failure))
 		}
 	}

@@ -116,9 +116,6 @@ func (r *backupReader) askUploads(ctx context.Context, q backupsRequest) ([][]by
 	for i, node := range r.nodes {
 		group.Go(func() (err error) {
 			answers[i], err = r.calls.Ask(ctx, node, call.Backups, body)
-			if call.IsUnknownMethod(err) {
-				return fmt.Errorf("node %s runs a release before 0.4.0, which has no repositories: upgrade it, or use kvstore backup --cluster -", r.calls.Name(node))
-			}
 			return err
 		})
 	}

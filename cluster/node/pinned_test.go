@@ -240,8 +240,6 @@ func TestPinned030Calls(t *testing.T) {
 		return answer
 	}
 	epoch, part := quorum.EpochOf(n.Ring()), ring.Partition(5)
-	state := ask(call.Release, bigEndian(uint16(10), uint64(1)))
-	p.Check("release", bigEndian(state[:2], len(state)))
 	p.Check("prefixes", ask(call.Prefixes, bigEndian(0, uint64(5))))
 	p.Check("watch", ask(call.Watch, bigEndian(uint64(7))))
 	p.Check("cleared", ask(call.Cleared, bigEndian(epoch, n.id.Node, part)))
@@ -289,6 +287,8 @@ func TestPinned040Calls(t *testing.T) {
 	p.Check("repair nearby", ask(call.AntiEntropy, bigEndian(22, part)))
 	p.Check("compared", ask(call.AntiEntropy, bigEndian(23, part, uint64(0))))
 	p.Check("lag", ask(call.Lag, nil))
+	state := ask(call.Release, bigEndian(uint16(11), uint64(1)))
+	p.Check("release", bigEndian(state[:2], len(state)))
 	for _, q := range []backupsRequest{{Step: "succeeded", At: time.Unix(1e9, 0).UTC()}, {Step: "drop"}} {
 		request, _ := json.Marshal(q)
 		p.Check("backups "+string(request), ask(call.Backups, request))

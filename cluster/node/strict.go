@@ -11,7 +11,6 @@ import (
 	"kvstore/cluster/replica/engine"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
-	"kvstore/cluster/vclock"
 	"kvstore/storage"
 	"kvstore/storage/key"
 )
@@ -30,14 +29,14 @@ type strictKeys struct {
 func (n *Node) Terms() *term.Table { return n.strict.table }
 
 // StrictKeys reports whether the mode strict makes keys linearizable. It does in every cluster that this release can join.
-func (n *Node) StrictKeys() bool { return n.AllSpeak(vclock.Protocol) }
+func (n *Node) StrictKeys() bool { return true }
 
 func (s *strictKeys) open(n *Node, found opened) {
 	complete := !found.Filled && !found.reborn
 	s.table = term.NewTable(term.TableOptions{
 		Self: n.id.Node, Store: termStore{n.db}, Without: n.o.Without, Incarnation: func() uint64 { return n.id.Incarnation },
 		Synced: n.o.Storage.Fsync == storage.SyncAlways, Original: found.How == datadir.Stayed && !found.Filled,
-		Unused: found.fresh || complete && !n.gate.Adopted(vclock.Protocol),
+		Unused: found.fresh || complete && n.id.Format < datadir.FormatCollections,
 	})
 }
 
@@ -75,8 +74,6 @@ func (h termHost) Lead(p ring.Partition) (count uint32, held bool) { return h.Ow
 func (h termHost) Complete(p ring.Partition) bool { return h.Owner.Lacks(p) == 0 }
 
 func (h termHost) AwaitWrites() { h.n.replica.Exclusively(func() {}) }
-
-func (h termHost) Adopt() error { return h.n.replica.CheckFormat(vclock.Protocol, true) }
 
 func (h termHost) Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error {
 	return h.n.keeper.Compare(ctx, p, with)

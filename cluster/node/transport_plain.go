@@ -7,23 +7,20 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/replica/datadir"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
 )
 
-// adoptsTLSSince is the first protocol version of a release with Options.AdoptTLS.
-const adoptsTLSSince = 10
-
 const plainWarning = "values pass between this node and another one in plain text, because TLS fails between them: " +
-	"upgrade all nodes, and give each a certificate of the same authority"
+	"give each node a certificate of the same authority"
 
-// plainPeers implements rpc.Plain for Options.AdoptTLS. Plain text is allowed while a member may go back to
-// a release that speaks nothing else. A node that has needed it keeps it, across restarts, until it has TLS
-// with all members. So the end of an upgrade locks no node out.
+// plainPeers implements rpc.Plain for Options.AdoptTLS. Plain text is allowed until the node has joined. A node
+// that has needed it keeps it, across restarts, until it has TLS with all members. So it locks no node out.
 type plainPeers struct {
-	isFinal func() bool
-	save    func(needed bool) error
-	log     zerolog.Logger
+	hasJoined func() bool
+	save      func(needed bool) error
+	log       zerolog.Logger
 
 	mu     sync.Mutex   // orders the changes of these two, and of the file
 	open   atomic.Int64 // connections without TLS
@@ -36,14 +33,22 @@ func (n *Node) allowPlainPeers(o *rpc.Options) error {
 		return nil
 	}
 	p := &n.plain
-	p.isFinal, p.save, p.log = func() bool { return n.gate.Adopted(adoptsTLSSince) }, n.dir.SavePlainPeers, n.log
+	p.hasJoined, p.save, p.log = func() bool { return n.ring.Load() != nil }, n.dir.SavePlainPeers, n.log
 	needed, err := n.dir.HasPlainPeers()
 	p.needed.Store(needed)
 	o.Plain = p
 	return err
 }
 
-func (p *plainPeers) Allowed() bool { return p.needed.Load() || !p.isFinal() }
+// keepPlainPeers notes the need for plain text in a directory of a release that ignored the certificates.
+func (n *Node) keepPlainPeers() error {
+	if n.id.Format >= datadir.FormatHeads || !n.o.AdoptTLS {
+		return nil
+	}
+	return n.dir.SavePlainPeers(true)
+}
+
+func (p *plainPeers) Allowed() bool { return p.needed.Load() || !p.hasJoined() }
 
 func (p *plainPeers) Count(change int) {
 	p.mu.Lock()

@@ -121,11 +121,11 @@ func (n *Node) AwaitUsers() {
 
 // prepareToJoin copies the key of the members, the state of an upgrade, the functions and the users from a member of
 // the cluster that this node is about to join.
-func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta) error {
+func (n *Node) prepareToJoin(ctx context.Context, m gossip.Meta, r *ring.Ring) error {
 	if err := n.member.Gossip().FetchKey(m.Gossip); err != nil {
 		return err
 	}
-	if err := n.learnRelease(ctx, m); err != nil {
+	if err := n.learnRelease(ctx, m, r); err != nil {
 		return err
 	}
 	if err := n.copyFunctions(ctx, m); err != nil {

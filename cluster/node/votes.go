@@ -12,7 +12,7 @@ import (
 func (n *Node) openVotes() {
 	n.votes = votes.New(votes.Options{
 		View: n.state.View, Abstaining: n.strict.table.Abstaining,
-		Tell: func(to ring.NodeID, body []byte) { n.calls.Tell(to, votes.Protocol, call.Abstains, body) },
+		Tell: func(to ring.NodeID, body []byte) { n.calls.Tell(to, call.Abstains, body) },
 		Warn: func() {
 			if why := n.MissingVotes(); why != "" {
 				n.log.Warn().Msg(why)

@@ -21,18 +21,16 @@ func (b *bodies) Receive(_ ring.NodeID, m *wire.Message) { b.bytes.Add(int64(len
 func TestWhoGetsCompressedPackets(t *testing.T) {
 	for _, c := range []struct {
 		distance, from ring.Distance
-		speaks         uint16
 		isCompressed   bool
 	}{
-		{ring.OtherDC, 0, rpc.Newest, true},
-		{ring.OtherDC, 0, rpc.Oldest, false},
-		{ring.OtherRack, 0, rpc.Newest, false},
-		{ring.OtherRack, ring.OtherRack, rpc.Newest, true},
-		{ring.SameRack, ring.OtherRack, rpc.Newest, false},
+		{ring.OtherDC, 0, true},
+		{ring.OtherRack, 0, false},
+		{ring.OtherRack, ring.OtherRack, true},
+		{ring.SameRack, ring.OtherRack, false},
 	} {
 		var got bodies
 		one := start(t, 1, new(rpctest.Recorder), func(o *rpc.Options) { o.CompressFrom = c.from })
-		two := start(t, 2, &got, func(o *rpc.Options) { o.Versions = rpc.Versions{Oldest: rpc.Oldest, Newest: c.speaks} })
+		two := start(t, 2, &got, nil)
 		one.SetPeers([]rpc.Peer{{ID: 2, Addr: two.Addr().String(), Distance: c.distance}})
 		two.SetPeers([]rpc.Peer{{ID: 1, Addr: one.Addr().String(), Distance: c.distance}})
 		await(t, "both to be up", func() bool { return one.Connected(2) && two.Connected(1) })

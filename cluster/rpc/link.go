@@ -45,7 +45,6 @@ type link struct {
 	maxBytes    int
 	maxMessages int
 	to          *peer // nil for a caller
-	mayCompress bool  // the protocol version of the connection allows it
 
 	dirty *dirtyLinks
 	// nextDirty belongs to the list of dirty links while isListed.
@@ -272,7 +271,7 @@ func (l *link) seal() {
 	}
 }
 
-func (l *link) compresses() bool { return l.mayCompress && l.to.isAtLeast(l.to.t.o.CompressFrom) }
+func (l *link) compresses() bool { return l.to != nil && l.to.isAtLeast(l.to.t.o.CompressFrom) }
 
 // queued returns the bytes of the messages that are not written yet.
 func (l *link) queued() int64 {

@@ -14,7 +14,6 @@ import (
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/ping"
 	"kvstore/cluster/rpc/wire"
-	"kvstore/resp/listen"
 )
 
 // peer is a node to which the transport keeps connections. For each class a goroutine dials, serves
@@ -154,13 +153,7 @@ func (t *Transport) dialWith(ctx context.Context, addr string, h hello, secure f
 	if err != nil {
 		return nil, nil, 0, err // the error contains operation and address already
 	}
-	if secure != nil {
-		c := secure().Clone()
-		if c.ServerName == "" {
-			c.ServerName, _, _ = net.SplitHostPort(addr) // the address was dialed, so it splits
-		}
-		conn = listen.NewTLS(tls.Client, conn, c)
-	}
+	conn = secureDialed(conn, addr, secure)
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })
 	r := wire.NewReader(conn, handshakePacketLimit, handshakePacketLimit)
 	if err = greetWithTLS(conn); err == nil {

@@ -30,6 +30,18 @@ func (t *Transport) allowsPlain() bool {
 	return t.o.TLS != nil && t.o.Plain != nil && t.o.Plain.Allowed()
 }
 
+// secureDialed returns the connection to use in the place of a dialed one. secure may be nil.
+func secureDialed(conn net.Conn, addr string, secure func() *tls.Config) net.Conn {
+	if secure == nil {
+		return conn
+	}
+	c := secure().Clone()
+	if c.ServerName == "" {
+		c.ServerName, _, _ = net.SplitHostPort(addr) // the address was dialed, so it splits
+	}
+	return listen.NewTLS(tls.Client, conn, c)
+}
+
 // greetWithTLS makes the handshake of TLS, if a dialed connection has it.
 func greetWithTLS(conn net.Conn) error {
 	if secure, ok := conn.(*listen.TLS); ok {

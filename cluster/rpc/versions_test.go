@@ -60,3 +60,22 @@ func TestPongHasTheUptime(t *testing.T) {
 		t.Errorf("uptime %v", got)
 	}
 }
+
+func TestVersionQuery(t *testing.T) {
+	var heard rpctest.Recorder
+	var cluster uint64
+	old := start(t, 2, &heard, func(o *rpc.Options) { o.Versions, cluster = rpc.Versions{Oldest: 7, Newest: 8}, o.ClusterID() })
+	member := &ring.Member{ID: 2, RPC: old.Addr().String()}
+	if version, err := (rpc.VersionQuery{Cluster: cluster}).Ask(t.Context(), member); version != 8 || err != nil {
+		t.Errorf("version %d, %v", version, err)
+	}
+	expectNotRunning := func(what string, cluster uint64, m *ring.Member) {
+		if _, err := (rpc.VersionQuery{Cluster: cluster}).Ask(t.Context(), m); err != rpc.ErrNotRunning {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	expectNotRunning("another cluster at the address", cluster+1, member)
+	expectNotRunning("another node at the address", cluster, &ring.Member{ID: 3, RPC: member.RPC})
+	_ = old.Close()
+	expectNotRunning("a stopped node", cluster, member)
+}

@@ -38,15 +38,6 @@ func PeekNewest(b []byte) (dot Dot, kind Kind, deadline int64, err error) {
 	return s.Dot, s.Kind, s.Deadline, nil
 }
 
-// IsDeleted reports whether PeekNewest finds a tombstone. An empty record has none.
-func IsDeleted(b []byte) bool {
-	if len(b) == 0 || b[0]&formMask == formPlain && Kind(b[0]&kindMask) != Tombstone {
-		return false
-	}
-	_, kind, _, err := PeekNewest(b)
-	return err == nil && kind == Tombstone
-}
-
 // PeekBytes returns Summary.Bytes of an encoded object with a collection. It reads the head from its end,
 // where two varints precede the fields of fixed size. Only the last byte of a varint is below 0x80.
 func PeekBytes(b []byte) int {

@@ -280,7 +280,7 @@ func TestZeroRulesMakeNoNotes(t *testing.T) {
 	for range 200 {
 		node := w.rng.IntN(len(w.nodes))
 		[]func(int){w.increment, w.reset, w.gossip}[w.rng.IntN(3)](node)
-		if PeekNotes(w.nodes[node].o.Append(nil)) {
+		if w.nodes[node].o.HasNotes() {
 			t.Fatalf("%+v has notes", w.nodes[node].o)
 		}
 	}

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -216,7 +215,7 @@ func (m *Monitor) Overview(ctx context.Context, known uint64) Overview {
 			member.Figures = &a.vitals.Figures
 			o.add(a.vitals)
 			found = append(found, a.vitals.Findings...)
-			mode := cmp.Or(a.vitals.Mode, own.Mode) // earlier releases name none
+			mode := a.vitals.Mode
 			found.addIf(mode != own.Mode, modesDiffer, "replication.mode is %s at %s, but %s at %s", mode, member.Name, own.Mode, o.Self)
 			for _, id := range a.vitals.Dead {
 				found.addIf(isSettled && settled[id] != "", linkCut, "%s is dead for %s, but alive for %s", settled[id], member.Name, o.Self)

@@ -24,7 +24,7 @@ const (
 	requestKill  = 5 // the answer is 1 if a script was killed, else 0
 	requestTime  = 6 // the answer is a time
 
-	requestKillFunctions = 7 // like requestKill; since protocol 9
+	requestKillFunctions = 7 // like requestKill
 
 	timeSize = 8
 

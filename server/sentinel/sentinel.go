@@ -80,7 +80,7 @@ type member struct {
 	Master, Sentinel string
 	ReadySince       int64 // Unix milliseconds; 0 while it cannot serve, or stops
 	Proven           bool  // its probation is over
-	Steady           bool  // it knows the rules of master that keep a name in place; release 0.2.0 hashes all names
+	Steady           bool  // always true; without it, release 0.4.0 hashes all names
 
 	NoMaster, NoReplica bool
 }

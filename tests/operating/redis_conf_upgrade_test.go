@@ -12,7 +12,7 @@ import (
 
 // Release 0.2.0 ignored tls-replication, so nothing has ever checked the certificates of its nodes.
 func TestUpgradeAdoptsTLS(t *testing.T) {
-	old, between, ours := buildReleased(t, third), buildReleased(t, previous), process.NewAuthority(t)
+	old, ours := buildReleased(t, third), process.NewAuthority(t)
 	var nodes []*process.Node
 	for _, a := range []*process.Authority{ours, ours, process.NewAuthority(t)} {
 		n := withRedisConf(t, tlsDirectives(a), nodes...)
@@ -28,13 +28,15 @@ func TestUpgradeAdoptsTLS(t *testing.T) {
 		process.AwaitAll(t, nodes)
 	}
 	for _, n := range nodes {
-		restart(n, between)
+		n.Stop()
 	}
 	for _, n := range nodes {
-		restart(n, "")
+		n.Program = ""
+		n.Launch()
+	}
+	for _, n := range nodes {
 		awaitWarning(t, n, "plain text", true)
 	}
-	restart(nodes[0], between)
 	restart(nodes[0], "")
 	if out, err := kvstore(t, "cluster", "finalize", "--admin.listen="+nodes[0].Admin); err != nil {
 		t.Fatal(err, out)

@@ -8,7 +8,7 @@ import (
 	"kvstore/tests/process"
 )
 
-// writeDocuments tries each way to make a document, which release 0.2.0 cannot read.
+// writeDocuments tries each way to make a document.
 func writeDocuments(t *testing.T, n *process.Node, want string) {
 	t.Helper()
 	c := process.Dial(t, n.Client)

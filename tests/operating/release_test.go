@@ -117,13 +117,11 @@ func TestUpgradeFromThePreviousRelease(t *testing.T) {
 	}
 	expectOutput(t, nodes[1], "status", "can go back to the previous release until kvstore cluster finalize")
 	expectOutput(t, nodes[1], "cluster prefer n2 --yes", "prefer: done")
-	process.Dial(t, nodes[1].Client).ExpectPrefix("JSON.NUMPOWBY document $ 2", "-ERR this command is not available until")
 	restart(nodes[0], program)
 	expectOutput(t, nodes[1], "cluster finalize", "nothing was changed: n1 runs the previous release")
 	restart(nodes[0], "")
 	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
 	expectOutput(t, nodes[2], "cluster finalize", "finalize: nothing to change")
-	process.Dial(t, nodes[1].Client).ExpectPrefix("JSON.NUMPOWBY document $ 2", "-ERR could not perform")
 	progress()
 	hot.stopOnceSynced()
 	w.stopWithoutErrors()
@@ -151,11 +149,16 @@ func TestUpgradeFromTheThirdRelease(t *testing.T) {
 	opensWhole(t, buildReleased(t, third), extendedWrites, extendedReads)
 }
 
-// TestUpgradeWhileTheLastOneIsOpen begins with a cluster of the previous release that was never finalized. This
-// program must not take away its way back, and must follow when the previous release finalizes.
+func TestUpgradeFromTheFourthRelease(t *testing.T) {
+	t.Parallel()
+	opensWhole(t, buildReleased(t, fourth), slices.Concat(extendedWrites, format4Writes), slices.Concat(extendedReads, format4Reads))
+}
+
+// TestUpgradeWhileTheLastOneIsOpen begins with a cluster whose upgrade to the previous release is under way. This
+// program ends that upgrade, but not while it would lock out a running member.
 func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	t.Parallel()
-	nodes := startReleased(t, third)
+	nodes := startReleased(t, fourth)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
 	restart := func(n *process.Node, program string) {
@@ -166,23 +169,30 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 		awaitLevel(t, nodes)
 		useSeveralKeys(t, n)
 	}
-	// A release that is skipped by mistake is refused, and leaves the directory as it is.
-	nodes[0].Stop()
-	nodes[0].Program = ""
-	nodes[0].Launch()
-	process.Await(t, func() bool { return strings.Contains(nodes[0].Output(), "run releases that have one in common") }, nodes[0].Output)
-	for _, n := range nodes {
-		restart(n, old)
+	expectRefusal := func(n *process.Node, old string) {
+		t.Helper()
+		n.Program = ""
+		if err := n.TryStart(); err == nil || !strings.Contains(n.Output(), "runs at "+old+"; upgrade all nodes to 0.4.0 first") {
+			t.Fatalf("%s beside %s: %v\n%s", n.Name, old, err, n.Output())
+		}
 	}
+	nodes[0].Stop()
+	expectRefusal(nodes[0], "n2, n3")
+	restart(nodes[0], oldest) // the directory is as it was
+	restart(nodes[0], old)
+	restart(nodes[1], old)
+	nodes[0].Stop()
+	expectRefusal(nodes[0], "n3")
+	expectRefusal(process.New(t, "n4", slices.Concat(fewPartitions, []string{"cluster.join=" + nodes[1].Gossip})...), "n3")
+	restart(nodes[0], old)
+	restart(nodes[2], old)
+	expectOutput(t, nodes[1], "status", "the upgrade is not final")
+
 	restart(nodes[0], "")
-	useExtendedTypes(t, nodes[0])
-	writeDocuments(t, nodes[0], "not available until")
-	expectOutput(t, nodes[0], "cluster prefer n2 --yes", "the upgrade is not final")
-	restart(nodes[0], oldest)
-	restart(nodes[0], "")
-	expectOutput(t, nodes[1], "cluster finalize", "finalize: done")
-	writeDocuments(t, nodes[0], "OK")
+	expectOutput(t, nodes[1], "cluster finalize", "finalize: nothing to change")
 	expectOutput(t, nodes[0], "status", "n2 runs the previous release")
+	useExtendedTypes(t, nodes[0])
+	writeDocuments(t, nodes[1], "OK")
 	restart(nodes[0], old)
 	process.Dial(t, nodes[0].Client).Expect("QUORUM CALL all all GET before", "x")
 }
@@ -326,7 +336,7 @@ func TestUpgradeFromTheFirstRelease(t *testing.T) {
 		n.Launch()
 	}
 	nodes[2].Launch()
-	const refusal = "protocol version 7, this node speaks 10 to 11"
+	const refusal = "protocol version 7, this node speaks 11 to 12"
 	process.Await(t, func() bool { return strings.Contains(nodes[2].Output(), refusal) }, nodes[2].Output)
 	nodes[2].Kill()
 	nodes[2].Program = ""

@@ -17,7 +17,7 @@ func drawPreferred(draw uint64, machines int) []int {
 
 // mayPrefer gives a third of the seeds preferred primaries.
 func (c *Config) mayPrefer() {
-	if rand.New(rand.NewPCG(c.Seed, 10)).IntN(3) == 0 && c.Earlier == nil {
+	if rand.New(rand.NewPCG(c.Seed, 10)).IntN(3) == 0 {
 		c.Preferred = drawPreferred(c.Seed, c.Machines)
 	}
 }

@@ -123,7 +123,7 @@ func (w *World) recordFound(c *op.Call) {
 	w.found[c] = found
 	err := w.dots.checkSpent(string(c.Key), c.Object)
 	w.mu.Unlock()
-	if err != nil && w.c.Earlier == nil { // a reset notes no sums before the upgrade is final
+	if err != nil {
 		w.fail(err.Invariant, "%s", err.Text)
 	}
 }

@@ -36,7 +36,6 @@ const (
 	// queryPending on a query: a transaction may be about to make the key strict, so the leader has to answer.
 	queryPending
 	// queryInsists on a query: no replica that the sender can reach has the lead, so the receiver is to get it.
-	// Release 0.3.0 ignores it.
 	queryInsists
 )
 

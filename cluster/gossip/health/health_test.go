@@ -194,7 +194,7 @@ func TestOnlyRepeatedFailuresMakeANodeUnsteady(t *testing.T) {
 	})
 }
 
-func TestEarlierReleaseIsNoOutlier(t *testing.T) {
+func TestAnswerWithoutAReportMakesNoOutlier(t *testing.T) {
 	inWard(t, three, func(t *testing.T, w *ward) {
 		m := w.monitors[1]
 		for range window {

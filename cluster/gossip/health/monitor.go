@@ -108,8 +108,8 @@ func (m *Monitor) normFor(id ring.NodeID, now time.Time) (n norm, ok bool) {
 	return n, ok && len(others) < len(m.judged)
 }
 
-// Reported takes the answer to a ping that was sent rtt ago. Pings that have waited together count as one. Earlier
-// releases send no report, and could not step back.
+// Reported takes the answer to a ping that was sent rtt ago. Pings that have waited together count as one.
+// An answer without a report judges nothing.
 func (m *Monitor) Reported(id ring.NodeID, rtt time.Duration, body []byte) {
 	now, own := time.Now(), m.o.Own()
 	report, ok := decodeReport(body)

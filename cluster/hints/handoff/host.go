@@ -77,7 +77,7 @@ func (h host) Send(ctx context.Context, to ring.NodeID, batch []byte) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	if h.passesOn(to) {
+	if h.isDistant(to) {
 		return h.sendLacking(ctx, to, items)
 	}
 	return h.ask(ctx, to, call.Handoff, batch)

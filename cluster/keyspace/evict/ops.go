@@ -15,7 +15,7 @@ import (
 
 const (
 	evictName, dropName = "evict", "drop-expired"
-	// since is the first protocol version with these operations, and with reports.
+	// since is the first protocol version with these operations.
 	since = 9
 	// expiryMargin is how long a value must have expired before it is dropped. It is longer than the clock
 	// skew that nodes accept.

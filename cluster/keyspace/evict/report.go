@@ -73,7 +73,7 @@ func (e *Evictor) tell(id ring.NodeID, own report, used []ring.Token) {
 		for _, t := range used[:n] {
 			body = binary.BigEndian.AppendUint64(body, uint64(t))
 		}
-		e.o.Calls.Tell(id, since, call.Pressure, body)
+		e.o.Calls.Tell(id, call.Pressure, body)
 		used = used[n:]
 	}
 }

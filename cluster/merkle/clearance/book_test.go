@@ -16,9 +16,9 @@ const members = 12
 // node is a member with its book.
 type node struct {
 	*Book
-	down, keeps, open bool // open: its upgrade is not final
-	drained           int
-	newer             ring.Epoch // the last argument of NewerRing
+	down, keeps bool
+	drained     int
+	newer       ring.Epoch // the last argument of NewerRing
 }
 
 // world looks at partition 0.
@@ -54,7 +54,7 @@ func newWorld(t *testing.T, count int) *world {
 func (w *world) start(id ring.NodeID) *node {
 	n := &node{}
 	n.Book = New(Options{
-		Self: id, Final: func() bool { return !n.open }, Work: work.NewGroup(func() {}),
+		Self: id, Work: work.NewGroup(func() {}),
 		Connected: func(id ring.NodeID) bool { return !w.nodes[id].down },
 		Ask: func(ctx context.Context, to ring.NodeID, body []byte) ([]byte, error) {
 			if w.calls++; w.nodes[to].down {
@@ -131,9 +131,8 @@ func TestASmallClusterSendsNothing(t *testing.T) {
 
 func TestAMemberThatMayKeepWritesIsNotCleared(t *testing.T) {
 	for name, set := range map[string]func(n *node, yes bool){
-		"with hints":             func(n *node, yes bool) { n.keeps = yes },
-		"before it is finalized": func(n *node, yes bool) { n.open = yes },
-		"while it is down":       func(n *node, yes bool) { n.down = yes },
+		"with hints":       func(n *node, yes bool) { n.keeps = yes },
+		"while it is down": func(n *node, yes bool) { n.down = yes },
 	} {
 		w := newWorld(t, members)
 		for _, yes := range []bool{true, false} {

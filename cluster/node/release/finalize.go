@@ -13,6 +13,7 @@ import (
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc"
 )
 
 // surveyEvery is how often a node that is not final asks the members.
@@ -112,17 +113,25 @@ func (g *Gate) Meet(ctx context.Context, id ring.NodeID) error {
 	return g.exchange(ctx, id)
 }
 
-// ExchangeBy exchanges states with the node whose Serve is called by ask. It needs no ring.
-func (g *Gate) ExchangeBy(ask func(body []byte) ([]byte, error)) error {
-	answer, err := ask(g.state())
+// Join learns the state of a cluster before this node joins it. ask calls Serve of a member. If the cluster is below
+// FloorFormat, checkFloor has to pass, because the members will learn the state of this node.
+func (g *Gate) Join(ask func(body []byte) ([]byte, error), checkFloor func() error) error {
+	answer, err := ask(make([]byte, stateSize)) // this state changes nothing
+	if err == nil {
+		err = g.learn(answer)
+	}
+	if err == nil && binary.BigEndian.Uint16(answer) < rpc.Oldest {
+		err = checkFloor()
+	}
+	return err
+}
+
+func (g *Gate) exchange(ctx context.Context, id ring.NodeID) error {
+	answer, err := g.o.Ask(ctx, id, g.state())
 	if err != nil {
 		return err
 	}
 	return g.learn(answer)
-}
-
-func (g *Gate) exchange(ctx context.Context, id ring.NodeID) error {
-	return g.ExchangeBy(func(body []byte) ([]byte, error) { return g.o.Ask(ctx, id, body) })
 }
 
 // Serve takes the state of another node, and answers with that of this one.

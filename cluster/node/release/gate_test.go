@@ -21,14 +21,14 @@ type node struct {
 	full           atomic.Bool
 }
 
-// upgraded returns three nodes with directories of format 2. The last one is upgraded a day after the others.
+// upgraded returns three nodes with directories of the previous release. The last one is upgraded a day after the others.
 func upgraded(t *testing.T) []*node {
 	r, nodes := new(ring.Ring), []*node{{}, {}, {}}
 	for i, n := range nodes {
 		r.Members = append(r.Members, ring.Member{ID: ring.NodeID(i), Name: fmt.Sprint("n", i)})
 		n.speaks.Store(rpc.Newest)
 		n.Gate = New(t.Context(), Options{
-			Self: ring.NodeID(i), Ring: func() *ring.Ring { return r }, Newest: rpc.Newest, Format: 2,
+			Self: ring.NodeID(i), Ring: func() *ring.Ring { return r }, Newest: rpc.Newest, Format: FloorFormat,
 			Upgraded: time.Now().AddDate(0, 0, i/2), WayBack: WayBack, Now: time.Now,
 			Speaks: func(id ring.NodeID) uint16 { return uint16(nodes[id].speaks.Load()) },
 			Ask: func(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
@@ -49,7 +49,7 @@ func upgraded(t *testing.T) []*node {
 func expectFinal(t *testing.T, want bool, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		got := [...]bool{n.Allows(rpc.Newest) == nil, n.format.Load() == 5, n.Oldest() == rpc.Newest, n.Status() == ""}
+		got := [...]bool{n.Allows(rpc.Newest) == nil, n.format.Load() == FloorFormat+1, n.Oldest() == rpc.Newest, n.Status() == ""}
 		if got != [...]bool{want, want, want, want} {
 			t.Fatalf("n%d: final by gate, format, protocol and status: %v, want %v", n.o.Self, got, want)
 		}
@@ -58,13 +58,11 @@ func expectFinal(t *testing.T, want bool, nodes ...*node) {
 
 func TestNoWriteEndsAnUpgrade(t *testing.T) {
 	nodes := upgraded(t)
-	if err := nodes[0].Adopt(ungated); err != nil || nodes[0].format.Load() != 3 {
-		t.Errorf("a record that needs no final upgrade: format %d, %v", nodes[0].format.Load(), err)
+	if err := nodes[0].Adopt(rpc.Oldest); err != nil {
+		t.Errorf("a record of the previous release: %v", err)
 	}
-	for _, protocol := range []uint16{rpc.Oldest, rpc.Newest} {
-		if err := nodes[0].Adopt(protocol); !errors.Is(err, op.ErrOldMember) {
-			t.Errorf("a record of protocol %d: %v", protocol, err)
-		}
+	if err := nodes[0].Adopt(rpc.Newest); !errors.Is(err, op.ErrOldMember) {
+		t.Errorf("a record of this release: %v", err)
 	}
 	expectFinal(t, false, nodes...)
 }
@@ -120,18 +118,16 @@ func TestNodesLearnFromAFinalOne(t *testing.T) {
 	expectFinal(t, true, nodes[2])
 }
 
-// A member of the previous release may finalize its own upgrade. The others follow, and keep their way back to it.
-func TestTheEarlierUpgradeEndsByItself(t *testing.T) {
-	nodes := upgraded(t)
-	nodes[0].o.Newest = rpc.Oldest
-	nodes[0].speaks.Store(rpc.Oldest)
-	if err := errors.Join(nodes[0].Found(), nodes[1].Meet(t.Context(), 0), nodes[2].Adopt(rpc.Oldest)); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		if n.Allows(rpc.Oldest) != nil || n.format.Load() != 4 {
-			t.Errorf("n%d has format %d, and is final up to protocol %d", n.o.Self, n.format.Load(), n.Oldest())
+// A member of the previous release takes any state as the end of its own upgrade.
+func TestJoiningChecksTheFloorBeforeItTellsItsState(t *testing.T) {
+	for final, want := range map[uint16]error{rpc.Oldest - 1: ErrLocksOut, rpc.Oldest: nil, rpc.Newest: nil} {
+		nodes := upgraded(t)
+		member := nodes[1]
+		member.adopted.Store(uint32(final))
+		err := nodes[0].Join(func(body []byte) ([]byte, error) { return member.Serve(t.Context(), 0, body) }, func() error { return ErrLocksOut })
+		if err != want || member.Oldest() != final {
+			t.Errorf("a member that is final up to %d is so up to %d: %v", final, member.Oldest(), err)
 		}
+		expectFinal(t, final == rpc.Newest, nodes[0])
 	}
-	expectFinal(t, false, nodes[1:]...)
 }

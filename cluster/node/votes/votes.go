@@ -23,8 +23,6 @@ import (
 )
 
 const (
-	// Protocol is the first version whose nodes hear of missing votes.
-	Protocol = 11
 	// tellEvery is how often a node without votes says so, and heardFor how long the others believe it.
 	tellEvery, heardFor = time.Second, 3 * time.Second
 	// warnAfter is longer than nodes take to connect when they start together.

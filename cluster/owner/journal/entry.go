@@ -9,9 +9,6 @@ import (
 	"kvstore/cluster/vclock/hlc"
 )
 
-// Protocol is the first version of the protocol with journals.
-const Protocol = 9
-
 // ID names one run of a transaction.
 type ID struct {
 	Node   ring.NodeID // runs the program

@@ -35,8 +35,6 @@ type Host interface {
 	Compare(ctx context.Context, p ring.Partition, with ring.NodeID) error
 	// AwaitWrites returns when the lock of every key has been free.
 	AwaitWrites()
-	// Adopt lets the node store strict records, or says why it must not.
-	Adopt() error
 	// Resume continues the operations that were passed to Keeper.Want.
 	Resume(waiters []uint64)
 	// ElectionAdvanced says that those operations have got a lead or a term. It must not block.
@@ -114,9 +112,7 @@ func (k *Keeper) Want(p ring.Partition, waiter uint64) {
 
 func (k *Keeper) electWanted() {
 	for ps := k.takeWanted(); len(ps) > 0; ps = k.takeWanted() {
-		if k.host.Adopt() == nil {
-			k.elect(k.host.Ring(), ps)
-		}
+		k.elect(k.host.Ring(), ps)
 		var failed []ring.Partition
 		for _, p := range ps {
 			if lead, _ := k.host.Lead(p); k.table.At(p).Tenure(lead) != nil {

@@ -39,7 +39,6 @@ func (n *node) NewerRing(ring.NodeID, ring.Epoch)                {}
 func (n *node) Lead(ring.Partition) (uint32, bool)               { return 0, true }
 func (n *node) Complete(ring.Partition) bool                     { return true }
 func (n *node) AwaitWrites()                                     {}
-func (n *node) Adopt() error                                     { return nil }
 func (n *node) Resume([]uint64)                                  {}
 func (n *node) ElectionAdvanced()                                { n.advances++ }
 func (n *node) Load(ring.Partition) ([]byte, error)              { return n.record, nil }

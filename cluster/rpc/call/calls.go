@@ -275,9 +275,9 @@ func (c *Calls) TellAll(to []ring.NodeID, method Method, body []byte) {
 	c.o.EndTurn()
 }
 
-// Tell calls a member that speaks a protocol version, and waits for no answer.
-func (c *Calls) Tell(to ring.NodeID, since uint16, method Method, body []byte) {
-	if m := c.message(method, body); c.Speaks(to) >= since {
+// Tell calls a member, and waits for no answer.
+func (c *Calls) Tell(to ring.NodeID, method Method, body []byte) {
+	if m := c.message(method, body); c.Speaks(to) != 0 {
 		_ = c.transport.Send(to, rpc.Foreground, &m)
 		c.o.EndTurn()
 	}

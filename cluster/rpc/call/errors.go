@@ -60,9 +60,3 @@ func IsClockRefusal(err error) bool {
 
 // unknownMethod begins the answer of a node whose release does not have a method.
 const unknownMethod = "unknown service"
-
-// IsUnknownMethod reports whether the release of a callee does not have the method.
-func IsUnknownMethod(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && strings.HasPrefix(e.Text, unknownMethod)
-}

@@ -112,6 +112,6 @@ const (
 	HandoffNearby Method = 131
 	// HandoffOffer is HandoffNearby with digests in place of the objects.
 	HandoffOffer Method = 132
-	// Backups carries the steps of backups that release 0.4.0 has added; see package node.
+	// Backups carries the steps of backups to repositories, and of checkpoints; see package node.
 	Backups Method = 140
 )

@@ -46,7 +46,7 @@
 // one checksum and one system call per peer. A packet that has grown past PacketTarget is closed
 // early, so that the receiver can begin.
 //
-// Since protocol 11 the highest bit of the length may be set. The messages are then one block of s2, to which
+// The highest bit of the length may be set. The messages are then one block of s2, to which
 // length and checksum refer. The limits apply to both forms.
 //
 // A packet longer than the reader's limit must hold exactly one message, and never exceeds

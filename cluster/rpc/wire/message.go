@@ -39,7 +39,7 @@ const (
 	ControlReply Kind = 10
 	// Ping checks whether the connection and the peer's process are alive: epoch.
 	Ping Kind = 11
-	// Pong answers a Ping with the same id: epoch. Since protocol 9, its clock is the sender's uptime.
+	// Pong answers a Ping with the same id: epoch. Its clock is the sender's uptime.
 	Pong Kind = 12
 	// ReplicateMany is a Replicate whose object lists keys of the token's partition, which the replica
 	// stores together.
@@ -144,7 +144,7 @@ const (
 	Running Status = 14
 	// Superseded: the replica has promised a later term, which the object names; nothing was done.
 	Superseded Status = 15
-	// Lost: the client's node has to inquire about the write; see package retry. Since protocol 10.
+	// Lost: the client's node has to inquire about the write; see package retry.
 	Lost Status = 16
 )
 
@@ -200,9 +200,9 @@ const (
 	// Unvouched on a ReadReply or a ReplicateAck: the replica has not accepted the strict object under
 	// its promise.
 	Unvouched Flags = 1 << 0
-	// PingBack on a Ping: the sender waits for an answer, and asks for a Ping. Since protocol 10.
+	// PingBack on a Ping: the sender waits for an answer, and asks for a Ping.
 	PingBack Flags = 1 << 0
-	// Reports on a Ping asks for the receiver's report. On a Pong it says that Body has it. Since protocol 11.
+	// Reports on a Ping asks for the receiver's report. On a Pong it says that Body has it.
 	Reports Flags = 1 << 1
 	// Leased on a Write or Branch: its sender waits for a lease even if the receiver is silent; see package quorum.
 	Leased Flags = 1 << 0
@@ -210,7 +210,7 @@ const (
 	Abstains Flags = 1 << 1
 	// Pending on a ReadReply: the record may lack an effect that the replica's journal has.
 	Pending Flags = 1 << 2
-	// Patient on a Write: its sender waits while the receiver tells of a moving backlog. Release 0.3.0 ignores it.
+	// Patient on a Write: its sender waits while the receiver tells of a moving backlog.
 	Patient Flags = 1 << 1
 	// Follows on a WriteReply for Everything: the backlog that moves is that of a third node.
 	Follows Flags = 1 << 1
@@ -237,17 +237,17 @@ const (
 	// the original sender as target. A replica that gets a target this way acknowledges to that
 	// node.
 	Relay Flags = 1 << 7
-	// Timed on a Write or Branch: the message ends with Sent. Since protocol 9.
+	// Timed on a Write or Branch: the message ends with Sent.
 	Timed Flags = 1 << 7
 )
 
 // Several is the ID of a WriteReply, or the Origin of a ReplicateMany, whose body answers several Writes:
-// for each, its ID ‖ the client's reply. No request has this ID. Since protocol 9. Since 11 the ID may also be that
+// for each, its ID ‖ the client's reply. No request has this ID. The ID may also be that
 // of a Branch; see inflight.Rider.
 const Several = 1
 
 // Everything is the ID of a WriteReply with the status Running by which a node says that its backlog moves. No
-// request has this ID, so release 0.3.0 ignores the message.
+// request has this ID.
 const Everything = 2
 
 // Message is one message of any kind. Append ignores the fields that the kind does not carry, and
@@ -291,7 +291,7 @@ type Message struct {
 	Args   [][]byte // the command, its name first; Decode reuses the backing array
 	Body   []byte
 	Relay  []byte // node ids, 8 bytes each, little endian
-	// Lineage is the attempt of a Write, or the links of a Replicate; see package lineage. Since protocol 10.
+	// Lineage is the attempt of a Write, or the links of a Replicate; see package lineage.
 	Lineage []byte
 
 	// Lasting means that the memory of the slices is never reused. It is not sent; the receiver
