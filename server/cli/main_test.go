@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -30,7 +31,19 @@ func TestMain(m *testing.M) {
 	if os.Getenv(roleVariable) == "kvstore" {
 		kvstore()
 	}
-	testscript.Main(m, map[string]func(){"kvstore": kvstore, "await": await})
+	testscript.Main(withoutSettings{m}, map[string]func(){"kvstore": kvstore, "await": await})
+}
+
+// withoutSettings runs the tests without the settings in the developer's environment, which nodes would inherit.
+type withoutSettings struct{ m *testing.M }
+
+func (w withoutSettings) Run() int {
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "KVSTORE_") {
+			os.Unsetenv(name)
+		}
+	}
+	return w.m.Run()
 }
 
 // kvstore runs the program, with a fake node if fakeVariable is set.
