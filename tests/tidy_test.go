@@ -21,6 +21,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -58,12 +59,26 @@ func (s *source) at(files *token.FileSet, p token.Pos) string {
 
 const root = ".."
 
-// read parses all Go files of the module, and of the modules inside it.
+// read returns all Go files of the module, and of the modules inside it. All tests share them.
 func read(t *testing.T) (*token.FileSet, []*source) {
 	t.Helper()
-	files := token.NewFileSet()
-	var sources []*source
-	err := filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
+	sources, err := parsed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(sources) < 100 {
+		t.Fatalf("found only %d files: this test looks in the wrong place", len(sources))
+	}
+	return positions, sources
+}
+
+var (
+	positions = token.NewFileSet()
+	parsed    = sync.OnceValues(func() ([]*source, error) { return parseAll(positions) })
+)
+
+func parseAll(files *token.FileSet) (sources []*source, err error) {
+	err = filepath.WalkDir(root, func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -92,13 +107,7 @@ func read(t *testing.T) (*token.FileSet, []*source) {
 		sources = append(sources, &source{rel, path.Dir(rel), strings.HasSuffix(rel, "_test.go"), text, f})
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(sources) < 100 {
-		t.Fatalf("found only %d files: this test looks in the wrong place", len(sources))
-	}
-	return files, sources
+	return sources, err
 }
 
 func TestOnePackageCommentEach(t *testing.T) {
