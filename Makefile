@@ -35,11 +35,12 @@ package: ## build a .deb, a .tar.gz, a container image and the Helm chart in dis
 # Each test belongs to `make test` or to `make test-rest`. The second has these packages, which need other
 # programs, namespaces or the git history, or run real nodes for long. The longest begin first.
 REST := ./tests/compat ./tests/operating ./tests/moving ./tests/chaos ./tests/script ./tests/browser ./tests/lab ./tests/soak
-# It has these tests of the other packages too. The last one compiles for three other systems.
-NEEDS_REDIS := AgainstRedis|MatchRedis|ModelIsRedis|DumpsOfFunctionsMoveBothWays|HyperLogLogsHaveTheBytesOfRedis
-REST_TESTS  := ^Test.*($(NEEDS_REDIS)|OtherSystemsGetOneLine)$$
-REST_TESTED := ./server/command ./server/lua ./tests/commands ./tests
-# `make test` runs the first seed of each family of the simulator, and `make test-rest` these from the second on.
+# It also has the tests that tests/rest.txt names, in the folders that declare them.
+REST_NAMES  := ($(shell grep '^Test' tests/rest.txt | paste -s -d '|' -))
+REST_TESTS  := ^$(REST_NAMES)$$
+REST_TESTED  = $(filter-out $(REST) ./tests/sim,$(sort $(patsubst %/,%,$(dir \
+	$(shell grep -rlwE --include='*_test.go' '^func $(REST_NAMES)' .)))))
+# By itself each family of the simulator runs its first seed. `make test-rest` runs these from the second on.
 FAMILIES   := ^Test(Sim|Bank|Strict|Failover|Elements|Streams|SyncedReads|Evictions|Resets|Documents|CacheOutage|Centres|$\
 	RemovalUnderFaults|PipelineRaces)$$
 MORE_SEEDS := -seed=2 -seeds=19 -bank=8 -strict=17 -failovers=15 -elements=15 -streams=7 -reads=7 -evictions=5 -resets=5 $\
@@ -54,12 +55,13 @@ quick: ## run the quicker half of the unit tests
 	$(TEST) -skip '$(REST_TESTS)' $$(go list ./... | grep -vE '$(NOT_QUICK)')
 
 # The simulator uses one processor, so it runs beside the others. Its report would hold up all that follow.
+# Six tests of a package run at once, because those of whole nodes mostly wait.
 test: ## run the unit tests, the simulator's scenes and one real cluster; needs only Go
 	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; failed=0; \
 	echo "== compiling kvstore"; go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .; \
 	echo "== unit tests, a line for each package; the simulator runs beside them"; \
-	$(TEST) -timeout 30m ./tests/sim & \
-	$(TEST) $(SIDE_BY_SIDE) -skip '$(REST_TESTS)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
+	$(TEST) -timeout 30m -skip '$(REST_TESTS)' ./tests/sim & \
+	$(TEST) $(SIDE_BY_SIDE) -parallel 6 -skip '$(REST_TESTS)' $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | \
 		grep -vxF "$$(printf 'kvstore/%s\n' tests/sim $(REST:./%=%))") || failed=1; \
 	wait $$! || failed=1; \
 	echo "== three real nodes and go-redis, through a kill"; \
@@ -75,7 +77,7 @@ test-rest: ## run what test-all adds to test
 	dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; go build -ldflags=-w -o "$$dir/kvstore" .; \
 	KVTEST_BINARY=$$dir/kvstore $(TEST) $(SIDE_BY_SIDE) -skip '$(FIRST_CLUSTER)' $(REST)
 	$(TEST) -timeout 30m ./tests/sim -run '$(FAMILIES)' $(MORE_SEEDS) & failed=0; \
-	$(TEST) -run '$(REST_TESTS)' $(REST_TESTED) || failed=1; wait $$! || failed=1; exit $$failed
+	$(TEST) -timeout 30m -run '$(REST_TESTS)' ./tests/sim $(REST_TESTED) || failed=1; wait $$! || failed=1; exit $$failed
 
 test-alerts: ## check deploy/alerts.yml against made-up series; needs promtool, of Prometheus
 	promtool check rules deploy/alerts.yml
@@ -104,10 +106,10 @@ test-s3-large: ## the same with 2 GB at each node; needs 20 GB of disk
 	$(MAKE) test-s3 MB=2000
 
 # Long tests that the race detector leaves out: each runs one goroutine, or code that other tests run with more of
-# them. `make test` runs them.
+# them. `make test-all` runs them.
 NO_RACE := RequestsDuringRingChange|PipelinedCommandsTakeEffectInOrder|OldCopyIsNotSound|TableAgainstModel|$\
 	BlocksKeepTheirBytes|EveryFlippedBitIsFound|ReclaimOnFullDisk|DeletionsFreeSpace|SpaceAmplification|$\
-	NoObjectPerEntry|PickKeepsLevelsWhole
+	NoObjectPerEntry|PickKeepsLevelsWhole|FaultsWithMoreSeeds
 
 race: ## run the tests of PACKAGES=./... under the race detector
 	CGO_ENABLED=1 $(TEST) -race -timeout 10m -skip '^Test($(NO_RACE))$$' $$(go list $(PACKAGES) | grep -v '/tests')

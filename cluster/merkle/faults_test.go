@@ -41,9 +41,6 @@ func TestFillAfterFullDisk(t *testing.T) {
 	}
 }
 
-// seeds is the number of random orders of faults, which take some seconds.
-const seeds = 6
-
 // sameCopy is the number of test keys in one partition.
 const sameCopy = 4
 
@@ -62,11 +59,13 @@ type faults struct {
 // TestFaults causes many faults in a random order, and then waits long enough. In the end every
 // copy answers, no acknowledged write is missing, and no deleted value is back. At no time does any
 // read quorum miss a write.
-func TestFaults(t *testing.T) {
-	for seed := range uint64(seeds) {
-		if raceEnabled && seed > 0 {
-			break
-		}
+func TestFaults(t *testing.T) { runFaults(t, 1) }
+
+func TestFaultsWithMoreSeeds(t *testing.T) { runFaults(t, 0, 2, 3, 4, 5) }
+
+// runFaults runs an order of faults for each seed. Each takes some seconds.
+func runFaults(t *testing.T, seeds ...uint64) {
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -20,7 +20,7 @@ type realRedis struct {
 	conn *lab.Conn
 }
 
-// startRedis starts redis-server. A test that calls it belongs to NEEDS_REDIS of the Makefile.
+// startRedis starts redis-server. A test that calls it must match a line of tests/rest.txt.
 func startRedis(t *testing.T) *realRedis {
 	conn, stop, err := lab.StartRedis()
 	if err != nil {

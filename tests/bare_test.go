@@ -1,0 +1,73 @@
+package tests
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// bare runs a shell command through tests/bare, and expects that its status 7 comes back.
+func bare(t *testing.T, command string, env ...string) string {
+	t.Helper()
+	cmd := exec.Command("./bare", "/bin/sh", "-c", command+"; exit 7")
+	cmd.Env = append(os.Environ(), env...)
+	out, err := cmd.CombinedOutput()
+	if exit, _ := errors.AsType[*exec.ExitError](err); exit == nil || exit.ExitCode() != 7 {
+		t.Errorf("%v\n%s", err, out)
+	}
+	return string(out)
+}
+
+func TestBareMachine(t *testing.T) {
+	got := bare(t, `id -un; for p in go make awk git gcc redis-server ip; do command -v $p >/dev/null && echo $p; done
+		ls /sys/class/net; ls -d go.mod .git 2>/dev/null; test -w "$(go env GOCACHE)" && echo cache`)
+	if want := "nobody\ngo\nmake\nawk\nlo\ngo.mod\ncache\n"; got != want {
+		t.Errorf("the machine has\n%swant\n%s", got, want)
+	}
+}
+
+func TestBareRunsDirectlyWhereItMust(t *testing.T) {
+	for why, programs := range map[string]map[string]string{
+		"this is no Debian":                         {},
+		"git does not know these files":             {"dpkg-query": "", "git": "exit 1"},
+		"a root in new namespaces cannot be set up": {"dpkg-query": "", "git": "", "go": "", "unshare": "exit 1"},
+	} {
+		bin := t.TempDir()
+		for name, script := range programs {
+			if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, name := range []string{"bash", "dirname", "mktemp", "rm"} {
+			path, err := exec.LookPath(name)
+			if err = errors.Join(err, os.Symlink(path, filepath.Join(bin, name))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got, want := bare(t, "echo ran", "PATH="+bin), "tests/bare: "+why+", so the command runs directly on this machine\nran\n"; got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
+// A test that is renamed would come back into `make test` unnoticed.
+func TestRestListNamesTests(t *testing.T) {
+	_, sources := read(t)
+	var tests []string
+	declaration := regexp.MustCompile(`\nfunc (Test\w*)\(`)
+	for _, s := range sources {
+		for _, match := range declaration.FindAllSubmatch(s.text, -1) {
+			tests = append(tests, string(match[1]))
+		}
+	}
+	for line := range strings.SplitSeq(text(t, "tests/rest.txt"), "\n") {
+		if line != "" && line[0] != '#' && !slices.ContainsFunc(tests, regexp.MustCompile("^"+line+"$").MatchString) {
+			t.Errorf("tests/rest.txt: %q is no test", line)
+		}
+	}
+}
