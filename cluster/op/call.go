@@ -35,6 +35,7 @@ type Call struct {
 	strict, forced bool // see Strict and ForceWrite
 	implied        bool // see Run.Imply
 	extends        bool // see Extend
+	upkeep         bool // the effect changes nothing that clients see
 
 	effect      Effect
 	newValue    []byte
@@ -64,6 +65,9 @@ func (c *Call) Put(value []byte, deadline int64) {
 
 // Remove leaves a tombstone that covers all versions that were seen.
 func (c *Call) Remove() { c.effect = Removes }
+
+// RemoveExpired is Remove for a value that has expired. It is upkeep, which clients do not notice.
+func (c *Call) RemoveExpired() { c.effect, c.upkeep = Removes, true }
 
 // Add increments the key by delta as a counter, and keeps its deadline.
 func (c *Call) Add(delta int64) { c.effect, c.delta = Adds, delta }
@@ -98,8 +102,8 @@ func (c *Call) ForceWrite() { c.forced = true }
 // 0 if nothing is stored.
 func (c *Call) Fence() uint64 { return uint64(c.Object.NewestDot().Time) }
 
-// Digest returns a hash of all versions of the key, which every write changes. It is equal on equal
-// replicas, and 0 if nothing is stored. It uses Buf.
+// Digest returns a hash of all versions of the key, which every write changes, upkeep too. It is equal on
+// equal replicas, and 0 if nothing is stored. It uses Buf.
 func (c *Call) Digest() uint64 {
 	if c.Object.Empty() || c.Object.NewestDot().Node == vclock.Blank {
 		return 0

@@ -20,6 +20,7 @@ func (c *Call) SweepFields(at int64) (more bool) {
 	fields := c.Collection(Hash)
 	fields.SetTime(at)
 	if more = fields.Sweep(); fields.Edited() {
+		c.upkeep = true
 		c.notifyExpiredFields()
 	}
 	return more

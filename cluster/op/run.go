@@ -131,6 +131,13 @@ func (c *Run) Imply() error {
 // IsImplied reports whether the effect comes from Imply.
 func (c *Run) IsImplied() bool { return c.implied }
 
+// IsUpkeep reports whether the effect changes nothing that clients see; see vclock.Object.NoteUpkeep. Only in the
+// default mode can the removal of an absent key remove a value, which another node has.
+func (c *Run) IsUpkeep() bool {
+	removesNothing := c.strict && c.effect == Removes && !c.Exists
+	return c.upkeep || c.implied || removesNothing
+}
+
 // AllEvents returns the events of a call that has an effect.
 func (c *Run) AllEvents() []string {
 	creates := !c.Exists && c.effect != Removes && c.effect != NoEffect

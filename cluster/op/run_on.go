@@ -27,6 +27,9 @@ func RunOn(op *Op, call *Call, o *vclock.Object, now int64, stamp func() vclock.
 	default:
 		_, err = c.Apply(o, stamp())
 	}
+	if err == nil && c.IsUpkeep() {
+		o.NoteUpkeep(before.Changed())
+	}
 	if *o = *o.Clone(); err == nil && op.After != nil {
 		op.After(&c.Call)
 	}

@@ -12,18 +12,14 @@ import (
 // it, a key that was written and has vanished would look like one that never was. Keys share entries by
 // their tokens.
 type vanished struct {
-	latest [1 << 14]atomic.Uint64 // the time of the newest such record
+	latest [1 << 14]atomic.Uint64 // the last change by a client among such records
 	floor  atomic.Uint64          // the same for all keys
 }
 
 func (v *vanished) of(t ring.Token) *atomic.Uint64 { return &v.latest[uint64(t)%uint64(len(v.latest))] }
 
 // note is called before a record is ignored or removed.
-func (v *vanished) note(t ring.Token, o *vclock.Object) {
-	if newest := o.Newest(); newest != nil {
-		raise(v.of(t), newest.Time)
-	}
-}
+func (v *vanished) note(t ring.Token, o *vclock.Object) { raise(v.of(t), o.Changed()) }
 
 // Vanished returns a time that no flushed or collected write of a key exceeds. The caller has loaded
 // the key.

@@ -1,6 +1,10 @@
 package replica
 
-import "testing"
+import (
+	"testing"
+
+	"kvstore/cluster/vclock"
+)
 
 func TestFlushedWritesAreRemembered(t *testing.T) {
 	r := New(newDisk(), Options{Workers: 1})
@@ -20,5 +24,17 @@ func TestFlushedWritesAreRemembered(t *testing.T) {
 	}
 	if r.NoteVanished(5); r.Vanished(unwritten.Token) != 5 {
 		t.Error("a flush before the start is forgotten")
+	}
+}
+
+func TestUpkeepVanishesUnnoticed(t *testing.T) {
+	var v vanished
+	var o vclock.Object
+	if _, err := o.Update(vclock.Dot{Node: 1, Time: 20}, nil, vclock.Sibling{Kind: vclock.Tombstone}); err != nil {
+		t.Fatal(err)
+	}
+	o.NoteUpkeep(10)
+	if v.note(1, &o); v.of(1).Load() != 10 {
+		t.Errorf("a write at 10, whose end was written at 20, has vanished at %d", v.of(1).Load())
 	}
 }

@@ -19,7 +19,7 @@ type reading struct {
 
 // read returns the reading of an object with siblings.
 func (o *Object) read() (r reading) {
-	last := o.Newest()
+	last := o.lastOfClients()
 	r.expiry = Expiry{last.Timer, last.Deadline}
 	// A value without a timer is a plain SET, which removes the deadline, or its writer makes no notes.
 	if last.Timer != (Dot{}) || last.Kind != String && last.Deadline == 0 {

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/resp/client"
 	"kvstore/server/rdb"
+	"kvstore/storage/pieces"
 )
 
 const migrateProtocol = 10
@@ -38,22 +39,37 @@ func migrateCommand() *Command {
 	return c
 }
 
-// opMigrateFetch replies like DUMP. After a payload follow the key's milliseconds to live and its digest, 8
+// opMigrateFetch replies like DUMP. After a payload follow the key's milliseconds to live and its version, 8
 // bytes each. Like mover.fetch it runs at the soft primary.
 var opMigrateFetch = &op.Op{Name: "migrate-fetch", Write: true, Protocol: migrateProtocol, Run: func(c *op.Call) {
 	if dumpFor(rdb.Redis)(c); c.Exists && c.Out[0] != '-' {
 		left := min(max(c.Deadline-c.Now, 1), c.Deadline)
-		c.Out = appendIntPair(c.Out, int(left), int(c.Digest()))
+		c.Out = appendIntPair(c.Out, int(left), int(versionOf(c)))
 	}
 }}
 
-// opMigrateDrop deletes the key if its digest is Args[0], and replies whether the key is gone.
+// opMigrateDrop deletes the key if its version is Args[0], and replies whether the key is gone.
 var opMigrateDrop = &op.Op{Name: "migrate-drop", Write: true, Protocol: migrateProtocol, Run: func(c *op.Call) {
-	same := c.Exists && bytes.Equal(binary.BigEndian.AppendUint64(nil, c.Digest()), c.Args[0])
+	same := hasVersion(c, c.Args[0])
 	if replyBool(c, same || !c.Exists); same {
 		deleteKey(c)
 	}
 }}
+
+// versionOf returns a number that tells a later step whether a client has written the key. It is the digest, which
+// nodes of all releases compare, except for a hash whose expired fields may be removed meanwhile.
+func versionOf(c *op.Call) uint64 {
+	if c.Object.Collection.Summary.Deadlines.Count == 0 {
+		return c.Digest()
+	}
+	return pieces.Hash(c.Object.AppendChanges(nil))
+}
+
+// hasVersion reports whether the key exists, and is as it was at a versionOf, which is given in big endian.
+func hasVersion(c *op.Call, version []byte) bool {
+	is := func(v uint64) bool { return bytes.Equal(version, binary.BigEndian.AppendUint64(nil, v)) }
+	return c.Exists && (is(c.Digest()) || is(pieces.Hash(c.Object.AppendChanges(nil))))
+}
 
 // migration is a call of MIGRATE.
 type migration struct {

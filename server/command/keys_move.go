@@ -67,7 +67,7 @@ func appendFetched(dst []byte, c *op.Call) []byte {
 		} else {
 			packRange(c, t, 0, c.Collection(t).Len())
 		}
-		return pieces.Append(binary.BigEndian.AppendUint64(head, c.Object.Digest()), c.Out)
+		return pieces.Append(binary.BigEndian.AppendUint64(head, c.Digest()), c.Out)
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64(c.Deadline))
 	return pieces.Append(dst, c.Text())
@@ -141,7 +141,7 @@ func runDrop(c *op.Call) {
 	value, deadline, exists := parseFetched(c.Args[1])
 	same := exists && c.Type() == op.String && c.Deadline == deadline
 	if hasElements(c.Args[1]) {
-		same = c.Object.Digest() == binary.BigEndian.Uint64(value)
+		same = c.Digest() == binary.BigEndian.Uint64(value)
 	} else {
 		same = same && bytes.Equal(c.Text(), value)
 	}

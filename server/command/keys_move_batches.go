@@ -55,7 +55,7 @@ func isTooLarge(fetched []byte) bool {
 // opFetchBatch is opPackBatch for a key whose digest is still Args[1]. Otherwise it replies with nothing.
 // Like mover.fetch it runs at the soft primary.
 var opFetchBatch = &op.Op{Name: "move-fetch-batch", Write: true, Run: func(c *op.Call) {
-	if c.Exists && bytes.Equal(binary.BigEndian.AppendUint64(nil, c.Object.Digest()), c.Args[1]) {
+	if c.Exists && bytes.Equal(binary.BigEndian.AppendUint64(nil, c.Digest()), c.Args[1]) {
 		packBatch(c)
 	}
 }}

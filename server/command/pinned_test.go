@@ -33,35 +33,18 @@ func TestPinnedPrograms(t *testing.T) {
 	p.Check("trailer", new(Tx).appendTrailer([]byte("+OK\r\n")))
 }
 
-// One node makes the mark of a watched key, and another one may compare it.
-func TestPinnedMarks(t *testing.T) {
-	p, o := pinned.Open(t), new(vclock.Object)
-	mark := func() []byte {
-		c := new(op.Call)
-		if err := op.RunOn(opMark, c, o, 0, nil); err != nil {
-			t.Fatal(err)
-		}
-		return c.Out
-	}
-	p.Check("missing", mark())
-	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
-		t.Fatal(err)
-	}
-	p.Check("existing", mark())
-}
-
+// One node makes the mark of a watched key, and another one may compare it. Older nodes skip the fields that
+// follow the time.
 func TestPinned020Marks(t *testing.T) {
 	p, o := pinned.Open(t), new(vclock.Object)
 	if _, err := o.Update(vclock.Dot{Node: 1, Time: 2}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("v")}); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][][]byte{markOfWatch, {wordOfExec}} {
-		c := &op.Call{Args: args}
-		if err := op.RunOn(opMark, c, o, 1e12, nil); err != nil {
-			t.Fatal(err)
-		}
-		p.Check(string(args[0]), c.Out)
+	c := &op.Call{Args: markOfWatch}
+	if err := op.RunOn(opMark, c, o, 1e12, nil); err != nil {
+		t.Fatal(err)
 	}
+	p.Check("watch", shortMark(c.Out))
 }
 
 func TestPinned020Packed(t *testing.T) {

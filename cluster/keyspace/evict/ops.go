@@ -39,7 +39,7 @@ func Ops() []*op.Op {
 func runDrop(c *op.Call) {
 	switch {
 	case hasExpired(c):
-		c.Remove()
+		c.RemoveExpired()
 	case c.Type() == op.Hash && c.SweepFields(c.Now-expiryMargin.Milliseconds()):
 		c.Out = append(c.Out, unfinished...)
 	}
@@ -61,7 +61,7 @@ func runEvict(c *op.Call) {
 		c.Notify(op.EventEvicted, "evicted")
 		c.Out = append(c.Out, evicted...)
 	case hasExpired(c):
-		c.Remove()
+		c.RemoveExpired()
 	}
 }
 
