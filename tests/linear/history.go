@@ -12,6 +12,8 @@
 //   - A key does not expire before its time to live has passed since its command was sent.
 //   - Fencing numbers never fall, and grow with each new value.
 //
+// CheckOn searches for an order of all operations together, with another server as the specification.
+//
 // A Workload is safe for concurrent use.
 package linear
 
