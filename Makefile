@@ -20,7 +20,7 @@ SIDE_BY_SIDE := -timeout 30m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 PROFILE := benchmarks/cpu.pgo
 
 .PHONY: costs
-.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos soak fuzz lint bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
+.PHONY: build cross package quick test test-all test-rest test-alerts test-packages test-helm manifests test-moving test-s3 test-s3-large race sim replay test-memory hit-rate chaos differ soak fuzz lint bench bench-results bench-scale bench-big bench-datacenters bench-moving bench-once profile cover check help
 
 build: ## build ./kvstore, optimised by a profile
 	go build -pgo=$(PROFILE) -o kvstore .
@@ -136,6 +136,13 @@ hit-rate: ## compare the hits of a bounded cache of three nodes with those of Re
 chaos: ## break a real cluster, its nodes in network namespaces, under real clients; FOR=10m says how long
 	tests/install
 	$(TEST) ./tests/chaos -run Chaos -count=1 -v -timeout 0 -for=$(or $(FOR),10m)
+
+# SEED=7 repeats the stories of a run. A failure prints its STORY, which has to come from the environment.
+differ: ## look for replies of a strict cluster that Redis could not give, FOR=1m; PROGRAM=FILE tests another build; needs micromamba
+	redis=$$(tests/conda redis-server=8.8 redis-server); dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; \
+	$(if $(PROGRAM),,go build -tags invariants -ldflags=-w -o "$$dir/kvstore" .;) \
+	go run -tags invariants ./tests/differ -kvstore="$(or $(abspath $(PROGRAM)),$$dir/kvstore)" -redis="$$redis" \
+		-for=$(or $(FOR),1m) $(if $(SEED),-seed=$(SEED)) -story="$${STORY:-}"
 
 # The directory keeps all samples, and two profiles of the heap for `go tool pprof -diff_base`.
 soak: ## keep three nodes under load and restarts for FOR=1h; check the data, and that nothing grows

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"slices"
+	"strings"
+)
+
+// excuse is a difference from Redis that docs/use/guarantees.md states. Its value is the beginning of its row.
+type excuse string
+
+// The excuses. No other difference is tolerated.
+const (
+	listingsSeeWrites excuse = "`SCAN`, `KEYS`, `DBSIZE` and keyspace events are not linearizable"
+	countLags         excuse = "`DBSIZE` is wrong until the replicas have caught up"
+	oldFunction       excuse = "The node runs the old code of a [function]"
+	flushOfOthers     excuse = "`EXEC` replies null after a flush of other keys"
+	flushShowsEarly   excuse = "Plain reads see the flush of a transaction"
+	noFlushInScripts  excuse = "Scripts cannot flush"
+	watchSeesEffects  excuse = "`WATCH` goes by effects"
+	olderVersion      excuse = "Texts of errors, digits of coordinates"
+	anyOrder          excuse = "Hashes and sets have another order"
+	streamFigures     excuse = "Streams have another `lag`"
+	noCachedCount     excuse = "`PFCOUNT` stores no count"
+)
+
+var excuses = []excuse{
+	listingsSeeWrites, countLags, oldFunction, flushOfOthers, flushShowsEarly, noFlushInScripts, watchSeesEffects, olderVersion, anyOrder,
+	streamFigures, noCachedCount,
+}
+
+// excusedOptions are never drawn, because their results differ.
+var excusedOptions = map[string]excuse{"~": streamFigures}
+
+func isExcusedOption(token string) bool { return excusedOptions[token] != "" }
+
+// looselyWatched has the commands for which watchSeesEffects holds.
+var looselyWatched = strings.Fields(`XSETID XGROUP XACK XNACK XACKDEL XDELEX XCLAIM XAUTOCLAIM XREADGROUP LTRIM`)
+
+// isLooselyWatched also covers a value that is written with a past deadline.
+func isLooselyWatched(args []string) bool {
+	at := max(slices.Index(args, "EXAT"), slices.Index(args, "PXAT"))
+	return slices.Contains(looselyWatched, args[0]) || at > 0 && args[at+1] == pastTime
+}
+
+// overlaps reports whether a request may take effect between two others, or during them.
+func (r *request) overlaps(first, last *request) bool {
+	return r.Call <= last.Return && (r.Return >= first.Call || r.isUnknown())
+}
+
+// listsBesideWrites reports whether other requests can change what a request lists; see listingsSeeWrites.
+func (r *request) listsBesideWrites(all []*request) bool {
+	return slices.ContainsFunc(all, func(o *request) bool { return o != r && !onlyRead(o.calls) && o.overlaps(r, r) })
+}
+
+// watchesLoosely reports whether a request is an EXEC for which Redis and kvstore may disagree on what a change is.
+func (r *request) watchesLoosely(all []*request) bool {
+	for _, watch := range r.watches {
+		for _, o := range all {
+			for _, args := range o.calls {
+				isWatched := slices.ContainsFunc(keysOf(args), func(k string) bool { return slices.Contains(watch.calls[0], k) })
+				if o != r && o.overlaps(watch, r) && isLooselyWatched(args) && isWatched {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}

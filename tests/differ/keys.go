@@ -1,0 +1,132 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// key is the state of a key at the beginning of a story.
+type key struct{ name, state, size, kind string }
+
+// The states. Each begins with a value of the key's kind and size.
+const (
+	present  = "present"
+	volatile = "volatile" // it has a distant deadline
+	deleted  = "deleted"
+	expired  = "expired"
+	lapsed   = "lapsed" // one field of a hash has expired; any other value is present
+	flushed  = "flushed"
+	onDisk   = "disk" // it is in no memtable
+)
+
+const small, large = "small", "large"
+
+var states = []string{present, volatile, deleted, expired, lapsed, flushed, onDisk}
+
+// kinds has the kinds of values, each with the groups of the commands that work on it. The scores of "lex" are all 0,
+// because ranges of names are undefined otherwise.
+var kinds = map[string][]string{
+	"string": {"string"}, "counter": {"string"}, "bits": {"string", "bitmap"}, "sketch": {"hyperloglog"},
+	"hash": {"hash"}, "set": {"set"}, "list": {"list"}, "stream": {"stream"},
+	"zset": {"sorted-set"}, "lex": {"sorted-set"}, "geo": {"geo"},
+}
+
+func (k key) isValid() bool {
+	isKnown := slices.Contains(keyNames(), k.name) && slices.Contains(states, k.state) && kinds[k.kind] != nil
+	return isKnown && (k.size == small || k.size == large)
+}
+
+// largeLen is the number of elements of a large collection, which no longer fits one record.
+const largeLen = 80
+
+// fill returns the commands that give the key its value.
+func (k key) fill() (calls []string) {
+	n := 3
+	if k.size == large {
+		n = largeLen
+	}
+	each := func(command string, element func(i int) string) []string {
+		command += " " + k.name
+		for i := range n {
+			command += " " + element(i)
+		}
+		return []string{command}
+	}
+	text := map[string]string{small: "7", large: longWord}[k.size]
+	switch k.kind {
+	case "string":
+		return []string{"SET " + k.name + " " + text}
+	case "counter":
+		return []string{"INCRBY " + k.name + " " + strconv.Itoa(1000*n)}
+	case "bits":
+		return []string{"SET " + k.name + " " + text, "SETBIT " + k.name + " " + strconv.Itoa(n*n*4) + " 1"}
+	case "sketch":
+		return each("PFADD", strconv.Itoa)
+	case "hash":
+		return each("HSET", func(i int) string { return fmt.Sprint(i, 10*i) })
+	case "set":
+		return each("SADD", strconv.Itoa)
+	case "list":
+		return each("RPUSH", strconv.Itoa)
+	case "zset":
+		return each("ZADD", func(i int) string { return fmt.Sprint(i/2, i) })
+	case "lex":
+		return each("ZADD", func(i int) string { return fmt.Sprint(0, i) })
+	case "geo":
+		return each("GEOADD", func(i int) string { return fmt.Sprint(float64(i*i)/997, float64(i)/13, i) })
+	}
+	for i := range n {
+		calls = append(calls, fmt.Sprintf("XADD %s %d f %d", k.name, i+1, i))
+	}
+	return append(calls, "XGROUP CREATE "+k.name+" g 0", "XREADGROUP GROUP g c COUNT 2 STREAMS "+k.name+" >")
+}
+
+// preparation returns the commands that bring the keys of a story into their states. On Redis, which does not wait,
+// a value expires at once.
+func (s story) preparation(isRedis bool) (calls [][]string) {
+	var first, lines []string
+	ends := "PEXPIRE %s 1"
+	if isRedis {
+		ends = "PEXPIREAT %s 1"
+	}
+	for _, k := range s.keys {
+		if k.state == flushed {
+			first = append(first, k.fill()...)
+			continue
+		}
+		switch lines = append(lines, k.fill()...); {
+		case k.state == volatile:
+			lines = append(lines, fmt.Sprint("EXPIREAT ", k.name, " ", distantTime))
+		case k.state == deleted:
+			lines = append(lines, "DEL "+k.name)
+		case k.state == expired:
+			lines = append(lines, fmt.Sprintf(ends, k.name))
+		case k.state == lapsed && k.kind == "hash":
+			lines = append(lines, fmt.Sprintf("H"+ends+" FIELDS 1 0", k.name))
+		}
+	}
+	if first != nil && !isRedis {
+		lines = slices.Concat(first, []string{"FLUSHDB"}, lines)
+	}
+	for _, line := range lines {
+		calls = append(calls, strings.Fields(line))
+	}
+	return calls
+}
+
+// readers returns the commands that read all of a key, given the reply of TYPE.
+func readers(name, keyType string) (calls [][]string) {
+	all := map[string]string{
+		"string": "GET #", "hash": "HGETALL #,HLEN #,HPEXPIRETIME # FIELDS 3 0 1 2", "set": "SMEMBERS #,SCARD #", "list": "LRANGE # 0 -1",
+		"zset": "ZRANGE # 0 -1 WITHSCORES", "stream": "XRANGE # - +,XINFO GROUPS #,XPENDING # g - + 999",
+	}[keyType]
+	if all == "" {
+		return nil
+	}
+	for line := range strings.SplitSeq(strings.ReplaceAll(all+",PEXPIRETIME #", "#", name), ",") {
+		calls = append(calls, strings.Fields(line))
+	}
+	return calls
+}

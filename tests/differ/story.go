@@ -1,0 +1,131 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// story is what a few clients do to a few keys. Its text has a part for the cluster, for each key and for each step:
+//
+//	cluster idle / key @0 expired small string / 1 plain WATCH @0 / 1 multi GET @0 ; SET @0 x
+//
+// Each run replaces @ by a new name. See expand for the other abbreviations.
+type story struct {
+	cluster condition
+	keys    []key // the others are absent
+	steps   []step
+}
+
+// step is one request of a client. Each client waits for the reply before its next step.
+type step struct {
+	client   int // from 1 to maxClients
+	spelling string
+	calls    [][]string
+}
+
+const maxClients = 3
+
+// keyNames returns the keys of all stories. The last one has the slot of the first.
+func keyNames() []string { return []string{"@0", "@1", "{@0}2"} }
+
+func (s step) String() string {
+	var calls []string
+	for _, args := range s.calls {
+		calls = append(calls, strings.Join(args, " "))
+	}
+	return fmt.Sprintf("%d %s %s", s.client, s.spelling, strings.Join(calls, " ; "))
+}
+
+func (s story) parts() []string {
+	parts := []string{"cluster " + string(s.cluster)}
+	for _, k := range s.keys {
+		parts = append(parts, fmt.Sprintf("key %s %s %s %s", k.name, k.state, k.size, k.kind))
+	}
+	for _, st := range s.steps {
+		parts = append(parts, st.String())
+	}
+	return parts
+}
+
+func (s story) String() string { return strings.Join(s.parts(), " / ") }
+
+// parseStory reads the output of story.String.
+func parseStory(text string) (s story, err error) {
+	s.cluster = idle
+	for part := range strings.SplitSeq(text, " / ") {
+		if !s.add(strings.Fields(part)) {
+			return s, fmt.Errorf("%q is no part of a story", part)
+		}
+	}
+	return s, nil
+}
+
+// add adds a part, and reports whether it is valid.
+func (s *story) add(words []string) bool {
+	switch {
+	case len(words) == 2 && words[0] == "cluster":
+		s.cluster = condition(words[1])
+		return slices.Contains(conditions, s.cluster)
+	case len(words) == 5 && words[0] == "key":
+		s.keys = append(s.keys, key{words[1], words[2], words[3], words[4]})
+		return s.keys[len(s.keys)-1].isValid()
+	case len(words) < 3:
+		return false
+	}
+	client, _ := strconv.Atoi(words[0])
+	st := step{client: client, spelling: words[1]}
+	for call := range strings.SplitSeq(strings.Join(words[2:], " "), " ; ") {
+		st.calls = append(st.calls, strings.Fields(call))
+	}
+	s.steps = append(s.steps, st)
+	how, known := spellings[st.spelling]
+	fits := known && (how.several || len(st.calls) == 1)
+	return fits && client >= 1 && client <= maxClients
+}
+
+// has reports whether a step has one of the commands.
+func (s step) has(names ...string) bool {
+	return slices.ContainsFunc(s.calls, func(args []string) bool { return slices.Contains(names, args[0]) })
+}
+
+func (s story) has(names ...string) bool {
+	return slices.ContainsFunc(s.steps, func(st step) bool { return st.has(names...) })
+}
+
+func (s story) hasKeyThatIs(state string) bool {
+	return slices.ContainsFunc(s.keys, func(k key) bool { return k.state == state })
+}
+
+// waits reports whether the keys of the story take time to reach their states.
+func (s story) waits() bool {
+	return s.hasKeyThatIs(expired) || s.hasKeyThatIs(lapsed) || s.hasKeyThatIs(onDisk)
+}
+
+// Abbreviations keep the text of a story short, and free of spaces and quotes.
+const (
+	emptyWord   = "(empty)"
+	longWord    = "(long)"    // a value that needs several chunks or a page of its own
+	payloadWord = "(payload)" // a DUMP of the list a, b
+)
+
+// expand returns the arguments that a run with a name sends.
+func expand(args []string, name string) []string {
+	args = slices.Clone(args)
+	for i, word := range args {
+		switch word {
+		case emptyWord:
+			args[i] = ""
+		case longWord:
+			args[i] = strings.Repeat("long", 700)
+		case payloadWord:
+			args[i] = listPayload
+		default:
+			args[i] = strings.ReplaceAll(word, "@", name)
+		}
+	}
+	return args
+}
+
+const listPayload = "\x12\x01\x02\x0d\x0d\x00\x00\x00\x02\x00\x81\x61\x02\x81\x62\x02\xff\x0a\x00\x68\xeb\x0a\x89\x13\x41\xbb\xb1"
