@@ -46,7 +46,8 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 		return Page{}, op.ErrNotReady
 	}
 	q.Levels = q.Levels.Or(k.o.Requests.Defaults())
-	from, _, ok := q.rest(tokenAt(q.Cursor))
+	place, form := parseCursor(q.Cursor)
+	from, _, ok := q.rest(place)
 	begin := from
 	count := min(max(q.Count, 1), maxPage-1) + 1 // the last group is mostly left for the next page
 	var page []found
@@ -73,7 +74,7 @@ func (k *Keyspace) Scan(ctx context.Context, q Query) (Page, error) {
 	if !ok {
 		return Page{Keys: names(page)}, nil
 	}
-	return Page{Cursor: cursorAt(from), Keys: names(page)}, nil
+	return Page{Cursor: form.at(from), Keys: names(page)}, nil
 }
 
 // scanned is the result of reading up to a token.

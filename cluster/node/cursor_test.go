@@ -8,7 +8,7 @@ import (
 )
 
 // Some of the 20,000 keys of one slot share a group, so pages end in all possible ways.
-func TestScanReturnsEachKeyOnceAndCursorsOf53Bits(t *testing.T) {
+func TestScanReturnsEachKeyOnceAndCursorsOf46Bits(t *testing.T) {
 	t.Parallel()
 	n := openAlone(t)
 	const keys = 20_000
@@ -27,7 +27,7 @@ func TestScanReturnsEachKeyOnceAndCursorsOf53Bits(t *testing.T) {
 			for _, k := range page.Keys {
 				found[string(k)]++
 			}
-			if page.Cursor >= 1<<53 {
+			if page.Cursor >= 1<<46 {
 				t.Fatalf("COUNT %d: cursor %d", count, page.Cursor)
 			}
 			if q.Cursor = page.Cursor; q.Cursor == 0 {

@@ -110,28 +110,3 @@ func (c *Copy) Remove(name []byte) bool {
 	c.remove(key, held)
 	return true
 }
-
-// Scan calls fn with about count fields or members from a cursor on, and returns the next cursor.
-// The first and the last cursor are 0. A scan returns each element once that exists all the time.
-func (c *Copy) Scan(cursor uint64, count int, fn func(Element)) (next uint64) {
-	if c.Len() == 0 || cursor > math.MaxUint32 {
-		return 0
-	}
-	c.key = binary.BigEndian.AppendUint32(append(c.key[:0], byte(c.kind)), uint32(cursor))
-	w := walk{skip: c.before(&c.elements, c.key).living, lend: true}
-	if w.left = c.countBefore(c.kind+1) - w.skip; w.left == 0 {
-		return 0
-	}
-	c.walk(&c.elements, &w, func(key, object []byte) bool {
-		hash := uint64(binary.BigEndian.Uint32(key[1:]))
-		if count <= 0 && hash != cursor {
-			next = hash
-			return false
-		}
-		if count, cursor = count-1, hash; !c.hasExpired(object) {
-			fn(c.element(key, object))
-		}
-		return true
-	})
-	return next
-}
