@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -12,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"kvstore/config/textfile"
 )
 
 // derived is the settings that together give a directive its effect. They never keep a node from starting,
@@ -110,7 +111,7 @@ func (t *translator) derivePeerTLS() {
 		return within(t.value("dir", ""), value)
 	}
 	cert, key, ca := path("tls-cert-file"), path("tls-key-file"), path("tls-ca-cert-file", "tls-ca-cert-dir")
-	_, err := tls.LoadX509KeyPair(cert, key)
+	_, err := textfile.ReadKeyPair(cert, key)
 	if err == nil {
 		_, err = ReadAuthorities(ca)
 	}
@@ -125,14 +126,14 @@ func ReadAuthorities(path string) (*x509.CertPool, error) {
 	pool, found := x509.NewCertPool(), false
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		b, err := os.ReadFile(path)
+		b, err := textfile.Read(path)
 		if err != nil {
 			return nil, err
 		}
 		found = pool.AppendCertsFromPEM(b)
 	}
 	for _, entry := range entries {
-		b, _ := os.ReadFile(filepath.Join(path, entry.Name())) // such directories have other files too
+		b, _ := textfile.Read(filepath.Join(path, entry.Name())) // such directories have other files too
 		found = pool.AppendCertsFromPEM(b) || found
 	}
 	if !found {

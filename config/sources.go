@@ -9,9 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/BurntSushi/toml"
+
+	"kvstore/config/textfile"
 )
 
 const (
@@ -43,19 +44,12 @@ func readText(name string) (string, error) {
 	}
 	var data []byte
 	if err == nil {
-		data, err = os.ReadFile(name)
+		data, err = textfile.Read(name)
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the configuration: %w", err)
 	}
-	if len(data) < 2 || data[0]^data[1] != 1 || data[0] < 0xfe {
-		return strings.TrimPrefix(string(data), "\ufeff"), nil
-	}
-	var units []uint16 // UTF-16, as editors of Windows save it
-	for first, rest := data[0]&1, data[2:]; len(rest) >= 2; rest = rest[2:] {
-		units = append(units, uint16(rest[first])<<8|uint16(rest[1-first]))
-	}
-	return string(utf16.Decode(units)), nil
+	return string(data), nil
 }
 
 // FromTOML reads settings from the text of a TOML file. name is the file name for errors. It checks

@@ -64,7 +64,7 @@ cluster/internal/codec cluster/internal/invariant cluster/internal/work
 
 config resp/client server/admin server/logging server/relay
 server/console resp
-docs resp/listen
+config/textfile docs resp/listen
 
 storage/offline
 storage

@@ -8,9 +8,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 
 	"kvstore/config"
+	"kvstore/config/textfile"
 	"kvstore/resp/listen"
 	"kvstore/server/acl"
 	"kvstore/server/admin"
@@ -52,7 +52,7 @@ func newAdminClient(c *config.Config, name, password string) (*admin.Client, err
 // adminTrust returns a configuration that trusts admin.tls_ca, or else the node's own certificate.
 func adminTrust(c *config.Config, addr string) (*tls.Config, error) {
 	file := cmp.Or(c.Admin.TLSCA, c.Admin.TLSCert)
-	text, err := os.ReadFile(file)
+	text, err := textfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate for admin.listen: %w; name one with --admin.tls_ca=FILE", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"kvstore/config"
+	"kvstore/config/textfile"
 )
 
 // credentials holds the current passwords and certificates. CONFIG SET and SIGHUP can change them
@@ -123,11 +124,11 @@ func readPasswords(c *config.Config) ([]string, error) {
 		return nil, fmt.Errorf("server.requirepass_file: %w", err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, 4*maxPassword))
+	text, err := io.ReadAll(io.LimitReader(f, 16*maxPassword)) // more than two lines, in any encoding
 	if err != nil {
 		return nil, fmt.Errorf("server.requirepass_file: %w", err)
 	}
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(string(textfile.Decode(text))) {
 		list = append(list, strings.TrimRight(line, "\r\n"))
 	}
 	if len(list) == 0 || list[0] == "" {

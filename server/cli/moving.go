@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"kvstore/config/textfile"
 	"kvstore/resp/client"
 	"kvstore/server/command"
 	"kvstore/server/migrate"
@@ -41,13 +42,13 @@ func (e endpoint) address(s *shell, prefix string) (a client.Address, err error)
 	}
 	secure := &tls.Config{}
 	if *e.ca != "" {
-		pem, err := os.ReadFile(*e.ca)
+		pem, err := textfile.Read(*e.ca)
 		if secure.RootCAs = x509.NewCertPool(); err != nil || !secure.RootCAs.AppendCertsFromPEM(pem) {
 			return a, fmt.Errorf("--%s-ca: %w", e.name, cmp.Or(err, errors.New("the file has no certificate")))
 		}
 	}
 	if *e.cert != "" {
-		pair, err := tls.LoadX509KeyPair(*e.cert, cmp.Or(*e.key, *e.cert))
+		pair, err := textfile.ReadKeyPair(*e.cert, cmp.Or(*e.key, *e.cert))
 		if err != nil {
 			return a, fmt.Errorf("--%s-cert: %w", e.name, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kvstore/config"
+	"kvstore/config/textfile"
 )
 
 // loadTLS returns the TLS configuration of the port for clients, or nil without TLS.
@@ -79,7 +80,7 @@ func verifyAuthority(chain []*x509.Certificate, authorities *x509.CertPool) erro
 
 // loadPair reads the certificate and the key of a section.
 func loadPair(section, cert, key string) (tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(cert, key)
+	pair, err := textfile.ReadKeyPair(cert, key)
 	if err != nil {
 		err = fmt.Errorf("%s.tls_cert = %q, %s.tls_key = %q: %w; use a matching pair of PEM files", section, cert, section, key, err)
 	}

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvstore/config/textfile"
 	"kvstore/resp/client"
 	"kvstore/server/rdb"
 )
@@ -104,12 +106,11 @@ func filesOf(path string) ([]string, error) {
 }
 
 func readManifest(path string) ([]string, error) {
-	f, err := os.Open(path)
+	text, err := textfile.Read(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	names, err := parseManifest(f)
+	names, err := parseManifest(bytes.NewReader(text))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
