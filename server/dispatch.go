@@ -9,7 +9,6 @@ import (
 	"kvstore/cluster/pubsub"
 	"kvstore/resp"
 	"kvstore/server/command"
-	"kvstore/storage/budget"
 )
 
 const overloadedReply = "-" + resp.ErrTextOverloaded + "\r\n"
@@ -24,9 +23,6 @@ func (s *session) dispatch(args [][]byte) bool {
 	if cmd == nil && s.client.InMulti {
 		cmd = s.server.table.Unpaired(args)
 	}
-	if cmd != nil && cmd.IsDisabled() {
-		cmd, text = nil, command.AppendUnknownCommand(nil, args)
-	}
 	if cmd == nil {
 		s.countStarted(nil)
 		if isHTTP(args[0]) {
@@ -36,24 +32,16 @@ func (s *session) dispatch(args [][]byte) bool {
 		s.reject(text)
 		return true
 	}
-	if !s.mayDoAll() && !s.permits(cmd, args) {
-		return true
-	}
-	if s.pushes.inbox.Active() && !s.admitListener(cmd) {
-		return true
-	}
-	if s.parser.size >= budget.Small || s.client.Multi != nil {
-		if decided, began := s.reserveFor(cmd, args); decided {
-			return began
+	sent, sentArgs, levels := cmd, args, s.client.Levels
+	decided, began := s.guard(cmd, args)
+	if !decided && cmd.Rewrite != nil && !s.client.InMulti {
+		if cmd, args, levels = s.unwrap(cmd, args); cmd == nil {
+			return true
 		}
+		decided, began = s.guard(cmd, args)
 	}
-	if cmd.Protocol != 0 && s.awaitsUpgrade(cmd) {
-		return true
-	}
-	if s.server.env.Cache.IsActive() {
-		if decided, began := s.useCache(cmd, args); decided {
-			return began
-		}
+	if decided {
+		return began
 	}
 	if cmd.Flags&command.Asking != 0 {
 		s.client.Asking = true
@@ -61,26 +49,12 @@ func (s *session) dispatch(args [][]byte) bool {
 	if s.client.InMulti && !cmd.Has(command.Unqueued) {
 		return s.queue(cmd, args)
 	}
-	db, began := s.client.DB, false // once the command has started, a worker may own the session
-	if cmd.Rewrite != nil {
-		began = s.rewrite(cmd, args)
-	} else {
-		began = s.run(cmd, args, s.client.Levels)
-	}
-	if began && s.server.monitors.list.Load() != nil && !cmd.RunsScript() { // runTransaction shows a script
-		s.server.monitors.broadcast(cmd, db, s.client.Addr, args)
+	db := s.client.DB // once the command has started, a worker may own the session
+	began = s.run(cmd, args, levels)
+	if began && s.server.monitors.list.Load() != nil && !sent.RunsScript() { // runTransaction shows a script
+		s.server.monitors.broadcast(sent, db, s.client.Addr, sentArgs)
 	}
 	return began
-}
-
-// awaitsUpgrade rejects a command, and returns true, if a member does not know it.
-func (s *session) awaitsUpgrade(cmd *command.Command) bool {
-	if cmd.Protocol == 0 || s.server.env.Cluster.AllSpeak(cmd.Protocol) {
-		return false
-	}
-	s.countStarted(cmd)
-	s.reject(command.AppendError(nil, s.server.refusal(op.ErrOldMember)))
-	return true
 }
 
 // isHTTP reports whether a line begins an HTTP request or is its Host header. A web page can
@@ -97,9 +71,6 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 	}
 	if s.output.isBroken && onlyReplies(cmd) {
 		return true
-	}
-	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
-		return false
 	}
 	if acquaintance := s.server.hub.Acquaintance(); acquaintance != pubsub.Met {
 		if decided, began := s.runUnmet(cmd, acquaintance); decided {
@@ -147,19 +118,19 @@ func (s *session) start(cmd *command.Command, args [][]byte, levels op.Levels) b
 	return s.runWait(cmd, args, levels)
 }
 
-// rewrite runs the command that cmd wraps, with the consistency levels that cmd sets.
-func (s *session) rewrite(cmd *command.Command, args [][]byte) bool {
+// unwrap returns the command that cmd wraps, and the levels that cmd sets. It returns nil if it has rejected cmd.
+func (s *session) unwrap(cmd *command.Command, args [][]byte) (*command.Command, [][]byte, op.Levels) {
 	c := &command.Ctx{Session: &s.client, Env: s.server.env, Args: args, Levels: s.client.Levels}
 	inner, levels, ok := cmd.Rewrite(c)
 	text := c.Out
 	if ok {
 		if cmd, text = s.server.table.Resolve(nil, inner); cmd != nil {
-			return s.awaitsUpgrade(cmd) || s.run(cmd, inner, levels.Or(s.client.Levels))
+			return cmd, inner, levels.Or(s.client.Levels)
 		}
 	}
 	s.countStarted(cmd)
 	s.reject(text)
-	return true
+	return nil, nil, levels
 }
 
 // countStarted counts a command that will get a reply.

@@ -121,13 +121,6 @@ func (s *session) waitOrRefuse(cmd *command.Command, err error, patience time.Du
 	return err != nil, true
 }
 
-// refuse rejects a known command.
-func (s *session) refuse(cmd *command.Command, text []byte) {
-	s.countStarted(cmd)
-	s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-	s.reject(text)
-}
-
 // makeRoomForInput grows the buffer for the next read of a large partial command, and returns false if
 // that has to wait. If the command cannot get its memory, the connection is closed: the rest of the command
 // will not be read, so no command can follow it.

@@ -75,20 +75,12 @@ func (s *session) leave() {
 	}
 }
 
-// admitListener prepares a command of a client that subscribes or tracks keys. If the command is not
-// allowed, it replies with an error and returns false.
-func (s *session) admitListener(cmd *command.Command) bool {
+// prepareListener comes before each command of a client that subscribes or tracks keys.
+func (s *session) prepareListener() {
 	s.drain(math.MaxInt32) // a reply tells the client that it has all earlier items
 	if s.client.Caching && !s.client.InMulti && (s.client.LastCommand == nil || !strings.HasPrefix(s.client.LastCommand.FullName(), "client|")) {
 		s.client.Caching = false
 	}
-	text := s.client.RefuseSubscriber(cmd)
-	if text != nil {
-		s.countStarted(cmd)
-		s.server.stats.Commands[cmd.Index()].Rejected.Add(1)
-		s.reject(text)
-	}
-	return text == nil
 }
 
 // trackReads notes the keys that a command reads, and raises its read level to a quorum: a single

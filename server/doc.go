@@ -79,7 +79,7 @@
 //
 //   - Presence (session_presence.go): after a pause of the process, a session asks its socket whether the
 //     client has left (resp/probe.go). Writes ask the session before they take effect (op.Sender).
-//   - Users (users.go): dispatch checks each command unless the user is unrestricted. A script takes the
+//   - Users (users.go): the guards check each command unless the user is unrestricted. A script takes the
 //     rights of its client to the node that runs it (Tx.permit).
 //   - Pushed output (dispatch_push.go): messages and invalidations wait in the client's inbox, and follow the
 //     replies under way. The soft primary reports a write when it ends (nodestate/change.go).

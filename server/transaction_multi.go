@@ -11,9 +11,6 @@ import (
 
 // queue adds a command to the transaction that MULTI has begun.
 func (s *session) queue(cmd *command.Command, args [][]byte) bool {
-	if s.server.paused.state.Load() != 0 && s.postpones(cmd, args) {
-		return false
-	}
 	s.countStarted(cmd)
 	refusal := s.router.misrouted(cmd, nil, args)
 	if refusal == nil {

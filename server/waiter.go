@@ -203,7 +203,7 @@ func (w *waiter) looked() bool {
 func (w *waiter) isPermitted() bool {
 	s, refusal := w.session, ""
 	switch {
-	case w.place == nil || s.mayDoAll():
+	case w.place == nil || s.client.MayDoAll():
 	case w.Read != nil:
 		refusal = s.server.env.Permit(&s.client, w.cmd, w.Read.Attempt())
 	default:

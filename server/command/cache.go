@@ -2,20 +2,14 @@ package command
 
 import "kvstore/cluster/keyspace/evict"
 
-// TextOOM returns the error for a write that adds data to a full cache. It begins with the text of Redis, which
+// textOOM returns the error for a write that adds data to a full cache. It begins with the text of Redis, which
 // clients know.
-func (e *Env) TextOOM() string {
+func (e *Env) textOOM() string {
 	const text = "OOM command not allowed when used memory > 'maxmemory'."
 	if e.Cache.SparesStrictKeys() {
 		return text + " Strict keys are evicted only with cache.evict_strict = true."
 	}
 	return text
-}
-
-// Room returns the state of the fullest replica of the keys of a call.
-func (e *Env) Room(cmd *Command, db uint8, args [][]byte) (room evict.Room) {
-	cmd.EachStoredKey(db, args, func(db uint8, key []byte) { room = max(room, e.Cache.Admit(db, key)) })
-	return room
 }
 
 func (e *Env) cacheStats() evict.Stats {
@@ -25,13 +19,34 @@ func (e *Env) cacheStats() evict.Stats {
 	return e.Cache.Stats()
 }
 
-// useCache notes the keys of a script's call as used, and returns the error if the cache has no room for it. As
-// in Redis, a script that has written may go on.
-func (h *scriptHost) useCache(cmd *Command, args [][]byte) (refusal string) {
-	cmd.EachStoredKey(h.session.DB, args, h.env.Cache.Touch)
-	if cmd.Flags&DenyOOM != 0 && !h.wrote && h.env.Room(cmd, h.session.DB, args) == evict.Full {
-		return h.env.TextOOM()
+// useCache returns whether a bounded cache has room for a call. If so, it notes the keys of the call as used.
+func (e *Env) useCache(s *Session, script *scriptHost, cmd *Command, args [][]byte) (room evict.Room) {
+	switch {
+	case script != nil: // it cannot wait; as in Redis, it may go on once it has written
+		if !script.wrote && e.roomFor(cmd, s.DB, args) == evict.Full {
+			return evict.Full
+		}
+		script.wrote = script.wrote || cmd.Writes()
+	case cmd.Has(Executes) && s.InMulti: // the cache may have filled since they were queued
+		s.Multi.EachCommand(func(queued *Command, db uint8, args [][]byte) { room = max(room, e.roomFor(queued, db, args)) })
+	default:
+		room = e.roomFor(cmd, s.DB, args)
 	}
-	h.wrote = h.wrote || cmd.Writes()
-	return ""
+	if room == evict.Free && (!s.NoTouch || cmd.Name == "touch") {
+		cmd.EachStoredKey(s.DB, args, e.Cache.Touch)
+	}
+	return room
+}
+
+// roomFor returns the state of the fullest replica of the keys to which a call may add data. A script waits for room,
+// but only its calls are refused.
+func (e *Env) roomFor(cmd *Command, db uint8, args [][]byte) (room evict.Room) {
+	adds := cmd.Flags&DenyOOM != 0
+	if adds || cmd.RunsScript() && e.MayWrite(cmd, args) {
+		cmd.EachStoredKey(db, args, func(db uint8, key []byte) { room = max(room, e.Cache.Admit(db, key)) })
+	}
+	if room == evict.Full && !adds {
+		return evict.Free
+	}
+	return room
 }

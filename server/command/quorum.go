@@ -191,11 +191,9 @@ func (c *Ctx) mayWrap(wrapper string) bool {
 	c.Out = out
 	switch {
 	case inner == nil:
-	case inner.disabled:
-		c.Out = AppendUnknownCommand(c.Out, wrapped(c.Args))
 	case inner.Rewrite != nil:
 		c.Error("ERR " + wrapper + " cannot run another QUORUM " + upper(inner.Name))
-	case inner.KeySpecs == nil:
+	case inner.KeySpecs == nil && !inner.disabled: // the guards say that it is unknown
 		c.Error("ERR " + wrapper + " runs commands that name keys, which '" + inner.FullName() + "' does not")
 	default:
 		return true

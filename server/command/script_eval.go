@@ -146,20 +146,14 @@ func (h *scriptHost) Work(steps int) error {
 // Call implements lua.Host.
 func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) ([]byte, error) {
 	cmd, refusal := h.resolve(args)
-	if refusal == "" {
-		refusal = h.permit(cmd, args)
-	}
-	if refusal == "" && h.env.Cache.IsActive() {
-		refusal = h.useCache(cmd, args)
-	}
 	if refusal != "" {
-		if cmd != nil {
-			h.env.Stats.Commands[cmd.index].Rejected.Add(1)
-		}
-		return redcon.AppendError(out, refusal), nil
+		return h.refuse(out, cmd, redcon.AppendError(nil, refusal)), nil
 	}
 	if cmd, out = h.env.Table.Resolve(out, args); cmd == nil {
 		return out, nil
+	}
+	if verdict := h.env.guard(&h.session, h, cmd, args); verdict.Refusal != nil {
+		return h.refuse(out, cmd, verdict.Refusal), nil
 	}
 	if h.monitored {
 		h.noteCall(args)
@@ -171,6 +165,14 @@ func (h *scriptHost) Call(out []byte, proto uint8, args [][]byte, ignored bool) 
 		h.count(cmd, out[before:])
 	}
 	return out, err
+}
+
+// refuse appends the error of a call that does not run. cmd may be nil.
+func (h *scriptHost) refuse(out []byte, cmd *Command, reply []byte) []byte {
+	if cmd != nil {
+		h.env.Stats.Commands[cmd.index].Rejected.Add(1)
+	}
+	return append(out, reply...)
 }
 
 // resolve returns the command that args name, or nil, and the error if the script may not run it.

@@ -18,7 +18,7 @@ func (t *Table) Disable(names []string) error {
 			c.disable()
 		}
 	}
-	t.sorted = slices.DeleteFunc(t.sorted, (*Command).IsDisabled)
+	t.sorted = slices.DeleteFunc(t.sorted, func(c *Command) bool { return c.disabled })
 	return nil
 }
 
@@ -39,6 +39,3 @@ func (c *Command) disable() {
 		sub.disable()
 	}
 }
-
-// IsDisabled reports whether Table.Disable has named the command.
-func (c *Command) IsDisabled() bool { return c.disabled }
