@@ -15,11 +15,11 @@ import (
 
 // The released commits. Every later release opens their directories and backups.
 const (
-	first    = "15aa04e"  // protocol 7: its clusters are stopped for an upgrade
-	second   = "6e3680c"  // protocol 8: likewise
-	third    = "6c09e41"  // protocol 9: likewise
-	fourth   = "a61589b"  // protocol 10: likewise
-	previous = "21e5ae42" // protocol 11: its clusters are upgraded node by node
+	first    = "15aa04e"       // protocol 7: its clusters are stopped for an upgrade
+	second   = "6e3680c"       // protocol 8: likewise
+	third    = "6c09e41"       // protocol 9: likewise
+	fourth   = "a61589b"       // protocol 10: likewise
+	previous = lab.LastRelease // protocol 11: its clusters are upgraded node by node
 )
 
 // building keeps parallel tests from building one release at the same time.
