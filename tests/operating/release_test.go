@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -161,30 +162,31 @@ func TestUpgradeWhileTheLastOneIsOpen(t *testing.T) {
 	nodes := startReleased(t, fourth)
 	oldest, old := nodes[0].Program, buildReleased(t, previous)
 	process.Dial(t, nodes[0].Client).Expect("SET before x", "OK")
-	restart := func(n *process.Node, program string) {
+	start := func(n *process.Node, program string) {
 		t.Helper()
-		n.Stop()
 		n.Program = program
 		n.Start()
 		awaitLevel(t, nodes)
 		useSeveralKeys(t, n)
 	}
-	expectRefusal := func(n *process.Node, old string) {
+	restart := func(n *process.Node, program string) { t.Helper(); n.Stop(); start(n, program) }
+	expectRefusal := func(n *process.Node, reason string) {
 		t.Helper()
 		n.Program = ""
-		if err := n.TryStart(); err == nil || !strings.Contains(n.Output(), "runs at "+old+"; upgrade all nodes to 0.4.0 first") {
-			t.Fatalf("%s beside %s: %v\n%s", n.Name, old, err, n.Output())
+		if err := n.TryStart(); err == nil || !regexp.MustCompile(reason).MatchString(n.Output()) {
+			t.Fatalf("%s is not refused with %q: %v\n%s", n.Name, reason, err, n.Output())
 		}
 	}
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "n2, n3")
-	restart(nodes[0], oldest) // the directory is as it was
+	expectRefusal(nodes[0], "runs at n2, n3; upgrade all nodes to 0.4.0 first")
+	start(nodes[0], oldest) // the directory is as it was
 	restart(nodes[0], old)
 	restart(nodes[1], old)
 	nodes[0].Stop()
-	expectRefusal(nodes[0], "n3")
-	expectRefusal(process.New(t, "n4", slices.Concat(fewPartitions, []string{"cluster.join=" + nodes[1].Gossip})...), "n3")
-	restart(nodes[0], old)
+	expectRefusal(nodes[0], "runs at n3;")
+	joiner := process.New(t, "n4", slices.Concat(fewPartitions, []string{"cluster.join=" + nodes[1].Gossip})...)
+	expectRefusal(joiner, "runs at n3;|node n3: .* run releases that have one in common") // it asks any member
+	start(nodes[0], old)
 	restart(nodes[2], old)
 	expectOutput(t, nodes[1], "status", "the upgrade is not final")
 
