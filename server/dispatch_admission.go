@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/ring"
 	"kvstore/server/admission"
 	"kvstore/server/command"
 )
@@ -31,45 +32,102 @@ func newGates(o *Options) (g gates) {
 		loops = o.EventLoops.Len()
 	}
 	for l := range g {
-		g[l] = admission.New(o.MaxUnderWay*loops, distance)
+		g[l] = admission.NewLane(o.MaxUnderWay*loops, distance)
 	}
 	return g
 }
 
 // runAdmitted is start for a command on keys. It returns false if the command has to wait for its turn.
 func (s *session) runAdmitted(cmd *command.Command, args [][]byte, levels op.Levels) bool {
-	l, cost := s.workOf(cmd, args)
-	ready := 1 + s.parser.rest/s.parser.size
-	if !s.turns.ask(l, cost, ready) {
+	w := s.workOf(cmd, args)
+	gate := s.gateFor(&w, cmd, args, levels)
+	if !s.turns.ask(gate, &w) {
 		return false
 	}
 	at := s.pipeline.tail
 	began := s.start(cmd, args, levels)
 	if s.pipeline.isPending(at) {
-		s.pipeline.hold(at, s.turns.begin(l, cost, ready))
+		s.pipeline.hold(at, s.turns.begin(gate, &w))
 	}
 	return began
 }
 
-// workOf returns the lane and the cost of the current command.
-func (s *session) workOf(cmd *command.Command, args [][]byte) (l lane, cost int) {
-	keys, bytes, writes := 1, s.parser.size, false
+// work is what the gates need to know of a command.
+type work struct {
+	lane  lane
+	cost  int
+	ready int    // the commands of this size that the session has
+	key   []byte // the first one, or nil
+}
+
+// workOf describes the current command.
+func (s *session) workOf(cmd *command.Command, args [][]byte) (w work) {
+	keys, bytes, writes := 1, s.parser.size, cmd.Flags&command.ReadOnly == 0
 	switch {
 	case cmd.Op != nil:
 		writes = cmd.Op.Write
 	case cmd.Scatter != nil:
 		keys, _, _ = cmd.Keys(args)
 		writes = cmd.Scatter.Op.Write
-	case cmd.Has(command.Executes) && s.client.Multi != nil:
+	case s.executes(cmd):
 		keys, bytes, writes = s.client.Queued, s.client.Multi.Size(), !s.client.Multi.OnlyReads()
 	default:
 		keys, _, _ = cmd.Keys(args)
-		writes = cmd.Flags&command.ReadOnly == 0
 	}
-	if writes {
-		l = writeLane
+	if w.key = s.firstKey(cmd, args); writes {
+		w.lane = writeLane
 	}
-	return l, admission.Cost(keys, len(args), bytes)
+	w.cost, w.ready = admission.Cost(keys, len(args), bytes), 1+s.parser.rest/s.parser.size
+	return w
+}
+
+// executes reports whether a command runs the queued ones.
+func (s *session) executes(cmd *command.Command) bool {
+	return cmd.Has(command.Executes) && s.client.Multi != nil
+}
+
+// eachKey calls fn for the keys of the current command.
+func (s *session) eachKey(cmd *command.Command, args [][]byte, fn func(db uint8, key []byte)) {
+	if s.executes(cmd) {
+		s.client.Multi.EachKey(fn)
+	} else {
+		cmd.EachStoredKey(s.client.DB, args, fn)
+	}
+}
+
+func (s *session) firstKey(cmd *command.Command, args [][]byte) (first []byte) {
+	if 0 < cmd.FirstKey && cmd.FirstKey < len(args) {
+		return args[cmd.FirstKey]
+	}
+	s.eachKey(cmd, args, func(_ uint8, key []byte) {
+		if first == nil {
+			first = key
+		}
+	})
+	return first
+}
+
+// availability is an optional interface of the cluster; see cluster.Node.IsUnavailable.
+type availability interface {
+	HasUnavailableKeys() bool
+	IsUnavailable(key []byte, levels op.Levels) bool
+}
+
+// gateFor returns the gate at which the current command asks.
+func (s *session) gateFor(w *work, cmd *command.Command, args [][]byte, levels op.Levels) *admission.Gate {
+	l := s.server.gates[w.lane]
+	if a := s.server.availability; a != nil && a.HasUnavailableKeys() && s.needsUnavailableKey(cmd, args, levels) {
+		return l.Unavailable()
+	}
+	if common := l.Common(); common != nil {
+		return common
+	}
+	return l.GateOf(int(ring.SlotOf(w.key)))
+}
+
+func (s *session) needsUnavailableKey(cmd *command.Command, args [][]byte, levels op.Levels) (needs bool) {
+	s.eachKey(cmd, args, func(_ uint8, key []byte) { needs = needs || s.server.availability.IsUnavailable(key, levels) })
+	return needs
 }
 
 // turnWork is the Work that continues with the input once it is the session's turn.

@@ -131,3 +131,41 @@ func TestHandshakesCountAsClients(t *testing.T) {
 		await(t, "free places", func() bool { return s.sockets.Load().Opening() == 0 })
 	})
 }
+
+// deadKeys makes the keys unavailable that begin with "dead".
+type deadKeys struct{}
+
+func (deadKeys) HasUnavailableKeys() bool { return true }
+
+func (deadKeys) IsUnavailable(key []byte, _ op.Levels) bool {
+	return strings.HasPrefix(string(key), "dead")
+}
+
+func TestKeysThatWaitHoldUpNoOthers(t *testing.T) {
+	for _, c := range []struct {
+		command string // # is the number of the client
+		after   time.Duration
+	}{
+		{"SET dead# v", 0}, {"MSET a# v dead# v", 0}, {"SET hot v", 200 * time.Millisecond}, {"SET {hot}# v", 200 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, s, well := holdingWrites(t)
+			s.availability, f.hold = deadKeys{}, func(r *op.Request) bool { return string(r.Key) != "well" }
+			var others []*pipe
+			for i := range 200 {
+				others = append(others, connect(s))
+				others[i].send(cmd(strings.Fields(strings.ReplaceAll(c.command, "#", fmt.Sprint(i)))...))
+			}
+			time.Sleep(c.after)
+			for _, p := range others {
+				p.take()
+			}
+			if got := well.send(cmd("SET", "well", "v")); got != "+OK\r\n" || f.waitingRequests() > 32 {
+				t.Errorf("beside %d requests of %s, another key gets %q", f.waitingRequests(), c.command, got)
+			}
+			for _, p := range others {
+				p.session.Closed(io.EOF)
+			}
+		})
+	}
+}

@@ -113,6 +113,7 @@ type Server struct {
 	seed         maphash.Seed              // for hashes of keys
 
 	sockets      atomic.Pointer[resp.Sockets] // nil before Start, and with Attach
+	availability availability                 // the cluster, or nil
 	gates        gates
 	workers      *workers
 	pools        pools
@@ -181,6 +182,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.pauseCounter, _ = s.cluster.(pauseCounter)
 	s.peerWatcher, _ = s.cluster.(peerWatcher)
+	s.availability, _ = s.cluster.(availability)
 	s.returns.added = make(chan struct{}, 1)
 	s.isSingle = listen.Matcher(o.SingleAddr + "," + o.PlainAddr)
 	s.pools.init()

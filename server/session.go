@@ -81,7 +81,7 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s.output = output{pools: &server.pools}
 	s.pushes = pushes{inbox: s.client.Push}
 	s.retry = retry{conn: c, work: (*resumeWork)(s)}
-	s.turns.init(&server.gates, func() { c.Post((*turnWork)(s)) })
+	s.turns.init(func() { c.Post((*turnWork)(s)) })
 	s.presence.init(c, server, server.backlogCleared.Load())
 	s.memory = memoryShare{held: &server.held, arrivals: &server.arrivals, shortage: &server.shortage, retry: &s.retry}
 	s.window = windowShare{all: &server.window}

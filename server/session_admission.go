@@ -1,10 +1,11 @@
 package server
 
 import (
+	"kvstore/cluster/ring"
 	"kvstore/server/admission"
 )
 
-// lane is a kind of commands with a gate of its own. So reads go on while writes wait for a disk.
+// lane is a kind of commands with gates of its own. So reads go on while writes wait for a disk.
 type lane uint8
 
 const (
@@ -13,61 +14,67 @@ const (
 	lanes
 )
 
-// gates has the gate of each lane.
-type gates [lanes]*admission.Gate
+// gates has the gates of each lane.
+type gates [lanes]*admission.Lane
 
 func (g *gates) isAnyShut() bool { return g[readLane].IsShut() || g[writeLane].IsShut() }
 
 // pass is what a command under way holds of a gate. The zero pass holds nothing.
 type pass struct {
+	gate   *admission.Gate
 	ticket admission.Ticket
+	slot   ring.Slot
 	lane   lane
 }
 
 // turns is a session's side of the gates. It knows whether the session waits for other clients.
 type turns struct {
-	gates   *gates
 	clients [lanes]admission.Client
-	ended   [lanes]admission.Ticket // the work that has ended since the last report
-	isDue   bool                    // the session waits for its turnWork
+	ended   [lanes]pass // the work at one gate that has ended since the last report
+	isDue   bool        // the session waits for its turnWork
 }
 
 // init takes the function that posts the session's turnWork.
-func (t *turns) init(g *gates, wake func()) {
-	t.gates = g
+func (t *turns) init(wake func()) {
 	for i := range t.clients {
 		t.clients[i].Wake = wake
 	}
 }
 
 // ask is admission.Gate.Ask.
-func (t *turns) ask(l lane, cost, ready int) bool {
-	t.isDue = !t.gates[l].Ask(&t.clients[l], cost, ready)
+func (t *turns) ask(g *admission.Gate, w *work) bool {
+	t.isDue = !g.Ask(&t.clients[w.lane], w.cost, w.ready)
 	if t.isDue {
-		t.gates[1-l].Pass(&t.clients[1-l])
+		t.clients[1-w.lane].Pass()
 	}
 	return !t.isDue
 }
 
-func (t *turns) begin(l lane, cost, ready int) pass {
-	return pass{t.gates[l].Begin(&t.clients[l], cost, ready), l}
+func (t *turns) begin(g *admission.Gate, w *work) pass {
+	slot := ring.SlotOf(w.key)
+	g.Count(int(slot), 1)
+	return pass{g, g.Begin(&t.clients[w.lane], w.cost, w.ready), slot, w.lane}
 }
 
 // end takes a pass back, and empties it.
 func (t *turns) end(p *pass) {
-	if p.ticket != (admission.Ticket{}) && !t.ended[p.lane].Add(p.ticket) {
+	if p.gate == nil {
+		return
+	}
+	p.gate.Count(int(p.slot), -1)
+	if ended := &t.ended[p.lane]; p.gate != ended.gate || !ended.ticket.Add(p.ticket) {
 		t.report()
-		t.ended[p.lane] = p.ticket
+		*ended = *p
 	}
 	*p = pass{}
 }
 
 // report tells the gates what has ended. Once in a turn of the event loop suffices.
 func (t *turns) report() {
-	for l, ticket := range t.ended {
-		if ticket != (admission.Ticket{}) {
-			t.gates[l].End(ticket)
-			t.ended[l] = admission.Ticket{}
+	for l := range t.ended {
+		if ended := &t.ended[l]; ended.gate != nil {
+			ended.gate.End(ended.ticket)
+			*ended = pass{}
 		}
 	}
 }
@@ -85,13 +92,13 @@ func (t *turns) take() { t.isDue = false }
 // pass gives back the credit of a turn, unless the session waits for the next one.
 func (t *turns) pass() {
 	for l := 0; l < len(t.clients) && !t.isDue; l++ {
-		t.gates[l].Pass(&t.clients[l])
+		t.clients[l].Pass()
 	}
 }
 
 func (t *turns) close() {
 	t.report()
 	for l := range t.clients {
-		t.gates[l].Leave(&t.clients[l])
+		t.clients[l].Leave()
 	}
 }

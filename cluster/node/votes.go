@@ -33,6 +33,15 @@ func (n *Node) MissingVotes() string {
 	return n.votes.LastObstacle()
 }
 
+// HasUnavailableKeys reports whether IsUnavailable holds for any key. It takes no lock.
+func (n *Node) HasUnavailableKeys() bool { return n.votes.LastObstacle() != "" }
+
+// IsUnavailable reports whether a request on a key would only wait for missing votes, until its timeout.
+func (n *Node) IsUnavailable(key []byte, levels op.Levels) bool {
+	r := n.ring.Load()
+	return r != nil && n.votes.IsBlocked(r.OfSlot(ring.SlotOf(key))) && n.LevelsFor(key, levels).Or(n.state.Defaults()).Mode == op.Strict
+}
+
 // checkVotes returns an error if requests in the default mode of the node fail for missing votes.
 func (n *Node) checkVotes() error {
 	if n.state.Defaults().Mode != op.Strict {

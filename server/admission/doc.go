@@ -25,7 +25,19 @@
 // and ended in it.
 //
 // So a command takes about a period, however many clients there are. Work that does not move waits for a failed
-// node or a long script. It has its timeout, and must not hold up the commands on other keys.
+// node or a long script, and has its timeout.
+//
+// # Keys that would hold up others
+//
+// A window protects what all keys share. Work that waits for its own key would only fill it. So a Lane has several
+// gates, and each command asks at one of them:
+//
+//	the command is on                          its gate
+//	keys that the caller knows as unavailable  one for all such keys
+//	a hot slot                                 one for that slot
+//	any other key                              the common one
+//
+// A slot becomes hot when clients wait behind late work, and the slot has half of the commands under way.
 //
 // # Fairness
 //
@@ -36,5 +48,5 @@
 //
 // No client waits while the window has room. A gate without work and clients has no timer.
 //
-// All methods of a Gate may be called concurrently. A Client belongs to one goroutine at a time.
+// All methods of a Lane and of a Gate may be called concurrently. A Client belongs to one goroutine at a time.
 package admission

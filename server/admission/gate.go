@@ -9,8 +9,9 @@ import (
 // quantum is the most work of one turn, unless a single command has more. Its replies fill a packet.
 const quantum = 32
 
-// Gate admits one kind of commands.
+// Gate admits the commands of a Lane that are on some slots.
 type Gate struct {
+	lane     *Lane
 	distance func() time.Duration
 	shut     atomic.Bool // a client has to wait; it changes under mu
 
@@ -20,22 +21,22 @@ type Gate struct {
 	waited  time.Duration
 	timer   *time.Timer
 	ticking bool
+	calm    int // periods since a client has waited, or work was late
 }
 
-// New returns a gate. most is the work that keeps a cluster without distance busy. distance returns the time of a
-// round trip, and must not block.
-func New(most int, distance func() time.Duration) *Gate {
-	g := &Gate{distance: distance, window: window{most: most}}
+func (g *Gate) init(l *Lane, most int, distance func() time.Duration) {
+	g.lane, g.distance, g.window = l, distance, window{most: most}
 	g.window.reset(0)
-	return g
 }
-
-// IsShut reports whether a client without credit would have to wait.
-func (g *Gate) IsShut() bool { return g.shut.Load() }
 
 // Ask reports whether a client may begin a command of a cost. ready is the number of such commands that it has.
 // After false the client waits, and may only Leave until its Wake.
+// A client asks at one gate at a time.
 func (g *Gate) Ask(c *Client, cost, ready int) bool {
+	if c.at != g {
+		c.Pass()
+		c.at, c.start = g, 0
+	}
 	return c.credit.cost > 0 || !g.shut.Load() || g.askOrJoin(c, cost, ready)
 }
 
@@ -97,14 +98,18 @@ func (g *Gate) End(t Ticket) {
 }
 
 // Pass ends the turn of a client, and gives back the credit that it has not used.
-func (g *Gate) Pass(c *Client) {
+func (c *Client) Pass() {
 	if c.credit.cost > 0 {
-		g.Leave(c)
+		c.Leave()
 	}
 }
 
 // Leave is Pass for a client that may be waiting.
-func (g *Gate) Leave(c *Client) {
+func (c *Client) Leave() {
+	g := c.at
+	if g == nil {
+		return
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if c.place != 0 {
@@ -123,34 +128,52 @@ func (g *Gate) grant() {
 		c.credit, g.waited = g.begin(c.wants), g.waited+time.Since(c.since)
 		c.Wake()
 	}
-	if full := isFull(); full != g.shut.Load() {
-		g.shut.Store(full)
+	switch full := isFull(); {
+	case full && !g.shut.Load():
+		g.shut.Store(true)
+		g.lane.shut.Add(1)
+	case !full && g.shut.Load():
+		g.shut.Store(false)
+		g.lane.shut.Add(-1)
 	}
 }
 
-// tick ends a period.
+// wakeAll ends all waits without credit, so that the clients choose their gates again.
+func (g *Gate) wakeAll() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for g.queue.Len() > 0 {
+		c := g.queue.next()
+		g.waited += time.Since(c.since)
+		c.Wake()
+	}
+}
+
 func (g *Gate) tick() {
+	isJammed, isCalm := g.endPeriod()
+	g.lane.review(g, isJammed, isCalm)
+}
+
+// endPeriod reports whether clients have waited behind late work, and whether neither has occurred for long.
+func (g *Gate) endPeriod() (isJammed, isCalm bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.window.wanted = g.window.wanted || g.queue.Len() > 0
-	wasWanted := g.window.wanted
-	g.window.endPeriod(g.distance())
+	w := &g.window
+	w.wanted = w.wanted || g.queue.Len() > 0
+	wasWanted := w.wanted
+	w.endPeriod(g.distance())
 	g.grant()
-	if g.ticking = wasWanted || g.window.used()+g.window.stuck > 0; g.ticking {
-		g.timer.Reset(g.window.length())
+	if g.ticking = wasWanted || w.used()+w.stuck > 0; g.ticking {
+		g.timer.Reset(w.length())
 	}
+	if g.calm++; wasWanted || w.late > 0 {
+		g.calm = 0
+	}
+	return wasWanted && lateShare*w.late >= w.size, !g.ticking || g.calm >= coolsAfter
 }
 
-// Stats is the state of a gate.
-type Stats struct {
-	Waiting int           // clients
-	Waited  time.Duration // the sum of all waits that have ended
-	Window  int
-}
-
-// Stats returns the present state.
-func (g *Gate) Stats() Stats {
+func (g *Gate) addTo(s *Stats) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return Stats{g.queue.Len(), g.waited, g.window.size}
+	s.Waiting, s.Waited = s.Waiting+g.queue.Len(), s.Waited+g.waited
 }

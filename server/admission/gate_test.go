@@ -22,7 +22,7 @@ type backend struct {
 }
 
 func newBackend(delay, step, distance time.Duration) *backend {
-	return &backend{gate: New(most, func() time.Duration { return distance }), delay: delay, step: step}
+	return &backend{gate: NewLane(most, func() time.Duration { return distance }).Common(), delay: delay, step: step}
 }
 
 // run sends a pipeline, and waits for its replies.
@@ -36,7 +36,7 @@ func (b *backend) run(c *Client, commands int) {
 		ticket, took := b.gate.Begin(c, 1, left), b.take()
 		replies.Go(func() { time.Sleep(took); b.gate.End(ticket) })
 	}
-	b.gate.Pass(c)
+	c.Pass()
 	replies.Wait()
 }
 
@@ -132,7 +132,7 @@ func TestLightClientPassesPipelines(t *testing.T) {
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		if s := b.gate.Stats(); s.Waiting < 100 || s.Waited == 0 {
+		if s := b.gate.lane.Stats(); s.Waiting < 100 || s.Waited == 0 {
 			t.Errorf("the heavy clients do not wait: %+v", s)
 		}
 		heavy.Wait()
@@ -157,7 +157,7 @@ func TestStuckWorkHoldsUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, c := newBackend(time.Millisecond, 0, 0), new(Client)
 		var stuck []Ticket
-		for !b.gate.IsShut() {
+		for !b.gate.lane.IsShut() && b.gate.Ask(c, 1, 1) {
 			stuck = append(stuck, b.gate.Begin(c, 1, 1))
 		}
 		began := time.Now()
@@ -170,7 +170,7 @@ func TestStuckWorkHoldsUpNobody(t *testing.T) {
 		for _, ticket := range stuck[1:] {
 			b.gate.End(ticket)
 		}
-		if b.gate.IsShut() {
+		if b.gate.lane.IsShut() {
 			t.Error("the gate stays shut")
 		}
 	})
@@ -180,7 +180,7 @@ func TestStuckWorkHoldsUpNobody(t *testing.T) {
 func TestRandomUse(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
-			r, g := rand.New(rand.NewPCG(seed, 0)), New(128, func() time.Duration { return 0 })
+			r, g := rand.New(rand.NewPCG(seed, 0)), NewLane(128, func() time.Duration { return 0 }).Common()
 			clients := make([]Client, 20)
 			var tickets []Ticket
 			for range 2000 {
@@ -195,7 +195,7 @@ func TestRandomUse(t *testing.T) {
 					g.End(tickets[i])
 					tickets = slices.Delete(tickets, i, i+1)
 				case step == 7:
-					g.Leave(c)
+					c.Leave()
 				default:
 					time.Sleep(time.Duration(r.IntN(30)) * time.Millisecond)
 					synctest.Wait()
@@ -205,12 +205,12 @@ func TestRandomUse(t *testing.T) {
 				}
 			}
 			for i := range clients {
-				g.Leave(&clients[i])
+				clients[i].Leave()
 			}
 			for _, ticket := range tickets {
 				g.End(ticket)
 			}
-			if g.IsShut() || g.window.used() != 0 {
+			if g.lane.IsShut() || g.window.used() != 0 {
 				t.Errorf("seed %d: in the end: %+v", seed, g.window)
 			}
 		})

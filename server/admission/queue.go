@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// Client is one connection at one gate.
+// Client is one connection in one lane.
 type Client struct {
 	// Wake is called when a wait is over, on any goroutine. It must not block, or call the gate.
 	Wake func()
 
+	at     *Gate   // where it has asked last
 	credit Ticket  // what it may begin without asking; the window counts that already
 	wants  int     // while it waits
 	start  float64 // the virtual time from which its next turn is due

@@ -4,7 +4,7 @@
 // that while another replica is down. Enough nodes are up then, and yet strict requests fail at all of them. So a
 // node without votes tells the other members, and each of them can name the cause.
 //
-// No request is decided by what a Census knows. One goroutine calls Tick, and any may call the other methods.
+// No reply depends on what a Census knows. One goroutine calls Tick, and any may call the other methods.
 package votes
 
 import (
@@ -62,11 +62,17 @@ type report struct {
 	at       time.Time
 }
 
+// obstacle is the partitions that lack a majority of votes, and the text of Census.Obstacle.
+type obstacle struct {
+	blocked set
+	why     string
+}
+
 // Census knows the missing votes of all members.
 type Census struct {
 	o        Options
-	obstacle atomic.Pointer[string] // as of the last Tick
-	warnAt   time.Time              // only Tick uses it; zero unless an obstacle is still to be warned of
+	obstacle atomic.Pointer[obstacle] // as of the last Tick
+	warnAt   time.Time                // only Tick uses it; zero unless an obstacle is still to be warned of
 
 	mu    sync.Mutex
 	heard map[ring.NodeID]report // guarded by mu
@@ -76,7 +82,7 @@ type Census struct {
 // New returns a census that has heard nothing.
 func New(o Options) *Census {
 	c := &Census{o: o, heard: make(map[ring.NodeID]report)}
-	c.obstacle.Store(new(string))
+	c.obstacle.Store(new(obstacle))
 	return c
 }
 
@@ -100,10 +106,10 @@ func (c *Census) Tick(now time.Time) {
 			c.o.Tell(p.ID, own)
 		}
 	}
-	is := c.Obstacle()
-	switch was := *c.obstacle.Swap(&is); {
-	case is == "":
-	case was == "":
+	is := c.findObstacle()
+	switch was := c.obstacle.Swap(&is); {
+	case is.why == "":
+	case was.why == "":
 		c.warnAt = now.Add(warnAfter)
 	case !c.warnAt.IsZero() && !now.Before(c.warnAt):
 		c.warnAt = time.Time{}
@@ -152,30 +158,36 @@ func (c *Census) Abstaining() map[ring.NodeID]int {
 
 // Obstacle says why strict keys cannot be served although most of their replicas are up, and what helps. It is ""
 // if there are no such keys, or if they need only a comparison that can run now.
-func (c *Census) Obstacle() string {
+func (c *Census) Obstacle() string { return c.findObstacle().why }
+
+func (c *Census) findObstacle() obstacle {
 	v := c.o.View()
 	if v == nil {
-		return ""
+		return obstacle{}
 	}
 	sets := c.missing(v)
-	blocked, doubtful, absent := 0, make(map[string]bool), make(map[string]bool)
+	var blocked []ring.Partition
+	doubtful, absent := make(map[string]bool), make(map[string]bool)
 	for p := ring.Partition(0); len(sets) > 0 && int(p) < v.Ring.Q; p++ {
 		up, abstaining, down := classify(v, p, sets)
 		if majority := v.Placements[p].N/2 + 1; len(down) > 0 && up >= majority && up-len(abstaining) < majority {
-			blocked++
+			blocked = append(blocked, p)
 			addAll(doubtful, abstaining)
 			addAll(absent, down)
 		}
 	}
-	if blocked == 0 {
-		return ""
+	if blocked == nil {
+		return obstacle{}
 	}
-	return fmt.Sprintf("strict keys of %d partitions lack a majority of votes: %s may have lost writes, and cannot compare with %s; "+
-		"start %[3]s, or if that is impossible, go on with the remaining copies by kvstore cluster remove", blocked, list(doubtful), list(absent))
+	return obstacle{setOf(blocked), fmt.Sprintf("strict keys of %d partitions lack a majority of votes: %s may have lost writes, and cannot compare with %s; "+
+		"start %[3]s, or if that is impossible, go on with the remaining copies by kvstore cluster remove", len(blocked), list(doubtful), list(absent))}
 }
 
 // LastObstacle is Obstacle as of the last Tick. It takes no lock.
-func (c *Census) LastObstacle() string { return *c.obstacle.Load() }
+func (c *Census) LastObstacle() string { return c.obstacle.Load().why }
+
+// IsBlocked reports whether a partition was among those of LastObstacle. It takes no lock.
+func (c *Census) IsBlocked(p ring.Partition) bool { return c.obstacle.Load().blocked.has(p) }
 
 // classify counts the replicas of a partition that are up. It names those of them without a vote, and the others.
 func classify(v *quorum.View, p ring.Partition, sets map[ring.NodeID]set) (up int, abstaining, down []string) {

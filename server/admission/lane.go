@@ -1,0 +1,143 @@
+package admission
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// Slots is the number of groups of keys that a Lane tells apart.
+	Slots = 1 << 14
+	// maxHot bounds the slots with a gate of their own, because each gate admits at least its least window.
+	maxHot = 3
+	// coolsAfter is the number of periods without waits or late work after which a slot is no longer hot.
+	coolsAfter = 12
+)
+
+// Lane admits one kind of commands. It has a common gate, and keeps the commands that would fill it at other gates.
+type Lane struct {
+	gates       [1 + maxHot]Gate
+	unavailable Gate
+	shut        atomic.Int32 // gates
+
+	mu     sync.Mutex // orders the changes of routes
+	routes atomic.Pointer[routes]
+
+	underWay [Slots]atomic.Int32 // commands
+}
+
+// routes says which gate a slot has. It is immutable.
+type routes struct {
+	common *Gate
+	hot    []hotSlot
+}
+
+type hotSlot struct {
+	slot int
+	gate *Gate
+}
+
+// NewLane returns a lane. most is the work that keeps a cluster without distance busy. distance returns the time of
+// a round trip, and must not block.
+func NewLane(most int, distance func() time.Duration) *Lane {
+	l := new(Lane)
+	for i := range l.gates {
+		l.gates[i].init(l, most, distance)
+	}
+	l.unavailable.init(l, most, distance)
+	l.routes.Store(&routes{common: &l.gates[0]})
+	return l
+}
+
+// IsShut reports whether some client without credit would have to wait.
+func (l *Lane) IsShut() bool { return l.shut.Load() > 0 }
+
+// Common returns the gate of all slots, or nil while a slot is hot.
+func (l *Lane) Common() *Gate {
+	if r := l.routes.Load(); len(r.hot) == 0 {
+		return r.common
+	}
+	return nil
+}
+
+// GateOf returns the gate of a slot.
+func (l *Lane) GateOf(slot int) *Gate { return l.routes.Load().gateOf(slot) }
+
+func (r *routes) gateOf(slot int) *Gate {
+	for _, h := range r.hot {
+		if h.slot == slot {
+			return h.gate
+		}
+	}
+	return r.common
+}
+
+// Unavailable returns the gate for commands that are known to wait for a failed node.
+func (l *Lane) Unavailable() *Gate { return &l.unavailable }
+
+// Count notes that a command on a slot has begun at a gate (1), or has ended (-1).
+func (g *Gate) Count(slot int, change int32) {
+	if g != &g.lane.unavailable {
+		g.lane.underWay[slot].Add(change)
+	}
+}
+
+// review follows each period of a gate.
+func (l *Lane) review(g *Gate, isJammed, isCalm bool) {
+	if !isJammed && !isCalm {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.routes.Load()
+	switch {
+	case g != r.common && isCalm:
+		l.routes.Store(&routes{r.common, slices.DeleteFunc(slices.Clone(r.hot), func(h hotSlot) bool { return h.gate == g })})
+	case g == r.common && isJammed && len(r.hot) < maxHot:
+		if slot, found := l.hottest(r); found {
+			// The work of the slot fills the gate. So the slot stays there, and all others move.
+			l.routes.Store(&routes{l.spare(r), append(slices.Clone(r.hot), hotSlot{slot, g})})
+			g.wakeAll()
+		}
+	}
+}
+
+// hottest returns the slot that has several commands under way, and half of those of the common gate.
+func (l *Lane) hottest(r *routes) (slot int, found bool) {
+	var most, all int32
+	for s := range l.underWay {
+		if n := l.underWay[s].Load(); n > 0 && r.gateOf(s) == r.common {
+			if all += n; n > most {
+				slot, most = s, n
+			}
+		}
+	}
+	return slot, most > 1 && 2*most >= all
+}
+
+// spare returns a gate to which no slot leads.
+func (l *Lane) spare(r *routes) *Gate {
+	for i := range l.gates {
+		if g := &l.gates[i]; g != r.common && !slices.ContainsFunc(r.hot, func(h hotSlot) bool { return h.gate == g }) {
+			return g
+		}
+	}
+	panic("admission: more hot slots than gates")
+}
+
+// Stats is the state of a lane.
+type Stats struct {
+	Waiting int           // clients
+	Waited  time.Duration // the sum of all waits that have ended
+}
+
+// Stats returns the present state.
+func (l *Lane) Stats() (s Stats) {
+	for i := range l.gates {
+		l.gates[i].addTo(&s)
+	}
+	l.unavailable.addTo(&s)
+	return s
+}
