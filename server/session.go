@@ -40,6 +40,7 @@ type session struct {
 	turns    turns
 	retry    retry
 	presence presence
+	patience patience
 	memory   memoryShare
 	window   windowShare
 
@@ -157,8 +158,10 @@ func (s *session) updateReading() {
 // pump dispatches the commands in the input. It stops at one that must wait or is partial, and
 // returns the number of bytes used.
 func (s *session) pump(in []byte) (used int) {
-	if s.flow.stalled && s.hasWaitedForPausedPeer() {
-		s.drop()
+	if s.flow.stalled {
+		if s.checkPatience(); s.hasWaitedForPausedPeer() {
+			s.drop()
+		}
 	}
 	stalledAt := s.flow.proceed()
 	largest, began := 0, time.Time{}
@@ -261,12 +264,13 @@ func (s *session) resume() {
 	s.conn.Touch()
 }
 
-// Ended runs the commands received so far and then closes the connection.
+// Ended runs the commands received so far, unless the client has given up. Then it closes the connection.
 func (s *session) Ended() {
 	if s.input.end(); s.blocking.isOlderThan(halfCloseWithin) {
 		s.blocking.abandon(s.conn)
 	}
 	s.checkPresence(time.Now(), 0)
+	s.checkPatience()
 	s.closeIfInputEnded()
 }
 
@@ -291,6 +295,7 @@ func (s *session) closeAfterReplies() {
 // Broken implements resp.Paced. Elements that are on their way to the client return to their keys.
 func (s *session) Broken() {
 	s.output.breakOff()
+	s.checkPatience()
 	s.blocking.abandon(s.conn)
 	if s.flow.isClosing() {
 		s.closeAfterReplies()
@@ -312,6 +317,7 @@ func (s *session) IsWorking() bool {
 func (s *session) Seal() {
 	s.clock.endTurn()
 	s.turns.report()
+	s.observeClient()
 	if s.output.seal(); s.output.canHold() && s.mayHold() && s.conn.Hold() {
 		s.output.hold()
 	}
@@ -374,6 +380,7 @@ func (s *session) Closed(err error) {
 	s.window.close()
 	s.pipeline.cancel()
 	s.turns.close()
+	s.patience.close()
 	s.input.close()
 	s.parser.close()
 	s.output.close()

@@ -51,6 +51,8 @@ type presence struct {
 	flooded atomic.Bool   // it is listening behind muchInput
 	checked atomic.Uint64 // the pauses after which it has probed the socket
 
+	gaveUp atomic.Bool // see patience
+
 	state presenceState
 	since time.Time // of the state
 	heard uint64    // input.received at the last listenStep
@@ -79,12 +81,14 @@ func (p *presence) probe() resp.Peer {
 
 // HasLeft implements op.Sender.
 func (p *presence) HasLeft(pauses uint64) bool {
-	if p.isTrustedAfter(pauses) {
-		return false
+	if gaveUp := p.gaveUp.Load(); gaveUp || p.isTrustedAfter(pauses) {
+		return gaveUp
 	}
 	peer := p.probe()
 	return peer.Closed || peer.Unread >= muchInput && p.checked.Load() < pauses || p.flooded.Load()
 }
+
+func (p *presence) noteGivenUp() { p.gaveUp.Store(true) }
 
 // HasClosed implements op.Sender.
 func (p *presence) HasClosed() bool { return p.probe().Closed }

@@ -33,7 +33,7 @@ func TestPauseUnsettlesPartitions(t *testing.T) {
 // leavingSender has left once there was a pause, if it is true.
 type leavingSender bool
 
-func (s leavingSender) HasLeft(uint64) bool { return bool(s) }
+func (s leavingSender) HasLeft(pauses uint64) bool { return bool(s) && pauses > 0 }
 
 func (s leavingSender) HasClosed() bool { return bool(s) }
 
@@ -155,4 +155,30 @@ func TestTransactionOfAClientThatHasLeftDoesNotRunAgain(t *testing.T) {
 			s.expect(s.plain(s.a, "incr A1"), want)
 		})
 	}
+}
+
+// impatientSender has given up without a pause, if it is true.
+type impatientSender bool
+
+func (s *impatientSender) HasLeft(uint64) bool { return bool(*s) }
+
+func (s *impatientSender) HasClosed() bool { return bool(*s) }
+
+func TestWaitingWriteOfAClientThatGaveUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, givesUp := range []impatientSender{false, true} {
+			tc, list := newFiveNodes(t, op.Sloppy, "k")
+			entry, r, client := list[1], &clientRequest{done: make(chan struct{})}, new(impatientSender)
+			entry.setUnknown(list[0], list[2])
+			r.Op, r.Key, r.Owner, r.Sender = entry.node.Options.Ops["set"], []byte("k"), r, client
+			r.Args = [][]byte{[]byte("set"), r.Key, []byte("old")}
+			entry.Submit(&r.Request)
+			*client = givesUp
+			tc.bringUp(list[0], list[2])
+			tc.deliverUntil(r)
+			if tc.settle(); entry.hasRecord("k") == bool(givesUp) {
+				t.Errorf("the client gives up: %v; the key has %q; %v", givesUp, entry.values("k"), r.Err)
+			}
+		}
+	})
 }

@@ -17,8 +17,8 @@ type Completer interface {
 
 // Sender is the client of a request.
 type Sender interface {
-	// HasLeft reports whether the client may have given up while this process stood still, which it has
-	// done so many times. Its writes then end with ErrTimeout. Any goroutine may call it, under any lock.
+	// HasLeft reports whether the client has given up, or may have done so while this process stood still,
+	// which it has done so many times. Its writes then end with ErrTimeout. Any goroutine may call it, under any lock.
 	HasLeft(pauses uint64) bool
 	// HasClosed reports whether the client has closed its connection. It may be called like HasLeft.
 	HasClosed() bool

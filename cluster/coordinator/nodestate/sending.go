@@ -68,8 +68,8 @@ func (n *Node) IsAbandoned(s Sending) bool {
 	return s.by != nil && n.KeepsRule(term.Deadline) && s.by.MayHaveGivenUp(int64(n.Uptime()), s.lease)
 }
 
-// HasLeft reports whether a client of this node has given up during a pause before now. That is a pause of this
-// process, or one of a peer for which the request may have waited.
+// HasLeft reports whether a client of this node has given up, or may have done so during a pause before now. That is
+// a pause of this process, or one of a peer for which the request may have waited.
 func (n *Node) HasLeft(s Sending, now time.Time) bool {
 	if s.client == nil {
 		return false
@@ -77,8 +77,7 @@ func (n *Node) HasLeft(s Sending, now time.Time) bool {
 	if n.HasWaitedForPause(s.At, now) && s.client.HasClosed() {
 		return true
 	}
-	pauses := n.Owner.PausesAt(now)
-	return pauses != 0 && s.client.HasLeft(pauses)
+	return s.client.HasLeft(n.Owner.PausesAt(now))
 }
 
 // HasWaitedForPause reports whether a command that has waited since an Uptime may have waited for a paused peer.

@@ -1,0 +1,95 @@
+package server
+
+import (
+	"time"
+
+	"kvstore/resp"
+)
+
+// A client that waits for a reply, and then closes, has given up. It may write a newer value by another connection,
+// so its commands must not begin any more. A client that sends and closes at once wants them to run.
+//
+// The time at which a loop sees the close cannot tell the two apart, because the loop may be late. So the session
+// asks the kernel while commands are unanswered. A client has waited if its connection stands one patienceStep after
+// its last byte.
+
+// patienceStep is longer than a client takes from its last write to its close, and shorter than usual timeouts.
+const patienceStep = 100 * time.Millisecond
+
+// patience is what a session knows of a client whose commands are unanswered.
+type patience struct {
+	timer *time.Timer
+	state patienceState
+	sent  uint64 // the bytes that had arrived, read or not, when the present step began
+}
+
+type patienceState uint8
+
+const (
+	unobserved patienceState = iota
+	observed                 // a step runs
+	hasWaited                // the connection stood a whole step after byte number sent
+)
+
+// observe begins a step, unless one runs or the client is known to wait.
+func (p *patience) observe(received uint64, s *patienceWork) {
+	if p.state == observed || p.hasWaitedAfter(received) {
+		return
+	}
+	if p.state, p.sent = observed, max(p.sent, received); p.timer == nil {
+		p.timer = time.AfterFunc(patienceStep, func() { s.conn.Post(s) })
+	} else {
+		p.timer.Reset(patienceStep)
+	}
+}
+
+// endStep takes the state of the socket at the end of a step.
+func (p *patience) endStep(received uint64, peer resp.Peer) {
+	sent := received + uint64(peer.Unread)
+	isSilent := sent == p.sent && peer.Unread < muchInput // behind much input, a close may wait in the client's kernel
+	if p.state, p.sent = unobserved, sent; isSilent && !peer.Closed {
+		p.state = hasWaited
+	}
+}
+
+// hasWaitedAfter reports whether the client has waited after it had sent so many bytes.
+func (p *patience) hasWaitedAfter(sent uint64) bool { return p.state == hasWaited && sent <= p.sent }
+
+func (p *patience) close() {
+	if p.timer != nil {
+		p.timer.Stop()
+	}
+}
+
+// observeClient is called at the end of a turn.
+func (s *session) observeClient() {
+	isUnanswered := s.flow.stalled || s.pipeline.pending > 0
+	if isUnanswered && s.presence.socket != nil && !s.input.ended {
+		s.patience.observe(s.input.received, (*patienceWork)(s))
+	}
+}
+
+// patienceWork is the Work at the end of a patienceStep.
+type patienceWork session
+
+func (w *patienceWork) Run() {
+	if s := (*session)(w); !s.flow.isClosing() {
+		s.patience.endStep(s.input.received, s.presence.socket.Probe())
+		s.observeClient()
+	}
+}
+
+// checkPatience ends the commands that have not begun, if the client has given up.
+func (s *session) checkPatience() {
+	if !s.patience.hasWaitedAfter(s.input.received) || s.flow.isClosing() {
+		return
+	}
+	if !s.input.ended {
+		peer := s.presence.socket.Probe()
+		if !peer.Closed || !s.patience.hasWaitedAfter(s.input.received+uint64(peer.Unread)) {
+			return
+		}
+	}
+	s.presence.noteGivenUp()
+	s.closeAfterReplies()
+}
