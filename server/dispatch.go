@@ -72,6 +72,9 @@ func (s *session) run(cmd *command.Command, args [][]byte, levels op.Levels) boo
 	if s.output.isBroken && onlyReplies(cmd) {
 		return true
 	}
+	if s.awaitsFlush(cmd) {
+		return false
+	}
 	if acquaintance := s.server.hub.Acquaintance(); acquaintance != pubsub.Met {
 		if decided, began := s.runUnmet(cmd, acquaintance); decided {
 			return began

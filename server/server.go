@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/pubsub"
+	"kvstore/cluster/replica/hold"
 	"kvstore/resp"
 	"kvstore/resp/listen"
 	"kvstore/server/acl"
@@ -114,6 +115,7 @@ type Server struct {
 
 	sockets      atomic.Pointer[resp.Sockets] // nil before Start, and with Attach
 	availability availability                 // the cluster, or nil
+	holds        *hold.Set
 	gates        gates
 	workers      *workers
 	pools        pools
@@ -182,6 +184,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.pauseCounter, _ = s.cluster.(pauseCounter)
 	s.peerWatcher, _ = s.cluster.(peerWatcher)
+	s.holds = holdsOf(s.cluster)
 	s.availability, _ = s.cluster.(availability)
 	s.returns.added = make(chan struct{}, 1)
 	s.isSingle = listen.Matcher(o.SingleAddr + "," + o.PlainAddr)

@@ -6,7 +6,7 @@ import (
 	"kvstore/resp"
 )
 
-// retry resumes a session that waits for something which signals no event, such as free memory.
+// retry resumes a session that waits for something which posts no work, such as free memory.
 type retry struct {
 	conn  resp.Conn
 	work  resp.Work
@@ -18,6 +18,17 @@ func (r *retry) after(d time.Duration) {
 	if !r.isDue {
 		r.isDue = true
 		time.AfterFunc(d, func() { r.conn.Post(r) })
+	}
+}
+
+// when is after for the moment at which a channel is closed. That must not take long.
+func (r *retry) when(closed <-chan struct{}) {
+	if !r.isDue {
+		r.isDue = true
+		go func() {
+			<-closed
+			r.conn.Post(r)
+		}()
 	}
 }
 

@@ -48,6 +48,7 @@ cluster/gossip/memberkey
 cluster/quorum
 cluster/replica/engine cluster/replica/datadir
 cluster/replica
+cluster/replica/hold
 cluster/op
 cluster/owner cluster/owner/journal
 cluster/owner/term

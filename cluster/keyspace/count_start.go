@@ -24,13 +24,26 @@ func (k *Keyspace) StartCount() {
 		end()
 		return
 	}
-	k.o.Work.Go(func() {
-		if err := k.countSlots(pending); err != nil {
-			k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted")
-			return
-		}
-		end()
-	})
+	k.counting <- struct{}{}
+	k.o.Work.Go(func() { k.finishCount(pending, end) })
+}
+
+// countAgain is StartCount for a running node, and waits for the end.
+func (k *Keyspace) countAgain() {
+	select {
+	case k.counting <- struct{}{}:
+		k.finishCount(k.o.Replica.StartCount())
+	case <-k.o.Work.Done():
+	}
+}
+
+func (k *Keyspace) finishCount(pending []ring.Slot, end func()) {
+	defer func() { <-k.counting }()
+	if err := k.countSlots(pending); err != nil {
+		k.o.Logger.Error().Err(err).Msg("the keys on disk cannot be counted")
+		return
+	}
+	end()
 }
 
 // countSlots counts one slot after the other, without the records that are lost to damage.

@@ -4,13 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"sync"
 	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc/call"
 	"kvstore/cluster/vclock/hlc"
@@ -22,129 +21,37 @@ import (
 const SpaceFlushed = 0x42
 
 const (
-	// connectWithin is how long a flush waits for members that have just joined or started.
-	connectWithin = 2 * time.Second
-	// catchUpAgain is the time between failed questions for the horizons of another node.
-	catchUpAgain = time.Second
 	// keysWithin is how long a flush waits for the count of the keys that it deletes.
 	keysWithin = 100 * time.Millisecond
 	// purgeAgain is the pause of a purge that a full disk has refused.
 	purgeAgain = time.Second
 )
 
-// Flush deletes all keys of a database, of all databases when db is negative. It needs every
-// member: a member that missed it would bring the keys back until it has caught up.
-func (k *Keyspace) Flush(ctx context.Context, db int) error {
-	at, err := k.o.Replica.AwaitTimestamp(k.o.Clock, 0)
-	if err != nil {
-		return err
-	}
-	first, last := db, db
-	if db < 0 {
-		first, last = 0, replica.Databases-1
-	}
-	body := binary.BigEndian.AppendUint64([]byte{byte(first), byte(last)}, uint64(at))
-	for {
-		r := k.o.Ring()
-		if r == nil {
-			return op.ErrNotReady
-		}
-		newest, from, err := k.flushMembers(ctx, r, body)
-		if err != nil || newest <= quorum.EpochOf(r) {
-			return err
-		}
-		// A node may have joined, and copied keys from a member before that member flushed.
-		if _, err := k.o.AwaitRing(ctx, from, newest); err != nil {
-			return fmt.Errorf("%w: a newer ring is not here yet: %w", op.ErrTimeout, err)
-		}
-	}
+// flushRequest returns the body of call.Flush:
+//
+//	first database (1) ‖ last database (1) ‖ horizon (8, big endian)
+func flushRequest(first, last uint8, at hlc.Timestamp) []byte {
+	return binary.BigEndian.AppendUint64([]byte{first, last}, uint64(at))
 }
 
-// flushMembers flushes at every member of a ring. It returns the newest epoch by which another
-// member flushed, and that member.
-func (k *Keyspace) flushMembers(ctx context.Context, r *ring.Ring, body []byte) (newest ring.Epoch, from ring.NodeID, err error) {
-	connecting, cancel := context.WithTimeout(ctx, connectWithin)
-	defer cancel()
-	for i := range r.Members {
-		if m := &r.Members[i]; m.State != ring.Removed && m.ID != k.o.Self && !k.awaitConnected(connecting, m.ID) {
-			return 0, 0, fmt.Errorf("%w: a flush needs every node, and %s cannot be reached", op.ErrNoQuorum, m.Name)
-		}
-	}
-	errs, epochs := make([]error, len(r.Members)), make([]ring.Epoch, len(r.Members))
-	var wg sync.WaitGroup
-	for i := range r.Members {
-		if r.Members[i].State == ring.Removed {
-			continue // it comes back empty, or not at all
-		}
-		wg.Go(func() {
-			if id := r.Members[i].ID; id == k.o.Self {
-				errs[i] = k.flushHere(body)
-			} else {
-				epochs[i], errs[i] = k.flushAt(ctx, id, body)
-			}
-		})
-	}
-	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return 0, 0, fmt.Errorf("%w: %w", op.ErrTimeout, err)
-	}
-	for i, e := range epochs {
-		if e > newest {
-			newest, from = e, r.Members[i].ID
-		}
-	}
-	return newest, from, nil
-}
-
-// awaitConnected waits for the connection with a member that is not dead, and reports whether it stands.
-func (k *Keyspace) awaitConnected(ctx context.Context, id ring.NodeID) bool {
-	for {
-		changed := k.o.Requests.ReachChanged()
-		if connected := k.o.Calls.Connected(id); connected || k.o.Dead(id) {
-			return connected
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return k.o.Calls.Connected(id)
-		}
-	}
-}
-
-// flushAt flushes at another node. It returns the epoch of that node's ring then (see
-// quorum.EpochOf): 8 bytes, big endian.
-func (k *Keyspace) flushAt(ctx context.Context, id ring.NodeID, body []byte) (ring.Epoch, error) {
-	answer, err := k.o.Calls.Ask(ctx, id, call.Flush, body)
-	if err == nil && len(answer) != 8 {
-		err = call.ErrMalformed
-	}
-	if err != nil {
-		return 0, err
-	}
-	return ring.Epoch(binary.BigEndian.Uint64(answer)), nil
-}
-
-// serveFlush answers flushAt.
+// serveFlush answers with the epoch of this node's ring after the flush (see quorum.EpochOf): 8 bytes, big endian.
 func (k *Keyspace) serveFlush(_ context.Context, _ ring.NodeID, body []byte) ([]byte, error) {
-	if err := k.flushHere(body); err != nil {
+	if len(body) != 10 || body[0] > body[1] || body[1] >= replica.Databases {
+		return nil, call.ErrMalformed
+	}
+	if err := k.flushHere(body[0], body[1], hlc.Timestamp(binary.BigEndian.Uint64(body[2:]))); err != nil {
 		return nil, err
 	}
 	return binary.BigEndian.AppendUint64(nil, uint64(quorum.EpochOf(k.o.Ring()))), nil
 }
 
-// flushHere flushes databases at this node. The body is
-//
-//	first database (1) ‖ last database (1) ‖ horizon (8, big endian)
-func (k *Keyspace) flushHere(body []byte) error {
-	if len(body) != 10 || body[0] > body[1] || body[1] >= replica.Databases {
-		return call.ErrMalformed
-	}
-	at := hlc.Timestamp(binary.BigEndian.Uint64(body[2:]))
+// flushHere flushes databases at this node.
+func (k *Keyspace) flushHere(first, last uint8, at hlc.Timestamp) error {
 	// Two flushes at once must not leave the earlier horizon on disk.
 	k.flushing.Lock()
 	defer k.flushing.Unlock()
 	var dbs []uint8
-	for db := body[0]; db <= body[1]; db++ {
+	for db := first; db <= last; db++ {
 		if k.o.Replica.Horizon(db) < at {
 			dbs = append(dbs, db)
 		}
@@ -161,10 +68,13 @@ func (k *Keyspace) flushHere(body []byte) error {
 		return err
 	}
 	emptied := false
-	for db := body[0]; db <= body[1]; db++ {
+	for db := first; db <= last; db++ {
 		emptied = k.o.Replica.Flush(db, at) || emptied
 	}
 	if emptied {
+		if k.o.Replica.HoldsData() && k.o.Replica.Holds().Over(hold.Database(first)) == nil { // keys may be later than the flush
+			k.miscounted.Store(true)
+		}
 		k.o.Flushed()
 	}
 	k.startPurge()
@@ -222,7 +132,10 @@ func (k *Keyspace) LoadHorizons() error {
 // serveFlushed returns the horizons of this node, for each database that was ever flushed
 //
 //	database (1) ‖ horizon (8, big endian)
-func (k *Keyspace) serveFlushed(context.Context, ring.NodeID, []byte) (out []byte, _ error) {
+func (k *Keyspace) serveFlushed(ctx context.Context, _ ring.NodeID, _ []byte) (out []byte, _ error) {
+	if err := k.awaitFlushes(ctx); err != nil {
+		return nil, err
+	}
 	for db := range uint8(replica.Databases) {
 		if at := k.o.Replica.Horizon(db); at != 0 {
 			out = binary.BigEndian.AppendUint64(append(out, db), uint64(at))
@@ -231,50 +144,71 @@ func (k *Keyspace) serveFlushed(context.Context, ring.NodeID, []byte) (out []byt
 	return out, nil
 }
 
-// CatchUp takes the horizons of a node that has just been connected, in the background. A flush
-// needs all members, but a member may have died before the flush reached it, and would bring the
-// keys back.
-func (k *Keyspace) CatchUp(id ring.NodeID) {
-	k.o.Work.TryGo(func() {
-		for k.o.Calls.Connected(id) {
-			err := k.TakeHorizons(id)
-			if err == nil || k.o.Work.Err() != nil {
-				return
-			}
-			k.o.Logger.Warn().Err(err).Msg("it is not known yet what another node flushed")
-			select {
-			case <-k.o.Work.Done():
-			case <-time.After(catchUpAgain):
-			}
+// awaitFlushes waits for the holds that stand. Their flushes may do without the node that asks.
+func (k *Keyspace) awaitFlushes(ctx context.Context) error {
+	for _, over := range k.o.Replica.Holds().All() {
+		select {
+		case <-over:
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-	})
+	}
+	return nil
 }
 
-// TakeHorizons flushes what another node has flushed later than this one.
-func (k *Keyspace) TakeHorizons(id ring.NodeID) error {
-	answer, err := k.o.Calls.Ask(k.o.Work.Context(), id, call.Flushed, nil)
+// Meet gives this node and another one the same horizons. Requests must not use that node before.
+func (k *Keyspace) Meet(ctx context.Context, id ring.NodeID) error {
+	if err := k.awaitFlushes(ctx); err != nil {
+		return err
+	}
+	answer, err := k.o.Calls.Ask(ctx, id, call.Flushed, nil)
 	if err != nil {
 		return err
 	}
+	var theirs [replica.Databases]hlc.Timestamp
 	for ; len(answer) > 0; answer = answer[9:] {
 		if len(answer) < 9 || answer[0] >= replica.Databases {
 			return call.ErrMalformed
 		}
-		db, at := answer[0], answer[1:9]
-		horizon := hlc.Timestamp(binary.BigEndian.Uint64(at))
-		if horizon <= k.o.Replica.Horizon(db) {
-			continue
-		}
-		// Later writes of this node must have later timestamps than the flush.
-		if err := k.o.Clock.Observe(horizon); err != nil {
-			return err
-		}
-		if err := k.flushHere(append([]byte{db, db}, at...)); err != nil {
-			return err
-		}
-		k.o.Logger.Info().Uint8("db", db).Str("node", k.o.Calls.Name(id)).Msg("the node caught up on a flush that it missed")
+		theirs[answer[0]] = hlc.Timestamp(binary.BigEndian.Uint64(answer[1:]))
 	}
+	for first := uint8(0); first < replica.Databases && err == nil; first++ {
+		own, other, last := k.o.Replica.Horizon(first), theirs[first], first
+		for last+1 < replica.Databases && k.o.Replica.Horizon(last+1) == own && theirs[last+1] == other {
+			last++ // FLUSHALL takes one step
+		}
+		switch {
+		case own > other:
+			_, err = k.o.Calls.Ask(ctx, id, call.Flush, flushRequest(first, last, own))
+		case own < other:
+			err = k.catchUp(id, first, last, other)
+		}
+		first = last
+	}
+	return err
+}
+
+// catchUp applies a flush that this node has missed.
+func (k *Keyspace) catchUp(from ring.NodeID, first, last uint8, at hlc.Timestamp) error {
+	// Later writes of this node must have later timestamps than the flush.
+	if err := k.o.Clock.Observe(at); err != nil {
+		return err
+	}
+	if err := k.flushHere(first, last, at); err != nil {
+		return err
+	}
+	k.o.Logger.Info().Uint8("db", first).Str("node", k.o.Calls.Name(from)).Msg("the node caught up on a flush that it missed")
 	return nil
+}
+
+// meetAll completes, in the background, a flush whose node may have reached only some members.
+func (k *Keyspace) meetAll() {
+	r := k.o.Ring()
+	for i := 0; r != nil && i < len(r.Members); i++ {
+		if id := r.Members[i].ID; id != k.o.Self && k.o.Calls.Connected(id) {
+			k.o.Work.TryGo(func() { _ = k.Meet(k.o.Work.Context(), id) }) // the next connection does it too
+		}
+	}
 }
 
 // startPurge removes flushed records in the background, one purge at a time. A purge that finds the
@@ -297,6 +231,9 @@ func (k *Keyspace) startPurge() {
 				k.o.Logger.Error().Err(err).Msg("flushed keys cannot be removed")
 			default:
 				k.o.Logger.Info().Int("records", removed).Msg("flushed keys are removed")
+				if k.miscounted.Swap(false) {
+					k.countAgain()
+				}
 			}
 			wanted = k.purges.Add(-wanted)
 		}

@@ -9,10 +9,15 @@
 //
 // # Flushes
 //
-// FLUSHDB tells every member a timestamp, the horizon. Each member stores the horizon first, and
-// then treats everything written at or before it as deleted. The records are removed in the
-// background. Nodes that connect exchange their horizons (CatchUp), because a member that missed a
-// flush would bring the keys back.
+// A flush is a timestamp, the horizon. Each member stores it first, and then treats everything written at or before it
+// as deleted. The records are removed in the background (flush.go). The cluster takes three steps (flush_steps.go):
+//
+//	hold    each member lets the requests on the database wait (package hold), and tells its time
+//	apply   each member gets a horizon after all those times
+//	unhold  the requests go on
+//
+// One member may be absent, if no other is connected with it. Two nodes exchange their horizons before requests use
+// their connection (Meet), so that member has flushed before it counts again.
 //
 // All methods may be called concurrently. LoadHorizons and StartCount come first.
 //
@@ -75,17 +80,21 @@ type Keyspace struct {
 	o     Options
 	scans chan struct{} // holds a token for each running scan
 
-	flushing sync.Mutex   // held while a horizon is stored
-	purges   atomic.Int32 // the flushes whose records are still to be removed
-	unpurged atomic.Bool  // the node has started with flushed records
-	expired  atomic.Int64 // see Expired
+	flushing   sync.Mutex    // held while a horizon is stored
+	purges     atomic.Int32  // the flushes whose records are still to be removed
+	unpurged   atomic.Bool   // the node has started with flushed records
+	miscounted atomic.Bool   // a flush has cleared the counts of keys that it has not deleted
+	counting   chan struct{} // holds a token while the stored keys are counted
+	expired    atomic.Int64  // see Expired
 }
 
 // New returns a Keyspace and registers its handlers.
 func New(o Options) *Keyspace {
-	k := &Keyspace{o: o, scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
+	k := &Keyspace{o: o, counting: make(chan struct{}, 1), scans: make(chan struct{}, min(max(budget.Room()/roomPerScan, 1), maxScans))}
 	o.Calls.Handle(call.Scan, k.serveScan)
 	o.Calls.Handle(call.Count, k.serveCount)
+	o.Calls.Handle(call.Hold, k.serveHold)
+	o.Calls.Handle(call.Unhold, k.serveUnhold)
 	o.Calls.Handle(call.Flush, k.serveFlush)
 	o.Calls.Handle(call.Flushed, k.serveFlushed)
 	return k

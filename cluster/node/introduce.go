@@ -20,7 +20,7 @@ const (
 )
 
 // introduction is what two nodes exchange before requests use their connection. Afterwards both have
-// the same users and functions, and know up to when each partition is collected.
+// the same users, functions and flushes, and know up to when each partition is collected.
 type introduction struct {
 	n        *Node
 	id       ring.NodeID
@@ -48,7 +48,7 @@ func (in *introduction) attempt() (err error) {
 func (n *Node) introduce(id ring.NodeID, connection uint64) {
 	registries := func(_ context.Context, id ring.NodeID) error { return n.exchangeRegistries(id) }
 	in := &introduction{n: n, id: id, horizons: n.keeper.NewIntroduction(id)}
-	in.steps = append(in.steps, n.remover.Greet, n.gate.Meet, registries, n.member.Recall)
+	in.steps = append(in.steps, n.remover.Greet, n.gate.Meet, registries, n.member.Recall, n.keyspace.Meet)
 	n.work.TryGo(func() {
 		began, compared := time.Now(), false
 		backoff := work.Backoff{Least: introduceAgain, Most: introduceSeldom}

@@ -53,7 +53,7 @@ type copies struct {
 // the sources, so it flushes them first.
 func (c copies) Enter(ctx context.Context, p ring.Partition, from []ring.NodeID, enough int, moved func(keys int, bytes int64)) error {
 	for _, id := range from {
-		if err := c.keyspace.TakeHorizons(id); err != nil {
+		if err := c.keyspace.Meet(ctx, id); err != nil {
 			return err
 		}
 	}

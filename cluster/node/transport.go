@@ -62,7 +62,6 @@ func (e events) PeerUp(id ring.NodeID) {
 	n.functions.PeerUp(id)
 	n.prefixes.PeerUp(id)
 	n.introduce(id, n.reach.Connected(id))
-	n.keyspace.CatchUp(id)
 	n.greetScripts(id)
 	n.handoff.PeerUp(id)
 	n.cleared.PeerUp(id)
@@ -80,6 +79,7 @@ func (e events) PeerDown(id ring.NodeID, reason error) {
 	n.notices.PeerDown(id)
 	n.handoff.MarkShared(id)
 	n.keeper.PeerDown(id)
+	n.keyspace.PeerDown(id)
 	n.cleared.PeerDown(id)
 	n.member.Disconnected(id)
 	if s := n.sentinel.Load(); s != nil {

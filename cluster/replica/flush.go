@@ -3,7 +3,9 @@ package replica
 import (
 	"fmt"
 	"sync/atomic"
+	"time"
 
+	"kvstore/cluster/replica/hold"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/vclock"
 	"kvstore/cluster/vclock/hlc"
@@ -25,7 +27,7 @@ func (r *Replica) Horizon(db uint8) hlc.Timestamp { return r.flushed.of(db) }
 
 // Flush empties a database: versions at or before horizon are never returned again, even if other
 // nodes still send them. It briefly holds all locks, and does not touch records; Purge removes
-// those. It reports whether the horizon was new.
+// those. It counts the database as empty. It reports whether the horizon was new.
 func (r *Replica) Flush(db uint8, horizon hlc.Timestamp) bool {
 	r.lockAll()
 	news := horizon > r.flushed.of(db)
@@ -35,6 +37,27 @@ func (r *Replica) Flush(db uint8, horizon hlc.Timestamp) bool {
 	}
 	r.unlockAll()
 	return news
+}
+
+// Holds returns the holds of the flushes that are under way.
+func (r *Replica) Holds() *hold.Set { return &r.holds }
+
+// WaitForFlush returns nil, or a *Wait while a database is held. A write asks it after it has taken a timestamp, and
+// takes another one after the wait. So the flush is later than each timestamp that is used before it is applied.
+func (r *Replica) WaitForFlush(db uint8) error {
+	over := r.holds.Over(hold.Database(db))
+	if over == nil {
+		return nil
+	}
+	return &Wait{isLong: true, prepare: func() error {
+		for began := time.Now(); ; r.noteProgress(began) {
+			select {
+			case <-over:
+				return nil
+			case <-time.After(clockPoll):
+			}
+		}
+	}}
 }
 
 // forget drops the siblings that a flush covers.

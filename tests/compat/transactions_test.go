@@ -276,7 +276,7 @@ func watchThroughDeath(t *testing.T, nodes []*process.Node) {
 	for _, n := range nodes[:len(nodes)-1] {
 		process.Await(t, func() bool { return strings.Contains(n.Output(), "connection lost") }, n.Output)
 	}
-	expectLast(t, other, "MULTI; DEL w0; FLUSHALL; DEL w2; EXEC", "-NOQUORUM")
+	expectLast(t, other, "MULTI; SELECT 5; SET a b; FLUSHDB; EXISTS a; SELECT 0; EXEC", "[+OK +OK +OK :0 +OK]")
 	for i, conn := range conns {
 		expectLast(t, conn, fmt.Sprintf("MULTI; INCR w%d; EXEC", i), []string{"[:2]", "nil"}[i%2])
 	}

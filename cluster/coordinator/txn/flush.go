@@ -2,9 +2,12 @@ package txn
 
 import (
 	"cmp"
+	"errors"
+	"time"
 
 	"kvstore/cluster/coordinator/message"
 	"kvstore/cluster/op"
+	"kvstore/cluster/replica/hold"
 )
 
 // Flush implements Tx.
@@ -64,4 +67,30 @@ func (b *branch) forget(db int) error {
 // as absent already. That happens in the background after a flush.
 func (k *workingCopy) isPurged() bool {
 	return k.base == 0 && k.horizon == k.p.b.c.node.Options.Replica.Horizon(k.key.DB)
+}
+
+var errFlush = errors.New("the transaction has met a flush")
+
+// flushWatch finds out whether a run may have seen some keys before the flush of another client, and some after it.
+type flushWatch struct {
+	since hold.Mark
+	dbs   hold.Databases // of the steps
+}
+
+func (w *flushWatch) note(db uint8) { w.dbs |= hold.Database(db) }
+
+// hasMetFlush is asked after the last step. No node flushes before this one is held, so the steps of a run that has
+// met no hold are all before the flush. A run that has flushed by itself cannot be repeated.
+func (d *detached) hasMetFlush() bool {
+	return !d.flushed && d.c.node.Options.Replica.Holds().HasHeldSince(d.flushWatch.since, d.flushWatch.dbs)
+}
+
+// awaitFlush follows errFlush. The transaction holds no key meanwhile.
+func (d *detached) awaitFlush() {
+	began := time.Now()
+	d.c.node.Options.EndTurn()
+	if over := d.c.node.Options.Replica.Holds().Over(d.flushWatch.dbs); over != nil {
+		<-over
+	}
+	d.excuse(time.Since(began))
 }

@@ -65,8 +65,8 @@ func (w *aloneWrite) Apply(s *replica.Scratch) ([]byte, error) {
 		return nil, errNotPlain
 	}
 	at, err := c.node.Options.Clock.AfterAt(o.Context.Newest(), w.now)
-	if err != nil {
-		return nil, err
+	if err != nil || c.node.Options.Replica.WaitForFlush(call.DB) != nil {
+		return nil, errNotPlain
 	}
 	if dropped, err := call.Apply(o, vclock.Dot{Node: c.node.Incarnation(w.v, w.partition), Time: at}); err != nil || dropped > 0 {
 		return nil, errNotPlain

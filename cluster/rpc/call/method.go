@@ -114,4 +114,7 @@ const (
 	HandoffOffer Method = 132
 	// Backups carries the steps of backups to repositories, and of checkpoints; see package node.
 	Backups Method = 140
+	// Hold and Unhold begin and end the hold of a flush; see package keyspace. Since protocol 12.
+	Hold   Method = 150
+	Unhold Method = 151
 )

@@ -1,0 +1,245 @@
+package keyspace
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"kvstore/cluster/internal/codec"
+	"kvstore/cluster/op"
+	"kvstore/cluster/quorum"
+	"kvstore/cluster/replica"
+	"kvstore/cluster/replica/hold"
+	"kvstore/cluster/ring"
+	"kvstore/cluster/rpc/call"
+	"kvstore/cluster/vclock/hlc"
+)
+
+const (
+	// holdProtocol is the first protocol version with holds.
+	holdProtocol = 12
+	// connectWithin is how long a flush waits for members that have just joined or started. It is also long enough
+	// for all connections with a dead machine to end.
+	connectWithin = 3 * time.Second
+	// holdWithin bounds the wait for a member's hold, beside round trips. Clients of the other members wait meanwhile.
+	holdWithin = time.Second
+	// holdAgain is the time between two attempts to hold all members.
+	holdAgain = 100 * time.Millisecond
+	// holdLease ends a hold whose flush has stopped, although the connection with its node stands.
+	holdLease = 5 * time.Second
+	// leastReplicas is the number of replicas from which no quorum does without a member that has flushed.
+	leastReplicas = 3
+)
+
+// Flush deletes all keys of a database, of all databases when db is negative. It does without one member that is down.
+// After op.ErrNoQuorum nothing has changed.
+func (k *Keyspace) Flush(ctx context.Context, db int) error {
+	dbs := [2]byte{byte(db), byte(db)}
+	if db < 0 {
+		dbs = [2]byte{0, replica.Databases - 1}
+	}
+	connecting, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	for {
+		f := &flush{k: k, dbs: dbs, ring: k.o.Ring(), number: rand.Uint64()}
+		if f.ring == nil {
+			return op.ErrNotReady
+		}
+		if err := f.findMembers(connecting); err != nil {
+			return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
+		}
+		latest, err := f.hold(ctx)
+		if err == nil {
+			defer f.unhold(ctx)
+			return f.apply(ctx, latest)
+		}
+		f.unhold(ctx)
+		select {
+		case <-connecting.Done():
+			return fmt.Errorf("%w: %w", op.ErrNoQuorum, err)
+		case <-time.After(holdAgain):
+		}
+	}
+}
+
+// flush is one attempt to flush the cluster.
+type flush struct {
+	k      *Keyspace
+	dbs    [2]byte // the first database and the last one
+	number uint64  // of its holds
+
+	ring    *ring.Ring
+	present []ring.NodeID
+	absent  ring.NodeID   // 0 if all members are present
+	asked   []ring.NodeID // for a hold
+}
+
+// findMembers waits until enough members of the ring are connected.
+func (f *flush) findMembers(ctx context.Context) error {
+	o := &f.k.o
+	for {
+		changed := o.Requests.ReachChanged()
+		var missing []ring.NodeID
+		f.present, f.absent = nil, 0
+		for _, m := range f.ring.Members {
+			switch {
+			case m.State == ring.Removed: // it comes back empty, or not at all
+			case m.ID == o.Self || o.Calls.Connected(m.ID):
+				f.present = append(f.present, m.ID)
+			default:
+				missing = append(missing, m.ID)
+			}
+		}
+		switch {
+		case len(missing) == 0:
+			return nil
+		case len(missing) == 1 && f.canHold() && hasOtherReplicas(f.ring, missing[0]):
+			f.absent = missing[0]
+			return nil
+		case ctx.Err() != nil || !slices.ContainsFunc(missing, func(id ring.NodeID) bool { return !o.Dead(id) }):
+			return fmt.Errorf("a flush needs more nodes, and %s cannot be reached", o.Calls.Name(missing[0]))
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// canHold reports whether all present members know holds.
+func (f *flush) canHold() bool {
+	return !slices.ContainsFunc(f.present, func(id ring.NodeID) bool { return id != f.k.o.Self && f.k.o.Calls.Speaks(id) < holdProtocol })
+}
+
+// hasOtherReplicas reports whether a member needs another replica for each of its quorums.
+func hasOtherReplicas(r *ring.Ring, id ring.NodeID) bool {
+	for p := range ring.Partition(r.Q) {
+		if replicas := r.Replicas(p); len(replicas) < leastReplicas && slices.Contains(replicas, id) {
+			return false
+		}
+	}
+	return true
+}
+
+// hold holds all present members, and returns the latest of their timestamps. The request is, in big endian,
+//
+//	first database (1) ‖ last database (1) ‖ number (8) ‖ the absent member, or 0 (8)
+//
+// and the answer is a timestamp (8).
+func (f *flush) hold(ctx context.Context) (latest hlc.Timestamp, err error) {
+	o := &f.k.o
+	if !f.canHold() {
+		return 0, nil
+	}
+	for _, id := range f.present {
+		if id != o.Self && o.Requests.ReachOf(id) == quorum.Suspect {
+			return 0, fmt.Errorf("node %s does not answer", o.Calls.Name(id))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, holdWithin+quorum.RoundTrips*o.Requests.View().RoundTrip())
+	defer cancel()
+	f.asked = f.present
+	times, err := f.askAll(ctx, f.present, call.Hold, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(f.dbs[:], f.number), uint64(f.absent)))
+	return hlc.Timestamp(slices.Max(times)), err
+}
+
+// serveHold answers flush.hold. A member that is connected with the absent one refuses: that one would go on writing.
+func (k *Keyspace) serveHold(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	in := codec.NewReader(body)
+	first, last, number, absent := in.Byte(), in.Byte(), in.Uint64(), ring.NodeID(in.Uint64())
+	if in.Failed() {
+		return nil, call.ErrMalformed
+	}
+	dbs := hold.All
+	if first == last {
+		dbs = hold.Database(first)
+	}
+	k.o.Replica.Holds().Begin(hold.ID{Node: from, Number: number}, dbs, holdLease, k.meetAll)
+	if absent != 0 && k.o.Calls.Connected(absent) { // a later connection waits for the hold; see Meet
+		return nil, fmt.Errorf("a flush cannot reach %s, although that node is up", k.o.Calls.Name(absent))
+	}
+	now, err := k.o.Replica.AwaitTimestamp(k.o.Clock, 0)
+	return binary.BigEndian.AppendUint64(nil, uint64(now)), err
+}
+
+// unhold ends the holds. The request is their number (8). A member that misses it has the lease.
+func (f *flush) unhold(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), holdWithin)
+	defer cancel()
+	_, _ = f.askAll(ctx, f.asked, call.Unhold, binary.BigEndian.AppendUint64(nil, f.number))
+}
+
+func (k *Keyspace) serveUnhold(_ context.Context, from ring.NodeID, body []byte) ([]byte, error) {
+	if len(body) != 8 {
+		return nil, call.ErrMalformed
+	}
+	k.o.Replica.Holds().End(hold.ID{Node: from, Number: binary.BigEndian.Uint64(body)})
+	return make([]byte, 8), nil
+}
+
+// PeerDown ends the holds of a node whose connection is lost.
+func (k *Keyspace) PeerDown(id ring.NodeID) {
+	if k.o.Replica.Holds().EndAllOf(id) {
+		k.meetAll()
+	}
+}
+
+// apply chooses the horizon after a timestamp, and flushes at the members.
+func (f *flush) apply(ctx context.Context, latest hlc.Timestamp) error {
+	o := &f.k.o
+	at, err := o.Replica.AwaitTimestamp(o.Clock, latest)
+	if err != nil {
+		return err
+	}
+	for {
+		epochs, err := f.askAll(ctx, f.present, call.Flush, flushRequest(f.dbs[0], f.dbs[1], at))
+		newest := slices.Max(epochs)
+		if err == nil && ring.Epoch(newest) <= quorum.EpochOf(f.ring) {
+			return nil
+		}
+		if err == nil { // a node may have joined, and copied keys from a member before that member flushed
+			err = f.followRing(ctx, f.present[slices.Index(epochs, newest)], ring.Epoch(newest))
+		}
+		if err != nil {
+			return fmt.Errorf("%w: %w", op.ErrTimeout, err)
+		}
+	}
+}
+
+// followRing finds the members of the ring that one of them has.
+func (f *flush) followRing(ctx context.Context, from ring.NodeID, epoch ring.Epoch) error {
+	if _, err := f.k.o.AwaitRing(ctx, from, epoch); err != nil {
+		return fmt.Errorf("a newer ring is not here yet: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	absent := f.absent
+	f.ring = f.k.o.Ring()
+	if err := f.findMembers(ctx); err != nil || f.absent == 0 || f.absent == absent {
+		return err
+	}
+	return fmt.Errorf("%s cannot be reached", f.k.o.Calls.Name(f.absent))
+}
+
+// askAll calls some members at once. Each answers with a number (8, big endian).
+func (f *flush) askAll(ctx context.Context, ids []ring.NodeID, method call.Method, body []byte) (numbers []uint64, _ error) {
+	numbers, errs := make([]uint64, len(ids)), make([]error, len(ids))
+	var wg sync.WaitGroup
+	for i, id := range ids {
+		wg.Go(func() {
+			answer, err := f.k.o.Calls.Ask(ctx, id, method, body)
+			if errs[i] = err; len(answer) == 8 {
+				numbers[i] = binary.BigEndian.Uint64(answer)
+			} else if err == nil {
+				errs[i] = call.ErrMalformed
+			}
+		})
+	}
+	wg.Wait()
+	return numbers, errors.Join(errs...)
+}
