@@ -49,7 +49,7 @@ func TestAllNameOneVersion(t *testing.T) {
 
 	// The other checks go by the release before this one.
 	previous := first("docs/operate/upgrading.md", "(?m)^\\| [\\d.]+ \\| `(\\w+)`")
-	for name, pattern := range map[string]string{"tests/api": `release=\$\{1:-(\w+)`, "tests/operating/release_build_test.go": `previous += "(\w+)`} {
+	for name, pattern := range map[string]string{"tests/api": `release=\$\{1:-(\w+)`, "tests/lab/release.go": `LastRelease += "(\w+)`} {
 		if got := first(name, pattern); got != previous {
 			t.Errorf("%s compares with %s, and the last release is %s", name, got, previous)
 		}
