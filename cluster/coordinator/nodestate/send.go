@@ -3,6 +3,7 @@ package nodestate
 import (
 	"errors"
 
+	"kvstore/cluster/internal/codec"
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
@@ -58,7 +59,13 @@ func (n *Node) answerBriefly(to ring.NodeID, m *wire.Message) {
 	switch {
 	case m.Kind == wire.ReadReply:
 		brief.Status, brief.Body = wire.Failed, []byte(budget.Short().Error())
-	case m.Kind == wire.WriteReply && m.ID != wire.Several:
+	case m.Kind == wire.WriteReply && m.ID == wire.Several:
+		for list := codec.NewReader(m.Body); list.More(); list.Bytes() {
+			brief.ID = list.Uvarint()
+			n.answerBriefly(to, &brief)
+		}
+		return
+	case m.Kind == wire.WriteReply:
 		brief.Status = wire.Timeout // the write may have run
 	default:
 		return
