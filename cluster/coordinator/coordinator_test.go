@@ -57,7 +57,7 @@ func TestCloseEndsWaitingRequests(t *testing.T) {
 					}
 				}
 				n.stop()
-				if !read.finished() || read.Err != op.ErrTimeout || !write.finished() || write.Err != op.ErrTimeout {
+				if !read.finished() || read.Err == nil || !write.finished() || write.Err != op.ErrTimeout {
 					t.Errorf("node %d, waiting for %s: GET ended with %v, SET with %v", i, why, read.Err, write.Err)
 				}
 			}

@@ -76,7 +76,7 @@ func TestIncrementsSurviveDataLossAtTheirNode(t *testing.T) {
 				}
 				tc.deliverAll()
 				tc.takeDown(list[3:]...)
-				got := n.submitAt(op.Levels{R: op.All, Mode: op.Strict}, "get", "k")
+				got := n.submitAt(op.Levels{R: op.All}, "get", "k")
 				if tc.deliverAll(); string(got.Out) != "6" {
 					t.Errorf("six acknowledged increments are %q, %v", got.Out, got.Err)
 				}

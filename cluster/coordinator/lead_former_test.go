@@ -12,7 +12,7 @@ import (
 
 // shrinking is a partition that gets one replica fewer. The one that leaves has the lead.
 type shrinking struct {
-	leadExchange
+	*testCluster
 	key             string
 	former, staying *testNode
 	last            *ring.Ring // no node has it yet
@@ -28,7 +28,7 @@ func whileShrinking(t *testing.T, act func(s *shrinking) (second, third *clientR
 			second, third := act(s)
 			s.adopt(s.last)
 			s.await(second, third)
-			s.wg.Wait()
+			s.asking.Wait()
 			if got := []string{string(first.Out), string(second.Out), string(third.Out)}; !slices.Equal(got, []string{"1", "2", "3"}) {
 				t.Errorf("%d replicas: replies %q, errors %v, %v, %v", replicas, got, first.Err, second.Err, third.Err)
 			}
@@ -43,12 +43,11 @@ func newShrinking(t *testing.T, replicas int) *shrinking {
 		}
 		return r
 	}
-	s := &shrinking{leadExchange: leadExchange{t: t}}
-	s.cluster = newTestCluster(t, replicas, s.options)
-	planned, _, err := ring.Replan(s.cluster.ring, ring.Replication{N: replicas - 1})
+	s := &shrinking{testCluster: newLeaderlessCluster(t, replicas, replicas)}
+	planned, _, err := ring.Replan(s.ring, ring.Replication{N: replicas - 1})
 	must(planned, err)
 	var removal ring.Transfer
-	for removal.From != s.cluster.preferenceList(s.key)[0].id {
+	for removal.From != s.preferenceList(s.key)[0].id {
 		s.key += "k"
 		removal, _ = planned.TransferOf(planned.PartitionOf(ring.TokenOf(0, []byte(s.key))))
 	}
@@ -56,12 +55,12 @@ func newShrinking(t *testing.T, replicas int) *shrinking {
 	leaving := must(ring.Begin(planned, removal.From, parts))
 	s.adopt(leaving)
 	s.last = must(ring.Finish(leaving, removal.From, parts))
-	s.former, s.staying = s.cluster.nodes[removal.From], s.cluster.nodes[s.last.Replicas(parts[0])[0]]
+	s.former, s.staying = s.nodes[removal.From], s.nodes[s.last.Replicas(parts[0])[0]]
 	return s
 }
 
 func (s *shrinking) adopt(r *ring.Ring) {
-	for _, n := range s.cluster.nodes {
+	for _, n := range s.nodes {
 		if n.node.View().Ring != r {
 			n.SetRing(r, r != s.last)
 		}
@@ -81,7 +80,7 @@ func TestLeadIsTakenFromFormerReplica(t *testing.T) {
 		s.await(second)
 		third = s.incr(s.former)
 		time.Sleep(50 * time.Millisecond)
-		s.cluster.deliverAll()
+		s.deliverAll()
 		return second, third
 	})
 }
@@ -92,11 +91,11 @@ func TestFormerReplicaPassesUnfinishedWritesOn(t *testing.T) {
 		second = s.incr(s.former)
 		s.adopt(s.last)
 		for {
-			late, ok := s.cluster.take(s.former, nil, 0)
+			late, ok := s.take(s.former, nil, 0)
 			if !ok {
 				break
 			}
-			defer s.cluster.handle(late)
+			defer s.handle(late)
 		}
 		third = s.incr(s.staying)
 		s.await(third)

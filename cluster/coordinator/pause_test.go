@@ -54,6 +54,7 @@ func TestWaitingWriteOfAClientThatHasLeft(t *testing.T) {
 				r.Op, r.Key, r.Owner, r.Sender, r.Levels.Timeout = entry.node.Options.Ops[command], []byte("k"), r, client, time.Minute
 				r.Args = [][]byte{[]byte(command), r.Key, []byte("old")}
 				entry.Submit(&r.Request)
+				synctest.Wait()
 				*client = leaves
 				time.Sleep(owner.PauseAfter + inflight.Tick)
 				tc.bringUp(list[0], list[2])

@@ -29,7 +29,7 @@ func TestSilentNodeIsReported(t *testing.T) {
 			}
 		}
 		r := entry.submitAt(op.Levels{Timeout: time.Minute}, "get", "k")
-		tc.drop(entry, primary, wire.Read)
+		tc.drop(entry, primary, wire.Sync)
 		if id := <-reported; id != primary.id {
 			t.Fatalf("%v was reported", id)
 		}

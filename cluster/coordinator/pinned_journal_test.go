@@ -2,57 +2,16 @@ package coordinator
 
 import (
 	"bytes"
-	"context"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"kvstore/cluster/coordinator/message"
-	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/journal"
-	"kvstore/cluster/owner/term"
-	"kvstore/cluster/quorum"
 	"kvstore/cluster/ring"
 	"kvstore/tests/pinned"
 )
-
-// pinnedHost is the term.Host and the term.Store of a node that never fails.
-type pinnedHost struct {
-	term.Host
-	n *testNode
-}
-
-func (pinnedHost) Load(ring.Partition) ([]byte, error) { return nil, nil }
-
-func (pinnedHost) Save(ring.Partition, []byte) error { return nil }
-
-func (pinnedHost) Sync() error { return nil }
-
-func (pinnedHost) AwaitWrites() {}
-
-func (pinnedHost) ElectionAdvanced() {}
-
-func (pinnedHost) Complete(ring.Partition) bool { return true }
-
-func (pinnedHost) ChangedSince(ring.Partition, ring.Epoch) bool { return false }
-
-func (pinnedHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
-
-func (h pinnedHost) Ring() *ring.Ring { return h.n.cluster.ring }
-
-func (h pinnedHost) Resume(waiters []uint64) { h.n.node.Resume(waiters) }
-
-func (h pinnedHost) Lead(p ring.Partition) (uint32, bool) { return h.n.node.Owner.Lead(p) }
-
-func (h pinnedHost) Ask(ctx context.Context, id ring.NodeID, body []byte) ([]byte, error) {
-	return h.n.cluster.nodes[id].node.Options.Elections.(*term.Keeper).Serve(ctx, h.n.id, body)
-}
-
-// Compare never succeeds, so no sweep changes what is sent.
-func (pinnedHost) Compare(context.Context, ring.Partition, ring.NodeID) error {
-	return context.Canceled
-}
 
 // withScriptLease puts the leases that the release chose for a script in place of that of a group. A node of
 // any release accepts all three.
@@ -68,13 +27,7 @@ func withScriptLease(name string, body []byte) []byte {
 func TestPinned040Journals(t *testing.T) {
 	p := pinned.Open(t)
 	synctest.Test(t, func(t *testing.T) {
-		leads, group := &leadExchange{t: t}, work.NewGroup(func() {})
-		defer func() { group.Cancel(); group.Wait(); leads.wg.Wait() }()
-		tc := newTestCluster(t, 3, leads.options, func(o *Options) {
-			o.Terms = term.NewTable(term.TableOptions{Self: o.Self, Store: pinnedHost{}, Incarnation: func() uint64 { return 1 }, Original: true, Unused: true})
-			o.Elections = term.NewKeeper(o.Terms, pinnedHost{n: o.Transport.(*testNode)}, o.Clock, group, o.Logger)
-		})
-		leads.cluster = tc
+		tc := newLeaderlessCluster(t, 3, 3, strictMode)
 		for _, n := range tc.nodes {
 			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}
@@ -84,6 +37,7 @@ func TestPinned040Journals(t *testing.T) {
 		s.pinBodies(p, "one leader", func() {
 			r := &clientRequest{done: make(chan struct{})}
 			r.Op, r.Owner, r.Key, r.Args = op.Transaction, r, []byte("{10}"), [][]byte{[]byte("?set {2}1 z"), []byte("?set {2}2 z")}
+			r.Levels.W = op.All // so it has no name for a retry, which its own key would have to keep
 			s.a.Submit(&r.Request)
 			s.expect(r, "OK,OK,")
 		}, withScriptLease)

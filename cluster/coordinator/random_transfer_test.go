@@ -231,7 +231,7 @@ func runRandomTransfers(t *testing.T) {
 	done, failed := 0, 0
 	for seed := range uint64(150) {
 		v := &randomTransfer{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 1)), reads: make(map[*clientRequest]int), heldLinks: make(map[[2]ring.NodeID]bool)}
-		v.transferTest = newTransferTest(t, int(seed%3))
+		v.transferTest = newTransferTest(t, int(seed%3), strictMode)
 		v.run()
 		done, failed = done+v.done, failed+v.failed
 		for _, n := range v.all() {

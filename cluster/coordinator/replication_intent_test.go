@@ -18,7 +18,6 @@ import (
 // list of the key "k". The key is a counter of 1, and a has the lead.
 type leadScene struct {
 	*testCluster
-	*leadExchange
 	a, b, c   *testNode
 	partition ring.Partition
 	silent    map[ring.NodeID]time.Duration
@@ -26,8 +25,8 @@ type leadScene struct {
 
 func inLeadScene(t *testing.T, test func(s *leadScene)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &leadScene{leadExchange: &leadExchange{t: t}, silent: make(map[ring.NodeID]time.Duration)}
-		s.testCluster = newTestCluster(t, 3, s.options, func(o *Options) {
+		s := &leadScene{silent: make(map[ring.NodeID]time.Duration)}
+		s.testCluster = newLeaderlessCluster(t, 3, 3, func(o *Options) {
 			o.Defaults.Mode = op.Sloppy
 			o.Silent = func(id ring.NodeID) time.Duration { return s.silent[id] }
 			o.Ops["getset"] = &op.Op{Name: "getset", Write: true, Run: func(c *op.Call) {
@@ -35,7 +34,6 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 				c.Put(c.Args[2], 0)
 			}}
 		})
-		s.cluster = s.testCluster
 		list := s.preferenceList("k")
 		s.a, s.b, s.c, s.partition = list[0], list[1], list[2], s.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
 		for _, n := range list {
@@ -44,13 +42,14 @@ func inLeadScene(t *testing.T, test func(s *leadScene)) {
 		s.await(s.a.submit("incr", "k"))
 		s.a.node.Settle(s.partition, s.a.node.Disturbances(s.partition))
 		test(s)
-		s.wg.Wait()
+		s.asking.Wait()
 	})
 }
 
-// forgetHolder makes a node take the lead instead of sending its writes to the node that has it.
-func (s *leadScene) forgetHolder(n *testNode) {
-	n.node.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: quorum.EpochOf(s.ring), Partitions: []ring.Partition{s.partition}}})
+// forgetHolder makes a node take the lead of "k" instead of sending its writes to the node that has it.
+func (tc *testCluster) forgetHolder(n *testNode) {
+	p := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+	n.node.Step(owner.Event{Kind: owner.Asked, Request: &owner.Request{Epoch: quorum.EpochOf(tc.ring), Partitions: []ring.Partition{p}}})
 }
 
 // plainWrites are the ways to replace the value of "k" without reading it.

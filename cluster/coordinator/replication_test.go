@@ -9,6 +9,7 @@ import (
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
 	"kvstore/cluster/quorum"
+	"kvstore/cluster/ring"
 )
 
 // A write that has passed over the first replica waits for its acknowledgement, unless that replica
@@ -18,11 +19,14 @@ func TestWriteWaitsForReplicaThatItPassedOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, reach := range []quorum.Reach{quorum.Suspect, quorum.Slow} {
 			for entry := 1; entry < 3; entry++ {
-				tc := newTestCluster(t, 3, func(o *Options) { o.Defaults.Mode = op.Sloppy })
+				tc := newTestCluster(t, 3)
 				list := tc.preferenceList("k")
 				first, second, third := list[0], list[1], list[2]
 				first.submit("set", "k", "a")
 				tc.deliverAll()
+				partition := tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))
+				second.takeOffice(partition)
+				second.node.Settle(partition, second.node.Disturbances(partition))
 				list[entry].node.SetReach(first.id, reach)
 				w := list[entry].submitAt(op.Levels{Timeout: time.Minute}, "set", "k", "b")
 				tc.deliverBetween(third, second)

@@ -37,14 +37,9 @@ func newTransferTest(t *testing.T, pos int, more ...func(*Options)) *transferTes
 func newTransferTestOf(t *testing.T, count, pos int, more ...func(*Options)) *transferTest {
 	j := &transferTest{}
 	t.Helper()
-	j.testCluster = newTestClusterOf(t, count, 3, append(more, func(o *Options) {
+	j.testCluster = newLeaderlessCluster(t, count, 3, append(more, func(o *Options) {
 		o.WriteTimeout, o.ReadTimeout = time.Minute, time.Minute // the machine may be busy
-		self := o.Self
-		o.NewerRing = func(id ring.NodeID, _ ring.Epoch) {
-			j.mu.Lock()
-			defer j.mu.Unlock()
-			j.newerRings = append(j.newerRings, [2]ring.NodeID{self, id})
-		}
+		o.NewerRing = func(id ring.NodeID, _ ring.Epoch) { j.noteNewerRing(o.Self, id) }
 	})...)
 	for leaver := ring.NodeID(1); leaver <= ring.NodeID(count) && j.from == nil; leaver++ {
 		planned, _, err := ring.Replan(j.ring, ring.Decommission{ID: leaver})
@@ -59,6 +54,7 @@ func newTransferTestOf(t *testing.T, count, pos int, more ...func(*Options)) *tr
 			}
 		}
 	}
+	j.nodes[j.ring.Replicas(j.partition)[0]].takeOffice(j.partition)
 	for i, step := range []func(*ring.Ring, ring.NodeID, []ring.Partition) (*ring.Ring, error){ring.Begin, ring.Switch, ring.Finish} {
 		next, err := step(j.rings[i], j.to.id, []ring.Partition{j.partition})
 		if err != nil {
@@ -169,7 +165,9 @@ func TestRequestsDuringRingChange(t *testing.T) {
 						for _, moment := range [][]int{{0, 2}, {1}}[pos] {
 							name := fmt.Sprintf("position %d, %s, %s at %d, ring known to %d, after %d messages", pos, step, kind, entry, know, moment)
 							for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
-								runDuringRingChange(t, fmt.Sprint(name, ", ", mode), pos, s, kind, entry, know, moment, mode)
+								synctest.Test(t, func(t *testing.T) {
+									runDuringRingChange(t, fmt.Sprint(name, ", ", mode), pos, s, kind, entry, know, moment, mode)
+								})
 							}
 						}
 					}

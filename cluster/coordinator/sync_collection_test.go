@@ -29,7 +29,7 @@ func withHash(o *Options) {
 
 func TestElementsAreReadBySync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sc := newSyncCluster(newTestCluster(t, 3, withSync, withHash))
+		sc := newSyncCluster(newTestCluster(t, 3, withHash))
 		sc.expect(sc.p.submit("fill", "k"), "")
 		sc.expect(sc.x.submit("hset", "k", "a"), "")
 		for _, n := range sc.nodes {

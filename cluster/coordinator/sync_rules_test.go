@@ -145,7 +145,7 @@ func TestRule4WaitingObjectsValidateNothing(t *testing.T) {
 			sc.a.store.uncached = false // another read has brought the old record into the cache
 			sc.a.store.mu.Unlock()
 			r := sc.preferenceList("k")[reader].get()
-			if sc.deliverAll(); r.finished() {
+			if sc.deliverAll(); r.finished() && sc.a.values("k")[0] != "new" { // a repair may have brought it
 				t.Errorf("the read has returned %q before a has stored the write", r.Out)
 			}
 			release()

@@ -24,14 +24,13 @@ type syncCluster struct {
 	partition ring.Partition
 }
 
-func withSync(o *Options) { o.Syncs = true }
-
 // syncTest runs a test on three nodes, in a synctest bubble.
 func syncTest(t *testing.T, test func(*testing.T, *syncCluster)) {
-	synctest.Test(t, func(t *testing.T) { test(t, newSyncCluster(newTestCluster(t, 3, withSync))) })
+	synctest.Test(t, func(t *testing.T) { test(t, newSyncCluster(newTestCluster(t, 3))) })
 }
 
 func newSyncCluster(tc *testCluster) *syncCluster {
+	tc.syncsByHand.Store(true)
 	list := tc.preferenceList("k")
 	sc := &syncCluster{tc, list[0], list[1], list[2], tc.ring.PartitionOf(ring.TokenOf(0, []byte("k")))}
 	sc.p.submit("set", "k", "old")
@@ -171,7 +170,7 @@ func TestRepairsOfHotKeysKeepAPartitionSynced(t *testing.T) {
 
 func TestSyncOfFourReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sc := newSyncCluster(newTestCluster(t, 4, withSync))
+		sc := newSyncCluster(newTestCluster(t, 4))
 		for _, n := range sc.nodes {
 			n.node.View().Placements[sc.partition].Ordered = 0b1111 // as in one data centre
 		}
@@ -225,7 +224,7 @@ func TestSyncValidatesAReadOfTheDisk(t *testing.T) {
 func TestReadsOfALateSyncAskAnotherReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent := make(chan ring.NodeID, 100)
-		sc := newSyncCluster(newTestCluster(t, 3, withSync, func(o *Options) {
+		sc := newSyncCluster(newTestCluster(t, 3, func(o *Options) {
 			o.TimedOut = func(id ring.NodeID) time.Duration { silent <- id; return 0 }
 		}))
 		first := sc.a.submit("get", "k")

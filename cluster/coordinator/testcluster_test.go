@@ -4,12 +4,15 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -23,6 +26,14 @@ type testCluster struct {
 	t     *testing.T
 	ring  *ring.Ring
 	nodes map[ring.NodeID]*testNode
+	// work has the elections of terms, and asking the requests for leads.
+	work     *work.Group
+	asking   sync.WaitGroup
+	calls    atomic.Int64 // of both kinds, that have not ended
+	sweeping sync.Once    // starts the keepers of terms
+	// Each request and each message is a turn, unless the test calls RunBatches or SendSyncs by hand.
+	batchesByHand, syncsByHand atomic.Bool
+
 	mu    sync.Mutex
 	queue []envelope // guarded by mu
 	// newerRings has nodes that have heard of a newer ring, each with the node that has it.
@@ -35,11 +46,18 @@ type envelope struct {
 	bytes    []byte
 }
 
+// is reports whether a message has a kind, or any for 0. A write of a hot key runs in a batch, whose message counts as
+// a Replicate too.
+func (e envelope) is(kind wire.Kind) bool {
+	return kind == 0 || e.kind == kind || kind == wire.Replicate && e.kind == wire.ReplicateMany
+}
+
 type testNode struct {
 	*Coordinator
 	id      ring.NodeID
 	cluster *testCluster
 	store   *memStore
+	keeper  *term.Keeper
 	onSend  func(m *wire.Message) error
 	closed  sync.Once
 }
@@ -100,9 +118,19 @@ func newTestCluster(t *testing.T, n int, more ...func(*Options)) *testCluster {
 	return newTestClusterOf(t, n, n, more...)
 }
 
-// newTestClusterOf starts n nodes with a number of replicas for each key.
+// newTestClusterOf starts n nodes with a number of replicas for each key. The first replica of each
+// partition leads it.
 func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *testCluster {
-	tc := &testCluster{t: t, nodes: make(map[ring.NodeID]*testNode)}
+	tc := newLeaderlessCluster(t, n, replicas, more...)
+	for p := range ring.Partition(tc.ring.Q) {
+		tc.nodes[tc.ring.Replicas(p)[0]].takeOffice(p)
+	}
+	return tc
+}
+
+// newLeaderlessCluster is newTestClusterOf before any node has asked for a lead.
+func newLeaderlessCluster(t *testing.T, n, replicas int, more ...func(*Options)) *testCluster {
+	tc := &testCluster{t: t, work: work.NewGroup(func() {}), nodes: make(map[ring.NodeID]*testNode)}
 	var members []ring.Member
 	for i := range n {
 		id, dc := ring.NodeID(i+1), "east"
@@ -121,8 +149,9 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		rep := replica.New(node.store, replica.Options{Workers: 1})
 		o := Options{
 			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: node, Hints: storedHints{node.store},
-			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Strict}, Overloaded: errTestFull, Logger: zerolog.Nop(),
+			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, Overloaded: errTestFull, Logger: zerolog.Nop(),
 		}
+		node.addRealOptions(&o)
 		for _, f := range more {
 			f(&o)
 		}
@@ -134,6 +163,7 @@ func newTestClusterOf(t *testing.T, n, replicas int, more ...func(*Options)) *te
 		node.SetRing(r, true)
 		tc.nodes[m.ID] = node
 	}
+	t.Cleanup(func() { tc.work.Cancel(); tc.work.Wait(); tc.asking.Wait() })
 	return tc
 }
 
@@ -183,13 +213,19 @@ func (n *testNode) submitAt(l op.Levels, op string, args ...string) *clientReque
 	return a
 }
 
+// Submit submits a request in a turn of its own.
+func (n *testNode) Submit(r *Request) {
+	n.Coordinator.Submit(r)
+	n.endTurn()
+}
+
 // take removes the first message of a kind from one node to another. A nil node, or kind 0, matches
 // all.
 func (tc *testCluster) take(from, to *testNode, kind wire.Kind) (envelope, bool) {
 	tc.mu.Lock()
 	defer tc.mu.Unlock()
 	for i, e := range tc.queue {
-		if (from == nil || e.from == from.id) && (to == nil || e.to == to.id) && (kind == 0 || e.kind == kind) {
+		if (from == nil || e.from == from.id) && (to == nil || e.to == to.id) && e.is(kind) {
 			tc.queue = slices.Delete(tc.queue, i, i+1)
 			return e, true
 		}
@@ -221,16 +257,15 @@ func (tc *testCluster) handle(e envelope) {
 		tc.t.Fatal(err)
 	}
 	tc.nodes[e.to].Receive(e.from, &m)
+	tc.nodes[e.to].endTurn()
 }
 
 // deliverAll delivers messages until none are under way.
 func (tc *testCluster) deliverAll() {
-	for {
-		e, ok := tc.take(nil, nil, 0)
-		if !ok {
-			return
+	for tc.awaitCalls() {
+		if e, ok := tc.take(nil, nil, 0); ok {
+			tc.handle(e)
 		}
-		tc.handle(e)
 	}
 }
 
@@ -356,3 +391,5 @@ func (tc *testCluster) deliverExcept(nodes ...*testNode) {
 	defer tc.mu.Unlock()
 	tc.queue = append(kept, tc.queue...)
 }
+
+func strictMode(o *Options) { o.Defaults.Mode = op.Strict }

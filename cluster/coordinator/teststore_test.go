@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -90,6 +91,20 @@ func (m *memStore) Delete(key []byte, _ uint64) error {
 }
 
 func (m *memStore) Scan([]byte, []byte, func(key, value []byte) bool) error { return nil }
+
+func (m *memStore) ScanAll(lower, upper []byte, fn func(key, value []byte) bool) error {
+	return m.Scan(lower, upper, fn)
+}
+
+func (m *memStore) Snapshot() replica.Snapshot { return m.clone() }
+
+func (m *memStore) clone() *memStore {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return &memStore{records: maps.Clone(m.records)}
+}
+
+func (m *memStore) Close() {}
 
 func (m *memStore) WriteError(frees bool) error {
 	m.mu.Lock()

@@ -5,21 +5,13 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"kvstore/cluster/internal/work"
-	"kvstore/cluster/owner/term"
 	"kvstore/cluster/rpc/wire"
 )
 
-// inStrictScene is inTxnScene with leads and terms, so that transactions commit by journal.
+// inStrictScene is inTxnScene in strict mode, so that transactions commit by journal.
 func inStrictScene(t *testing.T, test func(s *txnScene)) {
 	synctest.Test(t, func(t *testing.T) {
-		leads, group := &leadExchange{t: t}, work.NewGroup(func() {})
-		defer func() { group.Cancel(); group.Wait(); leads.wg.Wait() }()
-		tc := newTestCluster(t, 3, leads.options, func(o *Options) {
-			o.Terms = term.NewTable(term.TableOptions{Self: o.Self, Store: pinnedHost{}, Incarnation: func() uint64 { return 1 }, Original: true, Unused: true})
-			o.Elections = term.NewKeeper(o.Terms, pinnedHost{n: o.Transport.(*testNode)}, o.Clock, group, o.Logger)
-		})
-		leads.cluster = tc
+		tc := newLeaderlessCluster(t, 3, 3, strictMode)
 		for _, n := range tc.nodes {
 			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}

@@ -74,7 +74,7 @@ func TestProbeHoldsUpNoRing(t *testing.T) {
 func TestFormerReplicaRunsNoStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShrinking(t, 3)
-		for _, n := range s.cluster.nodes {
+		for _, n := range s.nodes {
 			n.SetPrograms(testPrograms{ops: n.node.Options.Ops})
 		}
 		r := &clientRequest{done: make(chan struct{})}
@@ -83,7 +83,7 @@ func TestFormerReplicaRunsNoStep(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		s.adopt(s.last)
 		s.await(r)
-		s.wg.Wait()
+		s.asking.Wait()
 		if r.Err != nil || string(r.Out) != "1," || s.former.hasRecord(s.key) {
 			t.Errorf("%q, %v; the former replica has the key: %v", r.Out, r.Err, s.former.hasRecord(s.key))
 		}
@@ -110,7 +110,9 @@ func TestQueuedTransactionRunsAtThePresentPrimaries(t *testing.T) {
 	inTxnScene(t, func(s *txnScene) {
 		s.run(s.a, "incr A1; sleep 100ms")
 		r := s.run(s.a, "incr A1; incr B1")
-		s.a.node.SetReach(s.b.id, quorum.Suspect)
+		for _, n := range []*testNode{s.a, s.c} {
+			n.node.SetReach(s.b.id, quorum.Down)
+		}
 		time.Sleep(150 * time.Millisecond)
 		s.expect(r, "2,1,")
 		if s.b.node.Incarnation(s.b.node.View(), 0) == s.a.object(s.tags.Replace("B1")).NewestDot().Node {

@@ -219,7 +219,7 @@ func TestUnfilledCopyReplacesNoUnseenVersion(t *testing.T) {
 			}
 			before := list[1].object("k")
 			again(list[0])
-			second := list[0].submit("set", "k", "w")
+			second := list[0].submitAt(op.Levels{W: op.One}, "set", "k", "w") // a majority would read a quorum first
 			if now := list[0].object("k"); now.Empty() || now.Context.Covers(before.Siblings[0].Dot) {
 				t.Errorf("%s: the node writes %v, which covers the unseen %v", name, now, before.Siblings[0].Dot)
 			}

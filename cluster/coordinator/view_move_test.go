@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/quorum"
@@ -17,13 +18,15 @@ func TestWritesGoToPartner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, mode := range []op.Mode{op.Strict, op.Sloppy} {
 			for step := 1; step <= 2; step++ {
-				j := newTransferTest(t, 1)
+				j := newTransferTest(t, 1, func(o *Options) { o.Defaults.Mode = mode })
 				j.adoptRing(j.rings[step], j.all()...)
 				moves, partner := j.from, j.to
 				if step == 2 {
 					moves, partner = j.to, j.from
 				}
 				primary, third := j.staying[0], j.staying[1]
+				j.finish(primary.submit("set", j.key, "before"))
+				time.Sleep(time.Second) // a new term is swept, so that no write reads a quorum first
 				a := primary.submitAt(op.Levels{W: op.Two, Mode: mode}, "set", j.key, "v")
 				j.deliverBetween(primary, moves)
 				if j.deliverBetween(moves, primary); a.finished() {

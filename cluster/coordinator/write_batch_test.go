@@ -16,9 +16,7 @@ import (
 // inBatchScene is inTxnScene with nodes that batch writes, and with the key Ak hot at its soft primary.
 func inBatchScene(t *testing.T, test func(s *txnScene)) {
 	inTxnScene(t, func(s *txnScene) {
-		for _, n := range s.nodes {
-			n.node.Options.Batches = true
-		}
+		s.batchesByHand.Store(true)
 		s.plain(s.a, "set Ak 0")
 		s.flow()
 		test(s)
@@ -116,7 +114,11 @@ func TestGatheringNoticesAMissedWrite(t *testing.T) {
 			key := s.tags.Replace("Ak")
 			s.b.node.SetReach(s.a.id, quorum.Down)
 			s.plain(s.b, "del Ak")
-			s.deliverExcept(s.a)
+			for range 2 { // the read of a new holder of the lead, and the write
+				s.awaitCalls()
+				s.deliverExcept(s.a)
+				s.b.RunBatches()
+			}
 			s.takeAll()
 			s.b.node.SetReach(s.a.id, quorum.Up)
 			time.Sleep(time.Millisecond)

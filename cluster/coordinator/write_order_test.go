@@ -157,6 +157,7 @@ func TestPipelinedCommandsTakeEffectInOrder(t *testing.T) {
 			gathers := seed >= 300
 			for _, n := range p.all() {
 				n.node.Options.Batches = gathers
+				n.cluster.batchesByHand.Store(true)
 			}
 			p.at = p.all()[p.rand.IntN(5)]
 			stops := gathers && seed%4 == 3

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner"
@@ -11,22 +12,22 @@ import (
 	"kvstore/cluster/rpc/wire"
 )
 
-// In strict mode, a soft primary always reads a quorum before it runs an operation that depends on
-// the value. In sloppy mode it relies on its copy while the partition is settled. A write that
-// replaces whatever is there never reads first.
+// A new leader of strict keys reads a quorum before it runs a write. In sloppy mode a soft primary relies on its copy
+// while the partition is settled.
 func TestStrictModeReadsQuorumFirst(t *testing.T) {
 	for _, c := range []struct {
 		mode  op.Mode
 		op    string
 		first wire.Kind
 	}{
-		{op.Strict, "setnx", wire.Read}, {op.Strict, "append", wire.Read}, {op.Strict, "set", wire.Replicate},
+		{op.Strict, "setnx", wire.Collect}, {op.Strict, "append", wire.Collect}, {op.Strict, "set", wire.Collect},
 		{op.Sloppy, "setnx", wire.Replicate}, {op.Sloppy, "append", wire.Replicate}, {op.Sloppy, "set", wire.Replicate},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tc := newTestCluster(t, 3)
 			primary := tc.preferenceList("k")[0]
 			w := primary.submitAt(op.Levels{Mode: c.mode}, c.op, "k", "v")
+			tc.awaitCalls()
 			if e, ok := tc.take(primary, nil, 0); !ok || e.kind != c.first {
 				t.Errorf("%v: %s begins with %v, want %v", c.mode, c.op, e.kind, c.first)
 			} else {
@@ -43,7 +44,7 @@ func TestStrictModeReadsQuorumFirst(t *testing.T) {
 // strict mode it finds the write before its own operation writes anything.
 func TestStrictModeSeesAcknowledgedWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		tc := newTestCluster(t, 3)
+		tc := newTestCluster(t, 3, strictMode)
 		list := tc.preferenceList("k")
 		primary, second, third := list[0], list[1], list[2]
 		second.node.SetReach(primary.id, quorum.Down) // the two disagree about which nodes are up
@@ -51,6 +52,7 @@ func TestStrictModeSeesAcknowledgedWrite(t *testing.T) {
 		for !b.finished() { // the first replica gets no messages
 			tc.deliverBetween(second, third)
 			tc.deliverBetween(third, second)
+			time.Sleep(callPause)
 		}
 		if b.Err != nil || string(b.Out) != "1" {
 			t.Fatalf("%q, %v", b.Out, b.Err)

@@ -88,11 +88,15 @@ func TestWriteDoesNotWaitForReplicaWithFullDisk(t *testing.T) {
 			entry, primary := list[entry], list[1-entry]
 			entry.store.failWrites(op.ErrFull)
 			if entry == list[1] {
-				primary.submit("set", "k", "before") // the entry node finds out that its disk is full
+				primary.submit("set", "{k}other", "before") // the entry node finds out that its disk is full
 				tc.deliverAll()
 			}
 			entry.submit("set", "k", "v")
 			tc.deliver(entry, primary, wire.Write)
+			if tc.awaitCalls(); primary == list[1] { // a new holder of the lead reads a quorum first
+				tc.deliver(primary, entry, wire.Read)
+				tc.deliver(entry, primary, wire.ReadReply)
+			}
 			e, ok := tc.take(primary, list[2], wire.Replicate)
 			var m wire.Message
 			if _, err := m.Decode(e.bytes); !ok || err != nil || m.Flags&wire.Later != 0 {

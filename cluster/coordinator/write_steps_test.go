@@ -17,8 +17,8 @@ import (
 )
 
 // A write that replicates is moved by events alone: no message is delivered here. The key's replicas are
-// A, which runs the write, B and C; D and E are fallbacks. After each event stands the node to which the
-// object is sent then, if any, and how the write ends.
+// A, which runs the write, B and C; cases that name the sloppy mode have fallbacks too. After each event stands the
+// node to which the object is sent then, if any, and how the write ends.
 func TestWriteSteps(t *testing.T) {
 	sloppy := op.Levels{W: op.Quorum, Mode: op.Sloppy}
 	for _, c := range []struct {
@@ -53,7 +53,11 @@ func TestWriteSteps(t *testing.T) {
 }
 
 func playSteps(t *testing.T, levels op.Levels, steps []string) {
-	tc := newTestClusterOf(t, 5, 3)
+	nodes := 3
+	if levels.Mode == op.Sloppy {
+		nodes = 5
+	}
+	tc := newTestClusterOf(t, nodes, 3)
 	replicas := tc.preferenceList("k")
 	var unseen vclock.Object
 	if _, err := unseen.Update(vclock.Dot{Node: 9, Time: hlc.Timestamp(1) << 20}, nil, vclock.Sibling{Kind: vclock.String, Value: []byte("unseen")}); err != nil {
