@@ -6,6 +6,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/term/termtest"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -100,12 +102,21 @@ func newBenchCluster(b *testing.B) *benchCluster {
 		n.Coordinator = New(Options{
 			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: n,
 			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, Logger: zerolog.Nop(),
+			Terms: termtest.NewTable(m.ID), LeadsDue: func() {}, LinkBytes: 1 << 20,
 		})
 		b.Cleanup(func() { n.Coordinator.Close(); rep.Close() })
 		for _, other := range members {
 			n.node.SetReach(other.ID, quorum.Up)
 		}
 		n.SetRing(r, true)
+		for p := range ring.Partition(r.Q) {
+			if r.Replicas(p)[0] == n.id {
+				n.node.Step(owner.Event{Kind: owner.Wanted, Partition: p})
+			}
+		}
+		for _, ask := range n.node.Step(owner.Event{Kind: owner.Timer}).Asks { // no other node has used a lead
+			n.node.Step(owner.Event{Kind: owner.Answered, Node: ask.Node, Request: &ask.Request, Answers: make([]owner.Answer, len(ask.Partitions))})
+		}
 		w.nodes[i] = n
 	}
 	return w

@@ -26,7 +26,6 @@ func (n *testNode) addRealOptions(o *Options) {
 		n.cluster.calls.Add(1)
 		n.cluster.asking.Go(func() { defer n.cluster.calls.Add(-1); n.askForLeads() })
 	}
-	o.Terms = term.NewTable(term.TableOptions{Self: n.id, Store: termHost{}, Incarnation: func() uint64 { return 1 }, Original: true, Unused: true})
 	n.keeper = term.NewKeeper(o.Terms, termHost{n}, o.Clock, n.cluster.work, o.Logger)
 	o.Elections, o.Collections, o.Lineage, o.LinkBytes = n, n, n, 1<<20
 	o.Syncs, o.Batches, o.EndTurn = true, true, n.endTurn
@@ -157,14 +156,11 @@ func (n *testNode) AskWaiver(ctx context.Context, to ring.NodeID, request []byte
 	return err
 }
 
-// termHost is the term.Host and the term.Store of a node that never fails.
+// termHost is the term.Host of a node that never fails.
 type termHost struct{ n *testNode }
 
-func (termHost) Load(ring.Partition) ([]byte, error) { return nil, nil }
-func (termHost) Save(ring.Partition, []byte) error   { return nil }
-func (termHost) Sync() error                         { return nil }
-func (termHost) ElectionAdvanced()                   {}
-func (termHost) Epoch(r *ring.Ring) ring.Epoch       { return quorum.EpochOf(r) }
+func (termHost) ElectionAdvanced()             {}
+func (termHost) Epoch(r *ring.Ring) ring.Epoch { return quorum.EpochOf(r) }
 
 func (h termHost) Ring() *ring.Ring                       { return h.n.node.View().Ring }
 func (h termHost) NewerRing(id ring.NodeID, _ ring.Epoch) { h.n.cluster.noteNewerRing(h.n.id, id) }

@@ -13,6 +13,7 @@ import (
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/op"
 	"kvstore/cluster/owner/term"
+	"kvstore/cluster/owner/term/termtest"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -146,9 +147,10 @@ func newLeaderlessCluster(t *testing.T, n, replicas int, more ...func(*Options))
 	tc.ring = r
 	for _, m := range members {
 		node := &testNode{id: m.ID, cluster: tc, store: &memStore{records: make(map[string][]byte)}}
-		rep := replica.New(node.store, replica.Options{Workers: 1})
+		terms := termtest.NewTable(m.ID)
+		rep := replica.New(node.store, replica.Options{Workers: 1, Terms: terms})
 		o := Options{
-			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Transport: node, Hints: storedHints{node.store},
+			Self: m.ID, Incarnation: vclock.Incarnation(m.Incarnation), Clock: hlc.New(hlc.Options{}), Replica: rep, Terms: terms, Transport: node, Hints: storedHints{node.store},
 			Ops: testOps(), Defaults: op.Levels{R: op.Quorum, W: op.Quorum, Mode: op.Sloppy}, Overloaded: errTestFull, Logger: zerolog.Nop(),
 		}
 		node.addRealOptions(&o)

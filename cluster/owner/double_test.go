@@ -10,7 +10,7 @@ import (
 
 // leading returns a table that has the lead of the only partition, and a grant that is held.
 func leading(t *testing.T, now time.Time) (*Table, *Grant) {
-	table, g := New(Options{Self: 1, Leads: true}), new(Grant)
+	table, g := New(Options{Self: 1}), new(Grant)
 	table.Step(now, ringOfSize(1))
 	table.Step(now, Event{Kind: Wanted})
 	ask := table.Step(now, Event{Kind: Timer}).Asks[0]

@@ -11,7 +11,7 @@ import (
 // A replica that was replaced may hold grants after the last ring of its transfer. A new term would fail them.
 func TestLeadIsAskedOfAFormerPartner(t *testing.T) {
 	const self, other, replaced = 1, 2, 3
-	table, now := New(Options{Self: self, Leads: true}), time.Now()
+	table, now := New(Options{Self: self}), time.Now()
 	for i, partner := range []ring.NodeID{replaced, 0} {
 		epoch := ring.Epoch(i + 1)
 		table.Step(now, Event{Kind: Ring, Layout: &Layout{

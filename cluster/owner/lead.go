@@ -135,7 +135,7 @@ func (s *partition) rivals(self ring.NodeID, members []ring.NodeID) []ring.NodeI
 
 func (t *Table) noteRivals(s *partition) []ring.NodeID {
 	ids := s.rivals(t.o.Self, t.members)
-	s.set(hasRivals, t.o.Leads && len(ids) > 0)
+	s.set(hasRivals, len(ids) > 0)
 	return ids
 }
 

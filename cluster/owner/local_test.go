@@ -9,7 +9,7 @@ import (
 
 // withLocals returns a settled table of node 1. Node 2 is in its data centre, and nodes 3 and 4 are not.
 func withLocals(now time.Time) *Table {
-	table := New(Options{Self: 1, Leads: true})
+	table := New(Options{Self: 1})
 	table.Step(now, Event{Kind: Ring, Layout: localLayout(1, true)})
 	for _, id := range []ring.NodeID{2, 3, 4} {
 		table.Step(now, Event{Kind: Prompt, Node: id})

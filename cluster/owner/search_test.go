@@ -221,7 +221,7 @@ func (w world) checkLeads() error {
 func (p *plot) search(broken rule) (worlds int, err error) {
 	first := world{plot: p, now: time.Unix(1000, 0)}
 	for id := ring.NodeID(1); id <= searchNodes; id++ {
-		first.tables[id] = New(Options{Self: id, Leads: true})
+		first.tables[id] = New(Options{Self: id})
 		first.tables[id].broken = broken
 		first.tables[id].Step(first.now, Event{Kind: Ring, Layout: layouts[0]})
 	}

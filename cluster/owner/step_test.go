@@ -47,7 +47,7 @@ func (s *scene) compare(k Kind) { s.step(Event{Kind: k, Count: uint32(s.Disturba
 
 // newScene returns a synced partition without the lead.
 func newScene() *scene {
-	s := &scene{New(Options{Self: 1, Leads: true}), time.Unix(1000, 0)}
+	s := &scene{New(Options{Self: 1}), time.Unix(1000, 0)}
 	s.place(Placement{Replicas: []ring.NodeID{1, 2, 3}, Since: 1})
 	for id := range ring.NodeID(4) {
 		s.step(Event{Kind: Prompt, Node: id + 1})

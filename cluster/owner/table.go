@@ -13,8 +13,6 @@ import (
 // Options configure a Table.
 type Options struct {
 	Self ring.NodeID
-	// Leads says that the caller carries out Actions.Asks. Otherwise no operation needs a lead.
-	Leads bool
 	// Terms may be nil if no Intent is Strict.
 	Terms *term.Table
 }

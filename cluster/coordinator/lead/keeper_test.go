@@ -8,6 +8,7 @@ import (
 	"kvstore/cluster/coordinator"
 	"kvstore/cluster/internal/work"
 	"kvstore/cluster/owner"
+	"kvstore/cluster/owner/term/termtest"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 	"kvstore/cluster/rpc"
@@ -52,7 +53,7 @@ func TestRequestsThatCross(t *testing.T) {
 		keepers, current, nothing := make(map[ring.NodeID]*Keeper), func() *ring.Ring { return r }, func() {}
 		for _, m := range members {
 			clock, group, local := hlc.New(hlc.Options{}), work.NewGroup(nothing), replica.New(nil, replica.Options{Workers: 1})
-			requests := coordinator.New(coordinator.Options{Self: m.ID, Clock: clock, Replica: local, LeadsDue: func() { keepers[m.ID].Due() }})
+			requests := coordinator.New(coordinator.Options{Self: m.ID, Clock: clock, Replica: local, Terms: termtest.NewTable(m.ID), LeadsDue: func() { keepers[m.ID].Due() }})
 			requests.SetRing(r, true)
 			calls := call.New(call.Options{Self: m.ID, Clock: clock, Ring: current, Name: ring.NodeID.String, EndTurn: nothing, Work: group})
 			calls.SetTransport(link{self: m.ID, keepers: keepers})

@@ -82,7 +82,7 @@ func (n *Node) JournalKey(v *quorum.View, p ring.Partition) replica.Key {
 
 // StoredEntries returns the entries in the local copy of a partition. It may wait for the disk.
 func (n *Node) StoredEntries(v *quorum.View, p ring.Partition) ([]journal.Entry, error) {
-	if !v.Stores(p) || n.Options.Terms == nil || n.Options.Terms.At(p).Promised() == 0 {
+	if !v.Stores(p) || n.Options.Terms.At(p).Promised() == 0 {
 		return nil, nil
 	}
 	var o vclock.Object

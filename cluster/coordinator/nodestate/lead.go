@@ -16,7 +16,7 @@ func (n *Node) Step(e owner.Event) owner.Actions {
 	if e.Kind == owner.Wanted || e.Kind == owner.Asked {
 		n.NoteHandover()
 	}
-	if !a.Due.IsZero() && e.Kind != owner.Timer && n.Options.LeadsDue != nil {
+	if !a.Due.IsZero() && e.Kind != owner.Timer {
 		n.Options.LeadsDue()
 	}
 	if len(a.Wake) > 0 {

@@ -82,7 +82,7 @@ type copyState struct {
 func New(o Options) *Node {
 	o.setDefaults()
 	n := &Node{Options: o, created: time.Now(), peers: make(map[ring.NodeID]*quorum.Peer), hot: hot.New(uint64(o.Self), o.HotReads)}
-	n.Owner = owner.New(owner.Options{Self: o.Self, Leads: o.LeadsDue != nil, Terms: o.Terms})
+	n.Owner = owner.New(owner.Options{Self: o.Self, Terms: o.Terms})
 	n.Links, n.Backlog = lineage.NewLog(o.LinkBytes), backlog.NewAnnouncer(n.tellBacklog)
 	n.Outbox = outbox.New(outbox.Options{Hint: n.Hint, Lost: o.Unshipped})
 	n.SetDefaults(o.Defaults)

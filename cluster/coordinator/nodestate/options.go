@@ -23,7 +23,7 @@ type Transport interface {
 	Send(to ring.NodeID, m *wire.Message) error
 }
 
-// Options configure a Node and the layers above it. Functions may be nil.
+// Options configure a Node and the layers above it. Functions may be nil, except LeadsDue.
 type Options struct {
 	Self        ring.NodeID
 	Incarnation vclock.Incarnation
@@ -42,7 +42,7 @@ type Options struct {
 	Hints Hints
 	// Collections may be nil if no operation uses collections.
 	Collections Collections
-	// Lineage may be nil; then no write is retried. LinkBytes bounds the links that the node keeps.
+	// Lineage serves retries. LinkBytes bounds the links that the node keeps.
 	Lineage   Lineage
 	LinkBytes int
 	// Ops are the operations that other nodes may request, by name.
@@ -80,7 +80,7 @@ type Options struct {
 	// Silent returns how long a peer has shown no sign of life although it was pinged.
 	Silent func(id ring.NodeID) time.Duration
 	// Syncs says that the transport keeps the order that Sync needs. Otherwise every quorum read asks
-	// about its key.
+	// about its key. Only simulations that lose single messages need that.
 	Syncs bool
 	// Batches says that every turn calls RunBatches or TryRunBatches. Otherwise no write waits for
 	// the end of a turn. Simulations that leave out a term.Rule need that, because only single writes obey them.
@@ -91,9 +91,8 @@ type Options struct {
 	// Arriving reports whether a large message from a peer is arriving.
 	Arriving func(id ring.NodeID) bool
 	// LeadsDue is called when the event owner.Timer has to pass Step; see package lead. It must not block.
-	// Nil: there are no leads, and each replica runs the operations that it gets.
 	LeadsDue func()
-	// Terms and Elections serve strict keys. Nil: the mode strict only does without fallbacks.
+	// Terms and Elections serve strict keys.
 	Terms     *term.Table
 	Elections Elections
 	// Protocols refuses operations that a member does not know. Nil: all members run this release.

@@ -18,7 +18,7 @@ func (n *Node) KeepsRule(r term.Rule) bool { return n.Options.Terms.Keeps(r) }
 
 // IsLinearizable reports whether a request in a mode and at a level asks to be linearizable.
 func (n *Node) IsLinearizable(v *quorum.View, p ring.Partition, mode op.Mode, l op.Level) bool {
-	return mode == op.Strict && n.Options.Terms != nil && l.IsMajority(v.Placements[p].N)
+	return mode == op.Strict && l.IsMajority(v.Placements[p].N)
 }
 
 // MakesStrict reports whether a write makes its key strict.
@@ -28,7 +28,7 @@ func (n *Node) MakesStrict(v *quorum.View, p ring.Partition, l op.Levels) bool {
 
 // Votes reports whether the local copy has all that it has acknowledged, so that its records count for reads.
 func (n *Node) Votes(p ring.Partition) bool {
-	return n.Options.Terms == nil || n.Options.Terms.At(p).Role() == term.Votes
+	return n.Options.Terms.At(p).Role() == term.Votes
 }
 
 // Vouches is term.State.Vouches for an object that was just read.
@@ -40,7 +40,7 @@ func (n *Node) Vouches(t ring.Token, o *vclock.Object) bool {
 func (n *Node) HasLate(p ring.Partition) bool {
 	v := n.View()
 	isReplica := v != nil && int(p) < len(v.Local) && v.Local[p] >= 0
-	return isReplica && n.Options.Terms != nil && n.Options.Terms.At(p).HasLate()
+	return isReplica && n.Options.Terms.At(p).HasLate()
 }
 
 // MayHaveExpired reports whether only the leader can tell if a strict object still lives.

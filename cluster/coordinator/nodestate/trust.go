@@ -83,9 +83,7 @@ func (n *Node) SetFilled(p ring.Partition, filled bool) {
 	}
 	n.NoteLostRecords(p)
 	n.Note(owner.Emptied, p)
-	if n.Options.Terms != nil {
-		n.Options.Terms.At(p).Lose()
-	}
+	n.Options.Terms.At(p).Lose()
 }
 
 // Filled reports whether this node's copy of the partition of a token may answer reads.

@@ -39,9 +39,7 @@ func (n *Node) AdoptRing(r *ring.Ring, settled bool) {
 
 // replaceView brings all states to a ring, and then the view. due says when requests for leads are.
 func (n *Node) replaceView(r *ring.Ring) (before, v *quorum.View, due time.Time) {
-	if n.Options.Terms != nil {
-		n.Options.Terms.SetRing(r, !n.Options.Replica.HoldsData())
-	}
+	n.Options.Terms.SetRing(r, !n.Options.Replica.HoldsData())
 	n.mu.Lock()
 	before = n.View()
 	v = quorum.NewView(before, r, n.Options.Self, &n.starting, n.peerLocked)

@@ -11,6 +11,7 @@ import (
 	"kvstore/cluster/coordinator/nodestate"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term/termtest"
 	"kvstore/cluster/quorum"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
@@ -52,7 +53,7 @@ func inScene(t *testing.T, mode op.Mode, test func(s *scene)) {
 		s := &scene{t: t, mode: mode}
 		local := replica.New(nil, replica.Options{Workers: 1}) // only its locks are used
 		defer local.Close()
-		node := nodestate.New(nodestate.Options{Self: 1, Incarnation: 1, Replica: local, Clock: hlc.New(hlc.Options{}), Lineage: s})
+		node := nodestate.New(nodestate.Options{Self: 1, Incarnation: 1, Replica: local, Clock: hlc.New(hlc.Options{}), Lineage: s, Terms: termtest.NewTable(1), LeadsDue: func() {}})
 		defer node.Tasks.Close()
 		defer node.Timers.Close()
 		node.SetReach(3, quorum.Up)

@@ -10,6 +10,7 @@ import (
 	"kvstore/cluster/coordinator/replicate"
 	"kvstore/cluster/coordinator/writes"
 	"kvstore/cluster/op"
+	"kvstore/cluster/owner/term/termtest"
 	"kvstore/cluster/replica"
 	"kvstore/cluster/ring"
 )
@@ -21,7 +22,7 @@ func newLoneCoordinator(t *testing.T) *Coordinator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := nodestate.New(nodestate.Options{Self: 1, Replica: replica.New(nil, replica.Options{Workers: 1})})
+	node := nodestate.New(nodestate.Options{Self: 1, Terms: termtest.NewTable(1), LeadsDue: func() {}, Replica: replica.New(nil, replica.Options{Workers: 1})})
 	t.Cleanup(func() { node.Timers.Close(); node.Options.Replica.Close() })
 	node.AdoptRing(r, true)
 	replicas := replicate.New(node)

@@ -182,7 +182,7 @@ func (c *Coordinator) acceptJournal(v *quorum.View, from ring.NodeID, m *wire.Me
 		return
 	}
 	method, parts := journal.Method(body.Uvarint()), readPartitions(&body, v)
-	if len(parts) != 1 || c.node.Options.Terms == nil {
+	if len(parts) != 1 {
 		c.node.Reject(from, m, wire.Failed, wire.ErrMalformed.Error())
 		return
 	}

@@ -27,7 +27,7 @@ type journalWatch struct {
 // WatchJournals is called with each Heartbeat.
 func (c *Coordinator) WatchJournals() {
 	w := &c.journals.watch
-	if c.node.Options.Terms == nil || !c.node.Options.Terms.Used() || !w.busy.CompareAndSwap(false, true) {
+	if !c.node.Options.Terms.Used() || !w.busy.CompareAndSwap(false, true) {
 		return
 	}
 	if !c.node.Tasks.Go(0, func() { defer w.busy.Store(false); c.tendJournals() }) {

@@ -98,7 +98,7 @@ func (k *workingCopy) sign(s *op.Step, inherited int64) error {
 // beginLink follows the loading of the base.
 func (k *workingCopy) beginLink() error {
 	b := k.p.b
-	if k.link = k.link[:0]; !k.p.to.IsAlone() && b.c.node.SendsLinks() {
+	if k.link = k.link[:0]; !k.p.to.IsAlone() {
 		k.link = lineage.BeginLink(k.link, k.key.Token, &k.s.Object)
 	}
 	if b.txn == nil || !b.txn.job.Cmd.Attempt.Rerun.Hides() {

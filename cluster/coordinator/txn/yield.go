@@ -79,7 +79,7 @@ func (c *Coordinator) loses(r *ring.Ring, p ring.Partition) bool {
 	t, moves := r.TransferOf(p)
 	isPaired := moves && (t.From == self || t.To == self)
 	stores := r.Holds(p, self) || isPaired
-	return !stores || c.node.Options.Terms != nil && c.node.Options.Terms.EndsTenure(r, p)
+	return !stores || c.node.Options.Terms.EndsTenure(r, p)
 }
 
 // pin makes Yield wait until unpin. It returns message.ErrMoved if it comes too late for that.

@@ -44,7 +44,7 @@ func (c *Coordinator) attemptOf(v *quorum.View, r *op.Request, l op.Levels, now 
 	switch isQuorum := l.W == op.Quorum || int(l.W) == n/2+1 || isLocalQuorum; {
 	case r.Rerun != nil:
 		return lineage.Attempt{Rerun: r.Rerun}
-	case n == 1, !isQuorum, r.Op == lineage.Inquire, !c.node.SendsLinks():
+	case n == 1, !isQuorum, r.Op == lineage.Inquire:
 	case l.Mode == op.Strict, r.CanRepeat():
 		if at, err := c.node.Options.Clock.AfterAt(0, now); err == nil {
 			return lineage.Attempt{Name: lineage.NewName(v.Self, at)}

@@ -7,7 +7,7 @@ import (
 
 // beginLink comes before a run on an object.
 func (w *writeOp) beginLink(base *vclock.Object) {
-	if w.link = w.link[:0]; !w.To.IsAlone() && w.c.node.SendsLinks() {
+	if w.link = w.link[:0]; !w.To.IsAlone() {
 		w.link = lineage.BeginLink(w.link, w.To.Key.Token, base)
 	}
 }

@@ -51,7 +51,7 @@ func (w *writeOp) exchange(ctx context.Context, with []reads.Holder) error {
 		trust, err := w.trustIn(h, peer(h))
 		switch trust.Awaited = true; {
 		case err != nil:
-		case c.node.Options.Terms != nil && c.node.Options.Terms.Used():
+		case c.node.Options.Terms.Used():
 			err = c.reads.Pull(ctx, w.To.Key, h.ID, trust)
 		default:
 			err = c.node.Options.Replica.Pull(w.To.Key, peer(h), trust)
