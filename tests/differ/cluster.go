@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"kvstore/tests/lab"
@@ -24,10 +25,11 @@ const (
 	idle    condition = "idle"
 	busy    condition = "busy"    // other clients write other keys
 	down    condition = "down"    // a node is killed during the first stories
+	paused  condition = "paused"  // nodes stand still, at times two, so leaders change and requests time out
 	filling condition = "filling" // a node has lost its disk
 )
 
-var conditions = []condition{idle, busy, down, filling}
+var conditions = []condition{idle, busy, down, paused, filling}
 
 // size leaves a node that is no replica of a key.
 const size = 4
@@ -111,12 +113,11 @@ func (c *cluster) enter(next condition) error {
 		c.beside(c.load, c.load)
 	case down:
 		c.beside(func(ctx context.Context) {
-			select {
-			case <-ctx.Done():
-			case <-time.After(rand.N(200 * time.Millisecond)):
-			}
+			sleep(ctx, rand.N(200*time.Millisecond))
 			c.victim.Kill()
 		})
+	case paused:
+		c.beside(c.pause, c.pause)
 	case filling:
 		return c.replaceDisk()
 	}
@@ -131,6 +132,25 @@ func (c *cluster) beside(tasks ...func(context.Context)) {
 		running.Go(func() { task(ctx) })
 	}
 	c.stop = func() { cancel(); running.Wait() }
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// pause stops nodes for up to twice the timeout of a write.
+func (c *cluster) pause(ctx context.Context) {
+	for ; ctx.Err() == nil; sleep(ctx, rand.N(4*time.Second)) {
+		n := c.nodes[rand.IntN(size)]
+		if n.Signal(syscall.SIGSTOP) != nil {
+			return // checkAlive reports the node
+		}
+		sleep(ctx, rand.N(2*time.Second))
+		_ = n.Signal(syscall.SIGCONT)
+	}
 }
 
 // load writes a few keys at one node, in bursts that leave the processors some time.

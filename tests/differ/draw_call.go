@@ -17,7 +17,7 @@ var forms = map[string]string{
 	"ifdeq-digest": "0123456789abcdef", "ifdne-digest": "0123456789abcdef", "serialized-value": payloadWord,
 	"count": "0|1|2|5", "limit": "0|1|2", "len": "0|2|9", "rank": "1|-1|2", "index": "rank", "start": "rank", "stop": "rank", "end": "rank",
 	"db": otherDB, "destination-db": otherDB, "ttl": "0", "frequency": "1", "restore seconds": "1",
-	"timeout": "0.002", "xread milliseconds": "2", "xreadgroup milliseconds": "2",
+	"timeout": "0.002|0.03", "xread milliseconds": "2|30", "xreadgroup milliseconds": "2|30",
 	"cursor": "0", "pattern": "%1%", "keys pattern": "%@%", "scan pattern": "%@%", "sort pattern": "#|@%", "sort_ro pattern": "#|@%",
 	"type": "string|hash|list|zset", "offset": "offset|offset|offset|2048",
 	"bit": "0|1", "setbit value": "0|1", "bitfield value": "integer", "encoding": "u8|i5|i64|u1", "bitmap offset": "offset|offset|9000",

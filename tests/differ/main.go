@@ -66,19 +66,19 @@ func compare(program, redisProgram, dir string, search func(*trial) error) error
 	if err != nil {
 		return err
 	}
-	t, began := &trial{cluster: c, redis: r, countWithin: lab.Patience / 2, judged: map[condition]int{}, succeeded: map[string]bool{}}, time.Now()
+	t, began := &trial{cluster: c, redis: r, countWithin: lab.Patience / 2}, time.Now()
 	err = search(t)
-	fmt.Printf("after %.0f s, %v\n", time.Since(began).Seconds(), t)
+	fmt.Printf("after %.0f s, %v\n", time.Since(began).Seconds(), &t.tally)
 	d, differs := errors.AsType[*difference](err)
 	if !differs {
-		if err == nil && len(t.judged) == 0 {
+		if err == nil && t.tally.requests == 0 {
 			err = errors.New("no story has run")
 		}
 		return err
 	}
 	fmt.Printf("a difference: %v\n\nshrinking it\n", d)
 	t.countWithin = ripensIn
-	d = shrink(d, shrinkWithin, shrinkPatience, func(stories []story) error { return t.tryAll(stories, pause) })
+	d = shrink(d, shrinkWithin, shrinkPatience, func(stories []story) error { return t.tryAll(stories, nil) })
 	return fmt.Errorf("%w\n\nSTORY='%v' make differ", d, d.story)
 }
 
@@ -88,7 +88,7 @@ func (t *trial) repeatUntil(text string, end time.Time) error {
 	for err == nil && time.Now().Before(end) {
 		err = t.enter(s.cluster)
 		for since := time.Now(); err == nil && time.Since(since) < phase && t.isAsWanted(); {
-			err = t.tryAll(slices.Repeat([]story{s}, batch), pause)
+			err = t.tryAll(slices.Repeat([]story{s}, batch), nil)
 		}
 	}
 	return err
@@ -97,7 +97,7 @@ func (t *trial) repeatUntil(text string, end time.Time) error {
 // explore draws stories, and takes the cluster through its conditions.
 func (t *trial) explore(d *drawer, end time.Time) (err error) {
 	// A node that was down returns once with an empty disk, and once with its old one.
-	order := []condition{idle, busy, down, filling, idle, down, busy}
+	order := []condition{idle, busy, down, filling, paused, idle, down}
 	for i := 0; err == nil && time.Now().Before(end); i++ {
 		err = t.enter(order[i%len(order)])
 		for since := time.Now(); err == nil && time.Since(since) < phase && time.Now().Before(end) && t.isAsWanted(); {
@@ -105,7 +105,7 @@ func (t *trial) explore(d *drawer, end time.Time) (err error) {
 		}
 	}
 	if err == nil {
-		fmt.Println("commands without a successful call:", t.neverSucceeded())
+		fmt.Println("commands without a successful call:", t.tally.neverSucceeded())
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func (t *trial) round(d *drawer) error {
 		stories = append(stories, draw(expired, expired, expired, lapsed, onDisk, onDisk, present))
 	}
 	stories = append(stories, d.withFlush(d.story(t.condition, states), "flushall"))
-	return t.tryAll(stories, func() error {
-		return t.tryOne(draw(present, present, present, present, present, present, volatile, volatile, deleted, flushed))
+	return t.tryAll(stories, func() story {
+		return draw(present, present, present, present, present, present, volatile, volatile, deleted, flushed)
 	})
 }

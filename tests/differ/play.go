@@ -42,9 +42,6 @@ func (r *request) String() string {
 	return fmt.Sprintf("%8.2f to %8.2f ms at %s: %s: %.200s", r.Call.Seconds()*1000, r.Return.Seconds()*1000, r.Node, r.step, r.Reply)
 }
 
-// text formats a reply on one line.
-func text(r lab.Reply) string { return strings.Trim(strconv.Quote(r.String()), `"`) }
-
 // errDisturbed says that the cluster has failed a request which a run needs. The run then proves nothing.
 var errDisturbed = errors.New("a request has failed")
 
@@ -122,7 +119,7 @@ func (p *play) send(c client, st step) *request {
 		return q
 	}
 	q.reply = replies[len(replies)-1]
-	q.Outcome, q.Reply = outcomeOf(q.reply), text(q.reply)
+	q.Outcome, q.Reply = outcomeOf(q.reply), q.reply.String()
 	if slices.ContainsFunc(replies, func(r lab.Reply) bool { return outcomeOf(r) == linear.Refused }) {
 		q.Outcome = linear.Refused // EXECABORT may follow
 	}

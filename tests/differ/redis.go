@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"kvstore/server/command"
@@ -16,6 +17,7 @@ import (
 // redis is the server that says which replies are possible.
 type redis struct {
 	lab.Server
+	mu    sync.Mutex                // held during a check
 	conns [1 + maxClients]*lab.Conn // by client; the first prepares the keys, and reads them at the end
 }
 
@@ -45,6 +47,8 @@ const searchWithin = 20 * time.Second
 
 // check is linear.CheckOn for a run. With freeAborts, an EXEC that watches a missing key may reply null without cause.
 func (r *redis) check(p *play, freeAborts bool) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	m := &machine{redis: r, play: p, freeAborts: freeAborts, requests: map[*linear.Op]*request{}}
 	var history []*linear.Op
 	for _, q := range p.requests {
@@ -81,7 +85,7 @@ func (m *machine) run(order []*linear.Op) (want, state string) {
 	if m.done = order; (comparison{q.listsBesideWrites(m.play.requests)}).ofStep(q.step, q.reply, reply) {
 		return q.Reply, m.state()
 	}
-	if want = text(reply); q.isUnknown() {
+	if want = reply.String(); q.isUnknown() {
 		state = m.state()
 	}
 	return want, state

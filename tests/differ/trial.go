@@ -1,21 +1,24 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"kvstore/cluster/owner/term"
-	"kvstore/tests/lab"
 	"kvstore/tests/linear"
 )
 
 const (
-	// batch is the number of stories whose keys wait together, each in a database of its own.
-	batch = 14
+	// lanes is the number of stories that run at a time, and batch that of those whose keys wait meanwhile. Each has a
+	// database of its own.
+	lanes, batch = 4, 11
 	// ripensIn is the time after which an expired key is gone under any leader, and DBSIZE knows it.
 	ripensIn = term.ExpiryMargin + time.Second
 	// flushShowsFor is how long after a flush flushOfOthers can hold.
@@ -27,12 +30,8 @@ type trial struct {
 	*cluster
 	redis       *redis
 	countWithin time.Duration // see play.checkCount
-	lastFlush   time.Time
-
-	judged            map[condition]int
-	succeeded         map[string]bool // by the name of a command
-	requests, unknown int
-	void, undecided   int
+	lastFlush   atomic.Int64  // Unix nanoseconds
+	tally       tally
 }
 
 // difference is a run that Redis could not have had.
@@ -57,9 +56,9 @@ func (d *difference) Error() string {
 	return b.String()
 }
 
-// tryAll runs stories in their order, up to the first *difference or other error. While their keys wait, it calls
-// meanwhile, which may use tryOne for stories without FLUSHALL.
-func (t *trial) tryAll(stories []story, meanwhile func() error) error {
+// tryAll runs stories up to the first *difference or other error. While their keys wait, it runs
+// those of meanwhile, which must neither wait nor use FLUSHALL. meanwhile may be nil.
+func (t *trial) tryAll(stories []story, meanwhile func() story) error {
 	for len(stories) > 0 {
 		n := 1
 		for n < min(len(stories), batch) && !stories[n-1].has("FLUSHALL") {
@@ -73,12 +72,12 @@ func (t *trial) tryAll(stories []story, meanwhile func() error) error {
 	return nil
 }
 
-func (t *trial) tryBatch(stories []story, meanwhile func() error) error {
+func (t *trial) tryBatch(stories []story, meanwhile func() story) error {
 	var plays []*play
 	var ripe time.Time
 	needsDisk := false
 	for i, s := range stories {
-		p, err := t.prepare(s, strconv.Itoa(1+i))
+		p, err := t.prepare(s, strconv.Itoa(lanes+i))
 		if err == nil {
 			plays = append(plays, p)
 		} else if t.tolerate(err) != nil {
@@ -93,42 +92,71 @@ func (t *trial) tryBatch(stories []story, meanwhile func() error) error {
 			return err
 		}
 	}
-	for time.Now().Before(ripe) {
-		if err := meanwhile(); err != nil {
-			return err
+	err := t.inLanes(func(lane int) func() error {
+		if meanwhile == nil || time.Now().After(ripe) {
+			return nil
 		}
+		s := meanwhile()
+		return func() error { return t.tryOne(s, strconv.Itoa(lane)) }
+	})
+	if err != nil {
+		return err
 	}
-	for _, p := range plays {
-		if err := t.tolerate(t.judge(p, flushRepeats)); err != nil {
-			return err
+	time.Sleep(time.Until(ripe))
+	err = t.inLanes(func(int) func() error {
+		if len(plays) == 0 || plays[0].has("FLUSHALL") {
+			return nil
 		}
+		p := plays[0]
+		plays = plays[1:]
+		return func() error { return t.judge(p, flushRepeats) }
+	})
+	if err == nil && len(plays) > 0 {
+		err = t.tolerate(t.judge(plays[0], flushRepeats))
 	}
-	return nil
+	return err
 }
 
-// pause is a meanwhile that does nothing.
-func pause() error {
-	time.Sleep(lab.Pause)
-	return nil
+// inLanes runs tasks side by side, until one fails or next returns nil. The calls of next do not overlap.
+func (t *trial) inLanes(next func(lane int) func() error) (first error) {
+	var mu sync.Mutex
+	var running sync.WaitGroup
+	take := func(lane int, err error) func() error {
+		mu.Lock()
+		defer mu.Unlock()
+		if first = cmp.Or(first, err); first != nil {
+			return nil
+		}
+		return next(lane)
+	}
+	for lane := range lanes {
+		running.Go(func() {
+			for task := take(lane, nil); task != nil; {
+				task = take(lane, t.tolerate(task()))
+			}
+		})
+	}
+	running.Wait()
+	return first
 }
 
-// tryOne is tryAll for a story that does not wait.
-func (t *trial) tryOne(s story) error {
-	p, err := t.prepare(s, "0")
-	if err == nil {
-		err = t.judge(p, flushRepeats)
+// tryOne runs a story that does not wait.
+func (t *trial) tryOne(s story, db string) error {
+	p, err := t.prepare(s, db)
+	if err != nil {
+		return err
 	}
-	return t.tolerate(err)
+	return t.judge(p, flushRepeats)
 }
 
 // tolerate counts the errors that prove nothing, and returns the others.
 func (t *trial) tolerate(err error) error {
 	switch {
 	case errors.Is(err, errDisturbed):
-		t.void++
+		t.tally.skip("disturbed")
 		return t.checkAlive()
 	case errors.Is(err, linear.ErrUndecided):
-		t.undecided++
+		t.tally.skip("undecided")
 		return nil
 	}
 	return err
@@ -138,7 +166,7 @@ func (t *trial) prepare(s story, db string) (*play, error) {
 	p := &play{story: s, name: fmt.Sprintf("k%08x:", rand.Uint32()), db: db}
 	err := p.prepare(t.serving()[0])
 	if s.hasKeyThatIs(flushed) {
-		t.lastFlush = time.Now()
+		t.lastFlush.Store(time.Now().UnixNano())
 	}
 	return p, err
 }
@@ -152,16 +180,17 @@ func (t *trial) judge(p *play, repeats int) error {
 	nodes := t.serving()
 	err := p.run(nodes)
 	if p.has("FLUSHDB", "FLUSHALL") {
-		t.lastFlush = time.Now()
+		t.lastFlush.Store(time.Now().UnixNano())
 	}
 	defer p.clear(nodes[0])
 	if err != nil {
 		return err
 	}
-	t.count(p)
+	t.tally.count(p, t.condition)
 	err = t.redis.check(p, false)
-	if _, differs := err.(*linear.Mismatch); differs && repeats > 0 && time.Since(t.lastFlush) < flushShowsFor {
+	if _, differs := err.(*linear.Mismatch); differs && repeats > 0 && time.Since(time.Unix(0, t.lastFlush.Load())) < flushShowsFor {
 		if t.redis.check(p, true) == nil {
+			t.tally.skip("repeated")
 			return t.repeat(p, repeats-1)
 		}
 	}
@@ -183,40 +212,4 @@ func (t *trial) repeat(first *play, repeats int) error {
 		time.Sleep(ripensIn)
 	}
 	return t.judge(p, repeats)
-}
-
-func (t *trial) count(p *play) {
-	t.judged[t.condition]++
-	for _, q := range p.requests {
-		if t.requests++; q.isUnknown() {
-			t.unknown++
-		}
-		replies := q.reply.Items
-		if !spellings[q.spelling].several {
-			replies = []lab.Reply{q.reply}
-		}
-		for i, r := range replies {
-			if c := commandOf(q.calls[i]); c != nil && !r.Error {
-				t.succeeded[c.FullName()] = true
-			}
-		}
-	}
-}
-
-// neverSucceeded names the commands that were not drawn, or only with arguments that fail; see forms.
-func (t *trial) neverSucceeded() (names []string) {
-	for _, c := range drawnCommands() {
-		if !t.succeeded[c.FullName()] {
-			names = append(names, c.FullName())
-		}
-	}
-	return names
-}
-
-func (t *trial) String() string {
-	var b strings.Builder
-	for _, c := range conditions {
-		fmt.Fprintf(&b, "%d %s, ", t.judged[c], c)
-	}
-	return fmt.Sprintf("stories: %s%d disturbed, %d undecided; %d requests, %d with an unknown outcome", &b, t.void, t.undecided, t.requests, t.unknown)
 }
