@@ -55,10 +55,13 @@ type eventLoop struct {
 	withTimeout []*loopConn // connections with a timeout
 	holding     []*loopConn // connections that hold replies back; may include some that no longer do
 	lastCheck   time.Time   // the last call of expireTimeouts
+	polledAt    time.Time   // the return of the last wait
 	lastYield   time.Time   // the last call of runtime.Gosched
 }
 
 const (
+	// epollInput asks for input, and for the close behind it.
+	epollInput = unix.EPOLLIN | unix.EPOLLRDHUP
 	// maxRead is the limit of one read.
 	maxRead = 256 << 10
 	// maxTurnRead is the approximate limit for the input of all clients in one turn. Thousands of
@@ -75,10 +78,8 @@ const (
 	// maxReady limits the sockets served in one turn, so that a turn ends soon even when ten
 	// thousand clients send at once.
 	maxReady = 512
-	// yieldEvery must be less than 10 ms: after that time Go's scheduler preempts a goroutine. The
-	// loop reads the clock only once in yieldTurns turns.
+	// yieldEvery must be less than 10 ms: after that time Go's scheduler preempts a goroutine.
 	yieldEvery = 4 * time.Millisecond
-	yieldTurns = 4
 	// maxCheckInterval is the longest interval between two checks for timeouts.
 	maxCheckInterval = 500 * time.Millisecond
 )
@@ -127,11 +128,11 @@ func (e *eventLoop) wakeUp() {
 // serve is the loop's goroutine.
 func (e *eventLoop) serve() {
 	defer close(e.done)
-	for turns := 0; !e.stopping; turns++ {
-		if turns%yieldTurns == 0 {
-			e.yield()
-		}
-		some := e.serveReady(e.wait())
+	for !e.stopping {
+		e.yield()
+		ready := e.wait()
+		e.polledAt = time.Now()
+		some := e.serveReady(ready)
 		if len(e.withTimeout) > 0 {
 			e.expireTimeouts()
 		}
@@ -185,8 +186,8 @@ func (e *eventLoop) serveReady(n int) bool {
 // calls, which Go's monitor thread mistakes for one long system call. The monitor would then wake
 // every 20 µs to take the processor away, which cost a tenth of the CPU of three nodes under load.
 func (e *eventLoop) yield() {
-	if now := time.Now(); now.Sub(e.lastYield) > yieldEvery {
-		e.lastYield = now
+	if e.polledAt.Sub(e.lastYield) > yieldEvery {
+		e.lastYield = e.polledAt
 		runtime.Gosched()
 	}
 }
@@ -258,7 +259,7 @@ func (e *eventLoop) add(s socket) error {
 // register adds a socket to epoll and opens it.
 func (e *eventLoop) register(s socket) error {
 	fd := s.descriptor()
-	if err := e.epollCtl(unix.EPOLL_CTL_ADD, fd, unix.EPOLLIN); err != nil {
+	if err := e.epollCtl(unix.EPOLL_CTL_ADD, fd, epollInput); err != nil {
 		return err
 	}
 	for len(e.sockets) <= fd {

@@ -37,6 +37,7 @@ type loopConn struct {
 	inWithTimeout bool   // in loop.withTimeout
 	unwatched     bool   // epoll does not have the socket
 	paused        bool
+	hungUp        bool // epoll has reported the close, which may wait behind input
 	inputClosed   bool // the client has closed its half of the connection
 	broken        bool // replies no longer reach the client; see Paced
 	closing       bool // Close was called
@@ -50,7 +51,7 @@ type loopConn struct {
 func (c *loopConn) descriptor() int { return c.fd }
 
 func (c *loopConn) open() {
-	c.epollMask = unix.EPOLLIN
+	c.epollMask = epollInput
 	c.session = c.loop.events.Open(c)
 	c.paced, _ = c.session.(Paced)
 	if c.tls != nil {
@@ -95,6 +96,7 @@ func (c *loopConn) Hold() bool {
 
 // ready handles the events that epoll has reported.
 func (c *loopConn) ready(events uint32) {
+	c.hungUp = events&unix.EPOLLRDHUP != 0
 	if events&unix.EPOLLOUT != 0 {
 		c.sendUnsent()
 	}
@@ -182,7 +184,7 @@ func (c *loopConn) endInput() {
 func (c *loopConn) updateEpollMask() {
 	var wanted uint32
 	if !c.paused && !c.inputClosed {
-		wanted = unix.EPOLLIN
+		wanted = epollInput
 	}
 	if c.Pending() > 0 {
 		wanted |= unix.EPOLLOUT

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -10,7 +11,7 @@ import (
 
 // Prober is a Conn that can ask the kernel about its client, without reading the input.
 type Prober interface {
-	// Probe costs two system calls. Any goroutine may call it, even after the connection has closed.
+	// Probe costs two system calls, or three. Any goroutine may call it, even after the connection has closed.
 	Probe() Peer
 }
 
@@ -20,6 +21,14 @@ type Peer struct {
 	Unread int  // bytes of input in the socket
 	// Opaque says that a close may show only when all input is read. TLS has a message for it.
 	Opaque bool
+	// Waited is how long a client that has closed went without a reply after its last byte, or 0 if that is unknown.
+	Waited time.Duration
+}
+
+// CloseHinter is a Prober that knows when a close may wait in the kernel.
+type CloseHinter interface {
+	// MayHaveClosed reports whether Probe is worth its cost. Only the connection's event loop may call it.
+	MayHaveClosed(now time.Time) bool
 }
 
 // probe returns the state of an open socket.
@@ -30,7 +39,11 @@ func probe(fd int) Peer {
 		_, err = unix.Poll(polled, 0)
 	}
 	unread, failure := unix.IoctlGetInt(fd, ioctlUnread)
-	return Peer{Closed: polled[0].Revents != 0, Unread: unread, Opaque: !pollShowsClose || err != nil || failure != nil}
+	p := Peer{Closed: polled[0].Revents != 0, Unread: unread, Opaque: !pollShowsClose || err != nil || failure != nil}
+	if p.Closed {
+		p.Waited = waitBeforeClose(fd)
+	}
+	return p
 }
 
 // Probe implements Prober.

@@ -84,6 +84,7 @@ func newSession(server *Server, c resp.Conn, id uint64) *session {
 	s.retry = retry{conn: c, work: (*resumeWork)(s)}
 	s.turns.init(func() { c.Post((*turnWork)(s)) })
 	s.presence.init(c, server, server.backlogCleared.Load())
+	s.patience.init(c)
 	s.memory = memoryShare{held: &server.held, arrivals: &server.arrivals, shortage: &server.shortage, retry: &s.retry}
 	s.window = windowShare{all: &server.window}
 	s.deliveries = deliveries{output: &s.output}
@@ -99,6 +100,7 @@ func (s *session) Receive(in []byte) {
 	s.server.stats.InputBytes.Add(int64(len(in)))
 	now := time.Now() // the process may have paused within this turn
 	s.clock.beginTurn(now)
+	s.checkPatience(now)
 	if s.checkPresence(now, len(in)); s.flow.isClosing() {
 		return
 	}
@@ -159,7 +161,7 @@ func (s *session) updateReading() {
 // returns the number of bytes used.
 func (s *session) pump(in []byte) (used int) {
 	if s.flow.stalled {
-		if s.checkPatience(); s.hasWaitedForPausedPeer() {
+		if s.checkPatience(s.clock.now()); s.hasWaitedForPausedPeer() {
 			s.drop()
 		}
 	}
@@ -270,7 +272,9 @@ func (s *session) Ended() {
 		s.blocking.abandon(s.conn)
 	}
 	s.checkPresence(time.Now(), 0)
-	s.checkPatience()
+	if s.hasUnanswered() {
+		s.checkPatience(time.Now())
+	}
 	s.closeIfInputEnded()
 }
 
@@ -295,7 +299,9 @@ func (s *session) closeAfterReplies() {
 // Broken implements resp.Paced. Elements that are on their way to the client return to their keys.
 func (s *session) Broken() {
 	s.output.breakOff()
-	s.checkPatience()
+	if s.hasUnanswered() {
+		s.checkPatience(time.Now())
+	}
 	s.blocking.abandon(s.conn)
 	if s.flow.isClosing() {
 		s.closeAfterReplies()

@@ -10,17 +10,18 @@ import (
 // so its commands must not begin any more. A client that sends and closes at once wants them to run.
 //
 // The time at which a loop sees the close cannot tell the two apart, because the loop may be late. So the session
-// asks the kernel while commands are unanswered. A client has waited if its connection stands one patienceStep after
-// its last byte.
+// asks the kernel. A client has waited if its connection stood one patienceStep after its last byte. Linux keeps
+// those times (resp.Peer.Waited), but not with TLS or after a reply. So the session also looks while it waits.
 
 // patienceStep is longer than a client takes from its last write to its close, and shorter than usual timeouts.
 const patienceStep = 100 * time.Millisecond
 
 // patience is what a session knows of a client whose commands are unanswered.
 type patience struct {
-	timer *time.Timer
-	state patienceState
-	sent  uint64 // the bytes that had arrived, read or not, when the present step began
+	hinter resp.CloseHinter // the connection, or nil
+	timer  *time.Timer
+	state  patienceState
+	sent   uint64 // the bytes that had arrived, read or not, when the present step began
 }
 
 type patienceState uint8
@@ -30,6 +31,8 @@ const (
 	observed                 // a step runs
 	hasWaited                // the connection stood a whole step after byte number sent
 )
+
+func (p *patience) init(c resp.Conn) { p.hinter, _ = c.(resp.CloseHinter) }
 
 // observe begins a step, unless one runs or the client is known to wait.
 func (p *patience) observe(received uint64, s *patienceWork) {
@@ -61,10 +64,11 @@ func (p *patience) close() {
 	}
 }
 
+func (s *session) hasUnanswered() bool { return s.flow.stalled || s.pipeline.pending > 0 }
+
 // observeClient is called at the end of a turn.
 func (s *session) observeClient() {
-	isUnanswered := s.flow.stalled || s.pipeline.pending > 0
-	if isUnanswered && s.presence.socket != nil && !s.input.ended {
+	if s.hasUnanswered() && s.presence.socket != nil && !s.input.ended {
 		s.patience.observe(s.input.received, (*patienceWork)(s))
 	}
 }
@@ -79,17 +83,17 @@ func (w *patienceWork) Run() {
 	}
 }
 
-// checkPatience ends the commands that have not begun, if the client has given up.
-func (s *session) checkPatience() {
-	if !s.patience.hasWaitedAfter(s.input.received) || s.flow.isClosing() {
+// checkPatience comes before commands begin. It drops them if the client has given up.
+func (s *session) checkPatience(now time.Time) {
+	p := &s.patience
+	mayHaveClosed := s.input.ended || p.hinter != nil && p.hinter.MayHaveClosed(now)
+	if s.presence.socket == nil || !mayHaveClosed && !p.hasWaitedAfter(s.input.received) {
 		return
 	}
-	if !s.input.ended {
-		peer := s.presence.socket.Probe()
-		if !peer.Closed || !s.patience.hasWaitedAfter(s.input.received+uint64(peer.Unread)) {
-			return
-		}
+	peer := s.presence.socket.Probe()
+	hasWaited := peer.Waited >= patienceStep || p.hasWaitedAfter(s.input.received+uint64(peer.Unread))
+	if hasWaited && (peer.Closed || s.input.ended) {
+		s.presence.noteGivenUp()
+		s.closeAfterReplies()
 	}
-	s.presence.noteGivenUp()
-	s.closeAfterReplies()
 }

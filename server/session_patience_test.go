@@ -34,6 +34,7 @@ func TestCommandsOfAClientThatGaveUpDoNotBegin(t *testing.T) {
 		{"unread wait wait close", begun},
 		{"flood wait wait close", all},
 		{"wait wait", all},
+		{"longer close read", begun},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f, s, _ := holdingWrites(t)
@@ -48,6 +49,7 @@ func TestCommandsOfAClientThatGaveUpDoNotBegin(t *testing.T) {
 					"more":   func() { p.send(cmd("PING")) },
 					"unread": func() { p.peer.Unread = 10 },
 					"flood":  func() { p.peer.Unread = muchInput },
+					"longer": func() { p.peer.Waited = patienceStep },
 					"close":  func() { p.peer.Closed = true },
 					"read":   p.session.Ended,
 				}[step]()
